@@ -14,13 +14,7 @@ import (
 // to.
 func TestMoveBeforeGroup(t *testing.T) {
 	t.Parallel()
-	var members []*member
-	for range 3 {
-		o := options(t, 5*time.Second)
-		o.GroupDir = filepath.Join(t.TempDir(), "epochs")
-		members = append(members, start(t, o))
-	}
-	join(t, members)
+	members := joinedForGroup(t, 5*time.Second)
 	a, b := members[0], members[1]
 	if err := b.Assign(7, string(b.id()), holds(0)); err != nil {
 		t.Fatal(err)
@@ -45,16 +39,39 @@ func TestMoveBeforeGroup(t *testing.T) {
 	}
 }
 
-// TestStopWaiting: a change that no majority can decide about holds up no stop.
-func TestStopWaiting(t *testing.T) {
+// A node that waits for the first table of its group refuses nothing by what it knew until then:
+// another node may have that table, and may have given the slot up by it.
+func TestNoRefusalWhileGroupForms(t *testing.T) {
 	t.Parallel()
-	var members []*member
+	members := joinedForGroup(t, 5*time.Second)
+	b := members[1]
+	err := b.Knowing(func() error {
+		if !b.Formed() {
+			return refuse("Slot 0 is already busy")
+		}
+		return nil
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+// joinedForGroup returns three members that have all slots, and are about to form their group.
+func joinedForGroup(t *testing.T, timeout time.Duration) (members []*member) {
+	t.Helper()
 	for range 3 {
-		o := options(t, 20*time.Second)
+		o := options(t, timeout)
 		o.GroupDir = filepath.Join(t.TempDir(), "epochs")
 		members = append(members, start(t, o))
 	}
 	join(t, members)
+	return members
+}
+
+// TestStopWaiting: a change that no majority can decide about holds up no stop.
+func TestStopWaiting(t *testing.T) {
+	t.Parallel()
+	members := joinedForGroup(t, 20*time.Second)
 	a := members[0]
 	poll.Within(t, "the group is there", time.Minute, everyone(members, func(m *member) bool { return m.Formed() && m.Undecided() == nil }))
 	members[1].stop()

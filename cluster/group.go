@@ -325,11 +325,12 @@ func (c *Cluster) refresh() {
 	}
 }
 
-// Knowing makes a change of marks or claims. What this node refuses by what it knows is tried again
-// behind the group's news: the caller may know of a decision already that has yet to come here.
+// Knowing makes a change of marks or claims. A change that this node refuses by what it knows is
+// tried again behind the group's news, because the caller may know of a decision that has yet to
+// come here. That includes the group's first table, which other nodes may have already.
 func (c *Cluster) Knowing(change func() error) error {
 	err := change()
-	if !IsRefusal(err) || !c.Formed() {
+	if !IsRefusal(err) || c.awaitDecided() != nil || !c.Formed() {
 		return err
 	}
 	c.refresh()
