@@ -18,7 +18,6 @@ import (
 type Bulk struct {
 	t *Txn
 	valueID
-	walked func(sub []byte) bool // see PutWalked
 	// parts is the size of a part in bytes, 0 when nothing may be committed ahead of the
 	// transaction.
 	parts int
@@ -41,10 +40,10 @@ type grown struct {
 // bulkFrom is the number of sub-keys from which on they are worth a record of their own.
 const bulkFrom = 128
 
-// Bulk begins to write the sub-keys of a fresh id, of which some are only walked. Until End the
+// Bulk begins to write the sub-keys of a fresh id, of which none was deleted. Until End the
 // transaction must not write, but it may walk.
-func (t *Txn) Bulk(slot uint16, id uint64, walked func(sub []byte) bool) (Bulk, error) {
-	b := Bulk{t: t, valueID: valueID{slot, id}, walked: walked}
+func (t *Txn) Bulk(slot uint16, id uint64) (Bulk, error) {
+	b := Bulk{t: t, valueID: valueID{slot, id}}
 	if t.set.flush == 0 {
 		b.parts = t.partBytes
 	}
@@ -149,8 +148,7 @@ func (b *Bulk) End() error {
 		if !ok || err != nil {
 			return storeErrorOrNil(err)
 		}
-		sub := key[subPrefix:]
-		if err := b.t.putSub(b.slot, b.id, sub, value, b.walked(sub)); err != nil {
+		if err := b.t.PutSub(b.slot, b.id, key[subPrefix:], value); err != nil {
 			return err
 		}
 	}
@@ -206,6 +204,6 @@ func (w *subWriter) grow(g grown) {
 		w.note(size)
 	case w.s.records.trees.of(g.valueID) != nil:
 		x := w.turn(g.valueID)
-		x.whole, x.copied = false, true // but for this it may be given up
+		x.whole, x.oldWhole, x.copied = false, false, true // but for this it may be given up
 	}
 }

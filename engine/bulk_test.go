@@ -43,7 +43,7 @@ func TestCopyDuringDrain(t *testing.T) {
 	if err := s.drain(); err != nil {
 		t.Fatal(err)
 	}
-	b, err := tx.Bulk(slot, to, func([]byte) bool { return false })
+	b, err := tx.Bulk(slot, to)
 	if err != nil {
 		t.Fatal(err)
 	}

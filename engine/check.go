@@ -604,30 +604,22 @@ func (c *checker) checkCache(slot uint16, key, value []byte) {
 	}
 }
 
-// checkCachedSub is checkCache for a sub-key, which memory may hold to be absent, too; but of those
-// that are only walked, and of those of dead ids, for which nobody asks, it need not know.
+// checkCachedSub is checkCache for a sub-key, which memory may hold to be absent, too. Memory need
+// not know the sub-keys of dead ids, for which nobody asks.
 func (c *checker) checkCachedSub(p keys.Parsed, key, value []byte) {
 	c.arena.reset()
 	got, known := c.s.records.trees.peek(&c.arena, valueID{p.Slot, p.ID}, p.Sub)
 	if !known {
 		got, known = c.s.records.get(&c.arena, hashKey(key), key)
 	}
-	if known && (got == nil && c.asked(p.Sub) || got != nil && !bytes.Equal(got, value)) && c.s.commits.Load() == c.commits {
+	if known && (got == nil && c.asked() || got != nil && !bytes.Equal(got, value)) && c.s.commits.Load() == c.commits {
 		c.r.problem("slot %d: the record table differs from the store in a sub-key", p.Slot)
 	}
 }
 
-// asked reports whether GetSub may be asked for a sub-key of the value that is being read.
-func (c *checker) asked(sub []byte) bool {
-	switch v := c.spread; {
-	case v == nil:
-		return false
-	case v.verifier == nil:
-		return c.s.o.Verify == nil
-	default:
-		w, ok := v.verifier.(WalkedVerifier)
-		return !ok || !w.Walked(sub)
-	}
+// asked reports whether GetSub may be asked for the sub-keys of the value that is being read.
+func (c *checker) asked() bool {
+	return c.spread != nil && (c.spread.verifier != nil || c.s.o.Verify == nil)
 }
 
 // endSlots compares the counters of the slot that was read, and those of the empty slots up to

@@ -137,7 +137,7 @@ func (t *Txn) encode(slots []uint16) error {
 			continue
 		}
 		t.log(o.kind, o.key, o.val)
-		if _, ok := o.trees(); !ok && !o.meta {
+		if !o.inTrees && !o.meta {
 			if err := encodeOp(t.directBatch(), o); err != nil {
 				return storeError(err)
 			}
@@ -260,10 +260,10 @@ func (t *Txn) publish(end Offset) {
 		s.worldOffset = end
 		s.noteMapping(end)
 	}
-	subs, located := subWriter{s: s, t: t}, 0
+	subs := subWriter{s: s, t: t}
+	t.ahead.begin(&s.records.trees, t.set.ops[t.set.flush:])
 	for i := t.set.flush; i < len(t.set.ops); i++ {
 		o := &t.set.ops[i]
-		v, inTrees := o.trees()
 		switch {
 		case o.superseded:
 		case o.meta && o.kind == opSet:
@@ -272,15 +272,14 @@ func (t *Txn) publish(end Offset) {
 			s.records.put(o.slot, o.hash, o.key, nil)
 		case o.kind == opDeleteRange:
 			subs.deleteRange(o.key, o.val)
-		case inTrees:
-			if i >= located {
-				located = t.locate(i)
-			}
-			subs.write(v, o.place, o.key, o.val, o.kind == opSet)
+		case o.inTrees:
+			t.ahead.step()
+			subs.write(o.trees(), o.place, o.key, o.val, o.kind == opSet)
 		case o.kind == opSet && o.of(keys.KindGarbage):
 			s.reclaims.add(o.slot)
 		}
 	}
+	t.ahead.end()
 	if t.grown.id != 0 {
 		subs.grow(t.grown)
 	}

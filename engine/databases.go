@@ -128,7 +128,7 @@ func (s *Store) UsedDatabases(slots []uint16) (n int) {
 func (t *Txn) setTable(next *dbTable) {
 	next.changed = true
 	prev := t.s.dbs.Load()
-	t.set.add(op{kind: opSet, hash: hashKey(keys.DatabasesKey), key: keys.DatabasesKey, val: next.encode(), undo: &before{table: prev}})
+	t.set.add(opSet, 0, hashKey(keys.DatabasesKey), keys.DatabasesKey, next.encode()).undo = &before{table: prev}
 	t.s.dbs.Store(next.index())
 }
 
@@ -162,7 +162,7 @@ func (t *Txn) flushAll() {
 		t.setLibraries(*t.s.libraries.Load())
 	}
 	t.recount()
-	t.memoOK = false
+	t.memo.ok = false
 	table := *t.s.dbs.Load()
 	if table.changed {
 		table.dirty = [maxPhysical]bool{}
@@ -198,7 +198,7 @@ func (t *Txn) FlushDB(logical int) error {
 	table.physical[logical] = fresh
 	table.dirty[old] = true
 	t.setTable(&table)
-	t.memoOK = false
+	t.memo.ok = false
 	t.s.modified(fresh, nil)
 	t.flushed()
 	return nil

@@ -255,7 +255,7 @@ func (s *Store) skipped(err error) error {
 // It returns how many it has deleted, at least 1 unless there is an error.
 func (t *Txn) expireEntry(p keys.Parsed) (n int, err error) {
 	k := Key{Slot: p.Slot, DB: p.DB, Name: p.Name}
-	rec, err := t.seekMeta(k)
+	err = t.seekStored(k)
 	if err != nil && p.Expiry == keys.ExpireKey { // it can go although its value is lost
 		_, err = t.Delete(k)
 		return 1, err
@@ -264,10 +264,10 @@ func (t *Txn) expireEntry(p keys.Parsed) (n int, err error) {
 		return 0, err
 	}
 	var r Record
-	if rec != nil {
-		if r.Value, err = r.Decode(rec); err != nil {
-			return 0, corruptRecord(p.Slot, err)
-		}
+	if rec, err := t.memo.record(); err != nil {
+		return 0, err
+	} else if rec != nil {
+		r = *rec
 	}
 	switch at := p.ExpireAt; {
 	case p.Expiry == keys.ExpireKey && r.ExpireAt == at, p.Expiry == keys.ExpireField && r.FieldExpireAt == at && expired(&r.Header, t):
@@ -280,7 +280,7 @@ func (t *Txn) expireEntry(p keys.Parsed) (n int, err error) {
 			break // it went with the key's other entry
 		}
 		t.s.o.Logger.Warn("store: an expiry index entry without its key is dropped", "slot", p.Slot)
-		t.write(op{kind: opDelete, slot: p.Slot, key: key})
+		t.write(opDelete, p.Slot, key, nil)
 	}
 	if err != nil {
 		return 0, err

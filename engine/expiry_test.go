@@ -36,7 +36,7 @@ func TestExpirySkipsDamagedRecord(t *testing.T) {
 	meta := keys.AppendMeta(nil, bad.Slot, 0, bad.Name)
 	txn := s.NewTxn()
 	txn.Lock([]uint16{bad.Slot}, true)
-	txn.write(op{kind: opSet, slot: bad.Slot, meta: true, hash: hashKey(meta), key: meta, val: []byte{9}})
+	txn.write(opSet, bad.Slot, meta, []byte{9}).meta = true
 	if err := txn.Commit(); err != nil {
 		t.Fatal(err)
 	}

@@ -53,7 +53,7 @@ func (w *expiryWalk) open(t *Txn, slot uint16, from []byte) (err error) {
 		w.from = from[indexPrefix:]
 	}
 	l := t.s.records.trees.layers(w.valueID)
-	if w.addLayers(&l); !l.whole {
+	if w.addLayers(&l); !l.complete() {
 		err = w.addStore(t, SubRange{From: w.from})
 	}
 	return err

@@ -32,6 +32,11 @@ func (v valueID) appendKey(dst, sub []byte) []byte {
 	return keys.AppendSub(dst, v.slot, v.id, sub)
 }
 
+// keyIn returns the stored key of a sub-key in an arena.
+func (v valueID) keyIn(a *arena, sub []byte) []byte {
+	return v.appendKey(a.alloc(v.prefix() + len(sub))[:0], sub)
+}
+
 // appendEnd appends the exclusive upper bound of the sub-keys.
 func (v valueID) appendEnd(dst []byte) []byte {
 	if v.isExpiryIndex() {

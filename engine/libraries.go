@@ -43,7 +43,7 @@ func (t *Txn) SetLibraries(text []byte) error {
 }
 
 func (t *Txn) setLibraries(text []byte) {
-	t.set.add(op{kind: opSet, hash: hashKey(keys.LibrariesKey), key: keys.LibrariesKey, val: text, undo: &before{libraries: t.s.libraries.Load()}})
+	t.set.add(opSet, 0, hashKey(keys.LibrariesKey), keys.LibrariesKey, text).undo = &before{libraries: t.s.libraries.Load()}
 	t.s.libraries.Store(&text)
 }
 

@@ -100,7 +100,7 @@ func (t *Txn) unlockRead(slot uint16) {
 	l.mode[slot] = unlocked
 	t.s.slots[slot].mu.RUnlock()
 	l.reads = slices.DeleteFunc(l.reads, func(s uint16) bool { return s == slot })
-	t.memoOK = false
+	t.memo.ok = false
 }
 
 // Lock locks the slots, in ascending order, waiting as needed. The transaction must hold no
@@ -156,7 +156,7 @@ func (t *Txn) releaseReads() {
 		t.s.slots[slot].mu.RUnlock()
 	}
 	l.reads = l.reads[:0]
-	t.memoOK = false
+	t.memo.ok = false
 }
 
 // releaseLocks releases everything.
@@ -178,7 +178,7 @@ func (t *Txn) releaseLocks() {
 		l.world = false
 		t.s.world.Unlock()
 	}
-	t.memoOK = false
+	t.memo.ok = false
 }
 
 func (t *Txn) mayWrite(slot uint16) bool {

@@ -87,7 +87,7 @@ func (t *Txn) endPart(v valueID) error {
 	if !slices.Contains(t.parted, v) {
 		t.parted = append(t.parted, v)
 		const many = reclaimByPoint + 1
-		p.write(op{kind: opSet, slot: v.slot, key: keys.AppendGarbage(nil, v.slot, v.id), val: binary.AppendUvarint(nil, many)})
+		p.write(opSet, v.slot, keys.AppendGarbage(nil, v.slot, v.id), binary.AppendUvarint(nil, many))
 	}
 	given := t.touched.at(v.slot)
 	p.touched.at(v.slot).firstID = given.firstID
@@ -107,7 +107,7 @@ func (t *Txn) refer(slot uint16, id uint64) {
 		t.making = making{}
 	}
 	if slices.Contains(t.parted, v) {
-		t.write(op{kind: opDelete, slot: slot, key: keys.AppendGarbage(t.arena.alloc(16)[:0], slot, id)})
+		t.write(opDelete, slot, keys.AppendGarbage(t.arena.alloc(16)[:0], slot, id), nil)
 	}
 }
 
@@ -119,12 +119,11 @@ func (w *writeSet) moveTo(to *writeSet, from int, prefix []byte) (size int) {
 		w.pop()
 	}
 	for _, o := range last {
-		o.superseded = false
 		if bytes.HasPrefix(o.key, prefix) {
 			size += len(o.key) + len(o.val)
-			to.add(o)
+			to.addCopy(&o)
 		} else {
-			w.add(o)
+			w.addCopy(&o)
 		}
 	}
 	return size

@@ -1,113 +1,140 @@
 package engine
 
-import (
-	"github.com/cairndb/cairn/engine/btree"
-	"github.com/cairndb/cairn/engine/keys"
+import "github.com/cairndb/cairn/engine/btree"
+
+// Most of the time that a look-up in a large tree takes is waiting for memory: for the leaf, and
+// then for the entry. So a transaction that knows which sub-keys come next has these brought near
+// the processor while it works on the ones before, and a write keeps the place that its look-up has
+// found, for the commit. A wrong place does no harm: see btree.Place.
+
+// places are in trees of slots that are locked for writing.
+type places struct {
+	expected []btree.Place // see ExpectSubs
+	next     int           // of them, the first that was not looked up yet
+	last     btree.Place   // of the sub-key that was looked up last
+}
+
+// The leaf of a sub-key is fetched so many look-ups before its own, and so is its entry.
+const (
+	leafAhead  = 3
+	entryAhead = 1
 )
 
-// Most of the time that a look-up in a large tree takes is waiting for memory. So a transaction
-// notes where in its tree a sub-key was found that it is likely to write, and a commit finds the
-// places of some writes before it does the first of them: their waits overlap.
-
-// places are those of the sub-keys that were looked up last, by the hashes of their whole keys. A
-// wrong one does no harm: see btree.Place.
-type places struct {
-	cells [64]struct {
-		hash  uint64
-		place btree.Place
+// ExpectSubs announces the sub-keys that are about to be looked up, and perhaps written, in this
+// order: PrefetchKeys at most, of which the first 8 bytes are enough. It does nothing unless the
+// slot is locked for writing.
+func (t *Txn) ExpectSubs(slot uint16, id uint64, subs [][]byte) {
+	if !t.mayWrite(slot) {
+		return
 	}
-	used   bool
-	recent [locateAhead]uint8 // cells that were noted since the last fetch
-	n      int                // of them
-}
-
-func (p *places) of(hash uint64) btree.Place {
-	if c := &p.cells[hash%uint64(len(p.cells))]; c.hash == hash {
-		return c.place
-	}
-	return btree.Place{}
-}
-
-func (p *places) note(hash uint64, at btree.Place) {
-	i := hash % uint64(len(p.cells))
-	c := &p.cells[i]
-	c.hash, c.place, p.used = hash, at, true
-	if p.n < len(p.recent) {
-		p.recent[p.n] = uint8(i)
-		p.n++
+	p := &t.places
+	p.expected, p.next = t.layersOf(valueID{slot, id}).live.LocateAll(p.expected[:0], subs), 0
+	for i := range p.expected[:min(leafAhead, len(p.expected))] {
+		p.expected[i].FetchLeaf()
 	}
 }
 
-// fetch has what was found at the places that were noted last brought near the processor.
-func (p *places) fetch() {
-	for _, i := range p.recent[:p.n] {
-		p.cells[i].place.Fetch()
+// find returns the place of a sub-key that is looked up in a tree.
+func (p *places) find(live *btree.Tree, sub []byte) btree.Place {
+	rest := p.expected[p.next:]
+	if len(rest) == 0 || !rest[0].Of(sub) {
+		p.last = live.LocateFrom(p.last, sub)
+		return p.last
 	}
-	p.n = 0
+	if leafAhead < len(rest) {
+		rest[leafAhead].FetchLeaf()
+	}
+	if entryAhead < len(rest) {
+		rest[entryAhead].Fetch()
+	}
+	p.last = rest[0]
+	p.next++
+	return p.last
 }
 
 // reset forgets all places, which keep leaves in memory.
 func (p *places) reset() {
-	if p.used {
-		*p = places{}
+	if cap(p.expected) > 0 && p.expected[:1][0].Known() {
+		clear(p.expected[:cap(p.expected)])
+	}
+	p.expected, p.next, p.last = p.expected[:0], 0, btree.Place{}
+}
+
+// of returns the place of a sub-key that is written, if that was looked up last.
+func (p *places) of(sub []byte) btree.Place {
+	if p.last.Of(sub) {
+		return p.last
+	}
+	return btree.Place{}
+}
+
+// commitAhead does the same for the writes of a commit, which take so little time each that it has
+// to be further ahead of them. Under the commit mutex.
+type commitAhead struct {
+	trees   *subTrees
+	ops     []*op // that go to trees
+	located int   // so many have their places
+	next    int   // is written
+}
+
+const (
+	commitLeafAhead  = 6
+	commitEntryAhead = 3
+)
+
+// begin is for all writes of a commit.
+func (c *commitAhead) begin(trees *subTrees, ops []op) {
+	*c = commitAhead{trees: trees, ops: c.ops[:0]}
+	for i := range ops {
+		if o := &ops[i]; o.inTrees && !o.superseded {
+			c.ops = append(c.ops, o)
+		}
 	}
 }
 
-// placeOf returns the place of a sub-key that is looked up, and notes it if it may be written. hash
-// is that of the whole key, 0 if nobody needed it.
-func (t *Txn) placeOf(l *layers, slot uint16, hash uint64, sub []byte) btree.Place {
-	if hash == 0 || !t.mayWrite(slot) {
-		return btree.Place{}
+// step is called before each of the writes.
+func (c *commitAhead) step() {
+	if far := c.next + commitLeafAhead; far < len(c.ops) {
+		for c.located <= far {
+			c.locate()
+		}
+		if p := &c.ops[far].place; !p.Beside(&c.ops[far-1].place) && !p.Beside(&c.ops[far-2].place) {
+			p.FetchLeaf()
+		}
 	}
-	at := t.places.of(hash)
-	if !at.Known() {
-		at = l.live.Locate(sub)
-		t.places.note(hash, at)
+	if near := c.next + commitEntryAhead; near < len(c.ops) {
+		c.ops[near].place.Fetch()
 	}
-	return at
+	c.next++
 }
 
-// LocateSub finds the place of a sub-key that is about to be looked up, and perhaps written, in a
-// slot that is locked for writing. A caller that does so for some sub-keys, and then calls
-// FetchSubs, waits for memory twice, and not for each of them.
-func (t *Txn) LocateSub(slot uint16, id uint64, sub []byte) {
-	if t.mayWrite(slot) {
-		t.keyBuf = keys.AppendSub(t.keyBuf[:0], slot, id, sub)
-		t.placeOf(t.layersOf(valueID{slot, id}), slot, hashKey(t.keyBuf), sub)
-	}
-}
-
-// FetchSubs: see LocateSub.
-func (t *Txn) FetchSubs() { t.places.fetch() }
-
-// locateAhead is for how many writes places are found at once.
-const locateAhead = 16
-
-// locate finds the places of the next writes of sub-keys from one on, and returns which write comes
-// behind them. Under the commit mutex.
-func (t *Txn) locate(from int) (to int) {
-	to = min(from+locateAhead, len(t.set.ops))
-	if to-from == 1 {
-		return to
-	}
-	var of valueID
-	var live *btree.Tree
-	for i := from; i < to; i++ {
-		o := &t.set.ops[i]
-		v, ok := o.trees()
-		if !ok || o.superseded || o.place.Known() {
+// locate finds the places that are missing among the next writes of one id.
+func (c *commitAhead) locate() {
+	var missing [btree.MaxLocated]*op
+	var subs [btree.MaxLocated][]byte
+	v, n := c.ops[c.located].trees(), 0
+	for ; c.located < len(c.ops) && n < len(subs); c.located++ {
+		o := c.ops[c.located]
+		if o.place.Known() {
 			continue
 		}
-		if i == from || v != of {
-			of, live = v, nil
-			if x := t.s.records.trees.of(v); x != nil {
-				live = x.live
-			}
+		if o.trees() != v {
+			break
 		}
-		o.place = live.Locate(o.key[v.prefix():])
+		missing[n], subs[n] = o, o.key[v.prefix():]
+		n++
 	}
-	for i := from; i < to; i++ {
-		t.set.ops[i].place.Fetch()
+	if n == 0 {
+		return
 	}
-	return to
+	var found [btree.MaxLocated]btree.Place
+	for i, p := range c.trees.live(v).LocateAll(found[:0], subs[:n]) {
+		missing[i].place = p
+	}
+}
+
+func (c *commitAhead) end() {
+	if clear(c.ops); cap(c.ops) > opsKeep {
+		c.ops = nil
+	}
 }

@@ -57,7 +57,7 @@ func (t *Txn) prefetchTrees(hashes []uint64) {
 }
 
 // PrefetchKeys is the number of waits that overlap well.
-const PrefetchKeys = 16
+const PrefetchKeys = btree.MaxLocated
 
 // PrefetchSub is Prefetch for sub-keys: one that is looked up soon, and one that is later, of which
 // the first step is taken.

@@ -229,10 +229,10 @@ func (s *Store) reclaimID(t *Txn, slot uint16, d deadID) error {
 		t.set.addUnindexed(op{kind: opDeleteRange, slot: slot, key: lower, val: upper})
 	} else {
 		for _, key := range subs {
-			t.write(op{kind: opDelete, slot: slot, key: key})
+			t.write(opDelete, slot, key, nil)
 		}
 	}
-	t.write(op{kind: opDelete, slot: slot, key: keys.AppendGarbage(nil, slot, d.id)})
+	t.write(opDelete, slot, keys.AppendGarbage(nil, slot, d.id), nil)
 	if err := t.Commit(); err != nil {
 		return err
 	}

@@ -40,7 +40,7 @@ func TestReclaimSkipsDamagedRecord(t *testing.T) {
 	bad := key("{s}7")
 	meta := keys.AppendMeta(nil, bad.Slot, 0, bad.Name)
 	inTxn(t, s, bad.Slot, func(tx *Txn) error {
-		tx.write(op{kind: opSet, slot: bad.Slot, meta: true, hash: hashKey(meta), key: meta, val: []byte{9}})
+		tx.write(opSet, bad.Slot, meta, []byte{9}).meta = true
 		return nil
 	})
 	fill(t, s, n) // other slots

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/cairndb/cairn/engine/btree"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -39,7 +40,11 @@ func (t *Txn) GetSub(slot uint16, id uint64, sub []byte) ([]byte, bool, error) {
 	}
 	t.elements = true
 	l := t.layersOf(valueID{slot, id})
-	if v, known := l.get(t.placeOf(l, slot, hash, sub), sub); known {
+	var at btree.Place
+	if t.mayWrite(slot) {
+		at = t.places.find(l.live, sub)
+	}
+	if v, known := l.get(at, sub); known {
 		t.s.reads.spared()
 		if v == nil {
 			return nil, false, nil
@@ -74,16 +79,6 @@ func (t *Txn) GetSub(slot uint16, id uint64, sub []byte) ([]byte, bool, error) {
 
 // PutSub: see GetSub.
 func (t *Txn) PutSub(slot uint16, id uint64, sub, value []byte) error {
-	return t.putSub(slot, id, sub, value, false)
-}
-
-// PutWalked and DeleteWalked are PutSub and DeleteSub for sub-keys that are only walked: the record
-// table keeps none of them, so GetSub must not be asked.
-func (t *Txn) PutWalked(slot uint16, id uint64, sub, value []byte) error {
-	return t.putSub(slot, id, sub, value, true)
-}
-
-func (t *Txn) putSub(slot uint16, id uint64, sub, value []byte, walked bool) error {
 	if err := t.writeError(slot); err != nil {
 		return err
 	}
@@ -94,26 +89,17 @@ func (t *Txn) putSub(slot uint16, id uint64, sub, value []byte, walked bool) err
 		return ErrTooLarge
 	}
 	key := keys.AppendSub(t.arena.alloc(subPrefix + len(sub))[:0], slot, id, sub)
-	t.write(op{kind: opSet, slot: slot, key: key, val: t.arena.copy(value), walked: walked})
+	t.write(opSet, slot, key, t.arena.copy(value)).place = t.places.of(sub)
 	return t.wrote(slot, id, len(key)+len(value))
 }
 
 // DeleteSub: see GetSub.
 func (t *Txn) DeleteSub(slot uint16, id uint64, sub []byte) error {
-	return t.deleteSub(slot, id, sub, false)
-}
-
-// DeleteWalked: see PutWalked.
-func (t *Txn) DeleteWalked(slot uint16, id uint64, sub []byte) error {
-	return t.deleteSub(slot, id, sub, true)
-}
-
-func (t *Txn) deleteSub(slot uint16, id uint64, sub []byte, walked bool) error {
 	if err := t.writeError(slot); err != nil {
 		return err
 	}
 	key := keys.AppendSub(t.arena.alloc(subPrefix + len(sub))[:0], slot, id, sub)
-	t.write(op{kind: opDelete, slot: slot, key: key, walked: walked})
+	t.write(opDelete, slot, key, nil).place = t.places.of(sub)
 	return nil
 }
 
@@ -129,7 +115,7 @@ func (t *Txn) DeleteSubRange(slot uint16, id uint64, r SubRange) error {
 	lower, upper := r.bounds(valueID{slot, id})
 	for _, i := range slices.Clone(t.writesIn(slot, subScope(lower, upper), lower, upper)) {
 		if o := &t.set.ops[i]; o.kind == opSet {
-			t.write(op{kind: opDelete, slot: slot, key: o.key})
+			t.write(opDelete, slot, o.key, nil)
 		}
 	}
 	t.touched.at(slot)

@@ -199,7 +199,7 @@ func (st *subsTest) renew(between func()) {
 	case 1:
 		st.rng.Shuffle(len(subs), func(i, j int) { subs[i], subs[j] = subs[j], subs[i] })
 	}
-	b, err := tx.Bulk(slot, h.ID, func([]byte) bool { return false })
+	b, err := tx.Bulk(slot, h.ID)
 	st.fatal(err)
 	defer b.Close()
 	for _, sub := range subs {

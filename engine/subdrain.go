@@ -49,9 +49,10 @@ func (t *recordTable) takeSubs(sr *slotRecords) {
 	for _, x := range sr.subsTaken {
 		x.mu.Lock()
 		x.taken, x.oldGone, x.gone = x.live, x.gone, nil
+		x.oldDeleted, x.deleted = x.deleted, nil
 		x.takenRound, x.savedUpTo = sr.round, sr.savedUpTo.Load()
 		if full := t.trees.bytes.Load() > t.trees.limit; full && (x.bytes > t.trees.limit/most || !x.used.Load()) {
-			x.whole, x.copied = false, true
+			x.whole, x.oldWhole, x.copied = false, x.whole, true
 		}
 		if !x.whole {
 			x.oldLive, x.live = x.live, nil
@@ -64,7 +65,7 @@ func (t *recordTable) takeSubs(sr *slotRecords) {
 func (t *recordTable) subsSaved(sr *slotRecords) {
 	for _, x := range sr.subsTaken {
 		x.mu.Lock()
-		x.taken, x.oldLive, x.oldGone = nil, nil, nil
+		x.taken, x.oldLive, x.oldGone, x.oldDeleted, x.oldWhole = nil, nil, nil, nil, false
 		t.trees.bytes.Add(x.resize())
 		// Trees that were written to since are listed for the next drain, empty or not.
 		empty := x.live.Len() == 0 && x.gone == nil && t.clean(x)
@@ -82,11 +83,12 @@ func (t *recordTable) subsSaved(sr *slotRecords) {
 
 // subDrain is where the drainer is in the sub-keys of a slot.
 type subDrain struct {
-	all  []*idTrees
-	ids  []*idTrees // of these, those left to be written, the one that it is at first
-	sets bool       // of that one it has written what was deleted, and is at what lives
-	from []byte     // where it goes on in either; nil at the beginning
-	key  []byte
+	all   []*idTrees
+	ids   []*idTrees // of these, those left to be written, the one that it is at first
+	chunk int        // of that one's list of deletions, the next to be written
+	sets  bool       // it has written all that was deleted there, and is at what lives
+	from  []byte     // where it goes on in either; nil at the beginning
+	key   []byte
 }
 
 // begin is for a slot whose unsaved sub-keys were taken.
@@ -95,7 +97,7 @@ func (d *subDrain) begin(taken []*idTrees) {
 	d.all = append(d.all[:0], taken...)
 	d.ids = d.all
 	slices.SortFunc(d.ids, func(a, b *idTrees) int { return cmp.Compare(a.id, b.id) })
-	d.sets, d.from = false, nil
+	d.chunk, d.sets, d.from = 0, false, nil
 }
 
 // encode writes sub-keys into the batch until it has limit bytes, and reports whether that was all.
@@ -111,7 +113,7 @@ func (d *subDrain) encode(b *pebble.Batch, limit int) (done bool, err error) {
 		case more:
 			continue
 		case d.sets:
-			d.ids = d.ids[1:]
+			d.ids, d.chunk = d.ids[1:], 0
 		}
 		d.sets, d.from = !d.sets, nil
 	}
@@ -129,11 +131,20 @@ func (d *subDrain) encodeSome(b *pebble.Batch, x *idTrees) (more bool, err error
 	if x.void {
 		return false, nil
 	}
+	d.key = x.appendKey(d.key[:0], nil)
+	if d.chunk < x.oldDeleted.parts() {
+		for sub := range x.oldDeleted.between(d.chunk, d.chunk+1) {
+			if err := d.write(b, sub, nil); err != nil {
+				return false, err
+			}
+		}
+		d.chunk++
+		return true, nil
+	}
 	tree := x.oldGone
 	if d.sets {
 		tree = x.taken
 	}
-	d.key = x.appendKey(d.key[:0], nil)
 	c, least := tree.Cursor(), mark(x.savedUpTo+1, false)
 	ok := c.SeekGE(d.from) && c.NextMarked(least)
 	for n := 0; ok; ok = c.Next() && c.NextMarked(least) {
@@ -144,25 +155,25 @@ func (d *subDrain) encodeSome(b *pebble.Batch, x *idTrees) (more bool, err error
 		if c.Mark()>>1 > x.takenRound {
 			continue
 		}
-		if err := d.write(b, &c); err != nil {
+		if err := d.write(b, c.Key(), c.Value()); err != nil {
 			return false, err
 		}
 	}
 	return false, nil
 }
 
-// write writes the sub-key at which the cursor stands, or its deletion.
-func (d *subDrain) write(b *pebble.Batch, c *btree.Cursor) error {
-	size := len(d.key) + len(c.Key())
+// write writes a sub-key, or its deletion.
+func (d *subDrain) write(b *pebble.Batch, sub, value []byte) error {
+	size := len(d.key) + len(sub)
 	o := (*pebble.DeferredBatchOp)(nil)
 	if d.sets {
-		o = b.SetDeferred(size, len(c.Value()))
-		copy(o.Value, c.Value())
+		o = b.SetDeferred(size, len(value))
+		copy(o.Value, value)
 	} else {
 		o = b.DeleteDeferred(size)
 	}
 	copy(o.Key, d.key)
-	copy(o.Key[len(d.key):], c.Key())
+	copy(o.Key[len(d.key):], sub)
 	return o.Finish()
 }
 
@@ -195,10 +206,14 @@ func (s *Store) unsavedSubs(dst []op, a *arena, slot uint16) []op {
 		x.mu.Lock()
 		from := len(dst)
 		for _, l := range [...]struct {
-			tree *btree.Tree
-			kind opKind
-		}{{x.oldGone, opDelete}, {x.oldLive, opSet}, {x.gone, opDelete}, {x.live, opSet}} {
-			dst = appendMarked(dst, a, x.valueID, l.tree, l.kind, savedUpTo)
+			deleted    *subList
+			gone, live *btree.Tree
+		}{{x.oldDeleted, x.oldGone, x.oldLive}, {x.deleted, x.gone, x.live}} {
+			for sub := range l.deleted.all() {
+				dst = append(dst, op{kind: opDelete, slot: slot, key: x.keyIn(a, sub)})
+			}
+			dst = appendMarked(dst, a, x.valueID, l.gone, opDelete, savedUpTo)
+			dst = appendMarked(dst, a, x.valueID, l.live, opSet, savedUpTo)
 		}
 		x.mu.Unlock()
 		writes := dst[from:]
@@ -218,7 +233,7 @@ func (s *Store) unsavedSubs(dst []op, a *arena, slot uint16) []op {
 func appendMarked(dst []op, a *arena, v valueID, tree *btree.Tree, kind opKind, savedUpTo uint32) []op {
 	c, least := tree.Cursor(), mark(savedUpTo+1, false)
 	for ok := c.First() && c.NextMarked(least); ok; ok = c.Next() && c.NextMarked(least) {
-		o := op{kind: kind, slot: v.slot, key: v.appendKey(a.alloc(v.prefix() + len(c.Key()))[:0], c.Key())}
+		o := op{kind: kind, slot: v.slot, key: v.keyIn(a, c.Key())}
 		if kind == opSet {
 			o.val = a.copy(c.Value())
 		}

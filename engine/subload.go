@@ -62,8 +62,8 @@ func (s *Store) notePassed(t *Txn, v valueID, passed int) {
 func (s *Store) load(t *Txn, v valueID, most int) {
 	tree := &btree.Tree{}
 	w := &subWalk{valueID: v, busy: true}
-	w.addLayers(t.layersOf(v))
-	if w.addStore(t, SubRange{}) != nil {
+	l := t.layersOf(v)
+	if w.addLayers(l); l.complete() || w.addStore(t, SubRange{}) != nil {
 		return
 	}
 	limit, n := s.records.trees.limit/loadShare, 0

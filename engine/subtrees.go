@@ -22,7 +22,8 @@ import (
 // Most collections are small enough to be in memory as a whole: then live has all sub-keys, read
 // or not, and nobody asks Pebble, however many tombstones are there. A collection is whole from its
 // first sub-key on, or when walks over it in Pebble have cost as much as reading all of it does.
-// It is so until room is needed for others.
+// It is so until room is needed for others. No reader needs to know what was deleted from a whole
+// collection, so that is only listed for the drainer, which costs a deletion no second search.
 //
 // Each entry of a live tree is marked with the drainer's round in which it was written, and with
 // whether that made it: what was made in the open round and is deleted again leaves nothing behind.
@@ -33,9 +34,13 @@ import (
 // layers are the sub-keys of an id that memory has. A tree may be nil.
 type layers struct {
 	whole            bool // live has all there are
+	oldWhole         bool // oldLive has all there were: oldGone and Pebble add nothing
 	live, gone       *btree.Tree
 	oldLive, oldGone *btree.Tree
 }
+
+// complete reports whether Pebble is not to be asked.
+func (l *layers) complete() bool { return l.whole || l.oldWhole }
 
 // idTrees are the trees of an id. What a look-up needs comes first, in two lines of memory.
 type idTrees struct {
@@ -48,10 +53,12 @@ type idTrees struct {
 	taken *btree.Tree // what the drainer is at: it writes what is marked with these rounds
 	// savedUpTo (exclusive) to takenRound.
 	savedUpTo, takenRound uint32
-	bytes                 int64    // under the commit mutex
-	copied                bool     // the record table may have copies of sub-keys
-	void                  bool     // the slot was dropped; under the commit mutex
-	before, behind        *idTrees // in treeOrder
+	// deleted and oldDeleted stand beside gone and oldGone, for what was deleted while whole.
+	deleted, oldDeleted *subList
+	bytes               int64    // under the commit mutex
+	copied              bool     // the record table may have copies of sub-keys
+	void                bool     // the slot was dropped; under the commit mutex
+	before, behind      *idTrees // in treeOrder
 }
 
 // subTrees are the trees of all ids.
@@ -81,7 +88,7 @@ const (
 	// none of them has to wait for the drainer.
 	treeShare = 2
 	// idTreesBytes is about what trees take that are empty.
-	idTreesBytes = 280
+	idTreesBytes = 296
 )
 
 func (t *subTrees) shard(slot uint16) *treeShard { return &t.shards[slot%treeShards] }
@@ -95,6 +102,14 @@ func (t *subTrees) of(v valueID) *idTrees {
 	sh.mu.RLock()
 	defer sh.mu.RUnlock()
 	return sh.ids[v]
+}
+
+// live returns the tree that an id's writes go to, nil if there is none yet. Under the commit mutex.
+func (t *subTrees) live(v valueID) *btree.Tree {
+	if x := t.of(v); x != nil {
+		return x.live
+	}
+	return nil
 }
 
 // layers returns what memory has of an id's sub-keys. Under the slot's lock.
@@ -280,6 +295,13 @@ func (x *idTrees) remove(at btree.Place, sub []byte, round uint32) int64 {
 
 // hide notes that Pebble may have, or be given, what was deleted.
 func (x *idTrees) hide(sub []byte, round uint32) int64 {
+	if x.whole {
+		if x.deleted == nil {
+			x.deleted = &subList{}
+		}
+		x.deleted.add(sub)
+		return unsavedSub(sub, nil)
+	}
 	if x.gone == nil {
 		x.gone = &btree.Tree{}
 	}
@@ -312,7 +334,7 @@ func (x *idTrees) removeRange(from, to []byte, round, savedUpTo uint32) (size in
 
 // resize returns by how much the trees have grown since it was called last.
 func (x *idTrees) resize() (grown int64) {
-	size := int64(idTreesBytes)
+	size := idTreesBytes + x.deleted.size() + x.oldDeleted.size()
 	for _, tree := range [...]*btree.Tree{x.live, x.gone, x.oldLive, x.oldGone} {
 		size += tree.Bytes()
 	}
@@ -333,7 +355,7 @@ func (l *layers) get(at btree.Place, sub []byte) (value []byte, known bool) {
 	if _, _, found := l.gone.Get(sub); found {
 		return nil, true
 	}
-	if value, _, found := l.oldLive.Get(sub); found {
+	if value, _, found := l.oldLive.Get(sub); found || l.oldWhole {
 		return value, true
 	}
 	_, _, found := l.oldGone.Get(sub)

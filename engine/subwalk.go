@@ -54,7 +54,7 @@ func (t *Txn) openWalk(v valueID, r SubRange, reverse bool) (w *subWalk, err err
 	}
 	l := t.layersOf(v)
 	w.addLayers(l)
-	if l.whole {
+	if l.complete() {
 		return w, nil
 	}
 	return w, w.addStore(t, r)
@@ -65,6 +65,8 @@ func (w *subWalk) addLayers(l *layers) {
 	if !l.whole {
 		w.addTree(l.gone, true)
 		w.addTree(l.oldLive, false)
+	}
+	if !l.complete() {
 		w.addTree(l.oldGone, true)
 	}
 }

@@ -54,22 +54,14 @@ type Txn struct {
 	bulkBuf   []byte    // what a Bulk has left for the next one
 
 	keyBuf []byte
-	// memo is the last meta record that was looked up, so that a command that reads
-	// and then writes a key looks it up once.
-	memoKey  []byte
-	memoRec  []byte
-	memoHash uint64
-	memoOK   bool
-	// What memoRec says, if it has been decoded.
-	memoHeader  keys.Header
-	memoValue   []byte
-	memoDecoded bool
+	memo   memo
 
 	// These are for Commit.
 	payload []byte        // the record: operations as in a Pebble batch
 	count   uint64        // of them
 	direct  *pebble.Batch // those that go to Pebble at once, nil for none
 	grown   grown         // what a Bulk hands over, if its id is not 0
+	ahead   commitAhead
 	slotBuf []uint16
 	dbBuf   []keys.DBCounters
 	valBuf  []byte
@@ -100,7 +92,7 @@ func (t *Txn) Rollback(mark int) {
 	if recount {
 		t.recount()
 	}
-	t.memoOK = false
+	t.memo.ok = false
 	t.derived = derivedValue{}
 	t.own.reset()
 	t.forgetEvents(mark)
@@ -166,86 +158,6 @@ func (t *Txn) second() uint32 {
 // SetNow overrides the clock until EndCommand-or-release (EXEC: one clock for all its commands).
 func (t *Txn) SetNow(ms int64) { t.now = ms }
 
-// seekMeta looks up the stored meta record of k, expired or not; nil if there is none. The key is
-// in t.memoKey afterwards.
-func (t *Txn) seekMeta(k Key) ([]byte, error) {
-	t.keyBuf = keys.AppendMeta(t.keyBuf[:0], k.Slot, k.DB, k.Name)
-	if t.memoOK && bytes.Equal(t.keyBuf, t.memoKey) {
-		return t.memoRec, nil
-	}
-	hash := hashKey(t.keyBuf)
-	rec, err := t.lookup(k.Slot, hash, t.keyBuf)
-	if err != nil {
-		return nil, err
-	}
-	t.remember(hash, rec)
-	return rec, nil
-}
-
-// remember makes rec the memo of the key in keyBuf.
-func (t *Txn) remember(hash uint64, rec []byte) {
-	t.keyBuf, t.memoKey = t.memoKey, t.keyBuf
-	t.memoHash, t.memoOK = hash, true
-	t.setMemo(rec)
-}
-
-func (t *Txn) setMemo(rec []byte) { t.memoRec, t.memoDecoded = rec, false }
-
-// decodeMemo decodes the record that was looked up last, once for all callers.
-func (t *Txn) decodeMemo(h *keys.Header) (value []byte, err error) {
-	if !t.memoDecoded {
-		if t.memoValue, err = t.memoHeader.Decode(t.memoRec); err != nil {
-			return nil, err
-		}
-		t.memoDecoded = true
-	}
-	*h = t.memoHeader
-	return t.memoValue, nil
-}
-
-// lookup returns the stored record of a meta key, nil if it is absent.
-func (t *Txn) lookup(slot uint16, hash uint64, key []byte) ([]byte, error) {
-	if t.detached {
-		return nil, errDetached
-	}
-	if i := t.set.find(hash, key); i >= 0 {
-		if o := &t.set.ops[i]; o.kind == opSet && i >= t.set.flush {
-			return o.val, nil
-		}
-		return nil, nil
-	}
-	if t.set.flush > 0 {
-		return nil, nil
-	}
-	if rec, ok := t.s.records.get(&t.arena, hash, key); ok {
-		return rec, nil
-	}
-	if t.s.slots[slot].arrival != nil || t.s.absent(slot, hash, key) {
-		return nil, nil
-	}
-	v, found, err := t.read(slot, key)
-	if err != nil {
-		return nil, err
-	}
-	if !found {
-		// Whoever may write is about to: the table would be told twice.
-		if !t.mayWrite(slot) {
-			t.s.records.fill(hash, key, nil)
-		}
-		return nil, nil
-	}
-	v = t.arena.copy(v)
-	t.s.records.fill(hash, key, v)
-	return v, nil
-}
-
-// absent reports, without asking Pebble, whether there is surely no such record: the table has all
-// records of the slot, but not this one. False means nothing. Under the slot's lock.
-func (s *Store) absent(slot uint16, hash uint64, key []byte) bool {
-	population, whole := s.records.wholeSlot(slot, s.counters.keys(slot))
-	return whole && !s.records.has(hash, key) && s.records.slots[slot].population.Load() == population
-}
-
 // Ready reports whether Get(k), and a look-up or two in its sub-keys, can be answered without
 // waiting for the disk (written by this transaction, in the record table, or the store answers from
 // memory of late).
@@ -253,8 +165,11 @@ func (t *Txn) Ready(k Key) bool {
 	if !t.s.reads.slow() || t.set.flush > 0 {
 		return true
 	}
-	r, known := t.peek(k)
-	return known && r.ID == 0
+	if !t.peek(k) {
+		return false
+	}
+	r, _ := t.memo.record() // its readers get the error
+	return r == nil || r.ID == 0
 }
 
 // largeValue is how many bytes a value may have whose commands need no worker.
@@ -263,59 +178,24 @@ const largeValue = 1 << 20
 // Large returns the record of k if it has a large value, which may take long to read. It may read
 // from the store: see Ready.
 func (t *Txn) Large(k Key) (r Record, large bool) {
-	rec, err := t.seekMeta(k)
-	if rec == nil || err != nil {
-		return r, false // its readers get the error
+	if rec, _ := t.seek(k); rec != nil { // its readers get the error
+		return *rec, rec.Spread() > largeValue
 	}
-	if r.Value, err = t.decodeMemo(&r.Header); err != nil {
-		return Record{}, false
-	}
-	return r, r.Spread() > largeValue
-}
-
-// peek returns k's record, expired or not, none if it has none, if that is known without asking the
-// store.
-func (t *Txn) peek(k Key) (r Record, known bool) {
-	t.keyBuf = keys.AppendMeta(t.keyBuf[:0], k.Slot, k.DB, k.Name)
-	rec := t.memoRec
-	if !t.memoOK || !bytes.Equal(t.keyBuf, t.memoKey) {
-		hash := hashKey(t.keyBuf)
-		if i := t.set.find(hash, t.keyBuf); i >= 0 {
-			rec = t.set.ops[i].val
-		} else if rec, known = t.s.records.get(&t.arena, hash, t.keyBuf); !known {
-			return r, false
-		}
-		t.remember(hash, rec)
-	}
-	if rec != nil {
-		var err error
-		if r.Value, err = t.decodeMemo(&r.Header); err != nil {
-			return Record{}, true // its readers get the error
-		}
-	}
-	return r, true
+	return r, false
 }
 
 // Get returns the live record of k: an expired one is reported as absent.
 func (t *Txn) Get(k Key) (Record, bool, error) {
-	rec, err := t.seekMeta(k)
-	if rec == nil || err != nil {
+	r, err := t.seek(k)
+	if r == nil || expired(&r.Header, t) {
 		t.missed(k)
 		return Record{}, false, err
-	}
-	var r Record
-	if r.Value, err = t.decodeMemo(&r.Header); err != nil {
-		return Record{}, false, corruptRecord(k.Slot, err)
-	}
-	if expired(&r.Header, t) {
-		t.missed(k)
-		return Record{}, false, nil
 	}
 	t.hits++
 	if r.ID != 0 {
 		t.meet(valueID{k.Slot, r.ID})
 	}
-	return r, true, nil
+	return *r, true, nil
 }
 
 // Lookups returns how many keys Get has found and how many it has not, in the transaction's whole
@@ -343,79 +223,90 @@ func (t *Txn) Put(k Key, h keys.Header, value []byte) error {
 	if t.arena.used+len(value) > MaxTxnBytes {
 		return ErrTooLarge
 	}
-	oldHeader, d, had, err := t.retire(k, h.ID)
-	if err != nil {
+	var old retired
+	if err := t.retire(k, h.ID, &old); err != nil {
 		return err
 	}
 	h.Modified = t.second()
 	rec := h.Append(t.arena.alloc(h.Len() + len(value))[:0])
 	rec = append(rec, value...)
+	d := &old.delta
 	d.keys++
-	d.bytes += recordBytes(t.memoKey, rec, &h)
+	d.bytes += recordBytes(t.memo.key, rec, &h)
 	if h.ExpireAt != 0 {
 		d.expires++
 	}
-	t.write(op{kind: opSet, slot: k.Slot, meta: true, hash: t.memoHash, key: t.arena.copy(t.memoKey), val: rec, delta: d})
-	t.moveExpiries(k, &oldHeader, &h)
+	t.writeMeta(opSet, k.Slot, rec, d)
+	t.memo.wrote(&h, len(value))
+	if old.expireAt != h.ExpireAt || old.fieldExpireAt != h.FieldExpireAt {
+		t.moveExpiries(k, &old, &h)
+	}
 	t.refer(k.Slot, h.ID)
-	t.setMemo(rec)
 	t.s.modified(k.DB, k.Name)
 	if t.Hears(EventNew | EventExpired | EventChanged) {
-		t.tellPut(k, had, &oldHeader)
+		t.tellPut(k, &old)
 	}
 	return nil
 }
 
 // tellPut tells what a Put has found in the place of k.
-func (t *Txn) tellPut(k Key, had bool, old *keys.Header) {
+func (t *Txn) tellPut(k Key, old *retired) {
 	t.changed(k)
-	over := had && expired(old, t)
-	if over {
+	if old.expired {
 		t.TellOf(EventExpired, "expired", k)
 	}
-	if over || !had {
+	if old.expired || !old.found {
 		t.TellOf(EventNew, "new", k)
 	}
 }
 
-// retire takes the old record of k, if there is one, out of the counters by the delta that it
-// returns, and registers its id if it is not newID. The key is in t.memoKey afterwards.
-func (t *Txn) retire(k Key, newID uint64) (h keys.Header, d delta, found bool, err error) {
-	d.db = k.DB
-	old, err := t.seekMeta(k)
-	if err != nil {
-		h, err = t.retireUnread(k, &d, err)
-		return h, d, err == nil, err
+// retired is what a write needs of the record that it replaces.
+type retired struct {
+	delta                   delta // takes the record out of the counters
+	expireAt, fieldExpireAt int64
+	found, expired          bool
+}
+
+// retire finds the old record of k, if there is one, and registers its id if that is not newID. k
+// is the memo's key afterwards.
+func (t *Txn) retire(k Key, newID uint64, old *retired) error {
+	old.delta.db = k.DB
+	if err := t.seekStored(k); err != nil {
+		return t.retireUnread(k, old, err)
 	}
-	if old == nil {
-		return h, d, false, nil
+	r, err := t.memo.record()
+	if r == nil {
+		return err
 	}
-	if _, err := t.decodeMemo(&h); err != nil {
-		return h, d, false, corruptRecord(k.Slot, err)
-	}
-	if expired(&h, t) {
+	t.note(old, &r.Header, recordBytes(t.memo.key, t.memo.stored, &r.Header))
+	if old.expired {
 		t.s.expired.Add(1)
 	}
-	d.keys--
-	d.bytes -= recordBytes(t.memoKey, old, &h)
-	if h.ExpireAt != 0 {
-		d.expires--
-	}
-	if h.ID != 0 && h.ID != newID {
-		count := h.Count
-		if h.Type == keys.TypeString {
+	if r.ID != 0 && r.ID != newID {
+		count := r.Count
+		if r.Type == keys.TypeString {
 			count = 0 // it counts bytes
 		}
-		key := keys.AppendGarbage(t.arena.alloc(16)[:0], k.Slot, h.ID)
-		t.write(op{kind: opSet, slot: k.Slot, key: key, val: binary.AppendUvarint(t.arena.alloc(binary.MaxVarintLen64)[:0], count)})
+		key := keys.AppendGarbage(t.arena.alloc(16)[:0], k.Slot, r.ID)
+		t.write(opSet, k.Slot, key, binary.AppendUvarint(t.arena.alloc(binary.MaxVarintLen64)[:0], count))
 	}
-	return h, d, true, nil
+	return nil
+}
+
+// note describes an old record that adds so many bytes to its slot.
+func (t *Txn) note(old *retired, h *keys.Header, bytes int64) {
+	old.found, old.expired = true, expired(h, t)
+	old.expireAt, old.fieldExpireAt = h.ExpireAt, h.FieldExpireAt
+	old.delta.keys, old.delta.bytes = -1, -bytes
+	if h.ExpireAt != 0 {
+		old.delta.expires = -1
+	}
 }
 
 // moveExpiries makes the expiry index say of k what its new header does.
-func (t *Txn) moveExpiries(k Key, from, to *keys.Header) {
-	t.moveExpiry(k, keys.ExpireKey, from.ExpireAt, to.ExpireAt)
-	t.moveExpiry(k, keys.ExpireField, from.FieldExpireAt, to.FieldExpireAt)
+func (t *Txn) moveExpiries(k Key, from *retired, to *keys.Header) {
+	t.moveExpiry(k, keys.ExpireKey, from.expireAt, to.ExpireAt)
+	t.moveExpiry(k, keys.ExpireField, from.fieldExpireAt, to.FieldExpireAt)
 }
 
 func (t *Txn) moveExpiry(k Key, kind keys.ExpiryKind, from, to int64) {
@@ -426,22 +317,32 @@ func (t *Txn) moveExpiry(k Key, kind keys.ExpiryKind, from, to int64) {
 		return keys.AppendExpiry(t.arena.alloc(16 + len(k.Name))[:0], k.Slot, at, kind, k.DB, k.Name)
 	}
 	if from != 0 {
-		t.write(op{kind: opDelete, slot: k.Slot, key: entry(from)})
+		t.write(opDelete, k.Slot, entry(from), nil)
 	}
 	if to != 0 {
-		t.write(op{kind: opSet, slot: k.Slot, key: entry(to)})
+		t.write(opSet, k.Slot, entry(to), nil)
 		t.touched.at(k.Slot).expireAt(to)
 	}
 }
 
-// write adds an op to the write set and its delta to the slot.
-func (t *Txn) write(o op) {
-	if !o.meta {
-		o.hash = hashKey(o.key)
-		o.place = t.places.of(o.hash)
+// write adds an op for anything but a meta record to the write set.
+func (t *Txn) write(kind opKind, slot uint16, key, val []byte) *op {
+	t.touched.at(slot)
+	o := t.set.add(kind, slot, hashKey(key), key, val)
+	_, o.inTrees = treesOf(key)
+	return o
+}
+
+// writeMeta adds an op for the memo's key to the write set, and its delta to the slot.
+func (t *Txn) writeMeta(kind opKind, slot uint16, rec []byte, d *delta) {
+	m := &t.memo
+	if m.written == nil {
+		m.written = t.arena.copy(m.key)
 	}
-	t.set.add(o)
-	t.touched.add(o.slot, o.delta, 1)
+	o := t.set.add(kind, slot, m.hash, m.written, rec)
+	o.meta, o.delta = true, *d
+	t.touched.add(slot, *d, 1)
+	m.stored, m.decoded = rec, false
 }
 
 // Delete removes k and reports whether a live record was there. Sub-keys are reclaimed later.
@@ -471,15 +372,14 @@ func (t *Txn) remove(k Key, keepID uint64) (bool, error) {
 	if err := t.writeError(k.Slot); err != nil {
 		return false, err
 	}
-	h, d, found, err := t.retire(k, keepID)
-	if !found || err != nil {
+	var old retired
+	if err := t.retire(k, keepID, &old); !old.found || err != nil {
 		return false, err
 	}
-	t.write(op{kind: opDelete, slot: k.Slot, meta: true, hash: t.memoHash, key: t.arena.copy(t.memoKey), delta: d})
-	t.moveExpiries(k, &h, &keys.Header{})
-	t.setMemo(nil)
+	t.writeMeta(opDelete, k.Slot, nil, &old.delta)
+	t.moveExpiries(k, &old, &keys.Header{})
 	t.changed(k)
-	if !expired(&h, t) {
+	if !old.expired {
 		t.s.modified(k.DB, k.Name)
 		return true, nil
 	}

@@ -12,31 +12,28 @@ import (
 // expiry index stay exact: its key and length are in a table, and its expiry is in the index. It
 // names no id: records that do are shorter than what is separated.
 
-// retireUnread takes the old record of k, which could not be read for cause, out of the counters,
-// and returns what is known of its header. The error is the cause if that is not enough.
-func (t *Txn) retireUnread(k Key, d *delta, cause error) (h keys.Header, err error) {
+// retireUnread is retire for a record that could not be read for cause. The error is the cause if
+// what is known of the record is not enough.
+func (t *Txn) retireUnread(k Key, old *retired, cause error) error {
 	if !errors.Is(cause, ErrCorrupt) {
-		return h, cause
+		return cause
 	}
 	key := keys.AppendMeta(nil, k.Slot, k.DB, k.Name)
 	size, err := t.s.storedLen(key)
 	if err != nil || size <= keys.MaxHeaderLen {
-		return h, cause
+		return cause
 	}
+	var h keys.Header
 	if err = t.findExpiries(k, &h); err != nil {
-		return h, cause
+		return cause
 	}
 	if t.s.troubles.due("unreadable", time.Now()) {
 		t.s.o.Logger.Warn("store: unreadable records are replaced, deleted or expire", "slot", k.Slot, "err", cause)
 	}
-	d.keys--
-	d.bytes -= int64(len(key) + size)
-	if h.ExpireAt != 0 {
-		d.expires--
-	}
+	t.note(old, &h, int64(len(key)+size))
 	t.keyBuf = append(t.keyBuf[:0], key...)
 	t.remember(hashKey(key), nil)
-	return h, nil
+	return nil
 }
 
 // storedLen returns the length of the value of a stored key without reading it, 0 if there is none.

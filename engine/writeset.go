@@ -78,19 +78,17 @@ type op struct {
 	slot       uint16
 	kind       opKind
 	superseded bool
-	meta       bool
-	walked     bool // see PutWalked
+	meta       bool // it goes to the record table
+	inTrees    bool // it goes to trees: see treesOf
 }
 
 // of reports whether the op writes or deletes one key of a kind.
 func (o *op) of(k keys.Kind) bool { return o.kind <= opDelete && len(o.key) > 2 && o.key[2] == byte(k) }
 
-// trees is treesOf the op's key, if it writes or deletes one.
-func (o *op) trees() (v valueID, ok bool) {
-	if o.kind > opDelete {
-		return v, false
-	}
-	return treesOf(o.key)
+// trees returns whose trees an op goes to that is inTrees.
+func (o *op) trees() valueID {
+	v, _ := treesOf(o.key)
+	return v
 }
 
 // delta is what an op changes in the counters of its slot and database.
@@ -108,7 +106,7 @@ func (d *delta) add(o delta) {
 
 // writeSet is the ordered list of a transaction's writes, with an index by key.
 type writeSet struct {
-	ops []op
+	ops []op // zero behind its length
 	// table maps keys to 1 + the index of their last op, by open addressing; 0 is free, -1 was
 	// rolled back.
 	table  []int32
@@ -151,24 +149,34 @@ func (w *writeSet) probe(hash uint64, key []byte) (pos, index int) {
 	}
 }
 
-// add appends an op that replaces an earlier one of its key.
-func (w *writeSet) add(o op) {
+// add appends an op that replaces an earlier one of its key. The caller fills in the rest.
+func (w *writeSet) add(kind opKind, slot uint16, hash uint64, key, val []byte) *op {
 	if 2*(w.used+1) > len(w.table) {
 		w.grow(1)
 	}
-	pos, prev := w.probe(o.hash, o.key)
-	o.prev = int32(prev)
+	pos, prev := w.probe(hash, key)
 	if prev >= 0 {
 		w.ops[prev].superseded = true
 	} else {
 		w.used++
 	}
-	if len(w.ops) == cap(w.ops) {
+	n := len(w.ops)
+	if n == cap(w.ops) {
 		// append alone would copy long lists four times as often.
-		w.ops = slices.Grow(w.ops, max(len(w.ops), 16))
+		w.ops = slices.Grow(w.ops, max(n, 16))
 	}
-	w.ops = append(w.ops, o)
-	w.table[pos] = int32(len(w.ops))
+	w.ops = w.ops[:n+1]
+	w.table[pos] = int32(n + 1)
+	o := &w.ops[n]
+	o.kind, o.slot, o.hash, o.key, o.val, o.prev = kind, slot, hash, key, val, int32(prev)
+	return o
+}
+
+// addCopy is add for an op that was taken out of a write set.
+func (w *writeSet) addCopy(from *op) {
+	o := w.add(from.kind, from.slot, from.hash, from.key, from.val)
+	o.delta, o.undo, o.place = from.delta, from.undo, from.place
+	o.meta, o.inTrees = from.meta, from.inTrees
 }
 
 // addUnindexed appends an op that has no single key.

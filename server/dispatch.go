@@ -17,7 +17,7 @@ import (
 // authenticated, allowed in MULTI, routed, paused, queued; then locks its slots, routes again under
 // the locks, and runs it.
 func (x *executor) dispatch(c *conn, args [][]byte) verdict {
-	cmd, container := command.Lookup(args)
+	cmd, container := x.recent.Lookup(args)
 	if cmd == nil {
 		return x.unknown(c, args, container)
 	}
@@ -253,7 +253,7 @@ func (x *executor) underLocks(c *conn, cmd *command.Command, args [][]byte, n *n
 	x.writes = n.write
 	var took time.Duration
 	if p == nil {
-		took = x.call(c, cmd, args, x.txn)
+		took = x.callWith(c, cmd, args, x.txn, n.keys, nil)
 	} else if took, v = x.callInPieces(p, cmd, args); v != proceed {
 		return v
 	}
@@ -318,11 +318,9 @@ func (n *need) request(k *keyAt) (*command.Command, [][]byte) {
 }
 
 // need collects the keys and slots of a request.
-func (x *executor) need(c *conn, cmd *command.Command, args [][]byte) need {
-	n := need{
-		cmd: cmd, args: args, keys: x.keys[:0], slots: x.slots[:0],
-		write: cmd.Writes(x.node), world: cmd.Flags&command.World != 0, adds: cmd.Adds(), flags: cmd.Flags,
-	}
+func (x *executor) need(c *conn, cmd *command.Command, args [][]byte) (n need) {
+	n.cmd, n.args, n.keys, n.slots = cmd, args, x.keys[:0], x.slots[:0]
+	n.write, n.world, n.adds, n.flags = cmd.Writes(x.node), cmd.Flags&command.World != 0, cmd.Adds(), cmd.Flags
 	x.addKeys(&n, c.DB, cmd, args)
 	return n
 }

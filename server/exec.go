@@ -65,6 +65,7 @@ type executor struct {
 	blocking bool
 	pool     *workers // that it belongs to, or nil
 
+	recent  command.Recent
 	ctx     command.Ctx
 	reaches func(*command.Command, [][]byte) (string, bool) // reach
 	// writes: the present request holds its locks for writing.
@@ -73,7 +74,7 @@ type executor struct {
 	// load is what the commands of the present script weigh, see command.MaxWeight.
 	load   int
 	room   command.Room // see command.Ctx
-	ahead  [][]byte     // scratch of lookAhead
+	ahead  resp.Glance  // scratch of lookAhead
 	keysAt []int        // of need
 	keys   []keyAt
 	slots  []uint16
@@ -199,17 +200,30 @@ func (x *executor) run(c *conn) verdict {
 // lookAhead lets what the next requests of a pipeline look up be fetched from memory at once.
 func (x *executor) lookAhead(c *conn) {
 	x.now = 0
-	if x.ahead = c.reader.Ahead(x.ahead[:0], engine.PrefetchKeys); len(x.ahead) < 2 {
+	g := &x.ahead
+	if c.reader.Ahead(g, engine.PrefetchKeys); len(g.Keys) < 2 {
 		return
 	}
-	db := x.store.DB(c.DB)
-	x.txn.Prefetch(db, x.ahead)
-	if name := x.ahead[0]; bytes.Equal(name, x.ahead[1]) {
-		if in, ok := types.LookAhead(x.txn, engine.Key{Slot: keys.Slot(name), DB: db, Name: name}); ok {
-			x.ahead = c.reader.AheadOf(x.ahead[:0], name, engine.PrefetchKeys, in.Last)
-			in.Locate(x.ahead)
+	db, name := x.store.DB(c.DB), g.Keys[0]
+	x.txn.Prefetch(db, g.Keys)
+	if !bytes.Equal(name, g.Keys[1]) {
+		return
+	}
+	in, ok := types.LookAhead(x.txn, engine.Key{Slot: keys.Slot(name), DB: db, Name: name})
+	if !ok {
+		return
+	}
+	named := g.Firsts
+	if in.Last {
+		named = g.Lasts
+	}
+	elements := named[:0]
+	for i, e := range named {
+		if e != nil && bytes.Equal(g.Keys[i], name) {
+			elements = append(elements, e)
 		}
 	}
+	in.Locate(elements)
 }
 
 // large reports whether the group should be settled before it grows further.
@@ -269,12 +283,18 @@ func (x *executor) guarded(c *conn, args [][]byte) (v verdict) {
 
 // call runs the handler under the locks that the transaction holds, and returns how long it took.
 func (x *executor) call(c *conn, cmd *command.Command, args [][]byte, txn *engine.Txn) (took time.Duration) {
-	return x.callWith(c, cmd, args, txn, nil)
+	return x.callWith(c, cmd, args, txn, nil, nil)
 }
 
-// callWith is call for a reply that may be sent in pieces.
-func (x *executor) callWith(c *conn, cmd *command.Command, args [][]byte, txn *engine.Txn, inPieces func()) (took time.Duration) {
-	x.ctx = command.Ctx{Session: &c.Session, Node: x.node, Cmd: cmd, Args: args, Txn: txn, Room: &x.room, Pieces: inPieces, Reach: x.reaches, Brief: x.brief, Clock: x.now}
+// callWith is call for a request whose keys are known, or whose reply may be sent in pieces.
+func (x *executor) callWith(c *conn, cmd *command.Command, args [][]byte, txn *engine.Txn, named []keyAt, inPieces func()) (took time.Duration) {
+	ctx := &x.ctx
+	*ctx = command.Ctx{} // a literal with the fields would be built beside it and copied
+	ctx.Session, ctx.Node, ctx.Cmd, ctx.Args, ctx.Txn = &c.Session, x.node, cmd, args, txn
+	ctx.Room, ctx.Pieces, ctx.Reach, ctx.Brief, ctx.Clock = &x.room, inPieces, x.reaches, x.brief, x.now
+	if len(named) > 0 {
+		ctx.Routed, ctx.Slot = named[0].name, named[0].slot
+	}
 	x.load, x.now = 0, 0
 	took = x.ctx.Call()
 	if !x.blocking {

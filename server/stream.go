@@ -68,7 +68,7 @@ func (x *executor) takesPieces(c *conn, n *need) (*pieces, verdict) {
 // callInPieces is call for such a reply, with ended if the connection has to end.
 func (x *executor) callInPieces(p *pieces, cmd *command.Command, args [][]byte) (took time.Duration, v verdict) {
 	defer p.end()
-	took = x.callWith(p.c, cmd, args, x.txn, p.arm)
+	took = x.callWith(p.c, cmd, args, x.txn, nil, p.arm)
 	p.done = true
 	if err := x.ctx.Torn; err != nil && !p.over {
 		x.srv.log.Error("a reply could not be finished; the connection is closed", "client", p.c.Addr, "command", cmd.Name, "err", err)

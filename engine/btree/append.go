@@ -6,7 +6,7 @@ import "bytes"
 // filled in order takes most keys so.
 func (t *Tree) append(head uint64, size int, key, value []byte, mark uint32) bool {
 	l := t.lastLeaf(head)
-	if l == nil || !l.ownedBy(t) || l.n == l.room || len(l.data)+size > min(cap(l.data), leafBytes) || !l.endsBefore(head, key) {
+	if l == nil || !l.ownedBy(t) || !l.hasRoom(size) || !l.endsBefore(head, key) {
 		return false
 	}
 	l.insert(int(l.n), head, key, value, mark)

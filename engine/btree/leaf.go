@@ -139,8 +139,7 @@ func (l *leaf) search(head uint64, guess int) int {
 		guess = 0
 	}
 	if guess < len(heads) && heads[guess] < head {
-		guess, _ = lastFrom(heads, head-1)
-		guess++
+		guess = lastFrom(heads, head-1) + 1
 	}
 	return guess
 }
@@ -164,6 +163,11 @@ func (l *leaf) find(head uint64, key []byte, guess int) (pos int, found bool) {
 		}
 	}
 	return lo, lo < len(heads) && heads[lo] == head && bytes.Equal(l.key(lo), key)
+}
+
+// hasRoom reports whether the leaf takes another entry of a size as it is.
+func (l *leaf) hasRoom(size int) bool {
+	return l.n < l.room && len(l.data)+size <= min(cap(l.data), leafBytes)
 }
 
 // fits reports whether another entry of a size has room, and makes the room if it has to.

@@ -17,8 +17,6 @@
 package btree
 
 import (
-	"bytes"
-	"encoding/binary"
 	"slices"
 	"sync/atomic"
 )
@@ -80,140 +78,12 @@ func (t *Tree) Clone() *Tree {
 	return &c
 }
 
-// headOf returns the first 8 bytes of a key as a number: heads compare as the keys do, or are
-// equal.
-func headOf(key []byte) uint64 {
-	if len(key) >= 8 {
-		return binary.BigEndian.Uint64(key)
-	}
-	var h uint64
-	for i, c := range key {
-		h |= uint64(c) << (56 - 8*i)
-	}
-	return h
-}
-
-// lastFrom returns the last of several ordered heads that is not greater than a head, and whether
-// it is equal; at least 0. There is one at least.
-func lastFrom(heads []uint64, head uint64) (i int, equal bool) {
-	for n := len(heads); n > 1; {
-		half := n >> 1
-		if heads[i+half] <= head {
-			i += half
-		}
-		n -= half
-	}
-	return i, heads[i] == head
-}
-
-// locate returns the last of several ordered nodes that begins with a key or one before it, at
-// least 0. heads are those of the first keys, which first returns.
-func locate(heads []uint64, head uint64, key []byte, first func(i int) []byte) int {
-	i, equal := lastFrom(heads, head)
-	if !equal || i == 0 || bytes.Compare(first(i), key) <= 0 {
-		return i
-	}
-	// Many may begin with one head: where keys have long beginnings in common.
-	lo, hi := 0, i // hi begins behind the key
-	for lo < hi {
-		if mid := int(uint(lo+hi) >> 1); heads[mid] < head || bytes.Compare(first(mid), key) <= 0 {
-			lo = mid + 1
-		} else {
-			hi = mid
-		}
-	}
-	return max(lo-1, 0)
-}
-
 // leafAt returns a leaf by its place: the branch, and which of that one's leaves.
 func (t *Tree) leafAt(at, i int) *leaf {
 	if t.only != nil {
 		return t.only
 	}
 	return t.branches[at].leaves[i]
-}
-
-// find returns the place of the leaf that a key is in or belongs to.
-func (t *Tree) find(head uint64, key []byte) (at, i int) {
-	if t.only != nil {
-		return 0, 0
-	}
-	at = len(t.branches) - 1
-	b := t.branches[at]
-	if i = len(b.leaves) - 1; b.heads[i] < head || b.heads[i] == head && bytes.Compare(b.leaves[i].key(0), key) <= 0 {
-		return at, i // most keys come behind all others, or in any place
-	}
-	at = locate(t.heads, head, key, func(i int) []byte { return t.branches[i].leaves[0].key(0) })
-	b = t.branches[at]
-	i = locate(b.heads, head, key, func(i int) []byte { return b.leaves[i].key(0) })
-	Prefetch(b.leaves[i], leafLines) // all at once: the search in it would wait for one after another
-	return at, i
-}
-
-// Place is where a key is or belongs, as a hint for who is about to look it up or to write it. The
-// tree may have changed since; the zero Place says nothing.
-type Place struct {
-	leaf   *leaf
-	head   uint64
-	at     int32
-	i, pos int16
-}
-
-// Known reports whether the place says anything.
-func (p Place) Known() bool { return p.leaf != nil }
-
-// Locate returns the place of a key. Its leaf is on its way to the processor then: who locates some
-// keys, and looks them up after that, waits for all of them at once.
-func (t *Tree) Locate(key []byte) Place {
-	if t == nil || t.count == 0 {
-		return Place{}
-	}
-	head := headOf(key)
-	at, i := t.find(head, key)
-	return Place{leaf: t.leafAt(at, i), head: head, at: int32(at), i: int16(i)}
-}
-
-// Fetch does for the entry's bytes what Locate does for its leaf, which should have come by now.
-func (p *Place) Fetch() {
-	if p.leaf == nil {
-		return
-	}
-	l, pos := p.leaf, p.leaf.search(p.head, 0)
-	p.pos = int16(pos)
-	if heads := l.heads(); pos < len(heads) && heads[pos] == p.head {
-		Prefetch(&l.data[l.places()[pos]], 1)
-	}
-}
-
-// findFrom is find for a key with a place.
-func (t *Tree) findFrom(p Place, head uint64, key []byte) (at, i int) {
-	if at, i = int(p.at), int(p.i); p.leaf != nil && at < len(t.branches) {
-		b := t.branches[at]
-		if i < len(b.leaves) && b.leaves[i] == p.leaf && b.heads[i] < head && t.endsBehind(at, i, head) {
-			return at, i
-		}
-	}
-	return t.find(head, key)
-}
-
-// endsBehind reports whether the leaf that follows begins with a greater head, or there is none.
-func (t *Tree) endsBehind(at, i int, head uint64) bool {
-	if heads := t.branches[at].heads; i+1 < len(heads) {
-		return head < heads[i+1]
-	}
-	return at+1 == len(t.heads) || head < t.heads[at+1]
-}
-
-// Prefetch brings the leaf of a tree that has only one near the processor, or, once it is there,
-// the first of its entries. Other trees have Locate.
-func (t *Tree) Prefetch(entries bool) {
-	switch {
-	case t == nil || t.only == nil:
-	case !entries:
-		Prefetch(t.only, 1)
-	case len(t.only.data) > 0:
-		Prefetch(&t.only.data[0], 1)
-	}
 }
 
 // Get returns the value and the mark of a key. The value is valid until the next write.
@@ -265,6 +135,14 @@ func (t *Tree) PutFrom(p Place, key, value []byte, fresh, again uint32) (old uin
 			}
 			t.cut(at, i, pos) // there is no room for it where it was
 			continue
+		}
+		if l.hasRoom(size) { // as for most entries: no size changes
+			l.insert(pos, head, key, value, mark)
+			t.count++
+			if pos == 0 {
+				t.noteFirst(at, i)
+			}
+			return old, replaced
 		}
 		t.bytes -= l.size()
 		fits := l.fits(size)

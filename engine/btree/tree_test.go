@@ -37,7 +37,10 @@ func TestTree(t *testing.T) {
 					k := key(rng, size)
 					at := places[rng.IntN(len(places))]
 					if rng.IntN(3) == 0 {
-						at = tree.Locate([]byte(k))
+						at = tree.LocateFrom(at, []byte(k))
+						if all := tree.LocateAll(nil, [][]byte{[]byte(key(rng, size)), []byte(k)}); len(all) > 0 && rng.IntN(2) == 0 {
+							at = all[1]
+						}
 						if rng.IntN(2) == 0 {
 							at.Fetch()
 						}

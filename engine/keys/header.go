@@ -158,6 +158,17 @@ func (h *Header) Append(dst []byte) []byte {
 	return dst
 }
 
+// Plain reports whether the header is that of a spread collection of which no element expires:
+// Decode reads such a header as it was appended. value is what stands behind it.
+func (h *Header) Plain(value []byte) bool {
+	return h.Encoding == EncodingSpread && h.ID != 0 && h.Type > TypeString && h.Type <= maxKnownType &&
+		h.ExpireAt >= 0 && h.FieldExpireAt == 0 && !h.Timed && !h.isTimedSet(value)
+}
+
+func (h *Header) isTimedSet(value []byte) bool {
+	return h.Type == TypeHash && len(value) > 0 && value[0]&^HashStates == TimedSet
+}
+
 // Decode reads the header at the start of a meta record and returns what stands behind it.
 func (h *Header) Decode(rec []byte) (value []byte, err error) {
 	if len(rec) < minHeader || rec[0]>>4 != headerFormat || rec[0]&0xF&^knownFlags != 0 {
@@ -194,7 +205,7 @@ func (h *Header) Decode(rec []byte) (value []byte, err error) {
 	if (h.Encoding == EncodingSpread) != (h.ID != 0) {
 		return nil, ErrHeader
 	}
-	if h.Type == TypeHash && len(rec) > 0 && rec[0]&^HashStates == TimedSet {
+	if h.isTimedSet(rec) {
 		h.Type, h.Timed = TypeSet, true
 	}
 	return rec, nil

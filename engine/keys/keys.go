@@ -108,6 +108,12 @@ func AppendMeta(dst []byte, slot uint16, db uint8, name []byte) []byte {
 	return append(dst, name...)
 }
 
+// IsMeta reports whether a key that AppendMeta has made is that of a user key, without the hash.
+func IsMeta(key []byte, slot uint16, db uint8, name []byte) bool {
+	return len(key) >= metaLen && binary.BigEndian.Uint16(key) == slot && key[metaLen-1] == db &&
+		string(key[metaLen:]) == string(name)
+}
+
 // AppendMetaSeek appends the first possible meta key with this hash or a greater one.
 func AppendMetaSeek(dst []byte, slot uint16, hash uint32) []byte {
 	return binary.BigEndian.AppendUint32(appendPrefix(dst, slot, KindMeta), hash)

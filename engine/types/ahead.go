@@ -49,12 +49,13 @@ func LookAhead(t *engine.Txn, k engine.Key) (a Ahead, ok bool) {
 
 var hashFieldPrefix, zsetMemberPrefix = []byte{hashField}, []byte{zsetMembers}
 
-// Locate finds where the elements are.
+// Locate finds where the elements are, engine.PrefetchKeys at most.
 func (a *Ahead) Locate(elements [][]byte) {
-	var room [64]byte
-	for _, e := range elements {
-		sub := binary.BigEndian.AppendUint32(append(room[:0], a.prefix...), keys.Hash(e))
-		a.txn.LocateSub(a.slot, a.id, append(sub, e...))
+	var room [engine.PrefetchKeys][1 + setHashLen + 4]byte
+	var subs [engine.PrefetchKeys][]byte
+	for i, e := range elements {
+		sub := binary.BigEndian.AppendUint32(append(room[i][:0], a.prefix...), keys.Hash(e))
+		subs[i] = append(sub, e[:min(len(e), 4)]...)
 	}
-	a.txn.FetchSubs()
+	a.txn.ExpectSubs(a.slot, a.id, subs[:len(elements)])
 }

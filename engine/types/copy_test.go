@@ -54,9 +54,6 @@ func TestCopyIsTheSame(t *testing.T) {
 							t.Fatalf("the copy differs: %d sub-keys, not %d", len(got)/2, len(want)/2)
 						}
 						for i := 0; i < len(want); i += 2 {
-							if walked(b.Type, want[i]) {
-								continue
-							}
 							if v, found, err := tx.GetSub(to.Slot, b.ID, want[i]); err != nil || !found || !bytes.Equal(v, want[i+1]) {
 								t.Fatalf("sub-key %q is %q, %v, %v", want[i], v, found, err)
 							}

@@ -10,11 +10,29 @@ import (
 // ParseDouble reads a number as Redis's string2d does: all of b, as C's strtod accepts it, without
 // a space before it, neither NaN nor out of range.
 func ParseDouble(b []byte) (float64, bool) {
+	if n, ok := fewDigits(b); ok {
+		return float64(n), true
+	}
 	if len(b) == 0 || isSpace(b[0]) {
 		return 0, false
 	}
 	f, rest, inRange := scanDouble(b)
 	return f, len(rest) == 0 && inRange && !math.IsNaN(f)
+}
+
+// fewDigits reads what most scores are: nothing but digits, so few that a double holds them exactly.
+func fewDigits(b []byte) (n int64, ok bool) {
+	const exact = 15
+	if len(b) == 0 || len(b) > exact {
+		return 0, false
+	}
+	for _, c := range b {
+		if c -= '0'; c > 9 {
+			return 0, false
+		}
+		n = 10*n + int64(c)
+	}
+	return n, true
 }
 
 // ParseLimit reads an end of a range of scores as Redis does, with strtod up to the first zero

@@ -376,7 +376,7 @@ func (h *Hash) renewWithout(gone names, goes []bool, n uint64) error {
 		return err
 	}
 	size := uint64(0)
-	err = copySubs(h.txn, keys.TypeHash, h.key.Slot, h.rec.ID, h.key.Slot, id, func(sub, value []byte) bool {
+	err = copySubs(h.txn, h.key.Slot, h.rec.ID, h.key.Slot, id, func(sub, value []byte) bool {
 		switch {
 		case sub[0] == hashField && len(goes) > 0:
 			out := goes[0]

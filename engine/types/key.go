@@ -82,7 +82,7 @@ func copyRecord(t *engine.Txn, from, to engine.Key, rec engine.Record) error {
 		if err != nil {
 			return err
 		}
-		if err := copySubs(t, h.Type, from.Slot, rec.ID, to.Slot, id, nil); err != nil {
+		if err := copySubs(t, from.Slot, rec.ID, to.Slot, id, nil); err != nil {
 			return err
 		}
 		h.ID = id
@@ -91,8 +91,8 @@ func copyRecord(t *engine.Txn, from, to engine.Key, rec engine.Record) error {
 }
 
 // copySubs copies the sub-keys of an id to a fresh one, as they are: all, or those that stay.
-func copySubs(t *engine.Txn, of keys.Type, fromSlot uint16, fromID uint64, toSlot uint16, toID uint64, stays func(sub, value []byte) bool) error {
-	bulk, err := t.Bulk(toSlot, toID, func(sub []byte) bool { return walked(of, sub) })
+func copySubs(t *engine.Txn, fromSlot uint16, fromID uint64, toSlot uint16, toID uint64, stays func(sub, value []byte) bool) error {
+	bulk, err := t.Bulk(toSlot, toID)
 	if err != nil {
 		return err
 	}

@@ -14,13 +14,11 @@ type kind struct {
 	encoding func(rec engine.Record, p *engine.Packing) string
 	// scannedWhole reports whether a collection has no cursors: see scan.go.
 	scannedWhole func(rec engine.Record) bool
-	// walked reports whether a sub-key is read by walks only, so that no copy of it is kept.
-	walked func(sub []byte) bool
 	// verify checks the form of a value: see engine.Options.Verify.
 	verify func(rec engine.Record) (engine.Verifier, error)
 }
 
-func never[T any](T) bool { return false }
+func never(engine.Record) bool { return false }
 
 // as is an encoding that does not depend on the present limits.
 func as(name func(engine.Record) string) func(engine.Record, *engine.Packing) string {
@@ -29,12 +27,12 @@ func as(name func(engine.Record) string) func(engine.Record, *engine.Packing) st
 
 // kinds has a row for each type that a header can name.
 var kinds = [...]kind{
-	keys.TypeString: {"string", as(StringEncoding), never[engine.Record], never[[]byte], verifyString},
-	keys.TypeList:   {"list", as(ListEncoding), never[engine.Record], never[[]byte], verifyList},
-	keys.TypeSet:    {"set", setEncoding, setScannedWhole, never[[]byte], verifySet},
-	keys.TypeZSet:   {"zset", zsetEncoding, zsetScannedWhole, walkedOfZSet, verifyZSet},
-	keys.TypeHash:   {"hash", hashEncoding, hashScannedWhole, never[[]byte], verifyHash},
-	keys.TypeStream: {"stream", as(func(engine.Record) string { return "stream" }), never[engine.Record], isOwned, verifyStream},
+	keys.TypeString: {"string", as(StringEncoding), never, verifyString},
+	keys.TypeList:   {"list", as(ListEncoding), never, verifyList},
+	keys.TypeSet:    {"set", setEncoding, setScannedWhole, verifySet},
+	keys.TypeZSet:   {"zset", zsetEncoding, zsetScannedWhole, verifyZSet},
+	keys.TypeHash:   {"hash", hashEncoding, hashScannedWhole, verifyHash},
+	keys.TypeStream: {"stream", as(func(engine.Record) string { return "stream" }), never, verifyStream},
 }
 
 // kindOf returns the row of a type, nil when there is no key.
@@ -81,9 +79,4 @@ func Verify(rec engine.Record) (engine.Verifier, error) {
 		return nil, nil
 	}
 	return k.verify(rec)
-}
-
-func walked(t keys.Type, sub []byte) bool {
-	k := kindOf(t)
-	return k != nil && k.walked(sub)
 }

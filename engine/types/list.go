@@ -87,21 +87,29 @@ type listState struct {
 var errListState = errors.New("types: malformed state of a list")
 
 // OpenList returns the list at k; ErrWrongType if another type is there.
-func OpenList(t *engine.Txn, k engine.Key) (List, error) {
-	rec, found, err := read(t, k, keys.TypeList)
-	l := List{txn: t, key: k, rec: rec, found: found}
+func OpenList(t *engine.Txn, k engine.Key) (l List, err error) {
+	err = l.Open(t, k)
+	return l, err
+}
+
+// Open is OpenList in the memory of a list that is not used any more.
+func (l *List) Open(t *engine.Txn, k engine.Key) (err error) {
+	*l = List{} // see Set.Open
+	l.txn, l.key = t, k
+	l.found, err = readInto(t, k, keys.TypeList, &l.rec)
 	switch {
-	case !found:
-		return MakeList(t, k), err
+	case !l.found:
+		l.rec = engine.Record{Header: keys.Header{Type: keys.TypeList}}
+		return err
 	case l.spread():
-		err = l.decode(rec.Value, rec.Count)
+		err = l.decode(l.rec.Value, l.rec.Count)
 	default:
-		l.packed, err = unpackList(rec.Value)
+		l.packed, err = unpackList(l.rec.Value)
 	}
 	if err != nil {
 		err = l.corrupt(err)
 	}
-	return l, err
+	return err
 }
 
 // MakeList begins a list that takes the place of what is at k.
@@ -244,7 +252,7 @@ func (l *List) pushBulk(end End, elements [][]byte) error {
 // inBulk has what push pushes to a new list written in bulk. The transaction must not write
 // otherwise meanwhile.
 func (l *List) inBulk(push func() error) error {
-	bulk, err := l.txn.Bulk(l.key.Slot, l.rec.ID, func(sub []byte) bool { return walked(keys.TypeList, sub) })
+	bulk, err := l.txn.Bulk(l.key.Slot, l.rec.ID)
 	if err != nil {
 		return err
 	}

@@ -235,6 +235,9 @@ func decodeSurplus(value []byte) (int64, bool) {
 
 // writeIndex writes the changes to the index.
 func (l *List) writeIndex() error {
+	if len(l.index.changes) == 0 {
+		return nil
+	}
 	changed := make([]indexKey, 0, len(l.index.changes))
 	for k, n := range l.index.changes {
 		if n != 0 {

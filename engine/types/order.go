@@ -56,13 +56,23 @@ const (
 // orderBlocks are the groups in memory, in blocks that know their sums.
 type orderBlocks struct {
 	list  []*orderBlock
-	dirty []string // firsts of groups whose markers are to be written by save
-	ends  keptEnds // of a sorted set
+	dirty []dirtyGroup // whose markers are to be written by save
+	// last is where the last write was: at an end of a queue the next one is there, too.
+	last groupPlace
+	ends keptEnds // of a sorted set
 	// writer is the order for transactions that may write, used again and again.
 	writer *order
 	// mu guards parts where they are made by readers, and bytes, what all of it takes.
 	mu    sync.Mutex
 	bytes int
+}
+
+// groupPlace is where a group is, or was.
+type groupPlace struct{ block, group int }
+
+type dirtyGroup struct {
+	first string
+	groupPlace
 }
 
 type orderBlock struct {
@@ -213,7 +223,7 @@ func (o *order) put(g *orderGroup) (int64, error) {
 	n := binary.PutUvarint(value[:], uint64(g.count))
 	sub := o.marker(g.first)
 	g.stored, g.dirty = g.count, false
-	return subSize(sub, value[:n]), o.txn.PutWalked(o.slot, o.id, sub, value[:n])
+	return subSize(sub, value[:n]), o.txn.PutSub(o.slot, o.id, sub, value[:n])
 }
 
 // marker is the sub-key of a marker; the next call of it takes the same memory.
@@ -242,6 +252,17 @@ func (b *orderBlocks) find(key []byte) (block, group int) {
 	return block, findGroup(b.list[block].groups, key)
 }
 
+// findFrom is find for a key that may belong to the group at a place.
+func (b *orderBlocks) findFrom(p groupPlace, key []byte) (block, group int) {
+	if p.block < len(b.list) {
+		groups := b.list[p.block].groups
+		if p.group+1 < len(groups) && groups[p.group].first <= string(key) && string(key) < groups[p.group+1].first {
+			return p.block, p.group
+		}
+	}
+	return b.find(key)
+}
+
 // findGroup returns the one of several groups, or parts, that a key belongs to.
 func findGroup(groups []orderGroup, key []byte) int {
 	return sort.Search(len(groups), func(i int) bool { return groups[i].first > string(key) }) - 1
@@ -250,7 +271,8 @@ func findGroup(groups []orderGroup, key []byte) int {
 // add counts an element that has been written, or (delta -1) deleted, and returns what that changes
 // in Header.Bytes. The element's own write comes before it, and save behind all.
 func (o *order) add(key []byte, delta int64) (int64, error) {
-	at, i := o.blocks.find(key)
+	at, i := o.blocks.findFrom(o.blocks.last, key)
+	o.blocks.last = groupPlace{at, i}
 	b := o.blocks.list[at]
 	g := &b.groups[i]
 	g.count += delta
@@ -268,15 +290,15 @@ func (o *order) add(key []byte, delta int64) (int64, error) {
 	}
 	if !g.dirty {
 		g.dirty = true
-		o.blocks.dirty = append(o.blocks.dirty, g.first)
+		o.blocks.dirty = append(o.blocks.dirty, dirtyGroup{g.first, groupPlace{at, i}})
 	}
 	return 0, nil
 }
 
 // save writes the markers that have changed, and returns what that changes in Header.Bytes.
 func (o *order) save() (size int64, err error) {
-	for _, first := range o.blocks.dirty {
-		at, i := o.blocks.find([]byte(first))
+	for _, d := range o.blocks.dirty {
+		at, i := o.blocks.findFrom(d.groupPlace, []byte(d.first))
 		g := &o.blocks.list[at].groups[i]
 		if !g.dirty || g.count == g.stored {
 			g.dirty = false
@@ -445,7 +467,7 @@ func (o *order) join(at, i int) (size int64, joined bool, err error) {
 	if len(b.groups) == 0 {
 		o.blocks.list = append(o.blocks.list[:at], o.blocks.list[at+1:]...)
 	}
-	if err := o.txn.DeleteWalked(o.slot, o.id, o.marker(g.first)); err != nil {
+	if err := o.txn.DeleteSub(o.slot, o.id, o.marker(g.first)); err != nil {
 		return 0, false, err
 	}
 	n, err := o.put(&left.groups[j])

@@ -85,13 +85,14 @@ func OpenSet(t *engine.Txn, k engine.Key) (s Set, err error) {
 }
 
 // Open is OpenSet in the memory of a set that is not used any more.
-func (s *Set) Open(t *engine.Txn, k engine.Key) error {
-	rec, found, err := read(t, k, keys.TypeSet)
+func (s *Set) Open(t *engine.Txn, k engine.Key) (err error) {
+	memory, sub, room, drawn := s.memory, s.sub, s.room, s.drawn
 	if s.owned && s.packed != nil {
-		s.memory = s.packed
+		memory = s.packed
 	}
-	*s = Set{txn: t, key: k, rec: rec, found: found, memory: s.memory[:0], sub: s.sub[:0], room: s.room[:0], drawn: s.drawn[:0]}
-	if found {
+	*s = Set{} // a literal with the fields would be built beside it and copied
+	s.txn, s.key, s.memory, s.sub, s.room, s.drawn = t, k, memory, sub, room, drawn
+	if s.found, err = readInto(t, k, keys.TypeSet, &s.rec); s.found {
 		err = s.decode(t.Packing())
 	}
 	return err

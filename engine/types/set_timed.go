@@ -136,7 +136,7 @@ func (s *Set) copyTo(h *Hash) error {
 	if s.form == setTable || s.Len() > int64(s.txn.Packing().SetEntries) {
 		h.state |= stateTable
 	}
-	bulk, err := s.txn.Bulk(s.key.Slot, id, func([]byte) bool { return false })
+	bulk, err := s.txn.Bulk(s.key.Slot, id)
 	if err != nil {
 		return err
 	}

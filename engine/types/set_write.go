@@ -274,7 +274,7 @@ func (s *Set) renew(stays func(member []byte) bool) error {
 	if err := fresh.spreadOut(); err != nil {
 		return err
 	}
-	bulk, err := s.txn.Bulk(s.key.Slot, fresh.rec.ID, func([]byte) bool { return false })
+	bulk, err := s.txn.Bulk(s.key.Slot, fresh.rec.ID)
 	if err != nil {
 		return err
 	}

@@ -191,15 +191,6 @@ func (g *Group) subKey(part byte) []byte {
 	return append(appendNumber(append(g.s.sub[:0], streamMembers), g.id), part)
 }
 
-// isOwned reports whether a sub-key of a stream is an ownedKey.
-func isOwned(sub []byte) bool {
-	if len(sub) == 0 || sub[0] != streamMembers {
-		return false
-	}
-	_, rest, ok := takeNumber(sub[1:])
-	return ok && len(rest) > 0 && rest[0] == groupOwned
-}
-
 func groupKey(name []byte) []byte {
 	return append(append(make([]byte, 0, 1+len(name)), streamGroups), name...)
 }
@@ -224,12 +215,12 @@ func (g *Group) drop(sub []byte, old int) error {
 
 func (g *Group) putOwned(sub []byte) error {
 	g.countOwned(sub, 1)
-	return g.s.txn.PutWalked(g.s.key.Slot, g.s.rec.ID, sub, nil)
+	return g.s.txn.PutSub(g.s.key.Slot, g.s.rec.ID, sub, nil)
 }
 
 func (g *Group) dropOwned(sub []byte) error {
 	g.countOwned(sub, -1)
-	return g.s.txn.DeleteWalked(g.s.key.Slot, g.s.rec.ID, sub)
+	return g.s.txn.DeleteSub(g.s.key.Slot, g.s.rec.ID, sub)
 }
 
 func (g *Group) countOwned(sub []byte, n int64) {

@@ -76,9 +76,6 @@ func (v *streamVerifier) Sub(sub, value []byte) error {
 	return fmt.Errorf("an unknown sub-key %x", sub)
 }
 
-// Walked says which sub-keys are only walked.
-func (*streamVerifier) Walked(sub []byte) bool { return walked(keys.TypeStream, sub) }
-
 func (v *streamVerifier) entry(id StreamID, sub, value []byte) error {
 	if v.entries == 0 {
 		v.beginEntries()

@@ -27,12 +27,17 @@ var (
 )
 
 // read returns the live record of k if it has the wanted type.
-func read(t *engine.Txn, k engine.Key, want keys.Type) (engine.Record, bool, error) {
-	rec, ok, err := t.Get(k)
-	if err == nil && ok && rec.Type != want {
-		err = ErrWrongType
+func read(t *engine.Txn, k engine.Key, want keys.Type) (rec engine.Record, found bool, err error) {
+	found, err = readInto(t, k, want, &rec)
+	return rec, found, err
+}
+
+// readInto is read for callers that have a place for the record.
+func readInto(t *engine.Txn, k engine.Key, want keys.Type, rec *engine.Record) (found bool, err error) {
+	if *rec, found, err = t.Get(k); found && rec.Type != want {
+		return false, ErrWrongType
 	}
-	return rec, ok && err == nil, err
+	return found, err
 }
 
 // subSize is what a sub-key adds to Header.Bytes.

@@ -79,10 +79,11 @@ func OpenZSet(t *engine.Txn, k engine.Key) (z ZSet, err error) {
 
 // Open is OpenZSet in the memory of a set that is not used any more. Nor may what that set has
 // returned be used.
-func (z *ZSet) Open(t *engine.Txn, k engine.Key) error {
-	rec, found, err := read(t, k, keys.TypeZSet)
-	*z = ZSet{txn: t, key: k, rec: rec, found: found, memory: z.memory[:0], buf: z.buf[:0], place: z.place[:0], popped: z.popped[:0]}
-	if err == nil {
+func (z *ZSet) Open(t *engine.Txn, k engine.Key) (err error) {
+	memory, buf, place, popped := z.memory, z.buf, z.place, z.popped
+	*z = ZSet{} // see Set.Open
+	z.txn, z.key, z.memory, z.buf, z.place, z.popped = t, k, memory, buf, place, popped
+	if z.found, err = readInto(t, k, keys.TypeZSet, &z.rec); err == nil {
 		err = z.decode()
 	}
 	return err
@@ -426,6 +427,3 @@ func decodeScore(v []byte) (float64, bool) {
 func zsetScannedWhole(rec engine.Record) bool {
 	return rec.Encoding != keys.EncodingSpread || len(rec.Value) > 0 && rec.Value[0]&zsetListpack != 0
 }
-
-// walkedOfZSet reports whether a sub-key is no member: only members are looked up.
-func walkedOfZSet(sub []byte) bool { return len(sub) > 0 && sub[0] != zsetMembers }

@@ -169,7 +169,7 @@ func (z *ZSet) writeAnew(all []rescored) error {
 		return err
 	}
 	z.found, z.rec.Type = true, keys.TypeZSet
-	bulk, err := z.txn.Bulk(z.key.Slot, z.rec.ID, walkedOfZSet)
+	bulk, err := z.txn.Bulk(z.key.Slot, z.rec.ID)
 	if err != nil {
 		return err
 	}

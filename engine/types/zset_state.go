@@ -454,7 +454,7 @@ func (z *ZSet) putPlace(member []byte, score float64) error {
 	}
 	z.place = appendPlaceKey(z.place[:0], score, member)
 	sub, value := z.place, placeValue(score)
-	if err := z.txn.PutWalked(z.key.Slot, z.rec.ID, sub, value); err != nil {
+	if err := z.txn.PutSub(z.key.Slot, z.rec.ID, sub, value); err != nil {
 		return err
 	}
 	z.rec.Bytes += uint64(subSize(sub, value))
@@ -470,7 +470,7 @@ func (z *ZSet) deletePlace(member []byte, score float64, gone bool) error {
 	z.place = appendPlaceKey(z.place[:0], score, member)
 	sub := z.place
 	if !gone {
-		if err := z.txn.DeleteWalked(z.key.Slot, z.rec.ID, sub); err != nil {
+		if err := z.txn.DeleteSub(z.key.Slot, z.rec.ID, sub); err != nil {
 			return err
 		}
 	}

@@ -90,9 +90,6 @@ func (v *zsetVerifier) Sub(sub, value []byte) error {
 	return nil
 }
 
-// Walked says which sub-keys are only walked.
-func (*zsetVerifier) Walked(sub []byte) bool { return walked(keys.TypeZSet, sub) }
-
 func (v *zsetVerifier) place(place, value []byte) error {
 	e, ok := decodePlace(place, value)
 	if !ok {

@@ -175,6 +175,7 @@ func (c *Command) TakesLong(args [][]byte, rec engine.Record) bool {
 // Room has memory for a collection of each of the types that need much.
 type Room struct {
 	stream types.Stream
+	list   types.List
 	set    types.Set
 	hash   types.Hash
 	zset   types.ZSet
@@ -189,6 +190,9 @@ type Ctx struct {
 	Args [][]byte // Args[0] is the name as sent
 	Txn  *engine.Txn
 
+	// Slot is that of the key Routed, which the caller has computed already; both may be unset.
+	Routed []byte
+	Slot   uint16
 	// Room is memory for the first collection that the command opens, or nil.
 	Room *Room
 

@@ -18,7 +18,11 @@ import (
 func (c *Ctx) Key(i int) engine.Key { return c.key(c.Args[i]) }
 
 func (c *Ctx) key(name []byte) engine.Key {
-	return engine.Key{Slot: keys.Slot(name), DB: c.Node.Store.DB(c.DB), Name: name}
+	slot := c.Slot
+	if string(name) != string(c.Routed) {
+		slot = keys.Slot(name)
+	}
+	return engine.Key{Slot: slot, DB: c.Node.Store.DB(c.DB), Name: name}
 }
 
 // Fail writes err as a RESP error (engine.ErrReadOnly → MISCONF, types.ErrWrongType → WRONGTYPE,

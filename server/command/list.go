@@ -10,8 +10,13 @@ import (
 )
 
 // list opens the list at args[i]; ok is false when it has answered with an error.
-func list(c *Ctx, i int) (l types.List, ok bool) {
-	l, err := types.OpenList(c.Txn, c.Key(i))
+func list(c *Ctx, i int) (l *types.List, ok bool) {
+	if c.Room == nil {
+		l = &types.List{}
+	} else {
+		l, c.Room = &c.Room.list, nil
+	}
+	err := l.Open(c.Txn, c.Key(i))
 	if err != nil {
 		c.Fail(err)
 	}
@@ -86,7 +91,7 @@ func popCount(c *Ctx, end types.End) {
 	case !l.Exists():
 		c.Out.NullArray()
 	default:
-		popList(c, &l, 1, end, n, len(c.Out.Buf))
+		popList(c, l, 1, end, n, len(c.Out.Buf))
 	}
 }
 
@@ -123,7 +128,7 @@ func lmpop(c *Ctx) {
 			return
 		}
 		if l.Exists() {
-			popNamed(c, &l, i, end, n)
+			popNamed(c, l, i, end, n)
 			return
 		}
 	}
@@ -191,7 +196,7 @@ func lrange(c *Ctx) {
 
 // listRange parses the arguments of LRANGE and LTRIM: the elements from (inclusive) to (exclusive)
 // of the list at args[1].
-func listRange(c *Ctx) (from, to int64, l types.List, ok bool) {
+func listRange(c *Ctx) (from, to int64, l *types.List, ok bool) {
 	start, ok := c.int(2)
 	if !ok {
 		return 0, 0, l, false
@@ -255,7 +260,7 @@ func lindex(c *Ctx) {
 		c.Out.Null()
 		return
 	}
-	i, found, ok := element(c, 2, &l)
+	i, found, ok := element(c, 2, l)
 	switch {
 	case !ok:
 	case !found:
@@ -279,7 +284,7 @@ func lset(c *Ctx) {
 		c.Fail(types.ErrNoKey)
 		return
 	}
-	i, found, ok := element(c, 2, &l)
+	i, found, ok := element(c, 2, l)
 	switch {
 	case !ok:
 	case !found:

@@ -65,7 +65,7 @@ func blmpop(c *Ctx) {
 			return
 		}
 		if l.Exists() {
-			popNamed(c, &l, i, end, n)
+			popNamed(c, l, i, end, n)
 			return
 		}
 	}

@@ -61,7 +61,7 @@ func lmovem(c *Ctx) {
 	}
 	source, ok := list(c, 1)
 	switch {
-	case !ok || m.run(c, &source):
+	case !ok || m.run(c, source):
 	case m.exactly:
 		c.Out.NullArray()
 	default:
@@ -79,7 +79,7 @@ func blmovem(c *Ctx) {
 		return
 	}
 	source, ok := list(c, 1)
-	if !ok || m.run(c, &source) {
+	if !ok || m.run(c, source) {
 		return
 	}
 	group := "list"

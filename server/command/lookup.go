@@ -23,6 +23,23 @@ func Lookup(args [][]byte) (cmd *Command, container *Command) {
 	return find(cmd.subs, args[1]), cmd
 }
 
+// Recent is Lookup for a stream of requests, in which most name the command of the one before.
+type Recent struct {
+	name []byte // as it was sent
+	cmd  *Command
+}
+
+// Lookup: see the function.
+func (r *Recent) Lookup(args [][]byte) (cmd *Command, container *Command) {
+	if r.cmd != nil && bytes.Equal(args[0], r.name) {
+		return r.cmd, nil
+	}
+	if cmd, container = Lookup(args); cmd != nil && container == nil && cmd.subs == nil {
+		r.name, r.cmd = append(r.name[:0], args[0]...), cmd
+	}
+	return cmd, container
+}
+
 func find(in map[string]*Command, name []byte) *Command {
 	var buf [maxName]byte
 	if len(name) > maxName {
@@ -44,6 +61,9 @@ func (c *Command) ArityOK(n int) bool {
 
 // KeysOf appends the indexes of args that are keys.
 func (c *Command) KeysOf(dst []int, args [][]byte) ([]int, error) {
+	if at := c.soleKey; at > 0 && at < len(args) { // as of most requests
+		return append(dst, at), nil
+	}
 	if c.GetKeys != nil {
 		idx, err := c.GetKeys(args)
 		return append(dst, idx...), err

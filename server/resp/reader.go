@@ -73,6 +73,9 @@ type Reader struct {
 // span is an argument's place relative to Reader.start, so that it outlives a move of the buffer.
 type span struct{ off, len int }
 
+// of returns the argument in the bytes of its request.
+func (s span) of(b []byte) []byte { return b[s.off : s.off+s.len : s.off+s.len] }
+
 // Lend lets the Reader read into b until Reclaim, unless more than a few unparsed
 // bytes wait in its own buffer. Call Space after it.
 func (r *Reader) Lend(b []byte) {
@@ -170,6 +173,9 @@ func (r *Reader) Next() (args [][]byte, ok bool, err error) {
 		if r.missing == 0 {
 			if r.pos == r.end {
 				return nil, false, nil
+			}
+			if args, ok = r.short(); ok {
+				return args, true, nil
 			}
 			if r.buf[r.pos] != '*' {
 				args, ok, err = r.inline()
@@ -319,27 +325,11 @@ func (r *Reader) bulkHeader() (ok bool, err error) {
 	return true, nil
 }
 
-// shortHeader parses "$d\r\n" to "$ddd\r\n" and returns its size, 0 when it is anything else.
-func shortHeader(b []byte) (n, size int) {
-	if len(b) < 4 || b[0] != '$' {
-		return 0, 0
-	}
-	i := 1
-	for ; i < 4 && i < len(b) && b[i] >= '0' && b[i] <= '9'; i++ {
-		n = n*10 + int(b[i]-'0')
-	}
-	if i == 1 || (b[1] == '0' && i > 2) || i+1 >= len(b) || b[i] != '\r' {
-		return 0, 0
-	}
-	return n, i + 2
-}
-
 // finish turns the spans into arguments and steps to the next request.
 func (r *Reader) finish() [][]byte {
 	args := slices.Grow(r.args[:0], len(r.spans))
 	for _, s := range r.spans {
-		from := r.start + s.off
-		args = append(args, r.buf[from:from+s.len:from+s.len])
+		args = append(args, s.of(r.buf[r.start:]))
 	}
 	r.args = args
 	r.last, r.start = r.start, r.pos

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"strings"
 	"testing"
 )
@@ -255,26 +256,25 @@ func TestNoAllocations(t *testing.T) {
 func sameAhead(t *testing.T, in []byte) (ahead int) {
 	r := &Reader{Limits: roomy}
 	r.Filled(copy(r.Space(len(in)), in))
-	seen := r.Ahead(nil, 5)
-	thirds, lasts := [][]byte(nil), [][]byte(nil)
-	if len(seen) > 0 {
-		thirds, lasts = r.AheadOf(nil, seen[0], 5, false), r.AheadOf(nil, seen[0], 5, true)
-	}
-	for i, want := range seen {
-		if args, ok, err := r.Next(); err != nil || !ok || len(args) < 2 || string(args[1]) != string(want) {
-			t.Errorf("request %d is %q, %v, %v, and was to have %q", i, args, ok, err, want)
-		} else if len(args) > 2 && string(args[1]) == string(seen[0]) {
-			if len(thirds) == 0 || string(thirds[0]) != string(args[2]) || string(lasts[0]) != string(args[len(args)-1]) {
-				t.Errorf("request %d is %q, and was to have %q and %q", i, args, thirds, lasts)
-				break
-			}
-			thirds, lasts = thirds[1:], lasts[1:]
+	var g Glance
+	r.Ahead(&g, 5)
+	for i := range g.Keys {
+		args, ok, err := r.Next()
+		if err != nil || !ok || len(args) < 2 {
+			t.Fatalf("request %d is %q, %v, %v", i, args, ok, err)
+		}
+		if args = args[1:]; len(args) > 2 && runsScript(r.args[0]) {
+			args = args[2:]
+		}
+		want := [][]byte{args[0], nil, nil}
+		if len(args) > 1 {
+			want[1], want[2] = args[1], args[len(args)-1]
+		}
+		if got := [][]byte{g.Keys[i], g.Firsts[i], g.Lasts[i]}; !reflect.DeepEqual(got, want) {
+			t.Errorf("request %d has %q, and was to have %q", i, want, got)
 		}
 	}
-	if len(thirds)+len(lasts) > 0 {
-		t.Errorf("no request has %q and %q", thirds, lasts)
-	}
-	return len(seen)
+	return len(g.Keys)
 }
 
 func TestAhead(t *testing.T) {
@@ -282,6 +282,7 @@ func TestAhead(t *testing.T) {
 	for in, want := range map[string]int{
 		"": 0, get: 1, get + set: 2, strings.Repeat(set, 9): 5,
 		get + set[:len(set)-1]: 1, "*1\r\n$4\r\nPING\r\n" + get: 0, "GET a\r\n": 0, get + "*10\r\n": 1,
+		"*4\r\n$4\r\nEVAL\r\n$0\r\n\r\n$1\r\n1\r\n$1\r\nk\r\n" + get: 2,
 	} {
 		if n := sameAhead(t, []byte(in)); n != want {
 			t.Errorf("%q: %d requests seen, want %d", in, n, want)

@@ -1,0 +1,70 @@
+package resp
+
+// Nearly all requests are short: an array of one to nine arguments of less than 1,000 bytes, which
+// has arrived whole. A short request is within the limits of a peer that has not authenticated, and
+// is parsed in one pass, without the state that a request needs to be read in pieces.
+
+// maxShortBulk is the longest argument of a short request.
+const maxShortBulk = 999
+
+// shortArgs are the places of a short request's arguments.
+type shortArgs [9]span
+
+// split finds the n arguments of the short request that b begins with, and the request's size. n is
+// 0 if b begins with anything else.
+func (args *shortArgs) split(b []byte) (n, size int) {
+	if len(b) < 4 || b[0] != '*' || b[1]-'1' >= byte(len(args)) || b[2] != '\r' {
+		return 0, 0
+	}
+	n, size = int(b[1]-'0'), 4
+	for i := range args[:n] {
+		length, header := shortHeader(b[size:])
+		size += header
+		args[i] = span{size, length}
+		if size += length + 2; header == 0 || size > len(b) {
+			return 0, 0
+		}
+	}
+	return n, size
+}
+
+// shortHeader parses "$d\r\n" to "$ddd\r\n" and returns its size, 0 for anything else. It takes the
+// byte behind '\r' for '\n' unseen, as Redis does.
+func shortHeader(b []byte) (n, size int) {
+	if len(b) < len("$0\r\n\r\n") || b[0] != '$' {
+		return 0, 0
+	}
+	switch d, e, f := b[1]-'0', b[2]-'0', b[3]-'0'; {
+	case d <= 9 && b[2] == '\r':
+		return int(d), 4
+	case d-1 > 8 || e > 9:
+	case b[3] == '\r':
+		return 10*int(d) + int(e), 5
+	case f <= 9 && b[4] == '\r':
+		return 100*int(d) + 10*int(e) + int(f), 6
+	}
+	return 0, 0
+}
+
+// short returns the next request if that is a short one.
+func (r *Reader) short() (args [][]byte, ok bool) {
+	if r.scanned != 0 || r.Limits.MaxBulk < maxShortBulk {
+		return nil, false
+	}
+	var places shortArgs
+	b := r.buf[r.pos:r.end]
+	n, size := places.split(b)
+	if n == 0 {
+		return nil, false
+	}
+	if cap(r.args) < n {
+		r.args = make([][]byte, n)
+	}
+	args = r.args[:n]
+	for i, s := range places[:n] {
+		args[i] = s.of(b)
+	}
+	r.pos += size
+	r.last, r.start = r.start, r.pos
+	return args, true
+}
