@@ -2,11 +2,13 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"math"
 	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -14,10 +16,11 @@ import (
 const (
 	// smallHeap is what the heap may grow to with small pages: a node with few data takes no more
 	// memory than it uses.
-	smallHeap = 96 << 20
+	smallHeap = 64 << 20
 	// reservePiece is how much is asked for at a time. Go clears a piece of which any page has been
 	// in use, so they are small.
 	reservePiece = 64 << 20
+	hugePage     = 2 << 20
 )
 
 // preferHugePages asks the system for huge pages for the heap, once that outgrows smallHeap. The
@@ -29,7 +32,10 @@ const (
 // page cache.
 func preferHugePages() {
 	if heap := debug.SetMemoryLimit(-1); heap <= availableMemory()/2 && mayReserve() {
-		whenLarge(func() { reserve(heap) })
+		whenLarge(func() {
+			collapse()
+			reserve(heap)
+		})
 	}
 }
 
@@ -53,6 +59,24 @@ func whenLarge(fn func()) {
 			whenLarge(fn)
 		}
 	}, fn)
+}
+
+// collapse has huge pages take the place of the small ones that the heap has already: Go keeps using
+// these first. Linux before 6.1 does so only by and by.
+func collapse() {
+	maps, _ := os.ReadFile("/proc/self/maps")
+	inHeap := uintptr(unsafe.Pointer(unsafe.SliceData(maps)))
+	for line := range bytes.Lines(maps) {
+		var from, to uintptr
+		if n, _ := fmt.Sscanf(string(line), "%x-%x ", &from, &to); n != 2 || inHeap < from || inHeap >= to {
+			continue
+		}
+		_, _, _ = unix.Syscall(unix.SYS_MADVISE, from, to-from, unix.MADV_HUGEPAGE)
+		// One at a time, because others wait meanwhile for what is being copied.
+		for at := (from + hugePage - 1) &^ (hugePage - 1); at+hugePage <= to; at += hugePage {
+			_, _, _ = unix.Syscall(unix.SYS_MADVISE, at, hugePage, unix.MADV_COLLAPSE)
+		}
+	}
 }
 
 // reserve takes addresses for the heap to grow into, and gives them back: Go uses these first. The
