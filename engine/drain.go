@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 	"encoding/binary"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -43,11 +42,6 @@ type drains struct {
 
 // drainPoll is how often the drainer looks whether Pebble has caught up.
 const drainPoll = 5 * time.Millisecond
-
-// drainTurn is after what time the drainer, between two slots, lets others have the processor. A
-// little later the scheduler would take it away, mostly while the drainer holds a shard of the
-// table: whoever needs that would wait until it is the drainer's turn again.
-const drainTurn = 8 * time.Millisecond
 
 // drainable reports whether there is enough to drain. At twice as much writers wait: see pollStall.
 func (s *Store) drainable() bool {
@@ -183,18 +177,16 @@ func (s *Store) drainBatch(slots []uint16, limit int, flushes uint64) (n, size i
 	// One that grows is copied again and again. The last step goes a little beyond the limit.
 	b := s.db.NewBatchWithSize(min(d.left, limit+limit/16))
 	defer func() { _ = b.Close() }()
-	for since := time.Now(); n < len(slots) && b.Len() < limit; n++ {
-		if time.Since(since) > drainTurn {
-			runtime.Gosched()
-			since = time.Now()
-		}
+	turn := turn{pressed: &s.admission.pressed}
+	for ; n < len(slots) && b.Len() < limit; n++ {
+		turn.step()
 		if !d.within {
 			if err := s.encodeUnsaved(b, slots[n]); err != nil {
 				return 0, 0, storeError(err)
 			}
 			d.subs.begin(s.records.slots[slots[n]].subsTaken)
 		}
-		done, err := d.subs.encode(b, limit)
+		done, err := d.subs.encode(b, limit, &turn)
 		if err != nil {
 			return 0, 0, storeError(err)
 		}

@@ -33,6 +33,7 @@ type storeFS struct {
 	vfs.FS
 	log     *wal.Log // nil when the store is opened for reading only
 	ballast string
+	pressed *valve // see turn; nil where nobody is served
 	// full is set when a write found the disk full, until the space guard sees room again.
 	full atomic.Bool
 	// trouble is the first error of Pebble's writes since its last success: it tries again for
@@ -181,10 +182,12 @@ func (fs *storeFS) syncLog() error {
 
 type guardedFile struct {
 	vfs.File
-	fs *storeFS
+	fs   *storeFS
+	turn turn // of the flush or compaction that writes the file
 }
 
 func (f *guardedFile) Write(p []byte) (int, error) {
+	f.turn.step()
 	if err := f.fs.refuse(); err != nil {
 		return 0, err
 	}

@@ -22,6 +22,9 @@ var errBlobUnfinished = errors.New("engine: a file of values could not be finish
 // output returns the file by which Pebble writes a new table or blob file.
 func (fs *storeFS) output(name string, f vfs.File, c vfs.DiskWriteCategory) vfs.File {
 	g := guardedFile{File: f, fs: fs}
+	if strings.HasSuffix(name, blobSuffix) || strings.HasSuffix(name, tableSuffix) {
+		g.turn.pressed = fs.pressed
+	}
 	switch {
 	case strings.HasSuffix(name, blobSuffix):
 		if c == rewriteCategory {

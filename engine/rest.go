@@ -24,6 +24,9 @@ type rests struct {
 	ends chan struct{} // closed by the next commit, nil if nobody rests
 }
 
+// NextCommit returns a channel that is closed by the next commit, for a worker that rests until then.
+func (s *Store) NextCommit() <-chan struct{} { return s.rests.begin() }
+
 func (r *rests) begin() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -101,7 +101,7 @@ func (d *subDrain) begin(taken []*idTrees) {
 }
 
 // encode writes sub-keys into the batch until it has limit bytes, and reports whether that was all.
-func (d *subDrain) encode(b *pebble.Batch, limit int) (done bool, err error) {
+func (d *subDrain) encode(b *pebble.Batch, limit int, turn *turn) (done bool, err error) {
 	for len(d.ids) > 0 {
 		if b.Len() >= limit {
 			return false, nil
@@ -111,6 +111,7 @@ func (d *subDrain) encode(b *pebble.Batch, limit int) (done bool, err error) {
 		case err != nil:
 			return false, err
 		case more:
+			turn.step()
 			continue
 		case d.sets:
 			d.ids, d.chunk = d.ids[1:], 0

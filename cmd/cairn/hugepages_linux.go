@@ -35,9 +35,13 @@ func preferHugePages() {
 		whenLarge(func() {
 			collapse()
 			reserve(heap)
+			close(hugePagesBegun)
 		})
 	}
 }
+
+// hugePagesBegun is closed when the heap has huge pages.
+var hugePagesBegun = make(chan struct{})
 
 // mayReserve reports whether addresses are free: where the system counts them as memory, or limits
 // them, the process would end.

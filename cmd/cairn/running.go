@@ -183,6 +183,7 @@ func (r *running) follow() error {
 	n := r.srv.Node()
 	followSettings(r.conf, func() *engine.Store { return n.Store })
 	r.atEnd(letReadersWait(r.conf, r.srv.Store))
+	r.atEnd(keepHeapAhead(r.srv.Store))
 	if host, port, ok := r.conf.ReplicaOf(); ok {
 		if err := n.Replication.ReplicaOf(host, port); err != nil {
 			return err
