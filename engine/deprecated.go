@@ -23,3 +23,8 @@ type WalkedVerifier interface {
 	Verifier
 	Walked(sub []byte) bool
 }
+
+// PrefetchSub does nothing.
+//
+// Deprecated: use ExpectSubs.
+func (t *Txn) PrefetchSub(slot uint16, id uint64, soon, later []byte) {}

@@ -272,15 +272,14 @@ func (s *Store) drainSlot(slot uint16) error {
 }
 
 // unsavedOps returns the records of a slot that Pebble does not have yet, by key, and the table's
-// count of saves before which an iterator may have been opened that lacks others.
-func (s *Store) unsavedOps(a *arena, slot uint16) (ops []op, saves uint64) {
+// count of saves before which an iterator may have been opened that lacks others. The records take
+// the memory of room.
+func (s *Store) unsavedOps(room []op, a *arena, slot uint16) (ops []op, saves uint64) {
 	s.commitMu.Lock()
 	sr := &s.records.slots[slot]
 	hashes := slices.Concat(sr.taken, sr.next)
 	s.commitMu.Unlock()
-	if len(hashes) > 0 {
-		ops = s.records.unsavedOps(nil, a, slot, hashes)
-	}
+	ops = s.records.unsavedOps(slices.Grow(room[:0], len(hashes)), a, slot, hashes)
 	return ops, s.records.saves.Load()
 }
 

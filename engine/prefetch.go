@@ -19,12 +19,9 @@ func (t *Txn) Prefetch(db uint8, names [][]byte) {
 		}
 		t.keyBuf = keys.AppendMeta(t.keyBuf[:0], keys.Slot(name), db, name)
 		hashes[n] = hashKey(t.keyBuf)
-		t.s.records.prefetchIndex(hashes[n])
 		n++
 	}
-	for _, hash := range hashes[:n] {
-		t.s.records.prefetchEntry(hash)
-	}
+	t.s.records.prefetch(hashes[:n])
 	if t.elements {
 		t.elements = false
 		t.prefetchTrees(hashes[:n])
@@ -59,13 +56,14 @@ func (t *Txn) prefetchTrees(hashes []uint64) {
 // PrefetchKeys is the number of waits that overlap well.
 const PrefetchKeys = btree.MaxLocated
 
-// PrefetchSub is Prefetch for sub-keys: one that is looked up soon, and one that is later, of which
-// the first step is taken.
-func (t *Txn) PrefetchSub(slot uint16, id uint64, soon, later []byte) {
-	t.keyBuf = keys.AppendSub(t.keyBuf[:0], slot, id, later)
-	t.s.records.prefetchIndex(hashKey(t.keyBuf))
-	t.keyBuf = keys.AppendSub(t.keyBuf[:0], slot, id, soon)
-	t.s.records.prefetchEntry(hashKey(t.keyBuf))
+// prefetch takes both steps of the look-ups of some records.
+func (t *recordTable) prefetch(hashes []uint64) {
+	for _, hash := range hashes {
+		t.prefetchIndex(hash)
+	}
+	for _, hash := range hashes {
+		t.prefetchEntry(hash)
+	}
 }
 
 // prefetchIndex is the first step of a look-up.

@@ -427,11 +427,14 @@ func (t *recordTable) saved(slots []uint16) {
 // unsavedOps returns the unsaved records of a slot with these hashes as writes, by key.
 func (t *recordTable) unsavedOps(dst []op, a *arena, slot uint16, hashes []uint64) []op {
 	from := len(dst)
-	for _, hash := range hashes {
-		sh := t.shard(hash)
-		sh.mu.Lock()
-		dst = sh.appendUnsaved(dst, a, slot, hash)
-		sh.mu.Unlock()
+	for some := range slices.Chunk(hashes, PrefetchKeys) {
+		t.prefetch(some)
+		for _, hash := range some {
+			sh := t.shard(hash)
+			sh.mu.Lock()
+			dst = sh.appendUnsaved(dst, a, slot, hash)
+			sh.mu.Unlock()
+		}
 	}
 	added := dst[from:]
 	slices.SortFunc(added, func(a, b op) int { return bytes.Compare(a.key, b.key) })

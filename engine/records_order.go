@@ -285,7 +285,7 @@ func (t *recordTable) notePut(slot uint16, key, rec []byte) {
 
 // unsavedFrom returns what Pebble lacks of a slot from a key on, or the beginning of it, if the
 // slot has an order: n entries.
-func (s *Store) unsavedFrom(a *arena, slot uint16, from []byte, n int) (v unsavedView) {
+func (s *Store) unsavedFrom(room []op, a *arena, slot uint16, from []byte, n int) (v unsavedView) {
 	s.commitMu.Lock()
 	o, hashes, fill := s.records.askOrder(slot)
 	s.commitMu.Unlock()
@@ -298,7 +298,7 @@ func (s *Store) unsavedFrom(a *arena, slot uint16, from []byte, n int) (v unsave
 			return v
 		}
 	}
-	v.ops, v.saves = s.unsavedOps(a, slot)
+	v.ops, v.saves = s.unsavedOps(room, a, slot)
 	return v
 }
 

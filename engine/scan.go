@@ -141,14 +141,13 @@ func (w *walker) seek(slot uint16, hash uint32) bool {
 // look has the iterator cover what is unsaved from a key on, and goes there.
 func (w *walker) look(from []byte) bool {
 	w.arena.reset()
+	room, writes := w.view.ops, w.it.own[:0]
 	w.view = unsavedView{}
-	var writes []*op
 	if w.t == nil || w.t.set.flush == 0 {
-		w.view = w.s.unsavedFrom(&w.arena, w.p.Slot, from, w.share)
+		w.view = w.s.unsavedFrom(room, &w.arena, w.p.Slot, from, w.share)
 		w.share = min(2*w.share, maxShare)
-		writes = make([]*op, len(w.view.ops))
 		for i := range w.view.ops {
-			writes[i] = &w.view.ops[i]
+			writes = append(writes, &w.view.ops[i])
 		}
 		if !w.view.all {
 			if w.err = w.open(w.view.saves); w.err != nil {

@@ -180,7 +180,7 @@ func (d *subDrain) write(b *pebble.Batch, sub, value []byte) error {
 
 // unsavedWrites returns all that Pebble lacks of a slot as writes, by key. Under the slot's lock.
 func (s *Store) unsavedWrites(a *arena, slot uint16) (writes []*op) {
-	ops, _ := s.unsavedOps(a, slot)
+	ops, _ := s.unsavedOps(nil, a, slot)
 	subs := s.unsavedSubs(nil, a, slot)
 	records := slices.IndexFunc(subs, func(o op) bool { return o.of(keys.KindSub) })
 	if records < 0 {

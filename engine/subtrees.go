@@ -381,8 +381,7 @@ func (w *subWriter) isNew(v valueID) bool {
 	if w.t == nil {
 		return v.id >= w.s.slots[v.slot].nextID
 	}
-	first := w.t.touched.peek(v.slot).firstID
-	return first != 0 && v.id >= first
+	return w.t.gave(v)
 }
 
 // turn makes the trees of an id the ones that are written to.

@@ -381,10 +381,20 @@ func (t *Txn) layersOf(v valueID) *layers {
 		return &layers{} // met for the first time: it cannot be
 	}
 	if !t.latestOK || t.latest.valueID != v {
-		t.latest, t.latestOK = frozenID{v, t.s.records.trees.layers(v)}, true
+		t.latest, t.latestOK = frozenID{v, layers{whole: true}}, true
+		if !t.gave(v) {
+			t.latest.layers = t.s.records.trees.layers(v)
+		}
 	}
 	t.meet(v)
 	return &t.latest.layers
+}
+
+// gave reports whether the transaction has given the id, and has committed nothing of it: no
+// sub-keys exist but those in its write set.
+func (t *Txn) gave(v valueID) bool {
+	ts := t.touched.peek(v.slot)
+	return ts != nil && ts.firstID != 0 && v.id >= ts.firstID
 }
 
 // frozenID are an id's sub-keys as they were when they were asked for.

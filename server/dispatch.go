@@ -465,7 +465,7 @@ func (x *executor) readyOne(n *need) bool {
 		return true
 	}
 	rec, _ := x.txn.Large(key)
-	return command.ValueWeight(&rec) <= command.MaxWeight || !cmd.TakesLong(args, rec)
+	return cmd.ValueWeight(&rec) <= command.MaxWeight || !cmd.TakesLong(args, rec)
 }
 
 // weigh returns the bytes of the values that a request goes through, given its keys.
@@ -477,7 +477,7 @@ func (x *executor) weigh(n *need, named []keyAt) (weight uint64) {
 	least := uint64(math.MaxUint64)
 	for i := range named {
 		rec, _ := x.txn.Large(named[i].in(x.store))
-		size := command.ValueWeight(&rec)
+		size := cmd.ValueWeight(&rec)
 		if size > 0 && !cmd.TakesLong(args, rec) {
 			size = 0
 		}

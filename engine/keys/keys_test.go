@@ -190,3 +190,27 @@ func BenchmarkHash(b *testing.B) {
 		Hash(key)
 	}
 }
+
+// A transaction goes on with a plain header that it has written, instead of decoding it.
+func TestPlainDecodesAsItIs(t *testing.T) {
+	t.Parallel()
+	rng, plain := rand.New(rand.NewPCG(1, 2)), 0
+	for range 20_000 {
+		h := Header{
+			Type: Type(rng.IntN(8)), Encoding: Encoding(rng.IntN(3)), Timed: rng.IntN(4) == 0,
+			ExpireAt: rng.Int64N(3) - 1, FieldExpireAt: rng.Int64N(2), ID: rng.Uint64N(3), Count: rng.Uint64N(300), Bytes: rng.Uint64N(300),
+		}
+		value := []byte{byte(rng.IntN(2)*TimedSet + rng.IntN(4))}[:rng.IntN(2)]
+		if !h.Plain(value) {
+			continue
+		}
+		plain++
+		var read Header
+		if _, err := read.Decode(append(h.Append(nil), value...)); err != nil || read != h {
+			t.Fatalf("%+v is read as %+v, %v", h, read, err)
+		}
+	}
+	if plain == 0 {
+		t.Error("no header is plain")
+	}
+}

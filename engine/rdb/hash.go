@@ -1,6 +1,7 @@
 package rdb
 
 import (
+	"cmp"
 	"encoding/binary"
 
 	"github.com/cairndb/cairn/engine"
@@ -326,22 +327,27 @@ func storeHash(t *engine.Txn, k engine.Key, v *Value) error {
 	if err != nil {
 		return err
 	}
-	n := 0
-	err = v.eachField(func(field, value []byte, expireAt int64) error {
-		n++
-		created, err := h.Set(field, value, false)
-		if err == nil && !created {
+	b := batch{flush: func(pairs [][]byte) error {
+		created, err := h.SetAll(pairs)
+		if err == nil && created < int64(len(pairs)/2) {
 			err = ErrFormat
 		}
-		if err == nil && expireAt != 0 {
-			_, err = h.SetExpiry(field, expireAt, types.Always)
+		return err
+	}}
+	err = v.eachField(func(field, value []byte, expireAt int64) error {
+		if err := cmp.Or(b.add(field), b.add(value)); err != nil || expireAt == 0 {
+			return err
 		}
+		if err := b.end(); err != nil {
+			return err
+		}
+		_, err := h.SetExpiry(field, expireAt, types.Always)
 		return err
 	})
-	if err == nil {
-		err = formatUnless(n > 0)
-	}
 	if err != nil {
+		return err
+	}
+	if err := b.close(); err != nil {
 		return err
 	}
 	return h.Save()

@@ -43,7 +43,7 @@ func expand(out, p []byte, size int, all bool) (_, rest []byte, err error) {
 			if n > len(p) || len(out)+n > size {
 				return nil, nil, ErrFormat
 			}
-			out, p = append(out, p[:n]...), p[n:]
+			out, p = appendFew(out, p, n), p[n:]
 			continue
 		}
 		n, back := ctrl>>5, (ctrl&0x1f)<<8
@@ -58,6 +58,10 @@ func expand(out, p []byte, size int, all bool) (_, rest []byte, err error) {
 		if from < 0 || len(out)+n > size {
 			return nil, nil, ErrFormat
 		}
+		if from+n <= len(out) {
+			out = appendFew(out, out[from:], n)
+			continue
+		}
 		for n > 0 { // a run that overlaps what it produces repeats what there is of it
 			run := out[from:min(from+n, len(out))]
 			out = append(out, run...)
@@ -65,4 +69,16 @@ func expand(out, p []byte, size int, all bool) (_, rest []byte, err error) {
 		}
 	}
 	return out, p, nil
+}
+
+// appendFew appends the first n bytes of p. Most runs are short, and to copy 16 bytes where there is
+// room for them takes less than to call for a copy of any length.
+func appendFew(out, p []byte, n int) []byte {
+	const few = 16
+	at := len(out)
+	if n > few || len(p) < few || cap(out)-at < few {
+		return append(out, p[:n]...)
+	}
+	*(*[few]byte)(out[at : at+few]) = [few]byte(p)
+	return out[:at+n]
 }

@@ -2,6 +2,7 @@ package rdb
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -164,6 +165,48 @@ func TestTwice(t *testing.T) {
 		}
 		if err := p.store(&v); !errors.Is(err, ErrFormat) {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// TestLargeCollections: what is written in bulk, and what follows the first batch, comes back as it
+// was. An element that is there twice is refused there, too.
+func TestLargeCollections(t *testing.T) {
+	t.Parallel()
+	for kind, behind := range map[byte]func(i int) string{
+		kindSet:   func(int) string { return "" },
+		kindHash:  func(i int) string { return blob(fmt.Sprint("value", i)) },
+		kindZSet2: func(i int) string { return double(float64(i % 1000)) },
+	} {
+		for _, n := range []int{2 * leastAtOnce, mostBatch + 10} {
+			if n > mostBatch && testing.Short() {
+				continue
+			}
+			load := func(last int) (v Value) {
+				body := appendLength([]byte{kind}, uint64(n))
+				for i := range n - 1 {
+					body = append(body, blob(fmt.Sprint("name", i))+behind(i)...)
+				}
+				v, err := Load(appendFooter(append(body, blob(fmt.Sprint("name", last))+behind(n)...), 0, Version), 1<<30)
+				if err != nil {
+					t.Fatal(err)
+				}
+				return v
+			}
+			p, v, twice := newKeep(t), load(n), load(7)
+			p.txn.WriteInParts(engine.PartBytes)
+			if err := p.store(&v); err != nil {
+				t.Fatal(err)
+			}
+			dumped, err := p.dump(1 << 30)
+			again, failed := Load(dumped, 1<<30)
+			want, _ := render(&v)
+			if got, _ := render(&again); got != want || err != nil || failed != nil {
+				t.Errorf("form %d with %d elements comes back as another value: %v, %v", kind, n, err, failed)
+			}
+			if err := p.store(&twice); !errors.Is(err, ErrFormat) {
+				t.Errorf("form %d with %d elements, one of them twice: %v", kind, n, err)
+			}
 		}
 	}
 }

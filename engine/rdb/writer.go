@@ -98,8 +98,9 @@ func (w *writer) putCount(at int, n uint64) {
 	w.reserved = false
 }
 
-// mostBatch is how many elements are added to a collection at once.
-const mostBatch = 1024
+// mostBatch is how many elements are added to a collection at once; those of the first batch are
+// written in bulk. It is even, for the pairs of a hash.
+const mostBatch = 1 << 17
 
 // batch collects elements, which stay valid until they are flushed.
 type batch struct {

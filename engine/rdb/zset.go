@@ -1,6 +1,7 @@
 package rdb
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 	"strconv"
@@ -148,6 +149,9 @@ func asInt(f float64) (int64, bool) {
 	return n, float64(n) == f
 }
 
+// leastAtOnce is from how many elements on a sorted set is quicker made of all at once.
+const leastAtOnce = 1024
+
 func storeZSet(t *engine.Txn, k engine.Key, v *Value) error {
 	z, err := types.OpenZSet(t, k)
 	if err != nil {
@@ -171,7 +175,18 @@ func storeZSet(t *engine.Txn, k engine.Key, v *Value) error {
 	if err != nil {
 		return err
 	}
+	var first []types.Scored // are added at once
+	if n >= leastAtOnce && n > t.Packing().ZSetEntries {
+		first = make([]types.Scored, 0, min(n, mostBatch))
+	}
 	err = v.eachScored(func(member []byte, score float64) error {
+		if len(first) < cap(first) {
+			if first = append(first, types.Scored{Member: member, Score: score}); len(first) < cap(first) {
+				return nil
+			}
+			done, err := z.AddAll(first, 0)
+			return cmp.Or(err, formatUnless(done.New == int64(len(first))))
+		}
 		added, err := z.Add(member, score, 0)
 		if err == nil && !added.New {
 			err = ErrFormat

@@ -83,8 +83,16 @@ func (s *String) FindBit(bit byte, from, to int64) (pos int64, err error) {
 	if bit == 0 {
 		skip = 0xFF
 	}
+	var room [256]byte // for comparing many bytes at once
+	same := room[:]
+	for i := range same {
+		same[i] = skip
+	}
 	pos = -1
 	err = s.eachMasked(from, to, skip, func(off int64, p []byte) bool {
+		for len(p) >= len(same) && string(p[:len(same)]) == string(same) {
+			off, p = off+int64(len(same)), p[len(same):]
+		}
 		for i, b := range p {
 			if b != skip {
 				pos = (off+int64(i))*8 + int64(bits.LeadingZeros8(b^skip))

@@ -27,6 +27,9 @@ func (s *Set) Add(members [][]byte) (added int64, err error) {
 		return done.New, err
 	}
 	s.expect(members)
+	if !s.found && s.form == setTable && len(members) >= bulkNames {
+		return s.addMany(members)
+	}
 	for _, m := range members {
 		has, err := s.Has(m)
 		if err != nil {

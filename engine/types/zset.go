@@ -333,14 +333,7 @@ func (z *ZSet) removeMany(members [][]byte) (removed int64, err error) {
 	case removed == z.Len():
 		return removed, z.clear()
 	}
-	return removed, z.renew(func(old *ZSet, insert func(Scored) error) error {
-		return old.Each(Span{}, false, 0, -1, func(e Scored) error {
-			if gone.has(e.Member) {
-				return nil
-			}
-			return insert(e)
-		})
-	})
+	return removed, z.renew(z.Len()-removed, func(e Scored) bool { return !gone.has(e.Member) })
 }
 
 // Save writes the record of a set that was changed, or deletes the key if nothing is left.

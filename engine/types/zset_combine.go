@@ -152,13 +152,15 @@ func InOrder(each func(emit func(Scored) error) error) (elements []Scored, err e
 
 // sortScored puts elements in the order of a sorted set.
 func sortScored(elements []Scored) {
-	slices.SortFunc(elements, func(a, b Scored) int {
-		switch {
-		case a.Score < b.Score:
-			return -1
-		case a.Score > b.Score:
-			return 1
-		}
-		return bytes.Compare(a.Member, b.Member)
-	})
+	slices.SortFunc(elements, compareScored)
+}
+
+func compareScored(a, b Scored) int {
+	switch {
+	case a.Score < b.Score:
+		return -1
+	case a.Score > b.Score:
+		return 1
+	}
+	return bytes.Compare(a.Member, b.Member)
 }

@@ -107,7 +107,8 @@ func (z *ZSet) merge(elements []Scored, how How, done *Additions) (all []rescore
 		there, err = old.next()
 	}
 	var sub []byte
-	for order := hashOrder(elements); len(order) > 0 && err == nil; {
+	order := hashOrder(len(elements), func(i uint32) []byte { return elements[i].Member })
+	for len(order) > 0 && err == nil {
 		first := elements[uint32(order[0])].Member
 		sub = appendSetSub(sub[:0], first)
 		for there && err == nil && bytes.Compare(old.sub, sub) < 0 {
@@ -136,29 +137,6 @@ func (z *ZSet) merge(elements []Scored, how How, done *Additions) (all []rescore
 		keep()
 	}
 	return all, err
-}
-
-// hashOrder returns the places of elements in the order of their members' hashes, then of their
-// members, in the lower half of each number.
-func hashOrder(elements []Scored) []uint64 {
-	order := make([]uint64, len(elements))
-	for i := range elements {
-		order[i] = uint64(keys.Hash(elements[i].Member))<<32 | uint64(i)
-	}
-	slices.Sort(order)
-	for i := 0; i < len(order); {
-		end := i + 1
-		for end < len(order) && order[end]>>32 == order[i]>>32 {
-			end++
-		}
-		if end > i+1 {
-			slices.SortStableFunc(order[i:end], func(a, b uint64) int {
-				return bytes.Compare(elements[uint32(a)].Member, elements[uint32(b)].Member)
-			})
-		}
-		i = end
-	}
-	return order
 }
 
 // writeAnew gives the set a fresh id with these elements, which are in the order of the members'

@@ -355,28 +355,61 @@ func (z *ZSet) saveSpread() error {
 
 // renewWithout writes a spread set anew but for n elements from one rank on, and saves it.
 func (z *ZSet) renewWithout(rank, n int64) error {
-	return z.renew(func(old *ZSet, insert func(Scored) error) error {
-		if err := old.Each(Span{}, false, 0, rank, insert); err != nil {
+	var gone [2]Scored // the first and the last one
+	for i, at := range [...]int64{rank, rank + n - 1} {
+		err := z.Walk(Span{}, false, at, 1, func(e Scored) bool {
+			gone[i] = e.Clone()
+			return false
+		})
+		if err != nil {
 			return err
 		}
-		return old.Each(Span{}, false, rank+n, -1, insert)
-	})
+	}
+	return z.renew(z.Len()-n, func(e Scored) bool { return compareScored(e, gone[0]) < 0 || compareScored(e, gone[1]) > 0 })
 }
 
-// renew moves a spread set to a fresh id, with those elements of the old one that fill inserts, and
-// saves it. The old id is reclaimed in the background.
-func (z *ZSet) renew(fill func(old *ZSet, insert func(Scored) error) error) error {
-	old := *z
-	old.buf, old.place, old.popped = nil, nil, nil
+// renew moves the n elements of a spread set that stay to a fresh id, and saves the set. The old id
+// is reclaimed in the background.
+func (z *ZSet) renew(n int64, stays func(Scored) bool) error {
+	oldID, flags := z.rec.ID, z.rec.Value[0]&zsetListpack
 	z.rec.Value, z.order = nil, nil
-	if err := z.spreadAs(old.rec.Value[0] & zsetListpack); err != nil {
+	if err := z.spreadAs(flags); err != nil {
 		return err
 	}
-	if err := fill(&old, func(e Scored) error { return z.insertSpread(e.Member, e.Score) }); err != nil {
+	subs, damaged := int64(0), false
+	err := copySubs(z.txn, z.key.Slot, oldID, z.key.Slot, z.rec.ID, func(sub, value []byte) bool {
+		e, is, ok := elementOf(sub, value)
+		if damaged = damaged || !ok; !is || !ok || !stays(e) {
+			return false
+		}
+		subs++
+		z.rec.Bytes += keys.SubBytes(sub, value)
+		return true
+	})
+	if err != nil {
 		return err
 	}
-	z.dirty = false
+	if damaged || subs != 2*n {
+		return z.corrupt("an element")
+	}
+	z.rec.Count, z.dirty = uint64(n), false
+	z.ends[0].stale, z.ends[1].stale = true, true
 	return z.saveSpread()
+}
+
+// elementOf returns the element of a sub-key that is a member or a place; ok is false if the
+// sub-key does not decode.
+func elementOf(sub, value []byte) (e Scored, is, ok bool) {
+	switch {
+	case len(sub) > setHashLen && sub[0] == zsetMembers:
+		e.Member = sub[1+setHashLen:]
+		e.Score, ok = decodeScore(value)
+		return e, true, ok
+	case len(sub) > 0 && sub[0] == zsetPlaces:
+		e, ok = decodePlace(sub[1:], value)
+		return e, true, ok
+	}
+	return e, false, len(sub) > 0 && sub[0] == zsetMarkers
 }
 
 // A spread set's elements.

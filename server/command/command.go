@@ -62,6 +62,8 @@ const (
 	Narrow
 	// Dense is for requests of which one argument may hold many elements (RESTORE).
 	Dense
+	// Copies writes each element that it goes through again, which a worker does in bulk.
+	Copies
 	// Here runs on the node that is asked, also where another one owns the slot of its keys (DEBUG
 	// DIGEST-VALUE, by which redis-cli --cluster fix compares what two nodes have).
 	Here

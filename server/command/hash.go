@@ -54,15 +54,10 @@ func setFields(c *Ctx) (created int64, ok bool) {
 		return 0, false
 	}
 	h.Announce((len(c.Args) - 2) / 2)
-	for i := 2; i < len(c.Args); i += 2 {
-		isNew, err := h.Set(c.Args[i], c.Args[i+1], false)
-		if err != nil {
-			c.Fail(err)
-			return 0, false
-		}
-		if isNew {
-			created++
-		}
+	created, err := h.SetAll(c.Args[2:])
+	if err != nil {
+		c.Fail(err)
+		return 0, false
 	}
 	if ok = saved(c, h); ok {
 		c.event(engine.EventHash, "hset", 1)

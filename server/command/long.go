@@ -14,6 +14,7 @@ import (
 //
 //	the request   its bytes, and argumentWeight for each argument, because an argument is an element or a key to look up
 //	the values    the bytes of those that the command goes through, as Long says, and elementWeight for each element
+//	              (argumentWeight if the command Copies them)
 //
 // A transaction weighs as much as all that it has queued.
 
@@ -41,12 +42,15 @@ func (c *Command) Weight(args, bytes int) int {
 }
 
 // ValueWeight is what a value weighs for a request that goes through all of it, given its record.
-func ValueWeight(rec *engine.Record) uint64 {
+func (c *Command) ValueWeight(rec *engine.Record) uint64 {
 	bytes := rec.Spread()
-	if bytes > 0 && rec.Type != keys.TypeString {
-		bytes += rec.Count * elementWeight
+	switch {
+	case bytes == 0 || rec.Type == keys.TypeString:
+		return bytes
+	case c.Flags&Copies != 0:
+		return bytes + rec.Count*argumentWeight
 	}
-	return bytes
+	return bytes + rec.Count*elementWeight
 }
 
 // These are the functions of Command.Long: they decide by what a request asks for. Malformed

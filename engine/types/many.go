@@ -1,0 +1,115 @@
+package types
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/cairndb/cairn/engine/keys"
+)
+
+// A collection that begins with many elements is written in bulk (engine.Bulk), in the order of its
+// sub-keys. No element is looked up then, and each is appended to its tree.
+
+// bulkNames is from how many elements with names on a new set or hash is written in bulk.
+const bulkNames = 1024
+
+// hashOrder returns the places of n elements in the order of their names' hashes, then of their
+// names, in the lower half of each number. Those of one name keep their order.
+func hashOrder(n int, name func(i uint32) []byte) []uint64 {
+	order := make([]uint64, n)
+	for i := range order {
+		order[i] = uint64(keys.Hash(name(uint32(i))))<<32 | uint64(i)
+	}
+	slices.Sort(order)
+	for i := 0; i < len(order); {
+		end := i + 1
+		for end < len(order) && order[end]>>32 == order[i]>>32 {
+			end++
+		}
+		if end > i+1 {
+			slices.SortStableFunc(order[i:end], func(a, b uint64) int {
+				return bytes.Compare(name(uint32(a)), name(uint32(b)))
+			})
+		}
+		i = end
+	}
+	return order
+}
+
+// lastOfEach is hashOrder with only the last element of each name.
+func lastOfEach(n int, name func(i uint32) []byte) []uint64 {
+	order := hashOrder(n, name)
+	kept := order[:0]
+	for i, at := range order {
+		if i+1 == n || at>>32 != order[i+1]>>32 || !bytes.Equal(name(uint32(at)), name(uint32(order[i+1]))) {
+			kept = append(kept, at)
+		}
+	}
+	return kept
+}
+
+// addMany is Add for a set that is absent, and that Redis would keep in a hash table.
+func (s *Set) addMany(members [][]byte) (added int64, err error) {
+	if err := s.spreadOut(); err != nil {
+		return 0, err
+	}
+	bulk, err := s.txn.Bulk(s.key.Slot, s.rec.ID)
+	if err != nil {
+		return 0, err
+	}
+	defer bulk.Close()
+	for _, at := range lastOfEach(len(members), func(i uint32) []byte { return members[i] }) {
+		sub := s.subKey(members[uint32(at)])
+		s.rec.Count++
+		s.rec.Bytes += keys.SubBytes(sub, nil)
+		if err := bulk.Put(sub, nil); err != nil {
+			return 0, err
+		}
+	}
+	if err := bulk.End(); err != nil {
+		return 0, err
+	}
+	return s.Len(), s.store()
+}
+
+// SetAll sets fields, each followed by its value, and returns how many of them are new. Their
+// expiries go.
+func (h *Hash) SetAll(pairs [][]byte) (created int64, err error) {
+	if n := len(pairs) / 2; n >= bulkNames && n > h.limits().HashEntries && !h.found && !h.changed {
+		return h.setMany(pairs)
+	}
+	for ; len(pairs) > 1; pairs = pairs[2:] {
+		isNew, err := h.Set(pairs[0], pairs[1], false)
+		if err != nil {
+			return 0, err
+		}
+		if isNew {
+			created++
+		}
+	}
+	return created, nil
+}
+
+// setMany is SetAll for a hash that is absent, and that Redis would keep in a hash table.
+func (h *Hash) setMany(pairs [][]byte) (created int64, err error) {
+	h.state, h.changed = h.state|stateTable, true
+	if err := h.spreadOut(); err != nil {
+		return 0, err
+	}
+	bulk, err := h.txn.Bulk(h.key.Slot, h.rec.ID)
+	if err != nil {
+		return 0, err
+	}
+	defer bulk.Close()
+	for _, at := range lastOfEach(len(pairs)/2, func(i uint32) []byte { return pairs[2*i] }) {
+		pair := pairs[2*uint32(at):]
+		sub, f := h.fieldKey(pair[0]), storedField{value: pair[1]}
+		h.value = f.append(h.value[:0])
+		h.rec.Count++
+		h.rec.Bytes += keys.SubBytes(sub, h.value)
+		if err := bulk.Put(sub, h.value); err != nil {
+			return 0, err
+		}
+	}
+	return int64(h.rec.Count), bulk.End()
+}

@@ -1,0 +1,53 @@
+package server
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"testing"
+)
+
+// TestPipelinesOnLargeCollections: where the elements of a pipeline are looked up ahead, commands
+// answer as they do one by one, also when they name others than were expected, or another key.
+func TestPipelinesOnLargeCollections(t *testing.T) {
+	t.Parallel()
+	const names, depth = 30_000, 64
+	for _, of := range []struct {
+		add         func(key, name string) []string
+		remove, has string
+	}{
+		{func(k, name string) []string { return []string{"SADD", k, name} }, "SREM", "SISMEMBER"},
+		{func(k, name string) []string { return []string{"HSET", k, name, "value"} }, "HDEL", "HEXISTS"},
+		{func(k, name string) []string { return []string{"ZADD", k, name, name} }, "ZREM", ""},
+	} {
+		c := start(t, setup{}).dial()
+		rng, there := rand.New(rand.NewPCG(1, 2)), map[string]bool{}
+		for round := range 700 {
+			var want []bool
+			for range depth {
+				key, name := "large", strconv.Itoa(rng.IntN(names))
+				if rng.IntN(20) == 0 {
+					key = "other"
+				}
+				args, was := of.add(key, name), there[key+name]
+				switch lot := rng.IntN(8); {
+				case round > 300 && lot < 3:
+					args, there[key+name], want = []string{of.remove, key, name}, false, append(want, was)
+				case lot == 3 && of.has != "":
+					args, want = []string{of.has, key, name}, append(want, was)
+				default:
+					there[key+name], want = true, append(want, !was)
+				}
+				_ = c.Send(args...)
+			}
+			if err := c.Flush(); err != nil {
+				t.Fatal(err)
+			}
+			for i, one := range want {
+				if v, err := c.Receive(); err != nil || v.Kind != ':' || (v.Text == "1") != one {
+					t.Fatal(fmt.Sprint(of.remove, ": round ", round, ", request ", i), v, err)
+				}
+			}
+		}
+	}
+}
