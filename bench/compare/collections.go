@@ -25,18 +25,22 @@ type collectionTest struct {
 // limiter is a script as many clients have it: it counts calls, by the minute.
 const limiter = "local n = redis.call('INCR', KEYS[1]) if n == 1 then redis.call('EXPIRE', KEYS[1], 60) end return n"
 
+// even is the bar of the commands on collections that are used most: Redis's rate, and then little
+// more than its processor time and its p99.
+const even = 1
+
 // collectionTests are in an order in which each round takes as many elements as it has put.
 var collectionTests = []collectionTest{
-	{"list", "lpush", []string{"LPUSH", "list", "value"}, 0.75, 0.6},
+	{"list", "lpush", []string{"LPUSH", "list", "value"}, even, even},
 	{"list", "rpush", []string{"RPUSH", "list", "value"}, 0.75, 0.6},
-	{"list", "lrange_100", []string{"LRANGE", "list", "0", "99"}, 0.7, 0},
+	{"list", "lrange_100", []string{"LRANGE", "list", "0", "99"}, even, even},
 	{"list", "lpop", []string{"LPOP", "list"}, 0.75, 0.6},
 	{"list", "rpop", []string{"RPOP", "list"}, 0.75, 0.6},
-	{"set", "sadd", []string{"SADD", "set", "member:__rand_int__"}, 0.75, 0.5},
-	{"hash", "hset", []string{"HSET", "hash", "field:__rand_int__", "value"}, 0.75, 0.5},
-	{"zset", "zadd", []string{"ZADD", "zset", "__rand_int__", "member:__rand_int__"}, 0.75, 0.5},
+	{"set", "sadd", []string{"SADD", "set", "member:__rand_int__"}, even, even},
+	{"hash", "hset", []string{"HSET", "hash", "field:__rand_int__", "value"}, even, even},
+	{"zset", "zadd", []string{"ZADD", "zset", "__rand_int__", "member:__rand_int__"}, even, even},
 	{"set", "spop", []string{"SPOP", "set"}, 0.7, 0.4},
-	{"zset", "zpopmin", []string{"ZPOPMIN", "zset"}, 0.7, 0.4},
+	{"zset", "zpopmin", []string{"ZPOPMIN", "zset"}, even, even},
 	{"small hashes", "hset_small", []string{"HSET", "h:__rand_int__", "field", "value"}, 0.75, 0.6},
 	{"small hashes", "hget_small", []string{"HGET", "h:__rand_int__", "field"}, 0.75, 0.6},
 	{"small zsets", "zadd_small", []string{"ZADD", "z:__rand_int__", "1", "member:__rand_int__"}, 0.75, 0.6},

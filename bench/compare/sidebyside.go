@@ -236,6 +236,9 @@ func barOf(o options, w workload) (bar, bool) {
 	}
 	if t := collectionTestOf(w.test); t != nil {
 		rate := map[int]float64{1: t.rate, 16: t.pipelined}[w.pipeline]
+		if rate == even && t.group != "scripts" {
+			return bar{rate: rate, cpu: 1.3, p99: 1.5}, true
+		}
 		return bar{rate: rate, cpu: 1000, p99: 1000}, rate > 0
 	}
 	rates := map[workload]float64{
