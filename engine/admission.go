@@ -19,7 +19,10 @@ type admission struct {
 	stalled valve // unsaved records, memtables or level 0 are too far behind: writes wait
 	// pressed closes when memtables or level 0 are half as far behind: imports, which can wait,
 	// leave the rest to clients.
-	pressed  valve
+	pressed valve
+	// behind is set while the store is pressed, or the drainer has half as much again to do as it
+	// begins with: work in the background takes long turns then.
+	behind   atomic.Bool
 	lowSpace atomic.Bool
 
 	stalls    atomic.Uint64
@@ -201,6 +204,8 @@ func (s *Store) pollStall() (stalled, busy bool) {
 	a.pressed.set(behind >= 0.5)
 	// Imports add nothing to the unsaved records.
 	behind = max(behind, float64(s.records.unsaved.Load())/float64(s.records.limit*2/3))
+	late := s.log.End()-s.drains.drained.Load() >= s.replayLimit()*3/2
+	a.behind.Store(a.pressed.closed.Load() || behind >= 0.75 || late)
 	// Once stalled, writes go on a little below the limit, so that the valve does not flutter.
 	stalled = behind >= 1 || a.stalled.closed.Load() && behind >= 0.8
 	a.stalled.set(stalled)

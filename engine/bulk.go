@@ -200,7 +200,7 @@ func (w *subWriter) grow(g grown) {
 	case g.tree != nil:
 		x := w.turn(g.valueID)
 		size := g.tree.Bytes()
-		x.live.Join(g.tree, mark(w.s.records.slots[x.slot].round, x.whole))
+		x.writable().Join(g.tree, mark(w.s.records.slots[x.slot].round, x.whole))
 		w.note(size)
 	case w.s.records.trees.of(g.valueID) != nil:
 		x := w.turn(g.valueID)

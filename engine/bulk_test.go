@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"testing"
 
@@ -50,5 +51,39 @@ func TestCopyDuringDrain(t *testing.T) {
 	defer b.Close()
 	if err := b.Copy(slot, from); err != nil || b.count != elements {
 		t.Errorf("%d of %d elements are copied, %v", b.count, elements, err)
+	}
+}
+
+// TestBulkDuringDrain: the drainer takes the tree of a value between two of its parts, because
+// memory is scarce. The next part gets a new one.
+func TestBulkDuringDrain(t *testing.T) {
+	t.Parallel()
+	const slot, elements = 7, 1000
+	s := openTest(t, "d", testOptions(vfs.NewMem()))
+	tx := s.NewTxn()
+	tx.WriteInParts(8 << 10)
+	tx.Lock([]uint16{slot}, true)
+	defer tx.Discard()
+	id, err := tx.NewID(slot)
+	b, failed := tx.Bulk(slot, id)
+	err = cmp.Or(err, failed)
+	s.drains.turn.Lock()
+	var taken []uint16
+	for i := range elements {
+		if i == elements/2 {
+			s.commitMu.Lock()
+			limit := s.records.trees.limit
+			s.records.trees.limit = 0
+			taken = s.records.takeAll()
+			s.records.trees.limit = limit
+			s.commitMu.Unlock()
+		}
+		err = cmp.Or(err, b.Put(numbered(i), nil))
+	}
+	err = cmp.Or(err, b.End(), s.drainSlots(taken, 0, s.drains.flushes))
+	s.drains.turn.Unlock()
+	n := 0
+	if err = cmp.Or(err, tx.ScanSub(slot, id, nil, func(_, _ []byte) bool { n++; return true })); err != nil || n != elements {
+		t.Errorf("%d of %d elements are there, %v", n, elements, err)
 	}
 }

@@ -177,7 +177,7 @@ func (s *Store) drainBatch(slots []uint16, limit int, flushes uint64) (n, size i
 	// One that grows is copied again and again. The last step goes a little beyond the limit.
 	b := s.db.NewBatchWithSize(min(d.left, limit+limit/16))
 	defer func() { _ = b.Close() }()
-	turn := turn{pressed: &s.admission.pressed}
+	turn := turn{behind: &s.admission.behind}
 	for ; n < len(slots) && b.Len() < limit; n++ {
 		turn.step()
 		if !d.within {

@@ -33,7 +33,7 @@ type storeFS struct {
 	vfs.FS
 	log     *wal.Log // nil when the store is opened for reading only
 	ballast string
-	pressed *valve // see turn; nil where nobody is served
+	behind  *atomic.Bool // see turn; nil where nobody is served
 	// full is set when a write found the disk full, until the space guard sees room again.
 	full atomic.Bool
 	// trouble is the first error of Pebble's writes since its last success: it tries again for

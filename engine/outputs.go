@@ -21,10 +21,7 @@ var errBlobUnfinished = errors.New("engine: a file of values could not be finish
 
 // output returns the file by which Pebble writes a new table or blob file.
 func (fs *storeFS) output(name string, f vfs.File, c vfs.DiskWriteCategory) vfs.File {
-	g := guardedFile{File: f, fs: fs}
-	if strings.HasSuffix(name, blobSuffix) || strings.HasSuffix(name, tableSuffix) {
-		g.turn.pressed = fs.pressed
-	}
+	g := guardedFile{File: f, fs: fs, turn: turn{behind: fs.behind}}
 	switch {
 	case strings.HasSuffix(name, blobSuffix):
 		if c == rewriteCategory {
@@ -35,7 +32,7 @@ func (fs *storeFS) output(name string, f vfs.File, c vfs.DiskWriteCategory) vfs.
 	case strings.HasSuffix(name, tableSuffix):
 		return &tableOutput{guardedFile: g, before: fs.blobsFailed.Load()}
 	}
-	return &g
+	return &guardedFile{File: f, fs: fs}
 }
 
 // blobOutput is a blob file that is being written.

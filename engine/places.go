@@ -37,6 +37,9 @@ func (t *Txn) ExpectSubs(slot uint16, id uint64, subs [][]byte) {
 // find returns the place of a sub-key that is looked up in a tree.
 func (p *places) find(live *btree.Tree, sub []byte) btree.Place {
 	rest := p.expected[p.next:]
+	if len(rest) > 1 && !rest[0].Of(sub) && rest[1].Of(sub) { // one was found in the write set
+		rest, p.next = rest[1:], p.next+1
+	}
 	if len(rest) == 0 || !rest[0].Of(sub) {
 		p.last = live.LocateFrom(p.last, sub)
 		return p.last
@@ -73,8 +76,8 @@ func (p *places) of(sub []byte) btree.Place {
 type commitAhead struct {
 	trees   *subTrees
 	ops     []*op // that go to trees
-	located int   // so many have their places
-	next    int   // is written
+	located int   // how many of them have their places
+	next    int   // the one that is written next
 }
 
 const (

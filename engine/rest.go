@@ -24,7 +24,7 @@ type rests struct {
 	ends chan struct{} // closed by the next commit, nil if nobody rests
 }
 
-// NextCommit returns a channel that is closed by the next commit, for a worker that rests until then.
+// NextCommit returns a channel that the next commit closes, for a worker that rests until then.
 func (s *Store) NextCommit() <-chan struct{} { return s.rests.begin() }
 
 func (r *rests) begin() <-chan struct{} {

@@ -162,7 +162,7 @@ func (s *Store) open() (err error) {
 		return err
 	}
 	s.fs = &storeFS{FS: s.o.FS, log: s.log, ballast: join(s.dir, ballastFile), stop: make(chan struct{}), corrupt: s.noteCorrupt}
-	s.fs.pressed = &s.admission.pressed
+	s.fs.behind = &s.admission.behind
 	if s.o.ReadOnly {
 		s.fs.log = nil
 		if s.fs.FS, err = newScratchFS(s.o.FS, join(s.dir, storeFolder)); err != nil {

@@ -133,8 +133,8 @@ func (d *subDrain) encodeSome(b *pebble.Batch, x *idTrees) (more bool, err error
 		return false, nil
 	}
 	d.key = x.appendKey(d.key[:0], nil)
-	if d.chunk < x.oldDeleted.parts() {
-		for sub := range x.oldDeleted.between(d.chunk, d.chunk+1) {
+	if chunks := x.oldDeleted.all(); d.chunk < len(chunks) {
+		for sub := range subsOf(chunks[d.chunk]) {
 			if err := d.write(b, sub, nil); err != nil {
 				return false, err
 			}
@@ -210,7 +210,7 @@ func (s *Store) unsavedSubs(dst []op, a *arena, slot uint16) []op {
 			deleted    *subList
 			gone, live *btree.Tree
 		}{{x.oldDeleted, x.oldGone, x.oldLive}, {x.deleted, x.gone, x.live}} {
-			for sub := range l.deleted.all() {
+			for sub := range subsOf(l.deleted.all()...) {
 				dst = append(dst, op{kind: opDelete, slot: slot, key: x.keyIn(a, sub)})
 			}
 			dst = appendMarked(dst, a, x.valueID, l.gone, opDelete, savedUpTo)

@@ -35,19 +35,19 @@ func (l *subList) size() int64 {
 	return l.bytes
 }
 
-// parts is the number of chunks.
-func (l *subList) parts() int {
+// all returns the chunks, which subsOf reads.
+func (l *subList) all() [][]byte {
 	if l == nil {
-		return 0
+		return nil
 	}
-	return len(l.chunks)
+	return l.chunks
 }
 
-// between yields the sub-keys of the chunks from one to another (exclusive).
-func (l *subList) between(from, to int) iter.Seq[[]byte] {
+// subsOf yields the sub-keys of chunks.
+func subsOf(chunks ...[]byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		for i := from; i < to; i++ {
-			for rest := l.chunks[i]; len(rest) > 0; {
+		for _, rest := range chunks {
+			for len(rest) > 0 {
 				size, n := binary.Uvarint(rest)
 				end := n + int(size)
 				if !yield(rest[n:end]) {
@@ -58,5 +58,3 @@ func (l *subList) between(from, to int) iter.Seq[[]byte] {
 		}
 	}
 }
-
-func (l *subList) all() iter.Seq[[]byte] { return l.between(0, l.parts()) }

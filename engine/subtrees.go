@@ -10,20 +10,20 @@ import (
 )
 
 // Sub-keys (the elements of a collection, the chunks of a string) are written to the log and to
-// trees in memory, which the drainer hands to Pebble later, in order and each once. So what is
-// written again and again costs Pebble one write, and what is made and deleted in between none.
+// trees in memory, which the drainer hands to Pebble later, each once. So what is written again
+// and again costs Pebble one write, and what is made and deleted in between none.
 //
-//	live      written since the drainer came by last      the upper layer hides the lower one
-//	gone      deleted since
-//	oldLive   what the drainer is at
-//	oldGone
+//	live                  written since the drainer came by last   a layer hides those below it
+//	gone, deleted         deleted since
+//	oldLive               what the drainer is at
+//	oldGone, oldDeleted
 //	Pebble
 //
 // Most collections are small enough to be in memory as a whole: then live has all sub-keys, read
 // or not, and nobody asks Pebble, however many tombstones are there. A collection is whole from its
 // first sub-key on, or when walks over it in Pebble have cost as much as reading all of it does.
 // It is so until room is needed for others. No reader needs to know what was deleted from a whole
-// collection, so that is only listed for the drainer, which costs a deletion no second search.
+// collection, so that is only listed for the drainer (deleted): a deletion needs no second search.
 //
 // Each entry of a live tree is marked with the drainer's round in which it was written, and with
 // whether that made it: what was made in the open round and is deleted again leaves nothing behind.
@@ -104,7 +104,7 @@ func (t *subTrees) of(v valueID) *idTrees {
 	return sh.ids[v]
 }
 
-// live returns the tree that an id's writes go to, nil if there is none yet. Under the commit mutex.
+// live returns the tree that an id's writes go to, or nil. Under the commit mutex.
 func (t *subTrees) live(v valueID) *btree.Tree {
 	if x := t.of(v); x != nil {
 		return x.live
@@ -268,12 +268,17 @@ func mark(round uint32, made bool) uint32 {
 	return round << 1
 }
 
-// put writes a sub-key, and returns what that adds to what is unsaved.
-func (x *idTrees) put(at btree.Place, sub, value []byte, round uint32) int64 {
+// writable returns the live tree, a new one if the drainer has taken the last.
+func (x *idTrees) writable() *btree.Tree {
 	if x.live == nil {
 		x.live = &btree.Tree{}
 	}
-	before := x.live.Bytes()
+	return x.live
+}
+
+// put writes a sub-key, and returns what that adds to what is unsaved.
+func (x *idTrees) put(at btree.Place, sub, value []byte, round uint32) int64 {
+	before := x.writable().Bytes()
 	old, replaced := x.live.PutFrom(at, sub, value, mark(round, x.whole), mark(round, false))
 	if replaced && old>>1 == round {
 		return max(x.live.Bytes()-before, 0) // it is counted already, but may have grown

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"runtime"
+	"sync/atomic"
 	"time"
 )
 
@@ -20,17 +21,17 @@ const (
 
 // turn is that of one piece of work in the background. Its zero value is ready, and never ends.
 type turn struct {
-	pressed *valve
-	since   time.Time
+	behind *atomic.Bool // see admission
+	since  time.Time
 }
 
-// step is called between two steps of the work, without a lock that commands need.
+// step is called between two steps of the work, without a lock that ordinary commands need.
 func (t *turn) step() {
-	if t.pressed == nil {
+	if t.behind == nil {
 		return
 	}
 	most := shortTurn
-	if t.pressed.closed.Load() {
+	if t.behind.Load() {
 		most = longTurn
 	}
 	if time.Since(t.since) >= most {

@@ -187,9 +187,12 @@ func (t *Txn) Large(k Key) (r Record, large bool) {
 // Get returns the live record of k: an expired one is reported as absent.
 func (t *Txn) Get(k Key) (Record, bool, error) {
 	r, err := t.seek(k)
+	if err != nil {
+		return Record{}, false, err
+	}
 	if r == nil || expired(&r.Header, t) {
 		t.missed(k)
-		return Record{}, false, err
+		return Record{}, false, nil
 	}
 	t.hits++
 	if r.ID != 0 {
@@ -278,7 +281,7 @@ func (t *Txn) retire(k Key, newID uint64, old *retired) error {
 	if r == nil {
 		return err
 	}
-	t.note(old, &r.Header, recordBytes(t.memo.key, t.memo.stored, &r.Header))
+	t.noteRetired(old, &r.Header, recordBytes(t.memo.key, t.memo.stored, &r.Header))
 	if old.expired {
 		t.s.expired.Add(1)
 	}
@@ -293,8 +296,8 @@ func (t *Txn) retire(k Key, newID uint64, old *retired) error {
 	return nil
 }
 
-// note describes an old record that adds so many bytes to its slot.
-func (t *Txn) note(old *retired, h *keys.Header, bytes int64) {
+// noteRetired describes an old record that adds so many bytes to its slot.
+func (t *Txn) noteRetired(old *retired, h *keys.Header, bytes int64) {
 	old.found, old.expired = true, expired(h, t)
 	old.expireAt, old.fieldExpireAt = h.ExpireAt, h.FieldExpireAt
 	old.delta.keys, old.delta.bytes = -1, -bytes

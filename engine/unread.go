@@ -30,7 +30,7 @@ func (t *Txn) retireUnread(k Key, old *retired, cause error) error {
 	if t.s.troubles.due("unreadable", time.Now()) {
 		t.s.o.Logger.Warn("store: unreadable records are replaced, deleted or expire", "slot", k.Slot, "err", cause)
 	}
-	t.note(old, &h, int64(len(key)+size))
+	t.noteRetired(old, &h, int64(len(key)+size))
 	t.keyBuf = append(t.keyBuf[:0], key...)
 	t.remember(hashKey(key), nil)
 	return nil

@@ -18,13 +18,13 @@ const (
 	aheadEvery = 50 * time.Millisecond
 	// aheadRest is aheadEvery while nothing is committed: the store may have been replaced.
 	aheadRest = 10 * time.Second
-	// aheadLooks is for how many looks pages are ready at the present pace, mostAhead how many
-	// bytes at most.
+	// The pages that are ready last for aheadLooks looks at the present pace, and are no more than
+	// mostAhead bytes. Go does not count them until it uses them.
 	aheadLooks = 3
 	mostAhead  = 48 << 20
 )
 
-// keepHeapAhead does so until done is called.
+// keepHeapAhead starts that goroutine, which runs until done is called.
 func keepHeapAhead(store func() *engine.Store) (done func()) {
 	stop := make(chan struct{})
 	go func() {
@@ -48,27 +48,28 @@ func keepHeapAhead(store func() *engine.Store) (done func()) {
 	return func() { close(stop) }
 }
 
-// followHeap returns when little is allocated, or false when it is stopped.
+// followHeap returns when the heap grows slowly or not at all, or false when it is stopped.
 func followHeap(stop <-chan struct{}) bool {
-	for before := allocated(); ; {
+	for before := inUse(); ; {
 		select {
 		case <-time.After(aheadEvery):
 		case <-stop:
 			return false
 		}
-		now := allocated()
-		if now-before < hugePage/16 {
+		now := inUse()
+		if now < before+hugePage {
 			return true
 		}
 		touchAhead(min(aheadLooks*(now-before)+2*hugePage, mostAhead))
-		before = now + sampleBytes
+		before = now
 	}
 }
 
-func allocated() uint64 {
-	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
-	metrics.Read(sample)
-	return sample[0].Value.Uint64()
+// inUse is the memory that Go has taken from the system, and has not given back.
+func inUse() uint64 {
+	bytes := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(bytes)
+	return bytes[0].Value.Uint64() - bytes[1].Value.Uint64()
 }
 
 // sampleBytes is so much that Go gives it pages of its own: the lowest that are free.

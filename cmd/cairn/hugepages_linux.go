@@ -31,7 +31,7 @@ const (
 // A huge page comes back only as a whole: where memory is scarce, small ones leave more for the
 // page cache.
 func preferHugePages() {
-	if heap := debug.SetMemoryLimit(-1); heap <= availableMemory()/2 && mayReserve() {
+	if heap := debug.SetMemoryLimit(-1); heap <= availableMemory()/2 && hasHugePages() && mayReserve() {
 		whenLarge(func() {
 			collapse()
 			reserve(heap)
@@ -40,8 +40,15 @@ func preferHugePages() {
 	}
 }
 
-// hugePagesBegun is closed when the heap has huge pages.
+// hugePagesBegun is closed when huge pages have been asked for.
 var hugePagesBegun = make(chan struct{})
+
+// hasHugePages reports whether the system gives huge pages to a process that asks. MADV_COLLAPSE
+// would give them against the operator's will.
+func hasHugePages() bool {
+	mode, err := os.ReadFile("/sys/kernel/mm/transparent_hugepage/enabled")
+	return err == nil && !bytes.Contains(mode, []byte("[never]"))
+}
 
 // mayReserve reports whether addresses are free: where the system counts them as memory, or limits
 // them, the process would end.
@@ -65,8 +72,8 @@ func whenLarge(fn func()) {
 	}, fn)
 }
 
-// collapse has huge pages take the place of the small ones that the heap has already: Go keeps using
-// these first. Linux before 6.1 does so only by and by.
+// collapse has huge pages take the place of the small ones that the heap has already, because Go
+// uses these first. Linux before 6.1 does so only by and by.
 func collapse() {
 	maps, _ := os.ReadFile("/proc/self/maps")
 	inHeap := uintptr(unsafe.Pointer(unsafe.SliceData(maps)))

@@ -67,7 +67,7 @@ func (t *Tree) find(head uint64, key []byte) (at, i int) {
 	if t.only != nil {
 		return 0, 0
 	}
-	// Keys are at an end, as those of lists and streams, or in any place.
+	// The ends come first, because lists and streams are written there.
 	at = len(t.branches) - 1
 	b := t.branches[at]
 	if i = len(b.leaves) - 1; b.reaches(i, head, key) {
@@ -111,7 +111,7 @@ func (t *Tree) LocateFrom(near Place, key []byte) Place {
 	head := headOf(key)
 	at, i := t.findFrom(near, head, key)
 	l := t.leafAt(at, i)
-	if step := i - int(near.i); near.leaf != nil && at == int(near.at) && step*step == 1 {
+	if off := i - int(near.i); near.leaf != nil && at == int(near.at) && (off == 1 || off == -1) {
 		l.fetch()
 	}
 	return Place{leaf: l, head: head, at: int32(at), i: int16(i)}
@@ -161,7 +161,7 @@ func (t *Tree) LocateAll(dst []Place, keys [][]byte) []Place {
 		s := &all[k]
 		dst = append(dst, Place{leaf: t.branches[s.at].leaves[s.i], head: s.head, at: int32(s.at), i: int16(s.i)})
 	}
-	// A prefetch does wait while the processor looks up the page, which it does for several at once.
+	// A prefetch waits for the address of its page: in a row, these waits overlap.
 	for _, p := range dst[len(dst)-len(all):] {
 		Prefetch(p.leaf, 1)
 	}
@@ -213,7 +213,7 @@ func (t *Tree) endsBehind(at, i int, head uint64) bool {
 }
 
 // Prefetch brings the leaf of a tree that has only one near the processor, or, once it is there,
-// the first of its entries. Other trees have Locate.
+// the first of its entries. Other trees have LocateAll.
 func (t *Tree) Prefetch(entries bool) {
 	switch {
 	case t == nil || t.only == nil:

@@ -71,8 +71,8 @@ func expand(out, p []byte, size int, all bool) (_, rest []byte, err error) {
 	return out, p, nil
 }
 
-// appendFew appends the first n bytes of p. Most runs are short, and to copy 16 bytes where there is
-// room for them takes less than to call for a copy of any length.
+// appendFew appends the first n bytes of p. Most runs are short, and a copy of 16 bytes, where
+// there is room for them, takes less time than a call of memmove.
 func appendFew(out, p []byte, n int) []byte {
 	const few = 16
 	at := len(out)

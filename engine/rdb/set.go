@@ -145,7 +145,7 @@ func storeSet(t *engine.Txn, k engine.Key, v *Value) error {
 		return err
 	}
 	b := batch{flush: func(members [][]byte) error {
-		added, err := s.Add(members)
+		added, err := s.Insert(members)
 		if err == nil && added < int64(len(members)) {
 			err = ErrFormat
 		}
@@ -163,6 +163,9 @@ func storeSet(t *engine.Txn, k engine.Key, v *Value) error {
 		return err
 	}
 	if err := b.close(); err != nil {
+		return err
+	}
+	if err := s.Store(); err != nil {
 		return err
 	}
 	for i, member := range mortal {

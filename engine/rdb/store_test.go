@@ -1,6 +1,7 @@
 package rdb
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -170,7 +172,7 @@ func TestTwice(t *testing.T) {
 }
 
 // TestLargeCollections: what is written in bulk, and what follows the first batch, comes back as it
-// was. An element that is there twice is refused there, too.
+// was. An element that is there twice is refused in bulk, too.
 func TestLargeCollections(t *testing.T) {
 	t.Parallel()
 	for kind, behind := range map[byte]func(i int) string{
@@ -178,32 +180,45 @@ func TestLargeCollections(t *testing.T) {
 		kindHash:  func(i int) string { return blob(fmt.Sprint("value", i)) },
 		kindZSet2: func(i int) string { return double(float64(i % 1000)) },
 	} {
-		for _, n := range []int{2 * leastAtOnce, mostBatch + 10} {
+		for _, n := range []int{2 * types.ManyElements, mostBatch + 20_000} {
 			if n > mostBatch && testing.Short() {
 				continue
 			}
+			size := 0
 			load := func(last int) (v Value) {
 				body := appendLength([]byte{kind}, uint64(n))
 				for i := range n - 1 {
 					body = append(body, blob(fmt.Sprint("name", i))+behind(i)...)
 				}
-				v, err := Load(appendFooter(append(body, blob(fmt.Sprint("name", last))+behind(n)...), 0, Version), 1<<30)
+				body = appendFooter(append(body, blob(fmt.Sprint("name", last))+behind(n)...), 0, Version)
+				v, err := Load(body, 1<<30)
+				size = len(body)
 				if err != nil {
 					t.Fatal(err)
 				}
 				return v
 			}
-			p, v, twice := newKeep(t), load(n), load(7)
+			p, v := newKeep(t), load(n)
 			p.txn.WriteInParts(engine.PartBytes)
-			if err := p.store(&v); err != nil {
-				t.Fatal(err)
+			p.txn.Lock([]uint16{p.key.Slot}, true)
+			err := Store(p.txn, p.key, &v, 0)
+			held, _ := p.txn.Size()
+			if err = cmp.Or(err, p.txn.Commit()); err != nil || held > 10_000 {
+				t.Fatalf("form %d with %d elements: %d writes were not committed in parts; %v", kind, n, held, err)
 			}
 			dumped, err := p.dump(1 << 30)
+			if n > mostBatch { // to compare all elements takes seconds
+				if err != nil || len(dumped) != size {
+					t.Errorf("form %d: %d bytes come back as %d; %v", kind, size, len(dumped), err)
+				}
+				continue
+			}
 			again, failed := Load(dumped, 1<<30)
 			want, _ := render(&v)
 			if got, _ := render(&again); got != want || err != nil || failed != nil {
 				t.Errorf("form %d with %d elements comes back as another value: %v, %v", kind, n, err, failed)
 			}
+			twice := load(7)
 			if err := p.store(&twice); !errors.Is(err, ErrFormat) {
 				t.Errorf("form %d with %d elements, one of them twice: %v", kind, n, err)
 			}

@@ -98,7 +98,7 @@ func (w *writer) putCount(at int, n uint64) {
 	w.reserved = false
 }
 
-// mostBatch is how many elements are added to a collection at once; those of the first batch are
+// mostBatch is how many elements are added to a collection at once: a large first batch is
 // written in bulk. It is even, for the pairs of a hash.
 const mostBatch = 1 << 17
 

@@ -149,9 +149,6 @@ func asInt(f float64) (int64, bool) {
 	return n, float64(n) == f
 }
 
-// leastAtOnce is from how many elements on a sorted set is quicker made of all at once.
-const leastAtOnce = 1024
-
 func storeZSet(t *engine.Txn, k engine.Key, v *Value) error {
 	z, err := types.OpenZSet(t, k)
 	if err != nil {
@@ -169,24 +166,16 @@ func storeZSet(t *engine.Txn, k engine.Key, v *Value) error {
 	if err == nil {
 		err = formatUnless(n > 0)
 	}
+	if err == nil && n >= types.ManyElements && n > t.Packing().ZSetEntries && n <= mostBatch {
+		return storeZSetAtOnce(&z, v, n)
+	}
 	if err == nil {
 		err = z.Expect(n, longest)
 	}
 	if err != nil {
 		return err
 	}
-	var first []types.Scored // are added at once
-	if n >= leastAtOnce && n > t.Packing().ZSetEntries {
-		first = make([]types.Scored, 0, min(n, mostBatch))
-	}
 	err = v.eachScored(func(member []byte, score float64) error {
-		if len(first) < cap(first) {
-			if first = append(first, types.Scored{Member: member, Score: score}); len(first) < cap(first) {
-				return nil
-			}
-			done, err := z.AddAll(first, 0)
-			return cmp.Or(err, formatUnless(done.New == int64(len(first))))
-		}
 		added, err := z.Add(member, score, 0)
 		if err == nil && !added.New {
 			err = ErrFormat
@@ -197,4 +186,18 @@ func storeZSet(t *engine.Txn, k engine.Key, v *Value) error {
 		return err
 	}
 	return z.Save()
+}
+
+// storeZSetAtOnce writes the n elements of a set in bulk, for which all are held in memory.
+func storeZSetAtOnce(z *types.ZSet, v *Value, n int) error {
+	all := make([]types.Scored, 0, n)
+	err := v.eachScored(func(member []byte, score float64) error {
+		all = append(all, types.Scored{Member: member, Score: score})
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	done, err := z.AddAll(all, 0)
+	return cmp.Or(err, formatUnless(done.New == int64(n)))
 }

@@ -20,7 +20,7 @@ func ParseDouble(b []byte) (float64, bool) {
 	return f, len(rest) == 0 && inRange && !math.IsNaN(f)
 }
 
-// fewDigits reads what most scores are: nothing but digits, so few that a double holds them exactly.
+// fewDigits reads what most scores are: only digits, so few that a double holds them exactly.
 func fewDigits(b []byte) (n int64, ok bool) {
 	const exact = 15
 	if len(b) == 0 || len(b) > exact {

@@ -10,8 +10,8 @@ import (
 // A collection that begins with many elements is written in bulk (engine.Bulk), in the order of its
 // sub-keys. No element is looked up then, and each is appended to its tree.
 
-// bulkNames is from how many elements with names on a new set or hash is written in bulk.
-const bulkNames = 1024
+// ManyElements is from how many elements on a collection is written in bulk, or anew.
+const ManyElements = 1024
 
 // hashOrder returns the places of n elements in the order of their names' hashes, then of their
 // names, in the lower half of each number. Those of one name keep their order.
@@ -48,8 +48,8 @@ func lastOfEach(n int, name func(i uint32) []byte) []uint64 {
 	return kept
 }
 
-// addMany is Add for a set that is absent, and that Redis would keep in a hash table.
-func (s *Set) addMany(members [][]byte) (added int64, err error) {
+// insertMany is Insert for a set that is absent, and that Redis would keep in a hash table.
+func (s *Set) insertMany(members [][]byte) (added int64, err error) {
 	if err := s.spreadOut(); err != nil {
 		return 0, err
 	}
@@ -66,16 +66,13 @@ func (s *Set) addMany(members [][]byte) (added int64, err error) {
 			return 0, err
 		}
 	}
-	if err := bulk.End(); err != nil {
-		return 0, err
-	}
-	return s.Len(), s.store()
+	return s.Len(), bulk.End()
 }
 
 // SetAll sets fields, each followed by its value, and returns how many of them are new. Their
 // expiries go.
 func (h *Hash) SetAll(pairs [][]byte) (created int64, err error) {
-	if n := len(pairs) / 2; n >= bulkNames && n > h.limits().HashEntries && !h.found && !h.changed {
+	if n := len(pairs) / 2; n >= ManyElements && n > h.limits().HashEntries && !h.found && !h.changed {
 		return h.setMany(pairs)
 	}
 	for ; len(pairs) > 1; pairs = pairs[2:] {

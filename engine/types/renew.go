@@ -1,12 +1,9 @@
 package types
 
-// renewFrom is from how many elements on others may be written anew instead.
-const renewFrom = 1024
-
 // rather reports whether it is best, when n elements of a collection are removed, to write the
 // others anew under a fresh id, because this is done in parts, whereas a transaction holds all
 // deletions until its end.
-func rather(n, of int64) bool { return n >= renewFrom && 2*n >= of-n }
+func rather(n, of int64) bool { return n >= ManyElements && 2*n >= of-n }
 
 // names are those of elements to be removed.
 type names map[string]struct{}

@@ -73,7 +73,7 @@ func InterStore(t *engine.Txn, k engine.Key, sets []Set) (int64, error) {
 			return 0, err
 		}
 	}
-	return dst.Len(), dst.store()
+	return dst.Len(), dst.Store()
 }
 
 // UnionSets calls emit for the members that any of the sets has, each once, until it returns an
@@ -155,7 +155,7 @@ func UnionStore(t *engine.Txn, k engine.Key, sets []Set) (int64, error) {
 	if err := UnionSets(sets, dst.insert); err != nil {
 		return 0, err
 	}
-	return dst.Len(), dst.store()
+	return dst.Len(), dst.Store()
 }
 
 // DiffSets calls emit for the members of the first set that no other one has, until it returns an
@@ -211,7 +211,7 @@ func DiffStore(t *engine.Txn, k engine.Key, sets []Set) (int64, error) {
 	if err := DiffSets(sets, dst.insert); err != nil {
 		return 0, err
 	}
-	return dst.Len(), dst.store()
+	return dst.Len(), dst.Store()
 }
 
 // copiesFirst reports whether Redis would copy the first set and remove the others' members: the

@@ -47,11 +47,11 @@ func (s *Set) Pop(n int64, emit func(member []byte)) error {
 			return err
 		}
 		s.rec.Count = 0
-		return s.store()
+		return s.Store()
 	case !s.spread() && (s.form != setTable || rest > n/popRest):
 		s.packed = s.packed.split(int(n), emit)
 		s.rec.Count = uint64(rest)
-		return s.store()
+		return s.Store()
 	case rest <= n/popRest:
 		return s.popMost(rest, emit)
 	case rather(n, s.Len()):
@@ -60,7 +60,7 @@ func (s *Set) Pop(n int64, emit func(member []byte)) error {
 	if err := s.popSome(n, emit); err != nil {
 		return err
 	}
-	return s.store()
+	return s.Store()
 }
 
 // popMost pops all but `rest` members of what Redis has as a hash table. These are written anew, in
@@ -83,7 +83,7 @@ func (s *Set) popMost(rest int64, emit func(member []byte)) error {
 		return err
 	}
 	*s = *fresh
-	return s.store()
+	return s.Store()
 }
 
 // popBut returns a function to be called for the members in turn. It calls emit for all but `rest`

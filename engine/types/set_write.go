@@ -26,9 +26,18 @@ func (s *Set) Add(members [][]byte) (added int64, err error) {
 		done, err := s.AddUntil(members, 0, true)
 		return done.New, err
 	}
+	if added, err = s.Insert(members); added == 0 || err != nil {
+		return 0, err
+	}
+	return added, s.Store()
+}
+
+// Insert is Add without Store, for a set of which no member expires. A new set that is made by many
+// calls is written in parts until it is stored.
+func (s *Set) Insert(members [][]byte) (added int64, err error) {
 	s.expect(members)
-	if !s.found && s.form == setTable && len(members) >= bulkNames {
-		return s.addMany(members)
+	if s.Len() == 0 && s.form == setTable && len(members) >= ManyElements {
+		return s.insertMany(members)
 	}
 	for _, m := range members {
 		has, err := s.Has(m)
@@ -43,16 +52,13 @@ func (s *Set) Add(members [][]byte) (added int64, err error) {
 		}
 		added++
 	}
-	if added == 0 {
-		return 0, nil
-	}
-	return added, s.store()
+	return added, nil
 }
 
 // expect chooses the form for so many members, as Redis does before it looks at any but the first.
 func (s *Set) expect(members [][]byte) {
 	p, n := s.txn.Packing(), len(members)
-	if !s.found {
+	if s.Len() == 0 {
 		s.form = setList
 		if _, isInt := ParseInt(members[0]); isInt && n <= p.SetInts {
 			s.form = setInts
@@ -192,8 +198,8 @@ func (s *Set) deleteSub(sub []byte) error {
 	return s.txn.DeleteSub(s.key.Slot, s.rec.ID, sub)
 }
 
-// store writes the meta record, or deletes it when there are no members.
-func (s *Set) store() error {
+// Store writes the meta record, or deletes it when there are no members.
+func (s *Set) Store() error {
 	s.found = s.rec.Count > 0
 	if !s.found {
 		_, err := s.txn.Delete(s.key)
@@ -247,7 +253,7 @@ func (s *Set) Remove(members [][]byte) (removed int64, err error) {
 	if removed == 0 {
 		return 0, nil
 	}
-	return removed, s.store()
+	return removed, s.Store()
 }
 
 // removeMany is Remove for members that are a good part of the set; else it does nothing.
@@ -264,7 +270,7 @@ func (s *Set) removeMany(members [][]byte) (removed int64, err error) {
 		return 0, err
 	case removed == s.Len():
 		s.rec.Count = 0
-		return removed, s.store()
+		return removed, s.Store()
 	}
 	return removed, s.renew(func(member []byte) bool { return !gone.has(member) })
 }
@@ -298,7 +304,7 @@ func (s *Set) renew(stays func(member []byte) bool) error {
 		return err
 	}
 	*s = *fresh
-	return s.store()
+	return s.Store()
 }
 
 // remove takes a member out and reports whether there was one.

@@ -210,11 +210,10 @@ func (how How) apply(score, old float64, found bool) (Added, error) {
 // Expect announces that n elements are going to be added, first before all, because Redis chooses
 // its encoding by that, and may do so although the elements turn out to be there.
 func (z *ZSet) Expect(n int, first []byte) error {
-	writes := 2 // for a new element
-	if z.found {
-		writes++ // for one that gets another score
+	if z.found { // a new set is written in parts
+		const writes = 3 // for an element that gets another score
+		z.txn.Reserve(writes * n)
 	}
-	z.txn.Reserve(writes * n)
 	p := z.txn.Packing()
 	if z.listpack() && (n > p.ZSetEntries || (!z.found && len(first) > p.ZSetValue)) {
 		z.outgrow()

@@ -192,7 +192,8 @@ type Ctx struct {
 	Args [][]byte // Args[0] is the name as sent
 	Txn  *engine.Txn
 
-	// Slot is that of the key Routed, which the caller has computed already; both may be unset.
+	// Slot is that of the key Routed, which the caller has computed already. Both may be unset:
+	// the slot of the empty key is 0.
 	Routed []byte
 	Slot   uint16
 	// Room is memory for the first collection that the command opens, or nil.

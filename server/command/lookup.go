@@ -61,7 +61,7 @@ func (c *Command) ArityOK(n int) bool {
 
 // KeysOf appends the indexes of args that are keys.
 func (c *Command) KeysOf(dst []int, args [][]byte) ([]int, error) {
-	if at := c.soleKey; at > 0 && at < len(args) { // as of most requests
+	if at := c.soleKey; at > 0 && at < len(args) { // most commands have one key
 		return append(dst, at), nil
 	}
 	if c.GetKeys != nil {

@@ -5,7 +5,7 @@ package resp
 type Glance struct {
 	// Keys are the second arguments, and of a script its first key.
 	Keys [][]byte
-	// Firsts are the arguments behind the keys, Lasts the last ones; nil where none follows the key.
+	// Firsts are the arguments behind the keys, Lasts the last ones; nil where there is none.
 	Firsts, Lasts [][]byte
 }
 
