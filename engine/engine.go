@@ -20,6 +20,18 @@
 //  4. Whatever belongs to a slot (records, sub-keys, expiry index, counters) changes under the
 //     slot's write lock only, in one record.
 //
+// Each file begins with what it is for. The main ones:
+//
+//   - The record table (records.go) and the trees (subtrees.go) are write-back caches. The drainer
+//     (drain.go) hands Pebble what is left of many changes, in the order of keys.
+//   - A read asks memory first and then Pebble; a walk merges both. A collection that fits is whole
+//     in memory, and a slot whose keys come and go has an order of its own (records_order.go), so
+//     that walks do not step over deleted keys.
+//   - Counters (counters.go) are exact and cost nothing to ask for. Each slot has an index by time
+//     that finds its expired keys (expiryindex.go).
+//   - Large values are written in parts (parts.go) and deleted by their id alone. The reclaimer
+//     (reclaim.go) and the sweeper (sweep.go) give the room back.
+//
 // The order of locks stands in locks.go.
 package engine
 

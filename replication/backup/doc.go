@@ -14,7 +14,15 @@
 //     archive gets a hole, and a new snapshot.
 //   - The snapshotter sends the files of a checkpoint that the bucket lacks, and the manifest last.
 //
-// What a node does is its Line's word: in a cluster the members of a shard share the work.
+// # In a cluster
+//
+// A shard is one line of history in the bucket, and a node's Line says which part of the work is
+// the node's. The primary archives the log inside its lease, and one of its replicas makes the
+// snapshots.
+//
+// A named backup is exact: all primaries hold writes back for some milliseconds and tell where
+// their logs end (CAIRN.CUT, server/command/cut.go). A primary waits for running writes slot by
+// slot, as a reader does, because with the world lock one long command would make all clients wait.
 //
 // # Invariants
 //
@@ -29,5 +37,6 @@
 // # Restore
 //
 // Fetch puts a store and its log together in the folders that engine.Install takes, and goes on
-// where it was cut.
+// where it was cut. To restore several shards onto one node, Fetch takes the files of one shard,
+// and Combine copies the slots of the others into that store.
 package backup
