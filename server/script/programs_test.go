@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/tools/luagen"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 var (
@@ -21,7 +22,7 @@ func TestRandomProgramsAreLua(t *testing.T) {
 	t.Parallel()
 	original, err := luagen.StartOriginal()
 	if err != nil {
-		t.Skip("lua5.1 is needed: ", err)
+		testnode.Missing(t, "lua5.1 is needed: %v", err)
 	}
 	defer original.Close()
 	outcomes := func(program string) (here, there string) {

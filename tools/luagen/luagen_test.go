@@ -3,6 +3,8 @@ package luagen
 import (
 	"strings"
 	"testing"
+
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 // TestPrograms: nearly all programs are valid and run to their end, the same way each time.
@@ -10,7 +12,7 @@ func TestPrograms(t *testing.T) {
 	t.Parallel()
 	original, err := StartOriginal()
 	if err != nil {
-		t.Skip("lua5.1 is needed: ", err)
+		testnode.Missing(t, "lua5.1 is needed: %v", err)
 	}
 	defer original.Close()
 	const programs = 300
