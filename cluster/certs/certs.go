@@ -4,6 +4,7 @@ package certs
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/asn1"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -139,6 +140,9 @@ func decrypt(file []byte, pass string) ([]byte, error) {
 		if block.Type != "ENCRYPTED PRIVATE KEY" {
 			//lint:ignore SA1019 it is weak, but people have such files
 			der, err := x509.DecryptPEMBlock(block, []byte(pass))
+			if err == nil && !isDER(der) { // one wrong passphrase in 256 gets the padding right
+				err = x509.IncorrectPasswordError
+			}
 			if err != nil {
 				return nil, fmt.Errorf("the key's passphrase is wrong: %w", err)
 			}
@@ -151,6 +155,12 @@ func decrypt(file []byte, pass string) ([]byte, error) {
 		der, err := x509.MarshalPKCS8PrivateKey(key)
 		return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
 	}
+}
+
+// isDER reports whether b is one ASN.1 sequence, as every key is.
+func isDER(b []byte) bool {
+	rest, err := asn1.Unmarshal(b, new([]asn1.RawValue))
+	return err == nil && len(rest) == 0
 }
 
 // Authorities returns every certificate of CACert, and of all files in CADir.
