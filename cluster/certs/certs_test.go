@@ -1,0 +1,106 @@
+package certs
+
+import (
+	"crypto/ecdsa"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/youmark/pkcs8"
+
+	"github.com/cairndb/cairn/tools/testnode"
+)
+
+// TestPassphrases: a key is read with its passphrase, in the form of PKCS #8 and in OpenSSL's older
+// one. Otherwise the operator is told which file it is, and that the passphrase is why.
+func TestPassphrases(t *testing.T) {
+	t.Parallel()
+	cert, plain := testnode.NewAuthority(t).Issue(t, "node")
+	pair, err := tls.LoadX509KeyPair(cert, plain)
+	if err != nil {
+		t.Fatal(err)
+	}
+	newForm, oldForm := encrypted(t, pair.PrivateKey, "secret")
+	newer, older := writePEM(t, newForm), writePEM(t, oldForm)
+	withCert := writePEM(t, &pem.Block{Type: "CERTIFICATE", Bytes: pair.Certificate[0]}, newForm)
+	const (
+		needed = "the key needs a passphrase: give it with tls-key-file-pass or tls-client-key-file-pass"
+		wrong  = "the key's passphrase is wrong"
+	)
+	for _, c := range []struct{ name, key, pass, want string }{
+		{"in clear", plain, "", ""},
+		{"in clear, needless", plain, "secret", ""},
+		{"PKCS #8, right", newer, "secret", ""},
+		{"PKCS #8, none", newer, "", needed},
+		{"PKCS #8, wrong", newer, "Secret", wrong},
+		{"older form, right", older, "secret", ""},
+		{"older form, none", older, "", needed},
+		{"older form, wrong", older, "Secret", wrong},
+		{"older form, wrong but well padded", older, wellPadded(oldForm), wrong},
+		{"behind its certificate, right", withCert, "secret", ""},
+		{"behind its certificate, none", withCert, "", needed},
+	} {
+		for whose, f := range map[string]Files{
+			"node":   {Cert: cert, Key: c.key, KeyPass: c.pass},
+			"client": {Cert: cert, Key: plain, ClientCert: cert, ClientKey: c.key, ClientKeyPass: c.pass},
+		} {
+			_, shown, err := f.Pairs()
+			if c.want == "" && (err != nil || !shown.Leaf.Equal(pair.Leaf)) {
+				t.Errorf("%s, the %s's key: not read: %v", c.name, whose, err)
+			}
+			if c.want != "" && !strings.Contains(fmt.Sprint(err), c.key+": "+c.want) {
+				t.Errorf("%s, the %s's key: %v; want %q", c.name, whose, err, c.want)
+			}
+		}
+	}
+}
+
+// encrypted returns a key under a passphrase, in both forms.
+func encrypted(t *testing.T, key any, pass string) (newer, older *pem.Block) {
+	t.Helper()
+	sealed, err := pkcs8.MarshalPrivateKey(key, []byte(pass), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	der, err := x509.MarshalECPrivateKey(key.(*ecdsa.PrivateKey))
+	if err != nil {
+		t.Fatal(err)
+	}
+	//lint:ignore SA1019 people have such files
+	older, err = x509.EncryptPEMBlock(rand.Reader, "EC PRIVATE KEY", der, []byte(pass), x509.PEMCipherAES256)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: sealed}, older
+}
+
+// wellPadded returns a wrong passphrase that the older form does not notice. It has only its
+// padding to tell by, which one passphrase in 256 gets right.
+func wellPadded(key *pem.Block) string {
+	for i := 0; ; i++ {
+		pass := fmt.Sprint("wrong", i)
+		//lint:ignore SA1019 people have such files
+		if _, err := x509.DecryptPEMBlock(key, []byte(pass)); err == nil {
+			return pass
+		}
+	}
+}
+
+func writePEM(t *testing.T, blocks ...*pem.Block) string {
+	t.Helper()
+	var text []byte
+	for _, b := range blocks {
+		text = append(text, pem.EncodeToMemory(b)...)
+	}
+	path := filepath.Join(t.TempDir(), "key.pem")
+	if err := os.WriteFile(path, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
