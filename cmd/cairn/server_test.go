@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
 )
@@ -110,6 +111,66 @@ func TestNoPidfile(t *testing.T) {
 	}
 }
 
+// TestFewFiles: a node that may open few files turns clients away before they take those that the
+// store needs.
+func TestFewFiles(t *testing.T) {
+	t.Parallel()
+	const files, most = 256, 64
+	n := testnode.Start(t, testnode.Options{
+		Command: []string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$0" server "$@"`, files), testnode.Binary(t)},
+		Dir:     filepath.Join(t.TempDir(), "cairn"),
+	})
+	if log := n.Log(); !strings.Contains(log, "maxclients is lowered") {
+		t.Errorf("log:\n%s", log)
+	}
+	// All stay open, also those that are turned away.
+	dial := func() *wire.Conn {
+		c, err := n.Dial()
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = c.Close() })
+		return c
+	}
+	c := dial()
+	must := func(args ...string) wire.Value {
+		t.Helper()
+		v, err := c.Must(args...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+	poll.Until(t, "who waited for the start is gone", func() bool {
+		return wire.Fields(must("INFO", "clients").Text)["connected_clients"] == "1"
+	})
+	for range most - 1 {
+		if _, err := dial().Must("PING"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range files {
+		if v, err := dial().Receive(); err != nil || v.String() != "-ERR max number of clients reached" {
+			t.Fatalf("a client too many gets %v, %v", v, err)
+		}
+	}
+	value := strings.Repeat("x", 100_000)
+	for i := range 3 { // each SAVE makes new files
+		must("SET", fmt.Sprint("key", i), value)
+		must("SAVE")
+	}
+	if must("GET", "key0").Text != value {
+		t.Error("the value has changed")
+	}
+	v, err := c.Do("CONFIG", "SET", "maxclients", fmt.Sprint(most+1))
+	if want := fmt.Sprint("not able to handle the specified number of clients, try with ", most); err != nil || !strings.HasSuffix(v.Text, want) {
+		t.Errorf("more clients than are possible: %v, %v", v, err)
+	}
+	if got := must("CONFIG", "GET", "maxclients").Strings()[1]; got != fmt.Sprint(most) {
+		t.Errorf("maxclients is %s", got)
+	}
+}
+
 // TestConfigOnline drives CONFIG over the network: what is set is used, and REWRITE survives a
 // restart.
 func TestConfigOnline(t *testing.T) {
@@ -194,6 +255,28 @@ func TestLoad(t *testing.T) {
 	for key, want := range map[string]string{"a": "2", "b c": "x y", "d": "\x00\r\n"} {
 		if v := do(t, n.Port, "GET", key); v.Text != want {
 			t.Errorf("%s is %q", key, v.Text)
+		}
+	}
+}
+
+// TestLoadRefused: where nobody listens, load fails and says where it has tried, whatever it was to
+// load.
+func TestLoadRefused(t *testing.T) {
+	t.Parallel()
+	port, err := testnode.FreePort() // it has just been closed, and no other test gets it
+	if err != nil {
+		t.Fatal(err)
+	}
+	addr, source := loopback(port), "redis://"+testnode.StartCairn(t).Addr()
+	path := filepath.Join(t.TempDir(), "commands")
+	if err := os.WriteFile(path, []byte("SET a 1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, what := range [][]string{{path}, {"-"}, {"--demo", "auto"}, {"--follow", source}, {"--follow", source, "--scan"}} {
+		out := cairn(t, exitFailure, append([]string{"load", "--addr", addr}, what...)...)
+		oneLine := strings.HasPrefix(out, "cairn: ") && strings.Count(out, "\n") == 1
+		if !oneLine || !strings.Contains(out, addr) || !strings.Contains(out, "connection refused") {
+			t.Errorf("load %v says:\n%s", what, out)
 		}
 	}
 }
