@@ -422,9 +422,6 @@ func TestClientPause(t *testing.T) {
 			t.Fatalf("%v, %v", v, err)
 		}
 		expect(t, a, "GET k", "$null")
-		if v, err := a.Do("EVAL", "#!lua flags=no-writes\nreturn 5", "0"); err != nil || v.String() != ":5" {
-			t.Errorf("a script that writes nothing: %v, %v", v, err)
-		}
 		expect(t, a, "CLIENT UNPAUSE", "+OK")
 		for _, want := range []string{"+OK", `$"v"`} {
 			if v, err := b.Receive(); err != nil || v.String() != want {
@@ -433,6 +430,79 @@ func TestClientPause(t *testing.T) {
 		}
 		expect(t, a, "CLIENT PAUSE 50", "+OK")
 		expect(t, b, "GET k", `$"v"`)
+	})
+}
+
+// TestClientPauseAndScripts: CLIENT PAUSE WRITE lets the scripts through that say no-writes and
+// holds all others, however they are called, alone and in MULTI.
+func TestClientPauseAndScripts(t *testing.T) {
+	const (
+		undeclared = "return redis.call('incr', KEYS[1])"
+		writes     = "#!lua\n" + undeclared
+		reads      = "#!lua flags=no-writes\nreturn redis.call('exists', KEYS[1])"
+		library    = `#!lua name=flags
+			redis.register_function('writes', function(keys) return redis.call('incr', keys[1]) end)
+			redis.register_function{function_name = 'reads', flags = {'no-writes'},
+				callback = function(keys) return redis.call('exists', keys[1]) end}`
+	)
+	allDrivers(t, func(t *testing.T, s setup) {
+		srv := start(t, s)
+		admin := srv.dial()
+		load := func(what, code string) string {
+			v, err := admin.Must(what, "LOAD", code)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return v.Text
+		}
+		load("FUNCTION", library)
+		reading := [][2]string{{"EVAL", reads}, {"EVALSHA", load("SCRIPT", reads)}, {"FCALL", "reads"}}
+		writing := [][2]string{
+			{"EVAL", writes}, {"EVALSHA", load("SCRIPT", writes)}, {"FCALL", "writes"},
+			{"EVAL", undeclared}, {"EVALSHA", load("SCRIPT", undeclared)},
+		}
+		// send returns when the server has read the call, with a function that waits for its end.
+		send := func(call [2]string, multi bool) (result func() string) {
+			c, requests := srv.dial(), [][]string{{call[0], call[1], "1", "n"}}
+			if multi {
+				requests = [][]string{{"MULTI"}, requests[0], {"EXEC"}}
+			}
+			_ = c.Send("PING")
+			for _, request := range requests {
+				_ = c.Send(request...)
+			}
+			if err := c.Flush(); err != nil {
+				t.Fatal(err)
+			}
+			receive := func(n int) (v wire.Value) {
+				for range n {
+					var err error
+					if v, err = c.Receive(); err != nil || v.IsError() {
+						t.Fatalf("%q: %v, %v", requests, v, err)
+					}
+				}
+				return v
+			}
+			receive(1)
+			return func() string { return receive(len(requests)).String() }
+		}
+
+		expect(t, admin, "CLIENT PAUSE 600000 WRITE", "+OK")
+		var held []func() string
+		for _, call := range writing {
+			held = append(held, send(call, false), send(call, true))
+		}
+		for _, call := range reading {
+			if alone, multi := send(call, false)(), send(call, true)(); alone != ":0" || multi != "*[:0]" {
+				t.Errorf("%q finds that something was written: %s, in MULTI %s", call, alone, multi)
+			}
+		}
+		expect(t, admin, "GET n", "$null")
+		expect(t, admin, "CLIENT UNPAUSE", "+OK")
+		for _, result := range held {
+			result()
+		}
+		expect(t, admin, "GET n", fmt.Sprintf(`$"%d"`, len(held)))
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
@@ -448,11 +449,7 @@ func TestAddAndRemoveReplica(t *testing.T) {
 	if v, err := conn.Do("GET", "{e}1"); err != nil || v.Text != "value-1" {
 		t.Errorf("a replica answers %v, %v to READONLY", v, err)
 	}
-	for _, write := range [][]string{{"SET", "{e}1", "x"}, {"EVAL", "#!lua\nreturn 1", "1", "{e}1"}} {
-		if v, err := conn.Do(write...); err != nil || !strings.HasPrefix(v.Text, "MOVED ") {
-			t.Errorf("a replica answers %v, %v to %q", v, err, write)
-		}
-	}
+	writesAreSentOn(t, conn, owner(t, nodes, "e"))
 	id, err := fresh.Do("CLUSTER", "MYID")
 	if err != nil {
 		t.Fatal(err)
@@ -471,6 +468,53 @@ func TestAddAndRemoveReplica(t *testing.T) {
 		return nil
 	})
 	run("check", nodes[1].Addr())
+}
+
+// writesAreSentOn checks that a replica, on a READONLY connection, sends all that may write to its
+// primary, and runs the scripts that say no-writes itself: alone and in MULTI.
+func writesAreSentOn(t *testing.T, replica *wire.Conn, primary *testnode.Node) {
+	t.Helper()
+	const (
+		key     = "{e}1"
+		writes  = "#!lua\nreturn redis.call('get', KEYS[1])"
+		reads   = "#!lua flags=no-writes\nreturn redis.call('get', KEYS[1])"
+		library = `#!lua name=flags
+			local function get(keys) return redis.call('get', keys[1]) end
+			redis.register_function('writes', get)
+			redis.register_function{function_name = 'reads', callback = get, flags = {'no-writes'}}`
+	)
+	ask := func(args ...string) wire.Value {
+		t.Helper()
+		v, err := replica.Do(args...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+	if v := do(t, primary.Port, "FUNCTION", "LOAD", library); v.IsError() {
+		t.Fatal(v)
+	}
+	poll.Until(t, "the replica has the library", func() bool { return len(ask("FUNCTION", "LIST").Elems) == 1 })
+	moved := fmt.Sprintf("-MOVED %d %s", keys.Slot([]byte(key)), primary.Addr())
+	sentOn := []string{moved, "+OK", moved, "-EXECABORT Transaction discarded because of previous errors."}
+	served := []string{`$"value-1"`, "+OK", "+QUEUED", `*[$"value-1"]`}
+	for _, c := range []struct{ request, want []string }{
+		{[]string{"SET", key, "x"}, sentOn},
+		{[]string{"EVAL", writes, "1", key}, sentOn},
+		{[]string{"EVALSHA", ask("SCRIPT", "LOAD", writes).Text, "1", key}, sentOn},
+		{[]string{"FCALL", "writes", "1", key}, sentOn},
+		{[]string{"EVAL", reads, "1", key}, served},
+		{[]string{"EVALSHA", ask("SCRIPT", "LOAD", reads).Text, "1", key}, served},
+		{[]string{"FCALL", "reads", "1", key}, served},
+	} {
+		var got []string
+		for _, request := range [][]string{c.request, {"MULTI"}, c.request, {"EXEC"}} {
+			got = append(got, ask(request...).String())
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%q, alone and in MULTI: a replica answers %q, want %q", c.request, got, c.want)
+		}
+	}
 }
 
 // TestRemovePrimaryWithReplica removes an empty primary, by redis-cli, which first has its replica
