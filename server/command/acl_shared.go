@@ -31,7 +31,7 @@ var sharedACLCommands = []*Command{{
 
 func sharedSetUser(c *Ctx) {
 	words := texts(c.Args[2:])
-	c.share(func(u *acl.Users) ([]*acl.Shared, error) {
+	shareUsers(c, func(u *acl.Users) ([]*acl.Shared, error) {
 		s, err := u.DraftSet(words[0], words[1:])
 		return []*acl.Shared{s}, err
 	}, func(c *Ctx, _ int) { c.Out.OK() })
@@ -39,12 +39,12 @@ func sharedSetUser(c *Ctx) {
 
 func sharedDelUser(c *Ctx) {
 	names := texts(c.Args[2:])
-	c.share(func(u *acl.Users) ([]*acl.Shared, error) { return u.DraftDelete(names) }, func(c *Ctx, gone int) { c.Out.Int(int64(gone)) })
+	shareUsers(c, func(u *acl.Users) ([]*acl.Shared, error) { return u.DraftDelete(names) }, func(c *Ctx, gone int) { c.Out.Int(int64(gone)) })
 }
 
 func sharedShare(c *Ctx) {
 	names := texts(c.Args[2:])
-	c.share(func(u *acl.Users) ([]*acl.Shared, error) { return u.DraftPresent(names) }, func(c *Ctx, users int) { c.Out.Int(int64(users)) })
+	shareUsers(c, func(u *acl.Users) ([]*acl.Shared, error) { return u.DraftPresent(names) }, func(c *Ctx, users int) { c.Out.Int(int64(users)) })
 }
 
 func texts(args [][]byte) []string {
@@ -55,9 +55,9 @@ func texts(args [][]byte) []string {
 	return all
 }
 
-// share answers a change for all nodes when those that can be reached have it. reply is
-// told how many users of this node have changed.
-func (c *Ctx) share(draft func(*acl.Users) ([]*acl.Shared, error), reply func(c *Ctx, users int)) {
+// shareUsers makes a change of users for all nodes, and answers when the reachable ones have it.
+// reply is told how many users of this node have changed.
+func shareUsers(c *Ctx, draft func(*acl.Users) ([]*acl.Shared, error), reply func(c *Ctx, users int)) {
 	if c.Node.Cluster == nil {
 		c.Out.Error(resp.ErrClusterOff)
 		return

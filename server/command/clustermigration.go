@@ -28,11 +28,11 @@ func clusterMigration(c *Ctx) {
 			cancelMigrations(c, jobs)
 		}
 	default:
-		c.unknownArgument(2)
+		unknownArgument(c, 2)
 	}
 }
 
-func (c *Ctx) unknownArgument(i int) {
+func unknownArgument(c *Ctx, i int) {
 	c.Out.Error("ERR unknown argument: " + string(resp.CString(c.Args[i])))
 }
 
@@ -58,11 +58,11 @@ func importSlots(c *Ctx) {
 		}
 		return err
 	}
-	c.awaitAnswer(begin, func(c *Ctx) { c.Out.BulkString(string(name)) })
+	awaitAnswer(c, begin, func(c *Ctx) { c.Out.BulkString(string(name)) })
 }
 
 // awaitAnswer waits for other nodes, and then answers; in EXEC in place: see changing.
-func (c *Ctx) awaitAnswer(work func(context.Context) error, answer func(*Ctx)) {
+func awaitAnswer(c *Ctx, work func(context.Context) error, answer func(*Ctx)) {
 	var err error
 	finish := func(c *Ctx) {
 		if err != nil {
@@ -146,7 +146,7 @@ func namedMigrations(c *Ctx) (jobs []migrate.Status, ok bool) {
 	case c.is(3, "all"), c.is(3, "id"):
 		c.wrongArity()
 	default:
-		c.unknownArgument(3)
+		unknownArgument(c, 3)
 	}
 	return nil, false
 }
@@ -205,7 +205,7 @@ func migrationState(s migrate.State) string {
 func cancelMigrations(c *Ctx, jobs []migrate.Status) {
 	cancelled := int64(0)
 	n := c.Node
-	c.awaitAnswer(func(ctx context.Context) error {
+	awaitAnswer(c, func(ctx context.Context) error {
 		for i := range jobs {
 			done, err := n.CancelMigration(ctx, &jobs[i])
 			if err != nil {

@@ -105,13 +105,13 @@ func clusterScan(c *Ctx) {
 	case only >= 0:
 		c.scanned("0", found)
 	default:
-		c.scanned(c.cursorBehind(slot), found)
+		c.scanned(cursorBehind(c, slot), found)
 	}
 }
 
 // cursorBehind is where the walk goes on behind a slot. Further slots of this node are passed if
 // they have no keys.
-func (c *Ctx) cursorBehind(slot uint16) string {
+func cursorBehind(c *Ctx, slot uint16) string {
 	for view := c.Node.View(); slot < slotmap.Slots-1; {
 		if slot++; !view.Owns(slot) || c.Node.KeysServed(slot, c.DB) > 0 {
 			return slotCursor(slot, 0)

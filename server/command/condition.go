@@ -153,7 +153,7 @@ func msetex(c *Ctx) {
 		}
 	}
 	for i := 2; i < end; i += 2 {
-		if err := c.setOne(i, expireAt, o); err != nil {
+		if err := setOne(c, i, expireAt, o); err != nil {
 			c.Fail(err)
 			return
 		}
@@ -162,7 +162,7 @@ func msetex(c *Ctx) {
 }
 
 // setOne sets one key of MSETEX.
-func (c *Ctx) setOne(key int, expireAt int64, o setOptions) error {
+func setOne(c *Ctx, key int, expireAt int64, o setOptions) error {
 	if o.keepTTL {
 		rec, _, err := c.Txn.Get(c.Key(key))
 		if err != nil {

@@ -47,9 +47,9 @@ type restoreOptions struct {
 	replace, absTTL, idle, freq bool
 }
 
-// restoreOptions parses the options. IDLETIME and FREQ are checked but have no effect: reads leave
-// no trace here.
-func (c *Ctx) restoreOptions() (o restoreOptions, ok bool) {
+// parseRestoreOptions parses the options. IDLETIME and FREQ are checked but have no effect: reads
+// leave no trace here.
+func parseRestoreOptions(c *Ctx) (o restoreOptions, ok bool) {
 	for i := 4; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
 		switch {
@@ -60,13 +60,13 @@ func (c *Ctx) restoreOptions() (o restoreOptions, ok bool) {
 		case c.is(i, "idletime") && more && !o.freq:
 			i++
 			o.idle = true
-			if !c.within(i, math.MaxInt64, "ERR Invalid IDLETIME value, must be >= 0") {
+			if !intWithin(c, i, math.MaxInt64, "ERR Invalid IDLETIME value, must be >= 0") {
 				return o, false
 			}
 		case c.is(i, "freq") && more && !o.idle:
 			i++
 			o.freq = true
-			if !c.within(i, 255, "ERR Invalid FREQ value, must be >= 0 and <= 255") {
+			if !intWithin(c, i, 255, "ERR Invalid FREQ value, must be >= 0 and <= 255") {
 				return o, false
 			}
 		default:
@@ -77,8 +77,8 @@ func (c *Ctx) restoreOptions() (o restoreOptions, ok bool) {
 	return o, true
 }
 
-// within reports whether args[i] is an integer from 0 to limit, or answers the error.
-func (c *Ctx) within(i int, limit int64, text string) bool {
+// intWithin reports whether args[i] is an integer from 0 to limit, or answers the error.
+func intWithin(c *Ctx, i int, limit int64, text string) bool {
 	n, ok := c.int(i)
 	if ok && (n < 0 || n > limit) {
 		c.Out.Error(text)
@@ -99,7 +99,7 @@ func expiryAfter(ttl, now int64) int64 {
 }
 
 func restore(c *Ctx) {
-	o, ok := c.restoreOptions()
+	o, ok := parseRestoreOptions(c)
 	if !ok {
 		return
 	}

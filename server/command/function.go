@@ -54,13 +54,13 @@ func functionLoad(c *Ctx) {
 		c.Out.Error(err.Error())
 		return
 	}
-	if c.storeFunctions(set) {
+	if storeFunctions(c, set) {
 		c.Out.BulkString(library.Name)
 	}
 }
 
 // storeFunctions makes set the functions, or answers why that is not possible.
-func (c *Ctx) storeFunctions(set *script.Set) bool {
+func storeFunctions(c *Ctx, set *script.Set) bool {
 	if id := c.Node.Replication.Older(); id != "" {
 		c.Out.Error("ERR a replica is of a release without functions: upgrade it first (" + id + ")")
 		return false
@@ -83,7 +83,7 @@ func functionDelete(c *Ctx) {
 		c.Out.Error("ERR Library not found")
 		return
 	}
-	if c.storeFunctions(set) {
+	if storeFunctions(c, set) {
 		c.Out.OK()
 	}
 }
@@ -93,7 +93,7 @@ func functionFlush(c *Ctx) {
 		c.Out.Error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
 		return
 	}
-	if len(c.Node.Functions().Libraries) == 0 || c.storeFunctions(&script.Set{}) {
+	if len(c.Node.Functions().Libraries) == 0 || storeFunctions(c, &script.Set{}) {
 		c.Out.OK()
 	}
 }
@@ -140,7 +140,7 @@ func functionRestore(c *Ctx) {
 		c.Out.Error(err.Error())
 		return
 	}
-	if c.storeFunctions(set) {
+	if storeFunctions(c, set) {
 		c.Out.OK()
 	}
 }

@@ -69,8 +69,8 @@ func distance(c *Ctx, d float64) {
 	c.Out.BulkString(strconv.FormatFloat(d, 'f', 4, 64))
 }
 
-// coordinates writes a place as Redis does, with up to 17 decimals.
-func (c *Ctx) coordinates(p types.Place) {
+// writeCoordinates writes a place as Redis does, with up to 17 decimals.
+func writeCoordinates(c *Ctx, p types.Place) {
 	c.Out.Array(2)
 	for _, f := range [...]float64{p.Lon, p.Lat} {
 		text := strconv.AppendFloat(nil, f, 'f', 17, 64)
@@ -120,7 +120,7 @@ options:
 }
 
 func geopos(c *Ctx) {
-	eachPlace(c, c.Out.NullArray, c.coordinates)
+	eachPlace(c, c.Out.NullArray, func(p types.Place) { writeCoordinates(c, p) })
 }
 
 func geohash(c *Ctx) {

@@ -323,7 +323,7 @@ func geoPoints(c *Ctx, points []types.GeoPoint, s *geoSearch) {
 			c.Out.Int(geoHashInt(p.Score))
 		}
 		if s.withCoord {
-			c.coordinates(p.Place)
+			writeCoordinates(c, p.Place)
 		}
 	}
 }

@@ -83,7 +83,7 @@ func pairInt(c *Ctx, key string, n int) {
 
 func commandAll(c *Ctx) {
 	c.Out.Array(len(names))
-	All(c.commandInfo)
+	All(func(cmd *Command) { writeCommandInfo(c, cmd) })
 }
 
 func commandInfo(c *Ctx) {
@@ -94,7 +94,7 @@ func commandInfo(c *Ctx) {
 	c.Out.Array(len(c.Args) - 2)
 	for _, name := range c.Args[2:] {
 		if cmd := lookupFull(name); cmd != nil {
-			c.commandInfo(cmd)
+			writeCommandInfo(c, cmd)
 		} else {
 			c.Out.Null()
 		}
@@ -111,8 +111,8 @@ func lookupFull(name []byte) *Command {
 	return cmd
 }
 
-// commandInfo writes one entry of COMMAND.
-func (c *Ctx) commandInfo(cmd *Command) {
+// writeCommandInfo writes one entry of COMMAND.
+func writeCommandInfo(c *Ctx, cmd *Command) {
 	first, last, step := cmd.legacyRange()
 	c.Out.Array(10)
 	c.Out.BulkString(cmd.Name)
@@ -136,7 +136,7 @@ func (c *Ctx) commandInfo(cmd *Command) {
 	}
 	c.Out.Array(len(cmd.Sub))
 	for _, sub := range cmd.Sub {
-		c.commandInfo(sub)
+		writeCommandInfo(c, sub)
 	}
 }
 

@@ -80,13 +80,13 @@ func (c *Ctx) afterRun() {
 
 // note keeps the line of the present command.
 func (c *Ctx) note() {
-	line := c.line()
+	line := monitorLine(c)
 	c.shown.lines = append(c.shown.lines, pubsub.NewMessage(line, nil))
 	c.shown.bytes += len(line)
 }
 
-// line is the present command as Redis shows it.
-func (c *Ctx) line() []byte {
+// monitorLine is the present command as Redis shows it.
+func monitorLine(c *Ctx) []byte {
 	now := time.Now().UnixMicro()
 	b := strconv.AppendInt([]byte{'+'}, now/1e6, 10)
 	b = append(b, '.')

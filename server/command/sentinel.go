@@ -33,8 +33,8 @@ type soleShard struct {
 	voters, present int
 }
 
-// soleShard answers with an error, and reports false, where there is not exactly one shard.
-func (c *Ctx) soleShard() (s soleShard, ok bool) {
+// findSoleShard answers with an error, and reports false, where there is not exactly one shard.
+func findSoleShard(c *Ctx) (s soleShard, ok bool) {
 	if c.Node.Cluster == nil {
 		c.Out.Error(errNoSentinel)
 		return s, false
@@ -72,9 +72,9 @@ func severalShards(v *cluster.View) string {
 	return fmt.Sprintf("ERR This cluster has %d shards, so there is no single primary: use a client that knows clusters", shards)
 }
 
-// named is soleShard for a command that names the primary in args[2].
+// named is findSoleShard for a command that names the primary in args[2].
 func (c *Ctx) named() (s soleShard, ok bool) {
-	if s, ok = c.soleShard(); ok && string(c.Args[2]) != s.name {
+	if s, ok = findSoleShard(c); ok && string(c.Args[2]) != s.name {
 		c.Out.Error(errNoMaster)
 		return s, false
 	}
@@ -95,7 +95,7 @@ func (s *soleShard) host(n *cluster.Node) string {
 }
 
 func sentinelAddress(c *Ctx) {
-	s, ok := c.soleShard()
+	s, ok := findSoleShard(c)
 	if !ok {
 		return
 	}
@@ -115,7 +115,7 @@ func sentinelMaster(c *Ctx) {
 }
 
 func sentinelMasters(c *Ctx) {
-	if s, ok := c.soleShard(); ok {
+	if s, ok := findSoleShard(c); ok {
 		c.Out.Array(1)
 		s.describe(c, s.primary)
 	}

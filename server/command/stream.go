@@ -200,7 +200,7 @@ func parseAddOptions(c *Ctx, xadd bool) (o addOptions, ok bool) {
 	for ; i < len(c.Args); i++ {
 		more := len(c.Args) - 1 - i
 		arg := c.Args[i]
-		if references, ok := c.references(i, !o.referred); ok {
+		if references, ok := parseReferences(c, i, !o.referred); ok {
 			o.references, o.referred = references, true
 			continue
 		}

@@ -5,9 +5,9 @@ import (
 	"github.com/cairndb/cairn/engine/types"
 )
 
-// references parses args[i] as a word that says what deleting means to groups. unset says that
-// there was none before.
-func (c *Ctx) references(i int, unset bool) (r types.References, ok bool) {
+// parseReferences parses args[i] as KEEPREF, DELREF or ACKED, which say what deleting an entry
+// means to consumer groups. unset is true if none of these words came before.
+func parseReferences(c *Ctx, i int, unset bool) (r types.References, ok bool) {
 	switch {
 	case !unset:
 	case c.is(i, "keepref"):
@@ -52,7 +52,7 @@ func parseDeletion(c *Ctx, from int) (ids []types.StreamID, references types.Ref
 	b := idBlock{number: "ERR Number of IDs must be a positive integer", few: "ERR The `numids` parameter must match the number of arguments"}
 	unset := true
 	for i := from; i < len(c.Args); i++ {
-		if r, known := c.references(i, unset); known {
+		if r, known := parseReferences(c, i, unset); known {
 			references, unset = r, false
 			continue
 		}

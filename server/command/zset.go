@@ -66,7 +66,7 @@ func addToZSet(c *Ctx, how types.How) {
 	case how&types.ZIncrement != 0 && n > 2:
 		c.Out.Error("ERR INCR option supports a single increment-element pair")
 	default:
-		elements := c.scored(n / 2)
+		elements := scoredRoom(c, n/2)
 		for i := range elements {
 			at := first + 2*i
 			score, ok := types.ParseDouble(c.Args[at])
@@ -80,8 +80,8 @@ func addToZSet(c *Ctx, how types.How) {
 	}
 }
 
-// scored returns memory for so many elements, which is used again if these are few.
-func (c *Ctx) scored(n int) []types.Scored {
+// scoredRoom returns memory for n elements: that of c.Room, which is used again, if they fit.
+func scoredRoom(c *Ctx, n int) []types.Scored {
 	if c.Room == nil || n > len(c.Room.scored) {
 		return make([]types.Scored, n)
 	}
@@ -134,16 +134,7 @@ func removed(c *Ctx, event string, z *types.ZSet, n int64, err error) {
 	if err == nil && n > 0 {
 		c.taken(engine.EventZSet, event, 1, z.Exists())
 	}
-	c.countOr(n, err)
-}
-
-// countOr answers a number, or the error.
-func (c *Ctx) countOr(n int64, err error) {
-	if err != nil {
-		c.Fail(err)
-		return
-	}
-	c.Out.Int(n)
+	c.count(n, err)
 }
 
 func zcard(c *Ctx) {

@@ -49,7 +49,7 @@ func combineZSets(c *Ctx, at int, o zcombine) {
 		return
 	}
 	if o.count {
-		c.countOr(types.IntersectCount(o.sources, o.limit))
+		c.count(types.IntersectCount(o.sources, o.limit))
 		return
 	}
 	if o.store {

@@ -268,7 +268,7 @@ func (c *Ctx) storeZSet(event string, to int, m *types.ZSetMaker, err error) {
 			c.stored(engine.EventZSet, event, to, n, had)
 		}
 	}
-	c.countOr(n, err)
+	c.count(n, err)
 }
 
 func zcount(c *Ctx) {
@@ -277,7 +277,7 @@ func zcount(c *Ctx) {
 		return
 	}
 	if z, ok := c.zset(1); ok {
-		c.countOr(z.Count(z.ByScore(r)))
+		c.count(z.Count(z.ByScore(r)))
 	}
 }
 
@@ -295,7 +295,7 @@ func zlexcount(c *Ctx) {
 		c.Fail(err)
 		return
 	}
-	c.countOr(z.Count(span))
+	c.count(z.Count(span))
 }
 
 func zremrangebyrank(c *Ctx)  { zremrange(c, zrange{by: byRank}) }
