@@ -130,7 +130,7 @@ func (c *Cluster) assignAhead(slot uint16, to slotmap.NodeID, count func() (int6
 	case newOwner:
 		a.arrived = c.view.expect(slotmap.SetOf([]slotmap.Range{{First: slot, Last: slot}}))
 	case oldOwner:
-		a.departure = c.view.hold(slotmap.SetOf([]slotmap.Range{{First: slot, Last: slot}}))
+		a.departure = c.view.suspend(slotmap.SetOf([]slotmap.Range{{First: slot, Last: slot}}))
 		if keys, err := count(); err != nil || keys != 0 {
 			c.view.letGo(a.departure)
 			return false, err

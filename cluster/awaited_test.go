@@ -48,7 +48,7 @@ func TestSlotsShareGrants(t *testing.T) {
 			t.Errorf("a slot with %d keys (%v) is given away", keys, err)
 		}
 	}
-	if _, departing := source.View().Held([]uint16{first + moved}, false); departing {
+	if _, departing := source.View().Suspended([]uint16{first + moved}, false); departing {
 		t.Error("commands for a slot that stays are held back")
 	}
 	for _, m := range members {

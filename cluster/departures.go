@@ -9,9 +9,9 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
-// Slots that this node has asked the group to take from it are held: until it is known what the
-// group has decided, no command for them runs here. A key that is written after its slot was found
-// empty would be left behind.
+// Slots that this node has asked the group to take from it are suspended: until it is known what
+// the group has decided, no command for them runs here. A key that is written after its slot was
+// found empty would be left behind.
 
 const (
 	// decideTimeout bounds one try to find out what the group has decided, decidePause is the time
@@ -24,7 +24,7 @@ const (
 // nobody can tell what came of that, until it is known. may comes before and reports whether to
 // ask.
 func (c *Cluster) depart(set *slotmap.Set, may, ask func() error) error {
-	one := c.view.hold(set)
+	one := c.view.suspend(set)
 	err := may()
 	if err == nil {
 		if err = ask(); mayBeGranted(err) {
@@ -53,7 +53,7 @@ func (c *Cluster) endWhenKnown(one *undecided) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.spawn(func() {
-		for c.view.holds(one) {
+		for c.view.suspends(one) {
 			ctx, cancel := context.WithTimeout(c.ctx, decideTimeout)
 			mine, err := c.DecideAgain(ctx, one.slots)
 			cancel()
@@ -81,6 +81,6 @@ func (c *Cluster) doubtMigrating() {
 	}
 	c.mu.Unlock()
 	if set.Len() > 0 && c.fenced.Load() {
-		c.endWhenKnown(c.view.hold(set))
+		c.endWhenKnown(c.view.suspend(set))
 	}
 }

@@ -65,7 +65,7 @@ func TestLateGrant(t *testing.T) {
 		t.Fatal("granted without a majority")
 	}
 	t.Logf("unanswered: %v", err)
-	if _, yes := source.View().Held([]uint16{slot}, false); !yes && mayBeGranted(err) {
+	if _, yes := source.View().Suspended([]uint16{slot}, false); !yes && mayBeGranted(err) {
 		t.Error("commands run although the slot may be granted to another node yet")
 	}
 	source.stop()
@@ -74,13 +74,13 @@ func TestLateGrant(t *testing.T) {
 		m.start()
 	}
 	again(source)
-	if _, yes := source.View().Held([]uint16{slot}, false); !yes {
+	if _, yes := source.View().Suspended([]uint16{slot}, false); !yes {
 		t.Error("after the restart commands run although the slot may be granted to another node yet")
 	}
 	for _, m := range others {
 		again(m)
 	}
-	poll.Within(t, "it is known whose the slot is", time.Minute, func() bool { _, yes := source.View().Held([]uint16{slot}, false); return !yes })
+	poll.Within(t, "it is known whose the slot is", time.Minute, func() bool { _, yes := source.View().Suspended([]uint16{slot}, false); return !yes })
 	owner := source.View().Owner(slot).ID
 	t.Logf("granted late: %v", owner == target)
 	settled(t, members)

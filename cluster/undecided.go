@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// holdPatience is for how long commands for a slot that this node may lose wait, expectPatience
+	// suspendPatience is for how long commands for a slot that this node may lose wait, expectPatience
 	// for a slot that it may get.
-	holdPatience   = 5 * time.Second
-	expectPatience = time.Second
+	suspendPatience = 5 * time.Second
+	expectPatience  = time.Second
 )
 
 // undecided are slots of which it is just being decided who serves them.
@@ -29,9 +29,9 @@ type undecided struct {
 type board struct {
 	view atomic.Pointer[View]
 	mu   sync.Mutex
-	// held are slots that this node may lose, expected those that it may get. Replaced, never
+	// suspended are the slots that this node may lose, expected those that it may get. Replaced, never
 	// changed.
-	held, expected []*undecided
+	suspended, expected []*undecided
 	// news has something when there is another view.
 	news chan struct{}
 }
@@ -46,7 +46,7 @@ func (b *board) Store(v *View) {
 }
 
 func (b *board) show(v *View) {
-	v.held, v.expected = b.held, b.expected
+	v.suspended, v.expected = b.suspended, b.expected
 	b.view.Store(v)
 	hint(b.news)
 }
@@ -80,24 +80,26 @@ func (b *board) again() {
 	}
 }
 
-func (b *board) hold(set *slotmap.Set) *undecided { return b.add(&b.held, set, holdPatience) }
+func (b *board) suspend(set *slotmap.Set) *undecided {
+	return b.add(&b.suspended, set, suspendPatience)
+}
 
-func (b *board) letGo(one *undecided) { b.end(&b.held, one) }
+func (b *board) letGo(one *undecided) { b.end(&b.suspended, one) }
 
-// letAllGo ends the holds of a node that leaves its cluster.
+// letAllGo ends the suspensions of a node that leaves its cluster.
 func (b *board) letAllGo() {
 	b.mu.Lock()
-	all := b.held
+	all := b.suspended
 	b.mu.Unlock()
 	for _, one := range all {
 		b.letGo(one)
 	}
 }
 
-func (b *board) holds(one *undecided) bool {
+func (b *board) suspends(one *undecided) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.Contains(b.held, one)
+	return slices.Contains(b.suspended, one)
 }
 
 // expect has commands for the slots wait until the function that it returns is called. The node
@@ -108,28 +110,28 @@ func (b *board) expect(set *slotmap.Set) (arrived func()) {
 	return func() { b.end(&b.expected, one) }
 }
 
-// Hold has commands for slots of this node wait until letGo is called, because another node may
-// serve them from then on. Commands look at the view under their slots' locks. So whoever has taken
-// each of these locks once after Hold knows that no command for the slots runs any more.
-func (c *Cluster) Hold(set *slotmap.Set) (letGo func()) {
-	one := c.view.hold(set)
+// Suspend has commands for slots of this node wait until letGo is called, because another node may
+// serve them from then on. Commands look at the view under their slots' locks. So a caller that has
+// taken each of these locks once after Suspend knows that no command for the slots runs any more.
+func (c *Cluster) Suspend(set *slotmap.Set) (letGo func()) {
+	one := c.view.suspend(set)
 	return func() { c.view.letGo(one) }
 }
 
-// Held reports whether it is just being decided who serves one of the slots, or all, which any slot
-// is one of. wait is closed when it is worth looking again; nil: the client has to be told to try
-// again.
-func (v *View) Held(slots []uint16, all bool) (wait <-chan struct{}, held bool) {
-	for _, one := range v.held {
+// Suspended reports whether one of the slots is suspended; with all, whether any slot is. wait is
+// closed when it is worth looking again; if it is nil for a suspended slot, the client has to be
+// told to try again.
+func (v *View) Suspended(slots []uint16, all bool) (wait <-chan struct{}, suspended bool) {
+	for _, one := range v.suspended {
 		if !all && !slices.ContainsFunc(slots, one.slots.Has) {
 			continue
 		}
 		if wait = one.gate.Wait(); wait != nil {
 			return wait, true
 		}
-		held = true
+		suspended = true
 	}
-	return nil, held
+	return nil, suspended
 }
 
 // Expected returns what is closed when it is worth trying again to serve one of the slots that is

@@ -23,11 +23,11 @@ func emptyBoard() *board {
 func TestHeldSlots(t *testing.T) {
 	t.Parallel()
 	b := emptyBoard()
-	held := func(slots ...uint16) (<-chan struct{}, bool) { return b.Load().Held(slots, len(slots) == 0) }
+	held := func(slots ...uint16) (<-chan struct{}, bool) { return b.Load().Suspended(slots, len(slots) == 0) }
 	if _, yes := held(); yes {
 		t.Error("nothing is being decided")
 	}
-	both, one := b.hold(set(7, 8)), b.hold(set(8, 8))
+	both, one := b.suspend(set(7, 8)), b.suspend(set(8, 8))
 	seven, yes7 := held(7)
 	eight, yes8 := held(3, 8)
 	if _, yes9 := held(9); seven == nil || eight == nil || !yes7 || !yes8 || yes9 {
@@ -51,9 +51,9 @@ func TestHeldSlots(t *testing.T) {
 	if _, yes := held(8); yes {
 		t.Error("nothing is held any more")
 	}
-	late := b.hold(set(9, 9))
+	late := b.suspend(set(9, 9))
 	b.letAllGo()
-	if _, yes := held(9); yes || b.holds(late) {
+	if _, yes := held(9); yes || b.suspends(late) {
 		t.Error("all are let go")
 	}
 }
@@ -119,7 +119,7 @@ func TestGrantedWhileHeld(t *testing.T) {
 				}
 				given.Lock()
 				v := b.Load()
-				if _, held := v.Held([]uint16{slot}, false); !held && v.Owns(slot) && away {
+				if _, held := v.Suspended([]uint16{slot}, false); !held && v.Owns(slot) && away {
 					t.Error("a command runs for a slot that was given away")
 				}
 				given.Unlock()
@@ -127,13 +127,13 @@ func TestGrantedWhileHeld(t *testing.T) {
 		})
 	}
 	for range 2000 {
-		one := b.hold(only(slot))
+		one := b.suspend(only(slot))
 		given.Lock() // no command runs any more that has begun before
 		away = true
 		given.Unlock()
 		show(others)
 		b.letGo(one)
-		one = b.hold(only(slot))
+		one = b.suspend(only(slot))
 		show(mine) // it comes back
 		given.Lock()
 		away = false
@@ -150,7 +150,7 @@ func TestNewsOfViews(t *testing.T) {
 	b := emptyBoard()
 	b.news = make(chan struct{}, 1)
 	b.Store(new(View))
-	b.letGo(b.hold(only(7)))
+	b.letGo(b.suspend(only(7)))
 	if len(b.news) != 1 {
 		t.Error("the reader is not woken")
 	}

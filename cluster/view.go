@@ -116,8 +116,8 @@ type View struct {
 	migrating map[uint16]*Node
 	importing map[uint16]*Node
 	remains   *slotmap.Set // nil for none
-	// held and expected are slots that are being decided about: see board.
-	held, expected []*undecided
+	// suspended and expected are slots that are being decided about: see board.
+	suspended, expected []*undecided
 	// currentEpoch is the greatest epoch heard of.
 	currentEpoch uint64
 }

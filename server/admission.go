@@ -100,7 +100,7 @@ func (x *executor) undecided(view *cluster.View, c *conn, n *need) (redirect str
 	if !view.Enabled() || view.Self().Primary != "" || !n.world && len(n.keys) == 0 {
 		return "", proceed
 	}
-	wait, undecided := view.Held(n.slots, n.world && n.write || n.undeclared)
+	wait, undecided := view.Suspended(n.slots, n.world && n.write || n.undeclared)
 	switch {
 	case wait != nil:
 		return "", x.hold(c, wait)
@@ -122,7 +122,7 @@ func (x *executor) sentAway(view *cluster.View, c *conn, n *need, redirect strin
 	}
 	wait := view.Expected(n.slots...)
 	if wait == nil {
-		wait, _ = view.Held(n.slots, false)
+		wait, _ = view.Suspended(n.slots, false)
 	}
 	if wait != nil {
 		return "", x.hold(c, wait)

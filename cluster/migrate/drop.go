@@ -52,7 +52,7 @@ func (m *Manager) dropNow(term context.Context, set *slotmap.Set) {
 // dropGroup looks whose the slots are, and drops them, while no command for them runs: should they
 // come back in this moment, nothing new is lost.
 func (m *Manager) dropGroup(term context.Context, group *slotmap.Set) (gone *slotmap.Set, end engine.Offset, err error) {
-	defer m.o.Cluster.Hold(group)()
+	defer m.o.Cluster.Suspend(group)()
 	store := m.o.Store()
 	passLocks(store, group)
 	if gone = slotmap.Both(group, m.o.Cluster.Remains()); gone.Len() == 0 {
@@ -70,7 +70,7 @@ func (m *Manager) tellDropped(term context.Context, gone *slotmap.Set, end engin
 	reached("export:dropped")
 	for {
 		try, cancel := context.WithTimeout(term, linkTimeout)
-		err := m.o.WaitHeld(try, end)
+		err := m.o.WaitSafe(try, end)
 		if err == nil {
 			err = m.o.Cluster.Dropped(try, gone)
 		}

@@ -31,7 +31,7 @@ type shardOfOne struct {
 	told    []string
 }
 
-func (s *shardOfOne) Hold(*slotmap.Set) (letGo func()) { return func() {} }
+func (s *shardOfOne) Suspend(*slotmap.Set) (letGo func()) { return func() {} }
 
 func (s *shardOfOne) Leaving() *slotmap.Set { return new(slotmap.Set) }
 
@@ -105,7 +105,7 @@ func startShardOfOne(t *testing.T) (*shardOfOne, *Manager) {
 	t.Cleanup(end)
 	m := New(Options{
 		Self: "me", Cluster: s, Store: func() *engine.Store { return store }, Reign: func() context.Context { return reign },
-		WaitHeld: func(_ context.Context, off engine.Offset) error {
+		WaitSafe: func(_ context.Context, off engine.Offset) error {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.held = off

@@ -115,13 +115,13 @@ type exportRun struct {
 	databases int
 
 	letGo func()
-	// held is when commands began to wait, ready when the target had all, granted when the group
+	// suspended is when commands began to wait, ready when the target had all, granted when the group
 	// had answered.
-	held, ready, granted time.Time
-	slow                 int // how often they were let go again
-	noted                bool
-	plan                 Plan
-	table                uint64
+	suspended, ready, granted time.Time
+	slow                      int // how often they were let go again
+	noted                     bool
+	plan                      Plan
+	table                     uint64
 }
 
 // exportGroup moves one group, and returns the state in which that ended; Granting or the like when
@@ -149,7 +149,7 @@ func (m *Manager) exportGroup(j *job, group, left *slotmap.Set) State {
 		j.set(r.x.state, r.message())
 		err := r.do(act)
 		if m.ctx.Err() != nil && err != nil {
-			return r.x.state // what is held stays held
+			return r.x.state // suspended slots stay so
 		}
 		e = r.event(err)
 	}
@@ -249,8 +249,8 @@ func (r *exportRun) do(act action) error {
 		return r.follow()
 	case actNote:
 		return r.note()
-	case actHold:
-		return r.holdBack()
+	case actSuspend:
+		return r.suspend()
 	case actFinish:
 		return r.sendRest()
 	case actPropose:
@@ -375,8 +375,8 @@ func (r *exportRun) tail(ctx context.Context, to engine.Offset) error {
 	return nil
 }
 
-// follow goes on until it takes little time to send what was written meanwhile, and to have it
-// held.
+// follow goes on until it takes little time to send what was written meanwhile, and to have it safe
+// on the target.
 func (r *exportRun) follow() error {
 	for round := 0; ; round++ {
 		began := time.Now()
@@ -403,7 +403,7 @@ func (r *exportRun) mark(kind byte, patience time.Duration) error {
 	return err
 }
 
-// note is on disk before the slots may go, and plan fixed before anything is held.
+// note is on disk before the slots may go, and plan fixed before a slot is suspended.
 func (r *exportRun) note() error {
 	to, err := r.target()
 	if err != nil {
@@ -423,10 +423,10 @@ func (r *exportRun) note() error {
 	return r.mark(frameMark, markTimeout)
 }
 
-// holdBack returns when no command for the slots is under way.
-func (r *exportRun) holdBack() error {
-	r.held = time.Now()
-	r.letGo = r.m.o.Cluster.Hold(r.group)
+// suspend returns when no command for the slots is under way.
+func (r *exportRun) suspend() error {
+	r.suspended = time.Now()
+	r.letGo = r.m.o.Cluster.Suspend(r.group)
 	passLocks(r.store, r.group)
 	if r.m.o.Busy() {
 		return errSlow // MIGRATE has read keys, and is about to delete them
@@ -434,7 +434,7 @@ func (r *exportRun) holdBack() error {
 	return errors.Join(r.ctx.Err(), r.fits())
 }
 
-// passLocks returns when those commands for held slots have ended that had begun before.
+// passLocks returns when those commands for suspended slots have ended that had begun before.
 func passLocks(store *engine.Store, set *slotmap.Set) {
 	txn := store.NewTxn()
 	for _, slot := range slotsOf(set) {
@@ -484,19 +484,20 @@ func (r *exportRun) conclude() error {
 	paused := r.release()
 	r.m.update(func() { r.m.mu.pauses.Groups++ })
 	r.m.log.Info("slot migration: handed over", "name", r.j.name, "slots", rangesText(r.group), "target", r.j.target, "paused", paused.Round(10*time.Microsecond),
-		"finished", r.ready.Sub(r.held).Round(10*time.Microsecond), "granted", r.granted.Sub(r.ready).Round(10*time.Microsecond))
+		"finished", r.ready.Sub(r.suspended).Round(10*time.Microsecond), "granted", r.granted.Sub(r.ready).Round(10*time.Microsecond))
 	_, err := r.link.wait(r.m.ctx, establishTimeout, frameEnded, 0)
 	return err
 }
 
-// release lets the commands go, if they are held, and returns for how long they have waited.
+// release lets the commands go, if the slots are suspended, and returns for how long they have
+// waited.
 func (r *exportRun) release() (paused time.Duration) {
 	if r.letGo == nil {
 		return 0
 	}
 	r.letGo()
 	r.letGo = nil
-	paused = time.Since(r.held)
+	paused = time.Since(r.suspended)
 	r.j.paused.Store(max(r.j.paused.Load(), int64(paused)))
 	r.m.update(func() {
 		p := &r.m.mu.pauses

@@ -205,17 +205,17 @@ func (r *importRun) batch(b []byte) error {
 	return nil
 }
 
-// answer says that everything has come and is safe. Before the last time, commands for the slots
-// are held: they may be granted from now on.
+// answer says that everything has come and is safe. Before the last time, the slots are suspended:
+// they may be granted from now on.
 func (r *importRun) answer(t task, payload []byte) error {
 	if _, ok := parseNumber(payload); !ok {
 		return errFrame
 	}
 	if t == taskReady {
 		r.release()
-		r.letGo = r.m.o.Cluster.Hold(r.o.group)
+		r.letGo = r.m.o.Cluster.Suspend(r.o.group)
 	}
-	if err := r.m.o.WaitHeld(r.term, r.off); err != nil {
+	if err := r.m.o.WaitSafe(r.term, r.off); err != nil {
 		return err
 	}
 	reached("import:answered")
@@ -240,7 +240,7 @@ func (r *importRun) granted(version uint64) error {
 	r.m.log.Info("slot migration: slots are served here", "name", r.o.name, "slots", rangesText(mine), "source", r.from,
 		"heard", heard.Round(10*time.Microsecond), "after", time.Since(began).Round(10*time.Microsecond))
 	reached("import:ended")
-	if err := r.m.o.WaitHeld(ctx, r.store.End()); err != nil {
+	if err := r.m.o.WaitSafe(ctx, r.store.End()); err != nil {
 		r.m.log.Warn("slot migration: a granted slot's data may not be on the replicas yet", "err", err)
 	}
 	r.finish(Success, "")

@@ -20,10 +20,10 @@ import (
 type Cluster interface {
 	// DialMove opens a stream to a node's Manager.Serve.
 	DialMove(ctx context.Context, to slotmap.NodeID) (net.Conn, error)
-	// Hold has commands for the slots wait, because it is just being decided who serves them.
-	// Whoever has had each slot's lock once after it knows that no command for them runs any more
-	// (passLocks).
-	Hold(set *slotmap.Set) (letGo func())
+	// Suspend has commands for the slots wait, because it is just being decided who serves them. A
+	// caller that has had each slot's lock once afterwards knows that no command for them runs any
+	// more (passLocks).
+	Suspend(set *slotmap.Set) (letGo func())
 	// Serving reports whether this node serves as a primary, inside its lease.
 	Serving() bool
 	// MoveTarget reports whether this node may move the slots to the shard of a node, and returns
@@ -82,9 +82,9 @@ type Options struct {
 	// Reign ends when this node stops being a primary: what it has of its log from then on may be
 	// another one's.
 	Reign func() context.Context
-	// WaitHeld returns when the log is safe up to an offset: stable, and on the replicas that
+	// WaitSafe returns when the log is safe up to an offset: stable, and on the replicas that
 	// replication-acks asks for, or, without it, on those that follow closely.
-	WaitHeld func(ctx context.Context, off engine.Offset) error
+	WaitSafe func(ctx context.Context, off engine.Offset) error
 	// Busy reports whether MIGRATE is taking keys away.
 	Busy func() bool
 	// Bandwidth bounds what is sent, in bytes a second; 0 for no limit.
@@ -151,15 +151,15 @@ func New(o Options) *Manager {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	if left := o.Cluster.Leaving(); left.Len() > 0 {
 		m.mu.leaving = *left
-		letGo := m.o.Cluster.Hold(left)
+		letGo := m.o.Cluster.Suspend(left)
 		m.wg.Go(func() { m.resume(left, letGo) })
 	}
 	m.wg.Go(m.janitor)
 	return m
 }
 
-// Close ends all jobs, without a word about their slots: those that are being granted stay held.
-// Idempotent.
+// Close ends all jobs, without a word about their slots: those that are being granted stay
+// suspended. Idempotent.
 func (m *Manager) Close() {
 	m.mu.Lock()
 	m.mu.closed = true
@@ -429,7 +429,7 @@ func (m *Manager) forsake() {
 func (m *Manager) adopt(store *engine.Store, left *slotmap.Set) {
 	term, cancel := m.term()
 	defer cancel()
-	letGo := m.o.Cluster.Hold(left)
+	letGo := m.o.Cluster.Suspend(left)
 	defer letGo()
 	defer m.update(func() { minus(&m.mu.importing, left) })
 	mine, ok := m.decideAgain(term, left)

@@ -3,16 +3,16 @@ package migrate
 // The source's side of moving one group of slots, as a pure state machine: an event comes, the
 // state changes, and one action is to be done, which ends with the next event.
 //
-//	connect ─▶ establish ─▶ copy ─▶ follow ─▶ note ─▶ hold ─▶ finish ─▶ propose ─▶ conclude ─▶ drop
-//	   ▲                              ▲                         │         │ ▲
-//	   │                              └──── let go ◀── too slow ┘         └─┘ nobody knows
+//	connect ─▶ establish ─▶ copy ─▶ follow ─▶ note ─▶ suspend ─▶ finish ─▶ propose ─▶ conclude ─▶ drop
+//	   ▲                              ▲                            │         │ ▲
+//	   │                              └───── let go ◀──── too slow ┘         └─┘ nobody knows
 //	   └── wait ◀── undo ◀── whatever fails, or is refused by the group
 //
 // What it keeps:
 //
-//   - The slots are held from before the last records are sent until the outcome of the proposal is
-//     known. So nothing is written that the target does not get, and nobody is told what has become
-//     untrue.
+//   - The slots are suspended from before the last records are sent until the outcome of the
+//     proposal is known. So nothing is written that the target does not get, and nobody is told
+//     what has become untrue.
 //   - From the first proposal on, only the group's answer leads on: neither a cancellation nor a
 //     lost link does.
 //   - Before the first proposal there is a note on disk. A source that starts and finds one has the
@@ -25,7 +25,7 @@ type event uint8
 const (
 	evStart   event = iota
 	evDone          // the action has been done
-	evSlow          // hold or finish: it took longer than clients should wait
+	evSlow          // suspend or finish: it took longer than clients should wait
 	evLost          // the link is lost, or the target refuses this try
 	evFatal         // it can't be done
 	evCancel        // the operator has cancelled it
@@ -48,18 +48,18 @@ const (
 	actCopy             // send the slots as they are
 	actFollow           // send what was written since, until little is left
 	actNote             // note on disk that the slots may go
-	actHold             // have commands for the slots wait, until none is under way
+	actSuspend          // have commands for the slots wait, until none is under way
 	actFinish           // send the last records, and wait until the target has all
 	actPropose          // have the group grant the slots to the target
 	actConclude         // let the commands go, tell the target, wait until it serves
 	actDrop             // drop the slots' data and the note
-	actLetGo            // let the commands go, to hold them again later
+	actLetGo            // let the commands go, to suspend the slots again later
 	actUndo             // let the commands go, drop note and link
 	actWait             // before the next try
 )
 
 var actionNames = [...]string{
-	"none", "connect", "establish", "copy", "follow", "note", "hold", "finish", "propose", "conclude", "drop", "let go", "undo", "wait",
+	"none", "connect", "establish", "copy", "follow", "note", "suspend", "finish", "propose", "conclude", "drop", "let go", "undo", "wait",
 }
 
 func (a action) String() string { return actionNames[a] }
@@ -104,7 +104,7 @@ func (x *export) decide(e event) action {
 	case evStart, evDone:
 		return x.forward(e)
 	case evSlow:
-		if x.doing == actHold || x.doing == actFinish {
+		if x.doing == actSuspend || x.doing == actFinish {
 			x.state = WaitingToPause
 			return actLetGo
 		}
@@ -141,8 +141,8 @@ func (x *export) forward(e event) action {
 		return actNote
 	case actNote:
 		x.state = Paused
-		return actHold
-	case actHold:
+		return actSuspend
+	case actSuspend:
 		return actFinish
 	case actFinish:
 		x.state = Granting

@@ -39,7 +39,7 @@ const (
 	taskBegin       // empty the slots and accept
 	taskImport      // import the batch
 	taskAnswer      // answer the mark when this node and its replicas have all
-	taskReady       // hold the commands for the slots, then answer as above
+	taskReady       // suspend the slots, then answer as above
 	taskEnd         // make the slots visible, let the commands go, answer
 	taskDrop        // drop what has come
 	taskDecide      // have the group decide again

@@ -18,7 +18,7 @@ import (
 func (n *Node) startMoves() {
 	n.Moves = migrate.New(migrate.Options{
 		Self: n.Cluster.View().Self().ID, Cluster: n.Cluster, Store: n.CurrentStore, Reign: n.Replication.Reign,
-		WaitHeld: n.waitHeld, Busy: n.Migrations.UnderWay.Any, Bandwidth: n.Config.SlotMigrationMaxBandwidth, Logger: n.Logger,
+		WaitSafe: n.waitSafe, Busy: n.Migrations.UnderWay.Any, Bandwidth: n.Config.SlotMigrationMaxBandwidth, Logger: n.Logger,
 	})
 	n.Cluster.HandleMoves(n.Moves.Serve)
 }
@@ -30,10 +30,10 @@ const (
 	followPatience = 100 * time.Millisecond
 )
 
-// waitHeld returns when the log up to an offset is safe here, and on the replicas that
+// waitSafe returns when the log up to an offset is safe here, and on the replicas that
 // replication-acks asks for. Those that follow closely are given a moment in any case: a slot
 // should survive a failover that comes just after its move.
-func (n *Node) waitHeld(ctx context.Context, off engine.Offset) error {
+func (n *Node) waitSafe(ctx context.Context, off engine.Offset) error {
 	store := n.CurrentStore()
 	if _, err := store.FlushLog(); err != nil {
 		return err

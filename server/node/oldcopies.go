@@ -140,7 +140,7 @@ func (n *Node) isOld(d *doubt, name string) bool {
 	if n.Migrations.UnderWay.On([]byte(name)) != nil || !n.Migrations.Doubts.leftTo(d, name) || !n.Cluster.Serving() {
 		return false
 	}
-	_, undecided := n.View().Held([]uint16{keys.Slot([]byte(name))}, false)
+	_, undecided := n.View().Suspended([]uint16{keys.Slot([]byte(name))}, false)
 	return !undecided && n.boundFor(name) == d.to
 }
 
