@@ -106,11 +106,11 @@ func (c *Cluster) claimable(set *slotmap.Set) *slotmap.Set {
 	return &left
 }
 
-// FlushSlots gives up all claims of this node, which must have no keys: see Assign for holding.
-func (c *Cluster) FlushSlots(holding func(func(keys int64) error) error) error {
+// FlushSlots gives up all claims of this node, which must have no keys: see Assign for withKeys.
+func (c *Cluster) FlushSlots(withKeys func(func(keys int64) error) error) error {
 	empty := func(then func() error) func() error {
 		return func() error {
-			return holding(func(keys int64) error {
+			return withKeys(func(keys int64) error {
 				if keys > 0 {
 					return refuse("DB must be empty to perform CLUSTER FLUSHSLOTS.")
 				}
@@ -155,18 +155,18 @@ func (c *Cluster) Stable(slot uint16) error {
 	return c.saved(c.mark(noteStable(slot), func(t *table) error { t.stable(slot); return nil }))
 }
 
-// Assign gives a slot to a node (SETSLOT NODE). holding runs what it is given while no command
+// Assign gives a slot to a node (SETSLOT NODE). withKeys runs what it is given while no command
 // touches the slot, with the number of keys that this node has in it. A grant is waited for without
 // that: while this node gives the slot up, no further key can come into it here.
-func (c *Cluster) Assign(slot uint16, to string, holding func(func(keys int64) error) error) error {
+func (c *Cluster) Assign(slot uint16, to string, withKeys func(func(keys int64) error) error) error {
 	id := slotmap.NodeID(to)
 	return c.decide(
 		func() error {
-			return holding(func(keys int64) error { return c.assignAlone(slot, id, keys) })
+			return withKeys(func(keys int64) error { return c.assignAlone(slot, id, keys) })
 		},
 		func() error {
 			var left int64
-			count := func() error { return holding(func(keys int64) error { left = keys; return nil }) }
+			count := func() error { return withKeys(func(keys int64) error { left = keys; return nil }) }
 			if ok, err := c.assignSoon(slot, id, func() (int64, error) { err := count(); return left, err }); ok || err != nil {
 				return err
 			}

@@ -27,8 +27,8 @@ type Bulk struct {
 	n     uint64
 	tree  *btree.Tree // the same for memory, nil if Pebble is to have it
 
-	count uint64 // in all parts
-	held  int64  // bytes of memory that the parts before take
+	count    uint64 // in all parts
+	inMemory int64  // bytes of memory that the parts before take
 }
 
 // grown are sub-keys that a Bulk hands over with a part.
@@ -185,7 +185,7 @@ func (b *Bulk) commit() error {
 	}
 	b.batch, b.n = b.batch[:batchHeader], 0
 	if b.tree != nil {
-		if b.held += b.tree.Bytes(); b.held <= t.s.records.trees.limit/loadShare {
+		if b.inMemory += b.tree.Bytes(); b.inMemory <= t.s.records.trees.limit/loadShare {
 			b.tree = &btree.Tree{}
 		} else {
 			b.tree = nil

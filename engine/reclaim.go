@@ -86,7 +86,8 @@ func (s *Store) runReclaimer() {
 	}
 }
 
-// reclaimDBs removes the keys of all flushed databases, and reports whether that has failed for any.
+// reclaimDBs removes the keys of all flushed databases, and reports whether that has failed for
+// any.
 func (s *Store) reclaimDBs(t *Txn) (failed bool) {
 	for db, flushed := range s.dbs.Load().dirty {
 		if !flushed || !s.mayReclaim() {
@@ -212,7 +213,7 @@ func (s *Store) reclaimID(t *Txn, slot uint16, d deadID) error {
 		return err
 	}
 	if !byRange {
-		held := s.records.trees.list(v)
+		inMemory := s.records.trees.list(v)
 		if whole != s.records.trees.whole(v) || !whole && saves != s.records.saves.Load() {
 			// What was in memory alone may be in Pebble alone by now.
 			var err error
@@ -221,7 +222,7 @@ func (s *Store) reclaimID(t *Txn, slot uint16, d deadID) error {
 				return err
 			}
 		}
-		subs = append(subs, held...)
+		subs = append(subs, inMemory...)
 		byRange = len(subs) > reclaimByPoint
 	}
 	if byRange {

@@ -13,7 +13,8 @@ import (
 // admitted. Commands and transactions go through all of the list. Others name those of its
 // questions that concern them: MIGRATE (ownLocks), what is only queued (routeQueued), what is about
 // channels (channels), and a script's commands, which run inside an admitted request (unasked). An
-// obstacle that passes is waited for (held, wouldBlock); for any other one the request is refused.
+// obstacle that passes is waited for (delayed, wouldBlock); for any other one the request is
+// refused.
 
 // questions is a set of those that admitted asks, in their order there.
 type questions uint8
@@ -63,7 +64,7 @@ func (x *executor) admitted(c *conn, cmd *command.Command, n *need, ask question
 	// Nobody changes a key that MIGRATE is sending, or passes those who came before.
 	if ask&askOthers != 0 {
 		if c.wait = x.spokenFor(c, n); c.wait != nil {
-			return "", held
+			return "", delayed
 		}
 	}
 	// Of a slot that stock tools move key by key, each key is here or there. One that has expired
@@ -103,7 +104,7 @@ func (x *executor) undecided(view *cluster.View, c *conn, n *need) (redirect str
 	wait, undecided := view.Suspended(n.slots, n.world && n.write || n.undeclared)
 	switch {
 	case wait != nil:
-		return "", x.hold(c, wait)
+		return "", x.untilDecided(c, wait)
 	case undecided || x.node.Arriving(n.slots):
 		return resp.ErrSlotMoving, proceed
 	case n.flags&command.OwnLocks != 0 && slices.ContainsFunc(n.slots, x.node.Moving):
@@ -125,13 +126,13 @@ func (x *executor) sentAway(view *cluster.View, c *conn, n *need, redirect strin
 		wait, _ = view.Suspended(n.slots, false)
 	}
 	if wait != nil {
-		return "", x.hold(c, wait)
+		return "", x.untilDecided(c, wait)
 	}
 	return redirect, proceed
 }
 
-// hold has a request wait until it is known who serves its slots.
-func (x *executor) hold(c *conn, wait <-chan struct{}) verdict {
+// untilDecided has a request wait until it is known which node serves its slots.
+func (x *executor) untilDecided(c *conn, wait <-chan struct{}) verdict {
 	x.node.Cluster.Hurry()
 	return c.until(wait)
 }

@@ -52,7 +52,7 @@ type conn struct {
 	// leased: the rendered replies stand only if the node is still inside its lease, or was when it
 	// gave it up.
 	leased    bool
-	wait      <-chan struct{} // what the next request waits for after the verdict held
+	wait      <-chan struct{} // what the next request waits for after the verdict delayed
 	killed    atomic.Bool
 	more      bool      // requests may be left in the reader although the socket has nothing new
 	softSince time.Time // since when the soft output limit is exceeded
@@ -162,7 +162,7 @@ func (c *conn) cut() verdict {
 // until has the next request wait.
 func (c *conn) until(wait <-chan struct{}) verdict {
 	c.wait = wait
-	return held
+	return delayed
 }
 
 // setLimits brings the reader up to date with the configuration and the session.

@@ -60,7 +60,7 @@ func (x *executor) dispatch(c *conn, args [][]byte) verdict {
 	if c.Enqueues(cmd) {
 		return x.enqueue(c, cmd, args)
 	}
-	if wait := c.Held(x.node, cmd); wait != nil {
+	if wait := c.PauseWait(x.node, cmd); wait != nil {
 		return c.until(wait)
 	}
 	if cmd.Flags&command.Slow != 0 {
@@ -103,7 +103,7 @@ func (x *executor) refusal(cmd *command.Command) string {
 func (x *executor) unlocked(c *conn, cmd *command.Command, args [][]byte) verdict {
 	if cmd.Name == "client|unblock" { // a connection that is about to be served is served first
 		if c.wait = x.node.Waiters.Served(); c.wait != nil {
-			return held
+			return delayed
 		}
 	}
 	if cmd.Flags&command.Pubsub != 0 && x.node.Relay != nil {
@@ -116,7 +116,7 @@ func (x *executor) unlocked(c *conn, cmd *command.Command, args [][]byte) verdic
 	switch {
 	case c.Awaiting() != nil:
 		c.wait = c.Awaiting()
-		return held
+		return delayed
 	case c.Takeover != nil:
 		return ended
 	}
@@ -129,7 +129,7 @@ func (x *executor) awaited(c *conn, cmd *command.Command, args [][]byte) verdict
 	case <-c.Awaiting():
 	default:
 		c.wait = c.Awaiting()
-		return held
+		return delayed
 	}
 	x.ctx = command.Ctx{Session: &c.Session, Node: x.node, Cmd: cmd, Args: args}
 	x.ctx.Finish()
@@ -158,7 +158,7 @@ func (x *executor) ownLocks(c *conn, cmd *command.Command, args [][]byte) verdic
 		return v
 	}
 	if c.wait = x.node.Migrations.Enter(); c.wait != nil {
-		return held
+		return delayed
 	}
 	defer x.node.Migrations.Leave()
 	x.join(c)
@@ -266,7 +266,7 @@ func (x *executor) underLocks(c *conn, cmd *command.Command, args [][]byte, n *n
 	case command.Elsewhere:
 		switch {
 		case c.wait != nil:
-			return held
+			return delayed
 		case !x.blocking: // a worker finds out what it takes
 			return wouldBlock
 		}
@@ -507,7 +507,7 @@ func (x *executor) enqueue(c *conn, cmd *command.Command, args [][]byte) verdict
 			return x.reject(c, cmd, command.ErrorText(err))
 		}
 	}
-	if wait := c.Held(x.node, cmd); wait != nil {
+	if wait := c.PauseWait(x.node, cmd); wait != nil {
 		return c.until(wait)
 	}
 	c.Enqueue(x.node, cmd, args)
@@ -528,7 +528,7 @@ func (x *executor) exec(c *conn, cmd *command.Command, args [][]byte) verdict {
 	}
 	if queued.Claims {
 		if c.wait = x.node.Cluster.Undecided(); c.wait != nil {
-			return held
+			return delayed
 		}
 	}
 	for _, q := range c.Queue {

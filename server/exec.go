@@ -25,8 +25,8 @@ const (
 	ran
 	// wouldBlock: the next request has to wait and belongs on a worker.
 	wouldBlock
-	// held: the next request waits until conn.wait is closed.
-	held
+	// delayed: the next request waits until conn.wait is closed.
+	delayed
 	// blocked: the request waits for its keys, see node.Waiters.
 	blocked
 	// unsent: the request may have to wait for keys, and is run again when the replies before it
@@ -164,7 +164,7 @@ func (x *executor) run(c *conn) verdict {
 			x.settle()
 		}
 		replaced := x.store != x.node.Store // while a command waited outside the node
-		if len(c.Out.Buf)-x.begin >= outputBurst || x.large() || n >= groupCommands && !x.blocking || replaced || c.Messages.Held() >= outputBurst {
+		if len(c.Out.Buf)-x.begin >= outputBurst || x.large() || n >= groupCommands && !x.blocking || replaced || c.Messages.DeferredBytes() >= outputBurst {
 			c.more = true
 			return full
 		}
@@ -242,7 +242,7 @@ func (x *executor) one(c *conn, args [][]byte) (v verdict) {
 		x.node.Waiters.Back(&c.Client)
 	}
 	v = x.guarded(c, args)
-	if c.Waits() && v == held {
+	if c.Waits() && v == delayed {
 		x.node.Waiters.Leave(&c.Client)
 	}
 	if v.again() || v == ended {

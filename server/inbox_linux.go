@@ -15,7 +15,7 @@ const (
 	adopted  messageKind = iota // accepted by another loop
 	returned                    // by its worker, with the verdict
 	released                    // it has to look at its keys again
-	opened                      // what connections waited for after the verdict held has ended
+	opened                      // what connections waited for after the verdict delayed has ended
 	served                      // its request was run by somebody else
 	kill                        // CLIENT KILL
 	mailed                      // something has come for it
@@ -84,7 +84,7 @@ func (l *loop) returned(c *conn) {
 	l.proceed(c)
 }
 
-// goOn tries the request that was held back again.
+// goOn tries the delayed request again.
 func (l *loop) goOn(c *conn) {
 	c.Blocked.Store(false)
 	if !c.gone {
@@ -93,12 +93,12 @@ func (l *loop) goOn(c *conn) {
 	}
 }
 
-// hold has the connection go on when what it waits for has ended. One goroutine waits for all
-// connections of the loop that wait for the same.
-func (l *loop) hold(c *conn) {
+// delay has the connection go on when c.wait is closed. One goroutine waits for all connections of
+// the loop that wait for the same channel.
+func (l *loop) delay(c *conn) {
 	wait := c.wait
-	others := l.held[wait]
-	if l.held[wait] = append(others, c); len(others) > 0 {
+	others := l.delayed[wait]
+	if l.delayed[wait] = append(others, c); len(others) > 0 {
 		return
 	}
 	l.watches.Go(func() {
@@ -112,8 +112,8 @@ func (l *loop) hold(c *conn) {
 
 // letOn tries the requests again that waited for something.
 func (l *loop) letOn(wait <-chan struct{}) {
-	list := l.held[wait]
-	delete(l.held, wait)
+	list := l.delayed[wait]
+	delete(l.delayed, wait)
 	for _, c := range list {
 		l.goOn(c)
 	}

@@ -63,7 +63,7 @@ type loop struct {
 	mail   []*conn // something has come for them
 	parked []*conn // wait until the log is stable
 
-	held       map[<-chan struct{}][]*conn // by what they wait for after the verdict held
+	delayed    map[<-chan struct{}][]*conn // by what they wait for after the verdict delayed
 	watches    sync.WaitGroup
 	ackWatch   atomic.Bool // OnAcked has been asked to call
 	handedOver bool        // to a worker in this wake
@@ -88,7 +88,7 @@ const (
 	serving phase = iota // the loop, which may read it
 	working              // a worker
 	waiting              // the loop; its replies wait for the log
-	// pausing: the loop; the next request waits for the end of CLIENT PAUSE, or of what holds it.
+	// pausing: the loop; the next request is delayed, by CLIENT PAUSE or another obstacle.
 	pausing
 	blocking // whoever serves it; its next request waits for keys
 )
@@ -121,7 +121,7 @@ func newLoop(s *Server) (*loop, error) {
 		_ = unix.Close(epfd)
 		return nil, os.NewSyscallError("eventfd", err)
 	}
-	l := &loop{srv: s, x: s.newExecutor(false), epfd: epfd, wake: wake, input: make([]byte, inputBuffer), held: make(map[<-chan struct{}][]*conn)}
+	l := &loop{srv: s, x: s.newExecutor(false), epfd: epfd, wake: wake, input: make([]byte, inputBuffer), delayed: make(map[<-chan struct{}][]*conn)}
 	// Edge-triggered: each notification wakes once, and nobody has to read the counter.
 	if err := l.ctl(unix.EPOLL_CTL_ADD, wake, 0, unix.EPOLLIN|unix.EPOLLET); err != nil {
 		l.closeFDs()

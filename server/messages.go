@@ -67,7 +67,7 @@ func (x *executor) announced(c *conn, cmd *command.Command, args [][]byte) verdi
 		return proceed
 	}
 	if c.wait = x.node.Relay.Listen(cmd.ChannelKind(), args[1:]); c.wait != nil {
-		return held
+		return delayed
 	}
 	return proceed
 }

@@ -237,7 +237,7 @@ func (d *netDriver) process(c *conn) bool {
 		case ended:
 			c.taking = c.Takeover != nil
 			return false
-		case held:
+		case delayed:
 			if !d.pause(c) {
 				return false
 			}

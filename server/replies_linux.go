@@ -116,11 +116,11 @@ func (l *loop) proceed(c *conn) {
 	switch c.v {
 	case ended:
 		l.release(c)
-	case held:
+	case delayed:
 		c.phase = pausing
 		c.Blocked.Store(true)
 		l.arm(c, c.events|unix.EPOLLRDHUP)
-		l.hold(c)
+		l.delay(c)
 	case blocked:
 		l.block(c)
 	}

@@ -104,7 +104,7 @@ func (x *executor) fence(c *conn, cmd *command.Command, view *cluster.View, n *n
 		return "", proceed
 	}
 	if n.write {
-		if wait := c.Held(x.node, cmd); wait != nil {
+		if wait := c.PauseWait(x.node, cmd); wait != nil {
 			return "", c.until(wait)
 		}
 	}
@@ -123,7 +123,7 @@ func (x *executor) fence(c *conn, cmd *command.Command, view *cluster.View, n *n
 // atGate has a command wait until this node serves its slots, or another one does; for a while.
 func (x *executor) atGate(c *conn) (redirect string, v verdict) {
 	if c.wait = x.node.Cluster.Wait(); c.wait != nil {
-		return "", held
+		return "", delayed
 	}
 	return resp.ErrClusterDown, proceed
 }

@@ -25,11 +25,11 @@ import (
 // the storage; then it gets its name.
 
 const (
-	// cutHold is for how long a shard's writes are held back at most, cutTries how often that is
+	// cutPause is for how long a shard's writes are held back at most, cutTries how often that is
 	// tried.
-	cutHold  = 250 * time.Millisecond
+	cutPause = 250 * time.Millisecond
 	cutTries = 12
-	// looseFor is for how long a cut without holds is tried while slots change their owners.
+	// looseFor is for how long a cut without pauses is tried while slots change their owners.
 	looseFor = 10 * time.Second
 	// backupTries is how often all of it begins anew after failovers.
 	backupTries = 3
@@ -199,9 +199,9 @@ func (b *clusterBackup) cut(ctx context.Context, out *output, made *madeBackup) 
 		if err := pauseFor(ctx, time.Duration(try)*25*time.Millisecond); err != nil {
 			return err
 		}
-		held, err := b.tryCut(cutHold)
+		paused, err := b.tryCut(cutPause)
 		if err == nil {
-			made.Exact, made.Held = true, float64(held.Microseconds())/1000
+			made.Exact, made.Held = true, float64(paused.Microseconds())/1000
 			return nil
 		}
 		if errors.Is(err, errShardChanged) {
@@ -226,21 +226,21 @@ func (b *clusterBackup) cut(ctx context.Context, out *output, made *madeBackup) 
 
 var errNotStill = errors.New("writes were not held back long enough on all shards")
 
-// tryCut asks all primaries where their logs end while they hold writes back. With a hold of 0 they
-// don't.
-func (b *clusterBackup) tryCut(hold time.Duration) (held time.Duration, err error) {
+// tryCut asks all primaries where their logs end while they hold writes back. With a pause of 0
+// they don't.
+func (b *clusterBackup) tryCut(pause time.Duration) (paused time.Duration, err error) {
 	began := time.Now()
 	err = b.each(func(s *shardBackup) error {
-		v, err := s.primary.Must("CAIRN.CUT", "BEGIN", strconv.FormatInt(hold.Milliseconds(), 10))
+		v, err := s.primary.Must("CAIRN.CUT", "BEGIN", strconv.FormatInt(pause.Milliseconds(), 10))
 		if err != nil {
 			return err
 		}
 		return s.read(v)
 	})
-	held = time.Since(began)
+	paused = time.Since(began)
 	ended := b.each(func(s *shardBackup) error {
 		v, err := s.primary.Do("CAIRN.CUT", "END")
-		if err == nil && hold > 0 && v.Int() != 1 {
+		if err == nil && pause > 0 && v.Int() != 1 {
 			err = errNotStill
 		}
 		return err
@@ -251,7 +251,7 @@ func (b *clusterBackup) tryCut(hold time.Duration) (held time.Duration, err erro
 	if err == nil {
 		err = b.agree()
 	}
-	return held, err
+	return paused, err
 }
 
 // agree reports with an error that the places are not all that there is at one moment.

@@ -276,7 +276,7 @@ func (r *running) awaitReplicas(cause *stopCause) bool {
 	until := began.Add(r.conf.ShutdownTimeout())
 	ctx, cancel := context.WithDeadline(cause.ctx, until)
 	defer cancel()
-	n.Clients.HoldLast(until)
+	n.Clients.PauseForStop(until)
 	err := n.Replication.AwaitReplicas(ctx)
 	cause.waited = time.Since(began)
 	if err != nil && cause.ctx.Err() == nil {

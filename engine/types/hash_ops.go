@@ -81,7 +81,7 @@ func (h *Hash) SetExpiry(field []byte, at int64, cond Condition) (FieldResult, e
 		return 0, err
 	case !found || h.expired(f.expireAt):
 		return FieldAbsent, nil
-	case !cond.holds(f.expireAt, at):
+	case !cond.allows(f.expireAt, at):
 		return FieldKept, nil
 	case at <= h.txn.Now():
 		return FieldDeleted, h.remove(field, f)

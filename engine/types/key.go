@@ -19,7 +19,7 @@ const (
 	IfSooner Condition = 1 << 3
 )
 
-func (c Condition) holds(old, at int64) bool {
+func (c Condition) allows(old, at int64) bool {
 	switch {
 	case c&IfNone != 0 && old != 0,
 		c&IfSome != 0 && old == 0,
@@ -34,7 +34,7 @@ func (c Condition) holds(old, at int64) bool {
 // its present expiry; a time that has passed deletes it. It reports whether anything was done.
 func SetExpiry(t *engine.Txn, k engine.Key, at int64, cond Condition) (bool, error) {
 	rec, found, err := t.Get(k)
-	if err != nil || !found || !cond.holds(rec.ExpireAt, at) {
+	if err != nil || !found || !cond.allows(rec.ExpireAt, at) {
 		return false, err
 	}
 	if at != 0 && at <= t.Now() {

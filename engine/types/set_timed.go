@@ -176,7 +176,7 @@ func (s *Set) SetExpiry(member []byte, at int64, cond Condition) (FieldResult, e
 		return 0, err
 	case !has:
 		return FieldAbsent, nil
-	case !cond.holds(0, at):
+	case !cond.allows(0, at):
 		return FieldKept, nil
 	case at <= s.txn.Now():
 		_, err = s.Remove([][]byte{member})

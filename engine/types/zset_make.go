@@ -10,10 +10,10 @@ import (
 // how the set is stored, and all are written, those of a large set in parts (see
 // engine.Txn.WriteInParts).
 type ZSetMaker struct {
-	set    ZSet
-	inTurn bool
-	held   []Scored
-	size   int // of held when it is packed
+	set      ZSet
+	inTurn   bool
+	buffered []Scored
+	size     int // of buffered when it is packed
 }
 
 // MakeZSet begins the sorted set that is to take the place of what is at k. inTurn says that Redis
@@ -29,41 +29,41 @@ func (m *ZSetMaker) Add(e Scored) error {
 	if z.spread() {
 		return z.insertSpread(e.Member, e.Score)
 	}
-	full := len(m.held) >= p.ZSetEntries
+	full := len(m.buffered) >= p.ZSetEntries
 	if (full || len(e.Member) > p.ZSetValue) && !z.skiplist {
 		m.outgrow()
 	}
 	m.size += entryLen(len(e.Member)) + scoreLen
 	if full || z.skiplist && m.size > p.Bytes {
-		if err := m.spreadHeld(); err != nil {
+		if err := m.spreadBuffered(); err != nil {
 			return err
 		}
 		return z.insertSpread(e.Member, e.Score)
 	}
-	m.held = append(m.held, e.Clone())
+	m.buffered = append(m.buffered, e.Clone())
 	return nil
 }
 
 // outgrow notes that Redis would not keep the set in a listpack.
 func (m *ZSetMaker) outgrow() {
 	m.set.skiplist = true
-	for i := range m.held {
-		if e := &m.held[i]; m.inTurn && e.Score == 0 {
+	for i := range m.buffered {
+		if e := &m.buffered[i]; m.inTurn && e.Score == 0 {
 			e.Score = 0
 		}
 	}
 }
 
-// spreadHeld begins to write a set that is not packed.
-func (m *ZSetMaker) spreadHeld() error {
+// spreadBuffered begins to write a set that is not packed.
+func (m *ZSetMaker) spreadBuffered() error {
 	z := &m.set
 	err := z.spreadOut()
-	for _, e := range m.held {
+	for _, e := range m.buffered {
 		if err == nil {
 			err = z.insertSpread(e.Member, z.stored(e.Score))
 		}
 	}
-	m.held = nil
+	m.buffered = nil
 	return err
 }
 
@@ -72,16 +72,16 @@ func (m *ZSetMaker) spreadHeld() error {
 func (m *ZSetMaker) Store() (int64, error) {
 	z := &m.set
 	z.rec.Type = keys.TypeZSet
-	sortScored(m.held)
+	sortScored(m.buffered)
 	if !z.spread() && m.size > z.txn.Packing().Bytes {
-		if err := m.spreadHeld(); err != nil {
+		if err := m.spreadBuffered(); err != nil {
 			return 0, err
 		}
 	}
-	if len(m.held) > 0 {
-		z.rec.Value, z.packedCount = make([]byte, 0, m.size), int64(len(m.held))
+	if len(m.buffered) > 0 {
+		z.rec.Value, z.packedCount = make([]byte, 0, m.size), int64(len(m.buffered))
 	}
-	for _, e := range m.held {
+	for _, e := range m.buffered {
 		z.rec.Value = appendScored(z.rec.Value, e.Member, z.stored(e.Score))
 	}
 	return z.Len(), z.Save()

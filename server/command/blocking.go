@@ -35,7 +35,7 @@ func (c *Ctx) Block(block node.Block) bool {
 		return false
 	case c.Waits(): // it keeps its place and its time
 		c.found = Nothing
-	case len(c.Out.Buf) > 0 || c.Messages.Holds():
+	case len(c.Out.Buf) > 0 || c.Messages.HasDeferred():
 		c.found = NothingYet
 	default:
 		c.found = Nothing

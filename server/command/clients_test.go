@@ -45,7 +45,7 @@ func TestPause(t *testing.T) {
 	s := &Session{}
 	get, set := &Command{Name: "get", Flags: ReadOnly}, &Command{Name: "set", Flags: Write}
 	exec := &Command{Name: "exec"}
-	paused := func(c *Command) bool { return s.Held(n, c) != nil }
+	paused := func(c *Command) bool { return s.PauseWait(n, c) != nil }
 	if paused(set) {
 		t.Error("paused from the start")
 	}

@@ -24,17 +24,17 @@ func clusterFacts(on *node.Node, field func(name string, value any)) {
 	view := on.View()
 	var size, suspected, failed int
 	for _, n := range view.Nodes() {
-		held := 0
+		owned := 0
 		for _, r := range n.Slots {
-			held += r.Len()
+			owned += r.Len()
 		}
-		if held > 0 {
+		if owned > 0 {
 			size++
 		}
 		if n.Fail {
-			failed += held
+			failed += owned
 		} else if n.Suspected {
-			suspected += held
+			suspected += owned
 		}
 	}
 	state := "fail"

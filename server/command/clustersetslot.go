@@ -65,8 +65,8 @@ func slotChange(c *Ctx, slot uint16, node string) func() error {
 			return cl.Import(slot, node)
 		}
 	case n == 5 && c.is(3, "node"):
-		holding := countingKeys(c, &slot)
-		return func() error { return cl.Assign(slot, node, holding) }
+		withKeys := countingKeys(c, &slot)
+		return func() error { return cl.Assign(slot, node, withKeys) }
 	}
 	return nil
 }

@@ -131,6 +131,6 @@ func delSlots(c *Ctx) func(*slotmap.Set) error {
 }
 
 func clusterFlushSlots(c *Ctx) {
-	n, holding := c.Node, countingKeys(c, nil)
-	changing(c, func() error { return n.Cluster.FlushSlots(holding) })
+	n, withKeys := c.Node, countingKeys(c, nil)
+	changing(c, func() error { return n.Cluster.FlushSlots(withKeys) })
 }

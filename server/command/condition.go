@@ -46,8 +46,8 @@ func (cond condition) valid(c *Ctx) bool {
 	return true
 }
 
-// holds reports whether the string of a key meets the condition; a missing one differs from all.
-func (cond condition) holds(c *Ctx, key int) (bool, error) {
+// metBy reports whether the string of a key meets the condition; a missing one differs from all.
+func (cond condition) metBy(c *Ctx, key int) (bool, error) {
 	s, err := types.OpenString(c.Txn, c.Key(key))
 	if err != nil || !s.Exists() {
 		return cond.negative, err
@@ -102,7 +102,7 @@ func delex(c *Ctx) {
 func delifeq(c *Ctx) { deleteIf(c, condition{arg: 2}) }
 
 func deleteIf(c *Ctx, cond condition) {
-	met, err := cond.holds(c, 1)
+	met, err := cond.metBy(c, 1)
 	if err == nil && met {
 		met, err = c.Txn.Delete(c.Key(1))
 	}

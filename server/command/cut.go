@@ -21,7 +21,7 @@ import (
 // one was sent, on whatever shard. For a write in the cut was done before the last shard answered.
 // One that isn't in the cut was done after its shard had let go, which was later.
 //
-// That holds if each hold has lasted until END, and if nobody else was the shard's primary
+// That is true if each pause has lasted until END, and if nobody else was the shard's primary
 // meanwhile: END reports both. The lease is valid then, and of the same grant as at BEGIN, so no
 // other node can have held it in between.
 
@@ -72,10 +72,10 @@ func beginCut(c *Ctx) {
 		return
 	}
 	n, session := c.Node, c.ID
-	held := n.Clients.BeginCut(session, time.Duration(ms)*time.Millisecond)
+	begun := n.Clients.BeginCut(session, time.Duration(ms)*time.Millisecond)
 	var at cutPlace
 	var err error
-	c.Await(func(ctx context.Context) { at, err = findCut(n, ctx, held) }, func(c *Ctx) {
+	c.Await(func(ctx context.Context) { at, err = findCut(n, ctx, begun) }, func(c *Ctx) {
 		if err != nil {
 			n.Clients.EndCut(session)
 			c.Out.Error("ERR no cut: " + err.Error())
@@ -118,14 +118,14 @@ func (p *cutPlace) reply(out *resp.Writer) {
 }
 
 func endCut(c *Ctx) {
-	held, lasted := c.Node.Clients.EndCut(c.ID)
-	if held == nil {
+	begun, lasted := c.Node.Clients.EndCut(c.ID)
+	if begun == nil {
 		c.Out.Error("ERR this connection has not begun a cut")
 		return
 	}
-	// Asked after the hold has ended: a lease that is valid now was valid then.
+	// Asked after the pause has ended: a lease that is valid now was valid then.
 	reign, err := c.Node.Cluster.Reign()
-	if lasted && err == nil && reign == held.Reign {
+	if lasted && err == nil && reign == begun.Reign {
 		c.Out.Int(1)
 		return
 	}
@@ -133,14 +133,14 @@ func endCut(c *Ctx) {
 }
 
 // findCut waits until no write runs any more, and finds where the log ends.
-func findCut(n *node.Node, ctx context.Context, held *node.Cut) (p cutPlace, err error) {
-	if held.Reign, err = n.Cluster.Reign(); err != nil {
+func findCut(n *node.Node, ctx context.Context, begun *node.Cut) (p cutPlace, err error) {
+	if begun.Reign, err = n.Cluster.Reign(); err != nil {
 		return p, err
 	}
 	n.Enter()
 	defer n.Leave()
-	if p.wall = time.Now().UnixMilli(); held.Most > 0 {
-		if err := awaitWrites(n, ctx, held.Ended); err != nil {
+	if p.wall = time.Now().UnixMilli(); begun.Most > 0 {
+		if err := awaitWrites(n, ctx, begun.Ended); err != nil {
 			return p, err
 		}
 	}
@@ -161,7 +161,7 @@ var errWritesRun = errors.New("a command that writes has not ended in time")
 // awaitWrites returns when all commands that write have ended which ran when writes began to be
 // held back. It goes through the slots as a reader, and so holds up neither readers nor, as
 // LockWorld would while one command takes its time, everybody else.
-func awaitWrites(n *node.Node, ctx, held context.Context) error {
+func awaitWrites(n *node.Node, ctx, paused context.Context) error {
 	txn := n.Store.NewTxn()
 	defer txn.Discard()
 	tick := time.NewTicker(100 * time.Microsecond)
@@ -175,7 +175,7 @@ func awaitWrites(n *node.Node, ctx, held context.Context) error {
 		txn.Discard()
 		select {
 		case <-tick.C:
-		case <-held.Done():
+		case <-paused.Done():
 			return errWritesRun
 		case <-ctx.Done():
 			return ctx.Err()

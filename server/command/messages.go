@@ -11,14 +11,14 @@ import (
 // nothing. It belongs to the connection's owner, as the session does.
 //
 // What a command tells waits with the command's reply: it is dropped when the reply is taken back,
-// and told when nothing can undo any more what the connection has written before. Whoever tells
-// something calls Ctx.Tell, or Node.TellLater for what no command of a connection has done.
+// and told when nothing can undo any more what the connection has written before. Code that has
+// something to tell calls Ctx.Tell, or Node.TellLater for what no command of a connection has done.
 type Messages struct {
-	hub    *pubsub.Hub
-	held   []pubsub.Notice   // to tell when the connection's writes are final
-	bytes  int               // of held
-	own    []*pubsub.Message // that the connection gets behind the present reply
-	before []byte            // that it gets in front of the present reply
+	hub      *pubsub.Hub
+	deferred []pubsub.Notice   // to tell when the connection's writes are final
+	bytes    int               // of deferred
+	own      []*pubsub.Message // that the connection gets behind the present reply
+	before   []byte            // that it gets in front of the present reply
 	// foreign is where in Out.Buf others' messages lie among replies that may be taken back.
 	foreign []span
 }
@@ -49,11 +49,14 @@ func (c *Ctx) Publish(kind pubsub.Kind, channel, payload []byte) int {
 	return listeners
 }
 
-// mostHeld is how many bytes one script or transaction may publish, since they wait for its end.
-const mostHeld = 64 << 20
+// mostDeferred is how many bytes one script or transaction may publish, since they wait for its
+// end.
+const mostDeferred = 64 << 20
 
-// HoldsTooMuch reports whether so many bytes more can't wait until what was written is final.
-func (c *Ctx) HoldsTooMuch(size int) bool { return c.nested && c.Messages.Held()+size > mostHeld }
+// DefersTooMuch reports whether so many bytes more can't wait until what was written is final.
+func (c *Ctx) DefersTooMuch(size int) bool {
+	return c.nested && c.Messages.DeferredBytes()+size > mostDeferred
+}
 
 // Tell has a notice told when nothing can undo any more what the connection has written until now.
 // The connection itself gets it behind its present reply.
@@ -63,14 +66,14 @@ func (c *Ctx) Tell(n pubsub.Notice) {
 		m.own = append(m.own, m.hub.Own(box, n.Kind, n.Channel, n.Payload)...)
 		n.But = box
 	}
-	m.held = append(m.held, n)
+	m.deferred = append(m.deferred, n)
 	m.bytes += len(n.Channel) + len(n.Payload)
 }
 
 // missed keeps from a mailbox that begins to listen what the connection has told before.
 func (m *Messages) missed(box *pubsub.Mailbox) {
-	for i := range m.held {
-		if n := &m.held[i]; n.To == nil && n.But == nil {
+	for i := range m.deferred {
+		if n := &m.deferred[i]; n.To == nil && n.But == nil {
 			n.But = box
 		}
 	}
@@ -80,48 +83,48 @@ func (m *Messages) missed(box *pubsub.Mailbox) {
 func (s *Session) unsettled() bool { return s.Conn != nil && s.Conn.Unsettled() }
 
 // Told is a place in what a connection's commands have told.
-type Told struct{ held, own int }
+type Told struct{ deferred, own int }
 
 // Told is where the next command begins.
 func (m *Messages) Told() Told {
 	if m == nil {
 		return Told{}
 	}
-	return Told{len(m.held), len(m.own)}
+	return Told{len(m.deferred), len(m.own)}
 }
 
-// Forget drops what was told since a place, and is held back: it speaks of what has not happened.
+// Forget drops what was told since a place, and is deferred: it speaks of what has not happened.
 func (m *Messages) Forget(since Told) {
 	if m == nil {
 		return
 	}
-	for _, n := range m.held[since.held:] {
+	for _, n := range m.deferred[since.deferred:] {
 		m.bytes -= len(n.Channel) + len(n.Payload)
 	}
-	clear(m.held[since.held:])
-	m.held = m.held[:since.held]
+	clear(m.deferred[since.deferred:])
+	m.deferred = m.deferred[:since.deferred]
 	m.own = m.own[:min(since.own, len(m.own))]
 }
 
-// Holds reports whether anything is held back.
-func (m *Messages) Holds() bool { return m != nil && len(m.held) > 0 }
+// HasDeferred reports whether any notice is deferred.
+func (m *Messages) HasDeferred() bool { return m != nil && len(m.deferred) > 0 }
 
-// Held is how many bytes are held back.
-func (m *Messages) Held() int {
+// DeferredBytes is how many bytes are deferred.
+func (m *Messages) DeferredBytes() int {
 	if m == nil {
 		return 0
 	}
 	return m.bytes
 }
 
-// Release tells what was held: the connection's writes are final.
+// Release tells the deferred notices: the connection's writes are final.
 func (m *Messages) Release() {
 	if m == nil {
 		return
 	}
 	m.foreign = m.foreign[:0]
-	if len(m.held) > 0 {
-		m.hub.Tell(m.held)
+	if len(m.deferred) > 0 {
+		m.hub.Tell(m.deferred)
 		m.Forget(Told{})
 	}
 }
@@ -131,7 +134,7 @@ func (m *Messages) Orphans() []pubsub.Notice {
 	if m == nil {
 		return nil
 	}
-	return slices.Clone(m.held)
+	return slices.Clone(m.deferred)
 }
 
 // AfterReply adds to a reply, which begins at Out.Buf[start], what the command has told its own

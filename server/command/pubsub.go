@@ -9,7 +9,7 @@ func spublish(c *Ctx) { publishTo(c, pubsub.Shard) }
 
 func publishTo(c *Ctx, kind pubsub.Kind) {
 	channel, payload := c.Args[1], c.Args[2]
-	if c.HoldsTooMuch(len(channel) + len(payload)) {
+	if c.DefersTooMuch(len(channel) + len(payload)) {
 		c.Out.Error("ERR a script or transaction can't publish more than 64 MiB")
 		return
 	}

@@ -186,7 +186,7 @@ func setString(c *Ctx, key, value int, o setOptions) {
 		}
 		met := true
 		if o.cond.arg != 0 {
-			if met, err = o.cond.holds(c, key); err != nil {
+			if met, err = o.cond.metBy(c, key); err != nil {
 				c.Fail(err)
 				return
 			}

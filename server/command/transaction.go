@@ -138,9 +138,9 @@ func (s *Session) unwatch(n *node.Node) {
 	s.Dirty.Store(false)
 }
 
-// Held returns what cmd has to wait for because of a pause, nil for nothing. EXEC counts as a write
-// if anything queued is.
-func (s *Session) Held(n *node.Node, cmd *Command) <-chan struct{} {
+// PauseWait returns the channel that cmd has to wait for because of a pause, nil for none. EXEC
+// counts as a write if anything queued is.
+func (s *Session) PauseWait(n *node.Node, cmd *Command) <-chan struct{} {
 	paused, writeOnly := n.Clients.Paused()
 	if !paused || writeOnly && cmd.Flags&(Write|MayReplicate|Keeps) == 0 && !(s.InMulti && cmd.Name == "exec" && s.queueWrites()) {
 		return nil

@@ -17,7 +17,7 @@ type Clients struct {
 	lastID uint64
 
 	pause   pause
-	stopsAt atomic.Int64 // a steadyTime, 0 when the node goes on: see HoldLast
+	stopsAt atomic.Int64 // a steadyTime, 0 when the node goes on: see PauseForStop
 }
 
 // Add registers c under a fresh ID.
@@ -118,22 +118,22 @@ func (r *Clients) Pause(until time.Time, writeOnly bool) {
 // Unpause ends Pause and wakes who waits for it.
 func (r *Clients) Unpause() { r.pause.end(&r.pause.command) }
 
-// Hold is Pause for a hand-over, which LetGo ends.
-func (r *Clients) Hold(until time.Time, writeOnly bool) {
+// PauseForHandOver is Pause for a hand-over, which LetGo ends.
+func (r *Clients) PauseForHandOver(until time.Time, writeOnly bool) {
 	r.pause.begin(&r.pause.handOver, until, writeOnly)
 }
 
-// LetGo ends Hold.
+// LetGo ends PauseForHandOver.
 func (r *Clients) LetGo() { r.pause.end(&r.pause.handOver) }
 
-// HoldLast holds writes back for a node that is about to stop, which waits until then at most. Only
-// GoOn lets them go.
-func (r *Clients) HoldLast(until time.Time) {
+// PauseForStop holds writes back for a node that is about to stop, which waits until the given time
+// at most. Only GoOn lets the writes go.
+func (r *Clients) PauseForStop(until time.Time) {
 	r.stopsAt.Store(int64(steadily(until)))
 	r.pause.begin(&r.pause.stop, time.Now().Add(unlimited), true)
 }
 
-// GoOn ends HoldLast.
+// GoOn ends PauseForStop.
 func (r *Clients) GoOn() {
 	r.stopsAt.Store(0)
 	r.pause.end(&r.pause.stop)

@@ -50,8 +50,8 @@ func (r clusterRole) AwaitScripts() { r.node.AwaitScripts() }
 
 func (r clusterRole) Quiesce(until time.Time) (end uint64, everything, resume func()) {
 	clients := r.node.Clients
-	clients.Hold(until, true)
-	return r.node.endOfWrites(), func() { clients.Hold(until, false) }, clients.LetGo
+	clients.PauseForHandOver(until, true)
+	return r.node.endOfWrites(), func() { clients.PauseForHandOver(until, false) }, clients.LetGo
 }
 
 // emptyTimeout bounds how long a replica that was reset may take to become a primary.

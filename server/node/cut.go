@@ -7,7 +7,7 @@ import (
 	"github.com/cairndb/cairn/cluster"
 )
 
-// Cut is a connection's hold on writes.
+// Cut is a connection's pause of writes.
 type Cut struct {
 	Most    time.Duration
 	until   steadyTime

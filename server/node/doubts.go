@@ -14,7 +14,7 @@ import (
 // copy would be back. So who doesn't find a doubtful key here is told to try again, until the copy
 // is deleted: see Node.Doubt.
 type Doubts struct {
-	held atomic.Int64
+	size atomic.Int64
 	mu   sync.Mutex
 	by   map[string]*doubt
 }
@@ -30,7 +30,7 @@ type doubt struct {
 }
 
 // Any reports whether any key is doubtful.
-func (s *Doubts) Any() bool { return s.held.Load() > 0 }
+func (s *Doubts) Any() bool { return s.size.Load() > 0 }
 
 // Has reports whether a node may have an old copy of a key.
 func (s *Doubts) Has(name []byte, on slotmap.NodeID) bool {
@@ -112,4 +112,4 @@ func (s *Doubts) settle(d *doubt, names ...string) {
 	s.count()
 }
 
-func (s *Doubts) count() { s.held.Store(int64(len(s.by))) }
+func (s *Doubts) count() { s.size.Store(int64(len(s.by))) }

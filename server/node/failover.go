@@ -85,7 +85,7 @@ func (n *Node) StartFailover(to Successor) bool {
 	}
 	ctx, cancel := context.WithCancel(n.ctx)
 	f.stage, f.cancel = failoverWaiting, cancel
-	n.Clients.Hold(time.Now().Add(unlimited), true)
+	n.Clients.PauseForHandOver(time.Now().Add(unlimited), true)
 	n.Go(func() {
 		defer cancel()
 		if err := n.failOver(ctx, to); err != nil && n.endFailover(ctx) {
@@ -166,14 +166,14 @@ func (n *Node) awaitSuccessor(ctx context.Context, to Successor) (Successor, err
 		wait, cancel = context.WithTimeout(ctx, to.Timeout)
 		defer cancel()
 	}
-	held := time.Now()
+	pausedAt := time.Now()
 	end := n.endOfWrites()
 	if _, err := n.CurrentStore().Log().Flush(); err != nil {
 		return to, err
 	}
 	defer n.Replication.Acks().Ask(replication.Written)()
 	for {
-		if found, ok := n.successor(to, end, held); ok {
+		if found, ok := n.successor(to, end, pausedAt); ok {
 			return found, nil
 		}
 		if throttle.Sleep(wait, failoverPace) == nil {
@@ -188,9 +188,9 @@ func (n *Node) awaitSuccessor(ctx context.Context, to Successor) (Successor, err
 
 // successor finds a replica that has the log up to end, the one that is asked for or any. It must
 // have been heard since writes are held back: one that hangs may have acknowledged all before.
-func (n *Node) successor(to Successor, end engine.Offset, held time.Time) (Successor, bool) {
+func (n *Node) successor(to Successor, end engine.Offset, pausedAt time.Time) (Successor, bool) {
 	for _, r := range n.Replication.Status().Replicas {
-		heard := r.State == replication.Online && r.Lag < time.Since(held)
+		heard := r.State == replication.Online && r.Lag < time.Since(pausedAt)
 		if heard && r.Written >= end && (to.Host == "" || to.Host == r.Address && to.Port == r.Port) {
 			to.Host, to.Port = r.Address, r.Port
 			return to, true

@@ -29,7 +29,7 @@ import (
 // Names alone count: that a key of the same name in another database waits too does no harm, and it
 // spares following SELECT inside a transaction.
 type UnderWay struct {
-	held atomic.Int64
+	size atomic.Int64
 	mu   sync.Mutex
 	by   map[string]*Batch
 }
@@ -45,7 +45,7 @@ func NewBatch() *Batch { return &Batch{done: make(chan struct{})} }
 
 // Any reports whether any key is under way. Whoever has a slot's lock exclusively, or has taken it
 // after a key of the slot was noted, sees that key.
-func (s *UnderWay) Any() bool { return s.held.Load() > 0 }
+func (s *UnderWay) Any() bool { return s.size.Load() > 0 }
 
 // On returns what is closed when a key is under way no more, nil if it is not.
 func (s *UnderWay) On(name []byte) <-chan struct{} {
@@ -73,7 +73,7 @@ func (s *UnderWay) Add(b *Batch, name []byte) (wait <-chan struct{}) {
 	key := string(name)
 	s.by[key] = b
 	b.names = append(b.names, key)
-	s.held.Add(1)
+	s.size.Add(1)
 	return nil
 }
 
@@ -83,7 +83,7 @@ func (s *UnderWay) End(b *Batch) {
 	for _, name := range b.names {
 		delete(s.by, name)
 	}
-	s.held.Add(-int64(len(b.names)))
+	s.size.Add(-int64(len(b.names)))
 	s.mu.Unlock()
 	close(b.done)
 }

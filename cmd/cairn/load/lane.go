@@ -68,7 +68,7 @@ type lane struct {
 	mu      sync.Mutex
 	resume  sync.Cond
 	flying  int  // batches that are sent and not answered
-	holding bool // nothing is sent until what was refused is served
+	paused  bool // nothing is sent until what was refused is served
 }
 
 // laneConn is a connection with buffers.
@@ -186,7 +186,7 @@ func (n *lane) enqueue(b *batch) error {
 // write sends a batch, each command to the node that has its slot.
 func (n *lane) write(b *batch) {
 	n.mu.Lock()
-	for n.holding {
+	for n.paused {
 		n.resume.Wait()
 	}
 	n.flying++
@@ -373,7 +373,7 @@ func (n *lane) overtakes(c *sentCommand) bool {
 
 func (n *lane) pause(on bool) {
 	n.mu.Lock()
-	n.holding = on
+	n.paused = on
 	n.mu.Unlock()
 	n.resume.Broadcast()
 }
