@@ -84,7 +84,7 @@ func (ch *Channel) Handle(fn func(from slotmap.NodeID, conn net.Conn)) {
 		return
 	}
 	ch.c.bus.Handle(ch.kind, func(conn net.Conn) {
-		from, err := ch.admit(conn)
+		from, err := ch.answerHandshake(conn)
 		if err != nil {
 			ch.c.log.Debug("cluster: stream refused", "kind", ch.kind, "peer", conn.RemoteAddr(), "err", err)
 			_ = conn.Close()
@@ -94,7 +94,7 @@ func (ch *Channel) Handle(fn func(from slotmap.NodeID, conn net.Conn)) {
 	})
 }
 
-func (ch *Channel) admit(conn net.Conn) (from slotmap.NodeID, err error) {
+func (ch *Channel) answerHandshake(conn net.Conn) (from slotmap.NodeID, err error) {
 	_ = conn.SetDeadline(time.Now().Add(channelTimeout))
 	head := make([]byte, channelHead)
 	if _, err := io.ReadFull(conn, head); err != nil {

@@ -159,7 +159,7 @@ func (t *table) takeIn(records []record, now int64) (news []slotmap.NodeID) {
 // accept takes in one record and reports whether it was news.
 func (t *table) accept(r *record, now int64) bool {
 	if r.ID == t.self {
-		return t.reclaim(r)
+		return t.acceptOwn(r)
 	}
 	if t.bans[r.ID] > now {
 		return false
@@ -184,9 +184,9 @@ func (t *table) accept(r *record, now int64) bool {
 	return true
 }
 
-// reclaim handles this node's own record coming back: one that is newer than ours is from before a
-// restart, and ours must be made newer to replace it.
-func (t *table) reclaim(r *record) bool {
+// acceptOwn handles this node's own record coming back: one that is newer than ours is from before
+// a restart, and ours must be made newer to replace it.
+func (t *table) acceptOwn(r *record) bool {
 	me := t.me()
 	t.wonder(r)
 	if r.Version < me.Version || r.Version == me.Version && r.Epoch == me.Epoch && slices.Equal(r.Slots, me.Slots) {

@@ -131,7 +131,7 @@ func TestWonder(t *testing.T) {
 			tb.wonder(c.cleared)
 			tb.clear(c.cleared)
 		}
-		tb.reclaim(&c.heard)
+		tb.acceptOwn(&c.heard)
 		if got := tb.twins.doubt != nil; got != c.doubt {
 			t.Errorf("%s: %v", name, got)
 		}

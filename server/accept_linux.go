@@ -54,12 +54,12 @@ func (l *loop) accept(ln *listener) {
 			l.srv.log.Error("accept failed", "err", err)
 			return
 		}
-		l.admit(ln, fd, sa)
+		l.openConn(ln, fd, sa)
 	}
 }
 
-// admit makes a connection of an accepted socket.
-func (l *loop) admit(ln *listener, fd int, sa unix.Sockaddr) {
+// openConn makes a connection of an accepted socket.
+func (l *loop) openConn(ln *listener, fd int, sa unix.Sockaddr) {
 	remote := address(sa)
 	if remote != nil {
 		setTCPOptions(fd, l.srv.conf.TCPKeepAlive())

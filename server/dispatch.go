@@ -154,7 +154,7 @@ func (x *executor) ownLocks(c *conn, cmd *command.Command, args [][]byte) verdic
 	if v := x.cleared(c, cmd, &n, aboutSlots); v != proceed {
 		return v
 	}
-	if v := x.admit(c, cmd, &n); v != proceed {
+	if v := x.checkWritable(c, cmd, &n); v != proceed {
 		return v
 	}
 	if c.wait = x.node.Migrations.Enter(); c.wait != nil {
@@ -210,7 +210,7 @@ func (x *executor) locked(c *conn, cmd *command.Command, args [][]byte) verdict 
 	if v := x.early(c, cmd, &need); v != proceed {
 		return v
 	}
-	if v := x.admit(c, cmd, &need); v != proceed {
+	if v := x.checkWritable(c, cmd, &need); v != proceed {
 		return v
 	}
 	if cmd.Prepare != nil && x.blocking {
@@ -225,7 +225,7 @@ func (x *executor) locked(c *conn, cmd *command.Command, args [][]byte) verdict 
 		if v := x.early(c, cmd, &need); v != proceed {
 			return v
 		}
-		if v := x.admit(c, cmd, &need); v != proceed {
+		if v := x.checkWritable(c, cmd, &need); v != proceed {
 			return v
 		}
 		need.world = true
@@ -355,7 +355,7 @@ func (x *executor) addKeys(n *need, db int, cmd *command.Command, args [][]byte)
 	x.keys, x.slots = n.keys, n.slots
 }
 
-// early routes a write before it is admitted: a replica, whose store takes none, sends it to its
+// early routes a write before checkWritable: a replica, whose store takes none, sends it to its
 // primary.
 func (x *executor) early(c *conn, cmd *command.Command, n *need) verdict {
 	if !n.write || !x.node.View().Enabled() {
@@ -364,15 +364,16 @@ func (x *executor) early(c *conn, cmd *command.Command, n *need) verdict {
 	return x.cleared(c, cmd, n, aboutSlots)
 }
 
-// admit asks whether the store takes writes, before any lock is taken; if not, it has answered.
-func (x *executor) admit(c *conn, cmd *command.Command, n *need) verdict {
+// checkWritable asks whether the store takes writes, before any lock is taken; if the store
+// refuses, the request is answered.
+func (x *executor) checkWritable(c *conn, cmd *command.Command, n *need) verdict {
 	if n.world && !x.blocking {
 		return wouldBlock
 	}
 	if !n.write {
 		return proceed
 	}
-	ok, err := x.tryAdmit(n.adds)
+	ok, err := x.writableNow(n.adds)
 	if !ok && err == nil && x.blocking {
 		x.settle()
 		wait := x.store.AdmitDelete
@@ -392,8 +393,8 @@ func (x *executor) admit(c *conn, cmd *command.Command, n *need) verdict {
 	return proceed
 }
 
-// tryAdmit asks the store whether a write may begin, without waiting. adds: see command.Adds.
-func (x *executor) tryAdmit(adds bool) (ok bool, err error) {
+// writableNow asks the store whether a write may begin, without waiting. adds: see command.Adds.
+func (x *executor) writableNow(adds bool) (ok bool, err error) {
 	if adds {
 		return x.store.TryAdmitWrite()
 	}
@@ -499,7 +500,7 @@ func (x *executor) enqueue(c *conn, cmd *command.Command, args [][]byte) verdict
 		}
 	}
 	if cmd.Flags&command.Write != 0 {
-		_, err := x.tryAdmit(cmd.Adds())
+		_, err := x.writableNow(cmd.Adds())
 		if view := x.node.View(); errors.Is(err, engine.ErrReplica) && view.Enabled() && view.Self().Primary == "" {
 			err = nil // EXEC is routed again
 		}
@@ -558,7 +559,7 @@ func (x *executor) exec(c *conn, cmd *command.Command, args [][]byte) verdict {
 	if v := x.early(c, cmd, &n); v != proceed {
 		return v
 	}
-	if v := x.admit(c, cmd, &n); v != proceed {
+	if v := x.checkWritable(c, cmd, &n); v != proceed {
 		return v
 	}
 	return x.underLocks(c, cmd, args, &n)

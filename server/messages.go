@@ -9,11 +9,11 @@ import (
 // connection's owner puts it behind the replies that are rendered. What the connection's own
 // commands publish is held back with its replies, and told in final.
 
-// Mailed is command.Waker's.
+// Mailed implements node.Waker.
 func (c *conn) Mailed() { c.home.mailed(c) }
 
-// Unsettled is command.Waker's.
-func (c *conn) Unsettled() bool { return c.group.joined || c.unstable.joined }
+// Revocable implements node.Waker.
+func (c *conn) Revocable() bool { return c.group.joined || c.unstable.joined }
 
 // takeMail puts what has come behind the replies, unless the client lags behind with those.
 func (c *conn) takeMail() {
@@ -34,7 +34,7 @@ func (c *conn) told(start int) {
 			p.start += before
 		}
 	}
-	if !c.Unsettled() {
+	if !c.Revocable() {
 		c.Messages.Release()
 	}
 	c.takeMail()

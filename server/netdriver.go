@@ -89,11 +89,11 @@ func (d *netDriver) accept(l net.Listener) {
 		if isSecure(l) {
 			nc = tls.Server(nc, d.srv.tls.config())
 		}
-		d.admit(nc)
+		d.openConn(nc)
 	}
 }
 
-func (d *netDriver) admit(nc net.Conn) {
+func (d *netDriver) openConn(nc net.Conn) {
 	c := &conn{nc: nc, home: d, netMail: netMail{came: make(chan struct{}, 1)}}
 	c.FD, c.Conn = -1, c
 	c.Kill = func() {

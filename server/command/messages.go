@@ -36,7 +36,7 @@ func (c *Ctx) messages() *Messages {
 // Publish tells all listeners of a channel, and returns how many messages the present ones on this
 // node get. Its arguments may change afterwards.
 func (c *Ctx) Publish(kind pubsub.Kind, channel, payload []byte) int {
-	if !c.nested && !c.unsettled() {
+	if !c.nested && !c.revocable() {
 		return c.Node.Hub.Publish(kind, channel, payload)
 	}
 	listeners := c.Node.Hub.Listeners(kind, channel)
@@ -79,8 +79,8 @@ func (m *Messages) missed(box *pubsub.Mailbox) {
 	}
 }
 
-// unsettled reports whether the connection has written what may still be undone.
-func (s *Session) unsettled() bool { return s.Conn != nil && s.Conn.Unsettled() }
+// revocable reports whether the connection has written what may still be undone.
+func (s *Session) revocable() bool { return s.Conn != nil && s.Conn.Revocable() }
 
 // Told is a place in what a connection's commands have told.
 type Told struct{ deferred, own int }
@@ -167,7 +167,7 @@ func (s *Session) TakeMail(most int) {
 	}
 	m, from := s.mailed(), len(s.Out.Buf)
 	s.Out.Buf = s.Mailbox.Load().Take(s.Out.Buf, s.Out.Proto3, most)
-	if s.unsettled() {
+	if s.revocable() {
 		m.foreign = append(m.foreign, span{from, len(s.Out.Buf)})
 	}
 }

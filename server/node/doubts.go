@@ -100,8 +100,8 @@ func (s *Doubts) left(d *doubt) (names []string) {
 	return names
 }
 
-// settle ends the doubt about keys, as far as they are left to d.
-func (s *Doubts) settle(d *doubt, names ...string) {
+// resolve ends the doubt about keys, as far as they are left to d.
+func (s *Doubts) resolve(d *doubt, names ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, name := range names {

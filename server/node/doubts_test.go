@@ -34,11 +34,11 @@ func TestDoubts(t *testing.T) {
 	if left := s.left(first); !slices.Equal(left, []string{"a", "a"}) {
 		t.Errorf("left to the first: %q", left)
 	}
-	s.settle(first, "a", "b", "c")
+	s.resolve(first, "a", "b", "c")
 	if s.Has(a, "there") || !s.Has(b, "there") || s.leftTo(first, "b") || !s.leftTo(second, "b") {
 		t.Error("b is the second's to settle, and nobody else's")
 	}
-	s.settle(second, "b")
+	s.resolve(second, "b")
 	if s.Any() || len(s.by) != 0 {
 		t.Error("nothing is doubtful any more")
 	}

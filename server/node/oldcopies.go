@@ -39,7 +39,7 @@ func (n *Node) Doubt(reign context.Context, names []string, addr string, auth []
 		ctx, cancel := context.WithCancel(n.Migrations.ctx)
 		defer cancel()
 		defer context.AfterFunc(reign, cancel)()
-		defer n.Migrations.Doubts.settle(d, names...)
+		defer n.Migrations.Doubts.resolve(d, names...)
 		if last != nil {
 			last.Finish(ctx)
 		}
@@ -84,7 +84,7 @@ func (n *Node) stillDoubtful(d *doubt) (names []string) {
 		if n.boundFor(name) == d.to {
 			names = append(names, name)
 		} else {
-			n.Migrations.Doubts.settle(d, name)
+			n.Migrations.Doubts.resolve(d, name)
 		}
 	}
 	return names
@@ -128,7 +128,7 @@ func (n *Node) eraseCopy(p *peer, d *doubt, name string) error {
 	}
 	answer, err := p.askAll([]string{"ASKING"}, []string{"MULTI"}, []string{"DEL", name}, []string{"EXEC"})
 	if err == nil && len(answer.Elems) == 1 && !answer.Elems[0].IsError() {
-		n.Migrations.Doubts.settle(d, name)
+		n.Migrations.Doubts.resolve(d, name)
 	}
 	return err
 }

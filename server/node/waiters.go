@@ -137,8 +137,8 @@ type Waker interface {
 	Resume()
 	// Mailed tells that something has come for the connection: see pubsub.NewMailbox.
 	Mailed()
-	// Unsettled reports to the connection's owner whether what it has written may still be undone.
-	Unsettled() bool
+	// Revocable reports to the connection's owner whether what it has written may still be undone.
+	Revocable() bool
 }
 
 // Any reports whether anybody waits.
