@@ -118,13 +118,13 @@ func (c *Cluster) assignAhead(slot uint16, to slotmap.NodeID, count func() (int6
 		c.mu.Unlock()
 		return true, nil // the grant was faster
 	}
-	part := c.mu.table.sideOf(slot, to)
+	ownSide := c.mu.table.sideOf(slot, to)
 	if c.slow() != nil {
-		part = noSide
+		ownSide = noSide
 	}
 	c.mu.Unlock()
 	a := &awaited{to: to, since: time.Now(), known: make(chan struct{})}
-	switch part {
+	switch ownSide {
 	case noSide:
 		return false, nil
 	case newOwner:
@@ -229,13 +229,13 @@ func (c *Cluster) dueAwaited(wanted bool) (set *slotmap.Set, to slotmap.NodeID, 
 		if !a.asks() {
 			continue
 		}
-		switch part := c.mu.table.sideOf(slot, a.to); {
-		case part != newOwner && part != oldOwner:
+		switch ownSide := c.mu.table.sideOf(slot, a.to); {
+		case ownSide != newOwner && ownSide != oldOwner:
 			// The marks were taken back, or another node has become the owner.
 			delete(c.mu.awaited, slot)
 			c.end(a)
 			continue
-		case part == oldOwner && !wanted && time.Since(a.since) < oldOwnerPatience:
+		case ownSide == oldOwner && !wanted && time.Since(a.since) < oldOwnerPatience:
 		case to == "" || to == a.to:
 			to = a.to
 			set.Add(slot)

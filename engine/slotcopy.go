@@ -125,16 +125,16 @@ func (c *copier) run() error {
 	next := keys.AppendSlot(nil, int(c.slot))
 	for next != nil {
 		var err error
-		if next, err = c.part(next); err != nil {
+		if next, err = c.copySome(next); err != nil {
 			return err
 		}
 	}
 	return c.w.flush()
 }
 
-// part copies a part of the slot, and returns where the next one begins, nil at the end: see
+// copySome copies a stretch of the slot, and returns where the next one begins, nil at the end: see
 // renewAfter.
-func (c *copier) part(from []byte) (next []byte, err error) {
+func (c *copier) copySome(from []byte) (next []byte, err error) {
 	it, err := c.snap.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: keys.AppendSlot(nil, int(c.slot)+1)})
 	if err != nil {
 		return nil, storeError(err)

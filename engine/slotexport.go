@@ -106,7 +106,7 @@ func (e *exporter) run() error {
 	next := keys.AppendKind(nil, e.slot, keys.KindCounters+1)
 	for next != nil {
 		var err error
-		if next, err = e.part(next); err != nil {
+		if next, err = e.emitSome(next); err != nil {
 			return err
 		}
 	}
@@ -118,8 +118,8 @@ func (e *exporter) run() error {
 	return e.w.flush()
 }
 
-// part emits a part of the slot, and returns where the next one begins, nil at the end.
-func (e *exporter) part(from []byte) (next []byte, err error) {
+// emitSome emits a stretch of the slot, and returns where the next one begins, nil at the end.
+func (e *exporter) emitSome(from []byte) (next []byte, err error) {
 	it, err := e.snap.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: keys.AppendSlot(nil, int(e.slot)+1)})
 	if err != nil {
 		return nil, storeError(err)

@@ -55,8 +55,8 @@ const (
 // Without blocking it never waits; with blocking it settles the group before it waits, so that
 // nobody waits for the disk or for a lock while holding one.
 //
-// Invariant: a reply that depends on the uncommitted group is in its connection's part. Those are
-// the replies of writes, and of reads of a slot that the group has written.
+// Invariant: a reply that depends on the uncommitted group is among its connection's revocable ones
+// (conn.group). Those are the replies of writes, and of reads of a slot that the group has written.
 type executor struct {
 	srv      *Server
 	node     *node.Node

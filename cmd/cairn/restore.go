@@ -351,7 +351,7 @@ func (c *restoreCmd) estimate(ctx context.Context, w io.Writer, g *backup.Gather
 			if read >= probeBytes || time.Since(began) > probeTime {
 				break
 			}
-			n, err := readPart(ctx, g, snap, &snap.Files[i])
+			n, err := readProbe(ctx, g, snap, &snap.Files[i])
 			if err != nil {
 				return err
 			}
@@ -370,7 +370,7 @@ func (c *restoreCmd) estimate(ctx context.Context, w io.Writer, g *backup.Gather
 	return nil
 }
 
-func readPart(ctx context.Context, g *backup.Gathering, snap *repo.Snapshot, file *repo.File) (int64, error) {
+func readProbe(ctx context.Context, g *backup.Gathering, snap *repo.Snapshot, file *repo.File) (int64, error) {
 	r, err := g.Bucket.Get(ctx, file.Key, 0, -1)
 	if err != nil {
 		return 0, err

@@ -111,22 +111,22 @@ func (c *restoreCmd) runInto(ctx context.Context, out *output, b bucket.Bucket, 
 
 // copies makes commands of the keys that are wanted.
 func (c *restoreCmd) copies(ctx context.Context, past *past, left *load.LeftOut, yield func([]string) error) error {
-	for i := range past.parts {
-		if err := c.copiesOf(ctx, past, &past.parts[i], left, yield); err != nil {
+	for i := range past.shards {
+		if err := c.copiesOf(ctx, past, &past.shards[i], left, yield); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *restoreCmd) copiesOf(ctx context.Context, past *past, part *pastPart, left *load.LeftOut, yield func([]string) error) error {
+func (c *restoreCmd) copiesOf(ctx context.Context, past *past, shard *pastShard, left *load.LeftOut, yield func([]string) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	in, file := io.Pipe()
 	defer in.Close()
 	go func() {
 		w := bufio.NewWriterSize(file, 1<<20)
-		file.CloseWithError(errors.Join(part.write(ctx, w), w.Flush()))
+		file.CloseWithError(errors.Join(shard.write(ctx, w), w.Flush()))
 	}()
 	f, err := rdb.OpenFile(in, load.MaxArgument)
 	if err != nil {
@@ -159,7 +159,7 @@ func (c *restoreCmd) deleteOn(l *load.Loader, addr string, past *past) (deleted 
 		return 0, err
 	}
 	defer conn.Close()
-	for db := range past.parts[0].store.Databases() {
+	for db := range past.shards[0].store.Databases() {
 		if c.DB >= 0 && db != c.DB {
 			continue
 		}

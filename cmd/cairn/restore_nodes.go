@@ -42,12 +42,12 @@ func (c *restoreCmd) wantedSlots(listing *repo.Listing, want repo.Want) (*slotma
 		}
 		return nil, exitError{exitUsage, fmt.Errorf("--node needs --at, so that all nodes get the same moment; the newest is --at %q%s", repo.FormatTime(plan.Time), beyond)}
 	}
-	return partOf(plan, n-1, of), nil
+	return shareOf(plan, n-1, of), nil
 }
 
-// partOf divides the slots among nodes. As many nodes as there were shards get what these had, so
+// shareOf divides the slots among nodes. As many nodes as there were shards get what these had, so
 // that each comes as it is; else all get equally many, as redis-cli --cluster create divides them.
-func partOf(plan *repo.Restore, n, of int) *slotmap.Set {
+func shareOf(plan *repo.Restore, n, of int) *slotmap.Set {
 	var had []*slotmap.Set
 	for i := range plan.Lines {
 		if set := plan.Lines[i].Slots; set.Len() > 0 {

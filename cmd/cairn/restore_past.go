@@ -17,34 +17,34 @@ import (
 
 // past is what keys were at a moment, for a restore into a running cluster.
 type past struct {
-	slots *slotmap.Set // that are wanted, nil for all
-	parts []pastPart
+	slots  *slotmap.Set // that are wanted, nil for all
+	shards []pastShard
 }
 
-// pastPart is a store with some of the slots.
-type pastPart struct {
+// pastShard is a store with some of the slots.
+type pastShard struct {
 	store *engine.Store
 	slots *slotmap.Set // nil for all
 	names [][]byte     // of the keys that are wanted, nil for all
 }
 
 func (p *past) close() (err error) {
-	for i := range p.parts {
-		err = errors.Join(err, p.parts[i].store.Close())
+	for i := range p.shards {
+		err = errors.Join(err, p.shards[i].store.Close())
 	}
 	return err
 }
 
 // has reports whether a key was there.
 func (p *past) has(db int, name string) (found bool) {
-	for i := range p.parts {
-		part := &p.parts[i]
-		if part.slots != nil && !part.slots.Has(keys.Slot([]byte(name))) {
+	for i := range p.shards {
+		shard := &p.shards[i]
+		if shard.slots != nil && !shard.slots.Has(keys.Slot([]byte(name))) {
 			continue
 		}
-		k := part.store.Key(name)
-		k.DB = part.store.DB(db)
-		_ = part.store.View(func(t *engine.Txn) (err error) {
+		k := shard.store.Key(name)
+		k.DB = shard.store.DB(db)
+		_ = shard.store.View(func(t *engine.Txn) (err error) {
 			_, found, err = t.Get(k)
 			found = found || err != nil // what can't be read was there
 			return nil
@@ -54,7 +54,7 @@ func (p *past) has(db int, name string) (found bool) {
 }
 
 // write writes the wanted keys as an RDB file.
-func (p *pastPart) write(ctx context.Context, out io.Writer) (err error) {
+func (p *pastShard) write(ctx context.Context, out io.Writer) (err error) {
 	if p.names != nil {
 		_, err = rdb.WriteKeys(ctx, out, p.store, p.names)
 	} else {
@@ -99,7 +99,7 @@ func (c *restoreCmd) openPast(ctx context.Context, out *output, b bucket.Bucket,
 	if err != nil {
 		return nil, err
 	}
-	return &past{slots: want.Slots, parts: []pastPart{{store: store}}}, nil
+	return &past{slots: want.Slots, shards: []pastShard{{store: store}}}, nil
 }
 
 // openImages opens the snapshots in the storage that have the wanted keys. It returns nil if that
@@ -116,21 +116,21 @@ func (c *restoreCmd) openImages(ctx context.Context, out *output, b bucket.Bucke
 		if line.Maybe.Len() > 0 || len(line.Open) > 0 {
 			return nil, p.close()
 		}
-		part := pastPart{slots: line.Slots}
+		shard := pastShard{slots: line.Slots}
 		for _, k := range c.Key {
 			if line.Slots.Has(keys.Slot([]byte(k))) {
-				part.names = append(part.names, []byte(k))
+				shard.names = append(shard.names, []byte(k))
 			}
 		}
 		f := &backup.Fetching{Bucket: b, Opener: opener}
-		part.store, err = f.OpenImage(ctx, filepath.Join(c.Dir, line.Line), line, line.Slots, restoreOptions())
+		shard.store, err = f.OpenImage(ctx, filepath.Join(c.Dir, line.Line), line, line.Slots, restoreOptions())
 		if err == nil {
-			p.parts = append(p.parts, part)
-			if len(part.store.Importing()) > 0 {
+			p.shards = append(p.shards, shard)
+			if len(shard.store.Importing()) > 0 {
 				return nil, p.close()
 			}
 			// Before anything is changed, because damage may lie in the keys themselves.
-			err = part.write(ctx, io.Discard)
+			err = shard.write(ctx, io.Discard)
 		}
 		var piece *repo.DamagedPiece
 		if errors.As(err, &piece) {
@@ -145,7 +145,7 @@ func (c *restoreCmd) openImages(ctx context.Context, out *output, b bucket.Bucke
 			return nil, errors.Join(err, p.close())
 		}
 	}
-	if len(p.parts) == 0 { // nobody had the slots then
+	if len(p.shards) == 0 { // nobody had the slots then
 		return nil, nil
 	}
 	return p, nil

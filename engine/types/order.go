@@ -24,9 +24,9 @@ import (
 //
 // The markers are read whole when they are first needed, and kept as long as there is room
 // (engine.Txn.Derived): 10 million elements have some 3,500 of them. In memory a large group is
-// divided again, into parts: as it grows, or if it was read from the store when a rank in it is
-// first asked for. Whatever is kept follows each write, so a rank costs the walk within one part,
-// and after a start once that within its group.
+// divided again, into sections: as it grows, or if it was read from the store when a rank in it is
+// first asked for. Whatever is kept follows each write, so a rank costs the walk within one
+// section, and after a start once that within its group.
 type order struct {
 	txn      *engine.Txn
 	slot     uint16
@@ -41,15 +41,15 @@ type order struct {
 }
 
 const (
-	// groupSize is how many elements the halves of a divided group have, partSize those of a
-	// divided part.
-	groupSize = 2048
-	partSize  = 256
+	// groupSize is how many elements the halves of a divided group have, sectionSize those of a
+	// divided section.
+	groupSize   = 2048
+	sectionSize = 256
 	// blockSize is how many groups the halves of a divided block have.
 	blockSize = 256
 	// orderFrom is from how many elements on a collection has an order: fewer are walked.
-	orderFrom = 2 * partSize
-	// groupBytes is about what a group or a part takes in memory beside its key.
+	orderFrom = 2 * sectionSize
+	// groupBytes is about what a group or a section takes in memory beside its key.
 	groupBytes = 80
 )
 
@@ -62,7 +62,7 @@ type orderBlocks struct {
 	ends keptEnds // of a sorted set
 	// writer is the order for transactions that may write, used again and again.
 	writer *order
-	// mu guards parts where they are made by readers, and bytes, what all of it takes.
+	// mu guards sections where they are made by readers, and bytes, what all of it takes.
 	mu    sync.Mutex
 	bytes int
 }
@@ -84,9 +84,9 @@ type orderGroup struct {
 	first string
 	count int64
 	// stored is what the marker says, which the command at work is about to change if dirty.
-	stored int64
-	dirty  bool
-	parts  []orderGroup // nil, or all of the group; the first of them begins with it
+	stored   int64
+	dirty    bool
+	sections []orderGroup // nil, or all of the group; the first of them begins with it
 }
 
 // openOrder returns the order of an id's elements, which has been built.
@@ -166,7 +166,7 @@ func buildOrder(t *engine.Txn, slot uint16, id uint64, elements, markers byte) (
 	o := &order{txn: t, slot: slot, id: id, elements: elements, markers: markers}
 	groups, bytes := []orderGroup{{}}, groupBytes
 	var d divider
-	end := func() { groups[len(groups)-1].parts = d.parts }
+	end := func() { groups[len(groups)-1].sections = d.sections }
 	err := t.WalkSub(slot, id, prefixRange(elements), false, func(sub, _ []byte) bool {
 		g := &groups[len(groups)-1]
 		if g.count == groupSize {
@@ -196,23 +196,23 @@ func buildOrder(t *engine.Txn, slot uint16, id uint64, elements, markers byte) (
 	return o, size, nil
 }
 
-// divider makes parts of a group's elements, which it is given one by one.
+// divider makes sections of a group's elements, which it is given one by one.
 type divider struct {
-	parts []orderGroup
-	bytes int // that they take, together with those of other groups
+	sections []orderGroup
+	bytes    int // that they take, together with those of other groups
 }
 
 func (d *divider) add(first string, key []byte) {
-	switch n := len(d.parts); {
+	switch n := len(d.sections); {
 	case n == 0:
-		d.parts = append(d.parts, orderGroup{first: first})
-	case d.parts[n-1].count == partSize:
-		d.parts = append(d.parts, orderGroup{first: string(key)})
+		d.sections = append(d.sections, orderGroup{first: first})
+	case d.sections[n-1].count == sectionSize:
+		d.sections = append(d.sections, orderGroup{first: string(key)})
 	default:
-		d.parts[n-1].count++
+		d.sections[n-1].count++
 		return
 	}
-	p := &d.parts[len(d.parts)-1]
+	p := &d.sections[len(d.sections)-1]
 	p.count++
 	d.bytes += len(p.first) + groupBytes
 }
@@ -237,7 +237,7 @@ func (o *order) markerSize(g *orderGroup) int64 {
 	return subSize(nil, nil) + 1 + int64(len(g.first)) + int64(keys.UvarintLen(uint64(g.stored)))
 }
 
-// resized notes what a new group or part takes, or what some no longer take.
+// resized notes what a new group or section takes, or what some no longer take.
 func (o *order) resized(by int) {
 	o.blocks.mu.Lock()
 	o.blocks.bytes += by
@@ -263,7 +263,7 @@ func (b *orderBlocks) findFrom(p groupPlace, key []byte) (block, group int) {
 	return b.find(key)
 }
 
-// findGroup returns the one of several groups, or parts, that a key belongs to.
+// findGroup returns the one of several groups, or sections, that a key belongs to.
 func findGroup(groups []orderGroup, key []byte) int {
 	return sort.Search(len(groups), func(i int) bool { return groups[i].first > string(key) }) - 1
 }
@@ -277,7 +277,7 @@ func (o *order) add(key []byte, delta int64) (int64, error) {
 	g := &b.groups[i]
 	g.count += delta
 	b.sum += delta
-	if err := o.addToPart(g, key, delta); err != nil {
+	if err := o.addToSection(g, key, delta); err != nil {
 		return 0, err
 	}
 	switch {
@@ -315,19 +315,19 @@ func (o *order) save() (size int64, err error) {
 	return size, nil
 }
 
-// addToPart counts an element in the part of a group that has any, and divides the part when it is
-// large.
-func (o *order) addToPart(g *orderGroup, key []byte, delta int64) error {
-	if g.parts == nil {
-		if delta > 0 && g.count == 2*partSize {
-			_, err := o.partsOf(g)
+// addToSection counts an element in the section of a group that has any, and divides the section
+// when it is large.
+func (o *order) addToSection(g *orderGroup, key []byte, delta int64) error {
+	if g.sections == nil {
+		if delta > 0 && g.count == 2*sectionSize {
+			_, err := o.sectionsOf(g)
 			return err
 		}
 		return nil
 	}
-	i := findGroup(g.parts, key)
-	p := &g.parts[i]
-	if p.count += delta; p.count < 2*partSize {
+	i := findGroup(g.sections, key)
+	p := &g.sections[i]
+	if p.count += delta; p.count < 2*sectionSize {
 		return nil
 	}
 	half := p.count / 2
@@ -337,22 +337,22 @@ func (o *order) addToPart(g *orderGroup, key []byte, delta int64) error {
 	}
 	right := orderGroup{first: string(first), count: p.count - half}
 	p.count = half
-	g.parts = slices.Insert(g.parts, i+1, right)
+	g.sections = slices.Insert(g.sections, i+1, right)
 	o.resized(len(right.first) + groupBytes)
 	return nil
 }
 
-// partsOf returns the parts of a group, nil if it is small. Others who read may do so at the same
-// time.
-func (o *order) partsOf(g *orderGroup) ([]orderGroup, error) {
-	if g.count < 2*partSize {
+// sectionsOf returns the sections of a group, nil if it is small. Other readers may call it at the
+// same time.
+func (o *order) sectionsOf(g *orderGroup) ([]orderGroup, error) {
+	if g.count < 2*sectionSize {
 		return nil, nil
 	}
 	o.blocks.mu.Lock()
-	parts := g.parts
+	sections := g.sections
 	o.blocks.mu.Unlock()
-	if parts != nil {
-		return parts, nil
+	if sections != nil {
+		return sections, nil
 	}
 	var d divider
 	left := g.count
@@ -369,14 +369,14 @@ func (o *order) partsOf(g *orderGroup) ([]orderGroup, error) {
 		return nil, err
 	}
 	o.blocks.mu.Lock()
-	if g.parts == nil {
-		g.parts = d.parts
+	if g.sections == nil {
+		g.sections = d.sections
 		o.blocks.bytes += d.bytes
 	}
 	bytes := o.blocks.bytes
 	o.blocks.mu.Unlock()
 	o.txn.SetDerived(o.slot, o.id, o.blocks, bytes)
-	return d.parts, nil
+	return d.sections, nil
 }
 
 func (o *order) corrupt(what string) error {
@@ -407,10 +407,10 @@ func (o *order) divide(at, i int) (int64, error) {
 	return size, nil
 }
 
-// halves divides a group where one of its parts begins, or if it has none in the middle.
+// halves divides a group where one of its sections begins, or if it has none in the middle.
 func (o *order) halves(g orderGroup) (left, right orderGroup, err error) {
 	left, right = orderGroup{first: g.first}, orderGroup{}
-	if g.parts == nil {
+	if g.sections == nil {
 		left.count = g.count / 2
 		first, err := o.walk(g.first, left.count)
 		if err != nil {
@@ -419,12 +419,12 @@ func (o *order) halves(g orderGroup) (left, right orderGroup, err error) {
 		right.first = string(first)
 	} else {
 		n := 0
-		for left.count < g.count/2 && n+1 < len(g.parts) {
-			left.count += g.parts[n].count
+		for left.count < g.count/2 && n+1 < len(g.sections) {
+			left.count += g.sections[n].count
 			n++
 		}
-		left.parts, right.parts = slices.Clone(g.parts[:n]), slices.Clone(g.parts[n:])
-		right.first = right.parts[0].first
+		left.sections, right.sections = slices.Clone(g.sections[:n]), slices.Clone(g.sections[n:])
+		right.first = right.sections[0].first
 	}
 	right.count = g.count - left.count
 	return left, right, nil
@@ -457,9 +457,9 @@ func (o *order) join(at, i int) (size int64, joined bool, err error) {
 		return 0, false, nil
 	}
 	size -= o.markerSize(&left.groups[j]) + o.markerSize(&g)
-	before := partsBytes(left.groups[j].parts) + partsBytes(g.parts) + len(g.first) + groupBytes
-	left.groups[j].parts = joinParts(&left.groups[j], &g)
-	o.resized(partsBytes(left.groups[j].parts) - before)
+	before := sectionsBytes(left.groups[j].sections) + sectionsBytes(g.sections) + len(g.first) + groupBytes
+	left.groups[j].sections = joinSections(&left.groups[j], &g)
+	o.resized(sectionsBytes(left.groups[j].sections) - before)
 	left.groups[j].count += g.count
 	left.sum += g.count
 	b.sum -= g.count
@@ -474,28 +474,28 @@ func (o *order) join(at, i int) (size int64, joined bool, err error) {
 	return size + n, true, err
 }
 
-func partsBytes(parts []orderGroup) (n int) {
-	for i := range parts {
-		n += len(parts[i].first) + groupBytes
+func sectionsBytes(sections []orderGroup) (n int) {
+	for i := range sections {
+		n += len(sections[i].first) + groupBytes
 	}
 	return n
 }
 
-// joinParts returns the parts of two groups as those of one, nil if they are not known. Empty ones
-// go.
-func joinParts(a, b *orderGroup) (parts []orderGroup) {
+// joinSections returns the sections of two groups as those of one, nil if they are not known. Empty
+// ones go.
+func joinSections(a, b *orderGroup) (sections []orderGroup) {
 	for _, g := range []*orderGroup{a, b} {
 		switch {
-		case g.parts != nil:
-			parts = append(parts, g.parts...)
-		case g.count < 2*partSize:
-			parts = append(parts, orderGroup{first: g.first, count: g.count})
+		case g.sections != nil:
+			sections = append(sections, g.sections...)
+		case g.count < 2*sectionSize:
+			sections = append(sections, orderGroup{first: g.first, count: g.count})
 		default:
 			return nil
 		}
 	}
-	kept := parts[:1]
-	for _, p := range parts[1:] {
+	kept := sections[:1]
+	for _, p := range sections[1:] {
 		if p.count > 0 {
 			kept = append(kept, p)
 		}
@@ -506,7 +506,7 @@ func joinParts(a, b *orderGroup) (parts []orderGroup) {
 // rank returns how many elements are less than key, which stands without prefix and need not be
 // one.
 func (o *order) rank(key []byte) (int64, error) {
-	first, before, err := o.part(key)
+	first, before, err := o.section(key)
 	if err != nil {
 		return 0, err
 	}
@@ -515,13 +515,13 @@ func (o *order) rank(key []byte) (int64, error) {
 }
 
 // between returns how many elements there are from one key (inclusive) to another (exclusive).
-// Where both belong to one part no others are walked.
+// Where both belong to one section no others are walked.
 func (o *order) between(from, to []byte) (int64, error) {
-	first, before, err := o.part(from)
+	first, before, err := o.section(from)
 	if err != nil {
 		return 0, err
 	}
-	last, n, err := o.part(to)
+	last, n, err := o.section(to)
 	if err != nil {
 		return 0, err
 	}
@@ -536,9 +536,9 @@ func (o *order) between(from, to []byte) (int64, error) {
 	return n + more - before - less, err
 }
 
-// part returns with which key the part, or the small group, begins that a key belongs to, and how
-// many elements come before it.
-func (o *order) part(key []byte) (first string, before int64, err error) {
+// section returns with which key the section, or the small group, begins that a key belongs to, and
+// how many elements come before it.
+func (o *order) section(key []byte) (first string, before int64, err error) {
 	at, i := o.blocks.find(key)
 	for _, b := range o.blocks.list[:at] {
 		before += b.sum
@@ -547,15 +547,15 @@ func (o *order) part(key []byte) (first string, before int64, err error) {
 	for i := range groups[:i] {
 		before += groups[i].count
 	}
-	parts, err := o.partsOf(&groups[i])
-	if err != nil || parts == nil {
+	sections, err := o.sectionsOf(&groups[i])
+	if err != nil || sections == nil {
 		return groups[i].first, before, err
 	}
-	i = findGroup(parts, key)
-	for j := range parts[:i] {
-		before += parts[j].count
+	i = findGroup(sections, key)
+	for j := range sections[:i] {
+		before += sections[j].count
 	}
-	return parts[i].first, before, nil
+	return sections[i].first, before, nil
 }
 
 // walked counts the elements from one key (inclusive) to another (exclusive) one by one.
@@ -588,12 +588,12 @@ func (o *order) at(i int64) ([]byte, error) {
 
 // within returns element i of a group.
 func (o *order) within(g *orderGroup, i int64) ([]byte, error) {
-	parts, err := o.partsOf(g)
+	sections, err := o.sectionsOf(g)
 	if err != nil {
 		return nil, err
 	}
 	first := g.first
-	for _, p := range parts {
+	for _, p := range sections {
 		if first = p.first; i < p.count {
 			break
 		}

@@ -10,22 +10,22 @@ import (
 // SLOTS and SHARDS: from these clients learn which node serves what.
 
 func clusterSlots(c *Ctx) {
-	type part struct {
+	type run struct {
 		slots slotmap.Range
 		node  *cluster.Node
 	}
-	var parts []part
+	var runs []run
 	view := c.Node.View()
 	for slot := 0; slot < slotmap.Slots; slot++ {
 		owner := view.Owner(uint16(slot))
-		if n := len(parts); n > 0 && owner == parts[n-1].node && int(parts[n-1].slots.Last) == slot-1 {
-			parts[n-1].slots.Last = uint16(slot)
+		if n := len(runs); n > 0 && owner == runs[n-1].node && int(runs[n-1].slots.Last) == slot-1 {
+			runs[n-1].slots.Last = uint16(slot)
 		} else if owner != nil {
-			parts = append(parts, part{slotmap.Range{First: uint16(slot), Last: uint16(slot)}, owner})
+			runs = append(runs, run{slotmap.Range{First: uint16(slot), Last: uint16(slot)}, owner})
 		}
 	}
-	c.Out.Array(len(parts))
-	for _, p := range parts {
+	c.Out.Array(len(runs))
+	for _, p := range runs {
 		replicas := view.Replicas(p.node.ID)
 		// A replica without an offset has no data yet (Redis: isReplicaAvailable).
 		replicas = slices.DeleteFunc(replicas, func(n *cluster.Node) bool { return n.Fail || offset(c, n) == 0 })
