@@ -20,8 +20,8 @@ const (
 	AuditLogin  AuditClass = "login"  // logins, those that failed, too
 )
 
-// Audit writes who did what, as one JSON object a line. It never holds up a command: what comes
-// faster than the disk takes it is counted instead. A nil Audit notes nothing.
+// Audit records the actions of users, as one JSON object a line. It never holds up a command:
+// entries that come faster than the disk takes them are counted instead. A nil Audit notes nothing.
 type Audit struct {
 	node  *Node
 	lines chan []byte

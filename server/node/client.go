@@ -8,8 +8,9 @@ import (
 	"github.com/cairndb/cairn/server/pubsub"
 )
 
-// Client is a connection as others see it: CLIENT LIST and CLIENT KILL, and who serves those that
-// wait for keys. The rest of a connection's state is its owner's: see command.Session.
+// Client is a connection as others see it: CLIENT LIST and CLIENT KILL, and the code that serves
+// connections waiting for keys. The rest of a connection's state is its owner's: see
+// command.Session.
 type Client struct {
 	ID          uint64
 	Addr, LAddr string // never change
@@ -35,7 +36,7 @@ type Client struct {
 	// unused rest of the request buffer. Kept by server, for CLIENT LIST and INFO.
 	QueryBuf, QueryFree, OutBuf atomic.Int64
 
-	// Mailbox is what comes for the connection without being asked for; nil until Inbox is called.
+	// Mailbox has the messages that come for the connection unasked; nil until Inbox is called.
 	Mailbox atomic.Pointer[pubsub.Mailbox]
 	// Tracker is nil for a connection that keeps no copies of keys: see Node.Track.
 	Tracker atomic.Pointer[pubsub.Tracker]
@@ -104,7 +105,7 @@ func (c *Client) Name() string {
 	return c.name
 }
 
-// Inbox is the connection's mailbox, which is made for the first who asks.
+// Inbox is the connection's mailbox, which the first call makes.
 func (c *Client) Inbox() *pubsub.Mailbox {
 	if c.Mailbox.Load() == nil {
 		wake := func() {} // without a network nobody waits

@@ -115,7 +115,7 @@ func (r *Clients) Pause(until time.Time, writeOnly bool) {
 	r.pause.begin(&r.pause.command, until, writeOnly)
 }
 
-// Unpause ends Pause and wakes who waits for it.
+// Unpause ends Pause and wakes the paused clients.
 func (r *Clients) Unpause() { r.pause.end(&r.pause.command) }
 
 // PauseForHandOver is Pause for a hand-over, which LetGo ends.
@@ -160,10 +160,10 @@ func (p *pause) end(by *pauseBy) {
 	p.ended()
 }
 
-// ended lets those go whom nothing else holds back. The caller holds mu.
+// ended lets the clients go that no other reason holds back. The caller holds mu.
 func (p *pause) ended() {
 	p.combine()
-	if p.gate != nil { // those who are still held back wait again
+	if p.gate != nil { // clients that are still paused wait again
 		p.gate.Open()
 		p.gate = nil
 	}

@@ -10,9 +10,9 @@ import (
 // Doubts are keys that MIGRATE has sent and that have stayed here, although the target may have
 // them: it has not answered in time, for instance.
 //
-// The key here counts. But when it is deleted, ASK would send clients to the target, where the old
-// copy would be back. So who doesn't find a doubtful key here is told to try again, until the copy
-// is deleted: see Node.Doubt.
+// The key here counts. But when that key is deleted, ASK would send clients to the target, where
+// the old copy would be back. So a client that doesn't find a doubtful key here is told to try
+// again, until the copy is deleted: see Node.Doubt.
 type Doubts struct {
 	size atomic.Int64
 	mu   sync.Mutex
@@ -40,8 +40,9 @@ func (s *Doubts) Has(name []byte, on slotmap.NodeID) bool {
 	return d != nil && d.to == on
 }
 
-// Late returns what is closed when an earlier MIGRATE to addr can't deliver the key any more, nil
-// if none can. What is sent before might be overwritten by what that one has sent.
+// Late returns a channel that is closed when an earlier MIGRATE to addr can't deliver the key any
+// more, nil if none can. A value that is sent before then might be overwritten by the earlier
+// MIGRATE's.
 func (s *Doubts) Late(name []byte, addr string) <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,10 +14,11 @@ import (
 	"github.com/cairndb/cairn/server/pubsub"
 )
 
-// Events are keyspace events on their way from the store's commits to who listens. They wait until
-// nothing can undo any more what they speak of, and are told in the order of the log: so those of a
-// key come in the order in which they happened, whoever has written. Who is about to send replies
-// calls Release before, and with it tells the events of the commands that are answered.
+// Events are keyspace events on their way from the store's commits to the subscribers. They wait
+// until nothing can undo their writes any more, and are told in the order of the log: so those of a
+// key come in the order in which they happened, whichever connection has written. A driver that is
+// about to send replies calls Release first, and so tells the events of the commands that are
+// answered.
 type Events struct {
 	// Most is how many bytes may wait, as they do while replicas do not acknowledge.
 	Most atomic.Int64
@@ -34,7 +35,7 @@ type Events struct {
 	own   engine.Offset // behind the last ones of the store's own that nobody tells yet, 0 for none
 	soon  bool          // tellOwn runs
 
-	telling sync.Mutex   // before mu: held by who tells
+	telling sync.Mutex   // before mu: held while events are told
 	spare   []toldEvents // that were told last, to be used again
 	byKey   bool         // K is asked for, E
 	byName  bool
@@ -203,7 +204,8 @@ func (e *Events) assured() (told []toldEvents, lost int) {
 	return told, lost
 }
 
-// tell publishes an event by its key, and by its name; or it is for those who keep copies.
+// tell publishes an event by its key, and by its name; an event about copies goes to the tracking
+// clients instead.
 func (e *Events) tell(class engine.EventClass, name string, db int, key []byte) {
 	if class&engine.EventsOfCopies != 0 {
 		e.changed(class, name, key)
@@ -225,7 +227,7 @@ func (e *Events) tell(class engine.EventClass, name string, db int, key []byte) 
 	}
 }
 
-// publish tells those who listen here, and on the node's replicas or everywhere.
+// publish tells the subscribers here, and on the node's replicas or everywhere.
 func (e *Events) publish(channel, payload []byte) {
 	e.node.Hub.Deliver(pubsub.Channel, channel, payload)
 	if e.node.Relay != nil {
@@ -235,7 +237,7 @@ func (e *Events) publish(channel, payload []byte) {
 	}
 }
 
-// replicas returns what tells the node's own replicas from other nodes.
+// replicas returns a function that tells the node's own replicas from other nodes.
 func (n *Node) replicas() func(slotmap.NodeID) bool {
 	own := n.View().Replicas(n.View().Self().ID)
 	return func(id slotmap.NodeID) bool {

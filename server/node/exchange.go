@@ -9,10 +9,10 @@ import (
 )
 
 // A replica's store is replaced while the server runs: by another one after a full sync, or by
-// itself with a shorter log. Whoever runs commands is inside the node meanwhile (Enter); Store
-// changes only while nobody is. Between the closing of the old store and the opening of the new
-// one, commands get LOADING (those of CLUSTER that need the store wait), and Store is the old one,
-// closed: what it has in memory can still be read.
+// itself with a shorter log. A goroutine that runs commands is inside the node meanwhile (Enter);
+// Store changes only while none is inside. Between the closing of the old store and the opening of
+// the new one, commands get LOADING (those of CLUSTER that need the store wait), and Store is the
+// old one, closed: the state that it keeps in memory can still be read.
 
 // Enter and Leave enclose any use of Store. Nobody waits between them for another node, or for a
 // client.
@@ -21,8 +21,8 @@ func (n *Node) Enter() { n.inside.RLock() }
 // Leave: see Enter.
 func (n *Node) Leave() { n.inside.RUnlock() }
 
-// Outside leaves the node while fn waits for another node. The caller, who is inside, holds nothing
-// of the store; same reports whether that is still the one in use afterwards.
+// Outside leaves the node while fn waits for another node. The caller is inside, and holds nothing
+// of the store; same reports whether the store is still the one in use afterwards.
 func (n *Node) Outside(fn func()) (same bool) {
 	store := n.Store
 	func() {
@@ -36,7 +36,7 @@ func (n *Node) Outside(fn func()) (same bool) {
 // Loading reports whether the store is being replaced. Called inside the node.
 func (n *Node) Loading() bool { return n.opening != nil }
 
-// Opened returns what is closed when the store has been replaced. Called inside the node.
+// Opened returns a channel that is closed when the store has been replaced. Called inside the node.
 func (n *Node) Opened() <-chan struct{} { return n.opening }
 
 // errNoExchange: nobody has said how the store is opened.
@@ -97,7 +97,7 @@ func (n *Node) adopt(store *engine.Store) {
 	}
 }
 
-// CurrentStore is Store, for those outside the node, and for what is called from inside as well as
-// from outside. It does not enter: whoever entered twice would wait for an exchange that waits for
-// them.
+// CurrentStore is Store, for callers outside the node, and for code that is called from inside as
+// well as from outside. It does not enter, because a goroutine that entered twice would wait for an
+// exchange that waits for that goroutine.
 func (n *Node) CurrentStore() *engine.Store { return n.current.Load() }

@@ -199,7 +199,7 @@ func (n *Node) successor(to Successor, end engine.Offset, pausedAt time.Time) (S
 	return to, false
 }
 
-// endOfWrites returns the end of the log when whoever has begun to write has ended. Further writes
+// endOfWrites returns the end of the log once the writes that have begun have ended. Further writes
 // are held back by the caller.
 func (n *Node) endOfWrites() engine.Offset {
 	defer n.clearWay()()

@@ -41,7 +41,7 @@ func (n *Node) Functions() *script.Set {
 	return set
 }
 
-// ReadyFunctions is Functions for those who can't wait while something is compiled.
+// ReadyFunctions is Functions for callers that can't wait while something is compiled.
 func (n *Node) ReadyFunctions() (set *script.Set, ready bool) {
 	from := n.Store.Libraries()
 	if from == nil {
@@ -68,7 +68,8 @@ func (n *Node) Compile(code []byte) (*script.Library, error) {
 	return script.CompileLibrary(code)
 }
 
-// KeepFunctions spares who asks next to compile what has just been stored.
+// KeepFunctions spares the next caller of Functions from compiling the set that has just been
+// stored.
 func (n *Node) KeepFunctions(set *script.Set) {
 	n.functions.now.Store(&compiled{n.Store.Libraries(), set})
 }

@@ -4,8 +4,9 @@ import "slices"
 
 // heavy finds the heaviest of any number of keys in the memory of a few (Misra and Gries). What the
 // commands of a key cost is its weight, and its credit. When there are twice as many keys as most,
-// the credit that half of them do not exceed is taken from each, and who has none left goes. So a
-// key stays that has more than one part in most of the whole weight, however late it becomes hot.
+// the credit that half of them do not exceed is taken from each, and a key with none left is
+// dropped. So a key stays that has more than one part in most of the whole weight, however late it
+// becomes hot.
 type heavy struct {
 	most int
 	keys map[string]*heavyKey

@@ -6,13 +6,14 @@ import (
 	"time"
 )
 
-// Logins slows down who guesses passwords. After some wrong ones from an address each further login
-// from there waits, longer with every failure, before anybody learns whether the password is right:
-// who would only wait for the answer to a wrong one could hang up and try the next.
+// Logins slows down clients that guess passwords. After some wrong ones from an address each
+// further login from there waits, longer with every failure, before the client learns whether the
+// password is right: if only wrong passwords had to wait, a guesser could hang up and try the next.
 //
 // Programs that share an address with the one that guesses, as behind a router, must not suffer for
-// it: a user who has logged in from there lately, and has the right password, does not wait. That
-// tells a guesser at once which password is right, so it ends when too many fail within a minute.
+// it: a user that has logged in from there lately, and has the right password, does not wait. That
+// tells a guesser at once which password is right, so the exemption ends when too many fail within
+// a minute.
 type Logins struct {
 	mu      sync.Mutex
 	guesses map[netip.Prefix]guesses
@@ -28,7 +29,7 @@ type guesses struct {
 	minute time.Time
 }
 
-// at is what still counts of g.
+// at returns g without the failures that count no longer.
 func (g guesses) at(now time.Time) guesses {
 	if now.Sub(g.last) > guessesKept {
 		g = guesses{}
@@ -52,14 +53,15 @@ const (
 	// firstWait is the first wait; each further failure doubles it.
 	firstWait = time.Millisecond
 	// guessesKept is how long after the last failure an address is under suspicion, provenKept how
-	// long a user counts as one who comes from there.
+	// long a user counts as proven at an address.
 	guessesKept = time.Minute
 	provenKept  = 24 * time.Hour
 	// mostKept bounds the addresses, and the users with addresses, that are remembered.
 	mostKept = 10_000
 )
 
-// Wait is how long a login has to wait, most at the longest. right tells whether the password is.
+// Wait is how long a login has to wait, no longer than most. right is true if the password is
+// correct.
 func (l *Logins) Wait(addr, user string, right bool, most time.Duration, now time.Time) time.Duration {
 	from := network(addr)
 	l.mu.Lock()
@@ -107,8 +109,8 @@ func makeRoom[K comparable, V any](m map[K]V, next K) {
 	}
 }
 
-// network is whom logins from an address are counted for: who has an IPv6 address has the 2^64 that
-// begin like it. Clients of a Unix socket are one.
+// network is the prefix under which logins from an address are counted: a /64 for IPv6, because a
+// host with one address there has all 2^64. All clients of a Unix socket count as one.
 func network(addr string) netip.Prefix {
 	ap, err := netip.ParseAddrPort(addr)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 
 // MemoryUse is what the process holds, in bytes.
 type MemoryUse struct {
-	Used      uint64 // by the Go runtime, without what it keeps free, and by the caches outside its heap
+	Used      uint64 // by the Go runtime, less its free memory, and by the caches outside its heap
 	Allocated uint64 // live and not yet collected objects
 	Active    uint64 // pages of the heap in use
 	Resident  uint64 // what the runtime has not returned to the operating system

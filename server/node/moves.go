@@ -74,8 +74,8 @@ func (n *Node) KeysServed(slot uint16, db int) int64 {
 	return n.Store.SlotDBCounts(slot, n.Store.DB(db)).Keys
 }
 
-// LeftSlots returns what says of a key whether it is of a slot that was handed over, and has yet to
-// be dropped.
+// LeftSlots returns a function that reports whether a key is of a slot that was handed over, and
+// has yet to be dropped.
 func (n *Node) LeftSlots() func(name []byte) bool {
 	left := n.View().Remains()
 	return func(name []byte) bool { return left != nil && left.Has(keys.Slot(name)) }

@@ -28,9 +28,9 @@ type Node struct {
 	Cluster *cluster.Cluster // nil when cluster-enabled is no
 	Config  *config.Config
 	Clients *Clients
-	// Users are who may connect, and what each may do.
+	// Users are the accounts that may connect, with their rights.
 	Users *acl.Users
-	// Audit tells who did what; nil without audit-file.
+	// Audit records the actions of users; nil without audit-file.
 	Audit *Audit
 	// Hub knows which connections listen to what.
 	Hub *pubsub.Hub
@@ -40,7 +40,7 @@ type Node struct {
 	Tracking *pubsub.Tracking
 	// Monitors are the connections that see all commands.
 	Monitors *pubsub.Monitors
-	// Events are what has happened to keys and waits to be told.
+	// Events are the keyspace events that wait to be told.
 	Events  *Events
 	Started time.Time
 	RunID   string
@@ -56,7 +56,7 @@ type Node struct {
 	HotKeys HotKeys
 	Watches *Watches
 	Saves   *Saves
-	// Waiters is who waits for keys.
+	// Waiters are the connections that wait for keys.
 	Waiters *Waiters
 	Scripts *Scripts
 	// Migrations is what MIGRATE commands share, and the keys that they hold back.
@@ -95,7 +95,8 @@ type Node struct {
 
 	inside  sync.RWMutex
 	current atomic.Pointer[engine.Store] // Store
-	opening chan struct{}                // closed when the store is there again, nil while it is; under inside
+	// opening is closed when the store is open again; nil while the store is open. Under inside.
+	opening chan struct{}
 }
 
 // Stop is how a client wants the node to stop.
@@ -104,9 +105,9 @@ type Stop struct {
 	Now    bool // without waiting for replicas and connections
 }
 
-// New ties a store, a configuration and a cluster (nil for none) together; commands is how many
-// there are to count the calls of, users who may connect. Call it before the store has traffic: it
-// registers for the store's modifications.
+// New ties a store, a configuration and a cluster (nil for none) together; commands is the number
+// of commands whose calls are counted, users are the accounts that may connect. Call New before the
+// store has traffic, because the node registers for the store's modifications.
 func New(store *engine.Store, conf *config.Config, cl *cluster.Cluster, runID string, logger *slog.Logger, commands int, users *acl.Users) *Node {
 	n := &Node{
 		Store:    store,
@@ -199,5 +200,6 @@ func (n *Node) Disconnect(c *Client) {
 	}
 	c.unblock.Store(nil)
 	n.Clients.Remove(c)
-	n.Silence(c) // whoever has found it until now, and has given it a mailbox, sees that this is closed
+	// A sender that has found c until now, and has given it a mailbox, sees that mailbox closed.
+	n.Silence(c)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// The pauses between tries to delete old copies. The longest is short, because who completes the
-// slot's move before that makes the copies count.
+// The pauses between tries to delete old copies. The longest is short, because the copies count if
+// the slot's move is completed before they are deleted.
 const (
 	shortestEraseWait = 100 * time.Millisecond
 	longestEraseWait  = time.Second

@@ -15,7 +15,7 @@ const passedHead = 5
 // PassesOn reports whether anybody on another node may hear what is published here.
 func (n *Node) PassesOn() bool { return n.Relay != nil || n.Replication.Messages() }
 
-// forward gives a message to those who listen on this primary's replicas: Hub.Forward.
+// forward gives a message to the subscribers on this primary's replicas: Hub.Forward.
 func (r *Replication) forward(kind pubsub.Kind, channel, payload []byte) {
 	if !r.Messages() {
 		return

@@ -13,8 +13,8 @@ import (
 
 // A cluster of one shard is a single database for clients that know no cluster: with
 // cluster-sentinel-name they find its primary as they would ask Redis's Sentinel. Each node then
-// does what Sentinel does when the primary changes: it tells those who listen to it, and hangs up
-// on the clients of a primary that was replaced, so that these ask again.
+// does what Sentinel does when the primary changes: it tells its subscribers, and hangs up on the
+// clients of a primary that was replaced, so that these ask again.
 
 // SolePrimary is the primary that owns all slots, nil when there is none.
 func SolePrimary(v *cluster.View) *cluster.Node {

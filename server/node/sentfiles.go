@@ -78,7 +78,7 @@ type SentFile struct {
 	begun bool
 }
 
-// NewSentFile is a file for whoever is at the other end of conn.
+// NewSentFile is a file for the peer at the other end of conn.
 func NewSentFile(conn net.Conn, conf *config.Config) *SentFile {
 	var mark [20]byte
 	_, _ = rand.Read(mark[:])

@@ -21,9 +21,10 @@ import (
 	"github.com/cairndb/cairn/server/config"
 )
 
-// The nodes of a cluster share users (acl.Shared). Whoever is told of a change saves it, puts it in
-// force, and tells all nodes that can be reached. What a node has missed it gets by a comparison,
-// which two nodes make when one of them comes or comes back, and some two from time to time:
+// The nodes of a cluster share users (acl.Shared). A node that is told of a change saves it, puts
+// it in force, and tells all nodes that can be reached. A node gets the changes that it has missed
+// by a comparison, which two nodes make when one of them comes or comes back, and some two from
+// time to time:
 //
 //	caller → node: digest(8) of the text of all that is shared
 //	node → caller: 1 if the node's own digest is the same, which ends it; else 0, and its text
@@ -55,9 +56,9 @@ const (
 	lookPause  = 100 * time.Millisecond
 	retryPause = time.Second
 	restPause  = time.Minute
-	// mostCome is with how many nodes that have come at once this one compares: when all nodes of a
-	// large cluster start, each hears from some others. Who has learned something there compares
-	// with passOn more.
+	// mostCome bounds the nodes that this one compares with when many come at once: when all nodes of
+	// a large cluster start, each hears from some others. A node that has learned something in a
+	// comparison compares with passOn more nodes.
 	mostCome = 8
 	passOn   = 3
 )
@@ -101,7 +102,7 @@ var errOpenBus = errors.New("whoever reaches the cluster bus could set users: pr
 // ShareUsers puts in force what draft says of users: here, or not at all if that can't be saved,
 // and then on the nodes that can be reached. The others get it when they are back.
 //
-// by is the client who said it: its connection is left to the caller.
+// by is the client that asked for the change: its connection is left to the caller.
 func (n *Node) ShareUsers(ctx context.Context, by *Client, draft func() ([]*acl.Shared, error)) ([]acl.Change, error) {
 	if !n.Cluster.Protected() {
 		return nil, errOpenBus
@@ -175,7 +176,7 @@ func (n *Node) saveShared(said ...*acl.Shared) error {
 		return fmt.Errorf("they would take more than %d MiB", maxShared>>20)
 	}
 	path := filepath.Join(n.Config.Dir(), sharedFile)
-	f, err := os.OpenFile(path, os.O_CREATE, 0o600) // it has sums of passwords, and ReplaceFile keeps the mode
+	f, err := os.OpenFile(path, os.O_CREATE, 0o600) // has password hashes; ReplaceFile keeps the mode
 	if err != nil {
 		return err
 	}
@@ -205,7 +206,7 @@ func (n *Node) Unshare() error {
 	return err
 }
 
-// stirUsers has the node look who belongs to the cluster.
+// stirUsers has the node look at the cluster's members again.
 func (n *Node) stirUsers() {
 	select {
 	case n.shared.stirred <- struct{}{}:
@@ -227,7 +228,7 @@ func (n *Node) oweSome(ids []slotmap.NodeID, most int) {
 	n.owe(ids[:min(len(ids), most)]...)
 }
 
-// takeOwed returns the nodes to compare with, who are owed nothing from then on.
+// takeOwed returns the nodes that are owed a comparison, and clears the list.
 func (n *Node) takeOwed() (ids []slotmap.NodeID) {
 	n.shared.owedMu.Lock()
 	defer n.shared.owedMu.Unlock()
@@ -273,7 +274,8 @@ func (n *Node) keepUsersAlike() {
 	}
 }
 
-// compareOwed compares with all who are owed that. It returns false if one has to be tried again.
+// compareOwed compares with all nodes that are owed a comparison. It returns false if one has to be
+// tried again.
 func (n *Node) compareOwed(ctx context.Context) (done bool) {
 	places := make(chan struct{}, compareAtOnce)
 	var all sync.WaitGroup

@@ -52,14 +52,16 @@ func (d *SlotCursors) advance(slot uint16, at *slotCursor, first []byte) {
 	}
 }
 
-// KeysInSlot returns up to limit live keys of a slot in a logical database. For a caller who has
+// KeysInSlot returns up to limit live keys of a slot in a logical database. For a caller that has
 // the slot's lock it uses no cursor, nor for databases that are not moved key by key.
 func (n *Node) KeysInSlot(slot uint16, db int, limit int64, locked bool) ([][]byte, error) {
 	if locked || db != 0 || !n.leaving(slot) {
 		return n.Store.DBKeysInSlot(slot, n.Store.DB(db), int(min(limit, n.KeysServed(slot, db))))
 	}
 	at, cursor, fresh := n.Migrations.Cursors.of(slot)
-	if fresh { // wait for those who have not seen the mark: they may be about to bring a key, which nobody would ask for again
+	if fresh {
+		// Commands that have not seen the mark may be about to create a key, which would never be
+		// asked for again.
 		n.awaitCommands(slot)
 	}
 	wanted := int(min(limit, n.KeysServed(slot, 0)))

@@ -48,8 +48,8 @@ type spokenFor struct {
 }
 
 // WatchCopies is called a few times a second by one goroutine. Slots for which the node no longer
-// speaks may be written elsewhere, unseen: so nobody keeps copies of their keys. Who has read one
-// in the same moment is told when the store drops the slot.
+// speaks may be written elsewhere, unseen: so no client may keep copies of their keys. A client
+// that has read such a key in the same moment is told when the store drops the slot.
 func (n *Node) WatchCopies() {
 	if n.Cluster == nil {
 		return
@@ -67,7 +67,8 @@ func (n *Node) WatchCopies() {
 	}
 }
 
-// changed tells who keeps copies of what the store says of them.
+// changed passes the store's event about a key, a flush or dropped slots on to the tracking
+// clients.
 func (e *Events) changed(class engine.EventClass, by string, key []byte) {
 	t := e.node.Tracking
 	switch class {

@@ -17,8 +17,8 @@ import (
 //     on to a node that the key has not reached yet, and what a client creates there would be
 //     replaced when the key arrives.
 //
-// A read that finds the key is served: no other value exists. At the end the key is gone, and who
-// waited is sent on by ASK, or it is still here, and who waited runs.
+// A read that finds the key is served: no other value exists. At the end the key is gone, and the
+// waiting requests are sent on by ASK, or the key is still here, and they run.
 //
 // To compare the value before the deletion, and to send it again if it has changed, would not do:
 // of a key that was deleted here meanwhile the target would have a copy that readers are sent to.
@@ -43,11 +43,11 @@ type Batch struct {
 // NewBatch returns a batch without keys.
 func NewBatch() *Batch { return &Batch{done: make(chan struct{})} }
 
-// Any reports whether any key is under way. Whoever has a slot's lock exclusively, or has taken it
-// after a key of the slot was noted, sees that key.
+// Any reports whether any key is under way. A caller that has a slot's lock exclusively, or has
+// taken the lock after a key of the slot was noted, sees that key.
 func (s *UnderWay) Any() bool { return s.size.Load() > 0 }
 
-// On returns what is closed when a key is under way no more, nil if it is not.
+// On returns a channel that is closed when a key is under way no more, nil if it is not.
 func (s *UnderWay) On(name []byte) <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -36,7 +36,7 @@ import (
 // one that finds nothing again keeps its place. While none waits, a write pays one atomic load.
 type Waiters struct {
 	count  atomic.Int64 // waiters
-	onGone atomic.Int64 // queues with somebody who waits for the key's end, too
+	onGone atomic.Int64 // queues with a waiter for the key's end, too
 	later  atomic.Bool  // served is not nil
 
 	// Serve calls More in a goroutine of its own. Set once, before anybody waits.
@@ -66,8 +66,8 @@ type Block struct {
 	Type keys.Type
 	// Gone: it has something to say, too, when a key is deleted or gets another type (XREADGROUP).
 	Gone bool
-	// Group names those who look for the same thing: when one of them finds nothing, the others are
-	// not asked. Empty for none.
+	// Group names the waiters that look for the same thing: when one of them finds nothing, the others
+	// are not asked. Empty for none.
 	Group string
 	// Timeout is 0 for ever.
 	Timeout time.Duration
@@ -86,7 +86,7 @@ func (b *Block) slots() []uint16 {
 	return slots
 }
 
-// WaitQueue are those who wait for one key, in the order of their arrival.
+// WaitQueue has the connections that wait for one key, in the order of their arrival.
 type WaitQueue struct {
 	name    []byte
 	db      int // logical: what it stands for may change
@@ -111,10 +111,10 @@ type Waiter struct {
 	memo     any
 
 	// Under Waiters.mu:
-	owned  bool          // by who runs it, or is about to
+	owned  bool          // by the goroutine that runs its request, or is about to
 	due    bool          // a key may be ready, and nobody has looked since
 	away   bool          // its owner does not run it now: it waits for something else than its keys
-	wanted chan struct{} // closed when its owner lets go of it, or when it is away; nil when nobody waits for that
+	wanted chan struct{} // closed when the waiter is released or away; nil unless Await waits
 	left   bool
 	ended  bool // it is over without being served: how
 	how    WaitEnd
@@ -137,7 +137,7 @@ type Waker interface {
 	Resume()
 	// Mailed tells that something has come for the connection: see pubsub.NewMailbox.
 	Mailed()
-	// Revocable reports to the connection's owner whether what it has written may still be undone.
+	// Revocable reports to the connection's owner whether the connection's writes may still be undone.
 	Revocable() bool
 }
 
@@ -335,7 +335,7 @@ func (b *Waiters) each(fn func(*Waiter)) {
 	}
 }
 
-// Taken is what became of an attempt to own a waiter.
+// Taken is the outcome of an attempt to own a waiter.
 type Taken uint8
 
 // Values of Taken.
@@ -372,7 +372,7 @@ func (w *Waiter) take() Taken {
 	return Own
 }
 
-// Await is Take that waits for who is Busy.
+// Await is like Take, but waits as long as the waiter is Busy.
 func (b *Waiters) Await(w *Waiter) Taken {
 	for {
 		b.mu.Lock()
@@ -418,7 +418,7 @@ func (b *Waiters) Release(c *Client) bool {
 	if w.wanted == nil && (w.due || w.ended) {
 		return false
 	}
-	w.owned = false // who wants it runs it
+	w.owned = false // a caller of Await, if there is one, runs the request
 	w.tell()
 	return true
 }
@@ -455,7 +455,7 @@ func (b *Waiters) BeginLook(c *Client) {
 	b.mu.Unlock()
 }
 
-// Client is who waits.
+// Client is the waiting connection.
 func (w *Waiter) Client() *Client { return w.client }
 
 // Arrival numbers the waiters in the order in which they came.
@@ -506,7 +506,7 @@ func (b *Waiters) Next(dst []*Waiter, q *WaitQueue, t keys.Type, after uint64, m
 	return dst
 }
 
-// WakeQueue has those who wait in a queue look by themselves.
+// WakeQueue has the connections in a queue run their requests again by themselves.
 func (b *Waiters) WakeQueue(q *WaitQueue) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -546,8 +546,8 @@ func (b *Waiters) expired(name []byte) {
 	}
 }
 
-// Later leaves queues, whose keys may be ready, to who serves later. The caller still holds the
-// keys' locks.
+// Later leaves queues, whose keys may be ready, to the goroutine that serves later. The caller
+// still holds the keys' locks.
 func (b *Waiters) Later(queues []*WaitQueue) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -586,16 +586,17 @@ func (b *Waiters) More(dst []*WaitQueue) ([]*WaitQueue, bool) {
 // Serving reports whether there are connections to be served by Later.
 func (b *Waiters) Serving() bool { return b.later.Load() }
 
-// Served is closed when all are served that are served later; nil when nobody is. Neither this nor
-// Reserved is a gate (cluster/gate): who was let go early would pass those who came before.
+// Served is closed when all queues that were left for later are served; nil if there are none.
+// Neither this nor Reserved is a gate (cluster/gate), because a request that was let go early would
+// pass the waiters that came before it.
 func (b *Waiters) Served() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.served
 }
 
-// Reserved is Served for a request that names a key: nil, too, if nobody who waits has to do with
-// that. The caller holds the key's lock.
+// Reserved is Served for a request that names a key: nil, too, if no waiter waits for that key or
+// would write it. The caller holds the key's lock.
 func (b *Waiters) Reserved(name []byte) <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
