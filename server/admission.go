@@ -37,7 +37,7 @@ const (
 // is asked in its place because the ones before it give it its meaning.
 func (x *executor) admitted(c *conn, cmd *command.Command, n *need, ask questions) (redirect string, v verdict) {
 	view := x.node.View()
-	// Who serves the slots.
+	// Which node serves the slots.
 	if ask&askOwner != 0 {
 		if redirect = x.routeView(view, c, n); redirect != "" {
 			return x.sentAway(view, c, n, redirect)
@@ -61,7 +61,7 @@ func (x *executor) admitted(c *conn, cmd *command.Command, n *need, ask question
 	if ask&askDisk != 0 && !x.ready(n) {
 		return "", wouldBlock
 	}
-	// Nobody changes a key that MIGRATE is sending, or passes those who came before.
+	// No request changes a key that MIGRATE is sending, or passes the waiters that came before it.
 	if ask&askOthers != 0 {
 		if c.wait = x.spokenFor(c, n); c.wait != nil {
 			return "", delayed
@@ -96,7 +96,7 @@ func (x *executor) cleared(c *conn, cmd *command.Command, n *need, ask questions
 	return v
 }
 
-// undecided has a request wait, for a while, when it is just being decided who serves its slots.
+// undecided has a request wait, but not for ever, while the owner of its slots is being decided.
 func (x *executor) undecided(view *cluster.View, c *conn, n *need) (redirect string, v verdict) {
 	if !view.Enabled() || view.Self().Primary != "" || !n.world && len(n.keys) == 0 {
 		return "", proceed
@@ -137,7 +137,8 @@ func (x *executor) untilDecided(c *conn, wait <-chan struct{}) verdict {
 	return c.until(wait)
 }
 
-// spokenFor returns what a request has to wait for because others have a right to its keys.
+// spokenFor returns the channel that a request has to wait for because others have a right to its
+// keys.
 func (x *executor) spokenFor(c *conn, n *need) <-chan struct{} {
 	if wait := x.underWay(c, n); wait != nil {
 		return wait

@@ -163,7 +163,7 @@ func (x *executor) typeOf(q *node.WaitQueue) (t keys.Type, ok bool) {
 	return keys.TypeNone, true
 }
 
-// outcome is what became of an attempt to serve somebody.
+// outcome is the result of an attempt to serve a waiter.
 type outcome uint8
 
 const (
@@ -264,8 +264,8 @@ func (x *executor) leaveGroup(c *conn) {
 	c.barrier = 0
 }
 
-// reserved returns what a request has to wait for since others, who came before, are just being
-// served with what it names.
+// reserved returns the channel that a request has to wait for because waiters that came before are
+// just being served with its keys.
 func (x *executor) reserved(c *conn, n *need) <-chan struct{} {
 	b := x.node.Waiters
 	if !b.Serving() || c.Waits() {

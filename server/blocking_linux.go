@@ -2,9 +2,9 @@ package server
 
 import "golang.org/x/sys/unix"
 
-// A connection of a loop that waits for keys is in phase blocking. It belongs to whoever runs its
-// request meanwhile (see node.Waiters): the loop takes it back before it touches more than what
-// epoll needs.
+// A connection of a loop that waits for keys is in phase blocking. Meanwhile the connection belongs
+// to the goroutine that runs its request (see node.Waiters): the loop takes the connection back
+// before touching more of it than epoll needs.
 
 // block leaves a connection to the keys that it waits for. What it sends from now on stays in its
 // socket; that it has gone is told by EPOLLRDHUP.

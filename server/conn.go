@@ -21,9 +21,9 @@ const (
 	// wait too. It is generous for clients that send a long pipeline before they read the first
 	// reply.
 	outputBacklog = 64 << 20
-	// outputBudget bounds the waiting replies of all connections together: beyond, only what has
-	// been rendered is kept, and who holds most and has taken nothing for readerPatience is closed;
-	// beyond replyLimit whoever holds most.
+	// outputBudget bounds the waiting replies of all connections together: beyond, only what has been
+	// rendered is kept, and of the connections that have taken nothing for readerPatience the one with
+	// most waiting is closed; beyond replyLimit the one with most waiting of all.
 	outputBudget   = 256 << 20
 	readerPatience = 5 * time.Second
 	// inputBuffer is how much a connection reads at once.
@@ -33,8 +33,8 @@ const (
 )
 
 // conn is a client: its session, the requests that it has sent and the replies that wait. It has
-// one owner at a time: the loop, a worker, its goroutine, or whoever serves it (see node.Waiters).
-// Only killed may be touched by others.
+// one owner at a time: the loop, a worker, its goroutine, or the goroutine that serves its wait for
+// keys (see node.Waiters). Only killed may be touched by others.
 type conn struct {
 	command.Session
 	reader resp.Reader

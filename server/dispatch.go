@@ -150,7 +150,7 @@ func (x *executor) unblocked(c *conn, cmd *command.Command, args [][]byte) bool 
 // group is empty: see Slow.
 func (x *executor) ownLocks(c *conn, cmd *command.Command, args [][]byte) verdict {
 	n := x.need(c, cmd, args)
-	n.flags |= command.Asking // it moves keys of an open slot, whoever owns that
+	n.flags |= command.Asking // it moves keys of an open slot, whichever node owns the slot
 	if v := x.cleared(c, cmd, &n, aboutSlots); v != proceed {
 		return v
 	}
@@ -280,7 +280,7 @@ func (x *executor) underLocks(c *conn, cmd *command.Command, args [][]byte, n *n
 	return ran
 }
 
-// need is what a request has to hold and to look at.
+// need has the slots that a request has to lock and the keys that it looks at.
 type need struct {
 	cmd          *command.Command
 	args         [][]byte

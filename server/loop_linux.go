@@ -81,7 +81,7 @@ type loop struct {
 	ended bool // the descriptors are closed
 }
 
-// phase says who has a connection.
+// phase names the present owner of a connection.
 type phase uint8
 
 const (
@@ -90,7 +90,7 @@ const (
 	waiting              // the loop; its replies wait for the log
 	// pausing: the loop; the next request is delayed, by CLIENT PAUSE or another obstacle.
 	pausing
-	blocking // whoever serves it; its next request waits for keys
+	blocking // the goroutine that serves the waiter; its next request waits for keys
 )
 
 // epollConn is what a loop keeps of a connection.

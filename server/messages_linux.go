@@ -38,8 +38,9 @@ func (l *loop) closeOverfull(c *conn) {
 	}
 }
 
-// deliverBlocked is deliver for a connection that waits for keys. Whoever runs its request finds no
-// reply in it: what its socket does not take at once has the request run again when that is sent.
+// deliverBlocked is deliver for a connection that waits for keys. The goroutine that runs its
+// request must find no reply in the buffer: so if the socket does not take everything at once, the
+// request is run again when the rest is sent.
 func (l *loop) deliverBlocked(c *conn) {
 	waiters := l.srv.node.Waiters
 	if !waiters.Own(&c.Client) {

@@ -13,9 +13,9 @@ import (
 const moved = "MOVED "
 
 // Routing decides whether this node serves a request; if not, it returns the text of the error that
-// says who does (Redis: getNodeByQuery). It has two parts, each with its place in admitted:
-// routeView looks at nobody's keys, and routeOpen at those of a slot that is on its way to or from
-// another node. Standalone, every node serves everything.
+// names the node that does (Redis: getNodeByQuery). It has two parts, each with its place in
+// admitted: routeView looks at nobody's keys, and routeOpen at those of a slot that is on its way
+// to or from another node. Standalone, every node serves everything.
 
 // routeOpen routes by which keys of open slots are here. A request for several slots runs only
 // where all its keys are.
@@ -111,7 +111,7 @@ func (x *executor) fence(c *conn, cmd *command.Command, view *cluster.View, n *n
 	if !member {
 		return "", proceed
 	}
-	// Whether this is still the primary is asked under the locks: whoever gives that up takes them
+	// Whether this is still the primary is asked under the locks: a primary that steps down takes them
 	// all before another one begins (Store.Freeze).
 	if !x.serving || !x.node.Cluster.Leads() {
 		return x.atGate(c)
@@ -128,8 +128,8 @@ func (x *executor) atGate(c *conn) (redirect string, v verdict) {
 	return resp.ErrClusterDown, proceed
 }
 
-// underWay returns what a request has to wait for since MIGRATE is sending one of its keys: see
-// node.UnderWay.
+// underWay returns the channel that a request has to wait for because MIGRATE is sending one of its
+// keys: see node.UnderWay.
 func (x *executor) underWay(c *conn, n *need) <-chan struct{} {
 	sent := &x.node.Migrations.UnderWay
 	if !sent.Any() {

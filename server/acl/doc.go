@@ -3,7 +3,7 @@
 //
 // A User stays the same for as long as it exists, so a connection keeps a pointer to its user. What
 // the user may do is an immutable Rights that is swapped as a whole: a request looks at one of
-// them, and whoever may do everything costs it one load.
+// them, and for a user that may do everything that costs one load.
 package acl
 
 // Default is the name of the user that a connection has which has named no other.

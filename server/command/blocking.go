@@ -18,9 +18,9 @@ const (
 	Something Found = iota
 	// Nothing: its connection waits now.
 	Nothing
-	// NothingYet: its connection would wait, but has replies that were not sent. When they are, it
-	// has to look again. So whoever serves a connection that waits finds no reply in it that
-	// belongs to somebody else's group.
+	// NothingYet: its connection would wait, but has replies that were not sent. When they are, it has
+	// to look again. So the executor that serves a waiting connection finds no reply there that
+	// belongs to another executor's group.
 	NothingYet
 	// Elsewhere: a script has come to what its request has not locked, or a request to what takes
 	// too long for the event loop. All that it did is undone, and it has to run again.

@@ -70,8 +70,8 @@ func changing(c *Ctx, change func() error) {
 	c.Await(func(context.Context) { err = change() }, func(c *Ctx) { changed(c, err) })
 }
 
-// whenGranted runs a subcommand of CLUSTER that goes by who owns the slots when this node knows all
-// that it has answered to SETSLOT NODE (Cluster.Awaited). SETSLOT itself waits for its own slot
+// whenGranted runs a subcommand of CLUSTER that depends on the slots' owners once this node knows
+// all that it has answered to SETSLOT NODE (Cluster.Awaited). SETSLOT itself waits for its own slot
 // only.
 func whenGranted(c *Ctx, run func(*Ctx)) {
 	switch c.Cmd.Name {
@@ -126,7 +126,8 @@ func (c *Command) waitsForOthers(clustered bool) bool {
 	return clustered && c.changesClaims()
 }
 
-// changesClaims reports whether the command may wait until it is known who decides about slots.
+// changesClaims reports whether the command may wait until it is known whether the group decides
+// about slots.
 func (c *Command) changesClaims() bool {
 	switch c.Name {
 	case "cluster|addslots", "cluster|addslotsrange", "cluster|delslots", "cluster|delslotsrange", "cluster|flushslots", "cluster|setslot":

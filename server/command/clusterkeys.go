@@ -48,9 +48,9 @@ func clusterGetKeys(c *Ctx) {
 	}
 }
 
-// countingKeys returns what runs a function with how many keys are in the slot, or, if it is nil,
-// whether there are any at all, while no command touches them, so that the number is still true
-// when the function has changed who owns them. It doesn't touch c.
+// countingKeys returns a function that calls fn with the number of keys in the slot, or, if slot is
+// nil, with whether there are any at all. No command touches the keys meanwhile, so the number is
+// still true when fn has changed their owner. The function doesn't touch c.
 func countingKeys(c *Ctx, slot *uint16) func(func(keys int64) error) error {
 	n := c.Node
 	return func(fn func(int64) error) error {
@@ -108,7 +108,7 @@ func keysLeft(n *node.Node, slot uint16) (int64, error) {
 }
 
 // alone runs fn while no command touches any key, so that what fn sees of the keys is still true
-// when it has changed who owns them.
+// when it has changed their owner.
 func alone(c *Ctx, fn func()) {
 	txn := c.Node.Store.NewTxn()
 	defer txn.Discard()

@@ -9,7 +9,7 @@ import (
 	"github.com/cairndb/cairn/engine/types"
 )
 
-// Who is a member of the cluster, and in which role: MEET, FORGET, RESET, REPLICATE, FAILOVER.
+// The cluster's members and their roles: MEET, FORGET, RESET, REPLICATE, FAILOVER.
 
 func clusterBumpEpoch(c *Ctx) {
 	epoch, changed, err := c.Node.Cluster.Bump()

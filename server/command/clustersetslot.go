@@ -133,8 +133,8 @@ func moveKeyByKey(n *node.Node, slot uint16, to string) error {
 	return refused
 }
 
-// onlyDatabase0 refuses to move a slot key by key that has keys in other databases. Whoever writes
-// one just now is waited for.
+// onlyDatabase0 refuses to move a slot key by key that has keys in other databases. A command that
+// is writing such a key is waited for.
 func onlyDatabase0(n *node.Node, slot uint16) error {
 	n.Enter()
 	defer n.Leave()

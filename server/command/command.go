@@ -74,8 +74,8 @@ const (
 	Nests
 	// Listening may be used in RESP2 by a connection that listens: see Session.Restricted.
 	Listening
-	// Audited stands in the audit log beside what is Admin: whoever runs it disposes of all keys,
-	// or sends some away, although Redis does not call it administrative (FLUSHALL).
+	// Audited stands in the audit log beside the Admin commands: the command disposes of all keys, or
+	// sends some away, although Redis does not call it administrative (FLUSHALL).
 	Audited
 	// OwnLocks is given an idle transaction, takes its locks and commits by itself (MIGRATE). It is
 	// Slow.
@@ -126,7 +126,7 @@ type Command struct {
 	Args       []Arg
 	Tips       []string
 	History    [][2]string
-	// SysCmd says that it is for whoever debugs the server.
+	// SysCmd says that the command is meant for debugging the server.
 	SysCmd bool
 	// DeprecatedSince is set for a deprecated command, with what takes its place.
 	DeprecatedSince, ReplacedBy string

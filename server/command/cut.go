@@ -14,18 +14,18 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 )
 
-// A cut is one place in the log of each shard, for a backup of the cluster as a whole. Whoever
-// takes it sends CAIRN.CUT BEGIN to all primaries. Each holds its clients' writes back, waits for
-// those that run, and answers where its log ends. When all have answered, each is sent CAIRN.CUT
-// END. The cut is exact: if a write is in it, so is every write that was acknowledged before that
-// one was sent, on whatever shard. For a write in the cut was done before the last shard answered.
-// One that isn't in the cut was done after its shard had let go, which was later.
+// A cut is one place in the log of each shard, for a backup of the cluster as a whole. The client
+// that takes the cut sends CAIRN.CUT BEGIN to all primaries. Each holds its clients' writes back,
+// waits for those that run, and answers where its log ends. When all have answered, each is sent
+// CAIRN.CUT END. The cut is exact: if a write is in it, so is every write that was acknowledged
+// before that one was sent, on whatever shard. For a write in the cut was done before the last
+// shard answered. One that isn't in the cut was done after its shard had let go, which was later.
 //
 // That is true if each pause has lasted until END, and if nobody else was the shard's primary
 // meanwhile: END reports both. The lease is valid then, and of the same grant as at BEGIN, so no
 // other node can have held it in between.
 
-// maxCut bounds how long a cut may hold writes back, whoever asks.
+// maxCut bounds how long a cut may hold writes back, whatever the client asks for.
 const maxCut = 10 * time.Second
 
 var cutCommands = []*Command{{

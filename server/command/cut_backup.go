@@ -13,7 +13,7 @@ import (
 // The rest of a cluster's backup beside the cut itself: each shard's snapshot before it, and the
 // log up to it behind it.
 
-// archivedPatience is for how long CAIRN.CUT ARCHIVED waits; whoever asks may ask again.
+// archivedPatience is for how long CAIRN.CUT ARCHIVED waits; the client may ask again.
 const archivedPatience = 5 * time.Second
 
 // backingUp answers the error of a node that makes no backups.

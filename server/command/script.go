@@ -149,7 +149,7 @@ func (h *scriptHost) release() {
 // briefTime is for about how long a script may hold up an event loop.
 const briefTime = 5 * time.Millisecond
 
-// NewBrief returns what Ctx.Brief is for one event loop.
+// NewBrief returns the Ctx.Brief of one event loop.
 func NewBrief() *lua.Fuse { return lua.NewFuse(briefTime, errTooLong) }
 
 // run runs a script until it ends or is ended.

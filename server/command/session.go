@@ -36,7 +36,7 @@ type Session struct {
 	redisReplica bool // see replconf
 	fieldsets    fieldsets
 	caching      bool     // CLIENT CACHING has said something of the next command
-	shown        shown    // to those who monitor, of the present request
+	shown        shown    // to MONITOR clients, of the present request
 	logged       []logged // of the commands that the present script has run
 
 	errand *node.Errand

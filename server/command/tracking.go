@@ -187,8 +187,8 @@ func clientCaching(c *Ctx) {
 
 func clientGetRedir(c *Ctx) { c.Out.Int(redirection(c.Tracker.Load())) }
 
-// redirection is the ID of the connection that is told in place of a tracker, 0 for none; -1 for
-// somebody who does not track.
+// redirection is the ID of the connection that is told in place of a tracker, 0 for none; -1 for a
+// connection that does not track.
 func redirection(o *pubsub.Tracker) int64 {
 	if o == nil {
 		return -1

@@ -158,10 +158,10 @@ func (s *Session) queueWrites() bool {
 	return false
 }
 
-// QueueNeeds is what EXEC has to hold: the slots of everything queued, with write locks if anything
-// writes, or the world. Slow says that a queued command must not run on the event loop, Claims that
-// one changes who owns slots, on a member of a cluster, Waits that one may wait for other nodes, or
-// for the end of others' commands.
+// QueueNeeds has the locks that EXEC has to take: the slots of everything queued, with write locks
+// if anything writes, or the world. Slow says that a queued command must not run on the event loop,
+// Claims that one changes the owner of slots, on a member of a cluster, Waits that one may wait for
+// other nodes, or for the end of others' commands.
 type QueueNeeds struct {
 	Slots                             []uint16
 	Write, World, Slow, Claims, Waits bool
