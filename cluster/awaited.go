@@ -15,8 +15,8 @@ import (
 //
 //   - The new owner has commands for the slot wait, and so does the old one: no key comes into the
 //     slot any more.
-//   - Commands that show or change who owns what wait, so that nobody reads from a node what was
-//     before its own answer.
+//   - Commands that show or change the slots' owners wait, so that no client reads from a node a
+//     state older than the node's own answer.
 //
 // The group decides as ever, and nothing is lost when it never hears of a slot: the marks stay as
 // they were, for another SETSLOT NODE or redis-cli --cluster fix. The old owner asks, too, when the
@@ -41,8 +41,8 @@ const (
 	// slowGroup: while a grant is awaited for longer, further answers wait for it. If it does not
 	// come, they wait for their own, and tell the group's errors.
 	slowGroup = 500 * time.Millisecond
-	// gatheringPerNode and maxGathering bound the pause between two grants, in which slots gather
-	// for the next one: each grant costs all nodes some work. Whoever begins to wait for a slot
+	// gatheringPerNode and maxGathering bound the pause between two grants, in which slots gather for
+	// the next one: each grant costs all nodes some work. A command that begins to wait for a slot
 	// ends the pause.
 	gatheringPerNode = 10 * time.Millisecond
 	maxGathering     = 250 * time.Millisecond
@@ -269,8 +269,8 @@ func (c *Cluster) answerAwaited(set *slotmap.Set, to slotmap.NodeID, err error) 
 	}
 }
 
-// Awaited returns what waits until this node's table has the grants that it has answered for up to
-// now, of one slot or, if that is nil, of all; nil if it has them.
+// Awaited returns a function that waits until this node's table has the grants that it has answered
+// for up to now, of one slot or, if that is nil, of all; nil if it has them.
 func (c *Cluster) Awaited(slot *uint16) (wait func(context.Context)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

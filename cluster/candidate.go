@@ -8,8 +8,8 @@ import (
 	"github.com/cairndb/cairn/replication"
 )
 
-// What follows are a node's decisions about who may be its shard's primary. They look at nothing
-// but the table and what they are given.
+// What follows are a node's decisions about which member may be its shard's primary. They look at
+// nothing but the table and what they are given.
 
 // willing reports whether this node may take its primary's place: it has data that is not too old
 // (cluster-replica-validity-factor), and is not told to stay a replica. link is that to its

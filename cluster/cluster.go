@@ -107,7 +107,7 @@ type Cluster struct {
 		// askAwaited runs.
 		awaited map[uint16]*awaited
 		asking  bool
-		// past is who has owned which slots lately.
+		// past has the slots' recent owners.
 		past slotPast
 	}
 	gossip atomic.Pointer[gossip.Gossip]
@@ -450,7 +450,7 @@ func (c *Cluster) encodeState() []byte {
 	return appendState(nil, c.mu.table.state())
 }
 
-// ownState is what this node tells those who are not in its table.
+// ownState is the state that this node sends to nodes that are not in its table.
 func (c *Cluster) ownState() *state {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -512,7 +512,7 @@ func (c *Cluster) run() {
 // stir ends run's rest.
 func (c *Cluster) stir() { hint(c.stirred) }
 
-// hint wakes whoever receives from ch.
+// hint wakes the goroutine that receives from ch.
 func hint(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:

@@ -18,23 +18,25 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
-// nodes.conf has Redis's format: a line for each node as CLUSTER NODES prints
-// it, with the shard ID behind the host name, and a last line of variables.
+// nodes.conf has Redis's format: a line for each node as CLUSTER NODES prints it, with the shard ID
+// behind the host name, and a last line of variables. Both are wrapped here.
 //
-//	<id> <ip>:<port>@<busport>,<hostname>,shard-id=<id> <flags> <primary|-> 0 0 <epoch> connected <slots>
-//	vars currentEpoch <n> lastVoteEpoch <n> [logEpoch <n>] [leaving <ranges>] [dropped 1] [lost 1] [boot <id>]
+//	<id> <ip>:<port>@<busport>,<hostname>,shard-id=<id> <flags> <primary|-> 0 0 <epoch>
+//	    connected <slots>
+//	vars currentEpoch <n> lastVoteEpoch <n> [logEpoch <n>] [leaving <ranges>] [dropped 1] [lost 1]
+//	    [boot <id>]
 //
 // lastVoteEpoch is the epoch of the last primary that this node has promised to take nothing more
 // from, logEpoch that of the primary whose log its own continues. leaving are slots that this node
 // may have given away (see cluster/migrate); dropped: the group has taken this node out (CLUSTER
 // FORGET); lost is explained in lost.go, boot in doubt.go.
 //
-// Behind it may stand what SETSLOT has marked since: see notes.go.
+// Behind the last line may stand the marks that SETSLOT has made since: see notes.go.
 //
-// Who has failed is not in it: a node that starts finds that out anew.
+// The file does not say which nodes have failed: a node that starts finds that out anew.
 //
-// It is replaced as a whole (written beside, synced, renamed), so a crash leaves the old or the new
-// one.
+// The file is replaced as a whole (written beside, synced, renamed), so a crash leaves the old or
+// the new one.
 
 // conf writes the table.
 func (t *table) conf() []byte {
@@ -288,8 +290,8 @@ func (s *saved) slots(word string, set *slotmap.Set) error {
 	return fmt.Errorf("%q is no slot", word)
 }
 
-// store keeps nodes.conf. What it should say is handed in without waiting, in order (put, add), and
-// brought to the disk by whoever calls flush and flushNotes: one write at a time, each of all that
+// store keeps nodes.conf. The contents are handed in without waiting, in order (put, add), and
+// brought to the disk by the callers of flush and flushNotes: one write at a time, each of all that
 // has been handed in by then, so that however many wait, at most one more write does for them.
 type store struct {
 	fs   vfs.FS

@@ -64,7 +64,7 @@ func (c *Cluster) keepContact(at int64) {
 
 // In a large cluster that forms, or comes back, nodes don't each speak with all others, which would
 // take work that grows with the square of their number. One that answers makes them known to each
-// other, all at once; those who don't answer after some time are spoken with, one after the other.
+// other, all at once; nodes that don't answer after some time are spoken with, one after the other.
 const (
 	// crowd is the most nodes of a cluster in which each speaks with all others.
 	crowd = 16

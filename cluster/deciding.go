@@ -21,8 +21,8 @@ const errDeciding = TryAgain("The nodes have not formed their group yet: all of 
 // comes, later ones are refused at once.
 const decidingPatience = 15 * time.Second
 
-// Undecided returns a channel that is closed when it is worth asking again who decides about slots.
-// nil: that is known, or was waited for long enough.
+// Undecided returns a channel that is closed when it is worth asking again whether the group
+// decides about slots. nil: that is known, or was waited for long enough.
 func (c *Cluster) Undecided() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -33,14 +33,15 @@ func (c *Cluster) Undecided() <-chan struct{} {
 	return wait
 }
 
-// endDeciding lets the waiting changes go on, if it is known who decides. The caller holds mu.
+// endDeciding lets the waiting changes go on, if it is known whether the group decides. The caller
+// holds mu.
 func (c *Cluster) endDeciding() {
 	if !c.mu.table.undecided() {
 		c.deciding.Open()
 	}
 }
 
-// awaitDecided waits until it is known who decides, or was waited for long enough.
+// awaitDecided waits until it is known whether the group decides, or the patience is over.
 func (c *Cluster) awaitDecided() error {
 	for ch := c.Undecided(); ch != nil; ch = c.Undecided() {
 		select {

@@ -48,7 +48,7 @@ func mayBeGranted(err error) bool {
 }
 
 // endWhenKnown ends a departure when it is known for good whose the slots are: the group grants
-// them once more to whom they belong, which makes void whatever it was asked for before.
+// them once more to their owner, which makes void whatever it was asked for before.
 func (c *Cluster) endWhenKnown(one *undecided) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -40,7 +40,7 @@ func newLiveness(now int64) liveness {
 
 const reportWindow = 2 // node timeouts
 
-// hear notes whom the sender of a new record suspects.
+// hear notes which nodes the sender of a new record suspects.
 func (t *table) hear(sender *peer, now int64) {
 	for id, p := range t.peers {
 		if id == t.self || id == sender.ID {
@@ -112,7 +112,7 @@ func (t *table) detect(now int64) (changed bool) {
 	return t.agree() || changed
 }
 
-// agree decides who has failed.
+// agree decides which peers have failed.
 func (t *table) agree() (changed bool) {
 	owners := t.slotOwners()
 	for _, p := range t.peers {

@@ -9,7 +9,8 @@ import (
 // duty is the role that a node should have.
 type duty struct {
 	epoch uint64
-	// primary is whom to follow, empty for being one; halted: nobody, until there is a newer grant.
+	// primary is the node to follow, empty for being a primary; halted: follow no node until there is
+	// a newer grant.
 	primary slotmap.NodeID
 	halted  bool
 	host    string

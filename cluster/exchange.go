@@ -51,7 +51,8 @@ func (c *Cluster) exchange(ctx context.Context, addr string, expect slotmap.Node
 	return c.speakWith(ctx, addr, 0, expect)
 }
 
-// speakWith speaks with whom the flags say, or else with the node that is expected.
+// speakWith speaks with the kind of node that the flags allow, or else with the node that is
+// expected.
 func (c *Cluster) speakWith(ctx context.Context, addr string, flags byte, expect slotmap.NodeID) error {
 	if c.withdrawn.Load() {
 		return errWithdrawn

@@ -31,7 +31,7 @@ func (c *Cluster) offer(_ context.Context, shard epoch.ShardID, at uint64) epoch
 	c.wakeRole()
 	doubtful := c.doubtful.Load()
 	if g := c.group.Load(); doubtful && g != nil {
-		g.Doubt(at) // whoever grants this node from now on knows
+		g.Doubt(at) // a later grant is made by a leader that knows of the doubt
 	}
 	c.mu.Lock()
 	term, priority := c.mu.table.follows, c.mu.table.set.ReplicaPriority

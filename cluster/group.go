@@ -222,7 +222,7 @@ func (c *Cluster) askPlace(shard epoch.ShardID) {
 }
 
 // noteOffset puts the end of this node's log into its record now and then. The caller does not hold
-// mu: whoever uses the store may wait for it.
+// mu, because a command that is using the store may wait for mu.
 func (c *Cluster) noteOffset(at int64) {
 	r := c.replicator()
 	if r == nil || c.group.Load() == nil || at-c.offsetAt < offsetPause*c.crowds() {

@@ -24,8 +24,8 @@ import (
 // errRetiring refuses a slot to a primary that is about to leave its shard.
 const errRetiring = TryAgain("This node has lost its last slot, and is about to become a replica")
 
-// noteHeir finds out who has taken the last slot of this node, which had some when its table was
-// last looked at.
+// noteHeir finds out which node has taken the last slot of this node, which had some when its table
+// was last looked at.
 func (t *table) noteHeir(had []slotmap.Range) {
 	s := t.shardOf(t.self)
 	if s == nil || s.Primary != t.self || len(t.me().Slots) > 0 {

@@ -18,9 +18,9 @@ import (
 //     either.
 //   - A replica is waited for before it joins the set. It may join when it has the log up to where
 //     that ended when the waiting began: what was acknowledged without it lies before that.
-//   - A grant whose outcome is unknown may come yet: whoever it would add is waited for, until the
-//     shard's revision has moved on. A process that has just begun to lead first has one of its own
-//     decided, so that none of its predecessor's is left.
+//   - A grant whose outcome is unknown may come yet: the replicas that it would add are waited for,
+//     until the shard's revision has moved on. A process that has just begun to lead first has one
+//     of its own decided, so that none of its predecessor's is left.
 //
 // inSync decides all that. It knows no clock and sends nothing; times are milliseconds.
 type inSync struct {

@@ -12,7 +12,7 @@ package cluster
 //
 // nodes.conf keeps that the data are lost until there are some again. A node whose nodes.conf is
 // lost is a new one, with an ID of its own: it takes part once it is met, and is a candidate when
-// it has been told whom to replicate, and has that one's data.
+// it has been told which node to replicate, and has that one's data.
 
 // beginLost notes at the start that a store that nodes.conf knows of is gone. A node alone has
 // nobody to ask.

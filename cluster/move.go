@@ -39,8 +39,8 @@ func (c *Cluster) AwaitGroup() error {
 	return nil
 }
 
-// MoveTarget reports whether this node may move slots to the shard of another one, and who is
-// primary there.
+// MoveTarget reports whether this node may move slots to the shard of another one, and returns that
+// shard's primary.
 func (c *Cluster) MoveTarget(set *slotmap.Set, to slotmap.NodeID) (slotmap.NodeID, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,7 +102,7 @@ func (c *Cluster) NoteLeaving(set *slotmap.Set) error {
 	})
 }
 
-// Leaving is what has been noted.
+// Leaving returns the slots that have been noted as leaving.
 func (c *Cluster) Leaving() *slotmap.Set {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -22,7 +22,7 @@ type heard struct {
 	some    chan struct{}
 }
 
-// hearsay is a record, and who has told it.
+// hearsay is a record, and the node that has told it.
 type hearsay struct {
 	record
 	by slotmap.NodeID
@@ -157,7 +157,7 @@ func (c *Cluster) takeIn(in func(*table) (news []slotmap.NodeID, changed bool)) 
 		c.show()
 	}
 	if known == 1 {
-		return // whoever has told it has told the others, too
+		return // the node that sent the news has told the others, too
 	}
 	for _, id := range news {
 		if p := t.peers[id]; p != nil && id != t.self {

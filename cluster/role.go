@@ -12,12 +12,12 @@ import (
 // A node's role is the group's word, or before there is one its own. The goroutine below brings
 // replication in line with it, as roleState decides.
 //
-// Whoever changes the role (this goroutine, an offer, a hand-over) holds changing, and the order is
-// always the same: the node leads after its store takes writes of its own, and leads no more before
-// its store follows. So a command that finds the store following, although it is routed to this
-// node, can be routed again: it is sent to another node, or waits at the gate.
+// Each change of the role (by this goroutine, an offer, a hand-over) holds changing, and the order
+// is always the same: the node leads after its store takes writes of its own, and leads no more
+// before its store follows. So a command that finds the store following, although it is routed to
+// this node, can be routed again: it is sent to another node, or waits at the gate.
 
-// Replicator is what the cluster tells whom to follow.
+// Replicator is the node's replication, which the cluster tells which primary to follow.
 type Replicator interface {
 	// ReplicaOf follows a primary, NoOne makes this node one. Halt takes nothing more from anybody:
 	// the node stays a follower, of nobody.
@@ -66,7 +66,7 @@ func (c *Cluster) replicator() Replicator {
 	return nil
 }
 
-// wakeRole has the role looked at, and who is in sync.
+// wakeRole has the role and the in-sync set looked at.
 func (c *Cluster) wakeRole() {
 	hint(c.roleChanged)
 	hint(c.inSyncHint)
@@ -189,7 +189,7 @@ func (c *Cluster) take(rep Replicator, step roleStep, s standing, followed bool)
 // lead begins to serve as a primary.
 func (c *Cluster) lead(rep Replicator, want duty, followed bool) error {
 	if c.grants() != nil {
-		// Nothing is acknowledged before it is known who is in sync.
+		// Nothing is acknowledged before the in-sync set is known.
 		c.rule(rep, want.epoch, replication.Rule{Bound: true})
 	}
 	if err := rep.NoOne(); err != nil {

@@ -23,8 +23,9 @@ import (
 //     until one of them is the greater one;
 //   - likewise the address that this node itself had, because another one may have it now.
 //
-// A name may have many addresses, and any of them may be a stranger's by now. Whoever is found that
-// way counts only if both sides have each other in their tables: names never make a new member.
+// A name may have many addresses, and any of them may be a stranger's by now. A node that is found
+// that way counts only if both sides have each other in their tables: names never make a new
+// member.
 
 // lookUpTimeout bounds a question to the DNS server.
 const lookUpTimeout = 2 * time.Second

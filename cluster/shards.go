@@ -5,9 +5,9 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
-// Until the group is formed, a node's record says what it owns and whom it replicates, as in Redis.
-// From then on the group's table does, and the record of a node only repeats what that says of it,
-// for those who do not have it yet.
+// Until the group is formed, a node's record says which slots it owns and which node it replicates,
+// as in Redis. From then on the group's table does, and the record of a node only repeats the
+// table's word about the node, for peers that do not have the table yet.
 
 // formed reports whether there is a group that decides.
 func (t *table) formed() bool { return t.grants != nil && t.grants.Formed() && t.grants.Into == "" }
@@ -48,7 +48,7 @@ func unplaced(g *epoch.Table, id slotmap.NodeID) bool {
 	return s == nil || s.Primary == id && g.SlotsOf(s.ID).Len() == 0
 }
 
-// granted is who owns what by the group's table.
+// granted returns the slots' owners by the group's table.
 func (t *table) granted() *slotmap.Map {
 	var claims []slotmap.Claim
 	t.grants.Runs(func(r slotmap.Range, owner *epoch.Shard, at uint64) {
@@ -103,7 +103,7 @@ func (t *table) shardOf(id slotmap.NodeID) *epoch.Shard {
 	return t.shards.shards[id]
 }
 
-// primaryOf is whom a node replicates, empty for a primary.
+// primaryOf is the primary that a node replicates, empty for a primary.
 func (t *table) primaryOf(id slotmap.NodeID) slotmap.NodeID {
 	if s := t.shardOf(id); s != nil {
 		if s.Primary != id {
@@ -206,8 +206,9 @@ func (t *table) pledge() {
 	}
 }
 
-// undecided reports whether it is about to be known who decides about slots and roles: the group is
-// being formed, or this node will have a place in it, or the one that it was told to take.
+// undecided reports whether it is about to be known whether the group decides about slots and
+// roles: the group is being formed, or this node will have a place in it, or the one that it was
+// told to take.
 func (t *table) undecided() bool {
 	if !t.formed() {
 		return t.me().Pledged || !t.dropped && t.grouped && t.knowsGroup()

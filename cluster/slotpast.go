@@ -10,8 +10,8 @@ import (
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 
-// slotPast knows who has owned which slots lately, and which were open between two shards, for
-// backups: what a moment was is put together from all shards by that. A backup asks every few
+// slotPast knows the slots' recent owners, and which slots were open between two shards, for
+// backups: by these a restore puts a moment together from all shards. A backup asks every few
 // seconds, in which slots may have moved several times.
 type slotPast struct {
 	of   *epoch.Table // that the last map is about
@@ -74,7 +74,7 @@ func (p *slotPast) look(t *table) {
 	p.closed = slices.Delete(p.closed, 0, old)
 }
 
-// lookAtOwners keeps who owns which slots, if that has changed. A map's version is the greatest
+// lookAtOwners records the slots' owners, if they have changed. A map's version is the greatest
 // epoch of a slot's grant, so that all nodes have the same map for the same owners.
 func (p *slotPast) lookAtOwners(t *epoch.Table) {
 	m := &repo.Map{Generation: t.Generation, Wall: time.Now().UnixMilli()}

@@ -12,9 +12,9 @@ import (
 // on it. It does no I/O, starts no goroutine and reads no clock: times are unix
 // milliseconds that the caller passes in, so a test can play any order of events.
 //
-// What one node says about itself is its record (record.go). Who owns a slot is
-// the fold of all records' claims (slotmap), with the exceptions of local, which
-// CLUSTER DELSLOTS and SETSLOT make on this node until the gossip has caught up.
+// What one node says about itself is its record (record.go). The slots' owners are the fold of all
+// records' claims (slotmap), with the exceptions of local, which CLUSTER DELSLOTS and SETSLOT make
+// on this node until the gossip has caught up.
 type table struct {
 	self  slotmap.NodeID
 	peers map[slotmap.NodeID]*peer // this node too
@@ -128,7 +128,7 @@ func (t *table) ids() []slotmap.NodeID {
 func (t *table) merge(s *state, met bool, now int64) (news []slotmap.NodeID) {
 	if met {
 		delete(t.bans, s.Sender)
-		t.dropped = false // whoever is met takes part again
+		t.dropped = false // a dropped node that is met takes part again
 	} else if t.peers[s.Sender] == nil {
 		return nil
 	}
@@ -226,7 +226,8 @@ func (t *table) maxEpoch() uint64 {
 	return e
 }
 
-// conclude draws the conclusions from a change: who owns what, and what this node must give up.
+// conclude draws the conclusions from a change: the slots' owners, and the slots that this node
+// must give up.
 func (t *table) conclude(now int64) {
 	t.fold(now)
 	t.yield(now)
@@ -262,7 +263,7 @@ func (t *table) calm() bool {
 	return true
 }
 
-// fold decides who owns what.
+// fold decides the owner of each slot.
 func (t *table) fold(now int64) {
 	if t.formed() {
 		clear(t.local)

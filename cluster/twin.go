@@ -18,7 +18,7 @@ import (
 // shorter time withdraws, which means that it serves nothing and leaves the gossip and the group of
 // epochs until it is restarted or gets a new ID (CLUSTER RESET HARD).
 //
-// Who withdraws is decided by the one that is asked, from durations alone:
+// The process that is asked decides which one withdraws, from durations alone:
 //
 //	asker → asked: format(1) id(20) nonce(8) uptime(8, ms)
 //	asked → asker: verdict(1)
@@ -35,10 +35,10 @@ const (
 const (
 	verdictStranger = iota // no other process of the asker's node
 	verdictYield           // the asker withdraws
-	verdictStay            // the one who was asked withdraws
+	verdictStay            // the process that was asked withdraws
 )
 
-// twins is what this node knows of other processes that say they are it.
+// twins is this node's knowledge of other processes that use its ID.
 type twins struct {
 	// doubt is where such a process was heard of, and has not been asked yet.
 	doubt  *record

@@ -17,7 +17,7 @@ const (
 	expectPatience  = time.Second
 )
 
-// undecided are slots of which it is just being decided who serves them.
+// undecided are slots whose owner is just being decided.
 type undecided struct {
 	slots *slotmap.Set
 	gate  *gate.Gate
@@ -134,8 +134,8 @@ func (v *View) Suspended(slots []uint16, all bool) (wait <-chan struct{}, suspen
 	return nil, suspended
 }
 
-// Expected returns what is closed when it is worth trying again to serve one of the slots that is
-// just being granted to this node; nil if none is, or was waited for long enough.
+// Expected returns a channel that is closed when it is worth trying again to serve one of the slots
+// that is just being granted to this node; nil if none is, or was waited for long enough.
 func (v *View) Expected(slots ...uint16) <-chan struct{} {
 	for _, one := range v.expected {
 		if slices.ContainsFunc(slots, one.slots.Has) {
@@ -147,5 +147,6 @@ func (v *View) Expected(slots ...uint16) <-chan struct{} {
 	return nil
 }
 
-// Hurry is called by whoever begins to wait for a slot: a grant that is put off is asked for now.
+// Hurry is called for a command that begins to wait for a slot: a grant that is put off is asked
+// for now.
 func (c *Cluster) Hurry() { hint(c.wanted) }

@@ -11,13 +11,13 @@
 // claim that the proposer has seen. apply is a pure function; Propose may be called on any node,
 // and a request that is retried under its ID is granted once.
 //
-// # Who is in the group
+// # The group's members
 //
 // Up to five nodes vote, spread over hosts and shards (planVoters). Only voters are Raft servers of
 // the group: an entry costs four messages however many nodes there are. Everybody else follows the
 // table: one call waits at a voter until there is a newer table and brings it whole, some KB, so
 // that 100 nodes are 20 waiting calls a voter. A node keeps the last table that it followed, and
-// finds the voters by it after a restart; else it asks whoever has one, as gossip says.
+// finds the voters by it after a restart; else it asks a node that has one, as gossip says.
 //
 // Raft's peers are node IDs, found by a Dialer, so all network addresses may change at once. A Raft
 // address is the node's ID with the incarnation of its log; a connection names cluster, generation
@@ -36,10 +36,10 @@
 // A primary serves only inside a lease, which it renews every third of it at all voters directly;
 // it counts when a majority has promised. A voter's promise is: no other node gets this shard's
 // lease for a full lease L from now. The voter refuses as long as it has promised another node,
-// unless that one has released its lease; it refuses whoever is not the primary in its own table;
-// and it says nothing at all for L after its start if it has forgotten what it promised. It has not
-// after a stop in good order (promises.go), and in the first life of its log there is nothing to
-// forget (Voter.Fresh).
+// unless that one has released its lease; it refuses a node that is not the primary in its own
+// table; and it says nothing at all for L after its start if it has forgotten what it promised. It
+// has not after a stop in good order (promises.go), and in the first life of its log there is
+// nothing to forget (Voter.Fresh).
 //
 // With the promise comes the index of the last entry in the voter's log. A renewal counts only when
 // the holder's own table has come that far. A leader begins its term with an empty grant, so the
@@ -77,12 +77,12 @@
 // # Voters that leave one right after the other
 //
 // Nodes that an operator takes out in a row can't wait for L each. So a voter may be taken out
-// earlier (takeOut), as long as primaries stay who they are: two leases of one shard need two
-// primaries, one of which was granted later than the other. The leader takes no voter out early
-// less than L after a primary was replaced that may not have given up its lease, and replaces none
-// less than L after it did so (calm). A grant is then L away from each early change, before or
-// after, and by then no lease is left that was promised without the grant, or without the change.
-// A voter is never added early: see Voter.Fresh.
+// earlier (takeOut), as long as no primary is replaced: two leases of one shard need two primaries,
+// one of which was granted later than the other. The leader takes no voter out early less than L
+// after a primary was replaced that may not have given up its lease, and replaces none less than L
+// after it did so (calm). A grant is then L away from each early change, before or after, and by
+// then no lease is left that was promised without the grant, or without the change. A voter is
+// never added early: see Voter.Fresh.
 //
 // Not covered is a leader of an older release, in the middle of an upgrade, that takes the lead
 // less than L after voters left in a row, and replaces a primary at once.

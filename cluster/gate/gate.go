@@ -24,7 +24,8 @@ func Shut(patience time.Duration) *Gate {
 	return g
 }
 
-// Wait returns what is closed when it is worth looking again; nil when that time has come.
+// Wait returns a channel that is closed when it is worth looking again; nil when that time has
+// come.
 func (g *Gate) Wait() <-chan struct{} {
 	select {
 	case <-g.again:
@@ -34,7 +35,7 @@ func (g *Gate) Wait() <-chan struct{} {
 	}
 }
 
-// Open lets go who waits. Idempotent.
+// Open lets the waiting requests go. Idempotent.
 func (g *Gate) Open() {
 	g.timer.Stop()
 	g.letGo()
@@ -42,13 +43,14 @@ func (g *Gate) Open() {
 
 func (g *Gate) letGo() { g.once.Do(func() { close(g.again) }) }
 
-// Door is a gate that the first who has to wait shuts. The zero value is open.
+// Door is a gate that is shut by the first request that has to wait. The zero value is open.
 type Door struct {
 	mu   sync.Mutex
 	gate *Gate
 }
 
-// Wait is Gate.Wait. The first call since Open, which shut reports, begins the patience.
+// Wait is Gate.Wait. The first call since Open shuts the gate and begins its patience; shut reports
+// whether this call did.
 func (d *Door) Wait(patience time.Duration) (wait <-chan struct{}, shut bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -58,7 +60,7 @@ func (d *Door) Wait(patience time.Duration) (wait <-chan struct{}, shut bool) {
 	return d.gate.Wait(), shut
 }
 
-// Open lets go who waits.
+// Open lets the waiting requests go.
 func (d *Door) Open() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

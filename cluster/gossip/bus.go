@@ -405,7 +405,7 @@ func (b *Bus) SendPacket(p []byte, addr string) error {
 	return err
 }
 
-// spawn runs fn until the bus is closed; it says whether it could.
+// spawn runs fn until the bus is closed, and reports whether fn was started.
 func (b *Bus) spawn(fn func()) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

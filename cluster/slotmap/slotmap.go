@@ -1,9 +1,8 @@
 // Package slotmap is the immutable map from slots to nodes, with the epoch of
 // every claim.
 //
-// A node claims slots at an epoch. Who owns a slot is decided by the claims
-// alone, in any order of arrival, so that every node that has heard the same
-// claims has the same map:
+// A node claims slots at an epoch. The owner of a slot is decided by the claims alone, in any order
+// of arrival, so that every node that has heard the same claims has the same map:
 //
 //   - the claim with the larger epoch wins;
 //   - of equal epochs the one of the lexicographically smaller node ID wins.
