@@ -10,7 +10,7 @@ import (
 
 // The order in which locks are taken:
 //
-//	world  (shared by all who lock slots, exclusive for what touches everything)
+//	world  (shared by transactions that lock slots, exclusive for one that touches everything)
 //	slots, ascending
 //	drains.turn, then drains.batch (the drainer's; FLUSHALL takes the second, too)
 //	commit mutex

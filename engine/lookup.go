@@ -120,7 +120,7 @@ func (t *Txn) lookup(slot uint16, hash uint64, key []byte) ([]byte, error) {
 		return nil, err
 	}
 	if !found {
-		// Whoever may write is about to: the table would be told twice.
+		// A transaction that may write is about to, and would tell the table a second time.
 		if !t.mayWrite(slot) {
 			t.s.records.fill(hash, key, nil)
 		}

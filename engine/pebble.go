@@ -124,7 +124,7 @@ func spanPolicy(start []byte) (policy pebble.SpanPolicy, end []byte, err error) 
 	return policy, end, nil
 }
 
-// events logs what an operator should know and wakes those who wait for a flush.
+// events logs what an operator should know and wakes the goroutines that wait for a flush.
 func (s *Store) events() *pebble.EventListener {
 	return &pebble.EventListener{
 		BackgroundError: func(err error) {

@@ -11,7 +11,7 @@ type readPace struct {
 	reads atomic.Uint64
 	waits atomic.Uint64
 	time  atomic.Int64 // that the waits took, nanoseconds
-	// waited tells whoever wants to know that there was a wait.
+	// waited tells its receiver, if there is one, that there was a wait.
 	waited chan struct{}
 }
 

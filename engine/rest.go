@@ -37,7 +37,7 @@ func (r *rests) begin() <-chan struct{} {
 	return r.ends
 }
 
-// end wakes all who rest. It is called behind the change that they look for.
+// end wakes all resting workers. It is called after the change that they look for.
 func (r *rests) end() {
 	if !r.any.Load() {
 		return
@@ -55,8 +55,9 @@ func (r *rests) end() {
 type pacer struct {
 	s    *Store
 	poll time.Duration // between two looks, at least
-	// seen is what was published at the last look. The log's end is further while a record that is
-	// in the log is not known to the workers yet: who remembers that end never looks at the record.
+	// seen is what was published at the last look. The log's end is further while a record that is in
+	// the log is not known to the workers yet: a worker that remembered that end would never look at
+	// the record.
 	seen Offset
 	// changed: records were committed since the look before.
 	changed bool

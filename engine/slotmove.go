@@ -14,8 +14,8 @@ import "errors"
 //
 // While a slot is being imported nothing of it can be seen: no count, scan or look-up finds it,
 // nothing in it expires, FLUSHALL leaves it alone, and transactions may not write there. That state
-// is in the log, so replicas have it, and so has the store after a crash: Importing tells, and
-// whoever moves slots ends or drops what is left. ExportSlot and SlotTail may be called for several
+// is in the log, so replicas have it, and so has the store after a crash: Importing tells, and the
+// caller ends or drops the imports that are left. ExportSlot and SlotTail may be called for several
 // slots at once; the batches of one slot are imported in their order.
 //
 // An export ends with the process: a source that was opened again exports again, as its log may

@@ -66,7 +66,7 @@ func (t *Txn) GetSub(slot uint16, id uint64, sub []byte) ([]byte, bool, error) {
 		return nil, false, err
 	}
 	if !found {
-		// Whoever may write is about to: the table would be told twice.
+		// A transaction that may write is about to, and would tell the table a second time.
 		if !t.mayWrite(slot) {
 			t.s.records.fillSub(hash, t.keyBuf, nil)
 		}

@@ -10,7 +10,7 @@ import (
 // draws are elements of a large collection that lay beside one that was looked for at random, kept
 // in memory (engine.Txn.Derived) for the next commands that ask for one: finding an element costs a
 // visit to each level of the store, which sees the neighbours, too, and each of them is as likely
-// to be found. Whoever takes one looks whether it is still there.
+// to be found. A command that takes one checks that the element still exists.
 type draws struct {
 	mu    sync.Mutex
 	names [][]byte

@@ -27,9 +27,9 @@ import (
 // fields than engine.Packing says; one that has been spread stays so. Fields may be longer there
 // than Redis has them in a listpack: that such a field is there tells that Redis has a hash table,
 // which it never turns back. So the hash is spread when the last one of these goes. A field that
-// has expired is absent for whoever reads it, but counted (as Redis 7.4 does) and stored until the
-// expirer removes it, or a write to it. Header.FieldExpireAt may lie before the first expiry in a
-// spread hash that an earlier release has written.
+// has expired is absent for readers, but counted (as Redis 7.4 does) and stored until the expirer
+// removes it, or a write to it. Header.FieldExpireAt may lie before the first expiry in a spread
+// hash that an earlier release has written.
 const (
 	hashField  = 'f'
 	hashExpiry = 'x'

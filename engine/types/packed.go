@@ -14,7 +14,7 @@ import (
 
 // tellingLen is how long an element of a packed collection has to be so that it tells by itself
 // that Redis has no listpack of them, given Redis's limit. A limit below the usual one does not
-// count, because a user who sets one for a while would find other encodings afterwards.
+// count, because a user that sets one for a while would find other encodings afterwards.
 func tellingLen(limit int) int { return max(limit, usualValue) }
 
 // usualValue is the default of each of Redis's limits.

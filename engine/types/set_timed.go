@@ -13,8 +13,8 @@ import (
 // A timed set, one of which members expire or once did, is stored as a hash is that has the members
 // as fields without values (hash.go). Its state has a bit that tells so: see keys.Header.Timed.
 //
-// Of a packed one a Set shows a list of what has not expired, made when it is opened, so that
-// whoever only reads needs to know nothing of all this.
+// Of a packed one a Set shows a list of what has not expired, made when it is opened, so that code
+// that only reads needs to know nothing of all this.
 
 // packingOfTimed are a timed set's limits as those of a hash.
 func packingOfTimed(p *engine.Packing) *engine.Packing {

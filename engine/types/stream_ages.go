@@ -8,12 +8,12 @@ import (
 )
 
 // pendingAges tells how long ago the pending entries of a group were delivered: not of each, but of
-// blocks of them, which lie by their ids. Whoever looks for idle ones passes over the other blocks.
-// It is kept in memory (streamKept), from when somebody first looks on.
+// blocks of them, which lie by their ids. A search for idle entries passes over the other blocks.
+// The blocks are kept in memory (streamKept) from the first search on.
 //
 // A block says since when its entries may be pending at the earliest. Deliveries keep that true,
-// but a block is not told when its least recent entry is acknowledged or claimed: whoever looks at
-// the block then learns when the next one was delivered.
+// but a block is not told when its least recent entry is acknowledged or claimed: the next search
+// through the block learns when the next one was delivered.
 //
 // It is changed under the slot's write lock. Readers change it, too, with what they learn: mu keeps
 // them apart.
@@ -35,8 +35,8 @@ type ageBlock struct {
 }
 
 const (
-	// A block has ageBlockEntries at least, and there are some ageBlocks at most, because whoever
-	// looks for the least recent delivery goes through all blocks, then through the entries of one.
+	// A block has ageBlockEntries at least, and there are some ageBlocks at most, because the search
+	// for the least recent delivery goes through all blocks, then through the entries of one.
 	ageBlockEntries = 128
 	ageBlocks       = 4096
 	ageBlockBytes   = 32

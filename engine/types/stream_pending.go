@@ -102,7 +102,7 @@ func (g *Group) acknowledge(p *PendingEntry) error {
 	return g.drop(g.pendingKey(p.ID), p.stored)
 }
 
-// AddPending makes an entry pending for c, whoever had it before.
+// AddPending makes an entry pending for c, whichever consumer had it before.
 func (g *Group) AddPending(c *Consumer, id StreamID, delivered int64, count uint64) error {
 	p := PendingEntry{ID: id, Delivered: delivered, Count: count}
 	was, ok, err := g.pendingEntry(id)
