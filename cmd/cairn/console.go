@@ -75,7 +75,7 @@ func (c *consoleCmd) onlyHere() (bool, error) {
 	}
 	ip := net.ParseIP(host)
 	if host == "localhost" || ip != nil && ip.IsLoopback() {
-		return len(c.Name) == 0, nil // a name is for users who come from elsewhere, by a proxy
+		return len(c.Name) == 0, nil // a name is for users that come from elsewhere, by a proxy
 	}
 	if c.HTTPSCert == "" && !c.Plaintext {
 		return false, usageError("--listen %s lets other machines open the page: give --https-cert and --https-key, or --plaintext where nobody can listen in", c.Listen)

@@ -77,7 +77,7 @@ func (c *restoreCmd) Run(out *output) error {
 	return err
 }
 
-// storagePatience is for how long somebody who waits at a terminal waits for storage that fails.
+// storagePatience is for how long a command at a terminal waits for storage that fails.
 const storagePatience = 30 * time.Second
 
 func openBackups(url string, identities []string) (bucket.Bucket, *repo.Opener, error) {

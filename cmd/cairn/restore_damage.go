@@ -7,7 +7,7 @@ import (
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 
-// tellBeyond tells who wants the newest moment that there is newer log, which can't be used.
+// tellBeyond warns, if the newest moment is wanted, that there is newer log which can't be used.
 func (c *restoreCmd) tellBeyond(out *output, listing *repo.Listing, want repo.Want, moment time.Time) {
 	if c.At != "" {
 		return

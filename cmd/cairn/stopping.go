@@ -55,7 +55,7 @@ func (s *stopping) ask(c stopCause) (calledOff <-chan struct{}) {
 	return s.begin(c).ctx.Done()
 }
 
-// begin is ask for those who hold mu; it returns the cause that counts.
+// begin is ask for callers that hold mu; it returns the cause that counts.
 func (s *stopping) begin(c stopCause) *stopCause {
 	if s.cause == nil {
 		c.ctx, c.callOff = context.WithCancel(context.Background())

@@ -33,7 +33,7 @@ func serveWeb(directive, addr string, handler http.Handler, log *slog.Logger) (c
 }
 
 // lateHandler answers that the node starts until there is a handler, so that a taken port is told
-// before a start that may take long, and whoever asks meanwhile need not wait.
+// before a start that may take long, and a client that asks meanwhile need not wait.
 type lateHandler struct{ atomic.Pointer[http.Handler] }
 
 func (l *lateHandler) set(h http.Handler) { l.Store(&h) }

@@ -6,8 +6,8 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// Idle keeps a connection to each node while nobody asks: who looks every second would fill the
-// nodes' logs with logins. The nil Idle keeps none.
+// Idle keeps a connection to each node between two looks: otherwise a caller that looks every
+// second would fill the nodes' logs with logins. The nil Idle keeps none.
 type Idle struct {
 	mu     sync.Mutex
 	conns  map[string]*wire.Conn // by address

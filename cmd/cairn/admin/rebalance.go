@@ -58,7 +58,8 @@ func (c *Rebalance) Plan(ctx context.Context) (*Plan, error) {
 			if len(c.Drain) == 0 {
 				return &Plan{note: note}, nil
 			}
-			plan := planRebalance(shards, new([keys.Slots]int64), c.By, c.Tolerance/100) // slots are all that there is to even out
+			// Slots are all that there is to even out.
+			plan := planRebalance(shards, new([keys.Slots]int64), c.By, c.Tolerance/100)
 			plan.note = note
 			return plan, nil
 		}

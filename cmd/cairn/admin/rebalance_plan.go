@@ -81,7 +81,7 @@ func planRebalance(shards []*shardLoad, load *[keys.Slots]int64, unit string, to
 	}
 	e.slack = int64(float64(e.mean) * tolerance)
 	for _, exact := range []bool{true, false} { // heavy slots only where lighter ones don't do
-		for more := true; more; { // who has got too much is looked at once more
+		for more := true; more; { // a shard that has got too much is looked at once more
 			more = e.pass(slices.Concat(drained, staying), exact)
 		}
 	}
@@ -119,7 +119,8 @@ func (e *evening) pass(shards []*shardLoad, exact bool) (more bool) {
 			enough += e.slack // it doesn't pass on what it has just got, unless that is too much
 		}
 		var to *shardLoad
-		for _, slot := range candidates(from, e.load, e.unit) { // in order, and to one shard as long as it has room: few ranges come of it
+		// Slots go in order, and to one shard as long as it has room, so that few ranges result.
+		for _, slot := range candidates(from, e.load, e.unit) {
 			if e.moved[slot] {
 				continue
 			}

@@ -42,10 +42,11 @@ type Report struct {
 	Warnings    []string      `json:"warnings"`
 	Notes       []string      `json:"notes"` // worth knowing, but as it was set up
 
-	served  bool             // some primary serves its slots
-	mends   map[string]Mend  // by warning
-	applied int64            // up to which decision of the group the shown view goes, -1 when that is not known
-	doubts  map[string]doubt // warnings that nodes asked a moment apart may give without a fault, by what they are about
+	served  bool            // some primary serves its slots
+	mends   map[string]Mend // by warning
+	applied int64           // the group's last decision in the shown view, -1 if unknown
+	// doubts are warnings that nodes asked a moment apart may give without a fault, by subject.
+	doubts map[string]doubt
 }
 
 // doubt is a warning that counts only when it still holds a little later.
@@ -54,7 +55,7 @@ type doubt struct {
 	applied int64 // up to which decision of the group the node knew, -1 when that does not matter
 }
 
-// groupReport is the group of epochs, which decides who is primary.
+// groupReport is the group of epochs, which decides which nodes are primaries.
 type groupReport struct {
 	Leader    string   `json:"leader"` // an address, or the ID; empty when there is none
 	Term      int64    `json:"term"`
@@ -95,12 +96,13 @@ type nodeReport struct {
 	Address string `json:"address"`
 	Role    string `json:"role"`
 	// Health is ok, fail?, fail, unreachable, link down, full sync or refuses writes.
-	Health     string      `json:"health"`
-	Refusal    string      `json:"writes_refused,omitempty"` // why
-	Error      string      `json:"error,omitempty"`
-	Offset     *int64      `json:"offset,omitempty"`
-	LagBytes   *int64      `json:"lag_bytes,omitempty"`
-	LagSeconds *int64      `json:"lag_seconds,omitempty"` // since the last acknowledgement, or since the link is down
+	Health   string `json:"health"`
+	Refusal  string `json:"writes_refused,omitempty"` // why
+	Error    string `json:"error,omitempty"`
+	Offset   *int64 `json:"offset,omitempty"`
+	LagBytes *int64 `json:"lag_bytes,omitempty"`
+	// LagSeconds counts since the last acknowledgement, or since the link is down.
+	LagSeconds *int64      `json:"lag_seconds,omitempty"`
 	LeaseMS    *int64      `json:"lease_ms,omitempty"`
 	Sync       *syncReport `json:"full_sync,omitempty"`
 }
@@ -554,8 +556,9 @@ func (answer *Answer) view() string {
 // Member is a node of a report, wherever that names it.
 type Member struct {
 	ID, Address, Role, Health string
-	Primary                   string // the ID of its shard's primary, its own for that one; empty for a node without a shard
-	Slots                     string // of a primary
+	// Primary is the ID of the shard's primary, which may be this node; empty without a shard.
+	Primary string
+	Slots   string // of a primary
 }
 
 // Name is the address, or the ID of a node without one.

@@ -34,8 +34,8 @@ func (a *Asker) Status(ctx context.Context, seeds []string) (*Report, error) {
 	return report, nil
 }
 
-// Look asks a cluster once, for who looks all the time: before is the report of the last look, nil
-// for the first one.
+// Look asks a cluster once, for a caller that looks again and again: before is the report of the
+// last look, nil for the first one.
 func (a *Asker) Look(ctx context.Context, seeds []string, before *Report) (*Report, []Answer, error) {
 	answers, err := a.Cluster(ctx, seeds)
 	if err != nil {

@@ -161,7 +161,8 @@ func (r *commandReader) request() ([]string, error) {
 			return nil, err
 		}
 		var arg strings.Builder
-		copied, err := io.CopyN(&arg, r.in, int64(size)) // grows with what is there, not with what is announced
+		// arg grows with the bytes that are there, not with the announced size.
+		copied, err := io.CopyN(&arg, r.in, int64(size))
 		r.offset += copied
 		if err != nil {
 			return nil, unexpected(err)

@@ -282,7 +282,7 @@ func (l *link) file(c *sourceConn, to *sourceCopy) error {
 		want := buf
 		if to.mark == nil {
 			want = buf[:min(int64(len(buf)), left)]
-		} else if have := c.r.Buffered(); have > 0 { // never past the mark, behind which commands may follow
+		} else if have := c.r.Buffered(); have > 0 { // never past the mark: commands may follow it
 			peek, _ := c.r.Peek(have)
 			whole := append(slices.Clone(tail), peek...)
 			if i := bytes.Index(whole, to.mark); i >= 0 {
@@ -366,7 +366,7 @@ func (l *link) watch(ctx context.Context, addr string) {
 	}
 }
 
-// learn notes where the primary is, and who may take its place.
+// learn notes where the primary is, and which nodes may take its place.
 func (l *link) learn(addr string, info map[string]string) {
 	peers := []string{addr}
 	if info["role"] == "slave" && !l.replica {

@@ -24,7 +24,7 @@ const (
 	maxSamples   = 5
 	replyTimeout = 30 * time.Second // for a small command
 	slowestNode  = 1 << 20          // bytes a second
-	mostInFlight = 64 << 20         // bytes of the commands that wait for their replies; one may be longer
+	mostInFlight = 64 << 20         // bytes of unanswered commands; a single one may be longer
 	valueLanes   = 4                // that values go by to a single node, each for some slots
 )
 
@@ -56,7 +56,7 @@ type Loader struct {
 	samples        []string // of error replies, maxSamples at most
 }
 
-// New asks the node at addr who owns which slot.
+// New asks the node at addr for the owners of the slots.
 func New(ctx context.Context, addr, password string) (*Loader, error) {
 	l := &Loader{addr: addr, password: password, nodes: []string{addr}, room: semaphore.NewWeighted(mostInFlight)}
 	l.ctx, l.cancel = context.WithCancelCause(ctx)

@@ -7,8 +7,9 @@ import (
 	"sync"
 )
 
-// spool is a pipe that never holds up who writes: what has no room in memory goes to a temporary
-// file. So a source need not keep what the target has no time for: Redis drops a replica for that.
+// spool is a pipe that never holds up the writer: bytes that have no room in memory go to a
+// temporary file. So a source need not keep the data that the target has no time for: Redis drops a
+// replica for that.
 type spool struct {
 	mu    sync.Mutex
 	more  sync.Cond
