@@ -111,8 +111,8 @@ func (c *Cluster) mark(line string, fn func(t *table) error) (saved bool, err er
 }
 
 // noteEnds notes which slots are imported no longer since a grant came. Were that only in the next
-// nodes.conf, a node that is killed before could come back with the mark, when the slot has moved on
-// to another node. The caller holds mu.
+// nodes.conf, a node that is killed before could come back with the mark, when the slot has moved
+// on to another node. The caller holds mu.
 func (c *Cluster) noteEnds(open map[uint16]slotmap.NodeID) {
 	ended := false
 	for slot := range open {

@@ -36,7 +36,8 @@ func (t *Txn) Commit() error {
 // commit makes the writes one record of the log:
 //
 //	lock commit mutex
-//	  append the record to the log's buffer   (room on the disk is reserved here: an error means not applied)
+//	  append the record to the log's buffer   (room on the disk is reserved here: an error means
+//	                                          not applied)
 //	  meta records go to the record table, sub-keys to their trees, the rest to Pebble's memtable
 //	  publish: counters, slot offsets, expiries, reclaimer
 //	unlock

@@ -12,8 +12,8 @@ import (
 // ones. So Pebble is never told of a failure: the table that was being written together with the
 // file can't be finished instead; and where a blob file is rewritten, without a table, the folder
 // can't be synced until that has been given up (Store.rewriteEnds). Pebble syncs the folder only if
-// nobody else has done so since the file was created: so others wait for the end of the file, and of
-// the rewriting if the file has failed. An error would end the process if they moved a marker.
+// nobody else has done so since the file was created: so others wait for the end of the file, and
+// of the rewriting if the file has failed. An error would end the process if they moved a marker.
 
 const tableSuffix = ".sst"
 
@@ -116,7 +116,8 @@ type folder struct {
 }
 
 func (f *folder) Sync() error {
-	if file := f.fs.rewriting.Load(); file != nil && f.fs.PathDir(*file) == f.name { // a checkpoint has another folder
+	// The folder is compared because a checkpoint has another one.
+	if file := f.fs.rewriting.Load(); file != nil && f.fs.PathDir(*file) == f.name {
 		if f.fs.badRewrite.Load() {
 			return errBlobUnfinished
 		}

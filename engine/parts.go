@@ -14,7 +14,8 @@ import (
 // ahead of the transaction, as a record of the log of its own, under the locks that the transaction
 // holds:
 //
-//	first part        'g' id, sub-keys     the id is registered as a dead one: if nothing follows, it is reclaimed
+//	first part        'g' id, sub-keys     the id is registered as a dead one: if nothing follows,
+//	                                       it is reclaimed
 //	further parts     sub-keys
 //	the transaction   the rest of the sub-keys, the record that refers to the id, and 'g' id goes
 //

@@ -6,10 +6,11 @@ import "errors"
 //
 //	source                                        target
 //	hold := Log().Hold(End())                     BeginImport(slots)
-//	for each slot: ExportSlot ── batches ──▶      Import(batch)           a record of the target's own log each
-//	SlotTail from the least offset ── batches ──▶ Import(batch)           again and again, with hold.Move
+//	for each slot: ExportSlot ── batches ──▶      Import(batch)      each a record of the target's
+//	                                                                 own log
+//	SlotTail from the least offset ── batches ──▶ Import(batch)      again and again, with hold.Move
 //	no more writes; the last SlotTail ─────▶      Import(batch)
-//	                                              EndImport(slots)        now they are the target's
+//	                                              EndImport(slots)   now they are the target's
 //	DropSlots(slots), hold.Release()
 //
 // While a slot is being imported nothing of it can be seen: no count, scan or look-up finds it,

@@ -20,14 +20,17 @@ import (
 // A store whose log parts from another node's at an offset, and which has in Pebble what came
 // behind it, is repaired slot by slot:
 //
-//	slots.new   the slots that the divergent records touch, as the other node has them; being fetched, or fetched
-//	log.new/    the other node's log from the fork to an offset that is not before any of these copies
+//	slots.new   the slots that the divergent records touch, as the other node has them; being
+//	            fetched, or fetched
+//	log.new/    the other node's log from the fork to an offset that is not before any of these
+//	            copies
 //	REPAIR      slots.new, renamed: both are whole. It is the one decision
 //
 // From then on the next to open the folder finishes the repair. Each step can be taken again from
 // the beginning:
 //
-//	in Pebble   the slots are emptied, their copies written, and the applied offset is moved back to the fork
+//	in Pebble   the slots are emptied, their copies written, and the applied offset is moved back
+//	            to the fork
 //	in the log  what lies behind the fork is cut off, and log.new appended
 //	            REPAIR goes
 //

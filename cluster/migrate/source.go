@@ -3,9 +3,9 @@ package migrate
 // The source's side of moving one group of slots, as a pure state machine: an event comes, the
 // state changes, and one action is to be done, which ends with the next event.
 //
-//	connect ─▶ establish ─▶ copy ─▶ follow ─▶ note ─▶ suspend ─▶ finish ─▶ propose ─▶ conclude ─▶ drop
-//	   ▲                              ▲                            │         │ ▲
-//	   │                              └───── let go ◀──── too slow ┘         └─┘ nobody knows
+//	connect ▶ establish ▶ copy ▶ follow ▶ note ▶ suspend ▶ finish ▶ propose ▶ conclude ▶ drop
+//	   ▲                           ▲                         │        │ ▲
+//	   │                           └──── let go ◀── too slow ┘        └─┘ nobody knows
 //	   └── wait ◀── undo ◀── whatever fails, or is refused by the group
 //
 // What it keeps:

@@ -1,21 +1,26 @@
 // Package keys is every byte that Cairn stores in Pebble: the layout of keys,
 // the header of a meta record, the hash slot.
 //
-//	slot(2, big endian) 'm' hash(4) db(1) userkey           → header + value, or + packed collection
-//	slot(2)             's' id(8) subkey                    → an element of a large collection, a chunk of a large string
-//	slot(2)             'g' id(8)                           → a dead id to reclaim: uvarint count of its elements, 0 when unknown
-//	slot(2)             'e' expireAt-ms(8) kind(1) db(1) userkey → expiry index: nothing
-//	slot(2)             'c'                                 → the slot's counters
-//	slot(2)             'a'                                 → the slot is being imported: what its counters will be. There is no 'c' then
-//	0xF0 'a'                                                → applied offset: all of the log up to here is in the store
-//	0xF0 'p', 0xF0 'q'                                      → reach: nothing in the store comes from behind the greater of these offsets of the log
-//	0xF0 'd'                                                → database table
-//	0xF0 'f'                                                → the libraries of functions
-//	0xF0 's'                                                → summary written by a clean close
+//	slot(2) 'm' hash(4) db(1) userkey   → header + value, or + packed collection
+//	slot(2) 's' id(8) subkey            → an element of a large collection, or a chunk of a
+//	                                      large string
+//	slot(2) 'g' id(8)                   → a dead id to reclaim: uvarint count of its elements,
+//	                                      0 when unknown
+//	slot(2) 'e' expireAt-ms(8) kind(1) db(1) userkey
+//	                                    → expiry index: nothing
+//	slot(2) 'c'                         → the slot's counters
+//	slot(2) 'a'                         → the slot is being imported: what its counters will be.
+//	                                      There is no 'c' then
+//	0xF0 'a'                            → applied offset: all of the log up to here is in the store
+//	0xF0 'p', 0xF0 'q'                  → reach: nothing in the store comes from behind the
+//	                                      greater of these offsets of the log
+//	0xF0 'd'                            → database table
+//	0xF0 'f'                            → the libraries of functions
+//	0xF0 's'                            → summary written by a clean close
 //
-// All integers of a fixed width are big endian, so that the order of bytes is the order of numbers.
-// A slot is at most 0x3FFF, so no slot's range reaches 0xF0. Nothing here may change
-// without a new format version: every stored byte depends on it, and on replicas too.
+// The slot and all other integers of a fixed width are big endian, so that the order of bytes is
+// the order of numbers. A slot is at most 0x3FFF, so no slot's range reaches 0xF0. Nothing here may
+// change without a new format version: every stored byte depends on it, and on replicas too.
 //
 // The package depends on nothing but the standard library.
 package keys

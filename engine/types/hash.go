@@ -14,13 +14,14 @@ import (
 // How a hash is stored:
 //
 //	packed   header (EncodingInline), state(1), then for each field, in the order in which they came:
-//	         field(entry) stored(entry)                    an entry is a length and bytes, see packed.go
+//	         field(entry) stored(entry)     an entry is a length and bytes, see packed.go
 //	spread   header (EncodingSpread, ID, Count = fields, Bytes), state(1)
 //	         sub-key 'f' hash(4) field → stored
 //	         sub-key 'x' expireAt(8) field → nothing, for each field that expires
 //
 //	stored   flags(1), 1: it expires; [expireAt(8)]; value
-//	state    1: it is spread, and Redis would have turned it into a hash table, 2: a field has, or once had, an expiry
+//	state    1: it is spread, and Redis would have turned it into a hash table
+//	         2: a field has, or once had, an expiry
 //	         16: it is no hash but a set, of which the fields are the members: see set_timed.go
 //
 // The hash is keys.Hash of the field: HSCAN's cursors go by it. A packed hash has no more bytes and

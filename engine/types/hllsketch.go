@@ -10,10 +10,13 @@ import (
 // A HyperLogLog is a string with the bytes that Redis gives it (hyperloglog.c), so that GET, SET,
 // DUMP and the cluster's tools carry it over:
 //
-//	"HYLL" encoding(1: 0 dense, 1 sparse) 0 0 0 cardinality(8, little endian; the top bit says that it is out of date)
+//	"HYLL" encoding(1) 0 0 0 cardinality(8)
 //
-// and the registers, 16384 of 6 bits. Dense, they follow each other from the low bits of the first
-// byte on. Sparse, they are runs:
+//	encoding      0 dense, 1 sparse
+//	cardinality   little endian; the top bit says that it is out of date
+//
+// Then come the registers, 16384 of 6 bits. Dense, they follow each other from the low bits of the
+// first byte on. Sparse, they are runs:
 //
 //	00nnnnnn            n+1 registers are 0
 //	01nnnnnn nnnnnnnn   n+1 registers are 0

@@ -5,8 +5,8 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// kind is what the rest of Cairn asks of a data type whose operations it does not know. Where else a
-// new type needs a place is told by tests, see CONTRIBUTING.md.
+// kind is what the rest of Cairn asks of a data type whose operations it does not know. Where else
+// a new type needs a place is told by tests, see CONTRIBUTING.md.
 type kind struct {
 	// name is what TYPE and SCAN's option of that name call it.
 	name string

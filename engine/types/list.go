@@ -16,7 +16,8 @@ import (
 //	while it is small          header (EncodingInline), the elements packed
 //	beyond, and from then on   header (EncodingSpread, ID, Count), state
 //	                           sub-key position(8, big endian) → an element
-//	                           sub-key level(1) group(8, big endian) → surplus(varint), see list_index.go
+//	                           sub-key level(1) group(8, big endian) → surplus(varint),
+//	                           see list_index.go
 //
 //	state: flags(1)            1 quicklist: what OBJECT ENCODING says; 2 irregular
 //	       head(8, big endian) position of the first element

@@ -15,7 +15,8 @@ import (
 // by its rank, without walking there. Its elements are the sub-keys that begin with one prefix, in
 // their order. They are divided into groups by markers, sub-keys under another prefix:
 //
-//	markers first → count(uvarint)     the group's elements are those from first (inclusive) to the next group's first
+//	markers first → count(uvarint)     the group's elements are those from first (inclusive) to
+//	                                   the next group's first
 //
 // first stands without the elements' prefix; that of the first group is empty, so that each key is
 // in a group. A write changes the count of one group, whose marker is written when the command

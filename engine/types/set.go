@@ -12,13 +12,14 @@ import (
 
 // How a set is stored:
 //
-//	packed, while it is small           header (EncodingInline), form(1), members
-//	                                    form 2, 4, 8: integers of so many bytes, big endian, ascending
-//	                                    form 1: entries (see packed.go), in the order in which they came
-//	beyond, and from then on            header (EncodingSpread, ID, Count = members, Bytes), state
-//	                                    sub-key hash(4) member → nothing
-//	state                               form(1): 0 table, 1 list, 2 integers: what Redis would keep the set in
-//	                                    [removed(uvarint) position(4) entries], once something was removed
+//	packed, while it is small   header (EncodingInline), form(1), members
+//	                            form 2, 4, 8: integers of so many bytes, big endian, ascending
+//	                            form 1: entries (see packed.go), in the order in which they came
+//	beyond, and from then on    header (EncodingSpread, ID, Count = members, Bytes), state
+//	                            sub-key hash(4) member → nothing
+//	state                       form(1), in which Redis would keep the set: 0 table, 1 list,
+//	                            2 integers
+//	                            [removed(uvarint) position(4) entries], once something was removed
 //
 // The entries of the state are the hand: members that SPOP has drawn, a few at once, and has not
 // given out yet. They belong to the set (Count has them) but have no sub-key any more, so that most

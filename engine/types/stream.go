@@ -17,11 +17,14 @@ import (
 // would be written anew by each XADD.
 //
 //	header       EncodingSpread, ID, Count = entries, Bytes = those of all sub-keys
-//	state        format(1) last first top maxDeleted added groups nextGroup cut nodes [head node] [tail node]
+//	state        format(1) last first top maxDeleted added groups nextGroup cut nodes
+//	             [head node] [tail node]
 //
-//	'b' id(16)                       → a node that is neither the first nor the last: last live deleted listpack fields hash bytes
+//	'b' id(16)                       → a node that is neither the first nor the last:
+//	                                   last live deleted listpack fields hash bytes
 //	'e' id(16)                       → an entry: fields (field value)…
-//	'g' name                         → a group: number last read pending consumers nextConsumer bytes [span]
+//	'g' name                         → a group: number last read pending consumers nextConsumer
+//	                                   bytes [span]
 //	'i' …                            → marks of producers, see stream_marks.go
 //	'x' group 'c' consumer           → a consumer: name seen active pending [span]
 //	'x' group 'n' name               → consumer

@@ -13,11 +13,13 @@ import (
 
 // How a sorted set is stored:
 //
-//	packed  header (EncodingInline), the elements in their order, each as an entry (see packed.go) and score(8)
+//	packed  header (EncodingInline), the elements in their order, each as an entry (see packed.go)
+//	        and score(8)
 //	spread  header (EncodingSpread, ID, Count = elements), state (see zset_state.go)
 //	        sub-key 'm' hash(4) member → score(8)
 //	        sub-key 's' place          → nothing, or one byte if the score is -0
-//	        sub-key 'o' …              → from orderFrom elements on, the markers of the places' order (see order.go)
+//	        sub-key 'o' …              → from orderFrom elements on, the markers of the places'
+//	                                     order (see order.go)
 //
 // score is the bits of the number, big endian. A place is score(8) member, with the bits of the
 // score such that places compare as bytes like elements: by score, where -0 is 0, then by member.

@@ -20,8 +20,9 @@ import (
 // Of a set with markers, whose ends are kept in memory, only one of the outermost places is stored.
 // The outermost places are complete: no other one lies outside of them or between them. So elements
 // are popped without looking, and the search for the next ones begins behind the last that was
-// removed: it never meets what was deleted there. One place is kept at each end, more once they were
-// looked for. Places that are too long, or of the score -0, which a place does not show, are not.
+// removed: it never meets what was deleted there. One place is kept at each end, more once they
+// were looked for. Places that are too long, or of the score -0, which a place does not show, are
+// not.
 const (
 	zsetListpack = 1 << 0
 	zsetOrdered  = 1 << 1

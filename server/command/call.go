@@ -28,8 +28,8 @@ func (c *Command) Writes(n *node.Node) bool {
 	return (ok || c.Flags&Nests != 0) && err == nil
 }
 
-// Adds reports whether a command may need more room than it gives back: then it is refused while the
-// disk is nearly full. What a script writes is not known before.
+// Adds reports whether a command may need more room than it gives back: then it is refused while
+// the disk is nearly full. What a script writes is not known before.
 func (c *Command) Adds() bool { return c.adds }
 
 // mayAdd tells by the row whether a write does more than take away.
@@ -38,9 +38,9 @@ func (c *Command) mayAdd() bool {
 		slices.ContainsFunc(c.Keys, func(k KeySpec) bool { return !slices.Contains(k.Flags, "delete") }))
 }
 
-// Call runs the command's handler under the locks that dispatch took, undoes the writes of a command
-// that replied with an error, and keeps its statistics. It returns how long the handler took. EXEC
-// runs each queued command through it.
+// Call runs the command's handler under the locks that dispatch took, undoes the writes of a
+// command that replied with an error, and keeps its statistics. It returns how long the handler
+// took. EXEC runs each queued command through it.
 func (c *Ctx) Call() (took time.Duration) {
 	n := c.Node
 	c.told = false

@@ -14,7 +14,9 @@ import (
 //	s, ok := c.scanCursor()            answers an invalid cursor
 //	…                                  open the collection; s.empty() answers when there is none
 //	if ok := s.options(); !ok          answers what is wrong
-//	next, err := Scan(s.cursor, s.count, func(…) { if s.selects(member) { s.add(member); s.add(score) } })
+//	next, err := Scan(s.cursor, s.count, func(…) {
+//	    if s.selects(member) { s.add(member); s.add(score) }
+//	})
 //	s.reply(next, err)
 type collectionScan struct {
 	c       *Ctx

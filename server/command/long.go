@@ -10,11 +10,12 @@ import (
 
 // What takes long goes to a worker, so that the event loop answers everybody else meanwhile. One
 // rule decides for all commands: what a request has to look at is weighed, in bytes, and the loop
-// runs what weighs no more than MaxWeight. That are
+// runs what weighs no more than MaxWeight. These count:
 //
-//	the request   its bytes, and argumentWeight for each argument, because an argument is an element or a key to look up
-//	the values    the bytes of those that the command goes through, as Long says, and elementWeight for each element
-//	              (argumentWeight if the command Copies them)
+//	the request   its bytes, and argumentWeight for each argument, because an argument is an
+//	              element or a key to look up
+//	the values    the bytes of those that the command goes through, as Long says, and
+//	              elementWeight for each element (argumentWeight if the command Copies them)
 //
 // A transaction weighs as much as all that it has queued.
 

@@ -89,8 +89,8 @@ func trimsOneByOne(args [][]byte) bool {
 	return false
 }
 
-// markArgs is how many arguments an option of XADD takes that marks an entry, with itself, and 0 for
-// any other. They are names of the producer's, so they may look like options.
+// markArgs is how many arguments an option of XADD takes that marks an entry, with itself, and 0
+// for any other. They are names of the producer's, so they may look like options.
 func markArgs(option []byte) int {
 	switch {
 	case equalFold(option, "idmp"):

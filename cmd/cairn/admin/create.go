@@ -82,8 +82,8 @@ func (a *Asker) lookAll(ctx context.Context, nodes []*founder) {
 
 // PlanCreation asks all nodes whether they can form a new cluster, and divides them into shards of
 // a primary with so many replicas; nodes that are left over become further replicas. Hosts have as
-// few members of one shard as possible. An error tells all that stands against it. Nodes that have a
-// part of the same plan already go on with it.
+// few members of one shard as possible. An error tells all that stands against it. Nodes that have
+// a part of the same plan already go on with it.
 func (a *Asker) PlanCreation(ctx context.Context, addrs []string, replicas int) (*Creation, error) {
 	nodes := make([]*founder, len(addrs))
 	for i, addr := range addrs {

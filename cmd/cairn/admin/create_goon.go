@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// An attempt to form a cluster may be cut at any moment, as when the machine fails on which it runs.
-// The same command then goes on: what the nodes have has to be a part of the same plan.
+// An attempt to form a cluster may be cut at any moment, as when the machine fails on which it
+// runs. The same command then goes on: what the nodes have has to be a part of the same plan.
 
 // goOn makes the plan agree with what nodes have of it already. An error names a node that has
 // something else.

@@ -173,8 +173,8 @@ func assess(answers []Answer) *Report {
 	return &a.Report
 }
 
-// better reports whether x is the better witness: it sees the cluster as ok, which takes a majority,
-// and knows newer decisions.
+// better reports whether x is the better witness: it sees the cluster as ok, which takes a
+// majority, and knows newer decisions.
 func better(x, y *Answer) bool {
 	state := func(n *Answer) int {
 		if n.fields["cluster_state"] == "ok" {

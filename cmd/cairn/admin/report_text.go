@@ -126,8 +126,8 @@ func (l layout) node(b *strings.Builder, n nodeReport) {
 	fmt.Fprintln(b, strings.TrimRight(line, " "))
 }
 
-// figures are what is known of a node's lease, full sync and lag, or else of its log, so that a line
-// is not wider than a terminal.
+// figures are what is known of a node's lease, full sync and lag, or else of its log, so that a
+// line is not wider than a terminal.
 func (n nodeReport) figures() string {
 	var parts, lag []string
 	if n.LeaseMS != nil {

@@ -77,8 +77,8 @@ func (a *assessment) warnOfDirectives() {
 	}
 }
 
-// matched reports whether the other side of an open slot has it open, too. A side that does not answer
-// is not blamed.
+// matched reports whether the other side of an open slot has it open, too. A side that does not
+// answer is not blamed.
 func (a *assessment) matched(id string, o openSlot) bool {
 	other := a.byID[o.NodeID]
 	if other == nil {

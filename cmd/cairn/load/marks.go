@@ -8,9 +8,9 @@ import (
 // markCommand tells a stream the mark of an entry that it has.
 const markCommand = "XIDMPRECORD"
 
-// unmarked makes two commands of an XADD whose entry a producer has marked. Redis tells replicas and
-// files the id that the entry has got, and XADD takes no mark beside an id. mark is nil where there
-// is none, or where Redis has made it of the fields, by a hash of its own.
+// unmarked makes two commands of an XADD whose entry a producer has marked. Redis tells replicas
+// and files the id that the entry has got, and XADD takes no mark beside an id. mark is nil where
+// there is none, or where Redis has made it of the fields, by a hash of its own.
 func unmarked(args []string) (add, mark []string) {
 	at, length := 0, 0 // of the mark
 	for i := 2; i < len(args); i++ {

@@ -2,16 +2,18 @@
 // pure functions of a listing: Plan (which objects restore a moment), Windows (which moments can be
 // restored) and Garbage (what nothing needs any more). It opens no store.
 //
-//	CAIRN-BACKUP                                               Identity: whose bucket this is
-//	data/<sha256>-<run>                                        a file of a store
-//	snapshots/<line>/<term>/<start>-<until>-<wall>-<run>       Snapshot, put last: the snapshot exists when this does
-//	log/<line>/<term>/<from>-<to>-<since>-<wall>-<size>-<crc>  Piece: raw records of a shard's log, see Pack
-//	heads/<line>/<term>                                        Head: up to where a term is archived. The only thing overwritten
-//	map/<generation>-<version>                                 Map: which line owns which slots
-//	open/<line>/<wall>-<node>                                  Moves: slots whose keys lay on two lines
-//	cuts/<wall>-<name>                                         Cut: a named backup
-//	kept/<wall>-<name>                                         Kept: retention leaves this cut alone
-//	pruned/<wall>                                              Horizon: what lies before may have been deleted
+//	CAIRN-BACKUP                 Identity: whose bucket this is
+//	data/<sha256>-<run>          a file of a store
+//	snapshots/<line>/<term>/<start>-<until>-<wall>-<run>
+//	                             Snapshot, put last: the snapshot exists when this does
+//	log/<line>/<term>/<from>-<to>-<since>-<wall>-<size>-<crc>
+//	                             Piece: raw records of a shard's log, see Pack
+//	heads/<line>/<term>          Head: up to where a term is archived. The only thing overwritten
+//	map/<generation>-<version>   Map: which line owns which slots
+//	open/<line>/<wall>-<node>    Moves: slots whose keys lay on two lines
+//	cuts/<wall>-<name>           Cut: a named backup
+//	kept/<wall>-<name>           Kept: retention leaves this cut alone
+//	pruned/<wall>                Horizon: what lies before may have been deleted
 //
 // A line is one shard's history: its log, with the terms that failovers and restarts begin in it. A
 // term has one writer, so a term and an offset name the bytes before them, on whatever branch.
