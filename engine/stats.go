@@ -23,6 +23,7 @@ type Stats struct {
 	ReadOnlyReason     string // why writes are refused, empty if they are not
 	Recovery           Recovery
 	MemoryBudget       int64
+	OutsideHeap        int64 // the part of MemoryBudget that is not in Go's heap
 	Log                wal.Stats
 	DiskAvailable      uint64
 	DiskTotal          uint64
@@ -80,6 +81,7 @@ func (s *Store) Stats() Stats {
 		Failed:           s.failed() != nil,
 		Recovery:         s.recovery,
 		MemoryBudget:     s.o.MemoryBudget(),
+		OutsideHeap:      s.o.OutsideHeap(),
 		DiskAvailable:    a.avail.Load(),
 		DiskTotal:        a.total.Load(),
 		DiskReserve:      s.reserve.Load(),

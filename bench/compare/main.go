@@ -1,24 +1,26 @@
 // Command compare measures Cairn beside Debian's redis-server on this machine.
 //
-//	go run ./bench/compare                           # throughput, latency and CPU, side by side
-//	go run ./bench/compare -always                   # the same for SET with appendfsync always
-//	go run ./bench/compare -against PROGRAM          # another server in Redis's place, such as another build of cairn
-//	go run ./bench/compare -mode collections         # the commands on lists, sets, hashes, sorted sets, streams, and scripts
-//	go run ./bench/compare -mode size                # one collection of each type with 10 million elements
-//	go run ./bench/compare -mode popping             # a million elements popped from one collection of each type: the first and the last tenth
-//	go run ./bench/compare -mode churn               # commands on collections, at first and after many changes
-//	go run ./bench/compare -mode packing             # a million small hashes, packed into their records or not
-//	go run ./bench/compare -mode messages            # published messages, and keyspace events
-//	go run ./bench/compare -mode tls                 # strings over TLS, and idle connections
-//	go run ./bench/compare -mode expiry              # how late events of a million expired keys come
-//	go run ./bench/compare -mode memory              # Cairn with data larger than its memory (needs root: a memory cgroup)
-//	go run ./bench/compare -mode startup             # time to the first GET, after a clean stop and after SIGKILL
-//	go run ./bench/compare -mode migrate             # 100 slots moved, without and with clients, beside redis-cli --cluster reshard
-//	go run ./bench/compare -mode replica             # what a replica costs, beside a redis-server and its replica
-//	go run ./bench/compare -mode fullsync            # a replica attached to 5 GB: MB/s beside the disk's, and how long clients waited
-//	go run ./bench/compare -mode catchup             # a replica that missed 1 GB of writes: how fast it gets them
-//	go run ./bench/compare -mode backup              # backups of 5 GB to a folder and to S3, restores, and what the archive costs writers
-//	go run ./bench/compare -mode profile             # writes cmd/cairn/default.pgo, by which go build optimises
+//	go run ./bench/compare                   strings: rate, latency and processor time
+//	go run ./bench/compare -always           the same for SET with appendfsync always
+//	go run ./bench/compare -against PROGRAM  another server, or build of cairn, in Redis's place
+//	go run ./bench/compare -mode MODE        one of these:
+//
+//	collections  commands on lists, sets, hashes, sorted sets and streams, and scripts
+//	size         one collection of each type with 10 million elements
+//	popping      a million elements popped from a collection: the first and the last tenth
+//	churn        commands on collections, at first and after many changes
+//	packing      a million small hashes, packed into their records or not
+//	messages     published messages, and keyspace events
+//	tls          strings over TLS, and idle connections
+//	expiry       how late the events of a million expired keys come
+//	memory       data larger than Cairn's memory (needs root, for a memory cgroup)
+//	startup      time to the first GET, after a clean stop and after SIGKILL
+//	migrate      100 slots moved, without and with clients, beside redis-cli --cluster reshard
+//	replica      what a replica costs, beside a redis-server and its replica
+//	fullsync     a replica attached to 5 GB: MB/s beside the disk's, and how long clients wait
+//	catchup      how fast a replica gets 1 GB of writes that it has missed
+//	backup       backups of 5 GB to a folder and to S3, restores, and what the archive costs
+//	profile      writes cmd/cairn/default.pgo, by which go build optimises
 //
 // Tables go to the standard output, progress to the standard error.
 package main

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"math"
 	"runtime/debug"
 	"strconv"
 
@@ -61,7 +62,9 @@ var engineFields = []EngineField{
 	{"engine_memory_budget", "cairn_engine_memory_budget_bytes", 0, "what the store may take of the memory", "constant", "",
 		stat(func(s *engine.Stats) int64 { return s.MemoryBudget })},
 	{"engine_memory_limit", "cairn_memory_limit_bytes", 0, "what the whole process keeps to", "constant", "above the memory that is there for it",
-		stat(func(*engine.Stats) int64 { return debug.SetMemoryLimit(-1) })},
+		stat(func(s *engine.Stats) int64 {
+			return min(debug.SetMemoryLimit(-1), math.MaxInt64-s.OutsideHeap) + s.OutsideHeap
+		})},
 	{"engine_disk_used", "cairn_disk_used_bytes", 0, "the store's files and the log", "as the data", "",
 		stat(func(s *engine.Stats) uint64 { return s.DiskUsage() })},
 	{"engine_disk_available", "cairn_disk_available_bytes", 0, "free room on the disk", "above 20 % of `engine_disk_total`", "below twice `engine_disk_reserve` plus a tenth of `engine_disk_used`",
