@@ -87,9 +87,9 @@ func intWithin(c *Ctx, i int, limit int64, text string) bool {
 	return ok
 }
 
-// expiryAfter adds a TTL to the time. What overflows lies in the past, as in Redis; but not so when
-// it does by no more than clocks may differ: MIGRATE sends what is left until the expiry, and a key
-// that has the greatest one there is would be gone when it arrives.
+// expiryAfter adds a TTL to the time. The result is negative if that overflows, unless by no more
+// than clocks may differ: MIGRATE sends what is left until the expiry, and a key that has the
+// greatest one there is would be refused when it arrives.
 func expiryAfter(ttl, now int64) int64 {
 	const difference = 3_600_000
 	if over := ttl - (math.MaxInt64 - now); over > 0 && over <= difference {
@@ -127,7 +127,10 @@ func restore(c *Ctx) {
 		return
 	}
 	if expireAt != 0 && !o.absTTL {
-		expireAt = expiryAfter(expireAt, c.Txn.Now())
+		if expireAt = expiryAfter(expireAt, c.Txn.Now()); expireAt < 0 {
+			c.invalidExpire()
+			return
+		}
 	}
 	event := "restore"
 	if expireAt != 0 && expireAt <= c.Txn.Now() {

@@ -257,7 +257,7 @@ var All = []Difference{
 	{
 		Name:     "DUMP and RESTORE",
 		Commands: "dump restore restore-asking",
-		What:     "`DUMP` writes RDB version 10 and compresses nothing. `RESTORE` reads what Redis 2.2 to 8.12 and Valkey up to 10 have written, and checks payloads as with `sanitize-dump-payload yes`, and somewhat more: scores in listpacks are numbers, a stream's entries are in order and counted. `DUMP` of what has no payload within `proto-max-bulk-len` is an error, and a stream's payload has no marks of producers, so after `MIGRATE` an entry that is sent again is added again.",
+		What:     "`DUMP` writes RDB version 10 and compresses nothing. `RESTORE` reads what Redis 2.2 to 8.12 and Valkey up to 10 have written, and checks payloads as with `sanitize-dump-payload yes`, and somewhat more: scores in listpacks are numbers, a stream's entries are in order and counted. A time to live that overflows is an error, as in Redis 8.12. `DUMP` of what has no payload within `proto-max-bulk-len` is an error, and a stream's payload has no marks of producers, so after `MIGRATE` an entry that is sent again is added again.",
 		Why:      "Redis 7.0 and 7.2 both read version 10. A payload comes from outside.",
 	},
 	{
