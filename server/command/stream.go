@@ -536,10 +536,37 @@ func setIDs(c *Ctx, s *types.Stream, last, maxDeleted types.StreamID, added int6
 	if added == -1 {
 		added = int64(s.Added())
 	}
+	lowered := uint64(added) < s.Added()
 	s.SetIDs(last, maxDeleted, uint64(added))
 	err := s.Save()
+	if err == nil && lowered {
+		err = limitEntriesRead(s)
+	}
 	if err == nil {
 		c.event(engine.EventStream, "xsetid", 1)
 	}
 	c.done(err)
+}
+
+// limitEntriesRead sees to it that no group has read more entries than were added: its lag would be
+// negative.
+func limitEntriesRead(s *types.Stream) error {
+	added := int64(s.Added())
+	var ahead []*types.Group
+	err := s.EachGroup(func(g *types.Group) bool {
+		if g.Read > added {
+			ahead = append(ahead, g)
+		}
+		return true
+	})
+	if err != nil {
+		return err
+	}
+	for _, g := range ahead {
+		g.Read = added
+		if err := g.Save(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
