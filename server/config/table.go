@@ -129,7 +129,7 @@ var clusterDirectives = []*Directive{
 	text("cluster-config-file", "nodes.conf", 0),
 	number("cluster-node-timeout", "15000", 0, maxLong, Hot),
 	number("cluster-port", "0", 0, 65535, 0),
-	text("cluster-announce-ip", "", Hot),
+	text("cluster-announce-ip", "", Hot).checked(address),
 	number("cluster-announce-port", "0", 0, 65535, Hot),
 	number("cluster-announce-bus-port", "0", 0, 65535, Hot),
 	number("cluster-announce-tls-port", "0", 0, 65535, Hot),
@@ -169,7 +169,7 @@ var replication = []*Directive{
 	boolean("replica-ignore-maxmemory", "yes", Hot|Ignored).alias("slave-ignore-maxmemory"),
 	boolean("replica-ignore-disk-write-errors", "no", Hot|Ignored),
 	boolean("replica-announced", "yes", Hot),
-	text("replica-announce-ip", "", Hot).alias("slave-announce-ip"),
+	text("replica-announce-ip", "", Hot).alias("slave-announce-ip").checked(address),
 	number("replica-announce-port", "0", 0, 65535, Hot).alias("slave-announce-port"),
 	number("replica-priority", "100", 0, maxInt, Hot).alias("slave-priority"),
 	number("min-replicas-to-write", "0", 0, maxInt, Hot).alias("min-slaves-to-write"),
@@ -305,6 +305,14 @@ func hostname(v value) error {
 }
 
 const hostChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-."
+
+// address refuses what would break the lines of CLUSTER NODES and INFO, in which clients read it.
+func address(v value) error {
+	if strings.ContainsFunc(v.text, func(r rune) bool { return r <= ' ' || r == ',' }) {
+		return errors.New("argument may not contain spaces, commas or control characters")
+	}
+	return nil
+}
 
 func nodename(v value) error {
 	if len(v.text) > maxHostname {
