@@ -86,18 +86,19 @@ func slowlogArgs(cmd *Command, args [][]byte) []string {
 	return kept
 }
 
-// secretDirectives are those whose values are passwords.
-var secretDirectives = []string{"requirepass", "masterauth", "primaryauth", "tls-key-file-pass", "tls-client-key-file-pass", "cluster-bus-secret"}
+// secretDirectives are those whose values are passwords, or names of users.
+var secretDirectives = []string{"requirepass", "masterauth", "primaryauth", "masteruser", "primaryuser",
+	"tls-key-file-pass", "tls-client-key-file-pass", "cluster-bus-secret"}
 
-// secretArg reports whether args[i] holds a password.
+// secretArg reports whether args[i] holds a password, or the name of a user.
 func secretArg(cmd *Command, args [][]byte, i int) bool {
 	switch cmd.Name {
 	case "auth":
 		return i > 0
 	case "hello":
 		return i >= 3 && (equalFold(args[i-1], "auth") || i >= 4 && equalFold(args[i-2], "auth"))
-	case "acl|setuser", "cairn.acl|setuser":
-		return i >= 3
+	case "acl|setuser", "acl|getuser", "acl|deluser", "cairn.acl|setuser", "cairn.acl|deluser":
+		return i >= 2
 	case "config|set":
 		return i >= 3 && slices.ContainsFunc(secretDirectives, func(name string) bool { return equalFold(args[i-1], name) })
 	case "migrate":

@@ -41,12 +41,16 @@ func TestSlowlogHidesPasswords(t *testing.T) {
 		{"HELLO", "3", "AUTH", "default", "secret", "SETNAME", "x"},
 		{"CONFIG", "SET", "maxclients", "5", "RequirePass", "secret"},
 		{"CONFIG", "SET", "masterauth", "secret"},
+		{"CONFIG", "SET", "masteruser", "secret"},
+		{"ACL", "SETUSER", "secret", "on", ">secret"},
+		{"ACL", "GETUSER", "secret"},
+		{"ACL", "DELUSER", "secret", "secret"},
 		{"MIGRATE", "host", "6379", "", "0", "1000", "COPY", "AUTH", "secret", "KEYS", "a"},
 		{"MIGRATE", "host", "6379", "a", "0", "1000", "AUTH2", "user", "secret"},
 	} {
 		name := strings.ToLower(args[0])
-		if name == "config" {
-			name = "config|set"
+		if name == "config" || name == "acl" {
+			name += "|" + strings.ToLower(args[1])
 		}
 		c := slowCtx(name, args...)
 		if got := strings.Join(slowlogArgs(c.Cmd, c.Args), " "); strings.Contains(got, "secret") || !strings.Contains(got, "(redacted)") {
