@@ -76,7 +76,7 @@ func (most tooManyClients) Error() string { return fmt.Sprintf(resp.TooManyClien
 // process that gets no further one.
 func waitingThreads(wanted, limit int) int { return min(wanted, max(limit/threadShare, 2)) }
 
-// mostThreads is how many threads the process's control group allows.
+// mostThreads is how many threads the process's control group, and those above it, allow.
 func mostThreads() int {
 	const unlimited = 1 << 30
 	groups, _ := os.ReadFile("/proc/self/cgroup")
@@ -89,7 +89,7 @@ func mostThreads() int {
 			continue
 		}
 		root := filepath.Join("/sys/fs/cgroup", fields[1])
-		for _, path := range []string{filepath.Join(root, fields[2]), root} {
+		for path := filepath.Join(root, fields[2]); strings.HasPrefix(path, root); path = filepath.Dir(path) {
 			text, err := os.ReadFile(filepath.Join(path, "pids.max"))
 			if n, notNumber := strconv.Atoi(strings.TrimSpace(string(text))); err == nil && notNumber == nil {
 				most = min(most, n)

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"errors"
+	"io"
 	"strings"
 	"testing"
 
@@ -50,5 +52,30 @@ func TestEachCommandNeedsItsRight(t *testing.T) {
 	})
 	if refused < 300 {
 		t.Errorf("only %d commands", refused)
+	}
+}
+
+// TestListenersHearByTheirUser: broadcasts name no key that the user may not read, and a connection
+// that logs in as another user does not go on listening by the rights of the first.
+func TestListenersHearByTheirUser(t *testing.T) {
+	t.Parallel()
+	srv := start(t, setup{})
+	c, admin := srv.dial(), srv.dial()
+	expect(t, admin, "ACL SETUSER a on nopass +@all ~a* &*", "+OK")
+	expect(t, admin, "ACL SETUSER b on nopass +@all ~b* %W~a* resetchannels", "+OK")
+	_, _ = c.Must("HELLO", "3")
+	expect(t, c, "CLIENT TRACKING ON BCAST", "+OK")
+	for _, user := range []string{"a", "b"} {
+		expect(t, c, "AUTH "+user+" any", "+OK")
+		expect(t, admin, "MSET a1 v b1 v", "+OK")
+		if v, err := c.Receive(); err != nil || v.String() != `>[$"invalidate" *[$"`+user+`1"]]` {
+			t.Errorf("user %s is told %v, %v", user, v, err)
+		}
+	}
+	expect(t, c, "AUTH a any", "+OK")
+	do(t, c, "SUBSCRIBE news")
+	expect(t, c, "AUTH b any", "+OK")
+	if v, err := c.Receive(); !errors.Is(err, io.EOF) {
+		t.Errorf("the connection goes on: %v, %v", v, err)
 	}
 }

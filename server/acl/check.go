@@ -119,6 +119,16 @@ func (r *Rights) AllKeys(command int) bool {
 	})
 }
 
+// Unreadable returns what reports whether the user may not read a key; nil if there is no such key.
+func (r *Rights) Unreadable() func(key string) bool {
+	if slices.ContainsFunc(r.selectors, func(s *selector) bool { return s.allKeys }) {
+		return nil
+	}
+	return func(key string) bool {
+		return !slices.ContainsFunc(r.selectors, func(s *selector) bool { return s.allowsKey([]byte(key), true, false) })
+	}
+}
+
 // Hears reports whether a user may go on to listen to a channel, or to a pattern.
 func (r *Rights) Hears(name []byte, pattern bool) bool {
 	return slices.ContainsFunc(r.selectors, func(s *selector) bool { return s.allChannels || s.allowsChannel(name, pattern) })

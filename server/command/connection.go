@@ -200,6 +200,14 @@ func authenticate(c *Ctx, name string, password []byte) bool {
 	c.Node.LoggedIn(&c.Client, name)
 	c.user, c.Authed = user, true
 	c.publish()
+	// What the connection hears goes by the new user's rights.
+	if o := c.Tracker.Load(); o != nil {
+		m := *o.Mode()
+		trackAsUser(c, &m)
+	}
+	if !c.Node.MayListen(&c.Client, user.Rights()) {
+		c.close()
+	}
 	return true
 }
 

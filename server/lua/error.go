@@ -61,7 +61,7 @@ func (t *Thread) typeError(action string, v Value, place int) {
 
 func (t *Thread) compareError(a, b Value) {
 	l, r := a.Kind().String(), b.Kind().String()
-	if l == r {
+	if l[2] == r[2] { // as the original, which takes a string and a thread for two of a kind
 		t.fail("attempt to compare two " + l + " values")
 	}
 	t.fail("attempt to compare " + l + " with " + r)

@@ -124,7 +124,7 @@ func (n *Node) outlawed(changes []acl.Change) (clients []*Client) {
 			c.Mu.Lock()
 			user := c.Shown.User
 			c.Mu.Unlock()
-			if user == change.User.Name && (change.After == nil || !n.mayListen(c, change.After)) {
+			if user == change.User.Name && (change.After == nil || !n.MayListen(c, change.After)) {
 				clients = append(clients, c)
 			}
 			return true
@@ -133,7 +133,8 @@ func (n *Node) outlawed(changes []acl.Change) (clients []*Client) {
 	return clients
 }
 
-func (n *Node) mayListen(c *Client, rights *acl.Rights) bool {
+// MayListen reports whether rights allow all that a connection listens to.
+func (n *Node) MayListen(c *Client, rights *acl.Rights) bool {
 	box := c.Mailbox.Load()
 	if box == nil || rights.All() {
 		return true

@@ -114,9 +114,15 @@ func (t *Tracking) Broadcast() {
 func (t *Tracking) broadcast(p *prefix) {
 	all := invalidation{keys: slices.Sorted(maps.Keys(p.changed))}
 	for o := range p.trackers {
-		i := &all
-		if o.Mode().NoLoop {
-			others := slices.DeleteFunc(slices.Clone(all.keys), func(key string) bool { return p.changed[key] == o.name })
+		i, m := &all, o.Mode()
+		var hidden func(key string) bool
+		if m.Hidden != nil {
+			hidden = m.Hidden()
+		}
+		if m.NoLoop || hidden != nil {
+			others := slices.DeleteFunc(slices.Clone(all.keys), func(key string) bool {
+				return m.NoLoop && p.changed[key] == o.name || hidden != nil && hidden(key)
+			})
 			if len(others) == 0 {
 				continue
 			}

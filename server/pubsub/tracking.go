@@ -66,6 +66,9 @@ type Mode struct {
 	// are in alphabetical order.
 	Broadcast bool
 	Prefixes  []string
+	// Hidden returns what reports whether a broadcast is to leave a key out; nil for no key. The
+	// function itself may be nil.
+	Hidden func() func(key string) bool
 	// OptIn and OptOut: a command before each read tells whether it counts.
 	OptIn, OptOut bool
 	// NoLoop: changes by the tracker itself are not told.

@@ -59,7 +59,7 @@ func newLink(src *Source, addr string, say func(string, ...any)) *link {
 	return &link{src: src, say: say, copies: make(chan *sourceCopy), nudge: make(chan struct{}, 1), peers: []string{addr}}
 }
 
-// run receives until ctx ends, or the source refuses for good.
+// run receives until ctx ends, the source refuses for good, or there is no room.
 func (l *link) run(ctx context.Context) error {
 	defer close(l.copies)
 	stop := context.AfterFunc(ctx, l.hangUp)
@@ -75,7 +75,10 @@ func (l *link) run(ctx context.Context) error {
 			}
 			return nil
 		}
-		if errors.Is(err, errNoStream) {
+		if errors.Is(err, errNoStream) || errors.Is(err, errSpool) {
+			if l.copy != nil {
+				l.copy.end(errAnew, true) // its reader goes on to the next copy, and finds none
+			}
 			return err
 		}
 		if time.Since(began) > linkTimeout/2 {

@@ -2,6 +2,7 @@ package load
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"sync"
@@ -23,6 +24,9 @@ type spool struct {
 
 // spoolMemory is how many bytes a spool holds in memory.
 const spoolMemory = 8 << 20
+
+// errSpool: the temporary file can't be written, which another try would not change.
+var errSpool = errors.New("what the target has no time for can't be kept in a temporary file (TMPDIR names the folder)")
 
 func newSpool() *spool {
 	s := &spool{}
@@ -48,13 +52,16 @@ func (s *spool) Write(p []byte) (int, error) {
 	if s.file == nil {
 		f, err := os.CreateTemp("", "cairn-load-*")
 		if err != nil {
-			return 0, err
+			return 0, fmt.Errorf("%w: %w", errSpool, err)
 		}
 		_ = os.Remove(f.Name()) // it is gone with the process
 		s.file = f
 	}
 	n, err := s.file.WriteAt(p, s.in)
 	s.in += int64(n)
+	if err != nil {
+		err = fmt.Errorf("%w: %w", errSpool, err)
+	}
 	return n, err
 }
 

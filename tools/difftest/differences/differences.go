@@ -275,8 +275,8 @@ var All = []Difference{
 	{
 		Name:     "client-side caching",
 		Commands: "client|tracking",
-		What:     "Clients are also told when a slot leaves, when `SWAPDB` or a full sync may have changed every key, and, with `NOLOOP`, when others change what they have written themselves. What a script reads counts, whatever keys its request has named, as in Redis 7.2. A change is told behind the replies of the client's earlier commands.",
-		Why:      "No client keeps a value that is no longer the key's.",
+		What:     "Clients are also told when a slot leaves, when `SWAPDB` or a full sync may have changed every key, and, with `NOLOOP`, when others change what they have written themselves. What a script reads counts, whatever keys its request has named, as in Redis 7.2. A change is told behind the replies of the client's earlier commands. `BCAST` names only keys that the client's user may read.",
+		Why:      "No client keeps a value that is no longer the key's, or learns of keys that are not its own.",
 	},
 	{
 		Name:     "saving",
@@ -311,7 +311,7 @@ var All = []Difference{
 		Name:     "scripts",
 		Commands: "eval eval_ro evalsha evalsha_ro script|flush script|kill",
 		What: "Scripts run beside each other and beside everything else that needs none of their keys: nobody gets `-BUSY`, others wait. (A command that needs all keys, as `FLUSHALL` or `SORT … BY` a pattern, waits for all scripts, and all others for it.) `SCRIPT KILL` ends all that have run for `busy-reply-threshold`, also when they have written, and what they have written is undone. So does a node after 5 seconds when its role changes. " +
-			"Scripts that only `EVAL` has brought are forgotten when 500 others came after them, as in Redis 7.4. A script is at most 1 MiB long, and fails with `not enough memory` when its values take more than 1 GiB. There is no debugger.",
+			"Scripts that only `EVAL` has brought are forgotten when 500 others came after them, as in Redis 7.4. A script is at most 1 MiB long, and fails with `not enough memory` when its values take more than 1 GiB. There is no debugger. In a cluster a script may reach any key of its node, as if it had the flag `allow-cross-slot-keys`.",
 		Why: "Redis runs one command at a time, and cannot take back what a script has done; a script without end, or without measure, ends the process there.",
 	},
 	{

@@ -1,0 +1,31 @@
+package load
+
+import (
+	"crypto/rand"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"testing"
+
+	"github.com/cairndb/cairn/tools/testnode"
+)
+
+// TestLinkEndsWithoutRoom: a link that can't keep what the source sends gives up, and does not have
+// the source send all again and again.
+func TestLinkEndsWithoutRoom(t *testing.T) {
+	source := testnode.StartRedis(t, "--repl-diskless-sync-delay", "0")
+	value := make([]byte, spoolMemory+1<<20)
+	_, _ = rand.Read(value)
+	if _, err := source.Do("SET", "k", string(value)); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("TMPDIR", filepath.Join(t.TempDir(), "absent"))
+	l := newLink(&Source{}, source.Addr(), t.Logf)
+	go func() {
+		for range l.copies { // as a target that has no time
+		}
+	}()
+	if err := l.run(t.Context()); !errors.Is(err, errSpool) || !errors.Is(err, fs.ErrNotExist) {
+		t.Error(err)
+	}
+}
