@@ -343,7 +343,7 @@ var stops = []struct {
 	point  string
 	target bool
 }{
-	{"export:establish", false}, {"export:copy", false}, {"export:slot", false}, {"export:follow", false}, {"export:note", false}, {"export:hold", false},
+	{"export:establish", false}, {"export:copy", false}, {"export:slot", false}, {"export:follow", false}, {"export:note", false}, {"export:suspend", false},
 	{"export:finish", false}, {"export:propose", false}, {"export:conclude", false}, {"export:drop", false}, {"export:dropped", false},
 	{"import:begin", true}, {"import:import", true}, {"import:answer", true}, {"import:ready", true}, {"import:answered", true}, {"import:end", true}, {"import:ended", true},
 }
@@ -387,7 +387,7 @@ func TestLeaderKilledWhileSlotsMove(t *testing.T) {
 	nodes := startStoppable(t)
 	const keys = 5_000
 	load(t, nodes, "still", keys)
-	for _, point := range testnode.Some(t, []string{"export:copy", "export:note", "export:hold", "export:finish", "export:propose", "export:conclude", "export:drop"}) {
+	for _, point := range testnode.Some(t, []string{"export:copy", "export:note", "export:suspend", "export:finish", "export:propose", "export:conclude", "export:drop"}) {
 		source, target, leader := parts(t, nodes)
 		first := firstSlot(t, source)
 		last := first + 100
