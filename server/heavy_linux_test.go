@@ -93,6 +93,7 @@ type heavy struct {
 
 func newHeavy(t *testing.T) *heavy {
 	runtime.LockOSThread()
+	t.Cleanup(runtime.UnlockOSThread)
 	srv := start(t, setup{still: true})
 	h := &heavy{t: t, l: srv.driver.(*epollDriver).loops[0], events: make([]unix.EpollEvent, maxEvents)}
 	h.c = srv.dial()

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -128,15 +129,22 @@ func (n *Node) Launch() error {
 	cmd.Dir = n.Dir
 	cmd.Stdout, cmd.Stderr = log, log
 	DieWithParent(cmd)
-	if err := cmd.Start(); err != nil {
+	started, exited := make(chan error), make(chan struct{})
+	go func() {
+		// The parent is a thread, so no other goroutine may take this one and end it.
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		err := cmd.Start()
+		started <- err
+		if err == nil {
+			n.exitErr = cmd.Wait()
+			close(exited)
+		}
+	}()
+	if err := <-started; err != nil {
 		return err
 	}
-	exited := make(chan struct{})
 	n.cmd, n.exited = cmd, exited
-	go func() {
-		n.exitErr = cmd.Wait()
-		close(exited)
-	}()
 	return nil
 }
 

@@ -2,6 +2,7 @@ package testnode
 
 import (
 	"errors"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -72,5 +73,27 @@ func TestStartReportsWhyItFailed(t *testing.T) {
 	}
 	if err := n.Start(); !errors.Is(err, ErrExited) || !strings.Contains(err.Error(), "no-such-directive") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// Go ends the thread of a goroutine that returns while locked, and Linux then signals its children.
+func TestNodeOutlivesItsStarter(t *testing.T) {
+	t.Parallel()
+	n := StartRedis(t)
+	for range 3 { // the main thread is the only one that Go never ends
+		n.Kill()
+		started := make(chan error)
+		go func() {
+			runtime.LockOSThread()
+			started <- n.Start()
+		}()
+		if err := <-started; err != nil {
+			t.Fatal(err)
+		}
+		for range 100 {
+			if _, err := n.Do("PING"); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
 }

@@ -17,8 +17,9 @@ import (
 // clockTick is the unit of the times in /proc/PID/stat: USER_HZ is 100 on every Linux that Go runs on.
 const clockTick = 10 * time.Millisecond
 
-// DieWithParent makes the kernel kill the process when this one ends, so that an aborted test
-// leaves nothing behind.
+// DieWithParent makes the kernel kill the process when the thread that starts it ends, so that an
+// aborted test leaves nothing behind. Go ends a thread early only when a goroutine returns that is
+// locked to the thread.
 func DieWithParent(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 }
