@@ -2,9 +2,10 @@ package server
 
 import (
 	"bytes"
+	"fmt"
+	"io"
 	"net"
 	"runtime"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -191,18 +192,23 @@ func TestLargeReplyIsRead(t *testing.T) {
 	if testing.Short() {
 		t.Skip("renders 300 MB of replies")
 	}
-	allDrivers(t, func(t *testing.T, s setup) {
-		srv := start(t, s)
-		c := srv.dial()
-		const size = 60 << 20
-		if v, err := c.Do("SETRANGE", "k", strconv.Itoa(size-1), "x"); err != nil || v.IsError() {
-			t.Fatal(v, err)
-		}
-		v, err := c.Do("MGET", "k", "k", "k", "k", "k")
-		if err != nil || len(v.Elems) != 5 || len(v.Elems[4].Text) != size {
-			t.Fatalf("%d elements, %v", len(v.Elems), err)
-		}
-	})
+	// One driver at a time, and the reply is not kept, because fresh memory can cost a virtual
+	// machine ten seconds a gigabyte.
+	for name, s := range drivers {
+		t.Run(name, func(t *testing.T) {
+			c := start(t, s).dial()
+			const size = 60 << 20
+			expect(t, c, fmt.Sprintf("SETRANGE k %d x", size-1), fmt.Sprintf(":%d", size))
+			_ = c.SetDeadline(time.Now().Add(2 * time.Minute))
+			if _, err := c.Write([]byte("MGET k k k k k\r\nQUIT\r\n")); err != nil {
+				t.Fatal(err)
+			}
+			want := len("*5\r\n") + 5*(len(fmt.Sprintf("$%d\r\n\r\n", size))+size) + len("+OK\r\n")
+			if n, err := io.Copy(io.Discard, c); n != int64(want) || err != nil {
+				t.Fatalf("%d bytes of %d, %v", n, want, err)
+			}
+		})
+	}
 }
 
 // Who has just been answered is not idle, however long the answer took.
