@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,9 +45,9 @@ func churn(ctx context.Context, o options, binary string) error {
 	if o.records > 0 {
 		sizes = []int{o.records}
 	}
-	fmt.Printf("\nCollections of N elements that change, Cairn beside %s: µs of a command at first, and after the changes (the lowest of the medians of %d rounds), %s.\n"+
+	fmt.Printf("\nCollections of N elements that change, Cairn beside %s: µs of a command at first, and after the changes (the lowest of the medians of %d rounds).\n"+
 		"Bars: %.0f times the first time, and %.0f times that of %s at N = %d; differences below %v pass (%v if pipelined).\n\n",
-		o.rival.name, o.rounds, time.Now().Format("2006-01-02"), churnGrowth, churnRival, o.rival.name, churnRivalSize, churnNoise, paceNoise)
+		o.rival.name, o.rounds, churnGrowth, churnRival, o.rival.name, churnRivalSize, churnNoise, paceNoise)
 	fmt.Printf("| use | command | N | changes | Cairn, first | later | ratio | %s, first | later | Cairn / %s, later | |\n|---|---|---|---|---|---|---|---|---|---|---|\n",
 		o.rival.name, o.rival.name)
 	for i, u := range churnUses {
@@ -122,6 +123,9 @@ func (u churnUse) measure(ctx context.Context, o options, binary string, size in
 		}
 		defer both[i].conn.Close()
 	}
+	if err := both.findTrips(); err != nil {
+		return nil, err
+	}
 	if _, err := both.repeat(ctx, u.prepare, 1, 0); err != nil {
 		return nil, err
 	}
@@ -155,11 +159,12 @@ func (u churnUse) measure(ctx context.Context, o options, binary string, size in
 type churned struct {
 	churnState
 	conn *wire.Conn
+	trip time.Duration // the usual time of a PING
 }
 
 func newChurned(n *testnode.Node, size int) (*churned, error) {
 	conn, err := n.Dial()
-	return &churned{churnState{size: size, rng: rand.New(rand.NewPCG(1, 1))}, conn}, err
+	return &churned{churnState: churnState{size: size, rng: rand.New(rand.NewPCG(1, 1))}, conn: conn}, err
 }
 
 // time runs the step's commands one after the other.
@@ -225,21 +230,49 @@ func (p churnPair) time(ctx context.Context, texts []string, rounds int) ([][2]t
 	return lowest, nil
 }
 
+// round returns the median time of a step on each server. The way there and back takes 15 to 80 µs
+// from one second to the next, which says nothing about the step: so the time of a PING just before
+// is taken off each command, and the usual time of a PING is added.
 func (p churnPair) round(ctx context.Context, step churnStep) (medians [2]time.Duration, err error) {
 	var times [2][]time.Duration
 	for began := time.Now(); len(times[0]) < churnFewest || len(times[0]) < churnSamples && time.Since(began) < churnTime; {
-		if err := ctx.Err(); err != nil {
+		pings, err := p.both(churnPing)
+		took, failed := p.both(step)
+		if err := cmp.Or(ctx.Err(), err, failed); err != nil {
 			return medians, err
 		}
 		for side, c := range p {
-			took, err := c.time(step)
-			if err != nil {
-				return medians, err
-			}
-			times[side] = append(times[side], took)
+			commands := time.Duration(len(step.commands))
+			times[side] = append(times[side], max(took[side]-commands*pings[side], 0)+commands*c.trip)
 		}
 	}
 	return [2]time.Duration{middleTime(times[0]), middleTime(times[1])}, nil
+}
+
+var churnPing = parseChurnStep("PING")
+
+// both times a step on one server and then on the other.
+func (p churnPair) both(step churnStep) (took [2]time.Duration, err error) {
+	for side, c := range p {
+		if took[side], err = c.time(step); err != nil {
+			break
+		}
+	}
+	return took, err
+}
+
+// findTrips finds the usual time of a PING.
+func (p churnPair) findTrips() error {
+	var times [2][]time.Duration
+	for range churnSamples {
+		took, err := p.both(churnPing)
+		if err != nil {
+			return err
+		}
+		times[0], times[1] = append(times[0], took[0]), append(times[1], took[1])
+	}
+	p[0].trip, p[1].trip = middleTime(times[0]), middleTime(times[1])
+	return nil
 }
 
 // repeat runs a step so many times, pipelined, or until the time is over (0: no limit).
