@@ -54,7 +54,7 @@ var churnUses = []churnUse{
 		"GEOSEARCH k FROMLONLAT $longitude $latitude BYRADIUS 10 km COUNT 10",
 	}},
 	{name: "priorities", fill: "ZADD k $score $new", change: "ZPOPMIN k; ZADD k $score $new", reads: []string{
-		"ZPOPMIN k; ZADD k $score $new", "ZRANGE k 0 0",
+		"ZPOPMIN k; ZADD k $score $new", "ZRANGE k 0 0", "ZADD k -1 $new; ZRANGE k 0 9; ZPOPMIN k",
 	}},
 	{name: "rate limit", fill: "ZADD k $now $new", change: "ZADD k $now $new; ZREMRANGEBYSCORE k -inf $past; ZCARD k", reads: []string{
 		"ZADD k $now $new; ZREMRANGEBYSCORE k -inf $past; ZCARD k",
