@@ -65,13 +65,24 @@ func TestListenersHearByTheirUser(t *testing.T) {
 	expect(t, admin, "ACL SETUSER b on nopass +@all ~b* %W~a* resetchannels", "+OK")
 	_, _ = c.Must("HELLO", "3")
 	expect(t, c, "CLIENT TRACKING ON BCAST", "+OK")
-	for _, user := range []string{"a", "b"} {
-		expect(t, c, "AUTH "+user+" any", "+OK")
-		expect(t, admin, "MSET a1 v b1 v", "+OK")
-		if v, err := c.Receive(); err != nil || v.String() != `>[$"invalidate" *[$"`+user+`1"]]` {
-			t.Errorf("user %s is told %v, %v", user, v, err)
+	told := func(keys string) {
+		t.Helper()
+		if v, err := c.Receive(); err != nil || v.String() != `>[$"invalidate" `+keys+`]` {
+			t.Fatalf("told %v, %v instead of %s", v, err, keys)
 		}
 	}
+	for _, user := range []string{"a", "b"} {
+		expect(t, c, "AUTH "+user+" any", "+OK")
+		if user == "b" { // b may read b1, whose change the connection has missed
+			told(`_null`)
+		}
+		expect(t, admin, "MSET a1 v b1 v", "+OK")
+		told(`*[$"` + user + `1"]`)
+	}
+	expect(t, c, "AUTH b any", "+OK") // the same user has missed nothing that it may read
+	expect(t, c, "PING", "+PONG")
+	expect(t, admin, "ACL SETUSER b ~a*", "+OK")
+	told(`_null`)
 	expect(t, c, "AUTH a any", "+OK")
 	do(t, c, "SUBSCRIBE news")
 	expect(t, c, "AUTH b any", "+OK")

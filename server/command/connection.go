@@ -198,12 +198,12 @@ func authenticate(c *Ctx, name string, password []byte) bool {
 	}
 	c.Node.Audit.Note(node.AuditLogin, &c.Client, name, c.Cmd.Name, "")
 	c.Node.LoggedIn(&c.Client, name)
+	before := c.user
 	c.user, c.Authed = user, true
 	c.publish()
-	// What the connection hears goes by the new user's rights.
-	if o := c.Tracker.Load(); o != nil {
-		m := *o.Mode()
-		trackAsUser(c, &m)
+	// Broadcasts of keys, and channels, go by the new user's rights.
+	if user != before {
+		c.Node.TrackAs(&c.Client, user)
 	}
 	if !c.Node.MayListen(&c.Client, user.Rights()) {
 		c.close()

@@ -84,16 +84,9 @@ func clientTracking(c *Ctx) {
 			m.Prefixes = slices.Compact(slices.Sorted(slices.Values(append(m.Prefixes, old.Prefixes...))))
 		}
 		c.messages()
-		trackAsUser(c, m)
+		c.Node.Track(&c.Client, m, c.user)
 	}
 	c.Out.OK()
-}
-
-// trackAsUser has the connection track in a mode, and hear of no key that its user may not read.
-func trackAsUser(c *Ctx, m *pubsub.Mode) {
-	user := c.user
-	m.Hidden = func() func(string) bool { return user.Rights().Unreadable() }
-	c.Node.Track(&c.Client, m)
 }
 
 // parseTracking reads the options, or answers what is wrong with them.

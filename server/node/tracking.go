@@ -5,6 +5,7 @@ import (
 
 	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/pubsub"
 )
 
@@ -12,14 +13,28 @@ import (
 // goes the way of keyspace events: see Events.
 
 // Track has a connection told of changes to what it reads.
-func (n *Node) Track(c *Client, m *pubsub.Mode) {
+func (n *Node) Track(c *Client, m *pubsub.Mode, user *acl.User) {
 	o := c.Tracker.Load()
 	if o == nil {
 		o = pubsub.NewTracker(strconv.FormatUint(c.ID, 10), c.Inbox())
+		n.Tracking.SetReader(o, readerOf(user))
 	}
 	n.Tracking.On(o, m)
 	n.Events.configure()
 	c.Tracker.Store(o)
+}
+
+// TrackAs has a connection that tracks, and has logged in as another user, hear by that user's
+// rights.
+func (n *Node) TrackAs(c *Client, user *acl.User) {
+	if o := c.Tracker.Load(); o != nil {
+		n.Tracking.SetReader(o, readerOf(user))
+		n.Tracking.RightsChanged(o)
+	}
+}
+
+func readerOf(user *acl.User) pubsub.Reader {
+	return func() func(string) bool { return user.Rights().Unreadable() }
 }
 
 // Untrack undoes Track.

@@ -103,33 +103,36 @@ func (n *Node) userLines() []string {
 	return strings.Split(strings.TrimSpace(n.Users.Text()), "\n")
 }
 
-// HangUp ends the connections that have lost what they have, but for that of by. It reports whether
-// by has lost it, too.
-func (n *Node) HangUp(changes []acl.Change, by *Client) (byToo bool) {
-	for _, client := range n.outlawed(changes) {
-		if client == by {
-			byToo = true
-		} else if client.Kill != nil {
-			client.Kill()
+// Enforce has connections follow what has become of their users. It ends those of a deleted user,
+// and those that listen to what they may not hear any more, but for the connection by; it reports
+// whether that one has to end, too.
+func (n *Node) Enforce(changes []acl.Change, by *Client) (byToo bool) {
+	for _, change := range changes {
+		for _, c := range n.clientsOf(change.User.Name) {
+			switch {
+			case change.After != nil && n.MayListen(c, change.After):
+				if o := c.Tracker.Load(); o != nil {
+					n.Tracking.RightsChanged(o)
+				}
+			case c == by:
+				byToo = true
+			case c.Kill != nil:
+				c.Kill()
+			}
 		}
 	}
 	return byToo
 }
 
-// outlawed returns the connections that have to end because of what has become of their users:
-// those of a deleted one, and those that listen to what they may not hear any more.
-func (n *Node) outlawed(changes []acl.Change) (clients []*Client) {
-	for _, change := range changes {
-		n.Clients.Each(func(c *Client) bool {
-			c.Mu.Lock()
-			user := c.Shown.User
-			c.Mu.Unlock()
-			if user == change.User.Name && (change.After == nil || !n.MayListen(c, change.After)) {
-				clients = append(clients, c)
-			}
-			return true
-		})
-	}
+func (n *Node) clientsOf(user string) (clients []*Client) {
+	n.Clients.Each(func(c *Client) bool {
+		c.Mu.Lock()
+		defer c.Mu.Unlock()
+		if c.Shown.User == user {
+			clients = append(clients, c)
+		}
+		return true
+	})
 	return clients
 }
 

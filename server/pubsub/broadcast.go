@@ -116,12 +116,16 @@ func (t *Tracking) broadcast(p *prefix) {
 	for o := range p.trackers {
 		i, m := &all, o.Mode()
 		var hidden func(key string) bool
-		if m.Hidden != nil {
-			hidden = m.Hidden()
+		if o.user != nil {
+			hidden = o.user()
 		}
 		if m.NoLoop || hidden != nil {
 			others := slices.DeleteFunc(slices.Clone(all.keys), func(key string) bool {
-				return m.NoLoop && p.changed[key] == o.name || hidden != nil && hidden(key)
+				if hidden != nil && hidden(key) {
+					o.withheld.Store(true)
+					return true
+				}
+				return m.NoLoop && p.changed[key] == o.name
 			})
 			if len(others) == 0 {
 				continue

@@ -54,7 +54,14 @@ type Tracker struct {
 	box    atomic.Pointer[Mailbox] // nil after Off
 	mode   atomic.Pointer[Mode]
 	broken atomic.Bool
+	// user decides which keys broadcasts leave out; nil for none. Tracking.mu guards it.
+	user Reader
+	// withheld is set once a key was left out: the connection may have a stale copy of it.
+	withheld atomic.Bool
 }
+
+// Reader returns the test for keys that a connection's user may not read now; nil for no such key.
+type Reader func() (unreadable func(key string) bool)
 
 // Mode is how a connection tracks. It never changes.
 type Mode struct {
@@ -66,9 +73,6 @@ type Mode struct {
 	// are in alphabetical order.
 	Broadcast bool
 	Prefixes  []string
-	// Hidden returns what reports whether a broadcast is to leave a key out; nil for no key. The
-	// function itself may be nil.
-	Hidden func() func(key string) bool
 	// OptIn and OptOut: a command before each read tells whether it counts.
 	OptIn, OptOut bool
 	// NoLoop: changes by the tracker itself are not told.
@@ -123,6 +127,24 @@ func (t *Tracking) On(o *Tracker, m *Mode) {
 	}
 }
 
+// SetReader has broadcasts to a tracker go by another user's rights.
+func (t *Tracking) SetReader(o *Tracker, user Reader) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	o.user = user
+}
+
+// RightsChanged tells a tracker that has missed a change that any key may be another one, because
+// its user may now be allowed to use the stale copy. The lock waits for broadcasts that are under
+// way with the old rights.
+func (t *Tracking) RightsChanged(o *Tracker) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if o.withheld.Swap(false) {
+		t.tell(o, &invalidation{})
+	}
+}
+
 // Off ends tracking; last reports whether nobody tracks any more. The caller then calls Flush,
 // which empties the table.
 func (t *Tracking) Off(o *Tracker) (last bool) {
@@ -138,6 +160,7 @@ func (t *Tracking) Off(o *Tracker) (last bool) {
 	}
 	o.box.Store(nil) // first: see tell
 	o.mode.Store(new(Mode))
+	o.user = nil
 	return t.active.Add(-1) == 0
 }
 

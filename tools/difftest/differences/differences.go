@@ -275,7 +275,7 @@ var All = []Difference{
 	{
 		Name:     "client-side caching",
 		Commands: "client|tracking",
-		What:     "Clients are also told when a slot leaves, when `SWAPDB` or a full sync may have changed every key, and, with `NOLOOP`, when others change what they have written themselves. What a script reads counts, whatever keys its request has named, as in Redis 7.2. A change is told behind the replies of the client's earlier commands. `BCAST` names only keys that the client's user may read.",
+		What:     "Clients are also told when a slot leaves, when `SWAPDB` or a full sync may have changed every key, and, with `NOLOOP`, when others change what they have written themselves. What a script reads counts, whatever keys its request has named, as in Redis 7.2. A change is told behind the replies of the client's earlier commands. `BCAST` names only keys that the connection's user may read; when those rights change, a client that has missed a change is told that any key may have changed.",
 		Why:      "No client keeps a value that is no longer the key's, or learns of keys that are not its own.",
 	},
 	{
