@@ -25,7 +25,6 @@ var differs = map[string]string{
 	"maxclients":                "Redis is bounded by the process's file limit",
 	"cluster-announce-hostname": "Redis sets it in cluster mode only",
 	"cluster-announce-ip":       "Redis 7.0 takes spaces, which break CLUSTER NODES",
-	"replica-announce-ip":       "as cluster-announce-ip",
 	"loglevel":                  "Redis 7.2 has a level more",
 	"pidfile":                   "Redis writes one",
 	"jemalloc-bg-thread":        "as activedefrag",

@@ -73,7 +73,7 @@ func (c *Config) ReplicaAddress() (host string, port int) {
 	if port == 0 {
 		port = c.TLSPort()
 	}
-	if host = replicaAnnounceIP.of(c); strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r > '~' }) || len(host) > maxHostname {
+	if host = replicaAnnounceIP.of(c); !fitsLine(host) {
 		host = "" // Redis accepts anything
 	}
 	return host, port

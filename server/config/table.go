@@ -169,7 +169,7 @@ var replication = []*Directive{
 	boolean("replica-ignore-maxmemory", "yes", Hot|Ignored).alias("slave-ignore-maxmemory"),
 	boolean("replica-ignore-disk-write-errors", "no", Hot|Ignored),
 	boolean("replica-announced", "yes", Hot),
-	text("replica-announce-ip", "", Hot).alias("slave-announce-ip").checked(address),
+	text("replica-announce-ip", "", Hot).alias("slave-announce-ip"),
 	number("replica-announce-port", "0", 0, 65535, Hot).alias("slave-announce-port"),
 	number("replica-priority", "100", 0, maxInt, Hot).alias("slave-priority"),
 	number("min-replicas-to-write", "0", 0, maxInt, Hot).alias("min-slaves-to-write"),
@@ -306,12 +306,16 @@ func hostname(v value) error {
 
 const hostChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-."
 
-// address refuses what would break the lines of CLUSTER NODES and INFO, in which clients read it.
+// address refuses what would break the lines of CLUSTER NODES, INFO and nodes.conf.
 func address(v value) error {
-	if strings.ContainsFunc(v.text, func(r rune) bool { return r <= ' ' || r == ',' }) {
-		return errors.New("argument may not contain spaces, commas or control characters")
+	if !fitsLine(v.text) {
+		return errors.New("argument must be at most 255 printable characters of ASCII, without spaces, commas and @")
 	}
 	return nil
+}
+
+func fitsLine(host string) bool {
+	return len(host) <= 255 && !strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r > '~' || r == ',' || r == '@' })
 }
 
 func nodename(v value) error {
