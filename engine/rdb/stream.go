@@ -343,7 +343,8 @@ func (r *streamReader) group(s *streamState, names map[string]bool) error {
 		if err != nil {
 			return err
 		}
-		read = max(int64(n), unknownRead)
+		// Older versions of Redis let a group read more than was added; its lag would be negative.
+		read = max(min(int64(n), int64(s.added)), unknownRead)
 	}
 	if err := r.visit.group(name, last, read); err != nil {
 		return err

@@ -97,8 +97,12 @@ func secretArg(cmd *Command, args [][]byte, i int) bool {
 		return i > 0
 	case "hello":
 		return i >= 3 && (equalFold(args[i-1], "auth") || i >= 4 && equalFold(args[i-2], "auth"))
-	case "acl|setuser", "acl|getuser", "acl|deluser", "cairn.acl|setuser", "cairn.acl|deluser":
+	case "acl|setuser", "acl|getuser", "acl|deluser", "cairn.acl|setuser", "cairn.acl|deluser", "cairn.acl|share":
 		return i >= 2
+	case "acl|dryrun":
+		return i == 2
+	case "client|kill":
+		return i >= 3 && equalFold(args[i-1], "user")
 	case "config|set":
 		return i >= 3 && slices.ContainsFunc(secretDirectives, func(name string) bool { return equalFold(args[i-1], name) })
 	case "migrate":

@@ -44,12 +44,15 @@ func TestSlowlogHidesPasswords(t *testing.T) {
 		{"CONFIG", "SET", "masteruser", "secret"},
 		{"ACL", "SETUSER", "secret", "on", ">secret"},
 		{"ACL", "GETUSER", "secret"},
+		{"ACL", "DRYRUN", "secret", "GET", "k"},
+		{"CAIRN.ACL", "SHARE", "secret"},
+		{"CLIENT", "KILL", "USER", "secret"},
 		{"ACL", "DELUSER", "secret", "secret"},
 		{"MIGRATE", "host", "6379", "", "0", "1000", "COPY", "AUTH", "secret", "KEYS", "a"},
 		{"MIGRATE", "host", "6379", "a", "0", "1000", "AUTH2", "user", "secret"},
 	} {
 		name := strings.ToLower(args[0])
-		if name == "config" || name == "acl" {
+		if name == "config" || name == "client" || strings.HasSuffix(name, "acl") {
 			name += "|" + strings.ToLower(args[1])
 		}
 		c := slowCtx(name, args...)
