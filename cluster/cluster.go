@@ -222,7 +222,7 @@ func (c *Cluster) restore(was *saved, now int64) *table {
 	}
 	last := self
 	self.Nonce = c.nonce
-	// Versions go on from the clock; if that went back, reclaim corrects it.
+	// Versions go on from the clock; if that went back, acceptOwn corrects it.
 	self.Version = uint64(now)
 	t := newTable(self, c.o.Settings, now)
 	t.grouped = c.o.GroupDir != ""

@@ -119,13 +119,13 @@ type Command struct {
 	Keys       []KeySpec
 	Categories []string // ACL categories without '@'
 	Channels   Channels
-	Since      string
+	Since      string // a version below 1 marks a command of Cairn's own
 	Complexity string
-	Group      string
+	Group      string // the heading in the docs
 	Summary    string // our own words
 	Args       []Arg
-	Tips       []string
-	History    [][2]string
+	Tips       []string    // for cluster clients, as in Redis
+	History    [][2]string // a version, and what it has changed
 	// SysCmd says that the command is meant for debugging the server.
 	SysCmd bool
 	// DeprecatedSince is set for a deprecated command, with what takes its place.

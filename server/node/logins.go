@@ -110,7 +110,8 @@ func makeRoom[K comparable, V any](m map[K]V, next K) {
 }
 
 // network is the prefix under which logins from an address are counted: a /64 for IPv6, because a
-// host with one address there has all 2^64. All clients of a Unix socket count as one.
+// host with one address there has all 2^64 that begin alike. All clients of a Unix socket count as
+// one.
 func network(addr string) netip.Prefix {
 	ap, err := netip.ParseAddrPort(addr)
 	if err != nil {

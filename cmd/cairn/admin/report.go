@@ -35,7 +35,8 @@ type Report struct {
 	Keys   int64        `json:"keys"`
 	Epoch  int64        `json:"current_epoch"`
 	Group  *groupReport `json:"group,omitempty"`
-	// BackupLagMS is how old the newest moment is to which all shards can be restored.
+	// BackupLagMS is the age of the oldest end of the shards' backups. Shards that are lost do not
+	// count, so only the storage tells which moments can be restored.
 	BackupLagMS *int64        `json:"backup_lag_ms,omitempty"`
 	Shards      []shardReport `json:"shards"`
 	Others      []nodeReport  `json:"nodes_without_slots"`
@@ -268,7 +269,7 @@ func (a *assessment) checkGroup() {
 		if n.votes(a.base) {
 			g.Answering = append(g.Answering, n.Addr)
 			if silence := n.number("cluster_group_silence_ms"); silence > 0 {
-				a.warn("%s: a voter that has just started and promises no leases for %.0f s yet: stop no other node, and hand nothing over, before",
+				a.warn("%s: a voter that has just started and promises no leases for %.0f s yet: wait that long before you stop another node or fail over",
 					n.Addr, math.Ceil(float64(silence)/1000))
 			}
 		}

@@ -58,7 +58,7 @@ func (r *Report) String() string {
 		fmt.Fprintf(&b, "          %d of %s answer: %s\n", len(g.Answering), Counted(g.Voters, "voter", "voters"), strings.Join(g.Answering, " "))
 	}
 	if lag := r.BackupLagMS; lag != nil {
-		fmt.Fprintf(&b, "Backup    any moment up to %v ago can be restored\n", ageOf(*lag))
+		fmt.Fprintf(&b, "Backup    all shards are backed up until %v ago\n", ageOf(*lag))
 	}
 	l := r.layout()
 	for _, s := range r.Shards {

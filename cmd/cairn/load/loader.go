@@ -154,6 +154,9 @@ func (l *Loader) String() string {
 				n++
 			}
 		}
+		if n == 1 {
+			return "one node of the cluster at " + l.addr
+		}
 		return fmt.Sprintf("the cluster at %s (%d nodes)", l.addr, n)
 	}
 	return "the node at " + l.addr

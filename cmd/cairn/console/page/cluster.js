@@ -85,7 +85,7 @@ function problems(state) {
     return;
   }
   const facts = state.alone ? [] : [`all ${count(report.slots_covered)} slots are served`];
-  if (report.backup_lag_ms !== undefined) facts.push(`any moment up to ${seconds(report.backup_lag_ms / 1000)} ago can be restored`);
+  if (report.backup_lag_ms !== undefined) facts.push(`backed up until ${seconds(report.backup_lag_ms / 1000)} ago`);
   show(parts.problems, el('p', { class: 'fine' }, el('span', { class: 'dot' }), el('strong', null, 'Nothing is wrong.'),
     el('span', { class: 'soft' }, [...facts, ...report.notes].map((fact) => fact[0].toUpperCase() + fact.slice(1) + '.').join(' '))));
 }
