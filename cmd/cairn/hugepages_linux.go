@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -30,7 +31,9 @@ const (
 //
 // A huge page comes back only as a whole: where memory is scarce, small ones leave more for the
 // page cache.
-func preferHugePages() {
+//
+// The heap belongs to the process, so only the first of its servers asks.
+var preferHugePages = sync.OnceFunc(func() {
 	if heap := debug.SetMemoryLimit(-1); heap <= availableMemory()/2 && hasHugePages() && mayReserve() {
 		whenLarge(func() {
 			collapse()
@@ -38,7 +41,7 @@ func preferHugePages() {
 			close(hugePagesBegun)
 		})
 	}
-}
+})
 
 // hugePagesBegun is closed when huge pages have been asked for.
 var hugePagesBegun = make(chan struct{})
