@@ -44,6 +44,10 @@ func (g *Group) isVoter() bool {
 		return false
 	}
 	servers, err := m.servers()
+	if voters := g.Table().Voters; err == nil && len(servers) == 0 {
+		// Gossip may bring the table before Raft brings a new voter its first entry.
+		return len(voters) > 1 && has(voters, g.o.Self)
+	}
 	return err == nil && len(servers) > 1 && slices.ContainsFunc(servers, func(s raft.Server) bool {
 		return s.ID == raft.ServerID(g.o.Self)
 	})
