@@ -142,11 +142,12 @@ func (t *Txn) pass(w *subWalk) (err error) {
 	if err != nil {
 		return err
 	}
-	if s := &w.sources[w.n-1]; s.ok { // which stood at something that is in the snapshot
-		s.store = it
-		s.found(w, it.SeekGE(w.whole(s.key)))
-	} else {
-		s.store = it
+	s := &w.sources[w.n-1]
+	switch s.store = it; { // it stood at something that is in the snapshot
+	case s.ok && w.reverse:
+		s.seekLT(w, append(s.key, 0))
+	case s.ok:
+		s.seekGE(w, s.key)
 	}
 	return nil
 }

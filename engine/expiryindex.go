@@ -54,7 +54,7 @@ func (w *expiryWalk) open(t *Txn, slot uint16, from []byte) (err error) {
 	}
 	l := t.s.records.trees.layers(w.valueID)
 	if w.addLayers(&l); !l.complete() {
-		err = w.addStore(t, SubRange{From: w.from})
+		err = w.addStore(t, SubRange{From: w.from}, &l)
 	}
 	return err
 }

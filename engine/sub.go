@@ -189,11 +189,25 @@ func (t *Txn) WalkSub(slot uint16, id uint64, r SubRange, reverse bool, fn func(
 			}
 		}
 	}
-	if store != nil && t.between == nil { // else it may be another iterator by now, or none
+	if store != nil && !t.detached { // else it may be another iterator by now, or none
 		t.passed = steps(store.store) - before
-		t.s.notePassed(t, w.valueID, t.passed)
+		t.learn(w, store)
 	}
 	return w.close()
+}
+
+// learn makes later walks over an id cheaper by what one has met in Pebble.
+func (t *Txn) learn(w *subWalk, store *subSource) {
+	if store.store.Error() != nil {
+		return
+	}
+	// A walk is not shown what lies in a range that its transaction has deleted, and may undo.
+	if w.leaper.endRun(store.store, store.ok); len(w.leaper.found) > 0 && len(w.ranges) == 0 {
+		t.s.noteGaps(w.valueID, &w.leaper.layers, w.leaper.found)
+		t.s.trimTrees() // there may be no drain for long
+		t.latestOK = false
+	}
+	t.s.notePassed(t, w.valueID, t.passed)
 }
 
 // Passed is how many versions of sub-keys the last walk has passed in the store, those that are

@@ -65,10 +65,11 @@ func (t *recordTable) takeSubs(sr *slotRecords) {
 func (t *recordTable) subsSaved(sr *slotRecords) {
 	for _, x := range sr.subsTaken {
 		x.mu.Lock()
+		x.closeGaps()
 		x.taken, x.oldLive, x.oldGone, x.oldDeleted, x.oldWhole = nil, nil, nil, nil, false
 		t.trees.bytes.Add(x.resize())
 		// Trees that were written to since are listed for the next drain, empty or not.
-		empty := x.live.Len() == 0 && x.gone == nil && t.clean(x)
+		empty := x.live.Len() == 0 && x.gone == nil && len(x.gaps) == 0 && t.clean(x)
 		x.mu.Unlock()
 		if empty && !x.void {
 			t.trees.drop(x)

@@ -63,7 +63,7 @@ func (s *Store) load(t *Txn, v valueID, most int) {
 	tree := &btree.Tree{}
 	w := &subWalk{valueID: v, busy: true}
 	l := t.layersOf(v)
-	if w.addLayers(l); l.complete() || w.addStore(t, SubRange{}) != nil {
+	if w.addLayers(l); l.complete() || w.addStore(t, SubRange{}, l) != nil {
 		return
 	}
 	limit, n := s.records.trees.limit/loadShare, 0
@@ -99,6 +99,6 @@ func (t *subTrees) makeWhole(v valueID, live *btree.Tree) {
 	if x.layers.whole {
 		return // somebody else was quicker
 	}
-	x.layers.whole, x.live = true, live
+	x.layers.whole, x.live, x.gaps = true, live, nil
 	t.bytes.Add(x.resize())
 }

@@ -37,6 +37,7 @@ type layers struct {
 	oldWhole         bool // oldLive has all there were: oldGone and Pebble add nothing
 	live, gone       *btree.Tree
 	oldLive, oldGone *btree.Tree
+	gaps             []gap // of Pebble, in order; the list is replaced, never changed
 }
 
 // complete reports whether Pebble is not to be asked.
@@ -88,7 +89,7 @@ const (
 	// none of them has to wait for the drainer.
 	treeShare = 2
 	// idTreesBytes is about what trees take that are empty.
-	idTreesBytes = 296
+	idTreesBytes = 320
 )
 
 func (t *subTrees) shard(slot uint16) *treeShard { return &t.shards[slot%treeShards] }
@@ -339,7 +340,7 @@ func (x *idTrees) removeRange(from, to []byte, round, savedUpTo uint32) (size in
 
 // resize returns by how much the trees have grown since it was called last.
 func (x *idTrees) resize() (grown int64) {
-	size := idTreesBytes + x.deleted.size() + x.oldDeleted.size()
+	size := idTreesBytes + x.deleted.size() + x.oldDeleted.size() + gapsBytes(x.gaps)
 	for _, tree := range [...]*btree.Tree{x.live, x.gone, x.oldLive, x.oldGone} {
 		size += tree.Bytes()
 	}

@@ -22,6 +22,7 @@ type subWalk struct {
 	at       int // the one that has the sub-key
 	ranges   []*op
 	kept     *keptIter // whose iterator is used, nil for none
+	leaper   *leaper   // moves the iterator, nil if Pebble is not asked
 	busy     bool
 	keeps    bool // see keepOwn
 }
@@ -57,7 +58,7 @@ func (t *Txn) openWalk(v valueID, r SubRange, reverse bool) (w *subWalk, err err
 	if l.complete() {
 		return w, nil
 	}
-	return w, w.addStore(t, r)
+	return w, w.addStore(t, r, l)
 }
 
 func (w *subWalk) addLayers(l *layers) {
@@ -102,7 +103,7 @@ func (w *subWalk) addTree(tree *btree.Tree, hides bool) {
 	w.n++
 }
 
-func (w *subWalk) addStore(t *Txn, r SubRange) (err error) {
+func (w *subWalk) addStore(t *Txn, r SubRange, l *layers) (err error) {
 	lower, upper := r.bounds(w.valueID)
 	it := (*pebble.Iterator)(nil)
 	switch {
@@ -112,7 +113,6 @@ func (w *subWalk) addStore(t *Txn, r SubRange) (err error) {
 		}
 	case w == &t.walk:
 		if it, err = t.walks.open(t.s, w.slot, nil); err == nil {
-			it.SetBounds(lower, upper)
 			w.kept = &t.walks
 		}
 	case t.s.closed.Load():
@@ -125,6 +125,7 @@ func (w *subWalk) addStore(t *Txn, r SubRange) (err error) {
 		w.busy = false
 		return err
 	}
+	w.leaper = &leaper{lower: lower, upper: upper, reverse: w.reverse, layers: *l}
 	w.sources[w.n] = subSource{store: it}
 	w.n++
 	return nil
@@ -168,36 +169,57 @@ func (w *subWalk) next() bool {
 	if w.n > 1 {
 		w.leave(w.at)
 	}
-	w.sources[w.at].step(w)
+	w.sources[w.at].step(w, false)
 	return w.align()
 }
 
-// leave has all other sources go on that stand where one does.
-func (w *subWalk) leave(at int) {
+// leave has all other sources go on that stand where one does, and reports whether there were any.
+func (w *subWalk) leave(at int) (some bool) {
 	key := w.sources[at].key
 	for i := range w.sources[:w.n] {
 		if s := &w.sources[i]; i != at && s.ok && bytes.Equal(s.key, key) {
-			s.step(w)
+			s.step(w, w.sources[at].hides)
+			some = true
 		}
+	}
+	return some
+}
+
+// first returns the source that stands furthest back, the uppermost of equals; -1 if all have
+// ended. Those that hide count only if hiding is set.
+func (w *subWalk) first(hiding bool) int {
+	first := -1
+	for i := range w.sources[:w.n] {
+		s := &w.sources[i]
+		if !s.ok || s.hides && !hiding {
+			continue
+		}
+		if first >= 0 {
+			if c := bytes.Compare(s.key, w.sources[first].key); c == 0 || (c > 0) != w.reverse {
+				continue
+			}
+		}
+		first = i
+	}
+	return first
+}
+
+// catchUp brings a tree of deletions to the next sub-key that it may have to hide.
+func (w *subWalk) catchUp(s *subSource) {
+	switch next := w.first(false); {
+	case next < 0:
+		s.ok = false
+	case w.reverse:
+		s.seekLT(w, append(slices.Clip(w.sources[next].key), 0))
+	default:
+		s.seekGE(w, w.sources[next].key)
 	}
 }
 
 // align finds the source with the first sub-key that exists.
 func (w *subWalk) align() bool {
 	for {
-		first := -1
-		for i := range w.sources[:w.n] {
-			s := &w.sources[i]
-			if !s.ok {
-				continue
-			}
-			if first >= 0 {
-				if c := bytes.Compare(s.key, w.sources[first].key); c == 0 || (c > 0) != w.reverse {
-					continue
-				}
-			}
-			first = i
-		}
+		first := w.first(true)
 		if first < 0 {
 			return false
 		}
@@ -212,8 +234,11 @@ func (w *subWalk) align() bool {
 		if !s.hides && (s.list == nil || s.ops[s.list[s.pos]].kind == opSet) {
 			return true
 		}
-		w.leave(first)
-		s.step(w)
+		if w.leave(first) || !s.hides {
+			s.step(w, false)
+		} else {
+			w.catchUp(s)
+		}
 	}
 }
 
@@ -288,7 +313,7 @@ func (s *subSource) first(w *subWalk) {
 		s.pos = 0
 		s.found(w, true)
 	case s.store != nil:
-		s.found(w, s.store.First())
+		s.found(w, w.leaper.begin(s.store))
 	case len(w.from) > 0:
 		s.found(w, s.tree.SeekGE(w.from))
 	default:
@@ -302,7 +327,7 @@ func (s *subSource) last(w *subWalk) {
 		s.pos = len(s.list) - 1
 		s.found(w, true)
 	case s.store != nil:
-		s.found(w, s.store.Last())
+		s.found(w, w.leaper.begin(s.store))
 	case w.to != nil:
 		s.found(w, s.tree.SeekLT(w.to))
 	default:
@@ -310,8 +335,8 @@ func (s *subSource) last(w *subWalk) {
 	}
 }
 
-// step goes on in the direction of the walk.
-func (s *subSource) step(w *subWalk) {
+// step goes on in the direction of the walk; hidden tells that a tree of deletions has the sub-key.
+func (s *subSource) step(w *subWalk, hidden bool) {
 	switch {
 	case s.list != nil && w.reverse:
 		s.pos--
@@ -323,19 +348,17 @@ func (s *subSource) step(w *subWalk) {
 		s.found(w, s.tree.Prev())
 	case s.isTree:
 		s.found(w, s.tree.Next())
-	case w.reverse:
-		s.found(w, s.store.Prev())
 	default:
-		s.found(w, s.store.Next())
+		s.found(w, w.leaper.step(s.store, hidden))
 	}
 }
 
-// seekGE and seekLT are for what is no list.
+// seekGE and seekLT are for what is no list, and go in the direction of the walk.
 func (s *subSource) seekGE(w *subWalk, sub []byte) {
 	if s.isTree {
 		s.found(w, s.tree.SeekGE(sub))
 	} else {
-		s.found(w, s.store.SeekGE(w.whole(sub)))
+		s.found(w, w.leaper.seek(s.store, w.whole(sub)))
 	}
 }
 
@@ -343,7 +366,7 @@ func (s *subSource) seekLT(w *subWalk, sub []byte) {
 	if s.isTree {
 		s.found(w, s.tree.SeekLT(sub))
 	} else {
-		s.found(w, s.store.SeekLT(w.whole(sub)))
+		s.found(w, w.leaper.seek(s.store, w.whole(sub)))
 	}
 }
 

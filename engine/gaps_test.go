@@ -1,0 +1,171 @@
+package engine
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/cairndb/cairn/engine/keys"
+)
+
+// gapsTest has one collection that is never whole in memory, and drains by single steps.
+type gapsTest struct {
+	stepsTest
+	slot uint16
+	id   uint64
+}
+
+func newGapsTest(t *testing.T, seed uint64, elements int) *gapsTest {
+	g := &gapsTest{}
+	g.d = openTest(t, "d", testOptions(vfs.NewMem()))
+	g.subsTest = newSubsTest(t, g.d, "a")
+	g.rng, g.slot = rand.New(rand.NewPCG(seed, 7)), g.slots[0]
+	g.subs[g.slot] = map[string]string{}
+	inTxn(t, g.s, g.slot, func(tx *Txn) (err error) {
+		if g.id, err = tx.NewID(g.slot); err != nil {
+			return err
+		}
+		g.write(tx, g.subs[g.slot], 0, elements, true)
+		return tx.Put(g.names[g.slot], keys.Header{Type: keys.TypeHash, Encoding: keys.EncodingSpread, ID: g.id}, nil)
+	})
+	g.limitTrees(0)
+	g.fatal(g.s.drain())
+	g.limitTrees(16 << 10) // room for gaps, and not to load the collection
+	g.s.drains.turn.Lock()
+	t.Cleanup(func() {
+		g.finishDrain()
+		g.s.drains.turn.Unlock()
+	})
+	return g
+}
+
+func (g *gapsTest) limitTrees(bytes int64) {
+	g.s.commitMu.Lock()
+	defer g.s.commitMu.Unlock()
+	g.s.records.trees.limit = bytes
+}
+
+func (g *gapsTest) finishDrain() {
+	for g.busy {
+		g.step()
+	}
+}
+
+func subName(i int) string { return fmt.Sprintf("sub%04d", i) }
+
+// write sets or deletes the sub-keys with some numbers.
+func (g *gapsTest) write(tx *Txn, model map[string]string, from, to int, set bool) {
+	for i := from; i < to; i++ {
+		if sub := subName(i); set {
+			model[sub] = fmt.Sprint(g.rng.IntN(1000))
+			g.fatal(tx.PutSub(g.slot, g.id, []byte(sub), []byte(model[sub])))
+		} else {
+			delete(model, sub)
+			g.fatal(tx.DeleteSub(g.slot, g.id, []byte(sub)))
+		}
+	}
+}
+
+// walk compares a walk over a part of the collection, while the drainer goes on.
+func (g *gapsTest) walk(tx *Txn, model map[string]string) {
+	var r SubRange
+	if g.rng.IntN(3) > 0 {
+		r.From = []byte(g.sub())
+	}
+	if g.rng.IntN(3) > 0 {
+		r.To = []byte(g.sub())
+	}
+	if g.rng.IntN(3) == 0 {
+		tx.Between(func() {
+			if g.rng.IntN(100) == 0 {
+				g.step()
+			}
+		})
+		defer tx.Between(nil)
+	}
+	wantWalk(g.t, tx, g.slot, g.id, r, g.rng.IntN(2) == 0, model)
+}
+
+// change writes and deletes runs of sub-keys in a transaction that walks, and may be undone.
+func (g *gapsTest) change() {
+	tx := g.s.NewTxn()
+	tx.Lock([]uint16{g.slot}, true)
+	defer tx.Discard()
+	model := maps.Clone(g.subs[g.slot])
+	for range g.rng.IntN(4) {
+		from := g.rng.IntN(2000)
+		to := min(from+1+g.rng.IntN([]int{1, 200}[g.rng.IntN(2)]), 2000)
+		if g.rng.IntN(20) == 0 {
+			g.fatal(tx.DeleteSubRange(g.slot, g.id, SubRange{From: []byte(subName(from)), To: []byte(subName(to))}))
+			maps.DeleteFunc(model, func(sub, _ string) bool { return subName(from) <= sub && sub < subName(to) })
+		} else {
+			g.write(tx, model, from, to, g.rng.IntN(2) == 0)
+		}
+		g.walk(tx, model)
+	}
+	if g.rng.IntN(4) > 0 {
+		g.fatal(tx.Commit())
+		g.subs[g.slot] = model
+	}
+}
+
+// Walks that leap find what was written, into gaps too, whatever the drainer does meanwhile.
+func TestGapsHideNothing(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(2) {
+		g, withGaps := newGapsTest(t, seed, 2000), 0
+		for range 600 {
+			switch n := g.rng.IntN(10); {
+			case n < 5:
+				g.change()
+			case n < 9 || g.s.records.unsaved.Load() > g.s.records.limit/4:
+				g.step()
+			default:
+				g.paused(g.change)
+			}
+			for g.s.records.unsaved.Load() > g.s.records.limit/4 { // or writes would wait
+				g.step()
+			}
+			tx := g.s.NewTxn()
+			tx.Lock([]uint16{g.slot}, false)
+			g.walk(tx, g.subs[g.slot])
+			withGaps += min(len(tx.layersOf(valueID{g.slot, g.id}).gaps), 1)
+			tx.Discard()
+		}
+		if withGaps < 100 {
+			t.Errorf("only %d walks had gaps", withGaps)
+		}
+	}
+}
+
+// A look at the head of a queue passes few sub-keys, though an old element is left before all that
+// were taken out.
+func TestQueueBehindAnOldElement(t *testing.T) {
+	t.Parallel()
+	const elements = 4000
+	for _, reverse := range []bool{false, true} {
+		g := newGapsTest(t, 1, elements)
+		for taken := 1; taken < elements-10; taken++ {
+			inTxn(t, g.s, g.slot, func(tx *Txn) error {
+				i := taken
+				if reverse {
+					i = elements - 1 - taken
+				}
+				g.write(tx, g.subs[g.slot], i, i+1, false)
+				return nil
+			})
+			if taken%100 == 0 {
+				g.step()
+			}
+			tx, seen := g.s.NewTxn(), 0
+			tx.Lock([]uint16{g.slot}, false)
+			g.fatal(tx.WalkSub(g.slot, g.id, SubRange{}, reverse, func(_, _ []byte) bool { seen++; return seen < 3 }))
+			if tx.Discard(); tx.Passed() > 3*gapFrom {
+				t.Fatalf("reverse %v: %d passed after %d were taken out", reverse, tx.Passed(), taken)
+			}
+		}
+	}
+}
