@@ -115,7 +115,11 @@ func (g *gapsTest) change() {
 // Walks that leap find what was written, into gaps too, whatever the drainer does meanwhile.
 func TestGapsHideNothing(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(2) {
+	seeds := uint64(2)
+	if testing.Short() {
+		seeds = 1
+	}
+	for seed := range seeds {
 		g, withGaps := newGapsTest(t, seed, 2000), 0
 		for range 600 {
 			switch n := g.rng.IntN(10); {

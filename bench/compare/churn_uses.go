@@ -56,6 +56,10 @@ var churnUses = []churnUse{
 	{name: "priorities", fill: "ZADD k $score $new", change: "ZPOPMIN k; ZADD k $score $new", reads: []string{
 		"ZPOPMIN k; ZADD k $score $new", "ZRANGE k 0 0", "ZADD k -1 $new; ZRANGE k 0 9; ZPOPMIN k",
 	}},
+	{
+		name: "delayed jobs after an old one", prepare: "ZADD k 0 old", fill: "ZADD k $now $new", change: "ZADD k $now $new; ZREM k $oldest",
+		reads: []string{"ZRANGEBYSCORE k -inf $now LIMIT 0 10"},
+	},
 	{name: "rate limit", fill: "ZADD k $now $new", change: "ZADD k $now $new; ZREMRANGEBYSCORE k -inf $past; ZCARD k", reads: []string{
 		"ZADD k $now $new; ZREMRANGEBYSCORE k -inf $past; ZCARD k",
 	}},
@@ -66,6 +70,10 @@ var churnUses = []churnUse{
 		name: "jobs in work", prepare: "XGROUP CREATE k g $ MKSTREAM", fill: "XADD k $now-0 f v; XREADGROUP GROUP g c STREAMS k >",
 		change: "XADD k $now-0 f v; XREADGROUP GROUP g c COUNT 1 STREAMS k >; XACK k g $past-0; XDEL k $past-0",
 		reads:  []string{"XRANGE k - + COUNT 1", "XPENDING k g - + 10", "XREADGROUP GROUP g c COUNT 1 STREAMS k 0", "XAUTOCLAIM k g c 3600000 0 COUNT 10"},
+	},
+	{
+		name: "backlog after an old one", prepare: "XADD k 0-1 f old", fill: "XADD k $now-0 f v", change: "XADD k $now-0 f v; XDEL k $past-0",
+		reads: []string{"XRANGE k - + COUNT 10"},
 	},
 	{
 		name: "jobs after an old one", one: true, prepare: "XGROUP CREATE k g $ MKSTREAM", fill: "XADD k $now-0 f old; XREADGROUP GROUP g c STREAMS k >",

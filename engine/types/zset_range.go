@@ -112,7 +112,7 @@ func (z *ZSet) Walk(s Span, reverse bool, skip, limit int64, fn func(Scored) boo
 		return err
 	}
 	damaged := false
-	visit := func(place, value []byte) bool {
+	err := z.walkSubs(z.ends.clamp(s), reverse, func(place, value []byte) bool {
 		if skip > 0 {
 			skip--
 			return true
@@ -123,11 +123,7 @@ func (z *ZSet) Walk(s Span, reverse bool, skip, limit int64, fn func(Scored) boo
 		}
 		limit--
 		return limit != 0
-	}
-	var err error
-	if rest, more := z.ends.end(reverse).walk(z.ends.clamp(s), visit); more {
-		err = z.walkSubs(rest, reverse, visit)
-	}
+	})
 	if err == nil && damaged {
 		err = z.corrupt("a place")
 	}
@@ -352,7 +348,10 @@ func (z *ZSet) Pop(greatest bool, n int64) (popped []Scored, err error) {
 		if err := z.loadEnds(); err != nil {
 			return nil, err
 		}
-		end := z.ends.end(greatest)
+		end := &z.ends[0]
+		if greatest {
+			end = &z.ends[1]
+		}
 		popped = z.popped[:0]
 		if int64(len(end.places)) >= n {
 			for _, place := range end.places[:n] {

@@ -43,10 +43,6 @@ type zsetEnd struct {
 	places   [][]byte
 	bound    []byte // when places is empty; nil if the set is
 	stale    bool   // look for the outermost place before it is saved
-	// room is the length up to which a new place is added without dropping the innermost one. An
-	// element that comes and goes outside of all others thus leaves the list as it was; else the
-	// next search would begin at that element, and pass all that was ever popped.
-	room int
 }
 
 var errZSetState = fmt.Errorf("%w: the state of a sorted set", engine.ErrCorrupt)
@@ -185,8 +181,6 @@ func (e *zsetEnd) insert(place []byte, whole bool) {
 	case n == 0:
 		e.places = append(e.places, bytes.Clone(place))
 		e.stale = false
-	case n < e.room:
-		e.places = slices.Insert(e.places, at, bytes.Clone(place))
 	default: // as many as before
 		copy(e.places[at+1:], e.places[at:n-1])
 		e.places[at] = bytes.Clone(place)
@@ -252,40 +246,6 @@ func (ends *zsetEnds) clamp(s Span) Span {
 	return s
 }
 
-// walk calls fn for the known places of a span from this end on, and returns the rest of the span,
-// or false if fn or the span has ended the walk. Deleted places between them are not passed.
-func (e *zsetEnd) walk(s Span, fn func(place, value []byte) bool) (rest Span, more bool) {
-	var last []byte
-	for _, place := range e.places {
-		below, above := bytes.Compare(place, s.from) < 0, s.to != nil && bytes.Compare(place, s.to) >= 0
-		switch {
-		case below && e.greatest, above && !e.greatest:
-			return s, false
-		case below || above:
-			continue
-		case !fn(place, nil):
-			return s, false
-		}
-		last = place
-	}
-	switch {
-	case last == nil:
-	case e.greatest:
-		s.to = last
-	default:
-		s.from = append(slices.Clip(last), 0)
-	}
-	return s, true
-}
-
-// end returns the end of the greatest places, or that of the least.
-func (ends *zsetEnds) end(greatest bool) *zsetEnd {
-	if greatest {
-		return &ends[1]
-	}
-	return &ends[0]
-}
-
 // behindPrefix is the least key that is greater than all that begin with prefix, nil if there is
 // none.
 func behindPrefix(prefix []byte) []byte {
@@ -304,7 +264,7 @@ func (z *ZSet) fill(e *zsetEnd) error {
 	e.stale = false
 	most := endPlaces
 	if z.order != nil {
-		most, e.room = endsAhead, endsAhead
+		most = endsAhead
 		if k := &z.order.blocks.ends; !k.wide {
 			k.wide = true
 			z.order.resized(2 * endsAhead * endPlaceLen)
