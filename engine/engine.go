@@ -26,7 +26,7 @@
 //     (drain.go) hands Pebble what is left of many changes, in the order of keys.
 //   - A read asks memory first and then Pebble; a walk merges both. A collection that fits is whole
 //     in memory, and a slot whose keys come and go has an order of its own (records_order.go), so
-//     that walks do not step over deleted keys.
+//     that walks do not step over deleted keys. In larger collections they leap (gaps.go).
 //   - Counters (counters.go) are exact and cost nothing to ask for. Each slot has an index by time
 //     that finds its expired keys (expiryindex.go).
 //   - Large values are written in parts (parts.go) and deleted by their id alone. The reclaimer
