@@ -205,5 +205,6 @@ func (w *subWriter) grow(g grown) {
 	case w.s.records.trees.of(g.valueID) != nil:
 		x := w.turn(g.valueID)
 		x.whole, x.oldWhole, x.copied = false, false, true // but for this it may be given up
+		x.gaps = nil
 	}
 }

@@ -118,6 +118,9 @@ func (t *Txn) Pause() {
 	}
 	// If the walk does not read Pebble, the iterator is one of an earlier walk, if there is any.
 	if s := t.walk.store(); s != nil {
+		if s.store.Error() != nil {
+			return // the iterator stays, because the walk ends with its error
+		}
 		t.paused = true
 		if s.store = nil; s.ok {
 			s.key = bytes.Clone(s.key)

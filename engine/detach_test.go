@@ -2,10 +2,17 @@ package engine
 
 import (
 	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
 	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -129,5 +136,49 @@ func TestPausedWalkKeepsNoMemtables(t *testing.T) {
 	tx.Discard()
 	if err != nil {
 		t.Error(err)
+	}
+}
+
+// A walk that Pebble has failed ends with that error, also if it pauses at a sub-key from memory.
+func TestPauseKeepsReadError(t *testing.T) {
+	t.Parallel()
+	var fail atomic.Bool
+	s := openTest(t, "d", testOptions(errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if fail.Load() && op.Kind == errorfs.OpFileReadAt && strings.HasSuffix(op.Path, ".sst") {
+			return syscall.EIO
+		}
+		return nil
+	}))))
+	s.commitMu.Lock()
+	s.records.trees.limit = 0
+	s.commitMu.Unlock()
+	var id uint64
+	inTxn(t, s, 1, func(tx *Txn) (err error) {
+		id, err = tx.NewID(1)
+		for i := 0; i < 3000 && err == nil; i++ {
+			err = tx.PutSub(1, id, numbered(i), fmt.Append(nil, rand.Uint64(), rand.Uint64()))
+		}
+		return err
+	})
+	if err := errors.Join(s.drain(), s.db.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	s.drains.turn.Lock()
+	defer s.drains.turn.Unlock()
+	inTxn(t, s, 1, func(tx *Txn) error { return tx.PutSub(1, id, []byte("unsaved"), nil) })
+	tx, last := s.NewTxn(), ""
+	tx.Lock([]uint16{1}, false)
+	defer tx.Discard()
+	defer tx.Attach()
+	defer fail.Store(false)
+	tx.Between(func() {
+		tx.Detach()
+		if fail.Store(true); last == "unsaved" {
+			tx.Pause()
+		}
+	})
+	err := tx.WalkSub(1, id, SubRange{}, false, func(sub, _ []byte) bool { last = string(sub); return true })
+	if !errors.Is(err, syscall.EIO) || last != "unsaved" {
+		t.Errorf("the walk ends at %q with %v", last, err)
 	}
 }

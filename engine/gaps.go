@@ -83,6 +83,11 @@ func (s *Store) noteGaps(v valueID, walked *layers, found []gap) {
 	t := &s.records.trees
 	x := t.of(v)
 	if x == nil {
+		// There may be no drain for long that would make room. The caller waits, so few are tried.
+		const few = 16
+		if t.trim(few, s.records.clean); t.bytes.Load() > t.limit {
+			return
+		}
 		x = t.add(v, false)
 	}
 	x.mu.Lock()

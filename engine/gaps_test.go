@@ -86,7 +86,10 @@ func (g *gapsTest) walk(tx *Txn, model map[string]string) {
 		})
 		defer tx.Between(nil)
 	}
-	wantWalk(g.t, tx, g.slot, g.id, r, g.rng.IntN(2) == 0, model)
+	reverse, left := g.rng.IntN(2) == 0, 1+g.rng.IntN(5)
+	// A walk that stops early leaves gaps, too.
+	g.fatal(tx.WalkSub(g.slot, g.id, SubRange{From: []byte(g.sub())}, reverse, func(_, _ []byte) bool { left--; return left > 0 }))
+	wantWalk(g.t, tx, g.slot, g.id, r, reverse, model)
 }
 
 // change writes and deletes runs of sub-keys in a transaction that walks, and may be undone.

@@ -204,7 +204,6 @@ func (t *Txn) learn(w *subWalk, store *subSource) {
 	// A walk is not shown what lies in a range that its transaction has deleted, and may undo.
 	if w.leaper.endRun(store.store, store.ok); len(w.leaper.found) > 0 && len(w.ranges) == 0 {
 		t.s.noteGaps(w.valueID, &w.leaper.layers, w.leaper.found)
-		t.s.trimTrees() // there may be no drain for long
 		t.latestOK = false
 	}
 	t.s.notePassed(t, w.valueID, t.passed)
