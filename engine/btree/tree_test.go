@@ -139,7 +139,11 @@ func TestJoin(t *testing.T) {
 // they were made of: none notices what happens to the others.
 func TestTakeLeaf(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(20) {
+	seeds := uint64(20)
+	if testing.Short() {
+		seeds = 4
+	}
+	for seed := range seeds {
 		rng := rand.New(rand.NewPCG(seed, 7))
 		size := []int{1, 70, 1000, 40_000}[seed%4]
 		trees, models := []*Tree{{}}, []map[string]modelEntry{{}}
