@@ -118,11 +118,10 @@ func (g *gapsTest) change() {
 // Walks that leap find what was written, into gaps too, whatever the drainer does meanwhile.
 func TestGapsHideNothing(t *testing.T) {
 	t.Parallel()
-	seeds := uint64(2)
 	if testing.Short() {
-		seeds = 1
+		t.Skip("runs on one goroutine, and takes a minute under the race detector")
 	}
-	for seed := range seeds {
+	for seed := range uint64(2) {
 		g, withGaps := newGapsTest(t, seed, 2000), 0
 		for range 600 {
 			switch n := g.rng.IntN(10); {
