@@ -60,7 +60,7 @@ func aclDelUser(c *Ctx) {
 
 // usersChanged ends the connections that have lost what they have, this one behind its reply.
 func (c *Ctx) usersChanged(changes ...acl.Change) {
-	if c.Node.Enforce(changes, &c.Client) {
+	if c.Node.UsersChanged(changes, &c.Client) {
 		c.close()
 	}
 }

@@ -315,7 +315,7 @@ func address(v value) error {
 }
 
 func fitsLine(host string) bool {
-	return len(host) <= 255 && !strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r > '~' || r == ',' || r == '@' })
+	return len(host) <= maxHostname && !strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r > '~' || r == ',' || r == '@' })
 }
 
 func nodename(v value) error {

@@ -157,7 +157,7 @@ func (n *Node) hear(text string) {
 
 func (n *Node) enforce(said []*acl.Shared, by *Client) []acl.Change {
 	changes := n.Users.Merge(said)
-	n.Enforce(changes, by)
+	n.UsersChanged(changes, by)
 	for _, change := range changes {
 		name := change.User.Name
 		n.Logger.Info("a user was set for the cluster", "user", name, "deleted", change.After == nil)

@@ -103,10 +103,10 @@ func (n *Node) userLines() []string {
 	return strings.Split(strings.TrimSpace(n.Users.Text()), "\n")
 }
 
-// Enforce has connections follow what has become of their users. It ends those of a deleted user,
-// and those that listen to what they may not hear any more, but for the connection by; it reports
-// whether that one has to end, too.
-func (n *Node) Enforce(changes []acl.Change, by *Client) (byToo bool) {
+// UsersChanged has connections follow what has become of their users. It ends those of a deleted
+// user, and those that listen to what they may not hear any more, but for the connection by; it
+// reports whether that one has to end, too.
+func (n *Node) UsersChanged(changes []acl.Change, by *Client) (byToo bool) {
 	for _, change := range changes {
 		for _, c := range n.clientsOf(change.User.Name) {
 			switch {
