@@ -15,7 +15,9 @@ run(async () => {
   const options = () => ({ prefix: '{bull}', connection: connect({ maxRetriesPerRequest: null }) });
   const queue = new Queue('sums', options());
   let flows = new FlowProducer(options());
-  const events = new QueueEvents('sums', options());
+  // From the stream's beginning, because waitUntilReady does not wait for the first XREAD: a job
+  // that ends before that would never be heard of.
+  const events = new QueueEvents('sums', { ...options(), lastEventId: '0-0' });
   const done = new Map(); // how often each job was done
   const errors = new Set();
   let stalled = 0;
