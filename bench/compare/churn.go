@@ -41,6 +41,10 @@ func churn(ctx context.Context, o options, binary string) error {
 	if o.changes < 1 || o.rounds < 1 {
 		return errors.New("-changes and -rounds must be 1 or more")
 	}
+	wanted, err := choose(o.tests, namesOf(churnUses, func(u churnUse) string { return u.name }))
+	if err != nil {
+		return err
+	}
 	sizes := []int{1000, 100_000}
 	if o.records > 0 {
 		sizes = []int{o.records}
@@ -51,7 +55,7 @@ func churn(ctx context.Context, o options, binary string) error {
 	fmt.Printf("| use | command | N | changes | Cairn, first | later | ratio | %s, first | later | Cairn / %s, later | |\n|---|---|---|---|---|---|---|---|---|---|---|\n",
 		o.rival.name, o.rival.name)
 	for i, u := range churnUses {
-		if o.tests != "" && !slices.Contains(strings.Split(o.tests, ","), u.name) {
+		if !wanted[u.name] {
 			continue
 		}
 		of := sizes

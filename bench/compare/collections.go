@@ -81,10 +81,13 @@ func (w workload) arguments(valueSize int) []string {
 
 // collections compares the commands on lists, sets, hashes, sorted sets and streams, and scripts.
 func collections(ctx context.Context, o options, binary string) error {
-	wanted := strings.Split(o.tests, ",")
+	wanted, err := choose(o.tests, namesOf(collectionTests, func(t collectionTest) string { return t.name }))
+	if err != nil {
+		return err
+	}
 	var groups, tests []string
 	for _, t := range collectionTests {
-		if o.tests != "" && !slices.Contains(wanted, t.name) {
+		if !wanted[t.name] {
 			continue
 		}
 		if i := slices.Index(groups, t.group); i >= 0 {

@@ -5,6 +5,20 @@ import (
 	"testing"
 )
 
+func TestChoose(t *testing.T) {
+	t.Parallel()
+	all := []string{"SPOP", "trimmed board", "lpush"}
+	if c, err := choose("", all); err != nil || len(c) != len(all) {
+		t.Errorf("without a flag: %v, %v", c, err)
+	}
+	if c, err := choose("spop,LPUSH", all); err != nil || !c["SPOP"] || !c["lpush"] || c["trimmed board"] {
+		t.Errorf("two of three: %v, %v", c, err)
+	}
+	if _, err := choose("lpush,board", all); err == nil || !strings.Contains(err.Error(), `"board"`) {
+		t.Errorf("an unknown name: %v", err)
+	}
+}
+
 func TestParseCSV(t *testing.T) {
 	t.Parallel()
 	m, err := parseCSV("\"test\",\"rps\",\"avg_latency_ms\",\"min_latency_ms\",\"p50_latency_ms\",\"p95_latency_ms\",\"p99_latency_ms\",\"max_latency_ms\"\n" +

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -51,18 +50,19 @@ type hall struct {
 // messages measures what one publisher with pipelines of 16 gets to its listeners, what keyspace
 // events cost writers, and what idle listeners cost others.
 func messages(ctx context.Context, o options, binary string) error {
-	wanted := func(part string) bool {
-		return o.tests == "" || slices.Contains(strings.Split(o.tests, ","), part)
+	wanted, err := choose(o.tests, []string{"1", "50", "1000", "cluster", "events", "idle"})
+	if err != nil {
+		return err
 	}
 	var spreads []spread
 	for _, s := range []spread{{1, 1, 4 * o.requests}, {50, 1, o.requests / 4}, {1000, 1000, 2 * o.requests}} {
-		if wanted(strconv.Itoa(s.listeners)) {
+		if wanted[strconv.Itoa(s.listeners)] {
 			spreads = append(spreads, s)
 		}
 	}
 	fmt.Printf("\nMessages of %d bytes, pipeline 16, medians of %d rounds, %s\n\n", o.valueSize, o.rounds, time.Now().Format("2006-01-02"))
 	fmt.Printf("| | %s, delivered/s | Cairn | ratio | %s, CPU µs a message | Cairn | |\n|---|---|---|---|---|---|---|\n", o.rival.name, o.rival.name)
-	if wanted("cluster") {
+	if wanted["cluster"] {
 		if err := acrossNodes(ctx, o, binary); err != nil {
 			return err
 		}
@@ -83,12 +83,12 @@ func messages(ctx context.Context, o options, binary string) error {
 			return err
 		}
 	}
-	if wanted("events") {
+	if wanted["events"] {
 		if err := withEvents(ctx, o, sides); err != nil {
 			return err
 		}
 	}
-	if wanted("idle") {
+	if wanted["idle"] {
 		return idle(ctx, o, sides[1].node)
 	}
 	return nil

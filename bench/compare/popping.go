@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/tools/testnode"
@@ -35,7 +34,7 @@ var poppings = []popping{
 	{"RPOP", "list", func(int) []string { return []string{"RPOP", "large"} }, 1},
 	{"XDEL", "stream", func(i int) []string { return []string{"XDEL", "large", entryID(i)} }, 1},
 	{"XTRIM", "stream", func(i int) []string { return []string{"XTRIM", "large", "MINID", entryID(i + 1)} }, 1},
-	{"XREADGROUP, XACK, XDEL", "stream", func(i int) []string {
+	{"XREADGROUP_XACK_XDEL", "stream", func(i int) []string {
 		switch id := entryID(i / 3); i % 3 {
 		case 0:
 			return []string{"XREADGROUP", "GROUP", "group", "consumer", "COUNT", "1", "STREAMS", "large", ">"}
@@ -49,6 +48,10 @@ var poppings = []popping{
 
 // pops empties a collection of each type and prints how the first and the last tenth of it went.
 func pops(ctx context.Context, o options, binary string) error {
+	wanted, err := choose(o.tests, namesOf(poppings, func(p popping) string { return p.name }))
+	if err != nil {
+		return err
+	}
 	o.records = cmp.Or(o.records, 1_000_000)
 	if err := checkRoom(o.dir, int64(o.records)*int64(4*elementBytes)); err != nil {
 		return err
@@ -56,7 +59,7 @@ func pops(ctx context.Context, o options, binary string) error {
 	fmt.Printf("\nEmptying a collection of %d elements of %d bytes, pipeline 16, %s\n\n", o.records, len(element(0)), time.Now().Format("2006-01-02"))
 	fmt.Print("| | elements/s, first tenth | last tenth | ratio | CPU µs an element, first tenth | last tenth | ratio | longest time without a reply | |\n|---|---|---|---|---|---|---|---|---|\n")
 	for _, p := range poppings {
-		if o.tests == "" || slices.Contains(strings.Split(o.tests, ","), strings.ToLower(p.name)) {
+		if wanted[p.name] {
 			if err := o.onNode(ctx, binary, "popping", p.measure); err != nil {
 				return err
 			}

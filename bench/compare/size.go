@@ -110,16 +110,20 @@ func sizes(ctx context.Context, o options, binary string) error {
 	if err := checkRoom(o.dir, int64(o.records)*int64(4*elementBytes)); err != nil {
 		return err
 	}
-	names := strings.Split(cmp.Or(o.tests, "hash,set,zset,list,stream,many,flushall,lpop,zpopmin,spop,xtrim"), ",")
+	names := namesOf(sizedTypes, func(t sized) string { return t.name })
+	wanted, err := choose(o.tests, append(names, namesOf(roomCases, func(r roomCase) string { return r.name })...))
+	if err != nil {
+		return err
+	}
 	for _, t := range sizedTypes {
-		if slices.Contains(names, t.name) {
+		if wanted[t.name] {
 			if err := o.onNode(ctx, binary, t.name, t.measure); err != nil {
 				return err
 			}
 		}
 	}
 	for _, r := range roomCases {
-		if slices.Contains(names, r.name) {
+		if wanted[r.name] {
 			if err := o.onNode(ctx, binary, r.name, r.measure); err != nil {
 				return err
 			}

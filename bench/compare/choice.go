@@ -1,0 +1,36 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// choice is the set of a mode's tests that are to run.
+type choice map[string]bool
+
+// choose returns the tests that the flag -tests names, in any case of letters, or all of them if
+// the flag is empty. An unknown name is an error, because its rows would be missing unseen.
+func choose(flag string, all []string) (choice, error) {
+	wanted := all
+	if flag != "" {
+		wanted = strings.Split(flag, ",")
+	}
+	c := choice{}
+	for _, name := range wanted {
+		i := slices.IndexFunc(all, func(known string) bool { return strings.EqualFold(known, name) })
+		if i < 0 {
+			return nil, fmt.Errorf("-tests: this mode has no test %q; it has %s", name, strings.Join(all, ","))
+		}
+		c[all[i]] = true
+	}
+	return c, nil
+}
+
+// namesOf lists the names of tests.
+func namesOf[T any](tests []T, name func(T) string) (names []string) {
+	for _, t := range tests {
+		names = append(names, name(t))
+	}
+	return names
+}
