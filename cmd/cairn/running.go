@@ -127,7 +127,6 @@ func (r *running) openStore() error {
 	}
 	r.store = store
 	r.atEnd(func() { r.closed(r.closeStore()) })
-	guardFolder(r.conf.Dir(), r.logs.Logger)
 	return r.serveWeb("pprof-address", r.conf.PprofAddress(), profiles())
 }
 
@@ -182,6 +181,7 @@ func (r *running) openServer() (err error) {
 func (r *running) follow() error {
 	n := r.srv.Node()
 	followSettings(r.conf, func() *engine.Store { return n.Store })
+	guardFolder(r.conf.Dir(), r.srv.Store, r.logs.Logger)
 	r.atEnd(letReadersWait(r.conf, r.srv.Store))
 	r.atEnd(keepHeapAhead(r.srv.Store))
 	if host, port, ok := r.conf.ReplicaOf(); ok {
