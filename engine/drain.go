@@ -138,6 +138,7 @@ func (s *Store) drainHot() error {
 func (s *Store) drainSlots(slots []uint16, size int64, flushes uint64) error {
 	large := s.drainBatchBytes()
 	s.drains.within = false
+	defer s.drains.subs.begin(nil) // or it would keep the last slot's trees in memory
 	for len(slots) > 0 {
 		if err := s.waitForPebble(); err != nil {
 			s.drains.broken = err

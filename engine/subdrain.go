@@ -67,6 +67,7 @@ func (t *recordTable) subsSaved(sr *slotRecords) {
 		x.mu.Lock()
 		x.closeGaps()
 		x.taken, x.oldLive, x.oldGone, x.oldDeleted, x.oldWhole = nil, nil, nil, nil, false
+		x.sent = sentRange{}
 		t.trees.bytes.Add(x.resize())
 		// Trees that were written to since are listed for the next drain, empty or not.
 		empty := x.live.Len() == 0 && x.gone == nil && len(x.gaps) == 0 && t.clean(x)
@@ -88,8 +89,15 @@ type subDrain struct {
 	ids   []*idTrees // of these, those left to be written, the one that it is at first
 	chunk int        // of that one's list of deletions, the next to be written
 	sets  bool       // it has written all that was deleted there, and is at what lives
-	from  []byte     // where it goes on in either; nil at the beginning
+	from  []byte     // where it goes on in either; nil at the beginning, and never written to
+	begun []byte     // where the batch has begun in what lives of that id
 	key   []byte
+}
+
+// sentRange are the sub-keys from one to another (exclusive, nil for the end), if there are any.
+type sentRange struct {
+	any      bool
+	from, to []byte
 }
 
 // begin is for a slot whose unsaved sub-keys were taken.
@@ -103,6 +111,9 @@ func (d *subDrain) begin(taken []*idTrees) {
 
 // encode writes sub-keys into the batch until it has limit bytes, and reports whether that was all.
 func (d *subDrain) encode(b *pebble.Batch, limit int, turn *turn) (done bool, err error) {
+	if d.begun = nil; d.sets {
+		d.begun = d.from
+	}
 	for len(d.ids) > 0 {
 		if b.Len() >= limit {
 			return false, nil
@@ -117,7 +128,7 @@ func (d *subDrain) encode(b *pebble.Batch, limit int, turn *turn) (done bool, er
 		case d.sets:
 			d.ids, d.chunk = d.ids[1:], 0
 		}
-		d.sets, d.from = !d.sets, nil
+		d.sets, d.from, d.begun = !d.sets, nil, nil
 	}
 	return true, nil
 }
@@ -145,13 +156,15 @@ func (d *subDrain) encodeSome(b *pebble.Batch, x *idTrees) (more bool, err error
 	}
 	tree := x.oldGone
 	if d.sets {
-		tree = x.taken
+		tree, x.sent = x.taken, sentRange{any: true, from: d.begun}
 	}
 	c, least := tree.Cursor(), mark(x.savedUpTo+1, false)
 	ok := c.SeekGE(d.from) && c.NextMarked(least)
 	for n := 0; ok; ok = c.Next() && c.NextMarked(least) {
 		if n++; n > drainSubs {
-			d.from = append(d.from[:0], c.Key()...)
+			if d.from = bytes.Clone(c.Key()); d.sets {
+				x.sent.to = d.from
+			}
 			return true, nil
 		}
 		if c.Mark()>>1 > x.takenRound {

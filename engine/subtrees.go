@@ -49,11 +49,13 @@ type idTrees struct {
 	mu sync.Mutex
 	layers
 	used  atomic.Bool // since room was needed last
-	first btree.Tree  // live at first, so that small collections take less
 	round uint32      // the last one in which they were written to; under the commit mutex
 	taken *btree.Tree // what the drainer is at: it writes what is marked with these rounds
 	// savedUpTo (exclusive) to takenRound.
 	savedUpTo, takenRound uint32
+	// sent is the part of taken that went into the drainer's latest batch, which Pebble may get
+	// behind a deletion of a range.
+	sent sentRange
 	// deleted and oldDeleted stand beside gone and oldGone, for what was deleted while whole.
 	deleted, oldDeleted *subList
 	bytes               int64    // under the commit mutex
@@ -167,8 +169,7 @@ func (t *subTrees) list(v valueID) (dst [][]byte) {
 
 // add makes the trees of an id. Under the commit mutex.
 func (t *subTrees) add(v valueID, whole bool) *idTrees {
-	x := &idTrees{valueID: v, layers: layers{whole: whole}, copied: !whole, bytes: idTreesBytes}
-	x.live = &x.first
+	x := &idTrees{valueID: v, layers: layers{whole: whole, live: &btree.Tree{}}, copied: !whole, bytes: idTreesBytes}
 	x.used.Store(true)
 	t.order.add(x)
 	t.bytes.Add(x.bytes)
@@ -321,20 +322,35 @@ func (x *idTrees) hide(sub []byte, round uint32) int64 {
 // the range itself at once, so only those have to be noted which the drainer may write behind it,
 // and those that readers find in what it is at.
 func (x *idTrees) removeRange(from, to []byte, round, savedUpTo uint32) (size int64) {
-	hide := func(tree *btree.Tree, least uint32) {
-		c := tree.Cursor()
-		for ok := c.SeekGE(from) && c.NextMarked(least); ok; ok = c.Next() && c.NextMarked(least) {
-			if to != nil && bytes.Compare(c.Key(), to) >= 0 {
-				break
-			}
-			if c.Mark() != mark(round, true) {
-				size += x.hide(c.Key(), round)
-			}
+	size = x.hideRange(x.live, from, to, mark(savedUpTo+1, false), round)
+	size += x.hideRange(x.oldLive, from, to, 0, round)
+	x.live.DeleteRange(from, to)
+	return size
+}
+
+// removeAll is removeRange for all sub-keys, which may be millions while every writer waits for the
+// commit mutex. So the trees are let go as they are, and only what the drainer has sent is noted.
+func (x *idTrees) removeAll(round uint32) (size int64) {
+	x.layers = layers{whole: true, gone: x.gone}
+	if x.sent.any {
+		size = x.hideRange(x.taken, x.sent.from, x.sent.to, mark(x.savedUpTo+1, false), round)
+	}
+	x.taken, x.oldDeleted, x.sent = nil, nil, sentRange{}
+	return size
+}
+
+// hideRange hides the sub-keys of a tree from one to another (exclusive, nil for the end) that have
+// a least mark, and returns what that adds to what is unsaved.
+func (x *idTrees) hideRange(tree *btree.Tree, from, to []byte, least, round uint32) (size int64) {
+	c := tree.Cursor()
+	for ok := c.SeekGE(from) && c.NextMarked(least); ok; ok = c.Next() && c.NextMarked(least) {
+		if to != nil && bytes.Compare(c.Key(), to) >= 0 {
+			break
+		}
+		if c.Mark() != mark(round, true) {
+			size += x.hide(c.Key(), round)
 		}
 	}
-	hide(x.live, mark(savedUpTo+1, false))
-	hide(x.oldLive, 0)
-	x.live.DeleteRange(from, to)
 	return size
 }
 
@@ -451,6 +467,10 @@ func (w *subWriter) deleteRange(lower, upper []byte) {
 	to := upper[min(subPrefix, len(upper)):]
 	if !bytes.HasPrefix(upper, lower[:subPrefix]) {
 		to = nil
+	}
+	if len(p.Sub) == 0 && to == nil {
+		w.note(x.removeAll(sr.round))
+		return
 	}
 	w.note(x.removeRange(p.Sub, to, sr.round, sr.savedUpTo.Load()))
 }

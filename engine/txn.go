@@ -403,6 +403,9 @@ func (t *Txn) Discard() {
 func (t *Txn) finish() {
 	t.points.close()
 	t.walks.close()
+	if t.walk.n > 0 {
+		t.walk = subWalk{} // or it would keep trees in memory that nobody counts any more
+	}
 	t.own.reset()
 	t.set.reset()
 	t.touched.reset()
