@@ -200,6 +200,7 @@ func (s *Store) drainBatch(slots []uint16, limit int, flushes uint64) (n, size i
 		return 0, 0, err
 	}
 	s.commitMu.Lock()
+	d.subs.applied()
 	s.records.saved(slots[:n])
 	s.commitMu.Unlock()
 	s.trimTrees()

@@ -202,6 +202,7 @@ func (e *expirer) find(slot uint16, from []byte, begun bool) error {
 	e.steps += passed
 	err := w.close()
 	e.s.notePassed(e.t, w.valueID, passed)
+	w.subWalk = subWalk{} // or it would keep the index in memory when that is dropped
 	return err
 }
 

@@ -43,12 +43,17 @@ func (t *Txn) prefetchTrees(hashes []uint64) {
 			n++
 		}
 	}
-	for _, entries := range [...]bool{false, true} {
+	for step := range 3 { // the tree, its leaf, the entries
 		for _, x := range trees[:n] {
-			if x.mu.TryLock() {
-				x.live.Prefetch(entries)
-				x.mu.Unlock()
+			if !x.mu.TryLock() {
+				continue
 			}
+			if step > 0 {
+				x.live.Prefetch(step == 2)
+			} else if x.live != nil {
+				btree.Prefetch(x.live, 1)
+			}
+			x.mu.Unlock()
 		}
 	}
 }

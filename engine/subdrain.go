@@ -109,6 +109,13 @@ func (d *subDrain) begin(taken []*idTrees) {
 	d.chunk, d.sets, d.from = 0, false, nil
 }
 
+// applied notes that Pebble has the batch. Under the commit mutex.
+func (d *subDrain) applied() {
+	if len(d.ids) > 0 { // what was sent of the others is forgotten when their slot is saved
+		d.ids[0].sent = sentRange{}
+	}
+}
+
 // encode writes sub-keys into the batch until it has limit bytes, and reports whether that was all.
 func (d *subDrain) encode(b *pebble.Batch, limit int, turn *turn) (done bool, err error) {
 	if d.begun = nil; d.sets {

@@ -43,7 +43,8 @@ type layers struct {
 // complete reports whether Pebble is not to be asked.
 func (l *layers) complete() bool { return l.whole || l.oldWhole }
 
-// idTrees are the trees of an id. What a look-up needs comes first, in two lines of memory.
+// idTrees are the trees of an id. What a look-up needs of them comes first, in two lines of
+// memory.
 type idTrees struct {
 	valueID
 	mu sync.Mutex
@@ -53,8 +54,7 @@ type idTrees struct {
 	taken *btree.Tree // what the drainer is at: it writes what is marked with these rounds
 	// savedUpTo (exclusive) to takenRound.
 	savedUpTo, takenRound uint32
-	// sent is the part of taken that went into the drainer's latest batch, which Pebble may get
-	// behind a deletion of a range.
+	// sent is the part of taken that may be in a batch which the drainer has not applied yet.
 	sent sentRange
 	// deleted and oldDeleted stand beside gone and oldGone, for what was deleted while whole.
 	deleted, oldDeleted *subList
@@ -318,31 +318,41 @@ func (x *idTrees) hide(sub []byte, round uint32) int64 {
 	return unsavedSub(sub, nil)
 }
 
-// removeRange deletes the sub-keys from one to another (exclusive, nil for the end). Pebble gets
-// the range itself at once, so only those have to be noted which the drainer may write behind it,
-// and those that readers find in what it is at.
-func (x *idTrees) removeRange(from, to []byte, round, savedUpTo uint32) (size int64) {
-	size = x.hideRange(x.live, from, to, mark(savedUpTo+1, false), round)
-	size += x.hideRange(x.oldLive, from, to, 0, round)
+// removeRange deletes the sub-keys from one to another (exclusive, nil for the end). They may be
+// millions while every writer waits for the commit mutex, so they leave the trees by whole leaves.
+// Pebble gets the range itself at once.
+func (x *idTrees) removeRange(from, to []byte, round uint32) (size int64) {
+	size = x.hideSent(from, to, round)
 	x.live.DeleteRange(from, to)
+	if c := x.oldLive.Cursor(); c.SeekGE(from) && (to == nil || bytes.Compare(c.Key(), to) < 0) {
+		x.oldLive = x.oldLive.Clone() // readers without locks may have the tree
+		x.oldLive.DeleteRange(from, to)
+		x.taken = x.oldLive
+	}
 	return size
 }
 
-// removeAll is removeRange for all sub-keys, which may be millions while every writer waits for the
-// commit mutex. So the trees are let go as they are, and only what the drainer has sent is noted.
+// removeAll is removeRange for all sub-keys: the trees are let go as they are.
 func (x *idTrees) removeAll(round uint32) (size int64) {
 	x.layers = layers{whole: true, gone: x.gone}
-	if x.sent.any {
-		size = x.hideRange(x.taken, x.sent.from, x.sent.to, mark(x.savedUpTo+1, false), round)
-	}
-	x.taken, x.oldDeleted, x.sent = nil, nil, sentRange{}
+	size = x.hideSent(nil, nil, round)
+	x.taken, x.oldDeleted = nil, nil
 	return size
 }
 
-// hideRange hides the sub-keys of a tree from one to another (exclusive, nil for the end) that have
-// a least mark, and returns what that adds to what is unsaved.
-func (x *idTrees) hideRange(tree *btree.Tree, from, to []byte, least, round uint32) (size int64) {
-	c := tree.Cursor()
+// hideSent hides those sub-keys of a deleted range that Pebble may be given behind the deletion, a
+// batch of the drainer at most, and returns what that adds to what is unsaved.
+func (x *idTrees) hideSent(from, to []byte, round uint32) (size int64) {
+	if !x.sent.any {
+		return 0
+	}
+	if bytes.Compare(x.sent.from, from) > 0 {
+		from = x.sent.from
+	}
+	if to == nil || x.sent.to != nil && bytes.Compare(x.sent.to, to) < 0 {
+		to = x.sent.to
+	}
+	c, least := x.taken.Cursor(), mark(x.savedUpTo+1, false)
 	for ok := c.SeekGE(from) && c.NextMarked(least); ok; ok = c.Next() && c.NextMarked(least) {
 		if to != nil && bytes.Compare(c.Key(), to) >= 0 {
 			break
@@ -472,7 +482,7 @@ func (w *subWriter) deleteRange(lower, upper []byte) {
 		w.note(x.removeAll(sr.round))
 		return
 	}
-	w.note(x.removeRange(p.Sub, to, sr.round, sr.savedUpTo.Load()))
+	w.note(x.removeRange(p.Sub, to, sr.round))
 }
 
 func (w *subWriter) end() {

@@ -178,7 +178,8 @@ func (g *Gossip) config() *memberlist.Config {
 	c.SuspicionMult = max(2, int(g.o.NodeTimeout/4/c.ProbeInterval))
 	c.SuspicionMaxTimeoutMult = 1
 	c.AwarenessMaxMultiplier = 2
-	c.GossipInterval = min(max(g.o.NodeTimeout/50, 50*time.Millisecond), 300*time.Millisecond) // for memberlist's own messages; see spread
+	// For memberlist's own messages; see spread.
+	c.GossipInterval = min(max(g.o.NodeTimeout/50, 50*time.Millisecond), 300*time.Millisecond)
 	c.GossipNodes = 3
 	c.PushPullInterval = 10 * time.Second // for memberlist's own state; see Options.Digest
 	c.TCPTimeout = min(max(g.o.NodeTimeout/2, time.Second), 10*time.Second)

@@ -36,10 +36,11 @@ type running struct {
 	stop    *stopping
 
 	listeners []net.Listener
-	figures   *lateHandler     // what Prometheus gets
-	began     time.Time        // when the store began to be opened
-	fresh     bool             // the folder held no store then
-	store     *engine.Store    // as it was opened; srv may exchange it
+	figures   *lateHandler  // what Prometheus gets
+	began     time.Time     // when the store began to be opened
+	fresh     bool          // the folder held no store then
+	store     *engine.Store // as it was opened; srv may exchange it
+	folder    folderGuard
 	member    *cluster.Cluster // nil without a cluster
 	srv       *server.Server
 
@@ -125,7 +126,7 @@ func (r *running) openStore() error {
 	if err != nil {
 		return folderError(r.conf.Dir(), err)
 	}
-	r.store = store
+	r.store, r.folder = store, guardFolder(r.conf.Dir())
 	r.atEnd(func() { r.closed(r.closeStore()) })
 	return r.serveWeb("pprof-address", r.conf.PprofAddress(), profiles())
 }
@@ -181,7 +182,7 @@ func (r *running) openServer() (err error) {
 func (r *running) follow() error {
 	n := r.srv.Node()
 	followSettings(r.conf, func() *engine.Store { return n.Store })
-	guardFolder(r.conf.Dir(), r.srv.Store, r.logs.Logger)
+	go r.folder.watch(r.srv.Store, r.logs.Logger)
 	r.atEnd(letReadersWait(r.conf, r.srv.Store))
 	r.atEnd(keepHeapAhead(r.srv.Store))
 	if host, port, ok := r.conf.ReplicaOf(); ok {

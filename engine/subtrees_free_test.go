@@ -42,20 +42,23 @@ func TestDrainedTreeIsFreed(t *testing.T) {
 	runtime.KeepAlive(reader)
 }
 
-// TestDeadIDLeavesTreesAtOnce: when all sub-keys of an id are deleted, only those of the drainer's
-// open batch are deleted one by one, and none stays in Pebble, wherever the drainer is.
-func TestDeadIDLeavesTreesAtOnce(t *testing.T) {
+// TestRangeLeavesTreesAtOnce: of a deleted range only the sub-keys in the drainer's open batch are
+// deleted one by one, and none stays in Pebble, wherever the drainer is.
+func TestRangeLeavesTreesAtOnce(t *testing.T) {
 	t.Parallel()
 	for _, whole := range []bool{true, false} {
 		for _, batches := range []int{0, 1, 3, 1000} {
-			t.Run(fmt.Sprintf("whole=%v/batches=%d", whole, batches), func(t *testing.T) { testDeadID(t, whole, batches) })
+			for _, kept := range []int{0, 100} {
+				name := fmt.Sprintf("whole=%v/batches=%d/kept=%d", whole, batches, kept)
+				t.Run(name, func(t *testing.T) { testRangeLeaves(t, whole, batches, kept) })
+			}
 		}
 	}
 }
 
-// testDeadID deletes a collection when the drainer has encoded so many batches, the last of which
-// Pebble gets behind the deletion.
-func testDeadID(t *testing.T, whole bool, batches int) {
+// testRangeLeaves deletes a collection, but for some sub-keys at each end, when the drainer has
+// encoded so many batches. Pebble gets the last of these behind the deletion.
+func testRangeLeaves(t *testing.T, whole bool, batches, kept int) {
 	const n, batchBytes = 10*drainSubs + 7, 1
 	s := openTest(t, "d", testOptions(vfs.NewMem()))
 	k := key("k")
@@ -73,6 +76,7 @@ func testDeadID(t *testing.T, whole bool, batches int) {
 	b, done := s.db.NewBatch(), false
 	next := func() {
 		err := s.applyBatch(b, keys.ReachedDrainKey, s.log.End())
+		d.applied()
 		if b = s.db.NewBatch(); err == nil {
 			done, err = d.encode(b, b.Len()+batchBytes, &turn{})
 		}
@@ -84,10 +88,14 @@ func testDeadID(t *testing.T, whole bool, batches int) {
 		next()
 	}
 	open := int(b.Count())
-	// One of the open batch is written again, and one is deleted.
-	inTxn(t, s, k.Slot, func(tx *Txn) error { return tx.PutSub(k.Slot, id, numbered(0), nil) })
-	inTxn(t, s, k.Slot, func(tx *Txn) error { return tx.DeleteSub(k.Slot, id, numbered(1)) })
-	inTxn(t, s, k.Slot, func(tx *Txn) error { return tx.DeleteSubRange(k.Slot, id, SubRange{}) })
+	// One of the first batch is written again, and one is deleted.
+	inTxn(t, s, k.Slot, func(tx *Txn) error { return tx.PutSub(k.Slot, id, numbered(200), nil) })
+	inTxn(t, s, k.Slot, func(tx *Txn) error { return tx.DeleteSub(k.Slot, id, numbered(201)) })
+	var deleted SubRange
+	if kept > 0 {
+		deleted = SubRange{From: numbered(kept), To: numbered(n - kept)}
+	}
+	inTxn(t, s, k.Slot, func(tx *Txn) error { return tx.DeleteSubRange(k.Slot, id, deleted) })
 
 	x := s.records.trees.of(valueID{k.Slot, id})
 	single := x.gone.Len()
@@ -100,7 +108,7 @@ func testDeadID(t *testing.T, whole bool, batches int) {
 	for !done || !b.Empty() {
 		next()
 	}
-	if left := countSubs(t, s, k.Slot, id); left != 0 {
+	if left := countSubs(t, s, k.Slot, id); left != 2*kept {
 		t.Errorf("a reader finds %d sub-keys", left)
 	}
 	s.commitMu.Lock()
@@ -111,7 +119,7 @@ func testDeadID(t *testing.T, whole bool, batches int) {
 		t.Fatal(err)
 	}
 	left, err := s.listSubs(keys.AppendSub(nil, k.Slot, id, nil), keys.AppendSubEnd(nil, k.Slot, id))
-	if len(left) > 0 || err != nil {
+	if len(left) != 2*kept || err != nil {
 		t.Errorf("Pebble keeps %d sub-keys or more, %v", len(left), err)
 	}
 }
