@@ -16,8 +16,8 @@ import (
 //	commit mutex
 //	life   (shared by reads that hold no slot lock, exclusive for Close)
 //	the trees of an id (idTrees.mu)
-//	counters.mu, reclaims.mu, valve.mu, the shards of the record table and of the trees: leaves,
-//	nothing is taken under them
+//	counters.mu, reclaims.mu, deadRanges.mu, valve.mu, the shards of the record table and of the
+//	trees: leaves, nothing is taken under them
 //
 // TryLock never waits, so it may be called in any order. No lock is held while waiting for a stall
 // (Store.AdmitWrite comes before; but see parts.go) or for a sync (WaitStable comes after).

@@ -52,25 +52,26 @@ type Store struct {
 	applier     applier
 	checkpoints atomic.Uint64
 
-	counters  counters
-	dbs       atomic.Pointer[dbTable]
-	libraries atomic.Pointer[[]byte] // nil for none
-	records   *recordTable
-	drains    drains
-	reads     readPace
-	expiries  expiries
-	reclaims  reclaims
-	arrivals  arrivals
-	rests     rests
-	looks     atomic.Uint64 // of the workers that rest
-	measured  atomic.Uint64 // how often Pebble was asked for its metrics
-	reshaped  atomic.Uint64 // flushes and compactions that have ended
-	onModify  func(db uint8, name []byte)
-	onExpire  func(name []byte)
-	onSlots   func(slots []uint16)
-	listens   atomic.Uint32 // EventClass
-	onEvents  func(end Offset, e *Events, own bool)
-	copied    func(name []byte) bool // see OnCopied
+	counters   counters
+	dbs        atomic.Pointer[dbTable]
+	libraries  atomic.Pointer[[]byte] // nil for none
+	records    *recordTable
+	drains     drains
+	reads      readPace
+	expiries   expiries
+	reclaims   reclaims
+	deadRanges deadRanges
+	arrivals   arrivals
+	rests      rests
+	looks      atomic.Uint64 // of the workers that rest
+	measured   atomic.Uint64 // how often Pebble was asked for its metrics
+	reshaped   atomic.Uint64 // flushes and compactions that have ended
+	onModify   func(db uint8, name []byte)
+	onExpire   func(name []byte)
+	onSlots    func(slots []uint16)
+	listens    atomic.Uint32 // EventClass
+	onEvents   func(end Offset, e *Events, own bool)
+	copied     func(name []byte) bool // see OnCopied
 
 	admission admission
 	backlog   atomic.Uint64

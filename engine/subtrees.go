@@ -468,21 +468,22 @@ func (w *subWriter) deleteRange(lower, upper []byte) {
 	if !ok || p.Kind != keys.KindSub {
 		return
 	}
-	v := valueID{p.Slot, p.ID}
-	if w.s.records.trees.of(v) == nil {
-		return
-	}
-	x := w.turn(v)
-	sr := &w.s.records.slots[p.Slot]
 	to := upper[min(subPrefix, len(upper)):]
 	if !bytes.HasPrefix(upper, lower[:subPrefix]) {
 		to = nil
 	}
-	if len(p.Sub) == 0 && to == nil {
-		w.note(x.removeAll(sr.round))
-		return
+	v, round := valueID{p.Slot, p.ID}, w.s.records.slots[p.Slot].round
+	all := len(p.Sub) == 0 && to == nil
+	if all {
+		w.s.deadRanges.add(lower, upper)
 	}
-	w.note(x.removeRange(p.Sub, to, sr.round))
+	switch {
+	case w.s.records.trees.of(v) == nil:
+	case all:
+		w.note(w.turn(v).removeAll(round))
+	default:
+		w.note(w.turn(v).removeRange(p.Sub, to, round))
+	}
 }
 
 func (w *subWriter) end() {

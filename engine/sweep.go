@@ -50,6 +50,9 @@ func (s *Store) runSweeper() {
 		case now := <-time.After(pause):
 			flush.look(s, now)
 		}
+		if err := s.sweepDead(ctx); err != nil && !s.stopping() {
+			s.o.Logger.Warn("store: giving back the room of a deleted collection", "err", err)
+		}
 		if clean && s.reshaped.Load() == looked {
 			continue
 		}
@@ -87,7 +90,7 @@ func (f *reclaimFlush) look(s *Store, now time.Time) {
 // sweep compacts the table whose tombstones cover most, if it is worth that, and nothing else is
 // going on. Clean: there is nothing to do before a flush or a compaction ends.
 func (s *Store) sweep(ctx context.Context) (clean bool, err error) {
-	if s.admission.pressed.closed.Load() || s.fs.full.Load() || s.failed() != nil || s.metrics().Compact.NumInProgress > 0 {
+	if !s.maySweep() || s.metrics().Compact.NumInProgress > 0 {
 		return false, nil
 	}
 	start, known := s.sweepable()
@@ -95,6 +98,11 @@ func (s *Store) sweep(ctx context.Context) (clean bool, err error) {
 		return known, nil
 	}
 	return false, storeErrorOrNil(s.db.Compact(ctx, start, append(start[:len(start):len(start)], 0), false))
+}
+
+// maySweep reports whether the store has time and room for a compaction that it need not do.
+func (s *Store) maySweep() bool {
+	return !s.admission.pressed.closed.Load() && !s.fs.full.Load() && s.failed() == nil
 }
 
 // sweepable returns the first key of the table to compact, nil for none. Known: Pebble has the

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -79,4 +80,41 @@ func TestSweep(t *testing.T) {
 		}
 	}
 	checkStore(t, s)
+}
+
+// TestSweepOfLevelZero deletes a collection that no compaction has moved yet: its room comes back
+// although nothing more is written.
+func TestSweepOfLevelZero(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("it waits for deadAfter")
+	}
+	o := testOptions(vfs.NewMem())
+	o.RecordCacheBytes, o.MemTableBytes, o.SeparateBytes = 256<<20, 16<<20, 1<<20
+	s := openTest(t, "d", o)
+	k := key("k")
+	id := makeSubs(t, s, k, 2*reclaimByPoint)
+	rng, value := rand.NewChaCha8([32]byte{2}), make([]byte, sweepStart/reclaimByPoint)
+	inTxn(t, s, k.Slot, func(tx *Txn) error {
+		for i := range 2 * reclaimByPoint {
+			_, _ = rng.Read(value) // never fails
+			if err := tx.PutSub(k.Slot, id, numbered(i), value); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err := s.Flush(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	full := s.Stats().StoreBytes
+	inTxn(t, s, k.Slot, func(tx *Txn) error {
+		_, err := tx.Delete(k)
+		return err
+	})
+	poll.Until(t, "the elements are reclaimed", func() bool { return s.Stats().ReclaimedIDs == 1 })
+	if err := s.Flush(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	poll.Within(t, "the room is back", 2*time.Minute, func() bool { return s.Stats().StoreBytes < full/4 })
 }
