@@ -67,18 +67,18 @@ func storedSlot(t testing.TB, s *Store, slot uint16) map[string]string {
 }
 
 // reclaimedSlot is storedSlot once nothing dead is left.
-func reclaimedSlot(t testing.TB, s *Store, slot uint16) (all map[string]string) {
+func reclaimedSlot(t testing.TB, s *Store, slot uint16) map[string]string {
 	t.Helper()
 	poll.Until(t, "reclamation", func() bool {
-		all = storedSlot(t, s, slot)
-		for k := range all {
+		for k := range storedSlot(t, s, slot) {
 			if k[2] == byte(keys.KindGarbage) {
 				return false
 			}
 		}
 		return true
 	})
-	return all
+	// A dead id leaves Pebble at once, its sub-keys with the next drain.
+	return storedSlot(t, s, slot)
 }
 
 // compareSlots compares the slot in two stores, byte by byte.
