@@ -81,7 +81,7 @@ var engineFields = []EngineField{
 		stat(func(s *engine.Stats) uint64 { return s.BackgroundErrors })},
 	{"engine_reclaimed_values", "cairn_engine_reclaimed_values_total", 0, "deleted large values whose parts were removed", "grows with deletions", "",
 		stat(func(s *engine.Stats) uint64 { return s.ReclaimedIDs })},
-	{"engine_reclaim_slots_pending", "cairn_engine_reclaim_slots_pending", 0, "slots with deleted large values that still take room", "0 after deletions have ended", "growing for hours",
+	{"engine_reclaim_slots_pending", "cairn_engine_reclaim_slots_pending", 0, "slots with deleted large values whose parts are still to be removed", "0 after deletions have ended", "growing for hours",
 		stat(func(s *engine.Stats) int { return s.ReclaimQueue })},
 
 	{"recovery_clean", "cairn_recovery_clean", 0, "whether the last start found the store cleanly closed", "1; 0 for a new node", "0 without a known crash",
