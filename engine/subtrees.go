@@ -475,7 +475,7 @@ func (w *subWriter) deleteRange(lower, upper []byte) {
 	v, round := valueID{p.Slot, p.ID}, w.s.records.slots[p.Slot].round
 	all := len(p.Sub) == 0 && to == nil
 	if all {
-		w.s.deadRanges.add(lower, upper)
+		w.s.deadRanges.add(v)
 	}
 	switch {
 	case w.s.records.trees.of(v) == nil:

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"bytes"
 	"context"
 	"sync"
 	"time"
@@ -25,15 +24,15 @@ type deadRanges struct {
 }
 
 type deadRange struct {
-	lower, upper []byte
-	at           time.Time
+	valueID
+	at time.Time
 }
 
-func (d *deadRanges) add(lower, upper []byte) {
+func (d *deadRanges) add(v valueID) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if len(d.list) < deadMost {
-		d.list = append(d.list, deadRange{bytes.Clone(lower), bytes.Clone(upper), time.Now()})
+		d.list = append(d.list, deadRange{v, time.Now()})
 	}
 }
 
@@ -51,9 +50,10 @@ func (d *deadRanges) take() (r deadRange, ok bool) {
 // sweepDead compacts the dead ranges that still take a good part of the store.
 func (s *Store) sweepDead(ctx context.Context) error {
 	for r, ok := s.deadRanges.take(); ok; r, ok = s.deadRanges.take() {
-		left, err := s.db.EstimateDiskUsage(r.lower, r.upper)
+		lower, upper := SubRange{}.bounds(r.valueID)
+		left, err := s.db.EstimateDiskUsage(lower, upper)
 		if err == nil && left >= sweepStart && left >= s.metrics().DiskSpaceUsage()/sweepShare && s.maySweep() {
-			err = s.db.Compact(ctx, r.lower, r.upper, false)
+			err = s.db.Compact(ctx, lower, upper, false)
 		}
 		if err != nil {
 			return storeError(err)
