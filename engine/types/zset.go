@@ -71,6 +71,7 @@ type ZSet struct {
 	place  []byte // for placeKey
 	score  [scoreLen]byte
 	popped []Scored // for Pop
+	taken  []byte   // for their members
 }
 
 // OpenZSet returns the sorted set at k; ErrWrongType if another type is there.
@@ -82,9 +83,9 @@ func OpenZSet(t *engine.Txn, k engine.Key) (z ZSet, err error) {
 // Open is OpenZSet in the memory of a set that is not used any more. Nor may what that set has
 // returned be used.
 func (z *ZSet) Open(t *engine.Txn, k engine.Key) (err error) {
-	memory, buf, place, popped := z.memory, z.buf, z.place, z.popped
+	memory, buf, place, popped, taken := z.memory, z.buf, z.place, z.popped, z.taken
 	*z = ZSet{} // see Set.Open
-	z.txn, z.key, z.memory, z.buf, z.place, z.popped = t, k, memory, buf, place, popped
+	z.txn, z.key, z.memory, z.buf, z.place, z.popped, z.taken = t, k, memory, buf, place, popped, taken
 	if z.found, err = readInto(t, k, keys.TypeZSet, &z.rec); err == nil {
 		err = z.decode()
 	}

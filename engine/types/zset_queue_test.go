@@ -1,8 +1,11 @@
 package types
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/cairndb/cairn/engine"
@@ -52,5 +55,56 @@ func TestQueueOfRandomPriorities(t *testing.T) {
 	}
 	for i := range 10_000 {
 		do(i)
+	}
+}
+
+// TestPopsOfOneTransaction: pops at both ends return each element once and in order, also when a
+// transaction pops many, and when an element comes back to the place that an end has just lost.
+func TestPopsOfOneTransaction(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{orderFrom / 2, 4 * orderFrom} {
+		s := openStore(t)
+		s.SetPacking(engine.Packing{})
+		tx, k, rng := s.NewTxn(), key("queue"), rand.New(rand.NewPCG(2, 2))
+		tx.Lock([]uint16{k.Slot}, true)
+		z, err := OpenZSet(tx, k)
+		check := func(errs ...error) {
+			t.Helper()
+			if err := errors.Join(errs...); err != nil {
+				t.Fatal(err)
+			}
+		}
+		add := func(member string, score float64) error {
+			_, err := z.Add([]byte(member), score, 0)
+			return err
+		}
+		check(err)
+		var waiting []string // each begins with the one before it, up to a length
+		for i := range size {
+			waiting = append(waiting, fmt.Sprintf("%04d%s", i/20, strings.Repeat("\x00", i%20)))
+			check(add(waiting[i], 0))
+		}
+		check(z.Save())
+		for len(waiting) > 1 {
+			greatest := rng.IntN(2) == 0
+			want := waiting[0]
+			if greatest {
+				want = waiting[len(waiting)-1]
+			}
+			if rng.IntN(2) == 0 {
+				check(add(want, 1), add(want, 0), z.Save())
+			}
+			popped, err := z.Pop(greatest, 1)
+			if check(err); string(popped[0].Member) != want {
+				t.Fatalf("of %d elements %q was popped, want %q", len(waiting), popped[0].Member, want)
+			}
+			waiting = slices.DeleteFunc(waiting, func(m string) bool { return m == want })
+			if rng.IntN(200) == 0 {
+				check(z.Check(), tx.Commit())
+				tx.Lock([]uint16{k.Slot}, true)
+			}
+			check(z.Open(tx, k))
+		}
+		tx.Discard()
 	}
 }

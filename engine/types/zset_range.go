@@ -345,22 +345,8 @@ func (z *ZSet) Pop(greatest bool, n int64) (popped []Scored, err error) {
 		return nil, nil
 	}
 	if z.spread() {
-		if err := z.loadEnds(); err != nil {
+		if popped, err = z.outermost(greatest, n); err != nil {
 			return nil, err
-		}
-		end := &z.ends[0]
-		if greatest {
-			end = &z.ends[1]
-		}
-		popped = z.popped[:0]
-		if int64(len(end.places)) >= n {
-			for _, place := range end.places[:n] {
-				e, ok := decodePlace(place, nil)
-				if !ok {
-					return nil, errZSetState
-				}
-				popped = append(popped, e)
-			}
 		}
 	}
 	if len(popped) == 0 {
@@ -381,6 +367,33 @@ func (z *ZSet) Pop(greatest bool, n int64) (popped []Scored, err error) {
 		return popped, z.renewWithout(0, n)
 	}
 	return popped, z.removeRun(popped)
+}
+
+// outermost returns copies of the n outermost elements of a spread set, or none if its ends know
+// fewer.
+func (z *ZSet) outermost(greatest bool, n int64) ([]Scored, error) {
+	if err := z.loadEnds(); err != nil {
+		return nil, err
+	}
+	places := z.ends[0].places
+	if greatest {
+		places = z.ends[1].places
+	}
+	elements := z.popped[:0]
+	if int64(len(places)) < n {
+		return elements, nil
+	}
+	z.taken = z.taken[:0]
+	for _, place := range places[:n] {
+		at := len(z.taken)
+		z.taken = append(z.taken, place...)
+		e, ok := decodePlace(slices.Clip(z.taken[at:]), nil)
+		if !ok {
+			return nil, errZSetState
+		}
+		elements = append(elements, e)
+	}
+	return elements, nil
 }
 
 // clear deletes the key.

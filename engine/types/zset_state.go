@@ -43,6 +43,11 @@ type zsetEnd struct {
 	places   [][]byte
 	bound    []byte // when places is empty; nil if the set is
 	stale    bool   // look for the outermost place before it is saved
+	spent    bool   // bound was the outermost place, and is gone
+
+	// fill uses this memory again, so nobody keeps a place beyond the next save.
+	list [][]byte
+	room []byte
 }
 
 var errZSetState = fmt.Errorf("%w: the state of a sorted set", engine.ErrCorrupt)
@@ -164,6 +169,7 @@ func (e *zsetEnd) insert(place []byte, whole bool) {
 	n := len(e.places)
 	at := 0
 	if n == 0 {
+		e.spent = false
 		if e.bound != nil && !e.beyondBound(place) {
 			return
 		}
@@ -215,7 +221,7 @@ func (ends *zsetEnds) remove(place []byte) {
 			}
 			if len(e.places) == 0 {
 				e.setBound(place)
-				e.stale = true
+				e.stale, e.spent = true, true
 			}
 		case len(e.places) == 0 && bytes.HasPrefix(place, e.bound):
 			e.stale = true
@@ -270,23 +276,37 @@ func (z *ZSet) fill(e *zsetEnd) error {
 			z.order.resized(2 * endsAhead * endPlaceLen)
 		}
 	}
+	// Without the bound the walk meets none of the transaction's own pops, and so reads one tree.
 	s := z.ends.clamp(Span{})
-	e.places = make([][]byte, 0, most)
-	var room []byte // for all of them
-	return z.walkSubs(s, e.greatest, func(place, value []byte) bool {
+	switch {
+	case e.spent && e.greatest:
+		s.to = e.bound
+	case e.spent:
+		s.from = append(slices.Clip(e.bound), 0)
+	}
+	e.spent = false
+	e.list, e.room = slices.Grow(e.list[:0], most), e.room[:0]
+	err := z.walkSubs(s, e.greatest, func(place, value []byte) bool {
 		whole := len(value) == 0 && len(place) <= endPlaceLen
 		if whole {
-			if cap(room)-len(room) < len(place) {
-				room = make([]byte, 0, max(len(place)*(most-len(e.places)), len(place)))
-			}
-			at := len(room)
-			room = append(room, place...)
-			e.places = append(e.places, room[at:len(room):len(room)])
-		} else if len(e.places) == 0 {
+			e.keep(place, most)
+		} else if len(e.list) == 0 {
 			e.setBound(place)
 		}
-		return whole && len(e.places) < most
+		return whole && len(e.list) < most
 	})
+	e.places = e.list
+	return err
+}
+
+// keep adds a copy of a place to the list, which will have so many at most.
+func (e *zsetEnd) keep(place []byte, most int) {
+	if cap(e.room)-len(e.room) < len(place) {
+		e.room = make([]byte, 0, len(place)*most)
+	}
+	at := len(e.room)
+	e.room = append(e.room, place...)
+	e.list = append(e.list, slices.Clip(e.room[at:]))
 }
 
 // spreadOut gives a packed set an id and moves its elements into sub-keys.
