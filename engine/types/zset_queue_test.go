@@ -67,6 +67,7 @@ func TestPopsOfOneTransaction(t *testing.T) {
 		s.SetPacking(engine.Packing{})
 		tx, k, rng := s.NewTxn(), key("queue"), rand.New(rand.NewPCG(2, 2))
 		tx.Lock([]uint16{k.Slot}, true)
+		defer tx.Discard()
 		z, err := OpenZSet(tx, k)
 		check := func(errs ...error) {
 			t.Helper()
@@ -105,6 +106,5 @@ func TestPopsOfOneTransaction(t *testing.T) {
 			}
 			check(z.Open(tx, k))
 		}
-		tx.Discard()
 	}
 }
