@@ -26,6 +26,9 @@ const (
 	churnRivalSize = 1000
 	churnNoise     = 50 * time.Microsecond
 	paceNoise      = 10 * time.Microsecond
+	// The other server takes part up to churnRivalMost elements. Beyond that no bar needs its
+	// times, and loading it would take more than half of the run.
+	churnRivalMost = 1_000_000
 
 	// A round measures a command churnSamples times on each server, or for churnTime if that ends
 	// first, but churnFewest times at least.
@@ -105,8 +108,12 @@ func (r churnRow) String() string {
 		verdict = "above: " + strings.Join(bars, ", ")
 	}
 	us := func(d time.Duration) string { return strconv.FormatFloat(float64(d.Nanoseconds())/1000, 'f', 0, 64) }
-	return fmt.Sprintf("| %s | %s | %d | %d | %s | %s | %.1f | %s | %s | %.1f | %s |", r.use, r.command, r.size, r.changes,
-		us(r.first[0]), us(r.later[0]), float64(r.later[0])/float64(r.first[0]), us(r.first[1]), us(r.later[1]), float64(r.later[0])/float64(r.later[1]), verdict)
+	rival := "| |"
+	if r.size <= churnRivalMost {
+		rival = fmt.Sprintf("%s | %s | %.1f", us(r.first[1]), us(r.later[1]), float64(r.later[0])/float64(r.later[1]))
+	}
+	return fmt.Sprintf("| %s | %s | %d | %d | %s | %s | %.1f | %s | %s |", r.use, r.command, r.size, r.changes,
+		us(r.first[0]), us(r.later[0]), float64(r.later[0])/float64(r.first[0]), rival, verdict)
 }
 
 // measure runs a use on fresh servers.
@@ -120,7 +127,10 @@ func (u churnUse) measure(ctx context.Context, o options, binary string, size in
 		return nil, err
 	}
 	slices.Reverse(sides) // Cairn is the first
-	var both churnPair
+	if size > churnRivalMost {
+		sides = sides[:1]
+	}
+	both := make(churnPair, len(sides))
 	for i, s := range sides {
 		if both[i], err = newChurned(s.node, size); err != nil {
 			return nil, err
@@ -211,8 +221,9 @@ func (c *churned) pipeline(step churnStep, times int) (time.Duration, error) {
 }
 
 // churnPair is the same collection on Cairn and on the other server. Both get the same commands, in
-// turn, so that the machine's other work slows both down.
-type churnPair [2]*churned
+// turn, so that the machine's other work slows both down. The other server may be missing; its
+// times are 0 then.
+type churnPair []*churned
 
 // time measures each step and returns the lowest of the rounds' medians: other work on the machine
 // only ever adds to a time.
@@ -275,7 +286,9 @@ func (p churnPair) findTrips() error {
 		}
 		times[0], times[1] = append(times[0], took[0]), append(times[1], took[1])
 	}
-	p[0].trip, p[1].trip = middleTime(times[0]), middleTime(times[1])
+	for side, c := range p {
+		c.trip = middleTime(times[side])
+	}
 	return nil
 }
 
@@ -322,8 +335,11 @@ func (p churnPace) last() (medians [2]time.Duration) {
 	return medians
 }
 
-// middleTime returns the median of some times.
+// middleTime returns the median of some times, 0 of none.
 func middleTime(times []time.Duration) time.Duration {
+	if len(times) == 0 {
+		return 0
+	}
 	times = slices.Sorted(slices.Values(times))
 	return times[len(times)/2]
 }
