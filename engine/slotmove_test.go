@@ -77,7 +77,7 @@ func reclaimedSlot(t testing.TB, s *Store, slot uint16) map[string]string {
 		}
 		return true
 	})
-	// A dead id leaves Pebble at once, its sub-keys with the next drain.
+	// A dead id leaves Pebble at once; sub-keys that were deleted one by one go with the next drain.
 	return storedSlot(t, s, slot)
 }
 

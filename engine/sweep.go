@@ -23,6 +23,8 @@ const (
 	sweepShare = 32
 	// sweepPrice is how many bytes may be compacted for one that is given back.
 	sweepPrice = 8
+	// sweepGreed multiplies sweepShare and sweepPrice while the disk has little room.
+	sweepGreed = 16
 	// sweepRest is how long to rest after a step, as a multiple of its time.
 	sweepRest = 2
 	// flushAfter is when memtables are flushed although they are small, for the tombstones in them.
@@ -41,6 +43,7 @@ func (s *Store) runSweeper() {
 		}
 	}()
 	var flush reclaimFlush
+	var dead deadSweep
 	var looked uint64 // reshaped at the last look
 	clean := false    // which found nothing to do
 	for pause := sweepPoll; ; {
@@ -50,16 +53,13 @@ func (s *Store) runSweeper() {
 		case now := <-time.After(pause):
 			flush.look(s, now)
 		}
-		if err := s.sweepDead(ctx); err != nil && !s.stopping() {
-			s.o.Logger.Warn("store: giving back the room of a deleted collection", "err", err)
-		}
-		if clean && s.reshaped.Load() == looked {
-			continue
-		}
-		looked = s.reshaped.Load()
 		start := time.Now()
-		var err error
-		if clean, err = s.sweep(ctx); err != nil && !s.stopping() {
+		err := dead.step(ctx, s)
+		if reshaped := s.reshaped.Load(); err == nil && (!clean || reshaped != looked) {
+			looked = reshaped
+			clean, err = s.sweep(ctx)
+		}
+		if err != nil && !s.stopping() {
 			s.o.Logger.Warn("store: giving back the room of what was deleted", "err", err)
 			pause = troublePause
 			continue
@@ -90,7 +90,7 @@ func (f *reclaimFlush) look(s *Store, now time.Time) {
 // sweep compacts the table whose tombstones cover most, if it is worth that, and nothing else is
 // going on. Clean: there is nothing to do before a flush or a compaction ends.
 func (s *Store) sweep(ctx context.Context) (clean bool, err error) {
-	if !s.maySweep() || s.metrics().Compact.NumInProgress > 0 {
+	if !s.maySweep() {
 		return false, nil
 	}
 	start, known := s.sweepable()
@@ -102,16 +102,25 @@ func (s *Store) sweep(ctx context.Context) (clean bool, err error) {
 
 // maySweep reports whether the store has time and room for a compaction that it need not do.
 func (s *Store) maySweep() bool {
-	return !s.admission.pressed.closed.Load() && !s.fs.full.Load() && s.failed() == nil
+	return !s.admission.pressed.closed.Load() && !s.fs.full.Load() && s.failed() == nil &&
+		s.metrics().Compact.NumInProgress == 0
+}
+
+// worthSweeping returns what all steps together must give back in a store of so many bytes.
+func (s *Store) worthSweeping(total uint64) uint64 {
+	if s.admission.lowSpace.Load() {
+		total /= sweepGreed
+	}
+	return max(sweepStart, total/sweepShare)
 }
 
 // sweepable returns the first key of the table to compact, nil for none. Known: Pebble has the
 // estimates of all tables, which it makes some time after a flush.
 func (s *Store) sweepable() (first []byte, known bool) {
 	known = true
-	price, share := uint64(sweepPrice), uint64(sweepShare)
-	if s.admission.lowSpace.Load() { // all that can be had
-		price, share = 16*price, 16*share
+	price := uint64(sweepPrice)
+	if s.admission.lowSpace.Load() {
+		price *= sweepGreed
 	}
 	v := s.db.DebugCurrentVersion()
 	var total, all, most uint64
@@ -145,7 +154,7 @@ func (s *Store) sweepable() (first []byte, known bool) {
 			}
 		}
 	}
-	if all < max(sweepStart, total/share) {
+	if all < s.worthSweeping(total) {
 		return nil, known
 	}
 	return first, known

@@ -82,8 +82,9 @@ func TestSweep(t *testing.T) {
 	checkStore(t, s)
 }
 
-// TestSweepOfLevelZero deletes a collection that no compaction has moved yet: its room comes back
-// although nothing more is written.
+// TestSweepOfLevelZero deletes collections that no compaction has moved yet, none of them worth a
+// sweep by itself: their room comes back although nothing more is written, and although the store
+// is pressed when the sweeper looks first.
 func TestSweepOfLevelZero(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
@@ -92,29 +93,42 @@ func TestSweepOfLevelZero(t *testing.T) {
 	o := testOptions(vfs.NewMem())
 	o.RecordCacheBytes, o.MemTableBytes, o.SeparateBytes = 256<<20, 16<<20, 1<<20
 	s := openTest(t, "d", o)
-	k := key("k")
-	id := makeSubs(t, s, k, 2*reclaimByPoint)
-	rng, value := rand.NewChaCha8([32]byte{2}), make([]byte, sweepStart/reclaimByPoint)
-	inTxn(t, s, k.Slot, func(tx *Txn) error {
-		for i := range 2 * reclaimByPoint {
-			_, _ = rng.Read(value) // never fails
-			if err := tx.PutSub(k.Slot, id, numbered(i), value); err != nil {
-				return err
+	const collections, elements = 6, 2 * reclaimByPoint
+	name := func(i int) Key { return key(fmt.Sprint("collection", i)) }
+	rng, value := rand.NewChaCha8([32]byte{2}), make([]byte, sweepStart/2/elements)
+	for i := range collections {
+		k := name(i)
+		id := makeSubs(t, s, k, elements)
+		inTxn(t, s, k.Slot, func(tx *Txn) error {
+			for n := range elements {
+				_, _ = rng.Read(value) // never fails
+				if err := tx.PutSub(k.Slot, id, numbered(n), value); err != nil {
+					return err
+				}
 			}
-		}
-		return nil
-	})
+			return nil
+		})
+	}
 	if err := s.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	full := s.Stats().StoreBytes
-	inTxn(t, s, k.Slot, func(tx *Txn) error {
-		_, err := tx.Delete(k)
-		return err
-	})
-	poll.Until(t, "the elements are reclaimed", func() bool { return s.Stats().ReclaimedIDs == 1 })
+	for i := range collections {
+		inTxn(t, s, name(i).Slot, func(tx *Txn) error {
+			_, err := tx.Delete(name(i))
+			return err
+		})
+	}
+	poll.Until(t, "the elements are reclaimed", func() bool { return s.Stats().ReclaimedIDs == collections })
 	if err := s.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	poll.Within(t, "the room is back", 2*time.Minute, func() bool { return s.Stats().StoreBytes < full/4 })
+	poll.Within(t, "the sweeper has looked", 2*time.Minute, func() bool {
+		s.admission.pressed.set(true)
+		s.deadRanges.mu.Lock()
+		defer s.deadRanges.mu.Unlock()
+		return len(s.deadRanges.list) == 0
+	})
+	s.admission.pressed.set(false)
+	poll.Within(t, "the room is back", 2*time.Minute, func() bool { return s.Stats().StoreBytes < full/2 })
 }

@@ -71,7 +71,7 @@ type ZSet struct {
 	place  []byte // for placeKey
 	score  [scoreLen]byte
 	popped []Scored // for Pop
-	taken  []byte   // for their members
+	taken  []byte   // for their places
 }
 
 // OpenZSet returns the sorted set at k; ErrWrongType if another type is there.

@@ -370,7 +370,7 @@ func (z *ZSet) Pop(greatest bool, n int64) (popped []Scored, err error) {
 }
 
 // outermost returns copies of the n outermost elements of a spread set, or none if its ends know
-// fewer.
+// fewer. The copies are valid until the next call.
 func (z *ZSet) outermost(greatest bool, n int64) ([]Scored, error) {
 	if err := z.loadEnds(); err != nil {
 		return nil, err

@@ -43,9 +43,10 @@ type zsetEnd struct {
 	places   [][]byte
 	bound    []byte // when places is empty; nil if the set is
 	stale    bool   // look for the outermost place before it is saved
-	spent    bool   // bound was the outermost place, and is gone
+	spent    bool   // bound was the outermost place and is gone; nothing was inserted since
 
-	// fill uses this memory again, so nobody keeps a place beyond the next save.
+	// fill uses this memory again, so nobody may keep a place beyond the next save. order.least is
+	// set anew after each removal, and so is the bound by then.
 	list [][]byte
 	room []byte
 }
@@ -276,7 +277,8 @@ func (z *ZSet) fill(e *zsetEnd) error {
 			z.order.resized(2 * endsAhead * endPlaceLen)
 		}
 	}
-	// Without the bound the walk meets none of the transaction's own pops, and so reads one tree.
+	// A walk that leaves out the place just popped meets none of the transaction's own deletions,
+	// and so reads one tree.
 	s := z.ends.clamp(Span{})
 	switch {
 	case e.spent && e.greatest:
