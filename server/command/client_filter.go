@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"net"
 	"slices"
 	"strconv"
@@ -19,7 +20,8 @@ type clientFilter struct {
 	named      map[uint64]bool // the same
 	conditions []func(*node.Client) bool
 	skipMe     bool
-	anyID      bool // numbers that are nobody's ID are taken, too
+	anyID      bool   // numbers that are nobody's ID are taken, too
+	stray      string // the error for a word that is no condition, if that is not a syntax error
 }
 
 func (f *clientFilter) matches(s *node.Client) bool {
@@ -33,7 +35,7 @@ func parseClientFilter(c *Ctx, f *clientFilter) bool {
 	now := time.Now()
 	for i := 2; i < len(c.Args); i += 2 {
 		if i+1 == len(c.Args) {
-			c.syntaxError()
+			c.Out.Error(cmp.Or(f.stray, resp.ErrSyntax))
 			return false
 		}
 		if c.is(i, "id") {
@@ -49,8 +51,12 @@ func parseClientFilter(c *Ctx, f *clientFilter) bool {
 			continue
 		}
 		meets, fault := clientCondition(c, i, now)
-		if fault != "" {
+		switch {
+		case fault != "":
 			c.Out.Error("ERR " + fault)
+			return false
+		case meets == nil:
+			c.Out.Error(cmp.Or(f.stray, resp.ErrSyntax))
 			return false
 		}
 		f.conditions = append(f.conditions, meets)
@@ -84,7 +90,8 @@ func (f *clientFilter) name(id uint64) {
 	}
 }
 
-// clientCondition is the condition args[i] with its value behind it, or what is wrong with it.
+// clientCondition is the condition args[i] with its value behind it, or what is wrong with it;
+// neither if there is no such condition.
 func clientCondition(c *Ctx, i int, now time.Time) (meets func(*node.Client) bool, fault string) {
 	value := string(c.Args[i+1])
 	switch {
@@ -119,7 +126,7 @@ func clientCondition(c *Ctx, i int, now time.Time) (meets func(*node.Client) boo
 	}
 	text := clientText(c, i)
 	if text == nil {
-		return nil, strings.TrimPrefix(resp.ErrSyntax, "ERR ")
+		return nil, ""
 	}
 	return func(s *node.Client) bool { return text(s) == value }, ""
 }
@@ -184,13 +191,14 @@ func listed(c *Ctx) (sessions []*node.Client, ok bool) {
 		c.syntaxError()
 		return nil, false
 	}
+	f := clientFilter{anyID: true}
 	if len(c.Args) > 3 && c.is(2, "id") {
+		f.stray = "ERR Invalid client ID"
 		if _, number := types.ParseInt(c.Args[3]); !number {
-			c.Out.Error("ERR Invalid client ID")
+			c.Out.Error(f.stray)
 			return nil, false
 		}
 	}
-	f := clientFilter{anyID: true}
 	if !parseClientFilter(c, &f) {
 		return nil, false
 	}

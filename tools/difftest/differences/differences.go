@@ -2,8 +2,11 @@
 package differences
 
 import (
+	"math"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -203,10 +206,13 @@ var All = []Difference{
 	},
 	{
 		Name:     "sizes and idle times",
-		Commands: "memory|usage object|freq object|idletime restore touch",
-		What:     "`MEMORY USAGE` gives the bytes stored for a key; `OBJECT IDLETIME` counts from the last write of the key, and `TOUCH`, reads and `RESTORE … IDLETIME` do not change it. `OBJECT FREQ` is an error under every `maxmemory-policy`, and says why.",
+		Commands: "memory|usage object|freq object|idletime object|refcount restore touch",
+		What:     "`MEMORY USAGE` gives the bytes stored for a key; `OBJECT IDLETIME` counts from the last write of the key, and `TOUCH`, reads and `RESTORE … IDLETIME` do not change it. `OBJECT FREQ` is an error under every `maxmemory-policy`, and says why. `OBJECT REFCOUNT` depends on the value alone: 2147483647 for the integers that Redis shares, else 1.",
 		Why:      "Data is on disk: there is no object in memory to measure, and a clock write for each read would cost more than the read.",
 		match: func(args []string, redis, cairn wire.Value) bool {
+			if Is(args, "object", "refcount") {
+				return redis.Kind == ':' && cairn.Kind == ':'
+			}
 			return Is(args, "object", "freq") && strings.HasPrefix(redis.Text, "ERR An LFU") && strings.HasPrefix(cairn.Text, "ERR An LFU")
 		},
 	},
@@ -259,6 +265,22 @@ var All = []Difference{
 		Commands: "dump restore restore-asking",
 		What:     "`DUMP` writes RDB version 10 and compresses nothing. `RESTORE` reads what Redis 2.2 to 8.12 and Valkey up to 10 have written, and checks payloads as with `sanitize-dump-payload yes`, and somewhat more: scores in listpacks are numbers, a stream's entries are in order and counted. A time to live that overflows is an error, as in Redis 8.12. `DUMP` of what has no payload within `proto-max-bulk-len` is an error, and a stream's payload has no marks of producers, so after `MIGRATE` an entry that is sent again is added again.",
 		Why:      "Redis 7.0 and 7.2 both read version 10. A payload comes from outside.",
+		match: func(args []string, redis, cairn wire.Value) bool {
+			if !Is(args, "restore") || redis.IsError() || !strings.HasPrefix(cairn.Text, "ERR invalid expire time") {
+				return false
+			}
+			ttl, err := strconv.ParseInt(args[2], 10, 64)
+			return err == nil && ttl > math.MaxInt64-time.Now().UnixMilli()
+		},
+	},
+	{
+		Name: "keys of PFMERGE",
+		What: "`COMMAND GETKEYS PFMERGE key` and `GETKEYSANDFLAGS` name the key; Redis 7.0 calls the arguments invalid.",
+		Why:  "Redis itself runs `PFMERGE` without a source.",
+		match: func(args []string, redis, cairn wire.Value) bool {
+			return Is(args, "command", "getkeys", "getkeysandflags") && len(args) == 4 && Is(args[2:], "pfmerge") &&
+				redis.IsError() && len(cairn.Elems) == 1
+		},
 	},
 	{
 		Name:     "SYNC",
