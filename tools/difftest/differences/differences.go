@@ -257,8 +257,16 @@ var All = []Difference{
 	{
 		Name:     "WATCH",
 		Commands: "watch",
-		What:     "What makes the consumer groups of a stream larger or smaller (`XREADGROUP`, `XACK`, `XCLAIM`, `XGROUP`, …) fails an `EXEC` that watches the key; in Redis only what changes entries does. So does `SETBIT` of a bit that has the value already when it makes an integer a raw string.",
+		What:     "What makes the consumer groups of a stream larger or smaller (`XREADGROUP`, `XACK`, `XCLAIM`, `XGROUP`, …) fails an `EXEC` that watches the key; in Redis only what changes entries does. So does `SETBIT` of a bit that has the value already when it makes a raw string of an integer or of a short (`embstr`) one.",
 		Why:      "A watched key is one whose record is written, and the group and the encoding belong to it.",
+	},
+	{
+		Name: "AUTH in a transaction",
+		What: "After many wrong passwords from one address, `AUTH` within `MULTI` is an error that says to log in outside of it.",
+		Why:  "Logins from such an address have to wait, and a transaction cannot.",
+		match: func(_ []string, redis, cairn wire.Value) bool {
+			return redis.IsError() && strings.HasPrefix(cairn.Text, "ERR after so many wrong passwords")
+		},
 	},
 	{
 		Name:     "DUMP and RESTORE",
