@@ -340,9 +340,9 @@ func (x *idTrees) removeAll(round uint32) (size int64) {
 	return size
 }
 
-// hideSent hides those sub-keys of a deleted range that Pebble may be given behind the deletion, and
-// returns what that adds to what is unsaved. They are one batch of the drainer at most, and what
-// was written between its sub-keys during the drain.
+// hideSent hides those sub-keys of a deleted range that Pebble may be given behind the deletion,
+// and returns what that adds to what is unsaved. They are one batch of the drainer at most, and
+// what was written between its sub-keys during the drain.
 func (x *idTrees) hideSent(from, to []byte, round uint32) (size int64) {
 	if !x.sent.any {
 		return 0

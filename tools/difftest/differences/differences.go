@@ -211,7 +211,8 @@ var All = []Difference{
 		Why:      "Data is on disk: there is no object in memory to measure, and a clock write for each read would cost more than the read.",
 		match: func(args []string, redis, cairn wire.Value) bool {
 			if Is(args, "object", "refcount") {
-				return redis.Kind == ':' && cairn.Kind == ':'
+				// What Redis shares, Cairn must call shared too.
+				return redis.Kind == ':' && cairn.Kind == ':' && redis.Text != "2147483647"
 			}
 			return Is(args, "object", "freq") && strings.HasPrefix(redis.Text, "ERR An LFU") && strings.HasPrefix(cairn.Text, "ERR An LFU")
 		},
