@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/difftest/workload"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -41,7 +42,7 @@ func TestOneShardAgainstRedis(t *testing.T) {
 // Redis as a cluster of one node. It is short, as the one above.
 func TestClusterAgainstRedis(t *testing.T) {
 	t.Parallel()
-	o := options{seed: number("CAIRN_DIFF_SEED", 1), commands: int(number("CAIRN_DIFF_COMMANDS", 1200)), perCase: 600, small: true, families: clusterFamilies(), maxDiffs: 10, out: new(bytes.Buffer)}
+	o := options{seed: number("CAIRN_DIFF_SEED", 1), commands: int(number("CAIRN_DIFF_COMMANDS", 1200)), perCase: 600, small: true, families: workload.DataFamilies(), maxDiffs: 10, out: new(bytes.Buffer)}
 	c := &comparison{redis: &server{node: testnode.StartRedis(t, clusterArgs...)}}
 	nodes := testnode.StartClusterNodes(t, 3, append(clusterArgs, "--enable-debug-command", "yes")...)
 	c.cairn = &server{node: nodes[0]}

@@ -9,6 +9,7 @@ import (
 
 	table "github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/difftest/workload"
 )
 
 // census counts how commands were answered, each in all and with each of its options: what is only
@@ -79,11 +80,7 @@ func (c census) print(out io.Writer) {
 // tokensOf returns the name of a request's row in the command table, and the words that are its
 // options.
 func tokensOf(args []string) (name string, options []string) {
-	request := make([][]byte, len(args))
-	for i, a := range args {
-		request[i] = []byte(a)
-	}
-	row, _ := table.Lookup(request)
+	row := workload.Lookup(args)
 	if row == nil {
 		return "", nil
 	}

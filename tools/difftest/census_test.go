@@ -7,6 +7,8 @@ import (
 
 	table "github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/difftest/oracle"
+	"github.com/cairndb/cairn/tools/difftest/workload"
 )
 
 // notSent are commands and options that are not compared: what Redis 7.0 does not have, ids from a
@@ -23,9 +25,9 @@ func TestGeneratorKnowsTheTable(t *testing.T) {
 	t.Parallel()
 	sent := newCensus()
 	for seed := range uint64(60) {
-		for _, s := range newGenerator(seed, clusterFamilies()).steps(2000, "") {
-			if s.kind == stepCommand {
-				sent.add(s.args, wire.Value{})
+		for _, s := range workload.New(workload.Options{Seed: seed, Oracle: oracle.Redis7, Families: workload.DataFamilies()}).Steps(2000, "") {
+			if s.Kind == workload.Command {
+				sent.add(s.Args, wire.Value{})
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/difftest/workload"
 )
 
 // A rule decides whether two replies that are not byte for byte equal are the same answer.
@@ -65,6 +66,11 @@ var rules = map[string]rule{
 	"zscan":            sameZScan,
 	"zrandmember":      sameLength, // the state check looks at what it returns
 
+	"xpending":        samePending,
+	"xinfo|stream":    sameDescription,
+	"xinfo|groups":    sameDescription,
+	"xinfo|consumers": sameDescription,
+
 	"randomkey":       sameShape, // the state check looks at what it returns
 	"time":            sameShape,
 	"lastsave":        sameShape,
@@ -90,6 +96,7 @@ var rules = map[string]rule{
 
 	"object|help": sameShape, "client|help": sameShape, "config|help": sameShape, "command|help": sameShape,
 	"memory|help": sameShape, "slowlog|help": sameShape, "latency|help": sameShape, "debug|help": sameShape, "script|help": sameShape,
+	"xinfo|help": sameShape, "xgroup|help": sameShape,
 }
 
 // same reports whether both replied alike to args.
@@ -158,7 +165,7 @@ func sameSort(args []string, redis, cairn wire.Value) bool {
 	has := func(option string) bool {
 		return slices.ContainsFunc(args, func(a string) bool { return strings.EqualFold(a, option) })
 	}
-	free := strings.HasPrefix(untagged(args[1]), "s") && !strings.Contains(args[by+1], "*") || has("alpha")
+	free := strings.HasPrefix(workload.Untagged(args[1]), "s") && !strings.Contains(args[by+1], "*") || has("alpha")
 	return free && len(redis.Elems) == len(cairn.Elems) && (has("limit") || redis.Sorted().Equal(cairn.Sorted()))
 }
 

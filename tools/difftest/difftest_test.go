@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/difftest/oracle"
+	"github.com/cairndb/cairn/tools/difftest/workload"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -16,7 +18,7 @@ func compareNodes(t *testing.T, a, b *testnode.Node, o options) (found int, prin
 	var out bytes.Buffer
 	o.out = &out
 	if o.families == nil {
-		o.families = familyNames()
+		o.families = workload.Families()
 	}
 	c := &comparison{redis: &server{node: a}, cairn: &server{node: b}}
 	found, err := c.campaign(o)
@@ -41,49 +43,16 @@ func TestRedisAgainstItself(t *testing.T) {
 func TestFindsDifferences(t *testing.T) {
 	t.Parallel()
 	a, b := testnode.StartRedis(t), testnode.StartRedis(t, "--proto-max-bulk-len", "1mb")
-	c := &comparison{redis: &server{node: a}, cairn: &server{node: b}}
-	steps := newGenerator(1, []string{"strings"}).steps(200, "")
+	c := &comparison{redis: &server{node: a}, cairn: &server{node: b}, oracle: oracle.Redis7}
+	steps := workload.New(workload.Options{Seed: 1, Oracle: oracle.Redis7, Families: []string{"strings"}}).Steps(200, "")
 	steps = append(steps, command("SETRANGE", "k0", "2000000", "x"), command("GET", "k0"))
 	d, err := c.runCase(steps)
 	if err != nil || d == nil {
 		t.Fatalf("found %v, %v", d, err)
 	}
 	short, d := c.shrink(steps, d, 20*time.Second)
-	if len(short) != 1 || short[0].args[0] != "SETRANGE" || !strings.Contains(d.String(), "exceeds maximum") {
+	if len(short) != 1 || short[0].Args[0] != "SETRANGE" || !strings.Contains(d.String(), "exceeds maximum") {
 		t.Errorf("shrunk to %d steps ending with %v", len(short), d)
-	}
-}
-
-// TestGeneratorIsRepeatable: a seed printed is a case found again.
-func TestGeneratorIsRepeatable(t *testing.T) {
-	t.Parallel()
-	render := func() string {
-		var b strings.Builder
-		for _, s := range newGenerator(7, familyNames()).steps(5000, "KILL") {
-			b.WriteString(s.String() + "\n")
-		}
-		return b.String()
-	}
-	first := render()
-	if first != render() {
-		t.Error("the same seed gave two cases")
-	}
-	for _, want := range []string{"restart", "cross", "scan", "raw"} {
-		if !strings.Contains(first, "> "+want) {
-			t.Errorf("no %s step in 5000", want)
-		}
-	}
-}
-
-func TestTemplate(t *testing.T) {
-	t.Parallel()
-	g := newGenerator(1, nil)
-	for range 200 {
-		got := strings.Join(parseTemplate("A (B C|D)+ [E] <bit>").expand(g, nil), " ")
-		words := strings.Fields(strings.ToUpper(got))
-		if len(words) < 2 || words[0] != "A" || (words[1] != "B" && words[1] != "D") {
-			t.Fatalf("expanded to %q", got)
-		}
 	}
 }
 

@@ -68,8 +68,8 @@ func (c *comparison) sameEvents(steps []step) (*difference, error) {
 	}
 	var commands [][]string
 	for _, s := range steps {
-		if len(s.args) > 0 {
-			commands = append(commands, s.args)
+		if len(s.Args) > 0 {
+			commands = append(commands, s.Args)
 		}
 	}
 	redis, cairn := differences.Told(commands, events[0], events[1])
@@ -96,7 +96,7 @@ func listEvents(events []differences.Event) string {
 
 // looksUpInAnyOrder reports whether a step looks for the keys that the members of a set name.
 func looksUpInAnyOrder(s step) bool {
-	return len(s.args) > 0 && (differences.Is(s.args, "sort") || differences.Is(s.args, "sort_ro"))
+	return len(s.Args) > 0 && (differences.Is(s.Args, "sort") || differences.Is(s.Args, "sort_ro"))
 }
 
 // eventsUntilNow returns the events that have come before the reply to a PING: those of requests

@@ -22,6 +22,8 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/difftest/oracle"
+	"github.com/cairndb/cairn/tools/difftest/workload"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -51,7 +53,7 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", rand.Uint64N(1e9), "seed of the first case; case n has seed+n")
 	flag.IntVar(&o.commands, "commands", 200_000, "commands to compare")
 	flag.IntVar(&o.perCase, "case", 1000, "commands between two empty states")
-	flag.StringVar(&names, "families", "", "families to draw from, with commas: "+strings.Join(familyNames(), ",")+" (default all)")
+	flag.StringVar(&names, "families", "", "families to draw from, with commas: "+strings.Join(workload.Families(), ",")+" (default all)")
 	flag.IntVar(&o.maxDiffs, "max-diffs", 10, "stop after so many kinds of differences")
 	flag.DurationVar(&o.shrinkFor, "shrink", 10*time.Second, "time to look for a shorter sequence")
 	flag.StringVar(&redis, "redis", "redis-server", "the program to compare with")
@@ -65,12 +67,12 @@ func main() {
 	flag.BoolVar(&selfPlay, "self-play", false, "compare Redis with itself, to check the tester")
 	flag.Parse()
 	o.out = os.Stdout
-	o.families = familyNames()
+	o.families = workload.Families()
 	if names != "" {
 		o.families = strings.Split(names, ",")
 	}
 	if nodes > 0 && names == "" {
-		o.families = clusterFamilies()
+		o.families = workload.DataFamilies()
 	}
 	if err := run(o, redis, selfPlay, nodes, strings.Fields(both), strings.Fields(cairn)); err != nil {
 		slog.Error("difftest", "err", err)
@@ -80,8 +82,8 @@ func main() {
 
 func run(o options, redis string, selfPlay bool, nodes int, both, cairn []string) error {
 	for _, name := range o.families {
-		if families[name] == nil {
-			return fmt.Errorf("no family %q; there are %s", name, strings.Join(familyNames(), ", "))
+		if !slices.Contains(workload.Families(), name) {
+			return fmt.Errorf("no family %q; there are %s", name, strings.Join(workload.Families(), ", "))
 		}
 	}
 	dir, err := os.MkdirTemp("", "difftest")
@@ -173,28 +175,16 @@ func (c *comparison) gather(nodes []*testnode.Node, seed uint64) error {
 // not hold the others up for long.
 var clusterArgs = []string{"--cluster-enabled", "yes", "--cluster-node-timeout", "2000"}
 
-// withoutKeys are the families that are about connections and nodes.
-var withoutKeys = []string{"connection", "server", "introspection", "transactions"}
-
-// clusterFamilies are those whose commands have keys.
-func clusterFamilies() []string {
-	return slices.DeleteFunc(familyNames(), func(name string) bool {
-		return slices.Contains(withoutKeys, name)
-	})
-}
-
-func familyNames() []string {
-	var names []string
-	for name := range families {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
-}
-
 // campaign runs cases until the wanted number of commands is reached, with a restart in the case in
 // the middle and one by SIGKILL in the one after it. It returns the number of differences.
 func (c *comparison) campaign(o options) (int, error) {
+	info, err := c.redis.node.Info("server")
+	if err != nil {
+		return 0, err
+	}
+	if c.oracle, err = oracle.Identify(info); err != nil {
+		return 0, err
+	}
 	c.small = o.small
 	if o.census {
 		c.census = newCensus()
@@ -210,13 +200,12 @@ func (c *comparison) campaign(o options) (int, error) {
 	for i := range cases {
 		seed := o.seed + uint64(i)
 		restart := o.restart(i, cases)
-		g := newGenerator(seed, o.families)
+		draw := workload.Options{Seed: seed, Oracle: c.oracle, Families: o.families}
 		if cl := c.cairn.cluster; cl != nil {
-			g.tags = caseTags(seed)
-			cl.mover.use(slotsOf(g.tags))
-			g.scenes = nil // their keys lie in several slots
+			draw.Tags = caseTags(seed)
+			cl.mover.use(slotsOf(draw.Tags))
 		}
-		steps := g.steps(o.perCase, restart)
+		steps := workload.New(draw).Steps(o.perCase, restart)
 		d, err := c.runCase(steps)
 		if err != nil {
 			return found, fmt.Errorf("seed %d: %w", seed, err)

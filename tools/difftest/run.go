@@ -12,8 +12,12 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/difftest/differences"
+	"github.com/cairndb/cairn/tools/difftest/oracle"
+	"github.com/cairndb/cairn/tools/difftest/workload"
 	"github.com/cairndb/cairn/tools/testnode"
 )
+
+type step = workload.Step
 
 // maxBurst commands in a row are sent at once before their replies are read.
 const maxBurst = 16
@@ -28,7 +32,7 @@ var silent = wire.Value{Kind: '?', Text: "(no reply)"}
 type server struct {
 	node    *testnode.Node // of a cluster the first
 	cluster *cluster       // nil for one node alone
-	conns   [connections]conn
+	conns   [workload.Connections]conn
 }
 
 // conn is a connection to a server, or those to the nodes of a cluster.
@@ -90,10 +94,10 @@ func (d *difference) String() string {
 // kind is the same for differences that most likely have one cause.
 func (d *difference) kind() string {
 	name := ""
-	if len(d.step.args) > 0 && d.step.kind == stepCommand {
-		name = strings.ToLower(d.step.args[0])
+	if len(d.step.Args) > 0 && d.step.Kind == workload.Command {
+		name = strings.ToLower(d.step.Args[0])
 	}
-	return fmt.Sprintf("%d %s %.12s %.12s", d.step.kind, name, d.redis, d.cairn)
+	return fmt.Sprintf("%d %s %.12s %.12s", d.step.Kind, name, d.redis, d.cairn)
 }
 
 func shorten(s string) string {
@@ -106,9 +110,10 @@ func shorten(s string) string {
 // comparison runs steps on both servers.
 type comparison struct {
 	redis, cairn *server
-	queued       [connections][][]string // commands inside MULTI, by connection
-	commands     int                     // executed so far
-	small        bool                    // collections spread early
+	oracle       oracle.Oracle                    // which server redis is
+	queued       [workload.Connections][][]string // commands inside MULTI, by connection
+	commands     int                              // executed so far
+	small        bool                             // collections spread early
 	// restarted: the servers have restarted in this case, or values are carried over between the
 	// nodes of a cluster.
 	restarted bool
@@ -119,7 +124,7 @@ type comparison struct {
 // prepare empties both servers and opens new connections.
 func (c *comparison) prepare() error {
 	c.restarted = c.cairn.cluster != nil
-	c.queued = [connections][][]string{}
+	c.queued = [workload.Connections][][]string{}
 	if c.restarted {
 		c.cairn.cluster.hold()
 		defer c.cairn.cluster.release()
@@ -197,7 +202,7 @@ func (c *comparison) run(steps []step, base int) (*difference, error) {
 // burstLength is how many of the steps may be sent before a reply is read.
 func burstLength(steps []step) int {
 	n := 1
-	for n < len(steps) && n < maxBurst && steps[n].kind == stepCommand && steps[0].kind == stepCommand && steps[n].conn == steps[0].conn {
+	for n < len(steps) && n < maxBurst && steps[n].Kind == workload.Command && steps[0].Kind == workload.Command && steps[n].Conn == steps[0].Conn {
 		n++
 	}
 	return n
@@ -205,26 +210,26 @@ func burstLength(steps []step) int {
 
 func (c *comparison) runOne(steps []step) (*difference, error) {
 	s := steps[0]
-	switch s.kind {
-	case stepRaw:
+	switch s.Kind {
+	case workload.Raw:
 		return c.runRaw(s)
-	case stepSilent:
+	case workload.Silent:
 		return c.runSilent(s)
-	case stepCross:
+	case workload.Cross:
 		return c.runCross(s)
-	case stepScan:
+	case workload.Scan:
 		return c.runScan(s)
-	case stepBlock:
+	case workload.Block:
 		return c.runBlock(s)
-	case stepRestart:
-		return nil, c.restart(s.args[0] == "KILL")
+	case workload.Restart:
+		return nil, c.restart(s.Args[0] == "KILL")
 	}
 	return c.runBurst(steps)
 }
 
 // runBurst sends commands on one connection to both servers and compares the replies.
 func (c *comparison) runBurst(steps []step) (*difference, error) {
-	conn := steps[0].conn
+	conn := steps[0].Conn
 	redis, err := c.redis.exchange(conn, steps)
 	if err != nil {
 		return nil, fmt.Errorf("redis: %w", err)
@@ -234,11 +239,11 @@ func (c *comparison) runBurst(steps []step) (*difference, error) {
 		return nil, fmt.Errorf("cairn: %w", err)
 	}
 	for i, s := range steps {
-		if !c.sameAnswer(conn, s.args, redis[i], cairn[i]) {
+		if !c.sameAnswer(conn, s.Args, redis[i], cairn[i]) {
 			return &difference{i, s, redis[i].String(), cairn[i].String()}, nil
 		}
 	}
-	if last := len(steps) - 1; redis[last].Equal(closed) || differences.Is(steps[last].args, "quit") {
+	if last := len(steps) - 1; redis[last].Equal(closed) || differences.Is(steps[last].Args, "quit") {
 		return nil, errors.Join(c.redis.dial(conn), c.cairn.dial(conn))
 	}
 	return nil, nil
@@ -250,7 +255,7 @@ func (s *server) exchange(conn int, steps []step) ([]wire.Value, error) {
 	c := s.conns[conn]
 	// The server may close the connection while the burst is being written: reading tells.
 	for _, st := range steps {
-		_ = c.Send(st.args...)
+		_ = c.Send(st.Args...)
 	}
 	_ = c.Flush()
 	replies := make([]wire.Value, len(steps))
@@ -355,11 +360,11 @@ func agree(args []string, redis, cairn wire.Value) bool {
 
 // runRaw sends bytes on new connections, ends the sending side and compares all that comes back.
 func (c *comparison) runRaw(s step) (*difference, error) {
-	redis, err := rawExchange(c.redis.node, s.args[0])
+	redis, err := rawExchange(c.redis.node, s.Args[0])
 	if err != nil {
 		return nil, fmt.Errorf("redis: %w", err)
 	}
-	cairn, err := rawExchange(c.cairn.node, s.args[0])
+	cairn, err := rawExchange(c.cairn.node, s.Args[0])
 	if err != nil {
 		return nil, fmt.Errorf("cairn: %w", err)
 	}
@@ -398,18 +403,18 @@ func rawExchange(n *testnode.Node, request string) (string, error) {
 // runSilent sends a burst that answers once, and an ECHO that shows that it answered only once.
 func (c *comparison) runSilent(s step) (*difference, error) {
 	var burst []step
-	for _, line := range strings.Split(s.args[0], ";") {
-		burst = append(burst, step{args: strings.Split(line, " ")})
+	for _, line := range strings.Split(s.Args[0], ";") {
+		burst = append(burst, step{Args: strings.Split(line, " ")})
 	}
 	var got [2]string
 	for i, side := range []*server{c.redis, c.cairn} {
-		conn := side.conns[s.conn]
+		conn := side.conns[s.Conn]
 		for _, b := range burst {
-			if err := conn.Send(b.args...); err != nil {
+			if err := conn.Send(b.Args...); err != nil {
 				return nil, err
 			}
 		}
-		replies, err := side.exchange(s.conn, []step{{args: []string{"ECHO", "end"}}})
+		replies, err := side.exchange(s.Conn, []step{{Args: []string{"ECHO", "end"}}})
 		for err == nil && replies[0].Text != "end" && !replies[0].Equal(closed) {
 			got[i] += replies[0].String() + " "
 			replies[0], err = conn.Receive()
@@ -427,16 +432,16 @@ func (c *comparison) runSilent(s step) (*difference, error) {
 // runCross moves a value from each server to the other one: what DUMP gives there RESTORE must take
 // here.
 func (c *comparison) runCross(s step) (*difference, error) {
-	dump := step{conn: s.conn, args: []string{"DUMP", s.args[0]}}
-	redis, err := c.redis.exchange(s.conn, []step{dump})
+	dump := step{Conn: s.Conn, Args: []string{"DUMP", s.Args[0]}}
+	redis, err := c.redis.exchange(s.Conn, []step{dump})
 	if err != nil {
 		return nil, err
 	}
-	cairn, err := c.cairn.exchange(s.conn, []step{dump})
+	cairn, err := c.cairn.exchange(s.Conn, []step{dump})
 	if err != nil {
 		return nil, err
 	}
-	if differences.Intended(dump.args, redis[0], cairn[0]) {
+	if differences.Intended(dump.Args, redis[0], cairn[0]) {
 		return nil, nil
 	}
 	if redis[0].Null != cairn[0].Null || redis[0].Kind != cairn[0].Kind {
@@ -445,16 +450,16 @@ func (c *comparison) runCross(s step) (*difference, error) {
 	if redis[0].Null || redis[0].Kind != '$' {
 		return nil, nil
 	}
-	a, err := c.redis.exchange(s.conn, restoreSteps(s, cairn[0].Text))
+	a, err := c.redis.exchange(s.Conn, restoreSteps(s, cairn[0].Text))
 	if err != nil {
 		return nil, err
 	}
-	b, err := c.cairn.exchange(s.conn, restoreSteps(s, redis[0].Text))
+	b, err := c.cairn.exchange(s.Conn, restoreSteps(s, redis[0].Text))
 	if err != nil {
 		return nil, err
 	}
 	for i := range a {
-		if !c.agree(restoreSteps(s, "")[i].args, a[i], b[i]) && !a[i].Sorted().Equal(b[i].Sorted()) {
+		if !c.agree(restoreSteps(s, "")[i].Args, a[i], b[i]) && !a[i].Sorted().Equal(b[i].Sorted()) {
 			return &difference{0, s, a[i].String(), b[i].String()}, nil
 		}
 	}
@@ -464,12 +469,12 @@ func (c *comparison) runCross(s step) (*difference, error) {
 // restoreSteps restore a payload and look at it as a value of each type; what is no string goes
 // again: each server chooses the encoding of what it restores by its own rules.
 func restoreSteps(s step, payload string) (steps []step) {
-	k := s.args[1]
-	add := func(args ...string) { steps = append(steps, step{conn: s.conn, args: args}) }
+	k := s.Args[1]
+	add := func(args ...string) { steps = append(steps, step{Conn: s.Conn, Args: args}) }
 	add("RESTORE", k, "0", payload, "REPLACE")
 	add("TYPE", k)
 	add("GET", k)
-	if untagged(k) != crossed {
+	if workload.Untagged(k) != workload.CrossKey {
 		return steps
 	}
 	add("LRANGE", k, "0", "-1")
@@ -504,7 +509,7 @@ func (s *server) scan(st step) ([]string, error) {
 	var keys []string
 	cursor := "0"
 	for range 100_000 {
-		v, err := s.conns[st.conn].Must(append([]string{"SCAN", cursor}, st.args...)...)
+		v, err := s.conns[st.Conn].Must(append([]string{"SCAN", cursor}, st.Args...)...)
 		if err != nil {
 			return nil, err
 		}
@@ -525,7 +530,7 @@ func (s *server) scan(st step) ([]string, error) {
 // seconds.
 func (c *comparison) restart(kill bool) error {
 	c.restarted = true
-	c.queued = [connections][][]string{}
+	c.queued = [workload.Connections][][]string{}
 	if c.cairn.cluster != nil {
 		return errors.Join(c.cairn.cluster.restart(kill), c.redis.dialAll(), c.cairn.dialAll())
 	}
@@ -542,7 +547,7 @@ func (c *comparison) restart(kill bool) error {
 
 // compareState compares all keys of the databases that a case may use.
 func (c *comparison) compareState(index int) (*difference, error) {
-	c.queued = [connections][][]string{}
+	c.queued = [workload.Connections][][]string{}
 	if err := errors.Join(c.redis.dialAll(), c.cairn.dialAll()); err != nil {
 		return nil, err
 	}
@@ -550,7 +555,7 @@ func (c *comparison) compareState(index int) (*difference, error) {
 		return c.compareCluster(index)
 	}
 	for db := range 16 {
-		steps := []step{command("SELECT", strconv.Itoa(db)), command("DBSIZE"), command("KEYS", "*"), {kind: stepScan, args: []string{"COUNT", "3"}}}
+		steps := []step{command("SELECT", strconv.Itoa(db)), command("DBSIZE"), command("KEYS", "*"), {Kind: workload.Scan, Args: []string{"COUNT", "3"}}}
 		if d, err := c.run(steps, index); d != nil || err != nil {
 			return d, err
 		}
@@ -571,7 +576,7 @@ func (c *comparison) compareState(index int) (*difference, error) {
 	return nil, nil
 }
 
-func command(args ...string) step { return step{args: args} }
+func command(args ...string) step { return step{Args: args} }
 
 func keySteps(keys []string) []step {
 	var steps []step

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/difftest/workload"
 )
 
 // sameScores compares replies with numbers in them, which Redis 7.0 prints with 17 digits and 7.2
@@ -33,7 +34,7 @@ func sameScores(args []string, redis, cairn wire.Value) bool {
 // holdsDistances reports whether the scores of a command's key may be distances: those of places,
 // and of what is copied from there.
 func holdsDistances(args []string) bool {
-	key := untagged(args[1])
+	key := workload.Untagged(args[1])
 	return strings.HasPrefix(key, "g") || strings.HasPrefix(key, "o")
 }
 

@@ -31,5 +31,5 @@ func (c *comparison) shrink(steps []step, d *difference, budget time.Duration) (
 }
 
 func sameCommand(a, b step) bool {
-	return a.kind == b.kind && len(a.args) > 0 && len(b.args) > 0 && strings.EqualFold(a.args[0], b.args[0])
+	return a.Kind == b.Kind && len(a.Args) > 0 && len(b.Args) > 0 && strings.EqualFold(a.Args[0], b.Args[0])
 }

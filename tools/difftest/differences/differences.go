@@ -387,3 +387,10 @@ func Is(args []string, name string, subcommands ...string) bool {
 	}
 	return len(subcommands) == 0
 }
+
+// Has reports whether one of the arguments of a command is one of the options, ignoring case.
+func Has(args []string, options ...string) bool {
+	return slices.ContainsFunc(args[1:], func(a string) bool {
+		return slices.ContainsFunc(options, func(option string) bool { return strings.EqualFold(a, option) })
+	})
+}

@@ -1,4 +1,4 @@
-package main
+package workload
 
 // usualScripts do what applications do with scripts: limit rates, lock, queue and rank. All have
 // the same keys, a sorted set, a hash, a string and a list, and the same arguments: the time, a

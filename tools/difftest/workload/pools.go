@@ -1,9 +1,9 @@
-package main
+package workload
 
 import "strings"
 
 // keyPools are those of names of keys.
-var keyPools = []string{"key", "counter", "short", "hash", "set", "geo", "hll", "broken", "list", "zset", "zetset", "lexset", "stream", "copied", "sortable", "sortlist", "sortset", "sortzset", "any", "other"}
+var keyPools = []string{"key", "counter", "short", "guarded", "hash", "set", "geo", "hll", "broken", "list", "zset", "zetset", "lexset", "stream", "copied", "clocked", "sortable", "sortlist", "sortset", "sortzset", "any", "other", "uz", "uh", "us", "ul"}
 
 // pools are drawn from as they are.
 var pools = map[string][]string{
@@ -18,7 +18,8 @@ var pools = map[string][]string{
 		"if redis.call('exists',KEYS[1]) == 1 then return redis.call('pexpire',KEYS[1],100000000) end return 'no'", "return #ARGV",
 		"redis.setresp(3) local s = redis.pcall('zscore',KEYS[1],ARGV[1]) return s", "return cjson.encode(ARGV)", "return redis.call('xadd',KEYS[1],'*')",
 	},
-	"usual":    usualScripts,
+	"usual": usualScripts,
+	"uz":    {"uz"}, "uh": {"uh"}, "us": {"us"}, "ul": {"ul"}, // the keys of usualScripts
 	"who":      {"ann", "bob", "cid", "d e", "7"},
 	"now":      {"1", "5", "10", "12", "20", "21", "33", "50"},
 	"amount":   {"1", "2", "3", "4", "0"},
@@ -33,9 +34,12 @@ var pools = map[string][]string{
 	"briefly": {"0.001", "0.001", "0.002", "0.001", "-1", "abc", "", "inf", "nan", "1e400"},
 	"sortby":  {"k*", "s*", "h*->f0", "c*", "#", "nope*x", "*", "k*", "s*", "h*->f0", "h*->f1"},
 	"sortget": {"#", "k*", "h*->f0", "s*", "h*->", "nope", "*->f1"},
-	"awaited": {"w0", "w1", "{t}w"},
+	"awaited": BlockingKeys,
 	"counter": {"c0", "c1", "c2", "{t}c", "k0"},
 	"short":   {"s0", "s1", "s2"},
+	// Conditional writes use so few keys and values that their conditions often hold.
+	"guarded": {"v0", "v1"},
+	"token":   {"one", "one", "12", "12", "", strings.Repeat("t", 300)},
 	"hash":    {"h0", "h1", "h2", "{t}h", "h\x00\xff"},
 	"field": {
 		"f0", "f1", "f2", "f3", "f4", "f5", "f6", "f7", "", "bin\x00\xff\r\n", strings.Repeat("f", 65), "n0",
@@ -135,6 +139,11 @@ var bitPositions = []string{"0", "#0", "#1", "131064", "131070", "#2048", "-1", 
 var times = []string{
 	"0", "-1", "-1000", "-9223372036854775808", "-9223372036854775809", "9223372036854775807", "9223372036854775808", "9223372036854775", "9223372036854776", "", "abc", "1.5", "1e5", " 100000",
 }
+
+// counts replace the number before a list of fields, keys or IDs.
+var counts = []string{"0", "-1", "1", "2", "4", "100", "abc", "", "9223372036854775807", "9223372036854775808"}
+
+var badDigests = []string{"", "abc", "0", "0000000000000000", "zzzzzzzzzzzzzzzz", "00000000000000000"}
 
 var bigLengths = []int{2048, 16382, 16384, 16386, 32768, 40000}
 

@@ -1,10 +1,12 @@
-package main
+package workload
 
 import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"strings"
+
+	"github.com/cairndb/cairn/tools/difftest/oracle"
 )
 
 // A template is a command line with choices, for example
@@ -12,9 +14,12 @@ import (
 //	SET <key> <value> (NX|XX|EX <seconds>)*
 //
 // where <name> draws a value from a pool, (a|b) picks one, [a] is left out half
-// the time, and a trailing * or + repeats none to three times, or one to three.
+// the time, and a trailing *, + or {n} repeats none to three times, one to three, or one to n.
+// A # before a repetition emits the number of repetitions first, as in FIELDS #<field>+.
+// A line or an alternative that starts with @ is only for some oracles: @8 for Redis 8, @v for
+// Valkey, @8v for both.
 type template interface {
-	expand(g *generator, out []string) []string
+	expand(g *Generator, out []string) []string
 }
 
 type (
@@ -26,27 +31,28 @@ type (
 		of       template
 		min, max int
 		even     bool // any number of times is as likely as any other
+		counted  bool // the number of times comes first
 	}
 )
 
-func (l literal) expand(g *generator, out []string) []string {
+func (l literal) expand(g *Generator, out []string) []string {
 	return append(out, g.letterCase(string(l)))
 }
 
-func (h hole) expand(g *generator, out []string) []string { return append(out, g.draw(string(h))) }
+func (h hole) expand(g *Generator, out []string) []string { return append(out, g.draw(string(h))) }
 
-func (s sequence) expand(g *generator, out []string) []string {
+func (s sequence) expand(g *Generator, out []string) []string {
 	for _, t := range s {
 		out = t.expand(g, out)
 	}
 	return out
 }
 
-func (c choice) expand(g *generator, out []string) []string {
+func (c choice) expand(g *Generator, out []string) []string {
 	return c[g.rng.IntN(len(c))].expand(g, out)
 }
 
-func (r repeat) expand(g *generator, out []string) []string {
+func (r repeat) expand(g *Generator, out []string) []string {
 	n := r.min
 	if r.even {
 		n += g.rng.IntN(r.max - r.min + 1)
@@ -54,15 +60,19 @@ func (r repeat) expand(g *generator, out []string) []string {
 	for n < r.max && !r.even && g.rng.IntN(2) == 0 {
 		n++
 	}
+	if r.counted {
+		out = append(out, g.mixed(25, counts, func() string { return strconv.Itoa(n) }))
+	}
 	for range n {
 		out = r.of.expand(g, out)
 	}
 	return out
 }
 
-// parseTemplate panics on a malformed line: the lines are constants of this program.
-func parseTemplate(line string) template {
-	p := &templateParser{rest: line}
+// parseTemplate returns nil for a line that is not for this oracle. It panics on a malformed line,
+// because the lines are constants of this package.
+func parseTemplate(line string, o oracle.Oracle) template {
+	p := &templateParser{rest: line, oracle: o}
 	t := p.sequence()
 	if p.rest != "" {
 		panic(fmt.Sprintf("template %q: unexpected %q", line, p.rest))
@@ -70,10 +80,24 @@ func parseTemplate(line string) template {
 	return t
 }
 
-type templateParser struct{ rest string }
+type templateParser struct {
+	rest   string
+	oracle oracle.Oracle
+}
 
-// sequence reads atoms up to the end or to a bracket or bar that belongs to the caller.
+var oracleMarks = map[oracle.Oracle]string{oracle.Redis7: "7", oracle.Redis8: "8", oracle.Valkey: "v"}
+
+// sequence reads atoms up to the end or to a bracket or bar that belongs to the caller. It
+// returns nil if the sequence is for other oracles.
 func (p *templateParser) sequence() template {
+	if marked, ok := strings.CutPrefix(strings.TrimLeft(p.rest, " "), "@"); ok {
+		var marks string
+		marks, p.rest, _ = strings.Cut(marked, " ")
+		if s := p.sequence(); strings.Contains(marks, oracleMarks[p.oracle]) {
+			return s
+		}
+		return nil
+	}
 	var s sequence
 	for {
 		p.rest = strings.TrimLeft(p.rest, " ")
@@ -91,6 +115,11 @@ func (p *templateParser) atom() template {
 		h := hole(p.rest[1:end])
 		p.rest = p.rest[end+1:]
 		return h
+	case '#':
+		p.rest = p.rest[1:]
+		r := p.suffixed(p.atom()).(repeat)
+		r.counted = true
+		return r
 	case '(':
 		return p.bracketed(')')
 	case '[':
@@ -106,12 +135,17 @@ func (p *templateParser) bracketed(closing byte) template {
 	var c choice
 	for {
 		p.rest = p.rest[1:] // the opening bracket or a bar
-		c = append(c, p.sequence())
+		if s := p.sequence(); s != nil {
+			c = append(c, s)
+		}
 		if p.rest == "" {
 			panic("template: bracket not closed")
 		}
 		if p.rest[0] == closing {
 			p.rest = p.rest[1:]
+			if len(c) == 0 {
+				return sequence{}
+			}
 			return c
 		}
 	}
@@ -148,7 +182,7 @@ type weighted struct {
 }
 
 // parseFamily reads lines that may begin with a weight ("5 GET <key>").
-func parseFamily(lines []string) *weighted {
+func parseFamily(lines []string, o oracle.Oracle) *weighted {
 	w := &weighted{}
 	for _, line := range lines {
 		weight := 1
@@ -156,9 +190,13 @@ func parseFamily(lines []string) *weighted {
 			weight = int(line[0] - '0')
 			line = line[1:]
 		}
+		t := parseTemplate(line, o)
+		if t == nil {
+			continue
+		}
 		w.total += weight
 		w.bounds = append(w.bounds, w.total)
-		w.templates = append(w.templates, parseTemplate(line))
+		w.templates = append(w.templates, t)
 	}
 	return w
 }

@@ -1,0 +1,199 @@
+package workload
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/cairndb/cairn/tools/difftest/differences"
+)
+
+// Steps draws a test case of about n steps. If restart is "TERM" or "KILL", a Restart step is in
+// the middle.
+func (g *Generator) Steps(n int, restart string) []Step {
+	steps := []Step{{Conn: 1, Args: []string{"HELLO", "3"}}}
+	if g.restarts = restart != "" && !g.clustered(); g.restarts {
+		steps = append(steps, Step{Args: slices.Concat([]string{"CONFIG", "SET"}, startSizes)})
+	}
+	for len(steps) < n {
+		if restart != "" && len(steps) >= n/2 {
+			steps = append(steps, Step{Kind: Restart, Args: []string{restart}}, Step{Conn: 1, Args: []string{"HELLO", "3"}})
+			restart = ""
+		}
+		switch p := g.rng.IntN(1000); {
+		case p < 20:
+			steps = append(steps, g.transaction()...)
+		case p < 24 && !g.clustered():
+			steps = append(steps, Step{Kind: Raw, Args: []string{g.pick(rawRequests)}})
+		case p < 27 && !g.clustered():
+			steps = append(steps, Step{Kind: Silent, Conn: Connections - 1, Args: []string{g.pick(silentBursts)}})
+		case p < 37:
+			steps = append(steps, g.cross())
+		case p < 41 && !g.clustered():
+			steps = append(steps, Step{Kind: Scan, Conn: Connections - 1, Args: g.scanOptions()})
+		case p < 46 && !g.clustered():
+			steps = append(steps, g.blocked()...)
+		case g.sets && p < 61:
+			steps = append(steps, g.popped()...)
+		default:
+			steps = g.burst(steps, g.rng.IntN(Connections), 1+g.rng.IntN(8))
+		}
+	}
+	return steps
+}
+
+// CrossKey is the temporary key to which Cross steps restore values of any type.
+const CrossKey = "crossed"
+
+// cross carries a string from key to key, or any value over and back.
+func (g *Generator) cross() Step {
+	g.changeTag()
+	args := []string{g.draw("key"), g.draw("key")}
+	if g.rng.IntN(4) != 0 {
+		args = []string{g.draw(g.pick([]string{"hash", "list", "set", "zset", "stream", "hll"})), g.tagged(CrossKey)}
+	}
+	return Step{Kind: Cross, Conn: Connections - 1, Args: args}
+}
+
+// burst appends commands for one connection, of which several may be sent at once. Before a SORT it
+// has Redis read some other number: SORT refuses any weight when the last number that was read, by
+// whatever command, was out of range.
+func (g *Generator) burst(steps []Step, conn, n int) []Step {
+	for range n {
+		args := g.command()
+		if conn == Connections-1 && changesQueue(args[0]) {
+			continue
+		}
+		if differences.Is(args, "sort") || differences.Is(args, "sort_ro") {
+			steps = append(steps, Step{Conn: conn, Args: []string{"ZINCRBY", g.tagged("sz"), "none", "m"}})
+		}
+		steps = append(steps, Step{Conn: conn, Args: args})
+	}
+	return steps
+}
+
+func changesQueue(name string) bool { return strings.EqualFold(name, "MULTI") }
+
+// transaction is WATCH, MULTI and EXEC on one connection with another one in between.
+func (g *Generator) transaction() []Step {
+	g.changeTag()
+	g.tame = g.clustered() // else its commands may be for several slots
+	defer func() { g.tame = false }()
+	a := g.rng.IntN(2)
+	b := (a + 1 + g.rng.IntN(2)) % Connections
+	var steps []Step
+	add := func(conn int, args ...string) { steps = append(steps, Step{Conn: conn, Args: args}) }
+	if g.rng.IntN(2) == 0 {
+		add(a, "WATCH", g.draw("key"), g.draw("key"))
+	}
+	if g.rng.IntN(3) == 0 {
+		steps = g.burst(steps, b, 1)
+	}
+	add(a, "MULTI")
+	steps = g.burst(steps, a, g.rng.IntN(6))
+	if g.rng.IntN(3) == 0 {
+		steps = g.burst(steps, b, 1+g.rng.IntN(2))
+	}
+	end := "EXEC"
+	if g.rng.IntN(6) == 0 {
+		end = "DISCARD"
+	}
+	add(a, end)
+	return steps
+}
+
+// popped makes a set, takes members out at random, looks at how many are left, and deletes it: they
+// need not be the same ones.
+func (g *Generator) popped() []Step {
+	add := func(args ...string) Step { return Step{Conn: Connections - 1, Args: args} }
+	g.changeTag()
+	popped := g.tagged("popped")
+	sadd := []string{"SADD", popped}
+	for range 1 + g.rng.IntN(20) {
+		sadd = append(sadd, g.draw("setmember"))
+	}
+	steps := []Step{add(sadd...)}
+	for range 1 + g.rng.IntN(4) {
+		switch g.rng.IntN(3) {
+		case 0:
+			steps = append(steps, add("SPOP", popped))
+		case 1:
+			steps = append(steps, add("SPOP", popped, g.draw("few")))
+		case 2:
+			steps = append(steps, add("SRANDMEMBER", popped, strconv.Itoa(g.rng.IntN(30)-10)))
+		}
+		steps = append(steps, add("SCARD", popped))
+	}
+	return append(steps, add("DEL", popped))
+}
+
+func (g *Generator) scanOptions() []string {
+	var options []string
+	if g.rng.IntN(2) == 0 {
+		options = append(options, "COUNT", strconv.Itoa(1+g.rng.IntN(20)))
+	}
+	if g.rng.IntN(3) == 0 {
+		options = append(options, "MATCH", g.pick(globs))
+	}
+	if g.rng.IntN(4) == 0 {
+		options = append(options, "TYPE", "string")
+	}
+	return options
+}
+
+// command draws a command and, now and then, damages it.
+func (g *Generator) command() []string {
+	g.timed = false
+	if !g.tame {
+		g.changeTag()
+	}
+	args := g.family().pick(g.rng).expand(g, nil)
+	switch p := g.rng.IntN(100); {
+	case g.tame:
+	case p < 2:
+		args = args[:1+g.rng.IntN(len(args))]
+	case p < 4:
+		args = append(args, g.draw("edge"))
+	case p < 6 && len(args) > 1:
+		args[1+g.rng.IntN(len(args)-1)] = g.draw("edge")
+	case p < 7 && len(args) > 2 && !g.timed:
+		i, j := 1+g.rng.IntN(len(args)-1), 1+g.rng.IntN(len(args)-1)
+		args[i], args[j] = args[j], args[i]
+	}
+	if unsafeCommand(args) || g.clustered() && ofOneNode(args) || g.tame && differences.Is(args, "config") || differences.Is(args, "config", "set") && (g.restarts && setsSize(args) || strings.Contains(strings.Join(args, ""), "\x00")) {
+		return []string{"PING"}
+	}
+	return args
+}
+
+// startSizes are the directives that say how Redis groups what it stores, as they are at its start.
+var startSizes = []string{"stream-node-max-entries", "100", "stream-node-max-bytes", "4096"}
+
+func setsSize(args []string) bool {
+	return differences.Is(args, "config", "set") && slices.ContainsFunc(args, func(a string) bool { return slices.Contains(startSizes, strings.ToLower(a)) })
+}
+
+func (g *Generator) clustered() bool { return len(g.tags) > 0 }
+
+// changeTag chooses the slot of what is drawn next.
+func (g *Generator) changeTag() {
+	if g.clustered() {
+		g.tag = g.pick(g.tags)
+	}
+}
+
+// tagged is a key's name in the slot that was chosen.
+func (g *Generator) tagged(key string) string {
+	if !g.clustered() {
+		return key
+	}
+	return "{" + g.tag + "}" + key
+}
+
+// Untagged returns a key without its leading hash tag.
+func Untagged(key string) string {
+	if _, rest, ok := strings.Cut(key, "}"); ok && strings.HasPrefix(key, "{") {
+		return rest
+	}
+	return key
+}
