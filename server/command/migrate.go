@@ -3,7 +3,6 @@ package command
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"strconv"
@@ -138,6 +137,7 @@ type sending struct {
 	lost   *node.Target    // has failed, and may still bring the target what was sent
 
 	found   bool   // one of the keys exists
+	authed  bool   // the target has accepted the credentials of this request on s.to
 	retried bool   // a broken connection has been replaced
 	refusal string // the first error that the target answered
 }
@@ -473,7 +473,8 @@ func (s *sending) exchange(b *batch) error {
 }
 
 func (s *sending) connect() (err error) {
-	if s.to = s.shared.Targets.Take(s.addr); s.to == nil {
+	s.authed = false
+	if s.to = s.shared.Targets.Take(s.addr, len(s.auth) > 0); s.to == nil {
 		s.to, err = s.c.Node.DialTarget(s.shared.Context(), s.addr, s.timeout)
 	} else {
 		s.to.Timeout = s.timeout
@@ -490,15 +491,15 @@ func (s *sending) refuse(text string) {
 	s.to.DB = -1
 }
 
-// introduce authenticates and selects the database, where the connection has not done so before. To
-// a target that refuses nothing is sent.
+// introduce authenticates and selects the database. Every request authenticates, because the
+// password may have changed since the connection was cached. No key is sent if either step fails.
 func (s *sending) introduce() error {
-	credentials := fmt.Sprintf("%q", s.auth)
-	if len(s.auth) > 0 && s.to.Auth != credentials {
+	if len(s.auth) > 0 && !s.authed {
+		s.to.HasLogin = true
 		if err := s.say(append([][]byte{[]byte("AUTH")}, s.auth...)...); err != nil {
 			return err
 		}
-		s.to.Auth = credentials
+		s.authed = true
 	}
 	if s.to.DB != s.db {
 		if err := s.say([]byte("SELECT"), strconv.AppendInt(nil, s.db, 10)); err != nil {

@@ -35,8 +35,10 @@ type Target struct {
 	w       *bufio.Writer
 	Timeout time.Duration // for each chunk written and each reply read
 	DB      int64         // the database that is selected there, -1 for not known
-	Auth    string        // the credentials that it has accepted
-	expiry  *time.Timer   // closes it when it has been idle
+	// HasLogin is set once AUTH has been sent. Such a connection is reused only by a MIGRATE that
+	// authenticates again, so no request runs under an earlier request's login.
+	HasLogin bool
+	expiry   *time.Timer // closes it when it has been idle
 }
 
 // errReply: the peer does not speak the protocol.
@@ -146,13 +148,13 @@ type Targets struct {
 	closed bool
 }
 
-// Take returns a connection to addr that is not in use, nil if there is none.
-func (p *Targets) Take(addr string) *Target {
+// Take returns an idle connection to addr with the given HasLogin, or nil if there is none.
+func (p *Targets) Take(addr string, hasLogin bool) *Target {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := len(p.idle) - 1; i >= 0; i-- {
 		t := p.idle[i]
-		if t.addr == addr && t.expiry.Stop() {
+		if t.addr == addr && t.HasLogin == hasLogin && t.expiry.Stop() {
 			p.idle = slices.Delete(p.idle, i, i+1)
 			return t
 		}
@@ -188,8 +190,10 @@ func (p *Targets) expire(t *Target) {
 
 // Forget closes the idle connections to addr: when one of them is broken, so are likely the others.
 func (p *Targets) Forget(addr string) {
-	for t := p.Take(addr); t != nil; t = p.Take(addr) {
-		t.Close()
+	for _, hasLogin := range []bool{false, true} {
+		for t := p.Take(addr, hasLogin); t != nil; t = p.Take(addr, hasLogin) {
+			t.Close()
+		}
 	}
 }
 
