@@ -39,7 +39,20 @@ var clientConditions = []Arg{
 	arg("lib-name", "string").tok("LIB-NAME").opt().since("9.0.0"),
 	arg("lib-ver", "string").tok("LIB-VER").opt().since("9.0.0"),
 	arg("db", "integer").tok("DB").opt().since("9.0.0"),
+	arg("capa", "string").tok("CAPA").opt().since("9.0.0"),
 	arg("ip", "string").tok("IP").opt().since("9.0.0"),
+	oneOf("not-client-type", clientTypes...).tok("NOT-TYPE").opt().since("9.0.0"),
+	arg("not-client-id", "integer").tok("NOT-ID").opt().many().since("9.0.0"),
+	arg("not-username", "string").tok("NOT-USER").opt().since("9.0.0"),
+	arg("not-addr", "string").tok("NOT-ADDR").opt().since("9.0.0").show("ip:port"),
+	arg("not-laddr", "string").tok("NOT-LADDR").opt().since("9.0.0").show("ip:port"),
+	arg("not-name", "string").tok("NOT-NAME").opt().since("9.0.0"),
+	arg("not-flags", "string").tok("NOT-FLAGS").opt().since("9.0.0"),
+	arg("not-lib-name", "string").tok("NOT-LIB-NAME").opt().since("9.0.0"),
+	arg("not-lib-ver", "string").tok("NOT-LIB-VER").opt().since("9.0.0"),
+	arg("not-db", "integer").tok("NOT-DB").opt().since("9.0.0"),
+	arg("not-capa", "string").tok("NOT-CAPA").opt().since("9.0.0"),
+	arg("not-ip", "string").tok("NOT-IP").opt().since("9.0.0"),
 }
 
 func onOff(name string) Arg { return oneOf(name, tok("on", "ON"), tok("off", "OFF")) }
@@ -118,6 +131,8 @@ func clientHelp(c *Ctx) {
 		"    * MAXAGE <seconds>", "      Kill the connections that are at least as old.",
 		"    * IDLE <seconds>", "      Kill the connections that have sent nothing for so long.",
 		"    * NAME | LIB-NAME | LIB-VER | FLAGS | DB | IP <value>", "      Kill the connections that CLIENT LIST shows with that value.",
+		"    * CAPA r", "      Kill the connections that have announced CLIENT CAPA redirect.",
+		"    * NOT-<option> <value>", "      Negate any of these options except SKIPME, MAXAGE and IDLE.",
 		"LIST [options ...]", "    Return information about client connections. Options are those of KILL:",
 		"    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)", "      Return clients of specified type.",
 		"    * ID <client-id> [<client-id> ...]", "      Return the clients with these IDs.",
@@ -139,6 +154,7 @@ func clientCapa(c *Ctx) {
 	for i := 2; i < len(c.Args); i++ {
 		c.redirects = c.redirects || c.is(i, "redirect")
 	}
+	c.publish()
 	c.Out.OK()
 }
 

@@ -1,7 +1,10 @@
 package command
 
 import (
+	"bytes"
 	"cmp"
+	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -13,150 +16,204 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 )
 
-// clientFilter is which connections CLIENT LIST and CLIENT KILL mean: those that meet every
+// clientFilter selects the connections for CLIENT LIST and CLIENT KILL: those that meet every
 // condition.
 type clientFilter struct {
-	ids        []uint64        // nil for any, each once
-	named      map[uint64]bool // the same
-	conditions []func(*node.Client) bool
+	ids, notIDs idSet
+	// conditions are keyed by the filter's name, so the last of a repeated filter applies.
+	conditions map[string]clientPredicate
 	skipMe     bool
-	anyID      bool   // numbers that are nobody's ID are taken, too
-	stray      string // the error for a word that is no condition, if that is not a syntax error
+	anyID      bool   // ID also accepts numbers below 1
+	stray      string // the error for an unknown filter, if it is not a syntax error
 }
 
-func (f *clientFilter) matches(s *node.Client) bool {
-	return (f.ids == nil || f.named[s.ID]) &&
-		!slices.ContainsFunc(f.conditions, func(meets func(*node.Client) bool) bool { return !meets(s) })
+type clientPredicate func(*node.Client) bool
+
+// idSet is a set of client IDs in the order of their first occurrence.
+type idSet struct {
+	order []uint64
+	has   map[uint64]bool
 }
 
-// parseClientFilter parses pairs of a condition and its value from args[2] on. Behind ID there may
-// be several values.
+func (s *idSet) add(id uint64) {
+	if s.has == nil {
+		s.has = make(map[uint64]bool)
+	}
+	if !s.has[id] {
+		s.has[id] = true
+		s.order = append(s.order, id)
+	}
+}
+
+// clients returns the selected connections: in the order of the ID filter, which is resolved
+// without iterating over all connections, or else by ascending ID.
+func (f *clientFilter) clients(c *Ctx) (selected []*node.Client) {
+	if f.ids.order == nil {
+		selected = c.Node.Clients.Sorted()
+	}
+	for _, id := range f.ids.order {
+		if s, found := c.Node.Clients.Get(id); found {
+			selected = append(selected, s)
+		}
+	}
+	conditions := slices.Collect(maps.Values(f.conditions))
+	return slices.DeleteFunc(selected, func(s *node.Client) bool {
+		return f.notIDs.has[s.ID] || f.skipMe && s == &c.Client ||
+			slices.ContainsFunc(conditions, func(meets clientPredicate) bool { return !meets(s) })
+	})
+}
+
+// parseClientFilter parses pairs of a filter and its value from args[2] on. ID and NOT-ID take
+// several values.
 func parseClientFilter(c *Ctx, f *clientFilter) bool {
-	now := time.Now()
-	for i := 2; i < len(c.Args); i += 2 {
-		if i+1 == len(c.Args) {
-			c.Out.Error(cmp.Or(f.stray, resp.ErrSyntax))
-			return false
-		}
-		if c.is(i, "id") {
-			next, ok := filterIDs(c, i+1, f)
-			if !ok {
-				return false
-			}
-			i = next - 2
-			continue
-		}
-		if c.is(i, "skipme") && (c.is(i+1, "yes") || c.is(i+1, "no")) {
-			f.skipMe = c.is(i+1, "yes")
-			continue
-		}
-		meets, fault := clientCondition(c, i, now)
+	f.conditions = make(map[string]clientPredicate)
+	for i := 2; i < len(c.Args); {
+		name, ok := strings.ToLower(string(c.Args[i])), true
 		switch {
-		case fault != "":
-			c.Out.Error("ERR " + fault)
-			return false
-		case meets == nil:
+		case i+1 == len(c.Args):
 			c.Out.Error(cmp.Or(f.stray, resp.ErrSyntax))
 			return false
+		case name == "id":
+			i, ok = parseClientIDs(c, i+1, &f.ids, f.anyID)
+		case name == "not-id":
+			i, ok = parseClientIDs(c, i+1, &f.notIDs, false)
+		case name == "skipme" && (c.is(i+1, "yes") || c.is(i+1, "no")):
+			f.skipMe = c.is(i+1, "yes")
+			i += 2
+		default:
+			ok = f.addCondition(c, name, c.Args[i+1])
+			i += 2
 		}
-		f.conditions = append(f.conditions, meets)
+		if !ok {
+			return false
+		}
 	}
 	return true
 }
 
-// filterIDs parses one ID, and all numbers behind it.
-func filterIDs(c *Ctx, i int, f *clientFilter) (next int, ok bool) {
+// parseClientIDs parses the ID at args[i] and all numbers that follow it.
+func parseClientIDs(c *Ctx, i int, into *idSet, anyID bool) (next int, ok bool) {
 	for first := i; i < len(c.Args); i++ {
 		id, number := types.ParseInt(c.Args[i])
 		if !number && i > first {
 			break
 		}
-		if !number || id < 1 && !f.anyID {
+		if !number || id < 1 && !anyID {
 			c.Out.Error("ERR client-id should be greater than 0")
 			return 0, false
 		}
-		f.name(uint64(id))
+		into.add(uint64(id))
 	}
 	return i, true
 }
 
-func (f *clientFilter) name(id uint64) {
-	if f.named == nil {
-		f.named = make(map[uint64]bool)
+// addCondition adds the filter with the given lower-case name, or replies with an error.
+func (f *clientFilter) addCondition(c *Ctx, name string, value []byte) bool {
+	meets, problem := clientCondition(c, name, value)
+	switch {
+	case problem != "":
+		c.Out.Error("ERR " + problem)
+		return false
+	case meets == nil:
+		c.Out.Error(cmp.Or(f.stray, resp.ErrSyntax))
+		return false
+	case strings.HasPrefix(name, "not-"):
+		f.conditions[name] = func(s *node.Client) bool { return !meets(s) }
+	default:
+		f.conditions[name] = meets
 	}
-	if !f.named[id] {
-		f.named[id] = true
-		f.ids = append(f.ids, id)
-	}
+	return true
 }
 
-// clientCondition is the condition args[i] with its value behind it, or what is wrong with it;
-// neither if there is no such condition.
-func clientCondition(c *Ctx, i int, now time.Time) (meets func(*node.Client) bool, fault string) {
-	value := string(c.Args[i+1])
-	switch {
-	case c.is(i, "type"):
-		class := clientType(c.Args[i+1])
+// clientCondition returns the predicate of a filter, without the negation of a NOT- prefix, or the
+// problem with its value. It returns neither for an unknown filter.
+func clientCondition(c *Ctx, name string, arg []byte) (meets clientPredicate, problem string) {
+	value, now := string(arg), time.Now()
+	switch name {
+	case "type", "not-type":
+		class := clientType(arg)
 		if class == "" {
-			return nil, "Unknown client type '" + string(resp.CString(c.Args[i+1])) + "'"
+			return nil, "Unknown client type '" + string(resp.CString(arg)) + "'"
 		}
 		return func(s *node.Client) bool { return classOf(s) == class }, ""
-	case c.is(i, "user"):
+	case "user", "not-user":
 		if c.Node.Users.Get(value) == nil {
-			return nil, "No such user '" + string(resp.CString(c.Args[i+1])) + "'"
+			return nil, "No such user '" + string(resp.CString(arg)) + "'"
 		}
 		return func(s *node.Client) bool { return s.State().User == value }, ""
-	case c.is(i, "maxage"):
-		age, fault := filterSeconds(value, "maxage")
-		return func(s *node.Client) bool { return now.Sub(s.Created) >= age }, fault
-	case c.is(i, "idle"):
-		idle, fault := filterSeconds(value, "idle")
-		return func(s *node.Client) bool { return now.Sub(time.UnixMilli(s.LastActive.Load())) >= idle }, fault
-	case c.is(i, "db"):
-		db, ok := types.ParseInt(c.Args[i+1])
-		if !ok || db < 0 {
-			return nil, "DB number should be a non-negative integer"
-		}
-		return func(s *node.Client) bool { return int64(s.State().DB) == db }, ""
-	case c.is(i, "flags"):
-		if unknown := strings.Trim(value, clientFlagLetters); unknown != "" {
-			return nil, "Unknown flags found in the provided filter: " + string(resp.CString([]byte(unknown)))
-		}
-		return func(s *node.Client) bool { return hasLetters(s, value) }, ""
+	case "maxage":
+		age, problem := filterSeconds(value, name)
+		return func(s *node.Client) bool { return now.Sub(s.Created) >= age }, problem
+	case "idle":
+		idle, problem := filterSeconds(value, name)
+		return func(s *node.Client) bool { return now.Sub(time.UnixMilli(s.LastActive.Load())) >= idle }, problem
+	case "db", "not-db":
+		db, problem := filterDB(arg, name, c.Node.Store.Databases())
+		return func(s *node.Client) bool { return s.State().DB == db }, problem
+	case "flags", "not-flags":
+		return func(s *node.Client) bool { return hasLetters(s, value) }, unknownLetters(name, arg, clientFlagLetters)
+	case "capa", "not-capa":
+		return func(s *node.Client) bool { return value == "" || s.State().Redirects }, unknownLetters(name, arg, "r")
 	}
-	text := clientText(c, i)
+	text := clientText(strings.TrimPrefix(name, "not-"))
 	if text == nil {
 		return nil, ""
 	}
 	return func(s *node.Client) bool { return text(s) == value }, ""
 }
 
-// clientText is what the condition args[i] compares with a text, nil if there is no such condition.
-func clientText(c *Ctx, i int) func(*node.Client) string {
-	switch {
-	case c.is(i, "addr"):
+// clientText returns the attribute that a filter compares as text, or nil for an unknown filter.
+func clientText(name string) func(*node.Client) string {
+	switch name {
+	case "addr":
 		return func(s *node.Client) string { return s.Addr }
-	case c.is(i, "laddr"):
+	case "laddr":
 		return func(s *node.Client) string { return s.LAddr }
-	case c.is(i, "ip"):
+	case "ip":
 		return func(s *node.Client) string {
 			host, _, _ := net.SplitHostPort(s.Addr)
 			return host
 		}
-	case c.is(i, "name"):
+	case "name":
 		return (*node.Client).Name
-	case c.is(i, "lib-name"):
+	case "lib-name":
 		return func(s *node.Client) string {
 			name, _ := s.Library()
 			return name
 		}
-	case c.is(i, "lib-ver"):
+	case "lib-ver":
 		return func(s *node.Client) string {
 			_, version := s.Library()
 			return version
 		}
 	}
 	return nil
+}
+
+// filterDB parses a database number. NOT-DB rejects one that does not exist, because it would
+// select every connection.
+func filterDB(arg []byte, name string, databases int) (db int, problem string) {
+	n, ok := types.ParseInt(arg)
+	switch {
+	case !ok:
+		return 0, strings.ToUpper(name) + " is not an integer or out of range"
+	case n < 0 || n >= int64(databases) && name == "not-db":
+		return 0, fmt.Sprintf("%s number should be between 0 and %d", strings.ToUpper(name), databases-1)
+	}
+	return int(n), ""
+}
+
+// unknownLetters returns the problem with a filter's value if it has letters other than known.
+func unknownLetters(name string, arg []byte, known string) (problem string) {
+	if len(bytes.Trim(arg, known)) == 0 {
+		return ""
+	}
+	kind, negated := strings.CutPrefix(name, "not-")
+	filter := "provided"
+	if negated {
+		filter = strings.ToUpper(name)
+	}
+	return fmt.Sprintf("Unknown %s found in the %s filter: %s", kind, filter, resp.CString(arg))
 }
 
 func filterSeconds(value, name string) (time.Duration, string) {
@@ -171,7 +228,7 @@ func filterSeconds(value, name string) (time.Duration, string) {
 }
 
 // clientFlagLetters are the flags by which connections can be told apart, see clientLetters.
-const clientFlagLetters = "AbBcdeIMNOPrRStTuUx"
+const clientFlagLetters = "AbBcdeEiIMNOPrRStTuUx"
 
 func hasLetters(s *node.Client, wanted string) bool {
 	state := s.State()
@@ -202,15 +259,7 @@ func listed(c *Ctx) (sessions []*node.Client, ok bool) {
 	if !parseClientFilter(c, &f) {
 		return nil, false
 	}
-	if f.ids == nil {
-		sessions = c.Node.Clients.Sorted()
-	}
-	for _, id := range f.ids {
-		if s, found := c.Node.Clients.Get(id); found {
-			sessions = append(sessions, s)
-		}
-	}
-	return slices.DeleteFunc(sessions, func(s *node.Client) bool { return !f.matches(s) || f.skipMe && s == &c.Client }), true
+	return f.clients(c), true
 }
 
 func clientKill(c *Ctx) {
@@ -218,27 +267,23 @@ func clientKill(c *Ctx) {
 	f := clientFilter{skipMe: !old} // the old form may kill its own connection
 	if old {
 		addr := string(c.Args[2])
-		f.conditions = append(f.conditions, func(s *node.Client) bool { return s.Addr == addr })
+		f.conditions = map[string]clientPredicate{"addr": func(s *node.Client) bool { return s.Addr == addr }}
 	} else if !parseClientFilter(c, &f) {
 		return
 	}
-	killed := 0
-	c.Node.Clients.Each(func(s *node.Client) bool {
+	selected := f.clients(c)
+	for _, s := range selected {
 		switch {
-		case !f.matches(s) || s == &c.Client && f.skipMe:
-			return true
 		case s == &c.Client:
 			c.close()
 		case s.Kill != nil:
 			s.Kill()
 		}
-		killed++
-		return true
-	})
+	}
 	switch {
 	case !old:
-		c.Out.Int(int64(killed))
-	case killed == 0:
+		c.Out.Int(int64(len(selected)))
+	case len(selected) == 0:
 		c.Out.Error("ERR No such client")
 	default:
 		c.Out.OK()

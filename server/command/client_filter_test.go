@@ -1,11 +1,64 @@
 package command
 
 import (
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 )
+
+// TestClientFilters checks negated and repeated filters against the replies of Valkey 9.1.
+func TestClientFilters(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	a, b, c := connect(t, n), connect(t, n), connect(t, n)
+	a.do("CLIENT", "SETNAME", "a")
+	b.do("CLIENT", "SETNAME", "b")
+	b.do("CLIENT", "CAPA", "redirect")
+	b.do("CLIENT", "SETINFO", "LIB-NAME", "lib")
+	c.do("SELECT", "2")
+	c.do("CLIENT", "NO-TOUCH", "ON")
+	ids := regexp.MustCompile(`(?m)^id=(\d)`)
+	for filter, want := range map[string]string{
+		"NAME nobody NAME b":        "2",
+		"TYPE pubsub TYPE normal":   "123",
+		"NOT-NAME a NOT-NAME b":     "13",
+		"NAME a NOT-NAME a":         "",
+		"ID 3 1 ID 2 NOT-ID 1":      "32",
+		"NOT-ID 1 2":                "3",
+		"NOT-TYPE normal":           "",
+		"NOT-USER default":          "",
+		"NOT-DB 0":                  "3",
+		"NOT-FLAGS T":               "12",
+		"NOT-FLAGS Te":              "123",
+		"CAPA r":                    "2",
+		"NOT-CAPA r SKIPME yes":     "3",
+		"NOT-LIB-NAME lib":          "13",
+		"NOT-LIB-VER 1 NOT-LADDR x": "123",
+		"NOT-IP 127.0.0.1":          "",
+		"NOT-ADDR 127.0.0.1:1000":   "",
+	} {
+		reply, got := a.do(strings.Fields("CLIENT LIST "+filter)...), ""
+		for _, match := range ids.FindAllStringSubmatch(reply.Text, -1) {
+			got += match[1]
+		}
+		if got != want || reply.IsError() {
+			t.Errorf("%s: got %s, want the IDs %q", filter, reply, want)
+		}
+	}
+	for filter, want := range map[string]string{
+		"NOT-DB 16":    "-ERR NOT-DB number should be between 0 and 15",
+		"NOT-FLAGS NZ": "-ERR Unknown flags found in the NOT-FLAGS filter: NZ",
+		"CAPA z":       "-ERR Unknown capa found in the provided filter: z",
+		"NOT-USER x":   "-ERR No such user 'x'",
+		"NOT-ID 0":     "-ERR client-id should be greater than 0",
+		"NOT-IDLE 1":   "-ERR syntax error",
+		"NOT-NAME b":   ":1",
+	} {
+		a.expect(want, strings.Fields("CLIENT KILL "+filter)...)
+	}
+}
 
 // TestManyClientIDs: CLIENT LIST and CLIENT KILL take many IDs, also the same ones again.
 func TestManyClientIDs(t *testing.T) {

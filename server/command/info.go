@@ -27,34 +27,36 @@ var infoCommands = []*Command{{
 type infoSection struct {
 	name, title string
 	byDefault   bool
+	usesStore   bool // reads infoWriter.store, which is costly to collect
 	write       func(n *node.Node, w *infoWriter)
 }
 
 // infoSections stand in the order in which INFO prints them.
 var infoSections = []infoSection{
-	{"server", "Server", true, infoServer},
-	{"clients", "Clients", true, infoClients},
-	{"memory", "Memory", true, infoMemory},
-	{"persistence", "Persistence", true, infoPersistence},
-	{"stats", "Stats", true, infoStats},
-	{"replication", "Replication", true, infoReplication},
-	{"cpu", "CPU", true, infoCPU},
-	{"modules", "Modules", true, func(*node.Node, *infoWriter) {}},
-	{"commandstats", "Commandstats", false, infoCommandStats},
-	{"errorstats", "Errorstats", true, infoErrorStats},
-	{"latencystats", "Latencystats", false, infoLatencyStats},
-	{"cluster", "Cluster", true, infoCluster},
-	{"keyspace", "Keyspace", true, infoKeyspace},
-	{"backup", "Backup", true, infoBackup},
-	{"engine", "Engine", true, infoEngine},
+	{"server", "Server", true, false, infoServer},
+	{"clients", "Clients", true, false, infoClients},
+	{"memory", "Memory", true, true, infoMemory},
+	{"persistence", "Persistence", true, true, infoPersistence},
+	{"stats", "Stats", true, true, infoStats},
+	{"replication", "Replication", true, false, infoReplication},
+	{"cpu", "CPU", true, false, infoCPU},
+	{"modules", "Modules", true, false, func(*node.Node, *infoWriter) {}},
+	{"commandstats", "Commandstats", false, false, infoCommandStats},
+	{"errorstats", "Errorstats", true, false, infoErrorStats},
+	{"latencystats", "Latencystats", false, false, infoLatencyStats},
+	{"cluster", "Cluster", true, false, infoCluster},
+	{"keyspace", "Keyspace", true, true, infoKeyspace},
+	{"backup", "Backup", true, true, infoBackup},
+	{"engine", "Engine", true, true, infoEngine},
 }
 
 // infoWriter collects lines of INFO, which end in CR LF: redis-cli relies on it.
 type infoWriter struct {
-	b     strings.Builder
-	tell  func(name string, value any) // gets the fields instead, unless nil
-	store *engine.Stats                // read once for all sections
-	txn   *engine.Txn                  // counts what it has written itself
+	b        strings.Builder
+	tell     func(name string, value any) // gets the fields instead, unless nil
+	store    *engine.Stats                // read once for all sections
+	txn      *engine.Txn                  // counts what it has written itself
+	sentinel bool                         // see Session.usesOnlySentinel
 }
 
 func (w *infoWriter) field(name string, value any) {
@@ -106,11 +108,14 @@ func info(c *Ctx) {
 
 // infoText is INFO for the sections named: all those printed by default when none is.
 func infoText(c *Ctx, sections [][]byte) string {
-	stats := c.Node.Store.Stats()
-	w := infoWriter{store: &stats, txn: c.Txn}
+	w := infoWriter{txn: c.Txn, sentinel: c.usesOnlySentinel()}
 	for _, s := range infoSections {
 		if !s.wanted(sections) {
 			continue
+		}
+		if s.usesStore && w.store == nil {
+			stats := c.Node.Store.Stats()
+			w.store = &stats
 		}
 		if w.b.Len() > 0 {
 			w.b.WriteString("\r\n")

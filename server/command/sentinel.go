@@ -48,6 +48,7 @@ func findSoleShard(c *Ctx) (s soleShard, ok bool) {
 		c.Out.Error(severalShards(s.view))
 		return s, false
 	}
+	c.askedSentinel = true
 	s.asked, _, _ = net.SplitHostPort(c.LAddr)
 	status, _, _ := c.Node.Cluster.GroupStatus()
 	s.voters = len(status.Voters)
@@ -58,6 +59,12 @@ func findSoleShard(c *Ctx) (s soleShard, ok bool) {
 	}
 	return s, true
 }
+
+// usesOnlySentinel reports whether the connection treats this node purely as a Sentinel. INFO
+// reports redis_mode:sentinel to such a connection, because StackExchange.Redis accepts no other
+// server as one. Its connections for data send SENTINEL MASTERS too, but only after CONFIG GET, so
+// they still see a cluster.
+func (s *Session) usesOnlySentinel() bool { return s.askedSentinel && !s.usedDatabase }
 
 func severalShards(v *cluster.View) string {
 	shards := 0

@@ -21,7 +21,11 @@ func infoServer(n *node.Node, w *infoWriter) {
 	w.field("redis_git_sha1", revision)
 	w.flag("redis_git_dirty", dirty)
 	w.field("redis_build_id", revision)
-	w.field("redis_mode", mode(n))
+	if w.sentinel {
+		w.field("redis_mode", "sentinel")
+	} else {
+		w.field("redis_mode", mode(n))
+	}
 	w.field("os", operatingSystem())
 	w.field("arch_bits", 32<<(^uint(0)>>63))
 	w.field("monotonic_clock", "POSIX clock_gettime")

@@ -32,12 +32,14 @@ type Session struct {
 	// Monitoring: it sees all commands (MONITOR).
 	Monitoring bool
 
-	redirects    bool // see ToPrimary
-	redisReplica bool // see replconf
-	fieldsets    fieldsets
-	caching      bool     // CLIENT CACHING has said something of the next command
-	shown        shown    // to MONITOR clients, of the present request
-	logged       []logged // of the commands that the present script has run
+	redirects     bool // see ToPrimary
+	redisReplica  bool // see replconf
+	askedSentinel bool // a SENTINEL command has found the sole shard
+	usedDatabase  bool // it has sent a command that Redis Sentinel does not have
+	fieldsets     fieldsets
+	caching       bool     // CLIENT CACHING has said something of the next command
+	shown         shown    // to MONITOR clients, of the present request
+	logged        []logged // of the commands that the present script has run
 
 	errand *node.Errand
 	answer func(*Ctx) // when the errand is done
@@ -65,6 +67,12 @@ func (s *Session) Connect(n *node.Node) {
 	n.Stats.Connections.Add(1)
 }
 
+// Dispatching records that cmd is the connection's current command.
+func (s *Session) Dispatching(cmd *Command) {
+	s.LastCmd.Store(&cmd.Name)
+	s.usedDatabase = s.usedDatabase || cmd.Flags&Sentinel == 0
+}
+
 // Disconnect undoes Connect; nothing of s is used afterwards.
 func (s *Session) Disconnect(n *node.Node) {
 	if s.errand != nil {
@@ -79,7 +87,7 @@ func (s *Session) Disconnect(n *node.Node) {
 func (s *Session) publish() {
 	shown := node.Shown{
 		DB: s.DB, Multi: -1, MultiBytes: s.queueBytes + s.watchBytes, Watched: len(s.watched),
-		Proto3: s.Out.Proto3, ReadOnly: s.ReadOnlyMode, NoEvict: s.NoEvict, NoTouch: s.NoTouch,
+		Proto3: s.Out.Proto3, ReadOnly: s.ReadOnlyMode, NoEvict: s.NoEvict, NoTouch: s.NoTouch, Redirects: s.redirects,
 		Closing: s.CloseAfterReply, Monitoring: s.Monitoring, User: s.user.Name, FieldBytes: s.fieldsets.bytes,
 	}
 	if s.InMulti {
@@ -98,6 +106,7 @@ func (s *Session) reset(n *node.Node) {
 	s.ReplyOff, s.ReplySkip, s.ReplySkipNext = false, false, false
 	s.NoEvict, s.NoTouch, s.caching = false, false, false
 	s.fieldsets, s.redirects = fieldsets{}, false
+	s.askedSentinel, s.usedDatabase = false, false
 	s.Out.Proto3 = false
 	s.user = n.Users.Default()
 	s.Authed = n.Users.Open()

@@ -20,7 +20,7 @@ type Client struct {
 
 	// Blocked: a command of the connection waits, for a key, for replicas, or for the end of CLIENT
 	// PAUSE. Set by server.
-	Blocked atomic.Bool
+	Blocked BlockedFlag
 	// Replica: the connection has been taken over by a replica.
 	Replica atomic.Bool
 	// Plain: the client has sent neither READONLY nor READWRITE, so it may know no cluster. It is
@@ -33,7 +33,7 @@ type Client struct {
 	// LastCmd is the name of the command that was run last.
 	LastCmd atomic.Pointer[string]
 	// QueryBuf and OutBuf are the bytes held in the request and reply buffers; QueryFree the
-	// unused rest of the request buffer. Kept by server, for CLIENT LIST and INFO.
+	// unused rest of the request buffer. Written only by SetBuffers.
 	QueryBuf, QueryFree, OutBuf atomic.Int64
 
 	// Mailbox has the messages that come for the connection unasked; nil until Inbox is called.
@@ -49,6 +49,8 @@ type Client struct {
 	LibName, LibVer string
 	Shown           Shown
 	name            string
+	totals          *clientTotals // nil unless the connection is registered
+	accounted       int64         // its share of totals.bytes
 
 	waiter  *Waiter // of its owner, see Waiters
 	unblock atomic.Pointer[func(text string) bool]
@@ -64,6 +66,7 @@ type Shown struct {
 
 	Proto3                     bool
 	ReadOnly, NoEvict, NoTouch bool
+	Redirects                  bool // CLIENT CAPA redirect
 	Closing, Monitoring        bool
 	User                       string
 }
@@ -73,6 +76,7 @@ type Shown struct {
 func (c *Client) Show(s Shown) {
 	c.Mu.Lock()
 	c.Shown = s
+	c.account()
 	c.Mu.Unlock()
 }
 

@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ type Clients struct {
 	mu     sync.RWMutex
 	byID   map[uint64]*Client
 	lastID uint64
+	totals clientTotals
 
 	pause   pause
 	stopsAt atomic.Int64 // a steadyTime, 0 when the node goes on: see PauseForStop
@@ -29,11 +31,13 @@ func (r *Clients) Add(c *Client) {
 	}
 	r.lastID++
 	c.ID = r.lastID
+	r.totals.add(c)
 	r.byID[c.ID] = c
 }
 
 // Remove forgets c.
 func (r *Clients) Remove(c *Client) {
+	r.totals.remove(c)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.byID, c.ID)
@@ -52,14 +56,16 @@ func (r *Clients) Each(fn func(*Client) bool) {
 
 // Sorted returns the connections in the order of their IDs.
 func (r *Clients) Sorted() []*Client {
-	r.mu.RLock()
-	all := make([]*Client, 0, len(r.byID))
-	for _, s := range r.byID {
-		all = append(all, s)
-	}
-	r.mu.RUnlock()
+	all := r.snapshot()
 	slices.SortFunc(all, func(a, b *Client) int { return cmp.Compare(a.ID, b.ID) })
 	return all
+}
+
+// snapshot returns the connections in no particular order.
+func (r *Clients) snapshot() []*Client {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return slices.AppendSeq(make([]*Client, 0, len(r.byID)), maps.Values(r.byID))
 }
 
 // Get finds a connection by its ID.

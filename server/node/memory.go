@@ -83,24 +83,3 @@ func residentSetSize(otherwise uint64) uint64 {
 	}
 	return pages * uint64(os.Getpagesize())
 }
-
-// clientUse is what the connections hold in buffers and queues, the largest buffers, and how many
-// connections wait.
-type clientUse struct{ Total, MaxIn, MaxOut, Blocked int64 }
-
-// ClientUse adds up what the connections hold.
-func (n *Node) ClientUse() (u clientUse) {
-	n.Clients.Each(func(s *Client) bool {
-		in, out := s.QueryBuf.Load()+s.QueryFree.Load(), s.OutBuf.Load()
-		s.Mu.Lock()
-		u.Total += int64(s.Shown.MultiBytes + s.Shown.FieldBytes)
-		s.Mu.Unlock()
-		u.Total += in + out
-		u.MaxIn, u.MaxOut = max(u.MaxIn, in), max(u.MaxOut, out)
-		if s.Blocked.Load() {
-			u.Blocked++
-		}
-		return true
-	})
-	return u
-}

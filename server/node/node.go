@@ -152,6 +152,7 @@ func New(store *engine.Store, conf *config.Config, cl *cluster.Cluster, runID st
 	n.adopt(store)
 	n.Events.follow()
 	n.limitTracking()
+	n.Go(n.agePeaks)
 	if cl != nil {
 		n.startMoves()
 		n.startRelay()
