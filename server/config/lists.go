@@ -142,10 +142,11 @@ func parsePercentiles(args []string, _ value) (value, error) {
 	return value{text: strings.Join(texts, " "), data: ps}, nil
 }
 
-// Redis's event classes, in the order in which CONFIG GET prints them.
+// The letters of notify-keyspace-events, in the order in which CONFIG GET prints them.
 const (
-	notifyClasses = "g$lshzxetdn"
-	notifyOthers  = "KEm"
+	// notifyClasses are the classes that A selects. Redis 8.8 adds a, for arrays; Cairn has none.
+	notifyClasses = "g$lshzxetd"
+	notifyOthers  = "anocKEmSTIV"
 )
 
 func parseNotify(args []string, _ value) (value, error) {
@@ -156,13 +157,13 @@ func parseNotify(args []string, _ value) (value, error) {
 	for _, c := range args[0] {
 		switch {
 		case c == 'A':
-			for _, k := range notifyClasses[:len(notifyClasses)-1] {
+			for _, k := range notifyClasses {
 				set[k] = true
 			}
 		case strings.ContainsRune(notifyClasses+notifyOthers, c):
 			set[c] = true
 		default:
-			return value{}, message("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
+			return value{}, message("Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'.")
 		}
 	}
 	return value{text: notifyText(set)}, nil
@@ -175,15 +176,13 @@ func notifyText(set map[rune]bool) string {
 	for _, c := range notifyClasses {
 		if set[c] {
 			classes += string(c)
-		} else if c != 'n' {
+		} else {
 			complete = false
 		}
 	}
 	if complete {
 		classes = "A"
-		if set['n'] {
-			classes += "n"
-		}
+		delete(set, 'a')
 	}
 	b.WriteString(classes)
 	for _, c := range notifyOthers {
