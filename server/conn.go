@@ -176,15 +176,8 @@ func (c *conn) setLimits(n *node.Node) {
 
 // publishBuffers tells CLIENT LIST how much memory the connection holds.
 func (c *conn) publishBuffers() {
-	if q := int64(c.reader.Buffered()); q != c.QueryBuf.Load() {
-		c.QueryBuf.Store(q)
-	}
-	if free := int64(c.reader.Cap() - c.reader.Buffered()); free != c.QueryFree.Load() {
-		c.QueryFree.Store(free)
-	}
-	if out := int64(c.pending()); out != c.OutBuf.Load() {
-		c.OutBuf.Store(out)
-	}
+	used := c.reader.Buffered()
+	c.SetBuffers(int64(used), int64(c.reader.Cap()-used), int64(c.pending()))
 }
 
 // count keeps the sum of all connections' waiting replies.

@@ -22,7 +22,7 @@ func (x *executor) dispatch(c *conn, args [][]byte) verdict {
 		return x.unknown(c, args, container)
 	}
 	cmd = cmd.As(x.node, args)
-	c.LastCmd.Store(&cmd.Name)
+	c.Dispatching(cmd)
 	if c.Awaiting() != nil {
 		return x.awaited(c, cmd, args)
 	}
