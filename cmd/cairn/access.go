@@ -7,11 +7,11 @@ import (
 
 // accessFlags say how commands reach nodes: they are the same for all commands that do.
 type accessFlags struct {
-	User   string `env:"CAIRN_USER" help:"The user whose password --password is; the default user unless given."`
+	User   string `env:"CAIRN_USER" allowempty:"" help:"The user whose password --password is; the default user unless given."`
 	TLS    bool   `env:"CAIRN_TLS" help:"Speak TLS with nodes: addresses are those of their tls-port."`
-	CACert string `name:"cacert" env:"CAIRN_CACERT" type:"path" help:"The authority that nodes' certificates come from."`
-	Cert   string `env:"CAIRN_CERT" type:"path" help:"The certificate to show to nodes."`
-	Key    string `name:"cert-key" env:"CAIRN_CERT_KEY" type:"path" help:"The key of --cert."`
+	CACert string `name:"cacert" env:"CAIRN_CACERT" allowempty:"" type:"path" help:"The authority that nodes' certificates come from."`
+	Cert   string `env:"CAIRN_CERT" allowempty:"" type:"path" help:"The certificate to show to nodes."`
+	Key    string `name:"cert-key" env:"CAIRN_CERT_KEY" allowempty:"" type:"path" help:"The key of --cert."`
 }
 
 // AfterApply is kong's.

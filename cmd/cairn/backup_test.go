@@ -28,7 +28,7 @@ func goldenBucket(t *testing.T, kind string) (dir, url string) {
 // runCommand runs a command line.
 func runCommand(args ...string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
-	code = run(args, &output{&out, &errs})
+	code = run(args, &output{stdout: &out, stderr: &errs})
 	return code, out.String(), errs.String()
 }
 

@@ -13,7 +13,7 @@ type backupVerifyCmd struct {
 	JSON bool   `name:"json" help:"Print JSON."`
 
 	Restore  string   `type:"path" help:"Restore the newest moment into this new folder, look at everything there, and remove it." placeholder:"DIR"`
-	Identity []string `type:"path" help:"File with the private key, for --restore of an encrypted backup." placeholder:"FILE"`
+	Identity []string `type:"path" allowempty:"" help:"File with the private key, for --restore of an encrypted backup." placeholder:"FILE"`
 }
 
 // Help is shown by "cairn backup verify --help".

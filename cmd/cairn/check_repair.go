@@ -1,15 +1,12 @@
 package main
 
 import (
-	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"time"
-
-	"golang.org/x/term"
 
 	"github.com/cairndb/cairn/engine"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -17,7 +14,7 @@ import (
 
 type repairLogCmd struct {
 	Dir string `arg:"" type:"path" help:"The data folder of a node that is not running."`
-	Yes bool   `help:"Do it without asking."`
+	Yes bool   `short:"y" help:"Do not ask for confirmation."`
 }
 
 // Help is shown by "cairn repair-log --help".
@@ -59,7 +56,7 @@ func (c *repairLogCmd) repair(plan *engine.LogRepair, out *output) (kept string,
 	}
 	printLogRepair(out.stdout, plan)
 	if !c.Yes {
-		if err := confirm(out.stdout, "Begin a new log with what can be kept?"); err != nil {
+		if err := out.confirm(context.Background(), "Begin a new log with what can be kept?"); err != nil {
 			return "", err
 		}
 	}
@@ -96,16 +93,3 @@ func printLogRepair(w io.Writer, p *engine.LogRepair) {
 }
 
 func clock(millis int64) string { return time.UnixMilli(millis).Format("2006-01-02 15:04:05.000") }
-
-// confirm asks, where there is somebody to ask.
-func confirm(w io.Writer, question string) error {
-	if !term.IsTerminal(int(os.Stdin.Fd())) {
-		return errors.New("nothing was changed; --yes does it without asking")
-	}
-	fmt.Fprint(w, question, " Type yes: ")
-	answer, err := bufio.NewReader(os.Stdin).ReadString('\n')
-	if err != nil || strings.TrimSpace(answer) != "yes" {
-		return errors.New("nothing was changed")
-	}
-	return nil
-}

@@ -13,7 +13,7 @@ import (
 type clusterCreateCmd struct {
 	Addr     []string      `arg:"" help:"The nodes (host:port), at the addresses by which they reach each other."`
 	Replicas int           `required:"" help:"Replicas of each primary. Nodes that are left over become further ones."`
-	Yes      bool          `short:"y" help:"Don't ask."`
+	Yes      bool          `short:"y" help:"Do not ask for confirmation."`
 	Password string        `env:"CAIRN_PASSWORD,REDISCLI_AUTH" help:"Send AUTH with it to every node."`
 	Timeout  time.Duration `default:"5s" help:"How long a node may take to answer."`
 	Wait     time.Duration `default:"1m" help:"How long the nodes may take to find each other, and replicas to follow."`
@@ -52,7 +52,7 @@ func (c *clusterCreateCmd) Run(out *output) error {
 	}
 	fmt.Fprint(out.stdout, plan)
 	if !c.Yes {
-		if err := confirm(out.stdout, "Form this cluster?"); err != nil {
+		if err := out.confirm(ctx, "Form this cluster?"); err != nil {
 			return err
 		}
 	}

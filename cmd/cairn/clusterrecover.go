@@ -14,7 +14,7 @@ type clusterRecoverCmd struct {
 	Addr     []string      `arg:"" help:"Nodes that are left (host:port): the first that answers tells of the others."`
 	Password string        `env:"CAIRN_PASSWORD,REDISCLI_AUTH" help:"Send AUTH with it to every node."`
 	Timeout  time.Duration `default:"2s" help:"How long a node may take to answer."`
-	Yes      bool          `help:"Do it without asking."`
+	Yes      bool          `short:"y" help:"Do not ask for confirmation."`
 }
 
 // Help is shown by "cairn cluster recover --help".
@@ -47,7 +47,7 @@ func (c *clusterRecoverCmd) Run(out *output) error {
 	}
 	fmt.Fprint(out.stdout, plan)
 	if !c.Yes {
-		if err := confirm(out.stdout, "Form the group anew without the lost voters?"); err != nil {
+		if err := out.confirm(ctx, "Form the group anew without the lost voters?"); err != nil {
 			return err
 		}
 	}

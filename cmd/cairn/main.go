@@ -61,10 +61,13 @@ Exit codes: 0 success, 1 failure, 2 wrong usage or configuration, 3 damage was f
 cairn cluster status: 0 healthy, 1 degraded, 2 unusable.`
 
 // output is where commands print: results to stdout, progress and errors to stderr.
-type output struct{ stdout, stderr io.Writer }
+type output struct {
+	stdout, stderr io.Writer
+	terminal       *terminal // nil if no user can answer questions
+}
 
 func main() {
-	os.Exit(run(os.Args[1:], &output{os.Stdout, os.Stderr}))
+	os.Exit(run(os.Args[1:], &output{stdout: os.Stdout, stderr: os.Stderr, terminal: processTerminal()}))
 }
 
 // run runs a command line and returns the exit code.
@@ -97,6 +100,14 @@ func (c helpCmd) Run(out *output) error { return runWords(append(c.Command, "--h
 // helped is what runKong panics with to leave kong after it has printed its help.
 type helped struct{}
 
+// newParser returns a parser for one command line, whose values it stores in cli.
+func newParser(cli *commandLine, out *output) (*kong.Kong, error) {
+	return kong.New(cli, kong.Name("cairn"), kong.Description(description), kong.UsageOnError(),
+		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 110}), kong.PostBuild(strictValues),
+		kong.Writers(out.stdout, out.stderr), kong.Exit(func(int) { panic(helped{}) }), kong.Bind(out, &cli.Access),
+		kong.Vars{"version": "cairn " + programVersion(), "backup_url": urlHelp})
+}
+
 func runKong(args []string, out *output) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -106,11 +117,7 @@ func runKong(args []string, out *output) (err error) {
 			err = nil
 		}
 	}()
-	var cli commandLine
-	parser, err := kong.New(&cli, kong.Name("cairn"), kong.Description(description), kong.UsageOnError(),
-		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 110}),
-		kong.Writers(out.stdout, out.stderr), kong.Exit(func(int) { panic(helped{}) }), kong.Bind(out, &cli.Access),
-		kong.Vars{"version": "cairn " + programVersion(), "backup_url": urlHelp})
+	parser, err := newParser(new(commandLine), out)
 	if err != nil {
 		return err
 	}
@@ -119,7 +126,7 @@ func runKong(args []string, out *output) (err error) {
 	}
 	ctx, err := parser.Parse(args)
 	if err != nil {
-		return usageError("%w (cairn --help tells more)", err)
+		return usageError("%w (see cairn --help)", err)
 	}
 	return ctx.Run()
 }

@@ -1,17 +1,15 @@
 package main
 
 import (
-	"bufio"
 	"context"
+	"errors"
 	"fmt"
-	"os"
+	"math"
 	"os/signal"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/admin"
-	"golang.org/x/term"
 )
 
 type clusterRebalanceCmd struct {
@@ -21,7 +19,7 @@ type clusterRebalanceCmd struct {
 	Tolerance *float64      `help:"Move nothing while every shard is within so many percent of the mean (default: 2; with --by load, which is never the same twice, 10)."`
 	Drain     []string      `placeholder:"NODE" help:"Primaries (node ID or host:port) that are to have no slots, and give theirs to the others."`
 	DryRun    bool          `help:"Show the plan and do nothing."`
-	Yes       bool          `short:"y" help:"Don't ask before the slots move."`
+	Yes       bool          `short:"y" help:"Do not ask for confirmation."`
 	Password  string        `env:"CAIRN_PASSWORD,REDISCLI_AUTH" help:"Send AUTH with it to every node."`
 	Timeout   time.Duration `default:"10s" help:"How long a node may take to answer."`
 	Wait      time.Duration `default:"1m" help:"How long to wait for a node that fails or is restarted on the way."`
@@ -40,7 +38,7 @@ node is back or a replica has taken its place, and goes on with what is left. Na
 }
 
 func (c *clusterRebalanceCmd) Run(out *output) error {
-	if c.tolerance() < 0 || c.Timeout <= 0 || c.Wait < 0 || c.Over <= 0 {
+	if c.tolerance() < 0 || math.IsNaN(c.tolerance()) || c.Timeout <= 0 || c.Wait < 0 || c.Over <= 0 {
 		return usageError("--tolerance and --wait: give no less than 0; --timeout and --over: give more")
 	}
 	seeds, err := (&clusterStatusCmd{Addr: []string{c.Addr}, Timeout: c.Timeout}).seeds()
@@ -72,8 +70,12 @@ func (c *clusterRebalanceCmd) Run(out *output) error {
 	if c.DryRun {
 		return nil
 	}
-	if ok, err := c.agreed(out); err != nil || !ok {
-		return err
+	if !c.Yes {
+		if err := out.confirm(ctx, "Move these slots?"); errors.Is(err, errNoTerminal) {
+			return usageError("%w, or --dry-run to see only the plan", err)
+		} else if err != nil {
+			return err
+		}
 	}
 	return r.CarryOut(ctx, plan)
 }
@@ -86,17 +88,4 @@ func (c *clusterRebalanceCmd) tolerance() float64 {
 		return 10
 	}
 	return 2
-}
-
-// agreed asks whether to go on.
-func (c *clusterRebalanceCmd) agreed(out *output) (bool, error) {
-	if c.Yes {
-		return true, nil
-	}
-	if !term.IsTerminal(int(os.Stdin.Fd())) {
-		return false, usageError("give --yes to move the slots without a question, or --dry-run for the plan alone")
-	}
-	fmt.Fprint(out.stdout, "Move them? (yes/no) ")
-	answer, _ := bufio.NewReader(os.Stdin).ReadString('\n')
-	return strings.TrimSpace(answer) == "yes", nil
 }

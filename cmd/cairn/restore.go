@@ -28,7 +28,7 @@ type restoreCmd struct {
 	URL      string   `arg:"" name:"url" help:"Where the backups are: file:///path or s3://bucket/prefix?endpoint=https://host."`
 	Dir      string   `arg:"" optional:"" type:"path" help:"The new data folder."`
 	At       string   `help:"What to restore: a time, or a backup's name. The newest moment if it is left out." placeholder:"TIME|NAME"`
-	Identity []string `help:"File with the private key, if the backup is encrypted." placeholder:"FILE" type:"path"`
+	Identity []string `help:"File with the private key, if the backup is encrypted." placeholder:"FILE" type:"path" allowempty:""`
 	Node     string   `help:"Only this node's part of the slots: 2/5 is the second of five nodes." placeholder:"N/OF" xor:"slots"`
 	Slots    string   `help:"Only these slots, as 0-5460,7000." placeholder:"RANGES" xor:"slots"`
 	TTL      string   `name:"ttl" enum:"keep,shift,none" default:"keep" help:"What becomes of times to live: keep, so that what has expired since is gone; shift, as if time had stood still since; none, nothing expires."`

@@ -22,7 +22,7 @@ import (
 // intoOptions are those of a restore into a running node or cluster.
 type intoOptions struct {
 	Into     string   `help:"Copy keys into this running node or cluster. DIR is then where scratch files go." placeholder:"HOST:PORT" group:"Into a running cluster"`
-	Key      []string `help:"Only this key. May be given several times." sep:"none" placeholder:"NAME" group:"Into a running cluster"`
+	Key      []string `help:"Only this key. May be given several times." sep:"none" allowempty:"" placeholder:"NAME" group:"Into a running cluster"`
 	Match    string   `help:"Only keys that match this pattern, as of KEYS." placeholder:"PATTERN" group:"Into a running cluster"`
 	DB       int      `name:"db" default:"-1" help:"Only this database." placeholder:"N" group:"Into a running cluster"`
 	Prefix   string   `help:"Write the keys under other names, which begin with this." xor:"where" placeholder:"TEXT" group:"Into a running cluster"`

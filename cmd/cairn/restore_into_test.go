@@ -29,9 +29,10 @@ func TestRestoreInto(t *testing.T) {
 		}
 		return v.Text
 	}
+	target := n
 	restore := func(want string, args ...string) {
 		t.Helper()
-		code, text, stderr := runCommand(append([]string{"restore", url, scratch, "--into", n.Addr()}, args...)...)
+		code, text, stderr := runCommand(append([]string{"restore", url, scratch, "--into", target.Addr()}, args...)...)
 		if code != exitOK || !strings.Contains(text, want) {
 			t.Fatalf("%v: %d\n%s%s", args, code, text, stderr)
 		}
@@ -74,7 +75,8 @@ func TestRestoreInto(t *testing.T) {
 	do("DEL", "late")
 	restore("1 of the named ones did not exist then", "--at", repo.FormatTime(before), "--key", "late", "--key", "never", "--replace")
 	cluster := testnode.StartCluster(t, 1, "--cluster-databases", "4")[0]
-	restore("1 keys restored", "--into", cluster.Addr(), "--at", "before-deploy", "--db", "3", "--replace")
+	target = cluster
+	restore("1 keys restored", "--at", "before-deploy", "--db", "3", "--replace")
 	if keys := keyspace(t, cluster); keys != "db3:keys=1" {
 		t.Errorf("the cluster has %q", keys)
 	}

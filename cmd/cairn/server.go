@@ -96,7 +96,9 @@ func loadConfig(args []string) (*config.Config, []string, error) {
 	if len(args) > 0 && args[0] == "-" {
 		stdin, args = os.Stdin, args[1:]
 	} else if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
-		path, args = args[0], args[1:]
+		if path, args = args[0], args[1:]; path == "" {
+			return nil, nil, fmt.Errorf("configuration file: %w", errEmptyValue)
+		}
 	}
 	return config.LoadFrom(path, stdin, args)
 }
