@@ -12,6 +12,10 @@ import (
 type Access struct {
 	TLS  *tls.Config // nil for plain text
 	User string      // whose password Login is given, "" for the default user
+
+	// CACert, Cert and Key name PEM files for endpoints that are given as rediss:// URLs: a CA that
+	// is trusted in addition to the system's, and a client certificate with its key.
+	CACert, Cert, Key string
 }
 
 // access is set before the first connection.

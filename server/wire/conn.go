@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Conn is a connection to a server. It is used by one goroutine.
+// Conn is a connection to a server. One goroutine may send while another one receives.
 type Conn struct {
 	net.Conn
 	r       *bufio.Reader
@@ -20,15 +20,28 @@ type Conn struct {
 	Timeout time.Duration // for each Flush and Receive; 30 s by default
 }
 
+const dialTimeout = 5 * time.Second
+
 // Dial connects to addr ("host:port", or the path of a Unix socket).
 func Dial(addr string) (*Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
 	defer cancel()
 	return DialContext(ctx, addr)
 }
 
 // DialContext is Dial that ctx bounds. The connection outlives ctx.
 func DialContext(ctx context.Context, addr string) (*Conn, error) {
+	c, err := dialPlain(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	if c, err = secured(ctx, c); err != nil {
+		return nil, err
+	}
+	return NewConn(c), nil
+}
+
+func dialPlain(ctx context.Context, addr string) (net.Conn, error) {
 	network := "tcp"
 	if addr != "" && addr[0] == '/' {
 		network = "unix"
@@ -37,14 +50,7 @@ func DialContext(ctx context.Context, addr string) (*Conn, error) {
 		return nil, fmt.Errorf("%q is no address of a node: write HOST:PORT, such as 127.0.0.1:6379", addr)
 	}
 	var d net.Dialer
-	c, err := d.DialContext(ctx, network, addr)
-	if err != nil {
-		return nil, err
-	}
-	if c, err = secured(ctx, c); err != nil {
-		return nil, err
-	}
-	return NewConn(c), nil
+	return d.DialContext(ctx, network, addr)
 }
 
 // NewConn speaks the protocol on a connection that stands.
@@ -120,6 +126,18 @@ func (c *Conn) Receive() (Value, error) {
 		return Value{}, err
 	}
 	return ReadValue(c.r)
+}
+
+// Reader returns the buffered input, for data that is not a reply, such as a replication stream.
+func (c *Conn) Reader() *bufio.Reader { return c.r }
+
+// Info returns the fields of a section of INFO.
+func (c *Conn) Info(section string) (map[string]string, error) {
+	v, err := c.Must("INFO", section)
+	if err != nil {
+		return nil, err
+	}
+	return Fields(v.Text), nil
 }
 
 const (

@@ -3,7 +3,7 @@
 package wire
 
 import (
-	"fmt"
+	"errors"
 	"sort"
 	"strconv"
 	"strings"
@@ -20,10 +20,21 @@ type Value struct {
 // IsError reports an error reply.
 func (v Value) IsError() bool { return v.Kind == '-' || v.Kind == '!' }
 
-// Err returns an error reply as an error, otherwise nil.
+// ReplyError is an error reply. After one, unlike other errors, the connection is still usable.
+type ReplyError string
+
+func (e ReplyError) Error() string { return string(e) }
+
+// IsReply reports whether err wraps an error reply that starts with prefix, such as "NOPERM".
+func IsReply(err error, prefix string) bool {
+	var reply ReplyError
+	return errors.As(err, &reply) && strings.HasPrefix(string(reply), prefix)
+}
+
+// Err returns an error reply as a ReplyError, otherwise nil.
 func (v Value) Err() error {
 	if v.IsError() {
-		return fmt.Errorf("%s", v.Text)
+		return ReplyError(v.Text)
 	}
 	return nil
 }
@@ -41,6 +52,16 @@ func (v Value) Strings() []string {
 		out[i] = e.Text
 	}
 	return out
+}
+
+// Field returns the value of a name in a map, or in an array of alternating names and values.
+func (v Value) Field(name string) Value {
+	for i := 0; i+1 < len(v.Elems); i += 2 {
+		if v.Elems[i].Text == name {
+			return v.Elems[i+1]
+		}
+	}
+	return Value{}
 }
 
 // Equal reports whether two replies are the same to the last byte.

@@ -1,0 +1,151 @@
+package wire
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
+)
+
+// Endpoint is a server or cluster, with the credentials for all of its nodes.
+type Endpoint struct {
+	Addr           string // of the first node to ask
+	User, Password string
+	TLS            *tls.Config // nil for plain text
+}
+
+// NodeEndpoint returns the endpoint for an address that is reached as SetAccess specifies.
+func NodeEndpoint(addr, password string) Endpoint {
+	return Endpoint{Addr: addr, User: access.User, Password: password, TLS: access.TLS}
+}
+
+// ParseEndpoint parses a port, HOST:PORT, the path of a Unix socket or a URL. A URL has its own
+// credentials; the other forms use password and the settings of SetAccess.
+func ParseEndpoint(raw, password string) (Endpoint, error) {
+	if strings.Contains(raw, "://") || strings.Contains(raw, "@") {
+		return ParseURL(raw)
+	}
+	if _, err := strconv.ParseUint(raw, 10, 16); err == nil {
+		raw = net.JoinHostPort("127.0.0.1", raw)
+	}
+	if _, _, err := net.SplitHostPort(raw); err != nil && !strings.HasPrefix(raw, "/") {
+		return Endpoint{}, fmt.Errorf("invalid address %q: use PORT, HOST:PORT or redis://user:password@host:port", raw)
+	}
+	return NodeEndpoint(raw, password), nil
+}
+
+// ParseURL parses redis://user:password@host:port, or rediss:// for TLS. Errors never contain the
+// password.
+func ParseURL(raw string) (Endpoint, error) {
+	u, err := url.Parse(raw)
+	if err != nil || u.Hostname() == "" || strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") {
+		return Endpoint{}, errors.New("invalid URL: use redis://user:password@host:port, or rediss:// for TLS, and percent-encode special characters")
+	}
+	e := Endpoint{Addr: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "6379")), User: u.User.Username()}
+	e.Password, _ = u.User.Password()
+	if strings.Trim(u.Path, "/0") != "" {
+		return Endpoint{}, fmt.Errorf("all databases are included: remove %s from the URL", u.Path)
+	}
+	if u.RawQuery != "" {
+		return Endpoint{}, errors.New("options are not supported in the URL: remove the part from ? on")
+	}
+	switch u.Scheme {
+	case "redis", "valkey":
+	case "rediss", "valkeys":
+		e.TLS, err = access.urlTLS(u.Hostname())
+	default:
+		err = fmt.Errorf("unsupported scheme %s://: use redis:// or rediss://", u.Scheme)
+	}
+	return e, err
+}
+
+// urlTLS returns the TLS configuration for a host that a URL names.
+func (a *Access) urlTLS(host string) (*tls.Config, error) {
+	conf := &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
+	if a.CACert != "" {
+		pem, err := os.ReadFile(a.CACert)
+		if err != nil {
+			return nil, fmt.Errorf("--cacert: %w", err)
+		}
+		if conf.RootCAs, err = x509.SystemCertPool(); err != nil {
+			conf.RootCAs = x509.NewCertPool()
+		}
+		if !conf.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("--cacert: %s contains no PEM certificate", a.CACert)
+		}
+	}
+	if a.Cert == "" && a.Key == "" {
+		return conf, nil
+	}
+	if a.Cert == "" || a.Key == "" {
+		return nil, errors.New("--cert and --cert-key must be given together")
+	}
+	// The files are read for each connection, because a migration can outlast a certificate.
+	certFile, keyFile := a.Cert, a.Key
+	conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		cert, err := tls.LoadX509KeyPair(certFile, keyFile)
+		if err != nil {
+			return nil, fmt.Errorf("--cert and --cert-key: %w", err)
+		}
+		return &cert, nil
+	}
+	_, err := conf.GetClientCertificate(nil)
+	return conf, err
+}
+
+// String returns the address, without the credentials.
+func (e Endpoint) String() string { return e.Addr }
+
+// Dial connects to a node of the endpoint and authenticates. The connection outlives ctx.
+func (e Endpoint) Dial(ctx context.Context, addr string) (*Conn, error) {
+	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	raw, err := dialWith(dialCtx, addr, e.TLS)
+	// The nodes of a cluster may share the certificate of the first one, or each have their own.
+	if host, _, _ := net.SplitHostPort(addr); errors.As(err, new(x509.HostnameError)) && host != e.TLS.ServerName {
+		conf := e.TLS.Clone()
+		conf.ServerName = host
+		raw, err = dialWith(dialCtx, addr, conf)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c := NewConn(raw)
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+	switch {
+	case e.Password == "":
+	case e.User == "":
+		_, err = c.Must("AUTH", e.Password)
+	default:
+		_, err = c.Must("AUTH", e.User, e.Password)
+	}
+	if err != nil {
+		_ = c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+func dialWith(ctx context.Context, addr string, conf *tls.Config) (net.Conn, error) {
+	plain, err := dialPlain(ctx, addr)
+	if err != nil || conf == nil {
+		return plain, err
+	}
+	conn := tls.Client(plain, conf)
+	if err = conn.HandshakeContext(ctx); err == nil {
+		return conn, nil
+	}
+	_ = plain.Close()
+	if errors.As(err, new(tls.RecordHeaderError)) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("%s does not answer with TLS; for a plain-text port use redis://, or omit --tls (%w)", addr, err)
+	}
+	return nil, fmt.Errorf("TLS with %s: %w", addr, err)
+}
