@@ -496,6 +496,7 @@ func (c *Cluster) run() {
 		}
 		last = time.Now()
 		c.noteOffset(now())
+		c.noteLink()
 		calm := c.tick()
 		if time.Since(saved) >= savePause {
 			saved = time.Now()

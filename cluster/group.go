@@ -238,6 +238,22 @@ func (c *Cluster) noteOffset(at int64) {
 	}
 }
 
+// noteLink records whether this node is a replica without a link, so that every node can answer
+// SENTINEL REPLICAS. As for noteOffset, the caller does not hold mu.
+func (c *Cluster) noteLink() {
+	unlinked := false
+	if r, v := c.replicator(), c.View(); r != nil && v.self.Primary != "" {
+		link := r.Status().Link
+		unlinked = link == nil || !link.Up || !v.synced
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if me := c.mu.table.me(); unlinked != me.Unlinked {
+		me.Unlinked = unlinked
+		c.mu.table.touch()
+	}
+}
+
 // propose asks the group for a change, and returns when this node's view has it.
 func (c *Cluster) propose(ctx context.Context, r epoch.Request) (epoch.Result, error) {
 	g := c.group.Load()

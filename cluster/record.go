@@ -44,6 +44,8 @@ type record struct {
 	// NoFailover: it takes its primary's place only when a client says so
 	// (cluster-replica-no-failover).
 	NoFailover bool
+	// Unlinked: it is a replica whose link to the primary is down, or not yet synchronized.
+	Unlinked bool
 }
 
 func (r *record) claim() slotmap.Claim {
@@ -73,6 +75,7 @@ const (
 	flagDoubtful
 	flagNoFailover
 	flagLost
+	flagUnlinked
 )
 
 // appendState appends the encoding that decodeState reads. Nodes of different
@@ -126,6 +129,9 @@ func appendRecord(b []byte, r *record) []byte {
 	}
 	if r.NoFailover {
 		flags |= flagNoFailover
+	}
+	if r.Unlinked {
+		flags |= flagUnlinked
 	}
 	if r.Lost {
 		flags |= flagLost
@@ -262,6 +268,7 @@ func (d *decoder) record() (r record) {
 		flags := d.byte()
 		r.Granted, r.Pledged, r.Doubtful = flags&flagGranted != 0, flags&flagPledged != 0, flags&flagDoubtful != 0
 		r.NoFailover, r.Lost = flags&flagNoFailover != 0, flags&flagLost != 0
+		r.Unlinked = flags&flagUnlinked != 0
 	}
 	if !d.bad && len(d.b) > 0 {
 		r.TLSPort = d.port()
