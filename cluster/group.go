@@ -241,15 +241,15 @@ func (c *Cluster) noteOffset(at int64) {
 // noteLink records whether this node is a replica without a link, so that every node can answer
 // SENTINEL REPLICAS. As for noteOffset, the caller does not hold mu.
 func (c *Cluster) noteLink() {
-	unlinked := false
+	var unlinked, unsynced bool
 	if r, v := c.replicator(), c.View(); r != nil && v.self.Primary != "" {
 		link := r.Status().Link
-		unlinked = link == nil || !link.Up || !v.synced
+		unlinked, unsynced = link == nil || !link.Up || !v.synced, !v.synced
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if me := c.mu.table.me(); unlinked != me.Unlinked {
-		me.Unlinked = unlinked
+	if me := c.mu.table.me(); unlinked != me.Unlinked || unsynced != me.Unsynced {
+		me.Unlinked, me.Unsynced = unlinked, unsynced
 		c.mu.table.touch()
 	}
 }

@@ -46,6 +46,8 @@ type record struct {
 	NoFailover bool
 	// Unlinked: it is a replica whose link to the primary is down, or not yet synchronized.
 	Unlinked bool
+	// Unsynced: it is a replica that has not completed its first sync, so it serves no reads.
+	Unsynced bool
 }
 
 func (r *record) claim() slotmap.Claim {
@@ -76,6 +78,7 @@ const (
 	flagNoFailover
 	flagLost
 	flagUnlinked
+	flagUnsynced
 )
 
 // appendState appends the encoding that decodeState reads. Nodes of different
@@ -129,6 +132,9 @@ func appendRecord(b []byte, r *record) []byte {
 	}
 	if r.NoFailover {
 		flags |= flagNoFailover
+	}
+	if r.Unsynced {
+		flags |= flagUnsynced
 	}
 	if r.Unlinked {
 		flags |= flagUnlinked
@@ -268,7 +274,7 @@ func (d *decoder) record() (r record) {
 		flags := d.byte()
 		r.Granted, r.Pledged, r.Doubtful = flags&flagGranted != 0, flags&flagPledged != 0, flags&flagDoubtful != 0
 		r.NoFailover, r.Lost = flags&flagNoFailover != 0, flags&flagLost != 0
-		r.Unlinked = flags&flagUnlinked != 0
+		r.Unlinked, r.Unsynced = flags&flagUnlinked != 0, flags&flagUnsynced != 0
 	}
 	if !d.bad && len(d.b) > 0 {
 		r.TLSPort = d.port()

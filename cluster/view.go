@@ -35,8 +35,9 @@ type Node struct {
 	// NoFailover: as a replica it takes its primary's place only when a client says so
 	// (cluster-replica-no-failover).
 	NoFailover bool
-	// Unlinked is set if the node last reported that its link to the primary is down.
-	Unlinked bool
+	// Unlinked is set if the node last reported that its link to the primary is down, Unsynced
+	// if it is a replica that has not completed its first sync.
+	Unlinked, Unsynced bool
 	// Connected reports whether the node answers.
 	Connected bool
 	// PingSent and PongReceived are unix milliseconds, as CLUSTER NODES shows them: an unanswered
