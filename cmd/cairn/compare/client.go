@@ -1,0 +1,310 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/server/wire"
+)
+
+const (
+	// retryTimeout bounds how long a request follows redirections and waits for a slot.
+	retryTimeout  = 10 * time.Second
+	retryInterval = 50 * time.Millisecond
+)
+
+// Error codes that are retried, and those that end the comparison because every key would get them.
+var (
+	transientErrors = []string{"TRYAGAIN", "CLUSTERDOWN", "BUSY"}
+	fatalErrors     = []string{"NOPERM", "NOAUTH", "LOADING", "MASTERDOWN"}
+)
+
+// side is the source or the target.
+type side struct {
+	Server
+	role   string
+	layout atomic.Pointer[layout]
+}
+
+// request is a command about one key, and its reply.
+type request struct {
+	key   string
+	args  []string
+	reply wire.Value
+	// askAt is the node that an ASK redirection named for the next attempt.
+	askAt string
+}
+
+// client holds one goroutine's connections to the nodes of a side. It never reconnects: a scan
+// cursor is valid only for the process that returned it, so a lost node fails the comparison.
+type client struct {
+	*side
+	ctx   context.Context
+	conns map[string]*conn
+}
+
+// conn is a connection to one node.
+type conn struct {
+	*wire.Conn
+	release func() bool // detaches the connection from the context
+	db      int
+	// unknown holds the node's reply to each command that it lacks, to avoid sending it again.
+	unknown map[string]wire.Value
+}
+
+// errNoDatabase is returned for a database that a node does not have.
+var errNoDatabase = errors.New("no such database")
+
+func newClient(ctx context.Context, s *side) *client {
+	return &client{side: s, ctx: ctx, conns: map[string]*conn{}}
+}
+
+func (c *client) close() {
+	for _, cn := range c.conns {
+		cn.release()
+		_ = cn.Close()
+	}
+}
+
+// failure adds the node to an error, and marks a rejected command with ErrDenied.
+func (c *client) failure(addr string, err error) error {
+	switch {
+	case wire.IsReply(err, "NOAUTH"):
+		return fmt.Errorf("%s %s requires a password", c.role, addr)
+	case wire.IsReply(err, "NOPERM"), wire.IsReply(err, unknownCommand):
+		return fmt.Errorf("%s %s: %w: %w", c.role, addr, ErrDenied, err)
+	}
+	return fmt.Errorf("%s %s: %w", c.role, addr, err)
+}
+
+// replyError converts an error reply, which can contain parts of a key.
+func replyError(command string, v wire.Value) error {
+	return fmt.Errorf("%s: %w", command, wire.ReplyError(escape(v.Text)))
+}
+
+// errorCode returns the first word of an error reply, or "" for any other reply.
+func errorCode(v wire.Value) string {
+	if !v.IsError() {
+		return ""
+	}
+	code, _, _ := strings.Cut(v.Text, " ")
+	return code
+}
+
+const unknownCommand = "ERR unknown command"
+
+func isUnknownCommand(v wire.Value) bool {
+	return v.IsError() && strings.HasPrefix(v.Text, unknownCommand)
+}
+
+// conn returns the connection to a node, with db selected.
+func (c *client) conn(addr string, db int) (*conn, error) {
+	cn := c.conns[addr]
+	if cn == nil {
+		wc, err := c.Dial(c.ctx, addr)
+		if err != nil {
+			return nil, c.failure(addr, err)
+		}
+		cn = &conn{Conn: wc, unknown: map[string]wire.Value{}}
+		cn.release = context.AfterFunc(c.ctx, func() { _ = wc.Close() })
+		c.conns[addr] = cn
+	}
+	if cn.db == db {
+		return cn, nil
+	}
+	v, err := cn.Do("SELECT", strconv.Itoa(db))
+	switch {
+	case err != nil:
+		return nil, c.failure(addr, err)
+	case !v.IsError():
+		cn.db = db
+		return cn, nil
+	case strings.Contains(v.Text, "out of range"), strings.Contains(v.Text, "in cluster mode"):
+		return nil, c.failure(addr, errNoDatabase)
+	}
+	return nil, c.failure(addr, replyError("SELECT", v))
+}
+
+// call sends one command to a node. An error reply is returned as a value.
+func (c *client) call(addr string, db int, args ...string) (wire.Value, error) {
+	cn, err := c.conn(addr, db)
+	if err != nil {
+		return wire.Value{}, err
+	}
+	v, err := cn.Do(args...)
+	if err != nil {
+		return v, c.failure(addr, err)
+	}
+	return v, nil
+}
+
+// must is call with an error reply turned into an error.
+func (c *client) must(addr string, db int, args ...string) (wire.Value, error) {
+	v, err := c.call(addr, db, args...)
+	if err == nil && v.IsError() {
+		err = c.failure(addr, replyError(args[0], v))
+	}
+	return v, err
+}
+
+// do pipelines requests to the owners of their keys, following redirections. In a database that
+// the side does not have, every reply is null.
+func (c *client) do(db int, requests []*request) error {
+	var deadline time.Time
+	for attempt := 0; ; attempt++ {
+		if err := c.dispatch(db, requests); err != nil {
+			return err
+		}
+		var retries []*request
+		moved := false
+		for _, r := range requests {
+			if !r.reply.IsError() {
+				continue
+			}
+			asked := c.route(r)
+			r.askAt = ""
+			switch code := errorCode(r.reply); {
+			case code == "ASK":
+				r.askAt = nodeAddress(r.reply.Text[strings.LastIndexByte(r.reply.Text, ' ')+1:], asked)
+			case code == "MOVED":
+				moved = true
+			case slices.Contains(transientErrors, code):
+			case (slices.Contains(fatalErrors, code) || isUnknownCommand(r.reply)) && !optional(r.args[0], r.reply):
+				return c.failure(asked, replyError(r.args[0]+" "+excerpt(r.key), r.reply))
+			default:
+				continue
+			}
+			retries = append(retries, r)
+		}
+		if requests = retries; len(requests) == 0 {
+			return nil
+		}
+		if attempt == 0 {
+			deadline = time.Now().Add(retryTimeout)
+		} else if r := requests[0]; time.Now().After(deadline) {
+			return c.failure(c.route(r), replyError(r.args[0]+" "+excerpt(r.key), r.reply))
+		} else if err := sleep(c.ctx, retryInterval); err != nil {
+			return err
+		}
+		if moved {
+			if _, err := c.refresh(); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// nodeAddress normalizes a host:port that a node reported. An empty host means that of the sender,
+// and IPv6 addresses come without brackets.
+func nodeAddress(endpoint, sender string) string {
+	colon := strings.LastIndexByte(endpoint, ':')
+	host := strings.Trim(endpoint[:max(colon, 0)], "[]")
+	if host == "" {
+		host, _, _ = net.SplitHostPort(sender)
+	}
+	return net.JoinHostPort(host, endpoint[colon+1:])
+}
+
+func (c *client) route(r *request) string {
+	if r.askAt != "" {
+		return r.askAt
+	}
+	return c.layout.Load().owner(slotOf(r.key))
+}
+
+func slotOf(key string) int { return int(keys.Slot([]byte(key))) }
+
+// dispatch makes one attempt at each request, on all nodes in parallel.
+func (c *client) dispatch(db int, requests []*request) error {
+	byNode := map[string][]*request{}
+	for _, r := range requests {
+		addr := c.route(r)
+		byNode[addr] = append(byNode[addr], r)
+	}
+	var group errgroup.Group
+	for addr, requests := range byNode {
+		cn, err := c.conn(addr, db)
+		group.Go(func() error {
+			if errors.Is(err, errNoDatabase) {
+				for _, r := range requests {
+					r.reply = wire.Value{Kind: '_', Null: true}
+				}
+				return nil
+			}
+			if err != nil {
+				return err
+			}
+			if err := cn.pipeline(requests); err != nil {
+				return c.failure(addr, err)
+			}
+			return nil
+		})
+	}
+	return group.Wait()
+}
+
+// pipeline writes and reads concurrently, because a server may stop reading until its large
+// replies are consumed.
+func (cn *conn) pipeline(requests []*request) error {
+	sent := make([]*request, 0, len(requests))
+	for _, r := range requests {
+		var answered bool
+		if r.reply, answered = cn.unknown[r.args[0]]; !answered {
+			sent = append(sent, r)
+		}
+	}
+	written := make(chan error, 1)
+	go func() { written <- cn.send(sent) }()
+	err := cn.receive(sent)
+	if err != nil {
+		_ = cn.Close() // unblocks the writer
+		<-written
+		return err
+	}
+	return <-written
+}
+
+func (cn *conn) send(requests []*request) error {
+	for _, r := range requests {
+		if r.askAt != "" {
+			if err := cn.Send("ASKING"); err != nil {
+				return err
+			}
+		}
+		if err := cn.Send(r.args...); err != nil {
+			return err
+		}
+	}
+	return cn.Flush()
+}
+
+func (cn *conn) receive(requests []*request) (err error) {
+	for _, r := range requests {
+		if r.askAt != "" {
+			v, err := cn.Receive()
+			if err != nil {
+				return err
+			}
+			if v.IsError() {
+				return replyError("ASKING", v)
+			}
+		}
+		if r.reply, err = cn.Receive(); err != nil {
+			return err
+		}
+		if isUnknownCommand(r.reply) {
+			cn.unknown[r.args[0]] = r.reply
+		}
+	}
+	return nil
+}

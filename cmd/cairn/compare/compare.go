@@ -1,0 +1,209 @@
+// Package compare verifies that two servers or clusters hold the same data. It uses only ordinary
+// read commands, so either side can be Redis, Valkey or Cairn, and can take writes meanwhile.
+//
+// A comparison has two passes. The first scans the source and compares each key with the target's.
+// The second scans the target for keys that the source lacks. A key that differs is rechecked
+// until it matches or Options.Settle has passed, which absorbs replication lag and expiry.
+//
+// Whatever cannot be read is an error or an unverified key; it never counts as equal. Memory use
+// does not depend on the number of keys or on the size of a value, only on the largest element.
+package compare
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/cairndb/cairn/server/glob"
+	"github.com/cairndb/cairn/server/wire"
+)
+
+const (
+	// DefaultSettle is the default of Options.Settle.
+	DefaultSettle = 2 * time.Second
+
+	workers       = 4
+	maxRetained   = 100     // differences in a Result
+	maxRemembered = 1 << 20 // hashes of reported keys, which suppress duplicate reports
+)
+
+// ErrDenied is wrapped by the error of a comparison that needs a command or key that a server's
+// ACL denies, or a command that is disabled.
+var ErrDenied = errors.New("access denied")
+
+// Server is one side of a comparison: a standalone server, a replica, or any node of a cluster.
+type Server struct {
+	Addr string
+	// Dial returns an authenticated connection to Addr or to another node of its cluster.
+	Dial func(ctx context.Context, addr string) (*wire.Conn, error)
+}
+
+// Options configure a comparison. The zero value compares everything exactly.
+type Options struct {
+	// Sample limits the comparison to about this many keys of each side. 0 compares all keys.
+	Sample int
+	// Match limits the comparison to the keys that match any of these glob patterns, and excludes
+	// function libraries.
+	Match []string
+	// TTLTolerance is the largest accepted difference between two expiry times.
+	TTLTolerance time.Duration
+	// IgnoreExtra accepts keys and function libraries that exist only in the target.
+	IgnoreExtra bool
+	// IgnoreUnreplicated skips the state of consumer groups that Redis does not send to its replicas
+	// or to its append-only file: delivery counts, and consumers without pending entries.
+	IgnoreUnreplicated bool
+	// Settle is how long a difference must persist before it is reported; DefaultSettle if 0.
+	Settle time.Duration
+	// OnDifference, if set, receives every difference. Calls are serialized.
+	OnDifference func(Difference)
+	// Progress, if set, receives the number of keys compared so far. Calls are serialized.
+	Progress func(keys int64)
+}
+
+// comparison is the state that the workers of one Run share.
+type comparison struct {
+	opts           Options
+	source, target *side
+	patterns       []glob.Pattern
+	seed           maphash.Seed
+
+	mu       sync.Mutex
+	result   Result
+	reported map[uint64]struct{}
+}
+
+// Run compares target with source. An error means that the comparison is incomplete; the Result
+// then holds what was found before the error, and its Equal method returns false.
+func Run(ctx context.Context, source, target Server, opts Options) (Result, error) {
+	opts.Settle = cmp.Or(opts.Settle, DefaultSettle)
+	c := &comparison{
+		opts:     opts,
+		source:   &side{Server: source, role: roles[src]},
+		target:   &side{Server: target, role: roles[dst]},
+		seed:     maphash.MakeSeed(),
+		reported: map[uint64]struct{}{},
+	}
+	for _, pattern := range opts.Match {
+		c.patterns = append(c.patterns, glob.Compile(pattern))
+	}
+	err := c.run(ctx)
+	if ctx.Err() != nil {
+		err = context.Cause(ctx) // rather than the errors of the connections that it closed
+	}
+	c.result.Complete = err == nil
+	return c.result, err
+}
+
+func (c *comparison) run(ctx context.Context) error {
+	control := c.newWorker(ctx)
+	defer control.close()
+	if err := control.connect(); err != nil {
+		return err
+	}
+	if len(c.patterns) == 0 {
+		if err := control.compareFunctions(); err != nil {
+			return err
+		}
+	}
+
+	group, ctx := errgroup.WithContext(ctx)
+	batches := make(chan batch)
+	for range workers {
+		group.Go(func() error {
+			w := c.newWorker(ctx)
+			defer w.close()
+			return w.run(batches)
+		})
+	}
+	group.Go(func() error {
+		defer close(batches)
+		if err := c.enumerate(ctx, c.source, batches); err != nil || c.opts.IgnoreExtra {
+			return err
+		}
+		return c.enumerate(ctx, c.target, batches)
+	})
+	return group.Wait()
+}
+
+// connect discovers both sides, and rejects the comparison of a server with itself.
+func (w *worker) connect() error {
+	var ids [2][]string
+	for i, c := range w.clients {
+		l, err := c.refresh()
+		if err != nil {
+			return err
+		}
+		for _, addr := range l.nodes {
+			v, err := c.must(addr, 0, "INFO", "server")
+			if err != nil {
+				return err
+			}
+			ids[i] = append(ids[i], wire.Fields(v.Text)["run_id"])
+		}
+	}
+	for _, id := range ids[src] {
+		if id != "" && slices.Contains(ids[dst], id) {
+			return fmt.Errorf("%s and %s are the same server or cluster", w.source.Addr, w.target.Addr)
+		}
+	}
+	return nil
+}
+
+func (c *comparison) matches(key string) bool {
+	for i := range c.patterns {
+		if c.patterns[i].Match([]byte(key)) {
+			return true
+		}
+	}
+	return len(c.patterns) == 0
+}
+
+func (c *comparison) count(keys int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.result.Keys += int64(keys)
+	if c.opts.Progress != nil {
+		c.opts.Progress(c.result.Keys)
+	}
+}
+
+// report records a final difference. SCAN can return a key twice, and both passes can find it.
+func (c *comparison) report(d Difference) {
+	id := maphash.Comparable(c.seed, Difference{DB: d.DB, Key: d.Key, Library: d.Library})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, duplicate := c.reported[id]; duplicate {
+		return
+	}
+	if len(c.reported) < maxRemembered {
+		c.reported[id] = struct{}{}
+	}
+	if d.Kind == Unverified {
+		c.result.Unverified++
+	} else {
+		c.result.Different++
+	}
+	if len(c.result.Differences) < maxRetained {
+		c.result.Differences = append(c.result.Differences, d)
+	}
+	if c.opts.OnDifference != nil {
+		c.opts.OnDifference(d)
+	}
+}
+
+// sleep waits for d, or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

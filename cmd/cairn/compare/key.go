@@ -1,0 +1,234 @@
+package compare
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/cairndb/cairn/server/wire"
+)
+
+const (
+	// pageBytes and pageElements bound one read of a value. A page has at least one element.
+	pageBytes    = 512 << 10
+	pageElements = 1000
+	// assumedElementBytes stands in for the estimate of a server that rejects MEMORY USAGE.
+	assumedElementBytes = 16 << 10
+	// elementOverhead is the memory of a decoded element besides its bytes.
+	elementOverhead = 200
+
+	// Replies of PEXPIRETIME and its variants for fields and members.
+	persistent = -1
+	absent     = -2
+)
+
+// finding is a difference that one check of a key found.
+type finding struct {
+	kind   Kind
+	detail string
+}
+
+func differ(kind Kind, what string, source, target any) *finding {
+	return &finding{kind, fmt.Sprintf("%s: source %v, target %v", what, source, target)}
+}
+
+// command is a command and its arguments.
+type command []string
+
+// probe is the comparison of one key. Its methods run as a coroutine; see worker.check.
+type probe struct {
+	key   string
+	opts  *Options
+	yield func(struct{}) bool
+
+	pending [2][]request // the requests that the coroutine waits for
+	weight  int64        // the estimated size of one side's replies, in bytes
+	page    int          // elements per read
+}
+
+// dataType describes how to compare the values of one type.
+type dataType struct {
+	length  string // the command that returns the length
+	compare func(p *probe, length [2]int64) *finding
+	// volatile is true if elements can expire. The length then includes expired elements that are
+	// not yet deleted, and a key that has only such elements is equivalent to no key.
+	volatile bool
+}
+
+var dataTypes = map[string]dataType{
+	"string": {length: "STRLEN", compare: (*probe).compareString},
+	"list":   {length: "LLEN", compare: (*probe).compareList},
+	"zset":   {length: "ZCARD", compare: (*probe).compareSortedSet},
+	"stream": {length: "XLEN", compare: (*probe).compareStream},
+	"hash":   {length: "HLEN", compare: hashType.compare, volatile: true},
+	"set":    {length: "SCARD", compare: setType.compare, volatile: true},
+}
+
+// compare returns the first difference in the key, or nil if there is none.
+func (p *probe) compare() *finding {
+	head, f := p.both(command{"TYPE", p.key}, command{"PEXPIRETIME", p.key})
+	if f != nil {
+		return f
+	}
+	var types [2]string
+	for side, replies := range head {
+		if types[side] = replies[0].Text; replies[0].Null {
+			types[side] = "none"
+		}
+	}
+	switch {
+	case types[src] == "none" && (types[dst] == "none" || p.opts.IgnoreExtra):
+		return nil
+	case types[src] == "none":
+		return p.oneSided(types[dst], &finding{Extra, escape(types[dst]) + " only in the target"})
+	case types[dst] == "none":
+		return p.oneSided(types[src], &finding{Missing, escape(types[src]) + " only in the source"})
+	case types[src] != types[dst]:
+		return differ(Type, "type", escape(types[src]), escape(types[dst]))
+	}
+	if f := p.compareValue(types[src]); f != nil {
+		return f
+	}
+	expiry := [2]int64{head[src][1].Int(), head[dst][1].Int()}
+	if head[src][1].IsError() || head[dst][1].IsError() {
+		if expiry, f = p.expiryFromTTL(); f != nil {
+			return f
+		}
+	}
+	return p.compareExpiry("expiry", expiry)
+}
+
+// oneSided returns f for a key that exists on one side, unless all of its elements have expired.
+func (p *probe) oneSided(typeName string, f *finding) *finding {
+	if dataTypes[typeName].volatile && p.compareValue(typeName) == nil {
+		return nil
+	}
+	return f
+}
+
+func (p *probe) compareValue(typeName string) *finding {
+	t, known := dataTypes[typeName]
+	if !known {
+		return &finding{Unverified, "values of type " + quote(typeName) + " cannot be compared"}
+	}
+	commands := []command{{t.length, p.key}}
+	if typeName != "string" {
+		commands = append(commands, command{"MEMORY", "USAGE", p.key})
+	}
+	replies, f := p.both(commands...)
+	if f != nil {
+		return f
+	}
+	var length [2]int64
+	var elementBytes int64
+	for side, r := range replies {
+		length[side] = r[0].Int()
+		switch {
+		case len(r) == 1:
+		case r[1].IsError():
+			elementBytes = max(elementBytes, assumedElementBytes)
+		default:
+			elementBytes = max(elementBytes, r[1].Int()/max(length[side], 1))
+		}
+	}
+	p.resize(elementBytes, max(length[src], length[dst]))
+	return t.compare(p, length)
+}
+
+// resize sets the page size for a collection with elements of the given average size.
+func (p *probe) resize(elementBytes, length int64) {
+	elementBytes += elementOverhead
+	p.page = int(min(max(pageBytes/elementBytes, 1), pageElements))
+	p.weight = elementBytes * min(int64(p.page), length)
+}
+
+// observe shrinks the page if the elements of a reply are much larger than the estimate, which
+// comes from a sample or from compressed data.
+func (p *probe) observe(reply wire.Value, elements int) {
+	if size := replyBytes(reply); size > 2*pageBytes && elements > 0 {
+		p.resize(size/int64(elements), int64(elements))
+	}
+}
+
+func replyBytes(v wire.Value) int64 {
+	size := int64(len(v.Text))
+	for _, e := range v.Elems {
+		size += replyBytes(e)
+	}
+	return size
+}
+
+// expiryFromTTL serves Redis before 7.0, which has no PEXPIRETIME.
+func (p *probe) expiryFromTTL() (expiry [2]int64, f *finding) {
+	replies, f := p.both(command{"PTTL", p.key})
+	if f != nil {
+		return expiry, f
+	}
+	now := time.Now().UnixMilli()
+	for side, r := range replies {
+		if expiry[side] = r[0].Int(); expiry[side] >= 0 {
+			expiry[side] += now
+		}
+	}
+	return expiry, nil
+}
+
+// compareExpiry compares two Unix times in milliseconds.
+func (p *probe) compareExpiry(what string, at [2]int64) *finding {
+	low, high := min(at[src], at[dst]), max(at[src], at[dst])
+	if low == high || low >= 0 && high-low <= p.opts.TTLTolerance.Milliseconds() {
+		return nil
+	}
+	return differ(TTL, what, formatExpiry(at[src]), formatExpiry(at[dst]))
+}
+
+func formatExpiry(at int64) string {
+	switch at {
+	case persistent:
+		return "none"
+	case absent:
+		return "expired"
+	}
+	return time.UnixMilli(at).UTC().Format("2006-01-02T15:04:05.000Z")
+}
+
+// both sends the same commands to both sides.
+func (p *probe) both(commands ...command) ([2][]wire.Value, *finding) {
+	return p.ask([2][]command{commands, commands})
+}
+
+// ask sends commands to each side and waits for the replies. An unexpected error reply becomes a
+// finding; usually the key was replaced meanwhile, and the recheck succeeds.
+func (p *probe) ask(commands [2][]command) (replies [2][]wire.Value, f *finding) {
+	for side := range commands {
+		p.pending[side] = make([]request, len(commands[side]))
+		for i, args := range commands[side] {
+			p.pending[side][i] = request{key: p.key, args: args}
+		}
+	}
+	if !p.yield(struct{}{}) {
+		return replies, &finding{Unverified, "the comparison was canceled"}
+	}
+	for side, requests := range p.pending {
+		replies[side] = make([]wire.Value, len(requests))
+		for i, r := range requests {
+			if r.reply.IsError() && !optional(r.args[0], r.reply) {
+				return replies, &finding{Unverified, roles[side] + ": " + replyError(r.args[0], r.reply).Error()}
+			}
+			replies[side][i] = r.reply
+		}
+	}
+	return replies, nil
+}
+
+var roles = [2]string{src: "source", dst: "target"}
+
+// optional reports whether a comparison stays exact in spite of an error reply.
+func optional(command string, reply wire.Value) bool {
+	switch command {
+	case "MEMORY": // only sizes the pages
+		return true
+	case "PEXPIRETIME", "HPEXPIRETIME", "SPEXPIRETIME": // older servers lack the feature
+		return isUnknownCommand(reply)
+	}
+	return false
+}

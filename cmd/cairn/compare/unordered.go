@@ -1,0 +1,167 @@
+package compare
+
+import (
+	"strconv"
+
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// unorderedType describes hashes or sets. Servers scan them in different orders, so each side is
+// scanned and its elements are looked up on the other. Equal lengths would not make the second
+// direction redundant, because a length includes expired elements.
+type unorderedType struct {
+	noun           string
+	scan, lookup   string
+	expiry, clause string // HPEXPIRETIME key FIELDS n field ...
+	hasValues      bool
+}
+
+var (
+	hashType = &unorderedType{"field", "HSCAN", "HMGET", "HPEXPIRETIME", "FIELDS", true}
+	setType  = &unorderedType{"member", "SSCAN", "SMISMEMBER", "SPEXPIRETIME", "MEMBERS", false}
+)
+
+// element is the state of a field or member on one side.
+type element struct {
+	value  string
+	expiry int64 // a Unix time in milliseconds, persistent or absent
+}
+
+// scanPage is one reply of HSCAN or SSCAN.
+type scanPage struct {
+	names  []string
+	values map[string]string
+}
+
+func (t *unorderedType) compare(p *probe, _ [2]int64) *finding {
+	cursors := [2]string{"0", "0"} // "" once a side's scan is complete
+	for first := true; cursors != [2]string{}; first = false {
+		var scans [2][]command
+		for side, cursor := range cursors {
+			if cursor != "" {
+				scans[side] = []command{{t.scan, p.key, cursor, "COUNT", strconv.Itoa(p.page)}}
+			}
+		}
+		replies, f := p.ask(scans)
+		if f != nil {
+			return f
+		}
+		var pages [2]scanPage
+		for side, r := range replies {
+			cursors[side] = ""
+			if len(r) == 0 || r[0].Null {
+				continue
+			}
+			if len(r[0].Elems) != 2 {
+				return &finding{Unverified, roles[side] + ": " + t.scan + ": unexpected reply"}
+			}
+			if next := r[0].Elems[0].Text; next != "0" {
+				cursors[side] = next
+			}
+			pages[side] = t.parsePage(r[0].Elems[1].Elems)
+			p.observe(r[0], len(pages[side].names))
+		}
+		if f := t.comparePages(p, pages, first && cursors == [2]string{}); f != nil {
+			return f
+		}
+	}
+	return nil
+}
+
+func (t *unorderedType) parsePage(items []wire.Value) scanPage {
+	page := scanPage{values: make(map[string]string, len(items))}
+	for i := 0; i < len(items); i++ {
+		name, value := items[i].Text, ""
+		if t.hasValues && i+1 < len(items) {
+			i++
+			value = items[i].Text
+		}
+		page.names, page.values[name] = append(page.names, name), value
+	}
+	return page
+}
+
+// comparePages compares the elements that are in either page. If the pages are the entire
+// collections, nothing needs to be looked up.
+func (t *unorderedType) comparePages(p *probe, pages [2]scanPage, entire bool) *finding {
+	var lookups [2][]string // the names that only the other side's page has
+	for side, page := range pages {
+		for _, name := range pages[1-side].names {
+			if _, ok := page.values[name]; !ok {
+				lookups[side] = append(lookups[side], name)
+			}
+		}
+	}
+	names := append(pages[src].names, lookups[src]...)
+	if len(names) == 0 {
+		return nil
+	}
+	expiries := append(command{t.expiry, p.key, t.clause, strconv.Itoa(len(names))}, names...)
+	commands := [2][]command{{expiries}, {expiries}}
+	for side, wanted := range lookups {
+		if len(wanted) > 0 && !entire {
+			commands[side] = append(commands[side], append(command{t.lookup, p.key}, wanted...))
+		}
+	}
+	replies, f := p.ask(commands)
+	if f != nil {
+		return f
+	}
+	for side, r := range replies {
+		if len(r) == 2 {
+			t.addFound(&pages[side], lookups[side], r[1].Elems)
+		}
+	}
+	for i, name := range names {
+		var pair [2]element
+		for side, r := range replies {
+			value, present := pages[side].values[name]
+			switch {
+			case !present:
+				pair[side] = element{expiry: absent}
+			case r[0].IsError(): // the server cannot expire elements
+				pair[side] = element{value, persistent}
+			case i < len(r[0].Elems):
+				pair[side] = element{value, r[0].Elems[i].Int()}
+			default:
+				return &finding{Unverified, roles[side] + ": " + t.expiry + ": unexpected reply"}
+			}
+		}
+		if f := t.compareElement(p, name, pair); f != nil {
+			return f
+		}
+	}
+	return nil
+}
+
+// addFound adds the elements that a lookup found to a page.
+func (t *unorderedType) addFound(page *scanPage, names []string, found []wire.Value) {
+	if page.values == nil {
+		page.values = make(map[string]string, len(names))
+	}
+	for i, v := range found[:min(len(found), len(names))] {
+		switch {
+		case t.hasValues && !v.Null:
+			page.values[names[i]] = v.Text
+		case !t.hasValues && v.Int() == 1:
+			page.values[names[i]] = ""
+		}
+	}
+}
+
+func (t *unorderedType) compareElement(p *probe, name string, pair [2]element) *finding {
+	a, b := pair[src], pair[dst]
+	if a == b || a.expiry == absent && b.expiry == absent {
+		return nil
+	}
+	what := t.noun + " " + excerpt(name)
+	switch {
+	case b.expiry == absent:
+		return &finding{Value, what + " only in the source"}
+	case a.expiry == absent:
+		return &finding{Value, what + " only in the target"}
+	case a.value != b.value:
+		return differ(Value, what, excerpt(a.value), excerpt(b.value))
+	}
+	return p.compareExpiry("expiry of "+what, [2]int64{a.expiry, b.expiry})
+}
