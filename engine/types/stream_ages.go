@@ -131,13 +131,21 @@ func (a *pendingAges) learn(b ageBlock, from, to StreamID, since int64) {
 	}
 }
 
-// since is when the least recent of all was delivered, or earlier.
-func (a *pendingAges) since() int64 {
-	least := int64(math.MaxInt64)
-	for i := range a.blocks {
-		least = min(least, a.blocks[i].since)
+// beginRound starts a search that skips the blocks that end before first.
+func (a *pendingAges) beginRound(first StreamID) {
+	a.round++
+	for i := range a.at(first) {
+		a.blocks[i].round = a.round
 	}
-	return least
+}
+
+// unvisitedSince returns a lower bound of the deliveries in the blocks that the current round has
+// neither read nor skipped, or math.MaxInt64 if there are none.
+func (a *pendingAges) unvisitedSince() int64 {
+	if i := a.oldest(); i >= 0 {
+		return a.blocks[i].since
+	}
+	return math.MaxInt64
 }
 
 // lookAt goes through the entries of a block, and puts what it finds in the block's place: several

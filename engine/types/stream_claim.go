@@ -1,5 +1,7 @@
 package types
 
+import "math"
+
 // Idle claims what was pending for too long, wherever it is in the group.
 type Idle struct {
 	MinIdle int64  // milliseconds
@@ -10,15 +12,19 @@ type Idle struct {
 }
 
 // claimBatch is how many idle entries are looked for at once.
-const claimBatch = 1024
+// It grows up to maxClaimBatch with the deleted entries, which every search has to read again.
+const (
+	claimBatch    = 1024
+	maxClaimBatch = 64 << 10
+)
 
 // ClaimIdle makes pending entries that are idle for long enough pending for c, those first that are
 // idle the longest, and calls fn for each with what it was until then. An entry for which fn
-// returns false stays as it is, and ends the claim. What is no longer in the stream is taken from
-// the pending ones.
+// returns false stays as it is, and ends the claim. Entries that are no longer in the stream are
+// skipped and remain pending, so that XAUTOCLAIM can report them.
 func (g *Group) ClaimIdle(c *Consumer, how *Idle, fn func(p PendingEntry, f Fields) bool) error {
 	how.Wait = -1
-	if g.pending == 0 {
+	if g.pending == 0 || g.s.Len() == 0 {
 		return nil
 	}
 	ages := g.ages()
@@ -27,7 +33,7 @@ func (g *Group) ClaimIdle(c *Consumer, how *Idle, fn func(p PendingEntry, f Fiel
 		g.keepAges(ages)
 	}
 	defer g.keepAges(ages) // with what it has learned
-	claim := idleClaim{idleSearch: idleSearch{now: g.s.txn.Now(), minIdle: how.MinIdle}, g: g, c: c, count: how.Count, fn: fn}
+	claim := idleClaim{idleSearch: idleSearch{now: g.s.txn.Now(), minIdle: how.MinIdle, first: g.s.first}, g: g, c: c, count: how.Count, fn: fn}
 	for {
 		claim.limit = claim.next()
 		if err := claim.run(g, ages); err != nil {
@@ -40,8 +46,8 @@ func (g *Group) ClaimIdle(c *Consumer, how *Idle, fn func(p PendingEntry, f Fiel
 			return err
 		}
 	}
-	if g.pending > 0 {
-		how.Wait = max(how.MinIdle-(claim.now-ages.since()), 1)
+	if since := min(claim.nextIdle, ages.unvisitedSince()); since != math.MaxInt64 {
+		how.Wait = max(how.MinIdle-(claim.now-since), 1)
 	}
 	return nil
 }
@@ -59,10 +65,11 @@ type idleClaim struct {
 
 // next is how many entries are looked for next: more when many are no longer in the stream.
 func (i *idleClaim) next() int {
-	if i.count == 0 {
-		return claimBatch
+	wanted := uint64(claimBatch)
+	if i.count > 0 {
+		wanted = min(i.count-i.claimed, wanted)
 	}
-	return int(min(i.count-i.claimed+i.gone, claimBatch))
+	return int(min(wanted+i.gone, maxClaimBatch))
 }
 
 // claimFound reports whether there may be more to claim.
@@ -75,9 +82,8 @@ func (i *idleClaim) claimFound() (more bool, err error) {
 		}
 		if !there {
 			i.gone++
-			if err := i.g.acknowledge(&was); err != nil {
-				return false, err
-			}
+			deleted := was
+			i.deleted = &deleted
 			continue
 		}
 		if !i.fn(was, f) {

@@ -13,12 +13,18 @@ type idleSearch struct {
 	found        []PendingEntry
 	// taken was found before, and would be found again: without a time to be idle for.
 	taken map[StreamID]bool
+	// first is the stream's first entry; pending entries before it were trimmed. deleted is the last
+	// result that turned out not to be in the stream; the search resumes after it.
+	first   StreamID
+	deleted *PendingEntry
+	// nextIdle is the earliest delivery among the entries that the last run found not idle enough.
+	nextIdle int64
 }
 
 // run finds those first that are idle the longest.
 func (s *idleSearch) run(g *Group, a *pendingAges) error {
-	s.found = s.found[:0]
-	a.round++
+	s.found, s.nextIdle = s.found[:0], math.MaxInt64
+	a.beginRound(s.first)
 	for {
 		i := a.oldest()
 		if i < 0 || s.now-a.blocks[i].since < s.minIdle || s.full() && a.blocks[i].behind(&s.found[s.limit-1]) {
@@ -43,7 +49,11 @@ func (s *idleSearch) take(id StreamID) {
 }
 
 func (s *idleSearch) add(p *PendingEntry) {
+	if p.ID.Compare(s.first) < 0 || s.deleted != nil && byDelivery(*p, *s.deleted) <= 0 {
+		return
+	}
 	if p.Idle(s.now) < s.minIdle || s.taken[p.ID] {
+		s.nextIdle = min(s.nextIdle, p.Delivered)
 		return
 	}
 	s.found = append(s.found, *p)
@@ -54,12 +64,14 @@ func (s *idleSearch) add(p *PendingEntry) {
 
 // sort leaves the first of what was found.
 func (s *idleSearch) sort() {
-	slices.SortFunc(s.found, func(a, b PendingEntry) int {
-		return cmp.Or(cmp.Compare(a.Delivered, b.Delivered), a.ID.Compare(b.ID))
-	})
+	slices.SortFunc(s.found, byDelivery)
 	if s.full() {
 		s.found = s.found[:s.limit]
 	}
+}
+
+func byDelivery(a, b PendingEntry) int {
+	return cmp.Or(cmp.Compare(a.Delivered, b.Delivered), a.ID.Compare(b.ID))
 }
 
 func (s *idleSearch) full() bool { return len(s.found) >= s.limit }

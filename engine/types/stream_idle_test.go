@@ -77,6 +77,50 @@ func TestClaimLooksAtFew(t *testing.T) {
 	}
 }
 
+// TestClaimSkipsDeleted checks that deleted entries stay pending, hide no other entry, and do not
+// wake a blocked consumer.
+func TestClaimSkipsDeleted(t *testing.T) {
+	t.Parallel()
+	const n, trimmed, deleted = 3000, 500, 2 * claimBatch
+	h := pendingGroup(newStreamTest(t, engine.DefaultPacking()), n)
+	h.begin()
+	_, err := h.s.Trim(Trim{MaxLen: n - trimmed})
+	h.must(err)
+	var ids []StreamID
+	for i := range uint64(deleted) {
+		ids = append(ids, StreamID{trimmed + 1 + i, 0})
+	}
+	_, err = h.s.Delete(ids)
+	h.must(err)
+	h.must(h.s.Save())
+	g := h.group("g")
+	c := h.consumer(g, "two")
+	next := uint64(trimmed + deleted + 1)
+	claim := func(how Idle) Idle {
+		h.must(g.ClaimIdle(c, &how, func(p PendingEntry, _ Fields) bool {
+			if p.ID.Ms != next {
+				t.Errorf("claimed %v, want %d-0", p.ID, next)
+			}
+			next++
+			return true
+		}))
+		return how
+	}
+	if claim(Idle{MinIdle: 100, Count: 1}); c.Pending() != 1 {
+		t.Errorf("claimed %d entries, want 1", c.Pending())
+	}
+	// The oldest entry that is still in the stream has been idle for n-next+1 ms.
+	if got, want := claim(Idle{MinIdle: 500}).Wait, int64(500-(n-next+1)); got != want {
+		t.Errorf("the next claim is due in %d ms, want %d", got, want)
+	}
+	if claim(Idle{MinIdle: 1}); next != n+1 || g.Pending() != n {
+		t.Errorf("claimed up to %d, and %d entries are pending; want %d", next-1, g.Pending(), n)
+	}
+	h.must(g.Save())
+	h.t.EndCommand()
+	h.must(h.t.Commit())
+}
+
 // TestAgesStaySmall: what is kept in memory follows what is pending, also when nobody looks for
 // idle entries any more.
 func TestAgesStaySmall(t *testing.T) {

@@ -148,6 +148,23 @@ func (s *Stream) storedNode(from, to StreamID, reverse bool) (n streamNode, leng
 	return n, length, err
 }
 
+// nextNode returns the node that holds the first entry between two IDs, if there is such an entry.
+func (s *Stream) nextNode(from, to StreamID) (n streamNode, found bool, err error) {
+	first, err := s.frontEntries(from, to, 1, nil)
+	if err != nil || len(first) == 0 {
+		return n, false, err
+	}
+	switch id := first[0].id; {
+	case id.Compare(s.tail.first) >= 0:
+		n = s.tail
+	case id.Compare(s.head.last) <= 0:
+		n = s.head
+	default:
+		n, _, err = s.storedNode(s.head.first, id, true)
+	}
+	return n, err == nil, err
+}
+
 // takeNode is storedNode, and deletes the record.
 func (s *Stream) takeNode(from, to StreamID, reverse bool) (streamNode, error) {
 	n, length, err := s.storedNode(from, to, reverse)

@@ -208,40 +208,54 @@ func (s *Stream) trimReferenced(trim Trim) (removed uint64, err error) {
 	} else {
 		most -= min(most, trim.MaxLen)
 	}
-	if trim.Limit > 0 {
-		most = min(most, trim.Limit)
-	}
 	if trim.References == OnlyAcknowledged {
 		for _, g := range r.groups {
 			to = minID(to, g.LastID)
 		}
 	}
-	d := deletion{s: s}
+	d, maxDeleted := deletion{s: s}, s.maxDeleted
 	for removed < most && from.Compare(to) <= 0 {
-		batch, err := s.frontEntries(from, to, rangeWorth, nil)
-		if err != nil {
-			return removed, err
-		}
-		if len(batch) == 0 {
-			break
-		}
-		for _, e := range batch {
-			if removed == most {
-				break
-			}
-			free, err := r.release(e.id)
+		end := to
+		if trim.Limit > 0 { // as in Redis, a node is entered only if all of it is within the limit
+			n, found, err := s.nextNode(from, to)
 			if err != nil {
 				return removed, err
 			}
-			if !free {
-				continue
+			if !found || removed+n.live > trim.Limit {
+				break
 			}
-			if _, err := d.delete(e.id); err != nil {
+			end = minID(to, n.last)
+		}
+		n, err := r.trim(&d, from, end, most-removed)
+		if removed += n; err != nil {
+			return removed, err
+		}
+		if end == to {
+			break
+		}
+		from, _ = end.Next()
+	}
+	s.maxDeleted = maxDeleted // only deletions by ID advance it
+	return removed, s.endDeletion(&d, &r)
+}
+
+// trim deletes up to limit entries between two IDs, except those that a group still needs.
+func (r *referrers) trim(d *deletion, from, to StreamID, limit uint64) (removed uint64, err error) {
+	for {
+		batch, err := d.s.frontEntries(from, to, rangeWorth, nil)
+		if err != nil || len(batch) == 0 {
+			return removed, err
+		}
+		for _, e := range batch {
+			free, err := r.release(e.id)
+			if free && err == nil {
+				_, err = d.delete(e.id)
+				removed++
+			}
+			if err != nil || removed == limit || e.id == to {
 				return removed, err
 			}
-			removed++
 		}
 		from, _ = batch[len(batch)-1].id.Next()
 	}
-	return removed, s.endDeletion(&d, &r)
 }

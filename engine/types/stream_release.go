@@ -51,3 +51,13 @@ func (g *Group) NamedConsumers() (uint64, error) {
 	}
 	return g.consumers - 1, nil
 }
+
+// ReleasedCount returns the number of released entries that are pending. used is false if no entry
+// of the group was ever released.
+func (g *Group) ReleasedCount() (n uint64, used bool, err error) {
+	c, err := g.Consumer(nil)
+	if err != nil || c == nil || !c.Nobody() {
+		return 0, false, err
+	}
+	return c.Pending(), true, nil
+}

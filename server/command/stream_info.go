@@ -146,14 +146,26 @@ func infoEntriesAndGroups(c *Ctx, s *types.Stream, count uint64) error {
 }
 
 func infoGroupFull(c *Ctx, g *types.Group, count uint64) error {
-	c.Out.Map(7)
+	// Only groups that have seen XNACK report nacked-count: parsers written for Redis 7 reject
+	// unknown fields.
+	released, nacked, err := g.ReleasedCount()
+	if err != nil {
+		return err
+	}
+	pairs := 7
+	if nacked {
+		pairs++
+	}
+	c.Out.Map(pairs)
 	c.Out.BulkString("name")
 	c.Out.Bulk(g.Name)
 	infoProgress(c, g)
 	infoInt(c, "pel-count", int64(g.Pending()))
+	if nacked {
+		infoInt(c, "nacked-count", int64(released))
+	}
 	c.Out.BulkString("pending")
-	err := infoPending(c, g, nil, count)
-	if err != nil {
+	if err := infoPending(c, g, nil, count); err != nil {
 		return err
 	}
 	c.Out.BulkString("consumers")
