@@ -34,6 +34,7 @@ type Session struct {
 
 	redirects     bool // see ToPrimary
 	redisReplica  bool // see replconf
+	syncFilter    syncFilter
 	askedSentinel bool // a SENTINEL command has found the sole shard
 	usedDatabase  bool // it has sent a command that Redis Sentinel does not have
 	fieldsets     fieldsets

@@ -4,6 +4,7 @@ import (
 	"net"
 
 	"github.com/cairndb/cairn/engine/notice"
+	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/node"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -26,7 +27,28 @@ var syncCommands = []*Command{
 		Group: "server", Since: "3.0.0", Complexity: "O(1)", Summary: "Takes what a client says of itself before SYNC."},
 }
 
-// replconf notes which clients are replicas of Redis; all else that they say makes no difference.
+// syncFilter is set by REPLCONF rdb-filter-only, which names the parts that SYNC includes.
+type syncFilter struct{ active, functions bool }
+
+// parse sets the filter from a list of words, or replies with an error.
+func (f *syncFilter) parse(c *Ctx, list []byte) bool {
+	parts, ok := resp.SplitArgs(list)
+	if !ok {
+		c.Out.Error("ERR Missing rdb-filter-only values")
+		return false
+	}
+	for _, part := range parts {
+		if !equalFold(part, "functions") {
+			c.Out.Error("ERR Unsupported rdb-filter-only option: " + quote(part))
+			return false
+		}
+	}
+	*f = syncFilter{active: true, functions: len(parts) > 0}
+	return true
+}
+
+// replconf records whether the client is a replica of Redis, and its filter. It ignores all other
+// options.
 func replconf(c *Ctx) {
 	if len(c.Args)%2 == 0 {
 		c.Out.Error(resp.ErrSyntax)
@@ -35,6 +57,8 @@ func replconf(c *Ctx) {
 	for i := 1; i < len(c.Args); i += 2 {
 		if c.is(i, "listening-port") {
 			c.redisReplica = true
+		} else if c.is(i, "rdb-filter-only") && !c.syncFilter.parse(c, c.Args[i+1]) {
+			return
 		}
 	}
 	c.Out.OK()
@@ -54,6 +78,10 @@ func sendFile(c *Ctx) {
 		c.Out.Error("ERR The data of this node are gone")
 		return
 	}
+	if c.syncFilter.active {
+		sendFunctions(c)
+		return
+	}
 	n, addr := c.Node, c.Addr
 	c.Takeover = func(conn net.Conn) {
 		defer conn.Close()
@@ -65,5 +93,20 @@ func sendFile(c *Ctx) {
 			return
 		}
 		notice.Log(n.Logger, "an RDB file was sent", "client", addr, "keys", w.Keys, "bytes", w.Bytes)
+	}
+}
+
+// sendFunctions sends an RDB file without keys, which needs no snapshot of the store.
+func sendFunctions(c *Ctx) {
+	var libraries []byte
+	if stored := c.Node.Store.Libraries(); stored != nil && c.syncFilter.functions {
+		libraries = *stored
+	}
+	n, addr, file := c.Node, c.Addr, rdb.FunctionsFile(libraries)
+	c.Takeover = func(conn net.Conn) {
+		defer conn.Close()
+		if err := node.NewSentFile(conn, n.Config).SendAll(n.Context(), file); err != nil {
+			n.Logger.Warn("failed to send the functions as an RDB file", "client", addr, "err", err)
+		}
 	}
 }

@@ -85,6 +85,14 @@ func NewSentFile(conn net.Conn, conf *config.Config) *SentFile {
 	return &SentFile{conn: conn, timeout: conf.ReplTimeout(), pace: throttle.New(conf.ReplSyncBandwidth), mark: hex.EncodeToString(mark[:])}
 }
 
+// SendAll sends a file that is complete in memory.
+func (f *SentFile) SendAll(ctx context.Context, file []byte) error {
+	defer context.AfterFunc(ctx, func() { _ = f.conn.Close() })()
+	f.ctx = ctx
+	_, err := f.Write(append(file, f.mark...))
+	return err
+}
+
 // Write sends a piece of the file, the first one behind the mark.
 func (f *SentFile) Write(p []byte) (int, error) {
 	f.mu.Lock()
