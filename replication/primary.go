@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -92,7 +93,8 @@ func (m *Manager) HandleSync(conn net.Conn, args [][]byte) error {
 
 func (m *Manager) refuse(conn net.Conn, reply string) {
 	_ = conn.SetWriteDeadline(time.Now().Add(m.timeout()))
-	_, _ = conn.Write([]byte("-" + reply + "\r\n"))
+	// The reply may quote the replica's arguments.
+	_, _ = conn.Write([]byte("-" + strings.NewReplacer("\r", " ", "\n", " ").Replace(reply) + "\r\n"))
 }
 
 // run decides and sends, while other goroutines read and ping.

@@ -3,8 +3,6 @@ package resp
 import (
 	"bytes"
 	"strconv"
-
-	"github.com/tidwall/redcon"
 )
 
 // Writer appends replies to Buf in protocol 2 or 3. The zero value writes RESP2.
@@ -29,19 +27,17 @@ func (w *Writer) spill() {
 func (w *Writer) OK() { w.Buf = append(w.Buf, "+OK\r\n"...) }
 
 // Simple writes a simple string; CR and LF in it become spaces.
-func (w *Writer) Simple(s string) { w.Buf = redcon.AppendString(w.Buf, s) }
+func (w *Writer) Simple(s string) { w.Buf = appendLine(w.Buf, '+', s) }
 
 // Error writes "-" + text: text starts with its code ("ERR …", "WRONGTYPE …"); CR and LF become
 // spaces.
-func (w *Writer) Error(text string) { w.Buf = redcon.AppendError(w.Buf, text) }
+func (w *Writer) Error(text string) { w.Buf = appendLine(w.Buf, '-', text) }
 
 // Int writes an integer.
 func (w *Writer) Int(n int64) { w.Buf = w.header(':', n) }
 
 // Integer writes an integer given by its digits.
-func (w *Writer) Integer(digits []byte) {
-	w.Buf = append(append(append(w.Buf, ':'), digits...), '\r', '\n')
-}
+func (w *Writer) Integer(digits []byte) { w.Buf = appendLine(w.Buf, ':', digits) }
 
 // Bulk writes a bulk string.
 func (w *Writer) Bulk(b []byte) {
@@ -97,7 +93,7 @@ func (w *Writer) Decimal(digits []byte) {
 		w.Bulk(digits)
 		return
 	}
-	w.Buf = append(append(append(w.Buf, ','), digits...), '\r', '\n')
+	w.Buf = appendLine(w.Buf, ',', digits)
 }
 
 // Bool writes a boolean, in RESP2 the integer 0 or 1.
@@ -110,12 +106,13 @@ func (w *Writer) Bool(b bool) {
 }
 
 // BigNumber writes an integer of any size given by its decimal digits, in RESP2 as a bulk string.
+// CR and LF become spaces in both protocols.
 func (w *Writer) BigNumber(s string) {
 	if !w.Proto3 {
-		w.BulkString(s)
+		w.Buf = append(AppendSingleLine(w.header('$', int64(len(s))), s), '\r', '\n')
 		return
 	}
-	w.Buf = append(append(append(w.Buf, '('), s...), '\r', '\n')
+	w.Buf = appendLine(w.Buf, '(', s)
 }
 
 // Verbatim writes text with its three-letter format ("txt", "mkd"), in RESP2 as a bulk string.
@@ -133,6 +130,24 @@ func (w *Writer) Verbatim(format, text string) {
 func (w *Writer) Raw(reply []byte) {
 	w.Buf = append(w.Buf, reply...)
 	w.spill()
+}
+
+// appendLine appends a reply that is terminated by CR LF and has no length prefix. All such replies
+// are encoded here, so that no payload can end its line early and forge the next reply.
+func appendLine[T string | []byte](dst []byte, prefix byte, payload T) []byte {
+	return append(AppendSingleLine(append(dst, prefix), payload), '\r', '\n')
+}
+
+// AppendSingleLine appends text with every CR and LF replaced by a space.
+func AppendSingleLine[T string | []byte](dst []byte, text T) []byte {
+	start := len(dst)
+	dst = append(dst, text...)
+	for i := start; i < len(dst); i++ {
+		if dst[i] == '\r' || dst[i] == '\n' {
+			dst[i] = ' '
+		}
+	}
+	return dst
 }
 
 // header appends "<prefix><n>\r\n" with a short cut for one digit, by far the most frequent.

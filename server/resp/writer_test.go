@@ -55,3 +55,23 @@ func TestDouble(t *testing.T) {
 		}
 	}
 }
+
+func TestPayloadCannotEndItsLine(t *testing.T) {
+	t.Parallel()
+	const payload = "7\r\n+X\n\xff"
+	for want, write := range map[string]func(w *Writer){
+		"+7  +X \xff\r\n":      func(w *Writer) { w.Simple(payload) },
+		"-7  +X \xff\r\n":      func(w *Writer) { w.Error(payload) },
+		":7  +X \xff\r\n":      func(w *Writer) { w.Integer([]byte(payload)) },
+		",7  +X \xff\r\n":      func(w *Writer) { w.Decimal([]byte(payload)) },
+		"(7  +X \xff\r\n":      func(w *Writer) { w.BigNumber(payload) },
+		"$7\r\n7  +X \xff\r\n": func(w *Writer) { w.Proto3 = false; w.BigNumber(payload) },
+		// The length prefix covers the format, so a verbatim string needs no escaping.
+		"=5\r\n7\r\n:x\r\n": func(w *Writer) { w.Verbatim(payload, "x") },
+	} {
+		w := Writer{Proto3: true}
+		if write(&w); string(w.Buf) != want {
+			t.Errorf("got %q, want %q", w.Buf, want)
+		}
+	}
+}
