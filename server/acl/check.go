@@ -13,6 +13,7 @@ type Reason uint8
 // Reasons.
 const (
 	Allowed Reason = iota
+	DeniedDatabase
 	DeniedCommand
 	DeniedKey
 	DeniedChannel
@@ -22,7 +23,7 @@ const (
 
 // String is the reason's name in ACL LOG.
 func (r Reason) String() string {
-	return [...]string{"allowed", "command", "key", "channel", "auth"}[r]
+	return [...]string{"allowed", "database", "command", "key", "channel", "auth"}[r]
 }
 
 // Request is what a user asks for.
@@ -37,6 +38,10 @@ type Request struct {
 	// Channels is the range in Args of channels, or of patterns of them.
 	Channels [2]int
 	Patterns bool
+	// Databases are those that the request accesses; AllDatabases is set if it affects every one.
+	// Both are only needed if Rights.RestrictsDatabases.
+	Databases    []Database
+	AllDatabases bool
 }
 
 // Key is a key of a request.
@@ -48,7 +53,6 @@ type Key struct {
 // Check reports whether one of the user's selectors allows the whole request. If none does, it
 // tells what was missing at the selector that came nearest, and which argument that was.
 func (r *Rights) Check(q *Request) (why Reason, at int) {
-	why = DeniedCommand
 	for _, s := range r.selectors {
 		denied, arg := s.check(q)
 		if denied == Allowed {
@@ -62,6 +66,11 @@ func (r *Rights) Check(q *Request) (why Reason, at int) {
 }
 
 func (s *selector) check(q *Request) (Reason, int) {
+	if s.databases.restricted {
+		if at, ok := s.databases.check(q); !ok {
+			return DeniedDatabase, at
+		}
+	}
 	if !q.Free && !s.allCommands && !s.has(q.Command) && !s.hasFirstArg(q) {
 		return DeniedCommand, 0
 	}

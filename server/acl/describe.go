@@ -1,6 +1,9 @@
 package acl
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // Flags are a user's, as ACL GETUSER and ACL LIST name them.
 func (r *Rights) Flags() []string {
@@ -24,13 +27,13 @@ func (r *Rights) Flags() []string {
 func (r *Rights) Passwords() []string { return r.passwords }
 
 // Permissions are the rules that make up one selector.
-type Permissions struct{ Commands, Keys, Channels string }
+type Permissions struct{ Commands, Keys, Channels, Databases string }
 
 // Selectors tells what the user's own selector allows, and behind it the others.
 func (r *Rights) Selectors() []Permissions {
 	all := make([]Permissions, len(r.selectors))
 	for i, s := range r.selectors {
-		all[i] = Permissions{s.commandRules(), s.keyRules(), s.channelRules()}
+		all[i] = Permissions{s.commandRules(), s.keyRules(), s.channelRules(), s.databases.String()}
 	}
 	return all
 }
@@ -91,6 +94,11 @@ func (r *Rights) String() string {
 		}
 		if p.Channels != "" {
 			rules = append(rules, p.Channels)
+		}
+		// The default is omitted, because Redis and earlier releases reject database rules. A node of
+		// an earlier release disables a shared user that has one, so the restriction is never lost.
+		if p.Databases != AllDatabases {
+			rules = append(rules, cmp.Or(p.Databases, "resetdbs"))
 		}
 		text := strings.Join(append(rules, p.Commands), " ")
 		if i > 0 {

@@ -21,7 +21,7 @@ func (u *Users) Load(name, text string) ([]Change, error) {
 	}
 	for i, line := range strings.Split(text, "\n") {
 		switch words := strings.FieldsFunc(line, isSpace); {
-		case len(words) == 0:
+		case len(words) == 0 || words[0][0] == '#':
 		case len(words) < 2 || words[0] != "user":
 			fault(i+1, "a line should start with the user keyword followed by the username")
 		default:

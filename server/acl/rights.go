@@ -24,6 +24,8 @@ type Rights struct {
 	selectors []*selector
 	// all: the first selector allows everything.
 	all bool
+	// restrictsDatabases is set if any selector does not allow all databases.
+	restrictsDatabases bool
 }
 
 // All reports whether the user may do everything, so that no request has to be looked at.
@@ -44,6 +46,7 @@ type selector struct {
 	allKeys, allChannels bool
 	keys                 []keyPattern
 	channels             []string
+	databases            databases
 }
 
 // keyPattern are keys that may be read, written, or both.

@@ -82,7 +82,8 @@ func (r *Rights) apply(rules []string, table Table, allChannels bool) error {
 		}
 	}
 	own := r.selectors[0]
-	r.all = own.allCommands && own.allKeys && own.allChannels
+	r.all = own.allCommands && own.allKeys && own.allChannels && !own.databases.restricted
+	r.restrictsDatabases = slices.ContainsFunc(r.selectors, func(s *selector) bool { return s.databases.restricted })
 	return nil
 }
 
@@ -165,9 +166,18 @@ func (r *Rights) removePassword(hash string) error {
 	return nil
 }
 
-// rule applies a rule on commands, keys or channels.
-func (s *selector) rule(rule string, table Table) error {
-	switch strings.ToLower(rule) {
+// rule applies a rule on commands, keys, channels or databases.
+func (s *selector) rule(rule string, table Table) (err error) {
+	lower := strings.ToLower(rule)
+	if list, ok := strings.CutPrefix(lower, "db="); ok {
+		s.databases, err = parseDatabases(list)
+		return err
+	}
+	switch lower {
+	case AllDatabases:
+		s.databases = databases{}
+	case "resetdbs":
+		s.databases = databases{restricted: true}
 	case "allkeys", "~*":
 		s.allKeys, s.keys = true, nil
 	case "resetkeys":
