@@ -42,6 +42,8 @@ type Function struct {
 	Script
 	// Description is nil for none.
 	Description *string
+
+	key string // the name in lower case
 }
 
 // Name is what clients call the function.
@@ -128,7 +130,7 @@ func (l *Library) register(list *[]*Function, limit time.Duration) (*state, erro
 	st.functions = map[string]*lua.Function{}
 	loading := true
 	later := st.vm.Globals().GetString("redis")
-	early := library(st.vm, functions{
+	early := apiTable(st.vm, functions{
 		"register_function": func(t *lua.Thread) int {
 			if !loading { // the library has kept this function
 				return fail(t, "ERR redis.register_function can only be called on FUNCTION LOAD command")
@@ -144,10 +146,10 @@ func (l *Library) register(list *[]*Function, limit time.Duration) (*state, erro
 			return 0
 		},
 		"log": st.log, "setresp": st.setResp,
-	}, map[string]string{"REDIS_VERSION": redisVersion})
+	})
 	early.SetMeta(st.vm.Globals().Meta()) // which tells of commands that can't be called yet
 	early.SetReadOnly(true)
-	st.replace("redis", early.Value())
+	st.setAPI(early.Value())
 	st.run.host = silent{}
 	ctx := context.Background()
 	if limit > 0 {
@@ -164,16 +166,18 @@ func (l *Library) register(list *[]*Function, limit time.Duration) (*state, erro
 		return nil, fmt.Errorf("ERR Error registering functions: %s", text)
 	}
 	loading = false
-	st.replace("redis", later)
+	st.setAPI(later)
 	st.run.end()
 	return st, nil
 }
 
-// replace sets a global variable, which scripts can't.
-func (s *state) replace(name string, v lua.Value) {
+// setAPI replaces the table of the server API under all its names.
+func (s *state) setAPI(api lua.Value) {
 	g := s.vm.Globals()
 	g.SetReadOnly(false)
-	g.SetString(name, v)
+	for _, name := range apiNames {
+		g.SetString(name, api)
+	}
 	g.SetReadOnly(true)
 }
 
@@ -210,6 +214,7 @@ func (l *Library) declared(t *lua.Thread) (f *Function, call *lua.Function) {
 	if !isName(f.SHA) {
 		fail(t, errNames.Error())
 	}
+	f.key = strings.ToLower(f.SHA)
 	return f, call
 }
 

@@ -23,6 +23,9 @@ type jsonSettings struct {
 
 	decodeMaxDepth int
 	decodeInvalid  bool // whether numbers may be hexadecimal, infinite …
+	// markArrays gives decoded arrays a metatable with jsonArrayMark, so that an empty one is
+	// encoded as [] again.
+	markArrays bool
 }
 
 func defaultJSONSettings() jsonSettings {
@@ -32,6 +35,9 @@ func defaultJSONSettings() jsonSettings {
 		decodeMaxDepth: 1000, decodeInvalid: true,
 	}
 }
+
+// jsonArrayMark is the metatable field that makes cjson encode a table as an array (Redis 8).
+const jsonArrayMark = "__is_cjson_array"
 
 // jsonNull is cjson.null, which stands for null in tables. Interpreters share it: nothing in it
 // changes.
@@ -51,6 +57,8 @@ func (s *jsonSettings) library(vm *lua.VM) *lua.Table {
 		"encode_invalid_numbers":  setter(s.setEncodeInvalid),
 		"decode_max_depth":        setter(intOption(&s.decodeMaxDepth, 1, math.MaxInt32)),
 		"decode_invalid_numbers":  setter(boolOption(&s.decodeInvalid)),
+
+		"decode_array_with_array_mt": setter(boolOption(&s.markArrays)),
 	}, map[string]string{"_NAME": "cjson", "_VERSION": "2.1.0"})
 	t.SetString("null", jsonNull)
 	return t

@@ -87,6 +87,9 @@ func (p *jsonParser) descend(depth, slots int) {
 
 func (p *jsonParser) array(depth, slots int) lua.Value {
 	array := p.t.NewTable(0, 0)
+	if p.markArrays {
+		array.SetMeta(tagged(p.t, jsonArrayMark, lua.True))
+	}
 	t := p.token()
 	if t == jsonArrayEnd {
 		return array.Value()

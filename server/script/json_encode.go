@@ -96,6 +96,10 @@ func (e *jsonEncoder) table(t *lua.Table, depth, slots int) {
 	if depth > e.encodeMaxDepth || slots+3 > maxSlots {
 		e.t.Errorf("Cannot serialise, excessive nesting (%d)", depth)
 	}
+	if meta := t.Meta(); meta != nil && meta.GetString(jsonArrayMark).Truth() {
+		e.array(t, t.Len(), depth, slots)
+		return
+	}
 	count, largest, isArray := sequence(t)
 	if isArray && e.sparseRatio > 0 && largest > count*e.sparseRatio && largest > e.sparseSafe {
 		if !e.sparseAsObject {

@@ -162,3 +162,20 @@ func FuzzPattern(f *testing.F) {
 		}
 	})
 }
+
+// TestLaterAPI covers what Redis and Valkey have added since Redis 7.0.
+func TestLaterAPI(t *testing.T) {
+	t.Parallel()
+	for code, want := range map[string]string{
+		`return tostring(server == redis and __server__err__handler == __redis__err__handler)`:    "true",
+		`return server.SERVER_NAME .. server.VALKEY_VERSION .. "=" .. server.VALKEY_VERSION_NUM`:  "valkey9.1.0=590080",
+		`local t = os.clock() while os.clock() == t do end return tostring(os.clock() > t)`:       "true",
+		`return tostring(os.execute or os.getenv or os.exit or pcall(rawset, os, "x", 1))`:        "false",
+		`cjson.decode_array_with_array_mt(true) return cjson.encode(cjson.decode("[[],{},[1]]"))`: "[[],{},[1]]",
+		`return cjson.encode(cjson.decode("[[]]"))`:                                               "[{}]",
+	} {
+		if got, err := compileAndRun(t.Context(), t, code); got != want {
+			t.Errorf("%s: got %q, %v; want %q", code, got, err, want)
+		}
+	}
+}

@@ -12,6 +12,12 @@ import (
 // redisVersion is the version of Redis whose scripts run here, and what redis.REDIS_VERSION says.
 const redisVersion, redisVersionNumber = "7.2.4", 7<<16 | 2<<8 | 4
 
+// valkeyVersion is the release of Valkey whose scripts run here (server.VALKEY_VERSION).
+const valkeyVersion, valkeyVersionNumber = "9.1.0", 9<<16 | 1<<8
+
+// apiNames are the global names of the server API: Redis's and Valkey's.
+var apiNames = []string{"redis", "server"}
+
 // Log levels, as redis.log has them.
 const (
 	LogDebug = iota
@@ -22,7 +28,7 @@ const (
 
 // redisLibrary makes the library by which a script reaches the server.
 func (s *state) redisLibrary() *lua.Table {
-	t := library(s.vm, functions{
+	t := apiTable(s.vm, functions{
 		"call":    func(t *lua.Thread) int { return s.command(t, true) },
 		"pcall":   func(t *lua.Thread) int { return s.command(t, false) },
 		"log":     s.log,
@@ -32,18 +38,31 @@ func (s *state) redisLibrary() *lua.Table {
 		"set_repl": setRepl, "replicate_commands": yes,
 		// There is no debugger.
 		"breakpoint": no, "debug": nothing,
-	}, map[string]string{"REDIS_VERSION": redisVersion})
-	for _, number := range []struct {
-		name  string
-		value float64
-	}{
-		{"LOG_DEBUG", LogDebug}, {"LOG_VERBOSE", LogVerbose}, {"LOG_NOTICE", LogNotice}, {"LOG_WARNING", LogWarning},
-		{"REPL_NONE", 0}, {"REPL_AOF", 1}, {"REPL_SLAVE", 2}, {"REPL_REPLICA", 2}, {"REPL_ALL", 3},
-		{"REDIS_VERSION_NUM", redisVersionNumber},
-	} {
-		t.SetString(number.name, lua.Number(number.value))
-	}
+	})
+	setNumbers(t, []constant{{"REPL_NONE", 0}, {"REPL_AOF", 1}, {"REPL_SLAVE", 2}, {"REPL_REPLICA", 2}, {"REPL_ALL", 3}})
 	return t
+}
+
+// apiTable returns a table of functions with the constants that are also available while a library
+// loads. SERVER_NAME exists only in Valkey, so the scripts that read it expect that name.
+func apiTable(vm *lua.VM, fns functions) *lua.Table {
+	t := library(vm, fns, map[string]string{"REDIS_VERSION": redisVersion, "VALKEY_VERSION": valkeyVersion, "SERVER_NAME": "valkey"})
+	setNumbers(t, []constant{
+		{"LOG_DEBUG", LogDebug}, {"LOG_VERBOSE", LogVerbose}, {"LOG_NOTICE", LogNotice}, {"LOG_WARNING", LogWarning},
+		{"REDIS_VERSION_NUM", redisVersionNumber}, {"VALKEY_VERSION_NUM", valkeyVersionNumber},
+	})
+	return t
+}
+
+type constant struct {
+	name  string
+	value float64
+}
+
+func setNumbers(t *lua.Table, constants []constant) {
+	for _, c := range constants {
+		t.SetString(c.name, lua.Number(c.value))
+	}
 }
 
 // command runs a command. Its error is raised by redis.call and returned by redis.pcall.

@@ -8,11 +8,19 @@ import (
 	"strings"
 )
 
-// Set is libraries with different names, whose functions have different names, too. It never
-// changes.
+// Set is an immutable collection of libraries in which library names and function names are unique.
+// Both are kept in sorted slices, so that a change copies pointers and rebuilds no index.
 type Set struct {
-	Libraries []*Library // in the order of their names
-	functions map[string]*Function
+	Libraries []*Library  // sorted by name
+	functions []*Function // sorted by key
+}
+
+func (s *Set) findLibrary(name string) (int, bool) {
+	return slices.BinarySearchFunc(s.Libraries, name, func(l *Library, name string) int { return cmp.Compare(l.Name, name) })
+}
+
+func (s *Set) findFunction(key string) (int, bool) {
+	return slices.BinarySearchFunc(s.functions, key, func(f *Function, key string) int { return cmp.Compare(f.key, key) })
 }
 
 // Function finds a function by its name in any letter case, nil for none.
@@ -20,66 +28,83 @@ func (s *Set) Function(name []byte) *Function {
 	if s == nil {
 		return nil
 	}
-	if f := s.functions[string(name)]; f != nil {
-		return f
+	if i, found := s.findFunction(strings.ToLower(string(name))); found {
+		return s.functions[i]
 	}
-	return s.functions[strings.ToLower(string(name))]
+	return nil
 }
 
 // Count is the number of functions.
-func (s *Set) Count() (n int) {
-	for _, l := range s.Libraries {
-		n += len(l.Functions)
-	}
-	return n
-}
+func (s *Set) Count() int { return len(s.functions) }
 
-// NewSet returns a set of libraries, or the error of Redis if two have something by the same name.
-func NewSet(libraries []*Library) (*Set, error) {
-	s := &Set{Libraries: slices.SortedFunc(slices.Values(libraries), func(a, b *Library) int { return cmp.Compare(a.Name, b.Name) }),
-		functions: map[string]*Function{}}
-	for i, l := range s.Libraries {
-		if i > 0 && s.Libraries[i-1].Name == l.Name {
-			return nil, fmt.Errorf("ERR Library '%s' already exists", l.Name)
-		}
-		for _, f := range l.Functions {
-			name := strings.ToLower(f.Name())
-			if s.functions[name] != nil {
-				return nil, fmt.Errorf("ERR Function %s already exists", f.Name())
-			}
-			s.functions[name] = f
-		}
-	}
-	return s, nil
-}
+// NewSet returns a set of libraries, or Redis's error for a duplicate name.
+func NewSet(libraries []*Library) (*Set, error) { return new(Set).With(libraries, false) }
 
-// With returns the set with further libraries; with replace they take the places of those with the
-// same names.
+// With returns a copy of the set with more libraries. If replace is set, they replace existing
+// libraries of the same names.
 func (s *Set) With(more []*Library, replace bool) (*Set, error) {
-	kept := s.Libraries
+	next := s.clone(len(more))
 	if replace {
-		kept = slices.DeleteFunc(slices.Clone(kept), func(old *Library) bool {
-			return slices.ContainsFunc(more, func(l *Library) bool { return l.Name == old.Name })
-		})
+		for _, l := range more {
+			next.remove(l.Name)
+		}
 	}
-	return NewSet(slices.Concat(kept, more))
+	for _, l := range more {
+		if err := next.add(l); err != nil {
+			return nil, err
+		}
+	}
+	return next, nil
 }
 
-// Without returns the set without a library; false if there is no such library.
+// Without returns a copy of the set without a library, and whether the library existed.
 func (s *Set) Without(name string) (*Set, bool) {
-	i := slices.IndexFunc(s.Libraries, func(l *Library) bool { return l.Name == name })
-	if i < 0 {
-		return s, false
+	next := s.clone(0)
+	return next, next.remove(name)
+}
+
+// clone returns a copy with capacity for extra libraries of one function each.
+func (s *Set) clone(extra int) *Set {
+	return &Set{
+		Libraries: append(make([]*Library, 0, len(s.Libraries)+extra), s.Libraries...),
+		functions: append(make([]*Function, 0, len(s.functions)+extra), s.functions...),
 	}
-	rest, err := NewSet(slices.Delete(slices.Clone(s.Libraries), i, i+1))
-	return rest, err == nil
+}
+
+func (s *Set) add(l *Library) error {
+	i, found := s.findLibrary(l.Name)
+	if found {
+		return fmt.Errorf("ERR Library '%s' already exists", l.Name)
+	}
+	s.Libraries = slices.Insert(s.Libraries, i, l)
+	for _, f := range l.Functions {
+		if i, found = s.findFunction(f.key); found {
+			return fmt.Errorf("ERR Function %s already exists", f.Name())
+		}
+		s.functions = slices.Insert(s.functions, i, f)
+	}
+	return nil
+}
+
+func (s *Set) remove(name string) (found bool) {
+	i, found := s.findLibrary(name)
+	if !found {
+		return false
+	}
+	for _, f := range s.Libraries[i].Functions {
+		j, _ := s.findFunction(f.key)
+		s.functions = slices.Delete(s.functions, j, j+1)
+	}
+	s.Libraries = slices.Delete(s.Libraries, i, i+1)
+	return true
 }
 
 // Compiled returns the library of the set with this code, or compiles it. It has compiled before,
 // so it may take its time. After an error the library has no functions.
 func (s *Set) Compiled(code []byte) (*Library, error) {
-	if s != nil {
-		if i := slices.IndexFunc(s.Libraries, func(l *Library) bool { return bytes.Equal(l.Code, code) }); i >= 0 {
+	var header Library
+	if _, err := header.metadata(code); err == nil && s != nil {
+		if i, found := s.findLibrary(header.Name); found && bytes.Equal(s.Libraries[i].Code, code) {
 			return s.Libraries[i], nil
 		}
 	}

@@ -3,6 +3,7 @@ package script
 import (
 	"math/rand/v2"
 	"sync"
+	"time"
 
 	"github.com/cairndb/cairn/server/lua"
 )
@@ -55,14 +56,17 @@ func newState() *state {
 		{"struct", structLibrary(s.vm)},
 		{"cjson", s.json.library(s.vm)},
 		{"cmsgpack", msgpackLibrary(s.vm)},
-		{"redis", s.redisLibrary()},
+		{"os", library(s.vm, functions{"clock": clock}, nil)},
 	} {
 		g.SetString(library.name, library.table.Value())
 	}
 	g.SetString("pcall", s.vm.NewFunction("pcall", pcall).Value())
-	g.SetString("__redis__err__handler", s.vm.NewFunction("__redis__err__handler", func(t *lua.Thread) int {
-		return t.Return(located(t, t.Arg(1)))
-	}).Value())
+	api := s.redisLibrary().Value()
+	handler := s.vm.NewFunction("__redis__err__handler", func(t *lua.Thread) int { return t.Return(located(t, t.Arg(1))) })
+	for _, name := range apiNames {
+		g.SetString(name, api)
+		g.SetString("__"+name+"__err__handler", handler.Value())
+	}
 	s.vm.SetErrorHandler(located)
 	s.protect()
 	s.keys, s.args = s.vm.NewTable(0, 0), s.vm.NewTable(0, 0)
@@ -83,6 +87,14 @@ func (s *state) protect() {
 	}
 	meta.SetReadOnly(true)
 	g.SetReadOnly(true)
+}
+
+var processStart = time.Now()
+
+// clock is os.clock. Scripts use it to time themselves. Redis returns the CPU time of the process,
+// which here would include all other threads, so this returns the elapsed time instead.
+func clock(t *lua.Thread) int {
+	return t.Return(lua.Number(float64(time.Since(processStart).Microseconds()) / 1e6))
 }
 
 func noSuchGlobal(t *lua.Thread) int {
