@@ -186,7 +186,8 @@ func (a *Acks) OnAcked(off engine.Offset, n int, level Level, fn func(error)) (c
 	}
 }
 
-// Wait returns when n replicas have the log up to off, or ctx has ended; and how many have it then.
+// Wait blocks until n replicas have the log up to off or ctx ends, and returns how many have it.
+// Without an error the count is at least n, even if a replica disconnected after acknowledging.
 func (a *Acks) Wait(ctx context.Context, off engine.Offset, n int, level Level) (int, error) {
 	done := make(chan error, 1)
 	cancel := a.OnAcked(off, n, level, func(err error) { done <- err })
@@ -194,6 +195,9 @@ func (a *Acks) Wait(ctx context.Context, off engine.Offset, n int, level Level) 
 	var err error
 	select {
 	case err = <-done:
+		if err == nil {
+			return max(n, a.Count(off, level)), nil
+		}
 	case <-ctx.Done():
 		err = ctx.Err()
 	}

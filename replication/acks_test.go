@@ -266,3 +266,21 @@ func TestAsk(t *testing.T) {
 		}
 	}
 }
+
+// A replica that disconnects right after its acknowledgement still counts for those who waited.
+func TestWaitCountsADepartedReplica(t *testing.T) {
+	t.Parallel()
+	var acks Acks
+	s := &session{ask: make(chan struct{}, 1)}
+	acks.join(s)
+	// Callbacks run in order, so the replica leaves before Wait is woken.
+	acks.OnAcked(1, 1, Synced, func(error) { acks.leave(s) })
+	<-s.ask
+	go func() {
+		<-s.ask
+		acks.update(s, ackState{1, 1, 1})
+	}()
+	if n, err := acks.Wait(t.Context(), 1, 1, Synced); n != 1 || err != nil {
+		t.Errorf("got %d, %v", n, err)
+	}
+}

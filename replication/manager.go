@@ -81,6 +81,7 @@ type Manager struct {
 	settings atomic.Pointer[Settings]
 	acks     Acks
 	outboxes outboxes
+	pause    pause
 
 	roleMu sync.Mutex
 

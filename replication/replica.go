@@ -292,13 +292,13 @@ func (c *linkConn) follow(ctx context.Context) error {
 	c.l.m.notice("replication: connected to the primary", "primary", c.l.address(), "mode", mode.String(), "offset", off)
 	if mode == modeRewind && !c.l.ahead {
 		_ = c.conn.Close()
-		return c.rewind(ctx, off)
+		return c.l.m.pause.run(ctx, nil, func() error { return c.rewind(ctx, off) })
 	}
+	linkCtx := ctx
 	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	wg.Add(1)
+	acksEnded := make(chan struct{})
 	go func() {
-		defer wg.Done()
+		defer close(acksEnded)
 		c.acknowledge(ctx)
 	}()
 	finish := c.install
@@ -308,15 +308,15 @@ func (c *linkConn) follow(ctx context.Context) error {
 	case mode == modeFull:
 		err = c.fetchAll(ctx)
 	case mode == modePartial && off == c.store.End():
-		err = c.stream(ctx)
+		err = c.stream(ctx, acksEnded)
 	default:
 		err = errFrame
 	}
 	cancel()
 	_ = c.conn.Close()
-	wg.Wait()
+	<-acksEnded
 	if err == nil {
-		return finish(ctx)
+		return c.l.m.pause.run(linkCtx, nil, func() error { return finish(ctx) })
 	}
 	if !errors.Is(err, engine.ErrDiverged) {
 		c.l.diverged = 0
@@ -328,8 +328,9 @@ func (c *linkConn) follow(ctx context.Context) error {
 
 // stream applies what comes until the connection breaks. Until all is there that the primary had at
 // the beginning, this is a sync like the full one: the link is not up, and a store that was empty
-// serves nothing (Filling).
-func (c *linkConn) stream(ctx context.Context) error {
+// serves nothing (Filling). A paused replica reads nothing, so it detects a broken connection by
+// acksEnded.
+func (c *linkConn) stream(ctx context.Context, acksEnded <-chan struct{}) error {
 	c.l.state.Store(int32(linkSync))
 	c.l.agrees()
 	if c.store.End() == 0 {
@@ -347,7 +348,7 @@ func (c *linkConn) stream(ctx context.Context) error {
 		c.touch()
 		switch f.kind {
 		case frameLog:
-			err = c.apply(ctx, &f)
+			err = c.l.m.pause.run(ctx, acksEnded, func() error { return c.apply(ctx, &f) })
 		case framePing:
 			err = c.notePing(&f)
 		case frameMessages:
