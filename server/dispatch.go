@@ -562,5 +562,10 @@ func (x *executor) exec(c *conn, cmd *command.Command, args [][]byte) verdict {
 	if v := x.checkWritable(c, cmd, &n); v != proceed {
 		return v
 	}
+	for _, q := range c.Queue { // the link to the primary may have failed since they were queued
+		if text := q.Cmd.RefuseStale(x.node); text != "" {
+			return x.reject(c, cmd, text)
+		}
+	}
 	return x.underLocks(c, cmd, args, &n)
 }

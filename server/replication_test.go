@@ -337,10 +337,21 @@ func TestStaleReplica(t *testing.T) {
 	host, port := p.hostPort()
 	expect(t, c, "REPLICAOF "+host+" "+port, "+OK")
 	expect(t, c, "GET k", "$null")
+	queue := func(line string) *wire.Conn {
+		c := r.dial()
+		expect(t, c, "MULTI", "+OK")
+		expect(t, c, line, "+QUEUED")
+		return c
+	}
+	read, script, harmless := queue("GET k"), queue("EVAL return(1) 0"), queue("ECHO x")
+	const aborted = "-EXECABORT Transaction discarded because of: "
 	expect(t, c, "CONFIG SET replica-max-staleness 2000", "+OK")
 	expect(t, c, "GET k", "-"+resp.ErrStale)
+	expect(t, read, "EXEC", aborted+resp.ErrStale)
 	expect(t, c, "CONFIG SET replica-serve-stale-data no", "+OK")
 	expect(t, c, "GET k", "-"+resp.ErrMasterDown)
+	expect(t, script, "EXEC", aborted+resp.ErrMasterDown)
+	expect(t, harmless, "EXEC", `*[$"x"]`)
 	if info := do(t, c, "INFO replication"); !strings.Contains(info, "master_link_status:down") {
 		t.Error(info)
 	}
