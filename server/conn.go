@@ -17,6 +17,10 @@ import (
 const (
 	// outputBurst is how many bytes of replies a connection renders before they are sent.
 	outputBurst = 256 << 10
+	// unauthenticatedBurst replaces outputBurst and outputBacklog until a connection authenticates.
+	unauthenticatedBurst = 4 << 10
+	// unauthenticatedTimeout is how long such a connection may leave replies unread.
+	unauthenticatedTimeout = 2 * time.Second
 	// outputBacklog is how many bytes may wait for a reader that lags behind; beyond, its requests
 	// wait too. It is generous for clients that send a long pipeline before they read the first
 	// reply.
@@ -48,6 +52,8 @@ type conn struct {
 	store           *engine.Store // that the barrier is an offset of
 	// owed: the unstable replies also wait for replicas (replication-acks).
 	owed bool
+	// everAuthenticated survives RESET, so that replies queued before it keep their limits.
+	everAuthenticated bool
 
 	// leased: the rendered replies stand only if the node is still inside its lease, or was when it
 	// gave it up.
@@ -172,6 +178,15 @@ func (c *conn) setLimits(n *node.Node) {
 		QueryBuffer:   n.Config.ClientQueryBufferLimit(),
 		Authenticated: c.Authenticated(n),
 	}
+	c.everAuthenticated = c.everAuthenticated || c.reader.Limits.Authenticated
+}
+
+// burst returns how many bytes of replies the connection may render before they are sent.
+func (c *conn) burst() int {
+	if !c.everAuthenticated {
+		return unauthenticatedBurst
+	}
+	return outputBurst
 }
 
 // publishBuffers tells CLIENT LIST how much memory the connection holds.
@@ -199,7 +214,7 @@ func (s *Server) took(c *conn, n int, now time.Time) {
 // mayContinue reports whether a connection whose replies wait may run further requests.
 func (s *Server) mayContinue(c *conn) bool {
 	n := c.pending()
-	return n == 0 || n < outputBacklog && s.outgoing.Load() < outputBudget
+	return n == 0 || c.everAuthenticated && n < outputBacklog && s.outgoing.Load() < outputBudget
 }
 
 // overLimit reports whether the waiting replies exceed client-output-buffer-limit.

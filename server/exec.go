@@ -164,7 +164,7 @@ func (x *executor) run(c *conn) verdict {
 			x.settle()
 		}
 		replaced := x.store != x.node.Store // while a command waited outside the node
-		if len(c.Out.Buf)-x.begin >= outputBurst || x.large() || n >= groupCommands && !x.blocking || replaced || c.Messages.DeferredBytes() >= outputBurst {
+		if len(c.Out.Buf)-x.begin >= c.burst() || x.large() || n >= groupCommands && !x.blocking || replaced || c.Messages.DeferredBytes() >= outputBurst {
 			c.more = true
 			return full
 		}

@@ -74,7 +74,12 @@ func (x *executor) announced(c *conn, cmd *command.Command, args [][]byte) verdi
 
 // outputLimit is what may wait for the connection's client.
 func (s *Server) outputLimit(c *conn) config.OutputLimit {
-	if c.Listens() || c.Monitoring {
+	switch {
+	case !c.everAuthenticated:
+		// Its requests are not read while replies are pending, so disconnect it instead of leaving
+		// it blocked in a write.
+		return config.OutputLimit{Soft: 1, SoftFor: unauthenticatedTimeout}
+	case c.Listens() || c.Monitoring:
 		return s.conf.ClientOutputLimit(config.ClassPubSub)
 	}
 	return s.conf.ClientOutputLimit(config.ClassNormal)
