@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"os/user"
 	"strconv"
 	"strings"
 	"syscall"
@@ -30,7 +31,7 @@ func Listen(conf *config.Config) ([]net.Listener, error) {
 		return nil, err
 	}
 	if path := conf.UnixSocket(); path != "" {
-		l, err := listenUnix(path, fs.FileMode(conf.UnixSocketPerm()))
+		l, err := listenUnix(path, fs.FileMode(conf.UnixSocketPerm()), conf.UnixSocketGroup())
 		if err != nil {
 			closeAll(listeners)
 			return nil, err
@@ -106,7 +107,7 @@ func unavailable(err error) bool {
 }
 
 // listenUnix replaces a socket that an earlier process left behind, but not one that is served.
-func listenUnix(path string, perm fs.FileMode) (net.Listener, error) {
+func listenUnix(path string, perm fs.FileMode, group string) (net.Listener, error) {
 	if info, err := os.Lstat(path); err == nil && info.Mode().Type() == fs.ModeSocket {
 		if c, err := net.Dial("unix", path); err == nil {
 			_ = c.Close()
@@ -120,6 +121,10 @@ func listenUnix(path string, perm fs.FileMode) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("unixsocket: %w", err)
 	}
+	if err := setGroup(path, group); err != nil {
+		_ = l.Close()
+		return nil, fmt.Errorf("unixsocketgroup: %w", err)
+	}
 	if perm != 0 {
 		if err := os.Chmod(path, perm); err != nil {
 			_ = l.Close()
@@ -127,4 +132,20 @@ func listenUnix(path string, perm fs.FileMode) (net.Listener, error) {
 		}
 	}
 	return l, nil
+}
+
+// setGroup changes the group that owns a file, unless name is empty.
+func setGroup(path, name string) error {
+	if name == "" {
+		return nil
+	}
+	group, err := user.LookupGroup(name)
+	if err != nil {
+		return err
+	}
+	gid, err := strconv.Atoi(group.Gid)
+	if err != nil {
+		return err
+	}
+	return os.Chown(path, -1, gid)
 }

@@ -166,7 +166,7 @@ func (d *netDriver) shakeHands(c *conn, nc net.Conn) error {
 	defer cancel()
 	err := t.HandshakeContext(ctx)
 	if err == nil {
-		c.Certified(d.srv.node, d.srv.tls.certified(t.ConnectionState()))
+		c.Certified(d.srv.node, d.srv.certified(t.ConnectionState()))
 	}
 	return err
 }

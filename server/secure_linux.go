@@ -65,6 +65,9 @@ func (t transport) Write(b []byte) (int, error) {
 	if t.out == nil {
 		t.out = outputs.Get().(*[]byte)
 	}
+	if len(*t.out) > maxUnsent {
+		return 0, errUnsent
+	}
 	*t.out = append(*t.out, b...)
 	return len(b), nil
 }
@@ -139,7 +142,12 @@ const (
 	maxRecord = 16 << 10
 	// encryptAtOnce is how much of the replies is encrypted before the socket gets it.
 	encryptAtOnce = 4 * maxRecord
+	// maxUnsent bounds secure.out. Replies never reach it, but tls.Conn also answers key update
+	// requests, which a peer can send without authenticating or reading.
+	maxUnsent = 2 * encryptAtOnce
 )
+
+var errUnsent = errors.New("too many unsent TLS records")
 
 // write sends replies as rawWrite does. What the socket has taken a part of does not count yet; the
 // next call has to begin with the same bytes.
@@ -273,7 +281,7 @@ func (l *loop) welcome(ln *listener, s *secure) {
 	c := l.newConn(fd)
 	c.secure = s
 	if l.enter(ln, c, remote) {
-		c.Certified(l.srv.node, l.srv.tls.certified(s.conn.ConnectionState()))
+		c.Certified(l.srv.node, l.srv.certified(s.conn.ConnectionState()))
 		l.post(message{c: c, kind: adopted})
 	}
 }

@@ -138,6 +138,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.node.Waiters.Serve = s.serveLater
 	s.limitMailboxes()
+	s.warnIgnored()
 	threads := mostThreads()
 	s.workers = newWorkers(s, waitingThreads(o.Config.WorkerThreads(), threads))
 	s.slow.most = waitingThreads(slowReaders, threads)

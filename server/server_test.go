@@ -590,7 +590,7 @@ func TestEarlyClients(t *testing.T) {
 
 func TestUnixSocket(t *testing.T) {
 	allDrivers(t, func(t *testing.T, s setup) {
-		l, err := listenUnix(t.TempDir()+"/s", 0o600)
+		l, err := listenUnix(t.TempDir()+"/s", 0o600, "")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"io"
 	"net"
+	"net/url"
 	"os"
 	"strings"
 	"testing"
@@ -226,4 +227,60 @@ func (h *holding) Write(b []byte) (int, error) {
 	}
 	h.held = append(h.held, b...)
 	return len(b), nil
+}
+
+func TestTLSPolicy(t *testing.T) {
+	t.Parallel()
+	a := testnode.NewAuthority(t)
+	srv := startTLS(t, setup{}, a, "--tls-auth-clients", "no")
+	const cbc, gcm = tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA, tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
+	for _, c := range []struct {
+		name, value            string
+		version, offer, expect uint16 // expect is 0 if the handshake must fail
+	}{
+		{"tls-ciphers", "HIGH", tls.VersionTLS12, cbc, cbc},
+		{"tls-ciphers", "HIGH:!aNULL:!SHA1", tls.VersionTLS12, cbc, 0},
+		{"tls-ciphers", "HIGH:!aNULL:!SHA1", tls.VersionTLS12, gcm, gcm},
+		{"tls-ciphersuites", "TLS_AES_256_GCM_SHA384", tls.VersionTLS13, gcm, tls.TLS_AES_256_GCM_SHA384},
+		{"tls-ciphersuites", "TLS_CHACHA20_POLY1305_SHA256", tls.VersionTLS13, gcm, tls.TLS_CHACHA20_POLY1305_SHA256},
+		{"tls-ciphersuites", "TLS_AES_256_GCM_SHA384", tls.VersionTLS12, gcm, gcm},
+		{"tls-protocols", "TLSv1.1 TLSv1.3", tls.VersionTLS12, gcm, 0},
+		{"tls-protocols", "TLSv1.2", tls.VersionTLS13, gcm, 0},
+	} {
+		if err := srv.conf.Set([][2]string{{c.name, c.value}}); err != nil {
+			t.Fatal(err)
+		}
+		conf := trusting(t, a, "")
+		conf.MinVersion, conf.MaxVersion, conf.CipherSuites = c.version, c.version, []uint16{c.offer}
+		got := uint16(0)
+		if conn, err := tls.Dial("tcp", srv.addr, conf); err == nil {
+			if _, err := wire.NewConn(conn).Must("PING"); err == nil {
+				got = conn.ConnectionState().CipherSuite
+			}
+			conn.Close()
+		}
+		if got != c.expect {
+			t.Errorf("%s %s, %s: negotiated %s", c.name, c.value, tls.VersionName(c.version), tls.CipherSuiteName(got))
+		}
+	}
+}
+
+func TestUserFromCertificateURI(t *testing.T) {
+	t.Parallel()
+	srv := start(t, setup{args: []string{"--tls-auth-clients-user", "URI"}})
+	c := srv.dial()
+	expect(t, c, "ACL SETUSER spiffe://example/off off", "+OK")
+	expect(t, c, "ACL SETUSER spiffe://example/app on", "+OK")
+	cert := &x509.Certificate{}
+	for _, path := range []string{"/unknown", "/off", "/app"} {
+		cert.URIs = append(cert.URIs, &url.URL{Scheme: "spiffe", Host: "example", Path: path})
+	}
+	state := tls.ConnectionState{PeerCertificates: []*x509.Certificate{cert}}
+	if got := srv.certified(state); got != "" {
+		t.Errorf("an unverified certificate names %q", got)
+	}
+	state.VerifiedChains = [][]*x509.Certificate{{cert}}
+	if got := srv.certified(state); got != "spiffe://example/app" {
+		t.Errorf("got %q", got)
+	}
 }

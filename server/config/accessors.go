@@ -145,6 +145,11 @@ var (
 	tlsAuthUser       = textOf("tls-auth-clients-user")
 	tlsProtocols      = textOf("tls-protocols")
 	tlsCiphers        = textOf("tls-ciphers")
+	tlsCipherSuites   = textOf("tls-ciphersuites")
+	availabilityZone  = textOf("availability-zone")
+	unixSocketGroup   = textOf("unixsocketgroup")
+	slowlogMaxArgs    = intOf("slowlog-entry-max-argc")
+	slowlogMaxString  = intOf("slowlog-entry-max-string-len")
 	tlsSessions       = boolOf("tls-session-caching")
 )
 
@@ -503,16 +508,26 @@ func (c *Config) TLSFiles() certs.Files {
 	}
 }
 
-// TLSRules are what tls-auth-clients, tls-auth-clients-user, tls-protocols, tls-ciphers and
-// tls-session-caching say.
+// TLSRules are the values of tls-auth-clients, tls-auth-clients-user and tls-session-caching.
 type TLSRules struct {
-	AuthClients, AuthUser, Protocols, Ciphers string
-	Sessions                                  bool
+	AuthClients, AuthUser string
+	Sessions              bool
 }
 
 // TLSRules are the rules of clients' connections.
 func (c *Config) TLSRules() TLSRules {
-	return TLSRules{tlsAuthClients.of(c), tlsAuthUser.of(c), tlsProtocols.of(c), tlsCiphers.of(c), tlsSessions.of(c)}
+	return TLSRules{tlsAuthClients.of(c), tlsAuthUser.of(c), tlsSessions.of(c)}
+}
+
+// AvailabilityZone is the zone that the node reports to clients, or "".
+func (c *Config) AvailabilityZone() string { return availabilityZone.of(c) }
+
+// UnixSocketGroup is the group that owns the Unix socket, or "" for the process's group.
+func (c *Config) UnixSocketGroup() string { return unixSocketGroup.of(c) }
+
+// SlowlogEntryLimits returns how many arguments, and how many bytes of each, a log entry keeps.
+func (c *Config) SlowlogEntryLimits() (args, bytes int) {
+	return int(slowlogMaxArgs.of(c)), int(min(slowlogMaxString.of(c), maxInt))
 }
 
 // ClusterBusPlaintext allows a bus without a secret or TLS on other addresses than loopback.

@@ -5,6 +5,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -66,20 +67,24 @@ func Default() *Config { return newConfig() }
 func (c *Config) value(d *Directive) *value { return c.values[index[d]].Load() }
 
 // Get returns name/value pairs of the directives that match any of the glob patterns, in any letter
-// case, sorted by name. Aliases are names of their own.
+// case, sorted by name. Aliases are names of their own. Hidden directives and the names of other
+// versions match only a pattern without wildcards.
 func (c *Config) Get(patterns []string) [][2]string {
-	var out [][2]string
-	for name, d := range byName {
-		i := slices.IndexFunc(patterns, func(p string) bool { return glob.Match([]byte(p), []byte(name), true) })
-		if i < 0 {
+	found := map[string][2]string{}               // by lower-case name
+	for _, p := range slices.Backward(patterns) { // the first match decides the spelling
+		if !strings.ContainsAny(p, "[*?") {
+			if d := find(p); d != nil {
+				found[strings.ToLower(p)] = [2]string{p, c.value(d).text} // spelled as requested, as in Redis
+			}
 			continue
 		}
-		// As in Redis, a name that is asked for without wildcards comes back as it was spelled.
-		if !strings.ContainsAny(patterns[i], "[*?") {
-			name = patterns[i]
+		for name, d := range byName {
+			if d.Flags&Hidden == 0 && glob.Match([]byte(p), []byte(name), true) {
+				found[name] = [2]string{name, c.value(d).text}
+			}
 		}
-		out = append(out, [2]string{name, c.value(d).text})
 	}
+	out := slices.Collect(maps.Values(found))
 	slices.SortFunc(out, func(a, b [2]string) int { return strings.Compare(a[0], b[0]) })
 	return out
 }
@@ -118,7 +123,7 @@ type change struct {
 func (c *Config) plan(pairs [][2]string) ([]change, error) {
 	var changes []change
 	for _, p := range pairs {
-		d := byName[strings.ToLower(p[0])]
+		d := find(p[0])
 		if d == nil {
 			name, _, _ := strings.Cut(p[0], "\x00") // Redis quotes C strings
 			return nil, message(fmt.Sprintf("Unknown option or number of arguments for CONFIG SET - '%s'", name))

@@ -24,7 +24,7 @@ const (
 )
 
 // Flags are a directive's properties.
-type Flags uint8
+type Flags uint16
 
 const (
 	// Hot directives can be changed by CONFIG SET; the others only at start.
@@ -44,6 +44,8 @@ const (
 	Volatile
 	// Adds marks a List to which every line of a file adds.
 	Adds
+	// Hidden directives appear in CONFIG GET only when requested by name, not for a pattern.
+	Hidden
 )
 
 // Directive is one row of the table.
@@ -55,6 +57,9 @@ type Directive struct {
 	Min, Max    int64    // of Int, Octal and Memory
 	Words       []string // of Enum
 
+	// laterWords are further words of an Enum that releases after Redis 7.2 accept. The error for
+	// an unknown word does not list them.
+	laterWords []string
 	// list parses the words of a List; old is the present value, which some directives change in
 	// part.
 	list func(args []string, old value) (value, error)
@@ -101,6 +106,11 @@ func list(name, def string, parse func([]string, value) (value, error), f Flags)
 
 func (d *Directive) alias(name string) *Directive {
 	d.Alias = name
+	return d
+}
+
+func (d *Directive) later(words string) *Directive {
+	d.laterWords = strings.Fields(words)
 	return d
 }
 
@@ -166,11 +176,12 @@ func parseBool(s string) (value, error) {
 }
 
 func (d *Directive) parseEnum(s string) (value, error) {
-	i := slices.Index(d.Words, strings.ToLower(s))
+	words := slices.Concat(d.Words, d.laterWords)
+	i := slices.Index(words, strings.ToLower(s))
 	if i < 0 {
 		return value{}, errors.New("argument(s) must be one of the following: " + strings.Join(d.Words, ", "))
 	}
-	return value{text: d.Words[i], num: int64(i)}, nil
+	return value{text: words[i], num: int64(i)}, nil
 }
 
 func (d *Directive) parseMemory(s string) (value, error) {

@@ -100,13 +100,14 @@ func parseSave(args []string, _ value) (value, error) {
 	return value{text: strings.Join(args, " ")}, nil
 }
 
+// parseShutdown parses the flags of SHUTDOWN. The last two are Valkey's.
 func parseShutdown(args []string, _ value) (value, error) {
-	words := []string{"default", "save", "nosave", "now", "force"}
-	var set [5]bool
+	words := []string{"default", "save", "nosave", "now", "force", "safe", "failover"}
+	var set [7]bool
 	for _, a := range args {
 		i := slices.Index(words, strings.ToLower(a))
 		if i < 0 {
-			return value{}, errors.New("argument(s) must be one of the following: " + strings.Join(words, ", "))
+			return value{}, errors.New("argument(s) must be one of the following: " + strings.Join(words[:5], ", "))
 		}
 		set[i] = true
 	}

@@ -143,7 +143,7 @@ func (l *loader) apply(at FileError, d *Directive, words []string, depth int) er
 		return l.set(d, args)
 	case name == "include" && len(args) == 1:
 		return l.include(args[0], depth)
-	case harmless[name]:
+	case obsolete[name]:
 		l.ignore(name)
 		return nil
 	case lineOnly[name] == nil:
@@ -155,6 +155,8 @@ func (l *loader) apply(at FileError, d *Directive, words []string, depth int) er
 	switch name {
 	case "user":
 		l.c.users = append(l.c.users, UserLine{at, args})
+	case "rdma-bind":
+		l.ignore(name)
 	case "rename-command":
 		l.c.disabled = append(l.c.disabled, args[0])
 	}

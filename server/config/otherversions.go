@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// The directives below are not Redis 7.2's, whose names CONFIG GET and SET know: they stand in the
-// files, and on the command lines, of other versions of Redis and Valkey.
+// This file has the directives of Valkey and of Redis releases other than 7.2.
 
 // otherNames are other versions' names of directives that the table has.
 var otherNames = map[string]string{
@@ -22,26 +21,44 @@ var otherNames = map[string]string{
 	"hash-max-zipmap-value":   "hash-max-listpack-value",
 }
 
-// harmless are other versions' directives that mean nothing here, whatever their value is.
-var harmless = setOf(`
+// laterIgnored are the directives of Redis 8 and Valkey that have no effect here, with their
+// defaults. Any value is accepted, because its meaning differs between these servers.
+var laterIgnored = ignoredRows(`
+	active-defrag-cycle-us=500 aof-load-corrupt-tail-max-size=0 array-slice-size=4096
+	array-sparse-kmax=10 array-sparse-kmin=5 cluster-announce-client-ipv4= cluster-announce-client-ipv6=
+	cluster-announce-client-port=0 cluster-announce-client-tls-port=0 cluster-blacklist-ttl=60
+	cluster-compatibility-sample-ratio=0 cluster-config-save-behavior=sync
+	cluster-manual-failover-timeout=5000 cluster-message-gossip-perc=10 cluster-ping-interval=0
+	cluster-slot-migration-handoff-max-lag-bytes=1048576 cluster-slot-migration-log-max-len=1000
+	cluster-slot-migration-max-archived-tasks=32 cluster-slot-migration-sync-buffer-drain-timeout=60000
+	cluster-slot-migration-write-pause-timeout=10000 debug-context= dual-channel-replication-enabled=no
+	enable-debug-assert=no extended-redis-compatibility=no hash-seed= hide-user-data-from-log=yes
+	io-threads-always-active=no key-load-delay=0 key-memory-histograms=no
+	lazyexpire-nested-arbitrary-keys=yes loading-process-events-interval-bytes=2097152
+	log-format=legacy log-timestamp-format=legacy lookahead=16 lua-enable-deprecated-api=no
+	lua-enable-insecure-api=no max-new-connections-per-cycle=10 max-new-tls-connections-per-cycle=1
+	min-io-threads-avoid-copy-reply=7 min-string-size-avoid-copy-reply=16384
+	min-string-size-avoid-copy-reply-threaded=65536 mptcp=no prefetch-batch-max-size=16
+	rdb-key-save-delay=0 rdb-version-check=strict rdma-completion-vector=-1 rdma-rx-size=1048576
+	repl-mptcp=no repl-rdb-channel=yes replica-full-sync-buffer-limit=0
+	slot-migration-max-failover-repl-bytes=0 tls-auto-reload-interval=0 use-exit-on-panic=no
+	vset-force-single-threaded-execution=no watchdog-period=0 cluster-slot-stats-enabled=yes`)
+
+// ignoredRows returns a row for each word "name=default".
+func ignoredRows(words string) (rows []*Directive) {
+	anyWords := func(args []string, _ value) (value, error) { return value{text: strings.Join(args, " ")}, nil }
+	for word := range strings.FieldsSeq(words) {
+		name, def, _ := strings.Cut(word, "=")
+		rows = append(rows, list(name, def, anyWords, Hot|Ignored|Hidden))
+	}
+	return rows
+}
+
+// obsolete are directives that current servers have removed. Only files may contain them.
+var obsolete = setOf(`
 	vm-enabled vm-swap-file vm-max-memory vm-page-size vm-pages vm-max-threads glueoutputbuf
-	list-max-ziplist-entries list-max-ziplist-value
-	lua-replicate-commands gopher-enabled
-
-	hide-user-data-from-log max-new-connections-per-cycle max-new-tls-connections-per-cycle lookahead
-	replica-full-sync-buffer-limit repl-rdb-channel cluster-compatibility-sample-ratio cluster-slot-stats-enabled
-	lazyexpire-nested-arbitrary-keys active-defrag-cycle-us
-
-	extended-redis-compatibility dual-channel-replication-enabled availability-zone unixsocketgroup mptcp repl-mptcp
-	lua-enable-deprecated-api lua-enable-insecure-api events-per-io-thread prefetch-batch-max-size
-	min-io-threads-avoid-copy-reply min-string-size-avoid-copy-reply min-string-size-avoid-copy-reply-threaded
-	rdb-version-check log-format log-timestamp-format auto-failover-on-shutdown
-	cluster-blacklist-ttl cluster-manual-failover-timeout cluster-slot-migration-log-max-len
-	cluster-announce-client-ipv4 cluster-announce-client-ipv6 cluster-announce-client-port cluster-announce-client-tls-port
-	rdma-rx-size rdma-completion-vector
-
-	cluster-ping-interval enable-debug-assert use-exit-on-panic watchdog-period rdb-key-save-delay key-load-delay
-	loading-process-events-interval-bytes debug-context client-default-resp req-res-logfile`)
+	list-max-ziplist-entries list-max-ziplist-value lua-replicate-commands gopher-enabled
+	auto-failover-on-shutdown events-per-io-thread client-default-resp req-res-logfile`)
 
 func setOf(words string) map[string]bool {
 	set := map[string]bool{}
@@ -61,8 +78,9 @@ var lineOnly = map[string]func(args []string) error{
 		}
 		return errors.New("commands cannot be renamed, only disabled (by the name \"\"): restrict access with ACL users")
 	},
-	"sentinel":  refuseLine("Cairn is no Sentinel: start redis-sentinel with this file, or form a cluster of one shard, whose nodes replace a primary that fails (cluster-sentinel-name)"),
-	"rdma-bind": refuseLine("RDMA is not served: remove the line"),
+	"sentinel": refuseLine("Cairn is no Sentinel: start redis-sentinel with this file, or form a cluster of one shard, whose nodes replace a primary that fails (cluster-sentinel-name)"),
+	// RDMA is off unless rdma-port is set, so its addresses mean nothing.
+	"rdma-bind": func([]string) error { return nil },
 	"rdma-port": func(args []string) error {
 		if len(args) == 1 && args[0] == "0" {
 			return nil
@@ -90,7 +108,7 @@ func oneUser(args []string) error {
 	return nil
 }
 
-// find returns the directive that a line of a file means by its first word, nil for none.
+// find returns the directive with the given name in any version, or nil.
 func find(name string) *Directive {
 	name = strings.ToLower(name)
 	if now, ok := otherNames[name]; ok {

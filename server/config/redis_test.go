@@ -41,7 +41,8 @@ var differs = map[string]string{
 // later are directives that Redis 7.0 does not know: those of later releases and Valkey's.
 var later = []string{"stream-idmp-duration", "stream-idmp-maxsize", "set-max-listpack-entries", "set-max-listpack-value", "cluster-announce-human-nodename", "locale-collate",
 	"commandlog-execution-slower-than", "commandlog-slow-execution-max-len", "commandlog-request-larger-than", "commandlog-large-request-max-len",
-	"commandlog-reply-larger-than", "commandlog-large-reply-max-len"}
+	"commandlog-reply-larger-than", "commandlog-large-reply-max-len", "unixsocketgroup", "availability-zone",
+	"slowlog-entry-max-argc", "slowlog-entry-max-string-len"}
 
 func TestNamesAndDefaultsAsRedis(t *testing.T) {
 	t.Parallel()
@@ -80,7 +81,7 @@ func TestSetAsRedis(t *testing.T) {
 		"KEA", "xyz", "a b", "everysec", "noeviction", "99.9", "nosave force", "Default", "1 2 3 4", "normal 1 2 3 replica 4 5 6", "50 101"}
 	for _, d := range all {
 		for _, name := range []string{d.Name, d.Alias} {
-			if name == "" || differs[d.Name] != "" || d.Flags&Own != 0 || slices.Contains(later, name) {
+			if name == "" || differs[d.Name] != "" || d.Flags&(Own|Hidden) != 0 || slices.Contains(later, name) {
 				continue
 			}
 			for _, in := range inputs {
@@ -118,6 +119,7 @@ func compareSet(t *testing.T, c *Config, conn *wire.Conn, pairs ...[2]string) {
 	want := "OK"
 	if theirs.IsError() {
 		want = strings.TrimPrefix(theirs.Err().Error(), "ERR ")
+		want = strings.Replace(want, "KEtmdn'", "KEtmdnocaSTIV'", 1) // the event classes of Redis 8.8
 	}
 	got := "OK"
 	if err := c.Set(pairs); err != nil {

@@ -67,14 +67,19 @@ func (c *Config) rewritten(old string) string {
 	}
 	if c.userLines != nil {
 		for _, line := range c.userLines() {
-			words := strings.Split(line, " ")
-			for i := range words {
-				words[i] = quote(words[i])
-			}
-			out = append(out, strings.Join(words, " "))
+			out = append(out, quoteWords(line))
 		}
 	}
 	return strings.Join(out, "\n") + "\n"
+}
+
+// quoteWords quotes each space-separated word, so that no value can start a line of its own.
+func quoteWords(text string) string {
+	words := strings.Split(text, " ")
+	for i := range words {
+		words[i] = quote(words[i])
+	}
+	return strings.Join(words, " ")
 }
 
 func isUser(line string) bool {
@@ -105,7 +110,7 @@ func (c *Config) lines(d *Directive) []string {
 	case d.Name == "save" && len(words) > 0:
 		return grouped(d.Name, words, 2)
 	case d.splits() && len(words) > 0:
-		return []string{d.Name + " " + v.text}
+		return []string{d.Name + " " + quoteWords(v.text)}
 	case d.Kind == Memory && d.Flags&Percent == 0:
 		return []string{d.Name + " " + formatSize(v.num)}
 	}

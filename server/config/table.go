@@ -9,7 +9,7 @@ import (
 // The table: every directive of Redis 7.2 with its default there, and Cairn's own. Redis's
 // directives that can be changed at run time there and not here are those without Hot (port, bind);
 // what means nothing here is Ignored.
-var table = [][]*Directive{network, general, engineOwn, persistence, clients, clusterDirectives, replication, backupDirectives, encodings, memoryUse, tlsDirectives, rest}
+var table = [][]*Directive{network, general, engineOwn, persistence, clients, clusterDirectives, replication, backupDirectives, encodings, memoryUse, tlsDirectives, rest, laterIgnored}
 
 var network = []*Directive{
 	number("port", "6379", 0, 65535, 0),
@@ -19,10 +19,11 @@ var network = []*Directive{
 	number("tcp-backlog", "511", 0, maxInt, 0),
 	text("unixsocket", "", 0),
 	{Name: "unixsocketperm", Kind: Octal, Default: "0", Max: 0o777},
+	text("unixsocketgroup", "", 0),
 	number("timeout", "0", 0, maxInt, Hot),
 	number("tcp-keepalive", "300", 0, maxInt, Hot),
 	number("socket-mark-id", "0", 0, 1<<32-1, Ignored),
-	number("io-threads", "1", 1, 128, 0),
+	number("io-threads", "1", 1, 256, 0),
 	boolean("io-threads-do-reads", "no", Ignored),
 	number("worker-threads", "16", 1, 1024, Own),
 	text("pprof-address", "", Own),
@@ -50,6 +51,7 @@ var general = []*Directive{
 	list("shutdown-on-sigint", "default", parseShutdown, Hot|Ignored),
 	list("shutdown-on-sigterm", "default", parseShutdown, Hot|Ignored),
 	number("shutdown-timeout", "10", 0, maxInt, Hot),
+	text("availability-zone", "", Hot),
 	text("requirepass", "", Hot),
 	text("aclfile", "", 0),
 	choice("acl-pubsub-default", "resetchannels", "allchannels resetchannels", Hot),
@@ -62,6 +64,8 @@ var general = []*Directive{
 	choice("enable-module-command", "no", "no yes local", Ignored),
 	number("slowlog-log-slower-than", "10000", -1, maxLong, Hot).alias("commandlog-execution-slower-than"),
 	number("slowlog-max-len", "128", 0, maxLong, Hot).alias("commandlog-slow-execution-max-len"),
+	number("slowlog-entry-max-argc", "32", 2, maxInt, Hot),
+	number("slowlog-entry-max-string-len", "128", 1, maxLong, Hot),
 	number("commandlog-request-larger-than", "1048576", -1, maxLong, Hot),
 	number("commandlog-large-request-max-len", "128", 0, maxLong, Hot),
 	number("commandlog-reply-larger-than", "1048576", -1, maxLong, Hot),
@@ -182,7 +186,7 @@ var replication = []*Directive{
 	boolean("repl-diskless-sync", "yes", Hot|Ignored),
 	number("repl-diskless-sync-delay", "5", 0, maxInt, Hot|Ignored),
 	number("repl-diskless-sync-max-replicas", "0", 0, maxInt, Hot|Ignored),
-	choice("repl-diskless-load", "disabled", "disabled on-empty-db swapdb", Hot|Ignored),
+	choice("repl-diskless-load", "disabled", "disabled on-empty-db swapdb", Hot|Ignored).later("flushdb flush-before-load"),
 	number("replication-acks", "0", 0, 64, Hot|Own),
 	number("replication-acks-timeout", "1000", 1, maxInt, Hot|Own),
 	number("replica-max-staleness", "0", 0, maxInt, Hot|Own),
@@ -214,7 +218,8 @@ var encodings = []*Directive{
 // memoryUse is how Redis keeps its data set in memory; Cairn's lies on disk.
 var memoryUse = []*Directive{
 	memory("maxmemory", "0", 0, maxLong, Hot|Ignored),
-	choice("maxmemory-policy", "noeviction", "volatile-lru volatile-lfu volatile-random volatile-ttl allkeys-lru allkeys-lfu allkeys-random noeviction", Hot|Ignored),
+	choice("maxmemory-policy", "noeviction", "volatile-lru volatile-lfu volatile-random volatile-ttl allkeys-lru allkeys-lfu allkeys-random noeviction", Hot|Ignored).
+		later("volatile-lrm allkeys-lrm"),
 	number("maxmemory-samples", "5", 1, maxInt, Hot|Ignored),
 	number("maxmemory-eviction-tenacity", "10", 0, 100, Hot|Ignored),
 	number("lfu-log-factor", "10", 0, maxInt, Hot|Ignored),
@@ -242,7 +247,7 @@ var tlsDirectives = []*Directive{
 	boolean("tls-cluster", "no", 0),
 	boolean("tls-replication", "no", Hot),
 	choice("tls-auth-clients", "yes", "no yes optional", Hot),
-	choice("tls-auth-clients-user", "off", "off cn", Hot|Own),
+	choice("tls-auth-clients-user", "off", "off cn uri", Hot|Own),
 	text("tls-cert-file", "", Hot|Volatile),
 	text("tls-key-file", "", Hot|Volatile),
 	text("tls-key-file-pass", "", Hot),
@@ -254,7 +259,7 @@ var tlsDirectives = []*Directive{
 	text("tls-ca-cert-dir", "", Hot|Volatile),
 	text("tls-protocols", "", Hot),
 	text("tls-ciphers", "", Hot),
-	text("tls-ciphersuites", "", Hot|Ignored),
+	text("tls-ciphersuites", "", Hot),
 	boolean("tls-prefer-server-ciphers", "no", Hot|Ignored),
 	boolean("tls-session-caching", "yes", Hot),
 	number("tls-session-cache-size", "20480", 0, maxInt, Hot|Ignored),
