@@ -115,21 +115,22 @@ func TestGivesUp(t *testing.T) {
 					t.Errorf("got %v", err)
 				}
 			}
-			_, err := open(t, address, bucket.Options{Patience: time.Second}).Put(t.Context(), "a", strings.NewReader("x"), 1)
-			check(err)
-			if n := p.requests(); (n > 2) != c.repeated {
-				t.Errorf("%d requests", n)
-			}
-			if !c.repeated {
-				return
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+			// With unlimited patience, only the context ends the retries: after the third one.
+			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			_, err = open(t, address, bucket.Options{}).Put(ctx, "a", strings.NewReader("x"), 1)
-			check(err)
-			if !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("got %v", err)
+			retries := 0
+			failing := func(error) {
+				if retries++; retries == 3 {
+					cancel()
+				}
 			}
+			_, err := open(t, address, bucket.Options{Failing: failing}).Put(ctx, "a", strings.NewReader("x"), 1)
+			check(err)
+			if n := p.requests(); (n > 2) != c.repeated || errors.Is(err, context.Canceled) != c.repeated {
+				t.Errorf("%d requests, then %v", n, err)
+			}
+			_, err = open(t, address, bucket.Options{Patience: 100 * time.Millisecond}).Put(t.Context(), "a", strings.NewReader("x"), 1)
+			check(err)
 		})
 	}
 }
