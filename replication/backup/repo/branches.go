@@ -1,148 +1,330 @@
 package repo
 
 import (
-	"math"
+	"cmp"
 	"slices"
 	"time"
+
+	"github.com/cairndb/cairn/engine/log"
 )
 
-// overlap is for how long two branches must go on at the same time to be more than one after the
-// other by clocks that differ.
-const overlap = int64(30 * time.Second / time.Millisecond)
+// A line normally has one history. Its terms form a tree, and each leaf of the tree is a history:
+//
+//   - A failover or a power loss cuts a short tail off the log. The leaf that ends with that tail
+//     is a remnant, and no time is restored from it.
+//   - A rollback of the data directory, a restart without data, and a second node that runs on a
+//     copy of the directory each leave a history that an operator may want. See conflicts.go.
+//
+// A time is restored from the history of the term that started last before it.
 
-// rival is a branch beside the main one, with what it has for itself. What a failover or a power
-// loss cuts off is none.
-type rival struct {
-	*history
-	from   int64 // when its own part began, or a little earlier
-	begins int64 // when the main branch went its own way
+const (
+	// maxLostTail bounds how much of a log a failover or a power loss cuts off, in ms.
+	maxLostTail = int64(2 * time.Minute / time.Millisecond)
+	// minOverlap is how long two terms must be written at the same time, in ms, to rule out that
+	// they only appear to because of the error in each node's estimate of the storage's clock.
+	minOverlap = int64(10 * time.Second / time.Millisecond)
+)
+
+// termInfo is what a listing has of one term. Times are by the storage's clock.
+type termInfo struct {
+	head *Head // nil if it is missing or corrupt
+	// start is the time of the first record, or the earliest known time of the term if that record
+	// is not in the bucket.
+	start int64
+	wall  int64 // the head's, bounded by when it was put
 }
 
-// together reports whether both went on at the same time.
-func (r *rival) together() bool { return r.wall >= r.begins+overlap }
+// period is the time from the start of a term to the start of the next period.
+type period struct {
+	term    string
+	start   int64
+	history *history // the one that has most of the term
+}
 
-// rivals compares branches with the first of them.
-func rivals(leaves []*history) []rival {
-	var out []rival
-	for _, h := range leaves[1:] {
-		r := rival{history: h}
-		r.from, r.begins = parting(h, leaves[0])
-		if h.wall-r.from >= lostTail {
-			out = append(out, r)
+// indexTerms fills in x.infos. A term of which no time is known gets no entry.
+func (x *line) indexTerms() {
+	x.infos = map[string]*termInfo{}
+	see := func(term string, wall int64) *termInfo {
+		if x.infos[term] == nil {
+			x.infos[term] = &termInfo{start: wall}
+		}
+		return x.infos[term]
+	}
+	first := map[string]uint64{}
+	for i := range x.pieces { // ascending by offset
+		if p := &x.pieces[i]; x.infos[p.Term] == nil {
+			see(p.Term, min(p.Since, p.trusted()))
+			first[p.Term] = p.From
 		}
 	}
-	return out
-}
-
-// others are the line's branches beside the main one, unless somebody has said which one is meant.
-func (x *line) others() []rival {
-	if x.chosen {
-		return nil
-	}
-	return rivals(x.leaves)
-}
-
-// parting returns when the own part of a branch began, and when another one went its own way beside
-// it. What that one had written by then, and the branch does not have, was given up when the branch
-// began.
-func parting(h, other *history) (from, begins int64) {
-	point := common(h, other)
-	from = h.firstBehind(point, 0)
-	return from, other.firstBehind(point, from)
-}
-
-// firstBehind is the clock of the first record behind an offset, or of one a little earlier, without
-// those that were archived before a time.
-func (h *history) firstBehind(point uint64, since int64) int64 {
-	i, _ := slices.BinarySearchFunc(h.marks, point, func(m mark, point uint64) int {
-		if m.Offset <= point {
-			return -1
+	exact := map[string]bool{}
+	for _, h := range x.heads {
+		term, wall := h.Terms[len(h.Terms)-1], x.trust(h.Wall, h.Name())
+		if x.infos[term.ID] == nil && (h.Offset == term.Start || wall == 0) {
+			continue // it was put ahead of the term's first piece, and has the time of an older term
 		}
-		return 1
+		t := see(term.ID, wall)
+		t.head, t.wall = h, wall
+		from, ok := first[term.ID]
+		exact[term.ID] = ok && from == term.Start
+	}
+	for _, s := range x.snapshots {
+		if wall := trusted(s.Wall, s.Put); !exact[s.Term] {
+			t := see(s.Term, wall)
+			t.start = min(t.start, wall)
+		}
+	}
+}
+
+// overlap reports whether two terms were written at the same time.
+func (x *line) overlap(termA, termB string) bool {
+	a, b := x.infos[termA], x.infos[termB]
+	if a == b || a == nil || b == nil || a.head == nil || b.head == nil {
+		return false
+	}
+	if a.attached() > b.attached() {
+		a, b = b, a
+	}
+	margin := minOverlap
+	// Without Attached, the start depends on the node's clock. After a forced failover, the old
+	// primary continues until its lease ends.
+	if b.head.Attached == 0 || x.failover(a.head, b.head) {
+		margin = maxLostTail
+	}
+	return min(a.wall, b.wall) >= b.attached()+margin
+}
+
+func (t *termInfo) attached() int64 { return cmp.Or(t.head.Attached, t.start) }
+
+// failover reports whether two heads are of different members of a shard. A copy of a cluster
+// node's data directory has the ID of the original.
+func (x *line) failover(a, b *Head) bool {
+	return x.clustered() && a != nil && b != nil && a.Node != b.Node
+}
+
+func (x *line) clustered() bool { return len(x.listing.Maps) > 0 }
+
+// head is the head of a term, nil if there is none.
+func (x *line) head(term string) *Head {
+	if t := x.infos[term]; t != nil {
+		return t.head
+	}
+	return nil
+}
+
+// ownTerms are the terms of the history that another one does not have.
+func (h *history) ownTerms(o *history) Terms {
+	i := len(h.terms)
+	for i > 0 && !slices.Contains(o.terms, h.terms[i-1]) {
+		i--
+	}
+	return h.terms[i:]
+}
+
+// concurrent reports whether two histories were written at the same time, and since when.
+func concurrent(h, o *history) (since int64, found bool) {
+	// Each side includes the last shared term: its writer may have continued beside a copy.
+	diverged := func(h, o *history) Terms { return h.terms[max(0, len(h.terms)-len(h.ownTerms(o))-1):] }
+	theirs := diverged(o, h)
+	for _, a := range diverged(h, o) {
+		for _, b := range theirs {
+			if !h.overlap(a.ID, b.ID) {
+				continue
+			}
+			if start := max(h.infos[a.ID].start, h.infos[b.ID].start); !found || start < since {
+				since, found = start, true
+			}
+		}
+	}
+	return since, found
+}
+
+// outlived reports whether the writer of one of the history's terms continued after the next term
+// had started, so that its head says nothing about this history.
+func (h *history) outlived(term string) bool {
+	for i := len(h.terms) - 2; i >= 0; i-- {
+		if h.terms[i].ID == term {
+			return h.overlap(term, h.terms[i+1].ID)
+		}
+	}
+	return false
+}
+
+// writtenAt returns when the record at an offset was written: a lower bound, and an estimate that
+// assumes a steady write rate within its piece. Both are 0 if the record is not in the bucket.
+func (h *history) writtenAt(offset uint64) (earliest, estimate int64) {
+	for i := range h.pieces {
+		p := &h.pieces[i]
+		if p.From > offset {
+			break
+		}
+		wall := p.trusted()
+		if since := min(p.Since, wall); offset < min(p.To, h.reach(p.Term)) && since >= earliest {
+			share := float64(offset-p.From) / float64(p.To-p.From)
+			earliest, estimate = since, since+int64(share*float64(wall-since))
+		}
+	}
+	return earliest, estimate
+}
+
+// successor returns the newer history that shares most with this one and was not written at the
+// same time, and the offset at which they diverge. It returns nil if there is none.
+func (h *history) successor(newer []*history) (next *history, fork uint64) {
+	for _, o := range slices.Backward(newer) {
+		if point := common(h, o); point > fork {
+			if _, both := concurrent(h, o); !both {
+				next, fork = o, point
+			}
+		}
+	}
+	return next, fork
+}
+
+// lostInCrash reports whether a failover or a power loss explains that the successor lacks the end
+// of the history, if the first lost record was written at the given time.
+func (h *history) lostInCrash(written int64) bool {
+	// The record that starts a term is synced, so only a failover loses a complete term.
+	return h.next != nil && h.wall-written < maxLostTail && (h.clustered() || len(h.ownTerms(h.next)) == 0)
+}
+
+// arrange sorts the surveyed leaves into remnants and branches, moves the current history to the
+// front of x.leaves, and finds the periods and the conflict.
+func (x *line) arrange() {
+	for i, h := range x.leaves {
+		h.next, h.fork = h.successor(x.leaves[:i])
+		if earliest, _ := h.writtenAt(h.fork); h.lostInCrash(earliest) {
+			h.remnant = true
+		} else {
+			x.branches = append(x.branches, h)
+		}
+	}
+	if len(x.branches) < 2 {
+		return
+	}
+	x.applyResolutions()
+	x.moveToFront(x.branches[0])
+	x.findPeriods()
+	x.findConflict()
+}
+
+func (x *line) moveToFront(h *history) {
+	i := slices.Index(x.leaves, h)
+	x.leaves[0], x.leaves[i] = h, x.leaves[0]
+}
+
+// findPeriods assigns each term to a branch. Branches come in order of precedence: a term that
+// started beside a term of an earlier branch, or after the last term of the first, gets no period.
+func (x *line) findPeriods() {
+	index := map[string]int{}
+	for rank, h := range x.branches {
+		earlier, start := x.periods, int64(0)
+		for _, term := range h.terms {
+			t := x.infos[term.ID]
+			if t == nil {
+				continue
+			}
+			start = max(start, t.start) // clocks differ, but the order of a history's terms is known
+			if i, ok := index[term.ID]; ok {
+				if p := &x.periods[i]; h.reach(term.ID) > p.history.reach(term.ID) {
+					p.history = h
+				}
+				continue
+			}
+			superseded := slices.ContainsFunc(earlier, func(p period) bool { return p.start <= start && x.overlap(p.term, term.ID) })
+			if rank == 0 || !superseded && start < x.branches[0].lastStart() {
+				index[term.ID] = len(x.periods)
+				x.periods = append(x.periods, period{term.ID, start, h})
+			}
+		}
+	}
+	slices.SortStableFunc(x.periods, func(a, b period) int { return cmp.Compare(a.start, b.start) })
+}
+
+// lastStart is when the newest term of the history started.
+func (h *history) lastStart() (start int64) {
+	for _, term := range h.terms {
+		if t := h.infos[term.ID]; t != nil {
+			start = max(start, t.start)
+		}
+	}
+	return start
+}
+
+// historyAt returns the history that restores a time, and the time to restore in it: while no node
+// ran, that is the end of the history that ran last.
+func (x *line) historyAt(wall int64) (*history, int64) {
+	main := x.leaves[0]
+	if x.chosen || len(x.periods) == 0 {
+		return main, wall
+	}
+	i := len(x.periods) - 1
+	for i > 0 && x.periods[i].start > wall {
+		i--
+	}
+	for _, p := range x.periods[i:] {
+		switch h := p.history; {
+		case h == main || wall <= h.wall:
+			return h, wall
+		case !h.expired() || h.restoresEnd():
+			return h, h.wall
+		}
+	}
+	return main, wall
+}
+
+// expired reports whether retention has given up all of the history.
+func (h *history) expired() bool { return h.wall < h.listing.pruned() }
+
+// restoresEnd reports whether the bucket has a snapshot and the log for the end of the history.
+func (h *history) restoresEnd() bool {
+	limit, ok := h.at(h.wall)
+	return ok && h.snapshot(limit) != nil
+}
+
+// betweenTerms reports whether a time may be after the history's last record of one term and before
+// the start of the next. Another history may have run then.
+func (h *history) betweenTerms(limit Limit, wall int64) bool {
+	return slices.ContainsFunc(h.terms, func(t log.Term) bool {
+		info := h.infos[t.ID]
+		return limit.Sure <= t.Start && t.Start < limit.Offset && (info == nil || info.start > wall)
 	})
-	for i < len(h.marks) && h.marks[i].Wall < since {
-		i++
+}
+
+// describe returns the part of a history that it does not share with another one.
+func (h *history) describe(other *history) Branch {
+	b := Branch{Line: h.id, Term: h.terms.Last(), To: time.UnixMilli(h.wall)}
+	from, _ := h.writtenAt(common(h, other))
+	b.From = time.UnixMilli(cmp.Or(from, h.lastStart()))
+	if head := h.head(b.Term); head != nil {
+		b.Node, b.Origin = head.Node, head.Origin
 	}
-	first := int64(math.MaxInt64)
-	if i < len(h.marks) {
-		first = h.marks[i].since
-	}
-	for _, m := range h.ends {
-		if m.Offset > point && m.Wall >= since {
-			first = min(first, m.since)
+	return b
+}
+
+// otherBranches describes the branches beside the current one, unless one was chosen.
+func (x *line) otherBranches() (others []Branch) {
+	for _, h := range x.branches {
+		if !x.chosen && h != x.leaves[0] && !h.expired() {
+			others = append(others, h.describe(x.leaves[0]))
 		}
 	}
-	return first
+	return others
 }
 
-// pick chooses the branch that was in force at a time, and the time in it. If two were, as with a
-// copied data folder, somebody has to tell.
-func (x *line) pick(wall int64) (*history, int64, error) {
-	if x.chosen {
-		return x.leaves[0], wall, nil
-	}
-	return inForce(x.leaves, wall)
-}
-
-func inForce(leaves []*history, wall int64) (*history, int64, error) {
-	main := leaves[0]
-	var earlier []*history
-	var together []Branch
-	for _, r := range rivals(leaves) {
-		switch {
-		case wall < r.from:
-		case wall < r.begins: // the main branch was not there yet: the log was set back to an older state later
-			earlier = append(earlier, r.history)
-		case r.together() && wall <= r.wall+lostTail:
-			together = append(together, r.branch())
-		}
-	}
-	switch {
-	case together != nil:
-		self := Branch{Line: main.id, Term: main.terms.Last(), Node: main.node(main), From: together[0].From, To: time.UnixMilli(main.wall)}
-		return nil, 0, &AmbiguousError{Time: time.UnixMilli(min(wall, main.wall)), Branches: append([]Branch{self}, together...)}
-	case earlier != nil:
-		h, there, err := inForce(earlier, wall)
-		if err != nil {
-			return nil, 0, err
-		}
-		return h, min(there, h.wall), nil
-	}
-	return main, wall, nil
-}
-
-func (r *rival) branch() Branch {
-	return Branch{Line: r.id, Term: r.terms.Last(), Node: r.node(r.history), From: time.UnixMilli(r.from), To: time.UnixMilli(r.wall)}
-}
-
-// node is who wrote the end of a branch.
-func (x *line) node(h *history) string {
-	for _, head := range x.heads {
-		if head.Terms.Last() == h.terms.Last() {
-			return head.Node
-		}
-	}
-	return ""
-}
-
-// spans are the times that the line has, on the branch that was in force.
+// spans are the times that the line can restore, each from the history that historyAt returns.
 func (x *line) spans() []span {
-	rivals := x.others()
-	has := map[*history][]span{x.leaves[0]: x.leaves[0].spans()}
-	if len(rivals) == 0 {
-		return has[x.leaves[0]]
+	if x.chosen || len(x.periods) == 0 {
+		return x.leaves[0].spans()
 	}
+	has := map[*history][]span{}
 	var edges []int64
-	for _, r := range rivals {
-		has[r.history] = r.spans()
-		edges = append(edges, r.from, r.wall+1, r.begins)
-		for _, o := range rivals {
-			from, begins := parting(r.history, o.history)
-			edges = append(edges, from, begins)
-		}
+	for _, p := range x.periods {
+		edges = append(edges, p.start)
 	}
-	for _, spans := range has {
-		for _, s := range spans {
+	for _, h := range x.branches {
+		has[h] = h.spans()
+		edges = append(edges, h.wall+1)
+		for _, s := range has[h] {
 			edges = append(edges, s.from, s.to+1)
 		}
 	}
@@ -150,10 +332,7 @@ func (x *line) spans() []span {
 	edges = slices.Compact(edges)
 	var out []span
 	for i := 0; i+1 < len(edges); i++ {
-		h, wall, err := x.pick(edges[i])
-		if err != nil { // who tells which branch is meant gets it
-			h, wall = x.leaves[0], edges[i]
-		}
+		h, wall := x.historyAt(edges[i])
 		if slices.ContainsFunc(has[h], func(s span) bool { return s.from <= wall && wall <= s.to }) {
 			out = append(out, span{edges[i], edges[i+1] - 1})
 		}

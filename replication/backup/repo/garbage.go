@@ -32,6 +32,11 @@ func Garbage(l *Listing, keep time.Duration, now time.Time) *Waste {
 		return &Waste{} // nobody knows yet what the first restore will need
 	}
 	horizon := min(guard.Add(-max(keep, 0)).UnixMilli(), newest.UnixMilli())
+	for _, c := range v.conflicts() { // any of the histories may be the one that is wanted
+		for _, b := range c.Branches {
+			horizon = min(horizon, b.To.UnixMilli())
+		}
+	}
 	g := &collector{
 		view: v, horizon: horizon, guard: guard,
 		snapshots: map[SnapshotRef]bool{}, log: map[*history][]run{}, pieces: map[Piece]bool{}, terms: map[[2]string]bool{},
@@ -128,11 +133,12 @@ func (g *collector) mark() {
 // histories marks what the moments since the horizon need, on each branch.
 func (g *collector) histories() {
 	for _, x := range g.lines {
+		atHorizon, _ := x.historyAt(g.horizon) // it may have ended earlier, if no node ran then
 		for _, h := range x.leaves {
-			if h.wall < g.horizon {
+			if h.wall < g.horizon && (h != atHorizon || h == x.leaves[0]) {
 				continue
 			}
-			limit, ok := h.at(g.horizon)
+			limit, ok := h.at(min(g.horizon, h.wall))
 			g.terms[[2]string{x.id, h.terms.Last()}] = true
 			from := limit.Sure
 			if s := h.snapshotSince(limit, g.guard); ok && s != nil {
@@ -143,6 +149,9 @@ func (g *collector) histories() {
 				if s := &h.snapshots[j]; s.Until >= limit.Sure && s.Until <= h.reach(s.Term) {
 					g.need(h, s, s.Until)
 				}
+			}
+			if h.remnant { // without the time of its first lost record it would look like a rollback
+				from = min(from, h.fork)
 			}
 			g.needLog(h, from, h.end)
 		}
@@ -218,6 +227,12 @@ func (g *collector) waste() *Waste {
 	for _, h := range g.Heads {
 		if !g.terms[[2]string{h.Line, h.Terms.Last()}] && h.Wall < g.horizon {
 			w.old(g, h)
+		}
+	}
+	for _, r := range g.Resolutions {
+		dismisses := func(h *Head) bool { return h.Line == r.Line && r.Dismissed[h.Terms.Last()] != 0 }
+		if r.Wall < g.horizon && !slices.ContainsFunc(g.Heads, dismisses) {
+			w.old(g, r)
 		}
 	}
 	g.oldMaps(w)

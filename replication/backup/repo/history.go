@@ -2,24 +2,16 @@ package repo
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/engine/log"
 )
 
-const (
-	// clockSlack is how far a node's clock may be ahead of the storage's before a time in a name is
-	// taken for wrong.
-	clockSlack = int64(time.Minute / time.Millisecond)
-	// lostTail bounds what a failover or a power loss cuts off a history. A branch that goes on for
-	// longer is one that somebody may want: of a copied folder, or of one that was set back to an
-	// older state.
-	lostTail = int64(2 * time.Minute / time.Millisecond)
-)
+// clockSlack is how far a node's clock may be ahead of the storage's before a time in a name is
+// taken for wrong.
+const clockSlack = int64(time.Minute / time.Millisecond)
 
 // line is what a listing has of one line.
 type line struct {
@@ -28,8 +20,15 @@ type line struct {
 	snapshots []ListedSnapshot
 	pieces    []ListedPiece // whole ones, ascending by From
 	listing   *Listing
-	leaves    []*history // those that no other continues, the one with the newest time first
-	chosen    bool       // somebody has said that the first one is meant
+	// resolutions are in the order in which they were made.
+	resolutions []*Resolution
+	infos       map[string]*termInfo
+	// leaves are the histories that no other one continues. The first is the current or chosen one.
+	leaves   []*history
+	branches []*history // the leaves that are not remnants, in order of precedence
+	periods  []period   // ascending; empty if there is only one branch
+	conflict *Conflict  // nil if there is none
+	chosen   bool       // Want.Branch selects the first leaf
 }
 
 // history is one branch of a line, up to an offset.
@@ -39,21 +38,15 @@ type history struct {
 	end   uint64
 	wall  int64 // up to when it is archived
 	// marks are moments of this history as its primaries saw them, ascending in both.
-	marks []mark
-	// ends are the last parts of terms whose piece goes on in another branch: no moments, since the
-	// piece tells the time of its own end only.
-	ends    []mark
+	marks   []Mark
 	reaches map[string]uint64 // see reach
 	// runs are the parts of its log that are there, ascending, apart from each other.
 	runs []run
-}
-
-// mark is a moment of a log, and the offset and the time from which on it was written what led
-// there.
-type mark struct {
-	Mark
-	from  uint64
-	since int64
+	// next is the history that took over from this one at the offset fork, nil if none did.
+	next      *history
+	fork      uint64
+	remnant   bool
+	dismissed int64 // the time of the resolution that dismissed it, or 0
 }
 
 // run is a part of a log.
@@ -66,23 +59,17 @@ type view struct {
 	tenures []tenure
 }
 
-// look sorts a listing. If a line has a branch whose term begins like the given one, it takes the
-// first place.
+// look sorts a listing, and selects the histories that branch names: see Want.Branch.
 func look(l *Listing, branch string) (*view, error) {
 	v := &view{Listing: l, lines: l.lines(), tenures: l.tenures()}
-	found := branch == ""
 	for _, x := range v.lines {
 		for _, h := range x.leaves {
 			h.survey()
 		}
-		i := slices.IndexFunc(x.leaves, func(h *history) bool { return strings.HasPrefix(h.terms.Last(), branch) })
-		if branch != "" && i >= 0 {
-			x.leaves[0], x.leaves[i] = x.leaves[i], x.leaves[0]
-			x.chosen, found = true, true
-		}
+		x.arrange()
 	}
-	if !found {
-		return nil, fmt.Errorf("%w: no history ends with a term %s", ErrNoMoment, branch)
+	if err := v.choose(branch); err != nil {
+		return nil, err
 	}
 	return v, nil
 }
@@ -110,9 +97,15 @@ func (l *Listing) lines() map[string]*line {
 			x.pieces = append(x.pieces, p)
 		}
 	}
+	for _, r := range l.Resolutions {
+		if x := lines[r.Line]; x != nil {
+			x.resolutions = append(x.resolutions, r)
+		}
+	}
 	for _, x := range lines {
 		slices.SortStableFunc(x.pieces, func(a, b ListedPiece) int { return cmp.Compare(a.From, b.From) })
 		slices.SortStableFunc(x.snapshots, func(a, b ListedSnapshot) int { return cmp.Compare(a.Until, b.Until) })
+		x.indexTerms()
 		x.findLeaves()
 	}
 	return lines
@@ -137,10 +130,10 @@ func (x *line) findLeaves() {
 }
 
 // continues reports whether the history has all of another one. Of two that are the same the newer
-// one does.
+// one does. An idle node that runs beside a copy of its data directory has a history of its own.
 func (h *history) continues(o *history) bool {
 	point := common(h, o)
-	return point >= o.end && (point < h.end || slices.Index(h.leaves, h) < slices.Index(h.leaves, o))
+	return point >= o.end && (point < h.end || slices.Index(h.leaves, h) < slices.Index(h.leaves, o)) && !h.outlived(o.terms.Last())
 }
 
 func common(a, b *history) uint64 { return log.CommonPoint(a.terms, a.end, b.terms, b.end) }
@@ -241,31 +234,26 @@ func (h *history) survey() {
 			continue
 		}
 		h.runs = addRun(h.runs, run{p.From, to})
-		m := mark{Mark{to, p.trusted()}, p.From, min(p.Since, p.trusted())}
-		if to == p.To {
-			h.marks = append(h.marks, m)
-		} else {
-			h.ends = append(h.ends, m)
+		if to == p.To { // a piece has the time of its own end only
+			h.marks = append(h.marks, Mark{to, p.trusted()})
 		}
 	}
 	for _, head := range h.heads {
-		if head.Wall > 0 && head.Offset <= h.reach(head.Terms.Last()) {
-			wall := h.trust(head.Wall, head.Name())
-			h.marks = append(h.marks, mark{Mark{head.Offset, wall}, head.Offset, wall})
+		if term := head.Terms.Last(); head.Wall > 0 && head.Offset <= h.reach(term) && h.reach(term) > 0 && !h.outlived(term) {
+			h.marks = append(h.marks, Mark{head.Offset, h.trust(head.Wall, head.Name())})
 		}
 		for _, hole := range head.Holes {
 			if hole.Wall > 0 && hole.From <= log.CommonPoint(head.Terms, head.Offset, h.terms, h.end) {
-				wall := h.trust(hole.Wall, head.Name())
-				h.marks = append(h.marks, mark{Mark{hole.From, wall}, hole.From, wall})
+				h.marks = append(h.marks, Mark{hole.From, h.trust(hole.Wall, head.Name())})
 			}
 		}
 	}
 	for _, s := range h.snapshots { // all that is left of a line, perhaps
 		if wall := trusted(s.Wall, s.Put); len(h.marks) == 0 && s.Until <= h.reach(s.Term) {
-			h.marks = append(h.marks, mark{Mark{s.Until, wall}, s.Until, wall})
+			h.marks = append(h.marks, Mark{s.Until, wall})
 		}
 	}
-	slices.SortFunc(h.marks, func(a, b mark) int { return cmp.Or(cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Wall, b.Wall)) })
+	slices.SortFunc(h.marks, func(a, b Mark) int { return cmp.Or(cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Wall, b.Wall)) })
 	for i := 1; i < len(h.marks); i++ {
 		h.marks[i].Wall = max(h.marks[i].Wall, h.marks[i-1].Wall)
 	}
@@ -306,7 +294,7 @@ func (h *history) at(wall int64) (limit Limit, ok bool) {
 
 // after is the index of the first mark that is later than a time.
 func (h *history) after(wall int64) int {
-	i, _ := slices.BinarySearchFunc(h.marks, wall, func(m mark, wall int64) int {
+	i, _ := slices.BinarySearchFunc(h.marks, wall, func(m Mark, wall int64) int {
 		if m.Wall <= wall {
 			return -1
 		}

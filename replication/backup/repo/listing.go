@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"strings"
 	"sync"
 	"time"
 
@@ -24,6 +25,8 @@ type Listing struct {
 	Cuts      []*Cut
 	Kept      []*Kept
 	Horizons  []*Horizon
+	// Resolutions are ascending by line and time.
+	Resolutions []*Resolution
 	// Times are when the objects were put that have neither wall nor offset to tell their age: by
 	// name.
 	Times map[string]time.Time
@@ -61,12 +64,21 @@ const (
 
 // Load reads a bucket's listing. Errors: ErrNoBackups, ErrVersion, and those of the storage.
 func Load(ctx context.Context, b bucket.Bucket) (*Listing, error) {
+	return load(ctx, b, snapshotFolder, logFolder, headFolder, mapFolder, openFolder, cutFolder, keptFolder, prunedFolder, resolvedDir)
+}
+
+// LoadLine reads the part of a listing that Conflicts and Dismiss need for one line.
+func LoadLine(ctx context.Context, b bucket.Bucket, line string) (*Listing, error) {
+	return load(ctx, b, SnapshotFolder(line), LogFolder(line, ""), HeadFolder(line), mapFolder, prunedFolder, ResolutionDir(line))
+}
+
+func load(ctx context.Context, b bucket.Bucket, prefixes ...string) (*Listing, error) {
 	id, err := GetIdentity(ctx, b)
 	if err != nil {
 		return nil, err
 	}
 	l := &loader{b: b, names: map[string]string{}, Listing: &Listing{Identity: *id, Times: map[string]time.Time{}}}
-	if err := l.list(ctx); err != nil {
+	if err := l.list(ctx, prefixes); err != nil {
 		return nil, err
 	}
 	if err := l.read(ctx); err != nil {
@@ -84,12 +96,13 @@ type loader struct {
 	names map[string]string // lines and terms, each once in memory
 }
 
-func (l *loader) list(ctx context.Context) error {
+func (l *loader) list(ctx context.Context, prefixes []string) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(loaders)
-	for _, folder := range []string{snapshotFolder, logFolder, headFolder, mapFolder, openFolder, cutFolder, keptFolder, prunedFolder} {
+	for _, prefix := range prefixes {
+		folder := prefix[:strings.IndexByte(prefix, '/')+1]
 		g.Go(func() error {
-			return l.b.List(ctx, folder, "", func(o bucket.Object) error {
+			return l.b.List(ctx, prefix, "", func(o bucket.Object) error {
 				l.mu.Lock()
 				defer l.mu.Unlock()
 				l.add(folder, o)
@@ -176,6 +189,8 @@ func (l *loader) read(ctx context.Context) error {
 			l.Cuts = append(l.Cuts, o)
 		case *Kept:
 			l.Kept = append(l.Kept, o)
+		case *Resolution:
+			l.Resolutions = append(l.Resolutions, o)
 		case *Horizon:
 			l.Horizons = append(l.Horizons, o)
 		}
@@ -235,6 +250,8 @@ func getAny(ctx context.Context, b bucket.Bucket, name string) (Object, error) {
 		return get[Moves](ctx, b, name)
 	case cutFolder:
 		return get[Cut](ctx, b, name)
+	case resolvedDir:
+		return get[Resolution](ctx, b, name)
 	case keptFolder:
 		return get[Kept](ctx, b, name)
 	}

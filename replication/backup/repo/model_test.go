@@ -51,6 +51,8 @@ type record struct {
 // shard is a line as it is now, and what its archive should have.
 type shard struct {
 	id       string
+	node     string            // the primary
+	writers  map[string]string // the node of each term
 	terms    Terms
 	records  []record
 	archived uint64      // up to where
@@ -99,7 +101,7 @@ func newWorld(t *rapid.T) *world {
 	}
 	w.b = buckettest.NewMemory(func() time.Time { return w.now })
 	for i, slots := range []string{"0-8000", "8001-16383"} {
-		s := &shard{id: id(fmt.Sprint(i + 1)), sent: map[string]int64{}}
+		s := &shard{id: id(fmt.Sprint(i + 1)), node: id("d"), writers: map[string]string{}, sent: map[string]int64{}}
 		w.shards = append(w.shards, s)
 		w.begin(s)
 		w.put(&Head{Line: s.id, Node: id("d"), Position: Position{s.terms, 0}, Slots: slots})
@@ -145,6 +147,7 @@ func (w *world) append(s *shard, size uint64) {
 // begin begins a term.
 func (w *world) begin(s *shard) {
 	s.terms = append(slices.Clone(s.terms), log.Term{ID: w.name(), Start: s.end()})
+	s.writers[s.terms.Last()] = s.node
 	w.append(s, 10)
 }
 
@@ -179,7 +182,7 @@ func (w *world) archiveOne(s *shard) {
 			to, term = s.terms[i].Start, s.terms[i-1]
 		}
 		if term.Start == s.archived {
-			w.put(&Head{Line: s.id, Node: id("d"), Position: Position{s.terms.Before(term.Start + 1), s.archived}, Wall: s.known, Slots: "0"})
+			w.put(&Head{Line: s.id, Node: s.writers[term.ID], Position: Position{s.terms.Before(term.Start + 1), s.archived}, Wall: s.known, Slots: "0"})
 			s.small = nil
 		}
 		p := Piece{Line: s.id, Term: term.ID, From: s.archived, To: to, Wall: now, Size: 1}
@@ -195,7 +198,7 @@ func (w *world) archiveOne(s *shard) {
 		s.archived, s.small = to, append(s.small, p)
 	}
 	s.known = now
-	w.put(&Head{Line: s.id, Node: id("d"), Position: Position{s.terms, s.archived}, Wall: now, Slots: "0", Holes: s.holes})
+	w.put(&Head{Line: s.id, Node: s.node, Position: Position{s.terms, s.archived}, Wall: now, Slots: "0", Holes: s.holes})
 }
 
 func (w *world) putPiece(p Piece) {
@@ -289,6 +292,7 @@ func (w *world) failover(t *rapid.T) {
 		s.making = nil
 	}
 	s.archived, s.small = min(s.archived, s.end()), nil
+	s.node = id(map[string]string{id("d"): "e", id("e"): "d"}[s.node])
 	w.begin(s)
 	w.archiveOne(s)
 }
@@ -317,6 +321,14 @@ func (w *world) setBack(t *rapid.T) {
 	s.terms, s.archived = s.terms.Before(s.end()), s.end()
 	w.begin(s)
 	w.archiveOne(s)
+	l := w.load()
+	var ambiguous *AmbiguousError
+	if _, err := Plan(l, Want{}); !errors.As(err, &ambiguous) {
+		t.Fatalf("the rollback is not reported: %v\n%s", err, w.dump())
+	}
+	if _, err := Resolve(context.Background(), w.b, l, s.terms.Last()); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // hole lets go a part of the log that the storage should have got.
@@ -447,6 +459,9 @@ func (w *world) check(t *rapid.T) {
 	}
 	view, _ := look(l, "")
 	reach := view.reach(allSlots())
+	if len(reach.Conflicts) > 0 {
+		t.Fatalf("false alarm: %v\n%s", reach.Conflicts, w.dump())
+	}
 	if i := slices.IndexFunc(reach.Gaps, func(g Gap) bool { return g.Damage }); i >= 0 {
 		t.Fatalf("nothing is damaged: %+v\n%s", reach.Gaps[i], w.dump())
 	}
@@ -527,7 +542,7 @@ func (s *shard) at(wall int64) []past {
 		case wall > p.until:
 		case !p.cut:
 			now, cut = p, nil
-		case wall > p.until-lostTail:
+		case wall > p.until-maxLostTail:
 			cut = append(cut, p)
 		}
 	}

@@ -24,6 +24,7 @@ const (
 	cutFolder      = "cuts/"
 	keptFolder     = "kept/"
 	prunedFolder   = "pruned/"
+	resolvedDir    = "resolved/"
 )
 
 const (
@@ -193,6 +194,12 @@ func (k *Kept) Name() string { return keptFolder + cutName(k.Wall, k.Title) }
 // Name is where the horizon lies.
 func (h *Horizon) Name() string { return prunedFolder + digits(uint64(h.Wall), wallDigits) }
 
+// Name returns the name of the resolution's object.
+func (r *Resolution) Name() string { return ResolutionDir(r.Line) + digits(uint64(r.Wall), wallDigits) }
+
+// ResolutionDir is the prefix of the names of a line's resolutions.
+func ResolutionDir(line string) string { return folder(resolvedDir, line, "") }
+
 func cutName(wall int64, name string) string { return digits(uint64(wall), wallDigits) + "-" + name }
 
 // smallFolder checks the name of an object that is read with the listing, and returns its folder.
@@ -214,6 +221,9 @@ func smallFolder(name string) (folder string, err error) {
 	case cutFolder, keptFolder:
 		p.wall("-")
 		p.bad = p.bad || CheckName(p.rest) != nil
+	case resolvedDir:
+		p.id("/")
+		p.wall("")
 	case prunedFolder:
 		p.wall("")
 	default:

@@ -286,6 +286,14 @@ func (k *Kept) prepare() error {
 	return CheckName(k.Title)
 }
 
+func (r *Resolution) prepare() error {
+	r.Version = Version
+	if r.Wall <= 0 {
+		return fmt.Errorf("impossible time %d", r.Wall)
+	}
+	return checkIDs(r.Line, r.Term)
+}
+
 func (h *Horizon) prepare() error {
 	h.Version = Version
 	if h.Wall < 0 {

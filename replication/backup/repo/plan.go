@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
@@ -20,8 +19,8 @@ type Want struct {
 	Time time.Time
 	// Slots are those whose keys are wanted; nil for all.
 	Slots *slotmap.Set
-	// Branch begins the ID of a term, where a line's history has several branches: see
-	// AmbiguousError.
+	// Branch selects histories where lines have several (see AmbiguousError): a prefix of the ID of
+	// each one's last term, separated by commas.
 	Branch string
 }
 
@@ -99,28 +98,6 @@ func (e *MomentError) Error() string {
 }
 
 func (e *MomentError) Unwrap() error { return ErrNoMoment }
-
-// AmbiguousError: a line's history had several branches at the time, as those of a copied data
-// folder. Want.Branch tells which is meant.
-type AmbiguousError struct {
-	Time     time.Time
-	Branches []Branch
-}
-
-func (e *AmbiguousError) Error() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%s is in %d histories, so tell which is meant (--branch):", FormatTime(e.Time), len(e.Branches))
-	for _, x := range e.Branches {
-		fmt.Fprintf(&b, "\n  %.8s  written by node %.8s, from %s to %s", x.Term, x.Node, FormatTime(x.From), FormatTime(x.To))
-	}
-	return b.String()
-}
-
-// Branch is a history that goes its own way from some moment on.
-type Branch struct {
-	Line, Term, Node string
-	From, To         time.Time // its own part
-}
 
 // Plan tells what restores a moment. It needs no clock and reads nothing. Errors: ErrNoCut,
 // MomentError, AmbiguousError.
@@ -243,6 +220,9 @@ func (h *history) lack(limit Limit, slots *slotmap.Set) (why string, damage bool
 func (p *planner) time() (*Restore, error) {
 	wall := p.want.Time.UnixMilli()
 	if p.want.Time.IsZero() {
+		if err := p.ambiguity(func(c *Conflict) bool { return slotmap.Both(c.Slots, p.want.Slots).Len() > 0 }); err != nil {
+			return nil, err
+		}
 		r := p.reach(p.want.Slots)
 		if len(r.Times) == 0 {
 			return nil, fmt.Errorf("%w: %s", ErrNoMoment, r.Why)
@@ -250,6 +230,13 @@ func (p *planner) time() (*Restore, error) {
 		wall = r.Times[len(r.Times)-1].To.UnixMilli()
 	}
 	owners, around, open := p.owners(wall), p.around(wall), p.openAt(wall)
+	err := p.ambiguity(func(c *Conflict) bool {
+		needed := slotmap.Both(of(around, c.Line), p.want.Slots).Len() > 0 || len(p.between(owners, c.Line, open[c.Line])) > 0
+		return needed && wall >= c.Since.UnixMilli()
+	})
+	if err != nil {
+		return nil, err
+	}
 	p.out = &Restore{Time: time.UnixMilli(wall), Unowned: p.want.Slots}
 	ids := slices.AppendSeq(slices.Collect(maps.Keys(around)), maps.Keys(open))
 	slices.Sort(ids)
@@ -280,14 +267,13 @@ func (p *planner) lineAt(line *RestoreLine, wall int64) error {
 	if x == nil || len(x.leaves) == 0 {
 		return p.refuse(wall, never(who))
 	}
-	h, there, err := x.pick(wall)
-	if err != nil {
-		return err
-	}
+	h, there := x.historyAt(wall)
 	limit, ok := h.at(there)
 	switch {
 	case !ok:
 		return p.refuse(wall, h.outside(wall, who))
+	case wall < p.pruned() && h.betweenTerms(limit, there):
+		return p.refuse(wall, "retention may have deleted the history of slots "+FormatSlots(who)+" for that time")
 	case !h.fill(line, limit):
 		why, _ := h.lack(limit, who)
 		return p.refuse(wall, why)

@@ -14,6 +14,7 @@
 //	cuts/<wall>-<name>           Cut: a named backup
 //	kept/<wall>-<name>           Kept: retention leaves this cut alone
 //	pruned/<wall>                Horizon: what lies before may have been deleted
+//	resolved/<line>/<wall>       Resolution: which of a line's histories is the right one
 //
 // A line is one shard's history: its log, with the terms that failovers and restarts begin in it. A
 // term has one writer, so a term and an offset name the bytes before them, on whatever branch.
@@ -122,6 +123,22 @@ type Head struct {
 	Holes []Hole `json:"holes,omitempty"`
 	// Keep is for how many seconds the node promises that any moment can be restored: backup-keep.
 	Keep int64 `json:"keep,omitempty"`
+	// Attached is when the node started to archive the term, by the storage's clock, and no earlier
+	// than the Wall of the term before as the node found it. It is 0 in the term's first head, and
+	// in the heads of earlier releases.
+	Attached int64 `json:"attached,omitempty"`
+	// Origin is the node's host name and data directory. It only helps people to tell copies apart.
+	Origin string `json:"origin,omitempty"`
+}
+
+// Resolution records which of a line's histories is the right one. See Conflict.
+type Resolution struct {
+	Version int    `json:"version"`
+	Line    string `json:"line"`
+	Wall    int64  `json:"wall"`
+	Term    string `json:"term"` // the last term of the right history
+	// Dismissed has the last term of each other history, and the time up to which it was archived.
+	Dismissed map[string]int64 `json:"dismissed"`
 }
 
 // Hole is a part of the log that was never archived: it had to go before the storage was back.

@@ -1,6 +1,7 @@
 package repo
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,6 +13,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/cairndb/cairn/engine/log"
+	"github.com/cairndb/cairn/replication/backup/bucket"
+	"github.com/cairndb/cairn/replication/backup/buckettest"
 )
 
 // storyBegin is the time 0s of the stories.
@@ -20,18 +23,19 @@ var storyBegin = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 // TestStories plays testdata/stories. The input of "bucket" tells what a bucket has, one object a
 // line; times are counted from the story's beginning, lines and terms have short names.
 //
-//	head LINE TERM@START... OFFSET TIME [slots=0-5] [hole=FROM-TO@TIME]
+//	head LINE TERM@START... OFFSET TIME [slots=0-5] [hole=FROM-TO@TIME] [node=N] [attached=TIME]
 //	piece LINE TERM FROM-TO SINCE-TIME [put=TIME] [short]
 //	snapshot LINE TERM START-UNTIL TIME [put=TIME]
 //	map VERSION TIME LINE=SLOTS...
 //	open LINE TIME SLOT>LINE SINCE-UNTIL
 //	cut NAME TIME LINE TERM@START... OFFSET SLOTS [open=SLOT>LINE,SLOT<LINE]
 //	keep NAME TIME
+//	pruned TIME
 //
 // A cut of several lines has an object for each, with the same name.
 //
 // Then "windows", "plan" (at=, cut=, slots=, branch=) and "garbage" (keep=, now=) ask the three
-// functions.
+// functions. "resolve" (branch=) records a choice.
 func TestStories(t *testing.T) {
 	t.Parallel()
 	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
@@ -45,6 +49,8 @@ func TestStories(t *testing.T) {
 				return s.windows()
 			case "plan":
 				return s.plan(d)
+			case "resolve":
+				return s.resolve(d)
 			case "garbage":
 				return s.garbage(d)
 			}
@@ -129,7 +135,10 @@ func (s *bucketStory) object(words []string, options map[string]string) {
 	switch words[0] {
 	case "head":
 		terms, rest := s.terms(words[2:])
-		h := &Head{Line: s.id(words[1]), Node: s.id("d"), Position: Position{terms, s.number(rest[0])}, Wall: s.wall(rest[1]), Slots: options["slots"]}
+		h := &Head{Line: s.id(words[1]), Node: s.id(cmp.Or(options["node"], "d")), Position: Position{terms, s.number(rest[0])}, Wall: s.wall(rest[1]), Slots: options["slots"]}
+		if at := options["attached"]; at != "" {
+			h.Attached = s.wall(at)
+		}
 		if hole := options["hole"]; hole != "" {
 			part, at, _ := strings.Cut(hole, "@")
 			from, to := s.pair(part)
@@ -165,6 +174,8 @@ func (s *bucketStory) object(words []string, options map[string]string) {
 		l.Moves, l.Times[m.Name()] = append(l.Moves, m), s.time(words[2])
 	case "cut":
 		s.cut(words, options)
+	case "pruned":
+		l.Horizons = append(l.Horizons, &Horizon{Wall: s.wall(words[1])})
 	case "keep":
 		l.Kept = append(l.Kept, &Kept{Title: words[1], Wall: s.wall(words[2])})
 	default:
@@ -227,6 +238,9 @@ func (s *bucketStory) windows() string {
 	for _, x := range r.Branches {
 		b.WriteString(s.text("branch %s from %v to %v\n", x.Term, x.From, x.To))
 	}
+	for _, c := range r.Conflicts {
+		b.WriteString(s.text("conflict in %s since %v: %s\n", c.Line, c.Since, c.Kind))
+	}
 	if g := Beyond(s.l, Want{}); g != nil {
 		b.WriteString(s.text("beyond, from %v to %v: %s\n", g.From, g.To, g.Why))
 	}
@@ -245,7 +259,7 @@ func (s *bucketStory) plan(d *datadriven.TestData) string {
 		case "cut":
 			want.Cut = arg.Vals[0]
 		case "branch":
-			want.Branch = s.id(arg.Vals[0])[:8]
+			want.Branch = s.branches(arg.Vals)
 		case "slots":
 			set, err := ParseSlots(strings.Join(arg.Vals, ","))
 			if err != nil {
@@ -260,8 +274,10 @@ func (s *bucketStory) plan(d *datadriven.TestData) string {
 	switch {
 	case errors.As(err, &ambiguous):
 		text := "which?\n"
-		for _, x := range ambiguous.Branches {
-			text += s.text("  %s from %v to %v\n", x.Term, x.From, x.To)
+		for _, c := range ambiguous.Conflicts {
+			for _, x := range c.Branches {
+				text += s.text("  %s from %v to %v\n", x.Term, x.From, x.To)
+			}
 		}
 		return text
 	case errors.As(err, &moment):
@@ -289,6 +305,36 @@ func (s *bucketStory) plan(d *datadriven.TestData) string {
 	}
 	if r.Unowned.Len() > 0 {
 		text += "nobody's: " + FormatSlots(r.Unowned) + "\n"
+	}
+	return text
+}
+
+func (s *bucketStory) branches(names []string) string {
+	ids := make([]string, len(names))
+	for i, name := range names {
+		ids[i] = s.id(name)[:8]
+	}
+	return strings.Join(ids, ",")
+}
+
+func (s *bucketStory) resolve(d *datadriven.TestData) string {
+	arg, _ := d.Arg("branch")
+	b := buckettest.NewMemory(nil)
+	dismissed, err := Resolve(s.t.Context(), b, s.l, s.branches(arg.Vals))
+	if err != nil {
+		return s.text("%s\n", err.Error())
+	}
+	err = b.List(s.t.Context(), "", "", func(o bucket.Object) error {
+		r, err := Get[Resolution](s.t.Context(), b, o.Name)
+		s.l.Resolutions = append(s.l.Resolutions, r)
+		return err
+	})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	text := ""
+	for _, x := range dismissed {
+		text += s.text("dismissed %s\n", x.Term)
 	}
 	return text
 }

@@ -27,6 +27,8 @@ type Reach struct {
 	Gaps  []Gap // between the times
 	// Branches are histories beside the newest one.
 	Branches []Branch
+	// Conflicts are the lines for which a restore needs Want.Branch.
+	Conflicts []*Conflict
 	// Why nothing can be restored, if there are no times. Damage: something is missing that was
 	// there; else there is no backup yet.
 	Why    string
@@ -93,7 +95,7 @@ type span struct{ from, to int64 }
 
 // reach is Windows for some slots.
 func (v *view) reach(wanted *slotmap.Set) *Reach {
-	r := &Reach{}
+	r := &Reach{Conflicts: v.conflicts()}
 	spans := map[string][]span{}
 	var edges []int64
 	for _, id := range slices.Sorted(maps.Keys(v.lines)) {
@@ -101,9 +103,7 @@ func (v *view) reach(wanted *slotmap.Set) *Reach {
 		if len(x.leaves) == 0 {
 			continue
 		}
-		for _, o := range x.others() {
-			r.Branches = append(r.Branches, o.branch())
-		}
+		r.Branches = append(r.Branches, x.otherBranches()...)
 		spans[id] = x.spans()
 		edges = append(edges, x.begins(), x.leaves[0].wall+1)
 		for _, s := range spans[id] {
@@ -163,8 +163,8 @@ func (v *view) lacking(spans map[string][]span, wanted *slotmap.Set, t span) Gap
 		case slices.ContainsFunc(spans[id], func(s span) bool { return s.from <= t.from && t.to <= s.to }):
 			gap.Why = ""
 		default:
-			h := v.lines[id].leaves[0]
-			limit, ok := h.at(t.to)
+			h, wall := v.lines[id].historyAt(t.to)
+			limit, ok := h.at(wall)
 			if !ok {
 				return Gap{Why: h.outside(t.to, slots)}
 			}
@@ -208,7 +208,7 @@ func (h *history) spans() []span {
 		}
 		// The snapshot serves from its own time on, and not before the mark after which the log has
 		// come so far.
-		i, _ := slices.BinarySearchFunc(h.marks, s.Until, func(m mark, until uint64) int { return cmp.Compare(m.Offset, until) })
+		i, _ := slices.BinarySearchFunc(h.marks, s.Until, func(m Mark, until uint64) int { return cmp.Compare(m.Offset, until) })
 		if i == len(h.marks) {
 			continue
 		}
@@ -240,7 +240,7 @@ func joinSpans(spans []span) []span {
 
 // lastWith is the time of the last mark up to an offset, -1 if there is none.
 func (h *history) lastWith(offset uint64) int64 {
-	i, _ := slices.BinarySearchFunc(h.marks, offset, func(m mark, offset uint64) int {
+	i, _ := slices.BinarySearchFunc(h.marks, offset, func(m Mark, offset uint64) int {
 		if m.Offset <= offset {
 			return -1
 		}
