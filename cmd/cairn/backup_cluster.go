@@ -43,7 +43,10 @@ var errShardChanged = errors.New("a shard has changed while it was backed up")
 type clusterBackup struct {
 	name           string
 	user, password string
-	shards         []*shardBackup
+	// dial returns a connection that is closed when ctx ends.
+	dial    func(ctx context.Context, addr string) (*wire.Conn, error)
+	monitor *backupMonitor
+	shards  []*shardBackup
 }
 
 // shardBackup is a shard's part.
@@ -61,35 +64,40 @@ type shardBackup struct {
 }
 
 // backUpCluster makes a named backup of the cluster that a node belongs to.
-func backUpCluster(ctx context.Context, out *output, seed string, wanted *clusterBackup) (*madeBackup, error) {
+func backUpCluster(ctx context.Context, seed string, wanted clusterBackup) (*madeBackup, error) {
 	var err error
 	for range backupTries {
-		b := &clusterBackup{name: wanted.name, user: wanted.user, password: wanted.password}
+		b := wanted
 		var made *madeBackup
-		made, err = b.make(ctx, out, seed)
-		b.close()
+		made, err = b.make(ctx, seed)
 		if err == nil || ctx.Err() != nil || !errors.Is(err, errShardChanged) {
 			return made, err
 		}
-		fmt.Fprintf(out.stderr, "%v; it begins anew\n", err)
+		b.monitor.printf("%v; starting again", err)
 	}
 	return nil, err
 }
 
-func (b *clusterBackup) make(ctx context.Context, out *output, seed string) (*madeBackup, error) {
+func (b *clusterBackup) make(ctx context.Context, seed string) (*madeBackup, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // closes this attempt's connections
 	began := time.Now()
 	if err := b.find(ctx, seed); err != nil {
 		return nil, err
 	}
-	defer context.AfterFunc(ctx, b.close)()
+	var members []string
+	for _, s := range b.shards {
+		members = append(members, s.members...)
+	}
+	defer b.monitor.watch(ctx, members...)()
 	if err := b.each(func(s *shardBackup) error { return b.beginSnapshot(ctx, s) }); err != nil {
 		return nil, err
 	}
 	made := &madeBackup{Name: b.name}
-	if err := b.cut(ctx, out, made); err != nil {
+	if err := b.cut(ctx, made); err != nil {
 		return nil, err
 	}
-	if err := b.send(ctx, out); err != nil {
+	if err := b.send(ctx); err != nil {
 		return nil, err
 	}
 	for _, s := range b.shards {
@@ -129,27 +137,6 @@ func (b *clusterBackup) find(ctx context.Context, seed string) error {
 		return errors.New("no node owns any slots")
 	}
 	return nil
-}
-
-func (b *clusterBackup) dial(ctx context.Context, addr string) (*wire.Conn, error) {
-	conn, err := wire.DialContext(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
-	if err := conn.LoginAs(b.user, b.password); err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
-	return conn, nil
-}
-
-func (b *clusterBackup) close() {
-	for _, s := range b.shards {
-		for _, conn := range []*wire.Conn{s.primary, s.maker} {
-			if conn != nil {
-				_ = conn.Close()
-			}
-		}
-	}
 }
 
 // each does something for all shards at once.
@@ -192,7 +179,7 @@ func (b *clusterBackup) beginSnapshot(ctx context.Context, s *shardBackup) error
 
 // cut finds a place in each log: one moment at which no shard took a write, or if that can't be
 // had, about the same time.
-func (b *clusterBackup) cut(ctx context.Context, out *output, made *madeBackup) error {
+func (b *clusterBackup) cut(ctx context.Context, made *madeBackup) error {
 	var why error
 	for try := range cutTries {
 		// Slots may be changing their owners.
@@ -212,7 +199,7 @@ func (b *clusterBackup) cut(ctx context.Context, out *output, made *madeBackup) 
 	for until := time.Now().Add(looseFor); ; {
 		_, err := b.tryCut(0)
 		if err == nil {
-			fmt.Fprintf(out.stderr, "the shards could not be stopped at one moment (%v); each is as it was within some milliseconds\n", why)
+			b.monitor.printf("could not pause all shards at one instant (%v); their states may be a few milliseconds apart", why)
 			return nil
 		}
 		if errors.Is(err, errShardChanged) || time.Now().After(until) {
@@ -319,25 +306,16 @@ func (s *shardBackup) read(v wire.Value) error {
 }
 
 // send waits until the storage has all snapshots and logs, and shows how far that is.
-func (b *clusterBackup) send(ctx context.Context, out *output) error {
+func (b *clusterBackup) send(ctx context.Context) error {
 	var mu sync.Mutex
 	done, total := make([]int64, len(b.shards)), make([]int64, len(b.shards))
-	var bar *progress
-	defer func() {
-		if bar != nil {
-			bar.end()
-		}
-	}()
 	show := func(i int, status map[string]string) {
 		mu.Lock()
 		defer mu.Unlock()
 		total[i] = max(0, admin.Number(status["bytes"]))
 		done[i] = max(0, admin.Number(status["bytes-sent"])) + max(0, admin.Number(status["bytes-reused"]))
-		if !slices.Contains(total, 0) && bar == nil {
-			bar = newProgress(out.stderr, "sending", "MiB", sum(total)>>20)
-		}
-		if bar != nil {
-			bar.set(sum(done) >> 20)
+		if !slices.Contains(total, 0) {
+			b.monitor.setProgress(sum(done), sum(total))
 		}
 	}
 	var g errgroup.Group

@@ -21,6 +21,8 @@ type backupNowCmd struct {
 	Password string `env:"CAIRN_PASSWORD,REDISCLI_AUTH" help:"Send AUTH with it."`
 	JSON     bool   `name:"json" help:"Print JSON."`
 
+	StorageTimeout time.Duration `default:"30s" help:"Fail if a node's uploads keep failing for this long; 0 waits indefinitely."`
+
 	user string // whose password that is, "" for the user of the command line
 }
 
@@ -55,46 +57,67 @@ func (c *backupNowCmd) run(ctx context.Context, out *output) error {
 	if err := repo.CheckName(c.Name); err != nil {
 		return exitError{exitUsage, err}
 	}
-	conn, err := wire.DialContext(ctx, c.Node)
+	if c.StorageTimeout < 0 {
+		return usageError("--storage-timeout must not be negative")
+	}
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil) // closes all connections
+	monitor := &backupMonitor{out: out.stderr, dial: c.dial, timeout: c.StorageTimeout, abort: abort}
+	conn, err := c.dial(ctx, c.Node)
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	// For the place in the log: a flush, and what the storage has to answer.
 	conn.Timeout = 2 * time.Minute
-	if err := conn.LoginAs(c.user, c.Password); err != nil {
-		return err
-	}
 	info, err := conn.Must("INFO", "cluster")
 	if err != nil {
 		return err
 	}
 	if strings.Contains(info.Text, "cluster_enabled:1") {
-		return c.runCluster(ctx, out)
+		return c.runCluster(ctx, out, monitor)
 	}
-	if _, err := conn.Must("CAIRN.BACKUP", "START", c.Name); err != nil {
-		return err
+	stop := monitor.watch(ctx, c.Node)
+	var made *madeBackup
+	if _, err = conn.Must("CAIRN.BACKUP", "START", c.Name); err == nil && c.Wait {
+		made, err = c.follow(ctx, monitor, conn)
 	}
-	if !c.Wait {
+	stop()
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return stoppedWaiting(ctx, "the node keeps trying to complete the backup")
+	case err == nil && !c.Wait:
 		fmt.Fprintf(out.stdout, "%s is being made; the node goes on with it\n", c.Name)
 		return nil
-	}
-	made, err := c.follow(ctx, out, conn)
-	if ctx.Err() != nil {
-		return errors.New("stopped waiting; the node goes on with the backup")
 	}
 	return c.tell(out, made, err)
 }
 
+// dial returns an authenticated connection that is closed when ctx ends.
+func (c *backupNowCmd) dial(ctx context.Context, addr string) (*wire.Conn, error) {
+	conn, err := wire.DialContext(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	return conn, conn.LoginAs(c.user, c.Password)
+}
+
+// stoppedWaiting returns the error for a backup that the user or the storage timeout interrupted.
+func stoppedWaiting(ctx context.Context, consequence string) error {
+	if stalled := (*storageStalledError)(nil); errors.As(context.Cause(ctx), &stalled) {
+		return fmt.Errorf("%w; %s", stalled, consequence)
+	}
+	return fmt.Errorf("stopped waiting; %s", consequence)
+}
+
 // runCluster backs up the whole cluster that the node belongs to.
-func (c *backupNowCmd) runCluster(ctx context.Context, out *output) error {
+func (c *backupNowCmd) runCluster(ctx context.Context, out *output, monitor *backupMonitor) error {
 	if !c.Wait {
 		return usageError("--no-wait is for a node without a cluster: a cluster's backup is put together by this command")
 	}
-	made, err := backUpCluster(ctx, out, c.Node, &clusterBackup{name: c.Name, user: c.user, password: c.Password})
-	if ctx.Err() != nil {
-		return errors.New("stopped: there is no backup of that name")
+	made, err := backUpCluster(ctx, c.Node, clusterBackup{name: c.Name, user: c.user, password: c.Password, dial: c.dial, monitor: monitor})
+	if err != nil && ctx.Err() != nil {
+		return stoppedWaiting(ctx, "the backup "+c.Name+" was not made")
 	}
 	return c.tell(out, made, err)
 }
@@ -113,13 +136,7 @@ func (c *backupNowCmd) tell(out *output, made *madeBackup, err error) error {
 const backupLook = 200 * time.Millisecond
 
 // follow shows how far the backup is until it is done.
-func (c *backupNowCmd) follow(ctx context.Context, out *output, conn *wire.Conn) (*madeBackup, error) {
-	var bar *progress
-	defer func() {
-		if bar != nil {
-			bar.end()
-		}
-	}()
+func (c *backupNowCmd) follow(ctx context.Context, monitor *backupMonitor, conn *wire.Conn) (*madeBackup, error) {
 	for {
 		s, err := backupStatusOf(conn)
 		if err != nil {
@@ -132,11 +149,8 @@ func (c *backupNowCmd) follow(ctx context.Context, out *output, conn *wire.Conn)
 			n, _ := strconv.ParseInt(s[field], 10, 64)
 			return n
 		}
-		if bar == nil && number("bytes") > 0 {
-			bar = newProgress(out.stderr, "sending", "MiB", number("bytes")>>20)
-		}
-		if bar != nil {
-			bar.set((number("bytes-sent") + number("bytes-reused")) >> 20)
+		if number("bytes") > 0 {
+			monitor.setProgress(number("bytes-sent")+number("bytes-reused"), number("bytes"))
 		}
 		switch s["state"] {
 		case backup.JobFailed:

@@ -161,7 +161,7 @@ func TestVerifyBeforeTheFirstBackup(t *testing.T) {
 func TestMomentsThatAreNone(t *testing.T) {
 	t.Parallel()
 	_, url := goldenBucket(t, "plain")
-	for at, why := range map[string]string{"2m": `write "2m ago"`, "2 months ago": "is no unit", time.Now().Add(time.Hour).Format(time.RFC3339): "is still to come"} {
+	for at, why := range map[string]string{"2m": `write "2m ago"`, "2 months ago": "unknown unit", time.Now().Add(time.Hour).Format(time.RFC3339): "is still to come"} {
 		if code, _, stderr := runCommand("restore", url, filepath.Join(t.TempDir(), "new"), "--at", at); code == exitOK || !strings.Contains(stderr, why) {
 			t.Errorf("%s: %d: %s", at, code, stderr)
 		}

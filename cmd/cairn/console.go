@@ -86,7 +86,7 @@ func (c *consoleCmd) onlyHere() (bool, error) {
 // backUpFor makes a named backup for a user of the console.
 func backUpFor(ctx context.Context, who console.Account, addr, name string, say func(string)) error {
 	lines := sayer(say)
-	return (&backupNowCmd{Node: addr, Name: name, Wait: true, user: who.User, Password: who.Password}).run(ctx, &output{stdout: lines, stderr: lines})
+	return (&backupNowCmd{Node: addr, Name: name, Wait: true, StorageTimeout: storagePatience, user: who.User, Password: who.Password}).run(ctx, &output{stdout: lines, stderr: lines})
 }
 
 // sayer passes on what is printed.

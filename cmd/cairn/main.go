@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/cairndb/cairn/cmd/cairn/timespec"
 )
 
 // Exit codes, as --help tells them.
@@ -67,6 +70,7 @@ type output struct {
 }
 
 func main() {
+	time.Local = timespec.LocalZone().Location()
 	os.Exit(run(os.Args[1:], &output{stdout: os.Stdout, stderr: os.Stderr, terminal: processTerminal()}))
 }
 

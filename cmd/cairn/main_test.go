@@ -3,7 +3,11 @@ package main
 import (
 	"testing"
 
+	"github.com/cairndb/cairn/replication/backup/buckettest"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-func TestMain(m *testing.M) { testnode.Main(m) }
+func TestMain(m *testing.M) {
+	buckettest.Credentials()
+	testnode.Main(m)
+}

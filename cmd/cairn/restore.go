@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/cmd/cairn/timespec"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/replication/backup"
@@ -30,15 +30,16 @@ type restoreCmd struct {
 	At       string   `help:"What to restore: a time, or a backup's name. The newest moment if it is left out." placeholder:"TIME|NAME"`
 	Identity []string `help:"File with the private key, if the backup is encrypted." placeholder:"FILE" type:"path" allowempty:""`
 	Node     string   `help:"Only this node's part of the slots: 2/5 is the second of five nodes." placeholder:"N/OF" xor:"slots"`
-	Slots    string   `help:"Only these slots, as 0-5460,7000." placeholder:"RANGES" xor:"slots"`
+	Slots    []string `help:"Restore only these slots, such as 0-5460,7000. Repeatable." sep:"none" placeholder:"RANGES" xor:"slots"`
 	TTL      string   `name:"ttl" enum:"keep,shift,none" default:"keep" help:"What becomes of times to live: keep, so that what has expired since is gone; shift, as if time had stood still since; none, nothing expires."`
 	Branch   string   `help:"Which history is meant, where a line has several." placeholder:"ID"`
 	RDB      string   `name:"rdb" help:"Write an RDB file, which Redis loads, instead of a data folder. DIR is then where scratch files go, by default beside it." placeholder:"FILE" type:"path"`
 	DryRun   bool     `help:"Tell what would be done, how much is read, and how long that takes."`
 
 	intoOptions `embed:""`
-	copied      int64  // keys
-	beyond      string // what was told of newer log that can't be used
+	started     time.Time // the reference for relative times
+	moment      time.Time // the point in time that is being restored
+	beyond      string    // what was told of newer log that can't be used
 }
 
 // Help is shown by "cairn restore --help".
@@ -57,16 +58,20 @@ Keys come back into a running cluster, beside those that are there or in their p
   cairn restore s3://acme/cairn --into 10.0.0.1:7000 --key user:42 --at "yesterday 12:00" --prefix old:
   cairn restore s3://acme/cairn --into 10.0.0.1:7000 --match 'cart:*' --at before-deploy --replace
 
+At a terminal, a restore that can overwrite or delete keys other than those named with --key shows its plan
+and asks first. Scripts are not asked.
+
 Times are local unless a zone is given: "2026-12-20T08:14:05Z", "08:14", "yesterday 12:00", "90m ago".
-Cut off anywhere, the same command goes on; a server does not start on half a restore.`
+To resume an interrupted restore, run the same command again. A server does not start on an incomplete one.`
 }
 
 func (c *restoreCmd) Run(out *output) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
+	c.started = time.Now()
 	err := c.run(ctx, out)
-	if ctx.Err() != nil {
-		return fmt.Errorf("stopped; this goes on: %s", commandText(os.Args))
+	if ctx.Err() != nil && !errors.Is(err, errDeclined) {
+		return c.interrupted()
 	}
 	if moment := (*repo.MomentError)(nil); errors.As(err, &moment) && moment.Time.After(time.Now()) {
 		return fmt.Errorf("%s is still to come: %w", repo.FormatTime(moment.Time), err)
@@ -75,6 +80,16 @@ func (c *restoreCmd) Run(out *output) error {
 		fmt.Fprintln(out.stderr, c.beyond)
 	}
 	return err
+}
+
+// interrupted explains how to finish a restore that a signal stopped.
+func (c *restoreCmd) interrupted() error {
+	hint := ""
+	if c.Into != "" && !c.moment.IsZero() && (c.At == "" || timespec.IsRelative(c.At)) {
+		// Unlike a data directory, a running cluster keeps no record of the chosen time.
+		hint = fmt.Sprintf(" with --at %q", repo.FormatTime(c.moment))
+	}
+	return fmt.Errorf("stopped before the restore was complete; to finish it, run this again%s: %s", hint, commandText(os.Args))
 }
 
 // storagePatience is for how long a command at a terminal waits for storage that fails.
@@ -144,14 +159,13 @@ func (c *restoreCmd) listing(ctx context.Context, out *output, b bucket.Bucket) 
 			return nil, err
 		}
 		want := repo.Want{Branch: c.Branch}
-		if wantedMoment(&want, c.At, listing) != nil || want.Cut != "" || want.Time.After(began) || began.Sub(want.Time) > logPatience || time.Since(began) > logPatience {
+		if c.wantedMoment(&want, listing) != nil || want.Cut != "" || want.Time.After(began) || began.Sub(want.Time) > logPatience || time.Since(began) > logPatience {
 			return listing, nil
 		}
 		if _, err := repo.Plan(listing, want); !errors.Is(err, repo.ErrNoMoment) {
 			return listing, nil
 		}
 		if !waits {
-			c.At = repo.FormatTime(want.Time) // "5s ago" stays the same moment
 			fmt.Fprintln(out.stderr, "waiting for the log of that moment: nodes send it every few seconds")
 		}
 		if err := throttle.Sleep(ctx, time.Second); err != nil {
@@ -198,7 +212,7 @@ func (c *restoreCmd) restore(ctx context.Context, out *output, b bucket.Bucket, 
 	if err != nil {
 		return err
 	}
-	r.Moment = plan.Time
+	r.Moment, c.moment = plan.Time, plan.Time
 	g := &backup.Gathering{Bucket: b, Opener: opener, Plan: plan, Options: restoreOptions(), TTL: backup.TTL(c.TTL)}
 	if g.Snapshots, err = backup.LoadSnapshots(ctx, b, plan); err != nil {
 		return err
@@ -212,13 +226,15 @@ func (c *restoreCmd) restore(ctx context.Context, out *output, b bucket.Bucket, 
 }
 
 // request is what tells this restore apart from others of the same backups.
-func (c *restoreCmd) request() []string { return []string{c.At, c.Branch, c.Node, c.Slots, c.TTL} }
+func (c *restoreCmd) request() []string {
+	return []string{c.At, c.Branch, c.Node, strings.Join(c.Slots, ","), c.TTL}
+}
 
 // begin finds out what is wanted: what an earlier run of the same command has found, goes on.
 func (c *restoreCmd) begin(listing *repo.Listing) (*backup.Restoring, repo.Want, error) {
 	want := repo.Want{Branch: c.Branch}
-	request := backup.Restoring{URL: c.URL, Want: c.request()}
-	if err := wantedMoment(&want, c.At, listing); err != nil {
+	request := backup.Restoring{URL: escapeInvalidUTF8(c.URL), Want: c.request()}
+	if err := c.wantedMoment(&want, listing); err != nil {
 		return nil, want, exitError{exitUsage, err}
 	}
 	r, err := backup.BeginRestore(vfs.Default, c.Dir, commandText(os.Args), request)
@@ -231,22 +247,21 @@ func (c *restoreCmd) begin(listing *repo.Listing) (*backup.Restoring, repo.Want,
 	return r, want, nil
 }
 
-// wantedMoment reads --at: the name of a backup, or a time.
-func wantedMoment(want *repo.Want, at string, listing *repo.Listing) error {
-	if at == "" {
+// wantedMoment parses --at, which is the name of a backup or else a time.
+func (c *restoreCmd) wantedMoment(want *repo.Want, listing *repo.Listing) (err error) {
+	if c.At == "" {
 		return nil
 	}
 	for _, cut := range listing.Cuts {
-		if cut.Title == at {
-			want.Cut = at
+		if cut.Title == c.At {
+			want.Cut = c.At
 			return nil
 		}
 	}
-	t, err := backup.ParseMoment(at, time.Now())
-	if err != nil && repo.CheckName(at) == nil {
-		return fmt.Errorf("there is no backup with the name %s, and %w", at, err)
+	want.Time, err = timespec.Parse(c.At, c.started, timespec.LocalZone())
+	if err != nil && repo.CheckName(c.At) == nil {
+		return fmt.Errorf("there is no backup with the name %s, and %w", c.At, err)
 	}
-	want.Time = t
 	return err
 }
 
@@ -383,26 +398,4 @@ func readProbe(ctx context.Context, g *backup.Gathering, snap *repo.Snapshot, fi
 	}
 	n, err := io.Copy(io.Discard, io.LimitReader(content, probeBytes))
 	return n, errors.Join(err, r.Close())
-}
-
-// commandText is a command line as one would type it.
-func commandText(args []string) string {
-	words := make([]string, len(args))
-	for i, a := range args {
-		words[i] = shellWord(a)
-	}
-	if len(words) > 0 {
-		words[0] = filepath.Base(args[0])
-	}
-	return strings.Join(words, " ")
-}
-
-// shellWord quotes a word for a shell, if that is needed.
-func shellWord(s string) string {
-	if s != "" && !strings.ContainsFunc(s, func(r rune) bool {
-		return !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:=,@%+", r)
-	}) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }

@@ -9,13 +9,14 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/cmd/cairn/timespec"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 
 // wantedSlots are the slots that --node or --slots ask for, nil for all.
 func (c *restoreCmd) wantedSlots(listing *repo.Listing, want repo.Want) (*slotmap.Set, error) {
-	if c.Slots != "" {
-		set, err := repo.ParseSlots(c.Slots)
+	if len(c.Slots) > 0 {
+		set, err := repo.ParseSlots(strings.Join(c.Slots, ","))
 		if err != nil {
 			return nil, exitError{exitUsage, err}
 		}
@@ -32,7 +33,7 @@ func (c *restoreCmd) wantedSlots(listing *repo.Listing, want repo.Want) (*slotma
 	if err != nil {
 		return nil, err
 	}
-	if want.Cut == "" && strings.HasSuffix(c.At, " ago") {
+	if want.Cut == "" && timespec.IsRelative(c.At) {
 		return nil, exitError{exitUsage, fmt.Errorf("--node needs a moment that stays the same from node to node: --at %q", repo.FormatTime(plan.Time))}
 	}
 	if c.At == "" {
@@ -77,7 +78,7 @@ func shareOf(plan *repo.Restore, n, of int) *slotmap.Set {
 // tellNext prints what makes a node, or a cluster, of the folder.
 func (c *restoreCmd) tellNext(w io.Writer, listing *repo.Listing, slots *slotmap.Set) {
 	dir := shellWord(c.Dir)
-	if c.Slots != "" || slots == nil && len(listing.Maps) == 0 {
+	if len(c.Slots) > 0 || slots == nil && len(listing.Maps) == 0 {
 		fmt.Fprintf(w, "%s is ready; to serve it: cairn server --dir %s\n", c.Dir, dir)
 		return
 	}

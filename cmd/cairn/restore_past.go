@@ -17,8 +17,8 @@ import (
 
 // past is what keys were at a moment, for a restore into a running cluster.
 type past struct {
-	slots  *slotmap.Set // that are wanted, nil for all
-	shards []pastShard
+	selection *selection
+	shards    []pastShard
 }
 
 // pastShard is a store with some of the slots.
@@ -35,22 +35,72 @@ func (p *past) close() (err error) {
 	return err
 }
 
-// has reports whether a key was there.
-func (p *past) has(db int, name string) (found bool) {
+// has reports whether the backup contains a key that has not expired.
+func (p *past) has(db int, name string) (bool, error) {
+	for i := range p.shards {
+		if found, err := p.shards[i].has(db, name); found || err != nil {
+			return found, err
+		}
+	}
+	return false, nil
+}
+
+func (p *pastShard) has(db int, name string) (found bool, err error) {
+	if p.slots != nil && !p.slots.Has(keys.Slot([]byte(name))) || db >= p.store.Databases() {
+		return false, nil
+	}
+	k := p.store.Key(name)
+	k.DB = p.store.DB(db)
+	err = p.store.View(func(t *engine.Txn) (err error) {
+		_, found, err = t.Get(k)
+		return err
+	}, k)
+	return found, err
+}
+
+// eachKey calls fn for each selected key in the backup.
+func (p *past) eachKey(ctx context.Context, fn func(db int, name string)) error {
 	for i := range p.shards {
 		shard := &p.shards[i]
-		if shard.slots != nil && !shard.slots.Has(keys.Slot([]byte(name))) {
-			continue
+		for db := range shard.store.Databases() {
+			if !p.selection.hasDatabase(db) || shard.store.DBCounts(shard.store.DB(db)).Keys == 0 {
+				continue
+			}
+			err := shard.eachKey(ctx, db, func(name string) {
+				if p.selection.has(db, name) {
+					fn(db, name)
+				}
+			})
+			if err != nil {
+				return err
+			}
 		}
-		k := shard.store.Key(name)
-		k.DB = shard.store.DB(db)
-		_ = shard.store.View(func(t *engine.Txn) (err error) {
-			_, found, err = t.Get(k)
-			found = found || err != nil // what can't be read was there
-			return nil
-		}, k)
 	}
-	return found
+	return nil
+}
+
+func (p *pastShard) eachKey(ctx context.Context, db int, fn func(name string)) error {
+	if p.names != nil { // a scan would download the whole snapshot
+		for _, name := range p.names {
+			found, err := p.has(db, string(name))
+			if err != nil {
+				return err
+			}
+			if found {
+				fn(string(name))
+			}
+		}
+		return nil
+	}
+	const batch = 1000
+	for cursor := uint64(0); ctx.Err() == nil; {
+		var err error
+		cursor, err = p.store.Scan(nil, p.store.DB(db), cursor, batch, -1, func(name []byte, _ engine.Record) { fn(string(name)) })
+		if err != nil || cursor == 0 {
+			return err
+		}
+	}
+	return ctx.Err()
 }
 
 // write writes the wanted keys as an RDB file.
@@ -73,19 +123,20 @@ func (c *restoreCmd) openPast(ctx context.Context, out *output, b bucket.Bucket,
 	if want.Slots, err = c.wantedSlots(listing, want); err != nil {
 		return nil, err
 	}
-	if len(c.Key) > 0 && c.Match == "" {
+	s := c.selection(want.Slots)
+	if s.namesOnly() {
 		wanted := new(slotmap.Set)
-		for _, k := range c.Key {
-			if slot := keys.Slot([]byte(k)); want.Slots == nil || want.Slots.Has(slot) {
-				wanted.Add(slot)
+		for _, k := range s.names {
+			if s.hasSlotOf(k) {
+				wanted.Add(keys.Slot([]byte(k)))
 			}
 		}
 		if wanted.Len() == 0 {
-			return nil, errors.New("--slots has the slot of none of the keys")
+			return nil, errors.New("none of the named keys is in the selected slots")
 		}
 		want.Slots = wanted
 		if backup.TTL(c.TTL) == backup.TTLKeep && !c.DryRun {
-			if p, err := c.openImages(ctx, out, b, opener, listing, want); p != nil || err != nil {
+			if p, err := c.openImages(ctx, out, b, opener, listing, want, s); p != nil || err != nil {
 				return p, err
 			}
 		}
@@ -99,25 +150,26 @@ func (c *restoreCmd) openPast(ctx context.Context, out *output, b bucket.Bucket,
 	if err != nil {
 		return nil, err
 	}
-	return &past{slots: want.Slots, shards: []pastShard{{store: store}}}, nil
+	return &past{selection: s, shards: []pastShard{{store: store}}}, nil
 }
 
 // openImages opens the snapshots in the storage that have the wanted keys. It returns nil if that
 // is not enough: the slots were just moving, or a snapshot is damaged.
-func (c *restoreCmd) openImages(ctx context.Context, out *output, b bucket.Bucket, opener *repo.Opener, listing *repo.Listing, want repo.Want) (*past, error) {
+func (c *restoreCmd) openImages(ctx context.Context, out *output, b bucket.Bucket, opener *repo.Opener, listing *repo.Listing, want repo.Want, s *selection) (*past, error) {
 	plan, err := repo.Plan(listing, want)
 	if err != nil {
 		return nil, err
 	}
 	c.tellBeyond(out, listing, want, plan.Time)
-	p := &past{slots: want.Slots}
+	c.moment = plan.Time
+	p := &past{selection: s}
 	for i := range plan.Lines {
 		line := &plan.Lines[i]
 		if line.Maybe.Len() > 0 || len(line.Open) > 0 {
 			return nil, p.close()
 		}
-		shard := pastShard{slots: line.Slots}
-		for _, k := range c.Key {
+		shard := pastShard{slots: line.Slots, names: [][]byte{}}
+		for _, k := range s.names {
 			if line.Slots.Has(keys.Slot([]byte(k))) {
 				shard.names = append(shard.names, []byte(k))
 			}

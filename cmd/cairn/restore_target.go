@@ -1,0 +1,129 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/cairndb/cairn/cmd/cairn/load"
+	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// restoreTarget inspects the running node or cluster that a restore writes to. It changes nothing.
+type restoreTarget struct {
+	*load.Loader
+	addr string
+}
+
+// selectDatabase reports false if the node has no such database. Any other rejection, such as
+// NOPERM, is an error.
+func selectDatabase(conn *wire.Conn, db int) (exists bool, err error) {
+	if db == 0 { // selected on a new connection, even for a user who may not run SELECT
+		return true, nil
+	}
+	v, err := conn.Do("SELECT", strconv.Itoa(db))
+	switch {
+	case err != nil:
+		return false, err
+	case v.IsError() && (strings.Contains(v.Text, "out of range") || strings.Contains(v.Text, "cluster mode")):
+		return false, nil
+	}
+	return !v.IsError(), v.Err()
+}
+
+// eachPrimary calls fn with a new connection to each node that owns slots.
+func (t restoreTarget) eachPrimary(fn func(*wire.Conn) error) error {
+	for _, addr := range t.Owning() {
+		conn, err := t.Dial(addr)
+		if err != nil {
+			return err
+		}
+		err = fn(conn)
+		_ = conn.Close()
+		if err != nil {
+			return fmt.Errorf("%s: %w", addr, err)
+		}
+	}
+	return nil
+}
+
+// requireDatabase returns an error unless every primary has the database.
+func (t restoreTarget) requireDatabase(db int) error {
+	return t.eachPrimary(func(conn *wire.Conn) error {
+		exists, err := selectDatabase(conn, db)
+		if err == nil && !exists {
+			return fmt.Errorf("the backup has keys in database %d, which the target does not have; "+
+				"raise databases or cluster-databases there, or choose databases with --db", db)
+		}
+		return err
+	})
+}
+
+// scan calls fn for each key in the selected databases whose name starts with prefix.
+func (t restoreTarget) scan(ctx context.Context, s *selection, prefix string, fn func(db int, name string) error) error {
+	return t.eachPrimary(func(conn *wire.Conn) error {
+		for db := range engine.MaxDatabases {
+			if !s.hasDatabase(db) {
+				continue
+			}
+			if exists, err := selectDatabase(conn, db); !exists {
+				return err
+			}
+			if err := scanDatabase(ctx, conn, prefix, func(name string) error { return fn(db, name) }); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`)
+
+func scanDatabase(ctx context.Context, conn *wire.Conn, prefix string, fn func(name string) error) error {
+	request := []string{"SCAN", "0", "COUNT", "1000"}
+	if prefix != "" {
+		request = append(request, "MATCH", globEscaper.Replace(prefix)+"*")
+	}
+	for ctx.Err() == nil {
+		v, err := conn.Must(request...)
+		if err != nil {
+			return err
+		}
+		if len(v.Elems) != 2 {
+			return errors.New("SCAN: unexpected reply")
+		}
+		for _, name := range v.Elems[1].Elems {
+			if err := fn(name.Text); err != nil {
+				return err
+			}
+		}
+		if request[1] = v.Elems[0].Text; request[1] == "0" {
+			return nil
+		}
+	}
+	return ctx.Err()
+}
+
+// slotOwners returns the slot ranges with their primaries in a comparable form, or nothing for a
+// standalone node.
+func (t restoreTarget) slotOwners() ([]string, error) {
+	conn, err := t.Dial(t.addr)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	v, err := conn.Do("CLUSTER", "SLOTS")
+	var owners []string
+	for _, r := range v.Elems {
+		if len(r.Elems) >= 3 && len(r.Elems[2].Elems) >= 2 {
+			primary := r.Elems[2].Elems
+			owners = append(owners, fmt.Sprintf("%d-%d %s:%d", r.Elems[0].Int(), r.Elems[1].Int(), primary[0].Text, primary[1].Int()))
+		}
+	}
+	slices.Sort(owners)
+	return owners, err
+}
