@@ -269,7 +269,7 @@ func (c *checker) checkFrom(from int, gap *unread) (at int, err error) {
 		return 0, err
 	}
 	defer it.Close()
-	total := c.s.db.Metrics().DiskSpaceUsage()
+	total := diskUsage(c.s.db.Metrics())
 	for ok := it.First(); ok; ok = it.Next() {
 		v, err := it.ValueAndErr()
 		if err != nil {

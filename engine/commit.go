@@ -256,6 +256,7 @@ func (t *Txn) publish(end Offset) {
 		s.records.reset()
 		s.derived.clear()
 		s.expiries.clear()
+		s.fieldKeys.forgetAll()
 	}
 	if t.locks.world {
 		s.worldOffset = end
@@ -311,6 +312,9 @@ func (t *Txn) publishCounters() {
 		for _, d := range ts.deltas {
 			if d.keys != 0 || d.expires != 0 || d.bytes != 0 {
 				s.counters.add(ts.slot, d)
+			}
+			if d.fieldKeys != 0 {
+				s.fieldKeys.add(ts.slot, d.db, int64(d.fieldKeys))
 			}
 		}
 	}

@@ -29,6 +29,8 @@ type counters struct {
 	mu    sync.Mutex
 	slots [keys.Slots][]dbCounts // ascending by database, none empty
 	dbs   [256]Counts
+	// bytes is the sum over dbs: see sizes.
+	bytes, peakBytes int64
 	// keysIn has the keys of each database by blocks of slots, so that a search for keys needn't
 	// look at each slot.
 	keysIn [256][keys.Slots / slotBlock]int64
@@ -62,9 +64,26 @@ func (c *counters) keys(slot uint16) (n int64) {
 	return n
 }
 
+// sizes returns the logical size of all databases, flushed ones included, and the largest size
+// since the previous call.
+func (c *counters) sizes() (current, peak uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	current, peak = uint64(max(c.bytes, 0)), uint64(max(c.peakBytes, 0))
+	c.peakBytes = c.bytes
+	return current, peak
+}
+
+// grow changes the logical size. Under mu.
+func (c *counters) grow(bytes int64) {
+	c.bytes += bytes
+	c.peakBytes = max(c.peakBytes, c.bytes)
+}
+
 // add changes a slot's counts. Under mu.
 func (c *counters) add(slot uint16, d delta) {
 	c.dbs[d.db].add(d, 1)
+	c.grow(d.bytes)
 	if d.keys != 0 {
 		c.keysIn[d.db][slot/slotBlock] += int64(d.keys)
 	}
@@ -86,6 +105,7 @@ func (c *counters) clear(slot uint16) {
 		c.dbs[d.db].Keys -= d.Keys
 		c.dbs[d.db].Expires -= d.Expires
 		c.dbs[d.db].Bytes -= d.Bytes
+		c.grow(-d.Bytes)
 		c.keysIn[d.db][slot/slotBlock] -= d.Keys
 	}
 	c.slots[slot] = c.slots[slot][:0]
@@ -104,6 +124,7 @@ func (c *counters) load(slot uint16, stored *keys.Counters) {
 		c.dbs[d.DB].Keys += e.Keys
 		c.dbs[d.DB].Expires += e.Expires
 		c.dbs[d.DB].Bytes += e.Bytes
+		c.grow(e.Bytes)
 		c.keysIn[d.DB][slot/slotBlock] += e.Keys
 	}
 }
@@ -256,18 +277,22 @@ func (t *touchedSlots) at(slot uint16) *touchedSlot {
 // add adds or (sign -1) takes back a delta.
 func (t *touchedSlots) add(slot uint16, d delta, sign int64) {
 	ts := t.at(slot)
-	if d.keys == 0 && d.expires == 0 && d.bytes == 0 {
+	if d.keys == 0 && d.expires == 0 && d.bytes == 0 && d.fieldKeys == 0 {
 		return
 	}
 	for i := range ts.deltas {
 		if e := &ts.deltas[i]; e.db == d.db {
 			e.keys += int32(sign) * d.keys
 			e.expires += int32(sign) * d.expires
+			e.fieldKeys += int32(sign) * d.fieldKeys
 			e.bytes += sign * d.bytes
 			return
 		}
 	}
-	ts.deltas = append(ts.deltas, delta{db: d.db, keys: int32(sign) * d.keys, expires: int32(sign) * d.expires, bytes: sign * d.bytes})
+	ts.deltas = append(ts.deltas, delta{
+		db: d.db, keys: int32(sign) * d.keys, expires: int32(sign) * d.expires,
+		fieldKeys: int32(sign) * d.fieldKeys, bytes: sign * d.bytes,
+	})
 }
 
 func (t *touchedSlots) reset() {

@@ -20,8 +20,10 @@ func (s *Store) SetActiveExpire(on bool) { s.expiries.off.Store(!on) }
 func (s *Store) PauseExpire(until time.Time) { s.expiries.paused.Store(until.UnixMilli()) }
 
 // stopped reports whether nothing may be deleted. A holder of a slot's lock after a call of
-// SetActiveExpire or PauseExpire knows that the slot's keys stay.
-func (e *expiries) stopped(now int64) bool { return e.off.Load() || e.paused.Load() > now }
+// SetActiveExpire, PauseExpire or SuspendExpiry knows that the slot's keys stay.
+func (e *expiries) stopped(now int64) bool {
+	return e.off.Load() || e.suspended.Load() || e.paused.Load() > now
+}
 
 const (
 	expirePoll = 100 * time.Millisecond

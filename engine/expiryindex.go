@@ -17,9 +17,10 @@ import (
 // expirer looks through all of them in a few microseconds, so nothing more clever is needed. A
 // slot's earliest expiry is changed under its write lock.
 type expiries struct {
-	earliest [keys.Slots]atomic.Int64
-	off      atomic.Bool
-	paused   atomic.Int64 // unix milliseconds until which nothing is deleted
+	earliest  [keys.Slots]atomic.Int64
+	off       atomic.Bool
+	suspended atomic.Bool  // see SuspendExpiry
+	paused    atomic.Int64 // unix milliseconds until which nothing is deleted
 }
 
 func (e *expiries) lower(slot uint16, at int64) {
@@ -32,6 +33,7 @@ func (e *expiries) lower(slot uint16, at int64) {
 func (s *Store) noteIndexed(slot uint16, at int64) {
 	s.records.trees.indexed[slot] = true
 	s.expiries.lower(slot, at)
+	s.fieldKeys.markStale(slot)
 }
 
 func (e *expiries) clear() {

@@ -37,6 +37,8 @@ type Options struct {
 	SeparateBytes int
 	// rewriteAge is how old a blob file must be before it is rewritten without its garbage.
 	rewriteAge time.Duration
+	// settleTime is how long the data must have stopped shrinking before level 0 is compacted.
+	settleTime time.Duration
 	// Compactions is how many compactions may run at once.
 	Compactions int
 	// MaxOpenFiles bounds Pebble's open files.
@@ -99,6 +101,7 @@ func DefaultOptions() Options {
 		L0Sublevels:      24,
 		Compression:      "fastest",
 		SeparateBytes:    512,
+		settleTime:       5 * time.Second,
 		rewriteAge:       5 * time.Second,
 		Compactions:      max(2, runtime.NumCPU()/2),
 		MaxOpenFiles:     1000,
@@ -132,6 +135,7 @@ func (o *Options) ensureDefaults() error {
 	orDefault(&o.Compression, d.Compression)
 	orDefault(&o.SeparateBytes, d.SeparateBytes)
 	orDefault(&o.rewriteAge, d.rewriteAge)
+	orDefault(&o.settleTime, d.settleTime)
 	orDefault(&o.Compactions, d.Compactions)
 	orDefault(&o.MaxOpenFiles, d.MaxOpenFiles)
 	orDefault(&o.LogSegmentBytes, d.LogSegmentBytes)

@@ -375,6 +375,7 @@ func (s *Store) publish(r *replicated) error {
 		s.records.reset()
 		s.derived.clear()
 		s.expiries.clear()
+		s.fieldKeys.forgetAll()
 		for db := range s.o.Databases {
 			s.modified(s.DB(db), nil)
 		}
@@ -435,6 +436,9 @@ func (s *Store) publishOp(p *keys.Parsed, set bool, key, value []byte) error {
 		if set {
 			s.expiries.lower(p.Slot, p.ExpireAt)
 		}
+		if p.Expiry == keys.ExpireField {
+			s.fieldKeys.markStale(p.Slot)
+		}
 	case keys.KindGarbage:
 		if set {
 			s.reclaims.add(p.Slot)
@@ -446,6 +450,7 @@ func (s *Store) publishOp(p *keys.Parsed, set bool, key, value []byte) error {
 		}
 		if s.counters.lost[p.Slot] { // nobody has looked yet for what expires, and for dead ids
 			s.expiries.lower(p.Slot, 1)
+			s.fieldKeys.markStale(p.Slot)
 			s.reclaims.add(p.Slot)
 		}
 		s.slots[p.Slot].nextID = c.NextID

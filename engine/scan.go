@@ -72,7 +72,7 @@ func (s *Store) readNow(t *Txn) int64 {
 		return s.nowMillis()
 	}
 	t.dependOn(s.log.End())
-	return t.Now()
+	return t.ExpiryNow()
 }
 
 // walker goes through the meta records of one database, slot by slot: those of Pebble, covered by

@@ -245,6 +245,7 @@ func (s *Store) forgetSlots(slots []uint16) {
 		s.counters.clear(slot)
 		s.slots[slot].nextID, s.slots[slot].storedID = 1, 1
 		s.expiries.earliest[slot].Store(0)
+		s.fieldKeys.forget(slot)
 		s.setArrival(slot, nil)
 	}
 }

@@ -117,9 +117,16 @@ func (s *Store) metrics() *pebble.Metrics {
 	return s.db.Metrics()
 }
 
+// diskUsage returns the size of Pebble's files. Pebble does not initialize BlobFiles.Local.LiveSize
+// when it opens a store, so DiskSpaceUsage omits the existing blob files and wraps around when they
+// are deleted. BlobFiles.LiveSize is correct, and all our files are local.
+func diskUsage(m *pebble.Metrics) uint64 {
+	return m.DiskSpaceUsage() - m.BlobFiles.Local.LiveSize + m.BlobFiles.LiveSize
+}
+
 func (s *Store) pebbleStats(st *Stats) {
 	m := s.metrics()
-	st.StoreBytes = m.DiskSpaceUsage()
+	st.StoreBytes = diskUsage(m)
 	st.BlockCacheHits, st.BlockCacheMisses, st.BlockCacheBytes = m.BlockCache.Hits, m.BlockCache.Misses, m.BlockCache.Size
 	st.MemTables, st.MemTableBytes = m.MemTable.Count, m.MemTable.Size
 	st.L0Files, st.L0Sublevels = m.Levels[0].TablesCount, m.Levels[0].Sublevels

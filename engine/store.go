@@ -59,6 +59,7 @@ type Store struct {
 	drains     drains
 	reads      readPace
 	expiries   expiries
+	fieldKeys  fieldKeys
 	reclaims   reclaims
 	deadRanges deadRanges
 	arrivals   arrivals
@@ -130,6 +131,7 @@ func newStore(dir string, o Options) *Store {
 	}
 	s.records = newRecordTable(o.RecordCacheBytes)
 	s.drains.wake = make(chan struct{}, 1)
+	s.fieldKeys.wake, s.fieldKeys.slots = make(chan struct{}, 1), map[uint16]map[uint8]int64{}
 	s.reads.waited = make(chan struct{}, 1)
 	s.backlog.Store(o.LogBacklogBytes)
 	s.reserve.Store(o.FreeSpaceReserve)
@@ -274,7 +276,9 @@ func (s *Store) startWorkers() {
 	if s.o.ReadOnly {
 		return
 	}
-	for _, run := range []func(){s.runMonitor, s.runLogDropper, s.runDrainer, s.runExpirer, s.runReclaimer, s.runSweeper} {
+	for _, run := range []func(){
+		s.runMonitor, s.runLogDropper, s.runDrainer, s.runExpirer, s.runReclaimer, s.runSweeper, s.runFieldKeyCounter,
+	} {
 		s.workers.Add(1)
 		go func() {
 			defer s.workers.Done()

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -44,6 +45,7 @@ func (s *Store) runSweeper() {
 	}()
 	var flush reclaimFlush
 	var dead deadSweep
+	shrink := newShrinkSweep(s)
 	var looked uint64 // reshaped at the last look
 	clean := false    // which found nothing to do
 	for pause := sweepPoll; ; {
@@ -54,13 +56,13 @@ func (s *Store) runSweeper() {
 			flush.look(s, now)
 		}
 		start := time.Now()
-		err := dead.step(ctx, s)
+		err := errors.Join(shrink.step(ctx, s), dead.step(ctx, s))
 		if reshaped := s.reshaped.Load(); err == nil && (!clean || reshaped != looked) {
 			looked = reshaped
 			clean, err = s.sweep(ctx)
 		}
 		if err != nil && !s.stopping() {
-			s.o.Logger.Warn("store: giving back the room of what was deleted", "err", err)
+			s.o.Logger.Warn("store: failed to reclaim the disk space of deleted data; retrying", "err", err)
 			pause = troublePause
 			continue
 		}
@@ -97,7 +99,12 @@ func (s *Store) sweep(ctx context.Context) (clean bool, err error) {
 	if start == nil {
 		return known, nil
 	}
-	return false, storeErrorOrNil(s.db.Compact(ctx, start, append(start[:len(start):len(start)], 0), false))
+	return false, s.compactTableAt(ctx, start)
+}
+
+// compactTableAt compacts the tables that contain a key, and no others, level by level.
+func (s *Store) compactTableAt(ctx context.Context, key []byte) error {
+	return storeErrorOrNil(s.db.Compact(ctx, key, append(key[:len(key):len(key)], 0), false))
 }
 
 // maySweep reports whether the store has time and room for a compaction that it need not do.

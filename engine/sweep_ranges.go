@@ -12,7 +12,7 @@ import (
 // when further writes fill that level. So the sweeper asks what is left of each dead id's range. A
 // step compacts one range, with the tables that overlap it.
 //
-// The ranges are listed in memory only: those that a stop interrupts wait for further writes.
+// The ranges are listed in memory only. After a restart, sweep_shrink.go finds their space.
 
 const (
 	// deadAfter leaves Pebble the time to flush a tombstone, and to drop whole tables at no cost.
@@ -71,7 +71,7 @@ func (d *deadSweep) step(ctx context.Context, s *Store) error {
 	if !d.due {
 		return nil
 	}
-	worth := s.worthSweeping(s.metrics().DiskSpaceUsage())
+	worth := s.worthSweeping(diskUsage(s.metrics()))
 	largest, all, err := d.measure(s, worth/deadShare)
 	if err != nil {
 		return err

@@ -23,11 +23,12 @@ type Txn struct {
 	seconds uint32 // see second
 	barrier Offset
 
-	hits, misses uint64
-	events       *Events // since the last commit, nil for none
-	tellsMissed  bool
-	background   bool   // it is one of the store's own workers
-	by           string // see By
+	hits, misses  uint64
+	events        *Events // since the last commit, nil for none
+	tellsMissed   bool
+	background    bool   // it is one of the store's own workers
+	by            string // see By
+	ignoresExpiry bool   // see IgnoreExpiry
 
 	points, walks keptIter
 	walk          subWalk // unless it is in the midst of another one
@@ -205,7 +206,7 @@ func (t *Txn) Get(k Key) (Record, bool, error) {
 // life.
 func (t *Txn) Lookups() (hits, misses uint64) { return t.hits, t.misses }
 
-func expired(h *keys.Header, t *Txn) bool { return h.ExpireAt != 0 && h.ExpireAt < t.Now() }
+func expired(h *keys.Header, t *Txn) bool { return h.ExpireAt != 0 && h.ExpireAt < t.ExpiryNow() }
 
 func corruptRecord(slot uint16, err error) error {
 	return fmt.Errorf("%w: a record in slot %d: %w", ErrCorrupt, slot, err)
@@ -238,6 +239,9 @@ func (t *Txn) Put(k Key, h keys.Header, value []byte) error {
 	d.bytes += recordBytes(t.memo.key, rec, &h)
 	if h.ExpireAt != 0 {
 		d.expires++
+	}
+	if h.FieldExpireAt != 0 {
+		d.fieldKeys++
 	}
 	t.writeMeta(opSet, k.Slot, rec, d)
 	t.memo.wrote(&h, len(value))
@@ -304,6 +308,9 @@ func (t *Txn) noteRetired(old *retired, h *keys.Header, bytes int64) {
 	if h.ExpireAt != 0 {
 		old.delta.expires = -1
 	}
+	if h.FieldExpireAt != 0 {
+		old.delta.fieldKeys = -1
+	}
 }
 
 // moveExpiries makes the expiry index say of k what its new header does.
@@ -315,6 +322,9 @@ func (t *Txn) moveExpiries(k Key, from *retired, to *keys.Header) {
 func (t *Txn) moveExpiry(k Key, kind keys.ExpiryKind, from, to int64) {
 	if from == to {
 		return
+	}
+	if kind == keys.ExpireField {
+		t.s.fieldKeys.disturb(k.Slot)
 	}
 	entry := func(at int64) []byte {
 		return keys.AppendExpiry(t.arena.alloc(16 + len(k.Name))[:0], k.Slot, at, kind, k.DB, k.Name)

@@ -95,6 +95,7 @@ func (o *op) trees() valueID {
 type delta struct {
 	bytes         int64
 	keys, expires int32
+	fieldKeys     int32 // in memory only: see expiry_fieldkeys.go
 	db            uint8
 }
 
@@ -102,6 +103,7 @@ func (d *delta) add(o delta) {
 	d.bytes += o.bytes
 	d.keys += o.keys
 	d.expires += o.expires
+	d.fieldKeys += o.fieldKeys
 }
 
 // writeSet is the ordered list of a transaction's writes, with an index by key.
