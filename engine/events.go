@@ -28,12 +28,18 @@ const (
 	EventModule // there are no modules
 	EventNew    // a key is there that was not
 	EventMissed // somebody has looked for a key that is not there
+
+	EventOverwritten // a command replaced the entire value of a key
+	EventTypeChanged // the replacement has a different type
+	// EventSubkeys names the hash fields that an event affected. It has no letter, and its key is
+	// encoded: see NotifySubkeys.
+	EventSubkeys
 )
 
 // eventLetters are the classes' letters, in the order of their bits.
-const eventLetters = "g$lshzxetdnm"
+const eventLetters = "g$lshzxetdnmoc"
 
-// ParseEvents returns the classes whose letters stand in text; A is all but new and missed keys.
+// ParseEvents returns the classes whose letters appear in text. A selects those before EventNew.
 func ParseEvents(text string) (classes EventClass) {
 	for i := range eventLetters {
 		if strings.IndexByte(text, eventLetters[i]) >= 0 || strings.Contains(text, "A") && 1<<i < EventNew {
