@@ -52,7 +52,7 @@ func TestKeysWithExpiringFields(t *testing.T) {
 		if i%8 == 0 {
 			name = fmt.Sprint("spread", rng.IntN(100))
 		}
-		k, h, action := key(name), keys.Header{Type: keys.TypeHash, Encoding: keys.EncodingPacked}, rng.IntN(8)
+		k, h, action := key(name), keys.Header{Type: keys.TypeHash}, rng.IntN(8)
 		inTxn(t, primary, k.Slot, func(tx *Txn) error {
 			delete(want, name)
 			if action == 0 {
