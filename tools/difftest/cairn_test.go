@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/difftest/oracle"
 	"github.com/cairndb/cairn/tools/difftest/workload"
 	"github.com/cairndb/cairn/tools/testnode"
 )
@@ -84,7 +85,7 @@ func TestCommandTable(t *testing.T) {
 		for _, form := range []string{"INFO", "DOCS"} {
 			args := []string{"COMMAND", form, name}
 			a, b := ask(t, redis, args), ask(t, cairn, args)
-			if !agree(args, a, b) && !slices.Contains(changedIn72, name) && !unknown(a) {
+			if !same(oracle.Redis7, args, a, b) && !slices.Contains(changedIn72, name) && !unknown(a) {
 				t.Errorf("%v:\n  redis: %s\n  cairn: %s", args, a, b)
 			}
 		}

@@ -324,7 +324,7 @@ func (c *comparison) compareCluster(index int) (*difference, error) {
 	if d, err := c.compareCounts(index); d != nil || err != nil {
 		return d, err
 	}
-	steps := keySteps(names)
+	steps := c.keySteps(names)
 	for _, k := range names {
 		// The digest of a sorted set tells 0 and -0 apart, which are the same once they have been
 		// in a listpack.

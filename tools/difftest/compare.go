@@ -2,10 +2,11 @@ package main
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/difftest/differences"
+	"github.com/cairndb/cairn/tools/difftest/oracle"
 	"github.com/cairndb/cairn/tools/difftest/workload"
 )
 
@@ -21,6 +22,11 @@ var rules = map[string]rule{
 	"expiretime":  within(3),
 	"pexpiretime": within(3000),
 
+	"httl":         within(3),
+	"hpttl":        within(3000),
+	"hexpiretime":  within(3),
+	"hpexpiretime": within(3000),
+
 	"keys":       sameMembers,
 	"config|get": samePairs,
 	// TestRowsAreRedis in server/command compares each command by its name.
@@ -32,7 +38,7 @@ var rules = map[string]rule{
 	"hgetall":    sameEntries(2),
 	"hkeys":      sameMembers,
 	"hvals":      sameMembers,
-	"hscan":      sameCollectionScan(2),
+	"hscan":      sameHScan,
 	"hrandfield": sameLength, // the state check looks at what it returns
 
 	"sort":    sameSort,
@@ -46,30 +52,10 @@ var rules = map[string]rule{
 	"spop":        sameLength,
 	"srandmember": sameLength,
 
-	"zadd":             sameScores,
-	"zincrby":          sameScores,
-	"zscore":           sameScores,
-	"zmscore":          sameScores,
-	"zrange":           sameScores,
-	"zrangebyscore":    sameScores,
-	"zrevrange":        sameScores,
-	"zrevrangebyscore": sameScores,
-	"zpopmin":          sameScores,
-	"zpopmax":          sameScores,
-	"zmpop":            sameScores,
-	"bzpopmin":         sameScores,
-	"bzpopmax":         sameScores,
-	"bzmpop":           sameScores,
-	"zunion":           sameScores,
-	"zinter":           sameScores,
-	"zdiff":            sameScores,
-	"zscan":            sameZScan,
-	"zrandmember":      sameLength, // the state check looks at what it returns
+	"zscan":       sameZScan,
+	"zrandmember": sameLength, // the state check looks at what it returns
 
-	"xpending":        samePending,
-	"xinfo|stream":    sameDescription,
-	"xinfo|groups":    sameDescription,
-	"xinfo|consumers": sameDescription,
+	"xpending": samePending,
 
 	"randomkey":       sameShape, // the state check looks at what it returns
 	"time":            sameShape,
@@ -99,8 +85,33 @@ var rules = map[string]rule{
 	"xinfo|help": sameShape, "xgroup|help": sameShape,
 }
 
+// oracleRules take precedence over rules.
+var oracleRules = map[oracle.Oracle]map[string]rule{
+	oracle.Redis7: byName(map[string]rule{scoreCommands: sameScores(seventeenDigits), xinfoCommands: sameStreamInfo(oracle.Redis7)}),
+	oracle.Redis8: byName(map[string]rule{scoreCommands: sameScores(nil), xinfoCommands: sameStreamInfo(oracle.Redis8),
+		geoCommands: sameCoordinates, "xreadgroup": sameClaims}),
+	oracle.Valkey: byName(map[string]rule{scoreCommands: sameScores(nil), xinfoCommands: sameStreamInfo(oracle.Valkey)}),
+}
+
+const (
+	scoreCommands = "zadd zincrby zscore zmscore zrange zrangebyscore zrevrange zrevrangebyscore zpopmin zpopmax zmpop bzpopmin bzpopmax bzmpop zunion zinter zdiff"
+	geoCommands   = "geopos geosearch georadius georadius_ro georadiusbymember georadiusbymember_ro"
+	xinfoCommands = "xinfo|stream xinfo|groups xinfo|consumers"
+)
+
+// byName expands keys that are space-separated lists of commands.
+func byName(lists map[string]rule) map[string]rule {
+	expanded := make(map[string]rule)
+	for names, r := range lists {
+		for name := range strings.FieldsSeq(names) {
+			expanded[name] = r
+		}
+	}
+	return expanded
+}
+
 // same reports whether both replied alike to args.
-func same(args []string, redis, cairn wire.Value) bool {
+func same(o oracle.Oracle, args []string, redis, cairn wire.Value) bool {
 	if redis.Equal(cairn) {
 		return true
 	}
@@ -108,13 +119,17 @@ func same(args []string, redis, cairn wire.Value) bool {
 		return false
 	}
 	name := strings.ToLower(args[0])
-	if len(args) > 1 {
-		if r, ok := rules[name+"|"+strings.ToLower(args[1])]; ok {
+	for _, table := range []map[string]rule{oracleRules[o], rules} {
+		if len(args) > 1 {
+			if r, ok := table[name+"|"+strings.ToLower(args[1])]; ok {
+				return r(args, redis, cairn)
+			}
+		}
+		if r, ok := table[name]; ok {
 			return r(args, redis, cairn)
 		}
 	}
-	r, ok := rules[name]
-	return ok && r(args, redis, cairn)
+	return false
 }
 
 func sameShape(_ []string, redis, cairn wire.Value) bool {
@@ -153,6 +168,13 @@ func sameCollectionScan(n int) rule {
 		}
 		return sameEntries(n)(args, redis.Elems[1], cairn.Elems[1])
 	}
+}
+
+func sameHScan(args []string, redis, cairn wire.Value) bool {
+	if differences.Has(args, "novalues") {
+		return sameCollectionScan(1)(args, redis, cairn)
+	}
+	return sameCollectionScan(2)(args, redis, cairn)
 }
 
 // sameSort compares what SORT returns. Sets (keys s…) that are not sorted have no order, nor have
@@ -201,10 +223,18 @@ func samePairs(args []string, redis, cairn wire.Value) bool {
 // exact.
 func within(tolerance int64) rule {
 	return func(_ []string, redis, cairn wire.Value) bool {
-		a, err1 := strconv.ParseInt(redis.Text, 10, 64)
-		b, err2 := strconv.ParseInt(cairn.Text, 10, 64)
-		return err1 == nil && err2 == nil && a > 0 && b > 0 && a-b <= tolerance && b-a <= tolerance
+		return sameLeaves(redis, cairn, func(redis, cairn wire.Value) bool {
+			a, b := redis.Int(), cairn.Int()
+			return a > 0 && b > 0 && a-b <= tolerance && b-a <= tolerance
+		})
 	}
+}
+
+// sameLeaves reports whether two replies have the same structure, and alike accepts each pair of
+// scalars that are not equal.
+func sameLeaves(redis, cairn wire.Value, alike func(redis, cairn wire.Value) bool) bool {
+	return redis.Kind == cairn.Kind && redis.Null == cairn.Null && (redis.Text == cairn.Text || alike(redis, cairn)) &&
+		slices.EqualFunc(redis.Elems, cairn.Elems, func(a, b wire.Value) bool { return sameLeaves(a, b, alike) })
 }
 
 // sameScan compares the keys of one call that returned everything on both sides.
@@ -219,7 +249,7 @@ func sameScan(args []string, redis, cairn wire.Value) bool {
 	return redis.Elems[1].Sorted().Equal(cairn.Elems[1].Sorted())
 }
 
-// sameHello ignores the version, the connection's number, and whether one of the two is a cluster.
+// sameHello ignores the product, the connection's ID, and whether one of the two is a cluster.
 func sameHello(_ []string, redis, cairn wire.Value) bool {
 	if len(redis.Elems) != len(cairn.Elems) {
 		return false
@@ -229,7 +259,7 @@ func sameHello(_ []string, redis, cairn wire.Value) bool {
 			return false
 		}
 		switch key := redis.Elems[i].Text; key {
-		case "version", "id", "mode":
+		case "server", "version", "id", "mode", "modules":
 			if redis.Elems[i+1].Kind != cairn.Elems[i+1].Kind {
 				return false
 			}

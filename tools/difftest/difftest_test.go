@@ -89,7 +89,7 @@ func TestSame(t *testing.T) {
 		{"ZRANGE g0 0 -1 WITHSCORES", list("p0", "1937.6386408404858"), list("p0", "1937.6386408404856"), true},
 		{"ZRANGE z0 0 -1 WITHSCORES", list("m0", "1937.6386408404858"), list("m0", "1937.6386408404856"), false},
 	} {
-		if got := same(strings.Fields(c.args), c.a, c.b); got != c.want {
+		if got := same(oracle.Redis7, strings.Fields(c.args), c.a, c.b); got != c.want {
 			t.Errorf("%s: %s and %s: same is %v", c.args, c.a, c.b, got)
 		}
 	}

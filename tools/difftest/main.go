@@ -1,11 +1,11 @@
-// Command difftest sends the same seeded random commands to Redis and to Cairn
-// and compares the replies exactly.
+// Command difftest sends the same seeded random commands to Cairn and to an oracle (Redis 7.0,
+// Redis 8.8 or Valkey 9.1) and compares the replies.
 //
 //	go run ./tools/difftest -commands 200000
+//	go run ./tools/difftest -redis "$VALKEY" -events
 //
-// A difference is printed with its seed, the shortest sequence found that shows
-// it, and both replies. Differences that are intended stand in
-// docs/differences.md.
+// A difference is printed with its seed, the shortest sequence found that reproduces it, and both
+// replies. Intended differences are listed in docs/differences.md.
 package main
 
 import (
@@ -56,7 +56,7 @@ func main() {
 	flag.StringVar(&names, "families", "", "families to draw from, with commas: "+strings.Join(workload.Families(), ",")+" (default all)")
 	flag.IntVar(&o.maxDiffs, "max-diffs", 10, "stop after so many kinds of differences")
 	flag.DurationVar(&o.shrinkFor, "shrink", 10*time.Second, "time to look for a shorter sequence")
-	flag.StringVar(&redis, "redis", "redis-server", "the program to compare with")
+	flag.StringVar(&redis, "redis", "redis-server", "server to compare with: "+oracle.Any.String())
 	flag.StringVar(&both, "both", "", "further arguments of both programs, as \"--set-max-intset-entries 4\"")
 	flag.StringVar(&cairn, "cairn", "", "further arguments of Cairn, as \"--packed-max-bytes 64\"")
 	flag.IntVar(&nodes, "cluster", 0, "so many nodes of Cairn, between which the slots of all keys move to and fro; Redis is a cluster of one")
@@ -227,7 +227,7 @@ func (c *comparison) campaign(o options) (int, error) {
 			fmt.Fprintf(o.out, "%d of %d commands, %d differences, %v\n", executed, cases*o.perCase, found, time.Since(start).Round(time.Second))
 		}
 	}
-	fmt.Fprintf(o.out, "%d commands compared, %d differences, seeds from %d, %v\n", executed, found, o.seed, time.Since(start).Round(time.Millisecond))
+	fmt.Fprintf(o.out, "%d commands compared, %d differences from %v, %d resets, seeds from %d, %v\n", executed, found, c.oracle, c.resets, o.seed, time.Since(start).Round(time.Millisecond))
 	if c.cairn.cluster != nil {
 		fmt.Fprintln(o.out, c.cairn.cluster)
 	}

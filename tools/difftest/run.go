@@ -110,21 +110,25 @@ func shorten(s string) string {
 // comparison runs steps on both servers.
 type comparison struct {
 	redis, cairn *server
-	oracle       oracle.Oracle                    // which server redis is
-	queued       [workload.Connections][][]string // commands inside MULTI, by connection
-	commands     int                              // executed so far
-	small        bool                             // collections spread early
+	oracle       oracle.Oracle // which server redis is
+	sessions     [workload.Connections]session
+	commands     int  // executed so far
+	small        bool // collections spread early
 	// restarted: the servers have restarted in this case, or values are carried over between the
 	// nodes of a cluster.
 	restarted bool
+	// diverged is set when an intended difference has left the servers with different data. They
+	// are then emptied, which resets counts, and the case continues.
+	diverged  bool
+	resets    int
 	census    census     // nil when nobody asks for it
 	listeners *listeners // likewise
 }
 
 // prepare empties both servers and opens new connections.
 func (c *comparison) prepare() error {
-	c.restarted = c.cairn.cluster != nil
-	c.queued = [workload.Connections][][]string{}
+	c.restarted, c.diverged = c.cairn.cluster != nil, false
+	clear(c.sessions[:])
 	if c.restarted {
 		c.cairn.cluster.hold()
 		defer c.cairn.cluster.release()
@@ -139,9 +143,11 @@ func (c *comparison) prepare() error {
 				return err
 			}
 		}
-		// Redis 7.0 does not have these.
-		if _, err := s.conns[0].Do(append([]string{"CONFIG", "SET"}, c.setPacking()...)...); err != nil {
-			return err
+		// Not every server has these directives.
+		for pair := range slices.Chunk(c.setPacking(), 2) {
+			if _, err := s.conns[0].Do("CONFIG", "SET", pair[0], pair[1]); err != nil {
+				return err
+			}
 		}
 	}
 	return c.listen()
@@ -183,7 +189,12 @@ func (c *comparison) run(steps []step, base int) (*difference, error) {
 	for i := 0; i < len(steps); {
 		n := burstLength(steps[i:])
 		d, err := c.runOne(steps[i : i+n])
-		if d == nil && err == nil {
+		switch {
+		case d != nil || err != nil:
+		case c.diverged:
+			c.resets++
+			err = c.prepare()
+		default:
 			d, err = c.sameEvents(steps[i : i+n])
 		}
 		if err != nil {
@@ -242,6 +253,9 @@ func (c *comparison) runBurst(steps []step) (*difference, error) {
 		if !c.sameAnswer(conn, s.Args, redis[i], cairn[i]) {
 			return &difference{i, s, redis[i].String(), cairn[i].String()}, nil
 		}
+		if c.diverged {
+			return nil, nil
+		}
 	}
 	if last := len(steps) - 1; redis[last].Equal(closed) || differences.Is(steps[last].Args, "quit") {
 		return nil, errors.Join(c.redis.dial(conn), c.cairn.dial(conn))
@@ -283,79 +297,6 @@ func isTimeout(err error) bool {
 func isClosed(err error) bool {
 	var op *net.OpError
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, &op)
-}
-
-// sameAnswer compares replies, those inside EXEC's by the commands that were queued.
-func (c *comparison) sameAnswer(conn int, args []string, redis, cairn wire.Value) bool {
-	queued := c.queued[conn]
-	switch {
-	case redis.Kind == '+' && redis.Text == "QUEUED":
-		c.queued[conn] = append(queued, args)
-	case redis.IsError() && !strings.HasPrefix(redis.Text, "EXECABORT"):
-		// The queue stays, as after a nested MULTI.
-	case differences.Is(args, "exec"), differences.Is(args, "multi"), differences.Is(args, "discard"), differences.Is(args, "reset"), differences.Is(args, "quit"):
-		c.queued[conn] = nil
-	}
-	if differences.Is(args, "exec") && redis.Kind == '*' && cairn.Kind == '*' && len(queued) == len(redis.Elems) && len(redis.Elems) == len(cairn.Elems) {
-		for i, q := range queued {
-			if !c.agree(q, redis.Elems[i], cairn.Elems[i]) {
-				return false
-			}
-		}
-		return redis.Null == cairn.Null
-	}
-	return c.agree(args, redis, cairn)
-}
-
-// agree is agree for the case at hand. Redis encodes its data anew when it starts, and by then it
-// has forgotten CONFIG SET; a listpack has no -0.
-func (c *comparison) agree(args []string, redis, cairn wire.Value) bool {
-	if c.census != nil && redis.Text != "QUEUED" {
-		c.census.add(args, redis)
-	}
-	if c.restarted {
-		if differences.Is(args, "object", "encoding") {
-			return sameShape(args, redis, cairn)
-		}
-		redis, cairn = withoutNegativeZero(redis), withoutNegativeZero(cairn)
-		if differences.Is(args, "xinfo") {
-			redis, cairn = without(carriedAnew, redis), without(carriedAnew, cairn)
-		}
-	}
-	return agree(args, redis, cairn)
-}
-
-// carriedAnew is what Redis 7.0 forgets of a stream when it reads it from its log, and what Cairn
-// makes anew of one that is restored.
-var carriedAnew = []string{"entries-read", "lag", "radix-tree-keys"}
-
-// without takes the values of some names away, at any depth.
-func without(names []string, v wire.Value) wire.Value {
-	elems := make([]wire.Value, len(v.Elems))
-	for i, e := range v.Elems {
-		elems[i] = without(names, e)
-		if i > 0 && slices.Contains(names, v.Elems[i-1].Text) {
-			elems[i] = wire.Value{}
-		}
-	}
-	v.Elems = elems
-	return v
-}
-
-func withoutNegativeZero(v wire.Value) wire.Value {
-	if v.Text == "-0" {
-		v.Text = "0"
-	}
-	elems := v.Elems
-	v.Elems = nil
-	for _, e := range elems {
-		v.Elems = append(v.Elems, withoutNegativeZero(e))
-	}
-	return v
-}
-
-func agree(args []string, redis, cairn wire.Value) bool {
-	return same(args, redis, cairn) || differences.Intended(args, redis, cairn)
 }
 
 // runRaw sends bytes on new connections, ends the sending side and compares all that comes back.
@@ -440,9 +381,6 @@ func (c *comparison) runCross(s step) (*difference, error) {
 	cairn, err := c.cairn.exchange(s.Conn, []step{dump})
 	if err != nil {
 		return nil, err
-	}
-	if differences.Intended(dump.Args, redis[0], cairn[0]) {
-		return nil, nil
 	}
 	if redis[0].Null != cairn[0].Null || redis[0].Kind != cairn[0].Kind {
 		return &difference{0, s, redis[0].String(), cairn[0].String()}, nil
@@ -530,7 +468,7 @@ func (s *server) scan(st step) ([]string, error) {
 // seconds.
 func (c *comparison) restart(kill bool) error {
 	c.restarted = true
-	c.queued = [workload.Connections][][]string{}
+	clear(c.sessions[:])
 	if c.cairn.cluster != nil {
 		return errors.Join(c.cairn.cluster.restart(kill), c.redis.dialAll(), c.cairn.dialAll())
 	}
@@ -543,92 +481,4 @@ func (c *comparison) restart(kill bool) error {
 		}
 	}
 	return c.listen()
-}
-
-// compareState compares all keys of the databases that a case may use.
-func (c *comparison) compareState(index int) (*difference, error) {
-	c.queued = [workload.Connections][][]string{}
-	if err := errors.Join(c.redis.dialAll(), c.cairn.dialAll()); err != nil {
-		return nil, err
-	}
-	if c.cairn.cluster != nil {
-		return c.compareCluster(index)
-	}
-	for db := range 16 {
-		steps := []step{command("SELECT", strconv.Itoa(db)), command("DBSIZE"), command("KEYS", "*"), {Kind: workload.Scan, Args: []string{"COUNT", "3"}}}
-		if d, err := c.run(steps, index); d != nil || err != nil {
-			return d, err
-		}
-		keys, err := c.redis.conns[0].Must("KEYS", "*")
-		if err != nil {
-			return nil, err
-		}
-		if d, err := c.run(keySteps(keys.Strings()), index); d != nil || err != nil {
-			return d, err
-		}
-		if d, err := c.checkRandomFields(keys.Strings(), index); d != nil || err != nil {
-			return d, err
-		}
-		if d, err := c.checkRandomKey(keys.Strings(), index); d != nil || err != nil {
-			return d, err
-		}
-	}
-	return nil, nil
-}
-
-func command(args ...string) step { return step{Args: args} }
-
-func keySteps(keys []string) []step {
-	var steps []step
-	for _, k := range keys {
-		steps = append(steps, command("TYPE", k), command("GET", k), command("PEXPIRETIME", k), command("OBJECT", "ENCODING", k),
-			command("HGETALL", k), command("HLEN", k), command("LRANGE", k, "0", "-1"), command("ZRANGE", k, "0", "-1", "WITHSCORES"),
-			command("SMEMBERS", k), command("SCARD", k), command("XINFO", "STREAM", k, "FULL", "COUNT", "0"), command("XRANGE", k, "-", "+"))
-	}
-	return steps
-}
-
-// checkRandomKey: whatever RANDOMKEY returns is a key, and one is returned when there is any.
-func (c *comparison) checkRandomKey(keys []string, index int) (*difference, error) {
-	for range 5 {
-		v, err := c.cairn.conns[0].Must("RANDOMKEY")
-		if err != nil {
-			return nil, err
-		}
-		if v.Null != (len(keys) == 0) || !v.Null && !slices.Contains(keys, v.Text) {
-			return &difference{index, command("RANDOMKEY"), fmt.Sprintf("one of %q", keys), v.String()}, nil
-		}
-	}
-	return nil, nil
-}
-
-// checkRandomFields: whatever HRANDFIELD returns is a field with its value, and a positive count
-// gives none of them twice.
-func (c *comparison) checkRandomFields(keys []string, index int) (*difference, error) {
-	for _, k := range keys {
-		all, err := c.cairn.conns[0].Do("HGETALL", k)
-		if err != nil || all.IsError() {
-			if err != nil {
-				return nil, err
-			}
-			continue // of another type
-		}
-		fields := pairs(all)
-		for _, count := range []string{"3", "-3"} {
-			v, err := c.cairn.conns[0].Must("HRANDFIELD", k, count, "WITHVALUES")
-			if err != nil {
-				return nil, err
-			}
-			got := pairs(v)
-			for f, value := range got {
-				if !fields[f].Equal(value) {
-					return &difference{index, command("HRANDFIELD", k, count), fmt.Sprintf("of %v", all), v.String()}, nil
-				}
-			}
-			if count == "3" && len(got) != min(3, len(fields)) {
-				return &difference{index, command("HRANDFIELD", k, count), fmt.Sprintf("of %v", all), v.String()}, nil
-			}
-		}
-	}
-	return nil, nil
 }

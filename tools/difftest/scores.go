@@ -7,28 +7,32 @@ import (
 
 	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/difftest/differences"
 	"github.com/cairndb/cairn/tools/difftest/workload"
 )
 
-// sameScores compares replies with numbers in them, which Redis 7.0 prints with 17 digits and 7.2
-// with as few as tell them.
-func sameScores(args []string, redis, cairn wire.Value) bool {
-	if len(redis.Elems) != len(cairn.Elems) || redis.Kind != cairn.Kind || redis.Null != cairn.Null {
-		return false
+// sameScores compares replies that contain scores. Cairn's must have the shortest exact form. If
+// format is not nil, it returns the oracle's form of a score.
+func sameScores(format func(float64) string) rule {
+	return func(args []string, redis, cairn wire.Value) bool {
+		return sameLeaves(redis, cairn, func(redis, cairn wire.Value) bool {
+			f, err := strconv.ParseFloat(cairn.Text, 64)
+			if err != nil || cairn.Text != string(resp.AppendDouble(nil, f)) {
+				return false
+			}
+			return format != nil && redis.Text == format(f) || holdsDistances(args) && sameDistance(redis.Text, f)
+		})
 	}
-	for i := range redis.Elems {
-		if !sameScores(args, redis.Elems[i], cairn.Elems[i]) {
-			return false
-		}
-	}
-	if redis.Text == cairn.Text {
-		return true
-	}
-	f, err := strconv.ParseFloat(cairn.Text, 64)
-	if err != nil || cairn.Text != string(resp.AppendDouble(nil, f)) {
-		return false
-	}
-	return redis.Text == strconv.FormatFloat(f, 'g', 17, 64) || holdsDistances(args) && sameDistance(redis.Text, f)
+}
+
+func seventeenDigits(f float64) string { return strconv.FormatFloat(f, 'g', 17, 64) }
+
+// sameCoordinates compares Redis 8's shortest form of coordinates with Cairn's 17 decimals.
+func sameCoordinates(_ []string, redis, cairn wire.Value) bool {
+	return sameLeaves(redis, cairn, func(redis, cairn wire.Value) bool {
+		f, err := strconv.ParseFloat(redis.Text, 64)
+		return err == nil && cairn.Text == strings.TrimSuffix(strings.TrimRight(strconv.FormatFloat(f, 'f', 17, 64), "0"), ".")
+	})
 }
 
 // holdsDistances reports whether the scores of a command's key may be distances: those of places,
@@ -38,7 +42,7 @@ func holdsDistances(args []string) bool {
 	return strings.HasPrefix(key, "g") || strings.HasPrefix(key, "o")
 }
 
-// sameDistance allows for the last digit, which the C library's sine makes depend on the processor.
+// sameDistance allows for the last digits, which the C library's sine makes depend on the processor.
 func sameDistance(redis string, cairn float64) bool {
 	f, err := strconv.ParseFloat(redis, 64)
 	return err == nil && math.Abs(f-cairn) <= 1e-15*math.Abs(cairn)
@@ -46,6 +50,9 @@ func sameDistance(redis string, cairn float64) bool {
 
 // sameZScan is for ZSCAN, whose scores are printed in several ways.
 func sameZScan(args []string, redis, cairn wire.Value) bool {
+	if differences.Has(args, "noscores") {
+		return sameCollectionScan(1)(args, redis, cairn)
+	}
 	for _, v := range []wire.Value{redis, cairn} {
 		if len(v.Elems) == 2 {
 			for i := 1; i < len(v.Elems[1].Elems); i += 2 {

@@ -5,6 +5,8 @@ import (
 	"strconv"
 
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/difftest/differences"
+	"github.com/cairndb/cairn/tools/difftest/oracle"
 )
 
 // timeTolerance is how far apart the servers' clocks may be between their executions, in
@@ -38,68 +40,77 @@ func samePending(args []string, redis, cairn wire.Value) bool {
 	return len(args) > 3 && sameRows(2, redis, cairn)
 }
 
-// sameDescription compares what XINFO says, but for how Redis's tree looks inside, times, what only
-// 7.2 says, and consumers that have nothing: 7.2 makes one also when it gets nothing.
-func sameDescription(args []string, redis, cairn wire.Value) bool {
-	if redis.Kind != cairn.Kind {
+// sameClaims compares replies to XREADGROUP … CLAIM, whose entries are an ID, the fields, the idle
+// time and the delivery count.
+func sameClaims(args []string, redis, cairn wire.Value) bool {
+	if !differences.Has(args, "claim") || redis.Kind != cairn.Kind || redis.Null != cairn.Null || redis.Text != cairn.Text {
 		return false
 	}
-	if len(redis.Elems) == 0 || redis.Elems[0].Kind == '$' {
-		a, b := pairs(redis), pairs(cairn)
-		return sameMaps(a, b)
+	if len(redis.Elems) == 4 && len(cairn.Elems) == 4 && redis.Elems[2].Kind == ':' {
+		return closeTimes(redis.Elems[2], cairn.Elems[2]) && sameBut(2, redis.Elems, cairn.Elems)
 	}
-	rows := func(v wire.Value) (kept []wire.Value) {
-		for _, row := range v.Elems {
-			if _, consumer := pairs(row)["idle"]; !consumer || pairs(row)["pending"].Text != "0" {
-				kept = append(kept, row)
-			}
-		}
-		return kept
-	}
-	return slices.EqualFunc(rows(redis), rows(cairn), func(a, b wire.Value) bool {
-		return a.Kind == b.Kind && sameMaps(pairs(a), pairs(b))
-	})
+	return slices.EqualFunc(redis.Elems, cairn.Elems, func(a, b wire.Value) bool { return sameClaims(args, a, b) })
 }
 
-func sameMaps(redis, cairn map[string]wire.Value) bool {
-	for name, a := range redis {
-		b, ok := cairn[name]
-		if !ok || !sameValue(name, a, b) {
+// streamInfo compares the replies of XINFO with those of an oracle.
+type streamInfo struct{ oracle oracle.Oracle }
+
+func sameStreamInfo(o oracle.Oracle) rule {
+	return func(args []string, redis, cairn wire.Value) bool {
+		if differences.Is(args, "xinfo", "stream") {
+			return streamInfo{o}.sameMap(redis, cairn)
+		}
+		return streamInfo{o}.sameList(redis, cairn)
+	}
+}
+
+// sameList compares groups or consumers.
+func (s streamInfo) sameList(redis, cairn wire.Value) bool {
+	rows := func(v wire.Value) []wire.Value {
+		// Redis 7.0 does not create a consumer that gets nothing.
+		return slices.DeleteFunc(slices.Clone(v.Elems), func(row wire.Value) bool {
+			fields := pairs(row)
+			_, isGroup := fields["last-delivered-id"]
+			return s.oracle == oracle.Redis7 && !isGroup && (fields["pending"].Text == "0" || fields["pel-count"].Text == "0")
+		})
+	}
+	return redis.Kind == cairn.Kind && slices.EqualFunc(rows(redis), rows(cairn), s.sameMap)
+}
+
+// onDemand are fields that Cairn omits while they have these values.
+var onDemand = map[string]string{
+	"idmp-duration": "100", "idmp-maxsize": "100", "pids-tracked": "0", "iids-tracked": "0", "iids-added": "0", "iids-duplicates": "0", "nacked-count": "0",
+}
+
+func (s streamInfo) sameMap(redis, cairn wire.Value) bool {
+	want, got := pairs(redis), pairs(cairn)
+	for name, a := range want {
+		b, ok := got[name]
+		if unused, optional := onDemand[name]; !ok && optional && a.Text == unused {
+			continue
+		}
+		if !ok || !s.sameField(name, a, b) {
 			return false
 		}
+		delete(got, name)
 	}
-	return true
+	return redis.Kind == cairn.Kind && (len(got) == 0 || s.oracle == oracle.Redis7)
 }
 
-func sameValue(name string, a, b wire.Value) bool {
+func (s streamInfo) sameField(name string, a, b wire.Value) bool {
 	switch {
+	case name == "lag" || name == "entries-read":
+		return true // the oracles miscount them after entries were deleted
 	case name == "radix-tree-nodes":
 		return a.Kind == b.Kind
-	case name == "lag" || name == "entries-read":
-		return true // miscounted by Redis once entries were deleted
-	case name == "idle" || name == "seen-time":
-		// 7.0 does not count what got nothing.
-		return a.Kind == b.Kind
-	case name == "consumers" && a.Kind == ':':
-		return b.Kind == ':'
-	case name == "consumers":
-		return sameConsumers(a, b)
-	case name == "groups" && a.Kind == '*':
-		return slices.EqualFunc(a.Elems, b.Elems, func(a, b wire.Value) bool { return a.Kind == b.Kind && sameMaps(pairs(a), pairs(b)) })
+	case s.oracle == oracle.Redis7 && (name == "idle" || name == "seen-time" || name == "consumers" && a.Kind == ':'):
+		return a.Kind == b.Kind // Redis 7.0 ignores reads that get nothing
+	case name == "idle" || name == "seen-time" || name == "inactive" || name == "active-time":
+		return closeTimes(a, b) && (a.Text == "-1") == (b.Text == "-1")
+	case (name == "groups" || name == "consumers") && a.Kind == '*':
+		return s.sameList(a, b)
 	case name == "pending" && a.Kind == '*' && len(a.Elems) > 0:
 		return sameRows(len(a.Elems[0].Elems)-2, a, b)
 	}
 	return a.Equal(b)
-}
-
-func sameConsumers(redis, cairn wire.Value) bool {
-	busy := func(v wire.Value) (kept []wire.Value) {
-		for _, row := range v.Elems {
-			if pairs(row)["pel-count"].Text != "0" {
-				kept = append(kept, row)
-			}
-		}
-		return kept
-	}
-	return slices.EqualFunc(busy(redis), busy(cairn), func(a, b wire.Value) bool { return a.Kind == b.Kind && sameMaps(pairs(a), pairs(b)) })
 }

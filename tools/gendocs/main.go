@@ -34,9 +34,9 @@ func main() {
 
 const intro = `# Commands
 
-Made from the command table by ` + "`go run ./tools/gendocs`" + `; do not edit. *Served* says whether a command does what it does in Redis 7.2,
-or which of the [differences](differences.md) concern it; what Redis 7.2 does not have is served as in the later version that
-*since*, the version of Redis or Valkey in which a command appeared, tells; of Cairn's own commands it is Cairn's version. What is not served stands [at the end](#not-served).
+Generated from the command table by ` + "`go run ./tools/gendocs`" + `; do not edit. *Since* is the version of Redis or Valkey
+that introduced a command, or Cairn's version for its own commands. *Served* names the [differences](differences.md)
+that concern the command, if any. Unsupported commands are listed [at the end](#not-served).
 `
 
 // groups are the headings, in this order.
@@ -98,7 +98,7 @@ func served(c *command.Command) string {
 // ofValkey are the commands that Valkey brought, with all that their containers have.
 var ofValkey = []string{
 	"client|capa", "cluster|cancelslotmigrations", "cluster|getslotmigrations", "cluster|migrateslots", "cluster|slot-stats", "clusterscan",
-	"commandlog", "delifeq", "script|show",
+	"commandlog", "client|import-source", "delifeq", "script|show", "sentinel|get-primary-addr-by-name", "sentinel|primaries", "sentinel|primary",
 }
 
 // missing lists the commands of Redis that have no row, with what there is instead.

@@ -59,7 +59,11 @@ func TestDifferencesConcernCommands(t *testing.T) {
 			there[s.Name], there[container+"|*"], there["*|"+sub] = true, true, true
 		}
 	})
-	for _, d := range differences.All {
+	var all []differences.Difference
+	for _, s := range differences.Sections {
+		all = append(all, s.Entries...)
+	}
+	for _, d := range all {
 		for _, name := range strings.Fields(d.Commands) {
 			if !there[name] {
 				t.Errorf("%s: there is no command %s", d.Name, name)

@@ -260,8 +260,8 @@ var families = map[string][]string{
 		"3 PING [<value>]",
 		"2 ECHO <value>",
 		"5 SELECT (0|0|0|0|0|<db>)",
-		"2 HELLO [(2|3|<edge>) [AUTH <word> <word>] [SETNAME <word>]]",
-		"1 AUTH <word> [<word>]",
+		"2 HELLO [(2|3|<edge>) [@7v AUTH <word> <word>] [SETNAME <word>]]",
+		"1 @7v AUTH <word> [<word>]", // Redis 8 drops the error of a pipelined AUTH; see rawRequests
 		"1 RESET",
 		"1 QUIT",
 		"2 CLIENT GETNAME",

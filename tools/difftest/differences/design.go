@@ -1,0 +1,378 @@
+package differences
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cairndb/cairn/tools/difftest/oracle"
+)
+
+// byDesign are the differences from all oracles.
+var byDesign = []Section{
+	{Title: "Keys and expiry", From: oracle.Any, Entries: keyspace},
+	{Title: "Data types", From: oracle.Any, Entries: dataTypes},
+	{Title: "Limits", From: oracle.Any, Entries: limits},
+	{Title: "Transactions, scripts and notifications", From: oracle.Any, Entries: execution},
+	{Title: "Persistence, replication and cluster", From: oracle.Any, Entries: replication},
+	{Title: "Introspection", From: oracle.Any, Entries: introspection},
+}
+
+var keyspace = []Difference{
+	{
+		Name:     "key order",
+		Commands: "keys scan",
+		Cairn:    "`SCAN` and `KEYS` return keys in a different order, and cursors differ.",
+		Note:     "The order is that of the store. Redis guarantees none.",
+	},
+	{
+		Name:     "expired keys",
+		Commands: "dbsize",
+		Cairn:    "A key that is given an expiry in the past is deleted at once. Other expired keys count in `DBSIZE` until they are deleted in the background.",
+		Note:     "Redis deletes an expired key on access or in its own background cycle.",
+	},
+	{
+		Name:     "expired fields",
+		Commands: "hlen",
+		Cairn:    "An expired hash field is absent for every command except `HLEN`, which counts it until it is deleted.",
+		Note:     "Redis's `HSET`, `HDEL` and `HEXPIRE` can still see an expired field.",
+	},
+	{
+		Name:     "expiring set members",
+		Commands: "saddex sexpire sexpireat sexpiretime spersist spexpire spexpireat spexpiretime spttl sttl",
+		Cairn:    "`SEXPIRE` and related commands follow Redis 8.12. An expired member is absent for every command except `SCARD`. `ZUNION` and `ZINTER` accept such sets.",
+		Note:     "The same rule as for hash fields. Redis's `SREM` counts an expired member.",
+	},
+	{
+		Name:     "idle time",
+		Commands: "object|freq object|idletime restore touch",
+		Cairn:    "`OBJECT IDLETIME` counts from the last write; reads, `TOUCH` and `RESTORE … IDLETIME` do not change it. `OBJECT FREQ` is always an error.",
+		Note:     "Recording each access on disk would cost more than the read.",
+		match: func(x Exchange) bool {
+			return Is(x.Args, "object", "freq") && fails(x.Oracle, "An LFU") && fails(x.Cairn, "An LFU")
+		},
+	},
+	{
+		Name:     "object size",
+		Commands: "memory|usage object|refcount",
+		Cairn:    "`MEMORY USAGE` returns the bytes stored. `OBJECT REFCOUNT` is 2147483647 for the integers that Redis 7 shares, otherwise 1.",
+		Note:     "Values are on disk, not objects in memory.",
+		match: func(x Exchange) bool {
+			// What the oracle shares, Cairn must report as shared too.
+			return Is(x.Args, "object", "refcount") && x.Oracle.Kind == ':' && x.Cairn.Kind == ':' && x.Oracle.Text != "2147483647"
+		},
+	},
+	{
+		Name:     "DUMP",
+		Commands: "dump migrate",
+		Cairn:    "`DUMP` writes uncompressed RDB version 10, and fails if the payload exceeds `proto-max-bulk-len`. It omits the `IDMP` history of a stream.",
+		Note:     "Redis 7.0 and all later servers read version 10.",
+	},
+	{
+		Name:     "RESTORE",
+		Commands: "restore restore-asking",
+		Cairn:    "`RESTORE` reads payloads of Redis 2.2 to 8.12 and Valkey up to 10. It validates them more strictly than `sanitize-dump-payload yes`, and rejects a TTL that overflows.",
+		Note:     "A payload is untrusted input.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			if !x.is("restore") || x.Oracle.IsError() || !fails(x.Cairn, "invalid expire time") {
+				return false
+			}
+			ttl, err := strconv.ParseInt(x.Args[2], 10, 64)
+			return err == nil && ttl > math.MaxInt64-time.Now().UnixMilli()
+		},
+	},
+}
+
+var dataTypes = []Difference{
+	{
+		Name:     "encoding of hashes and sets",
+		Commands: "object|encoding",
+		Cairn:    "A hash or set larger than `packed-max-bytes` is a `hashtable`, even within the `*-max-listpack-*` and `set-max-intset-entries` limits, and loses its insertion order.",
+		Note:     "A write then stores one element, not the whole value. `packed-max-bytes 16kb` keeps the order.",
+		match: func(x Exchange) bool {
+			if Is(x.Args, "config", "set", "get") && Has(x.Args, "packed-max-bytes") {
+				return x.Oracle.IsError() || len(x.Oracle.Elems) < len(x.Cairn.Elems)
+			}
+			return x.encodings("listpack listpackex intset", "hashtable")
+		},
+	},
+	{
+		Name:     "encoding of long elements",
+		Commands: "object|encoding",
+		Cairn:    "If only an element of more than 64 bytes determines the encoding, the name follows changes of `*-max-listpack-value`.",
+		Note:     "The name is derived from the current setting.",
+	},
+	{
+		Name:     "encoding of lists",
+		Commands: "object|encoding",
+		Cairn:    "A `quicklist` is reported as `listpack` again when it shrinks to half of `list-max-listpack-size`.",
+		Note:     "Redis also waits until it has one node, which depends on its history.",
+		match: func(x Exchange) bool {
+			return x.encodings("quicklist", "listpack")
+		},
+	},
+	{
+		Name:     "encoding after SORT",
+		Commands: "object|encoding",
+		Cairn:    "`SORT` does not convert a sorted set to a `skiplist`.",
+		Note:     "Reads do not modify data.",
+		match: func(x Exchange) bool {
+			// The tester sorts only sorted sets with these names; a script can create one under a
+			// list's name.
+			return x.encodings("skiplist", "listpack") && slices.ContainsFunc([]string{"sz", "l0", "l1", "ll"}, func(name string) bool {
+				return strings.HasSuffix(x.Args[2], name)
+			})
+		},
+	},
+	{
+		Name:     "lexical ranges",
+		Commands: "zlexcount zrange zrangebylex zrangestore zremrangebylex zrevrangebylex zscan",
+		Cairn:    "`BYLEX` ranges can differ in a skiplist whose members have different scores. `ZSCAN` returns a skiplist in a different order.",
+		Note:     "Redis specifies lexical ranges only for equal scores.",
+	},
+	{
+		Name:     "exact counts",
+		Commands: "sunioncard",
+		Cairn:    "`SUNIONCARD … APPROX` counts exactly; Redis 8.10 estimates within about 1%.",
+		Note:     "Large sets are merged in order, which needs little memory.",
+	},
+	{
+		Name:     "stored distances",
+		Commands: "geosearchstore georadius georadiusbymember",
+		Cairn:    "A distance stored by `STOREDIST` can differ in its last digits. Replies, which have four decimals, are the same.",
+		Note:     "Cairn rounds sine and arcsine correctly; the C library does not always.",
+	},
+	{
+		Name:     "consumer group lag",
+		Commands: "xinfo|groups xinfo|stream",
+		Cairn:    "`lag` and `entries-read` stay correct when unread entries are deleted or trimmed. The lag is unknown only if `XDEL` removed entries ahead of the group.",
+		Note:     "Autoscalers depend on the lag. Redis miscounts it or reports it as unknown.",
+	},
+	{
+		Name:     "stream internals",
+		Commands: "xinfo|stream",
+		Cairn:    "`radix-tree-keys` is the number of nodes that Redis would have, and `radix-tree-nodes` is one more. `RESTORE` regroups entries by the current limits.",
+		Note:     "There is no tree. Node boundaries are kept so that `~` trims the same entries.",
+	},
+}
+
+var limits = []Difference{
+	{
+		Name:     "element size",
+		Commands: "hmset hset hsetex hsetnx linsert lpush lpushx lset restore rpush rpushx sadd xadd zadd zincrby",
+		Cairn:    "An element of a large collection (a field with its value, a stream entry with all its fields) is limited to 64 MiB.",
+		Note:     "An element is stored as one record. Only strings are split into chunks.",
+	},
+	{
+		Name:     "random elements",
+		Commands: "hrandfield srandmember zrandmember",
+		Cairn:    "With a negative count, `HRANDFIELD`, `SRANDMEMBER` and `ZRANDMEMBER` reject a reply above 256 MiB, counting 48 extra bytes per element.",
+		Note:     "Redis builds a reply of any size until it runs out of memory.",
+	},
+	{
+		Name:     "large replies",
+		Commands: "get getrange hgetall hkeys hvals lpop lrange rpop smembers spop substr xrange xread xrevrange zpopmax zpopmin zrange zrangebylex zrangebyscore zrevrange zrevrangebylex zrevrangebyscore",
+		Cairn:    "A large reply about one key is streamed. `client-output-buffer-limit` bounds the unsent part (256 KiB or one element), not the total.",
+		Note:     "Redis holds the entire reply in memory.",
+	},
+	{
+		Name:  "slow readers",
+		Cairn: "A client that reads less than 256 KiB of a streamed reply in a minute (or within its soft limit) is disconnected, as is the longest-waiting one when 256 others wait.",
+		Note:  "A streamed reply holds resources until it is read.",
+	},
+	{
+		Name:  "aborted replies",
+		Cairn: "A client is disconnected if disk corruption interrupts its reply, or if more than 1 GiB of its replies is unsent. Elements that it has popped are lost.",
+		Note:  "Part of the reply has already been sent.",
+	},
+	{
+		Name:     "script size",
+		Commands: "eval eval_ro script|load",
+		Cairn:    "A script is limited to 1 MiB, and fails with `not enough memory` when its values exceed 1 GiB.",
+		Note:     "A script must not exhaust the memory of the process.",
+	},
+	{
+		Name:  "script cache",
+		Cairn: "A script loaded only by `EVAL` is evicted after 500 newer ones, as in Redis 7.4.",
+		Note:  "The cache is bounded.",
+	},
+}
+
+var execution = []Difference{
+	{
+		Name:     "WATCH and consumer groups",
+		Commands: "watch",
+		Cairn:    "A command that changes the size of a consumer group (`XREADGROUP`, `XACK`, `XCLAIM`, `XGROUP`, …) aborts a transaction that watches the stream.",
+		Note:     "Consumer groups are part of the key's record.",
+	},
+	{
+		Name:     "WATCH and SETBIT",
+		Commands: "watch",
+		Cairn:    "A `SETBIT` or `BITFIELD` that changes no bit aborts a watching transaction if it converts an `int` or `embstr` string to `raw`.",
+		Note:     "The encoding is part of the key's record.",
+	},
+	{
+		Name:  "AUTH in a transaction",
+		Cairn: "After many wrong passwords from one address, `AUTH` inside `MULTI` is an error.",
+		Note:  "Such logins are delayed, and a transaction cannot wait.",
+		match: func(x Exchange) bool {
+			return x.Oracle.IsError() && fails(x.Cairn, "wrong passwords")
+		},
+	},
+	{
+		Name:     "blocked clients",
+		Commands: "blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin xread xreadgroup",
+		Cairn:    "A blocked client that is woken and finds nothing keeps its position in the queue.",
+		Note:     "Clients are served in order of arrival. Redis 7.2 moves it to the end.",
+	},
+	{
+		Name:     "concurrent scripts",
+		Commands: "eval eval_ro evalsha evalsha_ro",
+		Cairn:    "A script delays only commands that need its keys; no client gets `-BUSY`. Commands that need all keys (`FLUSHALL`, `SORT … BY`) wait for all scripts and delay all others.",
+		Note:     "Redis runs one command at a time.",
+	},
+	{
+		Name:     "SCRIPT KILL",
+		Commands: "script|kill",
+		Cairn:    "It ends all scripts that have run for `busy-reply-threshold` and rolls back their writes. A role change does the same after 5 seconds.",
+		Note:     "Redis cannot roll back a script.",
+	},
+	{
+		Name:     "script keys",
+		Commands: "eval eval_ro evalsha evalsha_ro",
+		Cairn:    "In a cluster a script can access any key of its node, as with the flag `allow-cross-slot-keys`.",
+		Note:     "Scripts with undeclared keys keep working.",
+	},
+	{
+		Name:     "redis.set_repl",
+		Commands: "eval evalsha fcall",
+		Cairn:    "`redis.set_repl` has no effect: every write of a script is logged and replicated.",
+		Note:     "Replicas and recovery apply the same log as the primary's store.",
+	},
+	{
+		Name:  "expired notifications",
+		Cairn: "`expired` is published about 10 ms after the expiry (up to 500 ms under load), even if no client accesses the key. An expiry in the past publishes it at once.",
+		Note:  "Expiry is driven by an index, not by sampling.",
+	},
+	{
+		Name:  "other notifications",
+		Cairn: "`keymiss` is published once per missing key, and not for invalid arguments. `evicted` is never published. A replica uses the `notify-keyspace-events` of its primary.",
+		Note:  "Nothing is evicted, and events are replicated with the log.",
+	},
+	{
+		Name:     "tracking invalidations",
+		Commands: "client|tracking",
+		Cairn:    "Invalidations follow the replies to earlier commands. They are also sent when a slot moves, after `SWAPDB` or a full sync, and with `NOLOOP` when others change a key that the client wrote.",
+		Note:     "No client may keep a stale value.",
+	},
+	{
+		Name:     "tracking permissions",
+		Commands: "client|tracking",
+		Cairn:    "`BCAST` reports only keys that the user may read. After a change of permissions, a client that missed a key gets a full invalidation.",
+		Note:     "Key names are subject to the user's ACL.",
+	},
+}
+
+var replication = []Difference{
+	{
+		Name:     "saving",
+		Commands: "bgrewriteaof bgsave info save",
+		Cairn:    "`SAVE`, `BGSAVE` and `BGREWRITEAOF` flush the store and sync the log; they write no dump file. The `aof_*` fields of `INFO` describe the log, and `rdb_changes_since_last_save` is 0.",
+		Note:     "Acknowledged writes are already in the log, subject to `appendfsync`.",
+	},
+	{
+		Name:     "SHUTDOWN",
+		Commands: "shutdown",
+		Cairn:    "`NOSAVE` loses nothing, and `FORCE` only overrides `SAFE`. The node waits for lagging replicas, but not for those in a full sync.",
+		Note:     "There is no save that can fail.",
+	},
+	{
+		Name:     "SHUTDOWN in a cluster",
+		Commands: "shutdown",
+		Cairn:    "A primary first fails over to a replica, even with `NOW`, unless `NOW NOSAVE` is given. `SHUTDOWN ABORT` is rejected meanwhile.",
+		Note:     "Clients do not have to wait for failure detection.",
+	},
+	{
+		Name:     "SYNC",
+		Commands: "sync psync replconf",
+		Cairn:    "`SYNC` sends an RDB file (for `redis-cli --rdb`) to one client at a time and closes the connection. `PSYNC`, and `SYNC` from a Redis replica, are errors.",
+		Note:     "Cairn replicates its log with its own protocol.",
+	},
+	{
+		Name:     "FAILOVER",
+		Commands: "failover",
+		Cairn:    "The primary promotes the replica with `REPLICAOF NO ONE`, logging in with `masteruser` and `masterauth`.",
+		Note:     "Replicas of every release support that command.",
+	},
+	{
+		Name:     "MIGRATE in a transaction",
+		Commands: "migrate",
+		Cairn:    "`MIGRATE` is rejected inside `MULTI`.",
+		Note:     "A transaction holds locks and must not wait for another node.",
+	},
+	{
+		Name:     "MIGRATE",
+		Commands: "migrate",
+		Cairn:    "It sends nothing if the target rejects `AUTH` or `SELECT`, deletes only keys acknowledged with `+OK`, and can move keys of a slot that another node owns.",
+		Note:     "No key reaches the wrong database, and `redis-cli --cluster fix` can collect a split slot.",
+	},
+	{
+		Name:     "SETSLOT on the target",
+		Commands: "cluster|setslot",
+		Cairn:    "`CLUSTER SETSLOT … NODE` is rejected if the slot is being imported from a node that no longer owns it.",
+		Note:     "The source's promoted replica may have accepted new keys, which would be lost.",
+	},
+	{
+		Name:     "SETSLOT on a replica",
+		Commands: "cluster|setslot",
+		Cairn:    "A replica answers `CLUSTER SETSLOT … NODE` with `OK` if that node already owns the slot.",
+		Note:     "`redis-cli --cluster reshard` continues after a source has become a replica.",
+	},
+	{
+		Name:  "blocked clients on failover",
+		Cairn: "In a cluster, a client blocked on a primary that becomes a replica gets `-MOVED` and stays connected.",
+		Note:  "Redis sends `-UNBLOCKED` and disconnects, as standalone Cairn does.",
+	},
+}
+
+var introspection = []Difference{
+	{
+		Name:     "version",
+		Commands: "command command|count command|list hello info",
+		Cairn:    "`INFO` and `HELLO` report Redis 7.2.4 and no modules; `INFO` adds `cairn_version`. `COMMAND LIST` has the commands that are served.",
+		Note:     "Clients select commands by version.",
+	},
+	{
+		Name:     "help texts",
+		Commands: "*|help command|docs lolwut memory|doctor",
+		Cairn:    "`COMMAND DOCS`, `HELP` subcommands, `MEMORY DOCTOR` and `LOLWUT` use different wording.",
+		Note:     "The texts are Cairn's own. Argument structures are the same.",
+	},
+	{
+		Name:     "memory figures",
+		Commands: "info memory|malloc-stats memory|purge memory|stats",
+		Cairn:    "`used_memory` is the Go heap in use plus the record cache; `allocator_*` describe the Go runtime. Main-thread CPU, Lua memory, eviction, defragmentation and fork figures are 0.",
+		Note:     "Fields without a meaning in Cairn have neutral values. `INFO engine` describes the store.",
+	},
+	{
+		Name:     "LATENCY",
+		Commands: "latency|doctor latency|graph latency|latest latency|history",
+		Cairn:    "The only events are `command` and `fast-command`. `GRAPH` and `DOCTOR` have a different layout.",
+		Note:     "The other events belong to the event loop, forks and eviction of Redis.",
+	},
+	{
+		Name:     "HOTKEYS",
+		Commands: "hotkeys|get",
+		Cairn:    "A busy node samples commands, so the figures are estimates.",
+		Note:     "Tracking uses less than 1% of the CPU time.",
+	},
+	{
+		Name:     "DEBUG",
+		Commands: "debug",
+		Cairn:    "The subcommands are `SLEEP` (which blocks only its own connection), `SET-ACTIVE-EXPIRE`, `DIGEST-VALUE`, `ERROR`, `PROTOCOL` and `HELP`.",
+		Note:     "The others inspect structures that Cairn lacks, or crash the server.",
+	},
+}

@@ -1,0 +1,290 @@
+package differences
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/difftest/oracle"
+)
+
+// byVersion are the differences from only some oracles, where the oracles disagree with each other.
+var byVersion = []Section{
+	{Title: "Redis 8.8 and Valkey 9.1", From: oracle.Redis8 | oracle.Valkey, Entries: fromBoth,
+		Intro: "Both servers have changed these since Redis 7.2. Cairn keeps the behaviour that its users rely on."},
+	{Title: "Redis 8.8", From: oracle.Redis8, Entries: fromRedis8,
+		Intro: "Cairn keeps the replies of its earlier releases, or also accepts Valkey's syntax."},
+	{Title: "Valkey 9.1", From: oracle.Valkey, Entries: fromValkey,
+		Intro: "Cairn follows Redis, except where noted."},
+	{Title: "Redis 7.0", From: oracle.Redis7, Entries: fromRedis7,
+		Intro: "Cairn follows later releases of Redis."},
+}
+
+var fromBoth = []Difference{
+	{
+		Name:  "malformed cursors",
+		Cairn: "An empty or negative scan cursor is accepted, and one with a leading space is rejected.",
+		Note:  "The reverse.",
+		match: func(x Exchange) bool {
+			return x.is("scan", "hscan", "sscan", "zscan") && (fails(x.Oracle, "invalid cursor") && oddCursor(x.Args, "", "-") || fails(x.Cairn, "invalid cursor") && oddCursor(x.Args, " "))
+		},
+	},
+	{
+		Name:     "client names",
+		Cairn:    "A name that contains a NUL byte is rejected.",
+		Note:     "Only the bytes before the NUL are checked.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return x.is("client", "hello") && fails(x.Cairn, "cannot contain spaces") && strings.Contains(strings.Join(x.Args, ""), "\x00")
+		},
+	},
+	{
+		Name:     "encoding with field expiry",
+		Commands: "object|encoding",
+		Cairn:    "Field expiry does not change `OBJECT ENCODING`.",
+		Note:     "Such a hash is a `listpackex` in Redis and a `hashtable` in Valkey.",
+		match: func(x Exchange) bool {
+			return x.encodings("listpackex hashtable", "listpack") && mayBeHash(x.Args[2])
+		},
+	},
+}
+
+var fromRedis8 = []Difference{
+	{
+		Name:  "coordinates",
+		Cairn: "`GEOPOS` and `WITHCOORD` return up to 17 decimals, like Redis 7 and Valkey.",
+		Note:  "They return the shortest form of the same number.",
+	},
+	{
+		Name:  "unknown commands",
+		Cairn: "The error ends in `with args beginning with:` even if there are no arguments, like Redis 7 and Valkey.",
+		Note:  "That part is omitted.",
+		match: func(x Exchange) bool {
+			return fails(x.Oracle, "unknown command") && x.Cairn.Text == x.Oracle.Text+", with args beginning with: "
+		},
+	},
+	{
+		Name:  "pipelined AUTH",
+		Cairn: "A failed `AUTH` always gets an error reply.",
+		Note:  "The error is dropped if earlier replies are still unsent.",
+	},
+	{
+		Name:     "IDMP in XINFO",
+		Commands: "xinfo|stream",
+		Cairn:    "`XINFO STREAM` includes the `IDMP` fields only after a stream has used `IDMP` or `XCFGSET`. Expired IDs count until the next one is added.",
+		Note:     "The fields are always present. Some older clients reject unknown fields.",
+	},
+	{
+		Name:     "XNACK in RDB files",
+		Commands: "xnack",
+		Cairn:    "Entries released by `XNACK` arrive from an RDB file or a `RESTORE` payload as pending entries of a consumer named `(released)`.",
+		Note:     "They have no consumer.",
+	},
+}
+
+var fromValkey = []Difference{
+	{
+		Name:  "server name",
+		Cairn: "`HELLO` reports the server as `redis`.",
+		Note:  "It reports `valkey`.",
+	},
+	{
+		Name:  "import mode",
+		Cairn: "`CLIENT IMPORT-SOURCE ON` works without `import-mode yes`; expiry pauses while such a connection is open.",
+		Note:  "The directive must be set first.",
+	},
+	{
+		Name:  "script errors",
+		Cairn: "Errors name Redis and the SHA-1 of the script; `NOSCRIPT` suggests `EVAL`.",
+		Note:  "These parts are omitted.",
+		match: func(x Exchange) bool {
+			return x.is("eval", "eval_ro", "evalsha", "evalsha_ro", "script") && sameErrorCodes(x.Oracle, x.Cairn)
+		},
+	},
+	{
+		Name:  "argument errors",
+		Cairn: "Errors of `MSETEX`, `CLIENT KILL`, geospatial searches and hash field expiry have the texts of Redis 8.8.",
+		Note:  "The texts, and the order of the checks, differ.",
+		match: func(x Exchange) bool {
+			return x.bothFail() && (x.is(fieldCommands...) || x.is("msetex", "bitcount") || Is(x.Args, "client", "kill") || fails(x.Oracle, "does not exist") && fails(x.Cairn, "could not decode"))
+		},
+	},
+	{
+		Name:     "nested transactions",
+		Cairn:    "`MULTI` and `WATCH` inside a transaction fail without aborting it. `CLIENT REPLY` is queued.",
+		Note:     "All three abort the transaction.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return fails(x.Oracle, "not allowed inside a transaction") && !fails(x.Cairn, "not allowed inside a transaction")
+		},
+	},
+	{
+		Name:     "floating-point syntax",
+		Cairn:    "Scores and coordinates can be hexadecimal, and range limits can start with a space.",
+		Note:     "They are rejected.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return fails(x.Oracle, "not a valid float", "not a float") && slices.ContainsFunc(x.Args, lenientFloat)
+		},
+	},
+	{
+		Name:  "encoding of strings",
+		Cairn: "A string of up to 44 bytes is an `embstr`.",
+		Note:  "The limit is higher and depends on the key.",
+		match: func(x Exchange) bool {
+			return x.encodings("embstr", "raw") || x.encodings("raw", "embstr")
+		},
+	},
+}
+
+var fromRedis7 = []Difference{
+	{
+		Name:  "newer commands",
+		Cairn: "Commands and options of Redis 7.2 and later, and of Valkey, are served.",
+		Note:  "They are errors.",
+		match: func(x Exchange) bool {
+			return x.Oracle.IsError() && (Is(x.Args, "client", "setinfo", "no-touch") || x.is("hscan") && Has(x.Args, "novalues"))
+		},
+	},
+	{
+		Name:  "scores",
+		Cairn: "Numbers have the shortest exact form: `0.1`.",
+		Note:  "They have 17 digits: `0.10000000000000001`.",
+	},
+	{
+		Name:  "small sets",
+		Cairn: "A small set of strings is a `listpack`, limited by `set-max-listpack-*`.",
+		Note:  "It is a `hashtable`, and the directives do not exist.",
+		match: func(x Exchange) bool {
+			if Is(x.Args, "config", "set", "get") && len(x.Args) > 2 {
+				return strings.HasPrefix(strings.ToLower(x.Args[2]), "set-max-listpack-") && (x.Oracle.IsError() || len(x.Oracle.Elems) == 0)
+			}
+			// Since 7.2 the number of arguments of SADD counts, even if members are repeated.
+			return x.encodings("hashtable", "listpack") || x.encodings("intset", "listpack hashtable")
+		},
+	},
+	{
+		Name:  "small lists",
+		Cairn: "A small list is a `listpack`.",
+		Note:  "Every list is a `quicklist`.",
+	},
+	{
+		Name:  "small sorted sets",
+		Cairn: "`ZADD` and `GEOADD` with more arguments than fit in a `listpack` create a `skiplist`.",
+		Note:  "Only distinct members count.",
+		match: func(x Exchange) bool {
+			return x.encodings("listpack", "skiplist")
+		},
+	},
+	{
+		Name:  "BITCOUNT and BITPOS",
+		Cairn: "Arguments are validated before the key is read.",
+		Note:  "A missing key returns 0 or -1, and `WRONGTYPE` takes precedence.",
+		match: func(x Exchange) bool {
+			return x.is("bitcount", "bitpos") && (x.Oracle.Kind == ':' || fails(x.Oracle, "WRONGTYPE")) && x.Cairn.IsError()
+		},
+	},
+	{
+		Name:     "smallest integer",
+		Cairn:    "-9223372036854775808 is out of range for the count of `LREM` and the rank of `LPOS`.",
+		Note:     "It is accepted.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return x.is("lrem", "lpos") && fails(x.Cairn, "value is out of range, value must between")
+		},
+	},
+	{
+		Name:  "HELLO",
+		Cairn: "The syntax is checked before the password.",
+		Note:  "The password is checked first.",
+		match: func(x Exchange) bool {
+			return x.is("hello") && fails(x.Oracle, "WRONGPASS") && x.Cairn.IsError()
+		},
+	},
+	{
+		Name:  "stream consumers",
+		Cairn: "`XREADGROUP`, `XCLAIM` and `XAUTOCLAIM` create the consumer even if it gets no entry. `XINFO` reports `inactive` and `active-time`.",
+		Note:  "No consumer is created, and the fields are missing.",
+		match: func(x Exchange) bool {
+			return Is(x.Args, "xgroup", "createconsumer") && x.Oracle.Text == "1" && x.Cairn.Text == "0"
+		},
+	},
+	{
+		Name:     "XSETID",
+		Cairn:    "An ID below the greatest deleted one is rejected.",
+		Note:     "It is accepted.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return x.is("xsetid") && fails(x.Cairn, "max_deleted_entry_id")
+		},
+	},
+	{
+		Name:  "stream errors",
+		Cairn: "`XREAD` accepts the ID `+`. Errors about unbalanced stream lists and exhausted sequence numbers name the cause.",
+		Note:  "`+` is invalid, and the texts differ.",
+		match: func(x Exchange) bool {
+			return x.is("xadd") && fails(x.Oracle, "Elements are too large") && fails(x.Cairn, "equal or smaller") ||
+				fails(x.Cairn, "The + ID is meaningless") ||
+				x.is("xread") && Has(x.Args, "+") && fails(x.Oracle, "Invalid stream ID") ||
+				fails(x.Oracle, "Unbalanced XREAD list") && fails(x.Cairn, "Unbalanced '"+strings.ToLower(x.Args[0])+"' list")
+		},
+	},
+	{
+		Name:  "blocking on several keys",
+		Cairn: "If a transaction makes several keys ready, the first one that the command names is used.",
+		Note:  "The first one written is used.",
+	},
+	{
+		Name:  "huge timeouts",
+		Cairn: "A timeout that overflows is \"out of range\".",
+		Note:  "It is \"negative\".",
+		match: func(x Exchange) bool {
+			return fails(x.Oracle, "timeout is negative") && fails(x.Cairn, "timeout is out of range")
+		},
+	},
+	{
+		Name:  "COMMAND GETKEYS",
+		Cairn: "`PFMERGE` without a source has one key.",
+		Note:  "The arguments are invalid.",
+		match: func(x Exchange) bool {
+			return Is(x.Args, "command", "getkeys", "getkeysandflags") && len(x.Args) == 4 && Is(x.Args[2:], "pfmerge") && x.Oracle.IsError() && len(x.Cairn.Elems) == 1
+		},
+	},
+	{
+		Name:  "own messages",
+		Cairn: "A client that subscribes to its own messages receives them after the reply to `PUBLISH` or `EXEC`.",
+		Note:  "They come first, even among a transaction's replies.",
+	},
+}
+
+// fieldCommands are the hash commands with a FIELDS argument.
+var fieldCommands = strings.Fields("hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl")
+
+// oddCursor reports whether the cursor of a scan starts with one of the bytes; "" stands for an
+// empty cursor.
+func oddCursor(args []string, first ...string) bool {
+	cursor := args[1]
+	if !Is(args, "scan") {
+		cursor = args[2]
+	}
+	return slices.Contains(first, cursor[:min(1, len(cursor))])
+}
+
+// mayBeHash excludes the tester's sets, which have the same encodings as hashes.
+func mayBeHash(key string) bool { return !strings.Contains(key, "s:") }
+
+// lenientFloat reports whether only strtod accepts the number.
+func lenientFloat(s string) bool {
+	s = strings.TrimPrefix(s, "(")
+	return s == "" || strings.HasPrefix(s, "0x") || strings.HasPrefix(s, " ") || strings.Contains(s, "\x00")
+}
+
+// sameErrorCodes compares replies, and of the errors in them only the first word.
+func sameErrorCodes(a, b wire.Value) bool {
+	if a.IsError() && b.IsError() {
+		codeA, _, _ := strings.Cut(a.Text, " ")
+		codeB, _, _ := strings.Cut(b.Text, " ")
+		return codeA == codeB
+	}
+	return a.Kind == b.Kind && a.Null == b.Null && a.Text == b.Text && slices.EqualFunc(a.Elems, b.Elems, sameErrorCodes)
+}
