@@ -52,6 +52,14 @@ func PayloadOf(bare string) (payload string, expireAt int64) {
 	return string(p), expireAt
 }
 
+// BareExpiry returns the key's expiry in a bare value, in unix milliseconds or 0.
+func BareExpiry(bare string) int64 {
+	if len(bare) < footerLen {
+		return 0
+	}
+	return int64(binary.LittleEndian.Uint64([]byte(bare[len(bare)-8:])))
+}
+
 // OpenBare decodes a bare value that Store gets next, as LoadToStore does a payload.
 func OpenBare(bare []byte, maxLen int64) (v Value, expireAt int64, err error) {
 	if len(bare) < footerLen {

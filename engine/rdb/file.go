@@ -24,6 +24,11 @@ import (
 // readers of its files say.
 type File struct {
 	Version int
+	// StreamDB is the database that is selected at the start of the replication stream after the
+	// file, and AOFBase reports whether the file starts an append-only file. Both are set when Next
+	// first returns.
+	StreamDB int
+	AOFBase  bool
 
 	in     io.Reader
 	failed error  // why nothing more can be read from in
@@ -41,6 +46,7 @@ type File struct {
 	db        uint64
 	key       string
 	keys      int64
+	metadata  bool                // a module's metadata precedes the next key
 	templates map[uint64][][]byte // names of fields, by the template's ID
 	long      *longValue          // that was begun
 	room      longValue           // for it
@@ -81,6 +87,8 @@ type Entry struct {
 	Key      string
 	ExpireAt int64 // unix milliseconds, or 0
 	Length   int64 // of a string that is a PartLong, in bytes
+	Empty    bool  // a PartModuleData has only zeros, as written by a module that stores nothing
+	Metadata bool  // a module has attached data to the key, which the value does not include
 
 	kind  byte
 	value []byte // of a PartValue or PartString, as it stands behind the key
@@ -212,7 +220,7 @@ func (f *File) entry() (Entry, error) {
 		case opIdle:
 			err = f.walk("n")
 		case opAux:
-			err = f.walk("ss")
+			err = f.aux()
 		case opResizeDB:
 			err = f.walk("nn")
 		case opSlotInfo:
@@ -227,13 +235,11 @@ func (f *File) entry() (Entry, error) {
 		case opFunction2:
 			return f.library()
 		case opModuleAux:
-			e = Entry{Part: PartModuleData}
-			e.Module, err = f.module()
-			return e, err
+			return f.moduleData()
 		case opEnd:
 			return e, f.end()
 		default:
-			e.Database = f.db
+			e.Database, e.Metadata, f.metadata = f.db, f.metadata, false
 			err = f.value(kindOf(op, f.Version), &e)
 			return e, err
 		}
@@ -241,6 +247,31 @@ func (f *File) entry() (Entry, error) {
 			return e, err
 		}
 	}
+}
+
+// aux reads a field that describes the file.
+func (f *File) aux() error {
+	name, err := f.text()
+	if err != nil {
+		return err
+	}
+	switch name {
+	case "repl-stream-db":
+		value, err := f.text()
+		if err != nil {
+			return err
+		}
+		if f.StreamDB, err = strconv.Atoi(value); err != nil {
+			return fmt.Errorf("invalid repl-stream-db %.20q", value)
+		}
+		f.StreamDB = max(f.StreamDB, 0)
+		return nil
+	case "aof-base", "aof-preamble":
+		value, err := f.text()
+		f.AOFBase = value == "1"
+		return err
+	}
+	return f.string()
 }
 
 // end checks the file's checksum, and returns io.EOF when it is right.
@@ -272,7 +303,9 @@ func (f *File) newer(op byte) error {
 		n, err := f.number()
 		for ; n > 0 && err == nil; n-- {
 			if err = f.take(4); err == nil {
-				err = f.fields()
+				var empty bool
+				empty, err = f.fields()
+				f.metadata = f.metadata || !empty
 			}
 		}
 		return err
@@ -516,22 +549,36 @@ const (
 // module reads past what a module has stored, and returns the module's name.
 func (f *File) module() (name string, err error) {
 	id, err := f.number()
-	if err != nil {
-		return "", err
+	if err == nil {
+		_, err = f.fields()
 	}
-	return moduleName(id), f.fields()
+	return moduleName(id), err
 }
 
-// fields reads past those of a module.
-func (f *File) fields() error {
-	for {
+// moduleData reads past the data that a module has stored apart from the keys.
+func (f *File) moduleData() (Entry, error) {
+	id, err := f.number()
+	if err == nil {
+		err = f.walk("nn") // an integer field: whether the data precedes or follows the keys
+	}
+	e := Entry{Part: PartModuleData, Module: moduleName(id)}
+	if err == nil {
+		e.Empty, err = f.fields()
+	}
+	return e, err
+}
+
+// fields reads past the fields of a module, and reports whether all of them are the integer 0.
+func (f *File) fields() (empty bool, err error) {
+	for empty = true; ; {
 		field, err := f.number()
 		if err != nil || field == moduleEnd {
-			return err
+			return empty, err
 		}
+		value := uint64(1)
 		switch field {
 		case 1, 2: // integers
-			err = f.walk("n")
+			value, err = f.number()
 		case moduleFloat:
 			err = f.take(4)
 		case moduleDouble:
@@ -542,8 +589,9 @@ func (f *File) fields() error {
 			err = fmt.Errorf("%d is no field of a module's value", field)
 		}
 		if err != nil {
-			return err
+			return false, err
 		}
+		empty = empty && value == 0
 	}
 }
 

@@ -109,7 +109,7 @@ func (f *File) Commands(yield func(args []string) error) error {
 		return errors.New("rdb: no long value was read")
 	}
 	var failed error
-	c := &maker{key: f.key, yield: func(args ...string) error {
+	c := &maker{key: f.key, version: sharedVersion, yield: func(args ...string) error {
 		failed = yield(args)
 		return failed
 	}}
@@ -136,24 +136,24 @@ func (f *File) make(long *longValue, c *maker) error {
 		v.body = long.kept
 		return c.value(&v)
 	}
-	stream := streamReader{reader: v.reader(), kind: v.kind, visit: c.visitor()}
+	if v.Type == keys.TypeStream {
+		return f.makeStream(long, c)
+	}
+	err := f.eachPart(long, func(elements []byte) error {
+		v.body = append(appendLength([]byte(long.head), long.n), elements...)
+		return c.value(&v)
+	})
+	if err != nil {
+		return err
+	}
+	return f.walk(long.rest)
+}
+
+// eachPart reads a long value and calls fn for each part, which has long.n elements.
+func (f *File) eachPart(long *longValue, fn func(elements []byte) error) error {
 	for {
-		elements := long.kept[long.from:]
-		if v.Type == keys.TypeStream {
-			stream.rest = elements
-			for range long.n {
-				if err := stream.node(); err != nil {
-					return err
-				}
-			}
-		} else {
-			v.body = append(appendLength([]byte(long.head), long.n), elements...)
-			if err := c.value(&v); err != nil {
-				return err
-			}
-		}
-		if long.left == 0 {
-			break
+		if err := fn(long.kept[long.from:]); err != nil || long.left == 0 {
+			return err
 		}
 		f.begin(f.limit)
 		long.n, long.from = 0, 0
@@ -166,34 +166,15 @@ func (f *File) make(long *longValue, c *maker) error {
 			return errors.New("an element is longer than the limit")
 		}
 	}
-	f.begin(f.limit)
-	err := f.walk(long.rest)
-	long.kept = f.taken()
-	if err != nil || v.Type != keys.TypeStream {
-		return err
-	}
-	if f.over {
-		return errors.New("the groups of a stream are longer than the limit")
-	}
-	stream.rest = long.kept
-	state, err := stream.state()
-	if err == nil {
-		err = c.state(state)
-	}
-	if err == nil {
-		err = stream.groups(&state)
-	}
-	return err
 }
 
 // maker makes commands of elements.
 type maker struct {
-	key   string
-	yield func(args ...string) error
-	args  []string
-	bytes int
-
-	group, consumer string // of a stream
+	key     string
+	yield   func(args ...string) error
+	args    []string
+	bytes   int
+	version int // the newest RDB version that the receiver of the commands reads
 }
 
 // Limits of a command that a maker makes.
@@ -278,12 +259,6 @@ func (c *maker) hash(v *Value) error {
 	return c.expire("HPEXPIREAT", "FIELDS", expiring, err)
 }
 
-func (c *maker) stream(v *Value) error {
-	visit := c.visitor()
-	visit.state = c.state
-	return v.eachOfStream(visit)
-}
-
 func scoreText(score float64) string {
 	switch {
 	case math.IsInf(score, 1):
@@ -292,38 +267,4 @@ func scoreText(score float64) string {
 		return "-inf"
 	}
 	return strconv.FormatFloat(score, 'g', 17, 64)
-}
-
-func (id streamID) text() string {
-	return strconv.FormatUint(id.ms, 10) + "-" + strconv.FormatUint(id.seq, 10)
-}
-
-// visitor makes commands of what a stream consists of.
-func (c *maker) visitor() *streamVisitor {
-	return &streamVisitor{
-		entry: func(id streamID, fields [][]byte) error {
-			args := []string{"XADD", c.key, id.text()}
-			for _, f := range fields {
-				args = append(args, string(f))
-			}
-			return c.yield(args...)
-		},
-		group: func(name []byte, last streamID, read int64) error {
-			c.group = string(name)
-			return c.yield("XGROUP", "CREATE", c.key, c.group, last.text(), "ENTRIESREAD", strconv.FormatInt(read, 10))
-		},
-		consumer: func(name []byte, _, _ int64) error {
-			c.consumer = string(name)
-			return c.yield("XGROUP", "CREATECONSUMER", c.key, c.group, c.consumer)
-		},
-		pending: func(d delivery) error {
-			return c.yield("XCLAIM", c.key, c.group, c.consumer, "0", d.id.text(), "TIME", strconv.FormatInt(d.at, 10),
-				"RETRYCOUNT", strconv.FormatUint(d.count, 10), "FORCE", "JUSTID")
-		},
-	}
-}
-
-// state sets what a stream remembers beside its entries.
-func (c *maker) state(s streamState) error {
-	return c.yield("XSETID", c.key, s.last.text(), "ENTRIESADDED", strconv.FormatUint(s.added, 10), "MAXDELETEDID", s.maxDeleted.text())
 }

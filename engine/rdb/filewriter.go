@@ -18,6 +18,20 @@ type Written struct {
 	Bytes   int64
 }
 
+// Format selects the server that a file is written for. Redis and Valkey read the same files
+// unless fields or members have expiry times, which the two encode incompatibly.
+type Format string
+
+const (
+	// FormatRedis is the oldest version of Redis's format that can hold the keys.
+	FormatRedis Format = "redis"
+	// FormatValkey is the oldest version of Valkey's format that can hold the keys.
+	FormatValkey Format = "valkey"
+	// FormatNewest is for Cairn itself: it saves a pass over the keys, and keeps the active times
+	// of stream consumers.
+	FormatNewest Format = "newest"
+)
+
 // fileBatch is how many keys are found at once.
 const fileBatch = 256
 
@@ -31,10 +45,11 @@ type fileWriter struct {
 	sum uint64 // of what is written
 	Written
 
-	only  [][]byte     // the names of the keys that are wanted, nil for all
-	names []byte       // of the present batch, one behind the other
-	batch []engine.Key // with their slots
-	slots []uint16
+	format Format
+	only   [][]byte     // the names of the keys that are wanted, nil for all
+	names  []byte       // of the present batch, one behind the other
+	batch  []engine.Key // with their slots
+	slots  []uint16
 }
 
 // Since is the first version of Redis that loads the file.
@@ -48,12 +63,28 @@ func (w *Written) Since() string {
 	return "7.0"
 }
 
-// WriteFile writes all keys of a store as an RDB file, which Redis since 7.0 loads; since 7.4 when
-// there are hashes with fields that expire, since 8.12 when there are such sets. Nothing may write
-// to the store meanwhile (see Still), and out is best buffered. Of a large value it holds a small
-// part in memory at a time.
+// Readers names the oldest servers that load the file.
+func (w *Written) Readers() string {
+	switch {
+	case w.Version > valkeyFirst:
+		return "Valkey 10"
+	case w.Version == valkeyFirst:
+		return "Valkey 9.0"
+	case w.Version > Version:
+		return "Redis " + w.Since()
+	}
+	return "Redis 7.0, Valkey 7.2"
+}
+
+// WriteFile is WriteFileAs with FormatRedis.
 func WriteFile(ctx context.Context, out io.Writer, s *engine.Store) (Written, error) {
-	f := &fileWriter{ctx: ctx, out: out, s: s, txn: s.NewTxn()}
+	return WriteFileAs(ctx, out, s, FormatRedis)
+}
+
+// WriteFileAs writes all keys of a store as an RDB file. The store must not be written to meanwhile
+// (see Still), and out should be buffered. Large values are streamed, not held in memory.
+func WriteFileAs(ctx context.Context, out io.Writer, s *engine.Store, format Format) (Written, error) {
+	f := &fileWriter{ctx: ctx, out: out, s: s, txn: s.NewTxn(), format: format}
 	f.w.file = f
 	err := f.run()
 	f.txn.Discard()
@@ -62,7 +93,7 @@ func WriteFile(ctx context.Context, out io.Writer, s *engine.Store) (Written, er
 
 // WriteKeys is WriteFile for some keys, as far as they are there. It reads no others.
 func WriteKeys(ctx context.Context, out io.Writer, s *engine.Store, names [][]byte) (Written, error) {
-	f := &fileWriter{ctx: ctx, out: out, s: s, txn: s.NewTxn(), only: append([][]byte{}, names...)}
+	f := &fileWriter{ctx: ctx, out: out, s: s, txn: s.NewTxn(), format: FormatNewest, only: append([][]byte{}, names...)}
 	f.w.file = f
 	err := f.run()
 	f.txn.Discard()
@@ -74,7 +105,12 @@ func (f *fileWriter) run() error {
 	if f.Version, err = f.versionOfAll(); err != nil {
 		return err
 	}
-	f.w.raw(fmt.Appendf(nil, "REDIS%04d", f.Version))
+	f.w.version = uint16(f.Version)
+	if isValkey(f.Version) {
+		f.w.raw(fmt.Appendf(nil, "VALKEY%03d", f.Version))
+	} else {
+		f.w.raw(fmt.Appendf(nil, "REDIS%04d", f.Version))
+	}
 	f.aux("redis-bits", "64")
 	f.aux("ctime", fmt.Sprint(time.Now().Unix()))
 	if libraries := f.s.Libraries(); libraries != nil && f.only == nil {
@@ -110,10 +146,9 @@ func (f *fileWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// versionOfAll is the version of the newest form that any value needs: the file's head tells. For
-// some keys it is the newest of all, so that they are read once.
+// versionOfAll is the version of the newest form that any value needs, for the file's header.
 func (f *fileWriter) versionOfAll() (version int, err error) {
-	if f.only != nil {
+	if f.format == FormatNewest {
 		return redisVersion, nil
 	}
 	version = Version
@@ -127,7 +162,13 @@ func (f *fileWriter) versionOfAll() (version int, err error) {
 			}
 		}
 	}
-	return version, nil
+	switch {
+	case f.format != FormatValkey || version == Version:
+		return version, nil
+	case version == fieldExpiryVersion:
+		return valkeyFirst, nil
+	}
+	return valkeyVersion, nil
 }
 
 // versionOf is the version of the form in which a value is written.

@@ -238,7 +238,6 @@ func TestRefusedForms(t *testing.T) {
 		{name: "stream with fewer entries", body: stream("2", "0", "1", "f", "0", "2", "0", "0", "v", "4") + "\x01\x05\x01\x00"},
 		{name: "stream with more entries", body: stream("0", "0", "1", "f", "0", "2", "0", "0", "v", "4") + "\x01\x05\x01\x00"},
 		{name: "stream with a wrong count at an entry", body: stream("1", "0", "1", "f", "0", "2", "0", "0", "v", "5") + "\x01\x05\x01\x00"},
-		{name: "stream of another length", body: strings.Replace(entry, "\x01\x05\x01\x00", "\x02\x05\x01\x00", 1), onlyHere: true},
 		{name: "stream with an entry after its last ID", body: strings.Replace(entry, "\x01\x05\x01\x00", "\x01\x04\x01\x00", 1), onlyHere: true},
 		{name: "stream with a group twice", body: entry[:len(entry)-1] + "\x02\x01g\x05\x01\x00\x00\x01g\x05\x01\x00\x00"},
 		{name: "stream with a consumer twice", body: group("\x00", "\x02\x01c"+little(8, 1)+"\x00\x01c"+little(8, 1)+"\x00")},

@@ -300,16 +300,29 @@ func (w *writer) packedHash(h *types.Hash) error {
 	return err
 }
 
-// expiringHash writes form 24. Its times count from the earliest that is stored, which may lie
-// before all that are left.
+// valkeyExpiry appends the expiry of an element, given as 0 for none.
+func (w *writer) valkeyExpiry(at int64) { w.little(uint64(cmp.Or(at, -1))) }
+
+// expiringHash writes Valkey's form in a file for Valkey, and otherwise form 24. The times of that
+// form count from the earliest that is stored, which may precede all that are left.
 func (w *writer) expiringHash(h *types.Hash, earliest int64) error {
-	w.version = fieldExpiryVersion
+	w.version = max(w.version, fieldExpiryVersion)
 	n, err := h.Live()
 	if err != nil {
 		return err
 	}
 	if n == 0 {
 		return w.nothing()
+	}
+	if isValkey(int(w.version)) {
+		w.kind(storedKind(valkeyHashExpiring))
+		w.length(uint64(n))
+		return h.EachUntil(func(field, value []byte, at int64) bool {
+			w.string(field)
+			w.string(value)
+			w.valkeyExpiry(at)
+			return w.fits(0)
+		})
 	}
 	w.kind(kindHashExpiring)
 	w.little(uint64(earliest))

@@ -102,11 +102,20 @@ func (w *writer) set(t *engine.Txn, k engine.Key, rec engine.Record) error {
 	})
 }
 
-// expiringSet writes form 35, as expiringHash form 24.
+// expiringSet writes form 35 or Valkey's form; see expiringHash.
 func (w *writer) expiringSet(s *types.Set, earliest int64) error {
-	w.version = redisVersion
+	w.version = max(w.version, redisVersion)
 	if s.Len() == 0 {
 		return w.nothing()
+	}
+	if isValkey(int(w.version)) {
+		w.kind(storedKind(valkeySetExpiring))
+		w.length(uint64(s.Len()))
+		return s.EachUntil(func(member []byte, at int64) bool {
+			w.string(member)
+			w.valkeyExpiry(at)
+			return w.fits(0)
+		})
 	}
 	w.kind(kindSetExpiring)
 	w.little(uint64(earliest))

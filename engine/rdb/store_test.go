@@ -18,6 +18,7 @@ import (
 // keep stores payloads in a store of its own and dumps them again.
 type keep struct {
 	t   *testing.T
+	s   *engine.Store
 	txn *engine.Txn
 	key engine.Key
 }
@@ -33,7 +34,7 @@ func newKeep(t *testing.T) *keep {
 			t.Error(err)
 		}
 	})
-	return &keep{t, s.NewTxn(), engine.Key{Slot: keys.Slot([]byte("k")), Name: []byte("k")}}
+	return &keep{t, s, s.NewTxn(), engine.Key{Slot: keys.Slot([]byte("k")), Name: []byte("k")}}
 }
 
 // store makes v the value of the key.

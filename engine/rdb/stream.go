@@ -1,6 +1,7 @@
 package rdb
 
 import (
+	"bytes"
 	"encoding/binary"
 	"slices"
 )
@@ -25,11 +26,18 @@ import (
 //	flags, ms and seq on top of the ID's, n, n times [field, value], how many elements the entry has had up to here
 //
 // where a flag says that the fields are those at the start, and then n and they are left out.
+//
+// Dump writes form 19, which Redis 7.0 reads but which has no active times. If one of them differs
+// from the consumer's seen time, a trailer follows the value. Redis and Valkey ignore it:
+//
+//	active at(8) for each consumer of each group, their count(8), activeTrailer
 const (
 	flagDeleted    = 1
 	flagSameFields = 2
 
 	streamIDLen = 16
+
+	activeTrailer = "CAIRNACT"
 )
 
 // streamID is the ID of an entry.
@@ -99,24 +107,43 @@ type streamReader struct {
 	shared      [][]byte // the fields at the start of the listpack
 	fields      [][]byte // and values of an entry, by turns
 	digits      digits
+	active      []byte // the remaining times of the trailer
+}
+
+// activeTimes returns the times in the trailer of a stream, or nil if it has none.
+func activeTimes(body []byte) []byte {
+	rest, found := bytes.CutSuffix(body, []byte(activeTrailer))
+	if !found || len(rest) < 8 {
+		return nil
+	}
+	end := len(rest) - 8
+	n := binary.LittleEndian.Uint64(rest[end:])
+	if n > uint64(end/8) {
+		return nil
+	}
+	return rest[end-8*int(n) : end]
 }
 
 // eachOfStream tells visit what the stream consists of. It is as strict as Redis with
-// sanitize-dump-payload, and wants besides that the entries are in order and the length is theirs,
-// as they are in what Redis writes.
+// sanitize-dump-payload, and also requires that the entries are in order.
 func (v *Value) eachOfStream(visit *streamVisitor) error {
-	r := streamReader{reader: v.reader(), kind: v.kind, visit: visit}
+	r := streamReader{reader: v.reader(), kind: v.kind, visit: visit, active: activeTimes(v.body)}
 	if err := r.times(r.node); err != nil {
 		return err
 	}
+	return r.tail()
+}
+
+// tail reads everything that follows the entries.
+func (r *streamReader) tail() error {
 	state, err := r.state()
 	if err != nil {
 		return err
 	}
-	if err := visit.state(state); err != nil {
+	if err := r.visit.state(state); err != nil {
 		return err
 	}
-	if err := r.groups(&state); err != nil || visit.marks == nil || v.kind != kindStream4 && v.kind != kindStream5 {
+	if err := r.groups(&state); err != nil || r.visit.marks == nil || r.kind != kindStream4 && r.kind != kindStream5 {
 		return err
 	}
 	return r.marks()
@@ -289,9 +316,10 @@ func (r *streamReader) state() (s streamState, err error) {
 	if s.last, err = r.twoNumbers(); err != nil {
 		return s, err
 	}
-	if s.length != r.entries || r.entries > 0 && s.last.compare(r.last) < 0 {
+	if r.entries > 0 && s.last.compare(r.last) < 0 {
 		return s, ErrFormat
 	}
+	s.length = r.entries // Redis 5 to 7.0 can store a wrong length, and load such files
 	if r.kind == kindStream {
 		s.first, s.added = r.first, s.length
 		return s, nil
@@ -304,6 +332,7 @@ func (r *streamReader) state() (s streamState, err error) {
 	}
 	s.first = r.first // what is stored there follows from the entries
 	s.added, err = r.number()
+	s.added = max(s.added, s.length)
 	return s, err
 }
 
@@ -454,6 +483,8 @@ func (r *streamReader) consumer(of deliveries, names map[string]bool) error {
 		if active, err = r.millis(); err != nil {
 			return err
 		}
+	} else if len(r.active) > 0 {
+		active, r.active = int64(binary.LittleEndian.Uint64(r.active)), r.active[8:]
 	}
 	if err := r.visit.consumer(name, seen, active); err != nil {
 		return err

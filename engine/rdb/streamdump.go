@@ -2,6 +2,7 @@ package rdb
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
 	"math"
@@ -34,7 +35,12 @@ func (w *writer) stream(t *engine.Txn, k engine.Key, rec engine.Record) error {
 	if err != nil {
 		return err
 	}
-	w.kind(kindStream2)
+	groups := groupWriter{writer: w, inline: w.file != nil && w.version >= sharedVersion}
+	if groups.inline {
+		w.kind(kindStream3)
+	} else {
+		w.kind(kindStream2)
+	}
 	if w.long(&rec) {
 		nodes, err := (&writer{file: io.Discard}).entries(s)
 		if err != nil {
@@ -60,13 +66,26 @@ func (w *writer) stream(t *engine.Txn, k engine.Key, rec engine.Record) error {
 	w.length(s.GroupCount())
 	failed := error(nil)
 	err = s.EachGroup(func(g *types.Group) bool {
-		failed = w.group(g)
+		failed = groups.group(g)
 		return failed == nil && w.fits(0)
 	})
 	if err == nil {
 		err = failed
 	}
+	if groups.differs {
+		w.raw(groups.active)
+		w.little(uint64(len(groups.active) / 8))
+		w.raw([]byte(activeTrailer))
+	}
 	return err
+}
+
+// groupWriter writes the consumer groups of a stream.
+type groupWriter struct {
+	*writer
+	inline  bool   // the form has active times
+	active  []byte // the times for the trailer of a payload
+	differs bool   // the trailer is needed
 }
 
 // entries writes the listpacks of the entries, and returns how many they are.
@@ -163,7 +182,7 @@ func (w *streamWriter) flush() {
 	w.nodes++
 }
 
-func (w *writer) group(g *types.Group) error {
+func (w *groupWriter) group(g *types.Group) error {
 	w.string(g.Name)
 	w.streamID(g.LastID)
 	w.length(uint64(g.Read))
@@ -182,6 +201,12 @@ func (w *writer) group(g *types.Group) error {
 	err = g.EachConsumer(func(c *types.Consumer) bool {
 		w.string(c.Name)
 		w.little(uint64(c.Seen))
+		if w.inline {
+			w.little(uint64(c.Active))
+		} else if w.file == nil {
+			w.active = binary.LittleEndian.AppendUint64(w.active, uint64(c.Active))
+			w.differs = w.differs || c.Active != c.Seen
+		}
 		w.length(c.Pending())
 		failed = g.EachPending(c, types.StreamID{}, types.MaxStreamID, false, func(p types.PendingEntry, _ *types.Consumer) bool {
 			w.rawID(p.ID)

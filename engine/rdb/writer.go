@@ -18,7 +18,7 @@ type writer struct {
 	begin   int
 	limit   int64  // bytes
 	over    bool   // it is longer than that
-	version uint16 // the first that knows all that is written
+	version uint16 // of a payload: the first that knows all that is written; of a file: its own
 
 	// These are for files.
 	file     io.Writer // gets what buf holds, again and again
