@@ -42,9 +42,12 @@ func ParseEndpoint(raw, password string) (Endpoint, error) {
 	return NodeEndpoint(raw, password), nil
 }
 
+// ParseURL is Access.ParseURL with the settings of SetAccess.
+func ParseURL(raw string) (Endpoint, error) { return access.ParseURL(raw) }
+
 // ParseURL parses redis://user:password@host:port, or rediss:// for TLS. Errors never contain the
 // password.
-func ParseURL(raw string) (Endpoint, error) {
+func (a *Access) ParseURL(raw string) (Endpoint, error) {
 	u, err := url.Parse(raw)
 	if err != nil || u.Hostname() == "" || strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") {
 		return Endpoint{}, errors.New("invalid URL: use redis://user:password@host:port, or rediss:// for TLS, and percent-encode special characters")
@@ -60,7 +63,7 @@ func ParseURL(raw string) (Endpoint, error) {
 	switch u.Scheme {
 	case "redis", "valkey":
 	case "rediss", "valkeys":
-		e.TLS, err = access.urlTLS(u.Hostname())
+		e.TLS, err = a.urlTLS(u.Hostname())
 	default:
 		err = fmt.Errorf("unsupported scheme %s://: use redis:// or rediss://", u.Scheme)
 	}
