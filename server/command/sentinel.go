@@ -187,17 +187,17 @@ func (f fields) reply(c *Ctx) {
 	}
 }
 
-// state begins a description with what is told of every node.
-func (s *soleShard) state(c *Ctx, n *cluster.Node, name, role string) fields {
+// state returns the fields that all descriptions start with. unusable marks a node as down even if
+// it is reachable.
+func (s *soleShard) state(c *Ctx, n *cluster.Node, name, role string, unusable bool) fields {
 	flags, silent := []string{role}, int64(0)
 	if !n.Myself {
 		silent = max(0, time.Now().UnixMilli()-n.PongReceived)
 	}
-	blind := n == s.primary && role == "master" && !s.informed()
-	if n.Fail || n.Suspected || blind {
+	if n.Fail || n.Suspected || unusable {
 		flags = append(flags, "s_down")
 	}
-	if role == "master" && (n.Fail || blind) {
+	if role == "master" && (n.Fail || unusable) {
 		flags = append(flags, "o_down")
 	}
 	if !n.Connected && !n.Myself {
@@ -221,10 +221,12 @@ func (s *soleShard) state(c *Ctx, n *cluster.Node, name, role string) fields {
 // describe tells of a primary or a replica.
 func (s *soleShard) describe(c *Ctx, n *cluster.Node) {
 	name, role := s.name, "master"
+	health := node.ReplicaHealth{Down: !s.informed()}
 	if n != s.primary {
+		health = c.Node.ReplicaHealth(s.view, n)
 		name, role = net.JoinHostPort(s.host(n), strconv.Itoa(n.ClientPort(c.Secure))), "slave"
 	}
-	f := s.state(c, n, name, role)
+	f := s.state(c, n, name, role, health.Down)
 	f.add("info-refresh", 0)
 	f.add("role-reported", role)
 	f.add("role-reported-time", max(0, time.Now().UnixMilli()-n.Created))
@@ -237,14 +239,14 @@ func (s *soleShard) describe(c *Ctx, n *cluster.Node) {
 		f.add("failover-timeout", c.Node.Config.ClusterNodeTimeout().Milliseconds())
 		f.add("parallel-syncs", max(1, replicas))
 	} else {
-		link, priority := "ok", 100
-		if n.Fail || !n.Connected && !n.Myself {
-			link = "err"
+		link, downTime, priority := "ok", time.Duration(0), 100
+		if !health.Linked {
+			link, downTime = "err", c.Node.LinkDownTime(n.ID)
 		}
 		if n.NoFailover {
 			priority = 0
 		}
-		f.add("master-link-down-time", 0)
+		f.add("master-link-down-time", downTime.Milliseconds())
 		f.add("master-link-status", link)
 		f.add("master-host", s.host(s.primary))
 		f.add("master-port", s.primary.ClientPort(c.Secure))
@@ -257,7 +259,7 @@ func (s *soleShard) describe(c *Ctx, n *cluster.Node) {
 
 // other tells of a node as one that answers SENTINEL.
 func (s *soleShard) other(c *Ctx, n *cluster.Node) {
-	f := s.state(c, n, string(n.ID), "sentinel")
+	f := s.state(c, n, string(n.ID), "sentinel", false)
 	f.add("last-hello-message", max(0, time.Now().UnixMilli()-n.PongReceived))
 	f.add("voted-leader", "?")
 	f.add("voted-leader-epoch", 0)
@@ -268,9 +270,12 @@ func sentinelHelp(c *Ctx) {
 	c.help("SENTINEL",
 		"CKQUORUM <master-name>", "    Tell whether enough nodes are there to replace the primary.",
 		"GET-MASTER-ADDR-BY-NAME <master-name>", "    Return the address of the primary.",
+		"GET-PRIMARY-ADDR-BY-NAME <primary-name>", "    Alias of GET-MASTER-ADDR-BY-NAME.",
 		"MASTER <master-name>", "    Describe the primary.",
 		"MASTERS", "    Describe the primary, as the only one of a list.",
 		"MYID", "    Return this node's ID.",
+		"PRIMARIES", "    Alias of MASTERS.",
+		"PRIMARY <primary-name>", "    Alias of MASTER.",
 		"REPLICAS <master-name>", "    Describe the replicas.",
 		"SENTINELS <master-name>", "    Describe the other nodes.")
 }

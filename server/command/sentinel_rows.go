@@ -8,10 +8,13 @@ var sentinelCommands = []*Command{{
 	Sub: []*Command{
 		sentinelRow("ckquorum", 3, "2.8.4", sentinelQuorum, "Tells whether enough nodes are there to replace the primary."),
 		sentinelRow("get-master-addr-by-name", 3, "2.8.4", sentinelAddress, "Tells the address of the primary."),
+		sentinelRow("get-primary-addr-by-name", 3, "8.0.0", sentinelAddress, "Returns the address of the primary."),
 		sentinelRow("help", 2, "6.2.0", sentinelHelp, "Describes the subcommands."),
 		sentinelRow("master", 3, "2.8.4", sentinelMaster, "Describes the primary."),
 		sentinelRow("masters", 2, "2.8.4", sentinelMasters, "Describes the primary, as the only one of a list."),
 		sentinelRow("myid", 2, "6.2.0", sentinelMyID, "Tells this node's ID."),
+		sentinelRow("primaries", 2, "8.0.0", sentinelMasters, "Describes the primary, as the only one of a list."),
+		sentinelRow("primary", 3, "8.0.0", sentinelMaster, "Describes the primary."),
 		sentinelRow("replicas", 3, "5.0.0", sentinelReplicas, "Describes the replicas."),
 		sentinelRow("sentinels", 3, "2.8.4", sentinelOthers, "Describes the other nodes, which answer SENTINEL, too."),
 		sentinelRow("slaves", 3, "2.8.0", sentinelReplicas, "Describes the replicas."),

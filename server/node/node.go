@@ -92,6 +92,7 @@ type Node struct {
 	functions  Functions
 	shared     sharedUsers
 	logins     Logins
+	sentinel   atomic.Pointer[shardState] // written only by watchPrimary
 
 	inside  sync.RWMutex
 	current atomic.Pointer[engine.Store] // Store

@@ -8,7 +8,6 @@ import (
 	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/replication/throttle"
-	"github.com/cairndb/cairn/server/pubsub"
 )
 
 // A cluster of one shard is a single database for clients that know no cluster: with
@@ -33,15 +32,18 @@ func (n *Node) ServesPlainly() bool {
 // SwitchChannel is where Sentinel tells that there is another primary.
 const SwitchChannel = "+switch-master"
 
-// watchPrimary acts when the cluster's sole primary changes, until the node ends.
+// watchPrimary follows the state of a cluster of one shard until the node stops.
 func (n *Node) watchPrimary() {
-	var last *cluster.Node
 	for {
-		if primary := SolePrimary(n.View()); primary != nil {
-			if last != nil && plainAddress(last) != plainAddress(primary) {
-				n.primaryReplaced(last, primary)
+		last := n.sentinel.Load()
+		if state := n.observeShard(last); state != nil {
+			n.sentinel.Store(state)
+			if name := n.Config.ClusterSentinelName(); name != "" && last != nil {
+				if last.primary.Myself && !state.primary.Myself {
+					n.dismissPlain()
+				}
+				n.announce(name, last, state)
 			}
-			last = primary
 		}
 		select {
 		case <-n.Cluster.News():
@@ -50,18 +52,6 @@ func (n *Node) watchPrimary() {
 			return
 		}
 	}
-}
-
-func (n *Node) primaryReplaced(last, primary *cluster.Node) {
-	name := n.Config.ClusterSentinelName()
-	if name == "" {
-		return
-	}
-	if last.Myself && !primary.Myself {
-		n.dismissPlain()
-	}
-	payload := name + " " + plainAddress(last) + " " + plainAddress(primary)
-	n.Hub.Deliver(pubsub.Channel, []byte(SwitchChannel), []byte(payload))
 }
 
 // Succeeding reports whether the cluster has made this node the sole primary of clients that know
@@ -93,11 +83,12 @@ func PlainHost(n *cluster.Node) string {
 	return n.Host
 }
 
-// plainAddress is a node's address as Sentinel's messages have it. They go to everybody, so the
-// port is that for TLS only where there is no other.
-func plainAddress(n *cluster.Node) string {
-	return fmt.Sprintf("%s %d", PlainHost(n), n.ClientPort(n.Port == 0))
-}
+// plainAddress formats a node's address for Sentinel's events.
+func plainAddress(n *cluster.Node) string { return fmt.Sprintf("%s %d", PlainHost(n), plainPort(n)) }
+
+// plainPort is the port in Sentinel's events. All subscribers receive the same event, so it is the
+// TLS port only if the node has no other.
+func plainPort(n *cluster.Node) int { return n.ClientPort(n.Port == 0) }
 
 // dismissPlain hangs up on clients that know no cluster, but for those that listen: they hear
 // everything on any node, and perhaps wait to be told of the new primary.
