@@ -6,8 +6,8 @@
 // mu.
 //
 // shards.go folds the decisions of the group (cluster/epoch) into the view. group.go tells the
-// group which nodes are alive. A node's own role follows from the group's table in steps that can
-// each fail and be taken again:
+// group which nodes are alive, and founding.go forms it. A node's own role follows from the group's
+// table in steps that can each fail and be taken again:
 //
 //	duty.go       the role that this node should have, and when a term of its log begins
 //	role.go       carries that out
@@ -56,8 +56,8 @@ type Cluster struct {
 	group atomic.Pointer[epoch.Group]
 	repl  atomic.Pointer[Replicator]
 	// leading: this node has begun its term as a primary. fenced: it serves inside a lease only;
-	// until then it serves as a founder, up to foundingUntil if there is a group (CLOCK_BOOTTIME, 0
-	// for none). Until replyUntil replies may be sent of what was run before a hand-over. relead: a
+	// until then it serves as a founder, up to foundingUntil (CLOCK_BOOTTIME, 0 for no
+	// limit). Until replyUntil replies may be sent of what was run before a hand-over. relead: a
 	// hand-over has failed, and the term has to begin anew.
 	leading, fenced, relead atomic.Bool
 	foundingUntil           atomic.Int64
@@ -99,10 +99,9 @@ type Cluster struct {
 		// last exchanged for that. See compare.go.
 		compared, evened int64
 		digested         digested
-		// proposing: one of this node's own requests to the group is under way. covered is since
-		// when all slots are.
+		// proposing: one of this node's own requests to the group is under way.
 		proposing bool
-		covered   int64
+		formation formation
 		// awaited are slots that SETSLOT has given to a node, and the group has yet to; asking:
 		// askAwaited runs.
 		awaited map[uint16]*awaited
@@ -221,7 +220,7 @@ func (c *Cluster) restore(was *saved, now int64) *table {
 		}
 	}
 	last := self
-	self.Nonce = c.nonce
+	self.Nonce, self.Ballots = c.nonce, true
 	// Versions go on from the clock; if that went back, acceptOwn corrects it.
 	self.Version = uint64(now)
 	t := newTable(self, c.o.Settings, now)
@@ -359,6 +358,7 @@ func (c *Cluster) show() {
 	t := c.mu.table
 	c.mu.unsaved = true
 	c.mu.past.look(t)
+	c.startFoundingLease()
 	c.view.Store(t.view())
 	c.wakeRole()
 	c.stir()

@@ -15,7 +15,7 @@ type TryAgain string
 func (e TryAgain) Error() string { return string(e) }
 
 // errDeciding: all has been waited for that will be.
-const errDeciding = TryAgain("The nodes have not formed their group yet: all of them must be up and know all slots assigned")
+const errDeciding = TryAgain("The nodes have not formed their group yet: a majority of them must be up, and all slots must be assigned")
 
 // decidingPatience is for how long changes of claims wait. It begins with the first: if no group
 // comes, later ones are refused at once.

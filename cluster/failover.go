@@ -87,6 +87,11 @@ const (
 // Failover makes this replica its shard's primary (CLUSTER FAILOVER). Right after the cluster was
 // created it waits for the group to be formed.
 func (c *Cluster) Failover(mode FailoverMode) error {
+	if mode == FailoverTakeover && c.View().self.Primary != "" {
+		if _, err := c.forceFormation(); err != nil {
+			return err
+		}
+	}
 	if err := c.awaitDecided(); err != nil {
 		return err
 	}
@@ -150,6 +155,9 @@ func (c *Cluster) refound(ctx context.Context) error {
 // Recover forms the group anew when a majority of its voters is lost for good (CLUSTER RECOVER). It
 // first makes sure that none decides.
 func (c *Cluster) Recover() error {
+	if forced, err := c.forceFormation(); forced {
+		return err
+	}
 	if c.grants() == nil {
 		return refuse("The cluster has not formed its group yet")
 	}

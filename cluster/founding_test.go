@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -137,4 +138,119 @@ func TestFounderIsLost(t *testing.T) {
 		s, _, _ := m.GroupStatus()
 		return m.Formed() && len(s.Voters) == len(left) && s.Leader != "" && s.Leader == leader(outside)
 	}))
+}
+
+func TestFounderRank(t *testing.T) {
+	t.Parallel()
+	a, b, c := digitID("a"), digitID("b"), digitID("c")
+	// As c sees it, a owns slot 0 and b the other half.
+	for name, tc := range map[string]struct {
+		change func(*table)
+		rank   int
+		ok     bool
+	}{
+		"all are up":                  {func(*table) {}, 2, true},
+		"the first was killed":        {func(t *table) { t.refused(a, true, 0) }, 1, true},
+		"both were killed":            {func(t *table) { t.refused(a, true, 0); t.refused(b, true, 0) }, 0, true},
+		"killed before its pledge":    {func(t *table) { t.refused(a, true, 0); t.peers[a].Pledged = false }, 1, true},
+		"silent for the node timeout": {func(t *table) { t.silent(a, 0); t.detect(short.Milliseconds()) }, 1, true},
+		"silent for a moment":         {func(t *table) { t.silent(a, 0) }, 0, false},
+		"claims may change":           {func(t *table) { t.peers[b].Pledged = false }, 0, false},
+		"known from nodes.conf only":  {func(t *table) { t.peers[b].stored = true }, 0, false},
+		"another node has a group":    {func(t *table) { t.peers[b].Group = digitID("f") }, 0, false},
+		"the first is older":          {func(t *table) { t.peers[a].Ballots = false; t.refused(a, true, 0) }, 0, false},
+		"another node is older":       {func(t *table) { t.peers[b].Ballots = false; t.refused(a, true, 0) }, 0, false},
+		"the first may be older": {func(t *table) {
+			t.peers[a].Ballots, t.peers[a].stored = false, true
+			t.refused(a, true, 0)
+		}, 0, false},
+	} {
+		tab := covered(t)
+		tab.self = c
+		tab.answered(a, 0)
+		tc.change(tab)
+		if rank, ok := tab.founderRank(0); ok != tc.ok || ok && rank != tc.rank {
+			t.Errorf("%s: rank %d, ok %v", name, rank, ok)
+		}
+	}
+
+	tab := covered(t)
+	tab.peers[b].Ballots = false
+	if rank, ok := tab.founderRank(0); rank != 0 || !ok || tab.needsFoundingLease() {
+		t.Error("the owner of slot 0 does not follow the old rule beside an older release")
+	}
+	if tab.refused(c, true, 0); func() bool { _, ok := tab.founderRank(0); return ok }() {
+		t.Error("beside an older release, the group forms without a node")
+	}
+}
+
+func TestElectorate(t *testing.T) {
+	t.Parallel()
+	a, b, c, d := digitID("a"), digitID("b"), digitID("c"), digitID("d")
+	tab := covered(t)
+	expect := func(what string, quorum int, abstain bool, nodes ...slotmap.NodeID) {
+		t.Helper()
+		if e := tab.electorate(); !slices.Equal(e.Nodes, nodes) || e.Quorum != quorum || e.Abstain != abstain {
+			t.Errorf("%s: %+v", what, e)
+		}
+	}
+	tab.answered(b, 1)
+	expect("no contact with c yet", 2, true, a, b, c)
+	tab.answered(c, 1)
+	expect("two owners", 2, false, a, b, c)
+	third := record{ID: d, Epoch: 3, Shard: digitID("3"), Slots: ranges("16000-16383"), Version: 1, BusPort: 1, Nonce: 1}
+	tab.takeIn([]record{third}, 1)
+	expect("an older release", 2, false, a, b)
+	third.Ballots = true
+	tab.takeIn([]record{third}, 1)
+	expect("the flag arrives directly", 2, false, a, b, d)
+	third.Ballots, third.Version = false, 2
+	tab.takeIn([]record{third}, 1)
+	expect("an older release drops the flag", 2, false, a, b, d)
+}
+
+// TestGroupFormsWithoutOwnerOfSlotZero: the only primary disappears before it has formed the group.
+// Its replicas form one, and the primary does not serve when it restarts without reaching them.
+func TestGroupFormsWithoutOwnerOfSlotZero(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	var members []*member
+	for range 3 {
+		o := options(t, short)
+		o.GroupDir, o.Network = filepath.Join(t.TempDir(), "epochs"), &place{w: w}
+		members = append(members, start(t, o))
+	}
+	primary, replicas := members[0], members[1:]
+	primary.mu.Lock()
+	primary.mu.proposing = true // keeps it from forming the group
+	primary.mu.Unlock()
+	for _, m := range replicas {
+		m.Meet("127.0.0.1", 7000, primary.BusPort())
+	}
+	poll.Within(t, "all know each other", time.Minute, everyone(members, func(m *member) bool { return m.reaches(3) }))
+	id := primary.id()
+	if err := errors.Join(replicas[0].Replicate(string(id)), replicas[1].Replicate(string(id)), primary.AddSlots(set(0, slots-1))); err != nil {
+		t.Fatal(err)
+	}
+	settled(t, members)
+	poll.Within(t, "the primary has a founding lease", time.Minute, func() bool { return primary.founding(nil) })
+	if primary.foundingUntil.Load() == 0 {
+		t.Error("the primary serves without a limit")
+	}
+	primary.stop()
+	poll.Within(t, "the replicas form the group", time.Minute, everyone(replicas, (*member).Formed))
+	if owner, _ := replicas[0].grants().Owner(0); owner == nil || len(owner.Members) != 3 || owner.Primary != id {
+		t.Errorf("slot 0 belongs to %+v", owner)
+	}
+
+	w.split(1, primary)
+	primary.start()
+	if !primary.Formed() && (primary.founding(nil) || primary.group.Load().Unformed(t.Context())) {
+		t.Error("the primary may serve although it cannot know whether it was replaced")
+	}
+	w.heal()
+	poll.Within(t, "the primary joins that group", time.Minute, primary.Formed)
+	if primary.grants().Cluster != replicas[0].grants().Cluster {
+		t.Error("there are two groups")
+	}
 }

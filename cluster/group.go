@@ -26,11 +26,6 @@ const (
 )
 
 const (
-	// formAfter is for how long all slots have to be covered before the group is formed, in
-	// milliseconds.
-	formAfter = 500
-	// foundTimeout bounds one attempt to form the group.
-	foundTimeout = 10 * time.Second
 	// proposeTimeout bounds a change that a command asks of the group; slots that were taken from
 	// their owner a moment ago take a lease more.
 	proposeTimeout = 5 * time.Second
@@ -52,10 +47,7 @@ func (d groupDialer) DialNode(ctx context.Context, id slotmap.NodeID) (net.Conn,
 
 // HasGroup reports whether a folder is of a node that has belonged to a group: its role
 // is the group's to say.
-func HasGroup(dir string) bool {
-	all, err := os.ReadDir(dir)
-	return err == nil && len(all) > 0
-}
+func HasGroup(dir string) bool { return epoch.Joined(dir) }
 
 // openGroup opens this node's part in the group under its present ID.
 func (c *Cluster) openGroup() error {
@@ -113,7 +105,10 @@ func (c *Cluster) learn(t *epoch.Table) {
 		return
 	}
 	if c.mu.table.grants == nil {
-		c.foundingUntil.Store(boottime() + int64(foundingGrace))
+		// A founding lease is not extended: the group may be about to replace this node.
+		if c.foundingUntil.Load() == 0 {
+			c.foundingUntil.Store(boottime() + int64(foundingGrace))
+		}
 	}
 	open := maps.Clone(c.mu.table.importing)
 	c.mu.table.learn(t, now())
@@ -133,8 +128,10 @@ func (c *Cluster) tend(at int64) {
 	t := c.mu.table
 	g.Reconcile(t.groupView(at))
 	switch {
-	case c.mu.proposing:
-	case t.formed():
+	case !t.formed():
+		c.renewFoundingLease(g)
+		c.found(g, at)
+	case !c.mu.proposing:
 		if c.takePlace(t); !c.mu.proposing {
 			if a := t.adopt(at); a != nil {
 				c.askAdoption(a)
@@ -142,31 +139,7 @@ func (c *Cluster) tend(at int64) {
 				c.inBackground(c.retire)
 			}
 		}
-	default:
-		c.found(g, at)
 	}
-}
-
-// found forms the group once all slots have been covered for a moment: the owner of slot 0 does it.
-// A node alone needs none. The caller holds mu.
-func (c *Cluster) found(g *epoch.Group, at int64) {
-	t := c.mu.table
-	founders, ok := t.founders()
-	if !ok || len(t.peers) < 2 || t.owners.Owner(0) != t.self || !t.up.ok || t.knowsGroup() {
-		c.mu.covered = 0
-		return
-	}
-	if c.mu.covered == 0 {
-		c.mu.covered = at
-	}
-	if at-c.mu.covered < formAfter {
-		return
-	}
-	c.inBackground(func() error {
-		ctx, cancel := context.WithTimeout(c.ctx, foundTimeout)
-		defer cancel()
-		return g.Bootstrap(ctx, founders)
-	})
 }
 
 // knowsGroup reports whether another node has a group: then this one will follow that.

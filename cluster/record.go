@@ -48,6 +48,9 @@ type record struct {
 	Unlinked bool
 	// Unsynced: it is a replica that has not completed its first sync, so it serves no reads.
 	Unsynced bool
+	// Ballots: it forms the group by ballots, and observes the founding lease (founding.go). Older
+	// releases do neither.
+	Ballots bool
 }
 
 func (r *record) claim() slotmap.Claim {
@@ -79,6 +82,7 @@ const (
 	flagLost
 	flagUnlinked
 	flagUnsynced
+	flagBallots
 )
 
 // appendState appends the encoding that decodeState reads. Nodes of different
@@ -141,6 +145,9 @@ func appendRecord(b []byte, r *record) []byte {
 	}
 	if r.Lost {
 		flags |= flagLost
+	}
+	if r.Ballots {
+		flags |= flagBallots
 	}
 	b = append(b, flags)
 	return binary.AppendUvarint(b, uint64(r.TLSPort))
@@ -273,8 +280,8 @@ func (d *decoder) record() (r record) {
 		r.Group, r.Generation = d.id(), d.uvarint()
 		flags := d.byte()
 		r.Granted, r.Pledged, r.Doubtful = flags&flagGranted != 0, flags&flagPledged != 0, flags&flagDoubtful != 0
-		r.NoFailover, r.Lost = flags&flagNoFailover != 0, flags&flagLost != 0
 		r.Unlinked, r.Unsynced = flags&flagUnlinked != 0, flags&flagUnsynced != 0
+		r.NoFailover, r.Lost, r.Ballots = flags&flagNoFailover != 0, flags&flagLost != 0, flags&flagBallots != 0
 	}
 	if !d.bad && len(d.b) > 0 {
 		r.TLSPort = d.port()

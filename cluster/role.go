@@ -85,8 +85,8 @@ const (
 	// that wakes it. Looking more often would cost the most when many primaries have lost their
 	// leases, which is when the processors are busy.
 	roleRest = time.Second
-	// foundingGrace is for how long the first primaries serve on before they hold their first
-	// lease: nothing can have been granted to others.
+	// foundingGrace is how long a first primary without a founding lease continues to serve before
+	// it holds a lease of the group: nothing can have been granted to others.
 	foundingGrace = 2 * time.Second
 	// gatePatience is how long commands wait for the lease of a primary.
 	gatePatience = time.Second
@@ -216,16 +216,16 @@ func (c *Cluster) continues(p duty) {
 	}
 }
 
-// founding reports whether a primary that has held no lease yet may serve: before there is a group,
-// and for a moment afterwards. The clock is read each time, and not left to the goroutine above: a
-// process that was stopped meanwhile must not serve before that has run.
+// founding reports whether a primary that has held no lease of the group yet may serve: see
+// founding.go. The clock is read each time, and not left to the goroutine above: a process that was
+// stopped meanwhile must not serve before that has run.
 func (c *Cluster) founding(g *epoch.Group) bool {
 	until := c.foundingUntil.Load()
 	return until == 0 || boottime() < until && (g == nil || !g.Leased())
 }
 
-// Serving reports whether this node may serve the slots that it owns: before there is a group
-// always, then inside its lease only. Ask before a command is run.
+// Serving reports whether this node may serve the slots that it owns: inside its founding lease,
+// and later inside its lease from the group. Ask before a command is run.
 func (c *Cluster) Serving() bool {
 	if !c.leading.Load() {
 		return false

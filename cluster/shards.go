@@ -219,49 +219,6 @@ func (t *table) undecided() bool {
 	return !t.dropped
 }
 
-// founders are all shards as gossip knows them, for the group to adopt. ok is false while that is
-// not all of them, or one may still change.
-func (t *table) founders() (all []epoch.Founder, ok bool) {
-	if t.owners.Assigned() != slots {
-		return nil, false
-	}
-	sets, ids := t.owners.Sets(), t.ids()
-	replicas := make(map[slotmap.NodeID][]slotmap.NodeID)
-	for _, id := range ids {
-		if of := t.peers[id].Primary; of != "" {
-			replicas[of] = append(replicas[of], id)
-		}
-	}
-	for _, id := range ids {
-		p := t.peers[id]
-		if p.stored || !p.answers && id != t.self || p.Shard == "" || !p.Pledged {
-			return nil, false
-		}
-		if p.Primary != "" && t.peers[p.Primary] != nil && t.peers[p.Primary].Primary == "" {
-			continue
-		}
-		f := epoch.Founder{Shard: p.Shard, Primary: id, Epoch: p.Epoch, Replicas: replicas[id]}
-		if set := sets[id]; set != nil {
-			f.Slots = set.Ranges()
-		}
-		all = append(all, f)
-	}
-	return all, distinct(all)
-}
-
-// distinct reports whether no two primaries say that they have one shard: one of them was a replica
-// a moment ago.
-func distinct(all []epoch.Founder) bool {
-	seen := make(map[slotmap.NodeID]bool, len(all))
-	for _, f := range all {
-		if seen[f.Shard] {
-			return false
-		}
-		seen[f.Shard] = true
-	}
-	return true
-}
-
 // groupView is what the group should know of the nodes. A process whose port refuses is dead at
 // once: that its lease has ended is for the voters to say. Where too few slot owners are reached
 // for them to agree that others have failed, this node's own word has to do.
@@ -279,6 +236,9 @@ func (t *table) groupView(now int64) *epoch.View {
 			n.Dead = millis(now - p.silentSince)
 		}
 		v.Nodes = append(v.Nodes, n)
+	}
+	if !t.formed() {
+		v.Electorate = t.electorate()
 	}
 	return v
 }

@@ -13,11 +13,11 @@ import (
 // covered is the table of node a, which shares all slots with b; c replicates b. All answer.
 func covered(t *testing.T) *table {
 	t.Helper()
-	tab := newTable(record{ID: digitID("a"), Epoch: 1, Shard: digitID("1"), Slots: ranges("0-8191")}, Settings{NodeTimeout: short}, 0)
+	tab := newTable(record{ID: digitID("a"), Epoch: 1, Shard: digitID("1"), Slots: ranges("0-8191"), Ballots: true}, Settings{NodeTimeout: short}, 0)
 	tab.grouped = true
 	for _, r := range []record{
-		{ID: digitID("b"), Epoch: 2, Shard: digitID("2"), Slots: ranges("8192-16383"), Version: 1, BusPort: 1, Pledged: true},
-		{ID: digitID("c"), Shard: digitID("2"), Primary: digitID("b"), Version: 1, BusPort: 1, Pledged: true},
+		{ID: digitID("b"), Epoch: 2, Shard: digitID("2"), Slots: ranges("8192-16383"), Version: 1, BusPort: 1, Pledged: true, Ballots: true},
+		{ID: digitID("c"), Shard: digitID("2"), Primary: digitID("b"), Version: 1, BusPort: 1, Pledged: true, Ballots: true},
 	} {
 		if !tab.accept(&r, 0) {
 			t.Fatal("not accepted")
@@ -86,13 +86,9 @@ func TestFounders(t *testing.T) {
 		t.Errorf("%v %+v", ok, all)
 	}
 	for name, spoil := range map[string]func(*table){
-		"claims may change":         func(t *table) { t.peers[digitID("b")].Pledged = false },
-		"a replica may still claim": func(t *table) { t.peers[digitID("c")].Pledged = false },
-		"silent":                    func(t *table) { t.peers[digitID("b")].answers = false },
-		"known from before only":    func(t *table) { t.peers[digitID("c")].stored = true },
-		"no shard":                  func(t *table) { t.peers[digitID("b")].Shard = "" },
-		"a shard with two":          func(t *table) { t.peers[digitID("b")].Shard = digitID("1") },
-		"uncovered":                 func(t *table) { t.peers[digitID("b")].Slots = nil; t.conclude(0) },
+		"no shard":         func(t *table) { t.peers[digitID("b")].Shard = "" },
+		"a shard with two": func(t *table) { t.peers[digitID("b")].Shard = digitID("1") },
+		"uncovered":        func(t *table) { t.peers[digitID("b")].Slots = nil; t.conclude(0) },
 	} {
 		tab := covered(t)
 		if spoil(tab); func() bool { _, ok := tab.founders(); return ok }() {

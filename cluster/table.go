@@ -172,14 +172,15 @@ func (t *table) accept(r *record, now int64) bool {
 		p = &peer{created: now, liveness: newLiveness(now)}
 		t.peers[r.ID] = p
 	} else if p.Version >= r.Version {
-		// An older release has passed the record on without this port.
-		if p.Version == r.Version && p.TLSPort == 0 && r.TLSPort != 0 {
-			p.TLSPort = r.TLSPort
+		// An older release has passed the record on without the fields that it does not know.
+		if p.Version == r.Version && (p.TLSPort == 0 && r.TLSPort != 0 || !p.Ballots && r.Ballots) {
+			p.TLSPort, p.Ballots = max(p.TLSPort, r.TLSPort), p.Ballots || r.Ballots
 			return true
 		}
 		return false
 	}
-	p.record = *r
+	ballots := r.Ballots || p.Ballots && p.Nonce == r.Nonce // a process does not change its release
+	p.record, p.Ballots = *r, ballots
 	t.hear(p, now)
 	return true
 }

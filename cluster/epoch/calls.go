@@ -45,6 +45,8 @@ func (g *Group) answer(ctx context.Context, k kind, body []byte) []byte {
 		return g.answerOffer(ctx, d)
 	case callLeave:
 		return g.answerLeave(d)
+	case callBallot:
+		return g.answerBallot(d)
 	}
 	return nil
 }
@@ -62,7 +64,7 @@ func (g *Group) answerPropose(ctx context.Context, body []byte) []byte {
 	if err != nil {
 		return nil
 	}
-	m := g.member()
+	m := g.activeMember()
 	if m == nil || !m.isLeader() {
 		return g.elsewhere(m)
 	}
@@ -115,11 +117,20 @@ func (g *Group) answerFollow(ctx context.Context, d *decoder) []byte {
 }
 
 func (g *Group) answerInvite(d *decoder) []byte {
-	cluster, generation := d.id(), d.uvarint()
+	cluster, generation, round := d.id(), d.uvarint(), uint64(0)
+	if len(d.b) > 0 {
+		round = d.uvarint()
+	}
 	if d.bad || cluster == "" {
 		return nil
 	}
-	incarnation, err := g.join(cluster, generation)
+	var incarnation uint64
+	var err error
+	if round > 0 {
+		incarnation, err = g.enlist(ballot{round, cluster})
+	} else {
+		incarnation, err = g.join(cluster, generation)
+	}
 	if err != nil {
 		if !errors.Is(err, errStranger) && g.ctx.Err() == nil {
 			g.o.Logger.Error("can't become a voter", "err", err)

@@ -24,12 +24,24 @@
 // and incarnation, and is refused if it means another. So a node that has lost its log never votes
 // as the node that it was, and two groups never mix.
 //
-// The group is formed by Bootstrap, which adopts all claims as they are. One that has granted
-// nothing yet gives way to one that has, or whose ID is smaller, by an entry of its own log: from
-// then on it grants nothing. One that has adopted nothing, since its founder was lost, is left by
-// its voters for the one that is formed then (member.barren). Recover starts a new generation from
-// what one node knows. Its risk: what only the lost voters knew is lost, and if a majority of them
-// comes back before it has heard of the new generation, there are two groups until it does.
+// # Forming the group
+//
+// Any node may call Bootstrap. It creates a Raft group without a table, and then has an Electorate
+// choose one such group by single-decree Paxos (form.go, ballot.go). Only the chosen group adopts
+// the claims as its first table. A founder that finds an accepted proposal completes it instead of
+// its own, so the founder can fail at any step. Voters leave a group that was not chosen (shed).
+//
+// Until then a primary serves for FoundingLease after enough electors to block a quorum have
+// reported that they accepted nothing (Unformed). Such a report precedes the choice and hence the
+// adoption, and for foundingPatience after the adoption no voter lets a first primary be replaced.
+// A primary that never hears of the group has therefore stopped serving before its successor
+// starts.
+//
+// Two groups can still meet, for example when two clusters are joined. One that has granted nothing
+// yet gives way to one that has, or whose ID is smaller, by an entry of its own log. Recover and
+// Force start a new generation from what one node knows. Their risk: decisions that only the lost
+// voters knew are lost, and if a majority of them returns, there are two groups until it hears of
+// the new generation.
 //
 // # Leases
 //

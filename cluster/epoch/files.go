@@ -5,16 +5,26 @@ import (
 	"hash/crc32"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 )
 
-// Besides the member's folder there are two small files, each followed by its CRC-32C: the
-// identity, and the newest table that this node has followed, with which it finds the voters again
-// after a restart.
+// Besides the member's directory there are three small files, each followed by its CRC-32C: the
+// identity, the Paxos state of ballot.go, and the newest table that this node has followed, with
+// which it finds the voters again after a restart.
 
 const (
 	tableFile     = "table"
+	ballotFile    = "ballot"
 	damagedFolder = "damaged" // a member's log that could not be read
 )
+
+// Joined reports whether a directory belongs to a node that has been part of a group. Voting on the
+// formation of one does not count.
+func Joined(dir string) bool {
+	all, _ := os.ReadDir(dir)
+	return slices.ContainsFunc(all, func(e os.DirEntry) bool { return !strings.HasPrefix(e.Name(), ballotFile) })
+}
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 

@@ -5,103 +5,238 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
-	"github.com/hashicorp/raft"
+	"github.com/cairndb/cairn/replication/throttle"
 )
 
-// Bootstrap forms the group, which adopts all claims. The owner of slot 0 calls it once all slots
-// are covered; it may be called again until it succeeds or the table is formed by somebody else.
+// Electorate is the set of Paxos acceptors that choose the first Raft group.
+type Electorate struct {
+	Nodes  []slotmap.NodeID
+	Quorum int
+	// Abstain keeps this node's votes from being counted, because other nodes may not know that it
+	// is an elector.
+	Abstain bool
+	forced  bool // abstentions count: see Force
+}
+
+// count returns the number of electors whose vote satisfies ok.
+func (e Electorate) count(votes map[slotmap.NodeID]vote, ok func(vote) bool) (n int) {
+	for _, id := range e.Nodes {
+		if v, voted := votes[id]; voted && (!v.abstains || e.forced) && ok(v) {
+			n++
+		}
+	}
+	return n
+}
+
+// ErrNoQuorum is returned when too few electors support an attempt to form the group.
+var ErrNoQuorum = errors.New("epoch: no quorum for forming the Raft group")
+
+// electionWait is how many election timeouts a Raft group with a majority may take to elect a
+// leader.
+const electionWait = 5
+
+// Bootstrap forms the group, which adopts the founders' claims. Any number of nodes may call it,
+// concurrently and repeatedly: a later call completes the work of one that was interrupted.
 func (g *Group) Bootstrap(ctx context.Context, founders []Founder) error {
-	m, err := g.found(ctx)
-	if err != nil {
-		return err
-	}
-	t, err := Form(m.id.cluster, founders)
-	if err != nil {
-		return err
-	}
-	return g.adopt(ctx, m, t)
-}
-
-// adopt makes t the first table of the group that this node has founded. Another of its voters may
-// lead by now.
-func (g *Group) adopt(ctx context.Context, m *member, t *Table) error {
-	r := &Request{ID: NewRequestID(), Op: OpAdopt, Table: t, Seen: g.o.Seen()}
-	body := appendRequest(nil, r)
-	for {
-		if lead := m.leader(); lead != "" {
-			if res, _, state := g.tryPropose(ctx, r, body, lead); state == tryDone {
-				return res.Err()
-			}
-		}
-		if now := m.fsm.table.Load(); now.Formed() {
-			return nil
-		}
-		select {
-		case <-time.After(retryPause):
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-g.ctx.Done():
-			return ErrClosed
-		}
-	}
-}
-
-// found makes this node the founder of a group without a table.
-func (g *Group) found(ctx context.Context) (*member, error) {
 	if g.Table().Formed() {
-		return nil, refusal(AlreadyFormed)
+		return refusal(AlreadyFormed)
 	}
-	m, id, err := g.empty()
+	p, err := g.choose(ctx, func() Electorate { return g.view.Load().Electorate })
+	if err != nil {
+		return err
+	}
+	t, err := Form(p.cluster, founders)
+	if err != nil {
+		return err
+	}
+	return g.adopt(ctx, p.voters, t)
+}
+
+// choose runs one round of Paxos and returns the chosen Raft group.
+func (g *Group) choose(ctx context.Context, electorate func() Electorate) (proposal, error) {
+	// The first request changes nothing, so a node without a quorum cannot disrupt other founders.
+	state, err := g.phase(ctx, electorate(), proposal{})
+	if err != nil || state.accepted.final() {
+		return state.accepted, err
+	}
+	b := ballot{round: state.promised.round + 1, cluster: slotmap.NewNodeID()}
+	if state, err = g.phase(ctx, electorate(), proposal{ballot: b}); err != nil {
+		return proposal{}, err
+	}
+	var created proposal
+	if !g.viable(state.accepted) {
+		if state, err = g.phase(ctx, electorate(), proposal{ballot: b, cluster: b.cluster}); err != nil || state.accepted.final() {
+			return state.accepted, err
+		}
+		if created, err = g.create(ctx, b); err != nil {
+			return proposal{}, err
+		}
+	}
+	// The election takes seconds, in which the electorate may grow. Both phases use the new one.
+	e := electorate()
+	if state, err = g.phase(ctx, e, proposal{ballot: b}); err != nil || state.accepted.final() {
+		return state.accepted, err
+	}
+	p := state.accepted
+	if !g.viable(p) {
+		p = created
+	}
+	if !g.viable(p) {
+		return proposal{}, ErrNoQuorum
+	}
+	p.ballot = b
+	if state, err = g.phase(ctx, e, p); state.accepted.final() {
+		return state.accepted, nil
+	}
+	return p, err
+}
+
+// phase sends a request to the electors and waits until a quorum has honored it, or one node knows
+// the outcome. It returns the highest ballot and the highest proposal among the replies.
+func (g *Group) phase(ctx context.Context, e Electorate, request proposal) (highest acceptor, err error) {
+	honored := func(v vote) bool { return request.ballot.round == 0 || v.promised == request.ballot }
+	settled := func(votes map[slotmap.NodeID]vote) bool {
+		return e.count(votes, honored) >= e.Quorum ||
+			slices.ContainsFunc(slices.Collect(maps.Values(votes)), func(v vote) bool { return v.accepted.final() })
+	}
+	votes, err := g.canvass(ctx, e.Nodes, request, settled)
+	if err != nil {
+		return highest, err
+	}
+	if !settled(votes) {
+		return highest, fmt.Errorf("%w: %d of %d electors agree, %d are needed", ErrNoQuorum, e.count(votes, honored), len(e.Nodes), e.Quorum)
+	}
+	for _, v := range votes {
+		if v.promised.compare(highest.promised) > 0 {
+			highest.promised = v.promised
+		}
+		if v.accepted.outranks(highest.accepted) {
+			highest.accepted = v.accepted
+		}
+	}
+	return highest, nil
+}
+
+// canvass sends a request to this node and then to the others in parallel. It returns the replies
+// as soon as they are enough, or when no more can arrive.
+func (g *Group) canvass(ctx context.Context, nodes []slotmap.NodeID, request proposal, enough func(map[slotmap.NodeID]vote) bool) (map[slotmap.NodeID]vote, error) {
+	own, err := g.vote(request)
 	if err != nil {
 		return nil, err
 	}
-	if m == nil {
-		if m = g.member(); m == nil {
-			return nil, ErrClosed
-		}
-		return m, nil
+	votes := map[slotmap.NodeID]vote{g.o.Self: own}
+	type reply struct {
+		from slotmap.NodeID
+		vote vote
+		ok   bool
 	}
-	return m, m.bootstrap(g.gather(ctx, id))
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithTimeout(ctx, ballotTimeout)
+	defer cancel()
+	others := slices.DeleteFunc(slices.Clone(nodes), func(id slotmap.NodeID) bool { return id == g.o.Self })
+	replies, body := make(chan reply, len(others)), appendProposal(nil, request)
+	for _, id := range others {
+		wg.Go(func() {
+			b, err := g.peers.call(ctx, id, callBallot, body)
+			d := &decoder{b: b}
+			done := d.byte() == answerDone
+			v := vote{abstains: d.byte() != 0, acceptor: d.acceptor()}
+			replies <- reply{id, v, err == nil && done && !d.bad}
+		})
+	}
+	for left := len(others); left > 0 && !enough(votes); left-- {
+		if r := <-replies; r.ok {
+			votes[r.from] = r.vote
+		}
+	}
+	return votes, nil
 }
 
-// empty makes this node a member of a new group without voters; nil if it is the member of a group
-// that is being founded, and may yet be.
-func (g *Group) empty() (*member, identity, error) {
-	g.life.Lock()
-	defer g.life.Unlock()
-	if m := g.member(); m != nil {
-		servers, err := m.servers()
-		switch {
-		case err != nil || len(servers) > 0 && !g.forsaken(servers):
-			return nil, m.id, err
-		case m.leader() != "":
-			return nil, m.id, refusal(AlreadyFormed)
-		}
+// ballotTimeout bounds the wait for an elector, which syncs a file before it replies.
+const ballotTimeout = 2 * time.Second
+
+// FoundingLease is how long a primary may serve without a group after it has called Unformed. A new
+// group replaces no primary for foundingPatience, which is longer by the margin of every lease.
+const FoundingLease = foundingPatience * servePart / 10
+
+// Unformed reports whether no Raft group was chosen before the call: every quorum contains an
+// elector that has accepted none.
+func (g *Group) Unformed(ctx context.Context) bool {
+	e := g.view.Load().Electorate
+	blocked := func(votes map[slotmap.NodeID]vote) bool {
+		return e.count(votes, func(v vote) bool { return !g.viable(v.accepted) }) > len(e.Nodes)-e.Quorum
 	}
-	id := identity{cluster: slotmap.NewNodeID(), incarnation: rand.Uint64()}
-	if err := g.enter(id); err != nil {
-		return nil, id, err
-	}
-	return g.member(), id, nil
+	votes, err := g.canvass(ctx, e.Nodes, proposal{}, blocked)
+	return err == nil && blocked(votes)
 }
 
-// forsaken reports whether most of a group's voters were forgotten: it will never have a leader,
-// and so adopt nothing. What the group may have decided without this node's hearing of it is known
-// to no node that is left, or this one would follow that node.
-func (g *Group) forsaken(servers []raft.Server) bool {
-	v, known := g.view.Load(), 0
-	for _, s := range servers {
-		if v.node(slotmap.NodeID(s.ID)) != nil {
-			known++
+// create starts the Raft group that a ballot names. It returns when the group has committed its
+// configuration, and therefore no longer depends on this node.
+func (g *Group) create(ctx context.Context, b ballot) (proposal, error) {
+	incarnation, err := g.enlist(b)
+	if err != nil {
+		return proposal{}, err
+	}
+	m := g.member()
+	if m == nil || m.id.incarnation != incarnation {
+		return proposal{}, errStranger
+	}
+	if err := m.bootstrap(g.gather(ctx, m.id, b.round)); err != nil {
+		return proposal{}, err
+	}
+	for g.member() == m {
+		if voters := m.fsm.table.Load().Voters; len(voters) > 0 {
+			return proposal{cluster: b.cluster, voters: voters}, nil
+		}
+		if err := throttle.Sleep(ctx, retryPause); err != nil {
+			return proposal{}, err
 		}
 	}
-	return v.node(g.o.Self) != nil && known < majority(len(servers))
+	return proposal{}, errStranger
+}
+
+// adopt makes t the first table of its Raft group, unless that has one. One of the voters leads.
+func (g *Group) adopt(ctx context.Context, voters []slotmap.NodeID, t *Table) error {
+	body := appendRequest(nil, &Request{ID: NewRequestID(), Op: OpAdopt, Table: t, Seen: g.o.Seen()})
+	for g.ctx.Err() == nil {
+		for _, id := range voters {
+			d := &decoder{b: g.proposeAt(ctx, id, body)}
+			if d.byte() != answerDone {
+				continue
+			}
+			switch res := d.result(); {
+			case d.bad:
+			case res.Outcome == AlreadyFormed:
+				return nil
+			default:
+				return res.Err()
+			}
+		}
+		if now := g.Table(); now.Formed() && now.Generation >= t.Generation {
+			return nil
+		}
+		if err := throttle.Sleep(ctx, retryPause); err != nil {
+			return err
+		}
+	}
+	return ErrClosed
+}
+
+// proposeAt returns one node's answer to a request, or nil if there is none.
+func (g *Group) proposeAt(ctx context.Context, id slotmap.NodeID, body []byte) []byte {
+	if id == g.o.Self {
+		return g.answerPropose(ctx, body)
+	}
+	ctx, cancel := context.WithTimeout(ctx, g.o.Election)
+	defer cancel()
+	answer, _ := g.peers.call(ctx, id, callPropose, body)
+	return answer
 }
 
 const (
@@ -114,7 +249,7 @@ const (
 
 // gather invites the first voters, again and again while there are too few; those that don't answer
 // may be added later.
-func (g *Group) gather(ctx context.Context, id identity) map[slotmap.NodeID]uint64 {
+func (g *Group) gather(ctx context.Context, id identity, round uint64) map[slotmap.NodeID]uint64 {
 	ctx, cancel := context.WithTimeout(ctx, gatherPatience)
 	defer cancel()
 	var alive []Node
@@ -126,7 +261,7 @@ func (g *Group) gather(ctx context.Context, id identity) map[slotmap.NodeID]uint
 	wanted := chooseVoters(alive, []slotmap.NodeID{g.o.Self})
 	voters := map[slotmap.NodeID]uint64{g.o.Self: id.incarnation}
 	for {
-		g.inviteAll(wanted, id, voters)
+		g.inviteAll(wanted, id, round, voters)
 		if len(voters) >= min(fewest, len(wanted)) {
 			break
 		}
@@ -148,7 +283,7 @@ func (g *Group) gather(ctx context.Context, id identity) map[slotmap.NodeID]uint
 }
 
 // inviteAll invites those of wanted that are not among the voters yet, and adds those that accept.
-func (g *Group) inviteAll(wanted []slotmap.NodeID, id identity, voters map[slotmap.NodeID]uint64) {
+func (g *Group) inviteAll(wanted []slotmap.NodeID, id identity, round uint64, voters map[slotmap.NodeID]uint64) {
 	var (
 		mu sync.Mutex
 		wg sync.WaitGroup
@@ -159,7 +294,7 @@ func (g *Group) inviteAll(wanted []slotmap.NodeID, id identity, voters map[slotm
 	})
 	for _, node := range asked {
 		wg.Go(func() {
-			if inc, err := g.invite(node, id); err == nil {
+			if inc, err := g.invite(node, id, round); err == nil {
 				mu.Lock()
 				voters[node] = inc
 				mu.Unlock()
@@ -167,91 +302,4 @@ func (g *Group) inviteAll(wanted []slotmap.NodeID, id identity, voters map[slotm
 		})
 	}
 	wg.Wait()
-}
-
-// recoverMargin is added to the epochs of a recovered group: what the lost voters granted last may
-// be unknown.
-const recoverMargin = 1000
-
-// Recover forces a new group upon what this node knows, with this node as its only voter, when a
-// majority of voters is lost for good: others join it again by themselves. What only the lost
-// voters knew is lost, and they must not come back as they were: until they hear of the new
-// generation they could grant against it.
-func (g *Group) Recover(ctx context.Context) error {
-	g.life.Lock()
-	defer g.life.Unlock()
-	t := g.Table()
-	if m := g.member(); m != nil {
-		if m.leader() != "" {
-			return errors.New("epoch: the group has a leader: there is nothing to recover")
-		}
-		id := m.id
-		if err := g.leaveMember(); err != nil {
-			return err
-		}
-		folded, err := foldLog(&g.o, id)
-		if err != nil {
-			return err
-		}
-		if folded.Formed() && folded.Newer(t) {
-			t = folded
-		}
-	}
-	if !t.Formed() {
-		return refusal(NotFormed)
-	}
-	seed := *t
-	seed.Generation++
-	seed.Granted = true
-	seed.Epoch = max(seed.Epoch, g.o.Seen()) + recoverMargin
-	id := identity{cluster: seed.Cluster, generation: seed.Generation, incarnation: rand.Uint64()}
-	if err := g.enter(id); err != nil {
-		return err
-	}
-	m := g.member()
-	if err := m.bootstrap(map[slotmap.NodeID]uint64{g.o.Self: id.incarnation}); err != nil {
-		return err
-	}
-	return g.adopt(ctx, m, &seed)
-}
-
-// foldLog reads everything that a member's log holds, also what it does not know to be decided. It
-// changes nothing.
-func foldLog(o *Options, id identity) (_ *Table, err error) {
-	m, err := openMember(o, memberDir(o.Dir, id), id, func(*Table) {})
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, m.close()) }()
-	at, err := m.restore()
-	if err != nil {
-		return nil, err
-	}
-	last, err := m.log.LastIndex()
-	if err != nil {
-		return nil, err
-	}
-	for at++; at <= last; at++ {
-		var l raft.Log
-		if err := m.log.GetLog(at, &l); err != nil {
-			return nil, fmt.Errorf("epoch: read entry %d: %w", at, err)
-		}
-		if l.Type == raft.LogCommand {
-			m.fsm.Apply(&l)
-		}
-	}
-	return m.fsm.table.Load(), nil
-}
-
-// restore takes the newest snapshot and returns its index, 0 if there is none.
-func (m *member) restore() (uint64, error) {
-	all, err := m.snaps.List()
-	if err != nil || len(all) == 0 {
-		return 0, err
-	}
-	meta, rc, err := m.snaps.Open(all[0].ID)
-	if err != nil {
-		return 0, err
-	}
-	return meta.Index, m.fsm.Restore(rc)
 }

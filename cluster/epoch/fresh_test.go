@@ -159,11 +159,7 @@ func TestGroupDoesNotBeginAlone(t *testing.T) {
 	})
 	g := c.nodes[0].get()
 	c.eventually("gossip knows the nodes", func() bool { return len(g.view.Load().Nodes) == 5 })
-	_, id, err := g.empty()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if voters := g.gather(t.Context(), id); len(voters) < 3 {
+	if voters := g.gather(t.Context(), identity{cluster: sid(9)}, 1); len(voters) < 3 {
 		t.Errorf("%d voters", len(voters))
 	}
 }

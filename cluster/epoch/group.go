@@ -92,8 +92,9 @@ type Group struct {
 
 	// life is held while the member is replaced, which waits for disk; mu never while anything is
 	// waited for.
-	life sync.Mutex
-	mu   struct {
+	life     sync.Mutex
+	acceptor acceptor // guarded by life
+	mu       struct {
 		sync.Mutex
 		closed   bool
 		member   *member
@@ -124,7 +125,11 @@ func Open(o Options) (*Group, error) {
 	g.mu.replaced = make(map[ShardID]time.Duration)
 	g.mu.conns = make(map[net.Conn]struct{})
 	g.lease = newKeeper(g)
-	if err := g.resume(); err != nil {
+	err := g.loadAcceptor()
+	if err == nil {
+		err = g.resume()
+	}
+	if err != nil {
 		g.cancel()
 		return nil, err
 	}
@@ -237,6 +242,16 @@ func (g *Group) member() *member {
 	return g.mu.member
 }
 
+// activeMember returns the member, or nil if it is left over from an attempt to form the group that
+// was not chosen. Such a member may have a leader, which must not be given requests.
+func (g *Group) activeMember() *member {
+	m, t := g.member(), g.Table()
+	if m != nil && t.Formed() && t.Cluster != m.id.cluster && m.barren() {
+		return nil
+	}
+	return m
+}
+
 // enter makes this node a member under an identity, whose folder may exist. g.life is held, or
 // nobody knows g yet.
 func (g *Group) enter(id identity) error {
@@ -301,13 +316,20 @@ func (g *Group) join(cluster slotmap.NodeID, generation uint64) (uint64, error) 
 	}
 	if m := g.member(); m != nil {
 		switch {
-		case m.id.cluster == cluster && m.id.generation == generation:
-			return m.id.incarnation, nil
 		case m.id.cluster == cluster && m.id.generation > generation:
 			return 0, errStranger
 		case m.id.cluster != cluster && !g.mayLeave(m, cluster):
 			return 0, errStranger
 		}
+	}
+	return g.becomeMember(cluster, generation)
+}
+
+// becomeMember returns the incarnation of this node's member of a group, and creates the member if
+// necessary. g.life is held.
+func (g *Group) becomeMember(cluster slotmap.NodeID, generation uint64) (uint64, error) {
+	if m := g.memberOf(cluster, generation); m != nil {
+		return m.id.incarnation, nil
 	}
 	id := identity{cluster: cluster, generation: generation, incarnation: rand.Uint64()}
 	return id.incarnation, g.enter(id)
@@ -327,7 +349,7 @@ func (g *Group) mayLeave(m *member, other slotmap.NodeID) bool {
 	case t.Formed():
 		return g.Table().Cluster == other && m.leader() == ""
 	}
-	return other < m.id.cluster || m.leader() == ""
+	return g.Table().Cluster == other && m.blank() || other < m.id.cluster || m.leader() == ""
 }
 
 // publish takes a table from Raft or from another node, if it is news.
@@ -501,9 +523,10 @@ func (g *Group) Reset() error {
 	if err := g.forgetMember(); err != nil {
 		return err
 	}
-	if err := remove(filepath.Join(g.o.Dir, tableFile)); err != nil {
+	if err := errors.Join(remove(filepath.Join(g.o.Dir, tableFile)), remove(filepath.Join(g.o.Dir, ballotFile))); err != nil {
 		return err
 	}
+	g.acceptor = acceptor{}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.view.Store(&View{})

@@ -493,7 +493,7 @@ func (c *cluster) foundAlone(n *testNode) {
 	err := g.enter(id)
 	g.life.Unlock()
 	if err == nil {
-		err = g.member().bootstrap(g.gather(c.t.Context(), id))
+		err = g.member().bootstrap(g.gather(c.t.Context(), id, 0))
 	}
 	if err != nil {
 		c.t.Fatal(err)

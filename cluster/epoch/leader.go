@@ -150,14 +150,11 @@ func (g *Group) repairOne(m *member, early bool) bool {
 	if err != nil {
 		return false
 	}
-	var current []slotmap.NodeID
-	for _, s := range servers {
-		current = append(current, slotmap.NodeID(s.ID))
-	}
+	current := serverIDs(servers)
 	changes := planVoters(v, current, g.o.Patience)
 	for _, s := range servers {
 		if n := v.node(slotmap.NodeID(s.ID)); n != nil && n.Alive && n.ID != g.o.Self {
-			if inc, err := g.invite(n.ID, m.id); err == nil && raftAddress(n.ID, inc) != s.Address {
+			if inc, err := g.invite(n.ID, m.id, 0); err == nil && raftAddress(n.ID, inc) != s.Address {
 				// With its new log the node may come later: see Voter.Fresh.
 				changes = slices.Insert(changes, 0, change{node: n.ID, reason: "lost its log"})
 			}
@@ -185,7 +182,7 @@ func (g *Group) change(m *member, c change, early bool) bool {
 	var err error
 	switch {
 	case c.add:
-		incarnation, refused := g.invite(c.node, m.id)
+		incarnation, refused := g.invite(c.node, m.id, 0)
 		if refused != nil {
 			return false
 		}
@@ -209,14 +206,16 @@ func (g *Group) change(m *member, c change, early bool) bool {
 	return true
 }
 
-// invite makes a node ready to be a voter and returns the incarnation of its log.
-func (g *Group) invite(node slotmap.NodeID, id identity) (uint64, error) {
+// invite makes a node ready to be a voter and returns the incarnation of its log. Round is that of
+// the founder's ballot, or 0 if the group has a table. Older releases ignore it.
+func (g *Group) invite(node slotmap.NodeID, id identity, round uint64) (uint64, error) {
 	if node == g.o.Self {
 		return id.incarnation, nil
 	}
 	ctx, cancel := context.WithTimeout(g.ctx, g.o.Election)
 	defer cancel()
-	b, err := g.peers.call(ctx, node, callInvite, binary.AppendUvarint(id.cluster.Append(nil), id.generation))
+	body := binary.AppendUvarint(id.cluster.Append(nil), id.generation)
+	b, err := g.peers.call(ctx, node, callInvite, binary.AppendUvarint(body, round))
 	if err != nil {
 		return 0, err
 	}

@@ -191,7 +191,7 @@ func (g *Group) isThere(m *member, s raft.Server) bool {
 	if id != g.o.Self && (n == nil || !n.Alive) {
 		return false
 	}
-	incarnation, err := g.invite(id, m.id)
+	incarnation, err := g.invite(id, m.id, 0)
 	return err == nil && raftAddress(id, incarnation) == s.Address
 }
 

@@ -212,7 +212,12 @@ func (m *member) decides() bool {
 // may have decided.
 func (m *member) barren() bool {
 	servers, err := m.servers()
-	if err != nil || len(servers) == 0 || m.fsm.table.Load().Formed() {
+	return err == nil && len(servers) > 0 && m.blank()
+}
+
+// blank reports whether the member's log certainly holds no table, committed or not.
+func (m *member) blank() bool {
+	if m.fsm.table.Load().Formed() {
 		return false
 	}
 	first, err := m.log.FirstIndex()
@@ -223,7 +228,7 @@ func (m *member) barren() bool {
 	if err != nil {
 		return false
 	}
-	for i := first; i <= last; i++ {
+	for i := uint64(1); i <= last; i++ {
 		var l raft.Log
 		if m.log.GetLog(i, &l) != nil {
 			return false
@@ -250,11 +255,7 @@ func (m *member) bootstrap(voters map[slotmap.NodeID]uint64) error {
 	for id, incarnation := range voters {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(id), Address: raftAddress(id, incarnation)})
 	}
-	err := m.raft.BootstrapCluster(c).Error()
-	if errors.Is(err, raft.ErrCantBootstrap) {
-		return nil // it was begun before, and this is the second try
-	}
-	return err
+	return m.ask(func(r *raft.Raft) raft.Future { return r.BootstrapCluster(c) })
 }
 
 // renew answers for this member as a voter.

@@ -277,7 +277,9 @@ func (c *cluster) view() *View {
 			x.Cluster, x.Generation, x.Granted = t.Cluster, t.Generation, t.Granted
 		}
 		v.Nodes = append(v.Nodes, x)
+		v.Electorate.Nodes = append(v.Electorate.Nodes, n.id)
 	}
+	v.Electorate.Quorum = majority(len(v.Nodes))
 	return v
 }
 

@@ -41,6 +41,7 @@ const (
 	callAgree   kind = 6
 	callOffer   kind = 7
 	callLeave   kind = 8
+	callBallot  kind = 9
 )
 
 var (

@@ -75,7 +75,7 @@ const (
 // tryPropose makes one try: here if this node leads, else with the hinted node, else with the nodes
 // that may know.
 func (g *Group) tryPropose(ctx context.Context, r *Request, body []byte, hint slotmap.NodeID) (Result, slotmap.NodeID, tryState) {
-	if m := g.member(); m != nil && m.isLeader() {
+	if m := g.activeMember(); m != nil && m.isLeader() {
 		res, err := g.commit(ctx, m, r, body)
 		switch {
 		case err == nil:
@@ -125,7 +125,7 @@ func (g *Group) leaders(hint slotmap.NodeID) []slotmap.NodeID {
 	if hint != "" {
 		return []slotmap.NodeID{hint}
 	}
-	if m := g.member(); m != nil {
+	if m := g.activeMember(); m != nil {
 		add(m.leader())
 	}
 	for _, id := range g.Table().Voters {

@@ -35,7 +35,11 @@ type Node struct {
 }
 
 // View is what gossip knows of the cluster. Nodes that were forgotten or reset are not in it.
-type View struct{ Nodes []Node }
+type View struct {
+	Nodes []Node
+	// Electorate chooses the first Raft group. It is unused once there is one.
+	Electorate Electorate
+}
 
 func (v *View) node(id slotmap.NodeID) *Node {
 	for i := range v.Nodes {

@@ -1,0 +1,215 @@
+package epoch
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+
+	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/hashicorp/raft"
+)
+
+// This file is the acceptor's side of the single-decree Paxos instance that chooses a cluster's
+// first Raft group. form.go has the proposer.
+
+// ballot is a Paxos proposal number. The cluster ID, which is random for each attempt, breaks ties
+// and names the Raft group that the founder creates if no other one was accepted.
+type ballot struct {
+	round   uint64
+	cluster slotmap.NodeID
+}
+
+func (b ballot) compare(other ballot) int {
+	return cmp.Or(cmp.Compare(b.round, other.round), cmp.Compare(b.cluster, other.cluster))
+}
+
+// finalRound marks a proposal that is known to be chosen. It outranks every ballot.
+const finalRound = math.MaxUint64
+
+// proposal names a running Raft group. Only the chosen one is ever given a table.
+//
+// A proposal without voters is a placeholder. A founder has it accepted before it takes voters from
+// the groups of earlier ballots, so that no later founder revives one of those.
+type proposal struct {
+	ballot  ballot
+	cluster slotmap.NodeID // empty for no proposal
+	voters  []slotmap.NodeID
+}
+
+func (p proposal) final() bool { return p.ballot.round == finalRound }
+
+// outranks orders proposals by ballot, and a placeholder before its replacement.
+func (p proposal) outranks(other proposal) bool {
+	return cmp.Or(p.ballot.compare(other.ballot), cmp.Compare(len(p.voters), len(other.voters))) > 0
+}
+
+// viable reports whether a proposal names a Raft group that has, or may get, a table.
+func (g *Group) viable(p proposal) bool {
+	return p.final() || len(p.voters) > 0 && !g.forsaken(p.voters)
+}
+
+// acceptor is a node's durable Paxos state.
+type acceptor struct {
+	promised ballot
+	accepted proposal
+}
+
+// vote is an acceptor's reply: its state after the request.
+type vote struct {
+	acceptor
+	abstains bool // see Electorate.Abstain
+}
+
+// vote serves all three requests of the protocol. A zero ballot only reads the state, a ballot
+// without a proposal is Paxos's prepare, and a ballot with one is its accept.
+func (g *Group) vote(p proposal) (vote, error) {
+	g.life.Lock()
+	defer g.life.Unlock()
+	if g.ctx.Err() != nil {
+		return vote{}, ErrClosed
+	}
+	if chosen, ok := g.chosen(); ok {
+		return vote{acceptor: acceptor{accepted: chosen}}, nil
+	}
+	if err := g.promise(p); err != nil {
+		return vote{}, err
+	}
+	return vote{g.acceptor, g.view.Load().Electorate.Abstain}, nil
+}
+
+// promise records a request unless its ballot is outdated. g.life is held.
+func (g *Group) promise(p proposal) error {
+	if g.absent.Load() {
+		return errors.New("epoch: this node cannot open its Raft log, which may hold a table")
+	}
+	order := p.ballot.compare(g.acceptor.promised)
+	accept := p.cluster != "" && p.outranks(g.acceptor.accepted)
+	if p.ballot.round == 0 || order < 0 || order == 0 && !accept {
+		return nil
+	}
+	next := acceptor{p.ballot, g.acceptor.accepted}
+	if accept {
+		next.accepted = p
+	}
+	if err := writeFile(filepath.Join(g.o.Dir, ballotFile), seal(appendAcceptor(nil, next))); err != nil {
+		return err
+	}
+	g.acceptor = next
+	return nil
+}
+
+// chosen returns the Raft group whose table this node has, or has in its log. The log matters after
+// a restart, until a leader is elected: a group that was formed without ballots, by an older
+// release, leaves no other trace.
+func (g *Group) chosen() (proposal, bool) {
+	final := ballot{round: finalRound}
+	if t := g.Table(); t.Formed() {
+		return proposal{final, t.Cluster, t.Voters}, true
+	}
+	m := g.member()
+	if m == nil || m.blank() {
+		return proposal{}, false
+	}
+	servers, err := m.servers()
+	voters := serverIDs(servers)
+	return proposal{final, m.id.cluster, voters}, err != nil || !g.forsaken(voters)
+}
+
+func serverIDs(servers []raft.Server) []slotmap.NodeID {
+	var ids []slotmap.NodeID
+	for _, s := range servers {
+		ids = append(ids, slotmap.NodeID(s.ID))
+	}
+	return sorted(ids)
+}
+
+// forsaken reports whether a majority of a Raft group's voters were removed with CLUSTER FORGET.
+// Such a group never elects a leader again. No remaining node has its table, or this node would
+// follow that node.
+func (g *Group) forsaken(voters []slotmap.NodeID) bool {
+	v, known := g.view.Load(), 0
+	for _, id := range voters {
+		if v.node(id) != nil {
+			known++
+		}
+	}
+	return v.node(g.o.Self) != nil && known < majority(len(voters))
+}
+
+// enlist makes this node a first voter of the Raft group that a ballot names, and returns its
+// incarnation. An outdated ballot is rejected, so that a deposed founder cannot take voters away
+// from the chosen group.
+func (g *Group) enlist(b ballot) (uint64, error) {
+	g.life.Lock()
+	defer g.life.Unlock()
+	if _, ok := g.chosen(); ok {
+		return 0, errStranger
+	}
+	if err := g.promise(proposal{ballot: b}); err != nil {
+		return 0, err
+	}
+	if g.acceptor.promised != b {
+		return 0, errStranger
+	}
+	return g.becomeMember(b.cluster, 0)
+}
+
+func (g *Group) answerBallot(d *decoder) []byte {
+	p := d.proposal()
+	if d.bad {
+		return nil
+	}
+	v, err := g.vote(p)
+	if err != nil {
+		if g.ctx.Err() == nil {
+			g.o.Logger.Warn("failed to vote on forming the Raft group", "err", err)
+		}
+		return []byte{answerRefused}
+	}
+	return appendAcceptor([]byte{answerDone, bit(v.abstains, 1)}, v.acceptor)
+}
+
+// The encodings, on the wire and in ballotFile:
+//
+//	ballot:   round(uvarint) cluster(20)
+//	proposal: ballot cluster(20) n(uvarint) n × voter(20)
+//	acceptor: promised(ballot) accepted(proposal)
+
+func appendBallot(b []byte, v ballot) []byte {
+	return v.cluster.Append(binary.AppendUvarint(b, v.round))
+}
+
+func appendProposal(b []byte, p proposal) []byte {
+	return appendIDs(p.cluster.Append(appendBallot(b, p.ballot)), p.voters)
+}
+
+func appendAcceptor(b []byte, a acceptor) []byte {
+	return appendProposal(appendBallot(b, a.promised), a.accepted)
+}
+
+func (d *decoder) ballot() ballot     { return ballot{d.uvarint(), d.id()} }
+func (d *decoder) proposal() proposal { return proposal{d.ballot(), d.id(), d.ids()} }
+func (d *decoder) acceptor() acceptor { return acceptor{d.ballot(), d.proposal()} }
+
+// loadAcceptor restores the Paxos state. A corrupt file is set aside like a corrupt log: the state
+// matters only until the group has a table, and must not keep the node from starting afterwards.
+func (g *Group) loadAcceptor() error {
+	path := filepath.Join(g.o.Dir, ballotFile)
+	b, err := os.ReadFile(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	body, ok := unseal(b)
+	d := &decoder{b: body}
+	if a := d.acceptor(); ok && !d.bad {
+		g.acceptor = a
+		return nil
+	}
+	return g.setAside(path, fmt.Errorf("%w: %s is corrupt", errUnreadable, path))
+}

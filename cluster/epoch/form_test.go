@@ -1,0 +1,262 @@
+package epoch
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/cairndb/cairn/cluster/slotmap"
+)
+
+// attempt plays a founder's steps one at a time, so that a test can interrupt it after any of them.
+type attempt struct {
+	c       *cluster
+	g       *Group
+	ballot  ballot
+	created proposal
+}
+
+type foundingStep struct {
+	name string
+	run  func(context.Context, *attempt) error
+}
+
+// broadcast sends a request to every elector that is up, and returns ErrNoQuorum unless a quorum
+// honors it.
+func (a *attempt) broadcast(ctx context.Context, p proposal) error {
+	_, err := a.g.phase(ctx, a.c.view().Electorate, p)
+	return err
+}
+
+var foundingSteps = []foundingStep{
+	{"prepare", func(ctx context.Context, a *attempt) error { return a.broadcast(ctx, proposal{ballot: a.ballot}) }},
+	{"placeholder", func(ctx context.Context, a *attempt) error {
+		return a.broadcast(ctx, proposal{ballot: a.ballot, cluster: a.ballot.cluster})
+	}},
+	{"invite", func(ctx context.Context, a *attempt) error {
+		a.g.gather(ctx, identity{cluster: a.ballot.cluster}, a.ballot.round)
+		return nil
+	}},
+	{"elect", func(ctx context.Context, a *attempt) (err error) {
+		a.created, err = a.g.create(ctx, a.ballot)
+		a.created.ballot = a.ballot
+		return err
+	}},
+	{"accept at a minority", func(_ context.Context, a *attempt) error {
+		_, err := a.c.nodes[4].get().vote(a.created)
+		return err
+	}},
+	{"accept", func(ctx context.Context, a *attempt) error { return a.broadcast(ctx, a.created) }},
+	{"adopt", func(ctx context.Context, a *attempt) error {
+		t, err := Form(a.created.cluster, a.c.founders())
+		if err != nil {
+			return err
+		}
+		return a.g.adopt(ctx, a.created.voters, t)
+	}},
+}
+
+const acceptStep = 5
+
+// attempt runs the first steps of forming the group on a node.
+func (c *cluster) attempt(n *testNode, round uint64, steps int) *attempt {
+	c.t.Helper()
+	a := &attempt{c: c, g: n.get(), ballot: ballot{round, slotmap.NewNodeID()}}
+	c.eventually("gossip knows the nodes", func() bool { return len(a.g.view.Load().Nodes) == len(c.nodes) })
+	for _, step := range foundingSteps[:steps] {
+		c.eventually(step.name, func() bool {
+			ctx, cancel := context.WithTimeout(c.t.Context(), testPatience)
+			defer cancel()
+			return step.run(ctx, a) == nil
+		})
+	}
+	return a
+}
+
+// bootstrap retries until the node has a table, as package cluster does, and returns its cluster.
+func (c *cluster) bootstrap(n *testNode) slotmap.NodeID {
+	c.t.Helper()
+	c.eventually("the group is formed", func() bool {
+		ctx, cancel := context.WithTimeout(c.t.Context(), testPatience/2)
+		defer cancel()
+		_ = n.get().Bootstrap(ctx, c.founders())
+		return n.get().Table().Formed()
+	})
+	return n.get().Table().Cluster
+}
+
+// expectOneGroup waits until all running nodes follow a group, and fails if another has a table.
+func (c *cluster) expectOneGroup(want slotmap.NodeID) {
+	c.t.Helper()
+	c.eventually("all nodes follow the group", func() bool {
+		all := true
+		for _, n := range c.nodes {
+			g := n.get()
+			if g == nil {
+				continue
+			}
+			if m := g.member(); m != nil && m.id.cluster != want && !m.blank() {
+				c.t.Fatalf("node %s has a table of a second group", n.id)
+			}
+			all = all && g.Table().Cluster == want
+		}
+		return all
+	})
+}
+
+// TestFormationSurvivesFailures interrupts the founder after each step. Another node forms the
+// group, and the founder's return does not produce a second one.
+func TestFormationSurvivesFailures(t *testing.T) {
+	t.Parallel()
+	// Each fault returns the function that undoes it.
+	faults := map[string]func(*cluster) func(){
+		"founder killed": func(c *cluster) func() { c.nodes[0].kill(); return c.nodes[0].start },
+		"voter killed":   func(c *cluster) func() { c.nodes[2].kill(); return c.nodes[2].start },
+		"founder partitioned": func(c *cluster) func() {
+			partition := func(on bool) {
+				c.net.cut(on, c.ids()[:1], c.ids())
+				c.net.cut(on, c.ids(), c.ids()[:1])
+			}
+			partition(true)
+			return func() { partition(false) }
+		},
+	}
+	// The cases mostly wait for elections, so all run at once, whatever -parallel is.
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for i, step := range foundingSteps {
+		for name, inject := range faults {
+			wg.Go(func() {
+				t.Run(name+" after "+step.name, func(t *testing.T) {
+					c := newCluster(t, 5, 3, func(o *Options) { o.Manual = true })
+					first := c.attempt(c.nodes[0], 1, i+1)
+					undo := inject(c)
+					formed := c.bootstrap(c.nodes[1])
+					if i >= acceptStep && formed != first.ballot.cluster {
+						t.Error("the chosen group was replaced")
+					}
+					undo()
+					if first.g == c.nodes[0].get() { // it resumes where it was
+						for _, step := range foundingSteps[i+1:] {
+							ctx, cancel := context.WithTimeout(t.Context(), testElection)
+							err := step.run(ctx, first)
+							if cancel(); err != nil || first.g.Table().Formed() {
+								break
+							}
+						}
+					}
+					c.bootstrap(c.nodes[0])
+					c.expectOneGroup(formed)
+				})
+			})
+		}
+	}
+}
+
+// A founder that dies after taking the voters of an earlier attempt must not leave that attempt's
+// proposal as the highest one: its Raft group no longer exists.
+func TestDismantledGroupIsNotChosen(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 5, 3)
+	first := c.attempt(c.nodes[0], 1, acceptStep)
+	c.attempt(c.nodes[1], 2, 3)
+	formed := c.bootstrap(c.nodes[4])
+	if formed == first.ballot.cluster {
+		t.Error("the dismantled group was chosen")
+	}
+	c.expectOneGroup(formed)
+}
+
+func TestMinorityFormsNoGroupUnlessForced(t *testing.T) {
+	t.Parallel()
+	for name, steps := range map[string]int{"nothing chosen": 0, "chosen group lost": acceptStep + 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, 5, 3)
+			first := c.attempt(c.nodes[0], 1, steps)
+			if steps == 0 {
+				c.eventually("the founding lease is granted", func() bool { return first.g.Unformed(t.Context()) })
+			} else if first.g.Unformed(t.Context()) {
+				t.Error("the founding lease is granted after a group was chosen")
+			}
+			for _, n := range c.nodes[:3] {
+				n.kill()
+			}
+			g := c.nodes[4].get()
+			c.eventually("gossip reports the failures", func() bool {
+				n := g.view.Load().node(nid(2))
+				return n != nil && !n.Alive
+			})
+			if err := g.Bootstrap(t.Context(), c.founders()); !errors.Is(err, ErrNoQuorum) {
+				t.Errorf("Bootstrap in a minority: %v", err)
+			}
+			if g.Unformed(t.Context()) {
+				t.Error("a minority grants the founding lease")
+			}
+			if err := g.Force(t.Context(), c.founders(), c.ids()); err != nil {
+				t.Fatal(err)
+			}
+			for _, n := range c.nodes[:3] {
+				n.start()
+			}
+			c.eventually("it has the table", func() bool { return g.Table().Formed() })
+			if steps > 0 && (g.Table().Cluster != first.ballot.cluster || g.Table().Generation != 1) {
+				t.Error("the forced group does not supersede the chosen one")
+			}
+			c.expectOneGroup(g.Table().Cluster)
+		})
+	}
+}
+
+// A group that an older release formed has no ballot files. After a restart its voters have no
+// table until they elect a leader, and a founder must not take them for unused nodes.
+func TestRestartedGroupIsNotFormedAgain(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, 3)
+	want := c.form().Cluster
+	for _, n := range c.nodes {
+		n.kill()
+		for _, name := range []string{ballotFile, tableFile} {
+			if err := remove(filepath.Join(n.dir, name)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	c.nodes[0].start()
+	if _, err := c.nodes[0].get().enlist(ballot{9, sid(9)}); !errors.Is(err, errStranger) {
+		t.Errorf("a voter gives up its log: %v", err)
+	}
+	c.nodes[1].start()
+	c.nodes[2].start()
+	c.bootstrap(c.nodes[1])
+	c.expectOneGroup(want)
+}
+
+func TestVotesAreDurable(t *testing.T) {
+	t.Parallel()
+	n := newCluster(t, 1, 1).nodes[0]
+	p := proposal{ballot{2, sid(1)}, sid(1), []slotmap.NodeID{nid(0)}}
+	if _, err := n.get().vote(p); err != nil {
+		t.Fatal(err)
+	}
+	n.kill()
+	n.start()
+	for _, late := range []proposal{{ballot{1, sid(2)}, sid(2), p.voters}, {p.ballot, p.cluster, nil}} {
+		v, err := n.get().vote(late)
+		if err != nil || v.promised != p.ballot || v.accepted.cluster != p.cluster || !slices.Equal(v.accepted.voters, p.voters) {
+			t.Errorf("vote after %+v: %+v, %v", late, v, err)
+		}
+	}
+	if Joined(n.dir) {
+		t.Error("voting alone makes the node a member")
+	}
+	n.kill()
+	if err := os.WriteFile(filepath.Join(n.dir, ballotFile), []byte("garbage"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	n.start()
+}

@@ -1,0 +1,151 @@
+package epoch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/hashicorp/raft"
+)
+
+// recoverMargin is added to the epochs of a recovered group: what the lost voters granted last may
+// be unknown.
+const recoverMargin = 1000
+
+// Recover forces a new group upon what this node knows, with this node as its only voter, when a
+// majority of voters is lost for good: others join it again by themselves. What only the lost
+// voters knew is lost, and they must not come back as they were: until they hear of the new
+// generation they could grant against it.
+func (g *Group) Recover(ctx context.Context) error { return g.recoverFrom(ctx, empty()) }
+
+// recoverFrom is Recover with a table to use if this node has none.
+func (g *Group) recoverFrom(ctx context.Context, fallback *Table) error {
+	g.life.Lock()
+	defer g.life.Unlock()
+	t := g.Table()
+	if m := g.member(); m != nil {
+		if m.leader() != "" && !m.blank() {
+			return errors.New("epoch: the group has a leader: there is nothing to recover")
+		}
+		id := m.id
+		if err := g.leaveMember(); err != nil {
+			return err
+		}
+		folded, err := foldLog(&g.o, id)
+		if err != nil {
+			return err
+		}
+		if folded.Formed() && (!t.Formed() || folded.Newer(t)) {
+			t = folded
+		}
+	}
+	if !t.Formed() {
+		t = fallback
+	}
+	if !t.Formed() {
+		return refusal(NotFormed)
+	}
+	seed := *t
+	seed.Generation++
+	seed.Granted = true
+	seed.Epoch = max(seed.Epoch, g.o.Seen()) + recoverMargin
+	id := identity{cluster: seed.Cluster, generation: seed.Generation, incarnation: rand.Uint64()}
+	if err := g.enter(id); err != nil {
+		return err
+	}
+	m := g.member()
+	if err := m.bootstrap(map[slotmap.NodeID]uint64{g.o.Self: id.incarnation}); err != nil {
+		return err
+	}
+	return g.adopt(ctx, []slotmap.NodeID{g.o.Self}, &seed)
+}
+
+// Force forms the group without a quorum of the electors, at an operator's request. The candidates
+// that respond replace the electorate, so concurrent calls on connected nodes form one group. If a
+// group was chosen before and its voters are lost, Force starts its next generation, which
+// supersedes it when they return. The risk is that of Recover.
+func (g *Group) Force(ctx context.Context, founders []Founder, candidates []slotmap.NodeID) error {
+	votes, err := g.canvass(ctx, candidates, proposal{}, func(map[slotmap.NodeID]vote) bool { return false })
+	if err != nil {
+		return err
+	}
+	survivors := Electorate{Nodes: slices.Sorted(maps.Keys(votes)), Quorum: majority(len(votes)), forced: true}
+	p, generation := g.rumored()
+	if p.cluster == "" {
+		if p, err = g.choose(ctx, func() Electorate { return survivors }); err != nil {
+			return err
+		}
+	}
+	t, err := Form(p.cluster, founders)
+	if err != nil {
+		return err
+	}
+	if len(p.voters) > 0 {
+		try, cancel := context.WithTimeout(ctx, electionWait*g.o.Election)
+		defer cancel()
+		if err := g.adopt(try, p.voters, t); !errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+	}
+	t.Generation = generation
+	return g.recoverFrom(ctx, t)
+}
+
+// rumored returns a Raft group that only unreachable nodes have reported, and its generation.
+func (g *Group) rumored() (p proposal, generation uint64) {
+	for _, n := range g.view.Load().Nodes {
+		switch {
+		case n.Cluster == "":
+		case n.Alive:
+			return proposal{}, 0
+		case p.cluster == "" || n.Generation > generation:
+			p.cluster, generation = n.Cluster, n.Generation
+		}
+	}
+	return p, generation
+}
+
+// foldLog reads everything that a member's log holds, also what it does not know to be decided. It
+// changes nothing.
+func foldLog(o *Options, id identity) (_ *Table, err error) {
+	m, err := openMember(o, memberDir(o.Dir, id), id, func(*Table) {})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, m.close()) }()
+	at, err := m.restore()
+	if err != nil {
+		return nil, err
+	}
+	last, err := m.log.LastIndex()
+	if err != nil {
+		return nil, err
+	}
+	for at++; at <= last; at++ {
+		var l raft.Log
+		if err := m.log.GetLog(at, &l); err != nil {
+			return nil, fmt.Errorf("epoch: read entry %d: %w", at, err)
+		}
+		if l.Type == raft.LogCommand {
+			m.fsm.Apply(&l)
+		}
+	}
+	return m.fsm.table.Load(), nil
+}
+
+// restore takes the newest snapshot and returns its index, 0 if there is none.
+func (m *member) restore() (uint64, error) {
+	all, err := m.snaps.List()
+	if err != nil || len(all) == 0 {
+		return 0, err
+	}
+	meta, rc, err := m.snaps.Open(all[0].ID)
+	if err != nil {
+		return 0, err
+	}
+	return meta.Index, m.fsm.Restore(rc)
+}
