@@ -1,4 +1,4 @@
-// Package certs reads the certificates and keys with which nodes and clients know each other.
+// Package certs loads TLS certificates, keys and CAs, and reloads them when their files change.
 package certs
 
 import (
@@ -9,8 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/youmark/pkcs8"
 )
@@ -35,6 +37,11 @@ func (f *Files) Names() (names []string) {
 	return names
 }
 
+// names returns the files that are set, without CADir.
+func (f *Files) names() []string {
+	return slices.DeleteFunc([]string{f.Cert, f.Key, f.ClientCert, f.ClientKey, f.CACert}, func(name string) bool { return name == "" })
+}
+
 // Pairs returns this node's certificate, and the one that it shows when it connects to others.
 func (f *Files) Pairs() (own, shown tls.Certificate, err error) {
 	if own, err = loadPair(f.Cert, f.Key, f.KeyPass); err != nil {
@@ -47,8 +54,30 @@ func (f *Files) Pairs() (own, shown tls.Certificate, err error) {
 	return own, shown, err
 }
 
-// Client returns how this node connects to others, by what the files say: see ClientConfig.
+// Client returns a configuration like ClientConfig's that follows changes of the files, for
+// programs that keep one configuration for as long as they run.
 func (f *Files) Client() (*tls.Config, error) {
+	files, r := *f, &Reloader[*tls.Config]{Load: Files.LoadClient}
+	if err := r.Reload(files); err != nil {
+		return nil, err
+	}
+	current := func() *tls.Config {
+		conf, _ := r.Get(files) // cannot fail after a successful Reload
+		return conf
+	}
+	conf := ClientConfig(nil)
+	conf.VerifyConnection = func(s tls.ConnectionState) error { return current().VerifyConnection(s) }
+	conf.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		if shown := current().Certificates; len(shown) > 0 && request.SupportsCertificate(&shown[0]) == nil {
+			return &shown[0], nil
+		}
+		return new(tls.Certificate), nil
+	}
+	return conf, nil
+}
+
+// LoadClient returns the ClientConfig for the present contents of the files.
+func (f Files) LoadClient() (*tls.Config, error) {
 	var shown []tls.Certificate
 	if f.Cert != "" || f.ClientCert != "" {
 		_, pair, err := f.Pairs()
@@ -165,31 +194,62 @@ func isDER(b []byte) bool {
 
 // Authorities returns every certificate of CACert, and of all files in CADir.
 func (f *Files) Authorities() (*x509.CertPool, error) {
-	file, dir := f.CACert, f.CADir
-	pool, found := x509.NewCertPool(), false
-	if file != "" {
-		b, err := readPEM(file)
-		if err != nil {
-			return nil, err
-		}
-		if found = pool.AppendCertsFromPEM(b); !found {
-			return nil, fmt.Errorf("%s holds no certificate", file)
-		}
-	}
-	if dir == "" {
-		return pool, nil
-	}
-	entries, err := os.ReadDir(dir)
+	all, err := f.authorities()
 	if err != nil {
 		return nil, err
 	}
-	for _, e := range entries {
-		if b, err := readPEM(filepath.Join(dir, e.Name())); err == nil {
-			found = pool.AppendCertsFromPEM(b) || found
-		}
-	}
-	if !found {
-		return nil, fmt.Errorf("%s holds no certificate", dir)
+	pool := x509.NewCertPool()
+	for _, c := range all {
+		pool.AddCert(c)
 	}
 	return pool, nil
+}
+
+func (f *Files) authorities() (all []*x509.Certificate, err error) {
+	if f.CACert != "" {
+		b, err := readPEM(f.CACert)
+		if err != nil {
+			return nil, err
+		}
+		if all = parsePEM(b); len(all) == 0 {
+			return nil, fmt.Errorf("%s holds no certificate", f.CACert)
+		}
+	}
+	entries, err := f.caDirEntries()
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range entries {
+		if b, err := readPEM(name); err == nil {
+			all = append(all, parsePEM(b)...)
+		}
+	}
+	if f.CADir != "" && len(all) == 0 {
+		return nil, fmt.Errorf("%s holds no certificate", f.CADir)
+	}
+	return all, nil
+}
+
+func (f *Files) caDirEntries() (names []string, err error) {
+	if f.CADir == "" {
+		return nil, nil
+	}
+	entries, err := os.ReadDir(f.CADir)
+	for _, e := range entries {
+		names = append(names, filepath.Join(f.CADir, e.Name()))
+	}
+	return names, err
+}
+
+// Server returns a configuration that presents Cert, follows changes of the files, and asks for no
+// client certificate.
+func (f *Files) Server(log *slog.Logger) (*tls.Config, error) {
+	files, r := *f, &Reloader[*tls.Certificate]{Name: "HTTPS", Log: log, Load: func(f Files) (*tls.Certificate, error) {
+		own, _, err := f.Pairs()
+		return &own, err
+	}}
+	if err := r.Reload(files); err != nil {
+		return nil, err
+	}
+	return &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return r.Get(files) }}, nil
 }

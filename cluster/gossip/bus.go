@@ -119,6 +119,7 @@ func Listen(o BusOptions) (*Bus, error) {
 	}
 	b.sockets = socks
 	if o.TLS != nil {
+		o.TLS.configs.Log = o.Logger
 		b.links = &links{bus: b, to: make(map[string]chan []byte)}
 		b.Handle(KindPackets, b.servePackets)
 	}

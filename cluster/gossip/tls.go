@@ -13,43 +13,58 @@ import (
 // TLS protects a bus: both ends of every connection show a certificate of an authority that the
 // other trusts, as on Redis's cluster bus. Names in it are not compared with addresses, which may
 // change.
-type TLS struct{ now atomic.Pointer[tlsConfigs] }
+type TLS struct {
+	files   atomic.Pointer[certs.Files]
+	configs certs.Reloader[tlsConfigs]
+}
 
 type tlsConfigs struct{ server, client *tls.Config }
 
-// LoadTLS reads the files.
+// LoadTLS reads the files. New connections use their current contents from then on.
 func LoadTLS(f certs.Files) (*TLS, error) {
-	t := new(TLS)
+	t := &TLS{configs: certs.Reloader[tlsConfigs]{Name: "cluster bus", Load: loadTLSConfigs}}
 	return t, t.Reload(f)
 }
 
-// Reload reads the files again, or others; after an error what was loaded before stays. Connections
-// that are open go on.
+// Reload switches to other files. After an error the previous ones stay in use. Open connections
+// are not affected.
 func (t *TLS) Reload(f certs.Files) error {
+	err := t.configs.Reload(f)
+	if err == nil {
+		t.files.Store(&f)
+	}
+	return err
+}
+
+func (t *TLS) current() tlsConfigs {
+	configs, _ := t.configs.Get(*t.files.Load()) // cannot fail after LoadTLS
+	return configs
+}
+
+func loadTLSConfigs(f certs.Files) (none tlsConfigs, err error) {
 	if f.Cert == "" || f.Key == "" {
-		return errors.New("tls-cert-file and tls-key-file must be set")
+		return none, errors.New("tls-cert-file and tls-key-file must be set")
 	}
 	if f.CACert == "" && f.CADir == "" {
-		return errors.New("tls-ca-cert-file or tls-ca-cert-dir must be set")
+		return none, errors.New("tls-ca-cert-file or tls-ca-cert-dir must be set")
 	}
 	own, shown, err := f.Pairs()
 	if err != nil {
-		return err
+		return none, err
 	}
 	authorities, err := f.Authorities()
 	if err != nil {
-		return err
+		return none, err
 	}
 	client := certs.ClientConfig(authorities, shown)
 	client.MinVersion = tls.VersionTLS13
-	t.now.Store(&tlsConfigs{
+	return tlsConfigs{
 		server: &tls.Config{
 			MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{own},
 			ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: authorities,
 		},
 		client: client,
-	})
-	return nil
+	}, nil
 }
 
 // serve and connect do the TLS handshake at either end of a connection that has a deadline; without
@@ -59,7 +74,7 @@ func (t *TLS) serve(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	if t == nil {
 		return raw, nil
 	}
-	conn := tls.Server(raw, t.now.Load().server)
+	conn := tls.Server(raw, t.current().server)
 	return conn, conn.HandshakeContext(ctx)
 }
 
@@ -67,7 +82,7 @@ func (t *TLS) connect(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	if t == nil {
 		return raw, nil
 	}
-	conn := tls.Client(raw, t.now.Load().client)
+	conn := tls.Client(raw, t.current().client)
 	return conn, conn.HandshakeContext(ctx)
 }
 

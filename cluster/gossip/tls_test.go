@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/certs"
+	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -125,6 +126,31 @@ func TestReload(t *testing.T) {
 	if err := b.o.TLS.Reload(f); err != nil || !reaches() {
 		t.Errorf("%v, or the folder of authorities is not used", err)
 	}
+}
+
+// Files that are overwritten in place are used for new connections in both directions.
+func TestRenewedFilesAreUsed(t *testing.T) {
+	t.Parallel()
+	old, next := testnode.NewAuthority(t), testnode.NewAuthority(t)
+	inUse, renewed := files(t, old, "a"), files(t, next, "a")
+	a, b := listenTLS(t, "", inUse), listenTLS(t, "", files(t, next, "b"))
+	reaches := func(from, to *Bus) bool {
+		conn, err := from.Dial(t.Context(), addr(to), KindState)
+		if err == nil {
+			_ = conn.Close()
+		}
+		return err == nil
+	}
+	if reaches(a, b) {
+		t.Fatal("nodes of different CAs connect")
+	}
+	for to, from := range map[string]string{inUse.Cert: renewed.Cert, inUse.Key: renewed.Key, inUse.CACert: renewed.CACert} {
+		content, err := os.ReadFile(from)
+		if err = errors.Join(err, os.WriteFile(to, content, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	poll.Within(t, "the renewed files are used", time.Minute, func() bool { return reaches(a, b) && reaches(b, a) })
 }
 
 // Packets go over TLS connections, and again when the receiver has come back.
