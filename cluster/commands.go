@@ -297,7 +297,7 @@ func (c *Cluster) Forget(node string) error {
 		switch {
 		case id == t.self:
 			return refuse("I tried hard but I can't forget myself...")
-		case t.peers[id] == nil && t.bans[id] > now:
+		case t.peers[id] == nil && t.bans[id].until > now:
 			return nil
 		case t.peers[id] == nil:
 			return refuse("Unknown node %s", node)

@@ -46,7 +46,7 @@ func TestConfReadsBack(t *testing.T) {
 	}
 	for i, id := range table.ids() {
 		r := table.peers[id].record
-		r.Version = 0
+		r.Version, r.Joined = 0, 0
 		if !reflect.DeepEqual(s.records[i], r) {
 			t.Errorf("%+v has become %+v", r, s.records[i])
 		}

@@ -83,7 +83,7 @@ func (c *Cluster) fetch(n gossip.News) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t, at := c.mu.table, now()
-	if p := t.peers[n.Subject]; p != nil && p.Version >= n.Version || t.bans[n.Subject] > at {
+	if p := t.peers[n.Subject]; p != nil && p.Version >= n.Version || t.bans[n.Subject].until > at {
 		return
 	}
 	for _, id := range []slotmap.NodeID{n.Holder, n.Subject} {

@@ -51,6 +51,8 @@ type record struct {
 	// Ballots: it forms the group by ballots, and observes the founding lease (founding.go). Older
 	// releases do neither.
 	Ballots bool
+	// Joined is the Version at which CLUSTER MEET last brought it into a cluster, 0 if not known.
+	Joined uint64
 }
 
 func (r *record) claim() slotmap.Claim {
@@ -92,6 +94,7 @@ const (
 //	record: claim (slotmap.AppendClaim) version(uvarint) shard(20) ip(string) hostname(string)
 //	        port(uvarint) busport(uvarint) n(uvarint) n × suspect(20) nonce(8, big endian)
 //	        primary(20) offset(uvarint) group(20) generation(uvarint) flags(1) tlsport(uvarint)
+//	        joined(uvarint)
 //	string: length(uvarint) bytes
 func appendState(b []byte, s *state) []byte {
 	b = append(b, stateFormat)
@@ -150,7 +153,8 @@ func appendRecord(b []byte, r *record) []byte {
 		flags |= flagBallots
 	}
 	b = append(b, flags)
-	return binary.AppendUvarint(b, uint64(r.TLSPort))
+	b = binary.AppendUvarint(b, uint64(r.TLSPort))
+	return binary.AppendUvarint(b, r.Joined)
 }
 
 func appendString(b []byte, s string) []byte {
@@ -285,6 +289,9 @@ func (d *decoder) record() (r record) {
 	}
 	if !d.bad && len(d.b) > 0 {
 		r.TLSPort = d.port()
+	}
+	if !d.bad && len(d.b) > 0 {
+		r.Joined = d.uvarint()
 	}
 	return r
 }

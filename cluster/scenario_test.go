@@ -170,6 +170,29 @@ func TestForget(t *testing.T) {
 	poll.Within(t, "a meeting ends the ban", 20*time.Second, func() bool { return rest[0].sees(gone.id()) != nil })
 }
 
+// A node that is removed and added again at once, as by redis-cli's del-node and add-node, meets one
+// member. All others must lift their bans as well.
+func TestForgottenNodeIsAddedAgain(t *testing.T) {
+	t.Parallel()
+	members, _ := form(t, 3, short)
+	extra := start(t, options(t, short))
+	all := append(slices.Clone(members), extra)
+	for range 2 {
+		extra.Meet("127.0.0.1", 7000, members[0].BusPort())
+		poll.Within(t, "all know the node, before a ban expires", banMillis*time.Millisecond*3/4, everyone(all, func(m *member) bool {
+			return m.reaches(len(all))
+		}))
+		for _, m := range members {
+			if err := m.Forget(string(extra.id())); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := extra.Reset(false); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 func TestReset(t *testing.T) {
 	t.Parallel()
 	members, _ := form(t, 3, short)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/cairndb/cairn/cluster/epoch"
@@ -20,8 +21,8 @@ type table struct {
 	peers map[slotmap.NodeID]*peer // this node too
 	// currentEpoch is the greatest epoch heard of; new epochs are minted above it.
 	currentEpoch uint64
-	// bans are the forgotten nodes, with the time until when gossip does not bring them back.
-	bans map[slotmap.NodeID]int64
+	// bans are the forgotten nodes, which gossip does not bring back.
+	bans map[slotmap.NodeID]ban
 	// local are this node's exceptions from the claims.
 	local map[uint16]exception
 	// migrating and importing are the marks of CLUSTER SETSLOT, with the other node.
@@ -70,6 +71,12 @@ type peer struct {
 	liveness
 }
 
+// ban keeps a forgotten node out until it expires, or the node is met again.
+type ban struct {
+	until   int64
+	version uint64 // of the node's record when it was forgotten
+}
+
 // exception overrules the claims for one slot until it expires, is confirmed, or a greater epoch
 // claims the slot.
 type exception struct {
@@ -89,7 +96,7 @@ func newTable(self record, set Settings, now int64) *table {
 	t := &table{
 		self:      self.ID,
 		peers:     make(map[slotmap.NodeID]*peer),
-		bans:      make(map[slotmap.NodeID]int64),
+		bans:      make(map[slotmap.NodeID]ban),
 		local:     make(map[uint16]exception),
 		migrating: make(map[uint16]slotmap.NodeID),
 		importing: make(map[uint16]slotmap.NodeID),
@@ -128,6 +135,11 @@ func (t *table) ids() []slotmap.NodeID {
 func (t *table) merge(s *state, met bool, now int64) (news []slotmap.NodeID) {
 	if met {
 		delete(t.bans, s.Sender)
+		// A meeting involves one member. The others learn from this that their bans are outdated.
+		if len(t.peers) == 1 || t.dropped {
+			t.touch()
+			t.me().Joined = t.me().Version
+		}
 		t.dropped = false // a dropped node that is met takes part again
 	} else if t.peers[s.Sender] == nil {
 		return nil
@@ -161,9 +173,10 @@ func (t *table) accept(r *record, now int64) bool {
 	if r.ID == t.self {
 		return t.acceptOwn(r)
 	}
-	if t.bans[r.ID] > now {
+	if b := t.bans[r.ID]; b.until > now && r.Joined <= b.version {
 		return false
 	}
+	delete(t.bans, r.ID)
 	p := t.peers[r.ID]
 	if p == nil {
 		if len(t.peers) >= maxNodes || r.BusPort == 0 {
@@ -237,7 +250,7 @@ func (t *table) conclude(now int64) {
 
 // tick lets time pass; it reports whether anything that others see has changed.
 func (t *table) tick(now int64) (changed bool) {
-	maps.DeleteFunc(t.bans, func(_ slotmap.NodeID, until int64) bool { return now >= until })
+	maps.DeleteFunc(t.bans, func(_ slotmap.NodeID, b ban) bool { return now >= b.until })
 	if len(t.local) > 0 {
 		before := t.owners
 		t.conclude(now)
@@ -370,8 +383,12 @@ func (t *table) mayRepeat(mine *slotmap.Set, now int64) bool {
 
 // forget removes a node and bans it for a while.
 func (t *table) forget(id slotmap.NodeID, now int64) {
+	b := ban{until: now + banMillis, version: math.MaxUint64}
+	if p := t.peers[id]; p != nil && p.Version != 0 { // nodes.conf has no versions
+		b.version = p.Version
+	}
 	delete(t.peers, id)
-	t.bans[id] = now + banMillis
+	t.bans[id] = b
 	for _, marks := range []map[uint16]slotmap.NodeID{t.migrating, t.importing} {
 		maps.DeleteFunc(marks, func(_ uint16, other slotmap.NodeID) bool { return other == id })
 	}
