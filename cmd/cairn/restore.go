@@ -25,16 +25,17 @@ import (
 
 // restoreCmd makes a data folder of a backup.
 type restoreCmd struct {
-	URL      string   `arg:"" name:"url" help:"Where the backups are: file:///path or s3://bucket/prefix?endpoint=https://host."`
-	Dir      string   `arg:"" optional:"" type:"path" help:"The new data folder."`
-	At       string   `help:"What to restore: a time, or a backup's name. The newest moment if it is left out." placeholder:"TIME|NAME"`
-	Identity []string `help:"File with the private key, if the backup is encrypted." placeholder:"FILE" type:"path" allowempty:""`
-	Node     string   `help:"Only this node's part of the slots: 2/5 is the second of five nodes." placeholder:"N/OF" xor:"slots"`
-	Slots    []string `help:"Restore only these slots, such as 0-5460,7000. Repeatable." sep:"none" placeholder:"RANGES" xor:"slots"`
-	TTL      string   `name:"ttl" enum:"keep,shift,none" default:"keep" help:"What becomes of times to live: keep, so that what has expired since is gone; shift, as if time had stood still since; none, nothing expires."`
-	Branch   string   `help:"Which history is meant, where a line has several." placeholder:"ID"`
-	RDB      string   `name:"rdb" help:"Write an RDB file, which Redis loads, instead of a data folder. DIR is then where scratch files go, by default beside it." placeholder:"FILE" type:"path"`
-	DryRun   bool     `help:"Tell what would be done, how much is read, and how long that takes."`
+	URL       string   `arg:"" name:"url" help:"Where the backups are: file:///path or s3://bucket/prefix?endpoint=https://host."`
+	Dir       string   `arg:"" optional:"" type:"path" help:"The new data folder."`
+	At        string   `help:"What to restore: a time, or a backup's name. The newest moment if it is left out." placeholder:"TIME|NAME"`
+	Identity  []string `help:"File with the private key, if the backup is encrypted." placeholder:"FILE" type:"path" allowempty:""`
+	Node      string   `help:"Only this node's part of the slots: 2/5 is the second of five nodes." placeholder:"N/OF" xor:"slots"`
+	Slots     []string `help:"Restore only these slots, such as 0-5460,7000. Repeatable." sep:"none" placeholder:"RANGES" xor:"slots"`
+	TTL       string   `name:"ttl" enum:"keep,shift,none" default:"keep" help:"What becomes of times to live: keep, so that what has expired since is gone; shift, as if time had stood still since; none, nothing expires."`
+	Branch    []string `help:"The history to restore, if a shard has several (see backup list). Repeatable." placeholder:"ID"`
+	RDB       string   `name:"rdb" help:"Write an RDB file, which Redis loads, instead of a data folder. DIR is then where scratch files go, by default beside it." placeholder:"FILE" type:"path"`
+	RDBFormat string   `name:"rdb-format" enum:"redis,valkey" default:"redis" help:"The server to write --rdb for: redis or valkey. The formats differ only if hash fields or set members expire."`
+	DryRun    bool     `help:"Tell what would be done, how much is read, and how long that takes."`
 
 	intoOptions `embed:""`
 	started     time.Time // the reference for relative times
@@ -158,7 +159,7 @@ func (c *restoreCmd) listing(ctx context.Context, out *output, b bucket.Bucket) 
 		if err != nil {
 			return nil, err
 		}
-		want := repo.Want{Branch: c.Branch}
+		want := repo.Want{Branch: c.branches()}
 		if c.wantedMoment(&want, listing) != nil || want.Cut != "" || want.Time.After(began) || began.Sub(want.Time) > logPatience || time.Since(began) > logPatience {
 			return listing, nil
 		}
@@ -225,14 +226,16 @@ func (c *restoreCmd) restore(ctx context.Context, out *output, b bucket.Bucket, 
 	return restoreNode(ctx, out, g, r)
 }
 
+func (c *restoreCmd) branches() string { return strings.Join(c.Branch, ",") }
+
 // request is what tells this restore apart from others of the same backups.
 func (c *restoreCmd) request() []string {
-	return []string{c.At, c.Branch, c.Node, strings.Join(c.Slots, ","), c.TTL}
+	return []string{c.At, c.branches(), c.Node, strings.Join(c.Slots, ","), c.TTL}
 }
 
 // begin finds out what is wanted: what an earlier run of the same command has found, goes on.
 func (c *restoreCmd) begin(listing *repo.Listing) (*backup.Restoring, repo.Want, error) {
-	want := repo.Want{Branch: c.Branch}
+	want := repo.Want{Branch: c.branches()}
 	request := backup.Restoring{URL: escapeInvalidUTF8(c.URL), Want: c.request()}
 	if err := c.wantedMoment(&want, listing); err != nil {
 		return nil, want, exitError{exitUsage, err}

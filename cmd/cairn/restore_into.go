@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,7 +53,8 @@ func (c *restoreCmd) withTarget(ctx context.Context, fn func(restoreTarget) erro
 	if err != nil {
 		return err
 	}
-	return l.Close(fn(restoreTarget{l, c.Into}))
+	err = fn(restoreTarget{l, c.Into})
+	return cmp.Or(err, l.Close(nil)) // Close would replace err with the cancellation of ctx
 }
 
 func (c *restoreCmd) applyInto(ctx context.Context, out *output, plan *intoPlan, past *past) error {

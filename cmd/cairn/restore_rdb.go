@@ -49,7 +49,7 @@ func (c *restoreCmd) runRDB(ctx context.Context, out *output, b bucket.Bucket, o
 	if err != nil {
 		return fmt.Errorf("%w (what was fetched is in %s: the same command goes on from there)", err, c.Dir)
 	}
-	fmt.Fprintf(out.stdout, "%s has %d keys, %s; Redis %s and later load it\n", c.RDB, w.Keys, bytesText(w.Bytes), w.Since())
+	fmt.Fprintf(out.stdout, "%s has %d keys, %s; %s and later load it\n", c.RDB, w.Keys, bytesText(w.Bytes), w.Readers())
 	return os.RemoveAll(c.Dir)
 }
 
@@ -88,7 +88,7 @@ func (c *restoreCmd) writeRDB(ctx context.Context, out *output) (w rdb.Written, 
 	counted := &countedFile{File: file}
 	stopBar := showProgress(newProgress(out.stderr, "writing "+filepath.Base(c.RDB), "MiB", 0), &counted.written)
 	buffered := bufio.NewWriterSize(counted, 1<<20)
-	w, err = rdb.WriteFile(ctx, buffered, store)
+	w, err = rdb.WriteFileAs(ctx, buffered, store, rdb.Format(c.RDBFormat))
 	if err == nil {
 		err = buffered.Flush()
 	}

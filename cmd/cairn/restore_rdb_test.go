@@ -38,7 +38,7 @@ func TestRestoreRDB(t *testing.T) {
 	if left, err := filepath.Glob(file + "*"); err != nil || len(left) != 1 || left[0] == file {
 		t.Error("but the scratch folder there is", left, err)
 	}
-	if code, text, stderr := runCommand(args...); code != exitOK || !strings.Contains(text, "Redis 7.0 and later") {
+	if code, text, stderr := runCommand(args...); code != exitOK || !strings.Contains(text, "Redis 7.0, Valkey 7.2 and later") {
 		t.Fatal(code, text, stderr)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 1 {
@@ -53,5 +53,22 @@ func TestRestoreRDB(t *testing.T) {
 		answer(t, redis, "SELECT", db)
 		answer(t, node, "SELECT", db)
 		sameKeys(t, node, redis)
+	}
+}
+
+// TestRestoreRDBFormat checks that a hash with expiring fields is written for the chosen server.
+func TestRestoreRDBFormat(t *testing.T) {
+	t.Parallel()
+	url := "file://" + t.TempDir()
+	n := testnode.StartCairn(t, "--backup-url", url, "--backup-recipients", "none")
+	mustDo(t, dial(t, n), "HSETEX", "h", "EX", "100000", "FIELDS", "1", "f", "v")
+	cairn(t, exitOK, "backup", n.Addr(), "--name", "leaving")
+	for format, magic := range map[string]string{"redis": "REDIS", "valkey": "VALKEY"} {
+		file := filepath.Join(t.TempDir(), "dump.rdb")
+		code, _, stderr := runCommand("restore", url, "--at", "leaving", "--rdb", file, "--rdb-format", format)
+		content, err := os.ReadFile(file)
+		if code != exitOK || err != nil || !strings.HasPrefix(string(content), magic) {
+			t.Errorf("%s: exit code %d, file %.12q, %v\n%s", format, code, content, err, stderr)
+		}
 	}
 }
