@@ -148,13 +148,14 @@ type Targets struct {
 	closed bool
 }
 
-// Take returns an idle connection to addr with the given HasLogin, or nil if there is none.
-func (p *Targets) Take(addr string, hasLogin bool) *Target {
+// Take returns an idle connection to addr, or nil if there is none. Only a caller that will
+// authenticate gets one with HasLogin.
+func (p *Targets) Take(addr string, authenticates bool) *Target {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := len(p.idle) - 1; i >= 0; i-- {
 		t := p.idle[i]
-		if t.addr == addr && t.HasLogin == hasLogin && t.expiry.Stop() {
+		if t.addr == addr && (authenticates || !t.HasLogin) && t.expiry.Stop() {
 			p.idle = slices.Delete(p.idle, i, i+1)
 			return t
 		}
@@ -190,10 +191,8 @@ func (p *Targets) expire(t *Target) {
 
 // Forget closes the idle connections to addr: when one of them is broken, so are likely the others.
 func (p *Targets) Forget(addr string) {
-	for _, hasLogin := range []bool{false, true} {
-		for t := p.Take(addr, hasLogin); t != nil; t = p.Take(addr, hasLogin) {
-			t.Close()
-		}
+	for t := p.Take(addr, true); t != nil; t = p.Take(addr, true) {
+		t.Close()
 	}
 }
 
