@@ -45,6 +45,7 @@ func (f textField) data(c *Config) any  { return c.values[f].Load().data }
 var (
 	port               = intOf("port")
 	bind               = textOf("bind")
+	importMode         = boolOf("import-mode")
 	protectedMode      = boolOf("protected-mode")
 	tcpBacklog         = intOf("tcp-backlog")
 	unixSocket         = textOf("unixsocket")
@@ -315,6 +316,9 @@ func (c *Config) LargeRequestMaxLen() int { return logLength(largeRequestMaxLen.
 func (c *Config) LargeReplyMaxLen() int { return logLength(largeReplyMaxLen.of(c)) }
 
 func logLength(n int64) int { return int(min(n, 1<<30)) }
+
+// ImportMode reports whether expired keys are kept, for a connection that imports them.
+func (c *Config) ImportMode() bool { return importMode.of(c) }
 
 // TrackingTableMaxKeys is of how many keys it is known which clients keep copies, 0 for any number.
 func (c *Config) TrackingTableMaxKeys() int64 { return trackingMaxKeys.of(c) }

@@ -13,7 +13,7 @@ import (
 )
 
 // rejectedLines are the valid lines of Redis and Valkey that Cairn rejects by design.
-var rejectedLines = []string{"replica-read-only no", "slave-read-only no", "import-mode yes"}
+var rejectedLines = []string{"replica-read-only no", "slave-read-only no"}
 
 // unprobed are the directives that CONFIG SET would apply to the machine or the test's connection.
 var unprobed = regexp.MustCompile(`^(port|bind.*|dir|rdma-.*|tls-port|requirepass|oom-score-adj.*|watchdog-period|io-threads|maxclients|maxmemory.clients)$`)

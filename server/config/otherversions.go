@@ -87,12 +87,6 @@ var lineOnly = map[string]func(args []string) error{
 		}
 		return errors.New("RDMA is not served: remove the line")
 	},
-	"import-mode": func(args []string) error {
-		if len(args) == 1 && strings.EqualFold(args[0], "no") {
-			return nil
-		}
-		return errors.New("keys expire while they are imported, too: remove the line")
-	},
 	"user": oneUser,
 }
 

@@ -41,7 +41,7 @@ var differs = map[string]string{
 // later are directives that Redis 7.0 does not know: those of later releases and Valkey's.
 var later = []string{"stream-idmp-duration", "stream-idmp-maxsize", "set-max-listpack-entries", "set-max-listpack-value", "cluster-announce-human-nodename", "locale-collate",
 	"commandlog-execution-slower-than", "commandlog-slow-execution-max-len", "commandlog-request-larger-than", "commandlog-large-request-max-len",
-	"commandlog-reply-larger-than", "commandlog-large-reply-max-len", "unixsocketgroup", "availability-zone",
+	"commandlog-reply-larger-than", "commandlog-large-reply-max-len", "unixsocketgroup", "availability-zone", "import-mode",
 	"slowlog-entry-max-argc", "slowlog-entry-max-string-len"}
 
 func TestNamesAndDefaultsAsRedis(t *testing.T) {

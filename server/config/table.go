@@ -125,6 +125,7 @@ var clients = []*Directive{
 	memory("proto-max-bulk-len", "512mb", 1<<20, maxLong, Hot),
 	list("client-output-buffer-limit", "normal 0 0 0 slave 256mb 64mb 60 pubsub 32mb 8mb 60", parseOutputLimits, Hot|Adds),
 	memory("maxmemory-clients", "0", -100, maxLong, Hot|Ignored|Percent),
+	boolean("import-mode", "no", Hot),
 	number("tracking-table-max-keys", "1000000", 0, maxLong, Hot),
 }
 
