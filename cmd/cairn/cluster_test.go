@@ -56,7 +56,7 @@ func TestDemoSurvivesKill(t *testing.T) {
 	if err := testnode.WaitClusterOK(nodes, 30*time.Second); err != nil {
 		t.Fatal(err)
 	}
-	compare(t, nodes[1].Addr(), want)
+	compareData(t, nodes[1].Addr(), want)
 	for _, n := range nodes {
 		if err := n.Stop(20 * time.Second); err != nil {
 			t.Error(err)
@@ -67,8 +67,8 @@ func TestDemoSurvivesKill(t *testing.T) {
 	}
 }
 
-// compare reads every record through a cluster client.
-func compare(t *testing.T, addr string, want map[string]string) {
+// compareData reads every record through a cluster client.
+func compareData(t *testing.T, addr string, want map[string]string) {
 	t.Helper()
 	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{addr}})
 	defer client.Close()

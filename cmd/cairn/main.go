@@ -40,6 +40,7 @@ type commandLine struct {
 	Console   consoleCmd   `cmd:"" help:"Serve a page that shows a cluster, or a node, and looks after it."`
 	Ping      pingCmd      `cmd:"" help:"Tell whether a node answers, for probes."`
 	Load      loadCmd      `cmd:"" help:"Load many records into a node or cluster: commands from a file or standard input, or a demo data set."`
+	Compare   compareCmd   `cmd:"" help:"Verify that two servers or clusters (Redis, Valkey or Cairn) hold the same data."`
 	Backup    backupCmd    `cmd:"" help:"Look after backups: keys, what there is, whether it is whole, what is deleted."`
 	Restore   restoreCmd   `cmd:"" help:"Make a data folder of a backup, as it was at any moment."`
 	Check     checkCmd     `cmd:"" help:"Verify a data folder: log, store, counters, expiry index."`

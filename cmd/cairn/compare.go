@@ -1,0 +1,169 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/cairndb/cairn/cmd/cairn/compare"
+	"github.com/cairndb/cairn/server/wire"
+)
+
+type compareCmd struct {
+	Source string `arg:"" help:"The server or cluster with the original data: PORT, HOST:PORT, redis://user:password@host:port, or rediss:// for TLS."`
+	Target string `arg:"" help:"The server or cluster with the copy."`
+
+	Match              []string      `sep:"none" placeholder:"PATTERN" help:"Compare only the keys that match this glob pattern, and no function libraries. Repeatable."`
+	Sample             *int          `placeholder:"N" help:"Compare a sample of about N keys of each side instead of all keys."`
+	TTLTolerance       time.Duration `name:"ttl-tolerance" default:"1s" help:"Accept expiry times that differ by up to this much."`
+	Settle             time.Duration `default:"2s" help:"Recheck a differing key for this long before reporting it."`
+	IgnoreExtra        bool          `help:"Accept keys and function libraries that exist only in the target."`
+	IgnoreUnreplicated bool          `help:"Skip delivery counts and consumers without pending entries, which Redis does not fully replicate."`
+	JSON               bool          `name:"json" help:"Print one JSON object per difference, then a summary."`
+	Password           string        `env:"CAIRN_PASSWORD,REDISCLI_AUTH" help:"Authenticate with this password at addresses that are not URLs."`
+
+	SourceAccess sideFlags `embed:"" prefix:"source-" envprefix:"CAIRN_SOURCE_" group:"Reaching the source"`
+	TargetAccess sideFlags `embed:"" prefix:"target-" envprefix:"CAIRN_TARGET_" group:"Reaching the target"`
+}
+
+// sideFlags override the credentials of one side of a comparison.
+type sideFlags struct {
+	User     string `help:"Authenticate as this user."`
+	Password string `env:"PASSWORD" help:"Authenticate with this password."`
+	CACert   string `name:"cacert" type:"path" help:"Trust this CA certificate for a rediss:// URL."`
+	Cert     string `type:"path" help:"Present this client certificate for a rediss:// URL."`
+	Key      string `name:"cert-key" type:"path" help:"The private key of the client certificate."`
+}
+
+// Help is shown by "cairn compare --help".
+func (compareCmd) Help() string {
+	return `Each side can be Redis, Valkey or Cairn: a standalone server, a replica or any node of a cluster. All databases and function libraries are compared by type, value and expiry time. Keys that differ are rechecked, so both sides can stay online. The exit code is 0 only if everything was verified to be equal.
+
+  cairn compare redis://10.0.0.5:6379 7000
+  cairn compare 6379 6380 --match 'user:*' --json
+  cairn compare rediss://old.example.com:6380 7000 --source-cacert ca.pem --sample 10000`
+}
+
+func (c *compareCmd) Run(out *output, access *accessFlags) error {
+	opts, err := c.options()
+	if err != nil {
+		return err
+	}
+	source, err := c.SourceAccess.server(c.Source, c.Password, access)
+	if err != nil {
+		return usageError("source: %w", err)
+	}
+	target, err := c.TargetAccess.server(c.Target, c.Password, access)
+	if err != nil {
+		return usageError("target: %w", err)
+	}
+
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	// The progress ends with the first difference, whose line would be drawn over.
+	bar := newProgress(out.stderr, "Comparing", "keys", 0)
+	listing := false
+	opts.Progress = func(keys int64) {
+		if !listing {
+			bar.set(keys)
+		}
+	}
+	opts.OnDifference = func(d compare.Difference) {
+		if !listing {
+			listing = true
+			bar.end()
+		}
+		if c.JSON {
+			_ = json.NewEncoder(out.stdout).Encode(d) // the exit code is 1 in any case
+		} else {
+			fmt.Fprintln(out.stdout, d)
+		}
+	}
+	result, err := compare.Run(ctx, source, target, opts)
+	if !listing {
+		bar.end()
+	}
+	if err == nil && len(c.Match) > 0 && result.Keys == 0 {
+		result.Complete, err = false, errors.New("no key matches --match")
+	}
+	return c.summarize(out.stdout, result, err)
+}
+
+func (c *compareCmd) options() (compare.Options, error) {
+	opts := compare.Options{
+		Match: c.Match, TTLTolerance: c.TTLTolerance, Settle: c.Settle,
+		IgnoreExtra: c.IgnoreExtra, IgnoreUnreplicated: c.IgnoreUnreplicated,
+	}
+	switch {
+	case c.TTLTolerance < 0:
+		return opts, usageError("--ttl-tolerance must not be negative")
+	case c.Settle <= 0:
+		return opts, usageError("--settle must be positive")
+	case c.Sample == nil:
+	case *c.Sample <= 0:
+		return opts, usageError("--sample must be positive")
+	default:
+		opts.Sample = *c.Sample
+	}
+	return opts, nil
+}
+
+// summarize prints the result, and returns an error unless both sides are equal.
+func (c *compareCmd) summarize(w io.Writer, result compare.Result, err error) error {
+	if c.JSON {
+		summary := struct {
+			Equal bool `json:"equal"`
+			compare.Result
+			Error string `json:"error,omitempty"`
+		}{Equal: result.Equal(), Result: result}
+		if err != nil {
+			summary.Error = err.Error()
+		}
+		if err := json.NewEncoder(w).Encode(summary); err != nil {
+			return err
+		}
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("comparison incomplete: %w", err)
+	case !result.Equal():
+		return errors.New(result.String())
+	case !c.JSON:
+		_, err = fmt.Fprintln(w, result)
+	}
+	return err
+}
+
+// server combines an address with the flags of its side and the global ones.
+func (f *sideFlags) server(address, password string, global *accessFlags) (compare.Server, error) {
+	access := wire.Access{CACert: cmp.Or(f.CACert, global.CACert), Cert: global.Cert, Key: global.Key}
+	if f.Cert != "" || f.Key != "" {
+		access.Cert, access.Key = f.Cert, f.Key
+	}
+	var e wire.Endpoint
+	var err error
+	isURL := strings.Contains(address, "://")
+	if isURL {
+		e, err = access.ParseURL(address)
+	} else {
+		e, err = wire.ParseEndpoint(address, password)
+	}
+	if err != nil {
+		return compare.Server{}, err
+	}
+	if f.CACert+f.Cert+f.Key != "" && (!isURL || e.TLS == nil) {
+		return compare.Server{}, errors.New("certificates for one side need a rediss:// URL")
+	}
+	e.User, e.Password = cmp.Or(f.User, e.User), cmp.Or(f.Password, e.Password)
+	if f.User != "" && e.Password == "" {
+		return compare.Server{}, errors.New("a user needs a password")
+	}
+	return compare.Server{Addr: e.Addr, Dial: e.Dial}, nil
+}
