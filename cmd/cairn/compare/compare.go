@@ -47,7 +47,8 @@ type Server struct {
 
 // Options configure a comparison. The zero value compares everything exactly.
 type Options struct {
-	// Sample limits the comparison to about this many keys of each side. 0 compares all keys.
+	// Sample limits the comparison to about this many keys of each side, and to the length and the
+	// first pages of large values. 0 compares everything.
 	Sample int
 	// Match limits the comparison to the keys that match any of these glob patterns, and excludes
 	// function libraries.
@@ -172,6 +173,12 @@ func (c *comparison) count(keys int) {
 	if c.opts.Progress != nil {
 		c.opts.Progress(c.result.Keys)
 	}
+}
+
+func (c *comparison) markSampled() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.result.Sampled = true
 }
 
 // report records a final difference. SCAN can return a key twice, and both passes can find it.

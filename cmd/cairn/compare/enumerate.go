@@ -178,9 +178,7 @@ func (e *enumerator) sample() (sampled bool, err error) {
 	if total <= int64(e.opts.Sample) {
 		return false, nil
 	}
-	e.mu.Lock()
-	e.result.Sampled = true
-	e.mu.Unlock()
+	e.markSampled()
 	for i, addr := range nodes {
 		for db, n := range counts[i] {
 			quota := 1 + int(float64(e.opts.Sample-1)*float64(n)/float64(total))

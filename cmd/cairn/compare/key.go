@@ -11,6 +11,8 @@ const (
 	// pageBytes and pageElements bound one read of a value. A page has at least one element.
 	pageBytes    = 512 << 10
 	pageElements = 1000
+	// samplePages bounds the reads of one value in a sampled comparison.
+	samplePages = 10
 	// assumedElementBytes stands in for the estimate of a server that rejects MEMORY USAGE.
 	assumedElementBytes = 16 << 10
 	// elementOverhead is the memory of a decoded element besides its bytes.
@@ -40,9 +42,10 @@ type probe struct {
 	opts  *Options
 	yield func(struct{}) bool
 
-	pending [2][]request // the requests that the coroutine waits for
-	weight  int64        // the estimated size of one side's replies, in bytes
-	page    int          // elements per read
+	pending   [2][]request // the requests that the coroutine waits for
+	weight    int64        // the estimated size of one side's replies, in bytes
+	page      int          // elements per read
+	truncated bool         // only the start of the value was compared
 }
 
 // dataType describes how to compare the values of one type.
@@ -139,6 +142,15 @@ func (p *probe) resize(elementBytes, length int64) {
 	elementBytes += elementOverhead
 	p.page = int(min(max(pageBytes/elementBytes, 1), pageElements))
 	p.weight = elementBytes * min(int64(p.page), length)
+}
+
+// wantsPage reports whether to read a page of a value, counting from 0.
+func (p *probe) wantsPage(n int) bool {
+	if p.opts.Sample > 0 && n >= samplePages {
+		p.truncated = true
+		return false
+	}
+	return true
 }
 
 // observe shrinks the page if the elements of a reply are much larger than the estimate, which

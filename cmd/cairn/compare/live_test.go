@@ -127,6 +127,14 @@ func TestReadsAreBounded(t *testing.T) {
 			t.Errorf("%s: read %d bytes in one round trip, want at most %d", pattern, largest, limit)
 		}
 	}
+	exec(t, target, "SETRANGE large:string 6000000 y")
+	sample := Options{Match: []string{"large:string"}, Sample: 1000, Settle: quick}
+	if result := mustRun(t, server(source), server(target), sample); !result.Equal() || !result.Sampled {
+		t.Errorf("a sample must skip the end of a large value, and report that: %s", result)
+	}
+	exec(t, target, "APPEND large:string z")
+	wantKeys(t, mustRun(t, server(source), server(target), sample), "value large:string")
+
 	if roundTrips, _ := measure("small:*"); roundTrips > 100 {
 		t.Errorf("%d round trips for 2000 small keys", roundTrips)
 	}

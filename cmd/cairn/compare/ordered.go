@@ -12,7 +12,7 @@ import (
 func (p *probe) compareString(length [2]int64) *finding {
 	longest := max(length[src], length[dst])
 	p.weight = min(longest, pageBytes)
-	for offset := int64(0); offset < longest; offset += pageBytes {
+	for offset := int64(0); offset < longest && p.wantsPage(int(offset/pageBytes)); offset += pageBytes {
 		replies, f := p.both(command{"GETRANGE", p.key, itoa(offset), itoa(offset + pageBytes - 1)})
 		if f != nil {
 			return f
@@ -80,7 +80,7 @@ func (p *probe) compareRanges(
 	if length[src] != length[dst] {
 		return differ(Value, "length", length[src], length[dst])
 	}
-	for start := int64(0); start < length[src]; {
+	for n, start := 0, int64(0); start < length[src] && p.wantsPage(n); n++ {
 		end := min(start+int64(p.page), length[src])
 		replies, f := p.both(append(command{read[0], p.key, itoa(start), itoa(end - 1)}, read[1:]...))
 		if f != nil {

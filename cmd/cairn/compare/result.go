@@ -63,7 +63,7 @@ func (d Difference) MarshalJSON() ([]byte, error) {
 type Result struct {
 	// Complete is false if an error ended the comparison.
 	Complete bool `json:"complete"`
-	// Sampled is true if Options.Sample excluded any key.
+	// Sampled is true if Options.Sample excluded any key, or a part of one.
 	Sampled bool `json:"sampled"`
 	// Keys counts the compared keys. A key that a server's scan returns twice counts twice.
 	Keys int64 `json:"keys"`

@@ -100,7 +100,7 @@ func (p *probe) compareGroup(name string, groups [2]record) *finding {
 func (p *probe) compareByID(
 	noun string, total int64, read func(start, count string) command, compare func(a, b []wire.Value) *finding,
 ) *finding {
-	for start := "-"; total > 0; {
+	for n, start := 0, "-"; total > 0 && p.wantsPage(n); n++ {
 		count := int(min(int64(p.page), total))
 		replies, f := p.both(read(start, strconv.Itoa(count)))
 		if f != nil {

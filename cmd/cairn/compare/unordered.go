@@ -33,9 +33,10 @@ type scanPage struct {
 	values map[string]string
 }
 
-func (t *unorderedType) compare(p *probe, _ [2]int64) *finding {
+func (t *unorderedType) compare(p *probe, length [2]int64) *finding {
 	cursors := [2]string{"0", "0"} // "" once a side's scan is complete
-	for first := true; cursors != [2]string{}; first = false {
+	// Only a complete scan can explain unequal lengths, so a sample does not cut that short.
+	for n := 0; cursors != [2]string{} && (length[src] != length[dst] || p.wantsPage(n)); n++ {
 		var scans [2][]command
 		for side, cursor := range cursors {
 			if cursor != "" {
@@ -61,7 +62,7 @@ func (t *unorderedType) compare(p *probe, _ [2]int64) *finding {
 			pages[side] = t.parsePage(r[0].Elems[1].Elems)
 			p.observe(r[0], len(pages[side].names))
 		}
-		if f := t.comparePages(p, pages, first && cursors == [2]string{}); f != nil {
+		if f := t.comparePages(p, pages, n == 0 && cursors == [2]string{}); f != nil {
 			return f
 		}
 	}

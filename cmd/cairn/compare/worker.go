@@ -193,7 +193,9 @@ func (w *worker) check(db int, keys []string) ([]*finding, error) {
 		p := &probe{key: key, opts: &w.opts}
 		resume, stop := iter.Pull(func(yield func(struct{}) bool) {
 			p.yield = yield
-			findings[i] = p.compare()
+			if findings[i] = p.compare(); p.truncated {
+				w.markSampled()
+			}
 		})
 		defer stop()
 		resume()
