@@ -6,10 +6,10 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unkn
 export CGO_ENABLED ?= 0
 # What is released is built with the profile in cmd/cairn. Tests and checks leave it aside: with it
 # each package that the program consists of would be compiled twice.
-test lint race: export GOFLAGS += -pgo=off
+test lint race explore: export GOFLAGS += -pgo=off
 
 .DEFAULT_GOAL := build
-.PHONY: help build run cluster test lint notices packages chart race bench bench-cluster crash torture fuzz demo-data clean FORCE
+.PHONY: help build run cluster test lint notices packages chart race bench bench-cluster crash torture explore fuzz demo-data clean FORCE
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 12
@@ -81,6 +81,10 @@ bench-cluster: bin/cairn ## what replicas cost, full and partial syncs, moves of
 	$(GO) run ./bench/compare -mode catchup
 	$(GO) run ./bench/compare -mode migrate
 	$(GO) run ./tools/torture -mode failover
+
+EXPLORE_SECONDS ?= 3600
+explore: ## run the randomized tests with new seeds for EXPLORE_SECONDS ("make test" uses fixed seeds)
+	GO=$(GO) tools/seeds/explore.sh $(EXPLORE_SECONDS)
 
 # Each fuzz target in turn, FUZZTIME each.
 FUZZTIME ?= 10s

@@ -12,6 +12,7 @@ import (
 
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // valuesSeparated are random records, most of which Pebble keeps in blob files, in several flushes.
@@ -79,7 +80,7 @@ func TestCheckpointOfSeparateValues(t *testing.T) {
 	for name, fs := range map[string]vfs.FS{"memory": vfs.NewMem(), "disk": vfs.Default} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			seed := rand.Uint64()
+			seed := seeds.Next(t)
 			t.Logf("seed %d", seed)
 			dir := t.TempDir()
 			o := testOptions(fs)

@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	wal "github.com/cairndb/cairn/engine/log"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // A crash test runs random transactions, copies the file system at a random write, as a
@@ -194,7 +195,7 @@ func TestCrash(t *testing.T) {
 	t.Parallel()
 	const perRun = 30
 	runs := (crashPoints(t) + perRun - 1) / perRun
-	base := uint64(time.Now().UnixNano())
+	base := seeds.Next(t)
 	if env := os.Getenv("CAIRN_CRASH_SEED"); env != "" {
 		base, _ = strconv.ParseUint(env, 10, 64)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	wal "github.com/cairndb/cairn/engine/log"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // catchUp hands the log of one store to another, in pieces of random sizes.
@@ -74,7 +75,7 @@ func sameStores(t testing.TB, a, b *Store) bool {
 // say so. It is opened again and promoted in between.
 func TestApplyReplicated(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := seeds.Next(t)
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	clock := newFakeClock()

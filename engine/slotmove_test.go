@@ -22,6 +22,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // storedSlot returns what a store has of a slot, by key, with logical databases. Nothing may be
@@ -373,7 +374,7 @@ func showSlot(t *testing.T, out *strings.Builder, s *Store, slot uint16) {
 func TestMoveModel(t *testing.T) {
 	t.Parallel()
 	for range 4 {
-		seed := rand.Uint64()
+		seed := seeds.Next(t)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			rng := rand.New(rand.NewPCG(seed, 0))
@@ -552,7 +553,7 @@ func TestMoveCrash(t *testing.T) {
 	}
 	batches := smaller(t, whole, 20<<10)
 	for range 12 {
-		seed := rand.Uint64()
+		seed := seeds.Next(t)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			c := &moveCrash{t: t, rng: rand.New(rand.NewPCG(seed, 0)), slot: slot, batches: batches, clock: clock}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // fork is two stores whose logs part: the old primary in /a, and the new one.
@@ -148,7 +149,7 @@ func (fn writerFunc) Write(p []byte) (int, error) { return fn(p) }
 func TestSlotRepair(t *testing.T) {
 	t.Parallel()
 	for range 8 {
-		seed := rand.Uint64()
+		seed := seeds.Next(t)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			f := newFork(t, seed, vfs.NewMem())
@@ -203,7 +204,7 @@ func (f *fork) follows(s *Store) {
 func TestSlotRepairCrash(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewCrashableMem()
-	seed := rand.Uint64()
+	seed := seeds.Next(t)
 	t.Logf("seed %d", seed)
 	f := newFork(t, seed, fs)
 	before, end, err := f.old.s.Digest(context.Background())
