@@ -44,6 +44,11 @@ type archiver struct {
 	line    string
 	leading bool // the round before archived
 	terms   repo.Terms
+	// found is the newest head of this history that the bucket had at attach, nil if it had none.
+	found *repo.Head
+	// attached is repo.Head.Attached of the term attachedTerm.
+	attached     int64
+	attachedTerm string
 	// headed is the term whose head was put last, small are pieces of it that may become one.
 	headed string
 	small  []smallPiece
@@ -133,6 +138,9 @@ func (a *archiver) round(ctx context.Context) error {
 	place, store := a.m.o.Line.Place(), a.m.o.Store()
 	if place.Line == "" {
 		a.detach()
+		if place.Follows {
+			return a.m.folder.noteReplica()
+		}
 		return nil
 	}
 	if !place.Archives {
@@ -184,6 +192,11 @@ func (a *archiver) round(ctx context.Context) error {
 		return err
 	}
 	a.progress(func(p *archived) { p.wall = began + a.skew.Load() })
+	archived := archivedTerm{line: a.line, node: place.Node, term: a.terms.Last()}
+	if a.found != nil {
+		archived.previous = a.found.Terms.Last()
+	}
+	a.m.conflicts.notify(archived)
 	if err := errors.Join(merged, a.merge(ctx, false)); err != nil {
 		return err
 	}
@@ -313,7 +326,15 @@ func (a *archiver) putHead(ctx context.Context, place *Place, terms repo.Terms, 
 	}
 	head := &repo.Head{
 		Line: a.line, Node: place.Node, Position: repo.Position{Terms: terms, Offset: a.at},
-		Wall: wall, Slots: place.Slots, Holes: a.holes, Keep: int64(a.m.o.Settings().Keep / time.Second),
+		Wall: wall, Slots: place.Slots, Holes: a.holes, Keep: int64(a.m.o.Settings().Keep / time.Second), Origin: a.m.origin,
+	}
+	term := terms.Last()
+	if f := a.found; f != nil && f.Node != "" && f.Terms.Last() == term {
+		// A new primary completes the term of the old one, which remains its writer.
+		head.Node, head.Origin, head.Attached = f.Node, f.Origin, f.Attached
+	}
+	if head.Attached == 0 && a.attachedTerm == term {
+		head.Attached = a.attached
 	}
 	sent := a.m.now()
 	at, err := repo.PutAt(ctx, a.m.b, head)
@@ -321,7 +342,10 @@ func (a *archiver) putHead(ctx context.Context, place *Place, terms repo.Terms, 
 		return err
 	}
 	a.compareClocks(sent, at)
-	a.headed = terms.Last()
+	a.headed = term
+	if a.attachedTerm != term {
+		a.attachedTerm, a.attached = term, max(sent+a.skew.Load(), a.wall)
+	}
 	return nil
 }
 

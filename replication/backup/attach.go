@@ -45,7 +45,7 @@ func (a *archiver) attach(ctx context.Context, store *engine.Store, place *Place
 	}
 	fresh := archived{of: store, at: at}
 	a.store, a.line, a.leading = store, place.Line, true
-	a.headed, a.holes, a.small = "", nil, nil
+	a.found, a.headed, a.holes, a.small = head, "", nil, nil
 	if head == nil {
 		fresh.at = log.Start()
 		fresh.since = fresh.at

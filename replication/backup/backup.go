@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -75,6 +77,8 @@ type Manager struct {
 	archive    archiver
 	shots      snapshotter
 	jobs       jobs
+	conflicts  conflictWatcher
+	origin     string // see repo.Head.Origin
 
 	// ctx ends when nothing may go on; work, which all but the archiver works under, ends when
 	// Close begins.
@@ -119,6 +123,12 @@ func New(o Options) (*Manager, error) {
 			return nil, err
 		}
 	}
+	if bucket.ReadOnly(m.b) {
+		return nil, bucket.ErrReadOnly
+	}
+	host, _ := os.Hostname() // only shown to people
+	dir, _ := filepath.Abs(o.Dir)
+	m.origin = host + ":" + dir
 	bandwidth := func() int64 { return o.Settings().Bandwidth }
 	m.pace.Throttle, m.pace.limited = throttle.New(bandwidth), func() bool { return bandwidth() > 0 }
 	m.folder = newFolder(o.FS, o.Dir)
@@ -127,7 +137,8 @@ func New(o Options) (*Manager, error) {
 	m.work, m.rest = context.WithCancel(m.ctx)
 	m.archive.init(m)
 	m.shots.init(m)
-	for _, run := range []func(){m.archive.run, m.archive.watch, m.shots.run, m.runPruner} {
+	m.conflicts.m, m.conflicts.rounds = m, make(chan archivedTerm, 1)
+	for _, run := range []func(){m.archive.run, m.archive.watch, m.shots.run, m.conflicts.run, m.runPruner} {
 		m.wg.Go(run)
 	}
 	return m, nil
@@ -257,7 +268,7 @@ func (t *trouble) last() error {
 	if t.failing != nil {
 		return t.failing
 	}
-	for _, part := range []string{partArchive, partSnapshot, partPrune} {
+	for _, part := range []string{partArchive, partSnapshot, partLocks, partPrune} {
 		if err := t.parts[part]; err != nil {
 			return err
 		}
@@ -266,10 +277,12 @@ func (t *trouble) last() error {
 }
 
 const (
-	partArchive  = "the log is not archived"
-	partSnapshot = "no snapshot"
-	partPrune    = "nothing old is removed"
-	partOwners   = "who owns which slots is not noted on the disk"
+	partArchive   = "the log is not archived"
+	partSnapshot  = "no snapshot"
+	partPrune     = "nothing old is removed"
+	partOwners    = "who owns which slots is not noted on the disk"
+	partLocks     = "failed to renew object locks"
+	partConflicts = "failed to check for conflicting histories"
 )
 
 // done logs and keeps the outcome of a part of the work.

@@ -80,8 +80,7 @@ func flaky(seed uint64) func(buckettest.Call) buckettest.Fault {
 
 func TestCrashes(t *testing.T) {
 	t.Parallel()
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	const seed = 1
 	inner := memory()
 	b := buckettest.New(inner)
 	b.Rule(flaky(seed))

@@ -6,13 +6,14 @@
 //
 // # On a node
 //
-// A Manager belongs to an open store. Two goroutines work for it, and neither ever holds up a
+// A Manager belongs to an open store. Three goroutines work for it, and none ever blocks a
 // client:
 //
 //   - The archiver is one more reader of the log. It puts what is new every few seconds, and holds
 //     back the log that the bucket does not have yet, as long as there is room for that; then the
 //     archive gets a hole, and a new snapshot.
 //   - The snapshotter sends the files of a checkpoint that the bucket lacks, and the manifest last.
+//   - The conflict watcher reports when the bucket has a second history of the node's line.
 //
 // # In a cluster
 //

@@ -144,7 +144,7 @@ func NewAlone(fs vfs.FS, dir string, following func() bool) (*Alone, error) {
 // Place implements Line.
 func (a *Alone) Place() Place {
 	if a.following() {
-		return Place{}
+		return Place{Follows: true}
 	}
 	return a.place
 }

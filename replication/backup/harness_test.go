@@ -56,7 +56,7 @@ func newNode(t testing.TB, b bucket.Bucket) *node {
 
 // prepareNode is newNode without its start.
 func prepareNode(t testing.TB, b bucket.Bucket) *node {
-	n := &node{t: t, fs: vfs.NewCrashableMem(), b: b, rng: rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), 1))}
+	n := &node{t: t, fs: vfs.NewCrashableMem(), b: b, rng: rand.New(rand.NewPCG(1, 1))}
 	set := DefaultSettings()
 	set.LogInterval = 20 * time.Millisecond
 	n.set.Store(&set)

@@ -23,6 +23,8 @@ type Place struct {
 	Lines []string
 	// Why tells why Line is empty, if an operator can change that.
 	Why string
+	// Follows: the node has no cluster and is a replica, so it has no line.
+	Follows bool
 	// Archives: the node is the line's primary, and puts the log into the bucket. The others keep
 	// theirs as far back as the archive needs it, if one of them becomes the primary.
 	Archives bool

@@ -25,13 +25,7 @@ func (m *Manager) runPruner() {
 		if !place.Prunes || place.Line == "" {
 			continue
 		}
-		err := m.pruneIfDue(m.work, &place)
-		if errors.Is(err, bucket.ErrDenied) {
-			// Storage from which nodes can't delete is a choice: `cairn backup prune` runs
-			// elsewhere then.
-			err = nil
-		}
-		m.done(partPrune, err)
+		m.done(partPrune, m.pruneIfDue(m.work, &place))
 	}
 }
 
@@ -45,9 +39,16 @@ func (m *Manager) pruneIfDue(ctx context.Context, place *Place) error {
 		return nil
 	}
 	done, err := repo.Prune(ctx, m.b, place.Cluster, m.o.Settings().Keep, m.o.Now())
-	if err != nil {
+	switch {
+	case errors.Is(err, bucket.ErrDenied): // by choice: `cairn backup prune` runs elsewhere
+		m.log.Info("backup: this node may not delete; run `cairn backup prune` with credentials that may", "err", err)
+	case err != nil:
 		return err
+	default:
+		m.log.Info("backup: what nothing needs any more is removed", "objects", done.Objects, "bytes", done.Bytes)
+		if done.UploadsUnchecked != "" {
+			m.log.Info("backup: failed to remove incomplete uploads; use a lifecycle rule", "err", done.UploadsUnchecked)
+		}
 	}
-	m.log.Info("backup: what nothing needs any more is removed", "objects", done.Objects, "bytes", done.Bytes)
 	return m.folder.write(prunedFile, strconv.FormatInt(m.now(), 10)+"\n")
 }

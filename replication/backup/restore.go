@@ -129,6 +129,10 @@ func (r *Restoring) Note() error {
 
 // Finish makes the folder a node's.
 func (r *Restoring) Finish() error {
+	f := newFolder(r.fs, r.dir)
+	if err := f.write(restoredFile, restoredMark); err != nil {
+		return err
+	}
 	if err := r.fs.Remove(r.fs.PathJoin(r.dir, RestoringFile)); err != nil {
 		return err
 	}

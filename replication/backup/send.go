@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -47,7 +49,7 @@ type sending struct {
 // takeOver reads which objects the snapshot before has: they stay for as long as this one takes.
 func (s *sending) takeOver(ctx context.Context, parent string) error {
 	before, err := repo.Get[repo.Snapshot](ctx, s.m.b, parent)
-	if errors.Is(err, bucket.ErrNotFound) || errors.Is(err, repo.ErrDamaged) {
+	if errors.Is(err, bucket.ErrNotFound) || errors.Is(err, repo.ErrDamaged) || errors.Is(err, bucket.ErrArchived) {
 		return nil // all is sent again
 	}
 	if err != nil {
@@ -198,26 +200,50 @@ func (s *sending) awaitLog(ctx context.Context, until uint64) error {
 	return s.lookUp(ctx)
 }
 
-// lookUp sees that each object is there that the manifest will name.
+// lookUp checks that each object that the manifest will name exists and is not archived.
 func (s *sending) lookUp(ctx context.Context) error {
 	want := make(map[string]int64, len(s.snap.Files))
 	for i := range s.snap.Files {
 		want[s.snap.Files[i].Key] = s.snap.Files[i].Stored
 	}
+	var found []bucket.Object
 	err := s.m.b.List(ctx, dataPrefix, "", func(o bucket.Object) error {
 		if size, ok := want[o.Name]; ok && size == o.Size {
 			delete(want, o.Name)
+			found = append(found, o)
 		}
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	archived, err := bucket.FindArchived(ctx, s.m.b, found)
+	for name := range archived {
+		want[name] = 0
+	}
 	if err != nil || len(want) == 0 {
 		return err
 	}
 	for key := range want {
-		err = fmt.Errorf("%d objects that were sent are not in the bucket any more, or not whole, such as %s; they are sent again", len(want), key)
+		err = fmt.Errorf("%d uploaded objects are missing, incomplete or archived, such as %s; uploading again", len(want), key)
 		break
 	}
 	return errors.Join(err, s.m.folder.forgetKnown())
+}
+
+// renewLocks keeps what a restore of this snapshot needs locked for as long as the manifest. Files
+// that do not change, the identity and the slot map are written once, and needed indefinitely.
+func (s *sending) renewLocks(ctx context.Context, place *Place) error {
+	names := map[string]bool{repo.IdentityName: true}
+	for _, m := range place.Maps[max(0, len(place.Maps)-1):] {
+		names[m.Name()] = true
+	}
+	for _, f := range s.snap.Files {
+		if _, run, _ := repo.ParseDataKey(f.Key); run != s.snap.Run {
+			names[f.Key] = true
+		}
+	}
+	return bucket.RenewLocks(ctx, s.m.b, slices.Collect(maps.Keys(names)))
 }
 
 const dataPrefix = "data/"

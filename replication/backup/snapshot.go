@@ -296,6 +296,7 @@ func (s *snapshotter) make(ctx context.Context, r *Run) (err error) {
 	if err := repo.Put(ctx, m.b, snap); err != nil {
 		return err
 	}
+	m.done(partLocks, send.renewLocks(ctx, &place))
 	r.Manifest = snap
 	s.mu.Lock()
 	last := snap.Ref()

@@ -21,6 +21,9 @@ type Status struct {
 	LastSnapshot   time.Time     // zero for none
 	Snapshotting   bool
 	LastError      string
+	// Conflict describes a conflict between histories of the line that this node archives, and is
+	// empty if there is none. See repo.Conflict.
+	Conflict string
 }
 
 // behindBy is how much older than the interval the archive may be: an answer of the storage takes
@@ -55,6 +58,9 @@ func (m *Manager) Status() Status {
 		return st
 	}
 	st.State = StateBehind
+	if c := m.conflicts.conflict.Load(); c != nil && c.Line == place.Line {
+		st.Conflict = c.Summary()
+	}
 	if s.of == store {
 		st.ArchivedOffset = s.at
 		if s.wall > 0 && last != nil && last.Start >= s.since {

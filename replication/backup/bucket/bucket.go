@@ -14,6 +14,8 @@ type Object struct {
 	Name string
 	Size int64
 	Time time.Time // when it was written, by the storage's clock
+	// Class is the S3 storage class, or empty.
+	Class string
 }
 
 // Bucket is a place for objects. Its methods may be called by any goroutine. They try again what

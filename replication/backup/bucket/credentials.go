@@ -56,16 +56,30 @@ func (k *keys) RetrieveWithCredContext(cc *credentials.CredContext) (credentials
 	if !k.role {
 		return credentials.Value{}, errNoKeys
 	}
-	k.from = &credentials.IAM{
-		Endpoint: os.Getenv(roleService),
-		// The service is on this machine: no proxy is asked.
-		Client: &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}},
-	}
+	k.from = roleProvider()
 	v, err := k.from.RetrieveWithCredContext(cc)
 	if err != nil {
 		return v, fmt.Errorf("the machine's role: %w", err)
 	}
 	return v, nil
+}
+
+// stsProxy chooses the proxy for requests to STS.
+var stsProxy = http.ProxyFromEnvironment
+
+// roleProvider returns the source of the role's credentials. The library takes one endpoint for
+// whichever service the environment selects.
+func roleProvider() *credentials.IAM {
+	transport := &http.Transport{DisableKeepAlives: true}
+	p := &credentials.IAM{Client: &http.Client{Timeout: 10 * time.Second, Transport: transport}}
+	switch {
+	case os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "":
+		// STS is remote. The other services are local, and their secrets must not pass a proxy.
+		p.Endpoint, transport.Proxy = os.Getenv("AWS_ENDPOINT_URL_STS"), stsProxy
+	case os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") == "" && os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI") == "":
+		p.Endpoint = os.Getenv(roleService)
+	}
+	return p
 }
 
 // unreadable tells what is wrong with the credentials file. The parser's errors repeat its lines,

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -139,5 +140,36 @@ func TestRole(t *testing.T) {
 	put(t, b, "a", "x")
 	if all := keys(); all[len(all)-1] != "ROLE+t" || asked != 3 {
 		t.Errorf("signed by %q, asked %d times", all, asked)
+	}
+}
+
+// TestWebIdentityUsesProxy: the request to STS goes through the proxy, and not to the address of the
+// metadata service.
+func TestWebIdentityUsesProxy(t *testing.T) {
+	const sts = "127.0.0.1:1"
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Host != sts || r.FormValue("WebIdentityToken") != "jwt" {
+			t.Errorf("the proxy got %s", r.URL)
+		}
+		fmt.Fprintf(w, `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/"><AssumeRoleWithWebIdentityResult>
+			<Credentials><AccessKeyId>WEB</AccessKeyId><SecretAccessKey>s</SecretAccessKey><Expiration>%s</Expiration></Credentials>
+			</AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`, time.Now().Add(time.Hour).Format(time.RFC3339))
+	}))
+	t.Cleanup(proxy.Close)
+	bucket.SetSTSProxy(t, &url.URL{Scheme: "http", Host: proxy.Listener.Addr().String()})
+	token := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(token, []byte("jwt"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for name, value := range map[string]string{
+		"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": "", "HOME": t.TempDir(), "AWS_WEB_IDENTITY_TOKEN_FILE": token,
+		"AWS_ENDPOINT_URL_STS": "http://" + sts, "AWS_EC2_METADATA_SERVICE_ENDPOINT": "http://127.0.0.1:2",
+	} {
+		t.Setenv(name, value)
+	}
+	address, keys := signedBy(t, func(string) bool { return false })
+	put(t, open(t, address+"&role=yes", bucket.Options{Patience: -1}), "a", "x")
+	if keys()[0] != "WEB" {
+		t.Errorf("signed by %q", keys())
 	}
 }

@@ -1,9 +1,24 @@
 package bucket
 
-import "time"
+import (
+	"net/http"
+	"net/url"
+	"testing"
+	"time"
+)
 
 // Hurried returns options whose repetitions come at once.
 func Hurried(o Options) Options {
 	o.firstWait = time.Millisecond
 	return o
+}
+
+// WithTransport returns options whose S3 requests go to t and never to the network.
+func WithTransport(t http.RoundTripper) Options { return Options{Patience: -1, transport: t} }
+
+// SetSTSProxy replaces the environment's proxy, which Go reads once and never uses for localhost.
+func SetSTSProxy(t *testing.T, proxy *url.URL) {
+	before := stsProxy
+	stsProxy = http.ProxyURL(proxy)
+	t.Cleanup(func() { stsProxy = before })
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
 	"net/url"
 	"path/filepath"
 	"strings"
@@ -28,7 +29,8 @@ type Options struct {
 	// failed; a minute if it is 0.
 	Silence time.Duration
 
-	firstWait time.Duration // before the first repetition; a second if it is 0
+	firstWait time.Duration     // before the first repetition; a second if it is 0
+	transport http.RoundTripper // replaces the network in tests
 }
 
 // Open returns the bucket at a URL. Each of its puts takes 32 MiB of memory at most:
@@ -36,9 +38,11 @@ type Options struct {
 //	file:///path
 //	s3://bucket/prefix?endpoint=https://host&region=x&role=yes
 //
-// Without an endpoint the bucket is Amazon's; without a region the storage is asked for it. Open
-// looks at nothing but the URL and at whether there are credentials: whether the place exists, the
-// first call tells (ErrNoBucket). So a node can start while its storage is away.
+// docs/backup-storage.md has all parameters. Without an endpoint the bucket is Amazon's; without
+// a region the storage is asked for it.
+//
+// Open looks at nothing but the URL and at whether there are credentials: whether the place exists,
+// the first call tells (ErrNoBucket). So a node can start while its storage is away.
 //
 // Credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (and AWS_SESSION_TOKEN), else
 // from the AWS credentials file (AWS_SHARED_CREDENTIALS_FILE, AWS_PROFILE), else, and only with
@@ -67,7 +71,7 @@ func Open(rawURL string, o Options) (Bucket, error) {
 	case "file":
 		p, err = newFolder(u)
 	case "s3":
-		p, err = newS3(u, o, r)
+		p, err = newS3(u, o)
 	default:
 		return nil, fmt.Errorf("the backup URL is of an unknown kind: %s", forms)
 	}

@@ -35,7 +35,8 @@ func (f final) Unwrap() error { return f.error }
 
 func passes(err error) bool {
 	var f final
-	return !errors.As(err, &f) && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrNoBucket) && !errors.Is(err, ErrDenied)
+	return !errors.As(err, &f) && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrNoBucket) && !errors.Is(err, ErrDenied) &&
+		!errors.Is(err, ErrArchived) && !errors.Is(err, errors.ErrUnsupported)
 }
 
 // do calls attempt until it succeeds, its error is one that stays, patience is at an end or ctx is.

@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,8 @@ type s3 struct {
 	bucket string
 	prefix string // empty, or ends in a slash
 	url    string
+	params s3Params
+	clock  *clocked
 	secure bool
 	md5    atomic.Bool // the storage wants Content-MD5, as Amazon's does for buckets with object lock
 }
@@ -33,7 +36,7 @@ func init() { minio.DefaultRetryUnit = 0 }
 
 const amazon = "https://s3.amazonaws.com"
 
-func newS3(u *url.URL, o Options, t *retrier) (*s3, error) {
+func newS3(u *url.URL, o Options) (place, error) {
 	s := &s3{bucket: u.Host, prefix: strings.Trim(u.Path, "/")}
 	if s3utils.CheckValidBucketName(s.bucket) != nil || strings.Contains(s.bucket, ":") {
 		return nil, errors.New("the backup URL has no valid bucket name behind s3://; the storage's address is its endpoint")
@@ -44,82 +47,46 @@ func newS3(u *url.URL, o Options, t *retrier) (*s3, error) {
 		}
 		s.prefix += "/"
 	}
-	endpoint, region, role, err := parameters(u)
-	if err != nil {
+	var err error
+	if s.params, err = parseS3Params(u); err != nil {
 		return nil, err
 	}
-	s.url = (&url.URL{Scheme: "s3", Host: s.bucket, Path: "/" + strings.TrimSuffix(s.prefix, "/")}).String() + shown(endpoint, region, role)
-	if endpoint == "" {
-		endpoint = amazon
-	}
-	host, err := url.Parse(endpoint)
+	s.url = (&url.URL{Scheme: "s3", Host: s.bucket, Path: "/" + strings.TrimSuffix(s.prefix, "/")}).String() + s.params.query()
+	host, err := url.Parse(cmp.Or(s.params.endpoint, amazon))
 	if err != nil || host.User != nil || host.Host == "" || strings.Trim(host.Path, "/") != "" || host.RawQuery != "" ||
 		host.Scheme != "https" && host.Scheme != "http" {
 		return nil, errors.New("the backup URL's endpoint has to be https://host or https://host:port, without credentials") // which it may show
 	}
 	s.secure = host.Scheme == "https"
-	s.creds = credentials.New(&keys{role: role})
-	if !role {
+	s.creds = credentials.New(&keys{role: s.params.role})
+	if !s.params.role {
 		if _, err := s.creds.GetWithContext(nil); err != nil {
 			return nil, err
 		}
 	}
-	transport, err := newTransport(s.secure, o.Silence)
-	if err != nil {
+	if s.clock, err = newTransport(s.secure, o); err != nil {
 		return nil, err
 	}
 	s.core, err = minio.NewCore(host.Host, &minio.Options{
-		Creds: s.creds, Secure: s.secure, Region: region, Transport: transport,
-		MaxRetries: 1, // retrier repeats
+		Creds: s.creds, Secure: s.secure, Region: s.params.region, Transport: s.clock,
+		BucketLookup: addressingStyles[s.params.style],
+		MaxRetries:   1, // retrier repeats
 	})
 	if err != nil {
 		return nil, fmt.Errorf("the backup URL's endpoint: %w", err)
 	}
 	s.core.SetAppInfo("cairn", "backup")
+	if s.params.endpoint != "" {
+		// The library replaces Amazon's endpoints by dual-stack ones, which a VPC may not reach.
+		s.core.SetS3EnableDualstack(strings.Contains(host.Hostname(), "dualstack"))
+	}
+	if s.params.lock != "" {
+		s.md5.Store(true)
+	}
+	if !s.params.asOf.IsZero() {
+		return &s3AsOf{s3: s}, nil
+	}
 	return s, nil
-}
-
-// parameters are those of a URL. An unknown one isn't shown: it may be a secret.
-func parameters(u *url.URL) (endpoint, region string, role bool, err error) {
-	values, err := url.ParseQuery(u.RawQuery)
-	if err != nil || u.Fragment != "" {
-		return "", "", false, errors.New("the parameters of the backup URL can't be read")
-	}
-	for name, v := range values {
-		switch {
-		case len(v) != 1:
-			return "", "", false, fmt.Errorf("the backup URL has a parameter twice")
-		case name == "endpoint":
-			endpoint = strings.TrimSuffix(v[0], "/")
-		case name == "region":
-			region = v[0]
-		case name == "role" && (v[0] == "yes" || v[0] == "no"):
-			role = v[0] == "yes"
-		case name == "role":
-			return "", "", false, errors.New("role in the backup URL is yes or no")
-		default:
-			return "", "", false, errors.New("the backup URL has an unknown parameter; there are endpoint, region and role. Credentials don't belong there")
-		}
-	}
-	return endpoint, region, role, nil
-}
-
-// shown are the parameters as a person writes them.
-func shown(endpoint, region string, role bool) string {
-	var list []string
-	if endpoint != "" {
-		list = append(list, "endpoint="+endpoint)
-	}
-	if region != "" {
-		list = append(list, "region="+url.QueryEscape(region))
-	}
-	if role {
-		list = append(list, "role=yes")
-	}
-	if len(list) == 0 {
-		return ""
-	}
-	return "?" + strings.Join(list, "&")
 }
 
 func (s *s3) String() string { return s.url }
@@ -146,6 +113,12 @@ func (s *s3) explain(err error) error {
 		kind = ErrDenied
 	case r.Code == "NoSuchUpload":
 		return final{fmt.Errorf("%w (%s)", errDropped, words)}
+	case r.Code == "InvalidObjectState":
+		kind = ErrArchived
+	case r.StatusCode == http.StatusNotImplemented:
+		kind = errors.ErrUnsupported
+	case r.Code == "ObjectLocked", strings.Contains(r.Message, "WORM protected"): // MinIO answers 400
+		kind = ErrDenied
 	case r.Code == minio.NoSuchBucket:
 		kind = ErrNoBucket
 	case r.Code == minio.NoSuchKey, r.StatusCode == http.StatusNotFound:
@@ -163,6 +136,17 @@ func (s *s3) explain(err error) error {
 	return fmt.Errorf("%w (%s)", kind, words)
 }
 
+// rejected reports whether the storage has answered that the request itself is not acceptable.
+func rejected(err error) bool {
+	r := minio.ToErrorResponse(err)
+	return r.StatusCode == http.StatusForbidden || r.StatusCode == http.StatusMethodNotAllowed ||
+		r.StatusCode == http.StatusBadRequest && r.Code != "RequestTimeout" && r.Code != "ExpiredToken"
+}
+
+func (s *s3) object(o minio.ObjectInfo) Object {
+	return Object{Name: strings.TrimPrefix(o.Key, s.prefix), Size: o.Size, Time: o.LastModified, Class: o.StorageClass}
+}
+
 func (s *s3) list(ctx context.Context, prefix, after string, fn func(Object) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -174,8 +158,10 @@ func (s *s3) list(ctx context.Context, prefix, after string, fn func(Object) err
 		if object.Err != nil {
 			return s.explain(object.Err)
 		}
-		name := strings.TrimPrefix(object.Key, s.prefix)
-		if err := fn(Object{Name: name, Size: object.Size, Time: object.LastModified}); err != nil {
+		if object.Key == s.prefix {
+			continue // a web console's marker for the directory itself
+		}
+		if err := fn(s.object(object)); err != nil {
 			return err
 		}
 	}
@@ -227,7 +213,12 @@ func (s *s3) sweep(ctx context.Context, before time.Time) (int, error) {
 }
 
 func (s *s3) get(ctx context.Context, t *retrier, name string, from, n int64) (io.ReadCloser, error) {
-	d := &download{ctx: ctx, s: s, t: t, name: name, from: from, left: n}
+	return s.getVersion(ctx, t, name, "", from, n)
+}
+
+// getVersion reads a version of an object; the current one if the ID is empty.
+func (s *s3) getVersion(ctx context.Context, t *retrier, name, version string, from, n int64) (io.ReadCloser, error) {
+	d := &download{ctx: ctx, s: s, t: t, name: name, version: version, from: from, left: n}
 	if err := d.open(); err != nil {
 		return nil, err
 	}
@@ -236,18 +227,19 @@ func (s *s3) get(ctx context.Context, t *retrier, name string, from, n int64) (i
 
 // download reads an object, and goes on where it was when a connection breaks.
 type download struct {
-	ctx  context.Context
-	s    *s3
-	t    *retrier
-	name string
-	from int64 // where the next byte is
-	left int64 // negative: all
-	etag string
-	body io.ReadCloser // nil when it has to be opened again
+	ctx     context.Context
+	s       *s3
+	t       *retrier
+	name    string
+	version string
+	from    int64 // where the next byte is
+	left    int64 // negative: all
+	etag    string
+	body    io.ReadCloser // nil when it has to be opened again
 }
 
 func (d *download) open() error {
-	var o minio.GetObjectOptions
+	o := minio.GetObjectOptions{VersionID: d.version}
 	switch {
 	case d.left >= 0:
 		// A range has a byte at least.

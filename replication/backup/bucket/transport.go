@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -11,7 +12,11 @@ import (
 
 // newTransport is the library's with two additions: connections on which nothing moves fail, and
 // the time of answers can be had.
-func newTransport(secure bool, silence time.Duration) (http.RoundTripper, error) {
+func newTransport(secure bool, o Options) (*clocked, error) {
+	if o.transport != nil {
+		return &clocked{RoundTripper: o.transport}, nil
+	}
+	silence := o.Silence
 	t, err := minio.DefaultTransport(secure)
 	if err != nil {
 		return nil, err
@@ -25,7 +30,7 @@ func newTransport(secure bool, silence time.Duration) (http.RoundTripper, error)
 		return &watched{c, silence}, nil
 	}
 	t.ResponseHeaderTimeout = silence
-	return clocked{t}, nil
+	return &clocked{RoundTripper: t}, nil
 }
 
 // watched is a connection that fails when the other side takes and sends nothing for a while, as a
@@ -47,7 +52,10 @@ func (w *watched) Write(p []byte) (int, error) {
 }
 
 // clocked notes the time by the storage's clock for requests whose context asks for it.
-type clocked struct{ http.RoundTripper }
+type clocked struct {
+	http.RoundTripper
+	skew atomic.Int64 // how far the storage's clock was ahead at the last answer, in ns
+}
 
 type clockKey struct{}
 
@@ -56,17 +64,18 @@ func withClock(ctx context.Context, at *time.Time) context.Context {
 	return context.WithValue(ctx, clockKey{}, at)
 }
 
-func (c clocked) RoundTrip(r *http.Request) (*http.Response, error) {
+func (c *clocked) RoundTrip(r *http.Request) (*http.Response, error) {
 	answer, err := c.RoundTripper.RoundTrip(r)
 	if err != nil {
 		return nil, err
 	}
+	now, err := http.ParseTime(answer.Header.Get("Date"))
+	if err != nil {
+		now = time.Now()
+	}
+	c.skew.Store(int64(time.Until(now)))
 	if at, ok := r.Context().Value(clockKey{}).(*time.Time); ok {
-		if t, err := http.ParseTime(answer.Header.Get("Date")); err == nil {
-			*at = t
-		} else {
-			*at = time.Now()
-		}
+		*at = now
 	}
 	return answer, nil
 }

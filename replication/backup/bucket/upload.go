@@ -46,8 +46,7 @@ func (s *s3) put(ctx context.Context, t *retrier, name string, r io.Reader, size
 	}
 	var at time.Time
 	err := s.send(ctx, t, buf, func(sum sums) error {
-		_, err := s.core.PutObject(withClock(ctx, &at), s.bucket, s.prefix+name, newPolite(buf), size, sum.md5, sum.sha256,
-			minio.PutObjectOptions{DisableContentSha256: true})
+		_, err := s.core.PutObject(withClock(ctx, &at), s.bucket, s.prefix+name, newPolite(buf), size, sum.md5, sum.sha256, s.putOptions())
 		return err
 	})
 	return at, err
@@ -58,7 +57,7 @@ func (s *s3) put(ctx context.Context, t *retrier, name string, r io.Reader, size
 func (s *s3) putParts(ctx context.Context, t *retrier, key string, src *source, size int64) (at time.Time, err error) {
 	var id string
 	err = t.do(ctx, func() (err error) {
-		id, err = s.core.NewMultipartUpload(withClock(ctx, &at), s.bucket, key, minio.PutObjectOptions{})
+		id, err = s.core.NewMultipartUpload(withClock(ctx, &at), s.bucket, key, s.putOptions())
 		return s.explain(err)
 	})
 	if err != nil {
@@ -153,7 +152,7 @@ func (s *s3) send(ctx context.Context, t *retrier, b []byte, request func(sums) 
 	sum, failed := s.sums(b), false
 	err := t.do(ctx, func() error {
 		err := request(sum)
-		if err != nil && sum.md5 == "" && strings.Contains(minio.ToErrorResponse(err).Message, "Content-MD5") {
+		if err != nil && sum.md5 == "" && wantsMD5(err) {
 			s.md5.Store(true)
 			sum = s.sums(b)
 			err = request(sum)
@@ -165,6 +164,12 @@ func (s *s3) send(ctx context.Context, t *retrier, b []byte, request func(sums) 
 		buffers.Put(&b) // a request that has failed may still be reading it
 	}
 	return err
+}
+
+// wantsMD5 reports whether the storage has rejected a request for lack of a checksum.
+func wantsMD5(err error) bool {
+	r := minio.ToErrorResponse(err)
+	return r.Code == "MissingContentMD5" || strings.Contains(strings.ToLower(r.Message), "content-md5")
 }
 
 // politeBytes is how much is hashed or sent before others get the processor: the node that backs up

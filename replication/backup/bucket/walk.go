@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"slices"
@@ -29,9 +30,20 @@ type entry struct {
 	fs.DirEntry
 }
 
+var errUnreadable = errors.New("cannot read a directory")
+
+// isForeign reports whether a backup never has a directory of this name. A NAS creates some that
+// only its administrator can read, such as @eaDir and #recycle.
+func isForeign(dir string) bool {
+	return strings.Trim(dir, "abcdefghijklmnopqrstuvwxyz0123456789/") != ""
+}
+
 // folder walks over what is in dir, which is empty or ends in a slash.
 func (w *walk) folder(dir string) error {
 	entries, err := w.read(dir)
+	if errors.Is(err, ErrDenied) {
+		return fmt.Errorf("%w: %w", errUnreadable, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -48,6 +60,9 @@ func (w *walk) folder(dir string) error {
 		case e.IsDir():
 			if w.maybeIn(name) {
 				err = w.folder(name)
+			}
+			if errors.Is(err, errUnreadable) && isForeign(e.name) {
+				err = nil
 			}
 		case e.Type().IsRegular() && strings.HasPrefix(name, w.prefix) && name > w.after:
 			err = w.file(name, e)

@@ -25,19 +25,33 @@ type Server struct {
 	address string
 	path    string
 	log     string
-	cmd     *exec.Cmd
+	// versions is the directory of old object versions; empty if the bucket has no versioning.
+	versions string
+	cmd      *exec.Cmd
+	client   *minio.Client
 }
 
 // StartServer starts a server with a bucket "backups", which the test ends. An empty dir is one of
 // the test's own. Without the program the test is skipped, or fails where peers are required.
 func StartServer(t testing.TB, dir string) *Server {
 	t.Helper()
+	return startServer(t, dir, "")
+}
+
+// StartLockedServer is StartServer for a bucket with versioning and object lock.
+func StartLockedServer(t testing.TB) *Server {
+	t.Helper()
+	return startServer(t, "", t.TempDir())
+}
+
+func startServer(t testing.TB, dir, versions string) *Server {
+	t.Helper()
 	path := testnode.Peer(t, "versitygw")
 	if dir == "" {
 		dir = t.TempDir()
 	}
 	log := filepath.Join(t.TempDir(), "versitygw.log")
-	s, err := NewServer(path, dir, log)
+	s, err := newServer(path, dir, versions, log)
 	if err != nil {
 		text, _ := os.ReadFile(log)
 		t.Fatalf("%v\n%s", err, text)
@@ -53,19 +67,21 @@ func StartServer(t testing.TB, dir string) *Server {
 }
 
 // NewServer starts the program with a bucket "backups" in a folder; what it prints goes to a file.
-func NewServer(program, dir, log string) (*Server, error) {
+func NewServer(program, dir, log string) (*Server, error) { return newServer(program, dir, "", log) }
+
+func newServer(program, dir, versions, log string) (*Server, error) {
 	port, err := testnode.FreePort()
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{Dir: dir, address: fmt.Sprintf("127.0.0.1:%d", port), path: program, log: log}
+	s := &Server{Dir: dir, address: fmt.Sprintf("127.0.0.1:%d", port), path: program, log: log, versions: versions}
 	if err := s.Start(); err != nil {
 		s.Kill()
 		return nil, err
 	}
-	client, err := minio.New(s.address, &minio.Options{Creds: credentials.NewStaticV4(KeyID, Secret, "")})
+	s.client, err = minio.New(s.address, &minio.Options{Creds: credentials.NewStaticV4(KeyID, Secret, "")})
 	if err == nil {
-		err = client.MakeBucket(context.Background(), "backups", minio.MakeBucketOptions{})
+		err = s.client.MakeBucket(context.Background(), "backups", minio.MakeBucketOptions{ObjectLocking: versions != ""})
 	}
 	if err != nil {
 		s.Kill()
@@ -73,6 +89,9 @@ func NewServer(program, dir, log string) (*Server, error) {
 	}
 	return s, nil
 }
+
+// Client has all permissions on the server.
+func (s *Server) Client() *minio.Client { return s.client }
 
 // URL is that of the server's bucket.
 func (s *Server) URL() string { return URL("backups", "http://"+s.address) }
@@ -84,7 +103,11 @@ func (s *Server) Start() error {
 		return err
 	}
 	defer log.Close()
-	s.cmd = exec.Command(s.path, "--port", s.address, "--quiet", "--health", "/health", "posix", s.Dir)
+	args := []string{"--port", s.address, "--quiet", "--health", "/health", "posix"}
+	if s.versions != "" {
+		args = append(args, "--versioning-dir", s.versions)
+	}
+	s.cmd = exec.Command(s.path, append(args, s.Dir)...)
 	s.cmd.Env = append(os.Environ(), "ROOT_ACCESS_KEY="+KeyID, "ROOT_SECRET_KEY="+Secret)
 	s.cmd.Stdout, s.cmd.Stderr = log, log
 	testnode.DieWithParent(s.cmd)

@@ -34,6 +34,8 @@ type Listing struct {
 	Damage []Damage
 	// Strange are names that are not of this format.
 	Strange []string
+	// cold are the pieces whose storage class may keep them from being read.
+	cold []bucket.Object
 }
 
 // ListedSnapshot is a snapshot, and when it was put by the storage's clock.
@@ -128,6 +130,9 @@ func (l *loader) add(folder string, o bucket.Object) {
 		if p, err = ParsePiece(o.Name); err == nil {
 			p.Line, p.Term = l.intern(p.Line), l.intern(p.Term)
 			l.Pieces = append(l.Pieces, ListedPiece{p, o.Time, o.Size})
+			if o.MayBeArchived() {
+				l.cold = append(l.cold, o)
+			}
 		}
 	default:
 		l.small = append(l.small, o.Name)

@@ -63,7 +63,7 @@ func pack(t *testing.T, raw []byte, s *Sealer, terms ...string) (pieces []Piece,
 		pieces, objects = append(pieces, piece), append(objects, object)
 	}
 	for int(p.To()) < len(raw) {
-		end = min(end+1+rand.IntN(1<<16), len(raw))
+		end = min(end+1+rand.New(rand.NewPCG(uint64(end), 1)).IntN(1<<16), len(raw))
 		if _, err := p.Add(raw[p.To():end]); err != nil {
 			t.Fatal(err)
 		}

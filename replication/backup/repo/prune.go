@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -19,6 +21,9 @@ import (
 type Pruned struct {
 	Objects int
 	Bytes   int64 // of files' data
+	// UploadsUnchecked is why incomplete uploads could not be removed, or empty. They cost storage,
+	// but no restore depends on them.
+	UploadsUnchecked string
 }
 
 const deleteBatch = 1000
@@ -43,7 +48,16 @@ func Prune(ctx context.Context, b bucket.Bucket, cluster string, keep time.Durat
 	}
 	p := &Pruned{}
 	w := Garbage(l, keep, now)
-	noted := len(w.First)+len(w.Then) == 0
+	// Storage that rejects deletions must not record that moments were given up. So one object is
+	// deleted before the horizon is put.
+	probe := w.takeProbe(l)
+	if err := p.remove(ctx, b, probe); err != nil {
+		return nil, fmt.Errorf("nothing was deleted: %w", err)
+	}
+	noted := len(probe) == 0
+	if noted {
+		w.Then = nil // only older horizons, which stay until there is a new one
+	}
 	if !noted {
 		try, cancel := context.WithTimeout(ctx, horizonPatience)
 		err := Put(try, b, &w.Horizon)
@@ -63,10 +77,42 @@ func Prune(ctx context.Context, b bucket.Bucket, cluster string, keep time.Durat
 	}
 	n, err := bucket.Sweep(ctx, b, before)
 	p.Objects += n
+	if errors.Is(err, bucket.ErrDenied) || errors.Is(err, errors.ErrUnsupported) {
+		p.UploadsUnchecked, err = err.Error(), nil
+	}
 	if err == nil && !noted {
 		err = Put(ctx, b, &w.Horizon) // there is room for it now
 	}
 	return p, err
+}
+
+// takeProbe removes one object from the waste and returns it, or nothing if all are horizons. It
+// prefers the youngest manifest: storage with a minimum retention protects that longest, and older
+// snapshots restore its moments until the horizon is put.
+func (w *Waste) takeProbe(l *Listing) []string {
+	names, probe := &w.First, -1
+	index := make(map[string]int, len(w.First))
+	for i, name := range w.First {
+		index[name] = i
+	}
+	var youngest time.Time
+	for _, s := range l.Snapshots {
+		if i, ok := index[s.Name()]; ok && !s.Put.Before(youngest) {
+			probe, youngest = i, s.Put
+		}
+	}
+	if len(w.First) == 0 {
+		names = &w.Then
+		probe = slices.IndexFunc(w.Then, func(name string) bool { return !strings.HasPrefix(name, prunedFolder) })
+	} else {
+		probe = max(probe, 0)
+	}
+	if probe < 0 {
+		return nil
+	}
+	name := (*names)[probe]
+	*names = slices.Delete(*names, probe, probe+1)
+	return []string{name}
 }
 
 // Promised stands for the time for which the nodes promise that any moment can be restored.
@@ -155,7 +201,7 @@ func eachManifest(ctx context.Context, b bucket.Bucket, fn func(*Snapshot) error
 	g.SetLimit(manifestLoaders)
 	err := b.List(ctx, snapshotFolder, "", func(o bucket.Object) error {
 		if _, err := ParseSnapshot(o.Name); err != nil {
-			return fmt.Errorf("%w: %s", ErrVersion, o.Name) // it may need data that nothing else names
+			return checkStray(inner, b, o.Name)
 		}
 		g.Go(func() error {
 			s, err := Get[Snapshot](inner, b, o.Name)
@@ -170,6 +216,28 @@ func eachManifest(ctx context.Context, b bucket.Bucket, fn func(*Snapshot) error
 		return inner.Err()
 	})
 	return errors.Join(err, g.Wait())
+}
+
+// checkStray returns ErrVersion if an object with an unknown name among the manifests is of a newer
+// format, since that may need data that nothing else names. Anything else, such as a file manager's
+// Thumbs.db, is ignored.
+func checkStray(ctx context.Context, b bucket.Bucket, name string) error {
+	r, err := b.Get(ctx, name, 0, 32)
+	if errors.Is(err, bucket.ErrNotFound) || errors.Is(err, bucket.ErrDenied) || errors.Is(err, bucket.ErrArchived) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	start, err := io.ReadAll(r)
+	if err = errors.Join(err, r.Close()); err != nil {
+		return err
+	}
+	var version int
+	if _, err := fmt.Sscanf(string(start), `{"version":%d`, &version); err == nil && version > Version {
+		return fmt.Errorf("%w: %s has format version %d", ErrVersion, name, version)
+	}
+	return nil
 }
 
 // manifestLoaders bounds the memory for manifests, each of which may have megabytes.

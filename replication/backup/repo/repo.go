@@ -211,7 +211,7 @@ type Kept struct {
 }
 
 // Horizon tells that moments before a time were given up, so that what is missing there is no
-// damage. It is put before anything is deleted.
+// damage. It is put once the first deletion has succeeded, before all others.
 type Horizon struct {
 	Version int   `json:"version"`
 	Wall    int64 `json:"wall"`

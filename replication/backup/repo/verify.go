@@ -38,6 +38,9 @@ func Verify(ctx context.Context, b bucket.Bucket, l *Listing, read bool, progres
 		return nil, err
 	}
 	v.log(l)
+	if err := v.archived(ctx, l.cold); err != nil {
+		return nil, err
+	}
 	if read {
 		if err := v.read(ctx, progress); err != nil {
 			return nil, err
@@ -83,7 +86,7 @@ func (v *verifier) manifests(ctx context.Context, l *Listing) error {
 			switch {
 			case errors.Is(err, bucket.ErrNotFound): // pruned since the listing
 				return nil
-			case errors.Is(err, ErrDamaged):
+			case errors.Is(err, ErrDamaged), errors.Is(err, bucket.ErrArchived):
 				v.tell(name, err)
 				return nil
 			case err != nil:
@@ -106,6 +109,7 @@ func (v *verifier) manifests(ctx context.Context, l *Listing) error {
 
 // objects looks the files' data up.
 func (v *verifier) objects(ctx context.Context) error {
+	var cold []bucket.Object
 	err := v.b.List(ctx, dataFolder, "", func(o bucket.Object) error {
 		if w := v.data[o.Name]; w != nil {
 			w.found = true
@@ -114,10 +118,15 @@ func (v *verifier) objects(ctx context.Context) error {
 			if o.Size != w.size {
 				v.tell(o.Name, fmt.Errorf("%w: it has %d bytes instead of %d; %s needs it", ErrDamaged, o.Size, w.size, w.by))
 				delete(v.data, o.Name)
+			} else if o.MayBeArchived() {
+				cold = append(cold, o)
 			}
 		}
 		return nil
 	})
+	if err == nil {
+		err = v.archived(ctx, cold)
+	}
 	if err != nil {
 		return err
 	}
@@ -142,6 +151,16 @@ func (v *verifier) objects(ctx context.Context) error {
 		delete(v.data, name)
 	}
 	return nil
+}
+
+// archived reports the objects that a restore cannot read because of their storage class.
+func (v *verifier) archived(ctx context.Context, objects []bucket.Object) error {
+	found, err := bucket.FindArchived(ctx, v.b, objects)
+	for name, why := range found {
+		v.tell(name, why)
+		delete(v.data, name)
+	}
+	return err
 }
 
 // log looks at the sizes of its pieces.
@@ -186,7 +205,7 @@ func (v *verifier) broken(ctx context.Context, l *Listing) error {
 		ref := l.Snapshots[i].SnapshotRef
 		s, err := Get[Snapshot](ctx, v.b, ref.Name())
 		switch {
-		case errors.Is(err, ErrDamaged):
+		case errors.Is(err, ErrDamaged), errors.Is(err, bucket.ErrArchived):
 		case errors.Is(err, bucket.ErrNotFound):
 			continue
 		case err != nil:
@@ -221,8 +240,12 @@ func (l *Listing) WithoutPiece(damaged Piece) *Listing {
 // are passed over, and returned: an older one with more log leads to the same moment.
 func PlanWhole(ctx context.Context, b bucket.Bucket, l *Listing, want Want) (*Restore, []SnapshotRef, error) {
 	var passed []SnapshotRef
+	var archived error
 	for {
 		plan, err := Plan(l.Without(passed...), want)
+		if err != nil && archived != nil {
+			return nil, nil, archived // nothing is damaged, and the operator can get the objects back
+		}
 		if err != nil {
 			return nil, passed, err
 		}
@@ -242,6 +265,9 @@ func PlanWhole(ctx context.Context, b bucket.Bucket, l *Listing, want Want) (*Re
 			return plan, passed, err
 		}
 		passed = append(passed, v.Broken...)
+		if i := slices.IndexFunc(v.Damage, func(d Damage) bool { return errors.Is(d.Err, bucket.ErrArchived) }); i >= 0 && archived == nil {
+			archived = fmt.Errorf("%s: %s: %w", b, v.Damage[i].Name, v.Damage[i].Err)
+		}
 	}
 }
 

@@ -1,0 +1,57 @@
+package bucket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// ErrArchived means that an object is in an archive storage class, and cannot be read until the
+// storage has been asked to restore it.
+var ErrArchived = errors.New("the object is archived, and must be restored in the storage before it can be read")
+
+// onlineClasses are the storage classes whose objects can always be read.
+var onlineClasses = map[string]bool{
+	"": true, "STANDARD": true, "STANDARD_IA": true, "ONEZONE_IA": true, "REDUCED_REDUNDANCY": true,
+	"GLACIER_IR": true, "EXPRESS_ONEZONE": true, "NEARLINE": true, "COLDLINE": true,
+}
+
+// MayBeArchived reports whether the object's storage class allows that it cannot be read.
+func (o Object) MayBeArchived() bool { return !onlineClasses[strings.ToUpper(o.Class)] }
+
+// probeRequests is how many objects FindArchived reads at a time.
+const probeRequests = 16
+
+// FindArchived returns an ErrArchived for each of the objects that cannot be read now, by name.
+// The class alone does not decide that: an archived object may have a restored copy, and
+// INTELLIGENT_TIERING covers both cases. So it reads one byte of each that MayBeArchived.
+func FindArchived(ctx context.Context, b Bucket, objects []Object) (map[string]error, error) {
+	var mu sync.Mutex
+	archived := map[string]error{}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(probeRequests)
+	for _, o := range objects {
+		if !o.MayBeArchived() {
+			continue
+		}
+		g.Go(func() error {
+			r, err := b.Get(ctx, o.Name, 0, 1)
+			switch {
+			case err == nil:
+				return r.Close()
+			case errors.Is(err, ErrArchived):
+				mu.Lock()
+				defer mu.Unlock()
+				archived[o.Name] = fmt.Errorf("%w (storage class %q)", ErrArchived, o.Class)
+			case !errors.Is(err, ErrNotFound):
+				return err
+			}
+			return nil
+		})
+	}
+	return archived, g.Wait()
+}

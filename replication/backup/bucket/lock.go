@@ -1,0 +1,70 @@
+package bucket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"golang.org/x/sync/errgroup"
+)
+
+// lockRequests is how many locks are renewed at a time.
+const lockRequests = 8
+
+// RenewLocks extends the object lock of existing objects to that of an object written now. Objects
+// that do not exist are skipped. It does nothing unless the bucket's URL has the lock parameter.
+func RenewLocks(ctx context.Context, b Bucket, names []string) error {
+	opened, ok := b.(*bucket)
+	if !ok {
+		return nil
+	}
+	s, ok := opened.place.(*s3)
+	if !ok || s.params.lock == "" {
+		return nil
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(lockRequests)
+	for _, name := range names {
+		g.Go(func() error {
+			err := opened.do(ctx, func() error { return s.renewLock(ctx, s.prefix+name) })
+			if err != nil && !errors.Is(err, ErrNotFound) {
+				return fmt.Errorf("%s: renew the object lock of %s: %w", b, name, err)
+			}
+			return nil
+		})
+	}
+	return g.Wait()
+}
+
+func (s *s3) renewLock(ctx context.Context, key string) error {
+	until := s.lockedUntil()
+	err := s.core.PutObjectRetention(ctx, s.bucket, key, minio.PutObjectRetentionOptions{Mode: &s.params.lock, RetainUntilDate: &until})
+	if err == nil || !rejected(err) {
+		return s.explain(err)
+	}
+	// The storage also rejects the request if the object is already locked for longer.
+	if info, statErr := s.core.StatObject(ctx, s.bucket, key, minio.StatObjectOptions{}); statErr == nil {
+		have, parseErr := time.Parse(time.RFC3339, info.Metadata.Get("X-Amz-Object-Lock-Retain-Until-Date"))
+		if parseErr == nil && !have.Before(until.Add(-time.Minute)) {
+			return nil
+		}
+	}
+	return final{s.explain(err)}
+}
+
+// lockedUntil is when the lock of an object written now ends. It uses the storage's clock once that
+// is known, because a lock that a wrong clock has set too far ahead may be irrevocable.
+func (s *s3) lockedUntil() time.Time {
+	return time.Now().Add(time.Duration(s.clock.skew.Load())).UTC().AddDate(0, 0, s.params.lockDays).Truncate(time.Second)
+}
+
+// putOptions are the options of every new object.
+func (s *s3) putOptions() minio.PutObjectOptions {
+	o := minio.PutObjectOptions{DisableContentSha256: true}
+	if s.params.lock != "" {
+		o.Mode, o.RetainUntilDate = s.params.lock, s.lockedUntil()
+	}
+	return o
+}

@@ -1,0 +1,196 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	iofs "io/fs"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/cairndb/cairn/replication/backup/bucket"
+	"github.com/cairndb/cairn/replication/backup/repo"
+)
+
+// These files in DIR/backup explain why the node's history differs from one in the bucket.
+const (
+	// restoredFile marks a directory that a restore created. It holds restoredMark until the
+	// node's first start, and then the time of that start in Unix milliseconds.
+	restoredFile = "restored"
+	restoredMark = "restored\n"
+	// replicaFile marks a node without a cluster that was a replica since it last archived.
+	replicaFile = "replica"
+)
+
+const (
+	// checkRounds is the number of log intervals between two checks for conflicts.
+	checkRounds = 3
+	// reloadInterval bounds how long the result of a check is reused while no head changes.
+	reloadInterval = time.Hour
+)
+
+// conflictWatcher finds out whether the bucket has another history of the line that this node
+// archives. See repo.Conflict.
+type conflictWatcher struct {
+	m        *Manager
+	rounds   chan archivedTerm
+	conflict atomic.Pointer[repo.Conflict]
+
+	// The remaining fields belong to the watcher's goroutine.
+	fingerprint uint64
+	loaded      time.Time
+}
+
+// archivedTerm describes a round of the archiver that has just put a head.
+type archivedTerm struct {
+	line, node, term string
+	previous         string // the last term of this history that the archiver found in the bucket
+}
+
+// notify schedules a check. It does not block.
+func (w *conflictWatcher) notify(t archivedTerm) {
+	select {
+	case w.rounds <- t:
+	default:
+	}
+}
+
+func (w *conflictWatcher) run() {
+	w.m.done(partConflicts, w.noteFirstStart())
+	var checked time.Time
+	var last archivedTerm
+	for {
+		select {
+		case <-w.m.work.Done():
+			return
+		case t := <-w.rounds:
+			if t == last && time.Since(checked) < checkRounds*w.m.o.Settings().LogInterval {
+				continue
+			}
+			checked, last = time.Now(), t
+			w.m.done(partConflicts, w.check(w.m.work, t))
+		}
+	}
+}
+
+func (w *conflictWatcher) noteFirstStart() error {
+	text, err := w.m.folder.read(restoredFile)
+	if err != nil || text != restoredMark {
+		return err
+	}
+	return w.m.folder.write(restoredFile, strconv.FormatInt(w.m.now(), 10)+"\n")
+}
+
+// check costs two listings, unless another node has put a head or a resolution was added.
+func (w *conflictWatcher) check(ctx context.Context, t archivedTerm) error {
+	fingerprint, others, err := w.listOthers(ctx, t)
+	if err != nil || fingerprint == w.fingerprint && time.Since(w.loaded) < reloadInterval {
+		return err
+	}
+	var found *repo.Conflict
+	if others > 0 {
+		if found, err = w.findConflict(ctx, t); err != nil {
+			return err
+		}
+	}
+	switch before := w.conflict.Swap(found); {
+	case before == nil && found != nil:
+		w.m.log.Error("backup: conflicting histories; restores need --branch until `cairn backup resolve` is run", "conflict", found.Summary())
+	case before != nil && found == nil:
+		w.m.log.Info("backup: the conflict between histories is resolved")
+	}
+	w.fingerprint, w.loaded = fingerprint, time.Now()
+	return errors.Join(w.m.folder.remove(restoredFile), w.m.folder.remove(replicaFile))
+}
+
+// listOthers counts the line's resolutions and the heads of other terms, and hashes their listing.
+func (w *conflictWatcher) listOthers(ctx context.Context, t archivedTerm) (fingerprint uint64, count int, err error) {
+	hash, known := fnv.New64a(), w.conflict.Load() != nil
+	fmt.Fprint(hash, t.term, known)
+	for _, prefix := range []string{repo.HeadFolder(t.line), repo.ResolutionDir(t.line)} {
+		err := w.m.b.List(ctx, prefix, "", func(o bucket.Object) error {
+			if o.Name == prefix+t.term {
+				return nil
+			}
+			count++
+			fmt.Fprint(hash, o.Name)
+			if !known { // further writes cannot end a conflict
+				fmt.Fprint(hash, o.Time.UnixNano())
+			}
+			return nil
+		})
+		if err != nil {
+			return 0, 0, err
+		}
+	}
+	return hash.Sum64(), count, nil
+}
+
+// findConflict returns the line's conflict, after it has dismissed the histories that this node is
+// known to replace.
+func (w *conflictWatcher) findConflict(ctx context.Context, t archivedTerm) (*repo.Conflict, error) {
+	replaces, err := w.replaces(t)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		l, err := repo.LoadLine(ctx, w.m.b, t.line)
+		if err != nil {
+			return nil, err
+		}
+		found := repo.Conflicts(l)
+		if len(found) == 0 {
+			return nil, nil
+		}
+		if replaces == nil {
+			return found[0], nil
+		}
+		if dismissed, err := repo.Dismiss(ctx, w.m.b, l, t.term, replaces); err != nil || !dismissed {
+			return found[0], err
+		}
+		replaces = nil
+	}
+}
+
+// replaces returns a test for the histories that this node replaces on purpose, or nil if there are
+// none.
+func (w *conflictWatcher) replaces(t archivedTerm) (func(repo.Branch, bool) bool, error) {
+	restored, err := w.m.folder.read(restoredFile)
+	if err != nil {
+		return nil, err
+	}
+	if started, err := strconv.ParseInt(strings.TrimSpace(restored), 10, 64); err == nil {
+		// The operator has chosen this state over everything that had ended by then.
+		started += w.m.archive.skew.Load() + clockError
+		return func(other repo.Branch, _ bool) bool { return other.To.UnixMilli() <= started }, nil
+	}
+	if replica, err := w.m.folder.read(replicaFile); err != nil || replica == "" {
+		return nil, err
+	}
+	// A failover, as by Sentinel, has cut off what this node wrote last as a primary.
+	return func(other repo.Branch, related bool) bool {
+		return related && other.Term == t.previous && other.Node == t.node
+	}, nil
+}
+
+// noteReplica creates replicaFile.
+func (f *folder) noteReplica() error {
+	if text, err := f.read(replicaFile); err != nil || text != "" {
+		return err
+	}
+	return f.write(replicaFile, "replica\n")
+}
+
+// remove deletes a file durably, if it exists.
+func (f *folder) remove(name string) error {
+	if _, err := f.fs.Stat(f.path(name)); errors.Is(err, iofs.ErrNotExist) {
+		return nil
+	}
+	if err := f.fs.Remove(f.path(name)); err != nil {
+		return err
+	}
+	return syncFolder(f.fs, f.dir)
+}

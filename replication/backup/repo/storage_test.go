@@ -1,0 +1,173 @@
+package repo
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cairndb/cairn/replication/backup/bucket"
+	"github.com/cairndb/cairn/replication/backup/buckettest"
+)
+
+const oneDay = 24 * time.Hour
+
+func putText(t *testing.T, b bucket.Bucket, name, text string) {
+	t.Helper()
+	if _, err := b.Put(t.Context(), name, strings.NewReader(text), int64(len(text))); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// tenDays returns a bucket with a snapshot and a piece of log for each of the last ten days.
+func tenDays(t *testing.T) *buckettest.Memory {
+	t.Helper()
+	now := time.Now().Add(-10 * oneDay)
+	b := buckettest.NewMemory(func() time.Time { return now })
+	line, terms := id("1"), Terms{{ID: id("a")}}
+	err := Put(t.Context(), b, &Identity{Cluster: line})
+	for day := range uint64(10) {
+		now = now.Add(oneDay)
+		run, wall, end := fmt.Sprintf("%08d", day), now.UnixMilli(), 100*(day+1)
+		key := DataKey(sha256.Sum256(nil), run)
+		putText(t, b, key, "x")
+		putText(t, b, Piece{Line: line, Term: id("a"), From: end - 100, To: end, Since: wall, Wall: wall, Size: 1}.Name(), "x")
+		err = errors.Join(err,
+			Put(t.Context(), b, &Snapshot{
+				Line: line, Run: run, Terms: terms, Start: Start{Offset: end}, Until: end, WallUntil: wall,
+				Files: []File{{Name: "1.sst", Size: 1, Stored: 1, Key: key}},
+			}),
+			Put(t.Context(), b, &Head{Line: line, Position: Position{terms, end}, Wall: wall, Slots: "0-16383"}))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func mustLoad(t *testing.T, b bucket.Bucket) *Listing {
+	t.Helper()
+	l, err := Load(t.Context(), b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+func TestPruneIgnoresStrayFiles(t *testing.T) {
+	t.Parallel()
+	want, err := Prune(t.Context(), tenDays(t), "", oneDay, time.Now())
+	if err != nil || want.Objects == 0 {
+		t.Fatalf("%+v, %v", want, err)
+	}
+	b := tenDays(t)
+	var strays []string
+	for _, dir := range []string{
+		"", dataFolder, snapshotFolder, SnapshotFolder(id("1")), folder(snapshotFolder, id("1"), id("a")), logFolder,
+		LogFolder(id("1"), id("a")), headFolder, HeadFolder(id("1")), mapFolder, openFolder, cutFolder, keptFolder, prunedFolder, resolvedDir,
+	} {
+		strays = append(strays, dir+"Thumbs.db", dir+"@eaDir/x@SynoEAStream")
+	}
+	for _, name := range strays {
+		putText(t, b, name, `{"version":1}`)
+	}
+	if got, err := Prune(t.Context(), b, "", oneDay, time.Now()); err != nil || *got != *want {
+		t.Errorf("got %+v, %v, want %+v", got, err, want)
+	}
+	for _, name := range strays {
+		if _, err := b.Get(t.Context(), name, 0, -1); err != nil {
+			t.Error(err)
+		}
+	}
+	if v, err := Verify(t.Context(), b, mustLoad(t, b), false, nil); err != nil || len(v.Damage) > 0 {
+		t.Errorf("%+v, %v", v, err)
+	}
+	putText(t, b, snapshotFolder+"future", `{"version":2}`)
+	if _, err := Prune(t.Context(), b, "", oneDay, time.Now()); !errors.Is(err, ErrVersion) {
+		t.Errorf("a manifest of a newer format: %v", err)
+	}
+}
+
+func TestDeniedPruneGivesUpNothing(t *testing.T) {
+	t.Parallel()
+	for _, denied := range []string{"", snapshotFolder} { // the second may still merge log
+		b := buckettest.New(tenDays(t))
+		b.Rule(func(c buckettest.Call) (f buckettest.Fault) {
+			if c.Op == buckettest.Delete && strings.HasPrefix(c.Name, denied) {
+				f.Err = bucket.ErrDenied
+			}
+			return f
+		})
+		before := Windows(mustLoad(t, b))
+		if _, err := Prune(t.Context(), b, "", oneDay, time.Now()); !errors.Is(err, bucket.ErrDenied) {
+			t.Errorf("got %v", err)
+		}
+		if after := Windows(mustLoad(t, b)); !reflect.DeepEqual(before, after) {
+			t.Errorf("restorable before: %v, after: %v", before.Times, after.Times)
+		}
+	}
+}
+
+type failingSweep struct {
+	bucket.Bucket
+	err error
+}
+
+func (f failingSweep) Sweep(context.Context, time.Time) (int, error) { return 0, f.err }
+
+func TestPruneWithoutListingUploads(t *testing.T) {
+	t.Parallel()
+	for cause, succeeds := range map[error]bool{bucket.ErrDenied: true, errors.ErrUnsupported: true, io.ErrUnexpectedEOF: false} {
+		p, err := Prune(t.Context(), failingSweep{tenDays(t), cause}, "", oneDay, time.Now())
+		if (err == nil) != succeeds || p.Objects == 0 || (p.UploadsUnchecked != "") != succeeds {
+			t.Errorf("%v: got %+v, %v", cause, p, err)
+		}
+	}
+}
+
+// glacier lists the objects below a prefix in an archive class. They are readable once restored.
+type glacier struct {
+	bucket.Bucket
+	prefix   string
+	restored bool
+}
+
+func (g glacier) List(ctx context.Context, prefix, after string, fn func(bucket.Object) error) error {
+	return g.Bucket.List(ctx, prefix, after, func(o bucket.Object) error {
+		if strings.HasPrefix(o.Name, g.prefix) {
+			o.Class = "GLACIER"
+		}
+		return fn(o)
+	})
+}
+
+func (g glacier) Get(ctx context.Context, name string, from, n int64) (io.ReadCloser, error) {
+	if strings.HasPrefix(name, g.prefix) && !g.restored {
+		return nil, bucket.ErrArchived
+	}
+	return g.Bucket.Get(ctx, name, from, n)
+}
+
+func TestArchivedObjects(t *testing.T) {
+	t.Parallel()
+	for _, prefix := range []string{dataFolder, logFolder, snapshotFolder} {
+		b := glacier{Bucket: tenDays(t), prefix: prefix}
+		l := mustLoad(t, b)
+		v, err := Verify(t.Context(), b, l, false, nil)
+		if err != nil || len(v.Damage) != 10 || !errors.Is(v.Damage[0].Err, bucket.ErrArchived) {
+			t.Errorf("%s: got %+v, %v", prefix, v, err)
+		}
+		if _, _, err := PlanWhole(t.Context(), b, l, Want{}); prefix != logFolder && !errors.Is(err, bucket.ErrArchived) {
+			t.Errorf("%s: the plan's error is %v", prefix, err)
+		}
+		b.restored = true
+		if v, err := Verify(t.Context(), b, l, false, nil); err != nil || len(v.Damage) > 0 {
+			t.Errorf("%s, restored: got %+v, %v", prefix, v, err)
+		}
+	}
+}
