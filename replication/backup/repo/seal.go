@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -44,7 +43,7 @@ type Sealer struct {
 func NewSealer(recipients []string) (*Sealer, error) {
 	s := &Sealer{}
 	for _, name := range recipients {
-		if name = strings.TrimSpace(name); name != "" && !slices.Contains(s.names, name) {
+		if name = strings.TrimSpace(invisible.Replace(name)); name != "" && !slices.Contains(s.names, name) {
 			s.names = append(s.names, name)
 		}
 	}
@@ -79,7 +78,7 @@ func NewSealer(recipients []string) (*Sealer, error) {
 
 // public is a key for a message: a private one given by mistake is not shown.
 func public(name string) string {
-	if strings.HasPrefix(strings.ToUpper(name), "AGE-SECRET-KEY") {
+	if strings.Contains(strings.ToUpper(name), "AGE-SECRET-KEY") {
 		return "what was given is a private key, which belongs in a safe place and"
 	}
 	return fmt.Sprintf("%q", name)
@@ -215,16 +214,9 @@ type Opener struct{ identities []age.Identity }
 func NewOpener(files []string) (*Opener, error) {
 	o := &Opener{}
 	for _, name := range files {
-		text, err := os.ReadFile(name)
+		parsed, err := readIdentities(name)
 		if err != nil {
 			return nil, err
-		}
-		if bytes.HasPrefix(text, []byte(ageMagic)) || bytes.HasPrefix(text, []byte("-----BEGIN AGE")) {
-			return nil, fmt.Errorf("%s is encrypted itself: give what `age --decrypt %s` prints", name, name)
-		}
-		parsed, err := age.ParseIdentities(bytes.NewReader(text))
-		if err != nil {
-			return nil, fmt.Errorf("%s has no private key (such as `cairn backup key FILE` makes): %w", name, err)
 		}
 		o.identities = append(o.identities, parsed...)
 	}
