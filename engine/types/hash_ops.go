@@ -1,6 +1,7 @@
 package types
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"fmt"
@@ -109,10 +110,15 @@ func ExpireFields(t *engine.Txn, k engine.Key, rec engine.Record, limit int) (n 
 	if err != nil {
 		return 0, err
 	}
+	var fields [][]byte
+	expired := func([]byte) {}
+	if t.Hears(engine.EventSubkeys) {
+		expired = func(field []byte) { fields = append(fields, bytes.Clone(field)) }
+	}
 	if h.spread() {
-		n, err = h.expireSpread(limit)
+		n, err = h.expireSpread(limit, expired)
 	} else {
-		n, err = h.expirePacked()
+		n, err = h.expirePacked(expired)
 	}
 	if err != nil {
 		return 0, err
@@ -125,6 +131,7 @@ func ExpireFields(t *engine.Txn, k engine.Key, rec engine.Record, limit int) (n 
 		t.TellOf(engine.EventSet, "sexpired", k)
 	} else {
 		t.TellOf(engine.EventHash, "hexpired", k)
+		t.NotifySubkeys("hexpired", k, fields)
 	}
 	if !h.Exists() {
 		t.TellOf(engine.EventGeneric, "del", k)
@@ -132,13 +139,14 @@ func ExpireFields(t *engine.Txn, k engine.Key, rec engine.Record, limit int) (n 
 	return n, nil
 }
 
-// expirePacked removes all fields that have expired.
-func (h *Hash) expirePacked() (n int, err error) {
+// expirePacked removes all fields that have expired, and passes each to expired.
+func (h *Hash) expirePacked(expired func(field []byte)) (n int, err error) {
 	kept := make([]byte, 1, len(h.packed))
 	wasLong := anyTooLong(h.limits(), h.packed, -1)
 	h.count = 0
-	err = eachPacked(h.packed, func(_ []byte, f *storedField) bool {
+	err = eachPacked(h.packed, func(field []byte, f *storedField) bool {
 		if h.expired(f.expireAt) {
+			expired(field)
 			n++
 			return true
 		}
@@ -157,8 +165,9 @@ func (h *Hash) expirePacked() (n int, err error) {
 // rangeDeletes is from how many sub-keys on they are deleted by their range.
 const rangeDeletes = 256
 
-// expireSpread removes the first fields that have expired, at most limit of them.
-func (h *Hash) expireSpread(limit int) (n int, err error) {
+// expireSpread removes the first fields that have expired, at most limit of them, and passes each
+// to expired.
+func (h *Hash) expireSpread(limit int, expired func(field []byte)) (n int, err error) {
 	type due struct {
 		at    int64
 		field []byte
@@ -185,6 +194,7 @@ func (h *Hash) expireSpread(limit int) (n int, err error) {
 		}
 	}
 	for _, d := range all {
+		expired(d.field)
 		f, found, err := h.find(d.field)
 		if err == nil && (!found || f.expireAt != d.at) {
 			err = errFieldExpiry

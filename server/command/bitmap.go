@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 )
 
@@ -235,13 +236,13 @@ func bitop(c *Ctx) {
 		_, found, _ := c.Txn.Get(from[i-3])
 		c.lookedUp(i, found)
 	}
-	had := c.wasThere(2)
+	old := c.peek(c.Key(2), replaceEvents)
 	n, err := types.CombineBits(c.Txn, op, c.Key(2), from)
 	if err != nil {
 		c.Fail(err)
 		return
 	}
-	c.stored(engine.EventString, "set", 2, n, had)
+	c.stored(keys.TypeString, "set", c.Key(2), n, old)
 	c.Out.Int(n)
 }
 

@@ -104,7 +104,7 @@ func restore(c *Ctx) {
 		return
 	}
 	k := c.Key(1)
-	_, found, err := c.Txn.Get(k)
+	rec, found, err := c.Txn.Get(k)
 	if err != nil {
 		c.Fail(err)
 		return
@@ -132,18 +132,12 @@ func restore(c *Ctx) {
 			return
 		}
 	}
-	event := "restore"
 	if expireAt != 0 && expireAt <= c.Txn.Now() {
-		event = "del"
-		_, err = c.Txn.Delete(k)
-	} else {
-		err = rdb.Store(c.Txn, k, &value, expireAt)
-	}
-	if found && event == "restore" { // Redis deletes it first
-		c.event(engine.EventNew, "new", 1)
-	}
-	if err == nil && (found || event == "restore") {
-		c.event(engine.EventGeneric, event, 1)
+		if _, err = c.Txn.Delete(k); err == nil && found {
+			c.event(engine.EventGeneric, "del", 1)
+		}
+	} else if err = rdb.Store(c.Txn, k, &value, expireAt); err == nil {
+		c.placed(k, keyState{found, rec.Type}, "restore", nil)
 	}
 	c.done(err)
 }

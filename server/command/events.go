@@ -1,7 +1,10 @@
 package command
 
 import (
+	"slices"
+
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 )
 
@@ -34,25 +37,92 @@ func (c *Ctx) removed(class engine.EventClass, name string, n int64, had, remain
 	}
 }
 
-// wasThere reports whether there is a key at args[i] that a command is about to replace, if anybody
-// wants to know.
-func (c *Ctx) wasThere(i int) bool {
-	if !c.Txn.Hears(engine.EventGeneric | engine.EventNew) {
-		return false
-	}
-	_, found, _ := c.Txn.Get(c.Key(i))
-	return found
+// exists reports whether there is a key at args[i], if generic events are enabled.
+func (c *Ctx) exists(i int) bool { return c.peek(c.Key(i), engine.EventGeneric).found }
+
+// keyState is the part of a key on which the events of its replacement depend.
+type keyState struct {
+	found bool
+	kind  keys.Type
 }
 
-// stored tells that the command has stored n elements at args[i], or none in the place of what was
-// there.
-func (c *Ctx) stored(class engine.EventClass, name string, i int, n int64, had bool) {
+const (
+	overwriteEvents = engine.EventOverwritten | engine.EventTypeChanged
+	// replaceEvents are the classes in which the events of a command that stores its result, or that
+	// moves a value, depend on the old key.
+	replaceEvents = overwriteEvents | engine.EventGeneric | engine.EventNew
+)
+
+// peek reads k, but only if one of the classes is enabled.
+func (c *Ctx) peek(k engine.Key, classes engine.EventClass) keyState {
+	if !c.Txn.Hears(classes) {
+		return keyState{}
+	}
+	rec, found, _ := c.Txn.Get(k) // the write reports the error
+	return keyState{found, rec.Type}
+}
+
+// overwritten emits the events for a key that now has a value of the given type.
+func (c *Ctx) overwritten(k engine.Key, old keyState, kind keys.Type) {
+	if !old.found {
+		return
+	}
+	c.Txn.TellOf(engine.EventOverwritten, "overwritten", k)
+	if kind != old.kind {
+		c.Txn.TellOf(engine.EventTypeChanged, "type_changed", k)
+	}
+}
+
+// placed emits the events for a value that RENAME, COPY or RESTORE has put at k. from is the
+// source key of RENAME, otherwise nil.
+func (c *Ctx) placed(k engine.Key, old keyState, name string, from *engine.Key) {
+	if old.found { // Redis deletes the old key first
+		c.Txn.TellOf(engine.EventNew, "new", k)
+	}
+	if from != nil {
+		c.Txn.TellOf(engine.EventGeneric, "rename_from", *from)
+	}
+	c.Txn.TellOf(engine.EventGeneric, name, k)
+	if old.found {
+		c.overwritten(k, old, c.peek(k, engine.EventTypeChanged).kind)
+	}
+}
+
+// stored emits the events of a command that has stored n elements at k. With none, it has deleted
+// the key.
+func (c *Ctx) stored(kind keys.Type, name string, k engine.Key, n int64, old keyState) {
 	switch {
 	case n > 0:
-		c.event(class, name, i)
-	case had:
-		c.event(engine.EventGeneric, "del", i)
+		c.overwritten(k, old, kind)
+		c.Txn.TellOf(storedClass[kind], name, k)
+	case old.found:
+		c.Txn.TellOf(engine.EventGeneric, "del", k)
 	}
+}
+
+// storedClass is the class of events for each type that a command can store as its result.
+var storedClass = [...]engine.EventClass{
+	keys.TypeString: engine.EventString, keys.TypeList: engine.EventList,
+	keys.TypeSet: engine.EventSet, keys.TypeZSet: engine.EventZSet,
+}
+
+// fieldEvent emits an event of the hash at args[i] that affects the given fields.
+func (c *Ctx) fieldEvent(name string, i int, fields [][]byte) {
+	c.event(engine.EventHash, name, i)
+	if c.Txn.Hears(engine.EventSubkeys) {
+		c.Txn.NotifySubkeys(name, c.Key(i), fields)
+	}
+}
+
+// pairsEvent emits hset for the hash at args[1]. pairs alternates fields and values.
+func (c *Ctx) pairsEvent(pairs [][]byte) {
+	var fields [][]byte
+	if c.Txn.Hears(engine.EventSubkeys) {
+		for pair := range slices.Chunk(pairs, 2) {
+			fields = append(fields, pair[0])
+		}
+	}
+	c.fieldEvent("hset", 1, fields)
 }
 
 // expiryChanged tells that the key args[i] has another expiry, 0 for none; one that has passed has

@@ -174,13 +174,9 @@ func renameKey(c *Ctx, onlyIfFree bool) bool {
 		err = types.ErrNoKey
 	}
 	if err == nil && !taken && string(from.Name) != string(to.Name) {
-		had := c.wasThere(2)
+		old := c.peek(to, overwriteEvents|engine.EventNew)
 		if _, err = types.Rename(c.Txn, from, to); err == nil {
-			if had { // Redis deletes it first
-				c.event(engine.EventNew, "new", 2)
-			}
-			c.event(engine.EventGeneric, "rename_from", 1)
-			c.event(engine.EventGeneric, "rename_to", 2)
+			c.placed(to, old, "rename_to", &from)
 		}
 	}
 	switch {
@@ -266,10 +262,12 @@ func copyKey(c *Ctx) {
 	to, taken := keyIn(c, db, 2), false
 	_, done, err := c.Txn.Get(c.Key(1))
 	c.lookedUp(1, done)
-	if err == nil && done && (!replace || c.Txn.Hears(engine.EventNew)) {
+	if err == nil && done && !replace {
 		_, taken, err = c.Txn.Get(to)
 	}
-	if done = done && (replace || !taken); done && err == nil {
+	var old keyState
+	if done = done && !taken; done && err == nil {
+		old = c.peek(to, overwriteEvents|engine.EventNew)
 		done, err = types.Copy(c.Txn, c.Key(1), to)
 	}
 	if err != nil {
@@ -277,10 +275,7 @@ func copyKey(c *Ctx) {
 		return
 	}
 	if done {
-		if taken { // Redis deletes it first
-			c.Txn.Tell(engine.EventNew, "new", db, c.Args[2])
-		}
-		c.Txn.Tell(engine.EventGeneric, "copy_to", db, c.Args[2])
+		c.placed(to, old, "copy_to", nil)
 	}
 	c.bool01(done)
 }

@@ -60,7 +60,7 @@ func setFields(c *Ctx) (created int64, ok bool) {
 		return 0, false
 	}
 	if ok = saved(c, h); ok {
-		c.event(engine.EventHash, "hset", 1)
+		c.pairsEvent(c.Args[2:])
 	}
 	return created, ok
 }
@@ -80,7 +80,7 @@ func hsetnx(c *Ctx) {
 	}
 	if saved(c, h) {
 		if !found {
-			c.event(engine.EventHash, "hset", 1)
+			c.pairsEvent(c.Args[2:])
 		}
 		c.bool01(!found)
 	}
@@ -116,7 +116,7 @@ func takeFields(c *Ctx, h *types.Hash, names [][]byte, event string, change func
 			if change != nil {
 				var result types.FieldResult
 				result, err = change(name)
-				done.note(result)
+				done.note(c, name, result)
 			}
 		case err == nil:
 			c.Out.Null()
@@ -215,15 +215,39 @@ func hdel(c *Ctx) {
 		return
 	}
 	had := h.Exists()
-	n, err := h.DeleteAll(c.Args[2:])
+	n, deleted, err := deleteFields(c, h, c.Args[2:])
 	if err != nil {
 		c.Fail(err)
 		return
 	}
-	if saved(c, h) {
-		c.removed(engine.EventHash, "hdel", n, had, h.Exists())
-		c.Out.Int(n)
+	if !saved(c, h) {
+		return
 	}
+	if n > 0 {
+		c.fieldEvent("hdel", 1, deleted)
+	}
+	if had && !h.Exists() {
+		c.event(engine.EventGeneric, "del", 1)
+	}
+	c.Out.Int(n)
+}
+
+// deleteFields returns how many of the fields existed and, if subkey events are enabled, which.
+func deleteFields(c *Ctx, h *types.Hash, fields [][]byte) (n int64, deleted [][]byte, err error) {
+	if !c.Txn.Hears(engine.EventSubkeys) {
+		n, err = h.DeleteAll(fields)
+		return n, nil, err
+	}
+	for _, field := range fields {
+		found, err := h.Delete(field)
+		if err != nil {
+			return 0, nil, err
+		}
+		if found {
+			deleted = append(deleted, field)
+		}
+	}
+	return int64(len(deleted)), deleted, nil
 }
 
 func hincrby(c *Ctx) {
@@ -242,7 +266,7 @@ func hincrby(c *Ctx) {
 	case err != nil:
 		c.Fail(err)
 	case saved(c, h):
-		c.event(engine.EventHash, "hincrby", 1)
+		c.fieldEvent("hincrby", 1, c.Args[2:3])
 		c.Out.Int(sum)
 	}
 }
@@ -268,7 +292,7 @@ func hincrbyfloat(c *Ctx) {
 	case err != nil:
 		c.Fail(err)
 	case saved(c, h):
-		c.event(engine.EventHash, "hincrbyfloat", 1)
+		c.fieldEvent("hincrbyfloat", 1, c.Args[2:3])
 		c.Out.Bulk(sum)
 	}
 }

@@ -95,7 +95,7 @@ func changeElements(c *Ctx, x expiring, w *elementWords, event string, names [][
 			c.failAt(begin, err)
 			return
 		}
-		done.note(result)
+		done.note(c, name, result)
 		c.Out.Int(int64(result))
 	}
 	if err := x.Save(); err != nil {
@@ -105,25 +105,45 @@ func changeElements(c *Ctx, x expiring, w *elementWords, event string, names [][
 	done.tell(c, x)
 }
 
-// elementEvents are what a command has done to elements of a collection: each event is told once.
+// elementEvents collects what a command has done to the elements of a collection, so that each
+// event is emitted once.
 type elementEvents struct {
 	words            *elementWords
-	set              string // for elements that have another expiry now, or none
-	changed, deleted bool
+	set              string // for elements whose expiry was changed or removed
+	changed, deleted affectedElements
 }
 
-func (e *elementEvents) note(result types.FieldResult) {
-	e.changed = e.changed || result == types.FieldChanged
-	e.deleted = e.deleted || result == types.FieldDeleted
+// affectedElements are the elements of one event. Their names are kept only for subkey events.
+type affectedElements struct {
+	any   bool
+	names [][]byte
 }
 
-// tell tells of the collection at args[1].
-func (e *elementEvents) tell(c *Ctx, x expiring) {
-	if e.changed {
-		c.event(e.words.class, e.set, 1)
+func (e *elementEvents) note(c *Ctx, name []byte, result types.FieldResult) {
+	affected := &e.changed
+	if result == types.FieldDeleted {
+		affected = &e.deleted
+	} else if result != types.FieldChanged {
+		return
 	}
-	if e.deleted {
-		c.taken(e.words.class, e.words.deleted, 1, x.Exists())
+	affected.any = true
+	if e.words.class == engine.EventHash && c.Txn.Hears(engine.EventSubkeys) {
+		affected.names = append(affected.names, name)
+	}
+}
+
+// tell emits the events for the collection at args[1].
+func (e *elementEvents) tell(c *Ctx, x expiring) {
+	emit := func(event string, affected affectedElements) {
+		if affected.any {
+			c.event(e.words.class, event, 1)
+			c.Txn.NotifySubkeys(event, c.Key(1), affected.names)
+		}
+	}
+	emit(e.set, e.changed)
+	emit(e.words.deleted, e.deleted)
+	if e.deleted.any && !x.Exists() {
+		c.event(engine.EventGeneric, "del", 1)
 	}
 }
 
@@ -375,7 +395,7 @@ func hsetex(c *Ctx) {
 		if err == nil && o.expires {
 			var result types.FieldResult
 			result, err = h.SetExpiry(o.pairs[i], o.at, types.Always)
-			done.note(result)
+			done.note(c, o.pairs[i], result)
 		}
 		if err != nil {
 			c.Fail(err)
@@ -383,7 +403,7 @@ func hsetex(c *Ctx) {
 		}
 	}
 	if saved(c, h) {
-		c.event(engine.EventHash, "hset", 1)
+		c.pairsEvent(o.pairs)
 		done.tell(c, h)
 		c.Out.Int(1)
 	}

@@ -3,7 +3,7 @@ package command
 import (
 	"bytes"
 
-	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 )
 
@@ -96,7 +96,8 @@ func himportSet(c *Ctx) {
 		c.Out.Error("ERR value count does not match fieldset field count")
 		return
 	}
-	if h.Exists() {
+	old := keyState{h.Exists(), keys.TypeHash}
+	if old.found {
 		if _, err = c.Txn.Delete(key); err == nil {
 			h, err = types.OpenHash(c.Txn, key)
 		}
@@ -112,7 +113,8 @@ func himportSet(c *Ctx) {
 		c.Fail(err)
 		return
 	}
-	c.event(engine.EventHash, "hset", 2)
+	c.overwritten(key, old, keys.TypeHash)
+	c.fieldEvent("hset", 2, fields)
 	c.Out.OK()
 }
 

@@ -447,7 +447,7 @@ func moveElement(c *Ctx, from, to types.End) {
 		c.Out.Null()
 	default:
 		c.event(engine.EventList, pushEvents[to], 2)
-		c.taken(engine.EventList, popEvents[from], 1, c.wasThere(1))
+		c.taken(engine.EventList, popEvents[from], 1, c.exists(1))
 		c.Out.Bulk(e)
 	}
 }

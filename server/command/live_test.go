@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server"
 	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/node"
@@ -36,7 +37,7 @@ func startLive(t testing.TB, directives ...string) *live {
 	if err != nil {
 		t.Fatal(err)
 	}
-	store, err := engine.Open("data", engine.Options{FS: vfs.NewMem(), RecordCacheBytes: -1, FreeSpaceReserve: 1, MemTableBytes: 1 << 20, CacheBytes: 8 << 20})
+	store, err := engine.Open("data", engine.Options{FS: vfs.NewMem(), RecordCacheBytes: -1, FreeSpaceReserve: 1, MemTableBytes: 1 << 20, CacheBytes: 8 << 20, ExpireFields: types.ExpireFields})
 	if err != nil {
 		t.Fatal(err)
 	}

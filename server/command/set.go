@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -417,10 +418,10 @@ func storeSet(c *Ctx, event string, store func(*engine.Txn, engine.Key, []types.
 	if !ok {
 		return
 	}
-	had := c.wasThere(1)
+	old := c.peek(c.Key(1), replaceEvents)
 	n, err := store(c.Txn, c.Key(1), sets)
 	if err == nil {
-		c.stored(engine.EventSet, event, 1, n, had)
+		c.stored(keys.TypeSet, event, c.Key(1), n, old)
 	}
 	c.count(n, err)
 }

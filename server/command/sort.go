@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/resp"
@@ -415,21 +414,19 @@ func sortStore(c *Ctx, s *sorting, elements []weighed) {
 			values = append(values, v)
 		}
 	}
-	to, class, event := c.key(s.store), engine.EventList, "sortstore"
-	stores, err := len(values) > 0, error(nil)
-	if stores {
+	to := c.key(s.store)
+	old := c.peek(to, replaceEvents)
+	var err error
+	if len(values) > 0 {
 		l := types.MakeList(c.Txn, to)
 		err = l.Push(types.Right, values...)
 	} else {
-		class, event = engine.EventGeneric, "del"
-		stores, err = c.Txn.Delete(to)
+		_, err = c.Txn.Delete(to)
 	}
 	if err != nil {
 		c.Fail(err)
 		return
 	}
-	if stores {
-		c.Txn.Tell(class, event, c.DB, s.store)
-	}
+	c.stored(keys.TypeList, "sortstore", to, int64(len(values)), old)
 	c.Out.Int(int64(len(values)))
 }

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -152,7 +153,7 @@ func toDeadline(n int64, unit expireUnit, now int64) (ms int64, ok bool) {
 
 func set(c *Ctx) {
 	if len(c.Args) == 3 { // the plain SET needs nothing that is there
-		if err := types.SetString(c.Txn, c.Key(1), c.Args[2], 0); err != nil {
+		if err := putString(c, 1, 2, 0); err != nil {
 			c.Fail(err)
 			return
 		}
@@ -226,7 +227,18 @@ func setUntil(c *Ctx, key, value int, expireAt int64) error {
 		}
 		return err
 	}
-	return types.SetString(c.Txn, c.Key(key), c.Args[value], expireAt)
+	return putString(c, key, value, expireAt)
+}
+
+// putString replaces the key args[key] by the string args[value].
+func putString(c *Ctx, key, value int, expireAt int64) error {
+	k := c.Key(key)
+	old := c.peek(k, overwriteEvents)
+	err := types.SetString(c.Txn, k, c.Args[value], expireAt)
+	if err == nil && old.found {
+		c.overwritten(k, old, keys.TypeString)
+	}
+	return err
 }
 
 // oldValue writes the string at a key before it is changed; ok is false when it wrote an error.
@@ -372,7 +384,7 @@ func pairs(c *Ctx) bool {
 
 func setPairs(c *Ctx) error {
 	for i := 1; i < len(c.Args); i += 2 {
-		if err := types.SetString(c.Txn, c.Key(i), c.Args[i+1], 0); err != nil {
+		if err := putString(c, i, i+1, 0); err != nil {
 			return err
 		}
 		c.event(engine.EventString, "set", i)

@@ -2,6 +2,7 @@ package command
 
 import (
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 )
 
@@ -263,9 +264,9 @@ func zrangeStore(c *Ctx, z *types.ZSet, s types.Span, r *zrange) {
 func (c *Ctx) storeZSet(event string, to int, m *types.ZSetMaker, err error) {
 	n := int64(0)
 	if err == nil {
-		had := c.wasThere(to)
+		old := c.peek(c.Key(to), replaceEvents)
 		if n, err = m.Store(); err == nil {
-			c.stored(engine.EventZSet, event, to, n, had)
+			c.stored(keys.TypeZSet, event, c.Key(to), n, old)
 		}
 	}
 	c.count(n, err)

@@ -39,6 +39,7 @@ type Events struct {
 	spare   []toldEvents // that were told last, to be used again
 	byKey   bool         // K is asked for, E
 	byName  bool
+	subkeys subkeyChannels
 	heard   bool                      // somebody listens
 	channel []byte                    // scratch
 	may     func(slotmap.NodeID) bool // which other nodes hear of it; nil for all
@@ -69,6 +70,9 @@ func (e *Events) configure() error {
 	classes := engine.EventClass(0)
 	if e.byKey || e.byName {
 		classes = engine.ParseEvents(text)
+	}
+	if e.subkeys = parseSubkeyChannels(text); e.subkeys != (subkeyChannels{}) {
+		classes |= engine.EventSubkeys
 	}
 	if e.node.Tracking.Any() {
 		classes |= engine.EventsOfCopies
@@ -212,6 +216,10 @@ func (e *Events) tell(class engine.EventClass, name string, db int, key []byte) 
 		return
 	}
 	if !e.heard {
+		return
+	}
+	if class == engine.EventSubkeys {
+		e.subkeys.publish(name, db, key, e.publish)
 		return
 	}
 	c := strconv.AppendInt(append(e.channel[:0], "__keyspace@"...), int64(db), 10)
