@@ -285,7 +285,7 @@ func sameInfo(args []string, redis, cairn wire.Value) bool {
 		return false
 	}
 	for i := range redis.Elems {
-		if !sameInfoRow(redis.Elems[i], cairn.Elems[i]) {
+		if !slices.Contains(changedIn72, strings.ToLower(args[2+i])) && !sameInfoRow(redis.Elems[i], cairn.Elems[i]) {
 			return false
 		}
 	}
@@ -306,7 +306,7 @@ func sameInfoRow(redis, cairn wire.Value) bool {
 		known[sub.Elems[0].Text] = sub
 	}
 	for _, sub := range cairn.Elems[9].Elems {
-		if other, ok := known[sub.Elems[0].Text]; ok && !sameInfoRow(other, sub) {
+		if other, ok := known[sub.Elems[0].Text]; ok && !slices.Contains(changedIn72, sub.Elems[0].Text) && !sameInfoRow(other, sub) {
 			return false
 		}
 	}
@@ -325,6 +325,7 @@ func deepSorted(v wire.Value) wire.Value {
 // changedIn72 are the commands that Redis 7.2 has and 7.0 has not, and those that it, or a later
 // release, describes otherwise.
 var changedIn72 = []string{"client|setinfo", "client|no-touch", "cluster|myshardid", "client|list", "client|kill", "waitaof",
+	"bitcount", "command|getkeys", "command|getkeysandflags",
 	"hscan", "set", "zinter", "zinterstore", "zrank", "zrevrank", "zscan", "zunion", "zunionstore",
 	"xadd", "xtrim", "xread", "xreadgroup", "bitop", "geosearch", "geosearchstore"}
 

@@ -47,9 +47,35 @@ var fromBoth = []Difference{
 			return x.encodings("listpackex hashtable", "listpack") && mayBeHash(x.Args[2])
 		},
 	},
+	{
+		Name:     "empty strings in SORT",
+		Cairn:    "A numeric `SORT` treats an empty string as 0, like Redis 7.",
+		Note:     "It is an error.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return x.is("sort", "sort_ro") && fails(x.Oracle, "converted into double") && !x.Cairn.IsError()
+		},
+	},
+	{
+		Name:     "smallest index",
+		Cairn:    "`LSET` with the index -9223372036854775808 is out of range.",
+		Note:     "It overwrites an element.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return x.is("lset") && Has(x.Args, "-9223372036854775808") && fails(x.Cairn, "index out of range")
+		},
+	},
 }
 
 var fromRedis8 = []Difference{
+	{
+		Name:  "BITCOUNT without an end",
+		Cairn: "`BITCOUNT key start` counts to the end of the string, as in Valkey.",
+		Note:  "It is a syntax error.",
+		match: func(x Exchange) bool {
+			return x.is("bitcount") && len(x.Args) == 3 && fails(x.Oracle, "syntax error")
+		},
+	},
 	{
 		Name:  "coordinates",
 		Cairn: "`GEOPOS` and `WITHCOORD` return up to 17 decimals, like Redis 7 and Valkey.",
@@ -80,6 +106,46 @@ var fromRedis8 = []Difference{
 		Cairn:    "Entries released by `XNACK` arrive from an RDB file or a `RESTORE` payload as pending entries of a consumer named `(released)`.",
 		Note:     "They have no consumer.",
 	},
+	{
+		Name:     "Valkey's options",
+		Cairn:    "`HSETEX … NX` or `XX`, and the other commands and options of Valkey are accepted, as is `INCREX … NX` or `XX`.",
+		Note:     "They are errors.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return x.is("hsetex", "increx") && Has(x.Args, "nx", "xx") && fails(x.Oracle, "unknown argument", "syntax error")
+		},
+	},
+	{
+		Name:     "conditions of SET",
+		Cairn:    "Two conditions in one `SET` are a syntax error, as in Valkey.",
+		Note:     "Some combinations are accepted, depending on their order.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return x.is("set") && Has(x.Args, "ifeq", "ifne", "ifdeq", "ifdne") && fails(x.Cairn, "syntax error")
+		},
+	},
+	{
+		Name:  "invalid digests",
+		Cairn: "`SET … GET` with an invalid digest returns the error.",
+		Note:  "It sends two replies: the old value and the error.",
+	},
+	{
+		Name:     "ACKED and missing entries",
+		Commands: "xdelex",
+		Cairn:    "`XDELEX … ACKED` returns -1 for an ID that is not in the stream.",
+		Note:     "It returns 2 if a group has not acknowledged that ID.",
+		match: func(x Exchange) bool {
+			return x.is("xdelex") && Has(x.Args, "acked") && slices.EqualFunc(x.Oracle.Elems, x.Cairn.Elems, func(a, b wire.Value) bool {
+				return a.Equal(b) || a.Text == "2" && b.Text == "-1"
+			}) && x.Oracle.Kind == '*' && x.Cairn.Kind == '*'
+		},
+	},
+	{
+		Name:     "XNACK and empty names",
+		Commands: "xnack",
+		Cairn:    "A consumer whose name is the empty string owns the entries that `XNACK` has released.",
+		Note:     "They have no consumer.",
+	},
 }
 
 var fromValkey = []Difference{
@@ -103,10 +169,12 @@ var fromValkey = []Difference{
 	},
 	{
 		Name:  "argument errors",
-		Cairn: "Errors of `MSETEX`, `CLIENT KILL`, geospatial searches and hash field expiry have the texts of Redis 8.8.",
+		Cairn: "Errors of `MSETEX`, `BITCOUNT`, `XREAD`, `CLIENT KILL`, geospatial searches and hash field expiry have the texts of Redis 8.8.",
 		Note:  "The texts, and the order of the checks, differ.",
 		match: func(x Exchange) bool {
-			return x.bothFail() && (x.is(fieldCommands...) || x.is("msetex", "bitcount") || Is(x.Args, "client", "kill") || fails(x.Oracle, "does not exist") && fails(x.Cairn, "could not decode"))
+			return x.bothFail() && (x.is(fieldCommands...) || x.is("msetex", "bitcount") || fails(x.Oracle, "Unbalanced 'xread'") || Is(x.Args, "client", "kill") ||
+				x.is("geosearch", "geosearchstore") && Has(x.Args, "bypolygon") ||
+				fails(x.Oracle, "does not exist") && fails(x.Cairn, "could not decode"))
 		},
 	},
 	{
@@ -133,6 +201,23 @@ var fromValkey = []Difference{
 		Note:  "The limit is higher and depends on the key.",
 		match: func(x Exchange) bool {
 			return x.encodings("embstr", "raw") || x.encodings("raw", "embstr")
+		},
+	},
+	{
+		Name:     "repeated options",
+		Cairn:    "`HSETEX` and `HGETEX` reject a repeated condition or expiry, and accept options after the fields. `FIELDS` is always required.",
+		Note:     "Repeats are accepted, and options must come first.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return x.is(fieldCommands...) && (fails(x.Cairn, "Only one of", "Mandatory argument FIELDS") || fails(x.Oracle, "numfields should be"))
+		},
+	},
+	{
+		Name:  "digest with field expiry",
+		Cairn: "`DEBUG DIGEST-VALUE` includes whether a hash field has an expiry.",
+		Note:  "Field expiry is ignored.",
+		match: func(x Exchange) bool {
+			return Is(x.Args, "debug", "digest-value") && slices.ContainsFunc(x.Args, func(key string) bool { return strings.Contains(key, "h") }) && len(x.Oracle.Elems) == len(x.Cairn.Elems)
 		},
 	},
 }
@@ -178,10 +263,11 @@ var fromRedis7 = []Difference{
 	},
 	{
 		Name:  "BITCOUNT and BITPOS",
-		Cairn: "Arguments are validated before the key is read.",
+		Cairn: "Arguments are validated before the key is read. The end of `BITCOUNT` is optional.",
 		Note:  "A missing key returns 0 or -1, and `WRONGTYPE` takes precedence.",
 		match: func(x Exchange) bool {
-			return x.is("bitcount", "bitpos") && (x.Oracle.Kind == ':' || fails(x.Oracle, "WRONGTYPE")) && x.Cairn.IsError()
+			return x.is("bitcount", "bitpos") && (x.Oracle.Kind == ':' || fails(x.Oracle, "WRONGTYPE")) && x.Cairn.IsError() ||
+				x.is("bitcount") && len(x.Args) == 3 && fails(x.Oracle, "syntax error")
 		},
 	},
 	{
@@ -244,10 +330,11 @@ var fromRedis7 = []Difference{
 	},
 	{
 		Name:  "COMMAND GETKEYS",
-		Cairn: "`PFMERGE` without a source has one key.",
-		Note:  "The arguments are invalid.",
+		Cairn: "A command without arguments is accepted, and `PFMERGE` without a source has one key.",
+		Note:  "Both are errors.",
 		match: func(x Exchange) bool {
-			return Is(x.Args, "command", "getkeys", "getkeysandflags") && len(x.Args) == 4 && Is(x.Args[2:], "pfmerge") && x.Oracle.IsError() && len(x.Cairn.Elems) == 1
+			return Is(x.Args, "command", "getkeys", "getkeysandflags") && x.Oracle.IsError() &&
+				(len(x.Args) == 3 && x.Cairn.IsError() || len(x.Args) == 4 && Is(x.Args[2:], "pfmerge") && len(x.Cairn.Elems) == 1)
 		},
 	},
 	{

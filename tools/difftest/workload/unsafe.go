@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/tools/difftest/differences"
+	"github.com/cairndb/cairn/tools/difftest/oracle"
 )
 
 // ofOneNode are commands whose answer is about one node of a cluster: its keys come and go. What
@@ -20,6 +21,9 @@ const leastInt = "-9223372036854775808"
 
 // unsafeCommand keeps a damaged command from being one that would end the comparison.
 func unsafeCommand(args []string) bool {
+	if expiresSoon(args) {
+		return true
+	}
 	name := strings.ToLower(args[0])
 	if name == "client" && len(args) > 2 && strings.EqualFold(args[1], "reply") {
 		return slices.ContainsFunc(args[2:], func(a string) bool {
@@ -56,10 +60,48 @@ func unsafeCommand(args []string) bool {
 	case "lrem":
 		// Redis 7.0 takes this number for a count, and removes more than it says.
 		return len(args) > 2 && args[2] == leastInt
-	case "zrank", "zrevrank":
-		return len(args) > 3 // Redis 7.0 has no WITHSCORE, and lets it spoil a transaction
 	case "zadd": // see the pool lexset
 		return len(args) > 1 && strings.HasPrefix(Untagged(args[1]), "lex") && slices.ContainsFunc(everySecond(args[2:]), func(score string) bool { return score != "0" })
+	}
+	return false
+}
+
+// hitsBug reports whether an oracle would handle a command so differently from Cairn that nothing
+// could be compared afterwards. docs/differences.md lists these cases.
+func hitsBug(o oracle.Oracle, args []string) bool {
+	switch name := strings.ToLower(args[0]); {
+	case o == oracle.Redis7:
+		// The arities differ, and an arity error aborts a transaction.
+		return (name == "zrank" || name == "zrevrank") && len(args) > 3 || differences.Is(args, "command", "getkeys", "getkeysandflags") && len(args) == 3
+	case o != oracle.Redis8:
+		return false
+	case name == "set":
+		return repliesTwice(args)
+	case name == "xreadgroup": // the consumer with the empty name owns what XNACK has released
+		return slices.Contains(args[1:], "")
+	case name == "xclaim", name == "xautoclaim", name == "xgroup":
+		return len(args) > 3 && slices.Contains(args[3:], "")
+	}
+	return false
+}
+
+// repliesTwice reports whether a SET has the option GET and a digest of the wrong length.
+func repliesTwice(args []string) bool {
+	for i := 3; i+1 < len(args); i++ {
+		if differences.Has(args[i-1:i+1], "ifdeq", "ifdne") && len(args[i+1]) != 16 {
+			return differences.Has(args, "get")
+		}
+	}
+	return false
+}
+
+// expiresSoon reports whether a mutation has turned a small number into a TTL, so that the outcome
+// would depend on timing.
+func expiresSoon(args []string) bool {
+	for i := 2; i < len(args); i++ {
+		if n, err := strconv.Atoi(args[i]); err == nil && n > 0 && n < 100_000 && strings.EqualFold(args[i-1], "ex") {
+			return true
+		}
 	}
 	return false
 }
