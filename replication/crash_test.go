@@ -7,13 +7,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // TestReplicaLosesPower: again and again a replica's disk is what a power loss leaves of it, in
 // full syncs, while it installs, and in the stream. It starts from that and ends equal.
 func TestReplicaLosesPower(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := seeds.Next(t)
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	a := newNode(t, "a")

@@ -12,6 +12,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // backlog keeps the log of what is in the store's files.
@@ -180,7 +181,7 @@ func TestBrokenRepair(t *testing.T) {
 // is being repaired.
 func TestRepairLosesPower(t *testing.T) {
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := seeds.Next(t)
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	disk := vfs.NewCrashableMem()
