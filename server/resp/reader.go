@@ -1,5 +1,5 @@
 // Package resp reads Redis requests with every length bounded before it is
-// allocated, and writes RESP2 and RESP3 replies.
+// allocated, and writes RESP2 and RESP3 replies on redcon's Append functions.
 package resp
 
 import (

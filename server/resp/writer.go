@@ -3,6 +3,8 @@ package resp
 import (
 	"bytes"
 	"strconv"
+
+	"github.com/tidwall/redcon"
 )
 
 // Writer appends replies to Buf in protocol 2 or 3. The zero value writes RESP2.
@@ -27,11 +29,11 @@ func (w *Writer) spill() {
 func (w *Writer) OK() { w.Buf = append(w.Buf, "+OK\r\n"...) }
 
 // Simple writes a simple string; CR and LF in it become spaces.
-func (w *Writer) Simple(s string) { w.Buf = appendLine(w.Buf, '+', s) }
+func (w *Writer) Simple(s string) { w.Buf = redcon.AppendString(w.Buf, s) }
 
 // Error writes "-" + text: text starts with its code ("ERR …", "WRONGTYPE …"); CR and LF become
 // spaces.
-func (w *Writer) Error(text string) { w.Buf = appendLine(w.Buf, '-', text) }
+func (w *Writer) Error(text string) { w.Buf = redcon.AppendError(w.Buf, text) }
 
 // Int writes an integer.
 func (w *Writer) Int(n int64) { w.Buf = w.header(':', n) }
@@ -132,8 +134,8 @@ func (w *Writer) Raw(reply []byte) {
 	w.spill()
 }
 
-// appendLine appends a reply that is terminated by CR LF and has no length prefix. All such replies
-// are encoded here, so that no payload can end its line early and forge the next reply.
+// appendLine appends a reply that is terminated by CR LF and has no length prefix. Like redcon for
+// simple strings and errors, it keeps the payload from ending the line and forging the next reply.
 func appendLine[T string | []byte](dst []byte, prefix byte, payload T) []byte {
 	return append(AppendSingleLine(append(dst, prefix), payload), '\r', '\n')
 }
