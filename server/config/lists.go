@@ -66,6 +66,9 @@ func parseDir(args []string, _ value) (value, error) {
 	if len(args) != 1 {
 		return value{}, errArgs
 	}
+	if args[0] == "" { // probably an unset variable; "." names the working directory
+		return value{}, errors.New("the path is empty")
+	}
 	dir, err := filepath.Abs(args[0])
 	return value{text: dir}, err
 }

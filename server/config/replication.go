@@ -124,7 +124,7 @@ func parseReplicaOf(args []string, _ value) (value, error) {
 		return value{}, errArgs
 	}
 	host, port := args[0], args[1]
-	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
+	if n, err := strconv.Atoi(port); err != nil || n < 0 || n > 65535 {
 		return value{}, message("Invalid master port")
 	}
 	if host == "" || strings.ContainsAny(host, " \x00") {
