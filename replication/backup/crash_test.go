@@ -18,6 +18,7 @@ import (
 	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/buckettest"
 	"github.com/cairndb/cairn/replication/backup/repo"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // A crash test writes at random, copies the node's file system at a random write of anything to it,
@@ -80,7 +81,7 @@ func flaky(seed uint64) func(buckettest.Call) buckettest.Fault {
 
 func TestCrashes(t *testing.T) {
 	t.Parallel()
-	const seed = 1
+	seed := seeds.Next(t)
 	inner := memory()
 	b := buckettest.New(inner)
 	b.Rule(flaky(seed))

@@ -20,6 +20,7 @@ import (
 	"github.com/cairndb/cairn/replication/backup/buckettest"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -56,7 +57,7 @@ func newNode(t testing.TB, b bucket.Bucket) *node {
 
 // prepareNode is newNode without its start.
 func prepareNode(t testing.TB, b bucket.Bucket) *node {
-	n := &node{t: t, fs: vfs.NewCrashableMem(), b: b, rng: rand.New(rand.NewPCG(1, 1))}
+	n := &node{t: t, fs: vfs.NewCrashableMem(), b: b, rng: rand.New(rand.NewPCG(seeds.Next(t), 1))}
 	set := DefaultSettings()
 	set.LogInterval = 20 * time.Millisecond
 	n.set.Store(&set)

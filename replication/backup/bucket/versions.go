@@ -52,7 +52,7 @@ func (s *s3AsOf) current(ctx context.Context, prefix string) (map[string]version
 			if v.Key != key {
 				key, older = v.Key, 0
 			}
-			if v.LastModified.After(s.params.asOf) {
+			if v.LastModified = createdAt(v); v.LastModified.After(s.params.asOf) {
 				continue
 			}
 			this := version{s.object(v), v.VersionID, v.IsDeleteMarker}
@@ -67,6 +67,20 @@ func (s *s3AsOf) current(ctx context.Context, prefix string) (map[string]version
 		}
 	}
 	return found, ctx.Err()
+}
+
+// createdAt returns when a version was created. versitygw reports when it was superseded instead,
+// but its version IDs are ULIDs, whose first 10 of 26 digits are the creation time in ms.
+func createdAt(v minio.ObjectInfo) time.Time {
+	const digits = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
+	if len(v.VersionID) != 26 || v.VersionID[0] != '0' || strings.Trim(v.VersionID, digits) != "" {
+		return v.LastModified
+	}
+	var ms int64
+	for _, digit := range v.VersionID[:10] {
+		ms = ms<<5 | int64(strings.IndexRune(digits, digit))
+	}
+	return time.UnixMilli(ms)
 }
 
 // version is a version of an object, or a delete marker.
