@@ -88,7 +88,7 @@ func (x *executor) routeQueued(c *conn, cmd *command.Command, n *need) verdict {
 		return wouldBlock
 	}
 	defer x.txn.EndCommand()
-	db := uint8(c.QueueDB(x.node))
+	db := uint8(c.QueueDB())
 	for i := range n.keys {
 		n.keys[i].db = db
 	}

@@ -37,7 +37,7 @@ func TestEachCommandNeedsItsRight(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%v: %v", args, err)
 		}
-		if want := "NOPERM this user has no permissions to run the '" + cmd.Name + "' command"; !strings.HasSuffix(v.Text, want) {
+		if want := "NOPERM User u has no permissions to run the '" + cmd.Name + "' command"; !strings.HasSuffix(v.Text, want) {
 			t.Errorf("%v: %v", args, v)
 		}
 		refused++

@@ -120,11 +120,11 @@ func (s *selector) allowsChannel(name []byte, pattern bool) bool {
 	})
 }
 
-// AllKeys reports whether a command may be used with any key: SORT reads keys that only its data
-// name.
-func (r *Rights) AllKeys(command int) bool {
+// AllKeys reports whether a command may be used with any key of a database: SORT reads keys that
+// only its data name.
+func (r *Rights) AllKeys(command, db int) bool {
 	return slices.ContainsFunc(r.selectors, func(s *selector) bool {
-		return (s.allCommands || s.has(command)) && (s.allKeys || slices.ContainsFunc(s.keys, func(p keyPattern) bool { return p.glob == "*" && p.read }))
+		return s.databases.allows(db) && (s.allCommands || s.has(command)) && (s.allKeys || slices.ContainsFunc(s.keys, func(p keyPattern) bool { return p.glob == "*" && p.read }))
 	})
 }
 

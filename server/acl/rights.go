@@ -56,7 +56,9 @@ type keyPattern struct {
 	read, write bool
 }
 
-func newRights(table Table) *Rights { return &Rights{selectors: []*selector{newSelector(table)}} }
+func newRights(table Table) *Rights {
+	return &Rights{Sanitize: true, selectors: []*selector{newSelector(table)}}
+}
 
 func newSelector(table Table) *selector {
 	return &selector{commands: make([]uint64, (table.Count()+63)/64)}

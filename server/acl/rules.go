@@ -107,7 +107,6 @@ func (r *Rights) rule(rule string, table Table, allChannels bool) error {
 		r.selectors = r.selectors[:1]
 	case "reset":
 		*r = *newRights(table)
-		r.Sanitize = true
 		r.selectors[0].allChannels = allChannels
 	default:
 		return r.marked(rule, table)

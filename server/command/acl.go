@@ -73,17 +73,22 @@ func aclGetUser(c *Ctx) {
 	}
 	rights := user.Rights()
 	selectors := rights.Selectors()
-	c.Out.Map(6)
+	// Only Valkey has the field "databases", so it is omitted for users that Redis could have.
+	fields, databases := 3, rights.RestrictsDatabases()
+	if databases {
+		fields++
+	}
+	c.Out.Map(3 + fields)
 	c.Out.BulkString("flags")
 	bulks(c, c.Out.Set, rights.Flags())
 	c.Out.BulkString("passwords")
 	bulks(c, c.Out.Array, rights.Passwords())
-	permissions(c, selectors[0])
+	permissions(c, selectors[0], databases)
 	c.Out.BulkString("selectors")
 	c.Out.Array(len(selectors) - 1)
 	for _, s := range selectors[1:] {
-		c.Out.Map(3)
-		permissions(c, s)
+		c.Out.Map(fields)
+		permissions(c, s, databases)
 	}
 }
 
@@ -94,10 +99,13 @@ func bulks(c *Ctx, begin func(int), texts []string) {
 	}
 }
 
-func permissions(c *Ctx, p acl.Permissions) {
+func permissions(c *Ctx, p acl.Permissions, databases bool) {
 	writePair(c, "commands", p.Commands)
 	writePair(c, "keys", p.Keys)
 	writePair(c, "channels", p.Channels)
+	if databases {
+		writePair(c, "databases", p.Databases)
+	}
 }
 
 func aclCat(c *Ctx) {
@@ -197,16 +205,15 @@ func aclDryRun(c *Ctx) {
 		c.Out.Error("ERR wrong number of arguments for '" + cmd.Name + "' command")
 		return
 	}
-	var q acl.Request
-	cmd.ask(&q, request)
-	why, at := user.Rights().Check(&q)
-	switch why {
+	switch why, at := c.dryRun(user, cmd, request); why {
 	case acl.Allowed:
 		c.Out.OK()
 	case acl.DeniedCommand:
-		c.Out.BulkString("This user has no permissions to run the '" + cmd.Name + "' command")
+		c.Out.BulkString(denial(why, user, cmd))
+	case acl.DeniedDatabase:
+		c.Out.BulkString("User " + user.Name + " has no permissions to access database " + string(request[at]))
 	default:
-		c.Out.BulkString("This user has no permissions to access the '" + string(request[at]) + "' " + why.String())
+		c.Out.BulkString("User " + user.Name + " has no permissions to access the '" + string(request[at]) + "' " + why.String())
 	}
 }
 

@@ -3,6 +3,7 @@ package command_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,12 +20,15 @@ var userRules = strings.Fields(`on on off nopass resetpass >one >two <one >one <
 	+publish +subscribe +psubscribe +eval +GET -Set +memory|usage +object +xgroup
 	(~a*_+get) (+@write_~b_&news) (%R~user:*_+@read) (+nosuch) (~a*_~*_~b) (+@all_-@all_+set_~*) (on) () (+get nosuch`)
 
+// databaseRules are the rules that only Valkey has.
+var databaseRules = strings.Fields(`db=0 db=0 db=1 db=0,1 DB=1,0,2 db= db=-1 alldbs resetdbs (db=1_+@all_~*) (db=0_+get_~a*)`)
+
 // userRequests are what users are asked about.
 var userRequests = strings.Split(`GET a1|GET b|GET user:1|GET k*|SET a1 v|SET b v GET|SET user:1 v XX|MGET a1 b|MGET a1 a2 user:1|DEL b user:1|COPY a1 b|SMOVE a1 b x|RENAME a1 a2
 BITFIELD a1 GET u8 0|BITFIELD a1 SET u8 0 1|BITFIELD_RO a1 GET u8 0|ZUNIONSTORE a1 2 b user:1|XREAD STREAMS a1 b 0 0|XREADGROUP GROUP g c STREAMS a1 >|XGROUP CREATE a1 g 0
 SORT a1|SORT a1 STORE b|SORT_RO b|GEORADIUS a1 1 1 1 km|GEORADIUS a1 1 1 1 km STORE b|MEMORY USAGE a1|OBJECT ENCODING b|GETEX a1 EX 10|LMPOP 2 a1 b LEFT
 PUBLISH news m|PUBLISH other m|SPUBLISH news m|SUBSCRIBE news nx|PSUBSCRIBE n*|PSUBSCRIBE news|SSUBSCRIBE [x|EVAL x 1 a1|EVAL x 2 a1 b|EVALSHA_RO x 1 b|FCALL f 1 a1
-PING|SELECT 0|SELECT 1|CONFIG GET x|CONFIG SET x y|FLUSHALL|KEYS *|SCAN 0|DBSIZE|ACL WHOAMI|ACL LIST|AUTH x|INFO|MULTI|EXEC|CLIENT LIST|COMMAND COUNT|NOSUCH x|GET|CONFIG NOSUCH`, "|")
+PING|SELECT 0|SELECT 1|SELECT 99|SWAPDB 0 1|FLUSHDB|CONFIG GET x|CONFIG SET x y|FLUSHALL|KEYS *|SCAN 0|DBSIZE|ACL WHOAMI|ACL LIST|AUTH x|INFO|MULTI|EXEC|CLIENT LIST|COMMAND COUNT|NOSUCH x|GET|CONFIG NOSUCH`, "|")
 
 // sentByUsers are requests that users really send: what they lack the right to stands in ACL LOG.
 var sentByUsers = strings.Split(`GET a1|SET b v|MGET a1 b|DEL user:1|PUBLISH news m|PUBLISH other m|SELECT 1|SELECT 0|CONFIG GET port|AUTH u wrong|AUTH nobody x
@@ -62,7 +66,13 @@ func (p *aclPair) same(show func(wire.Value) string, args ...string) {
 // do, how ACL describes the user, every error, and what ACL LOG has afterwards.
 func TestUsersAreRedis(t *testing.T) {
 	t.Parallel()
-	redis := testnode.StartRedis(t)
+	t.Run("redis8", func(t *testing.T) { compareUsers(t, testnode.Redis8(t), userRules) })
+	t.Run("valkey", func(t *testing.T) { compareUsers(t, testnode.Valkey(t), slices.Concat(userRules, databaseRules)) })
+}
+
+func compareUsers(t *testing.T, binary string, rules []string) {
+	t.Parallel()
+	redis := testnode.Start(t, testnode.RedisOptions(binary, t.TempDir()))
 	server := startLive(t, "--login-max-wait", "0")
 	dial := func() *wire.Conn {
 		c, err := redis.Dial()
@@ -81,7 +91,7 @@ func TestUsersAreRedis(t *testing.T) {
 		for range 1 + r.IntN(4) {
 			args := []string{"ACL", "SETUSER", "u"}
 			for range 1 + r.IntN(4) {
-				args = append(args, strings.ReplaceAll(userRules[r.IntN(len(userRules))], "_", " "))
+				args = append(args, strings.ReplaceAll(rules[r.IntN(len(rules))], "_", " "))
 			}
 			root.rules += fmt.Sprintf("%q ", args[3:])
 			root.same(wire.Value.String, args...)
@@ -89,7 +99,11 @@ func TestUsersAreRedis(t *testing.T) {
 		root.same(described, "ACL", "GETUSER", "u")
 		root.same(listed, "ACL", "LIST")
 		for range 15 {
-			root.same(wire.Value.String, append([]string{"ACL", "DRYRUN", "u"}, strings.Fields(userRequests[r.IntN(len(userRequests))])...)...)
+			request := strings.Fields(userRequests[r.IntN(len(userRequests))])
+			if request[0] == "COPY" && strings.Contains(strings.ToLower(root.rules), "db") {
+				continue // Valkey does not check the database that COPY reads from
+			}
+			root.same(wire.Value.String, append([]string{"ACL", "DRYRUN", "u"}, request...)...)
 		}
 		if root.seed%5 != 0 {
 			continue
@@ -99,8 +113,8 @@ func TestUsersAreRedis(t *testing.T) {
 		user := &aclPair{T: t, ours: server.dial(), theirs: dial(), seed: root.seed, rules: root.rules}
 		user.both("AUTH", "u", "any")
 		for range 10 {
-			if args := strings.Fields(sentByUsers[r.IntN(len(sentByUsers))]); args[0] == "EVAL" {
-				user.both(args...) // errors of scripts name the script
+			if args := strings.Fields(sentByUsers[r.IntN(len(sentByUsers))]); args[0] == "EVAL" || args[0] == "MULTI" {
+				user.both(args...) // the servers word errors of scripts and of a nested MULTI differently
 			} else {
 				user.same(refusal, args...)
 			}
@@ -119,20 +133,27 @@ func refusal(v wire.Value) string {
 	return ""
 }
 
-// described is ACL GETUSER without the rules on commands: Redis 7.0 makes up rules that come to the
-// same as those that were given, and what they come to is compared request by request.
-func described(v wire.Value) string {
+// described is ACL GETUSER without the rules on commands, whose effect is compared request by
+// request, and without Valkey's default rule for databases.
+func described(v wire.Value) string { return withoutDefaults(v).String() }
+
+func withoutDefaults(v wire.Value) wire.Value {
+	var kept []wire.Value
 	for i := 0; i+1 < len(v.Elems); i += 2 {
 		switch v.Elems[i].Text {
 		case "commands":
 			v.Elems[i+1].Text = ""
 		case "selectors":
-			for _, s := range v.Elems[i+1].Elems {
-				described(s)
+			for j, s := range v.Elems[i+1].Elems {
+				v.Elems[i+1].Elems[j] = withoutDefaults(s)
 			}
 		}
+		if v.Elems[i+1].Text != "alldbs" {
+			kept = append(kept, v.Elems[i:i+2]...)
+		}
 	}
-	return v.String()
+	v.Elems = kept
+	return v
 }
 
 // listed is ACL LIST without the same rules.
@@ -140,7 +161,7 @@ func listed(v wire.Value) string {
 	var text strings.Builder
 	for _, line := range v.Elems {
 		for word := range strings.FieldsSeq(line.Text) {
-			if word[0] != '+' && word[0] != '-' {
+			if word != "alldbs" && word[0] != '+' && word[0] != '-' {
 				text.WriteString(word + " ")
 			} else if word[len(word)-1] == ')' {
 				text.WriteString(") ")

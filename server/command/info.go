@@ -179,6 +179,7 @@ func infoStats(n *node.Node, w *infoWriter) {
 	w.field("acl_access_denied_cmd", s.Denied[acl.DeniedCommand].Load())
 	w.field("acl_access_denied_key", s.Denied[acl.DeniedKey].Load())
 	w.field("acl_access_denied_channel", s.Denied[acl.DeniedChannel].Load())
+	w.field("acl_access_denied_db", s.Denied[acl.DeniedDatabase].Load())
 	w.field("slowed_logins", s.SlowLogins.Load())
 }
 

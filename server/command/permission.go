@@ -19,7 +19,7 @@ func (Rules) Count() int { return rowCount }
 func (Rules) Find(name string) (acl.Command, bool) {
 	c := ruled[name]
 	if c == nil {
-		return acl.Command{Number: -1, IsSub: strings.Contains(name, "|")}, unserved[name]
+		return acl.Command{Number: -1, IsSub: strings.Contains(name, "|")}, existsElsewhere(name)
 	}
 	return acl.Command{Number: c.index, Subcommands: c.subIndexes(), Container: c.subs != nil, IsSub: strings.Contains(name, "|")}, true
 }
@@ -31,7 +31,20 @@ func (Rules) Category(name string) (numbers []int, ok bool) {
 			numbers = append(append(numbers, c.index), c.subIndexes()...)
 		}
 	}
-	return numbers, slices.Contains(categories, name)
+	return numbers, slices.Contains(categories, name) || slices.Contains(emptyCategories, name)
+}
+
+// The ACL files of Redis 8 and Valkey may name commands and categories that Cairn lacks. Such rules
+// are kept and have no effect.
+var (
+	emptyCategories  = strings.Fields("array bloom cms cuckoo json search tdigest timeseries topk")
+	internalCommands = strings.Fields("trimslots cluster|flushslot cluster|syncslots")
+)
+
+// existsElsewhere reports whether Redis or Valkey has a command that has no row.
+func existsElsewhere(name string) bool {
+	family, _, dotted := strings.Cut(name, ".")
+	return unserved[name] || dotted && unserved[family+".*"] || slices.Contains(internalCommands, name)
 }
 
 func (c *Command) subIndexes() (numbers []int) {
@@ -66,15 +79,21 @@ func (s *Session) Refused(n *node.Node, cmd *Command, args [][]byte) string {
 	if s.InMulti {
 		context = inMulti
 	}
-	switch s.denied(n, cmd, args, context) {
-	case acl.DeniedCommand:
-		return "NOPERM this user has no permissions to run the '" + cmd.Name + "' command"
-	case acl.DeniedKey:
-		return "NOPERM this user has no permissions to access one of the keys used as arguments"
-	case acl.DeniedChannel:
-		return "NOPERM this user has no permissions to access one of the channels used as arguments"
+	if why := s.denied(n, cmd, args, context); why != acl.Allowed {
+		return "NOPERM " + denial(why, s.user, cmd)
 	}
 	return ""
+}
+
+// denial describes a denied request in the words of Redis 7.2 and, for databases, of Valkey.
+func denial(why acl.Reason, user *acl.User, cmd *Command) string {
+	switch why {
+	case acl.DeniedCommand:
+		return "User " + user.Name + " has no permissions to run the '" + cmd.Name + "' command"
+	case acl.DeniedDatabase:
+		return "No permissions to access database"
+	}
+	return "No permissions to access a " + why.String()
 }
 
 // refusedInExec is Refused for a command that was allowed when it was queued.
@@ -83,6 +102,8 @@ func (s *Session) refusedInExec(n *node.Node, cmd *Command, args [][]byte) strin
 	switch s.denied(n, cmd, args, inMulti) {
 	case acl.Allowed:
 		return ""
+	case acl.DeniedDatabase:
+		why = "no permission"
 	case acl.DeniedCommand:
 		why = "no permission to execute the command or subcommand"
 	case acl.DeniedKey:
@@ -96,20 +117,15 @@ func (s *Session) refusedInExec(n *node.Node, cmd *Command, args [][]byte) strin
 
 // refusedInScript is Refused for a command of a script.
 func (s *Session) refusedInScript(n *node.Node, cmd *Command, args [][]byte) string {
-	switch s.denied(n, cmd, args, inScripts) {
-	case acl.DeniedCommand:
-		return "ERR The user executing the script can't run this command or subcommand"
-	case acl.DeniedKey:
-		return "ERR The user executing the script can't access at least one of the keys mentioned in the command arguments"
-	case acl.DeniedChannel:
-		return "ERR The user executing the script can't publish to the channel mentioned in the command"
+	if why := s.denied(n, cmd, args, inScripts); why != acl.Allowed {
+		return "ERR ACL failure in script: " + denial(why, s.user, cmd)
 	}
 	return ""
 }
 
 // readsAll reports whether the session's user may use the command with all keys: those that it
 // reads stand in the data.
-func (c *Ctx) readsAll() bool { return c.user.Rights().AllKeys(c.Cmd.index) }
+func (c *Ctx) readsAll() bool { return c.user.Rights().AllKeys(c.Cmd.index, c.DB) }
 
 // denied asks the session's user, and keeps a refusal.
 func (s *Session) denied(n *node.Node, cmd *Command, args [][]byte, context string) acl.Reason {
@@ -118,10 +134,13 @@ func (s *Session) denied(n *node.Node, cmd *Command, args [][]byte, context stri
 		return acl.Allowed
 	}
 	cmd.ask(&s.asks, args)
+	if rights.RestrictsDatabases() {
+		cmd.askDatabases(&s.asks, s.QueueDB(), n.Store.Databases())
+	}
 	why, at := rights.Check(&s.asks)
 	if why != acl.Allowed {
 		object := cmd.Name
-		if why != acl.DeniedCommand {
+		if at > 0 {
 			object = string(args[at][:min(len(args[at]), slowlogMaxString)])
 		}
 		n.Audit.Note(node.AuditDenied, &s.Client, s.user.Name, cmd.Name, why.String())
@@ -129,6 +148,21 @@ func (s *Session) denied(n *node.Node, cmd *Command, args [][]byte, context stri
 	}
 	s.asks.Args = nil
 	return why
+}
+
+// dryRun checks a request against a user's permissions without logging a denial. It returns the
+// index of the denied argument, or 0. Arguments that are missing are not checked.
+func (c *Ctx) dryRun(user *acl.User, cmd *Command, args [][]byte) (why acl.Reason, at int) {
+	given := len(args)
+	if missing := max(cmd.Arity, -cmd.Arity) - given; missing > 0 { // finding keys relies on the arity
+		args = append(slices.Clip(args), make([][]byte, missing)...)
+	}
+	var q acl.Request
+	cmd.ask(&q, args)
+	cmd.askDatabases(&q, c.DB, c.Node.Store.Databases())
+	q.Keys = slices.DeleteFunc(q.Keys, func(k acl.Key) bool { return k.At >= given })
+	q.Channels[1] = min(q.Channels[1], given)
+	return user.Rights().Check(&q)
 }
 
 func (s *Session) noteDenied(n *node.Node, why acl.Reason, context, object, user string) {
@@ -139,9 +173,9 @@ func (s *Session) noteDenied(n *node.Node, why acl.Reason, context, object, user
 
 // ask makes q a request as the rights of a user see it. The memory for its keys is used again.
 func (c *Command) ask(q *acl.Request, args [][]byte) {
-	keys := q.Keys[:0]
+	keys, databases := q.Keys[:0], q.Databases[:0]
 	*q = c.question
-	q.Args = args
+	q.Args, q.Databases = args, databases
 	if at := c.soleKey; at > 0 && at < len(args) { // as of most requests
 		q.Keys = append(keys, acl.Key{At: at, Read: c.plainUse.Read, Write: c.plainUse.Write})
 		return

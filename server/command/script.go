@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/engine/notice"
+	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/lua"
 	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/script"
@@ -249,10 +250,14 @@ func (h *scriptHost) refuse(cmd *Command, args [][]byte) string {
 // SetProto3 is script.Host's.
 func (h *scriptHost) SetProto3(on bool) { h.proto3 = on }
 
-// Known is script.Host's.
-func (h *scriptHost) Known(args [][]byte) bool {
+// Permitted is script.Host's. Unlike a denied call, it adds nothing to ACL LOG.
+func (h *scriptHost) Permitted(args [][]byte) (known, permitted bool) {
 	cmd, _ := Lookup(args)
-	return cmd != nil
+	if cmd == nil {
+		return false, false
+	}
+	why, _ := h.c.dryRun(h.c.user, cmd, args)
+	return true, why == acl.Allowed
 }
 
 // Log is script.Host's.

@@ -48,6 +48,7 @@ type Session struct {
 
 	watched     map[node.WatchKey]*node.Watch
 	queueBytes  int // memory behind Queue
+	queueDB     int // selected by the last queued command
 	queueWeight int // see Command.Weight
 	watchBytes  int // memory behind watched
 }

@@ -40,12 +40,11 @@ func (q *Queued) Selects(n *node.Node, db int) int {
 }
 
 // QueueDB is the database in which the next command will run that is queued.
-func (s *Session) QueueDB(n *node.Node) int {
-	db := s.DB
-	for i := range s.Queue {
-		db = s.Queue[i].Selects(n, db)
+func (s *Session) QueueDB() int {
+	if len(s.Queue) == 0 {
+		return s.DB
 	}
-	return db
+	return s.queueDB
 }
 
 // Enqueues reports whether cmd is queued rather than run now.
@@ -66,6 +65,7 @@ func (s *Session) Enqueues(cmd *Command) bool {
 func (s *Session) Enqueue(n *node.Node, cmd *Command, args [][]byte) {
 	if !s.MultiFailed && !s.Dirty.Load() {
 		q := Queued{Cmd: cmd, Args: copyArgs(args)}
+		s.queueDB = q.Selects(n, s.QueueDB())
 		s.Queue = append(s.Queue, q)
 		bytes := 0
 		for _, a := range args {

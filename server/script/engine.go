@@ -15,8 +15,8 @@ type Host interface {
 	Call(args [][]byte) (reply []byte)
 	// SetProto3 has Call reply in RESP3, or in RESP2, which it does at first.
 	SetProto3(on bool)
-	// Known reports whether args are a command.
-	Known(args [][]byte) bool
+	// Permitted reports whether args name a command, and whether the script's user may run it.
+	Permitted(args [][]byte) (known, permitted bool)
 	// Log writes a line to the server's log.
 	Log(level int, text string)
 }

@@ -184,10 +184,10 @@ func (s *state) setAPI(api lua.Value) {
 // silent is the host of a library that registers its functions: nothing but logging reaches it.
 type silent struct{}
 
-func (silent) Call([][]byte) []byte { return nil }
-func (silent) SetProto3(bool)       {}
-func (silent) Known([][]byte) bool  { return false }
-func (silent) Log(int, string)      {}
+func (silent) Call([][]byte) []byte                       { return nil }
+func (silent) SetProto3(bool)                             {}
+func (silent) Permitted([][]byte) (known, permitted bool) { return false, false }
+func (silent) Log(int, string)                            {}
 
 // declared reads the arguments of register_function: a name and a function, or one table.
 func (l *Library) declared(t *lua.Thread) (f *Function, call *lua.Function) {

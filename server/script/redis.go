@@ -217,10 +217,11 @@ func (s *state) checkCommand(t *lua.Thread) int {
 	if text != "" {
 		return fail(t, text)
 	}
-	if !s.run.host.Known(args) {
+	known, permitted := s.run.host.Permitted(args)
+	if !known {
 		return fail(t, "ERR Invalid command passed to redis.acl_check_cmd()")
 	}
-	return t.Return(lua.True)
+	return t.Return(lua.Bool(permitted))
 }
 
 func setRepl(t *lua.Thread) int {
