@@ -362,6 +362,20 @@ func TestStaleReplica(t *testing.T) {
 	}
 }
 
+func TestClientPauseOnAReplica(t *testing.T) {
+	t.Parallel()
+	p, r := replicated(t, setup{}), replicated(t, setup{})
+	follow(t, r, p)
+	writer, reader := p.dial(), r.dial()
+	expect(t, reader, "CLIENT PAUSE 600000 WRITE", "+OK")
+	expect(t, writer, "SET k v", "+OK")
+	expect(t, writer, "WAIT 1 200", ":0")
+	expect(t, reader, "GET k", "$null")
+	expect(t, reader, "CLIENT UNPAUSE", "+OK")
+	expect(t, writer, "WAIT 1 0", ":1")
+	expect(t, reader, "GET k", `$"v"`)
+}
+
 // TestReplicationSameAsRedis compares replies of a primary with a replica, and of the replica, with
 // those of two redis-servers.
 func TestReplicationSameAsRedis(t *testing.T) {

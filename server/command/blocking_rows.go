@@ -16,7 +16,7 @@ var timeoutIsDouble = [][2]string{{"6.0.0", "`timeout` is interpreted as a doubl
 // blockingCommands are the commands on lists and sorted sets that wait.
 var blockingCommands = []*Command{
 	{
-		Name: "blmove", Arity: 6, Flags: Write | DenyOOM | NoScript | Blocking | Quick, Run: blmove,
+		Name: "blmove", Arity: 6, Flags: Write | DenyOOM | Blocking | Quick, Run: blmove,
 		Group: "list", Since: "6.2.0", Complexity: "O(1)",
 		Categories: []string{"list"}, Keys: movedBetween,
 		Summary: "Moves an element from one list to another, and waits for one.",
@@ -37,21 +37,21 @@ var blockingCommands = []*Command{
 		},
 	},
 	{
-		Name: "blpop", Arity: -3, Flags: Write | NoScript | Blocking | Quick, Run: blpop,
+		Name: "blpop", Arity: -3, Flags: Write | Blocking | Quick, Run: blpop,
 		Group: "list", Since: "2.0.0", Complexity: "O(N) where N is the number of provided keys.",
 		Categories: []string{"list"}, Keys: poppedFrom, History: timeoutIsDouble,
 		Summary: "Removes and returns the first element of the first list that there is, and waits for one.",
 		Args:    []Arg{keyArg("key", 0).many(), arg("timeout", "double")},
 	},
 	{
-		Name: "brpop", Arity: -3, Flags: Write | NoScript | Blocking | Quick, Run: brpop,
+		Name: "brpop", Arity: -3, Flags: Write | Blocking | Quick, Run: brpop,
 		Group: "list", Since: "2.0.0", Complexity: "O(N) where N is the number of provided keys.",
 		Categories: []string{"list"}, Keys: poppedFrom, History: timeoutIsDouble,
 		Summary: "Removes and returns the last element of the first list that there is, and waits for one.",
 		Args:    []Arg{keyArg("key", 0).many(), arg("timeout", "double")},
 	},
 	{
-		Name: "brpoplpush", Arity: 4, Flags: Write | DenyOOM | NoScript | Blocking | Quick, Run: brpoplpush,
+		Name: "brpoplpush", Arity: 4, Flags: Write | DenyOOM | Blocking | Quick, Run: brpoplpush,
 		Group: "list", Since: "2.2.0", Complexity: "O(1)", DeprecatedSince: "6.2.0", ReplacedBy: "`BLMOVE` with the `RIGHT` and `LEFT` arguments",
 		Categories: []string{"list"}, Keys: movedBetween, History: timeoutIsDouble,
 		Summary: "Moves the last element of a list to the front of another, and waits for one.",
@@ -69,14 +69,14 @@ var blockingCommands = []*Command{
 		},
 	},
 	{
-		Name: "bzpopmax", Arity: -3, Flags: Write | NoScript | Fast | Blocking, Run: bzpopmax,
+		Name: "bzpopmax", Arity: -3, Flags: Write | Fast | Blocking, Run: bzpopmax,
 		Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)) with N being the number of elements in the sorted set.",
 		Categories: []string{"sortedset"}, Keys: poppedFrom, History: timeoutIsDouble,
 		Summary: "Removes and returns the greatest element of the first sorted set that there is, and waits for one.",
 		Args:    []Arg{keyArg("key", 0).many(), arg("timeout", "double")},
 	},
 	{
-		Name: "bzpopmin", Arity: -3, Flags: Write | NoScript | Fast | Blocking, Run: bzpopmin,
+		Name: "bzpopmin", Arity: -3, Flags: Write | Fast | Blocking, Run: bzpopmin,
 		Group: "sorted-set", Since: "5.0.0", Complexity: "O(log(N)) with N being the number of elements in the sorted set.",
 		Categories: []string{"sortedset"}, Keys: poppedFrom, History: timeoutIsDouble,
 		Summary: "Removes and returns the least element of the first sorted set that there is, and waits for one.",

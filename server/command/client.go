@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"math"
 	"net"
@@ -303,12 +304,20 @@ func clientPause(c *Ctx) {
 		until := time.UnixMilli(now.UnixMilli() + ms)
 		c.Node.Clients.Pause(until, writeOnly)
 		c.Node.Store.PauseExpire(until)
-		c.Out.OK()
+		r := c.Node.Replication
+		r.Pause(until)
+		if c.InExec() || !c.Node.Store.Following() {
+			c.Out.OK()
+			return
+		}
+		// The reply promises that the data no longer changes.
+		c.Await(func(context.Context) { r.AwaitPaused() }, func(c *Ctx) { c.Out.OK() })
 	}
 }
 
 func clientUnpause(c *Ctx) {
 	c.Node.Clients.Unpause()
+	c.Node.Replication.Resume()
 	c.Node.Store.PauseExpire(time.Time{})
 	c.Out.OK()
 }

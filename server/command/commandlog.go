@@ -122,7 +122,8 @@ const mostLogged = 1000
 
 // log keeps the command in one of the logs.
 func (c *Ctx) log(l *node.CommandLog, most int, took time.Duration, bytes int) {
-	e := node.LoggedCommand{At: time.Now().Add(-took), Took: took, Bytes: bytes, Args: slowlogArgs(c.Cmd, c.Args), Addr: c.Addr, Name: c.Name()}
+	maxArgs, maxBytes := c.Node.Config.SlowlogEntryLimits()
+	e := node.LoggedCommand{At: time.Now().Add(-took), Took: took, Bytes: bytes, Args: slowlogArgs(c.Cmd, c.Args, maxArgs, maxBytes), Addr: c.Addr, Name: c.Name()}
 	if !c.inScript {
 		l.Add(e, most)
 		return

@@ -293,7 +293,12 @@ func parseHello(c *Ctx) (o helloOptions, ok bool) {
 
 func writeHello(c *Ctx) {
 	w := &c.Out
-	w.Map(7)
+	zone := c.Node.Config.AvailabilityZone()
+	if zone == "" {
+		w.Map(7)
+	} else {
+		w.Map(8)
+	}
 	pair := func(name, value string) {
 		w.BulkString(name)
 		w.BulkString(value)
@@ -312,6 +317,9 @@ func writeHello(c *Ctx) {
 	pair("role", role)
 	w.BulkString("modules")
 	w.Array(0)
+	if zone != "" {
+		pair("availability_zone", zone)
+	}
 }
 
 // proto is the connection's protocol version.

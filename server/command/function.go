@@ -65,7 +65,12 @@ func storeFunctions(c *Ctx, set *script.Set) bool {
 		c.Out.Error("ERR a replica is of a release without functions: upgrade it first (" + id + ")")
 		return false
 	}
-	var text []byte
+	const framing = 10 // the most that precedes a library's code
+	size := 0
+	for _, l := range set.Libraries {
+		size += framing + len(l.Code)
+	}
+	text := make([]byte, 0, size)
 	for _, l := range set.Libraries {
 		text = rdb.AppendLibrary(text, l.Code)
 	}

@@ -53,7 +53,7 @@ var functionCommands = []*Command{
 				arg("library-name-pattern", "string").tok("LIBRARYNAME").opt(), tok("withcode", "WITHCODE").opt()).
 				tips("nondeterministic_output_order"),
 			functionRow("load", -3, functionWrite|DenyOOM, functionLoad, "Loads a library of functions.",
-				"O(1) (considering compilation time is redundant)", tok("replace", "REPLACE").opt(), arg("function-code", "string")).tips(onAllShards...).prepared(),
+				"O(N) to copy the code of all libraries; only the new one is compiled", tok("replace", "REPLACE").opt(), arg("function-code", "string")).tips(onAllShards...).prepared(),
 			functionRow("restore", -3, functionWrite|DenyOOM, functionRestore, "Loads the libraries of a payload.",
 				"O(N) where N is the number of functions on the payload", arg("serialized-value", "string"),
 				oneOf("policy", tok("flush", "FLUSH"), tok("append", "APPEND"), tok("replace", "REPLACE")).opt()).tips(onAllShards...),

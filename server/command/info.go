@@ -11,6 +11,7 @@ import (
 	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/node"
 	"github.com/cairndb/cairn/server/pubsub"
+	"github.com/cairndb/cairn/server/resp"
 )
 
 var infoCommands = []*Command{{
@@ -64,7 +65,9 @@ func (w *infoWriter) field(name string, value any) {
 		w.tell(name, value)
 		return
 	}
-	fmt.Fprintf(&w.b, "%s:%v\r\n", name, value)
+	// Names and values may come from clients: error codes, directives, the addresses of replicas.
+	line := fmt.Sprintf("%s:%v", strings.ReplaceAll(name, ":", "_"), value)
+	w.b.Write(append(resp.AppendSingleLine(nil, line), "\r\n"...))
 }
 
 // size writes a field and its *_human companion.

@@ -62,6 +62,9 @@ func listRuled() {
 	eachCommand(func(c *Command) { ruled[c.Name] = c })
 }
 
+// maxLoggedObject is how many bytes of a key or channel ACL LOG keeps.
+const maxLoggedObject = 128
+
 // Why a request was refused, for ACL LOG.
 const (
 	atTop     = "toplevel"
@@ -141,7 +144,7 @@ func (s *Session) denied(n *node.Node, cmd *Command, args [][]byte, context stri
 	if why != acl.Allowed {
 		object := cmd.Name
 		if at > 0 {
-			object = string(args[at][:min(len(args[at]), slowlogMaxString)])
+			object = string(args[at][:min(len(args[at]), maxLoggedObject)])
 		}
 		n.Audit.Note(node.AuditDenied, &s.Client, s.user.Name, cmd.Name, why.String())
 		s.noteDenied(n, why, context, object, s.user.Name)

@@ -20,6 +20,9 @@ var laterDocs = []string{"hscan", "set", "sort", "sort_ro", "zinter", "zintersto
 // laterRows are commands that Redis 7.2 describes otherwise than 7.0.
 var laterRows = []string{"zrank", "zrevrank"}
 
+// laterInScripts are the commands that scripts may call since Redis 7.2.
+var laterInScripts = []string{"blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin", "wait"}
+
 // TestRowsAreRedis compares what COMMAND INFO and COMMAND DOCS say of every command with the real
 // ones. Summaries and complexities are our own; what Redis 7.0 does not know is left out.
 func TestRowsAreRedis(t *testing.T) {
@@ -75,6 +78,9 @@ func normalRow(what string, v wire.Value) wire.Value {
 		}
 		for _, i := range []int{2, 6} { // flags and ACL categories
 			row[i] = row[i].Sorted()
+		}
+		if slices.Contains(laterInScripts, row[0].Text) {
+			row[2].Elems = slices.DeleteFunc(row[2].Elems, func(flag wire.Value) bool { return flag.Text == "noscript" })
 		}
 		v.Elems[0].Elems = row
 	}

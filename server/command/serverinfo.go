@@ -46,6 +46,7 @@ func infoServer(n *node.Node, w *infoWriter) {
 	w.field("executable", executable)
 	w.field("config_file", n.Config.File())
 	w.flag("io_threads_active", n.Config.IOThreads() > 1)
+	w.field("availability_zone", n.Config.AvailabilityZone())
 	for i, l := range listeners(n) {
 		w.field(fmt.Sprintf("listener%d", i), l)
 	}

@@ -61,24 +61,18 @@ func slowlogHelp(c *Ctx) {
 		"RESET", "    Reset the slowlog.")
 }
 
-// What of a command's arguments the slow log keeps, as in Redis.
-const (
-	slowlogMaxArgs   = 32
-	slowlogMaxString = 128
-)
-
 // slowlogArgs copies the arguments, shortened, without secrets.
-func slowlogArgs(cmd *Command, args [][]byte) []string {
-	n := min(len(args), slowlogMaxArgs)
+func slowlogArgs(cmd *Command, args [][]byte, maxArgs, maxBytes int) []string {
+	n := min(len(args), maxArgs)
 	kept := make([]string, n)
 	for i := range kept {
 		switch {
-		case i == slowlogMaxArgs-1 && len(args) > slowlogMaxArgs:
-			kept[i] = fmt.Sprintf("... (%d more arguments)", len(args)-slowlogMaxArgs+1)
+		case i == maxArgs-1 && len(args) > maxArgs:
+			kept[i] = fmt.Sprintf("... (%d more arguments)", len(args)-maxArgs+1)
 		case secretArg(cmd, args, i):
 			kept[i] = "(redacted)"
-		case len(args[i]) > slowlogMaxString:
-			kept[i] = fmt.Sprintf("%s... (%d more bytes)", args[i][:slowlogMaxString], len(args[i])-slowlogMaxString)
+		case len(args[i]) > maxBytes:
+			kept[i] = fmt.Sprintf("%s... (%d more bytes)", args[i][:maxBytes], len(args[i])-maxBytes)
 		default:
 			kept[i] = string(args[i])
 		}

@@ -21,8 +21,8 @@ func TestSlowlogShortensArguments(t *testing.T) {
 		args = append(args, fmt.Sprint(i))
 	}
 	c := slowCtx("mset", args...)
-	got := slowlogArgs(c.Cmd, c.Args)
-	if len(got) != slowlogMaxArgs {
+	got := slowlogArgs(c.Cmd, c.Args, 32, 128)
+	if len(got) != 32 {
 		t.Fatalf("%d arguments", len(got))
 	}
 	if want := strings.Repeat("x", 128) + "... (72 more bytes)"; got[1] != want {
@@ -56,7 +56,7 @@ func TestSlowlogHidesPasswords(t *testing.T) {
 			name += "|" + strings.ToLower(args[1])
 		}
 		c := slowCtx(name, args...)
-		if got := strings.Join(slowlogArgs(c.Cmd, c.Args), " "); strings.Contains(got, "secret") || !strings.Contains(got, "(redacted)") {
+		if got := strings.Join(slowlogArgs(c.Cmd, c.Args, 32, 128), " "); strings.Contains(got, "secret") || !strings.Contains(got, "(redacted)") {
 			t.Errorf("%v is kept as %q", args, got)
 		}
 	}

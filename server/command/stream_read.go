@@ -108,10 +108,6 @@ func streamReadOptions(c *Ctx, r *streamRead, group bool) (ok bool) {
 		switch {
 		case c.is(i, "block") && more > 0:
 			i++
-			if c.inScript {
-				c.Out.Error("ERR " + c.Cmd.Name + " command is not allowed with BLOCK option from scripts")
-				return false
-			}
 			r.block = true
 			if r.timeout, ok = c.blockMillis(i); !ok {
 				return false

@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"errors"
 	"math"
 	"time"
 
@@ -34,21 +35,33 @@ func wait(c *Ctx) {
 		return
 	}
 	store := c.Node.Store
+	var err error
 	c.AwaitTimed(func(ctx context.Context) {
 		ctx, cancel := withTimeout(ctx, limit)
 		defer cancel()
 		defer context.AfterFunc(reign, cancel)()
-		if _, err := store.FlushLog(); err != nil {
-			return
+		if _, err = store.FlushLog(); err == nil {
+			have, err = acks.Wait(ctx, off, int(min(n, math.MaxInt32)), replication.Written)
 		}
-		have, _ = acks.Wait(ctx, off, int(min(n, math.MaxInt32)), replication.Written)
 	}, func(c *Ctx) {
-		if reign.Err() != nil {
-			c.Out.Error(resp.ErrRoleChanged)
-			return
+		if !waitFailed(c, reign, err) {
+			c.Out.Int(int64(have))
 		}
-		c.Out.Int(int64(have))
 	})
+}
+
+// waitFailed replies with an error if a wait ended for a reason other than success, its timeout or
+// CLIENT UNBLOCK. A count that is too low would look like a timeout.
+func waitFailed(c *Ctx, reign context.Context, err error) bool {
+	switch {
+	case reign.Err() != nil:
+		c.Out.Error(resp.ErrRoleChanged)
+	case err != nil && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled):
+		c.Fail(err)
+	default:
+		return false
+	}
+	return true
 }
 
 // waitAOF is WAITAOF: WAIT for disks, this node's first.
@@ -76,16 +89,17 @@ func waitAOF(c *Ctx) {
 		return
 	}
 	off := store.End()
+	have := acks.Count(off, replication.Synced)
+	var err error
 	reply := func(c *Ctx) {
-		if reign.Err() != nil {
-			c.Out.Error(resp.ErrRoleChanged)
+		if waitFailed(c, reign, err) {
 			return
 		}
 		c.Out.Array(2)
 		c.bool01(store.Log().Synced() >= off)
-		c.Out.Int(int64(acks.Count(off, replication.Synced)))
+		c.Out.Int(int64(have))
 	}
-	if store.Log().Synced() >= off && int64(acks.Count(off, replication.Synced)) >= n || c.InExec() {
+	if store.Log().Synced() >= off && int64(have) >= n || c.InExec() {
 		reply(c)
 		return
 	}
@@ -98,12 +112,13 @@ func waitAOF(c *Ctx) {
 		node.Go(func() { synced <- store.Log().Sync() })
 		if local > 0 {
 			select {
-			case <-synced:
+			case err = <-synced:
 			case <-ctx.Done():
-				return
 			}
 		}
-		_, _ = acks.Wait(ctx, off, int(min(n, math.MaxInt32)), replication.Synced)
+		if err == nil {
+			have, err = acks.Wait(ctx, off, int(min(n, math.MaxInt32)), replication.Synced)
+		}
 	}, reply)
 }
 

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/cairndb/cairn/cluster"
+	"github.com/cairndb/cairn/server/config"
 )
 
 // dial connects to a port for clients of another node, with this node's certificate if that port
@@ -20,7 +21,12 @@ func (n *Node) dial(ctx context.Context, addr string, secure bool) (net.Conn, er
 	}
 	files := n.Config.TLSFiles()
 	conf, err := files.Client()
+	var policy *config.TLSPolicy
 	if err == nil {
+		policy, err = n.Config.TLSPolicy()
+	}
+	if err == nil {
+		policy.ApplyToClient(conf)
 		secured := tls.Client(conn, conf)
 		if err = secured.HandshakeContext(ctx); err == nil {
 			return secured, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/replication/throttle"
 	"github.com/cairndb/cairn/server/config"
+	"github.com/cairndb/cairn/server/resp"
 )
 
 // SentFiles sends files one after the other: each keeps on the disk what compactions have replaced
@@ -123,7 +124,7 @@ func (f *SentFile) Refuse(text string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.begun {
-		_, _ = f.put([]byte("-" + text + "\r\n"))
+		_, _ = f.put(append(resp.AppendSingleLine([]byte("-"), text), "\r\n"...))
 	}
 }
 
