@@ -282,7 +282,7 @@ func (h *Hash) expiryKey(at int64, field []byte) []byte {
 }
 
 // expired reports whether a field that expires at a time, or never (0), has done so.
-func (h *Hash) expired(at int64) bool { return at != 0 && at < h.txn.Now() }
+func (h *Hash) expired(at int64) bool { return at != 0 && at < h.txn.ExpiryNow() }
 
 // mayHaveExpired is false when no field has expired.
 func (h *Hash) mayHaveExpired() bool { return h.expired(h.rec.FieldExpireAt) }
@@ -316,7 +316,7 @@ func (h *Hash) Live() (int64, error) {
 		err = h.Each(func(_, _ []byte) bool { n++; return true })
 		return n, err
 	}
-	err = h.walkExpiries(h.txn.Now(), func(int64, []byte) bool { n--; return true })
+	err = h.walkExpiries(h.txn.ExpiryNow(), func(int64, []byte) bool { n--; return true })
 	return n, err
 }
 

@@ -84,7 +84,7 @@ func (h *Hash) SetExpiry(field []byte, at int64, cond Condition) (FieldResult, e
 		return FieldAbsent, nil
 	case !cond.allows(f.expireAt, at):
 		return FieldKept, nil
-	case at <= h.txn.Now():
+	case at <= h.txn.ExpiryNow():
 		return FieldDeleted, h.remove(field, f)
 	}
 	return FieldChanged, h.put(field, f, true, storedField{value: f.value, expireAt: at})

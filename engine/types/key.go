@@ -37,7 +37,7 @@ func SetExpiry(t *engine.Txn, k engine.Key, at int64, cond Condition) (bool, err
 	if err != nil || !found || !cond.allows(rec.ExpireAt, at) {
 		return false, err
 	}
-	if at != 0 && at <= t.Now() {
+	if at != 0 && at <= t.ExpiryNow() {
 		return t.Delete(k)
 	}
 	if at == rec.ExpireAt {

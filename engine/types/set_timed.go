@@ -178,7 +178,7 @@ func (s *Set) SetExpiry(member []byte, at int64, cond Condition) (FieldResult, e
 		return FieldAbsent, nil
 	case !cond.allows(0, at):
 		return FieldKept, nil
-	case at <= s.txn.Now():
+	case at <= s.txn.ExpiryNow():
 		_, err = s.Remove([][]byte{member})
 		return FieldDeleted, err
 	}

@@ -59,6 +59,9 @@ func (c *Ctx) Call() (took time.Duration) {
 	if c.monitored {
 		c.beforeRun()
 	}
+	if c.importSource && c.Txn != nil { // other connections share the transaction
+		defer c.Txn.IgnoreExpiry(c.Txn.IgnoreExpiry(true))
+	}
 	tracker := c.Tracker.Load()
 	if tracker != nil && c.Txn != nil {
 		c.tracks(tracker)

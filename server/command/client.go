@@ -66,6 +66,8 @@ var clientCommands = []*Command{{
 		client("capa", -3, "8.0.0", clientFlags, clientCapa, "Tells the server what the client can do.", arg("capability", "string").many()),
 		client("getname", 2, "2.6.9", clientFlags, clientGetName, "Returns the connection's name."),
 		client("id", 2, "5.0.0", clientFlags, clientID, "Returns the connection's ID."),
+		client("import-source", 3, "8.1.0", clientAdminFlags, clientImportSource,
+			"Suspends expiry on the node while the connection replays another server's writes.", onOff("enabled")),
 		client("info", 2, "6.2.0", clientFlags, clientInfo, "Describes the connection.").tips("nondeterministic_output"),
 		client("kill", -3, "2.4.0", clientAdminFlags, clientKill, "Closes connections.",
 			oneOf("filter",
@@ -120,6 +122,7 @@ func clientHelp(c *Ctx) {
 		"GETREDIR", "    Return the ID of the connection that is told of changed keys.",
 		"GETNAME", "    Return the name of the current connection.",
 		"ID", "    Return the ID of the current connection.",
+		"IMPORT-SOURCE (ON|OFF)", "    Suspend expiry while this connection replays the writes of another server.",
 		"INFO", "    Return information about the current client connection.",
 		"KILL <ip:port>", "    Kill connection made from <ip:port>.",
 		"KILL <option> <value> [<option> <value> [...]]", "    Kill connections. Options are:",
@@ -447,6 +450,7 @@ func clientLetters(s *node.Client, st *node.Shown) string {
 	add(st.ReadOnly, 'r')
 	add(st.NoEvict, 'e')
 	add(st.NoTouch, 'T')
+	add(st.ImportSource, 'I')
 	if len(f) == 0 {
 		return "N"
 	}

@@ -132,7 +132,7 @@ func restore(c *Ctx) {
 			return
 		}
 	}
-	if expireAt != 0 && expireAt <= c.Txn.Now() {
+	if expireAt != 0 && expireAt <= c.Txn.ExpiryNow() {
 		if _, err = c.Txn.Delete(k); err == nil && found {
 			c.event(engine.EventGeneric, "del", 1)
 		}
@@ -165,7 +165,7 @@ func load(c *Ctx) {
 		value, expireAt, err = rdb.OpenBare(c.Args[i+1], longest)
 		switch {
 		case err != nil:
-		case expireAt != 0 && expireAt <= c.Txn.Now():
+		case expireAt != 0 && expireAt <= c.Txn.ExpiryNow():
 			_, err = c.Txn.Delete(k)
 		default:
 			err = rdb.Store(c.Txn, k, &value, expireAt)

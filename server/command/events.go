@@ -132,7 +132,7 @@ func (c *Ctx) expiryChanged(i int, at int64) {
 	switch {
 	case at == 0:
 		name = "persist"
-	case at <= c.Txn.Now():
+	case at <= c.Txn.ExpiryNow():
 		name = "del"
 	}
 	c.event(engine.EventGeneric, name, i)

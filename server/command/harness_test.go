@@ -10,6 +10,7 @@ import (
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/node"
 	"github.com/cairndb/cairn/server/wire"
@@ -28,7 +29,8 @@ func startNodeAt(t testing.TB, now func() time.Time, directives ...string) *node
 	if err != nil {
 		t.Fatal(err)
 	}
-	store, err := engine.Open("data", engine.Options{FS: vfs.NewMem(), RecordCacheBytes: -1, FreeSpaceReserve: 1, MemTableBytes: 1 << 20, CacheBytes: 8 << 20, Now: now})
+	store, err := engine.Open("data", engine.Options{FS: vfs.NewMem(), RecordCacheBytes: -1, FreeSpaceReserve: 1, MemTableBytes: 1 << 20, CacheBytes: 8 << 20,
+		Now: now, ExpireFields: types.ExpireFields})
 	if err != nil {
 		t.Fatal(err)
 	}

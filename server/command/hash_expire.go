@@ -188,7 +188,7 @@ func elementTimes(c *Ctx, x expiring, w *elementWords, unit int64, absolute bool
 			c.Out.Int(int64(types.FieldLasts))
 		default:
 			if !absolute {
-				at -= c.Txn.Now()
+				at = max(at-c.Txn.Now(), 0) // an import source sees expired fields
 			}
 			c.Out.Int((at + unit - 1) / unit)
 		}

@@ -106,7 +106,7 @@ func (o *increxOptions) store(c *Ctx, sum types.Increased, expiry, newExpiry int
 	if changes {
 		expiry = newExpiry
 	}
-	if expiry != 0 && expiry <= c.Txn.Now() {
+	if expiry != 0 && expiry <= c.Txn.ExpiryNow() {
 		had, err := c.Txn.Delete(c.Key(1))
 		if had {
 			c.expiryChanged(1, expiry)

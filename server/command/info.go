@@ -156,6 +156,10 @@ func infoStats(n *node.Node, w *infoWriter) {
 	infoSyncs(n, w)
 	w.field("expired_keys", w.store.ExpiredKeys)
 	w.field("expired_subkeys", w.store.ExpiredFields)
+	w.field("expired_fields", w.store.ExpiredFields) // Valkey's name
+	sources, active := n.Import.State()
+	w.field("import_clients", sources)
+	w.flag("import_mode_active", active)
 	w.ratio("expired_stale_perc", 0)
 	w.zero("expired_time_cap_reached_count", "expire_cycle_cpu_milliseconds", "evicted_keys", "evicted_clients",
 		"total_eviction_exceeded_time", "current_eviction_exceeded_time")
@@ -234,6 +238,8 @@ func infoKeyspace(n *node.Node, w *infoWriter) {
 		if counts.Keys == left.Keys {
 			continue
 		}
-		w.field("db"+strconv.Itoa(db), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%d", counts.Keys-left.Keys, counts.Expires-left.Expires, n.Store.AverageTTL(physical)))
+		withFields := w.txn.KeysWithExpiringFields(physical) // Redis and Valkey have different names
+		w.field("db"+strconv.Itoa(db), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%d,subexpiry=%d,keys_with_volatile_items=%d",
+			counts.Keys-left.Keys, counts.Expires-left.Expires, n.Store.AverageTTL(physical), withFields, withFields))
 	}
 }

@@ -37,6 +37,7 @@ type Session struct {
 	syncFilter    syncFilter
 	askedSentinel bool // a SENTINEL command has found the sole shard
 	usedDatabase  bool // it has sent a command that Redis Sentinel does not have
+	importSource  bool // CLIENT IMPORT-SOURCE
 	fieldsets     fieldsets
 	caching       bool     // CLIENT CACHING has said something of the next command
 	shown         shown    // to MONITOR clients, of the present request
@@ -82,6 +83,7 @@ func (s *Session) Disconnect(n *node.Node) {
 		s.errand = nil
 	}
 	s.discard(n)
+	s.setImportSource(n, false)
 	n.Disconnect(&s.Client)
 }
 
@@ -91,6 +93,7 @@ func (s *Session) publish() {
 		DB: s.DB, Multi: -1, MultiBytes: s.queueBytes + s.watchBytes, Watched: len(s.watched),
 		Proto3: s.Out.Proto3, ReadOnly: s.ReadOnlyMode, NoEvict: s.NoEvict, NoTouch: s.NoTouch, Redirects: s.redirects,
 		Closing: s.CloseAfterReply, Monitoring: s.Monitoring, User: s.user.Name, FieldBytes: s.fieldsets.bytes,
+		ImportSource: s.importSource,
 	}
 	if s.InMulti {
 		shown.Multi = len(s.Queue)
@@ -109,6 +112,7 @@ func (s *Session) reset(n *node.Node) {
 	s.NoEvict, s.NoTouch, s.caching = false, false, false
 	s.fieldsets, s.redirects = fieldsets{}, false
 	s.askedSentinel, s.usedDatabase = false, false
+	s.setImportSource(n, false)
 	s.Out.Proto3 = false
 	s.user = n.Users.Default()
 	s.Authed = n.Users.Open()

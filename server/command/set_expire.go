@@ -201,7 +201,7 @@ func saddex(c *Ctx) {
 			}
 		}
 	}
-	if o.expires && o.at <= c.Txn.Now() { // then they are not added, and those that are there go
+	if o.expires && o.at <= c.Txn.ExpiryNow() { // then they are not added, and those that are there go
 		had := s.Exists()
 		n, err := s.Remove(o.members)
 		c.removed(engine.EventSet, "srem", n, had, s.Exists())

@@ -209,7 +209,7 @@ func setString(c *Ctx, key, value int, o setOptions) {
 	c.event(engine.EventString, "set", key)
 	if o.expire != 0 {
 		c.event(engine.EventGeneric, "expire", key)
-		if expireAt <= c.Txn.Now() {
+		if expireAt <= c.Txn.ExpiryNow() {
 			c.event(engine.EventExpired, "expired", key)
 		}
 	}
@@ -220,7 +220,7 @@ func setString(c *Ctx, key, value int, o setOptions) {
 
 // setUntil sets a key to an argument; with an expiry that has passed the key is gone at once.
 func setUntil(c *Ctx, key, value int, expireAt int64) error {
-	if expireAt != 0 && expireAt <= c.Txn.Now() {
+	if expireAt != 0 && expireAt <= c.Txn.ExpiryNow() {
 		had, err := c.Txn.Delete(c.Key(key))
 		if err == nil && !had {
 			c.event(engine.EventNew, "new", key)

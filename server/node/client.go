@@ -67,6 +67,7 @@ type Shown struct {
 	Proto3                     bool
 	ReadOnly, NoEvict, NoTouch bool
 	Redirects                  bool // CLIENT CAPA redirect
+	ImportSource               bool
 	Closing, Monitoring        bool
 	User                       string
 }

@@ -89,6 +89,7 @@ func (n *Node) adopt(store *engine.Store) {
 	store.OnSlotsChange(n.Watches.slotsChanged)
 	store.OnExpire(n.Waiters.expired)
 	n.Events.adopt(store)
+	n.Import.adopt(store)
 	if n.Backup != nil {
 		n.Backup.Adopt(store)
 	}

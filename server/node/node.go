@@ -54,6 +54,7 @@ type Node struct {
 
 	Latency *Latency
 	HotKeys HotKeys
+	Import  ImportMode
 	Watches *Watches
 	Saves   *Saves
 	// Waiters are the connections that wait for keys.
@@ -153,6 +154,7 @@ func New(store *engine.Store, conf *config.Config, cl *cluster.Cluster, runID st
 	n.adopt(store)
 	n.Events.follow()
 	n.limitTracking()
+	n.followImportMode()
 	n.Go(n.agePeaks)
 	if cl != nil {
 		n.startMoves()

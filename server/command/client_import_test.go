@@ -1,0 +1,75 @@
+package command
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/cairndb/cairn/tools/poll"
+)
+
+// TestImportSource replays a history whose first expiry times have passed.
+func TestImportSource(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	source, other := connect(t, n), connect(t, n)
+	const past, future = "1000", "70000000000000"
+	for _, step := range [][2]string{
+		{"CLIENT IMPORT-SOURCE ON", "+OK"},
+		{"CLIENT IMPORT-SOURCE ON", "+OK"},
+		{"SET session v PXAT " + past, "+OK"},
+		{"SET counter 1", "+OK"},
+		{"PEXPIREAT counter " + past, ":1"},
+		{"INCR counter", ":2"},
+		{"HSET hash renewed 1 expired 2", ":2"},
+		{"HPEXPIREAT hash " + past + " FIELDS 2 renewed expired", "*[:1 :1]"},
+		{"SADD set renewed expired", ":2"},
+		{"SPEXPIREAT set " + past + " MEMBERS 2 renewed expired", "*[:1 :1]"},
+		{"EXISTS session counter", ":2"},
+	} {
+		source.expect(step[1], strings.Fields(step[0])...)
+	}
+	other.expect(":0", "EXISTS", "session", "counter")
+	other.expect(":0", "HEXISTS", "hash", "renewed")
+	info := other.do("INFO").Text
+	for _, want := range []string{"import_clients:1\r\n", "import_mode_active:1\r\n", "expired_fields:0\r\n",
+		",subexpiry=2,keys_with_volatile_items=2\r\n"} {
+		if !strings.Contains(info, want) {
+			t.Errorf("INFO lacks %q", want)
+		}
+	}
+	source.expect("+OK", "MULTI")
+	source.expect("+QUEUED", "PEXPIREAT", "session", future)
+	source.expect("+QUEUED", "HPERSIST", "hash", "FIELDS", "1", "renewed")
+	source.expect("+QUEUED", "SPEXPIREAT", "set", future, "MEMBERS", "1", "renewed")
+	source.expect("*[:1 *[:1] *[:1]]", "EXEC")
+	source.expect("+RESET", "RESET")
+	poll.Until(t, "expiry resumes", func() bool {
+		stats := n.Store.Stats()
+		return stats.ExpiredKeys == 1 && stats.ExpiredFields == 2
+	})
+	other.expect(":3", "EXISTS", "session", "counter", "hash", "set")
+	other.expect(":1", "HEXISTS", "hash", "renewed")
+	other.expect(":1", "SISMEMBER", "set", "renewed")
+}
+
+func TestImportModeEnds(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	c := connect(t, n)
+	check := func(after string, want bool) {
+		t.Helper()
+		if _, active := n.Import.State(); active != want {
+			t.Errorf("after %s: active is %t", after, active)
+		}
+	}
+	c.expect("+OK", "CONFIG", "SET", "import-mode", "yes")
+	check("import-mode yes", true)
+	c.expect("+OK", "CONFIG", "SET", "import-mode", "no")
+	check("import-mode no", false)
+	var s Session
+	s.Connect(n)
+	s.setImportSource(n, true)
+	check("CLIENT IMPORT-SOURCE ON", true)
+	s.Disconnect(n)
+	check("a disconnect", false)
+}

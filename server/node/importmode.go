@@ -1,0 +1,49 @@
+package node
+
+import (
+	"sync"
+
+	"github.com/cairndb/cairn/engine"
+)
+
+// ImportMode suspends the deletion of expired keys while another server's history is replayed: as
+// long as a connection is an import source, or the directive import-mode is set. Tying it to
+// connections means that expiry resumes if the importing tool dies.
+type ImportMode struct {
+	mu         sync.Mutex
+	store      *engine.Store
+	sources    int
+	configured bool
+}
+
+// AddSources changes the number of connections that are import sources.
+func (m *ImportMode) AddSources(n int) { m.update(func() { m.sources += n }) }
+
+// State returns the number of import sources and whether expiry is suspended.
+func (m *ImportMode) State() (sources int, active bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.sources, m.active()
+}
+
+func (m *ImportMode) active() bool { return m.sources > 0 || m.configured }
+
+// adopt applies the mode to the node's new store, so that it survives a replica's full sync.
+func (m *ImportMode) adopt(store *engine.Store) { m.update(func() { m.store = store }) }
+
+func (m *ImportMode) update(change func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	change()
+	m.store.SuspendExpiry(m.active())
+}
+
+// followImportMode applies the directive import-mode, now and whenever it changes.
+func (n *Node) followImportMode() {
+	apply := func() error {
+		n.Import.update(func() { n.Import.configured = n.Config.ImportMode() })
+		return nil
+	}
+	_ = apply()
+	n.Config.OnChange([]string{"import-mode"}, apply)
+}
