@@ -22,7 +22,7 @@ type Answer struct {
 	Addr  string
 	Err   error
 	nodes []Line
-	// fields are those of CLUSTER INFO, INFO replication and INFO backup, and refusalField.
+	// fields are those of CLUSTER INFO, INFO replication, backup and tls, and refusalField.
 	fields map[string]string
 	keys   int64 // of all databases, -1 when not known
 	// moves are its present exports of slots.
@@ -161,7 +161,7 @@ func (a *Asker) askOn(ctx context.Context, conn *wire.Conn, answer *Answer) (err
 // questions are for every node; read knows their order.
 var questions = [][]string{
 	{"CLUSTER", "NODES"}, {"CLUSTER", "INFO"}, {"INFO", "replication"}, {"INFO", "keyspace"}, {"CLUSTER", "GETSLOTMIGRATIONS"}, {"INFO", "backup"},
-	{"INFO", "engine"},
+	{"INFO", "engine"}, {"INFO", "tls"},
 }
 
 // refusalField is the field of INFO engine that says why the node takes no writes.
@@ -250,10 +250,12 @@ func keysOf(databases map[string]string) (keys int64) {
 	return keys
 }
 
-// addState takes what the node says of its backup and its disk, if it does.
+// addState takes the node's fields on its backup, certificates and disk, if it reports them.
 func (answer *Answer) addState(replies []wire.Value) {
-	if !replies[5].IsError() {
-		answer.add(replies[5].Text)
+	for _, v := range []wire.Value{replies[5], replies[7]} {
+		if !v.IsError() {
+			answer.add(v.Text)
+		}
 	}
 	if why := wire.Fields(replies[6].Text)[refusalField]; !replies[6].IsError() && why != "" {
 		answer.fields[refusalField] = why

@@ -61,10 +61,10 @@ func (c *Rebalance) Plan(ctx context.Context) (*Plan, error) {
 			// Slots are all that there is to even out.
 			plan := planRebalance(shards, new([keys.Slots]int64), c.By, c.Tolerance/100)
 			plan.note = note
-			return plan, nil
+			return c.inspect(ctx, plan), nil
 		}
 	}
-	return planRebalance(shards, load, c.By, c.Tolerance/100), nil
+	return c.inspect(ctx, planRebalance(shards, load, c.By, c.Tolerance/100)), nil
 }
 
 // CarryOut moves what the plan says, and waits for what Drained does. When a move fails it waits
@@ -75,6 +75,9 @@ func (c *Rebalance) CarryOut(ctx context.Context, plan *Plan) error {
 			if !slices.Contains(c.Seeds, s.addr) {
 				c.Seeds = append(c.Seeds, s.addr)
 			}
+		}
+		if err := c.copyLibraries(ctx, plan); err != nil {
+			return err
 		}
 		moved, err := c.move(ctx, plan)
 		if err == nil {
@@ -97,6 +100,9 @@ func (c *Rebalance) CarryOut(ctx context.Context, plan *Plan) error {
 			return fmt.Errorf("%w; what has moved has moved, run it again to go on", err)
 		}
 		c.Say("Left to move: %s.", Counted(plan.slots, "slot", "slots"))
+		for _, warning := range plan.warnings {
+			c.Say("Warning: %s", warning)
+		}
 	}
 	return c.Drained(ctx, plan)
 }

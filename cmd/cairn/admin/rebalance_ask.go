@@ -37,7 +37,7 @@ func (c *Rebalance) shards(ctx context.Context, seeds []string) ([]*shardLoad, e
 		if err := n.atRest(); err != nil {
 			return nil, err
 		}
-		s := &shardLoad{ID: self.ID, addr: n.Addr}
+		s := &shardLoad{ID: self.ID, addr: n.Addr, shardTraits: n.traits()}
 		for _, r := range self.Slots {
 			for slot := r.First; slot <= r.Last; slot++ {
 				s.slots = append(s.slots, slot)

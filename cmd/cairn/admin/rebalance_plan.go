@@ -16,6 +16,7 @@ type shardLoad struct {
 	ID, addr string
 	slots    []int
 	drain    bool // it is to have none
+	shardTraits
 }
 
 // slotMove moves slots from one primary to another.
@@ -33,6 +34,8 @@ type Plan struct {
 	before, after map[string]int64 // by address
 	moves         []*slotMove
 	slots         int
+	copies        []libraryCopy
+	warnings      []string
 }
 
 // hardlyAnyLoad: there is nothing to even out by load when all commands together took less than
@@ -229,8 +232,14 @@ func (p *Plan) String() string {
 		}
 		b.WriteByte('\n')
 	}
+	for _, l := range p.copies {
+		fmt.Fprintf(&b, "copy function library %q to %s\n", l.name, l.to.addr)
+	}
 	for _, m := range p.moves {
 		fmt.Fprintf(&b, "move %s from %s to %s\n", p.amount(len(m.slots), m.load), m.from.addr, m.to.addr)
+	}
+	for _, warning := range p.warnings {
+		fmt.Fprintf(&b, "Warning: %s\n", warning)
 	}
 	return b.String()
 }

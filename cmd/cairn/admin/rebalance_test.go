@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -323,5 +324,34 @@ func TestReadLoads(t *testing.T) {
 	}
 	if read("*1\r\n"+fmt.Sprintf(entry, 3), "cpu-usec") == nil {
 		t.Error("a metric is taken that is not there")
+	}
+}
+
+func TestPlanReportsWhatKeysLose(t *testing.T) {
+	t.Parallel()
+	rich := func() shardTraits {
+		return shardTraits{backups: true, replicas: 1, settings: map[string]string{"replication-acks": "1"}, libraries: map[string]string{"lib": "v1"}}
+	}
+	for name, c := range map[string]struct {
+		change func(*shardTraits)
+		want   string
+	}{
+		"equal":             {func(*shardTraits) {}, ""},
+		"older release":     {func(s *shardTraits) { s.settings = nil }, ""},
+		"no backups":        {func(s *shardTraits) { s.backups = false }, "makes no backups"},
+		"no replica":        {func(s *shardTraits) { s.replicas = 0 }, "has no replica"},
+		"fewer acks":        {func(s *shardTraits) { s.settings["replication-acks"] = "0" }, "has replication-acks 0, but the keys that move there had 1"},
+		"missing library":   {func(s *shardTraits) { clear(s.libraries) }, `copy function library "lib"`},
+		"different library": {func(s *shardTraits) { s.libraries["lib"] = "v2" }, `different version of function library "lib"`},
+		"no permission":     {func(s *shardTraits) { s.libraries, s.librariesErr = nil, errors.New("NOPERM") }, "none are copied: NOPERM"},
+	} {
+		from, to := &shardLoad{addr: "a", shardTraits: rich()}, &shardLoad{addr: "b", shardTraits: rich()}
+		c.change(&to.shardTraits)
+		move := &slotMove{from: from, to: to}
+		p := &Plan{moves: []*slotMove{move, move}}
+		p.compareShards()
+		if n := len(p.warnings) + len(p.copies); n != min(len(c.want), 1) || !strings.Contains(p.String(), c.want) {
+			t.Errorf("%s:\n%s", name, p)
+		}
 	}
 }

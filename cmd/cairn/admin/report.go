@@ -37,11 +37,12 @@ type Report struct {
 	Group  *groupReport `json:"group,omitempty"`
 	// BackupLagMS is the age of the oldest end of the shards' backups. Shards that are lost do not
 	// count, so only the storage tells which moments can be restored.
-	BackupLagMS *int64        `json:"backup_lag_ms,omitempty"`
-	Shards      []shardReport `json:"shards"`
-	Others      []nodeReport  `json:"nodes_without_slots"`
-	Warnings    []string      `json:"warnings"`
-	Notes       []string      `json:"notes"` // worth knowing, but as it was set up
+	BackupLagMS *int64             `json:"backup_lag_ms,omitempty"`
+	Certificate *certificateReport `json:"first_certificate_expiry,omitempty"`
+	Shards      []shardReport      `json:"shards"`
+	Others      []nodeReport       `json:"nodes_without_slots"`
+	Warnings    []string           `json:"warnings"`
+	Notes       []string           `json:"notes"` // worth knowing, but as it was set up
 
 	served  bool            // some primary serves its slots
 	mends   map[string]Mend // by warning
@@ -169,6 +170,7 @@ func assess(answers []Answer) *Report {
 	a.checkSlots()
 	a.checkShards()
 	a.checkBackups()
+	a.checkCertificates()
 	a.checkViews()
 	a.Health = a.verdict()
 	return &a.Report
@@ -367,7 +369,7 @@ func (a *assessment) checkShards() {
 	}
 	slices.SortFunc(a.Others, compareNodes)
 	a.warnOfShards()
-	a.warnOfDirectives()
+	a.checkSettings()
 	for _, n := range a.Others {
 		a.warnOfNode(n)
 	}
@@ -540,9 +542,23 @@ func (a *assessment) checkViews() {
 	want := a.base.view()
 	for i := range a.answers {
 		if n := &a.answers[i]; n.Err == nil && !n.alone && n.view() != want {
-			a.doubtful("view of "+n.Self().ID, n.number("cluster_group_applied"), "%s: does not agree with %s on slots and roles", n.Addr, a.SeenBy)
+			a.doubtful("view of "+n.Self().ID, n.number("cluster_group_applied"), "%s: does not agree with %s on slots and roles%s",
+				n.Addr, a.SeenBy, cmp.Or(unknownTo(n, a.base), unknownTo(a.base, n)))
 		}
 	}
+}
+
+// unknownTo explains a disagreement in which x does not list a node that y lists.
+func unknownTo(x, y *Answer) string {
+	if len(x.nodes) < 2 || len(y.nodes) < 2 {
+		return "" // one of them is new or was reset
+	}
+	for _, n := range y.nodes {
+		if !slices.ContainsFunc(x.nodes, func(known Line) bool { return known.ID == n.ID }) {
+			return fmt.Sprintf("; %s does not know %s (a forgotten node is kept out for 60 s, or until CLUSTER MEET)", x.Addr, cmp.Or(n.addr, n.ID))
+		}
+	}
+	return ""
 }
 
 func (answer *Answer) view() string {

@@ -27,6 +27,11 @@ func (a *assessment) checkBackups() {
 			continue
 		}
 		some = true
+		for _, r := range s.Replicas {
+			if replica := a.byID[r.ID]; replica != nil && replica.fields["backup_state"] == backup.StateOff {
+				a.warn("%s: has no backup-url, so the backups of shard %s stop if it is promoted", r.Address, s.Slots)
+			}
+		}
 		lag := n.number("backup_lag_ms")
 		known = known && lag >= 0
 		oldest = max(oldest, lag)

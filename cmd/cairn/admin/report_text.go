@@ -60,6 +60,9 @@ func (r *Report) String() string {
 	if lag := r.BackupLagMS; lag != nil {
 		fmt.Fprintf(&b, "Backup    all shards are backed up until %v ago\n", ageOf(*lag))
 	}
+	if c := r.Certificate; c != nil {
+		fmt.Fprintf(&b, "TLS       the %s (%s, the first to expire)\n", c, c.Address)
+	}
 	l := r.layout()
 	for _, s := range r.Shards {
 		l.shard(&b, s)

@@ -1,9 +1,7 @@
 package admin
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -45,35 +43,6 @@ func (a *assessment) warnOfShards() {
 				a.mend("", "redis-cli --cluster fix %s", a.SeenBy)
 			}
 		}
-	}
-}
-
-// alike are the directives that all nodes should have alike, by the fields of CLUSTER INFO that
-// tell them, with what a node has that doesn't tell them.
-var alike = []struct{ field, directive, otherwise string }{
-	{"cluster_databases", "cluster-databases", "1"},
-	{"cluster_allow_cross_slot", "cluster-allow-cross-slot", "no"},
-}
-
-// warnOfDirectives warns of nodes that would answer requests otherwise than others do.
-func (a *assessment) warnOfDirectives() {
-	for _, d := range alike {
-		by := map[string][]string{}
-		for _, n := range a.byID {
-			value := cmp.Or(n.fields[d.field], d.otherwise)
-			by[value] = append(by[value], n.Addr)
-		}
-		if len(by) < 2 {
-			continue
-		}
-		var groups []string
-		for value, nodes := range by {
-			slices.Sort(nodes)
-			groups = append(groups, value+" on "+strings.Join(nodes, " "))
-		}
-		slices.Sort(groups)
-		a.warn("%s differs: %s", d.directive, strings.Join(groups, ", "))
-		a.mend("Set it alike in the configuration of all nodes, and restart those that differ.", "")
 	}
 }
 

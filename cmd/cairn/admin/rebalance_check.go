@@ -1,0 +1,133 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/cairndb/cairn/replication/backup"
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// Slots take only their keys along. Backups, replicas, settings and function libraries belong to
+// the shard, so a plan reports what the keys lose by moving, and copies missing libraries.
+
+// shardTraits are the properties of a shard that its keys depend on.
+type shardTraits struct {
+	backups  bool
+	replicas int
+	settings map[string]string
+	// libraries holds the code of each function library by name. It is nil if librariesErr is set.
+	libraries    map[string]string
+	librariesErr error
+}
+
+func (answer *Answer) traits() (t shardTraits) {
+	state := answer.fields["backup_state"]
+	t.backups, t.settings = state != "" && state != backup.StateOff, answer.settings()
+	for _, n := range answer.nodes {
+		if n.Primary == answer.Self().ID {
+			t.replicas++
+		}
+	}
+	return t
+}
+
+// libraryCopy is a function library that a target must load before it receives slots.
+type libraryCopy struct {
+	name, code string
+	to         *shardLoad
+}
+
+// inspect reads the function libraries of the shards that take part in a plan, and compares them.
+func (c *Rebalance) inspect(ctx context.Context, p *Plan) *Plan {
+	for _, s := range p.shards {
+		if !slices.ContainsFunc(p.moves, func(m *slotMove) bool { return m.from == s || m.to == s }) {
+			continue
+		}
+		s.librariesErr = c.session(ctx, s.addr, func(conn *wire.Conn) error {
+			v, err := conn.Must("FUNCTION", "LIST", "WITHCODE")
+			if err == nil {
+				s.libraries = parseLibraries(v)
+			}
+			return err
+		})
+	}
+	p.compareShards()
+	return p
+}
+
+func parseLibraries(list wire.Value) map[string]string {
+	libraries := map[string]string{}
+	for _, library := range list.Elems {
+		fields := map[string]string{}
+		for i := 0; i+1 < len(library.Elems); i += 2 {
+			fields[library.Elems[i].Text] = library.Elems[i+1].Text
+		}
+		libraries[fields["library_name"]] = fields["library_code"]
+	}
+	return libraries
+}
+
+// compareShards fills in the plan's warnings and library copies.
+func (p *Plan) compareShards() {
+	for _, m := range p.moves {
+		from, to := m.from, m.to
+		if from.backups && !to.backups {
+			p.warn("%s makes no backups: keys that move there cannot be restored to any later time. Set backup-url on it first.", to.addr)
+		}
+		if from.replicas > 0 && to.replicas == 0 {
+			p.warn("%s has no replica: keys that move there have no failover.", to.addr)
+		}
+		for _, s := range sharedSettings {
+			if was, will := from.settings[s.directive], to.settings[s.directive]; was != will && was != "" && will != "" {
+				p.warn("%s has %s %s, but the keys that move there had %s.", to.addr, s.directive, will, was)
+			}
+		}
+		p.compareLibraries(from, to)
+	}
+}
+
+func (p *Plan) compareLibraries(from, to *shardLoad) {
+	if from.librariesErr == nil && len(from.libraries) == 0 {
+		return
+	}
+	for _, s := range []*shardLoad{from, to} {
+		if s.librariesErr != nil {
+			p.warn("failed to list the functions of %s, so none are copied: %v", s.addr, s.librariesErr)
+			return
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(from.libraries)) {
+		code := from.libraries[name]
+		switch present, ok := to.libraries[name]; {
+		case !ok:
+			to.libraries[name] = code
+			p.copies = append(p.copies, libraryCopy{name, code, to})
+		case present != code:
+			p.warn("%s keeps a different version of function library %q than %s has.", to.addr, name, from.addr)
+		}
+	}
+}
+
+func (p *Plan) warn(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(p.warnings, text) {
+		p.warnings = append(p.warnings, text)
+	}
+}
+
+// copyLibraries loads the libraries that the targets lack. It never replaces one.
+func (c *Rebalance) copyLibraries(ctx context.Context, p *Plan) error {
+	for _, l := range p.copies {
+		err := c.session(ctx, l.to.addr, func(conn *wire.Conn) error {
+			_, err := conn.Must("FUNCTION", "LOAD", l.code)
+			return err
+		})
+		if err != nil && !strings.Contains(err.Error(), "Library '"+l.name+"' already exists") {
+			return fmt.Errorf("failed to copy function library %q to %s: %w", l.name, l.to.addr, err)
+		}
+	}
+	return nil
+}
