@@ -35,14 +35,11 @@ type output struct {
 	Confirm string `json:"confirm,omitempty"`
 }
 
-// everywhere stands for all primaries, as the node of a command.
-const everywhere = "*"
-
 // command runs a line that somebody has typed.
 func (c *Console) command(s *session, r *http.Request) (any, error) {
 	var line struct {
 		Line      string
-		Node      string // "" for that which has the keys
+		Node      string // an address, automatic, allPrimaries or allNodes
 		DB        int
 		Confirmed bool
 	}
@@ -63,50 +60,29 @@ func (c *Console) command(s *session, r *http.Request) (any, error) {
 	if slices.Contains(streams, strings.ToLower(request[0])) {
 		return nil, refusal{http.StatusBadRequest, strings.ToUpper(request[0]) + " needs a connection that stays: use redis-cli. (The database is chosen beside this line.)"}
 	}
-	nodes, err := c.nodesFor(s, line.Node)
+	info := c.describe(r.Context(), s, request)
+	why := danger(request, info)
+	nodes, follow, err := c.route(s, line.Node, request, info, why != "")
 	if err != nil {
 		return nil, err
 	}
-	if !line.Confirmed {
-		if why := c.danger(r.Context(), s, request); why != "" {
-			return []output{{Node: line.Node, Confirm: why}}, nil
-		}
+	if why != "" && !line.Confirmed {
+		return []output{{Node: strings.Join(nodes, ", "), Confirm: why}}, nil
 	}
 	all := make([]output, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {
-		wg.Go(func() { all[i] = c.run(r.Context(), s, node, line.DB, request) })
+		wg.Go(func() { all[i] = c.run(r.Context(), s, node, follow, line.DB, request) })
 	}
 	wg.Wait()
 	return all, nil
 }
 
-// nodesFor are the addresses that a command goes to; "" for that which has its keys.
-func (c *Console) nodesFor(s *session, node string) ([]string, error) {
-	switch node {
-	case "":
-		return []string{""}, nil
-	case everywhere:
-		s.watcher.mu.Lock()
-		defer s.watcher.mu.Unlock()
-		return s.watcher.primaries(), nil
-	}
-	return []string{node}, c.dials(s, node)
-}
-
-// run runs a command on a node, or where its keys are.
-func (c *Console) run(ctx context.Context, s *session, node string, db int, request []string) output {
+// run runs a command on a node, and follows its redirections if follow is set.
+func (c *Console) run(ctx context.Context, s *session, addr string, follow bool, db int, request []string) output {
 	ctx, cancel := context.WithTimeout(ctx, commandFor)
 	defer cancel()
 	began := time.Now()
-	addr, free := node, node == ""
-	if free {
-		key := ""
-		if len(request) > 1 {
-			key = request[1] // of most commands; else the node tells the way
-		}
-		addr = c.nodeOf(s, key)
-	}
 	var v wire.Value
 	var err error
 	sent := false
@@ -123,7 +99,7 @@ func (c *Console) run(ctx context.Context, s *session, node string, db int, requ
 			next = redirected(v, addr)
 			return err
 		})
-		if err != nil || next == "" || !free {
+		if err != nil || next == "" || !follow {
 			break
 		}
 		addr = next

@@ -381,7 +381,7 @@ func TestConfirmation(t *testing.T) {
 		}
 	}
 	c := consoleOf(v)
-	if s := onlySession(t, c); !c.countsAsDangerous(t.Context(), s, namesOf([]string{"ACL", "SETUSER", "bob"})) {
+	if s := onlySession(t, c); !c.describe(t.Context(), s, []string{"ACL", "SETUSER", "bob"}).dangerous() {
 		t.Error("the node's word on a subcommand is not heard")
 	}
 	if got := v.run("GET a"); got != "\"1\"\n" {

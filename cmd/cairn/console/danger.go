@@ -1,11 +1,8 @@
 package console
 
 import (
-	"context"
 	"slices"
 	"strings"
-
-	"github.com/cairndb/cairn/server/wire"
 )
 
 // dangers say what commands do that somebody should want before they run. Further words of a name
@@ -104,7 +101,7 @@ var harmless = []string{
 
 // danger says what a command does that should be confirmed, "" for an ordinary one. What is not
 // known here goes by the node's own word.
-func (c *Console) danger(ctx context.Context, s *session, request []string) string {
+func danger(request []string, info commandInfo) string {
 	names := namesOf(request)
 	for _, name := range names {
 		if why := dangers[name]; why != "" {
@@ -118,7 +115,7 @@ func (c *Console) danger(ctx context.Context, s *session, request []string) stri
 		}
 		return "Is not known to read only: it may change the node, or the cluster."
 	}
-	if !slices.Contains(harmless, name) && c.countsAsDangerous(ctx, s, names) {
+	if !slices.Contains(harmless, name) && info.dangerous() {
 		return "The node counts this command as dangerous."
 	}
 	return ""
@@ -142,25 +139,4 @@ func reads(known, names []string) bool {
 		_, sub, _ := strings.Cut(name, " ")
 		return sub == "help" || slices.Contains(known, sub)
 	})
-}
-
-// countsAsDangerous asks a node for its word on a command, or on its subcommand. Without an answer
-// the node says what is wrong when it is asked to run it.
-func (c *Console) countsAsDangerous(ctx context.Context, s *session, names []string) (dangerous bool) {
-	ctx, cancel := context.WithTimeout(ctx, commandFor)
-	defer cancel()
-	request := []string{"COMMAND", "INFO"}
-	for _, name := range names[max(0, len(names)-2):] {
-		request = append(request, strings.ReplaceAll(name, " ", "|"))
-	}
-	_ = c.ask(ctx, s.who, c.nodeOf(s, ""), func(conn *wire.Conn) error {
-		v, err := conn.Do(request...)
-		for _, command := range v.Elems {
-			if len(command.Elems) > 6 && slices.Contains(command.Elems[6].Strings(), "@dangerous") {
-				dangerous = true
-			}
-		}
-		return err
-	})
-	return dangerous
 }

@@ -22,7 +22,7 @@ func (c *Console) docs(s *session, r *http.Request) (any, error) {
 	all := []commandDoc{}
 	ctx, cancel := context.WithTimeout(r.Context(), commandFor)
 	defer cancel()
-	err := c.ask(ctx, s.who, c.nodeOf(s, ""), func(conn *wire.Conn) error {
+	err := c.ask(ctx, s.who, c.defaultNode(s), func(conn *wire.Conn) error {
 		v, err := ask(conn, "COMMAND", "DOCS")
 		all = appendDocs(all, v)
 		return err

@@ -97,7 +97,7 @@ func TestCluster(t *testing.T) {
 	answers := make(chan []output, 1)
 	go func() {
 		defer close(answers)
-		answers <- the[[]output](admin, "command", m{"line": "CONFIG SET slowlog-max-len 77", "node": everywhere, "confirmed": true})
+		answers <- the[[]output](admin, "command", m{"line": "CONFIG SET slowlog-max-len 77", "node": allPrimaries, "confirmed": true})
 	}()
 	poll.Until(t, "the second node has the command while the first is slow", func() bool {
 		v, err := nodes[1].Do("CONFIG", "GET", "slowlog-max-len")

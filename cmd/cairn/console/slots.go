@@ -95,12 +95,25 @@ func (w *watcher) primaries() (addrs []string) {
 	return addrs
 }
 
+// nodes returns the addresses of all nodes. w.mu is held.
+func (w *watcher) nodes() (addrs []string) {
+	for _, m := range w.report.Members() {
+		if m.Address != "" {
+			addrs = append(addrs, m.Address)
+		}
+	}
+	return addrs
+}
+
 // ownerOf is the address of the primary that has a key, "" if none is known. w.mu is held.
-func (w *watcher) ownerOf(key string) string {
-	if w.report == nil {
+func (w *watcher) ownerOf(key string) string { return w.ownerOfSlot(int(keys.Slot([]byte(key)))) }
+
+// ownerOfSlot is ownerOf for a slot. A negative slot has no owner.
+func (w *watcher) ownerOfSlot(slot int) string {
+	if w.report == nil || slot < 0 {
 		return ""
 	}
-	id := owners(w.report)[keys.Slot([]byte(key))]
+	id := owners(w.report)[slot]
 	for _, m := range w.report.Members() {
 		if m.ID == id {
 			return m.Address

@@ -42,7 +42,8 @@ function build(section) {
 export function update(section, state) {
   if (!state.report) return;
   const before = parts.node.value;
-  show(parts.node, el('option', { value: '' }, 'where its keys are'), state.report.shards.length > 1 && el('option', { value: '*' }, 'all primaries'),
+  show(parts.node, el('option', { value: '' }, 'automatic'), state.report.shards.length > 1 && el('option', { value: '*' }, 'all primaries'),
+    nodesOf(state.report).length > 1 && el('option', { value: '**' }, 'all nodes'),
     nodesOf(state.report).filter((n) => n.address).map((n) => el('option', { value: n.address }, n.address)));
   parts.node.value = before;
 }
@@ -129,8 +130,7 @@ async function run() {
   try {
     answers = await api('command', request);
     if (answers[0]?.confirm) {
-      const where = parts.node.selectedOptions[0].textContent;
-      const go = await ask('Run this command?', [el('pre', null, request.line), el('p', null, answers[0].confirm), el('p', { class: 'soft' }, `It runs on: ${where}.`)],
+      const go = await ask('Run this command?', [el('pre', null, request.line), el('p', null, answers[0].confirm), el('p', { class: 'soft' }, `It runs on: ${answers[0].node}.`)],
         [{ text: 'Don\'t run it' }, { text: 'Run it', value: true, main: true }]);
       if (!go) return;
       answers = await api('command', { ...request, confirmed: true });
