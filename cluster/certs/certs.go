@@ -2,6 +2,7 @@
 package certs
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/asn1"
@@ -129,7 +130,16 @@ func readPEM(path string) ([]byte, error) {
 	if err == nil && len(b) > maxPEM {
 		err = fmt.Errorf("%s is too large for a PEM file", path)
 	}
-	return b, err
+	return plainText(b), err
+}
+
+// plainText undoes what Windows tools do to a PEM file, which is ASCII: UTF-16, and byte-order marks
+// at the start of each concatenated part.
+func plainText(b []byte) []byte {
+	if bytes.HasPrefix(b, []byte("\xff\xfe")) || bytes.HasPrefix(b, []byte("\xfe\xff")) {
+		return bytes.ReplaceAll(b[2:], []byte{0}, nil)
+	}
+	return bytes.ReplaceAll(b, []byte("\uFEFF"), nil)
 }
 
 func loadPair(certFile, keyFile, pass string) (pair tls.Certificate, err error) {

@@ -179,3 +179,15 @@ func TestDue(t *testing.T) {
 		}
 	}
 }
+
+func TestWindowsEncodings(t *testing.T) {
+	t.Parallel()
+	cert, key := testnode.NewAuthority(t).Issue(t, "node")
+	utf16 := []byte("\xff\xfe")
+	for _, c := range contents(t, key) {
+		utf16 = append(utf16, c, 0)
+	}
+	must(t, os.WriteFile(key, utf16, 0o600), os.WriteFile(cert, append([]byte("\uFEFF"), contents(t, cert)...), 0o600))
+	_, _, err := (&Files{Cert: cert, Key: key}).Pairs()
+	must(t, err)
+}
