@@ -63,8 +63,8 @@ func (p *peer) unreachable() bool { return p.refuses || p.suspected }
 // one side of a partition could form a majority that the other side knows nothing about.
 func (t *table) electorate() epoch.Electorate {
 	var e epoch.Electorate
-	for slot := 0; slot < slots && len(e.Nodes) < epoch.MaxVoters; slot++ {
-		if id := t.owners.Owner(uint16(slot)); t.peers[id] != nil && !slices.Contains(e.Nodes, id) {
+	for slot := 0; slot < slots && len(e.Nodes) < min(epoch.MaxVoters, len(t.peers)); slot++ {
+		if id := t.owners.Owner(uint16(slot)); id != "" && !slices.Contains(e.Nodes, id) && t.peers[id] != nil {
 			e.Nodes = append(e.Nodes, id)
 		}
 	}
@@ -194,7 +194,8 @@ func (c *Cluster) startFoundingLease() {
 // renewFoundingLease asks the electors for a renewal if one is due. The caller holds mu.
 func (c *Cluster) renewFoundingLease(g *epoch.Group) {
 	until := boottime() + int64(epoch.FoundingLease)
-	if !c.mu.table.needsFoundingLease() || c.mu.formation.renewing || until-c.foundingUntil.Load() < int64(foundingRenewal) {
+	due := until-c.foundingUntil.Load() >= int64(foundingRenewal)
+	if !due || c.mu.formation.renewing || c.fenced.Load() || !c.mu.table.needsFoundingLease() {
 		return
 	}
 	c.mu.formation.renewing = true

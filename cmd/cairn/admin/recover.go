@@ -44,7 +44,8 @@ func PlanRecovery(answers []Answer) (*Recovery, error) {
 		}
 	}
 	if len(grouped) == 0 {
-		return nil, errors.New("no node that answers has a group: there is nothing to recover")
+		return nil, errors.New("no node that answers has a group: there is nothing to recover. " +
+			"If primaries were lost before it formed, run CLUSTER FAILOVER TAKEOVER on their replicas")
 	}
 	p.chosen = slices.MaxFunc(grouped, newest)
 	p.voters, p.generation = int(p.chosen.number("cluster_group_voters")), p.chosen.number("cluster_group_generation")
