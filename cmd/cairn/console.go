@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/cluster/certs"
 	"github.com/cairndb/cairn/cmd/cairn/console"
 )
 
@@ -48,11 +49,12 @@ func (c *consoleCmd) Run(out *output, access *accessFlags) error {
 	}
 	scheme := "http"
 	if c.HTTPSCert != "" {
-		cert, err := tls.LoadX509KeyPair(c.HTTPSCert, c.HTTPSKey)
+		files := certs.Files{Cert: c.HTTPSCert, Key: c.HTTPSKey}
+		conf, err := files.Server(slog.New(slog.NewTextHandler(out.stderr, nil)))
 		if err != nil {
 			return usageError("--https-cert: %w", err)
 		}
-		l, scheme = tls.NewListener(l, &tls.Config{Certificates: []tls.Certificate{cert}}), "https"
+		l, scheme = tls.NewListener(l, conf), "https"
 	}
 	page := console.New(console.Options{
 		Seeds: seeds, Hosts: c.Name, Open: here, User: access.User, Timeout: c.Timeout, BackUp: backUpFor,
