@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -253,7 +252,7 @@ func TestBackupOfShards(t *testing.T) {
 	client := shardClient{conns: make(map[string]*wire.Conn)}
 	defer client.close()
 	for i := range 2000 {
-		key, value := fmt.Sprint("still", i), strings.Repeat(strconv.Itoa(i), 1+rand.IntN(50))
+		key, value := fmt.Sprint("still", i), strings.Repeat(strconv.Itoa(i), 1+i%50)
 		if !client.set(nodes[0].Addr(), key, value) {
 			t.Fatal("no write")
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -78,11 +79,7 @@ func wrong(history []written, got string, at time.Time) string {
 // each key with what was written by then. Meanwhile slots moved, and primaries changed.
 func TestAnyMoment(t *testing.T) {
 	t.Parallel()
-	seed := uint64(1)
-	if *moments > 3 {
-		seed = rand.Uint64()
-		t.Log("seed", seed)
-	}
+	seed := seeds.Next(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	url := "file://" + t.TempDir()
 	nodes := sixNodes(t, "--replication-acks", "1", "--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1")
