@@ -17,6 +17,19 @@ func directiveInfo(n *node.Node, field func(name string, value any)) {
 	if n.View().CrossSlot() {
 		field("cluster_allow_cross_slot", "yes")
 	}
+	var settings []string
+	for _, pair := range n.Config.Get(sharedDirectives) {
+		settings = append(settings, pair[0]+"="+pair[1])
+	}
+	field("cluster_settings", strings.Join(settings, ","))
+}
+
+// sharedDirectives should have one value on all nodes, which cairn cluster status checks. None of
+// them holds a secret or free text.
+var sharedDirectives = []string{
+	"appendfsync", "cluster-allow-reads-when-down", "cluster-node-timeout", "cluster-preferred-endpoint-type",
+	"cluster-require-full-coverage", "min-replicas-to-write", "notify-keyspace-events", "replication-acks",
+	"replication-acks-timeout", "tls-replication",
 }
 
 // groupInfo shows the group of epochs, for CLUSTER INFO and INFO cluster.

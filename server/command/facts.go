@@ -11,7 +11,7 @@ func Facts(n *node.Node) map[string]any {
 	stats := n.Store.Stats()
 	w := infoWriter{store: &stats, tell: tell}
 	for _, write := range []func(*node.Node, *infoWriter){
-		infoServer, infoClients, infoMemory, infoPersistence, infoStats, infoReplication, infoCPU, infoCluster, infoBackup, infoEngine,
+		infoServer, infoTLS, infoClients, infoMemory, infoPersistence, infoStats, infoReplication, infoCPU, infoCluster, infoBackup, infoEngine,
 	} {
 		write(n, &w)
 	}

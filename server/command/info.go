@@ -35,6 +35,7 @@ type infoSection struct {
 // infoSections stand in the order in which INFO prints them.
 var infoSections = []infoSection{
 	{"server", "Server", true, false, infoServer},
+	{"tls", "TLS", true, false, infoTLS},
 	{"clients", "Clients", true, false, infoClients},
 	{"memory", "Memory", true, true, infoMemory},
 	{"persistence", "Persistence", true, true, infoPersistence},

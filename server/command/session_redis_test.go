@@ -413,6 +413,7 @@ func TestInfoHasRedisFields(t *testing.T) {
 	}
 	delete(got, "Engine")
 	delete(got, "Backup")
+	delete(got, "TLS")
 	for title := range got {
 		got[title] = slices.DeleteFunc(got[title], func(f string) bool { return slices.Contains(cairnFields, f) })
 	}

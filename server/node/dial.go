@@ -19,13 +19,13 @@ func (n *Node) dial(ctx context.Context, addr string, secure bool) (net.Conn, er
 	if err != nil || !secure {
 		return conn, err
 	}
-	files := n.Config.TLSFiles()
-	conf, err := files.Client()
+	conf, err := n.certificates.client.Get(n.Config.TLSFiles())
 	var policy *config.TLSPolicy
 	if err == nil {
 		policy, err = n.Config.TLSPolicy()
 	}
 	if err == nil {
+		conf = conf.Clone() // the reloader shares it among connections
 		policy.ApplyToClient(conf)
 		secured := tls.Client(conn, conf)
 		if err = secured.HandshakeContext(ctx); err == nil {

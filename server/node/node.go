@@ -47,6 +47,8 @@ type Node struct {
 	Version string // Cairn's; set by server
 	Logger  *slog.Logger
 
+	certificates *certificates
+
 	Stats *Stats
 	// Slowlog has the commands that took long; LargeRequests and LargeReplies are those that were
 	// much to carry.
@@ -146,6 +148,7 @@ func New(store *engine.Store, conf *config.Config, cl *cluster.Cluster, runID st
 	} else {
 		n.Stats.SlotTimes = new(SlotTimes)
 	}
+	n.newCertificates()
 	n.followUsers()
 	n.startAudit()
 	n.Replication = newReplication(n)
