@@ -386,7 +386,7 @@ func fieldsOf(info string) map[string][]string {
 }
 
 // cairnFields are not Redis 7.0's: later ones added them, or they are Cairn's own.
-var cairnFields = []string{"cairn_version", "go_version", "listener0", "availability_zone", "expired_subkeys", "total_blocking_keys", "total_blocking_keys_on_nokey",
+var cairnFields = []string{"cairn_version", "go_version", "listener0", "availability_zone", "expired_subkeys", "expired_fields", "import_clients", "import_mode_active", "total_blocking_keys", "total_blocking_keys_on_nokey",
 	"acl_access_denied_auth", "acl_access_denied_cmd", "acl_access_denied_key", "acl_access_denied_channel", "acl_access_denied_db", "slowed_logins"}
 
 func TestInfoHasRedisFields(t *testing.T) {
