@@ -23,6 +23,7 @@ var (
 	replSyncRate       = intOf("replication-sync-bandwidth")
 	slotMigrationRate  = intOf("slot-migration-max-bandwidth")
 	replCompression    = textOf("replication-compression")
+	rdbExportFormat    = textOf("rdb-export-format")
 	replMaxHeld        = intOf("replication-max-held")
 	replAcks           = intOf("replication-acks")
 	replAcksTimeout    = intOf("replication-acks-timeout")
@@ -96,6 +97,9 @@ func (c *Config) ReplSyncBandwidth() int64 { return replSyncRate.of(c) }
 
 // SlotMigrationMaxBandwidth bounds what moving slots sends, in bytes a second; 0 for no bound.
 func (c *Config) SlotMigrationMaxBandwidth() int64 { return slotMigrationRate.of(c) }
+
+// RDBExportFormat returns "redis" or "valkey": the server for which RDB files are written.
+func (c *Config) RDBExportFormat() string { return rdbExportFormat.of(c) }
 
 // ReplCompression is "auto", "yes" or "no".
 func (c *Config) ReplCompression() string { return replCompression.of(c) }
