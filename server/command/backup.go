@@ -32,6 +32,7 @@ func infoBackup(n *node.Node, w *infoWriter) {
 	w.field("backup_last_snapshot", last)
 	w.flag("backup_snapshot_in_progress", s.Snapshotting)
 	w.field("backup_last_error", oneLine(s.LastError))
+	w.field("backup_conflict", oneLine(s.Conflict))
 }
 
 // oneLine keeps a text from being taken for further fields.
