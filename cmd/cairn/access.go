@@ -16,7 +16,7 @@ type accessFlags struct {
 
 // AfterApply is kong's.
 func (f *accessFlags) AfterApply() error {
-	a := wire.Access{User: f.User}
+	a := wire.Access{User: f.User, CACert: f.CACert, Cert: f.Cert, Key: f.Key}
 	if f.TLS {
 		if f.CACert == "" {
 			return usageError("--tls needs --cacert")

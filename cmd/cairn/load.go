@@ -14,8 +14,9 @@ type loadCmd struct {
 	File     string `arg:"" optional:"" help:"What to load: an RDB file of Redis (dump.rdb), an append-only file or its appendonlydir, or commands, one a line (SET key value); - or nothing for standard input."`
 	Demo     string `placeholder:"SET" help:"Load a demo data set instead: packages (Debian's package index), gosource (the Go standard library's sources), or auto."`
 	Follow   string `placeholder:"URL" env:"CAIRN_FOLLOW" help:"Copy a running Redis or Valkey (redis://user:password@host:port, rediss:// for TLS) and follow what changes there, until Ctrl-C."`
-	Scan     bool   `help:"With --follow: copy the keys once by SCAN and DUMP, where the source lets no replica follow it."`
-	Replace  bool   `help:"With --follow: delete all that the target has first."`
+	Scan     bool   `help:"With --follow: copy the keys once with SCAN and DUMP, for a source that rejects replication."`
+	Replace  bool   `help:"With --follow: first delete all keys and functions of the target."`
+	Verify   bool   `help:"With --follow: compare all keys before reporting success, instead of a sample."`
 	Limit    int    `help:"Stop after so many records of the demo set; 0 for all."`
 	Addr     string `help:"A node of the cluster, or the node; by default 127.0.0.1:7000, or :6379 if nothing listens there."`
 	Password string `env:"CAIRN_PASSWORD,REDISCLI_AUTH" help:"Send AUTH with it."`
@@ -23,9 +24,9 @@ type loadCmd struct {
 
 // Help is shown by "cairn load --help".
 func (loadCmd) Help() string {
-	return `Commands are pipelined to the nodes that own the slots of their first keys. Commands of one key stay in order. Error replies are counted, the first ones are shown, and make the exit code 1. The keys of an RDB file replace those that are there.
+	return `Commands are pipelined to the nodes that own their keys, in order for each key. The keys of an RDB file replace existing ones. The target expires nothing during the load. Any failed command, and anything that is left out, makes the exit code 1.
 
-To move in from a running Redis or Valkey: start with --follow, stop the application when the lag is small, wait for lag 0, press Ctrl-C and start the application on Cairn. Every primary of a cluster is followed.
+To migrate from a running Redis or Valkey, start with --follow, wait for "live", stop the application and press Ctrl-C. The command waits for the last writes of every primary and compares the two sides; exit code 0 means that the application can start on the target. A second Ctrl-C aborts. For a rediss:// source, --cacert adds a CA, and --cert with --cert-key is the client certificate.
 
   cairn load --demo auto
   cairn load /var/lib/redis/dump.rdb
@@ -36,17 +37,17 @@ To move in from a running Redis or Valkey: start with --follow, stop the applica
 }
 
 func (c *loadCmd) Run(out *output) error {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
 	if c.Follow != "" && (c.File != "" || c.Demo != "") {
 		return usageError("give a file, --demo, or --follow (which CAIRN_FOLLOW stands for, too)")
 	}
-	if c.Follow == "" && (c.Scan || c.Replace) {
-		return usageError("--scan and --replace go with --follow")
+	if c.Follow != "" {
+		return c.migrate(out)
 	}
-	if c.Follow != "" && !c.Scan {
-		return c.follow(ctx, out)
+	if c.Scan || c.Replace || c.Verify {
+		return usageError("--scan, --replace and --verify require --follow")
 	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
 	addr, err := c.target()
 	if err != nil {
 		return err
@@ -60,15 +61,19 @@ func (c *loadCmd) Run(out *output) error {
 		return err
 	}
 	if c.Demo != "" { // not before: it may take seconds to collect
-		if in, err = c.demo(ctx); err != nil {
-			return err
-		}
+		in, err = c.demo(ctx)
+	} else {
+		err = l.Import()
+	}
+	if err != nil {
+		return err
 	}
 	bar := newProgress(out.stderr, in.what, "records", in.size)
+	l.OnProblem = func(text string) { bar.println("  " + text) }
 	loaded, failed, err := l.Load(in.each, bar.set)
 	bar.end()
-	for _, e := range append(l.Samples(), in.left.Lines()...) {
-		fmt.Fprintln(out.stderr, "  "+e)
+	for _, line := range in.left.Lines() {
+		fmt.Fprintln(out.stderr, "  "+line)
 	}
 	failed += in.left.Failed
 	if err != nil {
@@ -107,14 +112,6 @@ type input struct {
 func (c *loadCmd) source() (*input, error) {
 	in := &input{what: "Loading"}
 	if c.Demo != "" {
-		return in, nil
-	}
-	if c.Follow != "" {
-		src, err := load.ParseSource(c.Follow)
-		if err != nil {
-			return nil, exitError{exitUsage, err}
-		}
-		in.each = load.Scan(src)
 		return in, nil
 	}
 	if c.File == "" || c.File == "-" {

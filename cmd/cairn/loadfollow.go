@@ -2,40 +2,88 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/load"
+	"github.com/cairndb/cairn/server/wire"
 	"golang.org/x/term"
 )
 
-// follow keeps a live copy of a Redis until it is told to stop.
-func (c *loadCmd) follow(ctx context.Context, out *output) error {
-	src, err := load.ParseSource(c.Follow)
+// migrate copies a running server.
+func (c *loadCmd) migrate(out *output) error {
+	source, err := wire.ParseURL(c.Follow)
 	if err != nil {
-		return exitError{exitUsage, err}
+		return usageError("--follow: %w", err)
 	}
 	addr, err := c.target()
 	if err != nil {
 		return err
 	}
+	m := &load.Migration{Source: source, Target: wire.NodeEndpoint(addr, c.Password), Replace: c.Replace, Verify: c.Verify}
+	if c.Scan {
+		return scanSource(m, out)
+	}
+	return followSource(m, out)
+}
+
+func scanSource(m *load.Migration, out *output) error {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
 	screen := newScreen(out.stderr)
-	copies, err := load.Follow(ctx, &load.Following{Source: src, Addr: addr, Password: c.Password, Replace: c.Replace, Say: screen.say})
+	m.Log = screen.say
+	loaded, err := m.Scan(ctx, func(loaded int64) { screen.set(fmt.Sprintf("copying: %d records", loaded), false) })
+	screen.end()
 	if err != nil {
 		return err
 	}
-	showCopies(screen, copies)
-	samples, err := copies.End()
-	for _, line := range samples {
-		fmt.Fprintln(out.stderr, "  "+line)
-	}
+	fmt.Fprintf(out.stdout, "%d records loaded into %s\n", loaded, m.Target)
+	return nil
+}
+
+// followSource keeps a live copy until the first signal, which starts the cutover. A second signal
+// aborts, and so does one that arrives before the copy has started.
+func followSource(m *load.Migration, out *output) error {
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
+	defer signal.Stop(signals)
+	ctx, abort := context.WithCancelCause(context.Background())
+	defer abort(nil)
+	var started atomic.Bool
+	cutover := make(chan struct{})
+	go func() {
+		for first := true; ; first = false {
+			select {
+			case <-signals:
+			case <-ctx.Done():
+				return
+			}
+			if first && started.Load() {
+				close(cutover)
+			} else {
+				abort(errors.New("aborted: the copy is not verified"))
+			}
+		}
+	}()
+	screen := newScreen(out.stderr)
+	m.Log = screen.say
+	session, err := m.Follow(ctx)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out.stdout, "The target has all that %s had when this was stopped.\n", src)
+	started.Store(true)
+	showSession(screen, session, cutover)
+	if err := session.Cutover(); err != nil {
+		return err
+	}
+	fmt.Fprintf(out.stdout, "The target has all that %s had when this was stopped.\n", m.Source)
 	return nil
 }
 
@@ -51,7 +99,7 @@ type screen struct {
 
 func newScreen(out io.Writer) *screen {
 	f, ok := out.(*os.File)
-	return &screen{out: out, terminal: ok && term.IsTerminal(int(f.Fd()))}
+	return &screen{out: out, shown: time.Now(), terminal: ok && term.IsTerminal(int(f.Fd()))}
 }
 
 // say prints a line.
@@ -64,6 +112,8 @@ func (s *screen) say(format string, args ...any) {
 	fmt.Fprintf(s.out, format+"\n", args...)
 	if s.terminal {
 		fmt.Fprint(s.out, s.state)
+	} else { // so that the next state is printed, and the last line is always the current state
+		s.state, s.shown = "", time.Time{}
 	}
 }
 
@@ -77,25 +127,36 @@ func (s *screen) set(state string, now bool) {
 	case state != s.state && (now || time.Since(s.shown) >= lineEvery):
 		s.shown = time.Now()
 		fmt.Fprintln(s.out, state)
+	default:
+		return
 	}
 	s.state = state
 }
 
-// showCopies shows how far the copies are until they have ended.
-func showCopies(s *screen, copies *load.Copies) {
+// end leaves the last state on the screen.
+func (s *screen) end() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.terminal && s.state != "" {
+		fmt.Fprintln(s.out)
+	}
+	s.state = ""
+}
+
+// showSession shows the state of a session until it fails or the cutover is requested.
+func showSession(s *screen, session *load.Session, cutover <-chan struct{}) {
+	defer s.end()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
-	was := ""
-	for {
-		text, kind := copies.State()
-		s.set(text, kind != was)
-		was = kind
+	for last := ""; ; {
+		text, phase := session.State()
+		s.set(text, phase != last)
+		last = phase
 		select {
 		case <-tick.C:
-		case <-copies.Done:
-			if s.terminal {
-				fmt.Fprintln(s.out)
-			}
+		case <-session.Failed():
+			return
+		case <-cutover:
 			return
 		}
 	}

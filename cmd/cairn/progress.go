@@ -105,6 +105,17 @@ func (p *progress) set(done int64) {
 	}
 }
 
+// println prints a line above the bar.
+func (p *progress) println(line string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.bar != nil && !p.ended {
+		fmt.Fprintln(p.pool, line)
+		return
+	}
+	fmt.Fprintln(p.out, line)
+}
+
 // end says what was done in all. Idempotent.
 func (p *progress) end() {
 	p.mu.Lock()

@@ -44,6 +44,13 @@ func reads(newest, version int) bool {
 	return version <= newest && (version <= sharedVersion || isValkey(version) == isValkey(newest))
 }
 
+// Readable reports whether a server whose newest RDB version is newest accepts the version of a
+// payload or a bare value.
+func Readable(payload string, newest int) bool {
+	body := len(payload) - footerLen
+	return body <= 0 || reads(newest, int(payload[body])|int(payload[body+1])<<8)
+}
+
 // firstVersion returns the first version, from oldestVersion on, that has a kind of value.
 func firstVersion(kind byte) int {
 	switch {
@@ -65,15 +72,11 @@ func Convert(key, payload string, expireAt int64, version int, yield func(args [
 	restore := func(payload string) error {
 		return yield([]string{"RESTORE", key, at, payload, "REPLACE", "ABSTTL"})
 	}
-	body := len(payload) - footerLen
-	if body <= 0 {
-		return ErrFormat
-	}
-	written := int(binary.LittleEndian.Uint16([]byte(payload[body : body+2])))
-	if reads(version, written) {
+	if Readable(payload, version) {
 		return restore(payload)
 	}
-	p := []byte(payload)
+	p, body := []byte(payload), len(payload)-footerLen
+	written := int(binary.LittleEndian.Uint16(p[body:]))
 	if binary.LittleEndian.Uint64(p[body+2:]) != checksum(p[:body+2]) {
 		return ErrChecksum
 	}

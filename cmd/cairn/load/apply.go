@@ -1,76 +1,79 @@
 package load
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/cairndb/cairn/engine/keys"
-	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/engine/rdb"
+	"github.com/cairndb/cairn/server/wire"
 )
 
-// Records that are no commands, but tell the loader something.
+// Records that are instructions to the loader, not commands.
 const (
-	// allAnswered: what follows waits for the answers to all before it. Values are sent many at
-	// once, and one by one again where a node refuses any of them: then the commands of their keys
-	// must not have been executed.
+	// allAnswered waits for the replies to all earlier commands. Values are sent in batches and
+	// resent one by one if a node rejects a batch, so later commands must not overtake them.
 	allAnswered = "CAIRN.ANSWERED"
-	// needsRoom, a key and a number of bytes: a string of this length follows in parts, unless the
-	// answer is errNoRoom.
+	// needsRoom, with a key and a length in bytes, announces a string that follows in parts, unless
+	// the result is errNoRoom.
 	needsRoom = "CAIRN.ROOM"
 )
 
-// errNoRoom: the target has no room for a value, which counts as a command that has failed.
+// errNoRoom reports that the target cannot store a value. It has been counted as a failure.
 var errNoRoom = errors.New("no room for the value")
 
-// unless is err, or nil if it is a certain one.
-func unless(err, certain error) error {
-	if errors.Is(err, certain) {
+// unless returns err, or nil if err is expected.
+func unless(err, expected error) error {
+	if errors.Is(err, expected) {
 		return nil
 	}
 	return err
 }
 
-// applier turns what a source has done, in its order, into what the target is to do. A cluster may
-// have fewer databases, and takes no commands over several slots.
+// applier translates the commands of a source, in order, into commands for the target.
 type applier struct {
-	l  *Loader
-	db int
+	l *Loader
+	// live is set for a running source. Its stream has commands that change no data, and a database
+	// that the target lacks is fatal.
+	live bool
+	// shard is the part of a source cluster that the commands come from, or nil.
+	shard *wire.Shard
 
-	other bool       // the database is one that a cluster does not have
-	multi bool       // in a transaction
-	queue [][]string // its commands
-
-	// stream: the commands are those for a replica, among which some are for nobody else. slots are
-	// those of the primary that they come from, nil for all.
-	stream bool
-	slots  map[int]bool
-	idx    []int
+	db      int
+	missing error      // why the target cannot select db
+	multi   bool       // a transaction is open
+	queue   [][]string // its commands
 }
 
-// forReplicas are commands of the stream that change nothing.
+// forReplicas are commands of a replication stream that change no data.
 var forReplicas = []string{"PING", "PUBLISH", "SPUBLISH", "REPLCONF"}
 
+// apply handles one record. Commands of a transaction are held back until its EXEC.
 func (a *applier) apply(args []string) error {
-	if args[0] == loadValue && !a.multi && !a.other {
-		return a.route(args)
-	}
 	switch args[0] {
+	case loadValue:
+		if !a.multi {
+			return a.write(loadValue, args)
+		}
 	case allAnswered:
-		if a.multi { // what follows would be taken for a part of the transaction
+		if a.multi { // what follows would become part of the transaction
 			return errors.New("the file ends in the middle of a transaction, and is not the last one")
 		}
 		return a.l.awaitAll()
 	case needsRoom:
-		return a.room(args)
+		if len(args) == 3 {
+			return a.room(args)
+		}
 	}
 	switch name := strings.ToUpper(args[0]); {
 	case name == "MULTI" && len(args) == 1:
 		a.multi = true
-		return nil
-	case a.multi && name == "EXEC":
+	case !a.multi:
+		return a.execute(name, args)
+	case name == "EXEC":
 		queue := a.queue
 		a.multi, a.queue = false, nil
 		for _, args := range queue {
@@ -78,37 +81,75 @@ func (a *applier) apply(args []string) error {
 				return err
 			}
 		}
-		return nil
-	case a.multi && name == "DISCARD":
+	case name == "DISCARD":
 		a.multi, a.queue = false, nil
-		return nil
-	case a.multi:
+	default:
 		a.queue = append(a.queue, args)
-		return nil
-	case name == "SELECT" && len(args) == 2:
-		return a.choose(args[1])
-	case a.stream && slices.Contains(forReplicas, name):
-		return nil
-	case name == "FUNCTION": // each primary has them all
-		if err := a.l.askAll(0, args...); err != nil {
-			a.l.fail(args, err.Error())
-		}
-		return nil
-	case name == "FLUSHALL" && (a.l.cluster || a.slots != nil):
-		return a.flush(0, a.l.databases)
-	case a.other:
-		a.l.failed.Add(1)
-		return nil
-	case name == "FLUSHDB" && (a.l.cluster || a.slots != nil):
-		return a.flush(a.db, a.db+1)
-	case name == "XADD":
-		add, mark := unmarked(args)
-		if err := a.route(add); err != nil || mark == nil {
-			return err
-		}
-		return a.route(mark)
 	}
-	return a.route(args)
+	return nil
+}
+
+// end is called after the last record, with the error that ended the source.
+func (a *applier) end(err error) {
+	if a.multi {
+		if err == nil {
+			a.l.failed.Add(1)
+		}
+		a.l.note(fmt.Sprintf("left out: a transaction of %d commands that is cut off before its EXEC", len(a.queue)))
+	}
+}
+
+// execute handles the commands that concern more than their keys, and passes on the others.
+func (a *applier) execute(name string, args []string) error {
+	if slots := flushedSlots(name, args); slots != nil {
+		if a.shard != nil && name == "TRIMSLOTS" {
+			return errSlotsMoved
+		}
+		return a.l.wipe(slots, allDatabases)
+	}
+	switch {
+	case name == "SELECT" && len(args) == 2:
+		return a.selectDatabase(args[1])
+	case a.live && slices.Contains(forReplicas, name):
+		return nil
+	case name == "CLUSTER" && len(args) > 1 && strings.EqualFold(args[1], "SYNCSLOTS"):
+		return nil // the state of a slot migration; its keys arrive as ordinary commands
+	case name == "FUNCTION" || name == "SCRIPT":
+		return a.broadcast(args)
+	case name == "FLUSHALL":
+		return a.flush(allDatabases, args)
+	case name == "FLUSHDB" && a.missing != nil:
+		return nil
+	case name == "FLUSHDB":
+		return a.flush(a.db, args)
+	}
+	return a.write(name, args)
+}
+
+// selectDatabase sets the database of the commands that follow. A missing one matters only if one
+// of them writes.
+func (a *applier) selectDatabase(index string) error {
+	db, err := strconv.Atoi(index)
+	if err != nil || db < 0 {
+		// The commands that follow would overwrite keys of another database.
+		return fmt.Errorf("SELECT %s: invalid database index", quoted(index))
+	}
+	a.db, a.missing = db, a.l.checkDatabase(a.l.ctx, db)
+	if !errors.As(a.missing, new(*missingDatabase)) {
+		return a.missing
+	}
+	return nil
+}
+
+// skip handles a write to a database that the target lacks. A file is still loaded into the other
+// databases of a cluster, which usually has only one.
+func (a *applier) skip() error {
+	if a.live || !a.l.topology.Cluster {
+		return a.missing
+	}
+	a.l.failed.Add(1)
+	a.l.note(a.missing.Error() + "; the commands for this database are left out")
+	return nil
 }
 
 // room answers needsRoom.
@@ -117,9 +158,8 @@ func (a *applier) room(args []string) error {
 	switch {
 	case err != nil:
 		return err
-	case a.other:
-		a.l.failed.Add(1)
-		return errNoRoom
+	case a.missing != nil:
+		return cmp.Or(a.skip(), errNoRoom)
 	case size > a.l.longest:
 		a.l.tooLong([]string{"SET", args[1]})
 		return errNoRoom
@@ -127,224 +167,90 @@ func (a *applier) room(args []string) error {
 	return nil
 }
 
-// flush empties the databases from one to before another, or what they have of the source's slots.
-func (a *applier) flush(from, to int) error {
-	if a.slots != nil {
-		if err := a.l.awaitAll(); err != nil {
-			return err
-		}
-		return a.l.wipe(a.slots, from, to)
+// broadcast sends a command to every primary.
+func (a *applier) broadcast(args []string) error {
+	if a.shard != nil {
+		args = idempotentFunction(args)
 	}
-	if to-from == a.l.databases {
-		return a.l.askAll(0, "FLUSHALL")
-	}
-	return a.l.askAll(from, "FLUSHDB")
-}
-
-// end is called behind the last command: a transaction that has no end there was never executed.
-func (a *applier) end() {
-	if a.multi {
-		a.l.note(fmt.Sprintf("left out: a transaction of %d commands that is cut: Redis has not executed it", len(a.queue)))
-	}
-}
-
-// choose selects the database of the commands that follow. For one that a cluster does not have
-// they are left out: there they would change keys of the same name.
-func (a *applier) choose(db string) error {
-	n, err := strconv.Atoi(db)
-	if err != nil {
-		a.l.fail([]string{"SELECT"}, db+" is no database")
-		return nil
-	}
-	a.db, a.other = n, a.l.cluster && n >= a.l.databases
-	switch {
-	case !a.other:
-	case a.l.databases == 1:
-		a.l.note(fmt.Sprintf("SELECT %s: a cluster has database 0 only, so what is for this one is left out", db))
+	switch err := a.l.askAll(0, args...); {
+	case a.shard != nil && wire.IsReply(err, "ERR Library not found"): // deleted for another primary
+	case wire.IsReply(err, ""):
+		a.l.fail(args, err.Error())
 	default:
-		a.l.note(fmt.Sprintf("SELECT %s: the cluster has %d databases (cluster-databases), so what is for this one is left out", db, a.l.databases))
+		return err
 	}
 	return nil
 }
 
-// route sends a command to where its keys are.
+// flush empties a database, or all of them. A primary of a source cluster flushes only its slots.
+func (a *applier) flush(db int, args []string) error {
+	switch {
+	case a.shard != nil:
+		return a.l.wipe(a.shard, db)
+	case a.l.topology.Cluster:
+		return a.l.askAll(max(db, 0), args...)
+	}
+	return a.l.send(max(db, 0), -1, args)
+}
+
+// write sends a command for the selected database, in a form that the target accepts.
+func (a *applier) write(name string, args []string) error {
+	if a.missing != nil {
+		return a.skip()
+	}
+	if a.shard != nil && len(args) > 1 && firstKeyOnly(name) && !a.shard.Has(slotOf(args[1])) {
+		return errSlotsMoved
+	}
+	switch {
+	case name == "XADD" || name == "XTRIM":
+		rewritten, mark, auto := rewriteStream(args)
+		if auto {
+			a.l.note("warning: IDMPAUTO IDs are not transferred, so an entry that a producer resends after the cutover is added again")
+		}
+		if err := a.route(rewritten); err != nil || mark == nil {
+			return err
+		}
+		return a.route(mark)
+	case name == loadValue && len(args) == 3 && !a.l.reads(args[2]):
+		payload, expireAt := rdb.PayloadOf(args[2])
+		return a.convert(args, payload, expireAt)
+	case (name == "RESTORE" || name == "RESTORE-ASKING") && len(args) >= 4:
+		args = append([]string{"RESTORE"}, args[1:]...)
+		if !a.l.reads(args[3]) {
+			return a.convert(args, args[3], restoreExpiry(args))
+		}
+	}
+	return a.route(args)
+}
+
+// convert stores a payload whose version the target does not read.
+func (a *applier) convert(args []string, payload string, expireAt int64) error {
+	var sendErr error
+	err := rdb.Convert(args[1], payload, expireAt, a.l.rdbVersion, func(args []string) error {
+		sendErr = a.route(args)
+		return sendErr
+	})
+	if err != nil && sendErr == nil {
+		a.l.fail(args, err.Error())
+	}
+	return sendErr
+}
+
+// route sends a command to the owner of its keys.
 func (a *applier) route(args []string) error {
-	if !a.l.cluster {
+	if !a.l.topology.Cluster {
 		return a.l.send(a.db, -1, args)
 	}
 	if firstKeyOnly(args[0]) && len(args) > 1 {
 		return a.l.send(a.db, slotOf(args[1]), args)
 	}
-	a.idx = keysOf(args)
-	if len(a.idx) == 0 {
+	idx := keysOf(args)
+	if len(idx) == 0 {
 		return a.l.send(a.db, -1, args)
 	}
-	slot := slotOf(args[a.idx[0]])
-	if !slices.ContainsFunc(a.idx, func(i int) bool { return slotOf(args[i]) != slot }) {
+	slot := slotOf(args[idx[0]])
+	if !slices.ContainsFunc(idx, func(i int) bool { return slotOf(args[i]) != slot }) {
 		return a.l.send(a.db, slot, args)
 	}
-	return a.across(args, a.idx)
-}
-
-// splits are the commands that do with several keys what they do with each, and how many arguments
-// belong to a key.
-var splits = map[string]int{"DEL": 1, "UNLINK": 1, "TOUCH": 1, "MSET": 2}
-
-// across executes a command over several slots: on copies of the keys in the slot of the first one,
-// which then take the place of the keys.
-func (a *applier) across(args []string, idx []int) error {
-	if db, ok := copiedTo(args); ok {
-		return a.copyAcross(args, db)
-	}
-	if n := splits[strings.ToUpper(args[0])]; n > 0 {
-		name := args[0]
-		if n == 2 {
-			name = "SET"
-		}
-		for i := 1; i+n <= len(args); i += n {
-			if err := a.l.send(a.db, slotOf(args[i]), append([]string{name}, args[i:i+n]...)); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	home := slotOf(args[idx[0]])
-	own := slices.Clone(args)
-	copies := map[string]string{}
-	for _, i := range idx {
-		key := args[i]
-		if slotOf(key) == home {
-			continue
-		}
-		if copies[key] == "" {
-			copies[key] = fmt.Sprintf("{%s}cairn-load:%d", tagFor(home), len(copies))
-			if err := a.copyKey(key, a.db, copies[key]); err != nil {
-				return err
-			}
-		}
-		own[i] = copies[key]
-	}
-	v, err := a.l.ask(a.db, home, own...)
-	if err != nil {
-		return err
-	}
-	a.l.count(args, v)
-	for key, name := range copies {
-		if err := a.copyKey(name, a.db, key); err != nil {
-			return err
-		}
-		if _, err := a.l.ask(a.db, home, "UNLINK", name); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// copiedTo returns the database that a COPY names.
-func copiedTo(args []string) (db int, ok bool) {
-	request := make([][]byte, len(args))
-	for i, a := range args {
-		request[i] = []byte(a)
-	}
-	cmd, _ := command.Lookup(request[:1])
-	if cmd == nil || cmd.Name != "copy" {
-		return 0, false
-	}
-	return cmd.Into(request)
-}
-
-// copyAcross is a COPY into another slot and database.
-func (a *applier) copyAcross(args []string, db int) error {
-	if db >= a.l.databases {
-		a.l.fail(args, fmt.Sprintf("the cluster has no database %d", db))
-		return nil
-	}
-	taken, err := a.l.ask(db, slotOf(args[2]), "EXISTS", args[2])
-	if err != nil {
-		return err
-	}
-	replaces := slices.ContainsFunc(args[3:], func(arg string) bool { return strings.EqualFold(arg, "replace") })
-	if taken.Int() == 0 || replaces {
-		err = a.copyKey(args[1], db, args[2])
-	}
-	a.l.loaded.Add(1)
-	return err
-}
-
-// copyKey makes to, in a database, what from is, in another slot.
-func (a *applier) copyKey(from string, db int, to string) error {
-	payload, err := a.l.ask(a.db, slotOf(from), "DUMP", from)
-	if err != nil {
-		return err
-	}
-	if payload.IsError() {
-		return fmt.Errorf("DUMP %s: %s", quoted(from), payload.Text)
-	}
-	if payload.Null {
-		_, err = a.l.ask(db, slotOf(to), "UNLINK", to)
-		return err
-	}
-	at, err := a.l.ask(a.db, slotOf(from), "PEXPIRETIME", from)
-	if err != nil {
-		return err
-	}
-	args := []string{"RESTORE", to, "0", payload.Text, "REPLACE"}
-	if at.Int() > 0 {
-		args[2] = at.Text
-		args = append(args, "ABSTTL")
-	}
-	v, err := a.l.ask(db, slotOf(to), args...)
-	if err == nil {
-		err = v.Err()
-	}
-	return err
-}
-
-func slotOf(key string) int { return int(keys.Slot([]byte(key))) }
-
-// tagFor returns a hash tag of a slot.
-func tagFor(slot int) string {
-	for n := 0; ; n++ {
-		if tag := strconv.Itoa(n); slotOf(tag) == slot {
-			return tag
-		}
-	}
-}
-
-// firstKeys says of the names of commands whether their first argument is their only key.
-var firstKeys = map[string]bool{loadValue: true}
-
-func init() {
-	command.All(func(c *command.Command) {
-		if c.GetKeys == nil && len(c.Sub) == 0 && len(c.Keys) == 1 {
-			if k := c.Keys[0]; k.BeginIndex == 1 && k.LastKey == 0 && !k.ByKeyNum && k.BeginKeyword == "" {
-				firstKeys[c.Name], firstKeys[strings.ToUpper(c.Name)] = true, true
-			}
-		}
-	})
-}
-
-func firstKeyOnly(name string) bool { return firstKeys[name] }
-
-// longestWord is longer than the names, options and counts that tell where keys stand.
-const longestWord = 64
-
-// keysOf returns which arguments are the command's keys.
-func keysOf(args []string) []int {
-	if firstKeyOnly(args[0]) && len(args) > 1 {
-		return []int{1}
-	}
-	request := make([][]byte, len(args))
-	for i, a := range args {
-		request[i] = []byte(a[:min(len(a), longestWord)])
-	}
-	cmd, _ := command.Lookup(request)
-	if cmd == nil {
-		return nil
-	}
-	idx, err := cmd.KeysOf(nil, request)
-	if err != nil {
-		return nil
-	}
-	return idx
+	return a.across(args, idx)
 }

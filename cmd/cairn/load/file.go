@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,9 +23,9 @@ import (
 
 // Limits of one command, so that a file that is none does not fill the memory.
 const (
-	MaxArgument  = 512 << 20 // bytes: Redis's proto-max-bulk-len
-	maxArguments = 1 << 20   // Redis's own limit of a request
-	maxHeader    = 32        // bytes of a line that announces a length
+	MaxArgument  = 512 << 20     // bytes: Redis's proto-max-bulk-len
+	maxArguments = math.MaxInt32 // as in Redis
+	maxHeader    = 32            // bytes of a line that announces a length
 )
 
 // commandReader reads commands as an append-only file has them, or inline, one a line. Lines that
@@ -66,7 +67,7 @@ func (r *commandReader) each(yield func([]string) error) error {
 		case errors.Is(err, io.EOF):
 			return nil
 		case errors.Is(err, io.ErrUnexpectedEOF) && r.left != nil && r.left.mayBeCut:
-			r.left.note("commands that are cut at the end of the last file, as Redis does")
+			r.left.fail("commands that are cut at the end of the last file, as Redis does", "")
 			return nil
 		case errors.Is(err, io.ErrUnexpectedEOF):
 			return fmt.Errorf("%s ends in the middle of the command that begins at byte %d", r.name, r.began)
@@ -159,6 +160,12 @@ func (r *commandReader) request() ([]string, error) {
 		size, err := r.header('$', MaxArgument)
 		if err != nil {
 			return nil, err
+		}
+		if p, _ := r.in.Peek(min(size+2, r.in.Buffered())); len(p) == size+2 && string(p[size:]) == "\r\n" {
+			args = append(args, string(p[:size]))
+			r.offset += int64(len(p))
+			_, _ = r.in.Discard(len(p))
+			continue
 		}
 		var arg strings.Builder
 		// arg grows with the bytes that are there, not with the announced size.
@@ -256,6 +263,7 @@ func OpenFile(path string, left *LeftOut) (Records, error) {
 		return nil, noSnapshot(path, info.Size())
 	}
 	folder := strings.HasSuffix(path, ".manifest")
+	left.replay = folder || strings.EqualFold(filepath.Ext(path), ".aof")
 	return func(yield func([]string) error) error {
 		for i, each := range files {
 			left.mayBeCut = folder && i == len(files)-1

@@ -1,399 +1,211 @@
 package load
 
 import (
-	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"maps"
 	"slices"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// Following says what is copied, and where to.
-type Following struct {
-	Source         *Source
-	Addr, Password string // of the node or cluster that gets the copy
-	Replace        bool   // all that it has
-	// Say tells people what happens meanwhile.
-	Say func(format string, args ...any)
-}
-
-// Copies are live copies of a source's primaries.
-type Copies struct {
-	Done <-chan struct{} // closed when they have ended
-
+// Session is a live copy of every primary of a source. Cutover ends it.
+type Session struct {
+	*Migration
+	plan
 	followers []*follower
-	err       error // set before Done is closed
+	imports   *importSwitch
+
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	wg     sync.WaitGroup
+
+	emptying sync.Mutex
+	emptied  bool
+
+	locating sync.Mutex
+	current  wire.Topology // of a source cluster, after failovers
 }
 
-// Follow copies a Redis, and follows what changes there until ctx ends.
-func Follow(ctx context.Context, o *Following) (*Copies, error) {
-	src := o.Source
-	addrs, slots, err := src.primaries(ctx)
+// Follow starts to replicate the source to the target. The end of ctx aborts the session.
+func (m *Migration) Follow(ctx context.Context) (*Session, error) {
+	t, err := inspectTarget(ctx, m.Target)
 	if err != nil {
-		return nil, fmt.Errorf("the source: %w", err)
-	}
-	if err := o.checkTarget(ctx, src, addrs); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	c := &Copies{Done: done, followers: make([]*follower, len(addrs))}
-	to := &target{replace: o.Replace}
-	failures := make([]error, len(addrs)+1)
-	var wg sync.WaitGroup
-	run := func(i int, work func(context.Context) error) {
-		wg.Go(func() {
-			if failures[i] = work(ctx); failures[i] != nil {
-				cancel()
-			}
-		})
+	p, err := m.prepare(ctx, &t)
+	if err == nil {
+		err = m.checkAllSlots(ctx, &p.source, &p.source)
 	}
-	for i := range addrs {
-		f := &follower{addr: o.Addr, password: o.Password, slots: slots[i], target: to, link: newLink(src, addrs[i], o.Say)}
-		c.followers[i] = f
-		run(i, f.run)
+	if err != nil {
+		return nil, err
 	}
-	if slots[0] != nil {
-		run(len(addrs), func(ctx context.Context) error { return watchSlots(ctx, src, slots) })
+	p.replicated = true
+	s := &Session{Migration: m, plan: p, current: p.source, imports: &importSwitch{endpoint: m.Target}}
+	s.ctx, s.cancel = context.WithCancelCause(ctx)
+	for i, shard := range p.source.Shards {
+		l, err := s.openTarget(s.ctx)
+		if err != nil {
+			return nil, s.close(err)
+		}
+		if cause := l.imports.exposed.Load(); cause != nil && i == 0 {
+			m.Log("warning: %s; if keys expire during the copy, the cutover compares all keys", *cause)
+		}
+		f := &follower{session: s, link: newLink(m.Source, shard.Primary, m.Log)}
+		if p.source.Cluster {
+			f.shard = &shard
+		}
+		f.loader.Store(l)
+		s.followers = append(s.followers, f)
+		s.spawn(func() error { return f.run(s.ctx, l) })
 	}
-	go func() {
-		defer close(done)
-		wg.Wait()
-		cancel()
-		c.err = errors.Join(failures...)
-	}()
-	return c, nil
+	if p.source.Cluster {
+		s.spawn(s.watchSlots)
+	} else {
+		s.spawn(s.rehearseCutover)
+	}
+	return s, nil
 }
 
-// errSlotsMoved: a key that moves is deleted in one stream and restored in another one, and nobody
-// knows which comes first.
-var errSlotsMoved = errors.New("slots have moved between the source's primaries, so the copy may differ: start again, with --replace, when they have stopped to")
+// spawn runs a task whose failure ends the session.
+func (s *Session) spawn(task func() error) {
+	s.wg.Go(func() {
+		if err := task(); err != nil {
+			s.cancel(err)
+		}
+	})
+}
 
-// watchSlots returns an error when the primaries of a cluster share its slots in another way.
-func watchSlots(ctx context.Context, src *Source, slots []map[int]bool) error {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for seen := 0; seen < 3; { // not only while a replica takes its primary's place
-		select {
-		case <-ctx.Done():
+// Failed is closed when the session has failed or was aborted. Cutover then returns the cause.
+func (s *Session) Failed() <-chan struct{} { return s.ctx.Done() }
+
+// close stops the session and takes the target out of import mode.
+func (s *Session) close(err error) error {
+	s.cancel(nil)
+	s.wg.Wait()
+	return errors.Join(err, s.imports.reset())
+}
+
+// openTarget returns a new loader in import mode.
+func (s *Session) openTarget(ctx context.Context) (*Loader, error) {
+	l, err := newLoader(ctx, s.Target)
+	if err != nil {
+		return nil, err
+	}
+	l.OnProblem = func(text string) { s.Log("%s", text) }
+	if err := l.startImport(s.imports); err != nil {
+		return nil, l.Close(err)
+	}
+	return l, nil
+}
+
+// emptyOnce implements Replace when the first snapshot arrives, so that nothing is deleted for a
+// source that rejects replication.
+func (s *Session) emptyOnce(l *Loader) error {
+	s.emptying.Lock()
+	defer s.emptying.Unlock()
+	if s.emptied {
+		return nil
+	}
+	err := s.emptyTarget(l)
+	s.emptied = err == nil
+	return err
+}
+
+// rehearseCutover warns, before the application is stopped, if the cutover would fail because the
+// source is a replica whose primary cannot be asked.
+func (s *Session) rehearseCutover() error {
+	_, err := primaryPosition(s.ctx, s.Source, s.Source.Addr, func(*wire.Conn) (position, error) { return position{}, nil })
+	if err != nil && s.ctx.Err() == nil {
+		s.Log("warning: the cutover will fail unless this is resolved: %v", err)
+	}
+	return nil
+}
+
+// locate asks the source cluster for its primaries, and moves the links to them.
+func (s *Session) locate(ctx context.Context) (wire.Topology, error) {
+	s.locating.Lock()
+	addrs := append(primaries(&s.current), s.Source.Addr)
+	for _, shard := range s.current.Shards {
+		addrs = append(addrs, shard.Replicas...)
+	}
+	s.locating.Unlock()
+	var failed error
+	for _, addr := range addrs {
+		askCtx, cancel := context.WithTimeout(ctx, cutoverTimeout/3) // leaves time for other nodes
+		now, err := sourceTopology(askCtx, s.Source, addr)
+		cancel()
+		if err != nil {
+			failed = err
+			continue
+		}
+		if !sameSlots(&s.source, &now) {
+			return now, errSlotsMoved
+		}
+		s.locating.Lock()
+		defer s.locating.Unlock()
+		for i, shard := range now.Shards {
+			if shard.Primary != s.current.Shards[i].Primary {
+				s.followers[i].link.redirect(shard.Primary)
+			}
+		}
+		s.current = now
+		return now, nil
+	}
+	return wire.Topology{}, failed
+}
+
+// watchSlots returns an error when the source cluster has been resharded.
+func (s *Session) watchSlots() error {
+	const confirmations = 3 // a failover can leave slots without an owner for a moment
+	for seen := 0; seen < confirmations; {
+		if !sleep(s.ctx, time.Second) {
 			return nil
-		case <-tick.C:
 		}
-		_, now, err := src.primaries(ctx)
-		if err != nil || now[0] == nil {
-			continue // the node that was named may be gone: the others are followed
-		}
-		seen++
-		if !slices.ContainsFunc(slots, func(had map[int]bool) bool {
-			return !slices.ContainsFunc(now, func(has map[int]bool) bool { return maps.Equal(had, has) })
-		}) {
+		if _, err := s.locate(s.ctx); errors.Is(err, errSlotsMoved) {
+			seen++
+		} else if err == nil {
 			seen = 0
 		}
 	}
 	return errSlotsMoved
 }
 
-// checkTarget makes sure that the target is not the source, and has no keys unless they are to be
-// replaced: what the source does not have would stay.
-func (o *Following) checkTarget(ctx context.Context, src *Source, primaries []string) error {
-	l, err := New(ctx, o.Addr, o.Password)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = l.Close(nil) }()
-	sources := map[string]bool{}
-	for _, primary := range primaries {
-		id, err := src.runID(ctx, primary)
-		if err != nil {
-			return fmt.Errorf("the source: %w", err)
-		}
-		sources[id] = true
-	}
-	for _, node := range l.Owning() {
-		l.asks.addr = node
-		v, err := l.asks.redo(&sentCommand{args: []string{"INFO", "everything"}, slot: -1})
-		if err != nil {
-			return err
-		}
-		if id := wire.Fields(v.Text)["run_id"]; id != "" && sources[id] {
-			return fmt.Errorf("%s is the source itself", node)
-		}
-		if !o.Replace && strings.Contains(v.Text, ":keys=") {
-			return fmt.Errorf("%s has keys already, which a copy must not mix with: give --replace to delete all that the target has", node)
-		}
-	}
-	return nil
-}
-
-// target is what the followers of all primaries write to.
-type target struct {
-	replace bool
-	once    sync.Once
-	err     error
-}
-
-// empty deletes what the target has, once, when the first copy has begun to come.
-func (t *target) empty(l *Loader) error {
-	t.once.Do(func() {
-		if t.replace {
-			t.err = l.askAll(0, "FLUSHALL")
-		}
-	})
-	return t.err
-}
-
-// follower copies one primary.
-type follower struct {
-	link           *link
-	addr, password string       // of the target
-	slots          map[int]bool // that are the primary's; nil for all
-	target         *target
-
-	copied, live atomic.Bool // a copy was begun; it is whole
-
-	mu             sync.Mutex // guards the rest
-	loader         *Loader    // of the present copy
-	loaded, failed int64      // by those before
-	samples        []string
-}
-
-// run copies whatever the link brings. When the target fails, nobody knows what it has got of the
-// commands on their way: the copy begins anew.
-func (f *follower) run(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	linked := make(chan error, 1)
-	go func() { linked <- f.link.run(ctx) }()
-	said, broken := "", error(nil)
-	for c := range f.link.copies {
-		err := f.copy(ctx, c)
-		switch {
-		case ctx.Err() != nil || errors.Is(err, errAnew):
-			continue
-		case errors.Is(err, errSource):
-			broken = err
-			cancel()
-			continue
-		case err.Error() != said:
-			said = err.Error()
-			f.link.say("the target: %v; the copy begins anew", err)
-		}
-		c.end(errAnew, true)
-		f.link.restart()
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-		}
-	}
-	return errors.Join(broken, <-linked)
-}
-
-// errSource: what the source has sent is no RDB file, or no command.
-var errSource = errors.New("the source has sent what can't be read")
-
-// copy loads a copy of all keys and follows the commands behind it, until the source sends a new
-// copy, the target fails or ctx ends.
-func (f *follower) copy(ctx context.Context, c *sourceCopy) error {
-	f.live.Store(false)
-	l, err := New(context.WithoutCancel(ctx), f.addr, f.password)
-	if err != nil {
-		return err
-	}
-	f.use(l)
-	defer f.use(nil)
-	err = f.reset(l)
-	if err == nil {
-		err = f.load(l, c)
-	}
-	return l.Close(err)
-}
-
-// use begins to count what a loader does, and keeps what the one before has done.
-func (f *follower) use(l *Loader) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if was := f.loader; was != nil {
-		f.loaded += was.loaded.Load()
-		f.failed += was.failed.Load()
-		f.samples = append(f.samples, was.samples...)
-		f.samples = f.samples[:min(len(f.samples), maxSamples)]
-	}
-	f.loader = l
-}
-
-// counts are how many commands were executed, and how many failed.
-func (f *follower) counts() (loaded, failed int64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	loaded, failed = f.loaded, f.failed
-	if f.loader != nil {
-		loaded += f.loader.loaded.Load()
-		failed += f.loader.failed.Load()
-	}
-	return loaded, failed
-}
-
-// reset removes what an earlier copy of this primary has left.
-func (f *follower) reset(l *Loader) error {
-	if !f.copied.Swap(true) {
-		return f.target.empty(l)
-	}
-	if f.slots == nil {
-		return l.askAll(0, "FLUSHALL")
-	}
-	return l.wipe(f.slots, 0, l.databases)
-}
-
-// load sends a copy to the target.
-func (f *follower) load(l *Loader, c *sourceCopy) error {
-	a := &applier{l: l}
-	file, err := rdb.OpenFile(c, MaxArgument)
-	if err != nil {
-		return sourceError(l, c, err)
-	}
-	var left LeftOut
-	r := &Snapshot{Name: "the source", File: file, Left: &left}
-	if err := r.Keys(a.apply); err != nil {
-		return sourceError(l, c, err)
-	}
-	for _, line := range left.Lines() {
-		l.note(line)
-	}
-	l.failed.Add(left.Failed)
-	in := bufio.NewReaderSize(file.Rest(), 1<<16)
-	if _, err := io.CopyN(io.Discard, in, int64(len(c.mark))); err != nil {
-		return err
-	}
-	if err := l.awaitAll(); err != nil {
-		return err
-	}
-	f.link.reached(c.from)
-	f.live.Store(true)
-	return f.stream(l, c, in)
-}
-
-// sourceError tells errors of what the source has sent from those of the target and of the way.
-func sourceError(l *Loader, c *sourceCopy, err error) error {
-	if err == nil || context.Cause(l.ctx) != nil || c.over(err) {
-		return err
-	}
-	return fmt.Errorf("%w: %w", errSource, err)
-}
-
-// markEvery is after how many commands at the latest the source is told how far the target is.
-const markEvery = 4096
-
-// stream applies the commands behind a copy.
-func (f *follower) stream(l *Loader, c *sourceCopy, in *bufio.Reader) error {
-	a := &applier{l: l, stream: true, slots: f.slots}
-	commands := &commandReader{name: "the source", in: in, protocol: true}
-	for n := 1; ; n++ {
-		if (in.Buffered() == 0 || n%markEvery == 0) && !a.multi {
-			at := c.from + commands.offset
-			if err := l.after(func() { f.link.reached(at) }); err != nil {
-				return err
-			}
-		}
-		args, err := commands.next()
-		if err != nil {
-			return sourceError(l, c, err)
-		}
-		if len(args) == 3 && strings.EqualFold(args[0], "REPLCONF") && strings.EqualFold(args[1], "GETACK") {
-			f.link.asked.Store(true)
-		}
-		if err := a.apply(args); err != nil {
-			return err
-		}
-	}
-}
-
-// wipe deletes all keys of some slots in the databases from one to before another.
-func (l *Loader) wipe(slots map[int]bool, from, to int) error {
-	for _, node := range l.Owning() {
-		for db := from; db < to; db++ {
-			if err := l.wipeDatabase(slots, node, db); err != nil {
-				return err
-			}
-		}
-	}
-	return l.awaitAll()
-}
-
-func (l *Loader) wipeDatabase(slots map[int]bool, node string, db int) error {
-	for cursor := ""; cursor != "0"; {
-		l.asks.addr = node
-		v, err := l.asks.redo(&sentCommand{args: []string{"SCAN", cmp.Or(cursor, "0"), "COUNT", "1000"}, db: db, slot: -1})
-		if err == nil {
-			err = v.Err()
-		}
-		if err != nil || len(v.Elems) != 2 {
-			return fmt.Errorf("SCAN of %s: %w", node, err)
-		}
-		for _, key := range v.Elems[1].Strings() {
-			if slot := slotOf(key); slots[slot] {
-				if err := l.send(db, slot, []string{"UNLINK", key}); err != nil {
-					return err
-				}
-			}
-		}
-		cursor = v.Elems[0].Text
-	}
-	return nil
-}
-
-// State is how far the copies are, and in which of its kinds that is.
-func (c *Copies) State() (text, kind string) {
-	loaded, lag, copying, lost := int64(0), int64(0), 0, 0
-	for _, f := range c.followers {
-		done, _ := f.counts()
-		loaded += done
+// State describes the progress of the copy. phase changes less often than text: it omits the
+// numbers.
+func (s *Session) State() (text, phase string) {
+	var loaded, lag int64
+	for _, f := range s.followers {
+		loaded += f.loader.Load().loaded.Load()
 		lag += f.link.lag()
-		if !f.live.Load() {
-			copying++
-		} else if !f.link.online.Load() {
-			lost++
-		}
 	}
 	switch {
-	case copying > 0:
-		return fmt.Sprintf("copying: %d commands", loaded), "copying"
-	case lost > 0:
-		return fmt.Sprintf("no link to the source: %d commands so far", loaded), "lost"
+	case s.copying():
+		text, phase = fmt.Sprintf("copying: %d commands", loaded), "copying"
+	case slices.ContainsFunc(s.followers, func(f *follower) bool { return !f.link.online.Load() }):
+		text, phase = fmt.Sprintf("no link to the source: %d commands so far", loaded), "lost"
 	case lag == 0:
-		return fmt.Sprintf("live, lag 0: %d commands", loaded), "even"
+		text, phase = fmt.Sprintf("live, lag 0: %d commands", loaded), "even"
+	default:
+		text, phase = fmt.Sprintf("live, lag %d bytes: %d commands", lag, loaded), "behind"
 	}
-	return fmt.Sprintf("live, lag %d bytes: %d commands", lag, loaded), "behind"
+	if failed := s.failures(); failed > 0 {
+		return fmt.Sprintf("%s; %d failed or left out, so the copy differs", text, failed), phase + ", failed"
+	}
+	return text, phase
 }
 
-// End tells what came of the copies that are Done: the first errors of commands, and why the target
-// has not all that the source had.
-func (c *Copies) End() (samples []string, err error) {
-	text, kind := c.State()
-	failed := int64(0)
-	for _, f := range c.followers {
-		_, missed := f.counts()
-		failed += missed
-		samples = append(samples, f.samples...)
+// copying reports whether the target lacks the snapshot of some primary.
+func (s *Session) copying() bool {
+	return slices.ContainsFunc(s.followers, func(f *follower) bool { return f.link.state().applied < 0 })
+}
+
+// failures counts the commands of the current copies that failed or were left out.
+func (s *Session) failures() (n int64) {
+	for _, f := range s.followers {
+		n += f.loader.Load().failed.Load()
 	}
-	switch {
-	case c.err != nil:
-		return nil, c.err
-	case kind == "copying":
-		return samples, errors.New("stopped before the copy was whole")
-	case kind == "behind":
-		return samples, fmt.Errorf("stopped before the target had all: %s", text)
-	case failed > 0:
-		return samples, fmt.Errorf("%d commands failed, so the copy differs", failed)
-	}
-	return samples, nil
+	return n
 }

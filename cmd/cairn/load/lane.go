@@ -324,6 +324,9 @@ func (n *lane) read(b *batch) error {
 			return fmt.Errorf("SELECT %s: %s", c.args[1], v.Text)
 		default:
 			// Of several, each is told apart when it is sent by itself.
+			if strings.HasPrefix(v.Text, "READONLY") {
+				return v.Err()
+			}
 			if _, _, retry := elsewhere(v); retry || many > 1 {
 				n.refused = append(n.refused, b.commands[i:i+many]...)
 				n.pause(true)
@@ -410,8 +413,11 @@ func (n *lane) redo(c *sentCommand) (wire.Value, error) {
 			return v, err
 		}
 		next, ask, retry := elsewhere(v)
-		if !retry || time.Now().After(deadline) {
+		if !retry {
 			return v, nil
+		}
+		if time.Now().After(deadline) { // the commands that follow would each wait as long
+			return v, fmt.Errorf("unavailable for %v: %w", redoTimeout, v.Err())
 		}
 		if next == "" {
 			select {
@@ -485,13 +491,18 @@ func (n *lane) conn(addr string) (*laneConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	known, err := c.Do("COMMAND", "INFO", loadValue)
+	context.AfterFunc(n.l.ctx, func() { _ = c.Close() })
+	loads, err := loadsValues(c)
+	if err == nil && n.l.imports != nil {
+		err = n.l.imports.join(c, addr)
+	}
 	if err != nil {
-		return nil, errors.Join(err, c.Close())
+		_ = c.Close()
+		return nil, err
 	}
 	lc := &laneConn{
 		Conn: c.Conn, r: bufio.NewReaderSize(c.Conn, 16<<10), w: bufio.NewWriterSize(c.Conn, 64<<10),
-		loads: len(known.Elems) == 1 && !known.Elems[0].Null,
+		loads: loads,
 	}
 	n.conns[addr] = lc
 	return lc, nil

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -20,12 +21,13 @@ func TestLinkEndsWithoutRoom(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("TMPDIR", filepath.Join(t.TempDir(), "absent"))
-	l := newLink(&Source{}, source.Addr(), t.Logf)
+	l := newLink(wire.Endpoint{}, source.Addr(), t.Logf)
+	copies := make(chan *sourceCopy)
 	go func() {
-		for range l.copies { // as a target that has no time
+		for range copies { // as a target that has no time
 		}
 	}()
-	if err := l.run(t.Context()); !errors.Is(err, errSpool) || !errors.Is(err, fs.ErrNotExist) {
+	if err := l.run(t.Context(), copies); !errors.Is(err, errSpool) || !errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)
 	}
 }

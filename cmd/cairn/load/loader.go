@@ -1,18 +1,23 @@
-// Package load brings many commands into a node or a cluster: those of files, and the keys of a
-// Redis with what changes there. The package prints nothing.
+// Package load imports data into a node or cluster: from files, and from a running Redis or Valkey.
+//
+// A source yields Records. An applier translates them for the target (apply.go), and a Loader
+// pipelines the result to the owners of the slots (lane.go). While a log of commands is replayed,
+// only the log may delete keys, so the Loader holds the target in import mode (importmode.go).
+// Migration copies a running server, by replication (follow.go, cutover.go) or by SCAN (scan.go).
+//
+// Success means that nothing was left out. The package prints nothing.
 package load
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode"
 
 	"golang.org/x/sync/semaphore"
 
@@ -21,7 +26,8 @@ import (
 )
 
 const (
-	maxSamples   = 5
+	maxSamples   = 5                // errors that are reported whatever their command is
+	maxProblems  = 50               // errors that are reported in total
 	replyTimeout = 30 * time.Second // for a small command
 	slowestNode  = 1 << 20          // bytes a second
 	mostInFlight = 64 << 20         // bytes of unanswered commands; a single one may be longer
@@ -34,120 +40,61 @@ type Records func(yield func(args []string) error) error
 // Loader pipelines commands to the owners of their slots. Those of one slot stay in order, and so
 // do all of them where the target is a single node. All but the lanes is used by one goroutine.
 type Loader struct {
-	ctx      context.Context
-	cancel   context.CancelCauseFunc
-	password string
-	addr     string
-	cluster  bool
-	longest  int // bytes of an argument that a node takes
-	// databases is how many the target has.
-	databases int
+	// OnProblem, if set before the first command, is called for each of the Samples as it occurs.
+	OnProblem func(text string)
 
-	nodes  []string // that own slots
-	owners [keys.Slots]uint16
-	lanes  []*lane // one a node, and more for the values of a single one
-	spread bool    // values are on their way to a single node by several lanes
-	asks   *lane   // for commands whose replies are wanted: see ask
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	target
+	imports *importMode // nil unless Import was called
+
+	owners [keys.Slots]uint16 // indexes of topology.Shards
+	lanes  []*lane            // one a node, and more for the values of a single one
+	spread bool               // values are on their way to a single node by several lanes
+	asks   *lane              // for commands whose replies are wanted: see ask
 	room   *semaphore.Weighted
 	wg     sync.WaitGroup
 
 	loaded, failed atomic.Int64
 	mu             sync.Mutex
-	samples        []string // of error replies, maxSamples at most
+	samples        []string
 }
 
-// New asks the node at addr for the owners of the slots.
+// New connects to the node at addr and asks it for the owners of the slots.
 func New(ctx context.Context, addr, password string) (*Loader, error) {
-	l := &Loader{addr: addr, password: password, nodes: []string{addr}, room: semaphore.NewWeighted(mostInFlight)}
-	l.ctx, l.cancel = context.WithCancelCause(ctx)
-	conn, err := l.Dial(addr)
+	return newLoader(ctx, wire.NodeEndpoint(addr, password))
+}
+
+func newLoader(ctx context.Context, endpoint wire.Endpoint) (*Loader, error) {
+	t, err := inspectTarget(ctx, endpoint)
 	if err != nil {
 		return nil, err
 	}
-	defer conn.Close()
-	if l.longest, err = number(conn, "proto-max-bulk-len", MaxArgument); err != nil {
-		return nil, err
+	l := &Loader{target: t, room: semaphore.NewWeighted(mostInFlight), lanes: make([]*lane, valueLanes)}
+	l.ctx, l.cancel = context.WithCancelCause(ctx)
+	if l.topology.Cluster {
+		l.lanes = make([]*lane, len(l.topology.Shards))
 	}
-	if v, err := conn.Do("PING"); err == nil && strings.HasPrefix(v.Text, "NOAUTH") {
-		return nil, fmt.Errorf("%s wants a password: give --password, or set CAIRN_PASSWORD", addr)
+	for i, shard := range l.topology.Shards {
+		for _, r := range shard.Ranges {
+			for slot := r[0]; slot <= r[1]; slot++ {
+				l.owners[slot] = uint16(i)
+			}
+		}
 	}
-	if err := l.learn(conn); err != nil {
-		return nil, err
-	}
-	directive := "databases"
-	if l.cluster {
-		directive = "cluster-databases"
-	}
-	if l.databases, err = number(conn, directive, 1); err != nil {
-		return nil, err
-	}
-	l.lanes = make([]*lane, len(l.nodes))
-	if !l.cluster {
-		l.lanes = make([]*lane, valueLanes)
-	}
-	l.asks = newLane(l, addr)
+	l.asks = newLane(l, l.primary(0))
 	return l, nil
 }
 
-// number asks a node for the value of a directive; otherwise is that of one that doesn't tell.
-func number(conn *wire.Conn, directive string, otherwise int) (int, error) {
-	v, err := conn.Do("CONFIG", "GET", directive)
-	if err != nil {
-		return 0, err
-	}
-	if len(v.Elems) == 2 && v.Elems[1].Int() > 0 {
-		return int(v.Elems[1].Int()), nil
-	}
-	return otherwise, nil
-}
-
 // Dial connects to a node of the target.
-func (l *Loader) Dial(addr string) (*wire.Conn, error) {
-	conn, err := wire.Dial(addr)
-	if err != nil {
-		return nil, err
-	}
-	if err := conn.Login(l.password); err != nil {
-		_ = conn.Close()
-		return nil, err
-	}
-	return conn, nil
-}
+func (l *Loader) Dial(addr string) (*wire.Conn, error) { return l.endpoint.Dial(l.ctx, addr) }
 
-// learn fills the slot table from CLUSTER SLOTS; a node that is no cluster owns all.
-func (l *Loader) learn(conn *wire.Conn) error {
-	v, err := conn.Do("CLUSTER", "SLOTS")
-	if err != nil {
-		return err
-	}
-	if v.IsError() {
-		if strings.Contains(v.Text, "cluster support disabled") {
-			return nil
-		}
-		return v.Err()
-	}
-	l.cluster = true
-	for _, entry := range v.Elems {
-		if len(entry.Elems) < 3 || len(entry.Elems[2].Elems) < 2 {
-			return errors.New("CLUSTER SLOTS: unexpected reply")
-		}
-		first, last, node := entry.Elems[0].Int(), entry.Elems[1].Int(), entry.Elems[2].Elems
-		addr := net.JoinHostPort(node[0].Text, strconv.FormatInt(node[1].Int(), 10))
-		i := slices.Index(l.nodes, addr)
-		if i < 0 {
-			i = len(l.nodes)
-			l.nodes = append(l.nodes, addr)
-		}
-		for slot := max(first, 0); slot <= min(last, keys.Slots-1); slot++ {
-			l.owners[slot] = uint16(i)
-		}
-	}
-	return nil
-}
+// primary returns the address of the node that owned a slot when the loader was created.
+func (l *Loader) primary(slot int) string { return l.topology.Shards[l.owners[slot]].Primary }
 
 // String names the target for people.
 func (l *Loader) String() string {
-	if l.cluster {
+	if l.topology.Cluster {
 		n := 0
 		for _, lane := range l.lanes {
 			if lane != nil {
@@ -155,11 +102,11 @@ func (l *Loader) String() string {
 			}
 		}
 		if n == 1 {
-			return "one node of the cluster at " + l.addr
+			return "one node of the cluster at " + l.endpoint.Addr
 		}
-		return fmt.Sprintf("the cluster at %s (%d nodes)", l.addr, n)
+		return fmt.Sprintf("the cluster at %s (%d nodes)", l.endpoint.Addr, n)
 	}
-	return "the node at " + l.addr
+	return "the node at " + l.endpoint.Addr
 }
 
 // Load sends every command of a source, waits for all replies and closes the loader. show is told
@@ -168,7 +115,13 @@ func (l *Loader) Load(source Records, show func(loaded int64)) (loaded, failed i
 	stopShowing := l.show(show)
 	a := &applier{l: l}
 	err = source(a.apply)
-	a.end()
+	a.end(err)
+	if err == nil {
+		err = l.awaitAll()
+	}
+	if err == nil {
+		err = l.checkImport(l.ctx)
+	}
 	err = l.Close(err)
 	stopShowing()
 	return l.loaded.Load(), l.failed.Load(), err
@@ -189,6 +142,9 @@ func (l *Loader) Close(err error) error {
 	}
 	l.wg.Wait()
 	l.asks.close()
+	if l.imports != nil {
+		err = errors.Join(err, l.imports.close())
+	}
 	return err
 }
 
@@ -198,11 +154,14 @@ func (l *Loader) send(db, slot int, args []string) error {
 		l.tooLong(args)
 		return nil
 	}
+	if l.imports != nil {
+		l.imports.expiries.observe(args)
+	}
 	i := 0
-	if l.cluster && slot >= 0 {
+	if l.topology.Cluster && slot >= 0 {
 		i = int(l.owners[slot])
 	}
-	if !l.cluster {
+	if !l.topology.Cluster {
 		var err error
 		if i, err = l.valueLane(args); err != nil {
 			return err
@@ -210,7 +169,7 @@ func (l *Loader) send(db, slot int, args []string) error {
 	}
 	n := l.lanes[i]
 	if n == nil {
-		n = newLane(l, l.nodes[min(i, len(l.nodes)-1)])
+		n = newLane(l, l.topology.Shards[min(i, len(l.topology.Shards)-1)].Primary)
 		l.lanes[i] = n
 		n.start()
 	}
@@ -291,9 +250,10 @@ func (l *Loader) ask(db, slot int, args ...string) (wire.Value, error) {
 	if err := l.awaitAll(); err != nil {
 		return wire.Value{}, err
 	}
-	if slot >= 0 {
-		l.asks.addr = l.nodes[l.owners[slot]]
+	if l.imports != nil {
+		l.imports.expiries.observe(args)
 	}
+	l.asks.addr = l.primary(slot)
 	return l.asks.redo(&sentCommand{args: args, db: db, slot: slot})
 }
 
@@ -315,33 +275,34 @@ func (l *Loader) askAll(db int, args ...string) error {
 	return nil
 }
 
-// Owning are the nodes that own slots.
-func (l *Loader) Owning() []string {
-	if !l.cluster {
-		return l.nodes[:1]
-	}
-	var owning []string
-	for i, addr := range l.nodes {
-		if slices.Contains(l.owners[:], uint16(i)) {
-			owning = append(owning, addr)
-		}
-	}
-	return owning
-}
-
-// Samples are the first few errors.
+// Samples returns the first few errors, and then the first of each other command.
 func (l *Loader) Samples() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.samples)
 }
 
-// note keeps the first few errors.
+// note reports a problem. The text up to the first colon identifies its kind.
 func (l *Loader) note(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.samples) < maxSamples {
-		l.samples = append(l.samples, text)
+	kind, _, _ := strings.Cut(text, ":")
+	known := slices.ContainsFunc(l.samples, func(s string) bool { return strings.HasPrefix(s, kind+":") })
+	if len(l.samples) >= maxProblems || len(l.samples) >= maxSamples && known {
+		return
+	}
+	text = strings.Map(func(r rune) rune { // error replies quote the arguments
+		if unicode.IsControl(r) {
+			return unicode.ReplacementChar
+		}
+		return r
+	}, text)
+	if slices.Contains(l.samples, text) {
+		return
+	}
+	l.samples = append(l.samples, text)
+	if l.OnProblem != nil {
+		l.OnProblem(text)
 	}
 }
 
@@ -378,12 +339,11 @@ func (l *Loader) count(args []string, v wire.Value) {
 
 // fail counts a command that was not executed, and names its key.
 func (l *Loader) fail(args []string, why string) {
-	if args[0] == markCommand { // the entry itself is there, or has gone already
-		l.note("left out: marks by which producers know their entries: " + why)
-		return
+	if args[0] == markCommand && (strings.Contains(why, "no entry with this ID") || strings.Contains(why, "No such message")) {
+		return // the entry has been trimmed, so its record has no use
 	}
 	l.failed.Add(1)
-	text := args[0] + ": " + why
+	text := fmt.Sprintf("%.*s: %s", longestWord, args[0], why)
 	if idx := keysOf(args); len(idx) > 0 {
 		text += " (" + quoted(args[idx[0]]) + ")"
 	}

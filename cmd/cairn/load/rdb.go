@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/engine/rdb"
@@ -15,12 +14,13 @@ import (
 // Snapshot makes commands of an RDB file, and of what stands behind it in an append-only file
 // that begins as one.
 type Snapshot struct {
-	Name string // of what is read
-	File *rdb.File
-	Left *LeftOut
-	db   uint64 // that was selected last
-	sent bool   // values, whose answers nothing has waited for
-	room values
+	Name    string // of what is read
+	File    *rdb.File
+	Left    *LeftOut
+	db      uint64 // that was selected last
+	sent    bool   // values, whose answers nothing has waited for
+	room    values
+	expired bool // keys were skipped because they had expired
 
 	Wants  func(*rdb.Entry) bool // nil for all keys
 	Prefix string                // of the keys' new names
@@ -77,6 +77,9 @@ const usualText = 64 << 10
 func (r *Snapshot) make(e *rdb.Entry, yield func([]string) error) error {
 	switch e.Part {
 	case rdb.PartCommand, rdb.PartFunctions:
+		if e.Part == rdb.PartCommand {
+			r.beforeCommands()
+		}
 		if err := r.awaitValues(yield); err != nil {
 			return err
 		}
@@ -149,16 +152,44 @@ func (r *Snapshot) serves(e *rdb.Entry) bool {
 	case rdb.PartUnserved:
 		r.Left.fail(e.What, e.Key)
 	case rdb.PartModuleData:
-		r.Left.note("data of the module type " + e.Module + " that belong to no key")
+		if !e.Empty {
+			r.Left.fail(moduleData(e.Module), "")
+		}
 	case rdb.PartFunctions:
 		return true
 	default:
-		if e.ExpireAt == 0 || e.ExpireAt > time.Now().UnixMilli() {
-			return true
+		if e.ExpireAt != 0 && e.ExpireAt <= time.Now().UnixMilli() && !r.Left.replay && !r.File.AOFBase {
+			r.expired = true
+			r.Left.note("keys that have expired")
+			return false
 		}
-		r.Left.note("keys that have expired")
+		if e.Metadata {
+			r.Left.fail("data that a module has attached to keys", e.Key)
+		}
+		return true
 	}
 	return false
+}
+
+// moduleData describes the data that a module stores apart from the keys.
+func moduleData(module string) string {
+	switch module {
+	case "ft_index0", "Vk-Search":
+		return "search index definitions (module type " + module + ")"
+	case "scdtype00":
+		return "search dictionaries (module type " + module + ")"
+	}
+	return "data of the module type " + module + " that belong to no key"
+}
+
+// beforeCommands is called when commands turn up in a file that did not announce them. They may
+// have renewed keys that were skipped.
+func (r *Snapshot) beforeCommands() {
+	if r.expired {
+		r.expired = false
+		r.Left.fail("expired keys that later commands may renew (give the file the extension .aof to load them)", "")
+	}
+	r.Left.replay = true
 }
 
 // commands reads what stands behind the snapshot.
@@ -171,6 +202,7 @@ func (r *Snapshot) commands(yield func([]string) error) error {
 	case err == nil && first[0] != '*' && first[0] != '#':
 		return fmt.Errorf("%s, byte %d: all keys are read, but what follows them is no command", r.Name, at)
 	}
+	r.beforeCommands()
 	if err := r.awaitValues(yield); err != nil {
 		return err
 	}
@@ -178,65 +210,4 @@ func (r *Snapshot) commands(yield func([]string) error) error {
 		return err
 	}
 	return (&commandReader{name: r.Name, in: in, offset: at, protocol: true, left: r.Left}).each(yield)
-}
-
-// LeftOut counts what a snapshot holds and no command was made of.
-type LeftOut struct {
-	Snapshot bool  // there is one
-	mayBeCut bool  // the file that is read may end anywhere: Redis was writing it
-	Failed   int64 // of them, what should have been loaded
-	kinds    []*leftKind
-}
-
-type leftKind struct {
-	what  string // in the plural
-	count int64
-	keys  []string // the first ones
-}
-
-// note counts one of a kind that nobody misses.
-func (l *LeftOut) note(what string) *leftKind {
-	for _, k := range l.kinds {
-		if k.what == what {
-			k.count++
-			return k
-		}
-	}
-	k := &leftKind{what: what, count: 1}
-	l.kinds = append(l.kinds, k)
-	return k
-}
-
-// fail counts one that should have been loaded. key is empty where there is none.
-func (l *LeftOut) fail(what, key string) {
-	l.Failed++
-	if k := l.note(what); key != "" && len(k.keys) < maxSamples {
-		k.keys = append(k.keys, quoted(key))
-	}
-}
-
-// Lines tells people about it, a kind a line.
-func (l *LeftOut) Lines() []string {
-	var lines []string
-	for _, k := range l.kinds {
-		line := fmt.Sprintf("left out: %s: %d", k.what, k.count)
-		if len(k.keys) > 0 {
-			line += " (" + strings.Join(k.keys, ", ")
-			if int64(len(k.keys)) < k.count {
-				line += ", …"
-			}
-			line += ")"
-		}
-		lines = append(lines, line)
-	}
-	return lines
-}
-
-// quoted is a key for people.
-func quoted(key string) string {
-	const most = 100 // bytes
-	if len(key) > most {
-		return strconv.Quote(key[:most]) + "…"
-	}
-	return strconv.Quote(key)
 }

@@ -2,72 +2,100 @@ package load
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// scanBatch is how many keys are asked for at once.
+// scanBatch is how many keys are requested at once.
 const scanBatch = 100
 
-// Scan copies the keys of a Redis that no replica may follow, as SCAN finds them. What changes
-// meanwhile may be in the copy or not.
-func Scan(src *Source) Records {
-	return func(yield func([]string) error) error {
-		ctx := context.Background()
-		addrs, _, err := src.primaries(ctx)
-		if err != nil {
-			return fmt.Errorf("the source: %w", err)
-		}
-		for _, addr := range addrs {
-			conn, err := src.dial(ctx, addr)
-			if err == nil {
-				err = conn.scan(yield)
-				_ = conn.Close()
-			}
-			if err != nil {
+// Scan copies the source once with SCAN and DUMP, for sources that reject replication. It calls show
+// periodically with the number of commands executed, and returns that number.
+//
+// Writes to the source during the scan may be missed, so all keys are compared if there were any.
+func (m *Migration) Scan(ctx context.Context, show func(loaded int64)) (loaded int64, err error) {
+	l, err := newLoader(ctx, m.Target)
+	if err != nil {
+		return 0, err
+	}
+	l.OnProblem = func(text string) { m.Log("%s", text) }
+	p, err := m.prepare(ctx, &l.target)
+	if err == nil {
+		err = m.checkAllSlots(ctx, &p.source, &p.source)
+	}
+	if err != nil {
+		return 0, l.Close(err)
+	}
+	before := m.writeCounters(ctx, &p.source)
+	loaded, failed, err := l.Load(func(yield func([]string) error) error {
+		s := &scanner{Migration: m, l: l, yield: yield}
+		for _, addr := range primaries(&p.source) {
+			if err := visit(ctx, m.Source, addr, s.node); err != nil {
 				return err
 			}
 		}
-		return nil
-	}
-}
-
-// databases are those with keys; the first one where INFO does not tell.
-func (c *sourceConn) databases() []string {
-	info, err := c.info("keyspace")
+		return m.checkAllSlots(ctx, &p.source, &p.source)
+	}, show)
 	if err != nil {
-		return []string{"0"}
+		return loaded, err
 	}
-	var dbs []string
-	for name := range info {
-		if db, ok := strings.CutPrefix(name, "db"); ok {
-			dbs = append(dbs, db)
-		}
+	if failed > 0 {
+		return loaded, fmt.Errorf("%d of %d commands failed or were left out, so the copy differs", failed, loaded+failed)
 	}
-	return dbs
+	var doubt error
+	if before == nil || !slices.Equal(before, m.writeCounters(ctx, &p.source)) {
+		doubt = errors.New("the source may have changed during the scan")
+	}
+	return loaded, m.compare(ctx, m.Source.Addr, &p, doubt)
 }
 
-func (c *sourceConn) scan(yield func([]string) error) error {
-	for _, db := range c.databases() {
-		if _, err := c.must("SELECT", db); err != nil {
+// writeCounters returns values of which at least one changes with every write to the source, or nil
+// if they are not available.
+func (m *Migration) writeCounters(ctx context.Context, source *wire.Topology) (counters []string) {
+	for _, addr := range primaries(source) {
+		err := visit(ctx, m.Source, addr, func(conn *wire.Conn) error {
+			info, err := conn.Info("default")
+			if err == nil && info["rdb_changes_since_last_save"] == "" {
+				err = errors.New("no write counter")
+			}
+			for _, name := range []string{"run_id", "rdb_changes_since_last_save", "rdb_last_save_time", "rdb_saves", "master_repl_offset", "evicted_keys"} {
+				counters = append(counters, info[name])
+			}
 			return err
+		})
+		if err != nil {
+			return nil
 		}
-		if err := yield([]string{"SELECT", db}); err != nil {
-			return err
+	}
+	return counters
+}
+
+// scanKeys calls fn with batches of the key names in some databases. The batch's database is
+// selected on conn during the call.
+func scanKeys(conn *wire.Conn, dbs []int, fn func(db int, names []string) error) error {
+	selected := 0
+	for _, db := range dbs {
+		if db != selected {
+			if _, err := conn.Must("SELECT", strconv.Itoa(db)); err != nil {
+				return err
+			}
+			selected = db
 		}
 		for cursor := "0"; ; {
-			v, err := c.must("SCAN", cursor, "COUNT", strconv.Itoa(scanBatch))
+			v, err := conn.Must("SCAN", cursor, "COUNT", strconv.Itoa(scanBatch))
 			if err != nil {
 				return err
 			}
 			if len(v.Elems) != 2 {
-				return fmt.Errorf("SCAN: unexpected reply")
+				return errors.New("SCAN: unexpected reply")
 			}
-			if err := c.values(v.Elems[1].Strings(), yield); err != nil {
+			if err := fn(db, v.Elems[1].Strings()); err != nil {
 				return err
 			}
 			if cursor = v.Elems[0].Text; cursor == "0" {
@@ -78,40 +106,141 @@ func (c *sourceConn) scan(yield func([]string) error) error {
 	return nil
 }
 
-// values makes commands of keys, as the source has them now.
-func (c *sourceConn) values(keys []string, yield func([]string) error) error {
+// scanner turns the contents of the source's primaries into records.
+type scanner struct {
+	*Migration
+	l       *Loader
+	yield   func([]string) error
+	started bool // a record has been yielded
+	db      int  // of the last record
+}
+
+// emit yields a record. The target is emptied only when the source has proved to be readable.
+func (s *scanner) emit(args ...string) error {
+	if err := s.start(); err != nil {
+		return err
+	}
+	return s.yield(args)
+}
+
+func (s *scanner) start() error {
+	if s.started {
+		return nil
+	}
+	s.started = true
+	return s.emptyTarget(s.l)
+}
+
+func (s *scanner) node(conn *wire.Conn) error {
+	conn.Timeout = linkTimeout
+	dbs, err := conn.Databases()
+	if err != nil {
+		return err
+	}
+	// PEXPIRETIME, since Redis 7.0, is exact. PTTL ignores the time that its reply takes.
+	expiry := "PEXPIRETIME"
+	if v, err := conn.Do(expiry, ""); err != nil {
+		return err
+	} else if wire.IsReply(v.Err(), "ERR") || wire.IsReply(v.Err(), "NOPERM") {
+		expiry = "PTTL"
+	}
+	if err := s.indexes(conn); err != nil {
+		return err
+	}
+	err = scanKeys(conn, dbs, func(db int, names []string) error { return s.values(conn, db, names, expiry) })
+	if err == nil {
+		err = s.start()
+	}
+	if err != nil {
+		return err
+	}
+	return s.functions(conn)
+}
+
+// values copies keys as the source has them now.
+func (s *scanner) values(conn *wire.Conn, db int, names []string, expiry string) error {
 	sent := make(chan error, 1)
-	go func() { // beside the reading, because the replies may be large
-		for _, key := range keys {
-			for _, command := range []string{"PTTL", "DUMP"} {
-				if err := c.send(command, key); err != nil {
-					sent <- err
-					return
-				}
-			}
+	go func() { // concurrently, because the replies can fill the socket buffers
+		for _, name := range names {
+			_ = conn.Send("DUMP", name) // Flush returns the first error
+			_ = conn.Send(expiry, name)
 		}
-		sent <- nil
+		sent <- conn.Flush()
 	}()
-	for _, key := range keys {
-		var reply [2]wire.Value // the rest of its life, and the value
-		for i := range reply {
-			if err := c.SetReadDeadline(time.Now().Add(linkTimeout)); err != nil {
-				return err
-			}
-			var err error
-			if reply[i], err = wire.ReadValue(c.r); err != nil {
-				return err
-			}
-			if reply[i].IsError() {
-				return fmt.Errorf("%s: %s", quoted(key), reply[i].Text)
-			}
+	for _, name := range names {
+		payload, err := receive(conn, name)
+		if err != nil {
+			return err
 		}
-		if reply[1].Null { // it has gone meanwhile
+		reply, err := receive(conn, name)
+		if err != nil {
+			return err
+		}
+		at := reply.Int()
+		switch {
+		case payload.Null || at == -2: // the key is gone
 			continue
+		case at == -1:
+			at = 0
+		case expiry == "PTTL":
+			at += time.Now().UnixMilli()
 		}
-		if err := yield([]string{"RESTORE", key, strconv.FormatInt(max(reply[0].Int(), 0), 10), reply[1].Text, "REPLACE"}); err != nil {
+		if db != s.db {
+			s.db = db
+			if err := s.emit("SELECT", strconv.Itoa(db)); err != nil {
+				return err
+			}
+		}
+		if err := s.emit("RESTORE", name, strconv.FormatInt(at, 10), payload.Text, "REPLACE", "ABSTTL"); err != nil {
 			return err
 		}
 	}
 	return <-sent
+}
+
+func receive(conn *wire.Conn, key string) (wire.Value, error) {
+	v, err := conn.Receive()
+	if err == nil {
+		err = v.Err()
+	}
+	if err != nil {
+		err = fmt.Errorf("failed to read %s from the source: %w", quoted(key), err)
+	}
+	return v, err
+}
+
+// functions copies the function libraries.
+func (s *scanner) functions(conn *wire.Conn) error {
+	v, err := conn.Must("FUNCTION", "DUMP")
+	switch {
+	case wire.IsReply(err, "ERR unknown"): // before Redis 7.0
+		return nil
+	case wire.IsReply(err, ""):
+		s.l.leftOut(fmt.Sprintf("function libraries, if the source has any (%v)", err), "")
+		return nil
+	case err != nil:
+		return err
+	}
+	libraries, err := rdb.LoadLibraries([]byte(v.Text))
+	if err != nil {
+		return fmt.Errorf("FUNCTION DUMP: %w", err)
+	}
+	for _, code := range libraries {
+		if err := s.emit("FUNCTION", "LOAD", "REPLACE", string(code)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// indexes reports the source's search indexes, which are not keys and cannot be copied.
+func (s *scanner) indexes(conn *wire.Conn) error {
+	v, err := conn.Do("FT._LIST")
+	if wire.IsReply(v.Err(), "NOPERM") { // so the command exists
+		s.l.leftOut(fmt.Sprintf("search index definitions, if the source has any (%s)", v.Text), "")
+	}
+	for _, name := range v.Strings() {
+		s.l.leftOut("search index definitions", name)
+	}
+	return err
 }

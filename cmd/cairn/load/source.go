@@ -1,194 +1,136 @@
 package load
 
 import (
-	"bufio"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"net/url"
+	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// Source is a Redis or Valkey that is copied from: redis://user:password@host:port.
-type Source struct {
-	addr, user, password string
-	tls                  *tls.Config // nil for none
-}
-
-// ParseSource reads an address like redis://user:password@host:port.
-func ParseSource(raw string) (*Source, error) {
-	u, err := url.Parse(raw)
-	if err != nil || u.Host == "" {
-		return nil, errors.New("give the source as redis://user:password@host:port, or rediss:// for TLS; percent-encode what has a meaning in addresses")
-	}
-	s := &Source{user: u.User.Username()}
-	s.password, _ = u.User.Password()
-	port := u.Port()
-	if port == "" {
-		port = "6379"
-	}
-	s.addr = net.JoinHostPort(u.Hostname(), port)
-	switch u.Scheme {
-	case "redis", "valkey":
-	case "rediss", "valkeys":
-		s.tls = &tls.Config{ServerName: u.Hostname(), MinVersion: tls.VersionTLS12}
-	default:
-		return nil, fmt.Errorf("%s:// is no address of a Redis: give redis:// or rediss://", u.Scheme)
-	}
-	if strings.Trim(u.Path, "/0") != "" {
-		return nil, fmt.Errorf("all databases are copied: leave %s out of the address", u.Path)
-	}
-	return s, nil
-}
-
-// String is the address without the password.
-func (s *Source) String() string { return s.addr }
-
-const dialTimeout = 5 * time.Second
-
-// sourceConn is a connection to a source.
-type sourceConn struct {
-	net.Conn
-	r *bufio.Reader
-}
-
-// dial connects to one of the source's nodes and authenticates.
-func (s *Source) dial(ctx context.Context, addr string) (*sourceConn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-	if err == nil && s.tls != nil {
-		conn, err = secured(ctx, conn, s.tls)
-	}
-	if err != nil {
-		return nil, err
-	}
-	c := &sourceConn{Conn: conn, r: bufio.NewReaderSize(conn, 64<<10)}
-	if s.password != "" {
-		auth := []string{"AUTH", s.user, s.password}
-		if s.user == "" {
-			auth = []string{"AUTH", s.password}
-		}
-		if _, err := c.must(auth...); err != nil {
-			_ = conn.Close()
-			return nil, fmt.Errorf("%s: %w", addr, err)
-		}
-	}
-	return c, nil
-}
-
-// secured begins TLS. A port without TLS answers nonsense, or waits for more.
-func secured(ctx context.Context, plain net.Conn, conf *tls.Config) (net.Conn, error) {
-	conn := tls.Client(plain, conf)
-	err := conn.HandshakeContext(ctx)
-	if err == nil {
-		return conn, nil
-	}
-	_ = plain.Close()
-	if errors.As(err, new(tls.RecordHeaderError)) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, io.EOF) {
-		err = fmt.Errorf("%s does not answer by TLS, as rediss:// asks for; if its port is a plain one, write redis:// (%w)", plain.RemoteAddr(), err)
-	}
-	return nil, err
-}
-
-// send writes a command.
-func (c *sourceConn) send(args ...string) error {
-	b := fmt.Appendf(nil, "*%d\r\n", len(args))
-	for _, a := range args {
-		b = fmt.Appendf(b, "$%d\r\n%s\r\n", len(a), a)
-	}
-	if err := c.SetWriteDeadline(time.Now().Add(replyTimeout)); err != nil {
+// sourceTopology asks a node of the source for the primaries.
+func sourceTopology(ctx context.Context, source wire.Endpoint, addr string) (t wire.Topology, err error) {
+	err = visit(ctx, source, addr, func(conn *wire.Conn) (err error) {
+		t, err = conn.Topology(addr)
 		return err
+	})
+	switch {
+	case wire.IsReply(err, "NOAUTH"):
+		err = fmt.Errorf("%s wants a password: write it into the address, as redis://user:password@host:port", addr)
+	case err != nil && source.TLS != nil && source.TLS.GetClientCertificate == nil && errors.As(err, new(*net.OpError)):
+		// TLS 1.3 reports a missing client certificate after the handshake, or just closes.
+		err = fmt.Errorf("%w (if the source requires a client certificate, give --cert and --cert-key)", err)
 	}
-	_, err := c.Write(b)
-	return err
+	return t, err
 }
 
-func (c *sourceConn) do(args ...string) (v wire.Value, err error) {
-	if err := c.send(args...); err != nil {
-		return v, err
-	}
-	if err := c.SetReadDeadline(time.Now().Add(replyTimeout)); err != nil {
-		return v, err
-	}
-	return wire.ReadValue(c.r)
+// errSlotsMoved ends a migration: a key that moves is deleted in one primary's stream and restored
+// in another's, and the two streams have no common order.
+var errSlotsMoved = errors.New("slots have moved between the source's primaries, so the copy may differ: start again with --replace when resharding has finished")
+
+// sameSlots reports whether two topologies divide the slots in the same way. A failover does not
+// change that.
+func sameSlots(a, b *wire.Topology) bool {
+	return slices.EqualFunc(a.Shards, b.Shards, func(a, b wire.Shard) bool { return slices.Equal(a.Ranges, b.Ranges) })
 }
 
-func (c *sourceConn) must(args ...string) (wire.Value, error) {
-	v, err := c.do(args...)
-	if err == nil && v.IsError() {
-		err = fmt.Errorf("%s: %s", args[0], v.Text)
-	}
-	return v, err
-}
-
-// info is a section of INFO.
-func (c *sourceConn) info(section string) (map[string]string, error) {
-	v, err := c.must("INFO", section)
-	if err != nil {
-		return nil, err
-	}
-	return wire.Fields(v.Text), nil
-}
-
-// runID names the process that serves an address, "" if it does not tell.
-func (s *Source) runID(ctx context.Context, addr string) (string, error) {
-	c, err := s.dial(ctx, addr)
-	if err != nil {
-		return "", err
-	}
-	defer c.Close()
-	fields, err := c.info("server")
-	return fields["run_id"], err
-}
-
-// primaries are the primaries of the source with their slots; a standalone one has no slots.
-func (s *Source) primaries(ctx context.Context) (addrs []string, slots []map[int]bool, err error) {
-	c, err := s.dial(ctx, s.addr)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer c.Close()
-	v, err := c.do("CLUSTER", "SLOTS")
-	if err != nil {
-		return nil, nil, err
-	}
-	if strings.HasPrefix(v.Text, "NOAUTH") {
-		return nil, nil, fmt.Errorf("%s wants a password: write it into the address, as redis://user:password@host:port", s.addr)
-	}
-	if v.IsError() { // not a cluster, or so old that there are none, or forbidden
-		return []string{s.addr}, []map[int]bool{nil}, nil
-	}
-	index := map[string]int{}
-	host, _, _ := net.SplitHostPort(s.addr)
-	for _, entry := range v.Elems {
-		if len(entry.Elems) < 3 || len(entry.Elems[2].Elems) < 2 {
-			return nil, nil, errors.New("CLUSTER SLOTS: unexpected reply")
+// checkSlots verifies that a primary of the source cluster still divides the slots as in want, and
+// is not migrating one. The keys of such a slot may be on a node that owns no slot yet.
+func (m *Migration) checkSlots(ctx context.Context, addr string, want *wire.Topology) error {
+	return visit(ctx, m.Source, addr, func(conn *wire.Conn) error {
+		now, err := conn.Topology(addr)
+		if err != nil {
+			return err
 		}
-		node := entry.Elems[2].Elems
-		if node[0].Text == "" { // the host that it was asked at
-			node[0].Text = host
+		if !sameSlots(want, &now) {
+			return errSlotsMoved
 		}
-		addr := net.JoinHostPort(node[0].Text, strconv.FormatInt(node[1].Int(), 10))
-		i, known := index[addr]
-		if !known {
-			i = len(addrs)
-			index[addr] = i
-			addrs, slots = append(addrs, addr), append(slots, map[int]bool{})
+		nodes, err := conn.Must("CLUSTER", "NODES")
+		switch {
+		case wire.IsReply(err, ""):
+			m.Log("warning: cannot check for an unfinished slot migration (the user needs +cluster|nodes): %v", err)
+			return nil
+		case strings.Contains(nodes.Text, "->-") || strings.Contains(nodes.Text, "-<-"):
+			return errSlotsMoved
 		}
-		for slot := entry.Elems[0].Int(); slot <= entry.Elems[1].Int(); slot++ {
-			slots[i][int(slot)] = true
+		return err
+	})
+}
+
+// checkAllSlots calls checkSlots for each primary of now.
+func (m *Migration) checkAllSlots(ctx context.Context, now, want *wire.Topology) error {
+	if !want.Cluster {
+		return nil
+	}
+	for _, addr := range primaries(now) {
+		if err := m.checkSlots(ctx, addr, want); err != nil {
+			return err
 		}
 	}
-	if len(addrs) == 0 {
-		return nil, nil, errors.New("the source is a cluster without slots")
+	return nil
+}
+
+// position is a point in a replication stream. Offsets are comparable only if the IDs are equal.
+type position struct {
+	id     string
+	offset int64
+}
+
+// maxReplicaChain bounds the number of replicas between a source and its primary.
+const maxReplicaChain = 8
+
+// primaryPosition returns the end of the replication stream of the node at addr. For a replica it
+// asks the primary, which may have acknowledged writes that the replica has not received. If INFO is
+// denied, it calls fallback with a connection to the primary.
+func primaryPosition(ctx context.Context, source wire.Endpoint, addr string, fallback func(*wire.Conn) (position, error)) (p position, err error) {
+	named := addr
+	for range maxReplicaChain {
+		primary := ""
+		err := visit(ctx, source, addr, func(conn *wire.Conn) error {
+			conn.Timeout = cutoverTimeout
+			info, err := conn.Info("replication")
+			switch {
+			case wire.IsReply(err, "NOPERM") || wire.IsReply(err, "ERR"):
+				if hello, _ := conn.Do("HELLO", "2"); hello.Field("role").Text != "master" {
+					return fmt.Errorf("%s may be a replica, and finding its primary needs +info: %w", addr, err)
+				}
+				p, err = fallback(conn)
+			case err != nil:
+			case info["role"] == "slave":
+				primary = net.JoinHostPort(info["master_host"], info["master_port"])
+			default:
+				p.id = info["master_replid"]
+				p.offset, err = strconv.ParseInt(info["master_repl_offset"], 10, 64)
+			}
+			return err
+		})
+		if err != nil && addr != named {
+			err = fmt.Errorf("%s is a replica, and its primary cannot be asked for its offset: %w", named, err)
+		}
+		if primary == "" {
+			return p, err
+		}
+		addr = primary
 	}
-	return addrs, slots, nil
+	return p, fmt.Errorf("%s is a replica, and its chain of replicas leads to no primary", named)
+}
+
+// positionBySync gets the position from the reply to a request for a full sync, which is the only
+// way for a user who may do nothing but replicate. The source forks, but Redis 7 and later write no
+// keys. Without the psync2 capability, the request cannot join another replica's older snapshot.
+func positionBySync(conn *wire.Conn) (position, error) {
+	for _, option := range [][2]string{{"capa", "eof"}, {"rdb-only", "1"}, {"rdb-filter-only", ""}} {
+		if _, err := conn.Do("REPLCONF", option[0], option[1]); err != nil { // older servers reject some
+			return position{}, err
+		}
+	}
+	reply, err := psync(conn, position{"?", -1})
+	if err != nil {
+		return position{}, err
+	}
+	return parseFullResync(reply)
 }

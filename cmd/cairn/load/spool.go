@@ -96,26 +96,24 @@ func (s *spool) Read(p []byte) (n int, err error) {
 	}
 }
 
-// over reports whether err is that of the spool's end.
-func (s *spool) over(err error) bool {
+// over reports whether end has been called.
+func (s *spool) over() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.ended != nil && errors.Is(err, s.ended)
+	return s.ended != nil
 }
 
-// end makes reads return err once all is read, or at once and nothing more of what is held.
-func (s *spool) end(err error, atOnce bool) {
+// end discards the contents, and makes reads and writes return err.
+func (s *spool) end(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ended == nil {
 		s.ended = err
 	}
-	if atOnce {
-		s.mem, s.read, s.in, s.out = nil, 0, 0, 0
-		if s.file != nil {
-			_ = s.file.Close()
-			s.file = nil
-		}
+	s.mem, s.read, s.in, s.out = nil, 0, 0, 0
+	if s.file != nil {
+		_ = s.file.Close()
+		s.file = nil
 	}
 	s.more.Broadcast()
 }

@@ -1,0 +1,180 @@
+package load
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/cairndb/cairn/engine/rdb"
+	"github.com/cairndb/cairn/server/wire"
+)
+
+const (
+	// targetTimeout is how long a target that has failed may take to come back.
+	targetTimeout = 30 * time.Second
+	// maxAttempts bounds the consecutive copies that a failure of the target ends before they are
+	// complete. Each one makes the source fork and send all of its keys.
+	maxAttempts = 3
+	// markEvery is the maximum number of commands between two updates of the applied offset.
+	markEvery = 4096
+)
+
+// errSource marks data from the source that is neither an RDB file nor a command.
+var errSource = errors.New("failed to read the source's replication stream")
+
+// follower copies one primary of the source.
+type follower struct {
+	session *Session
+	link    *link
+	shard   *wire.Shard // nil unless the source is a cluster
+	loader  atomic.Pointer[Loader]
+
+	started  bool // the target may have keys of an earlier copy
+	attempts int  // see maxAttempts
+}
+
+// run follows the source until ctx ends or an error cannot be overcome. After a failure of the
+// target, the outcome of the commands in flight is unknown, so the copy starts again.
+func (f *follower) run(ctx context.Context, l *Loader) error {
+	for {
+		f.attempts++
+		err := f.follow(ctx, l)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case isFatal(err):
+			return err
+		case f.attempts >= maxAttempts:
+			return fmt.Errorf("the target has failed during %d copies in a row: %w", maxAttempts, err)
+		}
+		f.session.Log("the target has failed: %v; the copy begins anew when it is back", err)
+		for deadline := time.Now().Add(targetTimeout); ; {
+			if !sleep(ctx, time.Second) {
+				return nil
+			}
+			if l, err = f.session.openTarget(ctx); err == nil {
+				break
+			}
+			if time.Now().After(deadline) {
+				return fmt.Errorf("the target has been down for %v: %w", targetTimeout, err)
+			}
+		}
+	}
+}
+
+// isFatal reports whether a new copy would fail in the same way, or would not be correct.
+func isFatal(err error) bool {
+	return errors.Is(err, errSource) || errors.Is(err, errSlotsMoved) || errors.Is(err, errNoStream) ||
+		errors.Is(err, errSpool) || errors.As(err, new(*missingDatabase))
+}
+
+// follow loads the link's copies with l until something fails, and closes l.
+func (f *follower) follow(ctx context.Context, l *Loader) error {
+	f.loader.Store(l)
+	copies, linked := make(chan *sourceCopy), make(chan error, 1)
+	go func() { linked <- f.link.run(l.ctx, copies) }() // so a failure of the target also ends the link
+	for c := range copies {
+		if err := f.load(l, c); !errors.Is(err, errNewCopy) {
+			l.cancel(err)
+		}
+	}
+	if err := <-linked; err != nil {
+		l.cancel(err)
+	}
+	return l.Close(context.Cause(ctx))
+}
+
+// reset deletes what an earlier copy of this primary has left on the target.
+func (f *follower) reset(l *Loader) error {
+	if err := l.awaitAll(); err != nil {
+		return err
+	}
+	l.failed.Store(0)
+	l.loaded.Store(0)
+	if !f.started {
+		err := f.session.emptyOnce(l)
+		f.started = err == nil
+		return err
+	}
+	if f.shard != nil {
+		return l.wipe(f.shard, allDatabases)
+	}
+	if err := l.askAll(0, "FLUSHALL"); err != nil || !f.session.ownsFunctions {
+		return err
+	}
+	return l.flushFunctions()
+}
+
+// load applies a copy's snapshot and then its commands. It returns only with an error.
+func (f *follower) load(l *Loader, c *sourceCopy) error {
+	if err := f.reset(l); err != nil {
+		return err
+	}
+	a := &applier{l: l, live: true, shard: f.shard}
+	file, err := rdb.OpenFile(c, MaxArgument)
+	if err != nil {
+		return readError(c, err)
+	}
+	var applyErr error
+	snapshot := &Snapshot{Name: "the snapshot", File: file, Left: &LeftOut{replay: true, onFail: l.leftOut}}
+	err = snapshot.Keys(func(args []string) error {
+		err := a.apply(args)
+		applyErr = unless(err, errNoRoom)
+		return err
+	})
+	if applyErr != nil {
+		return applyErr
+	}
+	in := bufio.NewReaderSize(file.Rest(), 1<<16)
+	if err == nil {
+		_, err = io.CopyN(io.Discard, in, int64(len(c.mark)))
+	}
+	if err != nil {
+		return readError(c, err)
+	}
+	// A replica passes on its primary's stream, which does not start with a SELECT.
+	if err := a.selectDatabase(fmt.Sprint(file.StreamDB)); err != nil {
+		return err
+	}
+	if err := l.awaitAll(); err != nil {
+		return err
+	}
+	f.attempts = 0
+	return f.stream(a, c, in)
+}
+
+func readError(c *sourceCopy, err error) error {
+	if c.over() {
+		return errNewCopy
+	}
+	return fmt.Errorf("%w: %w", errSource, err)
+}
+
+// stream applies the commands after a snapshot.
+func (f *follower) stream(a *applier, c *sourceCopy, in *bufio.Reader) error {
+	commands := &commandReader{name: "the source", in: in, protocol: true}
+	for unmarked := markEvery; ; unmarked++ {
+		if (in.Buffered() == 0 || unmarked >= markEvery) && !a.multi {
+			at := c.from + commands.offset
+			if err := a.l.after(func() { f.link.reached(c, at) }); err != nil {
+				return err
+			}
+			unmarked = 0
+		}
+		args, err := commands.next()
+		if err != nil {
+			return readError(c, err)
+		}
+		if len(args) == 3 && strings.EqualFold(args[0], "REPLCONF") && strings.EqualFold(args[1], "GETACK") {
+			f.link.asked.Store(true)
+		}
+		if err := a.apply(args); err != nil {
+			return err
+		}
+	}
+}

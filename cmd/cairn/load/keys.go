@@ -1,0 +1,48 @@
+package load
+
+import (
+	"strings"
+
+	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/server/command"
+)
+
+func slotOf(key string) int { return int(keys.Slot([]byte(key))) }
+
+// firstKeys says of the names of commands whether their first argument is their only key.
+var firstKeys = map[string]bool{loadValue: true}
+
+func init() {
+	command.All(func(c *command.Command) {
+		if c.GetKeys == nil && len(c.Sub) == 0 && len(c.Keys) == 1 {
+			if k := c.Keys[0]; k.BeginIndex == 1 && k.LastKey == 0 && !k.ByKeyNum && k.BeginKeyword == "" {
+				firstKeys[c.Name], firstKeys[strings.ToUpper(c.Name)] = true, true
+			}
+		}
+	})
+}
+
+func firstKeyOnly(name string) bool { return firstKeys[name] }
+
+// longestWord is longer than the names, options and counts that tell where keys stand.
+const longestWord = 64
+
+// keysOf returns which arguments are the command's keys.
+func keysOf(args []string) []int {
+	if firstKeyOnly(args[0]) && len(args) > 1 {
+		return []int{1}
+	}
+	request := make([][]byte, len(args))
+	for i, a := range args {
+		request[i] = []byte(a[:min(len(a), longestWord)])
+	}
+	cmd, _ := command.Lookup(request)
+	if cmd == nil {
+		return nil
+	}
+	idx, err := cmd.KeysOf(nil, request)
+	if err != nil {
+		return nil
+	}
+	return idx
+}

@@ -1,0 +1,83 @@
+package load
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// LeftOut counts what a snapshot holds and no command was made of.
+type LeftOut struct {
+	Snapshot bool  // there is one
+	mayBeCut bool  // the file that is read may end anywhere: Redis was writing it
+	Failed   int64 // of them, what should have been loaded
+	kinds    []*leftKind
+
+	replay bool                   // commands follow the snapshot, and may renew keys that have expired
+	onFail func(what, key string) // if set, is called at once for each failure
+}
+
+type leftKind struct {
+	what  string // in the plural
+	count int64
+	keys  []string // the first ones
+}
+
+// note counts one of a kind that nobody misses.
+func (l *LeftOut) note(what string) *leftKind {
+	for _, k := range l.kinds {
+		if k.what == what {
+			k.count++
+			return k
+		}
+	}
+	k := &leftKind{what: what, count: 1}
+	l.kinds = append(l.kinds, k)
+	return k
+}
+
+// fail counts one that should have been loaded. key is empty where there is none.
+func (l *LeftOut) fail(what, key string) {
+	l.Failed++
+	if l.onFail != nil {
+		l.onFail(what, key)
+	}
+	if k := l.note(what); key != "" && len(k.keys) < maxSamples {
+		k.keys = append(k.keys, quoted(key))
+	}
+}
+
+// Lines tells people about it, a kind a line.
+func (l *LeftOut) Lines() []string {
+	var lines []string
+	for _, k := range l.kinds {
+		line := fmt.Sprintf("left out: %s: %d", k.what, k.count)
+		if len(k.keys) > 0 {
+			line += " (" + strings.Join(k.keys, ", ")
+			if int64(len(k.keys)) < k.count {
+				line += ", …"
+			}
+			line += ")"
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// quoted is a key for people.
+func quoted(key string) string {
+	const most = 100 // bytes
+	if len(key) > most {
+		return strconv.Quote(key[:most]) + "…"
+	}
+	return strconv.Quote(key)
+}
+
+// leftOut counts and reports data of a running source that is not copied. key may be empty.
+func (l *Loader) leftOut(what, key string) {
+	l.failed.Add(1)
+	if key != "" {
+		what += ": " + quoted(key)
+	}
+	l.note("left out: " + what)
+}

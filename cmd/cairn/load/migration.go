@@ -1,0 +1,170 @@
+package load
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cairndb/cairn/cmd/cairn/compare"
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// Migration copies a running server or cluster, with Follow or Scan.
+type Migration struct {
+	Source, Target wire.Endpoint
+	Replace        bool // delete the target's keys and functions first
+	Verify         bool // compare all keys before reporting success, not a sample
+	// Log reports events and failed commands as they occur. It is called from several goroutines.
+	Log func(format string, args ...any)
+}
+
+// plan is the result of the checks before a migration.
+type plan struct {
+	source wire.Topology
+	// ownsFunctions is set if all function libraries on the target will be the source's.
+	ownsFunctions bool
+	// replicated is set for Follow, whose source does not send all state of consumer groups.
+	replicated bool
+}
+
+// prepare checks everything that can be checked before the target is changed or the source forks.
+func (m *Migration) prepare(ctx context.Context, t *target) (plan, error) {
+	m.Log("migrating from %s to %s", m.Source, m.Target)
+	source, err := sourceTopology(ctx, m.Source, m.Source.Addr)
+	if err == nil {
+		err = source.Covered()
+	}
+	if err != nil {
+		return plan{}, fmt.Errorf("the source: %w", err)
+	}
+	if err := t.checkUp(ctx); err != nil {
+		return plan{}, err
+	}
+	if err := t.topology.Covered(); err != nil {
+		return plan{}, fmt.Errorf("%s: %w", m.Target, err)
+	}
+	identities, dbs, err := m.inspectSource(ctx, &source)
+	if err != nil {
+		return plan{}, fmt.Errorf("the source: %w", err)
+	}
+	p := plan{source: source, ownsFunctions: true}
+	for _, addr := range t.Owning() {
+		err := visit(ctx, m.Target, addr, func(conn *wire.Conn) error {
+			libraries, err := conn.Do("FUNCTION", "LIST")
+			if err != nil {
+				return err
+			}
+			p.ownsFunctions = m.Replace || p.ownsFunctions && !libraries.IsError() && len(libraries.Elems) == 0
+			return m.checkTargetNode(conn, addr, identities)
+		})
+		if err != nil {
+			return plan{}, err
+		}
+	}
+	for _, db := range dbs {
+		if err := t.checkDatabase(ctx, db); err != nil {
+			return plan{}, fmt.Errorf("the source has keys in database %d: %w", db, err)
+		}
+	}
+	return p, nil
+}
+
+// inspectSource returns values that identify the source's nodes, and the databases that have keys,
+// as far as the user may ask for them.
+func (m *Migration) inspectSource(ctx context.Context, source *wire.Topology) (identities []string, dbs []int, err error) {
+	for _, addr := range primaries(source) {
+		err := visit(ctx, m.Source, addr, func(conn *wire.Conn) error {
+			identities = append(identities, conn.RemoteAddr().String())
+			info, err := conn.Info("default")
+			if wire.IsReply(err, "") {
+				return nil
+			} else if err != nil {
+				return err
+			}
+			identities = append(identities, info["run_id"], info["master_replid"])
+			used, err := conn.Databases()
+			dbs = append(dbs, used...)
+			return err
+		})
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	return identities, dbs, nil
+}
+
+// checkTargetNode verifies that a primary of the target is not part of the source, and that it has
+// no keys unless they are to be replaced: keys that the source lacks would remain.
+func (m *Migration) checkTargetNode(conn *wire.Conn, addr string, source []string) error {
+	info, err := conn.Info("default")
+	if err != nil {
+		return fmt.Errorf("cannot check that the target is empty and is not the source: %w", err)
+	}
+	for _, id := range []string{conn.RemoteAddr().String(), info["run_id"], info["master_replid"]} {
+		if strings.Trim(id, "0") != "" && slices.Contains(source, id) {
+			return fmt.Errorf("%s is the source itself, or replicates with it", addr)
+		}
+	}
+	if info["role"] == "slave" {
+		return fmt.Errorf("%s is a replica: use the address of its primary", addr)
+	}
+	dbs, err := conn.Databases()
+	if err == nil && len(dbs) > 0 && !m.Replace {
+		return fmt.Errorf("%s has keys already, which a copy must not mix with: give --replace to delete all that the target has", addr)
+	}
+	return err
+}
+
+// emptyTarget implements Replace.
+func (m *Migration) emptyTarget(l *Loader) error {
+	if !m.Replace {
+		return nil
+	}
+	if err := l.askAll(0, "FLUSHALL"); err != nil {
+		return err
+	}
+	return l.flushFunctions()
+}
+
+const (
+	sampleKeys       = 1000 // on each side, for the comparison without Verify
+	shownDifferences = 10
+)
+
+// compare compares the source, reached at addr, with the target. It compares a sample, unless Verify
+// is set or doubt gives a reason why the copy itself proves nothing.
+func (m *Migration) compare(ctx context.Context, addr string, p *plan, doubt error) error {
+	options := compare.Options{IgnoreUnreplicated: p.replicated}
+	switch {
+	case doubt != nil:
+		m.Log("%v; comparing all keys", doubt)
+	case m.Verify:
+		m.Log("comparing all keys")
+	default:
+		options.Sample = sampleKeys
+	}
+	result, err := compare.Run(ctx, compare.Server{Addr: addr, Dial: m.Source.Dial}, compare.Server{Addr: m.Target.Addr, Dial: m.Target.Dial}, options)
+	result.Differences = slices.DeleteFunc(result.Differences, func(d compare.Difference) bool {
+		own := d.Library != "" && d.Kind == compare.Extra && !p.ownsFunctions
+		if own {
+			result.Different--
+		}
+		return own
+	})
+	switch {
+	case errors.Is(err, compare.ErrDenied) && options.Sample > 0:
+		m.Log("skipped the sampled comparison: %v", err)
+		return nil
+	case err != nil:
+		return fmt.Errorf("the copy is not verified: failed to compare it with the source: %w", err)
+	case result.Equal():
+		m.Log("%v", result)
+		return nil
+	}
+	for _, d := range result.Differences[:min(len(result.Differences), shownDifferences)] {
+		m.Log("  %v", d)
+	}
+	return fmt.Errorf("the copy does not match the source: %v", result)
+}

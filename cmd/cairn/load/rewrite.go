@@ -1,0 +1,116 @@
+package load
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// markCommand records the idempotency ID of an entry that a stream already has.
+const markCommand = "XIDMPRECORD"
+
+// Redis writes forms of XADD and XTRIM to replicas and files that it rejects from clients:
+//
+//   - An approximate threshold becomes exact but keeps its LIMIT, which a replica then ignores.
+//   - The generated ID replaces "*" even if the entry has an idempotency ID.
+
+// rewriteStream returns an XADD or XTRIM in a form that clients may send. mark, if not nil, records
+// the entry's idempotency ID. auto reports that IDMPAUTO was dropped: Redis derives that ID from the
+// fields with a hash function of its own, so it has no meaning on the target.
+func rewriteStream(args []string) (rewritten, mark []string, auto bool) {
+	exact := false
+	var limit, idmp []int // positions of the option's arguments
+	i := 2
+options:
+	for i < len(args) {
+		width := 1
+		switch strings.ToUpper(args[i]) {
+		case "NOMKSTREAM", "KEEPREF", "DELREF", "ACKED":
+		case "LIMIT":
+			limit, width = append(limit, i, i+1), 2
+		case "MAXLEN", "MINID":
+			width = 2
+			if i+1 < len(args) && (args[i+1] == "=" || args[i+1] == "~") {
+				exact, width = args[i+1] == "=", 3
+			}
+		case "IDMPAUTO":
+			idmp, width = []int{i, i + 1}, 2
+		case "IDMP":
+			idmp, width = []int{i, i + 1, i + 2}, 3
+		default: // the entry's ID
+			break options
+		}
+		i += width
+	}
+	if !exact || i > len(args) {
+		limit = nil
+	}
+	if i >= len(args) || args[i] == "*" {
+		idmp = nil
+	}
+	if limit == nil && idmp == nil {
+		return args, nil, false
+	}
+	if len(idmp) == 3 {
+		mark = []string{markCommand, args[1], args[idmp[1]], args[idmp[2]], args[i]}
+	}
+	for at, arg := range args {
+		if at >= i || !slices.Contains(limit, at) && !slices.Contains(idmp, at) {
+			rewritten = append(rewritten, arg)
+		}
+	}
+	return rewritten, mark, len(idmp) == 2
+}
+
+// idempotentFunction returns a FUNCTION command that also succeeds if it was executed before. Each
+// primary of a source cluster sends its own copy of the command.
+func idempotentFunction(args []string) []string {
+	switch {
+	case len(args) == 3 && strings.EqualFold(args[1], "LOAD"):
+		return []string{args[0], args[1], "REPLACE", args[2]}
+	case len(args) >= 3 && strings.EqualFold(args[1], "RESTORE") && (len(args) == 3 || strings.EqualFold(args[3], "APPEND")):
+		return []string{args[0], args[1], args[2], "REPLACE"}
+	}
+	return args
+}
+
+// flushedSlots returns the slots that Redis's TRIMSLOTS or Valkey's CLUSTER FLUSHSLOT deletes, or
+// nil for any other command.
+func flushedSlots(name string, args []string) *wire.Shard {
+	var bounds []string
+	switch {
+	case name == "CLUSTER" && len(args) >= 3 && strings.EqualFold(args[1], "FLUSHSLOT"):
+		bounds = []string{args[2], args[2]}
+	case name == "TRIMSLOTS" && len(args) >= 5 && len(args)%2 == 1 && strings.EqualFold(args[1], "RANGES"):
+		bounds = args[3:]
+	default:
+		return nil
+	}
+	var slots wire.Shard
+	for pair := range slices.Chunk(bounds, 2) {
+		first, firstErr := strconv.Atoi(pair[0])
+		last, lastErr := strconv.Atoi(pair[1])
+		if firstErr != nil || lastErr != nil {
+			return nil
+		}
+		slots.Ranges = append(slots.Ranges, [2]int{first, last})
+	}
+	slices.SortFunc(slots.Ranges, func(a, b [2]int) int { return a[0] - b[0] })
+	return &slots
+}
+
+// restoreExpiry returns the expiry that a RESTORE command sets, in unix milliseconds or 0.
+func restoreExpiry(args []string) int64 {
+	ttl, _ := strconv.ParseInt(args[2], 10, 64)
+	if ttl == 0 || hasOption(args[4:], "ABSTTL") {
+		return ttl
+	}
+	return time.Now().UnixMilli() + ttl
+}
+
+func hasOption(args []string, option string) bool {
+	return slices.ContainsFunc(args, func(arg string) bool { return strings.EqualFold(arg, option) })
+}
