@@ -15,12 +15,13 @@ import (
 )
 
 type backupCmd struct {
-	Now    backupNowCmd    `cmd:"" default:"withargs" help:"Name what is written now, to restore it by that name: cairn backup HOST:PORT --name NAME."`
-	Key    backupKeyCmd    `cmd:"" help:"Make the key pair for encrypted backups."`
-	List   backupListCmd   `cmd:"" help:"Show what can be restored: times and named backups."`
-	Verify backupVerifyCmd `cmd:"" help:"Look whether all that the backups need is there and whole."`
-	Prune  backupPruneCmd  `cmd:"" help:"Delete what is older than the time to keep, and what nothing needs."`
-	Keep   backupKeepCmd   `cmd:"" help:"Keep a named backup for ever, or let it go again."`
+	Now     backupNowCmd     `cmd:"" default:"withargs" help:"Name what is written now, to restore it by that name: cairn backup HOST:PORT --name NAME."`
+	Key     backupKeyCmd     `cmd:"" help:"Make the key pair for encrypted backups."`
+	List    backupListCmd    `cmd:"" help:"Show what can be restored: times and named backups."`
+	Verify  backupVerifyCmd  `cmd:"" help:"Look whether all that the backups need is there and whole."`
+	Prune   backupPruneCmd   `cmd:"" help:"Delete what is older than the time to keep, and what nothing needs."`
+	Keep    backupKeepCmd    `cmd:"" help:"Keep a named backup for ever, or let it go again."`
+	Resolve backupResolveCmd `cmd:"" help:"Record which history is right when a shard has several."`
 }
 
 // Help is shown by "cairn backup --help".

@@ -29,6 +29,7 @@ type backupList struct {
 	Gaps      []timeSpan        `json:"gaps"`
 	Why       string            `json:"why,omitempty"` // when there are no times
 	Branches  []backupBranch    `json:"branches"`
+	Conflicts []backupConflict  `json:"conflicts"`
 	Backups   []namedBackup     `json:"backups"`
 	Damage    []damagedInBucket `json:"damage"`
 }
@@ -40,10 +41,11 @@ type timeSpan struct {
 }
 
 type backupBranch struct {
-	ID   string    `json:"id"`
-	Node string    `json:"node"`
-	From time.Time `json:"from"`
-	To   time.Time `json:"to"`
+	ID     string    `json:"id"`
+	Node   string    `json:"node"`
+	Origin string    `json:"origin,omitempty"` // host name and data directory
+	From   time.Time `json:"from"`
+	To     time.Time `json:"to"`
 }
 
 type namedBackup struct {
@@ -98,8 +100,9 @@ func describeBackups(l *repo.Listing) *backupList {
 		list.Gaps = append(list.Gaps, timeSpan{g.From, g.To, g.Why})
 	}
 	for _, x := range reach.Branches {
-		list.Branches = append(list.Branches, backupBranch{x.Term, x.Node, x.From, x.To})
+		list.Branches = append(list.Branches, describeBranch(x))
 	}
+	list.Conflicts = describeConflicts(reach.Conflicts)
 	for _, cut := range l.Cuts {
 		x := namedBackup{Name: cut.Title, Time: time.UnixMilli(cut.Wall), Exact: cut.Exact, Kept: l.Lasts(cut), Bytes: cut.Bytes}
 		if _, err := repo.Plan(l, repo.Want{Cut: cut.Title}); err != nil {
@@ -138,6 +141,7 @@ func (l *backupList) print(out io.Writer) {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", x.Name, repo.FormatTime(x.Time), strings.Join(about, "  "))
 	}
 	_ = w.Flush()
+	printConflicts(out, l.Conflicts)
 	printDamage(out, l.Damage)
 }
 

@@ -42,6 +42,9 @@ func (c *backupPruneCmd) Run(out *output) error {
 	if err != nil {
 		return err
 	}
+	if p.UploadsUnchecked != "" {
+		fmt.Fprintf(out.stderr, "WARNING: incomplete uploads were not removed; use a lifecycle rule for them: %s\n", p.UploadsUnchecked)
+	}
 	if c.JSON {
 		return printJSON(out, map[string]any{"url": b.String(), "objects": p.Objects, "bytes": p.Bytes})
 	}

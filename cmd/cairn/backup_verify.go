@@ -21,17 +21,18 @@ func (backupVerifyCmd) Help() string {
 	return `Looks whether all objects that the backups need are there with their sizes; with --read also whether their bytes are those that were
 stored. That needs no private key. --restore is a real restore, and a look at all keys and values in it. Made to be run by a timer.
 
-Exit codes: 0 sound, 1 could not be looked at, 3 something is damaged or missing.`
+Exit codes: 0 sound, 1 could not be looked at, 3 something is damaged, missing or archived, or a shard has conflicting histories.`
 }
 
 // verification is what the command tells.
 type verification struct {
-	URL     string            `json:"url"`
-	Objects int               `json:"objects"`
-	Bytes   int64             `json:"bytes"`
-	Read    bool              `json:"read"`
-	Newest  time.Time         `json:"newest,omitzero"` // the newest moment that can be restored
-	Damage  []damagedInBucket `json:"damage"`
+	URL       string            `json:"url"`
+	Objects   int               `json:"objects"`
+	Bytes     int64             `json:"bytes"`
+	Read      bool              `json:"read"`
+	Newest    time.Time         `json:"newest,omitzero"` // the newest moment that can be restored
+	Damage    []damagedInBucket `json:"damage"`
+	Conflicts []backupConflict  `json:"conflicts"`
 }
 
 func (c *backupVerifyCmd) Run(out *output) error {
@@ -56,15 +57,16 @@ func (c *backupVerifyCmd) Run(out *output) error {
 	}
 	report := verification{URL: b.String(), Objects: v.Objects, Bytes: v.Bytes, Read: c.Read, Damage: damages(v)}
 	reach := repo.Windows(l)
+	report.Conflicts = describeConflicts(reach.Conflicts)
 	switch n := len(reach.Times); {
 	case n > 0:
 		report.Newest = reach.Times[n-1].To
 	case reach.Damage:
 		report.Damage = append(report.Damage, damagedInBucket{"snapshots/", "nothing can be restored: " + reach.Why})
-	case len(report.Damage) == 0:
+	case len(report.Damage)+len(report.Conflicts) == 0:
 		return fmt.Errorf("nothing is damaged, but nothing can be restored yet: %s. INFO backup on the nodes tells how far they are", reach.Why)
 	}
-	if c.Restore != "" {
+	if c.Restore != "" && len(report.Conflicts) == 0 {
 		problems, err := verifyByRestore(ctx, out, b, l, c.Restore, c.Identity)
 		if err != nil {
 			return err
@@ -76,6 +78,7 @@ func (c *backupVerifyCmd) Run(out *output) error {
 	if c.JSON {
 		err = printJSON(out, report)
 	} else {
+		printConflicts(out.stdout, report.Conflicts)
 		printDamage(out.stdout, report.Damage)
 	}
 	switch n := len(report.Damage); {
@@ -83,6 +86,8 @@ func (c *backupVerifyCmd) Run(out *output) error {
 		return err
 	case n > 0:
 		return exitError{exitDamage, fmt.Errorf("%s is damaged; problems found: %d", b, n)}
+	case len(report.Conflicts) > 0:
+		return exitError{exitDamage, fmt.Errorf("%s has conflicting histories; choose one with `cairn backup resolve URL --branch ID`", b)}
 	case !c.JSON:
 		restored := ""
 		if c.Restore != "" {
