@@ -54,7 +54,7 @@ func (s *SentFiles) Send(n *Node, f *SentFile) (w rdb.Written, err error) {
 	if err != nil {
 		return w, err
 	}
-	w, err = rdb.WriteFile(ctx, f, still.Store)
+	w, err = rdb.WriteFileAs(ctx, f, still.Store, f.format)
 	if err == nil {
 		_, err = f.Write([]byte(f.mark))
 	}
@@ -70,6 +70,7 @@ func (r *Replication) Close() error {
 // SentFile is a file on its way to a client.
 type SentFile struct {
 	conn    net.Conn
+	format  rdb.Format
 	timeout time.Duration // for a piece
 	pace    *throttle.Throttle
 	mark    string // stands before the file and behind it
@@ -83,7 +84,10 @@ type SentFile struct {
 func NewSentFile(conn net.Conn, conf *config.Config) *SentFile {
 	var mark [20]byte
 	_, _ = rand.Read(mark[:])
-	return &SentFile{conn: conn, timeout: conf.ReplTimeout(), pace: throttle.New(conf.ReplSyncBandwidth), mark: hex.EncodeToString(mark[:])}
+	return &SentFile{
+		conn: conn, format: rdb.Format(conf.RDBExportFormat()), timeout: conf.ReplTimeout(),
+		pace: throttle.New(conf.ReplSyncBandwidth), mark: hex.EncodeToString(mark[:]),
+	}
 }
 
 // SendAll sends a file that is complete in memory.
