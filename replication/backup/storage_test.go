@@ -188,3 +188,32 @@ func TestSnapshotWhoseLogWaits(t *testing.T) {
 		}
 	}
 }
+
+// TestArchivedFilesAreUploadedAgain: a new snapshot never depends on an object that cannot be read.
+func TestArchivedFilesAreUploadedAgain(t *testing.T) {
+	t.Parallel()
+	var oldRun atomic.Value
+	oldRun.Store("none")
+	n := newNode(t, buckettest.Archive{Bucket: memory(), Has: func(name string) bool {
+		return strings.HasPrefix(name, dataPrefix) && strings.HasSuffix(name, oldRun.Load().(string))
+	}})
+	n.write(20)
+	n.archived()
+	snapshot := func() (*Run, error) {
+		run, err := n.m.Snapshot(t.Context())
+		n.fatal(err)
+		return run, run.Wait(t.Context())
+	}
+	n.write(20)
+	first, err := snapshot()
+	n.fatal(err)
+	oldRun.Store(first.Manifest.Run)
+	if _, err := snapshot(); err == nil || !strings.Contains(err.Error(), "archived") {
+		t.Fatalf("a snapshot that reuses archived files: %v", err)
+	}
+	_, err = snapshot()
+	n.fatal(err)
+	n.write(1)
+	n.archived()
+	n.restoreSome(1)
+}

@@ -143,7 +143,7 @@ func TestRole(t *testing.T) {
 	}
 }
 
-// TestWebIdentityUsesProxy: the request to STS goes through the proxy, and not to the address of the
+// TestWebIdentityUsesProxy: the request to STS goes through the proxy, and not to the
 // metadata service.
 func TestWebIdentityUsesProxy(t *testing.T) {
 	const sts = "127.0.0.1:1"

@@ -161,3 +161,22 @@ func TestFolderComesAndGoes(t *testing.T) {
 	}
 	all.Wait()
 }
+
+// TestUnreadableDirectories: a private directory of a NAS is skipped, but not one of the backup.
+func TestUnreadableDirectories(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() == 0 {
+		t.Skip("root can read every directory")
+	}
+	for name, want := range map[string]error{"@eaDir": nil, "#recycle": nil, "0a1b": bucket.ErrDenied} {
+		dir := t.TempDir()
+		b := open(t, "file://"+dir, bucket.Options{})
+		put(t, b, "log/a", "x")
+		if err := os.Mkdir(filepath.Join(dir, "log", name), 0); err != nil {
+			t.Fatal(err)
+		}
+		if err := b.List(t.Context(), "log/", "", func(bucket.Object) error { return nil }); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", name, err, want)
+		}
+	}
+}

@@ -98,7 +98,7 @@ func TestLockUsesStorageClock(t *testing.T) {
 	}
 }
 
-// TestAsOfSkipsOldVersions lists a head with a million versions, one a second, and a deleted object.
+// TestAsOfSkipsOldVersions lists a head with a million versions, and deleted objects.
 func TestAsOfSkipsOldVersions(t *testing.T) {
 	t.Parallel()
 	newest := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

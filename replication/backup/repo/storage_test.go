@@ -130,33 +130,10 @@ func TestPruneWithoutListingUploads(t *testing.T) {
 	}
 }
 
-// glacier lists the objects below a prefix in an archive class. They are readable once restored.
-type glacier struct {
-	bucket.Bucket
-	prefix   string
-	restored bool
-}
-
-func (g glacier) List(ctx context.Context, prefix, after string, fn func(bucket.Object) error) error {
-	return g.Bucket.List(ctx, prefix, after, func(o bucket.Object) error {
-		if strings.HasPrefix(o.Name, g.prefix) {
-			o.Class = "GLACIER"
-		}
-		return fn(o)
-	})
-}
-
-func (g glacier) Get(ctx context.Context, name string, from, n int64) (io.ReadCloser, error) {
-	if strings.HasPrefix(name, g.prefix) && !g.restored {
-		return nil, bucket.ErrArchived
-	}
-	return g.Bucket.Get(ctx, name, from, n)
-}
-
 func TestArchivedObjects(t *testing.T) {
 	t.Parallel()
 	for _, prefix := range []string{dataFolder, logFolder, snapshotFolder} {
-		b := glacier{Bucket: tenDays(t), prefix: prefix}
+		b := buckettest.Archive{Bucket: tenDays(t), Has: func(name string) bool { return strings.HasPrefix(name, prefix) }}
 		l := mustLoad(t, b)
 		v, err := Verify(t.Context(), b, l, false, nil)
 		if err != nil || len(v.Damage) != 10 || !errors.Is(v.Damage[0].Err, bucket.ErrArchived) {
@@ -165,7 +142,7 @@ func TestArchivedObjects(t *testing.T) {
 		if _, _, err := PlanWhole(t.Context(), b, l, Want{}); prefix != logFolder && !errors.Is(err, bucket.ErrArchived) {
 			t.Errorf("%s: the plan's error is %v", prefix, err)
 		}
-		b.restored = true
+		b.Restored = true
 		if v, err := Verify(t.Context(), b, l, false, nil); err != nil || len(v.Damage) > 0 {
 			t.Errorf("%s, restored: got %+v, %v", prefix, v, err)
 		}
