@@ -43,11 +43,11 @@ type backupMonitor struct {
 func (m *backupMonitor) printf(format string, args ...any) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	out := m.out
-	if m.bar != nil && m.bar.pool != nil {
-		out = m.bar.pool
+	if line := fmt.Sprintf(format, args...); m.bar != nil {
+		m.bar.println(line)
+	} else {
+		fmt.Fprintln(m.out, line)
 	}
-	fmt.Fprintf(out, format+"\n", args...)
 }
 
 // setProgress takes sizes in bytes.

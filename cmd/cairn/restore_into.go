@@ -181,7 +181,7 @@ func (c *restoreCmd) deleteNewer(ctx context.Context, out *output, past *past) (
 		return 0, err
 	}
 	target := restoreTarget{l, c.Into}
-	before, err := target.slotOwners()
+	before, err := target.topology()
 	if err != nil {
 		return 0, l.Close(err)
 	}
@@ -202,10 +202,6 @@ func (c *restoreCmd) deleteNewer(ctx context.Context, out *output, past *past) (
 			return err
 		}
 		// The scan misses a slot that moves to a node which it has already visited.
-		after, err := target.slotOwners()
-		if err == nil && !slices.Equal(before, after) {
-			err = errors.New("slots changed owners during the scan; run the command again")
-		}
-		return err
+		return target.checkOwners(before)
 	})
 }

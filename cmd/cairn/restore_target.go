@@ -108,22 +108,21 @@ func scanDatabase(ctx context.Context, conn *wire.Conn, prefix string, fn func(n
 	return ctx.Err()
 }
 
-// slotOwners returns the slot ranges with their primaries in a comparable form, or nothing for a
-// standalone node.
-func (t restoreTarget) slotOwners() ([]string, error) {
+// checkOwners returns an error unless the slots have the owners given by before.
+func (t restoreTarget) checkOwners(before wire.Topology) error {
+	after, err := t.topology()
+	same := func(a, b wire.Shard) bool { return a.Primary == b.Primary && slices.Equal(a.Ranges, b.Ranges) }
+	if err == nil && !slices.EqualFunc(before.Shards, after.Shards, same) {
+		return errors.New("slots changed owners during the scan; run the command again")
+	}
+	return err
+}
+
+func (t restoreTarget) topology() (wire.Topology, error) {
 	conn, err := t.Dial(t.addr)
 	if err != nil {
-		return nil, err
+		return wire.Topology{}, err
 	}
 	defer conn.Close()
-	v, err := conn.Do("CLUSTER", "SLOTS")
-	var owners []string
-	for _, r := range v.Elems {
-		if len(r.Elems) >= 3 && len(r.Elems[2].Elems) >= 2 {
-			primary := r.Elems[2].Elems
-			owners = append(owners, fmt.Sprintf("%d-%d %s:%d", r.Elems[0].Int(), r.Elems[1].Int(), primary[0].Text, primary[1].Int()))
-		}
-	}
-	slices.Sort(owners)
-	return owners, err
+	return conn.Topology(t.addr)
 }

@@ -53,7 +53,10 @@ func TestRestore(t *testing.T) {
 		keys           string
 	}{{"before-flush", "key7", "xxxxxxx", "500"}, {"", "after", "1", "1"}} {
 		restored := filepath.Join(dir, "restored-"+c.key)
-		args := []string{"restore", url, restored, "--at", c.at}
+		args := []string{"restore", url, restored}
+		if c.at != "" {
+			args = append(args, "--at", c.at)
+		}
 		if code, _, stderr := runCommand(args...); code != exitFailure || !strings.Contains(stderr, "private key") {
 			t.Fatalf("without the key: %d %s", code, stderr)
 		}
