@@ -142,11 +142,12 @@ func (w *worker) connect() error {
 			return err
 		}
 		for _, addr := range l.nodes {
-			v, err := c.must(addr, 0, "INFO", "server")
+			v, err := c.call(addr, 0, "INFO", "server")
 			if err != nil {
 				return err
 			}
-			ids[i] = append(ids[i], wire.Fields(v.Text)["run_id"])
+			// If INFO is denied, only the address can reveal that both sides are the same.
+			ids[i] = append(ids[i], addr, wire.Fields(v.Text)["run_id"])
 		}
 	}
 	for _, id := range ids[src] {

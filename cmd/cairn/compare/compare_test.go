@@ -299,7 +299,7 @@ func TestDeniedCommands(t *testing.T) {
 		return Server{source.Addr(), wire.Endpoint{User: "u", Password: "pw"}.Dial}
 	}
 	for _, rule := range []string{
-		"-info", "-scan", "-select", "-type", "-exists", "-pexpiretime", "-hpexpiretime", "-getrange", "-sscan",
+		"-info -dbsize", "-info -select", "-scan", "-select", "-type", "-exists", "-pexpiretime", "-hpexpiretime", "-getrange", "-sscan",
 		"-xpending", "-function", "resetkeys ~a",
 	} {
 		result, err := Run(t.Context(), as("+@all "+rule), server(target), Options{})
@@ -314,8 +314,9 @@ func TestDeniedCommands(t *testing.T) {
 	}
 	_, documented, _ := strings.Cut(string(manual), "'~*' ")
 	documented, _, _ = strings.Cut(strings.ReplaceAll(documented, "'", ""), "\n")
-	for _, rules := range []string{"+@all -memory", documented} {
-		wantKeys(t, mustRun(t, as(rules), server(target), Options{}))
+	exec(t, source, "SELECT 15; SET last v")
+	for _, rules := range []string{"+@all -memory", "+@all -info", documented} {
+		wantKeys(t, mustRun(t, as(rules), server(target), Options{Settle: quick}), "missing last")
 	}
 }
 

@@ -96,6 +96,9 @@ func (c *client) importers(l *layout) (map[string]*slotSet, error) {
 // keyCounts returns the number of keys in each of a node's non-empty databases.
 func (c *client) keyCounts(addr string) (map[int]int64, error) {
 	v, err := c.must(addr, 0, "INFO", "keyspace")
+	if errors.Is(err, ErrDenied) {
+		return c.probeKeyCounts(addr)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -110,6 +113,29 @@ func (c *client) keyCounts(addr string) (map[int]int64, error) {
 			counts[db] = n
 		} else if strings.HasPrefix(name, "db") {
 			return nil, c.failure(addr, fmt.Errorf("INFO: unexpected line %s", quote(name+":"+stats)))
+		}
+	}
+	return counts, nil
+}
+
+// probeKeyCounts is keyCounts for a user who may not run INFO.
+func (c *client) probeKeyCounts(addr string) (map[int]int64, error) {
+	cn, err := c.conn(addr, 0)
+	if err != nil {
+		return nil, err
+	}
+	databases, err := cn.DatabaseCount()
+	if err != nil {
+		return nil, c.failure(addr, err)
+	}
+	counts := map[int]int64{}
+	for db := range databases {
+		v, err := c.must(addr, db, "DBSIZE")
+		if err != nil {
+			return nil, err
+		}
+		if v.Int() > 0 {
+			counts[db] = v.Int()
 		}
 	}
 	return counts, nil
