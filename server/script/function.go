@@ -81,8 +81,9 @@ func compileLibrary(code []byte, limit time.Duration) (l *Library, err error) {
 		return l, fmt.Errorf("ERR Error compiling function: %w", err)
 	}
 	var list []*Function
-	st, err := l.register(&list, limit)
-	if err != nil {
+	// The interpreter is dropped and the first call creates another: each takes about 50 KB, which
+	// the garbage collector would scan for every library, called or not.
+	if _, err := l.register(&list, limit); err != nil {
 		return l, err
 	}
 	l.Functions = list
@@ -90,7 +91,6 @@ func compileLibrary(code []byte, limit time.Duration) (l *Library, err error) {
 		return l, errors.New("ERR No functions registered")
 	}
 	slices.SortFunc(l.Functions, func(a, b *Function) int { return cmp.Compare(a.SHA, b.SHA) })
-	l.free = []*state{st}
 	return l, nil
 }
 
