@@ -1,6 +1,10 @@
 package server
 
 import (
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -39,4 +43,21 @@ func TestSlowlogEntryLimits(t *testing.T) {
 	if log := do(t, c, "SLOWLOG GET 1"); !strings.Contains(log, `*[$"MSET" $"abcd... (2 more bytes)" $"... (3 more arguments)"]`) {
 		t.Error(log)
 	}
+}
+
+func TestUnixSocketGroup(t *testing.T) {
+	t.Parallel()
+	own, err := user.LookupGroupId(strconv.Itoa(os.Getgid()))
+	if err != nil {
+		t.Skip(err)
+	}
+	path := filepath.Join(t.TempDir(), "s")
+	if _, err := listenUnix(path, 0o660, "no-such-group"); err == nil || !strings.HasPrefix(err.Error(), "unixsocketgroup: ") {
+		t.Errorf("with an unknown group: %v", err)
+	}
+	l, err := listenUnix(path, 0o660, own.Name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = l.Close()
 }

@@ -1,0 +1,18 @@
+package server
+
+import (
+	"errors"
+	"testing"
+)
+
+// tls.Conn answers each key update request with a record, whether or not the peer reads them.
+func TestUnsentTLSRecordsAreBounded(t *testing.T) {
+	t.Parallel()
+	conn, record := transport{new(secure)}, make([]byte, 27)
+	for sent := 0; sent <= maxUnsent+len(record); sent += len(record) {
+		if _, err := conn.Write(record); errors.Is(err, errUnsent) && sent > encryptAtOnce {
+			return
+		}
+	}
+	t.Errorf("%d bytes are buffered", len(*conn.out))
+}
