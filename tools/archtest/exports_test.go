@@ -15,7 +15,7 @@ func TestExportedNamesStay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("go", "run", ".", testnode.ReleasedSource(t), root, "./engine", "./engine/types")
+	cmd := exec.Command("go", "run", ".", testnode.ReleasedSource(t), root, "./engine", "./engine/types", "./engine/keys", "./engine/log")
 	cmd.Dir = filepath.Join(root, "tools", "apicheck")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)

@@ -147,8 +147,8 @@ func TestShardChannelsLiveWithTheirSlot(t *testing.T) {
 	here.hears("sunsubscribe c 0")
 }
 
-// TestMessagesBesideTheLastRelease: nodes that know no messages yet hold nobody up, and stay as
-// they are.
+// TestMessagesBesideTheLastRelease: pub/sub works in both directions between the last release and
+// this build.
 func TestMessagesBesideTheLastRelease(t *testing.T) {
 	t.Parallel()
 	u := startReleased(t)
@@ -158,11 +158,13 @@ func TestMessagesBesideTheLastRelease(t *testing.T) {
 	if err := testnode.FormCluster(u.nodes, time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	l := listenAt(t, u.nodes[1])
-	l.does("*[", "SUBSCRIBE", "news")
-	for i := range 10 {
-		do(t, u.nodes[2], "PUBLISH", "news", strconv.Itoa(i))
-		l.hears("message news " + strconv.Itoa(i))
+	for i, n := range u.nodes {
+		l, channel := listenAt(t, n), "news"+strconv.Itoa(i)
+		l.does("*[", "SUBSCRIBE", channel)
+		for from, publisher := range u.nodes {
+			do(t, publisher, "PUBLISH", channel, strconv.Itoa(from))
+			l.hears("message " + channel + " " + strconv.Itoa(from))
+		}
 	}
 	if err := testnode.WaitClusterOK(u.nodes, 10*time.Second); err != nil {
 		t.Fatal(err)

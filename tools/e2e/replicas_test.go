@@ -11,7 +11,7 @@ import (
 )
 
 // TestReplicasOfTheLastRelease: without a cluster, nodes of the last release and of this build
-// follow each other, also while messages are published that only this build passes on.
+// follow each other, also while messages are published.
 func TestReplicasOfTheLastRelease(t *testing.T) {
 	t.Parallel()
 	old, now := testnode.ReleasedBinary(t), testnode.Binary(t)
@@ -39,10 +39,7 @@ func TestReplicasOfTheLastRelease(t *testing.T) {
 			before := syncs(t, primary)
 			for i := range 100 {
 				do(t, primary, "SET", "n", strconv.Itoa(i))
-				// The last release answers an error.
-				if _, err := primary.Do("PUBLISH", "c", "x"); err != nil {
-					t.Fatal(err)
-				}
+				do(t, primary, "PUBLISH", "c", "x")
 			}
 			poll.Within(t, "the replica has everything", time.Minute, func() bool {
 				v, err := replica.Do("GET", "n")

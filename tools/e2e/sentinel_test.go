@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -189,7 +188,8 @@ func TestStockSentinel(t *testing.T) {
 // cluster.
 func startOneShard(t *testing.T) []*testnode.Node {
 	t.Helper()
-	nodes := testnode.StartClusterNodes(t, 3, "--cluster-node-timeout", "1000", "--replication-acks", "1", "--cluster-sentinel-name", primaryName,
+	// With a shorter timeout, a busy machine causes failovers of its own.
+	nodes := testnode.StartClusterNodes(t, 3, "--cluster-node-timeout", "4000", "--replication-acks", "1", "--cluster-sentinel-name", primaryName,
 		"--cluster-allow-cross-slot", "yes", "--cluster-databases", "16")
 	var addrs []string
 	for _, n := range nodes {
@@ -212,45 +212,31 @@ func TestOneShardForAnyClient(t *testing.T) {
 	for _, n := range nodes {
 		addrs = append(addrs, n.Addr())
 	}
-	listener, err := nodes[2].Dial()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	if v, err := listener.Do("SUBSCRIBE", "+switch-master"); err != nil || v.IsError() {
-		t.Fatal(v, err)
-	}
-	switched := func(from, to *testnode.Node) {
-		want := fmt.Sprintf("%s %s %d %s %d", primaryName, from.Host(), from.Port, to.Host(), to.Port)
-		if v, err := listener.Receive(); err != nil || len(v.Elems) != 3 || v.Elems[2].Text != want {
-			t.Errorf("heard %v, %v; want %s", v, err, want)
-		}
-	}
 	throughSentinel(t, addrs, 0, func() {
-		first := nodes[0]
+		first := agreedPrimary(t, nodes)
+		others := slices.DeleteFunc(slices.Clone(nodes), func(n *testnode.Node) bool { return n == first })
+		subscriber := inDatabase(t, others[1], 0)
+		mustDo(t, subscriber, "SUBSCRIBE", "+switch-master")
 		first.Kill()
-		var second *testnode.Node
-		took := poll.Within(t, "another primary", time.Minute, func() bool {
-			for _, n := range nodes[1:] {
-				if primaryOf(nodes[1]) == n.Addr() && primaryOf(nodes[2]) == n.Addr() {
-					second = n
-				}
-			}
-			return second != nil
-		})
-		t.Logf("another primary after %v", took)
-		switched(first, second)
+		second := agreedPrimary(t, others)
+		awaitSwitch(t, subscriber, first, second)
 		if err := first.Start(); err != nil {
 			t.Fatal(err)
 		}
 		if err := testnode.WaitClusterOK(nodes, time.Minute); err != nil {
 			t.Fatal(err)
 		}
-		poll.Succeeds(t, time.Minute, func() error {
-			v, err := first.Do("CLUSTER", "FAILOVER")
-			return errors.Join(err, v.Err())
+		var accepted time.Time
+		// A planned failover gives up after 5 s, which a busy machine can exceed.
+		poll.Within(t, "the first primary is promoted again", 2*time.Minute, func() bool {
+			if primaryOf(first) != first.Addr() && time.Since(accepted) > 10*time.Second {
+				if v, err := first.Do("CLUSTER", "FAILOVER"); err == nil && !v.IsError() {
+					accepted = time.Now()
+				}
+			}
+			return primaryOf(first) == first.Addr()
 		})
-		switched(second, first)
+		awaitSwitch(t, subscriber, second, first)
 		for _, n := range nodes {
 			poll.Within(t, "all name the primary", time.Minute, func() bool { return primaryOf(n) == first.Addr() })
 		}
@@ -279,4 +265,28 @@ func pairs(v wire.Value) map[string]string {
 		m[v.Elems[i].Text] = v.Elems[i+1].Text
 	}
 	return m
+}
+
+// agreedPrimary waits until all the given nodes name the same one of them as the primary.
+func agreedPrimary(t *testing.T, nodes []*testnode.Node) (primary *testnode.Node) {
+	t.Helper()
+	poll.Within(t, "the nodes agree on a primary", time.Minute, func() bool {
+		addr := primaryOf(nodes[0])
+		i := slices.IndexFunc(nodes, func(n *testnode.Node) bool { return n.Addr() == addr })
+		if i < 0 || slices.ContainsFunc(nodes, func(n *testnode.Node) bool { return primaryOf(n) != addr }) {
+			return false
+		}
+		primary = nodes[i]
+		return true
+	})
+	return primary
+}
+
+// awaitSwitch reads the next +switch-master message.
+func awaitSwitch(t *testing.T, subscriber *wire.Conn, from, to *testnode.Node) {
+	t.Helper()
+	want := fmt.Sprintf("%s %s %d %s %d", primaryName, from.Host(), from.Port, to.Host(), to.Port)
+	if v, err := subscriber.Receive(); err != nil || len(v.Elems) != 3 || v.Elems[2].Text != want {
+		t.Errorf("received %v, %v; want %s", v, err, want)
+	}
 }

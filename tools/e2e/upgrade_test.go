@@ -76,22 +76,11 @@ func (u *upgrade) inStep() {
 	}
 }
 
-// promises returns an error for a voter that has just started and is silent for a
-// cluster-node-timeout. The last release does not tell for how long, so its age has to do.
+// promises returns an error for a voter that has just started and grants no leases yet.
 func promises(n *testnode.Node) error {
 	v, err := n.Do("CLUSTER", "INFO")
-	if err != nil {
-		return err
-	}
-	if silence, told := wire.Fields(v.Text)["cluster_group_silence_ms"]; told {
-		if silence != "0" {
-			return fmt.Errorf("port %d: silent for %s ms", n.Port, silence)
-		}
-		return nil
-	}
-	info, err := n.Info("server")
-	if age, _ := strconv.Atoi(info["uptime_in_seconds"]); err == nil && age < 5 {
-		err = fmt.Errorf("port %d: started %d s ago", n.Port, age)
+	if silence := wire.Fields(v.Text)["cluster_group_silence_ms"]; err == nil && silence != "" && silence != "0" {
+		err = fmt.Errorf("port %d: silent for %s ms", n.Port, silence)
 	}
 	return err
 }

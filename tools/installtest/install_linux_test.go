@@ -94,7 +94,7 @@ func TestDebianPackage(t *testing.T) {
 			t.Errorf("systemd-analyze: %v\n%s", err, said)
 		}
 	}
-	s := m.launch(port) // that release didn't tell systemd
+	s := m.launch(port)
 	poll.Succeeds(t, time.Minute, s.ready)
 	s.do("SET", "user:1", "Ada")
 	s.do("CONFIG", "SET", "timeout", "77")

@@ -14,7 +14,7 @@ import (
 )
 
 // Released is the commit of the last release, which this build must be able to take the place of.
-const Released = "960708f5a7936dd1742906953e38f46c05b96c6b"
+const Released = "4c2ce1580511764ad086a950612a33ec473307ef"
 
 // ReleasedSource returns a folder with the sources of the last release, from the repository's
 // history. The folder is the test's own.
