@@ -117,6 +117,44 @@ func TestEverything(t *testing.T) {
 	}
 }
 
+// The nodes and the Job both follow the values for identity and security.
+func TestSecuritySettings(t *testing.T) {
+	all, err := decode(t, map[string]any{
+		"password": "p", "busSecret": "s", "serviceAccountName": "backups",
+		"podSecurityContext": map[string]any{"runAsUser": 1234, "fsGroup": nil},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, pod := range []core.PodSpec{
+		all["StatefulSet db"].(*apps.StatefulSet).Spec.Template.Spec, all["Job db-form"].(*batch.Job).Spec.Template.Spec,
+	} {
+		s := pod.SecurityContext
+		if pod.ServiceAccountName != "backups" || *s.RunAsUser != 1234 || s.FSGroup != nil ||
+			s.SeccompProfile.Type != core.SeccompProfileTypeRuntimeDefault || !*pod.Containers[0].SecurityContext.ReadOnlyRootFilesystem {
+			t.Errorf("service account %q, security context %v", pod.ServiceAccountName, s)
+		}
+	}
+}
+
+// A stop waits for the cluster, and shards are formed from pods that know their zones.
+func TestAvailability(t *testing.T) {
+	all, err := decode(t, map[string]any{"password": "p", "busSecret": "s", "zones": true, "stopWaitSeconds": 60})
+	if err != nil {
+		t.Fatal(err)
+	}
+	pod := all["StatefulSet db"].(*apps.StatefulSet).Spec.Template.Spec
+	node := pod.Containers[0]
+	hook := strings.Join(node.Lifecycle.PreStop.Exec.Command, " ")
+	if hook != "/usr/bin/cairn ping --safe-to-stop --wait=60s" || *pod.TerminationGracePeriodSeconds != 180 {
+		t.Errorf("preStop is %q, with a grace period of %d s", hook, *pod.TerminationGracePeriodSeconds)
+	}
+	job := all["Job db-form"].(*batch.Job).Spec.Template.Spec.Containers[0]
+	if !slices.Contains(node.Args, "$(ZONE)") || node.Env[0].Name != "ZONE" || !slices.Contains(job.Args, "--separate-zones") {
+		t.Errorf("nodes start with %v, and the cluster is formed by %v", node.Args, job.Args)
+	}
+}
+
 // What has to be given is named.
 func TestMissingSecrets(t *testing.T) {
 	for missing, values := range map[string]map[string]any{

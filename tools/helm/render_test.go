@@ -49,7 +49,9 @@ func merge(defaults, values map[string]any) {
 			merge(was, is)
 			continue
 		}
-		defaults[name] = v
+		if defaults[name] = v; v == nil {
+			delete(defaults, name)
+		}
 	}
 }
 

@@ -24,11 +24,15 @@ func (r *release) archive(b built, program []byte) (string, error) {
 		files = append(files, file{path: folder + "/cairn.service", mode: 0o644, content: unit})
 	}
 	name := folder + ".tar.gz"
+	return name, r.writeTarGz(name, files)
+}
+
+func (r *release) writeTarGz(name string, files []file) error {
 	f, err := os.Create(filepath.Join(r.out, name))
 	if err != nil {
-		return "", err
+		return err
 	}
 	z := gzip.NewWriter(f)
 	err = writeTar(z, files, r.time)
-	return name, errors.Join(err, z.Close(), f.Close())
+	return errors.Join(err, z.Close(), f.Close())
 }

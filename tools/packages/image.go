@@ -30,7 +30,7 @@ func (r *release) image(programs []built) ([]string, error) {
 		return nil, err
 	}
 	index := mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
-	images := 0
+	var images []v1.Image
 	for _, b := range programs {
 		if b.os != "linux" {
 			continue
@@ -41,38 +41,45 @@ func (r *release) image(programs []built) ([]string, error) {
 		}
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{
 			Add: image, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: b.os, Architecture: b.arch}}})
-		images++
+		images = append(images, image)
 	}
-	if images == 0 {
+	if len(images) == 0 {
 		return nil, nil
 	}
 	dir := filepath.Join(r.scratch, "image")
 	path, err := layout.Write(dir, empty.Index)
-	if err == nil {
-		err = path.AppendIndex(index, layout.WithAnnotations(map[string]string{
-			"org.opencontainers.image.ref.name": strings.ReplaceAll(r.version.ordered, "+", "_"),
-			"io.containerd.image.name":          "cairn:" + strings.ReplaceAll(r.version.ordered, "+", "_"),
-		}))
-	}
 	if err != nil {
+		return nil, err
+	}
+	tag := r.imageTag()
+	err = path.AppendIndex(index, layout.WithAnnotations(map[string]string{
+		"org.opencontainers.image.ref.name": tag,
+		"io.containerd.image.name":          "docker.io/library/cairn:" + tag,
+	}))
+	if err = errors.Join(err, writeDockerManifest(path, images, tag)); err != nil {
 		return nil, err
 	}
 	name := fmt.Sprintf("cairn_%s_image.tar", r.version.ordered)
 	return []string{name}, r.gather(dir, name)
 }
 
-// gather makes one archive of a folder.
-func (r *release) gather(dir, name string) error {
-	var all []file
-	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+// readTree returns the files under dir, with prefix before their relative paths.
+func readTree(dir, prefix string) (all []file, err error) {
+	err = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
 			return err
 		}
 		rel, err1 := filepath.Rel(dir, path)
 		content, err2 := os.ReadFile(path)
-		all = append(all, file{path: filepath.ToSlash(rel), mode: 0o644, content: content})
+		all = append(all, file{path: prefix + filepath.ToSlash(rel), mode: 0o644, content: content})
 		return errors.Join(err1, err2)
 	})
+	return all, err
+}
+
+// gather makes one archive of a directory.
+func (r *release) gather(dir, name string) error {
+	all, err := readTree(dir, "")
 	if err != nil {
 		return err
 	}

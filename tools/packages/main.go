@@ -43,7 +43,7 @@ func main() {
 	flag.StringVar(&name, "version", "", "the release, as v1.2.3; what git describe says by default")
 	flag.StringVar(&platforms, "platforms", "linux/amd64,linux/arm64,darwin/arm64", "what to build for")
 	flag.StringVar(&program, "program", "", "pack this program instead of building one; for a single platform, which must be this one")
-	only := flag.String("only", "", "the kinds of packages to make, as deb,image: archive, bill, deb, rpm, image; all by default")
+	only := flag.String("only", "", "the kinds of packages to make, as deb,image: archive, bill, deb, rpm, image, chart; all by default")
 	flag.Parse()
 	if *only != "" {
 		r.only = strings.Split(*only, ",")
@@ -106,6 +106,13 @@ func (r *release) packAll(programs []built) error {
 			return fmt.Errorf("image: %w", err)
 		}
 		files = append(files, image...)
+	}
+	if r.wanted("chart") {
+		chart, err := r.chart()
+		if err != nil {
+			return fmt.Errorf("chart: %w", err)
+		}
+		files = append(files, chart)
 	}
 	return r.sums(files)
 }

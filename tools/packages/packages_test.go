@@ -2,12 +2,19 @@ package main
 
 import (
 	"bytes"
+	"compress/gzip"
+	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
 )
 
 func TestVersion(t *testing.T) {
@@ -28,12 +35,38 @@ func TestVersion(t *testing.T) {
 func TestSameBytes(t *testing.T) {
 	t.Parallel()
 	first, second := makeAll(t), makeAll(t)
-	if len(first) != 5 {
+	if len(first) != 6 {
 		t.Errorf("%d packages", len(first))
 	}
 	for name, content := range first {
 		if !bytes.Equal(content, second[name]) {
 			t.Errorf("%s differs", name)
+		}
+	}
+	checkChartAndImage(t, first["cairn_1.2.3_chart.tgz"], first["cairn_1.2.3_image.tar"])
+}
+
+// checkChartAndImage reads the archive in Docker's format, under the tags that charts default to.
+func checkChartAndImage(t *testing.T, chart, archive []byte) {
+	z, err := gzip.NewReader(bytes.NewReader(chart))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text, err := io.ReadAll(z); err != nil || !bytes.Contains(text, []byte(`tag: "1.2.3"`)) {
+		t.Errorf("the chart does not default to the release's image: %v", err)
+	}
+	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(archive)), nil }
+	for _, text := range []string{"cairn:1.2.3", "cairn:1.2.3-arm64", "cairn:latest"} {
+		tag, err := name.NewTag(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		image, err := tarball.Image(open, &tag)
+		if err != nil {
+			t.Fatalf("%s: %v", text, err)
+		}
+		if layers, err := image.Layers(); err != nil || len(layers) != 2 {
+			t.Errorf("%s has %d layers: %v", text, len(layers), err)
 		}
 	}
 }
@@ -49,15 +82,16 @@ func makeAll(t *testing.T) map[string][]byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := release{out: t.TempDir(), scratch: t.TempDir(), version: version{"v1.2.3", "1.2.3"}, time: time.Unix(1700000000, 0).UTC(), texts: texts{"cairn.conf": conf}}
+	r := release{root: filepath.Join("..", ".."), out: t.TempDir(), scratch: t.TempDir(), version: version{"v1.2.3", "1.2.3"}, time: time.Unix(1700000000, 0).UTC(), texts: texts{"cairn.conf": conf}}
 	b := built{platform{"linux", "arm64"}, program}
 	names, err1 := r.pack(b)
 	image, err2 := r.image([]built{b})
-	if err1 != nil || err2 != nil {
-		t.Fatal(err1, err2)
+	chart, err3 := r.chart()
+	if err := errors.Join(err1, err2, err3); err != nil {
+		t.Fatal(err)
 	}
 	made := map[string][]byte{}
-	for _, name := range append(names, image...) {
+	for _, name := range slices.Concat(names, image, []string{chart}) {
 		if made[name], err = os.ReadFile(filepath.Join(r.out, name)); err != nil {
 			t.Fatal(err)
 		}

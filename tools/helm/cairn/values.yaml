@@ -4,7 +4,8 @@
 shards: 1
 replicas: 2
 
-# The image that "make packages" builds, where the cluster can pull it.
+# The image that "make packages" builds. The chart that it packages has that image's version as
+# its tag. "docker load" also tags the image "latest".
 image:
   repository: cairn
   tag: latest
@@ -20,10 +21,34 @@ storage:
   size: 10Gi
   className: "" # empty for the default one
 
-# Pods are spread over hosts where that is possible. With zones: true they are spread over
-# zones, strictly: the members of a shard are in zones of their own if there are
-# replicas + 1 zones.
+# Pods are spread over hosts where possible. With zones: true they are also spread evenly over
+# zones, and shards are formed from pods in different zones. That needs at least replicas + 1
+# zones, and the label topology.kubernetes.io/zone on the pods (PodTopologyLabelsAdmission).
+# The installation fails if a shard's zones cannot be confirmed, unless requireSeparateZones is false.
 zones: false
+requireSeparateZones: true
+
+# How long a stopping pod waits for other voters and for the members of its shard to recover.
+stopWaitSeconds: 300
+updateStrategy:
+  type: RollingUpdate # OnDelete restarts no pod until you delete it
+
+# An existing ServiceAccount, for example one that is bound to an IAM role for backups.
+serviceAccountName: ""
+
+# Where the platform assigns user IDs, as OpenShift does, set the three IDs to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
 
 # The name of a Secret with tls.crt, tls.key and ca.crt. Then there is no plain text at all.
 tls:

@@ -1,6 +1,5 @@
-{{- /* Forms the cluster once; a pod of this Job that is cut midway is followed by another, which
-       goes on. Consecutive pods are members of one shard, because the scheduler puts those into
-       different zones. */ -}}
+{{- /* Forms the cluster once. If the Job's pod is interrupted, the next one continues. Nodes that
+       know their zones are placed by zone; otherwise consecutive pods form a shard. */ -}}
 {{- $members := int (add .Values.replicas 1) }}
 apiVersion: batch/v1
 kind: Job
@@ -18,17 +17,10 @@ spec:
         app.kubernetes.io/name: cairn-form
     spec:
       restartPolicy: OnFailure
-      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ . }}
-        {{- end }}
-      {{- end }}
+      {{- include "cairn.pod" . | nindent 6 }}
       containers:
         - name: form
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "cairn.container" . | nindent 10 }}
           args:
             - cluster
             - create
@@ -38,10 +30,12 @@ spec:
             {{- end }}
             {{- end }}
             - --replicas={{ .Values.replicas }}
+            {{- if and .Values.zones .Values.requireSeparateZones }}
+            - --separate-zones
+            {{- end }}
             - --yes
             - --wait=10m
           env: {{- include "cairn.access" . | nindent 12 }}
-          securityContext: {{- include "cairn.security" . | nindent 12 }}
           {{- if .Values.tls.secretName }}
           volumeMounts: {{- include "cairn.mounts" . | nindent 12 }}
       volumes: {{- include "cairn.volumes" . | nindent 8 }}

@@ -6,10 +6,12 @@ metadata:
 spec:
   replicas: {{ mul .Values.shards (add .Values.replicas 1) }}
   serviceName: {{ .Release.Name }}-nodes
-  # After an outage all start at once, and none waits for one that can't.
+  # After an outage all pods must start together, because a replica is not ready without its primary.
+  # With this policy a rollout ignores unready pods that it has not reached yet, and many Kubernetes
+  # versions ignore minReadySeconds. The readiness probe and the preStop hook cover both.
   podManagementPolicy: Parallel
-  # A node that has restarted gets time to catch up before the next one does.
   minReadySeconds: 10
+  updateStrategy: {{- toYaml .Values.updateStrategy | nindent 4 }}
   selector:
     matchLabels: {{- include "cairn.labels" . | nindent 6 }}
   template:
@@ -22,9 +24,9 @@ spec:
         prometheus.io/path: /metrics
       {{- end }}
     spec:
-      # A clean stop hands the primary's place over and flushes.
-      terminationGracePeriodSeconds: 120
-      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
+      # The preStop hook's wait, then two minutes for a planned failover and a flush.
+      terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 120 }}
+      {{- include "cairn.pod" . | nindent 6 }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -38,28 +40,24 @@ spec:
           labelSelector:
             matchLabels: {{- include "cairn.labels" . | nindent 14 }}
         {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ . }}
-        {{- end }}
-      {{- end }}
       containers:
         - name: cairn
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "cairn.container" . | nindent 10 }}
           args:
             - server
             - /etc/cairn/conf/cairn.conf
             - --cluster-announce-hostname
             - $(POD_NAME).{{ include "cairn.domain" . }}
+            {{- if .Values.zones }}
+            - --availability-zone
+            - $(ZONE)
+            {{- end }}
           env:
+            {{- if .Values.zones }}
+            - name: ZONE
+              valueFrom:
+                fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+            {{- end }}
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
@@ -75,27 +73,30 @@ spec:
             {{- if .Values.metrics.enabled }}
             - {name: metrics, containerPort: {{ .Values.metrics.port }}}
             {{- end }}
-          # While the log is replayed nobody is answered: only this probe has patience for that.
+          # A node answers nothing while it replays its log, so only this probe runs until then.
           startupProbe:
             exec: {command: [/usr/bin/cairn, ping]}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: {{ div (add .Values.startSeconds 4) 5 }}
-          # A replica is ready when it has its primary's data: an update goes on to the next pod then.
+          # Fails for a replica that is not in sync, a voter that grants no leases yet, and an empty node.
           readinessProbe:
             exec: {command: [/usr/bin/cairn, ping, --in-step]}
             periodSeconds: 10
             timeoutSeconds: 5
-          # A disk that stands still for a while must not end the node.
+          # A disk that stalls briefly must not cause a restart.
           livenessProbe:
             exec: {command: [/usr/bin/cairn, ping, --timeout, 10s]}
             periodSeconds: 30
             timeoutSeconds: 15
             failureThreshold: 6
+          # Delays a stop until the cluster can do without this node.
+          lifecycle:
+            preStop:
+              exec: {command: [/usr/bin/cairn, ping, --safe-to-stop, "--wait={{ int .Values.stopWaitSeconds }}s"]}
           {{- with .Values.resources }}
           resources: {{- toYaml . | nindent 12 }}
           {{- end }}
-          securityContext: {{- include "cairn.security" . | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/cairn}
             - {name: conf, mountPath: /etc/cairn/conf, readOnly: true}
