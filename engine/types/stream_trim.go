@@ -64,6 +64,8 @@ func (s *Stream) Trim(trim Trim) (removed uint64, err error) {
 	if trim.References != KeepReferences && s.groups > 0 {
 		return s.trimReferenced(trim)
 	}
+	// With DELREF or ACKED, Redis trims exactly up to the limit, even if there is no group.
+	trim.Approximate = trim.Approximate && trim.References == KeepReferences
 	t := trimmer{Trim: trim, left: s.rec.Count}
 	next, length, err := s.findTrimmed(&t)
 	if err != nil {

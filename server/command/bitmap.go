@@ -92,6 +92,10 @@ func bitcount(c *Ctx) {
 	ok := true
 	switch len(c.Args) {
 	case 2:
+	case 3: // Valkey's form without an end
+		if start, ok = c.int(2); !ok {
+			return
+		}
 	case 4, 5:
 		if start, ok = c.int(2); !ok {
 			return
@@ -223,7 +227,7 @@ func bitop(c *Ctx) {
 		return
 	}
 	if (op == types.Diff || op == types.Diff1 || op == types.AndOr) && len(c.Args) < 5 {
-		c.Out.Error("ERR BITOP " + strings.ToUpper(string(c.Args[1])) + " must be called with multiple source keys.")
+		c.Out.Error("ERR BITOP " + strings.ToUpper(string(c.Args[1])) + " must be called with at least two source keys.")
 		return
 	}
 	if op == types.Not && len(c.Args) != 4 {

@@ -9,7 +9,7 @@ var bitmapCommands = []*Command{
 		Keys:       []KeySpec{{Flags: []string{"RO", "access"}, BeginIndex: 1, Step: 1}},
 		Args: []Arg{
 			keyArg("key", 0),
-			block("index", arg("start", "integer"), arg("end", "integer"), oneOf("index_unit", tok("byte", "BYTE"), tok("bit", "BIT")).since("7.0.0").opt()).opt(),
+			block("range", arg("start", "integer"), block("end-unit-block", arg("end", "integer"), oneOf("unit", tok("byte", "BYTE"), tok("bit", "BIT")).since("7.0.0").opt()).opt()).opt(),
 		},
 		History: [][2]string{{"7.0.0", "Added the `BYTE|BIT` option."}},
 	},

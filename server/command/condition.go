@@ -1,12 +1,15 @@
 package command
 
 import (
+	"errors"
 	"fmt"
+	"math"
 	"strconv"
 
 	"github.com/zeebo/xxh3"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 )
 
@@ -34,23 +37,17 @@ func (c *Ctx) condition(i int) (cond condition, ok bool) {
 
 const digestLen = 16
 
-// valid answers the error for a digest that is none.
-func (cond condition) valid(c *Ctx) bool {
-	if !cond.digest {
-		return true
-	}
-	if _, err := strconv.ParseUint(string(c.Args[cond.arg]), 16, 64); err != nil || len(c.Args[cond.arg]) != digestLen {
-		c.Out.Error(fmt.Sprintf("ERR a digest must be exactly %d hexadecimal characters", digestLen))
-		return false
-	}
-	return true
-}
+var errDigestLength = errors.New("must be exactly 16 hexadecimal characters")
 
 // metBy reports whether the string of a key meets the condition; a missing one differs from all.
+// As in Redis, a digest is validated only if there is a string to compare it with.
 func (cond condition) metBy(c *Ctx, key int) (bool, error) {
 	s, err := types.OpenString(c.Txn, c.Key(key))
 	if err != nil || !s.Exists() {
 		return cond.negative, err
+	}
+	if cond.digest && len(c.Args[cond.arg]) != digestLen {
+		return false, errDigestLength
 	}
 	if !cond.digest && s.Len() != int64(len(c.Args[cond.arg])) {
 		return cond.negative, nil
@@ -60,8 +57,8 @@ func (cond condition) metBy(c *Ctx, key int) (bool, error) {
 		return false, err
 	}
 	if cond.digest {
-		want, _ := strconv.ParseUint(string(c.Args[cond.arg]), 16, 64)
-		return xxh3.Hash(value) == want != cond.negative, nil
+		want, err := strconv.ParseUint(string(c.Args[cond.arg]), 16, 64)
+		return (err == nil && xxh3.Hash(value) == want) != cond.negative, nil
 	}
 	return string(value) == string(c.Args[cond.arg]) != cond.negative, nil
 }
@@ -89,12 +86,21 @@ func delex(c *Ctx) {
 		del(c)
 		return
 	}
-	cond, ok := c.condition(2)
-	if !ok || len(c.Args) != 4 {
-		c.syntaxError()
+	if len(c.Args) != 4 {
+		c.wrongArity()
 		return
 	}
-	if cond.valid(c) {
+	cond, known := c.condition(2)
+	switch rec, found, err := c.Txn.Get(c.Key(1)); {
+	case err != nil:
+		c.Fail(err)
+	case !found:
+		c.Out.Int(0)
+	case rec.Type != keys.TypeString:
+		c.Out.Error("ERR Key should be of string type if conditions are specified")
+	case !known:
+		c.Out.Error("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE")
+	default:
 		deleteIf(c, cond)
 	}
 }
@@ -118,12 +124,13 @@ func deleteIf(c *Ctx, cond condition) {
 
 // msetex is MSET with SET's options, all of it or nothing.
 func msetex(c *Ctx) {
-	n, ok := c.int(1)
-	if !ok {
-		return
-	}
-	if n <= 0 || n > int64(len(c.Args)-2)/2 {
+	n, ok := types.ParseInt(c.Args[1])
+	switch {
+	case !ok || n <= 0 || n > math.MaxInt32:
 		c.Out.Error("ERR invalid numkeys value")
+		return
+	case n > int64(len(c.Args)-2)/2:
+		c.Out.Error("ERR wrong number of key-value pairs")
 		return
 	}
 	end := 2 + 2*int(n)

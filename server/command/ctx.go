@@ -68,6 +68,7 @@ var errorTexts = []struct {
 	{types.ErrOverflow, resp.ErrOverflow},
 	{types.ErrNaN, resp.ErrNaN},
 	{types.ErrBounds, resp.ErrBounds},
+	{errDigestLength, "ERR " + errDigestLength.Error()},
 	{types.ErrScoreNaN, resp.ErrScoreNaN},
 	{types.ErrNoKey, resp.ErrNoKey},
 	{types.ErrTooLong, resp.ErrTooLong},

@@ -73,6 +73,9 @@ func TestDataCommandsAreRedis(t *testing.T) {
 		var last []string
 		for range 4000 {
 			args := g.command()
+			if len(args) == 3 && (args[0] == "BITCOUNT" || strings.HasPrefix(args[1], "GETKEYS")) {
+				continue // Redis 7.0 rejects these forms; later servers accept them
+			}
 			last = append(last, brief(args))
 			if len(args) > 1 && strings.HasPrefix(args[0], "BIT") {
 				// Since 7.2, BITCOUNT and BITPOS check their arguments also when the key is absent.

@@ -222,10 +222,13 @@ func digestHash(c *Ctx, d *digest, i int) error {
 		return err
 	}
 	d.mixType(4)
-	return h.Each(func(field, value []byte) bool {
+	return h.EachUntil(func(field, value []byte, expireAt int64) bool {
 		var e digest
 		e.mix(field)
 		e.mix(value)
+		if expireAt != 0 {
+			e.xor([]byte("!!hexpire!!"))
+		}
 		d.xor(e[:])
 		return true
 	})

@@ -1,11 +1,8 @@
 package command
 
 import (
-	"math"
-
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/types"
-	"github.com/cairndb/cairn/server/resp"
 )
 
 // Expiry of fields: HEXPIRE and its kin as in Redis 7.4, HGETEX, HSETEX and HGETDEL as in Redis 8.
@@ -14,9 +11,11 @@ import (
 // bits.
 const maxFieldTime = 1<<46 - 1
 
-const (
-	errOneExpiry    = "ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified"
-	errOneCondition = "ERR Only one of FXX or FNX arguments can be specified"
+var (
+	hexpireFields = elementList{keyword: "fields", width: 1, minArgs: 2,
+		badCount: "ERR Parameter `numFields` should be greater than 0", tooShort: "ERR FIELDS requires at least numfields and one field argument"}
+	hgetexFields = elementList{keyword: "fields", width: 1, minArgs: 1, badCount: "ERR invalid number of fields"}
+	hsetexFields = elementList{keyword: "fields", width: 2, minArgs: 1, badCount: "ERR invalid number of fields"}
 )
 
 // elementWords are the words for what expires in a collection.
@@ -52,22 +51,9 @@ func expireFields(c *Ctx, unit expireUnit) {
 	if !ok {
 		return
 	}
-	at, ok := fieldDeadline(c, 2, unit)
-	if !ok {
-		return
+	if o, ok := parseExpireArgs(c, unit, &hexpireFields); ok {
+		changeElements(c, h, &fieldWords, "hexpire", o.names, func(name []byte) (types.FieldResult, error) { return h.SetExpiry(name, o.at, o.cond) })
 	}
-	i := 3
-	cond, ok := c.expireCondition(i)
-	if ok {
-		i++
-	}
-	words := fieldWords
-	words.count = "ERR Parameter `numFields` should be greater than 0"
-	names, ok := elementNames(c, i, &words)
-	if !ok {
-		return
-	}
-	changeElements(c, h, &fieldWords, "hexpire", names, func(name []byte) (types.FieldResult, error) { return h.SetExpiry(name, at, cond) })
 }
 
 func (c *Ctx) expireCondition(i int) (cond types.Condition, ok bool) {
@@ -256,118 +242,58 @@ func hgetex(c *Ctx) {
 	if !ok {
 		return
 	}
-	var at int64
-	unit, sets := c.expireUnit(2)
-	persists := c.is(2, "persist")
-	i := 2
-	switch {
-	case sets:
-		if at, ok = fieldDeadline(c, 3, unit); !ok {
-			return
-		}
-		i = 4
-	case persists:
-		i = 3
-	}
-	names, ok := elementNames(c, i, &fieldWords)
+	var o expiryOption
+	names, ok := hgetexFields.parse(c, 2, func(i int) (int, bool) { return o.parse(c, i, "persist") })
 	if !ok {
 		return
 	}
 	switch {
-	case sets:
-		takeFields(c, h, names, "hexpire", func(name []byte) (types.FieldResult, error) { return h.SetExpiry(name, at, types.Always) })
-	case persists:
+	case o.expires:
+		takeFields(c, h, names, "hexpire", func(name []byte) (types.FieldResult, error) { return h.SetExpiry(name, o.at, types.Always) })
+	case o.flag:
 		takeFields(c, h, names, "hpersist", h.Persist)
 	default:
 		takeFields(c, h, names, "", func([]byte) (types.FieldResult, error) { return types.FieldKept, nil })
 	}
 }
 
-// setexOptions are those of HSETEX, and all but the pairs of SADDEX.
-type setexOptions struct {
-	ifAll, ifNone, keepExpiry bool
-	expires                   bool
-	at                        int64
-	pairs                     [][]byte // fields and values by turns
+// hsetexOptions are the arguments of HSETEX.
+type hsetexOptions struct {
+	expiryOption // its flag is KEEPTTL
+	existenceOption
+	nx, xx bool     // Valkey's conditions on the key
+	pairs  [][]byte // alternating fields and values
 }
 
-func parseSetex(c *Ctx) (o setexOptions, ok bool) {
-	for i := 2; i < len(c.Args); i++ {
-		unit, isUnit := c.expireUnit(i)
-		switch {
-		case c.is(i, "fields"):
-			o.pairs, ok = fieldPairs(c, i)
-			return o, ok
-		case isUnit || c.is(i, "keepttl"):
-			next := o.expiry(c, i, unit, isUnit)
-			if next == 0 {
-				return o, false
-			}
-			i = next - 1
-		case c.is(i, "fxx") || c.is(i, "fnx"):
-			if o.ifAll || o.ifNone {
-				c.Out.Error(errOneCondition)
-				return o, false
-			}
-			o.ifAll = c.is(i, "fxx")
-			o.ifNone = !o.ifAll
-		default:
-			c.Out.Error("ERR unknown argument: " + string(resp.CString(c.Args[i])))
-			return o, false
+func parseHsetex(c *Ctx) (o hsetexOptions, ok bool) {
+	o.pairs, ok = hsetexFields.parse(c, 2, func(i int) (next int, known bool) {
+		if c.is(i, "nx") || c.is(i, "xx") {
+			o.nx, o.xx = o.nx || c.is(i, "nx"), o.xx || c.is(i, "xx")
+			return i + 1, true
 		}
+		if next, known = o.expiryOption.parse(c, i, "keepttl"); known {
+			return next, true
+		}
+		return o.existenceOption.parse(c, i, "fxx", "fnx")
+	})
+	if ok && o.nx && o.xx {
+		c.syntaxError()
+		return o, false
 	}
-	c.wrongArity()
-	return o, false
-}
-
-// expiry parses KEEPTTL or a unit with its time at args[i], and returns where the next option
-// begins, 0 if it has answered an error.
-func (o *setexOptions) expiry(c *Ctx, i int, unit expireUnit, isUnit bool) (next int) {
-	if o.expires || o.keepExpiry {
-		c.Out.Error(errOneExpiry)
-		return 0
-	}
-	if o.keepExpiry = !isUnit; o.keepExpiry {
-		return i + 1
-	}
-	if i++; i == len(c.Args) {
-		c.Out.Error("ERR missing expire time")
-		return 0
-	}
-	var ok bool
-	if o.at, ok = fieldDeadline(c, i, unit); !ok {
-		return 0
-	}
-	o.expires = true
-	return i + 1
-}
-
-// fieldPairs parses FIELDS numfields field value … from args[i] to the end.
-func fieldPairs(c *Ctx, i int) (pairs [][]byte, ok bool) {
-	if i >= len(c.Args)-3 {
-		c.wrongArity()
-		return nil, false
-	}
-	n, ok := types.ParseInt(c.Args[i+1])
-	if !ok || n < 1 || n > math.MaxInt32 {
-		c.Out.Error("ERR invalid number of fields")
-		return nil, false
-	}
-	pairs = c.Args[i+2:]
-	if int64(len(pairs)) != 2*n {
-		c.wrongArity()
-		return nil, false
-	}
-	return pairs, true
+	return o, ok
 }
 
 func hsetex(c *Ctx) {
-	o, ok := parseSetex(c)
+	o, ok := parseHsetex(c)
 	if !ok {
 		return
 	}
 	h, ok := hash(c)
 	if !ok {
+		return
+	}
+	if o.nx && h.Exists() || o.xx && !h.Exists() {
+		c.Out.Int(0)
 		return
 	}
 	if o.ifAll || o.ifNone {
@@ -391,7 +317,7 @@ func hsetex(c *Ctx) {
 	h.Announce(len(o.pairs) / 2)
 	done := elementEvents{words: &fieldWords, set: "hexpire"}
 	for i := 0; i < len(o.pairs); i += 2 {
-		_, err := h.Set(o.pairs[i], o.pairs[i+1], o.keepExpiry)
+		_, err := h.Set(o.pairs[i], o.pairs[i+1], o.flag)
 		if err == nil && o.expires {
 			var result types.FieldResult
 			result, err = h.SetExpiry(o.pairs[i], o.at, types.Always)

@@ -194,6 +194,7 @@ var hashCommands = []*Command{
 		Keys:       []KeySpec{{Flags: []string{"RW", "update"}, BeginIndex: 1, Step: 1}},
 		Args: []Arg{
 			keyArg("key", 0),
+			oneOf("key-condition", tok("nx", "NX"), tok("xx", "XX")).opt(),
 			oneOf("condition", tok("fnx", "FNX"), tok("fxx", "FXX")).opt(),
 			fieldExpiration(tok("keepttl", "KEEPTTL")),
 			block("fields", arg("numfields", "integer"), block("data", arg("field", "string"), arg("value", "string")).many()).tok("FIELDS"),

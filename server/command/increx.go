@@ -1,8 +1,11 @@
 package command
 
 import (
+	"errors"
+
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/types"
+	"github.com/cairndb/cairn/server/resp"
 )
 
 // increxOptions are those of INCREX.
@@ -26,24 +29,29 @@ func parseIncrex(c *Ctx) (o increxOptions, ok bool) {
 		case c.is(i, "xx") && !o.nx:
 			o.xx = true
 			continue
-		case c.is(i, "saturate"):
+		case c.is(i, "saturate") && !o.Saturate:
 			o.Saturate = true
 			continue
-		case c.is(i, "enx") && !o.persist:
+		case c.is(i, "enx") && !o.onlyOnce && !o.persist:
 			o.onlyOnce = true
 			continue
-		case c.is(i, "persist") && !o.onlyOnce && o.expire == 0:
+		case c.is(i, "persist") && !o.persist && !o.onlyOnce && o.expire == 0:
 			o.persist = true
 			continue
-		case c.is(i, "byint") && more && (o.By == nil || !o.Float):
-			o.By = c.Args[i+1]
-		case c.is(i, "byfloat") && more && (o.By == nil || o.Float):
-			o.By, o.Float = c.Args[i+1], true
-		case c.is(i, "lbound") && more:
+		case (c.is(i, "byint") || c.is(i, "byfloat")) && more && o.By == nil:
+			o.By, o.Float = c.Args[i+1], c.is(i, "byfloat")
+			if !o.validNumber(c, "Increment", o.By) {
+				return o, false
+			}
+			if o.Float && isInfinity(o.By) {
+				c.Out.Error("ERR BYFLOAT increment cannot be Infinity")
+				return o, false
+			}
+		case c.is(i, "lbound") && more && o.Low == nil:
 			o.Low = c.Args[i+1]
-		case c.is(i, "ubound") && more:
+		case c.is(i, "ubound") && more && o.High == nil:
 			o.High = c.Args[i+1]
-		case times && more && !o.persist && (o.expire == 0 || o.unit == unit):
+		case times && more && !o.persist && o.expire == 0:
 			o.expire, o.unit = i+1, unit
 		default:
 			c.syntaxError()
@@ -51,11 +59,46 @@ func parseIncrex(c *Ctx) (o increxOptions, ok bool) {
 		}
 		i++
 	}
+	if !o.validBounds(c) {
+		return o, false
+	}
 	if o.onlyOnce && o.expire == 0 {
 		c.Out.Error("ERR ENX flag requires an expiration")
 		return o, false
 	}
 	return o, true
+}
+
+// validNumber replies with an error that names the argument if it is not of the increment's type.
+func (o *increxOptions) validNumber(c *Ctx, name string, text []byte) (ok bool) {
+	if o.Float {
+		if _, ok = types.ParseLongDouble(text); !ok {
+			c.Out.Error("ERR " + name + " is not a valid float")
+		}
+	} else if _, ok = types.ParseInt(text); !ok {
+		c.Out.Error("ERR " + name + " is not an integer or out of range")
+	}
+	return ok
+}
+
+// validBounds replies with an error if a bound is invalid or the range is empty.
+func (o *increxOptions) validBounds(c *Ctx) bool {
+	if o.Low != nil && !o.validNumber(c, "LBOUND", o.Low) || o.High != nil && !o.validNumber(c, "UBOUND", o.High) {
+		return false
+	}
+	// An integer range with one bound is never empty; a floating-point bound can be infinite.
+	if o.Low != nil && o.High != nil || o.Float && (o.Low != nil || o.High != nil) {
+		if _, err := o.Add(nil); errors.Is(err, types.ErrBounds) {
+			c.Out.Error(resp.ErrBounds)
+			return false
+		}
+	}
+	return true
+}
+
+func isInfinity(text []byte) bool {
+	f, ok := types.ParseLongDouble(text)
+	return ok && f.IsInf()
 }
 
 // increx adds to a number within bounds. What is refused changes nothing, the expiry included.
@@ -87,7 +130,14 @@ func increx(c *Ctx) {
 	if err == nil && !skipped && !sum.Refused {
 		err = o.store(c, sum, s.ExpireAt(), newExpiry)
 	}
-	if err != nil {
+	switch {
+	case errors.Is(err, types.ErrOverflow):
+		c.Out.Error("ERR applied increment would overflow")
+		return
+	case errors.Is(err, types.ErrNaN) && isInfinity(old):
+		c.Out.Error("ERR value cannot be Infinity")
+		return
+	case err != nil:
 		c.Fail(err)
 		return
 	}

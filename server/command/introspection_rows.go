@@ -25,13 +25,13 @@ var commandCommands = []*Command{
 				Tips: []string{"nondeterministic_output_order"},
 			},
 			{
-				Name: "command|getkeys", Arity: -4, Flags: Loading | Stale | Unlocked, Run: commandGetkeys,
+				Name: "command|getkeys", Arity: -3, Flags: Loading | Stale | Unlocked, Run: commandGetkeys,
 				Group: "server", Since: "2.8.13", Complexity: "O(N) where N is the number of arguments to the command",
 				Categories: []string{"connection"},
 				Summary:    "Finds the keys in a command line.",
 			},
 			{
-				Name: "command|getkeysandflags", Arity: -4, Flags: Loading | Stale | Unlocked, Run: commandGetkeysandflags,
+				Name: "command|getkeysandflags", Arity: -3, Flags: Loading | Stale | Unlocked, Run: commandGetkeysandflags,
 				Group: "server", Since: "7.0.0", Complexity: "O(N) where N is the number of arguments to the command",
 				Categories: []string{"connection"},
 				Summary:    "Finds the keys in a command line and how each is used.",

@@ -15,10 +15,10 @@ var ownDocs = []string{"connection", "server", "cluster", "transactions"}
 
 // laterDocs are commands whose arguments are described as in 7.2, or in a release after it.
 var laterDocs = []string{"hscan", "set", "sort", "sort_ro", "zinter", "zinterstore", "zscan", "zunion", "zunionstore",
-	"bitop", "geosearch", "geosearchstore", "xadd", "xread", "xreadgroup", "xtrim"}
+	"bitcount", "bitop", "geosearch", "geosearchstore", "xadd", "xread", "xreadgroup", "xtrim"}
 
 // laterRows are commands that Redis 7.2 describes otherwise than 7.0.
-var laterRows = []string{"zrank", "zrevrank"}
+var laterRows = []string{"command|getkeys", "command|getkeysandflags", "zrank", "zrevrank"}
 
 // laterInScripts are the commands that scripts may call since Redis 7.2.
 var laterInScripts = []string{"blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin", "wait"}

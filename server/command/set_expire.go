@@ -3,7 +3,6 @@ package command
 import (
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/types"
-	"github.com/cairndb/cairn/server/resp"
 )
 
 // Expiry of members of sets, as in Redis 8.12.
@@ -50,6 +49,12 @@ var memberWords = elementWords{
 	"ERR The `nummembers` parameter must match the number of arguments", engine.EventSet, "srem",
 }
 
+var (
+	sexpireMembers = elementList{keyword: "members", width: 1, minArgs: 2,
+		badCount: "ERR Parameter `numMembers` should be greater than 0", tooShort: "ERR MEMBERS requires at least nummembers and one member argument"}
+	saddexMembers = elementList{keyword: "members", width: 1, minArgs: 2, badCount: "ERR invalid number of members"}
+)
+
 func sexpire(c *Ctx)    { expireMembers(c, inSeconds) }
 func spexpire(c *Ctx)   { expireMembers(c, inMillis) }
 func sexpireat(c *Ctx)  { expireMembers(c, atSeconds) }
@@ -60,75 +65,9 @@ func expireMembers(c *Ctx, unit expireUnit) {
 	if !ok {
 		return
 	}
-	at, ok := fieldDeadline(c, 2, unit)
-	if !ok {
-		return
+	if o, ok := parseExpireArgs(c, unit, &sexpireMembers); ok {
+		changeElements(c, s, &memberWords, "sexpire", o.names, func(m []byte) (types.FieldResult, error) { return s.SetExpiry(m, o.at, o.cond) })
 	}
-	cond := types.Always
-	words := countWords{"ERR Parameter `numMembers` should be greater than 0", "ERR MEMBERS requires at least nummembers and one member argument"}
-	members, ok := memberOptions(c, 3, words, func(i int) (next int, known bool) {
-		one, known := c.expireCondition(i)
-		if known && cond != types.Always && cond != one {
-			c.Out.Error("ERR Multiple condition flags specified")
-			return 0, true
-		}
-		cond = one
-		return i + 1, known
-	})
-	if ok {
-		changeElements(c, s, &memberWords, "sexpire", members, func(m []byte) (types.FieldResult, error) { return s.SetExpiry(m, at, cond) })
-	}
-}
-
-// countWords are errors: there is no number behind MEMBERS, or nothing behind that.
-type countWords struct{ bad, short string }
-
-// memberOptions parses args[from:]: MEMBERS nummembers member …, and options in any order, for
-// which it calls option. That returns where the next one begins, 0 if it has answered an error.
-func memberOptions(c *Ctx, from int, w countWords, option func(i int) (next int, known bool)) (members [][]byte, ok bool) {
-	for i := from; i < len(c.Args); {
-		if c.is(i, "members") {
-			if members != nil {
-				c.Out.Error("ERR MEMBERS keyword specified multiple times")
-				return nil, false
-			}
-			if members, ok = countedMembers(c, i+1, w); !ok {
-				return nil, false
-			}
-			i += 2 + len(members)
-			continue
-		}
-		next, known := option(i)
-		if !known {
-			c.Out.Error("ERR unknown argument: " + string(resp.CString(c.Args[i])))
-			return nil, false
-		}
-		if next == 0 {
-			return nil, false
-		}
-		i = next
-	}
-	if members == nil {
-		c.Out.Error("ERR missing MEMBERS argument")
-	}
-	return members, members != nil
-}
-
-func countedMembers(c *Ctx, i int, w countWords) (members [][]byte, ok bool) {
-	if i+1 >= len(c.Args) {
-		c.Out.Error(w.short)
-		return nil, false
-	}
-	n, ok := types.ParseInt(c.Args[i])
-	switch {
-	case !ok || n < 1:
-		c.Out.Error(w.bad)
-	case n > int64(len(c.Args)-i-1):
-		c.Out.Error("ERR wrong number of arguments")
-	default:
-		return c.Args[i+1 : i+1+int(n)], true
-	}
-	return nil, false
 }
 
 func spersist(c *Ctx) {
@@ -154,27 +93,17 @@ func memberTimes(c *Ctx, unit int64, absolute bool) {
 
 // saddexOptions are SADDEX's.
 type saddexOptions struct {
-	setexOptions
+	expiryOption // its flag is KEEPTTL
+	existenceOption
 	members [][]byte
 }
 
 func parseSaddex(c *Ctx) (o saddexOptions, ok bool) {
-	words := countWords{"ERR invalid number of members", "ERR wrong number of arguments for 'saddex' command"}
-	o.members, ok = memberOptions(c, 2, words, func(i int) (next int, known bool) {
-		unit, isUnit := c.expireUnit(i)
-		switch {
-		case isUnit || c.is(i, "keepttl"):
-			return o.expiry(c, i, unit, isUnit), true
-		case c.is(i, "mxx") || c.is(i, "mnx"):
-			if o.ifAll || o.ifNone {
-				c.Out.Error("ERR Only one of MXX or MNX arguments can be specified")
-				return 0, true
-			}
-			o.ifAll = c.is(i, "mxx")
-			o.ifNone = !o.ifAll
-			return i + 1, true
+	o.members, ok = saddexMembers.parse(c, 2, func(i int) (next int, known bool) {
+		if next, known = o.expiryOption.parse(c, i, "keepttl"); known {
+			return next, true
 		}
-		return 0, false
+		return o.existenceOption.parse(c, i, "mxx", "mnx")
 	})
 	return o, ok
 }
@@ -208,7 +137,7 @@ func saddex(c *Ctx) {
 		c.count(1, err)
 		return
 	}
-	done, err := s.AddUntil(o.members, o.at, o.keepExpiry)
+	done, err := s.AddUntil(o.members, o.at, o.flag)
 	if done.New+done.Changed > 0 {
 		c.event(engine.EventSet, "sadd", 1)
 		if o.expires {

@@ -1,6 +1,8 @@
 package command
 
 import (
+	"strings"
+
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -72,7 +74,14 @@ func remember(marks *types.StreamMarks, mark types.Mark, id types.StreamID, at i
 }
 
 func xcfgset(c *Ctx) {
-	if len(c.Args) == 2 {
+	s, ok := openStream(c, 1)
+	switch {
+	case !ok:
+		return
+	case !s.Exists():
+		c.Out.Error(resp.ErrNoKey)
+		return
+	case len(c.Args) == 2:
 		c.Out.Error("ERR At least one parameter must be specified")
 		return
 	}
@@ -82,11 +91,16 @@ func xcfgset(c *Ctx) {
 			c.syntaxError()
 			return
 		}
+		duration := c.is(i, "idmp-duration")
+		if duration && seconds != 0 || !duration && most != 0 {
+			c.Out.Error("ERR " + strings.ToUpper(string(c.Args[i])) + " specified multiple times")
+			return
+		}
 		n, ok := c.int(i + 1)
 		if !ok {
 			return
 		}
-		switch duration := c.is(i, "idmp-duration"); {
+		switch {
 		case duration && (n < 1 || n > types.MaxMarkSeconds):
 			c.Out.Error("ERR IDMP-DURATION must be between 1 and 86400 seconds")
 			return
@@ -99,14 +113,7 @@ func xcfgset(c *Ctx) {
 			most = n
 		}
 	}
-	s, ok := openStream(c, 1)
-	switch {
-	case !ok:
-	case !s.Exists():
-		c.Out.Error(resp.ErrNoKey)
-	default:
-		c.done(limitMarks(s, uint64(seconds), uint64(most)))
-	}
+	c.done(limitMarks(s, uint64(seconds), uint64(most)))
 }
 
 func limitMarks(s *types.Stream, seconds, most uint64) error {
@@ -132,12 +139,15 @@ func limitMarks(s *types.Stream, seconds, most uint64) error {
 // xidmprecord tells a stream the mark of an entry that it has: Redis writes that into append-only
 // files.
 func xidmprecord(c *Ctx) {
-	if len(c.Args[2]) == 0 || len(c.Args[3]) == 0 {
-		c.Out.Error("ERR The producer ID and the idempotent ID must not be empty")
-		return
-	}
 	id, ok := streamID(c, 4)
-	if !ok {
+	switch {
+	case !ok:
+		return
+	case len(c.Args[2]) == 0:
+		c.Out.Error("ERR producer ID must be non-empty")
+		return
+	case len(c.Args[3]) == 0:
+		c.Out.Error("ERR idempotent ID must be non-empty")
 		return
 	}
 	s, ok := openStream(c, 1)
@@ -152,7 +162,7 @@ func xidmprecord(c *Ctx) {
 		c.Fail(err)
 		return
 	} else if !ok {
-		c.Out.Error("ERR The stream has no entry with this ID")
+		c.Out.Error("ERR No such message in stream")
 		return
 	}
 	mark, now := types.NewMark(c.Args[2], c.Args[3]), c.Txn.Now()
@@ -173,7 +183,7 @@ func xidmprecord(c *Ctx) {
 	case known == id:
 		c.Out.OK()
 	default:
-		c.Out.Error("ERR The idempotent ID belongs to another entry")
+		c.Out.Error("ERR IID already exists for this producer with a different stream ID")
 	}
 }
 

@@ -9,13 +9,14 @@ import (
 
 // nackArgs are what stands behind the mode of XNACK.
 type nackArgs struct {
-	idBlock
+	ids   []types.StreamID
 	force bool
 	retry int64 // the new number of deliveries, -1 for what the mode makes of it
 }
 
 func parseNack(c *Ctx) (o nackArgs, ok bool) {
-	o = nackArgs{retry: -1, idBlock: idBlock{number: "ERR numids must be a positive integer", few: "ERR number of IDs doesn't match numids"}}
+	o.retry = -1
+	block := idBlock{max: math.MaxInt32, number: "ERR numids must be a positive integer", few: "ERR number of IDs doesn't match numids"}
 	for i := 4; i < len(c.Args); i++ {
 		more := i+1 < len(c.Args)
 		switch {
@@ -30,8 +31,8 @@ func parseNack(c *Ctx) (o nackArgs, ok bool) {
 				c.Out.Error("ERR Invalid RETRYCOUNT value, must be >= 0")
 				return o, false
 			}
-		case c.is(i, "ids") && more && o.ids == nil:
-			if i, ok = o.parse(c, i); !ok {
+		case c.is(i, "ids") && more && block.count == 0:
+			if i, ok = block.parse(c, i); !ok {
 				return o, false
 			}
 		default:
@@ -39,10 +40,12 @@ func parseNack(c *Ctx) (o nackArgs, ok bool) {
 			return o, false
 		}
 	}
-	if o.ids == nil {
+	if block.count == 0 {
 		c.Out.Error("ERR syntax error, expected IDS keyword")
+		return o, false
 	}
-	return o, o.ids != nil
+	o.ids, ok = block.ids(c)
+	return o, ok
 }
 
 // deliveries returns what becomes of the number of deliveries by the mode at args[3], nil if that

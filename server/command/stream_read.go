@@ -141,11 +141,11 @@ func streamReadOptions(c *Ctx, r *streamRead, group bool) (ok bool) {
 			}
 			r.first = i + 1
 			if more%2 != 0 {
-				symbol := "$"
+				ids := "an ID, '+', or '$'"
 				if group {
-					symbol = ">"
+					ids = "an ID or '>'"
 				}
-				c.Out.Error("ERR Unbalanced '" + c.Cmd.Name + "' list of streams: for each stream key an ID or '" + symbol + "' must be specified.")
+				c.Out.Error("ERR Unbalanced '" + c.Cmd.Name + "' list of streams: for each stream key " + ids + " must be specified.")
 				return false
 			}
 			return true

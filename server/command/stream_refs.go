@@ -1,6 +1,8 @@
 package command
 
 import (
+	"math"
+
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/types"
 )
@@ -22,15 +24,16 @@ func parseReferences(c *Ctx, i int, unset bool) (r types.References, ok bool) {
 
 // idBlock are the ids of IDS numids id [id ...].
 type idBlock struct {
-	ids    []types.StreamID
-	number string // the error for a number that is none
-	few    string // the error for fewer ids than that
+	first, count int    // the index of the first ID among the arguments, and their number
+	max          int64  // the greatest valid count
+	number       string // the error for a number that is none
+	few          string // the error for fewer ids than that
 }
 
-// parse parses the ids behind the word IDS at args[i], and returns the index of the last.
+// parse parses the count after the keyword IDS at args[i], and returns the index of the last ID.
 func (b *idBlock) parse(c *Ctx, i int) (last int, ok bool) {
 	n, ok := types.ParseInt(c.Args[i+1])
-	if !ok || n <= 0 {
+	if !ok || n <= 0 || n > b.max {
 		c.Out.Error(b.number)
 		return 0, false
 	}
@@ -38,71 +41,89 @@ func (b *idBlock) parse(c *Ctx, i int) (last int, ok bool) {
 		c.Out.Error(b.few)
 		return 0, false
 	}
-	b.ids = make([]types.StreamID, n)
-	for k := range b.ids {
-		if b.ids[k], ok = streamID(c, i+2+k); !ok {
-			return 0, false
+	b.first, b.count = i+2, int(n)
+	return i + 1 + b.count, true
+}
+
+// ids parses the IDs. Redis does so only after all options.
+func (b *idBlock) ids(c *Ctx) (ids []types.StreamID, ok bool) {
+	ids = make([]types.StreamID, b.count)
+	for k := range ids {
+		if ids[k], ok = streamID(c, b.first+k); !ok {
+			return nil, false
 		}
 	}
-	return i + 1 + int(n), true
+	return ids, true
 }
 
 // parseDeletion parses the arguments of XDELEX and XACKDEL from args[from] on.
-func parseDeletion(c *Ctx, from int) (ids []types.StreamID, references types.References, ok bool) {
-	b := idBlock{number: "ERR Number of IDs must be a positive integer", few: "ERR The `numids` parameter must match the number of arguments"}
+func parseDeletion(c *Ctx, from int) (b idBlock, references types.References, ok bool) {
+	b = idBlock{max: math.MaxInt64, number: "ERR Number of IDs must be a positive integer", few: "ERR The `numids` parameter must match the number of arguments"}
 	unset := true
 	for i := from; i < len(c.Args); i++ {
 		if r, known := parseReferences(c, i, unset); known {
 			references, unset = r, false
 			continue
 		}
-		if !c.is(i, "ids") || i+1 == len(c.Args) || b.ids != nil {
-			b.ids = nil
+		if !c.is(i, "ids") || i+1 == len(c.Args) || b.count > 0 {
+			b.count = 0
 			break
 		}
 		if i, ok = b.parse(c, i); !ok {
-			return nil, 0, false
+			return b, 0, false
 		}
 	}
-	if b.ids == nil {
+	if b.count == 0 {
 		c.syntaxError()
-		return nil, 0, false
+		return b, 0, false
 	}
-	return b.ids, references, true
+	return b, references, true
 }
 
-func xdelex(c *Ctx) {
-	if ids, references, ok := parseDeletion(c, 2); ok {
-		deleteEntries(c, ids, func(s *types.Stream, fn func(types.Outcome)) error {
-			return s.DeleteReferenced(ids, references, fn)
-		})
-	}
-}
+func xdelex(c *Ctx) { deleteEntries(c, 2, nil, (*types.Stream).DeleteReferenced) }
 
 func xackdel(c *Ctx) {
-	if ids, references, ok := parseDeletion(c, 3); ok {
-		deleteEntries(c, ids, func(s *types.Stream, fn func(types.Outcome)) error {
-			return s.AcknowledgeAndDelete(c.Args[2], ids, references, fn)
-		})
-	}
+	group := c.Args[2]
+	deleteEntries(c, 3, group, func(s *types.Stream, ids []types.StreamID, references types.References, fn func(types.Outcome)) error {
+		return s.AcknowledgeAndDelete(group, ids, references, fn)
+	})
 }
 
-// deleteEntries answers with what run tells of each id.
-func deleteEntries(c *Ctx, ids []types.StreamID, run func(s *types.Stream, fn func(types.Outcome)) error) {
+// deleteEntries parses args[from:] and replies with the outcome that run reports for each ID. If the
+// stream does not exist, or the group if it is not nil, all IDs are missing, even malformed ones.
+func deleteEntries(c *Ctx, from int, group []byte, run func(*types.Stream, []types.StreamID, types.References, func(types.Outcome)) error) {
 	s, ok := openStream(c, 1)
+	if !ok {
+		return
+	}
+	block, references, ok := parseDeletion(c, from)
+	if !ok {
+		return
+	}
+	found := s.Exists()
+	if found && group != nil {
+		g, err := s.Group(group)
+		if err != nil {
+			c.Fail(err)
+			return
+		}
+		found = g != nil
+	}
+	if !found {
+		c.Out.Array(block.count)
+		for range block.count {
+			c.Out.Int(int64(types.Missing))
+		}
+		return
+	}
+	ids, ok := block.ids(c)
 	if !ok {
 		return
 	}
 	at := len(c.Out.Buf)
 	c.Out.Array(len(ids))
-	if !s.Exists() {
-		for range ids {
-			c.Out.Int(int64(types.Missing))
-		}
-		return
-	}
 	before := s.Len()
-	err := run(s, func(o types.Outcome) { c.Out.Int(int64(o)) })
+	err := run(s, ids, references, func(o types.Outcome) { c.Out.Int(int64(o)) })
 	if err != nil {
 		c.failAt(at, err)
 		return

@@ -81,9 +81,6 @@ func parseSetOptions(c *Ctx, from int, getex bool) (o setOptions, ok bool) {
 			o.persist = true
 		default:
 			if cond, ok := c.condition(i); ok && !getex && !o.nx && !o.xx && o.cond.arg == 0 {
-				if !cond.valid(c) {
-					return o, false
-				}
 				o.cond = cond
 				i++
 				continue
@@ -182,15 +179,15 @@ func setString(c *Ctx, key, value int, o setOptions) {
 			c.Fail(err)
 			return
 		}
-		if o.get && !oldValue(c, key) {
-			return
-		}
 		met := true
 		if o.cond.arg != 0 {
 			if met, err = o.cond.metBy(c, key); err != nil {
 				c.Fail(err)
 				return
 			}
+		}
+		if o.get && !oldValue(c, key) {
+			return
 		}
 		if (o.nx && found) || (o.xx && !found) || !met {
 			if !o.get {
