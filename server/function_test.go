@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -46,4 +47,26 @@ func TestLibraryRegistersOnce(t *testing.T) {
 	if v, err := c.Do("FUNCTION", "STATS"); err != nil || !strings.Contains(v.String(), `$"functions_count" :1`) {
 		t.Error(v, err)
 	}
+}
+
+// The stored libraries, which FUNCTION DUMP returns, match the node's after appends and replacements.
+func TestStoredLibraries(t *testing.T) {
+	t.Parallel()
+	c := start(t, setup{}).dial()
+	for i, name := range []string{"c", "a", "b", "a", "d"} {
+		code := fmt.Sprintf("#!lua name=%s\nredis.register_function('%[1]s', function() return %d end)", name, i)
+		if _, err := c.Must("FUNCTION", "LOAD", "REPLACE", code); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want := do(t, c, "FUNCTION LIST WITHCODE")
+	dump, err := c.Must("FUNCTION", "DUMP")
+	if err == nil {
+		_, err = c.Must("FUNCTION", "RESTORE", dump.Text, "FLUSH")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(t, c, "FUNCTION LIST WITHCODE", want)
+	expect(t, c, "FCALL a 0", ":3")
 }

@@ -1,6 +1,8 @@
 package command
 
 import (
+	"slices"
+
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/glob"
@@ -49,30 +51,36 @@ func functionLoad(c *Ctx) {
 		c.Out.Error(err.Error())
 		return
 	}
-	set, err := c.Node.Functions().With([]*script.Library{library}, replace)
+	old := c.Node.Functions()
+	set, err := old.With([]*script.Library{library}, replace)
 	if err != nil {
 		c.Out.Error(err.Error())
 		return
 	}
-	if storeFunctions(c, set) {
+	var text []byte
+	if n := len(old.Libraries); n > 0 && len(set.Libraries) > n {
+		// Nothing was replaced, and the stored order is irrelevant: the others need no encoding.
+		text = rdb.AppendLibrary(slices.Clip(*c.Node.Store.Libraries()), library.Code)
+	} else {
+		text = encodeLibraries(set)
+	}
+	if storeFunctions(c, set, text) {
 		c.Out.BulkString(library.Name)
 	}
 }
 
-// storeFunctions makes set the functions, or answers why that is not possible.
-func storeFunctions(c *Ctx, set *script.Set) bool {
+func encodeLibraries(set *script.Set) (text []byte) {
+	for _, l := range set.Libraries {
+		text = rdb.AppendLibrary(text, l.Code)
+	}
+	return text
+}
+
+// storeFunctions makes set, whose encoding is text, the node's functions, or replies with an error.
+func storeFunctions(c *Ctx, set *script.Set, text []byte) bool {
 	if id := c.Node.Replication.Older(); id != "" {
 		c.Out.Error("ERR a replica is of a release without functions: upgrade it first (" + id + ")")
 		return false
-	}
-	const framing = 10 // the most that precedes a library's code
-	size := 0
-	for _, l := range set.Libraries {
-		size += framing + len(l.Code)
-	}
-	text := make([]byte, 0, size)
-	for _, l := range set.Libraries {
-		text = rdb.AppendLibrary(text, l.Code)
 	}
 	if err := c.Txn.SetLibraries(text); err != nil {
 		c.Fail(err)
@@ -88,7 +96,7 @@ func functionDelete(c *Ctx) {
 		c.Out.Error("ERR Library not found")
 		return
 	}
-	if storeFunctions(c, set) {
+	if storeFunctions(c, set, encodeLibraries(set)) {
 		c.Out.OK()
 	}
 }
@@ -98,7 +106,7 @@ func functionFlush(c *Ctx) {
 		c.Out.Error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
 		return
 	}
-	if len(c.Node.Functions().Libraries) == 0 || storeFunctions(c, &script.Set{}) {
+	if len(c.Node.Functions().Libraries) == 0 || storeFunctions(c, &script.Set{}, nil) {
 		c.Out.OK()
 	}
 }
@@ -145,7 +153,7 @@ func functionRestore(c *Ctx) {
 		c.Out.Error(err.Error())
 		return
 	}
-	if storeFunctions(c, set) {
+	if storeFunctions(c, set, encodeLibraries(set)) {
 		c.Out.OK()
 	}
 }
