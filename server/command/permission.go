@@ -44,7 +44,8 @@ var (
 // existsElsewhere reports whether Redis or Valkey has a command that has no row.
 func existsElsewhere(name string) bool {
 	family, _, dotted := strings.Cut(name, ".")
-	return unserved[name] || dotted && unserved[family+".*"] || slices.Contains(internalCommands, name)
+	container, _, _ := strings.Cut(name, "|")
+	return unserved[name] || unserved[container] || dotted && unserved[family+".*"] || slices.Contains(internalCommands, name)
 }
 
 func (c *Command) subIndexes() (numbers []int) {
