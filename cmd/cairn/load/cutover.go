@@ -58,21 +58,26 @@ func (s *Session) cutover(ctx context.Context) error {
 		}
 	}
 	doubt := s.checkCopies(ctx, copies)
-	if doubt != nil && !errors.Is(doubt, errExposed) {
+	if doubt != nil && !errors.Is(doubt, errUnproven) {
 		return doubt
 	}
-	if err := s.compare(ctx, s.followers[0].link.state().addr, &s.plan, doubt); err != nil {
+	before := s.writes.Load()
+	err := s.compare(ctx, s.followers[0].link.state().addr, &s.plan, doubt)
+	if s.writes.Load() != before {
+		s.Log("warning: the source is still receiving writes; those after the cutover are not copied")
+	}
+	if err != nil {
 		return err
 	}
-	return unless(s.checkCopies(ctx, copies), errExposed)
+	return unless(s.checkCopies(ctx, copies), errUnproven)
 }
 
 // checkCopies verifies that the followers are still applying the given copies without failures. It
-// returns errExposed only if nothing else is wrong.
-func (s *Session) checkCopies(ctx context.Context, copies []*sourceCopy) (exposed error) {
+// returns errUnproven only if nothing else is wrong.
+func (s *Session) checkCopies(ctx context.Context, copies []*sourceCopy) (unproven error) {
 	for i, f := range s.followers {
-		if err := f.loader.Load().checkImport(ctx); errors.Is(err, errExposed) {
-			exposed = err
+		if err := f.loader.Load().checkImport(ctx); errors.Is(err, errUnproven) {
+			unproven = err
 		} else if err != nil {
 			return fmt.Errorf("the target failed during the cutover: %w", err)
 		}
@@ -84,7 +89,7 @@ func (s *Session) checkCopies(ctx context.Context, copies []*sourceCopy) (expose
 			return errIncomplete
 		}
 	}
-	return exposed
+	return unproven
 }
 
 // catchUp waits until the target has everything that the primary of a shard has now, and returns the
@@ -96,7 +101,7 @@ func (f *follower) catchUp(ctx context.Context, shard int) (*sourceCopy, error) 
 		cause      error
 	)
 	f.link.acknowledgeNow() // after a diskless sync, the stream starts with the first acknowledgement
-	for deadline := time.Now().Add(cutoverTimeout); ; {
+	for deadline := time.Now().Add(f.session.timeout); ; {
 		state := f.link.state()
 		if state.applied < 0 {
 			return nil, errIncomplete
@@ -107,7 +112,7 @@ func (f *follower) catchUp(ctx context.Context, shard int) (*sourceCopy, error) 
 			return state.copy, nil
 		case want.id == got.id && (got.offset >= want.offset || got != last):
 			// The source is sending, or only the target is behind, which has its own timeouts.
-			last, deadline = got, time.Now().Add(cutoverTimeout)
+			last, deadline = got, time.Now().Add(f.session.timeout)
 		case time.Now().After(deadline):
 			return nil, unconfirmed(&state, want, cause)
 		case want.id == "" || want.id != got.id && askedAt != got.id:

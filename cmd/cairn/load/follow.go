@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cairndb/cairn/server/wire"
@@ -17,10 +18,13 @@ type Session struct {
 	plan
 	followers []*follower
 	imports   *importSwitch
+	timeout   time.Duration // see cutoverTimeout
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	wg     sync.WaitGroup
+
+	writes atomic.Int64 // commands of the streams that only an application can have caused
 
 	emptying sync.Mutex
 	emptied  bool
@@ -43,7 +47,7 @@ func (m *Migration) Follow(ctx context.Context) (*Session, error) {
 		return nil, err
 	}
 	p.replicated = true
-	s := &Session{Migration: m, plan: p, current: p.source, imports: &importSwitch{endpoint: m.Target}}
+	s := &Session{Migration: m, plan: p, timeout: cutoverTimeout, current: p.source, imports: &importSwitch{endpoint: m.Target}}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	for i, shard := range p.source.Shards {
 		l, err := s.openTarget(s.ctx)

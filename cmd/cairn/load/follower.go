@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -155,6 +156,9 @@ func readError(c *sourceCopy, err error) error {
 	return fmt.Errorf("%w: %w", errSource, err)
 }
 
+// withoutApplication are the commands that a source also sends when no client writes to it.
+var withoutApplication = []string{"PING", "ping", "PUBLISH", "SELECT", "MULTI", "EXEC", "DEL", "UNLINK", "HDEL", "SREM"}
+
 // stream applies the commands after a snapshot.
 func (f *follower) stream(a *applier, c *sourceCopy, in *bufio.Reader) error {
 	commands := &commandReader{name: "the source", in: in, protocol: true}
@@ -172,6 +176,8 @@ func (f *follower) stream(a *applier, c *sourceCopy, in *bufio.Reader) error {
 		}
 		if len(args) == 3 && strings.EqualFold(args[0], "REPLCONF") && strings.EqualFold(args[1], "GETACK") {
 			f.link.asked.Store(true)
+		} else if !slices.Contains(withoutApplication, args[0]) {
+			f.session.writes.Add(1)
 		}
 		if err := a.apply(args); err != nil {
 			return err

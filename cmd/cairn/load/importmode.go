@@ -16,15 +16,16 @@ import (
 // command renews it. A node in import mode expires nothing while it has an import connection.
 //
 // The loader therefore holds one import connection, a guard, to every node from before the first
-// command until after the last reply. The loss of a primary's guard fails the load. A node without
-// a guard (it lacks import mode, or joined later) is exposed: then the load succeeds only if
-// expiryTracker shows that no expiry can have affected the result.
+// command until after the last reply. The loss of a primary's guard fails the load. A node that was
+// not in import mode throughout (it lacks the mode, or joined later) is exposed: then the load
+// succeeds only if expiryTracker shows that no expiry can have affected the result.
 
 // guardInterval is how often a guard is checked, which also keeps idle timeouts from closing it.
 const guardInterval = time.Second
 
-// errExposed reports that keys may have expired on the target before the source renewed them.
-var errExposed = errors.New("keys may have expired on the target before a later command changed or renewed them")
+// errUnproven marks a load in which every command succeeded, but data may be missing. A comparison
+// of all keys can settle that.
+var errUnproven = errors.New("data may be missing")
 
 // importMode holds the target of a Loader in import mode.
 type importMode struct {
@@ -36,18 +37,25 @@ type importMode struct {
 }
 
 type guard struct {
+	primary   bool        // when the import started
+	importing atomic.Bool // the node has been in import mode since then
+
 	mu   sync.Mutex
 	conn *wire.Conn
-	lost atomic.Bool
 }
 
-// check verifies that the node is still in import mode. Valkey rejects the command if it is not.
-func (g *guard) check() error {
+// check verifies that the connection is intact. A final check also verifies the mode, which Valkey
+// lets an operator turn off. That command is audited, so it is not sent periodically.
+func (g *guard) check(final bool) (err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	err := markImport(g.conn)
+	if final && g.importing.Load() {
+		err = markImport(g.conn)
+	} else {
+		_, err = g.conn.Do("PING")
+	}
 	if err != nil {
-		g.lost.Store(true)
+		g.importing.Store(false)
 	}
 	return err
 }
@@ -76,11 +84,7 @@ func (l *Loader) startImport(sw *importSwitch) error {
 		return err
 	}
 	for _, shard := range l.topology.Shards {
-		err := l.addGuard(sw, shard.Primary, true)
-		if wire.IsReply(err, "") {
-			m.expose(fmt.Sprintf("%s does not support import mode or denies it (%v)", shard.Primary, err))
-			m.expiries.trackKeys()
-		} else if err != nil {
+		if err := l.addGuard(sw, shard.Primary, true); err != nil {
 			return err
 		}
 		for _, addr := range shard.Replicas {
@@ -101,16 +105,21 @@ func (l *Loader) addGuard(sw *importSwitch, addr string, primary bool) error {
 			err = markImport(conn)
 		}
 	}
-	if err != nil {
-		_ = conn.Close()
+	if err != nil && !wire.IsReply(err, "") {
 		return err
 	}
-	conn.Timeout = timeoutFor(MaxArgument) // the largest command may block the node
-	g := &guard{conn: conn}
+	if err != nil && primary {
+		reply, _, _ := strings.Cut(errors.Unwrap(err).Error(), ",")
+		l.imports.expose(fmt.Sprintf("%s has no import mode, or denies it (%s)", addr, reply))
+		l.imports.expiries.trackKeys()
+	}
+	conn.Timeout = 2 * replyTimeout // a large command may block the node
+	g := &guard{primary: primary, conn: conn}
+	g.importing.Store(err == nil)
 	l.imports.guards[addr] = g
 	l.imports.wg.Go(func() {
 		for sleep(l.ctx, guardInterval) {
-			if err := g.check(); err != nil {
+			if err := g.check(false); err != nil {
 				if primary {
 					l.cancel(lostGuard(addr, err))
 				}
@@ -133,14 +142,14 @@ func (m *importMode) join(conn *wire.Conn, addr string) error {
 	if err != nil && !wire.IsReply(err, "") {
 		return err
 	}
-	if g := m.guards[addr]; err != nil || g == nil || g.lost.Load() {
-		m.expose(addr + " took over slots without having been in import mode")
+	if g := m.guards[addr]; err != nil || g == nil || !g.importing.Load() {
+		m.expose(addr + " has not been in import mode throughout")
 	}
 	return nil
 }
 
 // checkImport verifies that no expiry has interfered with the commands that have been answered. It
-// may be called from any goroutine. An error that wraps errExposed leaves the loader usable.
+// may be called from any goroutine. An error that wraps errUnproven leaves the loader usable.
 func (l *Loader) checkImport(ctx context.Context) error {
 	m := l.imports
 	if m == nil {
@@ -161,15 +170,25 @@ func (l *Loader) checkImport(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	promoted := ""
 	for _, addr := range primaries(&owners) {
-		if g := m.guards[addr]; g == nil {
-			m.expose(addr + " took over slots without having been in import mode")
-		} else if err := g.check(); err != nil {
+		g := m.guards[addr]
+		if g == nil {
+			m.expose(addr + " has not been in import mode throughout")
+		} else if !g.primary {
+			promoted = addr
+		}
+	}
+	for _, addr := range l.Owning() {
+		if err := m.guards[addr].check(true); err != nil {
 			return lostGuard(addr, err)
 		}
 	}
+	if promoted != "" {
+		return fmt.Errorf("%w: the target failed over to %s, which may not have received every write", errUnproven, promoted)
+	}
 	if cause := m.exposed.Load(); cause != nil && m.expiries.atRisk(max(now, time.Now().UnixMilli())) {
-		return fmt.Errorf("%w: %s", errExposed, *cause)
+		return fmt.Errorf("%w: keys may have expired on the target before a later command changed or renewed them, because %s", errUnproven, *cause)
 	}
 	return nil
 }

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/compare"
+	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -27,6 +29,13 @@ type plan struct {
 	ownsFunctions bool
 	// replicated is set for Follow, whose source does not send all state of consumer groups.
 	replicated bool
+	// relativeExpiry is set if the source gives TTLs instead of expiry times, as Redis does before
+	// 7.0. Then a key expires later on the target, by the time that its command was under way.
+	relativeExpiry bool
+
+	started   time.Time
+	targets   []string // the target's primaries
+	evictions string   // see targetEvictions
 }
 
 // prepare checks everything that can be checked before the target is changed or the source forks.
@@ -45,11 +54,12 @@ func (m *Migration) prepare(ctx context.Context, t *target) (plan, error) {
 	if err := t.topology.Covered(); err != nil {
 		return plan{}, fmt.Errorf("%s: %w", m.Target, err)
 	}
-	identities, dbs, err := m.inspectSource(ctx, &source)
+	p := plan{source: source, ownsFunctions: true, started: time.Now(), targets: t.Owning()}
+	p.evictions = m.targetEvictions(ctx, p.targets)
+	identities, dbs, err := m.inspectSource(ctx, &p)
 	if err != nil {
 		return plan{}, fmt.Errorf("the source: %w", err)
 	}
-	p := plan{source: source, ownsFunctions: true}
 	for _, addr := range t.Owning() {
 		err := visit(ctx, m.Target, addr, func(conn *wire.Conn) error {
 			libraries, err := conn.Do("FUNCTION", "LIST")
@@ -73,10 +83,13 @@ func (m *Migration) prepare(ctx context.Context, t *target) (plan, error) {
 
 // inspectSource returns values that identify the source's nodes, and the databases that have keys,
 // as far as the user may ask for them.
-func (m *Migration) inspectSource(ctx context.Context, source *wire.Topology) (identities []string, dbs []int, err error) {
-	for _, addr := range primaries(source) {
+func (m *Migration) inspectSource(ctx context.Context, p *plan) (identities []string, dbs []int, err error) {
+	for _, addr := range primaries(&p.source) {
 		err := visit(ctx, m.Source, addr, func(conn *wire.Conn) error {
 			identities = append(identities, conn.RemoteAddr().String())
+			if hello, _ := conn.Do("HELLO", "2"); rdb.ServerVersion(hello.Field("server").Text, hello.Field("version").Text) < rdb.Version {
+				p.relativeExpiry = true
+			}
 			info, err := conn.Info("default")
 			if wire.IsReply(err, "") {
 				return nil
@@ -84,6 +97,9 @@ func (m *Migration) inspectSource(ctx context.Context, source *wire.Topology) (i
 				return err
 			}
 			identities = append(identities, info["run_id"], info["master_replid"])
+			if info["master_link_status"] == "down" {
+				m.Log("warning: %s is a replica that has lost its primary, so its data may be stale", addr)
+			}
 			used, err := conn.Databases()
 			dbs = append(dbs, used...)
 			return err
@@ -117,6 +133,18 @@ func (m *Migration) checkTargetNode(conn *wire.Conn, addr string, source []strin
 	return err
 }
 
+// targetEvictions returns the nodes' counts of evicted keys, for a later check that they are equal.
+func (m *Migration) targetEvictions(ctx context.Context, addrs []string) (counts string) {
+	for _, addr := range addrs {
+		_ = visit(ctx, m.Target, addr, func(conn *wire.Conn) error { // a failure also changes the result
+			info, err := conn.Info("stats")
+			counts += info["evicted_keys"] + " "
+			return err
+		})
+	}
+	return counts
+}
+
 // emptyTarget implements Replace.
 func (m *Migration) emptyTarget(l *Loader) error {
 	if !m.Replace {
@@ -137,6 +165,12 @@ const (
 // is set or doubt gives a reason why the copy itself proves nothing.
 func (m *Migration) compare(ctx context.Context, addr string, p *plan, doubt error) error {
 	options := compare.Options{IgnoreUnreplicated: p.replicated}
+	if p.relativeExpiry {
+		options.TTLTolerance = time.Since(p.started)
+	}
+	if m.targetEvictions(ctx, p.targets) != p.evictions {
+		doubt = errors.New("the target may have evicted keys")
+	}
 	switch {
 	case doubt != nil:
 		m.Log("%v; comparing all keys", doubt)

@@ -197,6 +197,8 @@ func (r *Snapshot) commands(yield func([]string) error) error {
 	at := r.File.Offset()
 	in := bufio.NewReaderSize(r.File.Rest(), 1<<16)
 	switch first, err := in.Peek(1); {
+	case errors.Is(err, io.EOF) && r.Left.replay: // Redis starts the next file in database 0
+		return r.choose(0, yield)
 	case errors.Is(err, io.EOF):
 		return nil
 	case err == nil && first[0] != '*' && first[0] != '#':

@@ -34,7 +34,7 @@ func (m *Migration) Scan(ctx context.Context, show func(loaded int64)) (loaded i
 	}
 	before := m.writeCounters(ctx, &p.source)
 	loaded, failed, err := l.Load(func(yield func([]string) error) error {
-		s := &scanner{Migration: m, l: l, yield: yield}
+		s := &scanner{Migration: m, plan: &p, l: l, yield: yield}
 		for _, addr := range primaries(&p.source) {
 			if err := visit(ctx, m.Source, addr, s.node); err != nil {
 				return err
@@ -109,6 +109,7 @@ func scanKeys(conn *wire.Conn, dbs []int, fn func(db int, names []string) error)
 // scanner turns the contents of the source's primaries into records.
 type scanner struct {
 	*Migration
+	plan    *plan
 	l       *Loader
 	yield   func([]string) error
 	started bool // a record has been yielded
@@ -142,7 +143,7 @@ func (s *scanner) node(conn *wire.Conn) error {
 	if v, err := conn.Do(expiry, ""); err != nil {
 		return err
 	} else if wire.IsReply(v.Err(), "ERR") || wire.IsReply(v.Err(), "NOPERM") {
-		expiry = "PTTL"
+		expiry, s.plan.relativeExpiry = "PTTL", true
 	}
 	if err := s.indexes(conn); err != nil {
 		return err

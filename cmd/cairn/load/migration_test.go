@@ -1,0 +1,212 @@
+package load
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/testnode"
+)
+
+const library = "#!lua\tname=shop\nredis.register_function('price',function()\treturn\t7\tend)"
+
+// cutoverAfterDelay checks that a cutover waits for writes that are held up in a gate.
+func cutoverAfterDelay(t *testing.T, m *testMigration, g *gate, write func()) {
+	t.Helper()
+	s := m.live(t)
+	g.closed.Lock()
+	write()
+	done := make(chan error, 1)
+	go func() { done <- s.Cutover() }()
+	m.awaitLog(t, "cutover:")
+	select {
+	case err := <-done:
+		t.Errorf("the cutover ended without the last writes: %v", err)
+		done <- nil
+	case <-time.After(300 * time.Millisecond):
+	}
+	g.closed.Unlock()
+	if err := <-done; err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestCutoverWithReplicationUser has a user who can neither ask for INFO nor read keys, so only the
+// handshake and import mode protect the result.
+func TestCutoverWithReplicationUser(t *testing.T) {
+	t.Parallel()
+	source, target := startRedis(t), testnode.StartCairn(t)
+	run(t, source, "ACL SETUSER replica on >pw +psync +replconf +ping")
+	g := newGate(t, source)
+	m := migration(t, "replica:pw@"+g.Addr().String(), target)
+	cutoverAfterDelay(t, m, g, func() {
+		run(t, source, "MULTI", "SET session v PX 100", "EXPIRE session 9000", "EXEC",
+			"XADD s MAXLEN ~ 0 LIMIT 100 1-1 f v", "XADD s 2-1 f v", "XTRIM s MAXLEN ~ 5 LIMIT 100")
+	})
+	expect(t, target, "GET session", `$"v"`)
+	expect(t, target, "XLEN s", ":1")
+	m.awaitLog(t, "skipped the sampled comparison")
+
+	m = migration(t, "replica:pw@"+source.Addr(), target)
+	m.Verify = true
+	wantError(t, m.live(t).Cutover(), "not verified")
+}
+
+func TestCutoverFromReplica(t *testing.T) {
+	t.Parallel()
+	primary, target := startRedis(t), testnode.StartCairn(t)
+	g := newGate(t, primary)
+	replica := startRedis(t, "--replicaof", fmt.Sprint("127.0.0.1 ", g.Addr().(*net.TCPAddr).Port))
+	poll.Until(t, "the replica is linked", func() bool {
+		return run(t, primary, "SET k zero", "SELECT 3", "SET k old", "WAIT 1 200").Int() == 1
+	})
+	cutoverAfterDelay(t, migration(t, replica.Addr(), target), g, func() { run(t, primary, "SELECT 3", "SET k new") })
+	expect(t, target, "GET k", `$"zero"`)
+	expect(t, target, "SELECT 3; GET k", `$"new"`)
+}
+
+func TestCutoverFails(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		spoil func(t *testing.T, m *testMigration, s *Session, source, target *testnode.Node)
+		want  string
+	}{
+		"lost source": {func(_ *testing.T, _ *testMigration, s *Session, source, _ *testnode.Node) {
+			s.timeout = 200 * time.Millisecond
+			source.Kill()
+		}, "may lack the last writes"},
+		"failed command": {func(t *testing.T, m *testMigration, s *Session, source, target *testnode.Node) {
+			run(t, target, "SET list v")
+			run(t, source, "RPUSH list a")
+			m.awaitLog(t, "RPUSH: WRONGTYPE")
+			if text, _ := s.State(); !strings.Contains(text, "1 failed") {
+				t.Errorf("the state is %q", text)
+			}
+		}, "1 commands failed"},
+		"foreign write": {func(t *testing.T, _ *testMigration, _ *Session, _, target *testnode.Node) {
+			run(t, target, "SET k other")
+		}, "does not match"},
+		"missing database": {func(t *testing.T, _ *testMigration, _ *Session, source, _ *testnode.Node) {
+			run(t, source, "SELECT 40", "SET k v")
+		}, "needs at least 41"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source, target := startRedis(t, "--databases", "64"), startRedis(t)
+			run(t, source, "SET k v")
+			m := migration(t, source.Addr(), target)
+			s := m.live(t)
+			c.spoil(t, m, s, source, target)
+			wantError(t, s.Cutover(), c.want)
+		})
+	}
+}
+
+func TestFollowSourceCluster(t *testing.T) {
+	t.Parallel()
+	sources := []*testnode.Node{startRedis(t, "--cluster-enabled", "yes"), startRedis(t, "--cluster-enabled", "yes")}
+	if err := testnode.FormCluster(sources, time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	target := testnode.StartCairn(t)
+	run(t, sources[0], "ACL SETUSER blind on >pw +psync +replconf +ping", "SET bar 1")
+	_, err := migration(t, "blind:pw@"+sources[0].Addr(), target).Follow(t.Context())
+	wantError(t, err, "+cluster|slots")
+
+	s := migration(t, sources[0].Addr(), target).live(t)
+	for _, n := range sources {
+		run(t, n, "FUNCTION LOAD "+library, "FUNCTION DELETE shop", "FUNCTION LOAD "+library)
+	}
+	run(t, sources[1], "SET foo 1", "FLUSHALL", "SET foo 2")
+	if err := s.Cutover(); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, target, "MGET bar foo", `*[$"1" $"2"]`)
+	expect(t, target, "FCALL price 0", ":7")
+
+	s = migration(t, sources[0].Addr(), target).live(t)
+	run(t, sources[0], "CLUSTER SETSLOT 0 MIGRATING "+run(t, sources[1], "CLUSTER MYID").Text)
+	wantError(t, s.Cutover(), "slots have moved")
+}
+
+func TestScan(t *testing.T) {
+	t.Parallel()
+	source, target := startRedis(t, "--databases", "64"), testnode.StartCairn(t)
+	run(t, source, "ACL SETUSER reader on >pw ~* +@all -info", "FUNCTION LOAD "+library, "SET a 1 PXAT 4102444800000", "SELECT 9", "SET b 2")
+	run(t, target, "SET stale 1")
+	m := migration(t, "reader:pw@"+source.Addr(), target)
+	m.Replace = false
+	wantError(t, m.scan(t), "has keys already")
+	m.Replace = true
+	if err := m.scan(t); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, target, "KEYS *", `*[$"a"]`)
+	expect(t, target, "PEXPIRETIME a", ":4102444800000")
+	expect(t, target, "SELECT 9; GET b", `$"2"`)
+	expect(t, target, "FCALL price 0", ":7")
+
+	run(t, source, "ACL SETUSER reader -function")
+	wantError(t, m.scan(t), "left out")
+
+	run(t, source, "SELECT 40", "SET c 3")
+	_, err := migration(t, source.Addr(), target).Follow(t.Context())
+	wantError(t, err, "the source has keys in database 40")
+	expect(t, target, "EXISTS a", ":1")
+}
+
+// TestScanNeverDropsExpiry copies keys that expire during the scan, with both commands for expiry.
+func TestScanNeverDropsExpiry(t *testing.T) {
+	t.Parallel()
+	source, target := startRedis(t), startRedis(t)
+	run(t, source, "ACL SETUSER old on >pw ~* +@all -pexpiretime")
+	for _, addr := range []string{source.Addr(), "old:pw@" + source.Addr()} {
+		run(t, source, "EVAL for\ti=1,5000\tdo\tredis.call('SET',i,1,'PX',1+i%200)\tend 0")
+		if err := migration(t, addr, target).scan(t); err != nil {
+			t.Fatal(err)
+		}
+		poll.Until(t, "all keys expire", func() bool { return len(run(t, target, "KEYS *").Elems) == 0 })
+	}
+}
+
+func TestScanIntoValkey(t *testing.T) {
+	t.Parallel()
+	target, source := startPeer(t, testnode.Valkey(t)), testnode.StartCairn(t)
+	run(t, source, "HSET h f 1 g 2", "HPEXPIREAT h 4102444800000 FIELDS 1 f", "EXPIRE h 9000", "FUNCTION LOAD "+library,
+		"XADD s 1-1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >", "XGROUP CREATECONSUMER s g idle")
+	m := migration(t, source.Addr(), target)
+	m.Verify = true
+	if err := m.scan(t); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, target, "HPEXPIRETIME h FIELDS 2 f g", "*[:4102444800000 :-1]")
+}
+
+func TestFollowWithClientCertificate(t *testing.T) {
+	t.Parallel()
+	authority := testnode.NewAuthority(t)
+	cert, key := authority.Issue(t, "localhost")
+	port, err := testnode.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	source := startRedis(t, "--tls-port", fmt.Sprint(port), "--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", authority.File)
+	run(t, source, "SET k v")
+	target := startRedis(t)
+	m, url := migration(t, source.Addr(), target), fmt.Sprint("rediss://localhost:", port)
+	if m.Source, err = (&wire.Access{CACert: authority.File}).ParseURL(url); err == nil {
+		_, err = m.Follow(t.Context())
+	}
+	wantError(t, err, "--cert")
+	if m.Source, err = (&wire.Access{CACert: authority.File, Cert: cert, Key: key}).ParseURL(url); err == nil {
+		err = m.live(t).Cutover()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(t, target, "GET k", `$"v"`)
+}
