@@ -3,6 +3,8 @@ package load
 import (
 	"fmt"
 	"net"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -209,4 +211,17 @@ func TestFollowWithClientCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, target, "GET k", `$"v"`)
+}
+
+func TestExportFileForValkey(t *testing.T) {
+	t.Parallel()
+	valkey, cli, dir := testnode.Valkey(t), testnode.Peer(t, "redis-cli"), t.TempDir()
+	source := testnode.StartCairn(t, "--rdb-export-format", "valkey")
+	run(t, source, "HSET h f 1 g 2", "HPEXPIREAT h 4102444800000 FIELDS 1 f", "FUNCTION LOAD "+library)
+	if out, err := exec.Command(cli, "-p", fmt.Sprint(source.Port), "--rdb", filepath.Join(dir, "dump.rdb")).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	target := testnode.Start(t, testnode.RedisOptions(valkey, dir, "--appendonly", "no"))
+	expect(t, target, "HPEXPIRETIME h FIELDS 2 f g", "*[:4102444800000 :-1]")
+	expect(t, target, "FCALL price 0", ":7")
 }
