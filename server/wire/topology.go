@@ -21,6 +21,7 @@ type Topology struct {
 // Shard is a primary with its slots.
 type Shard struct {
 	Primary  string
+	ID       string   // the primary's node ID, in a cluster
 	Replicas []string // known in a cluster only
 	Ranges   [][2]int // first and last slot, ascending
 }
@@ -99,6 +100,9 @@ func parseSlots(v Value, asked string) (Topology, error) {
 		if i < 0 {
 			i = len(t.Shards)
 			t.Shards = append(t.Shards, Shard{Primary: primary})
+			if node := entry.Elems[2].Elems; len(node) > 2 {
+				t.Shards[i].ID = node[2].Text
+			}
 			for _, node := range entry.Elems[3:] {
 				t.Shards[i].Replicas = append(t.Shards[i].Replicas, nodeAddr(node))
 			}

@@ -8,16 +8,16 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/wire"
 )
 
 // A cluster rejects commands whose keys are in several slots, which a standalone source executes.
 
-// splits are the commands that do with several keys what they do with each, and how many arguments
-// belong to a key.
+// splits has the commands that treat each key independently, and their arguments per key.
 var splits = map[string]int{"DEL": 1, "UNLINK": 1, "TOUCH": 1, "MSET": 2}
 
-// across executes a command over several slots: on copies of the keys in the slot of the first one,
-// which then take the place of the keys.
+// across executes a command whose keys are in several slots. It copies the keys into the slot of
+// the first one, executes the command on the copies, and then copies them back.
 func (a *applier) across(args []string, idx []int) error {
 	if db, ok := copiedTo(args); ok {
 		return a.copyAcross(args, db)
@@ -59,7 +59,7 @@ func (a *applier) across(args []string, idx []int) error {
 		if err := a.copyKey(name, a.db, key); err != nil {
 			return err
 		}
-		if _, err := a.l.ask(a.db, home, "UNLINK", name); err != nil {
+		if _, err := a.must(a.db, "UNLINK", name); err != nil {
 			return err
 		}
 	}
@@ -79,7 +79,7 @@ func copiedTo(args []string) (db int, ok bool) {
 	return cmd.Into(request)
 }
 
-// copyAcross is a COPY into another slot and database.
+// copyAcross executes a COPY into another slot and database.
 func (a *applier) copyAcross(args []string, db int) error {
 	var missing *missingDatabase
 	if err := a.l.checkDatabase(a.l.ctx, db); errors.As(err, &missing) {
@@ -88,43 +88,46 @@ func (a *applier) copyAcross(args []string, db int) error {
 	} else if err != nil {
 		return err
 	}
-	taken, err := a.l.ask(db, slotOf(args[2]), "EXISTS", args[2])
+	exists, err := a.must(a.db, "EXISTS", args[1])
 	if err != nil {
 		return err
 	}
-	if taken.Int() == 0 || hasOption(args[3:], "REPLACE") {
+	taken, err := a.must(db, "EXISTS", args[2])
+	if err == nil && exists.Int() == 1 && (taken.Int() == 0 || hasOption(args[3:], "REPLACE")) {
 		err = a.copyKey(args[1], db, args[2])
 	}
 	a.l.loaded.Add(1)
 	return err
 }
 
-// copyKey makes to, in a database, what from is, in another slot.
+// must executes a command whose first argument is its key, and treats an error reply as an error.
+func (a *applier) must(db int, args ...string) (wire.Value, error) {
+	v, err := a.l.ask(db, slotOf(args[1]), args...)
+	if err == nil && v.IsError() {
+		err = fmt.Errorf("%s %s: %w", args[0], quoted(args[1]), v.Err())
+	}
+	return v, err
+}
+
+// copyKey replaces the key to in a database with the key from, or deletes it if from is absent.
 func (a *applier) copyKey(from string, db int, to string) error {
-	payload, err := a.l.ask(a.db, slotOf(from), "DUMP", from)
+	payload, err := a.must(a.db, "DUMP", from)
 	if err != nil {
 		return err
-	}
-	if payload.IsError() {
-		return fmt.Errorf("DUMP %s: %s", quoted(from), payload.Text)
 	}
 	if payload.Null {
-		_, err = a.l.ask(db, slotOf(to), "UNLINK", to)
+		_, err = a.must(db, "UNLINK", to)
 		return err
 	}
-	at, err := a.l.ask(a.db, slotOf(from), "PEXPIRETIME", from)
+	at, err := a.must(a.db, "PEXPIRETIME", from)
 	if err != nil {
 		return err
 	}
-	args := []string{"RESTORE", to, "0", payload.Text, "REPLACE"}
-	if at.Int() > 0 {
-		args[2] = at.Text
-		args = append(args, "ABSTTL")
+	if at.Int() == -2 { // without import mode, the key can expire in between
+		_, err = a.must(db, "UNLINK", to)
+		return err
 	}
-	v, err := a.l.ask(db, slotOf(to), args...)
-	if err == nil {
-		err = v.Err()
-	}
+	_, err = a.must(db, "RESTORE", to, strconv.FormatInt(max(at.Int(), 0), 10), payload.Text, "REPLACE", "ABSTTL")
 	return err
 }
 

@@ -211,6 +211,8 @@ func (a *applier) write(name string, args []string) error {
 			return err
 		}
 		return a.route(mark)
+	case fieldWidths[name] > 0:
+		args = fieldsLast(args, fieldWidths[name])
 	case name == loadValue && len(args) == 3 && !a.l.reads(args[2]):
 		payload, expireAt := rdb.PayloadOf(args[2])
 		return a.convert(args, payload, expireAt)

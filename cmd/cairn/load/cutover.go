@@ -12,6 +12,8 @@ import (
 // cutoverTimeout is how long a cutover waits for a source that neither answers nor sends anything.
 const cutoverTimeout = 15 * time.Second
 
+const retryInterval = 250 * time.Millisecond
+
 var errIncomplete = errors.New("stopped before the copy was complete")
 
 // Cutover ends the session. It returns nil only if the target has executed every write that the
@@ -37,6 +39,9 @@ func (s *Session) cutover(ctx context.Context) error {
 		return errIncomplete
 	}
 	s.Log("cutover: waiting for the source's last writes (press Ctrl-C again to abort)")
+	if err := s.awaitAgreement(ctx); err != nil {
+		return err
+	}
 	copies := make([]*sourceCopy, len(s.followers))
 	group, groupCtx := errgroup.WithContext(ctx)
 	for i, f := range s.followers {
@@ -48,14 +53,8 @@ func (s *Session) cutover(ctx context.Context) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	if s.source.Cluster {
-		now, err := s.locate(ctx)
-		if err == nil {
-			err = s.checkAllSlots(ctx, &now, &s.source)
-		}
-		if err != nil {
-			return err
-		}
+	if err := s.awaitAgreement(ctx); err != nil {
+		return err
 	}
 	doubt := s.checkCopies(ctx, copies)
 	if doubt != nil && !errors.Is(doubt, errUnproven) {
@@ -70,6 +69,26 @@ func (s *Session) cutover(ctx context.Context) error {
 		return err
 	}
 	return unless(s.checkCopies(ctx, copies), errUnproven)
+}
+
+// awaitAgreement waits until the primaries of a source cluster agree about who they are, and checks
+// that their slots have not changed.
+func (s *Session) awaitAgreement(ctx context.Context) error {
+	if !s.source.Cluster {
+		return nil
+	}
+	for deadline := time.Now().Add(s.timeout); ; {
+		now, err := s.locate(ctx)
+		if err == nil {
+			err = s.checkCluster(ctx, &now)
+		}
+		if err == nil || errors.Is(err, errSlotsMoved) {
+			return err
+		}
+		if time.Now().After(deadline) || !sleep(ctx, retryInterval) {
+			return fmt.Errorf("the target may lack the last writes of the source: %w", err)
+		}
+	}
 }
 
 // checkCopies verifies that the followers are still applying the given copies without failures. It
@@ -100,7 +119,6 @@ func (f *follower) catchUp(ctx context.Context, shard int) (*sourceCopy, error) 
 		askedAt    string // the link's replication ID when want was asked for
 		cause      error
 	)
-	f.link.acknowledgeNow() // after a diskless sync, the stream starts with the first acknowledgement
 	for deadline := time.Now().Add(f.session.timeout); ; {
 		state := f.link.state()
 		if state.applied < 0 {
@@ -117,7 +135,7 @@ func (f *follower) catchUp(ctx context.Context, shard int) (*sourceCopy, error) 
 			return nil, unconfirmed(&state, want, cause)
 		case want.id == "" || want.id != got.id && askedAt != got.id:
 			if cause != nil {
-				sleep(ctx, 250*time.Millisecond)
+				sleep(ctx, retryInterval)
 			}
 			askedAt = got.id
 			if want, cause = f.sourcePosition(ctx, shard, state.addr); cause != nil {
@@ -149,7 +167,7 @@ func unconfirmed(state *linkState, want position, cause error) error {
 	case want.id != state.received.id:
 		cause = errors.New("its replication history has changed")
 	default:
-		cause = fmt.Errorf("%d bytes of its stream have not arrived within %v", want.offset-state.received.offset, cutoverTimeout)
+		cause = fmt.Errorf("%d bytes of its stream have not arrived", want.offset-state.received.offset)
 	}
 	return fmt.Errorf("the target may lack the last writes of %s: %w", state.addr, cause)
 }

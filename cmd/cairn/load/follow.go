@@ -40,9 +40,6 @@ func (m *Migration) Follow(ctx context.Context) (*Session, error) {
 		return nil, err
 	}
 	p, err := m.prepare(ctx, &t)
-	if err == nil {
-		err = m.checkAllSlots(ctx, &p.source, &p.source)
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -64,6 +64,18 @@ func TestReplayWithoutImportMode(t *testing.T) {
 	}
 }
 
+// TestReplayIntoCluster: commands across slots also see the keys that have expired.
+func TestReplayIntoCluster(t *testing.T) {
+	t.Parallel()
+	target := testnode.StartCluster(t, 1)[0]
+	log := "SET a 1 PXAT 1000\nHSET h f 1\nHPEXPIREAT h 1000 FIELDS 1 f\nRENAME a b\nRENAME h g\nPERSIST b\nHPERSIST g FIELDS 1 f\nCOPY absent b DB 0 REPLACE"
+	if err := loadFile(t, target, "log", log); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, target, "GET b", `$"1"`)
+	expect(t, target, "HGET g f", `$"1"`)
+}
+
 func TestLostImportConnectionFailsTheLoad(t *testing.T) {
 	t.Parallel()
 	target := testnode.StartCairn(t)

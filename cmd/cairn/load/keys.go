@@ -9,7 +9,7 @@ import (
 
 func slotOf(key string) int { return int(keys.Slot([]byte(key))) }
 
-// firstKeys says of the names of commands whether their first argument is their only key.
+// firstKeys has the names of the commands whose first argument is their only key.
 var firstKeys = map[string]bool{loadValue: true}
 
 func init() {
@@ -24,10 +24,10 @@ func init() {
 
 func firstKeyOnly(name string) bool { return firstKeys[name] }
 
-// longestWord is longer than the names, options and counts that tell where keys stand.
+// longestWord is longer than the names, options and counts that determine the positions of keys.
 const longestWord = 64
 
-// keysOf returns which arguments are the command's keys.
+// keysOf returns the indexes of a command's keys.
 func keysOf(args []string) []int {
 	if firstKeyOnly(args[0]) && len(args) > 1 {
 		return []int{1}

@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// LeftOut counts what a snapshot holds and no command was made of.
+// LeftOut counts the contents of a file that are not loaded.
 type LeftOut struct {
-	Snapshot bool  // there is one
-	mayBeCut bool  // the file that is read may end anywhere: Redis was writing it
-	Failed   int64 // of them, what should have been loaded
+	Snapshot bool  // the file has an RDB snapshot
+	mayBeCut bool  // the current file may end in a command that Redis was writing
+	Failed   int64 // items that are lost, as opposed to expired
 	kinds    []*leftKind
 
 	replay bool                   // commands follow the snapshot, and may renew keys that have expired
@@ -23,7 +23,7 @@ type leftKind struct {
 	keys  []string // the first ones
 }
 
-// note counts one of a kind that nobody misses.
+// note counts an item whose omission is not a failure.
 func (l *LeftOut) note(what string) *leftKind {
 	for _, k := range l.kinds {
 		if k.what == what {
@@ -36,7 +36,7 @@ func (l *LeftOut) note(what string) *leftKind {
 	return k
 }
 
-// fail counts one that should have been loaded. key is empty where there is none.
+// fail counts an item that should have been loaded. key may be empty.
 func (l *LeftOut) fail(what, key string) {
 	l.Failed++
 	if l.onFail != nil {
@@ -47,7 +47,7 @@ func (l *LeftOut) fail(what, key string) {
 	}
 }
 
-// Lines tells people about it, a kind a line.
+// Lines returns a line for each kind of item.
 func (l *LeftOut) Lines() []string {
 	var lines []string
 	for _, k := range l.kinds {
@@ -64,7 +64,7 @@ func (l *LeftOut) Lines() []string {
 	return lines
 }
 
-// quoted is a key for people.
+// quoted formats a key for a message.
 func quoted(key string) string {
 	const most = 100 // bytes
 	if len(key) > most {

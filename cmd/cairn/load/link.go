@@ -254,15 +254,18 @@ func (l *link) receiveCopy(ctx context.Context, c *wire.Conn, offset int64, copi
 	return err
 }
 
-// acknowledge reports the target's offset to the source, once a second and on request.
+// acknowledge reports the target's offset to the source, once a second and on request. It starts
+// faster: after a diskless sync, the source sends no commands until it gets an acknowledgement, and
+// it ignores one that arrives before its snapshot process has exited.
 func (l *link) acknowledge(ctx context.Context, c *wire.Conn, of *sourceCopy) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for send(c, "REPLCONF", "ACK", strconv.FormatInt(max(of.applied.Load(), 0), 10)) == nil {
+	for interval := 20 * time.Millisecond; ; interval = min(2*interval, time.Second) {
+		if send(c, "REPLCONF", "ACK", strconv.FormatInt(max(of.applied.Load(), 0), 10)) != nil {
+			return
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(interval):
 		case <-l.nudge:
 		}
 	}
@@ -272,14 +275,10 @@ func (l *link) acknowledge(ctx context.Context, c *wire.Conn, of *sourceCopy) {
 func (l *link) reached(c *sourceCopy, offset int64) {
 	c.applied.Store(offset)
 	if l.asked.Swap(false) {
-		l.acknowledgeNow()
-	}
-}
-
-func (l *link) acknowledgeNow() {
-	select {
-	case l.nudge <- struct{}{}:
-	default:
+		select {
+		case l.nudge <- struct{}{}:
+		default:
+		}
 	}
 }
 

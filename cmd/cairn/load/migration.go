@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/compare"
@@ -20,6 +21,8 @@ type Migration struct {
 	Verify         bool // compare all keys before reporting success, not a sample
 	// Log reports events and failed commands as they occur. It is called from several goroutines.
 	Log func(format string, args ...any)
+
+	warnNodes sync.Once
 }
 
 // plan is the result of the checks before a migration.
@@ -44,6 +47,9 @@ func (m *Migration) prepare(ctx context.Context, t *target) (plan, error) {
 	source, err := sourceTopology(ctx, m.Source, m.Source.Addr)
 	if err == nil {
 		err = source.Covered()
+	}
+	if err == nil {
+		err = m.checkCluster(ctx, &source)
 	}
 	if err != nil {
 		return plan{}, fmt.Errorf("the source: %w", err)

@@ -65,6 +65,24 @@ options:
 	return rewritten, mark, len(idmp) == 2
 }
 
+// fieldWidths has the commands with a FIELDS clause, and the number of arguments for each field.
+var fieldWidths = map[string]int{"HSETEX": 2, "HGETEX": 1, "HEXPIRE": 1, "HPEXPIRE": 1, "HEXPIREAT": 1, "HPEXPIREAT": 1}
+
+// fieldsLast moves options before the FIELDS clause. Redis 8 replicates them in the client's order,
+// and other servers require the clause to be last.
+func fieldsLast(args []string, width int) []string {
+	for i := 2; i+1 < len(args); i++ {
+		if strings.EqualFold(args[i], "FIELDS") {
+			n, err := strconv.ParseUint(args[i+1], 10, 30)
+			if end := i + 2 + int(n)*width; err == nil && end < len(args) {
+				return slices.Concat(args[:i], args[end:], args[i:end])
+			}
+			break
+		}
+	}
+	return args
+}
+
 // idempotentFunction returns a FUNCTION command that also succeeds if it was executed before. Each
 // primary of a source cluster sends its own copy of the command.
 func idempotentFunction(args []string) []string {

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -23,6 +24,36 @@ func TestRewriteStream(t *testing.T) {
 		got, mark, _ := rewriteStream(strings.Fields(c.given))
 		if strings.Join(got, " ") != c.want || strings.Join(mark, " ") != c.mark {
 			t.Errorf("%s: got %q and %q", c.given, got, mark)
+		}
+	}
+}
+
+func TestFieldsLast(t *testing.T) {
+	t.Parallel()
+	for given, want := range map[string]string{
+		"HSETEX fields FNX FIELDS 1 fields v PXAT 7": "HSETEX fields FNX PXAT 7 FIELDS 1 fields v",
+		"HPEXPIREAT h 7 fields 2 a nx GT":            "HPEXPIREAT h 7 GT fields 2 a nx",
+		"HPEXPIREAT h 7 NX FIELDS 1 a":               "HPEXPIREAT h 7 NX FIELDS 1 a",
+		"HGETEX h FIELDS -1 a":                       "HGETEX h FIELDS -1 a",
+	} {
+		args := strings.Fields(given)
+		if got := strings.Join(fieldsLast(args, fieldWidths[args[0]]), " "); got != want {
+			t.Errorf("%s: got %s", given, got)
+		}
+	}
+}
+
+func TestFlushedSlots(t *testing.T) {
+	t.Parallel()
+	for given, want := range map[string][][2]int{
+		"CLUSTER flushslot 7 ASYNC":      {{7, 7}},
+		"TRIMSLOTS RANGES 2 100 200 3 4": {{3, 4}, {100, 200}},
+		"TRIMSLOTS RANGES 1 x 4":         nil,
+		"CLUSTER INFO":                   nil,
+	} {
+		args := strings.Fields(given)
+		if got := flushedSlots(args[0], args); (got == nil) != (want == nil) || got != nil && !slices.Equal(got.Ranges, want) {
+			t.Errorf("%s: got %v", given, got)
 		}
 	}
 }

@@ -26,9 +26,6 @@ func (m *Migration) Scan(ctx context.Context, show func(loaded int64)) (loaded i
 	}
 	l.OnProblem = func(text string) { m.Log("%s", text) }
 	p, err := m.prepare(ctx, &l.target)
-	if err == nil {
-		err = m.checkAllSlots(ctx, &p.source, &p.source)
-	}
 	if err != nil {
 		return 0, l.Close(err)
 	}
@@ -40,7 +37,7 @@ func (m *Migration) Scan(ctx context.Context, show func(loaded int64)) (loaded i
 				return err
 			}
 		}
-		return m.checkAllSlots(ctx, &p.source, &p.source)
+		return m.checkCluster(ctx, &p.source)
 	}, show)
 	if err != nil {
 		return loaded, err

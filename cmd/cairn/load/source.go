@@ -38,36 +38,40 @@ func sameSlots(a, b *wire.Topology) bool {
 	return slices.EqualFunc(a.Shards, b.Shards, func(a, b wire.Shard) bool { return slices.Equal(a.Ranges, b.Ranges) })
 }
 
-// checkSlots verifies that a primary of the source cluster still divides the slots as in want, and
-// is not migrating one. The keys of such a slot may be on a node that owns no slot yet.
-func (m *Migration) checkSlots(ctx context.Context, addr string, want *wire.Topology) error {
-	return visit(ctx, m.Source, addr, func(conn *wire.Conn) error {
-		now, err := conn.Topology(addr)
-		if err != nil {
-			return err
-		}
-		if !sameSlots(want, &now) {
-			return errSlotsMoved
-		}
-		nodes, err := conn.Must("CLUSTER", "NODES")
-		switch {
-		case wire.IsReply(err, ""):
-			m.Log("warning: cannot check for an unfinished slot migration (the user needs +cluster|nodes): %v", err)
-			return nil
-		case strings.Contains(nodes.Text, "->-") || strings.Contains(nodes.Text, "-<-"):
-			return errSlotsMoved
-		}
-		return err
-	})
-}
+// errFailover reports that the source's nodes have different views, so that a node that claims to be
+// a primary may have been replaced.
+var errFailover = errors.New("the source cluster's primaries disagree about which nodes are primaries, or one has failed over")
 
-// checkAllSlots calls checkSlots for each primary of now.
-func (m *Migration) checkAllSlots(ctx context.Context, now, want *wire.Topology) error {
+// checkCluster verifies that all primaries of a source cluster have the view want, and that none is
+// migrating a slot. The keys of such a slot may be on a node that owns no slot yet.
+func (m *Migration) checkCluster(ctx context.Context, want *wire.Topology) error {
 	if !want.Cluster {
 		return nil
 	}
-	for _, addr := range primaries(now) {
-		if err := m.checkSlots(ctx, addr, want); err != nil {
+	for _, addr := range primaries(want) {
+		err := visit(ctx, m.Source, addr, func(conn *wire.Conn) error {
+			conn.Timeout = cutoverTimeout
+			switch view, err := conn.Topology(addr); {
+			case err != nil:
+				return err
+			case !sameSlots(want, &view):
+				return errSlotsMoved
+			case !slices.EqualFunc(want.Shards, view.Shards, func(a, b wire.Shard) bool { return a.ID == b.ID }):
+				return errFailover
+			}
+			nodes, err := conn.Must("CLUSTER", "NODES")
+			if wire.IsReply(err, "") {
+				m.warnNodes.Do(func() {
+					m.Log("warning: cannot check for an unfinished slot migration (the user needs +cluster|nodes): %v", err)
+				})
+				return nil
+			}
+			if strings.Contains(nodes.Text, "->-") || strings.Contains(nodes.Text, "-<-") {
+				return errSlotsMoved
+			}
+			return err
+		})
+		if err != nil {
 			return err
 		}
 	}
