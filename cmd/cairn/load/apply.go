@@ -175,7 +175,7 @@ func (a *applier) broadcast(args []string) error {
 	switch err := a.l.askAll(0, args...); {
 	case a.shard != nil && wire.IsReply(err, "ERR Library not found"): // deleted for another primary
 	case wire.IsReply(err, ""):
-		a.l.fail(args, err.Error())
+		a.l.fail(args, errors.Unwrap(err).Error())
 	default:
 		return err
 	}

@@ -74,6 +74,9 @@ func (r *commandReader) each(yield func([]string) error) error {
 		case err != nil:
 			return fmt.Errorf("%s, %s: %w", r.name, r.place(), err)
 		}
+		if r.left != nil && r.left.replay && strings.EqualFold(args[0], "FUNCTION") {
+			args = idempotentFunction(args)
+		}
 		if err := yield(args); err != nil {
 			return err
 		}

@@ -18,8 +18,8 @@ import (
 const (
 	// targetTimeout is how long a target that has failed may take to come back.
 	targetTimeout = 30 * time.Second
-	// maxAttempts bounds the consecutive copies that a failure of the target ends before they are
-	// complete. Each one makes the source fork and send all of its keys.
+	// maxAttempts bounds the consecutive copies that fail before they are complete. Each one makes
+	// the source fork and send all of its keys.
 	maxAttempts = 3
 	// markEvery is the maximum number of commands between two updates of the applied offset.
 	markEvery = 4096
@@ -71,7 +71,7 @@ func (f *follower) run(ctx context.Context, l *Loader) error {
 // isFatal reports whether a new copy would fail in the same way, or would not be correct.
 func isFatal(err error) bool {
 	return errors.Is(err, errSource) || errors.Is(err, errSlotsMoved) || errors.Is(err, errNoStream) ||
-		errors.Is(err, errSpool) || errors.As(err, new(*missingDatabase))
+		errors.Is(err, errSnapshots) || errors.Is(err, errSpool) || errors.As(err, new(*missingDatabase))
 }
 
 // follow loads the link's copies with l until something fails, and closes l.

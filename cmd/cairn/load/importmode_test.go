@@ -3,6 +3,7 @@ package load
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -118,6 +119,11 @@ func TestFileFailures(t *testing.T) {
 		wantError(t, loadFile(t, target, "file", content), want)
 	}
 	expect(t, target, "GET first", `$"1"`)
+	for range 2 { // as the files of two shards
+		if err := loadFile(t, target, "shard.aof", "FUNCTION LOAD "+strconv.Quote(library)); err != nil {
+			t.Error(err)
+		}
+	}
 	if err := loadFile(t, target, "no-index.rdb", "REDIS0010"+index+"\x02\x00\x00"+end); err != nil {
 		t.Errorf("a module that stores nothing: %v", err)
 	}

@@ -21,6 +21,7 @@ import (
 type link struct {
 	source wire.Endpoint
 	log    func(format string, args ...any)
+	broken int // snapshots in a row that did not arrive completely
 
 	head   atomic.Int64 // the source's offset, as last seen
 	online atomic.Bool
@@ -50,6 +51,8 @@ type sourceCopy struct {
 	// all keys of the file.
 	applied atomic.Int64
 }
+
+var errSnapshots = fmt.Errorf("the transfer of the snapshot has failed %d times in a row (the source's log may have the cause)", maxAttempts)
 
 // errNewCopy ends a sourceCopy that a full sync replaces.
 var errNewCopy = errors.New("the source sends a new copy")
@@ -82,8 +85,8 @@ func (l *link) lag() int64 {
 	return max(0, max(l.head.Load(), s.received.offset)-s.applied)
 }
 
-// run starts with a full sync, and sends each new copy to copies. It returns when ctx ends, the
-// source rejects replication, or the spool cannot be written.
+// run starts with a full sync, and sends each new copy to copies. It returns when ctx ends or an
+// error is fatal.
 func (l *link) run(ctx context.Context, copies chan<- *sourceCopy) error {
 	defer close(copies)
 	defer l.replaceCopy(nil)
@@ -97,7 +100,7 @@ func (l *link) run(ctx context.Context, copies chan<- *sourceCopy) error {
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case errors.Is(err, errNoStream) || errors.Is(err, errSpool):
+		case isFatal(err):
 			return err
 		case err.Error() != reported:
 			reported = err.Error()
@@ -206,10 +209,19 @@ func (l *link) connect(ctx context.Context) (*wire.Conn, string, error) {
 	return nil, "", failed
 }
 
+// handshake precedes PSYNC. Without the version, Valkey writes an RDB file for Redis 7.2, and fails
+// at the first hash with field expiry.
+var handshake = [][]string{
+	{"PING"},
+	{"REPLCONF", "listening-port", "0"},
+	{"REPLCONF", "capa", "eof", "capa", "psync2"},
+	{"REPLCONF", "version", "10.0.0"},
+}
+
 // subscribe resumes the stream after the last byte received, or receives a new snapshot.
 func (l *link) subscribe(ctx context.Context, c *wire.Conn, copies chan<- *sourceCopy) error {
-	for _, args := range [][]string{{"PING"}, {"REPLCONF", "listening-port", "0"}, {"REPLCONF", "capa", "eof", "capa", "psync2"}} {
-		if _, err := c.Do(args...); err != nil { // older servers reject some
+	for _, args := range handshake {
+		if _, err := c.Do(args...); err != nil { // error replies do not matter
 			return err
 		}
 	}
@@ -226,8 +238,12 @@ func (l *link) subscribe(ctx context.Context, c *wire.Conn, copies chan<- *sourc
 	} else if received, err = parseFullResync(reply); err != nil {
 		return err
 	} else if err := l.receiveCopy(ctx, c, received.offset, copies); err != nil {
+		if l.broken++; l.broken >= maxAttempts {
+			err = fmt.Errorf("%w: %w", errSnapshots, err)
+		}
 		return err
 	}
+	l.broken = 0
 	l.head.Store(received.offset)
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -135,6 +135,32 @@ func TestFollowSourceCluster(t *testing.T) {
 	wantError(t, s.Cutover(), "slots have moved")
 }
 
+func TestFollowValkeyWithFieldExpiry(t *testing.T) {
+	t.Parallel()
+	source, target := startPeer(t, testnode.Valkey(t)), testnode.StartCairn(t)
+	run(t, source, "HSET h f 1", "HPEXPIREAT h 4102444800000 FIELDS 1 f")
+	if err := migration(t, source.Addr(), target).live(t).Cutover(); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, target, "HPEXPIRETIME h FIELDS 1 f", "*[:4102444800000]")
+}
+
+// TestBrokenSnapshots: the source is not made to fork indefinitely.
+func TestBrokenSnapshots(t *testing.T) {
+	t.Parallel()
+	source, target := startRedis(t, "--rdb-key-save-delay", "900000"), startRedis(t)
+	run(t, source, "MSET a 1 b 2 c 3 d 4 e 5 f 6 g 7 h 8")
+	s, err := migration(t, source.Addr(), target).Follow(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	poll.Until(t, "the session fails", func() bool {
+		run(t, source, "CLIENT KILL TYPE replica")
+		return s.ctx.Err() != nil
+	})
+	wantError(t, s.Cutover(), "3 times in a row")
+}
+
 func TestScan(t *testing.T) {
 	t.Parallel()
 	source, target := startRedis(t, "--databases", "64"), testnode.StartCairn(t)

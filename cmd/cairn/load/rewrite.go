@@ -84,7 +84,7 @@ func fieldsLast(args []string, width int) []string {
 }
 
 // idempotentFunction returns a FUNCTION command that also succeeds if it was executed before. Each
-// primary of a source cluster sends its own copy of the command.
+// primary of a source cluster has its own copy of the command in its stream and its files.
 func idempotentFunction(args []string) []string {
 	switch {
 	case len(args) == 3 && strings.EqualFold(args[1], "LOAD"):
