@@ -87,7 +87,7 @@ func (r *running) inspect() error {
 		return err
 	}
 	if len(unread) > 0 {
-		r.logs.Warn("Redis's files in the data folder are not loaded; docs/backup.md tells how to bring their data in",
+		r.logs.Warn("Redis's files in the data folder are not loaded; see docs/migration.md to import them",
 			"dir", r.conf.Dir(), "files", some(unread))
 	}
 	return nil

@@ -151,7 +151,7 @@ func TestFolders(t *testing.T) {
 				t.Fatal(err)
 			}
 			log := n.Log()
-			if strings.Contains(log, "are not loaded; docs/backup.md tells") != (c.warned != "") || !strings.Contains(log, c.warned) {
+			if strings.Contains(log, "are not loaded; see docs/migration.md") != (c.warned != "") || !strings.Contains(log, c.warned) {
 				t.Errorf("log:\n%s", log)
 			}
 			populate(t, n.Dir, []string{"appendonlydir/", "stray"}) // a folder of Cairn's may hold anything
