@@ -95,8 +95,8 @@ func (r *Rights) String() string {
 		if p.Channels != "" {
 			rules = append(rules, p.Channels)
 		}
-		// The default is omitted, because Redis and earlier releases reject database rules. A node of
-		// an earlier release disables a shared user that has one, so the restriction is never lost.
+		// The default is omitted, because Redis and earlier releases reject database rules.
+		// Such a release disables a shared user that has one, so the restriction is never lost.
 		if p.Databases != AllDatabases {
 			rules = append(rules, cmp.Or(p.Databases, "resetdbs"))
 		}

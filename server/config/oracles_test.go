@@ -58,7 +58,7 @@ func TestFilesOfCurrentServers(t *testing.T) {
 	}
 }
 
-// writtenDirectives has the server write all its directives, loads the file, and returns their names.
+// writtenDirectives has the server write all directives, loads the file, and returns their names.
 func writtenDirectives(t *testing.T, conn *wire.Conn, file string) (names []string) {
 	t.Helper()
 	if _, err := conn.Must("DEBUG", "CONFIG-REWRITE-FORCE-ALL"); err != nil {

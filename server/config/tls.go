@@ -75,8 +75,8 @@ func (p *TLSPolicy) ApplyToServer(conf *tls.Config) {
 	if !p.RestrictsTLS13() {
 		return
 	}
-	// crypto/tls would pick its preferred suite and then fail that check. It picks from the slice that
-	// it passes here, so overwriting the excluded entries steers it to an allowed suite.
+	// crypto/tls would pick its preferred suite and then fail that check. It picks from the slice
+	// that it passes here, so overwriting the excluded entries steers it to an allowed suite.
 	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		for i, id := range hello.CipherSuites {
 			if p.excludes(id) {
