@@ -35,7 +35,7 @@ zunion zunionstore`
 // laterCommands are what later releases of Redis and Valkey have added, in the same form. Source:
 // their release notes.
 const laterCommands = `
-bless
+bless cluster:flushslot,syncslots trimslots
 arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring arscan arseek arset
 phget phmget phmset phpathscan phprefixes phset vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim`
 
@@ -48,6 +48,7 @@ var insteadOf = []struct{ names, instead string }{
 	{"module", "there are no modules"},
 	{"bf cf cms ft json tdigest topk ts", "there are no modules, nor the types of value that they bring"},
 	{"script", "there is no debugger of scripts"},
+	{"cluster|flushslot cluster|syncslots trimslots", "slots move with `CLUSTER MIGRATESLOTS`, which deletes their keys from the source"},
 	{"bless", "no key is ever evicted"},
 	{"arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring arscan arseek arset",
 		"there is no type for sparse arrays; a hash has any fields"},
