@@ -36,16 +36,13 @@ func (Rules) Category(name string) (numbers []int, ok bool) {
 
 // The ACL files of Redis 8 and Valkey may name commands and categories that Cairn lacks. Such rules
 // are kept and have no effect.
-var (
-	emptyCategories  = strings.Fields("array bloom cms cuckoo json search tdigest timeseries topk")
-	internalCommands = strings.Fields("trimslots cluster|flushslot cluster|syncslots")
-)
+var emptyCategories = strings.Fields("array bloom cms cuckoo json search tdigest timeseries topk")
 
 // existsElsewhere reports whether Redis or Valkey has a command that has no row.
 func existsElsewhere(name string) bool {
 	family, _, dotted := strings.Cut(name, ".")
 	container, _, _ := strings.Cut(name, "|")
-	return unserved[name] || unserved[container] || dotted && unserved[family+".*"] || slices.Contains(internalCommands, name)
+	return unserved[name] || unserved[container] || dotted && unserved[family+".*"]
 }
 
 func (c *Command) subIndexes() (numbers []int) {
