@@ -279,8 +279,11 @@ func (c *Cluster) announceAs(t *table) {
 		me.IP = ""
 	}
 	me.NoFailover = set.ReplicaNoFailover
+	if me.Zone = set.Zone; len(me.Zone) > maxName || !printable([]byte(me.Zone)) {
+		me.Zone = "" // peers would reject the whole record
+	}
 	if me.IP != before.IP || me.Hostname != before.Hostname || me.Port != before.Port || me.BusPort != before.BusPort || me.TLSPort != before.TLSPort ||
-		me.NoFailover != before.NoFailover {
+		me.NoFailover != before.NoFailover || me.Zone != before.Zone {
 		t.touch()
 	}
 }

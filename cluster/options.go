@@ -77,6 +77,8 @@ type Settings struct {
 	AnnounceIP, AnnounceHostname  string
 	AnnouncePort, AnnounceBusPort int
 	AnnounceTLSPort               int
+	// Zone is availability-zone. It is announced only if it is valid as a name in a record.
+	Zone string
 	// Seeds are cluster-seeds, each as host:port of the bus. DNSServer is cluster-dns-server, empty
 	// for the operating system's. See seek.go.
 	Seeds     []string

@@ -22,6 +22,8 @@ type record struct {
 	Port     int
 	BusPort  int
 	TLSPort  int // where clients speak TLS, 0 for nowhere
+	// Zone is availability-zone, or empty.
+	Zone string
 	// Suspects are the nodes that it does not reach.
 	Suspects []slotmap.NodeID
 	// Nonce is of the process that made the record, 0 when not known.
@@ -154,7 +156,8 @@ func appendRecord(b []byte, r *record) []byte {
 	}
 	b = append(b, flags)
 	b = binary.AppendUvarint(b, uint64(r.TLSPort))
-	return binary.AppendUvarint(b, r.Joined)
+	b = binary.AppendUvarint(b, r.Joined)
+	return appendString(b, r.Zone)
 }
 
 func appendString(b []byte, s string) []byte {
@@ -292,6 +295,9 @@ func (d *decoder) record() (r record) {
 	}
 	if !d.bad && len(d.b) > 0 {
 		r.Joined = d.uvarint()
+	}
+	if !d.bad && len(d.b) > 0 {
+		r.Zone = d.name()
 	}
 	return r
 }

@@ -364,13 +364,15 @@ func TestConfigure(t *testing.T) {
 	members, _ := form(t, 3, 20*time.Second)
 	s := members[0].o.Settings
 	s.NodeTimeout, s.AnnounceHostname, s.Endpoint, s.AllowReadsWhenDown = short, "cairn.example", EndpointHostname, true
+	s.Zone = "eu-1a"
 	for _, m := range members {
 		if err := m.Configure(s); err != nil {
 			t.Fatal(err)
 		}
 	}
-	poll.Within(t, "the host name is known", 20*time.Second, func() bool {
-		return members[1].View().Owner(0).Endpoint(false) == "cairn.example:7000"
+	poll.Within(t, "the host name and the zone are known", 20*time.Second, func() bool {
+		owner := members[1].View().Owner(0)
+		return owner.Endpoint(false) == "cairn.example:7000" && owner.Zone == "eu-1a"
 	})
 	settled(t, members)
 	members[2].stop()

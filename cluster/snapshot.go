@@ -60,7 +60,7 @@ func (t *table) nodes() []*Node {
 	for _, id := range t.ids() {
 		p := t.peers[id]
 		n := &Node{
-			ID: id, IP: p.IP, Hostname: p.Hostname, Port: p.Port, BusPort: p.BusPort, TLSPort: p.TLSPort,
+			ID: id, IP: p.IP, Hostname: p.Hostname, Port: p.Port, BusPort: p.BusPort, TLSPort: p.TLSPort, Zone: p.Zone,
 			ShardID: t.shardID(p), Epoch: t.epochOf(p), Primary: t.primaryOf(id), Offset: p.Offset, Created: p.created,
 			Myself: id == t.self, Fail: p.failed, Suspected: (p.suspected || p.refuses) && !p.failed, Connected: p.answers || id == t.self,
 			PongReceived: p.lastAnswer, NoFailover: p.NoFailover, Unlinked: p.Unlinked, Unsynced: p.Unsynced,

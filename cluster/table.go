@@ -186,8 +186,9 @@ func (t *table) accept(r *record, now int64) bool {
 		t.peers[r.ID] = p
 	} else if p.Version >= r.Version {
 		// An older release has passed the record on without the fields that it does not know.
-		if p.Version == r.Version && (p.TLSPort == 0 && r.TLSPort != 0 || !p.Ballots && r.Ballots) {
+		if p.Version == r.Version && (p.TLSPort == 0 && r.TLSPort != 0 || !p.Ballots && r.Ballots || p.Zone == "" && r.Zone != "") {
 			p.TLSPort, p.Ballots = max(p.TLSPort, r.TLSPort), p.Ballots || r.Ballots
+			p.Zone = max(p.Zone, r.Zone)
 			return true
 		}
 		return false

@@ -15,8 +15,10 @@ type Node struct {
 	IP string
 	// Hostname is cluster-announce-hostname, or empty.
 	Hostname string
-	Port     int
-	BusPort  int
+	// Zone is availability-zone, or empty.
+	Zone    string
+	Port    int
+	BusPort int
 	// TLSPort is for clients that speak TLS, 0 for none.
 	TLSPort int
 	// Host is the address that clients are redirected to, by cluster-preferred-endpoint-type.
