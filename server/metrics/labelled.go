@@ -67,6 +67,7 @@ var (
 	slowlogLast    = gauge("redis_slowlog_last_id", "The number of its newest entry")
 	slowlogTook    = gauge("redis_last_slow_execution_duration_seconds", "How long the command of that entry took")
 	backupState    = gauge("cairn_backup_state", "1 for the state that the backup is in: off, ok, behind, or hole, when a part of the log is missing", "state")
+	backupConflict = gauge("cairn_backup_conflict", "1 if the backup of this node's shard has conflicting histories, so that a restore needs a choice")
 	backupLag      = gauge("cairn_backup_lag_seconds", "How old the newest moment is that can be restored; missing while there is none")
 	latencyBuckets = func() (ends []uint64) { // in ns, as those of LATENCY HISTOGRAM
 		for end := uint64(1) << 10; end <= 1<<30; end *= 2 {
@@ -196,6 +197,7 @@ func (s *scrape) backup() {
 	for _, state := range []string{backup.StateOff, backup.StateOK, backup.StateBehind, backup.StateHole} {
 		s.add(backupState, truth(state == now), state)
 	}
+	s.add(backupConflict, truth(s.text("backup_conflict") != ""))
 	if ms, ok := number(s.facts["backup_lag_ms"]); ok && ms >= 0 {
 		s.add(backupLag, ms/1000)
 	}

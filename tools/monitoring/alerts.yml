@@ -78,6 +78,12 @@ groups:
         annotations:
           summary: "The backup of {{ $labels.instance }} is not complete ({{ $labels.state }})"
           description: "backup_last_error in INFO backup says what keeps it."
+      - alert: CairnBackupConflict
+        expr: cairn_backup_conflict == 1
+        labels: {severity: ticket}
+        annotations:
+          summary: "The backup of {{ $labels.instance }} has conflicting histories"
+          description: "A copy of the node uses the same backup-url, or the shard restarted empty or was rolled back. See cairn backup list URL."
       - alert: CairnClientsRefused
         expr: increase(redis_rejected_connections_total[5m]) > 0
         labels: {severity: ticket}

@@ -49,6 +49,9 @@ func (a *assessment) checkBackups() {
 }
 
 func (a *assessment) warnOfBackup(slots string, n *Answer, lag int64) {
+	if conflict := n.fields["backup_conflict"]; conflict != "" {
+		a.warn("shard %s: %s; see `cairn backup resolve --help`", slots, conflict)
+	}
 	why := ""
 	if text := n.fields["backup_last_error"]; text != "" {
 		why = ": " + text
