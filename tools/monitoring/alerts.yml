@@ -4,7 +4,12 @@ groups:
   - name: cairn
     rules:
       - alert: CairnDown
-        expr: up{job=~".*cairn.*"} == 0
+        # Pods found by annotation share a job with other applications, so any target that has exported Cairn's
+        # metrics in the last day counts too, as does the Helm chart's label.
+        expr: >-
+          up{job=~".*cairn.*"} == 0
+          or up{app_kubernetes_io_name="cairn"} == 0
+          or (up == 0 and on (job, instance) last_over_time(cairn_engine_writes_refused[1d]))
         for: 1m
         labels: {severity: page}
         annotations:

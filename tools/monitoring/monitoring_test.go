@@ -136,7 +136,7 @@ func get(t *testing.T, address string) string {
 
 // scrape has a real Prometheus read the nodes, and asks it what the dashboard asks.
 func scrape(t *testing.T, targets []string) {
-	if out, err := exec.Command(testnode.Peer(t, "promtool"), "check", "rules", rules).CombinedOutput(); err != nil {
+	if out, err := exec.Command(testnode.Peer(t, "promtool"), "test", "rules", "alerts_test.yml").CombinedOutput(); err != nil {
 		t.Errorf("promtool: %v\n%s", err, out)
 	}
 	dir := t.TempDir()

@@ -33,6 +33,7 @@ type founder struct {
 	port string
 	bus  string // empty for port + 10000
 	id   string
+	zone string // its availability-zone, if any
 	// of is the primary that the node is to replicate, nil for a primary.
 	of *founder
 
@@ -49,7 +50,7 @@ func (f *founder) look(ctx context.Context, a *Asker) {
 	f.err = a.session(ctx, f.addr, func(conn *wire.Conn) error {
 		f.host, f.port, _ = net.SplitHostPort(conn.RemoteAddr().String())
 		var texts []string
-		for _, command := range [][]string{{"CLUSTER", "NODES"}, {"CLUSTER", "INFO"}, {"INFO", "replication"}, {"INFO", "keyspace"}} {
+		for _, command := range [][]string{{"CLUSTER", "NODES"}, {"CLUSTER", "INFO"}, {"INFO", "replication"}, {"INFO", "keyspace"}, {"INFO", "server"}} {
 			v, err := conn.Must(command...)
 			if err != nil {
 				return err
@@ -60,7 +61,7 @@ func (f *founder) look(ctx context.Context, a *Asker) {
 		answer.add(texts[1])
 		answer.add(texts[2])
 		f.self, f.fields, f.keys = answer.Self(), answer.fields, strings.Contains(texts[3], ":keys=")
-		f.id, f.bus = f.self.ID, f.self.bus
+		f.id, f.bus, f.zone = f.self.ID, f.self.bus, wire.Fields(texts[4])["availability_zone"]
 		f.others = nil
 		for _, n := range answer.nodes {
 			if n.ID != f.id {
@@ -148,8 +149,11 @@ func reachable(nodes []*founder) error {
 }
 
 // divide makes the first nodes of each host primaries, as many as there are to be, and deals the
-// others out to them.
+// others out to them. Zones take precedence over hosts.
 func divide(nodes []*founder, primaries int) *Creation {
+	if inZones(nodes) {
+		return divideByZone(nodes, primaries)
+	}
 	taken := make(map[string]int)
 	left := slices.Clone(nodes)
 	c := &Creation{primaries: primaries}
@@ -227,6 +231,9 @@ func (c *Creation) String() string {
 func (c *Creation) warnings() (all []string) {
 	if len(c.nodes) < 3 {
 		all = append(all, "with fewer than three nodes none can take the place of one that fails: most of the nodes have to agree on that")
+	}
+	if err := c.CheckZones(); err != nil && inZones(c.nodes) {
+		all = append(all, strings.Split(err.Error(), "\n")...)
 	}
 	hosts, single := make(map[string]int), 0
 	for _, f := range c.nodes {

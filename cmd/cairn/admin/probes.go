@@ -1,0 +1,119 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// Ready returns an error if an orchestrator should neither send clients to the node nor count it
+// as available during a rolling restart.
+func (a *Asker) Ready(ctx context.Context, addr string) error {
+	var seeds []string
+	err := a.session(ctx, addr, func(conn *wire.Conn) (err error) {
+		seeds, err = checkNode(conn)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	// Before any cluster exists the node counts as ready: installers wait for that to form one.
+	if member := a.findCluster(ctx, seeds); member != "" {
+		return fmt.Errorf("the node has not joined the cluster that %s belongs to", member)
+	}
+	return nil
+}
+
+// checkNode checks the node's own state. It returns cluster-seeds if the node knows no slot owner.
+func checkNode(conn *wire.Conn) (seeds []string, err error) {
+	role, err := conn.Must("ROLE")
+	if err != nil {
+		return nil, err
+	}
+	if r := role.Strings(); len(r) > 3 && r[0] == "slave" && r[3] != "connected" {
+		return nil, fmt.Errorf("the replica is not in sync with its primary %s:%s: %s", r[1], r[2], r[3])
+	}
+	info, err := conn.Do("CLUSTER", "INFO")
+	if err != nil || info.IsError() { // a standalone node, or a user who may only run ROLE
+		return nil, err
+	}
+	fields := wire.Fields(info.Text)
+	if silence := Number(fields["cluster_group_silence_ms"]); silence > 0 {
+		return nil, fmt.Errorf("the voter has restarted and grants no leases for another %d ms", silence)
+	}
+	if fields["cluster_slots_assigned"] != "0" {
+		return nil, nil
+	}
+	config, err := conn.Do("CONFIG", "GET", "cluster-seeds")
+	return strings.Fields(config.Field("cluster-seeds").Text), err
+}
+
+// findCluster returns the address of a node behind the seeds whose cluster has slots, or "".
+func (a *Asker) findCluster(ctx context.Context, seeds []string) string {
+	// An unreachable seed must not use up the probe's own time.
+	ctx, cancel := context.WithTimeout(ctx, a.Timeout/2)
+	defer cancel()
+	var addrs []string
+	for _, seed := range seeds {
+		host, port, _ := net.SplitHostPort(seed)
+		ips, _ := net.DefaultResolver.LookupHost(ctx, host) // a name without addresses is no cluster
+		for _, ip := range ips {
+			addrs = append(addrs, net.JoinHostPort(ip, port))
+		}
+	}
+	for _, answer := range a.all(ctx, addrs) {
+		if answer.Err == nil && answer.number("cluster_slots_assigned") > 0 {
+			return answer.Addr
+		}
+	}
+	return ""
+}
+
+// SafeToStop returns an error if stopping the node now would cost the Raft group its quorum, or if
+// another member of the node's shard is unavailable. A standalone node is always safe to stop.
+func (a *Asker) SafeToStop(ctx context.Context, addr string) error {
+	asker := *a
+	asker.Alone = true
+	self := asker.Node(ctx, addr)
+	if self.Err != nil || self.alone {
+		return self.Err
+	}
+	answers := []Answer{self}
+	return stopRisk(&self, a.all(ctx, unasked(answers, map[string]bool{self.Self().ID: true})))
+}
+
+func stopRisk(self *Answer, others []Answer) error {
+	me := self.Self()
+	shard := me.Primary
+	if shard == "" {
+		shard = me.ID
+	}
+	var risks []error
+	for _, n := range self.nodes {
+		if n.ID == me.ID || n.ID != shard && n.Primary != shard {
+			continue
+		}
+		i := slices.IndexFunc(others, func(o Answer) bool { return o.Err == nil && o.Self().ID == n.ID })
+		if i < 0 || n.Primary != "" && others[i].fields["master_link_status"] != "up" {
+			risks = append(risks, fmt.Errorf("%s, of the same shard, is unreachable or not in sync", n.addr))
+		}
+	}
+	// With fewer than three voters every stop costs the quorum, so waiting cannot help.
+	if voters := int(self.number("cluster_group_voters")); voters >= 3 && self.votes(self) {
+		left := 0
+		for i := range others {
+			if others[i].votes(self) && others[i].number("cluster_group_silence_ms") <= 0 {
+				left++
+			}
+		}
+		if left <= voters/2 {
+			risks = append(risks, fmt.Errorf("only %d of %d voters would remain, which is no quorum", left, voters))
+		}
+	}
+	return errors.Join(risks...)
+}

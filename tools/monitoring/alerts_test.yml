@@ -1,0 +1,18 @@
+# Unit tests for "promtool test rules".
+rule_files: [alerts.yml]
+tests:
+  - name: CairnDown matches nodes in a shared job, and no other application
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kubernetes-pods", instance="chart", app_kubernetes_io_name="cairn"}', values: 0x10}
+      - {series: 'up{job="kubernetes-pods", instance="annotated"}', values: 1 1 0x8}
+      - {series: 'cairn_engine_writes_refused{job="kubernetes-pods", instance="annotated"}', values: 0 0 stale}
+      - {series: 'up{job="kubernetes-pods", instance="other"}', values: 0x10}
+      - {series: 'up{job="cairn", instance="static"}', values: 0x10}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CairnDown", alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{instance="chart"}', value: 1}
+          - {labels: '{instance="annotated"}', value: 1}
+          - {labels: '{instance="static"}', value: 1}
