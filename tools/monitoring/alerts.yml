@@ -95,3 +95,24 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses connections: maxclients is reached"
           description: "Look for clients that do not reuse connections: CLIENT LIST."
+      - alert: CairnCertificateExpiresSoon
+        expr: cairn_tls_cert_expires_in_days and cairn_tls_cert_renewal_due == 1
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A TLS certificate of {{ $labels.instance }} expires in {{ $value }} days"
+          description: "INFO tls shows which one. Write the renewed files over the old ones; the node reloads them."
+      - alert: CairnCertificateExpiring
+        expr: cairn_tls_cert_expires_in_days < 2 and cairn_tls_cert_renewal_due == 1
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: "A TLS certificate of {{ $labels.instance }} expires in {{ $value }} days"
+          description: "Clients and other nodes cannot connect once it has expired. INFO tls shows which one."
+      - alert: CairnCertificateReloadFailed
+        expr: cairn_tls_reload_failed == 1
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} cannot load its TLS certificate files"
+          description: "It uses the previous certificates, but would not start. See tls_reload_error in INFO tls."

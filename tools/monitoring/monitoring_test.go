@@ -72,6 +72,8 @@ func TestMetricsExist(t *testing.T) {
 func startShard(t *testing.T) (targets []string) {
 	t.Helper()
 	dir, storage := t.TempDir(), t.TempDir()
+	ca := testnode.NewAuthority(t)
+	cert, key := ca.Issue(t, "node")
 	var nodes []*testnode.Node
 	for i := range 2 {
 		port, err := testnode.FreePort()
@@ -79,6 +81,7 @@ func startShard(t *testing.T) (targets []string) {
 			t.Fatal(err)
 		}
 		n, err := testnode.New(testnode.CairnOptions(testnode.Binary(t), filepath.Join(dir, strconv.Itoa(i)), "--cluster-enabled", "yes",
+			"--tls-cluster", "yes", "--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", ca.File,
 			"--metrics-address", strconv.Itoa(port), "--backup-url", "file://"+storage, "--backup-recipients", "none", "--backup-log-interval", "1"))
 		if err != nil {
 			t.Fatal(err)
