@@ -209,30 +209,42 @@ func TestElectorate(t *testing.T) {
 	expect("an older release drops the flag", 2, false, a, b, d)
 }
 
-// TestGroupFormsWithoutOwnerOfSlotZero: the only primary disappears before it has formed the group.
-// Its replicas form one, and the primary does not serve when it restarts without reaching them.
-func TestGroupFormsWithoutOwnerOfSlotZero(t *testing.T) {
-	t.Parallel()
-	w := newWorld()
+// unformedShard starts a cluster of one shard that is up, but whose primary never forms the group.
+func unformedShard(t *testing.T, w *world, nodes int) (primary *member, replicas []*member) {
+	t.Helper()
 	var members []*member
-	for range 3 {
+	for range nodes {
 		o := options(t, short)
 		o.GroupDir, o.Network = filepath.Join(t.TempDir(), "epochs"), &place{w: w}
 		members = append(members, start(t, o))
 	}
-	primary, replicas := members[0], members[1:]
+	primary, replicas = members[0], members[1:]
 	primary.mu.Lock()
 	primary.mu.proposing = true // keeps it from forming the group
 	primary.mu.Unlock()
 	for _, m := range replicas {
 		m.Meet("127.0.0.1", 7000, primary.BusPort())
 	}
-	poll.Within(t, "all know each other", time.Minute, everyone(members, func(m *member) bool { return m.reaches(3) }))
-	id := primary.id()
-	if err := errors.Join(replicas[0].Replicate(string(id)), replicas[1].Replicate(string(id)), primary.AddSlots(set(0, slots-1))); err != nil {
+	poll.Within(t, "all know each other", time.Minute, everyone(members, func(m *member) bool { return m.reaches(nodes) }))
+	for _, m := range replicas {
+		if err := m.Replicate(string(primary.id())); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := primary.AddSlots(set(0, slots-1)); err != nil {
 		t.Fatal(err)
 	}
 	settled(t, members)
+	return primary, replicas
+}
+
+// TestGroupFormsWithoutOwnerOfSlotZero: the only primary disappears before it has formed the group.
+// Its replicas form one, and the primary does not serve when it restarts without reaching them.
+func TestGroupFormsWithoutOwnerOfSlotZero(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	primary, replicas := unformedShard(t, w, 3)
+	id := primary.id()
 	poll.Within(t, "the primary has a founding lease", time.Minute, func() bool { return primary.founding(nil) })
 	if primary.foundingUntil.Load() == 0 {
 		t.Error("the primary serves without a limit")
@@ -253,4 +265,21 @@ func TestGroupFormsWithoutOwnerOfSlotZero(t *testing.T) {
 	if primary.grants().Cluster != replicas[0].grants().Cluster {
 		t.Error("there are two groups")
 	}
+}
+
+// One of two nodes is no quorum, so only TAKEOVER forms the group and promotes the replica.
+func TestTakeoverFormsTheGroup(t *testing.T) {
+	t.Parallel()
+	primary, replicas := unformedShard(t, newWorld(), 2)
+	replica := replicas[0]
+	replica.continues(replica.wantedDuty()) // as after its first sync
+	primary.stop()
+	if err := replica.Failover(FailoverTakeover); err != nil {
+		t.Fatal(err)
+	}
+	poll.Within(t, "the replica holds the lease of slot 0", time.Minute, func() bool { return replica.View().Owns(0) && replica.leased() })
+	primary.start()
+	poll.Within(t, "the old primary follows it", time.Minute, func() bool {
+		return primary.Formed() && primary.View().Self().Primary == replica.id()
+	})
 }

@@ -108,6 +108,7 @@ var counters = []field{
 	{"acl_access_denied_auth", "redis_acl_access_denied_auth_total", 0, "Logins that failed"},
 	{"acl_access_denied_cmd", "redis_acl_access_denied_cmd_total", 0, "Requests refused for the command"},
 	{"acl_access_denied_key", "redis_acl_access_denied_key_total", 0, "Requests refused for a key"},
+	{"acl_access_denied_db", "redis_acl_access_denied_db_total", 0, "Requests rejected because of their database"},
 	{"acl_access_denied_channel", "redis_acl_access_denied_channel_total", 0, "Requests refused for a channel"},
 }
 

@@ -16,3 +16,19 @@ tests:
           - {labels: '{instance="chart"}', value: 1}
           - {labels: '{instance="annotated"}', value: 1}
           - {labels: '{instance="static"}', value: 1}
+  - name: Certificate alerts ignore short-lived certificates that are renewed in time
+    interval: 1m
+    input_series:
+      - {series: 'cairn_tls_cert_expires_in_days{instance="short-lived"}', values: 0.5x15}
+      - {series: 'cairn_tls_cert_renewal_due{instance="short-lived"}', values: 0x15}
+      - {series: 'cairn_tls_cert_expires_in_days{instance="due"}', values: 20x15}
+      - {series: 'cairn_tls_cert_renewal_due{instance="due"}', values: 1x15}
+      - {series: 'cairn_tls_cert_expires_in_days{instance="urgent"}', values: 1x15}
+      - {series: 'cairn_tls_cert_renewal_due{instance="urgent"}', values: 1x15}
+    promql_expr_test:
+      - expr: count by (instance, severity) (ALERTS{alertname=~"CairnCertificate.*", alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{instance="due", severity="ticket"}', value: 1}
+          - {labels: '{instance="urgent", severity="ticket"}', value: 1}
+          - {labels: '{instance="urgent", severity="page"}', value: 1}
