@@ -22,9 +22,11 @@ import (
 const (
 	// formAfter is how long all slots must be assigned before the first candidate forms the group.
 	formAfter = 500 * time.Millisecond
-	// foundTimeout bounds one attempt to form the group. Each candidate waits this much longer than
-	// the previous one, so that attempts rarely compete.
-	foundTimeout = 10 * time.Second
+	// foundTimeout bounds one attempt to form the group, which starts over and syncs many files.
+	// Each candidate waits this much longer than the previous one, so that attempts rarely compete.
+	foundTimeout = 30 * time.Second
+	// maxFoundBackoff bounds the pause after a failed attempt.
+	maxFoundBackoff = 5 * time.Second
 	// foundingRenewal is the interval at which the founding lease is renewed.
 	foundingRenewal = 500 * time.Millisecond
 	// minOwnerElectors is the least number of slot owners that has a majority after losing one.
@@ -159,7 +161,7 @@ func (c *Cluster) found(g *epoch.Group, at int64) {
 	if !ok {
 		return
 	}
-	f.readySince, f.backoff = 0, min(2*f.backoff+formAfter, foundTimeout/2)
+	f.readySince, f.backoff = 0, min(2*f.backoff+formAfter, maxFoundBackoff)
 	c.inBackground(func() error {
 		ctx, cancel := context.WithTimeout(c.ctx, foundTimeout)
 		defer cancel()
@@ -226,7 +228,7 @@ func (c *Cluster) forceFormation() (tried bool, err error) {
 		return false, nil
 	}
 	c.log.Warn("cluster: forming the Raft group without a quorum, as requested; unreachable primaries must stay down")
-	ctx, cancel := context.WithTimeout(c.patient, 2*foundTimeout)
+	ctx, cancel := context.WithTimeout(c.patient, foundTimeout)
 	defer cancel()
 	if err := g.Force(ctx, founders, candidates); err != nil && !c.Formed() {
 		return true, err

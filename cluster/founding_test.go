@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 // TestFoundersStopByTheClock: a founder whose process was stopped serves nothing when it goes on,
@@ -269,6 +271,9 @@ func TestGroupFormsWithoutOwnerOfSlotZero(t *testing.T) {
 
 // One of two nodes is no quorum, so only TAKEOVER forms the group and promotes the replica.
 func TestTakeoverFormsTheGroup(t *testing.T) {
+	if os.Getenv(testnode.RequirePeers) != "1" {
+		t.Skip("waits for 10 s; " + testnode.RequirePeers + "=1 runs it")
+	}
 	t.Parallel()
 	primary, replicas := unformedShard(t, newWorld(), 2)
 	replica := replicas[0]

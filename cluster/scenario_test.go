@@ -170,8 +170,8 @@ func TestForget(t *testing.T) {
 	poll.Within(t, "a meeting ends the ban", 20*time.Second, func() bool { return rest[0].sees(gone.id()) != nil })
 }
 
-// A node that is removed and added again at once, as by redis-cli's del-node and add-node, meets one
-// member. All others must lift their bans as well.
+// A node that is removed and added again at once, as by redis-cli's del-node and add-node, meets
+// one member. All others must lift their bans as well.
 func TestForgottenNodeIsAddedAgain(t *testing.T) {
 	t.Parallel()
 	members, _ := form(t, 3, short)

@@ -28,16 +28,6 @@ type Files struct {
 	CACert, CADir string
 }
 
-// Names are the files that are set.
-func (f *Files) Names() (names []string) {
-	for _, name := range []string{f.Cert, f.Key, f.ClientCert, f.ClientKey, f.CACert, f.CADir} {
-		if name != "" {
-			names = append(names, name)
-		}
-	}
-	return names
-}
-
 // names returns the files that are set, without CADir.
 func (f *Files) names() []string {
 	return slices.DeleteFunc([]string{f.Cert, f.Key, f.ClientCert, f.ClientKey, f.CACert}, func(name string) bool { return name == "" })
@@ -133,8 +123,8 @@ func readPEM(path string) ([]byte, error) {
 	return plainText(b), err
 }
 
-// plainText undoes what Windows tools do to a PEM file, which is ASCII: UTF-16, and byte-order marks
-// at the start of each concatenated part.
+// plainText undoes what Windows tools do to a PEM file, which is ASCII: UTF-16, and byte-order
+// marks at the start of each concatenated part.
 func plainText(b []byte) []byte {
 	if bytes.HasPrefix(b, []byte("\xff\xfe")) || bytes.HasPrefix(b, []byte("\xfe\xff")) {
 		return bytes.ReplaceAll(b[2:], []byte{0}, nil)

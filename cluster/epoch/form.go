@@ -137,7 +137,11 @@ func (g *Group) canvass(ctx context.Context, nodes []slotmap.NodeID, request pro
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	ctx, cancel := context.WithTimeout(ctx, ballotTimeout)
+	timeout := ballotTimeout
+	if request.ballot.round == 0 {
+		timeout = queryTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	others := slices.DeleteFunc(slices.Clone(nodes), func(id slotmap.NodeID) bool { return id == g.o.Self })
 	replies, body := make(chan reply, len(others)), appendProposal(nil, request)
@@ -158,8 +162,11 @@ func (g *Group) canvass(ctx context.Context, nodes []slotmap.NodeID, request pro
 	return votes, nil
 }
 
-// ballotTimeout bounds the wait for an elector, which syncs a file before it replies.
-const ballotTimeout = 2 * time.Second
+// How long an elector may take to reply. For a ballot it syncs a file first.
+const (
+	queryTimeout  = 2 * time.Second
+	ballotTimeout = 5 * time.Second
+)
 
 // FoundingLease is how long a primary may serve without a group after it has called Unformed. A new
 // group replaces no primary for foundingPatience, which is longer by the margin of every lease.

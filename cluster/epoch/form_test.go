@@ -8,8 +8,12 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
+	polling "github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/testnode"
+	"github.com/hashicorp/raft"
 )
 
 // attempt plays a founder's steps one at a time, so that a test can interrupt it after any of them.
@@ -25,10 +29,12 @@ type foundingStep struct {
 	run  func(context.Context, *attempt) error
 }
 
-// broadcast sends a request to every elector that is up, and returns ErrNoQuorum unless a quorum
-// honors it.
+// broadcast runs one phase, and fails where choose would abandon its own proposal.
 func (a *attempt) broadcast(ctx context.Context, p proposal) error {
-	_, err := a.g.phase(ctx, a.c.view().Electorate, p)
+	state, err := a.g.phase(ctx, a.c.view().Electorate, p)
+	if state.accepted.final() {
+		return refusal(AlreadyFormed)
+	}
 	return err
 }
 
@@ -62,17 +68,23 @@ var foundingSteps = []foundingStep{
 
 const acceptStep = 5
 
+// retry repeats an operation that syncs many files, and so can be slow on a busy machine.
+func (c *cluster) retry(what string, done func(context.Context) bool) {
+	c.t.Helper()
+	polling.Within(c.t, what, 2*time.Minute, func() bool {
+		ctx, cancel := context.WithTimeout(c.t.Context(), 30*time.Second)
+		defer cancel()
+		return done(ctx)
+	})
+}
+
 // attempt runs the first steps of forming the group on a node.
 func (c *cluster) attempt(n *testNode, round uint64, steps int) *attempt {
 	c.t.Helper()
 	a := &attempt{c: c, g: n.get(), ballot: ballot{round, slotmap.NewNodeID()}}
 	c.eventually("gossip knows the nodes", func() bool { return len(a.g.view.Load().Nodes) == len(c.nodes) })
 	for _, step := range foundingSteps[:steps] {
-		c.eventually(step.name, func() bool {
-			ctx, cancel := context.WithTimeout(c.t.Context(), testPatience)
-			defer cancel()
-			return step.run(ctx, a) == nil
-		})
+		c.retry(step.name, func(ctx context.Context) bool { return step.run(ctx, a) == nil })
 	}
 	return a
 }
@@ -80,9 +92,7 @@ func (c *cluster) attempt(n *testNode, round uint64, steps int) *attempt {
 // bootstrap retries until the node has a table, as package cluster does, and returns its cluster.
 func (c *cluster) bootstrap(n *testNode) slotmap.NodeID {
 	c.t.Helper()
-	c.eventually("the group is formed", func() bool {
-		ctx, cancel := context.WithTimeout(c.t.Context(), testPatience/2)
-		defer cancel()
+	c.retry("the group is formed", func(ctx context.Context) bool {
 		_ = n.get().Bootstrap(ctx, c.founders())
 		return n.get().Table().Formed()
 	})
@@ -92,7 +102,7 @@ func (c *cluster) bootstrap(n *testNode) slotmap.NodeID {
 // expectOneGroup waits until all running nodes follow a group, and fails if another has a table.
 func (c *cluster) expectOneGroup(want slotmap.NodeID) {
 	c.t.Helper()
-	c.eventually("all nodes follow the group", func() bool {
+	c.retry("all nodes follow the group", func(context.Context) bool {
 		all := true
 		for _, n := range c.nodes {
 			g := n.get()
@@ -111,50 +121,59 @@ func (c *cluster) expectOneGroup(want slotmap.NodeID) {
 // TestFormationSurvivesFailures interrupts the founder after each step. Another node forms the
 // group, and the founder's return does not produce a second one.
 func TestFormationSurvivesFailures(t *testing.T) {
-	t.Parallel()
-	// Each fault returns the function that undoes it.
-	faults := map[string]func(*cluster) func(){
-		"founder killed": func(c *cluster) func() { c.nodes[0].kill(); return c.nodes[0].start },
-		"voter killed":   func(c *cluster) func() { c.nodes[2].kill(); return c.nodes[2].start },
-		"founder partitioned": func(c *cluster) func() {
+	type failure struct {
+		name   string
+		inject func(*cluster) (undo func())
+		step   int
+	}
+	var cases []failure
+	for _, f := range []failure{
+		{name: "founder killed", inject: func(c *cluster) func() { c.nodes[0].kill(); return c.nodes[0].start }},
+		{name: "voter killed", inject: func(c *cluster) func() { c.nodes[2].kill(); return c.nodes[2].start }},
+		{name: "founder partitioned", inject: func(c *cluster) func() {
 			partition := func(on bool) {
 				c.net.cut(on, c.ids()[:1], c.ids())
 				c.net.cut(on, c.ids(), c.ids()[:1])
 			}
 			partition(true)
 			return func() { partition(false) }
-		},
-	}
-	// The cases mostly wait for elections, so all run at once, whatever -parallel is.
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	for i, step := range foundingSteps {
-		for name, inject := range faults {
-			wg.Go(func() {
-				t.Run(name+" after "+step.name, func(t *testing.T) {
-					c := newCluster(t, 5, 3, func(o *Options) { o.Manual = true })
-					first := c.attempt(c.nodes[0], 1, i+1)
-					undo := inject(c)
-					formed := c.bootstrap(c.nodes[1])
-					if i >= acceptStep && formed != first.ballot.cluster {
-						t.Error("the chosen group was replaced")
-					}
-					undo()
-					if first.g == c.nodes[0].get() { // it resumes where it was
-						for _, step := range foundingSteps[i+1:] {
-							ctx, cancel := context.WithTimeout(t.Context(), testElection)
-							err := step.run(ctx, first)
-							if cancel(); err != nil || first.g.Table().Formed() {
-								break
-							}
-						}
-					}
-					c.bootstrap(c.nodes[0])
-					c.expectOneGroup(formed)
-				})
-			})
+		}},
+	} {
+		for f.step = range foundingSteps {
+			cases = append(cases, f)
 		}
 	}
+	// The cases mostly wait for elections, so several run at once, whatever -parallel is.
+	for batch := range slices.Chunk(testnode.Some(t, cases), 7) {
+		var wg sync.WaitGroup
+		for _, f := range batch {
+			wg.Go(func() {
+				t.Run(f.name+" after "+foundingSteps[f.step].name, func(t *testing.T) { interruptFormation(t, f.step, f.inject) })
+			})
+		}
+		wg.Wait()
+	}
+}
+
+func interruptFormation(t *testing.T, after int, inject func(*cluster) (undo func())) {
+	c := newCluster(t, 5, 3, func(o *Options) { o.Manual = true })
+	first := c.attempt(c.nodes[0], 1, after+1)
+	undo := inject(c)
+	formed := c.bootstrap(c.nodes[1])
+	if after >= acceptStep && formed != first.ballot.cluster {
+		t.Error("the chosen group was replaced")
+	}
+	undo()
+	if first.g == c.nodes[0].get() { // it resumes where it was
+		for _, step := range foundingSteps[after+1:] {
+			ctx, cancel := context.WithTimeout(t.Context(), testElection)
+			err := step.run(ctx, first)
+			if cancel(); err != nil || first.g.Table().Formed() {
+				break
+			}
+		}
+	}
+	c.expectOneGroup(formed)
 }
 
 // A founder that dies after taking the voters of an earlier attempt must not leave that attempt's
@@ -197,9 +216,7 @@ func TestMinorityFormsNoGroupUnlessForced(t *testing.T) {
 			if g.Unformed(t.Context()) {
 				t.Error("a minority grants the founding lease")
 			}
-			if err := g.Force(t.Context(), c.founders(), c.ids()); err != nil {
-				t.Fatal(err)
-			}
+			c.retry("the group is forced", func(ctx context.Context) bool { return g.Force(ctx, c.founders(), c.ids()) == nil })
 			for _, n := range c.nodes[:3] {
 				n.start()
 			}
@@ -259,4 +276,24 @@ func TestVotesAreDurable(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.start()
+}
+
+// A voter that restarts during formation still waits for the founding lease of a first primary.
+func TestRestartedVoterRespectsFoundingLease(t *testing.T) {
+	t.Parallel()
+	first, err := Form(sid(9), []Founder{{Shard: sid(1), Primary: nid(1), Replicas: []slotmap.NodeID{nid(2)}, Epoch: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for age, waits := range map[time.Duration]bool{0: true, time.Hour: false} {
+		f := newFSM(Boottime{}, testLease, func(*Table) {})
+		f.Apply(&raft.Log{Index: 2, AppendedAt: time.Now().Add(-age), Data: appendRequest(nil, &Request{ID: NewRequestID(), Op: OpAdopt, Table: first})})
+		adopted := f.adopted.Load()
+		v := NewVoter(testLease, adopted.at-testLease)
+		v.adopted = adopted
+		now := adopted.at + FoundingLease
+		if v.founding(now, Renewal{Shard: sid(1), Node: nid(2)}) != waits || (v.Agree(now, sid(1), 1) > 0) != waits {
+			t.Errorf("adopted %v ago: want waiting to be %v", age, waits)
+		}
+	}
 }

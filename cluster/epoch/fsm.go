@@ -27,7 +27,12 @@ type fsm struct {
 type adopted struct {
 	table *Table
 	at    time.Duration
+	// recent is set if founding leases may still run although this member has restarted. Only the
+	// wall clock can show that, so the limit leaves room for skew between nodes.
+	recent bool
 }
+
+const recentAdoption = 3 * foundingPatience
 
 func newFSM(c Clock, lease time.Duration, publish func(*Table)) *fsm {
 	f := &fsm{clock: c, lease: lease, publish: publish, told: func() {}}
@@ -56,7 +61,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		f.replaced.Store(int64(f.clock.Now()))
 	}
 	if r.Op == OpAdopt && res.Outcome == OK {
-		f.adopted.Store(&adopted{t, f.clock.Now()})
+		f.adopted.Store(&adopted{t, f.clock.Now(), t.Generation == 0 && time.Since(l.AppendedAt) < recentAdoption})
 	}
 	f.set(t)
 	return res

@@ -299,7 +299,7 @@ func (v *Voter) retire() { v.Fresh, v.start = false, math.MaxInt64/2 }
 // founding reports whether a shard's first primary, which is another node, may still serve without
 // a lease.
 func (v *Voter) founding(now time.Duration, r Renewal) bool {
-	if !v.Fresh || v.adopted == nil || now >= v.adopted.at+foundingPatience {
+	if v.adopted == nil || !v.Fresh && !v.adopted.recent || now >= v.adopted.at+foundingPatience {
 		return false
 	}
 	first := v.adopted.table.Shard(r.Shard)
@@ -322,9 +322,9 @@ func (v *Voter) Agree(now time.Duration, shard ShardID, epoch uint64) (wait time
 	since := v.start + v.lease
 	if v.Fresh && h.epoch != epoch {
 		since = v.start + max(v.lease, foundingPatience)
-		if v.adopted != nil {
-			since = max(since, v.adopted.at+foundingPatience)
-		}
+	}
+	if v.adopted != nil && (v.Fresh || v.adopted.recent) && h.epoch != epoch {
+		since = max(since, v.adopted.at+foundingPatience)
 	}
 	if wait = max(since, h.until) - now; wait > 0 {
 		return wait

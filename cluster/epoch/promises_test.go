@@ -102,7 +102,9 @@ func TestRestartWithoutSilence(t *testing.T) {
 		}
 		n.stop()
 		n.start()
-		return votes() && n.get().Status().Silence == 0
+		// Status shows the member only once it has a leader or a stored table.
+		m := n.get().member()
+		return m != nil && m.silence(Boottime{}.Now()) == 0
 	})
 }
 
