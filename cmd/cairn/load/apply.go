@@ -211,6 +211,10 @@ func (a *applier) write(name string, args []string) error {
 			return err
 		}
 		return a.route(mark)
+	case name == "EXPIRE" || name == "PEXPIRE":
+		args = expireAsDelete(name, args)
+	case name == "HEXPIRE" || name == "HPEXPIRE":
+		args = expireAsDelete(name, fieldsLast(args, 1))
 	case fieldWidths[name] > 0:
 		args = fieldsLast(args, fieldWidths[name])
 	case name == loadValue && len(args) == 3 && !a.l.reads(args[2]):

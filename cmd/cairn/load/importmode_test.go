@@ -12,8 +12,19 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// renewals is a log whose first expiries have long passed. Its snapshot has an expired key.
-const renewals = "REDIS0010\xfa\x08aof-base\xc0\x01\xfc\xe8\x03\x00\x00\x00\x00\x00\x00\x00\x04base\x01v\xff\x00\x00\x00\x00\x00\x00\x00\x00" + `#
+// renewals is a log whose first expiries have long passed. Its snapshot has an expired key and a
+// hash with an expired field.
+const renewals = "REDIS0012\xfa\x08aof-base\xc0\x01" +
+	"\xfc\xe8\x03\x00\x00\x00\x00\x00\x00\x00\x04base\x01v" +
+	"\x18\x04hash\xe8\x03\x00\x00\x00\x00\x00\x00\x01\x01\x01f\x01v" +
+	"\xff\x00\x00\x00\x00\x00\x00\x00\x00" + `#
+HPERSIST hash FIELDS 1 f
+MSET n 5
+EXPIRE n 0
+INCR n
+HSET hash n 5
+HEXPIRE hash 0 FIELDS 1 n
+HINCRBY hash n 1
 PERSIST base
 SET session v PXAT 1000
 PEXPIREAT session 4102444800000
@@ -41,11 +52,12 @@ func TestReplayKeepsRenewedKeys(t *testing.T) {
 			if err := loadFile(t, target, "log", renewals); err != nil {
 				t.Fatal(err)
 			}
-			expect(t, target, "MGET base session rate", `*[$"v" $"v" $null]`)
+			expect(t, target, "MGET base session rate n", `*[$"v" $"v" $null $"1"]`)
+			expect(t, target, "HMGET hash f n", `*[$"v" $"1"]`)
 			expect(t, target, "HMGET cart a b", `*[$"1" $"2"]`)
 			expect(t, target, "HGETALL fields", `*[$"kept" $"1"]`)
 			expect(t, target, "CONFIG GET import-mode", `*[$"import-mode" $"no"]`)
-			poll.Until(t, "expiry resumes", func() bool { return run(t, target, "DBSIZE").Int() == 4 })
+			poll.Until(t, "expiry resumes", func() bool { return run(t, target, "DBSIZE").Int() == 6 })
 		})
 	}
 }

@@ -83,6 +83,23 @@ func fieldsLast(args []string, width int) []string {
 	return args
 }
 
+// expireAsDelete turns an unconditional EXPIRE or HEXPIRE with a TTL of zero or less into the
+// deletion that it stands for. In import mode the data would otherwise remain visible to the
+// commands that follow. Only hand-written files have such commands: servers log the deletion.
+func expireAsDelete(name string, args []string) []string {
+	if len(args) < 3 {
+		return args
+	}
+	switch ttl, err := strconv.ParseInt(args[2], 10, 64); {
+	case err != nil || ttl > 0:
+	case name[0] != 'H' && len(args) == 3:
+		return []string{"DEL", args[1]}
+	case name[0] == 'H' && ttl == 0 && len(args) > 5 && strings.EqualFold(args[3], "FIELDS") && args[4] == strconv.Itoa(len(args)-5):
+		return append([]string{"HDEL", args[1]}, args[5:]...)
+	}
+	return args
+}
+
 // idempotentFunction returns a FUNCTION command that also succeeds if it was executed before. Each
 // primary of a source cluster has its own copy of the command in its stream and its files.
 func idempotentFunction(args []string) []string {
