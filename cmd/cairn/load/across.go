@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -43,7 +45,7 @@ func (a *applier) across(args []string, idx []int) error {
 			continue
 		}
 		if copies[key] == "" {
-			copies[key] = fmt.Sprintf("{%s}cairn-load:%d", tagFor(home), len(copies))
+			copies[key] = fmt.Sprintf("{%s}cairn-load:%d", slotTags()[home], len(copies))
 			if err := a.copyKey(key, a.db, copies[key]); err != nil {
 				return err
 			}
@@ -131,11 +133,14 @@ func (a *applier) copyKey(from string, db int, to string) error {
 	return err
 }
 
-// tagFor returns a hash tag of a slot.
-func tagFor(slot int) string {
-	for n := 0; ; n++ {
-		if tag := strconv.Itoa(n); slotOf(tag) == slot {
-			return tag
+// slotTags returns a hash tag for each slot.
+var slotTags = sync.OnceValue(func() []string {
+	tags := make([]string, keys.Slots)
+	for n, missing := 0, len(tags); missing > 0; n++ {
+		if tag := strconv.Itoa(n); tags[slotOf(tag)] == "" {
+			tags[slotOf(tag)] = tag
+			missing--
 		}
 	}
-}
+	return tags
+})
