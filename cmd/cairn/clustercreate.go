@@ -11,12 +11,13 @@ import (
 )
 
 type clusterCreateCmd struct {
-	Addr     []string      `arg:"" help:"The nodes (host:port), at the addresses by which they reach each other."`
-	Replicas int           `required:"" help:"Replicas of each primary. Nodes that are left over become further ones."`
-	Yes      bool          `short:"y" help:"Do not ask for confirmation."`
-	Password string        `env:"CAIRN_PASSWORD,REDISCLI_AUTH" help:"Send AUTH with it to every node."`
-	Timeout  time.Duration `default:"5s" help:"How long a node may take to answer."`
-	Wait     time.Duration `default:"1m" help:"How long the nodes may take to find each other, and replicas to follow."`
+	Addr          []string      `arg:"" help:"The nodes (host:port), at the addresses by which they reach each other."`
+	Replicas      int           `required:"" help:"Replicas of each primary. Nodes that are left over become further ones."`
+	SeparateZones bool          `help:"Fail unless the members of each shard have different availability-zone values."`
+	Yes           bool          `short:"y" help:"Do not ask for confirmation."`
+	Password      string        `env:"CAIRN_PASSWORD,REDISCLI_AUTH" help:"Send AUTH with it to every node."`
+	Timeout       time.Duration `default:"5s" help:"How long a node may take to answer."`
+	Wait          time.Duration `default:"1m" help:"How long the nodes may take to find each other, and replicas to follow."`
 }
 
 // Help is shown by "cairn cluster create --help".
@@ -24,6 +25,7 @@ func (clusterCreateCmd) Help() string {
 	return `The nodes run with cluster-enabled yes, are empty, and know no other node. The first ones become primaries, spread over the hosts;
 each replica goes to a primary of another host if there is one. Any number of shards will do: three nodes with --replicas 2 are one
 database that outlives the loss of a node, also for programs that know no cluster (see cluster-sentinel-name).
+If every node has an availability-zone, shards are spread over the zones instead.
 If this is cut midway, give the same command again: it goes on.
 
   cairn cluster create 10.0.0.1:7000 10.0.0.2:7000 10.0.0.3:7000 --replicas 2`
@@ -51,6 +53,11 @@ func (c *clusterCreateCmd) Run(out *output) error {
 		return err
 	}
 	fmt.Fprint(out.stdout, plan)
+	if c.SeparateZones {
+		if err := plan.CheckZones(); err != nil {
+			return fmt.Errorf("--separate-zones: %w", err)
+		}
+	}
 	if !c.Yes {
 		if err := out.confirm(ctx, "Form this cluster?"); err != nil {
 			return err

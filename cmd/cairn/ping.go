@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/admin"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -14,31 +15,59 @@ type pingCmd struct {
 	Addr    string        `arg:"" optional:"" default:"127.0.0.1:6379" help:"The node (host:port)."`
 	Timeout time.Duration `default:"2s" help:"How long the node may take to answer."`
 
-	InStep   bool   `help:"Also want a replica to have its primary's data."`
-	Password string `env:"CAIRN_PASSWORD,REDISCLI_AUTH" help:"For --in-step: the nodes' password."`
+	InStep     bool          `help:"Also require that the node is ready for clients."`
+	SafeToStop bool          `help:"Also require that the cluster stays available without this node."`
+	Wait       time.Duration `help:"Retry for up to this long before failing."`
+	Password   string        `env:"CAIRN_PASSWORD,REDISCLI_AUTH" help:"For --in-step and --safe-to-stop: the nodes' password."`
 }
 
 // Help is shown by "cairn ping --help".
 func (pingCmd) Help() string {
-	return `For the probes of supervisors and containers. It needs no password. Exit code 0: the node answers requests. 1: it does not, because
-it is not there, still replays its log, or stands still; with --in-step also while a replica has no link to its primary. Whether a whole cluster serves is told by "cairn cluster status".`
+	return `Check one node, for the probes of supervisors and containers. Exit code 0 means that the node answers requests;
+1 that it is down, still replaying its log, or stalled. This needs no password.
+
+--in-step also fails for a replica that is not in sync, for a restarted voter that grants no leases yet, and for an
+empty node that has not joined the cluster behind its cluster-seeds.
+
+--safe-to-stop also fails if the Raft group would lose its quorum, or another member of the shard is unavailable.
+
+To check a whole cluster, use "cairn cluster status".`
 }
 
 func (c *pingCmd) Run(out *output) error {
 	if c.Timeout <= 0 {
 		return usageError("--timeout %v: give more than 0", c.Timeout)
 	}
+	deadline := time.Now().Add(c.Wait)
+	for {
+		answer, err := c.check()
+		if err == nil {
+			fmt.Fprintln(out.stdout, answer)
+			return nil
+		}
+		if !time.Now().Before(deadline) {
+			return fmt.Errorf("%s: %w", c.Addr, err)
+		}
+		time.Sleep(min(time.Second, time.Until(deadline)))
+	}
+}
+
+// check runs all requested checks once, and returns the node's reply to PING.
+func (c *pingCmd) check() (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
 	defer cancel()
+	asker := &admin.Asker{Password: c.Password, Timeout: c.Timeout}
 	answer, err := c.ping(ctx)
-	if ctx.Err() != nil {
+	if err == nil && c.InStep {
+		err = asker.Ready(ctx, c.Addr)
+	}
+	if err != nil && ctx.Err() != nil {
 		err = fmt.Errorf("no answer within %v", c.Timeout)
 	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", c.Addr, err)
+	if err == nil && c.SafeToStop { // the timeout applies to each node
+		err = asker.SafeToStop(context.Background(), c.Addr)
 	}
-	fmt.Fprintln(out.stdout, answer)
-	return nil
+	return answer, err
 }
 
 // ping returns the answer of a node that answers requests.
@@ -49,11 +78,6 @@ func (c *pingCmd) ping(ctx context.Context) (string, error) {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	if c.InStep {
-		if err := inStep(conn, c.Password); err != nil {
-			return "", err
-		}
-	}
 	v, err := conn.Do("PING")
 	if err == nil && !slices.ContainsFunc(refusals, func(r string) bool { return strings.HasPrefix(v.Text, r) }) {
 		err = v.Err()
@@ -63,18 +87,3 @@ func (c *pingCmd) ping(ctx context.Context) (string, error) {
 
 // refusals begin the answers of a node that answers requests, but not this client's.
 var refusals = []string{"NOAUTH ", "NOPERM ", "ERR max number of clients reached"}
-
-// inStep returns an error for a replica without a link to its primary.
-func inStep(conn *wire.Conn, password string) error {
-	if err := conn.Login(password); err != nil {
-		return err
-	}
-	role, err := conn.Must("ROLE")
-	if err != nil {
-		return err
-	}
-	if r := role.Strings(); len(r) > 3 && r[0] == "slave" && r[3] != "connected" {
-		return fmt.Errorf("a replica of %s:%s, which it is not in step with: %s", r[1], r[2], r[3])
-	}
-	return nil
-}

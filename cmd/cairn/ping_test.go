@@ -1,0 +1,49 @@
+package main
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/testnode"
+)
+
+// TestProbes follows a cluster as an orchestrator does: formed over zones, joined by an empty node,
+// and restarted while another node is down.
+func TestProbes(t *testing.T) {
+	t.Parallel()
+	var nodes []*testnode.Node
+	create := []string{"cluster", "create", "--replicas=2", "--yes", "--separate-zones"}
+	for _, zone := range []string{"a", "b", "b"} {
+		n := testnode.StartCairn(t, "--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--availability-zone", zone)
+		nodes, create = append(nodes, n), append(create, n.Addr())
+	}
+	empty := testnode.StartCairn(t, "--cluster-enabled", "yes", "--cluster-seeds", nodes[0].Addr())
+	cairn(t, exitOK, "ping", "--in-step", empty.Addr())
+	cairn(t, exitOK, "ping", "--safe-to-stop", empty.Addr())
+	if out := cairn(t, exitFailure, create...); !strings.Contains(out, `both in zone "b"`) {
+		t.Errorf("create with a shared zone: %s", out)
+	}
+	do(t, nodes[2].Port, "CONFIG", "SET", "availability-zone", "c")
+	cairn(t, exitOK, create...)
+	if out := cairn(t, exitFailure, "ping", "--in-step", "--timeout=30s", empty.Addr()); !strings.Contains(out, "has not joined") {
+		t.Errorf("the probe of an empty node: %s", out)
+	}
+	replicated(t, nodes, 2)
+	cairn(t, exitOK, "ping", "--safe-to-stop", "--wait=1m", nodes[1].Addr())
+
+	nodes[2].Kill()
+	out := cairn(t, exitFailure, "ping", "--safe-to-stop", "--timeout=30s", nodes[1].Addr())
+	if !strings.Contains(out, "no quorum") || !strings.Contains(out, nodes[2].Addr()) {
+		t.Errorf("with a voter down: %s", out)
+	}
+	if err := nodes[2].Start(); err != nil {
+		t.Fatal(err)
+	}
+	poll.Succeeds(t, time.Minute, func() error {
+		return exec.Command(testnode.Binary(t), "ping", "--in-step", nodes[2].Addr()).Run()
+	})
+	cairn(t, exitOK, "ping", "--safe-to-stop", "--wait=1m", nodes[1].Addr())
+}
