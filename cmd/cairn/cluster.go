@@ -37,7 +37,7 @@ func openCluster(conf *config.Config, fresh bool, log *slog.Logger) (*cluster.Cl
 	}
 	conf.OnChange([]string{"cluster-node-timeout", "cluster-require-full-coverage", "cluster-allow-reads-when-down", "cluster-allow-cross-slot",
 		"cluster-announce-ip", "cluster-announce-hostname", "cluster-seeds", "cluster-dns-server", "cluster-announce-port", "cluster-announce-bus-port",
-		"cluster-announce-tls-port", "tls-replication",
+		"cluster-announce-tls-port", "availability-zone", "tls-replication",
 		"cluster-preferred-endpoint-type", "cluster-replica-no-failover", "cluster-replica-validity-factor",
 		"replica-priority", "repl-ping-replica-period", "replication-acks", "replication-acks-timeout", "appendfsync",
 		"cluster-allow-replica-migration", "cluster-migration-barrier"}, func() error { return c.Configure(clusterSettings(conf)) })
@@ -76,6 +76,7 @@ func clusterSettings(conf *config.Config) cluster.Settings {
 		AnnounceHostname:    conf.ClusterAnnounceHostname(),
 		AnnouncePort:        conf.ClusterAnnouncePort(),
 		AnnounceBusPort:     conf.ClusterAnnounceBusPort(),
+		Zone:                conf.AvailabilityZone(),
 		AnnounceTLSPort:     conf.ClusterAnnounceTLSPort(),
 		Seeds:               conf.ClusterSeeds(),
 		DNSServer:           conf.ClusterDNSServer(),
