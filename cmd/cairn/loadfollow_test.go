@@ -207,13 +207,13 @@ func (w *torment) write(conn *wire.Conn, r *rand.Rand, dbs bool) {
 			key := func(kind string) string { return fmt.Sprintf("%s:%d", kind, r.IntN(200)) }
 			n := fmt.Sprint(r.IntN(1000))
 			commands := [][]string{
-				{"INCR", key("counter")}, {"APPEND", key("text"), n}, {"SET", key("text"), n, "PX", "100000"}, {"SETEX", key("brief"), "1", n},
+				{"INCR", key("counter")}, {"APPEND", key("text"), n}, {"SET", key("text"), n, "PX", "3600000"}, {"SETEX", key("brief"), "1", n},
 				{"RPUSH", key("list"), n, "x"}, {"LPOP", key("list")}, {"RPOPLPUSH", key("list"), key("list")}, {"LTRIM", key("list"), "0", "50"},
 				{"SADD", key("set"), n, "a" + n}, {"SPOP", key("set")}, {"SUNIONSTORE", key("union"), key("set"), key("set")}, {"SMOVE", key("set"), key("set"), n},
 				{"HINCRBY", key("hash"), n, "3"}, {"HDEL", key("hash"), n}, {"ZINCRBY", key("zset"), "1.5", n}, {"ZPOPMIN", key("zset")},
 				{"XADD", key("stream"), "*", "f", n}, {"XTRIM", key("stream"), "MAXLEN", "20"}, {"DEL", key("set"), key("list"), key("union")}, {"RENAME", key("text"), key("text")},
 				{"EVAL", "redis.call('INCR', KEYS[1]) return redis.call('RPUSH', KEYS[2], ARGV[1])", "2", key("counter"), key("list"), n},
-				{"MULTI"}, {"EXEC"}, {"MSET", key("text"), n, key("text"), n}, {"PEXPIRE", key("hash"), "60000"}, {"PERSIST", key("hash")},
+				{"MULTI"}, {"EXEC"}, {"MSET", key("text"), n, key("text"), n}, {"PEXPIRE", key("hash"), "3600000"}, {"PERSIST", key("hash")},
 			}
 			if dbs {
 				commands = append(commands, []string{"SELECT", fmt.Sprint(r.IntN(3))}, []string{"SELECT", "0"})
