@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -41,10 +42,23 @@ func TestReleasedStays(t *testing.T) {
 		served[line] = true
 	}
 	for _, line := range released {
-		if !served[line] {
+		if !served[line] && !arityRelaxed(line, served) {
 			t.Errorf("%q was released and is gone", line)
 		}
 	}
+}
+
+// arityRelaxed reports whether line has the arity of a command that now needs fewer arguments, and
+// so still accepts every released request.
+func arityRelaxed(line string, served map[string]bool) bool {
+	name, arity, _ := strings.Cut(line, ", arity ")
+	released, _ := strconv.Atoi(strings.TrimPrefix(arity, "-"))
+	for minimum := 1; minimum <= released; minimum++ {
+		if served[fmt.Sprintf("%s, arity -%d", name, minimum)] {
+			return true
+		}
+	}
+	return false
 }
 
 // surface is a line for each command with its options, each directive with its words, each
