@@ -57,7 +57,7 @@ var rewrites = []string{"setbit", "bitfield", "xreadgroup", "xack", "xackdel", "
 // c.diverged if the servers may hold different data afterwards.
 func (c *comparison) agree(args []string, redis, cairn wire.Value) bool {
 	if redis.Text != "QUEUED" {
-		c.executed(args, redis)
+		c.executed(differences.Exchange{Args: args, Oracle: redis, Cairn: cairn})
 	}
 	// Redis encodes its data again when it starts, without the effects of CONFIG SET, and a
 	// listpack has no -0.
@@ -70,20 +70,23 @@ func (c *comparison) agree(args []string, redis, cairn wire.Value) bool {
 			redis, cairn = without(rebuilt, redis), without(rebuilt, cairn)
 		}
 	}
-	if same(c.oracle, args, redis, cairn) {
-		return true
-	}
+	return same(c.oracle, args, redis, cairn) || c.intended(args, redis, cairn)
+}
+
+// intended reports whether a difference is listed for the oracle.
+func (c *comparison) intended(args []string, redis, cairn wire.Value) bool {
 	verdict := differences.Judge(c.oracle, differences.Exchange{Args: args, Oracle: redis, Cairn: cairn})
 	c.diverged = c.diverged || verdict == differences.Diverged
 	return verdict != differences.Unlisted
 }
 
 // executed records a command that has run.
-func (c *comparison) executed(args []string, reply wire.Value) {
+func (c *comparison) executed(x differences.Exchange) {
+	c.recent = append(c.recent, x)
 	if c.census != nil {
-		c.census.add(args, reply)
+		c.census.add(x.Args, x.Oracle)
 	}
-	if !reply.IsError() && slices.Contains(rewrites, strings.ToLower(args[0])) {
+	if !x.Oracle.IsError() && slices.Contains(rewrites, strings.ToLower(x.Args[0])) {
 		for i := range c.sessions {
 			c.sessions[i].rewritten = c.sessions[i].watching
 		}

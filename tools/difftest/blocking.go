@@ -81,6 +81,13 @@ func (s *server) playBlock(st step) (replies []string, err error) {
 		}
 		replies = append(replies, w.reply.String())
 	}
+	// Cairn publishes the notifications of a command that is still blocked when the log is next
+	// flushed, which an acknowledged write forces.
+	for _, args := range [][]string{{"SET", "barrier", ""}, {"DEL", "barrier"}} {
+		if _, err := writer.Must(args...); err != nil {
+			return nil, err
+		}
+	}
 	return append(replies, written...), nil
 }
 

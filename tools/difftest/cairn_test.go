@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"slices"
 	"strconv"
@@ -15,14 +16,39 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// TestCairnAgainstRedis is the short run; CAIRN_DIFF_COMMANDS makes it longer and CAIRN_DIFF_SEED
-// repeats one.
-func TestCairnAgainstRedis(t *testing.T) {
-	t.Parallel()
-	o := options{seed: number("CAIRN_DIFF_SEED", 1), commands: int(number("CAIRN_DIFF_COMMANDS", 8000)), perCase: 1000, events: true, maxDiffs: 10, shrinkFor: 5 * time.Second}
-	if found, out := compareNodes(t, testnode.StartRedis(t), testnode.StartCairn(t, "--enable-debug-command", "yes"), o); found > 0 {
-		t.Error(out)
+// forEachOracle runs a parallel subtest with the program of each oracle.
+func forEachOracle(t *testing.T, test func(t *testing.T, o oracle.Oracle, program string)) {
+	programs := map[oracle.Oracle]func(testing.TB) string{
+		oracle.Redis7: func(t testing.TB) string { return testnode.Peer(t, "redis-server") },
+		oracle.Redis8: testnode.Redis8,
+		oracle.Valkey: testnode.Valkey,
 	}
+	for _, o := range oracle.All {
+		t.Run(o.String(), func(t *testing.T) {
+			t.Parallel()
+			test(t, o, programs[o](t))
+		})
+	}
+}
+
+func startOracle(t *testing.T, program string) *testnode.Node {
+	return testnode.Start(t, testnode.RedisOptions(program, t.TempDir()))
+}
+
+// TestCairnAgainstOracles is a short run with fixed seeds. CAIRN_DIFF_COMMANDS sets its length, and
+// CAIRN_DIFF_SEED the seed of its first case.
+func TestCairnAgainstOracles(t *testing.T) {
+	t.Parallel()
+	commands := uint64(5000)
+	if os.Getenv(testnode.RequirePeers) == "1" {
+		commands = 20_000
+	}
+	forEachOracle(t, func(t *testing.T, _ oracle.Oracle, program string) {
+		o := options{seed: number("CAIRN_DIFF_SEED", 1), commands: int(number("CAIRN_DIFF_COMMANDS", commands)), perCase: 500, events: true, maxDiffs: 10, shrinkFor: 5 * time.Second}
+		if found, out := compareNodes(t, startOracle(t, program), testnode.StartCairn(t, "--enable-debug-command", "yes"), o); found > 0 {
+			t.Error(out)
+		}
+	})
 }
 
 // TestOneShardAgainstRedis: a cluster of one shard that serves requests over several slots, and
@@ -72,7 +98,11 @@ func number(variable string, otherwise uint64) uint64 {
 // GETKEYS that libraries use.
 func TestCommandTable(t *testing.T) {
 	t.Parallel()
-	redis, cairn := testnode.StartRedis(t), testnode.StartCairn(t)
+	forEachOracle(t, compareCommandTables)
+}
+
+func compareCommandTables(t *testing.T, o oracle.Oracle, program string) {
+	redis, cairn := startOracle(t, program), testnode.StartCairn(t)
 	names, err := cairn.Do("COMMAND", "LIST")
 	if err != nil || len(names.Elems) < 50 {
 		t.Fatalf("COMMAND LIST: %v %v", names, err)
@@ -81,12 +111,24 @@ func TestCommandTable(t *testing.T) {
 	if count, err := cairn.Do("COMMAND", "COUNT"); err != nil || count.Int() != int64(len(commands)) {
 		t.Errorf("COMMAND COUNT: %v %v; COMMAND LIST has %d without subcommands", count, err, len(commands))
 	}
+	sides := [2]*server{{node: redis}, {node: cairn}}
+	for _, side := range sides {
+		if err := side.dial(0); err != nil {
+			t.Fatal(err)
+		}
+		defer side.conns[0].Close()
+	}
+	c := &comparison{oracle: o}
 	for _, name := range names.Strings() {
-		for _, form := range []string{"INFO", "DOCS"} {
-			args := []string{"COMMAND", form, name}
-			a, b := ask(t, redis, args), ask(t, cairn, args)
-			if !same(oracle.Redis7, args, a, b) && !slices.Contains(changedIn72, name) && !unknown(a) {
-				t.Errorf("%v:\n  redis: %s\n  cairn: %s", args, a, b)
+		steps := []step{command("COMMAND", "INFO", name), command("COMMAND", "DOCS", name)}
+		want, err1 := sides[0].exchange(0, steps)
+		got, err2 := sides[1].exchange(0, steps)
+		if err := errors.Join(err1, err2); err != nil {
+			t.Fatal(err)
+		}
+		for i, s := range steps {
+			if !unknown(want[i]) && !c.agree(s.Args, want[i], got[i]) {
+				t.Errorf("%v:\n  oracle: %s\n  cairn: %s", s.Args, want[i], got[i])
 			}
 		}
 	}

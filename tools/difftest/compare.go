@@ -31,7 +31,7 @@ var rules = map[string]rule{
 	"config|get": samePairs,
 	// TestRowsAreRedis in server/command compares each command by its name.
 	"command":      sameShape,
-	"command|info": sameInfo,
+	"command|info": sameRouting,
 	"command|list": sameShape,
 	"scan":         sameScan,
 
@@ -74,7 +74,10 @@ var rules = map[string]rule{
 	"memory|doctor":   sameShape,
 	"lolwut":          sameShape,
 	"command|count":   sameShape,
-	"command|docs":    sameDocs,
+	"command|docs":    sameDocumented,
+	"commandlog|len":  sameShape,
+	"commandlog|get":  sameShape,
+	"waitaof":         sameAcks,
 	"slowlog|len":     sameShape,
 	"slowlog|get":     sameShape,
 	"latency|latest":  sameShape,
@@ -87,7 +90,8 @@ var rules = map[string]rule{
 
 // oracleRules take precedence over rules.
 var oracleRules = map[oracle.Oracle]map[string]rule{
-	oracle.Redis7: byName(map[string]rule{scoreCommands: sameScores(seventeenDigits), xinfoCommands: sameStreamInfo(oracle.Redis7)}),
+	oracle.Redis7: byName(map[string]rule{scoreCommands: sameScores(seventeenDigits), xinfoCommands: sameStreamInfo(oracle.Redis7),
+		"command|info": sameInfo, "command|docs": sameDocs}),
 	oracle.Redis8: byName(map[string]rule{scoreCommands: sameScores(nil), xinfoCommands: sameStreamInfo(oracle.Redis8),
 		geoCommands: sameCoordinates, "xreadgroup": sameClaims}),
 	oracle.Valkey: byName(map[string]rule{scoreCommands: sameScores(nil), xinfoCommands: sameStreamInfo(oracle.Valkey)}),
@@ -175,6 +179,12 @@ func sameHScan(args []string, redis, cairn wire.Value) bool {
 		return sameCollectionScan(1)(args, redis, cairn)
 	}
 	return sameCollectionScan(2)(args, redis, cairn)
+}
+
+// sameAcks compares the number of replicas in the reply of WAITAOF. Whether the local log has been
+// synced depends on timing.
+func sameAcks(_ []string, redis, cairn wire.Value) bool {
+	return len(redis.Elems) == 2 && len(cairn.Elems) == 2 && redis.Elems[0].Kind == cairn.Elems[0].Kind && redis.Elems[1].Equal(cairn.Elems[1])
 }
 
 // sameSort compares what SORT returns. Sets (keys s…) that are not sorted have no order, nor have
@@ -267,102 +277,6 @@ func sameHello(_ []string, redis, cairn wire.Value) bool {
 			if !redis.Elems[i+1].Equal(cairn.Elems[i+1]) {
 				return false
 			}
-		}
-	}
-	return true
-}
-
-// sameInfo compares COMMAND INFO's rows. Flags, categories and tips are sets; a
-// container may hold fewer subcommands than Redis's, but none that differs, and
-// those of later releases beside them.
-func sameInfo(args []string, redis, cairn wire.Value) bool {
-	if len(args) == 2 {
-		// The reply has all commands, which are not the same ones: TestRowsAreRedis in
-		// server/command asks for each.
-		return true
-	}
-	if len(redis.Elems) != len(cairn.Elems) {
-		return false
-	}
-	for i := range redis.Elems {
-		if !slices.Contains(changedIn72, strings.ToLower(args[2+i])) && !sameInfoRow(redis.Elems[i], cairn.Elems[i]) {
-			return false
-		}
-	}
-	return true
-}
-
-func sameInfoRow(redis, cairn wire.Value) bool {
-	if redis.Null || cairn.Null || len(redis.Elems) != 10 || len(cairn.Elems) != 10 {
-		return redis.Equal(cairn)
-	}
-	for i := range 9 {
-		if !deepSorted(redis.Elems[i]).Equal(deepSorted(cairn.Elems[i])) {
-			return false
-		}
-	}
-	known := make(map[string]wire.Value)
-	for _, sub := range redis.Elems[9].Elems {
-		known[sub.Elems[0].Text] = sub
-	}
-	for _, sub := range cairn.Elems[9].Elems {
-		if other, ok := known[sub.Elems[0].Text]; ok && !slices.Contains(changedIn72, sub.Elems[0].Text) && !sameInfoRow(other, sub) {
-			return false
-		}
-	}
-	return true
-}
-
-func deepSorted(v wire.Value) wire.Value {
-	elems := make([]wire.Value, len(v.Elems))
-	for i, e := range v.Elems {
-		elems[i] = deepSorted(e)
-	}
-	v.Elems = elems
-	return v.Sorted()
-}
-
-// changedIn72 are the commands that Redis 7.2 has and 7.0 has not, and those that it, or a later
-// release, describes otherwise.
-var changedIn72 = []string{"client|setinfo", "client|no-touch", "cluster|myshardid", "client|list", "client|kill", "waitaof",
-	"bitcount", "command|getkeys", "command|getkeysandflags",
-	"hscan", "set", "zinter", "zinterstore", "zrank", "zrevrank", "zscan", "zunion", "zunionstore",
-	"xadd", "xtrim", "xread", "xreadgroup", "bitop", "geosearch", "geosearchstore"}
-
-// sameDocs compares the structure of COMMAND DOCS: which commands, and their
-// arguments. Descriptions are Cairn's own words, and histories tell of Redis's releases.
-func sameDocs(args []string, redis, cairn wire.Value) bool {
-	if len(args) == 2 {
-		return true
-	}
-	a, b := pairs(redis), pairs(cairn)
-	if len(a) != len(b) {
-		return false
-	}
-	for name, doc := range a {
-		if slices.Contains(changedIn72, name) {
-			continue
-		}
-		other, ok := b[name]
-		if !ok || !sameArguments(pairs(doc)["arguments"], pairs(other)["arguments"]) {
-			return false
-		}
-	}
-	return true
-}
-
-func sameArguments(redis, cairn wire.Value) bool {
-	if len(redis.Elems) != len(cairn.Elems) {
-		return false
-	}
-	for i := range redis.Elems {
-		a, b := pairs(redis.Elems[i]), pairs(cairn.Elems[i])
-		// Not the names: Redis 7.2 has renamed many, and clients go by types and tokens.
-		if a["type"].Text != b["type"].Text || a["token"].Text != b["token"].Text {
-			return false
-		}
-		if !a["flags"].Sorted().Equal(b["flags"].Sorted()) || !sameArguments(a["arguments"], b["arguments"]) {
-			return false
 		}
 	}
 	return true

@@ -7,14 +7,19 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/difftest/differences"
+	"github.com/cairndb/cairn/tools/difftest/oracle"
 )
 
 // listeners hear the keyspace events of both servers.
 type listeners struct{ redis, cairn *wire.Conn }
 
-// allEvents are the classes of events that servers are asked for: all, with keys that are new and
-// those that are not found.
-const allEvents = "AKEmn"
+// eventClasses are all classes of keyspace notifications that the oracle has for commands on keys.
+func (c *comparison) eventClasses() string {
+	if c.oracle == oracle.Redis8 {
+		return "AKEmnoc"
+	}
+	return "AKEmn"
+}
 
 // listen begins to hear both servers' events anew.
 func (c *comparison) listen() error {
@@ -30,7 +35,7 @@ func (c *comparison) listen() error {
 			return err
 		}
 		*side.ear = ear
-		if _, err := ear.Must("CONFIG", "SET", "notify-keyspace-events", allEvents); err != nil {
+		if _, err := ear.Must("CONFIG", "SET", "notify-keyspace-events", c.eventClasses()); err != nil {
 			return err
 		}
 		if _, err := ear.Must("PSUBSCRIBE", "__key*@*__:*"); err != nil {
@@ -66,37 +71,23 @@ func (c *comparison) sameEvents(steps []step) (*difference, error) {
 			return nil, fmt.Errorf("events: %w", err)
 		}
 	}
-	var commands [][]string
-	for _, s := range steps {
-		if len(s.Args) > 0 {
-			commands = append(commands, s.Args)
-		}
-	}
-	redis, cairn := differences.Told(commands, events[0], events[1])
-	if slices.ContainsFunc(steps, looksUpInAnyOrder) {
-		slices.SortFunc(redis, compareEvents)
-		slices.SortFunc(cairn, compareEvents)
-	}
+	redis, cairn := differences.Comparable(c.oracle, c.recent, events[0], events[1])
 	if slices.Equal(redis, cairn) {
 		return nil, nil
+	}
+	for len(redis) > 0 && len(cairn) > 0 && redis[0] == cairn[0] {
+		redis, cairn = redis[1:], cairn[1:]
 	}
 	last := len(steps) - 1
 	return &difference{last, steps[last], listEvents(redis), listEvents(cairn)}, nil
 }
 
-func compareEvents(a, b differences.Event) int { return strings.Compare(a.String(), b.String()) }
-
 func listEvents(events []differences.Event) string {
 	var b strings.Builder
 	for _, e := range events {
-		fmt.Fprintf(&b, "\n         %q", e)
+		fmt.Fprintf(&b, " %q", e)
 	}
 	return b.String()
-}
-
-// looksUpInAnyOrder reports whether a step looks for the keys that the members of a set name.
-func looksUpInAnyOrder(s step) bool {
-	return len(s.Args) > 0 && (differences.Is(s.Args, "sort") || differences.Is(s.Args, "sort_ro"))
 }
 
 // eventsUntilNow returns the events that have come before the reply to a PING: those of requests

@@ -121,8 +121,9 @@ type comparison struct {
 	// are then emptied, which resets counts, and the case continues.
 	diverged  bool
 	resets    int
-	census    census     // nil when nobody asks for it
-	listeners *listeners // likewise
+	census    census                 // nil when nobody asks for it
+	recent    []differences.Exchange // the commands whose notifications are compared next
+	listeners *listeners             // nil unless notifications are compared
 }
 
 // prepare empties both servers and opens new connections.
@@ -138,7 +139,7 @@ func (c *comparison) prepare() error {
 			return err
 		}
 		// Redis looks at time-outs so many times a second.
-		for _, args := range [][]string{{"FLUSHALL"}, {"CONFIG", "RESETSTAT"}, {"CONFIG", "SET", "hz", "100"}, c.packing()} {
+		for _, args := range [][]string{{"FLUSHALL"}, {"FUNCTION", "FLUSH"}, {"SCRIPT", "FLUSH"}, {"CONFIG", "RESETSTAT"}, {"CONFIG", "SET", "hz", "100"}, c.packing()} {
 			if _, err := s.conns[0].Must(args...); err != nil {
 				return err
 			}
@@ -188,6 +189,7 @@ func (c *comparison) runCase(steps []step) (*difference, error) {
 func (c *comparison) run(steps []step, base int) (*difference, error) {
 	for i := 0; i < len(steps); {
 		n := burstLength(steps[i:])
+		c.recent = c.recent[:0]
 		d, err := c.runOne(steps[i : i+n])
 		switch {
 		case d != nil || err != nil:
@@ -309,7 +311,7 @@ func (c *comparison) runRaw(s step) (*difference, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cairn: %w", err)
 	}
-	if redis != cairn {
+	if redis != cairn && !c.intended([]string{differences.RawRequest, s.Args[0]}, wire.Value{Text: redis}, wire.Value{Text: cairn}) {
 		return &difference{0, s, strconv.Quote(redis), strconv.Quote(cairn)}, nil
 	}
 	return nil, nil
@@ -397,7 +399,7 @@ func (c *comparison) runCross(s step) (*difference, error) {
 		return nil, err
 	}
 	for i := range a {
-		if !c.agree(restoreSteps(s, "")[i].Args, a[i], b[i]) && !a[i].Sorted().Equal(b[i].Sorted()) {
+		if !c.diverged && !c.agree(restoreSteps(s, "")[i].Args, a[i], b[i]) && !a[i].Sorted().Equal(b[i].Sorted()) {
 			return &difference{0, s, a[i].String(), b[i].String()}, nil
 		}
 	}

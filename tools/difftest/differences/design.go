@@ -67,7 +67,7 @@ var keyspace = []Difference{
 	{
 		Name:     "DUMP",
 		Commands: "dump migrate",
-		Cairn:    "`DUMP` writes uncompressed RDB version 10, and fails if the payload exceeds `proto-max-bulk-len`. It omits the `IDMP` history of a stream.",
+		Cairn:    "`DUMP` writes uncompressed RDB version 10 (later if elements expire), and fails if the payload exceeds `proto-max-bulk-len`. It omits the `IDMP` history of a stream.",
 		Note:     "Redis 7.0 and all later servers read version 10.",
 	},
 	{
@@ -199,6 +199,15 @@ var limits = []Difference{
 		Cairn: "A script loaded only by `EVAL` is evicted after 500 newer ones, as in Redis 7.4.",
 		Note:  "The cache is bounded.",
 	},
+	{
+		Name:  "long options in errors",
+		Cairn: "An error about an unknown option quotes at most 128 bytes of it.",
+		Note:  "The error stays short.",
+		match: func(x Exchange) bool {
+			return x.bothFail() && len(x.Cairn.Text) > 128 && len(x.Oracle.Text) > len(x.Cairn.Text) &&
+				strings.HasPrefix(x.Oracle.Text, strings.TrimSuffix(x.Cairn.Text, "'"))
+		},
+	},
 }
 
 var execution = []Difference{
@@ -259,7 +268,7 @@ var execution = []Difference{
 	},
 	{
 		Name:  "other notifications",
-		Cairn: "`keymiss` is published once per missing key, and not for invalid arguments. `evicted` is never published. A replica uses the `notify-keyspace-events` of its primary.",
+		Cairn: "`keymiss` is published once per missing key; for a command that fails, and for `DELEX`, `HGETEX`, `XDELEX` and `XACKDEL`, it can differ. `evicted` is never published. A replica uses the `notify-keyspace-events` of its primary.",
 		Note:  "Nothing is evicted, and events are replicated with the log.",
 	},
 	{
@@ -374,5 +383,11 @@ var introspection = []Difference{
 		Commands: "debug",
 		Cairn:    "The subcommands are `SLEEP` (which blocks only its own connection), `SET-ACTIVE-EXPIRE`, `DIGEST-VALUE`, `ERROR`, `PROTOCOL` and `HELP`.",
 		Note:     "The others inspect structures that Cairn lacks, or crash the server.",
+	},
+	{
+		Name:     "Sentinel mode",
+		Commands: "info",
+		Cairn:    "`INFO` reports `redis_mode:sentinel` to a connection that has sent `SENTINEL` and no data commands.",
+		Note:     "StackExchange.Redis requires it, and Cairn has no separate Sentinel process.",
 	},
 }

@@ -43,6 +43,10 @@ type Exchange struct {
 	Oracle, Cairn wire.Value
 }
 
+// RawRequest is the name of a command whose argument was sent verbatim. The texts of its replies
+// are all the bytes that the servers returned.
+const RawRequest = "(raw)"
+
 // Verdict classifies two replies that are not equal.
 type Verdict uint8
 

@@ -3,19 +3,15 @@ package differences
 import (
 	"slices"
 	"strings"
+
+	"github.com/cairndb/cairn/tools/difftest/oracle"
 )
 
-// Event is a keyspace event as a listener gets it: in a channel that has the key's name, with the
-// event as text, or the other way round.
+// Event is a keyspace notification as a subscriber receives it: either the channel names the key
+// and the text is the event, or the reverse.
 type Event struct{ Channel, Text string }
 
 func (e Event) String() string { return e.Channel + " " + e.Text }
-
-// Name is what has happened to Key.
-func (e Event) Name() string { name, _ := e.parts(); return name }
-
-// Key is the key that it has happened to.
-func (e Event) Key() string { _, key := e.parts(); return key }
 
 func (e Event) parts() (name, key string) {
 	_, about, _ := strings.Cut(e.Channel, "__:")
@@ -25,25 +21,52 @@ func (e Event) parts() (name, key string) {
 	return e.Text, about
 }
 
-// looksFirst are commands that look for their key in Redis 7.0 before they refuse their arguments.
-var looksFirst = []string{"bitcount", "bitpos", "lcs", "xautoclaim"}
+// Comparable normalizes the notifications that some commands caused on an oracle and on Cairn, so
+// that they are equal unless they differ in a way that is not listed.
+func Comparable(o oracle.Oracle, commands []Exchange, ofOracle, ofCairn []Event) (_, _ []Event) {
+	normalize := func(events []Event) []Event {
+		var ordered, misses []Event
+		for _, e := range events {
+			switch name, key := e.parts(); {
+			case slices.ContainsFunc(commands, func(x Exchange) bool { return excuses(o, x, name, key) }):
+			case name == "expired": // it is published in the background
+			case o == oracle.Redis7 && (name == "xgroup-createconsumer" || name == "xgroup-delconsumer"):
+			case name == "keymiss":
+				misses = append(misses, e)
+			default:
+				ordered = append(ordered, e)
+			}
+		}
+		if o == oracle.Redis8 && slices.ContainsFunc(commands, func(x Exchange) bool { return x.is("msetex") }) {
+			slices.SortFunc(ordered, compareEvents)
+		}
+		// The order and number of lookups are not specified.
+		slices.SortFunc(misses, compareEvents)
+		return append(ordered, slices.Compact(misses)...)
+	}
+	return normalize(ofOracle), normalize(ofCairn)
+}
 
-// Told takes those events out of what some commands have told that differ as intended: see
-// "keyspace events" in All. Keys that are not found are told by both in whichever order.
-func Told(commands [][]string, redis, cairn []Event) (_, _ []Event) {
-	later := func(e Event) bool { // it has its own time, or depends on who was made a consumer before
-		return slices.Contains([]string{"expired", "xgroup-createconsumer", "xgroup-delconsumer"}, e.Name())
+func compareEvents(a, b Event) int { return strings.Compare(a.String(), b.String()) }
+
+// excuses reports whether, because of a command, only one server may publish an event for a key.
+func excuses(o oracle.Oracle, x Exchange, event, key string) bool {
+	if !slices.Contains(x.Args[1:], key) {
+		return false
 	}
-	redis, cairn = slices.DeleteFunc(redis, later), slices.DeleteFunc(cairn, later)
-	excused := func(key string) bool {
-		return slices.ContainsFunc(commands, func(args []string) bool {
-			return Is(args, "exec") || slices.Contains(looksFirst, strings.ToLower(args[0])) && slices.Contains(args, key)
-		})
+	switch {
+	case event == "keymiss":
+		return x.Oracle.IsError() || x.Cairn.IsError() ||
+			o == oracle.Redis8 && x.is("delex", "xdelex", "xackdel") || o == oracle.Valkey && x.is("hgetex")
+	case o == oracle.Valkey && (event == "del" || event == "hdel" || event == "hexpire" || event == "hexpired"):
+		return setsPastExpiry(x)
 	}
-	missed := func(e Event) bool { return e.Name() == "keymiss" }
-	if !slices.ContainsFunc(redis, func(e Event) bool { return missed(e) && !slices.Contains(cairn, e) && !excused(e.Key()) }) &&
-		!slices.ContainsFunc(cairn, func(e Event) bool { return missed(e) && !slices.Contains(redis, e) }) {
-		redis, cairn = slices.DeleteFunc(redis, missed), slices.DeleteFunc(cairn, missed)
-	}
-	return redis, cairn
+	return false
+}
+
+// setsPastExpiry reports whether a command may have deleted a key or field by giving it one of the
+// tester's expiry times in the past.
+func setsPastExpiry(x Exchange) bool {
+	return (strings.Contains(strings.ToLower(x.Args[0]), "expire") || x.is("hgetex", "hsetex")) &&
+		slices.ContainsFunc(x.Args[2:], func(a string) bool { return a == "0" || strings.HasPrefix(a, "-") })
 }

@@ -26,7 +26,7 @@ var fromBoth = []Difference{
 		Cairn: "An empty or negative scan cursor is accepted, and one with a leading space is rejected.",
 		Note:  "The reverse.",
 		match: func(x Exchange) bool {
-			return x.is("scan", "hscan", "sscan", "zscan") && (fails(x.Oracle, "invalid cursor") && oddCursor(x.Args, "", "-") || fails(x.Cairn, "invalid cursor") && oddCursor(x.Args, " "))
+			return x.is("scan", "hscan", "sscan", "zscan") && (fails(x.Oracle, "invalid cursor") && oddCursor(x.Args, "", "\x00", "-") || fails(x.Cairn, "invalid cursor") && oddCursor(x.Args, " "))
 		},
 	},
 	{
@@ -39,15 +39,6 @@ var fromBoth = []Difference{
 		},
 	},
 	{
-		Name:     "encoding with field expiry",
-		Commands: "object|encoding",
-		Cairn:    "Field expiry does not change `OBJECT ENCODING`.",
-		Note:     "Such a hash is a `listpackex` in Redis and a `hashtable` in Valkey.",
-		match: func(x Exchange) bool {
-			return x.encodings("listpackex hashtable", "listpack") && mayBeHash(x.Args[2])
-		},
-	},
-	{
 		Name:     "empty strings in SORT",
 		Cairn:    "A numeric `SORT` treats an empty string as 0, like Redis 7.",
 		Note:     "It is an error.",
@@ -57,13 +48,58 @@ var fromBoth = []Difference{
 		},
 	},
 	{
-		Name:     "smallest index",
-		Cairn:    "`LSET` with the index -9223372036854775808 is out of range.",
-		Note:     "It overwrites an element.",
+		Name:  "encoding of strings",
+		Cairn: "A string of up to 44 bytes is an `embstr`, and a longer one is `raw`.",
+		Note:  "The limit depends on the length of the key.",
+		match: func(x Exchange) bool {
+			return x.encodings("embstr", "raw") || x.encodings("raw", "embstr")
+		},
+	},
+	{
+		Name:     "huge list indexes",
+		Cairn:    "An index of `LSET` that exceeds 32 bits is out of range.",
+		Note:     "It is truncated, and an element is overwritten.",
 		diverges: true,
 		match: func(x Exchange) bool {
-			return x.is("lset") && Has(x.Args, "-9223372036854775808") && fails(x.Cairn, "index out of range")
+			return x.is("lset") && x.Oracle.Text == "OK" && len(x.Args[2]) > 10 && fails(x.Cairn, "index out of range")
 		},
+	},
+	{
+		Name:     "command metadata",
+		Commands: "command|info",
+		Cairn:    "Flags and tips in `COMMAND INFO` are mostly those of Redis 7. Arities and key positions are the same.",
+		Note:     "Some commands have more, such as `request_policy` for `ACL SETUSER`.",
+	},
+	{
+		Name:  "Lua clock",
+		Cairn: "`os.clock` returns the time since the server started.",
+		Note:  "It returns the CPU time of the process.",
+	},
+	{
+		Name:  "insecure Lua API",
+		Cairn: "`getfenv`, `setfenv` and `newproxy` are never available.",
+		Note:  "`lua-enable-insecure-api` enables them.",
+	},
+	{
+		Name:     "ignored directives",
+		Commands: "config|get config|set",
+		Cairn:    "`CONFIG GET` returns directives without effect, `primaryauth` and `primaryuser` only by exact name. `CONFIG SET` accepts any value for the former.",
+		Note:     "Patterns match them, and values are validated.",
+	},
+	{
+		Name:  "ACL rules for modules",
+		Cairn: "Rules about `@array` and about module commands and categories are accepted without effect. `ACL CAT` does not list them.",
+		Note:  "They apply if the commands exist.",
+	},
+	{
+		Name:  "tls-ciphers",
+		Cairn: "The order has no effect, RSA key exchange must be named, and `SUITEB` and `@SECLEVEL` above 2 are rejected.",
+		Note:  "OpenSSL's full syntax applies.",
+	},
+	{
+		Name:  "MIGRATE logins",
+		Cairn: "`MIGRATE` without `AUTH` never reuses a connection on which an earlier `MIGRATE` logged in.",
+		Note:  "The cached connection stays logged in.",
 	},
 }
 
@@ -86,19 +122,14 @@ var fromRedis8 = []Difference{
 		Cairn: "The error ends in `with args beginning with:` even if there are no arguments, like Redis 7 and Valkey.",
 		Note:  "That part is omitted.",
 		match: func(x Exchange) bool {
-			return fails(x.Oracle, "unknown command") && x.Cairn.Text == x.Oracle.Text+", with args beginning with: "
+			return strings.Contains(x.Cairn.Text, "unknown command") &&
+				strings.TrimSuffix(strings.TrimSuffix(x.Cairn.Text, "\r\n"), ", with args beginning with: ") == strings.TrimSuffix(x.Oracle.Text, "\r\n")
 		},
 	},
 	{
 		Name:  "pipelined AUTH",
 		Cairn: "A failed `AUTH` always gets an error reply.",
 		Note:  "The error is dropped if earlier replies are still unsent.",
-	},
-	{
-		Name:     "IDMP in XINFO",
-		Commands: "xinfo|stream",
-		Cairn:    "`XINFO STREAM` includes the `IDMP` fields only after a stream has used `IDMP` or `XCFGSET`. Expired IDs count until the next one is added.",
-		Note:     "The fields are always present. Some older clients reject unknown fields.",
 	},
 	{
 		Name:     "XNACK in RDB files",
@@ -146,34 +177,59 @@ var fromRedis8 = []Difference{
 		Cairn:    "A consumer whose name is the empty string owns the entries that `XNACK` has released.",
 		Note:     "They have no consumer.",
 	},
+	{
+		Name:     "new XINFO fields",
+		Commands: "xinfo|stream",
+		Cairn:    "The `IDMP` fields and `nacked-count` appear only after a stream has used these features, because older clients reject unknown fields. Expired IDs count until the next one is added.",
+		Note:     "They are always present.",
+	},
+	{
+		Name:  "notification order",
+		Cairn: "`SET` with an expiry in the past publishes `set`, `expire` and `expired`. `MSETEX` publishes `set` before `expire`.",
+		Note:  "It publishes `del`. `MSETEX` uses the opposite order.",
+	},
+	{
+		Name:  "notification classes",
+		Cairn: "`CONFIG GET notify-keyspace-events` shows `n`, `o` and `c` next to `A`, and `A` does not require `a`.",
+		Note:  "They are omitted next to `A`.",
+	},
+	{
+		Name:  "acl_check_cmd",
+		Cairn: "`redis.acl_check_cmd` checks permissions even if the number of arguments is wrong, like Valkey.",
+		Note:  "It raises an error.",
+	},
+	{
+		Name:     "encoding with field expiry",
+		Commands: "object|encoding",
+		Cairn:    "A small hash becomes a `listpackex` when one of its fields gets an expiry.",
+		Note:     "A command that sets no expiry, such as `HEXPIRE` of a missing field, can also convert it.",
+		match: func(x Exchange) bool {
+			return x.encodings("listpackex", "listpack")
+		},
+	},
 }
 
 var fromValkey = []Difference{
 	{
 		Name:  "server name",
-		Cairn: "`HELLO` reports the server as `redis`.",
-		Note:  "It reports `valkey`.",
-	},
-	{
-		Name:  "import mode",
-		Cairn: "`CLIENT IMPORT-SOURCE ON` works without `import-mode yes`; expiry pauses while such a connection is open.",
-		Note:  "The directive must be set first.",
+		Cairn: "`HELLO` reports the server as `redis`. In Lua, `server.SERVER_NAME` is `valkey`.",
+		Note:  "Both are `valkey`.",
 	},
 	{
 		Name:  "script errors",
 		Cairn: "Errors name Redis and the SHA-1 of the script; `NOSCRIPT` suggests `EVAL`.",
 		Note:  "These parts are omitted.",
 		match: func(x Exchange) bool {
-			return x.is("eval", "eval_ro", "evalsha", "evalsha_ro", "script") && sameErrorCodes(x.Oracle, x.Cairn)
+			return x.is("eval", "eval_ro", "evalsha", "evalsha_ro", "script", "fcall", "fcall_ro") && sameErrorCodes(x.Oracle, x.Cairn)
 		},
 	},
 	{
 		Name:  "argument errors",
-		Cairn: "Errors of `MSETEX`, `BITCOUNT`, `XREAD`, `CLIENT KILL`, geospatial searches and hash field expiry have the texts of Redis 8.8.",
+		Cairn: "Errors of `MSETEX`, `BITCOUNT`, `XREAD`, `CLIENT KILL`, geospatial searches and hash field expiry are those of Redis.",
 		Note:  "The texts, and the order of the checks, differ.",
 		match: func(x Exchange) bool {
 			return x.bothFail() && (x.is(fieldCommands...) || x.is("msetex", "bitcount") || fails(x.Oracle, "Unbalanced 'xread'") || Is(x.Args, "client", "kill") ||
-				x.is("geosearch", "geosearchstore") && Has(x.Args, "bypolygon") ||
+				x.is("geosearch", "geosearchstore") && (Has(x.Args, "bypolygon") || fails(x.Oracle, "BYPOLYGON")) ||
 				fails(x.Oracle, "does not exist") && fails(x.Cairn, "could not decode"))
 		},
 	},
@@ -196,28 +252,119 @@ var fromValkey = []Difference{
 		},
 	},
 	{
-		Name:  "encoding of strings",
-		Cairn: "A string of up to 44 bytes is an `embstr`.",
-		Note:  "The limit is higher and depends on the key.",
-		match: func(x Exchange) bool {
-			return x.encodings("embstr", "raw") || x.encodings("raw", "embstr")
-		},
-	},
-	{
-		Name:     "repeated options",
-		Cairn:    "`HSETEX` and `HGETEX` reject a repeated condition or expiry, and accept options after the fields. `FIELDS` is always required.",
-		Note:     "Repeats are accepted, and options must come first.",
-		diverges: true,
-		match: func(x Exchange) bool {
-			return x.is(fieldCommands...) && (fails(x.Cairn, "Only one of", "Mandatory argument FIELDS") || fails(x.Oracle, "numfields should be"))
-		},
-	},
-	{
 		Name:  "digest with field expiry",
 		Cairn: "`DEBUG DIGEST-VALUE` includes whether a hash field has an expiry.",
 		Note:  "Field expiry is ignored.",
 		match: func(x Exchange) bool {
 			return Is(x.Args, "debug", "digest-value") && slices.ContainsFunc(x.Args, func(key string) bool { return strings.Contains(key, "h") }) && len(x.Oracle.Elems) == len(x.Cairn.Elems)
+		},
+	},
+	{
+		Name:     "import mode",
+		Commands: "client|import-source",
+		Cairn:    "`CLIENT IMPORT-SOURCE ON` needs no `import-mode yes`. Expiry pauses while such a connection is open.",
+		Note:     "The directive must be set first.",
+	},
+	{
+		Name:     "field options",
+		Cairn:    "`HEXPIRE`, `HSETEX` and `HGETEX` accept options after the fields, but only one condition and one expiry. `FIELDS` is required.",
+		Note:     "Options come first, can be repeated, and `XX` combines with `GT` or `LT`.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return x.is(fieldCommands...) && (fails(x.Cairn, "Only one of", "Multiple condition", "FIELDS") || fails(x.Oracle, "numfields should be"))
+		},
+	},
+	{
+		Name:     "field expiry range",
+		Cairn:    "An expiry time is between 0 and 2^46-1 ms, and is validated even if a condition fails.",
+		Note:     "Any time up to 2^63-1 ms is accepted.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return x.is(fieldCommands...) && fails(x.Cairn, "invalid expire time", "not an integer")
+		},
+	},
+	{
+		Name:  "encoding with field expiry",
+		Cairn: "A small hash with expiring fields is a `listpackex`.",
+		Note:  "It is a `hashtable`.",
+		match: func(x Exchange) bool {
+			return x.encodings("hashtable", "listpackex listpack") && !strings.Contains(x.Args[2], "s:")
+		},
+	},
+	{
+		Name:  "GETEX",
+		Cairn: "A missing key returns null before the expiry is validated.",
+		Note:  "The expiry is validated first.",
+		match: func(x Exchange) bool {
+			return x.is("getex") && fails(x.Oracle, "not an integer", "invalid expire time") && (x.Cairn.Null || fails(x.Cairn, "WRONGTYPE"))
+		},
+	},
+	{
+		Name:     "negative offsets",
+		Cairn:    "A negative `LIMIT` offset returns an empty range.",
+		Note:     "It can return members.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return strings.HasPrefix(strings.ToLower(x.Args[0]), "z") && negativeOffset(x.Args) && !x.Cairn.IsError() && !x.Oracle.IsError()
+		},
+	},
+	{
+		Name:     "protocol errors",
+		Cairn:    "Text directly after a closing quote is an error in an inline command. The two bytes after a bulk string are not checked.",
+		Note:     "The reverse.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return x.is(RawRequest) && (strings.Contains(x.Oracle.Text, "invalid CRLF") || strings.Contains(x.Args[1], "'a'b"))
+		},
+	},
+	{
+		Name:  "client filters",
+		Cairn: "`CLIENT LIST` and `CLIENT KILL` with a `DB` that does not exist match no client.",
+		Note:  "It is an error.",
+	},
+	{
+		Name:  "database permissions",
+		Cairn: "`MOVE`, `COPY`, `DEBUG` and the key commands of `CLUSTER` also need access to the current database. `ACL LIST` and `ACL GETUSER` omit the default `alldbs`.",
+		Note:  "They do not, and the rule is shown.",
+	},
+	{
+		Name:     "Valkey's options for operators",
+		Commands: "bgsave cluster|replicate cluster|setslot shutdown",
+		Cairn:    "`BGSAVE CANCEL`, `CLUSTER REPLICATE NO ONE`, `CLUSTER SETSLOT … TIMEOUT` and `SHUTDOWN FAILOVER` are errors.",
+		Note:     "They are supported.",
+		match: func(x Exchange) bool {
+			return Is(x.Args, "command", "info") && Has(x.Args, "cluster|replicate")
+		},
+	},
+	{
+		Name:  "expiry in the past",
+		Cairn: "`EXPIRE` and `HEXPIRE` with a time in the past publish `del` and `hdel`.",
+		Note:  "They publish `expired`, and `hexpired` (after `hexpire` for `HSETEX`).",
+	},
+	{
+		Name:     "DUMP with field expiry",
+		Commands: "dump migrate",
+		Cairn:    "A hash with expiring fields is dumped in Redis's format. To move it to Valkey, export an RDB file with `rdb-export-format valkey`.",
+		Note:     "`RESTORE` rejects that payload.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return x.is("restore") && fails(x.Oracle, "payload version") && !x.Cairn.IsError() && strings.HasSuffix(x.Args[1], "crossed")
+		},
+	},
+	{
+		Name:  "LOLWUT",
+		Cairn: "Unknown arguments are ignored.",
+		Note:  "They are errors.",
+		match: func(x Exchange) bool {
+			return x.is("lolwut") && x.Oracle.IsError()
+		},
+	},
+	{
+		Name:  "other encodings",
+		Cairn: "An integer that a script stores is an `int`. `ZADD … XX` of a long member that is absent leaves a `listpack` as it is.",
+		Note:  "They are an `embstr` and a `skiplist`.",
+		match: func(x Exchange) bool {
+			return x.encodings("embstr", "int") || x.encodings("skiplist", "listpack")
 		},
 	},
 }
@@ -342,6 +489,16 @@ var fromRedis7 = []Difference{
 		Cairn: "A client that subscribes to its own messages receives them after the reply to `PUBLISH` or `EXEC`.",
 		Note:  "They come first, even among a transaction's replies.",
 	},
+	{
+		Name:  "permission errors",
+		Cairn: "`NOPERM` and `ACL DRYRUN` name the user and the key or channel. New users have the flag `sanitize-payload`.",
+		Note:  "The texts are generic.",
+	},
+	{
+		Name:  "scripts",
+		Cairn: "Blocking commands, `WAIT` and `WAITAOF` run in scripts without blocking. Lua has `os.clock` and the global `server`.",
+		Note:  "The commands are rejected, and the names are undefined.",
+	},
 }
 
 // fieldCommands are the hash commands with a FIELDS argument.
@@ -357,8 +514,15 @@ func oddCursor(args []string, first ...string) bool {
 	return slices.Contains(first, cursor[:min(1, len(cursor))])
 }
 
-// mayBeHash excludes the tester's sets, which have the same encodings as hashes.
-func mayBeHash(key string) bool { return !strings.Contains(key, "s:") }
+// negativeOffset reports whether LIMIT is followed by a negative number.
+func negativeOffset(args []string) bool {
+	for i := 2; i < len(args); i++ {
+		if strings.EqualFold(args[i-1], "limit") && strings.HasPrefix(args[i], "-") {
+			return true
+		}
+	}
+	return false
+}
 
 // lenientFloat reports whether only strtod accepts the number.
 func lenientFloat(s string) bool {

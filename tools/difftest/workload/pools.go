@@ -9,7 +9,7 @@ import (
 func Fields() []string { return slices.Concat(pools["field"], pools["numfield"]) }
 
 // keyPools are those of names of keys.
-var keyPools = []string{"key", "counter", "short", "guarded", "hash", "set", "geo", "hll", "broken", "list", "zset", "zetset", "lexset", "stream", "copied", "clocked", "sortable", "sortlist", "sortset", "sortzset", "any", "other", "uz", "uh", "us", "ul"}
+var keyPools = []string{"key", "counter", "short", "guarded", "hash", "set", "geo", "hll", "broken", "list", "zset", "zetset", "lexset", "stream", "copied", "clocked", "future", "sortable", "sortlist", "sortset", "sortzset", "any", "other", "uz", "uh", "us", "ul"}
 
 // pools are drawn from as they are.
 var pools = map[string][]string{
@@ -24,8 +24,10 @@ var pools = map[string][]string{
 		"if redis.call('exists',KEYS[1]) == 1 then return redis.call('pexpire',KEYS[1],100000000) end return 'no'", "return #ARGV",
 		"redis.setresp(3) local s = redis.pcall('zscore',KEYS[1],ARGV[1]) return s", "return cjson.encode(ARGV)", "return redis.call('xadd',KEYS[1],'*')",
 	},
-	"usual": usualScripts,
-	"uz":    {"uz"}, "uh": {"uh"}, "us": {"us"}, "ul": {"ul"}, // the keys of usualScripts
+	"library":  libraries,
+	"function": {"put", "put", "peek", "peek", "nosuch"},
+	"usual":    usualScripts,
+	"uz":       {"uz"}, "uh": {"uh"}, "us": {"us"}, "ul": {"ul"}, // the keys of usualScripts
 	"who":      {"ann", "bob", "cid", "d e", "7"},
 	"now":      {"1", "5", "10", "12", "20", "21", "33", "50"},
 	"amount":   {"1", "2", "3", "4", "0"},

@@ -60,3 +60,10 @@ for i = 1, #near, 2 do lines[#lines + 1] = ('%s=%d'):format(near[i], near[i + 1]
 table.sort(lines, function(a, b) return a > b end)
 return {rank, table.concat(lines, ' ')}`,
 }
+
+// libraries have one function each, because FUNCTION LIST returns functions in no fixed order.
+var libraries = []string{
+	"#!lua name=one\nredis.register_function('put', function(keys, args) return redis.call('append', keys[1], args[1]) end)",
+	"#!lua name=two\nredis.register_function{function_name = 'peek', callback = function(keys) return redis.call('get', keys[1]) end, flags = {'no-writes'}}",
+	"#!lua name=three\nreturn 1",
+}

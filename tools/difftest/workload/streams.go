@@ -35,9 +35,12 @@ var streamLines = []string{
 	"4 @8 XACKDEL <stream> <group> (KEEPREF|DELREF|ACKED)* IDS #<xlow>+",
 	"4 @8 XNACK <stream> <group> (SILENT|FAIL|FATAL) IDS #<xlow>+ (RETRYCOUNT <trimto>|FORCE)*",
 	"3 @8 XREADGROUP GROUP <group> <consumer> [COUNT <trimto>] CLAIM <minidle> [NOACK] STREAMS <stream> (>|>|>|<xid>)",
-	"1 @8 XCFGSET <stream> (IDMP-DURATION (1000|86400|86401|0)|IDMP-MAXSIZE <trimto>)*",
-	"1 @8 XIDMPRECORD <stream> <producer> <token> <xlow>",
+	"1 @8 XCFGSET (<stream>|<future>) (IDMP-DURATION (1000|86400|86401|0)|IDMP-MAXSIZE <trimto>)*",
+	"1 @8 XIDMPRECORD (<stream> <producer> <token> <xlow>|<future> <producer> <token> (99999999999999-0|99999999999999-1))",
 	"1 @8 XADD <stream> (IDMP <producer> <token>|IDMPAUTO <producer>)+ <newid> <xfield> <word>",
+	"2 XADD <future> 99999999999999-0 <xfield> <token>",
+	"5 XADD <future> NOMKSTREAM [(@8 IDMP <producer> <token>|@8 IDMPAUTO <producer>)] <autoid> <xfield> <token>",
+	"1 (XINFO STREAM <future>|XRANGE <future> - +)",
 	"1 XSETID <stream> <xset> (ENTRIESADDED <trimto>|MAXDELETEDID <xid>)*",
 	"9 XGROUP CREATE <stream> g0 (0|0|<xid>|$) MKSTREAM",
 	"3 XGROUP CREATE <stream> <group> (<xid>|$|0) (MKSTREAM|ENTRIESREAD <trimto>)*",
@@ -71,6 +74,9 @@ var streamLines = []string{
 	"1 CONFIG SET stream-node-max-bytes (0|60|200|4096)",
 }
 
+// futureStream starts with an ID far in the future, so that XADD * does not depend on the clock.
+const futureStream = "xf"
+
 func init() { maps.Copy(pools, streamPools()) }
 
 func streamPools() map[string][]string {
@@ -87,6 +93,8 @@ func streamPools() map[string][]string {
 		"stream":   {"x0", "x1", "x2", "{t}x"},
 		"copied":   {"y0"},
 		"clocked":  {"t0", "t1"}, // their IDs come from the clock
+		"future":   {futureStream},
+		"autoid":   {"*"},
 		"group":    slices.Concat(slices.Repeat([]string{"g0"}, 12), []string{"g1", "g1", "g1", "g2", "g\x00\xff", ""}),
 		"consumer": {"c0", "c1", "c2", ""},
 		"xfield":   {"f", "f", "f", "field", "12", "-1", ""},

@@ -9,12 +9,11 @@ import (
 	"github.com/cairndb/cairn/tools/difftest/oracle"
 )
 
-// ofOneNode are commands whose answer is about one node of a cluster: its keys come and go. What
-// approximate trimming deletes depends on how the entries are grouped, which MIGRATE does not
-// carry.
+// ofOneNode reports whether the reply to a command depends on state that does not move with a slot:
+// a node's set of keys, its scripts, and what MIGRATE omits of a stream (node boundaries, IDMP).
 func ofOneNode(args []string) bool {
-	return slices.Contains([]string{"keys", "randomkey", "scan", "dbsize", "debug", "script", "evalsha", "evalsha_ro"}, strings.ToLower(args[0])) ||
-		(differences.Is(args, "xadd") || differences.Is(args, "xtrim")) && slices.Contains(args, "~")
+	return slices.Contains([]string{"keys", "randomkey", "scan", "dbsize", "debug", "script", "evalsha", "evalsha_ro", "function", "fcall", "fcall_ro", "xcfgset", "xidmprecord"}, strings.ToLower(args[0])) ||
+		(differences.Is(args, "xadd") || differences.Is(args, "xtrim")) && slices.Contains(args, "~") || differences.Has(args, "idmp", "idmpauto")
 }
 
 const leastInt = "-9223372036854775808"
@@ -38,7 +37,9 @@ func unsafeCommand(args []string) bool {
 	case "shutdown":
 		return true
 	case "xadd":
-		return slices.Contains(args, "*") // ids from the clock differ
+		return slices.Contains(args, "*") && !(len(args) > 3 && Untagged(args[1]) == futureStream && strings.EqualFold(args[2], "nomkstream"))
+	case "wait", "waitaof":
+		return args[len(args)-1] == "0" && slices.ContainsFunc(args[1:], func(a string) bool { return a != "0" })
 	case "blpop", "brpop", "blmove", "brpoplpush", "bzpopmin", "bzpopmax":
 		return waitsLong(args[len(args)-1])
 	case "blmpop", "bzmpop":

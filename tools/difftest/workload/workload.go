@@ -93,6 +93,19 @@ func DataFamilies() []string {
 	return slices.DeleteFunc(Families(), func(name string) bool { return slices.Contains(keyless, name) })
 }
 
+// Samples returns many expansions of every template of an oracle, for checking what they cover.
+func Samples(o oracle.Oracle) (commands [][]string) {
+	g := New(Options{Oracle: o})
+	for _, family := range g.families {
+		for _, t := range family.templates {
+			for range 300 {
+				commands = append(commands, t.expand(g, nil))
+			}
+		}
+	}
+	return commands
+}
+
 // family picks the family of the next command.
 func (g *Generator) family() *weighted {
 	if g.rng.IntN(4) == 0 {

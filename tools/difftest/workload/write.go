@@ -11,8 +11,8 @@ import (
 // nondeterministic are writes whose effect depends on the clock or on chance. Two servers cannot be
 // compared on them, but a server replicates them in a rewritten form.
 var nondeterministic = []string{
-	"3 XADD <clocked> [MAXLEN [~] <trimto>] * <xfield> <word>",
-	"2 @8 XADD <clocked> (IDMP <producer> <token>|IDMPAUTO <producer>) * <xfield> <token>",
+	"3 XADD <clocked> [MAXLEN [~] <trimto>] <autoid> <xfield> <word>",
+	"2 @8 XADD <clocked> (IDMP <producer> <token>|IDMPAUTO <producer>) <autoid> <xfield> <token>",
 	"3 SPOP <set> [(1|2|3)]",
 }
 
@@ -48,7 +48,7 @@ func Lookup(args []string) *table.Command {
 
 func isWrite(args []string) bool {
 	row := Lookup(args)
-	return row != nil && row.Group != "server" && row.Flags&table.Write != 0 || differences.Is(args, "eval") || differences.Is(args, "swapdb")
+	return row != nil && row.Group != "server" && row.Group != "scripting" && row.Flags&table.Write != 0 || differences.Is(args, "eval") || differences.Is(args, "fcall") || differences.Is(args, "swapdb")
 }
 
 func mayBlock(args []string) bool {
