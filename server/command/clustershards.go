@@ -58,6 +58,9 @@ func slotsNode(c *Ctx, n *cluster.Node) {
 	if preferred != "hostname" && n.Hostname != "" {
 		more = append(more, [2]string{"hostname", n.Hostname})
 	}
+	if n.Zone != "" {
+		more = append(more, [2]string{"availability-zone", n.Zone})
+	}
 	c.Out.Map(len(more))
 	for _, pair := range more {
 		c.Out.BulkString(pair[0])
@@ -94,7 +97,7 @@ func clusterShards(c *Ctx) {
 
 func shardNode(c *Ctx, n *cluster.Node) {
 	fields := 6
-	for _, there := range []bool{n.Hostname != "", n.Port != 0, n.TLSPort != 0} {
+	for _, there := range []bool{n.Hostname != "", n.Port != 0, n.TLSPort != 0, n.Zone != ""} {
 		if there {
 			fields++
 		}
@@ -134,6 +137,9 @@ func shardNode(c *Ctx, n *cluster.Node) {
 		health = "loading"
 	}
 	text("health", health)
+	if n.Zone != "" {
+		text("availability-zone", n.Zone)
+	}
 }
 
 // offset is a node's replication offset, as far as this node knows it.
