@@ -25,6 +25,10 @@ func TestImportSource(t *testing.T) {
 		{"SADD set renewed expired", ":2"},
 		{"SPEXPIREAT set " + past + " MEMBERS 2 renewed expired", "*[:1 :1]"},
 		{"EXISTS session counter", ":2"},
+		{"SET guarded 1 IFNE 0 NX", "+OK"},
+		{"SET guarded 2 IFEQ 1 XX", "+OK"},
+		{"SET guarded 3 IFEQ 1 IFEQ 2", "+OK"},
+		{"GETDEL guarded", `$"3"`},
 	} {
 		source.expect(step[1], strings.Fields(step[0])...)
 	}

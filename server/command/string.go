@@ -68,10 +68,13 @@ const (
 // parseSetOptions parses args[from:]; the options of SET and of GETEX differ.
 func parseSetOptions(c *Ctx, from int, getex bool) (o setOptions, ok bool) {
 	for i := from; i < len(c.Args); i++ {
+		// Redis 8 accepts NX, XX or a repeated condition after a condition, and replicates the
+		// command unchanged, so an import must accept them too.
+		open := o.cond.arg == 0 || c.importSource
 		switch {
-		case !getex && c.is(i, "nx") && !o.xx && o.cond.arg == 0:
+		case !getex && c.is(i, "nx") && !o.xx && open:
 			o.nx = true
-		case !getex && c.is(i, "xx") && !o.nx && o.cond.arg == 0:
+		case !getex && c.is(i, "xx") && !o.nx && open:
 			o.xx = true
 		case !getex && c.is(i, "get"):
 			o.get = true
@@ -80,7 +83,7 @@ func parseSetOptions(c *Ctx, from int, getex bool) (o setOptions, ok bool) {
 		case getex && c.is(i, "persist") && o.expire == 0:
 			o.persist = true
 		default:
-			if cond, ok := c.condition(i); ok && !getex && !o.nx && !o.xx && o.cond.arg == 0 {
+			if cond, ok := c.condition(i); ok && !getex && !o.nx && !o.xx && open {
 				o.cond = cond
 				i++
 				continue
