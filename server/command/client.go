@@ -360,8 +360,11 @@ func clientType(word []byte) string {
 			return t
 		}
 	}
-	if equalFold(word, "slave") {
+	switch {
+	case equalFold(word, "slave"):
 		return "replica"
+	case equalFold(word, "primary"): // Valkey's name
+		return "master"
 	}
 	return ""
 }

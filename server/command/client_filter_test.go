@@ -28,6 +28,7 @@ func TestClientFilters(t *testing.T) {
 		"ID 3 1 ID 2 NOT-ID 1":      "32",
 		"NOT-ID 1 2":                "3",
 		"NOT-TYPE normal":           "",
+		"NOT-TYPE primary":          "123",
 		"NOT-USER default":          "",
 		"NOT-DB 0":                  "3",
 		"NOT-FLAGS T":               "12",
