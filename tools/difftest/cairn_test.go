@@ -51,6 +51,20 @@ func TestCairnAgainstOracles(t *testing.T) {
 	})
 }
 
+// TestIntendedAbortIsNotReported: a SETBIT that changes no bit aborts a watching transaction only in
+// Cairn. The tester reports neither that nor the write that only Redis has executed.
+func TestIntendedAbortIsNotReported(t *testing.T) {
+	t.Parallel()
+	c := &comparison{redis: &server{node: testnode.StartRedis(t)}, cairn: &server{node: testnode.StartCairn(t)}, oracle: oracle.Redis7}
+	d, err := c.runCase([]step{
+		command("SET", "k", "a"), command("WATCH", "k"), {Conn: 1, Args: []string{"SETBIT", "k", "0", "0"}},
+		command("MULTI"), command("SET", "other", "v"), command("EXEC"), command("GET", "other"),
+	})
+	if d != nil || err != nil || c.resets != 1 {
+		t.Errorf("difference %v, error %v, %d resets; want one reset", d, err, c.resets)
+	}
+}
+
 // TestOneShardAgainstRedis: a cluster of one shard that serves requests over several slots, and
 // numbered databases, is one Redis for programs that know no cluster. SWAPDB, which a cluster
 // refuses, is disabled on both.

@@ -225,10 +225,10 @@ var fromValkey = []Difference{
 	},
 	{
 		Name:  "argument errors",
-		Cairn: "Errors of `MSETEX`, `BITCOUNT`, `XREAD`, `CLIENT KILL`, geospatial searches and hash field expiry are those of Redis.",
+		Cairn: "Errors of `MSETEX`, `BITCOUNT`, `XREAD`, client filters, geospatial searches and hash field expiry are those of Redis.",
 		Note:  "The texts, and the order of the checks, differ.",
 		match: func(x Exchange) bool {
-			return x.bothFail() && (x.is(fieldCommands...) || x.is("msetex", "bitcount") || fails(x.Oracle, "Unbalanced 'xread'") || Is(x.Args, "client", "kill") ||
+			return x.bothFail() && (x.is(fieldCommands...) || x.is("msetex", "bitcount") || fails(x.Oracle, "Unbalanced 'xread'") || Is(x.Args, "client", "kill", "list") ||
 				x.is("geosearch", "geosearchstore") && (Has(x.Args, "bypolygon") || fails(x.Oracle, "BYPOLYGON")) ||
 				fails(x.Oracle, "does not exist") && fails(x.Cairn, "could not decode"))
 		},

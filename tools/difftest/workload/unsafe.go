@@ -67,15 +67,16 @@ func unsafeCommand(args []string) bool {
 	return false
 }
 
-// hitsBug reports whether an oracle would handle a command so differently from Cairn that nothing
-// could be compared afterwards. docs/differences.md lists these cases.
+// hitsBug reports whether an oracle would handle a command in a way that leaves nothing to compare
+// afterwards.
 func hitsBug(o oracle.Oracle, args []string) bool {
 	switch name := strings.ToLower(args[0]); {
 	case o == oracle.Redis7:
 		// The arities differ, and an arity error aborts a transaction.
 		return (name == "zrank" || name == "zrevrank") && len(args) > 3 || differences.Is(args, "command", "getkeys", "getkeysandflags") && len(args) == 3
-	case o != oracle.Redis8:
-		return false
+	case o == oracle.Valkey:
+		// It logs only the last expiry as an absolute time, and then cannot replay the command.
+		return (name == "msetex" || name == "hsetex" || name == "hgetex") && expiryOptions(args) > 1
 	case name == "set":
 		return repliesTwice(args)
 	case name == "xreadgroup": // the consumer with the empty name owns what XNACK has released
@@ -84,6 +85,15 @@ func hitsBug(o oracle.Oracle, args []string) bool {
 		return len(args) > 3 && slices.Contains(args[3:], "")
 	}
 	return false
+}
+
+func expiryOptions(args []string) (n int) {
+	for _, a := range args[1:] {
+		if slices.Contains([]string{"ex", "px", "exat", "pxat"}, strings.ToLower(a)) {
+			n++
+		}
+	}
+	return n
 }
 
 // repliesTwice reports whether a SET has the option GET and a digest of the wrong length.

@@ -30,7 +30,7 @@ func (g *Generator) Write() []string {
 			family = g.writes
 		}
 		args := family.pick(g.rng).expand(g, nil)
-		if isWrite(args) && !mayBlock(args) && !(g.clustered() && usesOtherDatabase(args)) {
+		if isWrite(args) && !mayBlock(args) && !hitsBug(g.oracle, args) && !(g.clustered() && usesOtherDatabase(args)) {
 			return args
 		}
 	}
