@@ -30,7 +30,7 @@
 //   - Counters (counters.go) are exact and cost nothing to ask for. Each slot has an index by time
 //     that finds its expired keys (expiryindex.go).
 //   - Large values are written in parts (parts.go) and deleted by their id alone. The reclaimer
-//     (reclaim.go) and the sweeper (sweep.go) give the room back.
+//     (reclaim.go) and the sweeper (sweep*.go) free the disk space.
 //
 // The order of locks stands in locks.go.
 package engine
