@@ -267,8 +267,13 @@ var execution = []Difference{
 		Note:  "Expiry is driven by an index, not by sampling.",
 	},
 	{
+		Name:  "keymiss notifications",
+		Cairn: "`keymiss` is published once per missing key; for a command that fails, and for `DELEX`, `HGETEX`, `XDELEX` and `XACKDEL`, it can differ.",
+		Note:  "The servers differ in when they look up keys.",
+	},
+	{
 		Name:  "other notifications",
-		Cairn: "`keymiss` is published once per missing key; for a command that fails, and for `DELEX`, `HGETEX`, `XDELEX` and `XACKDEL`, it can differ. `evicted` is never published. A replica uses the `notify-keyspace-events` of its primary.",
+		Cairn: "`evicted` is never published. A replica uses the `notify-keyspace-events` of its primary.",
 		Note:  "Nothing is evicted, and events are replicated with the log.",
 	},
 	{
