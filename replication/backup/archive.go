@@ -194,7 +194,7 @@ func (a *archiver) round(ctx context.Context) error {
 	a.progress(func(p *archived) { p.wall = began + a.skew.Load() })
 	archived := archivedTerm{line: a.line, node: place.Node, term: a.terms.Last()}
 	if a.found != nil {
-		archived.previous = a.found.Terms.Last()
+		archived.previous, archived.previousWall = a.found.Terms.Last(), a.found.Wall
 	}
 	a.m.conflicts.notify(archived)
 	if err := errors.Join(merged, a.merge(ctx, false)); err != nil {

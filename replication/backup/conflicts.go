@@ -47,7 +47,10 @@ type conflictWatcher struct {
 // archivedTerm describes a round of the archiver that has just put a head.
 type archivedTerm struct {
 	line, node, term string
-	previous         string // the last term of this history that the archiver found in the bucket
+	// previous is the last term of this history that the archiver found in the bucket, and
+	// previousWall is the time of its head.
+	previous     string
+	previousWall int64
 }
 
 // notify schedules a check. It does not block.
@@ -170,9 +173,11 @@ func (w *conflictWatcher) replaces(t archivedTerm) (func(repo.Branch, bool) bool
 	if replica, err := w.m.folder.read(replicaFile); err != nil || replica == "" {
 		return nil, err
 	}
-	// A failover, as by Sentinel, has cut off what this node wrote last as a primary.
+	// A failover, as by Sentinel, has cut off what this node wrote last as a primary: the tail of
+	// the last shared term, and the terms that it started before it was demoted.
 	return func(other repo.Branch, related bool) bool {
-		return related && other.Term == t.previous && other.Node == t.node
+		cutOff := other.Term == t.previous || t.previous != "" && other.To.UnixMilli() >= t.previousWall
+		return related && cutOff && other.Node == t.node
 	}, nil
 }
 

@@ -50,9 +50,9 @@ func (s *site) settle(n *node) {
 		return state.wall > now
 	})
 	// The channel has room for one round, so the third send returns when the first is checked.
-	place := n.m.o.Line.Place()
+	place, term := n.m.o.Line.Place(), repo.Terms(n.store.Log().Terms()).Last()
 	for _, previous := range []string{"1", "2", "3"} {
-		n.m.conflicts.rounds <- archivedTerm{place.Line, place.Node, repo.Terms(n.store.Log().Terms()).Last(), previous}
+		n.m.conflicts.rounds <- archivedTerm{line: place.Line, node: place.Node, term: term, previous: previous}
 	}
 }
 
@@ -162,12 +162,43 @@ func TestEmptyRestart(t *testing.T) {
 	}
 }
 
+// TestNewNodeGetsOtherData covers a new node that is made a replica at run time, and promoted later.
+func TestNewNodeGetsOtherData(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	blank := s.start(vfs.NewCrashableMem())
+	line := blank.m.o.Line.Place().Line
+	blank.stop()
+	s.start(blank.fs).stop()
+
+	fs := vfs.NewCrashableMem()
+	f := newFolder(fs, "data")
+	blank.fatal(f.write(lineFile, line))
+	promoted := s.start(fs)
+	promoted.write(5)
+	s.settle(promoted)
+	s.expectNoConflict(promoted)
+	s.expectNewest("", promoted)
+}
+
+// runAsReplica runs one round of the archiver of a node that follows a primary.
+func runAsReplica(fs vfs.FS) error {
+	line, err := NewAlone(fs, "data", func() bool { return true })
+	if err != nil {
+		return err
+	}
+	m := &Manager{folder: newFolder(fs, "data"), o: Options{Line: line, Store: func() *engine.Store { return nil }}}
+	m.archive.init(m)
+	return m.archive.round(context.Background())
+}
+
 // TestOlderState starts a node on a state that lacks what it has archived.
 func TestOlderState(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name     string
 		lost     time.Duration
+		restarts bool // the lost part includes the start of a term
 		prepare  func(fs vfs.FS) error
 		conflict bool
 	}{
@@ -177,16 +208,9 @@ func TestOlderState(t *testing.T) {
 			r := &Restoring{fs: fs, dir: "data"}
 			return errors.Join(r.Note(), r.Finish())
 		}},
-		{name: "failover and failback", lost: time.Hour, prepare: func(fs vfs.FS) error {
-			f := newFolder(fs, "data")
-			line, err := NewAlone(fs, "data", func() bool { return true })
-			if err != nil {
-				return err
-			}
-			m := &Manager{folder: f, o: Options{Line: line, Store: func() *engine.Store { return nil }}}
-			m.archive.init(m)
-			return m.archive.round(context.Background())
-		}},
+		{name: "failover and failback", lost: time.Hour, prepare: runAsReplica},
+		// Sentinel demotes a primary that crashed only after it has restarted.
+		{name: "failback after a crash", lost: time.Hour, restarts: true, prepare: runAsReplica},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -200,6 +224,9 @@ func TestOlderState(t *testing.T) {
 			s.settle(n)
 			s.advance(c.lost, n)
 			n.stop()
+			if c.restarts {
+				s.start(n.fs).stop()
+			}
 			if c.prepare != nil {
 				n.fatal(c.prepare(older))
 			}

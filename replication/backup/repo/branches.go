@@ -23,6 +23,8 @@ const (
 	// minOverlap is how long two terms must be written at the same time, in ms, to rule out that
 	// they only appear to because of the error in each node's estimate of the storage's clock.
 	minOverlap = int64(10 * time.Second / time.Millisecond)
+	// termRecordSize is the size of the record that starts a term in format 1: a header and the ID.
+	termRecordSize = 80
 )
 
 // termInfo is what a listing has of one term. Times are by the storage's clock.
@@ -85,13 +87,19 @@ func (x *line) overlap(termA, termB string) bool {
 	if a.attached() > b.attached() {
 		a, b = b, a
 	}
-	margin := minOverlap
+	margin, failover := minOverlap, x.failover(a.head, b.head)
 	// Without Attached, the start depends on the node's clock. After a forced failover, the old
 	// primary continues until its lease ends.
-	if b.head.Attached == 0 || x.failover(a.head, b.head) {
+	if b.head.Attached == 0 || failover {
 		margin = maxLostTail
 	}
-	return min(a.wall, b.wall) >= b.attached()+margin
+	// However short b was, it ran beside a if a continued. The exceptions are a promotion that was
+	// reverted, and an ancestor of a that was archived late.
+	until := a.wall
+	if failover || slices.Contains(a.head.Terms, b.head.Terms[len(b.head.Terms)-1]) {
+		until = min(a.wall, b.wall)
+	}
+	return until >= b.attached()+margin
 }
 
 func (t *termInfo) attached() int64 { return cmp.Or(t.head.Attached, t.start) }
@@ -274,6 +282,17 @@ func (x *line) historyAt(wall int64) (*history, int64) {
 
 // expired reports whether retention has given up all of the history.
 func (h *history) expired() bool { return h.wall < h.listing.pruned() }
+
+// blank reports whether the history's log has only the records that start its terms, so that
+// nothing was ever stored.
+func (h *history) blank() bool {
+	for i, t := range h.terms {
+		if t.Start != uint64(i)*termRecordSize {
+			return false
+		}
+	}
+	return h.end == uint64(len(h.terms))*termRecordSize
+}
 
 // restoresEnd reports whether the bucket has a snapshot and the log for the end of the history.
 func (h *history) restoresEnd() bool {

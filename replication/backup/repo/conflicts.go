@@ -181,7 +181,7 @@ func (x *line) findConflict() {
 }
 
 // conflictWith returns why and since when a history competes with the current one. The kind is
-// empty if a failover or a crash ended the history.
+// empty if a failover or a crash ended the history, or if it ended before it stored anything.
 func (h *history) conflictWith(main *history) (ConflictKind, int64) {
 	if h.next != nil {
 		_, written := h.writtenAt(h.fork)
@@ -192,6 +192,9 @@ func (h *history) conflictWith(main *history) (ConflictKind, int64) {
 	}
 	if since, ok := concurrent(h, main); ok {
 		return ConflictCopy, since
+	}
+	if h.blank() { // as of a new node that was then made a replica
+		return "", 0
 	}
 	since, last := h.wall, h.lastStart()
 	if i := slices.IndexFunc(h.periods, func(p period) bool { return p.start > last }); i >= 0 {
