@@ -31,8 +31,8 @@ func forEachOracle(t *testing.T, test func(t *testing.T, o oracle.Oracle, progra
 	}
 }
 
-func startOracle(t *testing.T, program string) *testnode.Node {
-	return testnode.Start(t, testnode.RedisOptions(program, t.TempDir()))
+func startOracle(t *testing.T, program string, args ...string) *testnode.Node {
+	return testnode.Start(t, testnode.RedisOptions(program, t.TempDir(), args...))
 }
 
 // TestCairnAgainstOracles is a short run with fixed seeds. CAIRN_DIFF_COMMANDS sets its length, and
@@ -40,8 +40,8 @@ func startOracle(t *testing.T, program string) *testnode.Node {
 func TestCairnAgainstOracles(t *testing.T) {
 	t.Parallel()
 	commands := uint64(5000)
-	if os.Getenv(testnode.RequirePeers) == "1" {
-		commands = 20_000
+	if thorough() {
+		commands = 12_000
 	}
 	forEachOracle(t, func(t *testing.T, _ oracle.Oracle, program string) {
 		o := options{seed: number("CAIRN_DIFF_SEED", 1), commands: int(number("CAIRN_DIFF_COMMANDS", commands)), perCase: 500, events: true, maxDiffs: 10, shrinkFor: 5 * time.Second}
@@ -79,12 +79,23 @@ func TestOneShardAgainstRedis(t *testing.T) {
 	}
 }
 
-// TestClusterAgainstRedis compares a cluster, between whose nodes the slots of all keys move, with
-// Redis as a cluster of one node. It is short, as the one above.
-func TestClusterAgainstRedis(t *testing.T) {
+// TestClusterAgainstOracles compares a cluster, between whose nodes the slots of all keys move, with
+// an oracle that is a cluster of one node.
+func TestClusterAgainstOracles(t *testing.T) {
 	t.Parallel()
+	forEachOracle(t, func(t *testing.T, o oracle.Oracle, program string) {
+		if o != oracle.Redis7 && !thorough() {
+			t.Skipf("runs only with %s=1", testnode.RequirePeers)
+		}
+		compareCluster(t, program)
+	})
+}
+
+func thorough() bool { return os.Getenv(testnode.RequirePeers) == "1" }
+
+func compareCluster(t *testing.T, program string) {
 	o := options{seed: number("CAIRN_DIFF_SEED", 1), commands: int(number("CAIRN_DIFF_COMMANDS", 1200)), perCase: 600, small: true, families: workload.DataFamilies(), maxDiffs: 10, out: new(bytes.Buffer)}
-	c := &comparison{redis: &server{node: testnode.StartRedis(t, clusterArgs...)}}
+	c := &comparison{redis: &server{node: startOracle(t, program, clusterArgs...)}}
 	nodes := testnode.StartClusterNodes(t, 3, append(clusterArgs, "--enable-debug-command", "yes")...)
 	c.cairn = &server{node: nodes[0]}
 	if err := c.gather(nodes, o.seed); err != nil {

@@ -101,6 +101,14 @@ var fromBoth = []Difference{
 		Cairn: "`MIGRATE` without `AUTH` never reuses a connection on which an earlier `MIGRATE` logged in.",
 		Note:  "The cached connection stays logged in.",
 	},
+	{
+		Name:  "cluster errors",
+		Cairn: "`SORT` with a pattern for other slots, and `MOVE` or `COPY` to another database, fail with the errors of Redis 7.",
+		Note:  "The texts differ.",
+		match: func(x Exchange) bool {
+			return x.bothFail() && x.is("sort", "sort_ro", "move", "copy") && fails(x.Cairn, "denied in Cluster mode", "not allowed in cluster mode")
+		},
+	},
 }
 
 var fromRedis8 = []Difference{
