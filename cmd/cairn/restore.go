@@ -40,7 +40,6 @@ type restoreCmd struct {
 	intoOptions `embed:""`
 	started     time.Time // the reference for relative times
 	moment      time.Time // the point in time that is being restored
-	beyond      string    // what was told of newer log that can't be used
 }
 
 // Help is shown by "cairn restore --help".
@@ -76,9 +75,6 @@ func (c *restoreCmd) Run(out *output) error {
 	}
 	if moment := (*repo.MomentError)(nil); errors.As(err, &moment) && moment.Time.After(time.Now()) {
 		return fmt.Errorf("%s is still to come: %w", repo.FormatTime(moment.Time), err)
-	}
-	if err == nil && c.beyond != "" && !c.DryRun { // again, because much may have been printed since
-		fmt.Fprintln(out.stderr, c.beyond)
 	}
 	return err
 }
@@ -213,13 +209,15 @@ func (c *restoreCmd) restore(ctx context.Context, out *output, b bucket.Bucket, 
 	if err != nil {
 		return err
 	}
+	if err := c.requireNewest(listing.Without(damaged...), want, plan.Time); err != nil {
+		return err
+	}
 	r.Moment, c.moment = plan.Time, plan.Time
 	g := &backup.Gathering{Bucket: b, Opener: opener, Plan: plan, Options: restoreOptions(), TTL: backup.TTL(c.TTL)}
 	if g.Snapshots, err = backup.LoadSnapshots(ctx, b, plan); err != nil {
 		return err
 	}
 	c.tell(out.stdout, g, r)
-	c.tellBeyond(out, listing.Without(damaged...), want, plan.Time)
 	if c.DryRun {
 		return c.estimate(ctx, out.stdout, g)
 	}

@@ -7,26 +7,19 @@ import (
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 
-// tellBeyond warns, if the newest moment is wanted, that there is newer log which can't be used.
-func (c *restoreCmd) tellBeyond(out *output, listing *repo.Listing, want repo.Want, moment time.Time) {
-	if c.At != "" {
-		return
+// requireNewest returns an error if the user asked for the newest state, but the plan ends before
+// log that cannot be used. Only the user can accept the loss of those writes, with --at.
+func (c *restoreCmd) requireNewest(listing *repo.Listing, want repo.Want, moment time.Time) error {
+	if c.At != "" || !want.Time.IsZero() { // a resumed restore has passed this check
+		return nil
 	}
-	text := beyondText(listing, want, moment)
-	if text != "" && text != c.beyond {
-		fmt.Fprintln(out.stderr, text)
-	}
-	c.beyond = text
-}
-
-// beyondText is empty if all log can be used.
-func beyondText(listing *repo.Listing, want repo.Want, moment time.Time) string {
 	gap := repo.Beyond(listing, want)
 	if gap == nil {
-		return ""
+		return nil
 	}
-	return fmt.Sprintf("WARNING: the restored state goes up to %s. There is newer log, up to %s, but from %s on it can't be used, because %s",
-		repo.FormatTime(moment), repo.FormatTime(gap.To), repo.FormatTime(gap.From), gap.Why)
+	return fmt.Errorf("the backup has log up to %s, but it cannot be used from %s on, because %s. "+
+		"To restore the newest state before that, add --at %q",
+		repo.FormatTime(gap.To), repo.FormatTime(gap.From), gap.Why, repo.FormatTime(moment))
 }
 
 // passPiece returns the listing without a damaged piece of log if others lead to the same moment.

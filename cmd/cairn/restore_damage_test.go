@@ -20,46 +20,45 @@ func logObject(t *testing.T, bucket, from string) string {
 	return found[0]
 }
 
-// TestRestoreBeforeAGap: a piece of the log is gone, so the newest moment is one of before. Who has
-// named no moment is told, first and last.
+// TestRestoreBeforeAGap deletes a piece of the log. A restore of the newest state then fails without
+// writing anything, and names the --at that restores the state before the gap.
 func TestRestoreBeforeAGap(t *testing.T) {
 	t.Parallel()
 	bucket, url := goldenBucket(t, "plain")
-	warnings := func(args ...string) (n int, last bool) {
+	restore := func(want int, args ...string) string {
 		t.Helper()
 		code, text, stderr := runCommand(append([]string{"restore", url}, args...)...)
-		if code != exitOK {
-			t.Fatalf("%v: %d\n%s%s", args, code, text, stderr)
+		if code != want {
+			t.Fatalf("%v: exit code %d, want %d\n%s%s", args, code, want, text, stderr)
 		}
-		const warning = "WARNING: the restored state goes up to 2026-12-20 "
-		lines := strings.Split(strings.TrimSpace(stderr), "\n")
-		return strings.Count(stderr, warning), strings.HasPrefix(lines[len(lines)-1], warning)
+		return stderr
 	}
 	dir := t.TempDir()
-	if n, _ := warnings(filepath.Join(dir, "whole")); n != 0 {
-		t.Error("a warning about a sound backup")
-	}
+	restore(exitOK, filepath.Join(dir, "whole"))
 	if err := os.Remove(logObject(t, bucket, "21492")); err != nil {
 		t.Fatal(err)
 	}
 	n := testnode.StartCairn(t)
+	conn := dial(t, n)
 	newest, named := filepath.Join(dir, "newest"), filepath.Join(dir, "named")
 	for _, args := range [][]string{
 		{newest}, {"--rdb", filepath.Join(dir, "dump.rdb")}, {"--into", n.Addr(), "--prefix", "all:"}, {"--into", n.Addr(), "--prefix", "one:", "--key", "scores"},
 	} {
-		if n, last := warnings(args...); n != 2 || !last {
-			t.Errorf("%v: %d warnings, the last line is one: %v", args, n, last)
+		before := mustDo(t, conn, "DBSIZE")
+		stderr := restore(exitFailure, args...)
+		at := atOption.FindStringSubmatch(stderr)
+		if at == nil || mustDo(t, conn, "DBSIZE") != before {
+			t.Fatalf("%v wrote keys, or names no time: %s", args, stderr)
 		}
+		restore(exitOK, append(args, "--at", at[1])...)
 	}
-	if n, _ := warnings(named, "--at", "before-flush"); n != 0 {
-		t.Error("a warning about a moment that was named")
-	}
+	restore(exitOK, named, "--at", "before-flush")
 	for _, restored := range []string{newest, named} { // both are of the moment before the gap
 		if code, text, _ := runCommand("check", restored); code != exitOK || !strings.Contains(text, "keys    10,") {
 			t.Errorf("%s: %d\n%s", restored, code, text)
 		}
 	}
-	if code, _, stderr := runCommand("restore", url, filepath.Join(dir, "part"), "--node", "1/2"); code != exitUsage || !strings.Contains(stderr, "can't be used") {
+	if code, _, stderr := runCommand("restore", url, filepath.Join(dir, "part"), "--node", "1/2"); code != exitUsage || !strings.Contains(stderr, "cannot be used") {
 		t.Errorf("the newest moment for --node: %d %s", code, stderr)
 	}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -37,11 +38,8 @@ func (c *restoreCmd) wantedSlots(listing *repo.Listing, want repo.Want) (*slotma
 		return nil, exitError{exitUsage, fmt.Errorf("--node needs a moment that stays the same from node to node: --at %q", repo.FormatTime(plan.Time))}
 	}
 	if c.At == "" {
-		beyond := beyondText(listing, want, plan.Time)
-		if beyond != "" {
-			beyond = "\n" + beyond
-		}
-		return nil, exitError{exitUsage, fmt.Errorf("--node needs --at, so that all nodes get the same moment; the newest is --at %q%s", repo.FormatTime(plan.Time), beyond)}
+		err := fmt.Errorf("--node needs --at, so that all nodes get the same moment; the newest is --at %q", repo.FormatTime(plan.Time))
+		return nil, exitError{exitUsage, errors.Join(err, c.requireNewest(listing, want, plan.Time))}
 	}
 	return shareOf(plan, n-1, of), nil
 }

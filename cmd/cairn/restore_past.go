@@ -160,7 +160,9 @@ func (c *restoreCmd) openImages(ctx context.Context, out *output, b bucket.Bucke
 	if err != nil {
 		return nil, err
 	}
-	c.tellBeyond(out, listing, want, plan.Time)
+	if err := c.requireNewest(listing, want, plan.Time); err != nil {
+		return nil, err
+	}
 	c.moment = plan.Time
 	p := &past{selection: s}
 	for i := range plan.Lines {
