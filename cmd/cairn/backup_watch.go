@@ -100,7 +100,7 @@ func (m *backupMonitor) watchNode(ctx context.Context, addr string) {
 // storageSample is a node's view of its backup storage.
 type storageSample struct {
 	lastError string
-	behind    bool   // log archiving is late
+	behind    bool   // the log archive is late, or the snapshot's uploads are being retried
 	position  string // changes whenever an upload completes
 }
 
@@ -117,11 +117,14 @@ func (m *backupMonitor) sample(ctx context.Context, addr string) (storageSample,
 	}
 	info := wire.Fields(v.Text)
 	job, err := backupStatusOf(conn)
-	return storageSample{
-		lastError: info["backup_last_error"],
-		behind:    info["backup_state"] != backup.StateOK && info["backup_state"] != backup.StateOff,
-		position:  info["backup_archived_offset"] + " " + job["bytes-sent"],
-	}, err
+	sample := storageSample{lastError: info["backup_last_error"], position: job["bytes-sent"]}
+	if state := info["backup_state"]; state != backup.StateOK && state != backup.StateOff {
+		sample.behind = true
+		sample.position += " " + info["backup_archived_offset"]
+	}
+	// A snapshot can stall on its own: on a replica, or if the storage rejects only large objects.
+	sample.behind = sample.behind || job["state"] == backup.JobSnapshot && job["error"] != ""
+	return sample, err
 }
 
 // storageStall decides from one node's samples when to report a delay and when to give up.

@@ -49,9 +49,15 @@ func TestStorageStall(t *testing.T) {
 
 func TestNamedBackupOnFullStorage(t *testing.T) {
 	t.Parallel()
-	for name, start := range map[string]func(*testing.T, ...string) *testnode.Node{
-		"standalone": func(t *testing.T, args ...string) *testnode.Node { return testnode.StartCairn(t, args...) },
-		"cluster":    func(t *testing.T, args ...string) *testnode.Node { return testnode.StartCluster(t, 1, args...)[0] },
+	standalone := func(t *testing.T, args ...string) *testnode.Node { return testnode.StartCairn(t, args...) }
+	cluster := func(t *testing.T, args ...string) *testnode.Node { return testnode.StartCluster(t, 1, args...)[0] }
+	for name, c := range map[string]struct {
+		start   func(*testing.T, ...string) *testnode.Node
+		rejects string // a part of the names that the storage rejects
+	}{
+		"standalone":    {standalone, "/"},
+		"cluster":       {cluster, "/"},
+		"snapshot only": {cluster, "/data/"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -67,7 +73,7 @@ func TestNamedBackupOnFullStorage(t *testing.T) {
 			var full atomic.Bool
 			proxy := httputil.NewSingleHostReverseProxy(endpoint)
 			front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				if r.Method == http.MethodPut && full.Load() {
+				if r.Method == http.MethodPut && full.Load() && strings.Contains(r.URL.Path, c.rejects) {
 					http.Error(w, "<Error><Code>StorageFull</Code><Message>out of space</Message></Error>", http.StatusInsufficientStorage)
 					return
 				}
@@ -77,7 +83,7 @@ func TestNamedBackupOnFullStorage(t *testing.T) {
 			query.Set("endpoint", front.URL)
 			storage.RawQuery = query.Encode()
 
-			n := start(t, "--backup-url", storage.String(), "--backup-recipients", "none", "--backup-log-interval", "1")
+			n := c.start(t, "--backup-url", storage.String(), "--backup-recipients", "none", "--backup-log-interval", "1")
 			if code, _, stderr := runCommand("backup", n.Addr(), "--name", "first"); code != exitOK {
 				t.Fatal(stderr)
 			}

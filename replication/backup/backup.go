@@ -246,6 +246,13 @@ func (t *trouble) storage(err error) {
 	t.failing = err
 }
 
+// retried returns the storage's error while a request is being retried, and otherwise nil.
+func (t *trouble) retried() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.failing
+}
+
 // note keeps the outcome of a part of the work, and reports whether the error is news.
 func (t *trouble) note(part string, err error) (news bool) {
 	t.mu.Lock()

@@ -20,6 +20,7 @@ type jobs struct {
 type Job struct {
 	Name  string
 	Began time.Time
+	m     *Manager
 	run   *Run          // nil until its checkpoint stands
 	taken chan struct{} // closed when the place in the log is fixed, or the job has failed before
 
@@ -42,7 +43,7 @@ const (
 // JobStatus is what a job tells of itself.
 type JobStatus struct {
 	Name, State string
-	Err         error
+	Err         error // why it failed; while it sends files, the storage's error that is being retried
 	Took        time.Duration
 	// Files of the snapshot and those that were sent; bytes of them all, those that were sent and
 	// those that were there.
@@ -88,7 +89,7 @@ func (m *Manager) begin(ctx context.Context, name string) (*Job, error) {
 	if m.work.Err() != nil {
 		return nil, errors.New("the node stops")
 	}
-	j := &Job{Name: name, Began: m.o.Now(), state: JobBegins, taken: make(chan struct{})}
+	j := &Job{Name: name, Began: m.o.Now(), m: m, state: JobBegins, taken: make(chan struct{})}
 	m.jobs.last = j
 	m.wg.Go(func() { m.end(j, m.runJob(ctx, j)) })
 	return j, nil
@@ -119,6 +120,9 @@ func (j *Job) Status() JobStatus {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	st := JobStatus{Name: j.Name, State: j.state, Err: j.err, Took: j.took, Cut: j.cut}
+	if j.state == JobSnapshot {
+		st.Err = j.m.trouble.retried()
+	}
 	if j.took == 0 {
 		st.Took = time.Since(j.Began)
 	}

@@ -26,7 +26,7 @@ func (m *Manager) BeginPart(ctx context.Context) (mine bool, err error) {
 	if err != nil {
 		return true, err
 	}
-	j := &Job{Began: m.o.Now(), run: run, state: JobSnapshot}
+	j := &Job{Began: m.o.Now(), m: m, run: run, state: JobSnapshot}
 	m.jobs.mu.Lock()
 	m.jobs.last = j
 	m.jobs.mu.Unlock()
