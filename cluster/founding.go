@@ -43,11 +43,11 @@ type formation struct {
 	renewing   bool // the founding lease
 }
 
-// hasOlderRelease reports whether a node is known to form the group without ballots. nodes.conf
-// does not record that.
+// hasOlderRelease reports whether a node is known to form the group without ballots. A record from
+// a nodes.conf, this node's or another one's, has no version and does not show that.
 func (t *table) hasOlderRelease() bool {
 	for _, p := range t.peers {
-		if !p.Ballots && !p.stored {
+		if !p.Ballots && p.Version != 0 {
 			return true
 		}
 	}
@@ -147,7 +147,10 @@ func (t *table) founders() (all []epoch.Founder, ok bool) {
 func (c *Cluster) found(g *epoch.Group, at int64) {
 	t, f := c.mu.table, &c.mu.formation
 	rank, ok := t.founderRank(at)
-	if !ok || c.mu.proposing {
+	// A node alone needs no group, unless it became a voter before the others were forgotten: after
+	// a restart it would wait for a lease indefinitely.
+	alone := len(t.peers) == 1 && g.Unfinished()
+	if !ok && !alone || c.mu.proposing {
 		f.readySince = 0
 		return
 	}
@@ -165,6 +168,9 @@ func (c *Cluster) found(g *epoch.Group, at int64) {
 	c.inBackground(func() error {
 		ctx, cancel := context.WithTimeout(c.ctx, foundTimeout)
 		defer cancel()
+		if alone {
+			return g.Force(ctx, founders, nil)
+		}
 		return g.Bootstrap(ctx, founders)
 	})
 }

@@ -269,11 +269,16 @@ func TestGroupFormsWithoutOwnerOfSlotZero(t *testing.T) {
 	}
 }
 
+func skipForcedFormation(t *testing.T) {
+	t.Helper()
+	if os.Getenv(testnode.RequirePeers) != "1" {
+		t.Skip("waits for up to 10 s; " + testnode.RequirePeers + "=1 runs it")
+	}
+}
+
 // One of two nodes is no quorum, so only TAKEOVER forms the group and promotes the replica.
 func TestTakeoverFormsTheGroup(t *testing.T) {
-	if os.Getenv(testnode.RequirePeers) != "1" {
-		t.Skip("waits for 10 s; " + testnode.RequirePeers + "=1 runs it")
-	}
+	skipForcedFormation(t)
 	t.Parallel()
 	primary, replicas := unformedShard(t, newWorld(), 2)
 	replica := replicas[0]
@@ -287,4 +292,81 @@ func TestTakeoverFormsTheGroup(t *testing.T) {
 	poll.Within(t, "the old primary follows it", time.Minute, func() bool {
 		return primary.Formed() && primary.View().Self().Primary == replica.id()
 	})
+}
+
+// interruptedPair returns a primary that restarted as the voter of a Raft group without a table,
+// and its replica, which is down.
+func interruptedPair(t *testing.T) (primary, replica *member) {
+	t.Helper()
+	primary, replicas := unformedShard(t, newWorld(), 2)
+	poll.Within(t, "a group is chosen", time.Minute, func() bool {
+		// Malformed claims end the attempt just before the adoption.
+		var refused *epoch.Refused
+		return errors.As(primary.group.Load().Bootstrap(t.Context(), []epoch.Founder{{}}), &refused)
+	})
+	replicas[0].stop()
+	primary.stop()
+	primary.start()
+	return primary, replicas[0]
+}
+
+func TestRecoverFormsTheGroup(t *testing.T) {
+	skipForcedFormation(t)
+	t.Parallel()
+	primary, replica := interruptedPair(t)
+	if err := primary.Recover(); err != nil {
+		t.Fatal(err)
+	}
+	poll.Within(t, "the primary holds its lease", time.Minute, primary.leased)
+	if err := primary.Recover(); !IsRefusal(err) {
+		t.Errorf("RECOVER of a healthy group: %v", err)
+	}
+	replica.start()
+	poll.Within(t, "the replica joins that group", time.Minute, func() bool {
+		return replica.Formed() && replica.grants().Cluster == primary.grants().Cluster && replica.View().Self().Primary == primary.id()
+	})
+}
+
+// A voter serves only with a lease of its group, so it must get one even if no other node is left.
+func TestLastNodeCompletesFormation(t *testing.T) {
+	t.Parallel()
+	primary, replica := interruptedPair(t)
+	if err := primary.Forget(string(replica.id())); err != nil {
+		t.Fatal(err)
+	}
+	poll.Within(t, "the primary holds its lease", time.Minute, primary.leased)
+}
+
+// A node that replaces a dead one abstains, because it never reached that one. The dead node is no
+// quorum by itself, so the primary must continue to serve.
+func TestReplacementKeepsFoundingLease(t *testing.T) {
+	t.Parallel()
+	w := newWorld()
+	primary, replicas := unformedShard(t, w, 2)
+	replicas[0].stop()
+	poll.Within(t, "the primary notices", time.Minute, func() bool { return primary.sees(replicas[0].id()).Suspected })
+	o := options(t, short)
+	o.GroupDir, o.Network = filepath.Join(t.TempDir(), "epochs"), &place{w: w}
+	replacement := start(t, o)
+	replacement.Meet("127.0.0.1", 7000, primary.BusPort())
+	poll.Within(t, "they know each other", time.Minute, func() bool {
+		return len(primary.Nodes()) == 3 && len(replacement.Nodes()) == 3
+	})
+	primary.tick() // updates the electorate
+	replacement.tick()
+	poll.Within(t, "the founding lease is renewed", time.Minute, func() bool { return primary.group.Load().Unformed(t.Context()) })
+	replacement.stop()
+	if primary.group.Load().Unformed(t.Context()) {
+		t.Error("the founding lease is renewed although two of three electors are silent")
+	}
+}
+
+// A restarted node passes on records from nodes.conf, which has neither versions nor releases.
+func TestStoredRecordKeepsFoundingLease(t *testing.T) {
+	t.Parallel()
+	tab := covered(t)
+	tab.takeIn([]record{{ID: digitID("d"), Shard: digitID("3"), BusPort: 1}}, 0)
+	if !tab.needsFoundingLease() {
+		t.Error("a record from nodes.conf is taken for an older release")
+	}
 }

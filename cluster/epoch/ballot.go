@@ -119,6 +119,17 @@ func (g *Group) chosen() (proposal, bool) {
 	return proposal{final, m.id.cluster, voters}, err != nil || !g.forsaken(voters)
 }
 
+// Unfinished reports whether this node is a voter in an attempt to form the group that has produced
+// no table, as far as it knows. It reports false instead of waiting for a change of the member.
+func (g *Group) Unfinished() bool {
+	if !g.life.TryLock() {
+		return false
+	}
+	defer g.life.Unlock()
+	_, chosen := g.chosen()
+	return !chosen && g.member() != nil
+}
+
 func serverIDs(servers []raft.Server) []slotmap.NodeID {
 	var ids []slotmap.NodeID
 	for _, s := range servers {

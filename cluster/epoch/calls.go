@@ -68,8 +68,8 @@ func (g *Group) answerPropose(ctx context.Context, body []byte) []byte {
 	if m == nil || !m.isLeader() {
 		return g.elsewhere(m)
 	}
-	// Such a table is meant for a group that this node has left.
-	if r.Op == OpAdopt && (r.Table == nil || r.Table.Cluster != m.id.cluster) {
+	// Such a table is meant for a group or a generation that this node has left.
+	if r.Op == OpAdopt && (r.Table == nil || r.Table.Cluster != m.id.cluster || r.Table.Generation != m.id.generation) {
 		return g.elsewhere(nil)
 	}
 	res, err := g.commit(ctx, m, r, body)

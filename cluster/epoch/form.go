@@ -176,8 +176,13 @@ const FoundingLease = foundingPatience * servePart / 10
 // elector that has accepted none.
 func (g *Group) Unformed(ctx context.Context) bool {
 	e := g.view.Load().Electorate
+	all := Electorate{Nodes: e.Nodes, forced: true}
+	undecided := func(v vote) bool { return !g.viable(v.accepted) }
 	blocked := func(votes map[slotmap.NodeID]vote) bool {
-		return e.count(votes, func(v vote) bool { return !g.viable(v.accepted) }) > len(e.Nodes)-e.Quorum
+		// A single elector is no quorum even of a shorter list, which includes this node too. So
+		// abstentions do not matter if only one elector is in question.
+		return e.count(votes, undecided) > len(e.Nodes)-e.Quorum ||
+			e.Quorum > 1 && all.count(votes, undecided) >= len(e.Nodes)-1
 	}
 	votes, err := g.canvass(ctx, e.Nodes, proposal{}, blocked)
 	return err == nil && blocked(votes)

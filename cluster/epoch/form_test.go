@@ -297,3 +297,29 @@ func TestRestartedVoterRespectsFoundingLease(t *testing.T) {
 		}
 	}
 }
+
+// A founder may still be offering its table when Force starts the next generation of the chosen
+// group. That table would not supersede the one of the lost voters.
+func TestGenerationAdoptsOnlyItsOwnTable(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1, 1)
+	g, id := c.nodes[0].get(), identity{cluster: sid(9), generation: 1, incarnation: 1}
+	g.life.Lock()
+	err := g.enter(id)
+	g.life.Unlock()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := g.member().bootstrap(map[slotmap.NodeID]uint64{nid(0): id.incarnation}); err != nil {
+		t.Fatal(err)
+	}
+	c.leader()
+	table, err := Form(id.cluster, c.founders())
+	if err != nil {
+		t.Fatal(err)
+	}
+	g.answerPropose(t.Context(), appendRequest(nil, &Request{ID: NewRequestID(), Op: OpAdopt, Table: table}))
+	if g.Table().Formed() {
+		t.Error("generation 1 adopted a table of generation 0")
+	}
+}
