@@ -19,7 +19,7 @@ Made from the code by ` + "`go run ./tools/gendocs`" + `; do not edit.
 Names, labels and types are those of redis_exporter wherever the meaning is the same, so its dashboards and alerts work; what only Cairn has begins with ` + "`cairn_`" + `.
 A scrape reads counters and takes some milliseconds, however large the data are.
 
-- [` + "`alerts.yml`" + `](../tools/monitoring/alerts.yml): alert rules for Prometheus (` + "`rule_files`" + `). Those with ` + "`severity: page`" + ` should wake somebody. The job's name has to contain ` + "`cairn`" + `.
+- [` + "`alerts.yml`" + `](../tools/monitoring/alerts.yml): alert rules for Prometheus (` + "`rule_files`" + `). Those with ` + "`severity: page`" + ` should wake somebody. ` + "`CairnDown`" + ` matches targets whose job name contains ` + "`cairn`" + `, pods of the Helm chart, and any target that has exported Cairn's metrics in the last day.
 - [` + "`dashboard.json`" + `](../tools/monitoring/dashboard.json): a dashboard for Grafana (Dashboards, New, Import).
 
 ` + "```" + `

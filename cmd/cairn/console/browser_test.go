@@ -50,6 +50,7 @@ func TestBrowser(t *testing.T) {
 	page.Type("FLUSHALL")
 	page.Press("Enter", 13)
 	shows("Deletes all keys of all databases on the node.")
+	shows("It runs on: " + node.Addr() + ".")
 	if n, err := node.Do("DBSIZE"); err != nil || n.Int() != 1 {
 		t.Errorf("before it was confirmed: %v, %v", n, err)
 	}
