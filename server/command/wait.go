@@ -71,7 +71,7 @@ func waitAOF(c *Ctx) {
 		return
 	}
 	if local < 0 || local > 1 {
-		c.Out.Error("ERR value is out of range, must be between 0 and 1")
+		c.Out.Error("ERR value is out of range, value must between 0 and 1")
 		return
 	}
 	n, ok := types.ParseInt(c.Args[2])
