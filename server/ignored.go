@@ -14,12 +14,22 @@ func (s *Server) warnIgnored() {
 			return nil
 		})
 	}
-	warnBus := func() error {
-		if p, err := s.conf.TLSPolicy(); err == nil && p.RestrictsTLS13() && s.conf.TLSCluster() {
-			s.log.Warn("tls-ciphersuites does not apply to the cluster bus, which may use any suite of TLS 1.3")
-		}
+	s.warnTLSPolicy()
+	s.conf.OnChange([]string{"tls-protocols", "tls-ciphers", "tls-ciphersuites"}, func() error {
+		s.warnTLSPolicy()
 		return nil
+	})
+}
+
+func (s *Server) warnTLSPolicy() {
+	p, err := s.conf.TLSPolicy()
+	if err != nil { // reported by the listener or the connection that needs the policy
+		return
 	}
-	_ = warnBus()
-	s.conf.OnChange([]string{"tls-ciphersuites"}, warnBus)
+	for _, w := range p.Warnings {
+		s.log.Warn(w)
+	}
+	if p.RestrictsTLS13() && s.conf.TLSCluster() {
+		s.log.Warn("tls-ciphersuites does not apply to the cluster bus, which may use any suite of TLS 1.3")
+	}
 }

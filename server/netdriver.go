@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/cairndb/cairn/server/config"
 )
 
 // netDriver serves each connection with a goroutine on package net: the driver for systems without
@@ -87,7 +89,7 @@ func (d *netDriver) accept(l net.Listener) {
 			continue
 		}
 		if isSecure(l) {
-			nc = tls.Server(nc, d.srv.tls.config())
+			nc = config.TLSServer(nc, d.srv.tls.config())
 		}
 		d.openConn(nc)
 	}
@@ -105,7 +107,7 @@ func (d *netDriver) openConn(nc net.Conn) {
 	remote := nc.RemoteAddr()
 	socket := nc
 	if t, ok := nc.(*tls.Conn); ok {
-		socket = t.NetConn()
+		socket = config.TLSSocket(t)
 	}
 	if tcp, ok := socket.(*net.TCPConn); ok {
 		period := d.srv.conf.TCPKeepAlive()

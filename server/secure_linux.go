@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/cairndb/cairn/server/config"
 )
 
 // secure is the TLS of a connection that an event loop serves. The loop moves what is encrypted
@@ -257,7 +259,7 @@ func (s *Server) handshake(fd int) (*secure, error) {
 		return nil, err
 	}
 	sec := &secure{nc: nc, fresh: true}
-	sec.conn = tls.Server(transport{sec}, s.tls.config())
+	sec.conn = config.TLSServer(transport{sec}, s.tls.config())
 	_ = nc.SetDeadline(time.Now().Add(handshakeTime))
 	ctx, cancel := context.WithCancel(s.node.Context())
 	defer cancel()

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -262,6 +263,64 @@ func TestTLSPolicy(t *testing.T) {
 		if got != c.expect {
 			t.Errorf("%s %s, %s: negotiated %s", c.name, c.value, tls.VersionName(c.version), tls.CipherSuiteName(got))
 		}
+	}
+}
+
+// The client sends no key share for the server's only group, which forces a HelloRetryRequest.
+func TestRestrictedSuitesWithHelloRetry(t *testing.T) {
+	t.Parallel()
+	for name, s := range map[string]setup{"loop": {}, "portable": {portable: true}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			a := testnode.NewAuthority(t)
+			srv := startTLS(t, s, a, "--tls-auth-clients", "no", "--tls-ciphersuites", "TLS_AES_256_GCM_SHA384")
+			srv.tls.config().CurvePreferences = []tls.CurveID{tls.CurveP384}
+			conn, err := tls.Dial("tcp", srv.addr, trusting(t, a, ""))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			if _, err := wire.NewConn(conn).Must("PING"); err != nil {
+				t.Fatal(err)
+			}
+			if state := conn.ConnectionState(); !state.HelloRetryRequest || state.CipherSuite != tls.TLS_AES_256_GCM_SHA384 {
+				t.Errorf("retry %v, suite %s", state.HelloRetryRequest, tls.CipherSuiteName(state.CipherSuite))
+			}
+		})
+	}
+}
+
+func TestOutgoingTLSObeysPolicy(t *testing.T) {
+	t.Parallel()
+	a := testnode.NewAuthority(t)
+	cert, key := a.Issue(t, "client")
+	const cbc = tls.TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA
+	srv := start(t, setup{args: []string{
+		"--tls-replication", "yes", "--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", a.File,
+		"--tls-protocols", "TLSv1.2", "--tls-ciphers", "ECDHE-ECDSA-AES256-SHA",
+	}})
+	hellos := make(chan *tls.ClientHelloInfo, 1)
+	primary, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
+		hellos <- h
+		return nil, io.EOF
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer primary.Close()
+	defer time.AfterFunc(time.Minute, func() { primary.Close() }).Stop()
+	host, port, _ := net.SplitHostPort(primary.Addr().String())
+	expect(t, srv.dial(), "REPLICAOF "+host+" "+port, "+OK")
+	conn, err := primary.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if err := conn.(*tls.Conn).Handshake(); len(hellos) == 0 {
+		t.Fatal(err)
+	}
+	if h := <-hellos; !slices.Equal(h.SupportedVersions, []uint16{tls.VersionTLS12}) || !slices.Equal(h.CipherSuites, []uint16{cbc}) {
+		t.Errorf("the replica offers versions %x and suites %x", h.SupportedVersions, h.CipherSuites)
 	}
 }
 

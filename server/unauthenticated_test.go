@@ -3,7 +3,10 @@ package server
 import (
 	"bytes"
 	"crypto/tls"
+	"fmt"
+	"io"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -53,6 +56,34 @@ func TestUnauthenticatedClientThatNeverReads(t *testing.T) {
 			<-done
 			if peak > 2*unauthenticatedBurst {
 				t.Errorf("%d bytes of replies were pending", peak)
+			}
+		})
+	}
+}
+
+// The limits end with AUTH, also for the requests that follow it in the same write.
+func TestPipelineAfterAuth(t *testing.T) {
+	t.Parallel()
+	for name, portable := range map[string]bool{"loop": false, "portable": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			srv := start(t, setup{portable: portable, args: []string{"--requirepass", "secret"}})
+			conn, err := net.Dial("tcp", srv.addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			_ = conn.SetDeadline(time.Now().Add(time.Minute))
+			const size, count = 1 << 20, 16
+			value := strings.Repeat("v", size)
+			requests := fmt.Sprintf("AUTH secret\r\n*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%s\r\n", size, value) + strings.Repeat("GET k\r\n", count)
+			if _, err := io.WriteString(conn, requests); err != nil {
+				t.Fatal(err)
+			}
+			want := "+OK\r\n+OK\r\n" + strings.Repeat(fmt.Sprintf("$%d\r\n%s\r\n", size, value), count)
+			got := make([]byte, len(want))
+			if n, err := io.ReadFull(conn, got); err != nil || string(got) != want {
+				t.Errorf("read %d of %d bytes, starting with %.40q: %v", n, len(want), got, err)
 			}
 		})
 	}

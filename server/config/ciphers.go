@@ -3,6 +3,7 @@ package config
 import (
 	"crypto/tls"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -61,25 +62,57 @@ func (c *cipher) addedBy(keywords []string) bool {
 		slices.ContainsFunc(keywords, func(k string) bool { return k == "kRSA" || k == "RSA" || c.named(k) })
 }
 
+// levelRules are the exclusions among the supported suites that each security level implies.
+var levelRules = map[string]string{
+	"@SECLEVEL=0": "", "@SECLEVEL=1": "", "@SECLEVEL=2": "", "@STRENGTH": "",
+	"@SECLEVEL=3": "!kRSA", "@SECLEVEL=4": "!kRSA:!SHA1:!AES128", "@SECLEVEL=5": "!kRSA:!SHA1:!AES128",
+}
+
+// suiteB maps the keywords that replace a whole list to their suites. Longer keywords come first.
+var suiteB = [][2]string{
+	{"SUITEB128C2", "ECDSA+AESGCM+AES256"}, {"SUITEB192", "ECDSA+AESGCM+AES256"},
+	{"SUITEB128ONLY", "ECDSA+AESGCM+AES128"}, {"SUITEB128", "ECDSA+AESGCM"},
+}
+
+var (
+	// restrictsKeys matches the lists with which OpenSSL also restricts certificates and curves.
+	restrictsKeys = regexp.MustCompile(`^SUITEB|@SECLEVEL=[345]`)
+	// namesCiphers matches the lists that may select a suite in OpenSSL, unlike a misspelling.
+	namesCiphers = regexp.MustCompile(`AES|ALL|ARIA|CAMELLIA|CHACHA|DEFAULT|DH|DSS|HIGH|MEDIUM|PSK|RSA|SHA|SRP`)
+	listCommand  = regexp.MustCompile(`@[A-Z]+(=\d)?`)
+)
+
+// plainRules rewrites a list as rules that consist of an operator and keywords.
+func plainRules(list string) []string {
+	for _, b := range suiteB {
+		if strings.HasPrefix(list, b[0]) {
+			return []string{b[1]}
+		}
+	}
+	if rest, ok := strings.CutPrefix(list, "DEFAULT"); ok {
+		list = "ALL:" + rest
+	}
+	// Commands and exclusions need no separator before them: "DEFAULT@SECLEVEL=2", "HIGH!SHA1".
+	list = listCommand.ReplaceAllStringFunc(list, func(c string) string {
+		if rules, ok := levelRules[c]; ok {
+			return ":" + rules + ":"
+		}
+		return c
+	})
+	list = strings.ReplaceAll(list, "!", ":!")
+	return strings.FieldsFunc(list, func(r rune) bool { return strings.ContainsRune(":,; ", r) })
+}
+
 // parseCipherList evaluates a list in OpenSSL's language and returns the supported suites that it
 // selects. Rules that only change the order have no effect, because crypto/tls chooses the order.
 func parseCipherList(list string) (ids []uint16, err error) {
 	enabled, banned := map[uint16]bool{}, map[uint16]bool{}
-	if rest, ok := strings.CutPrefix(list, "DEFAULT"); ok {
-		list = "ALL:" + rest
-	}
-	// A command needs no separator before it: "DEFAULT@SECLEVEL=2".
-	list = strings.ReplaceAll(list, "@", ":@")
-	for rule := range strings.FieldsFuncSeq(list, func(r rune) bool { return strings.ContainsRune(":,; ", r) }) {
-		if slices.Contains([]string{"@STRENGTH", "@SECLEVEL=0", "@SECLEVEL=1", "@SECLEVEL=2"}, rule) {
-			continue
-		}
+	for _, rule := range plainRules(list) {
 		op, term := byte(0), rule
 		if strings.ContainsRune("!-+", rune(rule[0])) {
 			op, term = rule[0], rule[1:]
 		}
-		// Higher security levels and Suite B also restrict certificates, which is not enforced here.
-		if strings.Trim(term, hostChars+"_+") != "" || strings.HasPrefix(term, "SUITEB") {
+		if strings.Trim(term, hostChars+"_+") != "" {
 			return nil, fmt.Errorf("the rule '%s' is not supported", rule)
 		}
 		keywords := strings.Split(term, "+")

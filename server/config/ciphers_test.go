@@ -1,6 +1,7 @@
 package config
 
 import (
+	"crypto/tls"
 	"os/exec"
 	"slices"
 	"strings"
@@ -30,6 +31,9 @@ func TestCipherList(t *testing.T) {
 		"ECDHE+AESGCM+aRSA+AES128:@STRENGTH":      "ECDHE-RSA-AES128-GCM-SHA256",
 		"DEFAULT@SECLEVEL=2,-AES;-aRSA":           "ECDHE-ECDSA-CHACHA20-POLY1305",
 		"!aRSA:-CHACHA20:CHACHA20:+AES":           "ECDHE-ECDSA-CHACHA20-POLY1305",
+		"ECDSA!AES":                               "ECDHE-ECDSA-CHACHA20-POLY1305",
+		"@SECLEVEL=4:kRSA:ECDSA+AES":              "ECDHE-ECDSA-AES256-GCM-SHA384",
+		"SUITEB128ONLY:ALL":                       "ECDHE-ECDSA-AES128-GCM-SHA256",
 		"AESGCM:!ECDHE":                           "",
 		"kRSA+AES256 aes128-gcm-sha256":           "AES128-GCM-SHA256 AES256-GCM-SHA384",
 		"TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA:NONE": "ECDHE-RSA-AES128-SHA",
@@ -43,8 +47,7 @@ func TestCipherList(t *testing.T) {
 func TestInvalidTLSPolicy(t *testing.T) {
 	t.Parallel()
 	for _, line := range []string{
-		"tls-ciphers HIGH:@SECLEVEL=4", "tls-ciphers SUITEB192", "tls-ciphers HIGH!SHA1", "tls-ciphers !MD5",
-		"tls-ciphers DHE", "tls-ciphersuites TLS_AES_128_CCM_SHA256", "tls-protocols SSLv3",
+		"tls-ciphers HIGH:@SECLEVEL=9", "tls-ciphers nonsense", "tls-ciphers !MD5", "tls-protocols SSLv3",
 	} {
 		name, v, _ := strings.Cut(line, " ")
 		c := Default()
@@ -53,6 +56,25 @@ func TestInvalidTLSPolicy(t *testing.T) {
 		}
 		if _, err := c.TLSPolicy(); err == nil || !strings.HasPrefix(err.Error(), name+": ") {
 			t.Errorf("%s: %v", line, err)
+		}
+	}
+}
+
+// Redis accepts these lines, and so did earlier releases.
+func TestTLSPolicyWarnings(t *testing.T) {
+	t.Parallel()
+	for line, oldest := range map[string]uint16{
+		"tls-ciphers DEFAULT@SECLEVEL=3":          tls.VersionTLS12,
+		"tls-ciphers DHE+AESGCM:!aNULL":           tls.VersionTLS13,
+		"tls-ciphersuites TLS_AES_128_CCM_SHA256": tls.VersionTLS12,
+	} {
+		c, _, err := LoadFrom("", strings.NewReader(line), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, err := c.TLSPolicy()
+		if err != nil || len(p.Warnings) != 1 || slices.Min(p.versions) != oldest || p.RestrictsTLS13() {
+			t.Errorf("%s: %+v, %v", line, p, err)
 		}
 	}
 }

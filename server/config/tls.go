@@ -3,6 +3,7 @@ package config
 import (
 	"crypto/tls"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 )
@@ -13,6 +14,9 @@ type TLSPolicy struct {
 	versions []uint16
 	ciphers  []uint16 // up to TLS 1.2; nil for the defaults of crypto/tls
 	suites   []uint16 // of TLS 1.3; nil for all
+
+	// Warnings describes the parts of the directives that cannot be honored.
+	Warnings []string
 }
 
 var (
@@ -33,23 +37,47 @@ func (c *Config) TLSPolicy() (*TLSPolicy, error) {
 	if p.versions == nil {
 		p.versions = []uint16{tls.VersionTLS12, tls.VersionTLS13}
 	}
-	if list := tlsCiphers.of(c); list != "" {
-		var err error
-		if p.ciphers, err = parseCipherList(list); err != nil {
-			return nil, fmt.Errorf("tls-ciphers: %w", err)
-		}
-		if len(p.ciphers) == 0 && slices.Min(p.versions) < tls.VersionTLS13 {
-			return nil, fmt.Errorf("tls-ciphers: '%s' selects no supported cipher suite", list)
-		}
+	if err := p.setCiphers(tlsCiphers.of(c)); err != nil {
+		return nil, fmt.Errorf("tls-ciphers: %w", err)
 	}
-	if list := tlsCipherSuites.of(c); list != "" {
-		names := strings.FieldsFunc(list, func(r rune) bool { return r == ':' || r == ' ' })
-		p.suites = slices.DeleteFunc(slices.Clone(tls13Suites), func(id uint16) bool { return !slices.Contains(names, tls.CipherSuiteName(id)) })
-		if len(p.suites) == 0 && slices.Max(p.versions) == tls.VersionTLS13 {
-			return nil, fmt.Errorf("tls-ciphersuites: '%s' selects no supported cipher suite", list)
-		}
-	}
+	p.setSuites(tlsCipherSuites.of(c))
 	return p, nil
+}
+
+func (p *TLSPolicy) setCiphers(list string) (err error) {
+	if list == "" {
+		return nil
+	}
+	if p.ciphers, err = parseCipherList(list); err != nil {
+		return err
+	}
+	if restrictsKeys.MatchString(list) {
+		p.Warnings = append(p.Warnings, "the security level in tls-ciphers restricts only the suites of TLS 1.2, not certificates, curves or TLS 1.3")
+	}
+	if len(p.ciphers) > 0 || slices.Min(p.versions) == tls.VersionTLS13 {
+		return nil
+	}
+	if !namesCiphers.MatchString(list) || slices.Max(p.versions) < tls.VersionTLS13 {
+		return fmt.Errorf("'%s' selects no supported cipher suite", list)
+	}
+	p.versions = []uint16{tls.VersionTLS13}
+	p.Warnings = append(p.Warnings, "tls-ciphers selects no supported cipher suite; only TLS 1.3 is enabled")
+	return nil
+}
+
+func (p *TLSPolicy) setSuites(list string) {
+	if list == "" {
+		return
+	}
+	names := strings.FieldsFunc(list, func(r rune) bool { return r == ':' || r == ' ' })
+	for _, id := range tls13Suites {
+		if slices.Contains(names, tls.CipherSuiteName(id)) {
+			p.suites = append(p.suites, id)
+		}
+	}
+	if p.suites == nil {
+		p.Warnings = append(p.Warnings, "tls-ciphersuites names no supported cipher suite and is ignored")
+	}
 }
 
 // RestrictsTLS13 reports whether tls-ciphersuites excludes any suite.
@@ -61,7 +89,7 @@ func (p *TLSPolicy) ApplyToClient(conf *tls.Config) {
 }
 
 // ApplyToServer restricts incoming connections. It replaces conf's callbacks GetConfigForClient and
-// VerifyConnection.
+// VerifyConnection. Use conf with TLSServer.
 func (p *TLSPolicy) ApplyToServer(conf *tls.Config) {
 	p.ApplyToClient(conf)
 	// This check is the guarantee. It covers what tls.Config cannot express: a gap between versions,
@@ -78,6 +106,9 @@ func (p *TLSPolicy) ApplyToServer(conf *tls.Config) {
 	// crypto/tls would pick its preferred suite and then fail that check. It picks from the slice
 	// that it passes here, so overwriting the excluded entries steers it to an allowed suite.
 	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		if conn, ok := hello.Conn.(*steeredConn); ok {
+			conn.offer, conn.original = hello.CipherSuites, slices.Clone(hello.CipherSuites)
+		}
 		for i, id := range hello.CipherSuites {
 			if p.excludes(id) {
 				hello.CipherSuites[i] = 0
@@ -85,6 +116,38 @@ func (p *TLSPolicy) ApplyToServer(conf *tls.Config) {
 		}
 		return nil, nil
 	}
+}
+
+// TLSServer is tls.Server for a configuration that went through ApplyToServer.
+func TLSServer(conn net.Conn, conf *tls.Config) *tls.Conn {
+	if conf.GetConfigForClient != nil {
+		conn = &steeredConn{Conn: conn}
+	}
+	return tls.Server(conn, conf)
+}
+
+// TLSSocket returns the connection that was passed to TLSServer.
+func TLSSocket(conn *tls.Conn) net.Conn {
+	if steered, ok := conn.NetConn().(*steeredConn); ok {
+		return steered.Conn
+	}
+	return conn.NetConn()
+}
+
+// steeredConn restores the suites that the client offered when the server first writes, which is
+// after it has picked one. After a HelloRetryRequest, crypto/tls requires the second ClientHello to
+// offer the same suites as the first.
+type steeredConn struct {
+	net.Conn
+	offer, original []uint16
+}
+
+func (c *steeredConn) Write(b []byte) (int, error) {
+	if c.offer != nil {
+		copy(c.offer, c.original)
+		c.offer, c.original = nil, nil
+	}
+	return c.Conn.Write(b)
 }
 
 // excludes reports whether id is a suite of TLS 1.3 that is not allowed.
