@@ -158,7 +158,7 @@ func TestListsAndNumbers(t *testing.T) {
 			t.Errorf("%q was accepted", args)
 		}
 	}
-	if _, _, err := loadConfig([]string{"", "--port", "1"}); err == nil {
+	if _, _, err := loadConfig([]string{"", "--port", "1"}, nil); err == nil {
 		t.Error("cairn server accepted an empty file name")
 	}
 }

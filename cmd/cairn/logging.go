@@ -5,6 +5,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"runtime/debug"
 	"sync"
 
 	"github.com/cairndb/cairn/engine/notice"
@@ -12,11 +13,12 @@ import (
 )
 
 // logs is the server's log: lines of key=value with Redis's level names, to standard output or a
-// file.
+// file, and optionally to syslog.
 type logs struct {
 	*slog.Logger
-	level slog.LevelVar
-	file  *logFile // nil for standard output
+	level  slog.LevelVar
+	file   *logFile      // nil for standard output
+	syslog *syslogWriter // nil unless enabled
 }
 
 // newLogs opens the log that the configuration names and follows loglevel.
@@ -30,12 +32,20 @@ func newLogs(conf *config.Config, stdout io.Writer) (*logs, error) {
 		}
 		w = l.file
 	}
+	var syslogErr error
+	if ident, facility, enabled := conf.Syslog(); enabled {
+		l.syslog, syslogErr = newSyslogWriter("", ident, facility)
+		w = io.MultiWriter(l.syslog, w) // first, so that it gets the line even if the disk is full
+	}
 	l.level.Set(conf.LogLevel())
 	conf.OnChange([]string{"loglevel"}, func() error {
 		l.level.Set(conf.LogLevel())
 		return nil
 	})
 	l.Logger = slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: &l.level, ReplaceAttr: plain}))
+	if syslogErr != nil {
+		l.Warn("failed to connect to syslog; retrying with each message", "err", syslogErr)
+	}
 	return l, nil
 }
 
@@ -77,6 +87,9 @@ func (l *logs) reopen() {
 }
 
 func (l *logs) close() {
+	if l.syslog != nil {
+		l.syslog.close()
+	}
 	if l.file != nil {
 		l.file.close()
 	}
@@ -84,9 +97,10 @@ func (l *logs) close() {
 
 // logFile is a file that can be opened again while others write to it.
 type logFile struct {
-	path string
-	mu   sync.Mutex
-	f    *os.File
+	path    string
+	mu      sync.Mutex
+	f       *os.File
+	crashes bool // see captureCrashes
 }
 
 func (l *logFile) Write(p []byte) (int, error) {
@@ -106,7 +120,18 @@ func (l *logFile) reopen() error {
 		_ = l.f.Close() // what was written has reached the operating system
 	}
 	l.f = f
+	if l.crashes {
+		return debug.SetCrashOutput(f, debug.CrashOptions{})
+	}
 	return nil
+}
+
+// captureCrashes copies the runtime's crash reports to the file, for a process without stderr.
+func (l *logFile) captureCrashes() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.crashes = true
+	return debug.SetCrashOutput(l.f, debug.CrashOptions{})
 }
 
 func (l *logFile) close() {

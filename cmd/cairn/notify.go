@@ -19,17 +19,22 @@ type notifier struct {
 }
 
 func newNotifier(conf *config.Config, logs *logs) *notifier {
-	n := &notifier{logs: logs}
-	socket := os.Getenv("NOTIFY_SOCKET")
+	n := &notifier{socket: systemdSocket(conf), logs: logs}
 	switch how := conf.Supervised(); {
-	case how == "systemd" && socket == "":
+	case how == "systemd" && n.socket == "":
 		logs.Warn("supervised systemd, but the environment has no NOTIFY_SOCKET: start the node by a unit with Type=notify")
 	case how == "upstart":
 		logs.Warn("supervised upstart is not served: nobody is told when the node is ready")
-	case how == "systemd", how == "auto":
-		n.socket = socket
 	}
 	return n
+}
+
+// systemdSocket returns the notify socket if systemd supervises the node, or "".
+func systemdSocket(conf *config.Config) string {
+	if how := conf.Supervised(); how == "systemd" || how == "auto" {
+		return os.Getenv("NOTIFY_SOCKET")
+	}
+	return ""
 }
 
 // stillGoing is how long systemd waits for the next word of a start or a stop that has taken longer

@@ -12,8 +12,8 @@ import (
 
 const alive = "WATCHDOG=1"
 
-// TestNotify plays systemd for a node with the arguments of Debian's unit: it hears that the node
-// serves, that its event loops answer, and that it stops.
+// TestNotify acts as systemd. The node stays in the foreground despite daemonize, and reports that
+// it serves, that its event loops respond, and that it stops.
 func TestNotify(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "notify")
 	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
@@ -23,7 +23,7 @@ func TestNotify(t *testing.T) {
 	defer socket.Close()
 	t.Setenv("NOTIFY_SOCKET", path)
 	t.Setenv("WATCHDOG_USEC", "100000")
-	n := testnode.StartCairn(t, "--supervised", "systemd", "--daemonize", "no")
+	n := testnode.StartCairn(t, "--supervised", "systemd", "--daemonize", "yes")
 	hear := func(want ...string) {
 		t.Helper()
 		if err := socket.SetReadDeadline(time.Now().Add(30 * time.Second)); err != nil {

@@ -33,6 +33,7 @@ type running struct {
 	users   *acl.Users
 	logs    *logs
 	systemd *notifier
+	daemon  *daemon // nil in the foreground
 	stop    *stopping
 
 	listeners []net.Listener
@@ -51,10 +52,10 @@ type running struct {
 
 // runNode opens everything a node is made of, serves until it is told to stop, and closes it in the
 // opposite order.
-func runNode(conf *config.Config, users *acl.Users, logs *logs) (err error) {
+func runNode(conf *config.Config, users *acl.Users, logs *logs, daemon *daemon) (err error) {
 	stop, done := stopSignals(logs)
 	defer done()
-	r := &running{conf: conf, users: users, logs: logs, systemd: newNotifier(conf, logs), stop: stop, figures: new(lateHandler)}
+	r := &running{conf: conf, users: users, logs: logs, systemd: newNotifier(conf, logs), daemon: daemon, stop: stop, figures: new(lateHandler)}
 	defer func() { err = errors.Join(err, r.close()) }()
 	for _, open := range []func() error{r.inspect, r.listen, r.openStore, r.join, r.openServer, r.follow} {
 		if err := open(); err != nil {
@@ -191,7 +192,11 @@ func (r *running) follow() error {
 		}
 	}
 	r.figures.set(metrics.Handler(n))
-	removePID, err := writePID(r.conf.PidFile())
+	pidFile := r.conf.PidFile()
+	if pidFile == "" && r.daemon != nil {
+		pidFile = daemonPidFile
+	}
+	removePID, err := writePID(pidFile)
 	if err != nil {
 		r.logs.Warn("no pidfile", "error", err)
 	}
@@ -207,6 +212,9 @@ func (r *running) serve() *stopCause {
 		r.logs.notice("Ready to accept connections", "address", a, "after", time.Since(r.began).Round(time.Millisecond))
 	}
 	r.systemd.ready()
+	if r.daemon != nil {
+		r.daemon.detach(r.logs)
+	}
 	unwatch := r.systemd.watch(r.srv.Answers)
 	defer unwatch()
 	for {

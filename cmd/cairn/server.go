@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -33,6 +35,7 @@ A Redis configuration works: what means nothing here is accepted with a warning.
   cairn server /etc/cairn.conf
   cairn server --port 7001 --cluster-enabled yes --dir ./node1
 
+With --daemonize yes the node runs in the background, and the command exits with 0 once it serves.
 Under systemd: Type=notify and --supervised systemd. SIGHUP opens the log file again. Exit codes: 0 stopped as asked, 1 failed, 2 the configuration does not hold.
 `
 
@@ -45,9 +48,17 @@ func runServer(args []string, out *output) error {
 	if len(args) == 1 && (args[0] == "--version" || args[0] == "-v") {
 		return versionCmd{}.Run(out)
 	}
-	conf, ignored, err := loadConfig(args)
+	var stdin bytes.Buffer
+	conf, ignored, err := loadConfig(args, io.TeeReader(os.Stdin, &stdin))
 	if err != nil {
 		return exitError{exitUsage, err}
+	}
+	daemon, err := currentDaemon(conf)
+	if err != nil {
+		return exitError{exitUsage, err}
+	}
+	if daemon == nil && conf.Daemonize() && foregroundReason(conf) == "" {
+		return startDaemon(args, stdin.Bytes(), conf)
 	}
 	if err := os.MkdirAll(conf.Dir(), 0o755); err != nil { // before the log, which may lie in it
 		return fmt.Errorf("data folder: %w", err)
@@ -61,10 +72,18 @@ func runServer(args []string, out *output) error {
 	if len(ignored) > 0 {
 		logs.Warn("directives without a meaning here are ignored", "names", strings.Join(ignored, " "))
 	}
-	for _, name := range conf.DisabledCommands() {
-		if !command.Disable(name) {
-			logs.Warn("rename-command disables a command that there is not", "name", name)
-		}
+	for _, w := range conf.Warnings() {
+		logs.Warn("unsupported setting", "err", w)
+	}
+	_, _, toSyslog := conf.Syslog()
+	switch {
+	case daemon == nil && conf.Daemonize():
+		logs.Warn("daemonize is ignored", "because", foregroundReason(conf))
+	case daemon != nil && conf.LogFile() == "" && !toSyslog:
+		logs.Warn("the log is discarded once the daemon has started; set logfile or syslog-enabled")
+	}
+	if err := renameCommands(conf, logs); err != nil {
+		return exitError{exitUsage, err}
 	}
 	users, err := node.LoadUsers(conf, command.Rules{})
 	if err != nil {
@@ -72,11 +91,23 @@ func runServer(args []string, out *output) error {
 	}
 	limitMemory(conf, logs.Logger)
 	preferHugePages()
-	err = runNode(conf, users, logs)
-	if err != nil && conf.LogFile() != "" {
+	err = runNode(conf, users, logs, daemon)
+	if err != nil && (conf.LogFile() != "" || toSyslog) {
 		logs.Error("stopped", "error", err)
 	}
 	return err
+}
+
+func renameCommands(conf *config.Config, logs *logs) error {
+	for _, r := range conf.Renames() {
+		switch err := command.Rename(r.From, r.To); {
+		case errors.Is(err, command.ErrNoSuchCommand): // perhaps one that only Redis has
+			logs.Warn("rename-command names an unknown command and is ignored", "name", r.From)
+		case err != nil:
+			return fmt.Errorf("rename-command %s: %w", r.From, err)
+		}
+	}
+	return nil
 }
 
 func orNone(path string) string {
@@ -86,15 +117,15 @@ func orNone(path string) string {
 	return path
 }
 
-// loadConfig reads [FILE] [--directive value ...] [-].
-func loadConfig(args []string) (*config.Config, []string, error) {
+// loadConfig reads [FILE] [--directive value ...] [-]. "-" stands for input.
+func loadConfig(args []string, input io.Reader) (*config.Config, []string, error) {
 	path := ""
 	var stdin io.Reader
 	if len(args) > 0 && args[len(args)-1] == "-" {
-		stdin, args = os.Stdin, args[:len(args)-1]
+		stdin, args = input, args[:len(args)-1]
 	}
 	if len(args) > 0 && args[0] == "-" {
-		stdin, args = os.Stdin, args[1:]
+		stdin, args = input, args[1:]
 	} else if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 		if path, args = args[0], args[1:]; path == "" {
 			return nil, nil, fmt.Errorf("configuration file: %w", errEmptyValue)

@@ -51,7 +51,7 @@ func TestStartErrors(t *testing.T) {
 		{[]string{"--port", "99999"}, exitUsage, "command line: 'port 99999': argument must be between 0 and 65535"},
 		{[]string{"--prot", "1"}, exitUsage, "command line: 'prot 1': unknown directive: is it port?"},
 		{[]string{"/nonexistent.conf"}, exitUsage, "can't open config file"},
-		{[]string{"--daemonize", "yes"}, exitUsage, "supervisor"},
+		{[]string{"--port", "0", "--dir", filepath.Join(dir, "new"), "--rename-command", "get", "SET"}, exitUsage, "already a command"},
 		{[]string{"--port", port, "--bind", "127.0.0.1", "--dir", filepath.Join(dir, "new")}, exitFailure, "127.0.0.1:" + port + " is in use"},
 		{[]string{"--port", "0", "--dir", running.Dir}, exitFailure, "is in use by another process"},
 		{[]string{"--port", "0", "--dir", foreign}, exitFailure, "PG_VERSION"},
@@ -236,6 +236,38 @@ func TestDisabledCommands(t *testing.T) {
 	}
 	if v := do(t, n.Port, "SET", "a", "1"); v.IsError() {
 		t.Error(v)
+	}
+}
+
+func TestRenamedCommandsAndUnsupportedSettings(t *testing.T) {
+	t.Parallel()
+	const long = "B840FC02D524045429941CC15F59E41CB7BE6C52"
+	n := testnode.StartCairn(t, "--rename-command", "CONFIG", long, "--rename-command", "incr", "Bump",
+		"--rename-command", "MODULE", "hidden", "--user", "ann", "on", "nopass", "~*", "+incr",
+		"--loadmodule", "rejson.so", "--databases", "1000")
+	for _, c := range []struct{ request, want string }{
+		{"CONFIG GET databases", "unknown command"},
+		{strings.ToLower(long) + " GET databases", "128"},
+		{long + " HELP", "CONFIG"},
+		{"INCR a", "unknown command"},
+		{"BUMP a", "1"},
+		{"EVAL return(redis.call('bump','a')) 0", "2"},
+		{"EVAL return(redis.call('incr','a')) 0", "Unknown"},
+		{"ACL DRYRUN ann bump a", "OK"},
+		{"INFO commandstats", "cmdstat_incr:calls=2"},
+		{"SELECT 127", "OK"},
+		{"SELECT 128", "out of range"},
+		{"JSON.GET a", "no modules"},
+	} {
+		if got := fmt.Sprint(do(t, n.Port, strings.Fields(c.request)...)); !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %s, want %s", c.request, got, c.want)
+		}
+	}
+	if got := strings.ToLower(fmt.Sprint(do(t, n.Port, "COMMAND", "LIST")) + n.Log()); strings.Contains(got, "b840fc02") {
+		t.Errorf("the new name is revealed in %s", got)
+	}
+	if log := n.Log(); !strings.Contains(log, "rejson.so") || !strings.Contains(log, "at most 128") {
+		t.Errorf("warnings are missing from:\n%s", log)
 	}
 }
 

@@ -76,7 +76,7 @@ func setLong(args [][]byte, rec engine.Record) bool {
 
 // conditionLong is Long for requests that may compare the present value.
 func conditionLong(args [][]byte, _ engine.Record) bool {
-	return len(args) == 3 && equalFold(args[0], "delifeq") || slices.ContainsFunc(args[2:], func(arg []byte) bool { return len(arg) > 3 && len(arg) < 6 && equalFold(arg[:2], "if") })
+	return len(args) == 3 && originalName(args[0]) == "delifeq" || slices.ContainsFunc(args[2:], func(arg []byte) bool { return len(arg) > 3 && len(arg) < 6 && equalFold(arg[:2], "if") })
 }
 
 func alwaysLong([][]byte, engine.Record) bool { return true }

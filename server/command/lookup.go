@@ -6,8 +6,11 @@ import (
 	"github.com/cairndb/cairn/engine/types"
 )
 
-// maxName bounds the names that Lookup folds to lower case: no command's is longer.
+// maxName bounds the names that Lookup finds without allocating. Only Rename creates longer ones.
 const maxName = 32
+
+// longestName bounds all names in the table.
+var longestName = maxName
 
 // Lookup finds a command by its name in any letter case; for a container command with args[1] it
 // finds the subcommand. container is the row that args[0] names, also when its subcommand is
@@ -43,7 +46,10 @@ func (r *Recent) Lookup(args [][]byte) (cmd *Command, container *Command) {
 func find(in map[string]*Command, name []byte) *Command {
 	var buf [maxName]byte
 	if len(name) > maxName {
-		return nil
+		if len(name) > longestName {
+			return nil
+		}
+		return in[foldName(string(name))]
 	}
 	for i, b := range name {
 		if b >= 'A' && b <= 'Z' {

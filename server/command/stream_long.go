@@ -27,7 +27,7 @@ func rangeLong(args [][]byte, rec engine.Record) bool {
 
 // readLong is Long for XREAD and XREADGROUP.
 func readLong(args [][]byte, rec engine.Record) bool {
-	if equalFold(args[0], "xreadgroup") && slices.ContainsFunc(args[1:], func(arg []byte) bool { return equalFold(arg, "claim") }) {
+	if originalName(args[0]) == "xreadgroup" && slices.ContainsFunc(args[1:], func(arg []byte) bool { return equalFold(arg, "claim") }) {
 		return true // it may look at all that is pending
 	}
 	return rec.Count > fewElements && countsMany(args, 1, 0)

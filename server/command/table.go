@@ -8,14 +8,14 @@ import (
 	"github.com/cairndb/cairn/server/acl"
 )
 
-// table is every command by its lower-case name. It is filled by init and never changes.
+// table is every command by its lower-case name. It is filled by init; only Rename changes it.
 var table map[string]*Command
 
 // rowCount is the number of rows, subcommands included.
 var rowCount int
 
-// names are the keys of table in alphabetical order: the order of COMMAND, COMMAND DOCS and
-// docs/commands.md.
+// names are the keys of table, sorted by the commands' original names: the order of COMMAND,
+// COMMAND DOCS and docs/commands.md.
 var names []string
 
 // The rows refer to handlers and some handlers to the table, so the table is

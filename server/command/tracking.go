@@ -50,7 +50,7 @@ func (c *Ctx) tracks(o *pubsub.Tracker) {
 
 // EndCaching ends what CLIENT CACHING has said, after the next command or transaction.
 func (s *Session) EndCaching(args [][]byte) {
-	if s.caching && !s.InMulti && !equalFold(args[0], "client") {
+	if s.caching && !s.InMulti && originalName(args[0]) != "client" {
 		s.caching = false
 	}
 }

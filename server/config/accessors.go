@@ -71,6 +71,10 @@ var (
 	enableDebug        = textOf("enable-debug-command")
 	pidFile            = textOf("pidfile")
 	supervised         = textOf("supervised")
+	daemonize          = boolOf("daemonize")
+	syslogEnabled      = boolOf("syslog-enabled")
+	syslogIdent        = textOf("syslog-ident")
+	syslogFacility     = textOf("syslog-facility")
 	logFile            = textOf("logfile")
 	logLevel           = textOf("loglevel")
 	databases          = intOf("databases")
@@ -251,6 +255,14 @@ func (c *Config) LogFile() string {
 
 // Supervised is "systemd", "upstart", "auto" or "no": to whom the node tells its state.
 func (c *Config) Supervised() string { return supervised.of(c) }
+
+// Daemonize reports whether the node should run in the background.
+func (c *Config) Daemonize() bool { return daemonize.of(c) }
+
+// Syslog returns the identity and the facility of syslog messages, and whether to send any.
+func (c *Config) Syslog() (ident, facility string, enabled bool) {
+	return syslogIdent.of(c), syslogFacility.of(c), syslogEnabled.of(c)
+}
 
 // Dir is the absolute path of the data folder.
 func (c *Config) Dir() string { return dir.of(c) }

@@ -19,8 +19,10 @@ import (
 type Config struct {
 	// values holds the present value of all[i].
 	values []atomic.Pointer[value]
-	// disabled are the commands that a file takes away; it never changes.
-	disabled []string
+	// renames, warnings and digest are results of loading; they never change.
+	renames  []Rename
+	warnings []error
+	digest   string
 	// users are the lines that describe users; they never change.
 	users []UserLine
 
@@ -216,8 +218,17 @@ func (c *Config) OnChange(names []string, fn func() error) {
 	c.watchers = append(c.watchers, w)
 }
 
-// DisabledCommands are those that rename-command gives an empty name.
-func (c *Config) DisabledCommands() []string { return c.disabled }
+// Rename is a line "rename-command From To". An empty To disables the command.
+type Rename struct{ From, To string }
+
+// Renames returns the rename-command lines in the order in which they apply.
+func (c *Config) Renames() []Rename { return c.renames }
+
+// Warnings describes the loaded lines that request an unsupported feature.
+func (c *Config) Warnings() []error { return c.warnings }
+
+// Digest identifies the lines that were loaded.
+func (c *Config) Digest() string { return c.digest }
 
 // UserLines are the lines that describe users.
 func (c *Config) UserLines() []UserLine { return c.users }

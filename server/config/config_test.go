@@ -62,7 +62,11 @@ func story(c **Config, path string, d *datadriven.TestData) string {
 			return err.Error()
 		}
 		*c = loaded
-		return "ignored: " + strings.Join(ignored, " ")
+		out := "ignored: " + strings.Join(ignored, " ")
+		for _, w := range loaded.Warnings() {
+			out += "\nwarning: " + w.Error()
+		}
+		return out
 	case "set":
 		var pairs [][2]string
 		for _, line := range strings.Split(d.Input, "\n") {
@@ -282,5 +286,18 @@ func TestVolatile(t *testing.T) {
 	}
 	if calls["tls-cert-file"] != 3 || calls["maxclients"] != 1 {
 		t.Errorf("told %v", calls)
+	}
+}
+
+func TestEmptyDirNeedsExistingData(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if _, _, err := Load("", []string{"--dir", ""}); err == nil {
+		t.Error("a new node accepts an empty dir")
+	}
+	if err := os.WriteFile("CAIRN", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := Load("", []string{"--dir", ""}); err != nil {
+		t.Error(err)
 	}
 }

@@ -65,6 +65,8 @@ type Directive struct {
 	list func(args []string, old value) (value, error)
 	// check refuses values that are well-formed and not acceptable.
 	check func(v value) error
+	// fallback, if set, replaces a value that check rejects at startup. CONFIG SET still fails.
+	fallback string
 }
 
 // value is a parsed value: text is what CONFIG GET shows, num what numbers, booleans (0 or 1) and
@@ -116,6 +118,11 @@ func (d *Directive) later(words string) *Directive {
 
 func (d *Directive) checked(fn func(value) error) *Directive {
 	d.check = fn
+	return d
+}
+
+func (d *Directive) orElse(fallback string) *Directive {
+	d.fallback = fallback
 	return d
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -66,8 +67,12 @@ func parseDir(args []string, _ value) (value, error) {
 	if len(args) != 1 {
 		return value{}, errArgs
 	}
-	if args[0] == "" { // probably an unset variable; "." names the working directory
-		return value{}, errors.New("the path is empty")
+	// An empty path is probably an unset variable. Earlier releases took it for the working
+	// directory, so a node that already has its data there must keep starting.
+	if args[0] == "" {
+		if _, err := os.Stat("CAIRN"); err != nil {
+			return value{}, errors.New("the path is empty")
+		}
 	}
 	dir, err := filepath.Abs(args[0])
 	return value{text: dir}, err

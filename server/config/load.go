@@ -1,8 +1,11 @@
 package config
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"os"
 	"path/filepath"
@@ -22,7 +25,7 @@ func Load(path string, overrides []string) (c *Config, ignored []string, err err
 // LoadFrom is Load with more text, read after the file and before the overrides: what "-" takes
 // from standard input.
 func LoadFrom(path string, stdin io.Reader, overrides []string) (*Config, []string, error) {
-	l := &loader{c: newConfig(), seen: map[string]bool{}}
+	l := &loader{c: newConfig(), seen: map[string]bool{}, digest: sha256.New()}
 	if path != "" {
 		abs, err := filepath.Abs(path)
 		if err != nil {
@@ -41,9 +44,20 @@ func LoadFrom(path string, stdin io.Reader, overrides []string) (*Config, []stri
 	for _, line := range commandLine(overrides) {
 		l.line(FileError{Source: "command line", Text: line}, 0)
 	}
+	for _, line := range l.moduleLines {
+		if l.modules {
+			l.ignore(line.Text)
+		} else {
+			l.faults = append(l.faults, fault{nil, line})
+		}
+	}
 	if err := l.err(); err != nil {
 		return nil, nil, err
 	}
+	for _, w := range l.warnings {
+		l.c.warnings = append(l.c.warnings, w.err)
+	}
+	l.c.digest = hex.EncodeToString(l.digest.Sum(nil))
 	slices.Sort(l.ignored)
 	return l.c, l.ignored, nil
 }
@@ -55,6 +69,11 @@ type loader struct {
 	ignored []string
 	faults  []fault
 	open    []string // the files that are being read, each included by the one before
+
+	warnings    []fault
+	modules     bool         // there is a loadmodule line
+	moduleLines []*FileError // see isModuleDirective
+	digest      hash.Hash    // of all lines
 }
 
 // fault is a line that is not valid; a later line with the same directive can replace it.
@@ -112,6 +131,7 @@ func (l *loader) line(at FileError, depth int) {
 	if line == "" || line[0] == '#' {
 		return
 	}
+	_, _ = io.WriteString(l.digest, line+"\n") // cannot fail
 	words, err := splitLine(line)
 	if err == nil && len(words) == 0 {
 		return
@@ -128,47 +148,53 @@ func (l *loader) line(at FileError, depth int) {
 	}
 }
 
-// forget drops the faults of a directive that is given anew, unless its lines add up.
+// forget drops the faults and warnings of a directive that is given anew, unless its lines add up.
 func (l *loader) forget(d *Directive, args []string) {
 	if d == nil || d.Flags&Adds != 0 && !(len(args) == 1 && args[0] == "") {
 		return
 	}
-	l.faults = slices.DeleteFunc(l.faults, func(f fault) bool { return f.d == d })
+	replaced := func(f fault) bool { return f.d == d }
+	l.faults, l.warnings = slices.DeleteFunc(l.faults, replaced), slices.DeleteFunc(l.warnings, replaced)
 }
 
 func (l *loader) apply(at FileError, d *Directive, words []string, depth int) error {
 	name, args := strings.ToLower(words[0]), words[1:]
 	switch {
 	case d != nil:
-		return l.set(d, args)
+		return l.set(at, d, args)
 	case name == "include" && len(args) == 1:
 		return l.include(args[0], depth)
 	case obsolete[name]:
 		l.ignore(name)
 		return nil
-	case lineOnly[name] == nil:
-		return unknown(name)
+	case lineOnly[name] != nil:
+		return lineOnly[name](l, at, args)
+	case isModuleDirective(name): // valid only if a module is loaded, perhaps by a later line
+		at.Text, at.Err = name, unknown(name)
+		l.moduleLines = append(l.moduleLines, &at)
+		return nil
 	}
-	if err := lineOnly[name](args); err != nil {
-		return err
-	}
-	switch name {
-	case "user":
-		l.c.users = append(l.c.users, UserLine{at, args})
-	case "rdma-bind":
-		l.ignore(name)
-	case "rename-command":
-		l.c.disabled = append(l.c.disabled, args[0])
-	}
-	return nil
+	return unknown(name)
 }
 
-func (l *loader) set(d *Directive, args []string) error {
+// warn records a line that starts the node but does not have its full effect.
+func (l *loader) warn(d *Directive, at FileError, why error) {
+	at.Err = why
+	l.warnings = append(l.warnings, fault{d, &at})
+}
+
+func (l *loader) set(at FileError, d *Directive, args []string) error {
 	old := *l.c.value(d)
 	if d.splits() && len(args) == 1 && args[0] != "" { // all words in one pair of quotes
 		args = strings.Split(args[0], " ")
 	}
 	v, err := d.parse(args, old)
+	if err != nil && d.fallback != "" {
+		if _, malformed := d.parseKind(args, old); malformed == nil {
+			l.warn(d, at, err)
+			v, err = d.parse([]string{d.fallback}, old)
+		}
+	}
 	if i := slices.IndexFunc(args, func(a string) bool { return strings.HasPrefix(a, "#") }); err != nil && i > 0 {
 		return fmt.Errorf("%w (a comment needs a line of its own)", err)
 	}

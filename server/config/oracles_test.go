@@ -12,9 +12,6 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// rejectedLines are the valid lines of Redis and Valkey that Cairn rejects by design.
-var rejectedLines = []string{"replica-read-only no", "slave-read-only no"}
-
 // unprobed are the directives that CONFIG SET would apply to the machine or the test's connection.
 var unprobed = regexp.MustCompile(`^(port|bind.*|dir|rdma-.*|tls-port|requirepass|oom-score-adj.*|watchdog-period|io-threads|maxclients|maxmemory.clients)$`)
 
@@ -49,7 +46,7 @@ func TestFilesOfCurrentServers(t *testing.T) {
 			for name, v := range values {
 				for _, v := range append(acceptedValues(conn, name, v), v) {
 					line := name + " " + quote(v)
-					if _, _, err := LoadFrom("", strings.NewReader(line), nil); err != nil && !slices.Contains(rejectedLines, line) {
+					if _, _, err := LoadFrom("", strings.NewReader(line), nil); err != nil {
 						t.Error(err)
 					}
 				}

@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"slices"
 	"strings"
 )
 
@@ -68,37 +69,62 @@ func setOf(words string) map[string]bool {
 	return set
 }
 
-// lineOnly are directives that have no value to keep. The function refuses what would otherwise be
-// silently lost.
-var lineOnly = map[string]func(args []string) error{
-	"loadmodule": refuseLine("modules cannot be loaded: remove the line"),
-	"rename-command": func(args []string) error {
-		if len(args) == 2 && args[1] == "" {
-			return nil // see DisabledCommands
-		}
-		return errors.New("commands cannot be renamed, only disabled (by the name \"\"): restrict access with ACL users")
+// lineOnly are the directives that have no value for CONFIG GET, with the functions that apply them.
+var lineOnly = map[string]func(l *loader, at FileError, args []string) error{
+	"loadmodule":     (*loader).loadModule,
+	"rename-command": (*loader).renameCommand,
+	"rdma-port":      (*loader).rdmaPort,
+	"user":           (*loader).user,
+	"rdma-bind": func(l *loader, _ FileError, _ []string) error {
+		l.ignore("rdma-bind")
+		return nil
 	},
-	"sentinel": refuseLine("Cairn is no Sentinel: start redis-sentinel with this file, or form a cluster of one shard, whose nodes replace a primary that fails (cluster-sentinel-name)"),
-	// RDMA is off unless rdma-port is set, so its addresses mean nothing.
-	"rdma-bind": func([]string) error { return nil },
-	"rdma-port": func(args []string) error {
-		if len(args) == 1 && args[0] == "0" {
-			return nil
-		}
-		return errors.New("RDMA is not served: remove the line")
+	"sentinel": func(*loader, FileError, []string) error {
+		return errors.New("Cairn is no Sentinel: start redis-sentinel with this file, or form a cluster of one shard, whose nodes replace a primary that fails (cluster-sentinel-name)")
 	},
-	"user": oneUser,
 }
 
-func refuseLine(why string) func([]string) error {
-	return func([]string) error { return errors.New(why) }
+func (l *loader) loadModule(at FileError, args []string) error {
+	if len(args) == 0 {
+		return errArgs
+	}
+	l.modules = true
+	at.Text = "loadmodule " + quote(args[0]) // the module's arguments may be secrets
+	l.warn(nil, at, errors.New("modules are not supported: the module is not loaded, and its commands fail as unknown"))
+	return nil
 }
 
-// oneUser wants the name of a user; the rules are checked where the commands are known.
-func oneUser(args []string) error {
+// isModuleDirective reports whether a name has the form MODULE.NAME, or belongs to one of the
+// modules that ship with Redis 8.
+func isModuleDirective(name string) bool {
+	family, _, _ := strings.Cut(name, "-")
+	return strings.Contains(name, ".") || slices.Contains([]string{"search", "bf", "cf", "ts"}, family)
+}
+
+func (l *loader) renameCommand(_ FileError, args []string) error {
+	if len(args) != 2 {
+		return errArgs
+	}
+	l.c.renames = append(l.c.renames, Rename{From: args[0], To: args[1]})
+	return nil
+}
+
+func (l *loader) rdmaPort(at FileError, args []string) error {
+	if len(args) != 1 {
+		return errArgs
+	}
+	if args[0] != "0" {
+		l.warn(nil, at, errors.New("RDMA is not supported: clients must connect over TCP"))
+	}
+	return nil
+}
+
+// user records a user. Its rules are checked where the commands are known.
+func (l *loader) user(at FileError, args []string) error {
 	if len(args) == 0 {
 		return errors.New("a user needs a name")
 	}
+	l.c.users = append(l.c.users, UserLine{at, args})
 	return nil
 }
 

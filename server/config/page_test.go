@@ -9,7 +9,7 @@ import (
 )
 
 // TestPage compares docs/configuration.md with the table: Cairn's own directives with their
-// defaults, and whatever is refused.
+// defaults, and the directives that have no row.
 func TestPage(t *testing.T) {
 	t.Parallel()
 	content, err := os.ReadFile(filepath.Join("..", "..", "docs", "configuration.md"))
@@ -36,11 +36,9 @@ func TestPage(t *testing.T) {
 			t.Errorf("the page lacks %s", d.Name)
 		}
 	}
-	_, refused, found := strings.Cut(page, "## What is refused\n")
-	refused, _, _ = strings.Cut(refused, "\n## ")
 	for name := range lineOnly {
-		if !ok || !found || !strings.Contains(refused, "`"+name) {
-			t.Errorf("the page does not tell that %s is refused", name)
+		if !ok || !strings.Contains(page, "`"+name) {
+			t.Errorf("the page lacks %s", name)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 )
 
@@ -31,15 +32,15 @@ var network = []*Directive{
 }
 
 var general = []*Directive{
-	boolean("daemonize", "no", 0).checked(refuseYes("Cairn does not put itself into the background: let a supervisor start it (systemd, runit, a container), or the shell: cairn server ... &")),
+	boolean("daemonize", "no", 0),
 	choice("supervised", "no", "upstart systemd auto no", 0),
 	text("pidfile", "", 0),
 	choice("loglevel", "notice", "debug verbose notice warning nothing", Hot),
 	text("logfile", "", 0),
-	boolean("syslog-enabled", "no", 0).checked(refuseYes("Cairn does not write to syslog: leave logfile empty and let the supervisor collect standard output")),
-	text("syslog-ident", "redis", Ignored),
-	choice("syslog-facility", "local0", "user local0 local1 local2 local3 local4 local5 local6 local7", Ignored),
-	number("databases", "16", 1, 128, 0),
+	boolean("syslog-enabled", "no", 0),
+	text("syslog-ident", "redis", 0),
+	choice("syslog-facility", "local0", "user local0 local1 local2 local3 local4 local5 local6 local7", 0),
+	databaseCount("databases", "16", 0),
 	boolean("always-show-logo", "no", Ignored),
 	boolean("set-proc-title", "yes", Ignored),
 	text("proc-title-template", "{title} {listen-addr} {server-mode}", Hot|Ignored),
@@ -153,7 +154,7 @@ var clusterDirectives = []*Directive{
 	memory("cluster-link-sendbuf-limit", "0", 0, maxLong, Hot|Ignored),
 	boolean("cluster-keyspace-events", "no", Hot|Own),
 	boolean("cluster-allow-cross-slot", "no", Hot|Own),
-	number("cluster-databases", "1", 1, 128, Own),
+	databaseCount("cluster-databases", "1", Own),
 	text("cluster-sentinel-name", "", Hot|Own).checked(sentinelName),
 	text("cluster-bus-secret", "", Own),
 	boolean("cluster-bus-plaintext", "no", Own),
@@ -166,10 +167,10 @@ var replication = []*Directive{
 	boolean("replica-serve-stale-data", "yes", Hot).alias("slave-serve-stale-data"),
 	boolean("replica-read-only", "yes", Hot).alias("slave-read-only").checked(func(v value) error {
 		if v.num == 0 {
-			return errors.New("a replica's log is its primary's, so it takes no writes of its own: leave replica-read-only at yes")
+			return errors.New("writable replicas are not supported: a replica rejects writes with READONLY")
 		}
 		return nil
-	}),
+	}).orElse("yes"),
 	boolean("replica-lazy-flush", "no", Hot|Ignored).alias("slave-lazy-flush"),
 	boolean("replica-ignore-maxmemory", "yes", Hot|Ignored).alias("slave-ignore-maxmemory"),
 	boolean("replica-ignore-disk-write-errors", "no", Hot|Ignored),
@@ -281,13 +282,16 @@ var rest = []*Directive{
 	text("bgsave_cpulist", "", Ignored),
 }
 
-func refuseYes(advice string) func(value) error {
-	return func(v value) error {
-		if v.num == 1 {
-			return errors.New(advice)
+// maxDatabases is the store's limit.
+const maxDatabases = 128
+
+func databaseCount(name, def string, f Flags) *Directive {
+	return number(name, def, 1, maxInt, f).checked(func(v value) error {
+		if v.num > maxDatabases {
+			return fmt.Errorf("at most %d databases are supported: SELECT fails for the others", maxDatabases)
 		}
 		return nil
-	}
+	}).orElse(strconv.Itoa(maxDatabases))
 }
 
 func plainName(msg string) func(value) error {
