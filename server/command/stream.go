@@ -243,7 +243,7 @@ func parseAddOptions(c *Ctx, xadd bool) (o addOptions, ok bool) {
 		break
 	}
 	o.fields = i + 1
-	if o.marked && !o.auto {
+	if o.marked && !o.auto && i < len(c.Args) { // a missing ID is an arity error
 		c.Out.Error("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs")
 		return o, false
 	}
