@@ -6,6 +6,7 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/difftest/differences"
+	"github.com/cairndb/cairn/tools/difftest/oracle"
 )
 
 // session is what the tester knows about the transaction state of one connection.
@@ -67,7 +68,9 @@ func (c *comparison) agree(args []string, redis, cairn wire.Value) bool {
 		}
 		redis, cairn = withoutNegativeZero(redis), withoutNegativeZero(cairn)
 		if differences.Is(args, "xinfo") {
-			redis, cairn = without(rebuilt, redis), without(rebuilt, cairn)
+			// Replaying an AOF also drops some consumers without entries, which the rule for
+			// Redis 7.0 ignores.
+			return same(oracle.Redis7, args, without(rebuilt, redis), without(rebuilt, cairn)) || c.intended(args, redis, cairn)
 		}
 	}
 	return same(c.oracle, args, redis, cairn) || c.intended(args, redis, cairn)
@@ -95,7 +98,7 @@ func (c *comparison) executed(x differences.Exchange) {
 
 // rebuilt are the fields of XINFO that Redis loses when it replays its AOF, and that Cairn computes
 // again for a restored stream.
-var rebuilt = []string{"entries-read", "lag", "radix-tree-keys"}
+var rebuilt = []string{"entries-read", "lag", "radix-tree-keys", "inactive", "active-time"}
 
 // without takes the values of some names away, at any depth.
 func without(names []string, v wire.Value) wire.Value {
