@@ -51,8 +51,8 @@ func TestCairnAgainstOracles(t *testing.T) {
 	})
 }
 
-// TestIntendedAbortIsNotReported: a SETBIT that changes no bit aborts a watching transaction only in
-// Cairn. The tester reports neither that nor the write that only Redis has executed.
+// TestIntendedAbortIsNotReported: a SETBIT that changes no bit aborts a watching transaction only
+// in Cairn. The tester reports neither that nor the write that only Redis has executed.
 func TestIntendedAbortIsNotReported(t *testing.T) {
 	t.Parallel()
 	c := &comparison{redis: &server{node: testnode.StartRedis(t)}, cairn: &server{node: testnode.StartCairn(t)}, oracle: oracle.Redis7}
@@ -79,8 +79,8 @@ func TestOneShardAgainstRedis(t *testing.T) {
 	}
 }
 
-// TestClusterAgainstOracles compares a cluster, between whose nodes the slots of all keys move, with
-// an oracle that is a cluster of one node.
+// TestClusterAgainstOracles compares a cluster, between whose nodes the slots of all keys move,
+// with an oracle that is a cluster of one node.
 func TestClusterAgainstOracles(t *testing.T) {
 	t.Parallel()
 	forEachOracle(t, func(t *testing.T, o oracle.Oracle, program string) {

@@ -26,7 +26,8 @@ func sameRouting(args []string, redis, cairn wire.Value) bool {
 	})
 }
 
-// sameDocumented compares which commands COMMAND DOCS describes. TestCoverage compares their options.
+// sameDocumented compares which commands COMMAND DOCS describes. TestCoverage compares their
+// options.
 func sameDocumented(args []string, redis, cairn wire.Value) bool {
 	return len(args) == 2 || slices.Equal(slices.Sorted(maps.Keys(pairs(redis))), slices.Sorted(maps.Keys(pairs(cairn))))
 }

@@ -42,7 +42,8 @@ func holdsDistances(args []string) bool {
 	return strings.HasPrefix(key, "g") || strings.HasPrefix(key, "o")
 }
 
-// sameDistance allows for the last digits, which the C library's sine makes depend on the processor.
+// sameDistance allows for the last digits, which the C library's sine makes depend on the
+// processor.
 func sameDistance(redis string, cairn float64) bool {
 	f, err := strconv.ParseFloat(redis, 64)
 	return err == nil && math.Abs(f-cairn) <= 1e-15*math.Abs(cairn)

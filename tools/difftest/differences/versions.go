@@ -215,6 +215,14 @@ var fromRedis8 = []Difference{
 			return x.encodings("listpackex", "listpack")
 		},
 	},
+	{
+		Name:  "CLIENT LIST filters",
+		Cairn: "Filters can be combined, as in Valkey.",
+		Note:  "It is a syntax error.",
+		match: func(x Exchange) bool {
+			return Is(x.Args, "client", "list") && len(x.Args) > 4 && fails(x.Oracle, "syntax error")
+		},
+	},
 }
 
 var fromValkey = []Difference{
@@ -506,6 +514,14 @@ var fromRedis7 = []Difference{
 		Name:  "scripts",
 		Cairn: "Blocking commands, `WAIT` and `WAITAOF` run in scripts without blocking. Lua has `os.clock` and the global `server`.",
 		Note:  "The commands are rejected, and the names are undefined.",
+	},
+	{
+		Name:  "CLIENT LIST filters",
+		Cairn: "Filters can be combined, as in Valkey.",
+		Note:  "It is a syntax error.",
+		match: func(x Exchange) bool {
+			return Is(x.Args, "client", "list") && len(x.Args) > 4 && fails(x.Oracle, "syntax error")
+		},
 	},
 }
 
