@@ -28,6 +28,8 @@ func TestImportSource(t *testing.T) {
 		{"SET guarded 1 IFNE 0 NX", "+OK"},
 		{"SET guarded 2 IFEQ 1 XX", "+OK"},
 		{"SET guarded 3 IFEQ 1 IFEQ 2", "+OK"},
+		{"MSETEX 1 guarded 3 EX 1 PXAT " + future, ":1"},
+		{"PEXPIRETIME guarded", ":" + future},
 		{"GETDEL guarded", `$"3"`},
 	} {
 		source.expect(step[1], strings.Fields(step[0])...)

@@ -88,8 +88,9 @@ func parseSetOptions(c *Ctx, from int, getex bool) (o setOptions, ok bool) {
 				i++
 				continue
 			}
+			// Of a repeated EX in MSETEX, Redis 8 replicates only the last as PXAT.
 			unit, known := c.expireUnit(i)
-			if !known || o.keepTTL || o.persist || i+1 == len(c.Args) || (o.expire != 0 && o.unit != unit) {
+			if !known || o.keepTTL || o.persist || i+1 == len(c.Args) || (o.expire != 0 && o.unit != unit && !c.importSource) {
 				c.syntaxError()
 				return o, false
 			}
