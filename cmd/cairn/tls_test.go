@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -119,4 +120,67 @@ func TestReplicasTurnToTLS(t *testing.T) {
 		t.Fatal(v, err)
 	}
 	linked(ports[0])
+}
+
+// TestRenewalOfOutgoingCertificates moves nodes to another CA by overwriting their files. Until a
+// node's files are renewed, its connections to the renewed nodes fail.
+func TestRenewalOfOutgoingCertificates(t *testing.T) {
+	t.Parallel()
+	// Each node has a directory of its own, with the certificates of the CA that it was given.
+	install := func(dir string, ca *testnode.Authority) {
+		t.Helper()
+		cert, key := ca.Issue(t, "node")
+		for name, from := range map[string]string{"cert": cert, "key": key, "ca": ca.File} {
+			b, err := os.ReadFile(from)
+			if err == nil {
+				err = os.WriteFile(filepath.Join(dir, name), b, 0o600)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	start := func(ca *testnode.Authority, args ...string) (n *testnode.Node, port, dir string) {
+		t.Helper()
+		free, err := testnode.FreePort()
+		if err != nil {
+			t.Fatal(err)
+		}
+		port, dir = strconv.Itoa(free), t.TempDir()
+		install(dir, ca)
+		return testnode.StartCairn(t, append(args, "--tls-port", port, "--tls-replication", "yes", "--tls-cert-file", filepath.Join(dir, "cert"),
+			"--tls-key-file", filepath.Join(dir, "key"), "--tls-ca-cert-file", filepath.Join(dir, "ca"))...), port, dir
+	}
+	expect := func(n *testnode.Node, want string, request ...string) {
+		t.Helper()
+		poll.Succeeds(t, patience, func() error {
+			if v, err := n.Do(request...); err != nil || !strings.Contains(v.Text, want) {
+				return fmt.Errorf("%v: %q, %w", request, v.Text, err)
+			}
+			return nil
+		})
+	}
+	old, renewed := testnode.NewAuthority(t), testnode.NewAuthority(t)
+	source, _, sourceDir := start(old, "--cluster-enabled", "yes")
+	target, targetPort, _ := start(renewed, "--cluster-enabled", "yes")
+	if err := testnode.FormCluster([]*testnode.Node{source, target}, time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	sourceID, err := source.Do("CLUSTER", "MYID")
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(source, "OK", "SET", "b", "moved") // in slot 3300
+	expect(target, "OK", "CLUSTER", "SETSLOT", "3300", "IMPORTING", sourceID.Text)
+	migrate := []string{"MIGRATE", "127.0.0.1", targetPort, "b", "0", "10000", "COPY", "REPLACE"}
+	expect(source, "IOERR", migrate...)
+	install(sourceDir, renewed)
+	expect(source, "OK", migrate...)
+
+	primary, primaryPort, _ := start(renewed)
+	replica, _, replicaDir := start(old, "--replicaof", "127.0.0.1 "+primaryPort)
+	expect(primary, "OK", "SET", "k", "replicated")
+	poll.Within(t, "the replica rejects the new CA", patience, func() bool { return strings.Contains(replica.LogTail(4000), "unknown authority") })
+	install(replicaDir, renewed)
+	expect(replica, "replicated", "GET", "k")
 }
