@@ -26,6 +26,14 @@ func TestSuspendAndIgnoreExpiry(t *testing.T) {
 	if first := s.newExpirer().expireAll(); first == 0 || s.DBCounts(0).Keys != 1 {
 		t.Fatal("the key was deleted while expiry is suspended")
 	}
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	o.SuspendExpiry = true
+	s = openTest(t, "d", o)
+	if s.newExpirer().expireAll(); s.DBCounts(0).Keys != 1 {
+		t.Fatal("the key was deleted in a store that was opened with expiry suspended")
+	}
 	for _, ignore := range []bool{true, false} {
 		inTxn(t, s, k.Slot, func(tx *Txn) error {
 			tx.IgnoreExpiry(ignore)

@@ -64,6 +64,8 @@ type Options struct {
 	OnlySlots []uint16
 	// Follow opens the store as a follower of another node's log: see Store.Follow.
 	Follow bool
+	// SuspendExpiry opens the store with expiry suspended: see Store.SuspendExpiry.
+	SuspendExpiry bool
 	// Logger gets what an operator should know; discarded if nil.
 	Logger *slog.Logger
 	// Progress is called now and then during long work in Open, with the bytes done and to do.

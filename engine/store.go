@@ -130,6 +130,7 @@ func newStore(dir string, o Options) *Store {
 		opened:    o.Now(),
 	}
 	s.records = newRecordTable(o.RecordCacheBytes)
+	s.SuspendExpiry(o.SuspendExpiry)
 	s.drains.wake = make(chan struct{}, 1)
 	s.fieldKeys.wake, s.fieldKeys.slots = make(chan struct{}, 1), map[uint16]map[uint8]int64{}
 	s.reads.waited = make(chan struct{}, 1)

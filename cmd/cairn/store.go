@@ -19,6 +19,7 @@ func storeOptions(conf *config.Config, log *slog.Logger, stop *stopping) engine.
 	o.MemTableBytes = conf.MemtableSize()
 	o.MemTables = conf.MemtableCount()
 	o.Compression = conf.Compression()
+	o.SuspendExpiry = conf.ImportMode() // the expirer starts before the node applies the directive
 	o.Compactions = conf.CompactionThreads()
 	o.MaxOpenFiles = server.StoreFiles(conf)
 	o.LogSegmentBytes = conf.LogSegmentSize()

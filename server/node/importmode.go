@@ -35,7 +35,9 @@ func (m *ImportMode) update(change func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	change()
-	m.store.SuspendExpiry(m.active())
+	if m.store != nil {
+		m.store.SuspendExpiry(m.active())
+	}
 }
 
 // followImportMode applies the directive import-mode, now and whenever it changes.

@@ -154,10 +154,10 @@ func New(store *engine.Store, conf *config.Config, cl *cluster.Cluster, runID st
 	n.Replication = newReplication(n)
 	n.Events = &Events{node: n}
 	n.Events.Most.Store(mostEvents)
+	n.followImportMode() // before adopt, which would otherwise resume expiry for a moment
 	n.adopt(store)
 	n.Events.follow()
 	n.limitTracking()
-	n.followImportMode()
 	n.Go(n.agePeaks)
 	if cl != nil {
 		n.startMoves()
