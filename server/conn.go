@@ -291,5 +291,9 @@ func loopback(a net.Addr) bool {
 // idleTooLong reports whether timeout closes the connection.
 func (s *Server) idleTooLong(c *conn, now time.Time) bool {
 	timeout := s.conf.Timeout()
-	return timeout > 0 && !c.Listens() && !c.Monitoring && now.UnixMilli()-c.LastActive.Load() > timeout.Milliseconds()
+	return timeout > 0 && now.UnixMilli()-c.LastActive.Load() > timeout.Milliseconds() && !c.mayIdle()
 }
+
+// mayIdle reports whether the connection is exempt from timeout. An import connection is, like the
+// link of a replica, because it is idle whenever its source is.
+func (c *conn) mayIdle() bool { return c.Listens() || c.Monitoring || c.State().ImportSource }

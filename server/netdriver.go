@@ -204,7 +204,7 @@ func (d *netDriver) handle(c *conn) {
 // read.
 func (d *netDriver) setReadDeadline(c *conn) bool {
 	deadline := time.Time{}
-	if timeout := d.srv.conf.Timeout(); timeout > 0 && !c.Listens() && !c.Monitoring {
+	if timeout := d.srv.conf.Timeout(); timeout > 0 && !c.mayIdle() {
 		deadline = time.Now().Add(timeout)
 	}
 	d.mu.Lock()
