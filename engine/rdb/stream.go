@@ -397,26 +397,42 @@ func (r *streamReader) group(s *streamState, names map[string]bool) error {
 	return formatUnless(!slices.ContainsFunc(pending, func(d delivery) bool { return !d.taken }))
 }
 
-// releasedTo is the consumer that has what consumers have given back (XNACK): there it can be
-// claimed at once.
-const releasedTo = "(released)"
+// The engine stores the entries that XNACK has released under a consumer with an empty name, and with
+// delivery times before 1970 that ascend in the order of release (see types.Group.Release).
+const (
+	firstReleased = -1 << 50
+	// releasedTo gets the entries instead if a real consumer has the empty name.
+	releasedTo = "(released)"
+)
 
 func (r *streamReader) released(of deliveries, consumers map[string]bool) error {
 	n, err := r.count()
 	if err != nil || n == 0 {
 		return err
 	}
-	name := releasedTo
+	name := ""
+	if consumers[name] {
+		name = releasedTo
+	}
 	for consumers[name] {
 		name += "'"
 	}
 	if err := r.visit.consumer([]byte(name), 0, -1); err != nil {
 		return err
 	}
-	for ; n > 0 && err == nil; n-- {
-		err = r.owned(of)
+	for at := int64(firstReleased); n > 0; n, at = n-1, at+1 {
+		d, err := r.owned(of)
+		if err != nil {
+			return err
+		}
+		if name == "" {
+			d.at = at
+		}
+		if err := r.visit.pending(d); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // deliveries are those of a group, by ID.
@@ -489,19 +505,25 @@ func (r *streamReader) consumer(of deliveries, names map[string]bool) error {
 	if err := r.visit.consumer(name, seen, active); err != nil {
 		return err
 	}
-	return r.times(func() error { return r.owned(of) })
+	return r.times(func() error {
+		d, err := r.owned(of)
+		if err != nil {
+			return err
+		}
+		return r.visit.pending(d)
+	})
 }
 
 // owned reads the ID of an entry that a consumer was given: each belongs to one.
-func (r *streamReader) owned(of deliveries) error {
+func (r *streamReader) owned(of deliveries) (delivery, error) {
 	id, err := r.rawID()
 	if err != nil {
-		return err
+		return delivery{}, err
 	}
 	i, found := slices.BinarySearchFunc(of, id, func(d delivery, id streamID) int { return d.id.compare(id) })
 	if !found || of[i].taken {
-		return ErrFormat
+		return delivery{}, ErrFormat
 	}
 	of[i].taken = true
-	return r.visit.pending(of[i])
+	return of[i], nil
 }

@@ -3,6 +3,7 @@ package command
 import (
 	"strings"
 
+	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -48,6 +49,9 @@ func repeated(c *Ctx, s *types.Stream, o *addOptions) bool {
 	}
 	o.marks = marks
 	id, ok, err := marks.Find(o.mark, c.Txn.Now())
+	if err == nil && !ok && o.producer != nil { // an entry that was imported from Redis has its ID
+		id, ok, err = marks.Find(types.NewMark(o.producer, rdb.AutoID(c.Args[o.fields:])), c.Txn.Now())
+	}
 	if ok {
 		marks.Repeated++
 		if err = marks.Save(); err == nil {

@@ -203,10 +203,7 @@ func (a *applier) write(name string, args []string) error {
 	}
 	switch {
 	case name == "XADD" || name == "XTRIM":
-		rewritten, mark, auto := rewriteStream(args)
-		if auto {
-			a.l.note("warning: IDMPAUTO IDs are not transferred, so an entry that a producer resends after the cutover is added again")
-		}
+		rewritten, mark := rewriteStream(args)
 		if err := a.route(rewritten); err != nil || mark == nil {
 			return err
 		}

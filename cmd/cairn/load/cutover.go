@@ -61,7 +61,8 @@ func (s *Session) cutover(ctx context.Context) error {
 		return doubt
 	}
 	before := s.writes.Load()
-	err := s.compare(ctx, s.followers[0].link.state().addr, &s.plan, doubt)
+	first := s.followers[0]
+	err := s.compare(ctx, first.link.state().addr, first.loader.Load().Owning()[0], &s.plan, doubt)
 	if s.writes.Load() != before {
 		s.Log("warning: the source is still receiving writes; those after the cutover are not copied")
 	}

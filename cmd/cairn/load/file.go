@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -307,9 +308,9 @@ func StandardInput(left *LeftOut) Records {
 // it.
 func findManifest(dir string) (string, error) {
 	for _, pattern := range []string{"*.manifest", "appendonlydir/*.manifest"} {
-		found, _ := filepath.Glob(filepath.Join(dir, pattern)) // the pattern is well-formed
+		found, _ := fs.Glob(os.DirFS(dir), pattern) // dir itself must not be read as a pattern
 		if len(found) == 1 {
-			return found[0], nil
+			return filepath.Join(dir, found[0]), nil
 		}
 		if len(found) > 1 {
 			return "", fmt.Errorf("%s has several manifests: give one of %s", dir, strings.Join(found, ", "))

@@ -16,6 +16,7 @@ import (
 type Session struct {
 	*Migration
 	plan
+	initial   target // as it was at the start
 	followers []*follower
 	imports   *importSwitch
 	timeout   time.Duration // see cutoverTimeout
@@ -44,7 +45,7 @@ func (m *Migration) Follow(ctx context.Context) (*Session, error) {
 		return nil, err
 	}
 	p.replicated = true
-	s := &Session{Migration: m, plan: p, timeout: cutoverTimeout, current: p.source, imports: &importSwitch{endpoint: m.Target}}
+	s := &Session{Migration: m, plan: p, initial: t, timeout: cutoverTimeout, current: p.source, imports: &importSwitch{endpoint: m.Target}}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	for i, shard := range p.source.Shards {
 		l, err := s.openTarget(s.ctx)
@@ -91,7 +92,13 @@ func (s *Session) close(err error) error {
 
 // openTarget returns a new loader in import mode.
 func (s *Session) openTarget(ctx context.Context) (*Loader, error) {
-	l, err := newLoader(ctx, s.Target)
+	addr, _, err := s.initial.locate(ctx)
+	if err != nil {
+		return nil, err
+	}
+	endpoint := s.Target
+	endpoint.Addr = addr
+	l, err := newLoader(ctx, endpoint)
 	if err != nil {
 		return nil, err
 	}
@@ -128,10 +135,7 @@ func (s *Session) rehearseCutover() error {
 // locate asks the source cluster for its primaries, and moves the links to them.
 func (s *Session) locate(ctx context.Context) (wire.Topology, error) {
 	s.locating.Lock()
-	addrs := append(primaries(&s.current), s.Source.Addr)
-	for _, shard := range s.current.Shards {
-		addrs = append(addrs, shard.Replicas...)
-	}
+	addrs := append(nodes(&s.current), s.Source.Addr)
 	s.locating.Unlock()
 	var failed error
 	for _, addr := range addrs {

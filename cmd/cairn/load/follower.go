@@ -28,6 +28,9 @@ const (
 // errSource marks data from the source that is neither an RDB file nor a command.
 var errSource = errors.New("failed to read the source's replication stream")
 
+// errEmptySource keeps a source that has lost its data from erasing what may be the last copy.
+var errEmptySource = errors.New("the source is empty and has a new replication ID, as after a restart without persistence; the target keeps the data that it has received")
+
 // follower copies one primary of the source.
 type follower struct {
 	session *Session
@@ -35,8 +38,9 @@ type follower struct {
 	shard   *wire.Shard // nil unless the source is a cluster
 	loader  atomic.Pointer[Loader]
 
-	started  bool // the target may have keys of an earlier copy
-	attempts int  // see maxAttempts
+	history  string // the replication ID of the copy that the target has; "" before the first
+	filled   bool   // that copy has written to the target
+	attempts int    // see maxAttempts
 }
 
 // run follows the source until ctx ends or an error cannot be overcome. After a failure of the
@@ -71,7 +75,8 @@ func (f *follower) run(ctx context.Context, l *Loader) error {
 // isFatal reports whether a new copy would fail in the same way, or would not be correct.
 func isFatal(err error) bool {
 	return errors.Is(err, errSource) || errors.Is(err, errSlotsMoved) || errors.Is(err, errNoStream) ||
-		errors.Is(err, errSnapshots) || errors.Is(err, errSpool) || errors.As(err, new(*missingDatabase))
+		errors.Is(err, errSnapshots) || errors.Is(err, errSpool) || errors.Is(err, errEmptySource) ||
+		errors.As(err, new(*missingDatabase))
 }
 
 // follow loads the link's copies with l until something fails, and closes l.
@@ -83,6 +88,8 @@ func (f *follower) follow(ctx context.Context, l *Loader) error {
 		if err := f.load(l, c); !errors.Is(err, errNewCopy) {
 			l.cancel(err)
 		}
+		_ = l.awaitAll() // a failure has canceled l
+		f.filled = f.filled || l.loaded.Load() > 0
 	}
 	if err := <-linked; err != nil {
 		l.cancel(err)
@@ -90,18 +97,23 @@ func (f *follower) follow(ctx context.Context, l *Loader) error {
 	return l.Close(context.Cause(ctx))
 }
 
-// reset deletes what an earlier copy of this primary has left on the target.
-func (f *follower) reset(l *Loader) error {
-	if err := l.awaitAll(); err != nil {
-		return err
+// reset prepares the target for the first record of a copy.
+func (f *follower) reset(l *Loader, c *sourceCopy) (err error) {
+	if f.history == "" {
+		err = f.session.emptyOnce(l)
+	} else {
+		f.session.Log("%s sends a new snapshot; deleting the previous copy from the target", f.link.state().addr)
+		err = f.deleteCopy(l)
 	}
-	l.failed.Store(0)
-	l.loaded.Store(0)
-	if !f.started {
-		err := f.session.emptyOnce(l)
-		f.started = err == nil
-		return err
+	if err == nil {
+		f.history, f.filled = c.id, false
+		l.loaded.Store(0)
 	}
+	return err
+}
+
+// deleteCopy deletes what an earlier copy of this primary has left on the target.
+func (f *follower) deleteCopy(l *Loader) error {
 	if f.shard != nil {
 		return l.wipe(f.shard, allDatabases)
 	}
@@ -113,17 +125,21 @@ func (f *follower) reset(l *Loader) error {
 
 // load applies a copy's snapshot and then its commands. It returns only with an error.
 func (f *follower) load(l *Loader, c *sourceCopy) error {
-	if err := f.reset(l); err != nil {
-		return err
-	}
+	l.failed.Store(0)
 	a := &applier{l: l, live: true, shard: f.shard}
 	file, err := rdb.OpenFile(c, MaxArgument)
 	if err != nil {
 		return readError(c, err)
 	}
 	var applyErr error
+	empty := true
 	snapshot := &Snapshot{Name: "the snapshot", File: file, Left: &LeftOut{replay: true, onFail: l.leftOut}}
 	err = snapshot.Keys(func(args []string) error {
+		if empty {
+			if empty, applyErr = false, f.reset(l, c); applyErr != nil {
+				return applyErr
+			}
+		}
 		err := a.apply(args)
 		applyErr = unless(err, errNoRoom)
 		return err
@@ -137,6 +153,13 @@ func (f *follower) load(l *Loader, c *sourceCopy) error {
 	}
 	if err != nil {
 		return readError(c, err)
+	}
+	if empty && f.filled && c.id != f.history {
+		return errEmptySource
+	} else if empty {
+		if err := f.reset(l, c); err != nil {
+			return err
+		}
 	}
 	// A replica passes on its primary's stream, which does not start with a SELECT.
 	if err := a.selectDatabase(fmt.Sprint(file.StreamDB)); err != nil {

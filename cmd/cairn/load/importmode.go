@@ -158,13 +158,16 @@ func (l *Loader) checkImport(ctx context.Context) error {
 	if err := context.Cause(l.ctx); err != nil {
 		return err
 	}
-	var owners wire.Topology
+	reachable, owners, err := l.locate(ctx)
+	if err != nil {
+		return err
+	}
 	now := int64(0)
-	err := visit(ctx, l.endpoint, l.endpoint.Addr, func(conn *wire.Conn) (err error) {
-		if v, _ := conn.Do("TIME"); len(v.Elems) == 2 {
+	err = visit(ctx, l.endpoint, reachable, func(conn *wire.Conn) error {
+		v, err := conn.Do("TIME")
+		if len(v.Elems) == 2 {
 			now = v.Elems[0].Int()*1000 + v.Elems[1].Int()/1000
 		}
-		owners, err = conn.Topology(l.endpoint.Addr)
 		return err
 	})
 	if err != nil {

@@ -428,6 +428,9 @@ func (n *lane) redo(c *sentCommand) (wire.Value, error) {
 			continue
 		}
 		addr, asking = next, ask
+		if n.l.imports != nil { // a slot migration need not carry keys that have expired
+			n.l.imports.expose("slots have moved within the target")
+		}
 		if !ask && c.slot >= 0 {
 			n.homes[c.slot] = next
 		}

@@ -43,7 +43,8 @@ const maxPeers = 16
 // sourceCopy is an RDB file, its end mark if it has one, and the commands after it.
 type sourceCopy struct {
 	*spool
-	from int64 // offset of the commands
+	id   string // the replication ID of the file
+	from int64  // offset of the commands
 	mark []byte
 	size int64 // of the file, 0 if it has a mark
 
@@ -237,7 +238,7 @@ func (l *link) subscribe(ctx context.Context, c *wire.Conn, copies chan<- *sourc
 		received.id = cmp.Or(strings.TrimSpace(id), received.id)
 	} else if received, err = parseFullResync(reply); err != nil {
 		return err
-	} else if err := l.receiveCopy(ctx, c, received.offset, copies); err != nil {
+	} else if err := l.receiveCopy(ctx, c, received, copies); err != nil {
 		if l.broken++; l.broken >= maxAttempts {
 			err = fmt.Errorf("%w: %w", errSnapshots, err)
 		}
@@ -251,8 +252,8 @@ func (l *link) subscribe(ctx context.Context, c *wire.Conn, copies chan<- *sourc
 	return nil
 }
 
-func (l *link) receiveCopy(ctx context.Context, c *wire.Conn, offset int64, copies chan<- *sourceCopy) error {
-	next := &sourceCopy{spool: newSpool(), from: offset}
+func (l *link) receiveCopy(ctx context.Context, c *wire.Conn, at position, copies chan<- *sourceCopy) error {
+	next := &sourceCopy{spool: newSpool(), id: at.id, from: at.offset}
 	next.applied.Store(-1)
 	l.replaceCopy(next)
 	if err := readFileHeader(c, next); err != nil {

@@ -262,7 +262,11 @@ func (l *Loader) askAll(db int, args ...string) error {
 	if err := l.awaitAll(); err != nil {
 		return err
 	}
-	for _, addr := range l.Owning() {
+	owners, err := l.currentOwners(l.ctx)
+	if err != nil {
+		return err
+	}
+	for _, addr := range owners {
 		l.asks.addr = addr
 		v, err := l.asks.redo(&sentCommand{args: args, db: db, slot: -1})
 		if err == nil {

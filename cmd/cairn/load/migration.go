@@ -35,6 +35,8 @@ type plan struct {
 	// relativeExpiry is set if the source gives TTLs instead of expiry times, as Redis does before
 	// 7.0. Then a key expires later on the target, by the time that its command was under way.
 	relativeExpiry bool
+	// unsynced is the address of a source that is a replica without its primary's data, if any.
+	unsynced string
 
 	started   time.Time
 	targets   []string // the target's primaries
@@ -103,7 +105,11 @@ func (m *Migration) inspectSource(ctx context.Context, p *plan) (identities []st
 				return err
 			}
 			identities = append(identities, info["run_id"], info["master_replid"])
-			if info["master_link_status"] == "down" {
+			switch {
+			case info["master_link_status"] != "down":
+			case info["master_link_down_since_seconds"] == "-1" || info["master_sync_in_progress"] == "1":
+				p.unsynced = addr
+			default:
 				m.Log("warning: %s is a replica that has lost its primary, so its data may be stale", addr)
 			}
 			used, err := conn.Databases()
@@ -167,15 +173,15 @@ const (
 	shownDifferences = 10
 )
 
-// compare compares the source, reached at addr, with the target. It compares a sample, unless Verify
-// is set or doubt gives a reason why the copy itself proves nothing.
-func (m *Migration) compare(ctx context.Context, addr string, p *plan, doubt error) error {
+// compare compares the two sides, which are reached at the given nodes. It compares a sample, unless
+// Verify is set or doubt gives a reason why the copy itself proves nothing.
+func (m *Migration) compare(ctx context.Context, sourceAddr, targetAddr string, p *plan, doubt error) error {
 	options := compare.Options{IgnoreUnreplicated: p.replicated}
 	if p.relativeExpiry {
 		options.TTLTolerance = time.Since(p.started)
 	}
 	if m.targetEvictions(ctx, p.targets) != p.evictions {
-		doubt = errors.New("the target may have evicted keys")
+		doubt = errors.New("the target has lost a node, or may have evicted keys")
 	}
 	switch {
 	case doubt != nil:
@@ -185,7 +191,7 @@ func (m *Migration) compare(ctx context.Context, addr string, p *plan, doubt err
 	default:
 		options.Sample = sampleKeys
 	}
-	result, err := compare.Run(ctx, compare.Server{Addr: addr, Dial: m.Source.Dial}, compare.Server{Addr: m.Target.Addr, Dial: m.Target.Dial}, options)
+	result, err := compare.Run(ctx, compare.Server{Addr: sourceAddr, Dial: m.Source.Dial}, compare.Server{Addr: targetAddr, Dial: m.Target.Dial}, options)
 	result.Differences = slices.DeleteFunc(result.Differences, func(d compare.Difference) bool {
 		own := d.Library != "" && d.Kind == compare.Extra && !p.ownsFunctions
 		if own {
@@ -195,8 +201,10 @@ func (m *Migration) compare(ctx context.Context, addr string, p *plan, doubt err
 	})
 	switch {
 	case errors.Is(err, compare.ErrDenied) && options.Sample > 0:
-		m.Log("skipped the sampled comparison: %v", err)
-		return nil
+		if result.Different == 0 { // differences that were found before the denial still count
+			m.Log("skipped the sampled comparison: %v", err)
+			return nil
+		}
 	case err != nil:
 		return fmt.Errorf("the copy is not verified: failed to compare it with the source: %w", err)
 	case result.Equal():

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -18,9 +19,8 @@ const markCommand = "XIDMPRECORD"
 //   - The generated ID replaces "*" even if the entry has an idempotency ID.
 
 // rewriteStream returns an XADD or XTRIM in a form that clients may send. mark, if not nil, records
-// the entry's idempotency ID. auto reports that IDMPAUTO was dropped: Redis derives that ID from the
-// fields with a hash function of its own, so it has no meaning on the target.
-func rewriteStream(args []string) (rewritten, mark []string, auto bool) {
+// the entry's idempotency ID.
+func rewriteStream(args []string) (rewritten, mark []string) {
 	exact := false
 	var limit, idmp []int // positions of the option's arguments
 	i := 2
@@ -52,9 +52,12 @@ options:
 		idmp = nil
 	}
 	if limit == nil && idmp == nil {
-		return args, nil, false
+		return args, nil
 	}
-	if len(idmp) == 3 {
+	switch len(idmp) {
+	case 2:
+		mark = []string{markCommand, args[1], args[idmp[1]], string(rdb.AutoID(args[i+1:])), args[i]}
+	case 3:
 		mark = []string{markCommand, args[1], args[idmp[1]], args[idmp[2]], args[i]}
 	}
 	for at, arg := range args {
@@ -62,7 +65,7 @@ options:
 			rewritten = append(rewritten, arg)
 		}
 	}
-	return rewritten, mark, len(idmp) == 2
+	return rewritten, mark
 }
 
 // fieldWidths has the commands with a FIELDS clause, and the number of arguments for each field.

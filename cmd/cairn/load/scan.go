@@ -26,6 +26,9 @@ func (m *Migration) Scan(ctx context.Context, show func(loaded int64)) (loaded i
 	}
 	l.OnProblem = func(text string) { m.Log("%s", text) }
 	p, err := m.prepare(ctx, &l.target)
+	if err == nil && p.unsynced != "" { // Follow needs no such check: the replica rejects PSYNC
+		err = fmt.Errorf("the source %s is a replica that has not synchronized with its primary: wait for that, or use the primary", p.unsynced)
+	}
 	if err != nil {
 		return 0, l.Close(err)
 	}
@@ -49,7 +52,7 @@ func (m *Migration) Scan(ctx context.Context, show func(loaded int64)) (loaded i
 	if before == nil || !slices.Equal(before, m.writeCounters(ctx, &p.source)) {
 		doubt = errors.New("the source may have changed during the scan")
 	}
-	return loaded, m.compare(ctx, m.Source.Addr, &p, doubt)
+	return loaded, m.compare(ctx, m.Source.Addr, m.Target.Addr, &p, doubt)
 }
 
 // writeCounters returns values of which at least one changes with every write to the source, or nil
@@ -210,13 +213,14 @@ func receive(conn *wire.Conn, key string) (wire.Value, error) {
 // functions copies the function libraries.
 func (s *scanner) functions(conn *wire.Conn) error {
 	v, err := conn.Must("FUNCTION", "DUMP")
-	switch {
-	case wire.IsReply(err, "ERR unknown"): // before Redis 7.0
+	if wire.IsReply(err, "") {
+		// The command is denied, renamed or not supported. Only the last rules out libraries.
+		info, _ := conn.Info("memory")
+		if n := info["number_of_libraries"]; n != "0" && (n != "" || !wire.IsReply(err, "ERR unknown")) {
+			s.l.leftOut(fmt.Sprintf("function libraries, if the source has any (%v)", err), "")
+		}
 		return nil
-	case wire.IsReply(err, ""):
-		s.l.leftOut(fmt.Sprintf("function libraries, if the source has any (%v)", err), "")
-		return nil
-	case err != nil:
+	} else if err != nil {
 		return err
 	}
 	libraries, err := rdb.LoadLibraries([]byte(v.Text))

@@ -1,9 +1,11 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/engine/rdb"
@@ -66,6 +68,46 @@ func (t *target) reads(payload string) bool {
 
 // Owning returns the addresses of the nodes that own slots.
 func (t *target) Owning() []string { return primaries(&t.topology) }
+
+// locate returns the address of a node that answers, and the topology that it reports now. In a
+// cluster, any node that was known at the start can stand in for the one that the user named.
+func (t *target) locate(ctx context.Context) (addr string, now wire.Topology, failed error) {
+	if !t.topology.Cluster {
+		return t.endpoint.Addr, t.topology, nil
+	}
+	for i, addr := range append([]string{t.endpoint.Addr}, nodes(&t.topology)...) {
+		if i > 0 && addr == t.endpoint.Addr {
+			continue
+		}
+		err := visit(ctx, t.endpoint, addr, func(conn *wire.Conn) (err error) {
+			now, err = conn.Topology(addr)
+			return err
+		})
+		if err == nil && (!now.Cluster || len(now.Shards) == 0) {
+			err = fmt.Errorf("%s is no longer part of the cluster", addr)
+		}
+		if err == nil {
+			return addr, now, nil
+		}
+		failed = cmp.Or(failed, err)
+	}
+	return "", wire.Topology{}, failed
+}
+
+// currentOwners is Owning after the failovers and slot moves that have happened since the start.
+func (t *target) currentOwners(ctx context.Context) ([]string, error) {
+	_, now, err := t.locate(ctx)
+	return primaries(&now), err
+}
+
+// nodes returns the addresses of the primaries, and then those of the replicas.
+func nodes(t *wire.Topology) []string {
+	addrs := primaries(t)
+	for _, shard := range t.Shards {
+		addrs = append(addrs, shard.Replicas...)
+	}
+	return addrs
+}
 
 func primaries(t *wire.Topology) []string {
 	addrs := make([]string, len(t.Shards))
@@ -160,7 +202,9 @@ func (t *target) explainSelect(conn *wire.Conn, db int, reply string) string {
 		name, what = "cluster-databases", "the cluster"
 	}
 	switch n := directive(conn, name); {
-	case n > db || n == 0:
+	case n > db || strings.HasPrefix(reply, "NOPERM"):
+		return reply
+	case n == 0:
 		return fmt.Sprintf("%s (%s must be at least %d)", reply, name, db+1)
 	case n == 1 && t.topology.Cluster:
 		return fmt.Sprintf("a cluster has database 0 only, unless %s is set to at least %d", name, db+1)
@@ -177,7 +221,11 @@ func (l *Loader) wipe(slots *wire.Shard, db int) error {
 	if err := l.awaitAll(); err != nil {
 		return err
 	}
-	for _, addr := range l.Owning() {
+	owners, err := l.currentOwners(l.ctx)
+	if err != nil {
+		return err
+	}
+	for _, addr := range owners {
 		err := visit(l.ctx, l.endpoint, addr, func(conn *wire.Conn) (err error) {
 			if l.imports != nil { // otherwise SCAN hides the keys that have expired
 				err = l.imports.join(conn, addr)
