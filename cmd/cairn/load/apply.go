@@ -42,6 +42,10 @@ type applier struct {
 	// shard is the part of a source cluster that the commands come from, or nil.
 	shard *wire.Shard
 
+	// logged is set once a file has shown that a server wrote it: it has a snapshot, several parts,
+	// or a record of an idempotency ID. One of these precedes every duplicate XADD.
+	logged bool
+
 	db      int
 	missing error      // why the target cannot select db
 	multi   bool       // a transaction is open
@@ -62,6 +66,7 @@ func (a *applier) apply(args []string) error {
 		if a.multi { // what follows would become part of the transaction
 			return errors.New("the file ends in the middle of a transaction, and is not the last one")
 		}
+		a.logged = true
 		return a.l.awaitAll()
 	case needsRoom:
 		if len(args) == 3 {
@@ -202,8 +207,13 @@ func (a *applier) write(name string, args []string) error {
 		return errSlotsMoved
 	}
 	switch {
+	case name == markCommand:
+		a.logged = true
+	case name == "XADD" && (a.live || a.logged) && isDuplicate(args):
+		return nil // the target may not know the idempotency ID, and would add the entry
 	case name == "XADD" || name == "XTRIM":
 		rewritten, mark := rewriteStream(args)
+		a.logged = a.logged || mark != nil
 		if err := a.route(rewritten); err != nil || mark == nil {
 			return err
 		}

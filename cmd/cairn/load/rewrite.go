@@ -17,34 +17,19 @@ const markCommand = "XIDMPRECORD"
 //
 //   - An approximate threshold becomes exact but keeps its LIMIT, which a replica then ignores.
 //   - The generated ID replaces "*" even if the entry has an idempotency ID.
+//
+// It also writes an XADD that it ignored as a duplicate, and that one keeps its "*".
+
+// isDuplicate reports whether a command that a server logged is an XADD that added no entry.
+func isDuplicate(args []string) bool {
+	id, _, idmp, _ := streamOptions(args)
+	return idmp != nil && id < len(args) && args[id] == "*"
+}
 
 // rewriteStream returns an XADD or XTRIM in a form that clients may send. mark, if not nil, records
 // the entry's idempotency ID.
 func rewriteStream(args []string) (rewritten, mark []string) {
-	exact := false
-	var limit, idmp []int // positions of the option's arguments
-	i := 2
-options:
-	for i < len(args) {
-		width := 1
-		switch strings.ToUpper(args[i]) {
-		case "NOMKSTREAM", "KEEPREF", "DELREF", "ACKED":
-		case "LIMIT":
-			limit, width = append(limit, i, i+1), 2
-		case "MAXLEN", "MINID":
-			width = 2
-			if i+1 < len(args) && (args[i+1] == "=" || args[i+1] == "~") {
-				exact, width = args[i+1] == "=", 3
-			}
-		case "IDMPAUTO":
-			idmp, width = []int{i, i + 1}, 2
-		case "IDMP":
-			idmp, width = []int{i, i + 1, i + 2}, 3
-		default: // the entry's ID
-			break options
-		}
-		i += width
-	}
+	i, limit, idmp, exact := streamOptions(args)
 	if !exact || i > len(args) {
 		limit = nil
 	}
@@ -66,6 +51,34 @@ options:
 		}
 	}
 	return rewritten, mark
+}
+
+// streamOptions returns the position of the entry's ID, the positions of the arguments of LIMIT and
+// of IDMP or IDMPAUTO, and whether the threshold is marked as exact.
+func streamOptions(args []string) (i int, limit, idmp []int, exact bool) {
+	i = 2
+options:
+	for i < len(args) {
+		width := 1
+		switch strings.ToUpper(args[i]) {
+		case "NOMKSTREAM", "KEEPREF", "DELREF", "ACKED":
+		case "LIMIT":
+			limit, width = append(limit, i, i+1), 2
+		case "MAXLEN", "MINID":
+			width = 2
+			if i+1 < len(args) && (args[i+1] == "=" || args[i+1] == "~") {
+				exact, width = args[i+1] == "=", 3
+			}
+		case "IDMPAUTO":
+			idmp, width = []int{i, i + 1}, 2
+		case "IDMP":
+			idmp, width = []int{i, i + 1, i + 2}, 3
+		default: // the entry's ID
+			break options
+		}
+		i += width
+	}
+	return i, limit, idmp, exact
 }
 
 // fieldWidths has the commands with a FIELDS clause, and the number of arguments for each field.

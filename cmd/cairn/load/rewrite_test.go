@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/engine/rdb"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 func TestRewriteStream(t *testing.T) {
@@ -27,6 +28,24 @@ func TestRewriteStream(t *testing.T) {
 		if strings.Join(got, " ") != c.want || strings.Join(mark, " ") != c.mark {
 			t.Errorf("%s: got %q and %q", c.given, got, mark)
 		}
+	}
+}
+
+func TestDuplicateEntriesAreNotReplayed(t *testing.T) {
+	t.Parallel()
+	target := testnode.StartCairn(t)
+	const snapshot = "REDIS0012\x00\x01k\x01v\xff\x00\x00\x00\x00\x00\x00\x00\x00"
+	for _, c := range []struct{ name, file, length string }{
+		{"log", "XADD s IDMPAUTO p 5-1 f v\nxadd s IDMPAUTO p * f v\n", ":1"},
+		{"rewritten", "XADD s 5-1 f v\nXIDMPRECORD s p a 5-1\nXADD s IDMP p a * f v\n", ":1"},
+		{"snapshot", snapshot + "#\nXADD s 5-1 f v\nXADD s IDMPAUTO p * f v\n", ":1"},
+		{"hand-written", "XADD s IDMPAUTO p * f v\nXADD s IDMP p a * f w\n", ":2"},
+	} {
+		if err := loadFile(t, target, c.name, c.file); err != nil {
+			t.Fatal(err)
+		}
+		expect(t, target, "XLEN s", c.length)
+		run(t, target, "DEL s")
 	}
 }
 
