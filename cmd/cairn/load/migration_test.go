@@ -148,8 +148,10 @@ func TestFollowValkeyWithFieldExpiry(t *testing.T) {
 // TestBrokenSnapshots: the source is not made to fork indefinitely.
 func TestBrokenSnapshots(t *testing.T) {
 	t.Parallel()
-	source, target := startRedis(t, "--rdb-key-save-delay", "900000"), startRedis(t)
-	run(t, source, "MSET a 1 b 2 c 3 d 4 e 5 f 6 g 7 h 8")
+	source, target := startRedis(t, "--rdb-key-save-delay", "900000", "--rdbcompression", "no"), startRedis(t)
+	for i := range 8 { // large, so that the source sends each key at once and notices a closed link
+		run(t, source, fmt.Sprintf("SETRANGE %d 100000 x", i))
+	}
 	s, err := migration(t, source.Addr(), target).Follow(t.Context())
 	if err != nil {
 		t.Fatal(err)
