@@ -86,7 +86,9 @@ func load(ctx context.Context, b bucket.Bucket, prefixes ...string) (*Listing, e
 	if err := l.read(ctx); err != nil {
 		return nil, err
 	}
-	return l.Listing, l.again(ctx)
+	err = l.again(ctx)
+	l.correctPutTimes()
+	return l.Listing, err
 }
 
 type loader struct {
