@@ -117,8 +117,6 @@ func (w *writer) replayable(args []string) bool {
 		return false
 	case differences.Is(args, "bitfield"): // a failed overflow extends the string, unreplicated
 		return !differences.Has(args, "fail")
-	case differences.Is(args, "xnack"): // released entries arrive in a snapshot with a consumer
-		return false
 	case differences.Is(args, "lset"): // Redis 8 and Valkey truncate the index to 32 bits
 		_, err := strconv.ParseInt(args[min(2, len(args)-1)], 10, 32)
 		return err == nil
