@@ -21,6 +21,8 @@ const (
 	// retryTimeout bounds how long a request follows redirections and waits for a slot.
 	retryTimeout  = 10 * time.Second
 	retryInterval = 50 * time.Millisecond
+	// idleCheck is less than the shortest "timeout" that a server can have.
+	idleCheck = 500 * time.Millisecond
 )
 
 // Error codes that are retried, and those that end the comparison because every key would get them.
@@ -45,8 +47,8 @@ type request struct {
 	askAt string
 }
 
-// client holds one goroutine's connections to the nodes of a side. It never reconnects: a scan
-// cursor is valid only for the process that returned it, so a lost node fails the comparison.
+// client holds one goroutine's connections to the nodes of a side. It replaces only idle ones, and
+// only if the same process answers: a scan cursor is valid only for the process that returned it.
 type client struct {
 	*side
 	ctx   context.Context
@@ -58,6 +60,8 @@ type conn struct {
 	*wire.Conn
 	release func() bool // detaches the connection from the context
 	db      int
+	runID   string // empty if INFO is denied
+	used    time.Time
 	// unknown holds the node's reply to each command that it lacks, to avoid sending it again.
 	unknown map[string]wire.Value
 }
@@ -110,15 +114,13 @@ func isUnknownCommand(v wire.Value) bool {
 // conn returns the connection to a node, with db selected.
 func (c *client) conn(addr string, db int) (*conn, error) {
 	cn := c.conns[addr]
-	if cn == nil {
-		wc, err := c.Dial(c.ctx, addr)
-		if err != nil {
+	if cn == nil || cn.closedWhileIdle() {
+		var err error
+		if cn, err = c.connect(addr, cn); err != nil {
 			return nil, c.failure(addr, err)
 		}
-		cn = &conn{Conn: wc, unknown: map[string]wire.Value{}}
-		cn.release = context.AfterFunc(c.ctx, func() { _ = wc.Close() })
-		c.conns[addr] = cn
 	}
+	cn.used = time.Now()
 	if cn.db == db {
 		return cn, nil
 	}
@@ -133,6 +135,39 @@ func (c *client) conn(addr string, db int) (*conn, error) {
 		return nil, c.failure(addr, errNoDatabase)
 	}
 	return nil, c.failure(addr, replyError("SELECT", v))
+}
+
+// closedWhileIdle detects that the server's "timeout" has closed the connection.
+func (cn *conn) closedWhileIdle() bool {
+	if time.Since(cn.used) < idleCheck {
+		return false
+	}
+	_, err := cn.Do("PING")
+	return err != nil
+}
+
+// connect opens the connection to a node, replacing previous unless that is nil.
+func (c *client) connect(addr string, previous *conn) (*conn, error) {
+	if previous != nil {
+		previous.release()
+		_ = previous.Close()
+	}
+	wc, err := c.Dial(c.ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	cn := &conn{Conn: wc, unknown: map[string]wire.Value{}}
+	cn.release = context.AfterFunc(c.ctx, func() { _ = wc.Close() })
+	c.conns[addr] = cn
+	info, err := cn.Do("INFO", "server")
+	if err != nil {
+		return nil, err
+	}
+	cn.runID = wire.Fields(info.Text)["run_id"]
+	if previous != nil && (cn.runID == "" || cn.runID != previous.runID) {
+		return nil, errors.New("the connection was lost, and the server may have restarted")
+	}
+	return cn, nil
 }
 
 // call sends one command to a node. An error reply is returned as a value.

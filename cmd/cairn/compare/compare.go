@@ -142,12 +142,12 @@ func (w *worker) connect() error {
 			return err
 		}
 		for _, addr := range l.nodes {
-			v, err := c.call(addr, 0, "INFO", "server")
+			cn, err := c.conn(addr, 0)
 			if err != nil {
 				return err
 			}
 			// If INFO is denied, only the address can reveal that both sides are the same.
-			ids[i] = append(ids[i], addr, wire.Fields(v.Text)["run_id"])
+			ids[i] = append(ids[i], addr, cn.runID)
 		}
 	}
 	for _, id := range ids[src] {

@@ -140,6 +140,27 @@ func TestReadsAreBounded(t *testing.T) {
 	}
 }
 
+func TestIdleConnectionsAreReplaced(t *testing.T) {
+	t.Parallel()
+	source, target := testnode.StartCairn(t), testnode.StartCairn(t)
+	for _, restart := range []bool{false, true} {
+		c := newClient(t.Context(), &side{Server: server(source)})
+		defer c.close()
+		exec(t, source, "SELECT 2; SET key v")
+		if _, err := c.must(source.Addr(), 2, "PING"); err != nil {
+			t.Fatal(err)
+		}
+		c.conns[source.Addr()].used = time.Time{}
+		exec(t, source, "CLIENT KILL TYPE normal")
+		if restart { // another process answers at the same address
+			c.Dial = func(ctx context.Context, _ string) (*wire.Conn, error) { return wire.DialContext(ctx, target.Addr()) }
+		}
+		if v, err := c.must(source.Addr(), 2, "GET", "key"); (err != nil) != restart || !restart && v.Text != "v" {
+			t.Errorf("restart %v: got %v, error %v", restart, v, err)
+		}
+	}
+}
+
 func TestCancel(t *testing.T) {
 	t.Parallel()
 	source, target := testnode.StartCairn(t), testnode.StartCairn(t)

@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -124,9 +125,19 @@ func (p *probe) compareByID(
 			}
 		}
 		p.observe(replies[src][0], count)
-		start, total = "("+a[count-1].Elems[0].Text, total-int64(count)
+		start, total = successor(a[count-1].Elems[0].Text), total-int64(count)
 	}
 	return nil
+}
+
+// successor returns the next stream ID. Redis before 6.2 has no exclusive ranges.
+func successor(id string) string {
+	var ms, seq uint64
+	_, _ = fmt.Sscanf(id, "%d-%d", &ms, &seq) // both servers returned this ID
+	if seq++; seq == 0 {
+		ms++
+	}
+	return fmt.Sprintf("%d-%d", ms, seq)
 }
 
 // record holds the scalar fields of a reply that alternates names and values.
