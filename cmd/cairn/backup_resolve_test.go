@@ -30,6 +30,7 @@ func TestBackupResolve(t *testing.T) {
 			t.Fatalf("%v: exit code %d, want %d and %q:\n%s%s", args, code, want, text, stdout, stderr)
 		}
 	}
+	mustDo(t, dial(t, n), "SET", "a", "1") // a history without data is no conflict
 	expect(0, "first", "backup", n.Addr(), "--name", "first")
 	old := info("replication", "master_replid")[:8]
 	n.Kill()
