@@ -80,7 +80,7 @@ var lineOnly = map[string]func(l *loader, at FileError, args []string) error{
 		return nil
 	},
 	"sentinel": func(*loader, FileError, []string) error {
-		return errors.New("Cairn is no Sentinel: start redis-sentinel with this file, or form a cluster of one shard, whose nodes replace a primary that fails (cluster-sentinel-name)")
+		return errors.New("this is a Sentinel configuration: run it with redis-sentinel, or form a cluster of one shard, which fails over automatically (cluster-sentinel-name)")
 	},
 }
 
