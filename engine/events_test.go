@@ -60,15 +60,15 @@ func TestEachTypeHasEvents(t *testing.T) {
 	if ParseEvents("n") != EventNew || ParseEvents("m") != EventMissed {
 		t.Error("eventLetters are not those of the classes")
 	}
-	all := strings.TrimSuffix(eventLetters, "nm")
+	all, _, _ := strings.Cut(eventLetters, "n")
 	for _, text := range []string{"A", all} {
 		c := config.Default()
 		if err := c.Set([][2]string{{"notify-keyspace-events", text}}); err != nil || c.NotifyKeyspaceEvents() != "A" {
 			t.Errorf("notify-keyspace-events %s is kept as %q, not as A: notifyClasses in server/config differ (%v)", text, c.NotifyKeyspaceEvents(), err)
 		}
 	}
-	if page, err := os.ReadFile("../cairn.conf"); err != nil || !strings.Contains(string(page), " "+eventLetters+",") {
-		t.Errorf("cairn.conf does not name the letters %s: %v", eventLetters, err)
+	if page, err := os.ReadFile("../cairn.conf"); err != nil || !strings.Contains(string(page), " "+all+",") {
+		t.Errorf("cairn.conf does not name the letters %s: %v", all, err)
 	}
 }
 

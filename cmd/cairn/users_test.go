@@ -105,7 +105,7 @@ func TestACLFile(t *testing.T) {
 		t.Fatal(got)
 	}
 	saved, err := os.ReadFile(file)
-	if err != nil || !strings.Contains(string(saved), "user bob on #") {
+	if err != nil || !strings.Contains(string(saved), "user bob on sanitize-payload #") {
 		t.Fatalf("%s, %v", saved, err)
 	}
 	writeText(t, file, string(saved)+"user eve +nosuch\nnobody\n")

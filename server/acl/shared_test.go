@@ -145,12 +145,12 @@ func TestOwnWord(t *testing.T) {
 func TestOfLaterRelease(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ rules, want string }{
-		{"on nopass ~a* -@all +later +get +config|later", "on nopass ~a* resetchannels -@all +get"},
+		{"on nopass ~a* -@all +later +get +config|later", "on nopass sanitize-payload ~a* resetchannels -@all +get"},
 		{"on nopass -@all (~a* -@all +get +later) (+later)",
-			"on nopass resetchannels -@all (~a* resetchannels -@all +get) (resetchannels -@all)"},
-		{"on nopass ~a* +@all -@later", "off resetchannels -@all"},
-		{"on nopass later +@all", "off resetchannels -@all"},
-		{"on nopass +@all (~a*", "off resetchannels -@all"},
+			"on nopass sanitize-payload resetchannels -@all (~a* resetchannels -@all +get) (resetchannels -@all)"},
+		{"on nopass ~a* +@all -@later", "off sanitize-payload resetchannels -@all"},
+		{"on nopass later +@all", "off sanitize-payload resetchannels -@all"},
+		{"on nopass +@all (~a*", "off sanitize-payload resetchannels -@all"},
 	} {
 		u := New(table)
 		share(t, u, "ann", "on", "nopass", "~*", "+@all")

@@ -262,7 +262,9 @@ func (l *loner) blank(v wire.Value, ids ...string) wire.Value {
 	if v.Kind == ':' && v.Text == strconv.Itoa(l.node.Port) {
 		v.Text = "$port"
 	}
-	v.Text, _, _ = strings.Cut(v.Text, "cluster_users:") // from there on CLUSTER INFO is Cairn's own
+	for _, own := range []string{"cluster_settings:", "cluster_users:"} { // Cairn's own fields come last
+		v.Text, _, _ = strings.Cut(v.Text, own)
+	}
 	if strings.Contains(v.Text, "cluster_slots_assigned:0\r\n") {
 		// Redis reports a size of 1 until it first looks, two seconds after its start.
 		v.Text = strings.Replace(v.Text, "cluster_size:1", "cluster_size:0", 1)

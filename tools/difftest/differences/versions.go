@@ -142,7 +142,7 @@ var fromRedis8 = []Difference{
 	{
 		Name:     "XNACK in RDB files",
 		Commands: "xnack",
-		Cairn:    "Entries released by `XNACK` are exported, by `DUMP` or to an RDB file, under a consumer with an empty name. They are imported as released, or under an invented consumer named `(released)` if the group has a consumer with an empty name.",
+		Cairn:    "Entries released by `XNACK` are exported under a consumer with an empty name. They are imported as released, or under the invented consumer `(released)` if the group has one with an empty name.",
 		Note:     "They have no consumer.",
 	},
 	{
