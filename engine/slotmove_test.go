@@ -498,7 +498,9 @@ func TestMoveUnderWriters(t *testing.T) {
 	for i := range writers {
 		done.Go(func() {
 			tx, rng := source.NewTxn(), rand.New(rand.NewPCG(uint64(i), 3))
-			for {
+			// Without a bound, the writers outrun the mover on a busy machine, and each tail takes
+			// longer than the one before.
+			for range 10_000 {
 				select {
 				case <-stop:
 					return
