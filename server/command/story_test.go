@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,7 +36,7 @@ func TestStories(t *testing.T) {
 			case "advance":
 				var ms int
 				d.ScanArgs(t, "ms", &ms)
-				h.clock = h.clock.Add(time.Duration(ms) * time.Millisecond)
+				h.clock.Add(int64(ms))
 				return ""
 			}
 			t.Fatalf("unknown directive %q", d.Cmd)
@@ -47,12 +48,13 @@ func TestStories(t *testing.T) {
 // story is a client of a node whose clock stands still.
 type story struct {
 	*testClient
-	clock time.Time
+	clock atomic.Int64 // unix milliseconds; the store's background workers read it too
 }
 
 func newStory(t testing.TB) *story {
-	h := &story{clock: time.UnixMilli(1e12)}
-	h.testClient = connect(t, startNodeAt(t, func() time.Time { return h.clock }))
+	h := &story{}
+	h.clock.Store(1e12)
+	h.testClient = connect(t, startNodeAt(t, func() time.Time { return time.UnixMilli(h.clock.Load()) }))
 	h.n.Store.SetActiveExpire(false) // its time would be the test's
 	return h
 }

@@ -64,7 +64,8 @@ func TestAddingALibraryRebuildsNoIndex(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if allocs := testing.AllocsPerRun(5, func() { _, _ = set.With(libraries[:1], true) }); allocs > 3 {
+	// An index of this size takes more than a dozen allocations; the race detector adds a few.
+	if allocs := testing.AllocsPerRun(5, func() { _, _ = set.With(libraries[:1], true) }); allocs > 8 {
 		t.Errorf("%v allocations", allocs)
 	}
 }
