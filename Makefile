@@ -9,7 +9,7 @@ export CGO_ENABLED ?= 0
 test lint race explore: export GOFLAGS += -pgo=off
 
 .DEFAULT_GOAL := build
-.PHONY: help build run cluster test lint notices packages chart race bench bench-cluster crash torture explore fuzz demo-data clean FORCE
+.PHONY: help build run cluster test lint notices packages chart race bench bench-cold bench-cluster crash torture explore fuzz demo-data clean FORCE
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 12
@@ -74,6 +74,9 @@ ifeq ($(BENCH),)
 else
 	$(GO) run ./bench/compare $(BENCH)
 endif
+
+bench-cold: ## data far larger than memory, beside kvrocks and fio (needs both in PATH, and a memory cgroup)
+	$(GO) run ./bench/compare -mode cold $(BENCH)
 
 bench-cluster: bin/cairn ## what replicas cost, full and partial syncs, moves of slots, failovers (needs 13 GB of disk)
 	$(GO) run ./bench/compare -mode replica

@@ -4,55 +4,23 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/tools/testnode"
 )
-
-// cgroup is a memory cgroup (version 1), whose limit counts the page cache too.
-type cgroup struct{ dir string }
-
-func newCgroup(limit int64) (*cgroup, error) {
-	g := &cgroup{fmt.Sprintf("/sys/fs/cgroup/memory/cairn-bench-%d", os.Getpid())}
-	if err := os.Mkdir(g.dir, 0o755); err != nil {
-		return nil, fmt.Errorf("a memory cgroup (version 1, as root) is needed; -memory-limit 0 goes without: %w", err)
-	}
-	return g, os.WriteFile(filepath.Join(g.dir, "memory.limit_in_bytes"), []byte(strconv.FormatInt(limit, 10)), 0)
-}
-
-// wrap makes a command start inside the group: the shell enters it and becomes the command.
-func (g *cgroup) wrap() []string {
-	return []string{"/bin/sh", "-c", `echo $$ > "$0/cgroup.procs" && exec "$@"`, g.dir}
-}
-
-func (g *cgroup) peak() int64 {
-	b, _ := os.ReadFile(filepath.Join(g.dir, "memory.max_usage_in_bytes"))
-	n, _ := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64)
-	return n
-}
-
-func (g *cgroup) remove() { _ = os.Remove(g.dir) }
 
 // largerThanMemory loads more data than Cairn's memory holds and reads it at random.
 func largerThanMemory(ctx context.Context, o options, binary string) error {
 	if o.records == 0 {
 		o.records = 6_000_000
 	}
-	var wrap []string
-	var group *cgroup
-	if o.memoryLimit > 0 {
-		g, err := newCgroup(o.memoryLimit)
-		if err != nil {
-			return err
-		}
-		defer g.remove()
-		group, wrap = g, g.wrap()
+	group, err := newCgroup(o.memoryLimit)
+	if err != nil {
+		return err
 	}
-	n, err := o.cairn(binary, "cairn", wrap, "--appendfsync", "everysec", "--block-cache-size", o.blockCache)
+	defer group.remove()
+	n, err := o.cairn(binary, "cairn", group.wrap(), "--appendfsync", "everysec", "--block-cache-size", o.blockCache)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@
 //	messages     published messages, and keyspace events
 //	tls          strings over TLS, and idle connections
 //	expiry       how late the events of a million expired keys come
+//	cold         data far larger than memory, beside Kvrocks and fio (needs a memory cgroup)
 //	memory       data larger than Cairn's memory (needs root, for a memory cgroup)
 //	startup      time to the first GET, after a clean stop and after SIGKILL
 //	migrate      100 slots moved, without and with clients, beside redis-cli --cluster reshard
@@ -62,13 +63,14 @@ type options struct {
 	blockCache  string
 	memoryLimit int64
 	gets        int
+	rowTime     time.Duration
 	changes     int
 }
 
 func main() {
 	var o options
 	var limit time.Duration
-	flag.StringVar(&o.mode, "mode", "compare", "compare, collections, size, popping, churn, packing, messages, tls, expiry, memory, startup, migrate, replica, fullsync, catchup, backup, snapshots or profile")
+	flag.StringVar(&o.mode, "mode", "compare", "compare, collections, size, popping, churn, packing, messages, tls, expiry, cold, memory, startup, migrate, replica, fullsync, catchup, backup, snapshots or profile")
 	flag.StringVar(&o.dir, "dir", "", "where to make a folder for the data, removed afterwards (default: where temporary files go)")
 	flag.StringVar(&o.replica, "replica-dir", "", "where to make a folder for a replica's data (another disk), removed afterwards (default: dir)")
 	flag.IntVar(&o.rounds, "rounds", 5, "rounds, of which medians are shown")
@@ -77,17 +79,23 @@ func main() {
 	flag.IntVar(&o.valueSize, "d", 128, "bytes of a value")
 	flag.IntVar(&o.keys, "keys", 1_000_000, "random keys")
 	flag.BoolVar(&o.always, "always", false, "compare SET with appendfsync always on both")
-	flag.StringVar(&o.against, "against", "", "another server to measure beside, in the modes compare, collections, churn, messages, tls, expiry, replica and snapshots: valkey-server, or another build of cairn (default redis-server)")
-	flag.StringVar(&o.tests, "tests", "", "tests of redis-benchmark (default set,get,incr,mset; set,get for replica); for messages, some of 1,50,1000,cluster,events,idle; for expiry, cairn or the other server; for backup, folder, s3, archive or dump alone")
+	flag.StringVar(&o.against, "against", "", "another server to measure beside, in the modes compare, collections, churn, messages, tls, expiry, replica and snapshots: valkey-server, or another build of cairn (default redis-server); in the mode cold: kvrocks (the default) or another build of cairn")
+	flag.StringVar(&o.tests, "tests", "", "tests of redis-benchmark (default set,get,incr,mset; set,get for replica); for messages, some of 1,50,1000,cluster,events,idle; for expiry, cairn or the other server; for backup, folder, s3, archive or dump alone; for cold, some of fio,strings,ttl,small-hashes,hashes,zsets,lists,streams")
 	flag.StringVar(&o.pipelines, "pipelines", "1,16", "pipeline depths")
-	flag.IntVar(&o.records, "records", 0, "records to load (default 6 million for memory, 10 million for startup, 5 million for fullsync and backup, 1 million for catchup, popping and packing, 1000 and then 100,000 for churn)")
+	flag.IntVar(&o.records, "records", 0, "records to load (default 21 million for cold, 6 million for memory, 10 million for startup, 5 million for fullsync and backup, 1 million for catchup, popping and packing, 1000 and then 100,000 for churn)")
 	flag.IntVar(&o.recordSize, "record-size", 1024, "random bytes of a record")
 	flag.StringVar(&o.blockCache, "block-cache", "0", "Cairn's block-cache-size in the modes that load records")
 	flag.Int64Var(&o.memoryLimit, "memory-limit", 1<<30, "bytes that the cgroup grants, page cache included; 0 for no cgroup")
 	flag.IntVar(&o.gets, "gets", 500_000, "random GETs of the mode memory")
 	flag.IntVar(&o.changes, "changes", 100_000, "changes of each collection in the mode churn")
-	flag.DurationVar(&limit, "limit", 40*time.Minute, "end after this time")
+	flag.DurationVar(&o.rowTime, "row-time", 8*time.Second, "duration of a row in the mode cold; overwrites run 7.5 times as long")
+	flag.DurationVar(&limit, "limit", 0, "end after this time (default 40m; 4h for the mode cold)")
 	flag.Parse()
+	if limit == 0 {
+		if limit = 40 * time.Minute; o.mode == "cold" {
+			limit = 4 * time.Hour
+		}
+	}
 	o.args = flag.Args()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -108,7 +116,7 @@ func run(ctx context.Context, o options) error {
 	switch o.mode {
 	case "compare", "collections", "churn", "messages", "tls", "expiry", "replica":
 		o.rival, err = findRival(o.against)
-	case "snapshots": // another build of cairn, if any
+	case "snapshots", "cold": // they choose their rival themselves
 	default:
 		if o.against != "" {
 			err = fmt.Errorf("the mode %s measures beside no other server that could be chosen", o.mode)
@@ -150,6 +158,8 @@ func run(ctx context.Context, o options) error {
 		return overTLS(ctx, o, binary)
 	case "expiry":
 		return expiries(ctx, o, binary)
+	case "cold":
+		return cold(ctx, o, binary)
 	case "memory":
 		return largerThanMemory(ctx, o, binary)
 	case "startup":

@@ -42,12 +42,12 @@ func findRival(program string) (rival, error) {
 	return rival{name: serverName(string(out), filepath.Base(path)), program: path}, nil
 }
 
-var versionLine = regexp.MustCompile(`^(\w+) server v=(\S+)`)
+var versionLine = regexp.MustCompile(`^(\w+) (?:server v=|version )(\S+)`)
 
 // serverName reads "Redis server v=7.0.15 sha=…" as "Redis 7.0.15".
 func serverName(version, program string) string {
 	if m := versionLine.FindStringSubmatch(version); m != nil {
-		return m[1] + " " + m[2]
+		return strings.ToUpper(m[1][:1]) + m[1][1:] + " " + m[2]
 	}
 	return program
 }
