@@ -27,8 +27,9 @@ var rules = map[string]rule{
 	"hexpiretime":  within(3),
 	"hpexpiretime": within(3000),
 
-	"keys":       sameMembers,
-	"config|get": samePairs,
+	"keys":          sameMembers,
+	"config|get":    samePairs,
+	"function|list": sameMembers,
 	// TestRowsAreRedis in server/command compares each command by its name.
 	"command":      sameShape,
 	"command|info": sameRouting,
