@@ -176,9 +176,9 @@ func addNote(st *store, n note) error {
 	return st.flushNotes()
 }
 
-// A node that is killed right after the grant of a slot that it imported comes back without the
-// mark: the slot may have moved on by then.
-func TestEndOfImportIsKept(t *testing.T) {
+// A node that is killed right after the grant of an open slot restarts without the mark, because
+// the slot may have moved again by then.
+func TestEndOfMarksIsKept(t *testing.T) {
 	t.Parallel()
 	m := start(t, options(t, short))
 	other := digitID("b")
@@ -186,6 +186,12 @@ func TestEndOfImportIsKept(t *testing.T) {
 	m.mu.table.accept(&record{ID: other, Version: 1, BusPort: 1}, now())
 	self := m.mu.table.self
 	m.mu.Unlock()
+	if err := m.AddSlots(slotmap.SetOf(ranges("200"))); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m.mark(noteMigrating(200, other), func(t *table) error { return t.migrate(200, other) }); err != nil {
+		t.Fatal(err)
+	}
 	if err := m.Import(7, string(other)); err != nil {
 		t.Fatal(err)
 	}
@@ -201,7 +207,9 @@ func TestEndOfImportIsKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	b, err := os.ReadFile(m.o.ConfigFile)
-	if err != nil || strings.Contains(string(b), "[7-<-") && !strings.HasSuffix(string(b), noteStable(7)) {
-		t.Errorf("the mark is still there: %v\n%s", err, b)
+	for slot, mark := range map[uint16]string{7: "[7-<-", 200: "[200->-"} {
+		if err != nil || strings.LastIndex(string(b), mark) > strings.LastIndex(string(b), noteStable(slot)) {
+			t.Errorf("the mark of slot %d is still there: %v\n%s", slot, err, b)
+		}
 	}
 }

@@ -111,6 +111,7 @@ func (c *Cluster) learn(t *epoch.Table) {
 		}
 	}
 	open := maps.Clone(c.mu.table.importing)
+	maps.Copy(open, c.mu.table.migrating)
 	c.mu.table.learn(t, now())
 	c.noteEnds(open)
 	c.endDeciding()

@@ -110,13 +110,13 @@ func (c *Cluster) mark(line string, fn func(t *table) error) (saved bool, err er
 	return true, unsaved(c.store.flushNotes())
 }
 
-// noteEnds notes which slots are imported no longer since a grant came. Were that only in the next
-// nodes.conf, a node that is killed before could come back with the mark, when the slot has moved
-// on to another node. The caller holds mu.
+// noteEnds records the open slots whose mark a grant has removed. If that waited for the next
+// nodes.conf, a killed node could restart with an IMPORTING mark for a slot that has moved on, or a
+// MIGRATING mark for one that has moved back. The caller holds mu.
 func (c *Cluster) noteEnds(open map[uint16]slotmap.NodeID) {
 	ended := false
 	for slot := range open {
-		if c.mu.table.importing[slot] == "" {
+		if c.mu.table.importing[slot] == "" && c.mu.table.migrating[slot] == "" {
 			c.mu.turn++
 			c.store.add(note{turn: c.mu.turn, line: noteStable(slot)})
 			ended = true
