@@ -19,6 +19,13 @@ import (
 // catchUp hands the log of one store to another, in pieces of random sizes.
 func catchUp(t testing.TB, rng *rand.Rand, from, to *Store) {
 	t.Helper()
+	catchUpDraining(t, rng, from, to, func() {})
+}
+
+// catchUpDraining is catchUp for a test that takes the drainer's place: drain is called whenever the
+// replica is stalled.
+func catchUpDraining(t testing.TB, rng *rand.Rand, from, to *Store, drain func()) {
+	t.Helper()
 	if _, err := from.FlushLog(); err != nil {
 		t.Fatal(err)
 	}
@@ -36,11 +43,19 @@ func catchUp(t testing.TB, rng *rand.Rand, from, to *Store) {
 			t.Fatal(err)
 		}
 		pending = append(pending, buf[:n]...)
-		n, need, err := to.ApplyReplicated(context.Background(), pending)
-		if err != nil {
-			t.Fatal(err)
+		need := 0
+		for stalled := true; stalled; {
+			ctx, cancel := context.WithTimeout(context.Background(), stallPoll)
+			n, need, err = to.ApplyReplicated(ctx, pending)
+			cancel()
+			pending = pending[n:]
+			if stalled = errors.Is(err, context.DeadlineExceeded); stalled {
+				drain()
+			} else if err != nil {
+				t.Fatal(err)
+			}
 		}
-		if pending = pending[n:]; need > 0 && need <= len(pending) {
+		if need > 0 && need <= len(pending) {
 			t.Fatalf("%d bytes are left, although only %d are needed", len(pending), need)
 		}
 	}

@@ -198,10 +198,13 @@ func (st *stepsTest) drop() {
 // follow brings a replica up to date.
 func (st *stepsTest) follow() {
 	if st.d != st.s {
-		for st.d.records.unsaved.Load() > st.d.records.limit/3 { // or it would wait for the drainer
-			st.step()
+		drain := func() { // or it would wait for the drainer
+			for st.d.records.unsaved.Load() > st.d.records.limit/3 {
+				st.step()
+			}
 		}
-		catchUp(st.t, st.rng, st.s, st.d)
+		drain()
+		catchUpDraining(st.t, st.rng, st.s, st.d, drain)
 	}
 }
 
@@ -246,7 +249,6 @@ func testDrainBySteps(t *testing.T, seed uint64, replica bool) {
 	st := &stepsTest{fs: vfs.NewCrashableMem()}
 	st.o = testOptions(st.fs)
 	if st.o.Follow = replica; replica {
-		// What the replica catches up with at once has to fit: no drainer makes room.
 		st.o.RecordCacheBytes *= 8
 		o := testOptions(vfs.NewMem())
 		o.LogBacklogBytes = 1 << 30
