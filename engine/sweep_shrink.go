@@ -25,7 +25,8 @@ func newShrinkSweep(s *Store) shrinkSweep {
 	return shrinkSweep{peak: diskUsage(s.metrics()) / 2, settled: time.Now()}
 }
 
-// due records the logical size and its peak since the last poll, and reports whether a compaction is due.
+// due records the logical size and its peak since the last poll, and reports whether a compaction
+// is due.
 func (w *shrinkSweep) due(s *Store, size, peak uint64, now time.Time) bool {
 	w.peak, w.level = max(w.peak, peak), max(w.level, peak)
 	if w.level-size >= sweepLeast {

@@ -49,7 +49,8 @@ func TestLibraryRegistersOnce(t *testing.T) {
 	}
 }
 
-// The stored libraries, which FUNCTION DUMP returns, match the node's after appends and replacements.
+// The stored libraries, which FUNCTION DUMP returns, match the node's after appends and
+// replacements.
 func TestStoredLibraries(t *testing.T) {
 	t.Parallel()
 	c := start(t, setup{}).dial()

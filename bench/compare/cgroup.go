@@ -92,7 +92,8 @@ func writeControl(dir, name, value string) error {
 }
 
 // ownCgroup returns the directory of the process's memory cgroup, given /proc/self/cgroup and
-// /proc/self/mountinfo. On a hybrid system the controller belongs to version 1 if it is listed there.
+// /proc/self/mountinfo. On a hybrid system the controller belongs to version 1 if it is listed
+// there.
 func ownCgroup(membership, mounts string) (dir string, v2 bool, err error) {
 	path := ""
 	for line := range strings.Lines(membership) {

@@ -18,9 +18,9 @@ type backupCmd struct {
 	Now     backupNowCmd     `cmd:"" default:"withargs" help:"Name what is written now, to restore it by that name: cairn backup HOST:PORT --name NAME."`
 	Key     backupKeyCmd     `cmd:"" help:"Make the key pair for encrypted backups."`
 	List    backupListCmd    `cmd:"" help:"Show what can be restored: times and named backups."`
-	Verify  backupVerifyCmd  `cmd:"" help:"Look whether all that the backups need is there and whole."`
+	Verify  backupVerifyCmd  `cmd:"" help:"Verify that backups are complete and not corrupt."`
 	Prune   backupPruneCmd   `cmd:"" help:"Delete what is older than the time to keep, and what nothing needs."`
-	Keep    backupKeepCmd    `cmd:"" help:"Keep a named backup for ever, or let it go again."`
+	Keep    backupKeepCmd    `cmd:"" help:"Keep a named backup indefinitely, or release it."`
 	Resolve backupResolveCmd `cmd:"" help:"Record which history is right when a shard has several."`
 }
 

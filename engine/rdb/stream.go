@@ -397,8 +397,8 @@ func (r *streamReader) group(s *streamState, names map[string]bool) error {
 	return formatUnless(!slices.ContainsFunc(pending, func(d delivery) bool { return !d.taken }))
 }
 
-// The engine stores the entries that XNACK has released under a consumer with an empty name, and with
-// delivery times before 1970 that ascend in the order of release (see types.Group.Release).
+// The engine stores the entries that XNACK has released under a consumer with an empty name, and
+// with delivery times before 1970 that ascend in the order of release (see types.Group.Release).
 const (
 	firstReleased = -1 << 50
 	// releasedTo gets the entries instead if a real consumer has the empty name.
