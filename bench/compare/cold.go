@@ -5,9 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,14 +45,17 @@ func coldCairn(name, binary string, args []string) coldServer {
 	return coldServer{name, testnode.CairnOptions(binary, "", args...), "store", "SAVE"}
 }
 
-// coldRival returns Kvrocks, or another build of Cairn.
+// coldRival returns Kvrocks, another build of Cairn, or a server without a name for "none".
 func coldRival(o options) (coldServer, error) {
+	if o.against == "none" {
+		return coldServer{}, nil
+	}
 	r, err := findRival(cmp.Or(o.against, "kvrocks"))
 	switch {
 	case err != nil:
 		return coldServer{}, fmt.Errorf("%w; -against names kvrocks or another build of cairn", err)
 	case r.cairn:
-		return coldCairn(r.name, r.program, o.args), nil
+		return coldCairn("Other "+r.name, r.program, o.args), nil
 	case !strings.HasPrefix(r.name, "Kvrocks"):
 		return coldServer{}, fmt.Errorf("%s is neither Kvrocks nor Cairn", r.name)
 	}
@@ -68,6 +74,10 @@ func cold(ctx context.Context, o options, binary string) error {
 	if err != nil {
 		return err
 	}
+	rows, err := regexp.Compile(o.rows)
+	if err != nil {
+		return fmt.Errorf("-rows: %w", err)
+	}
 	fmt.Printf("%d values of about %d bytes, %d MiB of memory including the page cache, %v per row\n",
 		o.records, len(coldValue(o.records/2, 0)), o.memoryLimit>>20, o.rowTime)
 	if chosen["fio"] {
@@ -78,13 +88,18 @@ func cold(ctx context.Context, o options, binary string) error {
 			return err
 		}
 	}
+	servers := []coldServer{coldCairn("Cairn", binary, o.args)}
+	if rival.name != "" {
+		servers = append(servers, rival)
+	}
 	for _, maker := range coldSets {
 		if !chosen[maker.name] {
 			continue
 		}
 		set := maker.make(o.records, o.rowTime)
+		set.rows = slices.DeleteFunc(set.rows, func(r coldRow) bool { return !rows.MatchString(r.name) })
 		var runs [2]coldRun
-		for i, server := range []coldServer{coldCairn("Cairn", binary, o.args), rival} {
+		for i, server := range servers {
 			if runs[i], err = server.run(ctx, o, &set); err != nil {
 				return fmt.Errorf("%s: %w", server.name, err)
 			}
@@ -96,41 +111,69 @@ func cold(ctx context.Context, o options, binary string) error {
 
 // coldRun has one server's results for a data set.
 type coldRun struct {
-	rows      []coldResult // the load first
-	unitBytes float64      // in the store's files after the load, per loaded key or element
+	rows      map[string]coldResult // by the row's name
+	unitBytes float64               // in the store's files after the load, per loaded key or element
 	peakRSS   int64
 }
 
-func (s coldServer) run(ctx context.Context, o options, set *coldSet) (run coldRun, err error) {
+// start runs the server on a data directory, in a new cgroup. stop kills it and removes the cgroup.
+func (s coldServer) start(o options, dir string) (n *testnode.Node, stop func(), err error) {
+	// Cached pages stay charged to the cgroup that read them, and would add to the new one's memory.
+	if err := evictPageCache(dir); err != nil {
+		return nil, nil, err
+	}
 	group, err := newCgroup(o.memoryLimit)
 	if err != nil {
-		return run, err
+		return nil, nil, err
 	}
-	defer group.remove()
-	s.options.Dir, s.options.Command = filepath.Join(o.dir, "server"), append(group.wrap(), s.options.Command...)
-	defer os.RemoveAll(s.options.Dir)
-	n, err := testnode.New(s.options)
-	if err == nil {
+	s.options.Dir, s.options.Command = dir, append(group.wrap(), s.options.Command...)
+	s.options.ReadyTimeout = 5 * time.Minute
+	if n, err = testnode.New(s.options); err == nil {
 		err = n.Start()
 	}
 	if err != nil {
+		group.remove()
+		return nil, nil, err
+	}
+	return n, func() { n.Kill(); group.remove() }, nil
+}
+
+func (s coldServer) run(ctx context.Context, o options, set *coldSet) (run coldRun, err error) {
+	name := fmt.Sprintf("%s-%s-%d", strings.ToLower(strings.Fields(s.name)[0]), set.name, o.records)
+	dir := filepath.Join(cmp.Or(o.keep, o.dir), name)
+	if o.keep == "" {
+		defer os.RemoveAll(dir)
+	}
+	_, err = os.Stat(dir)
+	loaded := err == nil
+	n, stop, err := s.start(o, dir)
+	if err != nil {
 		return run, err
 	}
-	defer n.Kill()
-	for i, row := range append([]coldRow{set.load}, set.rows...) {
-		result, err := row.measure(ctx, n, uint64(i))
+	defer stop()
+	run.rows = map[string]coldResult{}
+	measure := func(row *coldRow) error {
+		result, err := row.measure(ctx, n, rand.Uint64())
 		if err != nil {
-			return run, fmt.Errorf("%w\n%s", err, n.LogTail(1000))
+			return fmt.Errorf("%w\n%s", err, n.LogTail(1000))
 		}
-		progress("%s: %s: %.0f/s, %.1f µs of CPU", s.name, row.name, result.rate, result.cpu)
-		run.rows = append(run.rows, result)
-		if i == 0 {
-			bytes, err := s.settle(ctx, n)
-			if err != nil {
-				return run, err
-			}
-			run.unitBytes = float64(bytes) / float64(result.units)
-		}
+		progress("%s: %s: %.0f/s, %.1f µs of CPU, %.0f bytes read, %.0f written, p99 %v",
+			s.name, row.name, result.rate, result.cpu, result.read, result.written, result.p99)
+		run.rows[row.name] = result
+		return nil
+	}
+	if loaded {
+		err = awaitIdle(ctx, n)
+	} else if err = measure(&set.load); err == nil {
+		var bytes int64
+		bytes, err = s.settle(ctx, n)
+		run.unitBytes = float64(bytes) / float64(run.rows[set.load.name].units)
+	}
+	for i := 0; i < len(set.rows) && err == nil; i++ {
+		err = measure(&set.rows[i])
+	}
+	if err != nil {
+		return run, err
 	}
 	usage, err := n.Usage()
 	run.peakRSS = usage.PeakRSS
@@ -176,8 +219,12 @@ func coldTable(set *coldSet, rival string, ours, theirs coldRun) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n| %s: keys or elements a second | Cairn | %s | ratio | CPU, µs | bytes read | bytes written | p99, ms |\n%s|\n",
 		set.name, rival, strings.Repeat("|---", 8))
-	for i, row := range append([]coldRow{set.load}, set.rows...) {
-		x, y := ours.rows[i], theirs.rows[i]
+	for _, row := range append([]coldRow{set.load}, set.rows...) {
+		x, measured := ours.rows[row.name]
+		if !measured {
+			continue
+		}
+		y := theirs.rows[row.name]
 		fmt.Fprintf(&b, "| %s | %.0f | %.0f | %.2f | %.1f / %.1f | %.0f / %.0f | %.0f / %.0f | %.1f / %.1f |\n",
 			row.name, x.rate, y.rate, x.rate/y.rate, x.cpu, y.cpu, x.read, y.read, x.written, y.written,
 			x.p99.Seconds()*1000, y.p99.Seconds()*1000)

@@ -63,11 +63,15 @@ func setRequest(i, version int, options ...string) checkedRequest {
 	return checkedRequest{append([]string{"SET", coldKey(i), coldValue(i, version)}, options...), expectText("OK", 1)}
 }
 
-// getRequest accepts the loaded value and the one that overwrites write.
 func getRequest(i int) checkedRequest {
 	return checkedRequest{[]string{"GET", coldKey(i)}, func(v wire.Value) (int, bool) {
-		return 1, v.Text == coldValue(i, 0) || v.Text == coldValue(i, 1)
+		return 1, isColdValue(i, v)
 	}}
+}
+
+// isColdValue accepts the loaded value and the one that overwrites write.
+func isColdValue(i int, v wire.Value) bool {
+	return v.Text == coldValue(i, 0) || v.Text == coldValue(i, 1)
 }
 
 func stringsSet(n int, d time.Duration) coldSet {
@@ -105,7 +109,13 @@ func mgetRequest(rng *rand.Rand, n int) checkedRequest {
 		records[i] = rng.IntN(n)
 		args = append(args, coldKey(records[i]))
 	}
-	return checkedRequest{args, expectTexts(len(records), len(records), func(i int) string { return coldValue(records[i], 0) })}
+	return checkedRequest{args, func(v wire.Value) (int, bool) {
+		ok := len(v.Elems) == len(records)
+		for i := 0; ok && i < len(records); i++ {
+			ok = isColdValue(records[i], v.Elems[i])
+		}
+		return len(records), ok
+	}}
 }
 
 // scanSource follows one cursor. If it reaches the end, it must have seen all n keys.

@@ -64,6 +64,7 @@ type options struct {
 	memoryLimit int64
 	gets        int
 	rowTime     time.Duration
+	rows, keep  string
 	changes     int
 }
 
@@ -79,7 +80,7 @@ func main() {
 	flag.IntVar(&o.valueSize, "d", 128, "bytes of a value")
 	flag.IntVar(&o.keys, "keys", 1_000_000, "random keys")
 	flag.BoolVar(&o.always, "always", false, "compare SET with appendfsync always on both")
-	flag.StringVar(&o.against, "against", "", "another server to measure beside, in the modes compare, collections, churn, messages, tls, expiry, replica and snapshots: valkey-server, or another build of cairn (default redis-server); in the mode cold: kvrocks (the default) or another build of cairn")
+	flag.StringVar(&o.against, "against", "", "another server to measure beside, in the modes compare, collections, churn, messages, tls, expiry, replica and snapshots: valkey-server, or another build of cairn (default redis-server); in the mode cold: kvrocks (the default), another build of cairn, or none")
 	flag.StringVar(&o.tests, "tests", "", "tests of redis-benchmark (default set,get,incr,mset; set,get for replica); for messages, some of 1,50,1000,cluster,events,idle; for expiry, cairn or the other server; for backup, folder, s3, archive or dump alone; for cold, some of fio,strings,ttl,small-hashes,hashes,zsets,lists,streams")
 	flag.StringVar(&o.pipelines, "pipelines", "1,16", "pipeline depths")
 	flag.IntVar(&o.records, "records", 0, "records to load (default 21 million for cold, 6 million for memory, 10 million for startup, 5 million for fullsync and backup, 1 million for catchup, popping and packing, 1000 and then 100,000 for churn)")
@@ -89,6 +90,8 @@ func main() {
 	flag.IntVar(&o.gets, "gets", 500_000, "random GETs of the mode memory")
 	flag.IntVar(&o.changes, "changes", 100_000, "changes of each collection in the mode churn")
 	flag.DurationVar(&o.rowTime, "row-time", 8*time.Second, "duration of a row in the mode cold; overwrites run 7.5 times as long")
+	flag.StringVar(&o.rows, "rows", "", "in the mode cold, run only the rows whose names match this regular expression")
+	flag.StringVar(&o.keep, "keep", "", "in the mode cold, keep the data in this directory, and skip the load if it is already there")
 	flag.DurationVar(&limit, "limit", 0, "end after this time (default 40m; 4h for the mode cold)")
 	flag.Parse()
 	if limit == 0 {
