@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 	"time"
 
@@ -69,5 +70,15 @@ func TestCairn(t *testing.T) {
 				t.Errorf("%v\n%s", err, out.String())
 			}
 		})
+	}
+}
+
+// TestCold is the short run with -cold, which also fails if most reads hit the cache.
+func TestCold(t *testing.T) {
+	t.Parallel()
+	var out bytes.Buffer
+	c := campaign{kills: 2, workers: 2, seed: 3, longest: 300 * time.Millisecond, out: &out}
+	if err := runPolicy(testnode.Binary(t), "everysec", true, c); err != nil || !strings.Contains(out.String(), "reads went to the store") {
+		t.Errorf("%v\n%s", err, out.String())
 	}
 }

@@ -3,6 +3,9 @@
 // torn, and that "cairn check" finds nothing.
 //
 //	go run ./tools/crash -kills 100
+//	go run ./tools/crash -kills 100 -cold    most reads go to table files; see package coldreads
+//
+// Arguments after "--" are directives for the node.
 package main
 
 import (
@@ -33,6 +36,8 @@ type campaign struct {
 	redis70 bool          // instead of cairn
 	check   func() error  // verifies the data folder while nobody runs
 	out     io.Writer
+	args    []string // directives
+	cold    *coldRun // nil without -cold
 }
 
 func main() {
@@ -41,6 +46,7 @@ func main() {
 	workers := flag.Int("workers", 4, "connections that write")
 	seed := flag.Uint64("seed", rand.Uint64N(1e9), "seed of the operations and the moments")
 	longest := flag.Duration("longest", time.Second, "longest time between two kills")
+	cold := flag.Bool("cold", false, "use tiny caches and add a checked workload that exceeds them, with FLUSHALL")
 	flag.Parse()
 	binary, err := testnode.Build()
 	if err != nil {
@@ -48,24 +54,28 @@ func main() {
 		os.Exit(1)
 	}
 	for _, policy := range strings.Split(*policies, ",") {
-		if err := runPolicy(binary, policy, campaign{kills: *kills, workers: *workers, seed: *seed, longest: *longest, out: os.Stdout}); err != nil {
+		if err := runPolicy(binary, policy, *cold, campaign{kills: *kills, workers: *workers, seed: *seed, longest: *longest, out: os.Stdout, args: flag.Args()}); err != nil {
 			slog.Error("crash", "policy", policy, "seed", *seed, "err", err)
 			os.Exit(1)
 		}
 	}
 }
 
-func runPolicy(binary, policy string, c campaign) error {
+func runPolicy(binary, policy string, cold bool, c campaign) error {
 	dir, err := os.MkdirTemp("", "cairn-crash")
 	if err != nil {
 		return err
 	}
-	node, err := testnode.New(testnode.CairnOptions(binary, filepath.Join(dir, "node"), "--appendfsync", policy))
+	c.args = append([]string{"--appendfsync", policy}, c.args...)
+	node, err := testnode.New(testnode.CairnOptions(binary, filepath.Join(dir, "node"), c.args...))
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(c.out, "appendfsync %s, seed %d, data in %s\n", policy, c.seed, dir)
 	c.node, c.check = node, checkFolder(binary, node.Dir)
+	if cold {
+		c.cold = newColdRun(node, c.seed, c.args)
+	}
 	if err := c.run(); err != nil {
 		return fmt.Errorf("%w (the data stays in %s)", err, dir)
 	}
@@ -90,13 +100,19 @@ func (c *campaign) run() error {
 	for i := range c.workers {
 		workers = append(workers, newWorker(i, c.seed))
 		workers[i].redis70 = c.redis70
+		if c.cold != nil {
+			workers[i].pace = coldPace
+		}
 	}
-	if err := c.node.Start(); err != nil {
+	if err := c.start(); err != nil {
 		return err
 	}
 	defer func() { c.node.Kill() }()
 	start, told := time.Now(), time.Now()
 	for kill := 1; kill <= c.kills; kill++ {
+		if err := c.cold.prepare(kill, workers); err != nil {
+			return fmt.Errorf("before kill %d: %w", kill, err)
+		}
 		if err := c.writeUntilKilled(workers, time.Duration(rng.Int64N(int64(c.longest)))); err != nil {
 			return fmt.Errorf("before kill %d: %w", kill, err)
 		}
@@ -111,7 +127,12 @@ func (c *campaign) run() error {
 			fmt.Fprintf(c.out, "  %d of %d kills, %d acknowledged operations all there, %v\n", kill, c.kills, acknowledged(workers), time.Since(start).Round(time.Second))
 		}
 	}
-	return c.node.Stop(30 * time.Second)
+	return errors.Join(c.cold.report(c.out, acknowledged(workers)), c.node.Stop(30*time.Second))
+}
+
+func (c *campaign) start() error {
+	c.cold.configure()
+	return c.node.Start()
 }
 
 func acknowledged(workers []*worker) (n int) {
@@ -128,14 +149,15 @@ func (c *campaign) writeUntilKilled(workers []*worker, after time.Duration) erro
 	for i, w := range workers {
 		wg.Go(func() { wrong[i] = w.run(c.node) })
 	}
+	stopCold := c.cold.start()
 	time.Sleep(after)
 	c.node.Kill()
 	wg.Wait()
-	return errors.Join(wrong...)
+	return errors.Join(append(wrong, stopCold())...)
 }
 
 func (c *campaign) restartAndVerify(workers []*worker) error {
-	if err := c.node.Start(); err != nil {
+	if err := c.start(); err != nil {
 		return err
 	}
 	conn, err := c.node.Dial()
@@ -157,7 +179,7 @@ func (c *campaign) restartAndVerify(workers []*worker) error {
 	if err != nil {
 		return err
 	}
-	return verifyExpires(conn, workers)
+	return errors.Join(verifyExpires(conn, workers), c.cold.verify())
 }
 
 // verifyExpires compares the number of keys with an expiry with the keys themselves.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/testnode"
@@ -32,6 +33,7 @@ type worker struct {
 	ids     int              // of streams
 	added   map[string][]int // the last of them, by key
 	redis70 bool             // which has no expiry of fields
+	pace    time.Duration    // the pause between two bursts
 }
 
 const keysPerWorker = 40
@@ -53,7 +55,7 @@ func (w *worker) run(n *testnode.Node) (wrong error) {
 		return nil // killed before it began
 	}
 	defer c.Close()
-	for {
+	for ; ; time.Sleep(w.pace) {
 		// The operations count as pending from before the first byte leaves.
 		w.pending = w.pending[:0]
 		for range 1 + w.rng.IntN(16) {

@@ -37,6 +37,7 @@ type campaign struct {
 	router   *router
 	probes   []*probe
 	witness  *witness
+	cold     *coldRun // nil without -cold
 	checked  int
 	compared int // keys, with their replicas
 	vague    int // objects whose search took too long
@@ -83,6 +84,12 @@ func (c *campaign) run(ctx context.Context) (err error) {
 	c.tell("formed")
 	c.store, c.router, c.witness = newStore(c.seed), newRouter(c.cluster), &witness{fleet: c.cluster}
 	c.store.begin = c.began
+	if c.fleet.cold {
+		if c.cold, err = c.startCold(ctx); err != nil {
+			return err
+		}
+		defer c.cold.stop()
+	}
 	stop := c.load(ctx)
 	defer stop()
 	return c.rounds(ctx)
@@ -137,6 +144,9 @@ func (c *campaign) rounds(ctx context.Context) error {
 	pause(ctx, time.Second)
 	for round := 1; ctx.Err() == nil && time.Since(c.began) < c.duration; round++ {
 		if err := c.round(ctx, n, usable); err != nil {
+			return err
+		}
+		if err := c.cold.violation(); err != nil {
 			return err
 		}
 		if round%10 == 0 {
@@ -345,6 +355,9 @@ func (c *campaign) last(ctx context.Context) error {
 	if err := c.revisit(ctx); err != nil {
 		return err
 	}
+	if err := c.finishCold(ctx); err != nil {
+		return err
+	}
 	if err := c.compareReplicas(ctx); err != nil {
 		return err
 	}
@@ -359,6 +372,10 @@ func (c *campaign) last(ctx context.Context) error {
 func (c *campaign) progress() {
 	s := c.store
 	c.tell("%d operations, %d of unknown outcome, %d refused; %d histories checked, %d of them undecided; nothing wrong", s.operations.Load(), s.unknown.Load(), s.refused.Load(), c.checked, c.vague)
+	if c.cold != nil {
+		text, _ := c.coldShare() // only the share of the complete run must be large enough
+		c.tell("%s", text)
+	}
 }
 
 // report sums up.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/coldreads"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -37,6 +38,9 @@ type fleetOptions struct {
 	acks              int
 	timeout           time.Duration // cluster-node-timeout
 	networked, limits bool          // whether to try for namespaces and small file systems
+	cold              bool          // whether to draw directives from package coldreads
+	seed              uint64
+	args              []string // further directives
 	tell              func(format string, args ...any)
 }
 
@@ -88,7 +92,12 @@ func (f *fleet) add(i int, o fleetOptions) error {
 		"--backup-url", f.backupURL(), "--backup-recipients", "none", "--backup-log-interval", "1", "--backup-max-held", "16mb",
 		"--log-segment-size", "1mb", "--repl-backlog-size", "512kb", "--replication-max-held", "1mb",
 	}
-	options := testnode.CairnOptions(o.binary, filepath.Join(f.dir, fmt.Sprint("node", i)), args...)
+	if o.cold {
+		cold := coldreads.Directives(rand.New(rand.NewPCG(o.seed, uint64(200+i))))
+		o.tell("node%d: %s", i, strings.Join(cold, " "))
+		args = append(args, cold...)
+	}
+	options := testnode.CairnOptions(o.binary, filepath.Join(f.dir, fmt.Sprint("node", i)), append(args, o.args...)...)
 	options.ReadyTimeout = time.Minute
 	if f.network != nil {
 		options.Host = f.network.host(i)

@@ -6,16 +6,18 @@
 // all that was there.
 //
 //	go run ./tools/torture -duration 1h
+//	go run ./tools/torture -duration 1h -cold    most reads go to table files; see package coldreads
 //	go run ./tools/torture -mode failover -trials 20
 //	go run ./tools/torture -mode crowd -shards 50 -duration 5m
 //
 // As root on Linux every node gets a network namespace, so that each direction between any two can
 // be cut, and some a small file system; elsewhere partitions and full disks are left out, and the
-// program says so.
+// program says so. Arguments after "--" are directives for all nodes.
 package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -39,6 +41,7 @@ func main() {
 	faults := flag.String("faults", "", "names of faults, with commas; all by default: "+faultNames())
 	trials := flag.Int("trials", 20, "of each kind, in the failover mode")
 	dir := flag.String("dir", "", "an empty folder; a temporary one by default")
+	cold := flag.Bool("cold", false, "in the torture mode, use tiny caches and add a checked workload that exceeds them")
 	flag.Parse()
 	if *acks < 0 {
 		*acks = 1
@@ -48,7 +51,7 @@ func main() {
 	}
 	if err := start(*mode, *dir, *trials, &campaign{
 		seed: *seed, duration: *duration, workers: *workers, pace: *pace, names: *faults, out: os.Stdout,
-		fleet: fleetOptions{shards: *shards, replicas: *replicas, acks: *acks, timeout: time.Second, networked: true, limits: true},
+		fleet: fleetOptions{shards: *shards, replicas: *replicas, acks: *acks, timeout: time.Second, networked: true, limits: true, cold: *cold, seed: *seed, args: flag.Args()},
 	}); err != nil {
 		fmt.Fprintln(os.Stderr, "torture:", err)
 		os.Exit(1)
@@ -56,6 +59,9 @@ func main() {
 }
 
 func start(mode, dir string, trials int, c *campaign) (err error) {
+	if c.fleet.cold && (mode != "torture" || c.fleet.acks == 0) {
+		return errors.New("-cold needs the torture mode and -acks of at least 1")
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	if c.fleet.binary, err = testnode.Build(); err != nil {

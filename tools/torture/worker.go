@@ -48,10 +48,15 @@ const (
 
 func newStore(seed uint64) *store {
 	s := &store{begin: time.Now(), rng: rand.New(rand.NewPCG(seed, 3)), run: fmt.Sprintf("%x", seed&0xffff), settled: make(map[string]settled)}
-	for i := range liveObjects {
+	s.grow(liveObjects)
+	return s
+}
+
+// grow adds n objects. It must be called before the workers start.
+func (s *store) grow(n int) {
+	for i := range n {
 		s.live = append(s.live, s.create(kind(i%int(kinds))))
 	}
-	return s
 }
 
 // create makes an object in a slot that its number decides. The caller holds mu.
@@ -64,7 +69,8 @@ func (s *store) create(k kind) *object {
 func (s *store) draw(rng *rand.Rand) *object {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	i := rng.IntN(len(s.live))
+	// Half of the draws go to the first objects, so that operations overlap however many there are.
+	i := rng.IntN(pick(rng, []int{liveObjects, len(s.live)}))
 	o := s.live[i]
 	if o.full() || time.Since(o.born) > maxAge {
 		s.retired = append(s.retired, o)

@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cairndb/cairn/tools/coldreads"
+)
+
+// coldObjects is the number of additional objects, each of which is used so rarely that it is
+// evicted in between.
+const coldObjects = 20 * liveObjects
+
+// coldRun is the workload of package coldreads, running beside the workers.
+type coldRun struct {
+	workload *coldreads.Workload
+	meter    coldreads.Meter
+	cancel   context.CancelFunc
+	wg       sync.WaitGroup
+	found    atomic.Pointer[violation]
+}
+
+// startCold loads the workload's records and starts it.
+func (c *campaign) startCold(ctx context.Context) (*coldRun, error) {
+	c.store.grow(coldObjects)
+	r := &coldRun{workload: coldreads.New(coldreads.Options{
+		Seed: c.seed, Actors: 2 * c.fleet.shards, Pace: c.pace / 2,
+		Address: func(key string) string { return c.router.owner(slotOf(key)) }, Failed: c.router.refresh,
+	})}
+	if err := r.workload.Load(ctx); err != nil {
+		r.workload.Close()
+		return nil, err
+	}
+	ctx, r.cancel = context.WithCancel(ctx)
+	r.wg.Go(func() { r.meter.Watch(ctx, 250*time.Millisecond, c.cluster.known) })
+	r.wg.Go(func() {
+		if err := r.workload.Run(ctx); err != nil {
+			c.tell("%v", err) // now, so that the log shows which faults preceded it
+			r.found.Store(&violation{err.Error()})
+		}
+	})
+	return r, nil
+}
+
+func (r *coldRun) stop() {
+	r.cancel()
+	r.wg.Wait()
+	r.workload.Close()
+}
+
+// violation returns what the workload has found so far. r may be nil.
+func (r *coldRun) violation() error {
+	if r == nil || r.found.Load() == nil {
+		return nil
+	}
+	return *r.found.Load()
+}
+
+// finishCold checks all records, and that most reads of the run went to the store.
+func (c *campaign) finishCold(ctx context.Context) error {
+	if c.cold == nil {
+		return nil
+	}
+	err := c.cold.workload.Verify(ctx)
+	c.cold.stop()
+	if err != nil && ctx.Err() == nil {
+		return violation{err.Error()}
+	}
+	if err := c.cold.violation(); err != nil {
+		return err
+	}
+	_, err = c.coldShare()
+	return err
+}
+
+func (c *campaign) coldShare() (string, error) {
+	return c.cold.meter.Report(c.cold.workload.Accesses() + c.store.operations.Load())
+}
