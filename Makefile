@@ -9,7 +9,7 @@ export CGO_ENABLED ?= 0
 test lint race explore: export GOFLAGS += -pgo=off
 
 .DEFAULT_GOAL := build
-.PHONY: help build run cluster test lint notices packages chart race bench bench-cold bench-cluster crash torture explore fuzz demo-data clean FORCE
+.PHONY: help build run cluster test lint notices packages chart race bench bench-cold bench-scale bench-cluster crash torture explore fuzz demo-data clean FORCE
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 12
@@ -57,11 +57,12 @@ race: ## the race detector on the packages with goroutines; needs a C compiler
 	CGO_ENABLED=1 $(GO) test -race -short -timeout 20m $(RACE_PACKAGES)
 RACE_PACKAGES = ./engine/... ./cluster/... ./server/...
 
+# CRASH passes further flags to the crash runner, as "-cold" or "-kills 50".
 crash: ## the long run of crash tests: 10,000 crash points and more
 	CAIRN_CRASH_POINTS=10000 $(GO) test -count=1 -timeout 2h -run Crash -v ./engine/...
-	$(GO) run ./tools/crash -kills 300
+	$(GO) run ./tools/crash -kills 300 $(CRASH)
 
-# TORTURE passes further flags, as "-seed 7" or "-acks 0".
+# TORTURE passes further flags, as "-cold", "-seed 7" or "-acks 0".
 TORTURE_TIME ?= 1h
 torture: ## torment a cluster of real processes and check what it promises (partitions and full disks need root)
 	$(GO) run ./tools/torture -duration $(TORTURE_TIME) $(TORTURE)
@@ -77,6 +78,9 @@ endif
 
 bench-cold: ## data far larger than memory, beside kvrocks and fio (needs both in PATH, and a memory cgroup)
 	$(GO) run ./bench/compare -mode cold $(BENCH)
+
+bench-scale: ## 20 and 200 million keys in 1 GiB of memory (needs a memory cgroup, 40 GB of disk and three hours)
+	$(GO) run ./bench/compare -mode scale $(BENCH)
 
 bench-cluster: bin/cairn ## what replicas cost, full and partial syncs, moves of slots, failovers (needs 13 GB of disk)
 	$(GO) run ./bench/compare -mode replica

@@ -144,7 +144,7 @@ func (b *backupBench) arguments(url string, more ...string) []string {
 }
 
 func (b *backupBench) load(ctx context.Context) (err error) {
-	if b.node, err = b.o.cairn(b.binary, "node", nil); err != nil {
+	if b.node, err = b.o.cairn(b.binary, "node"); err != nil {
 		return err
 	}
 	b.node.SetArgs(b.arguments("")...)
@@ -173,22 +173,26 @@ func (b *backupBench) folder(name string) (dir, url string, err error) {
 	return dir, "file://" + dir, os.Mkdir(dir, 0o755)
 }
 
-// backup makes a named backup. Its time is that from the request on until all is in the bucket.
-func (b *backupBench) backup(ctx context.Context, name string) (r backupRun, err error) {
+func (b *backupBench) backup(ctx context.Context, name string) (backupRun, error) {
 	ctx, cancel := context.WithTimeout(ctx, backupLimit)
 	defer cancel()
+	return namedBackup(ctx, b.node, name)
+}
+
+// namedBackup makes a named backup, and times it from the request until it is complete.
+func namedBackup(ctx context.Context, n *testnode.Node, name string) (r backupRun, err error) {
 	progress("making the backup %s", name)
-	before, err := b.node.Usage()
+	before, err := n.Usage()
 	if err != nil {
 		return r, err
 	}
 	began := time.Now()
-	v, err := b.node.Do("CAIRN.BACKUP", "START", name)
+	v, err := n.Do("CAIRN.BACKUP", "START", name)
 	if err := errors.Join(err, v.Err()); err != nil {
 		return r, err
 	}
-	err = await(ctx, b.node, func() (bool, error) {
-		v, err := b.node.Do("CAIRN.BACKUP", "STATUS")
+	err = await(ctx, n, func() (bool, error) {
+		v, err := n.Do("CAIRN.BACKUP", "STATUS")
 		if err := errors.Join(err, v.Err()); err != nil {
 			return false, err
 		}
@@ -208,7 +212,7 @@ func (b *backupBench) backup(ctx context.Context, name string) (r backupRun, err
 	if err != nil {
 		return r, err
 	}
-	after, err := b.node.Usage()
+	after, err := n.Usage()
 	r.cpu = after.CPU() - before.CPU()
 	return r, err
 }

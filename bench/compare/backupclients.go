@@ -53,7 +53,7 @@ func snapshots(ctx context.Context, o options, binary string) error {
 		if err != nil {
 			return err
 		}
-		n, err := o.cairn(program, fmt.Sprint("node-", i), nil, b.arguments(url, "--backup-max-bandwidth", strconv.Itoa(paceOfSnapshots))...)
+		n, err := o.cairn(program, fmt.Sprint("node-", i), b.arguments(url, "--backup-max-bandwidth", strconv.Itoa(paceOfSnapshots))...)
 		if err != nil {
 			return err
 		}

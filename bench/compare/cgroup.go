@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 )
 
 // cgroup is a memory cgroup, whose limit includes the page cache. It is a child of the caller's own
@@ -19,7 +20,10 @@ type cgroup struct {
 	undo func()
 }
 
+var cgroupsCreated atomic.Int64
+
 // newCgroup creates a cgroup with the given limit in bytes, or returns nil for a limit of 0.
+// Cgroups must be removed in the reverse order of their creation.
 func newCgroup(limit int64) (*cgroup, error) {
 	if limit == 0 {
 		return nil, nil
@@ -44,7 +48,7 @@ func newCgroup(limit int64) (*cgroup, error) {
 }
 
 func (g *cgroup) create(parent string, limit int64) error {
-	g.dir = filepath.Join(parent, fmt.Sprint("cairn-bench-", os.Getpid()))
+	g.dir = filepath.Join(parent, fmt.Sprintf("cairn-bench-%d-%d", os.Getpid(), cgroupsCreated.Add(1)))
 	bytes := strconv.FormatInt(limit, 10)
 	limitFile, swapFile, swap := "memory.limit_in_bytes", "memory.swappiness", "0"
 	if g.v2 {
@@ -126,17 +130,6 @@ func (g *cgroup) wrap() []string {
 		return nil
 	}
 	return []string{"/bin/sh", "-c", `echo $$ > "$0/cgroup.procs" && exec "$@"`, g.dir}
-}
-
-// peak returns the largest memory usage so far in bytes, or 0 if the kernel does not report it.
-func (g *cgroup) peak() int64 {
-	name := "memory.max_usage_in_bytes"
-	if g.v2 {
-		name = "memory.peak"
-	}
-	b, _ := os.ReadFile(filepath.Join(g.dir, name))
-	n, _ := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64)
-	return n
 }
 
 func (g *cgroup) remove() {

@@ -54,9 +54,9 @@ func churn(ctx context.Context, o options, binary string) error {
 	}
 	fmt.Printf("\nCollections of N elements that change, Cairn beside %s: µs of a command at first, and after the changes (the lowest of the medians of %d rounds).\n"+
 		"Bars: %.0f times the first time, and %.0f times that of %s at N = %d; differences below %v pass (%v if pipelined).\n\n",
-		o.rival.name, o.rounds, churnGrowth, churnRival, o.rival.name, churnRivalSize, churnNoise, paceNoise)
+		o.rivals[0].name, o.rounds, churnGrowth, churnRival, o.rivals[0].name, churnRivalSize, churnNoise, paceNoise)
 	fmt.Printf("| use | command | N | changes | Cairn, first | later | ratio | %s, first | later | Cairn / %s, later | |\n|---|---|---|---|---|---|---|---|---|---|---|\n",
-		o.rival.name, o.rival.name)
+		o.rivals[0].name, o.rivals[0].name)
 	for i, u := range churnUses {
 		if !wanted[u.name] {
 			continue
@@ -119,7 +119,7 @@ func (r churnRow) String() string {
 // measure runs a use on fresh servers.
 func (u churnUse) measure(ctx context.Context, o options, binary string, size int) ([]churnRow, error) {
 	progress("%s, %d elements", u.name, size)
-	sides, err := startSides(o, binary, nil, nil)
+	sides, err := startSides(o, binary)
 	for _, s := range sides {
 		defer s.node.Kill()
 	}

@@ -20,8 +20,10 @@ const coldKeyPrefix = "user:"
 
 // coldKey names a record. The numbers are scrambled so that a load is not in key order for a store
 // that sorts by name.
-func coldKey(i int) string {
-	return coldKeyPrefix + strconv.FormatUint(scramble(uint64(i)+1)>>2|1<<62, 36)
+func coldKey(i int) string { return string(appendColdKey(make([]byte, 0, 32), i)) }
+
+func appendColdKey(b []byte, i int) []byte {
+	return strconv.AppendUint(append(b, coldKeyPrefix...), scramble(uint64(i)+1)>>2|1<<62, 36)
 }
 
 var (
@@ -37,10 +39,13 @@ var (
 // coldValue returns a JSON document of about 210 bytes. Like a real one it has fixed field names,
 // words from small vocabularies, numbers and a random token.
 func coldValue(i, version int) string {
+	return string(appendColdValue(make([]byte, 0, 256), i, version))
+}
+
+func appendColdValue(v []byte, i, version int) []byte {
 	a := scramble(uint64(i)<<8 | uint64(version) + 1)
 	b := scramble(a)
 	given, family := givenNames[a&15], familyNames[a>>4&15]
-	v := make([]byte, 0, 256)
 	text := func(parts ...string) {
 		for _, part := range parts {
 			v = append(v, part...)
@@ -56,7 +61,7 @@ func coldValue(i, version int) string {
 	text(`,"verified":`, strconv.FormatBool(a>>63 == 0))
 	number(`,"locale":"en-US","token":"`, b|1<<63, 16)
 	text(`"}`)
-	return string(v)
+	return v
 }
 
 // zipfian draws from [0, n) with an exponent below 1, which math/rand does not support. The method

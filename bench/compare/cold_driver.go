@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"time"
 
@@ -42,7 +41,8 @@ type coldResult struct {
 	rate          float64 // per second
 	cpu           float64 // microseconds
 	read, written float64 // bytes that reached the block layer
-	p99           time.Duration
+	// Latencies are those of pipelines.
+	p99, p999, longest time.Duration
 }
 
 // measure runs the row against a server. One wrong reply fails it.
@@ -67,21 +67,23 @@ func (r *coldRow) measure(ctx context.Context, n *testnode.Node, seed uint64) (c
 		return coldResult{}, err
 	}
 	var units float64
-	var latencies []time.Duration
-	for _, c := range clients {
-		units, latencies = units+float64(c.units), append(latencies, c.latencies...)
+	var latencies histogram
+	for i := range clients {
+		units += float64(clients[i].units)
+		latencies.merge(&clients[i].latencies)
 	}
 	if units == 0 {
 		return coldResult{}, fmt.Errorf("%s: no request was completed", r.name)
 	}
-	slices.Sort(latencies)
 	return coldResult{
 		units:   int(units),
 		rate:    units / elapsed.Seconds(),
 		cpu:     float64((after.CPU() - before.CPU()).Microseconds()) / units,
 		read:    float64(after.Read-before.Read) / units,
 		written: float64(after.Written-before.Written) / units,
-		p99:     latencies[len(latencies)*99/100],
+		p99:     latencies.quantile(0.99),
+		p999:    latencies.quantile(0.999),
+		longest: latencies.longest,
 	}, nil
 }
 
@@ -90,7 +92,7 @@ type coldClient struct {
 	number    int
 	next      requestSource
 	units     int
-	latencies []time.Duration // of pipelines
+	latencies histogram
 }
 
 func (c *coldClient) run(ctx context.Context, n *testnode.Node, start time.Time) error {
@@ -127,7 +129,7 @@ func (c *coldClient) run(ctx context.Context, n *testnode.Node, start time.Time)
 		if err := c.exchange(conn, batch); err != nil {
 			return err
 		}
-		c.latencies = append(c.latencies, time.Since(sent))
+		c.latencies.add(time.Since(sent))
 	}
 	return nil
 }

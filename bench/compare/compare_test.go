@@ -38,14 +38,27 @@ func TestTable(t *testing.T) {
 	w := workload{"set", 1}
 	redis := results{w: {{100, 1, 2, 10}, {300, 1, 2, 10}, {200, 1, 2, 10}}}
 	cairn := results{w: {{150, 1, 2, 12}, {170, 1, 2, 12}}}
-	got := table(options{rounds: 3, rival: rival{name: "Redis 7.0.15"}}, []workload{w}, redis, cairn)
+	got := table(options{rounds: 3, rivals: []rival{{name: "Redis 7.0.15"}}}, []workload{w}, redis, cairn)
 	want := "| SET | 1 | 200 | 160 | 0.80 (≥ 0.80) | 1.00 / 1.00 | 2.00 / 2.00 | 1.00 (≤ 1.5) | 10.0 / 12.0 | 1.20 (≤ 1.5) | ok |"
 	if !strings.Contains(got, want) {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 	cairn[w] = []measurement{{159, 1, 2, 12}}
-	if got := table(options{rounds: 3, rival: rival{name: "Redis 7.0.15"}}, []workload{w}, redis, cairn); !strings.Contains(got, "| below |") {
+	if got := table(options{rounds: 3, rivals: []rival{{name: "Redis 7.0.15"}}}, []workload{w}, redis, cairn); !strings.Contains(got, "| below |") {
 		t.Errorf("a rate below its bar gave %s", got)
+	}
+}
+
+func TestRivalsTable(t *testing.T) {
+	t.Parallel()
+	w := workload{"set", 1}
+	o := options{rivals: []rival{{name: "Redis"}, {name: "cairn 1", cairn: true}}}
+	got := rivalsTable(o, []workload{w}, []results{{w: {{100, 1, 2, 10}}}, {w: {{96, 1, 3, 11}}}}, results{w: {{90, 1, 2, 12}}})
+	want := "| | pipeline | Cairn/s | Redis/s | ratio | cairn 1/s | ratio | CPU µs/op | p99 ms | below the bar of |\n" +
+		"|---|---|---|---|---|---|---|---|---|---|\n" +
+		"| SET | 1 | 90 | 100 | 0.90 | 96 | 0.94 | 12.0 / 10.0 / 11.0 | 2.00 / 2.00 / 3.00 | cairn 1 |\n"
+	if !strings.HasSuffix(got, want) {
+		t.Errorf("got %s\nwant %s", got, want)
 	}
 }
 

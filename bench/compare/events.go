@@ -15,7 +15,7 @@ const eventBar = 0.9
 
 // withEvents measures SET while a client listens to all keyspace events, two for each SET.
 func withEvents(ctx context.Context, o options, sides []*side) error {
-	fmt.Printf("\n| `notify-keyspace-events AKE`, one listener | pipeline | %s, requests/s | Cairn | ratio | %s, CPU µs a request | Cairn | |\n|---|---|---|---|---|---|---|---|\n", o.rival.name, o.rival.name)
+	fmt.Printf("\n| `notify-keyspace-events AKE`, one listener | pipeline | %s, requests/s | Cairn | ratio | %s, CPU µs a request | Cairn | |\n|---|---|---|---|---|---|---|---|\n", o.rivals[0].name, o.rivals[0].name)
 	for _, w := range []workload{{"set", 1}, {"set", 16}} {
 		rates, cpu := make([][]float64, 2), make([][]float64, 2)
 		for round := range o.rounds {

@@ -26,7 +26,7 @@ const (
 func expiries(ctx context.Context, o options, binary string) error {
 	fmt.Printf("\n%d keys expire within %v, nobody touches them, %s. How late their events come, in ms:\n\n| | p50 | p99 (≤ %d) | longest | CPU s | |\n|---|---|---|---|---|---|\n",
 		o.keys, expirySpan, time.Now().Format("2006-01-02"), lateBar.Milliseconds())
-	sides, err := startSides(o, binary, nil, nil)
+	sides, err := startSides(o, binary)
 	for _, s := range sides {
 		defer s.node.Kill()
 	}

@@ -81,7 +81,7 @@ func syncs(primary *testnode.Node) (full, partial int64, err error) {
 func startTwo(o options, binary string, args ...string) (nodes []*testnode.Node, err error) {
 	args = append([]string{"--appendfsync", "everysec", "--block-cache-size", o.blockCache}, args...)
 	for _, folder := range []string{"primary", "replica"} {
-		n, err := o.cairn(binary, folder, nil, args...)
+		n, err := o.cairn(binary, folder, args...)
 		if err != nil {
 			return nodes, err
 		}

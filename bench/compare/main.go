@@ -3,6 +3,7 @@
 //	go run ./bench/compare                   strings: rate, latency and processor time
 //	go run ./bench/compare -always           the same for SET with appendfsync always
 //	go run ./bench/compare -against PROGRAM  another server, or build of cairn, in Redis's place
+//	go run ./bench/compare -against A,B,C    several of them in one table (also -mode collections)
 //	go run ./bench/compare -mode MODE        one of these:
 //
 //	collections  commands on lists, sets, hashes, sorted sets and streams, and scripts
@@ -14,8 +15,8 @@
 //	tls          strings over TLS, and idle connections
 //	expiry       how late the events of a million expired keys come
 //	cold         data far larger than memory, beside Kvrocks and fio (needs a memory cgroup)
-//	memory       data larger than Cairn's memory (needs root, for a memory cgroup)
-//	startup      time to the first GET, after a clean stop and after SIGKILL
+//	scale        20 and 200 million keys in 1 GiB: costs, latency, restarts, backups (needs a cgroup)
+//	compression  bytes per key and CPU per cold GET for each compression, on Debian's package index
 //	migrate      100 slots moved, without and with clients, beside redis-cli --cluster reshard
 //	replica      what a replica costs, beside a redis-server and its replica
 //	fullsync     a replica attached to 5 GB: MB/s beside the disk's, and how long clients wait
@@ -34,6 +35,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
@@ -52,7 +54,7 @@ type options struct {
 	keys      int
 	always    bool
 	against   string
-	rival     rival
+	rivals    []rival
 	tests     string
 	pipelines string
 	args      []string // further directives for Cairn
@@ -62,16 +64,20 @@ type options struct {
 	recordSize  int
 	blockCache  string
 	memoryLimit int64
-	gets        int
 	rowTime     time.Duration
 	rows, keep  string
 	changes     int
+
+	sizes         string
+	mixedTime     time.Duration
+	expireRecords int
+	packages      string
 }
 
 func main() {
 	var o options
 	var limit time.Duration
-	flag.StringVar(&o.mode, "mode", "compare", "compare, collections, size, popping, churn, packing, messages, tls, expiry, cold, memory, startup, migrate, replica, fullsync, catchup, backup, snapshots or profile")
+	flag.StringVar(&o.mode, "mode", "compare", "compare, collections, size, popping, churn, packing, messages, tls, expiry, cold, scale, compression, migrate, replica, fullsync, catchup, backup, snapshots or profile")
 	flag.StringVar(&o.dir, "dir", "", "where to make a folder for the data, removed afterwards (default: where temporary files go)")
 	flag.StringVar(&o.replica, "replica-dir", "", "where to make a folder for a replica's data (another disk), removed afterwards (default: dir)")
 	flag.IntVar(&o.rounds, "rounds", 5, "rounds, of which medians are shown")
@@ -80,23 +86,26 @@ func main() {
 	flag.IntVar(&o.valueSize, "d", 128, "bytes of a value")
 	flag.IntVar(&o.keys, "keys", 1_000_000, "random keys")
 	flag.BoolVar(&o.always, "always", false, "compare SET with appendfsync always on both")
-	flag.StringVar(&o.against, "against", "", "another server to measure beside, in the modes compare, collections, churn, messages, tls, expiry, replica and snapshots: valkey-server, or another build of cairn (default redis-server); in the mode cold: kvrocks (the default), another build of cairn, or none")
-	flag.StringVar(&o.tests, "tests", "", "tests of redis-benchmark (default set,get,incr,mset; set,get for replica); for messages, some of 1,50,1000,cluster,events,idle; for expiry, cairn or the other server; for backup, folder, s3, archive or dump alone; for cold, some of fio,strings,ttl,small-hashes,hashes,zsets,lists,streams")
+	flag.StringVar(&o.against, "against", "", "another server to measure beside, in the modes compare, collections, churn, messages, tls, expiry, replica and snapshots: valkey-server, or another build of cairn (default redis-server); compare and collections take several, with commas; in the mode cold: kvrocks (the default), another build of cairn, or none")
+	flag.StringVar(&o.tests, "tests", "", "tests of redis-benchmark (default set,get,incr,mset; set,get for replica); for messages, some of 1,50,1000,cluster,events,idle; for expiry, cairn or the other server; for backup, folder, s3, archive or dump alone; for cold, some of fio,strings,ttl,small-hashes,hashes,zsets,lists,streams; for scale, some of "+strings.Join(scaleStepNames(), ",")+"; for compression, values of that directive")
 	flag.StringVar(&o.pipelines, "pipelines", "1,16", "pipeline depths")
-	flag.IntVar(&o.records, "records", 0, "records to load (default 21 million for cold, 6 million for memory, 10 million for startup, 5 million for fullsync and backup, 1 million for catchup, popping and packing, 1000 and then 100,000 for churn)")
+	flag.IntVar(&o.records, "records", 0, "records to load (default 21 million for cold, one per package for compression, 5 million for fullsync and backup, 1 million for catchup, popping and packing, 1000 and then 100,000 for churn)")
 	flag.IntVar(&o.recordSize, "record-size", 1024, "random bytes of a record")
 	flag.StringVar(&o.blockCache, "block-cache", "0", "Cairn's block-cache-size in the modes that load records")
 	flag.Int64Var(&o.memoryLimit, "memory-limit", 1<<30, "bytes that the cgroup grants, page cache included; 0 for no cgroup")
-	flag.IntVar(&o.gets, "gets", 500_000, "random GETs of the mode memory")
 	flag.IntVar(&o.changes, "changes", 100_000, "changes of each collection in the mode churn")
-	flag.DurationVar(&o.rowTime, "row-time", 8*time.Second, "duration of a row in the mode cold; overwrites run 7.5 times as long")
-	flag.StringVar(&o.rows, "rows", "", "in the mode cold, run only the rows whose names match this regular expression")
-	flag.StringVar(&o.keep, "keep", "", "in the mode cold, keep the data in this directory, and skip the load if it is already there")
-	flag.DurationVar(&limit, "limit", 0, "end after this time (default 40m; 4h for the mode cold)")
+	flag.DurationVar(&o.rowTime, "row-time", 8*time.Second, "duration of a row in the modes cold, scale and compression; rows that write run up to 7.5 times as long")
+	flag.StringVar(&o.rows, "rows", "", "in the mode cold and in the step hot of the mode scale, run only the rows whose names match this regular expression")
+	flag.StringVar(&o.keep, "keep", "", "in the modes cold and scale, keep the data in this directory, and skip the load if it is already there")
+	flag.StringVar(&o.sizes, "sizes", "20000000,200000000", "numbers of keys in the mode scale, with commas")
+	flag.DurationVar(&o.mixedTime, "mixed-time", time.Hour, "duration of the mixed load at each size in the mode scale")
+	flag.IntVar(&o.expireRecords, "expire-records", 0, "in the mode scale, skip the step expire, which loads a store of its own, above this number of keys (default: no limit)")
+	flag.StringVar(&o.packages, "packages", "", "in the mode compression, an uncompressed Packages file (default: the output of apt-cache dumpavail)")
+	flag.DurationVar(&limit, "limit", 0, "end after this time (default 40m; 12h for the modes cold and scale)")
 	flag.Parse()
 	if limit == 0 {
-		if limit = 40 * time.Minute; o.mode == "cold" {
-			limit = 4 * time.Hour
+		if limit = 40 * time.Minute; o.mode == "cold" || o.mode == "scale" {
+			limit = 12 * time.Hour
 		}
 	}
 	o.args = flag.Args()
@@ -117,8 +126,12 @@ func run(ctx context.Context, o options) error {
 		return err
 	}
 	switch o.mode {
-	case "compare", "collections", "churn", "messages", "tls", "expiry", "replica":
-		o.rival, err = findRival(o.against)
+	case "compare", "collections":
+		o.rivals, err = findRivals(o.against)
+	case "churn", "messages", "tls", "expiry", "replica":
+		if o.rivals, err = findRivals(o.against); len(o.rivals) > 1 {
+			err = fmt.Errorf("-against: the mode %s takes one server", o.mode)
+		}
 	case "snapshots", "cold": // they choose their rival themselves
 	default:
 		if o.against != "" {
@@ -163,10 +176,10 @@ func run(ctx context.Context, o options) error {
 		return expiries(ctx, o, binary)
 	case "cold":
 		return cold(ctx, o, binary)
-	case "memory":
-		return largerThanMemory(ctx, o, binary)
-	case "startup":
-		return startup(ctx, o, binary)
+	case "scale":
+		return scale(ctx, o, binary, os.Stdout)
+	case "compression":
+		return compression(ctx, o, binary, os.Stdout)
 	case "migrate":
 		return migrateSlots(ctx, o, binary)
 	case "replica":
@@ -185,11 +198,9 @@ func run(ctx context.Context, o options) error {
 	return errors.New("unknown mode " + o.mode)
 }
 
-// cairn prepares a node with its data in a folder of o.dir; wrap is put before the command (a
-// cgroup's shell).
-func (o options) cairn(binary, folder string, wrap []string, args ...string) (*testnode.Node, error) {
+// cairn prepares a node with its data in a subdirectory of o.dir.
+func (o options) cairn(binary, folder string, args ...string) (*testnode.Node, error) {
 	opts := testnode.CairnOptions(binary, filepath.Join(o.dir, folder), append(args, o.args...)...)
-	opts.Command = append(wrap, opts.Command...)
 	opts.ReadyTimeout = 2 * time.Minute
 	return testnode.New(opts)
 }

@@ -61,13 +61,13 @@ func messages(ctx context.Context, o options, binary string) error {
 		}
 	}
 	fmt.Printf("\nMessages of %d bytes, pipeline 16, medians of %d rounds, %s\n\n", o.valueSize, o.rounds, time.Now().Format("2006-01-02"))
-	fmt.Printf("| | %s, delivered/s | Cairn | ratio | %s, CPU µs a message | Cairn | |\n|---|---|---|---|---|---|---|\n", o.rival.name, o.rival.name)
+	fmt.Printf("| | %s, delivered/s | Cairn | ratio | %s, CPU µs a message | Cairn | |\n|---|---|---|---|---|---|---|\n", o.rivals[0].name, o.rivals[0].name)
 	if wanted["cluster"] {
 		if err := acrossNodes(ctx, o, binary); err != nil {
 			return err
 		}
 	}
-	sides, err := startSides(o, binary, make(results), make(results))
+	sides, err := startSides(o, binary)
 	for _, s := range sides {
 		defer s.node.Kill()
 	}
@@ -97,16 +97,16 @@ func messages(ctx context.Context, o options, binary string) error {
 // acrossNodes measures a publisher and a listener on two nodes of a cluster.
 func acrossNodes(ctx context.Context, o options, binary string) error {
 	halls := make([]hall, 2)
-	for i, name := range []string{o.rival.name, "cairn"} {
+	for i, name := range []string{o.rivals[0].name, "cairn"} {
 		nodes, err := pair(o, func(dir string) testnode.Options {
 			clustered := []string{"--cluster-enabled", "yes", "--appendfsync", "everysec"}
 			switch {
 			case i == 1:
 				return testnode.CairnOptions(binary, dir, append(clustered, o.args...)...)
-			case o.rival.cairn:
-				return testnode.CairnOptions(o.rival.program, dir, append(clustered, o.args...)...)
+			case o.rivals[0].cairn:
+				return testnode.CairnOptions(o.rivals[0].program, dir, append(clustered, o.args...)...)
 			}
-			return testnode.RedisOptions(o.rival.program, dir, clustered...)
+			return testnode.RedisOptions(o.rivals[0].program, dir, clustered...)
 		}, []string{"rival", "cairn"}[i]+"-cluster")
 		defer kill(nodes)
 		if err != nil {

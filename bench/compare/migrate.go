@@ -46,7 +46,7 @@ func migrateSlots(ctx context.Context, o options, binary string) error {
 		return err
 	}
 	progress("moving %d slots with %d keys", movedSlots, o.keys)
-	alone, err := moveAll(ctx, nodes[0], nodes[1])
+	alone, err := moveAll(ctx, nodes[0], nodes[1], movedSlots)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func migrateSlots(ctx context.Context, o options, binary string) error {
 	}
 	traffic := startTraffic(ctx, nodes, tags, o)
 	progress("moving them back under %d clients", o.clients)
-	busy, err := moveAll(ctx, nodes[1], nodes[0])
+	busy, err := moveAll(ctx, nodes[1], nodes[0], movedSlots)
 	pauses, ops, failed := traffic.end()
 	if err != nil {
 		return err
@@ -136,8 +136,8 @@ func loadSlots(ctx context.Context, n *testnode.Node, o options, tags []string, 
 	return err
 }
 
-// moveAll moves the slots and waits until they have moved.
-func moveAll(ctx context.Context, from, to *testnode.Node) (time.Duration, error) {
+// moveAll moves the slots 0 to slots-1 and waits until they have moved.
+func moveAll(ctx context.Context, from, to *testnode.Node, slots int) (time.Duration, error) {
 	id, err := to.Do("CLUSTER", "MYID")
 	if err != nil {
 		return 0, err
@@ -148,24 +148,22 @@ func moveAll(ctx context.Context, from, to *testnode.Node) (time.Duration, error
 	}
 	defer conn.Close()
 	began := time.Now()
-	if _, err := conn.Must("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "0", strconv.Itoa(movedSlots-1), "NODE", id.Text); err != nil {
+	if _, err := conn.Must("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "0", strconv.Itoa(slots-1), "NODE", id.Text); err != nil {
 		return 0, err
 	}
-	for ctx.Err() == nil {
+	err = await(ctx, to, func() (bool, error) {
 		v, err := conn.Must("CLUSTER", "GETSLOTMIGRATIONS")
 		if err != nil {
-			return 0, err
+			return false, err
 		}
 		words := v.Elems[0].Strings()
-		switch state := words[slices.Index(words, "state")+1]; state {
-		case "success":
-			return time.Since(began), nil
-		case "failed", "cancelled":
-			return 0, fmt.Errorf("the migration has ended: %v", words)
+		state := words[slices.Index(words, "state")+1]
+		if state == "failed" || state == "cancelled" {
+			return false, fmt.Errorf("the migration has ended: %v", words)
 		}
-		time.Sleep(2 * time.Millisecond)
-	}
-	return 0, ctx.Err()
+		return state == "success", nil
+	})
+	return time.Since(began), err
 }
 
 // traffic reads and writes keys of all slots.

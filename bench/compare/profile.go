@@ -29,7 +29,7 @@ func profileNode(ctx context.Context, o options, binary string) error {
 		return err
 	}
 	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-	n, err := o.cairn(binary, "profile", nil, "--pprof-address", address)
+	n, err := o.cairn(binary, "profile", "--pprof-address", address)
 	if err != nil {
 		return err
 	}

@@ -88,7 +88,7 @@ func (b *backupBench) dumps(ctx context.Context) error {
 // loadDump loads a file into an empty node, and returns the time, and the processor time of both
 // processes.
 func (b *backupBench) loadDump(ctx context.Context, file string, keys int) (took, cpu time.Duration, err error) {
-	n, err := b.o.cairn(b.binary, "loaded", nil, b.arguments("")...)
+	n, err := b.o.cairn(b.binary, "loaded", b.arguments("")...)
 	if err != nil {
 		return 0, 0, err
 	}

@@ -71,14 +71,14 @@ func withReplica(ctx context.Context, o options, binary string) error {
 func startSystems(o options, binary string) (systems []*system, err error) {
 	describe := map[string]func(dir string) testnode.Options{
 		"rival": func(dir string) testnode.Options {
-			return o.rival.options(dir, "everysec", o.args)
+			return o.rivals[0].options(dir, "everysec", o.args)
 		},
 		"cairn": func(dir string) testnode.Options {
 			return testnode.CairnOptions(binary, dir, append([]string{"--appendfsync", "everysec"}, o.args...)...)
 		},
 	}
 	for _, kind := range []string{"rival", "cairn"} {
-		label := map[string]string{"rival": o.rival.name, "cairn": "cairn"}[kind]
+		label := map[string]string{"rival": o.rivals[0].name, "cairn": "cairn"}[kind]
 		for replicas, name := range []string{label, label + " with a replica"} {
 			s := &system{name: name, results: map[workload][]measurement{}, followCPU: map[workload][]float64{}, behind: map[workload][]float64{}}
 			systems = append(systems, s)

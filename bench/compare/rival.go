@@ -22,6 +22,18 @@ type rival struct {
 // sameSpeed is the part of another build's rate that each row must reach.
 const sameSpeed = 0.95
 
+// findRivals resolves a comma-separated list of programs. The empty list means redis-server.
+func findRivals(programs string) (rivals []rival, err error) {
+	for program := range strings.SplitSeq(programs, ",") {
+		r, err := findRival(program)
+		if err != nil {
+			return nil, err
+		}
+		rivals = append(rivals, r)
+	}
+	return rivals, nil
+}
+
 // findRival asks the program for its version, which tells what command line it takes.
 func findRival(program string) (rival, error) {
 	path, err := exec.LookPath(cmp.Or(program, "redis-server"))
@@ -33,7 +45,11 @@ func findRival(program string) (rival, error) {
 	}
 	// redis-server takes "version" for the name of a configuration file that isn't there.
 	if out, err := exec.Command(path, "version").Output(); err == nil && strings.HasPrefix(string(out), "cairn ") {
-		return rival{name: strings.TrimSpace(string(out)), program: path, cairn: true}, nil
+		name := strings.TrimSpace(string(out))
+		if name == "cairn unknown" { // built without a version
+			name = filepath.Base(path)
+		}
+		return rival{name: name, program: path, cairn: true}, nil
 	}
 	out, err := exec.Command(path, "--version").Output()
 	if err != nil {

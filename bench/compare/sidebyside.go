@@ -27,12 +27,11 @@ type workload struct {
 	pipeline int
 }
 
-// side is a server under test and its measurements by workload.
+// side is a server under test.
 type side struct {
-	name    string
-	node    *testnode.Node
-	results results
-	reach   []string // see redisBenchmark
+	name  string
+	node  *testnode.Node
+	reach []string // see redisBenchmark
 }
 
 type results map[workload][]measurement
@@ -46,30 +45,38 @@ func compare(ctx context.Context, o options, binary string) error {
 	return sideBySide(ctx, o, binary, []string{o.tests}, preload)
 }
 
-// sideBySide runs the tests on both servers in turn, each group of them on servers of its own, and
+// sideBySide runs the tests on all servers in turn, each group of them on servers of its own, and
 // prints the medians.
 func sideBySide(ctx context.Context, o options, binary string, groups []string, preload func(context.Context, *testnode.Node, options) error) error {
 	var all []workload
-	theirs, ours := make(results), make(results)
+	measured := make([]results, len(o.rivals)+1) // in the order of startSides
+	for i := range measured {
+		measured[i] = make(results)
+	}
 	for i, tests := range groups {
 		o := o
 		o.dir, o.tests = filepath.Join(o.dir, strconv.Itoa(i)), tests
 		loads, err := workloads(o)
 		if err == nil {
-			err = measure(ctx, o, binary, loads, preload, theirs, ours)
+			err = measure(ctx, o, binary, loads, preload, measured)
 		}
 		if err != nil {
 			return err
 		}
 		all = append(all, loads...)
 	}
-	fmt.Print(table(o, all, theirs, ours))
+	theirs, ours := measured[:len(o.rivals)], measured[len(o.rivals)]
+	if len(theirs) == 1 {
+		fmt.Print(table(o, all, theirs[0], ours))
+	} else {
+		fmt.Print(rivalsTable(o, all, theirs, ours))
+	}
 	return nil
 }
 
 // measure runs the workloads on fresh servers and notes what they gave.
-func measure(ctx context.Context, o options, binary string, loads []workload, preload func(context.Context, *testnode.Node, options) error, theirs, ours results) error {
-	sides, err := startSides(o, binary, theirs, ours)
+func measure(ctx context.Context, o options, binary string, loads []workload, preload func(context.Context, *testnode.Node, options) error, measured []results) error {
+	sides, err := startSides(o, binary)
 	for _, s := range sides {
 		defer s.node.Kill()
 	}
@@ -84,16 +91,16 @@ func measure(ctx context.Context, o options, binary string, loads []workload, pr
 	}
 	for round := range o.rounds {
 		for _, w := range loads {
-			order := slices.Clone(sides)
+			order := slices.All(sides)
 			if round%2 == 1 {
-				slices.Reverse(order)
+				order = slices.Backward(sides)
 			}
-			for _, s := range order {
+			for i, s := range order {
 				m, err := benchmark(ctx, o, s.node, w, s.reach...)
 				if err != nil {
 					return fmt.Errorf("%s: %w", s.name, err)
 				}
-				s.results[w] = append(s.results[w], m)
+				measured[i][w] = append(measured[i][w], m)
 				progress("round %d of %d: %-12s %-10s pipeline %-2d %9.0f/s  p99 %6.2f ms  %5.2f µs CPU", round+1, o.rounds, s.name, w.test, w.pipeline, m.rate, m.p99, m.cpu)
 			}
 		}
@@ -101,34 +108,32 @@ func measure(ctx context.Context, o options, binary string, loads []workload, pr
 	return nil
 }
 
-func startSides(o options, binary string, theirs, ours results) ([]*side, error) {
-	fsync := "everysec"
-	if o.always {
-		fsync = "always"
-	}
-	rival := o.rival.options(filepath.Join(o.dir, "rival"), fsync, o.args)
-	var reach [2][]string
-	if o.tls != nil {
-		rival.Args = append(rival.Args, o.tls.directives(0)...)
-		o.args = append(slices.Clone(o.args), o.tls.directives(1)...)
-		reach = [2][]string{o.tls.reach(0), o.tls.reach(1)}
-	}
-	r, err := testnode.New(rival)
-	if err != nil {
-		return nil, err
-	}
-	c, err := o.cairn(binary, "cairn", nil, "--appendfsync", fsync)
-	if err != nil {
-		return nil, err
-	}
-	var sides []*side
-	for _, s := range []*side{{o.rival.name, r, theirs, reach[0]}, {"cairn", c, ours, reach[1]}} {
-		if err := s.node.Start(); err != nil {
+// startSides starts the rivals and then Cairn. After an error it returns those that are running.
+func startSides(o options, binary string) (sides []*side, err error) {
+	for i, r := range append(slices.Clone(o.rivals), rival{name: "cairn", program: binary, cairn: true}) {
+		s := &side{name: r.name}
+		described := r.options(filepath.Join(o.dir, fmt.Sprint("server", i)), o.fsync(), o.args)
+		if o.tls != nil {
+			described.Args = append(described.Args, o.tls.directives(i)...)
+			s.reach = o.tls.reach(i)
+		}
+		if s.node, err = testnode.New(described); err == nil {
+			err = s.node.Start()
+		}
+		if err != nil {
 			return sides, err
 		}
 		sides = append(sides, s)
 	}
 	return sides, nil
+}
+
+// fsync returns the appendfsync policy of all sides.
+func (o options) fsync() string {
+	if o.always {
+		return "always"
+	}
+	return "everysec"
 }
 
 func workloads(o options) ([]workload, error) {
@@ -222,9 +227,13 @@ func parseCSV(out string) (measurement, error) {
 // bar is what Cairn must reach, as a ratio to the other server: at least rate, at most cpu and p99.
 type bar struct{ rate, cpu, p99 float64 }
 
+func (b bar) metBy(ours, theirs measurement) bool {
+	return ours.rate >= theirs.rate*b.rate && ours.cpu <= theirs.cpu*b.cpu && ours.p99 <= theirs.p99*b.p99
+}
+
 // barOf returns the bars of a workload; there are none beside the ones that were agreed on.
-func barOf(o options, w workload) (bar, bool) {
-	if o.rival.cairn {
+func barOf(o options, r rival, w workload) (bar, bool) {
+	if r.cairn {
 		return bar{rate: sameSpeed, cpu: 1000, p99: 1000}, true
 	}
 	if o.tls != nil {
@@ -253,22 +262,15 @@ func barOf(o options, w workload) (bar, bool) {
 // table renders the medians of both sides and Cairn's ratios to Redis.
 func table(o options, loads []workload, theirs, ours results) string {
 	var b strings.Builder
-	policy := "everysec"
-	if o.always {
-		policy = "always"
-	}
 	fmt.Fprintf(&b, "\nCairn beside %s on this machine: %d clients, %d-byte values, %d random keys, appendfsync %s,\nmedians of %d rounds. Ratios are this build of Cairn to %s; the bar follows in brackets.\n\n",
-		o.rival.name, o.clients, o.valueSize, o.keys, policy, o.rounds, o.rival.name)
-	b.WriteString("| | pipeline | " + o.rival.name + "/s | Cairn/s | ratio | p50 ms | p99 ms | ratio | CPU µs/op | ratio | |\n|---|---|---|---|---|---|---|---|---|---|---|\n")
+		o.rivals[0].name, o.clients, o.valueSize, o.keys, o.fsync(), o.rounds, o.rivals[0].name)
+	b.WriteString("| | pipeline | " + o.rivals[0].name + "/s | Cairn/s | ratio | p50 ms | p99 ms | ratio | CPU µs/op | ratio | |\n|---|---|---|---|---|---|---|---|---|---|---|\n")
 	for _, w := range loads {
 		r, c := median(theirs[w]), median(ours[w])
-		limit, known := barOf(o, w)
+		limit, known := barOf(o, o.rivals[0], w)
 		verdict, rateBar, cpuBar, p99Bar := "", "", "", ""
 		if known {
-			verdict = "ok"
-			if c.rate < r.rate*limit.rate || c.cpu > r.cpu*limit.cpu || c.p99 > r.p99*limit.p99 {
-				verdict = "below"
-			}
+			verdict = verdictOf(limit.metBy(c, r))
 			rateBar = fmt.Sprintf(" (≥ %.2f)", limit.rate)
 			if limit.cpu < 1000 {
 				cpuBar, p99Bar = fmt.Sprintf(" (≤ %.1f)", limit.cpu), fmt.Sprintf(" (≤ %.1f)", limit.p99)
@@ -276,6 +278,35 @@ func table(o options, loads []workload, theirs, ours results) string {
 		}
 		fmt.Fprintf(&b, "| %s | %d | %.0f | %.0f | %.2f%s | %.2f / %.2f | %.2f / %.2f | %.2f%s | %.1f / %.1f | %.2f%s | %s |\n",
 			strings.ToUpper(w.test), w.pipeline, r.rate, c.rate, c.rate/r.rate, rateBar, r.p50, c.p50, r.p99, c.p99, c.p99/r.p99, p99Bar, r.cpu, c.cpu, c.cpu/r.cpu, cpuBar, verdict)
+	}
+	return b.String()
+}
+
+// rivalsTable renders Cairn's medians with a rate and a ratio for each of several rivals.
+func rivalsTable(o options, loads []workload, theirs []results, ours results) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "\n%d clients, %d-byte values, %d random keys, appendfsync %s, medians of %d rounds.\n"+
+		"Ratios are this build's rate to the other server's. CPU and p99 list Cairn first, then the others in order.\n\n",
+		o.clients, o.valueSize, o.keys, o.fsync(), o.rounds)
+	b.WriteString("| | pipeline | Cairn/s |")
+	for _, r := range o.rivals {
+		fmt.Fprintf(&b, " %s/s | ratio |", r.name)
+	}
+	fmt.Fprintf(&b, " CPU µs/op | p99 ms | below the bar of |\n%s|\n", strings.Repeat("|---", 6+2*len(o.rivals)))
+	for _, w := range loads {
+		c := median(ours[w])
+		fmt.Fprintf(&b, "| %s | %d | %.0f |", strings.ToUpper(w.test), w.pipeline, c.rate)
+		cpu, p99 := fmt.Sprintf("%.1f", c.cpu), fmt.Sprintf("%.2f", c.p99)
+		var missed []string
+		for i, r := range o.rivals {
+			m := median(theirs[i][w])
+			fmt.Fprintf(&b, " %.0f | %.2f |", m.rate, c.rate/m.rate)
+			cpu, p99 = fmt.Sprintf("%s / %.1f", cpu, m.cpu), fmt.Sprintf("%s / %.2f", p99, m.p99)
+			if limit, known := barOf(o, r, w); known && !limit.metBy(c, m) {
+				missed = append(missed, r.name)
+			}
+		}
+		fmt.Fprintf(&b, " %s | %s | %s |\n", cpu, p99, strings.Join(missed, ", "))
 	}
 	return b.String()
 }

@@ -134,7 +134,7 @@ func sizes(ctx context.Context, o options, binary string) error {
 
 // onNode measures on a node of its own, whose data are removed afterwards.
 func (o options) onNode(ctx context.Context, binary, name string, measure func(context.Context, options, *testnode.Node) error) error {
-	n, err := o.cairn(binary, name, nil, "--block-cache-size", o.blockCache)
+	n, err := o.cairn(binary, name, "--block-cache-size", o.blockCache)
 	if err != nil {
 		return err
 	}

@@ -56,7 +56,7 @@ func overTLS(ctx context.Context, o options, binary string) error {
 	if err := sideBySide(ctx, o, binary, []string{o.tests}, preload); err != nil {
 		return err
 	}
-	sides, err := startSides(o, binary, nil, nil)
+	sides, err := startSides(o, binary)
 	for _, s := range sides {
 		defer s.node.Kill()
 	}

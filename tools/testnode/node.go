@@ -47,6 +47,8 @@ type Node struct {
 	Dir  string
 	// LogFile gets what the process prints, of all its runs.
 	LogFile string
+	// Launched is when the process was last started.
+	Launched time.Time
 
 	cmd     *exec.Cmd
 	exited  chan struct{} // closed when the process ended; exitErr is valid then
@@ -129,6 +131,7 @@ func (n *Node) Launch() error {
 	cmd.Dir = n.Dir
 	cmd.Stdout, cmd.Stderr = log, log
 	DieWithParent(cmd)
+	n.Launched = time.Now()
 	started, exited := make(chan error), make(chan struct{})
 	go func() {
 		// The parent is a thread, so no other goroutine may take this one and end it.
