@@ -11,15 +11,17 @@ import (
 )
 
 type loadCmd struct {
-	File     string `arg:"" optional:"" help:"What to load: an RDB file of Redis (dump.rdb), an append-only file or its appendonlydir, or commands, one a line (SET key value); - or nothing for standard input."`
-	Demo     string `placeholder:"SET" help:"Load a demo data set instead: packages (Debian's package index), gosource (the Go standard library's sources), or auto."`
-	Follow   string `placeholder:"URL" env:"CAIRN_FOLLOW" help:"Copy a running Redis or Valkey (redis://user:password@host:port, rediss:// for TLS) and follow what changes there, until Ctrl-C."`
-	Scan     bool   `help:"With --follow: copy the keys once with SCAN and DUMP, for a source that rejects replication."`
-	Replace  bool   `help:"With --follow: first delete all keys and functions of the target."`
-	Verify   bool   `help:"With --follow: compare all keys before reporting success, instead of a sample."`
-	Limit    int    `help:"Stop after so many records of the demo set; 0 for all."`
-	Addr     string `help:"A node of the cluster, or the node; by default 127.0.0.1:7000, or :6379 if nothing listens there."`
-	Password string `env:"CAIRN_PASSWORD,REDISCLI_AUTH" help:"Send AUTH with it."`
+	File     []string `arg:"" optional:"" help:"What to load: an RDB file of Redis (dump.rdb), an append-only file or its appendonlydir, or commands, one a line (SET key value); - or nothing for standard input. --dir accepts several files."`
+	Demo     string   `placeholder:"SET" help:"Load a demo data set instead: packages (Debian's package index), gosource (the Go standard library's sources), or auto."`
+	Follow   string   `placeholder:"URL" env:"CAIRN_FOLLOW" help:"Copy a running Redis or Valkey (redis://user:password@host:port, rediss:// for TLS) and follow what changes there, until Ctrl-C."`
+	Scan     bool     `help:"With --follow: copy the keys once with SCAN and DUMP, for a source that rejects replication."`
+	Replace  bool     `help:"With --follow: first delete all keys and functions of the target."`
+	Verify   bool     `help:"With --follow: compare all keys before reporting success, instead of a sample."`
+	Limit    int      `help:"Stop after so many records of the demo set; 0 for all."`
+	Addr     string   `help:"A node of the cluster, or the node; by default 127.0.0.1:7000, or :6379 if nothing listens there."`
+	Password string   `env:"CAIRN_PASSWORD,REDISCLI_AUTH" help:"Send AUTH with it."`
+
+	offlineOptions `embed:""`
 }
 
 // Help is shown by "cairn load --help".
@@ -28,16 +30,28 @@ func (loadCmd) Help() string {
 
 To migrate from a running Redis or Valkey, start with --follow, wait for "live", stop the application and press Ctrl-C. The command waits for the last writes of every primary and compares the two sides; exit code 0 means that the application can start on the target. A second Ctrl-C aborts. For a rediss:// source, --cacert adds a CA, and --cert with --cert-key is the client certificate.
 
+With --dir, no server is involved: the command sorts the files and builds a new data directory, which is much faster. For a cluster, run it once per node with --node, and then the commands that it prints. Scripts, and most commands with keys in several slots, need an online load. To resume an interrupted load, run the same command on the same input. A server does not start on an incomplete directory.
+
   cairn load --demo auto
   cairn load /var/lib/redis/dump.rdb
   cairn load commands.txt
   cairn load /var/lib/redis/appendonlydir
   cairn load --follow redis://10.0.0.5:6379 --addr 127.0.0.1:7000
+  cairn load --dir /var/lib/cairn dump.rdb
+  cairn load --dir /var/lib/cairn --node 1/3 shard1.rdb shard2.rdb
   printf 'SET a 1\nSET b 2\n' | cairn load --addr 127.0.0.1:6379`
 }
 
 func (c *loadCmd) Run(out *output) error {
-	if c.Follow != "" && (c.File != "" || c.Demo != "") {
+	switch {
+	case c.Dir != "":
+		return c.build(out)
+	case c.Node != "" || c.Memory != "" || c.Config != "":
+		return usageError("--node, --memory and --config require --dir")
+	case len(c.File) > 1:
+		return usageError("several files require --dir; load them into a running node one at a time")
+	}
+	if c.Follow != "" && (len(c.File) > 0 || c.Demo != "") {
 		return usageError("give a file, --demo, or --follow (which CAIRN_FOLLOW stands for, too)")
 	}
 	if c.Follow != "" {
@@ -114,12 +128,12 @@ func (c *loadCmd) source() (*input, error) {
 	if c.Demo != "" {
 		return in, nil
 	}
-	if c.File == "" || c.File == "-" {
+	if len(c.File) == 0 || c.File[0] == "-" {
 		in.each = load.StandardInput(&in.left)
 		return in, nil
 	}
 	var err error
-	in.each, err = load.OpenFile(c.File, &in.left)
+	in.each, err = load.OpenFile(c.File[0], &in.left)
 	if in.left.Snapshot {
 		in.what = "Loading RDB"
 	}

@@ -71,3 +71,12 @@ func OpenBare(bare []byte, maxLen int64) (v Value, expireAt int64, err error) {
 	}
 	return v, int64(binary.LittleEndian.Uint64(bare[len(bare)-8:])), err
 }
+
+// BareString decodes a bare value if it is a valid string of at most maxLen bytes.
+func BareString(bare string, maxLen int64) (text []byte, expireAt int64, ok bool) {
+	if bare == "" || bare[0] != kindString {
+		return nil, 0, false
+	}
+	v, expireAt, err := OpenBare([]byte(bare), maxLen)
+	return v.String, expireAt, err == nil
+}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/wire"
@@ -42,56 +41,28 @@ type applier struct {
 	// shard is the part of a source cluster that the commands come from, or nil.
 	shard *wire.Shard
 
-	// logged is set once a file has shown that a server wrote it: it has a snapshot, several parts,
-	// or a record of an idempotency ID. One of these precedes every duplicate XADD.
-	logged bool
-
+	replay
 	db      int
-	missing error      // why the target cannot select db
-	multi   bool       // a transaction is open
-	queue   [][]string // its commands
+	missing error // why the target cannot select db
 }
 
 // forReplicas are commands of a replication stream that change no data.
 var forReplicas = []string{"PING", "PUBLISH", "SPUBLISH", "REPLCONF"}
 
-// apply handles one record. Commands of a transaction are held back until its EXEC.
+// apply handles one record.
 func (a *applier) apply(args []string) error {
 	switch args[0] {
-	case loadValue:
-		if !a.multi {
-			return a.write(loadValue, args)
-		}
 	case allAnswered:
-		if a.multi { // what follows would become part of the transaction
-			return errors.New("the file ends in the middle of a transaction, and is not the last one")
+		if err := a.endPart(); err != nil {
+			return err
 		}
-		a.logged = true
 		return a.l.awaitAll()
 	case needsRoom:
 		if len(args) == 3 {
 			return a.room(args)
 		}
 	}
-	switch name := strings.ToUpper(args[0]); {
-	case name == "MULTI" && len(args) == 1:
-		a.multi = true
-	case !a.multi:
-		return a.execute(name, args)
-	case name == "EXEC":
-		queue := a.queue
-		a.multi, a.queue = false, nil
-		for _, args := range queue {
-			if err := a.apply(args); err != nil {
-				return err
-			}
-		}
-	case name == "DISCARD":
-		a.multi, a.queue = false, nil
-	default:
-		a.queue = append(a.queue, args)
-	}
-	return nil
+	return a.unwrap(args, a.execute)
 }
 
 // end is called after the last record, with the error that ended the source.
@@ -117,8 +88,8 @@ func (a *applier) execute(name string, args []string) error {
 		return a.selectDatabase(args[1])
 	case a.live && slices.Contains(forReplicas, name):
 		return nil
-	case name == "CLUSTER" && len(args) > 1 && strings.EqualFold(args[1], "SYNCSLOTS"):
-		return nil // the state of a slot migration; its keys arrive as ordinary commands
+	case isSyncSlots(name, args):
+		return nil
 	case name == "FUNCTION" || name == "SCRIPT":
 		return a.broadcast(args)
 	case name == "FLUSHALL":
@@ -134,10 +105,9 @@ func (a *applier) execute(name string, args []string) error {
 // selectDatabase sets the database of the commands that follow. A missing one matters only if one
 // of them writes.
 func (a *applier) selectDatabase(index string) error {
-	db, err := strconv.Atoi(index)
-	if err != nil || db < 0 {
-		// The commands that follow would overwrite keys of another database.
-		return fmt.Errorf("SELECT %s: invalid database index", quoted(index))
+	db, err := parseDatabase(index)
+	if err != nil {
+		return err
 	}
 	a.db, a.missing = db, a.l.checkDatabase(a.l.ctx, db)
 	if !errors.As(a.missing, new(*missingDatabase)) {
@@ -206,29 +176,19 @@ func (a *applier) write(name string, args []string) error {
 	if a.shard != nil && len(args) > 1 && firstKeyOnly(name) && !a.shard.Has(slotOf(args[1])) {
 		return errSlotsMoved
 	}
+	args, mark := a.normalize(name, args, a.live)
 	switch {
-	case name == markCommand:
-		a.logged = true
-	case name == "XADD" && (a.live || a.logged) && isDuplicate(args):
-		return nil // the target may not know the idempotency ID, and would add the entry
-	case name == "XADD" || name == "XTRIM":
-		rewritten, mark := rewriteStream(args)
-		a.logged = a.logged || mark != nil
-		if err := a.route(rewritten); err != nil || mark == nil {
+	case args == nil:
+		return nil
+	case mark != nil:
+		if err := a.route(args); err != nil {
 			return err
 		}
 		return a.route(mark)
-	case name == "EXPIRE" || name == "PEXPIRE":
-		args = expireAsDelete(name, args)
-	case name == "HEXPIRE" || name == "HPEXPIRE":
-		args = expireAsDelete(name, fieldsLast(args, 1))
-	case fieldWidths[name] > 0:
-		args = fieldsLast(args, fieldWidths[name])
 	case name == loadValue && len(args) == 3 && !a.l.reads(args[2]):
 		payload, expireAt := rdb.PayloadOf(args[2])
 		return a.convert(args, payload, expireAt)
 	case (name == "RESTORE" || name == "RESTORE-ASKING") && len(args) >= 4:
-		args = append([]string{"RESTORE"}, args[1:]...)
 		if !a.l.reads(args[3]) {
 			return a.convert(args, args[3], restoreExpiry(args))
 		}

@@ -62,6 +62,9 @@ func openRecords(name string, in io.Reader, left *LeftOut) (Records, error) {
 
 // each is the file's commands as records. An error tells where it is.
 func (r *commandReader) each(yield func([]string) error) error {
+	if r.left != nil {
+		r.left.position = func() string { return r.name + ", " + r.place() }
+	}
 	for {
 		args, err := r.next()
 		switch {
@@ -208,12 +211,15 @@ func (r *commandReader) header(sign byte, limit int) (int, error) {
 }
 
 // readLine reads up to and with the next line end; at the file's end it returns the rest and
-// io.ErrUnexpectedEOF.
+// io.ErrUnexpectedEOF. The line is valid until the next read.
 func (r *commandReader) readLine(limit int) ([]byte, error) {
 	var line []byte
 	for {
 		part, err := r.in.ReadSlice('\n')
 		r.offset += int64(len(part))
+		if line == nil && err == nil && len(part) <= limit {
+			return part, nil
+		}
 		line = append(line, part...)
 		switch {
 		case len(line) > limit && err != io.EOF:

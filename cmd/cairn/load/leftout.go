@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // LeftOut counts the contents of a file that are not loaded.
@@ -15,12 +16,23 @@ type LeftOut struct {
 
 	replay bool                   // commands follow the snapshot, and may renew keys that have expired
 	onFail func(what, key string) // if set, is called at once for each failure
+
+	now      time.Time     // against which a snapshot's keys have expired; zero for the clock
+	position func() string // of the last record, for messages
 }
 
 type leftKind struct {
 	what  string // in the plural
 	count int64
 	keys  []string // the first ones
+}
+
+// hasExpired reports whether an expiry time, in unix milliseconds, has passed.
+func (l *LeftOut) hasExpired(at int64) bool {
+	if l.now.IsZero() {
+		return at <= time.Now().UnixMilli()
+	}
+	return at <= l.now.UnixMilli()
 }
 
 // note counts an item whose omission is not a failure.

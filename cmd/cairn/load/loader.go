@@ -4,6 +4,7 @@
 // pipelines the result to the owners of the slots (lane.go). While a log of commands is replayed,
 // only the log may delete keys, so the Loader holds the target in import mode (importmode.go).
 // Migration copies a running server, by replication (follow.go, cutover.go) or by SCAN (scan.go).
+// Input (input.go) translates a file for the offline load of package bulk.
 //
 // Success means that nothing was left out. The package prints nothing.
 package load
@@ -295,12 +296,7 @@ func (l *Loader) note(text string) {
 	if len(l.samples) >= maxProblems || len(l.samples) >= maxSamples && known {
 		return
 	}
-	text = strings.Map(func(r rune) rune { // error replies quote the arguments
-		if unicode.IsControl(r) {
-			return unicode.ReplacementChar
-		}
-		return r
-	}, text)
+	text = printable(text)
 	if slices.Contains(l.samples, text) {
 		return
 	}
@@ -341,15 +337,33 @@ func (l *Loader) count(args []string, v wire.Value) {
 	l.fail(args, v.Text)
 }
 
-// fail counts a command that was not executed, and names its key.
+// fail counts a command that was not executed.
 func (l *Loader) fail(args []string, why string) {
-	if args[0] == markCommand && (strings.Contains(why, "no entry with this ID") || strings.Contains(why, "No such message")) {
-		return // the entry has been trimmed, so its record has no use
+	if text := DescribeFailure(args, why); text != "" {
+		l.failed.Add(1)
+		l.note(text)
 	}
-	l.failed.Add(1)
+}
+
+// DescribeFailure returns a line that names a failed command, its error and its key. It returns ""
+// if the failure loses no data.
+func DescribeFailure(args []string, why string) string {
+	if args[0] == markCommand && (strings.Contains(why, "no entry with this ID") || strings.Contains(why, "No such message")) {
+		return "" // the entry has been trimmed, so its record has no use
+	}
 	text := fmt.Sprintf("%.*s: %s", longestWord, args[0], why)
 	if idx := keysOf(args); len(idx) > 0 {
 		text += " (" + quoted(args[idx[0]]) + ")"
 	}
-	l.note(text)
+	return printable(text)
+}
+
+// printable replaces control characters, which error replies copy from the arguments.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return unicode.ReplacementChar
+		}
+		return r
+	}, text)
 }

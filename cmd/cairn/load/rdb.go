@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"time"
 
 	"github.com/cairndb/cairn/engine/rdb"
 )
@@ -36,6 +35,7 @@ func openSnapshot(name string, in io.Reader, left *LeftOut) (Records, error) {
 }
 
 func (r *Snapshot) each(yield func([]string) error) error {
+	r.Left.position = func() string { return fmt.Sprintf("%s, before byte %d", r.Name, r.File.Offset()) }
 	if err := r.Keys(yield); err != nil {
 		return err
 	}
@@ -142,11 +142,13 @@ func (r *Snapshot) storing(e *rdb.Entry) ([]string, error) {
 	return r.room.command(e), nil
 }
 
+var tooLongValues = fmt.Sprintf("values longer than %d MiB", MaxArgument>>20)
+
 // serves reports whether a part of the file can be loaded, and notes why not.
 func (r *Snapshot) serves(e *rdb.Entry) bool {
 	switch e.Part {
 	case rdb.PartTooLong:
-		r.Left.fail(fmt.Sprintf("values longer than %d MiB", MaxArgument>>20), e.Key)
+		r.Left.fail(tooLongValues, e.Key)
 	case rdb.PartModuleValue:
 		r.Left.fail("values of the module type "+e.Module, e.Key)
 	case rdb.PartUnserved:
@@ -158,7 +160,7 @@ func (r *Snapshot) serves(e *rdb.Entry) bool {
 	case rdb.PartFunctions:
 		return true
 	default:
-		if e.ExpireAt != 0 && e.ExpireAt <= time.Now().UnixMilli() && !r.Left.replay && !r.File.AOFBase {
+		if e.ExpireAt != 0 && r.Left.hasExpired(e.ExpireAt) && !r.Left.replay && !r.File.AOFBase {
 			r.expired = true
 			r.Left.note("keys that have expired")
 			return false

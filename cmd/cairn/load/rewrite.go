@@ -128,6 +128,12 @@ func idempotentFunction(args []string) []string {
 	return args
 }
 
+// isSyncSlots reports whether a command only carries the state of a slot migration, whose keys
+// arrive as ordinary commands.
+func isSyncSlots(name string, args []string) bool {
+	return name == "CLUSTER" && len(args) > 1 && strings.EqualFold(args[1], "SYNCSLOTS")
+}
+
 // flushedSlots returns the slots that Redis's TRIMSLOTS or Valkey's CLUSTER FLUSHSLOT deletes, or
 // nil for any other command.
 func flushedSlots(name string, args []string) *wire.Shard {

@@ -1,0 +1,84 @@
+package load
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// replay is the part of translating a sequence of commands that does not depend on the target.
+type replay struct {
+	// logged is set once a file has shown that a server wrote it: it has a snapshot, several parts,
+	// or a record of an idempotency ID. One of these precedes every duplicate XADD.
+	logged bool
+
+	multi bool       // a transaction is open
+	queue [][]string // its commands
+}
+
+// endPart is called after a snapshot, and between the files of an append-only directory.
+func (r *replay) endPart() error {
+	if r.multi { // what follows would become part of the transaction
+		return errors.New("the file ends in the middle of a transaction, and is not the last one")
+	}
+	r.logged = true
+	return nil
+}
+
+// unwrap passes a command to execute, with its name in upper case. It holds back the commands of a
+// transaction until its EXEC.
+func (r *replay) unwrap(args []string, execute func(name string, args []string) error) error {
+	switch name := strings.ToUpper(args[0]); {
+	case name == "MULTI" && len(args) == 1:
+		r.multi = true
+	case !r.multi:
+		return execute(name, args)
+	case name == "EXEC":
+		queue := r.queue
+		r.multi, r.queue = false, nil
+		for _, args := range queue {
+			if err := execute(strings.ToUpper(args[0]), args); err != nil {
+				return err
+			}
+		}
+	case name == "DISCARD":
+		r.multi, r.queue = false, nil
+	default:
+		r.queue = append(r.queue, args)
+	}
+	return nil
+}
+
+// normalize returns a write in a form that clients may send, or nil if it must be skipped. mark, if
+// not nil, is a command that must follow. live is set for the stream of a running server.
+func (r *replay) normalize(name string, args []string, live bool) (command, mark []string) {
+	switch {
+	case name == markCommand:
+		r.logged = true
+	case name == "XADD" && (live || r.logged) && isDuplicate(args):
+		return nil, nil // the target may not know the idempotency ID, and would add the entry
+	case name == "XADD" || name == "XTRIM":
+		args, mark = rewriteStream(args)
+		r.logged = r.logged || mark != nil
+	case name == "EXPIRE" || name == "PEXPIRE":
+		args = expireAsDelete(name, args)
+	case name == "HEXPIRE" || name == "HPEXPIRE":
+		args = expireAsDelete(name, fieldsLast(args, 1))
+	case fieldWidths[name] > 0:
+		args = fieldsLast(args, fieldWidths[name])
+	case (name == "RESTORE" || name == "RESTORE-ASKING") && len(args) >= 4:
+		args = append([]string{"RESTORE"}, args[1:]...)
+	}
+	return args, mark
+}
+
+// parseDatabase parses the argument of SELECT. An invalid one is fatal, because the commands that
+// follow would overwrite keys of another database.
+func parseDatabase(index string) (int, error) {
+	db, err := strconv.Atoi(index)
+	if err != nil || db < 0 {
+		return 0, fmt.Errorf("SELECT %s: invalid database index", quoted(index))
+	}
+	return db, nil
+}
