@@ -45,38 +45,48 @@ type coldResult struct {
 	p99, p999, longest time.Duration
 }
 
-// measure runs the row against a server. One wrong reply fails it.
-func (r *coldRow) measure(ctx context.Context, n *testnode.Node, seed uint64) (coldResult, error) {
-	before, err := n.Usage()
-	if err != nil {
-		return coldResult{}, err
-	}
+// run sends the row's requests, and returns the number of keys or elements and the latencies. One
+// wrong reply fails it.
+func (r *coldRow) run(ctx context.Context, addr string, seed uint64) (units int, latencies *histogram, err error) {
 	clients := make([]coldClient, r.clients)
 	group, ctx := errgroup.WithContext(ctx)
 	start := time.Now()
 	for i := range clients {
 		clients[i] = coldClient{row: r, number: i, next: r.source(i, rand.New(rand.NewPCG(seed, uint64(i))))}
-		group.Go(func() error { return clients[i].run(ctx, n, start) })
+		group.Go(func() error { return clients[i].run(ctx, addr, start) })
 	}
 	if err := group.Wait(); err != nil {
-		return coldResult{}, fmt.Errorf("%s: %w", r.name, err)
+		return 0, nil, fmt.Errorf("%s: %w", r.name, err)
 	}
-	elapsed := time.Since(start)
+	latencies = new(histogram)
+	for i := range clients {
+		units += clients[i].units
+		latencies.merge(&clients[i].latencies)
+	}
+	if units == 0 {
+		return 0, nil, fmt.Errorf("%s: no request was completed", r.name)
+	}
+	return units, latencies, nil
+}
+
+// measure runs the row against a server and reads the server's accounting around it.
+func (r *coldRow) measure(ctx context.Context, n *testnode.Node, seed uint64) (coldResult, error) {
+	before, err := n.Usage()
+	if err != nil {
+		return coldResult{}, err
+	}
+	start := time.Now()
+	count, latencies, err := r.run(ctx, n.Addr(), seed)
+	if err != nil {
+		return coldResult{}, err
+	}
+	units, elapsed := float64(count), time.Since(start)
 	after, err := n.Usage()
 	if err != nil {
 		return coldResult{}, err
 	}
-	var units float64
-	var latencies histogram
-	for i := range clients {
-		units += float64(clients[i].units)
-		latencies.merge(&clients[i].latencies)
-	}
-	if units == 0 {
-		return coldResult{}, fmt.Errorf("%s: no request was completed", r.name)
-	}
 	return coldResult{
-		units:   int(units),
+		units:   count,
 		rate:    units / elapsed.Seconds(),
 		cpu:     float64((after.CPU() - before.CPU()).Microseconds()) / units,
 		read:    float64(after.Read-before.Read) / units,
@@ -95,8 +105,8 @@ type coldClient struct {
 	latencies histogram
 }
 
-func (c *coldClient) run(ctx context.Context, n *testnode.Node, start time.Time) error {
-	conn, err := n.Dial()
+func (c *coldClient) run(ctx context.Context, addr string, start time.Time) error {
+	conn, err := wire.Dial(addr)
 	if err != nil {
 		return err
 	}

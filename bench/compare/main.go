@@ -70,11 +70,13 @@ type options struct {
 
 	sizes         string
 	mixedTime     time.Duration
+	spaceWait     time.Duration
 	expireRecords int
 	packages      string
 }
 
 func main() {
+	runIfProbe()
 	var o options
 	var limit time.Duration
 	flag.StringVar(&o.mode, "mode", "compare", "compare, collections, size, popping, churn, packing, messages, tls, expiry, cold, scale, compression, migrate, replica, fullsync, catchup, backup, snapshots or profile")
@@ -99,6 +101,7 @@ func main() {
 	flag.StringVar(&o.keep, "keep", "", "in the modes cold and scale, keep the data in this directory, and skip the load if it is already there")
 	flag.StringVar(&o.sizes, "sizes", "20000000,200000000", "numbers of keys in the mode scale, with commas")
 	flag.DurationVar(&o.mixedTime, "mixed-time", time.Hour, "duration of the mixed load at each size in the mode scale")
+	flag.DurationVar(&o.spaceWait, "space-wait", 30*time.Second, "in the mode scale, stop waiting for disk space when the store has not changed for this long")
 	flag.IntVar(&o.expireRecords, "expire-records", 0, "in the mode scale, skip the step expire, which loads a store of its own, above this number of keys (default: no limit)")
 	flag.StringVar(&o.packages, "packages", "", "in the mode compression, an uncompressed Packages file (default: the output of apt-cache dumpavail)")
 	flag.DurationVar(&limit, "limit", 0, "end after this time (default 40m; 12h for the modes cold and scale)")

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/testnode"
 )
@@ -16,6 +17,8 @@ import (
 // The steps in this file copy the data: to another shard, to a replica, to a backup and back.
 
 const scaleMovedSlots = 1000
+
+func isMoved(record int) bool { return keys.Slot([]byte(coldKey(record))) < scaleMovedSlots }
 
 // move moves slots to an empty primary.
 func (r *scaleRun) move(ctx context.Context) error {
@@ -30,12 +33,11 @@ func (r *scaleRun) move(ctx context.Context) error {
 	if err := joinEmptyPrimary(ctx, source, target); err != nil {
 		return err
 	}
-	hot, err := r.warmHotKeys(ctx, source)
-	if err != nil {
+	if err := r.warmHotKeys(ctx, source); err != nil {
 		return err
 	}
 	var took time.Duration
-	err = r.probeHotKeys(ctx, source, hot, "during a slot move", func(ctx context.Context) (err error) {
+	err = r.probeHotKeys(ctx, source, "during a slot move", func(ctx context.Context) (err error) {
 		took, err = moveAll(ctx, source, target, scaleMovedSlots)
 		return err
 	})
@@ -129,11 +131,10 @@ func (r *scaleRun) hotDuringBackup(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	hot, err := r.warmHotKeys(ctx, n)
-	if err != nil {
+	if err := r.warmHotKeys(ctx, n); err != nil {
 		return err
 	}
-	return r.probeHotKeys(ctx, n, hot, name, func(ctx context.Context) error {
+	return r.probeHotKeys(ctx, n, name, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, r.o.rowTime)
 		defer cancel()
 		if _, err := namedBackup(ctx, n, "probed"); !errors.Is(err, context.DeadlineExceeded) {

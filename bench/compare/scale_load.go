@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/tools/testnode"
@@ -100,7 +101,23 @@ func (r *scaleRun) runTool(ctx context.Context, stdin io.Reader, args ...string)
 // bulkLoad builds a data directory from command files, or from stdin if there are none.
 func (r *scaleRun) bulkLoad(ctx context.Context, dir string, stdin io.Reader, files ...string) (toolRun, error) {
 	progress("loading %d keys", r.records)
-	return r.runTool(ctx, stdin, append([]string{"load", "--dir", dir}, files...)...)
+	config := filepath.Join(r.work, "load.conf")
+	if err := os.WriteFile(config, configFile(r.o.args), 0o644); err != nil {
+		return toolRun{}, err
+	}
+	return r.runTool(ctx, stdin, append([]string{"load", "--dir", dir, "--config", config}, files...)...)
+}
+
+// configFile converts a server's arguments, so that the loader writes tables as that server would.
+func configFile(args []string) (text []byte) {
+	for _, arg := range args {
+		if name, ok := strings.CutPrefix(arg, "--"); ok {
+			text = append(append(text, '\n'), name...)
+		} else {
+			text = strconv.AppendQuote(append(text, ' '), arg)
+		}
+	}
+	return append(text, '\n')
 }
 
 func (r *scaleRun) reportLoad(name string, run toolRun) {

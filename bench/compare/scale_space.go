@@ -12,12 +12,8 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-const (
-	// spaceSlack is the share of the store's original size that may remain of deleted data.
-	spaceSlack = 0.05
-	// spacePatience is the number of row times without progress after which a wait for space ends.
-	spacePatience = 4
-)
+// spaceSlack is the share of the store's original size that may remain of deleted data.
+const spaceSlack = 0.05
 
 func absentRequest(i int) checkedRequest {
 	return checkedRequest{[]string{"GET", coldKey(i)}, func(v wire.Value) (int, bool) { return 1, v.Null }}
@@ -91,7 +87,7 @@ func (r *scaleRun) awaitSpace(ctx context.Context, n *testnode.Node, name string
 		if now := float64(storeBytes(n.Dir)) / float64(before); now != share {
 			share, changed = now, time.Now()
 		}
-		return share <= live+spaceSlack || time.Since(changed) > spacePatience*r.o.rowTime, nil
+		return share <= live+spaceSlack || time.Since(changed) > r.o.spaceWait, nil
 	})
 	if err != nil {
 		return err

@@ -76,5 +76,5 @@ func (r *scaleRun) reportLatency(label string, d time.Duration) {
 // reportCopy records the duration of a copy per GB of the store's files.
 func (r *scaleRun) reportCopy(name string, took time.Duration, bytes int64) {
 	gb := float64(bytes) / 1e9
-	r.report(name+": seconds per GB", "%.1f (%.2f GB in %.1f s)", took.Seconds()/gb, gb, took.Seconds())
+	r.report(name+": seconds per GB", "%.1f (%.3g GB in %.1f s)", took.Seconds()/gb, gb, took.Seconds())
 }

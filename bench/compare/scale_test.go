@@ -16,6 +16,11 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
+func TestMain(m *testing.M) {
+	runIfProbe()
+	m.Run()
+}
+
 func TestHistogram(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(1, 1))
@@ -77,6 +82,31 @@ func TestScaleTable(t *testing.T) {
 func skipWithoutUsage(t *testing.T) {
 	if _, err := testnode.ProcessUsage(os.Getpid()); err != nil {
 		t.Skip(err)
+	}
+}
+
+// TestScale runs every step. A second run must reuse the kept data, and fail if that data is wrong.
+func TestScale(t *testing.T) {
+	t.Parallel()
+	skipWithoutUsage(t)
+	binary := testnode.Binary(t)
+	o := options{keep: t.TempDir(), sizes: "2000", rowTime: 10 * time.Millisecond, mixedTime: 50 * time.Millisecond}
+	var out strings.Builder
+	if err := scale(t.Context(), o, binary, &out); err != nil {
+		t.Fatalf("%v\n%s", err, &out)
+	}
+	for _, row := range []string{"`cairn check`", "`GET`: disk reads", "hot `GET` during a backup", "overwrite", "mixed load: p99.9",
+		"first `GET` after a clean stop", "`FLUSHALL`", "moving 1,000 slots", "full sync", "restore", "half the keys expire"} {
+		if !strings.Contains(out.String(), "\n| "+row) {
+			t.Errorf("the table has no row %s:\n%s", row, &out)
+		}
+	}
+	if err := os.Rename(filepath.Join(o.keep, "scale-2000"), filepath.Join(o.keep, "scale-4000")); err != nil {
+		t.Fatal(err)
+	}
+	o.sizes, o.tests = "4000", "sync"
+	if err := scale(t.Context(), o, binary, io.Discard); err == nil || !strings.Contains(err.Error(), "wrong reply") {
+		t.Errorf("with half of the keys missing: %v", err)
 	}
 }
 
