@@ -13,6 +13,8 @@ type scaleTable struct {
 	sizes []int
 	out   io.Writer // gets each result at once
 	rows  []scaleRow
+	// A new row is inserted at next, after the previous result of the same size.
+	size, next int
 }
 
 type scaleRow struct {
@@ -27,10 +29,13 @@ type scaleCell struct {
 
 func (t *scaleTable) set(label string, size int, cell scaleCell) {
 	i := slices.IndexFunc(t.rows, func(row scaleRow) bool { return row.label == label })
-	if i < 0 {
-		i, t.rows = len(t.rows), append(t.rows, scaleRow{label, map[int]scaleCell{}})
+	if size != t.size {
+		t.size, t.next = size, 0
 	}
-	t.rows[i].cells[size] = cell
+	if i < 0 {
+		i, t.rows = t.next, slices.Insert(t.rows, t.next, scaleRow{label, map[int]scaleCell{}})
+	}
+	t.rows[i].cells[size], t.next = cell, i+1
 	fmt.Fprintf(t.out, "%d keys: %s: %s\n", size, label, cell.text)
 }
 
