@@ -22,8 +22,8 @@ import (
 // are compacted into the last level.
 var smallCaches = []string{"--block-cache-size", "8mb", "--record-cache-size", "1mb", "--memtable-size", "1mb", "--memtable-count", "4"}
 
-// packageIndex has one stanza for each package. Records beyond their number repeat the stanzas under
-// other keys. Keys are stored in hash order, so copies rarely share a block.
+// packageIndex has one stanza for each package. Records beyond their number repeat the stanzas
+// under other keys. Keys are stored in hash order, so copies rarely share a block.
 type packageIndex []string
 
 // readPackageIndex reads a Packages file, or apt's lists if the path is empty.

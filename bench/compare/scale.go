@@ -138,6 +138,9 @@ func (r *scaleRun) runStep(ctx context.Context, step scaleStep) error {
 		return err
 	}
 	err := step.run(r, ctx)
+	if err != nil {
+		_ = pause(ctx, time.Second/4) // a killed node's connections break before it is reaped
+	}
 	for _, n := range r.nodes {
 		if !n.Running() { // "signal: killed" points to the memory limit
 			err = errors.Join(err, fmt.Errorf("%w: %v\n%s", testnode.ErrExited, n.Wait(context.Background()), n.LogTail(1000)))

@@ -15,8 +15,8 @@ const (
 	flushedGroups = 8
 )
 
-// actor is the only client of its groups. It overlaps a read and a write by sending both, on separate
-// connections, before it receives the replies to either.
+// actor is the only client of its groups. It overlaps a read and a write by sending both, on
+// separate connections, before it receives the replies to either.
 type actor struct {
 	accesses *atomic.Int64
 

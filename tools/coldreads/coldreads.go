@@ -90,7 +90,7 @@ func (w *Workload) each(ctx context.Context, fn func(context.Context, *actor) er
 	return errors.Join(errs...)
 }
 
-// Run races reads against writes until ctx ends or a reply is wrong. Unavailable nodes are no error.
+// Run races reads against writes until ctx ends or a reply is wrong. It tolerates outages.
 func (w *Workload) Run(ctx context.Context) error {
 	return w.each(ctx, func(ctx context.Context, a *actor) error {
 		for ctx.Err() == nil {

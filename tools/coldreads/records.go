@@ -21,12 +21,12 @@ const absent version = 0
 type record struct {
 	// current is the version of the last acknowledged write, and issued that of the last SET sent.
 	current, issued version
-	// unacknowledged has the versions of writes whose outcome is unknown. Such a write can be applied
-	// at any later time, even after newer ones, so its version stays acceptable.
+	// unacknowledged has the versions of writes whose outcome is unknown. Such a write can be
+	// applied at any later time, even after newer ones, so its version stays acceptable.
 	unacknowledged []version
 }
 
-// group is a set of records in one slot: string keys with a common hash tag, or the fields of a hash.
+// group is a set of records in one slot: strings with a common hash tag, or the fields of a hash.
 type group struct {
 	tag     string
 	hash    bool

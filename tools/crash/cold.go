@@ -21,7 +21,7 @@ const (
 	flushEvery = 5
 )
 
-// coldRun adds the workload of package coldreads to a campaign. Its methods do nothing if it is nil.
+// coldRun adds the workload of package coldreads to a campaign. A nil coldRun does nothing.
 type coldRun struct {
 	node       *testnode.Node
 	rng        *rand.Rand
