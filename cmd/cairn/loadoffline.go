@@ -62,9 +62,6 @@ func (c *loadCmd) build(out *output) error {
 		}
 		result.Failed += in.Left.Failed
 	}
-	if result.Failed > 0 {
-		return fmt.Errorf("%d commands or values failed; %s holds the result of all others (%d keys)", result.Failed, c.Dir, result.Keys)
-	}
 	fmt.Fprintf(out.stdout, "%d keys loaded\n", result.Keys)
 	(&restoreCmd{Dir: c.Dir}).tellNext(out.stdout, &repo.Listing{}, o.Slots)
 	if result.Databases > conf.Databases() {
@@ -73,6 +70,9 @@ func (c *loadCmd) build(out *output) error {
 			directive = "cluster-databases"
 		}
 		fmt.Fprintf(out.stdout, "Database %d has keys, so set %s to at least %d.\n", result.Databases-1, directive, result.Databases)
+	}
+	if result.Failed > 0 {
+		return fmt.Errorf("%d commands or values failed; %s holds the result of all others", result.Failed, c.Dir)
 	}
 	return nil
 }

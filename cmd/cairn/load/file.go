@@ -185,7 +185,7 @@ func (r *commandReader) request() ([]string, error) {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
 			return nil, err
 		}
-		if err != nil || len(bytes.TrimRight(end, "\r\n")) > 0 {
+		if err != nil || len(trimLineEnd(end)) > 0 {
 			return nil, fmt.Errorf("an argument is longer than the %d bytes that its length says", size)
 		}
 		args = append(args, arg.String())
@@ -199,7 +199,7 @@ func (r *commandReader) header(sign byte, limit int) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	line = bytes.TrimRight(line, "\r\n")
+	line = trimLineEnd(line)
 	if len(line) == 0 || line[0] != sign {
 		return 0, fmt.Errorf("%q stands where %c and a length should", line, sign)
 	}
@@ -230,6 +230,14 @@ func (r *commandReader) readLine(limit int) ([]byte, error) {
 			return line, unexpected(err)
 		}
 	}
+}
+
+// trimLineEnd is bytes.TrimRight(line, "\r\n"), which would take a third of the time of parsing.
+func trimLineEnd(line []byte) []byte {
+	for n := len(line); n > 0 && (line[n-1] == '\n' || line[n-1] == '\r'); n-- {
+		line = line[:n-1]
+	}
+	return line
 }
 
 func unexpected(err error) error {
@@ -302,6 +310,7 @@ func noSnapshot(path string, size int64) error {
 // StandardInput reads from there, once that is asked for.
 func StandardInput(left *LeftOut) Records {
 	return func(yield func([]string) error) error {
+		enlargePipe(os.Stdin)
 		each, err := openRecords("the input", os.Stdin, left)
 		if err != nil {
 			return err

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package load
+
+import "os"
+
+func enlargePipe(*os.File) {}
