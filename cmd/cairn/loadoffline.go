@@ -16,6 +16,7 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/load"
 	"github.com/cairndb/cairn/cmd/cairn/load/bulk"
 	"github.com/cairndb/cairn/engine"
+	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/server/config"
 )
@@ -95,12 +96,15 @@ func (c *offlineOptions) bulkOptions() (o bulk.Options, conf *config.Config, err
 	if conf, _, err = config.Load(c.Config, overrides); err != nil {
 		return o, nil, err
 	}
+	if conf.ClusterEnabled() && o.Slots == nil { // the only primary of a cluster
+		o.Slots = shareOf(&repo.Restore{}, 0, 1)
+	}
 	o.Store = storeOptions(conf, slog.New(slog.DiscardHandler), newStopping())
 	return o, conf, nil
 }
 
-// memory returns the budget in bytes. The default leaves the other half to the page cache and to the
-// process that produces the input.
+// memory returns the budget in bytes. The default leaves the other half to the page cache and to
+// the process that produces the input.
 func (c *offlineOptions) memory() (int64, error) {
 	if c.Memory == "" {
 		return max(cmp.Or(availableMemory(), 1<<30)/2, minLoadMemory), nil
@@ -158,7 +162,7 @@ func explainLoadError(dir string, err error) error {
 		return folderError(dir, err)
 	case errors.Is(err, errLoadInterrupted):
 		return fmt.Errorf("%w; to resume, run this again with the same input: %s", err, commandText(os.Args))
-	case errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, engine.ErrDiskFull):
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT), errors.Is(err, engine.ErrDiskFull), errors.Is(err, wal.ErrNoSpace):
 		return fmt.Errorf("%w; free disk space and run the same command again to resume", err)
 	}
 	return err

@@ -168,7 +168,7 @@ func TestOfflineLoadOfSnapshot(t *testing.T) {
 	})
 }
 
-// fetchSnapshot saves the RDB file that a node sends for SYNC.
+// fetchSnapshot saves an RDB file of a node.
 func fetchSnapshot(t *testing.T, n *testnode.Node, path string) {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), testnode.Peer(t, "redis-cli"), "-p", strconv.Itoa(n.Port), "--rdb", path).CombinedOutput()

@@ -256,12 +256,12 @@ func TestUnsupportedCommands(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewMem()
 	for command, want := range map[string]string{
-		"RENAME a b":                               "RENAME cannot be loaded offline, because its keys are in different slots",
-		"MSETNX a 1 b 2":                           "different slots",
-		"EVAL return 0":                            "a script",
-		"FCALL f 1 a":                              "a script",
-		"SORT {a}1 BY w* STORE {a}2":               "patterns",
-		"BLPOP a 0":                                "block",
+		"RENAME a b":                 "RENAME cannot be loaded offline, because its keys are in different slots",
+		"MSETNX a 1 b 2":             "different slots",
+		"EVAL return 0":              "a script",
+		"FCALL f 1 a":                "a script",
+		"SORT {a}1 BY w* STORE {a}2": "patterns",
+		"BLPOP a 0":                  "block",
 		"XREADGROUP GROUP g c BLOCK 0 STREAMS s >": "block",
 		"CONFIG SET appendfsync no":                "CONFIG SET cannot",
 		"MIGRATE 127.0.0.1 1 a 0 1":                "not a data command",

@@ -40,7 +40,7 @@ type router struct {
 
 	position checkpoint // after the last record
 	unsynced int64      // bytes since the last checkpoint
-	commands int64
+	commands int64      // in the current phase
 	rejected failures
 
 	recent  command.Recent
@@ -61,8 +61,7 @@ func (j *job) read(ctx context.Context) (rejected int64, err error) {
 	j.stats.partitions, j.stats.keyless = make([]volume, len(files)), make([]bool, len(files))
 	r := &router{job: j, ctx: ctx, spills: newSpillWriter(ctx, j.fs, files, j.Memory/4, j.workers())}
 	defer r.spills.close()
-	phase := r.phase()
-	j.Progress(phase, 0, 0)
+	j.Progress(r.phase(), 0, 0)
 	for _, r.input = range j.Inputs {
 		if err := r.input.Commands(j.state.Started, r.command); err != nil {
 			return 0, err
@@ -237,6 +236,10 @@ func (r *router) emit(partition int) error {
 	r.stats.partitions[partition].add(volume{1, int64(len(r.encoded))})
 	r.position = checkpoint{r.position.Records + 1, xxh3.HashSeed(r.encoded, r.position.Hash)}
 	switch spilled := r.state.Spilled; {
+	case r.position == spilled && !r.state.InputEnded:
+		r.Progress(Verifying, r.commands, 0)
+		r.commands = 0
+		return nil
 	case r.position.Records < spilled.Records || r.position == spilled:
 		return nil
 	case r.position.Records == spilled.Records || r.state.InputEnded:

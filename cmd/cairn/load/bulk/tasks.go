@@ -1,8 +1,8 @@
 package bulk
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"sync"
@@ -126,7 +126,7 @@ func (w *worker) run(task span) error {
 	for p := task.first; p < task.end && err == nil; p++ {
 		err = w.writePartition(p)
 	}
-	if err = errors.Join(err, w.scratch.close()); err != nil {
+	if err = cmp.Or(err, w.scratch.close()); err != nil {
 		return err
 	}
 	tables, err := w.tables.Finish()
