@@ -56,7 +56,7 @@ func requireSameData(t *testing.T, a, b *testnode.Node) {
 	}
 }
 
-// randomWrites returns deterministic writes of all types that can be loaded offline. Many are invalid.
+// randomWrites returns deterministic writes of all types that load offline. Many are invalid.
 func randomWrites(seed uint64, n int) (commands [][]string) {
 	var tags []string
 	for i := range 20 {

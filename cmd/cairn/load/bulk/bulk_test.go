@@ -26,7 +26,7 @@ import (
 
 const dataDir = "data"
 
-// testOptions returns options for a load into fs. The clock is fixed, so equal data has equal bytes.
+// testOptions returns options for a load into fs. With a fixed clock, equal data has equal bytes.
 func testOptions(t *testing.T, fs vfs.FS, input string) Options {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "input")
@@ -194,7 +194,8 @@ func TestResumeAfterFullDisk(t *testing.T) {
 				}
 				return nil
 			})), input))
-			if err == nil || !strings.Contains(err.Error(), "no space left") {
+			// Another worker's scratch store may notice first, and reports it in its own words.
+			if text := fmt.Sprint(err); !strings.Contains(text, "no space left") && !strings.Contains(text, "disk is full") {
 				t.Fatalf("got %v", err)
 			}
 			if _, err := engine.Open(dataDir, testStoreOptions(mem)); !errors.Is(err, engine.ErrFolder) {
