@@ -108,6 +108,10 @@ func TestLoadSnapshot(t *testing.T) {
 	pipeline(t, redis, [][]string{{"APPEND", "int", "0"}, {"SELECT", "3"}, {"APPEND", "int", " one"}, {"SELECT", "0"}})
 	answer(t, redis, "CONFIG", "SET", "appendonly", "no") // writes the rest to the file
 	loadAndCompare(t, redis, source.Dir)
+
+	dir := filepath.Join(t.TempDir(), "offline")
+	cairn(t, exitOK, "load", "--dir", dir, source.Dir)
+	sameSamples(t, redis, serveChecked(t, dir, "--enable-debug-command", "yes"))
 }
 
 func loadAndCompare(t *testing.T, redis *wire.Conn, path string) {
@@ -115,6 +119,11 @@ func loadAndCompare(t *testing.T, redis *wire.Conn, path string) {
 	target := testnode.StartCairn(t, "--enable-debug-command", "yes")
 	do(t, target.Port, "SET", "int", "is replaced")
 	cairn(t, exitOK, "load", path, "--addr", target.Addr())
+	sameSamples(t, redis, target)
+}
+
+func sameSamples(t *testing.T, redis *wire.Conn, target *testnode.Node) {
+	t.Helper()
 	node := dial(t, target)
 	for _, db := range []string{"3", "0"} {
 		answer(t, redis, "SELECT", db)
