@@ -178,6 +178,7 @@ func (s *Store) rewriteBegins(i pebble.BlobFileRewriteInfo) {
 }
 
 func (s *Store) rewriteEnds(i pebble.BlobFileRewriteInfo) {
+	s.filesChanged()
 	s.fs.badRewrite.Store(false)
 	s.fs.endRewritten()
 	if i.Err == nil {

@@ -298,8 +298,8 @@ func (s *Store) applyBatch(b *pebble.Batch, stamp []byte, off Offset) error {
 	if err := op.Finish(); err != nil {
 		return storeError(err)
 	}
-	if err := s.db.Apply(b, pebble.NoSync); err != nil {
-		return storeError(err)
+	if s.tables != nil {
+		return storeErrorOrNil(s.tables.Apply(s.db, b))
 	}
-	return nil
+	return storeErrorOrNil(s.db.Apply(b, pebble.NoSync))
 }

@@ -43,11 +43,16 @@ func (s *Store) View(fn func(t *Txn) error, of ...Key) error {
 	return fn(t)
 }
 
-func (s *Store) lockKeys(of []Key, write bool) *Txn {
-	t, _ := s.embedded.Get().(*Txn)
-	if t == nil {
-		t = s.NewTxn()
+// borrowTxn returns an idle transaction, to be put back into s.embedded.
+func (s *Store) borrowTxn() *Txn {
+	if t, ok := s.embedded.Get().(*Txn); ok {
+		return t
 	}
+	return s.NewTxn()
+}
+
+func (s *Store) lockKeys(of []Key, write bool) *Txn {
+	t := s.borrowTxn()
 	t.ResetBarrier()
 	slots := make([]uint16, len(of))
 	for i := range of {

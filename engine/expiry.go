@@ -318,16 +318,13 @@ func (e *expirer) inMemory(p keys.Parsed) bool {
 }
 
 // warm reads the records that have expired, and warmIndex the entries of a slot's index, without
-// the slot's lock: nobody waits for the disk.
+// the slot's lock, so that no client waits for the disk.
 func (e *expirer) warm() {
-	for _, p := range e.due {
-		if e.inMemory(p) {
-			continue
-		}
-		if _, closer, err := e.s.read(e.key); err == nil && closer != nil {
-			_ = closer.Close()
-		}
+	due := make([]Key, len(e.due))
+	for i, p := range e.due {
+		due[i] = Key{Slot: p.Slot, DB: p.DB, Name: p.Name}
 	}
+	e.s.Preload(due)
 }
 
 func (e *expirer) warmIndex(slot uint16, from []byte) {

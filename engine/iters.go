@@ -3,7 +3,6 @@ package engine
 import (
 	"bytes"
 	"slices"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -46,30 +45,6 @@ func (k *keptIter) close() {
 		_ = k.it.Close()
 		*k = keptIter{}
 	}
-}
-
-// read returns the stored value of a key in a slot whose lock is held, valid until the next read.
-func (t *Txn) read(slot uint16, key []byte) (value []byte, found bool, err error) {
-	s := t.s
-	start := time.Now()
-	defer func() { s.reads.note(time.Since(start)) }()
-	it, err := t.points.open(s, slot, &pointReads)
-	if err != nil {
-		return nil, false, err
-	}
-	if it.SeekPrefixGE(key) && bytes.Equal(it.Key(), key) {
-		if value, err = it.ValueAndErr(); err == nil {
-			return value, true, nil
-		}
-	}
-	if err == nil {
-		err = it.Error()
-	}
-	if err != nil {
-		t.points.close()
-		return s.readNewest(key, err)
-	}
-	return nil, false, nil
 }
 
 // ownWrites are what a transaction has written where it has walked lately: the walks of a command

@@ -115,20 +115,7 @@ func (t *Txn) lookup(slot uint16, hash uint64, key []byte) ([]byte, error) {
 	if t.s.slots[slot].arrival != nil || t.s.absent(slot, hash, key) {
 		return nil, nil
 	}
-	v, found, err := t.read(slot, key)
-	if err != nil {
-		return nil, err
-	}
-	if !found {
-		// A transaction that may write is about to, and would tell the table a second time.
-		if !t.mayWrite(slot) {
-			t.s.records.fill(hash, key, nil)
-		}
-		return nil, nil
-	}
-	v = t.arena.copy(v)
-	t.s.records.fill(hash, key, v)
-	return v, nil
+	return t.read(slot, hash, key)
 }
 
 // absent reports, without asking Pebble, whether there is surely no such record: the table has all

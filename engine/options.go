@@ -3,12 +3,13 @@ package engine
 import (
 	"fmt"
 	"log/slog"
+	"math"
 	"runtime"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine/internal/diskio"
 	wal "github.com/cairndb/cairn/engine/log"
 )
 
@@ -23,6 +24,18 @@ type Options struct {
 	// and those that were written and are not in Pebble yet. Small sizes are raised to what the
 	// latter need.
 	RecordCacheBytes int64
+	// IndexBytes bounds the Bloom filters and block indexes that are kept in memory for point reads.
+	// They take about 1.5 bytes per key.
+	IndexBytes int64
+	// OnIndexBytes is called from another goroutine when the memory that they take has changed.
+	OnIndexBytes func(bytes int64)
+	// BufferedBytes is how many bytes of the store's files point reads access through the page cache,
+	// counted from the top level. The rest are read with direct I/O. The default is all of them; a
+	// negative value means none.
+	BufferedBytes int64
+	// DiskReads selects how a batch of reads is issued: auto, uring, threads, or sync for one at a
+	// time.
+	DiskReads string
 	// MemTableBytes is the size of a memtable. It bounds, with MemTables, the log that a start
 	// replays.
 	MemTableBytes int64
@@ -98,6 +111,9 @@ func DefaultOptions() Options {
 		FS:               vfs.Default,
 		CacheBytes:       256 << 20,
 		RecordCacheBytes: 256 << 20,
+		IndexBytes:       256 << 20,
+		BufferedBytes:    math.MaxInt64,
+		DiskReads:        string(diskio.Auto),
 		MemTableBytes:    16 << 20,
 		MemTables:        8,
 		L0Sublevels:      24,
@@ -131,6 +147,9 @@ func (o *Options) ensureDefaults() error {
 	}
 	orDefault(&o.CacheBytes, d.CacheBytes)
 	orDefault(&o.RecordCacheBytes, d.RecordCacheBytes)
+	orDefault(&o.IndexBytes, d.IndexBytes)
+	orDefault(&o.BufferedBytes, d.BufferedBytes)
+	orDefault(&o.DiskReads, d.DiskReads)
 	orDefault(&o.MemTableBytes, d.MemTableBytes)
 	orDefault(&o.MemTables, d.MemTables)
 	orDefault(&o.L0Sublevels, d.L0Sublevels)
@@ -154,21 +173,20 @@ func (o *Options) ensureDefaults() error {
 	if _, ok := compressions[o.Compression]; !ok {
 		return fmt.Errorf("engine: unknown compression %q: must be none, fastest, balanced or good", o.Compression)
 	}
+	switch diskio.Method(o.DiskReads) {
+	case diskio.Auto, diskio.Uring, diskio.Threads, syncReads:
+	default:
+		return fmt.Errorf("engine: unknown method for disk reads %q: must be auto, uring, threads or sync", o.DiskReads)
+	}
 	if o.MemTableBytes < 64<<10 || o.MemTableBytes > 2<<30 {
 		return fmt.Errorf("engine: memtable of %d bytes: must be 64 KiB to 2 GiB", o.MemTableBytes)
 	}
 	return nil
 }
 
-var compressions = map[string]pebble.DBCompressionSettings{
-	"none":     pebble.DBCompressionNone,
-	"fastest":  pebble.DBCompressionFastest,
-	"balanced": pebble.DBCompressionBalanced,
-	"good":     pebble.DBCompressionGood,
-}
-
 // MemoryBudget estimates the greatest memory that the store holds with these options, in bytes:
-// caches, memtables, the log's buffer, what a compaction needs, indexes of open tables.
+// caches, memtables, the log's buffer, what a compaction needs. The filters and indexes grow with
+// the data, up to IndexBytes, and are not included.
 func (o Options) MemoryBudget() int64 {
 	if err := o.ensureDefaults(); err != nil {
 		return 0

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"runtime"
+	"strconv"
 	"sync"
 	"time"
 
@@ -54,8 +56,7 @@ func comparerOf(fs vfs.FS, optionsFile string) (*pebble.Comparer, error) {
 	return comparer, err
 }
 
-// pebbleOptions are settings for this use, found by measuring: no WAL, large memtables, small
-// blocks, Bloom filters everywhere, early compaction of level 0.
+// pebbleOptions are tuned by measurement; docs/decisions.md has the figures.
 func (s *Store) pebbleOptions(fs vfs.FS) *pebble.Options {
 	o := &s.o
 	po := &pebble.Options{
@@ -66,40 +67,63 @@ func (s *Store) pebbleOptions(fs vfs.FS) *pebble.Options {
 		DisableAutomaticCompactions: o.ReadOnly,
 		DisableTableStats:           o.ReadOnly, // only compactions need them
 		CacheSize:                   o.CacheBytes,
-		MaxOpenFiles:                o.MaxOpenFiles,
+		MaxOpenFiles:                o.MaxOpenFiles / 2, // package tables has the other half
 		MemTableSize:                uint64(o.MemTableBytes),
 		// Admission control stops writers before Pebble would, which waits under locks.
 		MemTableStopWritesThreshold: 2*o.MemTables + 8,
 		L0StopWritesThreshold:       10 * o.L0Sublevels,
-		L0CompactionThreshold:       8,
-		LBaseMaxBytes:               max(16*o.MemTableBytes, 1<<20),
-		BytesPerSync:                1 << 20,
-		FlushDelayDeleteRange:       10 * time.Second,
-		CompactionConcurrencyRange:  func() (int, int) { return 1, o.Compactions },
-		Logger:                      pebbleLogger{s},
-		EventListener:               s.events(),
+		// Pebble compacts at half this many sublevels. Each costs a point read one filter probe.
+		L0CompactionThreshold: envInt("X_L0", 16),
+		// A sublevel is one drain, a third of the record table. The base level holds a few times what
+		// one compaction of level 0 brings.
+		LBaseMaxBytes:              max(16*o.MemTableBytes, int64(envInt("X_LB", 2))*s.records.limit),
+		BytesPerSync:               1 << 20,
+		FlushDelayDeleteRange:      10 * time.Second,
+		CompactionConcurrencyRange: func() (int, int) { return 1, o.Compactions },
+		Logger:                     pebbleLogger{s},
+		EventListener:              s.events(),
 	}
 	if !pebbleUsesC {
 		po.AllocatorSizeClasses = heapSizeClasses()
 	}
-	po.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return compressions[o.Compression] })
+	compression := compressions[o.Compression]
+	po.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return compression.settings })
 	po.Experimental.CompactionScheduler = newCompactions()
 	po.Experimental.SpanPolicyFunc = spanPolicy
 	po.Experimental.ValueSeparationPolicy = s.separation
-	// What separated values take is counted.
+	// These sizes include the separated values.
 	po.TargetFileSizes = [...]int64{32 << 20, 8 << 20, 16 << 20, 32 << 20, 64 << 20, 64 << 20, 64 << 20}
 	for i := range po.Levels {
 		po.Levels[i].BlockSize = 8 << 10
-		// A new key is looked up in every sublevel and level: each false positive is a read from
-		// the disk.
+		// A new key is looked up in every sublevel and level, and each false positive is a disk read.
 		po.Levels[i].FilterPolicy = bloom.FilterPolicy(16)
 		po.Levels[i].FilterType = pebble.TableFilter
 	}
-	// The blob files that flushes write take it, too: a look-up reads one such block.
+	// This is also the block size of the blob files that flushes write.
 	po.Levels[0].BlockSize = 4 << 10
-	// Most keys are in the last level: one look, and memory for all.
-	po.Levels[len(po.Levels)-1].FilterPolicy = bloom.FilterPolicy(10)
+	// Most keys are in the last level, so its filters and indexes decide the memory per key.
+	last := &po.Levels[len(po.Levels)-1]
+	last.FilterPolicy, last.BlockSize = bloom.FilterPolicy(10), compression.lastBlockSize
 	return po
+}
+
+func envInt(name string, d int) int {
+	if n, err := strconv.Atoi(os.Getenv(name)); err == nil {
+		return n
+	}
+	return d
+}
+
+// compressions are the values of Options.Compression. The last two use zstd in the last level,
+// which needs larger blocks to pay off.
+var compressions = map[string]struct {
+	settings      pebble.DBCompressionSettings
+	lastBlockSize int
+}{
+	"none":     {pebble.DBCompressionNone, 8 << 10},
+	"fastest":  {pebble.DBCompressionFastest, 8 << 10},
+	"balanced": {pebble.DBCompressionBalanced, 16 << 10},
+	"good":     {pebble.DBCompressionGood, 16 << 10},
 }
 
 // heapSizeClasses are the sizes that Go's heap gives small objects. Blocks are made to fit them:
@@ -141,6 +165,9 @@ func (s *Store) events() *pebble.EventListener {
 			s.o.Logger.Debug("store: flush", "err", i.Err, "took", i.TotalDuration)
 			if i.Err == nil {
 				s.fs.succeeded()
+				if s.tables != nil {
+					s.tables.Flushed(i)
+				}
 				select {
 				case s.flushed <- struct{}{}:
 				default:
@@ -149,6 +176,7 @@ func (s *Store) events() *pebble.EventListener {
 		},
 		CompactionEnd: func(i pebble.CompactionInfo) {
 			s.reshaped.Add(1)
+			s.filesChanged()
 			s.o.Logger.Debug("store: compaction", "reason", i.Reason, "err", i.Err, "took", i.TotalDuration)
 			if i.Err == nil {
 				s.fs.succeeded()
@@ -226,59 +254,4 @@ func storeError(err error) error {
 		return ErrClosed
 	}
 	return fmt.Errorf("engine: %w", err)
-}
-
-// pointReads are the options of a look-up. Pebble's Get leaves out the Bloom filters of the last
-// level, which hold most keys: each SET of a new key would read a block from there.
-var pointReads = pebble.IterOptions{UseL6Filters: true, KeyTypes: pebble.IterKeyTypePointsOnly}
-
-// read returns the stored value of a key, valid until closer is closed. If it is absent, closer is
-// nil.
-func (s *Store) read(key []byte) (value []byte, closer io.Closer, err error) {
-	if s.closed.Load() {
-		return nil, nil, ErrClosed
-	}
-	start := time.Now()
-	defer func() { s.reads.note(time.Since(start)) }()
-	it, err := s.db.NewIter(&pointReads)
-	if err != nil {
-		return nil, nil, storeError(err)
-	}
-	if it.SeekPrefixGE(key) && bytes.Equal(it.Key(), key) {
-		if value, err = it.ValueAndErr(); err == nil {
-			return value, it, nil
-		}
-	}
-	if closeErr := it.Close(); err == nil { // otherwise it says the same
-		err = closeErr
-	}
-	if err != nil {
-		value, found, err := s.readNewest(key, err)
-		if !found {
-			return nil, nil, err
-		}
-		return value, io.NopCloser(nil), nil
-	}
-	return nil, nil, nil
-}
-
-// readNewest reads a key at which an iterator has failed for cause. An iterator looks into all
-// files, Get into none that is older than the one with the key or its deletion: what was written
-// since a file was damaged can be read.
-func (s *Store) readNewest(key []byte, cause error) (value []byte, found bool, err error) {
-	if !pebble.IsCorruptionError(cause) {
-		return nil, false, storeError(cause)
-	}
-	v, closer, err := s.db.Get(key)
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil, false, nil
-	}
-	if err != nil {
-		return nil, false, storeError(cause)
-	}
-	value = append([]byte{}, v...)
-	if err := closer.Close(); err != nil { // only this tells that the value could not be read
-		return nil, false, storeError(err)
-	}
-	return value, true, nil
 }

@@ -22,20 +22,33 @@ const (
 	slowFrom      = 64
 )
 
+// note records a read through Pebble, whose duration is the only sign that it waited.
 func (r *readPace) note(took time.Duration) {
-	r.reads.Add(1)
+	r.count(took >= slowRead)
 	if took >= slowRead {
-		r.waits.Add(1)
-		r.time.Add(int64(took))
-		select {
-		case r.waited <- struct{}{}:
-		default:
-		}
-		if r.score.Load() < maxReadScore {
-			r.score.Add(slowReadScore)
-		}
-	} else if r.score.Load() > 0 {
-		r.score.Add(-1)
+		r.blocked(took)
+	}
+}
+
+// count records a read, and whether it waited for the disk.
+func (r *readPace) count(waited bool) {
+	r.reads.Add(1)
+	if !waited {
+		r.spared()
+		return
+	}
+	r.waits.Add(1)
+	if r.score.Load() < maxReadScore {
+		r.score.Add(slowReadScore)
+	}
+}
+
+// blocked records the time that a thread has spent in a read.
+func (r *readPace) blocked(took time.Duration) {
+	r.time.Add(int64(took))
+	select {
+	case r.waited <- struct{}{}:
+	default:
 	}
 }
 
@@ -55,3 +68,6 @@ func (s *Store) ReadWait() time.Duration { return time.Duration(s.reads.time.Loa
 // ReadsWaited returns a channel that has something to receive when reads have waited for the disk
 // since the last time.
 func (s *Store) ReadsWaited() <-chan struct{} { return s.reads.waited }
+
+// ReadsWait reports whether recent reads have waited for the disk.
+func (s *Store) ReadsWait() bool { return s.reads.slow() }

@@ -20,10 +20,9 @@ import (
 // store means. Writes happen under the commit mutex, too, which guards the lists of unsaved
 // records.
 //
-// Records lie in pages without pointers, so that the garbage collector has nothing to follow. The
-// oldest page is cleared out for the next records, except for those that are unsaved or were asked
-// for again. Unsaved records are never dropped: admission control keeps their share small, and
-// pages beyond the limit take what exceeds it.
+// Records are stored in pages without pointers, so that the garbage collector has nothing to scan.
+// records_evict.go decides which records stay. Unsaved records are never dropped: admission control
+// keeps their share small, and pages beyond the limit take what exceeds it.
 //
 // Copies of sub-keys lie there too, always clean: those read lately of large collections
 // (records_sub.go).
@@ -100,13 +99,15 @@ type recordShard struct {
 	used    int
 	pages   []recordPage // by number; 0 stands for none
 	free    []uint32     // numbers without a page
-	order   []uint32     // pages, the oldest first, without the current one
-	current uint32
-	bytes   int64 // of pages and index
+	queues  [pageQueues]pageQueue
+	ghosts  []uint16 // tags of the records that were recently evicted from probation
+	bytes   int64    // of pages and index
 	quota   *atomic.Int64
 	page    int // bytes of a page
 	slots   *[keys.Slots]slotRecords
 	dropped *atomic.Bool
+	// tableUnsaved is recordTable.unsaved.
+	tableUnsaved *atomic.Int64
 
 	hits, misses uint64
 }
@@ -174,7 +175,7 @@ func newRecordTable(limit int64) *recordTable {
 	t.shareOut()
 	for i := range t.shards {
 		sh := &t.shards[i]
-		sh.slots, sh.dropped, sh.quota = &t.slots, &t.dropped, &t.quota
+		sh.slots, sh.dropped, sh.quota, sh.tableUnsaved = &t.slots, &t.dropped, &t.quota, &t.unsaved
 		sh.page = min(maxRecordPage, max(minRecordPage, nextPow2(int(t.quota.Load()/8))))
 		sh.clear()
 	}
@@ -194,13 +195,15 @@ func (t *recordTable) get(a *arena, hash uint64, key []byte) (rec []byte, ok boo
 	sh := t.shard(hash)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	_, e := sh.find(hash, key)
+	pos, e := sh.find(hash, key)
 	if e == nil || sh.void(e) {
 		sh.misses++
 		return nil, false
 	}
 	sh.hits++
-	e.markUsed()
+	if !sh.justFilled(pos) {
+		e.markUsed()
+	}
 	if v := e.value(); v != nil {
 		return a.copy(v), true
 	}
@@ -215,16 +218,22 @@ func (t *recordTable) has(hash uint64, key []byte) bool {
 	return e != nil && !sh.void(e)
 }
 
-// fill remembers what was read from Pebble; nil for an absent record. Under the slot's lock.
-func (t *recordTable) fill(hash uint64, key, rec []byte) {
+// fill caches what was read from Pebble; nil for an absent record. Under the slot's lock.
+func (t *recordTable) fill(hash uint64, key, rec []byte) { t.fillIf(hash, key, rec, nil) }
+
+// fillIf is fill for a record that was read without the slot's lock, after a miss in the table at
+// which the slot's savedUpTo was *saved. A write since then is either still in the table, or was
+// saved before it was evicted, or was dropped with its slot; the last two change savedUpTo.
+func (t *recordTable) fillIf(hash uint64, key, rec []byte, saved *uint32) {
 	sh := t.shard(hash)
-	if entrySize(len(key), len(rec)) > sh.page/2 {
+	if size := entrySize(len(key), len(rec)); size > sh.page/2 || size > maxSubEntry && keys.Kind(key[2]) == keys.KindSub {
 		return
 	}
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if _, e := sh.find(hash, key); e == nil || sh.void(e) {
-		sh.insert(hash, key, rec, sh.slots[binary.BigEndian.Uint16(key)].savedUpTo.Load())
+	round := sh.slots[binary.BigEndian.Uint16(key)].savedUpTo.Load()
+	if _, e := sh.find(hash, key); (e == nil || sh.void(e)) && (saved == nil || *saved == round) {
+		sh.insert(hash, key, rec, round, sh.admit(hash))
 	}
 }
 
@@ -256,9 +265,9 @@ func (t *recordTable) put(slot uint16, hash uint64, key, rec []byte) {
 	size := int64(entrySize(len(key), len(rec)))
 	sh := t.shard(hash)
 	sh.mu.Lock()
-	_, e := sh.find(hash, key)
+	pos, e := sh.find(hash, key)
 	listed := e != nil && e.round() == sr.round
-	if e != nil && e.keyEnd()+len(rec) <= e.size() {
+	if e != nil && e.keyEnd()+len(rec) <= e.size() && !sh.justFilled(pos) {
 		sr.count(e.present() && !sh.void(e), rec != nil)
 		e.setValue(rec)
 		e.setRound(sr.round)
@@ -268,7 +277,11 @@ func (t *recordTable) put(slot uint16, hash uint64, key, rec []byte) {
 			sr.size += size - int64(e.size())
 			t.unsaved.Add(size - int64(e.size()))
 		}
-		sh.insert(hash, key, rec, sr.round)
+		queue := writtenQueue
+		if e != nil && e.wasUsed() {
+			queue = mainQueue
+		}
+		sh.insert(hash, key, rec, sr.round, queue)
 	}
 	sh.mu.Unlock()
 	if sr.order != nil {

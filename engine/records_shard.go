@@ -6,21 +6,13 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-const (
-	minRecordIndex = 64
-	// patience is how many pages are cleared out gently (what was asked for again stays) before one
-	// is forced.
-	patience = 3
-	// maxSweep is how many pages are looked at for the sake of one: beyond the limit with unsaved
-	// records it would be all of them, again and again.
-	maxSweep = 16
-)
+const minRecordIndex = 64
 
 func (sh *recordShard) clear() {
 	sh.index = make([]uint64, minRecordIndex)
 	sh.used = 0
 	sh.pages = make([]recordPage, 1, 8)
-	sh.free, sh.order, sh.current = nil, nil, 0
+	sh.free, sh.queues, sh.ghosts = nil, [pageQueues]pageQueue{}, nil
 	sh.bytes = 8 * minRecordIndex
 }
 
@@ -46,9 +38,9 @@ func (sh *recordShard) find(hash uint64, key []byte) (pos int, e entry) {
 }
 
 // insert stores an entry for a key in place of the one that it may have.
-func (sh *recordShard) insert(hash uint64, key, rec []byte, round uint32) {
+func (sh *recordShard) insert(hash uint64, key, rec []byte, round uint32, queue int) {
 	size := entrySize(len(key), len(rec))
-	location := sh.alloc(size)
+	location := sh.alloc(&sh.queues[queue], size)
 	e := sh.at(location)
 	e.setRound(round)
 	e.setKeyWord(uint32(len(key)))
@@ -101,105 +93,6 @@ func (sh *recordShard) forget(pos int) {
 	sh.used--
 }
 
-// alloc returns the location of size bytes.
-func (sh *recordShard) alloc(size int) uint32 {
-	if size > sh.page {
-		// A page of its own, which is given back when its record goes.
-		sh.makeRoom(size, size)
-		n := sh.addPage(size)
-		sh.order = append(sh.order, n)
-		sh.pages[n].used = size
-		return n << 16
-	}
-	if sh.current == 0 || len(sh.pages[sh.current].buf)-sh.pages[sh.current].used < size {
-		sh.turnPage(size)
-	}
-	p := &sh.pages[sh.current]
-	at := p.used
-	p.used += size
-	return sh.current<<16 | uint32(at>>3)
-}
-
-// turnPage makes a page with room for size bytes the current one: the oldest, cleared out, once the
-// shard has all that it may have.
-func (sh *recordShard) turnPage(size int) {
-	if sh.current != 0 {
-		sh.order = append(sh.order, sh.current)
-		sh.current = 0
-	}
-	if sh.current = sh.makeRoom(sh.page, size); sh.current == 0 {
-		sh.current = sh.addPage(sh.page)
-	}
-}
-
-// makeRoom clears out the oldest pages until the shard may have another one of so many bytes, and
-// drops those that are empty then. If that one would be like others, and one of these has room for
-// size bytes, it is returned instead; 0 otherwise.
-func (sh *recordShard) makeRoom(page, size int) uint32 {
-	for try, pages := 0, min(len(sh.order), maxSweep); try < pages && sh.bytes+int64(page) > sh.quota.Load(); try++ {
-		n := sh.order[0]
-		sh.order = sh.order[1:]
-		sh.clearOut(n, try >= patience)
-		p := &sh.pages[n]
-		switch {
-		case p.used == 0 && (len(p.buf) != sh.page || page != sh.page || sh.bytes > sh.quota.Load()):
-			sh.dropPage(n)
-		case page == sh.page && len(p.buf) == sh.page && sh.page-p.used >= max(size, sh.page/4):
-			return n
-		default:
-			sh.order = append(sh.order, n)
-		}
-	}
-	return 0
-}
-
-func (sh *recordShard) addPage(size int) uint32 {
-	sh.bytes += int64(size)
-	p := recordPage{buf: make([]byte, size)}
-	if last := len(sh.free) - 1; last >= 0 {
-		n := sh.free[last]
-		sh.free = sh.free[:last]
-		sh.pages[n] = p
-		return n
-	}
-	sh.pages = append(sh.pages, p)
-	return uint32(len(sh.pages) - 1)
-}
-
-func (sh *recordShard) dropPage(n uint32) {
-	sh.bytes -= int64(len(sh.pages[n].buf))
-	sh.pages[n] = recordPage{}
-	sh.free = append(sh.free, n)
-}
-
-// clearOut drops the entries of a page that may go, and moves the others together. Those that were
-// asked for since the last time stay once more, unless forced.
-func (sh *recordShard) clearOut(n uint32, force bool) {
-	p := &sh.pages[n]
-	to := 0
-	for from := 0; from < p.used; {
-		e := entry(p.buf[from:])
-		size := e.size()
-		if e.valLen() != entryDead {
-			pos := sh.positionOf(e, n<<16|uint32(from>>3))
-			void := sh.void(e)
-			if !sh.unsaved(e) && (force || !e.wasUsed() || void) {
-				sh.forget(pos)
-				if e.present() && !void {
-					sh.gaveWay(e)
-				}
-			} else {
-				e.clearUsed()
-				copy(p.buf[to:], p.buf[from:from+size])
-				sh.index[pos] = sh.index[pos]>>32<<32 | uint64(n<<16|uint32(to>>3))
-				to += size
-			}
-		}
-		from += size
-	}
-	p.used = to
-}
-
 // gaveWay notes that the table has lost what exists.
 func (sh *recordShard) gaveWay(e entry) {
 	if e.kind() != keys.KindSub {
@@ -214,10 +107,10 @@ func (sh *recordShard) void(e entry) bool {
 	return sh.dropped.Load() && e.round() < sh.slots[e.slot()].floor.Load()
 }
 
-// positionOf finds the entry at a location in the index.
-func (sh *recordShard) positionOf(e entry, location uint32) int {
+// positionOf finds the entry with a hash and a location in the index.
+func (sh *recordShard) positionOf(hash uint64, location uint32) int {
 	mask := len(sh.index) - 1
-	pos := int(uint32(hashKey(e.key()))) & mask
+	pos := int(uint32(hash)) & mask
 	for uint32(sh.index[pos]) != location {
 		pos = (pos + 1) & mask
 	}

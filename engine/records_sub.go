@@ -9,13 +9,6 @@ package engine
 // don't drive out everything else.
 const maxSubEntry = 4 << 10
 
-// fillSub remembers what was read from Pebble, nil for an absent sub-key. Under the slot's lock.
-func (t *recordTable) fillSub(hash uint64, key, val []byte) {
-	if entrySize(len(key), len(val)) <= maxSubEntry {
-		t.fill(hash, key, val)
-	}
-}
-
 // changeSub forgets what the table knows of a sub-key that is written or deleted: the trees know
 // better, and Pebble will. Under the slot's write lock.
 func (t *recordTable) changeSub(hash uint64, key []byte) {

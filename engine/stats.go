@@ -43,6 +43,11 @@ type Stats struct {
 	BlockCacheMisses   int64
 	BlockCacheBytes    int64
 	BlockCacheMax      int64
+	IndexBytes         int64 // Bloom filters and block indexes in memory
+	IndexMax           int64
+	IndexMissing       int64  // an estimate of those that are not
+	DirectBytes        int64  // of files that point reads access with direct I/O
+	BlockReads         uint64 // by point reads that bypass the block cache
 	MemTables          int64
 	MemTableBytes      uint64
 	L0Files            int64
@@ -108,6 +113,12 @@ func (s *Store) Stats() Stats {
 	st.UnsavedBytes = s.records.unsaved.Load()
 	st.Drains, st.DrainTime = s.drains.count.Load(), time.Duration(s.drains.took.Load())
 	s.pebbleStats(&st)
+	if s.tables != nil {
+		t := s.tables.Stats()
+		st.IndexBytes, st.IndexMax, st.IndexMissing = t.IndexBytes+t.FilterBytes, s.o.IndexBytes, t.MissingBytes
+		st.DirectBytes, st.BlockReads = t.DirectBytes, t.BlockReads
+		st.MemoryBudget += st.IndexBytes
+	}
 	return st
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine/internal/tables"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
 )
@@ -30,6 +31,9 @@ type Store struct {
 	db   *pebble.DB
 	// comparer is the one that the store was made with.
 	comparer *pebble.Comparer
+	// tables serves point reads. It is nil if they all go through Pebble.
+	tables   *tables.Set
+	fetchers fetcherPool
 
 	packing  atomic.Pointer[Packing]
 	derived  derived
@@ -196,6 +200,7 @@ func (s *Store) open() (err error) {
 func (s *Store) openStore(dir string) error {
 	err := s.lookAt(dir)
 	if err == nil {
+		s.tables = s.newTableSet(dir)
 		s.db, err = s.openPebble(dir, s.pebbleOptions(s.fs))
 	}
 	if err != nil {
@@ -279,6 +284,7 @@ func (s *Store) startWorkers() {
 	}
 	for _, run := range []func(){
 		s.runMonitor, s.runLogDropper, s.runDrainer, s.runExpirer, s.runReclaimer, s.runSweeper, s.runFieldKeyCounter,
+		s.runTableLoader,
 	} {
 		s.workers.Add(1)
 		go func() {
@@ -310,6 +316,7 @@ func (s *Store) close(secure func() error) error {
 	if s.failed() == nil && !s.o.ReadOnly {
 		err = secure()
 	}
+	s.fetchers.close()
 	s.fs.close()
 	dbErr := s.db.Close()
 	if errors.Is(err, errUnwritable) {

@@ -61,20 +61,8 @@ func (t *Txn) GetSub(slot uint16, id uint64, sub []byte) ([]byte, bool, error) {
 		t.s.reads.spared()
 		return v, v != nil, nil
 	}
-	v, found, err := t.read(slot, t.keyBuf)
-	if err != nil {
-		return nil, false, err
-	}
-	if !found {
-		// A transaction that may write is about to, and would tell the table a second time.
-		if !t.mayWrite(slot) {
-			t.s.records.fillSub(hash, t.keyBuf, nil)
-		}
-		return nil, false, nil
-	}
-	v = t.arena.copy(v)
-	t.s.records.fillSub(hash, t.keyBuf, v)
-	return v, true, nil
+	v, err := t.read(slot, hash, t.keyBuf)
+	return v, v != nil, err
 }
 
 // PutSub: see GetSub.

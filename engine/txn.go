@@ -159,15 +159,14 @@ func (t *Txn) second() uint32 {
 // SetNow overrides the clock until EndCommand-or-release (EXEC: one clock for all its commands).
 func (t *Txn) SetNow(ms int64) { t.now = ms }
 
-// Ready reports whether Get(k), and a look-up or two in its sub-keys, can be answered without
-// waiting for the disk (written by this transaction, in the record table, or the store answers from
-// memory of late).
+// Ready reports whether Get(k), and a lookup or two in its sub-keys, are unlikely to wait for the
+// disk: recent reads have not waited, or memory has the record or proves it absent.
 func (t *Txn) Ready(k Key) bool {
 	if !t.s.reads.slow() || t.set.flush > 0 {
 		return true
 	}
 	if !t.peek(k) {
-		return false
+		return t.readyUncached(k.Slot)
 	}
 	r, _ := t.memo.record() // its readers get the error
 	return r == nil || r.ID == 0

@@ -59,6 +59,7 @@ func (x *executor) admitted(c *conn, cmd *command.Command, n *need, ask question
 	}
 	// What follows looks at the keys' records, which may have to come from the disk first.
 	if ask&askDisk != 0 && !x.ready(n) {
+		x.uncached = true
 		return "", wouldBlock
 	}
 	// No request changes a key that MIGRATE is sending, or passes the waiters that came before it.

@@ -60,9 +60,11 @@ type conn struct {
 	leased    bool
 	wait      <-chan struct{} // what the next request waits for after the verdict delayed
 	killed    atomic.Bool
-	more      bool      // requests may be left in the reader although the socket has nothing new
-	softSince time.Time // since when the soft output limit is exceeded
-	counted   int64     // what Server.outgoing counts for this connection
+	more      bool              // requests may be left in the reader although the socket has nothing new
+	softSince time.Time         // since when the soft output limit is exceeded
+	fetches   engine.FetchGroup // see the verdict cold
+	fetched   bool              // the next request has had its fetch
+	counted   int64             // what Server.outgoing counts for this connection
 
 	home   home
 	nc     net.Conn     // of the portable driver

@@ -105,7 +105,7 @@ func (l *loop) retireStep() {
 		}
 		l.listeners = nil
 		for _, c := range l.conns {
-			if c != nil && c.phase == serving && !c.finish && l.srv.mayContinue(c) {
+			if c != nil && c.phase == serving && !c.finish && !c.fetches.Pending() && l.srv.mayContinue(c) {
 				l.read(c)
 			}
 		}
@@ -114,7 +114,7 @@ func (l *loop) retireStep() {
 	force := l.force.Load()
 	for _, c := range l.conns {
 		switch {
-		case c == nil || c.phase == working || c.queued && !force:
+		case c == nil || c.phase == working || (c.queued || c.fetches.Pending()) && !force:
 		case c.phase == blocking:
 			l.closeBlocked(c)
 		case force || c.phase == pausing || c.phase == serving && c.pending() == 0:

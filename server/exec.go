@@ -25,6 +25,8 @@ const (
 	ran
 	// wouldBlock: the next request has to wait and belongs on a worker.
 	wouldBlock
+	// cold: the next request runs again when conn.fetches have read its records from the disk.
+	cold
 	// delayed: the next request waits until conn.wait is closed.
 	delayed
 	// blocked: the request waits for its keys, see node.Waiters.
@@ -64,6 +66,10 @@ type executor struct {
 	txn      *engine.Txn
 	blocking bool
 	pool     *workers // that it belongs to, or nil
+	// fetcher reads records for the requests of a loop; nil if they are left to workers.
+	fetcher *engine.Fetcher
+	// uncached is set when the present request has stopped at a record that is not in memory.
+	uncached bool
 
 	recent  command.Recent
 	ctx     command.Ctx
@@ -180,11 +186,18 @@ func (x *executor) run(c *conn) verdict {
 			c.more = false
 			return ran
 		}
+		x.uncached = false
 		v := x.one(c, args)
+		fetched := c.fetched
+		c.fetched = false
 		switch {
 		case v.again():
 			c.reader.Unread()
 			c.more = true
+			// A request that one fetch has not made ready goes to a worker.
+			if v == wouldBlock && x.uncached && !fetched && x.fetch(c) {
+				return cold
+			}
 			return v
 		case v != ran:
 			return v

@@ -127,10 +127,15 @@ func newLoop(s *Server) (*loop, error) {
 		l.closeFDs()
 		return nil, err
 	}
+	if err := l.openFetcher(); err != nil {
+		l.closeFDs()
+		return nil, err
+	}
 	return l, nil
 }
 
 func (l *loop) closeFDs() {
+	l.closeFetcher()
 	_ = unix.Close(l.epfd)
 	_ = unix.Close(l.wake)
 }
@@ -159,6 +164,7 @@ func (l *loop) run() {
 		l.turn(events)
 	}
 	l.watches.Wait()
+	l.closeFetcher() // its threads call notify, which takes the mutex
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ended = true
@@ -178,6 +184,7 @@ func (l *loop) turn(events []unix.EpollEvent) {
 	if rested && l == l.driver.loops[0] {
 		l.srv.node.Stats.Sample(l.now) // so that INFO knows of the rest
 	}
+	l.completeFetches()
 	for i := range events[:n] {
 		l.event(&events[i])
 	}
@@ -187,6 +194,7 @@ func (l *loop) turn(events []unix.EpollEvent) {
 		l.receive()
 	}
 	l.runAgain()
+	l.submitFetches() // the disk works while the replies are sent
 	l.settle()
 	l.deliverAll()
 	since := l.now.Sub(l.lastCron)
@@ -213,7 +221,7 @@ func (l *loop) wait(events []unix.EpollEvent) int {
 			timeout = int(restLong / time.Millisecond)
 		}
 	}
-	if len(l.again) > 0 {
+	if l.submitFetches() || len(l.again) > 0 {
 		timeout = 0
 	}
 	if l.handedOver && timeout > 0 || l.traffic.busy && l.now.Sub(l.yielded) >= yieldEvery {

@@ -220,7 +220,7 @@ func (l *loop) lag(c *conn) {
 
 // resumeLater runs requests that are left in the reader in the next turn.
 func (l *loop) resumeLater(c *conn) {
-	if c.more && (c.v == full || c.v == unsent && c.pending() == 0) && !c.queued {
+	if c.more && (c.v == full || c.v == unsent && c.pending() == 0 || c.v == cold && !c.fetches.Pending()) && !c.queued {
 		c.queued = true
 		l.again = append(l.again, c)
 	}

@@ -5,7 +5,6 @@ import (
 	"sync"
 
 	"github.com/cairndb/cairn/engine"
-	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/resp"
 )
 
@@ -116,13 +115,10 @@ func (w *workers) work() {
 		if !ok {
 			return
 		}
-		x.warm(j.c)
+		x.preload(j.c)
 		j.done(j.c, x.runStable(w.srv.node.Context(), j.c))
 	}
 }
-
-// maxWarm bounds the requests that warm looks ahead.
-const maxWarm = 128
 
 // runStable runs the requests that the reader holds and waits until nothing holds their replies
 // back but the lease, which the driver looks at when it sends them.
@@ -137,46 +133,6 @@ func (x *executor) runStable(ctx context.Context, c *conn) verdict {
 		c.barrier = 0
 	}
 	return v
-}
-
-// warm reads the records of the requests ahead into the store's cache, one at a time, so that
-// they need not be waited for later while the group holds locks.
-func (x *executor) warm(c *conn) {
-	x.enter()
-	defer x.leave()
-	if x.node.Loading() {
-		return
-	}
-	mark, ok := c.reader.Mark()
-	if !ok {
-		return
-	}
-	defer c.reader.Rewind(mark)
-	for range maxWarm {
-		args, ok, err := c.reader.Next()
-		if !ok || err != nil {
-			return
-		}
-		cmd, _ := command.Lookup(args)
-		if cmd == nil || !cmd.ArityOK(len(args)) || cmd.Flags&command.Unlocked != 0 || !c.Authenticated(x.node) {
-			continue
-		}
-		need := x.need(c, cmd, args)
-		for _, k := range need.keys {
-			x.warmKey(k)
-		}
-	}
-}
-
-// warmKey ignores errors: the command itself meets them again.
-func (x *executor) warmKey(k keyAt) {
-	slot := [1]uint16{k.slot}
-	x.txn.Lock(slot[:], false)
-	defer x.txn.Discard()
-	key := k.in(x.store)
-	if !x.txn.Ready(key) {
-		_, _, _ = x.txn.Get(key)
-	}
 }
 
 // waitAssured waits until the replies may be sent, outside the node. It returns the error to reply

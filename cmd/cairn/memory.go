@@ -1,7 +1,7 @@
 package main
 
 import (
-	"log/slog"
+	"cmp"
 	"math"
 	"os"
 	"runtime/debug"
@@ -9,24 +9,40 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/server/config"
 )
 
+// The shares of the node's memory, as divisors, of the caches whose size is not configured. The rest
+// is for memtables, connections, garbage and the page cache.
 const (
-	// blockCacheShare and recordCacheShare are the parts of the machine's memory, one in so many,
-	// that the caches take where no size is configured.
+	recordCacheShare = 4
 	blockCacheShare  = 8
-	recordCacheShare = 16
-	// minCache is the least that they take then.
-	minCache = 256 << 20
-	// heapSlack is what the heap may take beside the store: connections, replies, garbage; of a
-	// large store one part in heapSlackShare.
+	indexCacheShare  = 3 // a limit: filters and indexes take only what the data needs
+	// pageCacheShare is what the heap always leaves to the kernel.
+	pageCacheShare = 8
+)
+
+const (
+	// Without total-memory and without a cgroup limit, a node takes one part in machineShare of the
+	// machine's memory, but at least defaultMemory if the machine has it.
+	machineShare  = 3
+	defaultMemory = 1 << 30
+	// heapSlack is what the heap may take beside the store: connections, replies, garbage; for a
+	// large store, one part in heapSlackShare.
 	heapSlack      = 128 << 20
 	heapSlackShare = 8
 	// gcPercent lets a small heap grow before it is collected; the limit takes over when it has
 	// grown.
 	gcPercent = 200
 )
+
+// machine has the memory sizes that the system reports, in bytes; 0 for unknown.
+type machine struct{ physical, available int64 }
+
+func machineMemory() machine {
+	return machine{physical: leastMemory(memlimit.FromSystem), available: availableMemory()}
+}
 
 // availableMemory is the memory that the process may use, in bytes: the machine's, or less where a
 // cgroup says so; 0 if nobody can tell.
@@ -44,28 +60,47 @@ func leastMemory(limits ...memlimit.Provider) int64 {
 	return int64(min(least, math.MaxInt64))
 }
 
-// cacheSize is the size of a cache that is configured, or if that is 0 the one that follows from
-// the machine's memory.
-func cacheSize(configured int64, share int64) int64 {
-	if configured > 0 {
-		return configured
+// planMemory sizes the store's caches, and makes the heap limit follow the filters and indexes.
+func planMemory(conf *config.Config, m machine, o *engine.Options) {
+	// The caches are sized from total. The heap and the page cache together can use ceiling.
+	total, ceiling := conf.TotalMemory(), cmp.Or(conf.TotalMemory(), m.available, defaultMemory)
+	if total == 0 {
+		if total = ceiling; m.available == m.physical {
+			total = max(ceiling/machineShare, min(ceiling, defaultMemory))
+		}
 	}
-	return max(availableMemory()/share, minCache)
+	o.RecordCacheBytes = cmp.Or(conf.RecordCacheSize(), total/recordCacheShare)
+	o.CacheBytes = cmp.Or(conf.BlockCacheSize(), total/blockCacheShare)
+	o.IndexBytes = cmp.Or(conf.IndexCacheSize(), total/indexCacheShare)
+	if conf.IndexCacheSize() == 0 && conf.TotalMemory() == 0 && conf.BlockCacheSize() > 0 {
+		o.IndexBytes = min(o.IndexBytes, o.CacheBytes) // the node was sized cache by cache
+	}
+
+	outside := o.OutsideHeap()
+	heap := o.MemoryBudget() - outside
+	heap += max(heapSlack, heap/heapSlackShare)
+	most := ceiling - ceiling/pageCacheShare - outside
+	if caches := o.RecordCacheBytes + o.CacheBytes - outside; most < caches+caches/2 {
+		most = math.MaxInt64 // such a limit would only make the garbage collector run constantly
+	}
+	o.OnIndexBytes = func(bytes int64) {
+		if os.Getenv("GOMEMLIMIT") == "" {
+			debug.SetMemoryLimit(cmp.Or(conf.MemoryLimit(), min(heap+bytes, most)))
+		}
+	}
+	switch conf.DirectIO() {
+	case "yes":
+		o.BufferedBytes = -1
+	case "auto":
+		o.BufferedBytes = max(ceiling-heap-outside, ceiling/pageCacheShare)
+	}
 }
 
 // limitMemory sets the garbage collector's pace: most of the caches is in the heap, so without a
 // limit that could reach a multiple of them. GOGC and GOMEMLIMIT in the environment have
 // precedence.
-func limitMemory(conf *config.Config, log *slog.Logger) {
-	limit := conf.MemoryLimit()
-	if limit == 0 {
-		store := storeOptions(conf, log, newStopping())
-		limit = store.MemoryBudget() - store.OutsideHeap()
-		limit += max(heapSlack, limit/heapSlackShare)
-	}
-	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(limit)
-	}
+func limitMemory(o engine.Options) {
+	o.OnIndexBytes(0)
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}

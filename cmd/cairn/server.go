@@ -89,7 +89,7 @@ func runServer(args []string, out *output) error {
 	if err != nil {
 		return exitError{exitUsage, err}
 	}
-	limitMemory(conf, logs.Logger)
+	limitMemory(storeOptions(conf, logs.Logger, newStopping()))
 	preferHugePages()
 	err = runNode(conf, users, logs, daemon)
 	if err != nil && (conf.LogFile() != "" || toSyslog) {

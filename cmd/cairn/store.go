@@ -14,8 +14,6 @@ import (
 // storeOptions are the engine's options as the configuration names them.
 func storeOptions(conf *config.Config, log *slog.Logger, stop *stopping) engine.Options {
 	o := engine.DefaultOptions()
-	o.CacheBytes = cacheSize(conf.BlockCacheSize(), blockCacheShare)
-	o.RecordCacheBytes = cacheSize(conf.RecordCacheSize(), recordCacheShare)
 	o.MemTableBytes = conf.MemtableSize()
 	o.MemTables = conf.MemtableCount()
 	o.Compression = conf.Compression()
@@ -31,10 +29,12 @@ func storeOptions(conf *config.Config, log *slog.Logger, stop *stopping) engine.
 	o.FreeSpaceReserve = uint64(conf.FreeSpaceReserve())
 	o.Packing = packing(conf)
 	o.ExpireFields = types.ExpireFields
+	o.DiskReads = conf.DiskReads()
 	o.SyncPolicy = syncPolicy(conf)
 	o.Databases = conf.Databases()
 	o.Logger = log
 	o.OnFailure = func(err error) { stop.ask(stopCause{why: "the store has failed", err: err}) }
+	planMemory(conf, machineMemory(), &o)
 	return o
 }
 

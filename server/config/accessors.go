@@ -100,6 +100,10 @@ var (
 	appendFsync       = textOf("appendfsync")
 	blockCacheSize    = intOf("block-cache-size")
 	recordCacheSize   = intOf("record-cache-size")
+	indexCacheSize    = intOf("index-cache-size")
+	totalMemory       = intOf("total-memory")
+	diskReads         = textOf("disk-reads")
+	directIO          = textOf("direct-io")
 	memtableSize      = intOf("memtable-size")
 	memtableCount     = intOf("memtable-count")
 	storeOpenFiles    = intOf("store-open-files")
@@ -377,6 +381,18 @@ func (c *Config) BlockCacheSize() int64 { return blockCacheSize.of(c) }
 // RecordCacheSize is the memory for whole records, read lately or not in the store's files yet, in
 // bytes; 0 if it is to follow from the machine's.
 func (c *Config) RecordCacheSize() int64 { return recordCacheSize.of(c) }
+
+// IndexCacheSize bounds the Bloom filters and block indexes in memory, in bytes; 0 to derive it.
+func (c *Config) IndexCacheSize() int64 { return indexCacheSize.of(c) }
+
+// TotalMemory is the memory of the node in bytes, page cache included; 0 to derive it.
+func (c *Config) TotalMemory() int64 { return totalMemory.of(c) }
+
+// DiskReads is "auto", "uring", "threads" or "sync".
+func (c *Config) DiskReads() string { return diskReads.of(c) }
+
+// DirectIO is "auto", "yes" or "no".
+func (c *Config) DirectIO() string { return directIO.of(c) }
 
 // MemtableSize is the size of one memtable, in bytes.
 func (c *Config) MemtableSize() int64 { return memtableSize.of(c) }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -50,7 +51,7 @@ type watcher struct {
 func newConfig() *Config {
 	c := &Config{values: make([]atomic.Pointer[value], len(all))}
 	for i, d := range all {
-		args := []string{d.Default}
+		args := []string{d.defaultOn(runtime.GOMAXPROCS(0))}
 		if d.Kind == List && d.Default != "" {
 			args = strings.Fields(d.Default)
 		}

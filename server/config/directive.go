@@ -67,6 +67,23 @@ type Directive struct {
 	check func(v value) error
 	// fallback, if set, replaces a value that check rejects at startup. CONFIG SET still fails.
 	fallback string
+	// perCores, if set, raises the default of an Int on a machine with many cores.
+	perCores func(cores int64) int64
+}
+
+// scaled makes the default grow with the number of cores. Default stays the minimum.
+func (d *Directive) scaled(perCores func(cores int64) int64) *Directive {
+	d.perCores = perCores
+	return d
+}
+
+// defaultOn returns the default on a machine with a number of cores.
+func (d *Directive) defaultOn(cores int) string {
+	if d.perCores == nil {
+		return d.Default
+	}
+	least, _ := strconv.ParseInt(d.Default, 10, 64)
+	return strconv.FormatInt(max(least, d.perCores(int64(cores))), 10)
 }
 
 // value is a parsed value: text is what CONFIG GET shows, num what numbers, booleans (0 or 1) and

@@ -24,9 +24,9 @@ var network = []*Directive{
 	number("timeout", "0", 0, maxInt, Hot),
 	number("tcp-keepalive", "300", 0, maxInt, Hot),
 	number("socket-mark-id", "0", 0, 1<<32-1, Ignored),
-	number("io-threads", "1", 1, 256, 0),
+	number("io-threads", "1", 1, 256, 0).scaled(func(cores int64) int64 { return min(cores/8, 8) }),
 	boolean("io-threads-do-reads", "no", Ignored),
-	number("worker-threads", "16", 1, 1024, Own),
+	number("worker-threads", "16", 1, 1024, Own).scaled(func(cores int64) int64 { return min(4*cores, 256) }),
 	text("pprof-address", "", Own),
 	text("metrics-address", "", Own),
 }
@@ -88,8 +88,17 @@ var engineOwn = []*Directive{
 	memory("record-cache-size", "0", 0, maxLong, Own),
 	memory("memtable-size", "16mb", 1<<20, 2<<30, Own),
 	number("memtable-count", "8", 2, 64, Own),
+	memory("index-cache-size", "0", 0, maxLong, Own),
+	memory("total-memory", "0", 0, maxLong, Own).checked(func(v value) error {
+		if v.num != 0 && v.num < 256<<20 {
+			return errors.New("argument must be 0 or at least 256mb")
+		}
+		return nil
+	}),
+	choice("disk-reads", "auto", "auto uring threads sync", Own),
+	choice("direct-io", "auto", "auto yes no", Own),
 	memory("memory-limit", "0", 0, maxLong, Own),
-	number("compaction-threads", "2", 1, 64, Own),
+	number("compaction-threads", "2", 1, 64, Own).scaled(func(cores int64) int64 { return min(cores/2, 16) }),
 	number("store-open-files", "1000", 64, maxInt, Own),
 	choice("compression", "fastest", "none fastest balanced good", Own),
 	memory("log-segment-size", "64mb", 1<<20, 4<<30, Own),

@@ -1,0 +1,275 @@
+package engine
+
+import (
+	"github.com/cairndb/cairn/engine/internal/diskio"
+	"github.com/cairndb/cairn/engine/internal/tables"
+	"github.com/cairndb/cairn/engine/keys"
+)
+
+// Fetcher reads records into the record cache, many at a time and without holding a lock while the
+// disk works. Fetching is only an optimization: a record that could not be fetched, or is evicted
+// again, is read by the transaction that needs it, which also reports any error.
+//
+// A Fetcher belongs to one goroutine at a time. It may serve several stores, and outlive them.
+type Fetcher struct {
+	queue   diskio.Queue
+	decoder tables.Decoder
+	// waiting are the fetches whose next read is not issued yet. The first few of each group have
+	// priority, so that a single GET does not queue behind long pipelines.
+	waiting  [2]fetchList
+	backlog  int // fetches in waiting
+	inFlight int
+	free     fetchList
+	buffers  [][]byte
+	finished []*FetchGroup
+}
+
+// FetchGroup is a set of fetches whose end is awaited together. The zero value is empty.
+type FetchGroup struct {
+	// Owner identifies the group to the caller of Complete.
+	Owner   any
+	pending int
+}
+
+// Pending reports whether any fetch of the group has not finished.
+func (g *FetchGroup) Pending() bool { return g.pending > 0 }
+
+type fetch struct {
+	tables.Lookup
+	store  *Store
+	group  *FetchGroup
+	key    []byte
+	hash   uint64
+	slot   uint16
+	saved  uint32 // the slot's savedUpTo when the fetch began
+	locked bool   // the caller holds the slot's lock until the fetch ends
+	waited bool
+	buffer []byte
+	next   *fetch
+}
+
+// fetchList is a FIFO queue.
+type fetchList struct{ head, tail *fetch }
+
+func (l *fetchList) push(x *fetch) {
+	if x.next = nil; l.head == nil {
+		l.head = x
+	} else {
+		l.tail.next = x
+	}
+	l.tail = x
+}
+
+func (l *fetchList) pop() *fetch {
+	x := l.head
+	if x != nil {
+		l.head = x.next
+	}
+	return x
+}
+
+const (
+	// syncReads is the Options.DiskReads that disables fetching.
+	syncReads = "sync"
+	// urgentFetches is how many fetches of a group have priority.
+	urgentFetches = 4
+	// fetchBuffer is the size of the pooled buffers, which fit nearly all blocks.
+	fetchBuffer = 24 << 10
+	// maxFetchKey bounds the keys that are fetched, and with it the memory of waiting fetches.
+	maxFetchKey = 1 << 10
+)
+
+// NewFetcher returns a Fetcher that uses a method of Options.DiskReads, or nil for sync. Unless Fd
+// returns a descriptor, wake is called from another goroutine when Complete has work; it may be nil.
+func NewFetcher(method string, wake func()) (*Fetcher, error) {
+	if method == syncReads {
+		return nil, nil
+	}
+	queue, err := diskio.NewQueue(diskio.Method(method), wake)
+	if err != nil {
+		return nil, err
+	}
+	return &Fetcher{queue: queue}, nil
+}
+
+// Method returns how the Fetcher reads: uring or threads.
+func (f *Fetcher) Method() string { return string(f.queue.Method()) }
+
+// Fd returns a descriptor that polls as readable when reads have finished, or -1.
+func (f *Fetcher) Fd() int { return f.queue.Fd() }
+
+// Ready reports whether Complete has work.
+func (f *Fetcher) Ready() bool { return len(f.finished) > 0 || f.inFlight > 0 && f.queue.Ready() }
+
+// Backlog returns the number of fetches that have not finished.
+func (f *Fetcher) Backlog() int { return f.backlog + f.inFlight }
+
+// Fetch adds the record of k to a group, unless it needs no read or its slot is locked by another
+// transaction. It takes the slot's read lock, which EndCommand releases. Submit starts the reads.
+func (t *Txn) Fetch(f *Fetcher, g *FetchGroup, k Key) {
+	if t.s.tables == nil || len(k.Name) > maxFetchKey || !t.TryLock(k.Slot, false) {
+		return
+	}
+	t.keyBuf = keys.AppendMeta(t.keyBuf[:0], k.Slot, k.DB, k.Name)
+	f.start(t.s, g, k.Slot, t.keyBuf, false)
+}
+
+// start begins a fetch under the slot's lock.
+func (f *Fetcher) start(s *Store, g *FetchGroup, slot uint16, key []byte, locked bool) {
+	hash, saved := hashKey(key), s.records.slots[slot].savedUpTo.Load()
+	if s.slots[slot].arrival != nil || s.records.has(hash, key) {
+		return
+	}
+	x := f.free.pop()
+	if x == nil {
+		x = &fetch{}
+		x.Request.Owner = x
+	}
+	x.key = append(x.key[:0], key...)
+	if x.Start(s.tables, x.key) != tables.NeedsRead {
+		f.release(x)
+		return
+	}
+	x.store, x.group, x.hash, x.slot, x.saved, x.locked, x.waited = s, g, hash, slot, saved, locked, false
+	g.pending++
+	f.backlog++
+	f.waiting[min(g.pending/(urgentFetches+1), 1)].push(x)
+}
+
+func (f *Fetcher) release(x *fetch) {
+	x.Reset()
+	x.store, x.group = nil, nil
+	f.free.push(x)
+}
+
+// Submit issues the reads that are waiting, as far as the queue has room.
+func (f *Fetcher) Submit() {
+	if f.backlog == 0 {
+		return
+	}
+	for f.backlog > 0 && f.inFlight < diskio.Depth {
+		x := f.waiting[0].pop()
+		if x == nil {
+			x = f.waiting[1].pop()
+		}
+		f.backlog--
+		if x.buffer = f.buffer(x.ReadLen()); x.Prepare(x.buffer) {
+			f.inFlight++
+			f.queue.Add(&x.Request)
+		} else {
+			f.advance(x)
+		}
+	}
+	f.queue.Submit()
+}
+
+func (f *Fetcher) buffer(length int) []byte {
+	size, last := diskio.BufferSize(length), len(f.buffers)-1
+	if size > fetchBuffer || last < 0 {
+		return diskio.NewBuffer(max(size, fetchBuffer))
+	}
+	b := f.buffers[last]
+	f.buffers = f.buffers[:last]
+	return b
+}
+
+// Complete processes up to limit finished reads, and calls done for each group that has no pending
+// fetch left. The goroutine must hold no slot lock, or the records of those slots are not cached.
+func (f *Fetcher) Complete(limit int, done func(*FetchGroup)) {
+	for n := 1; n <= limit && f.reap(false); n++ {
+		if n%refillEvery == 0 {
+			f.Submit()
+		}
+	}
+	f.Submit()
+	for i := 0; i < len(f.finished); i++ {
+		g := f.finished[i]
+		f.finished[i] = nil
+		done(g)
+	}
+	f.finished = f.finished[:0]
+}
+
+// refillEvery is how many reads are processed between two submissions. That keeps the device busy,
+// and still shares the system call among many reads.
+const refillEvery = 32
+
+// Wait returns when every fetch has finished.
+func (f *Fetcher) Wait() {
+	for n := 0; f.Backlog() > 0; n++ {
+		if n%refillEvery == 0 || !f.queue.Ready() {
+			f.Submit()
+		}
+		f.reap(true)
+	}
+	clear(f.finished)
+	f.finished = f.finished[:0]
+}
+
+// Close waits for the reads in flight and releases the Fetcher.
+func (f *Fetcher) Close() {
+	f.Wait()
+	f.queue.Close()
+}
+
+func (f *Fetcher) reap(wait bool) bool {
+	if f.inFlight == 0 {
+		return false
+	}
+	r := f.queue.Reap(wait)
+	if r == nil {
+		return false
+	}
+	f.inFlight--
+	f.advance(r.Owner.(*fetch))
+	return true
+}
+
+// advance continues a fetch after its read.
+func (f *Fetcher) advance(x *fetch) {
+	s := x.store
+	if x.Request.Waited {
+		x.waited = true
+		if x.Request.Blocked > 0 {
+			s.reads.blocked(x.Request.Blocked)
+		}
+	}
+	status := x.Continue(&f.decoder)
+	if len(x.buffer) == fetchBuffer {
+		f.buffers = append(f.buffers, x.buffer)
+	}
+	x.buffer = nil
+	switch status {
+	case tables.NeedsRead:
+		f.backlog++
+		f.waiting[0].push(x)
+		return
+	case tables.Found:
+		x.fill(x.Value)
+	case tables.Absent:
+		x.fill(nil)
+	}
+	s.reads.count(x.waited)
+	if x.group.pending--; x.group.pending == 0 {
+		f.finished = append(f.finished, x.group)
+	}
+	f.release(x)
+}
+
+// fill caches the result. The locks keep it from interleaving with a commit, which changes Pebble
+// and the record table in several steps.
+func (x *fetch) fill(value []byte) {
+	s := x.store
+	if x.locked {
+		s.records.fill(x.hash, x.key, value)
+		return
+	}
+	if !s.world.TryRLock() {
+		return
+	}
+	defer s.world.RUnlock()
+	if st := &s.slots[x.slot]; st.mu.TryRLock() {
+		defer st.mu.RUnlock()
+		s.records.fillIf(x.hash, x.key, value, &x.saved)
+	}
+}

@@ -1,0 +1,47 @@
+package diskio
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// File is a file that is open for random reads.
+type File struct {
+	file      vfs.File
+	fd        int // -1 unless reads may bypass the vfs.File
+	alignment int // of offsets, lengths and buffers; a power of two
+	direct    atomic.Bool
+}
+
+// Open opens a file. System calls are used directly only for vfs.Default, because any other file
+// system may wrap its reads.
+func Open(fs vfs.FS, name string) (*File, error) {
+	f, err := fs.Open(name, vfs.RandomReadsOption)
+	if err != nil {
+		return nil, err
+	}
+	file := &File{file: f, fd: -1, alignment: 1}
+	if fs == vfs.Default {
+		file.useDescriptor()
+	}
+	return file, nil
+}
+
+// Close closes the file. No read may be in flight.
+func (f *File) Close() error { return f.file.Close() }
+
+// Direct reports whether reads bypass the page cache.
+func (f *File) Direct() bool { return f.direct.Load() }
+
+// cachedRead is more than a read from the page cache takes, and less than one from a fast device.
+const cachedRead = 25 * time.Microsecond
+
+// Read performs the request in the calling goroutine.
+func (r *Request) Read() {
+	start := time.Now()
+	r.finish(r.file.readAt(r.buf, r.offset))
+	r.Blocked = time.Since(start)
+	r.Waited = r.file.Direct() || r.Blocked > cachedRead
+}

@@ -1,0 +1,16 @@
+//go:build !linux
+
+package diskio
+
+import "errors"
+
+func (f *File) useDescriptor() {}
+
+// SetDirect does nothing: direct I/O is used on Linux only.
+func (f *File) SetDirect(bool) {}
+
+func (f *File) readAt(p []byte, offset int64) (int, error) { return f.file.ReadAt(p, offset) }
+
+func (r *Request) readCached() bool { return false }
+
+func newRing() (Queue, error) { return nil, errors.ErrUnsupported }

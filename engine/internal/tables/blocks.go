@@ -1,0 +1,163 @@
+package tables
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable/block"
+	"github.com/cockroachdb/pebble/v2/sstable/colblk"
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/cairndb/cairn/engine/internal/diskio"
+)
+
+// This file depends on Pebble's columnar block formats, which its table format versions fix. Pebble
+// exports the column decoders but not the column numbers.
+const (
+	dataHeaderLen = 4
+	// The columns of a data block with the default key schema.
+	columnKey, columnTrailer, columnValue, columnIsExternal = 0, 2, 4, 5
+
+	blobIndexHeaderLen = 4
+	// The columns of a blob file's index block, and the one column of its value blocks.
+	columnVirtualBlock, columnBlockOffset, columnBlobValue = 0, 1, 0
+)
+
+// Decoder holds the buffers that lookups need. It belongs to one goroutine at a time, and its zero
+// value is ready for use.
+type Decoder struct {
+	zstd  *zstd.Decoder
+	input []byte // for Lookup.Wait
+	block []byte
+}
+
+// zstdSlack lets the zstd decoder use its faster loop, which writes past the end of the output.
+const zstdSlack = 64
+
+func (d *Decoder) inputBuffer(length int) []byte {
+	if size := diskio.BufferSize(length); len(d.input) < size {
+		d.input = diskio.NewBuffer(max(size, 16<<10))
+	}
+	return d.input
+}
+
+// decode verifies and decompresses a block with its trailer. The result is aligned as the column
+// decoders require, and is valid until the next call.
+func (d *Decoder) decode(stored []byte, h block.Handle, maxLen int) ([]byte, error) {
+	if err := block.ValidateChecksum(block.ChecksumTypeCRC32c, stored, h); err != nil {
+		return nil, err
+	}
+	compression, stored := block.CompressionIndicator(stored[h.Length]), stored[:h.Length]
+	n, err := block.DecompressedLen(compression, stored)
+	if err != nil {
+		return nil, err
+	}
+	if n < 0 || n > maxLen {
+		return nil, errTooLarge
+	}
+	if cap(d.block) < n+zstdSlack {
+		d.block = make([]byte, max(n+zstdSlack, 16<<10))
+	}
+	if compression != block.ZstdCompressionIndicator {
+		return d.block[:n], block.DecompressInto(compression, stored, d.block[:n])
+	}
+	// Without cgo, Pebble would create a zstd decoder for each block.
+	if d.zstd == nil {
+		d.zstd, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(false),
+			zstd.IgnoreChecksum(true), zstd.WithDecodeAllCapLimit(true))
+		if err != nil {
+			return nil, err
+		}
+	}
+	_, prefixLen := binary.Uvarint(stored)
+	out, err := d.zstd.DecodeAll(stored[prefixLen:], d.block[:0])
+	if err == nil && len(out) != n {
+		err = fmt.Errorf("a block has %d bytes instead of %d", len(out), n)
+	}
+	return out, err
+}
+
+var errTooLarge = errors.New("the block is too large")
+
+// maxMetadataBlock bounds an index or filter block.
+const maxMetadataBlock = 256 << 20
+
+// readBlock reads and decodes a block of a file's metadata.
+func (d *Decoder) readBlock(f io.ReaderAt, h block.Handle) ([]byte, error) {
+	if h.Length > maxMetadataBlock {
+		return nil, errTooLarge
+	}
+	n := int(h.Length + block.TrailerLen)
+	stored := d.inputBuffer(n)[:n]
+	if _, err := f.ReadAt(stored, int64(h.Offset)); err != nil {
+		return nil, err
+	}
+	return d.decode(stored, h, maxMetadataBlock)
+}
+
+// entry is the newest version of a key in a table.
+type entry struct {
+	trailer  pebble.InternalKeyTrailer
+	value    []byte
+	external bool // value is a handle
+}
+
+// searchData finds a key in a data block.
+func searchData(data, key []byte) (e entry, found bool) {
+	var columns colblk.BlockDecoder
+	columns.Init(data, dataHeaderLen)
+	keys := columns.PrefixBytes(columnKey)
+	row, found := keys.Search(key)
+	if !found {
+		return e, false
+	}
+	trailers, values, external := columns.Uints(columnTrailer), columns.RawBytes(columnValue), columns.Bitmap(columnIsExternal)
+	return entry{pebble.InternalKeyTrailer(trailers.At(row)), values.At(row), external.At(row)}, true
+}
+
+// blobValue returns a value of a blob file's block.
+func blobValue(data []byte, row int) (value []byte, found bool) {
+	var columns colblk.BlockDecoder
+	columns.Init(data, 0)
+	if row >= columns.Rows() {
+		return nil, false
+	}
+	values := columns.RawBytes(columnBlobValue)
+	return values.At(row), true
+}
+
+// blobIndex is the index block of a blob file.
+type blobIndex struct {
+	blocks, virtualBlocks int
+	offsets, virtual      colblk.UnsafeUints
+}
+
+// decodeBlobIndex decodes an index block, and keeps it.
+func decodeBlobIndex(data []byte) blobIndex {
+	var columns colblk.BlockDecoder
+	columns.Init(data, blobIndexHeaderLen)
+	x := blobIndex{blocks: columns.Rows(), virtualBlocks: int(binary.LittleEndian.Uint32(data))}
+	x.virtual = colblk.DecodeColumn(&columns, columnVirtualBlock, x.virtualBlocks, colblk.DataTypeUint, colblk.DecodeUnsafeUints)
+	x.offsets = colblk.DecodeColumn(&columns, columnBlockOffset, x.blocks+1, colblk.DataTypeUint, colblk.DecodeUnsafeUints)
+	return x
+}
+
+// find returns the block and the row of a value. A rewritten file maps the blocks of the original
+// one, which tables still refer to, to its own.
+func (x *blobIndex) find(blockID, valueID int) (h block.Handle, row int, found bool) {
+	if x.virtualBlocks > 0 {
+		if blockID >= x.virtualBlocks {
+			return h, 0, false
+		}
+		mapped := x.virtual.At(blockID)
+		blockID, valueID = int(uint32(mapped)), valueID+int(mapped>>32)
+	}
+	if blockID < 0 || blockID >= x.blocks {
+		return h, 0, false
+	}
+	start, end := x.offsets.At(blockID), x.offsets.At(blockID+1)
+	return block.Handle{Offset: start, Length: end - start - block.TrailerLen}, valueID, true
+}

@@ -1,0 +1,113 @@
+package tables
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+	"sort"
+
+	"github.com/cockroachdb/pebble/v2/sstable/block"
+)
+
+// blockIndex maps a key to the data block of a table that may hold it. It takes about 8 bytes per
+// block, a third of what Pebble's index blocks take.
+//
+// An entry is a block's separator, which is at least the block's last key, and its length:
+//
+//	shared(uvarint) unshared(uvarint) unshared bytes of the separator, length(uvarint)
+//
+// Entries form groups of adjacent blocks. A group's first separator is stored whole, and the others
+// omit the prefix that they share with their predecessor.
+type blockIndex struct {
+	entries []byte
+	groups  []indexGroup
+}
+
+type indexGroup struct {
+	prefix uint64 // of the group's last separator; see abbreviate
+	offset uint64 // of the group's first block in the file
+	start  int    // in entries
+}
+
+const groupEntries = 16
+
+// abbreviate returns a number that orders keys by their first 8 bytes. That is enough for records,
+// whose keys begin with a slot and a hash.
+func abbreviate(key []byte) uint64 {
+	var b [8]byte
+	copy(b[:], key)
+	return binary.BigEndian.Uint64(b[:])
+}
+
+// indexBuilder builds a blockIndex from blocks in ascending order.
+type indexBuilder struct {
+	blockIndex
+	previous []byte
+	inGroup  int
+	end      uint64 // of the previous block
+}
+
+func (b *indexBuilder) add(separator []byte, h block.Handle) {
+	shared := 0
+	if b.inGroup++; len(b.groups) == 0 || b.inGroup == groupEntries || h.Offset != b.end {
+		b.groups, b.inGroup = append(b.groups, indexGroup{offset: h.Offset, start: len(b.entries)}), 0
+	} else {
+		for shared < min(len(separator), len(b.previous)) && separator[shared] == b.previous[shared] {
+			shared++
+		}
+	}
+	b.groups[len(b.groups)-1].prefix = abbreviate(separator)
+	b.entries = binary.AppendUvarint(b.entries, uint64(shared))
+	b.entries = binary.AppendUvarint(b.entries, uint64(len(separator)-shared))
+	b.entries = append(b.entries, separator[shared:]...)
+	b.entries = binary.AppendUvarint(b.entries, h.Length)
+	b.previous, b.end = append(b.previous[:0], separator...), h.Offset+h.Length+block.TrailerLen
+}
+
+func (b *indexBuilder) finish() blockIndex {
+	return blockIndex{entries: slices.Clone(b.entries), groups: slices.Clone(b.groups)}
+}
+
+func (x *blockIndex) bytes() int64 { return int64(cap(x.entries) + 24*cap(x.groups)) }
+
+// decodeEntry returns the first entry of p and the rest of p.
+func decodeEntry(p []byte) (shared int, unshared []byte, length uint64, rest []byte) {
+	s, n := binary.Uvarint(p)
+	u, m := binary.Uvarint(p[n:])
+	p = p[n+m:]
+	length, n = binary.Uvarint(p[u:])
+	return int(s), p[:u], length, p[int(u)+n:]
+}
+
+// find returns the first block whose separator is at least key.
+func (x *blockIndex) find(key []byte) (block.Handle, bool) {
+	prefix := abbreviate(key)
+	// Find the first group whose separators are all at least key. The block is that group's first,
+	// or is in the group before.
+	g := sort.Search(len(x.groups), func(i int) bool {
+		if x.groups[i].prefix < prefix {
+			return false
+		}
+		if i > 0 && x.groups[i-1].prefix > prefix {
+			return true
+		}
+		_, first, _, _ := decodeEntry(x.entries[x.groups[i].start:])
+		return bytes.Compare(first, key) >= 0
+	})
+	var scratch [64]byte
+	separator := scratch[:0]
+	for g = max(g-1, 0); g < len(x.groups); g++ {
+		p, offset := x.entries[x.groups[g].start:], x.groups[g].offset
+		if g+1 < len(x.groups) {
+			p = p[:x.groups[g+1].start-x.groups[g].start]
+		}
+		for len(p) > 0 {
+			shared, unshared, length, rest := decodeEntry(p)
+			if separator = append(separator[:shared], unshared...); bytes.Compare(separator, key) >= 0 {
+				return block.Handle{Offset: offset, Length: length}, true
+			}
+			p, offset = rest, offset+length+block.TrailerLen
+		}
+	}
+	return block.Handle{}, false
+}

@@ -1,0 +1,268 @@
+package tables
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+const (
+	// firstRounds is how often views are published while the files are loaded for the first time.
+	// Later views are published complete, since the previous one serves until then.
+	firstRounds = 200 * time.Millisecond
+	// retryPause is the time between attempts to load a file that could not be read.
+	retryPause = 10 * time.Second
+	// metadataShare estimates the filter and index of a file that is not loaded, as a divisor of its
+	// size.
+	metadataShare = 40
+)
+
+// loader builds layouts. It keeps the metadata of files from one layout to the next.
+type loader struct {
+	set     *Set
+	stop    <-chan struct{}
+	yield   func()
+	decoder Decoder
+	tables  map[string]*table
+	blobs   map[string]*blobFile
+	failed  map[string]time.Time // when a file could not be loaded
+	memory  int64                // of the filters and indexes in the published layout
+
+	// The state of the current round.
+	deadline   time.Time // zero for none
+	incomplete bool      // the deadline has passed
+	live       map[string]bool
+	stats      Stats
+}
+
+// Run keeps the view current until stop is closed, and then closes the files. It calls yield
+// between files.
+func (s *Set) Run(db *pebble.DB, stop <-chan struct{}, yield func()) {
+	l := &loader{set: s, stop: stop, yield: yield,
+		tables: map[string]*table{}, blobs: map[string]*blobFile{}, failed: map[string]time.Time{}}
+	defer func() {
+		s.publish(nil, 0)
+		l.live = nil
+		l.retireUnused()
+	}()
+	for first := true; !l.stopped(); {
+		l.deadline = time.Time{}
+		if first {
+			l.deadline = time.Now().Add(firstRounds)
+		}
+		l.refresh(db)
+		if first = first && l.incomplete; l.incomplete {
+			continue
+		}
+		var retry <-chan time.Time
+		if len(l.failed) > 0 {
+			retry = time.After(retryPause)
+		}
+		select {
+		case <-s.changed:
+		case <-retry:
+		case <-stop:
+		}
+	}
+}
+
+func (l *loader) stopped() bool {
+	select {
+	case <-l.stop:
+		return true
+	default:
+		return false
+	}
+}
+
+// source is a table of a version, with the span that will describe it.
+type source struct {
+	*span
+	name   string
+	size   int64
+	direct bool
+}
+
+// refresh publishes a layout of the current version.
+func (l *loader) refresh(db *pebble.DB) {
+	l.incomplete, l.live, l.stats = false, map[string]bool{}, Stats{}
+	flushed := l.set.flushed.Load() // before the version, which then has at least these flushes
+	version := db.DebugCurrentVersion()
+	// The iterator holds a reference to the version, which keeps its metadata and its files.
+	pin, err := db.NewIter(nil)
+	if err != nil {
+		return
+	}
+	defer pin.Close()
+	if version != db.DebugCurrentVersion() {
+		l.incomplete = true
+		return
+	}
+	levels := slices.Clone(version.L0SublevelFiles)
+	slices.Reverse(levels)
+	for i := 1; i < len(version.Levels); i++ {
+		levels = append(levels, version.Levels[i].Slice())
+	}
+	next := &layout{blobs: map[uint64]*blobFile{}}
+	var upper, last []source
+	for i, level := range levels {
+		run, sources := make([]span, 0, level.Len()), &upper
+		if i == len(levels)-1 {
+			sources = &last
+		}
+		for m := range level.All() {
+			largest := m.Largest()
+			s := span{smallest: m.Smallest().UserKey, largest: largest.UserKey, excludesLargest: largest.IsExclusiveSentinel()}
+			for _, ref := range m.BlobReferences {
+				s.blobIDs = append(s.blobIDs, uint64(ref.FileID))
+			}
+			run = append(run, s)
+			size := int64(m.TableBacking.Size)
+			*sources = append(*sources, source{&run[len(run)-1], l.path(m.TableBacking.DiskFileNum.String() + ".sst"), size, l.count(size)})
+		}
+		if len(run) > 0 {
+			next.runs = append(next.runs, run)
+		}
+	}
+	// Memory goes first to what saves the most reads. The last level's filters help only with keys
+	// that do not exist.
+	for _, s := range upper {
+		l.addTable(s)
+		l.addFilter(s)
+	}
+	for _, s := range last {
+		l.addTable(s)
+	}
+	for m := range version.BlobFiles.All() {
+		size := int64(m.Physical.Size)
+		next.blobs[uint64(m.FileID)] = l.addBlob(l.path(m.Physical.FileNum.String()+".blob"), size, l.count(size))
+	}
+	for _, s := range last {
+		l.addFilter(s)
+	}
+	next.stats = l.stats
+	l.set.publish(next, flushed)
+	l.retireUnused()
+	if memory := l.stats.IndexBytes + l.stats.FilterBytes; memory != l.memory {
+		if l.memory = memory; l.set.o.OnMemory != nil {
+			l.set.o.OnMemory(memory)
+		}
+	}
+}
+
+func (l *loader) path(name string) string { return l.set.o.FS.PathJoin(l.set.o.Dir, name) }
+
+// count adds a file to the statistics, and reports whether it is read with direct I/O.
+func (l *loader) count(size int64) (direct bool) {
+	if l.stats.FileBytes += size; l.stats.FileBytes+l.memory <= l.set.o.BufferedBytes {
+		return false
+	}
+	l.stats.DirectBytes += size
+	return true
+}
+
+func (l *loader) fits(bytes int64) bool {
+	return l.stats.IndexBytes+l.stats.FilterBytes+bytes <= l.set.o.MemoryBytes
+}
+
+// load reads metadata from a file, unless the round is over or a recent attempt failed.
+func (l *loader) load(name string, read func(vfs.File) error) bool {
+	if !l.deadline.IsZero() && time.Now().After(l.deadline) || l.stopped() {
+		l.incomplete = true
+		return false
+	}
+	if at, failed := l.failed[name]; failed && time.Since(at) < retryPause {
+		return false
+	}
+	l.yield()
+	delete(l.failed, name)
+	if err := l.set.withFile(name, read); err != nil {
+		l.failed[name] = time.Now()
+		return false
+	}
+	return true
+}
+
+func (l *loader) addTable(s source) {
+	t := l.tables[s.name]
+	if !l.live[s.name] { // virtual tables share a file
+		l.live[s.name] = true
+		if !l.fits(1) {
+			t = nil
+			l.forget(s.name)
+		} else if t == nil {
+			t = &table{file: file{name: s.name, size: s.size}}
+			if !l.load(s.name, func(f vfs.File) error { return t.load(f, l.set.o.Reader, &l.decoder) }) {
+				t = nil
+			}
+		}
+		if t == nil {
+			l.stats.MissingBytes += s.size / metadataShare
+			return
+		}
+		l.tables[s.name] = t
+		l.stats.IndexBytes += t.bytes
+		l.set.files.setDirect(&t.file, s.direct)
+	}
+	s.table = t
+}
+
+func (l *loader) addFilter(s source) {
+	t := s.table
+	if t == nil {
+		return
+	}
+	size := int64(t.filterBlock.Length)
+	if !l.fits(size) {
+		t.filter = nil
+	} else if t.filter == nil && size > 0 {
+		l.load(s.name, func(f vfs.File) error { return t.loadFilter(f, &l.decoder) })
+	}
+	s.filter = t.filter
+	l.stats.FilterBytes += int64(len(s.filter))
+	l.stats.MissingBytes += max(size-int64(len(s.filter)), 0)
+}
+
+func (l *loader) addBlob(name string, size int64, direct bool) *blobFile {
+	l.live[name] = true
+	b := cmp.Or(l.blobs[name], &blobFile{file: file{name: name, size: size}})
+	if !l.fits(1) || l.blobs[name] == nil && !l.load(name, func(f vfs.File) error { return b.load(f, &l.decoder) }) {
+		l.forget(name)
+		l.stats.MissingBytes += size >> 10
+		return nil
+	}
+	l.blobs[name] = b
+	l.stats.IndexBytes += b.bytes
+	l.set.files.setDirect(&b.file, direct)
+	return b
+}
+
+// forget drops the metadata of a file and closes it.
+func (l *loader) forget(name string) {
+	if t := l.tables[name]; t != nil {
+		l.set.files.retire(&t.file)
+	}
+	if b := l.blobs[name]; b != nil {
+		l.set.files.retire(&b.file)
+	}
+	delete(l.tables, name)
+	delete(l.blobs, name)
+}
+
+func (l *loader) retireUnused() {
+	forgetUnused(l, l.tables)
+	forgetUnused(l, l.blobs)
+	forgetUnused(l, l.failed)
+}
+
+func forgetUnused[V any](l *loader, byName map[string]V) {
+	for name := range byName {
+		if !l.live[name] {
+			l.forget(name)
+			delete(byName, name)
+		}
+	}
+}

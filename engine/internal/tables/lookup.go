@@ -1,0 +1,227 @@
+package tables
+
+import (
+	"bytes"
+	"sort"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/sstable/blob"
+	"github.com/cockroachdb/pebble/v2/sstable/block"
+
+	"github.com/cairndb/cairn/engine/internal/diskio"
+)
+
+// Status is the state of a Lookup.
+type Status uint8
+
+const (
+	// Unknown means that Pebble must be asked.
+	Unknown Status = iota
+	// Unflushed means that Pebble must be asked, and will most likely find the key in a memtable.
+	Unflushed
+	// Absent means that the key does not exist.
+	Absent
+	// Found means that Lookup.Value is the key's value.
+	Found
+	// NeedsRead means that the lookup continues with Prepare and Continue, or with Wait.
+	NeedsRead
+)
+
+// MaxBlock bounds the blocks that lookups read. Larger ones hold one large value, whose size
+// dominates the cost of reading it through Pebble.
+const MaxBlock = 256 << 10
+
+// Lookup searches for one key. It holds no resource except between Prepare and Continue.
+type Lookup struct {
+	// Value is not nil if the key was found, and is valid until the Decoder is used again.
+	Value []byte
+	// Request is the read that Prepare has set up.
+	Request diskio.Request
+
+	set  *Set
+	view *view
+	key  []byte
+	run  int        // the next run to search
+	span *span      // the table that is being searched
+	dead *tombstone // its range deletion that covers the key, if any
+
+	file    *file
+	handle  *handle
+	block   block.Handle
+	blobRow int // the value's row if the block belongs to a blob file, otherwise -1
+}
+
+// Start begins a lookup of a record or sub-key. The result reflects every batch for which Apply
+// has returned. The key must not change until the lookup ends.
+func (l *Lookup) Start(s *Set, key []byte) Status {
+	l.set, l.key = s, key
+	return l.restart()
+}
+
+func (l *Lookup) restart() Status {
+	l.view, l.run = l.set.view.Load(), 0
+	if l.view.layout == nil || !searchable(l.key) {
+		return Unknown
+	}
+	if len(l.view.generations) > 0 {
+		hash := hashKey(l.key)
+		for _, g := range l.view.generations {
+			if g.covers(l.key, hash) {
+				return Unflushed
+			}
+		}
+	}
+	return l.search()
+}
+
+// Reset drops the lookup's references to its view, whose memory they would keep.
+func (l *Lookup) Reset() { *l = Lookup{Request: diskio.Request{Owner: l.Request.Owner}} }
+
+// search advances to the next table that may hold the key.
+func (l *Lookup) search() Status {
+	for l.run < len(l.view.runs) {
+		s := findSpan(l.view.runs[l.run], l.key)
+		l.run++
+		if s == nil {
+			continue
+		}
+		if s.table == nil {
+			return Unknown
+		}
+		l.span, l.dead = s, s.table.deletion(l.key)
+		if s.filter == nil || bloom.FilterPolicy(0).MayContain(pebble.TableFilter, s.filter, l.key) {
+			if h, ok := s.table.index.find(l.key); ok {
+				return l.need(&s.table.file, h, -1)
+			}
+		}
+		if l.dead != nil {
+			break
+		}
+	}
+	return Absent
+}
+
+func findSpan(run []span, key []byte) *span {
+	i := sort.Search(len(run), func(i int) bool {
+		c := bytes.Compare(run[i].largest, key)
+		return c > 0 || c == 0 && !run[i].excludesLargest
+	})
+	if i == len(run) || bytes.Compare(run[i].smallest, key) > 0 {
+		return nil
+	}
+	return &run[i]
+}
+
+func (l *Lookup) need(f *file, h block.Handle, blobRow int) Status {
+	if h.Length > MaxBlock {
+		return Unknown
+	}
+	l.file, l.block, l.blobRow = f, h, blobRow
+	return NeedsRead
+}
+
+// ReadLen returns the length of the read that the lookup needs.
+func (l *Lookup) ReadLen() int { return int(l.block.Length + block.TrailerLen) }
+
+// Prepare sets up Request with a buffer of diskio.BufferSize(ReadLen()) bytes or more, and reports
+// whether the caller must perform it. Continue must be called in either case.
+func (l *Lookup) Prepare(buf []byte) bool {
+	h, err := l.set.acquire(l.file)
+	if err != nil {
+		l.Request.Err, l.Request.Waited = err, false
+		return false
+	}
+	l.handle = h
+	l.Request.Prepare(h.File, buf, int64(l.block.Offset), l.ReadLen())
+	l.set.blockReads.Add(1)
+	return true
+}
+
+// Continue searches the block that Request has read.
+func (l *Lookup) Continue(d *Decoder) (status Status) {
+	if l.handle != nil {
+		l.handle.unref()
+		l.handle = nil
+	}
+	if l.Request.Err != nil {
+		if l.view.layout != l.set.view.Load().layout {
+			return l.restart() // a compaction may have deleted the file
+		}
+		return Unknown
+	}
+	defer func() {
+		if recover() != nil { // Pebble's decoders panic on malformed blocks
+			status = Unknown
+		}
+	}()
+	data, err := d.decode(l.Request.Data, l.block, 4*MaxBlock)
+	if err != nil {
+		return Unknown
+	}
+	if l.blobRow < 0 {
+		return l.searchBlock(data)
+	}
+	value, found := blobValue(data, l.blobRow)
+	if !found {
+		return Unknown
+	}
+	return l.found(value)
+}
+
+func (l *Lookup) found(value []byte) Status {
+	if l.Value = value; value == nil {
+		l.Value = []byte{}
+	}
+	return Found
+}
+
+func (l *Lookup) searchBlock(data []byte) Status {
+	e, found := searchData(data, l.key)
+	switch {
+	case l.dead != nil && (!found || e.trailer.SeqNum() < l.dead.seqNum):
+		return Absent
+	case !found:
+		return l.search()
+	}
+	switch e.trailer.Kind() {
+	case pebble.InternalKeyKindDelete, pebble.InternalKeyKindDeleteSized, pebble.InternalKeyKindSingleDelete:
+		return Absent
+	case pebble.InternalKeyKindSet, pebble.InternalKeyKindSetWithDelete:
+		if e.external {
+			return l.followHandle(e.value)
+		}
+		return l.found(e.value)
+	}
+	return Unknown
+}
+
+// followHandle continues in the blob file that holds the value.
+func (l *Lookup) followHandle(encoded []byte) Status {
+	if !block.ValuePrefix(encoded[0]).IsBlobValueHandle() {
+		return Unknown
+	}
+	preface, rest := blob.DecodeInlineHandlePreface(encoded[1:])
+	suffix := blob.DecodeHandleSuffix(rest)
+	b := l.view.blobs[l.span.blobIDs[preface.ReferenceID]]
+	if b == nil {
+		return Unknown
+	}
+	h, row, found := b.index.find(int(suffix.BlockID), int(suffix.ValueID))
+	if !found {
+		return Unknown
+	}
+	return l.need(&b.file, h, row)
+}
+
+// Wait finishes a lookup that needs a read in the calling goroutine, and reports whether it waited
+// for the device.
+func (l *Lookup) Wait(d *Decoder) (status Status, waited bool) {
+	for status = NeedsRead; status == NeedsRead; status = l.Continue(d) {
+		if l.Prepare(d.inputBuffer(l.ReadLen())) {
+			l.Request.Read()
+			waited = waited || l.Request.Waited
+		}
+	}
+	return status, waited
+}

@@ -1,0 +1,164 @@
+package tables
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sort"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/sstable/blob"
+	"github.com/cockroachdb/pebble/v2/sstable/block"
+	"github.com/cockroachdb/pebble/v2/sstable/colblk"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// table is a table file with what a lookup needs to know of it.
+type table struct {
+	file
+	index      blockIndex
+	tombstones []tombstone // sorted, not overlapping
+	bytes      int64       // of memory, without the filter
+
+	// Only the loader uses these. Lookups find the filter in their view.
+	filterBlock block.Handle
+	filter      []byte
+}
+
+// tombstone is a range deletion. Its end is exclusive.
+type tombstone struct {
+	start, end []byte
+	seqNum     pebble.SeqNum
+}
+
+// deletion returns the range deletion that covers a key, or nil.
+func (t *table) deletion(key []byte) *tombstone {
+	i := sort.Search(len(t.tombstones), func(i int) bool { return bytes.Compare(t.tombstones[i].end, key) > 0 })
+	if i == len(t.tombstones) || bytes.Compare(t.tombstones[i].start, key) > 0 {
+		return nil
+	}
+	return &t.tombstones[i]
+}
+
+// blobFile is a blob file with its index.
+type blobFile struct {
+	file
+	index blobIndex
+	bytes int64 // of memory
+}
+
+// borrowed keeps Pebble's readers from closing a file.
+type borrowed struct{ vfs.File }
+
+func (borrowed) Close() error { return nil }
+
+// withFile calls read with the open file. Pebble's decoders panic on some malformed blocks.
+func (s *Set) withFile(name string, read func(vfs.File) error) (err error) {
+	f, err := s.o.FS.Open(name)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("%s is malformed: %v", name, p)
+		}
+		err = errors.Join(err, f.Close())
+	}()
+	return read(borrowed{f})
+}
+
+// load reads the index and the range deletions.
+func (t *table) load(f vfs.File, o sstable.ReaderOptions, d *Decoder) error {
+	readable, err := sstable.NewSimpleReadable(f)
+	if err != nil {
+		return err
+	}
+	r, err := sstable.NewReader(context.Background(), readable, o)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	l, err := r.Layout()
+	if err != nil {
+		return err
+	}
+	if !l.Format.BlockColumnar() || l.Format > sstable.TableFormatPebblev7 {
+		return fmt.Errorf("table format %s is not supported", l.Format)
+	}
+	if len(l.Filter) > 0 {
+		t.filterBlock = l.Filter[0].Handle
+	}
+	if err := t.loadIndex(f, l.Index, o.Comparer, d); err != nil {
+		return err
+	}
+	t.bytes = t.index.bytes()
+	return t.loadTombstones(r)
+}
+
+func (t *table) loadIndex(f io.ReaderAt, blocks []block.Handle, comparer *pebble.Comparer, d *Decoder) error {
+	var b indexBuilder
+	var it colblk.IndexIter
+	for _, h := range blocks {
+		data, err := d.readBlock(f, h)
+		if err == nil {
+			err = it.Init(comparer, data, sstable.NoTransforms)
+		}
+		if err != nil {
+			return err
+		}
+		for ok := it.First(); ok; ok = it.Next() {
+			h, err := it.BlockHandleWithProperties()
+			if err != nil {
+				return err
+			}
+			b.add(it.Separator(), h.Handle)
+		}
+	}
+	t.index = b.finish()
+	return nil
+}
+
+func (t *table) loadTombstones(r *sstable.Reader) error {
+	it, err := r.NewRawRangeDelIter(context.Background(), sstable.FragmentIterTransforms{}, sstable.ReadEnv{})
+	if it == nil || err != nil {
+		return err
+	}
+	defer it.Close()
+	span, err := it.First()
+	for ; span != nil; span, err = it.Next() {
+		if !span.Empty() {
+			t.tombstones = append(t.tombstones, tombstone{bytes.Clone(span.Start), bytes.Clone(span.End), span.LargestSeqNum()})
+			t.bytes += int64(64 + len(span.Start) + len(span.End))
+		}
+	}
+	return err
+}
+
+func (t *table) loadFilter(f vfs.File, d *Decoder) error {
+	data, err := d.readBlock(f, t.filterBlock)
+	if err == nil {
+		t.filter = bytes.Clone(data)
+	}
+	return err
+}
+
+func (b *blobFile) load(f vfs.File, d *Decoder) error {
+	readable, err := sstable.NewSimpleReadable(f)
+	if err != nil {
+		return err
+	}
+	r, err := blob.NewFileReader(context.Background(), readable, blob.FileReaderOptions{})
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	data, err := d.readBlock(f, r.IndexHandle())
+	if err != nil {
+		return err
+	}
+	b.index, b.bytes = decodeBlobIndex(bytes.Clone(data)), int64(len(data))
+	return nil
+}

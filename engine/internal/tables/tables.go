@@ -1,0 +1,135 @@
+// Package tables answers point lookups directly from Pebble's table and blob files.
+//
+// Pebble's own read path blocks, takes an iterator, and passes every block through a cache in which
+// data blocks, which rarely hit when keys are scattered by hash, evict the filters and indexes. This
+// package pins the filters and a compact form of the indexes in memory. A lookup is a state machine
+// that names the one block it needs, so its caller can keep many reads in flight.
+//
+// A lookup sees a view: the tables of one Pebble version, and the hashes of the keys that were
+// applied to the memtables and may be missing from those tables. A view stays correct while Pebble
+// flushes and compacts, so new views are built in the background. This holds only if every write
+// goes through Set.Apply.
+//
+// Pebble remains the authority. Whatever this package cannot answer (a key in a memtable, a table
+// that is not loaded, an I/O error, corruption) is left to Pebble, which also reports the error.
+package tables
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// Options configure a Set.
+type Options struct {
+	FS  vfs.FS
+	Dir string
+	// Reader are Pebble's options for reading tables. The comparer must order keys bytewise and must
+	// not split them, and the key schema must be Pebble's default.
+	Reader sstable.ReaderOptions
+	// MemoryBytes bounds the filters and indexes. The last level's filters are dropped first.
+	MemoryBytes int64
+	// BufferedBytes of files, counted from the top level and less the filters and indexes, are read
+	// through the page cache. The rest are read with direct I/O.
+	BufferedBytes int64
+	// MaxOpenFiles bounds the open files.
+	MaxOpenFiles int
+	// OnMemory, if not nil, is called when the memory that filters and indexes take has changed.
+	OnMemory func(bytes int64)
+}
+
+// Set is the files of one Pebble database. It is safe for concurrent use.
+type Set struct {
+	o     Options
+	view  atomic.Pointer[view]
+	files openFiles
+	// changed wakes Run.
+	changed chan struct{}
+	// flushed is the largest sequence number in a finished flush.
+	flushed atomic.Uint64
+	// blockReads counts the blocks that lookups have read.
+	blockReads atomic.Uint64
+
+	mu   sync.Mutex  // serializes changes of the view and its generations
+	open *generation // receives small batches, or nil
+	// published is the value of flushed that the view's layout includes.
+	published uint64
+}
+
+// view is immutable, except that keys are added to its generations.
+type view struct {
+	*layout     // nil until Run has built one
+	generations []*generation
+}
+
+// layout is the files of one Pebble version.
+type layout struct {
+	// runs are the sublevels of level 0 and the other levels, newest first. The tables of a run are
+	// sorted and do not overlap.
+	runs  [][]span
+	blobs map[uint64]*blobFile // by the stable ID that tables refer to
+	stats Stats
+}
+
+// span is the part of a table that a version uses.
+type span struct {
+	smallest, largest []byte
+	excludesLargest   bool
+	table             *table // nil if it is not loaded
+	filter            []byte // nil if it is not loaded
+	blobIDs           []uint64
+}
+
+// Stats describe a Set. Sizes are in bytes.
+type Stats struct {
+	IndexBytes, FilterBytes int64
+	// MissingBytes estimates the indexes and filters that are not in memory.
+	MissingBytes int64
+	// FileBytes is the size of the files; DirectBytes of them are read with direct I/O.
+	FileBytes, DirectBytes int64
+	BlockReads             uint64
+}
+
+// NewSet returns a Set that leaves every lookup to Pebble until Run has loaded the files.
+func NewSet(o Options) *Set {
+	s := &Set{o: o, changed: make(chan struct{}, 1)}
+	s.files.limit = max(o.MaxOpenFiles, 1)
+	s.view.Store(&view{})
+	return s
+}
+
+// Stats returns the statistics of the current view.
+func (s *Set) Stats() (st Stats) {
+	if v := s.view.Load(); v.layout != nil {
+		st = v.stats
+	}
+	st.BlockReads = s.blockReads.Load()
+	return st
+}
+
+// FileBytes returns Stats().FileBytes.
+func (s *Set) FileBytes() int64 {
+	if v := s.view.Load(); v.layout != nil {
+		return v.stats.FileBytes
+	}
+	return 0
+}
+
+// Changed must be called after Pebble has compacted tables or rewritten a blob file.
+func (s *Set) Changed() {
+	select {
+	case s.changed <- struct{}{}:
+	default:
+	}
+}
+
+// Flushed must be called after each successful flush.
+func (s *Set) Flushed(info pebble.FlushInfo) {
+	for _, t := range info.Output {
+		s.flushed.Store(max(s.flushed.Load(), uint64(t.LargestSeqNum))) // flushes are serial
+	}
+	s.Changed()
+}

@@ -1,0 +1,118 @@
+package engine
+
+import (
+	"sync"
+
+	"github.com/cairndb/cairn/engine/btree"
+	"github.com/cairndb/cairn/engine/keys"
+)
+
+// MaxPreload bounds the keys of one preload, which must fit into the record cache's probation queue.
+const MaxPreload = 4096
+
+// Preload reads the records of some keys into the record cache, all at once, and returns when they
+// are there. It changes nothing but the time that later reads take. The goroutine must hold no lock.
+func (s *Store) Preload(list []Key) {
+	t := s.borrowTxn()
+	defer s.embedded.Put(t)
+	list = list[:min(len(list), MaxPreload)]
+	if len(list) > 1 {
+		s.withFetcher(func(f *Fetcher, g *FetchGroup) {
+			defer t.Discard()
+			for _, k := range list {
+				t.Fetch(f, g, k)
+				t.EndCommand()
+			}
+		})
+	}
+	// What could not be fetched is read under its slot's lock, one key at a time.
+	for _, k := range list {
+		t.keyBuf = keys.AppendMeta(t.keyBuf[:0], k.Slot, k.DB, k.Name)
+		if !s.records.has(hashKey(t.keyBuf), t.keyBuf) {
+			t.Lock([]uint16{k.Slot}, false)
+			_ = t.seekStored(k) // the key's reader gets the error
+			t.Discard()
+		}
+	}
+}
+
+// PreloadSubs reads n sub-keys of an id into the record cache, all at once, if recent reads have
+// waited for the disk. The slice that sub returns is used before the next call.
+func (t *Txn) PreloadSubs(slot uint16, id uint64, n int, sub func(i int) []byte) {
+	s := t.s
+	if n < 2 || !s.reads.slow() || t.detached || t.hidden(slot) {
+		return
+	}
+	if t.keyBuf = keys.AppendSub(t.keyBuf[:0], slot, id, nil); !s.searchesTables(t.keyBuf) {
+		return
+	}
+	layers := t.layersOf(valueID{slot, id})
+	s.withFetcher(func(f *Fetcher, g *FetchGroup) {
+		for i := range min(n, MaxPreload) {
+			name := sub(i)
+			if _, known := layers.get(btree.Place{}, name); !known && len(name) <= maxFetchKey {
+				t.keyBuf = keys.AppendSub(t.keyBuf[:0], slot, id, name)
+				f.start(s, g, slot, t.keyBuf, true)
+			}
+		}
+	})
+}
+
+// withFetcher lends a Fetcher to start, and waits for its fetches. Without one it does nothing.
+func (s *Store) withFetcher(start func(*Fetcher, *FetchGroup)) {
+	f := s.fetchers.get(s.o.DiskReads)
+	if f == nil {
+		return
+	}
+	defer s.fetchers.put(f)
+	defer f.Wait()
+	start(f, &FetchGroup{})
+}
+
+// fetcherPool has the Fetchers of callers that wait. Each has a descriptor or threads, and buffers.
+type fetcherPool struct {
+	mu     sync.Mutex
+	idle   []*Fetcher
+	total  int
+	closed bool
+}
+
+// maxFetchers is enough to saturate a disk. Further callers read one key at a time.
+const maxFetchers = 8
+
+func (p *fetcherPool) get(method string) *Fetcher {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if last := len(p.idle) - 1; last >= 0 {
+		f := p.idle[last]
+		p.idle = p.idle[:last]
+		return f
+	}
+	if p.closed || p.total == maxFetchers {
+		return nil
+	}
+	f, _ := NewFetcher(method, nil)
+	if f != nil {
+		p.total++
+	}
+	return f
+}
+
+func (p *fetcherPool) put(f *Fetcher) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		f.Close()
+	} else {
+		p.idle = append(p.idle, f)
+	}
+}
+
+func (p *fetcherPool) close() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, f := range p.idle {
+		f.Close()
+	}
+	p.idle, p.closed = nil, true
+}

@@ -1,0 +1,96 @@
+package server
+
+import (
+	"bytes"
+
+	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/server/command"
+)
+
+// A request whose records are not in memory does not read them one by one. Its reads, and those of
+// the requests behind it in the pipeline, are issued together. A loop serves other connections
+// meanwhile; a worker waits, without locks.
+
+const (
+	// requestsAhead bounds the requests that are examined, and keysAhead the keys that a loop fetches
+	// for one connection at a time.
+	requestsAhead = 256
+	keysAhead     = 1024
+	// maxFetchBacklog is the number of unfinished fetches from which a loop stops looking ahead, so
+	// that records are not evicted before their requests run.
+	maxFetchBacklog = 8192
+)
+
+// fetch starts the reads for the request that was just unread, whose keys are still in x.keys, and
+// for those behind it. It reports whether there is anything to wait for.
+func (x *executor) fetch(c *conn) bool {
+	if x.fetcher == nil || c.Waits() {
+		return false
+	}
+	c.fetches.Owner = c
+	budget := keysAhead
+	var previous keyAt
+	start := func(keys []keyAt) bool {
+		for i := range keys[:min(len(keys), budget)] {
+			if k := &keys[i]; previous.name == nil || !k.is(&previous) {
+				x.txn.Fetch(x.fetcher, &c.fetches, k.in(x.store))
+				previous = *k
+			}
+		}
+		x.txn.EndCommand()
+		budget -= len(keys)
+		return budget > 0 && x.fetcher.Backlog() < maxFetchBacklog
+	}
+	if start(x.keys) && c.fetches.Pending() {
+		x.eachAhead(c, 1, start)
+	}
+	c.fetched = c.fetches.Pending()
+	return c.fetched
+}
+
+// preload reads the records of a connection's requests on a worker.
+func (x *executor) preload(c *conn) {
+	x.enter()
+	defer x.leave()
+	if x.node.Loading() || !c.Authenticated(x.node) || !x.store.ReadsWait() {
+		return
+	}
+	var list []engine.Key
+	x.eachAhead(c, 0, func(keys []keyAt) bool {
+		for _, k := range keys[:min(len(keys), engine.MaxPreload)] {
+			k.name = bytes.Clone(k.name) // the next request may overwrite it
+			list = append(list, k.in(x.store))
+		}
+		return len(list) < engine.MaxPreload
+	})
+	x.store.Preload(list)
+}
+
+// eachAhead calls fn with the keys of each request that the reader holds, after skipping some, until
+// fn returns false. The requests stay in the reader.
+func (x *executor) eachAhead(c *conn, skip int, fn func([]keyAt) bool) {
+	mark, ok := c.reader.Mark()
+	if !ok {
+		return
+	}
+	defer c.reader.Rewind(mark)
+	for i := range requestsAhead {
+		args, ok, err := c.reader.Next()
+		if !ok || err != nil {
+			return
+		}
+		if i < skip {
+			continue
+		}
+		cmd, _ := x.recent.Lookup(args)
+		if cmd == nil || !cmd.ArityOK(len(args)) || cmd.Flags&command.Unlocked != 0 {
+			continue
+		}
+		if !x.blocking && cmd.Weight(len(args), c.reader.Size()) > command.MaxWeight {
+			return // a worker will run it
+		}
+		if !fn(x.need(c, cmd, args).keys) {
+			return
+		}
+	}
+}
