@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -229,21 +231,42 @@ func (s *Store) loadCounters(applied Offset) error {
 			return err
 		}
 	}
-	it, err := s.db.NewIter(&pebble.IterOptions{UpperBound: keys.AppendSlot(nil, keys.Slots)})
+	readers := int(min(diskUsage(s.metrics())/bytesPerReader+1, maxCounterReaders))
+	var group errgroup.Group
+	var mu sync.Mutex
+	for i := range readers {
+		group.Go(func() error { return s.loadRange(i*keys.Slots/readers, (i+1)*keys.Slots/readers, &mu) })
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	s.logLost()
+	return nil
+}
+
+// In a large store each slot's seek waits for the disk, so several readers share the slots.
+const (
+	bytesPerReader    = 32 << 20
+	maxCounterReaders = 32
+)
+
+// loadRange loads the counters of the slots from first to end (exclusive). It changes the store
+// under mu, after a seek without the mutex has cached the blocks.
+func (s *Store) loadRange(first, end int, mu *sync.Mutex) error {
+	it, err := s.db.NewIter(&pebble.IterOptions{UpperBound: keys.AppendSlot(nil, end)})
 	if err != nil {
 		return storeError(err)
 	}
 	defer it.Close()
-	for slot := s.wanted(0); slot < keys.Slots; slot = s.wanted(slot + 1) {
+	for slot := s.wanted(first); slot < end && err == nil; slot = s.wanted(slot + 1) {
+		it.SeekGE(keys.AppendKind(nil, uint16(slot), keys.KindImport))
+		mu.Lock()
 		if slot, err = s.loadNext(it, slot); errors.Is(err, ErrCorrupt) {
 			err = s.loadAlone(uint16(slot))
 		}
-		if err != nil {
-			return err
-		}
+		mu.Unlock()
 	}
-	s.logLost()
-	return nil
+	return err
 }
 
 // loadNext loads the counters of the first slot from one on that has anything, and returns which

@@ -283,6 +283,7 @@ func (d *netDriver) pause(c *conn) bool {
 func (d *netDriver) run(c *conn) verdict {
 	x := d.executors.Get().(*executor)
 	defer d.executors.Put(x)
+	x.preload(c)
 	return x.runStable(d.srv.node.Context(), c)
 }
 

@@ -588,6 +588,7 @@ func (h *Hash) DeleteAll(fields [][]byte) (deleted int64, err error) {
 			return deleted, err
 		}
 	}
+	h.Preload(fields)
 	for _, field := range fields {
 		found, err := h.Delete(field)
 		if err != nil {

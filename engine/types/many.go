@@ -75,6 +75,7 @@ func (h *Hash) SetAll(pairs [][]byte) (created int64, err error) {
 	if n := len(pairs) / 2; n >= ManyElements && n > h.limits().HashEntries && !h.found && !h.changed {
 		return h.setMany(pairs)
 	}
+	h.preload(pairs, 2)
 	for ; len(pairs) > 1; pairs = pairs[2:] {
 		isNew, err := h.Set(pairs[0], pairs[1], false)
 		if err != nil {

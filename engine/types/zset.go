@@ -305,6 +305,7 @@ func (z *ZSet) RemoveAll(members [][]byte) (removed int64, err error) {
 			return removed, err
 		}
 	}
+	z.Preload(members)
 	for _, member := range members {
 		if z.Len() == 0 {
 			break

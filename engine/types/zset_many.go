@@ -43,6 +43,7 @@ func (z *ZSet) AddAll(elements []Scored, how How) (done Additions, err error) {
 	if err := z.Expect(n, elements[0].Member); err != nil {
 		return done, err
 	}
+	z.preload(n, func(i int) []byte { return elements[i].Member })
 	for _, e := range elements {
 		added, err := z.Add(e.Member, e.Score, how)
 		if err != nil {

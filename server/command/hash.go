@@ -107,6 +107,7 @@ func hmget(c *Ctx) {
 // there, once it has been read, those that have expired are removed, and the hash is saved.
 func takeFields(c *Ctx, h *types.Hash, names [][]byte, event string, change func(name []byte) (types.FieldResult, error)) {
 	begin, done := len(c.Out.Buf), elementEvents{words: &fieldWords, set: event}
+	h.Preload(names)
 	c.Out.Array(len(names))
 	for _, name := range names {
 		value, found, err := h.Get(name)

@@ -119,6 +119,7 @@ func smismember(c *Ctx) {
 		return
 	}
 	begin := len(c.Out.Buf)
+	s.Preload(c.Args[2:])
 	c.Out.Array(len(c.Args) - 2)
 	for _, member := range c.Args[2:] {
 		has, err := s.Has(member)

@@ -169,6 +169,7 @@ func zmscore(c *Ctx) {
 		return
 	}
 	begin := len(c.Out.Buf)
+	z.Preload(c.Args[2:])
 	c.Out.Array(len(c.Args) - 2)
 	for _, member := range c.Args[2:] {
 		at := len(c.Out.Buf)

@@ -20,7 +20,8 @@ const (
 
 type ringParams struct {
 	sqEntries, cqEntries uint32
-	_                    [3]uint32
+	flags                uint32
+	_                    [2]uint32
 	features             uint32
 	_                    [4]uint32
 	sq                   struct {
@@ -72,6 +73,9 @@ type ring struct {
 
 func newRing() (Queue, error) {
 	var p ringParams
+	if os.Getenv("X_COOP") != "" {
+		p.flags = 1 << 8
+	}
 	fd, _, errno := unix.Syscall(unix.SYS_IO_URING_SETUP, Depth, uintptr(unsafe.Pointer(&p)), 0)
 	if errno != 0 {
 		return nil, os.NewSyscallError("io_uring_setup", errno)

@@ -34,6 +34,9 @@ const groupEntries = 16
 // abbreviate returns a number that orders keys by their first 8 bytes. That is enough for records,
 // whose keys begin with a slot and a hash.
 func abbreviate(key []byte) uint64 {
+	if len(key) >= 8 {
+		return binary.BigEndian.Uint64(key)
+	}
 	var b [8]byte
 	copy(b[:], key)
 	return binary.BigEndian.Uint64(b[:])

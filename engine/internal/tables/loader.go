@@ -38,11 +38,15 @@ type loader struct {
 	stats      Stats
 }
 
+func newLoader(s *Set, stop <-chan struct{}, yield func()) *loader {
+	return &loader{set: s, stop: stop, yield: yield,
+		tables: map[string]*table{}, blobs: map[string]*blobFile{}, failed: map[string]time.Time{}}
+}
+
 // Run keeps the view current until stop is closed, and then closes the files. It calls yield
 // between files.
 func (s *Set) Run(db *pebble.DB, stop <-chan struct{}, yield func()) {
-	l := &loader{set: s, stop: stop, yield: yield,
-		tables: map[string]*table{}, blobs: map[string]*blobFile{}, failed: map[string]time.Time{}}
+	l := newLoader(s, stop, yield)
 	defer func() {
 		s.publish(nil, 0)
 		l.live = nil
@@ -116,6 +120,7 @@ func (l *loader) refresh(db *pebble.DB) {
 		for m := range level.All() {
 			largest := m.Largest()
 			s := span{smallest: m.Smallest().UserKey, largest: largest.UserKey, excludesLargest: largest.IsExclusiveSentinel()}
+			s.low, s.high = abbreviate(s.smallest), abbreviate(s.largest)
 			for _, ref := range m.BlobReferences {
 				s.blobIDs = append(s.blobIDs, uint64(ref.FileID))
 			}
@@ -217,13 +222,15 @@ func (l *loader) addFilter(s source) {
 	}
 	size := int64(t.filterBlock.Length)
 	if !l.fits(size) {
-		t.filter = nil
-	} else if t.filter == nil && size > 0 {
+		t.filter = filter{}
+	} else if t.filter.count == 0 && size > 0 {
 		l.load(s.name, func(f vfs.File) error { return t.loadFilter(f, &l.decoder) })
 	}
-	s.filter = t.filter
-	l.stats.FilterBytes += int64(len(s.filter))
-	l.stats.MissingBytes += max(size-int64(len(s.filter)), 0)
+	if s.filter = t.filter; s.filter.count > 0 {
+		l.stats.FilterBytes += size
+	} else {
+		l.stats.MissingBytes += size
+	}
 }
 
 func (l *loader) addBlob(name string, size int64, direct bool) *blobFile {

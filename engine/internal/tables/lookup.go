@@ -5,10 +5,10 @@ import (
 	"sort"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable/blob"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 
+	"github.com/cairndb/cairn/engine/btree"
 	"github.com/cairndb/cairn/engine/internal/diskio"
 )
 
@@ -78,36 +78,49 @@ func (l *Lookup) restart() Status {
 // Reset drops the lookup's references to its view, whose memory they would keep.
 func (l *Lookup) Reset() { *l = Lookup{Request: diskio.Request{Owner: l.Request.Owner}} }
 
-// search advances to the next table that may hold the key.
+// search advances to the next table that may hold the key. It prefetches the filter lines of several
+// runs before it probes them, because each is a cache miss.
 func (l *Lookup) search() Status {
+	hash, prefix := filterHash(l.key), abbreviate(l.key)
+	var spans [16]*span
 	for l.run < len(l.view.runs) {
-		s := findSpan(l.view.runs[l.run], l.key)
-		l.run++
-		if s == nil {
-			continue
-		}
-		if s.table == nil {
-			return Unknown
-		}
-		l.span, l.dead = s, s.table.deletion(l.key)
-		if s.filter == nil || bloom.FilterPolicy(0).MayContain(pebble.TableFilter, s.filter, l.key) {
-			if h, ok := s.table.index.find(l.key); ok {
-				return l.need(&s.table.file, h, -1)
+		runs := l.view.runs[l.run:min(l.run+len(spans), len(l.view.runs))]
+		for i, run := range runs {
+			if spans[i] = findSpan(run, l.key, prefix); spans[i] != nil && spans[i].filter.count > 0 {
+				btree.Prefetch(spans[i].filter.line(hash), 1)
 			}
 		}
-		if l.dead != nil {
-			break
+		for _, s := range spans[:len(runs)] {
+			if l.run++; s == nil {
+				continue
+			}
+			if s.table == nil {
+				return Unknown
+			}
+			l.span, l.dead = s, s.table.deletion(l.key)
+			if s.filter.mayContain(hash) {
+				if h, ok := s.table.index.find(l.key); ok {
+					return l.need(&s.table.file, h, -1)
+				}
+			}
+			if l.dead != nil {
+				return Absent
+			}
 		}
 	}
 	return Absent
 }
 
-func findSpan(run []span, key []byte) *span {
+// findSpan returns the span of a run that contains a key, or nil.
+func findSpan(run []span, key []byte, prefix uint64) *span {
 	i := sort.Search(len(run), func(i int) bool {
+		if s := &run[i]; s.high != prefix {
+			return s.high > prefix
+		}
 		c := bytes.Compare(run[i].largest, key)
 		return c > 0 || c == 0 && !run[i].excludesLargest
 	})
-	if i == len(run) || bytes.Compare(run[i].smallest, key) > 0 {
+	if i == len(run) || run[i].low >= prefix && bytes.Compare(run[i].smallest, key) > 0 {
 		return nil
 	}
 	return &run[i]

@@ -25,7 +25,7 @@ type table struct {
 
 	// Only the loader uses these. Lookups find the filter in their view.
 	filterBlock block.Handle
-	filter      []byte
+	filter      filter
 }
 
 // tombstone is a range deletion. Its end is exclusive.
@@ -140,7 +140,7 @@ func (t *table) loadTombstones(r *sstable.Reader) error {
 func (t *table) loadFilter(f vfs.File, d *Decoder) error {
 	data, err := d.readBlock(f, t.filterBlock)
 	if err == nil {
-		t.filter = bytes.Clone(data)
+		t.filter = parseFilter(bytes.Clone(data))
 	}
 	return err
 }

@@ -79,8 +79,10 @@ type span struct {
 	smallest, largest []byte
 	excludesLargest   bool
 	table             *table // nil if it is not loaded
-	filter            []byte // nil if it is not loaded
-	blobIDs           []uint64
+	filter            filter
+	// The abbreviations of smallest and largest decide most comparisons.
+	low, high uint64
+	blobIDs   []uint64
 }
 
 // Stats describe a Set. Sizes are in bytes.

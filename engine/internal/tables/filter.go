@@ -1,0 +1,65 @@
+package tables
+
+import "encoding/binary"
+
+// filter is a table's Bloom filter in the format "rocksdb.BuiltinBloomFilter": lines of 64 bytes,
+// the number of probes (1 byte), and the number of lines (4 bytes). All probes of a key fall into
+// one line. Pebble can query it too, but hashes the key for each table and waits for each line in
+// turn. The zero value is a missing filter, which may contain every key.
+type filter struct {
+	lines  []byte
+	count  uint32
+	probes uint8
+}
+
+const filterLine = 64
+
+// parseFilter returns the filter of a block, which it keeps, or the zero value for another format.
+func parseFilter(data []byte) filter {
+	n := len(data) - 5
+	if n <= 0 || int64(binary.LittleEndian.Uint32(data[n+1:]))*filterLine != int64(n) {
+		return filter{}
+	}
+	return filter{lines: data[:n], count: uint32(n / filterLine), probes: data[n]}
+}
+
+// line returns the line that a hash probes, or nil if the filter is missing.
+func (f *filter) line(hash uint32) *[filterLine]byte {
+	if f.count == 0 {
+		return nil
+	}
+	return (*[filterLine]byte)(f.lines[int(hash%f.count)*filterLine:])
+}
+
+func (f *filter) mayContain(hash uint32) bool {
+	line := f.line(hash)
+	if line == nil {
+		return true
+	}
+	step := hash>>17 | hash<<15
+	for range f.probes {
+		if line[hash/8%filterLine]&(1<<(hash%8)) == 0 {
+			return false
+		}
+		hash += step
+	}
+	return true
+}
+
+// filterHash is the hash function that the format prescribes, a relative of MurmurHash2.
+func filterHash(key []byte) uint32 {
+	const initial, multiplier = 0xbc9f1d34, 0xc6a4a793
+	h := initial ^ uint32(len(key))*multiplier
+	for ; len(key) >= 4; key = key[4:] {
+		h = (h + binary.LittleEndian.Uint32(key)) * multiplier
+		h ^= h >> 16
+	}
+	if len(key) == 0 {
+		return h
+	}
+	for i, b := range key {
+		h += uint32(int8(b)) << (8 * i) // the last bytes are signed
+	}
+	h *= multiplier
+	return h ^ h>>24
+}

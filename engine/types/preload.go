@@ -1,0 +1,36 @@
+package types
+
+// A command that names several elements of a large collection preloads them, so that their disk
+// reads overlap. Preloading changes nothing but the time that the lookups take.
+
+// Preload prepares for lookups of the fields.
+func (h *Hash) Preload(fields [][]byte) { h.preload(fields, 1) }
+
+// preload is Preload for every stride-th argument.
+func (h *Hash) preload(args [][]byte, stride int) {
+	if len(args) > stride && h.spread() {
+		h.txn.PreloadSubs(h.key.Slot, h.rec.ID, len(args)/stride, func(i int) []byte { return h.fieldKey(args[i*stride]) })
+	}
+}
+
+// Preload prepares for lookups of the members.
+func (s *Set) Preload(members [][]byte) {
+	switch {
+	case len(members) < 2 || !s.spread():
+	case s.timed != nil:
+		s.timed.Preload(members)
+	default:
+		s.txn.PreloadSubs(s.key.Slot, s.rec.ID, len(members), func(i int) []byte { return s.subKey(members[i]) })
+	}
+}
+
+// Preload prepares for lookups of the members' scores.
+func (z *ZSet) Preload(members [][]byte) {
+	z.preload(len(members), func(i int) []byte { return members[i] })
+}
+
+func (z *ZSet) preload(n int, member func(i int) []byte) {
+	if n > 1 && z.spread() {
+		z.txn.PreloadSubs(z.key.Slot, z.rec.ID, n, func(i int) []byte { return z.memberKey(member(i)) })
+	}
+}

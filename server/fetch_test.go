@@ -1,0 +1,189 @@
+package server
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/poll"
+)
+
+// slowDisk delays the point reads of table files, and can hold them.
+type slowDisk struct {
+	vfs.FS
+	hold    sync.RWMutex
+	reading atomic.Int64
+}
+
+type slowDiskFile struct {
+	vfs.File
+	disk *slowDisk
+}
+
+func (d *slowDisk) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	f, err := d.FS.Open(name, opts...)
+	if err != nil || len(opts) != 1 || opts[0] != vfs.RandomReadsOption {
+		return f, err
+	}
+	return slowDiskFile{f, d}, nil
+}
+
+func (f slowDiskFile) ReadAt(p []byte, off int64) (int, error) {
+	f.disk.reading.Add(1)
+	defer f.disk.reading.Add(-1)
+	f.disk.hold.RLock()
+	defer f.disk.hold.RUnlock()
+	time.Sleep(150 * time.Microsecond)
+	return f.File.ReadAt(p, off)
+}
+
+const coldKeys = 400
+
+// startCold starts a server whose keys, and the fields of the hash h, are in table files only.
+func startCold(t *testing.T, s setup, method string) (*testServer, *slowDisk) {
+	disk := &slowDisk{FS: vfs.NewMem()}
+	s.args = append(s.args, "--disk-reads", method)
+	s.store = func(o *engine.Options) {
+		o.FS, o.RecordCacheBytes, o.CacheBytes, o.DiskReads = disk, 1<<20, 1, method
+	}
+	srv := start(t, s)
+	c := srv.dial()
+	for i := range 2 * coldKeys {
+		expect(t, c, fmt.Sprintf("HSET h f%d %01000d", i, i), ":1")
+	}
+	for i := range coldKeys {
+		expect(t, c, fmt.Sprintf("SET k%d %d", i, i), "+OK")
+	}
+	for i := range 4000 {
+		if expect(t, c, fmt.Sprintf("SET filler%d %0500d", i, i), "+OK"); i%500 == 0 {
+			expect(t, c, "SAVE", "+OK")
+		}
+	}
+	expect(t, c, "SAVE", "+OK")
+	next := 0
+	poll.Until(t, "reads go to the table files and wait", func() bool {
+		next++
+		do(t, c, fmt.Sprint("GET filler", next))
+		st := srv.Store().Stats()
+		return srv.Store().ReadsWait() && st.BlockReads > 2 && st.CompactionsNow == 0
+	})
+	return srv, disk
+}
+
+// receiveAll returns the next n replies.
+func receiveAll(t *testing.T, c *wire.Conn, n int) string {
+	t.Helper()
+	var replies []string
+	for range n {
+		v, err := c.Receive()
+		if err != nil {
+			t.Fatal(err)
+		}
+		replies = append(replies, v.String())
+	}
+	return strings.Join(replies, " ")
+}
+
+func sendLines(t *testing.T, c *wire.Conn, lines ...string) {
+	t.Helper()
+	for _, line := range lines {
+		c.Send(strings.Fields(line)...)
+	}
+	if err := c.Flush(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestColdReadsOverlap holds the disk until several reads of one connection are in flight.
+func TestColdReadsOverlap(t *testing.T) {
+	allDrivers(t, func(t *testing.T, s setup) {
+		srv, disk := startCold(t, s, "threads")
+		c, other := srv.dial(), srv.dial()
+		expect(t, other, "SET hot 1", "+OK")
+		expect(t, other, "HLEN h", fmt.Sprint(":", 2*coldKeys))
+		numbered := func(format string, from int) (words []string) {
+			for i := range 20 {
+				words = append(words, fmt.Sprintf(format, from+i))
+			}
+			return words
+		}
+		many := func(format string, from int) string { return strings.Join(numbered(format, from), " ") }
+		for _, step := range []struct {
+			requests []string
+			want     string
+		}{
+			{numbered("GET k%d", 0), many(`$"%d"`, 0)},
+			{numbered("INCR k%d", 20), many(":%d", 21)},
+			{[]string{"EXISTS " + many("k%d", 40)}, ":20"},
+			{[]string{"DEL " + many("k%d", 60)}, ":20"},
+			{[]string{"MGET " + many("k%d", 80)}, `$"99"`},
+			{[]string{"HMGET h " + many("f%d", 0)}, `019"`},
+		} {
+			disk.hold.Lock()
+			sendLines(t, c, step.requests...)
+			func() {
+				defer disk.hold.Unlock()
+				poll.Until(t, step.requests[0]+" has several reads in flight", func() bool { return disk.reading.Load() >= 5 })
+				expect(t, other, "GET hot", `$"1"`)
+			}()
+			if got := receiveAll(t, c, len(step.requests)); !strings.Contains(got, step.want) {
+				t.Errorf("%s: got %s, want %s", step.requests[0], got, step.want)
+			}
+		}
+	})
+}
+
+// TestColdPipelines checks the order of replies and the effects of writes with each method.
+func TestColdPipelines(t *testing.T) {
+	t.Parallel()
+	for _, method := range []string{"auto", "threads", "sync"} {
+		t.Run(method, func(t *testing.T) {
+			t.Parallel()
+			srv, _ := startCold(t, setup{}, method)
+			c := srv.dial()
+			var requests, want []string
+			for i := 0; i < coldKeys; i += 4 {
+				requests = append(requests, fmt.Sprint("INCR k", i), fmt.Sprint("GET k", i), fmt.Sprint("GET none", i),
+					fmt.Sprint("DEL k", i+1), fmt.Sprint("GET k", i+1), "MULTI", fmt.Sprint("STRLEN k", i+2), "DISCARD", fmt.Sprint("SETNX k", i+3, " x"))
+				want = append(want, fmt.Sprintf(`:%d $"%d" $null :1 $null +OK +QUEUED +OK :0`, i+1, i+1))
+			}
+			sendLines(t, c, requests...)
+			if got := receiveAll(t, c, len(requests)); got != strings.Join(want, " ") {
+				t.Errorf("got %s", got)
+			}
+			expect(t, c, "DBSIZE", fmt.Sprint(":", 4001+coldKeys*3/4))
+		})
+	}
+}
+
+// TestClientLeavesDuringFetch closes one connection and kills another while their reads are held.
+func TestClientLeavesDuringFetch(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only event loops park connections")
+	}
+	t.Parallel()
+	srv, disk := startCold(t, setup{}, "threads")
+	closed, killed, other := srv.dial(), srv.dial(), srv.dial()
+	id := do(t, killed, "CLIENT ID")[1:]
+	disk.hold.Lock()
+	func() {
+		defer disk.hold.Unlock()
+		sendLines(t, closed, "GET k1")
+		sendLines(t, killed, "INCR k2")
+		poll.Until(t, "both reads are in flight", func() bool { return disk.reading.Load() >= 2 })
+		_ = closed.Close()
+		expect(t, other, "CLIENT KILL ID "+id, ":1")
+	}()
+	if v, err := killed.Receive(); err == nil {
+		t.Errorf("the killed connection got %s", v)
+	}
+	expect(t, other, "GET k2", `$"2"`)
+}
