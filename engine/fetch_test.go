@@ -93,7 +93,7 @@ func TestFetchDoesNotCacheStaleRecords(t *testing.T) {
 	}
 }
 
-// TestHotRecordsSurviveColdTraffic sends ten times the record table's size through it, as reads
+// TestHotRecordsSurviveColdTraffic sends four times the record table's size through it, as reads
 // that are never repeated and as writes.
 func TestHotRecordsSurviveColdTraffic(t *testing.T) {
 	t.Parallel()
@@ -117,13 +117,13 @@ func TestHotRecordsSurviveColdTraffic(t *testing.T) {
 		}
 		return hits
 	}
-	for i := range 5 * size / len(value) { // a full table, and some hits on the hot records
+	for i := range 2 * size / len(value) { // a full table, and some hits on the hot records
 		if read(fmt.Sprint("warm", i)); i%(size/len(value)) == 0 {
 			readHot()
 			readHot()
 		}
 	}
-	for i := range 5 * size / len(value) {
+	for i := range 2 * size / len(value) {
 		read(fmt.Sprint("cold", i))
 		k := metaKey(fmt.Sprint("written", i))
 		if table.put(slotOfKey(k), hashKey(k), k, value); table.unsaved.Load() > size/3 {

@@ -106,8 +106,6 @@ type recordShard struct {
 	page    int // bytes of a page
 	slots   *[keys.Slots]slotRecords
 	dropped *atomic.Bool
-	// tableUnsaved is recordTable.unsaved.
-	tableUnsaved *atomic.Int64
 
 	hits, misses uint64
 }
@@ -175,7 +173,7 @@ func newRecordTable(limit int64) *recordTable {
 	t.shareOut()
 	for i := range t.shards {
 		sh := &t.shards[i]
-		sh.slots, sh.dropped, sh.quota, sh.tableUnsaved = &t.slots, &t.dropped, &t.quota, &t.unsaved
+		sh.slots, sh.dropped, sh.quota = &t.slots, &t.dropped, &t.quota
 		sh.page = min(maxRecordPage, max(minRecordPage, nextPow2(int(t.quota.Load()/8))))
 		sh.clear()
 	}

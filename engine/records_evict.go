@@ -115,10 +115,8 @@ func (sh *recordShard) newPage(size int) uint32 {
 func (sh *recordShard) victim() *pageQueue {
 	probation, written, main := &sh.queues[probationQueue], &sh.queues[writtenQueue], &sh.queues[mainQueue]
 	least := sh.quota.Load() / probationShare
-	// The unsaved records are mostly the newest of the written queue, and cannot be evicted.
-	saved := written.bytes - sh.tableUnsaved.Load()/recordShards
 	switch {
-	case saved > max(least, probation.bytes) && len(written.pages) > 0:
+	case written.bytes > max(least, probation.bytes) && !sh.awaitsDrain(written.pages[0]):
 		return written
 	case probation.bytes > least:
 		return probation
@@ -129,6 +127,17 @@ func (sh *recordShard) victim() *pageQueue {
 		}
 	}
 	return nil
+}
+
+// awaitsDrain reports whether a page has a record that could be evicted if it were saved. Sweeping
+// the page now would move that record to the main queue.
+func (sh *recordShard) awaitsDrain(n uint32) bool {
+	for e := entry(sh.pages[n].buf[:sh.pages[n].used]); len(e) > 0; e = e[e.size():] {
+		if e.valLen() != entryDead && !e.wasUsed() && sh.unsaved(e) {
+			return true
+		}
+	}
+	return false
 }
 
 // sweep moves the unsaved entries of a page, and unless forced the used ones, to the main queue,

@@ -39,6 +39,7 @@ func (s *Set) Insert(members [][]byte) (added int64, err error) {
 	if s.Len() == 0 && s.form == setTable && len(members) >= ManyElements {
 		return s.insertMany(members)
 	}
+	s.Preload(members)
 	for _, m := range members {
 		has, err := s.Has(m)
 		if err != nil {
@@ -241,6 +242,7 @@ func (s *Set) Remove(members [][]byte) (removed int64, err error) {
 			return removed, err
 		}
 	}
+	s.Preload(members)
 	for _, m := range members {
 		ok, err := s.remove(m)
 		if err != nil {
