@@ -99,6 +99,9 @@ func TestHotRecordsSurviveColdTraffic(t *testing.T) {
 	t.Parallel()
 	const size, hot = 16 << 20, 10_000
 	table, value := newRecordTable(size), make([]byte, 200)
+	for i := range table.shards {
+		table.shards[i].page = minRecordPage // as many pages as a table of the default size has
+	}
 	var a arena
 	read := func(name string) (hit bool) {
 		k := metaKey(name)
