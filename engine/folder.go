@@ -134,6 +134,8 @@ func checkVersion(dir string, fs vfs.FS) (current bool, err error) {
 	switch {
 	case string(line) == versionLine, slices.Contains(drafts, string(line)):
 		return string(line) == versionLine, nil
+	case string(line) == incompleteLine:
+		return false, fmt.Errorf("%w: %s holds an incomplete offline load: repeat the cairn load command, or delete the directory", ErrFolder, dir)
 	case strings.HasPrefix(string(line), folderHead):
 		return false, fmt.Errorf("%w: %s says %q, this version knows %q: use the version that wrote it, or a newer one",
 			ErrFolder, dir, strings.TrimSpace(string(line)), strings.TrimSpace(versionLine))

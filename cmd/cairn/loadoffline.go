@@ -12,12 +12,10 @@ import (
 	"runtime/debug"
 	"syscall"
 
-	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/cmd/cairn/load"
 	"github.com/cairndb/cairn/cmd/cairn/load/bulk"
 	"github.com/cairndb/cairn/engine"
 	wal "github.com/cairndb/cairn/engine/log"
-	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/server/config"
 )
 
@@ -64,7 +62,7 @@ func (c *loadCmd) build(out *output) error {
 		result.Failed += in.Left.Failed
 	}
 	fmt.Fprintf(out.stdout, "%d keys loaded\n", result.Keys)
-	(&restoreCmd{Dir: c.Dir}).tellNext(out.stdout, &repo.Listing{}, o.Slots)
+	printNextSteps(out.stdout, c.Dir, o.Slots)
 	if result.Databases > conf.Databases() {
 		directive := "databases"
 		if conf.ClusterEnabled() {
@@ -83,11 +81,11 @@ func (c *offlineOptions) bulkOptions() (o bulk.Options, conf *config.Config, err
 	o.Dir = c.Dir
 	var overrides []string
 	if c.Node != "" {
-		var n, of int
-		if _, err := fmt.Sscanf(c.Node+"\n", "%d/%d\n", &n, &of); err != nil || n < 1 || n > of || of > slotmap.Slots {
-			return o, nil, fmt.Errorf("--node %s: 2/5 is the second of five nodes", c.Node)
+		n, of, err := parseNode(c.Node)
+		if err != nil {
+			return o, nil, err
 		}
-		o.Slots = shareOf(&repo.Restore{}, n-1, of)
+		o.Slots = evenShare(n, of)
 		overrides = []string{"--cluster-enabled", "yes"}
 	}
 	if o.Memory, err = c.memory(); err != nil {
@@ -97,7 +95,7 @@ func (c *offlineOptions) bulkOptions() (o bulk.Options, conf *config.Config, err
 		return o, nil, err
 	}
 	if conf.ClusterEnabled() && o.Slots == nil { // the only primary of a cluster
-		o.Slots = shareOf(&repo.Restore{}, 0, 1)
+		o.Slots = evenShare(0, 1)
 	}
 	o.Store = storeOptions(conf, slog.New(slog.DiscardHandler), newStopping())
 	return o, conf, nil

@@ -26,9 +26,9 @@ func (c *restoreCmd) wantedSlots(listing *repo.Listing, want repo.Want) (*slotma
 	if c.Node == "" {
 		return nil, nil
 	}
-	var n, of int
-	if _, err := fmt.Sscanf(c.Node+"\n", "%d/%d\n", &n, &of); err != nil || n < 1 || n > of || of > slotmap.Slots {
-		return nil, exitError{exitUsage, fmt.Errorf("--node %s: 2/5 is the second of five nodes", c.Node)}
+	n, of, err := parseNode(c.Node)
+	if err != nil {
+		return nil, exitError{exitUsage, err}
 	}
 	plan, err := repo.Plan(listing, want)
 	if err != nil {
@@ -41,7 +41,15 @@ func (c *restoreCmd) wantedSlots(listing *repo.Listing, want repo.Want) (*slotma
 		err := fmt.Errorf("--node needs --at, so that all nodes get the same moment; the newest is --at %q", repo.FormatTime(plan.Time))
 		return nil, exitError{exitUsage, errors.Join(err, c.requireNewest(listing, want, plan.Time))}
 	}
-	return shareOf(plan, n-1, of), nil
+	return shareOf(plan, n, of), nil
+}
+
+// parseNode parses the value of --node. n counts from 0.
+func parseNode(text string) (n, of int, err error) {
+	if _, err := fmt.Sscanf(text+"\n", "%d/%d\n", &n, &of); err != nil || n < 1 || n > of || of > slotmap.Slots {
+		return 0, 0, fmt.Errorf("--node %s: 2/5 is the second of five nodes", text)
+	}
+	return n - 1, of, nil
 }
 
 // shareOf divides the slots among nodes. As many nodes as there were shards get what these had, so
@@ -64,6 +72,11 @@ func shareOf(plan *repo.Restore, n, of int) *slotmap.Set {
 		}
 		return had[n]
 	}
+	return evenShare(n, of)
+}
+
+// evenShare returns the slots that redis-cli --cluster create gives to node n, counted from 0.
+func evenShare(n, of int) *slotmap.Set {
 	each := float64(slotmap.Slots) / float64(of)
 	first := func(n int) uint16 { return uint16(math.Round(float64(n) * each)) }
 	set := &slotmap.Set{}
@@ -75,19 +88,28 @@ func shareOf(plan *repo.Restore, n, of int) *slotmap.Set {
 
 // tellNext prints what makes a node, or a cluster, of the folder.
 func (c *restoreCmd) tellNext(w io.Writer, listing *repo.Listing, slots *slotmap.Set) {
-	dir := shellWord(c.Dir)
-	if len(c.Slots) > 0 || slots == nil && len(listing.Maps) == 0 {
-		fmt.Fprintf(w, "%s is ready; to serve it: cairn server --dir %s\n", c.Dir, dir)
-		return
+	switch {
+	case len(c.Slots) > 0:
+		slots = nil
+	case slots == nil && len(listing.Maps) > 0:
+		slots = evenShare(0, 1)
 	}
+	printNextSteps(w, c.Dir, slots)
+}
+
+// printNextSteps prints the commands that serve a new data directory: as the cluster node that owns
+// slots, or standalone if slots is nil.
+func printNextSteps(w io.Writer, path string, slots *slotmap.Set) {
+	dir := shellWord(path)
 	if slots == nil {
-		slots = slotmap.SetOf([]slotmap.Range{{First: 0, Last: slotmap.Slots - 1}})
+		fmt.Fprintf(w, "%s is ready; to serve it: cairn server --dir %s\n", path, dir)
+		return
 	}
 	var ranges strings.Builder
 	for _, r := range slots.Ranges() {
 		fmt.Fprintf(&ranges, " %d %d", r.First, r.Last)
 	}
-	fmt.Fprintf(w, "%s is ready. To serve it as a node of a new cluster, write a line \"cluster-bus-secret\" with a long random text into a file that only you can read,\n", c.Dir)
+	fmt.Fprintf(w, "%s is ready. To serve it as a node of a new cluster, write a line \"cluster-bus-secret\" with a long random text into a file that only you can read,\n", path)
 	fmt.Fprintf(w, "such as cairn.conf, the same on each node:\n  cairn server cairn.conf --dir %s --cluster-enabled yes --port 7000\n", dir)
 	fmt.Fprintf(w, "  redis-cli -p 7000 CLUSTER ADDSLOTSRANGE%s\n", ranges.String())
 	if slots.Len() < slotmap.Slots {
