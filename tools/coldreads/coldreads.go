@@ -20,7 +20,10 @@ import (
 // Directives returns the arguments for one start of a node: the smallest caches and memtables, and
 // a random way to read from disk.
 func Directives(rng *rand.Rand) []string {
+	pick := func(values ...string) string { return values[rng.IntN(len(values))] }
 	return []string{
+		// "auto" uses io_uring where it is permitted. It would not use direct I/O for so little data.
+		"--disk-reads", pick("auto", "auto", "threads", "threads", "sync"), "--direct-io", pick("yes", "yes", "no"),
 		"--record-cache-size", "1mb", "--block-cache-size", "8mb", "--memtable-size", "1mb", "--memtable-count", "4",
 	}
 }

@@ -78,6 +78,7 @@ func TestCold(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	c := campaign{kills: 2, workers: 2, seed: 3, longest: 300 * time.Millisecond, out: &out}
+	c.args = []string{"--direct-io", "auto"} // not every file system supports it
 	if err := runPolicy(testnode.Binary(t), "everysec", true, c); err != nil || !strings.Contains(out.String(), "reads went to the store") {
 		t.Errorf("%v\n%s", err, out.String())
 	}
