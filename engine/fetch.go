@@ -92,10 +92,10 @@ func NewFetcher(method string, wake func()) (*Fetcher, error) {
 	return &Fetcher{queue: queue}, nil
 }
 
-// Method returns how the Fetcher reads: uring or threads.
+// Method returns how the Fetcher reads: uring, aio or threads.
 func (f *Fetcher) Method() string { return string(f.queue.Method()) }
 
-// Fd returns a descriptor that polls as readable when reads have finished, or -1.
+// Fd returns a descriptor that an edge-triggered epoll reports when reads have finished, or -1.
 func (f *Fetcher) Fd() int { return f.queue.Fd() }
 
 // Ready reports whether Complete has work.

@@ -33,8 +33,8 @@ type Options struct {
 	// counted from the top level. The rest are read with direct I/O. The default is all of them; a
 	// negative value means none.
 	BufferedBytes int64
-	// DiskReads selects how a batch of reads is issued: auto, uring, threads, or sync for one at a
-	// time.
+	// DiskReads selects how a batch of reads is issued: auto, uring, aio, threads, or sync for one
+	// at a time.
 	DiskReads string
 	// MemTableBytes is the size of a memtable. It bounds, with MemTables, the log that a start
 	// replays.
@@ -174,9 +174,9 @@ func (o *Options) ensureDefaults() error {
 		return fmt.Errorf("engine: unknown compression %q: must be none, fastest, balanced or good", o.Compression)
 	}
 	switch diskio.Method(o.DiskReads) {
-	case diskio.Auto, diskio.Uring, diskio.Threads, syncReads:
+	case diskio.Auto, diskio.Uring, diskio.AIO, diskio.Threads, syncReads:
 	default:
-		return fmt.Errorf("engine: unknown method for disk reads %q: must be auto, uring, threads or sync", o.DiskReads)
+		return fmt.Errorf("engine: unknown method for disk reads %q: must be auto, uring, aio, threads or sync", o.DiskReads)
 	}
 	if o.MemTableBytes < 64<<10 || o.MemTableBytes > 2<<30 {
 		return fmt.Errorf("engine: memtable of %d bytes: must be 64 KiB to 2 GiB", o.MemTableBytes)

@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"runtime"
-	"strconv"
 	"sync"
 	"time"
 
@@ -73,10 +71,10 @@ func (s *Store) pebbleOptions(fs vfs.FS) *pebble.Options {
 		MemTableStopWritesThreshold: 2*o.MemTables + 8,
 		L0StopWritesThreshold:       10 * o.L0Sublevels,
 		// Pebble compacts at half this many sublevels. Each costs a point read one filter probe.
-		L0CompactionThreshold: envInt("X_L0", 16),
+		L0CompactionThreshold: 16,
 		// A sublevel is one drain, a third of the record table. The base level holds a few times what
 		// one compaction of level 0 brings.
-		LBaseMaxBytes:              max(16*o.MemTableBytes, int64(envInt("X_LB", 2))*s.records.limit),
+		LBaseMaxBytes:              max(16*o.MemTableBytes, 2*s.records.limit),
 		BytesPerSync:               1 << 20,
 		FlushDelayDeleteRange:      10 * time.Second,
 		CompactionConcurrencyRange: func() (int, int) { return 1, o.Compactions },
@@ -100,30 +98,35 @@ func (s *Store) pebbleOptions(fs vfs.FS) *pebble.Options {
 		po.Levels[i].FilterType = pebble.TableFilter
 	}
 	// This is also the block size of the blob files that flushes write.
-	po.Levels[0].BlockSize = 4 << 10
+	po.Levels[0].BlockSize = compression.blobBlockSize
 	// Most keys are in the last level, so its filters and indexes decide the memory per key.
 	last := &po.Levels[len(po.Levels)-1]
 	last.FilterPolicy, last.BlockSize = bloom.FilterPolicy(10), compression.lastBlockSize
 	return po
 }
 
-func envInt(name string, d int) int {
-	if n, err := strconv.Atoi(os.Getenv(name)); err == nil {
-		return n
-	}
-	return d
+// compressions are the values of Options.Compression. The last two use zstd for the last level and
+// for separated values, and zstd needs larger blocks to pay off.
+var compressions = map[string]struct {
+	settings                     pebble.DBCompressionSettings
+	blobBlockSize, lastBlockSize int
+}{
+	"none":     {pebble.DBCompressionNone, 4 << 10, 8 << 10},
+	"fastest":  {pebble.DBCompressionFastest, 4 << 10, 8 << 10},
+	"balanced": {withZstdValues(pebble.DBCompressionBalanced), 16 << 10, 16 << 10},
+	"good":     {withZstdValues(pebble.DBCompressionGood), 16 << 10, 16 << 10},
 }
 
-// compressions are the values of Options.Compression. The last two use zstd in the last level,
-// which needs larger blocks to pay off.
-var compressions = map[string]struct {
-	settings      pebble.DBCompressionSettings
-	lastBlockSize int
-}{
-	"none":     {pebble.DBCompressionNone, 8 << 10},
-	"fastest":  {pebble.DBCompressionFastest, 8 << 10},
-	"balanced": {pebble.DBCompressionBalanced, 16 << 10},
-	"good":     {pebble.DBCompressionGood, 16 << 10},
+// withZstdValues compresses separated values in every level as the last level does. A flush writes
+// them to a blob file, and compactions leave them there.
+func withZstdValues(settings pebble.DBCompressionSettings) pebble.DBCompressionSettings {
+	last := settings.Levels[len(settings.Levels)-1]
+	for i, profile := range settings.Levels {
+		changed := *profile // its name stays, because Pebble rejects a store with an unknown one
+		changed.ValueBlocks, changed.AdaptiveReductionCutoffPercent = last.ValueBlocks, 0
+		settings.Levels[i] = &changed
+	}
+	return settings
 }
 
 // heapSizeClasses are the sizes that Go's heap gives small objects. Blocks are made to fit them:

@@ -15,11 +15,11 @@ func (l *loop) openFetcher() error {
 	if f == nil {
 		return err
 	}
-	l.x.fetcher = f
+	l.x.fetcher, l.srv.node.DiskReads = f, f.Method()
 	if f.Fd() < 0 {
 		return nil
 	}
-	return l.ctl(unix.EPOLL_CTL_ADD, f.Fd(), 0, unix.EPOLLIN)
+	return l.ctl(unix.EPOLL_CTL_ADD, f.Fd(), 0, unix.EPOLLIN|unix.EPOLLET)
 }
 
 func (l *loop) closeFetcher() {

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"math"
 	"runtime/debug"
 	"strconv"
@@ -165,6 +166,8 @@ var engineFields = []EngineField{
 		stat(func(s *engine.Stats) int64 { return s.IndexMissing })},
 	{"store_direct_io_bytes", "cairn_store_direct_io_bytes", 0, "size of the files that point reads access with direct I/O", "the part of the store that exceeds the page cache", "",
 		stat(func(s *engine.Stats) int64 { return s.DirectBytes })},
+	{"store_disk_reads", "", 0, "how the event loops issue batches of reads; see `disk-reads`", "`uring` or `aio` on Linux", "`threads`: cold reads take about twice the CPU time",
+		func(n *node.Node, _ *engine.Stats) any { return cmp.Or(n.DiskReads, "sync") }},
 	{"store_block_reads", "cairn_store_block_reads_total", 0, "blocks that point reads have read from the disk or the page cache", "about one per `store_reads` of an existing key", "",
 		stat(func(s *engine.Stats) uint64 { return s.BlockReads })},
 	{"store_reads", "cairn_store_reads_total", 0, "reads that the record cache could not answer", "", "",

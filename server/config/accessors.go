@@ -388,7 +388,7 @@ func (c *Config) IndexCacheSize() int64 { return indexCacheSize.of(c) }
 // TotalMemory is the memory of the node in bytes, page cache included; 0 to derive it.
 func (c *Config) TotalMemory() int64 { return totalMemory.of(c) }
 
-// DiskReads is "auto", "uring", "threads" or "sync".
+// DiskReads is "auto", "uring", "aio", "threads" or "sync".
 func (c *Config) DiskReads() string { return diskReads.of(c) }
 
 // DirectIO is "auto", "yes" or "no".

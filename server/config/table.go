@@ -95,7 +95,7 @@ var engineOwn = []*Directive{
 		}
 		return nil
 	}),
-	choice("disk-reads", "auto", "auto uring threads sync", Own),
+	choice("disk-reads", "auto", "auto uring aio threads sync", Own),
 	choice("direct-io", "auto", "auto yes no", Own),
 	memory("memory-limit", "0", 0, maxLong, Own),
 	number("compaction-threads", "2", 1, 64, Own).scaled(func(cores int64) int64 { return min(cores/2, 16) }),

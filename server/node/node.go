@@ -23,6 +23,10 @@ import (
 
 // Node is the process-wide state that commands reach. It is made by New.
 type Node struct {
+	// DiskReads is the method of the event loops' Fetchers, or empty. It is set before clients are
+	// served.
+	DiskReads string
+
 	// Store may change while the node runs, see Enter.
 	Store   *engine.Store
 	Cluster *cluster.Cluster // nil when cluster-enabled is no

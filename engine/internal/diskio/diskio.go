@@ -1,8 +1,8 @@
 // Package diskio reads blocks of immutable files, one at a time or many at once.
 //
 // A Queue keeps many reads in flight for one goroutine. It uses io_uring where the kernel permits
-// it, and otherwise a pool of threads. A File can bypass the page cache, which saves the CPU time
-// of caching pages that are unlikely to be read again.
+// it, otherwise Linux's older asynchronous I/O, and otherwise a pool of threads. A File can bypass
+// the page cache, which saves the CPU time of caching pages that are unlikely to be read again.
 package diskio
 
 import (
@@ -20,6 +20,7 @@ type Method string
 const (
 	Auto    Method = "auto"
 	Uring   Method = "uring"
+	AIO     Method = "aio"
 	Threads Method = "threads"
 )
 
@@ -37,8 +38,8 @@ type Queue interface {
 	// Reap returns a finished request. If there is none it returns nil, or waits if wait is set, in
 	// which case a submitted request must be outstanding.
 	Reap(wait bool) *Request
-	// Fd returns a descriptor that polls as readable while Ready is true, or -1 if the queue calls
-	// the wake function instead.
+	// Fd returns a descriptor that an edge-triggered epoll reports when a read has finished, or -1 if
+	// the queue calls the wake function instead.
 	Fd() int
 	// Method returns the method in use.
 	Method() Method
@@ -47,15 +48,21 @@ type Queue interface {
 }
 
 // NewQueue returns a queue. The wake function, which may be nil, is called from another goroutine
-// after a read has finished, unless the queue has a descriptor. Only Uring can fail.
+// after a read has finished, unless the queue has a descriptor. Auto and Threads cannot fail.
 func NewQueue(m Method, wake func()) (Queue, error) {
-	if m != Threads {
-		q, err := newRing()
+	for _, kernel := range []struct {
+		method Method
+		open   func() (Queue, error)
+	}{{Uring, newRing}, {AIO, newAIO}} {
+		if m != Auto && m != kernel.method {
+			continue
+		}
+		q, err := kernel.open()
 		if err == nil {
 			return q, nil
 		}
-		if m == Uring {
-			return nil, fmt.Errorf("io_uring is not available: %w", err)
+		if m != Auto {
+			return nil, fmt.Errorf("disk reads with %s are not available: %w", m, err)
 		}
 	}
 	return newPool(wake), nil

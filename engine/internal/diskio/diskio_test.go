@@ -26,7 +26,7 @@ func TestQueues(t *testing.T) {
 	if err := os.WriteFile(name, content, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, method := range []Method{Auto, Threads} {
+	for _, method := range []Method{Auto, Uring, AIO, Threads} {
 		for _, fs := range []vfs.FS{vfs.Default, wrapped{vfs.Default}} {
 			t.Run(fmt.Sprintf("%s,%T", method, fs), func(t *testing.T) {
 				f, err := Open(fs, name)
@@ -35,6 +35,10 @@ func TestQueues(t *testing.T) {
 				}
 				defer f.Close()
 				q, err := NewQueue(method, nil)
+				if err != nil && method != Auto && method != Threads {
+					t.Logf("this system forbids the method: %v", err)
+					return
+				}
 				if err != nil {
 					t.Fatal(err)
 				}

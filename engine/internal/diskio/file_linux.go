@@ -1,6 +1,10 @@
 package diskio
 
-import "golang.org/x/sys/unix"
+import (
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
 
 func (f *File) useDescriptor() {
 	f.fd, f.alignment = int(f.file.Fd()), maxAlignment
@@ -53,4 +57,19 @@ func (r *Request) readCached() bool {
 	}
 	r.finish(n, nil)
 	return true
+}
+
+// finishSyscall records the result of an asynchronous read: a length, or a negated error number.
+func (r *Request) finishSyscall(result int64) {
+	if result < 0 {
+		r.finish(0, unix.Errno(-result))
+	} else {
+		r.finish(int(result), nil)
+	}
+}
+
+func popFirst(list *[]*Request) *Request {
+	first := (*list)[0]
+	*list = slices.Delete(*list, 0, 1)
+	return first
 }

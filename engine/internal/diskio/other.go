@@ -14,3 +14,5 @@ func (f *File) readAt(p []byte, offset int64) (int, error) { return f.file.ReadA
 func (r *Request) readCached() bool { return false }
 
 func newRing() (Queue, error) { return nil, errors.ErrUnsupported }
+
+func newAIO() (Queue, error) { return nil, errors.ErrUnsupported }

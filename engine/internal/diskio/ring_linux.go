@@ -11,9 +11,10 @@ import (
 
 // The parts of the io_uring interface that reads need; see io_uring_setup(2) and io_uring_enter(2).
 const (
-	opRead         = 22
-	enterGetEvents = 1 << 0
-	offsetEntries  = 0x10000000
+	setupCoopTaskRun = 1 << 8
+	opRead           = 22
+	enterGetEvents   = 1 << 0
+	offsetEntries    = 0x10000000
 	// Linux 5.12 has both: one mapping for the two rings, and workers that belong to the process.
 	requiredFeatures = 1<<0 | 1<<9
 )
@@ -72,11 +73,13 @@ type ring struct {
 }
 
 func newRing() (Queue, error) {
-	var p ringParams
-	if os.Getenv("X_COOP") != "" {
-		p.flags = 1 << 8
-	}
+	// Cooperative completion saves an interprocessor interrupt per read. It needs Linux 5.19.
+	p := ringParams{flags: setupCoopTaskRun}
 	fd, _, errno := unix.Syscall(unix.SYS_IO_URING_SETUP, Depth, uintptr(unsafe.Pointer(&p)), 0)
+	if errno == unix.EINVAL {
+		p = ringParams{}
+		fd, _, errno = unix.Syscall(unix.SYS_IO_URING_SETUP, Depth, uintptr(unsafe.Pointer(&p)), 0)
+	}
 	if errno != 0 {
 		return nil, os.NewSyscallError("io_uring_setup", errno)
 	}
@@ -187,11 +190,7 @@ func (r *ring) collect() {
 func (r *ring) complete(index uint64, result int32) {
 	req := r.inFlight[index]
 	r.inFlight[index], r.free = nil, append(r.free, index)
-	if result < 0 {
-		req.finish(0, unix.Errno(-result))
-	} else {
-		req.finish(int(result), nil)
-	}
+	req.finishSyscall(int64(result))
 	r.done = append(r.done, req)
 }
 
@@ -207,9 +206,7 @@ func (r *ring) Reap(wait bool) *Request {
 			return nil
 		}
 	}
-	req := r.done[0]
-	r.done = r.done[:copy(r.done, r.done[1:])]
-	return req
+	return popFirst(&r.done)
 }
 
 func (r *ring) Fd() int { return r.fd }
