@@ -382,11 +382,16 @@ func scan(c *Ctx) {
 		return
 	}
 	var found [][]byte
+	var names []byte // one allocation for many names
 	count := int(min(o.count, scanAll))
 	left := c.Node.LeftSlots()
 	next, err := c.Node.Store.Scan(c.Txn, c.Node.Store.DB(c.DB), cursor, count, -1, func(name []byte, rec engine.Record) {
 		if o.selects(name, rec) && !left(name) {
-			found = append(found, append([]byte(nil), name...))
+			if cap(names)-len(names) < len(name) {
+				names = make([]byte, 0, max(len(name), min(count, 256)*32))
+			}
+			names = append(names, name...)
+			found = append(found, names[len(names)-len(name):])
 		}
 	})
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,9 +22,13 @@ import (
 // a random way to read from disk.
 func Directives(rng *rand.Rand) []string {
 	pick := func(values ...string) string { return values[rng.IntN(len(values))] }
+	fallback := "threads"
+	if runtime.GOOS == "linux" {
+		fallback = "aio"
+	}
 	return []string{
 		// "auto" uses io_uring where it is permitted. It would not use direct I/O for so little data.
-		"--disk-reads", pick("auto", "auto", "threads", "threads", "sync"), "--direct-io", pick("yes", "yes", "no"),
+		"--disk-reads", pick("auto", "auto", "threads", "sync", fallback), "--direct-io", pick("yes", "yes", "no"),
 		"--record-cache-size", "1mb", "--block-cache-size", "8mb", "--memtable-size", "1mb", "--memtable-count", "4",
 	}
 }
