@@ -72,9 +72,8 @@ func (s *Store) pebbleOptions(fs vfs.FS) *pebble.Options {
 		L0StopWritesThreshold:       10 * o.L0Sublevels,
 		// Pebble compacts at half this many sublevels. Each costs a point read one filter probe.
 		L0CompactionThreshold: 16,
-		// A sublevel is one drain, a third of the record table. The base level holds a few times what
-		// one compaction of level 0 brings.
-		LBaseMaxBytes:              max(16*o.MemTableBytes, 2*s.records.limit),
+		// The base level holds about twice what one compaction of level 0 brings, after compression.
+		LBaseMaxBytes:              max(16*o.MemTableBytes, 6*min(s.records.limit/3, int64(s.replayLimit()))),
 		BytesPerSync:               1 << 20,
 		FlushDelayDeleteRange:      10 * time.Second,
 		CompactionConcurrencyRange: func() (int, int) { return 1, o.Compactions },

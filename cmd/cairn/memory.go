@@ -19,6 +19,7 @@ const (
 	recordCacheShare = 4
 	blockCacheShare  = 8
 	indexCacheShare  = 3 // a limit: filters and indexes take only what the data needs
+	leastIndexShare  = 16
 	// pageCacheShare is what the heap always leaves to the kernel.
 	pageCacheShare = 8
 )
@@ -26,7 +27,7 @@ const (
 const (
 	// Without total-memory and without a cgroup limit, a node takes one part in machineShare of the
 	// machine's memory, but at least defaultMemory if the machine has it.
-	machineShare  = 3
+	machineShare  = 2
 	defaultMemory = 1 << 30
 	// heapSlack is what the heap may take beside the store: connections, replies, garbage; for a
 	// large store, one part in heapSlackShare.
@@ -72,14 +73,15 @@ func planMemory(conf *config.Config, m machine, o *engine.Options) {
 	o.RecordCacheBytes = cmp.Or(conf.RecordCacheSize(), total/recordCacheShare)
 	o.CacheBytes = cmp.Or(conf.BlockCacheSize(), total/blockCacheShare)
 	o.IndexBytes = cmp.Or(conf.IndexCacheSize(), total/indexCacheShare)
-	if conf.IndexCacheSize() == 0 && conf.TotalMemory() == 0 && conf.BlockCacheSize() > 0 {
-		o.IndexBytes = min(o.IndexBytes, o.CacheBytes) // the node was sized cache by cache
-	}
 
 	outside := o.OutsideHeap()
 	heap := o.MemoryBudget() - outside
 	heap += max(heapSlack, heap/heapSlackShare)
 	most := ceiling - ceiling/pageCacheShare - outside
+	if conf.IndexCacheSize() == 0 && (conf.BlockCacheSize() > 0 || conf.RecordCacheSize() > 0) {
+		// The node was sized cache by cache, possibly for a release without this one.
+		o.IndexBytes = min(o.IndexBytes, o.CacheBytes, max(most-heap, total/leastIndexShare))
+	}
 	if caches := o.RecordCacheBytes + o.CacheBytes - outside; most < caches+caches/2 {
 		most = math.MaxInt64 // such a limit would only make the garbage collector run constantly
 	}

@@ -37,11 +37,12 @@ func TestPlanMemory(t *testing.T) {
 		records, blocks, index int64
 	}{
 		{"", container, 256 * mib, 128 * mib, gib / 3},
-		{"", host, 2 * gib, gib, 8 * gib / 3},
+		{"", host, 3 * gib, 3 * gib / 2, 4 * gib},
 		{"", machine{512 * mib, 512 * mib}, 128 * mib, 64 * mib, 512 * mib / 3},
 		{"", machine{}, 256 * mib, 128 * mib, gib / 3},
 		{"--total-memory 4gb", host, gib, 512 * mib, 4 * gib / 3},
 		{"--total-memory 4gb --record-cache-size 2gb --index-cache-size 1mb", host, 2 * gib, 512 * mib, mib},
+		{"--block-cache-size 512mb --record-cache-size 256mb", container, 256 * mib, 512 * mib, 64 * mib},
 		{"--block-cache-size 64mb --record-cache-size 32mb", host, 32 * mib, 64 * mib, 64 * mib},
 	} {
 		conf, _, err := config.Load("", strings.Fields(c.directives))
