@@ -19,7 +19,9 @@ type Fetcher struct {
 	waiting  [2]fetchList
 	backlog  int // fetches in waiting
 	inFlight int
+	issued   uint // counts the reads, for next
 	free     fetchList
+	spare    int // fetches in free
 	buffers  [][]byte
 	finished []*FetchGroup
 }
@@ -73,6 +75,10 @@ const (
 	syncReads = "sync"
 	// urgentFetches is how many fetches of a group have priority.
 	urgentFetches = 4
+	// One read in bulkShare goes to the other fetches, which a saturated disk would otherwise starve.
+	bulkShare = 4
+	// maxSpareFetches bounds the memory that a Fetcher retains after a burst.
+	maxSpareFetches = MaxPreload
 	// fetchBuffer is the size of the pooled buffers, which fit nearly all blocks.
 	fetchBuffer = 24 << 10
 	// maxFetchKey bounds the keys that are fetched, and with it the memory of waiting fetches.
@@ -124,6 +130,8 @@ func (f *Fetcher) start(s *Store, g *FetchGroup, slot uint16, key []byte, locked
 	if x == nil {
 		x = &fetch{}
 		x.Request.Owner = x
+	} else {
+		f.spare--
 	}
 	x.key = append(x.key[:0], key...)
 	if x.Start(s.tables, x.key) != tables.NeedsRead {
@@ -139,7 +147,20 @@ func (f *Fetcher) start(s *Store, g *FetchGroup, slot uint16, key []byte, locked
 func (f *Fetcher) release(x *fetch) {
 	x.Reset()
 	x.store, x.group = nil, nil
-	f.free.push(x)
+	if f.spare < maxSpareFetches {
+		f.spare++
+		f.free.push(x)
+	}
+}
+
+// next removes the fetch to issue next from the backlog, which must not be empty.
+func (f *Fetcher) next() *fetch {
+	f.backlog--
+	f.issued++
+	if f.waiting[0].head == nil || f.waiting[1].head != nil && f.issued%bulkShare == 0 {
+		return f.waiting[1].pop()
+	}
+	return f.waiting[0].pop()
 }
 
 // Submit issues the reads that are waiting, as far as the queue has room.
@@ -148,11 +169,7 @@ func (f *Fetcher) Submit() {
 		return
 	}
 	for f.backlog > 0 && f.inFlight < diskio.Depth {
-		x := f.waiting[0].pop()
-		if x == nil {
-			x = f.waiting[1].pop()
-		}
-		f.backlog--
+		x := f.next()
 		if x.buffer = f.buffer(x.ReadLen()); x.Prepare(x.buffer) {
 			f.inFlight++
 			f.queue.Add(&x.Request)

@@ -142,3 +142,37 @@ func TestHotRecordsSurviveColdTraffic(t *testing.T) {
 }
 
 func slotOfKey(k []byte) uint16 { return uint16(k[0])<<8 | uint16(k[1]) }
+
+// TestLargeGroupsDoNotStarve keeps more single fetches waiting than the queue can take, as many
+// clients of a saturated disk do.
+func TestLargeGroupsDoNotStarve(t *testing.T) {
+	t.Parallel()
+	s := openTest(t, "db", testOptions(vfs.NewMem()))
+	mustSet(t, s, "k", "v")
+	makeCold(t, s, "k")
+	f, err := NewFetcher("threads", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	tx := s.NewTxn()
+	tx.Lock([]uint16{key("k").Slot}, true) // keeps the record from being cached
+	defer tx.Discard()
+	var large FetchGroup
+	for range 20 {
+		tx.Fetch(f, &large, key("k"))
+	}
+	if !large.Pending() {
+		t.Fatal("the key needs no read")
+	}
+	for reads := 0; large.Pending(); reads++ {
+		if reads == 2000 {
+			t.Fatalf("%d fetches of a group of 20 still wait after %d reads", large.pending, reads)
+		}
+		for f.Backlog() < 300 {
+			tx.Fetch(f, &FetchGroup{}, key("k"))
+		}
+		f.Submit()
+		f.reap(true)
+	}
+}

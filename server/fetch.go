@@ -16,15 +16,16 @@ const (
 	// for one connection at a time.
 	requestsAhead = 256
 	keysAhead     = 1024
-	// maxFetchBacklog is the number of unfinished fetches from which a loop stops looking ahead, so
-	// that records are not evicted before their requests run.
+	// maxFetchBacklog is the number of unfinished fetches from which a loop stops looking ahead and
+	// leaves requests for several keys to the workers. That bounds the memory of the fetches, and
+	// keeps records from being evicted before their requests run.
 	maxFetchBacklog = 8192
 )
 
 // fetch starts the reads for the request that was just unread, whose keys are still in x.keys, and
 // for those behind it. It reports whether there is anything to wait for.
 func (x *executor) fetch(c *conn) bool {
-	if x.fetcher == nil || c.Waits() {
+	if x.fetcher == nil || c.Waits() || len(x.keys) > 1 && x.fetcher.Backlog() >= maxFetchBacklog {
 		return false
 	}
 	c.fetches.Owner = c

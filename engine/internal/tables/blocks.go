@@ -32,6 +32,8 @@ type Decoder struct {
 	zstd  *zstd.Decoder
 	input []byte // for Lookup.Wait
 	block []byte
+
+	checksummer block.Checksummer
 }
 
 // zstdSlack lets the zstd decoder use its faster loop, which writes past the end of the output.
@@ -47,8 +49,10 @@ func (d *Decoder) inputBuffer(length int) []byte {
 // decode verifies and decompresses a block with its trailer. The result is aligned as the column
 // decoders require, and is valid until the next call.
 func (d *Decoder) decode(stored []byte, h block.Handle, maxLen int) ([]byte, error) {
-	if err := block.ValidateChecksum(block.ChecksumTypeCRC32c, stored, h); err != nil {
-		return nil, err
+	// After a mismatch, block.ValidateChecksum tries every bit flip, which can take seconds.
+	d.checksummer.Init(block.ChecksumTypeCRC32c)
+	if d.checksummer.Checksum(stored[:h.Length], stored[h.Length]) != binary.LittleEndian.Uint32(stored[h.Length+1:]) {
+		return nil, errChecksum
 	}
 	compression, stored := block.CompressionIndicator(stored[h.Length]), stored[:h.Length]
 	n, err := block.DecompressedLen(compression, stored)
@@ -80,7 +84,10 @@ func (d *Decoder) decode(stored []byte, h block.Handle, maxLen int) ([]byte, err
 	return out, err
 }
 
-var errTooLarge = errors.New("the block is too large")
+var (
+	errTooLarge = errors.New("the block is too large")
+	errChecksum = errors.New("the block's checksum does not match")
+)
 
 // maxMetadataBlock bounds an index or filter block.
 const maxMetadataBlock = 256 << 20
