@@ -318,7 +318,7 @@ func (e *expirer) inMemory(p keys.Parsed) bool {
 }
 
 // warm reads the records that have expired, and warmIndex the entries of a slot's index, without
-// the slot's lock, so that no client waits for the disk.
+// the slot's write lock, so that no client waits for the disk.
 func (e *expirer) warm() {
 	due := make([]Key, len(e.due))
 	for i, p := range e.due {

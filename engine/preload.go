@@ -16,7 +16,7 @@ func (s *Store) Preload(list []Key) {
 	t := s.borrowTxn()
 	defer s.embedded.Put(t)
 	list = list[:min(len(list), MaxPreload)]
-	if len(list) > 1 {
+	if len(list) > 0 {
 		s.withFetcher(func(f *Fetcher, g *FetchGroup) {
 			defer t.Discard()
 			for _, k := range list {

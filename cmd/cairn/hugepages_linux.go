@@ -96,6 +96,8 @@ func collapse() {
 // reserve takes addresses for the heap to grow into, and gives them back: Go uses these first. The
 // system wants to be asked for each range, and would have to be whenever the heap grows.
 func reserve(heap int64) {
+	heapLimitMu.Lock()
+	defer heapLimitMu.Unlock()
 	// Nothing is to be collected because of what only seems to be there.
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))

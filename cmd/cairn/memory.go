@@ -61,6 +61,9 @@ func leastMemory(limits ...memlimit.Provider) int64 {
 	return int64(min(least, math.MaxInt64))
 }
 
+// heapLimitMu serializes changes of the heap limit, which reserve lifts temporarily.
+var heapLimitMu sync.Mutex
+
 // planMemory sizes the store's caches, and makes the heap limit follow the filters and indexes.
 func planMemory(conf *config.Config, m machine, o *engine.Options) {
 	// The caches are sized from total. The heap and the page cache together can use ceiling.
@@ -69,6 +72,8 @@ func planMemory(conf *config.Config, m machine, o *engine.Options) {
 		if total = ceiling; m.available == m.physical {
 			total = max(ceiling/machineShare, min(ceiling, defaultMemory))
 		}
+		// The caches must fit into an explicit heap limit.
+		total = min(total, cmp.Or(conf.MemoryLimit(), total))
 	}
 	o.RecordCacheBytes = cmp.Or(conf.RecordCacheSize(), total/recordCacheShare)
 	o.CacheBytes = cmp.Or(conf.BlockCacheSize(), total/blockCacheShare)
@@ -86,6 +91,8 @@ func planMemory(conf *config.Config, m machine, o *engine.Options) {
 		most = math.MaxInt64 // such a limit would only make the garbage collector run constantly
 	}
 	o.OnIndexBytes = func(bytes int64) {
+		heapLimitMu.Lock()
+		defer heapLimitMu.Unlock()
 		if os.Getenv("GOMEMLIMIT") == "" {
 			debug.SetMemoryLimit(cmp.Or(conf.MemoryLimit(), min(heap+bytes, most)))
 		}

@@ -40,6 +40,7 @@ func TestPlanMemory(t *testing.T) {
 		{"", host, 3 * gib, 3 * gib / 2, 4 * gib},
 		{"", machine{512 * mib, 512 * mib}, 128 * mib, 64 * mib, 512 * mib / 3},
 		{"", machine{}, 256 * mib, 128 * mib, gib / 3},
+		{"--memory-limit 4gb", host, gib, 512 * mib, 4 * gib / 3},
 		{"--total-memory 4gb", host, gib, 512 * mib, 4 * gib / 3},
 		{"--total-memory 4gb --record-cache-size 2gb --index-cache-size 1mb", host, 2 * gib, 512 * mib, mib},
 		{"--block-cache-size 512mb --record-cache-size 256mb", container, 256 * mib, 512 * mib, 64 * mib},

@@ -152,7 +152,7 @@ var engineFields = []EngineField{
 		stat(func(s *engine.Stats) int64 { return s.DrainTime.Milliseconds() })},
 	{"block_cache_hits", "cairn_block_cache_hits_total", 0, "blocks of the store's files found in memory", "", "",
 		stat(func(s *engine.Stats) int64 { return s.BlockCacheHits })},
-	{"block_cache_misses", "cairn_block_cache_misses_total", 0, "blocks read from the disk", "as the data are larger than memory", "a rise without new load: a larger `block-cache-size` helps",
+	{"block_cache_misses", "cairn_block_cache_misses_total", 0, "blocks that scans and range reads have read from the disk or the page cache", "grows if the data is larger than memory", "a rise without new load: a larger `block-cache-size` helps range reads",
 		stat(func(s *engine.Stats) int64 { return s.BlockCacheMisses })},
 	{"block_cache_bytes", "cairn_block_cache_bytes", 0, "what these blocks take", "up to `block_cache_max_bytes`", "",
 		stat(func(s *engine.Stats) int64 { return s.BlockCacheBytes })},

@@ -15,6 +15,7 @@ var differs = map[string]string{
 	"appendonly":                "the log is always on: the default says so",
 	"save":                      "the test's redis-server is started without snapshots",
 	"enable-debug-command":      "the test's redis-server is started with it",
+	"io-threads":                "the default grows with the number of cores",
 	"dir":                       "each has its own",
 	"port":                      "each has its own; Redis can change it at run time",
 	"bind":                      "as port",

@@ -32,9 +32,10 @@ type aioEvent struct {
 // aio is a Queue on Linux's native asynchronous I/O, which containers permit even where they forbid
 // io_uring. That interface is asynchronous only with direct I/O, so other reads go to a pool.
 type aio struct {
-	context uintptr
-	eventFd int
-	pool    *pool
+	context   uintptr
+	eventFd   int
+	pool      *pool
+	poolsTurn bool
 
 	// inFlight keeps the buffers reachable while the kernel writes to them.
 	inFlight [Depth]*Request
@@ -121,8 +122,9 @@ func (q *aio) Reap(wait bool) *Request {
 		var count [8]byte
 		_, _ = unix.Read(q.eventFd, count[:])
 	}
-	if r := q.pool.Reap(false); r != nil {
-		return r
+	// The two sources alternate, so that neither can hold the other back.
+	if q.poolsTurn = !q.poolsTurn; q.pool.Ready() && (q.poolsTurn || len(q.done) == 0) {
+		return q.pool.Reap(false)
 	}
 	return popFirst(&q.done)
 }

@@ -2,9 +2,11 @@ package diskio
 
 import "sync"
 
-// poolThreads bounds the threads of a pool. Go ends a process that cannot start a thread, and more
-// threads add little on one device.
+// poolThreads bounds the threads that all pools together block. Go ends a process that cannot start
+// a thread, and more threads add little on one device.
 const poolThreads = 32
+
+var threadSlots = make(chan struct{}, poolThreads)
 
 // pool is a Queue whose goroutines block in reads. They start on demand and stay until Close.
 type pool struct {
@@ -41,7 +43,9 @@ func (p *pool) Submit() {
 
 func (p *pool) work() {
 	for r := range p.todo {
+		threadSlots <- struct{}{}
 		r.Read()
+		<-threadSlots
 		p.done <- r
 		if p.wake != nil {
 			p.wake()

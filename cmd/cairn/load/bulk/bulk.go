@@ -159,6 +159,7 @@ func (j *job) storeOptions(memory int64) engine.Options {
 	o.MemTables = 3
 	o.CacheBytes = max(memory/8, 1<<20)
 	o.RecordCacheBytes = max(memory/8, 4<<20)
+	o.IndexBytes, o.OnIndexBytes = max(memory/16, 1<<20), nil // the load has its own heap limit
 	o.Compactions = 1
 	o.Databases = engine.MaxDatabases
 	o.SuspendExpiry = true
