@@ -187,3 +187,18 @@ func TestClientLeavesDuringFetch(t *testing.T) {
 	}
 	expect(t, other, "GET k2", `$"2"`)
 }
+
+// TestColdWritesOfDepartedClientRun sends a pipeline and closes the socket without reading.
+func TestColdWritesOfDepartedClientRun(t *testing.T) {
+	t.Parallel()
+	srv, _ := startCold(t, setup{}, "threads")
+	departed, other := srv.dial(), srv.dial()
+	var requests []string
+	for i := range 20 {
+		requests = append(requests, fmt.Sprint("SET new", i, " x"), fmt.Sprint("INCR k", i))
+	}
+	sendLines(t, departed, append(requests, "SET last x")...)
+	_ = departed.Close()
+	poll.Until(t, "the last request has run", func() bool { return do(t, other, "EXISTS last") == ":1" })
+	expect(t, other, "GET k19", `$"20"`)
+}

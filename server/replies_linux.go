@@ -101,6 +101,13 @@ func (l *loop) proceed(c *conn) {
 	case wouldBlock:
 		l.handOver(c)
 		return
+	case cold:
+		// The replies go out with those of the rest of the pipeline. A client that has closed its socket
+		// after writing would answer them with a reset, which discards the requests that have not run.
+		if c.pending() < outputBurst {
+			l.resumeLater(c)
+			return
+		}
 	case ended:
 		if c.killed.Load() {
 			l.close(c)

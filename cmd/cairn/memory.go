@@ -20,6 +20,7 @@ const (
 	blockCacheShare  = 8
 	indexCacheShare  = 3 // a limit: filters and indexes take only what the data needs
 	leastIndexShare  = 16
+	memtableShare    = 64 // a limit for the default size of one memtable
 	// pageCacheShare is what the heap always leaves to the kernel.
 	pageCacheShare = 8
 )
@@ -78,6 +79,9 @@ func planMemory(conf *config.Config, m machine, o *engine.Options) {
 	o.RecordCacheBytes = cmp.Or(conf.RecordCacheSize(), total/recordCacheShare)
 	o.CacheBytes = cmp.Or(conf.BlockCacheSize(), total/blockCacheShare)
 	o.IndexBytes = cmp.Or(conf.IndexCacheSize(), total/indexCacheShare)
+	if o.MemTableBytes == engine.DefaultOptions().MemTableBytes {
+		o.MemTableBytes = max(min(o.MemTableBytes, total/memtableShare), 1<<20)
+	}
 
 	outside := o.OutsideHeap()
 	heap := o.MemoryBudget() - outside

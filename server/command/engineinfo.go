@@ -164,7 +164,7 @@ var engineFields = []EngineField{
 		stat(func(s *engine.Stats) int64 { return s.IndexMax })},
 	{"index_cache_missing_bytes", "cairn_index_cache_missing_bytes", 0, "an estimate of those that are not in memory", "0, a few seconds after a start", "above 0: new and absent keys cost a disk read; raise `total-memory`",
 		stat(func(s *engine.Stats) int64 { return s.IndexMissing })},
-	{"store_direct_io_bytes", "cairn_store_direct_io_bytes", 0, "size of the files that point reads access with direct I/O", "the part of the store that exceeds the page cache", "",
+	{"store_direct_io_bytes", "cairn_store_direct_io_bytes", 0, "size of the files that point reads access with direct I/O, if the file system supports it", "the part of the store that exceeds the page cache", "",
 		stat(func(s *engine.Stats) int64 { return s.DirectBytes })},
 	{"store_disk_reads", "", 0, "how the event loops issue batches of reads; see `disk-reads`", "`uring` or `aio` on Linux", "`threads`: cold reads take about twice the CPU time",
 		func(n *node.Node, _ *engine.Stats) any { return cmp.Or(n.DiskReads, "sync") }},
