@@ -119,15 +119,15 @@ func (s *Store) AverageTTL(db uint8) int64 {
 	if left.n == 0 {
 		return 0
 	}
-	return left.sum / left.n
+	return left.mean
 }
 
 // remaining adds up what keys of a database have left that have not expired.
 type remaining struct {
-	db     uint8
-	now    int64
-	sum, n int64
-	key    []byte
+	db      uint8
+	now     int64
+	mean, n int64
+	key     []byte
 }
 
 // remainingOf is how many entries of an index are looked at.
@@ -135,8 +135,8 @@ const remainingOf = 8
 
 func (r *remaining) add(key []byte) {
 	if p, ok := keys.Parse(key); ok && p.DB == r.db && p.Expiry == keys.ExpireKey {
-		r.sum += p.ExpireAt - r.now
 		r.n++
+		r.mean += (p.ExpireAt-r.now)/r.n - r.mean/r.n // a sum of distant expiries would overflow
 	}
 }
 

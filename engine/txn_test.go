@@ -427,3 +427,16 @@ func TestFold(t *testing.T) {
 		t.Errorf("b is there: %v", err)
 	}
 }
+
+func TestAverageTTLOfDistantExpiries(t *testing.T) {
+	t.Parallel()
+	s := openTest(t, "db", testOptions(vfs.NewMem()))
+	inWorld(t, s, func(tx *Txn) error {
+		mustPut(t, tx, "a", "v", 1<<63-1)
+		mustPut(t, tx, "b", "v", 1<<63-1)
+		return nil
+	})
+	if ttl := s.AverageTTL(0); ttl < 1<<62 {
+		t.Errorf("average TTL %d", ttl)
+	}
+}
