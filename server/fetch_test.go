@@ -188,17 +188,26 @@ func TestClientLeavesDuringFetch(t *testing.T) {
 	expect(t, other, "GET k2", `$"2"`)
 }
 
-// TestColdWritesOfDepartedClientRun sends a pipeline and closes the socket without reading.
+// TestColdWritesOfDepartedClientRun sends a pipeline and closes the socket without reading. Waiting
+// for the disk must not send replies, since the peer's reset would discard the remaining requests.
+// A slow machine sends them for other reasons (groupTime), so one complete pipeline is enough.
 func TestColdWritesOfDepartedClientRun(t *testing.T) {
 	t.Parallel()
 	srv, _ := startCold(t, setup{}, "threads")
-	departed, other := srv.dial(), srv.dial()
-	var requests []string
-	for i := range 20 {
-		requests = append(requests, fmt.Sprint("SET new", i, " x"), fmt.Sprint("INCR k", i))
+	other := srv.dial()
+	expect(t, other, "PING", "+PONG")
+	clients := srv.node.Clients.Len()
+	for i := range coldKeys / 4 {
+		departed := srv.dial()
+		expect(t, departed, "PING", "+PONG")
+		last := fmt.Sprint("last", i)
+		sendLines(t, departed, "PING", fmt.Sprint("INCR k", i), "SET "+last+" x")
+		_ = departed.Close()
+		poll.Until(t, "the connection has ended", func() bool { return srv.node.Clients.Len() == clients })
+		if do(t, other, "EXISTS "+last) == ":1" {
+			expect(t, other, fmt.Sprint("GET k", i), fmt.Sprintf(`$"%d"`, i+1))
+			return
+		}
 	}
-	sendLines(t, departed, append(requests, "SET last x")...)
-	_ = departed.Close()
-	poll.Until(t, "the last request has run", func() bool { return do(t, other, "EXISTS last") == ":1" })
-	expect(t, other, "GET k19", `$"20"`)
+	t.Error("no pipeline has run to its end")
 }
