@@ -1,8 +1,6 @@
 package server
 
 import (
-	"time"
-
 	"golang.org/x/sys/unix"
 
 	"github.com/cairndb/cairn/engine"
@@ -40,24 +38,6 @@ func (l *loop) submitFetches() (ready bool) {
 	}
 	f.Submit()
 	return f.Ready()
-}
-
-// fetchPoll is a little longer than a read from a local SSD takes.
-const fetchPoll = 150 * time.Microsecond
-
-// pollFetches waits briefly for a read or an event without sleeping. A lone client waits for this
-// read only, and waking the thread would add a good part to its latency.
-func (l *loop) pollFetches(events []unix.EpollEvent) (n int, done bool) {
-	f := l.x.fetcher
-	if f == nil || f.Fd() < 0 || f.Backlog() == 0 {
-		return 0, false
-	}
-	for start := time.Now(); time.Since(start) < fetchPoll; {
-		if n, _ := unix.EpollWait(l.epfd, events, 0); n > 0 || l.notified.Load() {
-			return max(n, 0), true
-		}
-	}
-	return 0, false
 }
 
 // completeFetches resumes the connections whose records have arrived. It runs before the turn takes

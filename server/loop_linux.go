@@ -229,11 +229,6 @@ func (l *loop) wait(events []unix.EpollEvent) int {
 		l.yielded = l.now
 		runtime.Gosched() // lets the workers start before this thread sleeps on its processor
 	}
-	if l.traffic.lone && timeout > 0 {
-		if n, done := l.pollFetches(events); done {
-			return n
-		}
-	}
 	if l.traffic.nap > 0 && timeout > 0 {
 		if n, _ := unix.EpollWait(l.epfd, events, 0); n > 0 {
 			return n
