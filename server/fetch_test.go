@@ -41,7 +41,7 @@ func (f slowDiskFile) ReadAt(p []byte, off int64) (int, error) {
 	defer f.disk.reading.Add(-1)
 	f.disk.hold.RLock()
 	defer f.disk.hold.RUnlock()
-	time.Sleep(150 * time.Microsecond)
+	time.Sleep(150 * time.Microsecond) // simulated latency: the store batches only reads that wait
 	return f.File.ReadAt(p, off)
 }
 

@@ -12,7 +12,6 @@ import (
 // file is a table or blob file, which is opened on demand.
 type file struct {
 	name   string
-	size   int64
 	direct atomic.Bool
 	handle atomic.Pointer[handle] // nil while it is closed
 	// obsolete is set when no current view has the file. openFiles.mu guards it.

@@ -199,7 +199,7 @@ func (l *loader) addTable(s source) {
 			t = nil
 			l.forget(s.name)
 		} else if t == nil {
-			t = &table{file: file{name: s.name, size: s.size}}
+			t = &table{file: file{name: s.name}}
 			if !l.load(s.name, func(f vfs.File) error { return t.load(f, l.set.o.Reader, &l.decoder) }) {
 				t = nil
 			}
@@ -235,7 +235,7 @@ func (l *loader) addFilter(s source) {
 
 func (l *loader) addBlob(name string, size int64, direct bool) *blobFile {
 	l.live[name] = true
-	b := cmp.Or(l.blobs[name], &blobFile{file: file{name: name, size: size}})
+	b := cmp.Or(l.blobs[name], &blobFile{file: file{name: name}})
 	if !l.fits(1) || l.blobs[name] == nil && !l.load(name, func(f vfs.File) error { return b.load(f, &l.decoder) }) {
 		l.forget(name)
 		l.stats.MissingBytes += size >> 10
