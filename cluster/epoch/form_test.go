@@ -15,7 +15,7 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/tools/bubble"
 	polling "github.com/cairndb/cairn/tools/poll"
-	"github.com/cairndb/cairn/tools/testnode"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // attempt runs a founder's steps one at a time, so that a test can interrupt it after any of them.
@@ -146,7 +146,7 @@ func TestFormationSurvivesFailures(t *testing.T) {
 			cases = append(cases, f)
 		}
 	}
-	for _, f := range testnode.Some(t, cases) {
+	for _, f := range soak.Every(3, cases) {
 		t.Run(f.name+" after "+foundingSteps[f.step].name, func(t *testing.T) {
 			t.Parallel()
 			bubble.Test(t, func(t *testing.T) { interruptFormation(t, f.step, f.inject) })

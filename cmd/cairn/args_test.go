@@ -13,6 +13,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 func testParser(t *testing.T, cli *commandLine) *kong.Kong {
@@ -86,7 +87,7 @@ func (v modelValue) samples(t *testing.T) [2]string {
 // TestEveryValueIsStrict walks the command-line model, so it also covers flags added later.
 func TestEveryValueIsStrict(t *testing.T) {
 	seeds.SkipSequential(t)
-	t.Parallel()
+	testnode.Parallel(t)
 	// An empty value of these flags cannot widen an operation. The empty string is a valid key, and
 	// a valid value of some directives.
 	mayBeEmpty := []string{"user", "cacert", "cert", "cert-key", "identity", "key", "name-value"}
@@ -127,7 +128,7 @@ func TestEveryValueIsStrict(t *testing.T) {
 }
 
 func TestListsAndNumbers(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	withComma := filepath.Join(t.TempDir(), "a,b.key")
 	if err := os.WriteFile(withComma, nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -251,7 +251,7 @@ func (m *backupExpectation) compare(t *testing.T, nodes int, got map[string]stri
 // TestBackupOfShards backs up three shards during writes, before and after a failover and while
 // slots migrate, and restores each backup onto one, three and five nodes.
 func TestBackupOfShards(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	url := "file://" + t.TempDir()
 	nodes := sixNodes(t, "--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1")
 	static := make(map[string]string)

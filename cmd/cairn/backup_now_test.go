@@ -14,7 +14,7 @@ import (
 )
 
 func TestNamedBackupOnFullStorage(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	standalone := func(t *testing.T, args ...string) *testnode.Node { return testnode.StartCairn(t, args...) }
 	cluster := func(t *testing.T, args ...string) *testnode.Node { return testnode.StartCluster(t, 1, args...)[0] }
 	for name, c := range map[string]struct {
@@ -26,7 +26,7 @@ func TestNamedBackupOnFullStorage(t *testing.T) {
 		"snapshot only": {cluster, "/data/"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			storage, err := url.Parse(buckettest.StartFake(t))
 			if err != nil {
 				t.Fatal(err)

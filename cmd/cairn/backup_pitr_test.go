@@ -79,7 +79,7 @@ func checkValueAt(history []writeRecord, got string, at time.Time) string {
 // TestPointInTimeRecovery restores random points in time onto different numbers of nodes, and
 // compares each key with its write history. The history includes slot migrations and failovers.
 func TestPointInTimeRecovery(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	seed := seeds.Next(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	url := "file://" + t.TempDir()

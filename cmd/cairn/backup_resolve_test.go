@@ -13,7 +13,7 @@ import (
 
 // TestBackupResolve: a node restarts without its data, and the operator has to choose a history.
 func TestBackupResolve(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	url := "file://" + t.TempDir()
 	n := testnode.Start(t, testnode.CairnOptions(testnode.Binary(t), t.TempDir(),
 		"--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1"))

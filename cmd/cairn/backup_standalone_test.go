@@ -16,7 +16,7 @@ import (
 // TestBackupOfOneNode backs up a single-node cluster, and checks that the backup continues at the
 // same URL after other nodes have joined and received slots.
 func TestBackupOfOneNode(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	url := "file://" + t.TempDir()
 	nodes := testnode.StartClusterNodes(t, 2, "--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1")
 	do := func(n *testnode.Node, args ...string) {

@@ -27,7 +27,7 @@ func goldenBucket(t *testing.T, kind string) (dir, url string) {
 }
 
 func TestBackupKey(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	file := filepath.Join(t.TempDir(), "backup.key")
 	code, public, _ := runCommand("backup", "key", file)
 	info, err := os.Stat(file)
@@ -54,7 +54,7 @@ func TestBackupKey(t *testing.T) {
 }
 
 func TestBackupList(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for _, kind := range []string{"plain", "sealed"} {
 		_, url := goldenBucket(t, kind)
 		code, text, stderr := runCommand("backup", "list", url)
@@ -89,7 +89,7 @@ func flip(name string) error {
 // TestBackupVerify checks that missing, truncated and corrupt objects are found and named without
 // the private key.
 func TestBackupVerify(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	remove := os.Remove
 	shorten := func(name string) error { return os.Truncate(name, 50) }
 	for _, c := range []struct {
@@ -107,7 +107,7 @@ func TestBackupVerify(t *testing.T) {
 		{"a cut is corrupt", "cuts/*", flip, false},
 	} {
 		t.Run(c.label, func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			dir, url := goldenBucket(t, "sealed")
 			if code, text, stderr := runCommand("backup", "verify", url, "--read"); code != exitOK || !strings.Contains(text, "is intact") {
 				t.Fatalf("%d: %s%s", code, text, stderr)
@@ -139,7 +139,7 @@ func TestBackupVerify(t *testing.T) {
 
 // TestVerifyBeforeTheFirstBackup checks that a shard without a snapshot is not reported as corrupt.
 func TestVerifyBeforeTheFirstBackup(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir, url := goldenBucket(t, "plain")
 	for _, source := range []string{"snapshots", "cuts", "kept", "data"} {
 		if err := os.RemoveAll(filepath.Join(dir, source)); err != nil {
@@ -153,7 +153,7 @@ func TestVerifyBeforeTheFirstBackup(t *testing.T) {
 
 // TestInvalidRestoreTimes checks that the error names the cause.
 func TestInvalidRestoreTimes(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	_, url := goldenBucket(t, "plain")
 	for at, why := range map[string]string{"2m": `write "2m ago"`, "2 months ago": "unknown unit", time.Now().Add(time.Hour).Format(time.RFC3339): "is in the future"} {
 		if code, _, stderr := runCommand("restore", url, filepath.Join(t.TempDir(), "new"), "--at", at); code == exitOK || !strings.Contains(stderr, why) {
@@ -168,7 +168,7 @@ func TestInvalidRestoreTimes(t *testing.T) {
 }
 
 func TestBackupKeepAndPrune(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	_, url := goldenBucket(t, "plain")
 	if code, text, stderr := runCommand("backup", "keep", url, "before-flush", "--release"); code != exitOK || !strings.Contains(text, "before-flush of") {
 		t.Errorf("%d: %s%s", code, text, stderr)

@@ -15,7 +15,7 @@ import (
 // TestClusterUsers checks that cluster-wide users reach all nodes, including one that was down and
 // one that joins later, and survive restarts. A user changed on only one node is reported by name.
 func TestClusterUsers(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2, "--cluster-node-timeout", testnode.NodeTimeout)
 	first, down := nodes[0], nodes[1]
 	acl := func(code int, want string, change ...string) {
@@ -67,7 +67,7 @@ func TestClusterUsers(t *testing.T) {
 // TestUsersOfLaterRelease checks that permissions revoked by a later release are also revoked on a
 // node that does not know all commands in the rules.
 func TestUsersOfLaterRelease(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartClusterNodes(t, 2)
 	later, here := nodes[0], nodes[1]
 	for _, name := range []string{"ann", "eve"} {
@@ -97,7 +97,7 @@ func TestUsersOfLaterRelease(t *testing.T) {
 // TestOverriddenPassword checks that a node warns at startup if, and only if, requirepass has no
 // effect.
 func TestOverriddenPassword(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	conf := filepath.Join(t.TempDir(), "cairn.conf")
 	writeText(t, conf, "cluster-enabled yes\nrequirepass leaked\n")
 	n := startWith(t, conf, "leaked")

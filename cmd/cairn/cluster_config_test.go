@@ -25,7 +25,7 @@ func expectOutput(t *testing.T, code int, line string, want ...string) (stdout s
 
 // TestClusterConfig changes directives on nodes that have no configuration file.
 func TestClusterConfig(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2, "--timeout", "500")
 	port, other := strconv.Itoa(nodes[0].Port), nodes[1]
 	set, get := "cluster config set "+port+" ", "cluster config get "+port+" "
@@ -79,7 +79,7 @@ func TestClusterConfig(t *testing.T) {
 
 // TestStandaloneSettings runs the cluster commands on a standalone node.
 func TestStandaloneSettings(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t)
 	conn := dial(t, n)
 	mustReply(t, conn, "SELECT", "5")
@@ -92,7 +92,7 @@ func TestStandaloneSettings(t *testing.T) {
 
 // TestConfigSetKeepsNodesStartable covers values that are valid, but with which a node cannot start.
 func TestConfigSetKeepsNodesStartable(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartClusterNodes(t, 1, "--enable-protected-configs", "yes")[0]
 	set := "cluster config set " + n.Addr() + " "
 	expectOutput(t, exitFailure, set+"tls-cluster yes -y", "nothing was changed", "would fail to start: tls-cluster")
@@ -100,7 +100,7 @@ func TestConfigSetKeepsNodesStartable(t *testing.T) {
 }
 
 func TestSuggestions(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for line, want := range map[string]string{
 		"clustr status":                      `did you mean "cairn cluster"?`,
 		"status 7000":                        `did you mean "cairn cluster status"?`,

@@ -15,7 +15,7 @@ import (
 // TestOneShard forms a cluster of one primary and two replicas. All three are voters, so it
 // survives the loss of any node, and with replication-acks it loses no writes.
 func TestOneShard(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartClusterNodes(t, 3, "--cluster-node-timeout", testnode.NodeTimeout, "--replication-acks", "1", "--cluster-sentinel-name", "mymaster")
 	args := []string{"cluster", "create", nodes[0].Addr(), nodes[1].Addr(), nodes[2].Addr(), "--replicas", "2"}
 	if out := cairn(t, 1, args...); !strings.Contains(out, "slots 0-16383") || !strings.Contains(out, "--yes") {
@@ -69,7 +69,7 @@ func TestOneShard(t *testing.T) {
 
 // TestCreateResumes kills the command at each of its steps, and runs it again.
 func TestCreateResumes(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for step, field := range map[string]*regexp.Regexp{
 		"nodes know each other": regexp.MustCompile("cluster_known_nodes:[2-4]"),
 		"a node has slots":      regexp.MustCompile("cluster_slots_assigned:[1-9]"),
@@ -121,7 +121,7 @@ func TestCreateResumes(t *testing.T) {
 
 // TestCreateRejects checks that all problems are reported before any node is changed.
 func TestCreateRejects(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartClusterNodes(t, 2)
 	alone := testnode.StartCairn(t)
 	port := freeRange(t, 1)

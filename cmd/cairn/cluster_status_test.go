@@ -17,7 +17,7 @@ import (
 // TestClusterStatus queries a cluster that is healthy, has lost a node, and is down. A frozen node
 // must not block the command.
 func TestClusterStatus(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3, "--cluster-node-timeout", testnode.NodeTimeout, "--cluster-require-full-coverage", "no")
 	for _, n := range nodes {
 		if v, err := n.Do("CONFIG", "SET", "requirepass", "secret"); err != nil || v.IsError() {
@@ -77,7 +77,7 @@ func TestClusterStatus(t *testing.T) {
 
 // TestClusterStatusRejects covers invalid usage and a closed port.
 func TestClusterStatusRejects(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	closed := loopback(freeRange(t, 1))
 	for _, c := range []struct{ arg, want string }{
 		{"nowhere", "use PORT, HOST:PORT or redis://"},

@@ -27,7 +27,7 @@ const (
 // TestDemoSurvivesKill loads a demo data set into a three-node cluster, kills all nodes with
 // SIGKILL, restarts them and compares every record. It then checks each data directory.
 func TestDemoSurvivesKill(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3)
 	want, limit := map[string]string{}, fullRecords
 	if testing.Short() {
@@ -104,7 +104,7 @@ func compareData(t *testing.T, addr string, want map[string]string) {
 // TestLoadKeepsOrder loads order-dependent commands for many streams, with the key at different
 // argument positions.
 func TestLoadKeepsOrder(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3)
 	var commands strings.Builder
 	for i := range 300 {
@@ -120,7 +120,7 @@ func TestLoadKeepsOrder(t *testing.T) {
 // TestClusterUp starts a cluster, stops it as Ctrl-C does, and resumes it with its data. It also
 // checks that a killed node is reported.
 func TestClusterUp(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir := filepath.Join(t.TempDir(), "cluster")
 	port := freeRange(t, 6)
 	args := []string{"cluster", "up", "--port", fmt.Sprint(port), "--dir", dir}
@@ -211,7 +211,7 @@ func (u *up) stop(t *testing.T) {
 }
 
 func TestClusterUpRejects(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	foreign := t.TempDir()
 	if err := os.WriteFile(filepath.Join(foreign, "thesis.txt"), nil, 0o600); err != nil {
 		t.Fatal(err)

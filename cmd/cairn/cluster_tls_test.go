@@ -14,7 +14,7 @@ import (
 // TestClusterOverTLS forms a cluster whose bus is authenticated only by certificates, and replaces
 // them online.
 func TestClusterOverTLS(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	first, second := testnode.NewAuthority(t), testnode.NewAuthority(t)
 	both := t.TempDir()
 	for i, a := range []*testnode.Authority{first, second} {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestCompare(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	// Each side has its own CA, and requires a client certificate and a user.
 	start := func(side string, commands ...string) (node *testnode.Node, url string, flags []string) {
 		ca := testnode.NewAuthority(t)

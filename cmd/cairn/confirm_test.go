@@ -8,6 +8,8 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 // atTerminal returns an output whose user types the given input, and everything that is displayed.
@@ -17,7 +19,7 @@ func atTerminal(input io.Reader) (*output, *bytes.Buffer) {
 }
 
 func TestConfirm(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for input, want := range map[string]error{
 		"y\n": nil, "Y\n": nil, "yes\n": nil, "  YES \r\n": nil, "maybe\ny\n": nil,
 		"n\n": errDeclined, "No\n": errDeclined, "\n": errDeclined, "": errDeclined, "y": errDeclined, "yep\n": errDeclined,

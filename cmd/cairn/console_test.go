@@ -1,11 +1,15 @@
 package main
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/cairndb/cairn/tools/testnode"
+)
 
 // TestConsoleListens checks that only local users can skip the login, and that passwords are never
 // sent unencrypted by accident.
 func TestConsoleListens(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for _, c := range []struct {
 		cmd      consoleCmd
 		open, ok bool

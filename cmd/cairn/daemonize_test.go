@@ -17,7 +17,7 @@ import (
 )
 
 func TestDaemonize(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir := t.TempDir()
 	port, err := testnode.FreePort()
 	if err != nil {

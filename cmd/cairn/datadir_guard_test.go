@@ -15,7 +15,7 @@ import (
 // TestDataDirReplaced moves the data directory of a running node and starts another node at the old
 // path. Neither may write into the other's directory or lose data.
 func TestDataDirReplaced(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	path, aside := filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "aside")
 	start := func(dir string) *testnode.Node {
 		return testnode.Start(t, testnode.CairnOptions(testnode.Binary(t), dir))

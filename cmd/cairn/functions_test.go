@@ -15,7 +15,7 @@ const addLibrary = "#!lua name=sums\nredis.register_function{function_name='add'
 // TestFunctionsAreData checks that functions survive a crash, replicate, and are exported to and
 // imported from Redis.
 func TestFunctionsAreData(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t)
 	mustReply(t, dial(t, n), "FUNCTION", "LOAD", addLibrary)
 	if err := n.Restart(true); err != nil {

@@ -3,11 +3,13 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 // TestHelp checks that "cairn help COMMAND" equals "cairn COMMAND --help".
 func TestHelp(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for _, command := range []string{"", "server", "cluster", "cluster status", "help"} {
 		words := strings.Fields(command)
 		want := cairn(t, exitOK, append(words, "--help")...)

@@ -60,7 +60,7 @@ func serveDir(t *testing.T, dir string, args ...string) *testnode.Node {
 // TestIndexesTravel takes indexes, their aliases and synonyms, and label queries through a full
 // sync, every kind of restore, a copy by scan, and an export.
 func TestIndexesTravel(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	url, dir := "file://"+t.TempDir(), t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
 	source := testnode.StartCairn(t, "--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1")
@@ -192,7 +192,7 @@ const searchSnapshot = "REDIS0011" +
 
 // TestLoadIndexes loads an append-only file of Redis's search module, online and offline.
 func TestLoadIndexes(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir := t.TempDir()
 	write := func(name, commands string) string {
 		path := filepath.Join(dir, name)

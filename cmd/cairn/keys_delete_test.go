@@ -11,7 +11,7 @@ import (
 
 // TestKeysUsageAndDelete finds and deletes the prefix that keeps a node above maxdisk.
 func TestKeysUsageAndDelete(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
 	conn, port := dial(t, node), strconv.Itoa(node.Port)
 	mustDo(t, conn, "MSET", "user:1", "v", "user:2", "v", "log:\x1b[2J:1", "v")

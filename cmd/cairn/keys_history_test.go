@@ -69,7 +69,7 @@ func awaitRecoveryWindow(t *testing.T, url string, at time.Time) {
 }
 
 func TestKeyHistory(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	bucket, scratch, identity := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "key")
 	private, public, err := repo.NewKey(time.Now())
 	if err != nil || os.WriteFile(identity, []byte(private), 0o600) != nil {
@@ -205,7 +205,7 @@ func TestKeyHistoryInACluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts four nodes and waits for their uploads")
 	}
-	t.Parallel()
+	testnode.Parallel(t)
 	url := "file://" + t.TempDir()
 	args := []string{"--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1"}
 	nodes := testnode.StartCluster(t, 3, args...)
@@ -262,7 +262,7 @@ func TestKeyHistoryInACluster(t *testing.T) {
 }
 
 func TestHistoryCommandsHaveNoPassword(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for addr, want := range map[string]string{
 		"7000": "7000", "redis://:secret@host:1": "redis://host:1", "rediss://ada:secret@host": "rediss://ada@host",
 	} {

@@ -27,7 +27,7 @@ func createdShard(t *testing.T, n int, args ...string) []*testnode.Node {
 // and stops each immediately. With the default cluster-node-timeout of 15 s, no step can rely on a
 // timeout.
 func TestRemoveNodesInARow(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	cli := testnode.Peer(t, "redis-cli")
 	nodes := createdShard(t, 5)
 	last := nodes[4]

@@ -247,7 +247,7 @@ func quickSync(args ...string) []string {
 // TestFollow migrates from a Redis under continuous writes, through dropped connections and a
 // failover, and then compares the data.
 func TestFollow(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	first := testnode.StartRedis(t, quickSync()...)
 	second := testnode.StartRedis(t, quickSync("--replicaof", "127.0.0.1 "+fmt.Sprint(first.Port))...)
 	pipeline(t, dial(t, first), samples())
@@ -284,7 +284,7 @@ func TestFollow(t *testing.T) {
 // TestFollowWhenTargetFails checks that a killed target gets a full copy, because it is unknown
 // which commands it had executed.
 func TestFollowWhenTargetFails(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source := testnode.StartRedis(t, quickSync()...)
 	target := testnode.StartCairn(t, "--enable-debug-command", "yes")
 	writers := startRandomWriter(t, source.Addr(), true)
@@ -376,7 +376,7 @@ func dialAll(t *testing.T, nodes []*testnode.Node) []*wire.Conn {
 // TestFollowIntoCluster checks that multi-key commands have the same effect in a cluster as in the
 // standalone source.
 func TestFollowIntoCluster(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source := testnode.StartRedis(t, quickSync()...)
 	targets := testnode.StartCluster(t, 3, "--enable-debug-command", "yes")
 	writers := startRandomWriter(t, source.Addr(), false)
@@ -412,7 +412,7 @@ func startRedisCluster(t *testing.T, n int) []*testnode.Node {
 // TestFollowCluster migrates from every primary of a cluster, each of which can resync
 // independently.
 func TestFollowCluster(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	sources := startRedisCluster(t, 3)
 	target := testnode.StartCairn(t, "--enable-debug-command", "yes")
 	var writers []*randomWriter
@@ -455,7 +455,7 @@ func TestFollowCluster(t *testing.T) {
 
 // TestFollowOverTLS uses TLS and an ACL user, as managed services require.
 func TestFollowOverTLS(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	ca := testnode.NewAuthority(t)
 	cert, key := ca.Issue(t, "localhost")
 	port, err := testnode.FreePort()
@@ -481,7 +481,7 @@ func TestFollowOverTLS(t *testing.T) {
 // TestLoadScan copies a source that rejects replication, and checks the advice that --follow gives
 // for it.
 func TestLoadScan(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source := testnode.StartRedis(t, quickSync()...)
 	mustReply(t, dial(t, source), "ACL", "SETUSER", "mover", "on", ">secret", "~*", "+@all", "-psync")
 	pipeline(t, dial(t, source), samples())
@@ -506,7 +506,7 @@ func TestLoadScan(t *testing.T) {
 // TestFollowChecksSourceFirst checks that nothing is deleted if the source is unreachable, rejects
 // the password or is the target itself.
 func TestFollowChecksSourceFirst(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	target, locked := testnode.StartCairn(t), testnode.StartCairn(t, "--requirepass", "secret")
 	if v, err := target.Do("SET", "key", "value"); err != nil || v.IsError() {
 		t.Fatal(v, err)

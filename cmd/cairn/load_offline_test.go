@@ -97,7 +97,7 @@ func loadsOffline(row *servercommand.Command, args []string) bool {
 const offlineLibrary = "#!lua name=lib\nredis.register_function('f', function() return 7 end)"
 
 func TestOfflineLoadMatchesOnline(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	seed := seeds.Next(t)
 	files := []string{
 		commandFile(t, slices.Concat(randomWrites(seed, 300), [][]string{{"FLUSHALL"}, {"FUNCTION", "LOAD", offlineLibrary}}, randomWrites(seed+1, 4000))),
@@ -125,7 +125,7 @@ func TestOfflineLoadMatchesOnline(t *testing.T) {
 // TestOfflineLoadOfSnapshot builds a cluster and a single node from an RDB file. The log of such a
 // node holds none of its data, so a replica and a backup have to copy the store.
 func TestOfflineLoadOfSnapshot(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source := testnode.StartCairn(t)
 	commands := append(samples(), []string{"SELECT", "0"}, []string{"FUNCTION", "LOAD", offlineLibrary}, []string{"SETRANGE", "chunks", "5000000", "x"})
 	for i := range 60 {
@@ -137,7 +137,7 @@ func TestOfflineLoadOfSnapshot(t *testing.T) {
 	fetchSnapshot(t, source, snapshot)
 
 	t.Run("node", func(t *testing.T) {
-		t.Parallel()
+		testnode.Parallel(t)
 		dir, restored := filepath.Join(tmp, "node"), filepath.Join(tmp, "restored")
 		cairn(t, exitOK, "load", "--dir", dir, snapshot)
 		node := serveChecked(t, dir, "--backup-url", url, "--backup-recipients", "none")
@@ -151,7 +151,7 @@ func TestOfflineLoadOfSnapshot(t *testing.T) {
 		}
 	})
 	t.Run("cluster", func(t *testing.T) {
-		t.Parallel()
+		testnode.Parallel(t)
 		var nodes []*testnode.Node
 		for i := range 3 {
 			dir := filepath.Join(tmp, strconv.Itoa(i))
@@ -181,7 +181,7 @@ func fetchSnapshot(t *testing.T, n *testnode.Node, path string) {
 
 // TestOfflineLoadKilled kills a load of standard input and repeats it.
 func TestOfflineLoadKilled(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	cmd := exec.CommandContext(t.Context(), testnode.Binary(t), "load", "--dir", dir)
 	stdin, err := cmd.StdinPipe()
@@ -213,7 +213,7 @@ func TestOfflineLoadKilled(t *testing.T) {
 }
 
 func TestOfflineLoadUsage(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	for _, flags := range []string{"--node 1/3", "--memory 1gb", "a b", "--dir D --node 4/3", "--dir D --memory 1mb", "--dir D --memory much", "--dir D --addr 127.0.0.1:1"} {
 		args := append([]string{"load"}, strings.Fields(flags)...)

@@ -51,7 +51,7 @@ func sameKeys(t *testing.T, redis, cairn *wire.Conn) {
 // TestLoadSnapshot loads Redis's snapshots, compressed and uncompressed, as an RDB file and as the
 // base of an append-only directory.
 func TestLoadSnapshot(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source := testnode.StartRedis(t, "--enable-debug-command", "yes", "--appendonly", "yes", "--save", "")
 	redis := dial(t, source)
 	pipeline(t, redis, samples())
@@ -101,7 +101,7 @@ func sameSamples(t *testing.T, redis *wire.Conn, target *testnode.Node) {
 // TestLoadSnapshotIntoCluster checks that keys reach their slots' owners, and that unsupported data
 // is counted and named while the rest is loaded, also from a truncated file.
 func TestLoadSnapshotIntoCluster(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3)
 	var file strings.Builder
 	file.WriteString("REDIS0011\xf5\x04#!lu\xfd\x01\x00\x00\x00\x00\x03old\x01x\x07\x01m\x01\x00\x02\x03bad\x02\x01a\x01a")
@@ -141,7 +141,7 @@ func TestLoadSnapshotIntoCluster(t *testing.T) {
 // TestLoadAOFDirIntoCluster checks that commands after a snapshot see its values, even if a node
 // rejected one value and the others had to be sent again.
 func TestLoadAOFDirIntoCluster(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2)
 	dir := t.TempDir()
 	base, tail := "REDIS0011", ""
@@ -178,7 +178,7 @@ func TestLoadAOFDirIntoCluster(t *testing.T) {
 // TestLoadCorrupt checks that the data before a truncation or corruption is loaded and counted, and
 // that nothing is sent from a file without a valid header.
 func TestLoadCorrupt(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	keys := func(n int) string {
 		var b strings.Builder
 		b.WriteString("REDIS0011")
@@ -223,7 +223,7 @@ func TestLoadCorrupt(t *testing.T) {
 // TestLoadTruncatedTransaction checks that an unterminated transaction does not absorb commands
 // from the next file.
 func TestLoadTruncatedTransaction(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir := t.TempDir()
 	for name, content := range map[string]string{
 		"a.manifest": "file 1.aof seq 1 type i\nfile 2.aof seq 2 type i\n",
@@ -246,7 +246,7 @@ func TestLoadTruncatedTransaction(t *testing.T) {
 // TestLoadIntoReleased checks that a node of the last release, which lacks the command for loading
 // values, receives the same keys.
 func TestLoadIntoReleased(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	binary := testnode.ReleasedBinary(t)
 	source := testnode.StartRedis(t, "--enable-debug-command", "yes", "--appendonly", "no")
 	redis := dial(t, source)
@@ -262,7 +262,7 @@ func TestLoadIntoReleased(t *testing.T) {
 // TestLoadTooLong checks that a value above the node's limit is not sent at all, because the node
 // would close the connection.
 func TestLoadTooLong(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t, "--proto-max-bulk-len", "1mb")
 	path := filepath.Join(t.TempDir(), "commands")
 	if err := os.WriteFile(path, []byte("SET a 1\nSET long "+strings.Repeat("x", 1<<20+1)+"\nSET b 1"), 0o600); err != nil {
@@ -276,7 +276,7 @@ func TestLoadTooLong(t *testing.T) {
 
 // TestLoadLong loads collections that are too long for one command, of each type.
 func TestLoadLong(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source := testnode.StartRedis(t, "--enable-debug-command", "yes", "--appendonly", "no", "--rdbcompression", "no")
 	redis := dial(t, source)
 	for _, command := range []string{
@@ -303,7 +303,7 @@ func TestLoadLong(t *testing.T) {
 // TestLoadDatabasesIntoCluster checks that a cluster receives the databases that it has, including
 // commands that span two databases or several slots.
 func TestLoadDatabasesIntoCluster(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2, "--cluster-databases", "4")
 	path := filepath.Join(t.TempDir(), "commands")
 	// foo is in a slot of the second node, bar and hello in two of the first.

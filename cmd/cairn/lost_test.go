@@ -14,7 +14,7 @@ import (
 // TestLostShard loses all nodes of a shard. Once they are forgotten, redis-cli --cluster fix
 // assigns their slots to other nodes.
 func TestLostShard(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	cli := testnode.Peer(t, "redis-cli")
 	nodes := testnode.StartClusterNodes(t, 4, "--cluster-node-timeout", testnode.NodeTimeout)
 	if err := testnode.FormCluster(nodes[:3], time.Minute); err != nil {

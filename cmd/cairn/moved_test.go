@@ -14,7 +14,7 @@ import (
 // TestAllNodesMove restarts all nodes, one of them from the last release, at new addresses, as
 // happens with containers. They must find each other by host name and receive leases again.
 func TestAllNodesMove(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	names := testnode.NewDNSServer(t)
 	keys := []string{"b", "c", "a"} // one in each third of the slots
 	var nodes []*testnode.Node

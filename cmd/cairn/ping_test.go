@@ -13,7 +13,7 @@ import (
 // TestProbes follows a cluster as an orchestrator does: formed over zones, joined by an empty node,
 // and restarted while another node is down.
 func TestProbes(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	var nodes []*testnode.Node
 	create := []string{"cluster", "create", "--replicas=2", "--yes", "--separate-zones"}
 	for _, zone := range []string{"a", "b", "b"} {

@@ -26,7 +26,7 @@ func groupState(t *testing.T, n *testnode.Node) map[string]string {
 // served until the Raft group is rebuilt, and then all are. The lost nodes return with their old
 // directories and take the roles that the new Raft group assigns.
 func TestRecover(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := sixNodes(t)
 	poll.Succeeds(t, 60*time.Second, func() error {
 		if v := groupState(t, nodes[0])["cluster_group_voters"]; v != "5" {

@@ -15,6 +15,7 @@ import (
 	"github.com/cairndb/cairn/server/command/arg"
 	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/handlers"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 var addToReleased = flag.Bool("released", false, "add the current interface to the list of released names")
@@ -24,7 +25,7 @@ const releasedFile = "testdata/released.txt"
 
 // TestReleasedInterfaceIsSupported checks that everything in releasedFile is still supported.
 func TestReleasedInterfaceIsSupported(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	file, err := os.ReadFile(releasedFile)
 	if err != nil {
 		t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 // TestRepairLog flips a bit in the log of a killed node. The node fails to start and suggests
 // repair-log, after which it starts with an intact directory.
 func TestRepairLog(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t, "--appendfsync", "always")
 	if out := cairn(t, exitFailure, "repair-log", n.Dir); !strings.Contains(out, "in use by another process") {
 		t.Errorf("repair of a running node:\n%s", out)

@@ -18,7 +18,7 @@ import (
 // TestReplicasWithRedisCLI creates a cluster with replicas using redis-cli, and inspects it as a
 // client.
 func TestReplicasWithRedisCLI(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := sixNodes(t)
 	out, err := exec.CommandContext(t.Context(), testnode.Peer(t, "redis-cli"), "--cluster", "check", nodes[0].Addr()).CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "[OK] All 16384 slots covered") || strings.Count(string(out), "\nS: ") != 3 {
@@ -29,7 +29,7 @@ func TestReplicasWithRedisCLI(t *testing.T) {
 // TestPausedPrimary suspends a primary's process during writes, which the promoted replica serves
 // meanwhile.
 func TestPausedPrimary(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := sixNodes(t)
 	w := startWriter(t, nodes, "c")
 	w.progress(100, time.Minute)
@@ -67,7 +67,7 @@ func TestPausedPrimary(t *testing.T) {
 
 // TestAddAndRemoveReplica adds and removes a replica with redis-cli.
 func TestAddAndRemoveReplica(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	cli := testnode.Peer(t, "redis-cli")
 	nodes := sixNodes(t)
 	fresh := testnode.StartClusterNodes(t, 1, "--cluster-node-timeout", testnode.NodeTimeout, "--loglevel", "verbose")[0]
@@ -171,7 +171,7 @@ func writesAreRedirected(t *testing.T, replica *wire.Conn, primary *testnode.Nod
 // TestRemovePrimaryWithReplica removes an empty primary with redis-cli, which first assigns its
 // replica to another primary and so causes a full sync.
 func TestRemovePrimaryWithReplica(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	cli := testnode.Peer(t, "redis-cli")
 	nodes := sixNodes(t)
 	for _, key := range []string{"a", "b", "c"} {

@@ -140,7 +140,7 @@ func (w *keyWriter) end() []int {
 // TestReplicaChain repeatedly kills the nodes of a three-node replication chain during writes. No
 // full sync may be needed.
 func TestReplicaChain(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	a, b, c := testnode.StartCairn(t), testnode.StartCairn(t), testnode.StartCairn(t)
 	b.SetArgs("--replicaof", "127.0.0.1", strconv.Itoa(a.Port))
 	c.SetArgs("--replicaof", "127.0.0.1", strconv.Itoa(b.Port))
@@ -184,7 +184,7 @@ func TestReplicaChain(t *testing.T) {
 // TestFullSyncUnderWrites runs a full sync during writes, because the primary's log has been
 // trimmed, and kills the replica midway.
 func TestFullSyncUnderWrites(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	small := []string{"--log-segment-size", "1mb", "--memtable-size", "1mb", "--repl-backlog-size", "1", "--replication-sync-bandwidth", "8mb"}
 	a, b := testnode.StartCairn(t, small...), testnode.StartCairn(t, small...)
 	cairn(t, 0, "load", "--demo", "auto", "--limit", "5000", "--addr", a.Addr())
@@ -226,7 +226,7 @@ func TestFullSyncUnderWrites(t *testing.T) {
 // TestAcksSurvivePrimary kills a primary with replication-acks 1. Its promoted replica has every
 // acknowledged write, and the old primary, which has additional writes, becomes its replica.
 func TestAcksSurvivePrimary(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	a, b := testnode.StartCairn(t), testnode.StartCairn(t)
 	follow(t, b, a)
 	do(t, a.Port, "CONFIG", "SET", "replication-acks", "1")
@@ -266,7 +266,7 @@ func TestAcksSurvivePrimary(t *testing.T) {
 
 // TestRoleSurvivesRestart checks that CONFIG REWRITE persists the role.
 func TestRoleSurvivesRestart(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	a := testnode.StartCairn(t, "--requirepass", "secret")
 	dir := t.TempDir()
 	file := filepath.Join(dir, "cairn.conf")

@@ -23,7 +23,7 @@ func logObject(t *testing.T, bucket, from string) string {
 // TestRestoreBeforeAGap deletes a piece of the log. A restore of the newest state then fails
 // without writing anything, and names the --at that restores the state before the gap.
 func TestRestoreBeforeAGap(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	bucket, url := goldenBucket(t, "plain")
 	restore := func(want int, args ...string) string {
 		t.Helper()
@@ -68,7 +68,7 @@ var atOption = regexp.MustCompile(`--at "([^"]+)"`)
 // TestRestoreOfCorruptLog checks that the error names the corrupt object and an earlier time, which
 // can then be restored into the same directory.
 func TestRestoreOfCorruptLog(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	key, err := filepath.Abs("../../replication/backup/repo/testdata/v1/key.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -76,7 +76,7 @@ func TestRestoreOfCorruptLog(t *testing.T) {
 	for _, kind := range []string{"plain", "sealed"} {
 		for _, from := range []string{"21161", "21412", "21572"} {
 			t.Run(kind+" "+from, func(t *testing.T) {
-				t.Parallel()
+				testnode.Parallel(t)
 				bucket, url := goldenBucket(t, kind)
 				object := logObject(t, bucket, from)
 				if err := flip(object); err != nil {
@@ -98,7 +98,7 @@ func TestRestoreOfCorruptLog(t *testing.T) {
 
 // TestRestoreKeyOfCorruptLog checks the same for a key that is read directly from the storage.
 func TestRestoreKeyOfCorruptLog(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	bucket, url := goldenBucket(t, "plain")
 	if err := flip(logObject(t, bucket, "21412")); err != nil {
 		t.Fatal(err)
@@ -118,7 +118,7 @@ func TestRestoreKeyOfCorruptLog(t *testing.T) {
 // TestRestoreSkipsCorruptLog checks that the restore uses a second object with the same log, as
 // exists if nodes cannot delete.
 func TestRestoreSkipsCorruptLog(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	bucket, url := goldenBucket(t, "plain")
 	object := logObject(t, bucket, "21412")
 	content, err := os.ReadFile(object)

@@ -18,7 +18,7 @@ import (
 // TestRestoreInto restores keys into a running node after a bad deployment, under a prefix and over
 // the current keys.
 func TestRestoreInto(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	bucket, scratch := t.TempDir(), t.TempDir()
 	url := "file://" + bucket
 	n := testnode.StartCairn(t, "--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1")

@@ -14,7 +14,7 @@ import (
 // TestRestoreRDB checks that Redis loads an exported backup with every type, and that a full disk
 // leaves no partial file under the final name.
 func TestRestoreRDB(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir, bucket := t.TempDir(), t.TempDir()
 	url := "file://" + bucket
 	n := testnode.StartCairn(t, "--backup-url", url, "--backup-recipients", "none", "--enable-debug-command", "yes")
@@ -58,7 +58,7 @@ func TestRestoreRDB(t *testing.T) {
 
 // TestRestoreRDBFormat checks that a hash with expiring fields is written for the chosen server.
 func TestRestoreRDBFormat(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	url := "file://" + t.TempDir()
 	n := testnode.StartCairn(t, "--backup-url", url, "--backup-recipients", "none")
 	mustDo(t, dial(t, n), "HSETEX", "h", "EX", "100000", "FIELDS", "1", "f", "v")

@@ -33,7 +33,7 @@ func stringKeys(t *testing.T, conn *wire.Conn) (all []string) {
 
 // TestRestoreChangesOnlyItsSelection compares the entire target before and after each restore.
 func TestRestoreChangesOnlyItsSelection(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	url := "file://" + t.TempDir()
 	n := testnode.StartCairn(t, "--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1")
 	conn := dial(t, n)
@@ -142,7 +142,7 @@ func changesBetween(before, after []string) string {
 // TestRestoreNamedKeysOfSeveralShards checks that each key returns to its own database, although
 // the shards' snapshots are replayed over the same connections.
 func TestRestoreNamedKeysOfSeveralShards(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	url := "file://" + t.TempDir()
 	nodes := testnode.StartCluster(t, 2, "--cluster-databases", "2", "--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1")
 	conns := map[string]*wire.Conn{"b": dial(t, nodes[0]), "a": dial(t, nodes[1])}

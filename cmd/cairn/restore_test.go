@@ -16,7 +16,7 @@ import (
 // and the latest state restores all writes. An interrupted restore keeps a server from starting
 // until the same command completes it.
 func TestRestore(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir := t.TempDir()
 	key, bucket := filepath.Join(dir, "backup.key"), filepath.Join(dir, "bucket")
 	if err := os.Mkdir(bucket, 0o755); err != nil {

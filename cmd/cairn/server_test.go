@@ -19,7 +19,7 @@ import (
 // TestStartErrors checks that a server that cannot start reports the cause in one line, with the
 // right exit code.
 func TestStartErrors(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	running := testnode.StartCairn(t)
 	dir := t.TempDir()
 	write := func(name, content string) string {
@@ -70,7 +70,7 @@ func TestStartErrors(t *testing.T) {
 // TestSignals checks that SIGHUP reopens the log file, and that SIGTERM shuts down gracefully and
 // removes the pidfile.
 func TestSignals(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir := t.TempDir()
 	logFile, pidFile := filepath.Join(dir, "cairn.log"), filepath.Join(dir, "cairn.pid")
 	n := testnode.StartCairn(t, "--logfile", logFile, "--pidfile", pidFile)
@@ -101,7 +101,7 @@ func TestSignals(t *testing.T) {
 // TestNoPidfile checks that an unwritable pidfile causes only a warning: the node serves, and shuts
 // down successfully.
 func TestNoPidfile(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t, "--pidfile", filepath.Join(t.TempDir(), "missing", "cairn.pid"))
 	if log := n.Log(); !strings.Contains(log, "failed to write the pidfile") {
 		t.Errorf("log:\n%s", log)
@@ -114,7 +114,7 @@ func TestNoPidfile(t *testing.T) {
 // TestLowFileLimit checks that a node with a low open file limit rejects clients before they use
 // the descriptors that the store needs.
 func TestLowFileLimit(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	const files, maxClients = 256, 64
 	n := testnode.Start(t, testnode.Options{
 		Command: []string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$0" server "$@"`, files), testnode.Binary(t)},
@@ -173,7 +173,7 @@ func TestLowFileLimit(t *testing.T) {
 
 // TestConfigOnline checks that CONFIG SET takes effect and that CONFIG REWRITE survives a restart.
 func TestConfigOnline(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir := t.TempDir()
 	port, err := testnode.FreePort()
 	if err != nil {
@@ -233,7 +233,7 @@ func TestConfigOnline(t *testing.T) {
 // TestDisabledCommands checks that a command renamed to the empty string is unknown, also to
 // scripts.
 func TestDisabledCommands(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t, "--rename-command", "FLUSHDB", "", "--rename-command", "flushall", "")
 	for _, request := range [][]string{{"FLUSHDB"}, {"FLUSHALL"}, {"EVAL", "return redis.call('flushall')", "0"}} {
 		if v := do(t, n.Port, request...); !v.IsError() || !strings.Contains(strings.ToLower(v.Text), "unknown") {
@@ -246,7 +246,7 @@ func TestDisabledCommands(t *testing.T) {
 }
 
 func TestRenamedCommandsAndUnsupportedSettings(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	const long = "B840FC02D524045429941CC15F59E41CB7BE6C52"
 	n := testnode.StartCairn(t, "--rename-command", "CONFIG", long, "--rename-command", "incr", "Bump",
 		"--rename-command", "MODULE", "hidden", "--user", "ann", "on", "nopass", "~*", "+incr",
@@ -279,7 +279,7 @@ func TestRenamedCommandsAndUnsupportedSettings(t *testing.T) {
 
 // TestLoad sends commands from a file, one of which fails.
 func TestLoad(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t)
 	path := filepath.Join(t.TempDir(), "commands")
 	content := "SET a 1\r\nset \"b c\" 'x y'\nSET word w\n*3\r\n$3\r\nSET\r\n$1\r\nd\r\n$3\r\n\x00\r\n\r\nINCR word\nINCR a"
@@ -300,7 +300,7 @@ func TestLoad(t *testing.T) {
 // TestLoadRefused checks that for every kind of input, load fails and names the address if the
 // connection is refused.
 func TestLoadRefused(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	port, err := testnode.FreePort() // it has just been closed, and no other test gets it
 	if err != nil {
 		t.Fatal(err)
@@ -322,7 +322,7 @@ func TestLoadRefused(t *testing.T) {
 // TestCheckExitCodes checks that "cairn check" distinguishes an intact, a corrupt and a missing
 // data directory.
 func TestCheckExitCodes(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t)
 	for i := range 200 {
 		do(t, n.Port, "SET", fmt.Sprint("key:", i), strings.Repeat("v", 500))

@@ -16,7 +16,7 @@ import (
 // TestShutdownArguments checks that Redis and Cairn reject the same combinations of SHUTDOWN
 // arguments with the same errors, and exit on all others.
 func TestShutdownArguments(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	redis, cairn := testnode.StartRedis(t), testnode.StartCairn(t)
 	words := []string{"NOSAVE", "SAVE", "NOW", "FORCE", "ABORT"}
 	requests := [][]string{{"SHUTDOWN", "now", "Now"}, {"SHUTDOWN", "NOW", "x"}, {"SHUTDOWN", ""}}
@@ -56,12 +56,12 @@ func shutdownOutcome(t *testing.T, n *testnode.Node, request []string) string {
 // TestShutdownWaitsForReplicas runs the same shutdown scenarios on Redis and Cairn, each with a
 // hung replica.
 func TestShutdownWaitsForReplicas(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for name, start := range map[string]func(testing.TB, ...string) *testnode.Node{
 		"redis": testnode.StartRedis, "cairn": testnode.StartCairn,
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			s := &shutdownScenario{t: t, primary: start(t, "--shutdown-timeout", "600"), replica: start(t)}
 			if name == "redis" { // Redis waits for more replicas before a full sync
 				do(t, s.primary.Port, "CONFIG", "SET", "repl-diskless-sync-delay", "0")

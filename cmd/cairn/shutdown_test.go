@@ -18,7 +18,7 @@ import (
 // TestShutdownCommand checks that every form of SHUTDOWN exits with 0 and loses no acknowledged
 // write. NOSAVE leaves the log to be replayed.
 func TestShutdownCommand(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t)
 	for _, c := range []struct {
 		command string
@@ -57,7 +57,7 @@ func TestShutdownCommand(t *testing.T) {
 // TestShutdownTimeout checks that a slow command, whether or not it can be canceled, delays the
 // shutdown by at most shutdown-timeout.
 func TestShutdownTimeout(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for name, c := range map[string]struct {
 		slow func(*wire.Conn)
 		logs string
@@ -73,7 +73,7 @@ func TestShutdownTimeout(t *testing.T) {
 		}, "was interrupted"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			n := testnode.StartCairn(t, "--shutdown-timeout", "1", "--enable-debug-command", "yes")
 			do(t, n.Port, "SET", "k", "v")
 			conn, err := n.Dial()
@@ -114,7 +114,7 @@ func TestShutdownTimeout(t *testing.T) {
 // TestDataDirContents checks that a data directory with unrelated files is rejected, that common
 // operator files are accepted, and that Redis's files cause a warning.
 func TestDataDirContents(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for name, c := range map[string]struct {
 		files   []string
 		refused string
@@ -127,7 +127,7 @@ func TestDataDirContents(t *testing.T) {
 		"lost":      {[]string{"log/", "store/"}, "no CAIRN file", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			n, err := testnode.New(testnode.CairnOptions(testnode.Binary(t), filepath.Join(t.TempDir(), "data")))
 			if err != nil {
 				t.Fatal(err)
@@ -176,7 +176,7 @@ func populate(t *testing.T, dir string, names []string) {
 
 // TestUnwritableDataDir checks that the startup error is one line.
 func TestUnwritableDataDir(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir := t.TempDir()
 	for path, mode := range map[string]os.FileMode{filepath.Dir(dir): 0o755, dir: 0o555} {
 		if err := os.Chmod(path, mode); err != nil {
@@ -196,7 +196,7 @@ func TestUnwritableDataDir(t *testing.T) {
 
 // TestPortConflictFirst checks that a port conflict is reported before the store is created.
 func TestPortConflictFirst(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -215,7 +215,7 @@ func TestPortConflictFirst(t *testing.T) {
 // TestShutdownFailsOver stops a cluster's primaries during writes, with SIGTERM and SHUTDOWN. Their
 // replicas are promoted, and no acknowledged write is lost.
 func TestShutdownFailsOver(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := sixNodes(t)
 	for _, stop := range []struct {
 		key string
@@ -251,7 +251,7 @@ func TestShutdownFailsOver(t *testing.T) {
 // TestAbortInCluster stops a primary whose only replica hangs, so that the failover fails. SHUTDOWN
 // ABORT is rejected during the attempt, and succeeds afterwards.
 func TestAbortInCluster(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := sixNodes(t, "--shutdown-timeout", "600")
 	primary := owner(t, nodes, "a")
 	replica := replicaOf(t, nodes, primary)

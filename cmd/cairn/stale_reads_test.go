@@ -93,7 +93,7 @@ func (a *replyPoller) await(command, want string, before ...string) {
 // TestNoStaleReadWhenDown checks that a primary that was paused during a failover serves no stale
 // data, even though it may serve reads while it considers the cluster down.
 func TestNoStaleReadWhenDown(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := threePrimariesOneReplica(t)
 	primary, replica := nodes[0], nodes[3]
 	for _, n := range nodes {
@@ -118,7 +118,7 @@ func TestNoStaleReadWhenDown(t *testing.T) {
 // TestStaleReplicaRedirects checks that a replica serves READONLY clients, but redirects them to
 // its primary if its data may be stale.
 func TestStaleReplicaRedirects(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := oneShard(t, 2, 1)
 	do(t, nodes[0].Port, "SET", "a", "1")
 	conn, err := nodes[1].Dial()

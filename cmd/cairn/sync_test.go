@@ -52,7 +52,7 @@ func startOn(t *testing.T, file string) *testnode.Node {
 // TestRedisLoadsExport checks that Redis loads the file from redis-cli --rdb and gives the same
 // replies for every type, including streamed collections.
 func TestRedisLoadsExport(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source := testnode.StartCairn(t, "--enable-debug-command", "yes")
 	node := dial(t, source)
 	pipeline(t, node, samples())
@@ -99,7 +99,7 @@ func withoutIdle(v wire.Value) wire.Value {
 // TestExportIsConsistent checks that a file exported during writes contains each transaction
 // entirely or not at all, and no write without those acknowledged before it was sent.
 func TestExportIsConsistent(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	testnode.Peer(t, "redis-cli")
 	source := testnode.StartCairn(t)
 	node := dial(t, source)
@@ -144,7 +144,7 @@ func TestExportIsConsistent(t *testing.T) {
 // TestFileWithExpiringFields checks that the file's version requires Redis 7.4 or later if hash
 // fields expire.
 func TestFileWithExpiringFields(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source := testnode.StartCairn(t, "--enable-debug-command", "yes")
 	node := dial(t, source)
 	pipeline(t, node, [][]string{{"HSET", "h", "a", "1", "b", "2", "c", "3"}, {"HPEXPIREAT", "h", "4102444800000", "FIELDS", "1", "b"}, {"SET", "s", "v"}})
@@ -163,7 +163,7 @@ func TestFileWithExpiringFields(t *testing.T) {
 
 // TestClusterBackup checks that redis-cli --cluster backup writes a file per primary.
 func TestClusterBackup(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3)
 	for i := range 100 {
 		for _, n := range nodes {
@@ -193,7 +193,7 @@ func TestClusterBackup(t *testing.T) {
 // TestConcurrentSyncs checks that several clients receive their files in turn, that a disconnected
 // client blocks no others, and that a Redis replica gets advice.
 func TestConcurrentSyncs(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source := testnode.StartCairn(t, "--repl-timeout", "2")
 	pipeline(t, dial(t, source), [][]string{{"SET", "big", strings.Repeat("x", 100<<20)}})
 	slow := dial(t, source) // never reads

@@ -51,7 +51,7 @@ func cliOverTLS(t *testing.T, a *testnode.Authority, port int, args ...string) s
 
 // TestReplicaOverTLS checks that a replica connects to its primary's TLS port.
 func TestReplicaOverTLS(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	a := testnode.NewAuthority(t)
 	port, args := tlsArgs(t, a)
 	primary := testnode.StartCairn(t, args...)
@@ -71,7 +71,7 @@ func TestReplicaOverTLS(t *testing.T) {
 
 // TestRedirectsOverTLS checks that redirections and CLUSTER SLOTS give TLS ports to TLS clients.
 func TestRedirectsOverTLS(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	a := testnode.NewAuthority(t)
 	nodes, ports := startTLSNodes(t, a, 3, "--tls-cluster", "yes")
 	if err := testnode.FormCluster(nodes, 30*time.Second); err != nil {
@@ -101,7 +101,7 @@ func TestRedirectsOverTLS(t *testing.T) {
 // TestReplicasSwitchToTLS checks that a replica switches to its primary's TLS port without a
 // restart.
 func TestReplicasSwitchToTLS(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	a := testnode.NewAuthority(t)
 	nodes, ports := startTLSNodes(t, a, 2, "--tls-replication", "no")
 	cairn(t, exitOK, "cluster", "create", nodes[0].Addr(), nodes[1].Addr(), "--replicas", "1", "--yes")
@@ -125,7 +125,7 @@ func TestReplicasSwitchToTLS(t *testing.T) {
 // TestRenewalOfOutgoingCertificates moves nodes to another CA by overwriting their files. Until a
 // node's files are renewed, its connections to the renewed nodes fail.
 func TestRenewalOfOutgoingCertificates(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	// Each node has a directory of its own, with the certificates of the CA that it was given.
 	install := func(dir string, ca *testnode.Authority) {
 		t.Helper()

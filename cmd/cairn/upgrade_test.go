@@ -26,7 +26,7 @@ const firstFormatPort = 21300
 // without replicas or a Raft group. All data must be present, the Raft group forms automatically,
 // and replicas can be added.
 func TestUpgradeFromFormat1(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir := t.TempDir()
 	unpack(t, filepath.Join("testdata", "format1.tar.gz"), dir)
 	var nodes []*testnode.Node

@@ -48,7 +48,7 @@ func reply(t *testing.T, n *testnode.Node, user, password string, args ...string
 // TestUsersInConfiguration checks that users are read from the configuration file, written by
 // CONFIG REWRITE, and present after a restart.
 func TestUsersInConfiguration(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	conf := filepath.Join(t.TempDir(), "cairn.conf")
 	writeText(t, conf, "requirepass first\r\nuser ann on >secret ~a* +@read\r\n# the end\r\n")
 	n := startWith(t, conf, "first")
@@ -90,7 +90,7 @@ func TestUsersInConfiguration(t *testing.T) {
 
 // TestACLFile checks ACL LOAD and ACL SAVE. An invalid file changes nothing.
 func TestACLFile(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "users.acl")
 	writeText(t, file, "\ufeffuser default on >first ~* &* +@all\r\nuser ann on >secret ~a* +@read\r\n")
@@ -126,7 +126,7 @@ func TestACLFile(t *testing.T) {
 // TestInvalidUser checks that an invalid rule is reported with its line number and prevents the
 // start.
 func TestInvalidUser(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	conf := filepath.Join(t.TempDir(), "cairn.conf")
 	writeText(t, conf, "port 0\nuser ann +get\nuser eve +nosuch\nuser ann +set\n")
 	out := cairn(t, exitUsage, "server", conf, "--dir", t.TempDir())
@@ -140,7 +140,7 @@ func TestInvalidUser(t *testing.T) {
 // TestAuditLog checks that administrative commands, denials and logins are in the audit log,
 // without arguments.
 func TestAuditLog(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	file := filepath.Join(t.TempDir(), "audit.json")
 	n := testnode.StartCairn(t, "--audit-file", file)
 	root := dial(t, n)

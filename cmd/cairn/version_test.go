@@ -4,10 +4,12 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
+
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 func TestVersionOf(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	installed := &debug.BuildInfo{Main: debug.Module{Version: "v1.2.3"}}
 	checkout := &debug.BuildInfo{Main: debug.Module{Version: "(devel)"},
 		Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: "0123456789abcdef0123"}, {Key: "vcs.modified", Value: "true"}}}
@@ -27,7 +29,7 @@ func TestVersionOf(t *testing.T) {
 
 // TestVersionFlags checks all ways to print the version, including redis-server's.
 func TestVersionFlags(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	want := cairn(t, exitOK, "version")
 	if !strings.HasPrefix(want, "cairn ") {
 		t.Errorf("cairn version prints %q", want)

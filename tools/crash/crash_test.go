@@ -12,7 +12,7 @@ import (
 // TestModelAgainstRedis validates the model of the commands against Redis, which also loses nothing
 // when killed if it does not sync in the background.
 func TestModelAgainstRedis(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	var out bytes.Buffer
 	c := &campaign{node: testnode.StartRedis(t, "--appendfsync", "no"), kills: 3, workers: 3, seed: 1, longest: 150 * time.Millisecond, redis70: true, check: func() error { return nil }, out: &out}
 	c.node.Kill()
@@ -26,7 +26,7 @@ func TestModelAgainstRedis(t *testing.T) {
 
 // TestVerifyNoticesLoss simulates a lost write with a model that is ahead of the server.
 func TestVerifyNoticesLoss(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartRedis(t)
 	conn, err := n.Dial()
 	if err != nil {
@@ -57,11 +57,11 @@ func TestVerifyNoticesLoss(t *testing.T) {
 
 // TestCairn runs a short campaign with each appendfsync policy.
 func TestCairn(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	binary := testnode.Binary(t)
 	for _, policy := range []string{"always", "everysec", "no"} {
 		t.Run(policy, func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			n := testnode.StartCairn(t, append([]string{"--appendfsync", policy}, smallSearchMemory...)...)
 			n.Kill()
 			var out bytes.Buffer
@@ -75,7 +75,7 @@ func TestCairn(t *testing.T) {
 
 // TestCold runs a short campaign with -cold, which also fails if most reads hit the cache.
 func TestCold(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	var out bytes.Buffer
 	c := campaign{kills: 2, workers: 2, seed: 3, longest: 300 * time.Millisecond, out: &out}
 	c.args = []string{"--direct-io", "auto"} // not every file system supports it

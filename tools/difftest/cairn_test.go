@@ -25,7 +25,7 @@ func forEachOracle(t *testing.T, test func(t *testing.T, o oracle.Oracle, progra
 	}
 	for _, o := range oracle.All {
 		t.Run(o.String(), func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			test(t, o, programs[o](t))
 		})
 	}
@@ -38,7 +38,7 @@ func startOracle(t *testing.T, program string, args ...string) *testnode.Node {
 // TestCairnAgainstOracles is a short run with fixed seeds. CAIRN_DIFF_COMMANDS sets its length, and
 // CAIRN_DIFF_SEED the seed of its first case.
 func TestCairnAgainstOracles(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	commands := uint64(5000)
 	if thorough() {
 		commands = 12_000
@@ -55,7 +55,7 @@ func TestCairnAgainstOracles(t *testing.T) {
 // transaction only in Cairn. Neither the abort nor the write that only Redis executed may be
 // reported.
 func TestIntendedAbortIsNotReported(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	c := &comparison{redis: &server{node: testnode.StartRedis(t)}, cairn: &server{node: testnode.StartCairn(t)}, oracle: oracle.Redis7}
 	d, err := c.runCase([]step{
 		command("SET", "k", "a"), command("WATCH", "k"), {Conn: 1, Args: []string{"SETBIT", "k", "0", "0"}},
@@ -70,7 +70,7 @@ func TestIntendedAbortIsNotReported(t *testing.T) {
 // databases behaves like standalone Redis for clients that are not cluster-aware. SWAPDB, which a
 // cluster rejects, is disabled on both.
 func TestOneShardAgainstRedis(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	o := options{seed: number("CAIRN_DIFF_SEED", 11), commands: int(number("CAIRN_DIFF_COMMANDS", 6000)), perCase: 1000, maxDiffs: 10, shrinkFor: 5 * time.Second}
 	both := []string{"--rename-command", "SWAPDB", "", "--enable-debug-command", "yes"}
 	redis := testnode.StartRedis(t, both...)
@@ -83,7 +83,7 @@ func TestOneShardAgainstRedis(t *testing.T) {
 // TestClusterAgainstOracles compares a cluster, between whose nodes the slots of all keys move,
 // with an oracle that is a cluster of one node.
 func TestClusterAgainstOracles(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	forEachOracle(t, func(t *testing.T, o oracle.Oracle, program string) {
 		if o != oracle.Redis7 && !thorough() {
 			t.Skipf("runs only with %s=1", testnode.RequirePeers)
@@ -122,7 +122,7 @@ func number(variable string, otherwise uint64) uint64 {
 
 // TestCommandTable compares COMMAND INFO and COMMAND DOCS for each command that Cairn lists.
 func TestCommandTable(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	forEachOracle(t, compareCommandTables)
 }
 
@@ -177,7 +177,7 @@ func ask(t *testing.T, n *testnode.Node, args []string) wire.Value {
 // TestInfoFields checks that Cairn has every Redis field in the applicable INFO sections, because
 // monitoring tools read the fields by name.
 func TestInfoFields(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	redis, cairn := testnode.StartRedis(t), testnode.StartCairn(t)
 	for _, section := range []string{"server", "clients", "stats", "replication", "cpu", "keyspace", "cluster"} {
 		want, err := redis.Info(section)
@@ -199,7 +199,7 @@ func TestInfoFields(t *testing.T) {
 // TestRestoreOverArray checks the notifications for a value that RESTORE stores by deleting the old
 // key first.
 func TestRestoreOverArray(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	c := &comparison{
 		redis: &server{node: startOracle(t, testnode.Redis8(t))}, cairn: &server{node: testnode.StartCairn(t)},
 		oracle: oracle.Redis8, subscribers: &subscribers{},

@@ -56,7 +56,7 @@ var notDocumented = strings.Fields("client|kill:PRIMARY shutdown:SAFE " +
 // TestCoverage takes the commands and options from each oracle's COMMAND DOCS. Cairn must either
 // reject each as unsupported, or document it, in which case it must be generated or exempt.
 func TestCoverage(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	forEachOracle(t, func(t *testing.T, o oracle.Oracle, program string) {
 		cairn := testnode.StartCairn(t)
 		theirs, ours := documented(t, startOracle(t, program)), documented(t, cairn)

@@ -30,7 +30,7 @@ func compareNodes(t *testing.T, a, b *testnode.Node, o options) (found int, prin
 
 // TestRedisAgainstItself checks the tester. Any difference reported here is a bug in the tester.
 func TestRedisAgainstItself(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	o := options{seed: 1, commands: 4000, perCase: 1000, maxDiffs: 5}
 	// Without background syncs, Redis loses nothing when it is killed.
 	if found, out := compareNodes(t, testnode.StartRedis(t), testnode.StartRedis(t, "--appendfsync", "no"), o); found > 0 {
@@ -41,7 +41,7 @@ func TestRedisAgainstItself(t *testing.T) {
 // TestFindsDifferences checks that the tester finds a real difference and shrinks it to a single
 // command.
 func TestFindsDifferences(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	a, b := testnode.StartRedis(t), testnode.StartRedis(t, "--proto-max-bulk-len", "1mb")
 	c := &comparison{redis: &server{node: a}, cairn: &server{node: b}, oracle: oracle.Redis7}
 	steps := workload.New(workload.Options{Seed: 1, Oracle: oracle.Redis7, Families: []string{"strings"}}).Steps(200, "")
@@ -57,7 +57,7 @@ func TestFindsDifferences(t *testing.T) {
 }
 
 func TestSame(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	num := func(s string) wire.Value { return wire.Value{Kind: ':', Text: s} }
 	list := func(s ...string) wire.Value {
 		v := wire.Value{Kind: '*'}

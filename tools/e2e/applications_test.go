@@ -94,7 +94,7 @@ type runningApp interface{ stopAndVerify() }
 // TestApplicationsOnOneNode checks that applications written for Redis work, and continue after the
 // node is killed and restarted.
 func TestApplicationsOnOneNode(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t)
 	all := startApplications(t, "single", n)
 	if err := n.Restart(true); err != nil {
@@ -108,7 +108,7 @@ func TestApplicationsOnOneNode(t *testing.T) {
 // TestCelery injects no faults, because Celery's workers may stop taking jobs after a broken
 // connection, even with Redis.
 func TestCelery(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	a := startCelery(t, "redis://"+testnode.StartCairn(t).Addr()+"/1")
 	a.expect("working")
 	a.stopAndVerify()
@@ -117,7 +117,7 @@ func TestCelery(t *testing.T) {
 // TestRedlockOverThreeNodes checks that Redlock, which needs a majority of independent nodes,
 // survives the loss of one.
 func TestRedlockOverThreeNodes(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := []*testnode.Node{testnode.StartCairn(t), testnode.StartCairn(t), testnode.StartCairn(t)}
 	a := startNode(t, "redlock.cjs", "single", nodes...)
 	a.expect("working")
@@ -144,7 +144,7 @@ func startApplications(t *testing.T, mode string, nodes ...*testnode.Node) (all 
 // TestApplicationsOnACluster checks that applications continue while their slots migrate and when
 // their primary is killed.
 func TestApplicationsOnACluster(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodeWith(t, libraries...)
 	// The failover must end before ioredis gives up on a command, which takes 16 tries of 100 ms.
 	nodes := startShards(t, "--cluster-node-timeout", "1000")
@@ -169,7 +169,7 @@ func TestApplicationsOnACluster(t *testing.T) {
 // cluster-aware. They discover the primary through its nodes' Sentinel commands, and continue when
 // it is killed.
 func TestApplicationsThroughSentinel(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodeWith(t, libraries...)
 	nodes := startOneShard(t)
 	var urls []string

@@ -55,7 +55,7 @@ func (g *slotRelease) race(key string, trips int, command ...string) (gone bool)
 // TestReleaseSlotWhileWriting checks that a node that releases slots not marked as migrating keeps
 // no key that was written concurrently.
 func TestReleaseSlotWhileWriting(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3)
 	g := &slotRelease{t: t, node: nodes[0]}
 	for _, c := range []**wire.Conn{&g.admin, &g.writer} {
@@ -79,7 +79,7 @@ func TestReleaseSlotWhileWriting(t *testing.T) {
 
 // TestMixedTransaction checks that no transaction waits for other nodes while it holds key locks.
 func TestMixedTransaction(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t, "--cluster-enabled", "yes")
 	do(t, n, "CLUSTER", "ADDSLOTSRANGE", "0", "16383")
 	poll.Within(t, "the node serves", time.Minute, func() bool { return strings.Contains(do(t, n, "CLUSTER", "INFO"), "cluster_state:ok") })

@@ -99,7 +99,7 @@ func (b *backedUp) awaitState(ok func(info map[string]string) bool) {
 // paused, and the node is killed too. The restored node must have all data, the bucket must contain
 // no plaintext, and the credentials must not leak.
 func TestBackupToS3(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	b := &backedUp{t: t, server: buckettest.StartServer(t, "")}
 	program, identity := testnode.Binary(t), filepath.Join(t.TempDir(), "backup.key")
 	recipient := regexp.MustCompile(`age1[a-z0-9]+`).Find(cairn(t, program, "backup", "key", identity))

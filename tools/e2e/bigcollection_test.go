@@ -102,7 +102,7 @@ func (h *bigHash) check(n *testnode.Node, from ...string) {
 // TestSlotOfABigCollectionMoves migrates the slot of a large, growing collection to a shard with a
 // replica and back. No write may be lost, and no process may hold the entire collection in memory.
 func TestSlotOfABigCollectionMoves(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes, replica := startBigMove(t)
 	size := bigMegabytes(t, "CAIRN_BIG_COLLECTION_MB", 16, 4096) << 20
 	h := &bigHash{bigValue: &bigValue{t: t, db: redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{nodes[0].Addr()}, ReadTimeout: 30 * time.Second}), key: tagIn(7)}}

@@ -176,7 +176,7 @@ func awaitReplicaOf(t *testing.T, primary, replica *testnode.Node) {
 // TestSlotOfABigValueMoves migrates the slot of a large, growing value to a shard with a replica.
 // Writes must continue, and no process may hold the entire value in memory.
 func TestSlotOfABigValueMoves(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes, replica := startBigMove(t)
 	size := bigMegabytes(t, "CAIRN_BIG_VALUE_MB", 64, 512) << 20
 	v := &bigValue{t: t, db: redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{nodes[0].Addr()}, ReadTimeout: 30 * time.Second}), key: tagIn(7), maxSize: 512 << 20}

@@ -66,7 +66,7 @@ func (w *waiters) wantRedirect(t *testing.T, n *testnode.Node) {
 // TestBlockedClientsAreRedirected checks that a blocked client is redirected when its slot
 // migrates, by either protocol, and after a planned failover. Unaffected clients stay blocked.
 func TestBlockedClientsAreRedirected(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := startShards(t)
 	a, b := nodes[0], nodes[1]
 	first := firstSlot(t, a)

@@ -81,7 +81,7 @@ func useCache(t *testing.T, n *testnode.Node, names ...string) *caching {
 }
 
 func TestCachesOfClients(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t)
 	c := useCache(t, n, "a", "b", "c")
 	for i := range 20 {
@@ -105,7 +105,7 @@ func TestCachesOfClients(t *testing.T) {
 // TestCachesInACluster checks that client-side caches stay correct through slot migrations and
 // failovers.
 func TestCachesInACluster(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := startShards(t)
 	last := testnode.Slots - 1
 	c := useCache(t, nodes[0], tagIn(0)+"a", tagIn(1)+"b", tagIn(2)+"c", tagIn(uint16(last)))
@@ -133,7 +133,7 @@ func TestCachesInACluster(t *testing.T) {
 
 // TestRedisCLIMonitors checks that MONITOR in redis-cli shows other clients' commands.
 func TestRedisCLIMonitors(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	testnode.Peer(t, "redis-cli")
 	n := testnode.StartCairn(t)
 	shows := startCLI(t, n, "MONITOR")
@@ -146,7 +146,7 @@ func TestRedisCLIMonitors(t *testing.T) {
 // TestCachesEndWithTheLease checks that an isolated primary invalidates its clients' caches,
 // because another node may be promoted.
 func TestCachesEndWithTheLease(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := startShards(t)
 	cut := nodes[ownerOf(t, nodes, 0, 0)]
 	c, err := cut.Dial()

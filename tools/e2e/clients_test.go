@@ -20,23 +20,23 @@ import (
 
 // TestClients runs every client library against one cluster, using a single seed node.
 func TestClients(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3)
 	// The subtests run in parallel. The cluster lives until all have finished.
 	t.Run("clients", func(t *testing.T) {
 		for _, protocol := range []int{2, 3} {
 			t.Run(fmt.Sprintf("go-redis with RESP%d", protocol), func(t *testing.T) {
-				t.Parallel()
+				testnode.Parallel(t)
 				goRedis(t, nodes[0].Addr(), protocol)
 			})
 			t.Run(fmt.Sprintf("node-redis with RESP%d", protocol), func(t *testing.T) {
-				t.Parallel()
+				testnode.Parallel(t)
 				nodeScript(t, "node-redis.cjs", strconv.Itoa(nodes[2].Port), strconv.Itoa(protocol))
 			})
 		}
-		t.Run("rueidis", func(t *testing.T) { t.Parallel(); useRueidis(t, nodes[1].Addr()) })
-		t.Run("redis-py", func(t *testing.T) { t.Parallel(); python(t, strconv.Itoa(nodes[1].Port)) })
-		t.Run("ioredis", func(t *testing.T) { t.Parallel(); nodeScript(t, "ioredis.cjs", strconv.Itoa(nodes[2].Port)) })
+		t.Run("rueidis", func(t *testing.T) { testnode.Parallel(t); useRueidis(t, nodes[1].Addr()) })
+		t.Run("redis-py", func(t *testing.T) { testnode.Parallel(t); python(t, strconv.Itoa(nodes[1].Port)) })
+		t.Run("ioredis", func(t *testing.T) { testnode.Parallel(t); nodeScript(t, "ioredis.cjs", strconv.Itoa(nodes[2].Port)) })
 	})
 }
 

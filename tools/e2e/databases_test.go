@@ -17,7 +17,7 @@ import (
 // TestSlotsMoveWithTheirDatabases checks that slots migrate with the keys of all databases while
 // clients write to two of them, and never migrate to a node that lacks those databases.
 func TestSlotsMoveWithTheirDatabases(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	// With fsync a busy disk would delay the moves.
 	nodes := testnode.StartClusterNodes(t, 2, "--cluster-databases", "4", "--appendfsync", "no")
 	if err := testnode.FormCluster(nodes, time.Minute); err != nil {
@@ -96,7 +96,7 @@ var incrBoth = [][][]string{
 // TestSeveralSlotsWhileOneMoves checks that cross-slot requests stay atomic while one of their
 // slots migrates back and forth.
 func TestSeveralSlotsWhileOneMoves(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2, "--cluster-allow-cross-slot", "yes", "--appendfsync", "no")
 	a, b := tagIn(11)+"a", tagIn(12)+"b"
 	done, stop := make(chan [2]int, len(incrBoth)), make(chan struct{})
@@ -190,7 +190,7 @@ func tryIncr(c *wire.Conn, request [][]string, a, b string) (ok bool, err error)
 // Cross-slot transactions must survive a failover intact and in the right database, and replicas
 // must serve cross-slot reads.
 func TestOneShardFailoverKeepsTransactions(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartClusterNodes(t, 3, "--cluster-allow-cross-slot", "yes", "--cluster-databases", "4", "--replication-acks", "1", "--cluster-node-timeout", testnode.NodeTimeout)
 	if err := testnode.FormCluster(nodes[:1], time.Minute); err != nil {
 		t.Fatal(err)

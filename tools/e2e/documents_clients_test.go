@@ -17,7 +17,7 @@ import (
 // TestClientsOfModuleTypes uses the typed JSON, probabilistic and time series commands of client
 // libraries, on one node and on a cluster.
 func TestClientsOfModuleTypes(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	standalone, cluster := testnode.StartCairn(t), testnode.StartCluster(t, 2)[0]
 	for mode, n := range map[string]*testnode.Node{"standalone": standalone, "cluster": cluster} {
 		for _, protocol := range []int{2, 3} {

@@ -57,7 +57,7 @@ func writeRegisteredTypes(t *testing.T, n *testnode.Node) map[string]string {
 // TestRegisteredTypesEverywhere takes JSON documents, time series, arrays, filters and sketches
 // through every mechanism and tool that copies or removes keys.
 func TestRegisteredTypesEverywhere(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	const slot = 3443
 	program, dir := testnode.Binary(t), t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }

@@ -14,7 +14,7 @@ import (
 // TestEndlessScript checks that an infinite script does not block a planned failover, REPLICAOF or
 // shutdown. The script is killed after a few seconds and rolled back.
 func TestEndlessScript(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartClusterNodes(t, 3)
 	create := exec.Command(testnode.Binary(t), "cluster", "create", "--replicas", "2", "--yes", nodes[0].Addr(), nodes[1].Addr(), nodes[2].Addr())
 	if out, err := create.CombinedOutput(); err != nil {

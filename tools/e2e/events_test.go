@@ -14,7 +14,7 @@ import (
 // notifications. With cluster-keyspace-events, a subscriber on any node receives those of all nodes
 // exactly once.
 func TestKeyspaceEventsOfACluster(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	args := []string{"--notify-keyspace-events", "E$"}
 	nodes := testnode.StartCluster(t, 2, args...)
 	replica := testnode.StartClusterNodes(t, 1, args...)[0]

@@ -86,7 +86,7 @@ func brokenSlots(t *testing.T, a, b *testnode.Node) []brokenSlot {
 // TestFix breaks a cluster in every way that redis-cli --cluster fix handles, and checks the
 // repair.
 func TestFix(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	// Slots that are taken from their owner stay unassigned for this timeout.
 	nodes := testnode.StartCluster(t, 3, "--cluster-node-timeout", "5000")
 	a, b, c := nodes[0], nodes[1], nodes[2]
@@ -141,7 +141,7 @@ func TestFix(t *testing.T) {
 // redis-cli --cluster fix does. The second node must honor the release that the first has
 // acknowledged.
 func TestClaimSlotAfterRelease(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3, "--cluster-node-timeout", testnode.NodeTimeout)
 	const count = 50
 	claim := func(slot int) error {
@@ -173,7 +173,7 @@ func TestClaimSlotAfterRelease(t *testing.T) {
 
 // TestImport moves the keys of a redis-server into a cluster.
 func TestImport(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, nodes := testnode.StartRedis(t), testnode.StartCluster(t, 3)
 	const count = 500
 	write := func(value string) {
@@ -202,7 +202,7 @@ func TestImport(t *testing.T) {
 // TestKilledReshard kills the source, the target and an uninvolved node during a reshard. After
 // each restart, fix must complete the migration.
 func TestKilledReshard(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	testnode.Peer(t, "redis-cli")
 	// A key that was in transit is on both nodes. fix compares the copies with DEBUG DIGEST-VALUE.
 	nodes := testnode.StartCluster(t, 3, "--cluster-node-timeout", testnode.NodeTimeout, "--enable-debug-command", "yes")

@@ -42,7 +42,7 @@ const farFuture = "4102444800000" // 2100-01-01
 
 // TestFixturesOfReleases opens the data directory and restores the backup of every release.
 func TestFixturesOfReleases(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	if *writeFixture {
 		buildFixture(t, fixturePath(), testnode.ReleasedBinary(t), fixtureWrites, fixtureReads())
 	}

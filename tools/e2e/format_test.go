@@ -122,7 +122,7 @@ func wantFailure(t *testing.T, text, program string, args ...string) {
 
 // TestFormatWithAnOldReplica upgrades a standalone primary before its replica.
 func TestFormatWithAnOldReplica(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	old, program := testnode.ReleasedBinary(t), testnode.Binary(t)
 	source := testnode.StartCairn(t)
 	writeNewTypes(t, source)
@@ -163,7 +163,7 @@ func TestFormatWithAnOldReplica(t *testing.T) {
 // TestRestoreAcrossFormats restores times before and after the step to format 2, with this build
 // and with the last release.
 func TestRestoreAcrossFormats(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	old, program, dir := testnode.ReleasedBinary(t), testnode.Binary(t), t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
 	url := "file://" + t.TempDir()

@@ -16,7 +16,7 @@ import (
 // TestIdleNodesDoNotPoll counts the thread wakeups of idle nodes. The count reveals polling and
 // does not depend on the machine's load.
 func TestIdleNodesDoNotPoll(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for _, c := range []struct {
 		name  string
 		nodes []*testnode.Node

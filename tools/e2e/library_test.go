@@ -14,7 +14,7 @@ import (
 // TestManualLibrary follows the section "Go library" of docs/guides/install.md in a new module,
 // with this source tree in place of a published version.
 func TestManualLibrary(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	const module, version = "github.com/cairndb/cairn", "v0.0.0"
 	root, err := testnode.ModuleRoot()
 	if err != nil {

@@ -28,7 +28,7 @@ func manualPage(t *testing.T, name string) string {
 // TestManualClients runs the examples of docs/guides/connect.md. Each writes and reads a key in
 // standalone, cluster and Sentinel mode.
 func TestManualClients(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	standalone, shard := testnode.StartCairn(t), startOneShard(t)
 	agreedPrimary(t, shard)
 	page := regexp.MustCompile(`\b10\.0\.0\.\d+`).ReplaceAllString(manualPage(t, "guides/connect.md"), "127.0.0.1")
@@ -75,7 +75,7 @@ func TestManualClients(t *testing.T) {
 // TestManualTour runs the commands that docs/getting-started.md shows after a "$ " prompt, on free
 // ports and in a temporary directory.
 func TestManualTour(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	testnode.Peer(t, "redis-cli")
 	testnode.Peer(t, "bash")
 	port, err := testnode.FreePorts(9)

@@ -101,7 +101,7 @@ func sizeOf(t *testing.T, nodes []*testnode.Node) (sum int) {
 // fail, and no value may be lost, stale or duplicated. Large values, values in blob files and
 // expiry times must migrate too.
 func TestSlotsMoveWhileClientsUseThem(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	// The first node has no slots for a while.
 	nodes := testnode.StartCluster(t, 3, "--cluster-allow-replica-migration", "no")
 	const keys = 20_000
@@ -163,7 +163,7 @@ func infoField(t *testing.T, n *testnode.Node, name string) string {
 }
 
 func TestMigrationsAreCancelled(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3)
 	const keys = 20_000
 	load(t, nodes, "still", keys)
@@ -228,7 +228,7 @@ func askToMove(t *testing.T, source, target *testnode.Node, first, last int) {
 // TestWatchOfASlotThatComesBack checks that a write made while the slot was on another node aborts
 // a watching transaction.
 func TestWatchOfASlotThatComesBack(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2)
 	slot := firstSlot(t, nodes[0])
 	here, absent := tagIn(uint16(slot))+"here", tagIn(uint16(slot))+"absent"

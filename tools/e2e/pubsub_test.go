@@ -55,7 +55,7 @@ func (l *subscriber) wantReply(want string, args ...string) {
 // TestPubSubAcrossNodes checks that a confirmed subscription receives everything published
 // afterwards on any node, and each node's messages in order.
 func TestPubSubAcrossNodes(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3, "--cluster-node-timeout", testnode.NodeTimeout)
 	for round := range 20 {
 		channel := fmt.Sprint("news", round)
@@ -105,7 +105,7 @@ func TestPubSubAcrossNodes(t *testing.T) {
 // TestShardChannelsFollowTheirSlot checks that shard channels are served by the nodes of one shard,
 // and that clients are unsubscribed when the slot's owner changes.
 func TestShardChannelsFollowTheirSlot(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2)
 	replica := testnode.StartClusterNodes(t, 1)[0]
 	do(t, replica, "CLUSTER", "MEET", nodes[0].Host(), strconv.Itoa(nodes[0].Port))
@@ -150,7 +150,7 @@ func TestShardChannelsFollowTheirSlot(t *testing.T) {
 // TestPubSubWithLastRelease checks that pub/sub works in both directions between the last release
 // and this build.
 func TestPubSubWithLastRelease(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	u := startReleased(t)
 	for _, program := range []string{u.old, u.new, u.new} {
 		u.add(program)
@@ -173,7 +173,7 @@ func TestPubSubWithLastRelease(t *testing.T) {
 
 // TestRedisCLISubscribes checks that redis-cli's subscribe mode shows published messages.
 func TestRedisCLISubscribes(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	testnode.Peer(t, "redis-cli")
 	n := testnode.StartCairn(t)
 	shows := startCLI(t, n, "SUBSCRIBE", "news")

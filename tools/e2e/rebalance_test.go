@@ -87,7 +87,7 @@ func awaitExport(t *testing.T, n *testnode.Node) {
 // killed during the rebalance. A source, which is also the seed node, is then killed and stays down
 // for a while. A second run must have nothing to do.
 func TestRebalanceResumesAfterKills(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3)
 	added := testnode.StartClusterNodes(t, 1)[0]
 	do(t, added, "CLUSTER", "MEET", nodes[0].Host(), strconv.Itoa(nodes[0].Port))
@@ -131,7 +131,7 @@ func TestRebalanceResumesAfterKills(t *testing.T) {
 // TestRebalanceResumesAfterFailover checks that if a source never returns, the remaining slots
 // migrate from its promoted replica.
 func TestRebalanceResumesAfterFailover(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	args := []string{"--cluster-node-timeout", testnode.NodeTimeout}
 	nodes := testnode.StartCluster(t, 3, args...)
 	others := testnode.StartClusterNodes(t, 2, args...)
@@ -171,7 +171,7 @@ func TestRebalanceResumesAfterFailover(t *testing.T) {
 // TestRebalanceByLoad checks that hot slots are spread over the nodes while clients keep running,
 // and that no other slots move.
 func TestRebalanceByLoad(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3)
 	const keys = 2_000
 	load(t, nodes, "still", keys)
@@ -208,7 +208,7 @@ func TestRebalanceByLoad(t *testing.T) {
 // TestRebalanceDrains drains a primary under load, interrupts the command and runs it again. The
 // primary must end up with no slots and can then leave the cluster.
 func TestRebalanceDrains(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3)
 	const keys = 20_000
 	load(t, nodes, "still", keys)

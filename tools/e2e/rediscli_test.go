@@ -69,7 +69,7 @@ func wants(t *testing.T, label, output string, texts ...string) {
 
 // TestRedisCLIModes runs redis-cli's modes on a standalone node.
 func TestRedisCLIModes(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t)
 	var load strings.Builder
 	const records = 5000
@@ -121,7 +121,7 @@ func startWithConfigFiles(t *testing.T, count int) []*testnode.Node {
 
 // TestRedisCLICluster forms a cluster with redis-cli and uses it.
 func TestRedisCLICluster(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	testnode.Peer(t, "redis-cli")
 	nodes := startWithConfigFiles(t, 3)
 	create := []string{"--cluster", "create"}

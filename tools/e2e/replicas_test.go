@@ -13,11 +13,11 @@ import (
 // TestReplicasOfTheLastRelease checks standalone replication in both directions between the last
 // release and this build, including while messages are published.
 func TestReplicasOfTheLastRelease(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	old, now := testnode.ReleasedBinary(t), testnode.Binary(t)
 	for name, programs := range map[string][2]string{"old follows new": {now, old}, "new follows old": {old, now}} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			var nodes [2]*testnode.Node
 			for i, program := range programs {
 				n, err := testnode.New(testnode.CairnOptions(program, filepath.Join(t.TempDir(), "node"+strconv.Itoa(i))))

@@ -110,7 +110,7 @@ func keysOf(t *testing.T, n *testnode.Node) int {
 
 // TestReshard moves slots with their keys between nodes while clients write and read.
 func TestReshard(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3)
 	const count, move = 30_000, 200
 	load(t, nodes, "key", count)
@@ -134,7 +134,7 @@ func TestReshard(t *testing.T) {
 // TestGrowAndShrink adds an empty node, gives it slots, drains it and removes it, while clients
 // write and read.
 func TestGrowAndShrink(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3)
 	added := testnode.StartClusterNodes(t, 1)[0]
 	const count = 10_000

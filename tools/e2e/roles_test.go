@@ -14,7 +14,7 @@ import (
 // that no slot can be assigned to a replica. When a primary's last slots migrate away, it and its
 // replica must become replicas of the receiving shard.
 func TestEmptiedPrimary(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartClusterNodes(t, 4, "--cluster-migration-barrier", "9")
 	args := []string{"create"}
 	for _, n := range nodes[:3] {
@@ -59,7 +59,7 @@ func replicationField(t *testing.T, n *testnode.Node, name string) string {
 // TestReplicaOfInTransaction changes a node's role and kills its connections in one transaction, as
 // Sentinel does.
 func TestReplicaOfInTransaction(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	primary, n := testnode.StartCairn(t), testnode.StartCairn(t)
 	do(t, primary, "SET", "k", "v")
 	conn, err := n.Dial()

@@ -19,7 +19,7 @@ import (
 
 // TestSearchClients runs search libraries and the search guide, on one node and on a cluster.
 func TestSearchClients(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	standalone, cluster := testnode.StartCairn(t), testnode.StartCluster(t, 3)[0]
 	for mode, n := range map[string]*testnode.Node{"standalone": standalone, "cluster": cluster} {
 		for _, protocol := range []int{2, 3} {

@@ -119,7 +119,7 @@ func startSentinels(t *testing.T, primary *testnode.Node, n int) (sentinels []*t
 // TestStockSentinel monitors standalone nodes with redis-sentinel. It must discover the replicas
 // and the other Sentinels, fail over a killed primary, and make it a replica when it returns.
 func TestStockSentinel(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	testnode.Peer(t, "redis-sentinel")
 	var nodes []*testnode.Node
 	for i := range 3 {
@@ -206,7 +206,7 @@ func startOneShard(t *testing.T) []*testnode.Node {
 // nodes answer Sentinel commands. The primary is killed and later restored by a planned failover.
 // With replication-acks, no write may be lost.
 func TestOneShardForAnyClient(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := startOneShard(t)
 	var addrs []string
 	for _, n := range nodes {

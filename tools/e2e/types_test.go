@@ -103,7 +103,7 @@ func wantTypes(t *testing.T, when string, nodes []*testnode.Node, want map[strin
 // TestEveryTypeMoves imports values of all types from a redis-server into a cluster, and migrates
 // them between nodes with both protocols.
 func TestEveryTypeMoves(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, nodes := testnode.StartRedis(t), testnode.StartCluster(t, 2, "--enable-debug-command", "yes")
 	want := everyType(t, source)
 	manage(t, "import", nodes[0].Addr(), "--cluster-from", source.Addr())

@@ -116,7 +116,7 @@ func (u *upgrade) promote(to *testnode.Node) {
 // be lost. It covers replication, slot migration and failover in both directions between the
 // versions. The types of data format 2 must be rejected until the last node is upgraded.
 func TestUpgradeFromTheLastRelease(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	u := startReleased(t)
 	a, b := u.add(u.old), u.add(u.old)
 	if err := testnode.FormCluster(u.nodes, time.Minute); err != nil {
@@ -228,7 +228,7 @@ func slotOf(t *testing.T, n *testnode.Node, key string) int {
 // TestRepliesKeepTheirFields checks that this build reports every field that the last release
 // reports.
 func TestRepliesKeepTheirFields(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	old, now := fieldsOf(t, testnode.ReleasedBinary(t)), fieldsOf(t, testnode.Binary(t))
 	for _, name := range old {
 		if !slices.Contains(now, name) {

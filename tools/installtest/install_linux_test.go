@@ -74,7 +74,7 @@ rm -r control old`
 // unit would, upgrades it and removes it. The configuration must survive until the purge, and the
 // data must survive that too.
 func TestDebianPackage(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	testnode.Peer(t, "dpkg-deb")
 	m := newMachine(t)
 	m.put(filepath.Join(packages(t), "cairn_1.1.0_"+runtime.GOARCH+".deb"), "/tmp/new.deb")
@@ -134,7 +134,7 @@ func TestDebianPackage(t *testing.T) {
 // TestImage unpacks the image and runs it as a container engine would: in a chroot, as the image's
 // user.
 func TestImage(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	if os.Getuid() != 0 {
 		testnode.Missing(t, "running the image in a chroot requires root")
 	}

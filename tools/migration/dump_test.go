@@ -212,7 +212,7 @@ func requireVariety(t *testing.T, d dump, hasArrays bool) {
 
 // TestDumpFindsDifferences checks that the dump, on which TestMigration relies, detects changes.
 func TestDumpFindsDifferences(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t)
 	previous := dump{}
 	for _, change := range []string{

@@ -34,7 +34,7 @@ func TestMigration(t *testing.T) {
 	for seed := first; seed <= last; seed++ {
 		for i, c := range combinations() {
 			t.Run(fmt.Sprintf("seed%d/%s/%s-to-%s", seed, c.product.name, c.source, c.target), func(t *testing.T) {
-				t.Parallel()
+				testnode.Parallel(t)
 				s := newScenario(t, c, rand.New(rand.NewPCG(seed, uint64(i))))
 				for _, r := range routes {
 					s.testRoute(t, r)

@@ -29,7 +29,7 @@ const (
 // TestMetricsExist checks that a primary or its replica exports every metric that the dashboard and
 // the rules use, and that Prometheus accepts both files.
 func TestMetricsExist(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	targets := startShard(t)
 	asked := make(map[string]bool)
 	for _, file := range []string{rules, dashboard} {

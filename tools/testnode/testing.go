@@ -2,13 +2,10 @@ package testnode
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
-	"strconv"
 	"sync"
 	"testing"
 )
@@ -25,20 +22,6 @@ func Missing(t testing.TB, format string, args ...any) {
 		t.Fatalf(format, args...)
 	}
 	t.Skipf(format+" ("+RequirePeers+"=1 makes this a failure)", args...)
-}
-
-// Some returns every third case of a long test, to keep the full suite within minutes. If peers are
-// required, as in CI, it returns all cases.
-func Some[T any](t testing.TB, cases []T) []T {
-	if os.Getenv(RequirePeers) == "1" {
-		return cases
-	}
-	t.Logf("running a third of %d cases; set %s=1 to run all", len(cases), RequirePeers)
-	var some []T
-	for i := 0; i < len(cases); i += 3 {
-		some = append(some, cases[i])
-	}
-	return some
 }
 
 // Peer returns the path of a program that the test compares with or drives.
@@ -188,13 +171,4 @@ func ModuleRoot() (string, error) {
 		}
 		dir = parent
 	}
-}
-
-// Main implements TestMain for packages whose tests mostly wait for nodes. It runs at least five
-// tests in parallel, even with fewer CPUs. The -parallel flag takes precedence.
-func Main(m *testing.M) {
-	if err := flag.Set("test.parallel", strconv.Itoa(max(5, runtime.GOMAXPROCS(0)))); err != nil {
-		panic(err)
-	}
-	m.Run()
 }

@@ -188,7 +188,7 @@ func startPeer(t testing.TB, binary string, args ...string) *testnode.Node {
 }
 
 func TestPlantedDifferences(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for name, start := range map[string]func(testing.TB) *testnode.Node{
 		"cairn":  func(t testing.TB) *testnode.Node { return testnode.StartCairn(t) },
 		"redis7": func(t testing.TB) *testnode.Node { return testnode.StartRedis(t) },
@@ -196,7 +196,7 @@ func TestPlantedDifferences(t *testing.T) {
 		"valkey": func(t testing.TB) *testnode.Node { return startPeer(t, testnode.Valkey(t)) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			source, target := start(t), testnode.StartCairn(t)
 			planted := slices.DeleteFunc(slices.Clone(plants), func(p plant) bool { return p.needs != "" && name == "redis7" })
 			var strict, lenient []string
@@ -227,7 +227,7 @@ func TestPlantedDifferences(t *testing.T) {
 }
 
 func TestSelection(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := testnode.StartCairn(t), testnode.StartCairn(t, "--databases", "2")
 	exec(t, source, "MSET"+series(" a:%d v", 1500)+"; SET b:1 v; SET c:1 v; SELECT 5; SET d:1 v")
 	exec(t, target, "MSET"+series(" a:%d v", 1500)+"; SET b:2 v")
@@ -261,7 +261,7 @@ func TestSelection(t *testing.T) {
 // TestExpiredElements checks that expired elements are treated as absent, although they count in
 // the length until they are deleted.
 func TestExpiredElements(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := testnode.StartCairn(t, "--enable-debug-command", "yes"), testnode.StartCairn(t)
 	exec(t, source, `DEBUG SET-ACTIVE-EXPIRE 0; SET key v PX 1; HSET all a 1; HPEXPIRE all 1 FIELDS 1 a;
 		SADD some a b; SPEXPIRE some 1 MEMBERS 1 b; HSET same-length a 1 b 2; HPEXPIRE same-length 1 FIELDS 1 b`)
@@ -270,7 +270,7 @@ func TestExpiredElements(t *testing.T) {
 }
 
 func TestFunctions(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	load := func(name, result string) command {
 		return command{"FUNCTION", "LOAD", fmt.Sprintf("#!lua name=%s\nredis.register_function('%[1]s', function() return %s end)", name, result)}
 	}
@@ -282,7 +282,7 @@ func TestFunctions(t *testing.T) {
 }
 
 func TestUnknownTypeIsUnverified(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	if f := new(probe).compareValue("graphdata"); f == nil || f.kind != Unverified {
 		t.Errorf("got %+v", f)
 	}
@@ -290,7 +290,7 @@ func TestUnknownTypeIsUnverified(t *testing.T) {
 
 // TestVectorSets also checks that Cairn reads the payloads of Redis, in each representation.
 func TestVectorSets(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := startPeer(t, testnode.Redis8(t)), testnode.StartCairn(t)
 	for key, form := range map[string]string{
 		"q8": "%s SETATTR {}", "f32": "%s NOQUANT M 5", "bin": "%s BIN", "reduced": "REDUCE 2 %s",
@@ -315,7 +315,7 @@ func TestVectorSets(t *testing.T) {
 }
 
 func TestSuggestions(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := testnode.StartCairn(t), testnode.StartCairn(t)
 	exec(t, source, "FT.SUGADD same a 1; FT.SUGADD same b 2; FT.SUGADD score a 1; FT.SUGADD payload a 1; FT.SUGADD string a 1")
 	exec(t, target, "FT.SUGADD same b 2; FT.SUGADD same a 1; FT.SUGADD score a 2; FT.SUGADD payload a 1 PAYLOAD p; FT.SUGADD string A 1")
@@ -323,7 +323,7 @@ func TestSuggestions(t *testing.T) {
 }
 
 func TestDeniedCommands(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := testnode.StartCairn(t), testnode.StartCairn(t)
 	for _, n := range []*testnode.Node{source, target} {
 		exec(t, n, "SET a 1; HSET h f v; SADD s m;"+strings.ReplaceAll(grouped, "@", "x")+"SELECT 2; SET b 1")
@@ -355,7 +355,7 @@ func TestDeniedCommands(t *testing.T) {
 }
 
 func TestSameServer(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t)
 	alias := Server{"alias:1", func(ctx context.Context, _ string) (*wire.Conn, error) { return wire.DialContext(ctx, n.Addr()) }}
 	if result, err := Run(t.Context(), server(n), alias, Options{}); err == nil || !strings.Contains(err.Error(), "same server") {
@@ -364,7 +364,7 @@ func TestSameServer(t *testing.T) {
 }
 
 func TestDifferenceFormats(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for _, test := range []struct {
 		d          Difference
 		text, json string

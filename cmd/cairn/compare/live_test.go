@@ -62,7 +62,7 @@ func before(n *testnode.Node, command string, hook func(addr string)) Server {
 }
 
 func TestChangingKeys(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := testnode.StartCairn(t), testnode.StartCairn(t)
 	run := func(key, trigger string, settle time.Duration, hook func(call int64)) Result {
 		var calls atomic.Int64
@@ -96,7 +96,7 @@ func TestChangingKeys(t *testing.T) {
 // TestReadsAreBounded checks that large values are read in pages, and that small ones share round
 // trips.
 func TestReadsAreBounded(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := testnode.StartCairn(t), testnode.StartCairn(t)
 	element := strings.Repeat("x", 100<<10)
 	commands := []command{{"SETRANGE", "large:string", "6000000", "x"}, strings.Fields("MSET" + series(" small:%d v", 2000))}
@@ -142,7 +142,7 @@ func TestReadsAreBounded(t *testing.T) {
 }
 
 func TestIdleConnectionsAreReplaced(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := testnode.StartCairn(t), testnode.StartCairn(t)
 	for _, restart := range []bool{false, true} {
 		c := newClient(t.Context(), &side{Server: server(source)})
@@ -163,7 +163,7 @@ func TestIdleConnectionsAreReplaced(t *testing.T) {
 }
 
 func TestCancel(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := testnode.StartCairn(t), testnode.StartCairn(t)
 	exec(t, source, "SET a 1")
 	ctx, cancel := context.WithCancel(t.Context())
@@ -177,13 +177,13 @@ func TestCancel(t *testing.T) {
 // TestSlotMoves moves keys from the node that is scanned last to the one that was scanned first.
 // Their values differ, so a comparison that misses them would report equality.
 func TestSlotMoves(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	t.Run("cairn", func(t *testing.T) {
-		t.Parallel()
+		testnode.Parallel(t)
 		testSlotMoves(t, testnode.StartCluster(t, 2))
 	})
 	t.Run("redis7", func(t *testing.T) {
-		t.Parallel()
+		testnode.Parallel(t)
 		nodes := []*testnode.Node{testnode.StartRedis(t, "--cluster-enabled", "yes"), testnode.StartRedis(t, "--cluster-enabled", "yes")}
 		if err := testnode.FormCluster(nodes, time.Minute); err != nil {
 			t.Fatal(err)

@@ -8,7 +8,7 @@ import (
 )
 
 func TestArrays(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := startPeer(t, testnode.Redis8(t)), startPeer(t, testnode.Redis8(t))
 	long := "ARMSET @ 18446744073709551614 last" + series(" 1%[1]d0 v%[1]d", 2100)
 	var want []string
@@ -29,7 +29,7 @@ func TestArrays(t *testing.T) {
 }
 
 func TestJSONDifference(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for _, test := range []struct {
 		a, b string
 		same bool

@@ -15,7 +15,7 @@ import (
 // TestBrowser drives the page in a real browser: it logs in, sees the node, finds a key whose name
 // and value look like HTML, edits JSON, runs a query, and deletes all keys after a confirmation.
 func TestBrowser(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	page := browser.Open(t, 1200, 800)
 	node := testnode.StartCairn(t)
 	for _, request := range [][]string{{"SET", "<img src=x onerror=alert(1)>", "<b>text</b>\x00"}, {"ACL", "SETUSER", "ada", "on", ">secret", "+@all", "~*", "&*"}} {

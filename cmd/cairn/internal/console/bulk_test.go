@@ -53,7 +53,7 @@ func (v *visitor) download(id string) (status int, body string) {
 // TestRestrictedUser checks the prefix tree, exports, bulk deletes and restores as a user who may
 // write own:*, read shared:*, and write but not read inbox:*.
 func TestRestrictedUser(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t, "--backup-url", "file://"+t.TempDir(), "--backup-recipients", "none")
 	root := visit(t, Options{Open: true}, node.Addr())
 	root.expect("MSET own:1 first own:2 second shared:1 common hidden:1 secret inbox:1 secret", "OK")

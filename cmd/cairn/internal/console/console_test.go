@@ -121,7 +121,7 @@ type m = map[string]any
 
 // TestGuards checks that only the console's own page can read data or run actions.
 func TestGuards(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
 	v := visit(t, Options{Open: true, Hosts: []string{"cairn.example"}}, node.Addr())
 	for name, c := range map[string]struct {
@@ -178,7 +178,7 @@ func TestGuards(t *testing.T) {
 // TestUsers checks that a visitor has an ACL user's permissions, for as long as the cluster accepts
 // that user.
 func TestUsers(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
 	if _, err := node.Do("ACL", "SETUSER", "reader", "on", ">secret", "~*", "+@read", "+info", "+ping"); err != nil {
 		t.Fatal(err)
@@ -240,7 +240,7 @@ func TestUsers(t *testing.T) {
 
 // TestOneNode covers a standalone node: its state, keys of each type, and commands.
 func TestOneNode(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
 	v := visit(t, Options{Open: true}, node.Addr())
 	var p clusterView
@@ -298,7 +298,7 @@ func TestOneNode(t *testing.T) {
 
 // TestEachTypeIsShown checks that the page can read and search for values of each type.
 func TestEachTypeIsShown(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	page, err := files.ReadFile("page/types.js")
 	if err != nil {
 		t.Fatal(err)
@@ -319,7 +319,7 @@ func TestEachTypeIsShown(t *testing.T) {
 // TestPagination checks that long values are paginated, with fewer elements per page if they are
 // large.
 func TestPagination(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
 	v := visit(t, Options{Open: true}, node.Addr())
 	long := strings.Repeat("ä", stringPageSize)
@@ -359,7 +359,7 @@ func TestPagination(t *testing.T) {
 
 // TestConfirmation checks that a dangerous command is described before it runs.
 func TestConfirmation(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
 	v := visit(t, Options{Open: true}, node.Addr())
 	v.run("SET a 1")
@@ -392,7 +392,7 @@ func TestConfirmation(t *testing.T) {
 // TestClusterUnreachable checks that the page reports an outage, keeps the last state, and resumes
 // afterwards.
 func TestClusterUnreachable(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
 	v := visit(t, Options{Open: true}, node.Addr())
 	seen := func(condition string, ok func(p clusterView) bool) {
@@ -414,7 +414,7 @@ func TestClusterUnreachable(t *testing.T) {
 // TestJobs checks that planning changes nothing, and that a job runs once and reports its progress
 // and result.
 func TestJobs(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
 	made := make(chan string, 1)
 	v := visit(t, Options{Open: true, BackUp: func(_ context.Context, _ Account, addr, name string, report func(string)) error {

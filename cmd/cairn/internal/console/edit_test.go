@@ -35,7 +35,7 @@ func (v *visitor) loadForEdit(kind, key, name string) editRequest {
 // TestEdit checks that an edit changes nothing but its element, and never overwrites another
 // client's write.
 func TestEdit(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
 	v := visit(t, Options{Open: true}, node.Addr())
 	const expiry = "9999999999999"
@@ -108,7 +108,7 @@ func TestEdit(t *testing.T) {
 }
 
 func TestSearchPattern(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for text, want := range map[string]string{
 		"": "", "user": "*user*", "a[1]?": `*a\[1]\?*`, "user:*": "user:*", `"\xff"`: "*\xff*", `"a b*"`: "a b*", `"open`: `*"open*`, `""`: "",
 	} {

@@ -34,7 +34,7 @@ func startCluster(t *testing.T, n int) (nodes []*testnode.Node) {
 }
 
 func TestRouting(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := startCluster(t, 2)
 	first, second := nodes[0].Addr(), nodes[1].Addr()
 	v := visit(t, Options{Open: true}, second)
@@ -76,7 +76,7 @@ func TestRouting(t *testing.T) {
 // TestDrainCopiesFunctions checks that draining a shard copies its function libraries to the
 // target.
 func TestDrainCopiesFunctions(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := startCluster(t, 2)
 	const library = "#!lua name=counters\nredis.register_function('one', function() return 1 end)"
 	if reply, err := nodes[1].Do("FUNCTION", "LOAD", library); err != nil || reply.IsError() {

@@ -68,7 +68,7 @@ func viewerLine(t *testing.T, addr string) []string {
 // TestCluster checks that the documented viewer sees all nodes, that a command for all primaries
 // does not wait for a slow one, and that the console stops logging in as a deleted user.
 func TestCluster(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2)
 	if out, err := exec.Command(testnode.Binary(t), viewerLine(t, nodes[0].Addr())...).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -113,7 +113,7 @@ func TestCluster(t *testing.T) {
 
 // TestIdleSession checks that an idle session expires, along with anything that it started.
 func TestIdleSession(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
 	if v, err := node.Do("ACL", "SETUSER", "ada", "on", ">secret", "+@all"); err != nil || v.IsError() {
 		t.Fatal(v, err)
@@ -128,7 +128,7 @@ func TestIdleSession(t *testing.T) {
 // TestJobsDropPasswords checks that a job holds its user's password only while it runs, and stops
 // when its session ends.
 func TestJobsDropPasswords(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
 	if v, err := node.Do("ACL", "SETUSER", "ada", "on", ">secret", "+@all"); err != nil || v.IsError() {
 		t.Fatal(v, err)

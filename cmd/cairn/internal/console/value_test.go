@@ -10,7 +10,7 @@ import (
 
 // TestViewsOfTypes pages through a value of each type that has its own view.
 func TestViewsOfTypes(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
 	v := visit(t, Options{Open: true}, node.Addr())
 	numbered := func(format string) (text string) {

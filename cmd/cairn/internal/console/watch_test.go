@@ -10,6 +10,7 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 // report builds a report from shards written as "slots primary replica…". A "!" marks a failed
@@ -41,7 +42,7 @@ func report(t *testing.T, shards ...string) *admin.Report {
 }
 
 func TestEvents(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	steps := [][]string{
 		{"0-99 a b", "100-16383 c"},
 		{"0-99 b a!", "100-16383 c"}, // a failover moves no slots
@@ -71,7 +72,7 @@ func TestEvents(t *testing.T) {
 }
 
 func TestMetrics(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	at := func(second int, run string, gets, slow int64) *reading {
 		return &reading{
 			at: time.Unix(int64(second), 0), info: map[string]string{"run_id": run, "total_net_input_bytes": fmt.Sprint(100 * gets)},
@@ -101,7 +102,7 @@ func TestMetrics(t *testing.T) {
 }
 
 func TestWords(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for text, want := range map[string]string{"user:1": "user:1", "": `""`, "a b": `"a b"`, "ü": "ü", "\xc3": `"\xc3"`, "a\u200bb": `"a\xe2\x80\x8bb"`, `"`: `"\""`} {
 		if got := human.Word(text); got != want {
 			t.Errorf("%q: got %s, want %s", text, got, want)

@@ -120,7 +120,7 @@ func ask(t *testing.T, c *keytool.Client, db int, query string) string {
 }
 
 func TestExportAndLoad(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source := testnode.StartCairn(t, "--backup-url", "file://"+t.TempDir(), "--backup-recipients", "none", "--backup-log-interval", "1")
 	targets := testnode.StartCluster(t, 2, "--cluster-databases", "4")
 	wide := []string{"HSET k:wide"}
@@ -191,7 +191,7 @@ XADD s:empty MAXLEN 0 5-5 f 1
 }
 
 func TestIncompleteExports(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
 	mustCairn(t, `MSET a:1 1 b:1 1
 RPUSH a:list x y z
@@ -281,7 +281,7 @@ func exportInPages(t *testing.T, c *keytool.Client) string {
 
 // TestLargeSeries exports a series that exceeds the limit for one DUMP, and has several pages.
 func TestLargeSeries(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	const samples = 25 * pageElements
 	node := testnode.StartCairn(t)
 	var in strings.Builder
@@ -315,7 +315,7 @@ func TestLargeSeries(t *testing.T) {
 }
 
 func TestWriteFileKeepsTheOldFileOnFailure(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "keys.jsonl")
 	write := func(text string, failure error) error {

@@ -13,7 +13,7 @@ import (
 )
 
 func TestStreamedValues(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t, "--proto-max-bulk-len", "1mb")
 	c := openClient(t, node)
 	element := ` "` + strings.Repeat("x", 1000) + `"`

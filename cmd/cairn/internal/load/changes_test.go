@@ -14,7 +14,7 @@ import (
 
 // TestFlushReachesNewTargetNode moves a slot to a node that owned none when the load started.
 func TestFlushReachesNewTargetNode(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartClusterNodes(t, 2)
 	old, added := nodes[0], nodes[1]
 	run(t, old, "CLUSTER ADDSLOTSRANGE 0 16383", fmt.Sprint("CLUSTER MEET 127.0.0.1 ", added.Port))
@@ -36,7 +36,7 @@ func TestFlushReachesNewTargetNode(t *testing.T) {
 }
 
 func TestFollowSurvivesLossOfNamedTargetNode(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source := startRedis(t)
 	args := []string{"--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--repl-ping-replica-period", "1"}
 	primary, replica := startRedis(t, args...), startRedis(t, args...)
@@ -62,7 +62,7 @@ func TestFollowSurvivesLossOfNamedTargetNode(t *testing.T) {
 }
 
 func TestSourceRestartsEmpty(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := startRedis(t, "--save", ""), startRedis(t)
 	run(t, source, "SET k v")
 	s := migration(t, source.Addr(), target).live(t)
@@ -75,7 +75,7 @@ func TestSourceRestartsEmpty(t *testing.T) {
 }
 
 func TestScanRejectsIncompleteSource(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	target := startRedis(t)
 	run(t, target, "SET k v")
 	primary := startRedis(t, "--requirepass", "pw")
@@ -94,7 +94,7 @@ func TestScanRejectsIncompleteSource(t *testing.T) {
 // TestDenialKeepsDifferences checks that a sample that an ACL cuts short still reports the
 // differences found so far.
 func TestDenialKeepsDifferences(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := startRedis(t), startRedis(t)
 	run(t, source, "ACL SETUSER limited on >pw ~* +@all -type", "SET k v", "FUNCTION LOAD "+library)
 	s := migration(t, "limited:pw@"+source.Addr(), target).live(t)
@@ -104,7 +104,7 @@ func TestDenialKeepsDifferences(t *testing.T) {
 
 // TestFollowStreamState has released entries and IDMPAUTO IDs in both the snapshot and the stream.
 func TestFollowStreamState(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := startPeer(t, testnode.Redis8(t)), testnode.StartCairn(t)
 	run(t, source, "XADD q 1-1 f v", "XADD q 2-1 f v", "XGROUP CREATE q g 0", "XREADGROUP GROUP g c STREAMS q >", "XNACK q g FAIL IDS 1 2-1")
 	adds := []string{"XADD s IDMPAUTO p * f 1 long " + strings.Repeat("x", 2000), "XADD s IDMPAUTO p * field 2"}
@@ -120,7 +120,7 @@ func TestFollowStreamState(t *testing.T) {
 }
 
 func TestImportConnectionsHaveNoIdleTimeout(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	target := testnode.StartCairn(t)
 	err := loadRecords(t, target, func(yield func([]string) error) error {
 		for _, args := range [][]string{{"SET", "k", "1"}, {awaitRecord}} {

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
+
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 // TestLoadFile runs the data-driven cases in testdata/file. The commands are:
@@ -17,7 +19,7 @@ import (
 //	read NAME   prints the commands of a file or directory, and the final error
 //	cuts NAME   reads every prefix of a file, and prints the distinct outcomes
 func TestLoadFile(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dir := t.TempDir()
 	datadriven.RunTest(t, "testdata/file", func(t *testing.T, d *datadriven.TestData) string {
 		path := filepath.Join(dir, d.CmdArgs[0].Key)

@@ -41,13 +41,13 @@ HPERSIST fields FIELDS 1 kept
 `
 
 func TestReplayKeepsRenewedKeys(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for name, start := range map[string]func(*testing.T) *testnode.Node{
 		"cairn":  func(t *testing.T) *testnode.Node { return testnode.StartCairn(t) },
 		"valkey": func(t *testing.T) *testnode.Node { return startPeer(t, testnode.Valkey(t)) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			target := start(t)
 			if err := loadFile(t, target, "log", renewals); err != nil {
 				t.Fatal(err)
@@ -63,7 +63,7 @@ func TestReplayKeepsRenewedKeys(t *testing.T) {
 }
 
 func TestReplayWithoutImportMode(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	target := startRedis(t)
 	for log, safe := range map[string]bool{
 		"SET a v PXAT 1000\nPERSIST a":                       false,
@@ -79,7 +79,7 @@ func TestReplayWithoutImportMode(t *testing.T) {
 
 // TestReplayIntoCluster checks that cross-slot commands also see expired keys.
 func TestReplayIntoCluster(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	target := testnode.StartCluster(t, 1)[0]
 	log := "SET a 1 PXAT 1000\nHSET h f 1\nHPEXPIREAT h 1000 FIELDS 1 f\nRENAME a b\nRENAME h g\nPERSIST b\nHPERSIST g FIELDS 1 f\nCOPY absent b DB 0 REPLACE"
 	if err := loadFile(t, target, "log", log); err != nil {
@@ -90,7 +90,7 @@ func TestReplayIntoCluster(t *testing.T) {
 }
 
 func TestLostImportConnectionFailsTheLoad(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	target := testnode.StartCairn(t)
 	err := loadRecords(t, target, func(yield func([]string) error) error {
 		run(t, target, "CLIENT KILL TYPE normal") // before any lane is connected, so only the guard
@@ -100,7 +100,7 @@ func TestLostImportConnectionFailsTheLoad(t *testing.T) {
 }
 
 func TestExpiryOf(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for command, want := range map[string]int64{
 		"SET k v": 0, "SET k v NX pxat 7": 7, "EXPIREAT k 7": 7000, "HPEXPIREAT k 7 FIELDS 1 f": 7,
 		"PEXPIREAT k -3": 1, "HSETEX k FIELDS 1 f v EXAT 7": 7000, "MSETEX 1 k v PXAT 7": 7, "RESTORE k 7 payload ABSTTL": 7,
@@ -118,7 +118,7 @@ func TestExpiryOf(t *testing.T) {
 
 // TestFileFailures checks that any data lost from a file causes an error that names the cause.
 func TestFileFailures(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	const end, index = "\xff\x00\x00\x00\x00\x00\x00\x00\x00", "\xf7\x81\x7e\xdf\xe2\x9d\xd7\xb1\xd0\x17\x02\x01"
 	target := testnode.StartCairn(t)
 	for content, want := range map[string]string{
@@ -143,7 +143,7 @@ func TestFileFailures(t *testing.T) {
 }
 
 func TestCommandOfMillionsOfArguments(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	const n = 1<<20 + 1
 	records, err := openRecords("log", strings.NewReader(fmt.Sprintf("*%d\r\n", n)+strings.Repeat("$1\r\nx\r\n", n)), nil)
 	got := 0

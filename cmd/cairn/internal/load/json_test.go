@@ -9,7 +9,7 @@ import (
 )
 
 func TestCrossSlotJSONMSet(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	target := testnode.StartCluster(t, 1)[0]
 	if err := loadFile(t, target, "log", "JSON.MSET a $ [1] b $ [2] a $[0] 3\nJSON.MSET b $[0] 4 c $ null\n"); err != nil {
 		t.Fatal(err)
@@ -20,7 +20,7 @@ func TestCrossSlotJSONMSet(t *testing.T) {
 }
 
 func TestScanReadsBinaryJSONAsText(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	conn, err := wire.Dial(startJSONSource(t, map[string]string{"doc": `{"n":2}`, "expiring": "null", "secret": "1"}, ""))
 	if err != nil {
 		t.Fatal(err)

@@ -40,7 +40,7 @@ func cutoverAfterDelay(t *testing.T, m *testMigration, g *gate, write func()) {
 // TestCutoverWithReplicationUser uses a user that may neither run INFO nor read keys, so only the
 // handshake and import mode protect the result.
 func TestCutoverWithReplicationUser(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := startRedis(t), testnode.StartCairn(t)
 	run(t, source, "ACL SETUSER replica on >pw +psync +replconf +ping")
 	g := newGate(t, source)
@@ -59,7 +59,7 @@ func TestCutoverWithReplicationUser(t *testing.T) {
 }
 
 func TestCutoverFromReplica(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	primary, target := startRedis(t), testnode.StartCairn(t)
 	g := newGate(t, primary)
 	replica := startRedis(t, "--replicaof", fmt.Sprint("127.0.0.1 ", g.Addr().(*net.TCPAddr).Port))
@@ -72,7 +72,7 @@ func TestCutoverFromReplica(t *testing.T) {
 }
 
 func TestCutoverFails(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for name, c := range map[string]struct {
 		spoil func(t *testing.T, m *testMigration, s *Session, source, target *testnode.Node)
 		want  string
@@ -97,7 +97,7 @@ func TestCutoverFails(t *testing.T) {
 		}, "needs at least 41"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			source, target := startRedis(t, "--databases", "64"), startRedis(t)
 			run(t, source, "SET k v")
 			m := migration(t, source.Addr(), target)
@@ -109,7 +109,7 @@ func TestCutoverFails(t *testing.T) {
 }
 
 func TestFollowSourceCluster(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	sources := []*testnode.Node{startRedis(t, "--cluster-enabled", "yes"), startRedis(t, "--cluster-enabled", "yes")}
 	if err := testnode.FormCluster(sources, time.Minute); err != nil {
 		t.Fatal(err)
@@ -136,7 +136,7 @@ func TestFollowSourceCluster(t *testing.T) {
 }
 
 func TestFollowValkeyWithFieldExpiry(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := startPeer(t, testnode.Valkey(t)), testnode.StartCairn(t)
 	run(t, source, "HSET h f 1", "HPEXPIREAT h 4102444800000 FIELDS 1 f")
 	if err := migration(t, source.Addr(), target).live(t).Cutover(); err != nil {
@@ -147,7 +147,7 @@ func TestFollowValkeyWithFieldExpiry(t *testing.T) {
 
 // TestBrokenSnapshots checks that the source is not made to fork indefinitely.
 func TestBrokenSnapshots(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := startRedis(t, "--rdb-key-save-delay", "900000", "--rdbcompression", "no"), startRedis(t)
 	for i := range 8 { // large, so that the source sends each key at once and notices a closed link
 		run(t, source, fmt.Sprintf("SETRANGE %d 100000 x", i))
@@ -164,7 +164,7 @@ func TestBrokenSnapshots(t *testing.T) {
 }
 
 func TestScan(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := startRedis(t, "--databases", "64"), testnode.StartCairn(t)
 	run(t, source, "ACL SETUSER reader on >pw ~* +@all -info", "FUNCTION LOAD "+library, "SET a 1 PXAT 4102444800000", "SELECT 9", "SET b 2")
 	run(t, target, "SET stale 1")
@@ -191,7 +191,7 @@ func TestScan(t *testing.T) {
 
 // TestScanNeverDropsExpiry copies keys that expire during the scan, with both commands for expiry.
 func TestScanNeverDropsExpiry(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	source, target := startRedis(t), startRedis(t)
 	run(t, source, "ACL SETUSER old on >pw ~* +@all -pexpiretime")
 	for _, addr := range []string{source.Addr(), "old:pw@" + source.Addr()} {
@@ -204,7 +204,7 @@ func TestScanNeverDropsExpiry(t *testing.T) {
 }
 
 func TestScanIntoValkey(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	target, source := startPeer(t, testnode.Valkey(t)), testnode.StartCairn(t)
 	run(t, source, "HSET h f 1 g 2", "HPEXPIREAT h 4102444800000 FIELDS 1 f", "EXPIRE h 9000", "FUNCTION LOAD "+library,
 		"XADD s 1-1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >", "XGROUP CREATECONSUMER s g idle")
@@ -217,7 +217,7 @@ func TestScanIntoValkey(t *testing.T) {
 }
 
 func TestFollowWithClientCertificate(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	authority := testnode.NewAuthority(t)
 	cert, key := authority.Issue(t, "localhost")
 	port, err := testnode.FreePort()
@@ -242,7 +242,7 @@ func TestFollowWithClientCertificate(t *testing.T) {
 }
 
 func TestExportFileForValkey(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	valkey, cli, dir := testnode.Valkey(t), testnode.Peer(t, "redis-cli"), t.TempDir()
 	source := testnode.StartCairn(t, "--rdb-export-format", "valkey")
 	run(t, source, "HSET h f 1 g 2", "HPEXPIREAT h 4102444800000 FIELDS 1 f", "FUNCTION LOAD "+library)

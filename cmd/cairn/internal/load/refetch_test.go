@@ -58,7 +58,7 @@ func startJSONSource(t *testing.T, documents map[string]string, textPayload stri
 }
 
 func TestBinaryJSON(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	target := testnode.StartCairn(t)
 	file := "REDIS0012" + binaryJSON + "\x03doc" + binaryFields + "\x00\x01k\x01v\xff" + strings.Repeat("\x00", 8)
 	wantError(t, loadFile(t, target, "dump.rdb", file), `JSON documents in encoding 4 (copy them from the running server with --follow): 1 ("doc")`)

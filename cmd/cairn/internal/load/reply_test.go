@@ -7,7 +7,7 @@ import (
 )
 
 func TestRejectedItemsFailTheLoad(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	target := testnode.StartCairn(t)
 	for input, want := range map[string]string{
 		"TS.CREATE a\nTS.MADD a 1 1 missing 1 1 a 1 2 a 2 2":      `not a TSDB key, for item 2; 2 of 4 items failed ("missing")`,
@@ -21,7 +21,7 @@ func TestRejectedItemsFailTheLoad(t *testing.T) {
 }
 
 func TestCrossSlotSamples(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2)
 	const input = "TS.CREATE a\nTS.CREATE b\nTS.MADD a 1 1 b 1 2 a 2 3\nts.madd b 2 -inf a 3 5\n"
 	if err := loadFile(t, nodes[0], "commands.txt", input); err != nil {
@@ -34,7 +34,7 @@ func TestCrossSlotSamples(t *testing.T) {
 }
 
 func TestInvalidSeriesSettingsKeepTheOldKey(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	target := testnode.StartCairn(t)
 	load := func(settings string) error {
 		return loadFile(t, target, "keys.jsonl", `{"key":"s","type":"TSDB-TYPE","value":[[1,2]],"series":{`+settings+"}}\n")

@@ -10,7 +10,7 @@ import (
 )
 
 func TestRewriteStream(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for _, c := range []struct{ given, want, mark string }{
 		{"XADD s 5-1 f v", "XADD s 5-1 f v", ""},
 		{"XADD s MAXLEN ~ 10 LIMIT 5 IDMP p a 5-1 idmp v", "XADD s MAXLEN ~ 10 LIMIT 5 5-1 idmp v", "XIDMPRECORD s p a 5-1"},
@@ -32,7 +32,7 @@ func TestRewriteStream(t *testing.T) {
 }
 
 func TestDuplicateEntriesAreNotReplayed(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	target := testnode.StartCairn(t)
 	const snapshot = "REDIS0012\x00\x01k\x01v\xff\x00\x00\x00\x00\x00\x00\x00\x00"
 	for _, c := range []struct{ name, file, length string }{
@@ -50,7 +50,7 @@ func TestDuplicateEntriesAreNotReplayed(t *testing.T) {
 }
 
 func TestFieldsLast(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for given, want := range map[string]string{
 		"HSETEX fields FNX FIELDS 1 fields v PXAT 7": "HSETEX fields FNX PXAT 7 FIELDS 1 fields v",
 		"HPEXPIREAT h 7 fields 2 a nx GT":            "HPEXPIREAT h 7 GT fields 2 a nx",
@@ -65,7 +65,7 @@ func TestFieldsLast(t *testing.T) {
 }
 
 func TestFlushedSlots(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for given, want := range map[string][][2]int{
 		"CLUSTER flushslot 7 ASYNC":      {{7, 7}},
 		"TRIMSLOTS RANGES 2 100 200 3 4": {{3, 4}, {100, 200}},

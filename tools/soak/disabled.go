@@ -1,0 +1,6 @@
+//go:build !soak
+
+package soak
+
+// Enabled reports whether this is a soak run.
+const Enabled = false
