@@ -13,9 +13,9 @@ const BusOffset = 10000
 
 var (
 	portMu    sync.Mutex
-	portTaken = map[int]bool{} // ports allocated by this process
-	portBlock int              // first port of this process's block
-	portLock  net.Listener     // reserves the block; nil until one is reserved
+	portNext  int          // offset in the block of the next port to try
+	portBlock int          // first port of this process's block
+	portLock  net.Listener // reserves the block
 )
 
 // Tests of several packages run concurrently. To keep two processes from choosing the same free
@@ -43,25 +43,28 @@ func reserveBlock() {
 func FreePort() (int, error) { return FreePorts(1) }
 
 // FreePorts is like FreePort but returns the first of n consecutive ports.
+//
+// Ports are allocated in a circle, so they need no release. A port whose server is stopped or not
+// yet started is safe until the process has allocated the rest of its block.
 func FreePorts(n int) (int, error) {
 	portMu.Lock()
 	defer portMu.Unlock()
-	if portLock == nil {
+	if portBlock == 0 {
 		reserveBlock()
+		portNext = rand.IntN(blockSize)
 	}
-	for range 10 * blockSize {
-		first := portBlock + rand.IntN(blockSize-n+1)
-		port := first
-		for port < first+n && !portTaken[port] && isFree(port) && isFree(port+BusOffset) {
-			port++
+	free := 0
+	for range blockSize + n {
+		if portNext == blockSize {
+			portNext, free = 0, 0
 		}
-		if port < first+n {
-			continue
+		port := portBlock + portNext
+		portNext++
+		if !isFree(port) || !isFree(port+BusOffset) {
+			free = 0
+		} else if free++; free == n {
+			return port - n + 1, nil
 		}
-		for ; port > first; port-- {
-			portTaken[port-1] = true
-		}
-		return first, nil
 	}
 	return 0, errors.New("no free port")
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"testing"
 )
@@ -76,13 +77,20 @@ func untar(r io.Reader, dir string) error {
 	}
 }
 
-var buildReleased = sync.OnceValues(func() (path string, err error) {
-	root, err := ModuleRoot()
+// buildReleased keeps the binary in the user's cache directory, because a release never changes and
+// all checkouts can share it.
+var buildReleased = sync.OnceValues(func() (string, error) {
+	cache, err := os.UserCacheDir()
+	if err != nil { // HOME is not set
+		cache = filepath.Join(os.TempDir(), fmt.Sprintf("cache-%d", os.Getuid()))
+	}
+	path := filepath.Join(cache, "cairn-ci", "releases", Released+"-"+runtime.GOOS+"-"+runtime.GOARCH, "cairn")
+	lock, err := lockFile(path+".lock", true)
 	if err != nil {
 		return "", err
 	}
-	path = filepath.Join(root, "bin", "test", "cairn-"+Released[:7])
-	if _, err := os.Stat(path); err == nil { // a release never changes
+	defer lock.Close()
+	if _, err := os.Stat(path); err == nil {
 		return path, nil
 	}
 	dir, err := os.MkdirTemp("", "cairn-released")
@@ -93,7 +101,7 @@ var buildReleased = sync.OnceValues(func() (path string, err error) {
 	if err := releasedSource(dir); err != nil {
 		return "", err
 	}
-	return path, buildCairn(dir, path, "off")
+	return path, buildCairn(dir, path, "-pgo=off")
 })
 
 // ReleasedBinary builds the last release from the Git history and returns the path of the binary.

@@ -1,12 +1,9 @@
 package testnode
 
 import (
-	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"sync"
 	"testing"
 )
 
@@ -88,87 +85,4 @@ func Register(t testing.TB, n *Node) {
 			t.Logf("log of port %d:\n%s", n.Port, n.LogTail(4000))
 		}
 	})
-}
-
-var build struct {
-	sync.Once
-	path string
-	err  error
-}
-
-// Binary returns the path of the cairn binary, building it on the first call. CAIRN_BINARY
-// overrides the path.
-func Binary(t testing.TB) string {
-	t.Helper()
-	build.Do(func() { build.path, build.err = Build() })
-	if build.err != nil {
-		t.Fatal(build.err)
-	}
-	return build.path
-}
-
-// Build compiles cairn into the module's bin/test and returns the binary's path. It disables
-// profile-guided optimization so that the binary and the tests share the build cache.
-func Build() (string, error) {
-	if path := os.Getenv("CAIRN_BINARY"); path != "" {
-		return filepath.Abs(path)
-	}
-	root, err := ModuleRoot()
-	if err != nil {
-		return "", err
-	}
-	path := filepath.Join(root, "bin", "test", "cairn")
-	return path, buildCairn(root, path, "off")
-}
-
-// BuildRelease is like Build but uses the release settings, for benchmarks.
-func BuildRelease() (string, error) {
-	if path := os.Getenv("CAIRN_BINARY"); path != "" {
-		return filepath.Abs(path)
-	}
-	root, err := ModuleRoot()
-	if err != nil {
-		return "", err
-	}
-	path := filepath.Join(root, "bin", "test", "release", "cairn")
-	return path, buildCairn(root, path, "auto")
-}
-
-// buildCairn compiles cairn from the given module directory, with or without profile-guided
-// optimization.
-func buildCairn(module, path, pgo string) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return err
-	}
-	// Test processes run concurrently. Each builds under a unique name and then renames, so that a
-	// running binary is never overwritten.
-	temp := fmt.Sprintf("%s.%d", path, os.Getpid())
-	defer os.Remove(temp)
-	// If the output file exists and is up to date, go build skips the link step.
-	_ = os.Link(path, temp)
-	cmd := exec.Command("go", "build", "-pgo", pgo, "-o", temp, "./cmd/cairn")
-	cmd.Dir = module
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("building cairn: %w\n%s", err, out)
-	}
-	return os.Rename(temp, path)
-}
-
-// ModuleRoot returns the nearest directory at or above the working directory that contains go.mod.
-func ModuleRoot() (string, error) {
-	dir, err := os.Getwd()
-	if err != nil {
-		return "", err
-	}
-	for {
-		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			return dir, nil
-		}
-		parent := filepath.Dir(dir)
-		if parent == dir {
-			return "", errors.New("no go.mod at or above the working directory")
-		}
-		dir = parent
-	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestLifecycle(t *testing.T) {
-	t.Parallel()
+	Parallel(t)
 	n := StartRedis(t)
 	if v, err := n.Do("SET", "k", "v"); err != nil || v.Text != "OK" {
 		t.Fatalf("SET: %s %v", v, err)
@@ -37,7 +37,7 @@ func TestLifecycle(t *testing.T) {
 }
 
 func TestPause(t *testing.T) {
-	t.Parallel()
+	Parallel(t)
 	n := StartRedis(t)
 	c, err := n.Dial()
 	if err != nil {
@@ -66,7 +66,7 @@ func TestPause(t *testing.T) {
 }
 
 func TestStartReportsWhyItFailed(t *testing.T) {
-	t.Parallel()
+	Parallel(t)
 	n, err := New(RedisOptions(Peer(t, "redis-server"), t.TempDir()+"/x", "--no-such-directive", "1"))
 	if err != nil {
 		t.Fatal(err)
@@ -78,7 +78,7 @@ func TestStartReportsWhyItFailed(t *testing.T) {
 
 // Go ends the thread of a goroutine that returns while locked, and Linux then signals its children.
 func TestNodeOutlivesItsStarter(t *testing.T) {
-	t.Parallel()
+	Parallel(t)
 	n := StartRedis(t)
 	for range 3 { // the main thread is the only one that Go never ends
 		n.Kill()
