@@ -1,6 +1,9 @@
 # "make lint" runs this on every module, including the tests.
 version: "2"
 
+run:
+  build-tags: [soak]
+
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck and unused
   enable:

@@ -4,12 +4,13 @@ GO      ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 # Only the race detector needs a C compiler.
 export CGO_ENABLED ?= 0
-# Release builds use the PGO profile in cmd/cairn. Tests and checks disable it, because it would make
-# every package of the binary compile twice.
-test lint lint-go race explore: export GOFLAGS += -pgo=off
+# Tests and checks share one set of flags, so that each package compiles once. -trimpath lets all
+# checkouts share the build cache. The PGO profile and debug information would only add build time.
+check test test-binary test-packages chart lint lint-go lint-source race soak explore generate: export GOFLAGS := \
+	$(GOFLAGS) -trimpath -pgo=off -buildvcs=false -gcflags=all=-dwarf=false -ldflags=-w
 
 .DEFAULT_GOAL := build
-.PHONY: help build run cluster test lint lint-go lint-js notices packages chart race bench bench-cold bench-scale bench-cache bench-cluster crash torture explore fuzz demo-data clean FORCE
+.PHONY: help build run cluster check test test-binary test-packages soak lint lint-source lint-go lint-js generate notices packages chart race bench bench-cold bench-scale bench-cache bench-cluster crash torture explore fuzz demo-data clean FORCE
 
 help: ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 12
@@ -36,16 +37,50 @@ demo-data: bin/cairn ## load about 60,000 real records into the running cluster 
 RETRIES ?= 1
 TESTRUN = $(GO) run ./tools/testrun -go '$(GO)' -retries '$(RETRIES)' -report '$(TEST_REPORT)' -guarantees docs/reference/guarantees.md
 
-# "make lint" runs go vet.
-test: ## run all tests; those that need a missing program are skipped (RETRIES=0 turns retries off)
+# Cached results would not reflect the other programs that tests run. The checks run go vet.
+TEST_FLAGS = -count=1 -vet=off -timeout=20m
+
+LIST = $(GO) list -buildvcs=false
+# $(call tested,PATTERNS) lists the matching packages that have tests.
+tested = $(shell $(LIST) -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(1) | sed 's,^github.com/cairndb/cairn,.,')
+# These packages take longest and mostly wait for nodes, so they start first and overlap with the rest.
+SLOW_PACKAGES = ./tools/e2e ./cmd/cairn ./server
+TEST_PACKAGES = $(SLOW_PACKAGES) $(filter-out $(SLOW_PACKAGES) ./tools/archtest ./tools/installtest ./tools/torture,$(call tested,./...))
+# The packages whose tests start no processes.
+FAST_PACKAGES = $(filter-out %/archtest,$(shell $(LIST) -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.TestImports}} {{.XTestImports}}{{end}}' ./... | sed -n '/tools\/testnode/!s/ .*//p'))
+TEST_JOBS = $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
+
+check: lint-source ## check formatting, go vet, the architecture and generated files, and run the fast tests
+	$(GO) vet -tags soak ./...
+	@$(TESTRUN) -- -short -vet=off $(FAST_PACKAGES)
+
+# The torture test runs alone, because it checks how soon a cluster recovers.
+test: test-binary ## run the tests; those that need a missing program are skipped (RETRIES=0 turns retries off)
 	@status=0; \
-	$(TESTRUN) -C tools/packages -- ./... || status=1; \
-	$(TESTRUN) -- -vet=off -timeout=20m ./... || status=1; \
+	$(TESTRUN) -- $(TEST_FLAGS) -p=$(TEST_JOBS) $(TEST_PACKAGES) || status=1; \
+	$(TESTRUN) -- $(TEST_FLAGS) ./tools/torture || status=1; \
 	exit $$status
 
-# Go's test cache does not track the files that helm reads.
+# Without CAIRN_BINARY, each package would check that the binary is up to date.
+test test-packages race soak: export CAIRN_BINARY ?= $(CURDIR)/bin/test/cairn
+test-binary:
+	$(GO) build -o bin/test/cairn ./cmd/cairn
+
+test-packages: test-binary ## test the release artifacts and their installation (needs root and dpkg)
+	@status=0; \
+	$(TESTRUN) -C tools/packages -- $(TEST_FLAGS) ./... || status=1; \
+	$(TESTRUN) -- $(TEST_FLAGS) ./tools/installtest || status=1; \
+	exit $$status
+
 chart: ## test the Helm chart (needs helm)
-	@$(TESTRUN) -C tools/helm -- -count=1 ./...
+	@$(TESTRUN) -C tools/helm -- $(TEST_FLAGS) ./...
+
+# One package runs at a time, because some of these tests measure latency.
+SOAK_PACKAGES ?= ./...
+soak: RETRIES = 0
+soak: test-binary ## run all tests at full size with a new seed, and the long and load-sensitive tests
+	@export CAIRN_SEED=$${CAIRN_SEED:-$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')}; echo "CAIRN_SEED=$$CAIRN_SEED"; \
+	$(TESTRUN) -- $(TEST_FLAGS) -timeout=1h -tags=soak -p=1 $(SOAK_PACKAGES)
 
 # The linters are pinned, and installed into CACHE on first use.
 CACHE ?= $(or $(XDG_CACHE_HOME),$(or $(HOME),/root)/.cache)/cairn-ci
@@ -59,10 +94,12 @@ lint: lint-go lint-js ## run both lint-go and lint-js
 # Cached findings name files by absolute path, so checkouts cannot share a cache: golangci-lint
 # would look for the nolint directives in the other checkout.
 lint-go: export GOLANGCI_LINT_CACHE = $(CURDIR)/bin/.lint-cache
-lint-go: $(GOLANGCI_DIR)/bin/golangci-lint ## run gofmt and golangci-lint, and check the import rules and the code for macOS
+lint-go: lint-source $(GOLANGCI_DIR)/bin/golangci-lint ## run gofmt, the architecture checks and golangci-lint
+	@status=0; for m in $(MODULES); do echo "golangci-lint $$m"; (cd $$m && $(GOLANGCI_DIR)/bin/golangci-lint run ./...) || status=1; done; exit $$status
+
+lint-source:
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "gofmt needed: $$unformatted"; exit 1; }
-	@status=0; for m in $(MODULES); do echo "golangci-lint $$m"; (cd $$m && $< run ./...) || status=1; done; exit $$status
-	$(GO) test -count=1 ./tools/archtest
+	@$(TESTRUN) -- $(TEST_FLAGS) ./tools/archtest
 
 lint-js: $(ESLINT_DIR)/node_modules/.bin/eslint ## run ESLint on the console and the Node.js tests (needs Node.js 20.19 or later)
 	NODE_PATH=$(ESLINT_DIR)/node_modules $< --config tools/lint/eslint.config.cjs --max-warnings 0 cmd tools
@@ -81,6 +118,9 @@ $(ESLINT_DIR)/node_modules/.bin/eslint:
 	cp tools/lint/package.json tools/lint/package-lock.json $(ESLINT_DIR)
 	cd $(ESLINT_DIR) && npm ci --no-audit --no-fund --loglevel error
 
+generate: notices ## regenerate the reference pages and THIRD-PARTY-NOTICES.txt
+	$(GO) run ./tools/gendocs
+
 notices: ## regenerate THIRD-PARTY-NOTICES.txt after changing dependencies
 	$(GO) run ./tools/licenses
 
@@ -91,17 +131,17 @@ packages: ## build the Linux and macOS release artifacts and checksums in dist (
 # Nodes that tests start as separate processes are built without the race detector. By default
 # the detector pauses for a second at exit, in every package.
 race: export GORACE = atexit_sleep_ms=0
-race: ## run the race detector on the concurrent packages of the server (needs a C compiler)
-	@CGO_ENABLED=1 $(TESTRUN) -- -race -short -vet=off -timeout=20m $(RACE_PACKAGES)
+race: test-binary ## run the race detector on the concurrent packages of the server (needs a C compiler)
+	@CGO_ENABLED=1 $(TESTRUN) -- $(TEST_FLAGS) -race -short $(RACE_PACKAGES)
 # The data types, their encodings and most of search start no goroutines.
 # The tests of ./server use them concurrently.
 # The tests of ./cmd/cairn drive separate processes; its internal packages are included.
 # The slowest packages come first, so that they overlap with the others.
-RACE_PACKAGES = $(shell $(GO) list ./cmd/cairn/internal/sim ./server/... ./engine/... ./replication/... ./cluster/... ./cmd/... ./tools/bubble | grep -Ev '/engine/(types|json|rdb|search/(aggregate|expr|plan|query|schema|source|text|vector))(/|$$)|/cmd/cairn$$')
+RACE_PACKAGES = $(shell $(LIST) ./cmd/cairn/internal/sim ./server/... ./engine/... ./replication/... ./cluster/... ./cmd/... ./tools/bubble | grep -Ev '/engine/(types|json|rdb|search/(aggregate|expr|plan|query|schema|source|text|vector))(/|$$)|/cmd/cairn$$')
 
 # CRASH passes extra flags to the crash runner, such as "-cold" or "-kills 50".
 crash: ## run the long crash tests, with at least 10,000 crash points
-	CAIRN_CRASH_POINTS=10000 $(GO) test -count=1 -timeout 2h -run Crash -v ./engine/...
+	CAIRN_CRASH_POINTS=10000 $(GO) test -tags soak -count=1 -timeout 2h -run Crash -v ./engine/...
 	$(GO) run ./tools/crash -kills 300 $(CRASH)
 
 # TORTURE passes extra flags, such as "-cold", "-seed 7" or "-acks 0".

@@ -12,7 +12,7 @@ while [ "$(date +%s)" -lt "$end" ]; do
 	CAIRN_SEED=$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')
 	export CAIRN_SEED
 	echo "== CAIRN_SEED=$CAIRN_SEED"
-	"${GO:-go}" test -count=1 -timeout 1h -run "^($tests)\$" $packages
+	"${GO:-go}" test -tags soak -count=1 -timeout 1h -run "^($tests)\$" $packages
 	rounds=$((rounds + 1))
 done
 echo "$rounds rounds passed"

@@ -28,7 +28,8 @@ const maxRetried = 10
 
 type runner struct {
 	goCommand string
-	dir       string   // the module's directory
+	dir       string // the module's directory
+	paths     *strings.Replacer
 	flags     []string // for go test
 	retry     bool
 	policy    policy
@@ -69,6 +70,9 @@ func runTests(args []string, out io.Writer) (passed bool, err error) {
 	if r.policy, err = newPolicy(*guarantees); err != nil {
 		return false, err
 	}
+	if r.paths, err = r.sourcePaths(); err != nil {
+		return false, err
+	}
 	var packages []string
 	for _, arg := range flags.Args() {
 		if strings.HasPrefix(arg, "-") {
@@ -91,10 +95,23 @@ func runTests(args []string, out io.Writer) (passed bool, err error) {
 	return !slices.ContainsFunc(res.failures, func(f *failure) bool { return !f.flaky }), err
 }
 
+// sourcePaths returns a replacer that turns the position of a test's message into a path. With
+// -trimpath, a position starts with the module's name instead of its directory.
+func (r *runner) sourcePaths() (*strings.Replacer, error) {
+	cmd := exec.Command(r.goCommand, "list", "-m", "-f", "{{.Path}} {{.Dir}}")
+	cmd.Dir, cmd.Stderr = r.dir, r.out
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("go list: %w", err)
+	}
+	name, dir, _ := strings.Cut(strings.TrimSpace(string(out)), " ")
+	return strings.NewReplacer("    "+name+"/", "    "+dir+"/"), nil
+}
+
 // goTest runs "go test" with the runner's flags and the given arguments.
 func (r *runner) goTest(args ...string) (*results, error) {
 	cmd := exec.Command(r.goCommand, slices.Concat([]string{"test", "-json", "-fullpath"}, r.flags, args)...)
-	res := newResults(r.out)
+	res := newResults(r.out, r.paths)
 	// With -json, tests are verbose, and data-driven tests would log every step that passes.
 	cmd.Env = append(os.Environ(), "DATADRIVEN_QUIET_LOG=true")
 	cmd.Dir, cmd.Stdout, cmd.Stderr = r.dir, res, res

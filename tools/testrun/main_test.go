@@ -92,7 +92,7 @@ func TestRuns(t *testing.T) {
 // TestEarlyExit checks that a retry cannot make up for the tests that a process never reached.
 func TestEarlyExit(t *testing.T) {
 	t.Parallel()
-	r := newResults(t.Output())
+	r := newResults(t.Output(), strings.NewReplacer())
 	for _, e := range []event{
 		{"run", "p", "TestA", ""},
 		{"output", "p", "TestA", "    a_test.go:1: timed out\n"},

@@ -10,8 +10,9 @@ import (
 //
 //   - a data race, a panic or a property test's counterexample;
 //   - a lost write, a consistency violation or a wrong value;
-//   - in a randomized test or the test of a guarantee, any error that is not a timing symptom. All
-//     their checks concern correctness, however the message is worded.
+//   - in a randomized test, the test of a guarantee, or a test of durability or concurrency, any
+//     error that is not a timing symptom. All their checks concern correctness, however the message
+//     is worded.
 //
 // Each error of a test is judged on its own, so a timeout does not excuse a wrong value.
 type policy struct {
@@ -67,6 +68,12 @@ var (
 	expectation = regexp.MustCompile(`\b(want|expected)\b.*`)
 )
 
+// safetyTest matches the tests of durability and concurrency, by their package or their name.
+var safetyTest = regexp.MustCompile(
+	`^(engine/log|cmd/cairn/internal/sim|tools/(crash|difftest|migration|torture))\.` +
+		`|\.Test\w*(Atomic|Backup|Concurren|Consist|Crash|Durab|Failover|Interrupt|Kill|Los[est]|Move` +
+		`|Power|Recover|Reopen|Restart|Restore|Resum|Surviv|Transaction|While)`)
+
 // randomized is logged by package seeds when a test that uses it fails.
 const randomized = "to repeat these cases, set CAIRN_SEED"
 
@@ -93,6 +100,8 @@ func (p policy) forbidsRetry(f *failure) string {
 			return "counterexample"
 		case p.guarantees[f.name()]:
 			return "test of a guarantee"
+		case safetyTest.MatchString(f.name()):
+			return "test of durability or concurrency"
 		}
 	}
 	return ""

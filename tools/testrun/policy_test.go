@@ -39,6 +39,7 @@ func TestPolicy(t *testing.T) {
 		{failed(ordinary, "the failover took 1.2s, want less than 1s"), ""},
 		{failed(guarantee, "dial tcp 127.0.0.1:7000: connect: connection refused"), ""},
 		{failed(guarantee, "SET: CLUSTERDOWN The cluster is down"), ""},
+		{failed("engine.TestReopen", timeout), ""},
 
 		{failed(ordinary), "no error message"},
 		{failed(ordinary, timeout, "race detected during execution of test"), "data race"},
@@ -52,6 +53,8 @@ func TestPolicy(t *testing.T) {
 		{failed(ordinary, "SET k v: got +OK, want -READONLY You can't write"), "wrong value"},
 		{failed(ordinary, "\ntestdata/sets:3:\nexpected:\n:1\nfound:\n:2"), "wrong value"},
 		{failed(guarantee, "the sum is 99\nthe client timed out"), "test of a guarantee"},
+		{failed("engine/log.TestSomething", "9 records"), "test of durability or concurrency"},
+		{failed("server.TestSomeConcurrentWriters", "the sum is 99"), "test of durability or concurrency"},
 	} {
 		if got := p.forbidsRetry(c.failure); got != c.want {
 			t.Errorf("%s:\n%sgot %q, want %q", c.name(), c.output, got, c.want)

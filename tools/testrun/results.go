@@ -20,7 +20,8 @@ type event struct {
 // one line for each package, and the output of failed tests.
 type results struct {
 	out     io.Writer
-	partial []byte // an incomplete line
+	paths   *strings.Replacer // applied to the output of tests
+	partial []byte            // an incomplete line
 	running map[string]*packageRun
 
 	passed, skipped int // top-level tests
@@ -34,8 +35,8 @@ type packageRun struct {
 	failures []*failure
 }
 
-func newResults(out io.Writer) *results {
-	return &results{out: out, running: map[string]*packageRun{}}
+func newResults(out io.Writer, paths *strings.Replacer) *results {
+	return &results{out: out, paths: paths, running: map[string]*packageRun{}}
 }
 
 // Write consumes the output of the go command. It passes on lines that are not events.
@@ -73,6 +74,7 @@ func (r *results) handle(e event) {
 	case e.Action == "run":
 		p.tests[e.Test] = new(strings.Builder)
 	case e.Action == "output":
+		e.Output = r.paths.Replace(e.Output)
 		p.addOutput(e)
 	case e.Action != "pass" && e.Action != "skip" && e.Action != "fail":
 	case e.Test != "":
