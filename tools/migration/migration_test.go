@@ -7,9 +7,10 @@
 // cannot hold vacuously. Equality is decided by a dump that shares no code with "cairn compare",
 // and the two must agree.
 //
-// A seed fixes the commands and the faults, but not their timing. To try more seeds:
+// CAIRN_SEED and the number in the test's name fix the commands and the faults, but not their
+// timing. A soak run covers all combinations of source and target. To try more seeds:
 //
-//	CAIRN_REQUIRE_PEERS=1 CAIRN_MIGRATION_SEEDS=2-20 go test -timeout 0 ./tools/migration
+//	CAIRN_REQUIRE_PEERS=1 CAIRN_MIGRATION_SEEDS=2-20 go test -tags soak -timeout 0 ./tools/migration
 package migration
 
 import (
@@ -24,18 +25,20 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/compare"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/difftest/oracle"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
 func TestMain(m *testing.M) { testnode.Main(m) }
 
 func TestMigration(t *testing.T) {
-	first, last := seeds(t)
+	first, last := seedRange(t)
 	for seed := first; seed <= last; seed++ {
-		for i, c := range combinations() {
+		for _, c := range combinations() {
 			t.Run(fmt.Sprintf("seed%d/%s/%s-to-%s", seed, c.product.name, c.source, c.target), func(t *testing.T) {
 				testnode.Parallel(t)
-				s := newScenario(t, c, rand.New(rand.NewPCG(seed, uint64(i))))
+				s := newScenario(t, c, rand.New(rand.NewPCG(seeds.Next(t), 0)))
 				for _, r := range routes {
 					s.testRoute(t, r)
 				}
@@ -44,8 +47,8 @@ func TestMigration(t *testing.T) {
 	}
 }
 
-// seeds parses CAIRN_MIGRATION_SEEDS, which is N or FIRST-LAST.
-func seeds(t *testing.T) (first, last uint64) {
+// seedRange parses CAIRN_MIGRATION_SEEDS, which is N or FIRST-LAST.
+func seedRange(t *testing.T) (first, last uint64) {
 	text := cmp.Or(os.Getenv("CAIRN_MIGRATION_SEEDS"), "1")
 	from, to, _ := strings.Cut(text, "-")
 	first, errFirst := strconv.ParseUint(from, 10, 32)
@@ -61,7 +64,8 @@ type combination struct {
 	source, target shape
 }
 
-// combinations returns all of them if peers are required, as in CI, and otherwise only the first.
+// combinations returns only the first unless peers are required, as in CI. A soak run then has all
+// of them, and other runs have each product and each shape at least once.
 func combinations() []combination {
 	var all []combination
 	for _, p := range products {
@@ -72,7 +76,8 @@ func combinations() []combination {
 	if os.Getenv(testnode.RequirePeers) != "1" {
 		return all[:1]
 	}
-	return all
+	redis8, valkey := products[1], products[2]
+	return soak.Size([]combination{all[0], {redis8, replica, cluster}, {valkey, cluster, cluster}}, all)
 }
 
 // scenario is a source and a target that are reused for all routes. The source's data accumulates.
