@@ -13,9 +13,11 @@ const BusOffset = 10000
 
 var (
 	portMu    sync.Mutex
-	portNext  int          // offset in the block of the next port to try
-	portBlock int          // first port of this process's block
-	portLock  net.Listener // reserves the block
+	portNext  int // offset in the block of the next port to try
+	portBlock int // first port of this process's block
+
+	// portLock reserves the block.
+	portLock net.Listener //nolint:unused // the garbage collector closes an unreachable listener
 )
 
 // Tests of several packages run concurrently. To keep two processes from choosing the same free
