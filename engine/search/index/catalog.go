@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/cairndb/cairn/engine"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -237,8 +238,18 @@ func (h hooks) Flushing(t *engine.Txn, db int) error {
 	return nil
 }
 
+// maxOpenWait limits how long a checkpoint waits for the indexes to be loaded.
+const maxOpenWait = 10 * time.Second
+
 func (h hooks) Checkpoint(dir string) (hold *wal.Hold, ok bool) {
 	m := h.m
+	// A full sync or a snapshot often begins directly after a start. Without the files, its
+	// receiver would have to rebuild all indexes.
+	select {
+	case <-m.opened.Done():
+	case <-m.store.Closing():
+	case <-time.After(maxOpenWait):
+	}
 	m.mu.Lock()
 	db := m.db
 	if db != nil {

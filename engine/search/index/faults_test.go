@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"runtime/debug"
 	"strings"
 	"sync"
@@ -11,6 +12,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/search/guard"
@@ -219,4 +223,60 @@ func TestPromotionWithLaggingIndex(t *testing.T) {
 	replica.follow = false
 	replica.restart()
 	replica.wantAnalyzed(0)
+}
+
+// TestCheckAfterKillInFirstFlush kills the node at each step of the creation of the index files.
+// The next start completes them, so they are not corrupt.
+func TestCheckAfterKillInFirstFlush(t *testing.T) {
+	t.Parallel()
+	n := stoppedNode(t, Options{})
+	var mu sync.Mutex
+	var killed []*vfs.MemFS
+	n.wrap = func(fs vfs.FS) vfs.FS {
+		return errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if strings.HasPrefix(op.Path, searchDir) && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
+				mu.Lock()
+				defer mu.Unlock()
+				killed = append(killed, n.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))}))
+			}
+			return nil
+		}))
+	}
+	n.start()
+	n.fill(0, 5, "first")
+	n.define(0, "i", plain)
+	n.verify()
+	n.must(n.s.Flush(n.ctx))
+	n.stop()
+	if len(killed) < 10 {
+		t.Fatalf("got %d steps, want more", len(killed))
+	}
+	for step, mem := range killed {
+		after := stoppedNode(t, Options{})
+		after.mem = mem
+		if r := after.check(); len(r.Problems) > 0 {
+			t.Errorf("step %d: got %v, want no problems", step, r.Problems)
+		}
+	}
+}
+
+// TestCheckpointWaitsForLoad takes a checkpoint directly after a start on a slow disk.
+func TestCheckpointWaitsForLoad(t *testing.T) {
+	t.Parallel()
+	n := indexedNode(t, Options{})
+	n.stop()
+	slow := sync.OnceFunc(func() { time.Sleep(300 * time.Millisecond) })
+	n.wrap = func(fs vfs.FS) vfs.FS {
+		return errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if strings.HasPrefix(op.Path, searchDir+"/MANIFEST") {
+				slow()
+			}
+			return nil
+		}))
+	}
+	n.start()
+	receiver := stoppedNode(t, Options{})
+	n.copyTo(receiver)
+	receiver.start()
+	receiver.wantAnalyzed(0)
 }

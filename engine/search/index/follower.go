@@ -98,6 +98,7 @@ func newFollower(m *Manager) *follower {
 // in the manifest may have been complete, so its queries wait for it.
 func (f *follower) run(previous *wal.Hold, recovering bool) error {
 	defer f.close()
+	defer f.m.setOpened()
 	f.hold = previous
 	return f.protect(func() error { return f.loop(recovering) })
 }
@@ -106,6 +107,7 @@ func (f *follower) loop(recovering bool) (err error) {
 	if err := f.load(recovering); err != nil {
 		return err
 	}
+	f.m.setOpened()
 	slice := timeslice.New(&notLagging)
 	for err == nil && len(f.indexes) > 0 {
 		var busy bool

@@ -116,6 +116,9 @@ type Manager struct {
 	cancel context.CancelCauseFunc
 	wake   chan struct{}
 	wg     sync.WaitGroup
+	// opened is done once the first attempt to load the existing indexes has ended.
+	opened    context.Context
+	setOpened context.CancelFunc
 	// closeErr is the result of the last flush. It is valid once the follower has exited.
 	closeErr error
 
@@ -156,6 +159,7 @@ func Open(store *engine.Store, o Options) (*Manager, error) {
 	} else {
 		hold.Release()
 		m.removeFiles()
+		m.setOpened()
 	}
 	return m, nil
 }
@@ -176,6 +180,7 @@ func newManager(store *engine.Store, o Options) *Manager {
 	}
 	m.o = o
 	m.ctx, m.cancel = context.WithCancelCause(context.Background())
+	m.opened, m.setOpened = context.WithCancel(m.ctx)
 	m.catalog.entries, m.catalog.changed = map[name]*definition{}, map[name]struct{}{}
 	m.SetMemory(o.Memory)
 	m.SetMaxBacklog(o.MaxBacklog)

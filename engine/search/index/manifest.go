@@ -151,6 +151,9 @@ func (f *follower) readManifest() (man *manifest, err error) {
 		f.readOnly = true // queries work meanwhile; see probeDisk
 		f.db, err = f.m.openDB(true)
 	}
+	if f.m.resources.ReadOnly && errors.Is(err, segment.ErrNoDB) {
+		return nil, nil // the process ended while it was creating the files
+	}
 	if err == nil {
 		b, err = f.db.Manifest()
 	}

@@ -68,6 +68,9 @@ type DB struct {
 	commits int
 }
 
+// ErrNoDB indicates that a directory that was opened read-only contains no database.
+var ErrNoDB = pebble.ErrDBDoesNotExist
+
 // OpenDB opens or creates the DB in dir. After ErrCorrupt or ErrLayout, the caller can delete dir
 // and rebuild the indexes.
 func OpenDB(dir string, o DBOptions) (*DB, error) {
