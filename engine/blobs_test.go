@@ -101,8 +101,8 @@ func (bt *blobTest) corrupt(name string, change func(b []byte, at int) []byte) {
 // value.
 func (bt *blobTest) unreadable(s *Store) (bad []string) {
 	bt.Helper()
+	tx := s.NewTxn()
 	for name, want := range bt.values {
-		tx := s.NewTxn()
 		tx.Lock([]uint16{key(name).Slot}, false)
 		r, ok, err := tx.Get(key(name))
 		switch {

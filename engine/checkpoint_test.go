@@ -14,6 +14,7 @@ import (
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // valuesSeparated writes random records over several flushes. Pebble stores most of them in blob
@@ -89,7 +90,7 @@ func TestCheckpointWithBlobFiles(t *testing.T) {
 			o.SeparateBytes, o.SyncPolicy = 512, wal.EverySec
 			src := openTest(t, fs.PathJoin(dir, "src"), o)
 			values := valuesSeparated{rng: rand.New(rand.NewPCG(seed, 1)), want: map[string]string{}}
-			values.write(t, src, 500)
+			values.write(t, src, seeds.Cases(soak.Size(300, 500)))
 			c, err := src.Checkpoint(context.Background())
 			if err != nil {
 				t.Fatal(err)
@@ -112,7 +113,7 @@ func TestCheckpointWithBlobFiles(t *testing.T) {
 			if err := s.Promote(); err != nil {
 				t.Fatal(err)
 			}
-			values.write(t, s, 500)
+			values.write(t, s, seeds.Cases(soak.Size(300, 500)))
 			values.compare(t, s)
 			checkStore(t, s)
 		})

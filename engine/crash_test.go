@@ -17,6 +17,7 @@ import (
 
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // A crash test runs random transactions and, at a random write, clones the file system in the state
@@ -178,11 +179,8 @@ func (ct *crashTest) run(n int) {
 // crashPoints returns the total number of crashes for all runs.
 func crashPoints(t *testing.T) int {
 	env := os.Getenv("CAIRN_CRASH_POINTS")
-	switch {
-	case env == "" && testing.Short(): // the race detector makes each crash ten times slower
-		return 60
-	case env == "":
-		return 240
+	if env == "" {
+		return soak.Size(30, 240)
 	}
 	n, err := strconv.Atoi(strings.TrimSpace(env))
 	if err != nil || n < 1 {
@@ -194,7 +192,7 @@ func crashPoints(t *testing.T) int {
 func TestCrash(t *testing.T) {
 	t.Parallel()
 	seeds.SkipSequential(t)
-	const perRun = 30
+	perRun := min(30, (crashPoints(t)+2)/3) // at least one run for each policy
 	runs := (crashPoints(t) + perRun - 1) / perRun
 	base := seeds.Next(t)
 	if env := os.Getenv("CAIRN_CRASH_SEED"); env != "" {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // TestPausedIteration repeatedly pauses an iteration while the value is deleted, rewritten and
@@ -154,11 +155,12 @@ func TestPauseKeepsReadError(t *testing.T) {
 		return nil
 	}))))
 	limitTrees(s, 0)
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	var id uint64
 	inTxn(t, s, 1, func(tx *Txn) (err error) {
 		id, err = tx.NewID(1)
 		for i := 0; i < 3000 && err == nil; i++ {
-			err = tx.PutSub(1, id, numbered(i), fmt.Append(nil, rand.Uint64(), rand.Uint64()))
+			err = tx.PutSub(1, id, numbered(i), fmt.Append(nil, rng.Uint64(), rng.Uint64()))
 		}
 		return err
 	})

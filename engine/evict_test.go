@@ -14,6 +14,8 @@ import (
 	"github.com/cairndb/cairn/engine/internal/counters"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // cacheTest is a store with a clock that the test advances.
@@ -94,7 +96,7 @@ func (c cacheTest) settle() {
 func TestEvictionPolicies(t *testing.T) {
 	t.Parallel()
 	const kept, limit = 100, 256 << 10
-	for _, tc := range []struct {
+	for _, tc := range seeds.Sample([]struct {
 		policy  string
 		keptTTL time.Duration
 		reads   bool
@@ -107,7 +109,7 @@ func TestEvictionPolicies(t *testing.T) {
 		{"volatile-lfu", time.Hour, true, kept},
 		{"volatile-random", 0, false, kept},
 		{"volatile-ttl", 2 * time.Hour, false, kept},
-	} {
+	}) {
 		t.Run(tc.policy, func(t *testing.T) {
 			t.Parallel()
 			c := openCache(t, Limit{Bytes: limit, Policy: tc.policy, Decay: time.Minute})
@@ -214,7 +216,7 @@ func TestEvictionObstacles(t *testing.T) {
 func TestLimitBoundsFiles(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("writes 48 MiB")
+		t.Skip("writes at least 32 MiB")
 	}
 	const limit = 16 << 20
 	o := testOptions(vfs.NewMem())
@@ -224,7 +226,7 @@ func TestLimitBoundsFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	value, random := make([]byte, 16<<10), rand.NewChaCha8([32]byte{})
-	for i := range 3 * limit / len(value) {
+	for i := range soak.Size(2, 3) * limit / len(value) {
 		_, _ = random.Read(value)
 		k := key(fmt.Sprint(i))
 		if err := s.Update(func(tx *Txn) error { return tx.Put(k, stringHeader, value) }, k); err != nil {

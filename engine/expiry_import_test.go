@@ -9,6 +9,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 func TestSuspendAndIgnoreExpiry(t *testing.T) {
@@ -53,7 +54,7 @@ func TestSuspendAndIgnoreExpiry(t *testing.T) {
 func TestKeysWithExpiringFields(t *testing.T) {
 	t.Parallel()
 	primary, replica, o := openPair(t)
-	rng, want := rand.New(rand.NewPCG(1, 1)), map[string]bool{}
+	rng, want := rand.New(rand.NewPCG(seeds.Next(t), 1)), map[string]bool{}
 	const future = 1 << 46
 	for i := range 4 * recountBatch {
 		name := fmt.Sprint("{one}", rng.IntN(3*recountBatch))

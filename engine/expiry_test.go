@@ -10,6 +10,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // TestExpirySkipsCorruptRecord puts an undecodable record between two expiring keys in the same
@@ -74,6 +75,7 @@ func (e *expirer) lockedBatch(slot uint16, from []byte, begun bool) (next []byte
 // linear number of steps, however many batches that takes, including keys inserted before the
 // current batch's position.
 func TestBulkExpiryIsLinear(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	const n = 100 * expireBatch
 	clock := newFakeClock()

@@ -13,6 +13,8 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // indexTest randomly changes the expiry times of keys in a few slots, and tracks the expected index
@@ -89,8 +91,10 @@ func (it *indexTest) compare() {
 // TestExpiryIndex checks that an index reads the same whether it is in memory, in Pebble, or split
 // between them.
 func TestExpiryIndex(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
-	for seed := range uint64(4) {
+	for range soak.Size(1, 4) {
+		seed := seeds.Next(t)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			o := testOptions(vfs.NewMem())
@@ -176,7 +180,7 @@ func TestExpiredKeysAreNotDrained(t *testing.T) {
 
 func TestDueSlots(t *testing.T) {
 	t.Parallel()
-	e, rng := new(expiries), rand.New(rand.NewPCG(1, 1))
+	e, rng := new(expiries), rand.New(rand.NewPCG(seeds.Next(t), 0))
 	for now := int64(100); now < 400; now++ {
 		slot, at := uint16(rng.IntN(8)*boundSlots*3/4), now-5+rng.Int64N(40)
 		switch rng.IntN(3) {

@@ -27,6 +27,7 @@ import (
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // faults fails selected file system operations while it is enabled.
@@ -68,8 +69,8 @@ func syncsOf(part string) func(errorfs.Op) bool {
 
 // setOne sets a key in its own transaction, and waits until the write is stable.
 func setOne(s *Store, name, value string) error {
-	tx := s.NewTxn()
-	tx.Lock([]uint16{key(name).Slot}, true)
+	tx := s.lockKeys([]Key{key(name)}, true) // reuses a transaction; a new one takes 55 KB
+	defer s.embedded.Put(tx)
 	if err := tx.Put(key(name), stringHeader, []byte(value)); err != nil {
 		tx.Discard()
 		return err
@@ -628,7 +629,7 @@ func TestCorruption(t *testing.T) {
 	// Pebble treats a corrupt MANIFEST record as the end of the file. Reverting to an older version
 	// is harmless if the log still has all later writes; otherwise Open must fail.
 	for _, backlog := range []uint64{0, 1 << 30} {
-		for _, at := range []float64{0.05, 0.3, 0.6, 0.9} {
+		for _, at := range soak.Every(2, []float64{0.05, 0.3, 0.6, 0.9}) {
 			t.Run(fmt.Sprintf("manifest/backlog=%d/at=%v", backlog, at), func(t *testing.T) {
 				t.Parallel()
 				mem := build(t, true, backlog)
@@ -791,8 +792,8 @@ func healsReplica(t *testing.T, intact, corrupted *vfs.MemFS, o Options, n int, 
 // unreadable reads the keys written by fill, and returns the numbers of those that cannot be read.
 func unreadable(t testing.TB, s *Store, n int) (bad []int) {
 	t.Helper()
+	tx := s.NewTxn()
 	for i := range n {
-		tx := s.NewTxn()
 		k := key(fmt.Sprint("fill", i))
 		tx.Lock([]uint16{k.Slot}, false)
 		_, ok, err := tx.Get(k)

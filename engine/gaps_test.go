@@ -10,6 +10,8 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // gapsTest has one collection that is never resident, and drains in single steps.
@@ -115,12 +117,11 @@ func (g *gapsTest) change() {
 // those within gaps, however they interleave with the drainer.
 func TestGapSkippingSeesAllWrites(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("runs on one goroutine, and takes a minute under the race detector")
-	}
-	for seed := range uint64(2) {
-		g, withGaps := newGapsTest(t, seed, 2000), 0
-		for range 600 {
+	seeds.SkipSequential(t)
+	rounds := soak.Size(150, 600)
+	for range soak.Size(1, 2) {
+		g, withGaps := newGapsTest(t, seeds.Next(t), 2000), 0
+		for range rounds {
 			switch n := g.rng.IntN(10); {
 			case n < 5:
 				g.change()
@@ -140,7 +141,7 @@ func TestGapSkippingSeesAllWrites(t *testing.T) {
 			}
 			tx.Discard()
 		}
-		if withGaps < 100 {
+		if withGaps < rounds/6 {
 			t.Errorf("only %d iterations had gaps", withGaps)
 		}
 	}
@@ -150,7 +151,8 @@ func TestGapSkippingSeesAllWrites(t *testing.T) {
 // old element precedes all popped ones.
 func TestQueueBehindAnOldElement(t *testing.T) {
 	t.Parallel()
-	const elements = 4000
+	seeds.SkipSequential(t)
+	elements := soak.Size(1500, 4000)
 	for _, reverse := range []bool{false, true} {
 		g := newGapsTest(t, 1, elements)
 		for taken := 1; taken < elements-10; taken++ {

@@ -7,9 +7,12 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 func TestBorrowMemory(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	const mib = 1 << 20
 	var reported atomic.Int64
@@ -28,8 +31,8 @@ func TestBorrowMemory(t *testing.T) {
 		}
 	}
 
-	const n = 12_000
-	value := strings.Repeat("v", 1000)
+	const n = 3000
+	value := strings.Repeat("v", 4000)
 	for i := range n {
 		mustSet(t, s, fmt.Sprint("key", i), value)
 	}

@@ -16,6 +16,8 @@ import (
 
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // checkStore runs Check and fails the test on any problem.
@@ -399,7 +401,8 @@ func (mt *modelTest) compareAll() {
 
 func TestModel(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(6) {
+	for range seeds.Cases(soak.Size(2, 6)) {
+		seed := seeds.Next(t)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			runModel(t, seed, 400)

@@ -14,6 +14,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // inTxn runs fn in a transaction with the slot locked.
@@ -145,7 +146,7 @@ func TestReclaimCollection(t *testing.T) {
 			o.FreeSpaceReserve = 1
 			s := openTest(t, fs.PathJoin(t.TempDir(), "d"), o)
 			const elements = 20_000
-			rng := rand.New(rand.NewPCG(1, 1))
+			rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 			k := key("collection")
 			h := keys.Header{Type: keys.TypeSet, Encoding: keys.EncodingSpread, Count: elements}
 			for n := 0; n < elements; {

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // corruptStore returns a store that was killed with 2000 keys, and has a flipped bit in the log
@@ -83,6 +84,7 @@ func wantIntact(t *testing.T, mem vfs.FS) {
 
 // TestRepairLog checks that unapplied records are preserved up to the corruption.
 func TestRepairLog(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	mem := corruptStore(t, false, 1)
 	if s, err := Open("d", testOptions(mem)); err == nil {

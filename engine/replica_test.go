@@ -15,6 +15,7 @@ import (
 	"github.com/cairndb/cairn/engine/fsutil"
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // catchUp applies one store's log to another, in pieces of random size.
@@ -105,7 +106,7 @@ func TestApplyReplicated(t *testing.T) {
 	b := openTest(t, "/b", o)
 	mt := &modelTest{t: t, rng: rng, s: a, tx: a.NewTxn(), m: model{}, clock: clock, names: 300}
 	for round := range 6 {
-		for range 120 {
+		for range seeds.Cases(soak.Size(60, 120)) {
 			mt.group()
 		}
 		for caughtUp := false; !caughtUp; { // the reclaimer may write at any time
@@ -262,7 +263,7 @@ func TestInstallCrash(t *testing.T) {
 	t.Parallel()
 	src := openTest(t, "/src", testOptions(vfs.NewMem()))
 	fill(t, src, 300)
-	for _, percent := range []int{0, 50, 100} {
+	for _, percent := range soak.Size([]int{0, 50}, []int{0, 50, 100}) {
 		installed := false
 		for at := 0; ; at++ {
 			fs := vfs.NewCrashableMem()
@@ -388,7 +389,7 @@ func openPair(t *testing.T) (primary, replica *Store, o Options) {
 // is empty, while the deletion is still unsaved on the replica. The key must not reappear.
 func TestFlushAllWithUnsavedDelete(t *testing.T) {
 	t.Parallel()
-	rng := rand.New(rand.NewPCG(1, 1))
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 1))
 	a, b, o := openPair(t)
 	flush := func(stores ...*Store) {
 		t.Helper()
@@ -438,7 +439,7 @@ func TestFlushAllWithUnsavedDelete(t *testing.T) {
 // have the same value.
 func TestReadsWhileFollowing(t *testing.T) {
 	t.Parallel()
-	rng := rand.New(rand.NewPCG(1, 1))
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 1))
 	a, b, _ := openPair(t)
 	names := []string{"{x}1", "{x}2", "{x}3"}
 	stop := make(chan struct{})

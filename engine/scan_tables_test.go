@@ -11,6 +11,7 @@ import (
 
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestScanOfTableFiles compares scans with a model while records are in the record cache, in
@@ -42,8 +43,8 @@ func TestScanOfTableFiles(t *testing.T) {
 		}
 		return direct
 	}
-	for round := range 12 {
-		for range 1500 {
+	for round := range soak.Size(8, 12) {
+		for range soak.Size(500, 1500) {
 			i := rng.IntN(4000)
 			name := fmt.Sprintf("{%d}%d", i%(1+i%3*100), i) // one large slot and many small ones
 			if rng.IntN(5) == 0 {

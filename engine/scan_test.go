@@ -15,6 +15,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // slotModel pairs one slot of a store with a map from names to expiry times (0 for none).
@@ -111,7 +112,8 @@ func (m *slotModel) first(n int) {
 func TestOrderedSlot(t *testing.T) {
 	t.Parallel()
 	seeds.SkipSequential(t)
-	for seed := range uint64(3) {
+	for range soak.Size(1, 3) {
+		seed := seeds.Next(t)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			m := &slotModel{t: t, rng: rand.New(rand.NewPCG(seed, 0)), clock: newFakeClock(), slot: keys.Slot([]byte("{a}")), keys: map[string]int64{}, names: 3000}
@@ -164,7 +166,7 @@ func TestScanWithConcurrentWriters(t *testing.T) {
 	defer halt()
 	for w := range 2 {
 		writers.Go(func() {
-			rng, tx := rand.New(rand.NewPCG(uint64(w), 0)), s.NewTxn()
+			rng, tx := rand.New(rand.NewPCG(seeds.Next(t), uint64(w))), s.NewTxn()
 			for {
 				select {
 				case <-stop:
@@ -189,7 +191,7 @@ func TestScanWithConcurrentWriters(t *testing.T) {
 			}
 		})
 	}
-	for range 150 {
+	for range seeds.Cases(soak.Size(80, 150)) {
 		seen := map[string]int{}
 		for cursor, begun := uint64(0), false; !begun || cursor != 0; begun = true {
 			var err error
@@ -271,6 +273,7 @@ func TestEmptyingSlot(t *testing.T) {
 // TestScanAfterChurn checks that scans do not get more expensive, in memory or in Pebble, when each
 // new key replaces the oldest.
 func TestScanAfterChurn(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	const n, changes = 1000, 40_000
 	s, slot := openTest(t, "d", testOptions(vfs.NewMem())), keys.Slot([]byte("{a}"))

@@ -24,6 +24,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // storedSlot returns a slot's stored data by key, with logical database numbers. There must be no
@@ -374,7 +375,7 @@ func showSlot(t *testing.T, out *strings.Builder, s *Store, slot uint16) {
 // all stored bytes. The target's replica must match too.
 func TestMoveModel(t *testing.T) {
 	t.Parallel()
-	for range 4 {
+	for range seeds.Cases(soak.Size(2, 4)) {
 		seed := seeds.Next(t)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
@@ -488,7 +489,8 @@ func TestMoveUnderWriters(t *testing.T) {
 		}
 		return tx.Commit()
 	}
-	tx, rng := source.NewTxn(), rand.New(rand.NewPCG(1, 2))
+	seed := seeds.Next(t)
+	tx, rng := source.NewTxn(), rand.New(rand.NewPCG(seed, writers))
 	for range names {
 		if err := write(tx, rng); err != nil {
 			t.Fatal(err)
@@ -498,10 +500,10 @@ func TestMoveUnderWriters(t *testing.T) {
 	var done sync.WaitGroup
 	for i := range writers {
 		done.Go(func() {
-			tx, rng := source.NewTxn(), rand.New(rand.NewPCG(uint64(i), 3))
+			tx, rng := source.NewTxn(), rand.New(rand.NewPCG(seed, uint64(i)))
 			// Without a bound, the writers outrun the mover on a busy machine, and each tail takes
 			// longer than the one before.
-			for range 10_000 {
+			for range seeds.Cases(soak.Size(4000, 10_000)) {
 				select {
 				case <-stop:
 					return
@@ -556,7 +558,7 @@ func TestMoveCrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	batches := smaller(t, large, 20<<10)
-	for range 12 {
+	for range soak.Size(4, 12) {
 		seed := seeds.Next(t)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()

@@ -19,6 +19,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // fork is a pair of stores whose logs diverge: the old primary in /a, and the new one.
@@ -149,7 +150,7 @@ func (fn writerFunc) Write(p []byte) (int, error) { return fn(p) }
 // whatever it wrote to slots and whatever the new primary has written since.
 func TestSlotRepair(t *testing.T) {
 	t.Parallel()
-	for range 8 {
+	for range seeds.Cases(soak.Size(2, 8)) {
 		seed := seeds.Next(t)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
@@ -297,6 +298,7 @@ func TestSlotRepairCrash(t *testing.T) {
 // TestSlotRepairRejects checks that a repair is rejected if the divergent records are store-wide or
 // unavailable, or if the staged data belongs to another store.
 func TestSlotRepairRejects(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	wantRejected := func(name string, err error) {
 		t.Helper()

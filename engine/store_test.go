@@ -50,8 +50,8 @@ func mustPut(t testing.TB, tx *Txn, name, value string, expireAt int64) {
 
 func get(t testing.TB, s *Store, name string) (string, bool) {
 	t.Helper()
-	tx := s.NewTxn()
-	tx.Lock([]uint16{key(name).Slot}, false)
+	tx := s.lockKeys([]Key{key(name)}, false)
+	defer s.embedded.Put(tx)
 	defer tx.Discard()
 	r, ok, err := tx.Get(key(name))
 	if err != nil {

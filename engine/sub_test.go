@@ -13,6 +13,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestWalkSub compares iterations with a sorted list, in both directions and including the
@@ -20,7 +21,7 @@ import (
 func TestWalkSub(t *testing.T) {
 	t.Parallel()
 	s := openTest(t, "d", testOptions(vfs.NewMem()))
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 2))
 	const slot = 5
 	model := map[string]string{}
 	var id uint64
@@ -116,7 +117,7 @@ type subsTest struct {
 
 // newSubsTest uses collections with the given names, which must be in different slots.
 func newSubsTest(t *testing.T, s *Store, names ...string) *subsTest {
-	st := &subsTest{t: t, rng: rand.New(rand.NewPCG(3, 4)), s: s, names: map[uint16]Key{}, subs: map[uint16]map[string]string{}, ranged: map[string]bool{}}
+	st := &subsTest{t: t, rng: rand.New(rand.NewPCG(seeds.Next(t), 4)), s: s, names: map[uint16]Key{}, subs: map[uint16]map[string]string{}, ranged: map[string]bool{}}
 	for _, name := range names {
 		k := key(name)
 		st.slots = append(st.slots, k.Slot)
@@ -281,7 +282,7 @@ func TestSubCache(t *testing.T) {
 	b := openTest(t, "/b", o)
 	st := newSubsTest(t, a, "a", "b", "c")
 	for round := range 12 {
-		for range 60 {
+		for range soak.Size(20, 60) {
 			st.group()
 			if st.rng.IntN(10) == 0 {
 				st.renew(func() {})

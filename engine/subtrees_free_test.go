@@ -14,6 +14,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/timeslice"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // TestDrainedTreeIsFreed checks that a tree that is no longer accounted for is garbage collected,
@@ -53,6 +54,7 @@ func TestDrainedTreeIsFreed(t *testing.T) {
 // TestRangeDeletionUnlinksTrees checks that a range deletion creates point tombstones only for the
 // sub-keys in the drainer's open batch, and leaves nothing in Pebble, wherever the drainer is.
 func TestRangeDeletionUnlinksTrees(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	for _, resident := range []bool{true, false} {
 		for _, batches := range []int{0, 1, 3, 1000} {

@@ -15,6 +15,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // stepsTest modifies collections while it advances the drain manually, one batch at a time.
@@ -237,7 +238,8 @@ func (st *stepsTest) change() {
 func TestDrainBySteps(t *testing.T) {
 	t.Parallel()
 	seeds.SkipSequential(t)
-	for seed := range uint64(2) {
+	for range soak.Size(1, 2) {
+		seed := seeds.Next(t)
 		for _, replica := range []bool{false, true} {
 			t.Run(fmt.Sprintf("seed=%d/replica=%v", seed, replica), func(t *testing.T) { testDrainBySteps(t, seed, replica) })
 		}
@@ -268,7 +270,7 @@ func testDrainBySteps(t *testing.T, seed uint64, replica bool) {
 func (st *stepsTest) steps() {
 	st.d.drainer.mu.Lock()
 	defer st.d.drainer.mu.Unlock()
-	for i := range 800 {
+	for i := range soak.Size(420, 800) {
 		st.change()
 		switch {
 		case i%10 == 0:

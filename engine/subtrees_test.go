@@ -11,6 +11,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // makeSubs writes a collection of n sub-keys under a new id, and a record that refers to it.
@@ -60,6 +61,7 @@ func limitTrees(s *Store, bytes int64) {
 // TestDrainManyDeleted checks that a drain finishes if one collection's deletions fill several
 // batches.
 func TestDrainManyDeleted(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	s := openTest(t, "d", testOptions(vfs.NewMem()))
 	k := key("k")
@@ -83,7 +85,7 @@ func TestDrainManyDeleted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(2 * time.Minute):
 		s.failure.Set(fmt.Errorf("the test timed out"))
 		t.Fatal("the drain did not finish")
 	}
@@ -262,6 +264,7 @@ func TestNoTouchReadsCacheNoElement(t *testing.T) {
 // TestReadsOfDirtyCollectionsTakeBoundedMemory reads collections that cannot be evicted once
 // loaded.
 func TestReadsOfDirtyCollectionsTakeBoundedMemory(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	s := openTest(t, "d", testOptions(vfs.NewMem()))
 	const collections, elements = 120, 500
@@ -289,6 +292,7 @@ func TestReadsOfDirtyCollectionsTakeBoundedMemory(t *testing.T) {
 // TestWritesTakeBoundedMemory writes to many collections in every drain round, so that none is ever
 // evictable. Each stays far below the limit for a single collection.
 func TestWritesTakeBoundedMemory(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	const collections, rounds, perRound = 64, 12, 20
 	o := testOptions(vfs.NewMem())

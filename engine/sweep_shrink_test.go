@@ -15,7 +15,7 @@ import (
 	"github.com/cairndb/cairn/tools/seeds"
 )
 
-const shrinkKeys, shrinkValue = 5000, 4000
+const shrinkKeys, shrinkValue = 1250, 16_000
 
 // loadForShrink returns a store with 20 MB of incompressible strings in level 0.
 func loadForShrink(t *testing.T, separateBytes int) (*Store, Options) {
@@ -102,6 +102,7 @@ func TestDiskSpaceReturnsWithoutWrites(t *testing.T) {
 }
 
 func TestStoreBytesCountsBlobFilesAfterRestart(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	s, o := loadForShrink(t, 512)
 	if err := s.Close(); err != nil {

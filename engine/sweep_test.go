@@ -12,6 +12,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/sweep"
 	"github.com/cairndb/cairn/engine/keys"
+	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/tools/poll"
 )
 
@@ -137,7 +138,7 @@ func TestSweepOfLevelZero(t *testing.T) {
 func TestDueSweepSuspendsPacing(t *testing.T) {
 	t.Parallel()
 	o := testOptions(vfs.Default)
-	o.RecordCacheBytes = 1 << 20
+	o.RecordCacheBytes, o.SyncPolicy = 1<<20, wal.No
 	s := openTest(t, t.TempDir(), o)
 	rng, value := rand.NewChaCha8([32]byte{3}), make([]byte, 400)
 	for i := range 10_000 {

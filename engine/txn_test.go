@@ -17,6 +17,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // TestTransfers moves amounts between accounts from several goroutines, some of which group
@@ -48,7 +49,7 @@ func TestTransfers(t *testing.T) {
 	var wg sync.WaitGroup
 	for w := range workers {
 		wg.Go(func() {
-			rng := rand.New(rand.NewPCG(uint64(w), 2))
+			rng := rand.New(rand.NewPCG(seeds.Next(t), uint64(w)))
 			tx := s.NewTxn()
 			for range rounds {
 				a, b := rng.IntN(accounts), rng.IntN(accounts)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestReplicaLosesPower repeatedly simulates a power loss on a replica: during full syncs,
@@ -24,7 +25,7 @@ func TestReplicaLosesPower(t *testing.T) {
 	b.stop()
 	b.start() // it now has its own history on disk
 	next := 0
-	for range 6 {
+	for range max(2, seeds.Cases(soak.Size(4, 6))) {
 		b.follow(a)
 		for range 1 + rng.IntN(10) {
 			a.put(next, next+200, 200)

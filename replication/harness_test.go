@@ -22,6 +22,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -53,14 +54,17 @@ type node struct {
 // must pass Check.
 func newNode(t testing.TB, name string, change ...func(*node)) *node {
 	t.Helper()
-	n := &node{t: t, name: name, dir: t.TempDir(), o: engine.Options{
-		FS: vfs.Default, CacheBytes: 8 << 20, RecordCacheBytes: 1 << 20, MemTableBytes: 1 << 20,
+	n := &node{t: t, name: name, dir: "/data", o: engine.Options{
+		FS: vfs.NewMem(), CacheBytes: 8 << 20, RecordCacheBytes: 1 << 20, MemTableBytes: 1 << 20,
 		LogSegmentBytes: 1 << 20, FreeSpaceReserve: 1, SyncPolicy: wal.EverySec,
 	}}
 	n.set = DefaultSettings()
 	n.set.Timeout = testTimeout
 	if os.Getenv("CAIRN_TEST_LOG") != "" {
 		n.o.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("node", name)
+	}
+	if _, benchmark := t.(*testing.B); benchmark || soak.Enabled {
+		onDisk(n)
 	}
 	for _, c := range change {
 		c(n)
@@ -75,6 +79,9 @@ func newNode(t testing.TB, name string, change ...func(*node)) *node {
 	})
 	return n
 }
+
+// onDisk gives a node a real directory. The default is memory, because a busy disk syncs slowly.
+func onDisk(n *node) { n.dir, n.o.FS = n.t.TempDir(), vfs.Default }
 
 func (n *node) start() {
 	n.t.Helper()

@@ -8,6 +8,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestStreamFromFirstRecord checks that a new replica streams from the first record.
@@ -31,13 +34,14 @@ func TestStreamFromFirstRecord(t *testing.T) {
 func TestFullSyncWhileWriting(t *testing.T) {
 	t.Parallel()
 	a, b := newNode(t, "a"), newNode(t, "b")
-	b.put(0, 3000, 500)
+	n := soak.Size(1000, 10_000)
+	b.put(0, n/4, 500)
 	b.stop()
 	b.start() // its data is flushed, so it cannot rewind
-	a.put(0, 10000, 500)
+	a.put(0, n, 5_000_000/n)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if err := a.tryPut(5000, 20000, 300); err != nil {
+		if err := a.tryPut(n/2, 2*n, 3_000_000/n); err != nil {
 			t.Error(err)
 		}
 	})
@@ -53,19 +57,19 @@ func TestFullSyncWhileWriting(t *testing.T) {
 // partway and the primary overwrites some in the meantime.
 func TestFullSyncWithBlobFiles(t *testing.T) {
 	t.Parallel()
-	for _, cut := range []bool{false, true} {
+	for _, cut := range seeds.Sample([]bool{true, false}) {
 		t.Run(fmt.Sprintf("cut=%v", cut), func(t *testing.T) {
 			t.Parallel()
 			plain := func(n *node) { n.o.Compression = "none" } // the values are all the same
-			a := newNode(t, "a", plain)
+			a := newNode(t, "a", onDisk, plain)
 			for range 2 {
-				a.put(0, 3000, 2000)
+				a.put(0, 750, 8000)
 				if err := a.m.Store().Flush(context.Background()); err != nil {
 					t.Fatal(err)
 				}
 			}
 			var connections atomic.Int64
-			b := newNode(t, "b", plain, func(n *node) {
+			b := newNode(t, "b", onDisk, plain, func(n *node) {
 				n.wrap = func(c net.Conn) net.Conn {
 					left := new(atomic.Int64)
 					left.Store(1 << 40)
@@ -75,11 +79,11 @@ func TestFullSyncWithBlobFiles(t *testing.T) {
 					return &breaker{Conn: c, left: left}
 				}
 			})
-			b.put(0, 500, 1000)
+			b.put(0, 125, 4000)
 			b.stop()
 			b.start()
 			b.follow(a)
-			a.put(1000, 1500, 700)
+			a.put(250, 375, 2800)
 			converge(t, a, b)
 			st := b.m.Status()
 			if a.m.Status().FullSyncs == 0 || cut && (st.Reused == 0 || connections.Load() < 4) {

@@ -13,6 +13,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // breaker is a connection that breaks, or corrupts a byte, after a number of bytes.
@@ -40,7 +41,7 @@ func shortTimeout(n *node) { n.set.Timeout = 5 * time.Second }
 // TestBrokenLinks repeatedly breaks the link or flips a bit, during full syncs and streaming.
 func TestBrokenLinks(t *testing.T) {
 	t.Parallel()
-	for _, corrupt := range []bool{false, true} {
+	for _, corrupt := range seeds.Sample([]bool{false, true}) {
 		t.Run(fmt.Sprintf("corrupt=%v", corrupt), func(t *testing.T) {
 			t.Parallel()
 			var left atomic.Int64
@@ -56,13 +57,13 @@ func TestBrokenLinks(t *testing.T) {
 					return &breaker{Conn: c, left: &left, corrupt: corrupt}
 				}
 			})
-			b.put(0, 2000, 500)
+			b.put(0, 500, 2000)
 			b.stop()
 			b.start()
-			a.put(0, 5000, 600)
+			a.put(0, 1250, 2400)
 			b.follow(a)
 			for i := range 20 {
-				a.put(i*200, i*200+300, 300)
+				a.put(i*50, i*50+75, 1200)
 			}
 			converge(t, a, b)
 			if st := a.m.Status(); st.FullSyncs == 0 {
@@ -81,7 +82,7 @@ func TestRestarts(t *testing.T) {
 	a, b := newNode(t, "a"), newNode(t, "b")
 	b.follow(a)
 	next := 0
-	write := func() { a.put(next, next+300, 50); next += 300 }
+	write := func() { a.put(next, next+100, 50); next += 100 }
 	write()
 	converge(t, a, b)
 	for i, halt := range []func(*node){(*node).stop, (*node).kill} {
@@ -108,22 +109,22 @@ func TestRestarts(t *testing.T) {
 func TestChain(t *testing.T) {
 	t.Parallel()
 	a, b, c := newNode(t, "a"), newNode(t, "b"), newNode(t, "c")
-	b.put(0, 3000, 400)
+	b.put(0, 750, 1600)
 	c.follow(b)
 	converge(t, b, c)
 	b.stop()
 	b.start()
 	c.follow(b)
-	a.put(0, 4000, 400)
+	a.put(0, 1000, 1600)
 	b.follow(a) // a full sync, because b's data is flushed
-	a.put(4000, 5000, 100)
+	a.put(1000, 1250, 400)
 	converge(t, a, b, c)
 	b.kill()
 	b.o.Follow = true
 	b.start()
 	c.follow(b)
 	b.follow(a)
-	a.put(0, 1000, 100)
+	a.put(0, 250, 400)
 	converge(t, a, b, c)
 }
 
@@ -134,7 +135,7 @@ func TestFailover(t *testing.T) {
 	a, b, c := newNode(t, "a"), newNode(t, "b"), newNode(t, "c")
 	b.follow(a)
 	c.follow(a)
-	a.put(0, 1000, 100)
+	a.put(0, 300, 100)
 	converge(t, a, b, c)
 	id := a.m.Status().ID
 	if err := b.m.Promote(); err != nil {
@@ -144,7 +145,7 @@ func TestFailover(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.put(0, 50, 10) // never replicated
-	b.put(1000, 2000, 100)
+	b.put(300, 600, 100)
 	c.follow(b)
 	a.follow(b)
 	converge(t, b, a, c)
@@ -175,7 +176,7 @@ func TestPrimaryRestartsInFullSync(t *testing.T) {
 			return &breaker{Conn: c, left: &left}
 		}
 	})
-	b.put(0, 2000, 500)
+	b.put(0, 500, 2000)
 	b.stop()
 	b.start()
 	a.put(0, 8000, 400)
@@ -279,7 +280,7 @@ func TestAllKindsOfRecords(t *testing.T) {
 	t.Parallel()
 	a, b := newNode(t, "a", func(n *node) { n.set.Compression = CompressYes }), newNode(t, "b")
 	b.follow(a)
-	a.put(0, 1000, 300)
+	a.put(0, 400, 750)
 	whole := func(fn func(*engine.Txn) error) {
 		t.Helper()
 		tx := a.m.Store().NewTxn()

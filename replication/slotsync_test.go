@@ -2,8 +2,10 @@ package replication
 
 import (
 	"context"
+	"maps"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -13,6 +15,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // backlog retains the log of data that has already been flushed.
@@ -38,7 +41,7 @@ func diverge(t *testing.T, a, b *node, tail func()) {
 // exactly the slots that they touch are fetched.
 func TestDivergentTailOnDisk(t *testing.T) {
 	t.Parallel()
-	a, b, c := newNode(t, "a", backlog), newNode(t, "b", backlog), newNode(t, "c", backlog)
+	a, b, c := newNode(t, "a", onDisk, backlog), newNode(t, "b", onDisk, backlog), newNode(t, "c", backlog)
 	diverge(t, a, b, func() {
 		a.put(0, 60, 10)
 		a.put(5000, 5020, 10)
@@ -102,7 +105,7 @@ func remove(t *testing.T, n *node, name string) {
 // or is incomplete, or when a repair would exceed the size of the store.
 func TestDivergentTailNeedsFullSync(t *testing.T) {
 	t.Parallel()
-	for name, tail := range map[string]func(*testing.T, *node){
+	tails := map[string]func(*testing.T, *node){
 		"flushall": func(t *testing.T, a *node) {
 			tx := a.m.Store().NewTxn()
 			tx.LockWorld()
@@ -116,11 +119,12 @@ func TestDivergentTailNeedsFullSync(t *testing.T) {
 		},
 		"dropped": func(t *testing.T, a *node) {
 			for i := range 10 {
-				a.put(i*500, i*500+500, 1000)
+				a.put(i*100, i*100+100, 5000)
 			}
 		},
 		"much": func(_ *testing.T, a *node) { a.put(0, 1000, 10) },
-	} {
+	}
+	for _, name := range seeds.Sample(slices.Sorted(maps.Keys(tails))) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			a, b := newNode(t, "a", func(n *node) {
@@ -128,7 +132,7 @@ func TestDivergentTailNeedsFullSync(t *testing.T) {
 					backlog(n)
 				}
 			}), newNode(t, "b", backlog)
-			diverge(t, a, b, func() { tail(t, a) })
+			diverge(t, a, b, func() { tails[name](t, a) })
 			b.m.mu.Lock()
 			b.m.smallRepair = 1
 			b.m.mu.Unlock()
@@ -151,7 +155,7 @@ func TestDivergentTailNeedsFullSync(t *testing.T) {
 // then falls back to a full sync.
 func TestBrokenRepair(t *testing.T) {
 	t.Parallel()
-	for _, corrupt := range []bool{false, true} {
+	for _, corrupt := range seeds.Sample([]bool{false, true}) {
 		var left atomic.Int64
 		left.Store(1 << 40)
 		var dials, always atomic.Int64
@@ -188,7 +192,7 @@ func TestRepairLosesPower(t *testing.T) {
 	a := newNode(t, "a", backlog, func(n *node) { n.dir, n.o.FS = "/data", disk })
 	b := newNode(t, "b", backlog)
 	diverge(t, a, b, func() { a.put(0, 300, 100) })
-	for range 8 {
+	for range max(2, seeds.Cases(soak.Size(4, 8))) {
 		a.follow(b)
 		b.put(rng.IntN(500), 500+rng.IntN(500), 100)
 		at := b.m.Store().End()

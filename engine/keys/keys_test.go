@@ -5,6 +5,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 func TestSlot(t *testing.T) {
@@ -29,7 +31,7 @@ func TestSlot(t *testing.T) {
 
 func TestCRC16SlicedAgainstBitwise(t *testing.T) {
 	t.Parallel()
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	for range 2000 {
 		p := make([]byte, rng.IntN(70))
 		for i := range p {
@@ -199,7 +201,7 @@ func BenchmarkHash(b *testing.B) {
 // one that it has written instead of decoding it.
 func TestPlainRoundTrip(t *testing.T) {
 	t.Parallel()
-	rng, plain := rand.New(rand.NewPCG(1, 2)), 0
+	rng, plain := rand.New(rand.NewPCG(seeds.Next(t), 0)), 0
 	for range 20_000 {
 		h := Header{
 			Type: Type(rng.IntN(18)), Encoding: Encoding(rng.IntN(3)), Timed: rng.IntN(4) == 0,

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // segmentFiles returns the paths of the segments, oldest first.
@@ -51,6 +53,7 @@ func makeLog(t testing.TB, n int, clean bool) *vfs.MemFS {
 // TestFlippedBit checks that a bit flip anywhere is detected, either by Open or when the record is
 // read. A wrong record is never returned, and none is missing after a clean shutdown.
 func TestFlippedBit(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	const n = 12
 	fs := makeLog(t, n, true)

@@ -9,6 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // flipRecord flips a bit in the payload of the i-th record.
@@ -167,12 +169,13 @@ func readFrom(fs vfs.FS, from uint64) ([]Record, error) {
 // TestRepairCrash checks that a crash at any point in a repair leaves a log that either fails to
 // open or holds the retained records, and that the repair can be repeated.
 func TestRepairCrash(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	const n = 40
 	errStop := errors.New("stop")
 	for _, needed := range []int{0, 5, 21, 30} {
 		for stop := 1; ; stop++ {
-			rng := rand.New(rand.NewPCG(uint64(needed), uint64(stop)))
+			rng := rand.New(rand.NewPCG(seeds.Next(t), uint64(stop)))
 			fs := makeLog(t, n, false)
 			l, err := Open(testDir, Options{FS: fs, ReadOnly: true})
 			if err != nil {

@@ -10,6 +10,7 @@ import (
 	"testing/iotest"
 
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // none is Valkey's encoding of "no expiry".
@@ -163,7 +164,7 @@ func TestTemplates(t *testing.T) {
 func TestLongValues(t *testing.T) {
 	seeds.SkipSequential(t)
 	t.Parallel()
-	const n = 300_000
+	n := soak.Size(5000, 300_000)
 	element := func(i int) string { return fmt.Sprintf("element %08d", i) }
 	var list, set, hash, zset, packed strings.Builder
 	for i := range n {
@@ -178,7 +179,7 @@ func TestLongValues(t *testing.T) {
 		w.string([]byte(element(i)))
 	}
 	packed.Write(w.finish())
-	count := string(appendLength(nil, n))
+	count := string(appendLength(nil, uint64(n)))
 	values := []string{
 		"\x12\x01l" + count + list.String(), "\x02\x01s" + count + set.String(), "\x18\x01h" + little(8, 1000) + count + hash.String(),
 		"\x05\x01z" + count + zset.String(), "\x12\x01p\x01\x02" + blob(packed.String()), "\x00\x03end\x01v",
@@ -190,6 +191,7 @@ func TestLongValues(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		f.maxPayload = soak.Size(64<<10, maxPayload)
 		for {
 			e, err := f.Next()
 			if err == io.EOF {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // fileOf builds a file from parts and appends its checksum.
@@ -191,7 +193,7 @@ func TestFileMutations(t *testing.T) {
 			redis = append(redis, part)
 		}
 	}
-	r := rand.New(rand.NewPCG(1, 2))
+	r := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	for n := range 3000 {
 		head, parts := "REDIS0017", redis
 		if n%4 == 0 {

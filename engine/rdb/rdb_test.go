@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cairndb/cairn/tools/seeds"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -46,8 +47,9 @@ func TestRedisPayloadInterop(t *testing.T) {
 	}
 	defer redis.Close()
 	random := make([]byte, 300)
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	for i := range random {
-		random[i] = byte(rand.IntN(4))
+		random[i] = byte(rng.IntN(4))
 	}
 	values := []string{"", "0", "-1", "127", "128", "-128", "-129", "32767", "32768", "-32769", "2147483647", "-2147483648",
 		"2147483648", "012", "9223372036854775807", "hello", strings.Repeat("a", 63), strings.Repeat("a", 64), strings.Repeat("ab", 8191),

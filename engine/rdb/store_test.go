@@ -13,6 +13,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // scratchStore stores payloads in a private store and dumps them again.
@@ -182,7 +183,7 @@ func TestLargeCollections(t *testing.T) {
 		kindZSet2: func(i int) string { return double(float64(i % 1000)) },
 	} {
 		for _, n := range []int{2 * types.BulkThreshold, maxBatch + 20_000} {
-			if n > maxBatch && testing.Short() {
+			if n > maxBatch && kind != kindSet && !soak.Enabled {
 				continue
 			}
 			size := 0

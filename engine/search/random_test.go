@@ -11,13 +11,14 @@ import (
 	"github.com/cairndb/cairn/engine/search/searchtest"
 	"github.com/cairndb/cairn/engine/search/source"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // Random schemas, writes and queries give the same results through the index as by evaluating every
 // key: on one shard, on several, as rows, and inside a transaction.
 func TestAgreesWithEvaluator(t *testing.T) {
 	t.Parallel()
-	for range seeds.Cases(8) {
+	for range seeds.Cases(soak.Size(4, 8)) {
 		t.Run("", func(t *testing.T) {
 			seed := seeds.Next(t)
 			w := searchtest.New(seed, "i", 20+int(seed%3)*40)

@@ -9,13 +9,14 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // TestBulkMatchesOneByOne checks that a set or hash created from many elements, including
 // duplicates, is stored exactly as if they had been added one at a time.
 func TestBulkMatchesOneByOne(t *testing.T) {
 	t.Parallel()
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	var args [][]byte
 	for range 4 * BulkThreshold {
 		args = append(args, fmt.Append(nil, "name", rng.IntN(2*BulkThreshold)))

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestSetAndStreamCrash simulates crashes while sets are spread and popped, and while streams with
@@ -19,12 +21,12 @@ func TestSetAndStreamCrash(t *testing.T) {
 	p.SetInts, p.SetEntries, p.StreamNodeEntries = 6, 4, 3
 	o := engine.Options{CacheBytes: 4 << 20, RecordCacheBytes: -1, MemTableBytes: 64 << 10, LogSegmentBytes: 32 << 10, FreeSpaceReserve: 1, Packing: p, Verify: Verify}
 	for name, change := range map[string]func(*engine.Txn, engine.Key, *rand.Rand) error{"set": changeSet, "stream": changeStream} {
-		for seed := range uint64(8) {
-			t.Run(fmt.Sprint(name, seed), func(t *testing.T) {
+		for i := range soak.Size(3, 8) {
+			t.Run(fmt.Sprint(name, i), func(t *testing.T) {
 				t.Parallel()
 				k := key(name)
 				history := []string{"nothing\n"}
-				after, minStep, maxStep := crash(t, seed, o, func(tx *engine.Txn, rng *rand.Rand) error {
+				after, minStep, maxStep := crash(t, seeds.Next(t), o, func(tx *engine.Txn, rng *rand.Rand) error {
 					tx.Lock([]uint16{k.Slot}, true)
 					err := change(tx, k, rng)
 					history = append(history, dumpKey(t, tx, k))

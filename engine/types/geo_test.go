@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // TestTrigIsExact checks that the functions return the same doubles as the C library.
@@ -81,7 +83,7 @@ func TestShapeIsCovered(t *testing.T) {
 // TestSortByDistance compares the partial sort with a full sort.
 func TestSortByDistance(t *testing.T) {
 	t.Parallel()
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	for range 300 {
 		points := make([]GeoPoint, 1+rng.IntN(100))
 		for i := range points {

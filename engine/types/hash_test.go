@@ -15,6 +15,8 @@ import (
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestHashStored checks the stored data after each step. Each input line is an operation on the
@@ -395,7 +397,8 @@ func TestExpiryOfLastLongField(t *testing.T) {
 // TestHashCrash simulates crashes while hashes with expiring fields are being spread.
 func TestHashCrash(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(12) {
+	for range soak.Size(4, 12) {
+		seed := seeds.Next(t)
 		var history []map[string]modelField
 		k := key("h")
 		model := map[string]modelField{}

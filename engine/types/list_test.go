@@ -14,6 +14,7 @@ import (
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // wantIntact checks all stored data of a list against its elements.
@@ -323,7 +324,7 @@ func TestListRespacing(t *testing.T) {
 	p := engine.DefaultPacking()
 	p.Bytes = 10
 	s.SetPacking(p)
-	rng := rand.New(rand.NewPCG(1, 1))
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 1))
 	m := &listModel{tx: s.NewTxn(), k: key("k")}
 	m.tx.Lock([]uint16{m.k.Slot}, true)
 	defer m.tx.Discard()

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // orderedSet is a collection of elements under one prefix, with its order index and a model.
@@ -93,7 +94,7 @@ func (s *orderedSet) wantOrder(t *testing.T, rng *rand.Rand) {
 func TestOrder(t *testing.T) {
 	t.Parallel()
 	s := openStore(t)
-	rng := rand.New(rand.NewPCG(3, 4))
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	const slot, elements, markers = 9, 's', 'c'
 	set := &orderedSet{}
 	var id uint64

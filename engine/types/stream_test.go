@@ -15,6 +15,7 @@ import (
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // streamTest is a stream with a clock that the test steps control.
@@ -266,12 +267,12 @@ func subText(sub []byte) string {
 // deletions, and compares the remaining entries with a slice of IDs. verify checks everything else.
 func TestStreamAgainstModel(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(3) {
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
+	for _, entries := range []int{1, 7, 100} {
+		t.Run(strconv.Itoa(entries), func(t *testing.T) {
 			t.Parallel()
 			p := engine.DefaultPacking()
-			p.StreamNodeEntries = []int{1, 7, 100}[seed]
-			m := &streamModel{streamTest: newStreamTest(t, p), rng: rand.New(rand.NewPCG(seed, 1))}
+			p.StreamNodeEntries = entries
+			m := &streamModel{streamTest: newStreamTest(t, p), rng: rand.New(rand.NewPCG(seeds.Next(t), 1))}
 			for range 90 {
 				m.begin()
 				m.step()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestAddAll checks that adding many elements at once is equivalent to adding them one at a time,
@@ -20,7 +21,8 @@ func TestAddAll(t *testing.T) {
 	tx := s.NewTxn()
 	defer tx.Discard()
 	rewritten := 0
-	for seed := range uint64(25) {
+	sets := soak.Size(8, 25)
+	for seed := range uint64(sets) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		tx.WriteInParts(int(seed%2) * engine.PartBytes)
 		bulk, oneByOne := key(fmt.Sprint("{s}atonce", seed)), key(fmt.Sprint("{s}inturn", seed))
@@ -69,7 +71,7 @@ func TestAddAll(t *testing.T) {
 		}
 	}
 	checkStore(t, s)
-	if rewritten < 10 {
+	if rewritten < sets/3 {
 		t.Errorf("only %d sets were rewritten", rewritten)
 	}
 }

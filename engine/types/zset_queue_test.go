@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestQueueOfRandomPriorities checks that a priority queue stays ordered under interleaved inserts
@@ -17,7 +19,7 @@ func TestQueueOfRandomPriorities(t *testing.T) {
 	t.Parallel()
 	s := openStore(t)
 	s.SetPacking(engine.Packing{})
-	tx, k, rng := s.NewTxn(), key("queue"), rand.New(rand.NewPCG(1, 1))
+	tx, k, rng := s.NewTxn(), key("queue"), rand.New(rand.NewPCG(seeds.Next(t), 1))
 	waiting := map[string]float64{}
 	do := func(i int) {
 		tx.Lock([]uint16{k.Slot}, true)
@@ -53,7 +55,7 @@ func TestQueueOfRandomPriorities(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for i := range 10_000 {
+	for i := range soak.Size(2500, 10_000) {
 		do(i)
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // zsetModel is a sorted set as a map and a sorted slice.
@@ -373,7 +375,7 @@ func TestZSetAgainstModel(t *testing.T) {
 			t.Parallel()
 			s := openStore(t)
 			s.SetPacking(c.packing)
-			zt := &zsetTest{T: t, rng: rand.New(rand.NewPCG(uint64(i), 1)), tx: s.NewTxn(), k: key("z"), names: c.names}
+			zt := &zsetTest{T: t, rng: rand.New(rand.NewPCG(seeds.Next(t), 1)), tx: s.NewTxn(), k: key("z"), names: c.names}
 			zt.model.scores = map[string]float64{}
 			zt.tx.Lock([]uint16{zt.k.Slot}, true)
 			defer func() { zt.tx.Discard() }()
@@ -389,7 +391,7 @@ func TestZSetAgainstModel(t *testing.T) {
 				}
 				zt.fatal(z.Save())
 			}
-			for n := range c.steps {
+			for n := range c.steps / soak.Size(4, 1) {
 				zt.step()
 				zt.compare()
 				if n%100 == 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/cairndb/cairn/replication/backup/buckettest"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 func TestEveryPointIsRestorable(t *testing.T) {
@@ -55,7 +56,7 @@ func TestStorageOutage(t *testing.T) {
 	n.archived()
 	b.FailAll(errUnreachable)
 	from := n.store.Log().End()
-	n.write(2000)
+	n.write(soak.Size(1200, 2000))
 	n.fatal(n.store.Flush(t.Context()))
 	n.write(100)
 	st := n.m.Status()
@@ -119,7 +120,10 @@ func TestMergeRespectsTermBoundaries(t *testing.T) {
 		b.FailAll(nil)
 		n.archived()
 	}
-	n.restoreSome(len(n.points))
+	line := n.m.o.Line.BackupRole().Line
+	for _, p := range append(soak.Every(7, n.points), n.points[len(n.points)-1]) {
+		restoreAndCompare(t, b, planFor(t, b, line, p), p)
+	}
 }
 
 // TestHole checks that an excessive backlog is released, and that a new snapshot closes the gap.
@@ -263,7 +267,7 @@ func TestUnmounted(t *testing.T) {
 func TestMerge(t *testing.T) {
 	t.Parallel()
 	b := memory()
-	n := smallPieces(t, b, 512<<10)
+	n := smallPieces(t, b, soak.Size[uint64](128<<10, 512<<10))
 	rounds := 0
 	for from := n.store.Log().End(); n.store.Log().End()-from < 4*n.piece; rounds++ {
 		n.write(10)

@@ -14,6 +14,7 @@ import (
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // later waits a few milliseconds, and returns a time in the middle of the wait.
@@ -38,6 +39,7 @@ func TestTimeBeforeARestart(t *testing.T) {
 	want := n.points[len(n.points)-1]
 	at := later(t)
 	n.write(100) // must not be restored
+	n.m.cancel() // otherwise Close waits for the storage
 	n.stop()
 	b.Rule(nil)
 	n.start()
@@ -67,7 +69,7 @@ func TestClockAhead(t *testing.T) {
 			s := newSite(t)
 			n := prepareNode(t, s.b)
 			clock := func() time.Time { return s.now().Add(ahead) }
-			n.o.Now, n.clock = clock, clock
+			n.o.Now, n.clock, n.piece = clock, clock, soak.Size[uint64](2<<20, pieceBytes)
 			n.start()
 			t.Cleanup(n.stop)
 			n.write(200)
@@ -103,11 +105,9 @@ func TestClockAhead(t *testing.T) {
 func (n *node) fillPieces() {
 	n.t.Helper()
 	tx := n.store.NewTxn()
-	value := make([]byte, 1<<20)
-	for i := range pieceBytes/len(value) + 8 {
-		for j := 0; j < len(value); j += 8 {
-			value[j] = byte(n.rng.Uint32())
-		}
+	value := make([]byte, n.piece/32)
+	for i := range 32 + 8 {
+		n.randomize(value)
 		name := []byte{'b', byte(i)}
 		k := engine.Key{Slot: keys.Slot(name), DB: n.store.DB(0), Name: name}
 		tx.Lock([]uint16{k.Slot}, true)
@@ -144,6 +144,7 @@ func TestBlockedSnapshotDoesNotRetainLog(t *testing.T) {
 	n.change(func(s *Settings) { s.MaxHeld = 2 << 20 })
 	n.start()
 	t.Cleanup(n.stop)
+	t.Cleanup(n.m.cancel) // otherwise Close waits for the storage
 	n.write(300)
 	n.archived()
 	n.write(300)
@@ -162,9 +163,10 @@ func TestBlockedSnapshotDoesNotRetainLog(t *testing.T) {
 	_, err := n.m.Snapshot(t.Context())
 	n.fatal(err)
 	<-sending
+	n.write(3000) // exceeds the limit by more than a segment
 	log := n.store.Log()
 	poll.Within(t, "the log hold is released", 2*time.Minute, func() bool {
-		n.write(1000)
+		n.write(20)
 		n.fatal(n.store.Flush(t.Context()))
 		return log.Start() > n.points[1].position.Offset
 	})

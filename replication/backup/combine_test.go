@@ -16,6 +16,7 @@ import (
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 const combineLines = 3
@@ -181,10 +182,10 @@ func newCombineModel(t *testing.T) *combineModel {
 	return m
 }
 
-// line builds the store of a line. One in 150 slots has keys.
+// line builds the store of a line. A few evenly spaced slots have keys.
 func (m *combineModel) line(i int) *engine.Store {
 	s := m.open()
-	for slot := uint16(0); slot < slotmap.Slots; slot += 150 {
+	for slot := uint16(0); slot < slotmap.Slots; slot += soak.Size[uint16](750, 150) {
 		if m.lines[i].Slots.Has(slot) && slot != arriving && slot != opened {
 			m.put(s, slot, 0, 5, "owned")
 		}
@@ -278,6 +279,9 @@ func TestCombine(t *testing.T) {
 	m := newCombineModel(t)
 	for _, nodes := range []int{1, 2, 3, 5} {
 		for own := range 4 {
+			if !soak.Enabled && nodes > 1 && own != nodes%3 {
+				continue
+			}
 			t.Run(fmt.Sprintf("%d nodes, files of line %d", nodes, own), func(t *testing.T) {
 				t.Parallel()
 				got := make(map[string][]byte)
@@ -322,7 +326,7 @@ func TestCombineResumes(t *testing.T) {
 	t.Parallel()
 	m := newCombineModel(t)
 	errCut := errors.New("cut")
-	for own := range 4 {
+	for own := range soak.Size(2, 4) {
 		into, mine, others := m.shares(m.plan(slotmap.SetOf([]slotmap.Range{{First: 0, Last: slotmap.Slots - 1}})), own)
 		for i := range others {
 			failed := false
@@ -357,6 +361,7 @@ func TestCombineResumes(t *testing.T) {
 
 // TestCombineSlotInTransit checks that Combine fails if no line has all keys of a slot.
 func TestCombineSlotInTransit(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	for name, change := range map[string]func(*combineModel){
 		"unknown source": func(m *combineModel) { m.lines[0].Uncertain.Del(arriving) },
@@ -376,7 +381,7 @@ func TestCombineSlotInTransit(t *testing.T) {
 			t.Parallel()
 			m := newCombineModel(t)
 			change(m)
-			for own := range 4 {
+			for own := range soak.Size(2, 4) {
 				into, mine, others := m.shares(m.plan(slotmap.SetOf([]slotmap.Range{{First: 0, Last: slotmap.Slots - 1}})), own)
 				if err := Combine(t.Context(), into, mine, others); !errors.Is(err, ErrSlotInTransit) {
 					t.Errorf("files of line %d: %v", own, err)
@@ -409,7 +414,7 @@ func TestCombineImportsComplete(t *testing.T) {
 		return s
 	}
 	for _, arrived := range []bool{true, false} {
-		for own := range 4 {
+		for own := range soak.Size(2, 4) {
 			m.lines[1].ImportsComplete = arrived
 			into, mine, others := m.shares(m.plan(slotmap.SetOf([]slotmap.Range{{First: 0, Last: slotmap.Slots - 1}})), own)
 			if err := Combine(t.Context(), into, mine, others); err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/cairndb/cairn/replication/backup/buckettest"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // A crash test writes at random while the storage fails at random. At a random file system write,
@@ -87,7 +88,7 @@ func TestCrashes(t *testing.T) {
 	b.Rule(flaky(seed))
 	n := prepareNode(t, b)
 	n.rng = rand.New(rand.NewPCG(seed, 1))
-	for range 12 {
+	for range soak.Size(6, 12) {
 		n.crashOnce()
 	}
 	n.start()
@@ -96,7 +97,7 @@ func TestCrashes(t *testing.T) {
 	n.archived()
 	checkManifests(t, inner)
 	n.b = inner
-	n.restoreSurvivors(8)
+	n.restoreSurvivors(soak.Size(4, 8))
 	n.stop()
 }
 

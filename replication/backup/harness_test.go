@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -152,9 +153,7 @@ func (n *node) write(commits int) {
 			n.fatal(err)
 		} else {
 			value := make([]byte, n.rng.IntN(3000))
-			for j := range value {
-				value[j] = byte(n.rng.Uint32())
-			}
+			n.randomize(value)
 			n.fatal(tx.Put(k, keys.Header{Type: keys.TypeString}, value))
 		}
 		n.fatal(tx.Commit())
@@ -162,6 +161,13 @@ func (n *node) write(commits int) {
 			n.note()
 		}
 	}
+}
+
+// randomize fills a value with bytes that do not compress.
+func (n *node) randomize(value []byte) {
+	var seed [32]byte
+	binary.LittleEndian.PutUint64(seed[:], n.rng.Uint64())
+	_, _ = rand.NewChaCha8(seed).Read(value) // never fails
 }
 
 func (n *node) note() {

@@ -10,11 +10,14 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestImage reads keys at several points in time directly from the bucket, and compares them with a
 // restore.
 func TestImage(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	n := newNode(t, memory())
 	n.piece = 64 << 10
@@ -34,7 +37,7 @@ func TestImage(t *testing.T) {
 		n.fatal(engine.Install("whole", o))
 		want, err := engine.Open("whole", o)
 		n.fatal(err)
-		for i := range 20 {
+		for i := range soak.Size(8, 20) {
 			name := fmt.Append(nil, "key", i)
 			f := &Fetcher{Bucket: n.b, FS: o.FS}
 			image, err := f.OpenImage(t.Context(), fmt.Sprint("image", i), &plan.Lines[0], slotmap.SetOf([]slotmap.Range{{First: keys.Slot(name), Last: keys.Slot(name)}}), o)

@@ -14,6 +14,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/replication/backup/buckettest"
 	"github.com/cairndb/cairn/replication/backup/repo"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // member is a Line with a fixed role.
@@ -93,6 +94,7 @@ func backUpLines(t *testing.T, m *combineModel) (b *buckettest.Memory, halves [2
 
 // TestRestorerResumes restores half of the slots of three lines, failing each storage read in turn.
 func TestRestorerResumes(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	m := newCombineModel(t)
 	b, halves := backUpLines(t, m)

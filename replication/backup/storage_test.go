@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"github.com/cairndb/cairn/replication/backup/buckettest"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // TestConcurrentInit has the archiver and the snapshotter initialize a new bucket at the same time.
@@ -92,7 +94,7 @@ func TestStorageHangs(t *testing.T) {
 // fault. After recovery, nothing is missing and the error is cleared.
 func TestStorageFaults(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
+	faults := map[string]struct {
 		op    buckettest.Op // "" for all
 		fault buckettest.Fault
 	}{
@@ -103,7 +105,9 @@ func TestStorageFaults(t *testing.T) {
 		"loses responses": {buckettest.Put, buckettest.Fault{Err: context.DeadlineExceeded, Lost: true}},
 		"interrupts puts": {buckettest.Put, buckettest.Fault{Err: io.ErrUnexpectedEOF, Cut: 10}},
 		"is slow":         {"", buckettest.Fault{Delay: 30 * time.Millisecond}},
-	} {
+	}
+	for _, name := range seeds.Sample(slices.Sorted(maps.Keys(faults))) {
+		c := faults[name]
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := buckettest.New(memory())

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // Sequential keys fill their leaves even in the middle of the tree. For example, a stream's entries
@@ -28,7 +30,7 @@ func TestRunFillsLeaves(t *testing.T) {
 // Random keys fill more than half of their leaves' memory.
 func TestRandomKeysFillLeaves(t *testing.T) {
 	const entries = 50000
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 2))
 	var tree Tree
 	used := 0
 	for range entries {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 type modelEntry struct {
@@ -32,7 +33,7 @@ func TestTree(t *testing.T) {
 		for _, size := range []int{10, 1000, 10_000} {
 			t.Run(fmt.Sprint(name, size), func(t *testing.T) {
 				t.Parallel()
-				rng := rand.New(rand.NewPCG(1, uint64(size)))
+				rng := rand.New(rand.NewPCG(seeds.Next(t), uint64(size)))
 				tree, model := &Tree{}, map[string]modelEntry{}
 				clone, cloned := tree.Clone(), map[string]modelEntry{}
 				var hints [8]Hint // hints for arbitrary keys and times: a wrong one must be harmless
@@ -101,14 +102,14 @@ func TestTree(t *testing.T) {
 // TestJoin joins trees with disjoint and with overlapping key ranges.
 func TestJoin(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(20) {
-		rng := rand.New(rand.NewPCG(seed, 6))
+	for round := range 20 {
+		rng := rand.New(rand.NewPCG(seeds.Next(t), 6))
 		tree, model, next := &Tree{}, map[string]modelEntry{}, 0
 		clone, cloned := tree.Clone(), map[string]modelEntry{}
 		for mark := range uint32(1 + rng.IntN(6)) {
 			other := &Tree{}
-			for range rng.IntN([]int{3, 100, 3000, 60_000}[rng.IntN(3+int(seed/19))]) {
-				if next++; seed%4 == 0 {
+			for range rng.IntN([]int{3, 100, 3000, soak.Size(20_000, 60_000)}[rng.IntN(3+round/19)]) {
+				if next++; round%4 == 0 {
 					next = rng.IntN(10_000)
 				}
 				k, e := fmt.Sprintf("%08d", next), modelEntry{strings.Repeat("v", rng.IntN(30)), mark}
@@ -141,9 +142,9 @@ func TestJoin(t *testing.T) {
 func TestTakeLeaf(t *testing.T) {
 	seeds.SkipSequential(t)
 	t.Parallel()
-	for seed := range uint64(20) {
-		rng := rand.New(rand.NewPCG(seed, 7))
-		size := []int{1, 70, 1000, 40_000}[seed%4]
+	for i := range soak.Size(4, 20) {
+		rng := rand.New(rand.NewPCG(seeds.Next(t), 7))
+		size := []int{1, 70, 1000, soak.Size(5000, 40_000)}[i%4]
 		trees, models := []*Tree{{}}, []map[string]modelEntry{{}}
 		change := func(i int, mark uint32) {
 			for range 1 + rng.IntN(size) {

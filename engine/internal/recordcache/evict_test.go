@@ -9,11 +9,13 @@ import (
 	"github.com/cairndb/cairn/engine/internal/arena"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // TestHotRecordsSurviveColdTraffic sends four times the record cache's size through it, as reads
 // that are never repeated and as writes.
 func TestHotRecordsSurviveColdTraffic(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	const size, hot = 16 << 20, 10_000
 	table, value := New(size, new(sync.Mutex)), make([]byte, 200)

@@ -15,6 +15,8 @@ import (
 	"github.com/cairndb/cairn/engine/internal/arena"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // orderModel pairs one slot of a cache, and the Pebble instance behind it, with a map.
@@ -92,8 +94,8 @@ func TestFillWithConcurrentWrites(t *testing.T) {
 	}
 	defer db.Close()
 	cache := New(0, new(sync.Mutex))
-	m := &orderModel{t: t, rng: rand.New(rand.NewPCG(5, 0)), cache: cache, db: db, records: map[string]string{}}
-	for range 30 {
+	m := &orderModel{t: t, rng: rand.New(rand.NewPCG(seeds.Next(t), 0)), cache: cache, db: db, records: map[string]string{}}
+	for range seeds.Cases(soak.Size(12, 30)) {
 		m.change()
 		cache.forgetOrders(orderSlot)
 		cache.NoteWastedSteps(orderSlot, minOrderSteps)

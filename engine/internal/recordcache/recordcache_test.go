@@ -10,6 +10,8 @@ import (
 	"github.com/cairndb/cairn/engine/internal/arena"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // cacheModel tracks the records that a record cache must not evict: the unsaved ones.
@@ -83,12 +85,13 @@ func (m *cacheModel) take() {
 
 func TestRecordCache(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(4) {
+	for range soak.Size(1, 4) {
+		seed := seeds.Next(t)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			m := &cacheModel{t: t, rng: rand.New(rand.NewPCG(seed, 0)), table: New(0, new(sync.Mutex)),
 				records: map[string][]byte{}, unsaved: map[string]bool{}}
-			for i := range 60_000 {
+			for i := range seeds.Cases(soak.Size(30_000, 60_000)) {
 				m.put()
 				_, key := m.key(m.rng.IntN(4000))
 				m.get(string(key))
@@ -127,7 +130,7 @@ func populations(table *Cache) map[uint16]uint32 {
 func TestPopulation(t *testing.T) {
 	t.Parallel()
 	const slots = 20
-	table, rng := New(0, new(sync.Mutex)), rand.New(rand.NewPCG(1, 0))
+	table, rng := New(0, new(sync.Mutex)), rand.New(rand.NewPCG(seeds.Next(t), 0))
 	check := func(when string) {
 		t.Helper()
 		want := populations(table)

@@ -16,6 +16,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/btree"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/timeslice"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // model pairs one id, and the Pebble instance behind its trees, with a map.
@@ -117,7 +118,7 @@ func (m *model) iterate(reverse bool) (steps int) {
 func TestLayersMatchModel(t *testing.T) {
 	t.Parallel()
 	for _, limit := range []int64{0, 1 << 20} {
-		m, rng := newModel(t, limit), rand.New(rand.NewPCG(1, 0))
+		m, rng := newModel(t, limit), rand.New(rand.NewPCG(seeds.Next(t), 0))
 		m.write(100, "stays")
 		for i := range 2000 {
 			switch n := rng.IntN(20); {

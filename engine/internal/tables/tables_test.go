@@ -19,6 +19,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // testDB is a Pebble database with a Set and a model of its contents.
@@ -211,7 +212,7 @@ func TestLookupsMatchModel(t *testing.T) {
 			d, rng := openTestDB(t, c.o, c.compression), rand.New(rand.NewPCG(seeds.Next(t), 0))
 			snapshot := d.db.NewSnapshot()
 			defer func() { _ = snapshot.Close() }()
-			for step := range seeds.Cases(60) {
+			for step := range soak.Size(15, seeds.Cases(60)) {
 				d.write(rng, []int{1, 30, 300, 300, 300, largeBatch}[rng.IntN(6)])
 				d.check(7)
 				switch rng.IntN(8) {

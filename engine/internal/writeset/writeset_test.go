@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/internal/arena"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 func set(w *Set, key, value string) *Op {
@@ -22,7 +23,7 @@ func set(w *Set, key, value string) *Op {
 // and folds.
 func TestSetMatchesModel(t *testing.T) {
 	t.Parallel()
-	rng := rand.New(rand.NewPCG(1, 0))
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	var w Set
 	history := []map[string]string{{}} // the contents after each op
 	for i := range 20_000 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/search/vector"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 var metrics = []vector.Metric{vector.L2, vector.IP, vector.Cosine}
@@ -83,7 +84,7 @@ func TestFlatLoadsFewDocuments(t *testing.T) {
 func TestRecall(t *testing.T) {
 	seeds.SkipSequential(t)
 	rng := newRand(t)
-	for i, m := range metrics {
+	for i, m := range soak.Every(2, metrics) {
 		c, next := Config{Dim: 48, Metric: m, Seed: rng.Uint64()}, embeddings(rng, 48)
 		// The smaller buffers make Write split the vectors into groups first.
 		large := merge(t, c, rng, 256<<10<<(2*i), 0, generate(c, 20000, single(next)))

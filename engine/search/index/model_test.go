@@ -14,13 +14,14 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestViewsMatchTheKeys applies random writes and events, and requires that every view holds
 // exactly the current fingerprints of the keys.
 func TestViewsMatchTheKeys(t *testing.T) {
 	t.Parallel()
-	for range seeds.Cases(3) {
+	for range seeds.Cases(soak.Size(2, 3)) {
 		seed := seeds.Next(t)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

@@ -22,6 +22,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/searchtest"
 	"github.com/cairndb/cairn/engine/search/segment"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // fixture is an index without a store: its last part is in memory, and the others are on disk.
@@ -152,7 +153,7 @@ func top10(text string) *searchtest.Search {
 
 func TestAgreesWithEvaluator(t *testing.T) {
 	t.Parallel()
-	for range seeds.Cases(12) {
+	for range soak.Size(6, 12) {
 		seed := seeds.Next(t)
 		w := searchtest.New(seed, "i", 30+int(seed%4)*150)
 		f := newFixture(t, w.Schema())

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/types/typetest"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // add returns a function that adds n names to a tally.
@@ -24,5 +25,5 @@ func add(n int) typetest.Write {
 
 func TestConformance(t *testing.T) {
 	t.Parallel()
-	typetest.Run(t, Code, map[string]typetest.Write{"one name": add(1), "a few names": add(5), "many names": add(3000)})
+	typetest.Run(t, Code, map[string]typetest.Write{"one name": add(1), "a few names": add(5), "many names": add(soak.Size(1000, 3000))})
 }

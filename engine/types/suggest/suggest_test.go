@@ -11,6 +11,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/search/text"
 	"github.com/cairndb/cairn/engine/types/typetest"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // add returns a function that increments the scores of the words, by their position.
@@ -52,7 +53,7 @@ func FuzzDecode(f *testing.F) { typetest.Fuzz(f, values) }
 // the matcher of search queries, applied to every prefix of every string.
 func TestCompleteAgreesWithEveryString(t *testing.T) {
 	t.Parallel()
-	rng, k := rand.New(rand.NewPCG(2, 2)), engine.Key{Slot: keys.Slot([]byte("k")), Name: []byte("k")}
+	rng, k := rand.New(rand.NewPCG(seeds.Next(t), 0)), engine.Key{Slot: keys.Slot([]byte("k")), Name: []byte("k")}
 	words := slices.Compact(slices.Sorted(slices.Values(randomWords(rng, 1500, 6))))
 	txn := typetest.Store(t).NewTxn()
 	defer txn.Discard()

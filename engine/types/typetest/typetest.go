@@ -19,7 +19,7 @@ import (
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/tools/poll"
-	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // Write creates a value at k through the type's own operations, the same one each time. If k holds
@@ -208,7 +208,7 @@ func checkMalformed(v *value) {
 		return err
 	}
 	// Headers and counts are at the start, so the steps grow with the position.
-	for i, slope := 1, seeds.Cases(8); i < len(body); i += 1 + i/slope {
+	for i, slope := 1, soak.Size(4, 8); i < len(body); i += 1 + i/slope {
 		if restore(body[:i]) == nil {
 			v.t.Fatalf("accepted a value that is truncated to %d of its %d bytes", i, len(body))
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/engine/types"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // elements returns n distinct elements, numbered from first.
@@ -89,7 +90,7 @@ func TestCoreTypes(t *testing.T) {
 			t.Parallel()
 			Run(t, code, map[string]Write{
 				"small": func(t *engine.Txn, k engine.Key) error { return coreWriters[code](t, k, 3) },
-				"large": func(t *engine.Txn, k engine.Key) error { return coreWriters[code](t, k, 1500) },
+				"large": func(t *engine.Txn, k engine.Key) error { return coreWriters[code](t, k, soak.Size(600, 1500)) },
 			})
 		})
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"strings"
 	"testing"
@@ -15,6 +16,9 @@ import (
 
 	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/buckettest"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 func TestMain(m *testing.M) {
@@ -44,7 +48,7 @@ func TestDataDriven(t *testing.T) {
 	t.Parallel()
 	for name, start := range backends {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 				b := open(t, start(t), bucket.Options{RetryTimeout: -1})
 				datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string { return runCommand(t, b, d) })
@@ -121,12 +125,14 @@ func failure(op string, err error) string {
 // around the part size.
 func TestLargeObjects(t *testing.T) {
 	t.Parallel()
+	seeds.SkipSequential(t) // TestServerKilled and TestLostResponses send parts concurrently
 	const part = 16 << 20
+	sizes := soak.Size([]int{0, part, part + 1}, []int{0, part - 1, part, part + 1, 2*part + 12345})
 	for name, start := range backends {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			b := open(t, start(t), bucket.Options{RetryTimeout: -1})
-			for _, size := range []int{0, part - 1, part, part + 1, 2*part + 12345} {
+			for _, size := range sizes {
 				data := pattern(size)
 				// A plain io.Reader, like an encrypting reader.
 				if _, err := b.Put(t.Context(), "big", io.MultiReader(bytes.NewReader(data)), int64(size)); err != nil {
@@ -160,10 +166,6 @@ func TestLargeObjects(t *testing.T) {
 // pattern returns data that differs by position.
 func pattern(size int) []byte {
 	b := make([]byte, size)
-	x := uint32(1)
-	for i := range b {
-		x = x*1664525 + 1013904223
-		b[i] = byte(x >> 24)
-	}
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b) // never fails
 	return b
 }

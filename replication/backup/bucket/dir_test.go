@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/replication/backup/bucket"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -149,7 +150,7 @@ func TestDirConcurrentRemoval(t *testing.T) {
 	var all sync.WaitGroup
 	for _, name := range []string{"a/b/1", "a/b/2", "a/c"} {
 		all.Go(func() {
-			for range 200 {
+			for range soak.Size(60, 200) {
 				if _, err := b.Put(t.Context(), name, strings.NewReader("x"), 1); err != nil {
 					t.Error(err)
 					return

@@ -18,6 +18,7 @@ import (
 
 	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/buckettest"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // proxy forwards requests to a server, and injects faults according to its rule.
@@ -202,7 +203,7 @@ func TestLostResponses(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	})
 	b := open(t, address, bucket.Options{})
-	data := pattern(33 << 20)
+	data := pattern(soak.Size(17<<20, 33<<20))
 	if _, err := b.Put(t.Context(), "a", bytes.NewReader(data), int64(len(data))); err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,8 @@ import (
 	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/buckettest"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 // inProcess is a transport that answers every request itself.
@@ -150,7 +152,8 @@ func TestAsOfSkipsOldVersions(t *testing.T) {
 // TestServerObjectLock writes to a bucket with object lock, overwrites and deletes everything, and
 // reads the earlier state.
 func TestServerObjectLock(t *testing.T) {
-	t.Parallel()
+	seeds.SkipSequential(t)
+	testnode.Parallel(t)
 	s := buckettest.StartLockedServer(t)
 	client, ctx := s.Client(), t.Context()
 	b := open(t, s.URL()+"&lock=compliance&lock-days=2", bucket.Options{RetryTimeout: -1})

@@ -14,17 +14,20 @@ import (
 
 	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/buckettest"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
 // TestServerPages tests paginated listings, from the start and from the middle, and bulk deletions.
 func TestServerPages(t *testing.T) {
-	t.Parallel()
+	seeds.SkipSequential(t)
+	testnode.Parallel(t)
 	s := buckettest.StartServer(t, "")
 	b := open(t, s.URL(), bucket.Options{RetryTimeout: -1})
 	put(t, b, "0", "x")
 	// Create the objects as files, which is faster. The server lists them all the same.
-	const n = 2345
+	n := soak.Size(1600, 2345) // a page has 1,000 objects
 	dir := filepath.Join(s.Dir, "backups", "cairn")
 	var all []string
 	for i := range n {
@@ -97,7 +100,7 @@ func TestServerRejects(t *testing.T) {
 // TestServerKilled kills the server during a large upload. No partial object is visible, and the
 // upload resumes when the server is back.
 func TestServerKilled(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	s := buckettest.StartServer(t, "")
 	failing := make(chan error, 100)
 	b := open(t, s.URL(), bucket.Options{OnRetry: func(err error) {
@@ -106,7 +109,7 @@ func TestServerKilled(t *testing.T) {
 		default:
 		}
 	}})
-	const size = 50 << 20
+	const size = 34 << 20
 	data := pattern(size)
 	// The reader blocks in the third part until the server is dead.
 	reached, dead := make(chan struct{}), make(chan struct{})
@@ -150,7 +153,7 @@ func (w wait) Read([]byte) (int, error) { <-w.c; return 0, io.EOF }
 // TestServerIncompleteUploads checks that a dead client's partial upload is not an object, and that
 // Sweep removes it.
 func TestServerIncompleteUploads(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	s := buckettest.StartServer(t, "")
 	b := open(t, s.URL(), bucket.Options{})
 	put(t, b, "other", "x")
@@ -180,17 +183,18 @@ func TestServerIncompleteUploads(t *testing.T) {
 // TestFull checks that a full disk is reported as such, for both a directory and a server, and that
 // the upload resumes once there is space.
 func TestFull(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	for name, start := range map[string]func(t *testing.T, dir string) string{
 		"dir":    func(_ *testing.T, dir string) string { return "file://" + dir },
 		"server": func(t *testing.T, dir string) string { return buckettest.StartServer(t, dir).URL() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			dir := smallDisk(t)
 			address := start(t, dir)
 			filler := filepath.Join(dir, "filler")
-			if err := os.WriteFile(filler, make([]byte, 80<<20), 0o644); err != nil {
+			if err := os.WriteFile(filler, make([]byte, soak.Size(90<<20, 80<<20)), 0o644); err != nil {
 				t.Fatal(err)
 			}
 			full := make(chan error, 1)
@@ -200,7 +204,7 @@ func TestFull(t *testing.T) {
 				default:
 				}
 			}})
-			data := pattern(40 << 20)
+			data := pattern(soak.Size(17<<20, 40<<20))
 			done := make(chan error, 1)
 			go func() {
 				_, err := b.Put(t.Context(), "a", bytes.NewReader(data), int64(len(data)))

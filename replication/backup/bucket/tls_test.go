@@ -15,6 +15,7 @@ import (
 
 	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/buckettest"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestTLS checks that storage with a private certificate is accepted only if it is in
@@ -38,7 +39,7 @@ func TestTLS(t *testing.T) {
 	}
 	t.Setenv("SSL_CERT_FILE", file)
 	b = open(t, address, bucket.Options{RetryTimeout: -1})
-	data := pattern(17 << 20)
+	data := pattern(soak.Size(2<<20, 17<<20))
 	if _, err := b.Put(t.Context(), "a", bytes.NewReader(data), int64(len(data))); err != nil {
 		t.Fatal(err)
 	}
