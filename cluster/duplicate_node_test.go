@@ -2,13 +2,14 @@ package cluster
 
 import (
 	"bytes"
+	"io"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/tools/poll"
 )
@@ -39,21 +40,30 @@ func copyOf(t *testing.T, bed *testbed, m *member, change func(text string, self
 	if err := m.Save(); err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile(m.o.ConfigFile)
+	original, err := m.o.FS.Open(m.o.ConfigFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer original.Close()
+	text, err := io.ReadAll(original)
 	if err != nil {
 		t.Fatal(err)
 	}
 	o, log := bed.options(short), new(logBuffer)
-	o.ConfigFile = filepath.Join(t.TempDir(), "nodes.conf")
 	o.Logger = slog.New(slog.NewTextHandler(log, nil))
-	if err := os.WriteFile(o.ConfigFile, []byte(change(string(text), m.View().Self())), 0o644); err != nil {
+	file, err := o.FS.Create(o.ConfigFile, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	if _, err := io.WriteString(file, change(string(text), m.View().Self())); err != nil {
 		t.Fatal(err)
 	}
 	return o, log
 }
 
 // The original is found through its address in the copied nodes.conf or, failing that, through the
-// other nodes.
+// other nodes. The copy waits only briefly for the outcome, so the test needs virtual time.
 func TestCopiedDataDir(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(text string, self *Node) string{
@@ -64,45 +74,46 @@ func TestCopiedDataDir(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			bed := newTestbed(t)
-			logs := new(logBuffer)
-			var members []*member
-			for i := range 3 {
-				o := bed.options(short)
-				if i == 0 {
-					o.Logger = slog.New(slog.NewTextHandler(logs, nil))
+			simulate(t, func(t *testing.T, bed *testbed) {
+				logs := new(logBuffer)
+				var members []*member
+				for i := range 3 {
+					o := bed.options(short)
+					if i == 0 {
+						o.Logger = slog.New(slog.NewTextHandler(logs, nil))
+					}
+					members = append(members, start(t, o))
 				}
-				members = append(members, start(t, o))
-			}
-			join(t, members)
-			original := members[0]
-			o, log := copyOf(t, bed, original, change)
-			duplicate := start(t, o)
-			if duplicate.id() != original.id() {
-				t.Fatal("the copy has a different ID")
-			}
-			served := false
-			poll.Within(t, "the copy withdraws", 20*time.Second, func() bool {
-				served = served || duplicate.View().Up()
-				return log.has("ANOTHER PROCESS RUNS WITH THIS NODE'S ID")
-			})
-			if served || duplicate.View().Up() || duplicate.View().ReadsWhenDown() {
-				t.Error("the copy serves requests")
-			}
-			poll.Within(t, "the original logs the duplicate", 20*time.Second, func() bool { return logs.has("keeps serving") })
-			settled(t, members)
-			for _, m := range members {
-				if n := m.sees(original.id()); n.BusPort != original.BusPort() {
-					t.Errorf("the original is known at the wrong port %d", n.BusPort)
+				join(t, members)
+				original := members[0]
+				o, log := copyOf(t, bed, original, change)
+				duplicate := start(t, o)
+				if duplicate.id() != original.id() {
+					t.Fatal("the copy has a different ID")
 				}
-			}
-			// A new ID turns it into a separate node.
-			if err := duplicate.Reset(true); err != nil {
-				t.Fatal(err)
-			}
-			duplicate.Meet("127.0.0.1", 7000, original.BusPort())
-			poll.Within(t, "the copy is an independent node", 20*time.Second, func() bool {
-				return len(original.Nodes()) == 4 && duplicate.reaches(4)
+				served := false
+				poll.Within(t, "the copy withdraws", 20*time.Second, func() bool {
+					served = served || duplicate.View().Up()
+					return log.has("ANOTHER PROCESS RUNS WITH THIS NODE'S ID")
+				})
+				if served || duplicate.View().Up() || duplicate.View().ReadsWhenDown() {
+					t.Error("the copy serves requests")
+				}
+				poll.Within(t, "the original logs the duplicate", 20*time.Second, func() bool { return logs.has("keeps serving") })
+				settled(t, members)
+				for _, m := range members {
+					if n := m.sees(original.id()); n.BusPort != original.BusPort() {
+						t.Errorf("the original is known at the wrong port %d", n.BusPort)
+					}
+				}
+				// A new ID turns it into a separate node.
+				if err := duplicate.Reset(true); err != nil {
+					t.Fatal(err)
+				}
+				duplicate.Meet("127.0.0.1", 7000, original.BusPort())
+				poll.Within(t, "the copy is an independent node", 20*time.Second, func() bool {
+					return len(original.Nodes()) == 4 && duplicate.reaches(4)
+				})
 			})
 		})
 	}

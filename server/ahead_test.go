@@ -2,10 +2,11 @@ package server
 
 import (
 	"fmt"
-	"github.com/cairndb/cairn/tools/seeds"
-	"math/rand/v2"
 	"strconv"
 	"testing"
+
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestPipelinesOnLargeCollections checks that prefetching a pipeline's elements does not change its
@@ -22,8 +23,8 @@ func TestPipelinesOnLargeCollections(t *testing.T) {
 		{func(k, name string) []string { return []string{"ZADD", k, name, name} }, "ZREM", ""},
 	} {
 		c := start(t, setup{}).dial()
-		rng, present := rand.New(rand.NewPCG(1, 2)), map[string]bool{}
-		for round := range seeds.Cases(700) {
+		rng, present := newRand(t), map[string]bool{}
+		for round := range seeds.Cases(soak.Size(400, 700)) {
 			var want []bool
 			for range depth {
 				key, name := "large", strconv.Itoa(rng.IntN(names))

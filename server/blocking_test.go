@@ -3,7 +3,6 @@ package server
 import (
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"runtime"
 	"strconv"
@@ -19,6 +18,8 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -39,7 +40,7 @@ func TestScenarios(t *testing.T) {
 }
 
 func TestScenariosRedis(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	runScenarios(t, testnode.StartRedis(t).Addr(), true)
 }
 
@@ -174,16 +175,16 @@ func (p *scenario) receive(name string) string {
 func TestBlockingDelivers(t *testing.T) {
 	allDrivers(t, func(t *testing.T, s setup) {
 		srv := start(t, s)
-		const elements = 600
+		elements := seeds.Cases(600)
 		lists := []string{"a", "b", "c"}
 		var consumers, producers sync.WaitGroup
 		got := make(chan string, len(lists)*elements)
 		for range 6 {
-			c := srv.dial()
+			c, random := srv.dial(), newRand(t)
 			consumers.Go(func() {
 				for {
-					order := rand.Perm(len(lists))
-					timeout := "0.00" + strconv.Itoa(1+rand.IntN(9))
+					order := random.Perm(len(lists))
+					timeout := "0.00" + strconv.Itoa(1+random.IntN(9))
 					v, err := c.Do("BLPOP", lists[order[0]], lists[order[1]], lists[order[2]], "end", timeout)
 					switch {
 					case err != nil || v.IsError():
@@ -365,7 +366,7 @@ func TestServedClientLeaves(t *testing.T) {
 	allDrivers(t, func(t *testing.T, o setup) {
 		s := start(t, o)
 		writer := s.dial()
-		for range 100 {
+		for range seeds.Cases(soak.Size(40, 100)) {
 			reader := s.dial()
 			_ = reader.Send("BLPOP", "k", "0")
 			_ = reader.Flush()
@@ -384,7 +385,7 @@ func TestServedClientLeaves(t *testing.T) {
 // TestManyBlocked checks that blocked connections use little memory and no CPU time, and that all
 // of them are served.
 func TestManyBlocked(t *testing.T) {
-	const clients = 2000
+	clients := seeds.Cases(2000)
 	srv := start(t, setup{args: []string{"--maxclients", "20000"}})
 	conns := make([]net.Conn, clients)
 	for i := range conns {
@@ -401,7 +402,7 @@ func TestManyBlocked(t *testing.T) {
 		fmt.Fprintf(c, "BLPOP key:%d queue 1000\r\n", i)
 	}
 	awaitBlocked(t, admin, clients)
-	each := (heap() - before) / clients
+	each := (heap() - before) / int64(clients)
 	t.Logf("a connection blocked on two keys uses %d bytes", each)
 	if each > 8<<10 && !raceDetector {
 		t.Error("want at most 8 KiB per connection")

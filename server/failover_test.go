@@ -146,7 +146,7 @@ func TestFailoverThatFails(t *testing.T) {
 
 // TestFailoverSameAsRedis compares the errors for invalid FAILOVER requests with Redis's.
 func TestFailoverSameAsRedis(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	theirs, ours := []*testnode.Node{testnode.StartRedis(t, "--repl-diskless-sync-delay", "0"), testnode.StartRedis(t)}, []*testServer{replicated(t, setup{}), replicated(t, setup{})}
 	same := func(i int, lines string) {
 		t.Helper()

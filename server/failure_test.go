@@ -226,6 +226,21 @@ func TestShutdownDrains(t *testing.T) {
 	})
 }
 
+// stopAtDeadline shuts down a server that cannot drain before the deadline.
+func stopAtDeadline(t *testing.T, srv *testServer) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+	defer cancel()
+	var err error
+	poll.Until(t, "the server stops", func() bool { // a busy machine may exceed cancelGracePeriod
+		err = srv.Shutdown(ctx)
+		return !errors.Is(err, ErrBusy)
+	})
+	if !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("got %v, want the context's error", err)
+	}
+}
+
 // A peer that does not read cannot delay shutdown beyond the context's deadline.
 func TestShutdownDeadline(t *testing.T) {
 	allDrivers(t, func(t *testing.T, s setup) {
@@ -236,11 +251,7 @@ func TestShutdownDeadline(t *testing.T) {
 		// The +OK may still be counted briefly after it was read here. Any larger count comes from
 		// the GETs, which have all arrived by then.
 		poll.Until(t, "replies are pending", func() bool { return srv.outgoing.Load() > 1000 })
-		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
-		defer cancel()
-		if err := srv.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("%v", err)
-		}
+		stopAtDeadline(t, srv)
 	})
 }
 
@@ -256,11 +267,7 @@ func TestShutdownInterrupts(t *testing.T) {
 		}
 		poll.Until(t, "the slow command runs", func() bool { return runs(srv, "debug") })
 		expect(t, other, "SET before 1", "+OK")
-		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
-		defer cancel()
-		if err := srv.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("%v", err)
-		}
+		stopAtDeadline(t, srv)
 		if got := readToEnd(t, slow); strings.Contains(got, "OK") {
 			t.Errorf("%q", got)
 		}

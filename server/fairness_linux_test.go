@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"golang.org/x/sys/unix"
 )
 
@@ -87,7 +88,7 @@ func checkFairness(t *testing.T, requests string) {
 // do not starve others. An iteration runs each client's input about once.
 func TestManyPipelinesAreFair(t *testing.T) {
 	t.Parallel()
-	const clients, pipeline, turns = 200, 16, 100
+	const clients, pipeline = 200, 16
 	srv := start(t, setup{noServe: true})
 	l := srv.driver.(*epollDriver).loops[0]
 	events := make([]unix.EpollEvent, maxEvents)
@@ -116,7 +117,7 @@ func TestManyPipelinesAreFair(t *testing.T) {
 		}
 	}()
 	peak := uint64(0)
-	for range seeds.Cases(turns) {
+	for range seeds.Cases(soak.Size(32, 100)) {
 		before := srv.node.Stats.TotalCalls()
 		l.turn(events)
 		peak = max(peak, srv.node.Stats.TotalCalls()-before)

@@ -6,15 +6,13 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestColdFilterReadsOverlap checks that the event loop fetches the pages for a pipeline together,
 // and serves other clients meanwhile.
 func TestColdFilterReadsOverlap(t *testing.T) {
-	allDrivers(t, func(t *testing.T, s setup) {
-		if s.portable {
-			t.Skip("only an event loop fetches the pages of a pipeline")
-		}
+	withDrivers(t, func(t *testing.T, s setup) {
 		each := func(format string, from, n int) (words []string) {
 			for i := range n {
 				words = append(words, fmt.Sprintf(format, from+i))
@@ -51,5 +49,5 @@ func TestColdFilterReadsOverlap(t *testing.T) {
 				t.Errorf("%s: got %s, want %s", step.format, got, want)
 			}
 		}
-	})
+	}, soak.Size([]string{"loops"}, []string{"loop", "loops"})...)
 }

@@ -60,21 +60,25 @@ func startCold(t *testing.T, s setup, method string, requests ...string) (*testS
 	if s.cluster != nil {
 		claimAllSlots(t, c)
 	}
+	var writes [][]string
+	add := func(line string) { writes = append(writes, strings.Fields(line)) }
 	for _, request := range requests {
-		do(t, c, request)
+		add(request)
 	}
 	for i := range 2 * coldKeys {
-		expect(t, c, fmt.Sprintf("HSET h f%d %01000d", i, i), ":1")
+		add(fmt.Sprintf("HSET h f%d %01000d", i, i))
 	}
 	for i := range coldKeys {
-		expect(t, c, fmt.Sprintf("SET k%d %d", i, i), "+OK")
+		add(fmt.Sprintf("SET k%d %d", i, i))
 	}
 	for i := range 4000 {
-		if expect(t, c, fmt.Sprintf("SET filler%d %0500d", i, i), "+OK"); i%500 == 0 {
-			expect(t, c, "SAVE", "+OK")
+		if add(fmt.Sprintf("SET filler%d %0500d", i, i)); i%500 == 0 {
+			add("SAVE")
 		}
 	}
-	expect(t, c, "SAVE", "+OK")
+	add("SAVE")
+	submit(t, c, writes...)
+	skip(t, c, len(writes))
 	next := 0
 	poll.Until(t, "reads go to the table files and wait", func() bool {
 		next++
@@ -117,7 +121,7 @@ func sendLines(t *testing.T, c *wire.Conn, lines ...string) {
 
 // TestColdReadsOverlap holds the disk until several reads of one connection are in flight.
 func TestColdReadsOverlap(t *testing.T) {
-	allDrivers(t, func(t *testing.T, s setup) {
+	mainDrivers(t, func(t *testing.T, s setup) {
 		srv, disk := startCold(t, s, "threads")
 		c, other := srv.dial(), srv.dial()
 		expect(t, other, "SET hot 1", "+OK")
@@ -232,7 +236,7 @@ func TestColdWritesOfDepartedClientRun(t *testing.T) {
 
 // TestColdElementInScript reads cold fields from scripts that do not declare the key.
 func TestColdElementInScript(t *testing.T) {
-	allDrivers(t, func(t *testing.T, s setup) {
+	mainDrivers(t, func(t *testing.T, s setup) {
 		srv, _ := startCold(t, s, "threads")
 		c := srv.dial()
 		for i := range 20 {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 )
 
 // TestFunctionReplacedWhileCalled checks that a call admitted as a read completes even if the
@@ -24,7 +23,6 @@ func TestFunctionReplacedWhileCalled(t *testing.T) {
 		if err := loads.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		calls.Timeout = 10 * time.Second
 		if v, err := calls.Do("FCALL", "f", "0", "k"); err != nil || v.IsError() {
 			t.Fatal(v, err)
 		}

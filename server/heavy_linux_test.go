@@ -10,72 +10,84 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/handlers"
+	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
-const (
-	// many is the number of elements in a large value, and of repetitions of a variadic argument.
-	many = 30_000
-	// maxIterationTime is the CPU time that the loop may spend before it serves other clients. A
-	// request with many elements takes longer.
-	maxIterationTime = 30 * time.Millisecond
-)
+// maxIterationTime is the CPU time that the loop may spend before it serves other clients. A
+// request with many elements takes longer. Only a soak run measures it.
+const maxIterationTime = 30 * time.Millisecond
 
 // skippedCommands would end the test, change the server's role or reply mode, or send one reply per
 // argument.
 var skippedCommands = strings.Fields(`subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe auth cairn.cut|begin cairn.load cairn.sync clusterscan client|kill client|pause client|reply debug exec failover flushall flushdb migrate monitor multi object|freq psync quit replicaof reset select
 	shutdown slaveof swapdb sync cluster|reset cluster|meet`)
 
-// The largest ordinary request of each command, generated from the command table, does not block
-// the loop.
+// loopCommands may run on the event loop even if their value is large. Before adding a command,
+// check that it passes TestLoopTimeOfLargestRequests, which needs the build tag soak.
+var loopCommands = strings.Fields(`
+	arcount arget arinfo arlen arnext arseek bf.add bf.card bf.exists bf.info bf.reserve blmove
+	blmovem brpoplpush cairn.tslink cf.add cf.addnx cf.count cf.del cf.exists cf.info cf.reserve
+	cms.info cms.initbydim cms.initbyprob decr decrby delex expire expireat expiretime ft.sugadd
+	ft.sugdel ft.suglen geodist getbit hexists hget hincrby hincrbyfloat hlen hsetnx hstrlen incr
+	incrby incrbyfloat increx json.arrindex json.arrlen json.arrpop json.arrtrim json.clear
+	json.debug|memory json.del json.forget json.merge json.objlen json.resp json.strappend
+	json.strlen json.toggle json.type lindex llen lmove lmovem lset ltrim memory|usage move
+	object|encoding object|idletime object|refcount persist pexpire pexpireat pexpiretime pfdebug
+	pttl rpoplpush scard setbit sismember smove strlen tdigest.create tdigest.info tdigest.max
+	tdigest.min tdigest.reset tdigest.trimmed_mean topk.info topk.reserve ts.deleterule ts.get
+	ts.info ttl type vadd vcard vdim vemb vgetattr vinfo vismember vrem vsetattr xidmprecord xlen
+	xsetid xtrim zcard zcount zincrby zlexcount zrank zrevrank zscore`)
+
+// longKeylessCommands have no key arguments, but their work grows with the data.
+var longKeylessCommands = strings.Fields(`
+	flushall flushdb ft.aggregate ft.search function|load keys save scan ts.mget ts.mrange
+	ts.queryindex`)
+
+func isSkipped(cmd *command.Command) bool {
+	return cmd.Sub != nil || slices.Contains(skippedCommands, cmd.Name)
+}
+
+// The event loop leaves the largest ordinary request of each command, generated from the command
+// table, to a worker, unless the command is known to be quick.
 func TestNoRequestBlocksTheLoop(t *testing.T) {
-	if raceDetector {
-		t.Skip("measures CPU time")
-	}
+	seeds.SkipSequential(t)
 	h := newLoopTimer(t)
 	defer h.end()
 	h.do("FUNCTION", "LOAD", argValues["function-code"])
-	var send func(cmd *command.Command)
-	send = func(cmd *command.Command) {
-		for _, sub := range cmd.Sub {
-			send(sub)
-		}
-		if cmd.Sub != nil || slices.Contains(skippedCommands, cmd.Name) {
+	handlers.NewTable().EachRow(func(cmd *command.Command) {
+		if len(cmd.Keys) == 0 && !slices.Contains(longKeylessCommands, cmd.Name) ||
+			isSkipped(cmd) || slices.Contains(loopCommands, cmd.Name) {
 			return
 		}
-		h.checkNonBlocking(cmd.Name, func() {
-			keyed := len(cmd.Keys) > 0
-			if keyed {
-				h.restore(cmd.Group)
-			}
-			request := largest(cmd)
-			if i := slices.Index(request, payload); i >= 0 {
-				request[i] = h.do("DUMP", "zset").Text
-			}
-			if v := h.do(request...); keyed && v.IsError() {
-				t.Errorf("%.99s: the request generated from the table must succeed for the test to be meaningful: %.99s", strings.Join(request[:min(8, len(request))], " "), v.Text)
-			}
-		})
-	}
-	handlers.NewTable().Each(send)
+		if v := h.offer(h.largest(cmd)); v != wouldBlock {
+			t.Errorf("%s: the event loop ran a large request; give the row a Long function, or add it to loopCommands", cmd.Name)
+		}
+	})
 }
 
-// Neither do transactions and pipelines of many small requests.
+// Transactions and pipelines of many small requests do not block the loop either.
 func TestNoTransactionBlocksTheLoop(t *testing.T) {
-	if raceDetector {
-		t.Skip("measures CPU time")
-	}
+	seeds.SkipSequential(t)
 	h := newLoopTimer(t)
 	defer h.end()
 	for _, request := range []string{"XADD stream * f v", "ZPOPMIN zset", "HSET hash f v", "LPUSH list e", "SADD set m", "ZRANGE zset 0 99", "BITCOUNT string 0 99999"} {
 		words := strings.Fields(request)
-		requests := slices.Repeat([][]string{words}, 10_000)
-		transaction := append(append([][]string{{"MULTI"}}, requests...), []string{"EXEC"})
-		for _, list := range [][][]string{requests, transaction} {
+		requests := slices.Repeat([][]string{words}, soak.Size(600, 10_000))
+		lists := [][][]string{append(append([][]string{{"MULTI"}}, requests...), []string{"EXEC"})}
+		if measuresTime {
+			lists = append(lists, requests) // needs no worker; see also TestEnormousPipelineIsFair
+		}
+		for _, list := range lists {
 			h.checkNonBlocking(request, func() {
-				h.restore("sorted-set", "stream", "string")
+				if measuresTime {
+					h.restore("sorted-set", "stream", "string")
+				}
 				h.pipeline(list)
 			})
 		}
@@ -84,9 +96,7 @@ func TestNoTransactionBlocksTheLoop(t *testing.T) {
 
 // Nor does an expensive JSON request in a transaction, where it cannot move to a worker by itself.
 func TestNoNestedJSONRequestBlocksTheLoop(t *testing.T) {
-	if raceDetector {
-		t.Skip("measures CPU time")
-	}
+	seeds.SkipSequential(t)
 	h := newLoopTimer(t)
 	defer h.end()
 	h.do("JSON.SET", "deep", "$", strings.Repeat("[", 100)+strings.Repeat("]", 100))
@@ -102,7 +112,7 @@ func TestNoNestedJSONRequestBlocksTheLoop(t *testing.T) {
 		t.Errorf("the patch added %d members", n)
 	}
 	// The path has one match, but removing it reads all of its pages.
-	h.do("JSON.SET", "kept", "$", `{"a":[`+strings.Repeat(`[[],[],[],[]],`, 300_000)+`0]}`)
+	h.do("JSON.SET", "kept", "$", `{"a":[`+strings.Repeat(`[[],[],[],[]],`, soak.Size(90_000, 300_000))+`0]}`)
 	h.checkNonBlocking("JSON.DEL", func() {
 		h.do("COPY", "kept", "large", "REPLACE")
 		h.pipeline([][]string{{"MULTI"}, {"JSON.DEL", "large", "$.a"}, {"EXEC"}})
@@ -112,17 +122,25 @@ func TestNoNestedJSONRequestBlocksTheLoop(t *testing.T) {
 // loopTimer drives a loop manually and measures its iterations.
 type loopTimer struct {
 	t       *testing.T
+	srv     *testServer
 	l       *loop
 	events  []unix.EpollEvent
 	c       *wire.Conn
 	longest time.Duration // longest iteration of the last pipeline
+	// usedWorker is set if the loop left a request of the last pipeline to a worker.
+	usedWorker bool
 }
 
 func newLoopTimer(t *testing.T) *loopTimer {
 	runtime.LockOSThread()
 	t.Cleanup(runtime.UnlockOSThread)
-	srv := start(t, setup{noServe: true})
-	h := &loopTimer{t: t, l: srv.driver.(*epollDriver).loops[0], events: make([]unix.EpollEvent, maxEvents)}
+	s := setup{noServe: true}
+	if !measuresTime {
+		// After a slow read of a table file, any request for a large value would go to a worker.
+		s.store = func(o *engine.Options) { o.CacheBytes, o.MemTableBytes = 512<<20, 256<<20 }
+	}
+	srv := start(t, s)
+	h := &loopTimer{t: t, srv: srv, l: srv.driver.(*epollDriver).loops[0], events: make([]unix.EpollEvent, maxEvents)}
 	h.c = srv.dial()
 	return h
 }
@@ -161,11 +179,12 @@ func (h *loopTimer) pipeline(requests [][]string) (last wire.Value) {
 		<-sent
 		done <- err
 	}()
-	h.longest = 0
+	h.longest, h.usedWorker, h.l.handedOver = 0, false, false
 	for len(done) == 0 {
 		before := threadTime()
 		h.l.turn(h.events)
 		h.longest = max(h.longest, threadTime()-before)
+		h.usedWorker = h.usedWorker || h.l.handedOver
 	}
 	if err := <-done; err != nil {
 		h.t.Fatalf("%.99s: %v", strings.Join(requests[0][:min(8, len(requests[0]))], " "), err)
@@ -173,11 +192,49 @@ func (h *loopTimer) pipeline(requests [][]string) (last wire.Value) {
 	return last
 }
 
-// checkNonBlocking checks that the last pipeline sent by send does not block the loop. It retries,
-// because the CPU may be slow temporarily.
+// largest restores the values of a command and returns its largest ordinary request.
+func (h *loopTimer) largest(cmd *command.Command) []string {
+	if len(cmd.Keys) > 0 {
+		h.restore(cmd.Group)
+	}
+	request := largest(cmd)
+	if i := slices.Index(request, payload); i >= 0 {
+		request[i] = h.do("DUMP", "zset").Text
+	}
+	return request
+}
+
+// offer returns the verdict of an event loop's executor on a request. No worker runs the request.
+func (h *loopTimer) offer(request []string) verdict {
+	encoded := resp.Writer{}
+	encoded.Array(len(request))
+	for _, word := range request {
+		encoded.BulkString(word)
+	}
+	c := newBenchConnTo(h.t, h.srv)
+	c.reader.Filled(copy(c.reader.Space(len(encoded.Buf)), encoded.Buf))
+	c.loop.enter()
+	defer c.loop.leave()
+	defer c.loop.settle()
+	v := c.loop.run(c.conn)
+	c.reader = resp.Reader{} // the connection lives until the test ends
+	return v
+}
+
+// measuresTime is set if checkNonBlocking measures CPU time, which depends on the machine.
+const measuresTime = soak.Enabled && !raceDetector
+
+// checkNonBlocking checks that the last pipeline sent by send does not block the loop: it goes to a
+// worker or, if measuresTime is set, all iterations are short.
 func (h *loopTimer) checkNonBlocking(request string, send func()) {
 	h.t.Helper()
-	for range 3 {
+	if !measuresTime {
+		if send(); !h.usedWorker {
+			h.t.Errorf("%s: ran on the event loop, want a worker", request)
+		}
+		return
+	}
+	for range 3 { // the CPU may be slow temporarily
 		if send(); h.longest < maxIterationTime {
 			return
 		}
@@ -229,6 +286,9 @@ func (h *loopTimer) make(kind, key string) {
 			if requests[i] = []string{"FT.SUGADD", key, n, "1"}; kind == "vectorset" {
 				requests[i] = []string{"VADD", key, "FP32", vector, n}
 			}
+		}
+		if kind == "vectorset" {
+			requests = requests[:soak.Size(command.MaxWeight/vectorDim, many)]
 		}
 		h.pipeline(requests)
 	case "series":

@@ -4,14 +4,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // An expensive request for a small filter or array does not block the loop, alone or in a
 // transaction.
 func TestNoSmallValueBlocksTheLoop(t *testing.T) {
-	if raceDetector {
-		t.Skip("measures CPU time")
-	}
+	seeds.SkipSequential(t)
 	h := newLoopTimer(t)
 	defer h.end()
 	items := numbers(1)[:900]

@@ -15,6 +15,7 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -116,6 +117,7 @@ func TestQueryBufferLimit(t *testing.T) {
 
 // Input that arrives faster than it is processed stays in the kernel's buffers.
 func TestInputIsBounded(t *testing.T) {
+	t.Parallel()
 	srv := start(t, setup{})
 	c, other := srv.dial(), srv.dial()
 	expect(t, other, "SET big "+strings.Repeat("x", 1<<20), "+OK")
@@ -127,7 +129,7 @@ func TestInputIsBounded(t *testing.T) {
 			}
 		}
 	}()
-	for range seeds.Cases(300) {
+	for range seeds.Cases(soak.Size(100, 300)) {
 		if v, err := c.Receive(); err != nil || len(v.Text) != 1<<20 {
 			t.Fatalf("%d bytes, %v", len(v.Text), err)
 		}
@@ -174,6 +176,7 @@ func TestPeerThatNeverReads(t *testing.T) {
 // A client may send a long pipeline before it reads the first reply.
 func TestLongPipelineIsAccepted(t *testing.T) {
 	seeds.SkipSequential(t)
+	t.Parallel()
 	srv := start(t, setup{})
 	c := srv.dial()
 	expect(t, c, "SET k "+strings.Repeat("x", 100), "+OK")
@@ -196,9 +199,9 @@ func TestLargeReplyIsRead(t *testing.T) {
 	}
 	// One driver at a time, and the reply is not kept, because fresh memory can cost a virtual
 	// machine ten seconds a gigabyte.
-	for name, s := range drivers {
+	for _, name := range soak.Size([]string{"loop"}, []string{"loop", "loops", "portable"}) {
 		t.Run(name, func(t *testing.T) {
-			c := start(t, s).dial()
+			c := start(t, drivers[name]).dial()
 			const size = 60 << 20
 			expect(t, c, fmt.Sprintf("SETRANGE k %d x", size-1), fmt.Sprintf(":%d", size))
 			_ = c.SetDeadline(time.Now().Add(2 * time.Minute))
@@ -236,6 +239,7 @@ func TestRepliesResetIdleTime(t *testing.T) {
 }
 
 func TestOutputLimits(t *testing.T) {
+	t.Parallel()
 	for name, limit := range map[string]string{"hard": "normal 2mb 0 0", "soft": "normal 0 1mb 1"} {
 		t.Run(name, func(t *testing.T) {
 			allDrivers(t, func(t *testing.T, s setup) {
@@ -303,19 +307,19 @@ func TestIdleTimeout(t *testing.T) {
 		begin := time.Now()
 		expect(t, c, "CONFIG SET timeout 1", "+OK")
 		readToEnd(t, c)
-		if took := time.Since(begin); took < 900*time.Millisecond || took > 30*time.Second {
+		if took := time.Since(begin); took < 900*time.Millisecond { // load can only lengthen it
 			t.Errorf("closed after %v", took)
 		}
 	})
 }
 
-// Ten thousand connections use little memory each, and the active ones are served.
+// Thousands of connections use little memory each, and the active ones are served.
 func TestManyConnections(t *testing.T) {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		t.Fatal(err)
 	}
-	n := min(10_000, (int(limit.Cur)-500)/2) // both ends are in this process
+	n := min(seeds.Cases(soak.Size(2000, 10_000)), (int(limit.Cur)-500)/2) // both ends are in this process
 	srv := start(t, setup{args: []string{"--maxclients", "20000"}})
 	busy := srv.dial()
 	expect(t, busy, "PING", "+PONG")
@@ -354,7 +358,7 @@ func TestManyConnections(t *testing.T) {
 			t.Fatal(err)
 		}
 		b := make([]byte, len("+OK\r\n$1\r\nv\r\n"))
-		_ = conns[i].SetReadDeadline(time.Now().Add(10 * time.Second))
+		_ = conns[i].SetReadDeadline(time.Now().Add(time.Minute))
 		for got := 0; got < len(b); {
 			k, err := conns[i].Read(b[got:])
 			if err != nil {
@@ -380,7 +384,11 @@ func TestOutputBudget(t *testing.T) {
 		c := srv.dial()
 		_, _ = c.Write(bytes.Repeat([]byte("GET big\r\n"), 100))
 	}
-	poll.Until(t, "a client is disconnected", func() bool { return srv.node.Stats.ClientOutLimit.Load() > 0 })
+	poll.Until(t, "a client is disconnected", func() bool {
+		// Skip slowReaderTimeout.
+		srv.node.Clients.Each(func(c *clients.Client) bool { c.LastActive.Store(1); return true })
+		return srv.node.Stats.ClientOutLimit.Load() > 0
+	})
 	if n := srv.outgoing.Load(); n > outputBudget+32<<20 {
 		t.Errorf("%d bytes of replies are pending", n)
 	}

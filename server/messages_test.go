@@ -2,7 +2,6 @@ package server
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,6 +16,8 @@ import (
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 func expectMessage(t testing.TB, c *wire.Conn, want string) {
@@ -79,14 +80,14 @@ func TestMessagesWaitForTheSync(t *testing.T) {
 // TestSlowSubscriberIsClosed checks that a subscriber that does not read stays within its output
 // limit and blocks no other client.
 func TestSlowSubscriberIsClosed(t *testing.T) {
-	allDrivers(t, func(t *testing.T, s setup) {
+	mainDrivers(t, func(t *testing.T, s setup) {
 		s.args = append(s.args, "--client-output-buffer-limit", "pubsub 1mb 0 0")
 		srv := start(t, s)
 		slow, quick, p := srv.dial(), srv.dial(), srv.dial()
 		for _, l := range []*wire.Conn{slow, quick} {
 			expect(t, l, "SUBSCRIBE c", `*[$"subscribe" $"c" :1]`)
 		}
-		const messages = 400
+		messages := soak.Size(150, 400) // more than the socket buffers and the limit hold
 		payload := strings.Repeat("x", 100_000)
 		var reading sync.WaitGroup
 		var read atomic.Int64
@@ -119,7 +120,8 @@ func TestSlowSubscriberIsClosed(t *testing.T) {
 func TestConcurrentPubSub(t *testing.T) {
 	allDrivers(t, func(t *testing.T, s setup) {
 		srv := start(t, s)
-		const publishers, messages = 4, 300
+		const publishers = 4
+		messages := seeds.Cases(300)
 		var all sync.WaitGroup
 		for _, hello := range []string{"2", "3"} {
 			l := srv.dial()
@@ -147,12 +149,12 @@ func TestConcurrentPubSub(t *testing.T) {
 			})
 		}
 		for p := range publishers {
-			c := srv.dial()
+			c, random, visits := srv.dial(), newRand(t), newRand(t)
 			all.Go(func() {
 				for i := range messages {
 					text := fmt.Sprint(p, " ", i)
 					replies := 1
-					switch rand.IntN(4) {
+					switch random.IntN(4) {
 					case 0:
 						_ = c.Send("PUBLISH", "c", text)
 					case 1:
@@ -184,11 +186,11 @@ func TestConcurrentPubSub(t *testing.T) {
 						t.Error(err)
 						return
 					}
-					for _, words := range [][]string{{"HELLO", "3"}, {"SUBSCRIBE", "c"}, {"PSUBSCRIBE", "*"}, {"PUBLISH", "d", "x"}, {"UNSUBSCRIBE"}, {"BLPOP", "nokey", "0.001"}, {"RESET"}}[:1+rand.IntN(7)] {
+					for _, words := range [][]string{{"HELLO", "3"}, {"SUBSCRIBE", "c"}, {"PSUBSCRIBE", "*"}, {"PUBLISH", "d", "x"}, {"UNSUBSCRIBE"}, {"BLPOP", "nokey", "0.001"}, {"RESET"}}[:1+visits.IntN(7)] {
 						_ = o.Send(words...)
 					}
 					_ = o.Flush()
-					if rand.IntN(2) == 0 {
+					if visits.IntN(2) == 0 {
 						_, _ = o.Receive()
 					}
 					_ = o.SetReadDeadline(time.Now())

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // blockedSubscriber returns a connection that is subscribed to c and c* and blocked on the key k.
@@ -27,7 +28,7 @@ func blockedSubscriber(t *testing.T, s *testServer) *wire.Conn {
 // TestMessagesWhileBlocked checks that a blocked subscriber receives all messages, however late it
 // reads them, and then the key's element.
 func TestMessagesWhileBlocked(t *testing.T) {
-	allDrivers(t, func(t *testing.T, o setup) {
+	mainDrivers(t, func(t *testing.T, o setup) {
 		s := start(t, o)
 		subscriber, publisher := blockedSubscriber(t, s), s.dial()
 		const messages = 300
@@ -80,10 +81,11 @@ func TestNoMessagesBeforeSubscribe(t *testing.T) {
 // TestDisconnectWithManyPatterns checks that disconnecting a client with many patterns does not
 // block others for long.
 func TestDisconnectWithManyPatterns(t *testing.T) {
+	t.Parallel()
 	s := start(t, setup{})
 	subscriber, other := s.dial(), s.dial()
 	args := []string{"PSUBSCRIBE"}
-	for i := range 100_000 {
+	for i := range seeds.Cases(100_000) {
 		args = append(args, fmt.Sprint("pattern", i))
 	}
 	if err := subscriber.Send(args...); err != nil {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -39,7 +41,8 @@ func TestMigrateUnderWrites(t *testing.T) {
 		t.Run("portable="+strconv.FormatBool(portable), func(t *testing.T) {
 			t.Parallel()
 			source, target := start(t, setup{portable: portable}), start(t, setup{})
-			const writers, each, keys = 6, 400, 4
+			const writers, keys = 6, 4
+			each := seeds.Cases(400)
 			var wg sync.WaitGroup
 			for w := range writers {
 				c := source.dial()
@@ -66,7 +69,7 @@ func TestMigrateUnderWrites(t *testing.T) {
 					}
 					return nil
 				})
-				if got := doArgs(t, admin, "MIGRATE", host, port, "", "0", "5000", "KEYS", log, count); got != "+OK" {
+				if got := doArgs(t, admin, "MIGRATE", host, port, "", "0", "60000", "KEYS", log, count); got != "+OK" {
 					t.Errorf("MIGRATE: %s", got)
 				}
 			}
@@ -101,13 +104,14 @@ func TestMigrateUnderWrites(t *testing.T) {
 	}
 }
 
-// silent starts a target that accepts connections and never replies.
-func silent(t *testing.T) (host, port string, received <-chan struct{}) {
+// silent starts a target that accepts connections and never replies. It delivers each connection
+// on which a request has arrived.
+func silent(t *testing.T) (host, port string, received <-chan net.Conn) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := make(chan struct{}, 10)
+	got := make(chan net.Conn, 10)
 	var wg sync.WaitGroup
 	t.Cleanup(func() {
 		_ = l.Close()
@@ -121,9 +125,10 @@ func silent(t *testing.T) (host, port string, received <-chan struct{}) {
 			}
 			wg.Go(func() {
 				defer c.Close()
+				defer context.AfterFunc(t.Context(), func() { _ = c.Close() })()
 				r := bufio.NewReader(c)
 				if _, err := r.ReadByte(); err == nil {
-					got <- struct{}{}
+					got <- c
 				}
 				for err == nil {
 					_, err = r.ReadByte()
@@ -136,22 +141,21 @@ func silent(t *testing.T) (host, port string, received <-chan struct{}) {
 }
 
 // TestMigrateToSilentTarget checks that while MIGRATE waits for its target, reads of the key are
-// served, writes wait, and the event loop and other keys are unaffected. After the timeout, the key
-// is still here and the delayed writes run.
+// served, writes wait, and the event loop and other keys are unaffected. After MIGRATE fails, the
+// key is still here and the delayed writes run.
 func TestMigrateToSilentTarget(t *testing.T) {
 	t.Parallel()
 	s := start(t, setup{args: []string{"--worker-threads", "4"}})
 	host, port, received := silent(t)
 	admin, writer, swapper, other := s.dial(), s.dial(), s.dial(), s.dial()
 	doArgs(t, other, "SET", "k", "1")
-	began := time.Now()
-	if err := admin.Send("MIGRATE", host, port, "k", "0", "1000"); err != nil {
+	if err := admin.Send("MIGRATE", host, port, "k", "0", "600000"); err != nil {
 		t.Fatal(err)
 	}
 	if err := admin.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	<-received
+	target := <-received
 	for _, c := range []*wire.Conn{writer, swapper} {
 		commands := [][]string{{"INCR", "k"}}
 		if c == swapper {
@@ -167,14 +171,13 @@ func TestMigrateToSilentTarget(t *testing.T) {
 		}
 	}
 	for want, args := range map[string][]string{"$\"1\"": {"GET", "k"}, "+OK": {"SET", "elsewhere", "x"}, ":1": {"EXISTS", "k"}} {
-		got := doArgs(t, other, args...)
-		if time.Since(began) > 900*time.Millisecond {
-			t.Skip("the machine is too slow to detect which requests wait")
-		}
-		if got != want {
-			t.Errorf("%q during MIGRATE: got %s", args, got)
+		if got := doArgs(t, other, args...); got != want {
+			t.Errorf("%q during MIGRATE: got %s, want %s", args, got, want)
 		}
 	}
+	expectSilence(t, "a write did not wait for MIGRATE", writer)
+	_ = target.Close()
+	_ = (<-received).Close() // MIGRATE reconnects once
 	if v, err := admin.Receive(); err != nil || v.Text != "IOERR error or timeout reading to target instance" {
 		t.Errorf("MIGRATE: %v %v", v, err)
 	}
@@ -247,7 +250,7 @@ func TestMigrateEndsOnDemotion(t *testing.T) {
 
 // TestMigrateForms compares MIGRATE's replies, and the resulting data on both sides, with Redis's.
 func TestMigrateForms(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	dial := func(n *testnode.Node) *wire.Conn {
 		c, err := n.Dial()
 		if err != nil {

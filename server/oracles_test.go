@@ -11,10 +11,10 @@ import (
 // A node starts with the ACL file that Redis 8 or Valkey saves for a user whose rules name every
 // command and category of that server.
 func TestACLFilesOfCurrentServers(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for name, binary := range map[string]func(testing.TB) string{"redis8": testnode.Redis8, "valkey": testnode.Valkey} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			file := filepath.Join(t.TempDir(), "users.acl")
 			if err := os.WriteFile(file, nil, 0o600); err != nil {
 				t.Fatal(err)

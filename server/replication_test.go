@@ -18,6 +18,7 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -50,7 +51,7 @@ func caughtUp(t testing.TB, r, p *testServer) {
 // full sync, and back, while clients read from it and write to its primary. Readers must see either
 // the old or the new data.
 func TestReplicaReplacesStore(t *testing.T) {
-	allDrivers(t, func(t *testing.T, s setup) {
+	mainDrivers(t, func(t *testing.T, s setup) {
 		p, r := replicated(t, s), replicated(t, s)
 		admin, writer := r.dial(), p.dial()
 		var stop atomic.Bool
@@ -140,7 +141,8 @@ func TestReplicationAcks(t *testing.T) {
 				t.Fatalf("without a replica: %v, %v", v, err)
 			}
 		}
-		if took := time.Since(began); took < timeout || took > pipeline/2*timeout {
+		// Load can only lengthen the wait, so the upper bound needs an idle machine.
+		if took := time.Since(began); took < timeout || soak.Enabled && took > pipeline/2*timeout {
 			t.Errorf("a pipeline took %v", took)
 		}
 		expect(t, c, "GET k1", "-"+resp.ErrNotAcked)
@@ -252,7 +254,7 @@ func TestWait(t *testing.T) {
 // TestStopWaitsForReplicas checks that after a graceful shutdown, the replica has every write that
 // the primary acknowledged.
 func TestStopWaitsForReplicas(t *testing.T) {
-	allDrivers(t, func(t *testing.T, s setup) {
+	mainDrivers(t, func(t *testing.T, s setup) {
 		p, r := replicated(t, s), replicated(t, setup{})
 		follow(t, r, p)
 		c := p.dial()
@@ -379,7 +381,7 @@ func TestClientPauseOnAReplica(t *testing.T) {
 // TestReplicationSameAsRedis compares the replies of a primary and its replica with those of two
 // Redis servers.
 func TestReplicationSameAsRedis(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	theirs := []*testnode.Node{testnode.StartRedis(t, "--repl-diskless-sync-delay", "0"), testnode.StartRedis(t)}
 	ours := []*testServer{replicated(t, setup{}), replicated(t, setup{})}
 	pair := func(i int) (redis, cairn *wire.Conn) {

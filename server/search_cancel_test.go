@@ -52,7 +52,7 @@ func TestQueryEndsWhenItsClientDisconnects(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the queries use a second of CPU each")
 	}
-	allDrivers(t, func(t *testing.T, s setup) {
+	mainDrivers(t, func(t *testing.T, s setup) {
 		srv := start(t, s)
 		c := srv.dial()
 		fillIndex(t, c)
@@ -118,7 +118,7 @@ func TestCanceledQueryNamesTheShutdown(t *testing.T) {
 }
 
 func TestQueryEndsAtClientKillAndShutdown(t *testing.T) {
-	allDrivers(t, func(t *testing.T, s setup) {
+	mainDrivers(t, func(t *testing.T, s setup) {
 		srv := start(t, s)
 		admin, c := srv.dial(), srv.dial()
 		fillIndex(t, admin)

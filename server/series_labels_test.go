@@ -143,7 +143,7 @@ func TestLabelQueriesMatchModel(t *testing.T) {
 	t.Parallel()
 	p, r := replicated(t, setup{}), replicated(t, setup{})
 	follow(t, r, p)
-	m, primary, replica := newLabelModel(1), p.dial(), r.dial()
+	m, primary, replica := newLabelModel(seeds.Next(t)), p.dial(), r.dial()
 	m.apply(t, 100, func(string) *wire.Conn { return primary })
 	for round := range 6 + seeds.Cases(30) {
 		m.apply(t, 5, func(string) *wire.Conn { return primary })
@@ -194,7 +194,7 @@ func shardPair(t *testing.T) ([2]*testServer, [2]*wire.Conn) {
 func TestLabelQueriesAcrossShards(t *testing.T) {
 	t.Parallel()
 	_, conns := shardPair(t)
-	m := newLabelModel(2)
+	m := newLabelModel(seeds.Next(t))
 	owner := func(key string) *wire.Conn { return conns[keys.Slot([]byte(key))/8192] }
 	m.apply(t, 100, owner)
 	for round := range 6 + seeds.Cases(30) {

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,9 +29,17 @@ import (
 	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	// Many tests wait for a timeout or a disk. The -parallel flag takes precedence.
+	if err := flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))); err != nil {
+		panic(err)
+	}
+	goleak.VerifyTestMain(m)
+}
 
 // testServer is a server with an in-memory store.
 type testServer struct {
@@ -163,17 +173,39 @@ func expect(t testing.TB, c *wire.Conn, line, want string) {
 	}
 }
 
-// allDrivers runs fn on one epoll loop, on three, and on the portable driver.
+// allDrivers runs fn on one epoll loop, on three, and on the portable driver. With -short it omits
+// the single loop, which has no races that three loops do not have.
 func allDrivers(t *testing.T, fn func(t *testing.T, s setup)) {
+	if testing.Short() {
+		withDrivers(t, fn, "loops", "portable")
+		return
+	}
+	withDrivers(t, fn, "loop", "loops", "portable")
+}
+
+// mainDrivers is allDrivers for expensive tests. Only a soak run includes the single loop.
+func mainDrivers(t *testing.T, fn func(t *testing.T, s setup)) {
+	if soak.Enabled {
+		allDrivers(t, fn)
+		return
+	}
+	withDrivers(t, fn, "loops", "portable")
+}
+
+func withDrivers(t *testing.T, fn func(t *testing.T, s setup), names ...string) {
 	t.Parallel()
-	for name, s := range drivers {
+	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			s := drivers[name]
 			s.args = slices.Clone(s.args)
 			fn(t, s)
 		})
 	}
 }
+
+// newRand returns a generator with the test's next seed. Each goroutine needs its own.
+func newRand(t testing.TB) *rand.Rand { return rand.New(rand.NewPCG(seeds.Next(t), 0)) }
 
 var drivers = map[string]setup{
 	"loop":     {},
@@ -217,9 +249,9 @@ func TestPipelineOrder(t *testing.T) {
 		srv := start(t, s)
 		var wg sync.WaitGroup
 		for client := range 4 {
-			c := srv.dial()
+			c, random := srv.dial(), newRand(t)
 			wg.Go(func() {
-				if err := checkPipeline(c, client); err != nil {
+				if err := checkPipeline(c, client, random); err != nil {
 					t.Error(err)
 				}
 			})
@@ -228,12 +260,11 @@ func TestPipelineOrder(t *testing.T) {
 	})
 }
 
-func checkPipeline(c *wire.Conn, client int) error {
-	random := rand.New(rand.NewPCG(uint64(client), 1))
+func checkPipeline(c *wire.Conn, client int, random *rand.Rand) error {
 	key := fmt.Sprintf("key%d", client)
 	var want []string
 	counter := 0
-	for range 3000 {
+	for range seeds.Cases(3000) {
 		switch random.IntN(6) {
 		case 0:
 			c.Send("PING")
@@ -312,41 +343,14 @@ func TestSlowCommandDoesNotBlockOthers(t *testing.T) {
 	allDrivers(t, func(t *testing.T, s setup) {
 		srv := start(t, s)
 		slow, other := srv.dial(), srv.dial()
-		expect(t, other, "PING", "+PONG")
-		// A busy machine may need a longer sleep for a clear result. A blocked client would wait
-		// for a sleep of any length.
-		for sleep := 300 * time.Millisecond; ; sleep *= 3 {
-			took := timeDuringSleep(t, slow, other, sleep)
-			if took < sleep*3/4 {
-				break
-			}
-			if sleep > 5*time.Second {
-				t.Fatalf("others waited %v for a sleep of %v", took, sleep)
-			}
+		defer srv.node.Cancel() // ends the sleep
+		send(t, slow, "DEBUG SLEEP 600", "PING")
+		poll.Until(t, "the slow command runs", func() bool { return runs(srv, "debug") })
+		for range 10 {
+			expect(t, other, "SET k v", "+OK")
 		}
+		expectSilence(t, "got a reply during the sleep", slow)
 	})
-}
-
-// timeDuringSleep makes one connection sleep, and returns how long the other one's commands took in
-// the meantime.
-func timeDuringSleep(t *testing.T, slow, other *wire.Conn, sleep time.Duration) (took time.Duration) {
-	t.Helper()
-	slow.Send("DEBUG", "SLEEP", fmt.Sprint(sleep.Seconds()))
-	slow.Send("PING")
-	begin := time.Now()
-	if err := slow.Flush(); err != nil {
-		t.Fatal(err)
-	}
-	for range 10 {
-		expect(t, other, "SET k v", "+OK")
-	}
-	took = time.Since(begin)
-	for _, want := range []string{"+OK", "+PONG"} {
-		if v, err := slow.Receive(); err != nil || v.String() != want {
-			t.Errorf("%v, %v; want %s", v, err, want)
-		}
-	}
-	return took
 }
 
 func TestTransactions(t *testing.T) {
@@ -530,6 +534,7 @@ func TestClientKill(t *testing.T) {
 
 // A handler panic closes the connection but does not crash the process.
 func TestPanic(t *testing.T) {
+	t.Parallel()
 	for name, s := range drivers {
 		t.Run(name, func(t *testing.T) {
 			s.prepare = func(srv *Server) {

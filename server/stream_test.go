@@ -6,7 +6,6 @@ import (
 	"net"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,17 +18,14 @@ import (
 	"github.com/cairndb/cairn/tools/poll"
 )
 
-// largeReplyDrivers is allDrivers for tests with large replies. With -short it uses one driver,
+// largeReplyDrivers is mainDrivers for tests with large replies. With -short it uses one driver,
 // because the race detector checks every byte.
 func largeReplyDrivers(t *testing.T, fn func(t *testing.T, s setup)) {
-	if !testing.Short() {
-		allDrivers(t, fn)
+	if testing.Short() {
+		withDrivers(t, fn, "loops")
 		return
 	}
-	t.Parallel()
-	s := drivers["loops"]
-	s.args = slices.Clone(s.args)
-	fn(t, s)
+	mainDrivers(t, fn)
 }
 
 // fillLarge writes n elements of at least size bytes to each key: the hash h, set s, sorted set z,
@@ -168,7 +164,7 @@ func TestSlowReaderOfEachType(t *testing.T) {
 	if testing.Short() {
 		t.Skip("compares 100 MB of replies")
 	}
-	allDrivers(t, func(t *testing.T, s setup) {
+	mainDrivers(t, func(t *testing.T, s setup) {
 		srv := start(t, s)
 		c := srv.dial()
 		fillLarge(t, c, 1500, 4<<10, "h", "s", "z", "l", "g", "x")
@@ -213,11 +209,13 @@ func TestSlowReaderOfEachType(t *testing.T) {
 // does not read a large reply.
 func TestStalledReaderClosed(t *testing.T) {
 	largeReplyDrivers(t, func(t *testing.T, s setup) {
-		s.args = append(s.args, "--client-output-buffer-limit", "normal 0 1 3")
+		s.args = append(s.args, "--client-output-buffer-limit", "normal 0 1 1")
 		srv := start(t, s)
 		c := srv.dial()
 		fillLarge(t, c, 4000, 4<<10, "g")
-		stall(t, srv, "GET g", 1)
+		reader := srv.dial()
+		_ = reader.Conn.(*net.TCPConn).SetReadBuffer(256 << 10) // see stall
+		send(t, reader, "GET g")
 		poll.Until(t, "the reader is closed", func() bool { return srv.node.Stats.ClientOutLimit.Load() == 1 && srv.outgoing.Load() == 0 })
 		if _, err := c.Must("CONFIG", "SET", "client-output-buffer-limit", "normal 0 0 0"); err != nil {
 			t.Fatal(err)

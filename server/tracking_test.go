@@ -17,11 +17,14 @@ import (
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // cache is a client that caches what it reads until it receives an invalidation.
 type cache struct {
 	*wire.Conn
+	random  *rand.Rand
 	values  map[string]string
 	pending []string // keys with pending replies; "" for a PING
 }
@@ -38,13 +41,13 @@ func newCache(t testing.TB, addr string, mode ...string) *cache {
 			t.Fatal(err)
 		}
 	}
-	return &cache{Conn: conn, values: make(map[string]string)}
+	return &cache{Conn: conn, random: newRand(t), values: make(map[string]string)}
 }
 
 // fetch requests some of the keys that are not cached.
 func (c *cache) fetch(keys []string) error {
 	for _, key := range keys {
-		if _, had := c.values[key]; !had && rand.IntN(3) == 0 {
+		if _, had := c.values[key]; !had && c.random.IntN(3) == 0 {
 			c.pending = append(c.pending, key)
 			if err := c.Send("GET", key); err != nil {
 				return err
@@ -110,12 +113,12 @@ func (c *cache) stale(t testing.TB, truth *wire.Conn) string {
 }
 
 // change writes some of the keys in one of many ways. Each value is used once.
-func change(c *wire.Conn, keys []string, value string) error {
-	k, l := keys[rand.IntN(len(keys))], keys[rand.IntN(len(keys))]
+func change(c *wire.Conn, random *rand.Rand, keys []string, value string) error {
+	k, l := keys[random.IntN(len(keys))], keys[random.IntN(len(keys))]
 	requests := [][]string{{"SET", k, value}}
-	switch rand.IntN(12) {
+	switch random.IntN(12) {
 	case 0:
-		requests = [][]string{{"SET", k, value, "PX", strconv.Itoa(1 + rand.IntN(20))}}
+		requests = [][]string{{"SET", k, value, "PX", strconv.Itoa(1 + random.IntN(20))}}
 	case 1:
 		requests = [][]string{{"DEL", k, l}}
 	case 2:
@@ -131,7 +134,7 @@ func change(c *wire.Conn, keys []string, value string) error {
 	case 7:
 		requests = [][]string{{"EVAL", "redis.call('set', KEYS[1], ARGV[1]) return redis.call('nosuch')", "1", k, value}}
 	case 8:
-		if rand.IntN(10) == 0 {
+		if random.IntN(10) == 0 {
 			requests = [][]string{{"FLUSHALL"}}
 		}
 	}
@@ -155,9 +158,7 @@ func change(c *wire.Conn, keys []string, value string) error {
 // the address reads. When the writers pause, no cached value may be stale. Broadcast mode is tested
 // separately, because it reports every change regardless of what is cached.
 func neverStale(t *testing.T, writes, reads string, rounds int) {
-	if testing.Short() {
-		rounds /= 4
-	}
+	rounds = seeds.Cases(soak.Size(rounds/2, rounds))
 	few, all := strings.Fields("a {a}1 {a}2"), strings.Fields("a b c d e f g h {a}1 {a}2")
 	read := newCache(t, reads)
 	checkCaches(t, writes, reads, rounds/2, all, map[*cache][]string{read: all, newCache(t, reads): all, newCache(t, reads): few, newCache(t, reads, "NOLOOP"): all})
@@ -180,9 +181,10 @@ func checkCaches(t *testing.T, writes, reads string, rounds int, keys []string, 
 		var writing, reading sync.WaitGroup
 		var over atomic.Bool
 		for _, w := range writers {
+			random := newRand(t)
 			writing.Go(func() {
 				for range 20 {
-					if err := change(w, keys, fmt.Sprint(round, " ", next.Add(1))); err != nil {
+					if err := change(w, random, keys, fmt.Sprint(round, " ", next.Add(1))); err != nil {
 						t.Error(err)
 						return
 					}
@@ -223,7 +225,7 @@ func TestCachesAreNeverStale(t *testing.T) {
 // TestCachesWaitForTheSync makes each write wait for the disk, so that other clients read the new
 // value before its invalidation is sent.
 func TestCachesWaitForTheSync(t *testing.T) {
-	allDrivers(t, func(t *testing.T, s setup) {
+	mainDrivers(t, func(t *testing.T, s setup) {
 		s.store = func(o *engine.Options) { o.SyncPolicy = wal.Always }
 		addr := start(t, s).addr
 		neverStale(t, addr, addr, 20)
@@ -231,7 +233,7 @@ func TestCachesWaitForTheSync(t *testing.T) {
 }
 
 func TestCachesOfReplicas(t *testing.T) {
-	allDrivers(t, func(t *testing.T, s setup) {
+	mainDrivers(t, func(t *testing.T, s setup) {
 		p, r := replicated(t, s), replicated(t, s)
 		follow(t, r, p)
 		neverStale(t, p.addr, r.addr, 10)
@@ -241,7 +243,7 @@ func TestCachesOfReplicas(t *testing.T) {
 // TestReplacedStoreFlushesCaches checks that a full sync, which may change any key, invalidates all
 // caches.
 func TestReplacedStoreFlushesCaches(t *testing.T) {
-	allDrivers(t, func(t *testing.T, s setup) {
+	mainDrivers(t, func(t *testing.T, s setup) {
 		p, r := replicated(t, s), replicated(t, s)
 		expect(t, p.dial(), "SET k new", "+OK")
 		expect(t, r.dial(), "SET k old", "+OK")

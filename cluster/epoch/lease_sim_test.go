@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // simulation simulates holders and voters. Clocks drift by up to 5%. Messages are delayed, lost,
@@ -43,7 +45,7 @@ type sim[M any] struct {
 	body     M
 }
 
-var sequences = flag.Int("sequences", 300, "number of random event sequences in the lease simulation")
+var sequences = flag.Int("sequences", soak.Size(150, 300), "number of random event sequences in the lease simulation")
 
 const contested = 7 // the slot that is unassigned and granted again
 
@@ -311,9 +313,11 @@ func (w *simulation) check() {
 }
 
 func TestLeasesAreMutuallyExclusive(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	served := 0
-	for seed := range uint64(*sequences) {
+	for range *sequences {
+		seed := seeds.Next(t)
 		w := newSimulation(seed)
 		for range 200 {
 			w.step()

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 func id(c string) NodeID { return NodeID(strings.Repeat(c, 2*NodeIDBytes)) }
@@ -43,7 +45,7 @@ func TestFold(t *testing.T) {
 // The order in which claims arrive must not matter.
 func TestFoldOrder(t *testing.T) {
 	t.Parallel()
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	for range 50 {
 		var claims []Claim
 		for _, n := range "0123456789" {
@@ -71,7 +73,7 @@ func randomSet(rng *rand.Rand) *Set {
 
 func TestSetRanges(t *testing.T) {
 	t.Parallel()
-	rng := rand.New(rand.NewPCG(3, 4))
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	full := SetOf([]Range{{0, Slots - 1}})
 	for _, s := range []*Set{new(Set), full, randomSet(rng), randomSet(rng)} {
 		ranges, n := s.Ranges(), 0
@@ -116,7 +118,7 @@ func TestParse(t *testing.T) {
 
 func TestClaimEncoding(t *testing.T) {
 	t.Parallel()
-	rng := rand.New(rand.NewPCG(5, 6))
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	var every2nd Set
 	for s := uint16(0); s < Slots; s += 2 {
 		every2nd.Add(s)

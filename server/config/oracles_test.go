@@ -18,10 +18,10 @@ var unprobed = regexp.MustCompile(`^(port|bind.*|dir|rdma-.*|tls-port|requirepas
 // TestFilesOfCurrentServers loads what Redis 8 and Valkey write and accept: every directive, hidden
 // ones and aliases included, with each word and bound that the server's own errors name.
 func TestFilesOfCurrentServers(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for name, binary := range map[string]func(testing.TB) string{"redis8": testnode.Redis8, "valkey": testnode.Valkey} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			testnode.Parallel(t)
 			file := filepath.Join(t.TempDir(), "server.conf")
 			if err := os.WriteFile(file, nil, 0o600); err != nil {
 				t.Fatal(err)

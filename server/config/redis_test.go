@@ -50,7 +50,7 @@ func isLater(name string) bool {
 }
 
 func TestNamesAndDefaultsMatchRedis(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	theirs := configOf(t, testnode.StartRedis(t))
 	c := Default()
 	ours := map[string]string{}
@@ -74,7 +74,7 @@ func TestNamesAndDefaultsMatchRedis(t *testing.T) {
 // TestSetMatchesRedis sends the same CONFIG SETs to Cairn and Redis, and compares the errors and
 // the resulting values.
 func TestSetMatchesRedis(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	conn, err := testnode.StartRedis(t).Dial()
 	if err != nil {
 		t.Fatal(err)

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -65,13 +67,13 @@ func (p *aclPair) same(show func(wire.Value) string, args ...string) {
 // TestUsersMatchRedis applies random rules, many of them invalid, to random users. It compares
 // their permissions, their descriptions, every error and the resulting ACL LOG with Redis.
 func TestUsersMatchRedis(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	t.Run("redis8", func(t *testing.T) { compareUsers(t, testnode.Redis8(t), userRules) })
 	t.Run("valkey", func(t *testing.T) { compareUsers(t, testnode.Valkey(t), slices.Concat(userRules, databaseRules)) })
 }
 
 func compareUsers(t *testing.T, binary string, rules []string) {
-	t.Parallel()
+	testnode.Parallel(t)
 	redis := testnode.Start(t, testnode.RedisOptions(binary, t.TempDir()))
 	server := startLive(t, "--login-max-wait", "0")
 	dial := func() *wire.Conn {
@@ -83,7 +85,8 @@ func compareUsers(t *testing.T, binary string, rules []string) {
 		return c
 	}
 	root := &aclPair{T: t, ours: server.dial(), theirs: dial()}
-	for root.seed = range 150 {
+	for round := range seeds.Cases(soak.Size(50, 150)) {
+		root.seed = seeds.Next(t)
 		r := rand.New(rand.NewPCG(root.seed, 2))
 		root.rules = ""
 		root.both("ACL", "DELUSER", "u")
@@ -105,7 +108,7 @@ func compareUsers(t *testing.T, binary string, rules []string) {
 			}
 			root.same(wire.Value.String, append([]string{"ACL", "DRYRUN", "u"}, request...)...)
 		}
-		if root.seed%5 != 0 {
+		if round%5 != 0 {
 			continue
 		}
 		root.both("ACL", "SETUSER", "u", "on", "nopass", "+auth")

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/server/internal/commandtest"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestClientFilters checks negated and repeated filters against the replies of Valkey 9.1.
@@ -64,7 +66,9 @@ func TestClientFilters(t *testing.T) {
 }
 
 // TestManyClientIDs checks that CLIENT LIST and CLIENT KILL accept many IDs, including duplicates.
+// A soak run also checks that the work is not quadratic.
 func TestManyClientIDs(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	c := commandtest.Connect(t, commandtest.StartNode(t, commands))
 	id := c.Do("CLIENT", "ID").Text
@@ -79,7 +83,7 @@ func TestManyClientIDs(t *testing.T) {
 	}
 	c.Expect(":0", append([]string{"CLIENT", "KILL", "ID"}, ids...)...)
 	c.Expect(":1", append([]string{"CLIENT", "KILL", "SKIPME", "NO", "ID"}, ids...)...)
-	if took := time.Since(began); took > 10*time.Second {
+	if took := time.Since(began); soak.Enabled && took > 10*time.Second {
 		t.Errorf("the commands took %v, want at most 10s", took)
 	}
 }

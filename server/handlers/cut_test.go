@@ -14,6 +14,7 @@ import (
 	"github.com/cairndb/cairn/server/internal/commandtest"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -22,7 +23,6 @@ import (
 type pairWriter struct {
 	key    [2]string
 	script bool // write with a script that declares no keys
-	took   []time.Duration
 }
 
 func (w *pairWriter) write(conns [2]*wire.Conn, stop *atomic.Bool) error {
@@ -32,11 +32,9 @@ func (w *pairWriter) write(conns [2]*wire.Conn, stop *atomic.Bool) error {
 			if w.script {
 				args = []string{"EVAL", "return redis.call('SET', ARGV[1], ARGV[2])", "0", w.key[at], strconv.Itoa(i)}
 			}
-			start := time.Now()
 			if _, err := c.Must(args...); err != nil {
 				return err
 			}
-			w.took = append(w.took, time.Since(start))
 		}
 	}
 	return nil
@@ -54,7 +52,7 @@ func keyOn(writer, half int) string {
 // TestCutIsExact checks that no cut contains a write without an earlier write that was acknowledged
 // before it was sent. While writes are paused, reads see exactly the contents of the cut.
 func TestCutIsExact(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := startPair(t)
 	var stop atomic.Bool
 	var all sync.WaitGroup
@@ -71,22 +69,20 @@ func TestCutIsExact(t *testing.T) {
 	}
 	cuts := [2]*wire.Conn{dialNode(t, nodes[0]), dialNode(t, nodes[1])}
 	values := [2]*wire.Conn{dialNode(t, nodes[0]), dialNode(t, nodes[1])}
-	var held []time.Duration
-	for range 60 {
-		start := time.Now()
+	for range soak.Size(25, 60) {
 		var ends [2]int64
 		for i, c := range cuts {
-			ends[i] = beginOn(t, c, 5000)["offset"].Int()
+			ends[i] = beginOn(t, c, 10_000)["offset"].Int()
 		}
 		for i, w := range writers {
 			first, second := numberAt(t, values[i%2], w.key[0]), numberAt(t, values[1-i%2], w.key[1])
 			if second > first || first > second+1 {
-				t.Errorf("writer %d: %d on the first node, %d on the second", i, first, second)
+				t.Errorf("inconsistent cut: writer %d has %d on the first node, %d on the second", i, first, second)
 			}
 		}
 		for i, c := range values {
-			if end := beginOn(t, c, 5000)["offset"].Int(); end != ends[i] {
-				t.Errorf("the log grew from %d to %d while writes were paused", ends[i], end)
+			if end := beginOn(t, c, 10_000)["offset"].Int(); end != ends[i] {
+				t.Errorf("inconsistent cut: the log grew from %d to %d while writes were paused", ends[i], end)
 			}
 		}
 		for _, c := range slices.Concat(cuts[:], values[:]) {
@@ -94,21 +90,13 @@ func TestCutIsExact(t *testing.T) {
 				t.Errorf("END: %v %v", v, err)
 			}
 		}
-		held = append(held, time.Since(start))
 	}
 	stop.Store(true)
 	all.Wait()
-	var took []time.Duration
-	for _, w := range writers {
-		took = append(took, w.took...)
-	}
-	slices.Sort(took)
-	slices.Sort(held)
-	t.Logf("%d writes, p99 %v; median write pause %v", len(took), took[len(took)*99/100], held[len(held)/2])
 }
 
 func TestCutEnds(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := startPair(t)
 	c, other := dialNode(t, nodes[0]), dialNode(t, nodes[0])
 	key := keyOn(0, 0)

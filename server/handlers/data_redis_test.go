@@ -11,6 +11,7 @@ import (
 	"github.com/cairndb/cairn/server/internal/commandtest"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -62,11 +63,12 @@ func brief(args []string) string {
 // are long enough to be stored in chunks. It compares the replies and then the values with Redis.
 func TestDataCommandsMatchRedis(t *testing.T) {
 	seeds.SkipSequential(t)
-	t.Parallel()
+	testnode.Parallel(t)
 	redis := testnode.StartRedis(t)
-	for seed := range uint64(4) {
+	for round := range soak.Size(2, 4) {
+		seed := seeds.Next(t)
 		p := newPair(t, redis)
-		hello := []string{"HELLO", []string{"2", "3"}[seed%2]}
+		hello := []string{"HELLO", []string{"2", "3"}[round%2]}
 		p.ours.Do(hello...)
 		if _, err := p.theirs.Must(hello...); err != nil {
 			t.Fatal(err)
@@ -74,7 +76,7 @@ func TestDataCommandsMatchRedis(t *testing.T) {
 		p.same(false, "FLUSHALL")
 		g := generator{rand.New(rand.NewPCG(seed, 1))}
 		var last []string
-		for range 4000 {
+		for range soak.Size(2500, 4000) {
 			args := g.command()
 			if len(args) == 3 && (args[0] == "BITCOUNT" || strings.HasPrefix(args[1], "GETKEYS")) {
 				continue // Redis 7.0 rejects these forms; later servers accept them
@@ -211,9 +213,9 @@ var templates = []string{
 }
 
 func TestLCSMatchesRedis(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	p := newPair(t, testnode.StartRedis(t))
-	g := generator{rand.New(rand.NewPCG(7, 7))}
+	g := generator{rand.New(rand.NewPCG(seeds.Next(t), 0))}
 	word := func() string {
 		b := make([]byte, g.IntN(30))
 		for i := range b {
@@ -221,7 +223,7 @@ func TestLCSMatchesRedis(t *testing.T) {
 		}
 		return string(b)
 	}
-	for range 300 {
+	for range seeds.Cases(soak.Size(100, 300)) {
 		p.same(false, "MSET", "x", word(), "y", word())
 		p.same(false, "LCS", "x", "y")
 		p.same(false, "LCS", "x", "y", "LEN")
@@ -232,7 +234,7 @@ func TestLCSMatchesRedis(t *testing.T) {
 
 // TestUnsortedSetMatchesRedis requests part of a set of integers, whose order matches Redis's.
 func TestUnsortedSetMatchesRedis(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	p := newPair(t, testnode.StartRedis(t))
 	p.same(false, "SADD", "s", "5", "1", "4", "2", "3")
 	for _, limit := range [][2]string{{"0", "2"}, {"2", "2"}, {"4", "9"}, {"5", "1"}, {"0", "0"}, {"1", "-1"}, {"-3", "2"}, {"9", "9"}} {
@@ -244,7 +246,8 @@ func TestUnsortedSetMatchesRedis(t *testing.T) {
 
 // TestSortLimitMatchesRedis checks SORT with LIMIT, including small limits that use a partial sort.
 func TestSortLimitMatchesRedis(t *testing.T) {
-	t.Parallel()
+	seeds.SkipSequential(t)
+	testnode.Parallel(t)
 	p := newPair(t, testnode.StartRedis(t))
 	push := []string{"RPUSH", "l"}
 	for i := range 500 {

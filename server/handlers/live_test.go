@@ -23,6 +23,7 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // live is a server with real sockets and an in-memory store.
@@ -384,7 +385,8 @@ func TestShutdownCallsHook(t *testing.T) {
 func TestOptimisticLocking(t *testing.T) {
 	t.Parallel()
 	l := startLive(t)
-	const clients, rounds, counters = 8, 150, 3
+	const clients, counters = 8, 3
+	rounds := seeds.Cases(150)
 	var done sync.WaitGroup
 	var mu sync.Mutex
 	won := map[string]int{}
@@ -409,7 +411,7 @@ func TestOptimisticLocking(t *testing.T) {
 	}
 	observer := l.dial()
 	done.Go(func() {
-		for range 50 {
+		for range seeds.Cases(50) {
 			must(t, observer, "CLIENT", "LIST")
 			must(t, observer, "INFO", "everything")
 			must(t, observer, "LATENCY", "HISTOGRAM")
@@ -419,7 +421,7 @@ func TestOptimisticLocking(t *testing.T) {
 	done.Wait()
 	for key, n := range won {
 		if got := must(t, observer, "GET", key).Text; got != strconv.Itoa(n) {
-			t.Errorf("%s is %s after %d successful transactions", key, got, n)
+			t.Errorf("%s: got %s, want %d, the number of successful transactions", key, got, n)
 		}
 	}
 	if won["commits"] == 0 || won["commits"] == clients*rounds {

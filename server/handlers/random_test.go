@@ -12,6 +12,7 @@ import (
 // All elements of a small collection are equally likely, even if it is not stored packed. For a
 // uniform distribution, χ² with 19 degrees of freedom exceeds 80 about once in a billion runs.
 func TestRandomElementsAreUniform(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	const elements, picks = 20, 4000
 	c := commandtest.Connect(t, commandtest.StartNode(t, commands))

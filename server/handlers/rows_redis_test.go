@@ -8,6 +8,7 @@ import (
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/internal/commandtest"
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/seeds"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -28,7 +29,8 @@ var laterInScripts = []string{"blmove", "blpop", "brpop", "brpoplpush", "bzpopma
 // It skips summaries and complexities, which are Cairn's own, and anything that Redis 7.0 does not
 // have.
 func TestCommandTableMatchesRedis(t *testing.T) {
-	t.Parallel()
+	seeds.SkipSequential(t)
+	testnode.Parallel(t)
 	redis := testnode.StartRedis(t)
 	theirs, err := redis.Dial()
 	if err != nil {

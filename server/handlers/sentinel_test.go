@@ -15,7 +15,7 @@ import (
 // TestSentinelMode follows a replica that cannot log in to its primary at first, as seen from the
 // primary, the replica itself and a third node.
 func TestSentinelMode(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartClusterNodes(t, 3, "--cluster-sentinel-name", "db", "--masterauth", "secret")
 	primary, replica := nodes[0], nodes[1]
 	dial := func(n *testnode.Node) *wire.Conn {

@@ -304,7 +304,7 @@ var sameAsRedis = map[string]string{
 }
 
 func TestSameAsRedis(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	const slowlog, never = "--slowlog-log-slower-than", "-1" // a preempted command would be logged
 	redis := testnode.StartRedis(t, slowlog, never)
 	for _, proto := range []string{"2", "3"} {
@@ -381,7 +381,7 @@ var cairnFields = []string{"cairn_version", "go_version", "listener0", "availabi
 	"acl_access_denied_auth", "acl_access_denied_cmd", "acl_access_denied_key", "acl_access_denied_channel", "acl_access_denied_db", "slowed_logins", "module"}
 
 func TestInfoHasRedisFields(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	redis := testnode.StartRedis(t)
 	theirs, err := redis.Dial()
 	if err != nil {
@@ -425,7 +425,7 @@ func TestInfoHasRedisFields(t *testing.T) {
 }
 
 func TestMemoryStatsHasRedisFields(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	redis := testnode.StartRedis(t)
 	theirs, err := redis.Dial()
 	if err != nil {

@@ -4,12 +4,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/server/internal/commandtest"
 	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 func TestExecRunsTheQueue(t *testing.T) {
@@ -55,6 +58,7 @@ func TestFailedTransactions(t *testing.T) {
 // TestLargeElements checks that a command with an oversized element fails atomically, whether or
 // not the key exists.
 func TestLargeElements(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	n := commandtest.StartNode(t, commands)
 	c := commandtest.Connect(t, n)
@@ -131,13 +135,16 @@ func TestWatch(t *testing.T) {
 
 func TestWatchedKeyExpires(t *testing.T) {
 	t.Parallel()
-	n := commandtest.StartNode(t, commands)
+	var now atomic.Int64
+	now.Store(time.Now().UnixMilli())
+	n := commandtest.StartNodeAt(t, commands, func() time.Time { return time.UnixMilli(now.Load()) })
 	n.Store.SetActiveExpire(false)
 	c := commandtest.Connect(t, n)
 	c.Expect("+OK", "SET", "soon", "1", "PX", "20")
 	c.Expect("+OK", "WATCH", "soon")
 	c.Expect("+OK", "MULTI")
-	poll.Until(t, "the key expires", func() bool { return commandtest.Connect(t, n).Do("EXISTS", "soon").Int() == 0 })
+	now.Add(21)
+	commandtest.Connect(t, n).Expect(":0", "EXISTS", "soon")
 	c.Expect("*null", "EXEC")
 
 	// A key that had already expired when it was watched does not count as changed, whether or not

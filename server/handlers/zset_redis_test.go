@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -15,9 +16,9 @@ import (
 // members and scores increase together, as they do in the large sets here.
 func TestLexRangesMatchRedis(t *testing.T) {
 	seeds.SkipSequential(t)
-	t.Parallel()
+	testnode.Parallel(t)
 	p := newPair(t, testnode.StartRedis(t))
-	rng := rand.New(rand.NewPCG(1, 1))
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	bound := func(names int) string {
 		switch rng.IntN(8) {
 		case 0:
@@ -27,9 +28,9 @@ func TestLexRangesMatchRedis(t *testing.T) {
 		}
 		return []string{"[", "("}[rng.IntN(2)] + fmt.Sprintf("%04d", rng.IntN(names))
 	}
-	for i := range 300 {
-		if i%50 == 0 {
-			p.ours.Do("CONFIG", "SET", "packed-max-bytes", []string{"64", "2048"}[i/50%2])
+	for i := range soak.Size(60, 300) {
+		if i%30 == 0 {
+			p.ours.Do("CONFIG", "SET", "packed-max-bytes", []string{"64", "2048"}[i/30%2])
 		}
 		names, inOrder := 1+rng.IntN(12), rng.IntN(3) == 0
 		if i%20 == 0 {
@@ -69,7 +70,8 @@ func TestLexRangesMatchRedis(t *testing.T) {
 // TestLargeCombinationsMatchRedis combines sets that are read in full, probed by lookups, or both
 // in turn.
 func TestLargeCombinationsMatchRedis(t *testing.T) {
-	t.Parallel()
+	seeds.SkipSequential(t)
+	testnode.Parallel(t)
 	p := newPair(t, testnode.StartRedis(t))
 	for i, key := range []string{"all", "odd", "late", "none"} {
 		zadd := []string{"ZADD", key}
@@ -96,9 +98,10 @@ func TestLargeCombinationsMatchRedis(t *testing.T) {
 // sets and sets near the size at which Redis converts a listpack. It includes infinite and -0
 // scores, and destinations that are also sources.
 func TestStoredCombinationsMatchRedis(t *testing.T) {
-	t.Parallel()
+	seeds.SkipSequential(t)
+	testnode.Parallel(t)
 	p := newPair(t, testnode.StartRedis(t))
-	rng := rand.New(rand.NewPCG(2, 2))
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	pick := func(from ...string) string { return from[rng.IntN(len(from))] }
 	fill := func(key string) {
 		p.same(false, "DEL", key)
@@ -122,9 +125,9 @@ func TestStoredCombinationsMatchRedis(t *testing.T) {
 		p.same(false, add...)
 	}
 	keys := []string{"a", "b", "c"}
-	for i := range 400 {
-		if i%100 == 0 {
-			p.ours.Do("CONFIG", "SET", "packed-max-bytes", []string{"64", "2048"}[i/100%2])
+	for i := range soak.Size(150, 400) {
+		if i%75 == 0 {
+			p.ours.Do("CONFIG", "SET", "packed-max-bytes", []string{"64", "2048"}[i/75%2])
 		}
 		fill(pick(keys...))
 		to := pick("to", "to", "to", "a")

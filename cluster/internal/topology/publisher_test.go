@@ -7,6 +7,8 @@ import (
 
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 func only(slot uint16) *slotmap.Set {
@@ -125,7 +127,7 @@ func TestGrantedWhileHeld(t *testing.T) {
 			}
 		})
 	}
-	for range 2000 {
+	for range seeds.Cases(soak.Size(400, 2000)) {
 		one := b.Suspend(only(slot))
 		given.Lock() // all earlier commands have finished
 		granted = true

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // run runs a program in a new VM, and returns the text of its first result or of its error.
@@ -117,11 +120,13 @@ func TestAbortedRunWithExhaustedBudget(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 10 {
+	random := rand.New(rand.NewPCG(seeds.Next(t), 0))
+	for range soak.Size(4, 10) {
+		delay := time.Duration(random.IntN(200)) * time.Millisecond
 		vm, ended := New(Limits{Bytes: 16 << 20}), errors.New("ended")
 		ctx, end := context.WithCancelCause(t.Context())
 		go func() {
-			<-time.After(time.Duration(rand.IntN(200)) * time.Millisecond)
+			<-time.After(delay)
 			end(ended)
 		}()
 		var raised *Error

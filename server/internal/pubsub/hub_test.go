@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/server/glob"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // subscriber is a mailbox that counts how often its owner is woken.
@@ -144,7 +145,7 @@ func TestAnyOrder(t *testing.T) {
 	for i := range boxes {
 		boxes[i] = newSubscriber()
 	}
-	r := rand.New(rand.NewPCG(1, 2))
+	r := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	for range 20000 {
 		client, kind := r.IntN(len(boxes)), Kind(r.IntN(int(kinds)))
 		s := sub{client, kind, names[kind][r.IntN(len(names[kind]))]}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // TestTrackingModel compares the table with a simple model of the reads after each of many steps.
@@ -25,7 +26,7 @@ func TestTrackingModel(t *testing.T) {
 		boxes    = make(map[string]*subscriber)
 		trackers = make(map[string]*Tracker)
 		model    = make(map[read]bool)
-		r        = rand.New(rand.NewPCG(1, 2))
+		r        = rand.New(rand.NewPCG(seeds.Next(t), 0))
 		random   = func() string { return strconv.Itoa(r.IntN(50)) }
 	)
 	on := func(id string) {

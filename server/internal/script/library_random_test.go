@@ -6,6 +6,10 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 // randomScripts pass generated input to library functions.
@@ -44,10 +48,11 @@ var randomScripts = []struct {
 // TestRandomInputMatchesRedis compares the libraries with a real Redis on random, often invalid
 // input.
 func TestRandomInputMatchesRedis(t *testing.T) {
-	t.Parallel()
+	seeds.SkipSequential(t)
+	testnode.Parallel(t)
 	here, there := evaluateHere(t), evaluateInRedis(t)
-	g := &generator{rand.New(rand.NewPCG(1, 2))}
-	for range 300 {
+	g := &generator{rand.New(rand.NewPCG(seeds.Next(t), 0))}
+	for range soak.Size(100, 300) {
 		for _, s := range randomScripts {
 			script, arg := showing(s.snippet), s.generate(g)
 			if got, want := here(t, script, arg), there(t, script, arg); got != want {

@@ -126,7 +126,7 @@ func TestLibraries(t *testing.T) {
 // TestLibrariesAreRedis runs the same snippets in a real Redis, which defines the expected results.
 // To update them, run go test ./server/internal/script -run TestLibrariesAreRedis -rewrite.
 func TestLibrariesAreRedis(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	runLibraries(t, evaluateInRedis(t))
 }
 

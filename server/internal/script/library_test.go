@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // compileAndRun compiles and runs a script.
@@ -85,11 +87,9 @@ func TestCallsAreBounded(t *testing.T) {
 		`string.find("x", string.rep("(", 2^20))`:                    "too many captures",
 		`local function f() coroutine.wrap(f)() end f()`:             "C stack overflow",
 		// Nested coroutines, each with a long chain of metamethods.
-		`local function deep()
-			local t = {}
-			for i = 1, 15000 do local inner = t t = setmetatable({}, {__index = function(_, k) return inner[k] end}) end
-			return t.x
-		end
+		`local t = {}
+		for i = 1, 15000 do local inner = t t = setmetatable({}, {__index = function(_, k) return inner[k] end}) end
+		local function deep() return t.x end
 		local function f(n) if n > 0 then pcall(deep) return coroutine.wrap(function() return f(n - 1) end)() end return deep() end
 		return f(150)`: "stack overflow",
 		`local function f() local _, e = pcall(f) error(e, 0) end f()`: "stack overflow",
@@ -103,6 +103,7 @@ func TestCallsAreBounded(t *testing.T) {
 // TestDeepScripts checks that scripts that would occupy the compiler or the interpreter
 // indefinitely are rejected.
 func TestDeepScripts(t *testing.T) {
+	seeds.SkipSequential(t)
 	t.Parallel()
 	for text, want := range map[string]string{
 		"return " + strings.Repeat("{", 300_000) + strings.Repeat("}", 300_000): "too many syntax levels",

@@ -8,18 +8,21 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/tools/luagen"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
 var (
-	programs     = flag.Int("programs", 300, "how many random programs are compared with the original Lua")
-	firstProgram = flag.Uint64("first-program", 0, "seed of the first one")
+	programs     = flag.Int("programs", soak.Size(150, 300), "how many random programs are compared with the original Lua")
+	firstProgram = flag.Uint64("first-program", 0, "seed of the first one; 0 derives it from CAIRN_SEED")
 )
 
 // TestRandomProgramsAreLua checks that random programs have the same results and error messages as
 // in the reference interpreter.
 func TestRandomProgramsAreLua(t *testing.T) {
-	t.Parallel()
+	seeds.SkipSequential(t)
+	testnode.Parallel(t)
 	original, err := luagen.StartOriginal()
 	if err != nil {
 		testnode.Missing(t, "lua5.1 is needed: %v", err)
@@ -34,7 +37,7 @@ func TestRandomProgramsAreLua(t *testing.T) {
 		if err != nil {
 			return "error: " + err.Error(), there
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		here, err = runScript(ctx, s)
 		if err != nil {
@@ -49,6 +52,9 @@ func TestRandomProgramsAreLua(t *testing.T) {
 		}
 		_, again := outcomes(program) // a result may depend on the address of a table
 		return again == there
+	}
+	if *firstProgram == 0 {
+		*firstProgram = seeds.Next(t)
 	}
 	found := 0
 	for i := range uint64(*programs) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // Slot 7 gets a tenth of slot 9's time, from commands shorter than a quantum. Slot 3 gets a few
@@ -17,7 +18,7 @@ func TestSlotTimes(t *testing.T) {
 		sum += took
 		s.Add(&remainder, slot, took)
 	}
-	random := rand.New(rand.NewPCG(1, 2))
+	random := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	for range 100_000 {
 		took := time.Duration(200 + random.IntN(600))
 		add(7, took/10)

@@ -17,7 +17,7 @@ import (
 // TestRedisCLI uses unmodified redis-cli to create, check and repair a cluster of three processes.
 // One process is then killed and restarted on another port.
 func TestRedisCLI(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	cli := testnode.Peer(t, "redis-cli")
 	nodes := newClusterProcesses(t, 3, "--cluster-node-timeout", testnode.NodeTimeout)
 	try := func(want string, args ...string) error {

@@ -122,7 +122,7 @@ const numbered = `
 // TestSeveralSlots checks cross-slot requests (cluster-allow-cross-slot) and numbered databases
 // (cluster-databases).
 func TestSeveralSlots(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2, "--cluster-allow-cross-slot", "yes", "--cluster-databases", "4")
 	runScript(t, nodes, crossSlots)
 	for _, n := range nodes {

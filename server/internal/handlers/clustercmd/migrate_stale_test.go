@@ -59,7 +59,7 @@ func delayingProxy(t *testing.T, to *testnode.Node) (port string, release func()
 // that was deleted on the source in the meantime must exist on neither node, and a key that is sent
 // again must arrive with its current value.
 func TestDeletedKeysStayDeleted(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2)
 	a, b := nodes[0], nodes[1]
 	ida, idb := mustDo(t, a, "CLUSTER", "MYID"), mustDo(t, b, "CLUSTER", "MYID")
@@ -126,7 +126,7 @@ func TestDeletedKeysStayDeleted(t *testing.T) {
 // TestLateDeletionSparesNewKey checks that the requests that delete a stale copy on the target
 // delete nothing if the key arrives again between them.
 func TestLateDeletionSparesNewKey(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2)
 	a, b := nodes[0], nodes[1]
 	mustDo(t, a, "SET", "{bar}1", "x")

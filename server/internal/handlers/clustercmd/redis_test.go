@@ -186,11 +186,11 @@ var sameClusterAsRedis = []string{
 }
 
 func TestClusterSameAsRedis(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	for _, proto := range []string{"2", "3"} {
 		for i, script := range sameClusterAsRedis {
 			t.Run("RESP"+proto+"/"+strconv.Itoa(i), func(t *testing.T) {
-				t.Parallel()
+				testnode.Parallel(t)
 				theirs := newSoloNode(t, testnode.StartRedis(t, "--cluster-enabled", "yes"), proto)
 				ours := newSoloNode(t, testnode.StartCairn(t, "--cluster-enabled", "yes"), proto)
 				for line := range strings.Lines(script) {

@@ -141,7 +141,7 @@ const openSlots = `
 
 // TestOpenSlotsSameAsRedis compares SETSLOT, ASK, ASKING, TRYAGAIN and MIGRATE with Redis's.
 func TestOpenSlotsSameAsRedis(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	replies := make(map[string][]string)
 	for name, begin := range map[string]func(testing.TB, ...string) *testnode.Node{"redis": testnode.StartRedis, "cairn": testnode.StartCairn} {
 		nodes := []*testnode.Node{begin(t, "--cluster-enabled", "yes"), begin(t, "--cluster-enabled", "yes")}
@@ -196,7 +196,7 @@ func runOpenSlots(t *testing.T, nodes []*testnode.Node) (replies []string) {
 // TestExpiredKeysHoldNoSlot checks that a slot whose keys have all expired counts as empty for a
 // migration, even if the keys have not been deleted yet.
 func TestExpiredKeysHoldNoSlot(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2, "--enable-debug-command", "yes")
 	a, b := nodes[0], nodes[1]
 	ida, idb := mustDo(t, a, "CLUSTER", "MYID"), mustDo(t, b, "CLUSTER", "MYID")
@@ -227,7 +227,7 @@ func TestExpiredKeysHoldNoSlot(t *testing.T) {
 // TestInFlightWritesHoldSlot checks that a key that is being written when its slot is marked
 // MIGRATING is among the keys to move. A tool that finds the slot empty would reassign it.
 func TestInFlightWritesHoldSlot(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2, "--enable-debug-command", "yes")
 	a, b := nodes[0], nodes[1]
 	ida, idb := mustDo(t, a, "CLUSTER", "MYID"), mustDo(t, b, "CLUSTER", "MYID")
@@ -260,7 +260,7 @@ func TestInFlightWritesHoldSlot(t *testing.T) {
 // TestScriptInOpenSlot checks that a script that started with its keys present may delete and
 // rewrite them, even if the slot is marked in the meantime.
 func TestScriptInOpenSlot(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2)
 	a, b := nodes[0], nodes[1]
 	mustDo(t, a, "SET", "{bar}1", "one")

@@ -8,7 +8,7 @@ import (
 )
 
 func TestTopologyHasAvailabilityZone(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	node := testnode.StartCairn(t, "--cluster-enabled", "yes", "--availability-zone", "eu-1a")
 	mustDo(t, node, "CLUSTER", "ADDSLOTS", "0")
 	for _, sub := range []string{"SLOTS", "SHARDS"} {

@@ -12,7 +12,7 @@ import (
 
 // In TestSlotStats, {bar} is slot 5061, {foo} is 12182 and {x} is 16287. Slot 5000 is empty.
 func TestSlotStats(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	n := testnode.StartCairn(t, "--cluster-enabled", "yes")
 	conn, err := n.Dial()
 	if err != nil {

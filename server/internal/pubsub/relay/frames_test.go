@@ -15,6 +15,7 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/server/internal/pubsub"
 	"github.com/cairndb/cairn/tools/bubble"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // rawFrame returns a frame with an arbitrary body.
@@ -116,7 +117,8 @@ func TestMalformedFrames(t *testing.T) {
 				t.Errorf("%s was not ignored: received %q, closed: %v", name, got, closed)
 			}
 		}
-		for seed := range uint64(2000) {
+		for range 2000 {
+			seed := seeds.Next(t)
 			rnd := rand.New(rand.NewPCG(seed, 1))
 			changes := make([]byte, rnd.IntN(40))
 			for i := range changes {
