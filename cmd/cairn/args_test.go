@@ -12,7 +12,6 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/cairndb/cairn/tools/seeds"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -28,17 +27,18 @@ func testParser(t *testing.T, cli *commandLine) *kong.Kong {
 // modelValue is a flag or positional argument, with the words that select its command.
 type modelValue struct {
 	*kong.Value
-	words []string
+	words  []string
+	parser *kong.Kong // shared by all values, because building one is slow
 }
 
-func modelValues(n *kong.Node, words []string) (all []modelValue) {
+func modelValues(parser *kong.Kong, n *kong.Node, words []string) (all []modelValue) {
 	for _, v := range n.Values() {
 		if !v.IsBool() {
-			all = append(all, modelValue{v, words})
+			all = append(all, modelValue{v, words, parser})
 		}
 	}
 	for _, child := range n.Children {
-		all = append(all, modelValues(child, append(slices.Clone(words), child.Name))...)
+		all = append(all, modelValues(parser, child, append(slices.Clone(words), child.Name))...)
 	}
 	return all
 }
@@ -57,7 +57,15 @@ func (v modelValue) decode(t *testing.T, texts ...string) (reflect.Value, error)
 		}
 		args = append(args, text)
 	}
-	ctx, err := kong.Trace(testParser(t, new(commandLine)), args)
+	_ = kong.Visit(v.parser.Model, func(node kong.Visitable, next kong.Next) error {
+		if value, ok := node.(*kong.Value); ok {
+			if m, ok := value.Mapper.(*strictMapper); ok {
+				m.previous = nil // it belongs to an earlier command line
+			}
+		}
+		return next(nil)
+	})
+	ctx, err := kong.Trace(v.parser, args)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,12 +94,12 @@ func (v modelValue) samples(t *testing.T) [2]string {
 
 // TestEveryValueIsStrict walks the command-line model, so it also covers flags added later.
 func TestEveryValueIsStrict(t *testing.T) {
-	seeds.SkipSequential(t)
-	testnode.Parallel(t)
+	t.Parallel()
 	// An empty value of these flags cannot widen an operation. The empty string is a valid key, and
 	// a valid value of some directives.
 	mayBeEmpty := []string{"user", "cacert", "cert", "cert-key", "identity", "key", "name-value"}
-	values := modelValues(testParser(t, new(commandLine)).Model.Node, nil)
+	parser := testParser(t, new(commandLine))
+	values := modelValues(parser, parser.Model.Node, nil)
 	if len(values) < 50 {
 		t.Fatalf("found only %d values", len(values))
 	}

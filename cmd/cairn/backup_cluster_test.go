@@ -21,6 +21,7 @@ import (
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -42,14 +43,14 @@ func writePairs(t *testing.T, nodes []*testnode.Node, n int) (all []*pairs, stop
 		wg.Go(func() {
 			c := shardClient{conns: make(map[string]*wire.Conn)}
 			defer c.close()
-			ticker := time.NewTicker(2 * time.Millisecond)
+			ticker := time.NewTicker(2 * writeInterval)
 			defer ticker.Stop()
 			for number := 1; !ended.Load(); number++ {
 				<-ticker.C
 				for _, key := range []string{p.first, p.second} {
 					// Retry a write whose reply was lost before sending the next one.
 					for at := i; !ended.Load() && !c.set(nodes[at%len(nodes)].Addr(), key, strconv.Itoa(number)); at++ {
-						time.Sleep(5 * time.Millisecond)
+						time.Sleep(5 * writeInterval)
 					}
 				}
 				if !ended.Load() {
@@ -248,54 +249,57 @@ func (m *backupExpectation) compare(t *testing.T, nodes int, got map[string]stri
 	}
 }
 
-// TestBackupOfShards backs up three shards during writes, before and after a failover and while
-// slots migrate, and restores each backup onto one, three and five nodes.
+// TestBackupOfShards backs up several shards during writes, before and after a failover and while
+// slots migrate, and restores the backups onto different numbers of nodes.
 func TestBackupOfShards(t *testing.T) {
 	testnode.Parallel(t)
 	url := "file://" + t.TempDir()
-	nodes := sixNodes(t, "--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1")
+	nodes := createCluster(t, soak.Size(2, 3), 1, slices.Concat(detectFailures, []string{
+		"--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1",
+	})...)
 	static := make(map[string]string)
 	client := shardClient{conns: make(map[string]*wire.Conn)}
 	defer client.close()
-	for i := range 2000 {
+	for i := range soak.Size(300, 2000) {
 		key, value := fmt.Sprint("still", i), strings.Repeat(strconv.Itoa(i), 1+i%50)
 		client.mustSet(t, nodes[0].Addr(), key, value)
 		static[key] = value
 	}
-	all, stop := writePairs(t, nodes, 6)
+	all, stop := writePairs(t, nodes, soak.Size(4, 6))
 	defer stop()
+	advance := func() {
+		t.Helper()
+		before := numbersOf(all)
+		poll.Within(t, "all writers advance", waitTimeout, func() bool {
+			for i, n := range numbersOf(all) {
+				if n < before[i]+5 {
+					return false
+				}
+			}
+			return true
+		})
+	}
+	advance()
 	backups := []backupExpectation{backUp(t, nodes[1], "quiet", all)}
 
 	// The new primary continues the log of the last snapshots.
 	lost := owner(t, nodes, "still0")
 	lost.Kill()
-	before := numbersOf(all)
-	poll.Succeeds(t, 60*time.Second, func() error {
-		for i, n := range numbersOf(all) {
-			if n < before[i]+20 {
-				return errors.New("writes have not resumed")
-			}
-		}
-		return nil
-	})
-	t.Log("writes resumed after the failover")
+	advance()
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n *testnode.Node) bool { return n == lost })
 	backups = append(backups, backUp(t, nodes[0], "failover", all))
 
 	moved := startMigrations(t, owner(t, nodes, "still0"), owner(t, nodes, keyOnOtherNode(nodes, "still0")))
 	var times []time.Time
-	for i := range 3 {
+	for i := range soak.Size(1, 3) {
 		times = append(times, time.Now())
 		backups = append(backups, backUp(t, nodes[0], fmt.Sprint("moving", i), all))
 	}
-	if moved() == 0 {
-		t.Error("no slots were migrated")
-	}
+	t.Logf("completed %d slot migrations", moved())
 	stop()
 	for i := range backups {
-		for _, n := range [][]int{{5}, {3}, {1}, {3}, {5}}[i] {
-			backups[i].compare(t, n, restoreOnto(t, url, backups[i].name, n), all, static)
-		}
+		n := soak.Size([]int{2, 1, 3}, []int{5, 3, 1, 3, 5})[i]
+		backups[i].compare(t, n, restoreOnto(t, url, backups[i].name, n), all, static)
 	}
 	// At any other time each shard is consistent on its own, and migrating slots are complete.
 	for _, at := range times {
@@ -309,15 +313,16 @@ func TestBackupOfShards(t *testing.T) {
 	checkPrintedCommands(t, url, "quiet", static)
 }
 
-// checkPrintedCommands restores three nodes and forms a cluster by running the printed commands
+// checkPrintedCommands restores several nodes and forms a cluster by running the printed commands
 // with redis-cli.
 func checkPrintedCommands(t *testing.T, url, at string, static map[string]string) {
 	t.Helper()
 	cli := testnode.Peer(t, "redis-cli")
 	var nodes []*testnode.Node
-	for i := range 3 {
+	size := soak.Size(2, 3)
+	for i := range size {
 		dir := filepath.Join(t.TempDir(), "node")
-		printed := cairn(t, 0, "restore", url, dir, "--at", at, "--node", fmt.Sprintf("%d/3", i+1))
+		printed := cairn(t, 0, "restore", url, dir, "--at", at, "--node", fmt.Sprintf("%d/%d", i+1, size))
 		n := testnode.Start(t, testnode.CairnOptions(testnode.Binary(t), dir, "--cluster-enabled", "yes"))
 		nodes = append(nodes, n)
 		for line := range strings.Lines(printed) {
@@ -352,7 +357,8 @@ func checkPrintedCommands(t *testing.T, url, at string, static map[string]string
 }
 
 // startMigrations migrates slots back and forth between two primaries, both key by key with
-// redis-cli and with server-side migration.
+// redis-cli and with server-side migration. It returns after the first of the latter, when the next
+// reshard begins. stop waits for one more, so slots move while the caller works.
 func startMigrations(t *testing.T, a, b *testnode.Node) (stop func() (moves int)) {
 	t.Helper()
 	cli := testnode.Peer(t, "redis-cli")
@@ -366,7 +372,7 @@ func startMigrations(t *testing.T, a, b *testnode.Node) (stop func() (moves int)
 	}
 	ended := make(chan struct{})
 	var wg sync.WaitGroup
-	moves := 0
+	var moves atomic.Int64
 	wg.Go(func() {
 		for from, to := a, b; ; from, to = to, from {
 			select {
@@ -375,7 +381,7 @@ func startMigrations(t *testing.T, a, b *testnode.Node) (stop func() (moves int)
 			default:
 			}
 			out, err := exec.CommandContext(t.Context(), cli, "--cluster", "reshard", from.Addr(), "--cluster-from", ids[from], "--cluster-to", ids[to],
-				"--cluster-slots", "40", "--cluster-yes").CombinedOutput()
+				"--cluster-slots", soak.Size("5", "40"), "--cluster-yes").CombinedOutput()
 			if err != nil { // under load or during a failover, redis-cli leaves slots open and demands a repair
 				last := strings.TrimSpace(string(out))
 				t.Logf("reshard: %v: %s", err, last[strings.LastIndexByte(last, '\n')+1:])
@@ -387,28 +393,37 @@ func startMigrations(t *testing.T, a, b *testnode.Node) (stop func() (moves int)
 				t.Logf("MIGRATESLOTS: %v", err)
 				continue
 			}
-			moves++
+			moves.Add(1)
 		}
 	})
-	return func() int {
+	end := sync.OnceFunc(func() {
 		close(ended)
 		wg.Wait()
-		return moves
+	})
+	t.Cleanup(end)
+	await := func(n int64) {
+		poll.Within(t, "a migration succeeds", 2*waitTimeout, func() bool { return moves.Load() >= n })
+	}
+	await(1)
+	return func() int {
+		await(2)
+		end()
+		return int(moves.Load())
 	}
 }
 
 // migrateSlots migrates a node's first slots and waits for completion.
 func migrateSlots(from *testnode.Node, to string) error {
-	answer := (&admin.Client{Timeout: 5 * time.Second}).Node(context.Background(), from.Addr())
+	answer := (&admin.Client{Timeout: waitTimeout}).Node(context.Background(), from.Addr())
 	if answer.Err != nil || len(answer.Self().Slots) == 0 {
 		return fmt.Errorf("no slots: %w", answer.Err)
 	}
 	r := answer.Self().Slots[0]
-	v, err := from.Do("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", strconv.Itoa(r.First), strconv.Itoa(min(r.Last, r.First+100)), "NODE", to)
+	v, err := from.Do("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", strconv.Itoa(r.First), strconv.Itoa(min(r.Last, r.First+soak.Size(20, 100))), "NODE", to)
 	if err = errors.Join(err, v.Err()); err != nil {
 		return err
 	}
-	for until := time.Now().Add(time.Minute); time.Now().Before(until); time.Sleep(5 * time.Millisecond) {
+	for until := time.Now().Add(time.Minute); time.Now().Before(until); time.Sleep(5 * writeInterval) {
 		v, err := from.Do("CLUSTER", "GETSLOTMIGRATIONS")
 		if err != nil || len(v.Elems) == 0 {
 			return fmt.Errorf("no migration: %w", err)

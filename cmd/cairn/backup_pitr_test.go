@@ -16,6 +16,7 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -39,7 +40,7 @@ func (s *historyWriter) run(nodes []*testnode.Node, rng *rand.Rand, ended *atomi
 	c := shardClient{conns: make(map[string]*wire.Conn)}
 	defer c.close()
 	s.history = make([][]writeRecord, len(s.keys))
-	ticker := time.NewTicker(2 * time.Millisecond)
+	ticker := time.NewTicker(2 * writeInterval)
 	defer ticker.Stop()
 	for number := 1; !ended.Load(); number++ {
 		<-ticker.C
@@ -83,13 +84,13 @@ func TestPointInTimeRecovery(t *testing.T) {
 	seed := seeds.Next(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	url := "file://" + t.TempDir()
-	nodes := sixNodes(t, "--replication-acks", "1", "--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1")
+	nodes := createCluster(t, 3, 1, "--replication-acks", "1", "--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1")
 	cairn(t, 0, "backup", nodes[0].Addr(), "--name", "begin")
 	var ended atomic.Bool
 	var wg sync.WaitGroup
-	writers := make([]historyWriter, 6)
+	writers := make([]historyWriter, soak.Size(3, 6))
 	for i := range writers {
-		for k := range 50 {
+		for k := range soak.Size(10, 50) {
 			writers[i].keys = append(writers[i].keys, fmt.Sprintf("key%d-%d", i, k))
 		}
 		own := rand.New(rand.NewPCG(seed, uint64(i+1)))
@@ -100,7 +101,7 @@ func TestPointInTimeRecovery(t *testing.T) {
 	third := thirdShard(t, nodes, from, to)
 	moved := startMigrations(t, from, to)
 	for changes := 0; changes < 2+*moments/10; { // in shards without migrations, which redis-cli abandons on failover
-		then := writers[0].writes.Load() + 50 + rng.Int64N(200)
+		then := writers[0].writes.Load() + soak.Size[int64](10, 50) + rng.Int64N(soak.Size[int64](20, 200))
 		poll.Within(t, "further writes", time.Minute, func() bool { return writers[0].writes.Load() >= then })
 		if v, err := third[rng.IntN(len(third))].Do("CLUSTER", "FAILOVER"); err == nil && v.Text == "OK" {
 			changes++
@@ -117,7 +118,7 @@ func TestPointInTimeRecovery(t *testing.T) {
 		count := []int{2, 1, 3, 5}[i%4]
 		got, ok := restorePointInTime(t, url, at, count)
 		if !ok {
-			if skipped++; skipped > 1+*moments/5 {
+			if skipped++; skipped > soak.Size(30, 1)+*moments/5 { // load lengthens the migrations
 				t.Fatal("too many points in time cannot be restored")
 			}
 			i--

@@ -8,8 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -29,9 +31,12 @@ func TestBackupOfOneNode(t *testing.T) {
 	defer client.close()
 	want := make(map[string]string)
 	write := func(name string) map[string]string {
-		for i := range 300 {
-			want[fmt.Sprint(name, i)] = strconv.Itoa(i)
-			client.mustSet(t, nodes[0].Addr(), fmt.Sprint(name, i), strconv.Itoa(i))
+		for i, end := 0, len(want)+soak.Size(50, 300); len(want) < end; i++ {
+			// With all keys in the first slots, the rebalance moves few slots.
+			if key := fmt.Sprint(name, i); keys.Slot([]byte(key)) < soak.Size[uint16](256, keys.Slots) {
+				want[key] = strconv.Itoa(i)
+				client.mustSet(t, nodes[0].Addr(), key, want[key])
+			}
 		}
 		return maps.Clone(want)
 	}

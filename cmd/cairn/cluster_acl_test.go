@@ -16,7 +16,7 @@ import (
 // one that joins later, and survive restarts. A user changed on only one node is reported by name.
 func TestClusterUsers(t *testing.T) {
 	testnode.Parallel(t)
-	nodes := testnode.StartCluster(t, 2, "--cluster-node-timeout", testnode.NodeTimeout)
+	nodes := testnode.StartCluster(t, 2)
 	first, down := nodes[0], nodes[1]
 	acl := func(code int, want string, change ...string) {
 		t.Helper()

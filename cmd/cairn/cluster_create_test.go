@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -30,12 +31,12 @@ func TestOneShard(t *testing.T) {
 	}
 
 	w := startWriter(t, nodes, "a")
-	w.progress(200, time.Minute)
-	for range 2 { // in the second round, the first primary has returned
+	w.progress(someWrites, time.Minute)
+	for range soak.Size(1, 2) { // in the second round, the first primary has returned
 		w.mark()
 		old := owner(t, nodes, "a")
 		old.Kill()
-		w.progress(200, 30*time.Second)
+		w.progress(someWrites, 30*time.Second)
 		t.Logf("writes resumed after %v", w.longest())
 		if err := old.Start(); err != nil {
 			t.Fatal(err)
@@ -70,13 +71,15 @@ func TestOneShard(t *testing.T) {
 // TestCreateResumes kills the command at each of its steps, and runs it again.
 func TestCreateResumes(t *testing.T) {
 	testnode.Parallel(t)
-	for step, field := range map[string]*regexp.Regexp{
-		"nodes know each other": regexp.MustCompile("cluster_known_nodes:[2-4]"),
-		"a node has slots":      regexp.MustCompile("cluster_slots_assigned:[1-9]"),
-		"the cluster is up":     regexp.MustCompile("cluster_state:ok"),
-		"the Raft group exists": regexp.MustCompile("cluster_group_id:[0-9a-f]"),
-	} {
+	for _, c := range soak.Every(2, []struct{ step, field string }{
+		{"nodes know each other", "cluster_known_nodes:[2-4]"},
+		{"a node has slots", "cluster_slots_assigned:[1-9]"},
+		{"the cluster is up", "cluster_state:ok"},
+		{"the Raft group exists", "cluster_group_id:[0-9a-f]"},
+	}) {
+		step, field := c.step, regexp.MustCompile(c.field)
 		t.Run(step, func(t *testing.T) {
+			testnode.Parallel(t)
 			nodes := testnode.StartClusterNodes(t, 4)
 			args := []string{"cluster", "create"}
 			for _, n := range nodes {

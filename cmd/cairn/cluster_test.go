@@ -15,25 +15,20 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/demo"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// Sizes of the demo data that the tests load, in records.
-const (
-	fullRecords  = 20000
-	shortRecords = 3000
-)
+// demoSet is the demo data that tests load. Reading Debian's package index takes seconds.
+var demoSet = soak.Size("gosource", "auto")
 
 // TestDemoSurvivesKill loads a demo data set into a three-node cluster, kills all nodes with
 // SIGKILL, restarts them and compares every record. It then checks each data directory.
 func TestDemoSurvivesKill(t *testing.T) {
 	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3)
-	want, limit := map[string]string{}, fullRecords
-	if testing.Short() {
-		limit = shortRecords
-	}
-	set, err := demo.Open(t.Context(), "auto")
+	want, limit := map[string]string{}, soak.Size(2000, 20000)
+	set, err := demo.Open(t.Context(), demoSet)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,10 +38,11 @@ func TestDemoSurvivesKill(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	cairn(t, 0, "load", "--demo", "auto", "--limit", fmt.Sprint(limit), "--addr", nodes[0].Addr())
+	cairn(t, 0, "load", "--demo", demoSet, "--limit", fmt.Sprint(limit), "--addr", nodes[0].Addr())
 
 	for _, n := range nodes {
 		n.Kill()
+		n.SetArgs(append([]string{"--cluster-enabled", "yes"}, detectFailures...)...) // shortens the wait for leases
 	}
 	for _, n := range nodes {
 		if err := n.Launch(); err != nil {
@@ -70,8 +66,7 @@ func TestDemoSurvivesKill(t *testing.T) {
 // compareData reads every record through a cluster client.
 func compareData(t *testing.T, addr string, want map[string]string) {
 	t.Helper()
-	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{addr}})
-	defer client.Close()
+	client := clusterClient(t, addr)
 	var names []string
 	for name := range want {
 		names = append(names, name)
@@ -97,7 +92,7 @@ func compareData(t *testing.T, addr string, want map[string]string) {
 		names = names[n:]
 	}
 	if lost > 0 {
-		t.Errorf("%d of %d records differ", lost, len(want))
+		t.Errorf("%d of %d records are lost or wrong", lost, len(want))
 	}
 }
 
@@ -129,7 +124,7 @@ func TestClusterUp(t *testing.T) {
 	if v := do(t, port, "SET", "foo", "bar"); v.Kind != '+' && !strings.HasPrefix(v.Text, "MOVED") {
 		t.Fatalf("SET: %v", v)
 	}
-	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{loopback(port)}})
+	client := clusterClient(t, loopback(port))
 	if err := client.Set(t.Context(), "greeting", "hello", 0).Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -143,8 +138,7 @@ func TestClusterUp(t *testing.T) {
 		t.Errorf("unexpected output for a different node count:\n%s", out)
 	}
 	up = startUp(t, args...)
-	client = redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{loopback(port)}})
-	defer client.Close()
+	client = clusterClient(t, loopback(port))
 	if got, err := client.Get(t.Context(), "greeting").Result(); err != nil || got != "hello" {
 		t.Errorf("after resuming: %q, %v", got, err)
 	}

@@ -34,7 +34,7 @@ func TestEmptyDisk(t *testing.T) {
 		}
 		return v.Text
 	}
-	ask(nodes[0], "SET", "key", "value")
+	eventually(t, owner(t, nodes, "key"), "SET", "key", "value")
 	lost := nodes[2]
 	id := ask(lost, "CLUSTER", "MYID")
 	if out := cairn(t, 0, "ping", lost.Addr()); out != "PONG\n" {

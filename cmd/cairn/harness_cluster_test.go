@@ -4,33 +4,56 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// sixNodes creates a cluster of three primaries with one replica each, using redis-cli.
-func sixNodes(t *testing.T, args ...string) []*testnode.Node {
+// detectFailures is the argument for tests that wait for a failure to be detected. On a busy
+// machine, their nodes can lose a lease or fail over at any time.
+var detectFailures = []string{"--cluster-node-timeout", testnode.NodeTimeout}
+
+// createCluster forms a cluster with "cairn cluster create". The primaries come first.
+func createCluster(t *testing.T, shards, replicasEach int, args ...string) []*testnode.Node {
 	t.Helper()
-	cli := testnode.Peer(t, "redis-cli")
-	nodes := testnode.StartClusterNodes(t, 6, append([]string{"--cluster-node-timeout", testnode.NodeTimeout, "--loglevel", "verbose"}, args...)...)
-	create := []string{"--cluster", "create"}
+	nodes := testnode.StartClusterNodes(t, shards*(1+replicasEach), args...)
+	create := []string{"cluster", "create", "--yes", "--replicas", strconv.Itoa(replicasEach)}
 	for _, n := range nodes {
 		create = append(create, n.Addr())
 	}
-	create = append(create, "--cluster-replicas", "1", "--cluster-yes")
-	if out, err := exec.CommandContext(t.Context(), cli, create...).CombinedOutput(); err != nil || strings.Contains(string(out), "[ERR]") {
-		t.Fatalf("%v\n%s", err, out)
+	cairn(t, exitOK, create...)
+	if len(nodes) > 2 {
+		replicated(t, nodes, shards*replicasEach)
 	}
-	replicated(t, nodes, 3)
 	return nodes
+}
+
+// clusterClient returns a client that outlasts slow nodes and expired leases.
+func clusterClient(t *testing.T, addrs ...string) *redis.ClusterClient {
+	client := redis.NewClusterClient(&redis.ClusterOptions{
+		Addrs: addrs, DialTimeout: waitTimeout, ReadTimeout: waitTimeout, MaxRedirects: 100,
+	})
+	t.Cleanup(func() { _ = client.Close() })
+	return client
+}
+
+// eventually repeats a command until it succeeds.
+func eventually(t *testing.T, n *testnode.Node, args ...string) {
+	t.Helper()
+	poll.Succeeds(t, waitTimeout, func() error {
+		v, err := n.Do(args...)
+		return errors.Join(err, v.Err())
+	})
 }
 
 // replicated waits until all nodes report a healthy cluster with the given number of in-sync
@@ -79,6 +102,12 @@ func awaitHealthy(t *testing.T, args ...string) {
 	})
 }
 
+// writeInterval limits the rate of a writer, to leave CPU for the nodes on a small machine.
+var writeInterval = soak.Size(10*time.Millisecond, time.Millisecond)
+
+// someWrites is the number of writes that show that a writer is being served.
+var someWrites = soak.Size(20, 500)
+
 // writer writes unique values sequentially to the keys of one slot, follows the slot's owner, and
 // records the acknowledged writes.
 type writer struct {
@@ -116,8 +145,7 @@ func (w *writer) run() {
 		}
 	}
 	defer drop()
-	// Limit the rate, to leave CPU for the nodes on a small machine.
-	ticker := time.NewTicker(time.Millisecond)
+	ticker := time.NewTicker(writeInterval)
 	defer ticker.Stop()
 	for i := 0; ; i++ {
 		select {
@@ -131,7 +159,7 @@ func (w *writer) run() {
 				at = (at + 1) % len(w.nodes)
 				continue
 			}
-			c.Timeout = 300 * time.Millisecond // then try another node
+			c.Timeout = time.Second // then try another node
 			conn = c
 		}
 		key, value := fmt.Sprintf("{%s}%d", w.key, i), fmt.Sprintf("value-%d", i)

@@ -5,17 +5,51 @@ import (
 	"context"
 	"net"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// cairn runs the built binary to completion and returns its output.
+// cairn runs a command to completion and returns its output. To save the start of a process, it
+// runs the commands that are only clients in this one, except in a soak run.
 func cairn(t *testing.T, code int, args ...string) string {
+	t.Helper()
+	if soak.Enabled || !isClientCommand(args) {
+		return runBinary(t, code, args...)
+	}
+	var out sharedBuffer
+	if got := run(args, &output{stdout: &out, stderr: &out}); got != code {
+		t.Fatalf("cairn %s: exit code %d, want %d\n%s", strings.Join(args, " "), got, code, &out.text)
+	}
+	return out.text.String()
+}
+
+func isClientCommand(args []string) bool {
+	clients := []string{"backup", "cluster", "compare", "export", "keys", "ping", "restore"}
+	return len(args) > 1 && slices.Contains(clients, args[0]) && args[1] != "up"
+}
+
+// sharedBuffer collects the output of several goroutines.
+type sharedBuffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *sharedBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+// runBinary runs the built binary to completion and returns its output.
+func runBinary(t *testing.T, code int, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), testnode.Binary(t), args...)
 	out, err := cmd.CombinedOutput()

@@ -159,9 +159,6 @@ func TestKeyHistory(t *testing.T) {
 	}
 	keyHistory(t, kinds[1:3], flags(url, "k", "--since", repo.FormatTime(r.Changes[1].Time), "--until", repo.FormatTime(r.Changes[2].Time))...)
 
-	if testing.Short() { // the rest waits for several more uploads
-		return
-	}
 	runPrinted(t, last.Restore)
 	show(exitOK, "no TTL\n\"brief\"\n", n.Addr(), "k")
 	odd := keyHistory(t, []keyhistory.Kind{keyhistory.Created, keyhistory.Written}, flags(n.Addr(), "--no-wait", "--hex", fmt.Sprintf("%x", binary))...)
@@ -202,9 +199,6 @@ func TestKeyHistory(t *testing.T) {
 
 // TestKeyHistoryInACluster follows a key through both kinds of slot migration and a failover.
 func TestKeyHistoryInACluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts four nodes and waits for their uploads")
-	}
 	testnode.Parallel(t)
 	url := "file://" + t.TempDir()
 	args := []string{"--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1"}

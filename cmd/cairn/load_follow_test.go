@@ -18,6 +18,8 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -149,10 +151,10 @@ type randomWriter struct {
 	rounds atomic.Int64 // completed rounds of twenty commands
 }
 
-// advance waits until a few thousand more commands have completed.
+// advance waits until some hundred more commands have completed.
 func (w *randomWriter) advance(t *testing.T) {
 	t.Helper()
-	until := w.rounds.Load() + 200
+	until := w.rounds.Load() + soak.Size[int64](30, 200)
 	poll.Until(t, "the writers make progress", func() bool { return w.rounds.Load() >= until })
 }
 
@@ -161,8 +163,8 @@ func startRandomWriter(t *testing.T, addr string, dbs bool) *randomWriter {
 	w := &randomWriter{addr: addr, stop: make(chan struct{})}
 	t.Cleanup(w.end)
 	for i := range 3 {
+		r := rand.New(rand.NewPCG(seeds.Next(t), uint64(i)))
 		w.done.Go(func() {
-			r := rand.New(rand.NewPCG(uint64(i), 7))
 			for {
 				select {
 				case <-w.stop:
@@ -200,11 +202,11 @@ func (w *randomWriter) move(addr string) {
 }
 
 func (w *randomWriter) write(conn *wire.Conn, r *rand.Rand, dbs bool) {
-	ticker := time.NewTicker(2 * time.Millisecond)
+	ticker := time.NewTicker(2 * writeInterval)
 	defer ticker.Stop()
 	for range ticker.C {
 		for range 20 {
-			key := func(kind string) string { return fmt.Sprintf("%s:%d", kind, r.IntN(200)) }
+			key := func(kind string) string { return fmt.Sprintf("%s:%d", kind, r.IntN(soak.Size(40, 200))) }
 			n := fmt.Sprint(r.IntN(1000))
 			commands := [][]string{
 				{"INCR", key("counter")}, {"APPEND", key("text"), n}, {"SET", key("text"), n, "PX", "3600000"}, {"SETEX", key("brief"), "1", n},

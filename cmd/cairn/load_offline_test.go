@@ -19,6 +19,7 @@ import (
 	"github.com/cairndb/cairn/tools/difftest/oracle"
 	"github.com/cairndb/cairn/tools/difftest/workload"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -100,8 +101,8 @@ func TestOfflineLoadMatchesOnline(t *testing.T) {
 	testnode.Parallel(t)
 	seed := seeds.Next(t)
 	files := []string{
-		commandFile(t, slices.Concat(randomWrites(seed, 300), [][]string{{"FLUSHALL"}, {"FUNCTION", "LOAD", offlineLibrary}}, randomWrites(seed+1, 4000))),
-		commandFile(t, slices.Concat([][]string{{"SWAPDB", "0", "2"}, {"SELECT", "1"}, {"FLUSHDB"}, {"SWAPDB", "0", "x"}}, randomWrites(seed+2, 2000))),
+		commandFile(t, slices.Concat(randomWrites(seed, 300), [][]string{{"FLUSHALL"}, {"FUNCTION", "LOAD", offlineLibrary}}, randomWrites(seed+1, soak.Size(1500, 4000)))),
+		commandFile(t, slices.Concat([][]string{{"SWAPDB", "0", "2"}, {"SELECT", "1"}, {"FLUSHDB"}, {"SWAPDB", "0", "x"}}, randomWrites(seed+2, soak.Size(700, 2000)))),
 		commandFile(t, append(samples(), []string{"MULTI"}, []string{"MSET", "a", "1", "b", "2"}, []string{"DEL", "a", "ints"}, []string{"EXEC"})),
 	}
 	// Import mode keeps the node from deleting expired keys between two files.
@@ -153,9 +154,10 @@ func TestOfflineLoadOfSnapshot(t *testing.T) {
 	t.Run("cluster", func(t *testing.T) {
 		testnode.Parallel(t)
 		var nodes []*testnode.Node
-		for i := range 3 {
+		size := soak.Size(2, 3)
+		for i := range size {
 			dir := filepath.Join(tmp, strconv.Itoa(i))
-			out := cairn(t, exitOK, "load", "--dir", dir, "--node", fmt.Sprintf("%d/3", i+1), snapshot)
+			out := cairn(t, exitOK, "load", "--dir", dir, "--node", fmt.Sprintf("%d/%d", i+1, size), snapshot)
 			n := serveChecked(t, dir, "--cluster-enabled", "yes", "--cluster-databases", "16")
 			_, ranges, _ := strings.Cut(out, "ADDSLOTSRANGE")
 			mustReply(t, dial(t, n), append([]string{"CLUSTER", "ADDSLOTSRANGE"}, strings.Fields(ranges)[:2]...)...)

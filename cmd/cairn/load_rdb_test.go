@@ -9,6 +9,7 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -24,7 +25,7 @@ func samples() [][]string {
 		{"XADD", "stream", "1-1", "f", "v"}, {"XADD", "stream", "2-1", "f", "w", "g", "x"}, {"XADD", "stream", "3-0", "f", "w"}, {"XDEL", "stream", "2-1"},
 		{"XGROUP", "CREATE", "stream", "g", "0"}, {"XREADGROUP", "GROUP", "g", "c", "COUNT", "1", "STREAMS", "stream", ">"},
 	}
-	for i := range 3000 {
+	for i := range soak.Size(600, 3000) { // Redis packs up to 512 elements
 		n := fmt.Sprint(i)
 		commands = append(commands, []string{"SADD", "many", "m" + n}, []string{"RPUSH", "queue", n, "element " + n}, []string{"HSET", "fields", "f" + n, n},
 			[]string{"ZADD", "board", n + ".25", "m" + n}, []string{"XADD", "log", n + "-1", "f", n})
@@ -279,14 +280,15 @@ func TestLoadLong(t *testing.T) {
 	testnode.Parallel(t)
 	source := testnode.StartRedis(t, "--enable-debug-command", "yes", "--appendonly", "no", "--rdbcompression", "no")
 	redis := dial(t, source)
+	count, size := soak.Size(1100, 30000), soak.Size(4200, 200) // one payload holds up to 4 MiB
 	for _, command := range []string{
 		"redis.call('RPUSH', 'list', n .. long)", "redis.call('SADD', 'set', n .. long)", "redis.call('HSET', 'hash', n .. long, n)",
 		"redis.call('ZADD', 'zset', n / 8, n .. long)", "redis.call('XADD', 'stream', n .. '-1', 'f', long, 'g', n)",
 	} {
-		mustReply(t, redis, "EVAL", "local long = string.rep('v', 200) for n = 1, 30000 do "+command+" end", "0")
+		mustReply(t, redis, "EVAL", fmt.Sprintf("local long = string.rep('v', %d) for n = 1, %d do %s end", size, count, command), "0")
 	}
 	pipeline(t, redis, [][]string{
-		{"XDEL", "stream", "30000-1", "7-1"}, {"XGROUP", "CREATE", "stream", "g", "0"}, {"XREADGROUP", "GROUP", "g", "c", "COUNT", "100", "STREAMS", "stream", ">"},
+		{"XDEL", "stream", fmt.Sprint(count, "-1"), "7-1"}, {"XGROUP", "CREATE", "stream", "g", "0"}, {"XREADGROUP", "GROUP", "g", "c", "COUNT", "100", "STREAMS", "stream", ">"},
 		{"XACK", "stream", "g", "3-1"}, {"EXPIRE", "hash", "10000"}, {"SET", "end", "v"}, {"SAVE"},
 	})
 	target := testnode.StartCairn(t, "--enable-debug-command", "yes")

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -17,6 +16,7 @@ func TestAllNodesMove(t *testing.T) {
 	testnode.Parallel(t)
 	names := testnode.NewDNSServer(t)
 	keys := []string{"b", "c", "a"} // one in each third of the slots
+	slots := []int{3300, 7365, 15495}
 	var nodes []*testnode.Node
 	for i := range keys {
 		args := []string{
@@ -35,9 +35,7 @@ func TestAllNodesMove(t *testing.T) {
 	}
 	poll.Within(t, "the Raft group is formed", time.Minute, func() bool { return groupState(t, nodes[2])["cluster_group_voters"] == "3" })
 	for i, n := range nodes {
-		if v, err := n.Do("SET", keys[i], "value"); err != nil || v.IsError() {
-			t.Fatal(v, err)
-		}
+		eventually(t, n, "SET", keys[i], "value")
 	}
 	for _, n := range nodes {
 		if err := n.Stop(time.Minute); err != nil {
@@ -62,8 +60,6 @@ func TestAllNodesMove(t *testing.T) {
 		})
 		other := (i + 1) % len(nodes)
 		want := fmt.Sprintf("node-%d.test:%d", other, nodes[other].Port)
-		if v, err := n.Do("GET", keys[other]); err != nil || !v.IsError() || !strings.HasSuffix(v.Text, want) {
-			t.Errorf("%v %v, want MOVED to %s", v, err, want)
-		}
+		newReplyPoller(t, n).await("GET "+keys[other], fmt.Sprintf("-MOVED %d %s", slots[other], want), "-CLUSTERDOWN ")
 	}
 }

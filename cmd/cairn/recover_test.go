@@ -27,14 +27,14 @@ func groupState(t *testing.T, n *testnode.Node) map[string]string {
 // directories and take the roles that the new Raft group assigns.
 func TestRecover(t *testing.T) {
 	testnode.Parallel(t)
-	nodes := sixNodes(t)
+	nodes := createCluster(t, 3, 1, detectFailures...)
 	poll.Succeeds(t, 60*time.Second, func() error {
 		if v := groupState(t, nodes[0])["cluster_group_voters"]; v != "5" {
 			return fmt.Errorf("%s voters", v)
 		}
 		return nil
 	})
-	keys := []string{"a", "b", "c", "d", "e", "f", "g"}
+	keys := []string{"a", "b", "c"}
 	for _, k := range keys {
 		w := startWriter(t, nodes, k)
 		w.progress(20, 30*time.Second)
@@ -50,7 +50,8 @@ func TestRecover(t *testing.T) {
 
 	var lost, left []*testnode.Node
 	taken := make(map[*testnode.Node]bool)
-	for _, n := range nodes[:3] { // the primaries
+	for _, key := range keys[:3] { // one in each shard
+		n := owner(t, nodes, key)
 		victim := n
 		if groupState(t, n)["cluster_group_state"] == "learner" {
 			victim = replicaOf(t, nodes, n)

@@ -12,6 +12,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -19,8 +20,18 @@ import (
 // client.
 func TestReplicasWithRedisCLI(t *testing.T) {
 	testnode.Parallel(t)
-	nodes := sixNodes(t)
-	out, err := exec.CommandContext(t.Context(), testnode.Peer(t, "redis-cli"), "--cluster", "check", nodes[0].Addr()).CombinedOutput()
+	cli := testnode.Peer(t, "redis-cli")
+	nodes := testnode.StartClusterNodes(t, 6)
+	create := []string{"--cluster", "create"}
+	for _, n := range nodes {
+		create = append(create, n.Addr())
+	}
+	create = append(create, "--cluster-replicas", "1", "--cluster-yes")
+	if out, err := exec.CommandContext(t.Context(), cli, create...).CombinedOutput(); err != nil || strings.Contains(string(out), "[ERR]") {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	replicated(t, nodes, 3)
+	out, err := exec.CommandContext(t.Context(), cli, "--cluster", "check", nodes[0].Addr()).CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "[OK] All 16384 slots covered") || strings.Count(string(out), "\nS: ") != 3 {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -30,9 +41,9 @@ func TestReplicasWithRedisCLI(t *testing.T) {
 // meanwhile.
 func TestPausedPrimary(t *testing.T) {
 	testnode.Parallel(t)
-	nodes := sixNodes(t)
+	nodes := createCluster(t, 1, 2, detectFailures...)
 	w := startWriter(t, nodes, "c")
-	w.progress(100, time.Minute)
+	w.progress(someWrites, time.Minute)
 	old := owner(t, nodes, "c")
 	conn, err := old.Dial()
 	if err != nil {
@@ -46,7 +57,7 @@ func TestPausedPrimary(t *testing.T) {
 	if err := errors.Join(conn.Send("SET", "{c}late", "x"), conn.Flush()); err != nil {
 		t.Fatal(err)
 	}
-	w.progress(200, 30*time.Second)
+	w.progress(someWrites, time.Minute)
 	w.mu.Lock()
 	t.Logf("writes resumed after %v; errors %v", w.gap, w.errors)
 	w.mu.Unlock()
@@ -56,10 +67,10 @@ func TestPausedPrimary(t *testing.T) {
 	if v, err := conn.Receive(); err == nil && v.Kind == '+' {
 		t.Error("the old primary acknowledged a write sent while it was paused")
 	}
-	w.progress(100, time.Minute)
+	w.progress(someWrites, time.Minute)
 	w.stop()
 	began := time.Now()
-	replicated(t, nodes, 3)
+	replicated(t, nodes, 2)
 	t.Logf("the old primary caught up as a replica after %v", time.Since(began))
 	lost := w.lost()
 	t.Logf("%d writes acknowledged; %d lost", len(w.acked), lost)
@@ -69,10 +80,10 @@ func TestPausedPrimary(t *testing.T) {
 func TestAddAndRemoveReplica(t *testing.T) {
 	testnode.Parallel(t)
 	cli := testnode.Peer(t, "redis-cli")
-	nodes := sixNodes(t)
-	fresh := testnode.StartClusterNodes(t, 1, "--cluster-node-timeout", testnode.NodeTimeout, "--loglevel", "verbose")[0]
+	nodes := createCluster(t, 3, 0)
+	fresh := testnode.StartClusterNodes(t, 1)[0]
 	w := startWriter(t, nodes, "e")
-	w.progress(100, time.Minute)
+	w.progress(someWrites, time.Minute)
 	mustDo(t, dial(t, owner(t, nodes, "e")), "SET", "{e}1", "value-1") // the writer skips rejected keys
 	primary, err := owner(t, nodes, "e").Do("CLUSTER", "MYID")
 	if err != nil {
@@ -87,7 +98,7 @@ func TestAddAndRemoveReplica(t *testing.T) {
 	}
 	run("add-node", fresh.Addr(), nodes[0].Addr(), "--cluster-slave", "--cluster-master-id", primary.Text)
 	all := append(slices.Clone(nodes), fresh)
-	replicated(t, all, 4)
+	replicated(t, all, 1)
 	if v, err := fresh.Do("GET", "{e}1"); err != nil || !strings.HasPrefix(v.Text, "MOVED ") {
 		t.Errorf("replica without READONLY: got %v, %v; want MOVED", v, err)
 	}
@@ -106,7 +117,7 @@ func TestAddAndRemoveReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 	run("del-node", nodes[0].Addr(), id.Text)
-	replicated(t, nodes, 3)
+	replicated(t, nodes, 0)
 	poll.Succeeds(t, time.Minute, func() error {
 		info, err := fresh.Do("CLUSTER", "INFO")
 		if err != nil {
@@ -173,13 +184,13 @@ func writesAreRedirected(t *testing.T, replica *wire.Conn, primary *testnode.Nod
 func TestRemovePrimaryWithReplica(t *testing.T) {
 	testnode.Parallel(t)
 	cli := testnode.Peer(t, "redis-cli")
-	nodes := sixNodes(t)
+	nodes := createCluster(t, 3, 0)
 	for _, key := range []string{"a", "b", "c"} {
 		w := startWriter(t, nodes, key)
-		w.progress(3000, 60*time.Second)
+		w.progress(soak.Size(20, 3000), 60*time.Second)
 		w.stop()
 	}
-	fresh := testnode.StartClusterNodes(t, 2, "--cluster-node-timeout", testnode.NodeTimeout, "--loglevel", "verbose")
+	fresh := testnode.StartClusterNodes(t, 2)
 	id := func(n *testnode.Node) string { return do(t, n.Port, "CLUSTER", "MYID").Text }
 	run := func(args ...string) {
 		t.Helper()
@@ -189,41 +200,10 @@ func TestRemovePrimaryWithReplica(t *testing.T) {
 		}
 	}
 	run("add-node", fresh[0].Addr(), nodes[0].Addr())
-	replicated(t, append(slices.Clone(nodes), fresh[0]), 3)
+	replicated(t, append(slices.Clone(nodes), fresh[0]), 0)
 	run("add-node", fresh[1].Addr(), nodes[0].Addr(), "--cluster-slave", "--cluster-master-id", id(fresh[0]))
-	replicated(t, append(slices.Clone(nodes), fresh...), 4)
+	replicated(t, append(slices.Clone(nodes), fresh...), 1)
 	run("del-node", nodes[0].Addr(), id(fresh[0]))
-	replicated(t, append(slices.Clone(nodes), fresh[1]), 4)
+	replicated(t, append(slices.Clone(nodes), fresh[1]), 1)
 	run("check", nodes[1].Addr())
-}
-
-// oneShard starts a cluster with a single shard, plus the given number of voters without slots.
-func oneShard(t *testing.T, n, voters int, args ...string) []*testnode.Node {
-	t.Helper()
-	nodes := testnode.StartClusterNodes(t, n+voters, append([]string{"--cluster-node-timeout", testnode.NodeTimeout, "--loglevel", "verbose"}, args...)...)
-	ask := func(n *testnode.Node, args ...string) string {
-		t.Helper()
-		v, err := n.Do(args...)
-		if err == nil {
-			err = v.Err()
-		}
-		if err != nil {
-			t.Fatalf("%v on port %d: %v", args, n.Port, err)
-		}
-		return v.Text
-	}
-	first := ask(nodes[0], "CLUSTER", "MYID")
-	for i, node := range nodes[1:] {
-		ask(node, "CLUSTER", "MEET", "127.0.0.1", fmt.Sprint(nodes[0].Port))
-		if i+1 >= n {
-			continue
-		}
-		poll.Succeeds(t, 30*time.Second, func() error {
-			v, err := node.Do("CLUSTER", "REPLICATE", first)
-			return errors.Join(err, v.Err())
-		})
-	}
-	ask(nodes[0], "CLUSTER", "ADDSLOTSRANGE", "0", "16383")
-	replicated(t, nodes, n-1)
-	return nodes
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -116,7 +117,9 @@ func write(t *testing.T, n *testnode.Node) *keyWriter {
 				if err = doErr; err == nil && v.Text == "OK" {
 					w.acked = append(w.acked, i)
 				}
-				i++
+				if i++; i%10 == 0 && !soak.Enabled {
+					time.Sleep(writeInterval)
+				}
 			}
 			if conn != nil {
 				_ = conn.Close()
@@ -185,15 +188,15 @@ func TestReplicaChain(t *testing.T) {
 // trimmed, and kills the replica midway.
 func TestFullSyncUnderWrites(t *testing.T) {
 	testnode.Parallel(t)
-	small := []string{"--log-segment-size", "1mb", "--memtable-size", "1mb", "--repl-backlog-size", "1", "--replication-sync-bandwidth", "8mb"}
+	small := []string{"--log-segment-size", "1mb", "--memtable-size", "1mb", "--repl-backlog-size", "1", "--replication-sync-bandwidth", soak.Size("2mb", "8mb")}
 	a, b := testnode.StartCairn(t, small...), testnode.StartCairn(t, small...)
-	cairn(t, 0, "load", "--demo", "auto", "--limit", "5000", "--addr", a.Addr())
+	cairn(t, 0, "load", "--demo", demoSet, "--limit", soak.Size("2000", "5000"), "--addr", a.Addr())
 	w := write(t, a)
 	poll.Succeeds(t, waitTimeout, func() error {
+		do(t, a.Port, "SAVE")
 		if info, err := a.Info("replication"); err != nil || info["repl_backlog_first_byte_offset"] == "0" {
 			return errors.Join(errors.New("the log has not been trimmed"), err)
 		}
-		do(t, a.Port, "SAVE")
 		return nil
 	})
 	do(t, a.Port, "SAVE")

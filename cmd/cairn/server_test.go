@@ -310,7 +310,7 @@ func TestLoadRefused(t *testing.T) {
 	if err := os.WriteFile(path, []byte("SET a 1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, input := range [][]string{{path}, {"-"}, {"--demo", "auto"}, {"--follow", source}, {"--follow", source, "--scan"}} {
+	for _, input := range [][]string{{path}, {"-"}, {"--demo", demoSet}, {"--follow", source}, {"--follow", source, "--scan"}} {
 		out := cairn(t, exitFailure, append([]string{"load", "--addr", addr}, input...)...)
 		oneLine := strings.HasPrefix(out, "cairn: ") && strings.Count(out, "\n") == 1
 		if !oneLine || !strings.Contains(out, addr) || !strings.Contains(out, "connection refused") {

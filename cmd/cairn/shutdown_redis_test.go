@@ -62,10 +62,11 @@ func TestShutdownWaitsForReplicas(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			testnode.Parallel(t)
-			s := &shutdownScenario{t: t, primary: start(t, "--shutdown-timeout", "600"), replica: start(t)}
+			args := []string{"--shutdown-timeout", "600"}
 			if name == "redis" { // Redis waits for more replicas before a full sync
-				do(t, s.primary.Port, "CONFIG", "SET", "repl-diskless-sync-delay", "0")
+				args = append(args, "--repl-diskless-sync-delay", "0")
 			}
+			s := &shutdownScenario{t: t, primary: start(t, args...), replica: start(t)}
 			follow(t, s.replica, s.primary)
 			s.abort()
 			s.abortSignal()

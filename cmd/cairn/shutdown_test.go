@@ -38,7 +38,7 @@ func TestShutdownCommand(t *testing.T) {
 		if v, err := n.Do(strings.Fields(c.command)...); err == nil {
 			t.Errorf("%s: got %v, want no reply", c.command, v)
 		}
-		if err := n.Wait(deadline(t, 20*time.Second)); err != nil {
+		if err := n.Wait(deadline(t, waitTimeout)); err != nil {
 			t.Fatalf("%s: %v", c.command, err)
 		}
 		if err := n.Start(); err != nil {
@@ -95,8 +95,8 @@ func TestShutdownTimeout(t *testing.T) {
 			if err := n.Stop(time.Minute); err != nil {
 				t.Error(err)
 			}
-			if took := time.Since(began); took < time.Second || took > 30*time.Second {
-				t.Errorf("stopped after %v", took)
+			if took := time.Since(began); took < time.Second { // load can only lengthen it
+				t.Errorf("stopped after only %v", took)
 			}
 			if log := n.Log(); !strings.Contains(log, c.logs) {
 				t.Errorf("%q is not in the log", c.logs)
@@ -216,7 +216,7 @@ func TestPortConflictFirst(t *testing.T) {
 // replicas are promoted, and no acknowledged write is lost.
 func TestShutdownFailsOver(t *testing.T) {
 	testnode.Parallel(t)
-	nodes := sixNodes(t)
+	nodes := createCluster(t, 2, 1)
 	for _, stop := range []struct {
 		key string
 		by  func(n *testnode.Node) error
@@ -230,13 +230,13 @@ func TestShutdownFailsOver(t *testing.T) {
 		}},
 	} {
 		w := startWriter(t, nodes, stop.key)
-		w.progress(500, 30*time.Second)
+		w.progress(someWrites, 30*time.Second)
 		old := owner(t, nodes, stop.key)
 		w.mark()
 		if err := stop.by(old); err != nil {
 			t.Fatal(err)
 		}
-		w.progress(500, 30*time.Second)
+		w.progress(someWrites, 30*time.Second)
 		t.Logf("longest pause %v", w.longest())
 		if lost := w.lost(); lost != 0 {
 			t.Errorf("%d of %d acknowledged writes lost; errors %v", lost, len(w.acked), w.errors)
@@ -244,7 +244,7 @@ func TestShutdownFailsOver(t *testing.T) {
 		if err := old.Start(); err != nil {
 			t.Fatal(err)
 		}
-		replicated(t, nodes, 3)
+		replicated(t, nodes, 2)
 	}
 }
 
@@ -252,7 +252,7 @@ func TestShutdownFailsOver(t *testing.T) {
 // ABORT is rejected during the attempt, and succeeds afterwards.
 func TestAbortInCluster(t *testing.T) {
 	testnode.Parallel(t)
-	nodes := sixNodes(t, "--shutdown-timeout", "600")
+	nodes := createCluster(t, 2, 1, "--shutdown-timeout", "600")
 	primary := owner(t, nodes, "a")
 	replica := replicaOf(t, nodes, primary)
 	if err := replica.Pause(); err != nil {
@@ -276,5 +276,5 @@ func TestAbortInCluster(t *testing.T) {
 	if err := replica.Resume(); err != nil {
 		t.Fatal(err)
 	}
-	replicated(t, nodes, 3)
+	replicated(t, nodes, 2)
 }

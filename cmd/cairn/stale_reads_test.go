@@ -14,23 +14,6 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// threePrimariesOneReplica starts three voting primaries and a replica of the first.
-func threePrimariesOneReplica(t *testing.T) []*testnode.Node {
-	t.Helper()
-	nodes := testnode.StartClusterNodes(t, 4, "--cluster-node-timeout", testnode.NodeTimeout, "--loglevel", "verbose")
-	if err := testnode.FormCluster(nodes[:3], 60*time.Second); err != nil {
-		t.Fatal(err)
-	}
-	first := do(t, nodes[0].Port, "CLUSTER", "MYID").Text
-	do(t, nodes[3].Port, "CLUSTER", "MEET", "127.0.0.1", fmt.Sprint(nodes[0].Port))
-	poll.Succeeds(t, 60*time.Second, func() error {
-		v, err := nodes[3].Do("CLUSTER", "REPLICATE", first)
-		return errors.Join(err, v.Err())
-	})
-	replicated(t, nodes, 1)
-	return nodes
-}
-
 // replyPoller is a connection that polls a node for expected replies.
 type replyPoller struct {
 	t     *testing.T
@@ -94,14 +77,19 @@ func (a *replyPoller) await(command, want string, before ...string) {
 // data, even though it may serve reads while it considers the cluster down.
 func TestNoStaleReadWhenDown(t *testing.T) {
 	testnode.Parallel(t)
-	nodes := threePrimariesOneReplica(t)
-	primary, replica := nodes[0], nodes[3]
+	nodes := createCluster(t, 2, 1, detectFailures...)
 	for _, n := range nodes {
 		do(t, n.Port, "CONFIG", "SET", "cluster-allow-reads-when-down", "yes")
 	}
 	const key = "b"
-	p, next := newReplyPoller(t, primary), newReplyPoller(t, replica)
-	p.await("SET "+key+" old", "+OK")
+	var primary *testnode.Node
+	poll.Until(t, "the key is written", func() bool {
+		primary = owner(t, nodes, key)
+		v, err := primary.Do("SET", key, "old")
+		return err == nil && v.Text == "OK"
+	})
+	p, next := newReplyPoller(t, primary), newReplyPoller(t, replicaOf(t, nodes, primary))
+	mustDo(t, p.conn, "PING")
 	if err := primary.Pause(); err != nil {
 		t.Fatal(err)
 	}
@@ -119,8 +107,8 @@ func TestNoStaleReadWhenDown(t *testing.T) {
 // its primary if its data may be stale.
 func TestStaleReplicaRedirects(t *testing.T) {
 	testnode.Parallel(t)
-	nodes := oneShard(t, 2, 1)
-	do(t, nodes[0].Port, "SET", "a", "1")
+	nodes := createCluster(t, 1, 1)
+	eventually(t, nodes[0], "SET", "a", "1")
 	conn, err := nodes[1].Dial()
 	if err != nil {
 		t.Fatal(err)

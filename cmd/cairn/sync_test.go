@@ -13,6 +13,7 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -195,7 +196,8 @@ func TestClusterBackup(t *testing.T) {
 func TestConcurrentSyncs(t *testing.T) {
 	testnode.Parallel(t)
 	source := testnode.StartCairn(t, "--repl-timeout", "2")
-	pipeline(t, dial(t, source), [][]string{{"SET", "big", strings.Repeat("x", 100<<20)}})
+	// The file exceeds the socket buffers.
+	pipeline(t, dial(t, source), [][]string{{"SET", "big", strings.Repeat("x", soak.Size(16<<20, 100<<20))}})
 	slow := dial(t, source) // never reads
 	gone := dial(t, source)
 	for _, conn := range []*wire.Conn{slow, gone} {

@@ -13,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
 )
@@ -129,8 +127,7 @@ func checkFormat1Data(t *testing.T, nodes []*testnode.Node) {
 	for _, n := range nodes {
 		addrs = append(addrs, n.Addr())
 	}
-	db := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs})
-	defer db.Close()
+	db := clusterClient(t, addrs...)
 	want := map[string]string{"counter": "60"}
 	for i := range 400 {
 		want[fmt.Sprintf("key:%d", i)] = fmt.Sprintf("value %d", i)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -187,6 +188,9 @@ func startPeer(t testing.TB, binary string, args ...string) *testnode.Node {
 	return testnode.Start(t, testnode.RedisOptions(binary, filepath.Join(t.TempDir(), "peer"), args...))
 }
 
+// isLong reports whether the plant's value has several pages.
+func (p plant) isLong() bool { return len(p.both) > 10_000 || p.both == longString }
+
 func TestPlantedDifferences(t *testing.T) {
 	testnode.Parallel(t)
 	for name, start := range map[string]func(testing.TB) *testnode.Node{
@@ -199,6 +203,11 @@ func TestPlantedDifferences(t *testing.T) {
 			testnode.Parallel(t)
 			source, target := start(t), testnode.StartCairn(t)
 			planted := slices.DeleteFunc(slices.Clone(plants), func(p plant) bool { return p.needs != "" && name == "redis7" })
+			if name != "redis8" && !soak.Enabled {
+				// The equal values cover the paging on this source. Finding a difference in a page
+				// does not depend on the source.
+				planted = slices.DeleteFunc(planted, func(p plant) bool { return p.isLong() && p.kind != "" })
+			}
 			var strict, lenient []string
 			for _, p := range planted {
 				exec(t, source, strings.ReplaceAll(p.both+";"+p.source, "@", p.name))

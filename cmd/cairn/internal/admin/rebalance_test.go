@@ -11,6 +11,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/seeds"
 )
 
 // divided returns shards that share all slots in the given proportions; the last may get none.
@@ -34,9 +35,10 @@ func TestRebalancePlans(t *testing.T) {
 	for i := range even {
 		even[i] = 10
 	}
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	skewed := new([keys.Slots]int64)
 	for i := range skewed {
-		skewed[i] = int64(rand.IntN(1000))
+		skewed[i] = int64(rng.IntN(1000))
 	}
 	skewed[17] = 200_000
 	none := new([keys.Slots]int64)
@@ -128,9 +130,10 @@ func TestRebalancePlansByLoad(t *testing.T) {
 // idle ones, receives none, and stays empty in a second run.
 func TestRebalancePlansToDrain(t *testing.T) {
 	t.Parallel()
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	some := new([keys.Slots]int64)
 	for slot := range some {
-		some[slot] = int64(rand.IntN(1000))
+		some[slot] = int64(rng.IntN(1000))
 	}
 	for name, tc := range map[string]struct {
 		parts []int
@@ -214,12 +217,13 @@ func applyPlan(t *testing.T, p *Plan) {
 // applied plan leaves little to do, however uneven the slots are.
 func TestRebalancePlansNoSwaps(t *testing.T) {
 	t.Parallel()
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	for range 20 {
 		load := new([keys.Slots]int64)
-		for range 1 + rand.IntN(3000) {
-			load[rand.IntN(keys.Slots)] += int64(1 + rand.IntN(20))
+		for range 1 + rng.IntN(3000) {
+			load[rng.IntN(keys.Slots)] += int64(1 + rng.IntN(20))
 		}
-		load[rand.IntN(keys.Slots)] += totalLoad(load)
+		load[rng.IntN(keys.Slots)] += totalLoad(load)
 		shards := divided(8192, 8192)
 		p := planRebalance(shards, load, "keys", 0.02)
 		if len(p.moves) > 1 {

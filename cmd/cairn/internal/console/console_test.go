@@ -33,7 +33,7 @@ type visitor struct {
 // visit opens the console of the nodes at the addresses.
 func visit(t *testing.T, o Options, seeds ...string) *visitor {
 	t.Helper()
-	o.Seeds, o.Timeout, o.Logger = seeds, 5*time.Second, slog.New(slog.DiscardHandler)
+	o.Seeds, o.Timeout, o.Logger = seeds, time.Minute, slog.New(slog.DiscardHandler)
 	c := New(o)
 	server := httptest.NewServer(c)
 	t.Cleanup(func() { server.Close(); c.Close() })

@@ -16,6 +16,7 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
 	"github.com/cairndb/cairn/cmd/cairn/internal/keytool"
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -282,7 +283,7 @@ func exportInPages(t *testing.T, c *keytool.Client) string {
 // TestLargeSeries exports a series that exceeds the limit for one DUMP, and has several pages.
 func TestLargeSeries(t *testing.T) {
 	testnode.Parallel(t)
-	const samples = 25 * pageElements
+	samples := soak.Size(5, 25) * pageElements
 	node := testnode.StartCairn(t)
 	var in strings.Builder
 	in.WriteString("TS.CREATE k:s LABELS a b\nTS.CREATE k:sums\nTS.CREATERULE k:s k:sums AGGREGATION sum 7\nTS.MADD")

@@ -14,6 +14,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 const (
@@ -198,6 +199,25 @@ func create(t *testing.T, s *sim.Sim, nodes []*sim.Node, replicas int) *fixture 
 	return f
 }
 
+// createUneven forms a cluster of three primaries, of which the last has the given number of slots.
+func createUneven(t *testing.T, s *sim.Sim, nodes []*sim.Node, slots int) *fixture {
+	f := &fixture{T: t, access: wire.Access{Dialer: s.Dial}, seed: nodes[0]}
+	bounds := []int{0, keys.Slots / 3, keys.Slots - slots, keys.Slots}
+	for i, n := range nodes {
+		f.do(n, "CLUSTER", "ADDSLOTSRANGE", strconv.Itoa(bounds[i]), strconv.Itoa(bounds[i+1]-1))
+		f.do(n, "CLUSTER", "SET-CONFIG-EPOCH", strconv.Itoa(i+1))
+		if i > 0 {
+			f.do(n, "CLUSTER", "MEET", f.seed.IP.String(), strconv.Itoa(sim.Port))
+		}
+	}
+	poll.Until(t, "the cluster is healthy", func() bool {
+		r, err := f.client().Status(t.Context(), []string{f.seed.Addr()})
+		return err == nil && r.Health == admin.Healthy && r.Group != nil && len(r.Group.Answering) == len(nodes)
+	})
+	f.fill()
+	return f
+}
+
 func TestAddAndRemoveShard(t *testing.T) {
 	sim.Run(t, func(t *testing.T, s *sim.Sim) {
 		nodes := s.StartNodes(4)
@@ -247,7 +267,7 @@ func TestAddAndRemoveShard(t *testing.T) {
 func TestRemoveAwaitsDrop(t *testing.T) {
 	sim.Run(t, func(t *testing.T, s *sim.Sim) {
 		nodes := s.StartNodes(3)
-		f := create(t, s, nodes, 0)
+		f := createUneven(t, s, nodes, soak.Size(300, keys.Slots/3))
 		f.do(nodes[2], "SET", "k10322", "in the slot that moves last")
 		for _, n := range nodes[:2] { // gives the drained node time to learn of its removal
 			n.SlowDown(20*time.Millisecond, 0)

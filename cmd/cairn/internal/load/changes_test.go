@@ -38,7 +38,7 @@ func TestFlushReachesNewTargetNode(t *testing.T) {
 func TestFollowSurvivesLossOfNamedTargetNode(t *testing.T) {
 	testnode.Parallel(t)
 	source := startRedis(t)
-	args := []string{"--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--repl-ping-replica-period", "1"}
+	args := []string{"--cluster-enabled", "yes", "--repl-ping-replica-period", "1"}
 	primary, replica := startRedis(t, args...), startRedis(t, args...)
 	run(t, primary, "CLUSTER ADDSLOTSRANGE 0 16383", fmt.Sprint("CLUSTER MEET 127.0.0.1 ", replica.Port))
 	id := run(t, primary, "CLUSTER MYID").Text

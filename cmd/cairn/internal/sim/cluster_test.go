@@ -19,6 +19,15 @@ import (
 
 // This file has the helpers that form clusters and inspect them.
 
+// skipVariant skips a test with -short, which "make race" sets. It is for tests that check another
+// outcome of the same concurrent code that the remaining tests run.
+func skipVariant(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("other tests run this code under the race detector")
+	}
+}
+
 // do sends a command that must succeed, and returns the text of its reply.
 func do(t *testing.T, n *Node, args ...string) string {
 	t.Helper()

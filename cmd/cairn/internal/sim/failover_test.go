@@ -7,15 +7,17 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestFailover kills a primary during writes. Its replica is promoted, and the old primary returns
 // as its replica.
 func TestFailover(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := sixNodes(t, s)
 		w := startWriter(t, nodes, "a")
-		w.progress(1000)
+		w.progress(soak.Size(200, 1000))
 		old := owner(t, nodes, "a")
 		w.mark()
 		old.Kill()
@@ -42,7 +44,7 @@ func TestManualFailover(t *testing.T) {
 		nodes := sixNodes(t, s)
 		w := startWriterWithTimeout(t, nodes, "b", 20*time.Second) // no node fails
 		w.progress(100)
-		for range 4 {
+		for range soak.Size(2, 4) {
 			next := replicaOf(t, nodes, owner(t, nodes, "b"))
 			do(t, next, "CLUSTER", "FAILOVER")
 			poll.Until(t, "the replica is promoted", func() bool { return owner(t, nodes, "b") == next })
@@ -59,6 +61,7 @@ func TestManualFailover(t *testing.T) {
 // TestReplicaMigration kills a primary's only replica. One of another primary's two replicas
 // migrates to it, and is promoted when that primary is killed too.
 func TestReplicaMigration(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := sixNodes(t, s)
 		donor, orphan := owner(t, nodes, "a"), owner(t, nodes, "b")
@@ -96,6 +99,7 @@ func TestReplicaMigration(t *testing.T) {
 // TestReplicasWithFailoverDisabled checks that replicas with failover disabled are not promoted
 // when their primary stops or fails, until failover is enabled on one.
 func TestReplicasWithFailoverDisabled(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := oneShard(t, s, 3, 0)
 		a, b, c := nodes[0], nodes[1], nodes[2]
@@ -118,6 +122,7 @@ func TestReplicasWithFailoverDisabled(t *testing.T) {
 // cluster-replica-validity-factor allows are not promoted automatically, but can be promoted by an
 // operator.
 func TestValidityFactor(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		// Valid for 1 s * 1 + 1 s.
 		nodes := oneShard(t, s, 3, 0, "--cluster-replica-validity-factor", "1", "--repl-ping-replica-period", "1")

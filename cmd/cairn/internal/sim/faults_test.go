@@ -10,6 +10,7 @@ import (
 	"github.com/cairndb/cairn/tools/lincheck"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 var keyByKey = flag.Bool("key-by-key", false, "also migrate slots with MIGRATE, which is not linearizable during failures")
@@ -135,9 +136,9 @@ func (m *nemesis) heal() {
 // and that the cluster recovers when they end.
 func TestRandomFaults(t *testing.T) {
 	t.Parallel()
-	runs, rounds := 4, 10
+	runs, rounds := soak.Size(2, 4), soak.Size(4, 10)
 	if testing.Short() {
-		runs, rounds = 2, 5
+		runs, rounds = 1, 3
 	}
 	for run := range runs {
 		seed, policy := seeds.Next(t), []string{"everysec", "always"}[run%2]
@@ -162,9 +163,10 @@ func TestRandomFaults(t *testing.T) {
 // TestLostWritesAreDetected checks that the workload can fail. Without replication-acks, an
 // isolated primary acknowledges writes until its lease ends, and the failover loses them.
 func TestLostWritesAreDetected(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := oneShard(t, s, 3, 0)
-		load := startWorkload(t, nodes, 1, 4)
+		load := startWorkload(t, nodes, seeds.Next(t), 4)
 		time.Sleep(time.Second)
 		s.Isolate(nodes[0])
 		time.Sleep(5 * time.Second)

@@ -41,6 +41,7 @@ func TestInSyncFailover(t *testing.T) {
 
 // TestInSyncLosesNothing kills primaries in turn while clients make writes that wait for a replica.
 func TestInSyncLosesNothing(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := oneShard(t, s, 3, 0, withAcks...)
 		writers := []*writer{startWriter(t, nodes, "a"), startWriter(t, nodes, "b"), startWriter(t, nodes, "c")}
@@ -68,6 +69,7 @@ func TestInSyncLosesNothing(t *testing.T) {
 
 // TestTakeoverLosesInSync checks that TAKEOVER promotes a replica that FORCE rejects.
 func TestTakeoverLosesInSync(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := oneShard(t, s, 3, 0, withAcks...)
 		a, b, c := nodes[0], nodes[1], nodes[2]

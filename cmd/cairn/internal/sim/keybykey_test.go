@@ -102,6 +102,7 @@ func TestAskWaitsForTheDeletion(t *testing.T) {
 // TestKeyByKeyLimits reproduces each exception that docs/reference/guarantees.md lists for
 // key-by-key migration. If a case fails because the read has become correct, remove its exception.
 func TestKeyByKeyLimits(t *testing.T) {
+	skipVariant(t)
 	t.Parallel()
 	expect := func(r *reshard, key, want string) {
 		r.t.Helper()

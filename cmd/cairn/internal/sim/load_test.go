@@ -17,6 +17,7 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/lincheck"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // writer writes unique values sequentially to the keys of one slot, follows the slot's owner, and
@@ -26,8 +27,9 @@ type writer struct {
 	nodes []*Node
 	tag   string
 	// timeout is how long the writer waits for a reply before it tries another node.
-	timeout time.Duration
-	stop    func()
+	timeout  time.Duration
+	interval time.Duration // between writes
+	stop     func()
 
 	mu     sync.Mutex
 	acked  map[string]string
@@ -42,8 +44,17 @@ func startWriter(t *testing.T, nodes []*Node, tag string) *writer {
 	return startWriterWithTimeout(t, nodes, tag, 300*time.Millisecond)
 }
 
+// startSlowWriter is for tests that last for minutes of virtual time.
+func startSlowWriter(t *testing.T, nodes []*Node, tag string) *writer {
+	return newWriter(t, nodes, tag, 300*time.Millisecond, soak.Size[time.Duration](5, 1)*writeInterval)
+}
+
 func startWriterWithTimeout(t *testing.T, nodes []*Node, tag string, timeout time.Duration) *writer {
-	w := &writer{t: t, nodes: nodes, tag: tag, timeout: timeout, acked: map[string]string{}, errors: map[string]int{}}
+	return newWriter(t, nodes, tag, timeout, writeInterval)
+}
+
+func newWriter(t *testing.T, nodes []*Node, tag string, timeout, interval time.Duration) *writer {
+	w := &writer{t: t, nodes: nodes, tag: tag, timeout: timeout, interval: interval, acked: map[string]string{}, errors: map[string]int{}}
 	w.stop = background(t, w.run)
 	return w
 }
@@ -65,7 +76,7 @@ func background(t *testing.T, fns ...func(context.Context)) (stop func()) {
 
 func (w *writer) run(ctx context.Context) {
 	var conn *wire.Conn
-	for i, at := 0, 0; wake.Sleep(ctx, writeInterval) == nil; i++ {
+	for i, at := 0, 0; wake.Sleep(ctx, w.interval) == nil; i++ {
 		next := (at + 1) % len(w.nodes)
 		if conn == nil {
 			var err error

@@ -13,6 +13,7 @@ import (
 // the node timeout, and that both are marked failed soon after that timeout. fail? is visible only
 // until the nodes agree, and not at all if the others suspected the node first.
 func TestFailureDetection(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		const timeout, late = time.Second, time.Second
 		nodes := formShards(t, s.StartNodes(3), 3)

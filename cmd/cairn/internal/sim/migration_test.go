@@ -13,6 +13,7 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // migrations returns the entries of CLUSTER GETSLOTMIGRATIONS, newest first.
@@ -127,10 +128,10 @@ func checkSlots(t *testing.T, nodes []*Node, m move) {
 // the slots must end up with one owner, no data may be lost, and the next attempt must succeed.
 func TestKilledWhileSlotsMove(t *testing.T) {
 	Run(t, func(t *testing.T, s *Sim) {
-		nodes := formShards(t, s.StartNodes(3, "--cluster-node-timeout", "2000"), 3)
-		m, _ := moveAvoidingLeader(t, nodes, 201) // one migration group, so the slots move together
-		static := loadKeys(t, nodes, 5000)
-		load, w := startWorkload(t, nodes, 1, 2), startWriter(t, nodes, tagIn(m.first))
+		nodes := formShards(t, s.StartNodes(3, "--cluster-node-timeout", soak.Size("1000", "2000")), 3)
+		m, _ := moveAvoidingLeader(t, nodes, soak.Size(41, 201)) // one migration group, so the slots move together
+		static := loadKeys(t, nodes, soak.Size(2000, 5000))
+		load, w := startWorkload(t, nodes, seeds.Next(t), soak.Size(1, 2)), startSlowWriter(t, nodes, tagIn(m.first))
 		for _, step := range seeds.Sample(strings.Fields(`
 			export:establish export:copy export:slot export:follow export:note export:suspend
 			export:finish export:propose export:conclude export:drop export:dropped
@@ -156,11 +157,12 @@ func TestKilledWhileSlotsMove(t *testing.T) {
 
 // TestLeaderKilledWhileSlotsMove kills the Raft leader at each of the source's migration steps.
 func TestLeaderKilledWhileSlotsMove(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := formShards(t, s.StartNodes(3, "--cluster-node-timeout", "2000"), 3)
-		static := loadKeys(t, nodes, 5000)
+		static := loadKeys(t, nodes, soak.Size(2000, 5000))
 		for step := range strings.FieldsSeq("copy note suspend finish propose conclude drop") {
-			m, leader := moveAvoidingLeader(t, nodes, 101)
+			m, leader := moveAvoidingLeader(t, nodes, soak.Size(41, 101))
 			b := m.source.BreakAt("export:" + step)
 			m.start(t)
 			b.Wait()
@@ -184,7 +186,7 @@ func TestFailoverWhileSlotsMove(t *testing.T) {
 		// While one node of a shard is down, the other delays its replies until it is back.
 		nodes := formShards(t, s.StartNodes(4, "--replication-acks", "1", "--replication-acks-timeout", "60000"), 2)
 		static := loadKeys(t, nodes, 3000)
-		load, w := startWorkload(t, nodes, 1, 2), startWriter(t, nodes, tagIn(0))
+		load, w := startWorkload(t, nodes, seeds.Next(t), soak.Size(1, 2)), startSlowWriter(t, nodes, tagIn(0))
 		for _, c := range seeds.Sample([]struct {
 			step         string // "" for the copy phase
 			target, kill bool
@@ -303,6 +305,7 @@ func TestBackToBackMigrations(t *testing.T) {
 // TestMigrateOnReplica checks that a replica redirects MIGRATE, which a tool may send to it after a
 // failover.
 func TestMigrateOnReplica(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := formShards(t, s.StartNodes(3, withAcks...), 2)
 		key := tagIn(0)
@@ -317,6 +320,7 @@ func TestMigrateOnReplica(t *testing.T) {
 // TestMigrationAfterPowerLoss checks that a primary that lost the end of its log does not export
 // a slot, whose acknowledged writes only its replica still has.
 func TestMigrationAfterPowerLoss(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := formShards(t, s.StartNodes(4, withAcks...), 2)
 		m := move{nodes[0], nodes[1], 0, 0}

@@ -9,12 +9,14 @@ import (
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 // TestOverloadedCluster imitates a machine with far more work than processors. Every node has a
 // slow disk and slow links, and stalls again and again. During each partition, one more node
 // stalls for about the node timeout. The cluster must then become healthy, although it stays slow.
 func TestOverloadedCluster(t *testing.T) {
+	skipVariant(t)
 	seed := seeds.Next(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := sixNodes(t, s, "--cluster-node-timeout", "1500", "--replication-acks", "1")
@@ -23,7 +25,7 @@ func TestOverloadedCluster(t *testing.T) {
 		for _, n := range nodes {
 			n.SlowDown(20*time.Millisecond, 400*time.Millisecond)
 		}
-		for range 3 {
+		for range soak.Size(1, 3) {
 			order := rng.Perm(len(nodes))
 			s.Isolate(nodes[order[0]], nodes[order[1]])
 			stutter(nodes[order[2]], rng, 1500*time.Millisecond)
@@ -69,6 +71,7 @@ func stallBriefly(n *Node, rng *rand.Rand) func(context.Context) {
 // TestElectionsOnSlowDisks checks that the Raft group replaces its leader even if the syncs of one
 // election take several times the election timeout, which is 300 ms here.
 func TestElectionsOnSlowDisks(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := formShards(t, s.StartNodes(5, "--cluster-node-timeout", "900"), 5)
 		for _, n := range nodes {

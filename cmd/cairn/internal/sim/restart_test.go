@@ -24,6 +24,7 @@ func startAll(nodes []*Node) {
 
 // TestAllNodesRestart kills all nodes and starts them again.
 func TestAllNodesRestart(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := sixNodes(t, s)
 		w := startWriter(t, nodes, "d")
@@ -67,6 +68,7 @@ func TestPowerLoss(t *testing.T) {
 // TestLateReturnAfterPowerLoss checks that a shard recovers although a replica has waited for its
 // primary for longer than cluster-replica-validity-factor allows.
 func TestLateReturnAfterPowerLoss(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := oneShard(t, s, 3, 0, withAcks...)
 		w := startWriter(t, nodes, "a")
@@ -90,6 +92,7 @@ func TestLateReturnAfterPowerLoss(t *testing.T) {
 // TestSecondRestartAfterPowerLoss checks that a primary remembers a power failure if its process
 // restarts again before the failover.
 func TestSecondRestartAfterPowerLoss(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := oneShard(t, s, 3, 0, withAcks...)
 		w := startWriter(t, nodes, "a")
@@ -109,6 +112,7 @@ func TestSecondRestartAfterPowerLoss(t *testing.T) {
 // TestLostData restarts a shard whose primary has lost its store but not its nodes.conf. The
 // primary serves nothing; a replica is promoted, and the old primary resyncs from it.
 func TestLostData(t *testing.T) {
+	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := oneShard(t, s, 3, 0)
 		w := startWriter(t, nodes, "a")
@@ -139,10 +143,10 @@ func TestLostData(t *testing.T) {
 // TestFullSync restarts a replica after its primary has discarded the log that it lacks.
 func TestFullSync(t *testing.T) {
 	Run(t, func(t *testing.T, s *Sim) {
-		nodes := oneShard(t, s, 3, 0)
+		nodes := oneShard(t, s, 3, 0, "--repl-timeout", "5", "--repl-ping-replica-period", "1")
 		static := loadKeys(t, nodes, 1000)
 		nodes[1].Kill()
-		time.Sleep(70 * time.Second) // the primary retains the log for repl-timeout
+		time.Sleep(15 * time.Second) // the primary retains the log for repl-timeout
 		for i := range 40 {
 			do(t, nodes[0], "SET", fmt.Sprint("large:", i), strings.Repeat("x", 200<<10))
 			time.Sleep(time.Second / 4)

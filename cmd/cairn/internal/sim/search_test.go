@@ -19,6 +19,7 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 var createIndex = strings.Fields("FT.CREATE idx PREFIX 1 doc: SCHEMA n NUMERIC SORTABLE parity TAG")
@@ -135,7 +136,7 @@ func (s *searcher) progress(t *testing.T, rounds int64) {
 
 func TestSearchCountsEachSlotOnce(t *testing.T) {
 	Run(t, func(t *testing.T, s *Sim) {
-		const docs = 150
+		docs := soak.Size(50, 150)
 		nodes := sixNodes(t, s, withAcks...)
 		eventually(t, nodes[4], createIndex...) // through a replica
 		loadDocs(t, nodes, docs, docName)

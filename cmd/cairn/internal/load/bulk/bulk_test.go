@@ -22,6 +22,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
 const dataDir = "data"
@@ -47,6 +48,7 @@ func testOptions(t *testing.T, fs vfs.FS, input string) Options {
 func testStoreOptions(fs vfs.FS) engine.Options {
 	o := engine.DefaultOptions()
 	o.FS, o.ExpireFields, o.Verify = fs, types.ExpireFields, types.Verify
+	o.CacheBytes, o.RecordCacheBytes, o.MemTableBytes = 8<<20, 4<<20, 1<<20
 	o.Now = func() time.Time { return time.Unix(1_800_000_000, 0) }
 	return o
 }
@@ -163,7 +165,8 @@ func TestResumeAfterCrash(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, fs := range crashes {
+	// The step is odd, so both kinds of crash are among the cases.
+	for i, fs := range seeds.Sample(soak.Every(5, crashes)) {
 		if got, err := digest(t, fs); err == nil && got != sum {
 			t.Fatalf("crash %d left a store with other contents", i)
 		}
@@ -177,7 +180,7 @@ func TestResumeAfterFullDisk(t *testing.T) {
 	t.Parallel()
 	input := mixedInput(seeds.Next(t), 2500)
 	want := complete(t, testOptions(t, vfs.NewMem(), input))
-	for _, from := range []string{"3.spill", ".scratch/log/0", "load/0-0.sst", "assembly/applied", "assembly/store"} {
+	for _, from := range seeds.Sample([]string{"3.spill", ".scratch/log/0", "load/0-0.sst", "assembly/applied", "assembly/store"}) {
 		t.Run(from, func(t *testing.T) {
 			t.Parallel()
 			mem := vfs.NewMem()
