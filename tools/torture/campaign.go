@@ -30,8 +30,10 @@ type campaign struct {
 	workers    int
 	interval   time.Duration
 	faultNames string // comma-separated fault names; "" for all
-	fleet      fleetOptions
-	out        io.Writer
+	// firstRounds lists the faults of the first rounds, by name. They run regardless of duration.
+	firstRounds [][]string
+	fleet       fleetOptions
+	out         io.Writer
 
 	mu           sync.Mutex // guards out
 	began        time.Time
@@ -161,8 +163,12 @@ func (c *campaign) rounds(ctx context.Context) error {
 		return err
 	}
 	_ = wake.Sleep(ctx, time.Second)
-	for round := 1; ctx.Err() == nil && (round == 1 || time.Since(c.began) < c.duration); round++ {
-		if err := c.round(ctx, n, usable); err != nil {
+	for round := 1; ctx.Err() == nil && (round <= max(1, len(c.firstRounds)) || time.Since(c.began) < c.duration); round++ {
+		plan := randomRound(n.rng, usable)
+		if round <= len(c.firstRounds) {
+			plan = namedRound(c.firstRounds[round-1], usable)
+		}
+		if err := c.round(ctx, n, plan); err != nil {
 			return err
 		}
 		if err := c.cold.violation(); err != nil {
@@ -178,9 +184,39 @@ func (c *campaign) rounds(ctx context.Context) error {
 	return c.finalCheck(ctx)
 }
 
-// round injects one or two faults, heals them after a while, waits for the cluster to recover, and
-// checks the operations that ran in the meantime.
-func (c *campaign) round(ctx context.Context, n *nemesis, usable []fault) error {
+// roundPlan is the faults of a round, and the time for which they all persist.
+type roundPlan struct {
+	faults []fault
+	hold   time.Duration
+}
+
+// randomRound plans one or two faults. A migration is always followed by another fault.
+func randomRound(rng *rand.Rand, usable []fault) roundPlan {
+	planned := []fault{choose(rng, usable)}
+	if planned[0].name == "move" || rng.IntN(2) == 0 {
+		planned = append(planned, choose(rng, usable))
+	}
+	longest := 4 * time.Second
+	if rng.IntN(8) == 0 {
+		longest = 20 * time.Second // long enough for full syncs and long timeouts
+	}
+	return roundPlan{planned, time.Duration(rng.Int64N(int64(longest)))}
+}
+
+// namedRound plans those of the named faults that are usable.
+func namedRound(names []string, usable []fault) roundPlan {
+	plan := roundPlan{hold: 2 * time.Second}
+	for _, name := range names {
+		if i := slices.IndexFunc(usable, func(f fault) bool { return f.name == name }); i >= 0 {
+			plan.faults = append(plan.faults, usable[i])
+		}
+	}
+	return plan
+}
+
+// round injects the planned faults, heals them, waits for the cluster to recover, and checks the
+// operations that ran in the meantime.
+func (c *campaign) round(ctx context.Context, n *nemesis, plan roundPlan) error {
 	purge, err := c.startPurge(ctx)
 	if err != nil {
 		return err
@@ -188,9 +224,7 @@ func (c *campaign) round(ctx context.Context, n *nemesis, usable []fault) error 
 	defer purge.stop()
 	from := time.Now()
 	var names []string
-	count := 1 + n.rng.IntN(2)
-	for i := 0; i < count; i++ {
-		f := choose(n.rng, usable)
+	for _, f := range plan.faults {
 		s, err := c.cluster.topology()
 		if err != nil || len(s.primaries) == 0 {
 			break // no node is reachable, so inject no more faults
@@ -205,15 +239,11 @@ func (c *campaign) round(ctx context.Context, n *nemesis, usable []fault) error 
 		}
 		wait := 2 * time.Second
 		if f.name == "move" { // inject the next fault during the migration
-			count, wait = 2, 300*time.Millisecond
+			wait = 300 * time.Millisecond
 		}
 		_ = wake.Sleep(ctx, time.Duration(n.rng.Int64N(int64(wait))))
 	}
-	longest := 4 * time.Second
-	if n.rng.IntN(8) == 0 {
-		longest = 20 * time.Second // long enough for full syncs and long timeouts
-	}
-	_ = wake.Sleep(ctx, time.Duration(n.rng.Int64N(int64(longest))))
+	_ = wake.Sleep(ctx, plan.hold)
 	if err := n.checkExits(); err != nil {
 		return err
 	}

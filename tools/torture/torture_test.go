@@ -3,11 +3,15 @@ package main
 import (
 	"bytes"
 	"context"
+	"maps"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/cairndb/cairn/tools/lincheck"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -17,21 +21,24 @@ const short = "CAIRN_TORTURE"
 // TestTorture runs a short campaign. It needs the whole machine, so by default it runs only when
 // peers are required.
 func TestTorture(t *testing.T) {
-	t.Parallel()
-	if os.Getenv(short) == "" && os.Getenv(testnode.RequirePeers) != "1" {
+	if !soak.Enabled && os.Getenv(short) == "" && os.Getenv(testnode.RequirePeers) != "1" {
 		t.Skipf("%s=1 runs it", short)
 	}
 	var out bytes.Buffer
 	c := &campaign{
-		seed: 1, duration: 40 * time.Second, workers: 8, interval: 20 * time.Millisecond, out: &out,
-		fleet: fleetOptions{binary: testnode.Binary(t), dir: t.TempDir(), shards: 3, replicas: 1, acks: 1, timeout: time.Second, networked: true, limits: true, maxDisk: 8},
+		seed: seeds.Next(t), duration: soak.Size(0, 2*time.Minute), workers: 8, interval: 20 * time.Millisecond, out: &out,
+		firstRounds: [][]string{{"move", "kill-primary"}, {"isolate", "disk"}, {"pause"}},
+		fleet:       fleetOptions{binary: testnode.Binary(t), dir: t.TempDir(), shards: 3, replicas: 1, acks: 1, timeout: time.Second, networked: true, limits: true, maxDisk: 8},
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), c.duration+5*time.Minute)
 	defer cancel()
 	err := c.run(ctx)
 	t.Logf("%s", out.String())
 	if err != nil {
 		t.Errorf("%v", err)
+	}
+	if c.injected["move+kill-primary"] == nil || c.injected["pause"] == nil { // the others need root
+		t.Errorf("planned faults were not injected: %v", slices.Collect(maps.Keys(c.injected)))
 	}
 	if c.checked < lincheck.LiveObjects {
 		t.Errorf("only %d histories were checked", c.checked)
