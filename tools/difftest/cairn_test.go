@@ -13,6 +13,8 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/difftest/oracle"
 	"github.com/cairndb/cairn/tools/difftest/workload"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -35,16 +37,22 @@ func startOracle(t *testing.T, program string, args ...string) *testnode.Node {
 	return testnode.Start(t, testnode.RedisOptions(program, t.TempDir(), args...))
 }
 
-// TestCairnAgainstOracles is a short run with fixed seeds. CAIRN_DIFF_COMMANDS sets its length, and
-// CAIRN_DIFF_SEED the seed of its first case.
+// campaignOptions returns the options for a test with the given number of commands, which is four
+// times as large in a soak run. CAIRN_DIFF_COMMANDS overrides the number, and CAIRN_DIFF_SEED the
+// seed of the first case.
+func campaignOptions(t *testing.T, commands uint64, perCase int) options {
+	return options{
+		seed:     number("CAIRN_DIFF_SEED", seeds.Next(t)%1e9),
+		commands: int(number("CAIRN_DIFF_COMMANDS", commands*soak.Size[uint64](1, 4))),
+		perCase:  perCase, maxDiffs: 10, shrinkFor: 5 * time.Second,
+	}
+}
+
 func TestCairnAgainstOracles(t *testing.T) {
 	testnode.Parallel(t)
-	commands := uint64(5000)
-	if thorough() {
-		commands = 12_000
-	}
 	forEachOracle(t, func(t *testing.T, _ oracle.Oracle, program string) {
-		o := options{seed: number("CAIRN_DIFF_SEED", 1), commands: int(number("CAIRN_DIFF_COMMANDS", commands)), perCase: 500, events: true, maxDiffs: 10, shrinkFor: 5 * time.Second}
+		o := campaignOptions(t, 3000, 500)
+		o.events = true
 		if found, out := compareNodes(t, startOracle(t, program), testnode.StartCairn(t, "--enable-debug-command", "yes"), o); found > 0 {
 			t.Error(out)
 		}
@@ -71,7 +79,7 @@ func TestIntendedAbortIsNotReported(t *testing.T) {
 // cluster rejects, is disabled on both.
 func TestOneShardAgainstRedis(t *testing.T) {
 	testnode.Parallel(t)
-	o := options{seed: number("CAIRN_DIFF_SEED", 11), commands: int(number("CAIRN_DIFF_COMMANDS", 6000)), perCase: 1000, maxDiffs: 10, shrinkFor: 5 * time.Second}
+	o := campaignOptions(t, 2000, 1000)
 	both := []string{"--rename-command", "SWAPDB", "", "--enable-debug-command", "yes"}
 	redis := testnode.StartRedis(t, both...)
 	cairn := testnode.StartCluster(t, 1, append(both, "--cluster-allow-cross-slot", "yes", "--cluster-databases", "16")...)[0]
@@ -84,18 +92,12 @@ func TestOneShardAgainstRedis(t *testing.T) {
 // with an oracle that is a cluster of one node.
 func TestClusterAgainstOracles(t *testing.T) {
 	testnode.Parallel(t)
-	forEachOracle(t, func(t *testing.T, o oracle.Oracle, program string) {
-		if o != oracle.Redis7 && !thorough() {
-			t.Skipf("runs only with %s=1", testnode.RequirePeers)
-		}
-		compareCluster(t, program)
-	})
+	forEachOracle(t, compareCluster)
 }
 
-func thorough() bool { return os.Getenv(testnode.RequirePeers) == "1" }
-
-func compareCluster(t *testing.T, program string) {
-	o := options{seed: number("CAIRN_DIFF_SEED", 1), commands: int(number("CAIRN_DIFF_COMMANDS", 1200)), perCase: 600, small: true, families: workload.DataFamilies(), maxDiffs: 10, out: new(bytes.Buffer)}
+func compareCluster(t *testing.T, _ oracle.Oracle, program string) {
+	o := campaignOptions(t, 600, 600)
+	o.small, o.families, o.shrinkFor, o.out = true, workload.DataFamilies(), 0, new(bytes.Buffer)
 	c := &comparison{redis: &server{node: startOracle(t, program, clusterArgs...)}}
 	nodes := testnode.StartClusterNodes(t, 3, append(clusterArgs, "--enable-debug-command", "yes")...)
 	c.cairn = &server{node: nodes[0]}

@@ -12,6 +12,8 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
+func TestMain(m *testing.M) { testnode.Main(m) }
+
 // compareNodes runs a campaign on two servers and returns the number of differences and the output.
 func compareNodes(t *testing.T, a, b *testnode.Node, o options) (found int, printed string) {
 	t.Helper()
@@ -31,7 +33,7 @@ func compareNodes(t *testing.T, a, b *testnode.Node, o options) (found int, prin
 // TestRedisAgainstItself checks the tester. Any difference reported here is a bug in the tester.
 func TestRedisAgainstItself(t *testing.T) {
 	testnode.Parallel(t)
-	o := options{seed: 1, commands: 4000, perCase: 1000, maxDiffs: 5}
+	o := campaignOptions(t, 1000, 1000)
 	// Without background syncs, Redis loses nothing when it is killed.
 	if found, out := compareNodes(t, testnode.StartRedis(t), testnode.StartRedis(t, "--appendfsync", "no"), o); found > 0 {
 		t.Error(out)

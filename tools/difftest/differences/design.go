@@ -128,6 +128,16 @@ var dataTypes = []Difference{
 		},
 	},
 	{
+		Name:     "SORT with a constant GET",
+		Commands: "sort sort_ro",
+		Cairn:    "In a cluster, `SORT` accepts a `GET` pattern without `*`.",
+		Note:     "Such a pattern names no key, so it cannot refer to another slot.",
+		diverges: true, // with STORE
+		match: func(x Exchange) bool {
+			return x.is("sort", "sort_ro") && fails(x.Oracle, "GET option of SORT denied in Cluster mode") && hasConstantGet(x.Args)
+		},
+	},
+	{
 		Name:     "lexical ranges",
 		Commands: "zlexcount zrange zrangebylex zrangestore zremrangebylex zrevrangebylex zscan",
 		Cairn:    "`BYLEX` ranges can differ in a skiplist whose members have different scores. `ZSCAN` returns a skiplist in a different order.",
@@ -395,4 +405,14 @@ var introspection = []Difference{
 		Cairn:    "`INFO` reports `redis_mode:sentinel` to a connection that has sent `SENTINEL` and no data commands.",
 		Note:     "StackExchange.Redis requires it, and Cairn has no separate Sentinel process.",
 	},
+}
+
+// hasConstantGet reports whether a SORT command has a GET pattern without '*'.
+func hasConstantGet(args []string) bool {
+	for i := 2; i+1 < len(args); i++ {
+		if strings.EqualFold(args[i], "get") && !strings.Contains(args[i+1], "*") {
+			return true
+		}
+	}
+	return false
 }
