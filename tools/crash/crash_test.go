@@ -6,15 +6,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/tools/seeds"
 	"github.com/cairndb/cairn/tools/testnode"
 )
+
+func TestMain(m *testing.M) { testnode.Main(m) }
 
 // TestModelAgainstRedis validates the model of the commands against Redis, which also loses nothing
 // when killed if it does not sync in the background.
 func TestModelAgainstRedis(t *testing.T) {
 	testnode.Parallel(t)
 	var out bytes.Buffer
-	c := &campaign{node: testnode.StartRedis(t, "--appendfsync", "no"), kills: 3, workers: 3, seed: 1, longest: 150 * time.Millisecond, redis70: true, check: func() error { return nil }, out: &out}
+	c := &campaign{node: testnode.StartRedis(t, "--appendfsync", "no"), kills: 3, workers: 3, seed: seeds.Next(t), longest: 150 * time.Millisecond, redis70: true, check: func() error { return nil }, out: &out}
 	c.node.Kill()
 	if err := c.run(); err != nil {
 		t.Errorf("%v\n%s", err, out.String())
@@ -65,7 +68,8 @@ func TestCairn(t *testing.T) {
 			n := testnode.StartCairn(t, append([]string{"--appendfsync", policy}, smallSearchMemory...)...)
 			n.Kill()
 			var out bytes.Buffer
-			c := &campaign{node: n, kills: 2, workers: 3, seed: 2, longest: 300 * time.Millisecond, check: checkDir(binary, n.Dir), out: &out, search: newSearchRun(n, 2)}
+			seed := seeds.Next(t)
+			c := &campaign{node: n, kills: 2, workers: 3, seed: seed, longest: 300 * time.Millisecond, check: checkDir(binary, n.Dir), out: &out, search: newSearchRun(n, seed)}
 			if err := c.run(); err != nil {
 				t.Errorf("%v\n%s", err, out.String())
 			}
@@ -77,7 +81,7 @@ func TestCairn(t *testing.T) {
 func TestCold(t *testing.T) {
 	testnode.Parallel(t)
 	var out bytes.Buffer
-	c := campaign{kills: 2, workers: 2, seed: 3, longest: 300 * time.Millisecond, out: &out}
+	c := campaign{kills: 2, workers: 2, seed: seeds.Next(t), longest: 300 * time.Millisecond, out: &out}
 	c.args = []string{"--direct-io", "auto"} // not every file system supports it
 	if err := runPolicy(testnode.Binary(t), "everysec", true, c); err != nil || !strings.Contains(out.String(), "reads went to the store") {
 		t.Errorf("%v\n%s", err, out.String())

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -16,7 +17,15 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
+)
+
+// An application runs firstRounds rounds without faults. It then pauses after each round, to leave
+// CPU time for the nodes.
+var (
+	firstRounds = soak.Size(20, 100)
+	roundPause  = soak.Size(300*time.Millisecond, 30*time.Millisecond)
 )
 
 // application is an external program that runs against a test's nodes until it is asked to finish,
@@ -105,15 +114,6 @@ func TestApplicationsOnOneNode(t *testing.T) {
 	}
 }
 
-// TestCelery injects no faults, because Celery's workers may stop taking jobs after a broken
-// connection, even with Redis.
-func TestCelery(t *testing.T) {
-	testnode.Parallel(t)
-	a := startCelery(t, "redis://"+testnode.StartCairn(t).Addr()+"/1")
-	a.expect("working")
-	a.stopAndVerify()
-}
-
 // TestRedlockOverThreeNodes checks that Redlock, which needs a majority of independent nodes,
 // survives the loss of one.
 func TestRedlockOverThreeNodes(t *testing.T) {
@@ -146,8 +146,7 @@ func startApplications(t *testing.T, mode string, nodes ...*testnode.Node) (all 
 func TestApplicationsOnACluster(t *testing.T) {
 	testnode.Parallel(t)
 	nodeWith(t, libraries...)
-	// The failover must end before ioredis gives up on a command, which takes 16 tries of 100 ms.
-	nodes := startShards(t, "--cluster-node-timeout", "1000")
+	nodes := startShards(t)
 	all := startApplications(t, "cluster", nodes[0])
 	// Find the slot of each name that the applications use.
 	var slots []string
@@ -178,6 +177,7 @@ func TestApplicationsThroughSentinel(t *testing.T) {
 	}
 	celery := startCelery(t, strings.Join(urls, ";"))
 	all := startApplications(t, "sentinel", nodes...)
+	// Celery's workers may stop taking jobs after a broken connection, even with Redis.
 	celery.expect("working")
 	celery.stopAndVerify()
 	nodes[0].Kill()
@@ -223,17 +223,18 @@ func startNode(t *testing.T, script, mode string, nodes ...*testnode.Node) *appl
 	for _, n := range nodes {
 		args = append(args, strconv.Itoa(n.Port))
 	}
-	return startApplication(t, nil, nodeWith(t, libraries...), args...)
+	env := append(os.Environ(), fmt.Sprint("ROUNDS=", firstRounds), fmt.Sprint("PAUSE_MS=", roundPause.Milliseconds()))
+	return startApplication(t, env, nodeWith(t, libraries...), args...)
 }
 
 // startCelery starts two workers and the program that submits their tasks.
 func startCelery(t *testing.T, url string) *application {
 	t.Helper()
 	python := pythonWith(t, "celery", "python3-celery")
-	env := append(os.Environ(), "JOBS_URL="+url, "PYTHONDONTWRITEBYTECODE=1")
+	env := append(os.Environ(), "JOBS_URL="+url, "PYTHONDONTWRITEBYTECODE=1", "ROUNDS="+soak.Size("1", "3"))
 	for _, name := range []string{"one@here", "two@here"} {
 		ctx, stop := context.WithCancel(context.Background())
-		w := exec.CommandContext(ctx, python, "-m", "celery", "-A", "celery_jobs", "worker", "-c", "1", "-n", name, "--loglevel", "WARNING")
+		w := exec.CommandContext(ctx, python, "-m", "celery", "-A", "celery_jobs", "worker", "--pool", soak.Size("solo", "prefork"), "-c", "1", "-n", name, "--loglevel", "WARNING")
 		w.Env = env
 		w.Cancel = func() error { return w.Process.Signal(syscall.SIGTERM) }
 		w.WaitDelay = 5 * time.Second // then it is killed
@@ -253,8 +254,10 @@ func startCelery(t *testing.T, url string) *application {
 // Debian's packages.
 func pythonWith(t *testing.T, module, debian string) string {
 	t.Helper()
+	// Importing a large package takes most of a second.
+	const find = "import importlib.util, sys; sys.exit(not importlib.util.find_spec(sys.argv[1]))"
 	for _, interpreter := range []string{"/usr/bin/python3", "python3"} {
-		if exec.Command(interpreter, "-c", "import "+module).Run() == nil {
+		if exec.Command(interpreter, "-c", find, module).Run() == nil {
 			return interpreter
 		}
 	}
@@ -271,10 +274,10 @@ func nodeWith(t *testing.T, modules ...string) string {
 	t.Helper()
 	path := testnode.Peer(t, "node")
 	all := strings.Join(modules, " ")
-	if _, ok := installed.Load(all); ok { // loading them takes a second
+	if _, ok := installed.Load(all); ok {
 		return path
 	}
-	check := exec.Command(path, "-e", "for (const m of process.argv.slice(1)) require(m)", "--")
+	check := exec.Command(path, "-e", "for (const m of process.argv.slice(1)) require.resolve(m)", "--")
 	check.Args = append(check.Args, modules...)
 	check.Dir = "node"
 	if out, err := check.CombinedOutput(); err != nil {

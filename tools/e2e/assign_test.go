@@ -8,6 +8,7 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -68,7 +69,7 @@ func TestReleaseSlotWhileWriting(t *testing.T) {
 	}
 	poll.Within(t, "the Raft group has a leader", time.Minute, func() bool { return strings.Contains(do(t, g.node, "CLUSTER", "INFO"), "cluster_group_leader:") })
 	to, given := idOf(t, nodes[1]), 0
-	for slot := range uint16(60) {
+	for slot := range soak.Size[uint16](18, 60) {
 		if g.race(tagIn(slot), int(slot%6), "CLUSTER", "SETSLOT", fmt.Sprint(slot), "NODE", to) {
 			given++
 		}

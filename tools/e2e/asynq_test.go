@@ -42,7 +42,7 @@ func startAsynq(t *testing.T, mode string, nodes ...*testnode.Node) *asynqJob {
 	j := &asynqJob{t: t, at: at, end: end, queued: make(chan int, 1), done: make(map[string]int)}
 	for range 2 {
 		s := asynq.NewServer(at, asynq.Config{
-			Concurrency: 4, TaskCheckInterval: 50 * time.Millisecond, DelayedTaskCheckInterval: 50 * time.Millisecond,
+			Concurrency: 4, TaskCheckInterval: roundPause, DelayedTaskCheckInterval: roundPause,
 			RetryDelayFunc: func(int, error, *asynq.Task) time.Duration { return 0 },
 			LogLevel:       asynq.FatalLevel, ShutdownTimeout: time.Second,
 		})
@@ -56,7 +56,7 @@ func startAsynq(t *testing.T, mode string, nodes ...*testnode.Node) *asynqJob {
 	poll.Within(t, "asynq is processing tasks", time.Minute, func() bool {
 		j.mu.Lock()
 		defer j.mu.Unlock()
-		return len(j.done) >= 100
+		return len(j.done) >= firstRounds
 	})
 	return j
 }
@@ -75,15 +75,15 @@ func (j *asynqJob) handle(ctx context.Context, task *asynq.Task) error {
 	return nil
 }
 
-// enqueue submits at least a hundred tasks, and continues until ctx is done.
+// enqueue submits at least firstRounds tasks, and continues until ctx is done.
 func (j *asynqJob) enqueue(ctx context.Context) {
 	client := asynq.NewClient(j.at)
 	defer client.Close()
-	ticker := time.NewTicker(30 * time.Millisecond)
+	ticker := time.NewTicker(roundPause)
 	defer ticker.Stop()
 	n := 0
-	for ; n < 100 || ctx.Err() == nil; n++ {
-		if n >= 100 {
+	for ; n < firstRounds || ctx.Err() == nil; n++ {
+		if n >= firstRounds {
 			<-ticker.C
 		}
 		// Retaining completed tasks prevents a duplicate when the client retries after a lost
@@ -102,7 +102,7 @@ func (j *asynqJob) enqueue(ctx context.Context) {
 			if err == nil || errors.Is(err, asynq.ErrTaskIDConflict) || errors.Is(err, asynq.ErrDuplicateTask) {
 				break
 			}
-			time.Sleep(10 * time.Millisecond)
+			time.Sleep(roundPause)
 		}
 	}
 	j.queued <- n
@@ -142,7 +142,7 @@ func (j *asynqJob) stopAndVerify() {
 	}
 	for id, times := range j.done {
 		if times != 1 {
-			j.t.Errorf("task %s was done %d times", id, times)
+			j.t.Errorf("completions of task %s: got %d, want 1", id, times)
 		}
 	}
 	j.t.Logf("asynq: %d tasks, %d orphans", n, orphans)

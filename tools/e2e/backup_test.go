@@ -16,6 +16,7 @@ import (
 
 	"github.com/cairndb/cairn/replication/backup/buckettest"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -47,12 +48,14 @@ func (b *backedUp) write() {
 			return
 		}
 		defer c.Close()
+		ticker := time.NewTicker(soak.Size(5*time.Millisecond, time.Microsecond))
+		defer ticker.Stop()
 		for {
 			select {
 			case <-b.stop:
 				b.done <- nil
 				return
-			default:
+			case <-ticker.C:
 			}
 			i := b.written.Load()
 			if _, err := c.Must("SET", fmt.Sprint(plainKey, i), backedUpValue(i)); err != nil {
@@ -75,7 +78,7 @@ func (b *backedUp) stopWrites() {
 // awaitWrites waits until more keys have been written.
 func (b *backedUp) awaitWrites() {
 	b.t.Helper()
-	want := b.written.Load() + 500
+	want := b.written.Load() + soak.Size[int64](50, 500)
 	poll.Until(b.t, "writes continue", func() bool { return b.written.Load() >= want })
 }
 
@@ -139,7 +142,7 @@ func TestBackupToS3(t *testing.T) {
 	cairn(t, program, "restore", b.server.URL(), dir, "--at", "all", "--identity", identity)
 	restored := testnode.Start(t, testnode.CairnOptions(program, dir))
 	if n := do(t, restored, "DBSIZE"); n != fmt.Sprint(written) {
-		t.Errorf("restored %s of %d keys", n, written)
+		t.Errorf("restored keys: got %s, want %d", n, written)
 	}
 	c, err := restored.Dial()
 	if err != nil {
@@ -148,7 +151,7 @@ func TestBackupToS3(t *testing.T) {
 	defer c.Close()
 	for i := range written {
 		if v, err := c.Must("GET", fmt.Sprint(plainKey, i)); err != nil || v.Text != backedUpValue(i) {
-			t.Fatalf("%s%d is %q, %v", plainKey, i, v.Text, err)
+			t.Fatalf("%s%d is lost or wrong: %q, %v", plainKey, i, v.Text, err)
 		}
 	}
 	b.checkNoPlaintext()

@@ -3,14 +3,12 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -44,8 +42,8 @@ func (h *bigHash) fill(n int) {
 
 // change reads, overwrites or occasionally adds a field.
 func (h *bigHash) change() {
-	i := rand.IntN(len(h.version))
-	switch rand.IntN(4) {
+	i := h.rng.IntN(len(h.version))
+	switch h.rng.IntN(4) {
 	case 0:
 		want := h.value(i)
 		h.do(func(ctx context.Context) error {
@@ -104,20 +102,19 @@ func (h *bigHash) check(n *testnode.Node, from ...string) {
 func TestSlotOfABigCollectionMoves(t *testing.T) {
 	testnode.Parallel(t)
 	nodes, replica := startBigMove(t)
-	size := bigMegabytes(t, "CAIRN_BIG_COLLECTION_MB", 16, 4096) << 20
-	h := &bigHash{bigValue: &bigValue{t: t, db: redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{nodes[0].Addr()}, ReadTimeout: 30 * time.Second}), key: tagIn(7)}}
-	defer h.db.Close()
+	size := bigMegabytes(t, "CAIRN_BIG_COLLECTION_MB", soak.Size(6, 320), 4096) << 20
+	h := &bigHash{bigValue: newBigValue(t, nodes[0])}
 	h.fill(size / bigFieldBytes)
 
 	before := usages(t, nodes[0], nodes[1], replica)
-	h.during(2*time.Millisecond, h.change, func() { moveSlots(t, nodes[0], nodes[1], 7, 7) })
+	h.during(writePause, h.change, func() { moveSlots(t, nodes[0], nodes[1], 7, 7) })
 	wantBounded(t, before, usages(t, nodes[0], nodes[1], replica))
 	h.report(nodes[0], size)
 	h.check(nodes[1])
 	awaitReplicaOf(t, nodes[1], replica)
 	h.check(replica, "READONLY")
 	poll.Within(t, "the source drops it", time.Minute, func() bool { return keysOf(t, nodes[0]) == 0 })
-	h.during(2*time.Millisecond, h.change, func() { moveSlots(t, nodes[1], nodes[0], 7, 7) })
+	h.during(writePause, h.change, func() { moveSlots(t, nodes[1], nodes[0], 7, 7) })
 	h.report(nodes[1], size)
 	h.check(nodes[0])
 }

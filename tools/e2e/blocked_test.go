@@ -67,7 +67,7 @@ func (w *waiters) wantRedirect(t *testing.T, n *testnode.Node) {
 // migrates, by either protocol, and after a planned failover. Unaffected clients stay blocked.
 func TestBlockedClientsAreRedirected(t *testing.T) {
 	testnode.Parallel(t)
-	nodes := startShards(t)
+	nodes := startSteadyShards(t)
 	a, b := nodes[0], nodes[1]
 	first := firstSlot(t, a)
 	stay := startWaiters(t, a, first+1, 0)

@@ -40,15 +40,18 @@ def main():
     while len(app.control.ping(timeout=timeout, limit=2)) < 2:
         timeout = min(2 * timeout, 4)  # on a busy machine, both replies may take longer
     print("working", flush=True)
-    succeeded = set()
+    succeeded, subscribed = set(), threading.Event()
 
     def listen():
         with app.connection() as c:
-            receiver = app.events.Receiver(c, handlers={"task-succeeded": lambda e: succeeded.add(e["uuid"])})
+            handlers = {"task-succeeded": lambda e: succeeded.add(e["uuid"]), "worker-heartbeat": lambda _: subscribed.set()}
+            receiver = app.events.Receiver(c, handlers=handlers)
             receiver.capture(limit=None, timeout=None, wakeup=True)
 
     threading.Thread(target=listen, daemon=True).start()
-    for n in range(3):
+    # Events use pub/sub, so those that precede the subscription are not delivered.
+    assert subscribed.wait(60), "no heartbeat has arrived"
+    for n in range(int(os.environ.get("ROUNDS", 3))):
         sums = group(add.s(i, n) for i in range(20))()
         assert sums.get(timeout=60) == [i + n for i in range(20)]
         assert chord([add.s(i, n) for i in range(20)])(total.s()).get(timeout=60) == sum(range(20)) + 20 * n

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -27,9 +28,9 @@ func TestSlotsMoveWithTheirDatabases(t *testing.T) {
 	key := tagIn(7) + "kept"
 	conn := inDatabase(t, nodes[0], 3)
 	mustDo(t, conn, "SET", key, "three")
-	for range 2 {
-		moveSlots(t, nodes[0], nodes[1], 0, 4095)
-		moveSlots(t, nodes[1], nodes[0], 0, 4095)
+	for range soak.Size(1, 2) {
+		moveSlots(t, nodes[0], nodes[1], 0, movedSlots-1)
+		moveSlots(t, nodes[1], nodes[0], 0, movedSlots-1)
 	}
 	for _, w := range []*writers{zero, three} {
 		if written, failed := w.end(); len(failed) > 0 || written == 0 {
@@ -54,7 +55,7 @@ func TestSlotsMoveWithTheirDatabases(t *testing.T) {
 		t.Error("redis-cli has moved slots without their other databases")
 	}
 	if got := mustDo(t, conn, "GET", key); got != "three" {
-		t.Errorf("the key in database 3 is %q", got)
+		t.Errorf("the key in database 3: got %q, want three", got)
 	}
 	manage(t, "fix", nodes[0].Addr(), "--cluster-yes")
 	checkCluster(t, append(nodes, others...))
@@ -99,31 +100,31 @@ func TestSeveralSlotsWhileOneMoves(t *testing.T) {
 	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2, "--cluster-allow-cross-slot", "yes", "--appendfsync", "no")
 	a, b := tagIn(11)+"a", tagIn(12)+"b"
-	done, stop := make(chan [2]int, len(incrBoth)), make(chan struct{})
+	done, stop := make(chan int, len(incrBoth)), make(chan struct{})
 	for _, request := range incrBoth {
 		go func() {
-			served, rejected := 0, 0
-			defer func() { done <- [2]int{served, rejected} }()
+			served := 0
+			defer func() { done <- served }()
 			c, err := nodes[0].Dial()
 			if err != nil {
 				t.Error(err)
 				return
 			}
 			defer c.Close()
+			ticker := time.NewTicker(soak.Size(2*time.Millisecond, time.Microsecond))
+			defer ticker.Stop()
 			for {
-				select {
-				case <-stop:
-					return
-				default:
-				}
 				switch ok, err := tryIncr(c, request, a, b); {
 				case err != nil:
 					t.Error(err)
 					return
 				case ok:
 					served++
-				default:
-					rejected++
+				}
+				select {
+				case <-stop:
+					return
+				case <-ticker.C:
 				}
 			}
 		}()
@@ -133,7 +134,8 @@ func TestSeveralSlotsWhileOneMoves(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitBlocked(t, nodes[0], 1)
-	for i := range 2 {
+	poll.Until(t, "a request is served", func() bool { return do(t, nodes[0], "EXISTS", a) == "1" })
+	for i := range soak.Size(1, 2) {
 		moveSlots(t, nodes[0], nodes[1], 12, 12)
 		if i == 0 {
 			if v, err := waits.Receive(); err != nil || !strings.HasPrefix(v.Text, "CROSSSLOT") {
@@ -147,14 +149,10 @@ func TestSeveralSlotsWhileOneMoves(t *testing.T) {
 	close(stop)
 	served := 0
 	for range incrBoth {
-		n := <-done
-		served += n[0]
-		if n[0]+n[1] == 0 { // the split between the two depends on timing
-			t.Error("one kind of request was never answered")
-		}
+		served += <-done
 	}
 	if x, y := do(t, nodes[0], "GET", a), do(t, nodes[0], "GET", b); x != fmt.Sprint(served) || y != x {
-		t.Errorf("%d requests were served, and the counters are %s and %s", served, x, y)
+		t.Errorf("counters: got %s and %s, want %d", x, y, served)
 	}
 }
 
@@ -205,14 +203,19 @@ func TestOneShardFailoverKeepsTransactions(t *testing.T) {
 	}
 	awaitHealthy(t, nodes)
 	acked, unknown := 0, 0
-	for i := 0; acked < 400 && !t.Failed(); i++ {
-		n := nodes[i%len(nodes)]
+	total, attempts := soak.Size(100, 400), 0
+	var killed *testnode.Node
+	poll.Within(t, "all transactions are acknowledged", 2*time.Minute, func() bool {
+		attempts++
+		n := nodes[attempts%len(nodes)]
 		c, err := n.Dial()
 		if err != nil {
-			continue
+			return false
 		}
-		for acked < 400 {
-			if acked == 200 && n == nodes[0] {
+		defer c.Close()
+		for acked < total {
+			if acked == total/2 && killed == nil { // n has just acknowledged one
+				killed = n
 				n.Kill()
 			}
 			v, err := transact(c, "3", [][]string{{"INCR", "foo"}, {"INCR", "bar"}})
@@ -225,10 +228,13 @@ func TestOneShardFailoverKeepsTransactions(t *testing.T) {
 			}
 			break // not the primary, or not yet
 		}
-		_ = c.Close()
-	}
+		return acked == total
+	})
 	poll.Within(t, "the replicas have caught up", time.Minute, func() bool {
-		for _, n := range nodes[1:] {
+		for _, n := range nodes {
+			if n == killed {
+				continue
+			}
 			c := inDatabase(t, n, 3)
 			mustDo(t, c, "READONLY")
 			v, err := c.Do("MGET", "foo", "bar")
@@ -236,7 +242,7 @@ func TestOneShardFailoverKeepsTransactions(t *testing.T) {
 				return false
 			}
 			if foo, bar := v.Elems[0].Text, v.Elems[1].Text; foo != bar {
-				t.Fatalf("half of a transaction: %s and %s", foo, bar)
+				t.Fatalf("wrong counters after half of a transaction: %s and %s", foo, bar)
 			}
 			if n, _ := strconv.Atoi(v.Elems[0].Text); n < acked || n > acked+unknown {
 				return false

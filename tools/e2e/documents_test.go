@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -33,7 +34,7 @@ func writeRegisteredTypes(t *testing.T, n *testnode.Node) map[string]string {
 	t.Helper()
 	conn, digests := inDatabase(t, n, 0), map[string]string{}
 	for _, typ := range registeredTypes {
-		for _, size := range []int{4, 3000} {
+		for _, size := range []int{4, soak.Size(1000, 3000)} {
 			key := fmt.Sprintf("{user1000}%s:%d", typ.name, size)
 			var text strings.Builder
 			text.WriteString(typ.create + "\n" + typ.add)

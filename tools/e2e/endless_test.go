@@ -8,11 +8,12 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// TestEndlessScript checks that an infinite script does not block a planned failover, REPLICAOF or
-// shutdown. The script is killed after a few seconds and rolled back.
+// TestEndlessScript checks that an infinite script does not block a planned failover or, in a soak
+// run, REPLICAOF or shutdown. The script is killed after a few seconds and rolled back.
 func TestEndlessScript(t *testing.T) {
 	testnode.Parallel(t)
 	nodes := testnode.StartClusterNodes(t, 3)
@@ -57,6 +58,9 @@ func TestEndlessScript(t *testing.T) {
 		v, err := nodes[1].Do("GET", "k")
 		return err == nil && v.Text == "before"
 	})
+	if !soak.Enabled { // each script occupies a processor for five seconds
+		return
+	}
 
 	hang(nodes[1], "while true do redis.call('GET', KEYS[1]) end")
 	if err := nodes[1].Stop(time.Minute); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -26,18 +27,19 @@ func tagIn(slot uint16) string {
 // fill writes count keys of a slot to its owner, and returns their names.
 func fill(t *testing.T, owner *testnode.Node, slot uint16, count int) (names []string) {
 	t.Helper()
-	tag := tagIn(slot)
+	tag, request := tagIn(slot), []string{"MSET"}
 	for i := range count {
 		names = append(names, fmt.Sprintf("%s:%d", tag, i))
-		do(t, owner, "SET", names[i], "value of "+names[i])
+		request = append(request, names[i], "value of "+names[i])
 	}
+	do(t, owner, request...)
 	return names
 }
 
 // migrateTo moves keys with MIGRATE.
 func migrateTo(t *testing.T, from, to *testnode.Node, names []string) {
 	t.Helper()
-	args := append([]string{"MIGRATE", "127.0.0.1", strconv.Itoa(to.Port), "", "0", "5000", "KEYS"}, names...)
+	args := append([]string{"MIGRATE", "127.0.0.1", strconv.Itoa(to.Port), "", "0", "30000", "KEYS"}, names...)
 	if got := do(t, from, args...); got != "OK" {
 		t.Fatalf("MIGRATE: %s", got)
 	}
@@ -66,7 +68,7 @@ func brokenSlots(t *testing.T, a, b *testnode.Node) []brokenSlot {
 		migrating(slot)
 		migrateTo(t, a, b, names)
 	}
-	return []brokenSlot{
+	all := []brokenSlot{
 		{"migrating only", 10, func(slot string, _ []string) { migrating(slot) }, "Fixing open slot 10"},
 		{"importing only", 11, func(slot string, _ []string) { importing(slot) }, "Fixing open slot 11"},
 		{"half moved", 12, func(slot string, names []string) { move(slot, names[:fixKeys/2]) }, "Fixing open slot 12"},
@@ -75,12 +77,17 @@ func brokenSlots(t *testing.T, a, b *testnode.Node) []brokenSlot {
 			stable(a, slot)
 		}, "Moving all the"},
 		{"all moved, and the end is missing", 14, move, "Fixing open slot 14"},
-		{"keys on several nodes", 16, func(slot string, names []string) {
+	}
+	if !soak.Enabled {
+		return all
+	}
+	// To find this one, redis-cli needs a round trip for each slot and node.
+	return append(all,
+		brokenSlot{"keys on several nodes", 16, func(slot string, names []string) {
 			move(slot, names[:fixKeys/2])
 			stable(a, slot)
 			stable(b, slot)
-		}, "[WARNING] Slot 16 has 2 owners"},
-	}
+		}, "[WARNING] Slot 16 has 2 owners"})
 }
 
 // TestFix breaks a cluster in every way that redis-cli --cluster fix handles, and checks the
@@ -88,7 +95,7 @@ func brokenSlots(t *testing.T, a, b *testnode.Node) []brokenSlot {
 func TestFix(t *testing.T) {
 	testnode.Parallel(t)
 	// Slots that are taken from their owner stay unassigned for this timeout.
-	nodes := testnode.StartCluster(t, 3, "--cluster-node-timeout", "5000")
+	nodes := testnode.StartCluster(t, 3, "--cluster-node-timeout", testnode.NodeTimeout)
 	a, b, c := nodes[0], nodes[1], nodes[2]
 	all := brokenSlots(t, a, b)
 	want := make(map[string][]string) // keys by test case name
@@ -106,7 +113,7 @@ func TestFix(t *testing.T) {
 		checkCluster(t, nodes)
 		return out
 	}
-	out := fix("--cluster-search-multiple-owners")
+	out := fix(soak.Size(nil, []string{"--cluster-search-multiple-owners"})...)
 	for _, d := range all {
 		wants(t, d.name, out, d.wantOutput)
 	}
@@ -131,7 +138,7 @@ func TestFix(t *testing.T) {
 		}
 		for i, got := range values {
 			if got != "value of "+keys[i] {
-				t.Errorf("%s: %s is %q", name, keys[i], got)
+				t.Errorf("%s: %s is lost or wrong: %q", name, keys[i], got)
 			}
 		}
 	}
@@ -143,7 +150,7 @@ func TestFix(t *testing.T) {
 func TestClaimSlotAfterRelease(t *testing.T) {
 	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3, "--cluster-node-timeout", testnode.NodeTimeout)
-	const count = 50
+	count := soak.Size(15, 50)
 	claim := func(slot int) error {
 		v, err := nodes[1].Do("CLUSTER", "ADDSLOTS", strconv.Itoa(slot))
 		return cmp.Or(err, v.Err())
@@ -175,7 +182,7 @@ func TestClaimSlotAfterRelease(t *testing.T) {
 func TestImport(t *testing.T) {
 	testnode.Parallel(t)
 	source, nodes := testnode.StartRedis(t), testnode.StartCluster(t, 3)
-	const count = 500
+	count := soak.Size(50, 500)
 	write := func(value string) {
 		for i := range count {
 			do(t, source, "SET", fmt.Sprintf("key:%d", i), fmt.Sprintf("%s %d", value, i))
@@ -221,7 +228,7 @@ func TestKilledReshard(t *testing.T) {
 			done <- out
 		}()
 		poll.Succeeds(t, time.Minute, func() error {
-			if left := keysOf(t, source); left > began-50 {
+			if left := keysOf(t, source); left > began-soak.Size(15, 50) {
 				return fmt.Errorf("only %d keys moved", began-left)
 			}
 			return nil

@@ -57,7 +57,10 @@ func TestFixturesOfReleases(t *testing.T) {
 	}
 	archives, _ := filepath.Glob(filepath.Join(filepath.Dir(fixturePath()), "*.zip"))
 	for _, archive := range archives {
-		t.Run(filepath.Base(archive), func(t *testing.T) { checkFixture(t, archive) })
+		t.Run(filepath.Base(archive), func(t *testing.T) {
+			testnode.Parallel(t)
+			checkFixture(t, archive)
+		})
 	}
 }
 

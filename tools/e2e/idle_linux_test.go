@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -25,13 +26,16 @@ func TestIdleNodesDoNotPoll(t *testing.T) {
 		{"alone", []*testnode.Node{testnode.StartCairn(t)}, 200},
 		{"cluster", testnode.StartCluster(t, 3), 1000},
 	} {
-		for i, n := range c.nodes {
-			poll.Within(t, fmt.Sprintf("node %d of %s is idle for two seconds", i, c.name), time.Minute, func() bool {
-				begin, before := time.Now(), wakes(t, n.PID())
-				poll.Until(t, "time passes", func() bool { return time.Since(begin) > 2*time.Second })
-				return float64(wakes(t, n.PID())-before)/time.Since(begin).Seconds() < c.limit
+		poll.Within(t, c.name+": all nodes are idle for two seconds", time.Minute, func() bool {
+			begin, before := time.Now(), map[*testnode.Node]int{}
+			for _, n := range c.nodes {
+				before[n] = wakes(t, n.PID())
+			}
+			poll.Until(t, "time passes", func() bool { return time.Since(begin) > 2*time.Second })
+			return !slices.ContainsFunc(c.nodes, func(n *testnode.Node) bool {
+				return float64(wakes(t, n.PID())-before[n])/time.Since(begin).Seconds() >= c.limit
 			})
-		}
+		})
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -43,7 +44,10 @@ func TestManualLibrary(t *testing.T) {
 	runGo(t, newModule(), nil, "mod", "tidy")
 	dir, offline := newModule(), []string{"GOPROXY=off", "GOSUMDB=off"}
 	runGo(t, dir, offline, "get", get[1]+"@"+version)
-	if got := runGo(t, dir, offline, "run", "."); got != "Ada\n2 keys\n" {
+	// This fails if a dependency is missing or an import is not allowed.
+	runGo(t, dir, offline, "list", "-deps", ".")
+	// The build cache has the engine only as a part of this module.
+	if got := runGo(t, soak.Size(root, dir), offline, "run", filepath.Join(dir, "main.go")); got != "Ada\n2 keys\n" {
 		t.Errorf("the example printed %q", got)
 	}
 }

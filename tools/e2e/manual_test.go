@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -73,7 +74,7 @@ func TestManualClients(t *testing.T) {
 }
 
 // TestManualTour runs the commands that docs/getting-started.md shows after a "$ " prompt, on free
-// ports and in a temporary directory.
+// ports and in a temporary directory. Only a soak run adds and removes a shard.
 func TestManualTour(t *testing.T) {
 	testnode.Parallel(t)
 	testnode.Peer(t, "redis-cli")
@@ -92,6 +93,12 @@ func TestManualTour(t *testing.T) {
 	page := regexp.MustCompile(`\b700[0-8]\b`).ReplaceAllStringFunc(manualPage(t, "getting-started.md"), func(s string) string {
 		return strconv.Itoa(port + int(s[3]-'0'))
 	})
+	if !soak.Enabled { // the remaining sections migrate thousands of slots
+		var found bool
+		if page, _, found = strings.Cut(page, "\n## Add a shard\n"); !found {
+			t.Fatal("the page has no section about adding a shard")
+		}
+	}
 	steps := tourStep.FindAllStringSubmatch(strings.ReplaceAll(page, "\\\n", ""), -1)
 	if len(steps) == 0 {
 		t.Fatal("the page has no commands")
@@ -125,7 +132,7 @@ func (sh *tourShell) step(command, shown string) {
 	case command == "make cluster":
 		sh.makeCluster()
 	case command == "make demo-data":
-		sh.run(fmt.Sprintf("bin/cairn load --demo auto --addr 127.0.0.1:%d", sh.port))
+		sh.run(fmt.Sprintf("bin/cairn load --demo auto --limit %d --addr 127.0.0.1:%d", soak.Size(2000, 0), sh.port))
 	case strings.HasSuffix(command, "&"):
 		sh.start(strings.TrimSuffix(command, "&"))
 	case assignment != nil:

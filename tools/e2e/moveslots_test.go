@@ -12,6 +12,7 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -40,10 +41,16 @@ func migrations(t *testing.T, n *testnode.Node) (all []map[string]string) {
 	return all
 }
 
-// moveSlots runs a migration, waits for it to succeed and returns its status.
-func moveSlots(t *testing.T, from, to *testnode.Node, first, last int) map[string]string {
+// moveSlots runs a migration and waits for it to succeed.
+func moveSlots(t *testing.T, from, to *testnode.Node, first, last int) {
 	t.Helper()
-	do(t, from, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", strconv.Itoa(first), strconv.Itoa(last), "NODE", idOf(t, to))
+	moveRanges(t, from, to, strconv.Itoa(first), strconv.Itoa(last))
+}
+
+// moveRanges is like moveSlots, and takes the first and the last slot of each range.
+func moveRanges(t *testing.T, from, to *testnode.Node, ranges ...string) {
+	t.Helper()
+	do(t, from, slices.Concat([]string{"CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"}, ranges, []string{"NODE", idOf(t, to)})...)
 	var m map[string]string
 	poll.Succeeds(t, time.Minute, func() error {
 		if m = migrations(t, from)[0]; m["state"] != "success" && m["state"] != "failed" {
@@ -54,7 +61,6 @@ func moveSlots(t *testing.T, from, to *testnode.Node, first, last int) map[strin
 	if m["state"] != "success" {
 		t.Fatalf("the migration has failed: %v", m)
 	}
-	return m
 }
 
 // ownerOf waits until all nodes agree that one node owns all slots of a range, and returns its
@@ -103,23 +109,24 @@ func sizeOf(t *testing.T, nodes []*testnode.Node) (sum int) {
 func TestSlotsMoveWhileClientsUseThem(t *testing.T) {
 	testnode.Parallel(t)
 	// The first node has no slots for a while.
-	nodes := testnode.StartCluster(t, 3, "--cluster-allow-replica-migration", "no")
-	const keys = 20_000
+	nodes := startUnevenCluster(t, smallFirstNode, "--cluster-allow-replica-migration", "no")
+	keys, bigKeys := soak.Size(10_000, 20_000), soak.Size(2, 8)
 	load(t, nodes, "still", keys)
 	w := startWriters(t, nodes, 8, false)
 	ctx := context.Background()
-	big := strings.Repeat("0123456789abcdef", 1<<19) // 8 MiB
-	for i := range 8 {
-		if err := w.db.Set(ctx, fmt.Sprintf("big:%d", i), big, 0).Err(); err != nil {
+	name := func(kind string, i int) string { return tagIn(uint16(movedSlots/bigKeys*i)) + kind } // in a slot that moves
+	big := strings.Repeat("0123456789abcdef", 1<<19)                                              // 8 MiB
+	for i := range bigKeys {
+		if err := w.db.Set(ctx, name("big", i), big, 0).Err(); err != nil {
 			t.Fatal(err)
 		}
-		w.db.Set(ctx, fmt.Sprintf("medium:%d", i), big[:300_000], 0)
-		w.db.Set(ctx, fmt.Sprintf("later:%d", i), "v", time.Hour)
-		w.db.Set(ctx, fmt.Sprintf("gone:%d", i), "v", 2*time.Second)
+		w.db.Set(ctx, name("medium", i), big[:300_000], 0)
+		w.db.Set(ctx, name("later", i), "v", time.Hour)
+		w.db.Set(ctx, name("gone", i), "v", 2*time.Second)
 	}
-	for range 2 {
-		moveSlots(t, nodes[0], nodes[1], 0, 5460)
-		if owner := ownerOf(t, nodes, 0, 5460); owner != 1 {
+	for range soak.Size(1, 2) {
+		moveSlots(t, nodes[0], nodes[1], 0, movedSlots-1)
+		if owner := ownerOf(t, nodes, 0, movedSlots-1); owner != 1 {
 			t.Fatalf("node %d owns the slots", owner)
 		}
 		if m := migrations(t, nodes[1]); m[0]["operation"] != "IMPORT" && m[1]["operation"] != "IMPORT" {
@@ -131,7 +138,7 @@ func TestSlotsMoveWhileClientsUseThem(t *testing.T) {
 		poll.Within(t, "the source drops the migrated keys", time.Minute, func() bool {
 			return infoField(t, nodes[0], "cluster_slot_migration_slots_to_drop") == "0" && sizeOf(t, nodes[:1]) == 0
 		})
-		moveSlots(t, nodes[1], nodes[0], 0, 5460)
+		moveSlots(t, nodes[1], nodes[0], 0, movedSlots-1)
 	}
 	written, failed := w.end()
 	if len(failed) > 0 {
@@ -139,16 +146,16 @@ func TestSlotsMoveWhileClientsUseThem(t *testing.T) {
 	}
 	t.Logf("%d writes, longest pauses %s and %s µs", written, infoField(t, nodes[0], "cluster_slot_migration_max_pause_usec"), infoField(t, nodes[1], "cluster_slot_migration_max_pause_usec"))
 	verify(t, nodes, "still", keys)
-	for i := range 8 {
-		for key, want := range map[string]string{fmt.Sprintf("big:%d", i): big, fmt.Sprintf("medium:%d", i): big[:300_000]} {
+	for i := range bigKeys {
+		for key, want := range map[string]string{name("big", i): big, name("medium", i): big[:300_000]} {
 			if got, err := w.db.Get(ctx, key).Result(); err != nil || got != want {
-				t.Errorf("%s has %d bytes, %v", key, len(got), err)
+				t.Errorf("%s is wrong: it has %d bytes, %v", key, len(got), err)
 			}
 		}
-		if left := w.db.TTL(ctx, fmt.Sprintf("later:%d", i)).Val(); left < 50*time.Minute || left > time.Hour {
-			t.Errorf("later:%d lives for %v", i, left)
+		if left := w.db.TTL(ctx, name("later", i)).Val(); left < 50*time.Minute || left > time.Hour {
+			t.Errorf("%s has the wrong TTL %v", name("later", i), left)
 		}
-		poll.Within(t, "a key expires", time.Minute, func() bool { return w.db.Exists(ctx, fmt.Sprintf("gone:%d", i)).Val() == 0 })
+		poll.Within(t, "a key expires", time.Minute, func() bool { return w.db.Exists(ctx, name("gone", i)).Val() == 0 })
 	}
 	checkCluster(t, nodes)
 }
@@ -260,10 +267,10 @@ func TestWatchOfASlotThatComesBack(t *testing.T) {
 			}
 		}
 		if v, err := watching[i].Do("EXEC"); err != nil || !v.Null {
-			t.Errorf("EXEC answers %v, %v", v, err)
+			t.Errorf("EXEC: got %v, %v, want nil", v, err)
 		}
 		if got := do(t, nodes[0], "GET", key); got != "new" {
-			t.Errorf("%s is %q", key, got)
+			t.Errorf("%s: got %q, want new", key, got)
 		}
 	}
 }

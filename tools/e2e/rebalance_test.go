@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -83,18 +85,16 @@ func awaitExport(t *testing.T, n *testnode.Node) {
 	})
 }
 
+// lastNodeLacksSlots is the slot counts of four nodes. A rebalance by slots leaves each with 4096.
+var lastNodeLacksSlots = soak.Size([]int{4352, 4224, 4224, 3584}, []int{5461, 5461, 5462, 0})
+
 // TestRebalanceResumesAfterKills checks that a new primary gets its share of slots although it is
 // killed during the rebalance. A source, which is also the seed node, is then killed and stays down
 // for a while. A second run must have nothing to do.
 func TestRebalanceResumesAfterKills(t *testing.T) {
 	testnode.Parallel(t)
-	nodes := testnode.StartCluster(t, 3)
-	added := testnode.StartClusterNodes(t, 1)[0]
-	do(t, added, "CLUSTER", "MEET", nodes[0].Host(), strconv.Itoa(nodes[0].Port))
-	all := append(nodes, added)
-	if err := testnode.WaitClusterOK(all, time.Minute); err != nil {
-		t.Fatal(err)
-	}
+	all := startUnevenCluster(t, lastNodeLacksSlots)
+	nodes, added := all[:3], all[3]
 	const keys = 20_000
 	load(t, nodes, "still", keys)
 	for _, n := range nodes {
@@ -116,7 +116,7 @@ func TestRebalanceResumesAfterKills(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Logf("%s", r.end())
-	if got := slotsOf(t, added); got < 3500 || got > 4500 {
+	if got := slotsOf(t, added); got < 4000 || got > 4200 {
 		t.Errorf("the new node has %d slots", got)
 	}
 	poll.Within(t, "the sources drop the migrated keys", time.Minute, func() bool { return sizeOf(t, all) == keys })
@@ -133,15 +133,8 @@ func TestRebalanceResumesAfterKills(t *testing.T) {
 func TestRebalanceResumesAfterFailover(t *testing.T) {
 	testnode.Parallel(t)
 	args := []string{"--cluster-node-timeout", testnode.NodeTimeout}
-	nodes := testnode.StartCluster(t, 3, args...)
-	others := testnode.StartClusterNodes(t, 2, args...)
-	replica, added := others[0], others[1]
-	for _, n := range others {
-		do(t, n, "CLUSTER", "MEET", nodes[0].Host(), strconv.Itoa(nodes[0].Port))
-	}
-	if err := testnode.WaitClusterOK(append(nodes, others...), time.Minute); err != nil {
-		t.Fatal(err)
-	}
+	nodes := startUnevenCluster(t, append(slices.Clone(lastNodeLacksSlots), 0), args...)
+	added, replica := nodes[3], nodes[4]
 	poll.Succeeds(t, time.Minute, func() error {
 		v, err := replica.Do("CLUSTER", "REPLICATE", idOf(t, nodes[0]))
 		return errors.Join(err, v.Err())
@@ -153,6 +146,9 @@ func TestRebalanceResumesAfterFailover(t *testing.T) {
 	const keys = 5_000
 	load(t, nodes, "still", keys)
 	awaitReplicaOf(t, nodes[0], replica)
+	if err := testnode.WaitVoters(nodes, 3, time.Minute); err != nil {
+		t.Fatal(err)
+	}
 	do(t, nodes[0], "CONFIG", "SET", "slot-migration-max-bandwidth", crawl)
 	r := startRebalance(t, nodes[0].Addr(), "--yes", "--by", "slots")
 	awaitExport(t, nodes[0])
@@ -186,15 +182,19 @@ func TestRebalanceByLoad(t *testing.T) {
 		do(t, nodes[0], "SETRANGE", names[i], strconv.Itoa(size-1), "\xff")
 	}
 	end := count(t, nodes, names)
-	t.Logf("%s", startRebalance(t, nodes[1].Addr(), "--yes", "--by", "load", "--over", "2s").end())
+	t.Logf("%s", startRebalance(t, nodes[1].Addr(), "--yes", "--by", "load", "--over", soak.Size("1s", "2s")).end())
 	end()
 	text := do(t, nodes[0], "CLUSTER", "NODES")
 	has := map[string]int{}
 	for i := range hot {
 		has[slotOwner(text, first+100*i)]++
 	}
+	if has[idOf(t, nodes[0])] == hot {
+		t.Error("no slot with load has moved")
+	}
+	// Load is the time that commands take. On a busy machine, one slot can seem to have most of it.
 	for _, n := range nodes {
-		if has[idOf(t, n)] == 0 {
+		if soak.Enabled && has[idOf(t, n)] == 0 {
 			t.Errorf("port %d has none of the %d slots with load", n.Port, hot)
 		}
 	}
@@ -209,11 +209,11 @@ func TestRebalanceByLoad(t *testing.T) {
 // primary must end up with no slots and can then leave the cluster.
 func TestRebalanceDrains(t *testing.T) {
 	testnode.Parallel(t)
-	nodes := testnode.StartCluster(t, 3)
+	nodes := startUnevenCluster(t, smallFirstNode)
 	const keys = 20_000
 	load(t, nodes, "still", keys)
 	w := startWriters(t, nodes, 4, false)
-	leaving, others, id := nodes[2], nodes[:2], idOf(t, nodes[2])
+	leaving, others, id := nodes[0], nodes[1:], idOf(t, nodes[0])
 	do(t, leaving, "CONFIG", "SET", "slot-migration-max-bandwidth", crawl)
 	r := startRebalance(t, others[0].Addr(), "--yes", "--drain", leaving.Addr())
 	awaitExport(t, leaving)
@@ -254,7 +254,7 @@ func count(t *testing.T, nodes []*testnode.Node, names []string) (end func()) {
 	w := startWriters(t, nodes, 0, false)
 	ctx, stop := context.WithCancel(t.Context())
 	w.wg.Go(func() {
-		ticker := time.NewTicker(2 * time.Millisecond)
+		ticker := time.NewTicker(writePause)
 		defer ticker.Stop()
 		for ctx.Err() == nil {
 			<-ticker.C

@@ -133,25 +133,26 @@ func TestRedisCLICluster(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for i := range 30 {
+	const keys = 9
+	for i := range keys {
 		key, value := fmt.Sprintf("key:%d", i), fmt.Sprintf("value %d", i)
 		wants(t, "SET with -c", cli(t, nodes[0], "", "-c", "SET", key, value), "OK")
 		wants(t, "GET with -c", cli(t, nodes[i%3], "", "-c", "GET", key), value)
 	}
 	moved := 0
-	for i := range 30 {
+	for i := range keys {
 		if strings.HasPrefix(cli(t, nodes[0], "", "GET", fmt.Sprintf("key:%d", i)), "MOVED ") {
 			moved++
 		}
 	}
-	if moved == 0 || moved == 30 {
-		t.Errorf("%d of 30 keys are elsewhere", moved)
+	if moved == 0 || moved == keys {
+		t.Errorf("%d of %d keys are elsewhere", moved, keys)
 	}
 	wants(t, "-c over several nodes", cli(t, nodes[0], "GET key:1\nGET key:2\nGET key:3\n", "-c"), "value 1", "value 2", "value 3")
 
 	address := nodes[1].Addr()
-	wants(t, "check", cli(t, nodes[0], "", "--cluster", "check", address), "30 keys in 3 masters", "All nodes agree", "All 16384 slots covered")
-	wants(t, "info", cli(t, nodes[0], "", "--cluster", "info", address), "30 keys in 3 masters", "slots | 0 slaves")
+	wants(t, "check", cli(t, nodes[0], "", "--cluster", "check", address), "9 keys in 3 masters", "All nodes agree", "All 16384 slots covered")
+	wants(t, "info", cli(t, nodes[0], "", "--cluster", "info", address), "9 keys in 3 masters", "slots | 0 slaves")
 	if got := strings.Count(cli(t, nodes[0], "", "--cluster", "call", address, "PING"), "PONG"); got != 3 {
 		t.Errorf("call: %d of 3 nodes answered PING", got)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -81,7 +82,7 @@ func verify(t *testing.T, nodes []*testnode.Node, prefix string, count int) {
 		})
 		for i, reply := range got {
 			if text, err := reply.(*redis.StringCmd).Result(); err != nil || text != fmt.Sprintf("value %d", first+i) {
-				t.Fatalf("%s:%d is %q, %v", prefix, first+i, text, err)
+				t.Fatalf("%s:%d is lost or wrong: %q, %v", prefix, first+i, text, err)
 			}
 		}
 	}
@@ -112,7 +113,7 @@ func keysOf(t *testing.T, n *testnode.Node) int {
 func TestReshard(t *testing.T) {
 	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 3)
-	const count, move = 30_000, 200
+	count, move := soak.Size(10_000, 30_000), soak.Size(30, 200)
 	load(t, nodes, "key", count)
 	clients := startWriters(t, nodes, 8, false)
 	before, began := keysOf(t, nodes[0]), time.Now()
@@ -147,13 +148,14 @@ func TestGrowAndShrink(t *testing.T) {
 	}
 	checkCluster(t, all)
 	wants(t, "rebalance without the empty node", manage(t, "rebalance", nodes[0].Addr()), "No rebalancing needed")
-	id := idOf(t, added)
-	manage(t, "rebalance", nodes[0].Addr(), "--cluster-use-empty-masters", "--cluster-weight", id+"=0.05")
-	if got := slotsOf(t, added); got < 250 || got > 290 {
-		t.Errorf("the new node has %d slots", got)
+	id, weight := idOf(t, added), soak.Size(0.005, 0.05)
+	share := weight / (3 + weight)
+	manage(t, "rebalance", nodes[0].Addr(), "--cluster-use-empty-masters", "--cluster-weight", fmt.Sprint(id, "=", weight))
+	if got, want := slotsOf(t, added), int(share*testnode.Slots); got < want-3 || got > want+3 {
+		t.Errorf("slots of the new node: got %d, want about %d", got, want)
 	}
-	if got := keysOf(t, added); got < count/100 {
-		t.Errorf("the new node has %d keys", got)
+	if got, want := keysOf(t, added), int(share*count); got < want/2 {
+		t.Errorf("keys of the new node: got %d, want about %d", got, want)
 	}
 	checkCluster(t, all)
 	wants(t, "info", manage(t, "info", added.Addr()), "4 masters")

@@ -15,15 +15,13 @@ import (
 // replica must become replicas of the receiving shard.
 func TestEmptiedPrimary(t *testing.T) {
 	testnode.Parallel(t)
-	nodes := testnode.StartClusterNodes(t, 4, "--cluster-migration-barrier", "9")
-	args := []string{"create"}
-	for _, n := range nodes[:3] {
-		args = append(args, n.Addr())
-	}
-	manage(t, append(args, "--cluster-yes")...)
+	barrier := []string{"--cluster-migration-barrier", "9"}
+	nodes := startUnevenCluster(t, smallFirstNode, barrier...)
+	nodes = append(nodes, testnode.StartClusterNodes(t, 1, barrier...)...)
 	manage(t, "add-node", nodes[3].Addr(), nodes[0].Addr(), "--cluster-slave", "--cluster-master-id", idOf(t, nodes[0]))
 	poll.Within(t, "the replica has its primary's data", 30*time.Second, func() bool { return replicationField(t, nodes[3], "master_link_status") == "up" })
 	replica := idOf(t, nodes[3])
+	poll.Until(t, "the primary knows its replica", func() bool { return strings.Contains(do(t, nodes[0], "CLUSTER", "NODES"), "slave ") })
 	for _, mark := range []string{"MIGRATING", "NODE"} {
 		if v, err := nodes[0].Do("CLUSTER", "SETSLOT", "5", mark, replica); err != nil || !strings.Contains(v.Text, "Target node is not a master") {
 			t.Errorf("%s a replica: %v, %v", mark, v, err)
@@ -37,8 +35,7 @@ func TestEmptiedPrimary(t *testing.T) {
 
 	load(t, nodes[:3], "key", 1000)
 	source, target := nodes[3], nodes[1]
-	// These are all the slots that redis-cli assigned to the first node.
-	do(t, source, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "0", "5460", "NODE", idOf(t, target))
+	do(t, source, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "0", strconv.Itoa(movedSlots-1), "NODE", idOf(t, target))
 	for _, n := range []*testnode.Node{nodes[0], source} {
 		poll.Within(t, "the shard without slots joins the receiving shard", time.Minute, func() bool {
 			return replicationField(t, n, "role") == "slave" && replicationField(t, n, "master_port") == strconv.Itoa(target.Port) && replicationField(t, n, "master_link_status") == "up"

@@ -13,11 +13,19 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// startShards starts two shards of two nodes each that lose no acknowledged writes. While one node
-// of a shard is down, the other delays its replies for longer than any test waits.
-func startShards(t *testing.T, args ...string) (nodes []*testnode.Node) {
+// startShards is like startSteadyShards for tests in which a node fails.
+func startShards(t *testing.T, args ...string) []*testnode.Node {
 	t.Helper()
-	args = append([]string{"--cluster-enabled", "yes", "--cluster-node-timeout", testnode.NodeTimeout, "--replication-acks", "1",
+	nodes := startSteadyShards(t, append(args, "--cluster-node-timeout", testnode.NodeTimeout)...)
+	awaitHealthy(t, nodes)
+	return nodes
+}
+
+// startSteadyShards starts two shards of two nodes each that lose no acknowledged writes. While one
+// node of a shard is down, the other delays its replies for longer than any test waits.
+func startSteadyShards(t *testing.T, args ...string) (nodes []*testnode.Node) {
+	t.Helper()
+	args = append([]string{"--cluster-enabled", "yes", "--replication-acks", "1",
 		"--replication-acks-timeout", "60000", "--loglevel", "verbose"}, args...)
 	for i, dir := 0, t.TempDir(); i < 4; i++ {
 		n, err := testnode.New(testnode.CairnOptions(testnode.Binary(t), filepath.Join(dir, fmt.Sprintf("node%d", i)), args...))
@@ -41,7 +49,7 @@ func startShards(t *testing.T, args ...string) (nodes []*testnode.Node) {
 			return errors.Join(err, v.Err())
 		})
 	}
-	awaitHealthy(t, nodes)
+	awaitReplicas(t, nodes)
 	return nodes
 }
 
@@ -49,10 +57,19 @@ func startShards(t *testing.T, args ...string) (nodes []*testnode.Node) {
 // tolerates one failure.
 func awaitHealthy(t *testing.T, nodes []*testnode.Node) {
 	t.Helper()
+	if err := testnode.WaitVoters(nodes, 3, time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	awaitReplicas(t, nodes)
+}
+
+// awaitReplicas waits until the cluster serves requests and has two replicas.
+func awaitReplicas(t *testing.T, nodes []*testnode.Node) {
+	t.Helper()
 	if err := testnode.WaitClusterOK(nodes, time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	poll.Within(t, "two replicas are up, and three nodes vote", time.Minute, func() bool {
+	poll.Within(t, "two replicas are up", time.Minute, func() bool {
 		up := 0
 		for _, n := range nodes {
 			info, err := n.Info("replication")
@@ -61,9 +78,6 @@ func awaitHealthy(t *testing.T, nodes []*testnode.Node) {
 			}
 			if info["role"] == "slave" && info["master_link_status"] == "up" {
 				up++
-			}
-			if voters, _ := strconv.Atoi(infoField(t, n, "cluster_group_voters")); voters < 3 {
-				return false
 			}
 			// The Raft group may not have recorded both replicas yet.
 			if strings.Count(do(t, n, "CLUSTER", "NODES"), "slave ") != 2 {

@@ -5,9 +5,39 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
+
+// startUnevenCluster starts a node for each count, and assigns that many slots to it, in order. It
+// lets a test empty or fill a node by migrating few slots, because each one takes time.
+func startUnevenCluster(t *testing.T, counts []int, args ...string) []*testnode.Node {
+	t.Helper()
+	nodes, first := testnode.StartClusterNodes(t, len(counts), args...), 0
+	for i, n := range nodes {
+		if counts[i] > 0 {
+			do(t, n, "CLUSTER", "ADDSLOTSRANGE", strconv.Itoa(first), strconv.Itoa(first+counts[i]-1))
+			do(t, n, "CLUSTER", "SET-CONFIG-EPOCH", strconv.Itoa(i+1))
+			first += counts[i]
+		}
+		if i > 0 {
+			do(t, n, "CLUSTER", "MEET", nodes[0].Host(), strconv.Itoa(nodes[0].Port))
+		}
+	}
+	if err := testnode.WaitClusterOK(nodes, time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	return nodes
+}
+
+// movedSlots is the number of slots, starting with slot 0, that a test migrates if it needs several
+// migration groups.
+var movedSlots = soak.Size(384, 5460)
+
+// smallFirstNode is the slot counts of three nodes, of which the first has movedSlots.
+var smallFirstNode = []int{movedSlots, (testnode.Slots - movedSlots) / 2, (testnode.Slots - movedSlots) / 2}
 
 // slotOwners parses CLUSTER NODES and returns the owner of each slot, or "" if it has none.
 func slotOwners(text string) []string {

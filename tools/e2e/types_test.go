@@ -10,6 +10,7 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -40,7 +41,15 @@ func everyType(t *testing.T, n *testnode.Node) map[string]string {
 				"stream": {"XADD", "1-*", "f", e}, "sketch": {"PFADD", e}, "places": {"GEOADD", strconv.Itoa(i % 180), "45", e},
 			} {
 				names[name] = slices.Concat(more[:1], []string{fmt.Sprintf("%s:%d", name, size)}, more[1:])
-				must(names[name]...)
+				_ = conn.Send(names[name]...) // Flush returns the error
+			}
+		}
+		if err := conn.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		for range size * len(names) {
+			if v, err := conn.Receive(); err != nil || v.IsError() {
+				t.Fatal(v, err)
 			}
 		}
 		must("XGROUP", "CREATE", fmt.Sprintf("stream:%d", size), "g", "0")
@@ -109,7 +118,13 @@ func TestEveryTypeMoves(t *testing.T) {
 	manage(t, "import", nodes[0].Addr(), "--cluster-from", source.Addr())
 	wantTypes(t, "after the import", nodes, want)
 
-	moveSlots(t, nodes[0], nodes[1], 0, 8191)
+	var ranges []string
+	for name := range want {
+		if slot := slotOf(t, nodes[0], name); slot < testnode.Slots/2 {
+			ranges = append(ranges, strconv.Itoa(slot), strconv.Itoa(slot))
+		}
+	}
+	moveRanges(t, nodes[0], nodes[1], soak.Size(ranges, []string{"0", "8191"})...)
 	wantTypes(t, "after MIGRATESLOTS", nodes, want)
 	for name := range want {
 		slot := do(t, nodes[1], "CLUSTER", "KEYSLOT", name)

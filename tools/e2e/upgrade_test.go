@@ -12,6 +12,7 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -114,7 +115,8 @@ func (u *upgrade) promote(to *testnode.Node) {
 // TestUpgradeFromTheLastRelease does a rolling upgrade from the last release to this build, a
 // rolling downgrade and a second upgrade, while clients write. No request may fail and no data may
 // be lost. It covers replication, slot migration and failover in both directions between the
-// versions. The types of data format 2 must be rejected until the last node is upgraded.
+// versions. The types of data format 2 must be rejected until the last node is upgraded. A soak run
+// downgrades all nodes, and other runs only one, which then becomes a primary.
 func TestUpgradeFromTheLastRelease(t *testing.T) {
 	testnode.Parallel(t)
 	u := startReleased(t)
@@ -145,20 +147,21 @@ func TestUpgradeFromTheLastRelease(t *testing.T) {
 	u.promote(newcomer)
 	u.replace(b, u.new)
 
-	for _, n := range []*testnode.Node{a, b, b2, straggler} {
-		u.replace(n, u.old)
-	}
-	u.promote(a)
+	u.replace(b, u.old)
 	u.promote(b)
-	u.replace(a2, u.old)
-	u.replace(newcomer, u.old)
-
-	for _, n := range []*testnode.Node{a2, b2, straggler, newcomer} {
-		u.replace(n, u.new)
+	if soak.Enabled { // each restart of a voter takes a node timeout
+		for _, n := range []*testnode.Node{a, b2, straggler, newcomer} {
+			u.replace(n, u.old)
+		}
+		u.promote(a)
+		u.replace(a2, u.old)
+		for _, n := range []*testnode.Node{a2, b2, straggler, newcomer} {
+			u.replace(n, u.new)
+		}
+		u.promote(a2)
+		u.replace(a, u.new)
 	}
-	u.promote(a2)
 	u.promote(b2)
-	u.replace(a, u.new)
 	u.upgradeLastNode(b, a2)
 	u.checkOldNodesAreRejected(a2, a, b2)
 

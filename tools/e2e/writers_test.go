@@ -14,6 +14,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -45,6 +48,21 @@ type ownKey struct {
 
 const writerKeys = 40 // per writer
 
+// writePause is the interval between the requests of a client that runs in the background.
+var writePause = soak.Size(10*time.Millisecond, 2*time.Millisecond)
+
+// newOwnKeys returns the keys of a writer. At least half of them are in the first 128 slots, which
+// most tests migrate.
+func newOwnKeys(writer int) (own []*ownKey) {
+	for k := 0; len(own) < writerKeys; k++ {
+		name := fmt.Sprintf("writer:%d:%d", writer, k)
+		if len(own) < writerKeys/2 || keys.Slot([]byte(name)) < 128 {
+			own = append(own, &ownKey{name: name, possible: []string{""}})
+		}
+	}
+	return own
+}
+
 // startWriters starts count clients that write and read until end is called. If faults is set,
 // writes may fail and only idempotent ones are sent.
 func startWriters(t *testing.T, nodes []*testnode.Node, count int, faults bool) *writers {
@@ -66,7 +84,7 @@ func (w *writers) start(nodes []*testnode.Node, count int, faults bool) {
 	}
 	// go-redis repeats a request that has timed out, which might then be executed twice, or late.
 	const readTimeout = time.Minute
-	w.db = redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, MaxRedirects: 10, DialTimeout: 2 * time.Second, ReadTimeout: readTimeout,
+	w.db = redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, MaxRedirects: 10, ReadTimeout: readTimeout,
 		OnConnect: func(ctx context.Context, c *redis.Conn) error {
 			if w.database == 0 {
 				return nil
@@ -81,18 +99,16 @@ func (w *writers) start(nodes []*testnode.Node, count int, faults bool) {
 		_ = w.db.Close()
 	})
 	for i := range count {
-		var keys []*ownKey
-		for k := range writerKeys {
-			keys = append(keys, &ownKey{name: fmt.Sprintf("writer:%d:%d", i, k), possible: []string{""}})
-		}
-		w.keys = append(w.keys, keys...)
+		own := newOwnKeys(i)
+		w.keys = append(w.keys, own...)
+		rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
 		w.wg.Go(func() {
 			// The rate limit leaves CPU for the operation under test on a small machine.
-			ticker := time.NewTicker(2 * time.Millisecond)
+			ticker := time.NewTicker(writePause)
 			defer ticker.Stop()
 			for n := 0; ctx.Err() == nil; n++ {
 				<-ticker.C
-				w.step(keys[rand.IntN(len(keys))], strconv.Itoa(n), faults)
+				w.step(rng, own[rng.IntN(len(own))], strconv.Itoa(n), faults)
 			}
 		})
 	}
@@ -135,7 +151,7 @@ func (w *writers) end() (written int, failed []error) {
 	return w.written, w.failed
 }
 
-func (w *writers) step(k *ownKey, unique string, faults bool) {
+func (w *writers) step(rng *rand.Rand, k *ownKey, unique string, faults bool) {
 	if len(k.possible) > 1 && !faults { // otherwise an INCR after a failed one would appear lost
 		w.read(k, faults)
 		return
@@ -143,7 +159,7 @@ func (w *writers) step(k *ownKey, unique string, faults bool) {
 	ctx := context.Background()
 	now := k.possible[len(k.possible)-1]
 	number, isNumber := strconv.Atoi(now)
-	switch choice := rand.IntN(10); {
+	switch choice := rng.IntN(10); {
 	case choice < 3:
 		w.read(k, faults)
 	case choice == 3 && !w.keep:
@@ -184,7 +200,7 @@ func (w *writers) read(k *ownKey, faults bool) {
 		}
 		return
 	case !slices.Contains(k.possible, got):
-		w.t.Errorf("%s is %q, not one of %q", k.name, got, k.possible)
+		w.t.Errorf("%s: got %q, want one of %q", k.name, got, k.possible)
 	}
 	if !faults {
 		k.possible = []string{got}

@@ -73,7 +73,7 @@ func combinations() []combination {
 			all = append(all, combination{p, source, standalone}, combination{p, source, cluster})
 		}
 	}
-	if os.Getenv(testnode.RequirePeers) != "1" {
+	if !soak.Enabled && os.Getenv(testnode.RequirePeers) != "1" {
 		return all[:1]
 	}
 	redis8, valkey := products[1], products[2]

@@ -21,7 +21,7 @@ func TestExactLRU(t *testing.T) {
 
 // TestRun runs every kind of test at a size that is too small for the other targets to apply.
 func TestRun(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	o := harness.Options{
 		Dir: t.TempDir(), Tests: "lru,disk,throughput", Rivals: []harness.Rival{{Name: "Redis", Program: testnode.Peer(t, "redis-server")}},
 		MaxDisk: 4 << 20, RecordSize: 4096, Clients: 2, Rounds: 1, RowTime: 20 * time.Millisecond, WriteTime: 20 * time.Millisecond,

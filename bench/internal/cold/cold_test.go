@@ -44,7 +44,7 @@ func TestColdData(t *testing.T) {
 // TestColdRowsCheckReplies runs every row against loaded data. The first row of each set must fail
 // before the load, or it would not notice a server that loses data.
 func TestColdRowsCheckReplies(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	testnode.NeedUsage(t)
 	n := testnode.StartCairn(t)
 	for _, maker := range dataSets {
@@ -64,7 +64,7 @@ func TestColdRowsCheckReplies(t *testing.T) {
 }
 
 func TestCompression(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	testnode.NeedUsage(t)
 	var index strings.Builder
 	for i := range 500 {

@@ -21,7 +21,7 @@ func TestOrders(t *testing.T) {
 
 // TestEveryRow runs all tests at a tiny scale. Any error reply fails them.
 func TestEveryRow(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	testnode.NeedUsage(t)
 	testnode.Peer(t, "redis-benchmark")
 	o := harness.Options{Dir: t.TempDir(), Rounds: 1, Requests: 320, Clients: 1, ValueSize: 8, Keys: 100, Records: 20_000, RowTime: time.Second}

@@ -60,7 +60,7 @@ func TestScaleTable(t *testing.T) {
 
 // TestScale runs every step. A second run must reuse the kept data, and fail if that data is wrong.
 func TestScale(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	testnode.NeedUsage(t)
 	binary := testnode.Binary(t)
 	o := harness.Options{Keep: t.TempDir(), Sizes: "2000", RowTime: 10 * time.Millisecond, MixedTime: 50 * time.Millisecond}

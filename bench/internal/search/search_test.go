@@ -53,7 +53,7 @@ func TestExhaustive(t *testing.T) {
 // TestRows runs the tests that need no data set and only one node at a tiny scale. Any error reply
 // or wrong answer fails them.
 func TestRows(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
 	o := harness.Options{Dir: t.TempDir(), Requests: 100, Records: 100, RowTime: 100 * time.Millisecond, Vectors: "generated", Tests: "tag,read-your-write,vectors"}
 	var out strings.Builder
 	if err := Run(t.Context(), o, testnode.Binary(t), &out); err != nil {

@@ -2,24 +2,27 @@
 //
 //     node NAME.cjs single|cluster|sentinel PORT...
 //
-// It runs a hundred rounds, prints "working", continues until its standard input is closed, and
-// prints "ok" if all checks pass.
+// It runs ROUNDS rounds, prints "working", continues with pauses of PAUSE_MS until its standard input
+// is closed, and prints "ok" if all checks pass.
 const Redis = require('ioredis');
-const { createClient, createCluster } = require('redis');
 
 const [mode, ...ports] = process.argv.slice(2);
 exports.mode = mode;
+const firstRounds = Number(process.env.ROUNDS ?? 100);
+const pauseMs = Number(process.env.PAUSE_MS ?? 30);
 const quiet = () => {}; // clients emit an error for each lost connection, then reconnect
 
 const nodes = ports.map((port) => ({ host: '127.0.0.1', port: Number(port) }));
 const name = 'mymaster'; // the Sentinel master name
 const retryStrategy = () => 50;
+// In a cluster, ioredis tries a command every 100 ms, by default 16 times. A failover takes longer.
+const maxRedirections = 600;
 
 // connect returns an ioredis client in standalone, cluster or Sentinel mode.
 exports.connect = (options = {}, node = nodes[0]) => {
   const clients = {
     single: () => new Redis({ ...node, retryStrategy, ...options }),
-    cluster: () => new Redis.Cluster(nodes, { redisOptions: options, clusterRetryStrategy: retryStrategy }),
+    cluster: () => new Redis.Cluster(nodes, { redisOptions: options, clusterRetryStrategy: retryStrategy, maxRedirections }),
     sentinel: () => new Redis({ sentinels: nodes, name, retryStrategy, sentinelRetryStrategy: retryStrategy, ...options }),
   };
   return clients[mode]().on('error', quiet);
@@ -27,6 +30,7 @@ exports.connect = (options = {}, node = nodes[0]) => {
 
 // connectNodeRedis returns a node-redis client in standalone or cluster mode.
 exports.connectNodeRedis = async () => {
+  const { createClient, createCluster } = require('redis'); // slow to load, and few scripts need it
   const urls = ports.map((port) => ({ url: `redis://127.0.0.1:${port}` }));
   const db = mode === 'cluster'
     ? createCluster({ rootNodes: urls, topologyRefreshOnReconnectionAttemptStrategy: 200 })
@@ -46,7 +50,7 @@ process.stdin.on('end', () => { ended = true; });
 exports.pause = (ms) => new Promise((resolve) => { setTimeout(resolve, ms); });
 
 // retry repeats work after the client has given up, as applications do.
-exports.retry = async (work, tries = 100) => {
+exports.retry = async (work, tries = 1000) => {
   for (;;) {
     try {
       return await work();
@@ -70,17 +74,17 @@ exports.Rounds = class {
     await Promise.all(Array.from({ length: this.lanes }, lane));
   }
 
-  hundred() { return this.while(() => this.count < 100); }
+  first() { return this.while(() => this.count < firstRounds); }
 
   // untilEnded throttles the rounds to leave CPU for other processes.
-  untilEnded() { return this.while(() => exports.pause(30).then(() => !ended)); }
+  untilEnded() { return this.while(() => exports.pause(pauseMs).then(() => !ended)); }
 };
 
-// run executes the rounds, with an extra check after the first hundred, which run without faults.
+// run executes the rounds, with an extra check after the first ones, which run without faults.
 exports.run = async (main) => {
   try {
     const { rounds, undisturbed, finish } = await main();
-    await Promise.all(rounds.map((r) => r.hundred()));
+    await Promise.all(rounds.map((r) => r.first()));
     undisturbed();
     console.log('working');
     process.stdin.resume();

@@ -25,10 +25,10 @@ run(async () => {
   const workers = [1, 2].map(() => new Worker('sums', async (job) => {
     if (job.opts.attempts === 2 && job.attemptsMade === 0) throw new Error('try again');
     done.set(job.id, (done.get(job.id) ?? 0) + 1);
-    // ioredis gives up on a command sooner than a failover completes, which would fail the job.
+    // A command that a node rejects during a failover would fail the job.
     const parts = Object.values(await retry(() => job.getChildrenValues()));
     return job.data.terms.concat(parts).reduce((a, b) => a + b, 0);
-  }, { ...options(), concurrency: 4, lockDuration: 5000, stalledInterval: 1000 }));
+  }, { ...options(), concurrency: 4, lockDuration: 5000, stalledInterval: 1000, maxStalledCount: 100 }));
   for (const w of [queue, flows, events, ...workers]) w.on('error', (e) => errors.add(e.message));
   await events.waitUntilReady();
 

@@ -37,7 +37,7 @@ async function serve() {
 
 // attempt retries work that may be lost during a failover, and returns the number of retries.
 async function attempt(work) {
-  for (let i = 0; i < 200; i++) {
+  for (let i = 0; i < 1000; i++) {
     if (await work().catch(() => undefined) !== undefined) return i;
     await pause(20);
   }
