@@ -40,7 +40,8 @@ TESTRUN = $(GO) run ./tools/testrun -go '$(GO)' -retries '$(RETRIES)' -report '$
 # Cached results would not reflect the other programs that tests run. The checks run go vet.
 TEST_FLAGS = -count=1 -vet=off -timeout=20m
 
-LIST = $(GO) list -buildvcs=false
+# With -e, a broken package is listed and fails its test, instead of emptying the list.
+LIST = $(GO) list -e -buildvcs=false
 # $(call tested,PATTERNS) lists the matching packages that have tests.
 tested = $(shell $(LIST) -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(1) | sed 's,^github.com/cairndb/cairn,.,')
 # These packages take longest and mostly wait for nodes, so they start first and overlap with the rest.

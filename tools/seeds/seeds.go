@@ -1,6 +1,6 @@
 // Package seeds makes randomized tests repeatable. All seeds derive from the environment variable
-// CAIRN_SEED, which has a fixed default, so "make test" always runs the same cases. "make explore"
-// tries other values.
+// CAIRN_SEED, which has a fixed default, so "make test" always runs the same cases. "make soak"
+// and "make explore" try other values.
 package seeds
 
 import (

@@ -71,8 +71,8 @@ var (
 // safetyTest matches the tests of durability and concurrency, by their package or their name.
 var safetyTest = regexp.MustCompile(
 	`^(engine/log|cmd/cairn/internal/sim|tools/(crash|difftest|migration|torture))\.` +
-		`|\.Test\w*(Atomic|Backup|Concurren|Consist|Crash|Durab|Failover|Interrupt|Kill|Los[est]|Move` +
-		`|Power|Recover|Reopen|Restart|Restore|Resum|Surviv|Transaction|While)`)
+		`|\.Test\w*(Atomic|Backup|Concurren|Consist|Crash|Durab|Exact|Failover|Interrupt|Kill|Lock` +
+		`|Los[est]|Move|Power|Recover|Reopen|Restart|Restore|Resum|Surviv|Transaction|While)`)
 
 // randomized is logged by package seeds when a test that uses it fails.
 const randomized = "to repeat these cases, set CAIRN_SEED"
