@@ -319,7 +319,7 @@ func TestManyConnections(t *testing.T) {
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		t.Fatal(err)
 	}
-	n := min(seeds.Cases(soak.Size(2000, 10_000)), (int(limit.Cur)-500)/2) // both ends are in this process
+	n := min(soak.Size(2000, 10_000), (int(limit.Cur)-500)/2) // both ends are in this process
 	srv := start(t, setup{args: []string{"--maxclients", "20000"}})
 	busy := srv.dial()
 	expect(t, busy, "PING", "+PONG")
