@@ -19,6 +19,7 @@ import (
 )
 
 func TestChannel(t *testing.T) {
+	testnode.NeedAddress(t, "127.0.0.2")
 	t.Parallel()
 	authority := testnode.NewAuthority(t)
 	for name, protect := range map[string]func(*testing.T, *Options){

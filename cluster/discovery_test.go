@@ -24,6 +24,7 @@ func moved(members []*member, change func(i int, o *Options)) {
 
 // All nodes restart with only IPv6 addresses and find each other by host name.
 func TestFoundByHostname(t *testing.T) {
+	testnode.NeedAddress(t, "::1")
 	t.Parallel()
 	bed := newTestbed(t)
 	names := testnode.NewDNSServer(t)

@@ -16,6 +16,7 @@ import (
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 const short = time.Second // node timeout in tests
@@ -82,6 +83,7 @@ func TestKillAndRestart(t *testing.T) {
 
 // A node may restart at another address. The others recognize it by its ID.
 func TestAddressChange(t *testing.T) {
+	testnode.NeedAddress(t, "127.0.0.2")
 	t.Parallel()
 	bed := newTestbed(t)
 	members := bed.form(3, short)

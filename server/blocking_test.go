@@ -386,6 +386,7 @@ func TestServedClientLeaves(t *testing.T) {
 // of them are served.
 func TestManyBlocked(t *testing.T) {
 	clients := seeds.Cases(2000)
+	testnode.NeedFiles(t, 2*clients+50) // both ends are in this process
 	srv := start(t, setup{args: []string{"--maxclients", "20000"}})
 	conns := make([]net.Conn, clients)
 	for i := range conns {

@@ -3,7 +3,6 @@ package server
 import (
 	"os"
 	"os/user"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -53,7 +52,7 @@ func TestUnixSocketGroup(t *testing.T) {
 	if err != nil {
 		testnode.Missing(t, "%v", err)
 	}
-	path := filepath.Join(t.TempDir(), "s")
+	path := testnode.SocketPath(t)
 	if _, err := listenUnix(path, 0o660, "no-such-group"); err == nil || !strings.HasPrefix(err.Error(), "unixsocketgroup: ") {
 		t.Errorf("with an unknown group: %v", err)
 	}

@@ -31,6 +31,7 @@ import (
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
 	"github.com/cairndb/cairn/tools/soak"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 func TestMain(m *testing.M) {
@@ -599,7 +600,7 @@ func TestEarlyClients(t *testing.T) {
 
 func TestUnixSocket(t *testing.T) {
 	allDrivers(t, func(t *testing.T, s setup) {
-		l, err := listenUnix(t.TempDir()+"/s", 0o600, "")
+		l, err := listenUnix(testnode.SocketPath(t), 0o600, "")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -168,6 +168,7 @@ func startUp(t *testing.T, args ...string) *up {
 	}
 	defer f.Close()
 	u.cmd.Stdout, u.cmd.Stderr = f, f
+	testnode.DieWithParent(u.cmd)
 	if err := u.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

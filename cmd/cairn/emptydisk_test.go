@@ -13,6 +13,7 @@ import (
 // TestEmptyDisk runs an IPv6-only shard in which a node loses its disk and returns empty at the
 // same address. The status must explain how to replace the lost node, and that command must work.
 func TestEmptyDisk(t *testing.T) {
+	testnode.NeedAddress(t, "::1")
 	testnode.Parallel(t)
 	var nodes []*testnode.Node
 	create := []string{"cluster", "create", "--replicas", "2", "--yes"}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,7 +41,11 @@ func keyHistory(t *testing.T, want []keyhistory.Kind, args ...string) *keyhistor
 // runPrinted runs a command line that keys history has printed, and whose words need no quotes.
 func runPrinted(t *testing.T, line string) string {
 	t.Helper()
-	return cairn(t, exitOK, strings.Fields(strings.ReplaceAll(line, "'", ""))[1:]...)
+	words := regexp.MustCompile(`'[^']*'|\S+`).FindAllString(line, -1)
+	for i, word := range words {
+		words[i] = strings.Trim(word, "'")
+	}
+	return cairn(t, exitOK, words[1:]...)
 }
 
 // nextMillisecond separates two changes in time.

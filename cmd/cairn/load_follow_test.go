@@ -95,6 +95,7 @@ func startFollowingWith(t *testing.T, ca string, args ...string) *followProcess 
 	}
 	defer out.Close()
 	f.cmd.Stdout, f.cmd.Stderr = out, out
+	testnode.DieWithParent(f.cmd)
 	if ca != "" {
 		f.cmd.Env = append(os.Environ(), "SSL_CERT_FILE="+ca)
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"net"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -15,7 +14,7 @@ const alive = "WATCHDOG=1"
 // TestNotify acts as systemd. The node stays in the foreground despite daemonize, reports
 // readiness, pings the watchdog and reports its shutdown.
 func TestNotify(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "notify")
+	path := testnode.SocketPath(t)
 	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)

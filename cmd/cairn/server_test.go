@@ -36,7 +36,7 @@ func TestStartErrors(t *testing.T) {
 	foreign := filepath.Dir(write("foreign/PG_VERSION", "15\n"))
 	newer := filepath.Dir(write("newer/CAIRN", "cairn data folder, format 99\n"))
 	port := fmt.Sprint(running.Port)
-	socket := filepath.Join(dir, "cairn.sock")
+	socket := testnode.SocketPath(t)
 	l, err := net.Listen("unix", socket)
 	if err != nil {
 		t.Fatal(err)
@@ -180,12 +180,13 @@ func TestConfigOnline(t *testing.T) {
 		t.Fatal(err)
 	}
 	conf := filepath.Join(dir, "cairn.conf")
-	content := fmt.Sprintf("# mine\nport %d\nbind 127.0.0.1\ndir %s\nmaxclients 100\n", port, filepath.Join(dir, "data"))
+	content := fmt.Sprintf("# mine\nport %d\nbind 127.0.0.1\ndir %q\nmaxclients 100\n", port, filepath.Join(dir, "data"))
 	if err := os.WriteFile(conf, []byte(content), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	start := func() *exec.Cmd {
 		cmd := exec.Command(testnode.Binary(t), "server", conf)
+		testnode.DieWithParent(cmd)
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}

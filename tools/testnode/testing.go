@@ -4,6 +4,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
 )
 
@@ -39,11 +41,23 @@ func NeedUsage(t testing.TB) {
 	}
 }
 
-// StartRedis starts a redis-server with an append-only file (everysec) and no snapshots, and kills
-// it when the test ends.
+var redisVersion = sync.OnceValue(func() string {
+	out, err := exec.Command("redis-server", "--version").Output()
+	if err != nil {
+		return err.Error()
+	}
+	return strings.TrimSpace(string(out))
+})
+
+// StartRedis starts Redis 7.0 with an append-only file (everysec) and no snapshots, and kills it
+// when the test ends.
 func StartRedis(t testing.TB, args ...string) *Node {
 	t.Helper()
-	return Start(t, RedisOptions(Peer(t, "redis-server"), filepath.Join(t.TempDir(), "redis"), args...))
+	program := Peer(t, "redis-server")
+	if version := redisVersion(); !strings.Contains(version, " v=7.0.") {
+		Missing(t, "%s is not Redis 7.0: %s", program, version)
+	}
+	return Start(t, RedisOptions(program, filepath.Join(t.TempDir(), "redis"), args...))
 }
 
 // StartCairn builds cairn, starts a server and kills it when the test ends.

@@ -18,9 +18,6 @@ func Unprivileged(t testing.TB, cmd *exec.Cmd) {
 		return
 	}
 	dir := t.TempDir()
-	if err := os.Chmod(filepath.Dir(dir), 0o755); err != nil {
-		t.Fatal(err)
-	}
 	// Writing the copy from this process could fail its execution with ETXTBSY: a concurrent fork
 	// would inherit the descriptor.
 	if out, err := exec.Command("cp", cmd.Path, dir).CombinedOutput(); err != nil {
@@ -28,6 +25,16 @@ func Unprivileged(t testing.TB, cmd *exec.Cmd) {
 	}
 	const nobody = 65534
 	cmd.Path = filepath.Join(dir, filepath.Base(cmd.Path))
+	for _, path := range []string{filepath.Dir(dir), dir, cmd.Path} { // the umask may be 077
+		if err := os.Chmod(path, 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for p := filepath.Dir(dir); p != filepath.Dir(p); p = filepath.Dir(p) {
+		if info, err := os.Stat(p); err == nil && info.Mode()&0o001 == 0 {
+			Missing(t, "the user nobody cannot access %s; set TMPDIR to another directory", p)
+		}
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 }
 
@@ -44,6 +51,11 @@ func RerunUnprivileged(t *testing.T) bool {
 	}
 	cmd := exec.CommandContext(t.Context(), self, "-test.v", "-test.run", "^"+regexp.QuoteMeta(t.Name())+"$")
 	Unprivileged(t, cmd)
+	temp := t.TempDir() // TMPDIR may be writable only by root
+	if err := os.Chmod(temp, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	cmd.Env = append(os.Environ(), "TMPDIR="+temp)
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()) {
 		t.Errorf("as an unprivileged user: %v\n%s", err, out)
 	}

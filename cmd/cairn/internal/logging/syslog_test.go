@@ -3,18 +3,18 @@ package logging
 import (
 	"log/slog"
 	"net"
-	"path/filepath"
 	"regexp"
 	"testing"
 	"time"
 
 	"github.com/cairndb/cairn/engine/notice"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 // TestSyslog uses a syslog daemon that starts after the node, and later stops reading.
 func TestSyslog(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(t.TempDir(), "log")
+	path := testnode.SocketPath(t)
 	w, err := newSyslogWriter(path, "shop", "local3")
 	defer w.close()
 	if err == nil {

@@ -1,0 +1,58 @@
+package testnode
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// clientVariables configure cairn's client commands and redis-cli. The user's values are meant for
+// other servers.
+const clientVariables = `REDISCLI_AUTH CAIRN_PASSWORD CAIRN_USER CAIRN_TLS CAIRN_CACERT CAIRN_CERT
+	CAIRN_CERT_KEY CAIRN_IDENTITY CAIRN_FOLLOW CAIRN_SOURCE_PASSWORD CAIRN_TARGET_PASSWORD`
+
+func init() {
+	if testing.Testing() {
+		for name := range strings.FieldsSeq(clientVariables) {
+			os.Unsetenv(name)
+		}
+	}
+}
+
+// SocketPath returns an unused path for a Unix socket. The limit is 103 bytes on macOS and 107 on
+// Linux, which a path in t.TempDir can exceed.
+func SocketPath(t testing.TB) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("/tmp", "cairn")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	return filepath.Join(dir, "socket")
+}
+
+// NeedAddress skips the test if the machine lacks the loopback address. Many containers have no
+// ::1, and macOS has no 127.0.0.2.
+func NeedAddress(t testing.TB, ip string) {
+	t.Helper()
+	l, err := net.Listen("tcp", net.JoinHostPort(ip, "0"))
+	if err != nil {
+		Missing(t, "%v", err)
+	}
+	l.Close()
+}
+
+// NeedFiles skips the test if the process cannot open n files.
+func NeedFiles(t testing.TB, n int) {
+	t.Helper()
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
+		t.Fatal(err)
+	}
+	if limit.Cur < uint64(n) {
+		Missing(t, "the open file limit is %d, but the test needs %d", limit.Cur, n)
+	}
+}
