@@ -236,7 +236,8 @@ func TestUnreadableBlocks(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
 	db := openDB(t, mem)
-	noError(advance(db, 1, randomMemory(newRand(t), 400, 1000)))
+	// The data is fixed, because no read may find its block among those that Open has cached.
+	noError(advance(db, 1, randomMemory(rand.New(rand.NewPCG(2, 1)), 400, 1000)))
 	noError(db.Close())
 	for name, read := range map[string]func(*Disk) error{
 		"scan": func(d *Disk) error { return d.ReadAll(t.Context()) },
