@@ -52,7 +52,7 @@ func moveRanges(t *testing.T, from, to *testnode.Node, ranges ...string) {
 	t.Helper()
 	do(t, from, slices.Concat([]string{"CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"}, ranges, []string{"NODE", idOf(t, to)})...)
 	var m map[string]string
-	poll.Succeeds(t, time.Minute, func() error {
+	poll.Succeeds(t, soak.Size(time.Minute, 10*time.Minute), func() error {
 		if m = migrations(t, from)[0]; m["state"] != "success" && m["state"] != "failed" {
 			return fmt.Errorf("%v", m)
 		}
