@@ -1,6 +1,10 @@
 package server
 
-import "golang.org/x/sys/unix"
+import (
+	"golang.org/x/sys/unix"
+
+	"github.com/cairndb/cairn/engine"
+)
 
 func (l *loop) event(ev *unix.EpollEvent) {
 	fd := int(ev.Fd)
@@ -148,7 +152,9 @@ func (l *loop) process(c *conn) {
 		return
 	}
 	if !c.dirty {
-		if len(c.Out.Buf) >= maxReusedOutput && (c.v == ran || c.v == full) && !c.group.joined && !l.x.awaits(c) {
+		// The keymiss events of a read precede its reply, and are published only by a commit.
+		if len(c.Out.Buf) >= maxReusedOutput && (c.v == ran || c.v == full) && !c.group.joined && !l.x.awaits(c) &&
+			!l.x.txn.WantsEvents(engine.EventMissed) {
 			l.proceed(c) // no need to wait, and its buffer can be reused immediately
 			return
 		}

@@ -202,3 +202,21 @@ func TestConcurrentPubSub(t *testing.T) {
 		poll.Until(t, "only two subscribers remain", func() bool { return srv.node.Hub.Mailboxes() == 2 })
 	})
 }
+
+// A keymiss notification precedes the reply of its command, also if the reply is sent early because
+// the output is large.
+func TestKeyMissAfterLargeReply(t *testing.T) {
+	allDrivers(t, func(t *testing.T, s setup) {
+		s.args = append(s.args, "--notify-keyspace-events", "Em")
+		srv := start(t, s)
+		c, subscriber := srv.dial(), srv.dial()
+		const channel = "__keyevent@0__:keymiss"
+		expect(t, subscriber, "SUBSCRIBE "+channel, `*[$"subscribe" $"`+channel+`" :1]`)
+		for range 5 {
+			send(t, c, "COMMAND INFO", "GET absent")
+			skip(t, c, 2)
+			expect(t, subscriber, "PING", `*[$"message" $"`+channel+`" $"absent"]`)
+			skip(t, subscriber, 1)
+		}
+	})
+}
