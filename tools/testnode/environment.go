@@ -26,7 +26,7 @@ func init() {
 // Linux, which a path in t.TempDir can exceed.
 func SocketPath(t testing.TB) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("/tmp", "cairn")
+	dir, err := os.MkdirTemp("/tmp", "cairn") //nolint:usetesting // the path must be short
 	if err != nil {
 		t.Fatal(err)
 	}
