@@ -17,6 +17,10 @@ func TestEmptiedPrimary(t *testing.T) {
 	testnode.Parallel(t)
 	barrier := []string{"--cluster-migration-barrier", "9"}
 	nodes := startUnevenCluster(t, smallFirstNode, barrier...)
+	// A Raft group that forms during CLUSTER REPLICATE briefly lists the replica as a primary.
+	if err := testnode.WaitVoters(nodes, 3, time.Minute); err != nil {
+		t.Fatal(err)
+	}
 	nodes = append(nodes, testnode.StartClusterNodes(t, 1, barrier...)...)
 	manage(t, "add-node", nodes[3].Addr(), nodes[0].Addr(), "--cluster-slave", "--cluster-master-id", idOf(t, nodes[0]))
 	poll.Within(t, "the replica has its primary's data", 30*time.Second, func() bool { return replicationField(t, nodes[3], "master_link_status") == "up" })
