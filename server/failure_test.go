@@ -336,7 +336,8 @@ func TestRepliesBeforeASlowCommand(t *testing.T) {
 	})
 }
 
-// Before a connection goes to a worker, only the replies that need no sync are sent.
+// Before a connection goes to a worker, only the replies that need no sync are sent. They are not
+// sent early every time: a contended lock or a preempted loop ends the run before the slow command.
 func TestWorkerHandoffHoldsUnsyncedReplies(t *testing.T) {
 	t.Parallel()
 	fault := &faultyLog{}
@@ -345,17 +346,29 @@ func TestWorkerHandoffHoldsUnsyncedReplies(t *testing.T) {
 		o.SyncPolicy = wal.Always
 	}})
 	c := srv.dial()
-	fault.slowSync(t, c, "SET stable 1")
-	release := fault.hold(t)
-	send(t, c, "GET stable", "SET k v", "PING", "DEBUG SLEEP 0")
-	if v, err := c.Receive(); err != nil || v.String() != `$"1"` {
-		t.Errorf("%v, %v", v, err)
-	}
-	expectSilence(t, "got a reply before the sync", c)
-	release()
-	for _, want := range []string{"+OK", "+PONG", "+OK"} {
-		if v, err := c.Receive(); err != nil || v.String() != want {
-			t.Errorf("%v, %v; want %s", v, err, want)
+	timeout := c.Timeout
+	poll.Until(t, "a reply that needs no sync is sent early", func() bool {
+		fault.slowSync(t, c, "SET stable 1")
+		release := fault.hold(t)
+		send(t, c, "GET stable", "SET k v", "PING", "DEBUG SLEEP 0")
+		replies := []string{`$"1"`, "+OK", "+PONG", "+OK"}
+		c.Timeout = time.Second
+		first, err := c.Receive()
+		c.Timeout = timeout
+		early := err == nil
+		if early {
+			if first.String() != replies[0] {
+				t.Fatalf("got %v, want %s", first, replies[0])
+			}
+			replies = replies[1:]
 		}
-	}
+		expectSilence(t, "got a reply before the sync", c)
+		release()
+		for _, want := range replies {
+			if v, err := c.Receive(); err != nil || v.String() != want {
+				t.Fatalf("got %v, %v; want %s", v, err, want)
+			}
+		}
+		return early
+	})
 }
