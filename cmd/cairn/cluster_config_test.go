@@ -14,10 +14,16 @@ import (
 // expectOutput runs a command line in this process, and checks its exit code and output.
 func expectOutput(t *testing.T, code int, line string, want ...string) (stdout string) {
 	t.Helper()
-	got, stdout, stderr := runCommand(strings.Split(line, " ")...)
+	return expectOutputOfArgs(t, code, strings.Split(line, " "), want...)
+}
+
+// expectOutputOfArgs is like expectOutput, for arguments that may contain spaces.
+func expectOutputOfArgs(t *testing.T, code int, args []string, want ...string) (stdout string) {
+	t.Helper()
+	got, stdout, stderr := runCommand(args...)
 	for _, text := range want {
 		if got != code || !strings.Contains(stdout+stderr, text) || strings.Contains(stdout+stderr, "s3cret") {
-			t.Fatalf("cairn %s: exit code %d, want %d and %q:\n%s%s", line, got, code, text, stdout, stderr)
+			t.Fatalf("cairn %s: exit code %d, want %d and %q:\n%s%s", strings.Join(args, " "), got, code, text, stdout, stderr)
 		}
 	}
 	return stdout
@@ -86,8 +92,8 @@ func TestStandaloneSettings(t *testing.T) {
 	mustReply(t, conn, "SET", "k", "v")
 	expectOutput(t, exitOK, "cluster status "+n.Addr(), "healthy (standalone", "1 key", " log, ")
 	expectOutput(t, exitFailure, "cluster config set "+n.Addr()+" databases 4 -y", "has keys in database 5")
-	expectOutput(t, exitFailure, "cluster restart "+n.Addr()+" -y --exec true --wait 1s --state "+t.TempDir()+"/state",
-		"unavailable while it restarts", "still the same process")
+	restart := []string{"cluster", "restart", n.Addr(), "-y", "--exec", "true", "--wait", "1s", "--state", t.TempDir() + "/state"}
+	expectOutputOfArgs(t, exitFailure, restart, "unavailable while it restarts", "still the same process")
 }
 
 // TestConfigSetKeepsNodesStartable covers values that are valid, but with which a node cannot start.

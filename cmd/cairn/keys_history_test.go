@@ -14,6 +14,7 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/keyhistory"
 	"github.com/cairndb/cairn/cmd/cairn/internal/restore"
+	"github.com/cairndb/cairn/cmd/cairn/internal/shell"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/tools/poll"
@@ -38,7 +39,7 @@ func keyHistory(t *testing.T, want []keyhistory.Kind, args ...string) *keyhistor
 	return r
 }
 
-// runPrinted runs a command line that keys history has printed, and whose words need no quotes.
+// runPrinted runs a command line as keys history prints it. No word may need an escape sequence.
 func runPrinted(t *testing.T, line string) string {
 	t.Helper()
 	words := regexp.MustCompile(`'[^']*'|\S+`).FindAllString(line, -1)
@@ -251,8 +252,8 @@ func TestKeyHistoryInACluster(t *testing.T) {
 	}, first.Addr(), "k")
 	for line, want := range map[string]string{
 		r.Changes[1].Show: "v1", r.Changes[5].Show: "v3",
-		"cairn keys show " + url + " k --at " + split.Format(time.RFC3339Nano): "v2",
-		"cairn keys show " + first.Addr() + " k":                               "v4",
+		"cairn keys show " + shell.Quote(url) + " k --at " + split.Format(time.RFC3339Nano): "v2",
+		"cairn keys show " + first.Addr() + " k":                                            "v4",
 	} {
 		if got := runPrinted(t, line); !strings.HasSuffix(got, `"`+want+"\"\n") {
 			t.Errorf("%s prints %q, want %s", line, got, want)
