@@ -307,13 +307,17 @@ func TestFollowWhenTargetFails(t *testing.T) {
 func compareAfterCatchUp(t *testing.T, f *followProcess, source, target *testnode.Node) {
 	t.Helper()
 	redis, node := dial(t, source), dial(t, target)
-	mustReply(t, redis, "SET", "the end", "v") // ordered after all other writes
-	poll.Succeeds(t, 60*time.Second, func() error {
-		if v := mustReply(t, node, "GET", "the end"); v.Text != "v" {
-			return fmt.Errorf("the last command has not arrived; output of load:\n%s", f.output(t))
-		}
-		return nil
-	})
+	// The first value may arrive in a snapshot, whose keys are in any order. The second one is then
+	// in the stream, which is ordered after all other writes.
+	for _, value := range []string{"first", "second"} {
+		mustReply(t, redis, "SET", "the end", value)
+		poll.Succeeds(t, 60*time.Second, func() error {
+			if v := mustReply(t, node, "GET", "the end"); v.Text != value {
+				return fmt.Errorf("the last command has not arrived; output of load:\n%s", f.output(t))
+			}
+			return nil
+		})
+	}
 	for _, db := range []string{"2", "1", "0"} {
 		mustReply(t, redis, "SELECT", db)
 		mustReply(t, node, "SELECT", db)
