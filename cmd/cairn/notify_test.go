@@ -3,6 +3,7 @@ package main
 import (
 	"net"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -42,9 +43,13 @@ func TestNotify(t *testing.T) {
 	expect("READY=1\n", "STATUS=Ready")
 	expect(alive)
 	expect(alive)
-	if err := n.Stop(time.Minute); err != nil {
+	// The node blocks if the socket's queue is full, so read while it shuts down.
+	if err := n.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	expect("STATUS=Waiting for replicas", "EXTEND_TIMEOUT_USEC=")
 	expect("STOPPING=1\n", "STATUS=Stopping: ", "EXTEND_TIMEOUT_USEC=")
+	if err := n.Wait(deadline(t, waitTimeout)); err != nil {
+		t.Fatal(err)
+	}
 }
