@@ -51,6 +51,11 @@ func TestSlotsMoveWithTheirDatabases(t *testing.T) {
 			t.Errorf("to a node with one database: %v", m)
 		}
 	}
+	// redis-cli fails while a new node has not learned the owners of all slots.
+	all := append(nodes, others...)
+	if err := testnode.WaitClusterOK(all, time.Minute); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := tryManage(t, "reshard", nodes[0].Addr(), "--cluster-from", idOf(t, nodes[0]), "--cluster-to", idOf(t, nodes[1]), "--cluster-slots", "8", "--cluster-yes"); err == nil {
 		t.Error("redis-cli has moved slots without their other databases")
 	}
@@ -58,7 +63,7 @@ func TestSlotsMoveWithTheirDatabases(t *testing.T) {
 		t.Errorf("the key in database 3: got %q, want three", got)
 	}
 	manage(t, "fix", nodes[0].Addr(), "--cluster-yes")
-	checkCluster(t, append(nodes, others...))
+	checkCluster(t, all)
 }
 
 func startReleasedNode(t *testing.T) *testnode.Node {
