@@ -45,6 +45,10 @@ func caughtUp(t testing.TB, r, p *testServer) {
 		up, _ := r.node.Replication.Link()
 		return up && r.Store().End() >= end
 	})
+	// The log grows before its records are applied, and reads such as DBSIZE lock no slot.
+	txn := r.Store().NewTxn()
+	defer txn.Discard()
+	txn.LockWorld()
 }
 
 // TestReplicaReplacesStore repeatedly turns a primary with its own data into a replica through a
