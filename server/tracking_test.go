@@ -304,6 +304,7 @@ func TestBrokenRedirect(t *testing.T) {
 		_, _ = a.Must("HELLO", "3")
 		expect(t, a, "CLIENT TRACKING ON REDIRECT "+id.Text, "+OK")
 		expect(t, a, "GET k", "_null")
+		expect(t, other, "PING", "+PONG") // the count below must include this client
 		b.Close()
 		poll.Until(t, "the redirect connection is closed", func() bool { return srv.node.Clients.Len() == 2 })
 		expect(t, other, "SET k v", "+OK")
