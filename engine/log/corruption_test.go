@@ -171,11 +171,12 @@ func TestUnrecordedSegment(t *testing.T) {
 	}
 	l.mu.Lock()
 	err := l.beginSegment(0)
+	// The lock keeps the syncer, which beginSegment wakes, from syncing the new segment.
+	crashed := fs.CrashClone(vfs.CrashCloneCfg{})
 	l.mu.Unlock()
 	if err != nil {
 		t.Fatal(err)
 	}
-	crashed := fs.CrashClone(vfs.CrashCloneCfg{})
 	kill(l)
 	if len(segmentFiles(t, crashed)) != 1 {
 		t.Fatal(segmentFiles(t, crashed))
