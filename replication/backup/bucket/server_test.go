@@ -103,16 +103,26 @@ func TestServerKilled(t *testing.T) {
 	testnode.Parallel(t)
 	s := buckettest.StartServer(t, "")
 	failing := make(chan error, 100)
+	reached, dead, listed := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	b := open(t, s.URL(), bucket.Options{OnRetry: func(err error) {
+		select {
+		case <-dead:
+		default:
+			return
+		}
 		select {
 		case failing <- err:
 		default:
+		}
+		// A retry could otherwise complete the upload between the restart and the listing.
+		select {
+		case <-listed:
+		case <-t.Context().Done():
 		}
 	}})
 	const size = 34 << 20
 	data := pattern(size)
 	// The reader blocks in the third part until the server is dead.
-	reached, dead := make(chan struct{}), make(chan struct{})
 	r := io.MultiReader(bytes.NewReader(data[:33<<20]), signal{reached}, wait{dead}, bytes.NewReader(data[33<<20:]))
 	done := make(chan error, 1)
 	go func() {
@@ -132,6 +142,7 @@ func TestServerKilled(t *testing.T) {
 	if got := names(t, again); len(got) != 0 {
 		t.Errorf("listed before the put finished: %q", got)
 	}
+	close(listed)
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
