@@ -28,6 +28,14 @@ type proxy struct {
 	rule func(n int, w http.ResponseWriter, r *http.Request) bool // reports whether it has responded
 }
 
+// privateTransport returns a transport for one test. Closing any httptest.Server closes the idle
+// connections of http.DefaultTransport, which can fail a request of a parallel test.
+func privateTransport(t *testing.T) *http.Transport {
+	transport := new(http.Transport)
+	t.Cleanup(transport.CloseIdleConnections)
+	return transport
+}
+
 // between puts a proxy in front of a bucket's server, and returns it with the proxied URL.
 func between(t *testing.T, inner string, rule func(n int, w http.ResponseWriter, r *http.Request) bool) (*proxy, string) {
 	t.Helper()
@@ -40,6 +48,7 @@ func between(t *testing.T, inner string, rule func(n int, w http.ResponseWriter,
 		t.Fatal(err)
 	}
 	forward := httputil.NewSingleHostReverseProxy(target)
+	forward.Transport = privateTransport(t)
 	forward.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelInfo)
 	p := &proxy{rule: rule}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -180,6 +189,7 @@ func TestLostResponses(t *testing.T) {
 	}
 	var mu sync.Mutex
 	seen := map[string]bool{}
+	transport := privateTransport(t)
 	_, address := between(t, inner, func(_ int, _ http.ResponseWriter, r *http.Request) bool {
 		key := r.Method + r.URL.Path + r.URL.Query().Get("partNumber") + fmt.Sprint(r.URL.Query().Has("uploads"))
 		mu.Lock()
@@ -193,7 +203,7 @@ func TestLostResponses(t *testing.T) {
 		forwarded.RequestURI = ""
 		forwarded.URL.Scheme = "http"
 		forwarded.URL.Host = strings.TrimPrefix(u.Query().Get("endpoint"), "http://")
-		answer, err := http.DefaultTransport.RoundTrip(forwarded)
+		answer, err := transport.RoundTrip(forwarded)
 		if err != nil {
 			t.Error(err)
 		} else {
