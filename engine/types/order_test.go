@@ -132,8 +132,10 @@ func TestOrder(t *testing.T) {
 			if set.order, err = openOrder(tx, slot, id, elements, markers); err != nil {
 				t.Fatal(err)
 			}
-			for range 700 {
+			const steps = 700
+			for step := range steps {
 				switch grow := round < 30; {
+				case len(set.model) == 0 && step == steps-1: // other steps refill an empty collection
 				case !grow && len(set.model) > 0 && round%3 == 0:
 					set.set(t, set.model[0], false)
 				case !grow && len(set.model) > 0:
