@@ -82,6 +82,11 @@ func TestDataCommandsMatchRedis(t *testing.T) {
 				continue // Redis 7.0 rejects these forms; later servers accept them
 			}
 			last = append(last, brief(args))
+			if len(args) == 3 && args[1] == "REFCOUNT" && p.ours.Do("OBJECT", "ENCODING", args[2]).Text == "int" {
+				// Redis shares a small integer that SET has stored, but not the result of COPY.
+				p.same(false, "GET", args[2])
+				p.same(false, "SET", args[2], p.ours.Do("GET", args[2]).Text, "KEEPTTL")
+			}
 			if len(args) > 1 && strings.HasPrefix(args[0], "BIT") {
 				// Since 7.2, BITCOUNT and BITPOS check their arguments also when the key is absent.
 				p.same(false, "SETNX", args[1], "\x01")
