@@ -182,6 +182,9 @@ func (g generator) fill(words string) []string {
 			args[i] = g.pick("i1", "i5", "i8", "i63", "i64", "u1", "u7", "u8", "u63", "u64", "i65", "x8", "u", "i0", "u08")
 		case "O":
 			args[i] = g.pick("#", "") + g.bitOffset()
+			if args[i] == "#-9223372036854775808" { // Redis's multiplication overflows to offset 0
+				args[i] = "#-1"
+			}
 		}
 	}
 	if g.IntN(40) == 0 && len(args) > 1 && args[0] != "SCAN" {
