@@ -302,11 +302,19 @@ var fromValkey = []Difference{
 	},
 	{
 		Name:     "floating-point syntax",
-		Cairn:    "Scores and coordinates can be hexadecimal, and range limits can start with a space.",
+		Cairn:    "Scores, coordinates and distances can be hexadecimal, and range limits can start with a space.",
 		Note:     "They are rejected.",
 		diverges: true,
 		match: func(x Exchange) bool {
-			return fails(x.Oracle, "not a valid float", "not a float") && slices.ContainsFunc(x.Args, lenientFloat)
+			return fails(x.Oracle, "not a valid float", "not a float", "need numeric") && slices.ContainsFunc(x.Args, lenientFloat)
+		},
+	},
+	{
+		Name:  "extra pause arguments",
+		Cairn: "`CLIENT PAUSE` rejects more than two arguments.",
+		Note:  "It accepts them.",
+		match: func(x Exchange) bool {
+			return Is(x.Args, "client", "pause") && len(x.Args) > 4 && fails(x.Cairn, "wrong number of arguments")
 		},
 	},
 	{
