@@ -25,49 +25,51 @@ func (f *Fetcher) OpenImage(ctx context.Context, dir string, line *repo.RestoreL
 	if f.FS == nil {
 		f.FS = vfs.Default
 	}
+	if f.Done == nil {
+		f.Done = new(atomic.Int64)
+	}
 	snap, err := repo.Get[repo.Snapshot](ctx, f.Bucket, line.Snapshot.Name())
 	if err != nil {
 		return nil, err
+	}
+	files := o
+	files.FS, files.ReadOnly = newImageFS(ctx, f, f.FS.PathJoin(dir, "store"), snap), true
+	// The filtered records get new offsets, so the log must start exactly where the files end. That
+	// can be later than the snapshot's start; see engine.Checkpoint.
+	applied, err := engine.AppliedOffset(dir, files)
+	if err != nil {
+		return nil, err
+	}
+	if applied < snap.Start.Offset || applied > snap.Until {
+		return nil, fmt.Errorf("%w: the snapshot's files cover the log up to %d, but its log is %d to %d",
+			engine.ErrCorrupt, applied, snap.Start.Offset, snap.Until)
 	}
 	store, log := engine.Incoming(dir, f.FS)
 	if err := f.FS.MkdirAll(store, 0o755); err != nil {
 		return nil, err
 	}
-	if err := f.slotLog(ctx, log, snap, line, slots); err != nil {
+	if err := f.slotLog(ctx, log, wal.Start{Offset: applied, Terms: snap.Terms.Before(applied)}, line, slots); err != nil {
 		return nil, err
 	}
 	o.FS, o.ReadOnly = f.FS, false
 	if err := engine.Install(dir, o); err != nil {
 		return nil, err
 	}
-	o.FS, o.ReadOnly = newImageFS(ctx, f, f.FS.PathJoin(dir, "store"), snap), true
 	for _, r := range slots.Ranges() {
 		for slot := int(r.First); slot <= int(r.Last); slot++ {
-			o.OnlySlots = append(o.OnlySlots, uint16(slot))
+			files.OnlySlots = append(files.OnlySlots, uint16(slot))
 		}
 	}
-	image, err := engine.Open(dir, o)
-	if err != nil {
-		return nil, err
-	}
-	// The filtered records get new offsets, so records that the files already contain could not be
-	// distinguished from later ones.
-	if from := image.Stats().Recovery.From; from != snap.Start.Offset {
-		return nil, errors.Join(fmt.Errorf("%w: the snapshot's files cover the log up to %d instead of %d", engine.ErrCorrupt, from, snap.Start.Offset), image.Close())
-	}
-	return image, nil
+	return engine.Open(dir, files)
 }
 
-// slotLog creates a log that continues the snapshot with the records that affect the slots.
-func (f *Fetcher) slotLog(ctx context.Context, dir string, snap *repo.Snapshot, line *repo.RestoreLine, slots *slotmap.Set) error {
-	log, err := wal.Create(dir, snap.LogStart(), wal.Options{FS: f.FS, SegmentSize: f.LogSegmentBytes, Policy: wal.No})
+// slotLog creates a log of the records after start that affect the slots.
+func (f *Fetcher) slotLog(ctx context.Context, dir string, start wal.Start, line *repo.RestoreLine, slots *slotmap.Set) error {
+	log, err := wal.Create(dir, start, wal.Options{FS: f.FS, SegmentSize: f.LogSegmentBytes, Policy: wal.No})
 	if err != nil {
 		return err
 	}
-	if f.Done == nil {
-		f.Done = new(atomic.Int64)
-	}
-	if err = f.fill(ctx, &slotSink{log: log, slots: slots, end: snap.Start.Offset, limit: f.MaxImageLog}, line); err == nil {
+	if err = f.fill(ctx, &slotSink{log: log, slots: slots, end: start.Offset, limit: f.MaxImageLog}, line); err == nil {
 		err = log.Sync()
 	}
 	return errors.Join(err, log.Close())
