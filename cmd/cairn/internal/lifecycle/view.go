@@ -271,6 +271,21 @@ func (v *view) checkQuorum() error {
 	return nil
 }
 
+// checkGroupSettled returns an error unless the Raft group has a leader and an odd number of
+// voters. An even number means that another change follows, which may remove the leader. While a
+// node is down, the group may be unable to make that change, so there is nothing to wait for.
+func (v *view) checkGroupSettled() error {
+	voters := len(v.voters())
+	switch {
+	case voters == 0 || len(v.filter((*node).live)) < len(v.nodes):
+	case voters%2 == 0:
+		return fmt.Errorf("the Raft group has %d voters, and has yet to add or remove one", voters)
+	case !slices.ContainsFunc(v.nodes, func(n *node) bool { return n.fields["cluster_group_state"] == "leader" }):
+		return errors.New("the Raft group has no leader")
+	}
+	return nil
+}
+
 // checkSettled returns an error unless all slots are served and all live nodes list the same
 // members in the same roles.
 func (v *view) checkSettled() error {
