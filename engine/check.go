@@ -9,7 +9,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -73,6 +75,7 @@ func Check(ctx context.Context, dir string, o Options) (*Report, error) {
 // does, and checks that:
 //
 //   - every record in the log and the store decodes and has a valid checksum;
+//   - so has every block of every table, including the filters;
 //   - the counters match the stored keys;
 //   - the expiry index lists exactly the keys that expire;
 //   - every sub-key belongs to a value or to a dead id;
@@ -88,7 +91,10 @@ func (s *Store) Check(ctx context.Context) (*Report, error) {
 	if err := c.checkLog(); err != nil {
 		return c.r, err
 	}
-	return c.r, c.checkStore()
+	if err := c.checkStore(); err != nil {
+		return c.r, err
+	}
+	return c.r, c.checkTables()
 }
 
 // checker holds the state of one run of Check.
@@ -269,6 +275,21 @@ func (c *checker) checkStore() error {
 		}
 	}
 	return nil
+}
+
+// checkTables verifies the blocks that checkStore does not read. It reports only files that no
+// problem names yet.
+func (c *checker) checkTables() error {
+	failed, err := c.s.db.VerifyTables(c.ctx, func(done, total int64) {
+		c.s.o.progress("checking the tables", uint64(done), uint64(total))
+	})
+	for _, name := range slices.Sorted(maps.Keys(failed)) {
+		file := "file " + name
+		if !slices.ContainsFunc(c.r.Problems, func(p string) bool { return strings.Contains(p, file) }) {
+			c.r.problem("%s is corrupt: %v", file, failed[name])
+		}
+	}
+	return err
 }
 
 // checkFrom checks every key, starting at a slot. On error it returns the slot of the key whose

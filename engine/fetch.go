@@ -14,7 +14,8 @@ import (
 // disk works. Fetching is only an optimization: a record that could not be fetched, or is evicted
 // again, is read by the transaction that needs it, which also reports any error.
 //
-// A Fetcher belongs to one goroutine at a time. It may serve several stores, and outlive them.
+// A Fetcher belongs to one goroutine, and can pass to another only while its Backlog is 0. It may
+// serve several stores, and outlive them.
 type Fetcher struct {
 	queue   diskio.Queue
 	decoder tables.Decoder
@@ -179,6 +180,10 @@ func (f *Fetcher) Submit() {
 		if x.buffer = f.buffer(x.ReadLen()); x.Prepare(x.buffer) {
 			f.inFlight++
 			f.queue.Add(&x.Request)
+		} else if x.Busy() && f.inFlight > 0 { // the reads in flight will free descriptors
+			f.releaseBuffer(x)
+			f.requeue(x)
+			break
 		} else {
 			f.advance(x)
 		}
@@ -194,6 +199,19 @@ func (f *Fetcher) buffer(length int) []byte {
 	b := f.buffers[last]
 	f.buffers = f.buffers[:last]
 	return b
+}
+
+func (f *Fetcher) releaseBuffer(x *fetch) {
+	if len(x.buffer) == fetchBuffer {
+		f.buffers = append(f.buffers, x.buffer)
+	}
+	x.buffer = nil
+}
+
+// requeue returns a fetch that has had its turn to the backlog, with priority.
+func (f *Fetcher) requeue(x *fetch) {
+	f.backlog++
+	f.waiting[0].push(x)
 }
 
 // Complete processes up to limit finished reads, and calls done for each group that has no pending
@@ -258,14 +276,10 @@ func (f *Fetcher) advance(x *fetch) {
 		}
 	}
 	status := x.Continue(&f.decoder)
-	if len(x.buffer) == fetchBuffer {
-		f.buffers = append(f.buffers, x.buffer)
-	}
-	x.buffer = nil
+	f.releaseBuffer(x)
 	switch status {
 	case tables.NeedsRead:
-		f.backlog++
-		f.waiting[0].push(x)
+		f.requeue(x)
 		return
 	case tables.Found:
 		x.fill(x.Value)

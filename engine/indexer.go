@@ -65,7 +65,7 @@ func (t *Txn) notifyFlushing(db int) error {
 
 // Resources are the parts of a store that its indexes share.
 type Resources struct {
-	FS       vfs.FS
+	FS       vfs.FS // its open tables count against Options.MaxOpenFiles
 	Cache    *pebble.Cache
 	ReadOnly bool
 	Clean    bool // the store's last close was clean
@@ -73,7 +73,7 @@ type Resources struct {
 
 // Resources returns the store's resources. They are valid until it is closed.
 func (s *Store) Resources() Resources {
-	return Resources{FS: s.o.FS, Cache: s.db.Cache(), ReadOnly: s.o.ReadOnly, Clean: s.recovery.Clean}
+	return Resources{FS: s.db.LimitedFS(), Cache: s.db.Cache(), ReadOnly: s.o.ReadOnly, Clean: s.recovery.Clean}
 }
 
 // SearchDir returns the directory of the search indexes, which may not exist. If indexes have

@@ -43,6 +43,9 @@ type Options struct {
 	// DiskReads selects how a batch of reads is issued: auto, uring, aio, threads, or sync for one
 	// at a time.
 	DiskReads string
+	// DisableTableReader makes point reads and scans go through Pebble and its block cache, instead
+	// of reading the files directly. IndexBytes, BufferedBytes and DiskReads then do not affect them.
+	DisableTableReader bool
 	// MemTableBytes is the size of a memtable. Together with MemTables, it bounds the amount of log
 	// that recovery replays.
 	MemTableBytes int64
@@ -61,7 +64,8 @@ type Options struct {
 	settleTime time.Duration
 	// Compactions is the maximum number of concurrent compactions.
 	Compactions int
-	// MaxOpenFiles limits the number of Pebble's files that are open.
+	// MaxOpenFiles limits the file descriptors of Pebble's files, including those of the search
+	// indexes. A small value is exceeded if the files that Compactions write need more.
 	MaxOpenFiles int
 	// LogSegmentBytes is the size of a log segment.
 	LogSegmentBytes int64
@@ -222,6 +226,7 @@ func (o *Options) lsmOptions(dir datadir.Dir, failure *storeerr.Failure) lsm.Opt
 		Logger:        o.Logger,
 		Failure:       failure,
 		Ballast:       dir.Join(datadir.BallastFile),
+		DisableTables: o.DisableTableReader,
 		IndexBytes:    o.IndexBytes,
 		BufferedBytes: o.BufferedBytes,
 		OnIndexBytes:  o.OnIndexBytes,

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/engine/internal/lsm"
+	"github.com/cairndb/cairn/engine/internal/tables"
 	wal "github.com/cairndb/cairn/engine/log"
 )
 
@@ -15,7 +16,7 @@ type Stats struct {
 	ExpiredFields      uint64 // hash fields and set members
 	ReclaimedIDs       uint64 // dead ids whose sub-keys were removed
 	ReclaimQueue       int    // slots awaiting reclamation
-	Corruptions        uint64 // encounters with corrupt files
+	Corruptions        uint64 // files that were found to be corrupt
 	CorruptRecords     uint64 // unreadable records skipped by expiry or reclamation
 	BackgroundErrors   uint64
 	Failed             bool
@@ -64,6 +65,17 @@ type Stats struct {
 	Stalls             uint64
 	StallTime          time.Duration
 	Limit              LimitStats
+	TableReader        TableReaderStats
+}
+
+// TableReaderStats describe the reader that bypasses Pebble. The counts are of errors after which
+// it has left a read, or a file, to Pebble.
+type TableReaderStats struct {
+	Enabled          bool
+	IOErrors         uint64
+	ChecksumErrors   uint64
+	FormatErrors     uint64 // intact data that it could not decode
+	DescriptorErrors uint64 // all its file descriptors were in use
 }
 
 // ResetStats resets the counters that CONFIG RESETSTAT clears.
@@ -125,6 +137,13 @@ func (s *Store) Stats() Stats {
 		st.IndexBytes, st.IndexMax, st.IndexMissing = t.IndexBytes+t.FilterBytes, s.o.IndexBytes, t.MissingBytes
 		st.DirectBytes, st.BlockReads = t.DirectBytes, t.BlockReads
 		st.MemoryBudget += st.IndexBytes
+		st.TableReader = TableReaderStats{
+			Enabled:          true,
+			IOErrors:         t.Errors[tables.Unreadable],
+			ChecksumErrors:   t.Errors[tables.Corrupt],
+			FormatErrors:     t.Errors[tables.Undecodable],
+			DescriptorErrors: t.Errors[tables.Busy],
+		}
 	}
 	return st
 }

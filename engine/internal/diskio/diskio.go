@@ -3,6 +3,7 @@
 // A Queue keeps many reads in flight for one goroutine. It uses io_uring where the kernel permits
 // it, otherwise Linux's older asynchronous I/O, and otherwise a pool of threads. A File can bypass
 // the page cache, which saves the CPU time of caching pages that are unlikely to be read again.
+// A Limiter bounds the descriptors of the open files.
 package diskio
 
 import (
@@ -27,7 +28,8 @@ const (
 // Depth is the largest number of reads that a Queue may have in flight.
 const Depth = 128
 
-// A Queue belongs to one goroutine at a time.
+// A Queue belongs to one goroutine, and can pass to another only while no request is outstanding.
+// Until then, the goroutine may be locked to its thread.
 type Queue interface {
 	// Add queues a read. The request and its buffer belong to the queue until Reap returns it.
 	Add(*Request)

@@ -17,8 +17,8 @@ type File struct {
 
 // Open opens a file. System calls are used directly only for vfs.Default, because any other file
 // system may wrap its reads.
-func Open(fs vfs.FS, name string) (*File, error) {
-	f, err := fs.Open(name, vfs.RandomReadsOption)
+func Open(fs vfs.FS, name string, opts ...vfs.OpenOption) (*File, error) {
+	f, err := fs.Open(name, opts...)
 	if err != nil {
 		return nil, err
 	}
@@ -31,6 +31,9 @@ func Open(fs vfs.FS, name string) (*File, error) {
 
 // Close closes the file. No read may be in flight.
 func (f *File) Close() error { return f.file.Close() }
+
+// Unwrap returns the underlying file. It accepts unaligned reads unless direct I/O is on.
+func (f *File) Unwrap() vfs.File { return f.file }
 
 // Direct reports whether reads bypass the page cache.
 func (f *File) Direct() bool { return f.direct.Load() }

@@ -3,6 +3,7 @@ package diskio
 import (
 	"errors"
 	"os"
+	"runtime"
 	"sync/atomic"
 	"unsafe"
 
@@ -58,6 +59,10 @@ type completion struct {
 }
 
 // ring is a Queue on io_uring. The rings have space for Depth requests, so neither overflows.
+//
+// The kernel posts a completion from the thread that has submitted the read, and cannot do so while
+// that thread is in fsync or another uninterruptible call. The goroutine is therefore locked to its
+// thread while reads are in flight, which keeps other goroutines off that thread.
 type ring struct {
 	fd                             int
 	mappings                       [][]byte
@@ -142,6 +147,9 @@ func (r *ring) Add(req *Request) {
 		r.done = append(r.done, req)
 		return
 	}
+	if len(r.free) == Depth {
+		runtime.LockOSThread()
+	}
 	index := r.free[len(r.free)-1]
 	r.free, r.inFlight[index] = r.free[:len(r.free)-1], req
 	r.added = append(r.added, req)
@@ -190,6 +198,9 @@ func (r *ring) collect() {
 func (r *ring) complete(index uint64, result int32) {
 	req := r.inFlight[index]
 	r.inFlight[index], r.free = nil, append(r.free, index)
+	if len(r.free) == Depth {
+		runtime.UnlockOSThread()
+	}
 	req.finishSyscall(int64(result))
 	r.done = append(r.done, req)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/storefs"
+	"github.com/cairndb/cairn/engine/internal/tables"
 	"github.com/cairndb/cairn/engine/wake"
 )
 
@@ -109,11 +110,34 @@ func (d *DB) ShouldLog(subject string) bool {
 	return true
 }
 
-// noteCorrupt counts and logs an encounter with a corrupt file.
+// noteCorrupt logs a corrupt file, and counts it the first time.
 func (d *DB) noteCorrupt(path string, err error) {
-	d.corruptions.Add(1)
-	if d.ShouldLog(path) {
+	name := d.o.FS.PathBase(path)
+	if _, known := d.corruptFiles.LoadOrStore(name, true); !known {
+		d.corruptions.Add(1)
+	}
+	if d.ShouldLog(name) {
 		d.o.Logger.Error("store: corrupt file", "path", path, "err", err)
+	}
+}
+
+// noteTableError logs an error of the table set. Except for corruption, a cause usually affects
+// many files, so its messages share one limit.
+func (d *DB) noteTableError(path string, cause tables.Cause, err error) {
+	var message string
+	switch cause {
+	case tables.Corrupt:
+		d.noteCorrupt(path, err)
+		return
+	case tables.Unreadable:
+		message = "store: the table reader failed to read a file; falling back to Pebble"
+	case tables.Undecodable:
+		message = "store: the table reader failed to decode a file; falling back to Pebble"
+	case tables.Busy:
+		message = "store: the table reader is out of file descriptors; raise store-open-files and ulimit -n"
+	}
+	if d.ShouldLog(message) {
+		d.o.Logger.Warn(message, "path", path, "err", err)
 	}
 }
 

@@ -4,8 +4,10 @@
 package lsm
 
 import (
+	"context"
 	"encoding/binary"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -42,6 +44,8 @@ type Options struct {
 	// all. It may be nil, and may be called before Open returns.
 	Load func() (load compaction.Load, paced bool)
 
+	// DisableTables makes all reads go through Pebble.
+	DisableTables bool
 	// IndexBytes, BufferedBytes and OnIndexBytes configure the table set. See engine.Options.
 	IndexBytes    int64
 	BufferedBytes int64
@@ -53,6 +57,8 @@ type DB struct {
 	*pebble.DB
 	o  Options
 	fs *storefs.FS
+	// limitedFS is Options.FS, with the limit on open files.
+	limitedFS vfs.FS
 	// comparer is the comparer that the store was created with.
 	comparer *pebble.Comparer
 	cache    *pebble.Cache
@@ -64,6 +70,7 @@ type DB struct {
 	// rewriteAfter is the earliest time for the next blob file rewrite, in unix nanoseconds.
 	rewriteAfter atomic.Int64
 	logLimiter   logLimiter
+	corruptFiles sync.Map // the set of their names
 
 	changes, metricsCalls, backgroundErrors, corruptions atomic.Uint64
 }
@@ -79,6 +86,16 @@ func (d *DB) Cache() *pebble.Cache { return d.cache }
 
 // FS returns the file system that Pebble uses.
 func (d *DB) FS() *storefs.FS { return d.fs }
+
+// LimitedFS returns Options.FS for another Pebble instance, whose tables then share the descriptors
+// of this one.
+func (d *DB) LimitedFS() vfs.FS { return d.limitedFS }
+
+// VerifyTables verifies every block of every table. It returns the errors by file name.
+func (d *DB) VerifyTables(ctx context.Context, progress func(done, total int64)) (map[string]error, error) {
+	v := tables.Verifier{DB: d.DB, FS: d.fs, Dir: d.o.Dir, Reader: d.readerOptions(), Progress: progress}
+	return v.Run(ctx, nil, nil)
+}
 
 // Tables returns the table set for point reads, or nil if they must all go through Pebble.
 func (d *DB) Tables() *tables.Set { return d.tables }
@@ -132,7 +149,7 @@ func (d *DB) lowSpace() bool { return d.o.LowSpace != nil && d.o.LowSpace.Load()
 type Stats struct {
 	Changes          uint64 // finished flushes and compactions
 	BackgroundErrors uint64
-	Corruptions      uint64 // encounters with corrupt files
+	Corruptions      uint64 // files that were found to be corrupt
 	MetricsCalls     uint64
 }
 

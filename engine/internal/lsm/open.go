@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"github.com/cairndb/cairn/engine/internal/compaction"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
@@ -16,14 +17,15 @@ import (
 
 // Open opens or creates the Pebble instance in o.Dir.
 func Open(o Options) (*DB, error) {
-	disk := o.FS
+	d := &DB{o: o, comparer: comparer, flushed: make(chan struct{}, 1)}
+	d.limitedFS = storefs.Limit(o.FS, o.pebbleFiles())
+	disk := d.limitedFS
 	if o.ReadOnly {
 		var err error
-		if disk, err = storefs.NewScratch(o.FS, o.Dir); err != nil {
+		if disk, err = storefs.NewScratch(disk, o.Dir); err != nil {
 			return nil, err
 		}
 	}
-	d := &DB{o: o, comparer: comparer, flushed: make(chan struct{}, 1)}
 	d.fs = storefs.New(disk, storefs.Options{
 		Log: o.Log, Ballast: o.Ballast, Lagging: o.Lagging, Failure: o.Failure, OnCorrupt: d.noteCorrupt,
 	})
@@ -48,6 +50,25 @@ func Open(o Options) (*DB, error) {
 	return d, nil
 }
 
+// tableFiles returns the part of MaxOpenFiles that the table set reads through.
+func (o *Options) tableFiles() int {
+	if o.ReadOnly || o.DisableTables {
+		return 0
+	}
+	return o.MaxOpenFiles / 2
+}
+
+// pebbleFiles returns the part of MaxOpenFiles that Pebble reads tables and blob files through.
+func (o *Options) pebbleFiles() int {
+	const (
+		perJob = 2 // a flush or compaction writes a table and a blob file
+		// other covers the directories and MANIFESTs, and the file that the table set is loading.
+		other = 12
+		least = 8
+	)
+	return max(o.MaxOpenFiles-o.tableFiles()-perJob*(o.Compactions+1)-other, least)
+}
+
 // isMissingFile reports whether opening the store failed because a file is missing or has the wrong
 // size.
 func isMissingFile(err error) bool {
@@ -58,6 +79,7 @@ func isMissingFile(err error) bool {
 func (d *DB) pebbleOptions() *pebble.Options {
 	po := d.o.pebbleOptions(d.comparer)
 	po.FS, po.Logger, po.EventListener = d.fs, pebbleLogger{d}, d.events()
+	po.MaxOpenFiles = d.o.pebbleFiles()
 	po.DisableAutomaticCompactions = d.o.ReadOnly
 	po.DisableTableStats = d.o.ReadOnly // only compactions need them
 	po.Experimental.CompactionScheduler = compaction.NewScheduler(d.o.Compactions, d.CompactionLoad)
@@ -106,20 +128,25 @@ func (d *DB) openPebble(po *pebble.Options) (*pebble.DB, error) {
 // newTableSet returns the Set for the store's files, or nil if it cannot have one: a read-only
 // store has no workers, and the legacy comparer's filters hold prefixes.
 func (d *DB) newTableSet() *tables.Set {
-	if d.o.ReadOnly || d.comparer != comparer {
+	if d.o.DisableTables || d.o.ReadOnly || d.comparer != comparer {
 		return nil
 	}
-	po := d.pebbleOptions()
-	po.EnsureDefaults()
 	return tables.NewSet(tables.Options{
 		FS:            d.o.FS,
 		Dir:           d.o.Dir,
-		Reader:        po.MakeReaderOptions(),
+		Reader:        d.readerOptions(),
 		MemoryBytes:   d.o.IndexBytes,
 		BufferedBytes: d.o.BufferedBytes,
-		MaxOpenFiles:  d.o.MaxOpenFiles / 2,
+		MaxOpenFiles:  d.o.tableFiles(),
 		OnMemory:      d.o.OnIndexBytes,
+		OnError:       d.noteTableError,
 	})
+}
+
+func (d *DB) readerOptions() sstable.ReaderOptions {
+	po := d.o.pebbleOptions(d.comparer)
+	po.EnsureDefaults()
+	return po.MakeReaderOptions()
 }
 
 // checkBlobFiles verifies that every blob file in the MANIFEST exists, as Pebble does for sstables.

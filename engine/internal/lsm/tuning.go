@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable"
 
+	"github.com/cairndb/cairn/engine/internal/tables"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -33,12 +34,8 @@ type Tuning struct {
 func (t Tuning) LastLevel() (sstable.WriterOptions, int64) {
 	po := t.pebbleOptions(comparer)
 	po.EnsureDefaults()
-	format := po.FormatMajorVersion.MaxTableFormat()
-	if columnar := po.Experimental.EnableColumnarBlocks; columnar == nil || !columnar() {
-		format = sstable.TableFormatPebblev4 // as in pebble.DB.TableFormat
-	}
 	last := len(po.Levels) - 1
-	return po.MakeWriterOptions(last, format), po.TargetFileSizes[last]
+	return po.MakeWriterOptions(last, po.FormatMajorVersion.MaxTableFormat()), po.TargetFileSizes[last]
 }
 
 // valueSeparationPolicy keeps values of a few hundred bytes or more out of the LSM levels.
@@ -72,12 +69,10 @@ func (d *DB) valueSeparationPolicy() pebble.ValueSeparationPolicy {
 // docs/internals/decisions.md for the measurements behind them.
 func (t Tuning) pebbleOptions(comparer *pebble.Comparer) *pebble.Options {
 	po := &pebble.Options{
-		Comparer:           comparer,
-		FormatMajorVersion: pebble.FormatNewest,
-		DisableWAL:         true,
-		CacheSize:          t.CacheBytes,
-		MaxOpenFiles:       t.MaxOpenFiles / 2, // package tables has the other half
-		MemTableSize:       uint64(t.MemTableBytes),
+		Comparer:     comparer,
+		DisableWAL:   true,
+		CacheSize:    t.CacheBytes,
+		MemTableSize: uint64(t.MemTableBytes),
 		// Admission control stalls writers before Pebble would, because Pebble would block them
 		// under their locks.
 		MemTableStopWritesThreshold: 2*t.MemTables + 8,
@@ -90,6 +85,7 @@ func (t Tuning) pebbleOptions(comparer *pebble.Comparer) *pebble.Options {
 		FlushDelayDeleteRange:      10 * time.Second,
 		CompactionConcurrencyRange: func() (int, int) { return 1, t.Compactions },
 	}
+	tables.SetFormat(po)
 	if !UsesC {
 		po.AllocatorSizeClasses = heapSizeClasses()
 	}

@@ -52,15 +52,22 @@ func (d *Decoder) decode(stored []byte, h block.Handle, maxLen int) ([]byte, err
 	// After a mismatch, block.ValidateChecksum tries every bit flip, which can take seconds.
 	d.checksummer.Init(block.ChecksumTypeCRC32c)
 	if d.checksummer.Checksum(stored[:h.Length], stored[h.Length]) != binary.LittleEndian.Uint32(stored[h.Length+1:]) {
-		return nil, errChecksum
+		return nil, fmt.Errorf("%w in the block at offset %d", errChecksum, h.Offset)
 	}
-	compression, stored := block.CompressionIndicator(stored[h.Length]), stored[:h.Length]
+	data, err := d.decompress(block.CompressionIndicator(stored[h.Length]), stored[:h.Length], maxLen)
+	if err != nil && !errors.Is(err, errDeclined) {
+		err = fmt.Errorf("%w: the block at offset %d: %w", errFormat, h.Offset, err)
+	}
+	return data, err
+}
+
+func (d *Decoder) decompress(compression block.CompressionIndicator, stored []byte, maxLen int) ([]byte, error) {
 	n, err := block.DecompressedLen(compression, stored)
 	if err != nil {
 		return nil, err
 	}
 	if n < 0 || n > maxLen {
-		return nil, errTooLarge
+		return nil, errDeclined
 	}
 	if cap(d.block) < n+zstdSlack {
 		d.block = make([]byte, max(n+zstdSlack, 16<<10))
@@ -84,18 +91,13 @@ func (d *Decoder) decode(stored []byte, h block.Handle, maxLen int) ([]byte, err
 	return out, err
 }
 
-var (
-	errTooLarge = errors.New("the block is too large")
-	errChecksum = errors.New("the block's checksum does not match")
-)
-
 // maxMetadataBlock bounds an index or filter block.
 const maxMetadataBlock = 256 << 20
 
 // readBlock reads and decodes a block of a file's metadata.
 func (d *Decoder) readBlock(f io.ReaderAt, h block.Handle) ([]byte, error) {
 	if h.Length > maxMetadataBlock {
-		return nil, errTooLarge
+		return nil, fmt.Errorf("%w: a block of %d bytes", errFormat, h.Length)
 	}
 	n := int(h.Length + block.TrailerLen)
 	stored := d.inputBuffer(n)[:n]

@@ -2,7 +2,6 @@ package tables
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -57,7 +56,7 @@ func (s *Set) Run(db *pebble.DB, stop <-chan struct{}, yield func()) {
 		if first {
 			l.deadline = time.Now().Add(firstRounds)
 		}
-		l.refresh(db)
+		l.refresh(func() (*version, error) { return currentVersion(db) })
 		if first = first && l.incomplete; l.incomplete {
 			continue
 		}
@@ -91,42 +90,25 @@ type source struct {
 }
 
 // refresh publishes a layout of the current version.
-func (l *loader) refresh(db *pebble.DB) {
+func (l *loader) refresh(current func() (*version, error)) {
 	l.incomplete, l.live, l.stats = false, map[string]bool{}, Stats{}
 	flushed := l.set.flushed.Load() // before the version, which then has at least these flushes
-	version := db.DebugCurrentVersion()
-	// The iterator holds a reference to the version, which keeps its metadata and its files.
-	pin, err := db.NewIter(nil)
+	v, err := current()
 	if err != nil {
+		l.set.report(l.set.o.Dir, err)
 		return
 	}
-	defer pin.Close()
-	if version != db.DebugCurrentVersion() {
-		l.incomplete = true
-		return
-	}
-	levels := slices.Clone(version.L0SublevelFiles)
-	slices.Reverse(levels)
-	for i := 1; i < len(version.Levels); i++ {
-		levels = append(levels, version.Levels[i].Slice())
-	}
+	defer v.pin.Close()
 	next := &layout{blobs: map[uint64]*blobFile{}}
 	var upper, last []source
-	for i, level := range levels {
-		run, sources := make([]span, 0, level.Len()), &upper
-		if i == len(levels)-1 {
+	for i, level := range v.runs {
+		run, sources := make([]span, len(level)), &upper
+		if i == len(v.runs)-1 {
 			sources = &last
 		}
-		for m := range level.All() {
-			largest := m.Largest()
-			s := span{smallest: m.Smallest().UserKey, largest: largest.UserKey, excludesLargest: largest.IsExclusiveSentinel()}
-			s.low, s.high = abbreviate(s.smallest), abbreviate(s.largest)
-			for _, ref := range m.BlobReferences {
-				s.blobIDs = append(s.blobIDs, uint64(ref.FileID))
-			}
-			run = append(run, s)
-			size := int64(m.TableBacking.Size)
-			*sources = append(*sources, source{&run[len(run)-1], l.path(m.TableBacking.DiskFileNum.String() + ".sst"), size, l.count(size)})
+		for j, t := range level {
+			run[j] = t.span
+			*sources = append(*sources, source{&run[j], l.path(t.name), t.size, l.count(t.size)})
 		}
 		if len(run) > 0 {
 			next.runs = append(next.runs, run)
@@ -141,9 +123,8 @@ func (l *loader) refresh(db *pebble.DB) {
 	for _, s := range last {
 		l.addTable(s)
 	}
-	for m := range version.BlobFiles.All() {
-		size := int64(m.Physical.Size)
-		next.blobs[uint64(m.FileID)] = l.addBlob(l.path(m.Physical.FileNum.String()+".blob"), size, l.count(size))
+	for _, b := range v.blobs {
+		next.blobs[b.id] = l.addBlob(l.path(b.name), b.size, l.count(b.size))
 	}
 	for _, s := range last {
 		l.addFilter(s)
@@ -184,7 +165,8 @@ func (l *loader) load(name string, read func(vfs.File) error) bool {
 	}
 	l.yield()
 	delete(l.failed, name)
-	if err := l.set.withFile(name, read); err != nil {
+	if err := withFile(l.set.o.FS, name, read); err != nil {
+		l.set.report(name, err)
 		l.failed[name] = time.Now()
 		return false
 	}
@@ -199,7 +181,7 @@ func (l *loader) addTable(s source) {
 			t = nil
 			l.forget(s.name)
 		} else if t == nil {
-			t = &table{file: file{name: s.name}}
+			t = &table{file: l.set.newFile(s.name)}
 			if !l.load(s.name, func(f vfs.File) error { return t.load(f, l.set.o.Reader, &l.decoder) }) {
 				t = nil
 			}
@@ -210,7 +192,7 @@ func (l *loader) addTable(s source) {
 		}
 		l.tables[s.name] = t
 		l.stats.IndexBytes += t.bytes
-		l.set.files.setDirect(&t.file, s.direct)
+		t.SetDirect(s.direct)
 	}
 	s.table = t
 }
@@ -235,7 +217,7 @@ func (l *loader) addFilter(s source) {
 
 func (l *loader) addBlob(name string, size int64, direct bool) *blobFile {
 	l.live[name] = true
-	b := cmp.Or(l.blobs[name], &blobFile{file: file{name: name}})
+	b := cmp.Or(l.blobs[name], &blobFile{file: l.set.newFile(name)})
 	if !l.fits(1) || l.blobs[name] == nil && !l.load(name, func(f vfs.File) error { return b.load(f, &l.decoder) }) {
 		l.forget(name)
 		l.stats.MissingBytes += size >> 10
@@ -243,17 +225,17 @@ func (l *loader) addBlob(name string, size int64, direct bool) *blobFile {
 	}
 	l.blobs[name] = b
 	l.stats.IndexBytes += b.bytes
-	l.set.files.setDirect(&b.file, direct)
+	b.SetDirect(direct)
 	return b
 }
 
 // forget drops the metadata of a file and closes it.
 func (l *loader) forget(name string) {
 	if t := l.tables[name]; t != nil {
-		l.set.files.retire(&t.file)
+		t.Close()
 	}
 	if b := l.blobs[name]; b != nil {
-		l.set.files.retire(&b.file)
+		b.Close()
 	}
 	delete(l.tables, name)
 	delete(l.blobs, name)

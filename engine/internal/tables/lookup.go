@@ -2,6 +2,7 @@ package tables
 
 import (
 	"bytes"
+	"errors"
 	"sort"
 
 	"github.com/cockroachdb/pebble/v2/sstable/block"
@@ -45,7 +46,7 @@ type Lookup struct {
 	dead *tombstone // its range deletion that covers the key, if any
 
 	file    *file
-	handle  *handle
+	handle  *diskio.Handle
 	block   block.Handle
 	blobRow int // the value's row if the block belongs to a blob file, otherwise -1
 }
@@ -135,9 +136,9 @@ func (l *Lookup) need(f *file, h block.Handle, blobRow int) Status {
 func (l *Lookup) ReadLen() int { return int(l.block.Length + block.TrailerLen) }
 
 // Prepare sets up Request with a buffer of diskio.BufferSize(ReadLen()) bytes or more, and reports
-// whether the caller must perform it. Continue must be called in either case.
+// whether the caller must perform it. Continue must be called in either case, unless Busy.
 func (l *Lookup) Prepare(buf []byte) bool {
-	h, err := l.set.acquire(l.file)
+	h, err := l.file.Acquire(false)
 	if err != nil {
 		l.Request.Err, l.Request.Waited = err, false
 		return false
@@ -148,35 +149,46 @@ func (l *Lookup) Prepare(buf []byte) bool {
 	return true
 }
 
+// Busy reports whether Prepare has failed because all file descriptors are in use. It may then be
+// repeated after another lookup has continued.
+func (l *Lookup) Busy() bool { return errors.Is(l.Request.Err, diskio.ErrBusy) }
+
 // Continue searches the block that Request has read.
 func (l *Lookup) Continue(d *Decoder) (status Status) {
 	if l.handle != nil {
-		l.handle.unref()
+		l.handle.Release()
 		l.handle = nil
 	}
 	if l.Request.Err != nil {
+		l.set.reportRead(l.file, l.Request.Err)
 		if l.view.layout != l.set.view.Load().layout {
 			return l.restart() // a compaction may have deleted the file
 		}
 		return Unknown
 	}
 	defer func() {
-		if recover() != nil { // Pebble's decoders panic on malformed blocks
-			status = Unknown
+		if p := recover(); p != nil {
+			status = l.fail(panicError(p))
 		}
 	}()
 	data, err := d.decode(l.Request.Data, l.block, 4*MaxBlock)
 	if err != nil {
-		return Unknown
+		return l.fail(err)
 	}
 	if l.blobRow < 0 {
 		return l.searchBlock(data)
 	}
 	value, found := blobValue(data, l.blobRow)
 	if !found {
-		return Unknown
+		return l.fail(errNoValue)
 	}
 	return l.found(value)
+}
+
+// fail leaves the lookup to Pebble because of an error in the file that it has read last.
+func (l *Lookup) fail(err error) Status {
+	l.set.reportRead(l.file, err)
+	return Unknown
 }
 
 func (l *Lookup) found(value []byte) Status {
@@ -205,9 +217,9 @@ func (l *Lookup) searchBlock(data []byte) Status {
 
 // followHandle continues in the blob file that holds the value.
 func (l *Lookup) followHandle(encoded []byte) Status {
-	b, h, row, found := l.view.locateBlob(l.span, encoded)
-	if !found {
-		return Unknown
+	b, h, row, err := l.view.locateBlob(l.span, encoded)
+	if err != nil {
+		return l.fail(err)
 	}
 	return l.need(&b.file, h, row)
 }

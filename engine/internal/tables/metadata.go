@@ -14,7 +14,20 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/cairndb/cairn/engine/internal/diskio"
 )
+
+// file is a table or blob file. It is closed when no current view has it, so that its disk space is
+// freed when Pebble deletes it. Its users never wait for a descriptor, because the reads that hold
+// all of them may be their own.
+type file = diskio.LazyFile
+
+var randomReads = []vfs.OpenOption{vfs.RandomReadsOption}
+
+func (s *Set) newFile(name string) file {
+	return file{Limiter: s.files, FS: s.o.FS, Name: name, Options: randomReads}
+}
 
 // table is a table file and the metadata that lookups need.
 type table struct {
@@ -67,27 +80,31 @@ type borrowed struct{ vfs.File }
 func (borrowed) Close() error { return nil }
 
 // withFile calls read with the open file. Pebble's decoders panic on some malformed blocks.
-func (s *Set) withFile(name string, read func(vfs.File) error) (err error) {
-	f, err := s.o.FS.Open(name)
+func withFile(fs vfs.FS, name string, read func(vfs.File) error) (err error) {
+	f, err := fs.Open(name)
 	if err != nil {
 		return err
 	}
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("%s is malformed: %v", name, p)
+			err = panicError(p)
 		}
 		err = errors.Join(err, f.Close())
 	}()
 	return read(borrowed{f})
 }
 
-// load reads the index and the range deletions.
-func (t *table) load(f vfs.File, o sstable.ReaderOptions, d *Decoder) error {
+func newTableReader(f vfs.File, o sstable.ReaderOptions) (*sstable.Reader, error) {
 	readable, err := sstable.NewSimpleReadable(f)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	r, err := sstable.NewReader(context.Background(), readable, o)
+	return sstable.NewReader(context.Background(), readable, o)
+}
+
+// load reads the index and the range deletions.
+func (t *table) load(f vfs.File, o sstable.ReaderOptions, d *Decoder) error {
+	r, err := newTableReader(f, o)
 	if err != nil {
 		return err
 	}
@@ -96,11 +113,18 @@ func (t *table) load(f vfs.File, o sstable.ReaderOptions, d *Decoder) error {
 	if err != nil {
 		return err
 	}
-	if !l.Format.BlockColumnar() || l.Format > sstable.TableFormatPebblev7 {
-		return fmt.Errorf("table format %s is not supported", l.Format)
+	properties, err := r.ReadPropertiesBlock(context.Background(), nil)
+	if err != nil {
+		return err
 	}
-	if len(l.Filter) > 0 {
-		t.filterBlock = l.Filter[0].Handle
+	if err := checkTableFormat(l.Format, properties.KeySchemaName, o.Comparer); err != nil {
+		return err
+	}
+	for _, h := range l.Filter {
+		if h.Name != filterName {
+			return fmt.Errorf("%w: filter %q", errFormat, h.Name)
+		}
+		t.filterBlock = h.Handle
 	}
 	if err := t.loadIndex(f, l.Index, o.Comparer, d); err != nil {
 		return err
@@ -150,10 +174,13 @@ func (t *table) loadTombstones(r *sstable.Reader) error {
 
 func (t *table) loadFilter(f vfs.File, d *Decoder) error {
 	data, err := d.readBlock(f, t.filterBlock)
-	if err == nil {
-		t.filter = parseFilter(bytes.Clone(data))
+	if err != nil {
+		return err
 	}
-	return err
+	if t.filter = parseFilter(bytes.Clone(data)); t.filter.count == 0 {
+		return fmt.Errorf("%w: a filter of %d bytes", errFormat, len(data))
+	}
+	return nil
 }
 
 func (b *blobFile) load(f vfs.File, d *Decoder) error {
@@ -166,6 +193,9 @@ func (b *blobFile) load(f vfs.File, d *Decoder) error {
 		return err
 	}
 	defer r.Close()
+	if err := checkBlobFormat(f, readable.Size()); err != nil {
+		return err
+	}
 	data, err := d.readBlock(f, r.IndexHandle())
 	if err != nil {
 		return err

@@ -2,7 +2,6 @@ package tables
 
 import (
 	"bytes"
-	"errors"
 	"slices"
 	"sort"
 
@@ -32,22 +31,24 @@ type Scanner struct {
 	set  *Set
 	view *view
 	to   []byte
+	file *file // that was read last
 }
-
-// errUnsupported means that a range must be read through Pebble.
-var errUnsupported = errors.New("the range needs a Pebble iterator")
 
 // Scan calls fn for each record of a slot and database in [from, to) until fn returns false. The
 // arguments of fn are valid only during the call. The result reflects every batch for which Apply
 // has returned.
 //
 // If Scan returns false, the caller must discard what fn has received and read the range through
-// Pebble, which also reports any error.
+// Pebble, which also returns any error.
 func (sc *Scanner) Scan(s *Set, db uint8, from, to []byte, fn func(key, value []byte) bool) (ok bool) {
 	sc.set, sc.view, sc.to, sc.key = s, s.view.Load(), to, sc.key[:0]
+	var err error
 	defer func() {
-		if recover() != nil { // Pebble's decoders panic on malformed blocks
-			ok = false
+		if p := recover(); p != nil {
+			err, ok = panicError(p), false
+		}
+		if err != nil && sc.file != nil {
+			s.reportRead(sc.file, err)
 		}
 		sc.release()
 	}()
@@ -56,7 +57,10 @@ func (sc *Scanner) Scan(s *Set, db uint8, from, to []byte, fn func(key, value []
 	}) {
 		return false
 	}
-	return sc.seek(from) == nil && sc.merge(db, fn) == nil
+	if err = sc.seek(from); err == nil {
+		err = sc.merge(db, fn)
+	}
+	return err == nil
 }
 
 // release drops the references to the view.
@@ -64,7 +68,7 @@ func (sc *Scanner) release() {
 	for i := range sc.cursors {
 		sc.cursors[i] = runCursor{key: sc.cursors[i].key}
 	}
-	sc.set, sc.view, sc.to, sc.cursors = nil, nil, nil, sc.cursors[:0]
+	sc.set, sc.view, sc.to, sc.file, sc.cursors = nil, nil, nil, nil, sc.cursors[:0]
 	if sc.calls++; sc.calls%maxWindowAge == 0 {
 		sc.dropWindows(maxWindowAge)
 	}
@@ -100,7 +104,7 @@ func (sc *Scanner) merge(db uint8, fn func(key, value []byte) bool) error {
 		if !bytes.Equal(first.key.Buf, sc.key) {
 			sc.key = append(sc.key[:0], first.key.Buf...)
 			if p, ok := keys.Parse(sc.key); !ok {
-				return errUnsupported
+				return errDeclined
 			} else if p.DB == db || sc.AllDatabases {
 				if value, live, err := sc.value(first); err != nil || live && !fn(sc.key, value) {
 					return err
@@ -118,22 +122,23 @@ func (sc *Scanner) value(c *runCursor) (value []byte, live bool, err error) {
 	e := c.entry(c.row)
 	switch status := e.status(); {
 	case status == Unknown:
-		return nil, false, errUnsupported
+		return nil, false, errDeclined
 	case status == Absent:
 		return nil, false, nil
 	case !e.external:
 		return e.value, true, nil
 	}
-	b, h, row, found := sc.view.locateBlob(&c.spans[0], e.value)
-	if !found {
-		return nil, false, errUnsupported
+	b, h, row, err := sc.view.locateBlob(&c.spans[0], e.value)
+	if err != nil {
+		return nil, false, err
 	}
 	data, err := sc.readBlock(&b.file, -1, h, b.index.end())
 	if err != nil {
 		return nil, false, err
 	}
-	if value, found = blobValue(data, row); !found {
-		return nil, false, errUnsupported
+	value, found := blobValue(data, row)
+	if !found {
+		return nil, false, errNoValue
 	}
 	return value, true, nil
 }
@@ -169,7 +174,7 @@ func (sc *Scanner) enterSpan(c *runCursor, from []byte) error {
 			from = s.smallest
 		}
 		if s.table == nil || s.table.deletesIn(from, sc.to) {
-			return errUnsupported
+			return errDeclined
 		}
 		for h, ok := s.table.index.find(from); ok; h, ok = s.table.index.next(h) {
 			if err := sc.loadBlock(c, h); err != nil {

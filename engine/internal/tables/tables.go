@@ -11,7 +11,8 @@
 // goes through Set.Apply.
 //
 // Pebble remains the authority. Whatever this package cannot answer (a key in a memtable, a table
-// that is not loaded, an I/O error, corruption) is left to Pebble, which also reports the error.
+// that is not loaded, an I/O error, corruption) is left to Pebble. Errors are also counted and
+// reported, because Pebble may never read the block that has caused one.
 package tables
 
 import (
@@ -25,6 +26,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine/internal/diskio"
 	"github.com/cairndb/cairn/engine/wake"
 )
 
@@ -33,30 +35,33 @@ type Options struct {
 	FS  vfs.FS
 	Dir string
 	// Reader are Pebble's options for reading tables. The comparer must order keys bytewise and
-	// must not split them, and the key schema must be Pebble's default.
+	// must not split them, and the formats must be those of SetFormat.
 	Reader sstable.ReaderOptions
 	// MemoryBytes bounds the filters and indexes. The last level's filters are dropped first.
 	MemoryBytes int64
 	// BufferedBytes of files, counted from the top level and less the filters and indexes, are read
 	// through the page cache. The rest are read with direct I/O.
 	BufferedBytes int64
-	// MaxOpenFiles bounds the open files.
+	// MaxOpenFiles bounds the files that lookups and scans have open. Run opens one more.
 	MaxOpenFiles int
 	// OnMemory, if not nil, is called when the memory that filters and indexes take has changed.
 	OnMemory func(bytes int64)
+	// OnError, if not nil, is called from any goroutine for each error in a file.
+	OnError func(path string, cause Cause, err error)
 }
 
 // Set is the files of one Pebble database. It is safe for concurrent use.
 type Set struct {
 	o     Options
 	view  atomic.Pointer[view]
-	files openFiles
+	files *diskio.Limiter
 	// changed wakes Run.
 	changed chan struct{}
 	// flushed is the largest sequence number in a finished flush.
 	flushed atomic.Uint64
 	// blockReads counts the blocks that lookups have read.
 	blockReads atomic.Uint64
+	errors     [causes]atomic.Uint64
 
 	mu   sync.Mutex  // serializes changes of the view and its generations
 	open *generation // receives small batches, or nil
@@ -97,16 +102,20 @@ func (s *span) endsBefore(key []byte) bool {
 }
 
 // locateBlob decodes the handle of a separated value that a span refers to.
-func (l *layout) locateBlob(s *span, handle []byte) (b *blobFile, h block.Handle, row int, found bool) {
+func (l *layout) locateBlob(s *span, handle []byte) (b *blobFile, h block.Handle, row int, err error) {
 	if !block.ValuePrefix(handle[0]).IsBlobValueHandle() {
-		return nil, h, 0, false
+		return nil, h, 0, errDeclined // in a value block of the table
 	}
 	preface, rest := blob.DecodeInlineHandlePreface(handle[1:])
 	suffix := blob.DecodeHandleSuffix(rest)
-	if b = l.blobs[s.blobIDs[preface.ReferenceID]]; b != nil {
-		h, row, found = b.index.find(int(suffix.BlockID), int(suffix.ValueID))
+	if b = l.blobs[s.blobIDs[preface.ReferenceID]]; b == nil {
+		return nil, h, 0, errDeclined
 	}
-	return b, h, row, found
+	h, row, found := b.index.find(int(suffix.BlockID), int(suffix.ValueID))
+	if !found {
+		return nil, h, 0, errNoValue
+	}
+	return b, h, row, nil
 }
 
 // Stats describe a Set. Sizes are in bytes.
@@ -117,12 +126,12 @@ type Stats struct {
 	// FileBytes is the size of the files; DirectBytes of them are read with direct I/O.
 	FileBytes, DirectBytes int64
 	BlockReads             uint64
+	Errors                 [causes]uint64 // by Cause
 }
 
 // NewSet returns a Set that leaves every lookup to Pebble until Run has loaded the files.
 func NewSet(o Options) *Set {
-	s := &Set{o: o, changed: make(chan struct{}, 1)}
-	s.files.limit = max(o.MaxOpenFiles, 1)
+	s := &Set{o: o, files: diskio.NewLimiter(o.MaxOpenFiles), changed: make(chan struct{}, 1)}
 	s.view.Store(&view{})
 	return s
 }
@@ -133,6 +142,9 @@ func (s *Set) Stats() (st Stats) {
 		st = v.stats
 	}
 	st.BlockReads = s.blockReads.Load()
+	for cause := range causes {
+		st.Errors[cause] = s.errors[cause].Load()
+	}
 	return st
 }
 

@@ -26,6 +26,7 @@ import (
 type testDB struct {
 	*testing.T
 	db      *pebble.DB
+	options *pebble.Options
 	set     *Set
 	fs      vfs.FS
 	model   map[string]string
@@ -38,10 +39,11 @@ type quietLogger struct{ pebble.Logger }
 
 func (quietLogger) Infof(string, ...any) {}
 
-func openTestDB(t *testing.T, o Options, compression pebble.DBCompressionSettings) *testDB {
+// newTestDB returns a database whose Set has no loader.
+func newTestDB(t *testing.T, o Options, compression pebble.DBCompressionSettings) *testDB {
 	d := &testDB{T: t, fs: vfs.NewMem(), model: map[string]string{}}
 	po := &pebble.Options{
-		FS: d.fs, DisableWAL: true, FormatMajorVersion: pebble.FormatNewest, MemTableSize: 256 << 10,
+		FS: d.fs, DisableWAL: true, MemTableSize: 256 << 10,
 		LBaseMaxBytes: 32 << 10, Logger: quietLogger{pebble.DefaultLogger},
 		EventListener: &pebble.EventListener{
 			FlushEnd:           func(i pebble.FlushInfo) { d.set.Flushed(i) },
@@ -58,12 +60,20 @@ func openTestDB(t *testing.T, o Options, compression pebble.DBCompressionSetting
 		return pebble.ValueSeparationPolicy{Enabled: true, MinimumSize: 100, MaxBlobReferenceDepth: 20,
 			RewriteMinimumAge: time.Nanosecond, TargetGarbageRatio: 0.1}
 	}
+	SetFormat(po)
 	po.EnsureDefaults()
+	d.options = po
 	o.FS, o.Dir, o.Reader = d.fs, "db", po.MakeReaderOptions()
 	d.set = NewSet(o)
 	var err error
 	d.db, err = pebble.Open("db", po)
 	d.must(err)
+	t.Cleanup(func() { d.must(d.db.Close()) })
+	return d
+}
+
+func openTestDB(t *testing.T, o Options, compression pebble.DBCompressionSettings) *testDB {
+	d := newTestDB(t, o, compression)
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
@@ -72,10 +82,9 @@ func openTestDB(t *testing.T, o Options, compression pebble.DBCompressionSetting
 	t.Cleanup(func() {
 		close(stop)
 		<-stopped
-		if n := len(d.set.files.list); n > 0 {
+		if n := d.set.files.Used(); n > 0 {
 			t.Errorf("%d files are still open", n)
 		}
-		d.must(d.db.Close())
 	})
 	return d
 }
@@ -246,7 +255,7 @@ func TestMemoryLimit(t *testing.T) {
 		o := d.set.o
 		o.MemoryBytes = limit
 		other := &testDB{T: t, set: NewSet(o), model: d.model}
-		newLoader(other.set, nil, func() {}).refresh(d.db)
+		newLoader(other.set, nil, func() {}).refresh(func() (*version, error) { return currentVersion(d.db) })
 		return other.set.Stats(), other.check(1)
 	}
 	poll.Until(t, "the compactions are done", func() bool { return d.db.Metrics().Compact.NumInProgress == 0 })
@@ -287,7 +296,7 @@ func TestCorruptionIsLeftToPebble(t *testing.T) {
 		}
 		d.must(f.Close())
 	}
-	if d.check(1) == 0 {
+	if d.check(1) == 0 || d.set.Stats().Errors[Corrupt] == 0 {
 		t.Error("no lookup has noticed the corruption")
 	}
 }

@@ -37,13 +37,14 @@ type window struct {
 // readBlock returns a decoded block, which is valid until the next call for the same file and run.
 // The file's blocks end at end.
 func (sc *Scanner) readBlock(f *file, run int, h block.Handle, end uint64) ([]byte, error) {
-	key := windowKey{f.name, run}
+	sc.file = f
+	key := windowKey{f.Name, run}
 	w := sc.windows[key]
 	if w == nil && len(sc.windows) == maxWindows {
 		sc.dropWindows(0)
 	}
 	if h.Length > MaxBlock || w == nil && len(sc.windows) == maxWindows {
-		return nil, errUnsupported
+		return nil, errDeclined
 	}
 	if w == nil {
 		if w = new(window); sc.windows == nil {
@@ -60,7 +61,7 @@ func (sc *Scanner) readBlock(f *file, run int, h block.Handle, end uint64) ([]by
 		if h.Offset >= w.offset && h.Offset <= w.offset+2*have {
 			size = max(size, min(2*have, maxReadahead, end-h.Offset))
 		}
-		if err := w.fill(sc.set, f, h.Offset, int(size)); err != nil {
+		if err := w.fill(f, h.Offset, int(size)); err != nil {
 			return nil, err
 		}
 	}
@@ -78,13 +79,13 @@ func (sc *Scanner) dropWindows(age int) {
 	maps.DeleteFunc(sc.windows, func(_ windowKey, w *window) bool { return sc.calls-w.usedAt > age })
 }
 
-func (w *window) fill(s *Set, f *file, offset uint64, size int) error {
+func (w *window) fill(f *file, offset uint64, size int) error {
 	w.stored = nil
-	h, err := s.acquire(f)
+	h, err := f.Acquire(false)
 	if err != nil {
 		return err
 	}
-	defer h.unref()
+	defer h.Release()
 	if len(w.buffer) < diskio.BufferSize(size) {
 		w.buffer = diskio.NewBuffer(diskio.BufferSize(size))
 	}

@@ -3,6 +3,7 @@ package segment
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	iofs "io/fs"
@@ -20,6 +21,7 @@ import (
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/storefs"
+	"github.com/cairndb/cairn/engine/internal/tables"
 	"github.com/cairndb/cairn/engine/search/guard"
 	"github.com/cairndb/cairn/engine/search/resident"
 	"github.com/cairndb/cairn/engine/wake"
@@ -51,6 +53,7 @@ type DB struct {
 	o            DBOptions
 	tempDir      string // holds tables until they are ingested
 	tableOptions sstable.WriterOptions
+	verifier     tables.Verifier // lacks the DB
 	tempFiles    atomic.Uint64
 	failure      *storeerr.Failure
 	corrupted    atomic.Bool
@@ -105,6 +108,7 @@ func (db *DB) open(dir string) error {
 	fs := storefs.New(db.o.FS, storefs.Options{Failure: db.failure})
 	po := db.pebbleOptions(frozenFS{fs, db.failure})
 	db.tableOptions = po.MakeWriterOptions(len(po.Levels)-1, po.FormatMajorVersion.MaxTableFormat())
+	db.verifier = tables.Verifier{FS: fs, Dir: dir, Reader: po.MakeReaderOptions()}
 	opened := make(chan error, 1)
 	go func() {
 		var err error
@@ -161,14 +165,13 @@ func (db *DB) probeSpace() error {
 
 func (db *DB) pebbleOptions(fs vfs.FS) *pebble.Options {
 	po := &pebble.Options{
-		FS:                 fs,
-		Cache:              db.o.Cache,
-		Logger:             pebbleLogger{db},
-		ReadOnly:           db.o.ReadOnly,
-		FormatMajorVersion: pebble.FormatNewest,
-		DisableWAL:         true,
-		MemTableSize:       64 << 10, // never written
-		MaxOpenFiles:       512,
+		FS:           fs,
+		Cache:        db.o.Cache,
+		Logger:       pebbleLogger{db},
+		ReadOnly:     db.o.ReadOnly,
+		DisableWAL:   true,
+		MemTableSize: 64 << 10, // never written
+		MaxOpenFiles: 512,
 		// Pebble would retry a failed job indefinitely, so it has none. Commit compacts the tables
 		// that overlap, directly into the last level.
 		DisableAutomaticCompactions: true,
@@ -187,6 +190,7 @@ func (db *DB) pebbleOptions(fs vfs.FS) *pebble.Options {
 		po.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		po.Levels[i].FilterType = pebble.TableFilter
 	}
+	tables.SetFormat(po)
 	po.EnsureDefaults()
 	return po
 }
@@ -314,6 +318,21 @@ func (db *DB) scan(from, to []byte, fn func(key, value []byte) (more bool)) (err
 		}
 	}
 	return nil
+}
+
+// verify verifies every block of the tables that have keys from from to before to.
+func (db *DB) verify(ctx context.Context, from, to []byte) error {
+	if err := db.enter(); err != nil {
+		return err
+	}
+	defer db.leave()
+	v := db.verifier
+	v.DB = db.pebble
+	failed, err := v.Run(ctx, from, to)
+	for name, cause := range failed {
+		err = errors.Join(err, db.readError(fmt.Errorf("file %s: %w", name, cause)))
+	}
+	return err
 }
 
 func (db *DB) newIter(o *pebble.IterOptions) (*pebble.Iterator, error) {

@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/RoaringBitmap/roaring/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
@@ -228,6 +229,37 @@ func TestCorruptFiles(t *testing.T) {
 	}
 	if detected < 3 {
 		t.Errorf("only %d corruptions were detected", detected)
+	}
+}
+
+// TestReadAllVerifiesFilters corrupts the one block that a scan does not read.
+func TestReadAllVerifiesFilters(t *testing.T) {
+	t.Parallel()
+	mem := vfs.NewMem()
+	db := openDB(t, mem)
+	noError(advance(db, 1, randomMemory(rand.New(rand.NewPCG(2, 1)), 400, 1000)))
+	noError(must(db.Open(1, testSchema)).ReadAll(t.Context()))
+	noError(db.Close())
+	var path string
+	var data []byte
+	for _, name := range must(mem.List("search")) {
+		if strings.HasSuffix(name, ".sst") {
+			f := must(mem.Open("search/" + name))
+			if b := must(io.ReadAll(f)); len(b) > len(data) {
+				path, data = "search/"+name, b
+			}
+			noError(f.Close())
+		}
+	}
+	db = openDB(t, mem)
+	d := must(db.Open(1, testSchema))
+	r := must(sstable.NewMemReader(data, db.verifier.Reader))
+	at := must(r.Layout()).Filter[0].Offset
+	f := must(mem.OpenReadWrite(path, vfs.WriteCategoryUnspecified))
+	must(f.WriteAt([]byte{data[at] ^ 1}, int64(at)))
+	noError(errors.Join(f.Close(), r.Close()))
+	if err := d.ReadAll(t.Context()); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("got %v, want ErrCorrupt", err)
 	}
 }
 

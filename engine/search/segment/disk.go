@@ -114,7 +114,10 @@ func (d *Disk) Evict() {
 // ReadAll reads every block of the segment, which verifies its checksum.
 func (d *Disk) ReadAll(ctx context.Context) error {
 	start, end := segmentSpan(d.id)
-	return cmp.Or(d.db.scan(start, end, func(_, _ []byte) bool { return ctx.Err() == nil }), context.Cause(ctx))
+	if err := d.db.scan(start, end, func(_, _ []byte) bool { return ctx.Err() == nil }); err != nil {
+		return err
+	}
+	return cmp.Or(d.db.verify(ctx, start, end), context.Cause(ctx))
 }
 
 // Docs implements Reader.
