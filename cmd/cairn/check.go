@@ -21,7 +21,7 @@ type checkCmd struct {
 
 // Help is shown by "cairn check --help".
 func (checkCmd) Help() string {
-	return `Reads the whole directory without modifying it, and prints a report. Verifies the checksum of every record in the log and the store,
+	return `Reads the whole directory without modifying it, and prints a report. Verifies the checksum of every log record and table block,
 the counters, the expiry index, that every sub-key of a large value has an owner, and the encoding of every value. Compares the search
 indexes with the keys.
 

@@ -103,6 +103,7 @@ var (
 	recordCacheSize   = intOf("record-cache-size")
 	indexCacheSize    = intOf("index-cache-size")
 	totalMemory       = intOf("total-memory")
+	tableReader       = boolOf("table-reader")
 	diskReads         = textOf("disk-reads")
 	directIO          = textOf("direct-io")
 	memtableSize      = intOf("memtable-size")
@@ -400,6 +401,9 @@ func (c *Config) IndexCacheSize() int64 { return indexCacheSize.of(c) }
 
 // TotalMemory returns the node's memory in bytes, including the page cache, or 0 to derive it.
 func (c *Config) TotalMemory() int64 { return totalMemory.of(c) }
+
+// TableReader reports whether point reads and large scans bypass Pebble's read path.
+func (c *Config) TableReader() bool { return tableReader.of(c) }
 
 // DiskReads returns "auto", "uring", "aio", "threads" or "sync".
 func (c *Config) DiskReads() string { return diskReads.of(c) }

@@ -145,6 +145,8 @@ var engineDirectives = []*Directive{
 		return nil
 	}).
 		doc(topicMemory, "The node's memory, including the page cache. The caches are sized from it"),
+	boolean("table-reader", "yes", CairnOnly).
+		doc(topicStorage, "Whether point reads and large scans read the store's files directly"),
 	choice("disk-reads", "auto", "auto uring aio threads sync", CairnOnly).
 		doc(topicStorage, "How the disk reads of a pipeline or a multi-key command are issued"),
 	choice("direct-io", "auto", "auto yes no", CairnOnly).

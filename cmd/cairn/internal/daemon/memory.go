@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"cmp"
+	"log/slog"
 	"math"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/tuning"
@@ -42,16 +43,48 @@ func machineMemory() machine {
 	return machine{physical: tuning.PhysicalMemory(), available: tuning.AvailableMemory()}
 }
 
+// exceededBy reports whether a size is more than the node can have.
+func (m machine) exceededBy(bytes int64) bool { return m.available > 0 && bytes > m.available }
+
+// configuredHeapLimit returns memory-limit, or 0 if it is not set or could never take effect.
+func configuredHeapLimit(conf *config.Config, m machine) int64 {
+	if m.exceededBy(conf.MemoryLimit()) {
+		return 0
+	}
+	return conf.MemoryLimit()
+}
+
+// warnOfMemory logs the directives that ask for more memory than the node can have.
+func warnOfMemory(conf *config.Config, m machine, log *slog.Logger) {
+	if m.exceededBy(conf.TotalMemory()) {
+		log.Warn("total-memory exceeds the memory of the machine or container; using the available memory instead",
+			"total-memory", conf.TotalMemory(), "available", m.available)
+	}
+	if m.exceededBy(conf.MemoryLimit()) {
+		log.Warn("memory-limit exceeds the memory of the machine or container; ignoring it",
+			"memory-limit", conf.MemoryLimit(), "available", m.available)
+	}
+	// index-cache-size is only an upper limit, which the data may never reach.
+	if m.exceededBy(conf.RecordCacheSize() + conf.BlockCacheSize() + conf.SearchMemory()) {
+		log.Warn("the configured caches exceed the memory of the machine or container; the node may be killed when they fill",
+			"record-cache-size", conf.RecordCacheSize(), "block-cache-size", conf.BlockCacheSize(),
+			"search-memory", conf.SearchMemory(), "available", m.available)
+	}
+}
+
 // nodeMemory returns the memory from which the caches are sized, and the ceiling for the heap and
 // the page cache together.
 func nodeMemory(conf *config.Config, m machine) (total, ceiling int64) {
 	total, ceiling = conf.TotalMemory(), cmp.Or(conf.TotalMemory(), m.available, defaultMemory)
+	if m.exceededBy(total) {
+		return m.available, m.available
+	}
 	if total == 0 {
 		if total = ceiling; m.available == m.physical {
 			total = max(ceiling/machineShare, min(ceiling, defaultMemory))
 		}
 		// The caches must fit into an explicit heap limit.
-		total = min(total, cmp.Or(conf.MemoryLimit(), total))
+		total = min(total, cmp.Or(configuredHeapLimit(conf, m), total))
 	}
 	return total, ceiling
 }
@@ -72,6 +105,10 @@ func planMemory(conf *config.Config, m machine, o *engine.Options) (heapLimit fu
 	}
 	o.CacheBytes = cmp.Or(conf.BlockCacheSize(), total/blockCacheShare)
 	o.IndexBytes = cmp.Or(conf.IndexCacheSize(), total/indexCacheShare)
+	if !conf.TableReader() && conf.BlockCacheSize() == 0 && conf.IndexCacheSize() == 0 {
+		// The block cache holds the filters and indexes, and the index cache only lends to search.
+		o.CacheBytes, o.IndexBytes = o.IndexBytes, o.CacheBytes
+	}
 	if o.MemTableBytes == engine.DefaultOptions().MemTableBytes {
 		o.MemTableBytes = max(min(o.MemTableBytes, total/memtableShare), 1<<20)
 	}
@@ -94,5 +131,7 @@ func planMemory(conf *config.Config, m machine, o *engine.Options) (heapLimit fu
 		o.BufferedBytes = max(ceiling-heap-outside, ceiling/pageCacheShare)
 	}
 	heap += searchMemory(conf, m)
-	return func(indexBytes int64) int64 { return cmp.Or(conf.MemoryLimit(), min(heap+indexBytes, maxHeap)) }
+	return func(indexBytes int64) int64 {
+		return cmp.Or(configuredHeapLimit(conf, m), min(heap+indexBytes, maxHeap))
+	}
 }

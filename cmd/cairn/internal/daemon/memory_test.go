@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"cmp"
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -24,6 +25,8 @@ func TestPlanMemory(t *testing.T) {
 		{"--memory-limit 4gb", host, gib, 512 * mib, 4 * gib / 3},
 		{"--total-memory 4gb", host, gib, 512 * mib, 4 * gib / 3},
 		{"--total-memory 4gb --record-cache-size 2gb --index-cache-size 1mb", host, 2 * gib, 512 * mib, mib},
+		{"--total-memory 4gb", container, 256 * mib, 128 * mib, gib / 3},
+		{"--table-reader no", container, 256 * mib, gib / 3, 128 * mib},
 		{"--block-cache-size 512mb --record-cache-size 256mb", container, 256 * mib, 512 * mib, 64 * mib},
 		{"--block-cache-size 64mb --record-cache-size 32mb", host, 32 * mib, 64 * mib, 64 * mib},
 	} {
@@ -38,6 +41,32 @@ func TestPlanMemory(t *testing.T) {
 		}
 		if ceiling := cmp.Or(conf.TotalMemory(), c.machine.available, gib); o.BufferedBytes <= 0 || o.BufferedBytes > ceiling-c.records {
 			t.Errorf("%q on %v: %d bytes are expected in the page cache", c.directives, c.machine, o.BufferedBytes)
+		}
+	}
+}
+
+func TestMemoryAboveLimit(t *testing.T) {
+	const limit = 1 << 30
+	container := machine{24 << 30, limit}
+	for directives, warning := range map[string]string{
+		"":                   "",
+		"--total-memory 1gb": "",
+		"--total-memory 4gb": "total-memory exceeds",
+		"--memory-limit 4gb": "memory-limit exceeds",
+		"--record-cache-size 1gb --block-cache-size 8mb": "caches exceed",
+	} {
+		conf, _, err := config.Load("", strings.Fields(directives))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var logged strings.Builder
+		warnOfMemory(conf, container, slog.New(slog.NewTextHandler(&logged, nil)))
+		if got := logged.String(); !strings.Contains(got, warning) || warning == "" && got != "" {
+			t.Errorf("%q: got the log %q, want %q", directives, got, warning)
+		}
+		o := engine.DefaultOptions()
+		if heap := planMemory(conf, container, &o)(o.IndexBytes); heap > limit && conf.RecordCacheSize() == 0 {
+			t.Errorf("%q: got a heap limit of %d, want at most %d", directives, heap, limit)
 		}
 	}
 }

@@ -30,6 +30,7 @@ func StoreOptions(conf *config.Config, env Env) engine.Options {
 	o.FreeSpaceReserve = uint64(conf.FreeSpaceReserve())
 	o.Packing = packing(conf)
 	o.ExpireFields = types.ExpireFields
+	o.DisableTableReader = !conf.TableReader()
 	o.DiskReads = conf.DiskReads()
 	o.SyncPolicy = syncPolicy(conf)
 	o.Databases = conf.Databases()

@@ -20,8 +20,11 @@ const gcPercent = 200
 func PhysicalMemory() int64 { return minMemory(memlimit.FromSystem) }
 
 // AvailableMemory returns the memory that the process may use, in bytes: the machine's memory or a
-// lower cgroup limit, or 0 if unknown.
-var AvailableMemory = sync.OnceValue(func() int64 { return minMemory(memlimit.FromCgroup, memlimit.FromSystem) })
+// lower cgroup limit, including memory.high, or 0 if unknown.
+var AvailableMemory = sync.OnceValue(func() int64 {
+	high := func() (uint64, error) { return memoryHigh(os.DirFS("/")), nil }
+	return minMemory(memlimit.FromCgroup, high, memlimit.FromSystem)
+})
 
 // minMemory returns the smallest known limit, or 0 if none is known. A cgroup limit can exceed the
 // physical memory.
