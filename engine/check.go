@@ -284,9 +284,9 @@ func (c *checker) checkTables() error {
 		c.s.o.progress("checking the tables", uint64(done), uint64(total))
 	})
 	for _, name := range slices.Sorted(maps.Keys(failed)) {
-		file := "file " + name
-		if !slices.ContainsFunc(c.r.Problems, func(p string) bool { return strings.Contains(p, file) }) {
-			c.r.problem("%s is corrupt: %v", file, failed[name])
+		number, _, _ := strings.Cut(name, ".") // some of Pebble's errors have no suffix
+		if !slices.ContainsFunc(c.r.Problems, func(p string) bool { return strings.Contains(p, "file "+number) }) {
+			c.r.problem("file %s is corrupt: %v", name, failed[name])
 		}
 	}
 	return err

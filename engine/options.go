@@ -44,7 +44,7 @@ type Options struct {
 	// at a time.
 	DiskReads string
 	// DisableTableReader makes point reads and scans go through Pebble and its block cache, instead
-	// of reading the files directly. IndexBytes, BufferedBytes and DiskReads then do not affect them.
+	// of reading the files directly. BufferedBytes and DiskReads then have no effect.
 	DisableTableReader bool
 	// MemTableBytes is the size of a memtable. Together with MemTables, it bounds the amount of log
 	// that recovery replays.
