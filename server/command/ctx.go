@@ -91,5 +91,18 @@ func (c *Ctx) OneDatabase() bool { return c.Node.View().Enabled() && c.Node.Stor
 // Nested reports whether the command runs inside EXEC or a script, where it must not block.
 func (c *Ctx) Nested() bool { return c.nested }
 
+// UnixMicro returns the time. It is constant throughout a script or EXEC, and lies in the
+// millisecond by which keys expire there.
+func (c *Ctx) UnixMicro() int64 {
+	if !c.nested {
+		return time.Now().UnixMicro()
+	}
+	if c.instant == 0 {
+		first := c.Txn.Now() * 1000
+		c.instant = min(max(time.Now().UnixMicro(), first), first+999)
+	}
+	return c.instant
+}
+
 // InScript reports whether a script called the command.
 func (c *Ctx) InScript() bool { return c.inScript }

@@ -33,6 +33,9 @@ func (c *Ctx) RunScript(s *script.Script, keys, args [][]byte) {
 		c.outcome = Rerun
 		return
 	}
+	if !c.nested {
+		c.instant = 0
+	}
 	mark, begin := c.Txn.Mark(), len(c.Out.Buf)
 	messageMark := c.Messages.Mark()
 	h := scriptHosts.Get().(*scriptHost)

@@ -53,6 +53,7 @@ type Session struct {
 	taskReply func(*Ctx) // called when the background task finishes
 	querying  bool       // see AwaitsQuery
 	outcome   Outcome    // of the command that just ran
+	instant   int64      // see Ctx.UnixMicro; 0 until the script or EXEC asks for it
 
 	watched     map[clients.WatchKey]*clients.Watch
 	queueBytes  int // memory used by Queue

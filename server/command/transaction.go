@@ -308,7 +308,7 @@ func watchesChanged(c *Ctx) (bool, error) {
 func runQueue(c *Ctx, queue []Queued) {
 	c.Out.Array(len(queue))
 	q := *c
-	q.nested = true
+	q.nested, q.instant = true, 0
 	for i := range queue {
 		q.Cmd, q.Args = queue[i].Cmd, queue[i].Args
 		if text := c.aclErrorInExec(c.Node, q.Cmd, q.Args); text != "" {
