@@ -87,7 +87,7 @@ func bgrewriteaof(c *command.Ctx) {
 func lastsave(c *command.Ctx) { c.Out.Int(c.Node.Saves.Save.Last.Load()) }
 
 func clock(c *command.Ctx) {
-	now := time.Now()
+	now := time.UnixMicro(c.UnixMicro())
 	c.Out.Array(2)
 	c.Out.BulkInt(now.Unix())
 	c.Out.BulkInt(int64(now.Nanosecond()) / 1000)
