@@ -100,14 +100,17 @@ func (l *Library) metadata(code []byte) (rest []byte, err error) {
 	if !bytes.HasPrefix(code, []byte("#!")) || end < 0 {
 		return nil, errors.New("ERR Missing library metadata")
 	}
-	words := strings.Fields(string(code[2:end]))
+	words, ok := shebangWords(code[2:end])
+	if !ok {
+		return nil, errors.New("ERR Invalid library metadata")
+	}
 	if len(words) == 0 || !strings.EqualFold(words[0], "lua") {
 		return nil, fmt.Errorf("ERR Engine '%.128s' not found", strings.Join(words[:min(len(words), 1)], ""))
 	}
 	for _, w := range words[1:] {
-		name, ok := strings.CutPrefix(w, "name=")
+		key, name, ok := strings.Cut(w, "=")
 		switch {
-		case !ok:
+		case !ok || !strings.EqualFold(key, "name"):
 			return nil, fmt.Errorf("ERR Invalid metadata value given: %.128s", w)
 		case l.Name != "":
 			return nil, errors.New("ERR Invalid metadata value, name argument was given multiple times")
@@ -200,7 +203,7 @@ func (l *Library) parseRegistration(t *lua.Thread) (f *Function, call *lua.Funct
 		}
 		call = f.parseNamedArgs(t, named)
 	case 2:
-		name, ok := t.Arg(1).Str()
+		name, ok := lua.ToString(t.Arg(1))
 		if !ok {
 			fail(t, "ERR first argument to redis.register_function must be a string")
 		}
@@ -225,8 +228,8 @@ func (f *Function) parseNamedArgs(t *lua.Thread, args *lua.Table) (call *lua.Fun
 		if !ok {
 			fail(t, "ERR named argument key given to redis.register_function is not a string")
 		}
-		text, isText := v.Str()
-		switch name {
+		text, isText := lua.ToString(v)
+		switch strings.ToLower(name) {
 		case "function_name":
 			if !isText {
 				fail(t, "ERR function_name argument given to redis.register_function must be a string")
@@ -263,7 +266,7 @@ func (f *Function) flags(t *lua.Thread, list *lua.Table) {
 	}
 	for i := 1; i <= list.Len(); i++ {
 		name, _ := list.GetInt(i).Str()
-		flag, ok := flagNames[name]
+		flag, ok := flagNames[strings.ToLower(name)]
 		if !ok {
 			fail(t, "ERR unknown flag given")
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/server/internal/lua"
+	"github.com/cairndb/cairn/server/resp"
 )
 
 // MaxBytes is the maximum length of a script. It is bounded because compilation cannot be
@@ -114,7 +115,10 @@ func (s *Script) shebang(body []byte) (code []byte, err error) {
 	if end < 0 {
 		return nil, errors.New("ERR Invalid script shebang")
 	}
-	words := strings.Fields(string(body[:end]))
+	words, ok := shebangWords(body[:end])
+	if !ok {
+		return nil, errors.New("ERR Invalid engine in script shebang")
+	}
 	if words[0] != "#!lua" {
 		return nil, fmt.Errorf("ERR Unexpected engine in script shebang: %.128s", words[0])
 	}
@@ -132,4 +136,17 @@ func (s *Script) shebang(body []byte) (code []byte, err error) {
 		}
 	}
 	return body[end:], nil
+}
+
+// shebangWords splits a shebang line, whose words may be quoted like those of an inline request.
+// ok is false if the quotes are unbalanced.
+func shebangWords(line []byte) (words []string, ok bool) {
+	if !bytes.ContainsAny(line, `"'`) {
+		return strings.Fields(string(line)), true
+	}
+	unquoted, ok := resp.SplitArgs(line)
+	for _, w := range unquoted {
+		words = append(words, string(w))
+	}
+	return words, ok
 }
