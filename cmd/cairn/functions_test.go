@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/cairndb/cairn/tools/poll"
@@ -47,4 +48,29 @@ func TestFunctionsAreData(t *testing.T) {
 	target := testnode.StartCairn(t)
 	cairn(t, exitOK, "load", filepath.Join(redis.Dir, "dump.rdb"), "--addr", target.Addr())
 	adds(target)
+}
+
+// TestRestoreMergesLibraries restores two shards onto one node. They have one library in common,
+// one of their own each, two versions of another, and two libraries that define the same function.
+func TestRestoreMergesLibraries(t *testing.T) {
+	testnode.Parallel(t)
+	url, dir := "file://"+t.TempDir(), filepath.Join(t.TempDir(), "restored")
+	nodes := createCluster(t, 2, 0, "--backup-url", url, "--backup-recipients", "none")
+	for i, n := range nodes {
+		own := strconv.Itoa(i)
+		for _, l := range [][3]string{
+			{"common", "common", "0"}, {"own" + own, "own" + own, "0"}, {"versions", "versions", own}, {"rival" + own, [2]string{"rival", "RIVAL"}[i], "0"},
+		} {
+			eventually(t, n, "FUNCTION", "LOAD", "REPLACE", fmt.Sprintf("#!lua name=%s\nredis.register_function('%s', function() return %s end)", l[0], l[1], l[2]))
+		}
+	}
+	cairn(t, exitOK, "backup", nodes[0].Addr(), "--name", "all")
+	out := cairn(t, exitOK, "restore", url, dir, "--at", "all")
+	if strings.Count(out, "left out: ") != 2 || !strings.Contains(out, `a different version of "versions"`) || !strings.Contains(out, `as does "rival`) {
+		t.Errorf("the conflicts are not reported:\n%s", out)
+	}
+	restored := dial(t, testnode.Start(t, testnode.CairnOptions(testnode.Binary(t), dir)))
+	for _, function := range []string{"common", "own0", "own1", "versions", "rival"} {
+		mustReply(t, restored, "FCALL", function, "0")
+	}
 }

@@ -33,6 +33,9 @@ type Restorer struct {
 	// Both may be nil.
 	Done *atomic.Int64
 	Line func(line string)
+	// Merge, if set, copies what belongs to no slot from the store of an additional line, and
+	// describes what it leaves out. It may be called again for the same line.
+	Merge func(into, from *engine.Store, line *repo.RestoreLine) (leftOut []string, err error)
 }
 
 // LoadSnapshots reads the manifests of a plan's lines.
@@ -157,7 +160,16 @@ func (g *Restorer) combine(ctx context.Context, into *engine.Store, r *RestoreSt
 		}
 		others = append(others, Source{
 			RestoreLine: line, Imported: slices.Contains(r.Imported, line.Line),
-			Fetch: func(ctx context.Context) (*engine.Store, error) { return g.scratch(ctx, r, line) },
+			Fetch: func(ctx context.Context) (*engine.Store, error) {
+				from, err := g.scratch(ctx, r, line)
+				if err != nil {
+					return nil, err
+				}
+				if err := g.merge(into, from, r, line); err != nil {
+					return nil, errors.Join(err, from.Close())
+				}
+				return from, nil
+			},
 			MarkImported: func() error {
 				r.Imported = append(r.Imported, line.Line)
 				return r.Save()
@@ -165,6 +177,20 @@ func (g *Restorer) combine(ctx context.Context, into *engine.Store, r *RestoreSt
 		})
 	}
 	return Combine(ctx, into, own, others)
+}
+
+// merge calls Merge. Its results become durable when the line is marked as imported.
+func (g *Restorer) merge(into, from *engine.Store, r *RestoreState, line *repo.RestoreLine) error {
+	if g.Merge == nil {
+		return nil
+	}
+	leftOut, err := g.Merge(into, from, line)
+	for _, text := range leftOut {
+		if !slices.Contains(r.LeftOut, text) {
+			r.LeftOut = append(r.LeftOut, text)
+		}
+	}
+	return err
 }
 
 // scratch fetches and opens the store of an additional line.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
-	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 
@@ -45,13 +44,11 @@ func planInto(ctx context.Context, view *backupView, target liveTarget, withDefi
 		return nil, err
 	}
 	p.missing = slices.DeleteFunc(slices.Clone(s.names), func(name string) bool { return found[name] || !s.hasSlotOf(name) })
-	if stored := view.shards[0].store.Libraries(); stored != nil {
-		libraries, err := rdb.Libraries(*stored)
-		if err != nil {
-			return nil, err
-		}
-		p.libraries = len(libraries)
+	libraries, err := librariesOf(view.shards[0].store)
+	if err != nil {
+		return nil, err
 	}
+	p.libraries = len(libraries)
 	if !s.namesOnly() { // the view of named keys has only their blocks
 		if p.indexes, err = indexdef.FromStore(view.shards[0].store); err != nil {
 			return nil, err

@@ -111,6 +111,8 @@ func (j *Job) restore(ctx context.Context, listing *repo.Listing, want repo.Targ
 	restorer := &backup.Restorer{Bucket: j.bucket, Opener: j.opener, Plan: plan, Options: storeOptions(), TTL: j.req.TTL}
 	if j.frozen {
 		restorer.Options = FrozenOptions(plan.Time)
+	} else {
+		restorer.Merge = mergeLibraries
 	}
 	if restorer.Snapshots, err = backup.LoadSnapshots(ctx, j.bucket, plan); err != nil {
 		return err
@@ -158,6 +160,9 @@ func (j *Job) build(ctx context.Context, restorer *backup.Restorer, r *backup.Re
 	err := restorer.Run(ctx, r)
 	stopBar()
 	bars.End()
+	for _, text := range r.LeftOut {
+		fmt.Fprintln(j.req.Stderr, "left out: "+text)
+	}
 	return err
 }
 
