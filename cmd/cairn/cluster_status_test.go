@@ -3,7 +3,9 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -73,6 +75,33 @@ func TestClusterStatus(t *testing.T) {
 	if !strings.Contains(out, "no answer within 300ms") {
 		t.Errorf("a frozen node:\n%s", out)
 	}
+}
+
+// TestClusterStatusFindsStrayKeys gives the second half of the slots to a node whose data directory
+// was built for the first half.
+func TestClusterStatusFindsStrayKeys(t *testing.T) {
+	testnode.Parallel(t)
+	input, dir := filepath.Join(t.TempDir(), "commands"), filepath.Join(t.TempDir(), "node")
+	// The slots of b and c are 3300 and 7365.
+	if err := os.WriteFile(input, []byte("SET b 1\nSELECT 2\nSET c 1\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	runBinary(t, exitOK, "load", "--dir", dir, "--node", "1/2", input)
+	args := []string{"--cluster-enabled", "yes", "--cluster-databases", "3"}
+	loaded := testnode.Start(t, testnode.CairnOptions(testnode.Binary(t), dir, args...))
+	if err := testnode.FormCluster([]*testnode.Node{testnode.StartCairn(t, args...), loaded}, waitTimeout); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, loaded, "SET", "a", "1")
+	want := loaded.Addr() + ": clients cannot read its keys in slots that it does not own (2 keys in 3300-7365)"
+	poll.Succeeds(t, waitTimeout, func() error {
+		var report admin.Report
+		code, out, _ := runCommand("cluster", "status", "--json", "--timeout", "10s", loaded.Addr())
+		if err := json.Unmarshal([]byte(out), &report); err != nil || code != exitDegraded || report.Keys != 1 || !slices.Contains(report.Warnings, want) {
+			return fmt.Errorf("exit code %d (%v):\n%s", code, err, out)
+		}
+		return nil
+	})
 }
 
 // TestClusterStatusRejects covers invalid usage and a closed port.

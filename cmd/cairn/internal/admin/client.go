@@ -29,6 +29,9 @@ type NodeState struct {
 	keys   int64 // total over all databases; -1 if unknown
 	// databases is one more than the highest database with keys.
 	databases int
+	// usedDatabases lists the databases with keys, in ascending order.
+	usedDatabases []int
+	stray         strayKeys // set only by Client.Status
 	// moves are the node's running slot exports.
 	moves      []map[string]string
 	standalone bool // the node is not in cluster mode
@@ -251,9 +254,13 @@ func (a *Client) read(conn *wire.Conn, answer *NodeState) error {
 func (answer *NodeState) addKeyspace(info string) {
 	databases := wire.Fields(info)
 	answer.keys = keysOf(databases)
+	answer.usedDatabases = nil
 	for name := range databases {
-		answer.databases = max(answer.databases, int(Number(strings.TrimPrefix(name, "db")))+1)
+		if db := int(Number(strings.TrimPrefix(name, "db"))); db >= 0 {
+			answer.databases, answer.usedDatabases = max(answer.databases, db+1), append(answer.usedDatabases, db)
+		}
 	}
+	slices.Sort(answer.usedDatabases)
 }
 
 // keysOf returns the total number of keys in INFO keyspace.

@@ -181,6 +181,7 @@ func assess(answers []NodeState) *Report {
 	a.checkGroup()
 	a.checkSlots()
 	a.checkShards()
+	a.checkStrayKeys()
 	a.checkBackups()
 	a.checkCertificates()
 	a.checkViews()
@@ -430,8 +431,9 @@ func (a *assessment) shard(primary NodeEntry, listed map[string]bool) shardRepor
 		})
 	}
 	if answer.keys >= 0 {
-		s.Keys = &answer.keys
-		a.Keys += answer.keys
+		served := max(answer.keys-answer.stray.keys, 0)
+		s.Keys = &served
+		a.Keys += served
 	}
 	if lease := s.Primary.LeaseMS; lease == nil || *lease > 0 {
 		a.served = true

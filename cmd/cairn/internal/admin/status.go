@@ -19,6 +19,7 @@ func (a *Client) Status(ctx context.Context, seeds []string) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
+	a.findStrayKeys(ctx, answers)
 	report := assess(answers)
 	for i := 0; i < again && len(report.tentative) > 0; i++ {
 		if wake.Sleep(ctx, pause) != nil {
@@ -27,6 +28,7 @@ func (a *Client) Status(ctx context.Context, seeds []string) (*Report, error) {
 		if answers, err = a.Cluster(ctx, seeds); err != nil {
 			return nil, err
 		}
+		a.findStrayKeys(ctx, answers)
 		next := assess(answers)
 		next.confirm(report)
 		report = next
