@@ -189,6 +189,21 @@ func TestScan(t *testing.T) {
 	expect(t, target, "EXISTS a", ":1")
 }
 
+// TestScanSplitsLargeValues copies values that the target would reject in one request.
+func TestScanSplitsLargeValues(t *testing.T) {
+	testnode.Parallel(t)
+	source, target := startRedis(t, "--rdbcompression", "no"), testnode.StartCairn(t, "--proto-max-bulk-len", "5mb")
+	run(t, source, "EVAL for\ti=1,60\tdo\tlocal\tv=string.rep('x',1e5)..i\tredis.call('RPUSH','l',v)\tredis.call('HSET','h',i,v)\tend 0",
+		"PEXPIREAT l 4102444800000")
+	m := migration(t, source.Addr(), target)
+	m.Verify = true
+	if err := m.scan(t); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, target, "HLEN h", ":60")
+	expect(t, target, "PEXPIRETIME l", ":4102444800000")
+}
+
 // TestScanNeverDropsExpiry copies keys that expire during the scan, with both commands for expiry.
 func TestScanNeverDropsExpiry(t *testing.T) {
 	testnode.Parallel(t)

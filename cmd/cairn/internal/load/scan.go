@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
@@ -199,7 +200,7 @@ func (s *scanner) values(conn *wire.Conn, db int, names []string, expiry string)
 		}
 		if isBinaryJSON(rdb.ModuleOf(payload.Text)) {
 			documents[name] = at
-		} else if err := s.emit(restoreCommand(name, payload.Text, at)...); err != nil {
+		} else if err := s.restore(name, payload.Text, at); err != nil {
 			return err
 		}
 	}
@@ -216,6 +217,33 @@ func (s *scanner) values(conn *wire.Conn, db int, names []string, expiry string)
 		}
 	}
 	return nil
+}
+
+// maxWholePayload is the size above which a value is sent in parts, as those of a snapshot are. A
+// node rejects a request that is large for its memory.
+const maxWholePayload = 4 << 20
+
+// restore emits the commands that replace a key with the value of a DUMP payload.
+func (s *scanner) restore(key, payload string, expireAt int64) error {
+	if len(payload) > maxWholePayload && hasRedisEncoding(payload) {
+		var sendErr error
+		err := rdb.Restore(key, strings.NewReader(payload), expireAt, MaxArgument, func(args []string) error {
+			sendErr = s.emit(args...)
+			return sendErr
+		})
+		if err == nil || sendErr != nil {
+			return sendErr
+		}
+		// The target may support a value that Cairn cannot decode.
+	}
+	return s.emit(restoreCommand(key, payload, expireAt)...)
+}
+
+// hasRedisEncoding reports whether rdb.Restore can read a payload. Redis and Valkey give different
+// meanings to the newer kinds of values.
+func hasRedisEncoding(payload string) bool {
+	const lastSharedKind = 21
+	return payload[0] <= lastSharedKind || rdb.Readable(payload, rdb.ServerVersion("redis", "99.0"))
 }
 
 func receive(conn *wire.Conn, key string) (wire.Value, error) {
