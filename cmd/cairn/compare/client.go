@@ -45,6 +45,8 @@ type request struct {
 	reply wire.Value
 	// askAt is the node that an ASK redirection named for the next attempt.
 	askAt string
+	// allowance, if set, limits the size of the reply.
+	allowance *allowance
 }
 
 // client holds one goroutine's connections to the nodes of a side. It replaces only idle ones, and
@@ -315,7 +317,7 @@ func (cn *conn) receive(requests []*request) (err error) {
 				return replyError("ASKING", v)
 			}
 		}
-		if r.reply, err = cn.Receive(); err != nil {
+		if r.reply, err = cn.receiveWithin(r.allowance); err != nil {
 			return err
 		}
 		if isUnknownCommand(r.reply) {

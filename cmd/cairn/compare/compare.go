@@ -13,9 +13,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"hash/maphash"
-	"slices"
 	"sync"
 	"time"
 
@@ -131,31 +129,6 @@ func (c *comparison) run(ctx context.Context) error {
 		return c.enumerate(ctx, c.target, batches)
 	})
 	return group.Wait()
-}
-
-// connect discovers both sides, and rejects the comparison of a server with itself.
-func (w *worker) connect() error {
-	var ids [2][]string
-	for i, c := range w.clients {
-		l, err := c.refresh()
-		if err != nil {
-			return err
-		}
-		for _, addr := range l.nodes {
-			cn, err := c.conn(addr, 0)
-			if err != nil {
-				return err
-			}
-			// If INFO is denied, only the address can reveal that both sides are the same.
-			ids[i] = append(ids[i], addr, cn.runID)
-		}
-	}
-	for _, id := range ids[src] {
-		if id != "" && slices.Contains(ids[dst], id) {
-			return fmt.Errorf("%s and %s are the same server or cluster", w.source.Addr, w.target.Addr)
-		}
-	}
-	return nil
 }
 
 func (c *comparison) matches(key string) bool {

@@ -366,10 +366,18 @@ func TestDeniedCommands(t *testing.T) {
 func TestSameServer(t *testing.T) {
 	testnode.Parallel(t)
 	n := testnode.StartCairn(t)
-	alias := Server{"alias:1", func(ctx context.Context, _ string) (*wire.Conn, error) { return wire.DialContext(ctx, n.Addr()) }}
-	if result, err := Run(t.Context(), server(n), alias, Options{}); err == nil || !strings.Contains(err.Error(), "same server") {
-		t.Errorf("%s, error %v", result, err)
+	withoutHello := testnode.StartRedis(t, "--rename-command", "HELLO", "OTHER")
+	for _, n := range []*testnode.Node{n, withoutHello} {
+		exec(t, n, "ACL SETUSER reader on >pw ~* +@all -info")
+		for _, user := range []wire.Endpoint{{}, {User: "reader", Password: "pw"}} {
+			alias := Server{"alias:1", func(ctx context.Context, _ string) (*wire.Conn, error) { return user.Dial(ctx, n.Addr()) }}
+			if result, err := Run(t.Context(), server(n), alias, Options{}); err == nil || !strings.Contains(err.Error(), "same server") {
+				t.Errorf("user %q: %s, error %v", user.User, result, err)
+			}
+		}
 	}
+	reader := wire.Endpoint{User: "reader", Password: "pw"}
+	wantKeys(t, mustRun(t, Server{n.Addr(), reader.Dial}, Server{withoutHello.Addr(), reader.Dial}, Options{}))
 }
 
 func TestDifferenceFormats(t *testing.T) {

@@ -36,12 +36,12 @@ func (p *probe) compareArray(length [2]int64) *finding {
 // compareIndexed compares pairs of an integer from 0 to last and a value.
 func (p *probe) compareIndexed(unit string, last uint64, same func(a, b string) bool, read func(from, to, count string) command) *finding {
 	for n, from := 0, uint64(0); from <= last && p.wantsPage(n); n++ {
-		count := p.page
-		replies, f := p.both(read(strconv.FormatUint(from, 10), strconv.FormatUint(last, 10), strconv.Itoa(count)))
+		a, b, count, f := p.readBoth(func(count int) command {
+			return read(strconv.FormatUint(from, 10), strconv.FormatUint(last, 10), strconv.Itoa(count))
+		})
 		if f != nil {
 			return f
 		}
-		a, b := replies[src][0].Elems, replies[dst][0].Elems
 		for i := range max(len(a), len(b)) {
 			at, x := pairAt(a, i)
 			other, y := pairAt(b, i)
@@ -60,7 +60,6 @@ func (p *probe) compareIndexed(unit string, last uint64, same func(a, b string) 
 		if len(a) < count {
 			break
 		}
-		p.observe(replies[src][0], len(a))
 	}
 	return nil
 }

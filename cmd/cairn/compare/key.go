@@ -8,15 +8,8 @@ import (
 )
 
 const (
-	// pageBytes and pageElements bound one read of a value. A page has at least one element.
-	pageBytes    = 512 << 10
-	pageElements = 1000
-	// samplePages bounds the reads of one value in a sampled comparison.
-	samplePages = 10
 	// assumedElementBytes stands in for the estimate of a server that rejects MEMORY USAGE.
 	assumedElementBytes = 16 << 10
-	// elementOverhead is the memory of a decoded element besides its bytes.
-	elementOverhead = 200
 
 	// Replies of PEXPIRETIME and its variants for fields and members.
 	persistent = -1
@@ -45,6 +38,9 @@ type probe struct {
 	pending   [2][]request // the requests that the coroutine waits for
 	weight    int64        // the estimated size of one side's replies, in bytes
 	page      int          // elements per read
+	length    int64        // of the collection, at least 1
+	paging    bool         // readPage is running
+	received  int64        // the most bytes that a side has sent for the page at once
 	truncated bool         // only the start of the value was compared
 }
 
@@ -151,38 +147,6 @@ func (p *probe) compareValue(typeName string) *finding {
 	return t.compare(p, length)
 }
 
-// resize sets the page size for a collection with elements of the given average size.
-func (p *probe) resize(elementBytes, length int64) {
-	elementBytes += elementOverhead
-	p.page = int(min(max(pageBytes/elementBytes, 1), pageElements))
-	p.weight = elementBytes * min(int64(p.page), length)
-}
-
-// wantsPage reports whether to read a page of a value, counting from 0.
-func (p *probe) wantsPage(n int) bool {
-	if p.opts.Sample > 0 && n >= samplePages {
-		p.truncated = true
-		return false
-	}
-	return true
-}
-
-// observe shrinks the page if the elements of a reply are much larger than the estimate, which
-// comes from a sample or from compressed data.
-func (p *probe) observe(reply wire.Value, elements int) {
-	if size := replyBytes(reply); size > 2*pageBytes && elements > 0 {
-		p.resize(size/int64(elements), int64(elements))
-	}
-}
-
-func replyBytes(v wire.Value) int64 {
-	size := int64(len(v.Text))
-	for _, e := range v.Elems {
-		size += replyBytes(e)
-	}
-	return size
-}
-
 // expiryFromTTL serves Redis before 7.0, which has no PEXPIRETIME.
 func (p *probe) expiryFromTTL() (expiry [2]int64, f *finding) {
 	replies, f := p.both(command{"PTTL", p.key})
@@ -227,12 +191,16 @@ func (p *probe) both(commands ...command) ([2][]wire.Value, *finding) {
 func (p *probe) ask(commands [2][]command) (replies [2][]wire.Value, f *finding) {
 	for side := range commands {
 		p.pending[side] = make([]request, len(commands[side]))
+		allowance := p.newAllowance()
 		for i, args := range commands[side] {
-			p.pending[side][i] = request{key: p.key, args: args}
+			p.pending[side][i] = request{key: p.key, args: args, allowance: allowance}
 		}
 	}
 	if !p.yield(struct{}{}) {
 		return replies, &finding{Unverified, "the comparison was canceled"}
+	}
+	if p.overflowed() {
+		return replies, pageTooLarge
 	}
 	for side, requests := range p.pending {
 		replies[side] = make([]wire.Value, len(requests))

@@ -81,12 +81,14 @@ func (p *probe) compareRanges(
 		return differ(Value, "length", length[src], length[dst])
 	}
 	for n, start := 0, int64(0); start < length[src] && p.wantsPage(n); n++ {
-		end := min(start+int64(p.page), length[src])
-		replies, f := p.both(append(command{read[0], p.key, itoa(start), itoa(end - 1)}, read[1:]...))
+		var end int64
+		a, b, _, f := p.readBoth(func(count int) command {
+			end = min(start+int64(count), length[src])
+			return append(command{read[0], p.key, itoa(start), itoa(end - 1)}, read[1:]...)
+		})
 		if f != nil {
 			return f
 		}
-		a, b := replies[src][0].Elems, replies[dst][0].Elems
 		if want := int(end-start) * width; len(a) != want || len(b) != want {
 			return &finding{Unverified, fmt.Sprintf("%s returned fewer elements than the length", read[0])}
 		}
@@ -95,7 +97,6 @@ func (p *probe) compareRanges(
 				return f
 			}
 		}
-		p.observe(replies[src][0], len(a)/width)
 		start = end
 	}
 	return nil

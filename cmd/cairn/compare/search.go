@@ -18,13 +18,17 @@ func (p *probe) compareVectorSet([2]int64) *finding {
 		return f
 	}
 	for n, from := 0, "-"; p.wantsPage(n); n++ {
-		count := max(p.page, 2) // a bound cannot be the empty name
-		page, f := p.sameReply("elements from "+quote(from), command{"VRANGE", p.key, from, "+", strconv.Itoa(count)})
-		if f != nil || len(page.Elems) == 0 {
-			return f
-		}
-		names := page.Strings()
-		if f := p.compareVectors(names); f != nil || len(names) < count {
+		var count int
+		var names []string
+		f := p.readPage(func() *finding {
+			count = max(p.page, 2) // a bound cannot be the empty name
+			page, f := p.sameReply("elements from "+quote(from), command{"VRANGE", p.key, from, "+", strconv.Itoa(count)})
+			if names = page.Strings(); f != nil || len(names) == 0 {
+				return f
+			}
+			return p.compareVectors(names)
+		})
+		if f != nil || len(names) < count {
 			return f
 		}
 		from = "(" + names[len(names)-1]

@@ -102,12 +102,11 @@ func (p *probe) compareByID(
 	noun string, total int64, read func(start, count string) command, compare func(a, b []wire.Value) *finding,
 ) *finding {
 	for n, start := 0, "-"; total > 0 && p.wantsPage(n); n++ {
-		count := int(min(int64(p.page), total))
-		replies, f := p.both(read(start, strconv.Itoa(count)))
+		a, b, page, f := p.readBoth(func(count int) command { return read(start, itoa(min(int64(count), total))) })
 		if f != nil {
 			return f
 		}
-		a, b := replies[src][0].Elems, replies[dst][0].Elems
+		count := int(min(int64(page), total))
 		if len(a) != count || len(b) != count {
 			return &finding{Unverified, noun + ": the server returned fewer than it had counted"}
 		}
@@ -124,7 +123,6 @@ func (p *probe) compareByID(
 				return f
 			}
 		}
-		p.observe(replies[src][0], count)
 		start, total = successor(a[count-1].Elems[0].Text), total-int64(count)
 	}
 	return nil

@@ -37,36 +37,46 @@ func (t *unorderedType) compare(p *probe, length [2]int64) *finding {
 	cursors := [2]string{"0", "0"} // "" once a side's scan is complete
 	// Only a complete scan can explain unequal lengths, so a sample does not cut that short.
 	for n := 0; cursors != [2]string{} && (length[src] != length[dst] || p.wantsPage(n)); n++ {
-		var scans [2][]command
-		for side, cursor := range cursors {
-			if cursor != "" {
-				scans[side] = []command{{t.scan, p.key, cursor, "COUNT", strconv.Itoa(p.page)}}
+		from := cursors
+		f := p.readPage(func() (f *finding) {
+			var pages [2]scanPage
+			if pages, cursors, f = t.scanBoth(p, from); f != nil {
+				return f
 			}
-		}
-		replies, f := p.ask(scans)
+			return t.comparePages(p, pages, n == 0 && cursors == [2]string{})
+		})
 		if f != nil {
-			return f
-		}
-		var pages [2]scanPage
-		for side, r := range replies {
-			cursors[side] = ""
-			if len(r) == 0 || r[0].Null {
-				continue
-			}
-			if len(r[0].Elems) != 2 {
-				return &finding{Unverified, roles[side] + ": " + t.scan + ": unexpected reply"}
-			}
-			if next := r[0].Elems[0].Text; next != "0" {
-				cursors[side] = next
-			}
-			pages[side] = t.parsePage(r[0].Elems[1].Elems)
-			p.observe(r[0], len(pages[side].names))
-		}
-		if f := t.comparePages(p, pages, n == 0 && cursors == [2]string{}); f != nil {
 			return f
 		}
 	}
 	return nil
+}
+
+// scanBoth reads a page from each side that has a cursor, and returns the next cursors.
+func (t *unorderedType) scanBoth(p *probe, cursors [2]string) (pages [2]scanPage, next [2]string, f *finding) {
+	var scans [2][]command
+	for side, cursor := range cursors {
+		if cursor != "" {
+			scans[side] = []command{{t.scan, p.key, cursor, "COUNT", strconv.Itoa(p.page)}}
+		}
+	}
+	replies, f := p.ask(scans)
+	if f != nil {
+		return pages, next, f
+	}
+	for side, r := range replies {
+		if len(r) == 0 || r[0].Null {
+			continue
+		}
+		if len(r[0].Elems) != 2 {
+			return pages, next, &finding{Unverified, roles[side] + ": " + t.scan + ": unexpected reply"}
+		}
+		if cursor := r[0].Elems[0].Text; cursor != "0" {
+			next[side] = cursor
+		}
+		pages[side] = t.parsePage(r[0].Elems[1].Elems)
+	}
+	return pages, next, nil
 }
 
 func (t *unorderedType) parsePage(items []wire.Value) scanPage {
