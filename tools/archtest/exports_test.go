@@ -5,19 +5,24 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// TestExportedNamesStay checks that programs that embed the last release's engine still compile.
+// TestExportedNamesStay checks that programs that embed a release's engine still compile. Each
+// release has passed this test, so the newest one stands for all, except in a soak run.
 func TestExportedNamesStay(t *testing.T) {
 	t.Parallel()
 	root, err := testnode.ModuleRoot()
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("go", "run", ".", testnode.ReleasedSource(t), root, "./engine", "./engine/types", "./engine/keys", "./engine/log")
-	cmd.Dir = filepath.Join(root, "tools", "apicheck")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
+	all := testnode.Releases
+	for _, r := range soak.Size(all[len(all)-1:], all) {
+		cmd := exec.Command("go", "run", ".", r.Source(t), root, "./engine", "./engine/types", "./engine/keys", "./engine/log")
+		cmd.Dir = filepath.Join(root, "tools", "apicheck")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("release %s: %v\n%s", r, err, out)
+		}
 	}
 }

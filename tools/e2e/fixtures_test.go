@@ -32,7 +32,7 @@ import (
 // The fixtures need neither the repository's history nor the old binary.
 
 var (
-	writeFixture = flag.Bool("write-fixture", false, "write the fixture of testnode.Released")
+	writeFixture = flag.Bool("write-fixture", false, "write the missing fixtures and field lists of testnode.Releases")
 	writeFormat  = flag.Bool("write-format", false, "write the fixture of data format 2 with this build")
 )
 
@@ -43,8 +43,10 @@ const farFuture = "4102444800000" // 2100-01-01
 // TestFixturesOfReleases opens the data directory and restores the backup of every release.
 func TestFixturesOfReleases(t *testing.T) {
 	testnode.Parallel(t)
-	if *writeFixture {
-		buildFixture(t, fixturePath(), testnode.ReleasedBinary(t), fixtureWrites, fixtureReads())
+	for _, r := range testnode.Releases {
+		if path := releaseFile(r, ".zip"); mustRecord(t, path) {
+			buildFixture(t, path, r.Binary(t), fixtureWrites, fixtureReads())
+		}
 	}
 	if *writeFormat {
 		buildFixture(t, format2Path, testnode.Binary(t), format2Writes, format2Reads())
@@ -52,10 +54,7 @@ func TestFixturesOfReleases(t *testing.T) {
 	if _, err := os.Stat(format2Path); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(fixturePath()); err != nil {
-		t.Fatalf("the last release has no fixture; run this test with -write-fixture: %v", err)
-	}
-	archives, _ := filepath.Glob(filepath.Join(filepath.Dir(fixturePath()), "*.zip"))
+	archives, _ := filepath.Glob(filepath.Join(filepath.Dir(format2Path), "*.zip"))
 	for _, archive := range archives {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
 			testnode.Parallel(t)
@@ -64,8 +63,18 @@ func TestFixturesOfReleases(t *testing.T) {
 	}
 }
 
-func fixturePath() string {
-	return filepath.Join("testdata", "releases", testnode.Released[:7]+".zip")
+func releaseFile(r testnode.Release, extension string) string {
+	return filepath.Join("testdata", "releases", r.String()+extension)
+}
+
+// mustRecord reports whether a release's file is missing, which is an error without -write-fixture.
+func mustRecord(t *testing.T, path string) bool {
+	t.Helper()
+	_, err := os.Stat(path)
+	if err != nil && !*writeFixture {
+		t.Fatalf("run this test with -write-fixture: %v", err)
+	}
+	return err != nil
 }
 
 func checkFixture(t *testing.T, archive string) {

@@ -123,7 +123,11 @@ func wantFailure(t *testing.T, text, program string, args ...string) {
 // TestFormatWithAnOldReplica upgrades a standalone primary before its replica.
 func TestFormatWithAnOldReplica(t *testing.T) {
 	testnode.Parallel(t)
-	old, program := testnode.ReleasedBinary(t), testnode.Binary(t)
+	testnode.EachRelease(t, testFormatWithAnOldReplica)
+}
+
+func testFormatWithAnOldReplica(t *testing.T, old string) {
+	program := testnode.Binary(t)
 	source := testnode.StartCairn(t)
 	writeNewTypes(t, source)
 	primary := testnode.StartCairn(t)
@@ -164,7 +168,11 @@ func TestFormatWithAnOldReplica(t *testing.T) {
 // and with the last release.
 func TestRestoreAcrossFormats(t *testing.T) {
 	testnode.Parallel(t)
-	old, program, dir := testnode.ReleasedBinary(t), testnode.Binary(t), t.TempDir()
+	testnode.EachRelease(t, testRestoreAcrossFormats)
+}
+
+func testRestoreAcrossFormats(t *testing.T, old string) {
+	program, dir := testnode.Binary(t), t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
 	url := "file://" + t.TempDir()
 	b := &backedUp{t: t, node: testnode.StartCairn(t, "--backup-url", url, "--backup-recipients", "none")}

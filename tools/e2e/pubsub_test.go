@@ -152,7 +152,11 @@ func TestShardChannelsFollowTheirSlot(t *testing.T) {
 // and this build.
 func TestPubSubWithLastRelease(t *testing.T) {
 	testnode.Parallel(t)
-	u := startReleased(t)
+	testnode.EachRelease(t, testPubSubWithLastRelease)
+}
+
+func testPubSubWithLastRelease(t *testing.T, old string) {
+	u := newUpgrade(t, old)
 	for _, program := range []string{u.old, u.new, u.new} {
 		u.add(program)
 	}

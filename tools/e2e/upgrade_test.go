@@ -3,6 +3,7 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -16,7 +17,7 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// upgrade is a cluster that undergoes a rolling upgrade from the last release to this build.
+// upgrade is a cluster that undergoes a rolling upgrade from a release to this build.
 type upgrade struct {
 	t        *testing.T
 	old, new string // paths of the binaries
@@ -24,9 +25,9 @@ type upgrade struct {
 	nodes    []*testnode.Node
 }
 
-func startReleased(t *testing.T) *upgrade {
+func newUpgrade(t *testing.T, old string) *upgrade {
 	t.Helper()
-	return &upgrade{t: t, old: testnode.ReleasedBinary(t), new: testnode.Binary(t), dir: t.TempDir()}
+	return &upgrade{t: t, old: old, new: testnode.Binary(t), dir: t.TempDir()}
 }
 
 // add starts an empty node.
@@ -119,7 +120,11 @@ func (u *upgrade) promote(to *testnode.Node) {
 // downgrades all nodes, and other runs only one, which then becomes a primary.
 func TestUpgradeFromTheLastRelease(t *testing.T) {
 	testnode.Parallel(t)
-	u := startReleased(t)
+	testnode.EachRelease(t, testUpgradeFromTheLastRelease)
+}
+
+func testUpgradeFromTheLastRelease(t *testing.T, old string) {
+	u := newUpgrade(t, old)
 	a, b := u.add(u.old), u.add(u.old)
 	if err := testnode.FormCluster(u.nodes, time.Minute); err != nil {
 		t.Fatal(err)
@@ -228,14 +233,27 @@ func slotOf(t *testing.T, n *testnode.Node, key string) int {
 	return slot
 }
 
-// TestRepliesKeepTheirFields checks that this build reports every field that the last release
-// reports.
+// TestRepliesKeepTheirFields checks that this build reports every field that a release reports.
+// The fields are recorded, so that no release needs to be built.
 func TestRepliesKeepTheirFields(t *testing.T) {
 	testnode.Parallel(t)
-	old, now := fieldsOf(t, testnode.ReleasedBinary(t)), fieldsOf(t, testnode.Binary(t))
-	for _, name := range old {
-		if !slices.Contains(now, name) {
-			t.Errorf("%s was released and is gone", name)
+	now := fieldsOf(t, testnode.Binary(t))
+	for _, r := range testnode.Releases {
+		path := releaseFile(r, ".fields")
+		if mustRecord(t, path) {
+			names := slices.Compact(slices.Sorted(slices.Values(fieldsOf(t, r.Binary(t)))))
+			if err := os.WriteFile(path, []byte(strings.Join(names, "\n")+"\n"), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		released, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(released)) {
+			if name := strings.TrimSpace(line); !slices.Contains(now, name) {
+				t.Errorf("%s was released in %s and is gone", name, r)
+			}
 		}
 	}
 }

@@ -12,23 +12,47 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+
+	"github.com/cairndb/cairn/tools/soak"
 )
 
-// Released is the commit of the last release. Upgrades from it to this build must work.
-const Released = "4c2ce1580511764ad086a950612a33ec473307ef"
+// A Release is the commit of a release from which upgrades to this build must work.
+type Release string
 
-// ReleasedSource extracts the source of the last release from the Git history into a temporary
-// directory of the test, and returns the directory.
-func ReleasedSource(t testing.TB) string {
+// Releases lists the baselines of the release tests, oldest first.
+var Releases = []Release{
+	"4c2ce1580511764ad086a950612a33ec473307ef",
+	"8419347df7b0262f12125c2ad0dacca8fbf36224",
+}
+
+// String returns the abbreviated commit.
+func (r Release) String() string { return string(r[:7]) }
+
+// EachRelease runs a parallel subtest with the binary of each release. Building one takes minutes
+// of CPU time, so only a soak run includes others than the oldest.
+func EachRelease(t *testing.T, test func(t *testing.T, program string)) {
+	t.Helper()
+	for _, r := range soak.Size(Releases[:1], Releases) {
+		program := r.Binary(t) // without the Git history, the whole test is skipped
+		t.Run(r.String(), func(t *testing.T) {
+			Parallel(t)
+			test(t, program)
+		})
+	}
+}
+
+// Source extracts the source of the release from the Git history into a temporary directory of the
+// test, and returns the directory.
+func (r Release) Source(t testing.TB) string {
 	t.Helper()
 	dir := t.TempDir()
-	if err := releasedSource(dir); err != nil {
-		Missing(t, "failed to get the last release: %v", err)
+	if err := r.extract(dir); err != nil {
+		Missing(t, "failed to get release %s: %v", r, err)
 	}
 	return dir
 }
 
-func releasedSource(dir string) error {
+func (r Release) extract(dir string) error {
 	root, err := ModuleRoot()
 	if err != nil {
 		return err
@@ -38,10 +62,10 @@ func releasedSource(dir string) error {
 		cmd.Dir = root
 		return cmd
 	}
-	if err := git("cat-file", "-e", Released+"^{commit}").Run(); err != nil {
-		return fmt.Errorf("commit %.7s is not in the Git history (in a shallow clone, run `git fetch --unshallow`): %w", Released, err)
+	if err := git("cat-file", "-e", string(r)+"^{commit}").Run(); err != nil {
+		return fmt.Errorf("commit %s is not in the Git history (in a shallow clone, run `git fetch --unshallow`): %w", r, err)
 	}
-	cmd := git("archive", "--format=tar", Released)
+	cmd := git("archive", "--format=tar", string(r))
 	var problem bytes.Buffer
 	cmd.Stderr = &problem
 	archive, err := cmd.Output()
@@ -77,14 +101,14 @@ func untar(r io.Reader, dir string) error {
 	}
 }
 
-// buildReleased keeps the binary in the user's cache directory, because a release never changes and
-// all checkouts can share it.
-var buildReleased = sync.OnceValues(func() (string, error) {
+// build keeps the binary in the user's cache directory, because a release never changes and all
+// checkouts can share it.
+func (r Release) build() (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil { // HOME is not set
 		cache = filepath.Join(os.TempDir(), fmt.Sprintf("cache-%d", os.Getuid()))
 	}
-	path := filepath.Join(cache, "cairn-ci", "releases", Released+"-"+runtime.GOOS+"-"+runtime.GOARCH, "cairn")
+	path := filepath.Join(cache, "cairn-ci", "releases", string(r)+"-"+runtime.GOOS+"-"+runtime.GOARCH, "cairn")
 	lock, err := lockFile(path+".lock", true)
 	if err != nil {
 		return "", err
@@ -98,18 +122,30 @@ var buildReleased = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	defer os.RemoveAll(dir)
-	if err := releasedSource(dir); err != nil {
+	if err := r.extract(dir); err != nil {
 		return "", err
 	}
 	return path, buildCairn(dir, path, "-pgo=off")
-})
+}
 
-// ReleasedBinary builds the last release from the Git history and returns the path of the binary.
-func ReleasedBinary(t testing.TB) string {
+// releaseBuilds maps each Release to the function that builds it once.
+var releaseBuilds sync.Map
+
+// Binary builds the release from the Git history and returns the path of the binary. Outside of a
+// soak run, tests use only the oldest release; see EachRelease.
+func (r Release) Binary(t testing.TB) string {
 	t.Helper()
-	path, err := buildReleased()
+	build, _ := releaseBuilds.LoadOrStore(r, sync.OnceValues(r.build))
+	path, err := build.(func() (string, error))()
 	if err != nil {
-		Missing(t, "failed to get the last release: %v", err)
+		Missing(t, "failed to get release %s: %v", r, err)
 	}
 	return path
+}
+
+// ReleasedBinary returns the binary of the oldest release, for a test of a node that lacks a later
+// feature.
+func ReleasedBinary(t testing.TB) string {
+	t.Helper()
+	return Releases[0].Binary(t)
 }
