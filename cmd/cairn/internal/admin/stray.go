@@ -129,7 +129,6 @@ func (a *assessment) checkStrayKeys() {
 		a.warnTentatively(fmt.Sprintf("keys from slot %d on %s", n.stray.first, n.Self().ID), -1,
 			"%s: clients cannot read its keys in slots that it does not own (%s in %s)",
 			n.Addr, human.Count(n.stray.keys, "key", "keys"), slotRange{n.stray.first, n.stray.last})
-		a.suggest("If its data directory was built for other slots, form the cluster again with those. Otherwise move the keys:",
-			"redis-cli --cluster fix %s --cluster-search-multiple-owners", a.SeenBy)
+		a.suggest("If its data directory was built for other slots, form the cluster again with those.", "")
 	}
 }
