@@ -67,7 +67,7 @@ var keyspace = []Difference{
 	{
 		Name:     "DUMP",
 		Commands: "dump migrate",
-		Cairn:    "`DUMP` writes uncompressed RDB version 10 (later if elements expire), and fails if the payload exceeds `proto-max-bulk-len`. It omits the `IDMP` history of a stream.",
+		Cairn:    "`DUMP` writes RDB version 10 (later for arrays or expiring elements) and does not compress the core types. It fails above `proto-max-bulk-len`, and omits the `IDMP` history of a stream.",
 		Note:     "Redis 7.0 and all later servers read version 10.",
 	},
 	{
@@ -366,7 +366,7 @@ var introspection = []Difference{
 	{
 		Name:     "version",
 		Commands: "command command|count command|list hello info",
-		Cairn:    "`INFO` and `HELLO` report Redis 7.2.4 and the built-in modules `ReJSON`, `bf` and `timeseries`; `INFO` adds `cairn_version`. `COMMAND LIST` lists only the supported commands.",
+		Cairn:    "`INFO` and `HELLO` report Redis 7.2.4 and the built-in modules `ReJSON`, `bf`, `search`, `timeseries` and `vectorset`; `INFO` adds `cairn_version`. `COMMAND LIST` lists only the supported commands.",
 		Note:     "Clients select commands by version.",
 	},
 	{

@@ -93,8 +93,8 @@ var fromBoth = []Difference{
 	},
 	{
 		Name:  "tls-ciphers",
-		Cairn: "The order has no effect, RSA key exchange must be named, and `SUITEB` and `@SECLEVEL` above 2 are rejected.",
-		Note:  "OpenSSL's full syntax applies.",
+		Cairn: "The order has no effect, and RSA key exchange must be named. `SUITEB…` and `@SECLEVEL` above 2 restrict only the suites of TLS 1.2.",
+		Note:  "OpenSSL's full syntax applies, and also restricts certificates and curves.",
 	},
 	{
 		Name:  "MIGRATE logins",
