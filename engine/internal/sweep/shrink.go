@@ -38,8 +38,7 @@ func (w *shrinkSweep) due(s *Sweeper, size, peak uint64, now time.Time) bool {
 	return w.peak-size >= s.worthSweeping(w.peak) && now.Sub(w.settled) >= s.o.SettleTime
 }
 
-func (w *shrinkSweep) step(ctx context.Context, s *Sweeper) error {
-	size, peak := s.o.Sizes()
+func (w *shrinkSweep) step(ctx context.Context, s *Sweeper, size, peak uint64) error {
 	if !w.due(s, size, peak, time.Now()) || s.o.Reclaiming() || !s.request() {
 		return nil
 	}

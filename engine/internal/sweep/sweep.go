@@ -10,9 +10,9 @@
 // table and its overlap per level, regardless of the store's size. The rest of the table is
 // reconsidered in its new level.
 //
-// Two further checks cover the cases that Pebble's estimates miss: deleted collections that are
-// still in level 0 (ranges.go), and a store whose data has shrunk (shrink.go). A store with a
-// size limit also has a Bound (bound.go).
+// Three further checks cover the cases that Pebble's estimates miss: deleted collections that are
+// still in level 0 (ranges.go), a store whose data has shrunk (shrink.go), and large values that
+// small ones have replaced (overwritten.go). A store with a size limit also has a Bound (bound.go).
 package sweep
 
 import (
@@ -96,6 +96,7 @@ func (s *Sweeper) Run(stop <-chan struct{}) {
 	var flush reclaimFlush
 	var dead deadSweep
 	shrink := newShrinkSweep(s)
+	overwritten := overwriteSweep{peakSize: shrink.peak}
 	var lastChanges uint64 // lsm.Stats.Changes at the last check
 	clean := false         // the last check found nothing to do
 	for pause := pollInterval; ; {
@@ -107,10 +108,15 @@ func (s *Sweeper) Run(stop <-chan struct{}) {
 		}
 		start := time.Now()
 		s.db.SuspendPacing(false)
-		err := errors.Join(shrink.step(ctx, s), dead.step(ctx, s))
+		size, peak := s.o.Sizes()
+		overwritten.observe(size, peak)
+		err := errors.Join(shrink.step(ctx, s, size, peak), dead.step(ctx, s))
 		if changes := s.db.Stats().Changes; err == nil && (!clean || changes != lastChanges) {
 			lastChanges = changes
 			clean, err = s.sweep(ctx)
+		}
+		if err == nil && clean {
+			err = overwritten.step(ctx, s, shrink.settled)
 		}
 		select {
 		case <-stop: // the error is probably caused by the shutdown
