@@ -172,12 +172,12 @@ func (a *admission) run() {
 	var stalledAt, spaceAt time.Time
 	var flusher lowSpaceFlusher
 	p := poller{s: a.s, poll: stallPoll}
-	for busy := true; p.wait(busy, spacePoll); {
+	for busy, is := true, false; p.wait(busy, spacePoll); {
 		now := time.Now()
-		if busy || p.changed {
-			was := a.stalled.active.Load()
-			var is bool
+		if busy || p.changed || a.stalled.active.Load() {
+			was := is
 			is, busy = a.pollStall()
+			a.s.records.YieldToTrees()
 			if is && !was {
 				stalledAt = now
 				a.stalls.Add(1)
@@ -197,6 +197,14 @@ func (a *admission) run() {
 			_ = a.s.log.Recover()
 			busy = true
 		}
+	}
+}
+
+// stallIfFull starts a stall at once if unsaved records have almost filled the cache. Large writes
+// can add several times its size before the next poll.
+func (a *admission) stallIfFull() {
+	if r := a.s.records; r.UnsavedBytes() >= r.Limit()/6*5 && !a.stalled.active.Load() {
+		a.stalled.set(true)
 	}
 }
 

@@ -317,5 +317,6 @@ func (s *Store) noteWrites() {
 	}
 	if s.records.HasHot() || s.drainer.due() {
 		wake.Notify(s.drainer.wake)
+		s.admission.stallIfFull()
 	}
 }

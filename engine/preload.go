@@ -63,7 +63,7 @@ func (t *Txn) PreloadSubs(slot uint16, id uint64, n int, sub func(i int) []byte)
 
 // withFetcher lends a Fetcher to start, and waits for its fetches. Without one it does nothing.
 func (s *Store) withFetcher(start func(*Fetcher, *FetchGroup)) {
-	f := s.fetchers.get(s.o.DiskReads)
+	f := s.fetchers.get(s.o.DiskReads, int(min(1+s.o.RecordCacheBytes/cachePerFetcher, maxFetchers)))
 	if f == nil {
 		return
 	}
@@ -80,10 +80,14 @@ type fetcherPool struct {
 	closed bool
 }
 
-// maxFetchers is enough to saturate a disk. Further callers read one key at a time.
-const maxFetchers = 8
+const (
+	// maxFetchers is enough to saturate a disk. Further callers read one key at a time.
+	maxFetchers = 8
+	// A Fetcher retains about 5 MB, so a store has only one for this much of its record cache.
+	cachePerFetcher = 32 << 20
+)
 
-func (p *fetcherPool) get(method string) *Fetcher {
+func (p *fetcherPool) get(method string, limit int) *Fetcher {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if last := len(p.idle) - 1; last >= 0 {
@@ -91,7 +95,7 @@ func (p *fetcherPool) get(method string) *Fetcher {
 		p.idle = p.idle[:last]
 		return f
 	}
-	if p.closed || p.total == maxFetchers {
+	if p.closed || p.total >= max(limit, 1) {
 		return nil
 	}
 	f, _ := NewFetcher(method, nil)

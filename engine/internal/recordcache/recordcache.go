@@ -265,7 +265,8 @@ func (c *Cache) Put(slot uint16, hash uint64, key, rec []byte) {
 	sh.mu.Lock()
 	pos, e := sh.find(hash, key)
 	listed := e != nil && e.round() == sr.round
-	if e != nil && e.keyEnd()+len(rec) <= e.size() && !sh.justFilled(pos) {
+	if e != nil && reusable(e, int(size)) && !sh.justFilled(pos) {
+		size = int64(e.size()) // all of which is pinned until the record is saved
 		sr.count(e.present() && !sh.stale(e), rec != nil)
 		e.setValue(rec)
 		e.setRound(sr.round)
@@ -296,6 +297,13 @@ func (c *Cache) Put(slot uint16, hash uint64, key, rec []byte) {
 		sr.hot = true
 		c.hot = append(c.hot, slot)
 	}
+}
+
+// reusable reports whether an entry of the given size should overwrite e. A much smaller one, such
+// as a deletion, would keep e's memory from being evicted.
+func reusable(e entry, size int) bool {
+	const small = 256
+	return size <= e.size() && e.size() <= max(2*size, small)
 }
 
 // CountersChanged marks the slot's counters as unsaved. The commit mutex must be held.

@@ -262,3 +262,17 @@ func TestPrefetchSkipsLockedShards(t *testing.T) {
 		t.Errorf("%+v became %+v", before, after)
 	}
 }
+
+// Unsaved deletions do not keep the memory of the records that they replace.
+func TestDeletionsStayWithinLimit(t *testing.T) {
+	const limit, lag = 4 << 20, 500
+	c, value := New(limit, new(sync.Mutex)), make([]byte, 1000)
+	key := func(n int) []byte { return fmt.Appendf(keys.AppendMetaSeek(nil, 0, uint32(n)), "key%d", n) }
+	for n := range 20_000 {
+		c.Fill(writeset.Hash(key(n+lag)), key(n+lag), value)
+		c.Put(0, writeset.Hash(key(n)), key(n), nil)
+	}
+	if got := c.Stats().bytes; got > limit+limit/4 {
+		t.Errorf("got %d bytes, want about %d", got, limit)
+	}
+}

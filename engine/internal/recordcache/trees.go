@@ -25,6 +25,24 @@ func (c *Cache) updateQuota() {
 	c.quota.Store(max(limit-c.trees.Bytes()-c.orderBytes(), limit/minShare) / shardCount)
 }
 
+// YieldToTrees evicts records from the shards if the trees have grown large. A shard otherwise
+// returns to its quota only as it admits records, which writes to collections do not cause.
+func (c *Cache) YieldToTrees() {
+	const slack = 8
+	c.commitMu.Lock()
+	large := c.trees.Bytes() > c.Limit()/slack
+	c.commitMu.Unlock()
+	for i := 0; large && i < len(c.shards); i++ {
+		sh := &c.shards[i]
+		sh.mu.Lock()
+		over := sh.bytes > c.quota.Load()+c.quota.Load()/slack
+		sh.mu.Unlock()
+		if over {
+			sh.shrink()
+		}
+	}
+}
+
 // TrimTrees evicts trees until they are within their budget, if possible. It releases the commit
 // mutex between steps.
 func (c *Cache) TrimTrees() {
