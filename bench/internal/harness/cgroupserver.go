@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/engine/wake"
+	"github.com/cairndb/cairn/tools/cgroup"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -78,4 +79,13 @@ func AwaitIdle(ctx context.Context, n *testnode.Node) error {
 			return err
 		}
 	}
+}
+
+// NewCgroup creates a memory cgroup with the given limit in bytes, or returns nil for a limit of 0.
+func NewCgroup(limit int64) (*cgroup.Group, error) {
+	g, err := cgroup.New(limit)
+	if err != nil {
+		return nil, fmt.Errorf("%w (-memory-limit 0 runs without one)", err)
+	}
+	return g, nil
 }

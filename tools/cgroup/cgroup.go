@@ -1,4 +1,5 @@
-package harness
+// Package cgroup limits the memory of processes that tests and benchmarks start.
+package cgroup
 
 import (
 	"errors"
@@ -11,9 +12,9 @@ import (
 	"sync/atomic"
 )
 
-// Cgroup is a memory cgroup, whose limit includes the page cache. It is a child of the caller's own
+// Group is a memory cgroup, whose limit includes the page cache. It is a child of the caller's own
 // cgroup, so the caller's limits still apply. A nil cgroup limits nothing.
-type Cgroup struct {
+type Group struct {
 	dir string
 	v2  bool
 	// undo reverts the changes to the parent that version 2 needs.
@@ -22,19 +23,19 @@ type Cgroup struct {
 
 var cgroupsCreated atomic.Int64
 
-// NewCgroup creates a cgroup with the given limit in bytes, or returns nil for a limit of 0.
-// Cgroups must be removed in the reverse order of their creation.
-func NewCgroup(limit int64) (*Cgroup, error) {
+// New creates a cgroup with the given limit in bytes, or returns nil for a limit of 0.
+// Groups must be removed in the reverse order of their creation.
+func New(limit int64) (*Group, error) {
 	if limit == 0 {
 		return nil, nil
 	}
 	membership, err1 := os.ReadFile("/proc/self/cgroup")
 	mounts, err2 := os.ReadFile("/proc/self/mountinfo")
 	err := errors.Join(err1, err2)
-	g := &Cgroup{undo: func() {}}
+	g := &Group{undo: func() {}}
 	var parent string
 	if err == nil {
-		parent, g.v2, err = ownCgroup(string(membership), string(mounts))
+		parent, g.v2, err = ownDir(string(membership), string(mounts))
 	}
 	if err == nil {
 		if err = g.create(parent, limit); err != nil {
@@ -42,13 +43,13 @@ func NewCgroup(limit int64) (*Cgroup, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("failed to create a memory cgroup (-memory-limit 0 runs without one): %w", err)
+		return nil, fmt.Errorf("failed to create a memory cgroup: %w", err)
 	}
 	return g, nil
 }
 
-func (g *Cgroup) create(parent string, limit int64) error {
-	g.dir = filepath.Join(parent, fmt.Sprintf("cairn-bench-%d-%d", os.Getpid(), cgroupsCreated.Add(1)))
+func (g *Group) create(parent string, limit int64) error {
+	g.dir = filepath.Join(parent, fmt.Sprintf("cairn-%d-%d", os.Getpid(), cgroupsCreated.Add(1)))
 	bytes := strconv.FormatInt(limit, 10)
 	limitFile, swapFile, swap := "memory.limit_in_bytes", "memory.swappiness", "0"
 	if g.v2 {
@@ -66,7 +67,7 @@ func (g *Cgroup) create(parent string, limit int64) error {
 
 // enableMemory enables the memory controller for the parent's children. Version 2 permits that only
 // while the parent has no processes, so this one moves to a sibling of the new cgroup.
-func (g *Cgroup) enableMemory(parent string) error {
+func (g *Group) enableMemory(parent string) error {
 	const control = "cgroup.subtree_control"
 	if enabled, _ := os.ReadFile(filepath.Join(parent, control)); slices.Contains(strings.Fields(string(enabled)), "memory") {
 		return nil
@@ -81,7 +82,7 @@ func (g *Cgroup) enableMemory(parent string) error {
 		_ = os.Remove(leaf)
 	}
 	if err := errors.Join(writeControl(leaf, "cgroup.procs", pid), writeControl(parent, control, "+memory")); err != nil {
-		return fmt.Errorf("%w; build the benchmark and run it alone in a cgroup: systemd-run --scope -p Delegate=yes PROGRAM", err)
+		return fmt.Errorf("%w; build the program and run it alone in a cgroup: systemd-run --scope -p Delegate=yes PROGRAM", err)
 	}
 	return nil
 }
@@ -95,10 +96,10 @@ func writeControl(dir, name, value string) error {
 	return errors.Join(err, f.Close())
 }
 
-// ownCgroup returns the directory of the process's memory cgroup, given /proc/self/cgroup and
+// ownDir returns the directory of the process's memory cgroup, given /proc/self/cgroup and
 // /proc/self/mountinfo. On a hybrid system the controller belongs to version 1 if it is listed
 // there.
-func ownCgroup(membership, mounts string) (dir string, v2 bool, err error) {
+func ownDir(membership, mounts string) (dir string, v2 bool, err error) {
 	path := ""
 	for line := range strings.Lines(membership) {
 		switch f := strings.SplitN(strings.TrimSpace(line), ":", 3); {
@@ -125,7 +126,7 @@ func ownCgroup(membership, mounts string) (dir string, v2 bool, err error) {
 }
 
 // Wrap returns the prefix that starts a command inside the cgroup.
-func (g *Cgroup) Wrap() []string {
+func (g *Group) Wrap() []string {
 	if g == nil {
 		return nil
 	}
@@ -133,7 +134,7 @@ func (g *Cgroup) Wrap() []string {
 }
 
 // Remove deletes the cgroup. Its processes must have exited.
-func (g *Cgroup) Remove() {
+func (g *Group) Remove() {
 	if g != nil {
 		_ = os.Remove(g.dir)
 		g.undo()
