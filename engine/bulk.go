@@ -63,6 +63,11 @@ func (b *Bulk) Put(sub, value []byte) error {
 	if len(sub)+len(value) > MaxElement {
 		return ErrElement
 	}
+	if b.parts == 0 { // the batch doubles as it grows, until End
+		if err := b.t.Charge(2 * (subtree.SubPrefixLen + len(sub) + len(value))); err != nil {
+			return err
+		}
+	}
 	b.encode(sub, value)
 	if b.tree != nil {
 		b.tree.Put(sub, value, 0, 0)

@@ -67,6 +67,9 @@ func (s *Store) Scan(t *Txn, db uint8, cursor uint64, count int, slot int, fn fu
 				if found >= count || scanned >= count+maxScanned {
 					return b, w.err
 				}
+				if t != nil && t.Err() != nil {
+					return 0, t.Err()
+				}
 				bucket = b
 			}
 			scanned++

@@ -94,6 +94,9 @@ func (t *Txn) PutSub(slot uint16, id uint64, sub, value []byte) error {
 	case t.arena.Used()+n > MaxTxnBytes:
 		return ErrTooLarge
 	}
+	if err := t.chargeWrite(len(sub) + len(value)); err != nil {
+		return err
+	}
 	key := keys.AppendSub(t.arena.Alloc(subtree.SubPrefixLen + len(sub))[:0], slot, id, sub)
 	t.write(writeset.OpSet, slot, key, t.arena.Copy(value)).Hint = t.hints.Of(sub)
 	return t.wrote(slot, id, len(key)+len(value))
@@ -102,6 +105,9 @@ func (t *Txn) PutSub(slot uint16, id uint64, sub, value []byte) error {
 // DeleteSub deletes a sub-key of an id. It is not an error if the sub-key does not exist.
 func (t *Txn) DeleteSub(slot uint16, id uint64, sub []byte) error {
 	if err := t.writeError(slot); err != nil {
+		return err
+	}
+	if err := t.chargeWrite(len(sub)); err != nil {
 		return err
 	}
 	key := keys.AppendSub(t.arena.Alloc(subtree.SubPrefixLen + len(sub))[:0], slot, id, sub)
@@ -164,7 +170,7 @@ func (t *Txn) WalkSub(slot uint16, id uint64, r SubRange, reverse bool, fn func(
 			fn = func(sub, _ []byte) bool { return all(sub, nil) }
 		}
 		tree.Walk(r.From, r.To, reverse, fn)
-		return nil
+		return t.Err()
 	}
 	store := w.Store()
 	before := lsm.Steps(store)
@@ -179,11 +185,13 @@ func (t *Txn) WalkSub(slot uint16, id uint64, r SubRange, reverse bool, fn func(
 		if !fn(w.Key(), v) {
 			break
 		}
-		if t.onStep != nil {
-			if err := t.runOnStep(w); err != nil {
-				_ = w.close()
-				return err
-			}
+		// A reply that is incomplete because memory ran out must not reach onStep and be sent.
+		if err = t.Err(); err == nil && t.onStep != nil {
+			err = t.runOnStep(w)
+		}
+		if err != nil {
+			_ = w.close()
+			return err
 		}
 	}
 	if store != nil && !t.detached { // if detached, the iterator may have been replaced or closed

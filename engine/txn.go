@@ -66,6 +66,7 @@ type Txn struct {
 
 	keyBuf []byte
 	memo   memo
+	metering
 
 	// State used by Commit.
 	payload    []byte        // log record: operations in Pebble's batch format
@@ -80,6 +81,13 @@ type Txn struct {
 
 // NewTxn returns an idle transaction.
 func (s *Store) NewTxn() *Txn { return &Txn{s: s} }
+
+// ReleaseBuffers frees the buffers that an idle transaction keeps for reuse, which take several
+// megabytes after large commands.
+func (t *Txn) ReleaseBuffers() {
+	t.set, t.arena, t.peeked = writeset.Set{}, arena.Arena{}, arena.Arena{}
+	t.payload, t.bulkBuf, t.keyBuf, t.memo = nil, nil, nil, memo{}
+}
 
 // Mark returns a savepoint for Rollback.
 func (t *Txn) Mark() int { return t.set.Len() }
@@ -142,7 +150,7 @@ func (t *Txn) Size() (writes, bytes int) { return t.set.Len(), t.arena.Used() }
 
 // Reserve preallocates space for this many writes, which is cheaper than growing incrementally.
 func (t *Txn) Reserve(writes int) {
-	if writes > writeset.OpsKeep {
+	if writes > writeset.OpsKeep && t.TryCharge(writes*opBytes) {
 		t.set.Reserve(writes)
 	}
 }
@@ -238,6 +246,9 @@ func (t *Txn) Put(k Key, h keys.Header, value []byte) error {
 	}
 	if t.arena.Used()+len(value) > MaxTxnBytes {
 		return ErrTooLarge
+	}
+	if err := t.chargeWrite(len(value)); err != nil {
+		return err
 	}
 	if h.Type.Format() > 1 {
 		if err := t.permitType(h.Type); err != nil {
@@ -433,6 +444,9 @@ func (t *Txn) Move(from, to Key) (bool, error) {
 // remove deletes k and marks its id dead, unless the id is keepID.
 func (t *Txn) remove(k Key, keepID uint64) (bool, error) {
 	if err := t.writeError(k.Slot); err != nil {
+		return false, err
+	}
+	if err := t.chargeWrite(0); err != nil {
 		return false, err
 	}
 	var old retired

@@ -86,7 +86,7 @@ func TestStreamedArrayReplies(t *testing.T) {
 			expect(t, reader, "PING", "+PONG")
 		})
 	}
-	if n := srv.outgoing.Load(); n > 2<<20 {
+	if n := srv.unsent(); n > 2<<20 {
 		t.Errorf("%d bytes are pending for two readers", n)
 	}
 	expect(t, c, "ARSET a 5 new", ":1")

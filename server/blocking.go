@@ -202,6 +202,7 @@ func (x *executor) serveOne(w *clients.Waiter) outcome {
 	switch {
 	case v == blocked:
 		c.reader.Unread()
+		c.account()
 		if !b.Release(&c.Client) {
 			c.Resume()
 		}

@@ -10,6 +10,8 @@ import "golang.org/x/sys/unix"
 // EPOLLRDHUP reports a disconnect.
 func (l *loop) block(c *conn) {
 	c.phase = blocking
+	c.account()
+	c.setAwaitsClient(true)
 	l.arm(c, c.events|unix.EPOLLRDHUP)
 	l.releaseBlocked(c)
 }

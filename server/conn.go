@@ -17,20 +17,16 @@ import (
 const (
 	// outputBurst is the number of reply bytes that a connection renders before sending them.
 	outputBurst = 256 << 10
-	// unauthenticatedBurst replaces outputBurst and outputBacklog until a connection authenticates.
+	// unauthenticatedBurst replaces outputBurst and maxBacklog until a connection authenticates.
 	unauthenticatedBurst = 4 << 10
 	// unauthenticatedTimeout is how long an unauthenticated client may leave replies unread.
 	unauthenticatedTimeout = 2 * time.Second
-	// outputBacklog is the number of reply bytes buffered for a slow reader before its requests are
-	// paused. It is generous because some clients send a long pipeline before they read the first
-	// reply.
-	outputBacklog = 64 << 20
-	// outputBudget limits the buffered replies of all connections combined. Above it, connections
-	// with unsent replies render no more, and among those that have read nothing for
-	// slowReaderTimeout, the one with the largest backlog is closed. Above replyLimit, the
-	// connection with the largest backlog is closed even if it is still reading.
-	outputBudget      = 256 << 20
-	slowReaderTimeout = 5 * time.Second
+	// scarceBurst replaces outputBurst while the memory budget is overdrawn.
+	scarceBurst = 16 << 10
+	// maxBacklog is the number of reply bytes buffered for a slow reader before its requests are
+	// paused, if the budget allows. It is generous because some clients send a long pipeline before
+	// they read the first reply.
+	maxBacklog = 64 << 20
 	// inputBuffer is the size of a socket read.
 	inputBuffer = 64 << 10
 	// maxReusedOutput is the largest reply buffer that is always eligible for reuse.
@@ -39,7 +35,8 @@ const (
 
 // conn is a client connection: its session, unprocessed requests and unsent replies. It has one
 // owner at a time: the event loop, a worker, its own goroutine, or the goroutine that serves it
-// while it is blocked on keys (see clients.Waiters). Other goroutines may access only killed.
+// while it is blocked on keys (see clients.Waiters). Other goroutines may access only its atomic
+// fields.
 type conn struct {
 	command.Session
 	reader resp.Reader
@@ -65,7 +62,8 @@ type conn struct {
 	softSince time.Time         // when the soft output limit was first exceeded
 	fetches   engine.FetchGroup // see the verdict cold
 	fetched   diskRead          // the last read that was fetched for the next request
-	counted   int64             // this connection's share of Server.outgoing
+	// awaitsClient is set while the connection cannot progress without its client; see evict.go.
+	awaitsClient atomic.Bool
 
 	driver      connDriver
 	nc          net.Conn      // portable driver only
@@ -149,6 +147,19 @@ func (s *Server) mayReply(c *conn) bool {
 	return true
 }
 
+// endReply completes a request whose reply starts at Out.Buf[start].
+func (c *conn) endReply(start int, args [][]byte) {
+	c.Memory.Finish()
+	c.FinishReply(start)
+	if len(c.Out.Buf) > start {
+		c.replied()
+	}
+	if c.Messages != nil {
+		c.finishMessages(start)
+		c.EndCaching(args)
+	}
+}
+
 // afterCommand clears the session state that applies only to the next command.
 func (c *conn) afterCommand(cmd *command.Command) {
 	if cmd.Name != "asking" {
@@ -187,8 +198,11 @@ func (c *conn) setLimits(n *node.Node) {
 
 // burst returns how many bytes of replies the connection may render before they are sent.
 func (c *conn) burst() int {
-	if !c.everAuthenticated {
+	switch {
+	case !c.everAuthenticated:
 		return unauthenticatedBurst
+	case c.Memory.Budget().Overdrawn():
+		return scarceBurst
 	}
 	return outputBurst
 }
@@ -199,11 +213,10 @@ func (c *conn) publishBuffers() {
 	c.SetBuffers(int64(used), int64(c.reader.Cap()-used), int64(c.pending()))
 }
 
-// trackOutput updates c's share of the total of unsent reply bytes.
-func (s *Server) trackOutput(c *conn) {
-	if n := int64(c.pending()); n != c.counted {
-		s.outgoing.Add(n - c.counted)
-		c.counted = n
+// setAwaitsClient sets awaitsClient. It matters only if the connection can hold memory.
+func (c *conn) setAwaitsClient(awaits bool) {
+	if awaits = awaits && (c.Memory.Reserved() > 0 || c.Messages != nil); awaits != c.awaitsClient.Load() {
+		c.awaitsClient.Store(awaits)
 	}
 }
 
@@ -217,8 +230,8 @@ func (s *Server) recordWrite(c *conn, n int, now time.Time) {
 
 // mayContinue reports whether c may run more requests, given its unsent replies.
 func (s *Server) mayContinue(c *conn) bool {
-	n := c.pending()
-	return n == 0 || c.everAuthenticated && n < outputBacklog && s.outgoing.Load() < outputBudget
+	n, b := int64(c.pending()), s.node.ClientMemory
+	return n == 0 || c.everAuthenticated && n < maxBacklog && !b.Overdrawn() && !c.Memory.Blocks()
 }
 
 // overLimit reports whether c's unsent output exceeds client-output-buffer-limit.
@@ -273,7 +286,6 @@ func (s *Server) register(c *conn, local, remote net.Addr) (refusal string) {
 		s.node.Stats.RejectedConnections.Add(1)
 		return resp.ErrProtectedMode
 	}
-	s.limitReplies(c)
 	c.Connect(s.node, s.o.Commands)
 	c.setLimits(s.node)
 	return ""
@@ -281,8 +293,6 @@ func (s *Server) register(c *conn, local, remote net.Addr) (refusal string) {
 
 // unregister undoes register.
 func (s *Server) unregister(c *conn) {
-	s.outgoing.Add(-c.counted)
-	c.counted = 0
 	s.publishOrphans(c)
 	c.Disconnect(s.node)
 }

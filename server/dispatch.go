@@ -113,6 +113,9 @@ func (x *executor) unlocked(c *conn, cmd *command.Command, args [][]byte) verdic
 			return v
 		}
 	}
+	if v := c.reserve(requestMemory(c, cmd, args) + c.outputGrowth()); v != proceed {
+		return v
+	}
 	x.call(c, cmd, args, nil)
 	c.afterCommand(cmd)
 	switch {
@@ -157,6 +160,9 @@ func (x *executor) ownLocks(c *conn, cmd *command.Command, args [][]byte) verdic
 		return v
 	}
 	if v := x.checkWritable(c, cmd, &n); v != proceed {
+		return v
+	}
+	if v := c.reserve(requestMemory(c, cmd, args) + c.outputGrowth()); v != proceed {
 		return v
 	}
 	if c.wait = x.node.Migrations.Enter(); c.wait != nil {
@@ -254,6 +260,9 @@ func (x *executor) underLocks(c *conn, cmd *command.Command, args [][]byte, n *f
 		return v
 	}
 	p, v := x.newReplyStream(c, n)
+	if v == proceed && x.blocking {
+		v = c.reserve(x.estimate(c, n))
+	}
 	if v != proceed {
 		return v
 	}
@@ -272,6 +281,8 @@ func (x *executor) underLocks(c *conn, cmd *command.Command, args [][]byte, n *f
 		return blocked
 	case command.RetryAfterFlush:
 		return unsent
+	case command.NeedsMemory:
+		return x.awaitMemory(c, cmd)
 	case command.Rerun:
 		switch {
 		case c.wait != nil:
@@ -565,6 +576,9 @@ func (x *executor) enqueue(c *conn, cmd *command.Command, args [][]byte) verdict
 	}
 	if wait := c.PauseWait(x.node, cmd); wait != nil {
 		return c.delayUntil(wait)
+	}
+	if v := x.admitQueued(c, cmd, args); v != proceed {
+		return v
 	}
 	c.Enqueue(x.node, cmd, args)
 	return ran

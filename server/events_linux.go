@@ -110,7 +110,11 @@ func (c *conn) endsWithPeer() bool {
 
 // read reads up to inputBuffer bytes from the socket and runs the requests.
 func (l *loop) read(c *conn) {
-	c.reader.Lend(l.input)
+	input := l.input
+	if l.srv.node.ClientMemory.Overdrawn() {
+		input = input[:scarceInput]
+	}
+	c.reader.Lend(input)
 	n, errno := l.receiveFrom(c)
 	switch {
 	case errno == unix.EAGAIN || errno == unix.EINTR:
@@ -145,6 +149,9 @@ func (l *loop) process(c *conn) {
 	c.setLimits(l.x.node)
 	c.v = l.x.run(c)
 	c.reader.Reclaim()
+	if c.v == delayed { // before this iteration reads hundreds of further connections
+		c.account()
+	}
 	if c.v == blocked { // nothing is left to send
 		l.recycle(c)
 		c.publishBuffers()

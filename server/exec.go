@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"errors"
 	"runtime/debug"
 	"slices"
 	"time"
@@ -33,7 +34,8 @@ const (
 	delayed
 	// blocked: the request is blocked on its keys; see clients.Waiters.
 	blocked
-	// unsent: the request may block on keys, and is retried once the preceding replies are sent.
+	// unsent: the request is retried once the preceding output is sent. It may block on keys, need
+	// the memory of that output, or follow a message that is being sent in pieces.
 	unsent
 	// full: the commit group or the rendered replies are large, or a slow command is next. The
 	// group must be committed and the replies sent first.
@@ -163,8 +165,9 @@ func (x *executor) bindStore(c *conn) {
 func (x *executor) run(c *conn) verdict {
 	x.bindStore(c)
 	if !c.Waits() { // a blocked connection must have an empty buffer; see releaseBlocked
-		c.takeMail()
+		c.takeMail(false)
 	}
+	c.setAwaitsClient(false)
 	x.txn.ResetBarrier()
 	x.begin = len(c.Out.Buf)
 	x.serving = x.node.Serving()
@@ -177,21 +180,26 @@ func (x *executor) run(c *conn) verdict {
 			x.settle()
 		}
 		replaced := x.store != x.node.Store // while a command waited outside the node
-		if len(c.Out.Buf)-x.begin >= c.burst() || x.large() || n >= groupCommands && !x.blocking || replaced || c.Messages.DeferredBytes() >= outputBurst {
+		if x.mustYield(c, n) || replaced {
 			c.more = true
 			return full
+		}
+		if c.InMessage() {
+			if c.Waits() { // let other waiters be served while this client reads
+				x.node.Waiters.Suspend(&c.Client)
+			}
+			c.more = true
+			return unsent
 		}
 		if n%engine.PrefetchKeys == 0 {
 			x.lookAhead(c)
 		}
 		args, ok, err := c.reader.Next()
-		if err != nil {
-			x.srv.protocolError(c, err)
-			return ended
-		}
 		if !ok {
-			c.more = false
-			return ran
+			if v := x.incomplete(c, err); v != proceed {
+				return v
+			}
+			continue
 		}
 		x.missing = noRead
 		v := x.runOne(c, args)
@@ -218,6 +226,31 @@ func (x *executor) run(c *conn) verdict {
 			c.setLimits(x.node)
 		}
 	}
+}
+
+// mustYield reports whether c must end its run, in which it has run n requests, so that they are
+// committed and their replies sent.
+func (x *executor) mustYield(c *conn, n int) bool {
+	if rendered := len(c.Out.Buf) - x.begin; rendered >= unauthenticatedBurst && rendered >= c.burst() {
+		return true
+	}
+	return x.large() || n >= groupCommands && !x.blocking || c.Messages.DeferredBytes() >= outputBurst || n > 0 && c.Memory.Blocks()
+}
+
+// incomplete handles the reader's lack of a complete request, and its error. The verdict proceed
+// means that the reader must be asked again.
+func (x *executor) incomplete(c *conn, err error) verdict {
+	switch {
+	case errors.Is(err, resp.ErrSkipped):
+		x.rejectSkipped(c)
+		return proceed
+	case err != nil:
+		x.srv.protocolError(c, err)
+		return ended
+	}
+	v := x.admitInput(c)
+	c.more = v != ran
+	return v
 }
 
 // lookAhead prefetches the memory that the next pipelined requests will look up.
@@ -292,17 +325,13 @@ func (x *executor) runOne(c *conn, args [][]byte) (v verdict) {
 	if c.Waits() && v == delayed {
 		x.node.Waiters.Suspend(&c.Client)
 	}
+	if v == blocked {
+		c.Memory.Finish()
+	}
 	if v.again() || v == ended {
 		return v
 	}
-	c.FinishReply(start)
-	if len(c.Out.Buf) > start {
-		c.replied()
-	}
-	if c.Messages != nil {
-		c.finishMessages(start)
-		c.EndCaching(args)
-	}
+	c.endReply(start, args)
 	if c.Waits() {
 		x.node.Waiters.Remove(&c.Client)
 	}
@@ -320,6 +349,7 @@ func (x *executor) guarded(c *conn, args [][]byte) (v verdict) {
 		if p := recover(); p != nil {
 			x.srv.log.Error("command panicked", "command", x.ctx.Cmd.Name, "panic", p, "stack", string(debug.Stack()))
 			c.Out.Buf = c.Out.Buf[:start]
+			c.Memory.End()
 			x.abandon()
 			c.Out.Error(resp.ErrInternal)
 			c.Takeover = nil

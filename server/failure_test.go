@@ -248,9 +248,7 @@ func TestShutdownDeadline(t *testing.T) {
 		c := srv.dial()
 		expect(t, c, "SET big "+strings.Repeat("x", 1<<20), "+OK")
 		_, _ = c.Write([]byte(strings.Repeat("GET big\r\n", 64)))
-		// The +OK may still be counted briefly after it was read here. Any larger count comes from
-		// the GETs, which have all arrived by then.
-		poll.Until(t, "replies are pending", func() bool { return srv.outgoing.Load() > 1000 })
+		poll.Until(t, "replies are pending", func() bool { return srv.unsent() > 1000 })
 		stopAtDeadline(t, srv)
 	})
 }

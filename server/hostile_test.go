@@ -160,16 +160,16 @@ func TestPeerThatNeverReads(t *testing.T) {
 				}
 			}
 		}()
-		poll.Until(t, "replies are pending", func() bool { return srv.outgoing.Load() > 0 || s.portable })
+		poll.Until(t, "replies are pending", func() bool { return srv.unsent() > 0 || s.portable })
 		for range 100 {
 			expect(t, other, "SET k v", "+OK")
 		}
-		if n := srv.outgoing.Load(); n > outputBacklog+4<<20 {
+		if n := srv.unsent(); n > maxBacklog+4<<20 {
 			t.Errorf("%d bytes of replies are pending", n)
 		}
 		_ = c.Close()
 		<-sent
-		poll.Until(t, "the connection is closed", func() bool { return srv.node.Clients.Len() == 1 && srv.outgoing.Load() == 0 })
+		poll.Until(t, "the connection is closed", func() bool { return srv.node.Clients.Len() == 1 && srv.reserved() == 0 })
 	})
 }
 
@@ -370,27 +370,4 @@ func TestManyConnections(t *testing.T) {
 			t.Fatalf("%q", b)
 		}
 	}
-}
-
-// If the total of unsent replies exceeds the budget, the connection with the most is closed.
-func TestOutputBudget(t *testing.T) {
-	if testing.Short() {
-		t.Skip("renders 300 MB of replies")
-	}
-	srv := start(t, setup{})
-	other := srv.dial()
-	expect(t, other, "SET big "+strings.Repeat("x", 1e6), "+OK") // a larger value would be streamed
-	for range 8 {
-		c := srv.dial()
-		_, _ = c.Write(bytes.Repeat([]byte("GET big\r\n"), 100))
-	}
-	poll.Until(t, "a client is disconnected", func() bool {
-		// Skip slowReaderTimeout.
-		srv.node.Clients.Each(func(c *clients.Client) bool { c.LastActive.Store(1); return true })
-		return srv.node.Stats.ClientOutLimit.Load() > 0
-	})
-	if n := srv.outgoing.Load(); n > outputBudget+32<<20 {
-		t.Errorf("%d bytes of replies are pending", n)
-	}
-	expect(t, other, "PING", "+PONG")
 }

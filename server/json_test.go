@@ -34,7 +34,7 @@ func TestJSONStreamedReplies(t *testing.T) {
 	large := jsonRows(2000, 4<<10)
 	expect(t, c, "JSON.SET {d}a $ "+large, "+OK")
 	reader := stall(t, srv, "JSON.MGET {d}a {d}b .", 1)
-	if n := srv.outgoing.Load(); n > 2<<20 {
+	if n := srv.unsent(); n > 2<<20 {
 		t.Errorf("%d bytes are pending", n)
 	}
 	expect(t, c, "JSON.ARRTRIM {d}a . 0 0", ":1")

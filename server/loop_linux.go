@@ -200,8 +200,8 @@ func (l *loop) turn(events []unix.EpollEvent) {
 	l.settle()
 	l.deliverAll()
 	since := l.now.Sub(l.lastCron)
-	if since >= cronEvery || l.srv.outgoing.Load() > replyLimit {
-		l.shed()
+	if l.srv.node.ClientMemory.Excess() > 0 {
+		l.srv.evictClients(l.now)
 	}
 	if since >= cronEvery {
 		l.lastCron = l.now
@@ -281,10 +281,11 @@ func (l *loop) cron() (awaited bool) {
 		awaited = awaited || !ln.resume.IsZero()
 	}
 	l.expireAcks()
-	awaited = awaited || len(l.parked) > 0
+	awaited = l.srv.evictClients(l.now) || awaited || len(l.parked) > 0
 	if node := l.srv.node; l == l.driver.loops[0] {
 		node.Stats.Sample(l.now)
 		node.SweepBlocked()
+		l.srv.resizeBudget()
 		node.Events.Release() // there may be no further reply to trigger this
 		node.InvalidateLostSlots()
 		awaited = awaited || node.Events.Waiting()
@@ -300,6 +301,8 @@ func (l *loop) cron() (awaited bool) {
 			l.closeOverLimit(c)
 		case l.srv.idleTooLong(c, l.now):
 			l.close(c)
+		case c.pending() > 0 && !c.dirty: // memory may have become available
+			l.handleBacklog(c)
 		}
 	}
 	return awaited

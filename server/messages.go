@@ -16,9 +16,13 @@ func (c *conn) NotifyMail() { c.driver.notifyMail(c) }
 func (c *conn) Revocable() bool { return c.group.joined || c.unstable.joined }
 
 // takeMail appends mailbox messages to the replies, unless the client is behind in reading those.
-func (c *conn) takeMail() {
-	if !c.CloseAfterReply && c.pending() < outputBurst {
-		c.TakeMail(outputBurst)
+// A large message is sent in pieces, during which requests wait. split permits beginning one.
+func (c *conn) takeMail(split bool) {
+	if c.CloseAfterReply || c.Mailbox.Load() == nil {
+		return
+	}
+	if burst := c.burst(); c.pending() < burst {
+		c.TakeMail(burst, split)
 	}
 }
 
@@ -37,7 +41,7 @@ func (c *conn) finishMessages(start int) {
 	if !c.Revocable() {
 		c.Messages.Release()
 	}
-	c.takeMail()
+	c.takeMail(false)
 }
 
 // publishOrphans hands the node the messages of a connection that closes before its writes are

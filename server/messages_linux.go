@@ -52,7 +52,7 @@ func (l *loop) deliverBlocked(c *conn) {
 	if !l.write(c, len(c.Out.Buf)) {
 		return
 	}
-	if c.pending() == 0 {
+	if c.pending() == 0 && !c.InMessage() {
 		l.recycle(c)
 		l.releaseBlocked(c)
 		return
@@ -71,5 +71,5 @@ func (l *loop) collect(c *conn) {
 	if c.Out.Buf == nil {
 		c.Out.Buf = l.buffer()
 	}
-	c.takeMail()
+	c.takeMail(!c.more || c.v != unsent) // a request that waits for one message precedes the next
 }

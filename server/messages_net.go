@@ -54,7 +54,7 @@ func (d *netDriver) deliver(c *conn) bool {
 	default:
 	}
 	for c.HasMail() || c.pending() > 0 {
-		c.takeMail()
+		c.takeMail(true)
 		if !d.send(c) {
 			return false
 		}

@@ -63,6 +63,8 @@ func (d *netDriver) sample(stop <-chan struct{}) {
 			d.srv.node.Events.Release()
 			d.srv.node.InvalidateLostSlots()
 			d.sweepBlocked()
+			d.srv.resizeBudget()
+			d.srv.evictClients(now)
 		}
 	}
 }
@@ -225,13 +227,15 @@ func (d *netDriver) process(c *conn) bool {
 			return false
 		}
 		c.finalize()
-		c.takeMail()
+		c.takeMail(false)
 		if !d.send(c) {
 			return false
 		}
+		c.reader.Shrink()
+		c.account()
+		c.setAwaitsClient(v == ran || v == blocked)
 		switch v {
 		case ran:
-			c.reader.Shrink()
 			c.publishBuffers()
 			return !c.HasMail() || d.deliver(c)
 		case ended:
@@ -241,6 +245,7 @@ func (d *netDriver) process(c *conn) bool {
 			if !d.pause(c) {
 				return false
 			}
+			c.LastActive.Store(time.Now().UnixMilli())
 		case blocked:
 			if v = d.block(c); v != blocked {
 				continue
@@ -297,8 +302,10 @@ func (d *netDriver) send(c *conn) bool {
 	if c.pending() == 0 {
 		return true
 	}
-	d.srv.trackOutput(c)
-	defer d.srv.trackOutput(c)
+	c.account()
+	defer c.setAwaitsClient(c.awaitsClient.Load())
+	defer c.account()
+	c.setAwaitsClient(true)
 	c.publishBuffers()
 	if d.srv.overLimit(c, time.Now()) {
 		d.overLimit(c)
@@ -309,14 +316,15 @@ func (d *netDriver) send(c *conn) bool {
 		deadline = time.Now().Add(limit.SoftFor)
 	}
 	_ = c.nc.SetWriteDeadline(deadline)
-	n, err := c.nc.Write(c.Out.Buf[c.sent:])
-	d.srv.recordWrite(c, n, time.Now())
-	c.sent = n
-	if err != nil {
-		if isTimeout(err) && !deadline.IsZero() {
-			d.overLimit(c)
+	for c.pending() > 0 { // in pieces, each of which shows that the client is still reading
+		n, err := c.nc.Write(c.Out.Buf[c.sent:min(c.sent+outputBurst, len(c.Out.Buf))])
+		d.srv.recordWrite(c, n, time.Now())
+		if c.sent += n; err != nil {
+			if isTimeout(err) && !deadline.IsZero() {
+				d.overLimit(c)
+			}
+			return false
 		}
-		return false
 	}
 	c.Out.Buf, c.sent, c.softSince = c.Out.Buf[:0], 0, time.Time{}
 	if cap(c.Out.Buf) > maxReusedOutput {

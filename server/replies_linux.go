@@ -1,8 +1,6 @@
 package server
 
 import (
-	"time"
-
 	"golang.org/x/sys/unix"
 )
 
@@ -152,6 +150,7 @@ func (l *loop) handOver(c *conn) {
 		return
 	}
 	c.phase = working
+	c.setAwaitsClient(false)
 	l.handedOver = true
 	l.srv.workers.submit(job{c, l.giveBack})
 }
@@ -176,7 +175,8 @@ func (l *loop) write(c *conn, end int) bool {
 		c.sent += n
 		l.srv.recordWrite(c, n, l.now)
 	}
-	l.srv.trackOutput(c)
+	c.account()
+	c.setAwaitsClient(c.pending() > 0 || c.v == ran)
 	return true
 }
 
@@ -244,42 +244,29 @@ func (l *loop) buffer() []byte {
 		l.spare -= cap(b)
 		return b
 	}
-	return make([]byte, 0, 8<<10)
+	return make([]byte, 0, initialOutput)
 }
 
-// spareOutput limits the total capacity of a loop's pooled reply buffers. Buffers of up to
-// maxReusedOutput bytes are pooled regardless.
-const spareOutput = 8 << 20
+// The total capacity of a loop's pooled reply buffers is limited to maxSpareOutput and to
+// 1/spareOutputShare of the memory budget. Buffers that have never grown are pooled regardless.
+const (
+	maxSpareOutput   = 16 << 20
+	spareOutputShare = 16
+	initialOutput    = 8 << 10
+)
 
 // recycle returns c's empty reply buffer to the pool, so that idle connections hold none.
 func (l *loop) recycle(c *conn) {
 	size := cap(c.Out.Buf)
-	if size > 0 && len(l.buffers) < maxEvents && (size <= maxReusedOutput || l.spare+size <= spareOutput) {
+	if size > 0 && len(l.buffers) < maxEvents && (size <= initialOutput || int64(l.spare+size) <= l.spareOutput()) {
 		l.buffers = append(l.buffers, c.Out.Buf[:0])
 		l.spare += size
 	}
 	c.Out.Buf, c.sent = nil, 0
 }
 
-// shed closes connections while the total of unsent replies exceeds outputBudget.
-func (l *loop) shed() {
-	for {
-		all := l.srv.outgoing.Load()
-		if all <= outputBudget {
-			return
-		}
-		var largest *conn
-		for _, c := range l.conns {
-			if c != nil && c.phase == serving && (largest == nil || c.pending() > largest.pending()) &&
-				(all > replyLimit || l.now.Sub(time.UnixMilli(c.LastActive.Load())) > slowReaderTimeout) {
-				largest = c
-			}
-		}
-		if largest == nil || largest.pending() == 0 {
-			return
-		}
-		l.closeOverLimit(largest)
-	}
+func (l *loop) spareOutput() int64 {
+	return min(maxSpareOutput, l.srv.node.ClientMemory.Limit()/spareOutputShare)
 }
 
 func (l *loop) closeOverLimit(c *conn) {

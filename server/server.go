@@ -49,6 +49,9 @@ type Options struct {
 	OnMigrationStep func(step string)
 	// SearchMemory is node.Options.SearchMemory.
 	SearchMemory int64
+	// ClientMemory returns the size of the memory budget for all clients, in bytes. It is called
+	// periodically. The default is maxmemory-clients, or 1 GiB.
+	ClientMemory func() int64
 	// Listeners, if set, replaces the listeners specified in Config. New closes them on failure.
 	Listeners []net.Listener
 	// StoreOptions returns the options for reopening the store after a replica has replaced it. It
@@ -86,7 +89,7 @@ type Server struct {
 	tls        *clientTLS   // nil without tls-port
 	handshakes atomic.Int64 // TLS handshakes in progress
 	slow       slowConns
-	outgoing   atomic.Int64   // reply bytes buffered for slow readers
+	evicting   sync.Mutex     // held by evictClients
 	serving    sync.WaitGroup // goroutines started by serveLater
 	started    atomic.Bool
 	stop       sync.Once
@@ -170,6 +173,7 @@ func New(o Options) (_ *Server, err error) {
 	}
 	s.node.Waiters.Serve = s.serveLater
 	s.limitMailboxes()
+	s.followClientMemory()
 	s.warnIgnored()
 	threads := threadLimit()
 	s.workers = newWorkers(s, waitingThreads(o.Config.WorkerThreads(), threads))

@@ -137,8 +137,8 @@ func start(t testing.TB, s setup) *testServer {
 		if n := srv.node.Clients.Len(); n != 0 {
 			t.Errorf("got %d remaining sessions, want 0", n)
 		}
-		if n := srv.outgoing.Load(); n != 0 {
-			t.Errorf("%d reply bytes are still counted", n)
+		if n := srv.node.ClientMemory.Used(); n != 0 {
+			t.Errorf("got %d reserved bytes, want 0", n)
 		}
 		if err := srv.Store().Close(); err != nil && s.store == nil {
 			t.Errorf("close: %v", err)

@@ -8,6 +8,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/config"
+	"github.com/cairndb/cairn/server/internal/budget"
 )
 
 // A large reply is streamed to the client in chunks while it is rendered, so that it needs only one
@@ -29,9 +30,6 @@ const (
 	// maxSlowReaders limits the streamed replies that may wait for their clients at the same time.
 	// Each holds a thread and a chunk.
 	maxSlowReaders = 256
-	// replyLimit bounds a connection's replies that cannot be streamed: those of EXEC, and of
-	// commands that must read all their input before producing the first element.
-	replyLimit = 1 << 30
 )
 
 // replyStream is a reply that is sent in chunks.
@@ -54,9 +52,11 @@ func (x *executor) newReplyStream(c *conn, n *footprint) (*replyStream, verdict)
 	long := func(k keyAt) bool {
 		rec, large := x.txn.Large(k.in(x.store))
 		large = large || n.cmd.Flags&command.Expands != 0 && n.cmd.ValueWeight(&rec) > command.MaxWeight
-		return large && n.cmd.TakesLong(n.args, rec)
+		return large && n.cmd.TakesLong(n.args, rec) || rec.ID != 0 && !n.cmd.MayTakeLong()
 	}
-	if !slices.ContainsFunc(n.keys, long) {
+	// Only the handler of a command without Long knows whether its reply is large (MGET). Its keys
+	// are worth a look only if streaming would end the commit group.
+	if (n.cmd.MayTakeLong() || len(x.members) > 0) && !slices.ContainsFunc(n.keys, long) {
 		return nil, proceed
 	}
 	if len(x.members) > 0 { // the commit group must be committed first
@@ -102,6 +102,7 @@ func (p *replyStream) spill() {
 		if !p.began {
 			p.x.node.Leave()
 			p.began = true
+			c.Memory.Begin(budget.Final)
 			p.aborted = !p.x.mayBegin(c)
 		}
 		if p.aborted = p.aborted || !p.send(); p.aborted {
@@ -160,8 +161,8 @@ func (p *replyStream) send() bool {
 	}
 	began, taken, waiting := time.Now(), 0, false
 	defer func() {
-		s.trackOutput(c)
 		if waiting {
+			c.setAwaitsClient(false)
 			s.slow.remove(c)
 			p.x.setWaitingForClient(false)
 		}
@@ -182,15 +183,15 @@ func (p *replyStream) send() bool {
 		if c.pending() == 0 {
 			break
 		}
-		s.trackOutput(c)
 		if !waiting {
 			waiting = true
+			c.setAwaitsClient(true)
 			p.txn.Pause()
 			s.slow.add(c)
 			p.x.setWaitingForClient(true)
 			c.publishBuffers()
 		}
-		if time.Since(began) > limit || s.outgoing.Load() > outputBudget && c.pending() > outputBacklog/16 {
+		if time.Since(began) > limit {
 			s.node.Stats.ClientOutLimit.Add(1)
 			s.log.Warn("client is reading a large reply too slowly; closing the connection", "client", c.Addr, "bytes", c.pending())
 			return false
@@ -232,17 +233,5 @@ func (p *replyStream) shouldAbort() bool {
 		return true
 	default:
 		return p.c.killed.Load()
-	}
-}
-
-// limitReplies arranges for c to be closed if its buffered replies exceed replyLimit.
-func (s *Server) limitReplies(c *conn) {
-	c.Out.SpillAt = replyLimit
-	c.Out.Spill = func() {
-		if !c.killed.Swap(true) {
-			s.node.Stats.ClientOutLimit.Add(1)
-			s.log.Warn("reply exceeds the size limit; closing the connection", "client", c.Addr, "bytes", len(c.Out.Buf))
-		}
-		c.Out.Buf = c.Out.Buf[:replyLimit/2]
 	}
 }

@@ -93,7 +93,7 @@ func checkStreamedReply(t *testing.T, srv *testServer, c *wire.Conn, line string
 			t.Fatalf("%s: %v", line, err)
 		}
 		replies = append(replies, v)
-		if n := srv.outgoing.Load(); n > 64<<20 {
+		if n := srv.unsent(); n > 64<<20 {
 			t.Errorf("%s: %d bytes of replies are pending", line, n)
 		}
 	}
@@ -133,7 +133,7 @@ func TestStalledReader(t *testing.T) {
 		for n := range 3 {
 			stalled = append(stalled, stall(t, srv, "LRANGE l 0 -1", n+1))
 		}
-		if n := srv.outgoing.Load(); n > 4<<20 {
+		if n := srv.unsent(); n > 4<<20 {
 			t.Errorf("%d bytes are pending for three readers", n)
 		}
 		expect(t, c, "LSET l 1 changed", "+OK")
@@ -191,7 +191,7 @@ func TestSlowReaderOfEachType(t *testing.T) {
 			}
 			replies, readers = append(replies, whole), append(readers, stall(t, srv, line, i+1))
 		}
-		if n := srv.outgoing.Load(); n > int64(len(lines))<<21 {
+		if n := srv.unsent(); n > int64(len(lines))<<21 {
 			t.Errorf("%d bytes are pending for the readers", n)
 		}
 		expect(t, c, "FLUSHALL", "+OK")
@@ -216,7 +216,7 @@ func TestStalledReaderClosed(t *testing.T) {
 		reader := srv.dial()
 		_ = reader.Conn.(*net.TCPConn).SetReadBuffer(256 << 10) // see stall
 		send(t, reader, "GET g")
-		poll.Until(t, "the reader is closed", func() bool { return srv.node.Stats.ClientOutLimit.Load() == 1 && srv.outgoing.Load() == 0 })
+		poll.Until(t, "the reader is closed", func() bool { return srv.node.Stats.ClientOutLimit.Load() == 1 && srv.reserved() == 0 })
 		if _, err := c.Must("CONFIG", "SET", "client-output-buffer-limit", "normal 0 0 0"); err != nil {
 			t.Fatal(err)
 		}
@@ -224,7 +224,7 @@ func TestStalledReaderClosed(t *testing.T) {
 		if v, err := c.Must("CLIENT", "KILL", "ADDR", killed.LocalAddr().String()); err != nil || v.Text != "1" {
 			t.Fatal(v, err)
 		}
-		poll.Until(t, "the reader is killed", func() bool { return srv.outgoing.Load() == 0 })
+		poll.Until(t, "the reader is killed", func() bool { return srv.reserved() == 0 })
 	})
 }
 
@@ -258,7 +258,7 @@ func TestPartialReply(t *testing.T) {
 		if v, err := reader.Receive(); err == nil && !v.IsError() || errors.Is(err, os.ErrDeadlineExceeded) { // the entire reply may be an error
 			t.Errorf("%d elements, %v", len(v.Elems), err)
 		}
-		poll.Until(t, "the connection is closed", func() bool { return srv.outgoing.Load() == 0 })
+		poll.Until(t, "the connection is closed", func() bool { return srv.reserved() == 0 })
 		fault.on.Store(false)
 		expect(t, c, "PING", "+PONG")
 	})

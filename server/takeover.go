@@ -10,6 +10,7 @@ import (
 func (s *Server) takeover(c *conn, nc net.Conn) {
 	_ = nc.SetDeadline(time.Time{}) // the driver may have set one
 	s.node.UnsubscribeAll(&c.Client)
+	c.Memory.Close()
 	c.Takeover(nc)
 }
 

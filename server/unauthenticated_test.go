@@ -50,7 +50,7 @@ func TestUnauthenticatedClientThatNeverReads(t *testing.T) {
 			}()
 			peak := int64(0)
 			poll.Until(t, "the client is disconnected", func() bool {
-				peak = max(peak, srv.outgoing.Load())
+				peak = max(peak, srv.unsent())
 				return srv.node.Stats.ClientOutLimit.Load() == 1
 			})
 			<-done

@@ -117,7 +117,9 @@ func (w *workers) work() {
 			return
 		}
 		x.preload(j.c)
-		j.done(j.c, x.runStable(w.srv.node.Context(), j.c))
+		v := x.runStable(w.srv.node.Context(), j.c)
+		x.trim(j.c, w.max)
+		j.done(j.c, v)
 	}
 }
 

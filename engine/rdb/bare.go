@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"strings"
 
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -60,12 +61,17 @@ func BareExpiry(bare string) int64 {
 	return int64(binary.LittleEndian.Uint64([]byte(bare[len(bare)-8:])))
 }
 
-// OpenBare is like LoadToStore, but decodes a bare value.
+// OpenBare is OpenBareToStore without a transaction.
 func OpenBare(bare []byte, maxLen int64) (v Value, expireAt int64, err error) {
+	return OpenBareToStore(nil, bare, maxLen)
+}
+
+// OpenBareToStore is like LoadToStore, but decodes a bare value.
+func OpenBareToStore(t *engine.Txn, bare []byte, maxLen int64) (v Value, expireAt int64, err error) {
 	if len(bare) < footerLen {
 		return Value{}, 0, ErrFormat
 	}
-	v, err = open(bare, maxLen)
+	v, err = open(t, bare, maxLen)
 	if err == nil && len(bare) > shortPayload && v.Type != keys.TypeString {
 		err = v.check()
 	}

@@ -84,7 +84,7 @@ func Convert(key, payload string, expireAt int64, version int, yield func(args [
 	if needed := firstVersion(kindOf(p[0], written)); reads(version, needed) {
 		return restore(string(appendFooter(p[:body], 0, uint16(needed))))
 	}
-	v, err := open(p, math.MaxInt32)
+	v, err := open(nil, p, math.MaxInt32)
 	if errors.Is(err, ErrUnsupported) || !isCore(v.Type) && fieldCodec(v.Type).Commands == nil {
 		return restore(payload)
 	}
@@ -107,7 +107,7 @@ func EarliestExpiry(payload string) (earliest int64) {
 	if len(payload) <= footerLen || payload[0] <= kindStream3 {
 		return 0
 	}
-	v, err := open([]byte(payload), math.MaxInt32)
+	v, err := open(nil, []byte(payload), math.MaxInt32)
 	if err != nil {
 		return 0
 	}

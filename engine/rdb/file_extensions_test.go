@@ -242,7 +242,7 @@ func TestStoreRejects(t *testing.T) {
 			continue
 		}
 		for n := 1; n < len(c.body); n = n + 1 + n/64 {
-			v, err := LoadToStore(appendFooter([]byte(c.body[:n]), 0, Version), maxLen)
+			v, err := LoadToStore(nil, appendFooter([]byte(c.body[:n]), 0, Version), maxLen)
 			if err == nil {
 				err = p.store(&v)
 			}
@@ -252,7 +252,7 @@ func TestStoreRejects(t *testing.T) {
 		}
 	}
 	for name, body := range map[string]string{"list": "\x01\x00", "set": "\x02\x00", "hash": "\x04\x00", "sorted set": "\x05\x00", "quicklist": "\x12\x00"} {
-		v, err := LoadToStore(appendFooter([]byte(body), 0, Version), maxLen)
+		v, err := LoadToStore(nil, appendFooter([]byte(body), 0, Version), maxLen)
 		if err == nil {
 			err = p.store(&v)
 		}

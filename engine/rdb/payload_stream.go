@@ -16,11 +16,12 @@ import (
 // This file writes and reads payloads that may not fit in memory. Apart from its footer, a payload
 // is an entry of a file without the key, so both directions use the code for files.
 
-// DumpTo writes the payload of a registered type's value to out, in bounded memory.
+// DumpTo writes the payload of a value to out, in bounded memory. None of its elements may have an
+// expiry time.
 func DumpTo(out io.Writer, t *engine.Txn, k engine.Key, rec engine.Record) error {
 	p := &payloadWriter{out: out}
 	w := writer{file: p, version: Version}
-	if err := w.registered(t, k, rec); err != nil {
+	if err := w.value(t, k, rec); err != nil {
 		return err
 	}
 	w.buf = binary.LittleEndian.AppendUint16(w.buf, w.version)
@@ -29,6 +30,22 @@ func DumpTo(out io.Writer, t *engine.Txn, k engine.Key, rec engine.Record) error
 	}
 	_, err := out.Write(binary.LittleEndian.AppendUint64(nil, p.sum))
 	return err
+}
+
+// DumpSize returns the number of bytes that DumpTo writes, or ErrTooLarge if they exceed limit.
+func DumpSize(t *engine.Txn, k engine.Key, rec engine.Record, limit int64) (int64, error) {
+	c := sizeCounter{limit: limit}
+	err := DumpTo(&c, t, k, rec)
+	return c.size, err
+}
+
+type sizeCounter struct{ size, limit int64 }
+
+func (c *sizeCounter) Write(p []byte) (int, error) {
+	if c.size += int64(len(p)); c.size > c.limit {
+		return 0, ErrTooLarge
+	}
+	return len(p), nil
 }
 
 // payloadWriter removes the empty key from an entry, and computes the checksum of the rest.

@@ -19,6 +19,7 @@
 package rdb
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -52,25 +53,30 @@ type Value struct {
 	version    uint16 // of the payload or file
 	body       []byte // the bytes after the kind
 	maxLen     int64
-	validating bool // only validating, so integers need not be formatted
+	txn        *engine.Txn // charged for decompressed strings, if not nil
+	validating bool        // only validating, so integers need not be formatted
 }
 
 func (v *Value) digits() digits { return digits{unused: v.validating} }
 
-func (v *Value) reader() reader { return reader{rest: v.body, maxLen: v.maxLen} }
+func (v *Value) reader() reader { return reader{rest: v.body, maxLen: v.maxLen, txn: v.txn} }
 
 // Dump appends the payload of the value at k, whose record is rec, to dst. It returns ErrTooLarge
 // if the payload would exceed limit bytes, and ErrAllExpired if the collection has no live
 // elements.
 func Dump(dst []byte, t *engine.Txn, k engine.Key, rec engine.Record, limit int64) ([]byte, error) {
 	// Except for small values, the payload is smaller than the stored value.
-	dst = slices.Grow(dst, int(min(rec.Spread(), uint64(max(limit, 0)))))
-	w := writer{buf: dst, begin: len(dst), limit: limit - footerLen, version: Version}
+	size := int(min(rec.Spread(), uint64(max(limit, 0))))
+	if err := t.Charge(size); err != nil {
+		return dst, err
+	}
+	dst = slices.Grow(dst, size)
+	w := writer{buf: dst, begin: len(dst), limit: limit - footerLen, version: Version, txn: t, charged: size}
 	err := w.value(t, k, rec)
 	if err == nil && !w.fits(0) {
 		err = ErrTooLarge
 	}
-	if err != nil {
+	if err = cmp.Or(t.Err(), err); err != nil {
 		return dst, err
 	}
 	return appendFooter(w.buf, w.begin, w.version), nil
@@ -117,8 +123,10 @@ func appendFooter(dst []byte, begin int, version uint16) []byte {
 // the fields of a registered type; Store does. It returns engine.ErrTooLarge if there are too many
 // elements for one transaction. Its allocations are bounded by what the payload can encode, and by
 // maxLen bytes per string.
-func Load(payload []byte, maxLen int64) (Value, error) {
-	v, err := Open(payload, maxLen)
+func Load(payload []byte, maxLen int64) (Value, error) { return load(nil, payload, maxLen) }
+
+func load(t *engine.Txn, payload []byte, maxLen int64) (Value, error) {
+	v, err := openVerified(t, payload, maxLen)
 	if err == nil && v.Type != keys.TypeString {
 		err = v.check()
 	}
@@ -133,26 +141,28 @@ func Load(payload []byte, maxLen int64) (Value, error) {
 const shortPayload = 16 << 10
 
 // LoadToStore is like Load for a value that is passed to Store next. It may leave validation to
-// Store.
-func LoadToStore(payload []byte, maxLen int64) (Value, error) {
+// Store. Decompressed strings are charged to t.
+func LoadToStore(t *engine.Txn, payload []byte, maxLen int64) (Value, error) {
 	if len(payload) > shortPayload {
-		return Load(payload, maxLen)
+		return load(t, payload, maxLen)
 	}
-	return Open(payload, maxLen)
+	return openVerified(t, payload, maxLen)
 }
 
 // Open verifies a payload's footer and returns its value. It decodes a string, but not a
 // collection.
-func Open(payload []byte, maxLen int64) (Value, error) {
+func Open(payload []byte, maxLen int64) (Value, error) { return openVerified(nil, payload, maxLen) }
+
+func openVerified(t *engine.Txn, payload []byte, maxLen int64) (Value, error) {
 	body := len(payload) - footerLen
 	if body < 0 || binary.LittleEndian.Uint64(payload[body+2:]) != checksum(payload[:body+2]) {
 		return Value{}, ErrChecksum
 	}
-	return open(payload, maxLen)
+	return open(t, payload, maxLen)
 }
 
 // open is like Open, but ignores the last 8 bytes instead of verifying the checksum.
-func open(payload []byte, maxLen int64) (Value, error) {
+func open(t *engine.Txn, payload []byte, maxLen int64) (Value, error) {
 	body := len(payload) - footerLen
 	version := int(binary.LittleEndian.Uint16(payload[body:]))
 	if !isKnown(version) {
@@ -161,7 +171,7 @@ func open(payload []byte, maxLen int64) (Value, error) {
 	if body == 0 {
 		return Value{}, ErrFormat
 	}
-	v := Value{kind: kindOf(payload[0], version), version: uint16(version), body: payload[1:body], maxLen: maxLen}
+	v := Value{kind: kindOf(payload[0], version), version: uint16(version), body: payload[1:body], maxLen: maxLen, txn: t}
 	l := layoutOf[v.kind]
 	if l == nil || l.Type == keys.TypeNone {
 		if err := v.openRegistered(); err != nil {
@@ -188,7 +198,11 @@ const maxElements = 1 << 22
 // check validates the value. A collection other than a stream must not be empty.
 func (v *Value) check() (err error) {
 	v.validating = true
-	defer func() { v.validating = false }()
+	defer func() {
+		if v.validating = false; v.txn != nil {
+			v.txn.RefundCharges()
+		}
+	}()
 	n := 0
 	count := func() error {
 		if n++; n > maxElements {

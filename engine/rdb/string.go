@@ -5,6 +5,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/types"
 )
 
@@ -58,7 +59,8 @@ func appendLength(dst []byte, n uint64) []byte {
 type reader struct {
 	rest    []byte
 	maxLen  int64
-	scratch []byte // used for the next decompression if it is large enough
+	txn     *engine.Txn // see Value
+	scratch []byte      // used for the next decompression if it is large enough
 }
 
 func (r *reader) take(n uint64) ([]byte, error) {
@@ -164,6 +166,11 @@ func (r *reader) compressed() ([]byte, error) {
 	p, err := r.take(packed)
 	if err != nil {
 		return nil, err
+	}
+	if r.txn != nil && size <= lzfRatio*packed {
+		if err := r.txn.Charge(int(size)); err != nil {
+			return nil, err
+		}
 	}
 	s, err := decompress(r.scratch, p, size)
 	if len(s) <= len(r.scratch) {

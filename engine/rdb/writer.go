@@ -16,9 +16,11 @@ var ErrTooLarge = errors.New("rdb: the payload would be too long")
 type writer struct {
 	buf     []byte
 	begin   int
-	limit   int64  // bytes
-	over    bool   // the payload has exceeded limit
-	version uint16 // for a payload, the oldest that supports its contents; otherwise the file's
+	limit   int64       // bytes
+	over    bool        // the payload has exceeded limit
+	txn     *engine.Txn // charged for a payload
+	charged int         // size of the payload up to which it has been
+	version uint16      // for a payload, the oldest that supports its contents; otherwise the file's
 
 	// The following fields are used only for files.
 	file     io.Writer // receives the contents of buf on each flush
@@ -35,7 +37,12 @@ func (w *writer) fits(more int) bool {
 	if w.file != nil {
 		return w.reserved || len(w.buf) < spillSize || w.spill() == nil
 	}
-	w.over = w.over || int64(len(w.buf)-w.begin+more) > w.limit
+	size := len(w.buf) - w.begin + more
+	w.over = w.over || int64(size) > w.limit
+	if size > w.charged && w.txn != nil && !w.over {
+		// While buf grows, it exists twice.
+		w.over, w.charged = w.txn.Charge(2*(size+size/4-w.charged)) != nil, size+size/4
+	}
 	return !w.over
 }
 

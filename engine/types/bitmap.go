@@ -173,7 +173,13 @@ func CombineBits(t *engine.Txn, op BitOp, to engine.Key, from []engine.Key) (int
 		_, err := t.Delete(to)
 		return 0, err
 	}
+	if err := t.Charge(int(length)); err != nil {
+		return 0, err
+	}
 	if op > Not {
+		if err := t.Charge(int(length)); err != nil { // these need a second buffer
+			return 0, err
+		}
 		result, err := combineSets(op, sources, length)
 		if err != nil {
 			return 0, err

@@ -24,12 +24,15 @@ func (z *ZSet) Within(shape *GeoShape, limit int64) (points []GeoPoint, err erro
 		}
 		err := z.Walk(z.ByScore(r), false, 0, -1, func(e Scored) bool {
 			if p, ok := shape.point(e); ok {
+				if z.txn.Charge(len(p.Member)+2*ElementOverhead) != nil {
+					return false
+				}
 				p.Member = bytes.Clone(p.Member)
 				points = append(points, p)
 			}
 			return more()
 		})
-		if err != nil {
+		if err = cmp.Or(err, z.txn.Err()); err != nil {
 			return nil, err
 		}
 	}

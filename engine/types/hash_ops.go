@@ -321,6 +321,9 @@ func (h *Hash) Sample(n, live int64, fn func(field, value []byte)) error {
 			return n > 0
 		})
 	}
+	if err := h.txn.Charge(int(n) * ElementOverhead); err != nil {
+		return err
+	}
 	seen := make(map[string]struct{})
 	take := func(field, value []byte) {
 		if _, again := seen[string(field)]; !again {

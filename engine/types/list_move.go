@@ -29,6 +29,9 @@ func MoveMany(t *engine.Txn, m Transfer) (moved [][]byte, err error) {
 	if err != nil || !source.found {
 		return nil, err
 	}
+	if err := chargeElements(t, &source.rec, m.N); err != nil {
+		return nil, err
+	}
 	if m.From.DB == m.To.DB && string(m.From.Name) == string(m.To.Name) {
 		return source.rotateMany(m)
 	}

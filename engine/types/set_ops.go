@@ -117,6 +117,9 @@ func unionPacked(sets []Set, emit func(member []byte) error) error {
 	onlyInts := true
 	for i := range sets {
 		s := &sets[i]
+		if err := s.txn.Charge(len(s.rec.Value) + int(s.Len())*ElementOverhead); err != nil {
+			return err
+		}
 		onlyInts = onlyInts && (s.form == setInts || !s.Exists())
 		s.packed.each(func(member []byte) bool {
 			if _, ok := seen[string(member)]; !ok {

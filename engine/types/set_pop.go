@@ -332,6 +332,9 @@ func (s *Set) Sample(n int64, emit func(member []byte) bool) error {
 }
 
 func (s *Set) sampleBySeeks(n int64, emit func(member []byte) bool) error {
+	if err := chargeElements(s.txn, &s.rec, n); err != nil {
+		return err
+	}
 	seen := make(map[string]struct{}, n)
 	for int64(len(seen)) < n {
 		member, err := s.randomMember()
@@ -362,6 +365,9 @@ func (s *Set) SampleRepeated(n int64, emit func(member []byte) bool) error {
 			}
 		}
 		return nil
+	}
+	if err := chargeElements(s.txn, &s.rec, n); err != nil { // one batch at a time
+		return err
 	}
 	for n > 0 {
 		batch, err := s.pick(min(n, max(s.Len(), maxPrefetched)))

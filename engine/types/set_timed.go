@@ -265,6 +265,9 @@ func (s *Set) popTimed(n int64, emit func(member []byte)) error {
 		*s = *newSet(s.txn, s.key, setList)
 		return err
 	}
+	if err := chargeElements(s.txn, &s.rec, n); err != nil {
+		return err
+	}
 	var popped [][]byte
 	err := s.Sample(n, func(member []byte) bool {
 		popped = append(popped, bytes.Clone(member))

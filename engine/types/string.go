@@ -66,6 +66,9 @@ func (s *String) Bytes() ([]byte, error) {
 	if !s.spread() {
 		return s.rec.Value, nil
 	}
+	if err := s.txn.Charge(int(s.Len())); err != nil {
+		return nil, err
+	}
 	return s.Append(make([]byte, 0, s.Len()), 0, s.Len())
 }
 

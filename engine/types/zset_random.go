@@ -48,6 +48,9 @@ func (z *ZSet) sample(n int64, fn func(Scored) bool) error {
 
 // draw selects elements one at a time until it has n distinct ones.
 func (z *ZSet) draw(n int64, fn func(Scored) bool) error {
+	if err := chargeElements(z.txn, &z.rec, n); err != nil {
+		return err
+	}
 	seen := make(map[string]bool, n)
 	for more := true; more && int64(len(seen)) < n; {
 		err := z.randomElement(func(e Scored) {
@@ -65,6 +68,9 @@ func (z *ZSet) draw(n int64, fn func(Scored) bool) error {
 
 // drawFromAll loads all elements and samples n with replacement.
 func (z *ZSet) drawFromAll(n int64, fn func(Scored) bool) error {
+	if err := chargeElements(z.txn, &z.rec, z.Len()); err != nil {
+		return err
+	}
 	all := make([]Scored, 0, z.Len())
 	err := z.Walk(Span{}, false, 0, -1, func(e Scored) bool {
 		all = append(all, e.Clone())

@@ -352,6 +352,9 @@ func (z *ZSet) Pop(greatest bool, n int64) (popped []Scored, err error) {
 		}
 	}
 	if len(popped) == 0 {
+		if err := chargeElements(z.txn, &z.rec, n); err != nil {
+			return nil, err
+		}
 		popped = slices.Grow(popped, int(min(n, z.Len())))
 		err := z.Walk(Span{}, greatest, 0, n, func(e Scored) bool {
 			popped = append(popped, e.Clone())

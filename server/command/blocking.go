@@ -27,6 +27,9 @@ const (
 	Rerun
 	// Searching means that the command continues in the background; see Ctx.RunSearch.
 	Searching
+	// NeedsMemory means that the command ran out of memory. Its effects have been rolled back, and
+	// it must run again with more; see Session.Lacking.
+	NeedsMemory
 )
 
 // Block blocks the connection without replying. Inside a transaction, where commands do not block,

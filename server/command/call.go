@@ -17,14 +17,14 @@ func (c *Ctx) Call() (took time.Duration) {
 		n.Audit.Record(audit.Admin, c.Addr, c.user.Name, c.Cmd.Name, "")
 	}
 	reply := len(c.Out.Buf)
-	messageMark := c.Messages.Mark()
-	mark := 0
+	undo := undoPoint{reply: reply, messages: c.Messages.Mark()}
 	if c.Txn != nil {
-		mark = c.Txn.Mark()
+		undo.writes = c.Txn.Mark()
 		c.Txn.SetNoTouch(c.Cmd.Flags&NoTouch != 0 || c.NoTouch && c.Cmd.Flags&Touches == 0)
 	}
 	if !c.nested {
 		c.monitored = n.Monitors.Any()
+		c.beginMetering(&undo)
 	}
 	if c.monitored {
 		c.beforeRun()
@@ -48,6 +48,11 @@ func (c *Ctx) Call() (took time.Duration) {
 	} else {
 		c.Cmd.Run(c)
 	}
+	if !c.nested {
+		c.endMetering(&undo)
+	} else if c.Txn != nil {
+		c.Txn.RefundCharges()
+	}
 	c.Clock = time.Since(n.Started)
 	took = c.Clock - start - c.WriteWait
 	if tracker != nil && c.Txn != nil {
@@ -59,14 +64,14 @@ func (c *Ctx) Call() (took time.Duration) {
 	if c.pendingLog != nil && !c.inScript {
 		c.flushPendingLog()
 	}
-	if c.outcome != Replied { // counted later, when it replies
+	if c.outcome != Replied || c.nested && c.Memory.Err() != nil { // counted later, when it replies
 		return took
 	}
 	failed := c.WriteWait == 0 && reply < len(c.Out.Buf) && c.Out.Buf[reply] == '-'
 	if failed {
 		if c.Txn != nil && c.Cmd.Flags&RunsCommands == 0 {
-			c.Txn.Rollback(mark)
-			c.Messages.Rollback(messageMark)
+			c.Txn.Rollback(undo.writes)
+			c.Messages.Rollback(undo.messages)
 		}
 		if !c.errorCounted {
 			c.tally.error(n, c.Out.Buf[reply+1:])
@@ -93,8 +98,9 @@ func runRead(c *Ctx) {
 		defer c.Txn.NotifyMisses(false)
 	}
 	c.Cmd.Run(c)
-	h, m := c.Txn.Lookups()
-	c.tally.lookups(c.Node, h-hits, m-misses)
+	if h, m := c.Txn.Lookups(); c.Memory.Err() == nil && c.outcome != Rerun {
+		c.tally.lookups(c.Node, h-hits, m-misses)
+	}
 }
 
 // CountLookup counts a keyspace hit or miss for the key args[i], whose value a write command reads.

@@ -56,6 +56,9 @@ func (c *Ctx) Publish(kind pubsub.Kind, channel, payload []byte) int {
 	if subscribers == 0 && !c.Node.ForwardsMessages() {
 		return 0
 	}
+	if c.Memory.Charge(len(channel)+len(payload)) != nil {
+		return 0
+	}
 	block := append(append(make([]byte, 0, len(channel)+len(payload)), channel...), payload...)
 	n := pubsub.Notice{Kind: kind, Channel: block[:len(channel):len(channel)], Payload: block[len(channel):]}
 	c.Notify(n)
@@ -175,13 +178,14 @@ func (s *Session) AfterReply(start int) (before int) {
 }
 
 // TakeMail appends roughly up to limit bytes of messages from the mailbox to the replies. Messages
-// placed among replies that may be retracted survive the retraction; see ExtractReceived.
-func (s *Session) TakeMail(limit int) {
+// placed among replies that may be retracted survive the retraction; see ExtractReceived. For
+// split, see pubsub.Mailbox.TakePiece.
+func (s *Session) TakeMail(limit int, split bool) {
 	if !s.HasMail() {
 		return
 	}
 	m, from := s.ensureMessages(), len(s.Out.Buf)
-	s.Out.Buf = s.Mailbox.Load().Take(s.Out.Buf, s.Out.Proto3, limit)
+	s.Out.Buf = s.Mailbox.Load().TakePiece(s.Out.Buf, s.Out.Proto3, limit, split)
 	if s.revocable() {
 		m.received = append(m.received, span{from, len(s.Out.Buf)})
 	}
@@ -203,6 +207,11 @@ func (s *Session) ensureMessages() *Messages {
 		s.Messages = new(Messages)
 	}
 	return s.Messages
+}
+
+// InMessage reports whether the output ends inside a message, so that no reply may follow yet.
+func (s *Session) InMessage() bool {
+	return s.Messages != nil && s.HasMail() && s.Mailbox.Load().Split()
 }
 
 // HasMail reports whether the mailbox holds any messages.

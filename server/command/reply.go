@@ -55,8 +55,9 @@ func (c *Ctx) InsertHeader(begin int, prefix byte, n int) {
 	}
 	var head [24]byte
 	h := append(strconv.AppendInt(append(head[:0], prefix), int64(n), 10), "\r\n"...)
-	begin = min(begin, len(c.Out.Buf)) // an oversized reply was truncated; its connection will close
-	c.Out.Buf = slices.Insert(c.Out.Buf, begin, h...)
+	if c.Out.Ensure(len(h)) {
+		c.Out.Buf = slices.Insert(c.Out.Buf, begin, h...)
+	}
 }
 
 // WriteSimpleSet writes a set of simple strings, each with a prefix.

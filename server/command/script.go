@@ -41,9 +41,10 @@ func (c *Ctx) RunScript(s *script.Script, keys, args [][]byte) {
 	h := scriptHosts.Get().(*scriptHost)
 	h.c, h.out, h.mark, h.readOnly = c, c.Out, mark, readOnly || s.Flags&script.NoWrites != 0
 	h.declares = s.Declares
-	db := c.DB
+	db, pooled := c.DB, cap(h.buf)
 	err := h.run(s, keys, args)
-	h.tally.end(c.Node, errors.Is(err, errRerun))
+	h.tally.end(c.Node, errors.Is(err, errRerun) || c.Memory.Err() != nil)
+	c.Memory.Refund(cap(h.buf) - pooled)
 	c.Out, c.DB = h.out, db
 	c.errorCounted = len(h.failure) > 0 && bytes.HasPrefix(c.Out.Buf[begin:], h.failure)
 	h.release()
@@ -141,7 +142,7 @@ func (h *scriptHost) stop(why error) {
 
 // Call implements script.Host.
 func (h *scriptHost) Call(args [][]byte) []byte {
-	reply := resp.Writer{Buf: h.buf[:0], Proto3: h.proto3}
+	reply := resp.Writer{Buf: h.buf[:0], Proto3: h.proto3, Meter: &h.c.Memory}
 	var counts *tally
 	if h.c.TimeLimit != nil {
 		counts = &h.tally
@@ -162,6 +163,10 @@ func (h *scriptHost) Call(args [][]byte) []byte {
 		h.c.Txn.Fold(h.mark)
 	}
 	h.buf = reply.Buf
+	if err := h.c.Memory.Err(); err != nil { // the reply may be incomplete
+		h.stop(err)
+		return []byte("-OOM\r\n")
+	}
 	if bytes.HasPrefix(h.buf, []byte("-")) {
 		h.failure = append(h.failure[:0], bytes.TrimSuffix(h.buf, []byte("\r\n"))...)
 	}

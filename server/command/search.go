@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/engine/search/guard"
+	"github.com/cairndb/cairn/server/internal/budget"
 	"github.com/cairndb/cairn/server/internal/searchnet"
 	"github.com/cairndb/cairn/server/node"
 	"github.com/cairndb/cairn/server/resp"
@@ -42,7 +43,7 @@ func (c *Ctx) RunSearch(work SearchWork) {
 	out := &resp.Writer{Proto3: c.Out.Proto3}
 	query := c.Cmd.Flags&ReadOnly != 0
 	if c.nested {
-		caller.Txn = c.Txn
+		caller.Txn, out.Meter = c.Txn, c.Txn
 		ctx := c.scriptCtx
 		if ctx == nil {
 			ctx = n.Context()
@@ -60,7 +61,7 @@ func (c *Ctx) RunSearch(work SearchWork) {
 	c.outcome = Searching
 	c.Await(func(ctx context.Context) {
 		start := time.Now()
-		err = work.call(ctx, caller, out)
+		err = work.metered(ctx, n, caller, out)
 		took = time.Since(start)
 		err = explainSearchError(n, query, query && ctx.Err() != nil, err)
 	}, func(c *Ctx) {
@@ -87,6 +88,20 @@ func (s *Session) AbandonQuery() {
 		s.querying = false
 		time.AfterFunc(queryGrace, s.task.Cancel)
 	}
+}
+
+// metered is call with an account of its own, because the session's belongs to another goroutine.
+func (w SearchWork) metered(ctx context.Context, n *node.Node, caller searchnet.Caller, out *resp.Writer) error {
+	account := new(budget.Account)
+	account.Open(n.ClientMemory)
+	defer account.Close()
+	account.Begin(budget.Final)
+	out.Meter = account
+	err := w.call(ctx, caller, out)
+	if lacking, _ := account.End(); lacking > 0 {
+		return errors.New(MemoryError(n, lacking))
+	}
+	return err
 }
 
 // call runs w. It turns a panic into an error, as dispatch does for the handlers that it calls.
@@ -116,8 +131,12 @@ func explainSearchError(n *node.Node, query, abandoned bool, err error) error {
 }
 
 func replySearch(c *Ctx, out *resp.Writer, err error) {
+	if err == nil && len(c.Out.Buf) == 0 && cap(c.Out.Buf) < len(out.Buf) && !c.nested {
+		c.Out.Buf = out.Buf
+		return
+	}
 	if err == nil {
-		c.Out.Buf = append(c.Out.Buf, out.Buf...)
+		c.Out.Raw(out.Buf)
 		return
 	}
 	text := ErrorText(err)

@@ -53,6 +53,7 @@ type Session struct {
 	taskReply func(*Ctx) // called when the background task finishes
 	querying  bool       // see AwaitsQuery
 	outcome   Outcome    // of the command that just ran
+	lacking   int64      // see Lacking
 	instant   int64      // see Ctx.UnixMicro; 0 until the script or EXEC asks for it
 
 	watched     map[clients.WatchKey]*clients.Watch
@@ -82,6 +83,8 @@ func (s *Session) Connect(n *node.Node, t *Table) {
 	s.Authed = n.Users.Open()
 	s.Created = time.Now()
 	s.LastActive.Store(s.Created.UnixMilli())
+	s.Memory.Open(n.ClientMemory)
+	s.Out.Meter = &s.Memory
 	n.Clients.Add(&s.Client)
 	s.initNonClusterMode(n)
 	s.PublishState()
@@ -106,6 +109,10 @@ func (s *Session) Disconnect(n *node.Node) {
 	s.discard(n)
 	s.SetImportSource(n, false)
 	n.Disconnect(&s.Client)
+	if box := s.Mailbox.Load(); box != nil {
+		box.Discard()
+	}
+	s.Memory.Close()
 }
 
 // PublishState makes the session's state visible to CLIENT LIST on other connections.

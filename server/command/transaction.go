@@ -1,9 +1,12 @@
 package command
 
 import (
+	"slices"
+
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command/arg"
+	"github.com/cairndb/cairn/server/internal/budget"
 	"github.com/cairndb/cairn/server/internal/clients"
 	"github.com/cairndb/cairn/server/node"
 )
@@ -272,7 +275,11 @@ func exec(c *Ctx) {
 		return
 	}
 	changed, err := watchesChanged(c)
-	queue := c.Queue
+	queue, bytes, weight := c.Queue, c.queueBytes, c.queueWeight
+	retryable := len(c.watched) == 0 && !slices.ContainsFunc(queue, irrevocable) // watches cannot be restored
+	if !retryable {
+		c.Memory.Begin(budget.Final)
+	}
 	c.discard(c.Node)
 	switch {
 	case err != nil:
@@ -282,6 +289,19 @@ func exec(c *Ctx) {
 	default:
 		runQueue(c, queue)
 	}
+	if retryable && c.Memory.Err() != nil {
+		c.InMulti, c.Queue, c.queueBytes, c.queueWeight = true, queue, bytes, weight
+		c.PublishState()
+	}
+}
+
+// irrevocable reports whether a rollback may leave effects of a queued command.
+func irrevocable(q Queued) bool {
+	switch q.Cmd.Name {
+	case "ping", "echo", "time", "select", "publish", "spublish":
+		return false
+	}
+	return q.Cmd.Flags&Unlocked != 0
 }
 
 // watchesChanged reports whether a watched key changed or expired since WATCH, or may have changed
@@ -317,6 +337,8 @@ func runQueue(c *Ctx, queue []Queued) {
 			q.Out.Error(text)
 			continue
 		}
-		q.Call()
+		if q.Call(); c.Memory.Err() != nil {
+			return
+		}
 	}
 }

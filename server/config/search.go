@@ -25,7 +25,7 @@ var searchDirectives = []*Directive{
 	number("search-max-prefix-expansions", "200", 1, maxLong, Hot).
 		doc(topicSearch, "The maximum number of terms that a prefix, wildcard or fuzzy term expands to"),
 	number("search-min-prefix", "2", 1, maxLong, Hot).
-		doc(topicSearch, "The minimum number of characters in a prefix, suffix or infix term"),
+		doc(topicSearch, "The minimum number of bytes in a prefix, suffix or infix term"),
 }
 
 var (

@@ -212,7 +212,8 @@ var clients = []*Directive{
 		doc(topicClients, "The maximum size of an argument"),
 	list("client-output-buffer-limit", "normal 0 0 0 slave 256mb 64mb 60 pubsub 32mb 8mb 60", parseOutputLimits, Hot|Cumulative).
 		doc(topicClients, "The limits of unsent replies: class, hard limit, soft limit, seconds"),
-	memory("maxmemory-clients", "0", -100, maxLong, Hot|Ignored|Percent),
+	memory("maxmemory-clients", "0", -100, maxLong, Hot|Percent).
+		doc(topicClients, "Memory for all clients, in bytes or percent of total-memory. 0 means a quarter"),
 	boolean("import-mode", "no", Hot).
 		doc(topicClients, "Keep expired data on disk, for import tools written for Valkey"),
 	number("tracking-table-max-keys", "1000000", 0, maxLong, Hot).

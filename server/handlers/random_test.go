@@ -74,15 +74,12 @@ func TestRandomElementsExist(t *testing.T) {
 	}
 }
 
-// A client may request any number of elements. The request must finish quickly, even if the
-// connection drops output that exceeds its limit.
+// A client may request any number of elements. The request must finish quickly.
 func TestRandomElementsHugeCount(t *testing.T) {
 	seeds.SkipSequential(t)
 	t.Parallel()
 	c := commandtest.Connect(t, commandtest.StartNode(t, commands))
 	const large = 1 << 23
-	c.Session.Out.SpillAt = 2 * large
-	c.Session.Out.Spill = func() { c.Session.Out.Buf = c.Session.Out.Buf[:large] }
 	element := strings.Repeat("x", large)
 	c.Do("SADD", "set", element)
 	c.Do("HSET", "hash", "f", element)

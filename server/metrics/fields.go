@@ -42,6 +42,10 @@ var gauges = []field{
 	{"maxmemory", "redis_memory_max_bytes", 0, "Value of maxmemory, which has no effect in Cairn; see cairn_memory_limit_bytes"},
 	{"total_system_memory", "redis_total_system_memory_bytes", 0, "Total memory of the machine"},
 	{"mem_clients_normal", "redis_mem_clients_normal", 0, "Memory used by client buffers"},
+	{"client_memory_limit", "cairn_client_memory_limit_bytes", 0, "Memory budget for the requests and replies of all clients"},
+	{"client_memory_request_limit", "cairn_client_memory_request_limit_bytes", 0, "Maximum memory of one request"},
+	{"client_memory_reserved", "cairn_client_memory_reserved_bytes", 0, "Memory that clients have reserved from the budget"},
+	{"client_memory_waiting", "cairn_client_memory_waiting_clients", 0, "Clients waiting for memory"},
 	{"mem_fragmentation_ratio", "redis_mem_fragmentation_ratio", 0, "Resident set size divided by memory in use"},
 	{"mem_fragmentation_bytes", "redis_mem_fragmentation_bytes", 0, "Resident set size minus memory in use"},
 	{"mem_aof_buffer", "redis_mem_aof_buffer_bytes", 0, "Log bytes buffered in memory and not yet written"},
@@ -89,6 +93,9 @@ var gauges = []field{
 }
 
 var counters = []field{
+	{"client_memory_waits", "cairn_client_memory_waits_total", 0, "Times that a request waited for memory"},
+	{"client_memory_rejections", "cairn_client_memory_rejections_total", 0, "Requests that failed for lack of memory"},
+	{"evicted_clients", "redis_evicted_clients_total", 0, "Clients disconnected because their memory was needed"},
 	{"total_connections_received", "redis_connections_received_total", 0, "Connections accepted"},
 	{"rejected_connections", "redis_rejected_connections_total", 0, "Connections rejected because of maxclients or protected mode"},
 	{"total_commands_processed", "redis_commands_processed_total", 0, "Commands processed"},

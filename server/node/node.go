@@ -22,6 +22,7 @@ import (
 	"github.com/cairndb/cairn/server/auth"
 	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/internal/audit"
+	"github.com/cairndb/cairn/server/internal/budget"
 	"github.com/cairndb/cairn/server/internal/clients"
 	"github.com/cairndb/cairn/server/internal/hotkeys"
 	"github.com/cairndb/cairn/server/internal/keymigrate"
@@ -43,6 +44,8 @@ type Node struct {
 	Cluster *cluster.Cluster // nil when cluster-enabled is no
 	Config  *config.Config
 	Clients *clients.Registry
+	// ClientMemory bounds the memory of all connections. Package server sets its limit.
+	ClientMemory *budget.Budget
 	// Users holds the ACL users and their permissions.
 	Users *acl.Users
 	// UserStore saves the users, and shares them with other nodes.
@@ -175,8 +178,8 @@ func New(o Options) *Node {
 		Latency:  &stats.Latency{},
 		Watches:  &clients.Watches{},
 		Waiters:  &clients.Waiters{},
-		Scripts:  newScripts(),
 
+		ClientMemory:  budget.New(1 << 30),
 		LargeRequests: &stats.CommandLog{},
 		LargeReplies:  &stats.CommandLog{},
 
@@ -191,6 +194,8 @@ func New(o Options) *Node {
 	})
 	n.current.Store(store)
 	n.Tracking = pubsub.NewTracking(n.Hub)
+	n.Tracking.Memory = n.ClientMemory
+	n.Scripts = newScripts(n.ClientMemory)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.Saves = newSaves(n.ctx, n.Started)
 	if cl == nil {

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"container/list"
 	"context"
+	"errors"
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/cairndb/cairn/server/internal/budget"
 	"github.com/cairndb/cairn/server/internal/script"
 )
 
@@ -23,6 +25,8 @@ const maxText = 16 << 10
 
 // Scripts is the script cache, keyed by SHA1, and the registry of running scripts.
 type Scripts struct {
+	memory *budget.Budget // determines maxBytes
+
 	mu      sync.Mutex
 	known   map[string]*knownScript
 	texts   map[string]*knownScript // the same scripts by source, up to maxText bytes
@@ -48,9 +52,18 @@ type runningScript struct {
 	ended bool     // it has been killed
 }
 
-func newScripts() *Scripts {
-	return &Scripts{known: make(map[string]*knownScript), texts: make(map[string]*knownScript), running: make(map[*runningScript]struct{})}
+func newScripts(memory *budget.Budget) *Scripts {
+	return &Scripts{
+		memory: memory, known: make(map[string]*knownScript), texts: make(map[string]*knownScript),
+		running: make(map[*runningScript]struct{}),
+	}
 }
+
+// maxBytes returns the limit on the sources of all cached scripts, which take about three times as
+// much memory once they are compiled.
+func (s *Scripts) maxBytes() int { return int(max(s.memory.Limit()/8, script.MaxBytes)) }
+
+var errScriptsFull = errors.New("OOM the script cache is full (an eighth of maxmemory-clients); use SCRIPT FLUSH, or raise the limit")
 
 // Find returns the script with the given SHA1, or nil.
 func (s *Scripts) Find(sha []byte) *script.Script {
@@ -93,7 +106,7 @@ func (s *Scripts) compile(body []byte, keep bool) (*script.Script, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.add(compiled, body, keep), nil
+	return s.add(compiled, body, keep)
 }
 
 // find returns the script with the given SHA1, or nil. If keep is set, the script stays cached
@@ -114,11 +127,18 @@ func (s *Scripts) findText(body []byte, keep bool) *script.Script {
 	return s.use(s.texts[string(body)], keep)
 }
 
-func (s *Scripts) add(compiled *script.Script, body []byte, keep bool) *script.Script {
+func (s *Scripts) add(compiled *script.Script, body []byte, keep bool) (*script.Script, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k := s.known[compiled.SHA]
 	if k == nil {
+		for s.bytes+len(body) > s.maxBytes() && s.recent.Len() > 0 {
+			s.evict(s.recent.Back().Value.(*knownScript))
+		}
+		// EVAL must work in any case. The next new script evicts this one.
+		if keep && s.bytes+len(body) > s.maxBytes() {
+			return nil, errScriptsFull
+		}
 		k = &knownScript{Script: compiled, text: string(body)}
 		s.known[k.SHA] = k
 		if k.Declares {
@@ -133,7 +153,7 @@ func (s *Scripts) add(compiled *script.Script, body []byte, keep bool) *script.S
 			s.evict(s.recent.Back().Value.(*knownScript))
 		}
 	}
-	return s.use(k, keep)
+	return s.use(k, keep), nil
 }
 
 func (s *Scripts) use(k *knownScript, keep bool) *script.Script {
@@ -201,8 +221,8 @@ func (s *Scripts) Begin(parent context.Context, name string, args [][]byte) (ctx
 // a string faster than this only while the string is small.
 const memoryCheckInterval = 20 * time.Millisecond
 
-// watchMemory kills the running scripts if the heap exceeds its limit by 25%, since Lua has no
-// memory limit of its own.
+// watchMemory kills the running scripts if the heap exceeds its limit by 25%, since the memory
+// of a script is only estimated.
 func (s *Scripts) watchMemory() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -4,13 +4,15 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/cairndb/cairn/server/internal/budget"
 )
 
 // TestScriptsAreEvicted checks that the most recent scripts added only by EVAL stay cached, by
 // source and by SHA1, regardless of their length.
 func TestScriptsAreEvicted(t *testing.T) {
 	t.Parallel()
-	s := newScripts()
+	s := newScripts(budget.New(1 << 30))
 	long := "return '" + strings.Repeat("x", maxText) + "'"
 	texts := []string{"", long, "#!lua\nreturn 1"}
 	for i := range maxEvalScripts {

@@ -17,6 +17,8 @@ const (
 	// maxLendCopy is the most unparsed bytes that Lend copies. With more, the Reader keeps its own
 	// buffer.
 	maxLendCopy = 4 << 10
+	// maxSparse is the largest buffer that Reclaim retains for the start of the next request.
+	maxSparse = 1 << 20
 	// maxIdleArgs is the largest argument table that an idle Reader retains.
 	maxIdleArgs = 64
 	// Limits for unauthenticated peers (Redis's processMultibulkBuffer and readQueryFromClient).
@@ -48,9 +50,9 @@ func (e ProtocolError) Error() string { return "Protocol error: " + string(e) }
 // Reader parses requests from a growing buffer. It does no I/O and never recurses.
 //
 // Parsing is incremental: each byte is examined once, however the input is split into reads. The
-// buffer doubles as data arrives, and never grows based on a length that the peer announces. An
-// idle Reader needs no buffer of its own: Lend gives it one to read into, and Reclaim takes it back
-// and copies any unparsed bytes.
+// buffer grows in proportion to the data that has arrived, not to a length that the peer announces.
+// An idle Reader needs no buffer of its own: Lend gives it one to read into, and Reclaim takes it
+// back and copies any unparsed bytes.
 type Reader struct {
 	Limits Limits
 
@@ -62,9 +64,10 @@ type Reader struct {
 	end   int    // end of the bytes read
 	last  int    // start of the last request returned by Next, for Unread
 
-	missing int   // arguments still to come; 0 between requests
-	bulk    int64 // length of the pending argument; -1 until its header is parsed
-	scanned int   // bytes after pos known to contain no line terminator
+	missing  int   // arguments still to come; 0 between requests
+	bulk     int64 // length of the pending argument; -1 until its header is parsed
+	scanned  int   // bytes after pos known to contain no line terminator
+	skipping bool  // see Skip
 
 	spans   []span
 	args    [][]byte
@@ -100,7 +103,7 @@ func (r *Reader) Reclaim() {
 		r.own = nil
 		r.move(own)
 	}
-	if (n == 0 && len(r.buf) > 0) || cap(r.args) > maxIdleArgs || cap(r.spans) > maxIdleArgs || cap(r.scratch) > 0 {
+	if (n == 0 && len(r.buf) > 0) || len(r.buf) > maxSparse || cap(r.args) > maxIdleArgs || cap(r.spans) > maxIdleArgs || cap(r.scratch) > 0 {
 		r.Shrink()
 	}
 }
@@ -134,25 +137,29 @@ func (r *Reader) Space(minSize int) []byte {
 		r.lent = lent
 	} else {
 		r.move(make([]byte, used+max(minSize, expected)))
+		r.dropArgs()
 		r.own = nil
 	}
 	return r.buf[r.end:]
 }
 
-// expected returns how much space to reserve for the next read: the rest of the pending argument,
-// but no more than would double the bytes received, so that announcing a length costs nothing. If
-// more arguments follow, it is at least half of the bytes received. Otherwise a request with many
-// small arguments would be copied once per argument.
+// expected returns how much space to reserve for the next read: the rest of the pending argument if
+// enough of it has arrived, and otherwise as much as doubles the bytes received, so that announcing
+// a length costs nothing. If more arguments follow, it is at least half of the bytes received.
+// Otherwise a request with many small arguments would be copied once per argument.
 func (r *Reader) expected() int {
-	used := r.Buffered()
-	if rest := int64(r.pos) + r.bulk + 2 - int64(r.end); r.missing > 0 && rest > 0 {
-		minimum := 512
-		if r.missing > 1 {
-			minimum = max(minimum, used/2)
-		}
-		return int(min(max(rest, int64(minimum)), int64(max(used, readChunk))))
+	used, rest := r.Buffered(), r.rest()
+	if rest <= 0 || r.skipping {
+		return max(used, readChunk)
 	}
-	return max(used, readChunk)
+	minimum := 512
+	if r.missing > 1 {
+		minimum = max(minimum, used/2)
+	}
+	if r.bulk > 4*argumentTail && rest < int64(leap-1)*int64(used) {
+		return max(int(rest)+argumentTail, minimum)
+	}
+	return int(min(max(rest, int64(minimum)), int64(max(used, readChunk))))
 }
 
 // move copies the unparsed bytes to the front of buf and makes it the current buffer.
@@ -193,6 +200,9 @@ func (r *Reader) Next() (args [][]byte, ok bool, err error) {
 			case r.missing == 0:
 				continue // an empty request
 			}
+		}
+		if r.skipping {
+			return nil, false, r.skip()
 		}
 		ok, err = r.bulks()
 		if err != nil {
@@ -355,16 +365,22 @@ func (r *Reader) Shrink() {
 	if n := r.Buffered(); n == 0 {
 		r.buf, r.own, r.lent = nil, nil, false
 		r.start, r.pos, r.end, r.last = 0, 0, 0, 0
-	} else if !r.lent && roundUp(n) < len(r.buf)/4 {
+	} else if !r.lent && roundUp(n) < len(r.buf)/(2*leap) { // not one that has grown for this request
 		r.move(make([]byte, roundUp(n)))
 	}
 	if r.missing == 0 && cap(r.spans) > maxIdleArgs {
 		r.spans = nil
 	}
+	r.dropArgs()
+	r.scratch = nil
+}
+
+// dropArgs clears the arguments of earlier requests, which would keep a former buffer alive.
+func (r *Reader) dropArgs() {
 	if cap(r.args) > maxIdleArgs {
 		r.args = nil
 	}
-	r.scratch = nil
+	clear(r.args[:cap(r.args)])
 }
 
 // ParseInt parses a decimal int64 in the only form that Redis accepts (string2ll): an optional '-',

@@ -13,47 +13,51 @@ type Writer struct {
 	Buf []byte
 	// Proto3 selects RESP3.
 	Proto3 bool
-	// Spill, if set, is called when reply payloads have grown Buf beyond SpillAt. It may remove
-	// bytes from Buf, except those that precede the current reply.
-	Spill   func()
-	SpillAt int
-}
-
-func (w *Writer) spill() {
-	if w.Spill != nil && len(w.Buf) > w.SpillAt {
-		w.Spill()
-	}
+	// Meter, if set, is charged for the growth of Buf. Once it has failed, output that does not fit
+	// is dropped, and the caller must discard the reply.
+	Meter Meter
 }
 
 // OK writes the simple string OK.
 func (w *Writer) OK() { w.Buf = append(w.Buf, "+OK\r\n"...) }
 
 // Simple writes a simple string; CR and LF in it become spaces.
-func (w *Writer) Simple(s string) { w.Buf = redcon.AppendString(w.Buf, s) }
+func (w *Writer) Simple(s string) {
+	if w.Ensure(len(s)) {
+		w.Buf = redcon.AppendString(w.Buf, s)
+	}
+}
 
 // Error writes "-" + text: text starts with its code ("ERR …", "WRONGTYPE …"); CR and LF become
 // spaces.
-func (w *Writer) Error(text string) { w.Buf = redcon.AppendError(w.Buf, text) }
+func (w *Writer) Error(text string) {
+	if w.Ensure(len(text)) {
+		w.Buf = redcon.AppendError(w.Buf, text)
+	}
+}
 
 // Int writes an integer.
-func (w *Writer) Int(n int64) { w.Buf = w.header(':', n) }
+func (w *Writer) Int(n int64) { w.header(':', n) }
 
 // Integer writes an integer given by its digits.
-func (w *Writer) Integer(digits []byte) { w.Buf = appendLine(w.Buf, ':', digits) }
+func (w *Writer) Integer(digits []byte) { writeLine(w, ':', digits) }
 
 // Bulk writes a bulk string.
 func (w *Writer) Bulk(b []byte) {
-	w.Buf = append(append(w.header('$', int64(len(b))), b...), '\r', '\n')
-	w.spill()
+	if w.Ensure(len(b)) {
+		w.Buf = append(append(appendHeader(w.Buf, '$', int64(len(b))), b...), '\r', '\n')
+	}
 }
 
 // BulkHeader starts a bulk string of n bytes. The caller appends the bytes and the final CRLF with
 // Raw.
-func (w *Writer) BulkHeader(n int64) { w.Buf = w.header('$', n) }
+func (w *Writer) BulkHeader(n int64) { w.header('$', n) }
 
 // BulkString writes a bulk string.
 func (w *Writer) BulkString(s string) {
-	w.Buf = append(append(w.header('$', int64(len(s))), s...), '\r', '\n')
+	if w.Ensure(len(s)) {
+		w.Buf = append(append(appendHeader(w.Buf, '$', int64(len(s))), s...), '\r', '\n')
+	}
 }
 
 // BulkInt writes n as a bulk string.
@@ -69,7 +73,7 @@ func (w *Writer) Null() { w.either("$-1\r\n", "_\r\n") }
 func (w *Writer) NullArray() { w.either("*-1\r\n", "_\r\n") }
 
 // Array writes the header of an array of n elements.
-func (w *Writer) Array(n int) { w.Buf = w.header('*', int64(n)) }
+func (w *Writer) Array(n int) { w.header('*', int64(n)) }
 
 // Map writes the header of a map of n pairs: in RESP2 an array of 2n elements.
 func (w *Writer) Map(n int) { w.aggregate('%', n, 2*n) }
@@ -82,7 +86,7 @@ func (w *Writer) Push(n int) { w.aggregate('>', n, n) }
 
 // Attribute writes the header of n pairs of attributes, which RESP2 cannot express:
 // call it only when Proto3 is set.
-func (w *Writer) Attribute(n int) { w.Buf = w.header('|', int64(n)) }
+func (w *Writer) Attribute(n int) { w.header('|', int64(n)) }
 
 // Double writes a floating point number, in RESP2 as a bulk string.
 func (w *Writer) Double(f float64) {
@@ -96,7 +100,7 @@ func (w *Writer) Decimal(digits []byte) {
 		w.Bulk(digits)
 		return
 	}
-	w.Buf = appendLine(w.Buf, ',', digits)
+	writeLine(w, ',', digits)
 }
 
 // Bool writes a boolean, in RESP2 the integer 0 or 1.
@@ -111,11 +115,12 @@ func (w *Writer) Bool(b bool) {
 // BigNumber writes an integer of any size given by its decimal digits, in RESP2 as a bulk string.
 // CR and LF become spaces in both protocols.
 func (w *Writer) BigNumber(s string) {
-	if !w.Proto3 {
-		w.Buf = append(AppendSingleLine(w.header('$', int64(len(s))), s), '\r', '\n')
-		return
+	switch {
+	case w.Proto3:
+		writeLine(w, '(', s)
+	case w.Ensure(len(s)):
+		w.Buf = append(AppendSingleLine(appendHeader(w.Buf, '$', int64(len(s))), s), '\r', '\n')
 	}
-	w.Buf = appendLine(w.Buf, '(', s)
 }
 
 // Verbatim writes text with its three-letter format ("txt", "mkd"), in RESP2 as a bulk string.
@@ -124,21 +129,27 @@ func (w *Writer) Verbatim(format, text string) {
 		w.BulkString(text)
 		return
 	}
-	w.Buf = w.header('=', int64(len(text)+4))
+	if !w.Ensure(len(text) + 4) {
+		return
+	}
+	w.Buf = appendHeader(w.Buf, '=', int64(len(text)+4))
 	w.Buf = append(append(w.Buf, format[:3]...), ':')
 	w.Buf = append(append(w.Buf, text...), '\r', '\n')
 }
 
 // Raw appends bytes that are already encoded.
 func (w *Writer) Raw(reply []byte) {
-	w.Buf = append(w.Buf, reply...)
-	w.spill()
+	if w.Ensure(len(reply)) {
+		w.Buf = append(w.Buf, reply...)
+	}
 }
 
-// appendLine appends a reply that is terminated by CR LF and has no length prefix. Like redcon for
+// writeLine writes a reply that is terminated by CR LF and has no length prefix. Like redcon for
 // simple strings and errors, it keeps the payload from ending the line and forging the next reply.
-func appendLine[T string | []byte](dst []byte, prefix byte, payload T) []byte {
-	return append(AppendSingleLine(append(dst, prefix), payload), '\r', '\n')
+func writeLine[T string | []byte](w *Writer, prefix byte, payload T) {
+	if w.Ensure(len(payload)) {
+		w.Buf = append(AppendSingleLine(append(w.Buf, prefix), payload), '\r', '\n')
+	}
 }
 
 // AppendSingleLine appends text with every CR and LF replaced by a space.
@@ -153,18 +164,26 @@ func AppendSingleLine[T string | []byte](dst []byte, text T) []byte {
 	return dst
 }
 
-// header appends "<prefix><n>\r\n", with a fast path for the common case of one digit.
-func (w *Writer) header(prefix byte, n int64) []byte {
-	if n >= 0 && n <= 9 {
-		return append(w.Buf, prefix, byte('0'+n), '\r', '\n')
+func (w *Writer) header(prefix byte, n int64) {
+	if w.Ensure(0) {
+		w.Buf = appendHeader(w.Buf, prefix, n)
 	}
-	return append(strconv.AppendInt(append(w.Buf, prefix), n, 10), '\r', '\n')
+}
+
+// appendHeader appends "<prefix><n>\r\n", with a fast path for the common case of one digit.
+func appendHeader(dst []byte, prefix byte, n int64) []byte {
+	if n >= 0 && n <= 9 {
+		return append(dst, prefix, byte('0'+n), '\r', '\n')
+	}
+	return append(strconv.AppendInt(append(dst, prefix), n, 10), '\r', '\n')
 }
 
 func (w *Writer) either(resp2, resp3 string) {
-	if w.Proto3 {
+	switch {
+	case !w.Ensure(0):
+	case w.Proto3:
 		w.Buf = append(w.Buf, resp3...)
-	} else {
+	default:
 		w.Buf = append(w.Buf, resp2...)
 	}
 }
@@ -172,9 +191,9 @@ func (w *Writer) either(resp2, resp3 string) {
 // aggregate writes a RESP3 header, or the header of the equivalent RESP2 array.
 func (w *Writer) aggregate(prefix byte, n, flat int) {
 	if w.Proto3 {
-		w.Buf = w.header(prefix, int64(n))
+		w.header(prefix, int64(n))
 	} else {
-		w.Buf = w.header('*', int64(flat))
+		w.header('*', int64(flat))
 	}
 }
 

@@ -34,6 +34,7 @@ var ranks = map[string]int{
 	"cluster/certs":                 10,
 	"server/resp":                   10,
 	"server/glob":                   10,
+	"server/internal/budget":        10,
 	"server/internal/lua":           10,
 	"server/wire":                   10,
 	"engine/internal/diskio":        10,

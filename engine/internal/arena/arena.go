@@ -8,15 +8,16 @@ type Arena struct {
 }
 
 const (
-	arenaMin = 16 << 10
-	arenaMax = 1 << 20
+	minChunk = 16 << 10
+	// MaxChunk is the size of the largest chunk that allocations share.
+	MaxChunk = 1 << 20
 )
 
 // Alloc returns n bytes of undefined content with no spare capacity; never nil.
 func (a *Arena) Alloc(n int) []byte {
 	a.used += n
 	if a.chunk == nil || cap(a.chunk)-len(a.chunk) < n {
-		if n > arenaMax/4 {
+		if n > MaxChunk/4 {
 			return make([]byte, n)
 		}
 		a.grow(n)
@@ -28,7 +29,7 @@ func (a *Arena) Alloc(n int) []byte {
 
 // grow starts a new chunk of at least n bytes.
 func (a *Arena) grow(n int) {
-	a.chunk = make([]byte, 0, max(arenaMin, n, min(arenaMax, 2*cap(a.chunk))))
+	a.chunk = make([]byte, 0, max(minChunk, n, min(MaxChunk, 2*cap(a.chunk))))
 }
 
 // Copy returns a copy of p, which is never nil.
@@ -41,7 +42,7 @@ func (a *Arena) Copy(p []byte) []byte {
 // Drop records that p is no longer used. Only large allocations are freed; small ones share a
 // chunk.
 func (a *Arena) Drop(p []byte) {
-	if len(p) > arenaMax/4 {
+	if len(p) > MaxChunk/4 {
 		a.used -= len(p)
 	}
 }

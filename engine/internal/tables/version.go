@@ -9,8 +9,8 @@ import (
 
 // version lists the files of a Pebble version. They stay on the disk until pin is closed.
 type version struct {
-	// runs are the sublevels of level 0 and the other levels, newest first. The last one is the last
-	// level, even if that is empty.
+	// runs are the sublevels of level 0 and the other levels, newest first. The last one is the
+	// last level, even if that is empty.
 	runs  [][]versionTable
 	blobs []versionBlob
 	pin   io.Closer

@@ -18,6 +18,7 @@ type Set struct {
 	table  []int32
 	used   int // entries of table that are not free
 	ranges int // number of OpDeleteRange ops
+	bytes  int // see Bytes
 	flush  int // 1 + the index of the last OpFlushAll, or 0
 	popped bool
 	own    ownWrites
@@ -89,6 +90,7 @@ func (w *Set) Add(kind Kind, slot uint16, hash uint64, key, val []byte) *Op {
 	}
 	w.ops = w.ops[:n+1]
 	w.table[pos] = int32(n + 1)
+	w.bytes += len(key) + len(val)
 	o := &w.ops[n]
 	o.Kind, o.Slot, o.Hash, o.Key, o.Val, o.prev = kind, slot, hash, key, val, int32(prev)
 	return o
@@ -111,6 +113,7 @@ func (w *Set) AddUnindexed(o Op) {
 	if o.Kind == OpDeleteRange {
 		w.ranges++
 	}
+	w.bytes += len(o.Key) + len(o.Val)
 	w.ops = append(w.ops, o)
 }
 
@@ -122,13 +125,13 @@ func (w *Set) Reserve(n int) {
 	}
 }
 
+// Bytes returns the total size of the ops' keys and values.
+func (w *Set) Bytes() int { return w.bytes }
+
 // Size returns the approximate size of the ops in a log record.
-func (w *Set) Size() (n int) {
+func (w *Set) Size() int {
 	const frame = 8 // kind and lengths
-	for i := range w.ops {
-		n += frame + len(w.ops[i].Key) + len(w.ops[i].Val)
-	}
-	return n
+	return w.bytes + frame*len(w.ops)
 }
 
 // grow rebuilds the table with capacity for n more entries.
@@ -154,6 +157,7 @@ func (w *Set) grow(n int) {
 func (w *Set) Pop() Op {
 	last := len(w.ops) - 1
 	o := w.ops[last]
+	w.bytes -= len(o.Key) + len(o.Val)
 	w.popped = true
 	w.own.reset()
 	switch o.Kind {
@@ -188,6 +192,7 @@ func (w *Set) Fold(since int) (to int, replaced []byte) {
 	}
 	before := &w.ops[to]
 	replaced = before.Val
+	w.bytes -= len(before.Key) + len(replaced)
 	pos, _ := w.probe(o.Hash, o.Key)
 	w.table[pos] = int32(to) + 1
 	o.Delta.Add(before.Delta)
@@ -200,7 +205,7 @@ func (w *Set) Fold(since int) (to int, replaced []byte) {
 
 // Reset removes all ops, and releases unusually large buffers.
 func (w *Set) Reset() {
-	if len(w.ops) == 0 {
+	if len(w.ops) == 0 && cap(w.ops) <= OpsKeep {
 		return
 	}
 	w.own.reset()
@@ -210,7 +215,7 @@ func (w *Set) Reset() {
 	if cap(w.ops) > OpsKeep {
 		w.ops = nil
 	}
-	w.used, w.flush, w.ranges = 0, 0, 0
+	w.used, w.flush, w.ranges, w.bytes = 0, 0, 0, 0
 }
 
 // clearTable empties the table. If the table is large and sparse, it clears only the probe

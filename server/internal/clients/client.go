@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cairndb/cairn/server/internal/budget"
 	"github.com/cairndb/cairn/server/internal/pubsub"
 )
 
@@ -40,6 +41,8 @@ type Client struct {
 	// unused rest of the request buffer. Written only by SetBuffers.
 	QueryBuf, QueryFree, OutBuf atomic.Int64
 
+	// Memory is the connection's share of the memory budget.
+	Memory budget.Account
 	// Mailbox holds the connection's unsolicited messages. It is nil until Inbox is called.
 	Mailbox atomic.Pointer[pubsub.Mailbox]
 	// Tracker is nil unless client-side caching is enabled; see node.Node.Track.
@@ -49,6 +52,8 @@ type Client struct {
 	// server sets both.
 	Kill func()
 	Conn Waker
+
+	nameBytes atomic.Int64 // see NameBytes
 
 	mu              sync.Mutex // guards the fields below
 	libName, libVer string
@@ -104,6 +109,7 @@ func (c *Client) Library() (name, version string) {
 func (c *Client) SetLibName(name string) {
 	c.mu.Lock()
 	c.libName = name
+	c.countNamesLocked()
 	c.mu.Unlock()
 }
 
@@ -111,6 +117,7 @@ func (c *Client) SetLibName(name string) {
 func (c *Client) SetLibVersion(version string) {
 	c.mu.Lock()
 	c.libVer = version
+	c.countNamesLocked()
 	c.mu.Unlock()
 }
 
@@ -118,8 +125,16 @@ func (c *Client) SetLibVersion(version string) {
 func (c *Client) SetName(name string) {
 	c.mu.Lock()
 	c.name = name
+	c.countNamesLocked()
 	c.mu.Unlock()
 }
+
+func (c *Client) countNamesLocked() {
+	c.nameBytes.Store(int64(len(c.name) + len(c.libName) + len(c.libVer)))
+}
+
+// NameBytes returns the size of the connection's name, and of its library's name and version.
+func (c *Client) NameBytes() int64 { return c.nameBytes.Load() }
 
 // Name returns the connection's name.
 func (c *Client) Name() string {
@@ -135,7 +150,9 @@ func (c *Client) Inbox() *pubsub.Mailbox {
 		if c.Conn != nil {
 			wake = c.Conn.NotifyMail
 		}
-		c.Mailbox.CompareAndSwap(nil, pubsub.NewMailbox(wake))
+		box := pubsub.NewMailbox(wake)
+		box.Memory = c.Memory.Budget()
+		c.Mailbox.CompareAndSwap(nil, box)
 	}
 	return c.Mailbox.Load()
 }

@@ -92,6 +92,7 @@ func (c *Client) Do(args ...string) wire.Value {
 	}
 	c.Session.Out.Buf = c.Session.Out.Buf[:0]
 	c.dispatch(raw)
+	c.Session.Memory.Hold(0)
 	c.Session.FinishReply(0)
 	if len(c.Session.Out.Buf) == 0 {
 		return wire.Value{}

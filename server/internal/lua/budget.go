@@ -18,18 +18,77 @@ const memoryError = "not enough memory"
 func (vm *VM) charge(bytes int64) {
 	vm.charged += bytes
 	if vm.charged > vm.chargeable {
-		vm.recount()
+		vm.recount(bytes)
 	}
 }
 
 // recount measures the reachable memory and makes the rest of the budget available. It raises an
-// error if less than a sixteenth is left, because the next traversal would be due too soon.
-func (vm *VM) recount() {
-	left := vm.limits.Bytes - vm.inUse()
+// error if less than a sixteenth is left, because the next traversal would be due too soon. pending
+// is the size of the allocation that is about to be made.
+func (vm *VM) recount(pending int64) {
+	// While the allowance is small, counting garbage as in use is cheaper than a traversal.
+	if size := 4 * vm.charged; vm.meter != nil && size <= maxUnmeasured && vm.tryAllow(size) {
+		vm.chargeable = vm.allowance
+		return
+	}
+	used := vm.inUse()
+	left := vm.limits.Bytes - used
 	vm.chargeable = vm.charged + max(left, 0)
+	if vm.meter != nil && left >= vm.limits.Bytes/16 {
+		vm.allow(used + pending)
+	}
+	if vm.meter != nil {
+		vm.chargeable = min(vm.chargeable, vm.charged+max(vm.allowance-used-pending, 0))
+	}
 	if left < vm.limits.Bytes/16 {
 		panic(&Error{Value: String(memoryError)})
 	}
+}
+
+// Meter accounts for the memory of runs. It is a subset of engine.Meter, which describes the
+// methods.
+type Meter interface {
+	Charge(bytes int) error
+	TryCharge(bytes int) bool
+	Refund(bytes int)
+}
+
+const (
+	// freeAllowance is the memory that a run may use before it charges its Meter.
+	freeAllowance = 32 << 10
+	maxUnmeasured = 1 << 20
+)
+
+// SetMeter charges the memory of the next run to m, and aborts the run if m fails. Calling it with
+// nil afterwards, when the results are no longer needed, refunds the memory.
+func (vm *VM) SetMeter(m Meter) {
+	if vm.allowance > freeAllowance {
+		vm.meter.Refund(int(vm.allowance - freeAllowance))
+	}
+	vm.meter, vm.allowance, vm.starved = m, freeAllowance, nil
+	if vm.chargeable = vm.limits.Bytes; m != nil {
+		vm.chargeable = vm.charged + freeAllowance
+	}
+}
+
+func (vm *VM) tryAllow(size int64) bool {
+	if size > vm.allowance && !vm.meter.TryCharge(int(size-vm.allowance)) {
+		return false
+	}
+	vm.allowance = max(vm.allowance, size)
+	return true
+}
+
+// allow raises the allowance far enough above the memory in use that traversals remain rare.
+func (vm *VM) allow(used int64) {
+	least := used + used/8
+	if vm.tryAllow(max(2*used, maxUnmeasured)) || least <= vm.allowance {
+		return
+	}
+	if vm.starved = vm.meter.Charge(int(least - vm.allowance)); vm.starved != nil {
+		vm.abort()
+	}
+	vm.allowance = least
 }
 
 // Charge deducts bytes from the run's budget, and must be called before they are allocated. It

@@ -1,6 +1,7 @@
 package lua
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"runtime"
@@ -33,6 +34,9 @@ type VM struct {
 	charged, chargeable int64
 	borrowed            int // bytes of strings that the caller owns; see Table.ResetList
 	mark                uint32
+	meter               Meter
+	allowance           int64 // bytes that may be in use without a further charge to meter
+	starved             error // the meter's failure, which has aborted the run
 
 	ids uint32
 }
@@ -156,7 +160,7 @@ func (vm *VM) run(ctx context.Context, f *Function, args []Value) (results []Val
 		if r := recover(); r != nil {
 			results = nil
 			if _, ok := r.(interruption); ok {
-				err = context.Cause(ctx)
+				err = cmp.Or(context.Cause(ctx), vm.starved)
 			} else {
 				vm.aborting = true // so that reset creates a new thread
 				err = &PanicError{Reason: r, Stack: debug.Stack()}

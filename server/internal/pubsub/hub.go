@@ -57,6 +57,9 @@ type topic struct {
 	index       int // index in Hub.patterns, for a pattern
 }
 
+// subscriptionBytes returns the approximate memory of a subscription that is the topic's only one.
+func (t *topic) subscriptionBytes() int64 { return int64(192 + len(t.name)) }
+
 // subscription links a mailbox to a topic.
 type subscription struct {
 	box   *Mailbox
@@ -83,6 +86,7 @@ func (h *Hub) Subscribe(m *Mailbox, kind Kind, name []byte) (added bool) {
 	}
 	m.subs[kind][t.name] = s
 	m.counts[kind].Add(1)
+	m.subBytes.Add(t.subscriptionBytes())
 	if m.total() == 1 {
 		h.boxes++
 	}
@@ -130,6 +134,7 @@ func (h *Hub) remove(s *subscription, kind Kind) {
 	}
 	delete(s.box.subs[kind], t.name)
 	s.box.counts[kind].Add(-1)
+	s.box.subBytes.Add(-t.subscriptionBytes())
 	if s.box.total() == 0 {
 		h.boxes--
 	}

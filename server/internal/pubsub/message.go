@@ -1,6 +1,10 @@
 package pubsub
 
-import "github.com/cairndb/cairn/server/resp"
+import (
+	"sync/atomic"
+
+	"github.com/cairndb/cairn/server/resp"
+)
 
 // Message is an immutable message that is encoded once for all recipients.
 type Message struct {
@@ -8,6 +12,8 @@ type Message struct {
 	plain []byte // RESP2 encoding; nil if it differs only in the first byte, '*' for '>'
 
 	subscribersOnly bool // in RESP2, only connections with a subscription receive it
+
+	holders atomic.Int32 // mailboxes that account for it; see Mailbox.hold
 }
 
 // NewMessage returns a message for the complete RESP3 value text. plain is its RESP2 encoding; if
@@ -31,16 +37,25 @@ const messageOverhead = 16
 
 func (m *Message) size() int64 { return int64(len(m.text) + messageOverhead) }
 
-func (m *Message) append(buf []byte, proto3 bool) []byte {
+func (m *Message) encoding(proto3 bool) []byte {
 	if !proto3 && m.plain != nil {
-		return append(buf, m.plain...)
+		return m.plain
 	}
+	return m.text
+}
+
+// appendPart appends the bytes [from, to) of the message's encoding.
+func (m *Message) appendPart(buf []byte, proto3 bool, from, to int) []byte {
 	at := len(buf)
-	buf = append(buf, m.text...)
-	if !proto3 && buf[at] == '>' {
+	buf = append(buf, m.encoding(proto3)[from:to]...)
+	if !proto3 && from == 0 && at < len(buf) && buf[at] == '>' {
 		buf[at] = '*'
 	}
 	return buf
+}
+
+func (m *Message) append(buf []byte, proto3 bool) []byte {
+	return m.appendPart(buf, proto3, 0, len(m.encoding(proto3)))
 }
 
 // AppendTo appends the message to a connection's replies.

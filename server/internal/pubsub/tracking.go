@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/server/internal/budget"
 )
 
 // Tracking implements CLIENT TRACKING. It records which connections cache which keys, and sends
@@ -23,10 +24,13 @@ import (
 type Tracking struct {
 	// MaxKeys is the maximum number of keys in the table; 0 is unlimited.
 	MaxKeys atomic.Int64
+	// Memory, if set before the first Read, limits the table to half of the budget's size.
+	Memory *budget.Budget
 
 	active atomic.Int64 // number of trackers
 	keys   atomic.Int64 // number of keys in the table
 	copies atomic.Int64 // number of (key, tracker) pairs
+	names  atomic.Int64 // total length of the keys
 	next   atomic.Uint32
 	hub    *Hub // provides the mailbox limit
 	table  [tableParts]tablePart
@@ -45,6 +49,7 @@ type tablePart struct {
 	mu     sync.Mutex
 	keys   map[string]*trackerSet
 	copies int // number of (key, tracker) pairs
+	names  int // total length of the keys
 }
 
 // Tracker is a connection with tracking enabled. It may stay in the table long after Off, so Off
@@ -187,6 +192,7 @@ func (t *Tracking) insert(p *tablePart, name string, o *Tracker) {
 	}
 	p.keys[name] = &trackerSet{few: []*Tracker{o}}
 	t.keys.Add(1)
+	t.countNames(p, len(name))
 	t.count(p, 1)
 }
 
@@ -196,9 +202,22 @@ func (t *Tracking) count(p *tablePart, more int) {
 	t.copies.Add(int64(more))
 }
 
-// Trim evicts keys until at most MaxKeys remain, and sends invalidations for them.
+func (t *Tracking) countNames(p *tablePart, more int) {
+	p.names += more
+	t.names.Add(int64(more))
+}
+
+// overLimit reports whether the table has too many keys, or uses too much memory.
+func (t *Tracking) overLimit() bool {
+	const keyBytes, copyBytes = 96, 16
+	n, limit := t.keys.Load(), t.MaxKeys.Load()
+	return limit > 0 && n > limit ||
+		t.Memory != nil && n*keyBytes+t.names.Load()+t.copies.Load()*copyBytes > t.Memory.Limit()/2
+}
+
+// Trim evicts keys until the table is within its limits, and sends invalidations for them.
 func (t *Tracking) Trim() {
-	for limit := t.MaxKeys.Load(); limit > 0 && t.keys.Load() > limit; {
+	for t.overLimit() {
 		p := &t.table[t.next.Add(1)%tableParts]
 		p.mu.Lock()
 		for name, c := range p.keys { // evict an arbitrary key
@@ -228,6 +247,7 @@ func (t *Tracking) invalidate(p *tablePart, name string, c *trackerSet, except *
 func (t *Tracking) forget(p *tablePart, name string, c *trackerSet) {
 	delete(p.keys, name)
 	t.keys.Add(-1)
+	t.countNames(p, -len(name))
 	t.count(p, -c.len())
 }
 
@@ -305,6 +325,7 @@ func (t *Tracking) Flush() {
 		p.mu.Lock()
 		t.keys.Add(int64(-len(p.keys)))
 		t.count(p, -p.copies)
+		t.countNames(p, -p.names)
 		p.keys = nil
 		p.mu.Unlock()
 	}

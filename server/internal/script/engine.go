@@ -43,7 +43,7 @@ func (r *run) end() {
 
 // Run runs the script and writes its result or error to out. If ctx is canceled, the script is
 // aborted, nothing is written, and Run returns the cause. keys and args must not change during the
-// call.
+// call. The script's memory is charged to out's Meter, whose failure also aborts it.
 func (s *Script) Run(ctx context.Context, host Host, keys, args [][]byte, out *resp.Writer) error {
 	st, err := s.acquire()
 	if err != nil {
@@ -54,6 +54,7 @@ func (s *Script) Run(ctx context.Context, host Host, keys, args [][]byte, out *r
 	st.json = defaultJSONSettings()
 	st.keys.ResetList(keys)
 	st.args.ResetList(args)
+	st.vm.SetMeter(out.Meter)
 	var results []lua.Value
 	if s.library != nil {
 		results, err = st.vm.Call(ctx, st.functions[s.SHA], st.keys.Value(), st.args.Value())
@@ -68,8 +69,9 @@ func (s *Script) Run(ctx context.Context, host Host, keys, args [][]byte, out *r
 		(&replyWriter{out: out, proto3: st.run.proto3, ctx: ctx}).reply(result)
 		clear(results)
 	}
+	st.vm.SetMeter(nil)
 	// An aborted call's writes are rolled back, but its changes to the library's variables are not.
-	aborted := s.library != nil && ctx.Err() != nil
+	aborted := s.library != nil && (ctx.Err() != nil || out.Incomplete())
 	if err == nil || !s.panicked(err, host) && !aborted {
 		st.keys.ResetList(nil)
 		st.args.ResetList(nil)

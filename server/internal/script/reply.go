@@ -167,7 +167,7 @@ func (w *replyWriter) aborted() bool {
 	if w.values++; w.values%1024 != 0 {
 		return false
 	}
-	return w.ctx.Err() != nil
+	return w.ctx.Err() != nil || w.out.Incomplete()
 }
 
 // integer truncates f as C does on x86-64: NaN and values out of range become math.MinInt64.

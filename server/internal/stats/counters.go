@@ -20,6 +20,7 @@ type Counters struct {
 	RejectedConnections atomic.Uint64 // over maxclients
 	NetInput, NetOutput atomic.Uint64 // bytes
 	Reads, Writes       atomic.Uint64 // socket reads and writes
+	EvictedClients      atomic.Uint64 // closed because their memory was needed
 	ClientOutLimit      atomic.Uint64 // closed for exceeding client-output-buffer-limit
 	QueryLimit          atomic.Uint64 // closed for exceeding client-query-buffer-limit
 	Hits, Misses        atomic.Uint64 // keyspace_hits, keyspace_misses
@@ -85,7 +86,7 @@ func (s *Counters) ErrorCounts() (codes []string, counts map[string]uint64) {
 func (s *Counters) Reset() {
 	for _, c := range []*atomic.Uint64{
 		&s.Connections, &s.RejectedConnections, &s.NetInput, &s.NetOutput, &s.Reads, &s.Writes,
-		&s.ClientOutLimit, &s.QueryLimit, &s.Hits, &s.Misses, &s.ErrorReplies,
+		&s.EvictedClients, &s.ClientOutLimit, &s.QueryLimit, &s.Hits, &s.Misses, &s.ErrorReplies,
 	} {
 		c.Store(0)
 	}

@@ -184,8 +184,8 @@ var limits = []Difference{
 	},
 	{
 		Name:     "large replies",
-		Commands: "get getrange hgetall hkeys hvals lpop lrange rpop smembers spop substr xrange xread xrevrange zpopmax zpopmin zrange zrangebylex zrangebyscore zrevrange zrevrangebylex zrevrangebyscore",
-		Cairn:    "A large reply about one key is streamed. `client-output-buffer-limit` bounds the unsent part (256 KiB or one element), not the total.",
+		Commands: "dump get getrange hgetall hkeys hvals lpop lrange mget rpop smembers spop substr xrange xread xrevrange zpopmax zpopmin zrange zrangebylex zrangebyscore zrevrange zrevrangebylex zrevrangebyscore",
+		Cairn:    "A large reply about one key, or to `MGET`, is streamed. `client-output-buffer-limit` bounds the unsent part (256 KiB or one element), not the total.",
 		Note:     "Redis holds the entire reply in memory.",
 	},
 	{
@@ -195,18 +195,23 @@ var limits = []Difference{
 	},
 	{
 		Name:  "aborted replies",
-		Cairn: "A client is disconnected if disk corruption interrupts its reply, or if more than 1 GiB of its replies is unsent. Elements that it has popped are lost.",
+		Cairn: "A client is disconnected if disk corruption or a lack of memory interrupts a streamed reply.",
 		Note:  "Part of the reply has already been sent.",
+	},
+	{
+		Name:  "client memory",
+		Cairn: "`maxmemory-clients` is relative to `total-memory`, by default a quarter of it. Large requests wait for memory, and one that needs more than three quarters of the limit fails with `OOM`.",
+		Note:  "Redis has no limit by default, and enforces one only by disconnecting clients.",
 	},
 	{
 		Name:     "script size",
 		Commands: "eval eval_ro script|load",
-		Cairn:    "A script is limited to 1 MiB, and fails with `not enough memory` when its values exceed 1 GiB.",
+		Cairn:    "A script is limited to 1 MiB, and fails with `not enough memory` when its values exceed 1 GiB. If it exceeds `maxmemory-clients` first, it is rolled back.",
 		Note:     "A script must not exhaust the memory of the process.",
 	},
 	{
 		Name:  "script cache",
-		Cairn: "A script loaded only by `EVAL` is evicted after 500 newer ones, as in Redis 7.4.",
+		Cairn: "A script loaded only by `EVAL` is evicted after 500 newer ones, as in Redis 7.4. The sources of all scripts are limited to an eighth of `maxmemory-clients`.",
 		Note:  "The cache is bounded.",
 	},
 	{
@@ -378,7 +383,7 @@ var introspection = []Difference{
 	{
 		Name:     "memory figures",
 		Commands: "info memory|malloc-stats memory|purge memory|stats",
-		Cairn:    "`used_memory` is the Go heap in use plus the record cache; `allocator_*` describe the Go runtime. Main-thread CPU, Lua memory, client eviction, defragmentation and fork figures are 0.",
+		Cairn:    "`used_memory` is the Go heap in use plus the record cache; `allocator_*` describe the Go runtime. Main-thread CPU, Lua memory, defragmentation and fork figures are 0.",
 		Note:     "Fields without a meaning in Cairn have neutral values. `INFO engine` describes the store.",
 	},
 	{

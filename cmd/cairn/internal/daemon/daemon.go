@@ -13,6 +13,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/cairndb/cairn/cluster"
@@ -47,6 +48,8 @@ type Daemon struct {
 	stop     *stopper
 	fatal    chan struct{}
 	done     chan struct{}
+
+	indexBytes atomic.Int64 // size of the store's filters and indexes
 
 	// Start sets these fields.
 	listeners []net.Listener

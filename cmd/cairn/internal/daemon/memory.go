@@ -89,6 +89,16 @@ func nodeMemory(conf *config.Config, m machine) (total, ceiling int64) {
 	return total, ceiling
 }
 
+// divisible returns the memory to which the shares of the caches and the clients apply. The shares
+// leave enough for the process's fixed needs in a node of defaultMemory, but not in a smaller one.
+func divisible(total int64) int64 {
+	const fixed = 96 << 20 // the runtime, slot tables, and buffers for compactions and reads
+	if total >= defaultMemory {
+		return total
+	}
+	return max((total-fixed)*defaultMemory/(defaultMemory-fixed), total/2)
+}
+
 // searchMemory returns the memory budget of search.
 func searchMemory(conf *config.Config, m machine) int64 {
 	total, _ := nodeMemory(conf, m)
@@ -99,6 +109,7 @@ func searchMemory(conf *config.Config, m machine) int64 {
 // filters and indexes.
 func planMemory(conf *config.Config, m machine, o *engine.Options) (heapLimit func(indexBytes int64) int64) {
 	total, ceiling := nodeMemory(conf, m)
+	total = divisible(total)
 	o.RecordCacheBytes = cmp.Or(conf.RecordCacheSize(), total/recordCacheShare)
 	if conf.RecordCacheSize() == 0 {
 		o.RecordCacheLoanBytes = o.RecordCacheBytes - o.RecordCacheBytes/keptRecordsShare

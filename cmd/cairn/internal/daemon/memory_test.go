@@ -20,7 +20,7 @@ func TestPlanMemory(t *testing.T) {
 	}{
 		{"", container, 256 * mib, 128 * mib, gib / 3},
 		{"", host, 3 * gib, 3 * gib / 2, 4 * gib},
-		{"", machine{512 * mib, 512 * mib}, 128 * mib, 64 * mib, 512 * mib / 3},
+		{"", machine{560 * mib, 560 * mib}, 128 * mib, 64 * mib, 512 * mib / 3},
 		{"", machine{}, 256 * mib, 128 * mib, gib / 3},
 		{"--memory-limit 4gb", host, gib, 512 * mib, 4 * gib / 3},
 		{"--total-memory 4gb", host, gib, 512 * mib, 4 * gib / 3},
@@ -67,6 +67,29 @@ func TestMemoryAboveLimit(t *testing.T) {
 		o := engine.DefaultOptions()
 		if heap := planMemory(conf, container, &o)(o.IndexBytes); heap > limit && conf.RecordCacheSize() == 0 {
 			t.Errorf("%q: got a heap limit of %d, want at most %d", directives, heap, limit)
+		}
+	}
+}
+
+func TestClientMemory(t *testing.T) {
+	const mib = 1 << 20
+	for _, c := range []struct {
+		directives         string
+		total, index, want int64
+	}{
+		{"", 1024 * mib, 0, 256 * mib},
+		{"", 560 * mib, 0, 128 * mib},
+		{"", 1024 * mib, 200 * mib, 184 * mib},
+		{"", 1024 * mib, 340 * mib, 64 * mib},
+		{"--maxmemory-clients 10mb", 1024 * mib, 340 * mib, 10 * mib},
+		{"--maxmemory-clients 5%", 1000 * mib, 0, 50 * mib},
+	} {
+		conf, _, err := config.Load("", strings.Fields(c.directives))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := clientMemory(conf, machine{24 << 30, c.total}, c.index); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
 		}
 	}
 }

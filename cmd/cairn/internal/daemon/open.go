@@ -72,6 +72,11 @@ func (d *Daemon) openStore() error {
 
 func (d *Daemon) storeOptions() engine.Options {
 	o := StoreOptions(d.conf, d.env)
+	setHeapLimit := o.OnIndexBytes
+	o.OnIndexBytes = func(bytes int64) {
+		d.indexBytes.Store(bytes)
+		setHeapLimit(bytes)
+	}
 	o.OnFailure = func(err error) { d.stop.request(stopCause{reason: "the store has failed", err: err}) }
 	return o
 }
@@ -106,11 +111,13 @@ func (d *Daemon) closeStore() error {
 // openServer creates the server and starts the backup. Clients are not accepted yet.
 func (d *Daemon) openServer() (err error) {
 	releaseLog := retainLogForBackup(d.conf, d.store)
+	m := machineMemory()
 	d.srv, err = server.New(server.Options{
 		Config: d.conf, Commands: d.commands, Users: d.users, Store: d.store, Cluster: d.cluster, RunID: newRunID(), Version: d.env.Version, Logger: d.log,
 		Listeners: d.listeners, OnShutdown: d.stop.shutdownCommand, OnAbort: d.stop.abort,
 		Network: d.env.Network, FS: d.env.FS, OnMigrationStep: d.env.OnMigrationStep,
-		SearchMemory: searchMemory(d.conf, machineMemory()),
+		SearchMemory: searchMemory(d.conf, m),
+		ClientMemory: func() int64 { return clientMemory(d.conf, m, d.indexBytes.Load()) },
 		StoreOptions: d.storeOptions,
 		OnStore:      func(s *engine.Store) { applySettings(d.conf, s) },
 		StoreLost:    func(err error) { d.stop.request(stopCause{reason: "the store is lost", err: err}) },

@@ -96,7 +96,7 @@ func clusterScan(c *command.Ctx) {
 	}
 	var found [][]byte
 	next, err := c.Node.Store.Scan(c.Txn, c.Node.Store.DB(c.DB), within, int(min(o.Count, maxScanCount)), int(slot), func(name []byte, rec engine.Record) {
-		if o.Selects(name, rec) {
+		if o.Selects(name, rec) && c.Memory.Charge(len(name)) == nil {
 			found = append(found, bytes.Clone(name))
 		}
 	})

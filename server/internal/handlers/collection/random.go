@@ -13,8 +13,7 @@ const (
 )
 
 // Fits adds an element's size and reports whether the reply is still within the limit. The length
-// of Out.Buf cannot be used for this, because output beyond the connection's limit is dropped from
-// it.
+// of Out.Buf cannot be used for this, because it stops growing when memory runs out.
 func (s *RandomSize) Fits(element int) bool {
 	*s += RandomSize(element + elementOverhead)
 	return *s <= maxRandomSize

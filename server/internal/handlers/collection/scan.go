@@ -36,7 +36,7 @@ type Scan struct {
 
 // StartScan parses args[2] as a cursor, or replies with an error.
 func StartScan(c *command.Ctx) (s Scan, ok bool) {
-	s = Scan{c: c, Count: 10}
+	s = Scan{c: c, Count: 10, found: resp.Writer{Meter: c.Txn}}
 	if s.Cursor, ok = ParseCursor(c.Args[2]); !ok {
 		c.Out.Error(resp.ErrCursor)
 	}

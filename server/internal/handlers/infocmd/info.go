@@ -170,7 +170,7 @@ func infoStats(n *node.Node, w *infoWriter) {
 	w.ratio("expired_stale_perc", 0)
 	w.zero("expired_time_cap_reached_count", "expire_cycle_cpu_milliseconds")
 	w.field("evicted_keys", w.store.Limit.EvictedKeys)
-	w.zero("evicted_clients")
+	w.field("evicted_clients", s.EvictedClients.Load())
 	w.field("total_eviction_exceeded_time", w.store.Limit.OverTime.Milliseconds())
 	w.field("current_eviction_exceeded_time", w.store.Limit.OverNow.Milliseconds())
 	w.field("keyspace_hits", s.Hits.Load())

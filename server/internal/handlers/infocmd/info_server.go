@@ -163,6 +163,13 @@ func infoMemory(n *node.Node, w *infoWriter) {
 	w.field("mem_aof_buffer", w.store.Log.Buffered)
 	w.field("mem_allocator", runtime.Version())
 	w.zero("active_defrag_running", "lazyfree_pending_objects", "lazyfreed_objects")
+	b := n.ClientMemory
+	w.field("client_memory_limit", b.Limit())
+	w.field("client_memory_request_limit", b.Largest())
+	w.field("client_memory_reserved", b.Used())
+	w.field("client_memory_waiting", b.Waiting())
+	w.field("client_memory_waits", b.Waits.Load())
+	w.field("client_memory_rejections", b.Rejected.Load())
 }
 
 func infoPersistence(n *node.Node, w *infoWriter) {

@@ -1,8 +1,6 @@
 package jsoncmd
 
 import (
-	"slices"
-
 	"github.com/cairndb/cairn/engine/json"
 	"github.com/cairndb/cairn/engine/json/jsonpath"
 )
@@ -155,13 +153,19 @@ func (r *request) poppedText(p jsonpath.Path, element json.Value, total *int64) 
 		return json.Value{}, err
 	}
 	if len(r.matches) > 1 {
+		if err := r.Txn.Charge(int(size)); err != nil {
+			return json.Value{}, err
+		}
 		return json.StringValue(compact.Append(make([]byte, 0, size), element, 0)), nil
 	}
 	if !p.Legacy() {
 		r.Out.Array(1)
 	}
 	r.Out.BulkHeader(size)
-	r.Out.Buf = compact.Append(slices.Grow(r.Out.Buf, int(size)+len(crlf)), element, 0)
+	if !r.Out.Ensure(int(size)) {
+		return json.Value{}, r.Txn.Err()
+	}
+	r.Out.Buf = compact.Append(r.Out.Buf, element, 0)
 	r.Out.Raw(crlf)
 	return json.StringValue(nil), nil
 }

@@ -58,7 +58,7 @@ func handler(run func(*request) error) func(*command.Ctx) {
 }
 
 func (r *request) fail(err error) {
-	r.Out.Buf = r.Out.Buf[:min(r.begin, len(r.Out.Buf))]
+	r.Out.Buf = r.Out.Buf[:r.begin]
 	switch reply := replyFor(err); {
 	case errors.Is(err, errNeedsWorker), errors.Is(err, jsonpath.ErrBudget) && r.canMove():
 		r.Txn.Rollback(r.mark)

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command"
@@ -25,6 +26,10 @@ func dump(c *command.Ctx) {
 		c.Out.Null()
 		return
 	}
+	if c.StartStreaming != nil && streamsPayload(c, &rec) {
+		streamPayload(c, k, rec)
+		return
+	}
 	buf := payloads.Get().(*[]byte)
 	payload, err := rdb.Dump((*buf)[:0], c.Txn, k, rec, c.Node.Config.ProtoMaxBulkLen())
 	switch {
@@ -39,6 +44,39 @@ func dump(c *command.Ctx) {
 		*buf = payload
 		payloads.Put(buf)
 	}
+}
+
+// streamsPayload reports whether a value is worth reading twice to avoid buffering its payload. The
+// payloads of the other values are not produced by a single iteration.
+func streamsPayload(c *command.Ctx, rec *engine.Record) bool {
+	const share = 8
+	switch rec.Type {
+	case keys.TypeString, keys.TypeList, keys.TypeSet, keys.TypeHash, keys.TypeZSet:
+		return rec.FieldExpireAt == 0 && rec.Spread() > uint64(c.Node.ClientMemory.Largest()/share)
+	}
+	return false
+}
+
+// streamPayload determines the length of a payload, and then streams it.
+func streamPayload(c *command.Ctx, k engine.Key, rec engine.Record) {
+	size, err := rdb.DumpSize(c.Txn, k, rec, c.MaxString())
+	if err != nil {
+		c.Fail(err)
+		return
+	}
+	begin := len(c.Out.Buf)
+	c.Out.BulkHeader(size)
+	c.StreamReply()
+	err = rdb.DumpTo(replyWriter{&c.Out}, c.Txn, k, rec)
+	c.Out.Raw([]byte("\r\n"))
+	c.FailAtOnError(begin, err)
+}
+
+type replyWriter struct{ out *resp.Writer }
+
+func (w replyWriter) Write(p []byte) (int, error) {
+	w.out.Raw(p)
+	return len(p), nil
 }
 
 // payloads is a pool of buffers for DUMP payloads.
@@ -150,7 +188,7 @@ func restore(c *command.Ctx) {
 		c.Out.Error("ERR Invalid TTL value, must be >= 0")
 		return
 	}
-	value, err := rdb.LoadToStore(c.Args[3], c.Node.Config.ProtoMaxBulkLen())
+	value, err := rdb.LoadToStore(c.Txn, c.Args[3], c.Node.Config.ProtoMaxBulkLen())
 	if err != nil {
 		c.Fail(err)
 		return
@@ -194,7 +232,8 @@ func load(c *command.Ctx) {
 	longest := c.Node.Config.ProtoMaxBulkLen()
 	for i := 1; i < len(c.Args); i += 2 {
 		k, expireAt, err := c.Key(i), int64(0), error(nil)
-		value, expireAt, err = rdb.OpenBare(c.Args[i+1], longest)
+		c.Txn.RefundCharges()
+		value, expireAt, err = rdb.OpenBareToStore(c.Txn, c.Args[i+1], longest)
 		switch {
 		case err != nil:
 		case expireAt != 0 && expireAt <= c.Txn.ExpiryNow():

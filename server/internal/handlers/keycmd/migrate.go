@@ -260,6 +260,9 @@ func (s *migrator) pack(names [][]byte) (b *batch, taken int, wait func() error,
 	txn := s.c.Txn
 	txn.Lock(slots, false)
 	defer txn.Discard() // also frees the memory held by its reads
+	// Only reading is metered. A key that has been sent must be deleted.
+	txn.StartMeter(&s.c.Memory)
+	defer txn.StopMeter()
 	for taken < len(names) && b.bytes < batchBytes {
 		k := s.c.KeyNamed(names[taken])
 		if wait, err = s.add(b, k); err != nil {

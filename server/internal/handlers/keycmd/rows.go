@@ -342,7 +342,7 @@ var genericCommands = []*command.Command{
 		},
 	},
 	{
-		Name: "dump", Arity: 2, Flags: command.ReadOnly, Run: dump,
+		Name: "dump", Arity: 2, Flags: command.ReadOnly | command.StreamsReply, Run: dump,
 		Group: "generic", Since: "2.6.0", Complexity: "O(N) where N is the size of the value",
 		Categories: []string{"keyspace"},
 		Summary:    "Serializes the value of a key in RDB format.",

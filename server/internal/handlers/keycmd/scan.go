@@ -92,7 +92,11 @@ func scan(c *command.Ctx) {
 	next, err := c.Node.Store.Scan(c.Txn, c.Node.Store.DB(c.DB), cursor, count, -1, func(name []byte, rec engine.Record) {
 		if o.Selects(name, rec) && !left(name) {
 			if cap(names)-len(names) < len(name) {
-				names = make([]byte, 0, max(len(name), min(count, 256)*32))
+				size := max(len(name), min(count, 256)*32)
+				if c.Txn.Charge(size+size/max(len(name), 1)*types.ElementOverhead) != nil {
+					return
+				}
+				names = make([]byte, 0, size)
 			}
 			names = append(names, name...)
 			found = append(found, names[len(names)-len(name):])

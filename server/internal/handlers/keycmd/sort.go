@@ -32,6 +32,8 @@ type sortItem struct {
 	at      int    // original index, which breaks ties
 }
 
+const sortItemBytes = 64
+
 const (
 	errSortBy    = "ERR BY option of SORT denied in Cluster mode."
 	errSortGet   = "ERR GET option of SORT denied in Cluster mode."
@@ -94,7 +96,7 @@ func sort(c *command.Ctx, mayStore bool) {
 		return
 	}
 	elements, typ, err := sortElements(c, &s)
-	if err != nil {
+	if err = cmp.Or(err, c.Txn.Err()); err != nil {
 		c.Fail(err)
 		return
 	}
@@ -213,9 +215,20 @@ func sortElements(c *command.Ctx, s *sortRequest) (elements []sortItem, typ keys
 		return nil, keys.TypeNone, err
 	}
 	var block []byte // shared backing array for the copies
+	reserve := func(n int) error {
+		err := c.Txn.Charge(n * sortItemBytes)
+		if err == nil {
+			elements = make([]sortItem, 0, n)
+		}
+		return err
+	}
 	keep := func(e []byte) bool {
 		if cap(block)-len(block) < len(e) {
-			block = make([]byte, 0, max(len(e), min(2*cap(block), 64<<10), 256))
+			size := max(len(e), min(2*cap(block), 64<<10), 256)
+			if c.Txn.Charge(size) != nil {
+				return false
+			}
+			block = make([]byte, 0, size)
 		}
 		at := len(block)
 		block = append(block, e...)
@@ -235,8 +248,7 @@ func sortElements(c *command.Ctx, s *sortRequest) (elements []sortItem, typ keys
 				from, to = int(l.Len())-to, int(l.Len())-from
 			}
 		}
-		if from < to {
-			elements = make([]sortItem, 0, to-from)
+		if err = reserve(to - from); err == nil && from < to {
 			err = l.Each(int64(from), int64(to-from), reverse, keep)
 		}
 		return elements, rec.Type, err
@@ -253,8 +265,9 @@ func sortElements(c *command.Ctx, s *sortRequest) (elements []sortItem, typ keys
 		if s.unsorted {
 			_, to = s.limits(to)
 		}
-		elements = make([]sortItem, 0, to)
-		err = set.Each(func(e []byte) bool { return keep(e) && len(elements) < to })
+		if err = reserve(to); err == nil {
+			err = set.Each(func(e []byte) bool { return keep(e) && len(elements) < to })
+		}
 		return elements, rec.Type, err
 	case keys.TypeZSet:
 		z, err := types.OpenZSet(c.Txn, k)
@@ -265,8 +278,7 @@ func sortElements(c *command.Ctx, s *sortRequest) (elements []sortItem, typ keys
 		if s.unsorted {
 			from, to = s.limits(to)
 		}
-		if from < to {
-			elements = make([]sortItem, 0, to-from)
+		if err = reserve(to - from); err == nil && from < to {
 			err = z.Walk(types.Span{}, s.unsorted && s.desc, int64(from), int64(to-from), func(e types.Scored) bool { return keep(e.Member) })
 		}
 		return elements, rec.Type, err
@@ -289,6 +301,9 @@ func loadSortKeys(c *command.Ctx, s *sortRequest, elements []sortItem) (sortable
 		switch {
 		case !found:
 		case s.alpha:
+			if s.by != nil && c.Txn.Charge(len(text)) != nil {
+				return false, c.Txn.Err()
+			}
 			if e.text = text; text == nil {
 				e.text = []byte{}
 			}
@@ -401,14 +416,19 @@ func ignoreWrongType(err error) error {
 
 // sortStore stores the result as a list.
 func sortStore(c *command.Ctx, s *sortRequest, elements []sortItem) {
-	values := make([][]byte, 0, len(elements)*max(len(s.get), 1))
+	count := len(elements) * max(len(s.get), 1)
+	if err := c.Txn.Charge(count * types.ElementOverhead / 4); err != nil {
+		c.Fail(err)
+		return
+	}
+	values := make([][]byte, 0, count)
 	for i := range elements {
 		if len(s.get) == 0 {
 			values = append(values, elements[i].element)
 		}
 		for _, pattern := range s.get {
 			v, _, err := byPattern(c, pattern, elements[i].element)
-			if err != nil {
+			if err = cmp.Or(err, c.Txn.Charge(len(v))); err != nil {
 				c.Fail(err)
 				return
 			}

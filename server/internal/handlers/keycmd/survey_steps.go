@@ -81,7 +81,7 @@ func surveyScan(c *command.Ctx) {
 	if !ok {
 		return
 	}
-	var found keyList
+	found := keyList{out: resp.Writer{Meter: c.Txn}}
 	var payload []byte
 	var failure error
 	ok = s.run(func(k *engine.SurveyedKey) {

@@ -169,7 +169,7 @@ func (g *aggregation) read(ctx context.Context, out *resp.Writer, count int) (*b
 	if g.maxRows > 0 {
 		count = min(count, g.maxRows)
 	}
-	b := &batch{rows: resp.Writer{Proto3: out.Proto3}}
+	b := &batch{rows: resp.Writer{Proto3: out.Proto3, Meter: out.Meter}}
 	return b, b.fill(ctx, g.stream, count, writeAggregateRow)
 }
 

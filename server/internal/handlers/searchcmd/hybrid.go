@@ -83,7 +83,7 @@ func (r *hybridRequest) run(ctx context.Context, k *call) error {
 		candidates(vectors, func(h *search.Hit) float64 { return aggregate.Similarity(field.Metric, takeDistance(h)) }),
 		k.service.Env())
 	defer rows.Close()
-	b := &batch{rows: resp.Writer{Proto3: k.out.Proto3}}
+	b := &batch{rows: resp.Writer{Proto3: k.out.Proto3, Meter: k.out.Meter}}
 	err = b.fill(ctx, rows, math.MaxInt, writeRow)
 	if err := cmp.Or(err, b.requireAll()); err != nil {
 		return err

@@ -178,7 +178,7 @@ func replyRange(c *command.Ctx, s *series.Series, q *series.Query) {
 		c.InsertHeader(begin, '*', int(rows))
 		return
 	}
-	c.Out.Buf = c.Out.Buf[:min(begin, len(c.Out.Buf))]
+	c.Out.Buf = c.Out.Buf[:begin]
 	if err == nil {
 		rows, err = s.Count(q)
 	}

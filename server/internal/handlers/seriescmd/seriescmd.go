@@ -164,6 +164,6 @@ func writeRow(w *resp.Writer, at int64, values ...float64) {
 // failReply replaces the reply that starts at Buf[begin] with an error, unless part of it has been
 // sent.
 func failReply(c *command.Ctx, begin int, err error) {
-	c.Out.Buf = c.Out.Buf[:min(begin, len(c.Out.Buf))]
+	c.Out.Buf = c.Out.Buf[:begin]
 	c.Fail(err)
 }

@@ -83,7 +83,7 @@ func bitrangeintarray(c *command.Ctx) {
 		return true
 	})
 	if err != nil {
-		c.Out.Buf = c.Out.Buf[:min(begin, len(c.Out.Buf))]
+		c.Out.Buf = c.Out.Buf[:begin]
 		c.Fail(err)
 	}
 }

@@ -59,6 +59,11 @@ func lcs(c *command.Ctx) {
 		c.Out.Error("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
 		return
 	}
+	const cellBytes = 4
+	if err := c.Txn.Charge(int((of[0].Len() + 1) * (of[1].Len() + 1) * cellBytes)); err != nil {
+		c.Fail(err)
+		return
+	}
 	var text [2][]byte
 	for i := range of {
 		var err error

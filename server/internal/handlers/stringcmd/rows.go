@@ -158,7 +158,7 @@ var stringCommands = []*command.Command{
 		},
 	},
 	{
-		Name: "mget", Arity: -2, Flags: command.ReadOnly | command.Fast, Run: mget,
+		Name: "mget", Arity: -2, Flags: command.ReadOnly | command.StreamsReply | command.Fast, Run: mget,
 		Group: "string", Since: "1.0.0", Complexity: "O(N) where N is the number of keys to retrieve.",
 		Categories: []string{"string"},
 		Summary:    "Returns the strings at several keys.",

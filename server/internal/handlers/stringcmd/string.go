@@ -32,6 +32,9 @@ func stringRange(c *command.Ctx, s *types.String, from, to int64) {
 		c.Out.Bulk(value[from:to])
 		return
 	}
+	if c.StartStreaming == nil && !c.Out.Ensure(int(to-from)) {
+		return
+	}
 	begin := len(c.Out.Buf)
 	c.Out.BulkHeader(to - from)
 	c.StreamReply()
@@ -263,21 +266,6 @@ func getdel(c *command.Ctx) {
 	}
 	if found {
 		c.Emit(engine.EventGeneric, "del", 1)
-	}
-}
-
-func mget(c *command.Ctx) {
-	c.Out.Array(len(c.Args) - 1)
-	for i := 1; i < len(c.Args); i++ {
-		s, err := types.OpenString(c.Txn, c.Key(i))
-		switch {
-		case err == types.ErrWrongType:
-			c.Out.Null()
-		case err != nil:
-			c.Fail(err)
-		default:
-			writeString(c, &s)
-		}
 	}
 }
 

@@ -60,7 +60,14 @@ func combineZSets(c *command.Ctx, at int, o zcombine) {
 		Store(c, c.Cmd.Name, 1, stored, o.run(stored.Add))
 		return
 	}
-	elements, err := types.InOrder(o.run)
+	elements, err := types.InOrder(func(emit func(types.Scored) error) error {
+		return o.run(func(e types.Scored) error {
+			if err := c.Txn.Charge(len(e.Member) + types.ElementOverhead); err != nil {
+				return err
+			}
+			return emit(e)
+		})
+	})
 	if err != nil {
 		c.Fail(err)
 		return

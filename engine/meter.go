@@ -1,0 +1,131 @@
+package engine
+
+import "github.com/cairndb/cairn/engine/internal/arena"
+
+// Meter limits the memory of a command. Once Charge has failed, it keeps failing, and the command's
+// writes must be rolled back.
+type Meter interface {
+	// Charge accounts for bytes that are about to be allocated, or returns why they may not be.
+	Charge(bytes int) error
+	// TryCharge is Charge for memory that the caller can do without, so its failure has no effect.
+	TryCharge(bytes int) bool
+	// Refund returns bytes that are no longer used.
+	Refund(bytes int)
+	// Err returns the error of a failed Charge, or nil.
+	Err() error
+}
+
+const (
+	// commitCopies is the number of copies that a commit makes of each write: the log record, the
+	// log's buffer and the cache.
+	commitCopies = 3
+	// unmeteredWrites is the memory that a command's writes may use before the meter is consulted.
+	unmeteredWrites = 64 << 10
+)
+
+// metering is the state of a transaction's Meter.
+type metering struct {
+	meter Meter
+	// covered is the value of writeMemory up to which no further charge is due.
+	covered int
+	// writes and scratch are the bytes charged for writes, and by Charge.
+	writes, scratch int
+}
+
+// StartMeter charges the memory of further writes, and that passed to Charge, to m. After a charge
+// has failed, writes and iterations return its error.
+func (t *Txn) StartMeter(m Meter) {
+	t.metering = metering{meter: m, covered: t.writeMemory() + unmeteredWrites}
+}
+
+// StopMeter refunds all charges since StartMeter.
+func (t *Txn) StopMeter() {
+	if n := t.writes + t.scratch; n > 0 {
+		t.meter.Refund(n)
+	}
+	if t.Err() != nil {
+		t.dropDerived()
+	}
+	t.metering = metering{}
+}
+
+// dropDerived evicts the derived values of the write-locked slots. A command that was interrupted
+// may have updated one ahead of its first write, which Rollback would not notice.
+func (t *Txn) dropDerived() {
+	if t.locks.world {
+		t.s.derived.Clear()
+	}
+	for _, slot := range t.locks.writes {
+		t.s.derived.Drop(slot)
+	}
+	t.derived = derivedEntry{}
+}
+
+// Charge accounts for temporary memory that grows with a request or a value, until RefundCharges.
+// Without a meter it always succeeds. With TryCharge, Refund and Err, it makes Txn a Meter.
+func (t *Txn) Charge(bytes int) error {
+	if t.meter == nil {
+		return nil
+	}
+	err := t.meter.Charge(bytes)
+	if err == nil {
+		t.scratch += bytes
+	}
+	return err
+}
+
+// TryCharge implements Meter.
+func (t *Txn) TryCharge(bytes int) bool {
+	if t.meter == nil {
+		return true
+	}
+	ok := t.meter.TryCharge(bytes)
+	if ok {
+		t.scratch += bytes
+	}
+	return ok
+}
+
+// Refund implements Meter.
+func (t *Txn) Refund(bytes int) {
+	if bytes = min(bytes, t.scratch); bytes > 0 {
+		t.scratch -= bytes
+		t.meter.Refund(bytes)
+	}
+}
+
+// RefundCharges refunds everything that was passed to Charge.
+func (t *Txn) RefundCharges() { t.Refund(t.scratch) }
+
+// Err implements Meter.
+func (t *Txn) Err() error {
+	if t.meter == nil {
+		return nil
+	}
+	return t.meter.Err()
+}
+
+// writeMemory returns the memory that the pending writes will use while they are committed. The
+// arena also holds the results of reads, which stay alive only in chunks that a write refers to.
+func (t *Txn) writeMemory() int {
+	ops, bytes := t.set.Len(), t.set.Bytes()
+	return min(t.arena.Used(), bytes+ops*arena.MaxChunk) + commitCopies*bytes + 2*ops*opBytes
+}
+
+// chargeWrite charges for the pending writes and for another one of n bytes.
+func (t *Txn) chargeWrite(n int) error {
+	if t.meter == nil {
+		return nil
+	}
+	due := t.writeMemory() + (1+commitCopies)*n - t.covered
+	if due <= 0 {
+		return nil
+	}
+	due += unmeteredWrites
+	if err := t.meter.Charge(due); err != nil {
+		return err
+	}
+	t.covered += due
+	t.writes += due
+	return nil
+}

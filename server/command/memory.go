@@ -1,0 +1,93 @@
+package command
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/cairndb/cairn/server/internal/budget"
+	"github.com/cairndb/cairn/server/node"
+)
+
+// While a request runs, its reply, writes and temporary memory are charged to the session's
+// account. After a charge has failed, the reply is incomplete and the handler's reads and writes
+// fail. Handlers need not treat that specially: Call discards whatever they have done.
+
+// MemoryError counts a request that is rejected for lack of memory, and returns the error reply.
+// needed is a lower bound of the bytes that the request needs.
+func MemoryError(n *node.Node, needed int64) string {
+	const origin = "maxmemory-clients, by default a quarter of total-memory"
+	b := n.ClientMemory
+	b.Rejected.Add(1)
+	if needed > b.Largest() {
+		return fmt.Sprintf("OOM the request needs more than the %d bytes of memory that one request may use (three quarters of %s)", b.Largest(), origin)
+	}
+	return fmt.Sprintf("OOM other clients are using the memory that the request needs (%s); try again later", origin)
+}
+
+// Retained returns the bytes that the session's transaction, watches, fieldsets and subscriptions
+// occupy.
+func (s *Session) Retained() int64 {
+	n := int64(s.queueBytes + s.watchBytes + s.Fieldsets.bytes)
+	if box := s.Mailbox.Load(); box != nil {
+		n += box.SubscriptionBytes()
+	}
+	return n
+}
+
+// QueueBytes returns the size of the queued commands.
+func (s *Session) QueueBytes() int { return s.queueBytes }
+
+// Lacking returns the reservation that a request with the outcome NeedsMemory would have needed to
+// get further.
+func (s *Session) Lacking() int64 { return s.lacking }
+
+// undoPoint is the state to which a request that runs out of memory returns.
+type undoPoint struct {
+	reply, writes, events, db int
+	messages                  MessageMark
+}
+
+// beginMetering starts charging a request to the session's account.
+func (c *Ctx) beginMetering(undo *undoPoint) {
+	undo.db = c.DB
+	if c.Txn == nil || c.Cmd.Flags&OwnLocks != 0 {
+		c.Memory.Begin(budget.Final)
+		return
+	}
+	undo.events = c.Txn.EventCount()
+	c.Memory.Begin(budget.Retryable)
+	c.Txn.StartMeter(&c.Memory)
+}
+
+// endMetering undoes a request that has run out of memory. It then sets the outcome NeedsMemory, or
+// fails the request if it cannot run again.
+func (c *Ctx) endMetering(undo *undoPoint) {
+	if c.Txn != nil {
+		c.Txn.StopMeter()
+	}
+	lacking, mode := c.Memory.End()
+	if lacking == 0 || c.outcome != Replied {
+		return
+	}
+	if c.WriteWait > 0 {
+		c.Node.ClientMemory.Rejected.Add(1)
+		c.PartialReplyErr = budget.ErrExhausted
+		return
+	}
+	if c.Txn != nil {
+		c.Txn.Rollback(undo.writes)
+		c.Txn.TruncateEvents(undo.events)
+	}
+	c.Messages.Rollback(undo.messages)
+	c.DB = undo.db
+	c.PublishState()
+	if c.Out.Buf = c.Out.Buf[:undo.reply]; cap(c.Out.Buf) > 2*undo.reply+budget.Small {
+		c.Out.Buf = bytes.Clone(c.Out.Buf)
+	}
+	if mode == budget.Retryable {
+		c.outcome, c.lacking = NeedsMemory, lacking
+		return
+	}
+	c.errorCounted = false
+	c.Out.Error(MemoryError(c.Node, lacking))
+}

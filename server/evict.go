@@ -1,0 +1,128 @@
+package server
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/cairndb/cairn/server/internal/budget"
+	"github.com/cairndb/cairn/server/internal/clients"
+)
+
+// A connection releases its memory promptly unless it waits for its client: to read replies or
+// messages, to send the rest of a request, or to end a transaction. Such a client is evicted
+// (disconnected) only while others need its memory. CLIENT NO-EVICT exempts it.
+
+const (
+	// stallTimeout is how long a client may neither send nor read while others need its memory.
+	stallTimeout = 5 * time.Second
+	// laneTimeout is how long a slow client may keep other large requests waiting.
+	laneTimeout = time.Minute
+)
+
+// defaultClientMemory is the budget if neither Options.ClientMemory nor maxmemory-clients is set.
+const defaultClientMemory = 1 << 30
+
+// followClientMemory keeps the size of the budget in sync with maxmemory-clients.
+func (s *Server) followClientMemory() {
+	s.resizeBudget()
+	s.conf.OnChange([]string{"maxmemory-clients"}, func() error {
+		s.resizeBudget()
+		return nil
+	})
+}
+
+func (s *Server) resizeBudget() {
+	limit := cmp.Or(s.conf.MaxMemoryClients(4*defaultClientMemory), defaultClientMemory)
+	if s.o.ClientMemory != nil {
+		limit = s.o.ClientMemory()
+	}
+	s.node.ClientMemory.SetLimit(limit)
+}
+
+// holder is a connection that may be evicted.
+type holder struct {
+	c       *conn
+	size    int64
+	awaited bool // see conn.awaitsClient
+	unread  bool // replies or messages wait for the client
+}
+
+// matters reports whether evicting h would noticeably relieve a crowded pool. Small holders matter
+// only by their number, and only unread output is likely to be the cause then.
+func (h *holder) matters(b *budget.Budget) bool {
+	const share = 16
+	return h.size > b.Pool()/share || b.Overdrawn() && h.size > budget.Small && h.unread
+}
+
+// expendable reports whether h may be evicted to reduce an excess. A client that is only sending a
+// request, or waiting its turn, is spared as long as the node can afford it.
+func (h *holder) expendable(b *budget.Budget, idle time.Duration, excess int64) bool {
+	return h.unread || h.awaited && idle > stallTimeout || excess > b.Limit()/2
+}
+
+// evictClients frees memory that is needed. The drivers call it periodically. It reports whether
+// memory is scarce, in which case the next call should not be put off.
+func (s *Server) evictClients(now time.Time) (scarce bool) {
+	b := s.node.ClientMemory
+	if scarce = b.Waiting() > 0 || b.Overdrawn(); !scarce || !s.evicting.TryLock() {
+		return scarce
+	}
+	defer s.evicting.Unlock()
+	lane, since := b.Lane()
+	holders, leaving := s.holders()
+	excess, relieve := b.Excess()-leaving, b.Crowded() && leaving == 0
+	for _, h := range holders {
+		idle := now.Sub(time.UnixMilli(h.c.LastActive.Load()))
+		switch {
+		case &h.c.Memory == lane:
+			if h.awaited && (b.Waiting() > 0 || excess > 0) && (idle > stallTimeout || now.Sub(since) > laneTimeout) {
+				s.evict(h)
+			}
+		case excess > 0 && h.expendable(b, idle, excess), relieve && h.awaited && idle > stallTimeout && h.matters(b):
+			s.evict(h)
+			excess, relieve = excess-h.size, false
+		}
+	}
+	return true
+}
+
+// holders returns the connections that may be evicted, and the memory of those that are already
+// closing. Those that wait for their clients come first, and then the largest.
+func (s *Server) holders() (list []holder, leaving int64) {
+	s.node.Clients.Each(func(client *clients.Client) bool {
+		c, ok := client.Conn.(*conn)
+		if !ok {
+			return true
+		}
+		mail := int64(0)
+		if box := c.Mailbox.Load(); box != nil {
+			mail = box.Size()
+		}
+		size := c.Memory.Reserved() + mail
+		switch {
+		case size == 0 || c.Replica.Load():
+		case c.killed.Load():
+			leaving += size
+		case !c.State().NoEvict:
+			list = append(list, holder{c, size, c.awaitsClient.Load(), mail+c.OutBuf.Load() > 0})
+		}
+		return true
+	})
+	slices.SortFunc(list, func(a, b holder) int {
+		switch {
+		case a.awaited == b.awaited:
+			return cmp.Compare(b.size, a.size)
+		case a.awaited:
+			return -1
+		}
+		return 1
+	})
+	return list, leaving
+}
+
+func (s *Server) evict(h holder) {
+	s.node.Stats.EvictedClients.Add(1)
+	s.log.Warn("evicting a client whose memory is needed (maxmemory-clients)", "client", h.c.Addr, "bytes", h.size)
+	h.c.Kill()
+}
