@@ -1,0 +1,152 @@
+package e2e
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// memoryWorkload is a line of testdata/memory.txt, which describes the format.
+type memoryWorkload struct {
+	text            string
+	short, tooLarge bool
+}
+
+func readMemoryWorkloads(t *testing.T) (list []memoryWorkload) {
+	text, err := os.ReadFile("testdata/memory.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		if w := (memoryWorkload{text: strings.TrimSpace(line)}); w.text != "" && w.text[0] != '#' {
+			w.text, w.short = strings.CutPrefix(w.text, "! ")
+			w.text, w.tooLarge = strings.CutPrefix(w.text, "? ")
+			list = append(list, w)
+		}
+	}
+	return list
+}
+
+// memoryData expands the placeholders of workloads. Arguments are generated as they are sent,
+// because those of all clients together are large.
+type memoryData struct {
+	memory  int
+	value   string
+	payload string
+}
+
+const (
+	memoryClients = 50
+	nameBytes     = 1000
+)
+
+func newMemoryData(memory int) *memoryData {
+	const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
+	value, rng := make([]byte, max(4<<20, memory/128)), rand.New(rand.NewPCG(1, 2))
+	for i := range value {
+		value[i] = letters[rng.IntN(len(letters))]
+	}
+	return &memoryData{memory: memory, value: string(value)}
+}
+
+// expand returns the number of groups of arguments that a word stands for, and a function that
+// returns each group.
+func (d *memoryData) expand(word string, client int) (groups int, group func(i int) []string) {
+	n, numbers := len(d.value)/nameBytes, len(d.value)/256
+	key := func(i int) string { return fmt.Sprintf("key:%d:%d", client, i) }
+	name := func(i int) string { return (key(i) + d.value[i*nameBytes:][:nameBytes])[:nameBytes] }
+	switch word {
+	case "NAMES":
+		return n, func(i int) []string { return []string{name(i)} }
+	case "KEYS":
+		return n, func(i int) []string { return []string{key(i)} }
+	case "PAIRS":
+		return n, func(i int) []string { return []string{key(i), name(i)} }
+	case "SCORED":
+		return n / 2, func(i int) []string { return []string{strconv.Itoa(i), name(i)} }
+	case "COUNTED":
+		return n, func(i int) []string { return []string{name(i), "1"} }
+	case "PLACES":
+		return n / 2, func(i int) []string { return []string{strconv.Itoa(i % 20), strconv.Itoa(i % 23), name(i)} }
+	case "NUMBERS":
+		return numbers, func(i int) []string { return []string{strconv.Itoa(i)} }
+	case "SAMPLES":
+		return numbers / 2, func(i int) []string { return []string{"series:" + strconv.Itoa(client), strconv.Itoa(i + 1), "1.5"} }
+	}
+	return 1, func(int) []string {
+		switch word {
+		case "VALUE":
+			return []string{d.value}
+		case "HUGE":
+			return []string{strings.Repeat("x", d.memory/2)}
+		case "PAYLOAD":
+			return []string{d.payload}
+		case "DOCUMENT":
+			names := make([]string, n)
+			for i := range names {
+				names[i] = name(i)
+			}
+			return []string{`["` + strings.Join(names, `","`) + `"]`}
+		case "N", "-N":
+			return []string{strings.Replace(word, "N", strconv.Itoa(n), 1)}
+		case "ALL", "-ALL":
+			return []string{strings.Replace(word, "ALL", strconv.Itoa(memoryClients*n), 1)}
+		}
+		return []string{strings.NewReplacer("@", strconv.Itoa(client), "~", " ").Replace(word)}
+	}
+}
+
+// do sends one command and discards its reply. It returns the first error in the reply, if any.
+func (d *memoryData) do(c *wire.Conn, command string, client int) error {
+	words, count := strings.Fields(command), 0
+	for _, word := range words {
+		groups, group := d.expand(word, client)
+		if count++; groups > 1 {
+			count += groups*len(group(0)) - 1
+		}
+	}
+	c.Begin(count)
+	for _, word := range words {
+		groups, group := d.expand(word, client)
+		for i := range groups {
+			if err := c.SendArgs(group(i)...); err != nil {
+				return err
+			}
+		}
+	}
+	if err := c.Flush(); err != nil {
+		return err
+	}
+	return discardReply(c.Reader())
+}
+
+// discardReply reads a RESP2 reply without retaining it.
+func discardReply(r *bufio.Reader) (first error) {
+	for values := 1; values > 0; values-- {
+		line, err := r.ReadSlice('\n')
+		if err != nil {
+			return err
+		}
+		text := string(bytes.TrimSpace(line[1:]))
+		n, _ := strconv.Atoi(text)
+		switch {
+		case line[0] == '-':
+			first = cmp.Or[error](first, wire.ReplyError(text))
+		case line[0] == '*':
+			values += max(n, 0)
+		case line[0] == '$' && n >= 0:
+			if _, err := r.Discard(n + 2); err != nil {
+				return err
+			}
+		}
+	}
+	return first
+}
