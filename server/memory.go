@@ -202,6 +202,9 @@ func (x *executor) estimate(c *conn, n *footprint) int64 {
 		work = min(work, 2*outputBurst)
 	}
 	total := requestMemory(c, n.cmd, n.args) + int64(min(work, workingMemory)+elementCopies*min(element, engine.MaxElement))
+	if n.cmd.ScanMemory != nil && x.store.ExceedsCache() {
+		total += n.cmd.ScanMemory(n.args)
+	}
 	if n.queue != nil {
 		total += 4 * int64(c.QueueBytes()) // see engine.Meter for the copies of a write
 	}

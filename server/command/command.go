@@ -53,6 +53,8 @@ type Command struct {
 	// so, the value counts toward the request's weight (see MaxWeight). A nil Long means false for
 	// commands flagged Fast or Quick, and true for all others.
 	Long func(args [][]byte, rec engine.Record) bool
+	// ScanMemory returns the bytes that a request needs to read the keyspace from disk.
+	ScanMemory func(args [][]byte) int64
 	// Probe, if set, lets the event loop fetch the sub-keys that a request for one key is about to
 	// read, when recent reads have waited for the disk. rec is the key's record, of any type. Probe
 	// passes the next sub-keys that are not in memory to cold, and is called again when they are.

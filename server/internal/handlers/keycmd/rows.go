@@ -79,7 +79,7 @@ var genericCommands = []*command.Command{
 		},
 	},
 	{
-		Name: "keys", Arity: 2, Flags: command.ReadOnly | command.Slow, Run: keysCommand,
+		Name: "keys", Arity: 2, Flags: command.ReadOnly | command.Slow, Run: keysCommand, ScanMemory: longScanMemory,
 		Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the number of keys on the node",
 		Categories: []string{"keyspace", "dangerous"},
 		Summary:    "Returns all keys that match a glob pattern.",
@@ -245,7 +245,7 @@ var genericCommands = []*command.Command{
 		History: [][2]string{{"3.2.0", "The command no longer returns an error when source and destination names are the same."}},
 	},
 	{
-		Name: "scan", Arity: -2, Flags: command.ReadOnly | command.Slow, Run: scan,
+		Name: "scan", Arity: -2, Flags: command.ReadOnly | command.Slow, Run: scan, ScanMemory: scanMemory,
 		Group: "generic", Since: "2.8.0", Complexity: "O(1) per call, O(N) for a full iteration over N keys",
 		Categories: []string{"keyspace"},
 		Summary:    "Incrementally iterates over the keys of the database.",

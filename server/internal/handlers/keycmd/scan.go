@@ -16,6 +16,25 @@ import (
 // scanAll is the count that makes a scan return everything.
 const scanAll = math.MaxInt32
 
+// A scan reads ahead in each of the store's files, further the longer it runs.
+const (
+	maxScanMemory    = 12 << 20
+	scanMemoryPerKey = 4 << 10
+)
+
+// longScanMemory implements Command.ScanMemory for a request that may read any number of keys.
+func longScanMemory([][]byte) int64 { return maxScanMemory }
+
+// scanMemory implements Command.ScanMemory for SCAN.
+func scanMemory(args [][]byte) (bytes int64) {
+	for i := 2; i+1 < len(args); i += 2 {
+		if count, ok := types.ParseInt(args[i+1]); ok && count > 0 && command.EqualFold(args[i], "count") {
+			bytes = min(count, maxScanMemory/scanMemoryPerKey) * scanMemoryPerKey
+		}
+	}
+	return bytes
+}
+
 func keysCommand(c *command.Ctx) {
 	begin, n := len(c.Out.Buf), 0
 	pattern := c.Args[1]

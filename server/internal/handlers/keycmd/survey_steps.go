@@ -21,7 +21,7 @@ var surveyCommands = []*command.Command{{
 	Summary: "Examines keys in bounded steps. Used internally by cairn keys and cairn export.",
 	Sub: []*command.Command{
 		{
-			Name: "cairn.keys|scan", Arity: -4, Flags: surveyFlags, Run: surveyScan,
+			Name: "cairn.keys|scan", Arity: -4, Flags: surveyFlags, Run: surveyScan, ScanMemory: longScanMemory,
 			Group: "generic", Since: "0.3.0", Complexity: "O(N) where N is the count", Categories: []string{"keyspace"},
 			Summary: "Returns the name, type, expiry time and size of the keys between two SCAN cursors.",
 			Args:    stepArgs(arg.Token("payloads", "PAYLOADS").Opt()),
@@ -34,7 +34,7 @@ var surveyCommands = []*command.Command{{
 			Tips:    []string{"nondeterministic_output"},
 		},
 		{
-			Name: "cairn.keys|usage", Arity: -4, Flags: surveyFlags, Run: surveyUsage,
+			Name: "cairn.keys|usage", Arity: -4, Flags: surveyFlags, Run: surveyUsage, ScanMemory: longScanMemory,
 			Group: "generic", Since: "0.3.0", Complexity: "O(N) where N is the count", Categories: []string{"keyspace"},
 			Summary: "Sums the keys between two SCAN cursors by prefix.",
 			Args: stepArgs(arg.String("prefix").After("PREFIX").Opt(), arg.String("separator").After("SEPARATOR").Opt(),
