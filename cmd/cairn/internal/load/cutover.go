@@ -30,10 +30,24 @@ func (s *Session) Cutover() error {
 	if err == nil {
 		err = s.cutover(s.ctx)
 	}
+	if errors.Is(err, errIncomplete) {
+		err = s.whyIncomplete()
+	}
 	if cause := context.Cause(s.ctx); cause != nil {
 		err = cause
 	}
 	return s.close(err)
+}
+
+// whyIncomplete returns the fatal error that has ended a copy, or else errIncomplete. A follower
+// drops its copy before it reports the error to the session.
+func (s *Session) whyIncomplete() error {
+	for _, f := range s.followers {
+		if cause := context.Cause(f.loader.Load().ctx); isFatal(cause) {
+			return cause
+		}
+	}
+	return errIncomplete
 }
 
 func (s *Session) cutover(ctx context.Context) error {
