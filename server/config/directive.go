@@ -231,6 +231,19 @@ func parseBool(s string) (value, error) {
 	return value{}, errors.New("argument must be 'yes' or 'no'")
 }
 
+// Choices returns the words that CONFIG SET accepts for a Bool or an Enum, and none for other
+// kinds.
+func (d *Directive) Choices() []string {
+	words := slices.Concat(d.Words, d.laterWords)
+	if d.Kind == Bool {
+		words = []string{"yes", "no"}
+	}
+	return slices.DeleteFunc(words, func(word string) bool {
+		_, err := d.parse([]string{word}, value{})
+		return err != nil
+	})
+}
+
 func (d *Directive) parseEnum(s string) (value, error) {
 	words := slices.Concat(d.Words, d.laterWords)
 	i := slices.Index(words, strings.ToLower(s))

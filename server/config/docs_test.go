@@ -73,3 +73,20 @@ func TestSampleFile(t *testing.T) {
 		}
 	}
 }
+
+func TestChoices(t *testing.T) {
+	t.Parallel()
+	want := map[string]string{
+		"daemonize":         "yes no",
+		"replica-read-only": "yes",
+		"search-on-timeout": "fail",
+		"port":              "",
+		"maxmemory-policy": "volatile-lru volatile-lfu volatile-random volatile-ttl allkeys-lru allkeys-lfu " +
+			"allkeys-random noeviction volatile-lrm allkeys-lrm",
+	}
+	for _, d := range all {
+		if words, ok := want[d.Name]; ok && !slices.Equal(d.Choices(), strings.Fields(words)) {
+			t.Errorf("%s: got %q, want %q", d.Name, d.Choices(), words)
+		}
+	}
+}

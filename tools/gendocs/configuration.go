@@ -59,15 +59,16 @@ func directiveTable(topic string) (string, error) {
 // acceptedValues describes a directive's type or range.
 func acceptedValues(d config.Directive) string {
 	switch d.Kind {
-	case config.Bool:
-		return "`yes`, `no`"
-	case config.Enum:
-		return "`" + strings.Join(d.Words, "`, `") + "`"
+	case config.Bool, config.Enum:
+		return "`" + strings.Join(d.Choices(), "`, `") + "`"
 	case config.Octal:
 		return fmt.Sprintf("octal, %o to %o", d.Min, d.Max)
 	case config.Int:
 		return bounds(d, func(n int64) string { return strconv.FormatInt(n, 10) })
 	case config.Memory:
+		if d.Flags&config.Percent != 0 { // the negative minimum only encodes percentages
+			return "size or percentage"
+		}
 		if d.Min == 0 && d.Max == math.MaxInt64 {
 			return "size"
 		}
