@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/cairndb/cairn/engine/internal/compaction"
 	wal "github.com/cairndb/cairn/engine/log"
 )
@@ -36,8 +38,9 @@ type admission struct {
 	avail     atomic.Uint64
 	total     atomic.Uint64
 
-	l0       atomic.Int64
-	flushing atomic.Bool
+	requests compaction.Activity
+	load     atomic.Pointer[compaction.Load] // as of the last poll, without Activity
+	growth   rateMeter                       // of the log
 }
 
 // writeStall blocks writers while it is active. Unlike a cluster gate (cluster/gate), it has no
@@ -213,9 +216,7 @@ func (a *admission) stallIfFull() {
 func (a *admission) pollStall() (stalled, busy bool) {
 	s := a.s
 	m := s.db.Metrics()
-
-	a.l0.Store(int64(m.Levels[0].Sublevels))
-	a.flushing.Store(m.Flush.NumInProgress > 0)
+	a.updateCompactionLoad(m)
 	// Measure memtables by size, not by count. Pebble starts with small memtables and queues them
 	// until a flush is worthwhile, so a long queue can be normal.
 	load := max(
@@ -233,12 +234,46 @@ func (a *admission) pollStall() (stalled, busy bool) {
 	return stalled, stalled || a.pressure.active.Load() || m.Flush.NumInProgress > 0 || m.Compact.NumInProgress > 0
 }
 
-// compactionLoad implements lsm.Options.Load. The cascades of compactions in a small store are
-// short, so they are not paced.
-func (a *admission) compactionLoad() (load compaction.Load, paced bool) {
-	return compaction.Load{
-		Activity: a.s.published.Load(),
-		Headroom: a.s.o.L0Sublevels/2 - int(a.l0.Load()),
-		Flushing: a.flushing.Load(),
-	}, a.s.ExceedsCache()
+// updateCompactionLoad records the load by which compactions are paced. The cascades of compactions
+// in a small store are short, so they are not paced.
+func (a *admission) updateCompactionLoad(m *pebble.Metrics) {
+	s := a.s
+	load := compaction.Load{
+		Debt:  m.Compact.EstimatedDebt,
+		Depth: int(m.Levels[0].Sublevels),
+		// Each drain adds a sublevel. Repeated writes of a key make this an overestimate, and
+		// explicit flushes an underestimate, for which a deeper L0 compensates.
+		Growth:     a.growth.update(time.Now(), s.log.End()) / float64(min(s.drainer.threshold(), int64(s.o.replayLimit()))),
+		Flushing:   m.Flush.NumInProgress > 0,
+		Reclaiming: s.db.RewritesOverdue(m),
+	}
+	if s.ExceedsCache() {
+		load.MaxDepth = s.o.L0Sublevels / 2
+	}
+	a.load.Store(&load)
+}
+
+// compactionLoad implements lsm.Options.Load.
+func (a *admission) compactionLoad() (load compaction.Load) {
+	if last := a.load.Load(); last != nil {
+		load = *last
+	}
+	load.Activity = a.s.published.Load() + a.requests.Count()
+	return load
+}
+
+// rateMeter measures how fast a counter has grown in about the last second.
+type rateMeter struct {
+	at    time.Time
+	count uint64
+	rate  float64
+}
+
+// update returns the growth per second.
+func (r *rateMeter) update(now time.Time, count uint64) float64 {
+	if elapsed := now.Sub(r.at).Seconds(); !r.at.IsZero() && elapsed > 0 && count >= r.count {
+		r.rate += (float64(count-r.count)/elapsed - r.rate) * min(elapsed, 1)
+	}
+	r.at, r.count = now, count
+	return r.rate
 }

@@ -53,15 +53,20 @@ const drainOpsKeep = 4096
 // drainPoll is how often the drainer checks whether Pebble has caught up.
 const drainPoll = 5 * time.Millisecond
 
-// due reports whether enough data is unsaved to start a drain. At twice that amount, writes
-// stall; see pollStall.
-func (d *drainer) due() bool {
-	s := d.s
-	threshold := s.records.Limit() / 3
-	if limit := s.limiter.bytes(); limit > 0 { // the evictor reads stored records much faster
+// threshold returns the amount of unsaved data at which a drain starts. At twice that amount,
+// writes stall; see pollStall.
+func (d *drainer) threshold() int64 {
+	threshold := d.s.records.Limit() / 3
+	if limit := d.s.limiter.bytes(); limit > 0 { // the evictor reads stored records much faster
 		threshold = min(threshold, max(limit/2, 8<<20))
 	}
-	return s.records.UnsavedBytes() >= threshold || s.log.End()-d.drained.Load() >= s.o.replayLimit()
+	return threshold
+}
+
+// due reports whether a drain should start.
+func (d *drainer) due() bool {
+	s := d.s
+	return s.records.UnsavedBytes() >= d.threshold() || s.log.End()-d.drained.Load() >= s.o.replayLimit()
 }
 
 func (d *drainer) run() {
@@ -103,6 +108,7 @@ func (d *drainer) drain() error {
 	if off == d.drained.Load() {
 		return nil
 	}
+	s.db.Repartition(s.counters.SlotsWithKeys)
 	if err := d.writeSlots(slots, bytes, flushes); err != nil {
 		return err
 	}

@@ -141,6 +141,7 @@ func (t *Txn) HasWorld() bool { return t.locks.world }
 
 // EndCommand releases the read locks. Call it after each command.
 func (t *Txn) EndCommand() {
+	t.s.admission.requests.Record()
 	t.now = 0
 	t.accessed = t.accessed[:0]
 	if t.latestOK && !t.mayWrite(t.latest.Slot) {

@@ -129,7 +129,7 @@ func DefaultOptions() Options {
 		DiskReads:        string(diskio.Auto),
 		MemTableBytes:    16 << 20,
 		MemTables:        8,
-		L0Sublevels:      24,
+		L0Sublevels:      36,
 		Compression:      "fastest",
 		SeparateBytes:    512,
 		settleTime:       5 * time.Second,

@@ -146,12 +146,18 @@ func TestDueSweepSuspendsPacing(t *testing.T) {
 		mustSet(t, s, strconv.Itoa(i), string(value))
 	}
 	poll.Until(t, "compactions are paced", func() bool {
-		return s.Flush(t.Context()) == nil && s.db.CompactionLoad().Pause(time.Millisecond, 2, 2) > 0
+		return s.Flush(t.Context()) == nil && s.db.CompactionLoad().Share(0, 2) < 2
 	})
+	// Reads from memory need the CPU too.
+	before, txn := s.db.CompactionLoad().Activity, s.NewTxn()
+	txn.EndCommand()
+	if txn.Discard(); s.db.CompactionLoad().Activity == before {
+		t.Error("a command that does not write is not counted as activity")
+	}
 	// The sweeper withdraws the request at its next check, so it is repeated.
 	poll.Until(t, "a due sweep suspends pacing", func() bool {
 		s.db.SuspendPacing(true)
-		return s.db.CompactionLoad().Pause(time.Millisecond, 2, 2) == 0
+		return s.db.CompactionLoad().Share(0, 2) == 2
 	})
 	poll.Until(t, "pacing resumes", func() bool { return !s.db.CompactionLoad().Reclaiming })
 }

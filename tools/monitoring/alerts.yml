@@ -68,7 +68,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} receives writes faster than its disk can absorb them"
-          description: "Writes are stalling. Add shards or use a faster disk."
+          description: "Compactions are behind, and writes are stalling or soon will. Add shards or use a faster disk."
       - alert: CairnReplicaLags
         expr: redis_connected_slave_lag_seconds > 10 or cairn_replica_staleness_seconds > 30
         for: 2m

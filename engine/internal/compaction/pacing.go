@@ -1,6 +1,8 @@
 package compaction
 
 import (
+	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -10,53 +12,84 @@ import (
 )
 
 // One compaction of L0 overfills every level below it. In a large store, the resulting cascade
-// rewrites gigabytes, and at full speed it takes the CPU and the disk from clients for minutes,
-// although the next one may be a quarter of an hour away. While the store commits or reads from
-// disk, compactions are therefore paced, until L0 reaches half the depth at which writes stall, or
-// until deleted data is worth reclaiming. Background commits, such as those of expiry, count too.
+// rewrites gigabytes, and at full speed it takes the CPU and the disk from clients, although the
+// next one may be a quarter of an hour away. While the store serves requests, the compaction debt
+// is therefore spread over the time that the current writes need to fill L0.
 
 const (
-	// pacedShare is the fraction of the concurrency limit that may run on average.
-	pacedShare = 0.2
-	// flushSlowdown divides the share during a flush. Flushes are not paced.
-	flushSlowdown = 4
+	// minShare is the fraction of the concurrency limit that compactions may always use.
+	minShare = 0.1
+	// flushSlowdown divides minShare during a flush. Flushes are not paced.
+	flushSlowdown = 2
 	// maxPacedWork limits the work that one pause compensates for. A longer time between two calls
 	// was spent waiting, for example for a sync.
 	maxPacedWork = 4 * timeslice.Short
+	// minSpeed is the lowest speed that a compaction is assumed to have, in bytes per second. One
+	// that drops most of its input, or leaves the values in blob files, writes less than it repays.
+	minSpeed = 16 << 20
 )
 
 // Load is the state of the store that determines the pace. The zero value disables pacing.
 type Load struct {
-	// Activity changes whenever there is a commit or a point read from disk.
+	// Activity changes whenever the store serves a request or commits.
 	Activity uint64
-	// Headroom is the number of sublevels that L0 can gain before pacing ends.
-	Headroom int
+	// Debt is Pebble's estimate of the bytes that compactions have yet to write.
+	Debt uint64
+	// Depth is the number of sublevels in L0. Pacing ends at MaxDepth.
+	Depth, MaxDepth int
+	// Growth is the number of sublevels that the recent writes add per second.
+	Growth float64
 	// Flushing is set while a memtable is being flushed.
 	Flushing bool
-	// Reclaiming is set while disk space is low or a sweep is due.
+	// Reclaiming is set while disk space is low, a sweep is due, or blob files need a rewrite.
 	Reclaiming bool
 }
 
-// Pause returns how long one of running compactions must sleep after it has worked for a time.
-// limit is the maximum number of concurrent compactions.
-func (l Load) Pause(worked time.Duration, running, limit int) time.Duration {
-	share := pacedShare * float64(limit)
-	switch {
-	case l.Headroom <= 0 || l.Reclaiming:
-		return 0
-	case l.Flushing:
-		share /= flushSlowdown
-	case l.Headroom == 1:
-		share *= 2
+// Share returns how many compactions should be working on average, if each writes speed bytes per
+// second of work. limit is the maximum number of concurrent compactions, and means full speed.
+func (l Load) Share(speed float64, limit int) float64 {
+	if l.Depth >= l.MaxDepth || l.Reclaiming {
+		return float64(limit)
 	}
-	return time.Duration(max(float64(running)/share-1, 0) * float64(min(worked, maxPacedWork)))
+	floor := minShare * float64(limit)
+	if l.Flushing {
+		floor /= flushSlowdown
+	}
+	workSeconds := float64(l.Debt) / max(speed, minSpeed)
+	secondsLeft := float64(l.MaxDepth-l.Depth) / l.Growth // infinite without writes
+	// A shallow L0 absorbs a burst, which will probably end before the deadline.
+	fill := float64(l.Depth) / float64(l.MaxDepth)
+	return min(max(workSeconds/secondsLeft*fill*fill, floor), float64(limit))
+}
+
+// Activity detects requests, at the cost of one atomic load each. The zero value is ready for use.
+type Activity struct {
+	seen  atomic.Bool
+	count atomic.Uint64
+}
+
+// Record notes a request.
+func (a *Activity) Record() {
+	if !a.seen.Load() {
+		a.seen.Store(true)
+	}
+}
+
+// Count returns a number that has grown if there was a request since the last call.
+func (a *Activity) Count() uint64 {
+	if a.seen.Load() {
+		a.count.Add(1) // first, so that a concurrent call does not return the old number
+		a.seen.Store(false)
+	}
+	return a.count.Load()
 }
 
 // grant is the pebble.CompactionGrantHandle of one compaction.
 type grant struct {
 	scheduler *Scheduler
-	since     time.Time // start of the current time slice
-	activity  uint64    // at the end of the previous time slice
+	since     time.Time     // start of the current time slice
+	worked    time.Duration // in earlier time slices
+	activity  uint64        // at the end of the previous time slice
 }
 
 // Started implements pebble.CompactionGrantHandle, as do the next three methods.
@@ -67,15 +100,19 @@ func (*grant) MeasureCPU(pebble.CompactionGoroutineKind) {}
 
 // CumulativeStats pauses the compaction at the end of a time slice, if the store has been active
 // since the previous one. Pebble calls it every 128 keys, without holding a lock.
-func (g *grant) CumulativeStats(pebble.CompactionGrantHandleStats) {
-	worked := time.Since(g.since)
-	if worked < 2*timeslice.Short {
+func (g *grant) CumulativeStats(stats pebble.CompactionGrantHandleStats) {
+	slice := time.Since(g.since)
+	if slice < 2*timeslice.Short {
 		return
 	}
 	c := g.scheduler
+	g.worked += slice
+	speed := float64(stats.CumWriteBytes) / g.worked.Seconds()
+	c.speed.Store(math.Float64bits(speed))
 	if load := c.load(); load.Activity != g.activity {
 		g.activity = load.Activity
-		time.Sleep(load.Pause(worked, c.count(), c.limit))
+		idle := max(float64(c.count())/load.Share(speed, c.limit)-1, 0)
+		time.Sleep(time.Duration(idle * float64(min(slice, maxPacedWork))))
 	}
 	g.since = time.Now()
 }

@@ -2,7 +2,9 @@
 package compaction
 
 import (
+	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -10,10 +12,9 @@ import (
 	"github.com/cairndb/cairn/engine/wake"
 )
 
-// Scheduler is a pebble.CompactionScheduler. Like Pebble's default scheduler, it allows as many
-// concurrent compactions as Pebble requests. The default scheduler polls ten times a second; this
-// one checks when a compaction or flush ends, and polls only while a compaction is waiting. It also
-// paces the running compactions; see pacing.go.
+// Scheduler is a pebble.CompactionScheduler. It paces the running compactions (pacing.go), and
+// allows only as many of the concurrent compactions that Pebble requests as the pace needs. It
+// checks when a compaction or flush ends, and polls only while a compaction is waiting.
 //
 // Pebble's locks are ordered before mu, and are not held when Pebble calls Done or Unregister.
 // Requesting a compaction from Pebble takes those locks, so only run does that.
@@ -24,18 +25,23 @@ type Scheduler struct {
 	changed chan struct{}
 	stop    chan struct{}
 	stopped chan struct{}
+	speed   atomic.Uint64 // of a recent compaction, in bytes per second; the bits of a float64
 
 	mu      sync.Mutex
 	running int
 	waiting bool // a compaction was denied and is waiting
 	closed  bool
+	// activity is the last Load.Activity that needsAnother has seen, at activeAt.
+	activity uint64
+	activeAt time.Time
 }
 
 // grantInterval is how often the scheduler checks whether a waiting compaction may run.
 const grantInterval = 100 * time.Millisecond
 
 // NewScheduler returns a Scheduler for one Pebble instance that runs at most limit compactions at a
-// time. The compactions' goroutines call load about once a millisecond.
+// time. Each compaction calls load about once a millisecond. load is also called under Pebble's
+// locks and the scheduler's own, so it must not block.
 func NewScheduler(limit int, load func() Load) *Scheduler {
 	return &Scheduler{
 		limit: limit, load: load,
@@ -82,8 +88,23 @@ func (c *Scheduler) tryAcquire() bool {
 	if c.closed || c.running >= c.db.GetAllowedWithoutPermission() {
 		return false
 	}
+	if c.running > 0 && !c.needsAnother() {
+		c.waiting = true // the load may change
+		return false
+	}
 	c.running++
 	return true
+}
+
+// needsAnother reports whether the pace calls for another compaction. If the running one holds the
+// base level, Pebble gives a second one only a merge within L0, which repays no debt.
+func (c *Scheduler) needsAnother() bool {
+	load := c.load()
+	if load.Activity != c.activity {
+		c.activity, c.activeAt = load.Activity, time.Now()
+	}
+	idle := time.Since(c.activeAt) >= grantInterval
+	return idle || load.Share(math.Float64frombits(c.speed.Load()), c.limit) > float64(c.running)
 }
 
 // count returns the number of running compactions.

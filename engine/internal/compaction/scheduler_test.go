@@ -56,7 +56,7 @@ func TestWaitingCompactionStartsWhenAnotherEnds(t *testing.T) {
 func TestOnlyActiveStoresArePaced(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
-		load := Load{Activity: 1, Headroom: 4}
+		load := Load{Activity: 1, MaxDepth: 4}
 		g := &grant{scheduler: &Scheduler{limit: 2, running: 2, load: func() Load { return load }}}
 		work := func() (paused time.Duration) {
 			time.Sleep(time.Millisecond)
@@ -65,11 +65,46 @@ func TestOnlyActiveStoresArePaced(t *testing.T) {
 			return time.Since(start)
 		}
 		g.Started()
-		if work() == 0 {
-			t.Error("the compaction did not pause after activity")
+		if paused := work(); paused != 9*time.Millisecond {
+			t.Errorf("one of two compactions paused for %v after activity, want 9 ms", paused)
 		}
 		if paused := work(); paused != 0 {
 			t.Errorf("the compaction paused for %v in an idle store", paused)
 		}
 	})
+}
+
+func TestSecondCompactionStartsOnlyIfNeeded(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*Load){
+		"the store is idle":    func(l *Load) { l.Activity = 0 },
+		"writes outpace one":   func(l *Load) { l.Debt, l.Depth, l.Growth = 1<<30, 15, 1 },
+		"disk space is needed": func(l *Load) { l.Reclaiming = true },
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			db := &fakeDB{started: make(chan pebble.CompactionGrantHandle, 1)}
+			var requests atomic.Uint64
+			var changed atomic.Bool
+			s := NewScheduler(2, func() Load {
+				load := Load{Activity: requests.Add(1), Depth: 8, MaxDepth: 18}
+				if changed.Load() {
+					change(&load)
+				}
+				return load
+			})
+			s.Register(2, db)
+			defer s.Unregister()
+
+			db.waiting.Store(1)
+			ok1, _ := s.TrySchedule()
+			ok2, _ := s.TrySchedule()
+			if time.Sleep(10 * grantInterval); !ok1 || ok2 || s.count() != 1 {
+				t.Fatalf("got permits %v, %v, and %d compactions are running; want one", ok1, ok2, s.count())
+			}
+			changed.Store(true)
+			if time.Sleep(3 * grantInterval); len(db.started) != 1 {
+				t.Errorf("%s, but the waiting compaction has not started", name)
+			}
+		})
+	}
 }

@@ -3,6 +3,7 @@ package counters
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -54,6 +55,17 @@ func (c *Table) TotalBytes() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.bytes
+}
+
+// SlotsWithKeys marks the slots that have keys in any database.
+func (c *Table) SlotsWithKeys() *[keys.Slots]bool {
+	used := new([keys.Slots]bool)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for slot := range c.slots {
+		used[slot] = slices.ContainsFunc(c.slots[slot].dbs, func(d dbCounts) bool { return d.Keys > 0 })
+	}
+	return used
 }
 
 // DatabasesIn returns the databases that have keys in any of the slots, and whether any of the

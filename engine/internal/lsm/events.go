@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -43,7 +44,8 @@ func (d *DB) events() *pebble.EventListener {
 		CompactionEnd: func(i pebble.CompactionInfo) {
 			d.changes.Add(1)
 			d.filesChanged()
-			d.o.Logger.Debug("store: compaction", "reason", i.Reason, "err", i.Err, "took", i.TotalDuration)
+			d.o.Logger.Debug("store: compaction", "reason", i.Reason, "from", levelSizes(i.Input),
+				"to", levelSizes{i.Output}, "err", i.Err, "took", i.TotalDuration)
 			if i.Err == nil {
 				d.fs.Succeeded()
 			}
@@ -54,6 +56,22 @@ func (d *DB) events() *pebble.EventListener {
 			d.o.Logger.Warn("store: write stall", "reason", i.Reason)
 		},
 	}
+}
+
+// levelSizes formats the tables of a compaction for the log.
+type levelSizes []pebble.LevelInfo
+
+// LogValue implements slog.LogValuer.
+func (levels levelSizes) LogValue() slog.Value {
+	var parts []string
+	for _, level := range levels {
+		var size uint64
+		for i := range level.Tables {
+			size += level.Tables[i].Size
+		}
+		parts = append(parts, fmt.Sprintf("L%d (%d tables, %d MiB)", level.Level, len(level.Tables), size>>20))
+	}
+	return slog.StringValue(strings.Join(parts, " + "))
 }
 
 // rewritePause is how long blob file rewrites are suspended after one hits an unreadable file.

@@ -40,9 +40,9 @@ type Options struct {
 	Lagging *atomic.Bool
 	// LowSpace is set while the disk is nearly full. It may be nil.
 	LowSpace *atomic.Bool
-	// Load returns the commit activity and the state of L0, and whether compactions are paced at
-	// all. It may be nil, and may be called before Open returns.
-	Load func() (load compaction.Load, paced bool)
+	// Load returns the load by which compactions are paced. It may be nil. It is called under
+	// Pebble's locks, and may be called before Open returns.
+	Load func() compaction.Load
 
 	// DisableTables makes all reads go through Pebble.
 	DisableTables bool
@@ -66,7 +66,8 @@ type DB struct {
 	flushed  chan struct{}
 
 	pacingSuspended atomic.Bool
-	bounded, tight  atomic.Bool // see SetBounded and SetTight
+	bounded, tight  atomic.Bool  // see SetBounded and SetTight
+	partitionWidth  atomic.Int32 // in slots
 	// rewriteAfter is the earliest time for the next blob file rewrite, in unix nanoseconds.
 	rewriteAfter atomic.Int64
 	logLimiter   logLimiter
@@ -128,18 +129,13 @@ func (d *DB) ApplyAt(b *pebble.Batch, stamp []byte, off uint64) error {
 // SuspendPacing sets whether compactions run at full speed regardless of the load.
 func (d *DB) SuspendPacing(suspend bool) { d.pacingSuspended.Store(suspend) }
 
-// CompactionLoad returns the load by which compactions are paced. A DB without a table set does not
-// count its reads, and is not paced.
+// CompactionLoad returns the load by which compactions are paced.
 func (d *DB) CompactionLoad() compaction.Load {
-	if d.tables == nil || d.o.Load == nil {
+	if d.o.Load == nil {
 		return compaction.Load{}
 	}
-	load, paced := d.o.Load()
-	if !paced {
-		return compaction.Load{}
-	}
-	load.Activity += d.tables.Stats().BlockReads
-	load.Reclaiming = d.lowSpace() || d.pacingSuspended.Load() || d.tight.Load()
+	load := d.o.Load()
+	load.Reclaiming = load.Reclaiming || d.lowSpace() || d.pacingSuspended.Load() || d.tight.Load()
 	return load
 }
 

@@ -3,10 +3,12 @@ package lsm
 import (
 	"errors"
 	"log/slog"
+	"math"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/internal/storeerr"
@@ -115,4 +117,20 @@ func TestShouldLogOncePerSubject(t *testing.T) {
 			t.Error("a message is still suppressed after the interval")
 		}
 	})
+}
+
+func TestRewritesOverdue(t *testing.T) {
+	t.Parallel()
+	db := DB{o: Options{Tuning: Tuning{DrainBytes: 100}}}
+	overdue := func(values, referenced uint64) bool {
+		var m pebble.Metrics
+		m.BlobFiles.ValueSize, m.BlobFiles.ReferencedValueSize = values, referenced
+		return db.RewritesOverdue(&m)
+	}
+	if !overdue(1000, 500) || overdue(1000, 650) || overdue(90, 0) || overdue(0, 0) {
+		t.Error("rewrites must be overdue only if garbage is a large share, and larger than a drain")
+	}
+	if db.rewriteAfter.Store(math.MaxInt64); overdue(1000, 500) {
+		t.Error("rewrites are overdue although they are paused")
+	}
 }

@@ -38,6 +38,21 @@ func (t Tuning) LastLevel() (sstable.WriterOptions, int64) {
 	return po.MakeWriterOptions(last, po.FormatMajorVersion.MaxTableFormat()), po.TargetFileSizes[last]
 }
 
+const (
+	// garbageRatio is the share of garbage in blob files from which Pebble rewrites them.
+	garbageRatio = 0.3
+	// overdueGarbageRatio is the share at which the rewrites count as overdue.
+	overdueGarbageRatio = 0.4
+)
+
+// RewritesOverdue reports whether blob files hold much more garbage than they should. Pebble
+// rewrites them only when no other compaction is due, which pacing can postpone indefinitely.
+func (d *DB) RewritesOverdue(m *pebble.Metrics) bool {
+	values := float64(m.BlobFiles.ValueSize)
+	garbage := values - float64(m.BlobFiles.ReferencedValueSize)
+	return garbage > max(overdueGarbageRatio*values, float64(d.o.DrainBytes)) && !d.RewritesPaused()
+}
+
 // valueSeparationPolicy keeps values of a few hundred bytes or more out of the LSM levels.
 // Compactions then move little more than keys, and the levels stay small enough that a lookup needs
 // only one disk read, for the value. See docs/internals/decisions.md for measurements.
@@ -51,7 +66,7 @@ func (d *DB) valueSeparationPolicy() pebble.ValueSeparationPolicy {
 		// Pebble does not check for garbage after writes stop, so files must become eligible for a
 		// rewrite quickly.
 		RewriteMinimumAge:  d.o.RewriteAge,
-		TargetGarbageRatio: 0.3,
+		TargetGarbageRatio: garbageRatio,
 	}
 	if d.tight.Load() {
 		p.TargetGarbageRatio = tightGarbageRatio

@@ -67,7 +67,7 @@ func TestRequestSuspendsPacing(t *testing.T) {
 		Dir:     "store",
 		Logger:  slog.New(slog.DiscardHandler),
 		Failure: storeerr.NewFailure(func(error) {}),
-		Load:    func() (compaction.Load, bool) { return compaction.Load{Headroom: 4}, true },
+		Load:    func() compaction.Load { return compaction.Load{MaxDepth: 4} },
 	})
 	if err != nil {
 		t.Fatal(err)
