@@ -165,7 +165,7 @@ else
 endif
 
 bench-cold: ## benchmark data larger than memory against kvrocks and fio (needs both in PATH, and a memory cgroup)
-	$(GO) run ./bench/compare -mode cold $(BENCH)
+	$(GO) run ./bench/compare -mode cold -rounds 3 $(BENCH)
 
 bench-scale: ## benchmark 20 and 200 million keys in 1 GiB (needs a memory cgroup, 40 GB of disk and three hours)
 	$(GO) run ./bench/compare -mode scale $(BENCH)

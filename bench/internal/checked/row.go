@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/cairndb/cairn/bench/internal/harness"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/testnode"
 )
@@ -44,7 +45,30 @@ type Result struct {
 	CPU           float64 // microseconds
 	Read, Written float64 // bytes that reached the block layer
 	// Latencies are those of pipelines.
-	P99, P999, Longest time.Duration
+	P50, P99, P999, Longest time.Duration
+}
+
+// Medians returns the median of each field, or the zero value if there are no results.
+func Medians(results []Result) Result {
+	return Result{
+		Units:   median(results, func(r Result) int { return r.Units }),
+		Rate:    median(results, func(r Result) float64 { return r.Rate }),
+		CPU:     median(results, func(r Result) float64 { return r.CPU }),
+		Read:    median(results, func(r Result) float64 { return r.Read }),
+		Written: median(results, func(r Result) float64 { return r.Written }),
+		P50:     median(results, func(r Result) time.Duration { return r.P50 }),
+		P99:     median(results, func(r Result) time.Duration { return r.P99 }),
+		P999:    median(results, func(r Result) time.Duration { return r.P999 }),
+		Longest: median(results, func(r Result) time.Duration { return r.Longest }),
+	}
+}
+
+func median[T int | float64 | time.Duration](results []Result, field func(Result) T) T {
+	var values []float64
+	for _, r := range results {
+		values = append(values, float64(field(r)))
+	}
+	return T(harness.Median(values))
 }
 
 // Run sends the row's requests, and returns the number of keys or elements and the latencies. One
@@ -93,6 +117,7 @@ func (r *Row) Measure(ctx context.Context, n *testnode.Node, seed uint64) (Resul
 		CPU:     float64((after.CPU() - before.CPU()).Microseconds()) / units,
 		Read:    float64(after.Read-before.Read) / units,
 		Written: float64(after.Written-before.Written) / units,
+		P50:     latencies.Quantile(0.5),
 		P99:     latencies.Quantile(0.99),
 		P999:    latencies.Quantile(0.999),
 		Longest: latencies.longest,

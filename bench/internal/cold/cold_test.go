@@ -52,8 +52,12 @@ func TestColdRowsCheckReplies(t *testing.T) {
 			t.Fatal(err)
 		}
 		set := maker.make(2000, 10*time.Millisecond)
-		if _, err := set.rows[0].Measure(t.Context(), n, 1); err == nil || !strings.Contains(err.Error(), "wrong reply") {
-			t.Errorf("%s without data: %v", set.rows[0].Name, err)
+		check := set.rows[0]
+		if maker.name == "writes" { // its first rows only write
+			check = set.rows[2]
+		}
+		if _, err := check.Measure(t.Context(), n, 1); err == nil || !strings.Contains(err.Error(), "wrong reply") {
+			t.Errorf("%s without data: %v", check.Name, err)
 		}
 		for i, row := range append([]checked.Row{set.load}, set.rows...) {
 			if _, err := row.Measure(t.Context(), n, uint64(i)); err != nil {

@@ -34,6 +34,7 @@ var scaleSteps = []scaleStep{
 	{"hot", (*scaleRun).hot},
 	{"overwrite", (*scaleRun).overwrite},
 	{"mixed", (*scaleRun).mixed},
+	{"sustained", (*scaleRun).sustained},
 	{"restart", (*scaleRun).restart},
 	{"flushall", (*scaleRun).flushAll},
 	{"move", (*scaleRun).move},

@@ -69,6 +69,7 @@ func TestScale(t *testing.T) {
 		t.Fatalf("%v\n%s", err, &out)
 	}
 	for _, row := range []string{"`cairn check`", "`GET`: disk reads", "hot `GET` during a backup", "overwrite", "mixed load: p99.9",
+		"pipelined overwrites: peak compaction debt",
 		"first `GET` after a clean stop", "`FLUSHALL`", "moving 1,000 slots", "full sync", "restore", "half the keys expire"} {
 		if !strings.Contains(out.String(), "\n| "+row) {
 			t.Errorf("the table has no row %s:\n%s", row, &out)

@@ -99,15 +99,8 @@ func (r *scaleRun) mixed(ctx context.Context) error {
 	}
 	r.report("half `GET`, half `SET`: maximum rate", "%.0f", result.Rate)
 	row.Duration, row.Rate = r.o.MixedTime, max(int(result.Rate/2), 1)
-	var watch storeWatch
-	row.OnLatency = watch.observe
-	group, inner := errgroup.WithContext(ctx)
-	group.Go(func() (err error) {
-		result, err = row.Measure(inner, n, rand.Uint64())
-		return err
-	})
-	group.Go(func() error { return watch.run(inner, n, row.Duration) })
-	if err := group.Wait(); err != nil {
+	result, watch, err := measureWatched(ctx, n, &row)
+	if err != nil {
 		return err
 	}
 	r.report(fmt.Sprintf("mixed load at half that rate for %v: requests a second", row.Duration), "%.0f", result.Rate)
@@ -121,6 +114,44 @@ func (r *scaleRun) mixed(ctx context.Context) error {
 		return err
 	}
 	return r.verify(ctx, n, keys, checked.Get)
+}
+
+// sustained overwrites keys as fast as possible, in a store whose levels are full, for a sixth of
+// the time of mixed.
+func (r *scaleRun) sustained(ctx context.Context) error {
+	n, keys, err := r.startFilled(ctx)
+	if err != nil {
+		return err
+	}
+	row := checked.TimedRow("sustained overwrites", scaleClients, 16, r.o.MixedTime/6, r.randomSet)
+	result, watch, err := measureWatched(ctx, n, &row)
+	if err != nil {
+		return err
+	}
+	stalls, err := harness.InfoNumber(n, "engine", "store_stalls")
+	if err != nil {
+		return err
+	}
+	r.report(fmt.Sprintf("pipelined overwrites for %v: keys a second", row.Duration), "%.0f (%.1f µs of CPU, %.0f bytes written)",
+		result.Rate, result.CPU, result.Written)
+	r.reportLatency("pipelined overwrites: slowest pipeline, ms", result.Longest)
+	r.reportText("pipelined overwrites: write stalls", strconv.FormatInt(stalls, 10))
+	r.reportText("pipelined overwrites: peak compaction debt in each tenth of the time, MB", strings.Join(watch.debts, ", "))
+	return r.verify(ctx, n, keys, checked.Get)
+}
+
+// measureWatched measures a timed row under a storeWatch.
+func measureWatched(ctx context.Context, n *testnode.Node, row *checked.Row) (result checked.Result, watch *storeWatch, err error) {
+	watch = new(storeWatch)
+	row.OnLatency = watch.observe
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() (err error) {
+		result, err = row.Measure(ctx, n, rand.Uint64())
+		return err
+	})
+	group.Go(func() error { return watch.run(ctx, n, row.Duration) })
+	err = group.Wait()
+	return result, watch, err
 }
 
 // storeWatch samples a node's compaction debt and disk usage, and logs stalls as they happen.
@@ -154,7 +185,7 @@ func (w *storeWatch) run(ctx context.Context, n *testnode.Node, d time.Duration)
 			}
 			peak = max(peak, debt)
 			if stall := time.Duration(w.longest.Swap(0)); stall >= loggedStall {
-				harness.Progress("mixed load, %v: a request took %v", time.Since(start).Round(time.Second), stall.Round(time.Millisecond))
+				harness.Progress("%v: a request took %v", time.Since(start).Round(time.Second), stall.Round(time.Millisecond))
 			}
 			w.peakDir, w.peakStore = max(w.peakDir, harness.DiskUsage(n.Dir)), max(w.peakStore, harness.StoreBytes(n.Dir))
 			if err := wake.Sleep(ctx, min(time.Until(end), time.Second)); err != nil {
@@ -165,7 +196,7 @@ func (w *storeWatch) run(ctx context.Context, n *testnode.Node, d time.Duration)
 			}
 		}
 		w.debts = append(w.debts, strconv.FormatInt(peak/1e6, 10))
-		harness.Progress("mixed load, %v of %v: compaction debt up to %d MB, disk usage up to %d MB",
+		harness.Progress("%v of %v: compaction debt up to %d MB, disk usage up to %d MB",
 			time.Since(start).Round(time.Second), d, peak/1e6, w.peakDir/1e6)
 	}
 	return nil
