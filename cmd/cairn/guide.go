@@ -41,11 +41,7 @@ func program(model *kong.Node) *guide.Program {
 		if d.Flags&config.Ignored != 0 {
 			continue
 		}
-		words := d.Words
-		if d.Kind == config.Bool {
-			words = []string{"yes", "no"}
-		}
-		server = append(server, guide.Flag{Word: "--" + d.Name, Value: true, Choices: words})
+		server = append(server, guide.Flag{Word: "--" + d.Name, Value: true, Choices: d.Choices()})
 	}
 	return &guide.Program{Model: model, Own: map[string][]guide.Flag{"server": server}}
 }
