@@ -108,7 +108,7 @@ func (d *drainer) drain() error {
 	if off == d.drained.Load() {
 		return nil
 	}
-	s.db.Repartition(s.counters.SlotsWithKeys)
+	s.db.Repartition(bytes, s.counters.SlotsWithKeys)
 	if err := d.writeSlots(slots, bytes, flushes); err != nil {
 		return err
 	}

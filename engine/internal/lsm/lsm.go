@@ -66,8 +66,8 @@ type DB struct {
 	flushed  chan struct{}
 
 	pacingSuspended atomic.Bool
-	bounded, tight  atomic.Bool  // see SetBounded and SetTight
-	partitionWidth  atomic.Int32 // in slots
+	bounded, tight  atomic.Bool           // see SetBounded and SetTight
+	partitionEnds   atomic.Pointer[[]int] // see Repartition
 	// rewriteAfter is the earliest time for the next blob file rewrite, in unix nanoseconds.
 	rewriteAfter atomic.Int64
 	logLimiter   logLimiter

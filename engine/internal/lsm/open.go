@@ -13,13 +13,11 @@ import (
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/storefs"
 	"github.com/cairndb/cairn/engine/internal/tables"
-	"github.com/cairndb/cairn/engine/keys"
 )
 
 // Open opens or creates the Pebble instance in o.Dir.
 func Open(o Options) (*DB, error) {
 	d := &DB{o: o, comparer: comparer, flushed: make(chan struct{}, 1)}
-	d.partitionWidth.Store(keys.Slots)
 	d.limitedFS = storefs.Limit(o.FS, o.pebbleFiles())
 	disk := d.limitedFS
 	if o.ReadOnly {

@@ -2,6 +2,7 @@ package lsm
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -13,7 +14,9 @@ import (
 // and the base level into one compaction. That compaction would run for minutes when paced, need
 // disk space for both levels again, and leave Pebble nothing to do meanwhile but merge within L0.
 //
-// The width of a partition is a power of two, so partitions of different widths are nested.
+// Partitions have the same width, which is a power of two, so those of different widths are nested.
+// Only a partition with keys ends a table. Otherwise the range deletion that has emptied its slots
+// would be cut into many tables, none of which lets Pebble drop an older table unread.
 
 const (
 	// Partitions is the maximum number of partitions with keys. A bounded store also ends its
@@ -25,25 +28,25 @@ const (
 	blobPartitions = 4
 	// minPartitionBytes is the least that a drain should write to the tables of one partition.
 	minPartitionBytes = 4 << 20
-	// minPartitionWidth limits the tables that a flush writes if many slots gain or lose their keys
-	// at once.
-	minPartitionWidth = 64
 )
 
-// Repartition adapts the partitions to the store's size. hasKeys marks the slots that are in use,
-// and is called only if the store is large enough for several partitions.
-func (d *DB) Repartition(hasKeys func() *[keys.Slots]bool) {
-	width := keys.Slots
+// Repartition adapts the partitions to the store, before a drain of size bytes. hasKeys marks the
+// slots that are in use, and is called only if there are several partitions.
+func (d *DB) Repartition(size int64, hasKeys func() *[keys.Slots]bool) {
+	var ends []int
 	if d.o.DrainBytes >= 2*minPartitionBytes {
 		m := d.Metrics()
 		total := m.Total()
 		tables := files{total.TablesCount, total.TablesSize}
 		blobs := files{int64(m.BlobFiles.LiveCount), int64(m.BlobFiles.LiveSize)}
-		if n := partitionCount(d.o.DrainBytes, tables, blobs); n > 1 {
-			width = partitionWidth(hasKeys(), n)
+		// Frequent small flushes add sublevels faster than the base level can be rewritten. They
+		// are cheap to merge within L0, but Pebble does that only if no partition is left to pick.
+		crowded := size < d.o.DrainBytes/4 && int(m.Levels[0].Sublevels) >= d.o.L0Sublevels/2
+		if n := partitionCount(d.o.DrainBytes, tables, blobs); n > 1 && !crowded {
+			ends = partitionEnds(hasKeys(), n)
 		}
 	}
-	d.partitionWidth.Store(int32(width))
+	d.partitionEnds.Store(&ends)
 }
 
 // files is the number and total size of a store's files of one kind.
@@ -63,33 +66,40 @@ func partitionCount(drainBytes int64, tables, blobs files) int {
 	return min(int(inTables/minPartitionBytes), limit)
 }
 
-// partitionWidth returns the smallest width at which at most n partitions have keys.
-func partitionWidth(hasKeys *[keys.Slots]bool, n int) int {
-	for width := minPartitionWidth; ; width *= 2 {
-		used := 0
-		for slot := 0; slot < keys.Slots && used <= n; slot++ {
+// partitionEnds returns the slot after each partition with keys, for the smallest width at which
+// there are at most n of them.
+func partitionEnds(hasKeys *[keys.Slots]bool, n int) (ends []int) {
+	for width := 1; ; width *= 2 {
+		ends = ends[:0]
+		for slot := 0; slot < keys.Slots && len(ends) <= n; slot++ {
 			if hasKeys[slot] {
-				used++
 				slot |= width - 1
+				ends = append(ends, slot+1)
 			}
 		}
-		if used <= n {
-			return width
+		if len(ends) <= n {
+			return ends
 		}
 	}
 }
 
 // spanPolicy adds the boundaries of the partitions to the package's spanPolicy.
 func (d *DB) spanPolicy(start []byte) (policy pebble.SpanPolicy, end []byte, err error) {
-	policy, end, err = spanPolicy(start)
-	width := int(d.partitionWidth.Load())
-	if d.bounded.Load() {
-		width = min(width, keys.Slots/Partitions)
+	if policy, end, err = spanPolicy(start); len(start) < 2 {
+		return policy, end, err
 	}
-	if len(start) >= 2 {
-		if next := (int(binary.BigEndian.Uint16(start))/width + 1) * width; next < keys.Slots {
-			end = keys.AppendSlot(nil, next)
+	slot, next := int(binary.BigEndian.Uint16(start)), keys.Slots
+	if ends := d.partitionEnds.Load(); ends != nil {
+		if i, _ := slices.BinarySearch(*ends, slot+1); i < len(*ends) {
+			next = (*ends)[i]
 		}
+	}
+	if d.bounded.Load() {
+		const width = keys.Slots / Partitions
+		next = min(next, (slot/width+1)*width)
+	}
+	if next < keys.Slots {
+		end = keys.AppendSlot(nil, next)
 	}
 	return policy, end, err
 }

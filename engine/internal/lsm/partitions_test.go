@@ -1,12 +1,12 @@
 package lsm
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/keys"
@@ -21,21 +21,21 @@ func slotsWhere(in func(slot int) bool) *[keys.Slots]bool {
 	return &slots
 }
 
-func TestPartitionWidth(t *testing.T) {
+func TestPartitionEnds(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name    string
 		hasKeys func(slot int) bool
-		n, want int
+		want    []int
 	}{
-		{"all slots", func(int) bool { return true }, 16, 1024},
-		{"fewer partitions", func(int) bool { return true }, 3, 8192},
-		{"a third of a cluster", func(slot int) bool { return slot >= 5461 && slot <= 10922 }, 16, 512},
-		{"scattered slots", func(slot int) bool { return slot%100 == 7 }, 16, 1024},
-		{"one slot", func(slot int) bool { return slot == 9 }, 16, minPartitionWidth},
+		{"all slots", func(int) bool { return true }, []int{4096, 8192, 12288, 16384}},
+		{"a third of a cluster", func(slot int) bool { return slot >= 5461 && slot <= 10922 }, []int{6144, 8192, 10240, 12288}},
+		{"scattered slots", func(slot int) bool { return slot%100 == 7 }, []int{4096, 8192, 12288, 16384}},
+		{"one slot", func(slot int) bool { return slot == 9 }, []int{10}},
+		{"no keys", func(int) bool { return false }, nil},
 	} {
-		if got := partitionWidth(slotsWhere(c.hasKeys), c.n); got != c.want {
-			t.Errorf("%s: width of %d, want %d", c.name, got, c.want)
+		if got := partitionEnds(slotsWhere(c.hasKeys), 4); !slices.Equal(got, c.want) {
+			t.Errorf("%s: partitions end at %v, want %v", c.name, got, c.want)
 		}
 	}
 }
@@ -62,33 +62,48 @@ func TestPartitionCount(t *testing.T) {
 	}
 }
 
+// TestFlushesEndAtPartitions counts the tables of flushes that cover all slots.
 func TestFlushesEndAtPartitions(t *testing.T) {
 	t.Parallel()
+	const drainBytes = 2 * minPartitionBytes
 	o := testOptions(vfs.NewMem())
-	o.DrainBytes, o.SeparateBytes, o.Compression = 2*minPartitionBytes, 1<<20, "none"
+	o.DrainBytes, o.SeparateBytes, o.Compression = drainBytes, 1<<20, "none"
+	o.L0Sublevels = 6
 	db := open(t, o)
 	defer db.Close()
-	rng, value := rand.NewChaCha8([32]byte{}), make([]byte, 10<<10)
-	// flush writes to all slots, and returns the number of tables that span their two halves.
-	flush := func() (spanning int) {
-		db.Repartition(func() *[keys.Slots]bool { return slotsWhere(func(int) bool { return true }) })
-		b := db.NewBatch()
-		for slot := uint16(0); slot < keys.Slots; slot += 16 {
-			_, _ = rng.Read(value) // never fails
-			must(t, b.Set(keys.AppendMeta(nil, slot, 0, []byte("k")), value, nil))
-		}
-		must(t, errors.Join(db.ApplyAt(b, keys.AppliedKey, 1), b.Close(), db.Flush()))
-		levels, err := db.SSTables()
-		must(t, err)
-		middle := binary.BigEndian.AppendUint16(nil, keys.Slots/2)
-		for _, table := range levels[0] {
-			if bytes.Compare(table.Smallest.UserKey, middle) < 0 && bytes.Compare(table.Largest.UserKey, middle) >= 0 {
-				spanning++
+	rng := rand.NewChaCha8([32]byte{})
+	set := func(size int) func(*pebble.Batch) {
+		return func(b *pebble.Batch) {
+			value := make([]byte, size)
+			for slot := uint16(0); slot < keys.Slots; slot += 16 {
+				_, _ = rng.Read(value) // never fails
+				must(t, b.Set(keys.AppendMeta(nil, slot, 0, []byte("k")), value, nil))
 			}
 		}
-		return spanning
 	}
-	if first, both := flush(), flush(); first != 1 || both != 1 {
-		t.Errorf("%d tables span the boundary in a small store, and %d after it has grown; want the same one", first, both)
+	deleteAll := func(b *pebble.Batch) {
+		must(t, b.DeleteRange(keys.AppendSlot(nil, 0), keys.AppendSlot(nil, keys.Slots), nil))
+	}
+	for _, c := range []struct {
+		name    string
+		size    int64
+		hasKeys bool
+		fill    func(*pebble.Batch)
+		want    uint64
+	}{
+		{"a small store", drainBytes, true, set(10 << 10), 1},
+		{"a large store", drainBytes, true, set(1), 2},
+		{"a small drain", 1, true, set(1), 2},
+		{"a small drain into a deep L0", 1, true, set(1), 1},
+		{"a large drain into a deep L0", drainBytes, true, set(1), 2},
+		{"all keys were deleted", drainBytes, false, deleteAll, 1},
+	} {
+		db.Repartition(c.size, func() *[keys.Slots]bool { return slotsWhere(func(int) bool { return c.hasKeys }) })
+		before, b := db.Metrics().Levels[0].TablesFlushed, db.NewBatch()
+		c.fill(b)
+		must(t, errors.Join(db.Apply(b, pebble.NoSync), b.Close(), db.Flush()))
+		if got := db.Metrics().Levels[0].TablesFlushed - before; got != c.want {
+			t.Errorf("%s: the flush has written %d tables, want %d", c.name, got, c.want)
+		}
 	}
 }
