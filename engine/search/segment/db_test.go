@@ -98,27 +98,33 @@ func TestCommitSurvivesCrashes(t *testing.T) {
 		committed uint32
 	}
 	seed := r.Uint64()
-	var committed atomic.Uint32
-	crashes := make(chan crash, 10000)
+	// Pebble also writes in the background. Without the lock, further commits could complete
+	// between reading committed and cloning the file system.
+	var mu sync.Mutex
+	var committed uint32
+	var crashes []crash
 	db := openDB(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if n := committed.Load(); n > 0 && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
+		mu.Lock()
+		defer mu.Unlock()
+		if committed > 0 && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
 			cfg := vfs.CrashCloneCfg{UnsyncedDataPercent: len(crashes) % 3 * 50, RNG: rand.New(rand.NewPCG(seed, uint64(len(crashes))))}
-			crashes <- crash{mem.CrashClone(cfg), n}
+			crashes = append(crashes, crash{mem.CrashClone(cfg), committed})
 		}
 		return nil
 	})))
 	for n := uint32(1); n <= 4; n++ {
 		db.commits = int(n%2) * commitsPerCompaction / 2 // every other commit compacts
 		noError(advance(db, n, m))
-		committed.Store(n)
+		mu.Lock()
+		committed = n
+		mu.Unlock()
 	}
 	noError(db.Remove(2))
 	noError(db.Close())
-	close(crashes)
 	if len(crashes) < 20 {
 		t.Fatalf("only %d crashes", len(crashes))
 	}
-	for c := range crashes {
+	for _, c := range crashes {
 		if testing.Short() && r.IntN(4) > 0 {
 			continue
 		}
