@@ -1,6 +1,7 @@
 package log
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -184,17 +185,8 @@ func (r *reader) findHeader(b []byte, pos int64) int {
 	return -1
 }
 
+// isZero reports whether all bytes of b are zero. Recovery passes it the preallocated tail of the
+// log, so it uses a vectorized comparison instead of a loop.
 func isZero(b []byte) bool {
-	for len(b) >= 8 {
-		if binary.LittleEndian.Uint64(b) != 0 {
-			return false
-		}
-		b = b[8:]
-	}
-	for _, c := range b {
-		if c != 0 {
-			return false
-		}
-	}
-	return true
+	return len(b) == 0 || b[0] == 0 && bytes.Equal(b[1:], b[:len(b)-1])
 }
