@@ -72,7 +72,7 @@ func (c *Cluster) SetEpoch(epoch uint64) error {
 func (c *Cluster) Forget(node string) error {
 	id := slotmap.NodeID(node)
 	// Removing a shard clears its pending drops. A primary that was just drained would then keep the
-	// migrated keys, and refuse the CLUSTER RESET that usually follows.
+	// migrated keys, and reject the CLUSTER RESET that usually follows.
 	if !c.awaitDrop(func() bool { return shared.Locked(c.table, func(t *topology.Table) bool { return t.Draining(id) }) }) {
 		return topology.ErrDraining
 	}

@@ -418,7 +418,7 @@ func TestConfigure(t *testing.T) {
 	})
 }
 
-// Configure reports a failure to save nodes.conf, also when it then restarts gossip for a new
+// Configure reports a failure to save nodes.conf, even when it then restarts gossip for a new
 // node timeout.
 func TestConfigureReportsSaveError(t *testing.T) {
 	t.Parallel()

@@ -29,8 +29,8 @@ const (
 	probeKeys = 8
 	// evictRetry is the pause while eviction is needed but not allowed.
 	evictRetry = 10 * time.Millisecond
-	// After so many laps without an eviction the samples are discarded, then the cutoff is ignored,
-	// and then the evictor is stuck.
+	// After this many laps without an eviction the samples are discarded, then the cutoff is
+	// ignored, and then the evictor is stuck.
 	resampleLaps, anyKeyLaps, stuckLaps = 2, 4, 5
 )
 

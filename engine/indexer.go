@@ -14,21 +14,21 @@ import (
 )
 
 // Search indexes are derived from the keys by following the log; see package search/index. This
-// file has the store's side of that, apart from the catalog (catalog.go) and the decoding of log
+// file implements the store's side, except for the catalog (catalog.go) and the decoding of log
 // records (changes.go).
 
 // Indexer maintains the search indexes of a store.
 type Indexer interface {
 	// CatalogChanged reports the new value of a catalog entry, which is nil if it was deleted. It
-	// is called under the world lock, also for a write that is not yet committed and for its
-	// rollback. It may retain value, and must not use the store.
+	// is called under the world lock, even for an uncommitted write and for its rollback. It may
+	// retain value, and must not use the store.
 	CatalogChanged(db uint8, name string, value []byte)
 	// Flushing is called before t flushes a logical database, or all of them if db is negative. It
 	// may call t.SetCatalog.
 	Flushing(t *Txn, db int) error
 	// Checkpoint links the files of the indexes into the new directory dir, and returns a hold on
-	// the log that they have yet to follow. The hold is nil if that part of the log is gone. If
-	// there are no files to offer, ok is false.
+	// the log that they have not applied yet. The hold is nil if that part of the log is gone. If
+	// there are no files to link, ok is false.
 	Checkpoint(dir string) (hold *wal.Hold, ok bool)
 }
 
@@ -119,8 +119,8 @@ func (s *Store) SetSearchUsage(u SearchUsage) {
 	}
 }
 
-// Published returns the offset up to which all commits are visible, also to readers that take no
-// lock. It is at the end of a record, and covers every write that has been acknowledged.
+// Published returns the offset up to which all commits are visible, even to lock-free readers. It
+// is at the end of a record, and covers every write that has been acknowledged.
 func (s *Store) Published() Offset { return s.published.Load() }
 
 // PlanTruncation announces that the store is about to be closed, and that its log may then be

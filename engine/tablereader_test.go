@@ -153,7 +153,7 @@ func TestTableReaderCanBeDisabled(t *testing.T) {
 	checkStore(t, s)
 }
 
-// descriptorFS records the most tables and blob files that were open for reading at once.
+// descriptorFS records the peak number of tables and blob files that were open for reading at once.
 type descriptorFS struct {
 	vfs.FS
 	mu         sync.Mutex

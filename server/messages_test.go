@@ -203,7 +203,7 @@ func TestConcurrentPubSub(t *testing.T) {
 	})
 }
 
-// A keymiss notification precedes the reply of its command, also if the reply is sent early because
+// A keymiss notification precedes the reply of its command, even if the reply is sent early because
 // the output is large.
 func TestKeyMissAfterLargeReply(t *testing.T) {
 	allDrivers(t, func(t *testing.T, s setup) {

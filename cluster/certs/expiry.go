@@ -28,7 +28,7 @@ func (e Expiry) Due(now time.Time) bool {
 	return c.NotAfter.Sub(now) < min(maxNotice, c.NotAfter.Sub(c.NotBefore)/5)
 }
 
-// Expiries returns the expiry of each configured certificate. Of several CAs it reports the one
+// Expiries returns the expiry of each configured certificate. With several CAs, it reports the one
 // that issued this node's certificate, so that a retired CA in a bundle raises no alarm.
 func (f Files) Expiries() (all []Expiry, err error) {
 	var own tls.Certificate

@@ -26,7 +26,7 @@ const (
 	eofInObject = "EOF while parsing an object"
 )
 
-// Parse parses one JSON value (RFC 8259). Of members with the same name, the last value is kept at
+// Parse parses one JSON value (RFC 8259). If members share a name, the last value is kept at
 // the position of the first. The error is a *SyntaxError. The result does not refer to text.
 func Parse(text []byte) (Value, error) {
 	v, _, err := ParseInto(nil, text, Exact)

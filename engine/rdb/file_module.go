@@ -57,8 +57,8 @@ func (f *File) payloadLimit(t keys.Type) int {
 	return f.maxPayload
 }
 
-// registeredValue ends the capture of a value, and completes its entry. Of a long module value,
-// only the first part has been captured.
+// registeredValue ends the capture of a value, and completes its entry. Only the first part of a
+// long module value has been captured.
 func (f *File) registeredValue(e *Entry, t keys.Type, kind byte, long bool) {
 	switch captured := f.endCapture(); {
 	case f.over:

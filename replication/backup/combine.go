@@ -41,7 +41,7 @@ const (
 // is the line that into was restored from, or nil if into is a new store. After a crash the same
 // call resumes: an imported line is not fetched again, unless it has slots that were in transit.
 //
-// Of the definitions of a search index, the newest wins.
+// The newest definition of a search index wins.
 //
 // A slot is taken from the line that owned it, with two exceptions:
 //

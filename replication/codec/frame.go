@@ -12,7 +12,7 @@ import (
 // ErrTooLarge reports a frame whose declared size exceeds the protocol's limit.
 var ErrTooLarge = errors.New("the frame is too large")
 
-// firstRead is the most that ReadBody allocates before any byte has arrived.
+// firstRead is the maximum that ReadBody allocates before any byte has arrived.
 const firstRead = 64 << 10
 
 // ReadBody reads a frame body of the declared size into buf, which may be nil, and returns it. The

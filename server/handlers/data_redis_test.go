@@ -88,7 +88,7 @@ func TestDataCommandsMatchRedis(t *testing.T) {
 				p.same(false, "SET", args[2], p.ours.Do("GET", args[2]).Text, "KEEPTTL")
 			}
 			if len(args) > 1 && strings.HasPrefix(args[0], "BIT") {
-				// Since 7.2, BITCOUNT and BITPOS check their arguments also when the key is absent.
+				// Since 7.2, BITCOUNT and BITPOS check their arguments even when the key is absent.
 				p.same(false, "SETNX", args[1], "\x01")
 			}
 			if !p.same(args[0] == "KEYS", args...) {

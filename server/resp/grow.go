@@ -9,7 +9,7 @@ type Meter interface {
 }
 
 const (
-	// maxFraming is the most bytes that a header and a final CRLF add to a payload.
+	// maxFraming is the maximum number of bytes that a header and a final CRLF add to a payload.
 	maxFraming = 32
 	minBuffer  = 256
 	// doubleBelow is the size below which a buffer doubles. A larger one grows by half.

@@ -14,8 +14,8 @@ const (
 	maxLine = 64 << 10
 	// readChunk is the default size of a read, enough for a typical pipeline.
 	readChunk = 16 << 10
-	// maxLendCopy is the most unparsed bytes that Lend copies. With more, the Reader keeps its own
-	// buffer.
+	// maxLendCopy is the maximum number of unparsed bytes that Lend copies. With more, the Reader
+	// keeps its own buffer.
 	maxLendCopy = 4 << 10
 	// maxSparse is the largest buffer that Reclaim retains for the start of the next request.
 	maxSparse = 1 << 20
@@ -144,7 +144,7 @@ func (r *Reader) Space(minSize int) []byte {
 }
 
 // expected returns how much space to reserve for the next read: the rest of the pending argument if
-// enough of it has arrived, and otherwise as much as doubles the bytes received, so that announcing
+// enough of it has arrived, and otherwise enough to double the bytes received, so that announcing
 // a length costs nothing. If more arguments follow, it is at least half of the bytes received.
 // Otherwise a request with many small arguments would be copied once per argument.
 func (r *Reader) expected() int {

@@ -75,7 +75,7 @@ func (t *Table) FounderRank(now int64) (rank int, ok bool) {
 	}
 	first, mixed := t.owners.Owner(0), false
 	for _, p := range t.peers {
-		mixed = mixed || !p.Ballots // also if its release is unknown
+		mixed = mixed || !p.Ballots // even if its release is unknown
 	}
 	for id, p := range t.peers {
 		switch {

@@ -38,9 +38,10 @@ func (w *worker) connect() error {
 const identityProbes = 16
 
 // sameWithoutRunIDs reports whether one process owns slot 0 on both sides, for users who may not
-// run INFO. A server numbers its connections in ascending order, and tells every user the number in
-// HELLO. If connections to alternating sides keep getting ascending numbers, there is one server,
-// whichever names, ports or tunnels lead to it. Without HELLO, only the resolved addresses tell.
+// run INFO. A server numbers its connections in ascending order, and HELLO returns that number to
+// any user. If connections to alternating sides keep getting ascending numbers, there is one
+// server, whichever names, ports or tunnels lead to it. Without HELLO, only the resolved addresses
+// can be compared.
 func (w *worker) sameWithoutRunIDs() (bool, error) {
 	var peers [2]string
 	var last int64

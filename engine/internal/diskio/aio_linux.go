@@ -123,7 +123,7 @@ func (q *aio) Reap(wait bool) *Request {
 		var count [8]byte
 		_, _ = unix.Read(q.eventFd, count[:])
 	}
-	// The two sources alternate, so that neither can hold the other back.
+	// The two sources alternate, so that neither can starve the other.
 	if q.poolsTurn = !q.poolsTurn; q.pool.Ready() && (q.poolsTurn || len(q.done) == 0) {
 		return q.pool.Reap(false)
 	}

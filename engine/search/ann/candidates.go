@@ -130,8 +130,8 @@ func (c *candidates) prune() {
 // take removes the candidates, and returns them by ascending lower bound. They are valid until the
 // next add.
 //
-// Equal bounds, in all 128 bits, come from equal vectors. Of those it returns only as many as a
-// result can have, so that a million duplicates do not cost a million reads.
+// Equal bounds, in all 128 bits, come from equal vectors. It returns only as many of them as a
+// result can hold, so that a million duplicates do not cost a million reads.
 func (c *candidates) take() []candidate {
 	c.prune()
 	slices.SortFunc(c.list, func(a, b candidate) int {

@@ -28,7 +28,7 @@ type index struct {
 	// unverified holds the slots whose documents may differ from their keys. Queries wait for the
 	// subset stale, and return partial results for the rest, which is the backfill.
 	unverified, stale *roaring.Bitmap
-	// previous is the generation before FT.ALTER. It answers until the backfill is complete.
+	// previous is the generation before FT.ALTER. It serves queries until the backfill is complete.
 	previous *index
 	retired  time.Time // when the definition was dropped or replaced, or zero
 	failures failures
@@ -83,7 +83,7 @@ type part struct {
 	// The following are guarded by Manager.mu.
 	snapshot segment.Reader // of memory; nil after each change
 	live     *roaring.Bitmap
-	shared   bool // live has been handed out, and must be copied before it changes
+	shared   bool // live has been shared, and must be copied before it changes
 	refs     int  // views and background jobs that read the segment
 
 	masks [2]resident.Entry // of *mask; see view.go
@@ -165,7 +165,7 @@ func (s *pinned) release() {
 }
 
 // queue holds the names of the keys that an index has yet to read, once each, oldest first. A name
-// is removed only when its document is in place.
+// is removed only when its document has been indexed.
 type queue struct {
 	items []queued
 	names map[string]struct{}

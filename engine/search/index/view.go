@@ -60,7 +60,8 @@ func (m *Manager) view(ctx context.Context, n name, impatient bool, inspect func
 		if d == nil {
 			return nil, ErrNoIndex
 		}
-		// What ends or expires after these two calls is in the log after target, or is concurrent.
+		// An import that ends or a key that expires after these two calls is in the log after
+		// target, or is concurrent.
 		importing := m.store.Importing()
 		due, err := m.awaitDue(ctx, d)
 		if err != nil {
@@ -163,7 +164,7 @@ func (m *Manager) findDue(ctx context.Context, t *engine.Txn, d *definition) (fo
 	return found, left >= 0, err
 }
 
-// awaitDue waits while so many keys have expired that the view could not list them.
+// awaitDue waits while there are too many expired keys for the view to list.
 func (m *Manager) awaitDue(ctx context.Context, d *definition) (due, error) {
 	const retry = 20 * time.Millisecond
 	for {

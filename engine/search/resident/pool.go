@@ -20,7 +20,7 @@ const (
 
 // Pool holds immutable rows of bytes in borrowed memory. It is safe for concurrent use.
 //
-// Rows stay in order of arrival, and new ones are refused when the pool is full. Frequently read
+// Rows stay in order of arrival, and new ones are rejected when the pool is full. Frequently read
 // rows tend to arrive first.
 type Pool struct {
 	borrow func(bytes int64) (granted int64)

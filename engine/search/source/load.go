@@ -63,7 +63,7 @@ type column struct {
 	array   bool // has all matches of path
 }
 
-// NewLoader returns a loader for the documents of s. Of several columns with one name, it uses the
+// NewLoader returns a loader for the documents of s. If columns share a name, it uses the
 // first. In a JSON index, an identifier that is neither a field nor starts with "$" selects nothing.
 func NewLoader(s *schema.Schema, sel Selection) (*Loader, error) {
 	l := &Loader{on: s.On, sel: sel, names: make(map[string]bool, len(sel.Fields))}

@@ -131,8 +131,9 @@ func (x *line) findLeaves() {
 	})
 }
 
-// continues reports whether h contains all of o. Of two identical histories, the newer continues
-// the older. An idle node that runs alongside a copy of its data directory has a separate history.
+// continues reports whether h contains all of o. If two histories are identical, the newer
+// continues the older. An idle node that runs alongside a copy of its data directory has a separate
+// history.
 func (h *history) continues(o *history) bool {
 	point := common(h, o)
 	return point >= o.end && (point < h.end || slices.Index(h.leaves, h) < slices.Index(h.leaves, o)) && !h.outlived(o.terms.Last())

@@ -117,7 +117,7 @@ func (c *claim) noteMigrating(view *cluster.View) {
 //
 // A slot that has migrated as a whole meanwhile is still valid until its data is dropped: that data
 // is the slot's state at the handover, which happened during the request. Accepting it lets queries
-// finish during a rebalance, which hands slots over many times a second.
+// finish during a rebalance, which transfers slots many times a second.
 func (s *Service) confirm(store *engine.Store, c *claim) error {
 	if c.slots == nil {
 		return nil

@@ -35,7 +35,7 @@ func (s *Service) serveConn(conn net.Conn) {
 		}
 		ctx, cancel := context.WithCancel(s.ctx)
 		stop := func() {}
-		if r.Op.readsSlots() || r.Op == opNext { // a definition is distributed even if the caller leaves
+		if r.Op.readsSlots() || r.Op == opNext { // a definition is distributed even if the caller disconnects
 			stop = l.onClose(cancel)
 		}
 		res, err := s.answer(ctx, &r, open)
@@ -71,7 +71,7 @@ func (s *Service) answer(ctx context.Context, r *request, open batchSource) (res
 	return res, search.MapTimeout(err)
 }
 
-// logPanic logs an error that guard.Recover has made, and returns one without the stack trace.
+// logPanic logs an error from guard.Recover, and returns one without the stack trace.
 func (s *Service) logPanic(err error) error {
 	if !errors.Is(err, guard.ErrPanic) {
 		return err
@@ -192,7 +192,7 @@ func (j *shardJob) run(ctx context.Context) (*response, error) {
 	})
 }
 
-// step runs work as one of the node's running queries, and then waits until what it has read is
+// step runs work as one of the node's running queries, and then waits until the data it has read is
 // final. If reads is set, work reads the store, so the claim must still hold afterwards.
 func (j *shardJob) step(ctx context.Context, reads bool, work func() (engine.Offset, error)) error {
 	if j.t != nil { // the running queries may be waiting for this transaction's lock

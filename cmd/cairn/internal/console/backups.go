@@ -68,7 +68,7 @@ func (c *Console) backups(s *session, r *http.Request) (any, error) {
 }
 
 // checkReadable returns a node's error unless the user may read a key as the given type. If kind
-// is empty, one type suffices. A node checks permissions before it looks at the key, so the result
+// is empty, one type suffices. A node checks permissions before it reads the key, so the result
 // does not depend on the key's current value.
 func (c *Console) checkReadable(ctx context.Context, s *session, db int, key, kind string) error {
 	probes := map[string][]string{

@@ -37,7 +37,7 @@ type Client struct {
 	Logf func(format string, args ...any)
 
 	endpoint wire.Endpoint
-	// exactKeys is the most keys that Usage scans instead of sampling them.
+	// exactKeys is the maximum number of keys that Usage scans instead of sampling them.
 	exactKeys int64
 	mu        sync.Mutex
 	topology  wire.Topology

@@ -14,8 +14,8 @@ import (
 )
 
 // Each shard has its own function libraries, so a store that combines shards needs those of all of
-// them. A node serves no function if two of its libraries share a name or a function's name. Of
-// two such libraries, the store therefore keeps the one that it already has.
+// them. A node serves no function if two of its libraries share a name or a function's name. In
+// such a conflict, the store therefore keeps the library that it already has.
 
 // mergeLibraries implements backup.Restorer.Merge.
 func mergeLibraries(into, from *engine.Store, line *repo.RestoreLine) (leftOut []string, err error) {

@@ -19,8 +19,8 @@ import (
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 
-// maxImageLog is the most log of one slot that a view replays in memory. With more, the shard is
-// restored on disk.
+// maxImageLog is the maximum size of a slot's log that a view replays in memory. With more, the
+// shard is restored on disk.
 const maxImageLog = 64 << 20
 
 // ViewOptions selects the state that a View shows.

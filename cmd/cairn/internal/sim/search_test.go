@@ -302,7 +302,7 @@ func TestSearchDefinitions(t *testing.T) {
 		old, fresh := nameIn(0, "old"), nameIn(0, "fresh")
 		eventually(t, nodes[0], "FT.CREATE", old, "PREFIX", "1", "x:", "SCHEMA", "f", "TAG")
 
-		// Of concurrent creations exactly one succeeds, and all nodes use its schema.
+		// Exactly one concurrent creation succeeds, and all nodes use its schema.
 		replies := make([]wire.Value, len(nodes))
 		var wg sync.WaitGroup
 		for i, n := range nodes {

@@ -80,7 +80,7 @@ func parseSetOptions(c *command.Ctx, from int, getex bool) (o setOptions, ok boo
 				i++
 				continue
 			}
-			// Of a repeated EX in MSETEX, Redis 8 replicates only the last as PXAT.
+			// If MSETEX repeats EX, Redis 8 replicates only the last as PXAT.
 			unit, known := expiry.ParseUnit(c, i)
 			if !known || o.keepTTL || o.persist || i+1 == len(c.Args) || (o.expire != 0 && o.unit != unit && !c.ImportSource()) {
 				c.SyntaxError()
