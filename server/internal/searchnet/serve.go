@@ -35,7 +35,8 @@ func (s *Service) serveConn(conn net.Conn) {
 		}
 		ctx, cancel := context.WithCancel(s.ctx)
 		stop := func() {}
-		if r.Op.readsSlots() || r.Op == opNext { // a definition is distributed even if the caller disconnects
+		// A definition is distributed even if the caller disconnects.
+		if r.Op.readsSlots() || r.Op == opNext {
 			stop = l.onClose(cancel)
 		}
 		res, err := s.answer(ctx, &r, open)

@@ -57,7 +57,7 @@ type NodeEntry struct {
 	Primary  string // the primary's ID; empty for a primary
 	Slots    []slotRange
 	Open     []openSlot // only in the node's own line
-	pingSent int64      // Unix milliseconds since which it has not responded, or 0
+	pingSent int64      // when it stopped responding, in Unix milliseconds; 0 if it responds
 }
 
 // Client queries the nodes of a cluster.
