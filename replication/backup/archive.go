@@ -158,9 +158,7 @@ func (a *archiver) round(ctx context.Context) error {
 	if err := a.ensureHold(); err != nil {
 		return err
 	}
-	began := a.m.now()
-	end := store.Log().End()
-	wall := a.m.now()
+	end, began, wall := timedEnd(store.Log().End, a.m.now)
 	if role = a.m.o.Line.BackupRole(); !role.Archives || role.Line != a.line {
 		return nil // the next round handles the change
 	}
@@ -217,6 +215,20 @@ func (a *archiver) state() (s archived, changed <-chan struct{}) {
 	s = a.archived
 	s.skew = a.skew.Load()
 	return s, a.changed
+}
+
+// timedEnd returns the end of the log, a time before it was read, and a time at which the log ended
+// there. A restore to that time stops at end, so writes during a stall between reading the end and
+// reading the clock would be missing from it.
+func timedEnd(logEnd func() uint64, now func() int64) (end uint64, began, wall int64) {
+	const attempts = 100 // for a clock that advances whenever it is read
+	for range attempts {
+		began, end, wall = now(), logEnd(), now()
+		if began == wall || logEnd() == end {
+			break
+		}
+	}
+	return end, began, wall
 }
 
 // put archives one piece of the log, from the end of the archive up to at most end. The log ended

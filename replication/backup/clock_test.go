@@ -171,3 +171,20 @@ func TestBlockedSnapshotDoesNotRetainLog(t *testing.T) {
 		return log.Start() > n.points[1].position.Offset
 	})
 }
+
+// A stall between reading the log's end and the clock must not date the end later than it was.
+func TestTimedEndAfterStall(t *testing.T) {
+	t.Parallel()
+	var clock int64
+	stalls := 3
+	logEnd := func() uint64 { // the log grows by one byte per millisecond
+		end := uint64(clock)
+		if stalls--; stalls >= 0 {
+			clock += 1000
+		}
+		return end
+	}
+	if end, began, wall := timedEnd(logEnd, func() int64 { return clock }); end != uint64(wall) || began > wall {
+		t.Errorf("got the end %d at time %d, read after time %d", end, wall, began)
+	}
+}

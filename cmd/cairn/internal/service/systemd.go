@@ -107,6 +107,9 @@ func extendTimeout(d time.Duration) string {
 	return fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", d.Microseconds())
 }
 
+// sendTimeout keeps a supervisor that has stopped reading from blocking startup and shutdown.
+const sendTimeout = time.Second
+
 func (n *notifier) send(state string) {
 	if n.socket == "" {
 		return
@@ -114,6 +117,9 @@ func (n *notifier) send(state string) {
 	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: n.socket, Net: "unixgram"})
 	if err == nil {
 		defer conn.Close()
+		err = conn.SetWriteDeadline(time.Now().Add(sendTimeout))
+	}
+	if err == nil {
 		_, err = conn.Write([]byte(state))
 	}
 	if err != nil {
