@@ -25,7 +25,13 @@ import (
 // replicated starts a server for replication tests. It uses a real data directory and advertises
 // its address.
 func replicated(t testing.TB, s setup, args ...string) *testServer {
-	s.store = func(o *engine.Options) { o.FS, o.SyncPolicy = vfs.Default, 0 }
+	adjust := s.store
+	s.store = func(o *engine.Options) {
+		o.FS, o.SyncPolicy = vfs.Default, 0
+		if adjust != nil {
+			adjust(o)
+		}
+	}
 	s.args = append(s.args, args...)
 	return start(t, s)
 }
@@ -56,6 +62,8 @@ func caughtUp(t testing.TB, r, p *testServer) {
 // the old or the new data.
 func TestReplicaReplacesStore(t *testing.T) {
 	mainDrivers(t, func(t *testing.T, s setup) {
+		// Each replacement reads the last segment several times, while the clients use all CPUs.
+		s.store = func(o *engine.Options) { o.LogSegmentBytes = 1 << 20 }
 		p, r := replicated(t, s), replicated(t, s)
 		admin, writer := r.dial(), p.dial()
 		var stop atomic.Bool
