@@ -4,6 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/cairndb/cairn/server/internal/budget"
+	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/poll"
 )
 
 // TestFunctionReplacedWhileCalled checks that a call admitted as a read completes even if the
@@ -69,4 +73,97 @@ func TestStoredLibraries(t *testing.T) {
 	}
 	expect(t, c, "FUNCTION LIST WITHCODE", want)
 	expect(t, c, "FCALL a 0", ":3")
+}
+
+func loadLibrary(t *testing.T, c *wire.Conn, name, code string) wire.Value {
+	t.Helper()
+	v, err := c.Do("FUNCTION", "LOAD", "REPLACE", "#!lua name="+name+"\n"+code)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return v
+}
+
+// Keys and arguments that a function stores in its library must not alias the connection's buffer.
+func TestFunctionKeepsArguments(t *testing.T) {
+	mainDrivers(t, func(t *testing.T, s setup) {
+		c := start(t, s).dial()
+		loadLibrary(t, c, "l", `local kept = {}
+			redis.register_function('keep', function(keys, args) kept[#kept+1] = {keys[1], args} return 1 end)
+			redis.register_function('kept', function() return kept end)`)
+		expect(t, c, "FCALL keep 1 k1 first", ":1")
+		expect(t, c, "FCALL keep 1 k2 other", ":1")
+		do(t, c, "ECHO "+strings.Repeat("x", 100))
+		expect(t, c, "FCALL kept 0", do(t, c, "EVAL return{{'k1',{'first'}},{'k2',{'other'}}} 0"))
+	})
+}
+
+func TestLibraryCodeRunsWithinMemory(t *testing.T) {
+	t.Parallel()
+	srv := startScarce(t, setup{})
+	c := srv.dial()
+	for _, code := range []string{
+		"local s = 'x' while true do s = s .. s end",
+		"for i = 1, 100 do redis.register_function{function_name = 'f' .. i, callback = function() end, description = ('x'):rep(1e6)} end",
+		"for i = 1, 100 do local s = ('x'):rep(1e6) redis.register_function('f' .. i, function() return s end) end",
+	} {
+		// On a slow machine the time limit for loading can come first.
+		if v := loadLibrary(t, c, "l", code); v.Code() != "OOM" && !strings.Contains(v.Text, "timeout") {
+			t.Errorf("%s: got %.200s, want OOM", code, v)
+		}
+	}
+	poll.Until(t, "the memory is released", func() bool { return srv.reserved() < budget.Small })
+}
+
+func TestLibrariesAreLimitedInSize(t *testing.T) {
+	t.Parallel()
+	c := startScarce(t, setup{}).dial()
+	load := func(i, size int) wire.Value {
+		return loadLibrary(t, c, fmt.Sprint("l", i), fmt.Sprintf("redis.register_function('f%d', function() end) --%s", i, strings.Repeat("x", size)))
+	}
+	const size, fitting = 100_000, 10 // in an eighth of 8 MiB
+	for i := range fitting + 1 {
+		if v := load(i, size); (v.Code() == "OOM") != (i == fitting) {
+			t.Fatalf("library %d: got %s", i, v)
+		}
+	}
+	expect(t, c, "CONFIG SET maxmemory-clients 64mb", "+OK")
+	load(fitting, size)
+	load(fitting+1, size)
+	dump, err := c.Must("FUNCTION", "DUMP")
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(t, c, "CONFIG SET maxmemory-clients 8mb", "+OK")
+	expect(t, c, "FUNCTION DELETE l0", "+OK") // although the rest still exceeds the limit
+	if v, err := c.Do("FUNCTION", "RESTORE", dump.Text, "FLUSH"); err != nil || v.Code() != "OOM" {
+		t.Errorf("FUNCTION RESTORE: got %s, %v, want OOM", v, err)
+	}
+}
+
+func TestLibraryVariablesAreBounded(t *testing.T) {
+	t.Parallel()
+	srv := startScarce(t, setup{})
+	c, limit := srv.dial(), srv.node.ClientMemory.Limit()/4
+	const libraries = 5
+	for i := range libraries {
+		loadLibrary(t, c, fmt.Sprint("l", i), fmt.Sprintf(`local kept = {}
+			redis.register_function('keep%d', function(_, args) kept[#kept+1] = args[1] return #kept end)`, i))
+	}
+	value := strings.Repeat("x", 100_000)
+	for i := range libraries {
+		for range 30 {
+			v, err := c.Must("FCALL", fmt.Sprint("keep", i), "0", value)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if kept := (v.Int() - 1) * int64(len(value)); kept > limit || srv.node.InterpreterBytes() > limit {
+				t.Fatalf("the library has kept %d bytes and all have %d, want at most %d", kept, srv.node.InterpreterBytes(), limit)
+			}
+		}
+	}
+	expect(t, c, "FUNCTION FLUSH", "+OK")
+	if n := srv.node.InterpreterBytes(); n != 0 {
+		t.Errorf("%d bytes are left after FUNCTION FLUSH", n)
+	}
 }

@@ -1,6 +1,10 @@
 package rdb
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/cairndb/cairn/engine"
+)
 
 // Function libraries have the same encoding in a file, in a FUNCTION DUMP payload and in the store:
 // opFunction2 followed by the code, for each library.
@@ -11,8 +15,10 @@ func AppendLibrary(libraries, code []byte) []byte {
 }
 
 // Libraries decodes a sequence of libraries and returns the code of each.
-func Libraries(libraries []byte) (codes [][]byte, err error) {
-	r := reader{rest: libraries, maxLen: int64(maxPayload)}
+func Libraries(libraries []byte) (codes [][]byte, err error) { return decodeLibraries(nil, libraries) }
+
+func decodeLibraries(t *engine.Txn, libraries []byte) (codes [][]byte, err error) {
+	r := reader{txn: t, rest: libraries, maxLen: int64(maxPayload)}
 	for len(r.rest) > 0 {
 		if r.rest[0] != opFunction2 {
 			return nil, ErrFormat
@@ -32,14 +38,15 @@ func DumpLibraries(libraries []byte) []byte {
 	return appendFooter(append([]byte(nil), libraries...), 0, Version)
 }
 
-// LoadLibraries decodes a FUNCTION DUMP payload from Cairn or Redis.
-func LoadLibraries(payload []byte) (codes [][]byte, err error) {
+// LoadLibraries decodes a FUNCTION DUMP payload from Cairn or Redis. The memory for decompression
+// is charged to t, unless that is nil.
+func LoadLibraries(t *engine.Txn, payload []byte) (codes [][]byte, err error) {
 	body := len(payload) - footerLen
 	if body < 0 || binary.LittleEndian.Uint64(payload[body+2:]) != checksum(payload[:body+2]) ||
 		!isKnown(int(binary.LittleEndian.Uint16(payload[body:]))) {
 		return nil, ErrChecksum
 	}
-	return Libraries(payload[:body])
+	return decodeLibraries(t, payload[:body])
 }
 
 // library reads a function library from a file.

@@ -2,16 +2,20 @@ package node
 
 import (
 	"bytes"
+	"errors"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cairndb/cairn/engine/rdb"
+	"github.com/cairndb/cairn/server/internal/budget"
 	"github.com/cairndb/cairn/server/internal/script"
 )
 
 // Functions caches the compiled function libraries of the current store. They are compiled on
 // demand, because they also arrive through replication, full syncs and restores.
 type Functions struct {
+	interpreters *script.Interpreters
+
 	now  atomic.Pointer[compiled]
 	next atomic.Pointer[script.Library] // see Precompile
 	mu   sync.Mutex                     // serializes compilation
@@ -37,8 +41,27 @@ func (n *Node) Functions() *script.Set {
 		known = now.set
 	}
 	set := n.compile(*from, known)
-	f.now.Store(&compiled{from, set})
+	f.cache(from, set)
 	return set
+}
+
+func (f *Functions) cache(from *[]byte, set *script.Set) {
+	f.now.Store(&compiled{from, set})
+	f.interpreters.Retain(set)
+}
+
+// InterpreterBytes returns the memory of the libraries' idle interpreters.
+func (n *Node) InterpreterBytes() int64 { return n.functions.interpreters.Bytes() }
+
+var errFunctionsFull = errors.New("OOM the function libraries would exceed an eighth of maxmemory-clients; delete a library, or raise the limit")
+
+// AdmitFunctions returns an error if libraries of this total size may not replace the current
+// ones. They may always shrink, because they can come from a node with more memory.
+func (n *Node) AdmitFunctions(size int) error {
+	if size > n.Scripts.maxBytes() && size > n.Functions().Bytes() {
+		return errFunctionsFull
+	}
+	return nil
 }
 
 // ReadyFunctions is Functions for callers that cannot wait for compilation.
@@ -53,26 +76,30 @@ func (n *Node) ReadyFunctions() (set *script.Set, ready bool) {
 	return nil, false
 }
 
-// Precompile compiles a library ahead of a call to Compile.
+// Precompile compiles a library ahead of a call to Compile. It gives up if the library's code needs
+// more memory than is available at once.
 func (n *Node) Precompile(code []byte) {
-	if l, err := script.CompileLibrary(code); err == nil {
+	var memory budget.Account
+	memory.Open(n.ClientMemory)
+	defer memory.Close()
+	memory.Begin(budget.Retryable)
+	if l, err := n.functions.interpreters.Compile(code, &memory); err == nil {
 		n.functions.next.Store(l)
 	}
 }
 
-// Compile compiles a library, or returns the result of Precompile for the same code.
-func (n *Node) Compile(code []byte) (*script.Library, error) {
+// Compile compiles a library, or returns the result of Precompile for the same code. The memory
+// that the library's code uses is charged to the account.
+func (n *Node) Compile(code []byte, memory *budget.Account) (*script.Library, error) {
 	if l := n.functions.next.Swap(nil); l != nil && bytes.Equal(l.Code, code) {
 		return l, nil
 	}
-	return script.CompileLibrary(code)
+	return n.functions.interpreters.Compile(code, memory)
 }
 
 // CacheFunctions caches a set that has just been stored, so that Functions need not compile it
 // again.
-func (n *Node) CacheFunctions(set *script.Set) {
-	n.functions.now.Store(&compiled{n.Store.Libraries(), set})
-}
+func (n *Node) CacheFunctions(set *script.Set) { n.functions.cache(n.Store.Libraries(), set) }
 
 // compile compiles the stored libraries. It keeps the source of a library that fails to compile, as
 // may happen on an older release.
@@ -84,7 +111,7 @@ func (n *Node) compile(libraries []byte, known *script.Set) *script.Set {
 	}
 	list := make([]*script.Library, len(codes))
 	for i, code := range codes {
-		if list[i], err = known.Compiled(code); err != nil {
+		if list[i], err = n.functions.interpreters.Recompile(code, known); err != nil {
 			n.Logger.Error("failed to compile function library; its functions are unavailable", "library", list[i].Name, "err", err)
 		}
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/cairndb/cairn/server/internal/keymigrate"
 	"github.com/cairndb/cairn/server/internal/pubsub"
 	"github.com/cairndb/cairn/server/internal/pubsub/relay"
+	"github.com/cairndb/cairn/server/internal/script"
 	"github.com/cairndb/cairn/server/internal/searchnet"
 	"github.com/cairndb/cairn/server/internal/stats"
 	"github.com/cairndb/cairn/server/resp"
@@ -196,6 +197,7 @@ func New(o Options) *Node {
 	n.Tracking = pubsub.NewTracking(n.Hub)
 	n.Tracking.Memory = n.ClientMemory
 	n.Scripts = newScripts(n.ClientMemory)
+	n.functions.interpreters = script.NewInterpreters(func() int64 { return n.ClientMemory.Limit() / 4 })
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.Saves = newSaves(n.ctx, n.Started)
 	if cl == nil {

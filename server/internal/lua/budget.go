@@ -103,6 +103,17 @@ func (t *Thread) Charge(bytes int) {
 // garbage need not be released, because the next traversal detects it.
 func (t *Thread) Release(bytes int) { t.vm.charged -= int64(bytes) }
 
+// Pin counts f, and bytes of the host's memory, as in use for the lifetime of the VM. Use it for a
+// function that the host will pass to VM.Call.
+func (t *Thread) Pin(bytes int, f *Function) {
+	t.vm.charge(int64(bytes))
+	t.vm.pinned = append(t.vm.pinned, f)
+	t.vm.pinnedBytes += int64(bytes)
+}
+
+// Retained returns the memory that the VM holds between runs. It traverses all reachable values.
+func (vm *VM) Retained() int64 { return vm.inUse() }
+
 // NewString returns s as a Value and charges it to the budget. Use it for strings that a function
 // has allocated for the script.
 func (t *Thread) NewString(s string) Value {
@@ -136,9 +147,13 @@ type marker struct {
 // inUse returns the number of bytes in use.
 func (vm *VM) inUse() int64 {
 	vm.mark++
-	w := &marker{vm: vm, seen: make(map[unsafe.Pointer]struct{})}
+	w := &marker{vm: vm, bytes: vm.pinnedBytes, seen: make(map[unsafe.Pointer]struct{})}
 	w.table(vm.globals)
 	w.table(vm.stringMeta)
+	for _, f := range vm.pinned {
+		v := f.Value()
+		w.value(&v)
+	}
 	for t := vm.running; t != nil; t = t.resumer {
 		w.thread(t)
 	}

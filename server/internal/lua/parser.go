@@ -38,6 +38,9 @@ func compile(source []byte, name string, levels int) (proto *Proto, err error) {
 	return proto, nil
 }
 
+// CompileBytes returns the approximate memory that Compile needs for a source of this length.
+func CompileBytes(length int) int { return length * protoBytes }
+
 // protoBytes is the approximate memory use of a compiled program per byte of source.
 const protoBytes = 16
 

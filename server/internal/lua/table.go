@@ -211,6 +211,18 @@ func (t *Table) ResetList(texts [][]byte) {
 	*t = Table{vm: t.vm, id: t.vm.nextID(), array: array}
 }
 
+// NewList returns a list of copies of texts, which a script may keep after its run. It must be
+// called between runs, and does not enforce the memory limit.
+func (vm *VM) NewList(texts [][]byte) *Table {
+	t := &Table{vm: vm, id: vm.nextID(), array: make([]Value, len(texts))}
+	vm.charged += tableBytes
+	for i, text := range texts {
+		t.array[i] = String(string(text))
+		vm.charged += valueBytes + stringBytes + int64(len(text))
+	}
+	return t
+}
+
 // insert creates a node for a new key.
 func (t *Table) insert(key Value) *Value {
 	if len(t.nodes) == 0 {

@@ -23,6 +23,10 @@ type VM struct {
 	results    []Value
 	used       int64 // bytes charged by all finished runs
 
+	// See Thread.Pin.
+	pinned      []*Function
+	pinnedBytes int64
+
 	// State of the current run.
 	running  *Thread
 	nested   int            // calls on the Go stack

@@ -45,22 +45,21 @@ func (r *run) end() {
 // aborted, nothing is written, and Run returns the cause. keys and args must not change during the
 // call. The script's memory is charged to out's Meter, whose failure also aborts it.
 func (s *Script) Run(ctx context.Context, host Host, keys, args [][]byte, out *resp.Writer) error {
-	st, err := s.acquire()
+	if s.library != nil && out.Meter != nil {
+		copies := totalLen(keys) + totalLen(args)
+		if err := out.Meter.Charge(copies); err != nil {
+			return err
+		}
+		defer out.Meter.Refund(copies)
+	}
+	st, err := s.acquire(out.Meter)
 	if err != nil {
 		out.Error(err.Error())
 		return nil
 	}
 	st.run.host = host
 	st.json = defaultJSONSettings()
-	st.keys.ResetList(keys)
-	st.args.ResetList(args)
-	st.vm.SetMeter(out.Meter)
-	var results []lua.Value
-	if s.library != nil {
-		results, err = st.vm.Call(ctx, st.functions[s.SHA], st.keys.Value(), st.args.Value())
-	} else {
-		results, err = st.vm.Run(ctx, s.proto)
-	}
+	results, err := s.call(ctx, st, keys, args, out.Meter)
 	if err == nil {
 		result := lua.Nil
 		if len(results) > 0 {
@@ -73,8 +72,6 @@ func (s *Script) Run(ctx context.Context, host Host, keys, args [][]byte, out *r
 	// An aborted call's writes are rolled back, but its changes to the library's variables are not.
 	aborted := s.library != nil && (ctx.Err() != nil || out.Incomplete())
 	if err == nil || !s.panicked(err, host) && !aborted {
-		st.keys.ResetList(nil)
-		st.args.ResetList(nil)
 		st.run.end()
 		s.release(st)
 	}
@@ -87,19 +84,47 @@ func (s *Script) Run(ctx context.Context, host Host, keys, args [][]byte, out *r
 	return nil
 }
 
-// acquire returns an interpreter for the script.
-func (s *Script) acquire() (*state, error) {
+// call runs the script in st. A function gets copies of keys and args, because it can store them in
+// its library's variables. Nothing that a plain script stores outlives its run.
+func (s *Script) call(ctx context.Context, st *state, keys, args [][]byte, meter lua.Meter) ([]lua.Value, error) {
 	if s.library != nil {
-		return s.library.acquire()
+		keyList, argList := st.vm.NewList(keys), st.vm.NewList(args)
+		st.vm.SetMeter(meter)
+		return st.vm.Call(ctx, st.functions[s.SHA], keyList.Value(), argList.Value())
 	}
-	return states.Get().(*state), nil
+	st.keys.ResetList(keys)
+	st.args.ResetList(args)
+	st.vm.SetMeter(meter)
+	return st.vm.Run(ctx, s.proto)
+}
+
+func totalLen(texts [][]byte) (n int) {
+	for _, text := range texts {
+		n += len(text)
+	}
+	return n
+}
+
+// acquire returns an interpreter for the script. If it has to run a library's code, it charges the
+// memory of that run to meter.
+func (s *Script) acquire(meter lua.Meter) (*state, error) {
+	l := s.library
+	if l == nil {
+		return states.Get().(*state), nil
+	}
+	if st := l.pool.take(l); st != nil {
+		return st, nil
+	}
+	return l.register(nil, 0, meter)
 }
 
 func (s *Script) release(st *state) {
 	if s.library != nil {
-		s.library.release(st)
+		s.library.pool.put(st)
 		return
 	}
+	st.keys.ResetList(nil)
+	st.args.ResetList(nil)
 	states.Put(st)
 }
 

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
+	"unsafe"
 
 	"github.com/cairndb/cairn/server/internal/lua"
 )
@@ -23,17 +23,19 @@ const loadTimeout = 500 * time.Millisecond
 // Library is a compiled function library. It is immutable.
 //
 // The library's local variables belong to an interpreter. Concurrent calls use different
-// interpreters, and an interpreter is discarded after an aborted call or once it has allocated too
-// much memory.
+// interpreters, and an interpreter is discarded after an aborted call or to bound the memory of
+// Interpreters.
 type Library struct {
 	Name string
 	// Code is the source as it was loaded, including the shebang line.
 	Code []byte
 	// Functions is sorted by name.
 	Functions []*Function
+	// Bytes is the size of the code, plus that of the functions' names and descriptions.
+	Bytes int
 
 	proto *lua.Proto
-	mu    sync.Mutex
+	pool  *Interpreters
 	idle  []*state // idle interpreters that have run the code, most recently used last
 }
 
@@ -49,6 +51,15 @@ type Function struct {
 // Name returns the name by which clients call the function.
 func (f *Function) Name() string { return f.SHA }
 
+// bytes returns the memory of the function's entry in its library.
+func (f *Function) bytes() int {
+	n := int(unsafe.Sizeof(*f)) + 2*len(f.key)
+	if f.Description != nil {
+		n += len(*f.Description)
+	}
+	return n
+}
+
 var errNames = errors.New("ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long")
 
 func isName(name string) bool {
@@ -57,22 +68,38 @@ func isName(name string) bool {
 	})
 }
 
-// CompileLibrary compiles a library and runs its code once to discover its functions. The text of
-// an error is Redis's error reply.
-func CompileLibrary(code []byte) (*Library, error) {
+// Compile compiles a library and runs its code once to discover its functions. The memory for both
+// is charged to meter. The text of an error is Redis's error reply.
+func (p *Interpreters) Compile(code []byte, meter lua.Meter) (*Library, error) {
 	if len(code) > MaxBytes {
 		return nil, fmt.Errorf("ERR Error compiling function: it is longer than %d bytes", MaxBytes)
 	}
-	l, err := compileLibrary(code, loadTimeout)
+	if err := meter.Charge(CompileBytes(code)); err != nil {
+		return nil, err
+	}
+	defer meter.Refund(CompileBytes(code))
+	l, err := p.compile(code, loadTimeout, meter)
 	if err != nil {
 		return nil, err
 	}
 	return l, nil
 }
 
-// compileLibrary implements CompileLibrary with the given time limit; 0 is unlimited.
-func compileLibrary(code []byte, limit time.Duration) (l *Library, err error) {
-	l = &Library{Code: bytes.Clone(code)}
+// Recompile returns the library of known with this code, or compiles the code. The code has been
+// compiled before, so no limits apply. After an error, the library has no functions.
+func (p *Interpreters) Recompile(code []byte, known *Set) (*Library, error) {
+	var header Library
+	if _, err := header.metadata(code); err == nil {
+		if i, found := known.findLibrary(header.Name); found && bytes.Equal(known.Libraries[i].Code, code) {
+			return known.Libraries[i], nil
+		}
+	}
+	return p.compile(code, 0, nil)
+}
+
+// compile implements Compile with the given time limit; 0 is unlimited. meter may be nil.
+func (p *Interpreters) compile(code []byte, limit time.Duration, meter lua.Meter) (l *Library, err error) {
+	l = &Library{Code: bytes.Clone(code), Bytes: len(code), pool: p}
 	rest, err := l.metadata(l.Code)
 	if err != nil {
 		return l, err
@@ -83,10 +110,13 @@ func compileLibrary(code []byte, limit time.Duration) (l *Library, err error) {
 	var list []*Function
 	// The interpreter is dropped and the first call creates another: each takes about 50 KB, which
 	// the garbage collector would scan for every library, called or not.
-	if _, err := l.register(&list, limit); err != nil {
+	if _, err := l.register(&list, limit, meter); err != nil {
 		return l, err
 	}
 	l.Functions = list
+	for _, f := range list {
+		l.Bytes += f.bytes()
+	}
 	if len(l.Functions) == 0 {
 		return l, errors.New("ERR No functions registered")
 	}
@@ -128,9 +158,9 @@ func (l *Library) metadata(code []byte) (rest []byte, err error) {
 
 // register runs the code in a new interpreter. If list is not nil, the registered functions are
 // appended to it.
-func (l *Library) register(list *[]*Function, limit time.Duration) (*state, error) {
+func (l *Library) register(list *[]*Function, limit time.Duration, meter lua.Meter) (*state, error) {
 	st := newState()
-	st.functions = map[string]*lua.Function{}
+	st.library, st.functions = l, map[string]*lua.Function{}
 	loading := true
 	runAPI := st.vm.Globals().GetString("redis")
 	loadAPI := apiTable(st.vm, functions{
@@ -143,6 +173,7 @@ func (l *Library) register(list *[]*Function, limit time.Duration) (*state, erro
 				return fail(t, "ERR Function already exists in the library")
 			}
 			st.functions[f.SHA] = call
+			t.Pin(f.bytes(), call)
 			if list != nil {
 				*list = append(*list, f)
 			}
@@ -160,6 +191,8 @@ func (l *Library) register(list *[]*Function, limit time.Duration) (*state, erro
 		ctx, cancel = context.WithTimeoutCause(ctx, limit, errors.New("FUNCTION LOAD timeout"))
 		defer cancel()
 	}
+	st.vm.SetMeter(meter)
+	defer st.vm.SetMeter(nil)
 	if _, err := st.vm.Run(ctx, l.proto); err != nil {
 		var raised *lua.Error
 		text := err.Error()
@@ -284,37 +317,5 @@ func (f Flags) Names() (names []string) {
 	return names
 }
 
-const (
-	// maxIdleStates is the maximum number of idle interpreters per library.
-	maxIdleStates = 8
-	// maxStateBytes is how much memory an interpreter may allocate over all its calls before it is
-	// replaced, because it is unknown how much of that memory the library retains.
-	maxStateBytes = 256 << 20
-)
-
 // HasIdleInterpreter reports whether a call can start without first running the library's code.
-func (f *Function) HasIdleInterpreter() bool {
-	f.library.mu.Lock()
-	defer f.library.mu.Unlock()
-	return len(f.library.idle) > 0
-}
-
-func (l *Library) acquire() (*state, error) {
-	l.mu.Lock()
-	if n := len(l.idle); n > 0 {
-		st := l.idle[n-1]
-		l.idle = l.idle[:n-1]
-		l.mu.Unlock()
-		return st, nil
-	}
-	l.mu.Unlock()
-	return l.register(nil, 0)
-}
-
-func (l *Library) release(st *state) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.idle) < maxIdleStates && st.vm.Used() < maxStateBytes {
-		l.idle = append(l.idle, st)
-	}
-}
+func (f *Function) HasIdleInterpreter() bool { return f.library.pool.has(f.library) }

@@ -89,6 +89,14 @@ func SHA(body []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
+// CompileBytes returns the memory to reserve while a script or library is compiled.
+func CompileBytes(code []byte) int {
+	if len(code) > MaxBytes {
+		return 0 // it is rejected first
+	}
+	return lua.CompileBytes(len(code))
+}
+
 // Compile compiles a script. The text of an error is Redis's error reply.
 func Compile(body []byte) (*Script, error) {
 	if len(body) > MaxBytes {

@@ -1,7 +1,6 @@
 package script
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -36,6 +35,14 @@ func (s *Set) Function(name []byte) *Function {
 
 // Count returns the number of functions.
 func (s *Set) Count() int { return len(s.functions) }
+
+// Bytes returns the sum of Library.Bytes.
+func (s *Set) Bytes() (n int) {
+	for _, l := range s.Libraries {
+		n += l.Bytes
+	}
+	return n
+}
 
 // NewSet returns a set of libraries, or Redis's error for a duplicate name.
 func NewSet(libraries []*Library) (*Set, error) { return new(Set).With(libraries, false) }
@@ -97,16 +104,4 @@ func (s *Set) remove(name string) (found bool) {
 	}
 	s.Libraries = slices.Delete(s.Libraries, i, i+1)
 	return true
-}
-
-// Compiled returns the set's library with this code, or compiles the code. The code has been
-// compiled before, so no time limit applies. After an error, the library has no functions.
-func (s *Set) Compiled(code []byte) (*Library, error) {
-	var header Library
-	if _, err := header.metadata(code); err == nil && s != nil {
-		if i, found := s.findLibrary(header.Name); found && bytes.Equal(s.Libraries[i].Code, code) {
-			return s.Libraries[i], nil
-		}
-	}
-	return compileLibrary(code, 0)
 }

@@ -15,18 +15,18 @@ const maxMemory = 1 << 30
 // the next script, because everything that scripts share is read-only.
 type state struct {
 	vm     *lua.VM
-	keys   *lua.Table // KEYS
+	keys   *lua.Table // KEYS; nil in the interpreter of a library
 	args   *lua.Table // ARGV
 	random lrand48
 	json   jsonSettings // settings of the shared cjson library
 	run    run
-	// functions holds the functions that a library has registered, by name.
-	functions map[string]*lua.Function
+	libraryState
 }
 
 // states pools idle interpreters, because creating one takes longer than running most scripts.
 var states = sync.Pool{New: func() any {
 	s := newState()
+	s.keys, s.args = s.vm.NewTable(0, 0), s.vm.NewTable(0, 0)
 	g := s.vm.Globals()
 	g.SetReadOnly(false)
 	g.SetString("KEYS", s.keys.Value())
@@ -68,7 +68,6 @@ func newState() *state {
 	}
 	s.vm.SetErrorHandler(errorHandler)
 	s.protect()
-	s.keys, s.args = s.vm.NewTable(0, 0), s.vm.NewTable(0, 0)
 	return s
 }
 

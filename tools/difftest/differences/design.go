@@ -211,7 +211,7 @@ var limits = []Difference{
 	},
 	{
 		Name:  "script cache",
-		Cairn: "A script loaded only by `EVAL` is evicted after 500 newer ones, as in Redis 7.4. The sources of all scripts are limited to an eighth of `maxmemory-clients`.",
+		Cairn: "A script loaded only by `EVAL` is evicted after 500 newer ones, as in Redis 7.4. The sources of all scripts, and those of all libraries, are limited to an eighth of `maxmemory-clients`.",
 		Note:  "The cache is bounded.",
 	},
 	{
@@ -263,6 +263,12 @@ var execution = []Difference{
 		Commands: "script|kill",
 		Cairn:    "`SCRIPT KILL` terminates all scripts that have run for `busy-reply-threshold` and rolls back their writes. A role change does the same after 5 seconds.",
 		Note:     "Redis cannot roll back a script.",
+	},
+	{
+		Name:     "library variables",
+		Commands: "fcall fcall_ro",
+		Cairn:    "Concurrent calls have separate copies of a library's local variables. A copy is discarded after an aborted call, and if all idle copies exceed a quarter of `maxmemory-clients`.",
+		Note:     "Functions run in parallel, and their memory is bounded. Keep state in keys.",
 	},
 	{
 		Name:     "script keys",

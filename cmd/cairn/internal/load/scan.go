@@ -270,7 +270,7 @@ func (s *scanner) functions(conn *wire.Conn) error {
 	} else if err != nil {
 		return err
 	}
-	libraries, err := rdb.LoadLibraries([]byte(v.Text))
+	libraries, err := rdb.LoadLibraries(nil, []byte(v.Text))
 	if err != nil {
 		return fmt.Errorf("FUNCTION DUMP: %w", err)
 	}

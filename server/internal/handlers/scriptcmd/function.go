@@ -47,7 +47,7 @@ func functionLoad(c *command.Ctx) {
 		}
 		replace = true
 	}
-	library, err := c.Node.Compile(c.Args[len(c.Args)-1])
+	library, err := c.Node.Compile(c.Args[len(c.Args)-1], &c.Memory)
 	if err != nil {
 		c.Out.Error(err.Error())
 		return
@@ -81,6 +81,10 @@ func encodeLibraries(set *script.Set) (text []byte) {
 func storeFunctions(c *command.Ctx, set *script.Set, text []byte) bool {
 	if id := c.Node.Replication.ReplicaWithoutFunctions(); id != "" {
 		c.Out.Error("ERR a replica runs a release that does not support functions: upgrade it first (" + id + ")")
+		return false
+	}
+	if err := c.Node.AdmitFunctions(set.Bytes()); err != nil {
+		c.Out.Error(err.Error())
 		return false
 	}
 	if err := c.Txn.SetLibraries(text); err != nil {
@@ -139,14 +143,19 @@ func functionRestore(c *command.Ctx) {
 		c.Out.Error("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
 		return
 	}
-	codes, err := rdb.LoadLibraries(c.Args[2])
+	codes, err := rdb.LoadLibraries(c.Txn, c.Args[2])
 	if err != nil {
 		c.Fail(err)
 		return
 	}
 	var more []*script.Library
+	size := 0
 	for _, code := range codes {
-		l, err := script.CompileLibrary(code)
+		l, err := c.Node.Compile(code, &c.Memory)
+		if err == nil {
+			size += l.Bytes
+			err = c.Node.AdmitFunctions(size) // before all of them are compiled
+		}
 		if err != nil {
 			c.Out.Error(err.Error())
 			return

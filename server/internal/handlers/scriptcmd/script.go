@@ -10,7 +10,10 @@ import (
 
 func eval(c *command.Ctx) {
 	if keys, args, ok := scriptArguments(c); ok {
-		s, err := c.Node.Scripts.Eval(c.Args[1], c.TimeLimit != nil)
+		s, err := c.Node.Scripts.Eval(c.Args[1], true)
+		if s == nil && c.TimeLimit == nil {
+			s, err = compile(c, c.Args[1], func(code []byte) (*script.Script, error) { return c.Node.Scripts.Eval(code, false) })
+		}
 		switch {
 		case s == nil && err == nil: // compiling may be slow
 			c.RunAgain()
@@ -55,8 +58,18 @@ func scriptArguments(c *command.Ctx) (keys, args [][]byte, ok bool) {
 	return rest[:n], rest[n:], true
 }
 
+// compile calls add, which compiles and caches code, with the memory that this needs.
+func compile(c *command.Ctx, code []byte, add func([]byte) (*script.Script, error)) (*script.Script, error) {
+	size := script.CompileBytes(code)
+	if err := c.Memory.Charge(size); err != nil {
+		return nil, err
+	}
+	defer c.Memory.Refund(size)
+	return add(code)
+}
+
 func scriptLoad(c *command.Ctx) {
-	s, err := c.Node.Scripts.Load(c.Args[2])
+	s, err := compile(c, c.Args[2], c.Node.Scripts.Load)
 	if err != nil {
 		c.Out.Error(err.Error())
 		return
