@@ -24,7 +24,7 @@ const (
 	scarceInput = 4 << 10
 	// minAccounted is the retained memory below which a connection is not accounted for.
 	minAccounted = 4 << 10
-	// workingMemory is the most that a command needs to work through a value of any size: the
+	// workingMemory is the memory that a command needs to work through a value of any size: the
 	// batches that it reads, and one part of its result with the buffers that commit it.
 	workingMemory = 4 * engine.PartBytes
 	// argumentMemory is the working memory per argument, for the lists of keys and elements.

@@ -15,8 +15,8 @@ type keysDeleteCmd struct {
 	keyScanFlags `embed:""`
 	Match        string `required:"" placeholder:"PATTERN" help:"Delete the keys that match this glob pattern, as in SCAN."`
 	DB           int    `name:"db" default:"0" help:"The database in which to delete."`
-	Rate         int64  `default:"50000" help:"The most keys to delete per second on each node; 0 is unlimited."`
-	ScanRate     int64  `default:"1000000" help:"The most keys to examine per second on each node; 0 is unlimited."`
+	Rate         int64  `default:"50000" help:"Maximum number of keys to delete per second on each node; 0 is unlimited."`
+	ScanRate     int64  `default:"1000000" help:"Maximum number of keys to examine per second on each node; 0 is unlimited."`
 	changeFlags  `embed:""`
 }
 

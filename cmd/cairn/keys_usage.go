@@ -59,9 +59,9 @@ type keysUsageCmd struct {
 	Match        string `placeholder:"PATTERN" help:"Count only the keys that match this glob pattern."`
 	Separator    string `default:":" help:"The text between the levels of a key name."`
 	Depth        int    `default:"3" help:"The number of levels to show."`
-	Top          int    `default:"20" help:"The most prefixes to list under each prefix. The others are merged into *."`
+	Top          int    `default:"20" help:"Maximum number of prefixes to list under each prefix. The others are merged into *."`
 	Exact        bool   `help:"Scan all keys instead of a sample."`
-	Rate         int64  `default:"1000000" help:"The most keys to examine per second on each node; 0 is unlimited."`
+	Rate         int64  `default:"1000000" help:"Maximum number of keys to examine per second on each node; 0 is unlimited."`
 	jsonFlag     `embed:""`
 }
 
