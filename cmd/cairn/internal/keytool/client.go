@@ -249,18 +249,18 @@ func (c *Client) routeWith(ctx context.Context, slot uint16, send func(wire.Hop)
 	if addr, err = c.primaryOf(slot); err != nil {
 		return v, "", err
 	}
-	const maxRedirects = 3
-	to := wire.Hop{Addr: addr}
-	for redirects := 0; ; redirects++ {
-		v, err = send(to)
-		next, redirected := v.Redirect(to.Addr)
-		if !redirected || redirects == maxRedirects {
-			return v, to.Addr, err
-		}
-		if to = next; !to.Ask {
+	router := wire.Router{MaxAttempts: 4, FollowAsk: true, OnRedirect: func(to wire.Hop) {
+		if !to.Ask {
 			_ = c.refresh(ctx) // only saves later redirections
 		}
-	}
+	}}
+	// send also returns a redirection as an error, which would stop the router.
+	v, _ = router.Do(ctx, addr, func(to wire.Hop) (reply wire.Value, _ error) {
+		addr = to.Addr
+		reply, err = send(to)
+		return reply, nil
+	})
+	return v, addr, err
 }
 
 // Do runs a command on the node that serves key. It repeats the command after a failure, so the
