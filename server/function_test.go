@@ -86,16 +86,16 @@ func loadLibrary(t *testing.T, c *wire.Conn, name, code string) wire.Value {
 
 // Keys and arguments that a function stores in its library must not alias the connection's buffer.
 func TestFunctionKeepsArguments(t *testing.T) {
-	mainDrivers(t, func(t *testing.T, s setup) {
-		c := start(t, s).dial()
-		loadLibrary(t, c, "l", `local kept = {}
+	t.Parallel()
+	// An event loop discards the variables of a call that it aborts for taking too long.
+	c := start(t, setup{portable: true}).dial()
+	loadLibrary(t, c, "l", `local kept = {}
 			redis.register_function('keep', function(keys, args) kept[#kept+1] = {keys[1], args} return 1 end)
 			redis.register_function('kept', function() return kept end)`)
-		expect(t, c, "FCALL keep 1 k1 first", ":1")
-		expect(t, c, "FCALL keep 1 k2 other", ":1")
-		do(t, c, "ECHO "+strings.Repeat("x", 100))
-		expect(t, c, "FCALL kept 0", do(t, c, "EVAL return{{'k1',{'first'}},{'k2',{'other'}}} 0"))
-	})
+	expect(t, c, "FCALL keep 1 k1 first", ":1")
+	expect(t, c, "FCALL keep 1 k2 other", ":1")
+	do(t, c, "ECHO "+strings.Repeat("x", 100))
+	expect(t, c, "FCALL kept 0", do(t, c, "EVAL return{{'k1',{'first'}},{'k2',{'other'}}} 0"))
 }
 
 func TestLibraryCodeRunsWithinMemory(t *testing.T) {
@@ -165,5 +165,30 @@ func TestLibraryVariablesAreBounded(t *testing.T) {
 	expect(t, c, "FUNCTION FLUSH", "+OK")
 	if n := srv.node.InterpreterBytes(); n != 0 {
 		t.Errorf("%d bytes are left after FUNCTION FLUSH", n)
+	}
+}
+
+// Code that a function loads counts as memory, even if only a nested function of it is kept.
+func TestLibraryKeepsLoadedCode(t *testing.T) {
+	t.Parallel()
+	c := startScarce(t, setup{}).dial()
+	loadLibrary(t, c, "l", `local kept = {}
+		redis.register_function('keep', function()
+			kept[#kept+1] = loadstring('return function() return "' .. ('x'):rep(5e4) .. '" end')()
+			return #kept
+		end)`)
+	for range 50 {
+		if v, err := c.Must("FCALL", "keep", "0"); err != nil || v.Int() > 40 { // 2 MiB in constants
+			t.Fatalf("got %s, %v, want a new interpreter", v, err)
+		}
+	}
+}
+
+// An error's value belongs to the interpreter, which the next script resets.
+func TestScriptRaisesItsArguments(t *testing.T) {
+	t.Parallel()
+	v, err := start(t, setup{}).dial().Do("EVAL", "ARGV.err = 'MY error' error(ARGV)", "0")
+	if err != nil || v.Code() != "MY" {
+		t.Errorf("got %s, %v, want the script's error", v, err)
 	}
 }

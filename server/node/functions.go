@@ -97,6 +97,12 @@ func (n *Node) Compile(code []byte, memory *budget.Account) (*script.Library, er
 	return n.functions.interpreters.Compile(code, memory)
 }
 
+// InspectLibrary returns the name and the functions of a stored library, which only running its code
+// reveals. The functions must not be called.
+func InspectLibrary(code []byte) (*script.Library, error) {
+	return script.NewInterpreters(nil).Recompile(code, noFunctions)
+}
+
 // CacheFunctions caches a set that has just been stored, so that Functions need not compile it
 // again.
 func (n *Node) CacheFunctions(set *script.Set) { n.functions.cache(n.Store.Libraries(), set) }

@@ -84,24 +84,9 @@ func (s *Scripts) Text(sha []byte) (text string, found bool) {
 	return k.text, true
 }
 
-// Eval returns the script with the given source and caches it, subject to LRU eviction. If
-// cachedOnly is set, it returns nil instead of compiling.
-func (s *Scripts) Eval(body []byte, cachedOnly bool) (*script.Script, error) {
-	if found := s.findText(body, false); found != nil || cachedOnly {
-		return found, nil
-	}
-	return s.compile(body, false)
-}
-
-// Load returns the script with the given source and caches it until Flush.
-func (s *Scripts) Load(body []byte) (*script.Script, error) {
-	if known := s.findText(body, true); known != nil {
-		return known, nil
-	}
-	return s.compile(body, true)
-}
-
-func (s *Scripts) compile(body []byte, keep bool) (*script.Script, error) {
+// Compile compiles a script and caches it: until Flush if keep is set, and otherwise subject to LRU
+// eviction.
+func (s *Scripts) Compile(body []byte, keep bool) (*script.Script, error) {
 	compiled, err := script.Compile(body) // may take a second, so mu is not held
 	if err != nil {
 		return nil, err
@@ -117,8 +102,9 @@ func (s *Scripts) find(sha []byte, keep bool) *script.Script {
 	return s.use(s.known[string(sha)], keep)
 }
 
-// findText is like find, but looks up a script by its source.
-func (s *Scripts) findText(body []byte, keep bool) *script.Script {
+// FindText returns the script with the given source, or nil. If keep is set, the script stays
+// cached until Flush.
+func (s *Scripts) FindText(body []byte, keep bool) *script.Script {
 	if len(body) > maxText {
 		return s.find([]byte(script.SHA(body)), keep)
 	}

@@ -18,30 +18,30 @@ func TestScriptsAreEvicted(t *testing.T) {
 	for i := range maxEvalScripts {
 		texts = append(texts, fmt.Sprint("return ", i))
 	}
-	kept, err := s.Load([]byte("return 'kept'"))
+	kept, err := s.Compile([]byte("return 'kept'"), true)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, text := range texts {
-		if found, err := s.Eval([]byte(text), true); found != nil || err != nil {
-			t.Fatalf("%.20q is cached before its first use: %v", text, err)
+		if s.FindText([]byte(text), false) != nil {
+			t.Fatalf("%.20q is cached before its first use", text)
 		}
-		first, err := s.Eval([]byte(text), false)
+		first, err := s.Compile([]byte(text), false)
 		if err != nil {
 			t.Fatal(err)
 		}
-		again, _ := s.Eval([]byte(text), true)
+		again := s.FindText([]byte(text), false)
 		if again != first || s.Find([]byte(first.SHA)) != first || s.Find([]byte(strings.ToUpper(first.SHA))) != first {
 			t.Fatalf("%.20q is not cached after its first use", text)
 		}
 		if i >= maxEvalScripts {
-			if gone, _ := s.Eval([]byte(texts[i-maxEvalScripts]), true); gone != nil {
+			if s.FindText([]byte(texts[i-maxEvalScripts]), false) != nil {
 				t.Fatalf("%.20q was not evicted", texts[i-maxEvalScripts])
 			}
 		}
 	}
-	if found, _ := s.Eval([]byte("return 'kept'"), true); found != kept {
-		t.Error("a script added by Load was evicted")
+	if s.FindText([]byte("return 'kept'"), false) != kept {
+		t.Error("a script added with keep was evicted")
 	}
 	if n, _ := s.CacheSize(); n != maxEvalScripts+1 || len(s.texts) != n {
 		t.Errorf("got %d cached scripts and %d texts", n, len(s.texts))

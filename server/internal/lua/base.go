@@ -263,7 +263,15 @@ func (t *Thread) load(source, name string) int {
 	if err != nil {
 		return t.Return(Nil, err.(*Error).Value)
 	}
+	p.setOwner(p)
 	return t.Return((&Function{proto: p, id: t.vm.nextID()}).Value())
+}
+
+func (p *Proto) setOwner(owner *Proto) {
+	p.owner = owner
+	for _, nested := range p.protos {
+		nested.setOwner(owner)
+	}
 }
 
 func coroutineCreate(t *Thread) int {

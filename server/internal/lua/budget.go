@@ -1,6 +1,9 @@
 package lua
 
-import "unsafe"
+import (
+	"cmp"
+	"unsafe"
+)
 
 // Sizes of the objects that scripts allocate, rounded up to Go's size classes.
 const (
@@ -246,8 +249,10 @@ func (w *marker) contents(v Value) {
 	case tagFunction:
 		f := (*Function)(v.ref)
 		w.bytes += functionBytes + 8*int64(len(f.upvalues))
-		if f.proto != nil && w.first(unsafe.Pointer(f.proto)) {
-			w.bytes += f.proto.bytes
+		if f.proto != nil {
+			if p := cmp.Or(f.proto.owner, f.proto); w.first(unsafe.Pointer(p)) {
+				w.bytes += p.bytes
+			}
 		}
 		for _, u := range f.upvalues {
 			if u.mark != w.vm.mark {

@@ -129,7 +129,10 @@ type Proto struct {
 	vararg    bool
 	argTable  bool // has the parameter arg, a table of the variable arguments
 	registers int
-	bytes     int64 // approximate memory use
+	bytes     int64 // approximate memory use, including that of nested functions
+	// owner is the top-level function of a chunk that a script has loaded. A nested function can
+	// outlive it, and then accounts for the chunk's memory.
+	owner *Proto
 
 	// Debug information for error messages.
 	chunk     string

@@ -27,7 +27,7 @@ func compile(source []byte, name string, levels int) (proto *Proto, err error) {
 			panic(r)
 		}
 	}()
-	p := &parser{lexer: lexer{source: source, chunk: ChunkName(name), line: 1}, levels: levels}
+	p := &parser{lexer: lexer{source: source, chunk: strings.Clone(ChunkName(name)), line: 1}, levels: levels}
 	b := p.open(0)
 	b.proto.vararg, b.canVararg = true, true
 	p.advance()

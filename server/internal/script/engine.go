@@ -69,19 +69,20 @@ func (s *Script) Run(ctx context.Context, host Host, keys, args [][]byte, out *r
 		clear(results)
 	}
 	st.vm.SetMeter(nil)
+	var cause error
+	if ctx.Err() != nil {
+		cause = context.Cause(ctx)
+	}
+	if err != nil && cause == nil { // before the release, because st owns the error's value
+		out.Error(s.errorText(err))
+	}
 	// An aborted call's writes are rolled back, but its changes to the library's variables are not.
-	aborted := s.library != nil && (ctx.Err() != nil || out.Incomplete())
-	if err == nil || !s.panicked(err, host) && !aborted {
+	aborted := s.library != nil && (cause != nil || out.Incomplete())
+	if (err == nil || !s.panicked(err, host)) && !aborted {
 		st.run.end()
 		s.release(st)
 	}
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	if err != nil {
-		out.Error(s.errorText(err))
-	}
-	return nil
+	return cause
 }
 
 // call runs the script in st. A function gets copies of keys and args, because it can store them in

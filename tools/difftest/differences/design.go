@@ -206,7 +206,7 @@ var limits = []Difference{
 	{
 		Name:     "script size",
 		Commands: "eval eval_ro script|load",
-		Cairn:    "A script is limited to 1 MiB, and fails with `not enough memory` when its values exceed 1 GiB. If it exceeds `maxmemory-clients` first, it is rolled back.",
+		Cairn:    "A script is limited to 1 MiB, and fails with `not enough memory` when its values exceed 1 GiB. If it exceeds `maxmemory-clients` first, it is rolled back. Compiling needs 16 times its size.",
 		Note:     "A script must not exhaust the memory of the process.",
 	},
 	{

@@ -67,15 +67,13 @@ func librariesOf(s *engine.Store) (codes [][]byte, err error) {
 type libraryNames struct {
 	libraries map[string]bool
 	functions map[string]string // the library of each function, by the name in lower case
-	// compiler is never started. Only running a library's code reveals its functions.
-	compiler node.Node
 	// unknown is why the names of a library in the set are missing. Any name may then conflict.
 	unknown error
 }
 
 // add records the names of a library, unless one of them is in use.
 func (n *libraryNames) add(code []byte) error {
-	l, err := n.compiler.Compile(code)
+	l, err := node.InspectLibrary(code)
 	switch {
 	case err != nil:
 		header, _, _ := bytes.Cut(code, []byte("\n"))

@@ -10,17 +10,15 @@ import (
 
 func eval(c *command.Ctx) {
 	if keys, args, ok := scriptArguments(c); ok {
-		s, err := c.Node.Scripts.Eval(c.Args[1], true)
-		if s == nil && c.TimeLimit == nil {
-			s, err = compile(c, c.Args[1], func(code []byte) (*script.Script, error) { return c.Node.Scripts.Eval(code, false) })
-		}
-		switch {
-		case s == nil && err == nil: // compiling may be slow
+		s := c.Node.Scripts.FindText(c.Args[1], false)
+		if s == nil && c.TimeLimit != nil { // compiling may be slow
 			c.RunAgain()
 			return
-		case err != nil:
-			c.Out.Error(err.Error())
-			return
+		}
+		if s == nil {
+			if s = compile(c, c.Args[1], false); s == nil {
+				return
+			}
 		}
 		c.RunScript(s, keys, args)
 	}
@@ -58,23 +56,28 @@ func scriptArguments(c *command.Ctx) (keys, args [][]byte, ok bool) {
 	return rest[:n], rest[n:], true
 }
 
-// compile calls add, which compiles and caches code, with the memory that this needs.
-func compile(c *command.Ctx, code []byte, add func([]byte) (*script.Script, error)) (*script.Script, error) {
+// compile compiles and caches a script, or replies with an error and returns nil.
+func compile(c *command.Ctx, code []byte, keep bool) (s *script.Script) {
 	size := script.CompileBytes(code)
-	if err := c.Memory.Charge(size); err != nil {
-		return nil, err
+	err := c.Memory.Charge(size)
+	if err == nil {
+		s, err = c.Node.Scripts.Compile(code, keep)
+		c.Memory.Refund(size)
 	}
-	defer c.Memory.Refund(size)
-	return add(code)
+	if err != nil {
+		c.Out.Error(err.Error())
+	}
+	return s
 }
 
 func scriptLoad(c *command.Ctx) {
-	s, err := compile(c, c.Args[2], c.Node.Scripts.Load)
-	if err != nil {
-		c.Out.Error(err.Error())
-		return
+	s := c.Node.Scripts.FindText(c.Args[2], true)
+	if s == nil {
+		s = compile(c, c.Args[2], true)
 	}
-	c.Out.BulkString(s.SHA)
+	if s != nil {
+		c.Out.BulkString(s.SHA)
+	}
 }
 
 func scriptExists(c *command.Ctx) {
