@@ -1,6 +1,7 @@
 package search
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -38,7 +39,11 @@ func (x *run) read(name []byte, loader *source.Loader) (doc stored, err error) {
 		return stored{}, nil
 	}
 	if err == nil && doc.found && loader != nil {
-		doc.row, err = loader.Load(t, k)
+		limit := min(cmp.Or(x.limits.MaxBytes, source.MaxBytes), source.MaxBytes)
+		doc.row, err = loader.LoadWithin(t, k, int(limit))
+		if limit < source.MaxBytes && errors.Is(err, source.ErrTooLarge) {
+			err = x.memory.Exceeded()
+		}
 	}
 	return doc, err
 }

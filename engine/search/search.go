@@ -200,8 +200,18 @@ func (x *searchRun) fill(h *Hit, row expr.Row) {
 // hitBytes is the size of the Hit struct.
 const hitBytes = 136
 
+func (h *Hit) bytes() int { return hitBytes + len(h.Key) + len(h.SortKey.Str) + h.Fields.Bytes() }
+
+// Bytes estimates the memory of the hits.
+func (res *Result) Bytes() (n int) {
+	for i := range res.Hits {
+		n += res.Hits[i].bytes()
+	}
+	return n
+}
+
 func (x *searchRun) account(h *Hit) error {
-	bytes := int64(hitBytes + len(h.Key) + len(h.SortKey.Str) + h.Fields.Bytes())
+	bytes := int64(h.bytes())
 	x.bytes += bytes
 	return x.memory.Charge(bytes)
 }

@@ -58,14 +58,16 @@ func (c *Ctx) RunSearch(work SearchWork) {
 	}
 	var err error
 	var took time.Duration
+	memory, request := c.searchMemory()
 	c.outcome = Searching
 	c.Await(func(ctx context.Context) {
 		start := time.Now()
-		err = work.metered(ctx, n, caller, out)
+		err = work.metered(memory.Start(ctx), n, caller, out, request)
 		took = time.Since(start)
 		err = explainSearchError(n, query, query && ctx.Err() != nil, err)
 	}, func(c *Ctx) {
 		c.outcome = Replied
+		memory.Give()
 		reply := len(c.Out.Buf)
 		replySearch(c, out, err)
 		failed := reply < len(c.Out.Buf) && c.Out.Buf[reply] == '-'
@@ -90,17 +92,36 @@ func (s *Session) AbandonQuery() {
 	}
 }
 
-// metered is call with an account of its own, because the session's belongs to another goroutine.
-func (w SearchWork) metered(ctx context.Context, n *node.Node, caller searchnet.Caller, out *resp.Writer) error {
-	account := new(budget.Account)
-	account.Open(n.ClientMemory)
-	defer account.Close()
-	account.Begin(budget.Final)
-	out.Meter = account
-	err := w.call(ctx, caller, out)
-	if lacking, _ := account.End(); lacking > 0 {
-		return errors.New(MemoryError(n, lacking))
+// searchMemory returns an account for the work, because the session's belongs to another goroutine,
+// and the size of the handler's copy of the request. A large request passes on its reservation, so
+// that no further one is read while the copy waits.
+func (c *Ctx) searchMemory() (memory *budget.Task, request int) {
+	const argumentBytes = 32
+	for _, arg := range c.Args {
+		request += argumentBytes + len(arg)
 	}
+	memory = c.Memory.NewTask()
+	if request > budget.Small && len(c.Out.Buf) <= budget.Small {
+		memory.Take()
+	}
+	return memory, request
+}
+
+// metered is call with the account in ctx, which afterwards holds only the reply.
+func (w SearchWork) metered(ctx context.Context, n *node.Node, caller searchnet.Caller, out *resp.Writer, request int) error {
+	memory := budget.TaskOf(ctx)
+	out.Meter = memory
+	err := memory.Charge(request)
+	if err == nil {
+		err = cmp.Or(w.call(ctx, caller, out), memory.Err())
+	}
+	if lacking := memory.Lacking(); lacking > 0 {
+		err = errors.New(MemoryError(n, lacking))
+	}
+	if err != nil {
+		out.Buf = nil
+	}
+	memory.End(cap(out.Buf))
 	return err
 }
 

@@ -19,7 +19,7 @@ const defaultSearchMemory = 64 << 20
 func (n *Node) newSearch(memory int64) {
 	n.Search = searchnet.New(searchnet.Options{
 		Config: n.Config, Cluster: n.Cluster, FS: n.fs, Host: searchHost{n}, Logger: n.Logger,
-		Memory: cmp.Or(memory, n.Config.SearchMemory(), defaultSearchMemory),
+		Memory: cmp.Or(memory, n.Config.SearchMemory(), defaultSearchMemory), ClientMemory: n.ClientMemory,
 	})
 }
 

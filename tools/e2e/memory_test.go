@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -85,6 +86,9 @@ func (m *limitedNode) check(after string, start time.Time) {
 	m.t.Logf("%5.1f s, peak %d MiB: %s", time.Since(start).Seconds(), u.PeakRSS>>20, after)
 }
 
+// tooLarge matches the errors for a request that can never fit.
+var tooLarge = regexp.MustCompile(`OOM the request needs more than|needs more memory than search-memory|exceeds? \d+ bytes`)
+
 func (m *limitedNode) run(w memoryWorkload) {
 	if strings.Contains(w.text, "PAYLOAD") {
 		v, err := m.Do("DUMP", "list:0")
@@ -94,7 +98,9 @@ func (m *limitedNode) run(w memoryWorkload) {
 		m.data.payload = v.Text
 	}
 	errs := make([]error, memoryClients)
-	if w.tooLarge {
+	if w.once {
+		errs = errs[:1]
+	} else if w.tooLarge {
 		errs = errs[:2]
 	}
 	start := time.Now()
@@ -114,7 +120,7 @@ func (m *limitedNode) run(w memoryWorkload) {
 	m.check(w.text, start)
 	for _, err := range errs {
 		// The first label query starts building the index, and may have to be repeated.
-		rejected := wire.IsReply(err, "TRYAGAIN") || strings.Contains(fmt.Sprint(err), "OOM the request needs more than")
+		rejected := wire.IsReply(err, "TRYAGAIN") || tooLarge.MatchString(fmt.Sprint(err))
 		if err != nil && (!w.tooLarge || !rejected) {
 			m.t.Errorf("got %v, want a reply", err)
 			break

@@ -4,7 +4,9 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -16,8 +18,8 @@ import (
 
 // memoryWorkload is a line of testdata/memory.txt, which describes the format.
 type memoryWorkload struct {
-	text            string
-	short, tooLarge bool
+	text                  string
+	short, once, tooLarge bool
 }
 
 func readMemoryWorkloads(t *testing.T) (list []memoryWorkload) {
@@ -28,6 +30,7 @@ func readMemoryWorkloads(t *testing.T) (list []memoryWorkload) {
 	for line := range strings.Lines(string(text)) {
 		if w := (memoryWorkload{text: strings.TrimSpace(line)}); w.text != "" && w.text[0] != '#' {
 			w.text, w.short = strings.CutPrefix(w.text, "! ")
+			w.text, w.once = strings.CutPrefix(w.text, "1 ")
 			w.text, w.tooLarge = strings.CutPrefix(w.text, "? ")
 			list = append(list, w)
 		}
@@ -40,12 +43,15 @@ func readMemoryWorkloads(t *testing.T) (list []memoryWorkload) {
 type memoryData struct {
 	memory  int
 	value   string
+	text    string
 	payload string
+	cursors [memoryClients]int // the last integer in each client's latest reply
 }
 
 const (
 	memoryClients = 50
 	nameBytes     = 1000
+	vocabulary    = 20_000
 )
 
 func newMemoryData(memory int) *memoryData {
@@ -54,7 +60,11 @@ func newMemoryData(memory int) *memoryData {
 	for i := range value {
 		value[i] = letters[rng.IntN(len(letters))]
 	}
-	return &memoryData{memory: memory, value: string(value)}
+	var text []byte
+	for len(text) < len(value)/4 {
+		text = fmt.Appendf(text, "w%d ", rng.IntN(1+rng.IntN(vocabulary)))
+	}
+	return &memoryData{memory: memory, value: string(value), text: string(text)}
 }
 
 // expand returns the number of groups of arguments that a word stands for, and a function that
@@ -85,6 +95,22 @@ func (d *memoryData) expand(word string, client int) (groups int, group func(i i
 		switch word {
 		case "VALUE":
 			return []string{d.value}
+		case "TEXT":
+			return []string{d.text}
+		case "QUERY":
+			return []string{strings.Join(strings.Fields(d.text[:60_000]), "|")}
+		case "LINE":
+			return []string{d.text[rand.IntN(len(d.text)-nameBytes):][:nameBytes/5]}
+		case "NAME":
+			return []string{d.value[rand.IntN(len(d.value)-nameBytes):][:nameBytes]}
+		case "PAGE":
+			return []string{d.value[rand.IntN(len(d.value)/2):][:len(d.value)/64]}
+		case "VECTOR":
+			return []string{randomVector(32)}
+		case "LONGVECTOR":
+			return []string{randomVector(1 << 15)}
+		case "CURSOR":
+			return []string{strconv.Itoa(d.cursors[client])}
 		case "HUGE":
 			return []string{strings.Repeat("x", d.memory/2)}
 		case "PAYLOAD":
@@ -100,12 +126,32 @@ func (d *memoryData) expand(word string, client int) (groups int, group func(i i
 		case "ALL", "-ALL":
 			return []string{strings.Replace(word, "ALL", strconv.Itoa(memoryClients*n), 1)}
 		}
-		return []string{strings.NewReplacer("@", strconv.Itoa(client), "~", " ").Replace(word)}
+		return []string{strings.NewReplacer("@", strconv.Itoa(client), "~", " ", "%", "@").Replace(word)}
 	}
 }
 
-// do sends one command and discards its reply. It returns the first error in the reply, if any.
-func (d *memoryData) do(c *wire.Conn, command string, client int) error {
+func randomVector(dim int) string {
+	blob := make([]byte, 0, 4*dim)
+	for range dim {
+		blob = binary.LittleEndian.AppendUint32(blob, math.Float32bits(rand.Float32()))
+	}
+	return string(blob)
+}
+
+// do sends a command, as often as it asks for. It returns the first error in a reply, if any.
+func (d *memoryData) do(c *wire.Conn, command string, client int) (err error) {
+	times := 1
+	if _, err := fmt.Sscanf(command, "%dx ", &times); err == nil {
+		_, command, _ = strings.Cut(command, " ")
+	}
+	for i := 0; i < times && err == nil; i++ {
+		err = d.send(c, strings.ReplaceAll(command, "#", strconv.Itoa(i)), client)
+	}
+	return err
+}
+
+// send sends one command and discards its reply.
+func (d *memoryData) send(c *wire.Conn, command string, client int) error {
 	words, count := strings.Fields(command), 0
 	for _, word := range words {
 		groups, group := d.expand(word, client)
@@ -125,11 +171,11 @@ func (d *memoryData) do(c *wire.Conn, command string, client int) error {
 	if err := c.Flush(); err != nil {
 		return err
 	}
-	return discardReply(c.Reader())
+	return discardReply(c.Reader(), &d.cursors[client])
 }
 
-// discardReply reads a RESP2 reply without retaining it.
-func discardReply(r *bufio.Reader) (first error) {
+// discardReply reads a RESP2 reply and retains only its last integer.
+func discardReply(r *bufio.Reader, integer *int) (first error) {
 	for values := 1; values > 0; values-- {
 		line, err := r.ReadSlice('\n')
 		if err != nil {
@@ -140,6 +186,8 @@ func discardReply(r *bufio.Reader) (first error) {
 		switch {
 		case line[0] == '-':
 			first = cmp.Or[error](first, wire.ReplyError(text))
+		case line[0] == ':':
+			*integer = n
 		case line[0] == '*':
 			values += max(n, 0)
 		case line[0] == '$' && n >= 0:

@@ -40,6 +40,8 @@ type Env struct {
 	TempDir string  // for spill files; created on first use. If it is empty, spilling is an error
 	Disk    int64   // bytes that one step may spill; 0 means 4 GiB
 	FS      vfs.FS  // nil means vfs.Default
+	// RowBytes limits a row that APPLY or REDUCE has extended; 0 means 64 MiB.
+	RowBytes int
 	// DiskFull, unless it is nil, reports whether spilling must stop for lack of disk space.
 	DiskFull func() bool
 }
@@ -92,6 +94,9 @@ func newRun(steps []step, e Env, inMemory bool) *run {
 	if e.Memory <= 0 {
 		r.env.Memory = 16 << 20
 	}
+	if e.RowBytes <= 0 {
+		r.env.RowBytes = defaultRowBytes
+	}
 	if e.Disk <= 0 {
 		r.env.Disk = 4 << 30
 	}
@@ -119,7 +124,7 @@ func newRun(steps []step, e Env, inMemory bool) *run {
 		}
 	}
 	r.env.Memory /= max(1, buffering)
-	r.own = ownBytes / max(1, buffering)
+	r.own = int(min(ownBytes, r.env.Budget.Limit/ownShare)) / max(1, buffering)
 	return r
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -408,4 +409,30 @@ func FuzzPipeline(f *testing.F) {
 			t.Fatalf("with spilling:\n%s\nwithout:\n%s", got, want)
 		}
 	})
+}
+
+func TestMergesOfLargeRowsAreNarrow(t *testing.T) {
+	s := newRun(nil, spilling(100<<10), false).newSpill(orderBy(nil), math.MaxInt)
+	defer s.close()
+	const runs = 5
+	for i := range runs {
+		row := expr.Row{{Value: expr.NumberValue(float64(-i))}, {Value: expr.StringValue(strings.Repeat("x", ownBytes))}}
+		if err := s.write(t.Context(), fromRows([]expr.Row{row})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	written, next := s.size, 1-runs
+	rows, err := s.finish(t.Context(), nil)
+	if err != nil || s.size <= 2*written {
+		t.Fatalf("%d bytes became %d, want several merges (%v)", written, s.size, err)
+	}
+	err = each(t.Context(), rows, func(row expr.Row) error {
+		if row[0].Value.Num == float64(next) {
+			next++
+		}
+		return nil
+	})
+	if err != nil || next != 1 {
+		t.Errorf("the rows are in order up to %d (%v)", next, err)
+	}
 }

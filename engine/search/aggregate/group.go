@@ -122,23 +122,23 @@ func (t *groupTable) addRow(ctx context.Context, row expr.Row) error {
 			return fmt.Errorf("ERR GROUPBY expands one row into more than %d groups", maxExpansion)
 		}
 	}
-	if err := t.step.checkRetained(row); err != nil {
+	if err := t.step.checkRetained(row, t.env.RowBytes); err != nil {
 		return err
 	}
 	return t.expand(ctx, row, 0)
 }
 
-// checkRetained limits each reducer that retains values to an equal share of maxRowBytes, because
+// checkRetained limits each reducer that retains values to an equal share of rowBytes, because
 // the summary of a group is one record however often it is spilled.
-func (g *groupStep) checkRetained(row expr.Row) error {
+func (g *groupStep) checkRetained(row expr.Row, rowBytes int) error {
 	for _, r := range g.reducers {
 		if r.kind != reduceDistinct && r.kind != reduceList && r.kind != reduceFirst && r.kind != reduceSample {
 			continue
 		}
 		v, _ := row[1:].Get(r.property)
 		rank, _ := row[1:].Get(r.by.name)
-		if v.Bytes()+rank.Bytes()+row[0].Value.Bytes() > maxRowBytes/len(g.reducers)/max(1, r.size) {
-			return fmt.Errorf("ERR REDUCE could make a row larger than %d bytes", maxRowBytes)
+		if v.Bytes()+rank.Bytes()+row[0].Value.Bytes() > rowBytes/len(g.reducers)/max(1, r.size) {
+			return fmt.Errorf("ERR REDUCE could make a row larger than %d bytes", rowBytes)
 		}
 	}
 	return nil

@@ -61,7 +61,7 @@ func (s *sortStep) partial(in Source, r *run) Source {
 		}
 		so.trim()
 		sorted, err := so.finish(ctx, so.rows)
-		so.rows = nil
+		so.rows, so.worst = nil, nil
 		header := expr.Row{{Value: expr.NumberValue(float64(so.seen))}}
 		return stream{next: func(ctx context.Context) (row expr.Row, _ bool, _ error) {
 			if header == nil {

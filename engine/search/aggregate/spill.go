@@ -32,10 +32,11 @@ type spill struct {
 	ordering
 	needed int // the number of rows
 
-	file vfs.File
-	path string // only if the file could not be unlinked, as on Windows
-	size int64
-	runs []extent
+	file   vfs.File
+	path   string // only if the file could not be unlinked, as on Windows
+	size   int64
+	runs   []extent
+	widest int // the size of the largest row in a run
 }
 
 func (r *run) newSpill(o ordering, needed int) spill {
@@ -96,7 +97,9 @@ func (s *spill) write(ctx context.Context, rows Source) error {
 		return nil
 	}
 	err := each(ctx, window{count: s.needed}.apply(rows), func(row expr.Row) error {
-		if buffer = appendRow(buffer, row); len(buffer) < bufferSize {
+		before := len(buffer)
+		buffer = appendRow(buffer, row)
+		if s.widest = max(s.widest, len(buffer)-before); len(buffer) < bufferSize {
 			return nil
 		}
 		return flush()
@@ -120,14 +123,24 @@ func (s *spill) finish(ctx context.Context, last []expr.Row) (Source, error) {
 	if len(s.runs) == 0 {
 		return fromRows(last), nil
 	}
-	for len(s.runs) > fanIn {
-		merged := merge(s.take(min(fanIn, len(s.runs)-fanIn+1)), s.ordering)
+	// A merge holds a row of each run, and a cursor can keep the last merge open for minutes.
+	width, lastWidth := max(s.runsWithin(s.maxBytes), 2), max(s.runsWithin(s.own), 1)
+	for len(s.runs) > lastWidth {
+		merged := merge(s.take(min(width, len(s.runs)-lastWidth+1)), s.ordering)
 		if err := s.write(ctx, merged); err != nil {
 			return nil, err
 		}
 	}
 	all := merge(append(s.take(len(s.runs)), fromRows(last)), s.ordering)
 	return window{count: s.needed}.apply(all), nil
+}
+
+// runsWithin returns the number of runs that one merge can read in this many bytes.
+func (s *spill) runsWithin(bytes int) int {
+	if s.widest <= bufferSize {
+		return fanIn
+	}
+	return min(bytes/s.widest, fanIn)
 }
 
 // take removes the n oldest runs, and returns their rows.
@@ -204,6 +217,9 @@ func (d *decoder) next(context.Context) (expr.Row, bool, error) {
 	for i := range row {
 		row[i].Name = string(d.bytes(d.count()))
 		row[i].Value = d.value()
+	}
+	if cap(d.scratch) > bufferSize {
+		d.scratch = nil
 	}
 	if d.err != nil {
 		return nil, false, spillError(d.err)

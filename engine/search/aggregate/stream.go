@@ -175,8 +175,8 @@ func hasPosition(row expr.Row) bool { return len(row) > 0 }
 // result.
 func interleave(shards []Source) Source { return merge(shards, orderBy(nil)) }
 
-// maxRowBytes limits a row that APPLY has extended.
-const maxRowBytes = 64 << 20
+// defaultRowBytes is the default of Env.RowBytes.
+const defaultRowBytes = 64 << 20
 
 // compute is APPLY, or FILTER if it has no name.
 type compute struct {
@@ -184,18 +184,19 @@ type compute struct {
 	as   string
 }
 
-func (c *compute) run(in Source, _ *run) Source {
+func (c *compute) run(in Source, r *run) Source {
 	var current expr.Row
 	get := func(name string) (expr.Value, bool) { return current[1:].Get(name) }
 	return transform(in, func(row expr.Row) (expr.Row, bool, error) {
 		current = row
 		v, err := c.expr.Eval(get)
+		current = nil // an idle cursor must not retain it
 		if err != nil || c.as == "" {
 			return row, v.Truthy(), err
 		}
 		row = row.Set(c.as, v)
-		if v.Kind != expr.Number && row.Bytes() > maxRowBytes {
-			return nil, false, fmt.Errorf("ERR APPLY makes a row larger than %d bytes", maxRowBytes)
+		if v.Kind != expr.Number && row.Bytes() > r.env.RowBytes {
+			return nil, false, fmt.Errorf("ERR APPLY makes a row larger than %d bytes", r.env.RowBytes)
 		}
 		return row, true, nil
 	})

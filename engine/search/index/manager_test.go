@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -427,4 +428,14 @@ func TestManyIndexes(t *testing.T) {
 	if s := n.m.Stats(); s.Indexes != indexes || s.Docs != indexes/100 || s.Indexed > 0 || s.MemoryBytes > memory/8 {
 		t.Errorf("got %+v", s)
 	}
+}
+
+// Whether a document is indexed does not depend on the limit of a worker.
+func TestDocumentsBeyondAWorkersLimit(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2 * maxWorkers))
+	n := newNode(t, Options{Memory: minMemory})
+	n.define(0, "i", plain)
+	n.fill(0, 100, strings.Repeat("word ", minMemory/workerShare/5))
+	n.fill(100, 200, "small")
+	n.wantAnalyzed(200)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,6 +28,9 @@ const (
 	// keysPerWorker is the number of keys for which another goroutine is worthwhile.
 	keysPerWorker = 16
 	maxWorkers    = 8
+	// workerShare is the divisor of Options.Memory for the values that all workers analyze at once.
+	// Analysis takes many times their size, so a larger document is analyzed alone.
+	workerShare = 32
 )
 
 // notLagging makes background work take short turns.
@@ -99,6 +103,7 @@ type difference struct {
 	doc     uint32
 	new     *schema.Document // the document to add, or nil
 	failure error            // why the key cannot be indexed
+	large   bool             // the key exceeds a worker's limit, and has not been compared
 }
 
 // refresh handles at least the first of some distinct keys, and returns how many.
@@ -121,6 +126,10 @@ func (f *follower) compare(ix *index, names []string) ([]difference, error) {
 	differences := make([]difference, len(names))
 	errs := make([]error, max(1, min(runtime.GOMAXPROCS(0)/2, maxWorkers, len(names)/keysPerWorker)))
 	f.txn(len(errs) - 1)
+	limit := source.MaxBytes
+	if len(errs) > 1 {
+		limit = min(f.m.share(workerShare)/len(errs), limit)
+	}
 	var next, bytes atomic.Int64
 	work := func(worker int) {
 		defer guard.Recover(&errs[worker])
@@ -131,7 +140,7 @@ func (f *follower) compare(ix *index, names []string) ([]difference, error) {
 			}
 			var size int
 			differences[i].name = names[i]
-			size, errs[worker] = differences[i].compute(f.txns[worker], ix, readers)
+			size, errs[worker] = differences[i].compute(f.txns[worker], ix, readers, limit)
 			if bytes.Add(int64(size)) >= batchBytes || time.Now().After(deadline) {
 				return
 			}
@@ -143,11 +152,18 @@ func (f *follower) compare(ix *index, names []string) ([]difference, error) {
 	}
 	work(0)
 	wg.Wait()
-	return differences[:min(int(next.Load()), len(names))], errors.Join(errs...)
+	differences = differences[:min(int(next.Load()), len(names))]
+	err := errors.Join(errs...)
+	if i := slices.IndexFunc(differences, func(d difference) bool { return d.large }); i >= 0 && err == nil {
+		differences = differences[:i+1]
+		differences[i] = difference{name: names[i]}
+		_, err = differences[i].compute(f.txns[0], ix, readers, source.MaxBytes)
+	}
+	return differences, err
 }
 
 // compute compares a key with its document, and returns the size of its indexed values.
-func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader) (size int, err error) {
+func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader, limit int) (size int, err error) {
 	key := []byte(d.name)
 	var fingerprint uint64
 	for i := len(readers) - 1; i >= 0 && d.old == nil; i-- {
@@ -168,8 +184,11 @@ func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader)
 		d.old = nil
 		return 0, nil
 	}
-	raw, exists, err := extract(t, ix, key)
+	raw, exists, err := extract(t, ix, key, limit)
 	switch {
+	case errors.Is(err, source.ErrTooLarge) && limit < source.MaxBytes:
+		d.large = true
+		return batchBytes, nil
 	case errors.Is(err, source.ErrTooLarge), errors.Is(err, engine.ErrCorrupt):
 		d.failure = err
 		return 0, nil
@@ -193,11 +212,11 @@ func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader)
 	return size, nil
 }
 
-func extract(t *engine.Txn, ix *index, key []byte) (schema.Raw, bool, error) {
+func extract(t *engine.Txn, ix *index, key []byte, limit int) (schema.Raw, bool, error) {
 	k := engine.Key{Slot: keys.Slot(key), DB: ix.physical, Name: key}
 	t.Lock([]uint16{k.Slot}, false)
 	defer t.Discard()
-	return source.Extract(t, k, ix.schema)
+	return source.ExtractWithin(t, k, ix.schema, limit)
 }
 
 // apply replaces a key's document, in one step for views.

@@ -9,6 +9,9 @@ import (
 // ErrMemory means that a query exceeds the limit of its Account.
 var ErrMemory = errors.New("the query needs more memory than search-memory allows")
 
+// ErrContended is the ErrMemory of a query that might fit if it ran alone.
+var ErrContended = fmt.Errorf("%w while other queries and cursors hold theirs", ErrMemory)
+
 // ownBytes is the memory that a query may use regardless of others, so that a large query can't
 // make the small ones fail.
 const ownBytes = 1 << 20
@@ -35,11 +38,16 @@ func (a *Account) Charge(bytes int64) error {
 	case bytes <= 0 || a.Limit <= 0:
 		return nil
 	case a.bytes > a.Limit:
-		return fmt.Errorf("%w (%d bytes); ask for fewer results, fields or terms", ErrMemory, a.Limit)
+		return a.Exceeded()
 	case all > a.Limit:
-		return fmt.Errorf("%w while other queries and cursors hold theirs (%d bytes for all)", ErrMemory, a.Limit)
+		return fmt.Errorf("%w (%d bytes for all)", ErrContended, a.Limit)
 	}
 	return nil
+}
+
+// Exceeded returns the error for a query that needs more than Limit.
+func (a *Account) Exceeded() error {
+	return fmt.Errorf("%w (%d bytes); ask for fewer results, fields or terms", ErrMemory, a.Limit)
 }
 
 // Refund subtracts from the memory in use.

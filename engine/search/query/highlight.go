@@ -15,7 +15,7 @@ import (
 const maxMarkupBytes = 1 << 20
 
 // span is a word of a value. hit numbers the distinct matching words from 1, and is 0 for others.
-type span struct{ start, end, hit int }
+type span struct{ start, end, hit int32 }
 
 // fragment is a range of spans.
 type fragment struct{ from, to, score int }
@@ -28,7 +28,7 @@ func (q *Query) Highlight(field int, value string, h *HighlightOptions, s *Summa
 	if field < 0 || field >= len(q.schema.Fields) || q.schema.Fields[field].Type != schema.Text || h == nil && s == nil {
 		return value
 	}
-	m := marker{matches: q.wordMatcher(field), hits: make(map[string]int), summary: s, budget: maxMarkupBytes}
+	m := marker{matches: q.wordMatcher(field), hits: make(map[string]int32), summary: s, budget: maxMarkupBytes}
 	if h != nil {
 		if m.open, m.end = h.Open, h.Close; m.open == "" && m.end == "" {
 			m.open, m.end = "<b>", "</b>"
@@ -85,7 +85,7 @@ func (q *Query) wordMatcher(field int) func(word []byte) bool {
 func bestFragments(words []span, count, length int) []fragment {
 	length = min(length, len(words))
 	var fragments []fragment
-	seen := make(map[int]bool)
+	seen := make(map[int32]bool)
 	for i, free := 0, 0; i < len(words); i++ {
 		if words[i].hit == 0 {
 			continue
@@ -118,7 +118,7 @@ func bestFragments(words []span, count, length int) []fragment {
 // marker builds the result of Highlight.
 type marker struct {
 	matches   func(word []byte) bool
-	hits      map[string]int // the values of span.hit
+	hits      map[string]int32 // the values of span.hit
 	open, end string
 	summary   *SummarizeOptions
 	budget    int // bytes of markup that may still be added
@@ -166,22 +166,32 @@ func (m *marker) appendText(dst, value []byte) []byte {
 	return dst
 }
 
-// split returns the words of value.
+// split returns the words of value. Without a summary, it returns only those that can be marked.
 func (m *marker) split(value []byte) (words []span) {
+	const countAbove = 64 << 10 // the bytes of a value for which growing words would be expensive
 	var t text.Tokenizer
+	if m.summary != nil && len(value) > countAbove {
+		count := 0
+		for t.Reset(value); t.Next(); {
+			count++
+		}
+		words = make([]span, 0, count)
+	}
 	for t.Reset(value); t.Next(); {
 		hit := m.hits[string(t.Word)]
 		if hit == 0 && m.matches(t.Word) {
-			hit = len(m.hits) + 1
+			hit = int32(len(m.hits) + 1)
 			m.hits[string(t.Word)] = hit
 		}
-		words = append(words, span{t.Start, t.End, hit})
+		if m.summary != nil || hit != 0 && len(words)*(len(m.open)+len(m.end)) <= m.budget {
+			words = append(words, span{int32(t.Start), int32(t.End), hit})
+		}
 	}
 	return words
 }
 
 // appendMarked appends value[from:], which contains words.
-func (m *marker) appendMarked(dst, value []byte, from int, words []span) []byte {
+func (m *marker) appendMarked(dst, value []byte, from int32, words []span) []byte {
 	for _, w := range words {
 		if w.hit == 0 || m.budget < len(m.open)+len(m.end) {
 			continue

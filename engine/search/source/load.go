@@ -100,11 +100,16 @@ func (l *Loader) add(c column) {
 // Load returns the selected values that the key has. The row is empty if the key is absent or has
 // another type.
 func (l *Loader) Load(t *engine.Txn, k engine.Key) (expr.Row, error) {
+	return l.LoadWithin(t, k, MaxBytes)
+}
+
+// LoadWithin is Load with a lower limit than MaxBytes.
+func (l *Loader) LoadWithin(t *engine.Txn, k engine.Key, limit int) (expr.Row, error) {
 	switch l.on {
 	case schema.OnHash:
-		return l.loadHash(t, k)
+		return l.loadHash(t, k, budget(limit))
 	case schema.OnJSON:
-		return l.loadJSON(t, k)
+		return l.loadJSON(t, k, budget(limit))
 	}
 	return nil, nil
 }
@@ -113,12 +118,12 @@ func text(s string) expr.Value { return expr.Value{Kind: expr.String, Str: s} }
 
 func number(f float64) expr.Value { return expr.Value{Kind: expr.Number, Num: f} }
 
-func (l *Loader) loadHash(t *engine.Txn, k engine.Key) (expr.Row, error) {
+func (l *Loader) loadHash(t *engine.Txn, k engine.Key, left budget) (expr.Row, error) {
 	h, ok, err := openHash(t, k)
 	if !ok {
 		return nil, err
 	}
-	row, left := make(expr.Row, 0, len(l.columns)), budget(MaxBytes)
+	row := make(expr.Row, 0, len(l.columns))
 	for i := range l.columns {
 		c := &l.columns[i]
 		stored, found, err := h.Get(c.field)
@@ -152,8 +157,8 @@ func (l *Loader) loadHash(t *engine.Txn, k engine.Key) (expr.Row, error) {
 	return row, err
 }
 
-func (l *Loader) loadJSON(t *engine.Txn, k engine.Key) (expr.Row, error) {
-	var d jsonReader
+func (l *Loader) loadJSON(t *engine.Txn, k engine.Key, left budget) (expr.Row, error) {
+	d := jsonReader{left: left}
 	if ok, err := d.open(t, k); !ok {
 		return nil, err
 	}

@@ -41,32 +41,37 @@ func (b *budget) spend(bytes int) bool {
 // Extract returns the inputs of s from the key k. ok is false if the key is absent, has expired or
 // has another type. Background readers should call t.SetNoTouch, so that eviction ignores the read.
 func Extract(t *engine.Txn, k engine.Key, s *schema.Schema) (r schema.Raw, ok bool, err error) {
-	return extract(t, k, s, s.Inputs())
+	return ExtractWithin(t, k, s, MaxBytes)
+}
+
+// ExtractWithin is Extract with a lower limit than MaxBytes.
+func ExtractWithin(t *engine.Txn, k engine.Key, s *schema.Schema, limit int) (r schema.Raw, ok bool, err error) {
+	return extract(t, k, s, s.Inputs(), budget(limit))
 }
 
 // Warm reads the value of one field into the cache. A later Extract reports any error.
 func Warm(t *engine.Txn, k engine.Key, s *schema.Schema, field int) {
-	_, _, _ = extract(t, k, s, s.Inputs()[field:field+1])
+	_, _, _ = extract(t, k, s, s.Inputs()[field:field+1], MaxBytes)
 }
 
-func extract(t *engine.Txn, k engine.Key, s *schema.Schema, inputs []schema.Input) (schema.Raw, bool, error) {
+func extract(t *engine.Txn, k engine.Key, s *schema.Schema, inputs []schema.Input, left budget) (schema.Raw, bool, error) {
 	switch s.On {
 	case schema.OnHash:
-		return extractHash(t, k, inputs)
+		return extractHash(t, k, inputs, left)
 	case schema.OnJSON:
-		return extractJSON(t, k, inputs)
+		return extractJSON(t, k, inputs, left)
 	case schema.OnSeries:
 		return extractSeries(t, k, inputs)
 	}
 	return nil, false, nil
 }
 
-func extractHash(t *engine.Txn, k engine.Key, inputs []schema.Input) (schema.Raw, bool, error) {
+func extractHash(t *engine.Txn, k engine.Key, inputs []schema.Input, left budget) (schema.Raw, bool, error) {
 	h, ok, err := openHash(t, k)
 	if !ok {
 		return nil, false, err
 	}
-	r, values, left := make(schema.Raw, len(inputs)), make([][]byte, len(inputs)), budget(MaxBytes)
+	r, values := make(schema.Raw, len(inputs)), make([][]byte, len(inputs))
 	for i := range inputs {
 		value, found, err := h.Get([]byte(inputs[i].Identifier))
 		switch {
@@ -110,8 +115,8 @@ func unlessWrongType(err error) error {
 	return err
 }
 
-func extractJSON(t *engine.Txn, k engine.Key, inputs []schema.Input) (schema.Raw, bool, error) {
-	var d jsonReader
+func extractJSON(t *engine.Txn, k engine.Key, inputs []schema.Input, left budget) (schema.Raw, bool, error) {
+	d := jsonReader{left: left}
 	if ok, err := d.open(t, k); !ok {
 		return nil, false, err
 	}
@@ -145,7 +150,7 @@ func (d *jsonReader) open(t *engine.Txn, k engine.Key) (ok bool, err error) {
 	if d.doc, err = document.Open(t, k); err != nil {
 		return false, unlessWrongType(err)
 	}
-	d.eval.Budget, d.left = baseSteps+stepsPerByte*int64(d.doc.Size()), MaxBytes
+	d.eval.Budget = baseSteps + stepsPerByte*int64(d.doc.Size())
 	return d.doc.Exists(), nil
 }
 

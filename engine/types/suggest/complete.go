@@ -8,6 +8,8 @@ import (
 	"math"
 	"slices"
 	"unicode/utf8"
+
+	"github.com/cairndb/cairn/engine"
 )
 
 const (
@@ -44,7 +46,7 @@ func (d *Dictionary) Complete(q Query) ([]Suggestion, error) {
 		return nil, ErrLongPrefix
 	}
 	q.Prefix = fold(q.Prefix)
-	r := &ranking{Query: q, prefixLen: utf8.RuneCount(q.Prefix)}
+	r := &ranking{Query: q, prefixLen: utf8.RuneCount(q.Prefix), txn: d.txn}
 	var err error
 	if q.Fuzzy {
 		err = d.scanFuzzy(r)
@@ -55,6 +57,9 @@ func (d *Dictionary) Complete(q Query) ([]Suggestion, error) {
 			}
 			return bytes.HasPrefix(subKey(s.folded, s.String), q.Prefix) // a prefix with a zero byte
 		})
+	}
+	if r.err != nil {
+		return nil, r.err
 	}
 	if !r.trim() {
 		return nil, ErrLargeResult
@@ -129,6 +134,10 @@ type ranking struct {
 	best      []Suggestion
 	size      int
 	full      bool // best[Max-1] is the result that a new one has to beat
+
+	txn     *engine.Txn
+	charged int   // the greatest size so far
+	err     error // of a charge
 }
 
 func compareResults(a, b Suggestion) int {
@@ -154,6 +163,11 @@ func (r *ranking) add(s Suggestion, distance int) bool {
 		result.Payload = bytes.Clone(s.Payload)
 	}
 	r.best, r.size = append(r.best, result), r.size+result.size()
+	if r.size > r.charged {
+		if r.err, r.charged = r.txn.Charge(r.size-r.charged), r.size; r.err != nil {
+			return false
+		}
+	}
 	return int64(len(r.best))/2 < r.Max && r.size <= 2*maxResultBytes || r.trim()
 }
 

@@ -10,6 +10,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/search/vector"
 )
 
@@ -74,7 +75,7 @@ func (h *matches) Pop() any           { panic("unused") }
 // Search returns the nearest elements, by distance and name. The result is exact for a set of
 // up to 4,096 elements. Otherwise it can miss elements, but its scores are exact.
 func (s *Set) Search(q Query) (_ []Match, err error) {
-	best := &collector{Query: q, distance: s.distanceTo(q.Target)}
+	best := &collector{Query: q, distance: s.distanceTo(q.Target), txn: s.txn}
 	indexed := s.root != 0 && s.header.Count > maxCopyElements && !q.Exact
 	if indexed {
 		if indexed, err = s.searchIndex(best); err != nil {
@@ -95,6 +96,9 @@ func (s *Set) Search(q Query) (_ []Match, err error) {
 			err = s.eachFrom(cursor, offer)
 		}
 	}
+	if best.err != nil {
+		return nil, best.err
+	}
 	if best.overflows() {
 		return nil, ErrLargeResult
 	}
@@ -108,10 +112,14 @@ type collector struct {
 	distance func(Element) float32
 	matches  matches // a heap once it is full
 	size     int
+
+	txn     *engine.Txn
+	charged int   // the greatest size so far
+	err     error // of a charge
 }
 
 func (c *collector) full() bool      { return int64(len(c.matches)) == c.Count }
-func (c *collector) overflows() bool { return c.size > maxResultBytes }
+func (c *collector) overflows() bool { return c.size > maxResultBytes || c.err != nil }
 
 // limit returns the greatest distance that another match can have.
 func (c *collector) limit() float64 {
@@ -142,6 +150,9 @@ func (c *collector) offer(name []byte, e Element) (near, accepted bool) {
 		heap.Fix(&c.matches, 0)
 	} else if c.matches = append(c.matches, m); c.full() {
 		heap.Init(&c.matches)
+	}
+	if c.size > c.charged {
+		c.err, c.charged = c.txn.Charge(c.size-c.charged), c.size
 	}
 	return true, true
 }
@@ -204,6 +215,9 @@ func (s *Set) scan(fn func(name []byte, e Element) bool) error {
 	}
 	elements, _ := s.txn.Derived(s.key.Slot, s.header.ID).(cachedCopy)
 	if len(elements) == 0 {
+		if !s.txn.TryCharge(int(s.header.Bytes) + int(s.header.Count)*entryOverhead) {
+			return s.Each(fn)
+		}
 		elements = make(cachedCopy, 0, s.header.Count)
 		buf := make([]byte, 0, s.header.Bytes) // holds all elements without growing
 		keep := func(p []byte) []byte {

@@ -23,6 +23,7 @@ type Account struct {
 	pinned  int64 // see Reserve
 	mode    Mode
 	lacking int64 // the total at which a charge failed, or 0
+	task    *Task // the running request, if it has its own account
 
 	// Guarded by Budget.mu.
 	wanted  int64
@@ -49,6 +50,9 @@ func (a *Account) Budget() *Budget { return a.b }
 
 // Close releases the account's memory and ends its wait.
 func (a *Account) Close() {
+	if a.task != nil {
+		a.task.abandon()
+	}
 	a.Finish()
 	a.Hold(0)
 }

@@ -46,16 +46,6 @@ func (s *Service) Attach(store *engine.Store) {
 	s.current.Store(a)
 }
 
-// minResultBytes is the memory that the hits of a query may use however small the budget is.
-const minResultBytes = 64 << 20
-
-func (s *Service) limits() search.Limits {
-	return search.Limits{
-		MaxResults: s.o.Config.Search().MaxSearchResults,
-		MaxBytes:   max(s.o.Memory/queryShare, minResultBytes), CacheBytes: s.o.Memory / cacheShare,
-	}
-}
-
 // Detach cancels the queries on the current store and closes its indexes. It must be called before
 // the store closes.
 func (s *Service) Detach() {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/server/internal/budget"
 )
 
 // A link carries one request and then its response at a time, each in one frame:
@@ -87,14 +88,26 @@ func (l *link) send(message any) error {
 }
 
 func (l *link) receive(message any) error {
+	size, err := l.receiveHeader()
+	if err != nil {
+		return err
+	}
+	return l.receiveBody(size, message)
+}
+
+func (l *link) receiveHeader() (int, error) {
 	var header [frameHeader]byte
 	if _, err := io.ReadFull(l.r, header[:]); err != nil {
-		return err
+		return 0, err
 	}
 	size := binary.BigEndian.Uint32(header[:])
 	if size > maxFrame {
-		return errTooLarge
+		return 0, errTooLarge
 	}
+	return int(size), nil
+}
+
+func (l *link) receiveBody(size int, message any) error {
 	l.large = l.large || size > maxReusedFrame
 	l.in.Reset()
 	if _, err := io.CopyN(&l.in, l.r, int64(size)); err != nil { // allocates only as data arrives
@@ -239,13 +252,15 @@ func (s *Service) exchange(ctx context.Context, to slotmap.NodeID, l *link, r *r
 	stopWatching := s.watch(to, l)
 	_ = l.conn.SetDeadline(limit)
 	err := l.send(&sent)
-	if err == nil {
+	if err == nil && r.Op.hasResult() {
+		err = l.receiveResult(ctx, res)
+	} else if err == nil {
 		err = l.receive(res)
 	}
 	intact := stop() || errors.Is(ctx.Err(), context.DeadlineExceeded)
 	intact = stopWatching() && intact
 	switch {
-	case errors.Is(err, errTooLarge):
+	case errors.Is(err, errTooLarge), errors.Is(err, budget.ErrRepeat):
 		l.close()
 		return nil, err
 	case err != nil || !intact:

@@ -11,6 +11,7 @@ import (
 	"github.com/cairndb/cairn/engine/search"
 	"github.com/cairndb/cairn/engine/search/index"
 	"github.com/cairndb/cairn/engine/search/schema"
+	"github.com/cairndb/cairn/server/internal/budget"
 )
 
 // Definition is one version of an index.
@@ -78,23 +79,28 @@ func (s *Service) WithTimeout(ctx context.Context, timeout time.Duration) (conte
 }
 
 // coordinate calls attempt with the index of q and a copy of q that is bound to it. It starts again
-// if the definition changes meanwhile.
+// if the definition changes meanwhile, or with a new timeout after it has waited for memory.
 func (s *Service) coordinate(ctx context.Context, c Caller, q search.Query, attempt func(context.Context, Definition, search.Query) error) error {
 	growStack()
 	s.queries.Add(1)
-	ctx, cancel := s.WithTimeout(ctx, q.Timeout)
-	defer cancel()
-	var retry backoff
-	for {
-		def, err := s.Lookup(ctx, c, q.Index)
-		if err != nil {
-			return err
-		}
-		err = attempt(ctx, def, s.bind(q, def))
-		if !errors.Is(err, search.ErrVersion) || c.Txn != nil || !retry.wait(ctx, unavailableTimeout) {
-			return s.countTimeout(err)
-		}
+	if err := s.ReserveParsed(ctx, q.Text); err != nil {
+		return err
 	}
+	return budget.TaskOf(ctx).Repeat(func() error {
+		ctx, cancel := s.WithTimeout(ctx, q.Timeout)
+		defer cancel()
+		var retry backoff
+		for {
+			def, err := s.Lookup(ctx, c, q.Index)
+			if err != nil {
+				return err
+			}
+			err = attempt(ctx, def, s.bind(q, def))
+			if !errors.Is(err, search.ErrVersion) || c.Txn != nil || !retry.wait(ctx, unavailableTimeout) {
+				return s.countTimeout(err)
+			}
+		}
+	})
 }
 
 func (s *Service) countTimeout(err error) error {

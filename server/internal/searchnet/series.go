@@ -14,6 +14,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/schema"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/glob"
+	"github.com/cairndb/cairn/server/internal/budget"
 )
 
 // errReservedName rejects a definition with the name of the index of labels.
@@ -41,10 +42,14 @@ func (s *Service) Series(ctx context.Context, c Caller, r *search.SeriesRequest,
 		return nil, fmt.Errorf("ERR label queries require a newer release on all nodes: %w", err)
 	}
 	s.queries.Add(1)
-	ctx, cancel := s.WithTimeout(ctx, 0)
-	defer cancel()
-	g, err := s.scatter(ctx, c, Definition{Schema: &schema.Schema{}}, &request{
-		Op: opSeries, Search: &search.Request{Query: search.Query{DB: c.DB}}, Series: &seriesQuery{r, readable},
+	var g *gathered
+	err := budget.TaskOf(ctx).Repeat(func() (err error) {
+		ctx, cancel := s.WithTimeout(ctx, 0)
+		defer cancel()
+		g, err = s.scatter(ctx, c, Definition{Schema: &schema.Schema{}}, &request{
+			Op: opSeries, Search: &search.Request{Query: search.Query{DB: c.DB}}, Series: &seriesQuery{r, readable},
+		})
+		return err
 	})
 	if err != nil {
 		return nil, s.countTimeout(err)
@@ -79,8 +84,10 @@ func (j *shardJob) series(ctx context.Context) (*response, error) {
 	}
 	o := j.seriesOptions()
 	for {
-		err := j.step(ctx, true, func() (reach engine.Offset, err error) {
-			res.Series, reach, err = j.a.shard.Series(ctx, j.t, j.request.Series.Request, o)
+		err := j.repeatable(ctx, true, func() (reach engine.Offset, err error) {
+			if res.Series, reach, err = j.a.shard.Series(ctx, j.t, j.request.Series.Request, o); err == nil {
+				err = res.keep(ctx)
+			}
 			return reach, err
 		})
 		missing := errors.Is(err, index.ErrNoIndex)

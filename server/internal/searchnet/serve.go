@@ -3,16 +3,23 @@ package searchnet
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
+	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/search"
 	"github.com/cairndb/cairn/engine/search/guard"
 	"github.com/cairndb/cairn/engine/search/index"
+	"github.com/cairndb/cairn/engine/search/plan"
 	"github.com/cairndb/cairn/engine/search/schema"
+	"github.com/cairndb/cairn/server/internal/budget"
 	"github.com/cairndb/cairn/server/resp"
 )
+
+// sendTimeout limits how long a node that does not read a response can keep its memory.
+const sendTimeout = time.Minute
 
 // serveConn answers the requests of another node until the link ends.
 func (s *Service) serveConn(conn net.Conn) {
@@ -38,14 +45,17 @@ func (s *Service) serveConn(conn net.Conn) {
 		if r.Op.readsSlots() || r.Op == opNext { // a definition is distributed even if the caller leaves
 			stop = l.onClose(cancel)
 		}
-		res, err := s.answer(ctx, &r, open)
+		memory := s.newOutgoing()
+		res, err := s.answer(ctx, &r, open, memory)
 		cancel()
 		if err != nil {
 			res = &response{Err: newRemoteError(s.logPanic(err))}
 		}
 		open = res.rest
 		// A shutdown sends no error, so that the coordinator retries.
-		if s.ctx.Err() != nil || l.send(res) != nil {
+		_ = conn.SetWriteDeadline(time.Now().Add(sendTimeout))
+		sent := s.ctx.Err() == nil && l.send(res) == nil
+		if memory.Close(); !sent {
 			return
 		}
 		stop()
@@ -53,7 +63,7 @@ func (s *Service) serveConn(conn net.Conn) {
 }
 
 // answer runs the request of another node.
-func (s *Service) answer(ctx context.Context, r *request, open batchSource) (res *response, err error) {
+func (s *Service) answer(ctx context.Context, r *request, open batchSource, memory *budget.Task) (res *response, err error) {
 	defer guard.Recover(&err)
 	if r.Timeout > 0 {
 		var cancel context.CancelFunc
@@ -66,7 +76,14 @@ func (s *Service) answer(ctx context.Context, r *request, open batchSource) (res
 	case !r.valid():
 		err = errProtocol
 	default:
-		res, err = s.handle(ctx, r)
+		ctx := memory.Start(ctx)
+		err = memory.Repeat(func() (err error) {
+			res, err = s.handle(ctx, r)
+			return err
+		})
+	}
+	if errors.Is(err, budget.ErrExhausted) {
+		err = fmt.Errorf("%w (%d bytes)", plan.ErrMemory, s.outgoing.Largest())
 	}
 	return res, search.MapTimeout(err)
 }
@@ -150,6 +167,7 @@ type shardJob struct {
 	request *request
 	search  search.Request // limited to the claimed slots
 	schema  *schema.Schema
+	alone   bool // see repeatable
 }
 
 func (j *shardJob) run(ctx context.Context) (*response, error) {
@@ -175,7 +193,7 @@ func (j *shardJob) run(ctx context.Context) (*response, error) {
 		return &response{}, j.deleteKeys(ctx)
 	}
 	res := &response{}
-	return res, j.step(ctx, true, func() (reach engine.Offset, err error) {
+	return res, j.repeatable(ctx, true, func() (reach engine.Offset, err error) {
 		switch j.request.Op {
 		case opSearch:
 			if res.Result, err = j.a.shard.Search(ctx, j.t, &j.search); err == nil {
@@ -188,6 +206,9 @@ func (j *shardJob) run(ctx context.Context) (*response, error) {
 				reach = res.Info.Reach
 			}
 		}
+		if err == nil {
+			err = res.keep(ctx)
+		}
 		return reach, err
 	})
 }
@@ -199,7 +220,11 @@ func (j *shardJob) step(ctx context.Context, reads bool, work func() (engine.Off
 		_, err := work()
 		return err
 	}
-	reach, err := j.s.limited(ctx, work)
+	run := j.s.limited
+	if j.alone {
+		run = j.s.exclusive
+	}
+	reach, err := run(ctx, work)
 	if err != nil || !reads {
 		return err
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/aggregate"
 	"github.com/cairndb/cairn/engine/search/index"
 	"github.com/cairndb/cairn/server/config"
+	"github.com/cairndb/cairn/server/internal/budget"
 )
 
 // Options configures a Service.
@@ -34,6 +35,8 @@ type Options struct {
 	Cluster *cluster.Cluster // nil in standalone mode
 	// Memory is the budget for indexing and queries, in bytes.
 	Memory int64
+	// ClientMemory is the budget for results and replies. Its size also limits single queries.
+	ClientMemory *budget.Budget
 	// FS holds the data directory.
 	FS     vfs.FS
 	Host   Host
@@ -79,8 +82,12 @@ type Service struct {
 
 	current atomic.Pointer[attachment] // nil while the store is being replaced
 	running chan struct{}              // semaphore for the queries of this shard
-	changes slotChanges
-	cursors cursorTable
+	// draining is held by the one query that collects all places in running; see exclusive.
+	draining chan struct{}
+	// outgoing bounds the results that have not been sent to other nodes yet.
+	outgoing *budget.Budget
+	changes  slotChanges
+	cursors  cursorTable
 	// buffers bounds the rows that aggregations hold, also between the reads of a cursor.
 	buffers aggregate.Budget
 
@@ -105,7 +112,7 @@ const (
 
 // New returns a Service without a store; see Attach.
 func New(o Options) *Service {
-	s := &Service{o: o, log: o.Logger}
+	s := &Service{o: o, log: o.Logger, draining: make(chan struct{}, 1), outgoing: budget.New(0)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.buffers.Limit = o.Memory / queryShare
 	// Queries also wait for the disk and for the indexer, so there are more of them than cores.

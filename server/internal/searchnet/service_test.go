@@ -16,6 +16,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/schema"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/config"
+	"github.com/cairndb/cairn/server/internal/budget"
 )
 
 // plainHost is a standalone primary that never delays anything.
@@ -41,7 +42,7 @@ func newService(t *testing.T, indexes ...string) (*Service, *engine.Store) {
 	fs := vfs.NewMem()
 	store, err := engine.Open("data", engine.Options{FS: fs, FreeSpaceReserve: 1, MemTableBytes: 1 << 20, CacheBytes: 8 << 20})
 	must(t, err)
-	s := New(Options{Config: conf, Memory: config.MinSearchMemory, FS: fs, Host: plainHost{}, Logger: slog.New(slog.DiscardHandler)})
+	s := New(Options{Config: conf, Memory: config.MinSearchMemory, ClientMemory: budget.New(1 << 30), FS: fs, Host: plainHost{}, Logger: slog.New(slog.DiscardHandler)})
 	s.Attach(store)
 	t.Cleanup(func() {
 		s.Close()

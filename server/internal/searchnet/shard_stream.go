@@ -19,7 +19,7 @@ const (
 	batchBytes = 256 << 10
 )
 
-var errNestedTooLarge = errors.New("ERR the aggregation is too large for MULTI or a script")
+var errNestedTooLarge = errors.New("ERR the aggregation is too large for MULTI or a script; see search-memory")
 
 // shardStream runs this shard's part of an aggregation. It implements batchSource.
 type shardStream struct {
@@ -51,7 +51,7 @@ func (j *shardJob) openStream(ctx context.Context) (*response, error) {
 		return nil, err
 	}
 	stream := &shardStream{shardJob: j}
-	err = j.step(ctx, false, func() (engine.Offset, error) {
+	err = j.repeatable(ctx, false, func() (engine.Offset, error) {
 		rows, err := j.a.shard.Rows(ctx, j.t, q, wantedBy(p, q))
 		if err == nil {
 			stream.documents = &documentSource{Rows: rows}
@@ -67,7 +67,7 @@ func (j *shardJob) openStream(ctx context.Context) (*response, error) {
 		return nil, errLoading
 	}
 	warnings := stream.documents.Warnings()
-	res, err := stream.batch(ctx)
+	res, err := stream.batch(ctx, true)
 	if err == nil {
 		res.Warnings = warnings
 		stream.documents.TakeSkipped() // targets are asked after this batch, and have those keys
@@ -99,7 +99,7 @@ func (st *shardStream) next(ctx context.Context) (res *response, err error) {
 	}
 	defer st.a.release()
 	err = st.a.run(ctx, func(ctx context.Context) error {
-		if res, err = st.batch(ctx); err == nil && st.lostKeys() {
+		if res, err = st.batch(ctx, false); err == nil && st.lostKeys() {
 			st.close()
 			return errNotServed
 		}
@@ -121,7 +121,8 @@ func (st *shardStream) lostKeys() bool {
 }
 
 // batch reads the next rows. A transaction reads them all, because a cursor outlives its lock.
-func (st *shardStream) batch(ctx context.Context) (*response, error) {
+// Only the first batch is charged here, because only that one can be repeated.
+func (st *shardStream) batch(ctx context.Context, first bool) (*response, error) {
 	res := &response{}
 	defer func() {
 		if res.rest == nil {
@@ -129,20 +130,11 @@ func (st *shardStream) batch(ctx context.Context) (*response, error) {
 		}
 	}()
 	err := st.step(ctx, !st.documents.done, func() (engine.Offset, error) {
-		for size := 0; ; {
-			if st.t != nil && int64(size) > st.s.limits().MaxBytes {
-				return 0, errNestedTooLarge
-			}
-			if res.More = st.t == nil && (len(res.Rows) == batchRows || size >= batchBytes); res.More {
-				return st.documents.Reach(), nil
-			}
-			row, ok, err := st.source.Next(ctx)
-			if !ok || err != nil {
-				return st.documents.Reach(), err
-			}
-			res.Rows = append(res.Rows, row)
-			size += row.Bytes()
+		err := st.read(ctx, res)
+		if err == nil && first {
+			err = res.keep(ctx)
 		}
+		return st.documents.Reach(), err
 	})
 	if err != nil {
 		return nil, err
@@ -151,6 +143,23 @@ func (st *shardStream) batch(ctx context.Context) (*response, error) {
 		res.rest = st
 	}
 	return res, nil
+}
+
+func (st *shardStream) read(ctx context.Context, res *response) error {
+	for size := 0; ; {
+		if st.t != nil && int64(size) > st.s.maxQueryBytes() {
+			return errNestedTooLarge
+		}
+		if res.More = st.t == nil && (len(res.Rows) == batchRows || size >= batchBytes); res.More {
+			return nil
+		}
+		row, ok, err := st.source.Next(ctx)
+		if !ok || err != nil {
+			return err
+		}
+		res.Rows = append(res.Rows, row)
+		size += row.Bytes()
+	}
 }
 
 // close leaves the work to Detach once that has started, so that it precedes closing the indexes.

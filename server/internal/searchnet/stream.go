@@ -13,6 +13,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/expr"
 	"github.com/cairndb/cairn/engine/search/query"
 	"github.com/cairndb/cairn/engine/search/schema"
+	"github.com/cairndb/cairn/server/internal/budget"
 )
 
 // spillDir is the subdirectory of the data directory for sorts and groups that exceed their memory.
@@ -21,7 +22,7 @@ const spillDir = "spill"
 // Env returns the resources for one aggregation.
 func (s *Service) Env() aggregate.Env {
 	return aggregate.Env{
-		Memory: s.queryMemory(), Budget: &s.buffers,
+		Memory: s.queryMemory(), Budget: &s.buffers, RowBytes: s.MaxReplyBytes(),
 		TempDir: filepath.Join(s.o.Config.Dir(), spillDir), FS: s.o.FS, DiskFull: s.diskFull,
 	}
 }
@@ -71,8 +72,8 @@ type Stream struct {
 // Aggregate starts FT.AGGREGATE on all shards. The query's timeout also covers reading the result.
 func (s *Service) Aggregate(ctx context.Context, c Caller, q *search.Query, spec aggregate.Spec) (*Stream, error) {
 	stream := &Stream{s: s, timeout: q.Timeout}
-	stream.renew()
 	err := s.coordinate(ctx, c, *q, func(ctx context.Context, def Definition, q search.Query) error {
+		stream.renew()
 		p, err := parsePipeline(def.Schema, &q, spec)
 		if err != nil {
 			return err
@@ -82,7 +83,7 @@ func (s *Service) Aggregate(ctx context.Context, c Caller, q *search.Query, spec
 			return err
 		}
 		stream.index, stream.prefixes = def.Entry.Name, def.Schema.Prefixes
-		stream.combine(p, g)
+		stream.combine(p, g, budget.TaskOf(ctx))
 		if c.Txn != nil {
 			for _, row := range g.parts[0].Rows {
 				stream.received += row.Bytes()
@@ -96,11 +97,12 @@ func (s *Service) Aggregate(ctx context.Context, c Caller, q *search.Query, spec
 	return stream, nil
 }
 
-func (st *Stream) combine(p *aggregate.Pipeline, g *gathered) {
+func (st *Stream) combine(p *aggregate.Pipeline, g *gathered, memory *budget.Task) {
 	st.inMemory = true
 	sources := make([]aggregate.Source, len(g.parts))
 	for i, part := range g.parts {
-		sources[i] = &partSource{rows: part.Rows, rest: part.rest}
+		size := part.bytes()
+		sources[i] = &partSource{rows: part.Rows, rest: part.rest, size: size, memory: memory, charged: size}
 		st.inMemory = st.inMemory && part.rest == nil
 		for _, w := range part.Warnings {
 			if !slices.Contains(st.warnings, w) {
@@ -179,6 +181,23 @@ type partSource struct {
 	rows []expr.Row
 	rest batchSource // nil after the last batch
 	err  error
+
+	size    int          // of the latest batch
+	memory  *budget.Task // of the latest request that has read a batch
+	charged int          // to memory
+}
+
+// reserve waits until the current request has the memory for a batch like the latest one.
+func (p *partSource) reserve(ctx context.Context) error {
+	if memory := budget.TaskOf(ctx); memory != p.memory {
+		p.memory, p.charged = memory, 0
+	}
+	missing := p.size - p.charged
+	if missing <= 0 {
+		return nil
+	}
+	p.charged = p.size
+	return p.memory.Charge(missing)
 }
 
 func (p *partSource) Next(ctx context.Context) (expr.Row, bool, error) {
@@ -187,6 +206,9 @@ func (p *partSource) Next(ctx context.Context) (expr.Row, bool, error) {
 		if rest == nil {
 			return nil, false, p.err
 		}
+		if err := p.reserve(ctx); err != nil {
+			return nil, false, err
+		}
 		p.rest = nil
 		switch res, err := rest.next(ctx); {
 		case errors.Is(err, errNotServed), errors.Is(err, errNoResponse), errors.Is(err, errLoading):
@@ -194,7 +216,10 @@ func (p *partSource) Next(ctx context.Context) (expr.Row, bool, error) {
 		case err != nil:
 			p.err = err
 		default:
-			p.rows, p.rest = res.Rows, res.rest
+			p.rows, p.rest, p.size = res.Rows, res.rest, res.bytes()
+			if err := p.reserve(ctx); err != nil {
+				return nil, false, err
+			}
 		}
 	}
 	row := p.rows[0]

@@ -17,9 +17,6 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 )
 
-// maxReplyBytes limits the rows of one reply, which must be complete before it is sent.
-const maxReplyBytes = 64 << 20
-
 // aggregateRequest is a parsed FT.AGGREGATE.
 type aggregateRequest struct {
 	query      search.Query
@@ -47,10 +44,10 @@ func runAggregate(c *command.Ctx, args [][]byte, p *profile) {
 		if err != nil {
 			return err
 		}
-		g := &aggregation{stream, maxRows}
 		if r.withCursor {
-			return k.openCursor(ctx, r, g)
+			return k.openCursor(ctx, r, &aggregation{stream, maxRows, k.service.MaxCursorBytes()})
 		}
+		g := &aggregation{stream, maxRows, k.service.MaxReplyBytes()}
 		defer stream.Close()
 		b, err := g.read(ctx, k.out, math.MaxInt)
 		if err == nil && b.more { // the result may end exactly at a limit
@@ -129,15 +126,17 @@ func (r *clauseReader) spec(q *search.Query) aggregate.Spec {
 
 // aggregation is a running FT.AGGREGATE.
 type aggregation struct {
-	stream  *searchnet.Stream
-	maxRows int // of each reply; unlimited unless positive
+	stream   *searchnet.Stream
+	maxRows  int // of each reply; unlimited unless positive
+	maxBytes int // of each reply, which must be complete before it is sent
 }
 
 // batch is the encoded rows of one reply.
 type batch struct {
-	rows  resp.Writer
-	count int
-	more  bool // the source may have more rows
+	rows     resp.Writer
+	maxBytes int
+	count    int
+	more     bool // the source may have more rows
 }
 
 // requireAll returns an error if a limit ended the batch.
@@ -145,21 +144,23 @@ func (b *batch) requireAll() error {
 	switch {
 	case !b.more:
 		return nil
-	case len(b.rows.Buf) > maxReplyBytes:
-		return fmt.Errorf("ERR the reply exceeds %d bytes; use LIMIT or WITHCURSOR", maxReplyBytes)
+	case len(b.rows.Buf) > b.maxBytes:
+		return fmt.Errorf("ERR the reply exceeds %d bytes; use LIMIT or WITHCURSOR", b.maxBytes)
 	}
 	return fmt.Errorf("ERR the result has more than %d rows (search-max-aggregate-results); use LIMIT or WITHCURSOR", b.count)
 }
 
-// fill encodes up to count rows, and stops early after maxReplyBytes.
+// fill encodes up to count rows, and stops early after maxBytes.
 func (b *batch) fill(ctx context.Context, in aggregate.Source, count int, write func(*resp.Writer, expr.Row)) error {
-	for b.more = true; b.count < count && len(b.rows.Buf) <= maxReplyBytes; b.count++ {
+	for b.more = true; b.count < count && len(b.rows.Buf) <= b.maxBytes; b.count++ {
 		row, ok, err := in.Next(ctx)
 		if !ok || err != nil {
 			b.more = false
 			return err
 		}
-		write(&b.rows, row)
+		if write(&b.rows, row); b.rows.Incomplete() {
+			return b.rows.Meter.Err()
+		}
 	}
 	return nil
 }
@@ -169,7 +170,7 @@ func (g *aggregation) read(ctx context.Context, out *resp.Writer, count int) (*b
 	if g.maxRows > 0 {
 		count = min(count, g.maxRows)
 	}
-	b := &batch{rows: resp.Writer{Proto3: out.Proto3, Meter: out.Meter}}
+	b := &batch{rows: resp.Writer{Proto3: out.Proto3, Meter: out.Meter}, maxBytes: g.maxBytes}
 	return b, b.fill(ctx, g.stream, count, writeAggregateRow)
 }
 
@@ -185,7 +186,12 @@ func writeAggregateRow(out *resp.Writer, row expr.Row) {
 	out.Array(0)
 }
 
+// framingBytes is enough for what usually surrounds the rows of a reply, so that its last bytes do
+// not make a large buffer grow.
+const framingBytes = 256
+
 func (g *aggregation) write(out *resp.Writer, b *batch) {
+	out.Ensure(len(b.rows.Buf) + framingBytes)
 	if out.Proto3 {
 		beginResults(out, b.count)
 		out.Raw(b.rows.Buf)

@@ -62,7 +62,7 @@ func cursorRead(c *command.Ctx) {
 	maxRows := c.Node.Config.Search().MaxAggregateResults
 	run(c, noSuchIndex(name), func(ctx context.Context, k *call) error {
 		return k.service.ReadCursor(ctx, k.caller, id, func(ctx context.Context, cur *searchnet.Cursor) (bool, error) {
-			g := &aggregation{cur.Stream, maxRows}
+			g := &aggregation{cur.Stream, maxRows, k.service.MaxCursorBytes()}
 			cur.Count = cmp.Or(count, cur.Count)
 			b, err := g.read(ctx, k.out, cur.Count)
 			if err == nil {

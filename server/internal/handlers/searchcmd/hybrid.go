@@ -83,7 +83,7 @@ func (r *hybridRequest) run(ctx context.Context, k *call) error {
 		candidates(vectors, func(h *search.Hit) float64 { return aggregate.Similarity(field.Metric, takeDistance(h)) }),
 		k.service.Env())
 	defer rows.Close()
-	b := &batch{rows: resp.Writer{Proto3: k.out.Proto3, Meter: k.out.Meter}}
+	b := &batch{rows: resp.Writer{Proto3: k.out.Proto3, Meter: k.out.Meter}, maxBytes: k.service.MaxReplyBytes()}
 	err = b.fill(ctx, rows, math.MaxInt, writeRow)
 	if err := cmp.Or(err, b.requireAll()); err != nil {
 		return err
@@ -178,6 +178,7 @@ func candidates(res *search.Result, score func(*search.Hit) float64) []aggregate
 }
 
 func writeHybrid(out *resp.Writer, b *batch, total int64, warnings []string, elapsed time.Duration) {
+	out.Ensure(len(b.rows.Buf) + framingBytes)
 	out.Map(4)
 	out.Simple("total_results")
 	out.Int(total)

@@ -41,6 +41,7 @@ func runSearch(c *command.Ctx, args [][]byte, p *profile) {
 		if err != nil {
 			return err
 		}
+		k.out.Ensure(res.Bytes()) // more than the reply usually needs, but less than a growing buffer
 		p.begin(k.out)
 		if k.out.Proto3 {
 			r.writeMaps(k.out, res)
@@ -274,6 +275,9 @@ func explain(write func(out *resp.Writer, plan string)) func(*command.Ctx) {
 		run(c, noSuchIndex(r.Index), func(ctx context.Context, k *call) error {
 			d, err := k.service.Lookup(ctx, k.caller, r.Index)
 			if err != nil {
+				return err
+			}
+			if err = k.service.ReserveParsed(ctx, r.Text); err != nil {
 				return err
 			}
 			r.Options.Synonyms = d.Entry.Synonyms

@@ -1,0 +1,143 @@
+package searchnet
+
+import (
+	"context"
+	"errors"
+
+	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/search"
+	"github.com/cairndb/cairn/engine/search/plan"
+	"github.com/cairndb/cairn/engine/search/query"
+	"github.com/cairndb/cairn/server/internal/budget"
+)
+
+// While a query reads this shard, Limits.MaxBytes bounds its memory. Before it gives up its place
+// among the running queries, it charges its result to the budget.Task of its context. If that
+// fails, the result is dropped, and the query runs again once the memory is reserved.
+//
+// A coordinator's Task belongs to the client budget, and keeps its memory while it waits for other
+// nodes. Requests from other nodes therefore use another budget, Service.outgoing, whose holders
+// never wait for a coordinator's memory.
+
+const (
+	// ampleResultBytes is the size of a result beyond which only search-memory raises the limit.
+	ampleResultBytes = 64 << 20
+	// resultShare is the divisor of the client budget for one result. A request may use three times
+	// as much, which leaves enough for the reply and the growth of its buffer.
+	resultShare = 4
+	// nodeBytes is the memory for one node of a parsed query, which has at least nodeText bytes.
+	nodeBytes, nodeText = 256, 2
+	// frameCopies is the number of copies of a frame while it is decoded.
+	frameCopies = 2
+)
+
+// MaxReplyBytes returns the limit for the rows of one reply, and for each of them.
+func (s *Service) MaxReplyBytes() int {
+	return int(min(s.o.ClientMemory.Limit()/resultShare, ampleResultBytes))
+}
+
+// MaxCursorBytes returns the size at which a cursor ends a reply. It leaves memory for the last row.
+func (s *Service) MaxCursorBytes() int {
+	return int(min(s.o.ClientMemory.Limit()/resultShare/2, ampleResultBytes))
+}
+
+func (s *Service) maxQueryBytes() int64 { return max(s.o.Memory/queryShare, int64(s.MaxReplyBytes())) }
+
+func (s *Service) limits() search.Limits {
+	return search.Limits{
+		MaxResults: s.o.Config.Search().MaxSearchResults,
+		MaxBytes:   s.maxQueryBytes(), CacheBytes: s.o.Memory / cacheShare,
+	}
+}
+
+// ReserveParsed waits for the memory that parsing a query needs.
+func (s *Service) ReserveParsed(ctx context.Context, text string) error {
+	return budget.TaskOf(ctx).Charge(min(nodeBytes*min(len(text)/nodeText, query.MaxNodes), s.MaxReplyBytes()))
+}
+
+// newOutgoing returns the account for a response to another node.
+func (s *Service) newOutgoing() *budget.Task {
+	s.outgoing.SetLimit(s.maxQueryBytes() * 3 / 2) // so that the largest result fits into the lane
+	return budget.NewTask(s.outgoing)
+}
+
+// hasResult reports whether the response to an op can be large, and the op can be repeated.
+func (o op) hasResult() bool {
+	return o == opSearch || o == opTagValues || o == opAggregate || o == opSeries
+}
+
+// bytes estimates the memory of a response's result.
+func (r *response) bytes() (n int) {
+	const stringHeader = 16
+	if r.Result != nil {
+		n = r.Result.Bytes()
+	}
+	for _, v := range r.Values {
+		n += stringHeader + len(v)
+	}
+	for i := range r.Series {
+		n += int(r.Series[i].Bytes())
+	}
+	for _, row := range r.Rows {
+		n += row.Bytes()
+	}
+	return n
+}
+
+// keep charges a result to its request.
+func (r *response) keep(ctx context.Context) error { return budget.TaskOf(ctx).Keep(r.bytes()) }
+
+// receiveResult is receive for a response that is charged to the request. It never waits for
+// memory, because the other node keeps its own until the frame is sent.
+func (l *link) receiveResult(ctx context.Context, res *response) error {
+	size, err := l.receiveHeader()
+	if err != nil {
+		return err
+	}
+	task := budget.TaskOf(ctx)
+	if err = task.Keep(frameCopies * size); err != nil {
+		return err
+	}
+	err = l.receiveBody(size, res)
+	task.Refund(frameCopies * size)
+	if err != nil {
+		return err
+	}
+	return res.keep(ctx)
+}
+
+// repeatable is step for work that can run again. If other queries have the memory that it needs,
+// it waits for them and then runs alone.
+func (j *shardJob) repeatable(ctx context.Context, reads bool, work func() (engine.Offset, error)) error {
+	err := j.step(ctx, reads, work)
+	if j.t != nil || !errors.Is(err, plan.ErrContended) {
+		return err
+	}
+	j.alone = true
+	defer func() { j.alone = false }()
+	return j.step(ctx, reads, work)
+}
+
+// exclusive runs work while no other query is running.
+func (s *Service) exclusive(ctx context.Context, work func() (engine.Offset, error)) (engine.Offset, error) {
+	select {
+	case s.draining <- struct{}{}:
+		defer func() { <-s.draining }()
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+	taken := 0
+	defer func() {
+		for range taken {
+			<-s.running
+		}
+	}()
+	for ; taken < cap(s.running); taken++ {
+		select {
+		case s.running <- struct{}{}:
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		}
+	}
+	return work()
+}
