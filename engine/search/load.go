@@ -22,6 +22,20 @@ type stored struct {
 	row   expr.Row
 }
 
+// maxIdleBytes is the size of a document after which a transaction drops its buffers. Each open
+// aggregation has a transaction, even while it waits.
+const maxIdleBytes = 64 << 10
+
+func (doc *stored) bytes() int {
+	n := doc.row.Bytes()
+	for _, values := range doc.raw {
+		for _, v := range values {
+			n += len(v)
+		}
+	}
+	return n
+}
+
 // read returns the indexed values of a key and, if loader is not nil, the returned ones. Both are
 // read under one lock.
 func (x *run) read(name []byte, loader *source.Loader) (doc stored, err error) {
@@ -29,7 +43,11 @@ func (x *run) read(name []byte, loader *source.Loader) (doc stored, err error) {
 	if x.ownTxn {
 		t.SetNoTouch(loader == nil) // for eviction, only results count as accessed
 		t.Lock([]uint16{k.Slot}, false)
-		defer t.Discard()
+		defer func() {
+			if t.Discard(); doc.bytes() > maxIdleBytes {
+				t.ReleaseBuffers()
+			}
+		}()
 	}
 	k.DB = x.shard.store.DB(x.q.DB)
 	x.reach = max(x.reach, t.Barrier())

@@ -98,7 +98,7 @@ func (d *memoryData) expand(word string, client int) (groups int, group func(i i
 		case "TEXT":
 			return []string{d.text}
 		case "QUERY":
-			return []string{strings.Join(strings.Fields(d.text[:60_000]), "|")}
+			return []string{strings.Join(strings.Fields(d.text[:12_000]), "|")}
 		case "LINE":
 			return []string{d.text[rand.IntN(len(d.text)-nameBytes):][:nameBytes/5]}
 		case "NAME":

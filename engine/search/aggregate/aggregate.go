@@ -11,6 +11,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -40,6 +41,8 @@ type Env struct {
 	TempDir string  // for spill files; created on first use. If it is empty, spilling is an error
 	Disk    int64   // bytes that one step may spill; 0 means 4 GiB
 	FS      vfs.FS  // nil means vfs.Default
+	// OwnBytes is the part of Memory that needs no Budget, up to 1 MiB; 0 means 1 MiB.
+	OwnBytes int
 	// RowBytes limits a row that APPLY or REDUCE has extended; 0 means 64 MiB.
 	RowBytes int
 	// DiskFull, unless it is nil, reports whether spilling must stop for lack of disk space.
@@ -124,7 +127,7 @@ func newRun(steps []step, e Env, inMemory bool) *run {
 		}
 	}
 	r.env.Memory /= max(1, buffering)
-	r.own = int(min(ownBytes, r.env.Budget.Limit/ownShare)) / max(1, buffering)
+	r.own = min(cmp.Or(e.OwnBytes, ownBytes), ownBytes) / max(1, buffering)
 	return r
 }
 

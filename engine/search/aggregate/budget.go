@@ -6,8 +6,6 @@ const (
 	// ownBytes is the memory that one execution may use without a Budget, so that others cannot
 	// make a small aggregation spill.
 	ownBytes = 1 << 20
-	// ownShare is the divisor of Budget.Limit that replaces ownBytes on a small node.
-	ownShare = 16
 	// reserveBytes is the unit in which steps reserve memory.
 	reserveBytes = 64 << 10
 )

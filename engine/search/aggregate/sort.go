@@ -60,8 +60,9 @@ func (s *sortStep) partial(in Source, r *run) Source {
 			return nil, err
 		}
 		so.trim()
+		so.worst = nil
 		sorted, err := so.finish(ctx, so.rows)
-		so.rows, so.worst = nil, nil
+		so.rows = nil
 		header := expr.Row{{Value: expr.NumberValue(float64(so.seen))}}
 		return stream{next: func(ctx context.Context) (row expr.Row, _ bool, _ error) {
 			if header == nil {

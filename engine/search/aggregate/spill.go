@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -98,7 +100,7 @@ func (s *spill) write(ctx context.Context, rows Source) error {
 	}
 	err := each(ctx, window{count: s.needed}.apply(rows), func(row expr.Row) error {
 		before := len(buffer)
-		buffer = appendRow(buffer, row)
+		buffer = appendRow(slices.Grow(buffer, row.Bytes()), row)
 		if s.widest = max(s.widest, len(buffer)-before); len(buffer) < bufferSize {
 			return nil
 		}
@@ -215,11 +217,8 @@ func (d *decoder) next(context.Context) (expr.Row, bool, error) {
 	}
 	row := make(expr.Row, d.count())
 	for i := range row {
-		row[i].Name = string(d.bytes(d.count()))
+		row[i].Name = d.string()
 		row[i].Value = d.value()
-	}
-	if cap(d.scratch) > bufferSize {
-		d.scratch = nil
 	}
 	if d.err != nil {
 		return nil, false, spillError(d.err)
@@ -249,13 +248,23 @@ func (d *decoder) bytes(n int) []byte {
 	return d.scratch
 }
 
+// string reads in pieces, so that a long string is not in memory twice.
+func (d *decoder) string() string {
+	var s strings.Builder
+	n := d.count()
+	for s.Grow(n); s.Len() < n && d.err == nil; {
+		s.Write(d.bytes(min(n-s.Len(), bufferSize)))
+	}
+	return s.String()
+}
+
 func (d *decoder) value() expr.Value {
 	v := expr.Value{Kind: expr.Kind(d.bytes(1)[0])}
 	switch v.Kind {
 	case expr.Number:
 		v.Num = math.Float64frombits(binary.LittleEndian.Uint64(d.bytes(8)))
 	case expr.String:
-		v.Str = string(d.bytes(d.count()))
+		v.Str = d.string()
 	case expr.List:
 		v.List = make([]expr.Value, d.count())
 		for i := range v.List {

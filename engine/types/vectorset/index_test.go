@@ -191,6 +191,7 @@ func (m *model) expect(building bool) {
 		distance, reads := s.distanceTo(target), int64(0)
 		ok, err := s.searchIndex(&collector{
 			Query: Query{Target: target, Count: 10, Epsilon: 1}, distance: func(e Element) float32 { reads++; return distance(e) },
+			txn: s.txn,
 		})
 		if must(m.t, err); !building && (!ok || reads > s.Len()/8) {
 			m.t.Errorf("a search read %d of %d elements, and reported %v", reads, s.Len(), ok)

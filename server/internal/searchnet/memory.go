@@ -25,6 +25,8 @@ const (
 	// resultShare is the divisor of the client budget for one result. A request may use three times
 	// as much, which leaves enough for the reply and the growth of its buffer.
 	resultShare = 4
+	// ownShare is the divisor of Service.buffers for the rows that each aggregation may hold anyway.
+	ownShare = 16
 	// nodeBytes is the memory for one node of a parsed query, which has at least nodeText bytes.
 	nodeBytes, nodeText = 256, 2
 	// frameCopies is the number of copies of a frame while it is decoded.
