@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -99,12 +98,27 @@ func (s *spill) write(ctx context.Context, rows Source) error {
 		return nil
 	}
 	err := each(ctx, window{count: s.needed}.apply(rows), func(row expr.Row) error {
-		before := len(buffer)
-		buffer = appendRow(slices.Grow(buffer, row.Bytes()), row)
-		if s.widest = max(s.widest, len(buffer)-before); len(buffer) < bufferSize {
-			return nil
+		before := s.size + int64(len(buffer))
+		buffer = binary.AppendUvarint(buffer, uint64(len(row)))
+		for _, c := range row {
+			var rest string // a string goes through the buffer in pieces, to avoid a copy
+			if buffer = appendString(buffer, c.Name); c.Value.Kind == expr.String {
+				rest = c.Value.Str
+				buffer = binary.AppendUvarint(append(buffer, byte(expr.String)), uint64(len(rest)))
+			} else {
+				buffer = appendValue(buffer, c.Value)
+			}
+			for len(buffer)+len(rest) >= bufferSize {
+				n := max(bufferSize-len(buffer), 0)
+				buffer, rest = append(buffer, rest[:n]...), rest[n:]
+				if err := flush(); err != nil {
+					return err
+				}
+			}
+			buffer = append(buffer, rest...)
 		}
-		return flush()
+		s.widest = max(s.widest, int(s.size+int64(len(buffer))-before))
+		return nil
 	})
 	if err == nil {
 		err = flush()
@@ -167,14 +181,6 @@ func (s *spill) close() error {
 	}
 	s.file = nil
 	return err
-}
-
-func appendRow(b []byte, row expr.Row) []byte {
-	b = binary.AppendUvarint(b, uint64(len(row)))
-	for _, c := range row {
-		b = appendValue(appendString(b, c.Name), c.Value)
-	}
-	return b
 }
 
 func appendString(b []byte, s string) []byte {

@@ -27,6 +27,8 @@ const (
 	resultShare = 4
 	// ownShare is the divisor of Service.buffers for the rows that each aggregation may hold anyway.
 	ownShare = 16
+	// rowCopies is the number of copies of a row in a sort that spills.
+	rowCopies = 8
 	// nodeBytes is the memory for one node of a parsed query, which has at least nodeText bytes.
 	nodeBytes, nodeText = 256, 2
 	// frameCopies is the number of copies of a frame while it is decoded.

@@ -84,6 +84,7 @@ type Service struct {
 	running chan struct{}              // semaphore for the queries of this shard
 	// draining is held by the one query that collects all places in running; see exclusive.
 	draining chan struct{}
+	wideTurn chan struct{} // see documentSource
 	// outgoing bounds the results that have not been sent to other nodes yet.
 	outgoing *budget.Budget
 	changes  slotChanges
@@ -112,7 +113,8 @@ const (
 
 // New returns a Service without a store; see Attach.
 func New(o Options) *Service {
-	s := &Service{o: o, log: o.Logger, draining: make(chan struct{}, 1), outgoing: budget.New(0)}
+	s := &Service{o: o, log: o.Logger, outgoing: budget.New(0)}
+	s.draining, s.wideTurn = make(chan struct{}, 1), make(chan struct{}, 1)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.buffers.Limit = o.Memory / queryShare
 	// Queries also wait for the disk and for the indexer, so there are more of them than cores.

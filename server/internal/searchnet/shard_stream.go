@@ -34,12 +34,33 @@ type shardStream struct {
 type documentSource struct {
 	*search.Rows
 	done bool
+
+	// A pipeline holds several copies of a row, so only one at a time continues after a row of more
+	// than wideBytes. turn is nil in a transaction, which the holder may be waiting for.
+	turn      chan struct{}
+	wideBytes int
+	hasTurn   bool
 }
 
 func (d *documentSource) Next(ctx context.Context) (expr.Row, bool, error) {
 	row, ok, err := d.Rows.Next(ctx)
 	d.done = !ok
+	if d.turn != nil && !d.hasTurn && row.Bytes() > d.wideBytes {
+		select {
+		case d.turn <- struct{}{}:
+			d.hasTurn = true
+		case <-ctx.Done():
+			return nil, false, ctx.Err()
+		}
+	}
 	return row, ok, err
+}
+
+func (d *documentSource) endTurn() {
+	if d.hasTurn {
+		d.hasTurn = false
+		<-d.turn
+	}
 }
 
 // openStream starts an aggregation and returns its first batch. A GROUPBY or SORTBY reads all
@@ -54,7 +75,10 @@ func (j *shardJob) openStream(ctx context.Context) (*response, error) {
 	err = j.repeatable(ctx, false, func() (engine.Offset, error) {
 		rows, err := j.a.shard.Rows(ctx, j.t, q, wantedBy(p, q))
 		if err == nil {
-			stream.documents = &documentSource{Rows: rows}
+			stream.documents = &documentSource{Rows: rows, wideBytes: int(j.s.maxQueryBytes() / rowCopies)}
+			if j.t == nil {
+				stream.documents.turn = j.s.wideTurn
+			}
 			stream.source = p.Shard(stream.documents, j.s.Env())
 		}
 		return 0, err
@@ -146,6 +170,7 @@ func (st *shardStream) batch(ctx context.Context, first bool) (*response, error)
 }
 
 func (st *shardStream) read(ctx context.Context, res *response) error {
+	defer st.documents.endTurn()
 	for size := 0; ; {
 		if st.t != nil && int64(size) > st.s.maxQueryBytes() {
 			return errNestedTooLarge
