@@ -40,7 +40,7 @@ func (s *Service) MaxReplyBytes() int {
 	return int(min(s.o.ClientMemory.Limit()/resultShare, ampleResultBytes))
 }
 
-// MaxCursorBytes returns the size at which a cursor ends a reply. It leaves memory for the last row.
+// MaxCursorBytes returns the size at which a cursor ends a reply, which leaves memory for one row.
 func (s *Service) MaxCursorBytes() int {
 	return int(min(s.o.ClientMemory.Limit()/resultShare/2, ampleResultBytes))
 }
