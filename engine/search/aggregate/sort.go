@@ -60,6 +60,7 @@ func (s *sortStep) partial(in Source, r *run) Source {
 			return nil, err
 		}
 		so.trim()
+		so.worst = nil
 		sorted, err := so.finish(ctx, so.rows)
 		so.rows = nil
 		header := expr.Row{{Value: expr.NumberValue(float64(so.seen))}}

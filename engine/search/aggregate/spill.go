@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -32,10 +33,11 @@ type spill struct {
 	ordering
 	needed int // the number of rows
 
-	file vfs.File
-	path string // only if the file could not be unlinked, as on Windows
-	size int64
-	runs []extent
+	file   vfs.File
+	path   string // only if the file could not be unlinked, as on Windows
+	size   int64
+	runs   []extent
+	widest int // the size of the largest row in a run
 }
 
 func (r *run) newSpill(o ordering, needed int) spill {
@@ -96,10 +98,27 @@ func (s *spill) write(ctx context.Context, rows Source) error {
 		return nil
 	}
 	err := each(ctx, window{count: s.needed}.apply(rows), func(row expr.Row) error {
-		if buffer = appendRow(buffer, row); len(buffer) < bufferSize {
-			return nil
+		before := s.size + int64(len(buffer))
+		buffer = binary.AppendUvarint(buffer, uint64(len(row)))
+		for _, c := range row {
+			var rest string // a string goes through the buffer in pieces, to avoid a copy
+			if buffer = appendString(buffer, c.Name); c.Value.Kind == expr.String {
+				rest = c.Value.Str
+				buffer = binary.AppendUvarint(append(buffer, byte(expr.String)), uint64(len(rest)))
+			} else {
+				buffer = appendValue(buffer, c.Value)
+			}
+			for len(buffer)+len(rest) >= bufferSize {
+				n := max(bufferSize-len(buffer), 0)
+				buffer, rest = append(buffer, rest[:n]...), rest[n:]
+				if err := flush(); err != nil {
+					return err
+				}
+			}
+			buffer = append(buffer, rest...)
 		}
-		return flush()
+		s.widest = max(s.widest, int(s.size+int64(len(buffer))-before))
+		return nil
 	})
 	if err == nil {
 		err = flush()
@@ -120,14 +139,24 @@ func (s *spill) finish(ctx context.Context, last []expr.Row) (Source, error) {
 	if len(s.runs) == 0 {
 		return fromRows(last), nil
 	}
-	for len(s.runs) > fanIn {
-		merged := merge(s.take(min(fanIn, len(s.runs)-fanIn+1)), s.ordering)
+	// A merge holds a row of each run, and a cursor can keep the last merge open for minutes.
+	width, lastWidth := max(s.runsWithin(s.maxBytes), 2), max(s.runsWithin(s.own), 1)
+	for len(s.runs) > lastWidth {
+		merged := merge(s.take(min(width, len(s.runs)-lastWidth+1)), s.ordering)
 		if err := s.write(ctx, merged); err != nil {
 			return nil, err
 		}
 	}
 	all := merge(append(s.take(len(s.runs)), fromRows(last)), s.ordering)
 	return window{count: s.needed}.apply(all), nil
+}
+
+// runsWithin returns the number of runs that one merge can read in this many bytes.
+func (s *spill) runsWithin(bytes int) int {
+	if s.widest <= bufferSize {
+		return fanIn
+	}
+	return min(bytes/s.widest, fanIn)
 }
 
 // take removes the n oldest runs, and returns their rows.
@@ -152,14 +181,6 @@ func (s *spill) close() error {
 	}
 	s.file = nil
 	return err
-}
-
-func appendRow(b []byte, row expr.Row) []byte {
-	b = binary.AppendUvarint(b, uint64(len(row)))
-	for _, c := range row {
-		b = appendValue(appendString(b, c.Name), c.Value)
-	}
-	return b
 }
 
 func appendString(b []byte, s string) []byte {
@@ -202,7 +223,7 @@ func (d *decoder) next(context.Context) (expr.Row, bool, error) {
 	}
 	row := make(expr.Row, d.count())
 	for i := range row {
-		row[i].Name = string(d.bytes(d.count()))
+		row[i].Name = d.string()
 		row[i].Value = d.value()
 	}
 	if d.err != nil {
@@ -233,13 +254,23 @@ func (d *decoder) bytes(n int) []byte {
 	return d.scratch
 }
 
+// string reads in pieces, so that a long string is not in memory twice.
+func (d *decoder) string() string {
+	var s strings.Builder
+	n := d.count()
+	for s.Grow(n); s.Len() < n && d.err == nil; {
+		s.Write(d.bytes(min(n-s.Len(), bufferSize)))
+	}
+	return s.String()
+}
+
 func (d *decoder) value() expr.Value {
 	v := expr.Value{Kind: expr.Kind(d.bytes(1)[0])}
 	switch v.Kind {
 	case expr.Number:
 		v.Num = math.Float64frombits(binary.LittleEndian.Uint64(d.bytes(8)))
 	case expr.String:
-		v.Str = string(d.bytes(d.count()))
+		v.Str = d.string()
 	case expr.List:
 		v.List = make([]expr.Value, d.count())
 		for i := range v.List {

@@ -19,7 +19,7 @@ const (
 	batchBytes = 256 << 10
 )
 
-var errNestedTooLarge = errors.New("ERR the aggregation is too large for MULTI or a script")
+var errNestedTooLarge = errors.New("ERR the aggregation is too large for MULTI or a script; see search-memory")
 
 // shardStream runs this shard's part of an aggregation. It implements batchSource.
 type shardStream struct {
@@ -34,12 +34,33 @@ type shardStream struct {
 type documentSource struct {
 	*search.Rows
 	done bool
+
+	// A pipeline holds several copies of a row, so only one at a time continues after a row of more
+	// than wideBytes. turn is nil in a transaction, which the holder may be waiting for.
+	turn      chan struct{}
+	wideBytes int
+	hasTurn   bool
 }
 
 func (d *documentSource) Next(ctx context.Context) (expr.Row, bool, error) {
 	row, ok, err := d.Rows.Next(ctx)
 	d.done = !ok
+	if d.turn != nil && !d.hasTurn && row.Bytes() > d.wideBytes {
+		select {
+		case d.turn <- struct{}{}:
+			d.hasTurn = true
+		case <-ctx.Done():
+			return nil, false, ctx.Err()
+		}
+	}
 	return row, ok, err
+}
+
+func (d *documentSource) endTurn() {
+	if d.hasTurn {
+		d.hasTurn = false
+		<-d.turn
+	}
 }
 
 // openStream starts an aggregation and returns its first batch. A GROUPBY or SORTBY reads all
@@ -51,10 +72,13 @@ func (j *shardJob) openStream(ctx context.Context) (*response, error) {
 		return nil, err
 	}
 	stream := &shardStream{shardJob: j}
-	err = j.step(ctx, false, func() (engine.Offset, error) {
+	err = j.repeatable(ctx, false, func() (engine.Offset, error) {
 		rows, err := j.a.shard.Rows(ctx, j.t, q, wantedBy(p, q))
 		if err == nil {
-			stream.documents = &documentSource{Rows: rows}
+			stream.documents = &documentSource{Rows: rows, wideBytes: int(j.s.maxQueryBytes() / rowCopies)}
+			if j.t == nil {
+				stream.documents.turn = j.s.wideTurn
+			}
 			stream.source = p.Shard(stream.documents, j.s.Env())
 		}
 		return 0, err
@@ -67,7 +91,7 @@ func (j *shardJob) openStream(ctx context.Context) (*response, error) {
 		return nil, errLoading
 	}
 	warnings := stream.documents.Warnings()
-	res, err := stream.batch(ctx)
+	res, err := stream.batch(ctx, true)
 	if err == nil {
 		res.Warnings = warnings
 		stream.documents.TakeSkipped() // targets are asked after this batch, and have those keys
@@ -99,7 +123,7 @@ func (st *shardStream) next(ctx context.Context) (res *response, err error) {
 	}
 	defer st.a.release()
 	err = st.a.run(ctx, func(ctx context.Context) error {
-		if res, err = st.batch(ctx); err == nil && st.lostKeys() {
+		if res, err = st.batch(ctx, false); err == nil && st.lostKeys() {
 			st.close()
 			return errNotServed
 		}
@@ -121,7 +145,8 @@ func (st *shardStream) lostKeys() bool {
 }
 
 // batch reads the next rows. A transaction reads them all, because a cursor outlives its lock.
-func (st *shardStream) batch(ctx context.Context) (*response, error) {
+// Only the first batch is charged here, because only that one can be repeated.
+func (st *shardStream) batch(ctx context.Context, first bool) (*response, error) {
 	res := &response{}
 	defer func() {
 		if res.rest == nil {
@@ -129,20 +154,11 @@ func (st *shardStream) batch(ctx context.Context) (*response, error) {
 		}
 	}()
 	err := st.step(ctx, !st.documents.done, func() (engine.Offset, error) {
-		for size := 0; ; {
-			if st.t != nil && int64(size) > st.s.limits().MaxBytes {
-				return 0, errNestedTooLarge
-			}
-			if res.More = st.t == nil && (len(res.Rows) == batchRows || size >= batchBytes); res.More {
-				return st.documents.Reach(), nil
-			}
-			row, ok, err := st.source.Next(ctx)
-			if !ok || err != nil {
-				return st.documents.Reach(), err
-			}
-			res.Rows = append(res.Rows, row)
-			size += row.Bytes()
+		err := st.read(ctx, res)
+		if err == nil && first {
+			err = res.keep(ctx)
 		}
+		return st.documents.Reach(), err
 	})
 	if err != nil {
 		return nil, err
@@ -151,6 +167,24 @@ func (st *shardStream) batch(ctx context.Context) (*response, error) {
 		res.rest = st
 	}
 	return res, nil
+}
+
+func (st *shardStream) read(ctx context.Context, res *response) error {
+	defer st.documents.endTurn()
+	for size := 0; ; {
+		if st.t != nil && int64(size) > st.s.maxQueryBytes() {
+			return errNestedTooLarge
+		}
+		if res.More = st.t == nil && (len(res.Rows) == batchRows || size >= batchBytes); res.More {
+			return nil
+		}
+		row, ok, err := st.source.Next(ctx)
+		if !ok || err != nil {
+			return err
+		}
+		res.Rows = append(res.Rows, row)
+		size += row.Bytes()
+	}
 }
 
 // close leaves the work to Detach once that has started, so that it precedes closing the indexes.
