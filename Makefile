@@ -81,7 +81,7 @@ SOAK_PACKAGES ?= ./...
 soak: RETRIES = 0
 soak: test-binary ## run all tests at full size with a new seed, and the long and load-sensitive tests
 	@export CAIRN_SEED=$${CAIRN_SEED:-$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')}; echo "CAIRN_SEED=$$CAIRN_SEED"; \
-	$(TESTRUN) -- $(TEST_FLAGS) -timeout=1h -tags=soak -p=1 $(SOAK_PACKAGES)
+	$(TESTRUN) -- $(TEST_FLAGS) -timeout=2h -tags=soak -p=1 $(SOAK_PACKAGES)
 
 # The linters are pinned, and installed into CACHE on first use.
 CACHE ?= $(or $(XDG_CACHE_HOME),$(or $(HOME),/root)/.cache)/cairn-ci

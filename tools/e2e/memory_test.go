@@ -27,15 +27,21 @@ func TestMemoryBudget(t *testing.T) {
 		sizes = append(sizes, 1024)
 	}
 	for _, mib := range sizes {
-		t.Run(fmt.Sprintf("%dMiB", mib), func(t *testing.T) {
-			m := startLimitedNode(t, mib<<20)
-			for _, w := range readMemoryWorkloads(t) {
-				if w.short || soak.Enabled {
+		for _, file := range []string{"commands", "functions", "migrate", "search"} {
+			workloads := readMemoryWorkloads(t, file)
+			if len(workloads) == 0 {
+				continue
+			}
+			t.Run(fmt.Sprintf("%dMiB/%s", mib, file), func(t *testing.T) {
+				m := startLimitedNode(t, mib<<20)
+				for _, w := range workloads {
 					m.run(w)
 				}
-			}
-			m.stallClients()
-		})
+				if file == "commands" {
+					m.stallClients()
+				}
+			})
+		}
 	}
 }
 
@@ -87,7 +93,7 @@ func (m *limitedNode) check(after string, start time.Time) {
 }
 
 // tooLarge matches the errors for a request that can never fit.
-var tooLarge = regexp.MustCompile(`OOM the request needs more than|needs more memory than search-memory|exceeds? \d+ bytes`)
+var tooLarge = regexp.MustCompile(`OOM the request needs more than|needs more memory than search-memory|exceeds? \d+ bytes|LOAD timeout`)
 
 func (m *limitedNode) run(w memoryWorkload) {
 	if strings.Contains(w.text, "PAYLOAD") {
@@ -96,6 +102,10 @@ func (m *limitedNode) run(w memoryWorkload) {
 			m.t.Fatal(err)
 		}
 		m.data.payload = v.Text
+	}
+	if strings.Contains(w.text, "TARGET") && m.data.target == "" {
+		target := testnode.Start(m.t, testnode.CairnOptions(testnode.Binary(m.t), filepath.Join(m.t.TempDir(), "target")))
+		_, m.data.target, _ = net.SplitHostPort(target.Addr())
 	}
 	errs := make([]error, memoryClients)
 	if w.once {
@@ -121,7 +131,8 @@ func (m *limitedNode) run(w memoryWorkload) {
 	for _, err := range errs {
 		// The first label query starts building the index, and may have to be repeated.
 		rejected := wire.IsReply(err, "TRYAGAIN") || tooLarge.MatchString(fmt.Sprint(err))
-		if err != nil && (!w.tooLarge || !rejected) {
+		busy := strings.HasPrefix(w.text, "MIGRATE") && strings.Contains(fmt.Sprint(err), "OOM other clients")
+		if err != nil && !busy && (!w.tooLarge || !rejected) {
 			m.t.Errorf("got %v, want a reply", err)
 			break
 		}

@@ -14,16 +14,18 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/soak"
 )
 
-// memoryWorkload is a line of testdata/memory.txt, which describes the format.
+// memoryWorkload is a line of a file in testdata/memory, whose README describes the format.
 type memoryWorkload struct {
 	text                  string
 	short, once, tooLarge bool
 }
 
-func readMemoryWorkloads(t *testing.T) (list []memoryWorkload) {
-	text, err := os.ReadFile("testdata/memory.txt")
+// readMemoryWorkloads returns the lines of a file that this run of the tests includes.
+func readMemoryWorkloads(t *testing.T, name string) (list []memoryWorkload) {
+	text, err := os.ReadFile("testdata/memory/" + name + ".txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +34,9 @@ func readMemoryWorkloads(t *testing.T) (list []memoryWorkload) {
 			w.text, w.short = strings.CutPrefix(w.text, "! ")
 			w.text, w.once = strings.CutPrefix(w.text, "1 ")
 			w.text, w.tooLarge = strings.CutPrefix(w.text, "? ")
-			list = append(list, w)
+			if w.short || soak.Enabled {
+				list = append(list, w)
+			}
 		}
 	}
 	return list
@@ -45,6 +49,7 @@ type memoryData struct {
 	value   string
 	text    string
 	payload string
+	target  string // a port
 	cursors [memoryClients]int // the last integer in each client's latest reply
 }
 
@@ -111,6 +116,19 @@ func (d *memoryData) expand(word string, client int) (groups int, group func(i i
 			return []string{randomVector(1 << 15)}
 		case "CURSOR":
 			return []string{strconv.Itoa(d.cursors[client])}
+		case "PROGRAM":
+			return []string{fmt.Sprintf("local n = %d\n%s", client, strings.Repeat("n = n + 1\n", 50_000))}
+		case "LIBRARY":
+			return []string{fmt.Sprintf(`#!lua name=l%d
+				local kept = {}
+				redis.register_function('keep%[1]d', function(_, args) kept[#kept+1] = args[1] end)
+				local function unused(n) %s end`, client, strings.Repeat("n = n + 1\n", 10_000))}
+		case "GREEDY":
+			return []string{"#!lua name=greedy\nlocal s = 'x' while true do s = s .. s end"}
+		case "EMPTY":
+			return []string{""}
+		case "TARGET":
+			return []string{d.target}
 		case "HUGE":
 			return []string{strings.Repeat("x", d.memory/2)}
 		case "PAYLOAD":
