@@ -12,9 +12,9 @@ const (
 	// probeFactor times the square root of the number of partitions is how many of them a search
 	// for 10 neighbors scans at least.
 	probeFactor = 3.6
-	// The search continues until it has scanned patience times as many partitions as when it last
+	// The search continues until it has scanned hitFactor times as many partitions as when it last
 	// found a neighbor, up to maxExtension times the minimum.
-	patience     = 6
+	hitFactor    = 6
 	maxExtension = 8
 	// knnDeviations and rangeDeviations are the margins of error that codes are granted, in
 	// standard deviations.
@@ -161,7 +161,7 @@ func (p *prober) scanNearest(k int, effort float64) error {
 
 	var batch []target
 	for p.next() != nil {
-		wanted := max(probes, float64(patience*p.lastHit))
+		wanted := max(probes, float64(hitFactor*p.lastHit))
 		if !p.Range {
 			wanted = min(wanted, maxExtension*probes)
 		}

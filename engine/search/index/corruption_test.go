@@ -165,7 +165,7 @@ func TestFollowerFindsUnreadableBlock(t *testing.T) {
 	n.must(n.m.CatchUp(n.ctx))
 	failure.Store(new(error(syscall.EIO)))
 	n.fill(0, 1, "second")
-	poll.Within(t, "a rebuild", patience, func() bool { return n.m.Stats().Rebuilds == 1 })
+	poll.Within(t, "a rebuild", testTimeout, func() bool { return n.m.Stats().Rebuilds == 1 })
 	failure.Store(nil)
 	n.wantAnalyzed(50)
 }

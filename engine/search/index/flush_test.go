@@ -100,7 +100,7 @@ func TestFailedFlushesAddNoSegments(t *testing.T) {
 func TestIdleIndexIsFlushed(t *testing.T) {
 	t.Parallel()
 	n := indexedNode(t, Options{flushAge: time.Millisecond, retention: 10 * time.Millisecond})
-	poll.Within(t, "the documents are on the disk", patience, func() bool { return n.m.Stats().Bytes > 0 })
+	poll.Within(t, "the documents are on the disk", testTimeout, func() bool { return n.m.Stats().Bytes > 0 })
 }
 
 // Queries may have seen a backfill complete, so a later follower must not return partial results.
@@ -120,7 +120,7 @@ func TestReopenedBackfillIsStale(t *testing.T) {
 	n.verify()
 	armed.Store(true)
 	n.fill(0, 1, "second")
-	poll.Within(t, "the panic", patience, func() bool { return !armed.Load() })
+	poll.Within(t, "the panic", testTimeout, func() bool { return !armed.Load() })
 	for range 10 {
 		v, err := n.m.View(n.ctx, 0, "i")
 		n.must(err)

@@ -28,9 +28,9 @@ import (
 )
 
 const (
-	dataDir   = "data"
-	searchDir = "data/search"
-	patience  = time.Minute
+	dataDir     = "data"
+	searchDir   = "data/search"
+	testTimeout = time.Minute
 )
 
 // node is a store with a manager, on a file system in memory. Its clock stands still, and expired
@@ -55,7 +55,7 @@ func newNode(t *testing.T, o Options) *node {
 }
 
 func stoppedNode(t *testing.T, o Options) *node {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*testTimeout)
 	// Tests that count segments or analyzed documents must not see a flush because they run slowly.
 	o.flushWork, o.flushAge = time.Hour, cmp.Or(o.flushAge, time.Hour)
 	n := &node{t: t, ctx: ctx, mem: vfs.NewCrashableMem(), o: o}
@@ -326,7 +326,7 @@ func (n *node) compare(t *engine.Txn, v *View, stale [][]byte) error {
 // view returns a view of a complete index.
 func (n *node) view(db int, key string) (v *View) {
 	n.t.Helper()
-	poll.Within(n.t, "the backfill ends", patience, func() bool {
+	poll.Within(n.t, "the backfill ends", testTimeout, func() bool {
 		var err error
 		v, err = n.m.View(n.ctx, db, key)
 		if n.must(err); v.Indexing {

@@ -137,9 +137,9 @@ func TestNoIndexCostsNothing(t *testing.T) {
 	for range 2 {
 		n.define(0, "i", plain)
 		n.verify()
-		poll.Within(t, "a flush", patience, n.hasFiles)
+		poll.Within(t, "a flush", testTimeout, n.hasFiles)
 		n.define(0, "i", "")
-		poll.Within(t, "the follower stops", patience, idle)
+		poll.Within(t, "the follower stops", testTimeout, idle)
 	}
 }
 
@@ -266,7 +266,7 @@ func TestFullDisk(t *testing.T) {
 	n.verify()
 	full.Store(true)
 	n.fill(0, 1500, "second")
-	poll.Within(t, "the follower passes the writes", patience, func() bool {
+	poll.Within(t, "the follower passes the writes", testTimeout, func() bool {
 		s := n.m.Stats()
 		return s.LogLag == 0 && s.Queued == 0 && s.UnverifiedSlots > 0
 	})
@@ -315,7 +315,7 @@ func TestBacklog(t *testing.T) {
 	n.verify()
 	stall()
 	n.fill(0, 3000, "first") // one record that exceeds the queues and the memory segments
-	poll.Within(t, "the queue is full", patience, func() bool {
+	poll.Within(t, "the queue is full", testTimeout, func() bool {
 		return n.m.Stats().Queued > 100 && !n.m.TryAdmit(0, []byte("a:1"))
 	})
 	if !n.m.TryAdmit(0, []byte("b:1")) || !n.m.TryAdmit(1, []byte("a:1")) {
@@ -327,7 +327,7 @@ func TestBacklog(t *testing.T) {
 	resume()
 	n.must(n.m.Admit(n.ctx))
 	n.verify()
-	poll.Within(t, "writes are admitted, and the segments merged", patience, func() bool {
+	poll.Within(t, "writes are admitted, and the segments merged", testTimeout, func() bool {
 		s := n.m.Stats()
 		return n.m.TryAdmit(0, []byte("a:1")) && s.Merges > 0 && s.MergeDebt == 0
 	})
@@ -353,7 +353,7 @@ func TestOldGenerationAnswersDuringAlter(t *testing.T) {
 	resume()
 	n.restart()
 	n.verify()
-	poll.Within(t, "the old generation is closed", patience, func() bool {
+	poll.Within(t, "the old generation is closed", testTimeout, func() bool {
 		n.m.mu.Lock()
 		defer n.m.mu.Unlock()
 		return len(n.m.indexes) == 1
@@ -411,7 +411,7 @@ func TestManyIndexes(t *testing.T) {
 		entries[i] = n.entry(0, fmt.Sprint("i", i), fmt.Sprintf("PREFIX 1 p%d: SCHEMA t TEXT", i))
 	}
 	n.done(n.m.Put(n.ctx, entries...))
-	poll.Within(t, "the backfills end", patience, func() bool {
+	poll.Within(t, "the backfills end", testTimeout, func() bool {
 		n.must(n.m.CatchUp(n.ctx))
 		return n.m.Stats().Indexing == 0
 	})

@@ -76,17 +76,17 @@ func TestCentroidsAndMasksAreEvictable(t *testing.T) {
 		t.Errorf("two queries of one partition left %d bytes of codes after %d misses", s.CodeBytes, s.CodeMisses)
 	}
 	n.m.memory.Store(64)
-	poll.Within(t, "eviction", patience, func() bool { return n.m.cache.Stats().Bytes == 0 })
+	poll.Within(t, "eviction", testTimeout, func() bool { return n.m.cache.Stats().Bytes == 0 })
 	if got := query(); !slices.Equal(got, want) || n.m.cache.Stats().Bytes > 0 {
 		t.Errorf("without the cache: got %v, want %v; %+v", got, want, n.m.cache.Stats())
 	}
 	n.m.SetMemory(0)
-	poll.Within(t, "the values are cached again", patience, func() bool {
+	poll.Within(t, "the values are cached again", testTimeout, func() bool {
 		query()
 		return n.m.cache.Stats().Bytes == loaded.Bytes
 	})
 	n.update(func(t *engine.Txn) error { return t.FlushDB(0) })
-	poll.Within(t, "the caches are emptied", patience, func() bool {
+	poll.Within(t, "the caches are emptied", testTimeout, func() bool {
 		return n.m.cache.Stats().Bytes == 0 && n.m.Stats().CodeBytes == 0
 	})
 }
@@ -99,7 +99,7 @@ func TestDiskUsageIsReported(t *testing.T) {
 	size := n.m.Stats().Bytes
 	await := func(what string, files, live int64) {
 		t.Helper()
-		poll.Within(t, what, patience, func() bool {
+		poll.Within(t, what, testTimeout, func() bool {
 			st := n.s.Stats()
 			return int64(st.SearchBytes) == files && st.Limit.Used-n.s.DataBytes() == live
 		})

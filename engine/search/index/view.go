@@ -52,9 +52,9 @@ func (m *Manager) View(ctx context.Context, db int, key string) (*View, error) {
 	return m.view(ctx, name{db, key}, false, nil)
 }
 
-// view implements View. If impatient is set, it waits for verification only briefly. If inspect is
+// view implements View. If boundedWait is set, it waits for verification only briefly. If inspect is
 // not nil, it is called under mu with the index of the definition.
-func (m *Manager) view(ctx context.Context, n name, impatient bool, inspect func(*index)) (*View, error) {
+func (m *Manager) view(ctx context.Context, n name, boundedWait bool, inspect func(*index)) (*View, error) {
 	for {
 		d := m.catalog.resolve(n)
 		if d == nil {
@@ -68,7 +68,7 @@ func (m *Manager) view(ctx context.Context, n name, impatient bool, inspect func
 			return nil, err
 		}
 		r := request{m: m, name: n, d: d, target: m.store.Published(), inspect: inspect}
-		if impatient {
+		if boundedWait {
 			r.giveUp = time.Now().Add(backfillWait)
 		}
 		if err := m.await(ctx, r.ready); err != nil {

@@ -14,9 +14,9 @@ const (
 	// leafFactor times the square root of the number of elements is how many leaves a search for 10
 	// matches scans at least.
 	leafFactor = 0.12
-	// The search continues until it has scanned patience times as many leaves as when it last found
+	// The search continues until it has scanned hitFactor times as many leaves as when it last found
 	// a match, up to maxExtension times the minimum.
-	patience     = 3
+	hitFactor    = 3
 	maxExtension = 6
 	// A round ends after missesPerMatch candidates for each match have turned out to be too far.
 	missesPerMatch = 8
@@ -99,7 +99,7 @@ func (a *approximation) limit() float64 {
 
 // wanted returns how many more leaves the search needs, as far as it knows.
 func (a *approximation) wanted() int {
-	leaves := patience * a.lastHit
+	leaves := hitFactor * a.lastHit
 	if a.best.full() && a.best.Accept == nil {
 		leaves = min(leaves, maxExtension*a.minLeaves)
 	}
