@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/replication/codec"
 	"github.com/cairndb/cairn/server/internal/budget"
 )
 
@@ -33,11 +34,13 @@ const (
 )
 
 type link struct {
-	conn    net.Conn
-	r       *bufio.Reader
-	in, out bytes.Buffer
-	enc     *gob.Encoder
-	dec     *gob.Decoder
+	conn net.Conn
+	r    *bufio.Reader
+	body []byte // the latest frame, which dec reads through in
+	in   bytes.Reader
+	out  bytes.Buffer
+	enc  *gob.Encoder
+	dec  *gob.Decoder
 
 	large     bool // a frame has exceeded maxReusedFrame
 	idleSince time.Time
@@ -109,10 +112,12 @@ func (l *link) receiveHeader() (int, error) {
 
 func (l *link) receiveBody(size int, message any) error {
 	l.large = l.large || size > maxReusedFrame
-	l.in.Reset()
-	if _, err := io.CopyN(&l.in, l.r, int64(size)); err != nil { // allocates only as data arrives
+	body, err := codec.ReadBody(l.r, l.body, size, maxFrame)
+	if err != nil {
 		return err
 	}
+	l.body = body
+	l.in.Reset(body)
 	return l.dec.Decode(message)
 }
 

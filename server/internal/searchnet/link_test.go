@@ -48,14 +48,14 @@ func TestLinkCarriesRequests(t *testing.T) {
 }
 
 func TestLinkRejectsBadFrames(t *testing.T) {
-	for size, want := range map[uint32]error{maxFrame + 1: errTooLarge, tooLarge: errTooLarge, maxFrame: io.EOF} {
+	for size, want := range map[uint32]error{maxFrame + 1: errTooLarge, tooLarge: errTooLarge, maxFrame: io.ErrUnexpectedEOF} {
 		a, b := linkPair(t)
 		go func() {
 			_, _ = a.conn.Write(binary.BigEndian.AppendUint32(nil, size))
 			a.close()
 		}()
-		if err := b.receive(&request{}); !errors.Is(err, want) || b.in.Cap() > maxReusedFrame {
-			t.Errorf("a header of %d gives %v and allocates %d bytes; want %v", size, err, b.in.Cap(), want)
+		if err := b.receive(&request{}); !errors.Is(err, want) || cap(b.body) > maxReusedFrame {
+			t.Errorf("a header of %d gives %v and allocates %d bytes; want %v", size, err, cap(b.body), want)
 		}
 	}
 }
