@@ -79,6 +79,26 @@ func TestCoordinatorWaitsForMemory(t *testing.T) {
 	nodes[0].expectWaits(t, "FT.SEARCH i * LIMIT 0 2", "FT.AGGREGATE i * LOAD * LIMIT 0 2")
 }
 
+func TestCursorEndsWithAFailedReply(t *testing.T) {
+	t.Parallel()
+	srv := startScarce(t, setup{args: []string{"--search-timeout", "0"}})
+	c := srv.dial()
+	expect(t, c, "FT.CREATE i SCHEMA n NUMERIC", "+OK")
+	// The second and third rows fit into the budget, but not together with their copy in the reply.
+	for key, fields := range []int{1, 2, 4, 1} {
+		for field := range fields {
+			do(t, c, "HSET "+strconv.Itoa(key)+" n 1 f"+strconv.Itoa(field)+" "+largeField)
+		}
+		expect(t, c, "FT.SEARCH i * LIMIT 0 0", "*[:"+strconv.Itoa(key+1)+"]")
+	}
+	read := "FT.CURSOR READ i " + sendAll(t, c, "FT.AGGREGATE i * LOAD * WITHCURSOR COUNT 1")().Elems[1].Text + " COUNT 9"
+	for _, want := range []string{"-OOM", "-Cursor not found"} {
+		if got := do(t, c, read); !strings.HasPrefix(got, want) {
+			t.Fatalf("got %.200s, want %q", got, want)
+		}
+	}
+}
+
 func TestResultsAreLimitedByTheBudget(t *testing.T) {
 	t.Parallel()
 	srv := startScarce(t, setup{args: []string{"--search-memory", "8mb", "--search-timeout", "0"}})

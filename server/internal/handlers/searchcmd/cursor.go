@@ -13,6 +13,16 @@ import (
 
 const defaultCursorCount = 1000
 
+// readBatch is read for a cursor. It also reserves the reply, because a cursor that outlived a
+// failed reply would skip its rows.
+func (g *aggregation) readBatch(ctx context.Context, out *resp.Writer, count int) (*batch, error) {
+	b, err := g.read(ctx, out, count)
+	if err == nil && !out.Ensure(len(b.rows.Buf)+framingBytes) {
+		err = out.Meter.Err()
+	}
+	return b, err
+}
+
 // writeBatch writes the rows and the ID of their cursor, or 0 if the cursor has ended.
 func (g *aggregation) writeBatch(out *resp.Writer, b *batch, id uint64) {
 	out.Array(2)
@@ -26,7 +36,7 @@ func (g *aggregation) writeBatch(out *resp.Writer, b *batch, id uint64) {
 // openCursor replies with the first rows of g, and passes the rest to a cursor or closes g.
 func (k *call) openCursor(ctx context.Context, r *aggregateRequest, g *aggregation) error {
 	var id uint64
-	b, err := g.read(ctx, k.out, r.count)
+	b, err := g.readBatch(ctx, k.out, r.count)
 	if err == nil && b.more {
 		id, err = k.service.OpenCursor(k.caller, &searchnet.Cursor{Stream: g.stream, Count: r.count, MaxIdle: r.maxIdle})
 	} else {
@@ -64,7 +74,7 @@ func cursorRead(c *command.Ctx) {
 		return k.service.ReadCursor(ctx, k.caller, id, func(ctx context.Context, cur *searchnet.Cursor) (bool, error) {
 			g := &aggregation{cur.Stream, maxRows, k.service.MaxCursorBytes()}
 			cur.Count = cmp.Or(count, cur.Count)
-			b, err := g.read(ctx, k.out, cur.Count)
+			b, err := g.readBatch(ctx, k.out, cur.Count)
 			if err == nil {
 				g.writeBatch(k.out, b, id)
 			}
