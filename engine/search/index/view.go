@@ -52,8 +52,8 @@ func (m *Manager) View(ctx context.Context, db int, key string) (*View, error) {
 	return m.view(ctx, name{db, key}, false, nil)
 }
 
-// view implements View. If boundedWait is set, it waits for verification only briefly. If inspect is
-// not nil, it is called under mu with the index of the definition.
+// view implements View. If boundedWait is set, it waits for verification only briefly. If inspect
+// is not nil, it is called under mu with the index of the definition.
 func (m *Manager) view(ctx context.Context, n name, boundedWait bool, inspect func(*index)) (*View, error) {
 	for {
 		d := m.catalog.resolve(n)
