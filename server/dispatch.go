@@ -117,6 +117,9 @@ func (x *executor) unlocked(c *conn, cmd *command.Command, args [][]byte) verdic
 		return v
 	}
 	x.call(c, cmd, args, nil)
+	if cmd.Flags&command.Repeatable != 0 && c.TakeOutcome() == command.NeedsMemory {
+		return x.awaitMemory(c, cmd)
+	}
 	c.afterCommand(cmd)
 	switch {
 	case c.Awaiting() != nil:

@@ -94,6 +94,7 @@ func TestRequestsWaitForMemory(t *testing.T) {
 			{"MULTI", "INCR counter", "PING", "GET b", "SELECT 1", "EXEC"},
 			{"EVAL return{redis.call('incr','scripts'),redis.call('get','b')} 0"},
 			{"EVAL return(('v'):rep(409600)) 0"},
+			{"SCRIPT LOAD return'" + value[:20<<10] + "'"},
 		}
 		var replies []func() wire.Value
 		for i, lines := range requests {
@@ -103,7 +104,7 @@ func TestRequestsWaitForMemory(t *testing.T) {
 		expect(t, c, "EXISTS written a list counter scripts", ":2")
 		expect(t, c, "EXPIRE b 100000", ":1")
 		release()
-		for i, want := range []int{0, 1, 3, 1, 1, 1, 1} {
+		for i, want := range []int{0, 1, 3, 1, 1, 1, 1, 0} {
 			v := replies[i]()
 			got := 0
 			for _, e := range append(v.Elems, v) {

@@ -210,6 +210,12 @@ func (res *Result) Bytes() (n int) {
 	return n
 }
 
+// ReplyBytes estimates the size of a reply with the hits.
+func (res *Result) ReplyBytes() int {
+	const framing = 32
+	return res.Bytes() - len(res.Hits)*(hitBytes-framing)
+}
+
 func (x *searchRun) account(h *Hit) error {
 	bytes := int64(h.bytes())
 	x.bytes += bytes

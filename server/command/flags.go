@@ -84,6 +84,9 @@ const (
 	Expands
 	// UsesIndexes takes the world lock inside EXEC and scripts. Rows have it as part of Search.
 	UsesIndexes
+	// Repeatable marks an Unlocked command that may run again if it runs out of memory. The others
+	// fail instead, because no transaction can undo them.
+	Repeatable
 )
 
 // Search marks a command whose handler calls Ctx.RunSearch.

@@ -50,13 +50,16 @@ type undoPoint struct {
 // beginMetering starts charging a request to the session's account.
 func (c *Ctx) beginMetering(undo *undoPoint) {
 	undo.db = c.DB
-	if c.Txn == nil || c.Cmd.Flags&OwnLocks != 0 {
+	switch {
+	case c.Txn != nil && c.Cmd.Flags&OwnLocks == 0:
+		undo.events = c.Txn.EventCount()
+		c.Memory.Begin(budget.Retryable)
+		c.Txn.StartMeter(&c.Memory)
+	case c.Cmd.Flags&Repeatable != 0:
+		c.Memory.Begin(budget.Retryable)
+	default:
 		c.Memory.Begin(budget.Final)
-		return
 	}
-	undo.events = c.Txn.EventCount()
-	c.Memory.Begin(budget.Retryable)
-	c.Txn.StartMeter(&c.Memory)
 }
 
 // endMetering undoes a request that has run out of memory. It then sets the outcome NeedsMemory, or

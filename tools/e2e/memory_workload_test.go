@@ -49,7 +49,7 @@ type memoryData struct {
 	value   string
 	text    string
 	payload string
-	target  string // a port
+	target  string             // a port
 	cursors [memoryClients]int // the last integer in each client's latest reply
 }
 

@@ -41,13 +41,13 @@ var functionCommands = []*command.Command{
 		Sub: []*command.Command{
 			functionRow("delete", 3, functionWrite, functionDelete, "Deletes a library with its functions.", "O(1)", arg.String("library-name")).
 				WithTips(onAllShards...),
-			functionRow("dump", 2, command.NoScript|command.Unlocked, functionDump, "Serializes all libraries for FUNCTION RESTORE.", "O(N) where N is the number of functions"),
+			functionRow("dump", 2, command.NoScript|command.Unlocked|command.Repeatable, functionDump, "Serializes all libraries for FUNCTION RESTORE.", "O(N) where N is the number of functions"),
 			functionRow("flush", -2, functionWrite, functionFlush, "Deletes all libraries.", "O(N) where N is the number of functions deleted",
 				arg.OneOf("async", arg.Token("async", "ASYNC"), arg.Token("sync", "SYNC")).Opt()).WithTips(onAllShards...),
 			functionRow("help", 2, command.Loading|command.Stale|command.Unlocked, functionHelp, "Describes the subcommands.", "O(1)"),
 			functionRow("kill", 2, command.NoScript|command.AllowBusy|command.Unlocked, scriptKill, "Kills functions that have run longer than busy-reply-threshold.", "O(1)").
 				WithTips("request_policy:all_shards", "response_policy:one_succeeded"),
-			functionRow("list", -2, command.NoScript|command.Unlocked, functionList, "Describes the libraries and their functions.", "O(N) where N is the number of functions",
+			functionRow("list", -2, command.NoScript|command.Unlocked|command.Repeatable, functionList, "Describes the libraries and their functions.", "O(N) where N is the number of functions",
 				arg.String("library-name-pattern").After("LIBRARYNAME").Opt(), arg.Token("withcode", "WITHCODE").Opt()).
 				WithTips("nondeterministic_output_order"),
 			functionRow("load", -3, functionWrite|command.DenyOOM, functionLoad, "Loads a library of functions.",

@@ -75,7 +75,7 @@ var scriptCommands = []*command.Command{
 				Tips:       []string{"request_policy:all_shards", "response_policy:one_succeeded"},
 			},
 			{
-				Name: "script|load", Arity: 3, Flags: command.NoScript | command.Stale | command.Unlocked, Run: scriptLoad,
+				Name: "script|load", Arity: 3, Flags: command.NoScript | command.Stale | command.Unlocked | command.Repeatable, Run: scriptLoad,
 				Group: "scripting", Since: "2.6.0", Complexity: "O(N) with N being the length in bytes of the script body.",
 				Categories: []string{"scripting"},
 				Summary:    "Adds a script to the cache without running it.",
@@ -83,7 +83,7 @@ var scriptCommands = []*command.Command{
 				Tips:       []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 			},
 			{
-				Name: "script|show", Arity: 3, Flags: command.NoScript | command.Stale | command.Unlocked, Run: scriptShow,
+				Name: "script|show", Arity: 3, Flags: command.NoScript | command.Stale | command.Unlocked | command.Repeatable, Run: scriptShow,
 				Group: "scripting", Since: "8.0.0", Complexity: "O(1)",
 				Categories: []string{"scripting"},
 				Summary:    "Returns the source of a cached script.",

@@ -41,7 +41,7 @@ func runSearch(c *command.Ctx, args [][]byte, p *profile) {
 		if err != nil {
 			return err
 		}
-		k.out.Ensure(res.Bytes()) // more than the reply usually needs, but less than a growing buffer
+		k.out.Ensure(res.ReplyBytes()) // more than the reply usually needs, but less than a growing buffer
 		p.begin(k.out)
 		if k.out.Proto3 {
 			r.writeMaps(k.out, res)
