@@ -13,7 +13,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
-	"github.com/cairndb/cairn/replication/codec"
+	"github.com/cairndb/cairn/engine/codec"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
-	"github.com/cairndb/cairn/replication/codec"
+	"github.com/cairndb/cairn/engine/codec"
 )
 
 var errEncoding = errors.New("epoch: malformed encoding")

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
-	"github.com/cairndb/cairn/replication/codec"
+	"github.com/cairndb/cairn/engine/codec"
 )
 
 // An RPC connection carries frames in both directions:

@@ -9,7 +9,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/cairndb/cairn/replication/codec"
+	"github.com/cairndb/cairn/engine/codec"
 )
 
 // maxSealed is the maximum plaintext size of a sealed frame.

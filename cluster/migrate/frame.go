@@ -14,7 +14,7 @@ import (
 
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
-	"github.com/cairndb/cairn/replication/codec"
+	"github.com/cairndb/cairn/engine/codec"
 )
 
 // A link carries frames in both directions:

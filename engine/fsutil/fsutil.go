@@ -1,9 +1,12 @@
-// Package fsutil writes small files durably. It is not a stable API.
+// Package fsutil writes files durably. It is not a stable API.
 package fsutil
 
 import (
 	"errors"
+	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -30,6 +33,32 @@ func ReplaceFile(fs vfs.FS, path string, content []byte) error {
 		return err
 	}
 	return Rename(fs, path+TempSuffix, path)
+}
+
+// ReplaceUserFile is ReplaceFile for a path that a user has chosen, with the output of write. It
+// follows a symbolic link, keeps the permissions of an existing file, and leaves no temporary file
+// if it fails. A new file gets mode.
+func ReplaceUserFile(path string, mode os.FileMode, write func(io.Writer) error) error {
+	if info, err := os.Stat(path); err == nil {
+		mode = info.Mode().Perm()
+		if path, err = filepath.EvalSymlinks(path); err != nil {
+			return err
+		}
+	}
+	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".partial-")
+	if err != nil {
+		return fmt.Errorf("cannot create a file in %s: %w", filepath.Dir(path), errors.Unwrap(err))
+	}
+	if err = write(f); err == nil {
+		err = f.Chmod(mode) // the file is private until it is complete
+	}
+	if err = SyncAndClose(f, err); err == nil {
+		err = Rename(vfs.Default, f.Name(), path)
+	}
+	if err != nil {
+		_ = os.Remove(f.Name()) // err is the cause
+	}
+	return err
 }
 
 // Rename renames a file or directory, and syncs the directory that contains its new name.

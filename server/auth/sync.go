@@ -16,8 +16,8 @@ import (
 	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/cluster/gossip"
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/engine/codec"
 	"github.com/cairndb/cairn/engine/wake"
-	"github.com/cairndb/cairn/replication/codec"
 	"github.com/cairndb/cairn/server/acl"
 )
 

@@ -3,11 +3,9 @@ package config
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
-	"path/filepath"
 	"strings"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/fsutil"
 )
@@ -162,20 +160,8 @@ func ReplaceFile(path, content string) error { return replaceFile(path, content,
 
 // replaceFile is ReplaceFile with the mode for a file that does not exist yet.
 func replaceFile(path, content string, mode os.FileMode) error {
-	if info, err := os.Stat(path); err == nil {
-		mode = info.Mode().Perm()
-	}
-	if target, err := filepath.EvalSymlinks(path); err == nil {
-		path = target
-	}
-	tmp, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
-	if err != nil {
+	return fsutil.ReplaceUserFile(path, mode, func(w io.Writer) error {
+		_, err := io.WriteString(w, content)
 		return err
-	}
-	defer os.Remove(tmp.Name())
-	_, err = tmp.WriteString(content)
-	if err := fsutil.SyncAndClose(tmp, errors.Join(err, tmp.Chmod(mode))); err != nil {
-		return err
-	}
-	return fsutil.Rename(vfs.Default, tmp.Name(), path)
+	})
 }

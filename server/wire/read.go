@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/cairndb/cairn/replication/codec"
+	"github.com/cairndb/cairn/engine/codec"
 )
 
 const (

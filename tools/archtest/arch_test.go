@@ -21,7 +21,7 @@ var ranks = map[string]int{
 	"engine/json":            0,
 	"engine/json/jsonpath":   5,
 	"engine/wake":            0,
-	"replication/codec":      0,
+	"engine/codec":           0,
 	"cluster/network":        0,
 	"cluster/network/simnet": 5,
 

@@ -12,7 +12,7 @@ import (
 	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
-	"github.com/cairndb/cairn/replication/codec"
+	"github.com/cairndb/cairn/engine/codec"
 )
 
 // In an exchange, two nodes send each other their full state in one request and response over the

@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
-	"github.com/cairndb/cairn/replication/codec"
+	"github.com/cairndb/cairn/engine/codec"
 )
 
 // Record is a node's description of itself. Only that node creates new versions. Other nodes

@@ -66,11 +66,11 @@ func (e *Entry) encode() []byte {
 }
 
 func decodeEntry(n name, value []byte) (Entry, error) {
-	r := decoder{rest: value}
-	if format := r.uint(); format != entryFormat {
+	r := newDecoder(value)
+	if format := r.Uvarint(); format != entryFormat {
 		return Entry{}, fmt.Errorf("unknown format %d", format)
 	}
-	e := Entry{DB: n.db, Name: n.name, Version: Version{r.uint(), r.string()}, Deleted: r.bool(), AliasOf: r.string(), Args: r.strings()}
+	e := Entry{DB: n.db, Name: n.name, Version: Version{r.Uvarint(), r.string()}, Deleted: r.bool(), AliasOf: r.string(), Args: r.strings()}
 	for range r.count() {
 		if e.Synonyms == nil {
 			e.Synonyms = map[string][]string{}

@@ -3,9 +3,11 @@ package index
 import (
 	"encoding/binary"
 	"errors"
+	"math"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
+	"github.com/cairndb/cairn/engine/codec"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -58,48 +60,23 @@ func (w *encoder) slots(b *roaring.Bitmap) {
 var errMalformed = errors.New("malformed encoding")
 
 // decoder is the inverse of encoder. After an error it returns zero values.
-type decoder struct {
-	rest []byte
-	bad  bool
-}
+type decoder struct{ codec.Decoder }
 
-func (r *decoder) fail() { r.rest, r.bad = nil, true }
+func newDecoder(b []byte) decoder { return decoder{codec.NewDecoder(b)} }
 
 func (r *decoder) finish() error {
-	if r.bad || len(r.rest) > 0 {
+	if !r.Complete() {
 		return errMalformed
 	}
 	return nil
 }
 
-func (r *decoder) uint() uint64 {
-	v, n := binary.Uvarint(r.rest)
-	if n <= 0 {
-		r.fail()
-		return 0
-	}
-	r.rest = r.rest[n:]
-	return v
-}
-
 // count reads a number of items that take at least one byte each.
-func (r *decoder) count() int {
-	n := r.uint()
-	if n > uint64(len(r.rest)) {
-		r.fail()
-		return 0
-	}
-	return int(n)
-}
+func (r *decoder) count() int { return int(r.Count(math.MaxInt, 1)) }
 
-func (r *decoder) bool() bool { return r.uint() != 0 }
+func (r *decoder) bool() bool { return r.Uvarint() != 0 }
 
-func (r *decoder) string() string {
-	n := r.count()
-	s := string(r.rest[:n])
-	r.rest = r.rest[n:]
-	return s
-}
+func (r *decoder) string() string { return string(r.Bytes(r.Uvarint())) }
 
 func (r *decoder) strings() (list []string) {
 	for range r.count() {
@@ -111,10 +88,10 @@ func (r *decoder) strings() (list []string) {
 func (r *decoder) slots() *roaring.Bitmap {
 	b := roaring.New()
 	for range r.count() {
-		if from, to := r.uint(), r.uint(); from < to && to <= keys.Slots {
+		if from, to := r.Uvarint(), r.Uvarint(); from < to && to <= keys.Slots {
 			b.AddRange(from, to)
 		} else {
-			r.fail()
+			r.Fail()
 		}
 	}
 	return b

@@ -111,21 +111,21 @@ func (man *manifest) encode() []byte {
 }
 
 func decodeManifest(b []byte) (*manifest, error) {
-	r := decoder{rest: b}
-	if version := r.uint(); version != manifestVersion {
+	r := newDecoder(b)
+	if version := r.Uvarint(); version != manifestVersion {
 		return nil, fmt.Errorf("unknown manifest version %d", version)
 	}
-	man := &manifest{position: r.uint(), reach: r.uint(), term: wal.Term{Start: r.uint()}, nextID: r.uint()}
+	man := &manifest{position: r.Uvarint(), reach: r.Uvarint(), term: wal.Term{Start: r.Uvarint()}, nextID: r.Uvarint()}
 	man.term.ID, man.closed = r.string(), r.bool()
-	for n := r.count(); n > 0 && !r.bad; n-- {
+	for n := r.count(); n > 0 && !r.Failed(); n-- {
 		var s storedIndex
 		copy(s.id[:], r.string())
-		s.physical = uint8(r.uint())
+		s.physical = uint8(r.Uvarint())
 		for range r.count() {
-			s.segments = append(s.segments, r.uint())
+			s.segments = append(s.segments, r.Uvarint())
 		}
 		s.unverified, s.stale, s.redo = r.slots(), r.slots(), r.strings()
-		s.failures = failures{r.uint(), r.string(), r.string()}
+		s.failures = failures{r.Uvarint(), r.string(), r.string()}
 		if s.args = r.strings(); len(s.args) > 0 {
 			copy(s.successor[:], r.string())
 		}

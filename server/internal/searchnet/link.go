@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
-	"github.com/cairndb/cairn/replication/codec"
+	"github.com/cairndb/cairn/engine/codec"
 	"github.com/cairndb/cairn/server/internal/budget"
 )
 

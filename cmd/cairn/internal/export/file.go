@@ -2,13 +2,9 @@ package export
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/fsutil"
 )
@@ -28,26 +24,6 @@ func WriteFile(path string, write func(io.Writer) error) error {
 			return err
 		}
 		return errors.Join(write(f), f.Close())
-	default:
-		if path, err = filepath.EvalSymlinks(path); err != nil {
-			return err
-		}
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".partial-")
-	if err != nil {
-		return fmt.Errorf("cannot create a file in %s: %w", filepath.Dir(path), errors.Unwrap(err))
-	}
-	if info != nil {
-		err = f.Chmod(info.Mode().Perm())
-	}
-	if err == nil {
-		err = write(f)
-	}
-	if err = fsutil.SyncAndClose(f, err); err == nil {
-		err = fsutil.Rename(vfs.Default, f.Name(), path)
-	}
-	if err != nil {
-		_ = os.Remove(f.Name()) // err is the cause
-	}
-	return err
+	return fsutil.ReplaceUserFile(path, 0o600, write)
 }

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/cairndb/cairn/replication/codec"
+	"github.com/cairndb/cairn/engine/codec"
 	"github.com/cairndb/cairn/server/internal/pubsub"
 )
 

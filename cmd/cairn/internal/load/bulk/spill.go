@@ -14,8 +14,8 @@ import (
 	"github.com/klauspost/compress/s2"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/cairndb/cairn/engine/codec"
 	"github.com/cairndb/cairn/engine/fsutil"
-	"github.com/cairndb/cairn/replication/codec"
 )
 
 // A spill file is a sequence of blocks, each of which holds complete records:

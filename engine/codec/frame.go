@@ -1,5 +1,5 @@
-// Package codec has the primitives that the binary protocols between nodes share. Each protocol
-// defines its own frame header. The package is not a stable API.
+// Package codec has the primitives that the protocols between nodes and some stored records share.
+// Each protocol defines its own frame header. The package is not a stable API.
 package codec
 
 import (
