@@ -20,6 +20,7 @@ func TestKeysUsageAndDelete(t *testing.T) {
 	if v, err := conn.Do("SET", "user:3", "v"); err != nil || v.Code() != "OOM" {
 		t.Fatalf("SET returned %v, %v", v, err)
 	}
+	expectOutput(t, exitDegraded, "cluster status "+port, "refuses writes: its data has reached maxdisk (1.0 MiB)", "raise maxdisk")
 
 	expectOutput(t, exitOK, "keys usage "+port, "exact, from 4 keys", "├─ log:", `"log:\x1b[2J:"`, "└─ user:", "2.9 MiB")
 	expectOutput(t, exitUsage, "keys usage "+port+" --depth 0", "--depth")
@@ -38,6 +39,7 @@ func TestKeysUsageAndDelete(t *testing.T) {
 		t.Errorf("%s keys are left", left)
 	}
 	mustDo(t, conn, "SET", "user:3", "v")
+	expectOutput(t, exitOK, "cluster status "+port, "healthy")
 
 	mustDo(t, conn, "CONFIG", "SET", "maxdisk", "0")
 	mustDo(t, conn, "SETRANGE", "\xff:1", "20000", "v")

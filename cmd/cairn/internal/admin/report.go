@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -482,6 +483,8 @@ func (n *nodeReport) addOwnState(answer *NodeState) {
 	n.Version, n.Disk = answer.fields["cairn_version"], answer.Disk()
 	if why := answer.fields[refusalField]; why != "" {
 		n.Health, n.Refusal = "refuses writes", plainRefusal(why)
+	} else if answer.number("maxdisk_rejecting") > 0 {
+		n.Health, n.Refusal = "refuses writes", fmt.Sprintf("%s (%s)", maxDiskRefusal, human.Bytes(answer.number("maxdisk")))
 	}
 	if offset := answer.number("master_repl_offset"); offset >= 0 {
 		n.Offset = &offset

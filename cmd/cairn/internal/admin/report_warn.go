@@ -8,6 +8,9 @@ import (
 // seeMore is the advice for a command that only diagnoses a problem.
 const seeMore = "For details:"
 
+// maxDiskRefusal starts the Refusal of a node that rejects writes with OOM.
+const maxDiskRefusal = "its data has reached maxdisk"
+
 // warnOfShards adds the warnings for each shard, followed by those for its nodes.
 func (a *assessment) warnOfShards() {
 	replicas := 0
@@ -89,8 +92,11 @@ func (a *assessment) warnOfNode(n nodeReport) {
 // followed.
 func (a *assessment) warnOfRefusal(n nodeReport) {
 	advice := "See its log for the cause."
-	if strings.Contains(n.Refusal, "disk is full") {
+	switch {
+	case strings.Contains(n.Refusal, "disk is full"):
 		advice = "Free disk space; writes then resume automatically."
+	case strings.HasPrefix(n.Refusal, maxDiskRefusal):
+		advice = "Delete keys, raise maxdisk, or choose a maxmemory-policy that can evict them."
 	}
 	a.warn("%s: refuses writes: %s. %s", n.Address, n.Refusal, advice)
 	a.remedies[a.Warnings[len(a.Warnings)-1]] = Remedy{Advice: seeMore, Command: "redis-cli -u redis://" + n.Address + " info engine", Urgent: true}

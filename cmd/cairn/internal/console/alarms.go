@@ -23,10 +23,6 @@ func alarms(addr string, info map[string]string) (all []problem) {
 	if n := number("engine_corruptions") + number("engine_corrupt_records"); n > 0 {
 		warn(true, "Check a copy of its data directory:", "cairn check COPY", "%d corruption errors were found in its data", n)
 	}
-	if number("maxdisk_rejecting") > 0 {
-		warn(true, "Delete keys, raise maxdisk, or choose a maxmemory-policy that can evict them.", "",
-			"its data has reached maxdisk (%s), so writes are rejected", human.Bytes(number("maxdisk")))
-	}
 	free, total := number("engine_disk_available"), number("engine_disk_total")
 	// The threshold is the space that the node may soon need, which does not depend on the disk's
 	// size.

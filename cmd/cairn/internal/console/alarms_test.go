@@ -18,8 +18,7 @@ func TestAlarms(t *testing.T) {
 		{"large data set, little headroom", disk + reserve + "engine_disk_used:900000000000 engine_disk_available:60000000000", "nearly full"},
 		{"writes already rejected, as the report shows", disk + reserve + "engine_writes_refused:disk engine_disk_available:1000", ""},
 		{"file system reports no sizes", reserve, ""},
-		{"full cache that evicts", "maxdisk:1048576 maxdisk_used:1048000 maxdisk_rejecting:0", ""},
-		{"maxdisk reached", "maxdisk:1048576 maxdisk_rejecting:1", "reached maxdisk"},
+		{"maxdisk reached, as the report shows", "maxdisk:1048576 maxdisk_rejecting:1", ""},
 		{"failing disk", "log_failed:1", "writes to its disk are failing"},
 		{"damage", "engine_corruptions:2 engine_corrupt_records:1", "3 corruption errors"},
 	} {
