@@ -31,7 +31,7 @@ func (f *backupFlags) locate(ctx context.Context, access *accessFlags, rawAddr, 
 	case isBackupURL(rawAddr):
 		return rawAddr, nil
 	}
-	addr, a, err := access.resolve(rawAddr, password)
+	addr, a, err := access.resolveWithDBFlag(rawAddr, password)
 	if err != nil || f.BackupURL != "" {
 		return f.BackupURL, err
 	}

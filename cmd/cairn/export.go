@@ -163,7 +163,7 @@ func (c *exportCmd) deliver(out *output, write func(io.Writer) error) error {
 
 func (c *exportCmd) export(ctx context.Context, out *output, access *accessFlags, o export.Options, w io.Writer, report *exportReport) (err error) {
 	if !c.fromBackup() {
-		addr, a, err := access.resolve(c.Addr, c.Password)
+		addr, a, err := access.resolveWithDBFlag(c.Addr, c.Password)
 		if err != nil {
 			return err
 		}

@@ -47,3 +47,11 @@ func TestKeysUsageAndDelete(t *testing.T) {
 		t.Errorf("a binary name is not exact: %s", text)
 	}
 }
+
+// TestDatabaseInURL checks that the advice for a URL with a database number leads to that database.
+func TestDatabaseInURL(t *testing.T) {
+	testnode.Parallel(t)
+	for _, command := range []string{"keys delete URL --match a* -y", "keys usage URL", "keys show URL a", "keys history URL a", "export URL"} {
+		expectOutput(t, exitUsage, strings.Replace(command, "URL", "redis://:s3cret@127.0.0.1:1/3", 1), "pass --db 3")
+	}
+}

@@ -83,7 +83,7 @@ func (c *keysShowCmd) Run(out *output, access *accessFlags) error {
 	if c.At != "" || isBackupURL(c.Addr) {
 		return readError(ctx, c.showBackup(ctx, out, access, key))
 	}
-	addr, a, err := access.resolve(c.Addr, c.Password)
+	addr, a, err := access.resolveWithDBFlag(c.Addr, c.Password)
 	if err != nil {
 		return err
 	}

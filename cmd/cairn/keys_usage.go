@@ -21,7 +21,7 @@ func (f *keyScanFlags) open(ctx context.Context, out *output, access *accessFlag
 	if f.Wait < 0 {
 		return nil, usageError("--wait must not be negative")
 	}
-	addr, a, err := access.resolve(f.Addr, f.Password)
+	addr, a, err := access.resolveWithDBFlag(f.Addr, f.Password)
 	if err != nil {
 		return nil, err
 	}

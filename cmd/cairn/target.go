@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/url"
+	"strconv"
 	"strings"
 
 	"github.com/cairndb/cairn/server/wire"
@@ -37,6 +39,17 @@ func (f *accessFlags) resolve(raw, password string) (addr string, a wire.Access,
 		a.TLS = e.TLS
 	}
 	return e.Addr, a, nil
+}
+
+// resolveWithDBFlag is resolve for a command that selects its database with --db. The general advice
+// to remove a URL's database number would make such a command work on another database.
+func (f *accessFlags) resolveWithDBFlag(raw, password string) (addr string, a wire.Access, err error) {
+	if u, err := url.Parse(raw); err == nil && u.Host != "" {
+		if db, err := strconv.ParseUint(strings.Trim(u.Path, "/"), 10, 8); err == nil && db > 0 {
+			return "", a, usageError("the URL cannot select a database: remove /%d from it, and pass --db %[1]d", db)
+		}
+	}
+	return f.resolve(raw, password)
 }
 
 // resolveAll is resolve for several nodes of one cluster, which share the settings of any URL.
