@@ -150,6 +150,17 @@ func rangesText(ranges []slotRange) string {
 	return strings.Join(texts, " ")
 }
 
+// BriefSlots shortens a list of slot ranges for use in a sentence. After a rebalance, a shard can
+// have hundreds of ranges.
+func BriefSlots(list string) string {
+	const shown = 3
+	ranges := strings.Fields(list)
+	if len(ranges) <= 2*shown {
+		return list
+	}
+	return fmt.Sprintf("%s and %d more ranges", strings.Join(ranges[:shown], " "), len(ranges)-shown)
+}
+
 // assessment is a report under construction.
 type assessment struct {
 	Report

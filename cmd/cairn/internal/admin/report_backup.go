@@ -23,19 +23,19 @@ func (a *assessment) checkBackups() {
 			continue
 		}
 		if state := n.fields["backup_state"]; state == "" || state == backup.StateOff {
-			off = append(off, s.Slots)
+			off = append(off, BriefSlots(s.Slots))
 			continue
 		}
 		some = true
 		for _, r := range s.Replicas {
 			if replica := a.byID[r.ID]; replica != nil && replica.lacksBackupURL() {
-				a.warn("%s: has no backup-url, so the backups of shard %s stop if it is promoted", r.Address, s.Slots)
+				a.warn("%s: has no backup-url, so the backups of shard %s stop if it is promoted", r.Address, BriefSlots(s.Slots))
 			}
 		}
 		lag := n.number("backup_lag_ms")
 		known = known && lag >= 0
 		oldest = max(oldest, lag)
-		a.warnOfBackup(s.Slots, n, lag)
+		a.warnOfBackup(BriefSlots(s.Slots), n, lag)
 	}
 	if !some {
 		return // no reachable primary has backups enabled

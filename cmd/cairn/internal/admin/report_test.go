@@ -140,3 +140,18 @@ func TestRemedies(t *testing.T) {
 		}
 	}
 }
+
+// TestFragmentedShard checks that a warning abbreviates a shard's slots, and the report does not.
+func TestFragmentedShard(t *testing.T) {
+	t.Parallel()
+	const slots = "1 3 5 7 9 11 13-16383"
+	report := assess(parseNodeStates(t, "@ 127.0.0.1:7000\n"+
+		"a 127.0.0.1:7000@17000 myself,master - 0 0 1 connected 0 2 4 6 8 10 12\n"+
+		"b 127.0.0.1:7001@17001 master,fail - 0 0 2 connected "+slots+"\n"))
+	if want := "shard 1 3 5 and 4 more ranges: unavailable, the primary has failed"; !slices.Contains(report.Warnings, want) {
+		t.Errorf("got warnings %q, want %q", report.Warnings, want)
+	}
+	if got := report.Shards[1].Slots; got != slots {
+		t.Errorf("got slots %q, want %q", got, slots)
+	}
+}

@@ -22,11 +22,11 @@ func (a *assessment) warnOfShards() {
 	}
 	for _, s := range a.Shards {
 		if replicas > 0 && len(s.Replicas) == 0 {
-			a.warn("shard %s: no replica", s.Slots)
+			a.warn("shard %s: no replica", BriefSlots(s.Slots))
 			a.suggest("Start an empty node, and add it:", "cairn cluster add %s NEW:PORT --replica-of %s", a.SeenBy, s.Primary.displayName())
 		}
 		if s.Primary.Health == "fail" {
-			a.warn("shard %s: unavailable, the primary has failed", s.Slots)
+			a.warn("shard %s: unavailable, the primary has failed", BriefSlots(s.Slots))
 			if r := s.liveReplica(); r != "" {
 				a.suggest("A replica is promoted automatically. If none is:", "cairn cluster failover %s --force", r)
 			} else if s.Primary.longGone() {

@@ -122,10 +122,10 @@ func restartWarnings(view *clusterView) []string {
 		case r.Standalone:
 			warnings = append(warnings, s.Primary.Address+" is a standalone primary: it is unavailable while it restarts")
 		case len(s.Replicas) == 0 || view.successor(s.Primary.ID) == nil && len(view.replicasOf(s.Primary.ID)) == len(s.Replicas):
-			warnings = append(warnings, fmt.Sprintf("%s has no replica to promote: slots %s are unavailable while it restarts", s.Primary.Address, s.Slots))
+			warnings = append(warnings, fmt.Sprintf("%s has no replica to promote: slots %s are unavailable while it restarts", s.Primary.Address, BriefSlots(s.Slots)))
 		case needed >= int64(len(s.Replicas)):
 			warnings = append(warnings, fmt.Sprintf("shard %s needs %s to accept writes: they fail while one of its nodes restarts",
-				s.Slots, human.Count(needed, "replica", "replicas")))
+				BriefSlots(s.Slots), human.Count(needed, "replica", "replicas")))
 		}
 	}
 	return warnings

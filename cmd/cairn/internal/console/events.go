@@ -83,7 +83,7 @@ func (all *events) node(now time.Time, was, is admin.Member) {
 	switch {
 	case was.Role == is.Role:
 	case is.Role == "primary" && is.Slots != "":
-		all.add(now, eventChange, "%s was promoted to primary of slots %s", is.Name(), is.Slots)
+		all.add(now, eventChange, "%s was promoted to primary of slots %s", is.Name(), admin.BriefSlots(is.Slots))
 	default:
 		all.add(now, eventChange, "%s is now a %s", is.Name(), is.Role)
 	}

@@ -320,7 +320,7 @@ func (c *Console) planFailover(s *session, addr string) (*job, error) {
 	if replica.ID == "" || s.watcher.newest.Standalone {
 		return nil, httpError{http.StatusBadRequest, addr + " is not a replica in a cluster"}
 	}
-	text := fmt.Sprintf("%s becomes the primary of slots %s, and %s its replica.\nClients pause for 30 to 140 ms and are redirected. No data is lost.", addr, primary.Slots, primary.Name())
+	text := fmt.Sprintf("%s becomes the primary of slots %s, and %s its replica.\nClients pause for 30 to 140 ms and are redirected. No data is lost.", addr, admin.BriefSlots(primary.Slots), primary.Name())
 	return &job{jobState: jobState{Title: "Fail over to " + addr, Plan: text}, run: func(ctx context.Context, j *job) error {
 		return c.failover(ctx, s.account, addr, j)
 	}}, nil
