@@ -115,6 +115,10 @@ func TestSuggestions(t *testing.T) {
 		"cluster config 7000 gte a":          `did you mean "cairn cluster config get"?`,
 		"backup lsit file:///x":              `did you mean "cairn backup list"?`,
 		"cluster acl 7000 setusr a":          `did you mean "setuser"?`,
+		"cluster reshard 7000":               `did you mean "cairn cluster rebalance"?`,
+		"cluster del-node 7000 7001":         `did you mean "cairn cluster remove"?`,
+		"keys rm 7000":                       `did you mean "cairn keys delete"?`,
+		"keys help":                          `did you mean "cairn keys --help"?`,
 		"cluster config zzzzzz":              "cairn cluster config has: get, set",
 		"cluster redis://:s3cret@localhost/": "needs a command before the address",
 	} {

@@ -63,6 +63,9 @@ func explainParseError(root *kong.Node, args []string, err error) error {
 				names = append(names, child.Name)
 			}
 		}
+		if word == "help" {
+			return usageError("unknown command %q; did you mean %q?", word, node.FullPath()+" --help")
+		}
 		if near := similarCommand(root, node, word, names); near != nil {
 			return usageError("unknown command %q; did you mean %q?", word, near.FullPath())
 		}
@@ -77,11 +80,21 @@ func explainParseError(root *kong.Node, args []string, err error) error {
 	return usageError("%w (see %s --help)", err, node.FullPath())
 }
 
-// similarCommand returns the command below node that word is a misspelling of, or else the command
-// of that name elsewhere, as in "cairn status". It returns nil if there is none.
+// synonyms maps the names that redis-cli --cluster and shells use to those of Cairn's commands.
+var synonyms = map[string][]string{
+	"add-node": {"add"}, "del-node": {"remove"}, "reshard": {"rebalance"}, "info": {"status"}, "rm": {"remove", "delete"},
+}
+
+// similarCommand returns the command below node that word is a synonym or misspelling of, or else
+// the command of that name elsewhere, as in "cairn status". It returns nil if there is none.
 func similarCommand(root, node *kong.Node, word string, names []string) *kong.Node {
 	if looksLikeAddress(word) {
 		return nil
+	}
+	for _, name := range synonyms[word] {
+		if slices.Contains(names, name) {
+			return childNamed(node, name)
+		}
 	}
 	if near := config.Closest(strings.ToLower(word), names); near != "" {
 		return childNamed(node, near)
