@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
@@ -104,6 +105,9 @@ func (c *keysDeleteCmd) plan(ctx context.Context, out *output, client *keytool.C
 		return keysDeletePlan{}, err
 	}
 	u.PrintPlan(c.text(out), c.Match)
+	if u.Root.Keys == 0 && !strings.ContainsAny(c.Match, `*?[\`) {
+		fmt.Fprintln(c.text(out), "The pattern has no wildcard, so it matches only the key of that name. To match a prefix, append *.")
+	}
 	if dbs = slices.DeleteFunc(dbs, func(db int) bool { return db == c.DB }); len(dbs) > 0 {
 		fmt.Fprintf(c.text(out), "Other databases with keys are not affected (see --db): %v\n", dbs)
 	}

@@ -29,6 +29,7 @@ func TestKeysUsageAndDelete(t *testing.T) {
 	expectOutput(t, exitUsage, remove+" log:*", "Matches: 2 keys", "pass --yes")
 	expectOutput(t, exitOK, remove+" *:* --dry-run", "EVERY KEY")
 	expectOutput(t, exitOK, remove+" none:*", "Nothing to delete")
+	expectOutput(t, exitOK, remove+" log: -y", "To match a prefix, append *", "Deleted 0 keys")
 
 	var result keysDeleteResult
 	text := expectOutput(t, exitOK, remove+" log:* -y --json", "Deleted 2 keys")
