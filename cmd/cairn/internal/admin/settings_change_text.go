@@ -36,7 +36,20 @@ func (c *SettingsChange) describe(nodes []NodeState) {
 				source, strings.Join(overridden[source], " "), a.Name))
 		}
 	}
+	c.warnOfUnboundedCache()
 	c.listRestarts()
+}
+
+// warnOfUnboundedCache warns if the change leaves a node with an eviction policy but no limit.
+func (c *SettingsChange) warnOfUnboundedCache() {
+	if assigned(c.set, "maxmemory-policy") == nil && assigned(c.set, "maxdisk") == nil {
+		return
+	}
+	if slices.ContainsFunc(c.Nodes, func(n *NodeChange) bool {
+		return n.values != nil && c.next(n, "maxdisk") == "0" && !strings.EqualFold(c.next(n, "maxmemory-policy"), "noeviction")
+	}) {
+		c.Warnings = append(c.Warnings, "maxmemory-policy has no effect without maxdisk: no keys will be evicted")
+	}
 }
 
 // groupedLines formats texts with the nodes that they concern, each on a new line.
