@@ -72,17 +72,19 @@ func (o *Operator) describe(ctx context.Context, n NewNode) (*profile, error) {
 
 // describeNew queries a node that may not have the cluster's users yet, or may have received them
 // in an earlier run.
-func (o *Operator) describeNew(ctx context.Context, n NewNode) (p *profile, err error) {
+func (o *Operator) describeNew(ctx context.Context, n NewNode) (*profile, error) {
 	anonymous := n.Access
 	anonymous.User, anonymous.Password = "", ""
 	for _, access := range []wire.Access{n.Access, o.Access, anonymous} {
-		// A node without a password answers AUTH with a plain ERR.
-		if p, err = o.describe(ctx, NewNode{n.Addr, access}); err == nil {
-			return p, nil
-		} else if strings.Contains(err.Error(), "does not look like a TLS handshake") {
+		// Test the login with short commands: a node disconnects an unauthenticated client that
+		// sends one as long as the profile's. A node without a password answers AUTH with a plain ERR.
+		switch state := o.client(access).Node(ctx, n.Addr); {
+		case state.Err == nil:
+			return o.describe(ctx, NewNode{n.Addr, access})
+		case strings.Contains(state.Err.Error(), "does not look like a TLS handshake"):
 			return nil, fmt.Errorf("%s does not use TLS on this port, unlike the cluster: give its tls-port", n.Addr)
-		} else if !p.state.RejectsLogin() && !strings.Contains(err.Error(), "AUTH") {
-			return nil, fmt.Errorf("%w: start the node, and check that this machine can reach it", err)
+		case !state.RejectsLogin() && !strings.Contains(state.Err.Error(), "AUTH"):
+			return nil, fmt.Errorf("%s: %w: start the node, and check that this machine can reach it", n.Addr, state.Err)
 		}
 	}
 	return nil, fmt.Errorf("%s rejects this user or password: give it the cluster's, or write its own as redis://USER:PASSWORD@%[1]s", n.Addr)
