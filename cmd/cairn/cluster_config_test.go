@@ -43,6 +43,10 @@ func TestClusterConfig(t *testing.T) {
 	expectOutput(t, exitFailure, set+"appendfsync no compression best -y", "nothing was changed", "all nodes: compression: ")
 	expectOutput(t, exitFailure, set+"enable-debug-command local -y", "protected")
 	expectOutput(t, exitOK, set+"appendfsync no --dry-run", "Set appendfsync to no (now everysec)")
+	expectOutput(t, exitOK, set+"maxmemory-policy allkeys-lru --dry-run", "no effect without maxdisk")
+	if plan := expectOutput(t, exitOK, set+"maxmemory-policy allkeys-lru maxdisk 1gb --dry-run", "Set maxdisk"); strings.Contains(plan, "Warning") {
+		t.Errorf("unexpected warning: %s", plan)
+	}
 	expectOutput(t, exitOK, get+"appendfsync", "appendfsync  everysec\n")
 
 	expectOutput(t, exitOK, "cluster config "+port+" set slowlog-log-slower-than -1 -y", "no restart is needed")
@@ -115,6 +119,10 @@ func TestSuggestions(t *testing.T) {
 		"cluster config 7000 gte a":          `did you mean "cairn cluster config get"?`,
 		"backup lsit file:///x":              `did you mean "cairn backup list"?`,
 		"cluster acl 7000 setusr a":          `did you mean "setuser"?`,
+		"cluster reshard 7000":               `did you mean "cairn cluster rebalance"?`,
+		"cluster del-node 7000 7001":         `did you mean "cairn cluster remove"?`,
+		"keys rm 7000":                       `did you mean "cairn keys delete"?`,
+		"keys help":                          `did you mean "cairn keys --help"?`,
 		"cluster config zzzzzz":              "cairn cluster config has: get, set",
 		"cluster redis://:s3cret@localhost/": "needs a command before the address",
 	} {

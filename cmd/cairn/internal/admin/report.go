@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -147,6 +148,17 @@ func rangesText(ranges []slotRange) string {
 		texts[i] = r.String()
 	}
 	return strings.Join(texts, " ")
+}
+
+// BriefSlots shortens a list of slot ranges for use in a sentence. After a rebalance, a shard can
+// have hundreds of ranges.
+func BriefSlots(list string) string {
+	const shown = 3
+	ranges := strings.Fields(list)
+	if len(ranges) <= 2*shown {
+		return list
+	}
+	return fmt.Sprintf("%s and %d more ranges", strings.Join(ranges[:shown], " "), len(ranges)-shown)
 }
 
 // assessment is a report under construction.
@@ -482,6 +494,8 @@ func (n *nodeReport) addOwnState(answer *NodeState) {
 	n.Version, n.Disk = answer.fields["cairn_version"], answer.Disk()
 	if why := answer.fields[refusalField]; why != "" {
 		n.Health, n.Refusal = "refuses writes", plainRefusal(why)
+	} else if answer.number("maxdisk_rejecting") > 0 {
+		n.Health, n.Refusal = "refuses writes", fmt.Sprintf("%s (%s)", maxDiskRefusal, human.Bytes(answer.number("maxdisk")))
 	}
 	if offset := answer.number("master_repl_offset"); offset >= 0 {
 		n.Offset = &offset
