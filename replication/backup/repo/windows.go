@@ -118,13 +118,17 @@ func (v *view) coverage(wanted *slotmap.Set) *Coverage {
 	slices.Sort(edges)
 	edges = slices.Compact(edges)
 	i, _ := slices.BinarySearch(edges, horizon)
-	for ; i+1 < len(edges); i++ {
-		gap := v.gapAt(spans, wanted, span{edges[i], edges[i+1] - 1})
+	for lastEnded := ""; i+1 < len(edges); i++ {
+		gap, ended := v.gapAt(spans, wanted, span{edges[i], edges[i+1] - 1})
+		if ended != "" && ended == lastEnded { // one gap for a drained shard, not one for each move
+			gap.Why = r.Gaps[len(r.Gaps)-1].Why
+		}
+		lastEnded = ended
 		gap.From, gap.To = time.UnixMilli(edges[i]), time.UnixMilli(edges[i+1]-1)
 		r.add(gap)
 	}
 	if len(r.Times) == 0 {
-		gap := v.gapAt(spans, wanted, v.newest(wanted))
+		gap, _ := v.gapAt(spans, wanted, v.newest(wanted))
 		r.Why, r.Corrupt = gap.Why, gap.Corrupt
 	}
 	return r
@@ -151,29 +155,32 @@ func (l *Listing) pruned() int64 {
 }
 
 // gapAt explains why a span, within which coverage does not change, cannot be restored. Why is
-// empty if it can.
-func (v *view) gapAt(spans map[string][]span, wanted *slotmap.Set, t span) Gap {
+// empty if it can. If the cause is that a line's archive ends before the span, ended is that line.
+func (v *view) gapAt(spans map[string][]span, wanted *slotmap.Set, t span) (gap Gap, ended string) {
 	owners := v.ownersAround(t.from)
-	gap := Gap{Why: "there is no backup yet"}
+	gap.Why = "there is no backup yet"
 	for _, id := range slices.Sorted(maps.Keys(owners)) {
 		slots := slotmap.Intersect(owners[id], wanted)
 		switch {
 		case slots.Len() == 0:
 		case v.lines[id] == nil || len(v.lines[id].leaves) == 0:
-			return Gap{Why: neverBackedUp(slots)}
+			return Gap{Why: neverBackedUp(slots)}, ""
 		case slices.ContainsFunc(spans[id], func(s span) bool { return s.from <= t.from && t.to <= s.to }):
 			gap.Why = ""
 		default:
 			h, wall := v.lines[id].historyAt(t.to)
 			limit, ok := h.at(wall)
 			if !ok {
-				return Gap{Why: h.whyOutOfRange(t.to, slots)}
+				if t.to > h.wall {
+					ended = id
+				}
+				return Gap{Why: h.whyOutOfRange(t.to, slots)}, ended
 			}
 			why, isCorrupt := h.whyUnreachable(limit, slots)
-			return Gap{Why: why, Corrupt: isCorrupt}
+			return Gap{Why: why, Corrupt: isCorrupt}, ""
 		}
 	}
-	return gap
+	return gap, ""
 }
 
 // add appends a time range: a window if g.Why is empty, and otherwise a gap.

@@ -31,7 +31,7 @@ export const ranges = (text) => text.split(' ').filter(Boolean).map((part) => {
 export const slotsText = (shard) => {
   const all = ranges(shard.slots);
   const shown = all.slice(0, 3).map(([a, b]) => (a === b ? `${a}` : `${a}–${b}`)).join(', ');
-  return all.length > 3 ? `${shown} and ${all.length - 3} more ranges` : shown;
+  return all.length > 3 ? `${shown} and ${all.length - 3} more` : shown;
 };
 
 export const nodesOf = (report) => [
