@@ -41,6 +41,9 @@ const (
 	// each time that it is named.
 	maxMergedNodes = 1 << 24
 
+	// nodeMemory is the memory of a loaded centroid or value, including the space to add others.
+	nodeMemory = 2 * centroidLen
+
 	stateLen    = 44
 	valueLen    = 8
 	centroidLen = 16
@@ -257,6 +260,9 @@ func Merge(t *engine.Txn, dest engine.Key, sources []engine.Key, compression int
 		merged.min, merged.max = min(merged.min, s.min), max(merged.max, s.max)
 	}
 	merged.compression = cmp.Or(int(compression), merged.compression)
+	if err := t.Charge(min(work, capacity(merged.compression)) * nodeMemory); err != nil {
+		return err
+	}
 	var nodes []centroid
 	for i, k := range sources {
 		s, err := Open(t, k)
@@ -271,6 +277,7 @@ func Merge(t *engine.Txn, dest engine.Key, sources []engine.Key, compression int
 			nodes = compress(nodes, merged.compression)
 			merged.countMerge()
 		}
+		t.Refund(len(more) * nodeMemory)
 	}
 	out.state, out.header = merged, keys.Header{ExpireAt: out.header.ExpireAt}
 	if err := out.setCentroids(nodes); err != nil {
@@ -279,8 +286,11 @@ func Merge(t *engine.Txn, dest engine.Key, sources []engine.Key, compression int
 	return out.save()
 }
 
-// load returns the centroids, followed by the buffered values.
+// load returns the centroids, followed by the buffered values. It charges nodeMemory for each.
 func (s *Sketch) load() ([]centroid, error) {
+	if err := s.txn.Charge(s.nodes() * nodeMemory); err != nil {
+		return nil, err
+	}
 	nodes := make([]centroid, 0, s.nodes())
 	// An iteration, unlike a lookup, retains no memory in the transaction.
 	read := func(r engine.SubRange, decode func([]centroid, []byte) []centroid) error {

@@ -68,6 +68,9 @@ func (s *Sketch) eachEntry(fn func(position uint64, e entry) bool) error {
 
 // entries returns the used entries, in the order of their positions.
 func (s *Sketch) entries() ([]entry, error) {
+	if err := s.txn.Charge(int(s.items) * entryLen); err != nil {
+		return nil, err
+	}
 	entries := make([]entry, 0, s.items)
 	err := s.eachEntry(func(_ uint64, e entry) bool {
 		entries = append(entries, e)

@@ -31,6 +31,9 @@ func encode(w types.RDBWriter, t *engine.Txn, k engine.Key) error {
 	if err := s.array.EncodeLayer(w, bucketLayer); err != nil {
 		return err
 	}
+	if err := t.Charge(int(s.params.K) * numberLen); err != nil {
+		return err
+	}
 	numbers := make([]uint32, s.params.K)
 	sparse := uint64(s.items) < s.params.K/2
 	err = w.Extents(s.params.K*rdbEntryLen, sparse, func(yield func(offset uint64, p []byte) bool) error {
@@ -72,6 +75,9 @@ func decode(r types.RDBReader, t *engine.Txn, k engine.Key) error {
 	if err := s.addLayers(); err != nil {
 		return err
 	}
+	if err := t.Charge(int(p.K) * entryLen); err != nil {
+		return err
+	}
 	entries, err := readHeap(r, p.K)
 	if err != nil {
 		return err
@@ -98,6 +104,7 @@ func readHeap(r types.RDBReader, k uint64) (entries []entry, err error) {
 		return nil, types.ErrRDBFormat
 	}
 	var p [rdbEntryLen]byte
+	entries = make([]entry, 0, k)
 	for range k {
 		if _, err := io.ReadFull(content, p[:]); err != nil {
 			return nil, err

@@ -17,6 +17,10 @@ const (
 	pageBits = 48
 	// maxCachedPages bounds the memory of a command that has very many items.
 	maxCachedPages = 1 << 21
+	// entryBytes is the approximate memory of a cached page without its data.
+	entryBytes = 96
+	// chargeStep is the amount of the cache's memory that is charged to the transaction at a time.
+	chargeStep = 64 << 10
 )
 
 // PageOf returns the page that holds a byte.
@@ -65,6 +69,8 @@ type cache struct {
 	index map[PageID]int   // nil while the pages fit in buf
 	spare [][PageSize]byte // buffers for dirty pages
 	buf   [16]page
+	// charged and uncharged add up to the memory of the cache, in bytes.
+	charged, uncharged int
 }
 
 func (c *cache) find(id PageID) *page {
@@ -106,16 +112,14 @@ func (c *cache) makeDirty(p *page) {
 	}
 	c.spare[0] = *p.data
 	p.data, p.dirty, c.spare = &c.spare[0], true, c.spare[1:]
+	c.uncharged += PageSize
 }
 
 func (a *Array) page(id PageID) *page {
 	if p := a.cache.find(id); p != nil {
 		return p
 	}
-	if len(a.cache.pages) >= maxCachedPages {
-		a.fail(engine.ErrTooLarge)
-		a.cache = cache{}
-	}
+	a.reserveEntry()
 	p := page{id: id, data: &zeroPage}
 	switch sub := a.sub(id); {
 	case a.err != nil:
@@ -126,11 +130,30 @@ func (a *Array) page(id PageID) *page {
 		value, p.stored, a.err = a.txn.GetSub(a.key.Slot, a.header.ID, sub)
 		if len(value) == PageSize && p.stored {
 			p.data = (*[PageSize]byte)(value)
+			a.cache.uncharged += PageSize
 		} else if p.stored {
 			a.fail(errCorrupt)
 		}
 	}
 	return a.cache.add(p)
+}
+
+// reserveEntry accounts for one more cached page. After an error it empties the cache, because the
+// owner may access many more pages before it checks Err.
+func (a *Array) reserveEntry() {
+	c := &a.cache
+	if len(c.pages) >= maxCachedPages {
+		a.fail(engine.ErrTooLarge)
+	}
+	// A probe accesses few pages, and is not part of a command.
+	if c.uncharged += entryBytes; c.uncharged >= chargeStep && a.err == nil && a.cold == nil {
+		if a.err = a.txn.Charge(c.uncharged); a.err == nil {
+			c.charged, c.uncharged = c.charged+c.uncharged, 0
+		}
+	}
+	if a.err != nil {
+		c.pages, c.index = nil, nil
+	}
 }
 
 // view returns at least one byte from a position onward, for reading.
@@ -216,7 +239,10 @@ func (a *Array) Preload(ids []PageID) {
 // Flush writes the changed pages in order, and empties the cache. Save must follow.
 func (a *Array) Flush() {
 	pages := a.cache.pages
-	a.cache.pages, a.cache.index = nil, nil
+	if a.cache.charged > 0 { // the charges for the writes cover the pages from here on
+		a.txn.Refund(a.cache.charged)
+	}
+	a.cache.pages, a.cache.index, a.cache.charged, a.cache.uncharged = nil, nil, 0, 0
 	pages = slices.DeleteFunc(pages, func(p page) bool { return !p.dirty })
 	slices.SortFunc(pages, func(p, q page) int { return cmp.Compare(p.id, q.id) })
 	for _, p := range pages {
