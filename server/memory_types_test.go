@@ -45,3 +45,11 @@ func TestSketchMemoryIsCharged(t *testing.T) {
 	wantCharged(t, "TDIGEST.QUANTILE k 0.5", digest...)
 	wantCharged(t, "TDIGEST.MERGE sum 1 k COMPRESSION 10", digest...)
 }
+
+func TestJSONMemoryIsCharged(t *testing.T) {
+	t.Parallel()
+	array := "JSON.SET k $ [" + strings.Repeat("0,", 50_000) + "0]"
+	wantCharged(t, "JSON.CLEAR k $[*]", array)
+	wantCharged(t, "JSON.DEL k $[*]", array)
+	wantCharged(t, `JSON.SET missing $ "`+strings.Repeat("x", 2<<20)+`" XX`)
+}

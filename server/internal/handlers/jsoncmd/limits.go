@@ -42,6 +42,8 @@ const (
 	// matchBytes and stepBytes are the approximate sizes of a match and of a json.Step.
 	matchBytes = 128
 	stepBytes  = 32
+	// chargeStep is the least memory that is charged to the transaction at a time.
+	chargeStep = 64 << 10
 )
 
 // limits holds the limits of a request, apart from the evaluator's budget.

@@ -20,6 +20,8 @@ type match struct {
 func (r *request) collect(p jsonpath.Path) error {
 	r.matches, r.steps, r.names = r.matches[:0], r.steps[:0], r.names[:0]
 	var previous json.Location
+	r.Txn.Refund(r.matchCharge)
+	r.matchCharge = 0
 	memory, maxMatches := 0, baseMatches+r.doc.Size()
 	return r.each(p, func(at json.Location, _ json.Value) error {
 		if r.edits--; r.edits < 0 && r.canMove() && !p.IsRoot() {
@@ -27,6 +29,12 @@ func (r *request) collect(p jsonpath.Path) error {
 		}
 		if memory += matchBytes + len(at)*stepBytes; memory > maxMatchBytes || len(r.matches) == maxMatches {
 			return errTooManyMatches
+		}
+		if due := memory - r.matchCharge; due >= chargeStep {
+			if err := r.Txn.Charge(due); err != nil {
+				return err
+			}
+			r.matchCharge = memory
 		}
 		r.steps = reserve(r.steps, len(at))
 		start := len(r.steps)

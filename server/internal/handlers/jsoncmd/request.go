@@ -35,6 +35,8 @@ type request struct {
 	steps   []json.Step // the memory of the locations in matches
 	names   []byte      // the memory of the names in steps
 	order   []int32
+	// matchCharge is the memory of matches that has been charged to the transaction.
+	matchCharge int
 }
 
 var requests = sync.Pool{New: func() any { return new(request) }}
@@ -45,6 +47,7 @@ func handler(run func(*request) error) func(*command.Ctx) {
 	return func(c *command.Ctx) {
 		r := requests.Get().(*request)
 		r.Ctx, r.begin, r.mark = c, len(c.Out.Buf), c.Txn.Mark()
+		r.matchCharge = 0
 		r.resetLimits()
 		err := run(r)
 		if r.doc != nil && r.doc.Err() != nil { // an unreadable page looks like a missing value
@@ -131,6 +134,11 @@ func (r *request) first(p jsonpath.Path) (match json.Value, err error) {
 
 // parse parses the JSON text args[i].
 func (r *request) parse(i int, precision json.Precision) (v json.Value, err error) {
+	if n := len(r.Args[i]); n >= chargeStep { // the encoding is about as long as the text
+		if err := r.Txn.Charge(n); err != nil {
+			return v, err
+		}
+	}
 	v, r.encoded, err = json.ParseInto(r.encoded, r.Args[i], precision)
 	return v, err
 }
