@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/json"
 	"github.com/cairndb/cairn/engine/types"
 )
@@ -113,7 +114,11 @@ func (r *restorer) items(t *growingTree, opening, closing byte, depth int) {
 	flush()
 }
 
-// name consumes a member's name of any length, and appends its text with the quotes.
+// nameCopies is the number of copies of a name that are in memory while its page is built.
+const nameCopies = 4
+
+// name consumes a member's name, and appends its text with the quotes. Unlike a value, a name
+// cannot be divided among pages.
 func (r *restorer) name(text []byte) []byte {
 	if r.skipSpace(); len(r.rest) == 0 || r.rest[0] != '"' {
 		r.fail(types.ErrRDBFormat)
@@ -124,7 +129,19 @@ func (r *restorer) name(text []byte) []byte {
 	}
 	r.expect('"')
 	text = append(text, '"')
-	r.pieces(func(quoted string) { text = append(text, quoted[1:len(quoted)-1]...) })
+	size := 0
+	r.pieces(func(quoted string) {
+		if piece := r.parse([]byte(quoted), 0); piece.Exists() {
+			size += piece.Len()
+		}
+		if size > engine.MaxElement {
+			r.fail(engine.ErrElement)
+		}
+		// The charge is not refunded, because the name's page stays in the cache.
+		if r.fail(r.d.txn.Charge(nameCopies * len(quoted))); r.err == nil {
+			text = append(text, quoted[1:len(quoted)-1]...)
+		}
+	})
 	return append(text, '"')
 }
 

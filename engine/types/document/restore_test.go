@@ -90,6 +90,46 @@ func TestRestoreStoresWhileItReads(t *testing.T) {
 	}
 }
 
+// limitMeter is an engine.Meter that never refunds.
+type limitMeter struct{ left int }
+
+var errNoMemory = errors.New("no memory")
+
+func (m *limitMeter) Charge(n int) error   { m.left -= n; return m.Err() }
+func (m *limitMeter) TryCharge(n int) bool { return n <= m.left && m.Charge(n) == nil }
+func (m *limitMeter) Refund(int)           {}
+
+func (m *limitMeter) Err() error {
+	if m.left < 0 {
+		return errNoMemory
+	}
+	return nil
+}
+
+// A compressed payload can have a name that is far longer than the request.
+func TestRestoreStopsReadingALongName(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, &defaultLimits)
+	for _, c := range []struct {
+		memory, maxRead int
+		want            error
+	}{{1 << 20, 1 << 20, errNoMemory}, {1 << 30, engine.MaxElement + 1<<20, engine.ErrElement}} {
+		read := 0
+		err := f.restore(4<<10, func(d *Document) io.Reader {
+			d.txn.StartMeter(&limitMeter{c.memory})
+			return io.MultiReader(strings.NewReader(`{"`), readerFunc(func(p []byte) (int, error) {
+				if read += len(p); read > c.maxRead {
+					return 0, io.ErrUnexpectedEOF
+				}
+				return copy(p, strings.Repeat("x", len(p))), nil
+			}))
+		})
+		if !errors.Is(err, c.want) {
+			t.Errorf("got %v after %d bytes, want %v", err, read, c.want)
+		}
+	}
+}
+
 // FuzzRestore checks that only valid text is restored, and to a well-formed document.
 func FuzzRestore(f *testing.F) {
 	f.Add(`{"a":[1,2.5,"\ud83d\ude00 and é\n",{"b":null}], "0123456789abcdefgh" : "0123456789abcdefgh"} `)
