@@ -104,7 +104,8 @@ func decode(r types.RDBReader, t *engine.Txn, k engine.Key) error {
 	f := new(Filter)
 	f.array.Init(t, k, Code)
 	err := f.read(r, func(l *layer) error {
-		if err := f.array.DecodeLayer(r); err != nil {
+		// The bits may be padded to a multiple of 64.
+		if err := f.array.DecodeLayer(r, l.bytes, (l.bits+63)/8); err != nil {
 			return err
 		}
 		l.bytes = f.array.Size(len(f.layers) - 1)

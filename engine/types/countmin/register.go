@@ -57,11 +57,8 @@ func decode(r types.RDBReader, t *engine.Txn, k engine.Key) error {
 		return types.ErrRDBFormat
 	}
 	s.array.Init(t, k, Code)
-	if err := s.array.DecodeLayer(r); err != nil {
+	if err := s.array.DecodeLayer(r, s.grid.Size(), s.grid.Size()); err != nil {
 		return err
-	}
-	if s.array.Size(0) != s.grid.Size() {
-		return types.ErrRDBFormat
 	}
 	return s.save()
 }

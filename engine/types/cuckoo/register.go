@@ -75,15 +75,12 @@ func decode(r types.RDBReader, t *engine.Txn, k engine.Key) error {
 	}
 	f := &Filter{header: h}
 	f.array.Init(t, k, Code)
-	for layer, size := range sizes {
+	for _, size := range sizes {
 		if r.Uint() != size/h.bucketSize {
 			return types.ErrRDBFormat
 		}
-		if err := f.array.DecodeLayer(r); err != nil {
+		if err := f.array.DecodeLayer(r, size, size); err != nil {
 			return err
-		}
-		if f.array.Size(layer) != size {
-			return types.ErrRDBFormat
 		}
 	}
 	return f.Save()

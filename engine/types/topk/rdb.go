@@ -66,11 +66,8 @@ func decode(r types.RDBReader, t *engine.Txn, k engine.Key) error {
 	if err != nil {
 		return err
 	}
-	if err := s.array.DecodeLayer(r); err != nil {
+	if err := s.array.DecodeLayer(r, p.grid().Size(), p.grid().Size()); err != nil {
 		return err
-	}
-	if s.array.Size(bucketLayer) != p.grid().Size() {
-		return types.ErrRDBFormat
 	}
 	if err := s.addLayers(); err != nil {
 		return err

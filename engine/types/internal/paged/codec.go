@@ -23,13 +23,17 @@ func (a *Array) EncodeLayer(w types.RDBWriter, layer int) error {
 	})
 }
 
-// DecodeLayer reads a string field into a new layer. The caller must check the layer's size. It
-// returns engine.ErrTooLarge if the nonzero pages exceed what a transaction may write, because a
-// compressed field can be far larger than the request that holds it.
-func (a *Array) DecodeLayer(r types.RDBReader) error {
+// DecodeLayer reads a string field into a new layer. A compressed field can be far larger than the
+// request that holds it. DecodeLayer therefore rejects a size outside [minSize, maxSize] before it
+// reads the contents, and returns engine.ErrTooLarge if the nonzero pages exceed what a transaction
+// may write.
+func (a *Array) DecodeLayer(r types.RDBReader, minSize, maxSize uint64) error {
 	size, content := r.Stream()
 	if r.Err() != nil {
 		return r.Err()
+	}
+	if size < minSize || size > maxSize {
+		return types.ErrRDBFormat
 	}
 	if err := a.AddLayer(size); errors.Is(err, ErrTooLarge) {
 		return types.ErrRDBFormat

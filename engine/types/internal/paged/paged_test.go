@@ -3,9 +3,12 @@ package paged
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"testing"
+	"testing/iotest"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
@@ -49,7 +52,7 @@ func init() {
 			Decode: func(r types.RDBReader, t *engine.Txn, k engine.Key) error {
 				return withArray(t, k, func(a *Array) (err error) {
 					for n := r.Uint(); n > 0 && err == nil; n-- {
-						err = a.DecodeLayer(r)
+						err = a.DecodeLayer(r, 0, MaxBytes)
 					}
 					return cmp.Or(err, a.Save(nil))
 				})
@@ -103,6 +106,24 @@ func TestConformance(t *testing.T) {
 		"spilled": addLayers(30, 1000, 5001),
 		"sparse":  addLayers(6, streamBytes+12345),
 	})
+}
+
+// unreadable is a reader whose next field is a string of this size, which must not be read.
+type unreadable struct {
+	types.RDBReader
+	size uint64
+}
+
+func (r unreadable) Stream() (uint64, io.Reader) { return r.size, iotest.ErrReader(io.ErrNoProgress) }
+func (r unreadable) Err() error                  { return nil }
+
+func TestDecodeLayerChecksTheSizeFirst(t *testing.T) {
+	t.Parallel()
+	for _, size := range []uint64{7, 17} {
+		if err := new(Array).DecodeLayer(unreadable{size: size}, 8, 16); !errors.Is(err, types.ErrRDBFormat) {
+			t.Errorf("size %d: got %v, want ErrRDBFormat", size, err)
+		}
+	}
 }
 
 func FuzzDecode(f *testing.F) {
