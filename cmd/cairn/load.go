@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,8 @@ type loadCmd struct {
 	Partial      bool     `help:"Accept a JSON Lines export without its last line, such as one that was filtered."`
 	Limit        int      `help:"Load at most this many records of the demo data set; 0 for all."`
 	Addr         string   `help:"The standalone node or any node of the cluster: a port, host:port or URL (default: 127.0.0.1:7000, or :6379 if nothing listens there)."`
+	DryRun       bool     `help:"Connect and read the input, but change nothing."`
+	jsonFlag     `embed:""`
 	passwordFlag `embed:""`
 
 	offlineFlags `embed:""`
@@ -55,6 +58,8 @@ func (c *loadCmd) Run(out *output, access *accessFlags) error {
 		return err
 	}
 	switch {
+	case (c.DryRun || c.JSON) && (c.Dir != "" || c.Follow != ""):
+		return usageError("--dry-run and --json exclude --dir and --follow")
 	case c.Dir != "":
 		return c.build(out)
 	case c.Node != "" || c.Memory != "" || c.Config != "":
@@ -94,32 +99,59 @@ func (c *loadCmd) Run(out *output, access *accessFlags) error {
 	}
 	if c.Demo != "" { // only after connecting, because it can take seconds
 		in, err = c.demo(ctx)
-	} else {
+	} else if !c.DryRun {
 		err = l.Import()
 	}
 	if err != nil {
 		return err
 	}
+	return c.load(out, l, in)
+}
+
+// loadReport is the result of --json.
+type loadReport struct {
+	DryRun   bool   `json:"dry_run"`
+	Commands int64  `json:"commands"`
+	Failed   int64  `json:"failed"`
+	Keys     *int64 `json:"keys,omitempty"` // known only for JSON Lines and CSV
+	Complete bool   `json:"complete"`
+}
+
+// load sends the input to the target, and reports the result.
+func (c *loadCmd) load(out *output, l *load.Loader, in *input) error {
+	run, verb := l.Load, "loaded"
+	if c.DryRun {
+		run, verb, in.label, in.hint = l.DryRun, "would be loaded", "Reading", ""
+	}
 	in.left.AllowPartial = c.Partial
 	bar := progress.NewBar(out.stderr, in.label, "records", in.size)
 	l.OnProblem = func(text string) { bar.Println("  " + text) }
-	loaded, failed, err := l.Load(in.each, bar.Set)
+	loaded, failed, err := run(in.each, bar.Set)
 	bar.End()
 	for _, line := range in.left.Lines() {
 		fmt.Fprintln(out.stderr, "  "+line)
 	}
 	failed += in.left.Failed
-	if err != nil {
-		return fmt.Errorf("%w (%d commands were loaded before the error, %d failed)", err, loaded, failed)
+	switch {
+	case err != nil && !c.DryRun:
+		err = fmt.Errorf("%w (%d commands were loaded before the error, %d failed)", err, loaded, failed)
+	case err == nil && failed > 0:
+		err = fmt.Errorf("%d of %d commands failed", failed, loaded+failed)
 	}
-	if failed > 0 {
-		return fmt.Errorf("%d of %d commands failed", failed, loaded+failed)
+	switch {
+	case c.JSON:
+		report := loadReport{DryRun: c.DryRun, Commands: loaded, Failed: failed, Complete: err == nil}
+		if in.left.Export {
+			report.Keys = &in.left.Keys
+		}
+		return cmp.Or(err, printJSON(out, report))
+	case err != nil:
+		return err
+	case in.left.Export:
+		fmt.Fprintf(out.stdout, "%s %s into %s\n", human.Count(in.left.Keys, "key", "keys"), verb, l)
+	default:
+		fmt.Fprintf(out.stdout, "%d records %s into %s\n%s", loaded, verb, l, in.hint)
 	}
-	if in.left.Export {
-		fmt.Fprintf(out.stdout, "%s loaded into %s\n", human.Count(in.left.Keys, "key", "keys"), l)
-		return nil
-	}
-	fmt.Fprintf(out.stdout, "%d records loaded into %s\n%s", loaded, l, in.hint)
 	return nil
 }
 

@@ -126,6 +126,20 @@ func (l *Loader) Load(source Records, show func(loaded int64)) (loaded, failed i
 	return l.loaded.Load(), l.failed.Load(), err
 }
 
+// DryRun is like Load, but only reads the source and counts its commands. It cannot tell whether
+// the target would reject them.
+func (l *Loader) DryRun(source Records, show func(read int64)) (read, failed int64, err error) {
+	stopProgress := l.startProgress(show)
+	err = l.Close(source(func(args []string) error {
+		if args[0] != awaitRecord && args[0] != checkSizeRecord {
+			l.loaded.Add(1)
+		}
+		return context.Cause(l.ctx)
+	}))
+	stopProgress()
+	return l.loaded.Load(), 0, err
+}
+
 // Close flushes buffered commands, waits for all replies and closes the connections. It does so
 // even if the source failed with err, so that everything before the failure is loaded. An error of
 // the target takes precedence over err.
