@@ -93,7 +93,7 @@ func (m *limitedNode) check(after string, start time.Time) {
 }
 
 // tooLarge matches the errors for a request that can never fit.
-var tooLarge = regexp.MustCompile(`OOM the request needs more than|needs more memory than search-memory|exceeds? \d+ bytes|LOAD timeout`)
+var tooLarge = regexp.MustCompile(`OOM the request needs more than|needs more memory than search-memory|exceeds? \d+ (bytes|MiB)|LOAD timeout`)
 
 func (m *limitedNode) run(w memoryWorkload) {
 	if strings.Contains(w.text, "PAYLOAD") {
