@@ -126,8 +126,8 @@ func (l *Loader) Load(source Records, show func(loaded int64)) (loaded, failed i
 	return l.loaded.Load(), l.failed.Load(), err
 }
 
-// DryRun is like Load, but only reads the source and counts its commands. It cannot tell whether
-// the target would reject them.
+// DryRun is like Load, but only reads the source and counts its commands. The target may still
+// reject some of them in a real load.
 func (l *Loader) DryRun(source Records, show func(read int64)) (read, failed int64, err error) {
 	stopProgress := l.startProgress(show)
 	err = l.Close(source(func(args []string) error {
