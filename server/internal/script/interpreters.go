@@ -102,14 +102,14 @@ func (p *Interpreters) removeLocked(st *state) {
 	p.bytes -= st.bytes
 }
 
-// measure updates st.bytes. The slack is proportional to the size, so that the cost of traversals
+// measure updates s.bytes. The slack is proportional to the size, so that the cost of traversals
 // is proportional to the allocations between them.
-func (st *state) measure() {
-	used := st.vm.Used()
-	if used <= st.validUntil {
+func (s *state) measure() {
+	used := s.vm.Used()
+	if used <= s.validUntil {
 		return
 	}
-	retained := st.vm.Retained()
+	retained := s.vm.Retained()
 	slack := max(retained/4, minStateSlack)
-	st.bytes, st.validUntil = retained+slack, used+slack
+	s.bytes, s.validUntil = retained+slack, used+slack
 }
