@@ -158,10 +158,11 @@ func randomVector(dim int) string {
 
 // do sends a command, as often as it asks for. It returns the first error in a reply, if any.
 func (d *memoryData) do(c *wire.Conn, command string, client int) (err error) {
-	times := 1
-	if _, err := fmt.Sscanf(command, "%dx ", &times); err == nil {
-		_, command, _ = strings.Cut(command, " ")
+	var times int
+	if _, err := fmt.Sscanf(command, "%dx ", &times); err != nil {
+		return d.send(c, command, client)
 	}
+	_, command, _ = strings.Cut(command, " ")
 	for i := 0; i < times && err == nil; i++ {
 		err = d.send(c, strings.ReplaceAll(command, "#", strconv.Itoa(i)), client)
 	}
