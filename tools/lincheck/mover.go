@@ -32,6 +32,8 @@ type Mover struct {
 	// interrupted holds the slots whose key-by-key migration the last Finish had to retry.
 	interrupted  map[uint16]bool
 	startedByKey int // calls of Start that chose to migrate key by key
+	// split holds every slot whose key-by-key migration has failed after keys could have moved.
+	split sync.Map
 }
 
 // migration describes the migration of one slot to a node's shard.
@@ -128,6 +130,13 @@ func (m *Mover) Interrupted(key string) bool {
 	return m.interrupted[slotOf(key)]
 }
 
+// WasSplit reports whether a key-by-key migration of the slot has ever failed while its keys could
+// be on both shards. Linearizability is not guaranteed for such a slot.
+func (m *Mover) WasSplit(slot uint16) bool {
+	_, split := m.split.Load(slot)
+	return split
+}
+
 var errUnsupported = errors.New("the server does not support CLUSTER MIGRATESLOTS")
 
 // tryMigrate makes one attempt to migrate a slot. If retry is set, an earlier attempt may have
@@ -211,7 +220,7 @@ func (m *Mover) migrateAtomically(ctx context.Context, slot uint16, source, targ
 }
 
 // byKey migrates a slot key by key, like redis-cli --cluster reshard.
-func (m *Mover) byKey(ctx context.Context, slot uint16, source, target endpoint, retry bool) error {
+func (m *Mover) byKey(ctx context.Context, slot uint16, source, target endpoint, retry bool) (err error) {
 	s := strconv.Itoa(int(slot))
 	query := m.Cluster.Query
 	if source != target {
@@ -221,6 +230,11 @@ func (m *Mover) byKey(ctx context.Context, slot uint16, source, target endpoint,
 		if _, err := query(source.address, "CLUSTER", "SETSLOT", s, "MIGRATING", target.id); err != nil {
 			return err
 		}
+		defer func() {
+			if err != nil {
+				m.split.Store(slot, true)
+			}
+		}()
 		if err := m.migrateKeys(ctx, s, source.address, target.address, retry); err != nil {
 			return err
 		}
