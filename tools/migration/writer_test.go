@@ -124,6 +124,8 @@ func (w *writer) replayable(args []string) bool {
 	case differences.Is(args, "lset"): // Redis 8 and Valkey truncate the index to 32 bits
 		_, err := strconv.ParseInt(args[min(2, len(args)-1)], 10, 32)
 		return err == nil
+	case differences.Is(args, "zrangestore") && w.oracle == oracle.Valkey:
+		return !differences.NegativeOffset(args) // the result depends on the set's encoding
 	case differences.Has(args, "fields"): // Valkey accepts field expiry times beyond 48 bits
 		return !slices.ContainsFunc(args, func(a string) bool { return strings.HasPrefix(a, "922337203685477") })
 	case differences.Is(args, "sort") && w.intoCluster && w.source.shape != cluster:

@@ -371,7 +371,7 @@ var fromValkey = []Difference{
 		Note:     "It can return members.",
 		diverges: true,
 		match: func(x Exchange) bool {
-			return strings.HasPrefix(strings.ToLower(x.Args[0]), "z") && negativeOffset(x.Args) && !x.Cairn.IsError() && !x.Oracle.IsError()
+			return strings.HasPrefix(strings.ToLower(x.Args[0]), "z") && NegativeOffset(x.Args) && !x.Cairn.IsError() && !x.Oracle.IsError()
 		},
 	},
 	{
@@ -588,8 +588,8 @@ func oddCursor(args []string, first ...string) bool {
 	return slices.Contains(first, cursor[:min(1, len(cursor))])
 }
 
-// negativeOffset reports whether LIMIT is followed by a negative number.
-func negativeOffset(args []string) bool {
+// NegativeOffset reports whether LIMIT is followed by a negative number.
+func NegativeOffset(args []string) bool {
 	for i := 2; i < len(args); i++ {
 		if strings.EqualFold(args[i-1], "limit") && strings.HasPrefix(args[i], "-") {
 			return true

@@ -65,6 +65,8 @@ func (r *replay) normalize(name string, args []string, live bool) (command, mark
 		args = expireAsDelete(name, args)
 	case name == "HEXPIRE" || name == "HPEXPIRE":
 		args = expireAsDelete(name, fieldsLast(args, 1))
+	case name == "HSETEX":
+		args = lastExpiryOnly(fieldsLast(args, fieldWidths[name]))
 	case fieldWidths[name] > 0:
 		args = fieldsLast(args, fieldWidths[name])
 	case (name == "RESTORE" || name == "RESTORE-ASKING") && len(args) >= 4:

@@ -99,6 +99,27 @@ func fieldsLast(args []string, width int) []string {
 	return args
 }
 
+// lastExpiryOnly removes all but the last expiry option from an HSETEX whose FIELDS clause is last.
+// Valkey accepts and replicates repeated options, of which the last takes effect, and other servers
+// reject them.
+func lastExpiryOnly(args []string) []string {
+	var from, to int // the previous expiry option
+	for i := 2; i+1 < len(args) && !strings.EqualFold(args[i], "FIELDS"); i++ {
+		option, width := strings.ToUpper(args[i]), 1
+		if _, timed := expiryOptions[option]; timed {
+			width = 2
+		} else if option != "KEEPTTL" {
+			continue
+		}
+		if to > 0 {
+			args, i = slices.Concat(args[:from], args[to:]), i-(to-from)
+		}
+		from, to = i, i+width
+		i = to - 1
+	}
+	return args
+}
+
 // expireAsDelete turns an unconditional EXPIRE or HEXPIRE with a TTL of zero or less into the
 // deletion that it stands for. In import mode the data would otherwise remain visible to the
 // commands that follow. Only hand-written files have such commands: servers log the deletion.

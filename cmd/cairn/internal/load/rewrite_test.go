@@ -64,6 +64,20 @@ func TestFieldsLast(t *testing.T) {
 	}
 }
 
+func TestLastExpiryOnly(t *testing.T) {
+	testnode.Parallel(t)
+	for given, want := range map[string]string{
+		"HSETEX h keepttl KEEPTTL FIELDS 1 f v":        "HSETEX h KEEPTTL FIELDS 1 f v",
+		"HSETEX h px 1 FNX px 2 PXAT 3 FIELDS 1 ex 4":  "HSETEX h FNX PXAT 3 FIELDS 1 ex 4",
+		"HSETEX keepttl EX 1 FIELDS 2 keepttl v px 10": "HSETEX keepttl EX 1 FIELDS 2 keepttl v px 10",
+		"HSETEX h EX 1 EX":                             "HSETEX h EX 1 EX",
+	} {
+		if got := strings.Join(lastExpiryOnly(strings.Fields(given)), " "); got != want {
+			t.Errorf("%s: got %s", given, got)
+		}
+	}
+}
+
 func TestFlushedSlots(t *testing.T) {
 	testnode.Parallel(t)
 	for given, want := range map[string][][2]int{
