@@ -42,6 +42,9 @@ func open(c *command.Ctx, a *array.Array) bool {
 // parseUnsigned parses a number as Redis's string2ull does: a canonical integer must not be
 // negative, and any other text is read like C's strtoull, up to the first zero byte.
 func parseUnsigned(b []byte) (uint64, bool) {
+	if n, ok := parseDigits(b); ok {
+		return n, true
+	}
 	if n, ok := types.ParseInt(b); ok {
 		return uint64(n), n >= 0
 	}
@@ -56,6 +59,17 @@ func parseUnsigned(b []byte) (uint64, bool) {
 		n = -n
 	}
 	return n, err == nil
+}
+
+// parseDigits parses the usual form of an index, which may have leading zeros, and cannot overflow.
+func parseDigits(b []byte) (n uint64, ok bool) {
+	for _, c := range b {
+		if c -= '0'; c > 9 {
+			return 0, false
+		}
+		n = n*10 + uint64(c)
+	}
+	return n, len(b) > 0 && len(b) < 20
 }
 
 func parseIndex(b []byte) (uint64, bool) {
