@@ -13,8 +13,8 @@ import (
 // Commands and transactions go through all the checks in admit. Other callers select the checks
 // that apply to them: MIGRATE (ownLocks), commands queued by MULTI (routeQueued), pub/sub commands
 // (channels), and the commands of a script, which run inside an already admitted request
-// (scriptChecks). A request waits for a temporary obstacle (delayed, wouldBlock) and is rejected
-// for any other.
+// (scriptChecks). A request waits for a transient condition to clear (delayed, wouldBlock) and is
+// rejected for any other.
 
 // checks is a set of admission checks. The constants are in the order in which admit runs them.
 type checks uint8

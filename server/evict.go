@@ -56,7 +56,7 @@ func (h *holder) matters(b *budget.Budget) bool {
 }
 
 // expendable reports whether h may be evicted to reduce an excess. A client that is only sending a
-// request, or waiting its turn, is spared as long as the node can afford it.
+// request, or queued for memory, is spared as long as the node can afford it.
 func (h *holder) expendable(b *budget.Budget, idle time.Duration, excess int64) bool {
 	return h.unread || h.awaited && idle > stallTimeout || excess > b.Limit()/2
 }

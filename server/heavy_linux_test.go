@@ -53,8 +53,8 @@ func isSkipped(cmd *command.Command) bool {
 	return cmd.Sub != nil || slices.Contains(skippedCommands, cmd.Name)
 }
 
-// The event loop leaves the largest ordinary request of each command, generated from the command
-// table, to a worker, unless the command is known to be quick.
+// TestNoRequestBlocksTheLoop generates the largest ordinary request of each command from the
+// command table, and checks that it runs on a worker unless the command is known to be quick.
 func TestNoRequestBlocksTheLoop(t *testing.T) {
 	seeds.SkipSequential(t)
 	h := newLoopTimer(t)
@@ -94,7 +94,8 @@ func TestNoTransactionBlocksTheLoop(t *testing.T) {
 	}
 }
 
-// Nor does an expensive JSON request in a transaction, where it cannot move to a worker by itself.
+// An expensive JSON request does not block the loop even inside a transaction, where it cannot move
+// to a worker on its own.
 func TestNoNestedJSONRequestBlocksTheLoop(t *testing.T) {
 	seeds.SkipSequential(t)
 	h := newLoopTimer(t)

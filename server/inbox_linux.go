@@ -115,7 +115,7 @@ func (l *loop) retryDelayed(wait <-chan struct{}) {
 	list := l.delayed[wait]
 	delete(l.delayed, wait)
 	for _, c := range list {
-		if !c.gone && c.pending() == 0 { // the time that it has waited does not make it idle
+		if !c.gone && c.pending() == 0 { // waiting does not count as idle time
 			c.LastActive.Store(l.now.UnixMilli())
 		}
 		l.retry(c)

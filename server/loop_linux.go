@@ -89,7 +89,7 @@ const (
 	serving phase = iota // the loop, which may read from it
 	working              // a worker
 	waiting              // the loop; replies are waiting for the log
-	// pausing: the loop; the next request is delayed by CLIENT PAUSE or another obstacle.
+	// pausing: the loop; the next request is delayed by CLIENT PAUSE or another condition.
 	pausing
 	blocking // whichever goroutine serves the waiter; the next request is blocked on keys
 )

@@ -80,8 +80,8 @@ func (n *footprint) migratesStrayKeys(x *executor, slot uint16) bool {
 	return n.flags&command.OwnLocks != 0 && !x.node.View().HasPendingDrop(slot) && x.store.SlotCounts(slot).Keys > 0
 }
 
-// routeQueued routes a request that is being queued by MULTI. It ignores temporary obstacles,
-// because EXEC routes again and waits for them.
+// routeQueued routes a request that is being queued by MULTI. It ignores transient conditions,
+// because EXEC routes again and waits for them to clear.
 func (x *executor) routeQueued(c *conn, cmd *command.Command, n *footprint) verdict {
 	if v := x.admitOrRedirect(c, cmd, n, checkOwner); v != proceed || !hasOpenSlot(x.node.View(), n) {
 		return v

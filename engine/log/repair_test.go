@@ -156,7 +156,7 @@ func TestRepairBeyondEnd(t *testing.T) {
 	checkRepaired(t, fs, 1<<40, nil)
 }
 
-// readFrom opens the log without repairing it and reads the records from an offset on.
+// readFrom opens the log without repairing it and reads the records from the given offset.
 func readFrom(fs vfs.FS, from uint64) ([]Record, error) {
 	l, err := Open(testDir, Options{FS: fs, ReadOnly: true})
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 )
 
 // A registered type serializes a value as a sequence of fields; see types.RDBCodec. The fields of a
-// module's value are tagged, so a reader can skip them without knowing the module. Those of a kind
-// that is built into Redis are not, and its layout describes how to skip them.
+// module's value are tagged, so a reader can skip them without knowing the module. The fields of a
+// built-in Redis kind have no tags; the kind's layout describes how to skip them.
 //
 //	7     module ID, [tag field], 0
 //	kind  [field]

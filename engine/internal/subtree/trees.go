@@ -45,7 +45,7 @@ type Trees struct {
 	savedUpTo, takenRound uint32
 	// sent is the range of taken that may be in a batch that the drainer has not applied yet.
 	sent sentRange
-	// deleted and oldDeleted take the place of tombstones and oldTombstones for deletions made
+	// deleted and oldDeleted replace tombstones and oldTombstones for deletions made
 	// while the id is resident.
 	deleted, oldDeleted *subList
 	bytes               int64  // guarded by the commit mutex

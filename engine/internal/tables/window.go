@@ -17,20 +17,20 @@ const (
 	maxWindowAge = 32
 )
 
-// windowKey includes the run, because virtual tables in different runs can share a file. It is -1
-// for a blob file.
+// windowKey includes the run, because virtual tables in different runs can share a file. The run is
+// -1 for a blob file.
 type windowKey struct {
 	name string
 	run  int
 }
 
-// window caches a contiguous part of a file, and the block of it that was decoded last.
+// window caches a contiguous part of a file, and its most recently decoded block.
 type window struct {
 	buffer []byte
 	stored []byte // the file's contents at offset
 	offset uint64
 	block  block.Handle
-	data   []byte // of block; empty if there is none
+	data   []byte // decoded contents of block; empty if there is none
 	usedAt int    // value of Scanner.calls
 }
 

@@ -141,8 +141,8 @@ func (f *follower) removeUnused() error {
 	return f.db.RemoveOthers(func(id uint64) bool { return used[id] })
 }
 
-// truncation is the plan for a log that is about to lose its records from an offset on. The keys
-// that these name are refreshed after the next start.
+// truncation describes a planned truncation of the log. The keys in the discarded records are
+// reindexed after the next start.
 type truncation struct {
 	at   engine.Offset
 	redo map[*index]*queue

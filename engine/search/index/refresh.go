@@ -59,7 +59,7 @@ func (f *follower) readers(ix *index) []segment.Reader {
 	return readers
 }
 
-// indexNext gives the next index with queued keys its turn.
+// indexNext processes the next index that has queued keys.
 func (f *follower) indexNext() (bool, error) {
 	for len(f.scheduled) > 0 && !f.mustAwaitFlush() {
 		ix := f.scheduled[0]

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// idleTime is how much longer than a new value an old one must have been unused to give way to it.
+// idleTime protects cached values: one is evicted only if it has been unused for this much longer
+// than the value that replaces it.
 const idleTime = 5 * time.Second
 
 // Cache limits the total size of its entries. It is safe for concurrent use.
@@ -86,7 +87,7 @@ func (c *Cache) Put(e *Entry, value any, bytes int64) {
 	c.bytes += bytes
 }
 
-// victims returns the entries that must give way to a value for e, and whether they suffice.
+// victims returns the entries to evict to make space for e's value, and whether they suffice.
 func (c *Cache) victims(e *Entry, bytes int64) (victims []*Entry, ok bool) {
 	need := c.bytes - e.bytes + bytes - c.limit
 	for _, l := range [...]*list.List{&c.ordinary, &c.preferred} {

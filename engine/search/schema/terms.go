@@ -13,7 +13,7 @@ import (
 )
 
 // analyzer holds the state of one call of Analyze. Its buffers are reused, so that the terms of a
-// field take three allocations however many they are.
+// field take three allocations regardless of their number.
 type analyzer struct {
 	schema   *Schema
 	language *text.Language

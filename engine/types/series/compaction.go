@@ -11,7 +11,7 @@ import (
 // are closed. A bucket is computed from the source when it closes, and again whenever it changes.
 // Retention therefore keeps the samples of open buckets, although reads no longer return them.
 
-// bucketAt returns the bucket that contains a time, disregarding the samples before floor.
+// bucketAt returns the bucket that contains the given time, disregarding the samples before floor.
 func (s *Series) bucketAt(r *Rule, at, floor int64) (b chunk.Bucket, err error) {
 	first, last := r.Span(at)
 	b.From, b.To, b.Before, b.After = first, chunk.Later(last, 1), chunk.None, chunk.None
@@ -21,7 +21,8 @@ func (s *Series) bucketAt(r *Rule, at, floor int64) (b chunk.Bucket, err error) 
 	return b, err
 }
 
-// aggregateAt returns the destination's sample for the bucket that contains a time, or None.
+// aggregateAt returns the destination's sample for the bucket that contains the given time, or
+// None.
 func (s *Series) aggregateAt(r *Rule, at, floor int64) (Sample, error) {
 	b, err := s.bucketAt(r, at, floor)
 	if err != nil || !r.Aggregator.HasInput(&b.Summary) {
@@ -43,8 +44,8 @@ func (s *Series) store(x Sample) error {
 	return err
 }
 
-// closeBuckets writes the buckets that an append at a time has closed. previous was the newest
-// sample before it.
+// closeBuckets writes the buckets that were closed by an append at the given time. previous was the
+// newest sample before the append.
 func (s *Series) closeBuckets(previous Sample, at int64) error {
 	if len(s.links) == 0 || !previous.Exists() {
 		return nil
@@ -71,8 +72,9 @@ func (s *Series) closeBuckets(previous Sample, at int64) error {
 	return nil
 }
 
-// recompute updates the destinations after a range has changed, within which only the first and the
-// last bucket can still have samples. newest was the time of the last sample before the change.
+// recompute updates the destinations after the range [from, to] has changed. Only the first and the
+// last bucket of the range can still have samples. newest was the time of the last sample before
+// the change.
 func (s *Series) recompute(from, to, newest int64) error {
 	if len(s.links) == 0 {
 		return nil
@@ -151,8 +153,8 @@ func (s *Series) recomputeInto(d *Series, r *Rule, from, to, newest int64) error
 	return nil
 }
 
-// checkRecomputable returns ErrExpiredBucket if a deletion from a time would change a bucket that
-// starts before the retention period.
+// checkRecomputable returns ErrExpiredBucket if a deletion that starts at from would change a
+// bucket that starts before the retention period.
 func (s *Series) checkRecomputable(from int64) error {
 	l, err := s.Links()
 	for _, r := range l.Rules {

@@ -2,8 +2,8 @@
 // compaction rules.
 //
 // The newest samples, the tail, are in the meta record, so that an append writes nothing else. A
-// full tail is added to the last chunk. The tail is empty only if the series is. With n for a
-// uvarint, and s for a string that is preceded by its length as a uvarint, the layout is:
+// full tail is added to the last chunk. The tail is empty only if the series is. In the layout
+// below, n is a uvarint, and s is a string prefixed with its length as a uvarint:
 //
 //	meta             flags(n) retention(n) chunk size(n) [ignored time(n) ignored value(8)]
 //	                 [fingerprint of the labels(8)] chunks(n) links(s) tail
@@ -38,7 +38,7 @@ const Code keys.Type = 8
 const (
 	// MaxLabelBytes limits the total size of the labels of a series.
 	MaxLabelBytes = 1 << 20
-	// tailBytes is the size of the stream at which the tail is full.
+	// tailBytes is the encoded size at which the tail is full.
 	tailBytes    = 256
 	maxChunkSize = 1 << 20
 
@@ -65,8 +65,8 @@ var labelsKey = []byte{'l'}
 // Sample is a value at a time.
 type Sample = chunk.Sample
 
-// Policy decides the value when a sample has the time of an existing one. The numbers are stored,
-// and are Redis's.
+// Policy decides the value when a sample has the time of an existing one. The numeric values are
+// persisted, and match Redis's.
 type Policy uint8
 
 // The duplicate policies.

@@ -41,8 +41,8 @@ func (j *Job) printSnapshotFallback(s repo.SnapshotRef) {
 	fmt.Fprintf(j.req.Stderr, "the snapshot of %s is corrupt; using an older one and replaying more log\n", repo.FormatTime(time.UnixMilli(s.Wall)))
 }
 
-// requireNewest returns an error if the user asked for the newest state, but the plan ends before
-// log that cannot be used. Only the user can accept the loss of those writes, with --at.
+// requireNewest returns an error if the user asked for the newest state, but the plan stops early
+// because later log is unusable. Only the user can accept the loss of those writes, with --at.
 func (j *Job) requireNewest(listing *repo.Listing, want repo.Target, moment time.Time) error {
 	if j.req.At != "" || !want.Time.IsZero() { // a resumed restore has passed this check
 		return nil

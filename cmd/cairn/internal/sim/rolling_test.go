@@ -13,7 +13,7 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// TestClusterRestartCommand kills each node in its turn, so that only the command's order and
+// TestClusterRestartCommand kills each node in turn, so that only the command's order and
 // failovers protect the writes. The first run fails while the seed is stopped; the second resumes.
 func TestClusterRestartCommand(t *testing.T) {
 	Run(t, func(t *testing.T, s *Sim) {
