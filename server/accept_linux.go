@@ -78,7 +78,7 @@ func (l *loop) openConn(ln *listener, fd int, sa unix.Sockaddr) {
 	if target == l {
 		l.adopt(c)
 	} else {
-		target.post(message{c: c, kind: adopted})
+		target.post(message{c: c, kind: msgAdopt})
 	}
 }
 
@@ -90,7 +90,7 @@ func (l *loop) newConn(fd int) *conn {
 	c.Kill = func() {
 		if c.killed.CompareAndSwap(false, true) {
 			c.taken.kill()
-			l.post(message{c: c, kind: kill})
+			l.post(message{c: c, kind: msgKill})
 		}
 	}
 	return c

@@ -55,14 +55,14 @@ func (l *loop) closeBlocked(c *conn) {
 }
 
 // resume and served implement connDriver.
-func (l *loop) resume(c *conn) { l.post(message{c: c, kind: released}) }
+func (l *loop) resume(c *conn) { l.post(message{c: c, kind: msgRetry}) }
 
 func (l *loop) served(x *executor, c *conn, v verdict) {
 	if x == l.x {
 		l.reclaim(c, v)
 		return
 	}
-	l.post(message{c: c, kind: served, v: v})
+	l.post(message{c: c, kind: msgServed, v: v})
 }
 
 // reclaim takes back a blocked connection whose request another executor has run and committed.

@@ -60,7 +60,7 @@ func (d *epollDriver) serve() error {
 func (d *epollDriver) ping(ctx context.Context) error {
 	for _, l := range d.loops {
 		answer := make(chan struct{})
-		l.post(message{kind: pinged, answer: answer})
+		l.post(message{kind: msgPing, answer: answer})
 		select {
 		case <-answer:
 		case <-ctx.Done():

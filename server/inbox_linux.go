@@ -5,21 +5,21 @@ type message struct {
 	c      *conn
 	kind   messageKind
 	v      verdict
-	wait   <-chan struct{} // for opened
-	answer chan<- struct{} // for pinged
+	wait   <-chan struct{} // for msgWaitOver
+	answer chan<- struct{} // for msgPing
 }
 
 type messageKind uint8
 
 const (
-	adopted  messageKind = iota // another loop accepted the connection
-	returned                    // a worker returned it, with a verdict
-	released                    // it must check its keys again
-	opened                      // a channel that delayed connections wait on was closed
-	served                      // another executor ran its request
-	kill                        // CLIENT KILL
-	mailed                      // its mailbox has new messages
-	pinged                      // liveness check
+	msgAdopt    messageKind = iota // another loop accepted the connection
+	msgReturn                      // a worker returned it, with a verdict
+	msgRetry                       // it must check its keys again
+	msgWaitOver                    // a channel that delayed connections wait on was closed
+	msgServed                      // another executor ran its request
+	msgKill                        // CLIENT KILL
+	msgMail                        // its mailbox has new messages
+	msgPing                        // liveness check
 )
 
 // post adds a message to the inbox and wakes the loop.
@@ -38,25 +38,25 @@ func (l *loop) receive() {
 	l.mu.Unlock()
 	for _, m := range inbox {
 		switch m.kind {
-		case adopted:
+		case msgAdopt:
 			l.adopt(m.c)
-		case returned:
+		case msgReturn:
 			m.c.v = m.v
 			m.c.reader.Reclaim()
 			m.c.publishBuffers()
 			l.returned(m.c)
-		case released:
+		case msgRetry:
 			l.retry(m.c)
-		case opened:
+		case msgWaitOver:
 			l.retryDelayed(m.wait)
-		case served:
+		case msgServed:
 			l.x.bindStore(m.c)
 			l.reclaim(m.c, m.v)
-		case mailed:
+		case msgMail:
 			l.mail = append(l.mail, m.c)
-		case pinged:
+		case msgPing:
 			close(m.answer)
-		case kill:
+		case msgKill:
 			switch {
 			case m.c.gone || m.c.phase == working || m.c.gen == 0:
 				// adopt closes a connection that was killed before adoption.
@@ -106,7 +106,7 @@ func (l *loop) delay(c *conn) {
 		case <-wait:
 		case <-l.srv.stopped:
 		}
-		l.post(message{kind: opened, wait: wait})
+		l.post(message{kind: msgWaitOver, wait: wait})
 	})
 }
 

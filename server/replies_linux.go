@@ -155,7 +155,7 @@ func (l *loop) handOver(c *conn) {
 	l.srv.workers.submit(job{c, l.giveBack})
 }
 
-func (l *loop) giveBack(c *conn, v verdict) { l.post(message{c: c, kind: returned, v: v}) }
+func (l *loop) giveBack(c *conn, v verdict) { l.post(message{c: c, kind: msgReturn, v: v}) }
 
 // write sends as much of the replies up to end as the socket accepts. It returns false if it closed
 // the connection.

@@ -286,7 +286,7 @@ func (l *loop) adoptTLS(ln *listener, s *tlsState) {
 	c.secure = s
 	if l.register(ln, c, remote) {
 		c.InitTLS(l.srv.node, l.srv.certificateUser(s.conn.ConnectionState()))
-		l.post(message{c: c, kind: adopted})
+		l.post(message{c: c, kind: msgAdopt})
 	}
 }
 

@@ -66,8 +66,8 @@ type vote struct {
 // vote serves all three requests of the protocol. A zero ballot only reads the state, a ballot
 // without a proposal is Paxos's prepare, and a ballot with one is its accept.
 func (g *Group) vote(p proposal) (vote, error) {
-	g.life.Lock()
-	defer g.life.Unlock()
+	g.memberMu.Lock()
+	defer g.memberMu.Unlock()
 	if g.ctx.Err() != nil {
 		return vote{}, ErrClosed
 	}
@@ -80,7 +80,7 @@ func (g *Group) vote(p proposal) (vote, error) {
 	return vote{g.acceptor, g.view.Load().Electorate.Abstain}, nil
 }
 
-// promise records a request unless its ballot is outdated. g.life is held.
+// promise records a request unless its ballot is outdated. g.memberMu is held.
 func (g *Group) promise(p proposal) error {
 	if g.absent.Load() {
 		return errors.New("epoch: this node cannot open its Raft log, which may hold a table")
@@ -121,10 +121,10 @@ func (g *Group) chosen() (proposal, bool) {
 // Unfinished reports whether this node is a voter in an attempt to form the group that has produced
 // no table, as far as it knows. It reports false instead of waiting for a change of the member.
 func (g *Group) Unfinished() bool {
-	if !g.life.TryLock() {
+	if !g.memberMu.TryLock() {
 		return false
 	}
-	defer g.life.Unlock()
+	defer g.memberMu.Unlock()
 	_, chosen := g.chosen()
 	return !chosen && g.member() != nil
 }
@@ -154,8 +154,8 @@ func (g *Group) votersForgotten(voters []slotmap.NodeID) bool {
 // incarnation. An outdated ballot is rejected, so that a deposed founder cannot take voters away
 // from the chosen group.
 func (g *Group) enlist(b ballot) (uint64, error) {
-	g.life.Lock()
-	defer g.life.Unlock()
+	g.memberMu.Lock()
+	defer g.memberMu.Unlock()
 	if _, ok := g.chosen(); ok {
 		return 0, errOtherGroup
 	}

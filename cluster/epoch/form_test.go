@@ -312,9 +312,9 @@ func TestGenerationAdoptsOnlyItsOwnTable(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
 		g, id := c.nodes[0].get(), identity{cluster: sid(9), generation: 1, incarnation: 1}
-		g.life.Lock()
+		g.memberMu.Lock()
 		err := g.enter(id)
-		g.life.Unlock()
+		g.memberMu.Unlock()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -104,10 +104,10 @@ type Group struct {
 	absent     atomic.Bool   // see resume
 	wakeRepair chan struct{} // wakes repair
 
-	// life is held while the member is replaced, which involves disk I/O. mu is never held while
-	// blocking.
-	life     wake.Mutex
-	acceptor acceptor // guarded by life
+	// memberMu is held while the member is replaced, which involves disk I/O. mu is never held
+	// while blocking.
+	memberMu wake.Mutex
+	acceptor acceptor // guarded by memberMu
 	mu       struct {
 		sync.Mutex
 		closed   bool
@@ -167,7 +167,7 @@ func (g *Group) Close() error {
 	}
 	g.mu.Unlock()
 	g.cancel()
-	g.life.Lock()
+	g.memberMu.Lock()
 	m := g.member()
 	err := g.leaveMember()
 	if m != nil {
@@ -175,7 +175,7 @@ func (g *Group) Close() error {
 			g.o.Logger.Warn("failed to save lease state; this voter will grant no leases for one node timeout after it restarts", "err", saveErr)
 		}
 	}
-	g.life.Unlock()
+	g.memberMu.Unlock()
 	g.wg.Wait()
 	g.peers.close()
 	return err
@@ -267,7 +267,7 @@ func (g *Group) activeMember() *member {
 }
 
 // enter makes this node a member with the given identity, whose directory may already exist. The
-// caller must hold g.life unless g is not yet shared.
+// caller must hold g.memberMu unless g is not yet shared.
 func (g *Group) enter(id identity) error {
 	if err := g.leaveMember(); err != nil {
 		return err
@@ -283,15 +283,15 @@ func (g *Group) enter(id identity) error {
 		return err
 	}
 	dir := g.dir.memberDir(id)
-	_, known := g.o.FS.Stat(dir)
+	_, statErr := g.o.FS.Stat(dir)
 	m, err := openMember(&g.o, dir, id, g.publish)
 	if err != nil {
 		return err
 	}
 	// A voter of a new generation is never fresh: it must wait out the leases promised by the
 	// previous generation.
-	m.voter.Fresh = errors.Is(known, fs.ErrNotExist) && id.generation == 0
-	if left != nil && known == nil {
+	m.voter.Fresh = errors.Is(statErr, fs.ErrNotExist) && id.generation == 0
+	if left != nil && statErr == nil {
 		m.voter = left
 	}
 	if err := m.start(&g.o, g.wake); err != nil {
@@ -323,8 +323,8 @@ func (g *Group) leaveMember() error {
 
 // join prepares this node to become a voter of a Raft group and returns its incarnation.
 func (g *Group) join(cluster slotmap.NodeID, generation uint64) (uint64, error) {
-	g.life.Lock()
-	defer g.life.Unlock()
+	g.memberMu.Lock()
+	defer g.memberMu.Unlock()
 	if t := g.Table(); t.Formed() && (t.Cluster != cluster && t.Granted || t.Cluster == cluster && t.Generation > generation) {
 		return 0, errOtherGroup
 	}
@@ -340,7 +340,7 @@ func (g *Group) join(cluster slotmap.NodeID, generation uint64) (uint64, error) 
 }
 
 // becomeMember returns the incarnation of this node's member of a Raft group, creating the member
-// if necessary. The caller must hold g.life.
+// if necessary. The caller must hold g.memberMu.
 func (g *Group) becomeMember(cluster slotmap.NodeID, generation uint64) (uint64, error) {
 	if m := g.memberOf(cluster, generation); m != nil {
 		return m.id.incarnation, nil
@@ -508,8 +508,8 @@ func (g *Group) Status() Status {
 
 // Reset deletes this node's Raft group state, for CLUSTER RESET. A voter must call Leave first.
 func (g *Group) Reset() error {
-	g.life.Lock()
-	defer g.life.Unlock()
+	g.memberMu.Lock()
+	defer g.memberMu.Unlock()
 	if err := g.leaveMember(); err != nil {
 		return err
 	}

@@ -517,9 +517,9 @@ func (c *cluster) foundAlone(n *testNode) {
 	g := n.get()
 	c.eventually("gossip has discovered all nodes", func() bool { return len(g.view.Load().Nodes) == len(c.nodes) })
 	id := identity{cluster: slotmap.NodeID(strings.Repeat("0", 39) + "1"), incarnation: 7}
-	g.life.Lock()
+	g.memberMu.Lock()
 	err := g.enter(id)
-	g.life.Unlock()
+	g.memberMu.Unlock()
 	if err == nil {
 		err = g.member().bootstrap(g.gather(c.t.Context(), id, 0))
 	}

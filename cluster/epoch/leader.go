@@ -111,8 +111,8 @@ func (g *Group) leaveObsoleteGroup(m *member) {
 	if !outdated && !abandoned && (into == "" || t.Cluster != into) {
 		return
 	}
-	g.life.Lock()
-	defer g.life.Unlock()
+	g.memberMu.Lock()
+	defer g.memberMu.Unlock()
 	if g.member() != m {
 		return
 	}

@@ -25,8 +25,8 @@ func (g *Group) Recover(ctx context.Context) error { return g.recoverFrom(ctx, e
 
 // recoverFrom is Recover with a table to use if this node has none.
 func (g *Group) recoverFrom(ctx context.Context, fallback *Table) error {
-	g.life.Lock()
-	defer g.life.Unlock()
+	g.memberMu.Lock()
+	defer g.memberMu.Unlock()
 	t := g.Table()
 	if m := g.member(); m != nil {
 		if m.leader() != "" && !m.blank() {

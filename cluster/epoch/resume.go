@@ -49,8 +49,8 @@ func (g *Group) revive(m *member) {
 	if m == nil && !g.absent.Load() || m != nil && !m.log.stuck() {
 		return
 	}
-	g.life.Lock()
-	defer g.life.Unlock()
+	g.memberMu.Lock()
+	defer g.memberMu.Unlock()
 	if g.member() != m {
 		return
 	}

@@ -92,13 +92,13 @@ type churnRow struct {
 
 // above returns the thresholds that the row exceeds.
 func (r churnRow) above() (exceeded []string) {
-	tops := func(took, base time.Duration, times float64) bool {
+	exceeds := func(took, base time.Duration, times float64) bool {
 		return took > base+r.noise && float64(took) > times*float64(base)
 	}
-	if tops(r.later[0], r.first[0], churnGrowth) {
+	if exceeds(r.later[0], r.first[0], churnGrowth) {
 		exceeded = append(exceeded, "grows")
 	}
-	if r.size == churnRivalSize && tops(r.later[0], r.later[1], churnRival) {
+	if r.size == churnRivalSize && exceeds(r.later[0], r.later[1], churnRival) {
 		exceeded = append(exceeded, "slower than the other server")
 	}
 	return exceeded
@@ -134,7 +134,7 @@ func (u churnUse) measure(ctx context.Context, o harness.Options, binary string,
 	}
 	both := make(churnPair, len(sides))
 	for i, s := range sides {
-		if both[i], err = newChurned(s.Node, size); err != nil {
+		if both[i], err = newChurnTarget(s.Node, size); err != nil {
 			return nil, err
 		}
 		defer both[i].conn.Close()
@@ -171,20 +171,20 @@ func (u churnUse) measure(ctx context.Context, o harness.Options, binary string,
 	return rows, nil
 }
 
-// churned is a collection on a server.
-type churned struct {
+// churnTarget is a collection on a server.
+type churnTarget struct {
 	churnState
 	conn *wire.Conn
 	rtt  time.Duration // median PING round-trip time
 }
 
-func newChurned(n *testnode.Node, size int) (*churned, error) {
+func newChurnTarget(n *testnode.Node, size int) (*churnTarget, error) {
 	conn, err := n.Dial()
-	return &churned{churnState: churnState{size: size, rng: rand.New(rand.NewPCG(1, 1))}, conn: conn}, err
+	return &churnTarget{churnState: churnState{size: size, rng: rand.New(rand.NewPCG(1, 1))}, conn: conn}, err
 }
 
 // time runs the step's commands sequentially and returns the total time.
-func (c *churned) time(step churnStep) (time.Duration, error) {
+func (c *churnTarget) time(step churnStep) (time.Duration, error) {
 	commands := step.on(&c.churnState)
 	began := time.Now()
 	for _, command := range commands {
@@ -197,7 +197,7 @@ func (c *churned) time(step churnStep) (time.Duration, error) {
 
 // pipeline runs a step the given number of times in one pipeline and returns the mean time per
 // step.
-func (c *churned) pipeline(step churnStep, times int) (time.Duration, error) {
+func (c *churnTarget) pipeline(step churnStep, times int) (time.Duration, error) {
 	var sent [][]string
 	for range times {
 		sent = append(sent, step.on(&c.churnState)...)
@@ -226,7 +226,7 @@ func (c *churned) pipeline(step churnStep, times int) (time.Duration, error) {
 // churnPair is the same collection on Cairn and on the other server. The servers get the same
 // commands alternately, so that background load affects both. If the other server is absent, its
 // times are 0.
-type churnPair []*churned
+type churnPair []*churnTarget
 
 // time measures each step and returns the lowest of the rounds' medians, because background load
 // can only increase a time.

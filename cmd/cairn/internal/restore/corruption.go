@@ -51,7 +51,7 @@ func (j *Job) requireNewest(listing *repo.Listing, want repo.Target, moment time
 	if gap == nil {
 		return nil
 	}
-	return fmt.Errorf("the backup has log up to %s, but it cannot be used from %s on, because %s. "+
+	return fmt.Errorf("the backup has log records up to %s, but those from %s onward cannot be used, because %s. "+
 		"To restore the newest state before that, add --at %q",
 		repo.FormatTime(gap.To), repo.FormatTime(gap.From), gap.Why, repo.FormatTime(moment))
 }
@@ -63,16 +63,16 @@ func (j *Job) skipCorruptPiece(listing *repo.Listing, want repo.Target, moment t
 	if want.Cut == "" {
 		want.Time = moment
 	}
-	less := listing.WithoutPiece(corrupt.Piece)
-	if len(less.Pieces) == len(listing.Pieces) { // the piece is newer than the listing
+	intact := listing.WithoutPiece(corrupt.Piece)
+	if len(intact.Pieces) == len(listing.Pieces) { // the piece is newer than the listing
 		return nil, err
 	}
-	_, planErr := repo.Plan(less, want)
+	_, planErr := repo.Plan(intact, want)
 	if planErr == nil {
 		fmt.Fprintf(j.req.Stderr, "%v. Using other objects that contain the same log\n", err)
-		return less, nil
+		return intact, nil
 	}
-	before := repo.NewestUntil(less, want, moment)
+	before := repo.NewestUntil(intact, want, moment)
 	if before.IsZero() {
 		return nil, fmt.Errorf("%w. Nothing before it can be restored: %w", err, planErr)
 	}
