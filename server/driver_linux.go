@@ -48,7 +48,7 @@ func (d *epollDriver) serve() error {
 	d.wg.Wait()
 	for _, l := range d.loops {
 		for _, m := range l.inbox { // accepted while this loop was shutting down
-			if m.kind == adopted {
+			if m.kind == msgAdopt {
 				_ = unix.Close(m.c.fd)
 				d.srv.unregister(m.c)
 			}
