@@ -18,6 +18,24 @@ import (
 // short names the environment variable that enables TestTorture when peers are not required.
 const short = "CAIRN_TORTURE"
 
+// dirKeptOnFailure returns a temporary directory that is removed only if the test passes. A
+// violation is rarely reproducible, so its logs and histories are the only evidence.
+func dirKeptOnFailure(t *testing.T) string {
+	dir, err := os.MkdirTemp("", "cairn-torture-") //nolint:usetesting // t.TempDir is always removed
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			return
+		}
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
+}
+
 // TestTorture runs a short campaign. It needs the whole machine, so by default it runs only when
 // peers are required.
 func TestTorture(t *testing.T) {
@@ -28,7 +46,7 @@ func TestTorture(t *testing.T) {
 	c := &campaign{
 		seed: seeds.Next(t), duration: soak.Size(0, 2*time.Minute), workers: 8, interval: 20 * time.Millisecond, out: &out,
 		firstRounds: [][]string{{"move", "kill-primary"}, {"isolate", "disk"}, {"pause"}},
-		fleet:       fleetOptions{binary: testnode.Binary(t), dir: t.TempDir(), shards: 3, replicas: 1, acks: 1, timeout: time.Second, networked: true, limits: true, maxDisk: 8},
+		fleet:       fleetOptions{binary: testnode.Binary(t), dir: dirKeptOnFailure(t), shards: 3, replicas: 1, acks: 1, timeout: time.Second, networked: true, limits: true, maxDisk: 8},
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), c.duration+5*time.Minute)
 	defer cancel()
