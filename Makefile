@@ -129,14 +129,21 @@ notices: ## regenerate THIRD-PARTY-NOTICES.txt after changing dependencies
 packages: ## build the Linux and macOS release artifacts and checksums in dist (set VERSION=v1.2.3)
 	cd tools/packages && $(GO) run . -version '$(VERSION)' -out ../../dist $(PACKAGES)
 
-# Nodes that tests start as separate processes are built without the race detector. By default
-# the detector pauses for a second at exit, in every package.
+# Nodes that tests start as separate processes are built without the race detector, except for
+# RACE_PROGRAM_TESTS. By default the detector pauses for a second at exit, in every package.
 race: export GORACE = atexit_sleep_ms=0
-race: test-binary ## run the race detector on the concurrent packages of the server (needs a C compiler)
-	@CGO_ENABLED=1 $(TESTRUN) -- $(TEST_FLAGS) -race -short $(RACE_PACKAGES)
+race: test-binary ## run the race detector on the concurrent packages and the program (needs a C compiler)
+	@export CGO_ENABLED=1; status=0; \
+	$(TESTRUN) -- $(TEST_FLAGS) -race -short $(RACE_PACKAGES) || status=1; \
+	$(GO) build -race -o $(RACE_BINARY) ./cmd/cairn && CAIRN_BINARY=$(RACE_BINARY) GORACE='$(GORACE) halt_on_error=1' \
+		$(TESTRUN) -- $(TEST_FLAGS) -race -short -run '$(RACE_PROGRAM_TESTS)' ./cmd/cairn || status=1; \
+	exit $$status
+# The tests of ./cmd/cairn drive separate processes, so they need a binary with the detector. These
+# cover the goroutines of package main, and a node's startup and shutdown.
+RACE_BINARY = $(CURDIR)/bin/test/cairn-race
+RACE_PROGRAM_TESTS = ^Test(Confirm|Signals|ShutdownCommand|Load|LoadScan|Follow|OfflineLoadOfSnapshot)$$
 # The data types, their encodings and most of search start no goroutines.
 # The tests of ./server use them concurrently.
-# The tests of ./cmd/cairn drive separate processes; its internal packages are included.
 # The slowest packages come first, so that they overlap with the others.
 RACE_PACKAGES = $(shell $(LIST) ./cmd/cairn/internal/sim ./server/... ./engine/... ./replication/... ./cluster/... ./cmd/... ./tools/bubble | grep -Ev '/engine/(types|json|rdb|search/(aggregate|expr|plan|query|schema|source|text|vector))(/|$$)|/cmd/cairn$$')
 
