@@ -13,7 +13,7 @@ const charts = [
   ['Log sync', { sync: '' }, micros],
   ['CPU', { cpu: '' }, (n) => (n === null ? '–' : (100 * n).toFixed(0) + ' %')],
   ['Memory', { memory: '' }, bytes, 1024],
-  ['Disk', { disk: '' }, bytes, 1024],
+  ['Disk allocated', { disk: '' }, bytes, 1024],
   ['Network', { out: 'out', in: 'in' }, (n) => (n === null ? '–' : bytes(n) + '/s'), 1024],
   ['Clients', { clients: '' }, short],
 ];
