@@ -46,8 +46,8 @@ func (c *Cluster) BackupRole() backup.Role {
 }
 
 // soleOwnerRole returns the backup role of a node that owns all slots. Its line stays the same when
-// other nodes join and a Raft group is formed. Until then the cluster has no ID, so the line's is
-// used.
+// other nodes join and a Raft group is formed. Until then the cluster has no ID, so the line's ID
+// is used.
 func soleOwnerRole(t *topology.Table, serving bool) backup.Role {
 	line := string(t.Own().Shard)
 	all := repo.FormatSlots(slotmap.SetOf([]slotmap.Range{{Last: slotmap.Slots - 1}}))

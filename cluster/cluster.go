@@ -24,7 +24,7 @@ type Cluster struct {
 	bus   *gossip.Bus
 	tasks *shared.Tasks
 	table *shared.Table
-	views *topology.Publisher // of table; one indirection less for every command
+	views *topology.Publisher // table's publisher, cached to save each command an indirection
 	lease *role.Lease
 
 	peers      *peers.Manager

@@ -42,7 +42,7 @@ func (c *Cluster) Replicate(node string) error {
 		return err
 	}
 	// A new node may have just requested its own shard. If the Raft group applies that request
-	// last, membership repeats this one.
+	// last, membership repeats the request to replicate.
 	t = c.table.Lock()
 	t.DesirePrimary(id)
 	c.table.Unlock()

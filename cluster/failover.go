@@ -24,8 +24,8 @@ func (c *Cluster) Recover() error { return c.failover.recoverQuorum() }
 // It does nothing if the node is not a primary or has no replica.
 func (c *Cluster) HandOver() error { return c.failover.handOverToSuccessor() }
 
-// failover performs the failovers that an operator requests. Automatic ones are the work of the
-// Raft group's leader, to which role.Keeper makes this node's offers.
+// failover performs the failovers that an operator requests. The Raft group's leader performs
+// automatic failovers, for which role.Keeper supplies this node's offers.
 type failover struct {
 	env
 	group   *groupClient

@@ -32,7 +32,8 @@ type founder struct {
 	renewing atomic.Bool // a founding lease renewal is in flight
 
 	mu sync.Mutex
-	// readySince is when the claims became complete or the last attempt ended; 0 if they are not.
+	// readySince is when the claims became complete or the last attempt ended; 0 while the claims
+	// are incomplete.
 	readySince int64
 	backoff    time.Duration
 }
@@ -81,7 +82,7 @@ func (f *founder) maybeForm(t *topology.Table, g *epoch.Group, now int64) {
 	})
 }
 
-// force forms the group without a quorum if it is due and does not form within
+// force forms the Raft group without a quorum if formation is due but does not complete within
 // proposeTimeout (CLUSTER FAILOVER TAKEOVER, CLUSTER RECOVER). It reports whether it tried.
 func (f *founder) force() (tried bool, err error) {
 	g := f.lease.Group()

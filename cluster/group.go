@@ -34,7 +34,7 @@ const (
 type groupClient struct {
 	env
 	channel *peers.Channel
-	// options holds those that are the same each time the group is opened.
+	// options holds the options that are the same each time the group is opened.
 	options epoch.Options
 	// learned is called after a newer table has been published.
 	learned func(*topology.Table)

@@ -183,8 +183,8 @@ func (f *failover) stepDown(ctx context.Context, rep Replicator, s *epoch.Shard,
 	res, err := f.group.Propose(ctx, epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: to, Expect: s.Epoch, Released: stays})
 	switch {
 	case err == nil:
-		// Clients are redirected there next, and a node of the previous release redirects them back
-		// until it learns of its grant.
+		// Wait for the new primary to learn of its grant. Clients are redirected to it next, and a
+		// node of the previous release would redirect them back until then.
 		learning, cancel := context.WithTimeout(ctx, successorTimeout)
 		defer cancel()
 		g.AwaitAt(learning, to, res.Version)

@@ -143,7 +143,8 @@ func (c *slotCommands) AwaitDropped(slot uint16) {
 	c.awaitDrop(func() bool { return c.AnyPendingDrop(slot) })
 }
 
-// awaitDrop waits, for at most dropTimeout, until pending returns false. It reports whether it did.
+// awaitDrop waits, for at most dropTimeout, until pending returns false. It reports whether pending
+// returned false.
 func (c *slotCommands) awaitDrop(pending func() bool) bool {
 	late := time.After(dropTimeout)
 	for pending() {

@@ -31,7 +31,8 @@ const (
 	capMessages = "messages"
 	// capFunctions indicates that the replica supports function libraries in the log.
 	capFunctions = "functions"
-	// capFormat precedes the newest data format that the replica reads. Without it, that is 1.
+	// capFormat precedes the newest data format that the replica reads. Without this capability,
+	// the format is 1.
 	capFormat = "format="
 )
 

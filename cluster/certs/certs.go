@@ -85,8 +85,8 @@ func (f Files) LoadClient() (*tls.Config, error) {
 }
 
 // ClientConfig returns a client configuration that presents the given certificates and requires the
-// server's to be issued by one of the CAs. Host names are not verified, because addresses may
-// change.
+// server's certificate to be issued by one of the CAs. Host names are not verified, because
+// addresses may change.
 func ClientConfig(authorities *x509.CertPool, shown ...tls.Certificate) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12, Certificates: shown,

@@ -31,8 +31,8 @@ const finalRound = math.MaxUint64
 
 // proposal names a running Raft group. Only the chosen one is ever given a table.
 //
-// A proposal without voters is a placeholder. A founder has it accepted before it takes voters from
-// the groups of earlier ballots, so that no later founder revives one of those.
+// A proposal without voters is a placeholder. A founder gets a placeholder accepted before it takes
+// voters from the groups of earlier ballots, so that no later founder revives one of those groups.
 type proposal struct {
 	ballot  ballot
 	cluster slotmap.NodeID // empty for no proposal
@@ -138,8 +138,8 @@ func serverIDs(servers []raft.Server) []slotmap.NodeID {
 }
 
 // votersForgotten reports whether a majority of a Raft group's voters were removed with CLUSTER
-// FORGET. Such a group never elects a leader again. No remaining node has its table, or this node
-// would follow that node.
+// FORGET. Such a group never elects a leader again. No remaining node has the group's table; if one
+// had it, this node would be following that node.
 func (g *Group) votersForgotten(voters []slotmap.NodeID) bool {
 	v, known := g.view.Load(), 0
 	for _, id := range voters {

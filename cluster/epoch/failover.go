@@ -194,7 +194,7 @@ func (f *Failover) decided(now time.Duration) bool {
 		return true
 	case now < f.offered+f.grace:
 		// A restarted primary has the longest log, but usually the primary is dead, so do not wait
-		// if it is the only one missing.
+		// if only the primary's offer is missing.
 		return missing == 0 && best(f.shard, f.offers) != ""
 	default:
 		return best(f.shard, f.offers) != ""

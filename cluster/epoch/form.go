@@ -77,7 +77,8 @@ func (g *Group) choose(ctx context.Context, electorate func() Electorate) (propo
 			return proposal{}, err
 		}
 	}
-	// The election takes seconds, in which the electorate may grow. Both phases use the new one.
+	// The election takes seconds, in which the electorate may grow. Both phases use the new
+	// electorate.
 	e := electorate()
 	if state, err = g.phase(ctx, e, proposal{ballot: b}); err != nil || state.accepted.final() {
 		return state.accepted, err
@@ -173,14 +174,15 @@ const (
 const FoundingLease = foundingGrace * servePart / 10
 
 // Unformed reports whether no Raft group was chosen before the call: every quorum contains an
-// elector that has accepted none.
+// elector that has not accepted a group.
 func (g *Group) Unformed(ctx context.Context) bool {
 	e := g.view.Load().Electorate
 	all := Electorate{Nodes: e.Nodes, forced: true}
 	undecided := func(v vote) bool { return !g.viable(v.accepted) }
 	blocked := func(votes map[slotmap.NodeID]vote) bool {
-		// A single elector is no quorum even of a shorter list, which includes this node too. So
-		// abstentions do not matter if only one elector is in question.
+		// Abstentions do not matter if at most one elector may have accepted a group. That elector
+		// is not a quorum on its own, even if its list of electors is shorter, because that list
+		// also includes this node.
 		return e.count(votes, undecided) > len(e.Nodes)-e.Quorum ||
 			e.Quorum > 1 && all.count(votes, undecided) >= len(e.Nodes)-1
 	}
@@ -213,7 +215,8 @@ func (g *Group) create(ctx context.Context, b ballot) (proposal, error) {
 	return proposal{}, errOtherGroup
 }
 
-// adopt makes t the first table of its Raft group, unless that has one. One of the voters leads.
+// adopt makes t the first table of its Raft group, unless the group already has a table. It tries
+// each voter, because one of them is the leader.
 func (g *Group) adopt(ctx context.Context, voters []slotmap.NodeID, t *Table) error {
 	body := appendRequest(nil, &Request{ID: NewRequestID(), Op: OpAdopt, Table: t, Seen: g.o.Seen()})
 	for g.ctx.Err() == nil {

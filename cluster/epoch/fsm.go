@@ -30,7 +30,8 @@ type adopted struct {
 	table *Table
 	at    time.Duration
 	// recent is set if founding leases may still be valid although this member has restarted. Only
-	// the wall clock can show that, so the limit allows for clock skew between nodes.
+	// the wall clock can measure time across a restart, so the limit allows for clock skew between
+	// nodes.
 	recent bool
 }
 

@@ -351,8 +351,8 @@ func (g *Group) becomeMember(cluster slotmap.NodeID, generation uint64) (uint64,
 
 var errOtherGroup = errors.New("epoch: this node belongs to another Raft group")
 
-// mayLeave reports whether m may leave its Raft group for another, because its own has dissolved or
-// was never formed.
+// mayLeave reports whether m may leave its Raft group for another, because its own group has
+// dissolved or was never formed.
 func (g *Group) mayLeave(m *member, other slotmap.NodeID) bool {
 	t := m.fsm.table.Load()
 	switch {

@@ -65,7 +65,7 @@ type Holder struct {
 }
 
 // ack records one voter's promises. sent is the send time of the last renewal that counts. next is
-// that of a later renewal, which counts once the table reaches index.
+// the send time of a later renewal, which counts once the table reaches index.
 type ack struct {
 	sent, next time.Duration
 	index      uint64

@@ -129,7 +129,7 @@ func (g *Group) answerLeave(d *decoder) []byte {
 		return g.notLeader(m)
 	}
 	switch all, reachable, votes := g.others(m, node); {
-	case !votes: // already removed, but it has not learned that yet
+	case !votes: // the voter does not know yet that it was removed
 		return []byte{answerDone}
 	case reachable < majority(all):
 		g.wake() // voters that have already left are removed first

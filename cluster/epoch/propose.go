@@ -50,7 +50,9 @@ func (g *Group) Propose(ctx context.Context, r Request) (Result, error) {
 		case tryElsewhere:
 		}
 		if hint = next; hint != "" {
-			continue // no backoff: this takes a round trip, and a wrong hint yields no new one
+			// No backoff is needed: each attempt takes a round trip, and a wrong hint does not
+			// yield another hint.
+			continue
 		}
 		select {
 		case <-time.After(retryInterval):

@@ -98,7 +98,8 @@ func empty() *Table { return &Table{slots: &noSlots} }
 // Formed reports whether a Raft group exists.
 func (t *Table) Formed() bool { return t.Cluster != "" }
 
-// Newer reports whether t is of a later generation than o, or a later version of the same.
+// Newer reports whether t is of a later generation than o, or a later version of the same
+// generation.
 func (t *Table) Newer(o *Table) bool {
 	if t.Generation != o.Generation {
 		return t.Generation > o.Generation

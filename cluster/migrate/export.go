@@ -359,7 +359,8 @@ func (r *exportRun) copy() error {
 
 // batch sends one batch, subject to the bandwidth limit.
 func (r *exportRun) batch(b engine.SlotBatch) error {
-	if err := r.checkTargetReads(b.Format()); err != nil { // it may be raised during the migration
+	// The data format may be raised during the migration.
+	if err := r.checkTargetReads(b.Format()); err != nil {
 		return err
 	}
 	n, err := r.link.l.write(frameBatch, b)

@@ -82,7 +82,7 @@ func (c *clusterRestartCmd) execute(ctx context.Context, out *output, r *admin.R
 		screen.Printf(format, args...)
 	}
 	r.Waiting = func(reason string) {
-		if time.Since(lastEvent) > 3*time.Second { // every step waits briefly
+		if time.Since(lastEvent) > 3*time.Second { // do not report brief waits
 			show("; " + reason)
 		}
 	}
@@ -98,7 +98,8 @@ func (c *clusterRestartCmd) execute(ctx context.Context, out *output, r *admin.R
 	return err
 }
 
-// stateFile returns "" if there is no place for the file.
+// stateFile returns the path of the progress file, or "" if --state is unset and the user has no
+// cache directory.
 func (c *clusterRestartCmd) stateFile(addr string) string {
 	dir, err := os.UserCacheDir()
 	if c.State != "" || err != nil {

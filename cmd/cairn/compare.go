@@ -65,7 +65,7 @@ func (c *compareCmd) Run(out *output, access *accessFlags) error {
 
 	ctx, stop := interruptible()
 	defer stop()
-	// The progress ends with the first difference, whose line would be drawn over.
+	// The progress bar ends at the first difference, because it would overwrite the printed line.
 	bar := progress.NewBar(out.stderr, "Comparing", "keys", 0)
 	listing := false
 	opts.Progress = func(keys int64) {

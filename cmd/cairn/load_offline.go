@@ -105,13 +105,13 @@ func (c *offlineFlags) bulkOptions() (o bulk.Options, conf *config.Config, err e
 	return o, conf, nil
 }
 
-// memory returns the budget in bytes. The default leaves the other half to the page cache and to
-// the process that produces the input.
+// memory returns the budget in bytes. The default is half of the available memory, which leaves the
+// rest to the page cache and to the process that produces the input.
 func (c *offlineFlags) memory() (int64, error) {
 	if c.Memory == "" {
 		return max(cmp.Or(tuning.AvailableMemory(), 1<<30)/2, minLoadMemory), nil
 	}
-	// The directive's parser gives the flag the same units.
+	// Parse the flag as the memory-limit directive, so that it accepts the same units.
 	conf, _, err := config.Load("", []string{"--memory-limit", c.Memory})
 	if err != nil || conf.MemoryLimit() < minLoadMemory {
 		return 0, fmt.Errorf("--memory %s: expected a size of at least %dmb, such as 512mb or 2gb", c.Memory, minLoadMemory>>20)

@@ -37,8 +37,8 @@ func childNamed(node *kong.Node, name string) *kong.Node {
 	return nil
 }
 
-// takesValue reports whether arg is a flag, of node or a command above or directly below it, whose
-// value is the next argument.
+// takesValue reports whether arg is a flag whose value is the next argument. It considers the flags
+// of node, its ancestors and its direct subcommands.
 func takesValue(node *kong.Node, arg string) bool {
 	flags := slices.Concat(node.AllFlags(false)...)
 	for _, child := range node.Children {

@@ -218,8 +218,8 @@ func (a *archiver) state() (s archived, changed <-chan struct{}) {
 }
 
 // timedEnd returns the end of the log, a time before it was read, and a time at which the log ended
-// there. A restore to that time stops at end, so writes during a stall between reading the end and
-// reading the clock would be missing from it.
+// there. A restore to that time stops at end, so it would miss any writes made during a stall
+// between reading the end and reading the clock.
 func timedEnd(logEnd func() uint64, now func() int64) (end uint64, began, wall int64) {
 	const attempts = 100 // for a clock that advances whenever it is read
 	for range attempts {
@@ -231,8 +231,8 @@ func timedEnd(logEnd func() uint64, now func() int64) (end uint64, began, wall i
 	return end, began, wall
 }
 
-// put archives one piece of the log, from the end of the archive up to at most end. The log ended
-// at end at time wall.
+// put archives one piece of the log, from the end of the archive up to at most end. wall is a time
+// at which the log ended at offset end.
 func (a *archiver) put(ctx context.Context, role *Role, end uint64, wall int64) error {
 	if err := a.m.checkUploadSpace(); err != nil {
 		return err
@@ -363,8 +363,8 @@ func (a *archiver) putHead(ctx context.Context, role *Role, terms repo.Terms, wa
 // storage reports whole seconds, and responses have latency.
 const clockError = 2000
 
-// compareClocks updates the skew from an upload that started at local time sent and that the
-// storage timestamped at.
+// compareClocks updates the skew from an upload. sent is the local time at which the upload
+// started, and at is the storage's timestamp for it.
 func (a *archiver) compareClocks(sent int64, at time.Time) {
 	if at.IsZero() {
 		return

@@ -37,9 +37,10 @@ const (
 	exporters = 4
 )
 
-// Combine makes into contain exactly the requested slots of several lines, with each key once. own
-// is the line that into was restored from, or nil if into is a new store. After a crash the same
-// call resumes: an imported line is not fetched again, unless it has slots that were in transit.
+// Combine makes the store named into contain exactly the requested slots of several lines, with
+// each key once. own is the line that into was restored from, or nil if into is a new store. After
+// a crash the same call resumes: an imported line is not fetched again, unless it has slots that
+// were in transit.
 //
 // The newest definition of a search index wins.
 //
@@ -196,7 +197,8 @@ func (c *combiner) importSlots(ctx context.Context, from *engine.Store, s *Sourc
 	if err := c.copy(ctx, from, complete); err != nil {
 		return err
 	}
-	if len(importing) > 0 { // importing until another line supplies them
+	// These slots stay marked as importing until another line supplies them.
+	if len(importing) > 0 {
 		if _, err := c.into.DropSlots(importing); err != nil {
 			return err
 		}

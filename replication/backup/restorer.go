@@ -207,8 +207,8 @@ func (g *Restorer) scratch(ctx context.Context, r *RestoreState, line *repo.Rest
 	}
 	dir := r.fs.PathJoin(r.dir, scratchName, line.Line)
 	fetched, _ := engine.Incoming(dir, r.fs)
-	// If that directory is missing, either nothing was fetched or the store has been opened and
-	// modified.
+	// If the directory for fetched files is missing, either nothing was fetched or the store has
+	// been opened and modified.
 	if _, err := r.fs.Stat(fetched); err != nil {
 		if err := r.fs.RemoveAll(dir); err != nil {
 			return nil, err

@@ -63,7 +63,7 @@ func (s *traceSink) skips(part *repo.Part, index *repo.Index, limit *repo.Limit)
 	return false
 }
 
-// pass drops the marks up to an offset, and returns the time of the next one.
+// pass drops the marks up to an offset, and returns the time of the next mark.
 func (s *traceSink) pass(marks *[]repo.Mark, offset uint64) int64 {
 	for ; len(*marks) > 0; *marks = (*marks)[1:] {
 		m := (*marks)[0]

@@ -1,7 +1,7 @@
 // Package coldreads makes the crash runner and the torture run read from table files.
 //
-// It supplies directives that shrink the caches, a workload that is far larger than those, and a
-// meter that counts the reads that reached the store. The workload looks for stale fills: a read
+// It supplies directives that shrink the caches, a workload that is far larger than the caches, and
+// a meter that counts the reads that reached the store. The workload looks for stale fills: a read
 // that is in flight while its key changes, and then puts the old value into the record cache. It
 // sends reads and writes of the same cold records on two connections at once, and reads them again
 // afterwards. Its traffic also evicts the keys of the other clients from the cache.

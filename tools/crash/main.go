@@ -39,7 +39,7 @@ type campaign struct {
 	out     io.Writer
 	args    []string   // directives
 	cold    *coldRun   // nil without -cold
-	search  *searchRun // nil with -cold, whose share of cached reads it would distort
+	search  *searchRun // nil with -cold, as it would distort the share of cached reads
 }
 
 func main() {

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// prologue limits a program's fuel to fewer calls than the C stack depth limit, because the depth
-// at which a program reaches that limit depends on its host.
+// prologue gives a program a budget of calls (its fuel) that is below the C stack depth limit,
+// because the depth at which a program reaches that limit depends on its host.
 //
 //go:embed prologue.lua
 var prologue string

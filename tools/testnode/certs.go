@@ -39,8 +39,8 @@ func MakeAuthority(dir string) (*Authority, error) {
 	a := &Authority{dir: dir, File: filepath.Join(dir, "ca.pem")}
 	template := certificate("test authority")
 	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign
-	// A chain is reported by the certificate that expires first. The CA outlives the certificates
-	// that it issues, so that this does not depend on when they were issued.
+	// A node reports the certificate that expires first in a chain. The CA outlives the
+	// certificates that it issues, so that the report does not depend on when they were issued.
 	template.NotAfter = template.NotAfter.Add(24 * time.Hour)
 	der, key, err := sign(template, nil, nil)
 	if err != nil {

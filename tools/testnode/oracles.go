@@ -24,8 +24,8 @@ func RedisVL(t testing.TB) string {
 	return peerFromEnv(t, "REDISVL_PYTHON", "a Python interpreter with RedisVL")
 }
 
-// peerFromEnv exists because these programs have the same names as others in PATH, such as the
-// redis-server of Redis 7.0.
+// peerFromEnv returns the program that an environment variable names. PATH is not searched, because
+// these programs have the same names as others in PATH, such as the redis-server of Redis 7.0.
 func peerFromEnv(t testing.TB, variable, product string) string {
 	t.Helper()
 	path := os.Getenv(variable)

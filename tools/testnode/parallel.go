@@ -53,7 +53,7 @@ func Parallel(t *testing.T) {
 }
 
 func acquirePermit() (*os.File, error) {
-	// Tests get permits in turn, because only the holder of this lock looks for one.
+	// Tests get permits in turn, because only the holder of this lock looks for a free permit.
 	queue, err := lockFile(filepath.Join(permitDir, "queue"), true)
 	if err != nil {
 		return nil, err

@@ -29,7 +29,7 @@ var Releases = []Release{
 func (r Release) String() string { return string(r[:7]) }
 
 // EachRelease runs a parallel subtest with the binary of each release. Building one takes minutes
-// of CPU time, so only a soak run includes others than the oldest.
+// of CPU time, so only a soak run includes releases other than the oldest.
 func EachRelease(t *testing.T, test func(t *testing.T, program string)) {
 	t.Helper()
 	for _, r := range soak.Size(Releases[:1], Releases) {

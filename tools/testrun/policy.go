@@ -64,7 +64,7 @@ var (
 		`|connection refused|connection reset|broken pipe|address already in use` +
 		`|(^|-|: )(ASK|BUSY|CLUSTERDOWN|LOADING|MASTERDOWN|MOVED|NOREPLICAS|READONLY|TRYAGAIN) \w` +
 		`|\b(took|got) [\d.m]*\d[µm]?s\b`)
-	// An error that the test wanted but did not get is no symptom.
+	// An error that the test expected but did not get is not a timing symptom.
 	expectation = regexp.MustCompile(`\b(want|expected)\b.*`)
 )
 

@@ -71,8 +71,8 @@ func (ch *churn) write(ctx context.Context, cl *lincheck.Client) {
 	cl.Do(ctx, command, []string{"EXPIRE", key, churnTTL})
 }
 
-// startChurn fills the nodes until they evict, so that the first fault already meets eviction, and
-// then continues to write slowly.
+// startChurn fills the nodes until they evict, so that eviction is already running at the first
+// fault, and then continues to write slowly.
 func (c *campaign) startChurn(ctx context.Context) (*churn, error) {
 	ch := &churn{counts: make(map[process]int)}
 	if err := c.fillUntilEviction(ctx, ch); err != nil {

@@ -78,7 +78,8 @@ func (c *campaign) startPurge(ctx context.Context) (*purge, error) {
 	}
 	c.purges.last = p
 	ctx, p.cancel = context.WithCancel(ctx)
-	// The first fault follows this function, and should meet the command at varying steps.
+	// The first fault follows this function, and should hit a different step of the command each
+	// time.
 	rng := c.random(uint64(1000 + c.purges.verified))
 	address := choose(rng, c.cluster.addrs())
 	go func() {

@@ -27,8 +27,8 @@ const (
 	oversubscription = 5
 	zipfExponent     = 0.99
 
-	// A run has five requests per key, in steps between which the resident keys are counted. The
-	// warm-up replaces the contents of the cache about twice.
+	// A run has five requests per key and is divided into steps. The resident keys are counted
+	// after each step. The warm-up replaces the contents of the cache about twice.
 	requestsPerKey = 5
 	steps          = 100
 	warmUpSteps    = 60
@@ -255,7 +255,8 @@ func (w workload) exactLRU(capacity int) float64 {
 	return w.percent(hits)
 }
 
-// evictedKeys returns a node's evictions. None is an error, because the test then measured nothing.
+// evictedKeys returns a node's evictions. A count of zero is an error, because the test then
+// measured nothing.
 func evictedKeys(ctx context.Context, n *testnode.Node) (evicted int64, err error) {
 	// Eviction runs in the background, and may not have started after a very short test.
 	err = poll.Retry(ctx, 10*time.Second, func() error {

@@ -37,7 +37,7 @@ func Get(i int) Request {
 
 }
 
-// isValue accepts the loaded value and the one that overwrites write.
+// isValue accepts the loaded value and the value that an overwrite stores.
 func isValue(i int, v wire.Value) bool {
 	return v.Text == Value(i, 0) || v.Text == Value(i, 1)
 }

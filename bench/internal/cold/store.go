@@ -44,7 +44,7 @@ func loadStores(ctx context.Context, o harness.Options, servers []harness.Cgroup
 			continue
 		}
 		if err := s.fill(ctx, o, &set.load); err != nil {
-			_ = os.RemoveAll(s.dir) // a later run would take it for complete
+			_ = os.RemoveAll(s.dir) // a later run would treat it as complete
 			return stores, fmt.Errorf("%s: %w", server.Name, err)
 		}
 	}

@@ -47,7 +47,7 @@ func stringsSet(n int, d time.Duration) dataSet {
 }
 
 // writesSet overwrites the keys of stringsSet for long enough to start compactions. The last two
-// rows meet the backlog that the first two leave.
+// rows run with the compaction backlog that the first two leave.
 func writesSet(n int, d time.Duration) dataSet {
 	keys, long := records(n), d*5/2
 	paced := checked.TimedRow("then 5,000 mixed requests a second", 50, 1, long, keys.mixed)

@@ -18,7 +18,7 @@ import (
 type test struct {
 	name string
 	run  func(*bench, context.Context) error
-	// rival starts the name of the server that has the test's commands, if there is one.
+	// rival is a prefix of the name of the server that has the test's commands, if there is one.
 	rival string
 }
 

@@ -16,11 +16,11 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// The latency of hot keys is measured by a child process. In this one, the probe's goroutines would
-// queue behind those that generate the load, and that delay would be charged to the server.
+// The latency of hot keys is measured by a child process. In this process, the probe's goroutines
+// would queue behind those that generate the load, and that delay would be charged to the server.
 
 const (
-	// Each hot key is read about every 5 s, so a cache that cold reads can flush loses it.
+	// Each hot key is read about every 5 s, so it is evicted if cold reads can flush the cache.
 	hotRecords, hotRate, hotClients = 10_000, 2000, 20
 	// hotWarmups is how often each hot key is read beforehand, to pass the cache's admission
 	// policy.
@@ -29,7 +29,7 @@ const (
 	probeVariable = "CAIRN_BENCH_PROBE"
 )
 
-// hotSet returns the hot records. None is in a slot that the step move moves.
+// hotSet returns the hot records. None is in a slot that the "move" step migrates.
 func hotSet(records int) (hot []int) {
 	for i := range min(hotRecords, records/10) {
 		if !isMoved(i) {

@@ -26,8 +26,9 @@ type scaleStep struct {
 	run  func(*scaleRun, context.Context) error
 }
 
-// scaleSteps are in the order in which they run. The step bulk is first because its result spares
-// a load, and expire is last because it can delete the data of the others.
+// scaleSteps are in the order in which they run. The "bulk" step is first because its result saves
+// a separate load. The "expire" step is last because it can delete the data that the other steps
+// use.
 var scaleSteps = []scaleStep{
 	{"bulk", (*scaleRun).bulk},
 	{"get", (*scaleRun).get},
@@ -192,7 +193,7 @@ func (r *scaleRun) stopNodes() {
 	r.nodes = nil
 }
 
-// peak returns a node's peak resident memory, and includes it in that of the run.
+// peak returns a node's peak resident memory, and updates the run's peak with it.
 func (r *scaleRun) peak(n *testnode.Node) (int64, error) {
 	usage, err := n.Usage()
 	r.peakRSS = max(r.peakRSS, usage.PeakRSS)

@@ -79,8 +79,8 @@ func (r *scaleRun) fill(ctx context.Context, added int) error {
 	return os.Rename(n.Dir, r.filledData())
 }
 
-// mixed finds the maximum rate of half GETs and half SETs, and then sustains half of it. It ends
-// with GETs, which now meet a store with several levels.
+// mixed finds the maximum rate of half GETs and half SETs, and then sustains half of that rate. It
+// ends with GETs, which now read from a store with several levels.
 func (r *scaleRun) mixed(ctx context.Context) error {
 	n, keys, err := r.startFilled(ctx)
 	if err != nil {

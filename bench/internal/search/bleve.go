@@ -79,7 +79,8 @@ func (bl bleve) run(ctx context.Context, subcommand string, count int, line func
 	return l, totals, nil
 }
 
-// index replaces the index by one of the first passages, and returns the rate of indexing.
+// index replaces the index with a new index of the first passages, and returns the rate of
+// indexing.
 func (bl bleve) index(ctx context.Context, words corpus, passages int) (float64, error) {
 	harness.Progress("indexing with bleve")
 	if err := os.RemoveAll(bl.dir); err != nil {

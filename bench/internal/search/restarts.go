@@ -64,7 +64,7 @@ func (b *bench) limitedMemory(ctx context.Context) (err error) {
 	if err := b.firstQuery(ctx, n, d, 0, d.n, "a clean shutdown", time.Second); err != nil {
 		return err
 	}
-	// The kill follows writes, so that the index has to catch up with the log. The last one
+	// The kill follows writes, so that the index has to catch up with the log. The last write
 	// stores a vector that no other key has.
 	extra := min(d.n/10, 20_000)
 	if _, err := load(ctx, n, extra, func(i int) []string { return d.hsetAs(d.n+i, i) }); err != nil {

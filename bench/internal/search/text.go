@@ -127,8 +127,8 @@ func expectHits(c *wire.Conn, query string, least, most int) error {
 	return nil
 }
 
-// readYourWrite measures a write and the query that must find it, as an agent's checkpoints do. A
-// miss fails the test.
+// readYourWrite measures a write and the query that must find it, as when an AI agent saves a
+// checkpoint and reads it back. A miss fails the test.
 func (b *bench) readYourWrite(context.Context) error {
 	n, err := b.startCairn("cairn")
 	if err == nil {

@@ -147,7 +147,7 @@ func (b *bench) cachedVectors(ctx context.Context, replace bool) (err error) {
 }
 
 // indexingRow compares a rate with that of VADD in Redis. Redis gets only the first tenth of the
-// vectors, to save time. That favors it, because its insertions slow down as the graph grows.
+// vectors, to save time. That favors Redis, because its insertions slow down as the graph grows.
 func (b *bench) indexingRow(ctx context.Context, d *dataset, rate float64) error {
 	rival, err := b.startRival()
 	if err != nil {
@@ -168,9 +168,9 @@ func (b *bench) indexingRow(ctx context.Context, d *dataset, rate float64) error
 	return nil
 }
 
-// fashion measures VSIM with each server's defaults. Those quantize the vectors, which changes the
-// neighbors even in an exhaustive search. So the target applies to the recall against the server's
-// own TRUTH, and the recall against the original vectors is reported beside it.
+// fashion measures VSIM with each server's defaults. The defaults quantize the vectors, which
+// changes the neighbors even in an exhaustive search. So the target applies to the recall against
+// the server's own TRUTH, and the recall against the original vectors is reported beside it.
 func (b *bench) fashion(ctx context.Context) error {
 	d, err := fashionMNIST(b.Records)
 	if err != nil {

@@ -36,10 +36,10 @@ type antiEntropy struct {
 	env
 	contacts *contacts
 
-	mu    sync.Mutex // acquired before that of contacts
+	mu    sync.Mutex // acquired before contacts.mu
 	cache digestCache
-	// lastCompared is when this node's digest was last compared with another node's.
-	// lastReconciled is when that last led to an exchange.
+	// lastCompared is when this node's digest was last compared with another node's. lastReconciled
+	// is when a comparison last led to an exchange.
 	lastCompared, lastReconciled int64
 }
 

@@ -47,7 +47,8 @@ type duplicateDetector struct {
 	probed    func(t *topology.Table, now int64)
 	withdrawn func()
 
-	// The table's lock guards these, because they change together with its suspect.
+	// The table's lock guards these fields, because they change together with the table's suspected
+	// duplicate.
 	probing bool
 	next    int64 // earliest next probe, in Unix ms
 }

@@ -16,8 +16,8 @@ import (
 )
 
 // A new version of a node's record is gossiped inside the update itself. An update without the
-// record requires a fetch, and if all updates did, every change would make each node request
-// another node's full state.
+// record requires a fetch, and if all updates required one, every change would make each node
+// request another node's full state.
 
 // updateQueue holds gossiped records until they are merged in a batch.
 type updateQueue struct {

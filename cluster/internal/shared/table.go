@@ -219,8 +219,9 @@ func (s *Table) applyMark(line string, fn func(t *topology.Table) error) error {
 // the lock.
 //
 // If the table has made SETSLOT marks obsolete, unmarked is set, and the caller should call
-// SaveMarks soon. If that waited for the next nodes.conf, a killed node could restart with an
-// IMPORTING mark for a slot that has moved on, or a MIGRATING mark for one that has moved back.
+// SaveMarks soon. If the change were saved only with the next nodes.conf, a killed node could
+// restart with an IMPORTING mark for a slot that has moved on, or a MIGRATING mark for one that has
+// moved back.
 func (s *Table) Learn(grants *epoch.Table) (unmarked bool) {
 	slots := s.table.Learn(grants, s.Now())
 	for _, slot := range slots {

@@ -20,12 +20,13 @@ func (t *Table) Willing(shard epoch.ShardID, link *replication.LinkStatus) bool 
 	case s == nil || s.ID != shard || t.follows == 0 || t.duplicates.lost:
 		return false
 	case s.Primary == t.self:
-		return true // it has restarted or was partitioned
+		return true // this primary has restarted or was partitioned
 	case t.set.ReplicaNoFailover || link != nil && link.Syncing:
 		return false
 	case s.Strict && t.peers[s.Primary] != nil && t.peers[s.Primary].Unclean:
-		// That primary rejects replicas until this failover has completed, so the link cannot
-		// recover. The in-sync set, not the link's age, shows which replicas have all writes.
+		// A primary that restarted uncleanly rejects replicas until this failover has completed, so
+		// the link cannot recover. The in-sync set, not the link's age, shows which replicas have
+		// all writes.
 		return true
 	case t.set.ValidityFactor > 0 && link != nil && !link.Up:
 		return link.Down <= t.set.NodeTimeout*time.Duration(t.set.ValidityFactor)+t.set.PingPeriod

@@ -21,8 +21,9 @@ import (
 // minOwnerElectors is the smallest number of slot owners that retains a majority after losing one.
 const minOwnerElectors = 3
 
-// hasOlderRelease reports whether a node is known to form the group without ballots. A record from
-// a nodes.conf, this node's or another one's, has no version and does not show that.
+// hasOlderRelease reports whether a node is known to form the group without ballots. A record that
+// this node or another one loaded from nodes.conf has no version, and does not show whether its
+// node uses ballots.
 func (t *Table) hasOlderRelease() bool {
 	for _, p := range t.peers {
 		if !p.Ballots && p.Version != 0 {

@@ -32,8 +32,8 @@ func (t *Table) WantsRecord(id slotmap.NodeID, version uint64, now int64) bool {
 func (t *Table) merge(s *State, met bool, now int64) (updated []slotmap.NodeID) {
 	if met {
 		delete(t.bans, s.Sender)
-		// CLUSTER MEET involves only one member. Joined shows the others that their bans are
-		// outdated.
+		// CLUSTER MEET involves only one member of the cluster. Joined shows the other members that
+		// their bans on this node are outdated.
 		if len(t.peers) == 1 || t.dropped {
 			t.touch()
 			t.me().Joined = t.me().Version

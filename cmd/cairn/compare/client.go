@@ -49,8 +49,9 @@ type request struct {
 	allowance *allowance
 }
 
-// client holds one goroutine's connections to the nodes of a side. It replaces only idle ones, and
-// only if the same process answers: a scan cursor is valid only for the process that returned it.
+// client holds one goroutine's connections to the nodes of a side. It reconnects only idle
+// connections, and only if the same process answers: a scan cursor is valid only for the process
+// that returned it.
 type client struct {
 	*side
 	ctx   context.Context

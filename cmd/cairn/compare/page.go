@@ -25,7 +25,7 @@ const (
 	samplePages = 10
 	// elementOverhead is the memory of a decoded element besides its bytes.
 	elementOverhead = 200
-	// minAllowance spares small values a second read if their estimate is wrong.
+	// minAllowance avoids a second read of a small value whose size estimate is wrong.
 	minAllowance = 16 << 10
 	// maxElementBytes is the default of proto-max-bulk-len.
 	maxElementBytes = 512 << 20

@@ -35,7 +35,8 @@ type scanPage struct {
 
 func (t *unorderedType) compare(p *probe, length [2]int64) *finding {
 	cursors := [2]string{"0", "0"} // "" once a side's scan is complete
-	// Only a complete scan can explain unequal lengths, so a sample does not cut that short.
+	// Only a complete scan can explain unequal lengths, so a sample does not end the scan early in
+	// that case.
 	for n := 0; cursors != [2]string{} && (length[src] != length[dst] || p.wantsPage(n)); n++ {
 		from := cursors
 		f := p.readPage(func() (f *finding) {

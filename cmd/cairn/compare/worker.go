@@ -44,7 +44,7 @@ type suspect struct {
 	key     string
 	last    finding
 	first   time.Time // of the first check
-	changed time.Time // of the first check that found last
+	changed time.Time // of the first check that produced the finding in last
 	due     time.Time // of the next check
 }
 
@@ -140,8 +140,8 @@ func (w *worker) settle() error {
 
 // recheck checks the suspects that are due, and returns those that are still undecided.
 func (w *worker) recheck(db int, suspects []*suspect) (open []*suspect, err error) {
-	// A verdict rests on when the check started, so that a stalled check cannot use up the time
-	// that the key has to settle.
+	// The verdict is based on when the check started, so that a stalled check cannot use up the
+	// time that the key has to settle.
 	start := time.Now()
 	var due []*suspect
 	var keys []string

@@ -26,9 +26,10 @@ func (o Object) MayBeArchived() bool { return !onlineClasses[strings.ToUpper(o.C
 // probeRequests is the number of objects that FindArchived probes concurrently.
 const probeRequests = 16
 
-// FindArchived returns an ErrArchived for each of the objects that cannot be read now, by name.
-// The class alone does not decide that: an archived object may have a restored copy, and
-// INTELLIGENT_TIERING covers both cases. So it reads one byte of each that MayBeArchived.
+// FindArchived returns an ErrArchived for each of the objects that cannot be read now, by name. The
+// class alone does not decide that: an archived object may have a restored copy, and
+// INTELLIGENT_TIERING covers both cases. So it reads one byte of each object for which
+// MayBeArchived is true.
 func FindArchived(ctx context.Context, b Bucket, objects []Object) (map[string]error, error) {
 	var mu sync.Mutex
 	archived := map[string]error{}

@@ -31,8 +31,8 @@ type s3 struct {
 	md5    atomic.Bool // send Content-MD5, which Amazon S3 requires with object lock
 }
 
-// The library also sleeps after its last attempt, and loses the error if the context ends
-// meanwhile.
+// Disable the library's retry delay. The library sleeps even after its last attempt, and loses the
+// error if the context ends meanwhile.
 func init() { minio.DefaultRetryUnit = 0 }
 
 const amazon = "https://s3.amazonaws.com"
@@ -56,7 +56,8 @@ func newS3(u *url.URL, o Options) (backend, error) {
 	host, err := url.Parse(cmp.Or(s.params.endpoint, amazon))
 	if err != nil || host.User != nil || host.Host == "" || strings.Trim(host.Path, "/") != "" || host.RawQuery != "" ||
 		host.Scheme != "https" && host.Scheme != "http" {
-		return nil, errors.New("the backup URL's endpoint must be https://host or https://host:port, without credentials") // do not echo it: it may contain some
+		// Do not quote the endpoint, because it may contain credentials.
+		return nil, errors.New("the backup URL's endpoint must be https://host or https://host:port, without credentials")
 	}
 	s.secure = host.Scheme == "https"
 	s.creds = credentials.New(&credentialChain{role: s.params.role})

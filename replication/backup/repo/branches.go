@@ -20,8 +20,8 @@ import (
 const (
 	// maxLostTail limits how much of a log, in ms, a failover or a power loss can truncate.
 	maxLostTail = int64(2 * time.Minute / time.Millisecond)
-	// minOverlap is how long two terms must be written at the same time, in ms, to rule out that
-	// they only appear to because of the error in each node's estimate of the storage's clock.
+	// minOverlap is how long two terms must be written at the same time, in ms, to rule out an
+	// apparent overlap caused by the error in each node's estimate of the storage's clock.
 	minOverlap = int64(10 * time.Second / time.Millisecond)
 	// termRecordSize is the size of the record that starts a term in format 1: a header and the ID.
 	termRecordSize = 80
@@ -93,8 +93,8 @@ func (x *line) overlap(termA, termB string) bool {
 	if b.head.Attached == 0 || failover {
 		margin = maxLostTail
 	}
-	// However short b was, it overlapped a if a continued. The exceptions are a reverted promotion,
-	// and an ancestor of a that was archived late.
+	// Term b overlapped term a if a continued after b started, however short b was. The exceptions
+	// are a reverted promotion, and an ancestor of a that was archived late.
 	until := a.wall
 	if failover || slices.Contains(a.head.Terms, b.head.Terms[len(b.head.Terms)-1]) {
 		until = min(a.wall, b.wall)
@@ -188,8 +188,8 @@ func (h *history) successor(newer []*history) (next *history, fork uint64) {
 	return next, fork
 }
 
-// lostInCrash reports whether a failover or a power loss explains that the successor lacks the end
-// of the history, if the first lost record was written at the given time.
+// lostInCrash reports whether a failover or a power loss explains why the successor lacks the end
+// of the history. written is when the first lost record was written.
 func (h *history) lostInCrash(written int64) bool {
 	// The record that starts a term is synced, so only a failover loses a complete term.
 	return h.next != nil && h.wall-written < maxLostTail && (h.clustered() || len(h.ownTerms(h.next)) == 0)

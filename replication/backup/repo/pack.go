@@ -57,9 +57,9 @@ const (
 // It consists of Pebble's kind for a set, the key length, and engine/keys.DatabasesKey.
 var databasesOp = []byte{1, 2, 0xF0, 'd'}
 
-// raiseFormatPayload is the payload of a record that raises the data format, without the format
-// that ends it: one operation, Pebble's kind for a set, and engine/keys.FormatKey with the lengths
-// of key and value.
+// raiseFormatPayload is the payload of a record that raises the data format, without its last byte,
+// which is the new format. It consists of the operation count (1), Pebble's kind for a set, the key
+// length, engine/keys.FormatKey and the value length.
 var raiseFormatPayload = []byte{1, 1, 2, 0xF0, 'v', 1}
 
 // Mark maps a time to a log offset: the records before Offset were written by Wall, and the rest

@@ -54,9 +54,9 @@ type RestoreLine struct {
 	// Open lists the requested slots whose keys are split between this line and another one, which
 	// is also in the plan and has a matching entry. If both have a key, the owner's copy wins.
 	Open []OpenSlot
-	// ImportsComplete indicates that any of Slots that the line is still importing are complete.
-	// The line reported owning them at exactly this log position, and ownership is granted only
-	// after all keys have been transferred.
+	// ImportsComplete indicates that the line has all keys of the slots in Slots, even of those
+	// that it is still importing. The line reported owning them at exactly this log position, and
+	// ownership is granted only after all keys have been transferred.
 	ImportsComplete bool
 	Snapshot        SnapshotRef
 	Log             []Part // contiguous from the snapshot's start; see OpenLog

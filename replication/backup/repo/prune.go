@@ -89,7 +89,7 @@ func Prune(ctx context.Context, b bucket.Bucket, cluster string, keep time.Durat
 
 // takeProbe removes one object from the set and returns it, or returns nothing if only horizons
 // remain. It prefers the newest manifest: storage with a minimum retention period protects it the
-// longest, and older snapshots cover its times until the horizon is written.
+// longest, and older snapshots can restore the same points in time until the horizon is written.
 func (w *GarbageSet) takeProbe(l *Listing) []string {
 	names, probe := &w.First, -1
 	index := make(map[string]int, len(w.First))

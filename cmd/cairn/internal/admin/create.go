@@ -308,8 +308,8 @@ func (c *Creation) Form(ctx context.Context, a *Client) error {
 		}); err != nil {
 		return err
 	}
-	// The Raft group adopts existing replicas when it forms. Otherwise it must grant each replica
-	// its role separately, as it does for those for which this command fails.
+	// The Raft group adopts existing replicas when it forms. It must grant each later replica its
+	// role separately, which is also the fallback if this command fails.
 	_ = c.each(func(_ int, f *newNode) error {
 		if f.primary != nil && f.self.Primary == "" {
 			_ = a.send(ctx, f.addr, "CLUSTER", "REPLICATE", f.primary.id)

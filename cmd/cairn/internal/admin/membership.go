@@ -48,8 +48,8 @@ func SharedDirectives() (names []string) {
 	return names
 }
 
-// DifferentUsers compares two replies to ACL LIST. It returns the users of want that have lacks or
-// defines differently, and the users that only have contains.
+// DifferentUsers compares two replies to ACL LIST. It returns the users in want that are missing or
+// defined differently in have, and the users that appear only in have.
 func DifferentUsers(want, have wire.Value) (differ, extra []string) {
 	present := map[string]userRules{}
 	for _, line := range have.Elems {

@@ -22,7 +22,8 @@ func (a *Client) Ready(ctx context.Context, addr string) error {
 	if err != nil {
 		return err
 	}
-	// Before any cluster exists the node counts as ready: installers wait for that to form one.
+	// Before any cluster exists the node counts as ready: installers wait for ready nodes before
+	// they form a cluster.
 	if member := a.findCluster(ctx, seeds); member != "" {
 		return fmt.Errorf("the node has not joined the cluster that %s belongs to", member)
 	}

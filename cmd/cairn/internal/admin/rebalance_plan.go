@@ -52,9 +52,9 @@ func totalLoad(load *[keys.Slots]int64) (sum int64) {
 
 // planRebalance plans migrations that balance the primaries; load holds the load of each slot.
 // Every slot also has a small base weight, so that empty slots are spread too. When balancing by
-// load there is none, and idle slots stay where they are. Nothing moves for a difference below
-// tolerance, a fraction of the mean. Drained shards give up all their slots, and the mean is taken
-// over the remaining shards.
+// load there is no base weight, and idle slots stay where they are. Nothing moves for a difference
+// below tolerance, a fraction of the mean. Drained shards give up all their slots, and the mean is
+// taken over the remaining shards.
 func planRebalance(shards []*shardLoad, load *[keys.Slots]int64, unit string, tolerance float64) *Plan {
 	p := &Plan{unit: unit, shards: shards, before: map[string]int64{}, after: map[string]int64{}}
 	total := int64(0)

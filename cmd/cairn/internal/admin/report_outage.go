@@ -118,7 +118,7 @@ func (a *assessment) outlook(stranded []string) string {
 	return "service resumes automatically when the Raft group renews the primaries' leases"
 }
 
-// percent formats a share of the slots, without rounding a part to nothing or to everything.
+// percent formats a share of the slots, without rounding a partial share to 0% or 100%.
 func percent(slots int) string {
 	p := math.Round(100 * float64(slots) / keys.Slots)
 	if p < 1 {
@@ -141,7 +141,8 @@ func (a *assessment) downSeconds(id string) (longest *int64) {
 	return longest
 }
 
-// longGone excludes a node that is unreachable only for this client.
+// longGone reports whether the node has been down for at least LongGone. A node that only this
+// client cannot reach does not count.
 func (n nodeReport) longGone() bool {
 	return n.Health != "unreachable" && n.DownSeconds != nil && *n.DownSeconds >= int64(LongGone.Seconds())
 }

@@ -88,8 +88,8 @@ func (r *Report) writeOverview(b *strings.Builder) {
 	}
 }
 
-// warningLines returns the warnings other than the outage, which the overview shows. Those that a
-// cairn command fixes are followed by it.
+// warningLines returns the warnings other than the outage, which the overview shows. If a cairn
+// command fixes a warning, the command follows the warning.
 func (r *Report) warningLines() (lines []string) {
 	for _, warning := range r.Warnings {
 		if r.Unserved != nil && warning == r.Unserved.Summary {

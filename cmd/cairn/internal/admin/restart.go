@@ -29,7 +29,7 @@ const (
 type Restart struct {
 	Client *Client
 	Seed   string
-	// Exec restarts a node. If it is nil, the operator is asked to.
+	// Exec restarts a node. If it is nil, the operator is asked to restart the node.
 	Exec func(ctx context.Context, addr, id string) error
 	// Wait bounds each wait for a node or the cluster.
 	Wait time.Duration

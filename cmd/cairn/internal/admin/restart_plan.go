@@ -32,7 +32,7 @@ type RestartStep struct {
 	ID      string `json:"id"`
 	Address string `json:"address"`
 	Role    string `json:"role"` // when the plan was made
-	// RunID identifies the process to replace. A node with another one has been restarted.
+	// RunID identifies the process to replace. A node with a different run ID has been restarted.
 	RunID string `json:"run_id"`
 	// Begun is set before the node is stopped or failed over, and Done once it has caught up.
 	Begun bool `json:"begun"`

@@ -150,7 +150,7 @@ func displayValue(value string) string {
 	return value
 }
 
-// Differences returns the settings that differ between nodes, except for those that must.
+// Differences returns the settings that differ between nodes, except for those that must differ.
 func (s *Settings) Differences() []Setting {
 	return slices.DeleteFunc(slices.Clone(s.Settings), func(one Setting) bool { return !one.Differs })
 }

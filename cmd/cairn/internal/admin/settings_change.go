@@ -231,8 +231,8 @@ func (e rejectedError) Error() string {
 	return text
 }
 
-// persist sends CONFIG PERSIST and records the node's reply. The command is atomic, so a connection
-// is never needed between a new password and the save.
+// persist sends CONFIG PERSIST and records the node's reply. The command is atomic, so no new
+// connection is needed between setting a password and saving it.
 func (c *SettingsChange) persist(ctx context.Context, n *NodeChange, dryRun bool) error {
 	request := []string{"CONFIG", "PERSIST"}
 	if dryRun {

@@ -61,8 +61,8 @@ type job struct {
 // onKeys reports whether the job affects only keys, and not the cluster.
 func (j *job) onKeys() bool { return j.Kind == "delete" || j.Kind == "export" || j.Kind == "restore" }
 
-// jobs holds the most recent jobs. At a time, it runs one job on the cluster and one job on keys per
-// user, so that a slow download cannot delay a failover.
+// jobs holds the most recent jobs. It runs at most one cluster job at a time, plus one job on keys
+// per user, so that a slow download cannot delay a failover.
 type jobs struct {
 	mu   sync.Mutex
 	list []*job
@@ -173,7 +173,7 @@ func (all *jobs) begin(s *session, id string) error {
 	}
 	j := all.list[i]
 	for _, other := range all.list {
-		// The title of a job on keys names them, so other users must not see it.
+		// The title of a job on keys contains their names, so other users must not see it.
 		if other.State == running && other.onKeys() == j.onKeys() && (!j.onKeys() || other.user == j.user) {
 			return httpError{http.StatusConflict, "another job is running: " + other.Title}
 		}

@@ -44,7 +44,8 @@ func factText(v wire.Value, separator string) string {
 	return human.Word(v.Text)
 }
 
-// readSeries reads samples, newest first. The cursor is the time of the next sample, at the latest.
+// readSeries reads samples, newest first. The cursor is an inclusive upper bound on the next
+// sample's time.
 func (out *value) readSeries(conn *wire.Conn, key, from string, rows int) error {
 	out.Columns = []string{"timestamp", "UTC", "value"}
 	v, err := do(conn, "TS.REVRANGE", key, "-", cmp.Or(from, "+"), "COUNT", strconv.Itoa(rows))

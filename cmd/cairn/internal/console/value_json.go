@@ -118,7 +118,7 @@ func (out *value) readJSON(conn *wire.Conn, key, from string, rows int) error {
 }
 
 // members returns an object's names, or nothing if there are too many for one reply. No command
-// returns a part of them.
+// returns the names in pages.
 func (n jsonNode) members(length int64) ([]string, error) {
 	const maxMembers = 100_000
 	if length > maxMembers {
@@ -128,7 +128,8 @@ func (n jsonNode) members(length int64) ([]string, error) {
 	return v.Strings(), err
 }
 
-// addChild adds the row of a child. Its name is its path if it is too large to be shown in the row.
+// addChild adds the row of a child. If the child is too large to be shown in the row, its entry in
+// Names is its path.
 func (out *value) addChild(parent jsonNode, name string, isMember bool) error {
 	child, step := parent, []byte(name)
 	if isMember {

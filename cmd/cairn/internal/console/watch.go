@@ -77,8 +77,8 @@ func (c *Console) watch(account Account) *watcher {
 	return w
 }
 
-// pollLoop polls until ctx is done or the nodes reject the credentials. It does not retry those,
-// because nodes throttle all logins from an address that keeps failing.
+// pollLoop polls until ctx is done or the nodes reject the credentials. It does not retry rejected
+// credentials, because nodes throttle all logins from an address that keeps failing.
 func (c *Console) pollLoop(ctx context.Context, w *watcher) (refused bool) {
 	for {
 		began := time.Now()

@@ -6,8 +6,9 @@ import (
 	"github.com/cairndb/cairn/server/config"
 )
 
-// By default, clients get 1/clientShare of the node's memory. Filters and indexes beyond
-// 1/freeIndexShare of it are taken from that, down to 1/minClientShare.
+// By default, clients get 1/clientShare of the node's memory. If filters and indexes exceed
+// 1/freeIndexShare of the memory, the excess is deducted from the clients' share, down to a minimum
+// of 1/minClientShare.
 const (
 	clientShare    = 4
 	freeIndexShare = 8

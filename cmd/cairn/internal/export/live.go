@@ -183,7 +183,8 @@ func (r *liveReader) fetch(ctx context.Context, head record.Record, size int64) 
 	return r.payload(head, payload.Text)
 }
 
-// updateExpiry reads the expiry again, because that from the scan may belong to an earlier value.
+// updateExpiry reads the expiry again, because the expiry from the scan may belong to an earlier
+// value.
 func (v *liveValue) updateExpiry(ctx context.Context, head *record.Record) error {
 	switch at, err := v.do(ctx, "PEXPIRETIME", v.key); {
 	case wire.IsReply(err, "NOPERM"):

@@ -75,7 +75,8 @@ func replySize(v wire.Value) int {
 func (v *liveValue) inPages(ctx context.Context, head record.Record, p pager) (err error) {
 	v.to = record.NewBuilder(head, v.partSize, v.emit)
 	modified := false
-	if head.Type == record.TypeStream || head.Type == record.TypeSeries { // appends do not affect those that are read
+	// Appends do not affect the entries or samples that are read.
+	if head.Type == record.TypeStream || head.Type == record.TypeSeries {
 		err = v.readPages(ctx, head.Type, p)
 	} else {
 		modified, err = v.client.Watch(ctx, v.db, v.key, func() error { return v.readPages(ctx, head.Type, p) })

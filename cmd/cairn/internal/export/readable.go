@@ -37,7 +37,8 @@ func storedDocument(t *engine.Txn, k engine.Key, to *record.Builder) error {
 	return cmp.Or(err, d.Err())
 }
 
-// serializedDocument relies on the nodes writing compact text as the only field.
+// serializedDocument reads a JSON document from a DUMP payload. It relies on nodes writing the
+// document's compact text as the payload's only field.
 func serializedDocument(v *rdb.Value, to *record.Builder) error {
 	fields := v.Fields()
 	text := fields.Bytes()

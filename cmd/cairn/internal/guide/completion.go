@@ -142,5 +142,6 @@ end
 	}
 }
 
-// quote encloses text in single quotes, and replaces embedded ones with the escape sequence single.
+// quote encloses text in single quotes, and replaces each embedded quote with the escape sequence
+// passed in single.
 func quote(text, single string) string { return "'" + strings.ReplaceAll(text, "'", single) + "'" }

@@ -153,7 +153,8 @@ func (d *Definition) parseAttribute(v wire.Value) error {
 	return nil
 }
 
-// vectorOptions converts the names in lower case and their values, and keeps the flags after them.
+// vectorOptions converts a vector field's attributes from FT.INFO, which are mostly lowercase names
+// with values, to FT.CREATE arguments. It keeps the flags that follow them.
 func vectorOptions(algorithm string, words []string) []string {
 	var attributes []string
 	for ; len(words) >= 2 && (words[0] == "M" || words[0] != strings.ToUpper(words[0])); words = words[2:] {

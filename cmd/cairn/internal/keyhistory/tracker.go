@@ -75,7 +75,7 @@ func (t *tracker) load(s *engine.Store) error {
 }
 
 // expire reports the key's expiry if it is due at now. Clients stop seeing a key at that time,
-// whenever it is deleted.
+// regardless of when it is deleted.
 func (t *tracker) expire(now int64) {
 	for db, v := range t.versions {
 		if v.expired || v.ExpireAt == 0 || v.ExpireAt >= now {

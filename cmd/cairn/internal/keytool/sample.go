@@ -35,7 +35,8 @@ const (
 	minSearchTime = 1500 * time.Millisecond
 	// minSearchBytes is the size from which a node lists a key individually.
 	minSearchBytes = 16 << 10
-	// enoughLargeKeys is the number of large keys from which a slot's sample represents them.
+	// enoughLargeKeys is the minimum number of large keys in a slot's sample for the sample to
+	// represent all of the slot's large keys.
 	enoughLargeKeys = 30
 )
 
@@ -91,7 +92,8 @@ func planSample(sizes []slotSize, slots *slotSet) []*draw {
 			uncertain = append(uncertain, d)
 		}
 		share := max(float64(d.size.keys)/float64(total.keys), float64(d.size.bytes)/float64(total.bytes))
-		// Reading a key includes its value unless that is large, so fewer such keys are read.
+		// Reading a key also reads its value unless the value is large, so fewer keys are read from
+		// a slot with a high average key size.
 		cost := min(max(float64(d.size.bytes/d.size.keys)/512, 1), 8)
 		d.wanted = int64(max(slotSampleKeys, share*extraSampleKeys) / cost)
 		drawn = append(drawn, d)
@@ -264,8 +266,9 @@ func (d *draw) tolerance() float64 {
 
 func (d *draw) explained() bool { return d.complete() || d.missingBytes() <= d.tolerance() }
 
-// needsSearch reports whether the slot has a few large keys. The answer must not depend on whether
-// one of them was examined, or the estimate would be biased.
+// needsSearch reports whether the slot appears to have large keys, but too few for its sample to
+// represent them. The answer must not depend on whether one of them was examined, or the estimate
+// would be biased.
 func (d *draw) needsSearch() bool {
 	return !d.complete() && float64(d.examined)-d.allSmall.keys < enoughLargeKeys && d.missingBytes()+d.largeBytes > d.tolerance()
 }

@@ -99,7 +99,8 @@ func (u *Usage) Print(w io.Writer) {
 	}
 }
 
-// printRows prints a prefix after branch, and its descendants after indent.
+// printRows prints a prefix and its descendants. The prefix's row starts with branch, and the
+// descendants' rows start with indent.
 func (u *Usage) printRows(w io.Writer, p *Prefix, branch, indent string) {
 	name := "(all keys)"
 	if p.Prefix != "" {

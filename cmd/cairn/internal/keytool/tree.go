@@ -104,7 +104,8 @@ type tree struct {
 
 	// The remaining fields describe a sample.
 	slotKeys, slotBytes [replicates]float64 // weighted counters
-	// examined counts the small keys that stand for others, and represented sums all of those.
+	// examined counts the sampled small keys that are extrapolated to other keys. represented is
+	// the estimated total that they stand for.
 	examined     float64
 	represented  struct{ keys, bytes float64 }
 	unattributed float64

@@ -130,8 +130,9 @@ func (g *group) sharing(n *newcomer) (count int) {
 }
 
 // divide groups the nodes into shards with the given number of replicas. Nodes keep the roles that
-// they have. The others complete these shards, and then form new ones in the order given, except
-// that a shard's members share a zone or host as rarely as possible.
+// they have. Nodes without a role first complete the existing shards, and then form new ones in the
+// order given. For each replica, divide picks the first node that shares a zone (or, without zones,
+// a host) with the fewest of the shard's members.
 func divide(v *view, nodes []*newcomer, replicas int) (groups []*group, err error) {
 	var free []*newcomer
 	for _, n := range nodes {
@@ -231,7 +232,8 @@ func (o *Operator) checkNewShard(p *Plan, v *view, g *group, ref *profile) {
 // rebalanceTolerance is the default of cairn cluster rebalance, in percent.
 const rebalanceTolerance = 2
 
-// planRebalance plans to give the primaries their share of the slots. Those in empty have none.
+// planRebalance plans to give the primaries their share of the slots. empty lists the primaries
+// that have no slots.
 func (o *Operator) planRebalance(ctx context.Context, p *Plan, v *view, primaries, empty []*newcomer, by string) {
 	rebalance := func(v *view) *admin.Rebalance {
 		r := o.rebalance(v, by, rebalanceTolerance)

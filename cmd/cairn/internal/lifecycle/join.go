@@ -102,7 +102,8 @@ func (o *Operator) join(ctx context.Context, n *newcomer, ref *profile) error {
 
 func (o *Operator) meet(ctx context.Context, n *newcomer, member *node) error {
 	host, port, _ := net.SplitHostPort(member.Addr)
-	// MEET needs an IP address. A name remains only if the cluster has a single node.
+	// MEET needs an IP address. The member's address is a host name only if the cluster has a
+	// single node.
 	ips := o.lookup(ctx, host)
 	if len(ips) == 0 {
 		return fmt.Errorf("failed to resolve %q", host)

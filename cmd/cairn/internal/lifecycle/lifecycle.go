@@ -207,8 +207,8 @@ func (o *Operator) awaitView(ctx context.Context, condition func(*view) error) e
 // minVoters is the size of the smallest Raft group that survives the loss of a voter.
 const minVoters = 3
 
-// verifyMembers returns the verification of a membership change. The Raft group changes voters one
-// at a time, so it also waits until the cluster can tolerate the next failure.
+// verifyMembers returns a function that verifies a membership change. The Raft group changes voters
+// one at a time, so the function also waits until the cluster can tolerate the next failure.
 func (o *Operator) verifyMembers(check func(*view) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		announce := sync.OnceFunc(func() { o.Logf("Waiting until the Raft group has %d voters", minVoters) })

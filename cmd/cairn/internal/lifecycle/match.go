@@ -48,7 +48,8 @@ func (p *profile) errNotEmpty() error {
 	return fmt.Errorf("%s is not empty: start it with an empty data directory", p)
 }
 
-// backupTuning lists the backup settings whose difference leaves the backups restorable.
+// backupTuning lists the backup settings that may differ between nodes without making the backups
+// unrestorable.
 var backupTuning = []string{"backup-log-interval", "backup-snapshot-interval", "backup-keep"}
 
 func profileCommands() [][]string {
@@ -77,7 +78,8 @@ func (o *Operator) describeNew(ctx context.Context, n NewNode) (*profile, error)
 	anonymous.User, anonymous.Password = "", ""
 	for _, access := range []wire.Access{n.Access, o.Access, anonymous} {
 		// Test the login with short commands: a node disconnects an unauthenticated client that
-		// sends one as long as the profile's. A node without a password answers AUTH with a plain ERR.
+		// sends a command as long as those in profileCommands. A node without a password answers
+		// AUTH with a plain ERR.
 		switch state := o.client(access).Node(ctx, n.Addr); {
 		case state.Err == nil:
 			return o.describe(ctx, NewNode{n.Addr, access})
@@ -172,7 +174,7 @@ func (o *Operator) compareFunctions(p *Plan, n, ref *profile, replica bool) {
 }
 
 // compareUsers accepts differences that the cluster-wide users can account for. Nodes report only
-// the number of those, so checkUsers decides after the node has joined.
+// the number of cluster-wide users, so checkUsers decides after the node has joined.
 func (o *Operator) compareUsers(p *Plan, n, ref *profile) {
 	differ, extra := admin.DifferentUsers(ref.users, n.users)
 	if len(extra) > 0 {

@@ -156,7 +156,8 @@ func (o *Operator) planHandover(ctx context.Context, p *Plan, v *view, leaving [
 	}
 }
 
-// checkRemainingReplicas records the consequences of leaving a shard with so few live replicas.
+// checkRemainingReplicas records the consequences of leaving a shard with the given number of live
+// replicas.
 func (o *Operator) checkRemainingReplicas(ctx context.Context, p *Plan, v *view, primary *node, left int) {
 	if left == len(v.liveReplicas(primary)) {
 		return
@@ -211,7 +212,7 @@ func (o *Operator) planDrain(p *Plan, before *view, drained []*node) {
 }
 
 // planEvictions plans to remove lost nodes first, so that they stop counting against the quorum,
-// and replicas before primaries, which their replicas cannot forget.
+// and replicas before primaries, because a replica cannot forget its primary.
 func (o *Operator) planEvictions(p *Plan, v *view, leaving []*node) {
 	rank := func(n *node) int {
 		switch {

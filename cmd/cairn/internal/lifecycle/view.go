@@ -305,7 +305,8 @@ func (v *view) checkSettled() error {
 	return nil
 }
 
-// checkAgrees returns an error unless a live node's table matches the view in all live members.
+// checkAgrees returns an error unless a live node's table agrees with the view on the role and
+// slots of every live member.
 func (v *view) checkAgrees(n *node) error {
 	listed := map[string]admin.Peer{}
 	for _, p := range n.state.Peers() {
@@ -319,7 +320,7 @@ func (v *view) checkAgrees(n *node) error {
 	return nil
 }
 
-// at returns the members that have an address. There are several if a new node has taken over the
+// at returns the members at the given address. There are several if a new node has taken over the
 // address of a lost one.
 func (o *Operator) at(ctx context.Context, v *view, addr string) []*node {
 	self := o.client(o.Access).Node(ctx, addr)

@@ -16,8 +16,8 @@ const (
 	// awaitRecord waits for the replies to all earlier commands. Values are sent in batches and
 	// resent one by one if a node rejects a batch, so later commands must not overtake them.
 	awaitRecord = "CAIRN.ANSWERED"
-	// checkSizeRecord, with a key and a length in bytes, announces a string that follows in parts,
-	// unless the result is errValueSkipped.
+	// checkSizeRecord, with a key and a length in bytes, announces a string that follows in parts.
+	// If the record's result is errValueSkipped, the parts are not sent.
 	checkSizeRecord = "CAIRN.ROOM"
 	// refetchRecord, with a key, stands for a value that must be requested from the running source.
 	refetchRecord = "CAIRN.REFETCH"
@@ -106,8 +106,8 @@ func (a *applier) execute(name string, args []string) error {
 	return a.write(name, args)
 }
 
-// selectDatabase sets the database of the commands that follow. A missing one matters only if one
-// of them writes.
+// selectDatabase sets the database of the commands that follow. A missing database matters only if
+// one of those commands writes.
 func (a *applier) selectDatabase(index string) error {
 	db, err := parseDatabase(index)
 	if err != nil {
@@ -152,7 +152,8 @@ func (a *applier) broadcast(args []string) error {
 		args = idempotentFunction(args)
 	}
 	switch err := a.l.callAll(0, args...); {
-	case a.shard != nil && wire.IsReply(err, "ERR Library not found"): // deleted for another primary
+	// The same command from another source primary has already deleted the library.
+	case a.shard != nil && wire.IsReply(err, "ERR Library not found"):
 	case wire.IsReply(err, ""):
 		a.l.fail(args, errors.Unwrap(err).Error())
 	default:

@@ -20,7 +20,7 @@ var argsPerKey = map[string]int{"DEL": 1, "UNLINK": 1, "TOUCH": 1, "MSET": 2, "J
 // executeCrossSlot executes a command whose keys are in several slots. It copies the keys into the
 // slot of the first one, executes the command on the copies, and then copies them back.
 func (a *applier) executeCrossSlot(args []string, idx []int) error {
-	if db, ok := targetDB(args); ok { // only COPY has both that and two keys
+	if db, ok := targetDB(args); ok { // only COPY has both a destination database and two keys
 		return a.copyCrossSlot(args, db)
 	}
 	if strings.EqualFold(args[0], "TS.CREATERULE") { // the rule would name the temporary copy

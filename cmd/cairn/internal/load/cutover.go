@@ -166,7 +166,7 @@ func (f *follower) catchUp(ctx context.Context, shard int) (*sourceCopy, error) 
 }
 
 // sourcePosition returns the position of a shard's current primary. addr is the node that the link
-// last connected to, which in a cluster may have been replaced without noticing it.
+// last connected to, which in a cluster may have been replaced as primary without knowing it.
 func (f *follower) sourcePosition(ctx context.Context, shard int, addr string) (position, error) {
 	if f.shard != nil {
 		now, err := f.session.locate(ctx)

@@ -15,8 +15,9 @@ import (
 const maxTrackedKeys = 1 << 21
 
 // expiryTracker decides whether expiry on a target without import mode can have changed the result
-// of a replay. That requires a command that depends on a key after the key, or one of its fields,
-// was given an expiry that has passed by the end of the replay. All errors are on the safe side.
+// of a replay. That is possible only if a key, or one of its fields, is given an expiry that passes
+// before the replay ends, and a later command depends on the key. The tracker may overestimate the
+// risk, but never underestimates it.
 //
 // Times are unix milliseconds, and 0 stands for none. Only atRisk is safe for concurrent use.
 type expiryTracker struct {

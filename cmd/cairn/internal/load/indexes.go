@@ -18,7 +18,7 @@ import (
 // indexCommand is a command that changes a definition.
 type indexCommand struct {
 	name string // the form that clients send
-	// repeated starts the error that only shows that the change has been made before.
+	// repeated is the prefix of the error reply which means that the change has already been made.
 	repeated string
 }
 

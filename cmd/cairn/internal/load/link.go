@@ -211,8 +211,8 @@ func (l *link) connect(ctx context.Context) (*wire.Conn, string, error) {
 	return nil, "", failed
 }
 
-// handshake precedes PSYNC. Without the version, Valkey writes an RDB file for Redis 7.2, and fails
-// at the first hash with field expiry.
+// handshake lists the commands that precede PSYNC. Without REPLCONF version, Valkey writes an RDB
+// file for Redis 7.2, and fails at the first hash with field expiry.
 var handshake = [][]string{
 	{"PING"},
 	{"REPLCONF", "listening-port", "0"},

@@ -293,7 +293,7 @@ func (l *Loader) callAll(db int, args ...string) error {
 	return nil
 }
 
-// Samples returns the first few errors, and then the first of each other command.
+// Samples returns the first few errors, followed by the first error of each other command.
 func (l *Loader) Samples() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -312,7 +312,7 @@ func (l *Loader) note(text string) {
 	l.addSample(text)
 }
 
-// report is like note, for a line that is not a sample of similar ones.
+// report is like note, but does not group the line with others of its kind.
 func (l *Loader) report(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -146,7 +146,8 @@ func (m *Migration) checkTargetNode(conn *wire.Conn, addr string, source []strin
 	return err
 }
 
-// targetEvictions returns the nodes' counts of evicted keys, for a later check that they are equal.
+// targetEvictions returns the nodes' counts of evicted keys, for a later check that they have not
+// changed.
 func (m *Migration) targetEvictions(ctx context.Context, addrs []string) (counts string) {
 	for _, addr := range addrs {
 		_ = withConn(ctx, m.Target, addr, func(conn *wire.Conn) error { // a failure also changes the result

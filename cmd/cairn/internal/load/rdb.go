@@ -215,7 +215,8 @@ func (r *Snapshot) commands(yield func([]string) error) error {
 		return fmt.Errorf("%s, byte %d: all keys were read, but the data after them is not a command", r.Name, at)
 	}
 	r.beforeCommands()
-	// Also after a snapshot without keys, because the record shows that a server wrote the commands.
+	// Yield awaitRecord even after a snapshot without keys, because it also shows that a server
+	// wrote the commands.
 	if err := yield([]string{awaitRecord}); err != nil {
 		return err
 	}

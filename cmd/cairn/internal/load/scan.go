@@ -173,7 +173,7 @@ func (s *scanner) values(conn *wire.Conn, db int, names []string, expiry string)
 		}
 		sent <- conn.Flush()
 	}()
-	documents := map[string]int64{} // the expiry times of those that need JSON.GET
+	documents := map[string]int64{} // expiry times of the keys that need JSON.GET
 	for _, name := range names {
 		payload, err := receive(conn, name)
 		if err != nil {
@@ -261,7 +261,8 @@ func receive(conn *wire.Conn, key string) (wire.Value, error) {
 func (s *scanner) functions(conn *wire.Conn) error {
 	v, err := conn.Must("FUNCTION", "DUMP")
 	if wire.IsReply(err, "") {
-		// The command is denied, renamed or not supported. Only the last rules out libraries.
+		// The command is denied, renamed or not supported. Only in the last case is the source
+		// known to have no libraries.
 		info, _ := conn.Info("memory")
 		if n := info["number_of_libraries"]; n != "0" && (n != "" || !wire.IsReply(err, "ERR unknown")) {
 			s.l.leftOut(fmt.Sprintf("function libraries, if the source has any (%v)", err), "")

@@ -67,7 +67,8 @@ func librariesOf(s *engine.Store) (codes [][]byte, err error) {
 type libraryNames struct {
 	libraries map[string]bool
 	functions map[string]string // the library of each function, by the name in lower case
-	// unknown is why the names of a library in the set are missing. Any name may then conflict.
+	// unknown is set if the names that one of the libraries uses could not be read. Any name may
+	// then conflict.
 	unknown error
 }
 

@@ -49,7 +49,7 @@ func planInto(ctx context.Context, view *backupView, target liveTarget, withDefi
 		return nil, err
 	}
 	p.libraries = len(libraries)
-	if !s.namesOnly() { // the view of named keys has only their blocks
+	if !s.namesOnly() { // a view of named keys has only those keys' blocks
 		if p.indexes, err = indexdef.FromStore(view.shards[0].store); err != nil {
 			return nil, err
 		}

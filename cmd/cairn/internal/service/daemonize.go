@@ -80,7 +80,8 @@ func waitingParent(conf *config.Config) (*parent, error) {
 	if digest == "" {
 		return nil, nil
 	}
-	// A pipe is empty the second time, and the node would run without its password, for example.
+	// A configuration that came from a pipe is empty when the child reads it again. The node would
+	// then run without its password, for example.
 	if digest != conf.Digest() {
 		return nil, errors.New(`daemonize: the configuration changed when it was read again; use a regular file, or "-" for standard input`)
 	}

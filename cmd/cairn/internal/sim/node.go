@@ -251,7 +251,7 @@ func (n *Node) slowDisk(alive context.Context, fs vfs.FS) vfs.FS {
 	}))
 }
 
-// isSync reports whether op is the sync of a file's new content, of which each write has one.
+// isSync reports whether op is the sync of a file's new content, which happens once per write.
 func isSync(op errorfs.Op) bool {
 	return op.Kind == errorfs.OpFileSync && strings.HasSuffix(op.Path, fsutil.TempSuffix)
 }

@@ -54,14 +54,16 @@ func loadZoneFile(path string) (*time.Location, error) {
 	return time.LoadLocationFromTZData(path, data)
 }
 
-// posixPrefix is stricter than package time, which would read "Etc/GMT+15" as a rule.
+// posixPrefix matches the start of a POSIX rule. It is stricter than package time, which would read
+// "Etc/GMT+15" as a rule.
 var posixPrefix = regexp.MustCompile(`^(?:[A-Za-z]{3,}|<[-+A-Za-z0-9]{3,}>)[+-]?(?:[01]?\d|2[0-4])(?:$|[:<A-Za-z])`)
 
 var errInvalidRule = errors.New("invalid POSIX time zone rule")
 
 // loadPOSIXRule loads a rule such as "CET-1CEST,M3.5.0,M10.5.0/3". Package time evaluates these
 // only in the footer of a TZif file (RFC 8536, section 3.3), so the rule is wrapped in a file that
-// has no transitions and one nameless time type. That type shows through if the rule is invalid.
+// has no transitions and one nameless time type. Package time falls back to that type if the rule
+// is invalid.
 func loadPOSIXRule(rule string) (*time.Location, error) {
 	if !posixPrefix.MatchString(rule) {
 		return nil, errInvalidRule

@@ -36,7 +36,8 @@ func (z Zone) Location() *time.Location {
 
 var (
 	numericOffset = regexp.MustCompile(`^([+-])(\d\d?)(?::?(\d\d)(?::(\d\d))?)?$`)
-	// signedHours is east of Greenwich in everyday use, but west of it in POSIX.
+	// signedHours matches a name such as GMT+8, which is east of Greenwich in everyday use, but
+	// west of it in POSIX.
 	signedHours = regexp.MustCompile(`(?i)^(?:GMT|UTC) ?([+-]\d\d?)$`)
 	// labelledOffset is an offset with redundant text: "UTC+08:00", "+0100 CET", "+0300 +03",
 	// "GMT+0100 (Central European Time)" or "+01:00[Europe/Berlin]".

@@ -20,7 +20,7 @@ type Builder struct {
 	r     *Record
 	emit  func(*Record) error
 	limit int
-	size  int    // approximate encoded size of r; for a document, only of what it repeats
+	size  int    // approximate encoded size of r; for a document, only of the repeated prefix
 	text  []byte // the bytes of a string, document or payload that have not been emitted
 
 	splitter splitter

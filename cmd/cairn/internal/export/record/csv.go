@@ -93,12 +93,14 @@ type csvSource struct {
 	rows       rowReader
 	headerLine int
 	header     []string // canonical names; nil until the header has been read
-	// The first lines with text in UTF-8 and in Windows-1252, apart from ASCII, or 0.
+	// The numbers of the first lines with non-ASCII text in UTF-8 and in Windows-1252, or 0 if
+	// there is no such line.
 	utf8Line, legacyLine int
 	unicodeOnly          bool // the file has a byte-order mark
 }
 
-// isColumn excludes some members, because earlier releases ignore columns with these names.
+// isColumn reports whether name is a known CSV column. It excludes typeMembers, because earlier
+// releases ignore columns with those names.
 func isColumn(name string) bool {
 	return name == "details" || slices.Contains(members, name) && !slices.Contains(typeMembers, name)
 }
@@ -205,7 +207,8 @@ func (s *csvSource) object(cells []string) (node, error) {
 		if err != nil {
 			return node{}, err
 		}
-		if exported && strings.Contains(cell, "\r") { // an export has none, so a program has added them
+		// An export has no carriage returns, so another program has added these.
+		if exported && strings.Contains(cell, "\r") {
 			cell = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(cell)
 		}
 		if name != "details" {

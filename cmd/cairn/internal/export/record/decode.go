@@ -106,7 +106,7 @@ func (d *decoder) object(n *node, names ...string) object {
 	return o
 }
 
-// array returns the items of n, which it names after n for messages.
+// array returns the items of n. It gives each item n's name, for error messages.
 func (d *decoder) array(n *node) []node {
 	if n.kind != kindArray {
 		d.expected(n, `an array such as ["a","b"]`)
@@ -166,7 +166,7 @@ func (d *decoder) base64(n *node) string {
 	return string(p)
 }
 
-// encoded decodes a member that has its encoding in a second one, as a CSV cell does.
+// encoded decodes a member whose encoding is specified by another member, as in CSV.
 func (d *decoder) encoded(o object, name, encoding string) string {
 	if !o.has(encoding) {
 		return d.bytes(o.get(name))

@@ -71,7 +71,8 @@ func (b *Builder) splitDocument() error {
 			b.text = append(b.text, c.name...)
 		}
 	}
-	// The repeated names do not count, or long ones would leave space for nothing else.
+	// The repeated member names do not count toward the part's size. Otherwise long names would
+	// leave no space for data.
 	b.r.Continues, b.size = len(open), len(b.text)
 	return err
 }

@@ -91,9 +91,9 @@ func appendRule(dst []byte, r series.Rule) []byte {
 // String returns the settings as JSON.
 func (s *Series) String() string { return string(s.appendJSON(nil)) }
 
-// Commands returns the command that creates an empty series, and those that follow its samples.
-// IGNORE could drop samples that were stored before it was set, and rules would aggregate them
-// again.
+// Commands returns the command that creates an empty series, and the commands to run after its
+// samples are added. IGNORE and the rules are set afterwards, because IGNORE could drop samples
+// that were stored before it was set, and the rules would aggregate the samples again.
 func (s *Series) Commands(key string) (create []string, after [][]string) {
 	itoa := func(n int64) string { return strconv.FormatInt(n, 10) }
 	create = []string{"TS.CREATE", key, "RETENTION", itoa(s.Retention), "IGNORE", "0", "0"}

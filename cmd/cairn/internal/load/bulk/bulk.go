@@ -163,7 +163,8 @@ func (j *job) storeOptions(memory int64) engine.Options {
 	o.Compactions = 1
 	o.Databases = engine.MaxDatabases
 	o.SuspendExpiry = true
-	o.FreeSpaceReserve = 15 << 20 // too small for a ballast file, which a temporary store can spare
+	// This is too small for a ballast file, which a temporary store does not need.
+	o.FreeSpaceReserve = 15 << 20
 	o.LogBacklogBytes = 0
 	o.OnFailure = nil
 	return o

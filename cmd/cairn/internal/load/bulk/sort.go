@@ -42,7 +42,7 @@ func (p plainSet) hash() uint32 { return uint32(p.order >> 8) }
 const (
 	// maxSortBytes keeps offsets within 32 bits.
 	maxSortBytes = 1 << 30
-	// sharedBits is the size of sorter.shared for each record.
+	// sharedBits is the number of bits in sorter.shared per record.
 	sharedBits = 32
 )
 
