@@ -53,8 +53,8 @@ type conn struct {
 	// everAuthenticated survives RESET, so that replies queued before it keep their limits.
 	everAuthenticated bool
 
-	// leased is set if the rendered replies are valid only while the node holds its lease, or if it
-	// still held the lease when it released it.
+	// leased is set if the rendered replies depend on the lease: they are valid only if the node
+	// still holds the lease, or has just released it for a handover; see mayReply.
 	leased    bool
 	wait      <-chan struct{} // after the verdict delayed, blocks the next request
 	killed    atomic.Bool
@@ -213,7 +213,7 @@ func (c *conn) publishBuffers() {
 	c.SetBuffers(int64(used), int64(c.reader.Cap()-used), int64(c.pending()))
 }
 
-// setAwaitsClient sets awaitsClient. It matters only if the connection can hold memory.
+// setAwaitsClient sets awaitsClient. The flag is set only if the connection can hold memory.
 func (c *conn) setAwaitsClient(awaits bool) {
 	if awaits = awaits && (c.Memory.Reserved() > 0 || c.Messages != nil); awaits != c.awaitsClient.Load() {
 		c.awaitsClient.Store(awaits)

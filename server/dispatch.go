@@ -465,8 +465,8 @@ func (x *executor) rerouteWrite(c *conn, cmd *command.Command, n *footprint) ver
 	if v := x.routeEarly(c, cmd, n); v != proceed {
 		return v
 	}
-	// Routing admits some requests for the slots of other nodes, such as MIGRATE. On a replica they
-	// must not wait at the gate, which opens at once and would send them here again.
+	// Routing admits some requests, such as MIGRATE, for the slots of other nodes. On a replica
+	// they must not call waitAtGate, which would let them retry at once and end up here again.
 	if view = x.node.View(); view.Self().Primary != "" && len(n.keys) > 0 {
 		if slot := n.keys[0].slot; view.Owner(slot) != nil {
 			return x.redirect(c, cmd, moved+endpoint(c, slot, view.Owner(slot)))

@@ -49,14 +49,16 @@ type holder struct {
 }
 
 // matters reports whether evicting h would noticeably relieve a crowded pool. Small holders matter
-// only by their number, and only unread output is likely to be the cause then.
+// only in large numbers, and the likely cause is then unread output.
 func (h *holder) matters(b *budget.Budget) bool {
 	const share = 16
 	return h.size > b.Pool()/share || b.Overdrawn() && h.size > budget.Small && h.unread
 }
 
-// expendable reports whether h may be evicted to reduce an excess. A client that is only sending a
-// request, or queued for memory, is spared as long as the node can afford it.
+// expendable reports whether h may be evicted to reduce an excess. That is the case if it has
+// unread output, or has waited for its client for longer than stallTimeout. Any other holder, such
+// as one that is still sending a request or is queued for memory, is spared unless the excess is
+// more than half of the budget.
 func (h *holder) expendable(b *budget.Budget, idle time.Duration, excess int64) bool {
 	return h.unread || h.awaited && idle > stallTimeout || excess > b.Limit()/2
 }
@@ -88,7 +90,8 @@ func (s *Server) evictClients(now time.Time) (scarce bool) {
 }
 
 // holders returns the connections that may be evicted, and the memory of those that are already
-// closing. Those that wait for their clients come first, and then the largest.
+// closing. Connections that wait for their clients come first in the list; within each group, the
+// largest come first.
 func (s *Server) holders() (list []holder, leaving int64) {
 	s.node.Clients.Each(func(client *clients.Client) bool {
 		c, ok := client.Conn.(*conn)

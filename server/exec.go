@@ -24,7 +24,8 @@ type verdict uint8
 const (
 	// proceed: the request may run.
 	proceed verdict = iota
-	// ran: the request has been answered. From run: all buffered requests have been.
+	// ran: the request has been answered. When run returns it, all buffered requests have been
+	// answered.
 	ran
 	// wouldBlock: the next request has to wait, so it must run on a worker.
 	wouldBlock
@@ -72,8 +73,8 @@ type executor struct {
 	pool     *workers // the pool that owns the executor, or nil
 	// fetcher reads records for an event loop's requests. If nil, such requests go to workers.
 	fetcher *engine.Fetcher
-	// missing is the read at which the current request stopped, and element its sub-key if that is
-	// elementRead.
+	// missing is the disk read that the current request needs next. If that is elementRead, element
+	// is the sub-key to read.
 	missing diskRead
 	element subKey
 
@@ -237,8 +238,8 @@ func (x *executor) mustYield(c *conn, n int) bool {
 	return x.large() || n >= groupCommands && !x.blocking || c.Messages.DeferredBytes() >= outputBurst || n > 0 && c.Memory.Blocks()
 }
 
-// incomplete handles the reader's lack of a complete request, and its error. The verdict proceed
-// means that the reader must be asked again.
+// incomplete handles the case that the reader has no complete request, including any parse error.
+// The verdict proceed means that the caller must try the reader again.
 func (x *executor) incomplete(c *conn, err error) verdict {
 	switch {
 	case errors.Is(err, resp.ErrSkipped):
@@ -262,13 +263,14 @@ func (x *executor) lookAhead(c *conn) {
 	}
 	db, name := x.store.DB(c.DB), g.Keys[0]
 	repeated := bytes.Equal(name, g.Keys[1])
-	if !repeated || !bytes.Equal(name, g.Keys[len(g.Keys)-1]) { // one key has nothing to overlap
+	if !repeated || !bytes.Equal(name, g.Keys[len(g.Keys)-1]) { // useless for a single key
 		x.txn.Prefetch(db, g.Keys)
 	}
 	if !repeated {
 		return
 	}
-	// Lock only in a commit group that has begun, because its end releases the world lock.
+	// Lock only in a commit group that has already begun: locking a slot also takes the world lock
+	// in shared mode, which is released only when the group ends.
 	slot := keys.Slot(name)
 	if x.commands == 0 || !x.txn.TryLock(slot, false) {
 		return

@@ -17,16 +17,17 @@ const (
 	// fetches for one connection at a time.
 	requestsAhead = 256
 	keysAhead     = 1024
-	// maxFetchBacklog is the number of unfinished fetches from which a loop stops looking ahead and
+	// maxFetchBacklog is the number of unfinished fetches at which a loop stops looking ahead and
 	// leaves requests for several keys to the workers. That bounds the memory of the fetches, and
 	// keeps records from being evicted before their requests run.
 	maxFetchBacklog = 8192
-	// maxElementName limits the fields and members that are fetched, and with them
-	// executor.element.
+	// maxElementName limits the name length of the fields and members that are fetched, and thus
+	// the size of executor.element.
 	maxElementName = 1 << 10
 )
 
-// diskRead is a read that a request may need, in the order in which it needs them.
+// diskRead identifies a disk read that a request may need. The values are in the order in which a
+// request needs the reads.
 type diskRead uint8
 
 const (

@@ -12,8 +12,8 @@ import (
 
 // A connection reserves memory from the node's budget (package budget) at three points: before it
 // reads the rest of a large request, before a worker runs a heavy one, and after a command has run
-// out of memory. Each ends in the verdict delayed if the connection has to wait, so it holds no
-// lock and no worker, and its socket is not read. Replication and the cluster bus never wait for
+// out of memory. If the connection has to wait at any of them, the verdict is delayed, so it holds
+// no lock and no worker, and its socket is not read. Replication and the cluster bus never wait for
 // the budget.
 
 const (
@@ -60,8 +60,8 @@ func (c *conn) account() {
 	}
 }
 
-// reserve reserves extra bytes in addition to those that c retains, or as many as one request may
-// have.
+// reserve reserves extra bytes in addition to those that c retains. The total is capped at the
+// maximum for one request.
 func (c *conn) reserve(extra int64) verdict {
 	if extra <= budget.Small {
 		return proceed
@@ -79,8 +79,9 @@ var ready = func() chan struct{} {
 	return ch
 }()
 
-// fits returns the verdict for a request that needs a reservation of total bytes: proceed if
-// that is possible, unsent if it may be once the earlier replies are gone, and otherwise ran.
+// fits returns the verdict for a request that needs a reservation of total bytes: proceed if the
+// budget allows a reservation of that size, unsent if it may do so once the earlier replies have
+// been sent, and ran if the request can never fit.
 func (x *executor) fits(c *conn, total int64) verdict {
 	switch {
 	case total <= x.node.ClientMemory.Largest():
@@ -91,8 +92,8 @@ func (x *executor) fits(c *conn, total int64) verdict {
 	return ran
 }
 
-// admitInput decides whether the rest of an incomplete request may be read, which the verdict ran
-// permits. proceed means that the request is too large, and is now being skipped.
+// admitInput decides whether the rest of an incomplete request may be read. The verdict ran means
+// that it may. The verdict proceed means that the request is too large and is now being skipped.
 func (x *executor) admitInput(c *conn) verdict {
 	switch n := c.reader.Buffered(); {
 	case n <= scarceInput/2:
@@ -140,8 +141,8 @@ func (x *executor) admitQueued(c *conn, cmd *command.Command, args [][]byte) ver
 	return proceed
 }
 
-// awaitMemory handles a command that has run out of memory. It asks for twice as much, which bounds
-// the number of attempts.
+// awaitMemory handles a command that has run out of memory. It reserves twice the memory that the
+// command needed, which bounds the number of attempts.
 func (x *executor) awaitMemory(c *conn, cmd *command.Command) verdict {
 	v := x.fits(c, c.Lacking())
 	if v == ran {
@@ -215,7 +216,8 @@ func (x *executor) estimate(c *conn, n *footprint) int64 {
 var elementTypes = []keys.Type{keys.TypeList, keys.TypeSet, keys.TypeHash, keys.TypeZSet, keys.TypeStream}
 
 // trim drops a worker's references to a heavy request. It also frees the buffers that the request
-// has left in the transaction, unless all workers together could keep as much at little cost.
+// has left in the transaction, unless all workers together could keep buffers of that size without
+// exceeding the budget's pool.
 func (x *executor) trim(c *conn, workers int) {
 	if c.Memory.Reserved() <= engine.PartBytes {
 		return

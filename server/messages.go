@@ -15,8 +15,9 @@ func (c *conn) NotifyMail() { c.driver.notifyMail(c) }
 // Revocable implements clients.Waker.
 func (c *conn) Revocable() bool { return c.group.joined || c.unstable.joined }
 
-// takeMail appends mailbox messages to the replies, unless the client is behind in reading those.
-// A large message is sent in pieces, during which requests wait. split permits beginning one.
+// takeMail appends mailbox messages to the replies, unless the client is behind in reading its
+// replies. A large message is sent in pieces, and requests wait until it is complete. Such a
+// message is started only if split is set.
 func (c *conn) takeMail(split bool) {
 	if c.CloseAfterReply || c.Mailbox.Load() == nil {
 		return

@@ -71,5 +71,5 @@ func (l *loop) collect(c *conn) {
 	if c.Out.Buf == nil {
 		c.Out.Buf = l.buffer()
 	}
-	c.takeMail(!c.more || c.v != unsent) // a request that waits for one message precedes the next
+	c.takeMail(!c.more || c.v != unsent) // a waiting request runs before the next large message
 }

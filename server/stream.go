@@ -54,8 +54,8 @@ func (x *executor) newReplyStream(c *conn, n *footprint) (*replyStream, verdict)
 		large = large || n.cmd.Flags&command.Expands != 0 && n.cmd.ValueWeight(&rec) > command.MaxWeight
 		return large && n.cmd.TakesLong(n.args, rec) || rec.ID != 0 && !n.cmd.MayTakeLong()
 	}
-	// Only the handler of a command without Long knows whether its reply is large (MGET). Its keys
-	// are worth a look only if streaming would end the commit group.
+	// For a command without Long, such as MGET, only the handler knows whether the reply is large.
+	// Its keys are worth checking here only if streaming would end the commit group.
 	if (n.cmd.MayTakeLong() || len(x.members) > 0) && !slices.ContainsFunc(n.keys, long) {
 		return nil, proceed
 	}

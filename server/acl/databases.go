@@ -46,8 +46,8 @@ func (d *databases) allows(id int) bool {
 	return found || !d.restricted
 }
 
-// check reports whether all databases of the request are allowed, or else the argument that names
-// the first one that is not.
+// check reports whether all databases of the request are allowed. If not, it also returns the index
+// of the argument that names the first denied database.
 func (d *databases) check(q *Request) (at int, ok bool) {
 	for _, db := range q.Databases {
 		if !d.allows(db.ID) {

@@ -17,7 +17,7 @@ import (
 //
 // Shared definitions override a node's own files, so that a file written before a user was deleted
 // cannot bring the user back. A node-local change applies until that node restarts. If it is saved,
-// it also applies afterwards, which the flag own records.
+// it also applies afterwards; the field own marks such a change.
 type Shared struct {
 	Name string
 	// Rules defines the user, and is empty for a deleted user. It is forwarded verbatim, including

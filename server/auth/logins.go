@@ -25,7 +25,8 @@ type Logins struct {
 type guesses struct {
 	failed int
 	last   time.Time
-	// recent is the number of failures since minute, which is less than a minute ago.
+	// recent is the number of failures since the time in the field minute, which is less than a
+	// minute ago.
 	recent int
 	minute time.Time
 }

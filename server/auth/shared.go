@@ -73,8 +73,8 @@ var errOpenBus = errors.New("anyone with access to the cluster bus could modify 
 // nodes. If they cannot be saved locally, nothing changes. Unreachable nodes receive them when they
 // reconnect.
 //
-// by is the ID of the client that requested the change. The caller is responsible for its
-// connection.
+// by is the ID of the client that requested the change. The caller must apply the changes to that
+// client's connection.
 func (s *Store) Share(ctx context.Context, by uint64, draft func() ([]*acl.Shared, error)) ([]acl.Change, error) {
 	if s.peers == nil {
 		return nil, errOpenBus
@@ -143,7 +143,8 @@ func (s *Store) saveShared(updates ...*acl.Shared) error {
 	if vfs.Root(s.o.FS) != vfs.Default {
 		return fsutil.ReplaceFile(s.o.FS, path, []byte(text))
 	}
-	// The file contains password hashes, and vfs cannot set a mode. config.ReplaceFile keeps it.
+	// The file contains password hashes, and vfs cannot set a file mode. So create the file as
+	// private first; config.ReplaceFile keeps its mode.
 	f, err := os.OpenFile(path, os.O_CREATE, 0o600)
 	if err != nil {
 		return err

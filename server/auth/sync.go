@@ -70,7 +70,8 @@ func newSyncer(o Options, merge func(text string)) *syncer {
 	}
 }
 
-// push sends a local change to all reachable nodes, and leaves failed syncs to run.
+// push sends a local change to all reachable nodes, and leaves it to the run loop to retry failed
+// syncs.
 func (s *syncer) push(ctx context.Context) {
 	s.schedule(s.cluster.Reachable()...)
 	ctx, cancel := context.WithTimeout(ctx, pushTimeout)

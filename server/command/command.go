@@ -57,8 +57,9 @@ type Command struct {
 	ScanMemory func(args [][]byte) int64
 	// Probe, if set, lets the event loop fetch the sub-keys that a request for one key is about to
 	// read, when recent reads have waited for the disk. rec is the key's record, of any type. Probe
-	// passes the next sub-keys that are not in memory to cold, and is called again when they are.
-	// It must not write or wait for the disk. It returns false to send the request to a worker.
+	// passes the next sub-keys that are not in memory to cold, and is called again once they have
+	// been fetched. It must not write or wait for the disk. It returns false to send the request to
+	// a worker.
 	Probe func(t *engine.Txn, k engine.Key, rec *engine.Record, args [][]byte, cold func(sub []byte)) bool
 	// Undeclared reports whether a request reads keys that its arguments do not name. Such a
 	// request needs access to all slots.

@@ -80,12 +80,12 @@ const (
 	// destinations of a time series. Dispatch locks them; see Ctx.ResolveLink.
 	FollowsLinks
 	// Expands marks a command with StreamsReply whose reply is far larger than the stored value, so
-	// that the weight of the value decides whether to stream, instead of its size.
+	// the value's weight, not only its size, decides whether the reply is streamed.
 	Expands
 	// UsesIndexes takes the world lock inside EXEC and scripts. Rows have it as part of Search.
 	UsesIndexes
-	// Repeatable marks an Unlocked command that may run again if it runs out of memory. The others
-	// fail instead, because no transaction can undo them.
+	// Repeatable marks an Unlocked command that may run again if it runs out of memory. Other
+	// Unlocked commands fail instead, because no transaction can undo them.
 	Repeatable
 )
 

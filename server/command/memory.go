@@ -37,8 +37,8 @@ func (s *Session) Retained() int64 {
 // QueueBytes returns the size of the queued commands.
 func (s *Session) QueueBytes() int { return s.queueBytes }
 
-// Lacking returns the reservation that a request with the outcome NeedsMemory would have needed to
-// get further.
+// Lacking returns the reservation, in bytes, that would have covered the failed charge of a request
+// with the outcome NeedsMemory.
 func (s *Session) Lacking() int64 { return s.lacking }
 
 // undoPoint is the state to which a request that runs out of memory returns.

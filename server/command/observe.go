@@ -82,7 +82,8 @@ func (c *Ctx) mayHaveSent(bytes int) bool {
 	return n >= bytes
 }
 
-// recordHotKeys attributes a completed command to its keys. The sample represents each commands.
+// recordHotKeys attributes a completed command to its keys. The parameter each is the number of
+// commands that this sample represents.
 func (c *Ctx) recordHotKeys(s *hotkeys.Session, each int, took time.Duration, reply int) {
 	if c.Cmd.Flags&(Pubsub|RouteByFirstArg) != 0 { // channels and cursors are not keys
 		return

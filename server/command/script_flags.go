@@ -34,8 +34,8 @@ func (c *Command) scriptRow(n *node.Node, args [][]byte) *Command {
 	return c.scripted[scriptKind(n.Scripts.Declared(args[1]))]
 }
 
-// The kinds of scripts that dispatch distinguishes. A script without a shebang line is allowed to
-// write if it turns out to, and does not read stale data.
+// The kinds of scripts that dispatch distinguishes. A script without a shebang line may write, and
+// may not read stale data.
 const (
 	undeclaredScript = iota
 	writingScript

@@ -92,9 +92,10 @@ func (s *Session) AbandonQuery() {
 	}
 }
 
-// searchMemory returns an account for the work, because the session's belongs to another goroutine,
-// and the size of the handler's copy of the request. A large request passes on its reservation, so
-// that no further one is read while the copy waits.
+// searchMemory returns a separate account for the work, because the session's account belongs to
+// another goroutine. It also returns the size of the handler's copy of the request. A large request
+// moves its reservation to the new account, so that no further large request is read while the copy
+// waits.
 func (c *Ctx) searchMemory() (memory *budget.Task, request int) {
 	const argumentBytes = 32
 	for _, arg := range c.Args {
@@ -132,8 +133,8 @@ func (w SearchWork) call(ctx context.Context, caller searchnet.Caller, out *resp
 }
 
 // explainSearchError replaces an error that is only the consequence of a panic or a cancellation.
-// Whatever else cancels a command has closed its connection or killed its script, so that no client
-// receives the error.
+// Cancellations that are not handled here come from a closed connection or a killed script, so no
+// client receives their error.
 func explainSearchError(n *node.Node, query, abandoned bool, err error) error {
 	switch {
 	case err == nil:

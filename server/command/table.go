@@ -156,6 +156,6 @@ func (t *Table) EachCalled(n *node.Node, fn func(name string, calls *stats.Calls
 // Len returns the number of commands that Each visits.
 func (t *Table) Len() int { return len(t.names) }
 
-// Rows returns the number of rows, including subcommands and removed commands. A node keeps
-// counters for this many.
+// Rows returns the number of rows, including subcommands and removed commands. A node keeps one set
+// of counters per row.
 func (t *Table) Rows() int { return len(t.byFullName) }

@@ -396,7 +396,7 @@ func (c *Config) BlockCacheSize() int64 { return blockCacheSize.of(c) }
 func (c *Config) RecordCacheSize() int64 { return recordCacheSize.of(c) }
 
 // IndexCacheSize returns the memory limit for Bloom filters and block indexes in bytes, or 0 to
-// derive it.
+// derive it automatically.
 func (c *Config) IndexCacheSize() int64 { return indexCacheSize.of(c) }
 
 // TotalMemory returns the node's memory in bytes, including the page cache, or 0 to derive it.

@@ -108,8 +108,8 @@ func (c *Config) effect(ch change) Persisted {
 	return p
 }
 
-// persistable is settable for Persist. CONFIG SET cannot change a startup directive at all, so
-// those that grant access or weaken security count as protected here.
+// persistable is like settable, but for Persist. Startup directives that grant access or weaken
+// security count as protected here, because CONFIG SET cannot change them at all.
 func (c *Config) persistable(d *Directive, local bool) error {
 	if d.Flags&Hot != 0 {
 		return c.settable(d, local)

@@ -57,7 +57,8 @@ func checkOnTimeout(v value) error {
 	return nil
 }
 
-// SearchMemory returns the memory budget of search in bytes, or 0 to derive it from the node's.
+// SearchMemory returns the memory budget of search in bytes, or 0 to derive it from the node's
+// memory.
 func (c *Config) SearchMemory() int64 { return searchMemory.of(c) }
 
 // SearchSettings holds the search-* directives that CONFIG SET can change.

@@ -17,7 +17,8 @@ func (n *Node) newCertificates() {
 		client:   certs.Reloader[*tls.Config]{Name: "outgoing connections", Load: certs.Files.LoadClient, Log: n.Logger},
 		expiries: certs.Reloader[[]certs.Expiry]{Load: certs.Files.Expiries},
 	}
-	// Load both now, to have something to fall back on if the first use finds a half-written file.
+	// Load the files now, to have something to fall back on if the first use finds a half-written
+	// file.
 	if n.usesTLS() {
 		_, _ = n.certificates.client.Get(n.Config.TLSFiles())
 		_, _ = n.CertificateExpiries()

@@ -55,8 +55,9 @@ func (n *Node) InterpreterBytes() int64 { return n.functions.interpreters.Bytes(
 
 var errFunctionsFull = errors.New("OOM the function libraries would exceed an eighth of maxmemory-clients; delete a library, or raise the limit")
 
-// AdmitFunctions returns an error if libraries of this total size may not replace the current
-// ones. They may always shrink, because they can come from a node with more memory.
+// AdmitFunctions returns an error if libraries of this total size may not replace the current ones.
+// A change that shrinks them is always allowed, because the current ones may have come from a node
+// with more memory.
 func (n *Node) AdmitFunctions(size int) error {
 	if size > n.Scripts.maxBytes() && size > n.Functions().Bytes() {
 		return errFunctionsFull

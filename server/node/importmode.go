@@ -72,7 +72,8 @@ func (m *ImportMode) update(change func()) {
 	}
 	if m.store != nil {
 		m.store.SuspendExpiry(m.active())
-		// A connection must not suspend eviction, or a load would fail all writes to a cache.
+		// Only the directive suspends eviction. If an import connection did, a bulk load would make
+		// all writes to a full cache fail.
 		m.store.SuspendEviction(m.configured)
 	}
 }

@@ -121,7 +121,7 @@ func (s *Scripts) add(compiled *script.Script, body []byte, keep bool) (*script.
 		for s.bytes+len(body) > s.maxBytes() && s.recent.Len() > 0 {
 			s.evict(s.recent.Back().Value.(*knownScript))
 		}
-		// EVAL must work in any case. The next new script evicts this one.
+		// EVAL must work even if the cache is full. The next new script then evicts this one.
 		if keep && s.bytes+len(body) > s.maxBytes() {
 			return nil, errScriptsFull
 		}

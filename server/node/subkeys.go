@@ -17,8 +17,8 @@ type subkeyChannels struct {
 	byEventKey bool // V  __subkeyspaceevent@<db>__:<event>|<key>  <fields>
 }
 
-// parseSubkeyChannels reads the value of notify-keyspace-events. The channels also need the class
-// of hashes.
+// parseSubkeyChannels reads the value of notify-keyspace-events. No channel is enabled unless the
+// event class for hashes is enabled too.
 func parseSubkeyChannels(letters string) subkeyChannels {
 	if engine.ParseEvents(letters)&engine.EventHash == 0 {
 		return subkeyChannels{}

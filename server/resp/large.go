@@ -27,7 +27,8 @@ func (r *Reader) rest() int64 {
 func (r *Reader) Announced() int64 { return int64(r.Buffered()) + r.rest() }
 
 // Peak returns the most memory that the Reader will hold until it has read the pending argument, or
-// during its next read if the length of that is not known yet. Call it when Next needs more bytes.
+// during its next read if that argument's length is not known yet. Call it when Next needs more
+// bytes.
 func (r *Reader) Peak() int64 {
 	used, rest := int64(r.Buffered()), r.rest()
 	tables := int64(len(r.spans)+min(r.missing, readChunk/len("$0\r\n\r\n"))) * tableBytes
@@ -55,7 +56,7 @@ func (r *Reader) Skip() bool {
 	return true
 }
 
-// skip consumes the available bytes of a skipped request. r.bulk counts those that remain of the
+// skip consumes the available bytes of a skipped request. r.bulk counts the remaining bytes of the
 // pending argument.
 func (r *Reader) skip() error {
 	defer func() { r.start, r.last = r.pos, r.pos }()

@@ -30,7 +30,7 @@ func (v Value) Code() string {
 	return code
 }
 
-// ReplyError is an error reply. After one, unlike other errors, the connection is still usable.
+// ReplyError is an error reply. Unlike after other errors, the connection is still usable.
 type ReplyError string
 
 func (e ReplyError) Error() string { return string(e) }

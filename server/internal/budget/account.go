@@ -38,7 +38,7 @@ const (
 	Unmetered Mode = iota
 	// Retryable is for a command that can be rolled back and run again.
 	Retryable
-	// Final is for a command that cannot. It may overdraw the pool by half.
+	// Final is for a command that cannot be run again. It may overdraw the pool by half.
 	Final
 )
 
@@ -96,7 +96,7 @@ func (a *Account) wakeLocked() {
 	a.granted = nil
 }
 
-// Pinned reports whether a Reserve has not been finished.
+// Pinned reports whether Reserve has been called without a subsequent Finish.
 func (a *Account) Pinned() bool { return a.pinned > 0 }
 
 // Finish ends the effect of Reserve. The memory is released by the next Hold.

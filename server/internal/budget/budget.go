@@ -84,7 +84,8 @@ func (b *Budget) Used() int64 {
 // Waiting returns the number of accounts that wait for memory.
 func (b *Budget) Waiting() int64 { return b.waiting.Load() }
 
-// Overdrawn reports whether memory that could not be refused has exceeded the pool.
+// Overdrawn reports whether the pool holds more than its size, because of allocations that could
+// not be rejected.
 func (b *Budget) Overdrawn() bool { return b.shared.Load() > b.Pool() }
 
 // Crowded reports whether the pool is too full for large reservations.
@@ -94,7 +95,7 @@ func (b *Budget) Crowded() bool {
 }
 
 // overdraft returns the size up to which the pool may be overdrawn even if the lane is full.
-// Waiting accounts need that margin for the starts of their requests.
+// Waiting accounts need that margin for the parts of their requests that have already been read.
 func (b *Budget) overdraft() int64 { return b.Pool() + b.Pool()/2 }
 
 // Excess returns the number of bytes that must be freed at once, by evicting clients.
@@ -121,7 +122,8 @@ func (b *Budget) Add(bytes int64) {
 	}
 }
 
-// fitsPool reports whether the pool has more bytes for a reservation that then totals total.
+// fitsPool reports whether the pool can supply the additional bytes (more) that raise a reservation
+// to total.
 func (b *Budget) fitsPool(more, total int64) bool {
 	size := b.Pool()
 	if total > size/largeShare {
@@ -171,8 +173,9 @@ func (b *Budget) admitWaiting() {
 	b.admitLocked()
 }
 
-// admitLocked ends the waits that can end, in order of arrival. Afterwards the lane is taken or the
-// queue is empty. A request that a lower limit has made too large is woken to fail.
+// admitLocked grants the waiting reservations that now fit, in order of arrival. Afterwards the
+// lane is taken or the queue is empty. A request that has become too large because the limit was
+// lowered is woken so that it fails.
 func (b *Budget) admitLocked() {
 	if len(b.queue) == 0 {
 		return

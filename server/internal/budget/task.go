@@ -27,8 +27,8 @@ type Task struct {
 // NewTask returns a Task that has no memory. It must be closed.
 func NewTask(b *Budget) *Task { return &Task{account: Account{b: b, mode: Retryable}} }
 
-// NewTask returns a Task for a request of a's connection. Instead of being closed, it must End, and
-// then Give its memory to a unless that is closed.
+// NewTask returns a Task for a request on the account's connection. Instead of Close, the caller
+// must call End, and then Give unless the account has been closed.
 func (a *Account) NewTask() *Task {
 	a.task = NewTask(a.b)
 	a.task.parent = a

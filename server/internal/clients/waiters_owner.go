@@ -98,7 +98,7 @@ func (b *Waiters) Return(w *Waiter) {
 }
 
 // Suspend records that the connection's owner is waiting for something other than its keys, and
-// will not run the request until then.
+// will not run the request until that wait ends.
 func (b *Waiters) Suspend(c *Client) { b.setSuspended(c.waiter, true) }
 
 // Unsuspend undoes Suspend.

@@ -23,7 +23,7 @@ const (
 	// A command excluded by SAMPLE or SLOTS costs a tenth of a recorded one.
 	excludedCost = 1
 	recordedCost = 10
-	// slowCommand is the command duration from which the cost of recording it is negligible.
+	// slowCommand is the command duration above which the cost of recording it is negligible.
 	slowCommand = 100 * time.Microsecond
 )
 

@@ -38,8 +38,8 @@ type frame struct {
 	wanted int32 // number of results, or all
 	tails  int32 // number of frames that tail calls have replaced
 	last   bool  // execute returns when this frame returns
-	// The VM's charge when the function started, for a Go function or a function called from Go.
-	// Charges made by its callees are excluded.
+	// charged is the VM's total charge when the function started, for a Go function or a function
+	// called from Go. Charges made by its callees are excluded.
 	charged int64
 }
 

@@ -85,8 +85,8 @@ func (p *Interpreters) Compile(code []byte, meter lua.Meter) (*Library, error) {
 	return l, nil
 }
 
-// Recompile returns the library of known with this code, or compiles the code. The code has been
-// compiled before, so no limits apply. After an error, the library has no functions.
+// Recompile returns the library in known that has this code, or else compiles the code. The code
+// has been compiled before, so no limits apply. After an error, the library has no functions.
 func (p *Interpreters) Recompile(code []byte, known *Set) (*Library, error) {
 	var header Library
 	if _, err := header.metadata(code); err == nil {

@@ -11,7 +11,8 @@ import (
 const (
 	// maxIdleStates is the maximum number of idle interpreters per library.
 	maxIdleStates = 8
-	// minStateSlack is the least that an interpreter may allocate between two measurements.
+	// minStateSlack is the minimum number of bytes that an interpreter may allocate between two
+	// measurements of its memory.
 	minStateSlack = 64 << 10
 )
 

@@ -157,7 +157,7 @@ func (s *Service) lockForWrite(ctx context.Context, store *engine.Store, t *engi
 			return err
 		}
 		lock()
-		wait := s.o.Host.WriteDelay(names) // under the lock, for which a failover waits after it pauses writes
+		wait := s.o.Host.WriteDelay(names) // after locking: failover pauses writes, then locks
 		if wait == nil {
 			return nil
 		}

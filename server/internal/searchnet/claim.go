@@ -9,7 +9,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 )
 
-// slotChanges records when the contents of each slot were last replaced at once. Ownership alone
+// slotChanges records when the contents of each slot were last replaced as a whole. Ownership alone
 // cannot show that, because a slot may leave and return while a cursor is open.
 type slotChanges struct {
 	mu    sync.Mutex
@@ -37,7 +37,8 @@ func (c *slotChanges) now() uint64 {
 	return c.clock
 }
 
-// since reports whether one of the slots has changed after the given reading of now.
+// since reports whether any of the slots has changed after the time then, which is a result of the
+// method now.
 func (c *slotChanges) since(then uint64, slots *slotmap.Set) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -134,7 +135,8 @@ func (s *Service) confirm(store *engine.Store, c *claim) error {
 			}
 		}
 		if len(lost) > 0 {
-			// The index can see a drop in the log before it is recorded. The drop holds these locks.
+			// The index can see a slot's drop in the log before SlotsChanged records it. The drop
+			// holds the slot's lock, so wait for that lock.
 			awaitWriters(store, lost)
 		}
 		c.noteMigrating(l.view)

@@ -73,7 +73,8 @@ func (s *Service) OpenCursor(c Caller, cur *Cursor) (id uint64, err error) {
 }
 
 // newCursorID returns a random ID that is exact in JavaScript and Lua. Some cluster clients route
-// FT.CURSOR as if the ID were a key, so its slot belongs to this node's shard if that has any.
+// FT.CURSOR as if the ID were a key, so the ID is chosen to hash to a slot of this node's shard, if
+// the shard has any.
 func (s *Service) newCursorID() uint64 {
 	local := &s.currentLayout().local
 	anywhere := isEmpty(local)
@@ -178,7 +179,7 @@ func (t *cursorTable) count(match func(*Cursor) bool) (n int) {
 	return n
 }
 
-// close closes the idle cursors. Their readers close the others.
+// close closes the idle cursors. A busy cursor is closed by its reader.
 func (t *cursorTable) close() {
 	t.mu.Lock()
 	t.closed = true

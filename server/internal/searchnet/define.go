@@ -190,8 +190,8 @@ func (s *Service) defineLocked(c Caller, ch *change) error {
 	return err
 }
 
-// defineAtHome applies a change on a cluster node, and distributes it. The node first learns what
-// the other primaries know, because it may have become the home only now.
+// defineAtHome applies a change on a cluster node, and distributes it. The node first reconciles
+// its catalog with the other primaries, because it may have only just become the home.
 func (s *Service) defineAtHome(ctx context.Context, ch *change) error {
 	if !s.isHome(ch.Name) {
 		return errNotServed
@@ -330,7 +330,8 @@ func (s *Service) modifiedIndex(catalog *index.Manager, ch *change, old Definiti
 		next.Deleted = true
 		entries := []index.Entry{next}
 		for _, alias := range aliasesOf(catalog.Entries(), ch.DB, ch.Name) {
-			// The smallest possible step, so that a concurrent update on the alias's home wins.
+			// Raise the version by the smallest possible step, so that a concurrent update on the
+			// alias's home wins.
 			version := index.Version{Counter: alias.Version.Counter + 1, Node: next.Version.Node}
 			entries = append(entries, index.Entry{DB: ch.DB, Name: alias.Name, Version: version, Deleted: true})
 		}
@@ -350,8 +351,8 @@ func aliasesOf(entries []index.Entry, db int, name string) (aliases []index.Entr
 	return aliases
 }
 
-// nextVersion returns a version after old, whatever the clock shows. The clock orders changes whose
-// homes could not reach each other.
+// nextVersion returns a version after old, even if the clock is behind. The clock orders changes
+// whose homes could not reach each other.
 func (s *Service) nextVersion(old index.Version) index.Version {
 	return index.Version{Counter: max(old.Counter+1, uint64(time.Now().UnixMicro())), Node: string(s.view().Self().ID)}
 }

@@ -44,7 +44,7 @@ func (s *Service) Info(ctx context.Context, c Caller, name string) (info Info, e
 	return info, nil
 }
 
-// addInfo adds all statistics of a node but Docs to those of n others.
+// addInfo adds one node's statistics, except Docs, to sum, which already covers n other nodes.
 func addInfo(sum, node *index.Info, n int) {
 	sum.MaxDoc += node.MaxDoc
 	sum.Terms += node.Terms

@@ -18,7 +18,7 @@ import (
 	"github.com/cairndb/cairn/server/internal/budget"
 )
 
-// A link carries one request and then its response at a time, each in one frame:
+// A link carries one request at a time, followed by its response. Each is one frame:
 //
 //	length(4, big-endian) gob
 //
@@ -36,7 +36,7 @@ const (
 type link struct {
 	conn net.Conn
 	r    *bufio.Reader
-	body []byte // the latest frame, which dec reads through in
+	body []byte // the latest frame; dec reads it through the field in
 	in   bytes.Reader
 	out  bytes.Buffer
 	enc  *gob.Encoder
@@ -54,8 +54,8 @@ func newLink(conn net.Conn) *link {
 
 func (l *link) close() { _ = l.conn.Close() }
 
-// onClose calls fn if the other node closes the link. stop must precede the next receive, and may
-// wait for the next frame.
+// onClose calls fn if the other node closes the link. The caller must call stop before the next
+// receive; stop may block until the next frame arrives.
 func (l *link) onClose(fn func()) (stop func()) {
 	done := make(chan struct{})
 	timer := time.AfterFunc(watchInterval, func() {

@@ -11,21 +11,23 @@ import (
 	"github.com/cairndb/cairn/server/internal/budget"
 )
 
-// While a query reads this shard, Limits.MaxBytes bounds its memory. Before it gives up its place
-// among the running queries, it charges its result to the budget.Task of its context. If that
-// fails, the result is dropped, and the query runs again once the memory is reserved.
+// While a query reads this shard, Limits.MaxBytes bounds its memory. Before it stops counting as a
+// running query, it charges its result to the budget.Task of its context. If that fails, the result
+// is dropped, and the query runs again once the memory is reserved.
 //
 // A coordinator's Task belongs to the client budget, and keeps its memory while it waits for other
 // nodes. Requests from other nodes therefore use another budget, Service.outgoing, whose holders
 // never wait for a coordinator's memory.
 
 const (
-	// ampleResultBytes is the size of a result beyond which only search-memory raises the limit.
+	// ampleResultBytes caps the limit on a result that is derived from the client budget. Only
+	// search-memory can raise the limit further.
 	ampleResultBytes = 64 << 20
-	// resultShare is the divisor of the client budget for one result. A request may use three times
-	// as much, which leaves enough for the reply and the growth of its buffer.
+	// resultShare limits one result to 1/resultShare of the client budget. A request may use three
+	// times as much, which leaves enough for the reply and the growth of its buffer.
 	resultShare = 4
-	// ownShare is the divisor of Service.buffers for the rows that each aggregation may hold anyway.
+	// ownShare lets each aggregation hold rows of up to 1/ownShare of Service.buffers without a
+	// reservation; see aggregate.Env.OwnBytes.
 	ownShare = 16
 	// rowCopies is the number of copies of a row in a sort that spills.
 	rowCopies = 8
@@ -35,7 +37,8 @@ const (
 	frameCopies = 2
 )
 
-// MaxReplyBytes returns the limit for the rows of one reply, and for each of them.
+// MaxReplyBytes returns the size limit for all rows of one reply, which also applies to a single
+// row.
 func (s *Service) MaxReplyBytes() int {
 	return int(min(s.o.ClientMemory.Limit()/resultShare, ampleResultBytes))
 }
@@ -92,7 +95,7 @@ func (r *response) bytes() (n int) {
 func (r *response) keep(ctx context.Context) error { return budget.TaskOf(ctx).Keep(r.bytes()) }
 
 // receiveResult is receive for a response that is charged to the request. It never waits for
-// memory, because the other node keeps its own until the frame is sent.
+// memory, because the other node keeps its own memory until the frame is sent.
 func (l *link) receiveResult(ctx context.Context, res *response) error {
 	size, err := l.receiveHeader()
 	if err != nil {
@@ -110,8 +113,8 @@ func (l *link) receiveResult(ctx context.Context, res *response) error {
 	return res.keep(ctx)
 }
 
-// repeatable is step for work that can run again. If other queries have the memory that it needs,
-// it waits for them and then runs alone.
+// repeatable is like step, but for work that can run again. If other queries hold the memory that
+// the work needs, it waits for them and then runs the work alone.
 func (j *shardJob) repeatable(ctx context.Context, reads bool, work func() (engine.Offset, error)) error {
 	err := j.step(ctx, reads, work)
 	if j.t != nil || !errors.Is(err, plan.ErrContended) {

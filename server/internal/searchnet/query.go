@@ -34,11 +34,13 @@ func (s *Service) resolve(db int, name string) (Definition, error) {
 	return Definition{e, sc}, nil
 }
 
-// lookupTimeout limits how long a node asks a home about a name that it does not know.
+// lookupTimeout limits how long a node waits for the home of an unknown name to resolve it; see
+// define.
 const lookupTimeout = time.Second
 
 // Lookup returns the index that a name or alias refers to, if the caller may read its keys. A
-// cluster node that does not know the name asks its home, because it may have missed the definition.
+// cluster node that does not know the name asks the name's home (see define), because it may have
+// missed the definition.
 func (s *Service) Lookup(ctx context.Context, c Caller, name string) (Definition, error) {
 	def, err := s.find(ctx, c, name)
 	if err == nil && !c.Permit(def.Schema.Prefixes, false) {

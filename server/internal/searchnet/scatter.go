@@ -21,7 +21,7 @@ const (
 	minRetryDelay = time.Millisecond
 	maxRetryDelay = 50 * time.Millisecond
 	// unavailableTimeout is how long a request tries to reach a slot, if its own timeout is longer.
-	// partialTimeout replaces it with search-partial-results.
+	// partialTimeout applies instead if search-partial-results is set.
 	unavailableTimeout = 5 * time.Second
 	partialTimeout     = 500 * time.Millisecond
 )
@@ -78,7 +78,7 @@ type scatterRun struct {
 }
 
 // scatter runs a request on all slots of an index. It returns search.ErrVersion if a shard has
-// another definition, after it has made the nodes reconcile their catalogs.
+// another definition, but first makes the nodes reconcile their catalogs.
 func (s *Service) scatter(ctx context.Context, c Caller, def Definition, r *request) (*gathered, error) {
 	if s.o.Cluster == nil || c.Txn != nil {
 		return s.readLocally(ctx, c, def, r)
@@ -106,7 +106,8 @@ func (s *Service) readLocally(ctx context.Context, c Caller, def Definition, r *
 	return &gathered{parts: []*response{res}}, nil
 }
 
-// complete asks for the missing slots, by the latest view, until none is left.
+// complete requests the missing slots from their owners in the latest view, until no slot is
+// missing.
 func (r *scatterRun) complete(ctx context.Context, replicas bool) error {
 	partial := r.s.o.Config.Search().PartialResults && r.request.Op != opDeleteKeys
 	timeout := unavailableTimeout

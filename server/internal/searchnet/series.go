@@ -73,8 +73,8 @@ func (s *Service) Series(ctx context.Context, c Caller, r *search.SeriesRequest,
 // backfill. A transaction can do neither, and a replica cannot create it, so they scan the keys.
 func (j *shardJob) series(ctx context.Context) (*response, error) {
 	res := &response{}
-	// Such a store has no series, and a read must not raise its format. A transaction may have
-	// written the first one, because only its commit raises the format.
+	// A store in an earlier format has no series, and a read must not raise its format. However, a
+	// transaction may have written the first series, because only its commit raises the format.
 	early, wrote := j.a.store.Format() < catalogFormat, false
 	if early && j.t != nil {
 		j.t.ChangedKeys(func(engine.Key) { wrote = true })
@@ -125,7 +125,8 @@ func (j *shardJob) seriesOptions() search.SeriesOptions {
 	}
 }
 
-// createLabelIndex reports whether it has succeeded. Queries must also work while writes fail.
+// createLabelIndex creates the index of labels and reports whether it succeeded. A failure is only
+// logged, because queries must also work while writes fail.
 func (s *Service) createLabelIndex(ctx context.Context, db int) bool {
 	err := s.merge(ctx, []index.Entry{search.LabelEntry(db)})
 	if err != nil {
@@ -134,7 +135,8 @@ func (s *Service) createLabelIndex(ctx context.Context, db int) bool {
 	return err == nil
 }
 
-// createLabelIndexLater creates the index that a transaction has missed, once that has ended.
+// createLabelIndexLater creates the index of labels that a transaction found missing, once that
+// transaction has ended.
 func (s *Service) createLabelIndexLater(db int) {
 	if !s.creatingLabels.CompareAndSwap(false, true) {
 		return

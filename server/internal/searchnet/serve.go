@@ -18,7 +18,7 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 )
 
-// sendTimeout limits how long a node that does not read a response can keep its memory.
+// sendTimeout limits how long a response stays in memory if the other node does not read it.
 const sendTimeout = time.Minute
 
 // serveConn answers the requests of another node until the link ends.
@@ -133,7 +133,7 @@ func (s *Service) handle(ctx context.Context, r *request) (res *response, err er
 	default:
 		res, err = s.read(ctx, nil, r)
 	}
-	// Another node, or this one after a moment, can take over from a node that is changing its role.
+	// This node is changing its role. Another node can answer instead, or this one can shortly.
 	if s.o.Cluster != nil && (errors.Is(err, errLoading) || errors.Is(err, engine.ErrReplica)) {
 		err = errNotServed
 	}

@@ -82,7 +82,8 @@ type Service struct {
 
 	current atomic.Pointer[attachment] // nil while the store is being replaced
 	running chan struct{}              // semaphore for the queries of this shard
-	// draining is held by the one query that collects all places in running; see exclusive.
+	// draining is held by the one query that is acquiring the entire semaphore running; see
+	// exclusive.
 	draining chan struct{}
 	wideTurn chan struct{} // see documentSource
 	// outgoing bounds the results that have not been sent to other nodes yet.

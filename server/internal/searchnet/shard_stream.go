@@ -29,14 +29,15 @@ type shardStream struct {
 	closing   sync.Once
 }
 
-// documentSource notes when the pipeline has read all documents. From then on the rest of its rows
-// does not depend on the slots.
+// documentSource notes when the pipeline has read all documents. From then on, its remaining rows
+// do not depend on the slots.
 type documentSource struct {
 	*search.Rows
 	done bool
 
-	// A pipeline holds several copies of a row, so only one at a time continues after a row of more
-	// than wideBytes. turn is nil in a transaction, which the holder may be waiting for.
+	// A pipeline holds several copies of a row, so after reading a row of more than wideBytes it
+	// must acquire turn, which only one pipeline holds at a time. turn is nil in a transaction,
+	// because the holder of turn may be waiting for that transaction.
 	turn      chan struct{}
 	wideBytes int
 	hasTurn   bool
@@ -187,7 +188,8 @@ func (st *shardStream) read(ctx context.Context, res *response) error {
 	}
 }
 
-// close leaves the work to Detach once that has started, so that it precedes closing the indexes.
+// close closes the stream. If Detach has started, it leaves that to Detach, which closes the
+// streams before the indexes.
 func (st *shardStream) close() {
 	a := st.a
 	if !a.retain() {

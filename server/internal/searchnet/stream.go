@@ -152,7 +152,8 @@ func (st *Stream) Total() int64 { return st.rows.Total() }
 // Warnings returns the reasons why the result may be incomplete.
 func (st *Stream) Warnings() []string { return st.warnings }
 
-// reserve reports whether the rows that exceed an ordinary batch fit into the shared budget.
+// reserve reserves shared memory for the received rows beyond one ordinary batch, and reports
+// whether they fit.
 func (st *Stream) reserve() bool {
 	excess := st.received - batchBytes
 	if excess > 0 && st.s.buffers.Reserve(excess) {
@@ -184,7 +185,7 @@ type partSource struct {
 
 	size    int          // of the latest batch
 	memory  *budget.Task // of the latest request that has read a batch
-	charged int          // to memory
+	charged int          // bytes charged to memory
 }
 
 // reserve waits until the current request has the memory for a batch like the latest one.

@@ -68,7 +68,8 @@ func (p *Peak) Raise(v uint64) {
 	}
 }
 
-// residentSetSize returns the RSS reported by Linux, or otherwise if that is unavailable.
+// residentSetSize returns the RSS reported by Linux. If that is unavailable, it returns its
+// argument.
 func residentSetSize(otherwise uint64) uint64 {
 	b, err := os.ReadFile("/proc/self/statm")
 	if err != nil {

@@ -103,7 +103,8 @@ func probe(from, stride int, locate locator) func(*engine.Txn, engine.Key, *engi
 
 func namedIndex(_ *array.Meta, args [][]byte, i int) (uint64, bool) { return indexOf(args[i]), true }
 
-// deletedIndex excludes the last element, whose deletion searches for its predecessor.
+// deletedIndex is the locator for deletions. It rejects the last element, because deleting that
+// element requires a search for its predecessor.
 func deletedIndex(m *array.Meta, args [][]byte, i int) (uint64, bool) {
 	index := indexOf(args[i])
 	return index, index+1 != m.Len()

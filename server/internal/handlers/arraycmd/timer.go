@@ -32,7 +32,7 @@ var (
 	errGlobSize  = errors.New("the glob pattern is too long for an element of this size")
 )
 
-// matchTimer measures the time of matching, which excludes that of reading the elements.
+// matchTimer measures the time spent matching, excluding the time spent reading the elements.
 type matchTimer struct {
 	running bool
 	left    time.Duration // as of since

@@ -35,7 +35,8 @@ var sharedDirectives = []string{
 }
 
 // GroupInfo reports the state of the Raft group for CLUSTER INFO and INFO cluster. It omits a group
-// that the electors have not chosen yet: that has voters and a leader, but tolerates no failure.
+// that the electors have not chosen yet, because such a group has voters and a leader but tolerates
+// no failure.
 func GroupInfo(n *node.Node, field func(name string, value any)) {
 	s, lease, ok := n.Cluster.GroupStatus()
 	if !ok || s.Cluster == "" {

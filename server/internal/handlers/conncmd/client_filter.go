@@ -126,8 +126,9 @@ func (f *clientFilter) addCondition(c *command.Ctx, name string, value []byte) b
 	return true
 }
 
-// clientCondition returns the predicate of a filter, without the negation of a NOT- prefix, or the
-// problem with its value. It returns neither for an unknown filter.
+// clientCondition returns the predicate of a filter, or an error text if the filter's value is
+// invalid. It does not negate the predicate for a NOT- prefix. For an unknown filter it returns
+// neither.
 func clientCondition(c *command.Ctx, name string, arg []byte) (meets clientPredicate, problem string) {
 	value, now := string(arg), time.Now()
 	switch name {
@@ -204,7 +205,7 @@ func filterDB(arg []byte, name string, databases int) (db int, problem string) {
 	return int(n), ""
 }
 
-// unknownLetters returns the problem with a filter's value if it has letters other than known.
+// unknownLetters returns an error text if a filter's value has letters that are not in known.
 func unknownLetters(name string, arg []byte, known string) (problem string) {
 	if len(bytes.Trim(arg, known)) == 0 {
 		return ""

@@ -50,7 +50,7 @@ func open(c *command.Ctx) (*countmin.Sketch, bool) {
 }
 
 // absent reports whether the key does not exist, or else replies with an error. As in Redis, that
-// error is the same for all types, and precedes those about the other arguments.
+// error is the same for all types, and takes precedence over errors in the other arguments.
 func absent(c *command.Ctx) bool {
 	_, found, err := c.Txn.Get(c.Key(1))
 	if found {
@@ -62,8 +62,9 @@ func absent(c *command.Ctx) bool {
 	return err == nil
 }
 
-// moveToWorker makes a request run again off the event loop if the sketch's depth makes it slow.
-// In EXEC or a script a request cannot move, so the rows of the callers are always costly.
+// moveToWorker makes a request run again off the event loop if the sketch's depth makes it slow. In
+// EXEC or a script a request cannot move, so Command.Costly is always true for the commands that
+// call this function.
 func moveToWorker(c *command.Ctx, s *countmin.Sketch, items [][]byte) bool {
 	if c.TimeLimit == nil || c.Nested() || s.Work(items) <= command.MaxWeight {
 		return false

@@ -278,8 +278,8 @@ func bloomLoadChunk(c *command.Ctx) {
 // onBloomItems completes the row of a command that accesses the pages of its items.
 func onBloomItems(items itemsOf, row *command.Command) *command.Command {
 	adding := row.Flags&command.Write != 0
-	// Every layer has a page, so this flag makes a small filter with many layers count toward the
-	// weight of a transaction.
+	// An item accesses one page in every layer, so this flag makes a small filter with many layers
+	// count toward the weight of a transaction.
 	row.Flags |= command.CopiesElements
 	row.Long = func(args [][]byte, rec engine.Record) bool {
 		return bloom.WorkOf(&rec, len(items(args)), adding) > fewBits

@@ -50,7 +50,7 @@ func afterToken(args [][]byte) [][]byte {
 	return args[2+i+1:]
 }
 
-// manyItems returns Command.Costly for a row, which is nil if its requests have one item.
+// manyItems returns Command.Costly for a row, or nil if the command takes only one item.
 func manyItems(items itemsOf, row *command.Command) func(args [][]byte) bool {
 	if row.Arity > 0 {
 		return nil
@@ -95,7 +95,7 @@ func save(c *command.Ctx, f interface{ Save() error }) error {
 	return err
 }
 
-// replySaved completes a write whose reply is OK, and whose result so far is err.
+// replySaved completes a write whose reply is OK. err is the write's error so far, if any.
 func replySaved(c *command.Ctx, f interface{ Save() error }, err error, texts []errorText) {
 	if err != nil {
 		fail(c, err, texts)

@@ -31,7 +31,8 @@ func arrinsert(r *request) error {
 	})
 }
 
-// insert inserts the values args[first:] into each array, at the position for its length.
+// insert inserts the values args[first:] into each array, at the index that position returns for
+// the array's length.
 func insert(r *request, first int, position func(length int) int64) error {
 	p, err := r.openPath(2)
 	if err != nil {
@@ -142,7 +143,8 @@ func arrpop(r *request) error {
 
 // poppedText returns the text of an element that is about to be removed, and adds its length to
 // total. The reply to a write must wait for its commit, so it cannot be streamed. The text is
-// therefore limited like a string, and that of a sole match is written directly to the reply.
+// therefore limited like a string, and if there is only one match, its text is written directly to
+// the reply.
 func (r *request) poppedText(p jsonpath.Path, element json.Value, total *int64) (json.Value, error) {
 	var compact json.Format
 	size := compact.Size(element, 0, min(r.maxReply, r.MaxString())-*total)

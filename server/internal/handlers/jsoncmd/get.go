@@ -179,8 +179,8 @@ func (r *request) nullUnless(err error) error {
 	return err
 }
 
-// getSeveral replies with an object that has a member for each distinct path. One JSONPath among
-// them makes all members arrays.
+// getSeveral replies with an object that has a member for each distinct path. If any of the paths
+// is a JSONPath, all members are arrays.
 func getSeveral(r *request, f *json.Format, paths [][]byte) error {
 	seen := make(map[string]bool, len(paths))
 	paths = slices.DeleteFunc(paths, func(text []byte) bool {
@@ -266,8 +266,8 @@ func mget(r *request) error {
 	return nil
 }
 
-// pin reads a sub-key of the key args[i], because a transaction that has released its locks can
-// read only the values of which it has done so.
+// pin reads one sub-key of the key args[i]. After a transaction has released its locks, it can read
+// only those values from which it has already read a sub-key.
 func (r *request) pin(i int) error {
 	k := r.Key(i)
 	rec, _ := r.Txn.Large(k)

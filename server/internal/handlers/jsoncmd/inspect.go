@@ -6,13 +6,15 @@ import (
 	"github.com/cairndb/cairn/server/command"
 )
 
-// query describes a read that replies with one element for each match. Where an error is nil, the
-// reply is null. Redis's choices differ from command to command.
+// query describes a read that replies with one element for each match. If the error field for a
+// case is nil, the reply is null. Redis's choice between an error and null differs from command to
+// command.
 type query struct {
 	kind json.Kind // the kind that reply accepts; Invalid for any
 	// noKey is the error of a JSONPath for a missing key. A legacy path replies with null.
 	noKey error
-	// noMatch and otherKind are the errors of a legacy path. Without otherKind it is WRONGTYPE.
+	// noMatch and otherKind are the errors of a legacy path. If otherKind is nil, the error is
+	// WRONGTYPE.
 	noMatch, otherKind error
 	// streams is set if the reply for one match can be large.
 	streams bool

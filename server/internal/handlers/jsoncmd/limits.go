@@ -15,9 +15,10 @@ import (
 // document's shape: "$..*..*" is expensive in a small one, and "$.a" may be most of a large one. A
 // request on the event loop therefore starts with small limits. If it reaches one, it is rolled
 // back and runs again on a worker, where the limits grow with the size of its documents and
-// reaching one is an error. Inside EXEC or a script a request cannot move, and has the latter, so
-// Command.Costly sends the entire transaction or script to a worker if the request may need them.
-// There, any request for a large document also counts as Long.
+// reaching one is an error. Inside EXEC or a script, a request cannot move and always has the
+// worker's limits, so Command.Costly sends the entire transaction or script to a worker if the
+// request may need those limits. In EXEC or a script, any request for a large document also counts
+// as Long.
 
 const (
 	loopSteps = 100_000
@@ -62,7 +63,8 @@ func (r *request) resetLimits() {
 	}
 }
 
-// use makes d the current document, and raises the limits by its share.
+// use makes d the current document, and raises the limits in proportion to its size unless the
+// request can still move to a worker.
 func (r *request) use(d *document.Document) {
 	r.doc = d
 	if !r.canMove() {
@@ -147,8 +149,8 @@ func msetLong(args [][]byte, _ engine.Record) bool {
 
 func strappendLong(args [][]byte, _ engine.Record) bool { return len(args) > 3 && !isStatic(args[2]) }
 
-// withCostly completes the rows that have no Costly: a request is costly if its path can have
-// several matches. The path is args[2], unless Long checks it.
+// withCostly sets Costly on the rows that lack it: a request is costly if its path can have several
+// matches. The row's Long function decides this; without one, the path is args[2].
 func withCostly(rows []*command.Command) []*command.Command {
 	for _, row := range rows {
 		if row.Costly != nil || row.Sub != nil {
@@ -163,7 +165,8 @@ func withCostly(rows []*command.Command) []*command.Command {
 	return rows
 }
 
-// getCostly includes the formatting options, whose text is repeated for each value.
+// getCostly is Costly for JSON.GET. Formatting options also make a request costly, because their
+// text is repeated for each value.
 func getCostly(args [][]byte) bool {
 	return slices.ContainsFunc(args[2:], func(arg []byte) bool {
 		is := func(option string) bool { return bytes.EqualFold(arg, []byte(option)) }

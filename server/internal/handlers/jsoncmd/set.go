@@ -54,7 +54,7 @@ func merge(r *request) error {
 	return r.replyApplied(assignment{merge: true}.run(r, 1))
 }
 
-// mset applies its assignments in order. If one does not apply, none does.
+// mset applies its assignments in order. If one of them cannot be applied, none takes effect.
 func mset(r *request) error {
 	if len(r.Args)%3 != 1 {
 		return r.arityError()

@@ -46,8 +46,8 @@ func dump(c *command.Ctx) {
 	}
 }
 
-// streamsPayload reports whether a value is worth reading twice to avoid buffering its payload. The
-// payloads of the other values are not produced by a single iteration.
+// streamsPayload reports whether a value is worth reading twice to avoid buffering its payload.
+// Only types whose payload is produced by a single iteration qualify.
 func streamsPayload(c *command.Ctx, rec *engine.Record) bool {
 	const share = 8
 	switch rec.Type {

@@ -150,7 +150,7 @@ type batch struct {
 	keys    []batchKey
 	bytes   int
 	written bool // at least partially
-	resent  bool // a rejected key may exist from the first attempt
+	resent  bool // the first attempt may have stored a key that is now rejected
 }
 
 type batchKey struct {
@@ -293,7 +293,7 @@ func (s *migrator) add(b *batch, k engine.Key) (wait func() error, err error) {
 		if other := s.shared.InFlight.Add(b.sent, k.Name); other != nil {
 			return func() error { return s.await(other) }, nil
 		}
-		// Check only now that no other MIGRATE can leave a stale copy of the key.
+		// Check this only now, when no other MIGRATE can leave a stale copy of the key.
 		if late := s.shared.StaleCopies.Drained(k.Name, s.addr); late != nil {
 			return func() error { return s.awaitLate(late) }, nil
 		}

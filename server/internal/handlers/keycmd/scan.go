@@ -16,7 +16,7 @@ import (
 // scanAll is the count that makes a scan return everything.
 const scanAll = math.MaxInt32
 
-// A scan reads ahead in each of the store's files, further the longer it runs.
+// A scan reads ahead in each of the store's files. The longer it runs, the more it reads ahead.
 const (
 	maxScanMemory    = 12 << 20
 	scanMemoryPerKey = 4 << 10

@@ -112,7 +112,7 @@ const (
 	// largeKeyBytes is the size from which USAGE lists a key instead of adding it to a sum, so that
 	// the client need not extrapolate from it.
 	largeKeyBytes = 16 << 10
-	// maxPrefixBytes limits how much a prefix may add to the requested one.
+	// maxPrefixBytes limits how many bytes a group's prefix may add to the requested prefix.
 	maxPrefixBytes = 256
 	maxExamples    = 5
 )

@@ -190,7 +190,8 @@ func (a *arguments) refusedOption() bool {
 	return false
 }
 
-// timeout consumes milliseconds, of which 0 means no limit, and returns them for Query.Timeout.
+// timeout consumes a duration in milliseconds, where 0 means no limit, and returns it as a value
+// for Query.Timeout.
 func (a *arguments) timeout() time.Duration {
 	if ms := a.integer("TIMEOUT", 0, math.MaxInt); ms > 0 {
 		return time.Duration(min(ms, math.MaxInt32)) * time.Millisecond

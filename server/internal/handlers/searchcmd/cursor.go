@@ -13,8 +13,8 @@ import (
 
 const defaultCursorCount = 1000
 
-// readBatch is read for a cursor. It also reserves the reply, because a cursor that outlived a
-// failed reply would skip its rows.
+// readBatch is like read, but for a cursor. It also reserves memory for the reply, because if the
+// reply failed, the cursor would skip that reply's rows.
 func (g *aggregation) readBatch(ctx context.Context, out *resp.Writer, count int) (*batch, error) {
 	b, err := g.read(ctx, out, count)
 	if err == nil && !out.Ensure(len(b.rows.Buf)+framingBytes) {

@@ -57,7 +57,7 @@ func parseHybrid(c *command.Ctx, a *arguments) *hybridRequest {
 			a.failUnknown()
 		}
 	}
-	r.query.Options.Dialect = max(r.query.Options.Dialect, 2) // the first with vector queries
+	r.query.Options.Dialect = max(r.query.Options.Dialect, 2) // vector queries need dialect 2
 	r.spec = clauses.spec(&r.query)
 	return r
 }
@@ -71,8 +71,8 @@ func (a *arguments) yield(name *string) bool {
 	return true
 }
 
-// block consumes a count, and has option consume that many arguments. option reports whether it
-// knows the next argument.
+// block consumes a count, and calls option until that many arguments are consumed. option reports
+// whether it recognizes the next argument.
 func (a *arguments) block(name string, option func(*arguments) bool) {
 	n := len(a.list(name))
 	if a.err != nil {

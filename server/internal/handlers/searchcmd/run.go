@@ -32,8 +32,9 @@ type call struct {
 	out     *resp.Writer
 }
 
-// run has work write the reply. An error replaces the reply, and missing replaces index.ErrNoIndex.
-// The user must be able to read all keys of each index that work uses.
+// run calls work to write the reply. If work fails, its error replaces the reply; the error missing
+// is sent in place of index.ErrNoIndex. The user must be able to read all keys of each index that
+// work uses.
 func run(c *command.Ctx, missing error, work func(context.Context, *call) error) {
 	k, permit := &call{service: c.Node.Search}, c.PrefixFilter()
 	c.RunSearch(func(ctx context.Context, caller searchnet.Caller, out *resp.Writer) error {

@@ -98,7 +98,8 @@ func (r *labelRequest) writeRanges(w *resp.Writer, found []search.SeriesRows) {
 	}
 }
 
-// beginGroup is beginEntry for a group. RESP2 has no metadata, and reports it as labels.
+// beginGroup is beginEntry for a group. RESP2 replies have no metadata, so the reducer and the
+// sources are reported as labels.
 func (r *labelRequest) beginGroup(w *resp.Writer, s *search.SeriesRows) {
 	reducer := strings.ToLower(r.Reducer.String())
 	var labels series.Labels
@@ -122,8 +123,8 @@ func beginEntries(w *resp.Writer, n int) {
 	}
 }
 
-// beginEntry writes the name and the labels of a series. That many calls of writeMetadata must
-// follow, and then the samples.
+// beginEntry writes the name and the labels of a series. The caller must then call writeMetadata as
+// many times as metadata specifies, and write the samples.
 func (r *labelRequest) beginEntry(w *resp.Writer, name string, labels series.Labels, metadata int) {
 	if w.Proto3 {
 		w.BulkString(name)

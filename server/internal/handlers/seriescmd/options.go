@@ -20,7 +20,7 @@ func (w *words) next() (p []byte) {
 	return p
 }
 
-// keyword is next in lower case.
+// keyword is like next, but returns the word in lower case.
 func (w *words) keyword() string {
 	const maxKeyword = 32
 	p := w.next()

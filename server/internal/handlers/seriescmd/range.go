@@ -163,7 +163,7 @@ func query(reverse bool) func(*command.Ctx) {
 	}
 }
 
-// onePassBytes is the size of a reply from which its rows are counted first, and then streamed.
+// onePassBytes is the reply size at which the rows are counted first and then streamed.
 const onePassBytes = 256 << 10
 
 func replyRange(c *command.Ctx, s *series.Series, q *series.Query) {

@@ -203,7 +203,8 @@ func incrementLong(args [][]byte, rec engine.Record) bool {
 	return err == nil && series.AddIsLong(rec, at)
 }
 
-// maddLong does not know which samples belong to the record, so it assumes a late one.
+// maddLong is Long for TS.MADD. It does not know which samples belong to the record's series, so it
+// assumes an out-of-order sample.
 func maddLong(_ [][]byte, rec engine.Record) bool { return series.AddIsLong(rec, 0) }
 
 func del(c *command.Ctx) {

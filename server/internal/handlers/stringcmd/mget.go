@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// openedBytes is the approximate size of an opened.
+	// openedBytes is the approximate size of an opened struct.
 	openedBytes = 192
 	// maxStreamedValues limits the chunked values of a streamed MGET, because a detached
 	// transaction finds each of them by linear search.
@@ -54,8 +54,8 @@ func mget(c *command.Ctx) {
 }
 
 // mgetRest writes the values from args[from] on, the first of which is chunked. It reads all
-// records first, because a streamed reply cannot. It returns false if the request belongs on a
-// worker.
+// records first, because records cannot be read once the reply is being streamed. It returns false
+// if the request belongs on a worker.
 func mgetRest(c *command.Ctx, from int, first opened) bool {
 	if c.Txn.Charge((len(c.Args)-from)*openedBytes) != nil {
 		return true

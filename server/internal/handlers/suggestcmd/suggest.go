@@ -61,7 +61,7 @@ var rows = []*command.Command{
 	},
 }
 
-// oneStringLong is true if the entries are large on average, which their payloads can cause.
+// oneStringLong is true if the entries are large on average, for example because of their payloads.
 func oneStringLong(_ [][]byte, rec engine.Record) bool { return collection.ElementsLong(0, 1, rec) }
 
 func fail(c *command.Ctx, err error) {

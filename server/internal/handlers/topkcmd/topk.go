@@ -13,7 +13,7 @@ import (
 
 const (
 	maxIncrement = 100_000
-	// errIncrement has the run of spaces that Redis's text has.
+	// errIncrement contains consecutive spaces, as Redis's text does.
 	errIncrement = "TopK: increment must be an integer greater or equal to 0" +
 		"                            and smaller or equal to 100,000"
 	// maxListedOnLoop is the largest k that the event loop lists. Each item takes a seek.
@@ -49,8 +49,9 @@ func open(c *command.Ctx) (*topk.Sketch, bool) {
 	return s, err == nil
 }
 
-// moveToWorker makes a slow request run again off the event loop, and reports whether it will.
-// In EXEC or a script a request cannot move, so the rows of the callers are always costly.
+// moveToWorker makes a slow request run again off the event loop, and reports whether it will. In
+// EXEC or a script a request cannot move, so Command.Costly is always true for the commands that
+// call this function.
 func moveToWorker(c *command.Ctx, slow bool) bool {
 	if !slow || c.TimeLimit == nil || c.Nested() {
 		return false
@@ -71,7 +72,8 @@ func reserve(c *command.Ctx) {
 		c.WrongArity()
 		return
 	}
-	// As in Redis, this error is the same for all types, and precedes those about the parameters.
+	// As in Redis, this error is the same for all types, and takes precedence over errors in the
+	// parameters.
 	if _, found, err := c.Txn.Get(c.Key(1)); err != nil {
 		fail(c, err)
 		return

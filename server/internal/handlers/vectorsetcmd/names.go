@@ -13,7 +13,7 @@ import (
 // sampleWeight is the work of returning a random element, in the unit of command.MaxWeight.
 const sampleWeight = command.MaxWeight / collection.FewElements
 
-// replyNames replies with an array of the names that each yields.
+// replyNames replies with an array of the names that the iterator each yields.
 func replyNames(c *command.Ctx, each func(yield func(name []byte) bool) error) {
 	begin, n, size := len(c.Out.Buf), 0, collection.RandomSize(0)
 	err := each(func(name []byte) bool {
@@ -72,8 +72,9 @@ func randomElements(c *command.Ctx) {
 	}
 }
 
-// parseBound returns the position in the order of names that a bound of VRANGE denotes. A name
-// after the bracket precedes that position if the bracket is after. It is nil for - and +.
+// parseBound converts a bound of VRANGE to a position in the order of names, or to nil for - and +.
+// If the bound's bracket equals the parameter after, the position is just past the bound's name;
+// otherwise it is the name itself.
 func parseBound(bound []byte, after byte) (position []byte, ok bool) {
 	switch {
 	case string(bound) == "-" || string(bound) == "+":

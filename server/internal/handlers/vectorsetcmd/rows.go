@@ -117,7 +117,8 @@ var rows = []*command.Command{
 	},
 }
 
-// oneElementLong is true if the elements are large on average, which their attributes can cause.
+// oneElementLong is true if the elements are large on average, for example because of their
+// attributes.
 func oneElementLong(_ [][]byte, rec engine.Record) bool { return collection.ElementsLong(0, 1, rec) }
 
 func rangeLong(args [][]byte, rec engine.Record) bool {

@@ -14,7 +14,7 @@ import (
 
 const (
 	errVector = "ERR invalid vector specification"
-	// maxEF is the limit of the EF options. That of VADD has no effect.
+	// maxEF is the limit of the EF options. The EF option of VADD has no effect.
 	maxEF = 1_000_000
 )
 
@@ -57,8 +57,8 @@ func openElement(c *command.Ctx) (s *vectorset.Set, e vectorset.Element, ok bool
 }
 
 // moveToWorker makes a request run again off the event loop if its work, in the unit of
-// command.MaxWeight, is too much, and reports whether it will. In EXEC or a script a request cannot
-// move, so the rows of the callers are costly.
+// command.MaxWeight, is too large, and reports whether it will. In EXEC or a script a request
+// cannot move, so the commands that call this function set Command.Costly.
 func moveToWorker(c *command.Ctx, work int64) bool {
 	if work <= command.MaxWeight || c.TimeLimit == nil || c.Nested() {
 		return false
