@@ -61,7 +61,7 @@ func withoutDuplicates(items []byte, count int) (unique []byte, n int) {
 		return bytes.Compare(x, y)
 	}
 	slices.SortFunc(order, func(a, b uint64) int { return cmp.Or(compareNames(a, b), cmp.Compare(a, b)) })
-	kept := order[:0] // the first offset of a name, then its last
+	kept := order[:0] // for each name, its first offset (high half) and its last
 	for i := 0; i < len(order); i++ {
 		first := order[i]
 		for i+1 < len(order) && compareNames(first, order[i+1]) == 0 {

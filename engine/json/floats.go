@@ -76,8 +76,8 @@ func (h halfFormat) round(f float64) (bits uint16, finite bool) {
 }
 
 // decimals caches the results of shortest for the positive values of FP16 and BF16, as float64
-// bits; 0 means unknown. Callers charge all elements alike for time, but the search takes as long
-// as reading dozens of other elements.
+// bits; 0 means unknown. The cache is needed because callers assume the same cost for every
+// element, but shortest takes as long as reading dozens of other elements.
 var decimals [2][halfSign]atomic.Uint64
 
 // unpackHalf returns the element of an FP16 or BF16 array that has these bits.

@@ -38,8 +38,8 @@ func plainPrefix(s []byte) (n int, ascii bool) {
 	return n, all&highs == 0
 }
 
-// shortString is string for fewer than 16 ASCII bytes without escapes, which it copies as two
-// words. It returns 0 and writes nothing for any other string.
+// shortString is the fast path of string, for fewer than 16 ASCII bytes without escapes. It copies
+// them as two words. It returns 0 and writes nothing for any other string.
 func (p *parser) shortString(i int, isValue bool) int {
 	const width = 16
 	start := len(p.out)

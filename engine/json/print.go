@@ -23,15 +23,16 @@ func (f Format) Append(dst []byte, v Value, level int) []byte {
 	return p.buf
 }
 
-// Write passes the text of v to emit in pieces, until emit returns false, and reports whether it
-// never did. A piece is valid only during the call. level is as for Append.
+// Write passes the text of v to emit in pieces, until emit returns false, and reports whether emit
+// accepted all of them. A piece is valid only during the call. level is as for Append.
 func (f Format) Write(v Value, level int, emit func(piece []byte) bool) bool {
 	p := printer{Format: f, emit: emit}
 	p.value(&v, level)
 	return !p.stopped && emit(p.buf)
 }
 
-// Size returns the length of the text of v. It stops at some length above limit.
+// Size returns the length of the text of v. If that exceeds limit, it may stop early and return any
+// length above limit.
 func (f Format) Size(v Value, level int, limit int64) (size int64) {
 	f.Write(v, level, func(piece []byte) bool {
 		size += int64(len(piece))

@@ -88,9 +88,9 @@ func appendQuotedPrefix(dst, s []byte, n int) []byte {
 	return dst[:start+n+2]
 }
 
-// appendShortDecimal appends a float in [1e-5, 1e9) that has at most six decimals, and reports
-// whether it does. No two numbers of up to 15 digits read as the same float, so the text is the
-// shortest.
+// appendShortDecimal appends f if its magnitude is in [1e-5, 1e9) and it has at most six decimals,
+// and reports whether it did. No two numbers of up to 15 digits parse as the same float, so the
+// text is the shortest possible.
 func appendShortDecimal(dst []byte, f float64) (_ []byte, ok bool) {
 	const scale = 1_000_000
 	abs := math.Abs(f)

@@ -54,7 +54,7 @@ func (v *Value) span(from, to int) (start, end int) {
 	return start, len(v.body) - len(c.rest)
 }
 
-// packedAs converts the array v to the form of like, if that is packed and holds all elements of v
+// packedAs converts the array v to the form of like, if like is packed and holds all elements of v
 // exactly.
 func (v Value) packedAs(like Value) (_ Value, ok bool) {
 	if !like.Packed() {

@@ -58,7 +58,7 @@ type Step struct {
 	Index int
 }
 
-// Location is the way from a root to one of its descendants. It is empty for the root.
+// Location is the path from a root to one of its descendants. It is empty for the root.
 type Location []Step
 
 // NullValue returns null.
@@ -153,8 +153,8 @@ func (v Value) Page() uint64 {
 }
 
 // Leaves iterates over the parts of a string, array or object, each with the index of its first
-// item. It starts with the part that has the item from. A value in memory is its own only part. The
-// parts of a string may divide a character.
+// item. It starts with the part that has the item from. A value in memory has one part, the value
+// itself. The parts of a string may divide a character.
 func (v Value) Leaves(from int) iter.Seq2[int, Value] {
 	return func(yield func(int, Value) bool) {
 		for i := from; i < v.Len(); {

@@ -86,7 +86,8 @@ var ErrHeader = errors.New("keys: malformed header")
 
 // Len returns the encoded length of the header.
 func (h *Header) Len() (n int) {
-	// Every write calls Len, so it must stay within the inlining budget, which it only just does.
+	// Every write calls Len, so it must stay within the inlining budget, and is close to exceeding
+	// it.
 	if h.ID != 0 {
 		n = (bits.Len64(h.ID)+6)/7 + UvarintLen(h.Count) // the first term is UvarintLen(h.ID)
 		if h.Type != TypeString {

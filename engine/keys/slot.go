@@ -3,8 +3,8 @@ package keys
 import "bytes"
 
 // crc16Tab[0] is the table of CRC-16/XMODEM (polynomial 0x1021, initial value 0), as in the Redis
-// Cluster spec, "Appendix A"; the others shift it by one more byte, so that eight bytes are looked
-// up at once ("slicing by 8").
+// Cluster spec, "Appendix A"; each further table shifts the previous one by one byte, so that eight
+// bytes are looked up at once ("slicing by 8").
 var crc16Tab = makeTables()
 
 func makeTables() (t [8][256]uint16) {

@@ -35,8 +35,8 @@ func (t Type) Format() int {
 // serving or importing values that it cannot interpret. It changes only during initialization.
 var known = [256]bool{TypeString: true, TypeList: true, TypeSet: true, TypeZSet: true, TypeHash: true, TypeStream: true}
 
-// RegisterType makes Header.Decode accept t. It panics if t is reserved or already in use. It is
-// for types.Register, which a data type calls instead, and may be called only during package
+// RegisterType makes Header.Decode accept t. It panics if t is reserved or already in use. Data
+// types call types.Register instead, which calls RegisterType. It may be called only during package
 // initialization.
 func RegisterType(t Type) {
 	if t == TypeNone || t == typeEscape || known[t] {

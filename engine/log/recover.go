@@ -170,7 +170,8 @@ func (r *recovery) checkSyncedSegments() error {
 		r.first = i
 		if f.bad != nil {
 			if f.start == r.synced {
-				// None of it is known to be synced: it may have been created just before the crash.
+				// No part of the segment is known to be synced: it may have been created just
+				// before the crash.
 				r.first = max(i-1, 0)
 				break
 			}

@@ -71,7 +71,8 @@ func (f *File) registeredValue(e *Entry, t keys.Type, kind byte, long bool) {
 	}
 }
 
-// nextFields reads the next part of a long value. That of a module has at least one field.
+// nextFields reads the next part of a long value. A part of a module's value has at least one
+// field.
 func (f *File) nextFields(t keys.Type) ([]byte, error) {
 	if fieldCodec(t).Kind == kindArray {
 		return f.nextArrayPart()

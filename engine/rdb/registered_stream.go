@@ -120,7 +120,8 @@ func (r *reader) textHead() (t longText, ok bool) {
 // If so, head is the length of what precedes its body.
 func (f *File) longField() (t longText, head int, ok bool) {
 	// The input may be a connection, so the peeks must not wait for bytes beyond the file's end.
-	// The first length of a long string, which follows the tag and any encoding, is a wide one.
+	// The first length of a long string, which follows the tag and any encoding, has the 32-bit or
+	// 64-bit encoding.
 	p := f.peek(3)
 	if len(p) < 3 || p[0] != moduleString {
 		return t, 0, false

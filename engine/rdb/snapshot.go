@@ -83,7 +83,7 @@ func (st *Snapshot) assemble(from *wal.Log, c *engine.Checkpoint, version string
 	return errors.Join(copyLog(log, from, c.Until), log.Close())
 }
 
-// copyLog appends the records of the log from to the log to, up to offset until.
+// copyLog copies records from one log to another, up to the offset until.
 func copyLog(to, from *wal.Log, until engine.Offset) error {
 	r, err := from.ReadRaw(to.End())
 	if err != nil {

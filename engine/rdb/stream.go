@@ -403,7 +403,8 @@ func (r *streamReader) group(s *streamState, names map[string]bool) error {
 // with delivery times before 1970 that ascend in the order of release (see types.Group.Release).
 const (
 	firstReleased = -1 << 50
-	// releasedTo gets the entries instead if a real consumer has the empty name.
+	// releasedTo is the consumer that gets the released entries if a real consumer has the empty
+	// name.
 	releasedTo = "(released)"
 )
 

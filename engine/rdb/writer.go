@@ -19,7 +19,7 @@ type writer struct {
 	limit   int64       // bytes
 	over    bool        // the payload has exceeded limit
 	txn     *engine.Txn // charged for a payload
-	charged int         // size of the payload up to which it has been
+	charged int         // payload size that txn has been charged for
 	version uint16      // for a payload, the oldest that supports its contents; otherwise the file's
 
 	// The following fields are used only for files.
@@ -40,7 +40,7 @@ func (w *writer) fits(more int) bool {
 	size := len(w.buf) - w.begin + more
 	w.over = w.over || int64(size) > w.limit
 	if size > w.charged && w.txn != nil && !w.over {
-		// While buf grows, it exists twice.
+		// Charge double, because the old and the new buffer both exist while buf grows.
 		w.over, w.charged = w.txn.Charge(2*(size+size/4-w.charged)) != nil, size+size/4
 	}
 	return !w.over

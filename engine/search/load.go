@@ -22,8 +22,8 @@ type stored struct {
 	row   expr.Row
 }
 
-// maxIdleBytes is the size of a document after which a transaction drops its buffers. Each open
-// aggregation has a transaction, even while it waits.
+// maxIdleBytes is the document size above which a transaction drops its buffers after the read.
+// Each open aggregation has a transaction, even while it waits.
 const maxIdleBytes = 64 << 10
 
 func (doc *stored) bytes() int {
@@ -36,8 +36,8 @@ func (doc *stored) bytes() int {
 	return n
 }
 
-// read returns the indexed values of a key and, if loader is not nil, the returned ones. Both are
-// read under one lock.
+// read returns the indexed values of a key and, if loader is not nil, the values to return to the
+// client. Both are read under one lock.
 func (x *run) read(name []byte, loader *source.Loader) (doc stored, err error) {
 	t, k := x.txn, engine.Key{Slot: keys.Slot(name), Name: name}
 	if x.ownTxn {
@@ -70,7 +70,7 @@ func (doc *stored) has(fingerprint uint64) bool {
 	return doc.found && doc.raw.Fingerprint() == fingerprint
 }
 
-// analyze returns nil for a key that the index does not hold in this state.
+// analyze returns the document for one state of a key, or nil if the index would exclude it.
 func (x *run) analyze(name []byte, doc stored) *schema.Document {
 	if !doc.found {
 		return nil

@@ -13,9 +13,9 @@ import (
 // eagerResults is the greatest Offset+Limit for which several shards load their hits at once.
 const eagerResults = 100
 
-// Gather answers r from this many shards. ask sends a request to all of them, and returns results
-// that count each slot once. For large results Gather first asks for names and sort keys, and then
-// for the fields of the winners only, so it may call ask up to three times.
+// Gather answers r from the given number of shards. ask sends a request to all of them, and returns
+// results that count each slot once. For large results Gather first asks for names and sort keys,
+// and then for the fields of the winners only, so it may call ask up to three times.
 func Gather(ctx context.Context, r *Request, shards int, ask func(context.Context, *Request) ([]*Result, error)) (*Result, error) {
 	first := *r
 	switch {
@@ -47,7 +47,8 @@ func Gather(ctx context.Context, r *Request, shards int, ask func(context.Contex
 	if fillIn(res, parts) {
 		return res, nil
 	}
-	// A winner has changed. Only a search that loads can evaluate it, and take the next candidate.
+	// The key of a winning hit has changed. Repeat the search with loading, which reevaluates the
+	// key and falls back to the next candidate.
 	first.Skip, first.LoadAll = 0, true
 	if parts, err = ask(ctx, &first); err != nil {
 		return nil, err
@@ -76,7 +77,7 @@ func fillIn(res *Result, parts []*Result) bool {
 }
 
 // Merge combines the results of shards: it removes duplicates, keeps the nearest k for KNN, orders
-// the hits, and applies Offset and Limit. A single result needs it, too.
+// the hits, and applies Offset and Limit. It must be called even for a single result.
 func Merge(r *Request, parts []*Result) *Result {
 	res := &Result{K: -1}
 	for i, p := range parts {

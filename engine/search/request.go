@@ -16,7 +16,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/source"
 )
 
-// The texts of these errors are their replies.
+// The text of each error is the reply to the client.
 //
 //nolint:staticcheck // clients match Redis's capitalized texts
 var (
@@ -59,7 +59,7 @@ type Query struct {
 }
 
 // Request asks for the best matches of a query. They are ordered by SortBy if it is set, otherwise
-// by distance for KNN, otherwise by descending score. Ties go by key name.
+// by distance for KNN, otherwise by descending score. Ties are broken by key name.
 type Request struct {
 	Query
 	SortBy        string // a field, its JSON path, or the name of a yielded distance
@@ -75,11 +75,11 @@ type Request struct {
 
 	// Skip is the number of best hits that are returned without being loaded.
 	Skip int
-	// LoadAll also loads the hits of KNN that rank after Offset+Limit on their shard. They can be
-	// winners if other shards have nearer documents than those before them.
+	// LoadAll also loads the KNN hits that rank after Offset+Limit on their shard. They can be in
+	// the final result if nearer documents on other shards displace the hits that rank before them.
 	LoadAll bool
-	// Winners replaces the search: the shard loads those of these hits that are in its Slots and
-	// have not changed.
+	// Winners, if set, replaces the search with a load of hits that Gather has selected. The shard
+	// loads those that are in its Slots and have not changed.
 	Winners []Hit
 }
 
@@ -127,6 +127,6 @@ type ProfileNode = plan.ProfileNode
 // column that a document lacks is absent from its row.
 type Wanted struct {
 	Load   source.Selection // always read from the store
-	Fields []string         // fields of the schema; read from the index where it is faithful
+	Fields []string         // schema fields; read from the index if isFaithful
 	Scores bool             // adds ScoreColumn
 }

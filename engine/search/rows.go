@@ -101,7 +101,7 @@ func isFaithful(s *schema.Schema, f *schema.Field) bool {
 }
 
 // Next returns the next row, which belongs to the caller, or false at the end. It skips documents
-// that turn out to match no longer.
+// that no longer match.
 func (r *Rows) Next(ctx context.Context) (expr.Row, bool, error) {
 	for r.x.view != nil {
 		if len(r.batch) == 0 {
@@ -160,8 +160,8 @@ func (r *Rows) startRow(c *plan.Candidate) expr.Row {
 	return r.x.matches.AppendDistances(row, c.Ref)
 }
 
-// appendIndexed appends the sort keys of fields, from changed if it is not nil. whole is false if
-// one of them may be truncated.
+// appendIndexed appends the sort keys of fields. It takes them from the document changed if that is
+// not nil, and otherwise from the index. whole is false if any sort key may be truncated.
 func (r *Rows) appendIndexed(row expr.Row, c *plan.Candidate, changed *schema.Document, fields []int) (_ expr.Row, whole bool, err error) {
 	whole = true
 	for _, i := range fields {

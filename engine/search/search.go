@@ -82,7 +82,7 @@ func (x *searchRun) collect(ctx context.Context) (res *Result, err error) {
 			return nil, err
 		}
 		for i := range res.Hits {
-			res.MaxScore = max(res.MaxScore, res.Hits[i].Score) // a changed document may be higher
+			res.MaxScore = max(res.MaxScore, res.Hits[i].Score) // changed keys may score higher
 		}
 	}
 	res.Total = x.matches.Total()
@@ -102,8 +102,8 @@ func (x *run) maxScore(ctx context.Context) (float64, error) {
 	return best[0].Score, nil
 }
 
-// hits ranks the matches and loads the best. It removes those that turn out to match no longer, and
-// if too few candidates remain, it ranks again with more spare ones.
+// hits ranks the matches and loads the best. It removes those that no longer match. If too few
+// remain, it ranks again with more spare candidates.
 func (x *searchRun) hits(ctx context.Context) ([]Hit, error) {
 	want := x.r.wanted()
 	if x.k() >= 0 {
@@ -137,7 +137,7 @@ func (x *searchRun) hits(ctx context.Context) ([]Hit, error) {
 	}
 }
 
-// loadCandidates returns up to want hits, and the candidates that it found to match no longer.
+// loadCandidates returns up to want hits, and the candidates that no longer match.
 func (x *searchRun) loadCandidates(ctx context.Context, candidates []plan.Candidate, want int, earlier map[string]Hit) (hits []Hit, lost []plan.Ref, err error) {
 	x.memory.Refund(x.bytes)
 	hits, x.bytes = make([]Hit, 0, min(want, len(candidates))), 0
@@ -222,7 +222,8 @@ func (x *searchRun) account(h *Hit) error {
 	return x.memory.Charge(bytes)
 }
 
-// loadWinners needs only the definition of the index, so it does not wait.
+// loadWinners loads the hits in Request.Winners. It needs only the definition of the index, so it
+// does not wait for the index to catch up.
 func (x *searchRun) loadWinners(ctx context.Context) (*Result, error) {
 	e, s, ok := x.shard.indexes.Resolve(x.q.DB, x.q.Index)
 	if !ok {

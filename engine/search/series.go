@@ -27,7 +27,8 @@ func LabelEntry(db int) index.Entry {
 	return index.Entry{DB: db, Name: LabelIndex, Version: index.Version{Counter: 1}, Args: schema.LabelArgs()}
 }
 
-// ErrLabelsIndexing means that LabelIndex does not have all series yet. Its text is its reply.
+// ErrLabelsIndexing means that LabelIndex does not have all series yet. Its text is the reply to
+// the client.
 var ErrLabelsIndexing = errors.New("TRYAGAIN the index of time series labels is still being built")
 
 // maxLockedScan limits the keys that a transaction scans, while all other clients wait.
@@ -91,7 +92,7 @@ func (x *seriesRun) addCandidate(name []byte) error {
 }
 
 // selection returns the query for the filters that select values. The other filters cannot use the
-// index, because its terms are not unique.
+// index, because different labels can share a term.
 func selection(filters []series.Filter) *query.Query {
 	all := &query.And{Slop: -1, Weight: 1}
 	for _, f := range filters {
@@ -164,7 +165,8 @@ func (x *seriesRun) scan(ctx context.Context) error {
 // errNeedsSlot means that a series refers to a key in a slot that is not locked.
 var errNeedsSlot = errors.New("search: the slot of a linked key is not locked")
 
-// visit reads one candidate under the lock of its slot and, for LATEST, that of its source's.
+// visit reads one candidate under the lock of its slot. For LATEST, it also locks the slot of the
+// series' source.
 func (x *seriesRun) visit(ctx context.Context, name []byte) error {
 	k := engine.Key{Slot: keys.Slot(name), Name: name}
 	other := k.Slot

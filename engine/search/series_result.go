@@ -105,8 +105,8 @@ func (gs groups) rows(q *series.Query) (all []SeriesRows) {
 	return all
 }
 
-// MergeSeries combines the results of shards, or completes that of one, in order of name. A series
-// may occur again in a later part, but only on its own; see SeriesOptions.Separate.
+// MergeSeries combines the results of one or more shards, in order of name. A series may be
+// repeated in a later part, but only in a group of its own; see SeriesOptions.Separate.
 func MergeSeries(r *SeriesRequest, parts [][]SeriesRows) []SeriesRows {
 	all := slices.Concat(parts...)
 	if r.Reducer != 0 {

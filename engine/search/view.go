@@ -15,7 +15,7 @@ import (
 type parts []segment.Part
 
 // openView sets x.parts to the current state of the requested slots: it masks expired keys, and
-// replaces the documents that the index lags behind on.
+// replaces the documents that are out of date in the index.
 func (x *run) openView(ctx context.Context) (err error) {
 	var stale [][]byte
 	if x.ownTxn {
@@ -41,7 +41,7 @@ func (x *run) openView(ctx context.Context) (err error) {
 	}
 	stale = slices.Concat(stale, withDueFields)
 	if !x.ownTxn {
-		// Expiry follows the transaction's clock, which stands still.
+		// Expiry follows the transaction's clock, which does not advance.
 		stale, expired = append(stale, expired...), nil
 	}
 	if x.parts, err = x.parts.without(ctx, slices.Concat(stale, expired)); err != nil {

@@ -428,7 +428,7 @@ func (h *Hash) Expect(fields int) {
 	if fields > h.limits().HashEntries {
 		h.state |= stateTable
 	}
-	if h.spread() { // otherwise it will be spread, and mostly written incrementally
+	if h.spread() { // a packed hash will be spread, and mostly written incrementally
 		h.txn.Reserve(fields)
 	}
 }

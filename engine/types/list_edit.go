@@ -182,7 +182,7 @@ func (l *List) moveApart(elements []listElement, from, gap uint64) error {
 	return nil
 }
 
-// takeOut subtracts n copies of e from the list's totals.
+// takeOut subtracts n occurrences of the element e from the list's totals.
 func (l *List) takeOut(e []byte, n int64) {
 	l.rec.Count -= uint64(n)
 	l.rec.Bytes -= uint64(n) * elementBytes(e)

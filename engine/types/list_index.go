@@ -187,7 +187,7 @@ func (l *List) clearIndex(level uint8, from, last uint64) error {
 	return nil
 }
 
-// countEntry adds times the size of an entry to the size of the index.
+// countEntry adds the size of an entry, multiplied by times, to the size of the index.
 func (l *List) countEntry(surplus, times int64) {
 	size := uint64(times) * entryBytes(surplus)
 	l.indexBytes += size

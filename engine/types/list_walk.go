@@ -135,8 +135,8 @@ func (l *List) eachPoint(i, n int64, reverse bool, fn func(at uint64, e []byte) 
 }
 
 // eachReversed scans forward, then calls fn in reverse order. A backward step visits every stored
-// version of an element, and there are many at an end of a list that is frequently pushed to and
-// popped from.
+// version of an element, and there are many versions at an end of a list that is frequently pushed
+// to and popped from.
 func (l *List) eachReversed(i, n int64, fn func(at uint64, e []byte) bool) error {
 	found := make([]listElement, 0, n)
 	err := l.each(i, n, false, func(at uint64, e []byte) bool {
@@ -236,8 +236,8 @@ func (l *List) Trim(from, to int64) error {
 	return l.saveShrunk()
 }
 
-// keep keeps the n elements starting at index i. It recomputes the totals from those, without
-// reading the removed elements.
+// keep keeps the n elements starting at index i. It recomputes the totals from the kept elements,
+// without reading the removed elements.
 func (l *List) keep(i, n int64) error {
 	var s listSpan
 	if err := l.each(i, n, false, func(at uint64, e []byte) bool { s.add(at, e); return true }); err != nil {

@@ -43,7 +43,7 @@ type hashed struct {
 }
 
 // memberReader iterates over members in hash order. It reads them in batches, so the transaction
-// may write between two members, which it may not during a scan.
+// may write between two members, which is not allowed during a scan.
 type memberReader struct {
 	hashed // current member, valid until next is called
 

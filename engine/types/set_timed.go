@@ -207,7 +207,7 @@ func (s *Set) Persist(member []byte) (FieldResult, error) {
 type SetAddResult struct {
 	New     int64 // members that were added
 	Changed int64 // existing members whose expiry was changed or removed
-	Freed   int64 // those of Changed whose expiry was removed
+	Freed   int64 // members in Changed whose expiry was removed
 }
 
 // AddWithExpiry adds members that expire at the given time in Unix milliseconds, or never if it is

@@ -191,7 +191,7 @@ func (e *zsetEnd) insert(sortKey []byte, complete bool) {
 	case n == 0:
 		e.sortKeys = append(e.sortKeys, bytes.Clone(sortKey))
 		e.stale = false
-	default: // keep the number of keys unchanged
+	default: // insert the key and drop the innermost one
 		copy(e.sortKeys[at+1:], e.sortKeys[at:n-1])
 		e.sortKeys[at] = bytes.Clone(sortKey)
 	}

@@ -32,8 +32,8 @@ type Evaluator struct {
 // visitor receives a match, and returns false to stop the evaluation.
 type visitor = func(at json.Location, v json.Value) bool
 
-// Each calls visit for each match of p in root, in order, until it returns false. A value can match
-// more than once. The location is valid only during the call. The only error is ErrBudget.
+// Each calls visit for each match of p in root, in order, until visit returns false. A value can
+// match more than once. The location is valid only during the call. The only error is ErrBudget.
 func (e *Evaluator) Each(p Path, root json.Value, visit func(at json.Location, v json.Value) bool) error {
 	e.root, e.at = root, e.at[:0]
 	if root.Exists() {

@@ -293,7 +293,7 @@ func (p *parser) term() *condition {
 	return p.comparison()
 }
 
-// comparisons lists the operators, each before its prefixes.
+// comparisons lists the operators. An operator precedes any operator that is a prefix of it.
 var comparisons = []struct {
 	token        string
 	op           operator

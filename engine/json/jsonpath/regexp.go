@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxPatternBytes and maxInstructions limit the memory of a regular expression. A larger one
-	// uses up any budget.
+	// maxPatternBytes and maxInstructions limit the memory of a regular expression. An expression
+	// that exceeds them exhausts the budget, however large.
 	maxPatternBytes = 4 << 10
 	maxInstructions = 20_000
 	// maxPatterns limits the compiled expressions that an evaluation retains. Patterns can come

@@ -91,7 +91,7 @@ type run struct {
 	counter step // the step whose input Rows.Total counts, if any
 }
 
-// newRun prepares an execution. inMemory states that reading the input costs nothing.
+// newRun prepares an execution. inMemory means that the input is free to read.
 func newRun(steps []step, e Env, inMemory bool) *run {
 	r := &run{env: e}
 	if e.Memory <= 0 {

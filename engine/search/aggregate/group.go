@@ -189,8 +189,8 @@ func (t *groupTable) add(ctx context.Context, row expr.Row) error {
 		v, _ := row[1:].Get(r.property)
 		t.bytes += r.merge(&g.states[i], r.observe(row, v))
 	}
-	// Each element repeats the key, so those of one row may exceed the memory. A spill removes g
-	// from the table, which is why the states come first.
+	// Each element record repeats the group key, so the elements of one row may exceed the memory
+	// limit. A spill removes g from the table, so the states must be updated first.
 	for i, r := range t.step.reducers {
 		v, _ := row[1:].Get(r.property)
 		for _, element := range r.elements(v) {

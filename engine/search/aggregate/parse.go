@@ -494,8 +494,8 @@ func windowOf(s step) *window {
 	return nil
 }
 
-// lastWindow returns the window of the last step but APPLY, if that step is a LIMIT or, with
-// sorted, a SORTBY.
+// lastWindow returns the window of the last step other than APPLY, if that step is a LIMIT or, when
+// sorted is true, a SORTBY.
 func (p *parser) lastWindow(sorted bool) *window {
 	for _, s := range slices.Backward(p.steps) {
 		if c, ok := s.(*compute); ok && c.as != "" {

@@ -43,8 +43,8 @@ var reducerSyntax = map[string]struct {
 	"RANDOM_SAMPLE":     {reduceSample, 2, 2},
 }
 
-// reducer is one REDUCE clause. A row becomes a state by observe, and states combine by merge in
-// any order. Reducers that need all distinct values get them afterwards from collect.
+// reducer is one REDUCE clause. observe converts a row to a state, and merge combines states in any
+// order. Reducers that need all distinct values get them afterwards from collect.
 type reducer struct {
 	kind         reducerKind
 	property, as string

@@ -110,7 +110,8 @@ func (s *sorter) add(ctx context.Context, row expr.Row) error {
 	if len(s.rows)/2 < s.needed && s.fits(s.bytes) {
 		return nil
 	}
-	// Spilling at half of the memory ensures that many rows are added between two sorts.
+	// Spill if the trimmed rows take more than half of the memory, so that many rows are added
+	// between two sorts.
 	if s.trim(); s.fits(2 * s.bytes) {
 		return nil
 	}

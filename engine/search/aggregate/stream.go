@@ -63,7 +63,8 @@ func transform(in Source, fn func(expr.Row) (out expr.Row, keep bool, err error)
 			if !ok || err != nil {
 				return nil, false, err
 			}
-			// All steps have checked ctx before the first of them ran, and each may be expensive.
+			// Check ctx after reading the row: the checks of all steps would otherwise precede the
+			// work of the first step, and each step may be expensive.
 			if err := ctx.Err(); err != nil {
 				return nil, false, err
 			}
@@ -74,8 +75,8 @@ func transform(in Source, fn func(expr.Row) (out expr.Row, keep bool, err error)
 	}}
 }
 
-// deferred calls start with the first Next, and returns the rows of its result. Closing it calls
-// release, which must also cover that result.
+// deferred returns a Source that calls start on the first Next, and yields the rows of the Source
+// that start returns. Closing it calls release, which must also release that Source.
 func deferred(release func() error, start func(ctx context.Context) (Source, error)) Source {
 	var out Source
 	return stream{close: release, next: func(ctx context.Context) (_ expr.Row, _ bool, err error) {
@@ -88,7 +89,7 @@ func deferred(release func() error, start func(ctx context.Context) (Source, err
 	}}
 }
 
-// renumber makes the order of the rows their positions.
+// renumber replaces the position of each row with its sequence number.
 func renumber(in Source) Source {
 	n := 0.0
 	return transform(in, func(row expr.Row) (expr.Row, bool, error) {
@@ -171,8 +172,8 @@ func (m *merger) next(ctx context.Context) (expr.Row, bool, error) {
 
 func hasPosition(row expr.Row) bool { return len(row) > 0 }
 
-// interleave merges the unsorted streams of shards. Where those are in order of key name, so is the
-// result.
+// interleave merges the unsorted streams of shards. If each stream is in order of key name, so is
+// the result.
 func interleave(shards []Source) Source { return merge(shards, orderBy(nil)) }
 
 // defaultRowBytes is the default of Env.RowBytes.

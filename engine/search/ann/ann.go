@@ -39,7 +39,7 @@ type Source interface {
 	// Len returns the number of vectors, including those of dead documents.
 	Len() int
 	// visit calls fn, in order, for the records of the documents in docs. It calls step after each
-	// short stretch, outside any call of KV's methods, and returns its error.
+	// small batch of records, outside any call of KV's methods, and returns any error from step.
 	visit(docs *roaring.Bitmap, step func() error, fn func(record)) error
 }
 

@@ -97,7 +97,8 @@ type candidates struct {
 	cutoff
 	list      []candidate
 	compactAt int
-	// repeats counts the candidates taken so far for those bounds that many of them share.
+	// repeats counts the candidates taken so far for each pair of bounds that many candidates
+	// share.
 	repeats map[[2]float64]int
 	// omitted is the smallest upper bound of a duplicate that was left out.
 	omitted float32
@@ -130,7 +131,7 @@ func (c *candidates) prune() {
 // take removes the candidates, and returns them by ascending lower bound. They are valid until the
 // next add.
 //
-// Equal bounds, in all 128 bits, come from equal vectors. It returns only as many of them as a
+// Equal bounds, in all 128 bits, come from equal vectors. take returns only as many of them as a
 // result can hold, so that a million duplicates do not cost a million reads.
 func (c *candidates) take() []candidate {
 	c.prune()

@@ -64,7 +64,7 @@ func (c Config) recordSize() int { return recordHeader + vector.CopySize(c.Dim) 
 // blockDocs returns how many consecutive document numbers share a block.
 func (c Config) blockDocs() uint32 { return uint32(max(1, blockBytes/c.recordSize())) }
 
-// stepRecords returns how many records make a short stretch of work.
+// stepRecords returns the number of records to process between two calls of the step function.
 func (c Config) stepRecords() int { return max(1, 256<<10/c.recordSize()) }
 
 // centroidTable is the concatenated values of the 'z' entries.

@@ -146,8 +146,9 @@ func (w *writer) inBatches(s *selection, fn func(points []vector.Copy) error) er
 	return nil
 }
 
-// points returns the buffered copies. Each has its record's header moved behind it, within its
-// capacity, so that docOf can identify it after clustering has reordered the points.
+// points returns the buffered copies. It moves each record's document number to just after the
+// copy, within the slice's capacity, so that docOf can identify the copy after clustering has
+// reordered the points.
 func (w *writer) points() []vector.Copy {
 	size := w.config.recordSize()
 	points := make([]vector.Copy, 0, len(w.buffer)/size)

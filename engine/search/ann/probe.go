@@ -16,16 +16,16 @@ const (
 	// found a neighbor, up to maxExtension times the minimum.
 	hitFactor    = 6
 	maxExtension = 8
-	// knnDeviations and rangeDeviations are the margins of error that codes are granted, in
-	// standard deviations.
+	// knnDeviations and rangeDeviations are the margins of error allowed for the estimates of
+	// codes, in standard deviations.
 	knnDeviations   = 2.0
 	rangeDeviations = 2.5
 	// missesPerNeighbor limits rescoring where codes are too coarse to rule out much: it ends after
 	// this many copies for each neighbor have turned out to be too far.
 	missesPerNeighbor = 30
 
-	// From minBatch to maxBatch partitions are scanned, and rescoreBatch copies are prefetched, at a
-	// time.
+	// Partitions are scanned in batches of minBatch to maxBatch. Copies are prefetched in batches
+	// of rescoreBatch.
 	minBatch     = 4
 	maxBatch     = 512
 	rescoreBatch = 24
@@ -97,7 +97,7 @@ func (s *search) probe(parts []int, k int) (exhaustive bool, err error) {
 }
 
 // effort returns the factor, at least 1, by which the request's options extend the search. Clients
-// declare small values that suit a graph, so none reduces it.
+// pass small values that suit a graph index, so no value shortens the search.
 func (s *search) effort() float64 {
 	ratio := float64(s.EF) / defaultEF
 	if s.Range {
@@ -120,7 +120,7 @@ func (p *prober) addSegment(part int) error {
 			}
 		}
 	} else {
-		// A long vector can have a large inner product although its centroid has not.
+		// A long vector can have a large inner product even if its centroid does not.
 		var credit float64
 		if p.config.Metric == vector.IP {
 			credit = vector.Norm(p.Vector) / 4
@@ -149,7 +149,8 @@ func (p *prober) scanNearest(k int, effort float64) error {
 	if partitions == 0 {
 		return nil
 	}
-	// With a filter, the k nearest allowed vectors are as far away as many more of all vectors.
+	// With a filter, finding k allowed vectors takes as deep a search as finding many more than k
+	// without one.
 	depth := max(float64(max(k, 1))*vectors/allowed/10, 1)
 	if p.Range {
 		depth = 1
@@ -178,8 +179,8 @@ func (p *prober) scanNearest(k int, effort float64) error {
 		}
 		batch = batch[:0]
 	}
-	// The centroids of a small segment are coarser than those of a large one, and may rank behind
-	// them all. So each segment gets a minimum share.
+	// The centroids of a small segment are coarser than those of a large one, and may rank after
+	// all of the large one's. Each segment therefore gets a minimum share of the probes.
 	for i := range p.segments {
 		seg := &p.segments[i]
 		n := seg.reader.centroids.partitions()

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// previewTask partitions are previewed by one goroutine in a row.
+	// previewTask is the number of consecutive partitions that one goroutine previews.
 	previewTask = 8
 	// maxPreviewHits bounds the memory of a preview. A partition with more hits is scanned again.
 	maxPreviewHits = 64
@@ -53,7 +53,7 @@ func (p *prober) scanAll(targets []target) error {
 	})
 }
 
-// preview does not modify p.
+// preview scans a partition's cached codes into v. It does not modify p.
 func (p *prober) preview(t target, v *preview) {
 	v.valid, v.hits = false, v.hits[:0]
 	r, limit := t.seg.reader, p.scanLimit()
@@ -99,7 +99,7 @@ func (p *prober) scanCodes(t target, codes []byte, n int, fn func(codeHit) (limi
 		}
 		return limit
 	})
-	// Even a segment that is mostly alive may be dead around the query.
+	// Even in a mostly live segment, the documents near the query may all be dead.
 	stride := 8
 	if t.seg.dense {
 		stride = 64

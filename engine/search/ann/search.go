@@ -68,8 +68,8 @@ func Search(ctx context.Context, c Config, parts []Part, r Request) ([]Neighbor,
 		cursors: make([]Cursor, len(parts)),
 	}
 	defer s.closeCursors()
-	// A pass rules out documents on the strength of others, which Exact may then find to be gone or
-	// changed. The next pass skips those, and keeps more in reserve.
+	// A pass rules out documents because others are nearer, but Exact may then find that those were
+	// deleted or changed. The next pass skips them, and keeps more candidates in reserve.
 	for k := r.K; ; k = min(4*k+16, math.MaxInt32/8) {
 		complete, err := s.pass(k)
 		if err != nil {

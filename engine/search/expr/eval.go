@@ -116,7 +116,7 @@ func (n conditional) eval(ev *evaluation) Value {
 	return n.otherwise.eval(ev)
 }
 
-// operator is a binary operator. It has arithmetic or compare, or else it is && or ||.
+// operator is a binary operator. Either arithmetic or compare is set, except for && and ||.
 type operator struct {
 	token      string
 	precedence int
@@ -124,7 +124,7 @@ type operator struct {
 	compare    func(a, b float64) bool
 }
 
-// operators lists a token before those that are its prefixes.
+// operators lists the binary operators. A token precedes any token that is a prefix of it.
 var operators = []operator{
 	{token: "||", precedence: 1},
 	{token: "&&", precedence: 2},

@@ -19,7 +19,8 @@ func timeOf(v Value) (t time.Time, ok bool) {
 	return t, false
 }
 
-// dateFunction returns null for anything but a timestamp that is not negative.
+// dateFunction adapts f to a function of a timestamp. That function returns null unless its
+// argument is a non-negative timestamp.
 func dateFunction(f func(time.Time) int64) function {
 	return function{1, 1, "", func(_ *evaluation, args []Value) Value {
 		t, ok := timeOf(args[0])

@@ -12,7 +12,7 @@ type congestion struct {
 	ended  chan struct{} // closed once all of their queues are short
 }
 
-// isBehind reports whether an index's queue is longer than allowed, divided by divisor.
+// isBehind reports whether an index's queue exceeds its limit divided by divisor.
 func (f *follower) isBehind(ix *index, divisor int) bool {
 	const initialCost = 50 * time.Microsecond
 	if ix.queue.len() == 0 || !ix.retired.IsZero() {
@@ -31,8 +31,8 @@ func (f *follower) checkBacklog(ix *index) {
 	}
 }
 
-// updateCongestion publishes the congested indexes. Writes resume when all of them have worked off
-// half of the allowed backlog.
+// updateCongestion publishes the congested indexes. Writes resume when each of their backlogs has
+// shrunk to half of the limit.
 func (f *follower) updateCongestion() {
 	old, behind := f.m.congestion.Load(), false
 	for ix := range f.congested {
@@ -58,8 +58,9 @@ func (f *follower) updateCongestion() {
 	}
 }
 
-// TryAdmit reports whether a write to a key of a logical database may proceed. It may not while an
-// index that covers the key has too long a backlog; call Admit then, and try again.
+// TryAdmit reports whether a write to a key of a logical database may proceed. It returns false
+// while the backlog of an index that covers the key is too long. In that case, call Admit and try
+// again.
 func (m *Manager) TryAdmit(db int, key []byte) bool {
 	c := m.congestion.Load()
 	if c == nil {
@@ -73,8 +74,8 @@ func (m *Manager) TryAdmit(db int, key []byte) bool {
 // Congested reports whether TryAdmit rejects any key.
 func (m *Manager) Congested() bool { return m.congestion.Load() != nil }
 
-// Admit waits until the backlogs that are too long now have shrunk. The caller must hold no lock of
-// the store.
+// Admit waits until the currently congested indexes have reduced their backlogs. The caller must
+// hold no lock of the store.
 func (m *Manager) Admit(ctx context.Context) error {
 	c := m.congestion.Load()
 	if c == nil {

@@ -28,7 +28,7 @@ func (v Version) Compare(o Version) int {
 	return cmp.Or(cmp.Compare(v.Counter, o.Counter), cmp.Compare(v.Node, o.Node))
 }
 
-// Entry is an entry of the catalog: an index, an alias, or a mark of deletion. Indexes and aliases
+// Entry is an entry of the catalog: an index, an alias, or a deletion marker. Indexes and aliases
 // share one namespace in each logical database. The slices and maps of a returned entry must not be
 // modified.
 type Entry struct {
@@ -88,7 +88,8 @@ type name struct {
 }
 
 // identity is a hash of everything that determines the documents of an index, and of its name.
-// Entries with the same identity share an index, which is how a dropped one is adopted.
+// Entries with the same identity share an index, so a recreated definition can reuse (adopt) a
+// dropped index.
 type identity [16]byte
 
 func identityOf(n name, args []string) identity {
@@ -125,8 +126,8 @@ func parseDefinition(n name, value []byte) (*definition, error) {
 	return d, err
 }
 
-// catalog mirrors the store's catalog. Its mutex is a leaf, because the store calls CatalogChanged
-// in the middle of a commit.
+// catalog mirrors the store's catalog. Its mutex is last in the lock order, because the store calls
+// CatalogChanged in the middle of a commit.
 type catalog struct {
 	mu      sync.RWMutex
 	entries map[name]*definition
@@ -266,7 +267,7 @@ func (h hooks) Checkpoint(dir string) (hold *wal.Hold, ok bool) {
 	return hold, err == nil
 }
 
-// Entries returns the catalog, including marks of deletion, in order of database and name.
+// Entries returns the catalog, including deletion markers, in order of database and name.
 func (m *Manager) Entries() []Entry {
 	c := &m.catalog
 	c.mu.RLock()
@@ -279,7 +280,7 @@ func (m *Manager) Entries() []Entry {
 	return entries
 }
 
-// Entry returns one entry, which may be an alias or a mark of deletion.
+// Entry returns one entry, which may be an alias or a deletion marker.
 func (m *Manager) Entry(db int, key string) (Entry, bool) {
 	if d := m.catalog.get(name{db, key}); d != nil {
 		return d.Entry, true
@@ -297,7 +298,7 @@ func (m *Manager) Resolve(db int, key string) (Entry, *schema.Schema, bool) {
 
 // Put commits the entries that are newer than the catalog's, in one log record, and returns the
 // offset that a reply must wait for. It fails on a replica, and can fail with
-// engine.ErrFormatVetoed. Outside a cluster, a mark of deletion removes the entry.
+// engine.ErrFormatVetoed. Outside a cluster, a deletion marker removes the entry.
 func (m *Manager) Put(ctx context.Context, entries ...Entry) (engine.Offset, error) {
 	if !slices.ContainsFunc(entries, m.isNewer) {
 		return m.store.End(), nil

@@ -17,8 +17,8 @@ type Report struct {
 	// Pending counts the keys, and PendingSlots the slots, that the next start will index or verify.
 	// They were not compared. Both are summed over the indexes.
 	Pending, PendingSlots uint64
-	// Problems describes the first differences. Deleting search/ resolves all but corrupt
-	// definitions.
+	// Problems describes the first differences. Deleting the search/ directory resolves all
+	// problems except corrupt definitions.
 	Problems []string
 }
 

@@ -32,7 +32,8 @@ const (
 	flushWork     = 2 * time.Second
 	flushLogBytes = 64 << 20
 	flushAge      = 10 * time.Second
-	// flushPause is the minimum interval before a retry, or a flush that only frees disk space.
+	// flushPause is the minimum interval before a retry, or before a flush that only frees disk
+	// space.
 	flushPause = time.Second
 )
 
@@ -133,7 +134,7 @@ type flush struct {
 	obsolete []*part // segments that this manifest no longer lists
 	remove   []*part // segments that the previous manifest did not list either
 	manifest *manifest
-	// probe is set if db accepts no writes. The flush then only tests whether the disk does.
+	// probe is set if db accepts no writes. The flush then only tests whether the disk is writable.
 	probe bool
 	err   error
 }
@@ -246,8 +247,8 @@ var errReopen = errors.New("failed to open a new segment")
 // errWritable indicates that the files should be reopened, because the disk accepts writes again.
 var errWritable = errors.New("the index files have to be reopened")
 
-// probeDisk tests whether files can be written. Reopening discards the memory segments, so the
-// follower continues with those until then.
+// probeDisk tests whether files can be written. Reopening the index files discards the memory
+// segments, so the follower keeps using them until the test succeeds.
 func (m *Manager) probeDisk() error {
 	if free, reserve := m.store.DiskSpace(); free < reserve {
 		return syscall.ENOSPC
@@ -296,7 +297,8 @@ func (f *follower) thaw(ix *index) {
 	}
 }
 
-// flushFailed keeps the memory segments for the next attempt. Merges are repeated after that.
+// flushFailed keeps the memory segments for the next attempt. The merges that the flush would have
+// committed are redone later.
 func (f *follower) flushFailed(j *flush) error {
 	for _, r := range j.rewrites {
 		f.abandon(r)
@@ -310,7 +312,8 @@ func (f *follower) flushFailed(j *flush) error {
 		f.m.o.Logger.Error("search: failed to write the indexes; retrying", "err", j.err)
 	}
 	f.flushErr, f.obsolete = j.err, append(f.obsolete, j.obsolete...)
-	// The log must not fill the disk. If it is gone at the next start, the indexes are verified.
+	// Release the log rather than let it fill the disk. If the records are gone at the next start,
+	// the indexes are verified.
 	free, reserve := f.store.DiskSpace()
 	if free < reserve || f.position-min(f.position, f.hold.Offset()) > 2*flushLogBytes {
 		f.hold.Move(f.position)

@@ -72,7 +72,7 @@ type follower struct {
 	obsolete    []*part
 	removable   []*part // obsolete, and not in the manifest
 	mergeable   map[*index]struct{}
-	postponed   map[*index]struct{} // mergeable once a lane or disk space is free
+	postponed   map[*index]struct{} // awaiting a free merge lane or disk space
 	merging     [2]bool             // for small and for large merges
 	merged      chan *merge
 	uncommitted []*rewrite // finished merges

@@ -78,7 +78,7 @@ func (f *follower) register(ix *index) {
 func (f *follower) retire(old, next *index) {
 	f.lock()
 	defer f.unlock()
-	for _, ix := range []*index{old.previous, old} { // the older one is the complete one
+	for _, ix := range []*index{old.previous, old} { // old.previous, if any, is the complete one
 		if ix == nil {
 			continue
 		}
@@ -98,7 +98,7 @@ func extends(next, old *index) bool {
 	if len(next.args) <= len(old.args) || !slices.Equal(next.args[:len(old.args)], old.args) {
 		return false
 	}
-	added, err := old.schema.Add(next.args[len(old.args):]) // they may be options of the last field
+	added, err := old.schema.Add(next.args[len(old.args):]) // the extra arguments may not be fields
 	return err == nil && slices.Equal(added.Args(), next.args)
 }
 

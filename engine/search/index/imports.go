@@ -22,7 +22,8 @@ type slotImport struct {
 	hasSubs bool // the meta records of the copy are complete
 	// partial holds the keys of the copy that lack sub-keys, by id.
 	partial map[uint64]*partialKey
-	// late holds the names, each after its physical database, that are queued at the end.
+	// late holds the keys to queue at the end of the import, each as its physical database followed
+	// by its name.
 	late  map[string]struct{}
 	bytes int
 }

@@ -94,7 +94,7 @@ type part struct {
 	dirty   bool // live has changed since the last flush
 }
 
-// newPart returns a part whose caller sets the segment.
+// newPart returns a part without a segment. The caller must set the segment.
 func newPart(live *roaring.Bitmap) *part {
 	return &part{live: live, masks: [2]resident.Entry{{Preferred: true}, {Preferred: true}}}
 }
@@ -112,7 +112,7 @@ func newDiskPart(disk *segment.Disk, dead *roaring.Bitmap) *part {
 	return p
 }
 
-// reader requires Manager.mu.
+// reader returns a reader for the part's segment. It requires Manager.mu.
 func (p *part) reader() segment.Reader {
 	if p.memory == nil {
 		return p.disk
@@ -144,7 +144,8 @@ type pinned struct {
 	parts  []segment.Part
 }
 
-// pin requires Manager.mu. It omits the parts that have no live document.
+// pin keeps the segments of the given parts on disk until they are released. It omits the parts
+// that have no live document, and requires Manager.mu.
 func pin(owners []*part) (s pinned) {
 	s.owners, s.parts = make([]*part, 0, len(owners)), make([]segment.Part, 0, len(owners))
 	for _, p := range owners {

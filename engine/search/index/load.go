@@ -126,8 +126,8 @@ func (f *follower) restoreIndex(ix *index, s *storedIndex) error {
 }
 
 // removeUnused deletes the segments that a crash has left behind, or whose index is gone. The
-// manifest may still list the latter; if their definition returns before the next flush and the
-// node restarts, the indexes are rebuilt.
+// manifest may still list the segments of such an index; if its definition returns before the next
+// flush and the node restarts, the indexes are rebuilt.
 func (f *follower) removeUnused() error {
 	if f.db == nil || f.readOnly {
 		return nil
@@ -148,8 +148,8 @@ type truncation struct {
 	redo map[*index]*queue
 }
 
-// prepareTruncation returns nil if no truncation is planned, or if the records cannot be read. The
-// next start then verifies all slots.
+// prepareTruncation returns nil if no truncation is planned, or if the records cannot be read. In
+// the latter case, the next start verifies all slots.
 func (f *follower) prepareTruncation() *truncation {
 	at, planned := f.store.PlannedTruncation()
 	if !planned {

@@ -33,7 +33,7 @@ func (l *lag) add(k engine.Key) {
 
 // ViewLocked is like View for a transaction that holds the world lock, and therefore cannot wait
 // for the follower. stale lists the keys whose documents may be wrong or missing, including those
-// that the transaction has written. The caller must mask them and evaluate them directly. If they
+// that the transaction has written. The caller must mask them and evaluate them directly. If there
 // are too many, the error is ErrBehind.
 func (m *Manager) ViewLocked(t *engine.Txn, db int, key string) (_ *View, stale [][]byte, err error) {
 	if !t.HasWorld() {
@@ -75,7 +75,7 @@ func (m *Manager) ViewLocked(t *engine.Txn, db int, key string) (_ *View, stale 
 }
 
 // capture returns the current state of the index, and a hold on the log that it has yet to read.
-// The hold is nil if the index is of no use.
+// The hold is nil if the index cannot be used.
 func (m *Manager) capture(t *engine.Txn, l *lag) (*View, *wal.Hold) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -143,7 +143,7 @@ func (f *follower) enqueue(k engine.Key, at engine.Offset) error {
 	if !f.queuesFull() || f.checking {
 		return nil
 	}
-	if err := f.dropEmptied(); err != nil { // it would remove the new documents too
+	if err := f.dropEmptied(); err != nil { // run later, it would drop the new documents too
 		return err
 	}
 	for f.queuesFull() {
@@ -199,7 +199,8 @@ func (f *follower) isEmpty(db uint8) bool {
 	return !found && next == 0 && err == nil
 }
 
-// dropSlots removes the documents of some slots. If all is set, it need not look for them.
+// dropSlots removes the documents of some slots. If all is set, it removes every document without
+// checking its slot.
 func (f *follower) dropSlots(ix *index, slots *SlotSet, all bool) error {
 	if len(ix.parts) == 0 && ix.failures.count == 0 {
 		return nil

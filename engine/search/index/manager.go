@@ -1,6 +1,6 @@
-// Package index keeps the search indexes of a store up to date. The keys are the truth: an index is
-// derived from them by following the log, and can always be verified against them or rebuilt.
-// docs/internals/search.md describes the design.
+// Package index keeps the search indexes of a store up to date. The keys are the source of truth:
+// an index is derived from them by following the log, and can always be verified against them or
+// rebuilt. docs/internals/search.md describes the design.
 //
 // # Invariant
 //
@@ -22,11 +22,11 @@
 //
 // # Source layout
 //
-// The catalog (catalog.go) states which indexes should exist, and the follower (follower.go) makes
-// it so (generations.go). It reads the log into queues (log.go, imports.go, route.go), indexes the
-// queued keys (refresh.go), verifies slots (verify.go), and writes segments in the background
-// (flush.go, merge.go, manifest.go). It accounts for memory and disk space (usage.go), and survives
-// its own bugs (panics.go). Queries use view.go and locked.go.
+// The catalog (catalog.go) states which indexes should exist, and the follower (follower.go)
+// creates and retires them accordingly (generations.go). It reads the log into queues (log.go,
+// imports.go, route.go), indexes the queued keys (refresh.go), verifies slots (verify.go), and
+// writes segments in the background (flush.go, merge.go, manifest.go). It accounts for memory and
+// disk space (usage.go), and recovers from panics (panics.go). Queries use view.go and locked.go.
 package index
 
 import (
@@ -67,7 +67,7 @@ type Options struct {
 	// MaxBacklog is the estimated indexing work at which writes to an index's keys wait. If it is
 	// zero, they wait only while the queues are short of memory.
 	MaxBacklog time.Duration
-	// Cluster makes definitions survive FLUSHALL and FLUSHDB, and retains marks of deletion.
+	// Cluster makes definitions survive FLUSHALL and FLUSHDB, and retains deletion markers.
 	Cluster bool
 	Logger  *slog.Logger
 	// SegmentDocs is the number of new documents that triggers a flush. It is for tests.
@@ -214,7 +214,8 @@ func (m *Manager) SetMemory(bytes int64) {
 // SetMaxBacklog changes Options.MaxBacklog.
 func (m *Manager) SetMaxBacklog(d time.Duration) { m.maxBacklog.Store(int64(d)) }
 
-// The divisors of Options.Memory for each use. The first five add up to less than half.
+// Each use of memory gets Options.Memory divided by its constant. The first five shares add up to
+// less than half of the memory.
 const (
 	segmentShare  = 8  // growing memory segments, and as much again for those being flushed
 	buildShare    = 24 // each of the flush and the two merges

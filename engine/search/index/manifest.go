@@ -20,8 +20,8 @@ const manifestVersion = 1
 
 // manifest describes the indexes on the disk.
 type manifest struct {
-	// position is where following resumes. Nothing was read from a state after reach, which is in
-	// term. The log was synced up to there.
+	// position is the log offset at which the follower resumes. The indexes contain nothing from
+	// after the offset reach, which belongs to term. The log was synced up to reach.
 	position, reach engine.Offset
 	term            wal.Term
 	closed          bool // written by Close
@@ -163,7 +163,7 @@ func (f *follower) readManifest() (man *manifest, err error) {
 	return man, loadError(err)
 }
 
-// loadError gives up the files after any error but a lack of resources.
+// loadError marks the index files as unusable after any error except a lack of resources.
 func loadError(err error) error {
 	if err == nil || segment.LacksResources(err) {
 		return err

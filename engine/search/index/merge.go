@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// mergeFactor segments of one tier are merged. A tier is a power of 8 of live documents.
+	// mergeFactor is the number of segments of one tier that triggers a merge. Segments are grouped
+	// into tiers by their live document count, in powers of 8.
 	mergeFactor   = 8
 	maxMergeDocs  = 4 << 20
 	maxMergeBytes = 8 << 30
@@ -57,7 +58,7 @@ func planMerges(parts []*part, maxDocs uint64, skip func(*part) bool) (plans [][
 		docs, bytes := uint64(0), int64(0)
 		for _, p := range tier {
 			n, size := p.live.GetCardinality(), p.liveBytes()
-			// Segments that are half as large as allowed have their final size.
+			// Segments above half of the maximum size are not merged with others.
 			if len(plan) < 4*mergeFactor && n <= maxDocs/2 && size <= maxMergeBytes/2 && docs+n <= maxDocs && bytes+size <= maxMergeBytes {
 				plan, docs, bytes = append(plan, p), docs+n, bytes+size
 			} else if p.isSparse() {
@@ -82,7 +83,8 @@ func (p *part) isSparse() bool {
 	return deadShare*(docs-p.live.GetCardinality()) >= docs
 }
 
-// startMerges starts the merges that are due, if their lanes are free and the disk has space.
+// startMerges starts the merges that are due, if their lane (small or large) is free and the disk
+// has space.
 func (f *follower) startMerges() {
 	if f.merging[0] || f.readOnly || f.flushErr != nil || time.Now().Before(f.mergeAfter) {
 		return

@@ -21,7 +21,7 @@ import (
 // refreshed too often, or later than the record that names it.
 
 const (
-	// batchKeys, batchTime and batchBytes end a batch of keys. The last counts raw values.
+	// batchKeys, batchTime and batchBytes end a batch of keys. batchBytes counts raw values.
 	batchKeys  = 256
 	batchTime  = 2 * time.Millisecond
 	batchBytes = 256 << 10
@@ -33,7 +33,7 @@ const (
 	workerShare = 32
 )
 
-// notLagging makes background work take short turns.
+// notLagging is always false, so that the time slices of background work stay short.
 var notLagging atomic.Bool
 
 // txn returns the idle transaction of a worker. Expired keys stay in the index until they are
@@ -106,7 +106,7 @@ type difference struct {
 	large   bool             // the key exceeds a worker's limit, and has not been compared
 }
 
-// refresh handles at least the first of some distinct keys, and returns how many.
+// refresh refreshes a non-empty prefix of names, which must be distinct, and returns its length.
 func (f *follower) refresh(ix *index, names []string) (int, error) {
 	began := time.Now()
 	differences, err := f.compare(ix, names)
@@ -219,7 +219,7 @@ func extract(t *engine.Txn, ix *index, key []byte, limit int) (schema.Raw, bool,
 	return source.ExtractWithin(t, k, ix.schema, limit)
 }
 
-// apply replaces a key's document, in one step for views.
+// apply replaces a key's document. Views see the change atomically.
 func (f *follower) apply(ix *index, d *difference) {
 	if d.old == nil && d.new == nil && d.failure == nil {
 		return
@@ -231,7 +231,8 @@ func (f *follower) apply(ix *index, d *difference) {
 		}
 	}
 	if d.new != nil && f.outOfMemory() {
-		// Flushes are failing. The slot is verified once they succeed, and the log moves on.
+		// Flushes are failing. Skip the key, so that the follower can advance in the log. The slot
+		// is verified once flushes succeed.
 		f.markStale(ix, oneSlot(slot))
 		f.resetImport(slot, true)
 		return

@@ -28,7 +28,8 @@ type Info struct {
 	Reach engine.Offset
 }
 
-// Info waits for an index like View, but for at most a second for its verification.
+// Info describes an index. It waits for the index like View, but waits at most a second for
+// verification.
 func (m *Manager) Info(ctx context.Context, db int, key string) (Info, error) {
 	return m.InfoInSlots(ctx, db, key, nil)
 }
@@ -78,7 +79,7 @@ func isLive(parts []segment.Part, key []byte) (bool, error) {
 	return false, nil
 }
 
-// sizes requires Manager.mu.
+// sizes returns the size of an index on disk and in memory. It requires Manager.mu.
 func (m *Manager) sizes(ix *index) (disk, memory int64) {
 	for _, p := range ix.parts {
 		memory += m.cache.Size(&p.masks[hiddenMask]) + m.cache.Size(&p.masks[queryMask])
@@ -103,7 +104,8 @@ type Stats struct {
 	LogLag          uint64
 	UnverifiedSlots int64 // summed over the indexes
 	Segments        int
-	// MergeDebt is the size of the segments that are due to be merged, and Bytes that of all.
+	// MergeDebt is the size of the segments that are due to be merged, and Bytes is the size of all
+	// segments.
 	MergeDebt, Bytes, MemoryBytes int64
 	Failures                      int64
 	// CacheBytes is the memory of centroids, masks, bitmaps and stems, and CacheLimit its current

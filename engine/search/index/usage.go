@@ -15,7 +15,8 @@ type usage struct {
 	measured time.Time
 	bitmaps  int64 // bytes
 	disk     engine.SearchUsage
-	// The store had data bytes at the offset at. The two are reported once the indexes are there.
+	// data is the store's size in bytes at the log offset at. It is reported once the indexes have
+	// caught up to that offset.
 	data int64
 	at   engine.Offset
 }

@@ -38,12 +38,12 @@ func (v *View) Release() {
 	v.pins.release()
 }
 
-// Expired returns the covered keys that had expired but were not yet deleted when the view was
-// requested, and the other keys with such a field. The former must be masked, and the latter
-// evaluated directly.
+// Expired returns two lists of covered keys, as of when the view was requested. keys had expired
+// but were not yet deleted, and must be masked. fields lists the other keys that had such an
+// expired field; they must be evaluated directly.
 func (v *View) Expired() (keys, fields [][]byte) { return v.due.keys, v.due.fields }
 
-// backfillWait is how long after its start queries wait for a backfill of any size.
+// backfillWait is how long queries wait for a backfill of any size, measured from its start.
 const backfillWait = time.Second
 
 // View waits until an index reflects all writes that were acknowledged before the call, and returns
@@ -145,7 +145,7 @@ func (m *Manager) newView(d *definition, parts []*part) *View {
 // due lists expired keys, and keys with expired fields.
 type due struct{ keys, fields [][]byte }
 
-// findDue returns ok unless the keys exceed their share of memory.
+// findDue lists the expired keys that d covers. ok is false if they exceed their share of memory.
 func (m *Manager) findDue(ctx context.Context, t *engine.Txn, d *definition) (found due, ok bool, err error) {
 	left := max(m.share(dueShare), 1<<20)
 	err = m.store.DueKeys(ctx, t, d.DB, func(key []byte, field bool) bool {

@@ -120,7 +120,8 @@ func (m *Matches) competitive(bs *bounds, chunk *roaring.Bitmap, floor float64) 
 	if reaches(bs.base) {
 		return chunk
 	}
-	// A document must be in some tier beyond a set of tiers that together can't reach the floor.
+	// If a set of tiers together cannot reach the floor, a document must be in some tier outside
+	// it.
 	var essential []*tier
 	sum := bs.base
 	for i := range bs.tiers {
@@ -130,7 +131,8 @@ func (m *Matches) competitive(bs *bounds, chunk *roaring.Bitmap, floor float64) 
 			sum += t.gain
 		}
 	}
-	// It must also be in every tier without which all others can't. The smallest come last.
+	// A document must also be in every tier that is required to reach the floor. The smallest tiers
+	// are last in bs.tiers.
 	for _, t := range slices.Backward(bs.tiers) {
 		if !reaches(total - t.loss) {
 			chunk = union(t.appendTo(nil, chunk))

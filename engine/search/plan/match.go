@@ -33,7 +33,7 @@ func (m *Matches) match(p *part, n *node, within *roaring.Bitmap) *roaring.Bitma
 		if p.results == nil {
 			p.results = make([]*roaring.Bitmap, m.nodes)
 		}
-		if p.results[n.id] = docs; p.document == nil && n != m.root { // Run retains the root's
+		if p.results[n.id] = docs; p.document == nil && n != m.root { // Run charges for the root
 			m.retain(docs)
 		}
 	}
@@ -92,7 +92,8 @@ func (m *Matches) matchNode(p *part, n *node, within *roaring.Bitmap) *roaring.B
 	return none
 }
 
-// matchAnd starts with the rarest child, and evaluates each child on the matches of the former.
+// matchAnd starts with the rarest child, and evaluates each child on the matches of the preceding
+// ones.
 func (m *Matches) matchAnd(p *part, n *node, q *query.And, within *roaring.Bitmap) *roaring.Bitmap {
 	type step struct {
 		child *node
@@ -122,7 +123,7 @@ func (m *Matches) matchAnd(p *part, n *node, q *query.And, within *roaring.Bitma
 
 // matchOr evaluates every child on all of within, because each one may add to the score.
 func (m *Matches) matchOr(p *part, n *node, within *roaring.Bitmap) *roaring.Bitmap {
-	const mergeBytes = 256 << 10 // of the children's results, beyond twice that of their union
+	const mergeBytes = 256 << 10 // allowed for the children's results, beyond twice their union
 	var results []*roaring.Bitmap
 	var held, merged int64
 	for _, c := range n.children {
@@ -142,8 +143,9 @@ func (m *Matches) matchOr(p *part, n *node, within *roaring.Bitmap) *roaring.Bit
 	return union(results)
 }
 
-// cost estimates the matches of n in p; 0 is exact. Nodes without an estimate get costs above the
-// number of documents, in the order in which they should run.
+// cost estimates the number of matches of n in p; 0 means that there are certainly none. Nodes
+// without an estimate get costs above the number of documents, in the order in which they should
+// run.
 func (m *Matches) cost(p *part, n *node) (cost int64) {
 	docs := int64(p.Reader.Docs())
 	switch n.query.(type) {

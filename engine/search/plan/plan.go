@@ -3,7 +3,7 @@
 // Run computes the matches of each segment as a bitmap, which gives the exact total. Matches.Top
 // then ranks them by score, by a column or by distance, and a Cursor lists them. No result depends
 // on how the documents are divided into segments or on the dead ones: statistics count only live
-// documents, and ties go by key name. Approximate vector search is the exception.
+// documents, and ties are broken by key name. Approximate vector search is the exception.
 package plan
 
 import (

@@ -19,7 +19,8 @@ type siblings struct {
 	found   [][]uint32
 }
 
-// positionSource is a list whose positions count in the documents that are in all of its guards.
+// positionSource is a list whose positions apply only to the documents that are in all of its guard
+// bitmaps.
 type positionSource struct {
 	list     *list
 	guards   []*roaring.Bitmap // the list's documents, and the matches of enclosing conjunctions
@@ -98,8 +99,8 @@ func (s *siblings) read(source *positionSource, doc uint32) []uint32 {
 	return positions
 }
 
-// spread returns the root of the summed squares of the least distances between consecutive
-// children, and at least 1.
+// spread returns the square root of the sum of the squared minimum distances between consecutive
+// children. The result is at least 1.
 func spread(positions [][]uint32) float64 {
 	var sum float64
 	for i := 1; i < len(positions); i++ {

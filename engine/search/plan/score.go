@@ -17,7 +17,8 @@ const (
 	chunkBits = 16
 	chunkDocs = 1 << chunkBits
 
-	// minCachedLengths is the number of matches in a chunk from which its lengths are cached.
+	// minCachedLengths is the minimum number of matches in a chunk for which its document lengths
+	// are cached.
 	minCachedLengths = 4
 )
 

@@ -72,7 +72,7 @@ func (s Scorer) idf(st *statistics, docs float64) float64 {
 	return math.Logb(1 + st.docs/max(docs, 1))
 }
 
-// norm returns the document's parameter of saturate.
+// norm returns the value to pass to saturate as norm for a document.
 func (s Scorer) norm(st *statistics, length, maxFreq uint32) float64 {
 	switch s {
 	case BM25:
@@ -88,7 +88,8 @@ func (s Scorer) norm(st *statistics, length, maxFreq uint32) float64 {
 	return k1*(1-b) + float64(k1*b/st.averageLength*float64(length))
 }
 
-// saturate returns the factor of the idf. It rises with freq and falls with norm.
+// saturate returns the factor by which the idf is multiplied. It rises with freq and falls with
+// norm.
 func (s Scorer) saturate(freq, norm float64) float64 {
 	switch {
 	case s.isStandard():
@@ -207,8 +208,8 @@ type liveSum struct {
 	length uint64
 }
 
-// liveLength returns the total length of the live documents in p. It reads only the lengths of
-// those that differ from the previous query's.
+// liveLength returns the total length of the live documents in p. It reads only the documents whose
+// liveness has changed since the previous query.
 func (m *Matches) liveLength(p *part) uint64 {
 	if p.allLive() {
 		return p.Reader.TotalLength()

@@ -77,7 +77,7 @@ const (
 	lazyKeys = 64
 	// firstBatch is how many documents are scored for each candidate before the first pruning.
 	firstBatch = 32
-	// minPruned is the number of documents from which pruning costs less than scoring.
+	// minPruned is the minimum number of documents for which pruning costs less than scoring.
 	minPruned = 16
 )
 

@@ -48,7 +48,7 @@ func (v *vectorSearch) distanceTo(vectors [][]float32) (least float32, ok bool) 
 	return least, ok
 }
 
-// exact computes the distance of a document from its key.
+// exact computes the exact distance of a document from the vectors stored in its key.
 func (m *Matches) exact(v *vectorSearch, p *part, doc uint32) (float32, bool, error) {
 	c := Candidate{Ref: Ref{p.index, doc}}
 	if m.identify(&c); m.err != nil {
@@ -104,7 +104,7 @@ func (m *Matches) matchVectorRange(p *part, v *vectorSearch, q *query.VectorRang
 	return docs
 }
 
-// nearest narrows the matches to the k nearest of the filter's.
+// nearest narrows the matches to the k nearest documents that pass the filter.
 func (m *Matches) nearest() {
 	start := time.Now()
 	found := m.neighbors()

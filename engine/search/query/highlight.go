@@ -168,7 +168,7 @@ func (m *marker) appendText(dst, value []byte) []byte {
 
 // split returns the words of value. Without a summary, it returns only those that can be marked.
 func (m *marker) split(value []byte) (words []span) {
-	const countAbove = 64 << 10 // the bytes of a value for which growing words would be expensive
+	const countAbove = 64 << 10 // above this many bytes, count the words to presize the slice
 	var t text.Tokenizer
 	if m.summary != nil && len(value) > countAbove {
 		count := 0

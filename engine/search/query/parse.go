@@ -96,7 +96,7 @@ func parse(s *schema.Schema, query string, o Options) (*Query, error) {
 	return q, nil
 }
 
-// modern reports whether the dialect is 2 or later. Those differ only in their replies.
+// modern reports whether the dialect is 2 or later. Those dialects differ only in their replies.
 func (p *parser) modern() bool { return p.options.Dialect >= 2 }
 
 // count adds n to a counter, and fails if that exceeds its limit.

@@ -32,8 +32,8 @@ func (p *parser) attributes(set func(name, value string)) {
 	}
 }
 
-// setAttribute applies an attribute to n, which may be nil. It validates but ignores an attribute
-// of text that means nothing for n.
+// setAttribute applies an attribute to n, which may be nil. It validates but ignores a text
+// attribute that does not apply to n.
 func (p *parser) setAttribute(n Node, name, value string) {
 	and, _ := n.(*And)
 	vectorRange, _ := n.(*VectorRange)

@@ -17,8 +17,8 @@ func ParseBound(s string, upper bool) (float64, bool) {
 	return bound{n, exclusive}.inclusive(upper), ok
 }
 
-// parseNumber also accepts a number that overflows, as an infinity. The largest double becomes one
-// if a client prints it with 15 digits.
+// parseNumber is like schema.ParseNumber, but also accepts a number that overflows, as an infinity.
+// The largest double overflows if a client prints it with 15 digits.
 func parseNumber(s string) (float64, bool) {
 	n, ok := schema.ParseNumber(s)
 	return n, ok || math.IsInf(n, 0) && !strings.Contains(s, "_")
@@ -64,7 +64,7 @@ func (p *parser) bound() bound {
 		p.pos++
 	}
 	offset, isParameter := p.pos, p.peek() == '$'
-	s, exclusive := strings.CutPrefix(p.argument(), "(") // only a parameter can have it
+	s, exclusive := strings.CutPrefix(p.argument(), "(") // only a parameter can still have a "("
 	n, ok := parseNumber(s)
 	switch {
 	case !ok && isParameter:

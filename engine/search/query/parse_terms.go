@@ -53,7 +53,7 @@ func (p *parser) textTerm(sc scope) Node {
 	isParameter := p.peek() == '$'
 	var word string
 	if p.quoteNext() {
-		// Two apostrophes do not make a phrase of the text between them.
+		// An apostrophe within a word does not start a phrase.
 		if p.peek() == '\'' && p.pos > 0 && isWordByte(p.at(p.pos-1)) {
 			p.syntaxError()
 		}
@@ -134,7 +134,7 @@ func (p *parser) expanded(fields []int, word string) Node {
 		}
 		return p.newTerm(fields, append([]string{word, schema.StemPrefix + stem}, synonyms...)...)
 	}
-	// A word that is its own stem is indexed only as a word, so the stem is searched as one, too.
+	// A word that is its own stem is indexed without StemPrefix, so also search for the plain stem.
 	n := p.newTerm(stemmed, append([]string{word, schema.StemPrefix + stem, stem}, synonyms...)...)
 	if len(stemmed) == len(fields) {
 		return n

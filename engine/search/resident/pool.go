@@ -14,7 +14,7 @@ const (
 	// has not been read for idleRenewals intervals.
 	renewInterval = 5 * time.Second
 	idleRenewals  = 120
-	// loanStep is the divisor of the headroom that a pool borrows, so that it rarely has to ask.
+	// A pool borrows 1/loanStep more than it needs, so that it rarely has to extend its loan.
 	loanStep = 16
 )
 
@@ -35,7 +35,7 @@ type Pool struct {
 }
 
 // Table is a set of numbered rows in a Pool. The zero value is empty. The pool refers to a Table
-// while that has rows, so its owner must call Pool.Remove.
+// while the Table has rows, so the Table's owner must call Pool.Remove.
 type Table struct {
 	rows atomic.Pointer[[]atomic.Pointer[[]byte]] // replaced when it grows
 	idle atomic.Int32                             // renewals since the last read

@@ -1,8 +1,8 @@
 // Package resident decides which of the values that queries can reload or recompute stay in memory.
 //
 // Each query uses the values of all segments of its index in turn. If they do not all fit, an LRU
-// cache would evict each one just before its next use. So a value displaces only those that are
-// no longer in use, and queries do without caching for the rest.
+// cache would evict each one just before its next use. So a value displaces only those that are no
+// longer in use, and the values that do not fit are not cached.
 package resident
 
 import (
@@ -26,8 +26,8 @@ type Cache struct {
 	misses              uint64
 }
 
-// Entry is the place of one value in a Cache. The zero value is empty. The cache refers to an Entry
-// while that has a value, so its owner must call Cache.Close.
+// Entry holds one value in a Cache. The zero value is empty. The cache refers to an Entry while the
+// Entry has a value, so the Entry's owner must call Cache.Close.
 type Entry struct {
 	// Preferred marks a value that is small for the work that it saves. It displaces ordinary ones
 	// even if they are in use. It must not change after the first use.
@@ -71,7 +71,8 @@ func (c *Cache) Fits(e *Entry, bytes int64) bool {
 	return ok
 }
 
-// Put replaces the value of an entry after a Get. If the value does not fit, it stays empty.
+// Put replaces the value of an entry after a Get. If the value does not fit, the entry is left
+// empty.
 func (c *Cache) Put(e *Entry, value any, bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -125,7 +126,7 @@ func (c *Cache) Size(e *Entry) int64 {
 	return e.bytes
 }
 
-// SetLimit changes the limit, and evicts values until it holds.
+// SetLimit changes the limit, and evicts values until the cache is within it.
 func (c *Cache) SetLimit(limit int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

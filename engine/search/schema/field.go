@@ -62,7 +62,8 @@ func parseFieldType(keyword string) (FieldType, bool) {
 }
 
 func (s *Schema) parseField(a *arguments) (f Field, err error) {
-	// Only FT.ALTER gets here with such a name. Args could not express it.
+	// Only FT.ALTER can reach this point with a name that is also an option of the preceding field.
+	// Schema.Args could not represent such a field.
 	if n := len(s.Fields); n > 0 && s.Fields[n-1].flag(a.keyword(0)) != nil {
 		return f, errorf("ERR the field name `%s` is also an option of the preceding field", (*a)[0])
 	}
@@ -116,7 +117,8 @@ func (f *Field) parseOptions(a *arguments) error {
 			*flag = true
 			continue
 		}
-		// No value of an option is AS or a type, so a field may be called "weight".
+		// An option's value is never AS or a field type. If one follows, this argument starts a new
+		// field, so a field may be named "weight".
 		if _, isType := parseFieldType(a.keyword(1)); isType || a.keyword(1) == "AS" {
 			return nil
 		}

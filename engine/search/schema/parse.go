@@ -257,8 +257,8 @@ func (s *Schema) resolveInputs() (err error) {
 	return nil
 }
 
-// input returns the number of the input with the identifier, which it adds if necessary. The number
-// of "" is -1.
+// input returns the number of the input with the identifier, which it adds if necessary. It returns
+// -1 for an empty identifier.
 func (s *Schema) input(identifier string) (int, error) {
 	if identifier == "" {
 		return -1, nil

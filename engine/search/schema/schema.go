@@ -105,8 +105,8 @@ type Schema struct {
 	StopWords       []string // in lower case; meaningful only with CustomStopWords
 	CustomStopWords bool
 
-	// Flags lists NOOFFSETS, NOHL, NOFIELDS, NOFREQS and MAXTEXTFIELDS, as far as they were
-	// declared. They are only reported.
+	// Flags lists NOOFFSETS, NOHL, NOFIELDS, NOFREQS and MAXTEXTFIELDS, if they were declared. They
+	// are only reported.
 	Flags []string
 
 	Fields []Field

@@ -211,8 +211,8 @@ func (m *Model) distance(q *query.Query, d *schema.Document) (least expr.Value) 
 // Check compares the answer of a single shard with the model: total, keys, order and scores.
 func (m *Model) Check(s *Search, total int64, hits []Hit) error { return m.check(s, total, hits, true) }
 
-// CheckSharded is Check for several shards. Each of them scores by its own statistics, so it
-// ignores scores and, where they decide, the order.
+// CheckSharded is like Check for several shards. Each shard scores by its own statistics, so
+// CheckSharded ignores the scores, and the order if it depends on them.
 func (m *Model) CheckSharded(s *Search, total int64, hits []Hit) error {
 	return m.check(s, total, hits, false)
 }
@@ -252,8 +252,8 @@ func (m *Model) check(s *Search, total int64, hits []Hit, scores bool) error {
 
 func near(a, b float64) bool { return math.Abs(a-b) <= 1e-9*max(math.Abs(a), math.Abs(b)) }
 
-// hasRoundedTie reports whether only rounding separates some hit's score from this one. The order of
-// such hits is free.
+// hasRoundedTie reports whether only rounding separates some hit's score from this one. Such hits
+// may be in any order.
 func hasRoundedTie(all []Hit, score float64) bool {
 	return slices.ContainsFunc(all, func(h Hit) bool { return h.Score != score && near(h.Score, score) })
 }

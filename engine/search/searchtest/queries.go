@@ -110,7 +110,8 @@ func (w *Workload) addVectorClause(s *Search, f *schema.Field) {
 	}
 }
 
-// field returns nil if the schema has no field of the type. It has one for Text, Tag and Numeric.
+// field returns a random field of the type, or nil if the schema has none. The schema always has
+// Text, Tag and Numeric fields.
 func (w *Workload) field(t schema.FieldType) *schema.Field {
 	for _, i := range w.rnd.Perm(len(w.schema.Fields)) {
 		if f := &w.schema.Fields[i]; f.Type == t {

@@ -74,8 +74,8 @@ func appendColumnBlock(b []byte, lengths []uint32, data []byte) []byte {
 	return append(appendPacked(binary.AppendUvarint(b, uint64(len(lengths))), lengths, 0), data...)
 }
 
-// decode copies the entries of the documents from from to before to, out of the block that ends
-// with document last. If the block starts after them, b is empty.
+// decode copies the entries of the documents in [from, to) out of the block that ends with document
+// last. If the block starts after them, b is empty.
 func (b *columnBlock) decode(value []byte, last, from, to uint32) error {
 	d := decoder{b: value}
 	n := d.upTo(min(blockEntries, last+1))

@@ -54,7 +54,7 @@ func (db *DB) Build(id uint64, s *schema.Schema, parts []Part, memory int, pause
 	if err := b.numberDocs(parts); err != nil {
 		return nil, err
 	}
-	// In the order of their keys.
+	// Write the parts of the segment in key order.
 	for _, write := range []func() error{
 		b.writeNorms, b.writeColumns, b.writePresence, b.writeNames, b.writeValues, b.writeTerms, b.writeVectors,
 	} {

@@ -107,7 +107,7 @@ func appendPacked(b []byte, values []uint32, minWidth int) []byte {
 
 // packed gives random access to an array that appendPacked wrote.
 type packed struct {
-	b           []byte // may extend past the array, which lets at load whole words
+	b           []byte // may extend past the array, so that packed.at can load whole words
 	base, width uint32
 }
 

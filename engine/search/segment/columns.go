@@ -40,8 +40,8 @@ func appendValues(b []byte, v *schema.Values) []byte {
 	return b
 }
 
-// columnBlock holds the entries of the documents from first to before end. If ends is nil, all of
-// them are empty.
+// columnBlock holds the entries of the documents in [first, end). If ends is nil, all of them are
+// empty.
 type columnBlock struct {
 	first, end uint32
 	ends       []uint32 // the offset in data at which each entry ends
@@ -50,7 +50,8 @@ type columnBlock struct {
 
 // columnLoader is the part of a cursor that depends on the kind of segment.
 type columnLoader interface {
-	// load replaces b by entries that include that of doc. It must not overwrite the former data.
+	// load replaces the contents of b with entries that include the entry of doc. It must not
+	// overwrite the previous data.
 	load(b *columnBlock, column int, doc uint32) error
 	norm(doc uint32) (Meta, error)
 }

@@ -101,7 +101,7 @@ func writeState(w *tableWriter, dead map[uint64]*roaring.Bitmap, manifest []byte
 }
 
 // compactState merges the tables of writeState from time to time. The first commit after a start
-// does so, because the count does not survive it.
+// does so, because the commit count is not persisted.
 func (db *DB) compactState() {
 	if db.commits++; db.commits%commitsPerCompaction != 1 {
 		return

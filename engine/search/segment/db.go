@@ -53,7 +53,7 @@ type DB struct {
 	o            DBOptions
 	tempDir      string // holds tables until they are ingested
 	tableOptions sstable.WriterOptions
-	verifier     tables.Verifier // lacks the DB
+	verifier     tables.Verifier // a template; verify sets the DB on a copy
 	tempFiles    atomic.Uint64
 	failure      *storeerr.Failure
 	corrupted    atomic.Bool
@@ -172,8 +172,8 @@ func (db *DB) pebbleOptions(fs vfs.FS) *pebble.Options {
 		DisableWAL:   true,
 		MemTableSize: 64 << 10, // never written
 		MaxOpenFiles: 512,
-		// Pebble would retry a failed job indefinitely, so it has none. Commit compacts the tables
-		// that overlap, directly into the last level.
+		// Pebble would retry a failed job indefinitely, so its background jobs are disabled. Commit
+		// compacts the tables that overlap, directly into the last level.
 		DisableAutomaticCompactions: true,
 		DisableTableStats:           true,
 		LBaseMaxBytes:               1 << 50,
@@ -300,8 +300,8 @@ func (db *DB) get(key []byte, fn func(value []byte) error) (found bool, err erro
 	return true, fn(value)
 }
 
-// scan calls fn for the keys from from to before to, until it returns false. The arguments of fn
-// are valid during the call.
+// scan calls fn for the keys in [from, to), until fn returns false. The arguments of fn are valid
+// during the call.
 func (db *DB) scan(from, to []byte, fn func(key, value []byte) (more bool)) (err error) {
 	if bytes.Compare(from, to) >= 0 {
 		return nil
@@ -320,7 +320,7 @@ func (db *DB) scan(from, to []byte, fn func(key, value []byte) (more bool)) (err
 	return nil
 }
 
-// verify verifies every block of the tables that have keys from from to before to.
+// verify verifies every block of the tables that have keys in [from, to).
 func (db *DB) verify(ctx context.Context, from, to []byte) error {
 	if err := db.enter(); err != nil {
 		return err

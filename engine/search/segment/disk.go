@@ -147,7 +147,8 @@ func (d *Disk) Lookup(key []byte) (doc uint32, fingerprint uint64, ok bool, err 
 	return doc, fingerprint, ok, nil
 }
 
-// scanField calls fn for a field's keys of one kind, without their prefix, from the suffix from on.
+// scanField calls fn for a field's keys of one kind, without their prefix, starting at the suffix
+// from.
 func (d *Disk) scanField(kind byte, field int, from []byte, fn func(suffix, value []byte) (more bool, err error)) error {
 	var fnErr error
 	err := d.db.scan(fieldKey(d.id, kind, field, from), fieldKey(d.id, kind, field+1, ""), func(key, value []byte) (more bool) {
@@ -295,7 +296,7 @@ func (d *Disk) Present(field int) (*roaring.Bitmap, error) {
 	return d.db.bitmap(fieldKey(d.id, presentKind, field, ""), d.docs)
 }
 
-// Vectors implements Reader. It loads the field's centroids if the cache admits it. Otherwise the
+// Vectors implements Reader. It loads the field's centroids if the cache admits them. Otherwise the
 // result reads them as needed, and serves only one search at a time.
 func (d *Disk) Vectors(field int) (ann.Source, error) {
 	i := slices.Index(d.vectorFields, field)

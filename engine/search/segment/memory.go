@@ -103,7 +103,8 @@ func (m *Memory) Add(d *schema.Document, slot uint16) (doc uint32) {
 	return doc
 }
 
-// set takes the column's data with the entry of doc appended, and returns the growth in bytes.
+// set replaces the column's data with data, which must be the old data followed by the entry of
+// doc. It returns the growth in bytes.
 func (c *memoryColumn) set(doc uint32, data []byte) (grown int) {
 	if len(data) == len(c.data) {
 		return 0

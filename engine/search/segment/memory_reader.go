@@ -90,8 +90,8 @@ func (s *snapshot) InSlots(in func(slot uint16) bool) (*roaring.Bitmap, error) {
 	return b, nil
 }
 
-// maxUnsortedTerms is how many new terms each reader sorts for itself, before one of them merges
-// them into memoryField.sorted.
+// maxUnsortedTerms is how many new terms each reader sorts for itself, before a reader merges the
+// terms into memoryField.sorted.
 const maxUnsortedTerms = 256
 
 // searchTerms returns the number of sorted terms that are less than text.

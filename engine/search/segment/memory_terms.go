@@ -64,7 +64,7 @@ func (t *termPostings) positionsAt(i int) []uint32 {
 }
 
 // termTable is a hash table with linear probing. Indexing is dominated by the cache misses of term
-// lookups. Unlike a map, this table lets those of one document overlap; see prefetch.
+// lookups. Unlike a map, this table lets the misses for one document's terms overlap; see prefetch.
 type termTable struct {
 	slots []termSlot // a power of two, at most half full
 	count int

@@ -29,7 +29,7 @@ type postingsWriter struct {
 	list            uint32 // the number of the current list, if it exceeds one block
 	count, maxFreq  uint32
 	next            uint32 // the document after the last one added
-	blockStart      uint32 // next, when the block began
+	blockStart      uint32 // the value of next when the block began
 	gaps, freqs     []uint32
 	positions       []uint32
 	chunk           []byte
@@ -119,8 +119,8 @@ type diskPostings struct {
 	i     int
 	freqs packed
 
-	// starts is empty until the block's positions are loaded. Those of docs[i] are at the indexes
-	// from starts[i] to before starts[i+1].
+	// starts is empty until the block's positions are loaded. The positions of docs[i] are at the
+	// indexes [starts[i], starts[i+1]).
 	starts    []uint32
 	deltas    packed
 	positions []uint32
@@ -198,8 +198,8 @@ func (p *diskPostings) seekBlock(target uint32) bool {
 	return false
 }
 
-// decodeBlock decodes the documents of a block whose arrays must end trailing bytes before the end
-// of body.
+// decodeBlock decodes the documents of a block. trailing is the number of bytes in body that must
+// remain after the block's arrays.
 func (p *diskPostings) decodeBlock(body []byte, trailing int, first, n uint32) bool {
 	d := decoder{b: body}
 	gaps := d.packed(uint64(n))

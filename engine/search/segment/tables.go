@@ -97,8 +97,9 @@ func (db *DB) removeTemp(paths []string) {
 	}
 }
 
-// deferredWriter takes keys that sort after those that another writer is still receiving. It starts
-// tables of its own only when the keys outgrow its buffer, so that a small segment is one file.
+// deferredWriter buffers keys that sort after the keys that another writer is still receiving. It
+// starts tables of its own only when the keys outgrow its buffer, so that a small segment is one
+// file.
 type deferredWriter struct {
 	own     tableWriter
 	buf     []byte // keys and values, each with its length
@@ -125,7 +126,7 @@ func (d *deferredWriter) replay(w *tableWriter) {
 	d.buf = nil
 }
 
-// appendTo makes the keys part of w, whose own keys must be complete up to the first of them.
+// appendTo appends the deferred keys to w. w must already have all keys that sort before them.
 func (d *deferredWriter) appendTo(w *tableWriter) {
 	if !d.spilled {
 		d.replay(w)

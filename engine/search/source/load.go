@@ -60,7 +60,7 @@ type column struct {
 	field   []byte // of a hash
 	path    jsonpath.Path
 	numeric bool
-	array   bool // has all matches of path
+	array   bool // the column has all matches of path, as an array
 }
 
 // NewLoader returns a loader for the documents of s. If columns share a name, it uses the

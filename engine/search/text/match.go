@@ -22,7 +22,7 @@ func (f Fuzzy) Match(term string) bool {
 		return false
 	}
 	// After i characters of term, band[k] is their distance from word[:i+k-d]. The extra cell
-	// stays out of reach.
+	// always holds far.
 	far := d + 1
 	var band [2*MaxDistance + 2]int
 	for k := range band {

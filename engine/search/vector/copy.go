@@ -41,7 +41,7 @@ func (c Copy) addTo(sum []float64, length float64) {
 	}
 }
 
-// signed converts an element faster than the processor's instruction does.
+// signed maps an element's byte to its value. The lookup is faster than a conversion instruction.
 var signed = func() (t [256]float64) {
 	for i := range t {
 		t[i] = float64(int8(i))
@@ -107,7 +107,7 @@ func appendCopy(dst []byte, unit []float32, length float64) []byte {
 
 // quantize rounds a multiple of unit to integers of magnitude up to limit, with a factor of at most
 // maxFactor. It returns the scale that makes dst a unit vector, and a bound of the angle between
-// that and the vector before its rotation.
+// that unit vector and the vector before its rotation.
 func quantize[T byte | int16](dst []T, unit []float32, limit, maxFactor float64) (scale, angle float64) {
 	var largest uint32
 	for _, x := range unit {

@@ -13,7 +13,8 @@ const (
 	sampleRounds     = 7
 	fullRounds       = 2
 
-	// maxAveraged is the number of evenly spaced points from which a larger mean is estimated.
+	// maxAveraged limits the points that are averaged. The mean of more points is estimated from
+	// this many evenly spaced ones.
 	maxAveraged = 2048
 
 	// pauseWork is the number of multiplications between calls of pause: about 100 µs.

@@ -60,7 +60,7 @@ type Array struct {
 	buf, spare []byte
 }
 
-// Open makes a refer to the array at k, which is empty if k does not exist.
+// Open binds a to the array at k. The array is empty if k does not exist.
 func (a *Array) Open(t *engine.Txn, k engine.Key) error {
 	*a = Array{txn: t, key: k, header: keys.Header{Type: Code}, buf: a.buf, spare: a.spare}
 	rec, found, err := types.ReadRecord(t, k, Code)

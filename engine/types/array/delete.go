@@ -4,9 +4,9 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// A transaction holds its individual deletions in memory, whereas a range deletion takes none but
-// slows down later lookups. A handle therefore deletes individually up to maxPointDeletes elements,
-// and beyond that only ranges of up to minRangeDelete elements.
+// A transaction holds its individual deletions in memory, whereas a range deletion needs no memory
+// but slows down later lookups. A handle therefore deletes up to maxPointDeletes elements
+// individually. After that, it does so only for ranges of up to minRangeDelete elements.
 const (
 	maxPointDeletes = 8192
 	minRangeDelete  = 16
@@ -53,7 +53,7 @@ func (a *Array) DeleteRange(r Range) (n uint64, err error) {
 	switch {
 	case err != nil || n == 0:
 		return 0, err
-	case n == a.count: // removed releases the sub-keys with their ID
+	case n == a.count: // a.removed releases all sub-keys by dropping their ID
 	case n > uint64(limit):
 		a.markStale(indexes[0], last)
 		err = a.txn.DeleteSubRange(a.key.Slot, a.header.ID, subRange(indexes[0], last))

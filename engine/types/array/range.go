@@ -46,8 +46,9 @@ func (a *Array) EachIndex(r Range, fn func(index uint64) bool) error {
 	return a.each(r, true, func(index uint64, _ []byte) bool { return fn(index) })
 }
 
-// Step runs the transaction's OnStep function, which only an iteration can do, by visiting the last
-// element. It must not be called during another iteration, and has no effect on a packed array.
+// Step runs the transaction's OnStep function. Only an iteration can do that, so Step iterates over
+// the last element. It must not be called during another iteration, and has no effect on a packed
+// array.
 func (a *Array) Step() error {
 	if !a.spread() {
 		return nil

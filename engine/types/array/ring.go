@@ -8,13 +8,13 @@ import (
 )
 
 // NeedsResize reports whether Ring would rearrange the elements for a ring of the given size:
-// either the array is longer than that, or it is shorter and has already wrapped around.
+// either the array is longer than size, or it is shorter and has already wrapped around.
 func (m *Meta) NeedsResize(size uint64) bool {
 	return size < m.length || size > m.length && 0 < m.next && m.next < m.length
 }
 
-// Ring stores one or more values at the cursor, which wraps around at the positive size, and
-// returns the last index written. It first resizes the array if NeedsResize reports so.
+// Ring stores one or more values at the cursor, which wraps around at size, and returns the last
+// index written. size must be positive. Ring first resizes the array if NeedsResize is true.
 func (a *Array) Ring(size uint64, values [][]byte) (last uint64, err error) {
 	if a.NeedsResize(size) {
 		if err := a.resize(size); err != nil {

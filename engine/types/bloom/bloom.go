@@ -136,7 +136,7 @@ func (f *Filter) hash(item []byte) hash {
 
 func (f *Filter) isSet(n int, bit uint64) bool { return f.array.Byte(n, bit/8)>>(bit%8)&1 != 0 }
 
-// appendPages appends the pages of an item in layer n, starting with that of its bit from.
+// appendPages appends the pages that hold an item's bits in layer n, skipping the first from bits.
 func (f *Filter) appendPages(ids []paged.PageID, n int, h hash, from uint64) []paged.PageID {
 	for l, i := &f.layers[n], from; i < l.hashes; i++ {
 		ids = append(ids, paged.PageOf(n, l.bit(h, i)/8))
@@ -144,8 +144,8 @@ func (f *Filter) appendPages(ids []paged.PageID, n int, h hash, from uint64) []p
 	return ids
 }
 
-// inLayer stops at the first clear bit. Up to half of the bits are set, so an absent item costs at
-// most two pages on average.
+// inLayer reports whether all of an item's bits are set in layer n. It stops at the first clear
+// bit. Up to half of the bits are set, so an absent item costs at most two pages on average.
 func (f *Filter) inLayer(n int, h hash) bool {
 	// After this many set bits the item is probably present, so a probe requests all other pages.
 	const convincing = 4
@@ -189,7 +189,8 @@ func (f *Filter) Contains(items [][]byte, reply func(found bool)) error {
 }
 
 // preloadLookups reads the pages that look-ups of items need from the first layers. It proceeds one
-// bit at a time for all items, so that the reads overlap but none follows an item's clear bit.
+// bit at a time for all items, so that the reads overlap and an item causes no more reads after its
+// first clear bit.
 func (f *Filter) preloadLookups(items [][]byte, layers int) {
 	if layers == 0 || f.array.Total() <= paged.InlineBytes {
 		return

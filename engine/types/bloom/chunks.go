@@ -13,8 +13,8 @@ import (
 //	layer   bytes(8) bits(8) items(8) error rate(8) bits per item(8) hashes(4) capacity(8) power(1)
 const dumpHeaderLen, dumpLayerLen = 20, 53
 
-// extendIterator accompanies a header that updates a filter and may add layers to it. Redis does
-// not have it. An RDB file interleaves the parameters of the layers with their bits, so the
+// extendIterator accompanies a header that updates a filter and may add layers to it. Redis has no
+// such iterator. An RDB file interleaves the parameters of the layers with their bits, so the
 // complete header of a streamed filter is known only at the end.
 const extendIterator = -1
 

@@ -36,7 +36,7 @@ const (
 
 var errCorrupt = fmt.Errorf("%w: malformed Bloom filter", engine.ErrCorrupt)
 
-// header is all of a filter but its bits.
+// header holds everything in a filter except its bits.
 type header struct {
 	options, expansion uint64
 	layers             []layer

@@ -67,9 +67,9 @@ func encode(w types.RDBWriter, t *engine.Txn, k engine.Key) error {
 	return nil
 }
 
-// read reads a serialized filter into h. It calls contents when the bits of the last layer in h
-// come next, which must read them and set the layer's bytes. Until then, the layer's number of items
-// is an estimate that is exact for any filter that has grown by additions.
+// read reads a serialized filter into h. It appends each layer to h and then calls contents, which
+// must read the layer's bits and set its bytes field. During that call, the layer's item count is
+// an estimate, which is exact for any filter that has grown by additions.
 func (h *header) read(r types.RDBReader, contents func(l *layer) error) error {
 	items, layers := r.Uint(), r.Uint()
 	if r.Version() < oldestRDBVersion || r.Version() > rdbVersion || layers > maxLayers {

@@ -54,9 +54,9 @@ func newGrid(width, depth uint64) grid.Grid {
 	return grid.Grid{Width: width, Depth: depth, CellLen: counterLen}
 }
 
-// Dimensions returns the dimensions at which an estimate exceeds the true count by more than the
-// fraction overestimate of the total with at most the given probability. Both must be between 0
-// and 1, exclusive.
+// Dimensions returns the width and depth for the given error bounds. With at most the given
+// probability, an estimate exceeds the true count by more than overestimate times the total count.
+// Both arguments must be between 0 and 1, exclusive.
 func Dimensions(overestimate, probability float64) (width, depth uint64) {
 	return uint64(min(math.Ceil(2/overestimate), 1<<62)), uint64(max(math.Ceil(-math.Log2(probability)), 1))
 }
@@ -146,7 +146,7 @@ func (s *Sketch) Count(items [][]byte, fn func(count uint32)) error {
 }
 
 // Probe passes to cold the sub-keys that adding or counting the items would read from disk. rec is
-// the record of k. Probe reports false if it is not a sketch, or if there are too many items.
+// the record of k. Probe reports false if rec is not a sketch, or if there are too many items.
 func Probe(t *engine.Txn, k engine.Key, rec *engine.Record, items [][]byte, cold func(sub []byte)) bool {
 	if rec.Type != Code {
 		return false

@@ -28,7 +28,8 @@ func (f *Filter) deletionCompacts() bool {
 // has hundreds of thousands of items outside its first layer.
 func (f *Filter) Compact() error { return f.compact(compactBudget, true) }
 
-// compact performs one step. Unless all is set, the compaction ends at a layer that remains.
+// compact performs one step. Unless all is set, the compaction ends at the first layer that it
+// cannot remove.
 func (f *Filter) compact(budget int, all bool) error {
 	if f.cursor.layer == 0 {
 		f.cursor = cursor{layer: uint64(f.array.Layers() - 1)}
@@ -91,7 +92,7 @@ type piece struct {
 
 // nextPieces returns up to n pieces of the nonempty pages from an offset onward.
 func (f *Filter) nextPieces(layer int, from uint64, n int) (pieces []piece) {
-	// The array retains an error.
+	// The array records any error; see paged.Array.Err.
 	_ = f.array.Scan(layer, from, f.array.Size(layer), func(offset uint64, p []byte) bool {
 		pieces = append(pieces, piece{offset, bytes.Clone(p)})
 		return len(pieces) < n

@@ -146,12 +146,12 @@ func (f *Filter) replaceIn(layer int, e entry, from, to byte) bool {
 	return i >= 0
 }
 
-// replace is replaceIn for both buckets of e.
+// replace is like replaceIn, but tries both buckets of e.
 func (f *Filter) replace(layer int, e entry, from, to byte) bool {
 	return f.replaceIn(layer, e, from, to) || f.replaceIn(layer, e.alternate(), from, to)
 }
 
-// replaceNewest is replace for all layers, starting with the newest.
+// replaceNewest is like replace, but tries all layers, starting with the newest.
 func (f *Filter) replaceNewest(e entry, from, to byte) bool {
 	for layer := f.array.Layers() - 1; layer >= 0; layer-- {
 		if f.replace(layer, e, from, to) {
@@ -329,8 +329,8 @@ const (
 	Deleting
 )
 
-// Probe passes to cold the sub-keys that must be read from disk for items. It returns false if
-// they cannot be predicted: if rec is no valid filter, or an eviction or a compaction is possible.
+// Probe passes to cold the sub-keys that must be read from disk for items. It returns false if they
+// cannot be predicted: if rec is not a valid filter, or if an eviction or a compaction is possible.
 func Probe(t *engine.Txn, k engine.Key, rec *engine.Record, items [][]byte, access Access, cold func(sub []byte)) bool {
 	if rec.Type != Code {
 		return false
@@ -342,7 +342,8 @@ func Probe(t *engine.Txn, k engine.Key, rec *engine.Record, items [][]byte, acce
 	}
 	f.preload(items, 0)
 	if access == Adding {
-		// The items may compete for slots, so each needs a free one for every item.
+		// The items may compete for slots, so each item needs as many free slots as there are
+		// items.
 		for _, item := range items {
 			if f.count(entryOf(item), 0) < len(items) {
 				return false

@@ -35,7 +35,8 @@ type header struct {
 }
 
 // valid reports whether h can describe a filter with this many layers, apart from their total size.
-// With bucket counts other than powers of two, an eviction would lose the fingerprint.
+// The bucket count must be a power of two, because otherwise an eviction would lose the
+// fingerprint.
 func (h *header) valid(layers uint64) bool {
 	return layers >= 1 && layers <= maxLayers && (layers == 1 || h.expansion > 0) &&
 		bits.OnesCount64(h.buckets) == 1 && h.buckets <= MaxCapacity &&

@@ -57,7 +57,7 @@ func encode(w types.RDBWriter, t *engine.Txn, k engine.Key) error {
 	return nil
 }
 
-// readHeader reads the fields that precede the layers, and returns the sizes that these must have.
+// readHeader reads the fields that precede the layers, and returns the expected layer sizes.
 func readHeader(r types.RDBReader) (h header, sizes []uint64, ok bool) {
 	layers := r.Uint()
 	h = header{

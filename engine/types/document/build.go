@@ -10,14 +10,16 @@ import (
 
 // This file moves values from memory to pages, and frees them again.
 
-// fill is the weight of new leaves. The spare room lets numbers grow without a split.
+// fill returns the target weight of new leaves; see weight. The spare space lets numbers grow
+// without a split.
 func (l *limits) fill() int { return l.page - l.page/8 }
 
 func (d *Document) reference(kind json.Kind, root child) json.Value {
 	return json.PagedValue(kind, root.count, root.page, (*pager)(d))
 }
 
-// fit returns v, or if that exceeds limit bytes, an equal value with some or all of it in pages.
+// fit returns v if it takes at most limit bytes. Otherwise it returns an equal value that is stored
+// partly or entirely in pages.
 func (d *Document) fit(v json.Value, limit int) json.Value {
 	if v.Paged() || v.Len() == 0 || v.EncodedLen() <= limit {
 		return v

@@ -24,8 +24,9 @@ const (
 	prefixLen = 1 + 8
 	// cachedPages is the number of clean pages, and of dirty ones, that a handle retains.
 	cachedPages = 256
-	// pointReads is the number of pages that a handle reads with GetSub, which is faster than
-	// WalkSub, but counts towards the transaction's memory and cannot stream a reply.
+	// pointReads is the number of pages that a handle reads with GetSub. GetSub is faster than
+	// WalkSub, but its results count towards the transaction's memory, and it cannot stream a
+	// reply.
 	pointReads = 16
 	// readBlock is the number of consecutive pages that one WalkSub reads.
 	readBlock = 8
@@ -57,7 +58,7 @@ func subRange(prefix byte, from, to uint64) engine.SubRange {
 	return engine.SubRange{From: subKey(prefix, from), To: subKey(prefix, to)}
 }
 
-// count adds n sub-keys, each of the size of this one, to the header. n may be negative.
+// count adds n sub-keys of the size of sub and value to the header's totals. n may be negative.
 func (d *Document) count(n int, sub, value []byte) {
 	d.header.Count += uint64(n)
 	d.header.Bytes += uint64(n) * keys.SubBytes(sub, value)
@@ -140,7 +141,8 @@ func (d *Document) flushPages() {
 	clear(d.dirty)
 }
 
-// free deletes a page, and if index is set, any index entries of the object that it is the root of.
+// free deletes a page. If index is set, it also deletes any index entries of the object whose root
+// is that page.
 func (d *Document) free(p *page, index bool) {
 	d.count(-1, subKey(pagePrefix, p.number), p.stored)
 	delete(d.dirty, p.number)

@@ -14,7 +14,7 @@ import (
 )
 
 // This file converts the text of a large document to commands, without holding it in memory. It
-// checks only the structure that it takes apart; the server parses the pieces.
+// checks only the structure that it splits; the server parses the pieces.
 
 const (
 	// commandBytes is the approximate amount of text in one command.
@@ -36,7 +36,7 @@ func commands(r types.RDBReader, key string, emit func(args ...string) error) er
 }
 
 // textCommands emits commands that store a JSON text at key. It divides the strings, arrays and
-// objects that are longer than window bytes. Names and numbers must be shorter.
+// objects that are longer than window bytes. Names and numbers must be shorter than window.
 func textCommands(text io.Reader, window int, key string, emit func(args ...string) error) error {
 	s := splitter{in: text, window: window, buf: make([]byte, 2*window), key: key, emit: emit}
 	if v := s.value(); v != nil {

@@ -49,9 +49,9 @@ var errCorrupt = fmt.Errorf("%w: malformed JSON document", engine.ErrCorrupt)
 
 // limits are the sizes in bytes that shape a document. Readers do not depend on them.
 type limits struct {
-	inline int // of an inline document that was written as a whole
-	page   int // of a leaf, and of an inline document after an edit
-	child  int // of a value that stays in its parent when that is divided into leaves
+	inline int // maximum for an inline document that is written as a whole
+	page   int // maximum for a leaf, and for an inline document after an edit
+	child  int // maximum for a value that stays in its parent when the parent is split
 	// root applies to the value in a spread meta record. The engine requires such records to be
 	// too short for blob files.
 	root   int
@@ -178,7 +178,7 @@ func (d *Document) dropPages() {
 // replaceRoot replaces the entire document with v, which may be Invalid. A large value is written
 // under a new id, and therefore in parts.
 func (d *Document) replaceRoot(v json.Value) error {
-	if d.header.ID != d.storedID { // sub-keys are reclaimed only if a record has referred to them
+	if d.header.ID != d.storedID { // only sub-keys that a record has referred to are reclaimed
 		d.fail(d.Save())
 	}
 	d.dropPages()

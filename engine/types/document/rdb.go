@@ -21,7 +21,7 @@ const (
 	rdbBinary      = 4 // not supported
 )
 
-// errBinary is not an ErrRDBFormat, for which RESTORE replies with a fixed text.
+// errBinary does not wrap ErrRDBFormat, because RESTORE would then reply with a fixed text.
 var errBinary = errors.New("JSON encoding 4 is not supported; copy the document with JSON.GET and JSON.SET")
 
 func encode(w types.RDBWriter, t *engine.Txn, k engine.Key) error {

@@ -146,7 +146,7 @@ func (t tree) splicePage(p *page, c child, s splice) []child {
 		return nil
 	case weight(content) <= d.limits.page:
 		return []child{d.write(p, encodeLeaf(treeLeaf, content), c.ordinal)}
-	case s.from == p.count: // appends leave full pages behind
+	case s.from == p.count: // an append leaves the earlier pages full
 		return t.split(p, c, content, d.limits.fill())
 	}
 	return t.split(p, c, content, min(d.limits.fill(), weight(content)*2/3))

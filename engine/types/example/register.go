@@ -30,7 +30,8 @@ func verify(rec engine.Record) (engine.Verifier, error) {
 	return &verifier{names: int64(rec.Count), total: total}, nil
 }
 
-// verifier subtracts the sub-keys from the number of names and the total of the meta record.
+// verifier checks the sub-keys by subtracting them from the name count and the total in the meta
+// record.
 type verifier struct{ names, total int64 }
 
 func (v *verifier) Sub(_, stored []byte) error {

@@ -7,11 +7,12 @@ import (
 	"github.com/cairndb/cairn/engine/types/series/chunk"
 )
 
-// Rules keep no running aggregate. The bucket of the newest sample is open, and all earlier ones
-// are closed. A bucket is computed from the source when it closes, and again whenever it changes.
-// Retention therefore keeps the samples of open buckets, although reads no longer return them.
+// Compaction rules keep no running aggregate. The bucket of the newest sample is open, and all
+// earlier ones are closed. A bucket is computed from the source when it closes, and again whenever
+// it changes. Retention therefore keeps the samples of open buckets, although reads no longer
+// return them.
 
-// bucketAt returns the bucket that contains the given time, disregarding the samples before floor.
+// bucketAt returns the rule's bucket that contains the time at. It ignores samples before floor.
 func (s *Series) bucketAt(r *Rule, at, floor int64) (b chunk.Bucket, err error) {
 	first, last := r.Span(at)
 	b.From, b.To, b.Before, b.After = first, chunk.Later(last, 1), chunk.None, chunk.None
@@ -21,8 +22,8 @@ func (s *Series) bucketAt(r *Rule, at, floor int64) (b chunk.Bucket, err error) 
 	return b, err
 }
 
-// aggregateAt returns the destination's sample for the bucket that contains the given time, or
-// None.
+// aggregateAt returns the sample that the rule produces for the bucket that contains the time at,
+// or None if the bucket has no input for the aggregator.
 func (s *Series) aggregateAt(r *Rule, at, floor int64) (Sample, error) {
 	b, err := s.bucketAt(r, at, floor)
 	if err != nil || !r.Aggregator.HasInput(&b.Summary) {
@@ -31,8 +32,8 @@ func (s *Series) aggregateAt(r *Rule, at, floor int64) (Sample, error) {
 	return Sample{Time: b.From, Value: r.Aggregator.Of(&b)}, nil
 }
 
-// store writes an aggregate to a destination, unless that would expire it at once. It does not
-// apply the destination's own rules, so that restored links cannot form a cycle.
+// store writes an aggregate to s, the destination of a rule, unless it is already outside the
+// retention period. It does not apply the rules of s, so that restored links cannot form a cycle.
 func (s *Series) store(x Sample) error {
 	if x.Time < s.cutoff() {
 		return nil
@@ -104,7 +105,7 @@ func (s *Series) recompute(from, to, newest int64) error {
 func (s *Series) recomputeInto(d *Series, r *Rule, from, to, newest int64) error {
 	floor := s.cutoff()
 	changed := []int64{from, to}
-	if r.Aggregator == chunk.TWA { // it interpolates between buckets
+	if r.Aggregator == chunk.TWA { // TWA interpolates between buckets
 		before, after, err := s.neighbors(floor, from, to)
 		if err != nil {
 			return err
@@ -165,7 +166,7 @@ func (s *Series) checkRecomputable(from int64) error {
 	return err
 }
 
-// neededFrom returns the earliest time that reads or the open buckets need.
+// neededFrom returns the time from which samples must be kept, for reads or for open buckets.
 func (s *Series) neededFrom() (int64, error) {
 	keep := s.cutoff()
 	if keep == 0 {

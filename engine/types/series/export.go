@@ -7,13 +7,14 @@ import (
 	"github.com/cairndb/cairn/engine/types"
 )
 
-// This file serves tools that write a series in another format, and recreate it with commands.
+// This file supports tools that export a series to another format or recreate it with commands.
 
-// Definition is everything of a series except its samples.
+// Definition describes a series, excluding its samples.
 type Definition struct {
 	Options Options
 	Labels  [][]byte
-	// Links includes those that are not in effect, so that the two ends can be copied separately.
+	// Links includes links that are not in effect, so that a rule's source and destination can be
+	// copied separately.
 	Links Links
 }
 
@@ -27,13 +28,13 @@ type Exporter interface {
 // Since returns the time of the earliest sample that the rule's open bucket may include.
 func (r Rule) Since() int64 { return r.since }
 
-// WithSince returns the rule with another result of Since.
+// WithSince returns a copy of the rule whose Since method returns at.
 func (r Rule) WithSince(at int64) Rule {
 	r.since = at
 	return r
 }
 
-// Stored returns the form of the links that RestoreLinks accepts.
+// Stored returns the encoded links, in the form that RestoreLinks accepts.
 func (l *Links) Stored() []byte { return l.encode() }
 
 // firstExported returns the earliest time that an Exporter receives.
@@ -60,8 +61,8 @@ func (s *Series) Export(to Exporter) error {
 	return cmp.Or(failed, err)
 }
 
-// ExportSerialized is like Export for a serialized series. It calls open twice, because the rules
-// and the retention depend on the last sample.
+// ExportSerialized is like Export for a serialized series. It calls open twice and reads the series
+// twice, because the exported rules and the retention cutoff depend on the last sample.
 func ExportSerialized(open func() types.RDBReader, to Exporter) error {
 	read := func(fn func(Sample) error) (*loader, error) {
 		l := &loader{RDBReader: open()}

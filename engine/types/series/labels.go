@@ -6,7 +6,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 )
 
-// Labels holds the names and values of labels, alternately. A name may occur more than once.
+// Labels holds alternating label names and values. A name may occur more than once.
 type Labels = [][]byte
 
 // LabelFingerprint returns a hash of the labels, from the meta record alone. ok is false unless rec
@@ -32,14 +32,16 @@ func Label(labels Labels, name string) (value []byte, ok bool) {
 // Filter is a condition on one label.
 type Filter struct {
 	Label string
-	// The label must have one of Values, which ascend, or with AnyValue merely exist.
+	// The label must have one of Values, which are sorted. If AnyValue is set, it only has to
+	// exist.
 	Values   []string
 	AnyValue bool
 	// Not inverts the condition, so that it also holds for a series without the label.
 	Not bool
 }
 
-// Selects reports whether f lists the values that a series must have, so that an index can find it.
+// Selects reports whether f requires the label to have one of the listed values, so that an index
+// can look up the matching series.
 func (f *Filter) Selects() bool { return !f.Not && !f.AnyValue }
 
 // Matches reports whether labels satisfy f.

@@ -12,8 +12,8 @@ import (
 
 // A rule is in effect only while both ends agree: the source has a rule that names the destination,
 // and the destination names the source. Deleting, expiring, evicting or overwriting either end
-// therefore ends the rule without any write to the other. The remaining half is kept, so that the
-// two ends can be loaded or migrated in any order, until the next change of the rules drops it.
+// therefore ends the rule without any write to the other. The other end keeps its link until its
+// rules next change, so that the two ends can be loaded or migrated in any order.
 
 // maxLinkBytes limits the stored size of the links, which every append rewrites.
 const maxLinkBytes = 64 << 10
@@ -26,7 +26,7 @@ var (
 	ErrNoRule             = errors.New("series: no such rule")
 )
 
-// Rule aggregates the samples of a series into another.
+// Rule is a compaction rule. It aggregates the samples of one series into another series.
 type Rule struct {
 	Dest       []byte
 	Aggregator chunk.Aggregator
@@ -35,14 +35,15 @@ type Rule struct {
 	since int64
 }
 
-// Links are the references of a series to others.
+// Links holds a series' references to other series: its source and its compaction rules.
 type Links struct {
-	// Source is nil if there is none. A key's name may be empty.
+	// Source is the key of the source series, or nil if there is none. An empty key is valid.
 	Source []byte
 	Rules  []Rule
 }
 
-// encode stores the source with one more byte, to distinguish an empty name from none.
+// encode returns the stored form of the links. It prefixes the source with a zero byte, to
+// distinguish an empty key name from no source.
 func (l *Links) encode() (stored []byte) {
 	switch {
 	case l.Source != nil:
@@ -59,7 +60,7 @@ func (l *Links) encode() (stored []byte) {
 	return stored
 }
 
-// decodeLinks returns names that alias stored. If ok is false, the links are empty.
+// decodeLinks decodes stored links. The key names in l alias stored. If ok is false, l is empty.
 func decodeLinks(stored []byte) (l Links, ok bool) {
 	if len(stored) == 0 {
 		return l, true
@@ -82,7 +83,8 @@ func decodeLinks(stored []byte) (l Links, ok bool) {
 	return l, true
 }
 
-// decodedLinks returns the stored links, which may not be in effect. Verify reports invalid ones.
+// decodedLinks returns the stored links, including those that are not in effect. It returns no
+// links if they are malformed; Verify reports that case.
 func (s *state) decodedLinks() Links {
 	l, _ := decodeLinks(s.links)
 	return l
@@ -97,8 +99,8 @@ func (s *Series) setLinks(l Links) error {
 	return nil
 }
 
-// RestoreLinks replaces the links with a stored form, without changing the other ends. It returns
-// types.ErrRDBFormat if the form is invalid.
+// RestoreLinks replaces the links with the result of Links.Stored, without changing the series that
+// they refer to. It returns types.ErrRDBFormat if stored is malformed.
 func (s *Series) RestoreLinks(stored []byte) error {
 	if len(stored) > maxLinkBytes {
 		return ErrLinksTooLarge
@@ -144,7 +146,7 @@ func (s *Series) dest(r *Rule) (*Series, error) {
 	return d, nil
 }
 
-// source returns the series and the rule that aggregate into s, or nil.
+// source returns the source series of s and its rule for s, or nil if no such rule is in effect.
 func (s *Series) source() (*Series, *Rule, error) {
 	name := s.decodedLinks().Source
 	if name == nil {
@@ -182,8 +184,8 @@ func (s *Series) Links() (l Links, err error) {
 	return l, nil
 }
 
-// CreateRule aggregates future samples into dest, which must be another series, and saves both.
-// Rules cannot be chained.
+// CreateRule adds a rule that aggregates future samples into dest, which must be another series. It
+// saves both series. Rules cannot be chained.
 func (s *Series) CreateRule(dest *Series, a chunk.Aggregator, g chunk.Grid) error {
 	own, err := s.Links()
 	if err != nil {
@@ -206,7 +208,7 @@ func (s *Series) CreateRule(dest *Series, a chunk.Aggregator, g chunk.Grid) erro
 	return dest.saveLinks(Links{Source: append([]byte{}, s.key.Name...)})
 }
 
-// DeleteRule removes the rule into dest, and saves both series.
+// DeleteRule removes the rule whose destination is dest, and saves both series.
 func (s *Series) DeleteRule(dest *Series) error {
 	own, err := s.Links()
 	if err != nil {
@@ -253,7 +255,7 @@ func afterCopy(t *engine.Txn, k engine.Key) error {
 	return s.saveLinks(Links{})
 }
 
-// afterRename gives the other ends of the links the new name.
+// afterRename updates the source and the destinations of a renamed series to use its new name.
 func afterRename(t *engine.Txn, from, to engine.Key, resolve types.Resolver) error {
 	s, err := Open(t, to, resolve)
 	if err != nil {
@@ -277,7 +279,7 @@ func afterRename(t *engine.Txn, from, to engine.Key, resolve types.Resolver) err
 		return err
 	}
 	l := source.decodedLinks()
-	// A rule into the key that was overwritten ends.
+	// Drop any rule whose destination was overwritten by the rename.
 	l.Rules = slices.DeleteFunc(l.Rules, func(r Rule) bool { return bytes.Equal(r.Dest, to.Name) })
 	if i := l.ruleFor(from.Name); i >= 0 {
 		l.Rules[i].Dest = to.Name

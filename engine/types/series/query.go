@@ -8,8 +8,8 @@ import (
 	"github.com/cairndb/cairn/engine/types/series/chunk"
 )
 
-// MaxEmptyValues limits the values that a query reports for empty buckets. Their number does not
-// depend on the stored data, and they cannot be streamed.
+// MaxEmptyValues limits the number of values that a query reports for empty buckets. That number
+// does not depend on the stored data, and the values cannot be streamed.
 const MaxEmptyValues = 1_000_000
 
 // Query selects and aggregates samples.
@@ -17,7 +17,7 @@ type Query struct {
 	// From and To are inclusive and not negative.
 	From, To int64
 	Reverse  bool
-	// Latest is one more sample, after all stored ones, or chunk.None; see Series.Latest.
+	// Latest is an extra sample that follows all stored samples, or chunk.None; see Series.Latest.
 	Latest Sample
 	// Times, if not empty, are the only times to select, in ascending order.
 	Times []int64
@@ -27,7 +27,8 @@ type Query struct {
 	// Limit is the maximum number of rows. It must be positive.
 	Limit int64
 
-	// Aggregators, if not empty, make each row a bucket of Grid, with one value for each of them.
+	// Aggregators, if not empty, makes the query return one row per bucket of Grid, with one value
+	// per aggregator.
 	Aggregators []chunk.Aggregator
 	chunk.Grid
 	// Offset is added to the start of a bucket to give the time of its row.
@@ -49,7 +50,7 @@ func (q *Query) rejects(x Sample) bool {
 	return len(q.Times) > 0 && !listed
 }
 
-// selected is scan for the samples that a query selects.
+// selected is like scan, but visits only the samples that q selects.
 func (s *Series) selected(q *Query, whole func(c *chunk.Chunk) (used, more bool), fn func([]Sample) bool) error {
 	from, to := max(q.From, s.cutoff()), q.To
 	if len(q.Times) > 0 {
@@ -112,7 +113,7 @@ func (s *Series) Count(q *Query) (n int64, err error) {
 	return min(n, q.Limit), err
 }
 
-// Range calls fn for the rows of a query until it returns false. values is valid only during the
+// Range calls fn for the rows of a query until fn returns false. values is valid only during the
 // call. Range reads only sub-keys, so the transaction may be detached meanwhile.
 func (s *Series) Range(q *Query, fn func(at int64, values []float64) bool) error {
 	values, left := make([]float64, max(len(q.Aggregators), 1)), q.Limit
@@ -138,11 +139,11 @@ type aggregation struct {
 	values []float64
 	emit   func(at int64) bool
 
-	// start is that of the current bucket if started is set.
+	// start is the start time of the current bucket, if started is set.
 	start   int64
 	started bool
 	current chunk.Summary
-	// behind is the nearest sample behind the current bucket that is not NaN.
+	// behind is the nearest non-NaN sample behind the current bucket.
 	behind Sample
 	// leading is set if the empty buckets before the first selected sample are reported.
 	leading     bool
@@ -216,13 +217,14 @@ func (a *aggregation) addSamples(part []Sample) bool {
 	return true
 }
 
-// add adds the next samples, which are all in the bucket at start.
+// add adds the summary of the next samples, which all belong to the bucket that begins at start.
 func (a *aggregation) add(start int64, sum *chunk.Summary) bool {
 	if !slices.ContainsFunc(a.Aggregators, func(g chunk.Aggregator) bool { return g.HasInput(sum) }) {
 		return true
 	}
 	if !a.started || start != a.start {
-		// Samples that are only NaN get here if they are counted. They end the interpolation.
+		// A summary of only NaN samples gets here if an aggregator counts NaNs. It ends the
+		// interpolation, because ahead is then None.
 		ahead, _ := a.ends(sum)
 		if a.started {
 			a.finish(ahead)
@@ -242,7 +244,7 @@ func (a *aggregation) add(start int64, sum *chunk.Summary) bool {
 	return !a.done
 }
 
-// ends returns the outermost samples of a summary, in the direction of the query.
+// ends returns the first and last non-NaN samples of a summary, in the direction of the query.
 func (a *aggregation) ends(sum *chunk.Summary) (near, far Sample) {
 	switch {
 	case sum.Values == 0:
@@ -261,8 +263,8 @@ func (a *aggregation) finish(ahead Sample) {
 	}
 }
 
-// fill reports the empty buckets from the current one, which is empty unless started is set, up to
-// the one at end.
+// fill reports the empty buckets from a.start to the bucket that begins at end. It includes the
+// bucket at a.start only if a.started is false, and the one at end only if inclusive is true.
 func (a *aggregation) fill(end int64, inclusive bool, ahead Sample) {
 	step := a.Duration
 	if a.Reverse {

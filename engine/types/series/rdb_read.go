@@ -12,7 +12,7 @@ import (
 	"github.com/cairndb/cairn/engine/types/series/chunk"
 )
 
-// The numbers of integers before the data of a serialized chunk.
+// The number of integer fields that precede the data in each kind of serialized chunk.
 const (
 	compressedFields   = 10
 	uncompressedFields = 3
@@ -110,8 +110,8 @@ func (l *loader) readRules() error {
 }
 
 // skipState skips the state of an aggregator, which is recomputed from the samples. Its fields vary
-// with the aggregator and the version, so its end is recognized by what follows: the destination
-// and duration of another rule, or the count, header and data of the chunks.
+// with the aggregator and the version, so skipState detects the end by the fields that follow: the
+// destination and duration of another rule, or the count, header and data of the chunks.
 func (l *loader) skipState(last bool) bool {
 	const maxFields = 32
 	follow := 1 + compressedFields
@@ -214,7 +214,8 @@ func decode(r types.RDBReader, t *engine.Txn, k engine.Key) error {
 		return err
 	}
 	s := New(t, k, l.options, nil)
-	// Each sample is held back until the next arrives, because the last belongs in the tail.
+	// Each sample is written only when the next one arrives, because the last sample belongs in the
+	// tail.
 	b, held := builder{s: s}, chunk.None
 	links, err := l.readSamples(func(x Sample) error {
 		if held.Exists() {
@@ -243,8 +244,8 @@ func decode(r types.RDBReader, t *engine.Txn, k engine.Key) error {
 	return s.Save()
 }
 
-// commands sets the duplicate policy and the links last, so that no sample is ignored or aggregated
-// again.
+// commands emits the commands that recreate a serialized series. It sets the duplicate policy and
+// the links last, so that no sample is dropped by IGNORE or aggregated a second time.
 func commands(r types.RDBReader, key string, emit func(args ...string) error) error {
 	const batchArgs = 3000
 	l := loader{RDBReader: r}

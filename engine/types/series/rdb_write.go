@@ -32,7 +32,7 @@ const (
 	rdbUncompressed = 1
 	rdbCompressed   = 2
 	rdbSampleBytes  = 16
-	// rdbMinChunk is the least size of a chunk's buffer.
+	// rdbMinChunk is the minimum size of a chunk's buffer.
 	rdbMinChunk = 48
 )
 

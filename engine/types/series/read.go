@@ -11,21 +11,21 @@ import (
 	"github.com/cairndb/cairn/engine/types/series/chunk"
 )
 
-// The functions of this file read stored samples, whether or not they have expired. Their ranges
+// The functions in this file read stored samples, whether or not they have expired. Their ranges
 // include both ends. They read nothing but sub-keys, so they work in a detached transaction.
 
 func chunkKey(first uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 9), 'c'), first)
 }
 
-// storedChunk is a chunk, or the tail, during a walk.
+// storedChunk is a chunk, or the tail, as visited by walk.
 type storedChunk struct {
 	chunk.Chunk
 	// size is the chunk's share of Header.Bytes. It is 0 for the tail, which has no summary.
 	size uint64
 }
 
-// within reports whether the chunk has a summary, and no sample outside a range.
+// within reports whether the chunk has a summary and all of its samples are in [from, to].
 func (c *storedChunk) within(from, to int64) bool {
 	return c.size > 0 && c.First.Time >= from && c.Last.Time <= to
 }
@@ -84,9 +84,9 @@ func (s *Series) walk(from, to int64, reverse bool, fn func(c *storedChunk) bool
 	return err
 }
 
-// scan is like walk, but passes fn the samples in the range, a chunk at a time and ascending within
-// it. If whole is not nil, it is first offered each chunk that is entirely in the range, and
-// reports whether it has used the summary instead.
+// scan is like walk, but passes fn the samples in the range, one chunk at a time and in ascending
+// order within each chunk. If whole is not nil, scan first calls it for each chunk that is entirely
+// in the range. If whole reports that it used the chunk's summary, fn is not called for that chunk.
 func (s *Series) scan(from, to int64, reverse bool, whole func(c *chunk.Chunk) (used, more bool), fn func([]Sample) bool) error {
 	var buf []Sample
 	var corrupt error
@@ -128,7 +128,7 @@ func (s *Series) samples(from, to int64, reverse bool, fn func(Sample) bool) err
 	return s.scan(from, to, reverse, nil, func(part []Sample) bool { return inOrder(part, reverse, fn) })
 }
 
-// summarize returns the summary of a range. It decodes only the chunks at its ends.
+// summarize returns the summary of a range. It decodes only the chunks at the ends of the range.
 func (s *Series) summarize(from, to int64) (sum chunk.Summary, err error) {
 	err = s.scan(from, to, false, func(c *chunk.Chunk) (used, more bool) {
 		sum.Merge(&c.Summary)
@@ -142,7 +142,7 @@ func (s *Series) summarize(from, to int64) (sum chunk.Summary, err error) {
 	return sum, err
 }
 
-// nearest returns the first sample of a range that is not NaN, in the given direction, or None.
+// nearest returns the first non-NaN sample in a range, in the given direction, or None.
 func (s *Series) nearest(from, to int64, reverse bool) (Sample, error) {
 	found := chunk.None
 	err := s.scan(from, to, reverse, func(c *chunk.Chunk) (used, more bool) {
@@ -158,8 +158,8 @@ func (s *Series) nearest(from, to int64, reverse bool) (Sample, error) {
 	return found, err
 }
 
-// neighbors returns the nearest samples on either side of a range that are not NaN, disregarding
-// those before floor.
+// neighbors returns the nearest non-NaN samples on either side of a range. It ignores samples
+// before floor.
 func (s *Series) neighbors(floor, from, to int64) (before, after Sample, err error) {
 	before, err = s.nearest(floor, from-1, true)
 	if after = chunk.None; err == nil && to < math.MaxInt64 {
@@ -168,7 +168,7 @@ func (s *Series) neighbors(floor, from, to int64) (before, after Sample, err err
 	return before, after, err
 }
 
-// Chunks calls fn for each chunk in order, and last for the tail, which may be empty. The run is
+// Chunks calls fn for each chunk in order, and finally for the tail, which may be empty. The run is
 // valid only during the call.
 func (s *Series) Chunks(fn func(r *chunk.Run) bool) error {
 	if s.tail.Count == 0 {

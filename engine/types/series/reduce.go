@@ -6,8 +6,8 @@ import (
 	"github.com/cairndb/cairn/engine/types/series/chunk"
 )
 
-// Reduction summarizes the values that several series have at one time. The order of the values
-// affects only rounding, so parts can be computed separately and merged.
+// Reduction summarizes the values that several series have at the same timestamp. The order of the
+// values affects only rounding, so parts can be computed separately and merged.
 type Reduction struct {
 	Values, NaNs  int64
 	Min, Max, Sum float64

@@ -48,7 +48,7 @@ func rebuild(r *chunk.Run) (c chunk.Chunk, ok bool) {
 	return c, err == nil
 }
 
-// verifier subtracts the sub-keys from what the meta record announces.
+// verifier checks the sub-keys by subtracting them from the totals in the meta record.
 type verifier struct {
 	state
 	samples uint64

@@ -62,11 +62,11 @@ var errCorrupt = fmt.Errorf("%w: malformed time series", engine.ErrCorrupt)
 
 var labelsKey = []byte{'l'}
 
-// Sample is a value at a time.
+// Sample is a timestamp and a value.
 type Sample = chunk.Sample
 
-// Policy decides the value when a sample has the time of an existing one. The numeric values are
-// persisted, and match Redis's.
+// Policy is a duplicate policy. It determines the value to keep when a sample has the same time as
+// an existing one. The numeric values are persisted, and match Redis's.
 type Policy uint8
 
 // The duplicate policies.
@@ -77,13 +77,13 @@ const (
 	KeepMin
 	KeepMax
 	KeepSum
-	// overwrite is KeepLast that also applies to NaN. It is never stored.
+	// overwrite is like KeepLast, but also lets NaN replace a number. It is never stored.
 	overwrite
 )
 
 var policyNames = strings.Fields("none block last first min max sum")
 
-// ParsePolicy returns the policy with a name, in any case.
+// ParsePolicy returns the policy with the given name, ignoring case.
 func ParsePolicy(name string) (Policy, bool) {
 	for p := Block; p <= KeepSum; p++ {
 		if strings.EqualFold(name, policyNames[p]) {
@@ -100,7 +100,7 @@ func (p Policy) String() string { return policyNames[p] }
 type Options struct {
 	// Retention is the maximum age of a sample relative to the newest, or 0 for unlimited.
 	Retention int64
-	// ChunkSize and Uncompressed are only reported and exported.
+	// ChunkSize and Uncompressed do not affect storage. They are only reported and exported.
 	ChunkSize    int64
 	Uncompressed bool
 	Policy       Policy
@@ -134,7 +134,7 @@ type state struct {
 	tail        chunk.Run
 }
 
-// decode reads a meta record. links and the tail alias it.
+// decode decodes a meta record. s.links and s.tail alias value.
 func (s *state) decode(value []byte) error {
 	f := chunk.Fields{Rest: value}
 	flags := f.Int()
@@ -190,8 +190,9 @@ type Series struct {
 	key     engine.Key
 	resolve types.Resolver
 	header  keys.Header // Count excludes the tail
-	// buf holds the tail's stream, which is modified in place and outlives the slot's lock in a
-	// streamed reply. The last sample that fits may take 19 bytes.
+	// buf holds the tail's encoded samples. They are copied here because they are modified in
+	// place, and a streamed reply uses them after the slot is unlocked. The extra space is for the
+	// sample that fills the tail, which may take 19 bytes.
 	buf [tailBytes + 24]byte
 }
 
@@ -236,8 +237,8 @@ func (s *Series) Save() error {
 // Options returns the settings.
 func (s *Series) Options() Options { return s.options }
 
-// SetOptions changes the settings. A change of the retention deletes the expired samples, so that a
-// longer one does not bring them back.
+// SetOptions changes the settings. Changing the retention deletes the expired samples, so that a
+// longer retention does not make them visible again.
 func (s *Series) SetOptions(o Options) error {
 	if o.Retention == s.options.Retention {
 		s.options = o
@@ -258,14 +259,15 @@ func (s *Series) Last() Sample {
 	return s.tail.Last
 }
 
-// Info describes the samples of a series that have not expired, and its storage.
+// Info describes the unexpired samples of a series, and its storage.
 type Info struct {
 	Samples, FirstTime, LastTime int64
 	// Chunks includes the tail.
 	Chunks, Bytes int64
 }
 
-// Info reads the oldest chunk, and any others that have expired.
+// Info returns the description of the series. It reads the expired chunks and the oldest chunk that
+// has unexpired samples.
 func (s *Series) Info() (Info, error) {
 	info := Info{LastTime: s.tail.Last.Time, Chunks: s.chunks + 1, Bytes: int64(s.header.Bytes) + int64(len(s.encode(nil)))}
 	expired, err := s.summarize(0, s.cutoff()-1)
@@ -347,7 +349,7 @@ func (s *Series) putSub(sub, value []byte) (err error) {
 	return s.txn.PutSub(s.key.Slot, s.header.ID, sub, value)
 }
 
-// HasRetention reports whether a record is that of a series whose samples expire.
+// HasRetention reports whether rec belongs to a series with a retention period.
 func HasRetention(rec engine.Record) bool {
 	var s state
 	return rec.Type == Code && s.decode(rec.Value) == nil && s.options.Retention > 0

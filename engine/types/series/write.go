@@ -11,14 +11,15 @@ import (
 )
 
 const (
-	// trimmedChunks limits the expired chunks that one append deletes, which bounds its time.
+	// trimmedChunks limits the number of expired chunks that one append deletes, to bound its
+	// latency.
 	trimmedChunks = 64
-	// rangeDeletion is the number of chunks from which one range deletion replaces single ones.
+	// rangeDeletion is the minimum number of chunks for which a range deletion is used.
 	rangeDeletion = 256
 )
 
-// Add stores a sample and updates the destinations of the rules. A policy of 0 stands for that of
-// the series. If the IGNORE settings drop the sample, stored is false and nothing needs saving.
+// Add stores a sample and updates the destinations of the rules. A policy of 0 selects the series'
+// own policy. If the IGNORE settings drop the sample, stored is false and nothing needs saving.
 func (s *Series) Add(x Sample, policy Policy) (stored bool, err error) {
 	policy = cmp.Or(policy, s.options.Policy)
 	last := s.Last()
@@ -34,7 +35,7 @@ func (s *Series) Add(x Sample, policy Policy) (stored bool, err error) {
 	return true, s.put(x, policy)
 }
 
-// put is Add for a sample that is neither too old nor ignored.
+// put implements Add for a sample that is neither too old nor ignored.
 func (s *Series) put(x Sample, policy Policy) error {
 	last := s.Last()
 	if x.Time <= last.Time {
@@ -68,7 +69,7 @@ func (s *Series) push(x Sample) error {
 	return nil
 }
 
-// flushTail moves the tail to the last chunk, and to a new one when that is full.
+// flushTail appends the tail's samples to the last chunk, starting a new chunk if that one is full.
 func (s *Series) flushTail() error {
 	c, err := s.firstOf(0, math.MaxInt64, true)
 	if err != nil {
@@ -189,8 +190,8 @@ func (s *Series) insert(x Sample, policy Policy) (err error) {
 	})
 }
 
-// apply returns the value that results from a duplicate. NaN never replaces a number, and cannot be
-// compared with or added to one.
+// apply returns the value to store when a sample duplicates an existing one. Except under
+// overwrite, NaN never replaces a number, and cannot be compared with or added to a number.
 func (p Policy) apply(old, value float64) (float64, error) {
 	mixed := math.IsNaN(old) != math.IsNaN(value)
 	switch {
@@ -210,8 +211,8 @@ func (p Policy) apply(old, value float64) (float64, error) {
 	return old, nil
 }
 
-// Delete removes the samples from one time to another, inclusive, updates the destinations of the
-// rules, and returns the number of samples that had not expired.
+// Delete removes the samples in [from, to], updates the destinations of the rules, and returns the
+// number of unexpired samples that it removed.
 func (s *Series) Delete(from, to int64) (int64, error) {
 	last := s.Last().Time
 	if from > min(to, last) {
@@ -285,7 +286,7 @@ func (s *Series) refillTail() error {
 	return s.edit(c, func(samples []Sample) ([]Sample, error) { return samples[:len(samples)-1], nil })
 }
 
-// trim deletes some of the chunks whose samples are all no longer needed.
+// trim deletes up to trimmedChunks chunks that contain no needed samples; see neededFrom.
 func (s *Series) trim() error {
 	keep, err := s.neededFrom()
 	if keep == 0 || err != nil {
@@ -315,8 +316,8 @@ func (s *Series) purge() error {
 	return err
 }
 
-// AddIsLong reports whether adding a sample at a time may read many chunks of the series with this
-// record, because it closes or changes a bucket.
+// AddIsLong reports whether adding a sample with the time at to the series in rec may read many
+// chunks, because the sample closes or changes a bucket.
 func AddIsLong(rec engine.Record, at int64) bool {
 	var s state
 	if rec.Type != Code || s.decode(rec.Value) != nil {

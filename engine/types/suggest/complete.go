@@ -116,7 +116,7 @@ func prefixDistance(prefix, s []byte) (distance, decidedAt int) {
 	return 2, decidedAt
 }
 
-// commonLen returns the number of bytes of the characters with which both strings start.
+// commonLen returns the length in bytes of the common prefix of a and b, in whole characters.
 func commonLen(a, b []byte) (n int) {
 	for n < len(a) && n < len(b) && a[n] == b[n] {
 		n++
@@ -136,8 +136,8 @@ type ranking struct {
 	full      bool // best[Max-1] is the result that a new one has to beat
 
 	txn     *engine.Txn
-	charged int   // the greatest size so far
-	err     error // of a charge
+	charged int   // the greatest size charged so far
+	err     error // from charging memory
 }
 
 func compareResults(a, b Suggestion) int {

@@ -25,7 +25,7 @@ func verify(rec engine.Record) (engine.Verifier, error) {
 	return &verifier{int64(rec.Count)}, nil
 }
 
-// verifier subtracts the sub-keys from the count in the meta record.
+// verifier checks the sub-keys by subtracting them from the count in the meta record.
 type verifier struct{ remaining int64 }
 
 func (s *Suggestion) valid() bool {

@@ -29,8 +29,8 @@ func interpolate(a, b, f float64) float64 {
 }
 
 // compress sorts nodes and merges neighbors, in place. The weight of a centroid at the quantile q
-// is limited in proportion to q(1-q), so the tails stay accurate and the extremes stay single.
-// The result always leaves space in the digest for another value.
+// is limited in proportion to q(1-q), so the tails stay accurate and the minimum and maximum are
+// never merged. The result always leaves space in the digest for another value.
 func compress(nodes []centroid, compression int) []centroid {
 	if len(nodes) < 2 {
 		return nodes

@@ -37,8 +37,8 @@ const (
 	// up to this number.
 	MaxObservations = 1 << 53
 
-	// maxMergedNodes bounds the time for which Merge holds its locks to seconds. A source counts
-	// each time that it is named.
+	// maxMergedNodes limits Merge, so that it holds its locks for at most a few seconds. A source
+	// counts once for each time that it is named.
 	maxMergedNodes = 1 << 24
 
 	// nodeMemory is the memory of a loaded centroid or value, including the space to add others.
@@ -118,7 +118,8 @@ func (s *state) observations() int64 { return s.weight + int64(s.buffered()) }
 // overflows reports whether n more values exceed the buffer. Like Redis, it leaves one node unused.
 func (s *state) overflows(n int) bool { return s.nodes()+n >= capacity(s.compression) }
 
-// AddMerges reports whether adding n values to the digest with the record rec reads all of it.
+// AddMerges reports whether adding n values to the digest in rec merges its buffer, which reads the
+// entire digest.
 func AddMerges(rec engine.Record, n int) bool {
 	s, err := decodeState(rec.Value)
 	return err != nil || s.overflows(n)
@@ -227,9 +228,9 @@ func (s *Sketch) Reset() error {
 }
 
 // Merge stores the union of the sources at dest. Unless override is set, an existing destination is
-// a further source, and keeps its compression. A compression of 0 otherwise selects the largest of
-// the sources. Only one source is in memory at a time. Merge returns ErrTooMuchWork if they
-// have too many centroids and buffered values in total.
+// a further source, and keeps its compression. A compression of 0 otherwise selects the largest
+// compression of the sources. Only one source is in memory at a time. Merge returns ErrTooMuchWork
+// if the sources have too many centroids and buffered values in total.
 func Merge(t *engine.Txn, dest engine.Key, sources []engine.Key, compression int64, override bool) error {
 	if compression < 0 || compression > MaxCompression {
 		return ErrCompression

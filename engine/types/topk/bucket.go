@@ -9,8 +9,9 @@ const maxSampledDecays = 32
 type bucket struct{ fingerprint, count uint32 }
 
 // add returns the bucket after n occurrences of an item. If another item owns the bucket, each
-// occurrence decrements the count with the probability decay^count. The one that reaches zero takes
-// over the bucket. exp returns exponentially distributed numbers with a mean of 1.
+// occurrence decrements the count with the probability decay^count. The occurrence that brings the
+// count to zero takes over the bucket. exp returns exponentially distributed numbers with a mean of
+// 1.
 //
 // The time does not depend on n: add samples the number of occurrences until the next decrement,
 // and uses its expected value after maxSampledDecays.

@@ -23,8 +23,8 @@ const (
 )
 
 // Probe passes to cold the sub-keys that an operation on the items would read from disk, and must
-// be called again when those are in memory. rec is the record of k. Probe reports false if it is
-// not a sketch, or if the reads are too many or cannot be predicted.
+// be called again when those sub-keys are in memory. rec is the record of k. Probe reports false if
+// rec is not a sketch, or if the reads are too many or cannot be predicted.
 func Probe(t *engine.Txn, k engine.Key, rec *engine.Record, access Access, items [][]byte, cold func(sub []byte)) bool {
 	if rec.Type != Code || len(items) > maxProbedItems {
 		return false

@@ -18,9 +18,9 @@ const (
 	// a match, up to maxExtension times the minimum.
 	hitFactor    = 3
 	maxExtension = 6
-	// A round ends after missesPerMatch candidates for each match have turned out to be too far.
+	// A round ends once missesPerMatch candidates per match have turned out to be too far away.
 	missesPerMatch = 8
-	// lengthSteps is the error that the length of an Int8 vector is granted, in steps of rounding.
+	// lengthSteps is the error allowed in the length of an Int8 vector, in quantization steps.
 	lengthSteps = 1
 
 	// A round scans at most roundLeaves leaves, and stops early at roundBytes of candidates' names.
@@ -44,7 +44,7 @@ type approximation struct {
 
 	minLeaves, maxMisses int
 	budget               int64 // the elements that may still be read
-	scanned, lastHit     int   // leaves
+	scanned, lastHit     int   // counts of leaves
 
 	// Codes estimate cosines, but an Int8 distance is that of vectors whose lengths are only about 1.
 	targetLength, lengthError float64
@@ -56,7 +56,7 @@ type approximation struct {
 
 type candidate struct {
 	from, to int // in names
-	leaf     int // the value of scanned
+	leaf     int // the value of scanned when the candidate was found
 	lowest   float64
 }
 
@@ -97,7 +97,7 @@ func (a *approximation) limit() float64 {
 	return 1 - (1-a.best.limit())/a.targetLength + a.lengthError
 }
 
-// wanted returns how many more leaves the search needs, as far as it knows.
+// wanted returns the current estimate of how many more leaves the search must scan.
 func (a *approximation) wanted() int {
 	leaves := hitFactor * a.lastHit
 	if a.best.full() && a.best.Accept == nil {

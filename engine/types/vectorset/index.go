@@ -25,7 +25,7 @@ const (
 	rotationSeed = 0x76736574
 )
 
-// WriteWork returns the greatest work that the index usually adds to a write, in bytes to process.
+// WriteWork estimates the maximum work that the index usually adds to a write, in bytes processed.
 func (s *Set) WriteWork() int64 {
 	if s.root == 0 {
 		return 0
@@ -61,7 +61,7 @@ func (s *Set) cursor() ([]byte, error) {
 	return bytes.Clone(cursor), nil
 }
 
-// index adds a stored element to the index, if that covers its name.
+// index adds a stored element to the index, if the index covers the element's name.
 func (s *Set) index(name []byte) error {
 	if s.root == 0 {
 		return nil

@@ -17,7 +17,8 @@ const (
 	nodeHeadLen = 1 + idLen + 2 + 2
 )
 
-// node is the header of a node of the index. Its centroid changes only if all its codes do.
+// node is the header of a node of the index. Its centroid changes only when all of its codes are
+// recomputed.
 type node struct {
 	id, parent   uint64 // parent is 0 for the root
 	level        int    // 0 for a leaf

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// deviations is the margin of error that a code is granted, in standard deviations.
+	// deviations is the margin of error allowed for a code's estimate, in standard deviations.
 	deviations = 2.5
 	// A level opens firstParents nodes of the level above, and one more for every childrenPerParent
 	// nodes that it yields.

@@ -10,7 +10,8 @@ import (
 // square root of the input dimension. It is computed, not stored. A set that comes from an older
 // Redis has a random matrix, which is stored.
 
-// standardEntry returns an entry of the standard matrix, given that of its first row.
+// standardEntry returns an entry of the standard matrix. scale is the value of the entries in its
+// first row.
 func standardEntry(scale float32, row, column int) float32 {
 	return math.Float32frombits(math.Float32bits(scale) | uint32(bits.OnesCount32(uint32(row&column)))<<31)
 }

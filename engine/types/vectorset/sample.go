@@ -27,7 +27,8 @@ func (s *Set) Sample(n int64, distinct bool, fn func(name []byte) bool) error {
 	case distinct:
 		return s.consecutive(min(n, s.Len()), fn)
 	}
-	// Short runs let names repeat. Their length grows with n to bound the number of seeks.
+	// Sample short runs of consecutive names, so that names can repeat. The run length grows with n
+	// to bound the number of seeks.
 	run, more := min(1+n/1024, smallSample), true
 	for ; n > 0 && more; n -= run {
 		if err := s.consecutive(min(n, run), func(name []byte) bool { more = fn(name); return more }); err != nil {

@@ -114,8 +114,8 @@ type collector struct {
 	size     int
 
 	txn     *engine.Txn
-	charged int   // the greatest size so far
-	err     error // of a charge
+	charged int   // the greatest size charged so far
+	err     error // from charging memory
 }
 
 func (c *collector) full() bool      { return int64(len(c.matches)) == c.Count }

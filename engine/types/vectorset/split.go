@@ -59,8 +59,9 @@ func (m *members) bisect(seed uint64) (halves [2]members, err error) {
 	return halves, nil
 }
 
-// split replaces a node by two. The larger one keeps its id, and so the owners of its entries.
-// Moving entries to other nodes whose centroids are now nearer would gain less than 0.01 of recall.
+// split replaces a node with two nodes. The larger one keeps the id, so its entries need no change
+// of owner. Moving entries to other nodes whose centroids are now nearer would improve recall by
+// less than 0.01.
 func (s *Set) split(n *node) error {
 	all, err := s.members(n)
 	if len(all.names) != n.count {

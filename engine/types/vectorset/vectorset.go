@@ -216,7 +216,7 @@ func (s *Set) Get(name []byte) (e Element, found bool, err error) {
 }
 
 // Add stores a vector of dimension Dim under a name, and reports whether the name is new. If
-// attributes is nil, an existing element keeps its own.
+// attributes is nil, an existing element keeps its attributes.
 func (s *Set) Add(name []byte, v []float32, attributes []byte) (added bool, err error) {
 	e, err := s.Quantize(v)
 	if err != nil {

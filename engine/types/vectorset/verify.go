@@ -17,7 +17,7 @@ func verify(rec engine.Record) (engine.Verifier, error) {
 	return &verifier{meta: m, elements: int64(rec.Count), seed: maphash.MakeSeed()}, nil
 }
 
-// verifier subtracts the sub-keys from the totals of the meta record.
+// verifier checks the sub-keys by subtracting them from the totals in the meta record.
 type verifier struct {
 	meta
 	elements int64
@@ -27,7 +27,7 @@ type verifier struct {
 	links    uint64 // the sum of link over the references to owners, minus that over the entries
 	cursor   []byte // nil until it is found
 	hasRoot  bool
-	node     node // the latest one, less the entries of its pages so far
+	node     node // the current node; its count excludes the entries seen so far
 	nextPage int
 }
 

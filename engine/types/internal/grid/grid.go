@@ -22,7 +22,7 @@ const (
 	// cellWork is roughly the number of bytes that can be copied in the time it takes to access a
 	// cell.
 	cellWork = 64
-	// maxWork bounds the time for which one operation holds its lock to seconds.
+	// maxWork limits the work of one operation, so that it holds its lock for seconds at most.
 	maxWork = 4 << 30
 	// maxProbedCells is the number of cells up to which fetching pages is cheaper than a worker.
 	maxProbedCells = 256

@@ -139,7 +139,7 @@ func (a *Array) page(id PageID) *page {
 }
 
 // reserveEntry accounts for one more cached page. After an error it empties the cache, because the
-// owner may access many more pages before it checks Err.
+// caller may access many more pages before it checks Err.
 func (a *Array) reserveEntry() {
 	c := &a.cache
 	if len(c.pages) >= maxCachedPages {

@@ -1,6 +1,6 @@
 // Package paged stores the byte arrays of Bloom filters, cuckoo filters, count-min sketches and
-// top-k. An array consists of layers, each of a fixed size and initially zero. Its owner keeps
-// further state in the same meta record.
+// top-k. An array consists of layers, each of a fixed size and initially zero. The data type that
+// uses the array, called its owner, keeps further state in the same meta record.
 //
 // An array of at most InlineBytes is stored in the meta record:
 //
@@ -52,8 +52,8 @@ var errCorrupt = fmt.Errorf("%w: malformed paged array", engine.ErrCorrupt)
 // Array is a handle for the value at one key. It is valid until the command ends, and must not be
 // copied. Changes take effect with Save.
 //
-// Accessors return no errors. After the first one they read zeros, and Err and Save return it.
-// Positions must be within their layer.
+// Accessors return no errors. After the first error they read zeros, and Err and Save return that
+// error. Positions must be within their layer.
 type Array struct {
 	txn    *engine.Txn
 	key    engine.Key
@@ -100,8 +100,8 @@ func (a *Array) Reset() {
 	a.header.ExpireAt = expireAt
 }
 
-// Parse decodes a meta record and returns the owner's state. Without a transaction, a can then
-// report its sizes and create a Verifier.
+// Parse decodes a meta record and returns the owner's state. The array can then report its sizes
+// and create a Verifier without a transaction.
 func (a *Array) Parse(rec *engine.Record) (state []byte, err error) {
 	*a = Array{header: rec.Header}
 	a.sizes = a.sizesBuf[:0]
@@ -140,9 +140,9 @@ func (a *Array) Inspect(rec *engine.Record, code keys.Type, parseState func([]by
 	return parseState(state)
 }
 
-// Probe is like Open for a record that is in memory, but a never reads from disk. It passes the
-// sub-key of a page that would need a read to cold, and treats the page as zeros. The caller must
-// not write.
+// Probe is like Open for a record that is in memory, but the array never reads from disk. It passes
+// the sub-key of a page that would need a read to cold, and treats the page as zeros. The caller
+// must not write.
 func (a *Array) Probe(t *engine.Txn, k engine.Key, rec *engine.Record, cold func(sub []byte)) (state []byte, err error) {
 	state, err = a.Parse(rec)
 	a.txn, a.key, a.cold = t, k, cold

@@ -34,7 +34,8 @@ func (a *Array) locate(iterator int64) (layer int, offset uint64, ok bool) {
 	return 0, 0, false
 }
 
-// Chunk returns the chunk that an iterator requests, and its own iterator, which is 0 at the end.
+// Chunk returns the chunk that an iterator requests, and the iterator that accompanies that chunk.
+// The returned iterator is 0 at the end.
 func (a *Array) Chunk(iterator int64) (next int64, chunk []byte, err error) {
 	layer, offset, ok := a.locate(iterator)
 	if !ok {

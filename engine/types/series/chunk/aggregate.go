@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Aggregator reduces the samples of a bucket to one value. The numbers are stored, and are Redis's.
+// Aggregator reduces the samples of a bucket to one value. The numeric values are persisted, and
+// match Redis's.
 type Aggregator uint8
 
 // The aggregators. Only CountNaN and CountAll consider samples that are NaN.
@@ -29,7 +30,7 @@ const (
 
 var aggregatorNames = strings.Fields("NONE MIN MAX SUM AVG COUNT FIRST LAST RANGE STD.P STD.S VAR.P VAR.S TWA COUNTNAN COUNTALL")
 
-// ParseAggregator returns the aggregator with a name, in any case.
+// ParseAggregator returns the aggregator with the given name, ignoring case.
 func ParseAggregator(name string) (Aggregator, bool) {
 	for a := Min; a <= CountAll; a++ {
 		if strings.EqualFold(name, aggregatorNames[a]) {
@@ -58,7 +59,7 @@ type Bucket struct {
 	Summary
 	// From and To bound the time that TWA averages over.
 	From, To int64
-	// Before and After are the nearest samples outside the bucket that are not NaN, or None.
+	// Before and After are the nearest non-NaN samples outside the bucket, or None.
 	Before, After Sample
 }
 
@@ -108,8 +109,8 @@ func (a Aggregator) Of(b *Bucket) float64 {
 	return variance / n
 }
 
-// timeWeighted averages the linear interpolation of the samples. It does not extrapolate: without a
-// neighbor, the time ends at the bucket's own outermost sample.
+// timeWeighted averages the linear interpolation of the samples. It does not extrapolate: on a side
+// with no neighboring sample, the averaged period ends at the bucket's own outermost sample.
 func (b *Bucket) timeWeighted() float64 {
 	if b.Values == 0 {
 		if !b.Before.Exists() || !b.After.Exists() {
@@ -153,7 +154,7 @@ func (g Grid) Span(t int64) (first, last int64) {
 	return max(start, 0), Later(start, g.Duration-1)
 }
 
-// Later returns t+d for a d that is not negative, or the greatest time if that overflows.
+// Later returns t+d, or the maximum time if the sum overflows. d must not be negative.
 func Later(t, d int64) int64 {
 	if t > math.MaxInt64-d {
 		return math.MaxInt64

@@ -2,7 +2,8 @@ package chunk
 
 import "math"
 
-// A chunk is full at either limit. The number of samples bounds the cost of rewriting it.
+// A chunk is full when it reaches either limit. The sample limit bounds the cost of rewriting a
+// chunk.
 const (
 	maxBytes   = 4000
 	maxSamples = 2048
@@ -36,7 +37,7 @@ func (c *Chunk) Encode(dst []byte) []byte {
 	return c.Run.Encode(dst)
 }
 
-// Decode reads the stored form. Data aliases it. The stream is not checked.
+// Decode reads the stored form. c.Data aliases stored. The stream is not checked.
 func (c *Chunk) Decode(stored []byte) error {
 	f, s := Fields{Rest: stored}, &c.Summary
 	s.Values, s.First, s.Last = f.Int(), f.sample(), f.sample()
@@ -48,8 +49,8 @@ func (c *Chunk) Decode(stored []byte) error {
 	return nil
 }
 
-// Summary holds what every aggregator needs to know about consecutive samples. All fields but NaNs
-// describe only the samples that are not NaN, and are zero if there are none.
+// Summary holds what every aggregator needs to know about consecutive samples. All fields except
+// NaNs describe only the non-NaN samples, and are zero if there are none.
 type Summary struct {
 	Values, NaNs  int64
 	First, Last   Sample

@@ -24,13 +24,13 @@ import (
 // ErrMalformed means that encoded samples are invalid.
 var ErrMalformed = errors.New("malformed chunk of samples")
 
-// Sample is a value at a time, which is never negative.
+// Sample is a timestamp and a value. The timestamp is never negative.
 type Sample struct {
 	Time  int64
 	Value float64
 }
 
-// timeWidths are the widths of a time field, by the number of ones that precede it.
+// timeWidths holds the width of a time field in bits, indexed by the number of 1 bits before it.
 var timeWidths = [...]uint{0, 5, 8, 11, 15, 32, 64}
 
 const (
@@ -110,7 +110,7 @@ func (r *Run) write(v uint64, n uint) {
 
 func signExtend(v uint64, width uint) int64 { return int64(v<<(64-width)) >> (64 - width) }
 
-// stream reads bits. Those beyond the end are zero.
+// stream reads a sequence of bits. Bits past the end read as zero.
 type stream struct {
 	data []byte
 	at   uint64
@@ -206,7 +206,8 @@ func (r *Run) Encode(dst []byte) []byte {
 	return append(dst, r.Data...)
 }
 
-// Decode reads the rest of f as the stored form. Data aliases it. The stream is not checked.
+// Decode reads the rest of f as the stored form. r.Data aliases the record. The stream is not
+// checked.
 func (r *Run) Decode(f *Fields) error {
 	*r = Run{}
 	if len(f.Rest) == 0 {

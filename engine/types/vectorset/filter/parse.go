@@ -39,7 +39,7 @@ const (
 	opOr
 )
 
-// binaryOperators lists each operator before its prefixes.
+// binaryOperators lists the operators. An operator precedes any operator that is a prefix of it.
 var binaryOperators = []struct {
 	text       string
 	op         opcode
