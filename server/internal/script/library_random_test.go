@@ -34,7 +34,7 @@ var randomScripts = []struct {
 	{`return string.format(ARGV[1], "42", -7, 0.1, 1e15, 2^63, 1/3, -1/0)`, (*generator).textFormat},
 	{`return string.format(ARGV[1], "0x1p3", 0, 255, -0.5, 1e-7, 5e22)`, (*generator).textFormat},
 	{`local n = struct.unpack("d", ARGV[1]) return tostring(n), string.format("%.3f %e %g %#.5g %.17g %x %d", n, n, n, n, n, n, n)`, (*generator).double},
-	{`local n = struct.unpack("d", ARGV[1]) return math.floor(n), math.ceil(n), math.fmod(n, 7), math.modf(n), math.frexp(n)`, (*generator).double},
+	{`local n = struct.unpack("d", ARGV[1]) return math.abs(n), math.floor(n), math.ceil(n), math.fmod(n, 7), math.modf(n), math.frexp(n)`, (*generator).double},
 	{`return tonumber(ARGV[1]), tonumber(ARGV[1], 16), tonumber(ARGV[1], 2), tonumber(ARGV[1], 36)`, (*generator).number},
 	{`return string.find("aab(b(a)-b)1\255\0 xa", ARGV[1], 2)`, (*generator).pattern},
 	{`return string.match("abba (a) ab12ab", ARGV[1])`, (*generator).pattern},
@@ -116,6 +116,11 @@ func (g *generator) double() string {
 		math.Pow(10, float64(g.IntN(40)-20)),
 		float64(g.IntN(3)),
 		math.Inf(1-2*g.IntN(2)))
+	if math.IsNaN(f) || g.IntN(20) == 0 {
+		// The interpreter keeps the sign of a NaN but not its payload.
+		const quietNaN = 0x7ff8 << 48
+		f = math.Copysign(math.Float64frombits(quietNaN), f)
+	}
 	return string(binary.LittleEndian.AppendUint64(nil, math.Float64bits(f)))
 }
 

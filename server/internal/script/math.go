@@ -15,15 +15,20 @@ func (s *state) mathLibrary() *lua.Table {
 		"modf":       mathModf,
 		"random":     s.mathRandom,
 		"randomseed": s.mathRandomSeed,
+		// Unlike the functions below, abs clears the sign of a NaN.
+		"abs": func(t *lua.Thread) int { return t.Return(lua.Number(math.Abs(t.CheckNumber(1)))) },
 	}
 	for name, f := range map[string]func(float64) float64{
-		"abs": math.Abs, "ceil": math.Ceil, "floor": math.Floor, "sqrt": math.Sqrt, "exp": math.Exp, "log": math.Log, "log10": log10,
+		"ceil": math.Ceil, "floor": math.Floor, "sqrt": math.Sqrt, "exp": math.Exp, "log": math.Log, "log10": log10,
 		"sin": math.Sin, "cos": math.Cos, "tan": math.Tan, "asin": math.Asin, "acos": math.Acos, "atan": math.Atan,
 		"sinh": math.Sinh, "cosh": math.Cosh, "tanh": math.Tanh,
 		"deg": func(x float64) float64 { return x / (math.Pi / 180) },
 		"rad": func(x float64) float64 { return x * (math.Pi / 180) },
 	} {
-		all[name] = func(t *lua.Thread) int { return returnNumber(t, f(t.CheckNumber(1))) }
+		all[name] = func(t *lua.Thread) int {
+			x := t.CheckNumber(1)
+			return returnNumber(t, f(x), x, 0)
+		}
 	}
 	for name, f := range map[string]func(x, y float64) float64{
 		"atan2": math.Atan2, "fmod": math.Mod, "mod": math.Mod, "pow": lua.Pow,
@@ -31,7 +36,8 @@ func (s *state) mathLibrary() *lua.Table {
 	} {
 		all[name] = func(t *lua.Thread) int {
 			y := t.CheckNumber(2) // if both are invalid, Redis reports the second
-			return returnNumber(t, f(t.CheckNumber(1), y))
+			x := t.CheckNumber(1)
+			return returnNumber(t, f(x, y), x, y)
 		}
 	}
 	library := library(s.vm, all, nil)
@@ -40,9 +46,16 @@ func (s *state) mathLibrary() *lua.Table {
 	return library
 }
 
-// returnNumber returns f to the script. NaN is made negative, as on x86.
-func returnNumber(t *lua.Thread, f float64) int {
-	if f != f {
+// returnNumber returns f, the result for the arguments x and y, to the script. As on x86, a NaN
+// argument propagates with its sign, and any other NaN is negative.
+func returnNumber(t *lua.Thread, f, x, y float64) int {
+	switch {
+	case !math.IsNaN(f):
+	case math.IsNaN(x):
+		f = x
+	case math.IsNaN(y):
+		f = y
+	default:
 		f = math.Copysign(f, -1)
 	}
 	return t.Return(lua.Number(f))
