@@ -6,7 +6,6 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/difftest/differences"
-	"github.com/cairndb/cairn/tools/difftest/oracle"
 )
 
 // session tracks the transaction state of one connection.
@@ -69,10 +68,8 @@ func (c *comparison) agree(args []string, redis, cairn wire.Value) bool {
 			return sameShape(args, redis, cairn)
 		}
 		redis, cairn = withoutNegativeZero(redis), withoutNegativeZero(cairn)
-		if differences.Is(args, "xinfo") {
-			// Replaying an AOF also drops some consumers without entries, which the rule for
-			// Redis 7.0 ignores.
-			return same(oracle.Redis7, args, without(rebuilt, redis), without(rebuilt, cairn)) || c.intended(args, redis, cairn)
+		if c.cairn.cluster != nil && differences.Is(args, "xinfo") {
+			redis, cairn = without(rebuilt, redis), without(rebuilt, cairn)
 		}
 	}
 	return same(c.oracle, args, redis, cairn) || c.intended(args, redis, cairn)
@@ -99,8 +96,7 @@ func (c *comparison) executed(x differences.Exchange) {
 	}
 }
 
-// rebuilt lists the XINFO fields that Redis loses when it replays its AOF and that Cairn recomputes
-// for a restored stream.
+// rebuilt lists the XINFO fields that Cairn recomputes when a stream migrates to another node.
 var rebuilt = []string{"entries-read", "lag", "radix-tree-keys", "inactive", "active-time"}
 
 // without blanks the values of the named fields at any depth.

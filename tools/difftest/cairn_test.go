@@ -210,3 +210,23 @@ func TestRestoreOverArray(t *testing.T) {
 		t.Errorf("difference %v, error %v", d, err)
 	}
 }
+
+// TestRestartKeepsConsumerState uses changes that the oracles do not write to their AOF: a consumer
+// that XCLAIM creates, and the delivery count that a history read increments.
+func TestRestartKeepsConsumerState(t *testing.T) {
+	testnode.Parallel(t)
+	forEachOracle(t, func(t *testing.T, o oracle.Oracle, program string) {
+		c := &comparison{
+			redis: &server{node: startOracle(t, program)}, cairn: &server{node: testnode.StartCairn(t)},
+			oracle: o, subscribers: &subscribers{},
+		}
+		if d, err := c.runCase([]step{
+			command("XADD", "x", "1-1", "f", "v"), command("XGROUP", "CREATE", "x", "g", "0"),
+			command("XREADGROUP", "GROUP", "g", "a", "STREAMS", "x", ">"), command("XREADGROUP", "GROUP", "g", "a", "STREAMS", "x", "0"),
+			command("XCLAIM", "x", "g", "b", "0", "2-2"), {Kind: workload.Restart, Args: []string{"KILL"}},
+			command("XREADGROUP", "GROUP", "g", "b", "STREAMS", "x", "0"), command("XPENDING", "x", "g", "-", "+", "9"),
+		}); d != nil || err != nil {
+			t.Errorf("difference %v, error %v", d, err)
+		}
+	})
+}

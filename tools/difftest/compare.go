@@ -187,18 +187,10 @@ func sameAcks(_ []string, redis, cairn wire.Value) bool {
 	return len(redis.Elems) == 2 && len(cairn.Elems) == 2 && redis.Elems[0].Kind == cairn.Elems[0].Kind && redis.Elems[1].Equal(cairn.Elems[1])
 }
 
-// sameSort compares replies to SORT. The order is unspecified for unsorted sets (keys starting with
-// s) and for elements with equal ALPHA weights.
+// sameSort compares replies to SORT whose order is unspecified.
 func sameSort(args []string, redis, cairn wire.Value) bool {
-	by := slices.IndexFunc(args, func(a string) bool { return strings.EqualFold(a, "by") })
-	if by < 0 || by+1 == len(args) {
-		return false
-	}
-	has := func(option string) bool {
-		return slices.ContainsFunc(args, func(a string) bool { return strings.EqualFold(a, option) })
-	}
-	free := strings.HasPrefix(workload.Untagged(args[1]), "s") && !strings.Contains(args[by+1], "*") || has("alpha")
-	return free && len(redis.Elems) == len(cairn.Elems) && (has("limit") || redis.Sorted().Equal(cairn.Sorted()))
+	return differences.SortOrderUnspecified(args) && len(redis.Elems) == len(cairn.Elems) &&
+		(differences.Has(args, "limit") || redis.Sorted().Equal(cairn.Sorted()))
 }
 
 // sameLength compares randomly chosen replies, which must have the same length and structure.

@@ -207,8 +207,6 @@ func (c *comparison) campaign(o options) (int, error) {
 		if cl := c.cairn.cluster; cl != nil {
 			draw.Tags = caseTags(seed)
 			cl.mover.use(slotsOf(draw.Tags))
-		} else if restart != "" {
-			draw.Families, restart = survivingRestart(o.families, restart)
 		}
 		steps := workload.New(draw).Steps(o.perCase, restart)
 		d, err := c.runCase(steps)
@@ -237,19 +235,6 @@ func (c *comparison) campaign(o options) (int, error) {
 		fmt.Fprintln(o.out, c.cairn.cluster)
 	}
 	return found, nil
-}
-
-// survivingRestart omits vector sets from a case with a restart, because Redis 8.8 loses the update
-// of a vector when it replays its AOF. If no other family remains, it omits the restart instead.
-func survivingRestart(families []string, restart string) ([]string, string) {
-	if len(families) == 0 {
-		families = workload.Families()
-	}
-	others := slices.DeleteFunc(slices.Clone(families), func(name string) bool { return name == "vectorsets" })
-	if len(others) == 0 {
-		return families, ""
-	}
-	return others, restart
 }
 
 // restart returns the kind of restart for case i, or "" for none.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"github.com/cairndb/cairn/tools/difftest/differences"
 	"github.com/cairndb/cairn/tools/difftest/oracle"
 	"github.com/cairndb/cairn/tools/difftest/workload"
+	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -92,7 +94,8 @@ type difference struct {
 }
 
 func (d *difference) String() string {
-	return fmt.Sprintf("%v\n  redis: %s\n  cairn: %s", d.step, shorten(d.redis), shorten(d.cairn))
+	redis, cairn := excerpts(d.redis, d.cairn)
+	return fmt.Sprintf("%v\n  redis: %s\n  cairn: %s", d.step, redis, cairn)
 }
 
 // kind returns a key that is equal for differences that probably have the same cause.
@@ -102,13 +105,6 @@ func (d *difference) kind() string {
 		name = strings.ToLower(d.step.Args[0])
 	}
 	return fmt.Sprintf("%d %s %.12s %.12s", d.step.Kind, name, d.redis, d.cairn)
-}
-
-func shorten(s string) string {
-	if len(s) > 800 {
-		return s[:800] + fmt.Sprintf("… (%d bytes)", len(s))
-	}
-	return s
 }
 
 // comparison runs steps on both servers.
@@ -491,6 +487,9 @@ func (c *comparison) restart(kill bool) error {
 		return errors.Join(c.cairn.cluster.restart(kill), c.redis.dialAll(), c.cairn.dialAll())
 	}
 	for _, s := range []*server{c.redis, c.cairn} {
+		if err := s.rewriteAOF(); err != nil {
+			return err
+		}
 		if err := s.node.Restart(kill && s == c.cairn); err != nil {
 			return err
 		}
@@ -499,4 +498,28 @@ func (c *comparison) restart(kill bool) error {
 		}
 	}
 	return c.subscribe()
+}
+
+// rewriteAOF makes an oracle restart from a snapshot. Replaying commands would lose state that
+// Cairn keeps: consumers without entries, the delivery counts and times of history reads, and
+// updates of vectors. Cairn is left alone, so that it has to recover from its log.
+func (s *server) rewriteAOF() error {
+	info, err := s.node.Info("server")
+	if _, isCairn := info["cairn_version"]; err != nil || isCairn {
+		return err
+	}
+	// A new connection, because those of the case may be inside a transaction.
+	if err := s.dial(0); err != nil {
+		return err
+	}
+	if _, err := s.conns[0].Must("BGREWRITEAOF"); err != nil {
+		return err
+	}
+	return poll.Retry(context.Background(), retryTimeout, func() error {
+		info, err := s.node.Info("persistence")
+		if err == nil && (info["aof_rewrite_in_progress"] != "0" || info["aof_rewrite_scheduled"] != "0" || info["aof_last_bgrewrite_status"] != "ok") {
+			err = fmt.Errorf("the AOF rewrite has not succeeded: %v", info)
+		}
+		return err
+	})
 }

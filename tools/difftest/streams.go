@@ -99,7 +99,7 @@ func (s streamInfo) sameMap(redis, cairn wire.Value) bool {
 
 func (s streamInfo) sameField(name string, a, b wire.Value) bool {
 	switch {
-	case a.Equal(b): // includes the times that are blanked after a restart
+	case a.Equal(b): // includes the times that are blanked in a cluster
 		return true
 	case name == "lag" || name == "entries-read":
 		return true // the oracles miscount them after entries were deleted

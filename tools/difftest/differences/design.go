@@ -128,6 +128,12 @@ var dataTypes = []Difference{
 		},
 	},
 	{
+		Name:     "ties in SORT",
+		Commands: "sort sort_ro",
+		Cairn:    "Elements with equal `BY … ALPHA` weights, and the members of an unsorted set, can be in a different order. `LIMIT` then selects other elements, for which `GET` reads other keys.",
+		Note:     "Redis guarantees no order for them.",
+	},
+	{
 		Name:     "SORT with a constant GET",
 		Commands: "sort sort_ro",
 		Cairn:    "In a cluster, `SORT` accepts a `GET` pattern without `*`.",

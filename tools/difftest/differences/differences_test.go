@@ -13,6 +13,7 @@ func TestJudge(t *testing.T) {
 	t.Parallel()
 	fail := func(text string) wire.Value { return wire.Value{Kind: '-', Text: text} }
 	one := wire.Value{Kind: ':', Text: "1"}
+	otherDB := fail("ERR Copying to another database is not allowed in cluster mode")
 	for _, c := range []struct {
 		request          string
 		theirs, ours     wire.Value
@@ -22,12 +23,33 @@ func TestJudge(t *testing.T) {
 		{"BITCOUNT k 0 1", fail("ERR syntax error"), one, Unlisted, Unlisted, Unlisted},
 		{"HSETEX k NX FIELDS 1 f v", fail("ERR unknown argument: NX"), one, Unlisted, Diverged, Unlisted},
 		{"MSETEX x k v", fail("ERR a"), fail("ERR b"), Unlisted, Unlisted, Intended},
+		{"COPY a b DB 2 DB x", fail("ERR value is not an integer or out of range"), otherDB, Diverged, Intended, Intended},
+		{"COPY a b DB 2 DB 0", one, otherDB, Diverged, Unlisted, Unlisted},
+		{"COPY a b DB 2", one, otherDB, Unlisted, Unlisted, Unlisted},
 		{"EVAL s 0", fail("WRONGTYPE a"), fail("ERR a"), Unlisted, Unlisted, Unlisted},
 	} {
 		for o, want := range map[oracle.Oracle]Verdict{oracle.Redis7: c.r7, oracle.Redis8: c.r8, oracle.Valkey: c.ofValkey} {
 			if got := Judge(o, Exchange{strings.Fields(c.request), c.theirs, c.ours}); got != want {
 				t.Errorf("%s against %v: verdict %d, want %d", c.request, o, got, want)
 			}
+		}
+	}
+}
+
+// TestKeymissOfSort checks that a miss is excused only if it depends on how ties are broken.
+func TestKeymissOfSort(t *testing.T) {
+	t.Parallel()
+	for request, want := range map[string]bool{
+		"SORT l BY k* ALPHA LIMIT 0 2 GET h*->f": true,
+		"SORT s BY nosort LIMIT 0 2 GET h*":      true,
+		"SORT l BY k* ALPHA LIMIT 0 2 GET h*->":  false,
+		"SORT l BY h* ALPHA LIMIT 0 2 GET k*":    false,
+		"SORT l BY k* ALPHA GET h*":              false,
+		"SORT l BY k* LIMIT 0 2 GET h*":          false,
+		"SORT l ALPHA LIMIT 0 2 GET h*":          false,
+	} {
+		if got := excuses(oracle.Redis8, Exchange{Args: strings.Fields(request)}, "keymiss", "h1"); got != want {
+			t.Errorf("%s: excused is %v", request, got)
 		}
 	}
 }

@@ -51,6 +51,9 @@ func compareEvents(a, b Event) int { return strings.Compare(a.String(), b.String
 
 // excuses reports whether, because of a command, only one server may publish an event for a key.
 func excuses(o oracle.Oracle, x Exchange, event, key string) bool {
+	if event == "keymiss" && x.is("sort", "sort_ro") && Has(x.Args, "limit") && SortOrderUnspecified(x.Args) && getsKey(x.Args, key) {
+		return true
+	}
 	if !slices.Contains(x.Args[1:], key) {
 		return false
 	}
@@ -69,4 +72,30 @@ func excuses(o oracle.Oracle, x Exchange, event, key string) bool {
 func setsPastExpiry(x Exchange) bool {
 	return (strings.Contains(strings.ToLower(x.Args[0]), "expire") || x.is("hgetex", "hsetex")) &&
 		slices.ContainsFunc(x.Args[2:], func(a string) bool { return a == "0" || strings.HasPrefix(a, "-") })
+}
+
+// SortOrderUnspecified reports whether a SORT command is subject to the difference "ties in SORT".
+// The names of the tester's sets start with s, after any hash tag.
+func SortOrderUnspecified(args []string) bool {
+	by := slices.IndexFunc(args, func(a string) bool { return strings.EqualFold(a, "by") })
+	if by < 0 || by+1 == len(args) {
+		return false
+	}
+	name := args[1][strings.IndexByte(args[1], '}')+1:]
+	return strings.HasPrefix(name, "s") && !strings.Contains(args[by+1], "*") || Has(args, "alpha")
+}
+
+// getsKey reports whether a GET pattern of a SORT command can name the key.
+func getsKey(args []string, key string) bool {
+	for i := 2; i+1 < len(args); i++ {
+		prefix, suffix, isPattern := strings.Cut(args[i+1], "*")
+		if name, field, _ := strings.Cut(suffix, "->"); field != "" {
+			suffix = name
+		}
+		rest, ok := strings.CutPrefix(key, prefix)
+		if strings.EqualFold(args[i], "get") && isPattern && ok && strings.HasSuffix(rest, suffix) {
+			return true
+		}
+	}
+	return false
 }

@@ -551,6 +551,16 @@ var fromRedis7 = []Difference{
 		},
 	},
 	{
+		Name:     "COPY in a cluster",
+		Cairn:    "`COPY` fails at the first `DB` option that is not 0, before it checks the range or the remaining options.",
+		Note:     "All options are validated first, and only the last `DB` must be 0.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			return x.is("copy") && fails(x.Cairn, "Copying to another database") &&
+				(fails(x.Oracle, "out of range", "syntax error") || lastDB(x.Args) == "0")
+		},
+	},
+	{
 		Name:  "own messages",
 		Cairn: "A client that subscribes to its own messages receives them after the reply to `PUBLISH` or `EXEC`.",
 		Note:  "They come first, even among a transaction's replies.",
@@ -586,6 +596,16 @@ func oddCursor(args []string, first ...string) bool {
 		cursor = args[2]
 	}
 	return slices.Contains(first, cursor[:min(1, len(cursor))])
+}
+
+// lastDB returns the value of the last DB option of COPY, or "" if there is none.
+func lastDB(args []string) string {
+	for i := len(args) - 2; i >= 3; i-- {
+		if strings.EqualFold(args[i], "db") {
+			return args[i+1]
+		}
+	}
+	return ""
 }
 
 // NegativeOffset reports whether LIMIT is followed by a negative number.

@@ -46,8 +46,8 @@ type Generator struct {
 	tag        string // of the command being drawn
 	timed      bool   // the command being drawn has an expiry, so its arguments must not be swapped
 	noMutation bool   // commands are not mutated
-	// restarts is set if the servers restart in this case. Redis then rebuilds its data from
-	// commands, with the size limits that it starts with.
+	// restarts is set if the servers restart in this case. Redis then encodes its data again,
+	// with the size limits that it starts with.
 	restarts bool
 
 	writes *weighted // the lines that only Write uses, parsed on first use
