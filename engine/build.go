@@ -13,6 +13,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/storefs"
 	"github.com/cairndb/cairn/engine/keys"
@@ -113,7 +114,7 @@ func (b *Builder) Assemble(tmp string, tables []string) (r BuildResult, err erro
 	if err != nil {
 		return r, err
 	}
-	for db := range maxLogical {
+	for db := range dbtable.MaxLogical {
 		if n := s.DBCounts(uint8(db)).Keys; n > 0 {
 			r.Keys, r.Databases = r.Keys+n, db+1
 		}

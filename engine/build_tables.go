@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/fsutil"
+	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/storefs"
 	"github.com/cairndb/cairn/engine/keys"
@@ -231,7 +232,7 @@ type slotSource struct {
 	slot     uint16
 	counters keys.Counters
 	dbs      []uint8 // physical numbers of the databases that have keys
-	logical  logicalDBs
+	logical  dbtable.Inverse
 	liveIDs  []uint64 // bitmap, filled while the meta records are read
 
 	iters []*pebble.Iterator
@@ -250,14 +251,14 @@ func openSlotSource(s *Store, slot uint16) (*slotSource, error) {
 	}
 	var stored keys.Counters
 	s.counters.Logged(&stored, slot)
-	src.logical = newLogicalDBs(s.dbs.Load())
+	src.logical = s.dbs.Load().Inverse()
 	for _, d := range stored.DBs {
-		if _, live := src.logical.of(d.DB); live {
+		if _, live := src.logical.Of(d.DB); live {
 			src.dbs = append(src.dbs, d.DB)
 		}
 	}
 	src.liveIDs = make([]uint64, stored.NextID/64+1)
-	_, err := src.counters.Decode(src.logical.counters(&stored))
+	_, err := src.counters.Decode(src.logical.Counters(&stored))
 	return src, err
 }
 
@@ -265,7 +266,7 @@ func openSlotSource(s *Store, slot uint16) (*slotSource, error) {
 // order of their keys, so each has its own stream.
 func (src *slotSource) byDatabase(kind keys.Kind) (streams []entryStream) {
 	for _, physical := range src.dbs {
-		db, _ := src.logical.of(physical)
+		db, _ := src.logical.Of(physical)
 		next := src.scan(kind, func(p keys.Parsed) bool { return p.DB == physical })
 		var renumbered []byte
 		streams = append(streams, func() ([]byte, []byte) {

@@ -18,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 
 	"github.com/cairndb/cairn/engine/internal/arena"
+	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
@@ -103,7 +104,7 @@ type checker struct {
 	ctx   context.Context
 	r     *Report
 	snap  *pebble.Snapshot
-	table *dbTable
+	table *dbtable.Table
 	from  Offset
 	// memory is a copy of the in-memory counters at the time of the snapshot.
 	memory    [keys.Slots]keys.Counters

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
@@ -58,7 +59,7 @@ func (c *checker) checkNodeKey(key, value []byte) {
 			c.r.problem("%v", err)
 		}
 	case string(keys.DatabasesKey):
-		if _, err := decodeDBTable(value); err != nil {
+		if _, err := dbtable.Decode(value); err != nil {
 			c.r.problem("%v", err)
 		}
 	default:
@@ -114,7 +115,7 @@ func (c *checker) checkMeta(p keys.Parsed, key, value []byte) {
 		c.r.problem("slot %d: %v", p.Slot, err)
 		return
 	}
-	if !c.table.live(p.DB) && !c.table.dirty[p.DB] {
+	if !c.table.Live(p.DB) && !c.table.Dirty[p.DB] {
 		c.r.problem("slot %d: a key in database number %d, which is not in use", p.Slot, p.DB)
 	}
 	if c.inImport {

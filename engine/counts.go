@@ -13,7 +13,7 @@ func (s *Store) ExceedsCache() bool { return s.counters.TotalBytes() > s.o.Recor
 // SlotCounts returns the counts of a slot, summed over the databases that are not flushed. A slot
 // that has lost its counters reports one key, so that it is not mistaken for empty.
 func (s *Store) SlotCounts(slot uint16) Counts {
-	return Counts(s.counters.Slot(slot, &s.dbs.Load().isLive))
+	return Counts(s.counters.Slot(slot, &s.dbs.Load().IsLive))
 }
 
 // SlotDBCounts returns the counts of a physical database within a slot.
@@ -39,11 +39,11 @@ func (t *Txn) SlotCounts(slot uint16) Counts {
 	var sum counters.Counts
 	table := t.s.dbs.Load()
 	if !t.set.Flushed() {
-		sum = t.s.counters.Slot(slot, &table.isLive)
+		sum = t.s.counters.Slot(slot, &table.IsLive)
 	}
 	if ts := t.touched.Peek(slot); ts != nil {
 		for _, d := range ts.Deltas {
-			if table.live(d.DB) {
+			if table.Live(d.DB) {
 				sum.Add(d)
 			}
 		}

@@ -143,7 +143,7 @@ func (t *Txn) Notify(class EventClass, name string, db int, key []byte) {
 // NotifyKey is like Notify, but takes a Key.
 func (t *Txn) NotifyKey(class EventClass, name string, k Key) {
 	if t.WantsEvents(class) {
-		t.Notify(class, name, t.s.dbs.Load().logical(k.DB), k.Name)
+		t.Notify(class, name, t.s.dbs.Load().Logical(k.DB), k.Name)
 	}
 }
 
@@ -210,7 +210,7 @@ func (t *Txn) NotifySubkeys(name string, k Key, subkeys [][]byte) {
 	for _, subkey := range subkeys {
 		list = append(binary.AppendUvarint(list, uint64(len(subkey))), subkey...)
 	}
-	t.Notify(EventSubkeys, name, t.s.dbs.Load().logical(k.DB), list)
+	t.Notify(EventSubkeys, name, t.s.dbs.Load().Logical(k.DB), list)
 }
 
 // SplitSubkeys decodes the key of an event of class EventSubkeys. The results alias list.

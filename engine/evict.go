@@ -180,7 +180,7 @@ func (e *evictor) sample(candidates int64) {
 func (e *evictor) probeOnce() {
 	s, c := e.s, &e.probe
 	defer c.release()
-	slot, ok := s.counters.RandomLiveSlot(&s.dbs.Load().isLive, e.limit.policy.Volatile)
+	slot, ok := s.counters.RandomLiveSlot(&s.dbs.Load().IsLive, e.limit.policy.Volatile)
 	if !ok {
 		return
 	}
@@ -287,7 +287,7 @@ func (e *evictor) commit(batch *evictions) error {
 // locked.
 func (e *evictor) delete(v *victim, cutoff int64, batch *evictions) error {
 	s, t, policy := e.s, e.t, &e.limit.policy
-	if !s.dbs.Load().live(v.DB) || e.limit.Guard.ProtectsKey(v.Name) {
+	if !s.dbs.Load().Live(v.DB) || e.limit.Guard.ProtectsKey(v.Name) {
 		return nil
 	}
 	if !t.peek(v.Key) && len(v.stored) > 0 && s.records.SavedRound(v.Slot) == v.round {

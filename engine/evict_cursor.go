@@ -48,7 +48,7 @@ const sparseShare = 8
 // last slot it returns false and starts over.
 func (c *keyCursor) enter(a *activeLimit, preferIndex bool) bool {
 	for ; len(c.from) == 0; c.slot++ {
-		slot, counts := c.s.counters.NextLiveSlot(c.slot, &c.s.dbs.Load().isLive, a.policy.Volatile)
+		slot, counts := c.s.counters.NextLiveSlot(c.slot, &c.s.dbs.Load().IsLive, a.policy.Volatile)
 		if slot == keys.Slots {
 			c.slot = 0
 			return false
@@ -99,7 +99,7 @@ func (c *keyCursor) readRecords(a *activeLimit, visit visitFunc) (stopped bool, 
 	}
 	emit := func(key, rec []byte) bool {
 		p, ok := keys.Parse(key)
-		if !ok || len(rec) == 0 || !dbs.live(p.DB) {
+		if !ok || len(rec) == 0 || !dbs.Live(p.DB) {
 			return true
 		}
 		if _, decodeErr := c.header.Decode(rec); decodeErr != nil || a.policy.Volatile && c.header.ExpireAt == 0 {
@@ -215,7 +215,7 @@ func (c *keyCursor) listIndex(a *activeLimit, cutoff int64, n int) (found []Key,
 	}
 	for ok := w.First(); ok && len(found) < n; ok = w.Next() {
 		p, ok := w.entry()
-		if !ok || p.Expiry != keys.ExpireKey || !c.s.dbs.Load().live(p.DB) {
+		if !ok || p.Expiry != keys.ExpireKey || !c.s.dbs.Load().Live(p.DB) {
 			continue
 		}
 		if a.policy.Order == evict.TTL && a.policy.Score(nil, 0, 0, p.ExpireAt) > cutoff {

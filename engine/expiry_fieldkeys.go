@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/wake"
 )
@@ -22,7 +23,7 @@ type fieldKeys struct {
 
 	mu    sync.Mutex
 	slots map[uint16]map[uint8]int64 // by slot and physical database
-	dbs   [maxPhysical]int64
+	dbs   [dbtable.MaxPhysical]int64
 }
 
 const (
@@ -87,7 +88,7 @@ func (f *fieldKeys) forget(slot uint16) {
 func (f *fieldKeys) forgetAll() {
 	f.mu.Lock()
 	clear(f.slots)
-	f.dbs = [maxPhysical]int64{}
+	f.dbs = [dbtable.MaxPhysical]int64{}
 	f.mu.Unlock()
 	if n := f.counting.Load(); n != 0 {
 		f.markStale(uint16(n - 1))

@@ -114,7 +114,7 @@ func dataSize(c counters.Counts) int64 {
 	return c.Bytes + c.Keys*keyOverhead + c.Expires*expiryOverhead
 }
 
-func (s *Store) liveCounts() counters.Counts { return s.counters.Live(&s.dbs.Load().isLive) }
+func (s *Store) liveCounts() counters.Counts { return s.counters.Live(&s.dbs.Load().IsLive) }
 
 // searchSize returns the size of the indexes that counts against the limit, given the current
 // dataSize. They learn of deletions with a delay, so they are assumed to shrink with the data

@@ -447,7 +447,7 @@ func (mt *modelTest) settle() {
 	now := mt.clock.ms.Load()
 	maps.DeleteFunc(mt.m, func(_ modelKey, v modelValue) bool { return v.expireAt != 0 && v.expireAt < now })
 	poll.Until(mt.t, "expiry and reclamation", func() bool {
-		_, dirty := mt.s.dbs.Load().anyDirty()
+		_, dirty := mt.s.dbs.Load().AnyDirty()
 		expires := int64(0)
 		for db := range modelDBs {
 			expires += mt.s.DBCounts(mt.s.DB(db)).Expires

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/diskio"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/recordcache"
@@ -180,8 +181,8 @@ func (o *Options) ensureDefaults() error {
 	if o.Now == nil {
 		o.Now = d.Now
 	}
-	if o.Databases < 1 || o.Databases > maxLogical {
-		return fmt.Errorf("engine: %d databases: must be 1 to %d", o.Databases, maxLogical)
+	if o.Databases < 1 || o.Databases > dbtable.MaxLogical {
+		return fmt.Errorf("engine: %d databases: must be 1 to %d", o.Databases, dbtable.MaxLogical)
 	}
 	if !lsm.IsCompression(o.Compression) {
 		return fmt.Errorf("engine: unknown compression %q: must be none, fastest, balanced or good", o.Compression)

@@ -91,13 +91,13 @@ func (r *reclaimer) run() {
 		if !backoff.database {
 			backoff.database = r.reclaimDBs(t)
 		}
-		_, dirty = s.dbs.Load().anyDirty()
+		_, dirty = s.dbs.Load().AnyDirty()
 	}
 }
 
 // reclaimDBs removes the keys of all flushed databases, and reports whether any removal failed.
 func (r *reclaimer) reclaimDBs(t *Txn) (failed bool) {
-	for db, flushed := range r.s.dbs.Load().dirty {
+	for db, flushed := range r.s.dbs.Load().Dirty {
 		if !flushed || !r.mayReclaim() {
 			continue
 		}
@@ -305,13 +305,13 @@ func (r *reclaimer) reclaimDB(t *Txn, db uint8) (err error) {
 	t.LockWorld()
 	defer t.Discard()
 	table := *s.dbs.Load()
-	if !table.dirty[db] || s.DBCounts(db).Keys != 0 {
+	if !table.Dirty[db] || s.DBCounts(db).Keys != 0 {
 		return nil
 	}
 	if s.counters.LossesLocked() > 0 { // the number must not be reused while it may have keys
 		return errUncounted
 	}
-	table.dirty[db] = false
+	table.Dirty[db] = false
 	t.setTable(&table)
 	return t.Commit()
 }
@@ -327,7 +327,7 @@ func (r *reclaimer) reclaimDBSlot(t *Txn, db uint8, slot uint16) (n int, err err
 		return 0, w.err
 	}
 	t.Lock([]uint16{slot}, true)
-	if !r.s.dbs.Load().dirty[db] {
+	if !r.s.dbs.Load().Dirty[db] {
 		t.Discard() // a FLUSHALL came first, and the number may be in use again
 		return 0, nil
 	}

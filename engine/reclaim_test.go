@@ -64,7 +64,7 @@ func TestReclaimSkipsCorruptRecord(t *testing.T) {
 	}
 	poll.Until(t, "the other records are removed", func() bool { return s.DBCounts(0).Keys == 1 })
 	poll.Until(t, "the corrupt record is counted", func() bool { return s.Stats().CorruptRecords > 0 })
-	if db, dirty := s.dbs.Load().anyDirty(); !dirty || db != 0 {
+	if db, dirty := s.dbs.Load().AnyDirty(); !dirty || db != 0 {
 		t.Error("the number of a non-empty database was released for reuse")
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -180,7 +181,7 @@ func (l *loader) loadTable() error {
 		return storeerr.Wrap(err)
 	}
 	defer closer.Close()
-	t, err := decodeDBTable(v)
+	t, err := dbtable.Decode(v)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}

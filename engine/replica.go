@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 
 	"github.com/cairndb/cairn/engine/internal/btree"
+	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/internal/writeset"
@@ -489,14 +490,14 @@ func (a *applier) publishOp(p *keys.Parsed, set bool, key, value []byte) error {
 
 // replaceTable installs a database table from the primary (FLUSHDB, SWAPDB).
 func (a *applier) replaceTable(value []byte) error {
-	next, err := decodeDBTable(value)
+	next, err := dbtable.Decode(value)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	old := a.s.dbs.Swap(next)
 	for db := range a.s.o.Databases {
-		if old.physical[db] != next.physical[db] {
-			a.s.hooks.modified(next.physical[db], nil)
+		if old.Physical[db] != next.Physical[db] {
+			a.s.hooks.modified(next.Physical[db], nil)
 		}
 	}
 	return nil

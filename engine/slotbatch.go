@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 
+	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -100,8 +101,8 @@ type decodedBatch struct {
 	slots  []uint16 // ascending
 	repr   []byte   // a Pebble batch whose header lacks the count
 	count  uint64
-	format int      // data format that the target needs
-	table  *dbTable // used to translate the database numbers
+	format int            // data format that the target needs
+	table  *dbtable.Table // used to translate the database numbers
 
 	lastSlot int
 	counters keys.Counters
@@ -110,7 +111,7 @@ type decodedBatch struct {
 
 // decodeBatch verifies an untrusted batch, and translates its database numbers with table. The
 // result writes only to the slots that it lists.
-func decodeBatch(b SlotBatch, table *dbTable) (*decodedBatch, error) {
+func decodeBatch(b SlotBatch, table *dbtable.Table) (*decodedBatch, error) {
 	switch {
 	case len(b) <= slotBatchHeader || len(b) > MaxSlotBatch:
 		return nil, fmt.Errorf("%w: %d bytes", ErrBatch, len(b))
@@ -187,7 +188,7 @@ func (d *decodedBatch) verify(op writeset.Kind, key, val []byte) ([]byte, error)
 	switch {
 	case !ok:
 		return nil, fmt.Errorf("%w: a key that does not parse", ErrBatch)
-	case p.DB >= maxLogical:
+	case p.DB >= dbtable.MaxLogical:
 		return nil, fmt.Errorf("%w: database %d", ErrBatch, p.DB)
 	}
 	switch p.Kind {
@@ -222,10 +223,10 @@ func (d *decodedBatch) verifyCounters(op writeset.Kind, slot uint16, val []byte)
 		return nil, fmt.Errorf("%w: slot %d: malformed counters", ErrBatch, slot)
 	}
 	for i := range c.DBs {
-		if c.DBs[i].DB >= maxLogical {
+		if c.DBs[i].DB >= dbtable.MaxLogical {
 			return nil, fmt.Errorf("%w: slot %d: database %d", ErrBatch, slot, c.DBs[i].DB)
 		}
-		c.DBs[i].DB = d.table.physical[c.DBs[i].DB]
+		c.DBs[i].DB = d.table.Physical[c.DBs[i].DB]
 	}
 	slices.SortFunc(c.DBs, func(a, b keys.DBCounters) int { return int(a.DB) - int(b.DB) })
 	d.val = c.Append(d.val[:0])
@@ -235,6 +236,6 @@ func (d *decodedBatch) verifyCounters(op writeset.Kind, slot uint16, val []byte)
 // translate replaces the logical database in a key with the physical one.
 func (d *decodedBatch) translate(key []byte) {
 	if p, _ := keys.Parse(key); p.Kind == keys.KindMeta || p.Kind == keys.KindExpiry {
-		keys.SetDB(key, d.table.physical[p.DB])
+		keys.SetDB(key, d.table.Physical[p.DB])
 	}
 }

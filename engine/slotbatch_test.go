@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -116,7 +117,7 @@ func FuzzSlotBatch(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	table := newDBTable()
+	table := dbtable.New()
 	f.Fuzz(func(t *testing.T, ops []byte) {
 		b := append([]byte{0, 0, 0, 0, slotBatchFormat}, ops...)
 		_, _ = decodeBatch(b, table)

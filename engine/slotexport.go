@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/cairndb/cairn/engine/internal/arena"
+	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
@@ -128,7 +129,7 @@ func (s *Store) ExportSlot(ctx context.Context, slot uint16, emit func(SlotBatch
 		case s.counters.LostLocked(slot):
 			return errLost(slot)
 		}
-		e.logical = newLogicalDBs(s.dbs.Load())
+		e.logical = s.dbs.Load().Inverse()
 		s.counters.StoredLocked(&e.counters, slot, s.slots[slot].nextID, nil, false)
 		return nil
 	})
@@ -143,12 +144,12 @@ func (s *Store) ExportSlot(ctx context.Context, slot uint16, emit func(SlotBatch
 type exporter struct {
 	w        *batchWriter
 	counters keys.Counters
-	logical  logicalDBs
+	logical  dbtable.Inverse
 	garbage  []uint64 // ids of the records of flushed databases
 }
 
 func (e *exporter) run(n *slotSnapshot) error {
-	if err := e.w.add(writeset.OpSet, keys.AppendImport(nil, n.slot), e.logical.counters(&e.counters), 0); err != nil {
+	if err := e.w.add(writeset.OpSet, keys.AppendImport(nil, n.slot), e.logical.Counters(&e.counters), 0); err != nil {
 		return err
 	}
 	if err := n.each(keys.AppendKind(nil, n.slot, keys.KindCounters+1), e.entry); err != nil {
@@ -168,7 +169,7 @@ func (e *exporter) entry(p keys.Parsed, key, value []byte) error {
 	if p.Kind != keys.KindMeta && p.Kind != keys.KindExpiry {
 		return e.w.add(writeset.OpSet, key, value, 0)
 	}
-	db, live := e.logical.of(p.DB)
+	db, live := e.logical.Of(p.DB)
 	if live {
 		return e.w.add(writeset.OpSet, key, value, db)
 	}

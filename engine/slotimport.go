@@ -190,7 +190,7 @@ func (s *Store) Import(ctx context.Context, b SlotBatch) (Offset, error) {
 func (s *Store) importBatch(d *decodedBatch) (end Offset, again bool, err error) {
 	s.lockSlots(d.slots)
 	defer s.unlockSlots(d.slots)
-	if s.dbs.Load().physical != d.table.physical {
+	if s.dbs.Load().Physical != d.table.Physical {
 		return 0, true, nil
 	}
 	for _, slot := range d.slots {

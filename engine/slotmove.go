@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 
+	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -96,7 +97,7 @@ type tailer struct {
 	ctx     context.Context
 	w       batchWriter
 	wanted  [keys.Slots]bool
-	logical logicalDBs
+	logical dbtable.Inverse
 	end     Offset
 }
 
@@ -113,7 +114,7 @@ func (t *tailer) snapshot(from Offset, to *Offset) error {
 		return ErrExportAgain
 	}
 	*to = min(*to, s.log.End())
-	t.logical = newLogicalDBs(s.dbs.Load())
+	t.logical = s.dbs.Load().Inverse()
 	s.closeMu.RLock()
 	return nil
 }
@@ -189,12 +190,12 @@ func (t *tailer) op(kind pebble.InternalKeyKind, key, value []byte, flush bool) 
 		if _, err := c.Decode(value); err != nil {
 			return fmt.Errorf("%w: slot %d: %w", ErrCorrupt, p.Slot, err)
 		}
-		return t.w.add(writeset.OpSet, keys.AppendImport(nil, p.Slot), t.logical.counters(&c), 0)
+		return t.w.add(writeset.OpSet, keys.AppendImport(nil, p.Slot), t.logical.Counters(&c), 0)
 	}
 	db := uint8(0)
 	if p.Kind == keys.KindMeta || p.Kind == keys.KindExpiry {
 		var live bool
-		if db, live = t.logical.of(p.DB); !live {
+		if db, live = t.logical.Of(p.DB); !live {
 			return nil
 		}
 	}

@@ -39,7 +39,7 @@ func storedSlot(t testing.TB, s *Store, slot uint16) map[string]string {
 		t.Fatal(err)
 	}
 	defer it.Close()
-	logical := newLogicalDBs(s.dbs.Load())
+	logical := s.dbs.Load().Inverse()
 	all := map[string]string{}
 	for ok := it.First(); ok; ok = it.Next() {
 		key, value := slices.Clone(it.Key()), slices.Clone(it.Value())
@@ -49,7 +49,7 @@ func storedSlot(t testing.TB, s *Store, slot uint16) map[string]string {
 		}
 		switch p.Kind {
 		case keys.KindMeta, keys.KindExpiry:
-			db, live := logical.of(p.DB)
+			db, live := logical.Of(p.DB)
 			if !live {
 				continue
 			}
@@ -60,7 +60,7 @@ func storedSlot(t testing.TB, s *Store, slot uint16) map[string]string {
 				t.Fatal(err)
 			}
 			c.NextID = 1 // ids that were allocated and rolled back would cause a mismatch
-			if value = logical.counters(&c); p.Kind == keys.KindCounters && len(c.DBs) == 0 {
+			if value = logical.Counters(&c); p.Kind == keys.KindCounters && len(c.DBs) == 0 {
 				continue
 			}
 		}

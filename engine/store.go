@@ -16,6 +16,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/counters"
 	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/derived"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/recordcache"
@@ -49,7 +50,7 @@ type Store struct {
 	worldOffset Offset
 	// mapping holds the physical number of each logical database. mappedAt is at or after the
 	// offset at which the mapping last changed. Guarded by world.
-	mapping  [maxLogical]uint8
+	mapping  [dbtable.MaxLogical]uint8
 	mappedAt Offset
 	// slots is a separate allocation, which is page-aligned, so that each slotState occupies
 	// exactly one cache line.
@@ -66,7 +67,7 @@ type Store struct {
 	awaitsIndexer atomic.Bool
 
 	counters    counters.Table
-	dbs         atomic.Pointer[dbTable]
+	dbs         atomic.Pointer[dbtable.Table]
 	libraries   atomic.Pointer[[]byte] // nil if there are none
 	format      formatState
 	records     *recordcache.Cache
@@ -143,7 +144,7 @@ func newStore(dir string, o Options) *Store {
 	s.admission.reserve.Store(o.FreeSpaceReserve)
 	s.packing.Store(&o.Packing)
 	s.derived.SetLimit(s.records.Limit() / derivedShare)
-	s.dbs.Store(newDBTable())
+	s.dbs.Store(dbtable.New())
 	s.noteMapping(0)
 	for i := range s.slots {
 		s.slots[i].nextID, s.slots[i].nextIDAtOpen = 1, 1

@@ -61,6 +61,7 @@ var ranks = map[string]int{
 	"engine/internal/recordcache":   26,
 	"engine/internal/evict":         10,
 	"engine/internal/sweep":         24,
+	"engine/internal/dbtable":       20,
 	"server/config":                 30,
 	"server/acl":                    30,
 	"server/internal/script":        30,
