@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 
 	"github.com/cairndb/cairn/engine/internal/btree"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/keys"
@@ -53,7 +54,7 @@ func (t *Txn) Bulk(slot uint16, id uint64) (Bulk, error) {
 	if b.parts > 0 {
 		b.tree = &btree.Tree{}
 	}
-	b.batch = append(t.bulkBuf[:0], make([]byte, batchHeader)...)
+	b.batch = append(t.bulkBuf[:0], make([]byte, logrecord.BatchHeader)...)
 	t.bulkBuf = nil
 	return b, t.writeError(slot)
 }
@@ -153,7 +154,7 @@ func (b *Bulk) End() error {
 		return b.commit()
 	}
 	defer b.Close()
-	for r := batchrepr.Reader(b.batch[batchHeader:]); ; {
+	for r := batchrepr.Reader(b.batch[logrecord.BatchHeader:]); ; {
 		_, key, value, ok, err := r.Next()
 		if !ok || err != nil {
 			return storeerr.Wrap(err)
@@ -180,12 +181,12 @@ func (b *Bulk) commit() error {
 	if err != nil {
 		return err
 	}
-	p.payload, p.count = b.batch[batchHeader:], b.n
+	p.payload, p.count = b.batch[logrecord.BatchHeader:], b.n
 	p.bulkPart = bulkPart{b.value, b.tree}
 	if b.tree == nil {
 		p.direct = t.s.db.NewBatch()
 		repr := slices.Clip(b.batch) // appends to the two slices must not overlap
-		binary.LittleEndian.PutUint32(repr[batchHeader-4:], uint32(b.n))
+		binary.LittleEndian.PutUint32(repr[logrecord.BatchHeader-4:], uint32(b.n))
 		if err := p.direct.SetRepr(repr); err != nil {
 			return storeerr.Wrap(err)
 		}
@@ -193,7 +194,7 @@ func (b *Bulk) commit() error {
 	if err := t.endPart(b.value); err != nil {
 		return err
 	}
-	b.batch, b.n = b.batch[:batchHeader], 0
+	b.batch, b.n = b.batch[:logrecord.BatchHeader], 0
 	if b.tree != nil {
 		if b.inMemory += b.tree.Bytes(); b.inMemory <= t.s.records.Trees().MaxResidentBytes() {
 			b.tree = &btree.Tree{}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
@@ -82,16 +83,11 @@ func (s *Store) catalogChanged(key, value []byte) {
 	}
 }
 
-func isCatalogKey(key []byte) bool {
-	_, _, ok := keys.ParseCatalog(key)
-	return ok
-}
-
 // catalogWrites returns the transaction's pending changes of the catalog.
 func (t *Txn) catalogWrites() []writeset.Op {
 	var writes []writeset.Op
 	for _, o := range t.set.Effective() {
-		if !o.Superseded && isCatalogKey(o.Key) {
+		if !o.Superseded && logrecord.IsCatalogKey(o.Key) {
 			writes = append(writes, o)
 		}
 	}

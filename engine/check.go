@@ -19,6 +19,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/arena"
 	"github.com/cairndb/cairn/engine/internal/dbtable"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
@@ -228,7 +229,7 @@ func (c *checker) checkRecord(rec *wal.Record) {
 	if rec.Kind == wal.KindTerm {
 		return
 	}
-	count, ops, err := recordOps(rec)
+	count, ops, err := logrecord.Ops(rec)
 	if err != nil {
 		c.r.problem("log: record at %d: %v", rec.Start, err)
 		return

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/cairndb/cairn/engine/internal/dbtable"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
@@ -55,7 +56,7 @@ func (c *checker) checkNodeKey(key, value []byte) {
 	switch string(key) {
 	case string(keys.AppliedKey), string(keys.ReachedDirectKey), string(keys.ReachedDrainKey), string(keys.SummaryKey), string(keys.LibrariesKey):
 	case string(keys.FormatKey):
-		if _, err := decodeFormat(value); err != nil {
+		if _, err := logrecord.DecodeFormat(value); err != nil {
 			c.r.problem("%v", err)
 		}
 	case string(keys.DatabasesKey):
@@ -63,7 +64,7 @@ func (c *checker) checkNodeKey(key, value []byte) {
 			c.r.problem("%v", err)
 		}
 	default:
-		if !isCatalogKey(key) {
+		if !logrecord.IsCatalogKey(key) {
 			c.r.problem("store: unknown key %x", key)
 		}
 	}

@@ -18,11 +18,6 @@ import (
 	"github.com/cairndb/cairn/engine/wake"
 )
 
-// batchHeader is the length of a Pebble batch header (sequence number and count). Pebble modifies
-// the header in place at commit, so log records omit it and prefix the operations with a uvarint
-// count instead.
-const batchHeader = 12
-
 // Commit appends the writes to the log, applies them, and releases all locks. If there are no
 // writes, it only releases the locks. The reply may be sent once Stable() >= Barrier().
 //

@@ -41,7 +41,7 @@
 // values are written in parts (parts.go, bulk.go). A point read checks memory first and then the
 // disk (reads.go, fetch.go); an iteration merges both (scan.go, subiter.go). Records from another
 // node are applied by replica.go, and slots are transferred by slot*.go. format.go raises the data
-// format when a key needs it. catalog.go, changes.go and indexer.go serve the search indexes.
+// format when a key needs it. catalog.go and indexer.go serve the search indexes.
 //
 // The background workers are:
 //
@@ -67,6 +67,7 @@ import (
 	"errors"
 
 	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -98,8 +99,8 @@ var (
 	errNoFields  = errors.New("engine: Options.ExpireFields is not set: set it to types.ExpireFields")
 )
 
-// MaxTxnBytes is the maximum number of bytes that one transaction may write.
-const MaxTxnBytes = 1 << 30
+// MaxTxnBytes is the maximum number of bytes that one transaction may write: 1 GiB.
+const MaxTxnBytes = logrecord.MaxTxnBytes
 
 // MaxElement is the maximum combined size of a sub-key and its value, in bytes. An element is never
 // split: it is stored in one piece, and is copied in memory several times when it is written.

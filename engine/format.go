@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
@@ -95,7 +96,7 @@ func (t *Txn) raiseForWrites() error {
 			var h keys.Header
 			_, _ = h.Decode(o.Val) // only the type matters, which is decoded first
 			format = max(format, h.Type.Format())
-		} else if isCatalogKey(o.Key) {
+		} else if logrecord.IsCatalogKey(o.Key) {
 			format = max(format, catalogFormat)
 		}
 	}
@@ -122,8 +123,8 @@ func (s *Store) raiseFormat(format int) error {
 	if err := s.announceFormat(format); err != nil {
 		return err
 	}
-	var r replicated
-	r.op(writeset.OpSet, keys.FormatKey, []byte{byte(format)})
+	var r logrecord.Record
+	r.Add(writeset.OpSet, keys.FormatKey, []byte{byte(format)})
 	_, err := s.applier.commitRecord(&r)
 	if err != nil && !errors.Is(err, ErrUncertain) {
 		s.format.announced.Store(s.format.logged.Load())
@@ -145,23 +146,12 @@ func (s *Store) announceFormat(format int) error {
 
 // publishFormat applies the log record that raises the format.
 func (s *Store) publishFormat(value []byte) error {
-	format, err := decodeFormat(value)
+	format, err := logrecord.DecodeFormat(value)
 	if err == nil && !s.hasFormat(format) {
 		s.format.set(format)
 		notice.Log(s.o.Logger, "store: raised the data format; older releases can no longer read this data", "format", format)
 	}
 	return err
-}
-
-// decodeFormat decodes the value of keys.FormatKey.
-func decodeFormat(value []byte) (int, error) {
-	switch {
-	case len(value) != 1 || value[0] == 0:
-		return 0, fmt.Errorf("%w: malformed data format", ErrCorrupt)
-	case value[0] > MaxFormat:
-		return 0, fmt.Errorf("%w: the data has format %d, but this release reads up to %d: upgrade it", ErrDataDir, value[0], MaxFormat)
-	}
-	return int(value[0]), nil
 }
 
 // loadFormat reads the format of a store whose log has been replayed, and corrects the version
@@ -170,7 +160,7 @@ func (l *loader) loadFormat() error {
 	s, format := l.s, 1
 	value, closer, err := s.db.Get(keys.FormatKey)
 	if err == nil {
-		format, err = decodeFormat(value)
+		format, err = logrecord.DecodeFormat(value)
 		if err = errors.Join(err, closer.Close()); err != nil {
 			return err
 		}

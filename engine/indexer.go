@@ -15,7 +15,7 @@ import (
 
 // Search indexes are derived from the keys by following the log; see package search/index. This
 // file implements the store's side, except for the catalog (catalog.go) and the decoding of log
-// records (changes.go).
+// records (package logrecord).
 
 // Indexer maintains the search indexes of a store.
 type Indexer interface {
@@ -207,4 +207,17 @@ func (t *Txn) dueKeys(slot uint16, db uint8, now int64, fn func(name []byte, fie
 		s.expiries.set(slot, first)
 	}
 	return more, nil
+}
+
+// ChangedKeys calls fn for each key that the transaction has written or deleted, and reports
+// whether it has removed all keys before that. The name is valid until the transaction ends.
+func (t *Txn) ChangedKeys(fn func(Key)) (flushed bool) {
+	ops := t.set.Effective()
+	for i := range ops {
+		if o := &ops[i]; o.Meta && !o.Superseded {
+			p, _ := keys.Parse(o.Key)
+			fn(Key{Slot: p.Slot, DB: p.DB, Name: p.Name})
+		}
+	}
+	return t.set.Flushed()
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
 )
@@ -50,7 +51,7 @@ func (t *Txn) flushed() { t.Notify(EventFlushed, "", 0, nil) }
 
 // notifyReplicated emits the invalidation events for a log record that was applied without a
 // transaction. The record's slots must be locked.
-func (a *applier) notifyReplicated(r *replicated) error {
+func (a *applier) notifyReplicated(r *logrecord.Record) error {
 	s := a.s
 	if !s.hooks.wantsEvents(InvalidationEvents) || s.hooks.onEvents == nil {
 		return nil
@@ -59,14 +60,14 @@ func (a *applier) notifyReplicated(r *replicated) error {
 	if r.Kind == wal.KindFlushAll {
 		e.add(event{class: EventFlushed}, nil)
 	}
-	if len(r.drops) > 0 {
+	if len(r.Drops) > 0 {
 		var list []byte
-		for _, slot := range r.drops {
+		for _, slot := range r.Drops {
 			list = binary.BigEndian.AppendUint16(list, slot)
 		}
 		e.add(event{class: EventDropped}, list)
 	}
-	err := r.each(func(kind pebble.InternalKeyKind, key, _ []byte) error {
+	err := r.Each(func(kind pebble.InternalKeyKind, key, _ []byte) error {
 		if string(key) == string(keys.DatabasesKey) {
 			e.add(event{class: EventFlushed}, nil)
 			return nil

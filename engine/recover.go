@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/cairndb/cairn/engine/internal/dbtable"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -124,12 +125,12 @@ func (r *replayer) add(rec *wal.Record) error {
 	if rec.Kind == wal.KindTerm {
 		return nil
 	}
-	count, ops, err := recordOps(rec)
+	count, ops, err := logrecord.Ops(rec)
 	if err != nil {
 		return err
 	}
 	if r.repr == nil {
-		r.repr = make([]byte, batchHeader, max(replayInitialBytes, batchHeader+len(ops)+64))
+		r.repr = make([]byte, logrecord.BatchHeader, max(replayInitialBytes, logrecord.BatchHeader+len(ops)+64))
 	}
 	if need := len(r.repr) + len(ops) + 64; need > cap(r.repr) { // the log is long, so grow to full size at once
 		r.repr = append(make([]byte, 0, max(need, r.s.drainer.batchBytes()+replayInitialBytes)), r.repr...)
@@ -157,18 +158,6 @@ func (r *replayer) apply() error {
 	err := r.s.db.ApplyAt(b, keys.AppliedKey, r.end)
 	*r = replayer{s: r.s} // Pebble may retain the buffer
 	return err
-}
-
-// recordOps returns the operations of a log record, as a Pebble batch without its header.
-func recordOps(rec *wal.Record) (count uint64, ops []byte, err error) {
-	if rec.Kind != wal.KindBatch && rec.Kind != wal.KindFlushAll {
-		return 0, nil, fmt.Errorf("%w: record of unknown kind %d", ErrCorrupt, rec.Kind)
-	}
-	count, n := binary.Uvarint(rec.Payload)
-	if n <= 0 || count > 1<<31 {
-		return 0, nil, fmt.Errorf("%w: record without a count", ErrCorrupt)
-	}
-	return count, rec.Payload[n:], nil
 }
 
 func (l *loader) loadTable() error {

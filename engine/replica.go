@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/batchrepr"
 
 	"github.com/cairndb/cairn/engine/internal/btree"
 	"github.com/cairndb/cairn/engine/internal/dbtable"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/internal/writeset"
@@ -113,25 +113,10 @@ type applier struct {
 
 	// The current batch of ApplyReplicated.
 	t       *Txn // used only for locking
-	records []replicated
+	records []logrecord.Record
 	slots   []uint16
 	world   bool
 	drops   bool
-}
-
-// replicated is a verified log record and its operations.
-type replicated struct {
-	wal.Verbatim
-	ops    []byte // a Pebble batch without its header
-	count  uint64
-	size   int
-	repr   []byte // ops as a Pebble batch if they all go directly to Pebble, or nil
-	world  bool   // needs the world lock
-	format int    // the data format that it raises the store to, or 0
-	// alone is set if the record must be applied before later records are processed, because it
-	// starts or ends a slot import or drops slots.
-	alone bool
-	drops []uint16 // slots that it empties, ascending; not set for FLUSHALL
 }
 
 // gather decodes the next batch of records. A record that affects the entire store or an entire
@@ -148,102 +133,23 @@ func (a *applier) gather(raw []byte) (n, need int, err error) {
 			need = size
 			break
 		}
-		r := replicated{Verbatim: v, size: size}
-		if err := r.decode(); err != nil {
+		r := logrecord.Record{Verbatim: v, Size: size}
+		if err := r.Decode(); err != nil {
 			return 0, 0, err
 		}
-		if r.alone && len(a.records) > 0 {
+		if r.Alone && len(a.records) > 0 {
 			break
 		}
 		a.records = append(a.records, r)
 		a.slots = append(a.slots, v.Slots...)
 		n += size
 		at += uint64(size)
-		if r.alone {
-			a.world, a.drops = r.world, len(r.drops) > 0
+		if r.Alone {
+			a.world, a.drops = r.World, len(r.Drops) > 0
 			break
 		}
 	}
 	return n, need, nil
-}
-
-// decode verifies a record's operations and determines which locks they need.
-func (r *replicated) decode() (err error) {
-	if r.Kind == wal.KindTerm {
-		return nil
-	}
-	if r.count, r.ops, err = recordOps(&r.Record); err != nil {
-		return err
-	}
-	r.world = r.Kind == wal.KindFlushAll
-	n := uint64(0)
-	err = r.each(func(kind pebble.InternalKeyKind, key, value []byte) error {
-		n++
-		return r.decodeOp(kind, key, value)
-	})
-	if err == nil && n != r.count {
-		err = fmt.Errorf("%w: record at %d: %d operations instead of %d", ErrCorrupt, r.Start, n, r.count)
-	}
-	r.alone = r.alone || r.world
-	return err
-}
-
-func (r *replicated) decodeOp(kind pebble.InternalKeyKind, key, value []byte) (err error) {
-	switch kind {
-	case pebble.InternalKeyKindSet, pebble.InternalKeyKindDelete, pebble.InternalKeyKindRangeDelete:
-	default:
-		return fmt.Errorf("%w: record at %d: operation of kind %d", ErrCorrupt, r.Start, kind)
-	}
-	if string(key) == string(keys.DatabasesKey) || string(key) == string(keys.LibrariesKey) || isCatalogKey(key) {
-		r.world = true
-		return nil
-	}
-	if string(key) == string(keys.FormatKey) {
-		r.world = true
-		r.format, err = decodeFormat(value)
-		return err
-	}
-	ranged := kind == pebble.InternalKeyKindRangeDelete
-	if r.world && ranged {
-		return nil
-	}
-	p, ok := keys.Parse(key)
-	if !ok && !ranged || len(key) < 2 || key[0] >= keys.Slots>>8 {
-		return fmt.Errorf("%w: record at %d: a key that does not parse", ErrCorrupt, r.Start)
-	}
-	slot := binary.BigEndian.Uint16(key)
-	if _, named := slices.BinarySearch(r.Slots, slot); !named {
-		return fmt.Errorf("%w: record at %d: writes slot %d without listing it", ErrCorrupt, r.Start, slot)
-	}
-	if dropsSlot(kind, key, value) {
-		r.drops = append(r.drops, slot)
-		r.alone = true
-	}
-	r.alone = r.alone || p.Kind == keys.KindImport
-	return nil
-}
-
-// dropsSlot reports whether an operation deletes an entire slot.
-func dropsSlot(kind pebble.InternalKeyKind, from, to []byte) bool {
-	return kind == pebble.InternalKeyKindRangeDelete && len(from) == 2 &&
-		string(to) == string(keys.AppendSlot(nil, int(binary.BigEndian.Uint16(from))+1))
-}
-
-// each calls fn for each operation.
-func (r *replicated) each(fn func(kind pebble.InternalKeyKind, key, value []byte) error) error {
-	reader := batchrepr.Reader(r.ops)
-	for {
-		kind, key, value, ok, err := reader.Next()
-		if err != nil {
-			return fmt.Errorf("%w: record at %d: %w", ErrCorrupt, r.Start, err)
-		}
-		if !ok {
-			return nil
-		}
-		if err := fn(kind, key, value); err != nil {
-			return err
-		}
-	}
 }
 
 // apply commits the gathered records under the locks of their slots, like Txn.commit. It returns
@@ -251,7 +157,7 @@ func (r *replicated) each(fn func(kind pebble.InternalKeyKind, key, value []byte
 func (a *applier) apply() (n int, err error) {
 	s := a.s
 	// A record that raises the format is alone in its batch.
-	if err := s.announceFormat(a.records[0].format); err != nil {
+	if err := s.announceFormat(a.records[0].Format); err != nil {
 		return 0, err
 	}
 	if a.t == nil {
@@ -270,7 +176,7 @@ func (a *applier) apply() (n int, err error) {
 	}
 	done, err := a.commit()
 	for i := range a.records[:done] {
-		n += a.records[i].size
+		n += a.records[i].Size
 	}
 	return n, err
 }
@@ -312,12 +218,12 @@ func (a *applier) commit() (done int, err error) {
 }
 
 // applyDirect applies the operations that go directly to Pebble. See Txn.encode.
-func (a *applier) applyDirect(records []replicated) error {
+func (a *applier) applyDirect(records []logrecord.Record) error {
 	b := a.s.db.NewBatch()
-	if len(records) == 1 && records[0].repr != nil {
+	if len(records) == 1 && records[0].Repr != nil {
 		r := &records[0]
-		binary.LittleEndian.PutUint32(r.repr[8:], uint32(r.count))
-		if err := b.SetRepr(r.repr); err != nil {
+		binary.LittleEndian.PutUint32(r.Repr[8:], uint32(r.Count))
+		if err := b.SetRepr(r.Repr); err != nil {
 			return storeerr.Wrap(err)
 		}
 		// Do not close the batch: Pebble would reuse its buffer for other batches.
@@ -335,7 +241,7 @@ func (a *applier) applyDirect(records []replicated) error {
 				return err
 			}
 		}
-		err := r.each(func(kind pebble.InternalKeyKind, key, value []byte) error {
+		err := r.Each(func(kind pebble.InternalKeyKind, key, value []byte) error {
 			switch {
 			case kind == pebble.InternalKeyKindRangeDelete:
 				return b.DeleteRange(key, value, nil)
@@ -389,7 +295,7 @@ func (a *applier) deleteUnsavedSlots(b *pebble.Batch) error {
 
 // publish applies a log record to all in-memory state. The record's slot locks and the commit mutex
 // must be held.
-func (a *applier) publish(r *replicated) error {
+func (a *applier) publish(r *logrecord.Record) error {
 	s := a.s
 	if r.Kind == wal.KindTerm {
 		return nil
@@ -400,16 +306,16 @@ func (a *applier) publish(r *replicated) error {
 			s.hooks.modified(s.DB(db), nil)
 		}
 	}
-	if len(r.drops) > 0 {
-		a.forgetSlots(r.drops)
-		s.hooks.slotsChanged(r.drops...)
+	if len(r.Drops) > 0 {
+		a.forgetSlots(r.Drops)
+		s.hooks.slotsChanged(r.Drops...)
 	}
 	for _, slot := range r.Slots {
 		s.slots[slot].offset = r.End
 		s.derived.Drop(slot)
 	}
 	subs := s.records.NewSubWriter()
-	err := r.each(func(kind pebble.InternalKeyKind, key, value []byte) error {
+	err := r.Each(func(kind pebble.InternalKeyKind, key, value []byte) error {
 		if kind == pebble.InternalKeyKindRangeDelete {
 			s.deleteSubRange(&subs, key, value)
 			return nil
@@ -425,7 +331,7 @@ func (a *applier) publish(r *replicated) error {
 		if string(key) == string(keys.FormatKey) {
 			return s.publishFormat(value)
 		}
-		if isCatalogKey(key) {
+		if logrecord.IsCatalogKey(key) {
 			s.catalogChanged(key, slices.Clone(value))
 			return nil
 		}
@@ -440,7 +346,7 @@ func (a *applier) publish(r *replicated) error {
 		return a.publishOp(&p, set, key, value)
 	})
 	subs.End()
-	if r.world {
+	if r.World {
 		s.worldOffset = r.End
 		s.noteMapping(r.End)
 	}

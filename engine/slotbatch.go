@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 
 	"github.com/cairndb/cairn/engine/internal/dbtable"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -121,7 +122,7 @@ func decodeBatch(b SlotBatch, table *dbtable.Table) (*decodedBatch, error) {
 		return nil, fmt.Errorf("%w: %d, this version supports up to %d", ErrBatchVersion, b.Format(), MaxFormat)
 	}
 	d := &decodedBatch{table: table, format: b.Format(), lastSlot: -1}
-	d.repr = make([]byte, batchHeader, batchHeader+len(b)+64)
+	d.repr = make([]byte, logrecord.BatchHeader, logrecord.BatchHeader+len(b)+64)
 	reader := batchrepr.Reader(b[slotBatchHeader:])
 	for {
 		kind, key, val, ok, err := reader.Next()

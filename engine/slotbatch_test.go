@@ -8,12 +8,13 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/internal/dbtable"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
+	wal "github.com/cairndb/cairn/engine/log"
 )
 
 // TestImportRejects checks that invalid batches are rejected.
@@ -126,14 +127,11 @@ func FuzzSlotBatch(f *testing.F) {
 		if err != nil {
 			return
 		}
-		r := replicated{ops: d.repr[batchHeader:], count: d.count}
-		r.Slots = d.slots
-		n := uint64(0)
-		if err := r.each(func(kind pebble.InternalKeyKind, key, value []byte) error {
-			n++
-			return r.decodeOp(kind, key, value)
-		}); err != nil || n != d.count || len(r.drops) > 0 || r.world {
-			t.Fatalf("%x: %v, %d of %d operations, drops %v", ops, err, n, d.count, r.drops)
+		r := logrecord.Record{}
+		r.Kind, r.Slots = wal.KindBatch, d.slots
+		r.Payload = append(binary.AppendUvarint(nil, d.count), d.repr[logrecord.BatchHeader:]...)
+		if err := r.Decode(); err != nil || len(r.Drops) > 0 || r.World {
+			t.Fatalf("%x: %v, %d operations, drops %v", ops, err, d.count, r.Drops)
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -85,12 +86,12 @@ func (s *Store) ImportedKeys(slot uint16) (n uint64) {
 // EndImport and DropSlots, one log record covers all of the slots, and it is durable when Stable
 // reaches the returned offset.
 func (s *Store) BeginImport(slots []uint16) (Offset, error) {
-	return s.changeSlots(slots, func(r *replicated, slot uint16) error {
+	return s.changeSlots(slots, func(r *logrecord.Record, slot uint16) error {
 		if s.SlotCounts(slot).Keys > 0 {
 			return fmt.Errorf("%w: %d", ErrSlotInUse, slot)
 		}
-		r.drop(slot)
-		r.op(writeset.OpSet, keys.AppendImport(nil, slot), (&keys.Counters{NextID: 1}).Append(nil))
+		r.Drop(slot)
+		r.Add(writeset.OpSet, keys.AppendImport(nil, slot), (&keys.Counters{NextID: 1}).Append(nil))
 		return nil
 	})
 }
@@ -98,14 +99,14 @@ func (s *Store) BeginImport(slots []uint16) (Offset, error) {
 // EndImport makes the imported data visible.
 func (s *Store) EndImport(slots []uint16) (Offset, error) {
 	defer s.limiter.tolerateExcess()
-	return s.changeSlots(slots, func(r *replicated, slot uint16) error {
+	return s.changeSlots(slots, func(r *logrecord.Record, slot uint16) error {
 		imp := s.slots[slot].importing
 		if imp == nil {
 			return fmt.Errorf("%w: %d", ErrNotImporting, slot)
 		}
-		r.op(writeset.OpDelete, keys.AppendImport(nil, slot), nil)
+		r.Add(writeset.OpDelete, keys.AppendImport(nil, slot), nil)
 		if c := &imp.counters; len(c.DBs) > 0 || c.NextID > 1 {
-			r.op(writeset.OpSet, keys.AppendCounters(nil, slot), c.Append(nil))
+			r.Add(writeset.OpSet, keys.AppendCounters(nil, slot), c.Append(nil))
 		}
 		return nil
 	})
@@ -114,26 +115,15 @@ func (s *Store) EndImport(slots []uint16) (Offset, error) {
 // DropSlots removes all data of the slots, whether or not they are being imported. Its cost is
 // independent of the amount of data.
 func (s *Store) DropSlots(slots []uint16) (Offset, error) {
-	return s.changeSlots(slots, func(r *replicated, slot uint16) error {
-		r.drop(slot)
+	return s.changeSlots(slots, func(r *logrecord.Record, slot uint16) error {
+		r.Drop(slot)
 		return nil
 	})
 }
 
-// drop adds an operation that empties a slot.
-func (r *replicated) drop(slot uint16) {
-	r.op(writeset.OpDeleteRange, keys.AppendSlot(nil, int(slot)), keys.AppendSlot(nil, int(slot)+1))
-	r.drops = append(r.drops, slot)
-}
-
-func (r *replicated) op(kind writeset.Kind, key, val []byte) {
-	r.ops = writeset.AppendOp(r.ops, kind, key, val)
-	r.count++
-}
-
 // changeSlots locks the slots and commits one log record, which it builds by calling change for
 // each slot.
-func (s *Store) changeSlots(slots []uint16, change func(r *replicated, slot uint16) error) (Offset, error) {
+func (s *Store) changeSlots(slots []uint16, change func(r *logrecord.Record, slot uint16) error) (Offset, error) {
 	slots = slices.Clone(slots)
 	slices.Sort(slots)
 	slots = slices.Compact(slots)
@@ -142,7 +132,7 @@ func (s *Store) changeSlots(slots []uint16, change func(r *replicated, slot uint
 	}
 	s.lockSlots(slots)
 	defer s.unlockSlots(slots)
-	var r replicated
+	var r logrecord.Record
 	r.Slots = slots
 	for _, slot := range slots {
 		if err := change(&r, slot); err != nil {
@@ -204,7 +194,7 @@ func (s *Store) importBatch(d *decodedBatch) (end Offset, again bool, err error)
 	if err := s.raiseFormat(d.format); err != nil {
 		return 0, false, err
 	}
-	r := replicated{ops: d.repr[batchHeader:], count: d.count, repr: d.repr}
+	r := logrecord.Record{Ops: d.repr[logrecord.BatchHeader:], Count: d.count, Repr: d.repr}
 	r.Slots = d.slots
 	end, err = s.applier.commitRecord(&r)
 	return end, false, err
@@ -212,7 +202,7 @@ func (s *Store) importBatch(d *decodedBatch) (end Offset, again bool, err error)
 
 // commitRecord appends r to the log and applies it, like Txn.commit. The locks of its slots must be
 // held.
-func (a *applier) commitRecord(r *replicated) (Offset, error) {
+func (a *applier) commitRecord(r *logrecord.Record) (Offset, error) {
 	s := a.s
 	if err := s.writable(); err != nil {
 		return 0, err
@@ -220,21 +210,21 @@ func (a *applier) commitRecord(r *replicated) (Offset, error) {
 	if s.following.Load() {
 		return 0, ErrReplica
 	}
-	if len(r.drops) > 0 {
+	if len(r.Drops) > 0 {
 		// Deleting entire slots must not interleave with a drain batch.
 		s.drainer.batch.Lock()
 		defer s.drainer.batch.Unlock()
 	}
 	var count [binary.MaxVarintLen64]byte
-	n := binary.PutUvarint(count[:], r.count)
+	n := binary.PutUvarint(count[:], r.Count)
 	s.commitMu.Lock()
 	defer s.commitMu.Unlock()
-	end, err := s.log.Append(wal.KindBatch, r.Slots, count[:n], r.ops)
+	end, err := s.log.Append(wal.KindBatch, r.Slots, count[:n], r.Ops)
 	if err != nil {
 		return 0, logError(err)
 	}
 	r.Kind, r.End = wal.KindBatch, end
-	err = a.applyDirect([]replicated{*r})
+	err = a.applyDirect([]logrecord.Record{*r})
 	if err == nil {
 		err = a.publish(r)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 
 	"github.com/cairndb/cairn/engine/internal/dbtable"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -150,7 +151,7 @@ func (t *tailer) record(rec *wal.Record) error {
 	if rec.Kind == wal.KindTerm || !slices.ContainsFunc(rec.Slots, func(slot uint16) bool { return slot < keys.Slots && t.wanted[slot] }) {
 		return nil
 	}
-	_, ops, err := recordOps(rec)
+	_, ops, err := logrecord.Ops(rec)
 	if err != nil {
 		return err
 	}
@@ -175,7 +176,7 @@ func (t *tailer) record(rec *wal.Record) error {
 func (t *tailer) op(kind pebble.InternalKeyKind, key, value []byte, flush bool) error {
 	p, _ := keys.Parse(key)
 	switch {
-	case dropsSlot(kind, key, value):
+	case logrecord.DropsSlot(kind, key, value):
 		if !flush {
 			return ErrExportAgain // the slot was dropped
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
@@ -94,11 +95,11 @@ func markTouched(rec *wal.Record, touched *[keys.Slots]bool) error {
 	if rec.Kind == wal.KindTerm {
 		return nil
 	}
-	r := replicated{Verbatim: wal.Verbatim{Record: *rec}}
-	if err := r.decode(); err != nil {
+	r := logrecord.Record{Verbatim: wal.Verbatim{Record: *rec}}
+	if err := r.Decode(); err != nil {
 		return err
 	}
-	if r.world {
+	if r.World {
 		return fmt.Errorf("the record at %d writes store-wide data", rec.Start)
 	}
 	for _, slot := range rec.Slots {
@@ -332,8 +333,8 @@ func readCopied(in io.Reader, slots []uint16) (repr []byte, err error) {
 		return nil, fmt.Errorf("%w: %d bytes", ErrBatch, n)
 	}
 	// Pad the front, so that the operations are at the same offset as in a Pebble batch.
-	b := make([]byte, batchHeader-slotBatchHeader+n)
-	batch := b[batchHeader-slotBatchHeader:]
+	b := make([]byte, logrecord.BatchHeader-slotBatchHeader+n)
+	batch := b[logrecord.BatchHeader-slotBatchHeader:]
 	if _, err := io.ReadFull(in, batch); err != nil {
 		return nil, noEOF(err)
 	}
@@ -356,7 +357,7 @@ func readCopied(in io.Reader, slots []uint16) (repr []byte, err error) {
 		}
 		count++
 	}
-	clear(b[:batchHeader])
+	clear(b[:logrecord.BatchHeader])
 	binary.LittleEndian.PutUint32(b[8:], count)
 	return b, nil
 }

@@ -62,6 +62,7 @@ var ranks = map[string]int{
 	"engine/internal/evict":         10,
 	"engine/internal/sweep":         24,
 	"engine/internal/dbtable":       20,
+	"engine/internal/logrecord":     23,
 	"server/config":                 30,
 	"server/acl":                    30,
 	"server/internal/script":        30,

@@ -2,6 +2,7 @@ package index
 
 import (
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -52,7 +53,7 @@ func (f *follower) resetImport(slot uint16, ended bool) {
 }
 
 // deferImported reports whether an imported key must not be queued yet.
-func (f *follower) deferImported(imp *slotImport, c *engine.Change) bool {
+func (f *follower) deferImported(imp *slotImport, c *logrecord.Change) bool {
 	var h keys.Header
 	if _, err := h.Decode(c.Value); err != nil || h.ID == 0 {
 		return false
@@ -86,7 +87,7 @@ func (f *follower) accountImport(imp *slotImport, bytes int) {
 	f.importBytes += bytes
 }
 
-func (f *follower) importedSub(imp *slotImport, c *engine.Change, at engine.Offset) error {
+func (f *follower) importedSub(imp *slotImport, c *logrecord.Change, at engine.Offset) error {
 	imp.hasSubs = true
 	p := imp.partial[c.ID]
 	if p == nil || c.Value == nil {

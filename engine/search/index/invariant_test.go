@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/json"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/engine/types/document"
@@ -22,8 +23,8 @@ func TestEveryChangeWritesTheMetaRecord(t *testing.T) {
 	run := func(name string, edit func(*engine.Txn) error) {
 		from, named := n.s.Published(), false
 		n.update(edit)
-		n.must(eachChange(n.s, from, n.s.Published(), func(c engine.Change) error {
-			named = named || c.Kind == engine.KeyChanged && string(c.Name) == "k"
+		n.must(eachChange(n.s, from, n.s.Published(), func(c logrecord.Change) error {
+			named = named || c.Kind == logrecord.KeyChanged && string(c.Name) == "k"
 			return nil
 		}))
 		if !named {

@@ -7,6 +7,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/engine/search/schema"
 )
@@ -157,10 +158,10 @@ func (f *follower) prepareTruncation() *truncation {
 	}
 	cut, bytes := &truncation{at: at, redo: map[*index]*queue{}}, 0
 	slots := roaring.New()
-	err := eachChange(f.store, at, f.store.Published(), func(c engine.Change) error {
+	err := eachChange(f.store, at, f.store.Published(), func(c logrecord.Change) error {
 		switch {
-		case c.Kind == engine.SubChanged || c.Kind == engine.DatabasesChanged: // load compares the databases
-		case c.Kind != engine.KeyChanged || bytes >= f.m.share(queueShare)/2:
+		case c.Kind == logrecord.SubChanged || c.Kind == logrecord.DatabasesChanged: // load compares the databases
+		case c.Kind != logrecord.KeyChanged || bytes >= f.m.share(queueShare)/2:
 			slots.Add(uint32(c.Slot))
 		default:
 			f.router.match(c.Name, func(ix *index) {
@@ -185,7 +186,7 @@ func (f *follower) prepareTruncation() *truncation {
 }
 
 // eachChange calls fn for the changes in a range of the log.
-func eachChange(store *engine.Store, from, to engine.Offset, fn func(engine.Change) error) error {
+func eachChange(store *engine.Store, from, to engine.Offset, fn func(logrecord.Change) error) error {
 	if from >= to {
 		return nil
 	}
@@ -202,7 +203,7 @@ func eachChange(store *engine.Store, from, to engine.Offset, fn func(engine.Chan
 	for err == nil && cursor.Offset() < to {
 		var rec wal.Record
 		if rec, err = cursor.Next(); err == nil {
-			err = engine.EachChange(&rec, fn)
+			err = logrecord.EachChange(&rec, fn)
 		}
 	}
 	return errors.Join(err, cursor.Close())

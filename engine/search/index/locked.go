@@ -6,6 +6,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
 )
@@ -108,11 +109,11 @@ func (m *Manager) readLag(l *lag, from engine.Offset) {
 		l.slots = allSlots()
 		return
 	}
-	err := eachChange(m.store, from, to, func(c engine.Change) error {
+	err := eachChange(m.store, from, to, func(c logrecord.Change) error {
 		switch c.Kind {
-		case engine.KeyChanged:
-			l.add(c.Key)
-		case engine.SlotDropped, engine.SlotImported:
+		case logrecord.KeyChanged:
+			l.add(engine.Key{Slot: c.Slot, DB: c.DB, Name: c.Name})
+		case logrecord.SlotDropped, logrecord.SlotImported:
 			l.slots.Add(uint32(c.Slot))
 		}
 		return nil

@@ -7,6 +7,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	wal "github.com/cairndb/cairn/engine/log"
 )
 
@@ -97,27 +98,27 @@ func (f *follower) skipLog(to engine.Offset) error {
 
 // handle routes the changes of one record.
 func (f *follower) handle(rec *wal.Record) error {
-	err := engine.EachChange(rec, func(c engine.Change) error {
+	err := logrecord.EachChange(rec, func(c logrecord.Change) error {
 		switch c.Kind {
-		case engine.KeyChanged:
+		case logrecord.KeyChanged:
 			if imp := f.importOf(c.Slot); imp != nil && f.deferImported(imp, &c) {
 				return nil
 			}
-			return f.enqueue(c.Key, rec.Start)
-		case engine.SubChanged:
+			return f.enqueue(engine.Key{Slot: c.Slot, DB: c.DB, Name: c.Name}, rec.Start)
+		case logrecord.SubChanged:
 			if imp := f.importOf(c.Slot); imp != nil {
 				return f.importedSub(imp, &c, rec.Start)
 			}
-		case engine.SlotDropped, engine.SlotCleared:
+		case logrecord.SlotDropped, logrecord.SlotCleared:
 			f.emptied.Add(uint32(c.Slot))
-			f.resetImport(c.Slot, c.Kind == engine.SlotDropped)
-		case engine.SlotImporting:
+			f.resetImport(c.Slot, c.Kind == logrecord.SlotDropped)
+		case logrecord.SlotImporting:
 			if f.imports[c.Slot] == nil && f.emptied.Contains(uint32(c.Slot)) {
 				f.imports[c.Slot] = &slotImport{began: rec.Start}
 			}
-		case engine.SlotImported:
+		case logrecord.SlotImported:
 			return f.endImport(c.Slot, rec.Start)
-		case engine.DatabasesChanged:
+		case logrecord.DatabasesChanged:
 			f.remap()
 		}
 		return nil

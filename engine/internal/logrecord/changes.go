@@ -1,4 +1,4 @@
-package engine
+package logrecord
 
 import (
 	"encoding/binary"
@@ -14,7 +14,7 @@ type ChangeKind uint8
 
 // The kinds of changes.
 const (
-	// KeyChanged indicates that the meta record of Key was written, or deleted if Value is nil.
+	// KeyChanged indicates that the meta record of Name was written, or deleted if Value is nil.
 	KeyChanged ChangeKind = iota + 1
 	// SubChanged indicates that Sub of ID was written, or deleted if Value is nil.
 	SubChanged
@@ -34,7 +34,9 @@ const (
 // Change describes one operation of a log record. Its slices alias the record.
 type Change struct {
 	Kind  ChangeKind
-	Key   // only Slot is set unless Kind is KeyChanged
+	Slot  uint16
+	DB    uint8 // physical; like Name, it is set only if Kind is KeyChanged
+	Name  []byte
 	ID    uint64
 	Sub   []byte
 	Value []byte
@@ -45,11 +47,11 @@ func EachChange(rec *wal.Record, fn func(Change) error) (err error) {
 	if rec.Kind == wal.KindTerm {
 		return nil
 	}
-	r := replicated{Verbatim: wal.Verbatim{Record: *rec}}
-	if _, r.ops, err = recordOps(rec); err != nil {
+	r := Record{Verbatim: wal.Verbatim{Record: *rec}}
+	if _, r.Ops, err = Ops(rec); err != nil {
 		return err
 	}
-	return r.each(func(kind pebble.InternalKeyKind, key, value []byte) error {
+	return r.Each(func(kind pebble.InternalKeyKind, key, value []byte) error {
 		if c := changeOf(kind, key, value); c.Kind != 0 {
 			return fn(c)
 		}
@@ -60,7 +62,7 @@ func EachChange(rec *wal.Record, fn func(Change) error) (err error) {
 func changeOf(kind pebble.InternalKeyKind, key, value []byte) (c Change) {
 	if kind == pebble.InternalKeyKindRangeDelete {
 		switch {
-		case dropsSlot(kind, key, value):
+		case DropsSlot(kind, key, value):
 			c.Kind, c.Slot = SlotDropped, binary.BigEndian.Uint16(key)
 		case len(key) == 3 && key[0] < keys.Slots>>8 && keys.Kind(key[2]) == keys.KindImport+1:
 			c.Kind, c.Slot = SlotCleared, binary.BigEndian.Uint16(key)
@@ -68,7 +70,7 @@ func changeOf(kind pebble.InternalKeyKind, key, value []byte) (c Change) {
 		return c
 	}
 	p, ok := keys.Parse(key)
-	c = Change{Key: Key{Slot: p.Slot, DB: p.DB, Name: p.Name}, ID: p.ID, Sub: p.Sub, Value: value}
+	c = Change{Slot: p.Slot, DB: p.DB, Name: p.Name, ID: p.ID, Sub: p.Sub, Value: value}
 	switch {
 	case !ok && string(key) == string(keys.DatabasesKey):
 		c.Kind = DatabasesChanged
@@ -83,17 +85,4 @@ func changeOf(kind pebble.InternalKeyKind, key, value []byte) (c Change) {
 		c.Kind = SlotImported
 	}
 	return c
-}
-
-// ChangedKeys calls fn for each key that the transaction has written or deleted, and reports
-// whether it has removed all keys before that. The name is valid until the transaction ends.
-func (t *Txn) ChangedKeys(fn func(Key)) (flushed bool) {
-	ops := t.set.Effective()
-	for i := range ops {
-		if o := &ops[i]; o.Meta && !o.Superseded {
-			p, _ := keys.Parse(o.Key)
-			fn(Key{Slot: p.Slot, DB: p.DB, Name: p.Name})
-		}
-	}
-	return t.set.Flushed()
 }

@@ -1,0 +1,161 @@
+// Package logrecord decodes, verifies and builds the payload of log records: a uvarint count,
+// followed by that many operations in Pebble's batch format. Package log treats it as opaque.
+package logrecord
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/batchrepr"
+
+	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/engine/internal/storeerr"
+	"github.com/cairndb/cairn/engine/internal/writeset"
+	"github.com/cairndb/cairn/engine/keys"
+	wal "github.com/cairndb/cairn/engine/log"
+)
+
+// BatchHeader is the length of a Pebble batch header (sequence number and count). Pebble modifies
+// the header in place at commit, so log records omit it and prefix the operations with a uvarint
+// count instead.
+const BatchHeader = 12
+
+// MaxTxnBytes is the maximum number of bytes that one transaction may write.
+const MaxTxnBytes = 1 << 30
+
+// Record is a verified log record and its operations.
+type Record struct {
+	wal.Verbatim
+	Ops    []byte // a Pebble batch without its header
+	Count  uint64
+	Size   int
+	Repr   []byte // Ops as a Pebble batch if they all go directly to Pebble, or nil
+	World  bool   // needs the world lock
+	Format int    // the data format that it raises the store to, or 0
+	// Alone is set if the record must be applied before later records are processed, because it
+	// starts or ends a slot import or drops slots.
+	Alone bool
+	Drops []uint16 // slots that it empties, ascending; not set for FLUSHALL
+}
+
+// Decode verifies a record's operations and determines which locks they need.
+func (r *Record) Decode() (err error) {
+	if r.Kind == wal.KindTerm {
+		return nil
+	}
+	if r.Count, r.Ops, err = Ops(&r.Record); err != nil {
+		return err
+	}
+	r.World = r.Kind == wal.KindFlushAll
+	n := uint64(0)
+	err = r.Each(func(kind pebble.InternalKeyKind, key, value []byte) error {
+		n++
+		return r.decodeOp(kind, key, value)
+	})
+	if err == nil && n != r.Count {
+		err = fmt.Errorf("%w: record at %d: %d operations instead of %d", storeerr.ErrCorrupt, r.Start, n, r.Count)
+	}
+	r.Alone = r.Alone || r.World
+	return err
+}
+
+func (r *Record) decodeOp(kind pebble.InternalKeyKind, key, value []byte) (err error) {
+	switch kind {
+	case pebble.InternalKeyKindSet, pebble.InternalKeyKindDelete, pebble.InternalKeyKindRangeDelete:
+	default:
+		return fmt.Errorf("%w: record at %d: operation of kind %d", storeerr.ErrCorrupt, r.Start, kind)
+	}
+	if string(key) == string(keys.DatabasesKey) || string(key) == string(keys.LibrariesKey) || IsCatalogKey(key) {
+		r.World = true
+		return nil
+	}
+	if string(key) == string(keys.FormatKey) {
+		r.World = true
+		r.Format, err = DecodeFormat(value)
+		return err
+	}
+	ranged := kind == pebble.InternalKeyKindRangeDelete
+	if r.World && ranged {
+		return nil
+	}
+	p, ok := keys.Parse(key)
+	if !ok && !ranged || len(key) < 2 || key[0] >= keys.Slots>>8 {
+		return fmt.Errorf("%w: record at %d: a key that does not parse", storeerr.ErrCorrupt, r.Start)
+	}
+	slot := binary.BigEndian.Uint16(key)
+	if _, named := slices.BinarySearch(r.Slots, slot); !named {
+		return fmt.Errorf("%w: record at %d: writes slot %d without listing it", storeerr.ErrCorrupt, r.Start, slot)
+	}
+	if DropsSlot(kind, key, value) {
+		r.Drops = append(r.Drops, slot)
+		r.Alone = true
+	}
+	r.Alone = r.Alone || p.Kind == keys.KindImport
+	return nil
+}
+
+// DropsSlot reports whether an operation deletes an entire slot.
+func DropsSlot(kind pebble.InternalKeyKind, from, to []byte) bool {
+	return kind == pebble.InternalKeyKindRangeDelete && len(from) == 2 &&
+		string(to) == string(keys.AppendSlot(nil, int(binary.BigEndian.Uint16(from))+1))
+}
+
+// Each calls fn for each operation.
+func (r *Record) Each(fn func(kind pebble.InternalKeyKind, key, value []byte) error) error {
+	reader := batchrepr.Reader(r.Ops)
+	for {
+		kind, key, value, ok, err := reader.Next()
+		if err != nil {
+			return fmt.Errorf("%w: record at %d: %w", storeerr.ErrCorrupt, r.Start, err)
+		}
+		if !ok {
+			return nil
+		}
+		if err := fn(kind, key, value); err != nil {
+			return err
+		}
+	}
+}
+
+// Drop adds an operation that empties a slot.
+func (r *Record) Drop(slot uint16) {
+	r.Add(writeset.OpDeleteRange, keys.AppendSlot(nil, int(slot)), keys.AppendSlot(nil, int(slot)+1))
+	r.Drops = append(r.Drops, slot)
+}
+
+// Add appends an operation.
+func (r *Record) Add(kind writeset.Kind, key, val []byte) {
+	r.Ops = writeset.AppendOp(r.Ops, kind, key, val)
+	r.Count++
+}
+
+// Ops returns the operations of a log record, as a Pebble batch without its header.
+func Ops(rec *wal.Record) (count uint64, ops []byte, err error) {
+	if rec.Kind != wal.KindBatch && rec.Kind != wal.KindFlushAll {
+		return 0, nil, fmt.Errorf("%w: record of unknown kind %d", storeerr.ErrCorrupt, rec.Kind)
+	}
+	count, n := binary.Uvarint(rec.Payload)
+	if n <= 0 || count > 1<<31 {
+		return 0, nil, fmt.Errorf("%w: record without a count", storeerr.ErrCorrupt)
+	}
+	return count, rec.Payload[n:], nil
+}
+
+// DecodeFormat decodes the value of keys.FormatKey.
+func DecodeFormat(value []byte) (int, error) {
+	switch {
+	case len(value) != 1 || value[0] == 0:
+		return 0, fmt.Errorf("%w: malformed data format", storeerr.ErrCorrupt)
+	case value[0] > datadir.MaxFormat:
+		return 0, fmt.Errorf("%w: the data has format %d, but this release reads up to %d: upgrade it", datadir.ErrInvalid, value[0], datadir.MaxFormat)
+	}
+	return int(value[0]), nil
+}
+
+// IsCatalogKey reports whether a stored key belongs to the catalog of search indexes.
+func IsCatalogKey(key []byte) bool {
+	_, _, ok := keys.ParseCatalog(key)
+	return ok
+}
