@@ -13,6 +13,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/arena"
 	"github.com/cairndb/cairn/engine/internal/dbtable"
+	"github.com/cairndb/cairn/engine/internal/slotbatch"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
@@ -101,13 +102,13 @@ func (n *slotSnapshot) readSome(from []byte, fn entryFunc) (next []byte, err err
 }
 
 // newBatchWriter returns a writer that fails once ctx is done or the store is closing.
-func (s *Store) newBatchWriter(ctx context.Context, emit func(SlotBatch) error) *batchWriter {
-	return &batchWriter{emit: func(b SlotBatch) error {
+func (s *Store) newBatchWriter(ctx context.Context, emit func(SlotBatch) error) *slotbatch.Writer {
+	return slotbatch.NewWriter(func(b SlotBatch) error {
 		if err := errors.Join(context.Cause(ctx), s.closing()); err != nil {
 			return err
 		}
 		return emit(b)
-	}}
+	})
 }
 
 // ExportSlot emits a snapshot of a slot's data in key order, and returns the offset from which
@@ -121,7 +122,7 @@ func (s *Store) ExportSlot(ctx context.Context, slot uint16, emit func(SlotBatch
 		return 0, err
 	}
 	e := &exporter{w: s.newBatchWriter(ctx, emit)}
-	e.w.source = s
+	e.w.Format = s.Format
 	n, err := s.snapshotSlot(slot, func() error {
 		switch {
 		case s.slots[slot].importing != nil:
@@ -142,36 +143,36 @@ func (s *Store) ExportSlot(ctx context.Context, slot uint16, emit func(SlotBatch
 
 // exporter translates a slot into the portable form of a SlotBatch.
 type exporter struct {
-	w        *batchWriter
+	w        *slotbatch.Writer
 	counters keys.Counters
 	logical  dbtable.Inverse
 	garbage  []uint64 // ids of the records of flushed databases
 }
 
 func (e *exporter) run(n *slotSnapshot) error {
-	if err := e.w.add(writeset.OpSet, keys.AppendImport(nil, n.slot), e.logical.Counters(&e.counters), 0); err != nil {
+	if err := e.w.Add(writeset.OpSet, keys.AppendImport(nil, n.slot), e.logical.Counters(&e.counters), 0); err != nil {
 		return err
 	}
 	if err := n.each(keys.AppendKind(nil, n.slot, keys.KindCounters+1), e.entry); err != nil {
 		return err
 	}
 	for _, id := range e.garbage {
-		if err := e.w.add(writeset.OpSet, keys.AppendGarbage(nil, n.slot, id), []byte{0}, 0); err != nil {
+		if err := e.w.Add(writeset.OpSet, keys.AppendGarbage(nil, n.slot, id), []byte{0}, 0); err != nil {
 			return err
 		}
 	}
-	return e.w.flush()
+	return e.w.Flush()
 }
 
 // entry emits one stored key. It omits the records and expiry entries of flushed databases. Their
 // sub-keys are exported, with their ids marked dead.
 func (e *exporter) entry(p keys.Parsed, key, value []byte) error {
 	if p.Kind != keys.KindMeta && p.Kind != keys.KindExpiry {
-		return e.w.add(writeset.OpSet, key, value, 0)
+		return e.w.Add(writeset.OpSet, key, value, 0)
 	}
 	db, live := e.logical.Of(p.DB)
 	if live {
-		return e.w.add(writeset.OpSet, key, value, db)
+		return e.w.Add(writeset.OpSet, key, value, db)
 	}
 	if p.Kind == keys.KindMeta {
 		var h keys.Header
@@ -218,7 +219,7 @@ func (s *Store) CopySlots(ctx context.Context, slots []uint16, w io.Writer) (at 
 }
 
 // copySlot writes one slot verbatim, flushes w, and returns the offset of the copy.
-func (s *Store) copySlot(slot uint16, w *batchWriter) (at Offset, err error) {
+func (s *Store) copySlot(slot uint16, w *slotbatch.Writer) (at Offset, err error) {
 	var counters *writeset.Op // nil if Pebble's copy is current
 	n, err := s.snapshotSlot(slot, func() error {
 		if s.records.CountersUnsaved(slot) {
@@ -236,10 +237,10 @@ func (s *Store) copySlot(slot uint16, w *batchWriter) (at Offset, err error) {
 		n.unsaved = slices.Insert(n.unsaved, 0, counters)
 	}
 	err = n.each(keys.AppendSlot(nil, int(slot)), func(p keys.Parsed, key, value []byte) error {
-		return w.add(writeset.OpSet, key, value, p.DB)
+		return w.Add(writeset.OpSet, key, value, p.DB)
 	})
 	if err == nil {
-		err = w.flush()
+		err = w.Flush()
 	}
 	return n.at, err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/cairndb/cairn/engine/internal/logrecord"
+	"github.com/cairndb/cairn/engine/internal/slotbatch"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -162,7 +163,7 @@ func (s *Store) unlockSlots(slots []uint16) {
 // data format to that of the batch, which can fail with ErrFormatVetoed.
 func (s *Store) Import(ctx context.Context, b SlotBatch) (Offset, error) {
 	for {
-		d, err := decodeBatch(b, s.dbs.Load())
+		d, err := slotbatch.Decode(b, s.dbs.Load())
 		if err != nil {
 			return 0, err
 		}
@@ -177,25 +178,25 @@ func (s *Store) Import(ctx context.Context, b SlotBatch) (Offset, error) {
 
 // importBatch imports a decoded batch. again is set if databases were renumbered since it was
 // decoded.
-func (s *Store) importBatch(d *decodedBatch) (end Offset, again bool, err error) {
-	s.lockSlots(d.slots)
-	defer s.unlockSlots(d.slots)
-	if s.dbs.Load().Physical != d.table.Physical {
+func (s *Store) importBatch(d *slotbatch.Decoded) (end Offset, again bool, err error) {
+	s.lockSlots(d.Slots)
+	defer s.unlockSlots(d.Slots)
+	if s.dbs.Load().Physical != d.Table.Physical {
 		return 0, true, nil
 	}
-	for _, slot := range d.slots {
+	for _, slot := range d.Slots {
 		if s.slots[slot].importing == nil {
 			return 0, false, fmt.Errorf("%w: %d", ErrNotImporting, slot)
 		}
 	}
-	if err := s.permitFormat(d.format); err != nil {
+	if err := s.permitFormat(d.Format); err != nil {
 		return 0, false, err
 	}
-	if err := s.raiseFormat(d.format); err != nil {
+	if err := s.raiseFormat(d.Format); err != nil {
 		return 0, false, err
 	}
-	r := logrecord.Record{Ops: d.repr[logrecord.BatchHeader:], Count: d.count, Repr: d.repr}
-	r.Slots = d.slots
+	r := logrecord.Record{Ops: d.Repr[logrecord.BatchHeader:], Count: d.Count, Repr: d.Repr}
+	r.Slots = d.Slots
 	end, err = s.applier.commitRecord(&r)
 	return end, false, err
 }

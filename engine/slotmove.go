@@ -13,6 +13,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/logrecord"
+	"github.com/cairndb/cairn/engine/internal/slotbatch"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -43,15 +44,18 @@ import (
 // about 256 KiB, and exceeds that by at most one entry.
 type SlotBatch []byte
 
+// Format returns the data format that a store needs in order to import the batch.
+func (b SlotBatch) Format() int { return slotbatch.Format(b) }
+
 // MaxSlotBatch is the maximum size of a SlotBatch.
-const MaxSlotBatch = MaxTxnBytes
+const MaxSlotBatch = slotbatch.MaxBytes
 
 var (
 	// ErrBatch indicates that the bytes are not a valid SlotBatch, or contain operations that may
 	// not be imported. Nothing was applied.
-	ErrBatch = errors.New("engine: not a batch that can be imported")
+	ErrBatch = slotbatch.ErrInvalid
 	// ErrBatchVersion indicates that the batch has an unknown format version.
-	ErrBatchVersion = errors.New("engine: batch of an unknown format version")
+	ErrBatchVersion = slotbatch.ErrVersion
 	// ErrSlotInUse indicates that the slot holds keys and is not being imported.
 	ErrSlotInUse = errors.New("engine: the slot holds keys")
 	// ErrImporting indicates that the slot is being imported.
@@ -74,7 +78,8 @@ func (s *Store) SlotTail(ctx context.Context, slots []uint16, from, to Offset, e
 		}
 		t.wanted[slot] = true
 	}
-	t.w.emit, t.w.source = emit, s
+	t.w = slotbatch.NewWriter(emit)
+	t.w.Format = s.Format
 	if err := t.snapshot(from, &to); err != nil {
 		return from, err
 	}
@@ -96,7 +101,7 @@ func (s *Store) SlotTail(ctx context.Context, slots []uint16, from, to Offset, e
 type tailer struct {
 	s       *Store
 	ctx     context.Context
-	w       batchWriter
+	w       *slotbatch.Writer
 	wanted  [keys.Slots]bool
 	logical dbtable.Inverse
 	end     Offset
@@ -139,7 +144,7 @@ func (t *tailer) run(cur *wal.Cursor, to Offset) error {
 			return err
 		}
 	}
-	if err := t.w.flush(); err != nil {
+	if err := t.w.Flush(); err != nil {
 		return err
 	}
 	t.end = cur.Offset()
@@ -181,9 +186,9 @@ func (t *tailer) op(kind pebble.InternalKeyKind, key, value []byte, flush bool) 
 			return ErrExportAgain // the slot was dropped
 		}
 		slot := binary.BigEndian.Uint16(key)
-		return t.w.add(writeset.OpDeleteRange, keys.AppendKind(nil, slot, keys.KindImport+1), value, 0)
+		return t.w.Add(writeset.OpDeleteRange, keys.AppendKind(nil, slot, keys.KindImport+1), value, 0)
 	case kind == pebble.InternalKeyKindRangeDelete:
-		return t.w.add(writeset.OpDeleteRange, key, value, 0)
+		return t.w.Add(writeset.OpDeleteRange, key, value, 0)
 	case p.Kind == keys.KindImport:
 		return ErrExportAgain
 	case p.Kind == keys.KindCounters:
@@ -191,7 +196,7 @@ func (t *tailer) op(kind pebble.InternalKeyKind, key, value []byte, flush bool) 
 		if _, err := c.Decode(value); err != nil {
 			return fmt.Errorf("%w: slot %d: %w", ErrCorrupt, p.Slot, err)
 		}
-		return t.w.add(writeset.OpSet, keys.AppendImport(nil, p.Slot), t.logical.Counters(&c), 0)
+		return t.w.Add(writeset.OpSet, keys.AppendImport(nil, p.Slot), t.logical.Counters(&c), 0)
 	}
 	db := uint8(0)
 	if p.Kind == keys.KindMeta || p.Kind == keys.KindExpiry {
@@ -201,7 +206,7 @@ func (t *tailer) op(kind pebble.InternalKeyKind, key, value []byte, flush bool) 
 		}
 	}
 	if kind == pebble.InternalKeyKindDelete {
-		return t.w.add(writeset.OpDelete, key, nil, db)
+		return t.w.Add(writeset.OpDelete, key, nil, db)
 	}
-	return t.w.add(writeset.OpSet, key, value, db)
+	return t.w.Add(writeset.OpSet, key, value, db)
 }

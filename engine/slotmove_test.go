@@ -20,6 +20,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/cairndb/cairn/engine/internal/slotbatch"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
@@ -570,9 +571,9 @@ func TestMoveCrash(t *testing.T) {
 
 // smaller splits batches into smaller ones.
 func smaller(t *testing.T, large []SlotBatch, size int) (batches []SlotBatch) {
-	w := &batchWriter{emit: func(b SlotBatch) error { batches = append(batches, slices.Clone(b)); return nil }}
+	w := slotbatch.NewWriter(func(b SlotBatch) error { batches = append(batches, slices.Clone(b)); return nil })
 	for _, b := range large {
-		r := batchrepr.Reader(b[slotBatchHeader:])
+		r := batchrepr.Reader(b[slotbatch.HeaderLen:])
 		for {
 			kind, key, val, ok, err := r.Next()
 			if err != nil {
@@ -581,20 +582,20 @@ func smaller(t *testing.T, large []SlotBatch, size int) (batches []SlotBatch) {
 			if !ok {
 				break
 			}
-			if len(w.buf)+len(val) > size {
-				if err := w.flush(); err != nil {
+			if w.Len()+len(val) > size {
+				if err := w.Flush(); err != nil {
 					t.Fatal(err)
 				}
 			}
 			if kind != pebble.InternalKeyKindSet {
 				t.Fatalf("the export contains an operation of kind %d", kind)
 			}
-			if err := w.add(writeset.OpSet, key, val, 0); err != nil {
+			if err := w.Add(writeset.OpSet, key, val, 0); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	if err := w.flush(); err != nil {
+	if err := w.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	return batches
@@ -678,7 +679,7 @@ func (c *moveCrash) step(s *Store) {
 	}
 	for _, b := range c.batches[:n] {
 		end := must(s.Import(context.Background(), b))
-		r := batchrepr.Reader(b[slotBatchHeader:])
+		r := batchrepr.Reader(b[slotbatch.HeaderLen:])
 		for {
 			_, key, val, ok, _ := r.Next()
 			if !ok {
@@ -760,7 +761,7 @@ func TestPanicReleasesSlotSnapshot(t *testing.T) {
 	slot := key("k").Slot
 	for name, read := range map[string]func(s *Store, emit func(SlotBatch) error){
 		"export": func(s *Store, emit func(SlotBatch) error) { _, _ = s.ExportSlot(t.Context(), slot, emit) },
-		"copy":   func(s *Store, emit func(SlotBatch) error) { _, _ = s.copySlot(slot, &batchWriter{emit: emit}) },
+		"copy":   func(s *Store, emit func(SlotBatch) error) { _, _ = s.copySlot(slot, slotbatch.NewWriter(emit)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := openTest(t, "d", testOptions(vfs.NewMem()))

@@ -10,13 +10,13 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/batchrepr"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/internal/datadir"
 	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/lsm"
+	"github.com/cairndb/cairn/engine/internal/slotbatch"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -109,6 +109,8 @@ func markTouched(rec *wal.Record, touched *[keys.Slots]bool) error {
 	}
 	return nil
 }
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // SlotRepair stages the data for a repair. Write the output of the other node's CopySlots to it.
 // Put that node's log, from the fork to at least the offset that CopySlots returned, into the log
@@ -306,7 +308,7 @@ func openRepair(fs vfs.FS, name string) (*repairReader, error) {
 // each calls fn with each batch, as a Pebble batch that fn may retain.
 func (r *repairReader) each(fn func(repr []byte) error) error {
 	for {
-		repr, err := readCopied(r.in, r.slots)
+		repr, err := slotbatch.ReadCopied(r.in, r.slots)
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
@@ -320,54 +322,6 @@ func (r *repairReader) each(fn func(repr []byte) error) error {
 }
 
 func (r *repairReader) close() error { return r.file.Close() }
-
-// readCopied reads a batch and verifies that it only sets keys of the given slots. It returns
-// io.EOF if there are no more batches.
-func readCopied(in io.Reader, slots []uint16) (repr []byte, err error) {
-	var size [4]byte
-	if _, err := io.ReadFull(in, size[:]); err != nil {
-		return nil, err
-	}
-	n := binary.LittleEndian.Uint32(size[:])
-	if n <= slotBatchHeader || n > MaxSlotBatch {
-		return nil, fmt.Errorf("%w: %d bytes", ErrBatch, n)
-	}
-	// Pad the front, so that the operations are at the same offset as in a Pebble batch.
-	b := make([]byte, logrecord.BatchHeader-slotBatchHeader+n)
-	batch := b[logrecord.BatchHeader-slotBatchHeader:]
-	if _, err := io.ReadFull(in, batch); err != nil {
-		return nil, noEOF(err)
-	}
-	if binary.LittleEndian.Uint32(batch) != crc32.Checksum(batch[4:], castagnoli) || batch[4] != slotBatchFormat {
-		return nil, fmt.Errorf("%w: checksum mismatch", ErrBatch)
-	}
-	count := uint32(0)
-	reader := batchrepr.Reader(batch[slotBatchHeader:])
-	for {
-		kind, key, _, ok, err := reader.Next()
-		if err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrBatch, err)
-		}
-		if !ok {
-			break
-		}
-		p, ok := keys.Parse(key)
-		if _, wanted := slices.BinarySearch(slots, p.Slot); !ok || !wanted || kind != pebble.InternalKeyKindSet {
-			return nil, fmt.Errorf("%w: it contains an operation that is not part of the repair", ErrBatch)
-		}
-		count++
-	}
-	clear(b[:logrecord.BatchHeader])
-	binary.LittleEndian.PutUint32(b[8:], count)
-	return b, nil
-}
-
-func noEOF(err error) error {
-	if errors.Is(err, io.EOF) {
-		return io.ErrUnexpectedEOF
-	}
-	return err
-}
 
 // finishRepair completes a repair that has passed its commit point.
 func finishRepair(dir datadir.Dir, o *Options) error {

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine/internal/slotbatch"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
@@ -83,9 +84,8 @@ func (st *stepsTest) load() {
 func (st *stepsTest) copied() {
 	slot := st.slots[st.rng.IntN(len(st.slots))]
 	got, id := map[string]string{}, uint64(0)
-	var w batchWriter
-	w.emit = func(b SlotBatch) error {
-		for r := batchrepr.Reader(b[slotBatchHeader:]); ; {
+	emit := func(b SlotBatch) error {
+		for r := batchrepr.Reader(b[slotbatch.HeaderLen:]); ; {
 			_, key, value, ok, err := r.Next()
 			if !ok || err != nil {
 				return err
@@ -101,7 +101,7 @@ func (st *stepsTest) copied() {
 			}
 		}
 	}
-	_, err := st.d.copySlot(slot, &w)
+	_, err := st.d.copySlot(slot, slotbatch.NewWriter(emit))
 	st.fatal(err)
 	// Ignore the sub-keys of dead ids.
 	maps.DeleteFunc(got, func(sub, _ string) bool { return !strings.HasPrefix(sub, fmt.Sprint(id, "s")) })

@@ -63,6 +63,7 @@ var ranks = map[string]int{
 	"engine/internal/sweep":         24,
 	"engine/internal/dbtable":       20,
 	"engine/internal/logrecord":     23,
+	"engine/internal/slotbatch":     24,
 	"server/config":                 30,
 	"server/acl":                    30,
 	"server/internal/script":        30,
