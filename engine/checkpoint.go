@@ -35,17 +35,6 @@ type Checkpoint struct {
 	hold *wal.Hold
 }
 
-// AppliedOffset returns the offset from which Open would replay the log of the store in dir, which
-// must not be open. For the files of a checkpoint, it is between Start and Until. It reads only
-// Pebble's files, and modifies nothing.
-func AppliedOffset(dir string, o Options) (Offset, error) {
-	if err := o.ensureDefaults(); err != nil {
-		return 0, err
-	}
-	applied, _, err := readOffsets(datadir.Dir{FS: o.FS, Path: dir}, o)
-	return applied, err
-}
-
 // CheckpointFile is a file in Checkpoint.Dir.
 type CheckpointFile struct {
 	Name string

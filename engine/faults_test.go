@@ -23,6 +23,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/engine/internal/offline"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/tools/poll"
@@ -724,7 +725,7 @@ func TestLostCounters(t *testing.T) {
 
 	// So does a slot repair, which writes only to Pebble.
 	repaired := (&keys.Counters{NextID: 7}).Append(nil)
-	if err := errors.Join(emptySlots(s.db, lost[2:3]),
+	if err := errors.Join(offline.EmptySlots(s.db, lost[2:3]),
 		s.db.Set(keys.AppendCounters(nil, lost[2]), repaired, pebble.NoSync), s.Flush(context.Background())); err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/diskio"
 	"github.com/cairndb/cairn/engine/internal/lsm"
+	"github.com/cairndb/cairn/engine/internal/offline"
 	"github.com/cairndb/cairn/engine/internal/recordcache"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -231,6 +232,21 @@ func (o *Options) lsmOptions(dir datadir.Dir, failure *storeerr.Failure) lsm.Opt
 		IndexBytes:    o.IndexBytes,
 		BufferedBytes: o.BufferedBytes,
 		OnIndexBytes:  o.OnIndexBytes,
+	}
+}
+
+// offline returns the store in dir, for operations that do not open it.
+func (o *Options) offline(dir datadir.Dir) *offline.Store {
+	return &offline.Store{
+		Dir:             dir,
+		LogSegmentBytes: o.LogSegmentBytes,
+		Logger:          o.Logger,
+		Now:             o.Now,
+		OpenLSM: func(readOnly bool) (*lsm.DB, error) {
+			options := o.lsmOptions(dir, o.newFailure())
+			options.ReadOnly = readOnly
+			return lsm.Open(options)
+		},
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/btree"
 	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/logrecord"
+	"github.com/cairndb/cairn/engine/internal/offline"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/internal/writeset"
@@ -407,4 +408,17 @@ func (a *applier) replaceTable(value []byte) error {
 		}
 	}
 	return nil
+}
+
+// Divergent returns, in ascending order, the slots touched by the log records at or after from. It
+// returns ErrNoRepair if those records also touch store-wide data, or if some of them are
+// unavailable.
+func (s *Store) Divergent(from Offset) ([]uint16, error) {
+	if s.recovery.Reach > s.recovery.To {
+		return nil, fmt.Errorf("%w: the tail of the log is missing", ErrNoRepair)
+	}
+	if _, err := s.log.Flush(); err != nil {
+		return nil, err
+	}
+	return offline.Divergent(s.log, from)
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/engine/internal/offline"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/tools/seeds"
@@ -135,7 +136,7 @@ func (f *fork) collect() (until Offset) {
 	b.fatal(fs.RemoveAll(log))
 	l, err := wal.Create(log, wal.Start{Offset: f.at, Link: link, Terms: b.s.Log().Terms()}, wal.Options{FS: fs, SegmentSize: 32 << 10})
 	b.fatal(err)
-	b.fatal(appendLog(l, b.s.Log()))
+	b.fatal(offline.AppendLog(l, b.s.Log()))
 	until = l.End()
 	b.fatal(l.Close())
 	b.fatal(f.old.s.CloseUnflushed())
@@ -350,7 +351,7 @@ func TestSlotRepairRejects(t *testing.T) {
 	}
 	try("truncated", good[:len(good)-1])
 	try("partial header", good[:100])
-	for _, at := range []int{5, 20, repairHeader + 2, repairHeader + 6, len(good) - 1} {
+	for _, at := range []int{5, 20, offline.RepairHeader + 2, offline.RepairHeader + 6, len(good) - 1} {
 		b := bytes.Clone(good)
 		b[at] ^= 1
 		try(fmt.Sprint("byte ", at), b)

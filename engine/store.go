@@ -197,7 +197,7 @@ func openDataDir(dir datadir.Dir, o *Options) (lock io.Closer, err error) {
 	if o.ReadOnly {
 		return dir.OpenReadOnly()
 	}
-	return dir.Open(func() error { return finishRepair(dir, o) })
+	return dir.Open(o.offline(dir).FinishRepair)
 }
 
 // openLSM opens Pebble, and connects it to the log, admission control and the sweeper.

@@ -64,6 +64,7 @@ var ranks = map[string]int{
 	"engine/internal/dbtable":       20,
 	"engine/internal/logrecord":     23,
 	"engine/internal/slotbatch":     24,
+	"engine/internal/offline":       26,
 	"server/config":                 30,
 	"server/acl":                    30,
 	"server/internal/script":        30,

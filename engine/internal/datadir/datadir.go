@@ -9,7 +9,7 @@
 //	search/       search indexes; see search.go
 //	checkpoints/  checkpoints that are being sent
 //	store.new/, log.new/, INSTALL   see install.go
-//	slots.new, REPAIR               see engine/slotrepair.go
+//	slots.new, REPAIR               see engine/internal/offline/slotrepair.go
 //
 // The directory may also contain other files, such as nodes.conf or a configuration file.
 package datadir
