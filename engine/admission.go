@@ -174,10 +174,10 @@ func (a *admission) run() {
 	defer a.stalled.set(false)
 	var stalledAt, spaceAt time.Time
 	var flusher lowSpaceFlusher
-	p := poller{s: a.s, poll: stallPoll}
-	for busy, is := true, false; p.wait(busy, spacePoll); {
+	p := a.s.idle.Poller(stallPoll)
+	for busy, is := true, false; p.Wait(busy, spacePoll); {
 		now := time.Now()
-		if busy || p.changed || a.stalled.active.Load() {
+		if busy || p.Changed || a.stalled.active.Load() {
 			was := is
 			is, busy = a.pollStall()
 			a.s.records.YieldToTrees()

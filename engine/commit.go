@@ -306,7 +306,7 @@ func (s *Store) deleteSubRange(w *recordcache.SubWriter, lower, upper []byte) {
 // noteWrites wakes idle workers, and wakes the drainer if it has enough work. The commit mutex must
 // be held.
 func (s *Store) noteWrites() {
-	s.idleWaiters.wake()
+	s.idle.Wake()
 	if s.limiter.active.Load() != nil {
 		s.limiter.update(0)
 	}

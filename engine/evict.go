@@ -79,7 +79,7 @@ func (s *Store) runEvictor() {
 // run evicts until the data is small enough, or eviction is no longer possible.
 func (e *evictor) run() {
 	s, l := e.s, &e.s.limiter
-	p, slice := poller{s: s}, timeslice.New(&s.admission.lagging)
+	p, slice := s.idle.Poller(0), timeslice.New(&s.admission.lagging)
 	for !s.stopping() {
 		a, counts := l.active.Load(), s.liveCounts()
 		if a == nil || a.candidates(counts) == 0 || s.following.Load() || l.suspended.Load() {
@@ -99,11 +99,11 @@ func (e *evictor) run() {
 		}
 		if a.Guard.Paused() {
 			l.stall.set(false) // writers must wait for the pause instead, which handles role changes
-			p.sleep(evictRetry, nil)
+			p.Sleep(evictRetry, nil)
 			continue
 		}
 		if ok, _ := s.TryAdmitDelete(); !ok {
-			p.sleep(evictRetry, nil)
+			p.Sleep(evictRetry, nil)
 			continue
 		}
 		if err := e.step(counts, need); err != nil && s.db.ShouldLog("evict") {
@@ -112,7 +112,7 @@ func (e *evictor) run() {
 		if e.idleLaps >= stuckLaps {
 			l.stuck.Store(true)
 			l.update(0)
-			p.sleep(stallPoll, nil)
+			p.Sleep(stallPoll, nil)
 			e.idleLaps = anyKeyLaps
 		}
 		slice.Step()

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/cairndb/cairn/engine/internal/arena"
+	"github.com/cairndb/cairn/engine/internal/idle"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/internal/writeset"
@@ -69,17 +70,17 @@ const (
 // run deletes expired keys and fields, a bounded batch of one slot at a time.
 func (e *expirer) run() {
 	s := e.s
-	p := poller{s: s, poll: expirePoll}
-	first, left := int64(0), maxIdle // the earliest expiry time, and the delay until then
-	for p.wait(left <= 0, left) {
-		if now := s.nowMillis(); p.changed || first != 0 && first < now {
+	p := s.idle.Poller(expirePoll)
+	first, left := int64(0), idle.MaxSleep // the earliest expiry time, and the delay until then
+	for p.Wait(left <= 0, left) {
+		if now := s.nowMillis(); p.Changed || first != 0 && first < now {
 			first = e.expireAll()
 		}
-		if left = maxIdle; first != 0 {
-			left = time.Duration(min(first+1-s.nowMillis(), maxIdle.Milliseconds())) * time.Millisecond
+		if left = idle.MaxSleep; first != 0 {
+			left = time.Duration(min(first+1-s.nowMillis(), idle.MaxSleep.Milliseconds())) * time.Millisecond
 		}
-		if p.poll = expirePoll; s.hooks.wantsEvents(EventExpired) {
-			p.poll = expireSoon
+		if p.Interval = expirePoll; s.hooks.wantsEvents(EventExpired) {
+			p.Interval = expireSoon
 		}
 	}
 }

@@ -113,7 +113,7 @@ func (f *fieldKeys) disturb(slot uint16) {
 // run recounts stale slots. It has no timer, so an idle store pays nothing.
 func (f *fieldKeys) run() {
 	s := f.s
-	t, p := s.NewTxn(), poller{s: s}
+	t, p := s.NewTxn(), s.idle.Poller(0)
 	t.background = true
 	var debt time.Duration // idle time owed for the work done so far
 	for last := time.Now(); ; {
@@ -127,7 +127,7 @@ func (f *fieldKeys) run() {
 			if !f.stale[slot].Load() {
 				continue
 			}
-			if pause > 0 && !p.sleep(pause, nil) || s.stopping() {
+			if pause > 0 && !p.Sleep(pause, nil) || s.stopping() {
 				return
 			}
 			start := time.Now()

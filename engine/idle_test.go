@@ -14,12 +14,12 @@ import (
 func TestIdleStoreRarelyPolls(t *testing.T) {
 	t.Parallel()
 	s := openTest(t, "d", testOptions(vfs.NewMem()))
-	asked, from := s.db.Stats().MetricsCalls, s.workerPolls.Load()
+	asked, from := s.db.Stats().MetricsCalls, s.idle.Polls()
 	poll.Until(t, "Pebble's metrics are not read during nine worker polls", func() bool {
 		if now := s.db.Stats().MetricsCalls; now != asked {
-			asked, from = now, s.workerPolls.Load()
+			asked, from = now, s.idle.Polls()
 		}
-		return s.workerPolls.Load() >= from+9
+		return s.idle.Polls() >= from+9
 	})
 	if err := setOne(s, "k", "v"); err != nil {
 		t.Fatal(err)
@@ -32,8 +32,8 @@ func TestIdleStoreRarelyPolls(t *testing.T) {
 func TestWorkersMissNoCommit(t *testing.T) {
 	t.Parallel()
 	s := openTest(t, "d", testOptions(vfs.NewMem()))
-	p := poller{s: s, poll: 1}
-	for p.wait(false, 1); p.changed; p.wait(false, 1) {
+	p := s.idle.Poller(1)
+	for p.Wait(false, 1); p.Changed; p.Wait(false, 1) {
 	}
 	s.commitMu.Lock()
 	defer s.commitMu.Unlock()
@@ -41,11 +41,11 @@ func TestWorkersMissNoCommit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p.wait(true, 1); p.changed {
+	if p.Wait(true, 1); p.Changed {
 		t.Error("the worker saw an unpublished commit")
 	}
 	s.published.Store(end)
-	if p.wait(true, 1); !p.changed {
+	if p.Wait(true, 1); !p.Changed {
 		t.Error("the worker missed a commit that was being published during its last poll")
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/cairndb/cairn/engine/internal/idle"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/internal/writeset"
@@ -75,8 +76,8 @@ func (r *reclaimer) run() {
 	t := s.NewTxn()
 	r.findGarbage()
 	var backoff reclaimBackoff
-	p := poller{s: s, poll: reclaimPoll}
-	for dirty := true; p.wait(dirty && !backoff.database || r.len() > 0, maxIdle); {
+	p := s.idle.Poller(reclaimPoll)
+	for dirty := true; p.Wait(dirty && !backoff.database || r.len() > 0, idle.MaxSleep); {
 		backoff.end(r, time.Now())
 		for r.mayReclaim() {
 			slot, ok := r.take()

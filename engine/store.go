@@ -18,6 +18,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/datadir"
 	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/derived"
+	"github.com/cairndb/cairn/engine/internal/idle"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/recordcache"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
@@ -66,26 +67,25 @@ type Store struct {
 	// awaitsIndexer is set while the directory has search indexes that no Indexer has taken over.
 	awaitsIndexer atomic.Bool
 
-	counters    counters.Table
-	dbs         atomic.Pointer[dbtable.Table]
-	libraries   atomic.Pointer[[]byte] // nil if there are none
-	format      formatState
-	records     *recordcache.Cache
-	drainer     drainer
-	reads       readMonitor
-	expiries    expiries
-	fieldKeys   fieldKeys
-	reclaimer   reclaimer
-	sweeper     *sweep.Sweeper
-	bound       *sweep.Bound
-	limiter     limiter
-	loan        loan
-	imports     importSet
-	idleWaiters idleWaiters
-	workerPolls atomic.Uint64 // number of polls by background workers
-	hooks       hooks
-	admission   admission
-	backlog     atomic.Uint64
+	counters  counters.Table
+	dbs       atomic.Pointer[dbtable.Table]
+	libraries atomic.Pointer[[]byte] // nil if there are none
+	format    formatState
+	records   *recordcache.Cache
+	drainer   drainer
+	reads     readMonitor
+	expiries  expiries
+	fieldKeys fieldKeys
+	reclaimer reclaimer
+	sweeper   *sweep.Sweeper
+	bound     *sweep.Bound
+	limiter   limiter
+	loan      loan
+	imports   importSet
+	idle      idle.Waiters
+	hooks     hooks
+	admission admission
+	backlog   atomic.Uint64
 
 	// closeMu is held shared by reads that hold no slot lock, so that Close waits for them.
 	closeMu sync.RWMutex
@@ -133,6 +133,7 @@ func newStore(dir string, o Options) *Store {
 	}
 	s.records = recordcache.New(o.RecordCacheBytes, &s.commitMu)
 	s.counters.Init()
+	s.idle.Init(&s.published, s.stop)
 	s.format.set(1)
 	s.SuspendExpiry(o.SuspendExpiry)
 	s.admission.s, s.applier.s, s.reclaimer.s = s, s, s
@@ -386,6 +387,9 @@ func (s *Store) Stable() Offset { return s.log.Stable() }
 
 // End returns the end offset of the last commit. A read of the entire store depends on this offset.
 func (s *Store) End() Offset { return s.log.End() }
+
+// NextCommit returns a channel that is closed by the next commit. An idle worker can sleep on it.
+func (s *Store) NextCommit() <-chan struct{} { return s.idle.NextCommit() }
 
 // OnStable calls fn once, from another goroutine, when Stable reaches off or the log fails
 // permanently.

@@ -65,6 +65,7 @@ var ranks = map[string]int{
 	"engine/internal/logrecord":     23,
 	"engine/internal/slotbatch":     24,
 	"engine/internal/offline":       26,
+	"engine/internal/idle":          10,
 	"server/config":                 30,
 	"server/acl":                    30,
 	"server/internal/script":        30,
