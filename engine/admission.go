@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/cairndb/cairn/engine/internal/compaction"
+	"github.com/cairndb/cairn/engine/internal/diskspace"
 	wal "github.com/cairndb/cairn/engine/log"
 )
 
@@ -18,7 +19,7 @@ import (
 var ErrDiskFull = errors.New("engine: the disk is full or nearly full")
 
 // admission decides whether a write may start. It is consulted before any lock is taken. Its worker
-// monitors the load on which the decision depends. diskspace.go handles a full disk.
+// monitors the load on which the decision depends.
 type admission struct {
 	s       *Store
 	stalled writeStall // blocks writes while unsaved records, memtables or L0 exceed their limit
@@ -27,16 +28,11 @@ type admission struct {
 	pressure writeStall
 	// lagging is set while pressure is active or the drainer's backlog is 1.5 times its trigger
 	// threshold. Background work then yields less often.
-	lagging  atomic.Bool
-	lowSpace atomic.Bool
-	reserve  atomic.Uint64 // see Store.SetFreeSpaceReserve
-	// spaceMu serializes pollSpace, so that a result for an earlier reserve cannot be stored last.
-	spaceMu sync.Mutex
+	lagging atomic.Bool
+	space   diskspace.Monitor
 
 	stalls    atomic.Uint64
 	stallTime atomic.Int64 // total duration of finished stalls, in nanoseconds
-	avail     atomic.Uint64
-	total     atomic.Uint64
 
 	requests compaction.Activity
 	load     atomic.Pointer[compaction.Load] // as of the last poll, without Activity
@@ -100,7 +96,7 @@ func (s *Store) TryAdmitWrite() (ok bool, err error) {
 	return ok && !s.limiter.stall.active.Load(), err
 }
 
-func (a *admission) tryWrite() (ok bool, err error) { return a.try(!a.lowSpace.Load()) }
+func (a *admission) tryWrite() (ok bool, err error) { return a.try(!a.space.Low()) }
 
 // try implements TryAdmitWrite. hasSpace specifies whether the disk has space for the write.
 func (a *admission) try(hasSpace bool) (ok bool, err error) {
@@ -110,7 +106,7 @@ func (a *admission) try(hasSpace bool) (ok bool, err error) {
 	}
 	if !hasSpace || s.db.FS().Full() {
 		return false, fmt.Errorf("%w: %w: %d MiB available, %d MiB are kept in reserve (free-space-reserve)",
-			ErrReadOnly, ErrDiskFull, a.avail.Load()>>20, a.reserve.Load()>>20)
+			ErrReadOnly, ErrDiskFull, a.space.Available()>>20, a.space.Reserve()>>20)
 	}
 	if err := s.log.Err(); err != nil {
 		return false, fmt.Errorf("%w: %w", ErrReadOnly, err)
@@ -122,6 +118,26 @@ func (a *admission) try(hasSpace bool) (ok bool, err error) {
 		return false, fmt.Errorf("%w: %w", ErrReadOnly, err)
 	}
 	return false, nil
+}
+
+// AdmitDelete is like AdmitWrite, for a write that frees space. Such a write is also admitted while
+// the disk is nearly full.
+func (s *Store) AdmitDelete(ctx context.Context) error {
+	return s.admission.wait(ctx, s.TryAdmitDelete)
+}
+
+// TryAdmitDelete is the non-blocking form of AdmitDelete. ok is false if AdmitDelete would block.
+func (s *Store) TryAdmitDelete() (ok bool, err error) {
+	if s.following.Load() {
+		return false, ErrReplica
+	}
+	return s.admission.tryDelete()
+}
+
+// tryDelete is like TryAdmitDelete, but also admits on a replica, because the primary's commits may
+// free space.
+func (a *admission) tryDelete() (ok bool, err error) {
+	return a.try(!a.space.Low() || a.space.CanDelete())
 }
 
 // waitForImport is AdmitWrite for imports.
@@ -191,7 +207,7 @@ func (a *admission) run() {
 		}
 		if now.Sub(spaceAt) >= spacePoll-stallPoll/2 {
 			spaceAt = now
-			if a.pollSpace(); a.lowSpace.Load() {
+			if a.pollSpace(); a.space.Low() {
 				a.flushForSpace(&flusher, now)
 			}
 			a.s.limiter.poll()
@@ -276,4 +292,40 @@ func (r *rateMeter) update(now time.Time, count uint64) float64 {
 	}
 	r.at, r.count = now, count
 	return r.rate
+}
+
+// pollSpace measures the free disk space.
+func (a *admission) pollSpace() { a.space.Poll(a.s.db.FS().ClearFull) }
+
+// Deleted data frees disk space only after its tombstones are flushed and compacted with it.
+// Normally that can wait until enough writes accumulate. When the disk is nearly full, writes are
+// rejected and nothing accumulates, so deletes are flushed promptly.
+
+// minFlushInterval is the minimum time between two such flushes. Large values are reclaimed in
+// between, and the next flush persists those deletions.
+const minFlushInterval = 3 * time.Second
+
+// lowSpaceFlusher is the monitor's state for these flushes.
+type lowSpaceFlusher struct {
+	flushed atomic.Uint64 // end of the log at the last flush
+	at      time.Time
+	busy    atomic.Bool
+}
+
+// flushForSpace starts a flush if anything was written since the last one.
+func (a *admission) flushForSpace(m *lowSpaceFlusher, now time.Time) {
+	s := a.s
+	end := s.published.Load()
+	if end == m.flushed.Load() || now.Sub(m.at) < minFlushInterval || s.db.FS().Full() || !m.busy.CompareAndSwap(false, true) {
+		return
+	}
+	m.at = now
+	s.workers.Go(func() {
+		defer m.busy.Store(false)
+		if err := s.Flush(context.Background()); err == nil {
+			m.flushed.Store(end)
+		} else if !s.stopping() {
+			s.o.Logger.Warn("store: failed to flush deletes to free disk space", "err", err)
+		}
+	})
 }

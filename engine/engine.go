@@ -46,7 +46,7 @@
 // The background workers are:
 //
 //   - the drainer (drain.go), which writes the net result of many changes to Pebble, in key order;
-//   - admission control (admission.go, diskspace.go), which stalls or rejects writes;
+//   - admission control (admission.go), which stalls or rejects writes;
 //   - the expirer (expiry.go), which follows each slot's time-ordered index (expiryindex.go);
 //   - the evictor (evict.go), which keeps the data within a limit (limit.go);
 //   - the reclaimer (reclaim.go), which deletes the sub-keys of dead ids and flushed databases; and

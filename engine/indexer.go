@@ -90,10 +90,10 @@ func (s *Store) SearchDir() (dir string, err error) {
 // below which writes are rejected. Both are in bytes.
 func (s *Store) DiskSpace() (free, reserve uint64) {
 	a := &s.admission
-	if a.total.Load() == 0 {
-		return math.MaxUint64, a.reserve.Load()
+	if a.space.Total() == 0 {
+		return math.MaxUint64, a.space.Reserve()
 	}
-	return a.avail.Load(), a.reserve.Load()
+	return a.space.Available(), a.space.Reserve()
 }
 
 // SearchUsage is the disk space of the search indexes, in bytes.

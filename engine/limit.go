@@ -196,7 +196,7 @@ func (s *Store) SuspendEviction(suspend bool) {
 
 // requestedBytes resolves a percentage. setMu must be held.
 func (l *limiter) requestedBytes() int64 {
-	return cmp.Or(l.requested.Bytes, int64(l.s.admission.total.Load()/100)*int64(l.requested.Percent))
+	return cmp.Or(l.requested.Bytes, int64(l.s.admission.space.Total()/100)*int64(l.requested.Percent))
 }
 
 // poll handles the changes that no commit reports, such as a resized volume.

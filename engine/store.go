@@ -142,7 +142,7 @@ func newStore(dir string, o Options) *Store {
 	s.limiter.s, s.limiter.wake = s, make(chan struct{}, 1)
 	s.reads.waited = make(chan struct{}, 1)
 	s.backlog.Store(o.LogBacklogBytes)
-	s.admission.reserve.Store(o.FreeSpaceReserve)
+	s.admission.space.Init(s.dir, o.Logger, o.FreeSpaceReserve)
 	s.packing.Store(&o.Packing)
 	s.derived.SetLimit(s.records.Limit() / derivedShare)
 	s.dbs.Store(dbtable.New())
@@ -205,7 +205,7 @@ func openDataDir(dir datadir.Dir, o *Options) (lock io.Closer, err error) {
 func (s *Store) openLSM() (err error) {
 	a := &s.admission
 	o := s.o.lsmOptions(s.dir, s.failure)
-	o.Lagging, o.LowSpace, o.Load = &a.lagging, &a.lowSpace, a.compactionLoad
+	o.Lagging, o.LowSpace, o.Load = &a.lagging, a.space.LowFlag(), a.compactionLoad
 	o.OnIndexBytes = s.limiter.setIndexBytes
 	if !s.o.ReadOnly {
 		o.Log = s.log
@@ -222,7 +222,7 @@ func (s *Store) openLSM() (err error) {
 		Sizes:      s.counters.Sizes,
 		Reclaimed:  s.reclaimer.reclaimed.Load,
 		Reclaiming: func() bool { return s.reclaimer.len() > 0 },
-		LowSpace:   a.lowSpace.Load,
+		LowSpace:   a.space.Low,
 		Busy:       func() bool { return a.pressure.active.Load() || s.failure.Err() != nil },
 	})
 	return nil
@@ -409,7 +409,7 @@ func (s *Store) SetLogBacklog(bytes uint64) { s.backlog.Store(bytes) }
 
 // SetFreeSpaceReserve sets the free disk space below which writes are rejected.
 func (s *Store) SetFreeSpaceReserve(bytes uint64) {
-	s.admission.reserve.Store(bytes)
+	s.admission.space.SetReserve(bytes)
 	s.admission.pollSpace()
 }
 
@@ -460,7 +460,7 @@ func (s *Store) dropLog() {
 		return
 	}
 	keep := s.backlog.Load()
-	if s.awaitsIndexer.Load() && !s.admission.lowSpace.Load() {
+	if s.awaitsIndexer.Load() && !s.admission.space.Low() {
 		keep = max(keep, indexerBacklog)
 	}
 	if durable > keep {

@@ -66,6 +66,7 @@ var ranks = map[string]int{
 	"engine/internal/slotbatch":     24,
 	"engine/internal/offline":       26,
 	"engine/internal/idle":          10,
+	"engine/internal/diskspace":     20,
 	"server/config":                 30,
 	"server/acl":                    30,
 	"server/internal/script":        30,
