@@ -270,7 +270,7 @@ func (s *Store) forgetAll() {
 	s.records.Reset()
 	s.derived.Clear()
 	s.expiries.clear()
-	s.fieldKeys.forgetAll()
+	s.fieldKeys.ForgetAll()
 }
 
 // publishSlots updates the offset, the earliest expiry time and the counters of each written slot.
@@ -288,7 +288,7 @@ func (t *Txn) publishSlots(end Offset) {
 		}
 		for _, d := range ts.Deltas {
 			if d.FieldKeys != 0 {
-				s.fieldKeys.add(ts.Slot, d.DB, int64(d.FieldKeys))
+				s.fieldKeys.Add(ts.Slot, d.DB, int64(d.FieldKeys))
 			}
 		}
 	}

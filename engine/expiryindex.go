@@ -87,7 +87,7 @@ func (e *expiries) dueSlots(now int64) (due []uint16) {
 func (s *Store) noteIndexed(slot uint16, at int64) {
 	s.records.Trees().MarkIndexed(slot)
 	s.expiries.lower(slot, at)
-	s.fieldKeys.markStale(slot)
+	s.fieldKeys.MarkStale(slot)
 }
 
 func (e *expiries) clear() {
@@ -202,4 +202,72 @@ func (r *ttlSample) inPebble(s *Store, slot uint16) {
 		r.add(it.Key())
 	}
 	_ = it.Close()
+}
+
+// KeysWithExpiringFields returns the number of keys in a physical database that have a field or
+// member with an expiry time, including the transaction's own writes. After a restart, on a replica
+// and after a slot migration the number lags until the affected slots have been recounted.
+func (t *Txn) KeysWithExpiringFields(db uint8) (n int64) {
+	if !t.set.Flushed() {
+		n = t.s.fieldKeys.Count(db)
+	}
+	for i := range t.touched.Slots() {
+		for _, d := range t.touched.Slots()[i].Deltas {
+			if d.DB == db {
+				n += int64(d.FieldKeys)
+			}
+		}
+	}
+	return max(n, 0)
+}
+
+// recountBatch is how many index entries are read under one acquisition of the slot's lock.
+const recountBatch = 1024
+
+// runRecounter recounts the slots whose number of keys with expiring fields is stale.
+func (s *Store) runRecounter() {
+	t := s.NewTxn()
+	t.background = true
+	s.fieldKeys.Run(s.stop, func(slot uint16) { s.recountFieldKeys(t, slot) })
+}
+
+// recountFieldKeys counts the entries for fields in a slot's expiry index. If the index cannot be
+// read, the slot keeps its old count; the expirer reports the error.
+func (s *Store) recountFieldKeys(t *Txn, slot uint16) {
+	counts := map[uint8]int64{}
+	for from := keys.AppendKind(nil, slot, keys.KindExpiry); from != nil && !s.stopping(); {
+		t.Lock([]uint16{slot}, false)
+		if s.slots[slot].importing != nil { // it is marked stale again when the import ends
+			t.Discard()
+			return
+		}
+		var err error
+		if from, err = countFieldEntries(t, slot, from, counts); err == nil && from == nil {
+			s.fieldKeys.Set(slot, counts)
+		}
+		t.Discard()
+		if err != nil {
+			return
+		}
+	}
+}
+
+// countFieldEntries adds one batch of index entries to counts. It returns the key at which the next
+// batch starts, or nil at the end of the index.
+func countFieldEntries(t *Txn, slot uint16, from []byte, counts map[uint8]int64) (next []byte, err error) {
+	var w expiryIter
+	if err := w.open(t, slot, from); err != nil {
+		return nil, err
+	}
+	for n, ok := 0, w.First(); ok; n, ok = n+1, w.Next() {
+		p, valid := w.entry()
+		if n == recountBatch {
+			next = slices.Clone(w.key)
+			break
+		}
+		if valid && p.Expiry == keys.ExpireField {
+			counts[p.DB]++
+		}
+	}
+	return next, w.close()
 }

@@ -372,7 +372,7 @@ func (a *applier) publishOp(p *keys.Parsed, set bool, key, value []byte) error {
 			s.expiries.lower(p.Slot, p.ExpireAt)
 		}
 		if p.Expiry == keys.ExpireField {
-			s.fieldKeys.markStale(p.Slot)
+			s.fieldKeys.MarkStale(p.Slot)
 		}
 	case keys.KindGarbage:
 		if set {
@@ -385,7 +385,7 @@ func (a *applier) publishOp(p *keys.Parsed, set bool, key, value []byte) error {
 		}
 		if s.counters.LostLocked(p.Slot) { // the slot has not been checked for expiring keys or dead ids
 			s.expiries.lower(p.Slot, 1)
-			s.fieldKeys.markStale(p.Slot)
+			s.fieldKeys.MarkStale(p.Slot)
 			s.reclaimer.add(p.Slot)
 		}
 		s.slots[p.Slot].nextID = c.NextID

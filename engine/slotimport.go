@@ -249,7 +249,7 @@ func (a *applier) forgetSlots(slots []uint16) {
 		s.derived.Drop(slot)
 		s.slots[slot].nextID = 1
 		s.expiries.earliest[slot].Store(0)
-		s.fieldKeys.forget(slot)
+		s.fieldKeys.Forget(slot)
 		s.setImport(slot, nil)
 	}
 }

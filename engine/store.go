@@ -18,6 +18,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/datadir"
 	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/derived"
+	"github.com/cairndb/cairn/engine/internal/fieldkeys"
 	"github.com/cairndb/cairn/engine/internal/idle"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/recordcache"
@@ -75,7 +76,7 @@ type Store struct {
 	drainer   drainer
 	reads     readMonitor
 	expiries  expiries
-	fieldKeys fieldKeys
+	fieldKeys fieldkeys.Counter
 	reclaimer reclaimer
 	sweeper   *sweep.Sweeper
 	bound     *sweep.Bound
@@ -138,7 +139,7 @@ func newStore(dir string, o Options) *Store {
 	s.SuspendExpiry(o.SuspendExpiry)
 	s.admission.s, s.applier.s, s.reclaimer.s = s, s, s
 	s.drainer = drainer{s: s, wake: make(chan struct{}, 1)}
-	s.fieldKeys = fieldKeys{s: s, wake: make(chan struct{}, 1), slots: map[uint16]map[uint8]int64{}}
+	s.fieldKeys.Init()
 	s.limiter.s, s.limiter.wake = s, make(chan struct{}, 1)
 	s.reads.waited = make(chan struct{}, 1)
 	s.backlog.Store(o.LogBacklogBytes)
@@ -257,7 +258,7 @@ func (s *Store) startWorkers() {
 	s.workers.Go(s.drainer.run)
 	s.workers.Go(s.newExpirer().run)
 	s.workers.Go(s.reclaimer.run)
-	s.workers.Go(s.fieldKeys.run)
+	s.workers.Go(s.runRecounter)
 	s.workers.Go(s.runEvictor)
 	s.workers.Go(func() { s.bound.Run(s.stop) })
 	s.workers.Go(func() { s.sweeper.Run(s.stop) })

@@ -384,7 +384,7 @@ func (t *Txn) moveExpiry(k Key, kind keys.ExpiryKind, from, to int64) {
 		return
 	}
 	if kind == keys.ExpireField {
-		t.s.fieldKeys.disturb(k.Slot)
+		t.s.fieldKeys.Disturb(k.Slot)
 	}
 	entry := func(at int64) []byte {
 		return keys.AppendExpiry(t.arena.Alloc(16 + len(k.Name))[:0], k.Slot, at, kind, k.DB, k.Name)

@@ -67,6 +67,7 @@ var ranks = map[string]int{
 	"engine/internal/offline":       26,
 	"engine/internal/idle":          10,
 	"engine/internal/diskspace":     20,
+	"engine/internal/fieldkeys":     22,
 	"server/config":                 30,
 	"server/acl":                    30,
 	"server/internal/script":        30,
