@@ -300,7 +300,7 @@ func (e *evictor) delete(v *victim, cutoff int64, batch *evictions) error {
 	if !expired(&r.Header, t) && (policy.Volatile && r.ExpireAt == 0 || policy.Order != evict.Random && e.score(v.hash, &r.Header) > cutoff) {
 		return nil
 	}
-	size := counters.Counts{Keys: 1, Expires: min(r.ExpireAt, 1), Bytes: recordBytes(t.memo.key, t.memo.stored, &r.Header)}
+	size := counters.Counts{Keys: 1, Expires: min(r.ExpireAt, 1), Bytes: counters.RecordBytes(t.memo.key, t.memo.stored, &r.Header)}
 	existed, err := t.Delete(v.Key)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"github.com/cairndb/cairn/engine/internal/counters"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -72,7 +73,7 @@ func (w *metaIter) survey(r SurveyRange, now int64, fn func(*SurveyedKey)) (next
 				return 0, corruptRecord(w.p.Slot, err)
 			}
 			k.Key = Key{Slot: w.p.Slot, DB: w.db, Name: w.p.Name}
-			k.Bytes = recordBytes(w.it.Key(), k.stored, &k.Record.Header)
+			k.Bytes = counters.RecordBytes(w.it.Key(), k.stored, &k.Record.Header)
 			k.Expired = k.Record.ExpireAt != 0 && k.Record.ExpireAt < now
 			read += len(w.it.Key()) + len(k.stored)
 			w.wanted--

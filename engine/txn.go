@@ -231,12 +231,6 @@ func corruptRecord(slot uint16, err error) error {
 	return fmt.Errorf("%w: a record in slot %d: %w", ErrCorrupt, slot, err)
 }
 
-// recordBytes returns a record's contribution to its slot's Bytes: the size of the meta record plus
-// the size of the sub-keys according to its header.
-func recordBytes(key, rec []byte, h *keys.Header) int64 {
-	return int64(len(key)+len(rec)) + int64(h.Spread())
-}
-
 // Put writes the record of k, copying value. It sets Header.Modified and updates the counters and
 // the expiry index. If the old record had a different id, its sub-keys are scheduled for
 // reclamation.
@@ -264,7 +258,7 @@ func (t *Txn) Put(k Key, h keys.Header, value []byte) error {
 	rec = append(rec, value...)
 	d := &old.delta
 	d.Keys++
-	d.Bytes += recordBytes(t.memo.key, rec, &h)
+	d.Bytes += counters.RecordBytes(t.memo.key, rec, &h)
 	if h.ExpireAt != 0 {
 		d.Expires++
 	}
@@ -316,7 +310,7 @@ func (t *Txn) retire(k Key, newID uint64, old *retired) error {
 	if r == nil {
 		return err
 	}
-	t.noteRetired(old, &r.Header, recordBytes(t.memo.key, t.memo.stored, &r.Header))
+	t.noteRetired(old, &r.Header, counters.RecordBytes(t.memo.key, t.memo.stored, &r.Header))
 	if old.expired {
 		t.s.expired.Add(1)
 	}

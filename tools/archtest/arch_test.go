@@ -68,6 +68,7 @@ var ranks = map[string]int{
 	"engine/internal/idle":          10,
 	"engine/internal/diskspace":     20,
 	"engine/internal/fieldkeys":     22,
+	"engine/internal/integrity":     28,
 	"server/config":                 30,
 	"server/acl":                    30,
 	"server/internal/script":        30,

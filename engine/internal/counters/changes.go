@@ -130,3 +130,9 @@ func (t *Changes) Reset() {
 	}
 	t.list = t.list[:0]
 }
+
+// RecordBytes returns a record's contribution to its slot's Bytes: the size of the meta record plus
+// the size of the sub-keys according to its header.
+func RecordBytes(key, rec []byte, h *keys.Header) int64 {
+	return int64(len(key)+len(rec)) + int64(h.Spread())
+}

@@ -1,9 +1,10 @@
-package engine
+package integrity
 
 import (
 	"bytes"
 	"fmt"
 
+	"github.com/cairndb/cairn/engine/internal/counters"
 	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/subtree"
@@ -73,7 +74,7 @@ func (c *checker) checkNodeKey(key, value []byte) {
 func (c *checker) beginSlot(slot int) {
 	c.slot, c.unreadable, c.inImport = slot, false, false
 	c.stored = keys.Counters{NextID: 1}
-	c.counted = map[uint8]*Counts{}
+	c.counted = map[uint8]*counters.Counts{}
 	c.ids = map[uint64]*spread{}
 	c.expires, c.fields, c.lastSub, c.spread = 0, 0, 0, nil
 }
@@ -90,7 +91,7 @@ func (c *checker) checkImport(slot uint16, value []byte) {
 		c.r.problem("slot %d: is marked as being imported, but is not", slot)
 	}
 	c.importing[slot] = true
-	if m := &c.memory[slot]; len(m.DBs) > 0 {
+	if m := &c.s.Counters[slot]; len(m.DBs) > 0 {
 		c.r.problem("slot %d: is being imported, but its counters are %+v", slot, *m)
 	}
 }
@@ -116,7 +117,7 @@ func (c *checker) checkMeta(p keys.Parsed, key, value []byte) {
 		c.r.problem("slot %d: %v", p.Slot, err)
 		return
 	}
-	if !c.table.Live(p.DB) && !c.table.Dirty[p.DB] {
+	if !c.s.Databases.Live(p.DB) && !c.s.Databases.Dirty[p.DB] {
 		c.r.problem("slot %d: a key in database number %d, which is not in use", p.Slot, p.DB)
 	}
 	if c.inImport {
@@ -124,11 +125,11 @@ func (c *checker) checkMeta(p keys.Parsed, key, value []byte) {
 	}
 	n := c.counted[p.DB]
 	if n == nil {
-		n = &Counts{}
+		n = &counters.Counts{}
 		c.counted[p.DB] = n
 	}
 	n.Keys++
-	n.Bytes += recordBytes(key, value, h)
+	n.Bytes += counters.RecordBytes(key, value, h)
 	if h.ExpireAt != 0 {
 		n.Expires++
 		c.r.Expires++
@@ -145,8 +146,8 @@ func (c *checker) checkMeta(p keys.Parsed, key, value []byte) {
 		rec.Value = bytes.Clone(rec.Value)
 		c.ids[h.ID] = &spread{rec: rec}
 		c.checkID(keys.Parsed{Slot: p.Slot, ID: h.ID})
-	} else if c.s.o.Verify != nil {
-		if _, err := c.s.o.Verify(rec); err != nil {
+	} else if c.s.Verify != nil {
+		if _, err := c.s.Verify(rec); err != nil {
 			c.r.problem("slot %d: a value: %v", p.Slot, err)
 		}
 	}
@@ -187,9 +188,9 @@ func (c *checker) beginSpread(v *spread) {
 		return
 	}
 	v.begun = true
-	if c.s.o.Verify != nil {
+	if c.s.Verify != nil {
 		var err error
-		v.verifier, err = c.s.o.Verify(v.rec)
+		v.verifier, err = c.s.Verify(v.rec)
 		c.reportValue(v, err)
 	}
 }
@@ -232,31 +233,14 @@ func (c *checker) endSpreads() {
 // checks their number, so the index has no other entries.
 func (c *checker) checkExpiry(p keys.Parsed, kind keys.ExpiryKind, at int64) {
 	c.keyBuf = keys.AppendExpiry(c.keyBuf[:0], p.Slot, at, kind, p.DB, p.Name)
-	_, closer, err := c.snap.Get(c.keyBuf)
+	_, closer, err := c.s.Snapshot.Get(c.keyBuf)
 	if err != nil {
 		c.r.problem("slot %d: a key that expires at %d is not in the expiry index: %v", p.Slot, at, err)
 		return
 	}
 	_ = closer.Close()
-	if earliest := c.s.expiries.earliest[p.Slot].Load(); earliest == 0 || earliest > at {
-		c.checkEarliest(p.Slot, at)
-	}
-}
-
-// checkEarliest reports a problem if the slot's cached earliest expiry is later than a key's. It
-// skips the check if the slot is being written, because the expirer raises that time before it
-// commits. It must not block on locks, because Close waits for Check.
-func (c *checker) checkEarliest(slot uint16, at int64) {
-	if !c.s.world.TryRLock() {
-		return
-	}
-	defer c.s.world.RUnlock()
-	if !c.s.slots[slot].mu.TryRLock() {
-		return
-	}
-	defer c.s.slots[slot].mu.RUnlock()
-	if earliest := c.s.expiries.earliest[slot].Load(); (earliest == 0 || earliest > at) && c.s.commits.Load() == c.commits {
-		c.r.problem("slot %d: the cached earliest expiry is %d, but a key expires at %d", slot, earliest, at)
+	if earliest, late := c.s.ExpiresLate(p.Slot, at); late {
+		c.r.problem("slot %d: the cached earliest expiry is %d, but a key expires at %d", p.Slot, earliest, at)
 	}
 }
 
@@ -264,8 +248,8 @@ func (c *checker) checkEarliest(slot uint16, at int64) {
 // snapshot.
 func (c *checker) checkCache(slot uint16, key, value []byte) {
 	c.arena.Reset()
-	got, ok := c.s.records.Get(&c.arena, writeset.Hash(key), key)
-	if ok && string(got) != string(value) && c.s.commits.Load() == c.commits {
+	got, ok := c.s.Records.Get(&c.arena, writeset.Hash(key), key)
+	if ok && string(got) != string(value) && c.s.Unchanged() {
 		c.r.problem("slot %d: the record cache differs from the store", slot)
 	}
 }
@@ -274,18 +258,18 @@ func (c *checker) checkCache(slot uint16, key, value []byte) {
 // unless its id is dead, because those are never read.
 func (c *checker) checkCachedSub(p keys.Parsed, key, value []byte) {
 	c.arena.Reset()
-	got, known := c.s.records.Trees().Peek(&c.arena, subtree.ValueID{Slot: p.Slot, ID: p.ID}, p.Sub)
+	got, known := c.s.Records.Trees().Peek(&c.arena, subtree.ValueID{Slot: p.Slot, ID: p.ID}, p.Sub)
 	if !known {
-		got, known = c.s.records.Get(&c.arena, writeset.Hash(key), key)
+		got, known = c.s.Records.Get(&c.arena, writeset.Hash(key), key)
 	}
-	if known && (got == nil && c.isQueried() || got != nil && !bytes.Equal(got, value)) && c.s.commits.Load() == c.commits {
+	if known && (got == nil && c.isQueried() || got != nil && !bytes.Equal(got, value)) && c.s.Unchanged() {
 		c.r.problem("slot %d: the record cache differs from the store in a sub-key", p.Slot)
 	}
 }
 
 // isQueried reports whether GetSub may be called for the sub-keys of the current value.
 func (c *checker) isQueried() bool {
-	return c.spread != nil && (c.spread.verifier != nil || c.s.o.Verify == nil)
+	return c.spread != nil && (c.spread.verifier != nil || c.s.Verify == nil)
 }
 
 // endSlots checks the counters of the current slot, and those of the empty slots up to next.
@@ -295,7 +279,7 @@ func (c *checker) endSlots(next int) {
 		c.compareCounters()
 	}
 	for slot := c.slot + 1; slot < next; slot++ {
-		if m := &c.memory[slot]; len(m.DBs) > 0 {
+		if m := &c.s.Counters[slot]; len(m.DBs) > 0 {
 			c.r.problem("slot %d: is empty, but its counters are %+v", slot, *m)
 		}
 	}
@@ -306,10 +290,10 @@ func (c *checker) compareCounters() {
 	n := 0
 	for db, got := range c.counted {
 		expires += got.Expires
-		want := Counts{}
+		want := counters.Counts{}
 		for _, d := range c.stored.DBs {
 			if d.DB == db {
-				want = Counts{Keys: int64(d.Keys), Expires: int64(d.Expires), Bytes: int64(d.Bytes)}
+				want = counters.Counts{Keys: int64(d.Keys), Expires: int64(d.Expires), Bytes: int64(d.Bytes)}
 				n++
 			}
 		}
@@ -323,7 +307,7 @@ func (c *checker) compareCounters() {
 	if uint64(expires)+c.fields != c.expires {
 		c.r.problem("slot %d: %d keys expire and %d have expiring fields, but the expiry index has %d entries", c.slot, expires, c.fields, c.expires)
 	}
-	m := &c.memory[c.slot]
+	m := &c.s.Counters[c.slot]
 	// An id that was allocated and then rolled back advances only the in-memory counter.
 	if m.NextID < c.stored.NextID || fmt.Sprint(m.DBs) != fmt.Sprint(c.stored.DBs) {
 		c.r.problem("slot %d: counters in memory are %+v, in the store %+v", c.slot, *m, c.stored)
