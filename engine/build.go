@@ -16,6 +16,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/storefs"
+	"github.com/cairndb/cairn/engine/internal/tablebuild"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
 )
@@ -145,7 +146,7 @@ func (b *Builder) ingest(dir string, tables []string, o Options) error {
 	}
 	w := b.NewTableWriter(o.FS.PathJoin(dir, "applied"))
 	defer w.Abort()
-	if err := w.set(keys.AppliedKey, binary.BigEndian.AppendUint64(nil, builtOffset)); err != nil {
+	if err := w.tables.Set(keys.AppliedKey, binary.BigEndian.AppendUint64(nil, builtOffset)); err != nil {
 		return err
 	}
 	paths, err := w.Finish()
@@ -190,3 +191,80 @@ func (b *Builder) Commit() error {
 
 // Close unlocks the directory.
 func (b *Builder) Close() error { return b.lock.Close() }
+
+// TableWriter writes slots, in ascending order, into a series of tables for Builder.Assemble.
+// Different writers can run concurrently.
+type TableWriter struct {
+	b      *Builder
+	tables *tablebuild.Writer
+}
+
+// NewTableWriter returns a writer whose tables have paths that start with prefix.
+func (b *Builder) NewTableWriter(prefix string) *TableWriter {
+	o := tablebuild.Options{FS: b.o.FS, Table: b.tableOptions, TableBytes: b.tableBytes, Now: b.o.Now}
+	return &TableWriter{b: b, tables: tablebuild.NewWriter(prefix, o)}
+}
+
+// InlineString is a string that fits into its meta record.
+type InlineString struct {
+	Name, Value []byte
+	ExpireAt    int64 // unix milliseconds, or 0
+	DB          uint8 // logical
+}
+
+// AddSlot writes a slot that consists of strs and of the keys that from has in the slot. No key may
+// be in both, and strs must be sorted by keys.Hash of the name, database and name. from may be nil;
+// otherwise its expiry must be suspended, and it must have no open transaction.
+func (w *TableWriter) AddSlot(slot uint16, strs []InlineString, from *Store) error {
+	if from != nil {
+		if err := w.b.needFormat(from.Format()); err != nil {
+			return err
+		}
+	}
+	src, err := openSlotSource(from, slot)
+	if err != nil {
+		return err
+	}
+	at := func(i int) *tablebuild.String { return (*tablebuild.String)(&strs[i]) }
+	return w.tables.AddSlot(tablebuild.Strings{Len: len(strs), At: at}, src)
+}
+
+// openSlotSource drains s, which may be nil, and returns one of its slots.
+func openSlotSource(s *Store, slot uint16) (*tablebuild.Source, error) {
+	if s == nil || s.SlotCounts(slot).Keys == 0 {
+		return tablebuild.EmptySource(slot), nil
+	}
+	if s.drainer.drained.Load() < s.log.End() {
+		if err := s.drainer.drain(); err != nil {
+			return nil, err
+		}
+	}
+	var stored keys.Counters
+	s.counters.Logged(&stored, slot)
+	return tablebuild.NewSource(s.db, slot, &stored, s.dbs.Load())
+}
+
+// AddLibraries copies the function libraries of a store. No slot may follow.
+func (w *TableWriter) AddLibraries(from *Store) error {
+	if text := from.Libraries(); text != nil {
+		return w.tables.Set(keys.LibrariesKey, *text)
+	}
+	return nil
+}
+
+// AddCatalog copies the catalog of a store. It must follow AddLibraries, and no slot may follow.
+func (w *TableWriter) AddCatalog(from *Store) error {
+	return from.Catalog(func(db uint8, name string, value []byte) error {
+		if err := w.b.needFormat(catalogFormat); err != nil {
+			return err
+		}
+		return w.tables.Set(keys.AppendCatalog(nil, db, name), value)
+	})
+}
+
+// Finish makes the tables durable and returns their paths.
+func (w *TableWriter) Finish() (paths []string, err error) { return w.tables.Finish() }
+
+// Abort releases the writer's resources, and does nothing after Finish. The caller removes the
+// files.
+func (w *TableWriter) Abort() { w.tables.Abort() }

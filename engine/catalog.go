@@ -93,13 +93,3 @@ func (t *Txn) catalogWrites() []writeset.Op {
 	}
 	return writes
 }
-
-// AddCatalog copies the catalog of a store. It must follow AddLibraries, and no slot may follow.
-func (w *TableWriter) AddCatalog(from *Store) error {
-	return from.Catalog(func(db uint8, name string, value []byte) error {
-		if err := w.b.needFormat(catalogFormat); err != nil {
-			return err
-		}
-		return w.set(keys.AppendCatalog(nil, db, name), value)
-	})
-}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"github.com/cairndb/cairn/engine/internal/btree"
+	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -38,7 +39,7 @@ func (m *memo) decode() (r *Record, err error) {
 		return nil, nil
 	}
 	if m.rec.Value, err = m.rec.Decode(m.stored); err != nil {
-		return nil, corruptRecord(binary.BigEndian.Uint16(m.key), err)
+		return nil, storeerr.CorruptRecord(binary.BigEndian.Uint16(m.key), err)
 	}
 	m.decoded = true
 	return &m.rec, nil

@@ -264,7 +264,7 @@ func (w *metaIter) record(now int64) (r Record, live bool) {
 	v, err := w.it.Value()
 	if err == nil {
 		if r.Value, err = r.Decode(v); err != nil {
-			err = corruptRecord(w.p.Slot, err)
+			err = storeerr.CorruptRecord(w.p.Slot, err)
 		}
 	}
 	if err != nil {

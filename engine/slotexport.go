@@ -177,7 +177,7 @@ func (e *exporter) entry(p keys.Parsed, key, value []byte) error {
 	if p.Kind == keys.KindMeta {
 		var h keys.Header
 		if _, err := h.Decode(value); err != nil {
-			return corruptRecord(p.Slot, err)
+			return storeerr.CorruptRecord(p.Slot, err)
 		}
 		if h.ID != 0 {
 			e.garbage = append(e.garbage, h.ID)

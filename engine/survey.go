@@ -2,6 +2,7 @@ package engine
 
 import (
 	"github.com/cairndb/cairn/engine/internal/counters"
+	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -70,7 +71,7 @@ func (w *metaIter) survey(r SurveyRange, now int64, fn func(*SurveyedKey)) (next
 				return 0, err
 			}
 			if k.Record.Value, err = k.Record.Decode(k.stored); err != nil {
-				return 0, corruptRecord(w.p.Slot, err)
+				return 0, storeerr.CorruptRecord(w.p.Slot, err)
 			}
 			k.Key = Key{Slot: w.p.Slot, DB: w.db, Name: w.p.Name}
 			k.Bytes = counters.RecordBytes(w.it.Key(), k.stored, &k.Record.Header)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -226,10 +225,6 @@ func (t *Txn) Get(k Key) (Record, bool, error) {
 func (t *Txn) Lookups() (hits, misses uint64) { return t.hits, t.misses }
 
 func expired(h *keys.Header, t *Txn) bool { return h.ExpireAt != 0 && h.ExpireAt < t.ExpiryNow() }
-
-func corruptRecord(slot uint16, err error) error {
-	return fmt.Errorf("%w: a record in slot %d: %w", ErrCorrupt, slot, err)
-}
 
 // Put writes the record of k, copying value. It sets Header.Modified and updates the counters and
 // the expiry index. If the old record had a different id, its sub-keys are scheduled for

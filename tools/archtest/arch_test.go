@@ -69,6 +69,7 @@ var ranks = map[string]int{
 	"engine/internal/diskspace":     20,
 	"engine/internal/fieldkeys":     22,
 	"engine/internal/integrity":     28,
+	"engine/internal/tablebuild":    24,
 	"server/config":                 30,
 	"server/acl":                    30,
 	"server/internal/script":        30,

@@ -70,3 +70,8 @@ func (f *Failure) Err() error {
 
 // Done returns a channel that is closed once Err returns an error.
 func (f *Failure) Done() <-chan struct{} { return f.done }
+
+// CorruptRecord returns the error for a meta record that cannot be decoded.
+func CorruptRecord(slot uint16, err error) error {
+	return fmt.Errorf("%w: a record in slot %d: %w", ErrCorrupt, slot, err)
+}
