@@ -41,7 +41,8 @@
 // values are written in parts (parts.go, bulk.go). A point read checks memory first and then the
 // disk (reads.go, fetch.go); an iteration merges both (scan.go, subiter.go). Records from another
 // node are applied by replica.go, and slots are transferred by slot*.go. format.go raises the data
-// format when a key needs it. catalog.go and indexer.go serve the search indexes.
+// format when a key needs it. metadata.go stores the function libraries and the search catalog, and
+// indexer.go serves the search indexes. offline.go and build.go work on a store that is not open.
 //
 // The background workers are:
 //
@@ -60,7 +61,12 @@
 //   - writeset holds a transaction's writes, and counters the exact counts of keys and bytes.
 //   - lsm opens and tunes Pebble, on the file system of storefs and with the scheduler of
 //     compaction. tables and diskio read Pebble's files directly.
-//   - datadir manages the layout, version and lock of the data directory.
+//   - datadir manages the layout, version and lock of the data directory, and diskspace monitors
+//     its volume.
+//   - logrecord, slotbatch and dbtable encode log records, slots in transit and the database table.
+//   - integrity checks a snapshot, offline repairs a closed store, and tablebuild writes the tables
+//     of a new one.
+//   - idle lets the workers sleep, and fieldkeys counts the keys that have expiring fields.
 package engine
 
 import (

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"math"
+	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -14,7 +16,7 @@ import (
 )
 
 // Search indexes are derived from the keys by following the log; see package search/index. This
-// file implements the store's side, except for the catalog (catalog.go) and the decoding of log
+// file implements the store's side, except for the catalog (metadata.go) and the decoding of log
 // records (package logrecord).
 
 // Indexer maintains the search indexes of a store.
@@ -84,6 +86,33 @@ func (s *Store) SearchDir() (dir string, err error) {
 		err = s.dir.InstallSearch()
 	}
 	return s.dir.Join(datadir.SearchDir), err
+}
+
+// loan is the part of the caches' memory that the search indexes have borrowed.
+type loan struct {
+	mu sync.Mutex
+	// fromIndexes is the part of Options.IndexBytes, and fromRecords that of the record cache.
+	fromIndexes atomic.Int64
+	fromRecords int64
+}
+
+// BorrowMemory sets the total amount of the caches' memory that the caller uses instead of them,
+// and returns how much of it is granted. The store first lends the part of Options.IndexBytes that
+// it does not need, and then up to Options.RecordCacheLoanBytes of the record cache. Its own needs
+// may grow, so the caller must repeat the call every few seconds.
+func (s *Store) BorrowMemory(bytes int64) (granted int64) {
+	l := &s.loan
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	indexBytes := s.limiter.indexBytes.Load()
+	fromIndexes := max(min(bytes, s.o.IndexBytes-indexBytes), 0)
+	if want := max(min(bytes-fromIndexes, s.o.RecordCacheLoanBytes), 0); want != l.fromRecords {
+		l.fromRecords = s.records.Lend(want)
+	}
+	if l.fromIndexes.Swap(fromIndexes) != fromIndexes {
+		s.limiter.reportMemory()
+	}
+	return fromIndexes + l.fromRecords
 }
 
 // DiskSpace returns the free disk space, or the maximum value if it is unknown, and the reserve
