@@ -91,10 +91,15 @@ func Start(t testing.TB, o Options) *Node {
 	return n
 }
 
-// Register kills the node when the test ends, and prints the tail of its log if the test failed.
+// Register kills the node when the test ends, and prints the tail of its log if the test failed. A
+// data race in a node that was built with the detector fails the test.
 func Register(t testing.TB, n *Node) {
 	t.Cleanup(func() {
 		n.Kill()
+		const race = "WARNING: DATA RACE"
+		if _, report, found := strings.Cut(n.Log(), race); found {
+			t.Errorf("port %d: %s%s", n.Port, race, report)
+		}
 		if t.Failed() {
 			t.Logf("log of port %d:\n%s", n.Port, n.LogTail(4000))
 		}
