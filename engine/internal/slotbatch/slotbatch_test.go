@@ -16,7 +16,7 @@ import (
 // FuzzSlotBatch checks that the decoder never panics or writes outside the slots that it returns.
 func FuzzSlotBatch(f *testing.F) {
 	slot := keys.Slot([]byte("{s}"))
-	w := NewWriter(func(b []byte) error { f.Add([]byte(b[HeaderLen:])); return nil })
+	w := NewWriter(func(b []byte) error { f.Add(b[HeaderLen:]); return nil })
 	err := errors.Join(
 		w.Add(writeset.OpSet, keys.AppendImport(nil, slot), (&keys.Counters{NextID: 5, DBs: []keys.DBCounters{{DB: 0, Keys: 1, Bytes: 20}}}).Append(nil), 0),
 		w.Add(writeset.OpSet, keys.AppendMeta(nil, slot, 0, []byte("{s}x")), (&keys.Header{Type: keys.TypeString}).Append(nil), 3),
