@@ -189,10 +189,13 @@ var fromRedis8 = []Difference{
 	},
 	{
 		Name:     "Valkey's options",
-		Cairn:    "`HSETEX … NX` or `XX`, and the other commands and options of Valkey are accepted, as is `INCREX … NX` or `XX`.",
+		Cairn:    "`HSETEX … NX` or `XX`, `HEXPIRE … XX` with `GT` or `LT`, and the other commands and options of Valkey are accepted, as is `INCREX … NX` or `XX`.",
 		Note:     "They are errors.",
 		diverges: true,
 		match: func(x Exchange) bool {
+			if x.is(fieldCommands...) && fails(x.Oracle, "Multiple condition") {
+				return Has(x.Args, "xx") && Has(x.Args, "gt", "lt")
+			}
 			return x.is("hsetex", "increx") && Has(x.Args, "nx", "xx") && fails(x.Oracle, "unknown argument", "syntax error")
 		},
 	},
@@ -333,8 +336,8 @@ var fromValkey = []Difference{
 	},
 	{
 		Name:     "field options",
-		Cairn:    "`HEXPIRE`, `HSETEX` and `HGETEX` accept options after the fields, but only one condition and one expiry. `FIELDS` is required.",
-		Note:     "Options come first, can be repeated, and `XX` combines with `GT` or `LT`.",
+		Cairn:    "`HEXPIRE`, `HSETEX` and `HGETEX` accept options after the fields, but `HSETEX` and `HGETEX` accept only one condition and one expiry. `FIELDS` is required.",
+		Note:     "Options come first, and can be repeated.",
 		diverges: true,
 		match: func(x Exchange) bool {
 			return x.is(fieldCommands...) && (fails(x.Cairn, "Only one of", "Multiple condition", "FIELDS") || fails(x.Oracle, "numfields should be"))

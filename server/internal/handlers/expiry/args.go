@@ -82,20 +82,19 @@ type Args struct {
 	Names [][]byte
 }
 
-// ParseArgs parses args[2:] as a time, an optional condition and a list, or replies with an error.
+// ParseArgs parses args[2:] as a time, optional conditions and a list, or replies with an error.
 func ParseArgs(c *command.Ctx, unit Unit, list *ElementList) (o Args, ok bool) {
 	if o.At, ok = fieldDeadline(c, 2, unit); !ok {
 		return o, false
 	}
 	o.Cond = types.Always
-	conflict := false
 	o.Names, ok = list.Parse(c, 3, func(i int) (next int, known bool) {
 		cond, known := parseCondition(c, i)
-		conflict = conflict || o.Cond != types.Always && o.Cond != cond
-		o.Cond = cond
+		o.Cond |= cond
 		return i + 1, known
 	})
-	if ok && conflict {
+	// As in EXPIRE and in Valkey, XX combines with GT or LT. Redis accepts only one condition.
+	if ok && o.Cond != types.IfNone && (o.Cond&types.IfNone != 0 || o.Cond&^types.IfSome == types.IfLater|types.IfSooner) {
 		c.Out.Error("ERR Multiple condition flags specified")
 		return o, false
 	}
