@@ -3,6 +3,7 @@ package json
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"hash/maphash"
 	"slices"
 )
@@ -16,21 +17,24 @@ var nameSeed = maphash.MakeSeed()
 type nameFilter struct {
 	hashes  [fewMembers]uint32
 	seen    uint64 // one bit for each hash, which saves most searches
-	n       int
+	n       uint
 	suspect bool // the object may have duplicates
 }
 
-func (f *nameFilter) add(name []byte) {
-	if f.suspect = f.suspect || f.n == fewMembers; f.suspect {
+// nameHash hashes the length and the last eight bytes of the encoded name that occupies the last n
+// bytes of out. out must have at least eight bytes. A collision only costs an exact check.
+func nameHash(out []byte, n int) uint32 {
+	last := binary.LittleEndian.Uint64(out[len(out)-8:]) >> (8 * uint(max(8-n, 0)) % 64)
+	return uint32(((last ^ last>>32) + uint64(n)) * 0x9e3779b97f4a7c15 >> 32)
+}
+
+func (f *nameFilter) add(hash uint32) {
+	bit := uint64(1) << (hash >> 26)
+	if f.n >= fewMembers || f.seen&bit != 0 && slices.Contains(f.hashes[:f.n], hash) {
+		f.suspect = true
 		return
 	}
-	h := uint32(len(name)) // FNV-1a of the last bytes; a collision only costs an exact check
-	for _, c := range name[max(len(name)-8, 0):] {
-		h = (h ^ uint32(c)) * 16777619
-	}
-	bit := uint64(1) << (h % 64)
-	f.suspect = f.seen&bit != 0 && slices.Contains(f.hashes[:f.n], h)
-	f.hashes[f.n] = h
+	f.hashes[f.n] = hash
 	f.seen |= bit
 	f.n++
 }

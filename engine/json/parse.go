@@ -39,7 +39,7 @@ func ParseInto(buf, text []byte, precision Precision) (Value, []byte, error) {
 	p := parser{text: text, out: slices.Grow(buf, len(text)+len(text)/16+2*longHeader), precision: precision}
 	i := p.value(0, 0)
 	if i >= 0 {
-		if i = p.skipSpace(i); i < len(text) {
+		if i, _ = p.next(i); i < len(text) {
 			p.fail(i, "trailing characters")
 		}
 	}
@@ -85,20 +85,24 @@ func (p *parser) at(i int) byte {
 	return 0
 }
 
-func (p *parser) skipSpace(i int) int {
+// next skips white space, and returns the position and value of the following byte. The value is 0
+// at the end of the text.
+func (p *parser) next(i int) (int, byte) {
 	const spaces = 1<<' ' | 1<<'\n' | 1<<'\t' | 1<<'\r'
-	for i < len(p.text) && uint64(spaces)>>p.text[i]&1 != 0 {
-		i++
+	for ; uint(i) < uint(len(p.text)); i++ {
+		if c := p.text[i]; c > ' ' || uint64(spaces)>>c&1 == 0 {
+			return i, c
+		}
 	}
-	return i
+	return i, 0
 }
 
 // value parses a value inside depth containers.
 func (p *parser) value(i, depth int) int {
-	i = p.skipSpace(i)
-	switch c := p.at(i); c {
+	i, c := p.next(i)
+	switch c {
 	case '"':
-		return p.string(i+1, true)
+		return p.string(i+1, tagShortString)
 	case '{', '[':
 		if depth == MaxDepth {
 			return p.fail(i, "recursion limit exceeded")
@@ -150,10 +154,11 @@ func (p *parser) finish(i, start int, tag byte, count int) int {
 
 func (p *parser) array(i, depth int) int {
 	start, count, floats, numbers := p.open(), 0, 0, 0
-	if i = p.skipSpace(i); i == len(p.text) {
+	i, c := p.next(i)
+	if i == len(p.text) {
 		return p.fail(i, eofInArray)
 	}
-	for more := p.at(i) != ']'; more; count++ {
+	for ; c != ']'; count++ {
 		element := len(p.out)
 		if i = p.value(i, depth); i < 0 {
 			return i
@@ -164,14 +169,13 @@ func (p *parser) array(i, depth int) int {
 		case tagInt, tagUint:
 			numbers++
 		}
-		i = p.skipSpace(i)
-		if more = p.at(i) != ']'; !more {
+		if i, c = p.next(i); c == ']' {
 			continue
 		}
-		if p.at(i) != ',' {
+		if c != ',' {
 			return p.unexpected(i, "expected `,` or `]`", eofInArray)
 		}
-		if i = p.skipSpace(i + 1); p.at(i) == ']' {
+		if i, c = p.next(i + 1); c == ']' {
 			return p.fail(i, "trailing comma")
 		}
 	}
@@ -189,32 +193,32 @@ func (p *parser) array(i, depth int) int {
 func (p *parser) object(i, depth int) int {
 	start, count := p.open(), 0
 	var names nameFilter
-	if i = p.skipSpace(i); i == len(p.text) {
+	i, c := p.next(i)
+	if i == len(p.text) {
 		return p.fail(i, eofInObject)
 	}
-	for more := p.at(i) != '}'; more; count++ {
-		if p.at(i) != '"' {
+	for ; c != '}'; count++ {
+		if c != '"' {
 			return p.unexpected(i, "key must be a string", eofInValue)
 		}
 		member := len(p.out)
-		if i = p.string(i+1, false); i < 0 {
+		if i = p.string(i+1, 0); i < 0 {
 			return i
 		}
-		names.add(p.out[member:])
-		if i = p.skipSpace(i); p.at(i) != ':' {
+		names.add(nameHash(p.out, len(p.out)-member))
+		if i, c = p.next(i); c != ':' {
 			return p.unexpected(i, "expected `:`", eofInObject)
 		}
 		if i = p.value(i+1, depth); i < 0 {
 			return i
 		}
-		i = p.skipSpace(i)
-		if more = p.at(i) != '}'; !more {
+		if i, c = p.next(i); c == '}' {
 			continue
 		}
-		if p.at(i) != ',' {
+		if c != ',' {
 			return p.unexpected(i, "expected `,` or `}`", eofInObject)
 		}
-		if i = p.skipSpace(i + 1); p.at(i) == '}' {
+		if i, c = p.next(i + 1); c == '}' {
 			return p.fail(i, "trailing comma")
 		}
 	}

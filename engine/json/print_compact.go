@@ -3,7 +3,6 @@ package json
 import (
 	"encoding/binary"
 	"math"
-	"slices"
 	"strconv"
 )
 
@@ -70,16 +69,15 @@ func appendInt(dst []byte, n int64) []byte {
 // appendQuotedPrefix appends s[:n] as a JSON string. It copies and checks entire words, which is
 // faster for short strings than handling their last bytes separately.
 func appendQuotedPrefix(dst, s []byte, n int) []byte {
-	if len(s) < n+8 {
+	start := len(dst)
+	if n > shortWidth || len(s) < shortWidth || cap(dst)-start < shortWidth+2 {
 		return AppendQuoted(dst, s[:n])
 	}
-	start := len(dst)
-	dst = slices.Grow(dst, n+9)
-	out := dst[start : start+n+9]
+	text, out := (*[shortWidth]byte)(s), (*[shortWidth + 2]byte)(dst[start:start+shortWidth+2])
 	out[0] = '"'
-	for i := 0; i < n; i += 8 {
-		w := binary.LittleEndian.Uint64(s[i : i+8])
-		binary.LittleEndian.PutUint64(out[i+1:i+9], w)
+	for i := 0; i <= shortWidth-8 && i < n; i += 8 {
+		w := binary.LittleEndian.Uint64(text[i:])
+		binary.LittleEndian.PutUint64(out[1+i:], w)
 		if marks := escapeMarks(w); marks != 0 && i+firstMark(marks) < n {
 			return AppendQuoted(dst, s[:n])
 		}

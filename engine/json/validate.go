@@ -2,6 +2,7 @@ package json
 
 import (
 	"errors"
+	"hash/maphash"
 	"math"
 	"unicode/utf8"
 )
@@ -62,7 +63,7 @@ func validateChildren(v Value, depth int, paged func(Value, int) error) error {
 			return err
 		}
 		if v.kind == Object {
-			names.add(c.Name)
+			names.add(uint32(maphash.Bytes(nameSeed, c.Name)))
 		}
 	}
 	if len(c.rest) > 0 {

@@ -2,7 +2,6 @@ package json
 
 import (
 	"encoding/binary"
-	"math"
 	"math/bits"
 	"slices"
 	"strconv"
@@ -11,6 +10,10 @@ import (
 )
 
 const ones, highs = 0x0101010101010101, 0x8080808080808080
+
+// shortWidth is the number of bytes that the fast paths for short strings may read and write. A
+// constant lets the compiler drop the bounds checks.
+const shortWidth = 32
 
 // escapeMarks sets the high bit of each byte of w that needs an escape in a string. A borrow can
 // mark a plain byte, but only above one that is marked correctly.
@@ -38,37 +41,32 @@ func plainPrefix(s []byte) (n int, ascii bool) {
 	return n, all&highs == 0
 }
 
-// shortString is the fast path of string, for fewer than 16 ASCII bytes without escapes. It copies
-// them as two words. It returns 0 and writes nothing for any other string.
-func (p *parser) shortString(i int, isValue bool) int {
-	const width = 16
+// string parses a string value or a member's name, starting after the opening quote. tag is
+// tagShortString for a value, and 0 for a name. Short ASCII strings without escapes are copied a
+// word at a time.
+func (p *parser) string(i int, tag byte) int {
 	start := len(p.out)
-	if len(p.text)-i < width || cap(p.out)-start <= width {
-		return 0
+	if len(p.text)-i < shortWidth || cap(p.out)-start <= shortWidth {
+		return p.anyString(i, tag)
 	}
-	text := (*[width]byte)(p.text[i:])
-	low, high := binary.LittleEndian.Uint64(text[:8]), binary.LittleEndian.Uint64(text[8:])
-	n := firstMark(escapeMarks(low) | low&highs)
-	if n == 8 {
-		n += firstMark(escapeMarks(high) | high&highs)
+	text, out := (*[shortWidth]byte)(p.text[i:]), (*[1 + shortWidth]byte)(p.out[start:start+1+shortWidth])
+	for n := 0; n <= shortWidth-8; n += 8 {
+		w := binary.LittleEndian.Uint64(text[n:])
+		binary.LittleEndian.PutUint64(out[1+n:], w)
+		if marks := escapeMarks(w) | w&highs; marks != 0 {
+			if n += firstMark(marks); text[n%shortWidth] != '"' {
+				break
+			}
+			out[0] = tag + byte(n)
+			p.out = p.out[:start+1+n]
+			return i + n + 1
+		}
 	}
-	if n == width || text[n] != '"' {
-		return 0
-	}
-	out := p.out[start : start+1+width]
-	if out[0] = byte(n); isValue {
-		out[0] += tagShortString
-	}
-	*(*[width]byte)(out[1:]) = *text
-	p.out = p.out[:start+1+n]
-	return i + n + 1
+	return p.anyString(i, tag)
 }
 
-// string parses a string value or a member's name, starting after the opening quote.
-func (p *parser) string(i int, isValue bool) int {
-	if next := p.shortString(i, isValue); next > 0 {
-		return next
-	}
+// anyString is the general case of string.
+func (p *parser) anyString(i int, tag byte) int {
 	start, valid := len(p.out), true
 	p.out = append(p.out, 0)
 	for {
@@ -92,14 +90,12 @@ func (p *parser) string(i int, isValue bool) int {
 	case n >= int(tagShortString):
 		var buf [1 + binary.MaxVarintLen64]byte
 		header := binary.AppendUvarint(append(buf[:0], tagString), uint64(n))
-		if !isValue {
+		if tag == 0 {
 			header = header[1:]
 		}
 		p.out = slices.Replace(p.out, start, start+1, header...)
-	case isValue:
-		p.out[start] = tagShortString + byte(n)
 	default:
-		p.out[start] = byte(n)
+		p.out[start] = tag + byte(n)
 	}
 	return i + 1
 }
@@ -152,83 +148,4 @@ func (p *parser) hex(i int) (r rune, next int) {
 		return 0, p.fail(i+3, "invalid escape")
 	}
 	return rune(n), i + 4
-}
-
-// digits parses one or more digits and appends them to n, which may overflow.
-func (p *parser) digits(i int, n uint64) (_ uint64, next int) {
-	for next = i; p.at(next)-'0' <= 9; next++ {
-		n = n*10 + uint64(p.text[next]-'0')
-	}
-	if next == i {
-		return 0, p.unexpected(i, "invalid number", eofInValue)
-	}
-	return n, next
-}
-
-// exactDigits is the number of decimal digits that a float64 always represents exactly.
-const exactDigits = 15
-
-// number parses a number. As in Redis, -0 and integers that exceed 64 bits become floats.
-func (p *parser) number(start int) int {
-	first, negative := start, p.text[start] == '-'
-	if negative {
-		first++
-	}
-	n, i := p.digits(first, 0)
-	if i < 0 {
-		return i
-	}
-	if p.text[first] == '0' && i > first+1 {
-		return p.fail(first+1, "invalid number")
-	}
-	count, decimals := i-first, 0
-	if p.at(i) == '.' {
-		point := i
-		if n, i = p.digits(i+1, n); i < 0 {
-			return i
-		}
-		decimals = i - point - 1
-	}
-	var v Value
-	switch {
-	case p.at(i)|0x20 == 'e':
-		if i++; p.at(i) == '+' || p.at(i) == '-' {
-			i++
-		}
-		if _, i = p.digits(i, 0); i < 0 {
-			return i
-		}
-	case decimals == 0 && (n != 0 || !negative || count > 1):
-		v = integer(p.text[first:i], n, negative)
-	case count+decimals <= exactDigits: // both operands are exact, so the quotient is rounded once
-		f := float64(n) / math.Pow10(decimals)
-		if negative {
-			f = -f
-		}
-		v = FloatValue(f)
-	}
-	if v.kind == Invalid {
-		f, err := strconv.ParseFloat(string(p.text[start:i]), 64)
-		if err != nil {
-			return p.fail(i-1, "number out of range")
-		}
-		v = FloatValue(f)
-	}
-	p.out = v.appendHeader(p.out)
-	return i
-}
-
-// integer returns the integer with the digits, whose value modulo 2^64 is n. It is Invalid if it
-// fits neither an int64 nor a uint64.
-func integer(digits []byte, n uint64, negative bool) Value {
-	const largest = "18446744073709551615"
-	switch {
-	case len(digits) > len(largest), len(digits) == len(largest) && string(digits) > largest:
-		return Value{}
-	case !negative:
-		return UintValue(n)
-	case n > -math.MinInt64:
-		return Value{}
-	}
-	return IntValue(int64(-n))
 }
