@@ -194,7 +194,7 @@ func run(ctx context.Context, mode string, o harness.Options) error {
 	case "snapshots":
 		return transfer.Snapshots(ctx, o, binary)
 	case "profile":
-		return inmemory.Profile(ctx, o, binary)
+		return inmemory.Profile(ctx, o, binary, documents.ProfileCommands())
 	}
 	return errors.New("unknown mode " + mode)
 }

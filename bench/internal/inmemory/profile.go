@@ -23,8 +23,9 @@ import (
 const profileSeconds = 4
 
 // Profile writes cmd/cairn/default.pgo, which go build uses to lay out and inline hot code. It
-// is a CPU profile of a node that serves pipelined commands, all weighted equally.
-func Profile(ctx context.Context, o harness.Options, binary string) error {
+// is a CPU profile of a node that serves pipelined commands, all weighted equally: those of
+// this package, followed by extra.
+func Profile(ctx context.Context, o harness.Options, binary string, extra [][]string) error {
 	port, err := testnode.FreePort()
 	if err != nil {
 		return err
@@ -50,9 +51,16 @@ func Profile(ctx context.Context, o harness.Options, binary string) error {
 			tests = append(tests, t.name)
 		}
 	}
-	var all []*profile.Profile
+	var commands [][]string
 	for _, test := range tests {
-		p, err := profileTest(ctx, o, n, address, test)
+		commands = append(commands, testArguments(harness.Workload{Test: test, Pipeline: 16}, o.ValueSize))
+	}
+	for _, args := range extra {
+		tests, commands = append(tests, args[0]), append(commands, args)
+	}
+	var all []*profile.Profile
+	for i, test := range tests {
+		p, err := profileTest(ctx, o, n, address, test, commands[i])
 		if err != nil {
 			return fmt.Errorf("%s: %w", test, err)
 		}
@@ -67,12 +75,11 @@ func Profile(ctx context.Context, o harness.Options, binary string) error {
 }
 
 // profileTest profiles the node while redis-benchmark runs a test that outlasts the profile.
-func profileTest(ctx context.Context, o harness.Options, n *testnode.Node, address, test string) (*profile.Profile, error) {
+func profileTest(ctx context.Context, o harness.Options, n *testnode.Node, address, test string, args []string) (*profile.Profile, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan error, 1)
 	go func() {
-		w := harness.Workload{Test: test, Pipeline: 16}
-		_, err := harness.RedisBenchmark(ctx, o, n, w, 1e9, testArguments(w, o.ValueSize)...)
+		_, err := harness.RedisBenchmark(ctx, o, n, harness.Workload{Test: test, Pipeline: 16}, 1e9, args...)
 		ended <- err
 	}()
 	time.Sleep(time.Second / 2) // let the clients connect
