@@ -234,8 +234,8 @@ func (s *Series) saveLinks(l Links) error {
 
 func appendLinks(names [][]byte, rec engine.Record) [][]byte {
 	var s state
-	if s.decode(rec.Value) != nil {
-		return names // the command reports the error
+	if !s.decodeHead(&chunk.Fields{Rest: rec.Value}) || len(s.links) == 0 {
+		return names // if the record is corrupt, the command reports the error
 	}
 	l := s.decodedLinks()
 	if l.Source != nil {

@@ -137,6 +137,14 @@ type state struct {
 // decode decodes a meta record. s.links and s.tail alias value.
 func (s *state) decode(value []byte) error {
 	f := chunk.Fields{Rest: value}
+	if !s.decodeHead(&f) || s.tail.Decode(&f) != nil || s.chunks > 0 && s.tail.Count == 0 {
+		return errCorrupt
+	}
+	return nil
+}
+
+// decodeHead decodes the fields that precede the tail, and reports whether they are valid.
+func (s *state) decodeHead(f *chunk.Fields) bool {
 	flags := f.Int()
 	s.options = Options{Retention: f.Int(), ChunkSize: f.Int(), Uncompressed: flags&flagUncompressed != 0, Policy: Policy(flags & policyMask)}
 	if flags&flagIgnores != 0 {
@@ -146,10 +154,7 @@ func (s *state) decode(value []byte) error {
 		s.fingerprint = f.Fixed()
 	}
 	s.chunks, s.links = f.Int(), f.Bytes()
-	if s.tail.Decode(&f) != nil || flags >= 2*flagLabels || !s.options.valid() || s.chunks > 0 && s.tail.Count == 0 {
-		return errCorrupt
-	}
-	return nil
+	return f.Err == nil && flags < 2*flagLabels && s.options.valid()
 }
 
 func (s *state) encode(dst []byte) []byte {

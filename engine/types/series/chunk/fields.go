@@ -13,6 +13,11 @@ type Fields struct {
 
 // Int reads a uvarint that fits in an int64.
 func (f *Fields) Int() int64 {
+	if len(f.Rest) > 0 && f.Rest[0] < 0x80 {
+		n := f.Rest[0]
+		f.Rest = f.Rest[1:]
+		return int64(n)
+	}
 	n, size := binary.Uvarint(f.Rest)
 	if size <= 0 || n > math.MaxInt64 {
 		f.Rest, f.Err = nil, ErrMalformed
