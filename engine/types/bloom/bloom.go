@@ -231,6 +231,9 @@ func (f *Filter) preloadAdds(items [][]byte) {
 // Add adds items in order, and calls reply for each with whether it is new. It stops with ErrFull
 // or ErrTooLarge at the first item for which there is no space; earlier items can still be saved.
 func (f *Filter) Add(items [][]byte, reply func(added bool)) error {
+	if f.items() == 0 {
+		f.array.Renew()
+	}
 	for batch := range slices.Chunk(items, batchItems) {
 		f.preloadAdds(batch)
 		for _, item := range batch {

@@ -180,3 +180,9 @@ func FuzzLoadChunk(f *testing.F) {
 		}
 	})
 }
+
+func TestReservedFilterStaysCached(t *testing.T) {
+	t.Parallel()
+	p := Params{ErrorRate: 0.01, Capacity: 100_000}
+	typetest.StaysCached(t, add(p, 0), add(p, 20))
+}

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
@@ -116,6 +117,9 @@ func (s *Sketch) Work(items [][]byte) uint64 { return s.grid.Work(items) }
 // Add increases the count of each item by its increment, which must not be negative, and passes
 // each new estimate to fn. Counters and the total saturate instead of overflowing.
 func (s *Sketch) Add(items [][]byte, increments []int64, fn func(count uint32)) error {
+	if slices.ContainsFunc(increments, func(n int64) bool { return n > 0 }) {
+		s.array.Renew()
+	}
 	err := s.grid.Visit(&s.array, items, func(i int, cells []uint64) error {
 		estimate := uint32(MaxCount)
 		for _, cell := range cells {

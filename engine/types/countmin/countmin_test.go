@@ -163,3 +163,8 @@ func TestAddProductDetectsOverflow(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptySketchStaysCached(t *testing.T) {
+	t.Parallel()
+	typetest.StaysCached(t, add(5000, 2, 0), add(5000, 2, 20))
+}

@@ -251,6 +251,9 @@ func (f *Filter) Add(items [][]byte, unique bool, layerLimit int, reply func(Out
 	if unique {
 		first = 0
 	}
+	if f.items == 0 && f.deletions == 0 {
+		f.array.Renew()
+	}
 	return f.each(items, first, func(e entry) error {
 		allowance += evictionsPerItem
 		if unique && f.contains(e) {

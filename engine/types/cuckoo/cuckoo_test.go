@@ -247,3 +247,9 @@ func FuzzLoadChunk(f *testing.F) {
 		}
 	})
 }
+
+func TestReservedFilterStaysCached(t *testing.T) {
+	t.Parallel()
+	p := Params{Capacity: 100_000, BucketSize: 2, MaxIterations: 20, Expansion: 1}
+	typetest.StaysCached(t, add(p, 0), add(p, 20))
+}

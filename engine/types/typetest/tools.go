@@ -96,3 +96,21 @@ func ColdReads(t testing.TB, write Write, probe func(*engine.Txn, engine.Key, *e
 	}, k))
 	return n, ok
 }
+
+// StaysCached creates a value in one transaction and fills it in another. It then checks that a
+// third transaction, which runs fill again after a flush, finds every sub-key in memory.
+func StaysCached(t testing.TB, create, fill Write) {
+	s := openStore(t, 0)
+	k := s.Key("key")
+	run := func(write Write) { s.update(func(t *engine.Txn) error { return write(t, k) }, k) }
+	run(create)
+	run(fill)
+	s.must(s.Flush(t.Context()))
+	before := s.Stats().RecordCacheMisses
+	run(fill)
+	if misses := s.Stats().RecordCacheMisses - before; misses > 0 {
+		t.Errorf("got %d cache misses, want none", misses)
+	}
+	s.reopen()
+	s.verify(k)
+}

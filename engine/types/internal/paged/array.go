@@ -199,6 +199,20 @@ func (a *Array) ID() (uint64, error) {
 	return a.header.ID, a.err
 }
 
+// Renew gives a stored array that has no sub-keys a new id. The engine caches all sub-keys of an id
+// only if the transaction that allocates the id also writes to it. Without Renew, the pages of an
+// array that was created empty would be read back from Pebble after every drain.
+//
+// Reclaiming the old id may take a range deletion, so call Renew only before the first change in
+// the array's life.
+func (a *Array) Renew() {
+	// Count is 0 until the first Save under an id, so an id is never replaced while it is new.
+	if h := &a.header; h.ID != 0 && h.Count > 0 && h.Bytes == 0 && a.err == nil {
+		h.Count = 0
+		h.ID, a.err = a.txn.NewID(a.key.Slot)
+	}
+}
+
 // AddBytes adds the change in keys.SubBytes of the owner's sub-keys to the header.
 func (a *Array) AddBytes(delta int64) { a.header.Bytes += uint64(delta) }
 
