@@ -45,9 +45,9 @@ func (c *Cluster) BackupRole() backup.Role {
 	return p
 }
 
-// soleOwnerRole returns the backup role of a node that owns all slots. Its line stays the same when
-// other nodes join and a Raft group is formed. Until then the cluster has no ID, so the line's ID
-// is used.
+// soleOwnerRole returns the backup role of a node that owns all slots. The node's line stays the
+// same when other nodes join and a Raft group is formed. Until then the cluster has no ID, so the
+// line's ID serves as the cluster's.
 func soleOwnerRole(t *topology.Table, serving bool) backup.Role {
 	line := string(t.Own().Shard)
 	all := repo.FormatSlots(slotmap.SetOf([]slotmap.Range{{Last: slotmap.Slots - 1}}))
@@ -58,8 +58,8 @@ func soleOwnerRole(t *topology.Table, serving bool) backup.Role {
 	}
 }
 
-// PrimaryTerm identifies the grant under which a node is primary. If it is the same at two points
-// in time, both under a valid lease, no other node was primary in between.
+// PrimaryTerm identifies the grant under which a node is primary. If a node has the same
+// PrimaryTerm and a valid lease at two points in time, no other node was primary in between.
 type PrimaryTerm struct {
 	Cluster           slotmap.NodeID
 	Generation, Epoch uint64

@@ -48,7 +48,8 @@ func TestChannel(t *testing.T) {
 	}
 }
 
-// channels opens streams from one member to another, before and after the latter moves and dies.
+// channels opens streams from one member to another, before and after the second member changes its
+// address and stops.
 func channels(t *testing.T, members []*member) {
 	t.Helper()
 	a, b := members[0], members[1]
@@ -109,7 +110,7 @@ func channels(t *testing.T, members []*member) {
 	}
 }
 
-// A stream is neither served to an unknown node nor by the wrong node.
+// A node rejects streams from unknown nodes, and streams that are meant for another node.
 func TestChannelRejectsUnknownNodes(t *testing.T) {
 	t.Parallel()
 	bed := newTestbed(t)
@@ -117,7 +118,7 @@ func TestChannelRejectsUnknownNodes(t *testing.T) {
 	outsider := start(t, bed.options(short))
 	const kind = gossip.FirstKind
 	for _, m := range members {
-		m.peers.Channel(kind).Handle(func(_ slotmap.NodeID, conn net.Conn) { t.Error("served"); _ = conn.Close() })
+		m.peers.Channel(kind).Handle(func(_ slotmap.NodeID, conn net.Conn) { t.Error("a rejected stream was served"); _ = conn.Close() })
 	}
 	dial := func(from *member, expected slotmap.NodeID) error {
 		conn, err := outsider.bus.Dial(t.Context(), members[0].View().Self().BusAddr(), kind)

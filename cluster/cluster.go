@@ -53,7 +53,7 @@ func Start(o Options) (*Cluster, error) {
 	formerAddr := c.restore(store, was)
 	c.assemble(formerAddr)
 	if err := c.start(was == nil || !was.Replica()); err != nil {
-		_ = c.Close() // err is the cause
+		_ = c.Close() // report err, not the error from Close
 		return nil, err
 	}
 	return c, nil
@@ -94,7 +94,8 @@ func (c *Cluster) listeners() topology.Listeners {
 // assemble creates the components.
 func (c *Cluster) assemble(formerAddr string) {
 	o := &c.o
-	// All nodes must agree on the lease duration, so it does not follow the settings.
+	// All nodes must agree on the lease duration, so it does not change when the settings change at
+	// runtime.
 	leaseDuration := o.Settings.NodeTimeout
 	c.lease = role.NewLease(o.Clock)
 	c.peers = peers.New(peers.Options{
@@ -155,7 +156,7 @@ func (c *Cluster) withdraw() {
 	}
 }
 
-// env holds the dependencies that all components of this package have.
+// env holds the dependencies that all components of this package share.
 type env struct {
 	table *shared.Table
 	tasks *shared.Tasks

@@ -19,7 +19,8 @@ type member struct {
 	o Options
 }
 
-// freePort returns a port that no outgoing connection can take while its node is stopped.
+// freePort returns a port that outgoing connections cannot take, so it stays free while its node is
+// stopped.
 func freePort(t *testing.T) int {
 	t.Helper()
 	port, err := testnode.FreePort()

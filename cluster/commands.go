@@ -42,7 +42,7 @@ func (c *Cluster) Replicate(node string) error {
 		return err
 	}
 	// A new node may have just requested its own shard. If the Raft group applies that request
-	// last, membership repeats the request to replicate.
+	// last, the node ends up in the wrong shard, and membership has to repeat this request.
 	t = c.table.Lock()
 	t.DesirePrimary(id)
 	c.table.Unlock()
@@ -50,7 +50,8 @@ func (c *Cluster) Replicate(node string) error {
 	return nil
 }
 
-// Bump gives this node the greatest config epoch. changed is false if it already has it.
+// Bump gives this node the greatest config epoch. changed is false if the node's epoch was already
+// the greatest.
 func (c *Cluster) Bump() (epoch uint64, changed bool, err error) {
 	if c.Formed() { // only the Raft group mints epochs
 		return c.View().Self().Epoch, false, nil

@@ -80,7 +80,7 @@ func (c *groupClient) resolveMigrating() {
 }
 
 // resolveOwnership grants the slots to their current owners again, which invalidates all earlier
-// requests for them. It returns those that belong to this node's shard.
+// requests for them. It returns the slots that belong to this node's shard.
 func (c *groupClient) resolveOwnership(ctx context.Context, set *slotmap.Set) (*slotmap.Set, error) {
 	for {
 		t := c.table.Grants()

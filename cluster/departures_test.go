@@ -26,8 +26,9 @@ func TestMayBeGranted(t *testing.T) {
 	}
 }
 
-// A grant with an unknown outcome is committed later. Until that is known, the old owner runs no
-// command for the slot, because its writes would be lost. The same holds after it restarts.
+// A grant whose outcome is unknown may be committed later. Until the old owner learns the outcome,
+// it runs no command for the slot, because its writes would be lost. The same holds after it
+// restarts.
 func TestLateGrant(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, bed *testbed) {
@@ -50,8 +51,8 @@ func TestLateGrant(t *testing.T) {
 			}
 		}
 		target, slot := others[0].id(), source.View().Self().Slots[0].First
-		// The slot is marked for a different node than it is assigned to, so the reply waits for
-		// the Raft group.
+		// The slot is marked as migrating to one node but assigned to another, so Assign has to
+		// wait for the Raft group.
 		if err := source.Migrate(slot, string(others[1].id())); err != nil {
 			t.Fatal(err)
 		}

@@ -62,8 +62,9 @@ func copyOf(t *testing.T, bed *testbed, m *member, change func(text string, self
 	return o, log
 }
 
-// The original is found through its address in the copied nodes.conf or, failing that, through the
-// other nodes. The copy waits only briefly for the outcome, so the test needs virtual time.
+// A node that starts from a copied data directory finds the original through the address in the
+// copied nodes.conf or, failing that, through the other nodes. The copy waits only briefly for the
+// outcome, so the test needs virtual time.
 func TestCopiedDataDir(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(text string, self *Node) string{
@@ -106,7 +107,7 @@ func TestCopiedDataDir(t *testing.T) {
 						t.Errorf("the original is known at the wrong port %d", n.BusPort)
 					}
 				}
-				// A new ID turns it into a separate node.
+				// A hard reset gives the copy a new ID, which makes it a separate node.
 				if err := duplicate.Reset(true); err != nil {
 					t.Fatal(err)
 				}

@@ -10,8 +10,8 @@ import (
 	"github.com/cairndb/cairn/tools/poll"
 )
 
-// A slot that is migrated after full coverage but before the Raft group forms stays with its new
-// owner.
+// If a slot is migrated after all slots are assigned but before the Raft group forms, it stays with
+// its new owner.
 func TestMoveBeforeGroup(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, bed *testbed) {
@@ -42,7 +42,7 @@ func TestMoveBeforeGroup(t *testing.T) {
 }
 
 // A node that is waiting for the Raft group's first table must not reject a command based on its
-// old state. Another node may already have that table and have given up the slot under it.
+// old state. Another node may already have that table and have used it to give up the slot.
 func TestNoRejectionWhileGroupForms(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, bed *testbed) {

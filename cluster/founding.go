@@ -15,8 +15,9 @@ import (
 const (
 	// formAfter is how long all slots must be assigned before the first candidate forms the group.
 	formAfter = 500 * time.Millisecond
-	// foundTimeout bounds one attempt to form the group, which starts over and syncs many files.
-	// Each candidate waits this much longer than the previous one, so that attempts rarely compete.
+	// foundTimeout limits one attempt to form the Raft group. Each attempt starts from the
+	// beginning and syncs many files. Each candidate waits this much longer than the previous one,
+	// so that attempts rarely compete.
 	foundTimeout = 30 * time.Second
 	// maxFoundBackoff bounds the pause after a failed attempt.
 	maxFoundBackoff = 5 * time.Second
@@ -56,8 +57,8 @@ func (f *founder) maybeForm(t *topology.Table, g *epoch.Group, now int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	rank, ok := t.FounderRank(now)
-	// A single node needs no Raft group, unless it became a voter before the others were forgotten.
-	// It would then wait indefinitely for a lease after a restart.
+	// A single node needs no Raft group, unless it became a voter before the other nodes were
+	// forgotten. Without a group, such a node would wait indefinitely for a lease after a restart.
 	alone := t.Len() == 1 && g.Unfinished()
 	if !ok && !alone || f.group.busy() {
 		f.readySince = 0

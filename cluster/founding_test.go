@@ -10,9 +10,9 @@ import (
 	"github.com/cairndb/cairn/tools/poll"
 )
 
-// TestFounderIsLost permanently loses the founder after it was elected but before it adopted the
-// claims. The others forget it, and a non-voter gets slot 0. They then form another Raft group in
-// which all are voters.
+// TestFounderIsLost permanently loses the founder after it was elected but before its group adopted
+// the claims. The others forget it, and a non-voter gets slot 0. They then form another Raft group
+// in which all are voters.
 func TestFounderIsLost(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, bed *testbed) {
@@ -143,8 +143,8 @@ func TestTakeoverFormsTheGroup(t *testing.T) {
 	})
 }
 
-// interruptedPair returns a primary that restarted as the voter of a Raft group without a table,
-// and its replica, which is down.
+// interruptedPair returns a primary and its replica. The primary has restarted as a voter of a Raft
+// group that has no table, and the replica is down.
 func interruptedPair(t *testing.T, bed *testbed) (primary, replica *member) {
 	t.Helper()
 	primary, replicas := unformedShard(t, bed, 2)
@@ -177,8 +177,8 @@ func TestRecoverFormsTheGroup(t *testing.T) {
 	})
 }
 
-// A voter serves only with a lease from its Raft group, so it must get one even if no other node is
-// left.
+// A voter serves only with a lease from its Raft group, so it must get a lease even if no other
+// node is left.
 func TestLastNodeCompletesFormation(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, bed *testbed) {
@@ -190,8 +190,8 @@ func TestLastNodeCompletesFormation(t *testing.T) {
 	})
 }
 
-// A node that replaces a dead one abstains, because it never reached that one. The dead node is not
-// a quorum by itself, so the primary must continue to serve.
+// A node that replaces a dead node abstains, because it has never reached the dead node. The dead
+// node alone is not a quorum, so the primary must continue to serve.
 func TestReplacementKeepsFoundingLease(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, bed *testbed) {

@@ -120,7 +120,8 @@ func (c *groupClient) learn(grants *epoch.Table) {
 		c.lease.StartGrace()
 	}
 	if unmarked := c.table.Learn(grants); unmarked {
-		c.tasks.Go(func() { _ = c.table.SaveMarks() }) // on failure, the next nodes.conf includes them
+		// If this fails, the next nodes.conf includes the marks.
+		c.tasks.Go(func() { _ = c.table.SaveMarks() })
 	}
 	c.openFormationGate(t)
 	c.learned(t)

@@ -102,7 +102,7 @@ var (
 
 // handOver performs a planned failover to a replica without losing writes: writes are paused, the
 // replica catches up, this node releases its lease, and the Raft group grants the role. A lagging
-// replica must catch up before clients are paused. If stays is set, this node joins the new
+// replica must catch up before clients are paused. If stays is set, this node then joins the new
 // primary's in-sync set.
 func (f *failover) handOver(to slotmap.NodeID, stays bool) error {
 	f.handOverMu.Lock()
@@ -191,7 +191,7 @@ func (f *failover) stepDown(ctx context.Context, rep Replicator, s *epoch.Shard,
 		return nil
 	case errors.Is(err, epoch.ErrUnknown):
 		// The grant may still be committed, and any writes accepted until then would be lost. This
-		// node therefore resumes only under a newer grant (halt).
+		// node therefore halts, and resumes only under a newer grant.
 		return errors.Join(err, f.role.Promise(s.ID, s.Epoch))
 	}
 	g.ResumeLease()

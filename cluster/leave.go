@@ -22,8 +22,8 @@ const (
 )
 
 // giveUpVote removes this node from the voters. If hard is set, it also succeeds when no other
-// voter is reachable: if they are permanently lost, the node could never be removed, and if they
-// are only partitioned, it is of no use to them.
+// voter is reachable. If the other voters are permanently lost, the node could otherwise never be
+// removed. If they are only partitioned from it, its vote is of no use to them.
 func (c *groupClient) giveUpVote(hard bool) error {
 	g := c.lease.Group()
 	if g == nil || c.table.View().Withdrawn() { // the vote belongs to the other process with this ID

@@ -68,8 +68,8 @@ func (m *migrations) MoveTarget(set *slotmap.Set, to slotmap.NodeID) (slotmap.No
 	case !t.Grants().Owns(t.Self(), set):
 		return "", topology.Reject("Slots are not served by this node.")
 	}
-	// A primary that has lost data, or the tail of its log, never starts serving. Its copy of the
-	// slots would replace the complete one on its replicas.
+	// A primary that has lost data, or the tail of its log, never starts serving. It must not
+	// export slots either, because its copy would replace the complete copy on its replicas.
 	if !m.lease.Leads() {
 		return "", fmt.Errorf("%w: this node has not started serving as a primary", migrate.ErrNotNow)
 	}

@@ -21,8 +21,8 @@ import (
 // meantime:
 //
 //   - The old and the new owner block commands for the slot, so no key can be added to it.
-//   - Commands that show or change slot ownership block, so that a client never reads from a node a
-//     state older than that node's own reply.
+//   - Commands that show or change slot ownership block, so that a client that has received the
+//     reply never reads the old ownership from the same node.
 //
 // The Raft group remains the authority, and nothing is lost if the request never reaches it: the
 // marks stay in place for another SETSLOT NODE or redis-cli --cluster fix. If the grant is late,
@@ -44,8 +44,9 @@ const (
 	// command is waiting for the slot. It checks every pendingGrantPoll.
 	oldOwnerDelay    = 300 * time.Millisecond
 	pendingGrantPoll = 20 * time.Millisecond
-	// slowGrant is the age at which a pending grant starts to delay further replies. If it still
-	// does not arrive, each reply waits for its own grant and reports the Raft group's errors.
+	// slowGrant is the age at which a pending grant starts to delay further replies. If the grant
+	// still does not arrive, each reply waits for its own grant and reports the Raft group's
+	// errors.
 	slowGrant = 500 * time.Millisecond
 	// batchDelayPerNode and maxBatchDelay determine the delay between two grants, during which
 	// slots are batched, because every grant costs work on all nodes. A command that starts waiting

@@ -87,7 +87,7 @@ func TestAddressChange(t *testing.T) {
 	t.Parallel()
 	bed := newTestbed(t)
 	members := bed.form(3, short)
-	for _, m := range members[1:] { // two of three at once: only the first address stays valid
+	for _, m := range members[1:] { // only the first member keeps its address
 		m.stop()
 		m.o.Bind = []string{"127.0.0.2"}
 		m.o.Port = 7777
@@ -161,7 +161,7 @@ func TestForget(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range rest {
-			for range 2 { // repeating it is not an error while the ban lasts
+			for range 2 { // repeating FORGET is not an error while the ban lasts
 				if err := m.Forget(string(gone.id())); err != nil {
 					t.Fatal(err)
 				}
@@ -185,8 +185,8 @@ func TestForget(t *testing.T) {
 	})
 }
 
-// A node that is removed and added again at once, as by redis-cli's del-node and add-node, meets
-// one member. All others must lift their bans as well.
+// A node is removed and immediately added again, as redis-cli's del-node and add-node do. The node
+// meets only one member, but all other members must lift their bans as well.
 func TestForgottenNodeIsAddedAgain(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, bed *testbed) {
@@ -330,7 +330,7 @@ func holds(keys int64) func(func(int64) error) error {
 	return func(fn func(int64) error) error { return fn(keys) }
 }
 
-// Runs the commands that redis-cli --cluster fix and reshard send to move a slot.
+// TestSlotMoves runs the commands that redis-cli --cluster fix and reshard send to move a slot.
 func TestSlotMoves(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, bed *testbed) {
@@ -358,7 +358,7 @@ func TestSlotMoves(t *testing.T) {
 		settled(t, members)
 		poll.Within(t, "c learns b's new epoch", 20*time.Second, func() bool { return c.View().CurrentEpoch() == 4 })
 
-		// fix: c takes slot 8 from a without notifying a.
+		// As in redis-cli --cluster fix, c takes slot 8 from a without notifying a.
 		must(c.DelSlots(set(8, 8), true), c.AddSlots(set(8, 8)), c.Stable(8))
 		if !c.View().Owns(8) {
 			t.Error("the slot was not claimed immediately")
@@ -440,7 +440,7 @@ func TestConfigureReportsSaveError(t *testing.T) {
 	}
 }
 
-// Two processes must not share a nodes.conf that one of them cannot read.
+// Start rejects a malformed nodes.conf, with an error that identifies the problem.
 func TestBadFile(t *testing.T) {
 	t.Parallel()
 	bed := newTestbed(t)

@@ -92,8 +92,8 @@ func (c *slotCommands) assignLocally(slot uint16, to slotmap.NodeID, keys int64)
 
 // assign assigns a slot through a grant of the Raft group. It relies on the SETSLOT protocol to
 // ensure that the previous owner has no keys left in the slot and redirects requests for new keys.
-// An uninvolved node only refreshes its table, so that after the reply its clients also see the new
-// owner, if there is one.
+// An uninvolved node only refreshes its table, so that its clients also see the new owner, if any,
+// once it has replied.
 func (c *slotCommands) assign(slot uint16, to slotmap.NodeID, keys int64) error {
 	v := c.table.View()
 	self := v.Self().ID

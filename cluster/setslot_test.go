@@ -10,8 +10,8 @@ import (
 	"github.com/cairndb/cairn/cluster/internal/topology"
 )
 
-// A node that is killed right after the grant of an open slot restarts without the mark, because
-// the slot may have moved again by then.
+// If a node is killed right after a migrating slot is granted, it must restart without the SETSLOT
+// mark, because the slot may have moved again by then.
 func TestClearedMarksAreDurable(t *testing.T) {
 	t.Parallel()
 	bed := newTestbed(t)

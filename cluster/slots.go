@@ -87,9 +87,9 @@ func (c *slotCommands) abandoned(set *slotmap.Set) bool {
 }
 
 // DelSlots gives up claims. Claims of other nodes are ignored locally until they are received
-// again. With a Raft group, they stay in effect unless the other node has failed or taking is set.
-// taking means that this node adds the slots in the same transaction, as redis-cli --cluster fix
-// does.
+// again. With a Raft group, other nodes' claims stay in effect unless the other node has failed or
+// taking is set. taking means that this node adds the slots in the same transaction, as redis-cli
+// --cluster fix does.
 func (c *slotCommands) DelSlots(set *slotmap.Set, taking bool) error {
 	return c.group.decide(
 		c.locally(func(t *topology.Table, now int64) error { return t.DelSlots(set, now) }),

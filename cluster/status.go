@@ -60,8 +60,8 @@ func (c *Cluster) FailureReports(node string) (n int, ok bool) {
 func (c *Cluster) DataLost() bool { return shared.Locked(c.table, (*topology.Table).DataLost) }
 
 // MayLackWrites reports whether this node may have lost the tail of its log in a power failure, and
-// has not been confirmed as primary since. Replicas must not sync from it then: they would truncate
-// their logs to match, and lose the only copies of acknowledged writes.
+// has not been confirmed as primary since. If so, replicas must not sync from it, because they
+// would truncate their logs to match, and lose the only copies of acknowledged writes.
 func (c *Cluster) MayLackWrites() bool {
 	return !c.Leads() && shared.Locked(c.table, (*topology.Table).Unclean)
 }

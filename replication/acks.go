@@ -87,8 +87,8 @@ func (a *Acks) SetRule(r Rule) {
 	}
 }
 
-// reached reports whether n replicas have the log up to off. The caller holds mu, as for
-// boundReached, due and count.
+// reached reports whether n replicas have the log up to off. The caller must hold mu. The same
+// applies to boundReached, due and count.
 func (a *Acks) reached(off engine.Offset, n int, level Level) bool {
 	if level == Stable && a.rule.Bound {
 		return a.boundReached(n) >= off

@@ -129,9 +129,9 @@ func TestFreshness(t *testing.T) {
 		{"p60@5 a60", 5},
 		{"a60 p60@5", 5},
 		{"p60@5 a60 p80@6 a70", 5},
-		{"p60@5 p80@6 a80", 5}, // the second ping is ignored; the next one counts
+		{"p60@5 p80@6 a80", 5}, // the second ping arrives while the first is awaited
 		{"p60@5 p80@6 a60 p90@7 a80 p95@8 a90 a95", 7},
-		{"p60@5 a60 p60@4 a60", 5}, // never moves backwards
+		{"p60@5 a60 p60@4 a60", 5}, // the time never moves backwards
 	} {
 		var f freshness
 		start := time.Unix(1000, 0)

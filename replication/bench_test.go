@@ -42,7 +42,7 @@ func load(b *testing.B, n *node, bytes, size, group int) (records int) {
 			name := fmt.Appendf(nil, "key:%012d", rng.IntN(bytes/size))
 			slot := keys.Slot(name)
 			if !tx.TryLock(slot, true) {
-				b.Fatal("locked")
+				b.Fatal("a slot is locked")
 			}
 			if err := tx.Put(engine.Key{Slot: slot, Name: name}, keys.Header{Type: keys.TypeString}, value); err != nil {
 				b.Fatal(err)

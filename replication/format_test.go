@@ -23,7 +23,7 @@ func TestOldReplicaNeverReceivesFormat2(t *testing.T) {
 	current.follow(primary)
 	converge(t, primary, current)
 	if err := primary.m.CheckReplicasRead(engine.MaxFormat); err != nil {
-		t.Errorf("with a current replica: %v", err)
+		t.Errorf("CheckReplicasRead rejected a replica of the current release: %v", err)
 	}
 	_, ended := acking(t, primary, "old")
 	if err := primary.m.CheckReplicasRead(2); err == nil {
@@ -37,7 +37,7 @@ func TestOldReplicaNeverReceivesFormat2(t *testing.T) {
 	}
 	poll.Until(t, "the old replica is disconnected", func() bool { return len(ended) > 0 })
 	if err := <-ended; err == nil || !strings.Contains(err.Error(), "upgrade the replica") {
-		t.Errorf("the session ended with %v", err)
+		t.Errorf("the session ended with %v, want a request to upgrade the replica", err)
 	}
 	converge(t, primary, current)
 	if got := current.m.Store().Format(); got != 2 {
@@ -51,6 +51,6 @@ func TestOldReplicaNeverReceivesFormat2(t *testing.T) {
 		args = append(args, []byte(a))
 	}
 	if err := primary.m.HandleSync(theirs, args); err == nil || !strings.Contains(err.Error(), "upgrade the replica") {
-		t.Errorf("the handshake ended with %v", err)
+		t.Errorf("the handshake ended with %v, want a request to upgrade the replica", err)
 	}
 }

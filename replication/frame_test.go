@@ -101,7 +101,7 @@ func FuzzHello(f *testing.F) {
 		}
 		h2, err := parseHello(b)
 		if err != nil || h2.end != h.end || h2.link != h.link || h2.nodeID != h.nodeID || h2.full != h.full || h2.maxFormat != h.maxFormat || !slices.Equal(h2.terms, h.terms) {
-			t.Fatalf("%+v, then %+v, %v", h, h2, err)
+			t.Fatalf("%+v round-trips as %+v, %v", h, h2, err)
 		}
 	})
 }

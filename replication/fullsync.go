@@ -48,7 +48,8 @@ func (s *session) sendFull(ctx context.Context) error {
 			s.m.o.Logger.Warn("replication: failed to remove a checkpoint", "err", err)
 		}
 	}()
-	// Hold the log from here on, because the replica reconnects for the rest.
+	// Hold the log from the checkpoint's start, because the replica reconnects after the full sync
+	// and streams the rest.
 	if s.hold, err = s.store.Log().Hold(c.Start.Offset); err != nil {
 		return err
 	}

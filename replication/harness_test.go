@@ -38,8 +38,9 @@ type node struct {
 	set  Settings
 	// wrap, if set, wraps each connection that the node dials.
 	wrap func(net.Conn) net.Conn
-	// halted is set once ln is about to be closed. primaries maps each address that the node has
-	// followed to that flag, because another test may reuse the port.
+	// halted is set just before ln is closed. primaries maps the address of each primary that the
+	// node has followed to that primary's halted flag. The node must not dial a halted primary,
+	// because another test may have reused its port.
 	halted    *atomic.Bool
 	primaries sync.Map
 

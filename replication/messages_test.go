@@ -44,7 +44,7 @@ func TestMessagesInPieces(t *testing.T) {
 
 	full := &outbox{ready: make(chan struct{}, 1)}
 	large := make([]byte, maxOutboxBytes)
-	full.put([][]byte{large}) // one always fits
+	full.put([][]byte{large}) // an empty outbox accepts a message of any size
 	full.put([][]byte{{1}})
 	if waiting, dropped := full.take(nil); len(waiting) != messageHead+len(large) || dropped != 1 {
 		t.Errorf("%d bytes are queued and %d messages were dropped", len(waiting), dropped)

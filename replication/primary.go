@@ -300,7 +300,7 @@ func (s *session) sendPing(flags byte) error {
 	if s.store.Following() {
 		_, behind = s.m.Link()
 	}
-	end := s.store.Log().Written() // read last, so that it covers the other two values
+	end := s.store.Log().Written() // read last, so it is no older than echo and behind
 	return s.w.write(framePing, flags, u64(end), u64(echo), u64(uint64(behind)))
 }
 

@@ -37,7 +37,8 @@ func (s linkState) String() string {
 const (
 	// ackPeriod is the maximum interval between acknowledgements while the log is advancing. When
 	// the log is idle, an acknowledgement is sent this long before the primary's next ping. The
-	// ping echoes its timestamp, which keeps the replica's staleness estimate just as low.
+	// ping echoes its timestamp, so the replica's staleness estimate stays as low as it does while
+	// the log is advancing.
 	ackPeriod = 100 * time.Millisecond
 	// maxReplyLine limits the length of the primary's replies during the handshake.
 	maxReplyLine = 4 << 10
@@ -82,9 +83,9 @@ type link struct {
 // dated to the local time at which the replica sent the acknowledgement that the ping echoes. The
 // clocks of two nodes are never compared.
 type freshness struct {
-	// awaited is the primary's end offset at time asOf, which is zero if no offset is awaited.
-	// Later pings are ignored until this offset is applied; otherwise a replica that always lags
-	// slightly would never be fresh.
+	// awaited is the primary's end offset at time asOf. asOf is zero if no offset is awaited. Later
+	// pings are ignored until this offset is applied; otherwise a replica that always lags slightly
+	// would never be fresh.
 	awaited engine.Offset
 	asOf    time.Time
 	freshAt time.Time // the primary's state as of this time is fully applied

@@ -88,7 +88,7 @@ func TestRestarts(t *testing.T) {
 	for i, halt := range []func(*node){(*node).stop, (*node).kill} {
 		halt(b)
 		write()
-		b.o.Follow = i == 0 // also converges if mistakenly started as a primary
+		b.o.Follow = i == 0 // b must converge even if it mistakenly starts as a primary
 		b.start()
 		b.follow(a)
 		converge(t, a, b)
@@ -222,7 +222,7 @@ func TestAcks(t *testing.T) {
 	undo := a.m.Acks().OnAcked(a.m.Store().End(), 3, Written, func(err error) { done <- err })
 	a.m.Acks().OnAcked(a.m.Store().End(), 4, Written, func(err error) { done <- err })
 	if !undo() || undo() {
-		t.Error("cancelling")
+		t.Error("want the first cancellation to return true and the second false")
 	}
 	if err := a.m.Close(); err != nil {
 		t.Fatal(err)
@@ -230,7 +230,7 @@ func TestAcks(t *testing.T) {
 	if err := <-done; err == nil {
 		t.Error("Wait returned no error after Close")
 	}
-	// Each waits for its own write, as connections do.
+	// Each goroutine waits for its own write, as client connections do.
 	a.stop()
 	a.start()
 	b.follow(a)

@@ -18,7 +18,7 @@ import (
 	"github.com/cairndb/cairn/tools/soak"
 )
 
-// backlog retains the log of data that has already been flushed.
+// backlog configures a node to retain the log of data that has already been flushed.
 func backlog(n *node) { n.o.LogBacklogBytes = 8 << 20 }
 
 // diverge makes b a replica of a, promotes it, and writes to both so that their logs diverge. The
@@ -50,7 +50,7 @@ func TestDivergentTailOnDisk(t *testing.T) {
 	})
 	remove(t, b, "key:3")
 	large(t, b, "large", 1<<20)
-	c.follow(a) // it is repaired after its source is
+	c.follow(a) // c is repaired after its source, a, has been repaired
 	converge(t, a, c)
 	c.stop()
 	c.start()
@@ -205,7 +205,7 @@ func TestRepairLosesPower(t *testing.T) {
 		crashed := disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: rng.IntN(101), RNG: rng})
 		a.kill()
 		disk = crashed
-		a.o.FS, a.o.Follow = disk, false // briefly a primary, so it writes again
+		a.o.FS, a.o.Follow = disk, false // restart as a primary, to write again
 		a.start()
 		a.put(rng.IntN(1000), 1000+rng.IntN(100), 10)
 		if rng.IntN(2) == 0 {

@@ -26,8 +26,8 @@ type Status struct {
 	FullSyncs, PartialOK, PartialErr uint64
 	// SlotSyncs counts how often this primary sent slots to a replica whose log had diverged.
 	SlotSyncs uint64
-	// Rewinds and SlotRepairs count how often this replica truncated its log, without and with a
-	// repair of slots in the store.
+	// Rewinds and SlotRepairs count how often this replica truncated its log. Rewinds counts the
+	// truncations that needed no slot repair, and SlotRepairs those that did.
 	Rewinds, SlotRepairs uint64
 	// Fetched and Reused count the bytes of full syncs and slot repairs that this replica received,
 	// and that it already had.

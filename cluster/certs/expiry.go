@@ -22,7 +22,7 @@ const maxNotice = 30 * 24 * time.Hour
 
 // Due reports whether the certificate should have been renewed by now: less than 30 days, and less
 // than a fifth of its lifetime, are left. Automatic renewal usually starts when a third is left, so
-// short-lived certificates are not due while that works.
+// short-lived certificates are not due as long as automatic renewal works.
 func (e Expiry) Due(now time.Time) bool {
 	c := e.Certificate
 	return c.NotAfter.Sub(now) < min(maxNotice, c.NotAfter.Sub(c.NotBefore)/5)

@@ -90,9 +90,10 @@ func (r *Reloader[T]) refresh(f Files) {
 	}
 }
 
-// digest changes when the files do. It covers contents, because modification times survive "cp -p"
-// and are constant in some images. CADir can be as large as the system's store, so its entries
-// contribute only their metadata. Symbolic links are followed, as Kubernetes swaps those.
+// digest returns a hash that changes when the files change. It covers their contents, because
+// modification times survive "cp -p" and are constant in some images. CADir can be as large as the
+// system's store, so its entries contribute only their metadata. Symbolic links are followed,
+// because Kubernetes updates files by swapping links.
 func (f *Files) digest() (sum [sha256.Size]byte) {
 	h := sha256.New()
 	for _, name := range f.names() {

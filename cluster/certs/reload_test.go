@@ -46,7 +46,7 @@ func newSecret(t *testing.T, ca *testnode.Authority, name string) *secret {
 	return s
 }
 
-// swap replaces all files at once, and keeps their modification times.
+// swap replaces all files atomically, and keeps their modification times.
 func (s *secret) swap(t *testing.T, ca *testnode.Authority, name string) {
 	t.Helper()
 	cert, key := ca.Issue(t, name)
@@ -109,7 +109,8 @@ func TestReloader(t *testing.T) {
 	}
 }
 
-// Long-running programs keep one tls.Config. Both ends follow a change to another CA.
+// Long-running programs keep one tls.Config. Both the client's and the server's configuration must
+// pick up files from another CA.
 func TestClientAndServerFollowFiles(t *testing.T) {
 	t.Parallel()
 	s := newSecret(t, testnode.NewAuthority(t), "first")

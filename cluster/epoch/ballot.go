@@ -31,8 +31,9 @@ const finalRound = math.MaxUint64
 
 // proposal names a running Raft group. Only the chosen one is ever given a table.
 //
-// A proposal without voters is a placeholder. A founder gets a placeholder accepted before it takes
-// voters from the groups of earlier ballots, so that no later founder revives one of those groups.
+// A proposal without voters is a placeholder. Before a founder takes voters from the groups of
+// earlier ballots, it has the electors accept a placeholder, so that no later founder revives one
+// of those groups.
 type proposal struct {
 	ballot  ballot
 	cluster slotmap.NodeID // empty for no proposal
@@ -64,7 +65,7 @@ type vote struct {
 }
 
 // vote serves all three requests of the protocol. A zero ballot only reads the state, a ballot
-// without a proposal is Paxos's prepare, and a ballot with one is its accept.
+// without a proposal is Paxos's prepare, and a ballot with a proposal is Paxos's accept.
 func (g *Group) vote(p proposal) (vote, error) {
 	g.memberMu.Lock()
 	defer g.memberMu.Unlock()
@@ -101,9 +102,9 @@ func (g *Group) promise(p proposal) error {
 	return nil
 }
 
-// chosen returns the Raft group whose table this node has, or has in its log. The log matters after
-// a restart, until a leader is elected: a group that was formed without ballots, by an older
-// release, leaves no other trace.
+// chosen returns the Raft group whose table this node has, either applied or still in its log. The
+// log must be checked between a restart and the next leader election, because an older release
+// forms a group without ballots, and the log is then the only evidence of that group.
 func (g *Group) chosen() (proposal, bool) {
 	final := ballot{round: finalRound}
 	if t := g.Table(); t.Formed() {
@@ -118,8 +119,9 @@ func (g *Group) chosen() (proposal, bool) {
 	return proposal{final, m.id.cluster, voters}, err != nil || !g.votersForgotten(voters)
 }
 
-// Unfinished reports whether this node is a voter in an attempt to form the group that has produced
-// no table, as far as it knows. It reports false instead of waiting for a change of the member.
+// Unfinished reports whether this node is a voter in an attempt to form the Raft group that, as far
+// as it knows, has produced no table. If the member is being replaced, Unfinished returns false
+// instead of waiting.
 func (g *Group) Unfinished() bool {
 	if !g.memberMu.TryLock() {
 		return false
@@ -205,8 +207,9 @@ func (d *decoder) ballot() ballot     { return ballot{d.Uvarint(), d.id()} }
 func (d *decoder) proposal() proposal { return proposal{d.ballot(), d.id(), d.ids()} }
 func (d *decoder) acceptor() acceptor { return acceptor{d.ballot(), d.proposal()} }
 
-// loadAcceptor restores the Paxos state. A corrupt file is set aside like a corrupt log: the state
-// matters only until the group has a table, and must not keep the node from starting afterwards.
+// loadAcceptor restores the Paxos state. A corrupt file is set aside like a corrupt log, because
+// the state matters only until the group has a table, and must not keep the node from starting
+// afterwards.
 func (g *Group) loadAcceptor() error {
 	body, err := g.dir.read(ballotFile)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -33,17 +33,18 @@
 // its own, so the founder can fail at any step. Voters leave a group that was not chosen
 // (leaveObsoleteGroup).
 //
-// Until then, a primary serves for FoundingLease after enough electors to block a quorum have
-// reported that they accepted nothing (Unformed). Such a report precedes the choice and hence the
-// adoption, and for foundingGrace after the adoption no voter allows an initial primary to be
-// replaced. A primary that never learns of the Raft group has therefore stopped serving before its
-// successor starts.
+// Until a group is chosen, a primary serves under a founding lease. It asks the electors whether
+// they have accepted a group (Unformed). If so many have accepted nothing that the rest are not a
+// quorum, the primary may serve for FoundingLease. Those replies precede the choice of a group, and
+// therefore also the adoption of its first table. For foundingGrace after the adoption, no voter
+// allows an initial primary to be replaced. A primary that never learns of the Raft group has
+// therefore stopped serving before its successor starts.
 //
 // Two Raft groups can still meet, for example when two clusters are joined. A group that has not
 // granted anything yields to one that has, or to one with a smaller ID, by committing an entry to
 // its own log. Recover and Force start a new generation from the state of a single node. Both are
 // risky: decisions known only to the lost voters are lost, and if a majority of those voters
-// returns, two groups exist until it learns of the new generation.
+// returns, two groups exist until those voters learn of the new generation.
 //
 // # Leases
 //
@@ -91,13 +92,13 @@
 //
 // # Removing voters in quick succession
 //
-// An operator who removes several nodes in a row cannot wait L for each. A voter may therefore be
-// removed early (removeVoter) as long as no primary is being replaced, because two leases on one
-// shard require two primaries, one granted after the other. The leader does not remove a voter
-// early within L of replacing a primary that may still hold its lease, and does not replace a
-// primary within L of an early removal (awaitStableVoters). Every grant is then at least L before
-// or after every early change, and by that time every lease promised without knowledge of the
-// grant, or of the change, has expired. Voters are never added early; see Voter.Fresh.
+// An operator who removes several nodes in a row should not have to wait L for each. A voter may
+// therefore be removed early (removeVoter) as long as no primary is being replaced, because two
+// leases on one shard require two primaries, one granted after the other. The leader does not
+// remove a voter early within L of replacing a primary that may still hold its lease, and does not
+// replace a primary within L of an early removal (awaitStableVoters). Every grant is then at least
+// L before or after every early change, and by that time every lease promised without knowledge of
+// the grant, or of the change, has expired. Voters are never added early; see Voter.Fresh.
 //
 // This does not cover a rolling upgrade in which a node of an older release becomes leader within L
 // of such removals and immediately replaces a primary.
@@ -110,9 +111,9 @@
 // the old primary. The member with the best log is granted the role. If writes are acknowledged by
 // replicas, only an in-sync member is eligible, unless an operator overrides this.
 //
-// A node that may have lost the tail of its log in a power failure reports an unclean restart. It
-// is promoted only if no node that certainly has all writes can be promoted and all members have
-// responded. A primary in that state holds no lease until it receives a new grant.
+// A node that may have lost the tail of its log in a power failure reports an unclean restart. Such
+// a node is promoted only if all members have responded and none of the eligible ones is certain to
+// have all writes. A primary in that state holds no lease until it receives a new grant.
 //
 // Mutual exclusion does not depend on this protocol, whose purpose is to protect a live primary and
 // acknowledged writes. A killed primary is replaced slightly more than L after its last renewal.

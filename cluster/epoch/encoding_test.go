@@ -104,7 +104,7 @@ func FuzzTable(f *testing.F) {
 		if tab, err := decodeTable(b); err == nil {
 			again, err := decodeTable(appendTable(nil, tab, true))
 			if err != nil || !reflect.DeepEqual(again, tab) {
-				t.Fatalf("%v: %+v, then %+v", err, tab, again)
+				t.Fatalf("%v: %+v round-trips as %+v", err, tab, again)
 			}
 		}
 	})

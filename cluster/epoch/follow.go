@@ -44,12 +44,13 @@ func (g *Group) follow() {
 			g.pause(nil, min(retryInterval<<min(failed/len(from), 5), g.o.Election))
 			continue
 		}
-		// followFrom also returns when no newer table arrives, so the last table is saved too.
+		// followFrom returns periodically even if no newer table arrives, so the last table is
+		// eventually saved too.
 		if followed = g.Table(); time.Since(storedAt) >= storeInterval {
 			store()
 		}
 	}
-	if followed == g.Table() { // this node was not reset
+	if followed == g.Table() { // false if this node was reset
 		store()
 	}
 }

@@ -124,7 +124,7 @@ func (g *Group) phase(ctx context.Context, e Electorate, request proposal) (high
 }
 
 // collectVotes sends a request to this node and then to the others in parallel. It returns the
-// replies as soon as they are enough, or when no more can arrive.
+// replies as soon as it has enough of them, or when no more can arrive.
 func (g *Group) collectVotes(ctx context.Context, nodes []slotmap.NodeID, request proposal, enough func(map[slotmap.NodeID]vote) bool) (map[slotmap.NodeID]vote, error) {
 	own, err := g.vote(request)
 	if err != nil {
@@ -163,7 +163,8 @@ func (g *Group) collectVotes(ctx context.Context, nodes []slotmap.NodeID, reques
 	return votes, nil
 }
 
-// How long an elector may take to reply. For a ballot it syncs a file first.
+// These timeouts limit how long an elector may take to reply. An elector syncs a file before it
+// replies to a ballot.
 const (
 	queryTimeout  = 2 * time.Second
 	ballotTimeout = 5 * time.Second

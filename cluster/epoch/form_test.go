@@ -31,7 +31,8 @@ type foundingStep struct {
 	run  func(context.Context, *attempt) error
 }
 
-// broadcast runs one phase, and fails where choose would abandon its own proposal.
+// broadcast runs one Paxos phase. It fails in the cases in which choose would abandon its own
+// proposal.
 func (a *attempt) broadcast(ctx context.Context, p proposal) error {
 	state, err := a.g.phase(ctx, a.c.view().Electorate, p)
 	if state.accepted.final() {
@@ -101,7 +102,8 @@ func (c *cluster) bootstrap(n *testNode) slotmap.NodeID {
 	return n.get().Table().Cluster
 }
 
-// expectOneGroup waits until all running nodes follow a group, and fails if another has a table.
+// expectOneGroup waits until all running nodes follow a group, and fails if a node has a table of a
+// second group.
 func (c *cluster) expectOneGroup(want slotmap.NodeID) {
 	c.t.Helper()
 	c.retry("all nodes follow the group", func(context.Context) bool {
@@ -163,7 +165,7 @@ func interruptFormation(t *testing.T, after int, inject func(*cluster) (undo fun
 		t.Error("the chosen group was replaced")
 	}
 	undo()
-	if first.g == c.nodes[0].get() { // it resumes where it was
+	if first.g == c.nodes[0].get() { // the founder resumes at its next step
 		for _, step := range foundingSteps[after+1:] {
 			ctx, cancel := context.WithTimeout(t.Context(), testElection)
 			err := step.run(ctx, first)
@@ -175,8 +177,8 @@ func interruptFormation(t *testing.T, after int, inject func(*cluster) (undo fun
 	c.expectOneGroup(formed)
 }
 
-// A founder that dies after taking the voters of an earlier attempt must not leave that attempt's
-// proposal as the highest one: its Raft group no longer exists.
+// If a founder dies after taking the voters of an earlier attempt, the earlier attempt's proposal
+// must not remain the highest one, because its Raft group no longer exists.
 func TestDismantledGroupIsNotChosen(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -233,7 +235,7 @@ func TestMinorityFormsNoGroupUnlessForced(t *testing.T) {
 }
 
 // A group that an older release formed has no ballot files. After a restart its voters have no
-// table until they elect a leader, and a founder must not take them for unused nodes.
+// table until they elect a leader, and a founder must not mistake them for unused nodes.
 func TestRestartedGroupIsNotFormedAgain(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -306,7 +308,8 @@ func TestRestartedVoterRespectsFoundingLease(t *testing.T) {
 }
 
 // A founder may still be offering its table when Force starts the next generation of the chosen
-// group. That table would not supersede the one of the lost voters.
+// group. The new generation must not adopt that table, which would not supersede the lost voters'
+// table.
 func TestGenerationAdoptsOnlyItsOwnTable(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

@@ -42,8 +42,8 @@ func TestFreshVoter(t *testing.T) {
 	}
 }
 
-// TestFoundersAreFenced checks that a primary granted right after formation gets no lease while its
-// predecessor may still be serving without one.
+// TestFoundersAreFenced checks that a node that is promoted right after formation gets no lease
+// while the previous primary may still be serving without a lease.
 func TestFoundersAreFenced(t *testing.T) {
 	t.Parallel()
 	w := newSimulation(1)
@@ -85,7 +85,7 @@ func TestPromiseIsNotShortened(t *testing.T) {
 	old := r
 	old.Session, old.Round = 1, 9
 	if !v.Renew(500*time.Millisecond, tab, 1, r).Granted || !v.Renew(0, tab, 1, old).Granted {
-		t.Fatal("refused")
+		t.Fatal("the voter rejected a renewal")
 	}
 	if wait := v.Agree(lease, s.ID, s.Epoch); wait != 500*time.Millisecond {
 		t.Errorf("the promise lasts %v, want 500ms", wait)
@@ -162,7 +162,7 @@ func TestGroupStartsWithMultipleVoters(t *testing.T) {
 		g := c.nodes[0].get()
 		c.eventually("gossip has discovered all nodes", func() bool { return len(g.view.Load().Nodes) == 5 })
 		if voters := g.gather(t.Context(), identity{cluster: sid(9)}, 1); len(voters) < 3 {
-			t.Errorf("%d voters", len(voters))
+			t.Errorf("got %d voters, want at least 3", len(voters))
 		}
 	})
 }

@@ -18,7 +18,7 @@ type fsm struct {
 	lease   time.Duration
 	publish func(*Table)
 	onApply func() // called after an entry is applied
-	// disowned is when this member last saw slots being unassigned.
+	// disowned is the time at which this member last saw slots being unassigned.
 	disowned atomic.Int64
 	// adopted is the Raft group's first table and the time it was applied, if this member applied
 	// it.
@@ -30,8 +30,8 @@ type adopted struct {
 	table *Table
 	at    time.Duration
 	// recent is set if founding leases may still be valid although this member has restarted. Only
-	// the wall clock can measure time across a restart, so the limit allows for clock skew between
-	// nodes.
+	// the wall clock can measure time across a restart, so the limit, recentAdoption, allows for
+	// clock skew between nodes.
 	recent bool
 }
 

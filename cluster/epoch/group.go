@@ -256,8 +256,9 @@ func (g *Group) member() *member {
 	return g.mu.member
 }
 
-// activeMember returns the member, or nil if it is left over from an attempt to form the Raft group
-// that was not chosen. Such a member may have a leader, which must not be given requests.
+// activeMember returns the member, or nil if the member is left over from a formation attempt whose
+// Raft group was not chosen. Such a group may have a leader, but that leader must not be given
+// requests.
 func (g *Group) activeMember() *member {
 	m, t := g.member(), g.Table()
 	if m != nil && t.Formed() && t.Cluster != m.id.cluster && m.abandoned() {

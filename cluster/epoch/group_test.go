@@ -250,7 +250,7 @@ func TestRetryIsGrantedOnce(t *testing.T) {
 		for _, n := range c.nodes {
 			if g := n.get(); g != nil {
 				if again := c.propose(n, r); again != first {
-					t.Fatalf("%+v, then %+v", first, again)
+					t.Fatalf("the request returned %+v, but its retry returned %+v", first, again)
 				}
 				r2 := r
 				r2.ID = NewRequestID()
@@ -471,8 +471,8 @@ func TestPlannedFailover(t *testing.T) {
 	})
 }
 
-// A leader whose table may lack entries from earlier terms grants no slots, because they may have
-// just been unassigned.
+// A leader whose table may lack entries from earlier terms grants no slots, because the slots may
+// have just been unassigned.
 func TestNoSlotsBeforeTheTermIsOpen(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -510,8 +510,8 @@ func TestRenewalInterval(t *testing.T) {
 	}
 }
 
-// foundAlone makes a node create a Raft group that elects a leader but adopts nothing, and whose ID
-// takes precedence over all others.
+// foundAlone makes a node create a Raft group that elects a leader but adopts no table. The group's
+// ID takes precedence over all others.
 func (c *cluster) foundAlone(n *testNode) {
 	c.t.Helper()
 	g := n.get()

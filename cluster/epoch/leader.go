@@ -141,8 +141,8 @@ func (g *Group) dissolveIfOutranked(m *member) {
 }
 
 // repairOne makes at most one configuration change and reports whether it did. If early is set, it
-// only removes voters. At the start of a term it does not remove one early based on gossip alone,
-// because a new leader may not have learned of all nodes yet.
+// only removes voters. Until the voters have changed in the current term, it does not remove a
+// voter early based on gossip alone, because a new leader may not have learned of all nodes yet.
 func (g *Group) repairOne(m *member, early bool) bool {
 	v, t := g.view.Load(), m.fsm.table.Load()
 	if v.node(g.o.Self) == nil || !t.Formed() || t.Into != "" {
@@ -192,7 +192,7 @@ func (g *Group) change(m *member, c change, early bool) bool {
 			return r.AddVoter(raft.ServerID(c.node), raftAddress(c.node, incarnation), 0, g.o.Election)
 		})
 	case c.node == g.o.Self:
-		// The next leader removes this node.
+		// A leader does not remove itself. It transfers leadership, and the next leader removes it.
 		err = m.transfer()
 	default:
 		err = g.removeVoter(m, c.node, early)

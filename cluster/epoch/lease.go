@@ -34,7 +34,8 @@ type Promise struct {
 }
 
 // servePart is the fraction of a lease, in tenths, during which its holder serves. Voters wait for
-// the full lease, which tolerates a clock drift rate r with 9/10 <= (1-r)/(1+r), or 5%.
+// the full lease, which tolerates any clock drift rate r with 9/10 <= (1-r)/(1+r), that is, up to
+// 5%.
 const servePart = 9
 
 // foundingGrace is how long a newly formed Raft group waits before replacing a primary that has not
@@ -211,14 +212,14 @@ func majority(n int) int {
 type Voter struct {
 	// Fresh is set in the first run of this voter's log, which needs no quiet period.
 	//
-	// The only promises that it could have forgotten were made by the same node with an earlier
-	// log, which was lost or discarded. Those no longer matter, because a log is never swapped for
-	// another in one step (repairOne). The voter with the old log is removed first, so the voter
-	// with the new log appears two configurations later at the earliest. Leases from the old
-	// configuration expire before that one takes effect; see "Lease safety" in the package comment.
-	// A log that has not been added yet has no table, so it promises nothing. An identity file
-	// without its directory is treated as a lost log (Open). A new generation (Recover) is never
-	// fresh, because its configuration has no predecessor.
+	// The only promises that such a voter could have forgotten were made by the same node with an
+	// earlier log, which was lost or discarded. Those promises no longer matter, because a log is
+	// never swapped for another in one step (repairOne). The voter with the old log is removed
+	// first, so the voter with the new log appears two configurations later at the earliest. Leases
+	// from the old configuration expire before that later configuration takes effect; see "Lease
+	// safety" in the package comment. A log that has not been added yet has no table, so it
+	// promises nothing. An identity file without its directory is treated as a lost log (Open). A
+	// new generation (Recover) is never fresh, because its configuration has no predecessor.
 	//
 	// A fresh voter still agrees to no failover for a full lease. If it has never heard from the
 	// primary, it waits at least foundingGrace, because the initial primaries serve before they
@@ -291,8 +292,8 @@ func (v *Voter) Silence(now time.Duration) time.Duration {
 	return max(0, v.start+v.lease-now)
 }
 
-// young reports whether this voter's obligations still depend on Fresh, as they do until some time
-// after its first table.
+// young reports whether this voter's obligations still depend on Fresh. They do until a full lease
+// and foundingGrace have both passed since the voter started and applied its first table.
 func (v *Voter) young(now time.Duration) bool {
 	return v.Fresh && (v.adopted == nil || now < max(v.start, v.adopted.at)+max(v.lease, foundingGrace))
 }

@@ -44,8 +44,8 @@ func (g *Group) LeaseLeft() time.Duration {
 }
 
 // Renewed waits until a quorum of voters has accepted a renewal sent after the call. This shows
-// that they could also grant the lease to another node, which recently restarted voters might not
-// do yet.
+// that the voters are out of their quiet periods, and so could also grant the lease to another
+// node.
 func (g *Group) Renewed(ctx context.Context) error {
 	want := int64(g.o.Clock.Now() + g.o.Lease*servePart/10)
 	poll := time.NewTicker(firstRenewInterval)

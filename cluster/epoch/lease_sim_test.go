@@ -102,7 +102,7 @@ func (w *simulation) request(r Request) {
 	w.commit(next)
 }
 
-// since reports whether a duration has passed on the clock of any leader.
+// since reports whether a full lease has passed since at, even on the slowest clock.
 func (w *simulation) since(at time.Duration) bool { return float64(w.now-at) > float64(w.lease)/0.95 }
 
 func (w *simulation) fail(format string, args ...any) {
@@ -244,7 +244,8 @@ func (w *simulation) learnAll() {
 	}
 }
 
-// primary grants a new primary without agreement, on which mutual exclusion must not depend.
+// primary grants a new primary without the voters' agreement, because mutual exclusion must not
+// depend on that agreement.
 func (w *simulation) primary() {
 	if !w.since(w.removedEarly) {
 		return

@@ -38,7 +38,8 @@ func (g *Group) Dismiss(ctx context.Context, id slotmap.NodeID) error {
 }
 
 // isVoter reports whether the Raft group relies on this node's vote. The table is not enough to
-// decide this: Raft sends a removed voter the configuration entry, but not its commit.
+// decide this: Raft sends a removed voter the configuration entry, but never notifies it that the
+// entry was committed.
 func (g *Group) isVoter() bool {
 	m := g.member()
 	if m == nil || g.Table().Cluster != m.id.cluster && m.abandoned() {
@@ -132,7 +133,7 @@ func (g *Group) answerLeave(d *decoder) []byte {
 	case !votes: // the voter does not know yet that it was removed
 		return []byte{answerDone}
 	case reachable < majority(all):
-		g.wake() // voters that have already left are removed first
+		g.wake() // wake repair, which removes the voters that have already left
 		return []byte{answerUnknown}
 	}
 	err := errEarly

@@ -61,8 +61,8 @@ func (c *cluster) nextToLeave(left []slotmap.NodeID) (next *testNode) {
 	return next
 }
 
-// TestVotersLeaveSequentially forgets, resets and stops replicas in a row, always the leader
-// first, and checks that the primary can commit alone.
+// TestVotersLeaveSequentially forgets, resets and stops the replicas one after another, always
+// starting with the leader. It then checks that the primary can commit alone.
 func TestVotersLeaveSequentially(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

@@ -20,7 +20,7 @@ func TestHolderWithDataLoss(t *testing.T) {
 		h.SetDataLost(true)
 		h.Learn(table)
 		if _, holds := h.Begin(0); holds != (replicas == nil) {
-			t.Errorf("%s: got requests a lease = %v, want the opposite", name, holds)
+			t.Errorf("%s: node requests a lease = %v, want the opposite", name, holds)
 		}
 		g := &Group{}
 		g.view.Store(&View{Nodes: []Node{{ID: nid(1), Alive: true, Lost: true}}})

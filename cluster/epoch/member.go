@@ -117,7 +117,7 @@ func raftConfig(o *Options) *raft.Config {
 	return c
 }
 
-// close stops the member. It is idempotent to the extent that Raft's shutdown is.
+// close stops the member. It is idempotent if Raft's Shutdown is.
 func (m *member) close() error {
 	m.log.end()
 	m.futureMu.Lock() // a leader without a quorum fails its futures promptly

@@ -52,7 +52,7 @@ func (n *network) cut(lost bool, from, to []slotmap.NodeID) {
 	}
 }
 
-// endpoint is one node's endpoint of the network.
+// endpoint is one node's access to the network.
 type endpoint struct {
 	net  *network
 	self slotmap.NodeID
@@ -168,7 +168,8 @@ type testNode struct {
 	offset   uint64
 }
 
-// newCluster starts nodes in shards: node i is in shard i%shards, the first of each is its primary.
+// newCluster starts nodes in shards. Node i is in shard i%shards, and the first node of each shard
+// is its primary.
 func newCluster(t *testing.T, nodes, shards int, opts ...func(*Options)) *cluster {
 	t.Helper()
 	c := &cluster{t: t, net: newNetwork(), dead: make(map[slotmap.NodeID]time.Duration), gone: make(map[slotmap.NodeID]bool), stop: make(chan struct{})}
@@ -187,7 +188,7 @@ func newCluster(t *testing.T, nodes, shards int, opts ...func(*Options)) *cluste
 		for _, n := range c.nodes {
 			n.kill()
 		}
-		poll() // delivers the ends of connections, which virtual time would not do after the test
+		poll() // lets the nodes see their connections close; virtual time stops when the test ends
 	})
 	return c
 }
@@ -223,7 +224,8 @@ func (n *testNode) start() {
 	n.c.mu.Unlock()
 }
 
-// kill stops the node as in a crash: its shutdown helps neither the others nor its next run.
+// kill stops the node as a crash would, without the cleanup that helps the other nodes or its next
+// run.
 func (n *testNode) kill() {
 	n.stop()
 	_ = os.Remove(filepath.Join(n.dir, promisesFile))

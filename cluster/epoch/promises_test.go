@@ -15,7 +15,7 @@ import (
 func TestPromisesAreRestoredOnce(t *testing.T) {
 	t.Parallel()
 	w := newSimulation(1)
-	tab, lease := w.table(), promisesMaxAge/2 // a save and a load may take a twentieth of it
+	tab, lease := w.table(), promisesMaxAge/2 // saving and loading may take 1/20 of the lease
 	s := tab.Shard(sid(0))
 	primary := Renewal{Cluster: tab.Cluster, Session: 1, Round: 1, Shard: s.ID, Node: s.Primary, Epoch: s.Epoch, Lease: lease}
 	granted, res := apply(tab, tab.Version+1, &Request{Op: OpPrimary, Shard: s.ID, Node: nid(2), Expect: s.Epoch})
@@ -26,7 +26,7 @@ func TestPromisesAreRestoredOnce(t *testing.T) {
 	promised := func() *member {
 		m := &member{id: id, fsm: newFSM(Boottime{}, lease, func(*Table) {}), voter: NewVoter(lease, 0)}
 		if !m.voter.Renew(now, tab, 1, primary).Granted {
-			t.Fatal("refused")
+			t.Fatal("the voter rejected the renewal")
 		}
 		return m
 	}
@@ -83,12 +83,12 @@ func TestPromisesAreRestoredOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, promisesFile)); !os.IsNotExist(err) {
-		t.Errorf("the promises file is where an older release would leave it behind: %v", err)
+		t.Errorf("the promises file was not removed with the other members' directories: %v", err)
 	}
 }
 
 // TestCleanRestartSkipsQuietPeriod checks that a voter has no quiet period after a clean shutdown.
-// It needs real time, which the product compares with a file's change time.
+// It needs real time, because the voter compares the clock with a file's change time.
 func TestCleanRestartSkipsQuietPeriod(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, 1)
@@ -99,7 +99,7 @@ func TestCleanRestartSkipsQuietPeriod(t *testing.T) {
 		return s.State != "none" && s.State != "learner"
 	}
 	c.eventually("the restarted voter skips the quiet period", func() bool {
-		if !votes() { // a voter that is down for long is temporarily removed
+		if !votes() { // a voter that stays down is temporarily removed
 			return false
 		}
 		n.stop()

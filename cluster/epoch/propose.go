@@ -50,8 +50,8 @@ func (g *Group) Propose(ctx context.Context, r Request) (Result, error) {
 		case tryElsewhere:
 		}
 		if hint = next; hint != "" {
-			// No backoff is needed: each attempt takes a round trip, and a wrong hint does not
-			// yield another hint.
+			// No backoff is needed: each attempt takes a round trip, and an attempt that followed a
+			// wrong hint does not return another hint.
 			continue
 		}
 		select {

@@ -6,7 +6,7 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
-// A primary's release of its slots is void once it has been replaced.
+// If a primary has been replaced, its request to release its slots is rejected.
 func TestReleaseByAFormerPrimary(t *testing.T) {
 	t.Parallel()
 	a, b, replica := nid(1), nid(2), nid(3)

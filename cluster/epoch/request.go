@@ -22,13 +22,13 @@ const (
 	// they must be unassigned first, and are granted a full lease later.
 	//
 	// If Node is set, it must still be its shard's primary with epoch Revision, because its
-	// assertion is void once it has been replaced. Node has then transferred the slots with all
-	// their data, and they are added to its shard's PendingDrop.
+	// assertion is void once it has been replaced. Setting Node means that it has transferred the
+	// slots with all their data. The slots are added to its shard's PendingDrop.
 	OpSlots Op = 3
 	// OpPrimary makes Node the primary of Shard, whose epoch must still be Expect. Released means
 	// that the old primary has stepped down and holds everything that Node does. Strict means that
-	// it was not consulted and may still hold its lease. Lossy is an operator's override that
-	// allows a Node that may lack acknowledged writes.
+	// the old primary was not consulted and may still hold its lease. Lossy is an operator's
+	// override that allows a Node that may lack acknowledged writes.
 	OpPrimary Op = 4
 	// OpInSync sets InSync and Strict of Shard, whose epoch must still be Expect and whose revision
 	// must still be Revision.

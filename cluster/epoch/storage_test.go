@@ -19,7 +19,8 @@ var corruptions = map[string]func(t *testing.T, dir string){
 	},
 	"empty wal-meta.db": func(t *testing.T, dir string) { alter(t, dir, "log/wal-meta.db", func([]byte) []byte { return nil }) },
 	"truncated wal-meta.db": func(t *testing.T, dir string) {
-		// Only the two header pages remain, because any of the others may be unused.
+		// Keep only the two header pages. Corrupting any other page may have no effect, because it
+		// may be unused.
 		alter(t, dir, "log/wal-meta.db", func(b []byte) []byte { return b[:2*os.Getpagesize()] })
 	},
 	"garbage in wal-meta.db": func(t *testing.T, dir string) {

@@ -6,7 +6,8 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
-// A node that never claimed anything has no epoch, and would get no lease without one.
+// A node that never claimed a slot has no epoch. Form must assign one, because a primary without an
+// epoch gets no lease.
 func TestFormAssignsEpochs(t *testing.T) {
 	t.Parallel()
 	id := scriptNode

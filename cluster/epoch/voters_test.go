@@ -9,8 +9,8 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
-// TestPlanVoters describes a node as id/host/shard, with ! if it has been dead for long and ? if
-// only briefly.
+// TestPlanVoters describes a node as id/host/shard. A ! marks a node that has been dead for a long
+// time, and a ? one that has been dead only briefly.
 func TestPlanVoters(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ name, nodes, current, want string }{

@@ -17,7 +17,8 @@ import (
 	"github.com/hashicorp/raft-wal/metadb"
 )
 
-// walSegment is the size of a segment, which is preallocated twice. An entry may be larger.
+// walSegment is the size of a log segment. An entry may be larger than a segment. Space for two
+// segments is preallocated.
 const walSegment = 1 << 20
 
 // walStore is the default Store: raft-wal and Raft's snapshot files. Both use the operating

@@ -162,8 +162,8 @@ func (b *Bus) ListenOnFormerPort(port int) error {
 	return nil
 }
 
-// askToYield asks the process that is listening on the bus port to release it, in case it is a node
-// that holds it as its former port. It reports whether a node responded.
+// askToYield asks the process that is listening on the bus port to release it, in case that process
+// is a node that is using it as its former port. It reports whether a node responded.
 func (b *Bus) askToYield() (answered bool) {
 	for _, addr := range b.o.Bind {
 		host := ListenHost(addr)

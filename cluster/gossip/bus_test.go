@@ -58,7 +58,7 @@ func TestBus(t *testing.T) {
 func TestBusRejectsOutsiders(t *testing.T) {
 	t.Parallel()
 	b := listen(t, "quarry")
-	b.Handle(KindState, func(conn net.Conn) { t.Error("served"); _ = conn.Close() })
+	b.Handle(KindState, func(conn net.Conn) { t.Error("an outsider was served"); _ = conn.Close() })
 	for _, secret := range []string{"", "gravel"} {
 		if _, err := listen(t, secret).Dial(context.Background(), addr(b), KindState); !errors.Is(err, ErrHandshake) {
 			t.Errorf("secret %q: %v", secret, err)
@@ -126,7 +126,8 @@ func TestBusAndGarbage(t *testing.T) {
 		}
 		return err == nil
 	})
-	// Rejected connections are counted briefly. The idle ones must not time out meanwhile.
+	// Rejected connections still count for a short time. The wait must end before the idle
+	// connections time out.
 	poll.Within(t, "the number of connections is bounded", handshakeTimeout/2, func() bool {
 		b.mu.Lock()
 		defer b.mu.Unlock()

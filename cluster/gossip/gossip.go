@@ -100,14 +100,16 @@ const (
 	// nodes.
 	spreadInterval = 50 * time.Millisecond
 	fanout         = 3
-	// In a cluster of more than manyNodes, a backlog of more than fewUpdates is left to memberlist.
+	// In a cluster of more than manyNodes nodes, spread leaves a backlog of more than fewUpdates
+	// updates for memberlist to send.
 	manyNodes  = 32
 	fewUpdates = 2
 )
 
-// spread sends updates immediately and retransmits them up to the queue's limit. memberlist only
-// polls for them periodically, but packs many into one packet. That is better when every node of a
-// large cluster has an update, as after a node failure, because the cost is per packet.
+// spread sends updates immediately and retransmits them up to the queue's limit. By contrast,
+// memberlist polls for updates periodically, but packs many into one packet. Packing is better when
+// every node of a large cluster has an update, as after a node failure, because the cost is per
+// packet.
 func (g *Gossip) spread() {
 	for {
 		select {

@@ -79,7 +79,8 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// A certificate can be replaced at runtime. An unreadable one changes nothing.
+// A certificate can be replaced at runtime. If the new certificate is unreadable, the old one stays
+// in use.
 func TestReload(t *testing.T) {
 	t.Parallel()
 	old, next := testnode.NewAuthority(t), testnode.NewAuthority(t)
@@ -154,7 +155,7 @@ func TestRenewedFilesAreUsed(t *testing.T) {
 	poll.Within(t, "the renewed files are used", time.Minute, func() bool { return reaches(a, b) && reaches(b, a) })
 }
 
-// Packets are sent over TLS connections, also after the receiver has restarted.
+// Packets are sent over TLS connections, even after the receiver has restarted.
 func TestPacketsOverTLS(t *testing.T) {
 	t.Parallel()
 	authority := testnode.NewAuthority(t)

@@ -34,7 +34,8 @@ func (m *Manager) drop(set *slotmap.Set) {
 }
 
 // dropNow drops the slots in set that are pending drop. It returns when the Raft group has recorded
-// that or this node's term has ended, in which case its successor repeats the drop.
+// the drop, or when this node's term as primary has ended. In the latter case, its successor
+// repeats the drop.
 func (m *Manager) dropNow(term context.Context, set *slotmap.Set) {
 	for _, group := range split(set, groupSlots) {
 		gone, end, err := m.dropGroup(term, group)

@@ -29,7 +29,7 @@ type fakeShard struct {
 	pendingDrop      slotmap.Set
 	pendingDropCalls int // calls to PendingDrop
 	targets          int // calls to MoveTarget
-	clearAt          int // call from which nothing is pending drop; 0 for never
+	clearAt          int // PendingDrop is empty from this call on; 0 for never
 	held             engine.Offset
 	reported         []string
 	removed          bool // reports fail, because the node has left the cluster
@@ -86,7 +86,8 @@ func (s *fakeShard) is(fn func() bool) bool {
 func slotOf(name string) uint16 { return keys.Slot([]byte(name)) }
 
 // startFakeShard starts a primary that has the keys a, b and c, and whose shard has migrated the
-// slot of a away. It needs virtual time, in which a test cannot miss the delay before a drop.
+// slot of a away. It needs virtual time, so that a test can reliably act during the delay before a
+// drop.
 func startFakeShard(t *testing.T) (*fakeShard, *Manager) {
 	t.Helper()
 	store, err := engine.Open("data", engine.Options{FS: vfs.NewMem(), RecordCacheBytes: -1, FreeSpaceReserve: 1, MemTableBytes: 1 << 20, CacheBytes: 8 << 20})
@@ -155,7 +156,7 @@ func TestSweep(t *testing.T) {
 	})
 }
 
-// A slot that is no longer pending drop at the time of the drop is kept.
+// A slot is kept if it is no longer pending drop by the time the drop runs.
 func TestSweepRechecks(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -178,7 +179,7 @@ func TestReportStopsAfterRemoval(t *testing.T) {
 	})
 }
 
-// A node that is no longer a primary drops nothing. Its successor does.
+// A node that is no longer a primary drops nothing. Its successor drops the slots instead.
 func TestSweepStopsOnDemotion(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -188,7 +189,7 @@ func TestSweepStopsOnDemotion(t *testing.T) {
 		s.end()
 		poll.Until(t, "the drop has finished", func() bool { return idle(m) })
 		if !s.has("a") {
-			t.Error("dropped")
+			t.Error("a demoted node dropped the slot")
 		}
 		s.is(func() bool { s.serving = false; return true })
 	})

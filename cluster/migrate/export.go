@@ -392,8 +392,8 @@ func (r *exportRun) tail(ctx context.Context, to engine.Offset) error {
 	return nil
 }
 
-// follow runs catch-up rounds until sending the backlog and making it safe on the target takes
-// little time.
+// follow runs catch-up rounds until a round is short. A round sends the backlog and waits until it
+// is stable and replicated on the target.
 func (r *exportRun) follow() error {
 	for round := 0; ; round++ {
 		began := time.Now()

@@ -303,15 +303,15 @@ func (r *importRun) drop() error {
 	return err
 }
 
-// after resolves whatever the closed link left undecided. If this node is no longer the primary,
-// its successor does that: the imported data is in the log, where the successor's cleanupLoop finds
-// it.
+// after completes or drops an import that was still undecided when the link closed. If this node is
+// no longer the primary, its successor does so instead. The imported data is in the log, where the
+// successor's cleanupLoop finds it.
 func (r *importRun) after(err error) {
 	if r.j == nil {
 		return
 	}
 	defer r.unregister()
-	t := taskDecide // the grant is known but a later step failed; the Raft group decides
+	t := taskDecide // if the grant is known but a later step failed, ask the Raft group
 	if r.x.state != Granted {
 		t = r.x.next(onLost)
 	}

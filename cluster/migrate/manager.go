@@ -35,9 +35,9 @@ type Cluster interface {
 	// slots, including those from a previous run.
 	SaveLeaving(set *slotmap.Set) error
 	Leaving() *slotmap.Set
-	// PlanMove prepares a grant of the slots to a node, conditional on the current table. It is
-	// rejected once any of the slots, or the primary of either shard, has been granted again. The
-	// plan may be proposed repeatedly until the outcome is known.
+	// PlanMove prepares a grant of the slots to a node, conditional on the current table. The grant
+	// is rejected once any of the slots, or the primary of either shard, has been granted again.
+	// The plan may be proposed repeatedly until the outcome is known.
 	PlanMove(set *slotmap.Set, to slotmap.NodeID) (Plan, error)
 	// ResolveOwnership invalidates all plans for the slots, from any node, and returns the slots
 	// that this node owns.
@@ -208,7 +208,7 @@ func (m *Manager) Start(ctx context.Context, requests []Request) error {
 	}
 }
 
-// tryStart is Start without the wait. ending is true if the rejection is about to clear.
+// tryStart is Start without the wait. ending is true if the conflicting migration is about to end.
 func (m *Manager) tryStart(requests []Request, all *slotmap.Set) (ending bool, _ error) {
 	for _, r := range requests {
 		if _, err := m.o.Cluster.MoveTarget(r.Slots, r.Target); err != nil && !errors.Is(err, ErrNotNow) {
@@ -223,7 +223,8 @@ func (m *Manager) tryStart(requests []Request, all *slotmap.Set) (ending bool, _
 	if slot, ok := common(&m.mu.exporting, all); ok {
 		return m.cancelled(all), Rejection(fmt.Sprintf("I am already migrating slot %d.", slot))
 	}
-	if slot, ok := common(&m.mu.importing, all); ok { // this node already owns them
+	if slot, ok := common(&m.mu.importing, all); ok {
+		// The import is ending: this node already owns the slots.
 		return true, Rejection(fmt.Sprintf("I am already migrating slot %d.", slot))
 	}
 	for _, moved := range []*slotmap.Set{&m.mu.leaving, &m.mu.dropping} {
@@ -410,7 +411,7 @@ func (m *Manager) cleanupLoop() {
 			continue
 		}
 		left := new(slotmap.Set)
-		m.update(func() { // an active import is registered for its whole duration
+		m.update(func() { // active imports are always in mu.importing
 			for _, slot := range store.Importing() {
 				left.Add(slot)
 			}

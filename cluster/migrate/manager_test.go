@@ -62,8 +62,8 @@ func TestStartWaits(t *testing.T) {
 	})
 }
 
-// An import is reported as ended only once its slots are free for the next one, which its own
-// cleanup must not disturb.
+// An import is reported as ended only once its slots are free for the next import. The first
+// import's cleanup must not disturb the second.
 func TestImportedSlotsAreFree(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {

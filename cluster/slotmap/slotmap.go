@@ -109,7 +109,7 @@ func (m *Map) Owners() map[NodeID]bool {
 	return owners
 }
 
-// Sets returns the slots of every node that owns any.
+// Sets returns the slots of each node that owns at least one slot.
 func (m *Map) Sets() map[NodeID]*Set {
 	sets := make(map[NodeID]*Set)
 	won := make([]*Set, len(m.claims))

@@ -77,7 +77,7 @@ type archived struct {
 	source *engine.Store // nil while nothing is archived
 	since  uint64        // start of the gap-free archive
 	at     uint64        // end of the archive
-	wall   int64         // has all writes acknowledged by this storage time
+	wall   int64         // storage time up to which acknowledged writes are archived
 	skew   int64         // the archiver's skew when this copy was made
 }
 
@@ -217,11 +217,12 @@ func (a *archiver) state() (s archived, changed <-chan struct{}) {
 	return s, a.changed
 }
 
-// timedEnd returns the end of the log, a time before it was read, and a time at which the log ended
-// there. A restore to that time stops at end, so it would miss any writes made during a stall
-// between reading the end and reading the clock.
+// timedEnd returns the end of the log and two times. began is a time before the end was read, and
+// wall is a time at which the log ended at end. timedEnd retries if the log grew between reading
+// the end and reading the clock. Otherwise a restore to wall, which stops at end, would miss the
+// writes made in between.
 func timedEnd(logEnd func() uint64, now func() int64) (end uint64, began, wall int64) {
-	const attempts = 100 // for a clock that advances whenever it is read
+	const attempts = 100 // limits the loop if the clock advances on every read
 	for range attempts {
 		began, end, wall = now(), logEnd(), now()
 		if began == wall || logEnd() == end {
@@ -274,7 +275,8 @@ func (a *archiver) put(ctx context.Context, role *Role, end uint64, wall int64) 
 	a.compareClocks(sent, at)
 	a.progress(func(p *archived) { p.at = piece.To })
 	a.small = append(a.small, smallPiece{piece, a.m.o.Now(), at})
-	// The next piece starts a new term. This term is complete up to its last record and no further.
+	// The next piece starts a new term. The head of this term reports it as archived up to the time
+	// of its last record, and no later.
 	if p.AtTermStart() {
 		a.progress(func(s *archived) { s.wall = max(s.wall, piece.Wall) })
 		if err := a.putHead(ctx, role, a.terms.Before(a.at), 0); err != nil {
@@ -340,7 +342,8 @@ func (a *archiver) putHead(ctx context.Context, role *Role, terms repo.Terms, wa
 	}
 	term := terms.Last()
 	if f := a.found; f != nil && f.Node != "" && f.Terms.Last() == term {
-		// A new primary completes the term of the old one, which remains its writer.
+		// A new primary finishes archiving the old primary's term. The head still names the old
+		// primary as the term's writer.
 		head.Node, head.Origin, head.Attached = f.Node, f.Origin, f.Attached
 	}
 	if head.Attached == 0 && a.attachedTerm == term {
@@ -396,7 +399,8 @@ func (m *Manager) WaitArchived(ctx context.Context, to engine.Offset) error {
 }
 
 // waitTime blocks until the archive is complete up to wall, by this node's clock, or until a
-// timeout. As a result, the time of a named backup can usually be restored as a point in time too.
+// timeout. The wait usually makes the time of a named backup available for point-in-time recovery
+// too.
 func (m *Manager) waitTime(ctx context.Context, wall int64) {
 	ctx, cancel := context.WithTimeout(ctx, timeWait)
 	defer cancel()

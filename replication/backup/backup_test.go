@@ -126,7 +126,8 @@ func TestMergeRespectsTermBoundaries(t *testing.T) {
 	}
 }
 
-// TestHole checks that an excessive backlog is released, and that a new snapshot closes the gap.
+// TestHole checks that the log is released when too much of it is unarchived, and that a new
+// snapshot closes the gap.
 func TestHole(t *testing.T) {
 	t.Parallel()
 	b := buckettest.New(memory())
@@ -182,7 +183,7 @@ func TestStopArchivesAll(t *testing.T) {
 }
 
 // TestReplicaStartsBeforeTheArchive checks that a replica that finds no archive takes the first
-// snapshot as soon as its primary has started one.
+// snapshot as soon as its primary has started to archive.
 func TestReplicaStartsBeforeTheArchive(t *testing.T) {
 	t.Parallel()
 	n := prepareNode(t, memory())

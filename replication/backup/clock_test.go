@@ -26,8 +26,8 @@ func later(t *testing.T) time.Time {
 }
 
 // TestTimeBeforeARestart deletes all keys and restarts the node while the storage is unreachable.
-// Restoring an earlier time excludes the deletion, although the next process archives everything at
-// once.
+// Restoring an earlier time must exclude the deletion, even though the next process archives the
+// earlier writes and the deletion together.
 func TestTimeBeforeARestart(t *testing.T) {
 	t.Parallel()
 	b := buckettest.New(memory())
@@ -77,7 +77,7 @@ func TestClockAhead(t *testing.T) {
 			n.write(300)
 			want := n.points[len(n.points)-1]
 			n.archived()
-			// The skew is measured with an error of one upload's duration, so the margins are wide.
+			// The measured skew can be off by the duration of one upload, so the margins are wide.
 			at := s.now().Add(time.Minute)
 			s.ahead.Add(int64(2 * time.Minute))
 			n.archived()
@@ -172,7 +172,8 @@ func TestBlockedSnapshotDoesNotRetainLog(t *testing.T) {
 	})
 }
 
-// A stall between reading the log's end and the clock must not date the end later than it was.
+// If the process stalls between reading the log's end and reading the clock, timedEnd must not pair
+// the old end with the later time.
 func TestTimedEndAfterStall(t *testing.T) {
 	t.Parallel()
 	var clock int64

@@ -37,10 +37,10 @@ const (
 	exporters = 4
 )
 
-// Combine makes the store named into contain exactly the requested slots of several lines, with
-// each key once. own is the line that into was restored from, or nil if into is a new store. After
-// a crash the same call resumes: an imported line is not fetched again, unless it has slots that
-// were in transit.
+// Combine fills the store into with exactly the requested slots of several lines, so that each key
+// appears once. own is the line that into was restored from, or nil if into is a new store. After a
+// crash the same call resumes: an imported line is not fetched again, unless it has slots that were
+// in transit.
 //
 // The newest definition of a search index wins.
 //
@@ -88,9 +88,9 @@ func Combine(ctx context.Context, into *engine.Store, own *repo.RestoreLine, oth
 	return into.Flush(ctx)
 }
 
-// finishImports ends those imports of a line's own slots that have nothing more to receive: the
-// complete ones, and those that are still empty. If another line has keys of such a slot, its copy
-// is used.
+// finishImports ends the imports of a line's own slots that have nothing more to receive, because
+// they are either complete or still empty. If another line has keys of such a slot, that line's
+// copy is used.
 func finishImports(s *engine.Store, l *repo.RestoreLine) error {
 	finished := slices.DeleteFunc(s.Importing(), func(slot uint16) bool {
 		return !l.Slots.Has(slot) || !l.ImportsComplete && s.ImportedKeys(slot) > 0
@@ -218,8 +218,9 @@ func (c *combiner) importSlots(ctx context.Context, from *engine.Store, s *Sourc
 // has reports whether into has a complete, non-empty copy of a slot.
 func (c *combiner) has(slot uint16) bool { return c.into.SlotCounts(slot).Keys > 0 }
 
-// addUncertain imports the slots of which a line had a complete copy, although another line owned
-// them according to its own clock.
+// addUncertain imports the slots in a line's Uncertain set of which that line had a complete copy,
+// unless into already has them. The plan assigns these slots to another line, whose clock may
+// differ.
 func (c *combiner) addUncertain(ctx context.Context, s *deferredSource) error {
 	var complete []uint16
 	for slot := range uint16(slotmap.Slots) {
@@ -239,7 +240,7 @@ func (c *combiner) addOpen(ctx context.Context, s *deferredSource) error {
 	for _, o := range s.Open {
 		owned := s.Slots.Has(o.Slot)
 		if s.store.SlotCounts(o.Slot).Keys == 0 || owned && !c.split[o.Slot] || c.into.IsImporting(o.Slot) {
-			continue // if importing, no line had all keys, which Combine reports
+			continue // a slot that is still importing is incomplete; Combine reports it
 		}
 		if err := mergeSlot(ctx, c.into, s.store, o.Slot, owned); err != nil {
 			return fmt.Errorf("slot %d, whose keys were being moved one by one: %w", o.Slot, err)

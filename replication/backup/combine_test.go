@@ -254,8 +254,8 @@ func (m *combineModel) plan(wanted *slotmap.Set) (lines []repo.RestoreLine) {
 	return lines
 }
 
-// shares turns the own-th needed line into the node's store (none if there are fewer lines), and
-// returns the others as sources.
+// shares uses lines[own] as the node's store, and returns the other lines as sources. If there is
+// no such line, the node's store is empty.
 func (m *combineModel) shares(lines []repo.RestoreLine, own int) (into *engine.Store, mine *repo.RestoreLine, others []Source) {
 	for i := range lines {
 		store := m.stores[lines[i].Line[39]-'0']

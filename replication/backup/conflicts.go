@@ -168,7 +168,8 @@ func (w *conflictWatcher) replaces(t archivedTerm) (func(repo.Branch, bool) bool
 		return nil, err
 	}
 	if started, err := strconv.ParseInt(strings.TrimSpace(restored), 10, 64); err == nil {
-		// The operator has chosen this state over everything that had ended by then.
+		// By restoring, the operator chose this state over every history that had ended before the
+		// node's first start.
 		started += w.m.archive.skew.Load() + clockError
 		return func(other repo.Branch, _ bool) bool { return other.To.UnixMilli() <= started }, nil
 	}

@@ -44,7 +44,8 @@ func (s *site) start(fs *vfs.MemFS) *node {
 // settle waits until the node has archived its log up to now, and has finished a check after that.
 func (s *site) settle(n *node) {
 	n.archived()
-	// The channel buffers one round, so the third send returns once the first is checked.
+	// The channel buffers one round, so the third send returns only after the first round has been
+	// checked.
 	role, term := n.m.o.Line.BackupRole(), repo.Terms(n.store.Log().Terms()).Last()
 	for _, previous := range []string{"1", "2", "3"} {
 		n.m.conflicts.rounds <- archivedTerm{line: role.Line, node: role.Node, term: term, previous: previous}
@@ -116,7 +117,7 @@ func TestCopyWithIdleOriginal(t *testing.T) {
 	s.expectNewest(original.lastTerm(), original)
 	s.expectNewest(clone.lastTerm(), clone)
 
-	// A decision against a history that is still being written does not last.
+	// If the dismissed history is still being written, the conflict returns.
 	_, err := repo.Resolve(t.Context(), s.b, s.load(), original.lastTerm())
 	clone.fatal(err)
 	s.advance(time.Second, clone)
@@ -205,7 +206,7 @@ func TestOlderState(t *testing.T) {
 			return errors.Join(r.Save(), r.Finish())
 		}},
 		{name: "failover and failback", lost: time.Hour, prepare: runAsReplica},
-		// Sentinel demotes a primary that crashed only after it has restarted.
+		// Sentinel cannot demote a crashed primary until that primary has restarted.
 		{name: "failback after a crash", lost: time.Hour, restarts: true, prepare: runAsReplica},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -115,7 +115,7 @@ func (n *node) crashOnce() {
 		if n.rng.IntN(4) == 0 {
 			ctx, cancel := context.WithTimeout(n.t.Context(), time.Duration(n.rng.IntN(60))*time.Millisecond)
 			if run, err := n.m.Snapshot(ctx); err == nil {
-				_ = run.Wait(ctx) // it may continue
+				_ = run.Wait(ctx) // the snapshot may continue in the background
 			}
 			cancel()
 		}

@@ -177,9 +177,10 @@ func (n *node) note() {
 	n.points = append(n.points, point{repo.Position{Terms: n.store.Log().Terms(), Offset: at}, digest, time.Now().UnixMilli()})
 }
 
-// archived waits until the bucket has the entire log and a snapshot. It also waits for that
-// snapshot's cleanup, during which Manager.Snapshot would return it instead of taking another, and
-// for a complete round of the archiver, which merges pieces and writes the head after the log.
+// archived waits until the bucket has the entire log and a snapshot. It also waits for the
+// snapshot's cleanup, because until then Manager.Snapshot would return that snapshot instead of
+// taking another. Finally it waits for a complete round of the archiver, which merges pieces and
+// writes the head after it has uploaded the log.
 func (n *node) archived() {
 	n.t.Helper()
 	end, now := n.store.Log().End(), n.m.now()

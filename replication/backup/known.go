@@ -80,7 +80,8 @@ func (f *stateDir) loadKnown() (*knownFiles, error) {
 			return nil, err
 		}
 	}
-	// Preserve the entries that an interrupted run added to the new list until this run ends.
+	// An interrupted run may have added entries to the new list. Save them in the main list, so
+	// that they are kept until this run ends.
 	old := make([]knownFile, 0, len(k.byFile))
 	for _, e := range k.byFile {
 		old = append(old, e)

@@ -37,7 +37,7 @@ func (a *archiver) merge(ctx context.Context, last bool) error {
 	switch {
 	case newest.To-newest.From >= a.m.o.piece/2: // large enough to stay as it is
 		small = small[:len(small)-1]
-	case !last && newest.To-first.From > a.m.o.piece: // it starts the next batch
+	case !last && newest.To-first.From > a.m.o.piece: // the newest piece starts the next batch
 		small, a.small = small[:len(small)-1], small[len(small)-1:]
 	}
 	if len(small) > 1 && !a.deleteDenied {
@@ -64,7 +64,8 @@ func (a *archiver) replace(ctx context.Context, small []smallPiece) error {
 	p.Skew(a.skew.Load())
 	for i := range small {
 		wall := small[i].Wall
-		// A piece's records precede its upload, regardless of the node's clock.
+		// A piece's records were written before its upload, even if the node's clock shows a later
+		// time.
 		if at := small[i].at; !at.IsZero() {
 			wall = min(wall, at.UnixMilli())
 		}

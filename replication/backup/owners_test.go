@@ -49,7 +49,7 @@ func TestOwners(t *testing.T) {
 	role.Open = []repo.OpenSlot{{Slot: 5, Line: other, Since: 2000}}
 	step("5:2500-0")
 	step("5:2500-0") // no changes
-	// It was closed, and others were opened and closed since.
+	// Slot 5 has been closed, and slot 6 has been opened and closed since the last upload.
 	role.Open = nil
 	role.Closed = []repo.OpenSlot{{Slot: 5, Line: other, Since: 2000, Until: 3000}, {Slot: 6, Line: other, Since: 3000, Until: 3010}}
 	step("5:2500-0 5:2500-3500 6:3500-3510")
@@ -57,8 +57,8 @@ func TestOwners(t *testing.T) {
 	was := "5:2500-0 5:2500-3500 6:3500-3510 7:4500-0 8:4500-0"
 	step(was)
 
-	// A new process takes over. Slot 7 has reached the other line in the meantime. Slot 8 is here,
-	// but may be split between both.
+	// A new process takes over. Slot 7 has reached the other line in the meantime. Slot 8 still
+	// belongs to this line, but its keys may be split between the two lines.
 	w = &owners{}
 	role.Open, role.Closed, role.Slots = nil, nil, "0-6,8-9"
 	step(was + " 7:4500-16500")
@@ -104,7 +104,7 @@ func TestOwnersSurviveOutage(t *testing.T) {
 		if err := w.upload(t.Context(), b, &role, 9100+i, 0); err != nil {
 			t.Fatal(err)
 		}
-		role.Slots = "0-4,6-9" // 5 has arrived at the other line
+		role.Slots = "0-4,6-9" // slot 5 has arrived at the other line
 	}
 	if err := w.savePending(&f, &role); err != nil {
 		t.Fatal(err)

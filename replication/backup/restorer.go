@@ -33,8 +33,9 @@ type Restorer struct {
 	// Both may be nil.
 	Done *atomic.Int64
 	Line func(line string)
-	// Merge, if set, copies what belongs to no slot from the store of an additional line, and
-	// describes what it leaves out. It may be called again for the same line.
+	// Merge, if set, copies the data that belongs to no slot from the store of an additional line,
+	// and returns a description of the data that it did not copy. It may be called again for the
+	// same line.
 	Merge func(into, from *engine.Store, line *repo.RestoreLine) (leftOut []string, err error)
 }
 

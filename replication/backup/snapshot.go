@@ -262,7 +262,8 @@ func (s *snapshotter) take(ctx context.Context, r *SnapshotRun) (err error) {
 		return err
 	}
 	began := m.o.Now()
-	// The log that the indexes need must be archived, and safe from a concurrent prune.
+	// The part of the log that the search indexes need must be archived, and safe from a concurrent
+	// prune.
 	state, _ := m.archive.state()
 	floor := state.since
 	if ref != nil {

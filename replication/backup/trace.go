@@ -34,9 +34,9 @@ func (f *Fetcher) ReadSegment(ctx context.Context, seg *repo.Segment, fn func(r 
 	return f.fill(ctx, s, &seg.RestoreLine)
 }
 
-// traceSink passes on the records of some slots, each with the time from which a restore includes
-// it. That is its timestamp on the storage's clock, kept between the surrounding marks and never
-// before the time of an earlier record; see Fetcher.part.
+// traceSink forwards the records of some slots, each with the earliest time whose restore includes
+// the record. That time is the record's timestamp on the storage's clock, clamped to the
+// surrounding marks and never earlier than the time of a previous record; see Fetcher.part.
 type traceSink struct {
 	ctx   context.Context
 	slots *slotmap.Set

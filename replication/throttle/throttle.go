@@ -23,7 +23,7 @@ type Throttle struct {
 	rate func() int64
 
 	mu    sync.Mutex
-	until time.Time // when the bytes sent so far are paid for
+	until time.Time // when the bytes sent so far would have finished at the rate limit
 }
 
 // New returns a throttle. It calls rate on every Wait to get the limit in bytes per second; 0 is

@@ -58,7 +58,7 @@ func TestConfSurvivesCrashes(t *testing.T) {
 	}
 }
 
-// SETSLOT marks survive a process crash immediately. A torn mark is ignored.
+// SETSLOT marks survive a process crash as soon as they are appended. A torn mark is ignored.
 func TestMarkLog(t *testing.T) {
 	t.Parallel()
 	files := vfs.NewMem()
@@ -80,7 +80,8 @@ func TestMarkLog(t *testing.T) {
 	}
 	expect(migrating(1, b), importing(6, b), importing(8, b))
 
-	// A table that was serialized before a mark retains the mark. A later one replaces it.
+	// Flushing a table that was serialized before a mark keeps the mark. A table that was
+	// serialized after the mark supersedes it.
 	must(t, s.Flush(early))
 	expect(migrating(1, b), importing(6, b), importing(8, b))
 	seq := s.Stage(append(example(9), migrating(2, a)...))

@@ -17,8 +17,8 @@ const (
 	minContactBackoff   = 100
 	maxContactBackoff   = 5000
 	minExchangeInterval = 20 // between urgent exchanges with one peer
-	// introductionInterval is the time between two introduction requests and, multiplied by the
-	// size factor, between two contacts of kind topology.ContactInTurn.
+	// introductionInterval is the time between two introduction requests. Multiplied by the size
+	// factor, it is also the time between two contacts of kind topology.ContactInTurn.
 	introductionInterval = 1000
 )
 
@@ -178,7 +178,7 @@ func (c *contacts) contact(id slotmap.NodeID, addr, name string, join bool) erro
 	}
 	if errors.Is(err, errOther) {
 		// If addresses were reassigned, the node now at this address may be another member, which
-		// can report its state of the whole cluster.
+		// can send its records of all nodes.
 		_ = c.exchanger.exchangeWith(c.ctx, addr, flagMember, "")
 	}
 	if err != nil && name != "" && c.ctx.Err() == nil {

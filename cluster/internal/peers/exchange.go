@@ -24,8 +24,8 @@ import (
 // The caller specifies the node that it expects at the address, so a different node there neither
 // merges nor reveals any state. A node that does not know the caller, because it was reset or has
 // forgotten it, responds with only its own record. No particular node is expected for CLUSTER MEET
-// (flagMeet), or when any node that knows the caller is acceptable (flagMember; the first release
-// responds to it like an unrelated node).
+// (flagMeet), or when any node that knows the caller is acceptable (flagMember). A node of the
+// first release responds to flagMember as an unrelated node would.
 const (
 	exchangeFormat  = 1
 	flagMeet        = 1

@@ -12,8 +12,8 @@
 //	duplicate_node.go  detects another process with this node's ID
 //	channel.go         carries the streams of other subsystems
 //
-// Their locks are acquired after the table's, except for the one that is held while gossip starts
-// or stops. memberlist's locks are never acquired while the table's is held.
+// The parts' locks are acquired after the table's lock, except for the lock that is held while
+// gossip starts or stops. memberlist's locks are never acquired while the table's lock is held.
 package peers
 
 import (
@@ -46,11 +46,11 @@ type Options struct {
 	Logger     *slog.Logger
 }
 
-// env holds the dependencies that all parts have.
+// env holds the dependencies that all parts of the Manager share.
 type env struct {
 	table *shared.Table
 	tasks *shared.Tasks
-	ctx   context.Context // of tasks
+	ctx   context.Context // the context of tasks
 	bus   *gossip.Bus
 	log   *slog.Logger
 	wake  func()
@@ -58,7 +58,7 @@ type env struct {
 
 func (e env) sizeFactor() int64 { return e.table.View().SizeFactor() }
 
-// nodeTimeout acquires the table's lock.
+// nodeTimeout returns cluster-node-timeout. It acquires the table's lock.
 func (e env) nodeTimeout() time.Duration {
 	return shared.Locked(e.table, (*topology.Table).Settings).NodeTimeout
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/cairndb/cairn/engine/wake"
 )
 
-// A new version of a node's record is gossiped inside the update itself. An update without the
-// record requires a fetch, and if all updates required one, every change would make each node
-// request another node's full state.
+// A new version of a node's record is gossiped inside the update itself. If an update lacks the
+// record, the receiver has to fetch it. If that were always the case, every change would make each
+// node request another node's full state.
 
 // updateQueue holds gossiped records until they are merged in a batch.
 type updateQueue struct {
@@ -115,8 +115,8 @@ func (g *gossiper) announce(t *topology.Table, id slotmap.NodeID) {
 	running.Announce(u)
 }
 
-// mergeDelay times the size factor is the time for which updates are batched, because each merge
-// rebuilds the view of all nodes.
+// mergeDelay, multiplied by the size factor, is how long updates are batched. They are batched
+// because each merge rebuilds the view of all nodes.
 const mergeDelay = 10 * time.Millisecond
 
 // mergeLoop merges gossiped records until the cluster is closed.

@@ -26,7 +26,7 @@ import (
 //     of its own, which invalidates any outstanding grants of its predecessor.
 type inSync struct {
 	shard *epoch.Shard // from the table; nil if this node is not a primary
-	// sure is set once no grant unknown to this process can still be committed.
+	// sure is set once this process knows of every grant that can still be committed.
 	sure bool
 	// requested is a grant whose outcome is unknown.
 	requested *inSyncGrant

@@ -73,8 +73,8 @@ func idleKeeper(t *testing.T, files vfs.FS, rep Replicator) *Keeper {
 	return k
 }
 
-// TestOfferWhileTermStarts checks that a node asked for an offer during its promotion has stopped
-// leading when it responds, and does not start again.
+// TestOfferWhileTermStarts asks a node for an offer during its promotion. The node must have
+// stopped leading by the time it responds, and must not start leading again.
 func TestOfferWhileTermStarts(t *testing.T) {
 	t.Parallel()
 	rep := &fakeReplicator{following: true, begins: make(chan struct{}), proceed: make(chan struct{})}

@@ -38,7 +38,7 @@ func BenchmarkServing(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		if !l.Serving() {
-			b.Fatal("not serving")
+			b.Fatal("the primary is not serving")
 		}
 	}
 }

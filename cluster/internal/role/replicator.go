@@ -37,8 +37,8 @@ type Replicator interface {
 	AwaitScripts()
 	// AwaitIndexes waits until the search indexes have reached the current end of the log.
 	AwaitIndexes(ctx context.Context) error
-	// Quiesce pauses writes until resume is called or the deadline passes. Calling the returned
-	// function everything extends the pause to all commands. Quiesce waits for the writes in flight
-	// and returns the end of the log.
+	// Quiesce pauses writes until resume is called or the deadline passes. It waits for the writes
+	// in flight and returns the end of the log. It also returns a function named everything, which
+	// extends the pause to all commands.
 	Quiesce(until time.Time) (end uint64, everything, resume func())
 }

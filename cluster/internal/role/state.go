@@ -22,7 +22,7 @@ type state struct {
 	configured bool
 	role       topology.Role
 	leads      bool
-	// stuck is set while the node is halted by a promise, and since is when that started.
+	// stuck is set while the node is halted by a promise, and since is when the halt started.
 	stuck bool
 	since time.Duration
 }
@@ -35,9 +35,9 @@ type inputs struct {
 	// lease duration.
 	fenced, leased bool
 	lease          time.Duration
-	// following is set if the node replicates some primary, which an offer can stop at any time
-	// (Keeper.Offer). linked is set if the primary has accepted it, and caughtUp if it has
-	// since reached the end of the primary's log.
+	// following is set if the node is replicating a primary. An offer can stop replication at any
+	// time (Keeper.Offer). linked is set if the primary has accepted the node, and caughtUp if the
+	// node has since reached the end of the primary's log.
 	following, linked, caughtUp bool
 	// restartTerm is set if a handover failed after the term had ended.
 	restartTerm bool

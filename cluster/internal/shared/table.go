@@ -128,8 +128,8 @@ func (s *Table) Save() error {
 	})
 }
 
-// Publish saves the table and publishes a new view. The caller must hold the lock. An error has
-// been logged, and SaveDeferred tries again.
+// Publish saves the table and publishes a new view. The caller must hold the lock. If saving fails,
+// Publish logs and returns the error, and SaveDeferred tries again later.
 //
 // Without a Raft group, an epoch or claim must be durable before any other node sees it. With one,
 // this node is not the authority for either, so Publish releases the lock during disk I/O to keep a

@@ -5,8 +5,8 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
-// OwnsAll reports whether this node owns all slots and there is no Raft group, which a single node
-// does not need. No other node has acknowledged writes in that case.
+// OwnsAll reports whether this node owns all slots and there is no Raft group. A single node needs
+// no group. In this state, no other node has acknowledged writes.
 func (t *Table) OwnsAll() bool {
 	return t.grants == nil && t.me().Shard != "" && t.owners.SlotsOf(t.self).Len() == slotmap.Slots
 }

@@ -75,7 +75,8 @@ func (t *Table) MayFailover(mode FailoverMode, unclean bool) error {
 	peer := t.peers[primary]
 	switch {
 	case primary == "" && mode == FailoverTakeover && s != nil && (s.Strict && unclean || t.me().Lost):
-		// The other members that may have this primary's writes are lost.
+		// TAKEOVER is allowed on a primary that may lack writes, in case the other members, which
+		// may have those writes, are lost.
 	case primary == "":
 		return Reject("You should send CLUSTER FAILOVER to a replica")
 	case peer == nil:

@@ -26,8 +26,8 @@ func (t *Table) AddSlots(set *slotmap.Set) error {
 	return nil
 }
 
-// claim keeps an override that hides another node's claim, so that this node's claim has time to
-// win.
+// claim updates the slot's override, if there is one, so that it only hides the other node's claim.
+// This gives this node's claim time to win.
 func (t *Table) claim(slot uint16) {
 	if e, ok := t.local[slot]; ok {
 		e.owner = ""
@@ -174,7 +174,7 @@ func (t *Table) Assign(slot uint16, to slotmap.NodeID, keys int64, now int64) er
 	return nil
 }
 
-// Bump gives this node the greatest config epoch, unless it already has it (Redis
+// Bump gives this node the greatest config epoch, unless its epoch is already the greatest (Redis
 // clusterBumpConfigEpochWithoutConsensus).
 func (t *Table) Bump() bool {
 	if e := t.me().Epoch; e != 0 && e == t.maxEpoch() {

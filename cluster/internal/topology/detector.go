@@ -53,8 +53,8 @@ func (t *Table) recordReports(sender *peer, now int64) {
 	}
 }
 
-// Observe applies gossip's list of the peers that it reaches. The others have been silent since the
-// given time. reached is set if contact with some peer has begun.
+// Observe applies the list of peers that gossip reaches. All other peers have been silent since the
+// given time. reached is set if some peer has just become reachable.
 func (t *Table) Observe(alive map[slotmap.NodeID]bool, silentSince, now int64) (changed, reached bool) {
 	for id, p := range t.peers {
 		switch {
@@ -125,7 +125,9 @@ func (t *Table) detect(now int64) (changed bool) {
 	timeout := t.set.NodeTimeout.Milliseconds()
 	counts := t.slotOwners()[t.self]
 	var suspects []slotmap.NodeID
-	again := 3 * timeout / 2 // once all have failed, only newly started nodes need the report
+	// Once all suspects are marked as failed, the report is repeated rarely, because only newly
+	// started nodes need it.
+	again := 3 * timeout / 2
 	for _, id := range t.ids() {
 		p := t.peers[id]
 		if id == t.self {

@@ -65,7 +65,8 @@ func TestSuspicionsAreRateLimited(t *testing.T) {
 
 // TestProbeResponseConfirmsPeer checks how a peer from nodes.conf is confirmed. Without a Raft
 // group, its claims count only after a state exchange. With one, claims do not matter and a probe
-// response is enough, so a hundred nodes that start at once need not all contact each other.
+// response is enough, so a hundred nodes that start at the same time need not all contact each
+// other.
 func TestProbeResponseConfirmsPeer(t *testing.T) {
 	t.Parallel()
 	tab := formedTable(t)

@@ -6,7 +6,7 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
-// Tests the detection rules without a network.
+// TestSuspectDuplicate tests the rules for detecting a duplicate node, without a network.
 func TestSuspectDuplicate(t *testing.T) {
 	t.Parallel()
 	self := Record{ID: slotmap.NewNodeID(), Version: 10, Nonce: 1}

@@ -76,7 +76,7 @@ func (t *Table) FounderRank(now int64) (rank int, ok bool) {
 	}
 	first, mixed := t.owners.Owner(0), false
 	for _, p := range t.peers {
-		mixed = mixed || !p.Ballots // even if its release is unknown
+		mixed = mixed || !p.Ballots // a peer of unknown release counts as older
 	}
 	for id, p := range t.peers {
 		switch {

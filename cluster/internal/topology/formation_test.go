@@ -21,7 +21,7 @@ func TestReadsWaitForTheFirstSync(t *testing.T) {
 	rest := slotmap.Range{First: 8192, Last: slotmap.Slots - 1}
 	tab.peers[one] = &peer{Record: Record{ID: one, Shard: node(11), BusPort: 1, Epoch: 1}}
 	tab.peers[two] = &peer{Record: Record{ID: two, Shard: node(12), BusPort: 1, Epoch: 2}}
-	tab.follows = 3 // its own term, as a primary
+	tab.follows = 3 // the epoch of its own term as a primary
 	group := func(version uint64, replicas ...slotmap.NodeID) *epoch.Table {
 		founders := []epoch.Founder{
 			{Shard: node(11), Primary: one, Epoch: 1, Slots: []slotmap.Range{half}},
@@ -127,7 +127,8 @@ func TestElectorate(t *testing.T) {
 	expect("an older release drops the flag", 2, false, a, b, d)
 }
 
-// A restarted node forwards records from nodes.conf, which has neither versions nor releases.
+// A restarted node forwards records from nodes.conf, which stores neither a record's version nor
+// its node's release.
 func TestStoredRecordKeepsFoundingLease(t *testing.T) {
 	t.Parallel()
 	tab := covered(t)

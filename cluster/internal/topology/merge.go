@@ -87,15 +87,15 @@ func (t *Table) accept(r *Record, now int64) bool {
 	}
 	was := p.Record
 	p.Record = *r
-	if was.Nonce == r.Nonce { // a process does not change its release
+	if was.Nonce == r.Nonce { // same process, so same release
 		p.Ballots, p.MaxFormat = r.Ballots || was.Ballots, max(r.MaxFormat, was.MaxFormat)
 	}
 	t.recordReports(p, now)
 	return true
 }
 
-// complete restores the fields that an older release has dropped when it forwarded the record, from
-// another copy of the same version. It reports whether any field was missing.
+// complete restores the fields that an older release dropped when it forwarded the record. It takes
+// them from another copy of the same version, and reports whether any field was missing.
 func (p *peer) complete(r *Record) bool {
 	missing := p.TLSPort == 0 && r.TLSPort != 0 || !p.Ballots && r.Ballots || p.Zone == "" && r.Zone != ""
 	if missing {

@@ -2,8 +2,8 @@ package topology
 
 import "testing"
 
-// An update is merged only if its relay or its subject is still a member: this node may have been
-// reset while the update was queued.
+// An update is merged only if the node that relayed it or the node that it describes is still a
+// member, because this node may have been reset while the update was queued.
 func TestUpdatesFromMembersOnly(t *testing.T) {
 	t.Parallel()
 	updates := []RelayedRecord{{Record{ID: digitID("b"), Version: 3}, digitID("c")}}

@@ -12,8 +12,8 @@ import (
 func TestRetire(t *testing.T) {
 	t.Parallel()
 	a, b, c := digitID("a"), digitID("b"), digitID("c")
-	// a is the primary of shard 1 with replica c, and b of shard 2. a owns the given slots. The
-	// others belong to b if rest is set, and are unassigned otherwise.
+	// Node a is the primary of shard 1 with replica c, and b is the primary of shard 2. Node a owns
+	// the given slots. The other slots belong to b if rest is set, and are unassigned otherwise.
 	form := func(version uint64, own string, rest bool, replicas ...slotmap.NodeID) *epoch.Table {
 		t.Helper()
 		founders := []epoch.Founder{{Shard: digitID("1"), Primary: a, Epoch: 1, Replicas: replicas}, {Shard: digitID("2"), Primary: b, Epoch: 2}}

@@ -129,8 +129,8 @@ func (t *Table) PrimaryOf(id slotmap.NodeID) slotmap.NodeID {
 			return s.Primary
 		}
 		if id == t.self && t.peers[t.desiredPrimary] != nil && len(t.me().Slots) == 0 {
-			// The Raft group was formed just before it could learn of CLUSTER REPLICATE, and will
-			// apply it soon.
+			// The Raft group was formed just before CLUSTER REPLICATE could reach it. The group
+			// will apply the change soon.
 			return t.desiredPrimary
 		}
 		return ""
@@ -221,7 +221,7 @@ func (t *Table) MayReplicate(id slotmap.NodeID) error {
 
 // GroupView returns the node states to report to the Raft group. A node whose port refuses
 // connections is reported as dead immediately; the voters decide when its lease has expired. If too
-// few slot owners are reachable to agree on failures, this node's own suspicion is used.
+// few slot owners are reachable to agree on failures, this node's own suspicion is used instead.
 func (t *Table) GroupView(now int64) *epoch.View {
 	agreed := t.majority()
 	v := &epoch.View{Nodes: make([]epoch.Node, 0, len(t.peers))}

@@ -57,7 +57,7 @@ func TestFreezeClaims(t *testing.T) {
 	version := tab.me().Version
 	tab.Recompute(0)
 	if tab.me().Version != version {
-		t.Error("notified twice")
+		t.Error("a repeated Recompute changed the record version")
 	}
 	tab.ban(digitID("b"), 0)
 	if tab.me().ClaimsFrozen || tab.FormationPending() {
@@ -291,9 +291,9 @@ func TestSideOf(t *testing.T) {
 			t.Errorf("sideOf(%d, %s) = %d", tc.slot, tc.to, got)
 		}
 	}
-	tab.importing[9000] = c // it was the owner when the migration started
+	tab.importing[9000] = c // c owned the slot when the migration started
 	if got := tab.SideOf(9000, a); got != NoSide {
-		t.Errorf("import from a former owner: got side %d, want noSide", got)
+		t.Errorf("import from a former owner: got side %d, want NoSide", got)
 	}
 }
 
@@ -315,8 +315,8 @@ func TestResetShard(t *testing.T) {
 }
 
 // TestRecordSlotUpdatesAreRateLimited checks that copying slots from the Raft group's table into
-// the record is rate-limited while slots move one at a time, except for the last slot. Every record
-// version goes to all nodes.
+// the record is rate-limited while slots move one at a time, except for the last slot. The limit
+// matters because every record version is sent to all nodes.
 func TestRecordSlotUpdatesAreRateLimited(t *testing.T) {
 	t.Parallel()
 	tab := formedTable(t)

@@ -34,8 +34,9 @@ func (t *Table) bootMarker() string {
 	return t.bootID
 }
 
-// savedBoot returns the boot marker for nodes.conf. A node that is alone or has no Raft group is
-// never granted a role, so it would otherwise remain unclean indefinitely.
+// savedBoot returns the boot marker for nodes.conf. It does not preserve an unclean restart on a
+// node that is alone or has no Raft group. Such a node is never granted a role, so it would remain
+// unclean indefinitely.
 func (t *Table) savedBoot() string {
 	if t.Unclean() && t.grouped && len(t.peers) > 1 {
 		return t.failedBoot

@@ -15,7 +15,7 @@ func TestMayHaveLost(t *testing.T) {
 		{"a", "a", false},
 		{"a/always", "b", false},
 		{"kept", "b", false},
-		{"", "b", false}, // it last ran an earlier release
+		{"", "b", false}, // the node last ran an earlier release
 		{"a", "", false},
 	} {
 		if got := mayHaveLost(c.before, c.now); got != c.want {

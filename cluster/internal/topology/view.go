@@ -50,7 +50,7 @@ type Node struct {
 	PingSent, PongReceived int64
 	// Slots lists the slots that the node serves, in ascending order.
 	Slots []slotmap.Range
-	// Created is when this node first learned of it, in Unix milliseconds.
+	// Created is when this node first learned of the node, in Unix milliseconds.
 	Created int64
 	// MaxFormat is the newest data format that the node is known to read.
 	MaxFormat int
@@ -191,7 +191,8 @@ func (v *View) Migrating(slot uint16) *Node { return v.migrating[slot] }
 // Importing reports whether SETSLOT IMPORTING marked the slot on this node.
 func (v *View) Importing(slot uint16) bool { return v.importing[slot] != nil }
 
-// Open reports whether SETSLOT has marked any slot on this node as IMPORTING, and as MIGRATING.
+// Open reports whether SETSLOT has marked any slot on this node as IMPORTING, and whether it has
+// marked any as MIGRATING.
 func (v *View) Open() (importing, migrating bool) { return len(v.importing) > 0, len(v.migrating) > 0 }
 
 // PendingDrop returns the slots that were migrated to another shard and whose data this node's

@@ -27,9 +27,9 @@ func (o Object) MayBeArchived() bool { return !onlineClasses[strings.ToUpper(o.C
 const probeRequests = 16
 
 // FindArchived returns an ErrArchived for each of the objects that cannot be read now, by name. The
-// class alone does not decide that: an archived object may have a restored copy, and
-// INTELLIGENT_TIERING covers both cases. So it reads one byte of each object for which
-// MayBeArchived is true.
+// storage class alone does not show whether an object is readable: an archived object may have a
+// restored copy, and an INTELLIGENT_TIERING object may or may not be archived. FindArchived
+// therefore reads one byte of each object for which MayBeArchived is true.
 func FindArchived(ctx context.Context, b Bucket, objects []Object) (map[string]error, error) {
 	var mu sync.Mutex
 	archived := map[string]error{}

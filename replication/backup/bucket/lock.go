@@ -13,8 +13,9 @@ import (
 // lockRequests is the number of locks that are renewed concurrently.
 const lockRequests = 8
 
-// RenewLocks extends the object lock of existing objects to that of an object written now. Objects
-// that do not exist are skipped. It does nothing unless the bucket's URL has the lock parameter.
+// RenewLocks extends the object lock of existing objects until the time at which the lock of an
+// object written now would end. Objects that do not exist are skipped. It does nothing unless the
+// bucket's URL has the lock parameter.
 func RenewLocks(ctx context.Context, b Bucket, names []string) error {
 	opened, ok := b.(*bucket)
 	if !ok {

@@ -24,7 +24,8 @@ type Options struct {
 	OnRetry func(error)
 	// RetryTimeout is how long a failing call is retried: until its context is done if 0, and not
 	// at all if negative. Interactive commands should use a short timeout. Until the storage has
-	// responded once, a tenth of it applies, because a wrong address is the more likely cause.
+	// responded once, only a tenth of the timeout applies, because a wrong address is the more
+	// likely cause.
 	RetryTimeout time.Duration
 	// IdleTimeout is how long S3 storage may neither accept nor send a byte before a request fails;
 	// one minute if 0.

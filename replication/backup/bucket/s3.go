@@ -244,7 +244,7 @@ func (d *download) open() error {
 	o := minio.GetObjectOptions{VersionID: d.version}
 	switch {
 	case d.left >= 0:
-		// A range cannot be empty.
+		// An HTTP range cannot be empty, so request at least one byte.
 		o.Set("Range", fmt.Sprintf("bytes=%d-%d", d.from, d.from+max(d.left, 1)-1))
 	case d.from > 0:
 		o.Set("Range", fmt.Sprintf("bytes=%d-", d.from))

@@ -54,7 +54,7 @@ func (s *s3) put(ctx context.Context, t *retrier, name string, r io.Reader, size
 }
 
 // putParts uploads a large object in parts. A failed upload is aborted, unless the storage is
-// unreachable; Sweep removes it then.
+// unreachable; in that case Sweep removes it later.
 func (s *s3) putParts(ctx context.Context, t *retrier, key string, src *source, size int64) (at time.Time, err error) {
 	var id string
 	err = t.do(ctx, func() (err error) {

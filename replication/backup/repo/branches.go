@@ -63,7 +63,9 @@ func (x *line) indexTerms() {
 	for _, h := range x.heads {
 		term, wall := h.Terms[len(h.Terms)-1], x.trust(h.Wall, h.Name())
 		if x.infos[term.ID] == nil && (h.Offset == term.Start || wall == 0) {
-			continue // written before the term's first piece, with the time of an older term
+			// This head was written before the term's first piece, so its time belongs to an older
+			// term.
+			continue
 		}
 		t := see(term.ID, wall)
 		t.head, t.wall = h, wall
@@ -88,8 +90,8 @@ func (x *line) overlap(termA, termB string) bool {
 		a, b = b, a
 	}
 	margin, failover := minOverlap, x.failover(a.head, b.head)
-	// Without Attached, the start depends on the node's clock. After a forced failover, the old
-	// primary continues until its lease ends.
+	// Use a wider margin in two cases. Without Attached, the start time depends on the node's
+	// clock. After a forced failover, the old primary continues to write until its lease ends.
 	if b.head.Attached == 0 || failover {
 		margin = maxLostTail
 	}

@@ -152,7 +152,9 @@ func (g *collector) markHistories() {
 					g.need(h, s, s.Until)
 				}
 			}
-			if h.remnant { // without the time of its first lost record it would look like a rollback
+			if h.remnant {
+				// Keep the first lost record, because without its time the remnant would look like
+				// a rollback.
 				from = min(from, h.fork)
 			}
 			g.needLog(h, from, h.end)
@@ -220,8 +222,8 @@ func (g *collector) sweep() *GarbageSet {
 	}
 	covered := g.covered()
 	for _, p := range g.Pieces {
-		// An incomplete piece is unusable, but is evidence of corruption for as long as its
-		// neighbours are retained.
+		// An incomplete piece is unusable, but it is kept as evidence of corruption for as long as
+		// its neighbours are retained.
 		unused := !g.pieces[p.Piece] && (p.Stored == p.Size || p.Wall < g.horizon)
 		if p.Put.Before(g.guard) && (unused || covered[p.Piece]) {
 			w.Then = append(w.Then, p.Name())

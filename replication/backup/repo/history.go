@@ -288,8 +288,8 @@ func (h *history) at(wall int64) (limit Limit, ok bool) {
 		}
 	}
 	limit.Offset, limit.Wall = h.marks[i+1].Offset, wall
-	// A snapshot also maps a time to an offset, but on a replica: the primary may have been further
-	// ahead.
+	// A snapshot also maps a time to an offset. That offset is only a lower bound, because the
+	// snapshot may have been taken on a replica while the primary was further ahead.
 	for _, s := range h.snapshots {
 		if trusted(s.Wall, s.Put) <= wall && s.Until <= limit.Offset && s.Until <= h.termEnd(s.Term) {
 			limit.MinOffset, ok = max(limit.MinOffset, s.Until), true
@@ -343,7 +343,7 @@ func (h *history) snapshotSince(limit Limit, since time.Time) (chosen *ListedSna
 			continue
 		}
 		chosen = s
-		if since.IsZero() || s.Put.Before(since) { // otherwise some plans did not see it
+		if since.IsZero() || s.Put.Before(since) { // earlier plans cannot have seen a later upload
 			break
 		}
 	}

@@ -20,8 +20,8 @@ const maxKeyFile = 16 << 20
 var (
 	privateKey = regexp.MustCompile(`(?i)AGE-SECRET-KEY-(?:PQ-)?1[0-9A-Z]*`)
 	publicKey  = regexp.MustCompile(`\bage1[0-9a-z]{58}`)
-	// invisible removes what editors and web pages insert. NUL is every other byte of UTF-16 that
-	// has no byte-order mark.
+	// invisible removes the invisible characters that editors and web pages insert. It also removes
+	// NUL, which is every other byte in UTF-16 text without a byte-order mark.
 	invisible = strings.NewReplacer("\x00", "", "\ufeff", "", "\u200b", "", "\u00ad", "")
 )
 

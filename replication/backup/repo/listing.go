@@ -203,8 +203,8 @@ func (l *loader) read(ctx context.Context) error {
 	return nil
 }
 
-// relistGaps lists terms whose log has gaps a second time. During the first listing, small pieces
-// may have been merged into one whose name the listing had already passed.
+// relistGaps repeats the listing for terms whose log has gaps. During the first listing, small
+// pieces may have been merged into one whose name the listing had already passed.
 func (l *loader) relistGaps(ctx context.Context) error {
 	type termKey struct{ line, term string }
 	ends, gaps := map[termKey]uint64{}, map[termKey]bool{}

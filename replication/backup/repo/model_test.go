@@ -63,15 +63,15 @@ type shard struct {
 	past     []past      // histories from before rollbacks
 	files    []string    // data objects of the store
 	sent     map[string]int64
-	named    []File    // of the last snapshot
-	making   *Snapshot // in progress
-	begun    int64     // when it started
+	named    []File    // files of the last snapshot
+	making   *Snapshot // the snapshot in progress
+	begun    int64     // when that snapshot started
 }
 
 // past is a log that was current until some time.
 type past struct {
 	until   int64
-	cut     bool // by a failover, so only the last records differ
+	cut     bool // ended by a failover, so only the last records differ
 	records []record
 	terms   Terms
 	shots   []*Snapshot // its snapshots
@@ -89,7 +89,7 @@ type model struct {
 	pruning bool
 }
 
-// running is a restore that takes hours.
+// running is a restore in progress, which may take hours.
 type running struct {
 	*Restore
 	began time.Time
@@ -216,7 +216,7 @@ func (w *model) merge(t *rapid.T) {
 	p := last
 	p.From, p.Since = first.From, first.Since
 	w.putPiece(p)
-	if rapid.Bool().Draw(t, "crash") { // before the deletions
+	if rapid.Bool().Draw(t, "crash") { // crash before the small pieces are deleted
 		s.small = nil
 		return
 	}
@@ -236,7 +236,7 @@ func (w *model) snapshot(t *rapid.T) {
 	m := s.making
 	s.making = nil
 	if w.now.UnixMilli()-s.begun > (24 * time.Hour).Milliseconds() {
-		return // it would have to recheck its parent
+		return // a snapshot this old would have to recheck its parent
 	}
 	w.archiveOne(s)
 	w.put(m)
@@ -271,8 +271,8 @@ func (w *model) beginSnapshot(t *rapid.T, s *shard) {
 	}
 }
 
-// failover starts a term, possibly without the last records, which were archived but which no node
-// has any more.
+// failover starts a term. The new term may lack the last records, which were archived but are no
+// longer on any node.
 func (w *model) failover(t *rapid.T) {
 	s := w.any(t)
 	if rapid.Bool().Draw(t, "archived") {

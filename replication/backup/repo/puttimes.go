@@ -8,8 +8,8 @@ import (
 // correctPutTimes handles a copy of a backup whose modification times were moved back, for example
 // by unpacking an archive in another time zone. Times in a backup are capped at the storage's times
 // (see trusted), so a restore from such a copy would overshoot the requested time. The correction
-// applies only if the cap affects every piece. A node whose clock is ahead cannot cause that,
-// because it compensates at its next upload.
+// applies only if the cap affects every piece. A node whose clock is ahead cannot cause every piece
+// to be capped, because it compensates at its next upload.
 func (l *Listing) correctPutTimes() {
 	if len(l.Pieces) == 0 || slices.ContainsFunc(l.Pieces, func(p ListedPiece) bool { return p.trusted() == p.Wall }) {
 		return

@@ -44,9 +44,10 @@ import "github.com/cairndb/cairn/engine/log"
 // be ignored requires a higher version, which older readers reject.
 const Version = 1
 
-// MaxFormat is the newest data format of the stores and logs that this package accepts. A manifest
-// of a store in a data format above 1, and the piece that raises a log to it, have that format as
-// their version. Older releases therefore reject exactly the restores that they cannot read.
+// MaxFormat is the newest data format of the stores and logs that this package accepts. If a
+// store's data format is above 1, that format is used as the version of the store's manifests and
+// of the piece that raises its log to the format. Older releases therefore reject exactly the
+// restores that they cannot read.
 const MaxFormat = 2
 
 // Identity records which cluster owns the bucket. Other clusters do not write to or delete from it.
@@ -150,8 +151,8 @@ type Head struct {
 	// Keep is the node's point-in-time recovery window in seconds (backup-keep).
 	Keep int64 `json:"keep,omitempty"`
 	// Attached is when the node started to archive the term, by the storage's clock. It is no
-	// earlier than the previous term's Wall as the node found it. It is 0 in the term's first head,
-	// and in heads written by earlier releases.
+	// earlier than the Wall that the node found in the previous term's head. It is 0 in the term's
+	// first head, and in heads written by earlier releases.
 	Attached int64 `json:"attached,omitempty"`
 	// Origin is the node's host name and data directory. It only helps operators to distinguish
 	// copies.

@@ -95,7 +95,8 @@ func TestPruneIgnoresStrayFiles(t *testing.T) {
 
 func TestDeniedPruneKeepsHorizon(t *testing.T) {
 	t.Parallel()
-	for _, denied := range []string{"", snapshotDir} { // the second may still merge log pieces
+	// Denying only snapshots still allows deleting log pieces.
+	for _, denied := range []string{"", snapshotDir} {
 		b := buckettest.New(tenDays(t))
 		b.Rule(func(c buckettest.Call) (f buckettest.Fault) {
 			if c.Op == buckettest.Delete && strings.HasPrefix(c.Name, denied) {

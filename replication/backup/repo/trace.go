@@ -77,7 +77,8 @@ func PlanTrace(l *Listing, branch string, slot uint16, from, to time.Time) (*Tra
 func (s span) overlaps(o span) bool { return s.from <= o.to && o.from <= s.to }
 func (s span) within(o span) span   { return span{max(s.from, o.from), min(s.to, o.to)} }
 
-// endOfTime is the end of a span that has not ended. It leaves room for adding slack.
+// endOfTime is the end of a span that has not ended. It is small enough that adding slack does not
+// overflow.
 const endOfTime = math.MaxInt64 / 2
 
 // holders returns the lines that may have had keys of a slot, with the first and last such time.
@@ -148,8 +149,9 @@ func (t *Trace) addUncovered(c *Coverage, s span) {
 	}
 }
 
-// addSplits records the times at which a slot was split between two lines, and a gap if one of them
-// is not archived. Coverage considers only the owner.
+// addSplits records the times at which a slot was split between two lines, and adds a gap if the
+// log of one of the lines is not archived. Coverage does not report such gaps, because it considers
+// only the slot's owner.
 func (t *Trace) addSplits(v *view, slot uint16, window span) {
 	for k, until := range v.closings() {
 		open := span{k.Since, cmp.Or(until, endOfTime)}
