@@ -18,16 +18,17 @@ import (
 // ErrDiskFull is the cause of an ErrReadOnly if free disk space is below the reserve.
 var ErrDiskFull = errors.New("engine: the disk is full or nearly full")
 
-// admission decides whether a write may start. It is consulted before any lock is taken. Its worker
-// monitors the load on which the decision depends.
+// admission decides whether a write may start. It is consulted before any lock is taken. Its
+// background worker measures the load that the decision is based on.
 type admission struct {
 	s       *Store
 	stalled writeStall // blocks writes while unsaved records, memtables or L0 exceed their limit
-	// pressure is active when memtables or L0 reach half of their limit. It delays imports, which
-	// leaves the remaining capacity to clients.
+	// pressure is active when memtables or L0 reach half of their limit. It delays slot imports, so
+	// that the remaining capacity is left to clients.
 	pressure writeStall
-	// lagging is set while pressure is active or the drainer's backlog is 1.5 times its trigger
-	// threshold. Background work then yields less often.
+	// lagging is set while pressure is active, unsaved data has reached three quarters of the level
+	// at which writes stall, or the log that has not been drained has reached 1.5 times
+	// Options.replayLimit. Background work then yields less often.
 	lagging atomic.Bool
 	space   diskspace.Monitor
 
@@ -36,7 +37,7 @@ type admission struct {
 
 	requests compaction.Activity
 	load     atomic.Pointer[compaction.Load] // as of the last poll, without Activity
-	growth   rateMeter                       // of the log
+	growth   rateMeter                       // growth rate of the log
 }
 
 // writeStall blocks writers while it is active. Unlike a cluster gate (cluster/gate), it has no
@@ -120,7 +121,7 @@ func (a *admission) try(hasSpace bool) (ok bool, err error) {
 	return false, nil
 }
 
-// AdmitDelete is like AdmitWrite, for a write that frees space. Such a write is also admitted while
+// AdmitDelete is like AdmitWrite, for a write that frees space. Such a write is admitted even while
 // the disk is nearly full.
 func (s *Store) AdmitDelete(ctx context.Context) error {
 	return s.admission.wait(ctx, s.TryAdmitDelete)
@@ -219,8 +220,9 @@ func (a *admission) run() {
 	}
 }
 
-// stallIfFull starts a stall at once if unsaved records have almost filled the cache. Large writes
-// can add several times its size before the next poll.
+// stallIfFull starts a stall immediately if unsaved records have almost filled the record cache.
+// Waiting for the next poll would be too late, because large writes can add several times the
+// cache's size in one poll interval.
 func (a *admission) stallIfFull() {
 	if r := a.s.records; r.UnsavedBytes() >= r.Limit()/6*5 && !a.stalled.active.Load() {
 		a.stalled.set(true)
@@ -240,7 +242,7 @@ func (a *admission) pollStall() (stalled, busy bool) {
 		float64(m.Levels[0].Sublevels)/float64(s.o.L0Sublevels),
 	)
 	a.pressure.set(load >= 0.5)
-	// Imports create no unsaved records, so these do not count as pressure.
+	// Imports create no unsaved records, so unsaved records do not count as pressure.
 	load = max(load, float64(s.records.UnsavedBytes())/float64(s.records.Limit()*2/3))
 	late := s.log.End()-s.drainer.drained.Load() >= s.o.replayLimit()*3/2
 	a.lagging.Store(a.pressure.active.Load() || load >= 0.75 || late)
@@ -250,15 +252,16 @@ func (a *admission) pollStall() (stalled, busy bool) {
 	return stalled, stalled || a.pressure.active.Load() || m.Flush.NumInProgress > 0 || m.Compact.NumInProgress > 0
 }
 
-// updateCompactionLoad records the load by which compactions are paced. The cascades of compactions
-// in a small store are short, so they are not paced.
+// updateCompactionLoad records the load that determines the pace of compactions. Compactions are
+// not paced in a store that fits in the record cache, because they finish quickly there.
 func (a *admission) updateCompactionLoad(m *pebble.Metrics) {
 	s := a.s
 	load := compaction.Load{
 		Debt:  m.Compact.EstimatedDebt,
 		Depth: int(m.Levels[0].Sublevels),
-		// Each drain adds a sublevel. Repeated writes of a key make this an overestimate, and
-		// explicit flushes an underestimate, for which a deeper L0 compensates.
+		// Each drain adds one sublevel, so the growth of L0 is estimated from that of the log. The
+		// estimate is too high if keys are written repeatedly, and too low if there are explicit
+		// flushes. In the latter case L0 gets deeper, which raises the pace.
 		Growth:     a.growth.update(time.Now(), s.log.End()) / float64(min(s.drainer.threshold(), int64(s.o.replayLimit()))),
 		Flushing:   m.Flush.NumInProgress > 0,
 		Reclaiming: s.db.RewritesOverdue(m),

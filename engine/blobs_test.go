@@ -209,7 +209,8 @@ func TestCorruptBlob(t *testing.T) {
 // blobFooterLen is the length of the footer of Pebble's blob files.
 const blobFooterLen = 38
 
-// block5 locates a byte in the block before the footer, in front of its five-byte trailer.
+// block5 is the distance from the footer back to the last data byte of the preceding block, which
+// ends with a five-byte trailer.
 const block5 = 5 + 1
 
 func wantBad(t *testing.T, bt *blobTest, bad []string, all bool) {

@@ -36,8 +36,8 @@ type Builder struct {
 	format   int // a data format that the version file is known to record
 }
 
-// builtOffset is where the log of a built store starts. A log that starts at 0 claims to hold all
-// of the data, and an empty replica would replay it instead of requesting a full sync.
+// builtOffset is where the log of a built store starts. A log that starts at 0 is assumed to hold
+// all of the data, so an empty replica would replay it instead of requesting a full sync.
 const builtOffset = 4096
 
 // NewBuilder creates dir if necessary and locks it until Close.
@@ -65,8 +65,8 @@ func (b *Builder) TableBytes() int64 { return b.tableBytes }
 // already holds a store.
 func (b *Builder) Begin() error { return b.dir.MarkIncomplete(1) }
 
-// needFormat records that the tables need a data format. The record is durable, because Assemble
-// may run in a later process.
+// needFormat records that the tables need a data format. This is written durably to the version
+// file, because Assemble may run in a later process.
 func (b *Builder) needFormat(format int) error {
 	b.formatMu.Lock()
 	defer b.formatMu.Unlock()
@@ -92,7 +92,8 @@ type BuildResult struct {
 }
 
 // Assemble creates the store and the log from tables whose key ranges do not overlap. It leaves the
-// tables in place. tmp names a directory on the same file system, which it replaces.
+// tables in place. tmp names a scratch directory on the same file system; any existing contents are
+// deleted.
 func (b *Builder) Assemble(tmp string, tables []string) (r BuildResult, err error) {
 	fs, o := b.o.FS, b.o
 	o.SuspendExpiry = true
@@ -209,12 +210,13 @@ func (b *Builder) NewTableWriter(prefix string) *TableWriter {
 type InlineString struct {
 	Name, Value []byte
 	ExpireAt    int64 // unix milliseconds, or 0
-	DB          uint8 // logical
+	DB          uint8 // logical database number
 }
 
-// AddSlot writes a slot that consists of strs and of the keys that from has in the slot. No key may
-// be in both, and strs must be sorted by keys.Hash of the name, database and name. from may be nil;
-// otherwise its expiry must be suspended, and it must have no open transaction.
+// AddSlot writes one slot, which consists of strs and of the keys that the store from holds in that
+// slot. No key may be in both. strs must be sorted by keys.Hash of the name, then by database, then
+// by name. from may be nil; otherwise its expiry must be suspended, and it must have no open
+// transaction.
 func (w *TableWriter) AddSlot(slot uint16, strs []InlineString, from *Store) error {
 	if from != nil {
 		if err := w.b.needFormat(from.Format()); err != nil {
@@ -244,7 +246,7 @@ func openSlotSource(s *Store, slot uint16) (*tablebuild.Source, error) {
 	return tablebuild.NewSource(s.db, slot, &stored, s.dbs.Load())
 }
 
-// AddLibraries copies the function libraries of a store. No slot may follow.
+// AddLibraries copies the function libraries of a store. AddSlot must not be called afterwards.
 func (w *TableWriter) AddLibraries(from *Store) error {
 	if text := from.Libraries(); text != nil {
 		return w.tables.Set(keys.LibrariesKey, *text)
@@ -252,7 +254,8 @@ func (w *TableWriter) AddLibraries(from *Store) error {
 	return nil
 }
 
-// AddCatalog copies the catalog of a store. It must follow AddLibraries, and no slot may follow.
+// AddCatalog copies the search catalog of a store. Call it after AddLibraries. AddSlot must not be
+// called afterwards.
 func (w *TableWriter) AddCatalog(from *Store) error {
 	return from.Catalog(func(db uint8, name string, value []byte) error {
 		if err := w.b.needFormat(catalogFormat); err != nil {

@@ -18,7 +18,7 @@ import (
 // Bulk efficiently writes the sub-keys of an id that the transaction has just allocated. Each
 // sub-key may be written only once. Sub-keys bypass the write set: they are encoded for the log
 // immediately and committed in parts (parts.go). They are also added to a tree that the store takes
-// over at commit. Those that would make the trees too large go directly to Pebble instead.
+// over at commit. Sub-keys that would make the trees too large go directly to Pebble instead.
 type Bulk struct {
 	t     *Txn
 	value subtree.ValueID
@@ -108,7 +108,9 @@ func (b *Bulk) Copy(slot uint16, id uint64) error {
 		return cmp.Or(err, scan)
 	}
 	if l := b.t.s.records.Trees().Freeze(subtree.ValueID{Slot: slot, ID: id}, &w.Iter); l.Resident() {
-		tree = l.Live() // otherwise the drainer has taken the tree, which is now immutable
+		// If the id is not resident, tree is the one that the drainer has taken. That tree is
+		// immutable.
+		tree = l.Live()
 	}
 	c := tree.Cursor()
 	for ok := c.First(); ok; ok = c.NextLeaf() {
@@ -132,7 +134,7 @@ func (b *Bulk) commitFull() error {
 }
 
 // reserve grows the batch to fit a sub-key of the given size. A batch that is already large is
-// likely to fill a part, so it grows to that size at once.
+// likely to fill a part, so it grows to the size of a part in one step.
 func (b *Bulk) reserve(size int) {
 	const frame = 1 + 2*binary.MaxVarintLen32
 	if have := len(b.batch); cap(b.batch)-have < size+frame {

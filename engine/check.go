@@ -51,7 +51,7 @@ func Check(ctx context.Context, dir string, o Options) (*Report, error) {
 // does, and checks that:
 //
 //   - every record in the log and the store decodes and has a valid checksum;
-//   - so has every block of every table, including the filters;
+//   - every block of every table, including the filters, has a valid checksum;
 //   - the counters match the stored keys;
 //   - the expiry index lists exactly the keys that expire;
 //   - every sub-key belongs to a value or to a dead id;
@@ -98,9 +98,11 @@ func (s *Store) snapshotForCheck() (*integrity.Store, error) {
 	return view, nil
 }
 
-// expiresLate reports whether the slot's cached earliest expiry is later than a key's, as of the
-// given number of commits. It skips a slot that is being written, because the expirer raises that
-// time before it commits. It must not block on locks, because Close waits for Check.
+// expiresLate reports whether the slot's cached earliest expiry time is wrong, that is, missing or
+// later than at, the expiry time of one of its keys. It returns false if the store's commit count
+// no longer equals commits. It also returns false for a slot that is being written, because the
+// expirer advances the cached time before it commits. It must not block on locks, because Close
+// waits for Check.
 func (s *Store) expiresLate(slot uint16, at int64, commits uint64) (earliest int64, late bool) {
 	if earliest = s.expiries.earliest[slot].Load(); earliest != 0 && earliest <= at || !s.world.TryRLock() {
 		return earliest, false

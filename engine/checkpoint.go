@@ -48,8 +48,8 @@ func (s *Store) Checkpoint(ctx context.Context) (*Checkpoint, error) {
 }
 
 // CheckpointWithIndexes is like Checkpoint, but includes the files of the search indexes. The log
-// range then starts early enough for them too, unless that would be before floor. In that case the
-// receiver verifies the indexes against the keys.
+// range is extended backwards to the first record that the indexes have not applied, unless that
+// record is before floor. In that case the receiver verifies the indexes against the keys.
 func (s *Store) CheckpointWithIndexes(ctx context.Context, floor Offset) (*Checkpoint, error) {
 	s.world.RLock()
 	x := s.hooks.indexer
@@ -84,7 +84,9 @@ func (s *Store) checkpoint(ctx context.Context, x Indexer, floor Offset) (_ *Che
 	if err := s.db.Checkpoint(c.Dir); err != nil {
 		return nil, storeerr.Wrap(err)
 	}
-	if x != nil { // before Until is fixed, which must cover everything that the indexes have read
+	// Add the indexes before Until is determined, because Until must cover every log record that
+	// they have read.
+	if x != nil {
 		if from, err = c.addIndexes(x, from, floor); err != nil {
 			return nil, fmt.Errorf("engine: checkpoint: %w", err)
 		}

@@ -155,7 +155,7 @@ func (ct *crashTest) verify() {
 	checkStore(ct.t, ct.s)
 }
 
-// run crashes n times, and stores the crashes done so far in points.
+// run crashes and recovers the store n times.
 func (ct *crashTest) run(n int) {
 	fs := vfs.NewCrashableMem()
 	ct.history = []commitPoint{{0, model{}}}

@@ -73,7 +73,9 @@ func (t *Txn) flushAll() {
 	if libraries { // libraries survive FLUSHALL
 		t.setLibraries(*t.s.libraries.Load())
 	}
-	for _, o := range catalog { // so do changes of the catalog; the cancelled ops undo them
+	// Changes to the catalog survive too. They need no Undo, because rolling back the original ops,
+	// which FLUSHALL has cancelled, already restores the catalog.
+	for _, o := range catalog {
 		t.set.Add(o.Kind, 0, o.Hash, o.Key, o.Val).Undo = func() {}
 	}
 	t.recount()
@@ -86,8 +88,8 @@ func (t *Txn) flushAll() {
 }
 
 // FlushDB removes the keys of one logical database. If no other database has keys, it is executed
-// as FlushAll, because a slot migration can continue across that but not across a renumbering of
-// databases.
+// as FlushAll, because a slot migration can continue after a FlushAll but not after databases are
+// renumbered.
 func (t *Txn) FlushDB(logical int) error {
 	if !t.locks.world {
 		return errNotLocked
@@ -138,7 +140,7 @@ func (t *Txn) onlyDB(db uint8) bool {
 }
 
 // SwapDB swaps two logical databases. It fails with ErrImporting during an import, because imported
-// keys contain database numbers. So does FlushDB if other databases have keys.
+// keys contain database numbers. FlushDB fails in the same way if other databases have keys.
 func (t *Txn) SwapDB(a, b int) error {
 	if !t.locks.world {
 		return errNotLocked

@@ -45,7 +45,7 @@ func (t *Txn) Detach() bool {
 	}
 	t.detached = true
 	// Take the snapshot under the slots' locks and after freezing the trees, so that anything
-	// drained in between is in both.
+	// drained in between is visible in both the trees and the snapshot.
 	t.snap = t.s.db.NewSnapshot()
 	t.pointIter.close()
 	t.releaseLocks()

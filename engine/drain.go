@@ -18,22 +18,23 @@ import (
 
 // drainer writes unsaved records to Pebble in key order. Its batches are large enough that Pebble
 // queues them as flushable batches, bypassing the memtable's skiplist. The data that it writes may
-// be newer than the applied offset that it stores, or be overwritten by later log records. Log
-// records hold absolute values, so replaying them is harmless.
+// include the effects of log records after the applied offset that it stores. Replaying those
+// records is harmless, because they hold absolute values.
 type drainer struct {
 	s  *Store
 	mu sync.Mutex // serializes drains
-	// batch is held from when records are copied out of the cache until they are in Pebble and
+	// batch is held from the time records are copied out of the cache until they are in Pebble and
 	// marked as saved. FLUSHALL takes it too; otherwise the drainer could resurrect flushed
 	// records.
 	batch sync.Mutex
 	wake  chan struct{}
 	// drained is the applied offset: all writes up to it are in Pebble.
 	drained atomic.Uint64
-	// drainedAt is when that offset was the end of the log, in unix milliseconds, or 0.
+	// drainedAt is the time at which the log ended at the offset drained, in unix milliseconds, or
+	// 0.
 	drainedAt atomic.Int64
 	count     atomic.Uint64
-	took      atomic.Int64 // nanoseconds
+	took      atomic.Int64 // total duration of drains, in nanoseconds
 	flushes   uint64       // number of FLUSHALLs; guarded by batch
 	broken    error        // error that interrupted the last drain; guarded by mu
 
@@ -57,7 +58,9 @@ const drainPoll = 5 * time.Millisecond
 // writes stall; see pollStall.
 func (d *drainer) threshold() int64 {
 	threshold := d.s.records.Limit() / 3
-	if limit := d.s.limiter.bytes(); limit > 0 { // the evictor reads stored records much faster
+	// Drain earlier under a size limit, because the evictor reads records from Pebble much faster
+	// than it reads unsaved ones.
+	if limit := d.s.limiter.bytes(); limit > 0 {
 		threshold = min(threshold, max(limit/2, 8<<20))
 	}
 	return threshold
@@ -147,7 +150,8 @@ func (d *drainer) drainHot() error {
 // only one batch, all batches are large.
 func (d *drainer) writeSlots(slots []uint16, size int64, flushes uint64) error {
 	large, bound := d.batchBytes(), d.s.limiter.bytes()
-	// Under a small limit, the batches that wait for a flush would be a large part of it.
+	// If the store's size limit is small, batches that are waiting to be flushed would take up a
+	// large part of it. Use smaller batches, and flush each one.
 	flushEach := bound > 0 && bound < 64*int64(large)
 	if flushEach {
 		large = min(large, max(int(bound/32), 512<<10))

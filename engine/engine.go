@@ -10,7 +10,8 @@
 //   - A meta record (or just record) holds the header of a user key and, if it is small, the value.
 //   - A sub-key holds one element of a large collection or one chunk of a large string. The
 //     sub-keys of a value share an id, which its meta record refers to. An id that no record refers
-//     to is dead.
+//     to is dead. A value that is stored in sub-keys is spread; one that is stored in its record is
+//     inline.
 //   - A write is unsaved while it is in the log and in memory, but not in Pebble. Draining applies
 //     unsaved writes to Pebble.
 //   - A collection is resident if all of its sub-keys are in memory.

@@ -41,15 +41,16 @@ const (
 	// EventSubkeys lists the hash fields that an event affected. It has no letter, and its key is
 	// encoded; see NotifySubkeys.
 	EventSubkeys
-	// EventArray has the letter a. It is last because the values of the others are released.
+	// EventArray has the letter a. It comes last because the values of the other classes are part
+	// of the released API.
 	EventArray
 )
 
 // eventLetters holds the letter of each class before EventSubkeys, in bit order.
 const eventLetters = "g$lshzxetdnmoc"
 
-// ParseEvents returns the classes whose letters appear in text. A selects EventArray and those
-// before EventNew.
+// ParseEvents returns the classes whose letters appear in text. The letter A selects EventArray and
+// all classes before EventNew.
 func ParseEvents(text string) (classes EventClass) {
 	if strings.ContainsAny(text, "aA") {
 		classes = EventArray
@@ -76,7 +77,8 @@ type event struct {
 	name  string
 }
 
-// eventsKeep is the maximum capacity of a pooled Events. Its keys may take 16 times as many bytes.
+// eventsKeep is the maximum capacity, in events, of an Events that is returned to the pool. Its key
+// buffer may hold up to 16 times as many bytes.
 const eventsKeep = 16 << 10
 
 var eventsPool = sync.Pool{New: func() any { return new(Events) }}

@@ -13,10 +13,11 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// The evictor moves a clock hand through the slots, reads their records in key order, and deletes
-// those whose score is below a cutoff. Reading in order costs a fraction of a random seek per key.
-// The cutoff comes from occasional probes at random positions and not from the keys under the hand,
-// so a slot whose keys are all hot loses none.
+// The evictor moves a cursor through the slots, like the hand of the CLOCK algorithm; one pass over
+// all slots is a lap. It reads the records in key order, and deletes those whose score is below a
+// cutoff. Reading in order is much cheaper than one random seek per key. The cutoff is estimated
+// from occasional probes at random positions, not from the keys at the cursor, so no key is evicted
+// from a slot whose keys are all hot.
 //
 // Records are read without locks. Each victim is checked again under its slot's lock.
 
@@ -29,8 +30,9 @@ const (
 	probeKeys = 8
 	// evictRetry is the pause while eviction is needed but not allowed.
 	evictRetry = 10 * time.Millisecond
-	// After this many laps without an eviction the samples are discarded, then the cutoff is
-	// ignored, and then the evictor is stuck.
+	// These constants count consecutive laps without an eviction. After resampleLaps the samples
+	// are discarded, after anyKeyLaps the cutoff is ignored, and after stuckLaps the evictor
+	// reports that it cannot evict (limiter.stuck).
 	resampleLaps, anyKeyLaps, stuckLaps = 2, 4, 5
 )
 
@@ -43,7 +45,7 @@ type evictor struct {
 	hand, probe keyCursor
 	cutoff      evict.Cutoff
 	unprobed    int64 // keys that the hand has examined since the last probe
-	idleLaps    int   // ends of a lap since the last eviction
+	idleLaps    int   // laps completed since the last eviction
 
 	victims []victim
 	arena   arena.Arena
@@ -90,7 +92,8 @@ func (e *evictor) run() {
 		if need <= 0 {
 			break
 		}
-		if used > data { // the search indexes free their part
+		// Evict only the data's share of the excess. The search indexes shrink with the data.
+		if used > data {
 			need = int64(float64(need)*float64(data)/float64(used)) + 1
 		}
 		if a != e.limit {
@@ -98,7 +101,9 @@ func (e *evictor) run() {
 			e.cutoff.Reset()
 		}
 		if a.Guard.Paused() {
-			l.stall.set(false) // writers must wait for the pause instead, which handles role changes
+			// End the stall, so that writers wait for the pause instead. Unlike the stall, that
+			// wait handles role changes.
+			l.stall.set(false)
 			p.Sleep(evictRetry, nil)
 			continue
 		}
@@ -123,11 +128,13 @@ func (e *evictor) run() {
 
 // step evicts one batch of keys, and stops early once it has freed need bytes.
 func (e *evictor) step(counts counters.Counts, need int64) error {
-	// During an import, a key that seems expired may yet be renewed, so its removal is an eviction.
+	// During an import, a later command may still extend the TTL of a key that appears to have
+	// expired. Removing such a key therefore counts as an eviction.
 	e.t.IgnoreExpiry(e.s.expiries.suspended.Load())
 	e.sample(e.limit.candidates(counts))
 	cutoff := e.chooseCutoff(e.s.limiter.used(counts))
-	// Victims that are not needed would be spared for a whole lap.
+	// Collect only as many victims as are needed. The hand would not return to the surplus ones
+	// until the next lap.
 	wanted := min(need/max(dataSize(counts)/counts.Keys, 1)+1, evictBatch)
 	lapEnded, readErr := e.collect(cutoff, int(wanted))
 	err := e.deleteVictims(cutoff, need)
@@ -148,11 +155,13 @@ func (e *evictor) chooseCutoff(size int64) int64 {
 	if e.idleLaps >= anyKeyLaps {
 		return math.MaxInt64
 	}
-	// The lowest of n random samples, which Redis evicts, is on average at the quantile 1/(n+1).
-	// The keys below the quantile 1/n are about as cold.
+	// Redis evicts the lowest-scoring of n random samples, which is on average at the quantile
+	// 1/(n+1). Evicting the keys below the quantile 1/n selects keys that are about as cold.
 	oneIn := a.Samples
 	if a.policy.Order == evict.Random || size > (a.evictAbove()+a.bytes)/2 {
-		oneIn = (oneIn + 1) / 2 // precision is useless, or writers are about to wait
+		// Accept twice as many keys if the policy is random anyway, or if writes are about to
+		// stall.
+		oneIn = (oneIn + 1) / 2
 	}
 	return e.cutoff.Lowest(oneIn)
 }
@@ -212,7 +221,7 @@ func (e *evictor) collect(cutoff int64, wanted int) (lapEnded bool, err error) {
 			lapEnded = true
 			break
 		}
-		seen++ // a slot without a key to examine also takes time
+		seen++ // count the slot itself, because even an empty read takes time
 		err = c.read(e.limit, cutoff, wanted, func(v victim, h *keys.Header) bool {
 			seen++
 			if h.ExpireAt != 0 && h.ExpireAt < now ||
@@ -241,7 +250,7 @@ func (e *evictor) deleteVictims(cutoff, need int64) (err error) {
 		rest = rest[n:]
 		if !t.TryLock(slot, true) {
 			if n < evictBatch/4 && e.idleLaps <= 1 && len(e.victims) > n {
-				continue // other victims are cheaper than waiting
+				continue // evicting other victims is cheaper than waiting for the lock
 			}
 			need -= batch.freed
 			if err := e.commit(&batch); err != nil {

@@ -20,7 +20,7 @@ import (
 type keyCursor struct {
 	s    *Store
 	slot int
-	from []byte // the key at which the slot continues; empty before the slot is entered
+	from []byte // resume key within the slot; empty if the slot has not been entered
 	// indexed is set if the slot's keys are found through its expiry index.
 	indexed bool
 	// storedOnly skips unsaved records. Their older versions in Pebble are then visited instead.
@@ -40,8 +40,8 @@ type keyCursor struct {
 // stop after that key.
 type visitFunc func(v victim, h *keys.Header) bool
 
-// sparseShare is the number of keys per key with an expiry time from which the expiry index is the
-// cheaper way to find the latter.
+// sparseShare selects how keys with an expiry time are found. If fewer than one in sparseShare keys
+// of a slot has an expiry time, reading the expiry index is cheaper than reading all records.
 const sparseShare = 8
 
 // enter moves to the next slot with candidates, unless the current one is unfinished. After the
@@ -66,8 +66,9 @@ func (c *keyCursor) enter(a *activeLimit, preferIndex bool) bool {
 	return true
 }
 
-// read visits the candidates of the current slot until visit returns false. It leaves the slot at
-// its end, and after an error. cutoff and wanted let it avoid reading ahead in vain.
+// read visits the candidates of the current slot until visit returns false. It moves to the next
+// slot when it reaches the end of this one, or after an error. cutoff and wanted limit how many
+// keys are read ahead from the expiry index.
 func (c *keyCursor) read(a *activeLimit, cutoff int64, wanted int, visit visitFunc) (err error) {
 	var stopped bool
 	if c.indexed {
@@ -87,7 +88,7 @@ func (c *keyCursor) stopAfter(key []byte) { c.from = append(append(c.from[:0], k
 // readRecords merges the slot's stored and unsaved records.
 func (c *keyCursor) readRecords(a *activeLimit, visit visitFunc) (stopped bool, err error) {
 	s, slot, dbs := c.s, uint16(c.slot), c.s.dbs.Load()
-	round := s.records.SavedRound(slot) // before anything is read
+	round := s.records.SavedRound(slot) // must be loaded before any record is read
 	c.arena.Reset()
 	saves := s.records.SaveCount()
 	if c.unsaved = c.unsaved[:0]; !c.storedOnly {
@@ -219,7 +220,7 @@ func (c *keyCursor) listIndex(a *activeLimit, cutoff int64, n int) (found []Key,
 			continue
 		}
 		if a.policy.Order == evict.TTL && a.policy.Score(nil, 0, 0, p.ExpireAt) > cutoff {
-			break // the index is in the order of the scores
+			break // the index is sorted by score, so no later key qualifies
 		}
 		found = append(found, Key{Slot: slot, DB: p.DB, Name: c.arena.Copy(p.Name)})
 		times = append(times, p.ExpireAt)

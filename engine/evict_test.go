@@ -92,7 +92,8 @@ func (c cacheTest) settle() {
 }
 
 // TestEvictionPolicies writes twice the limit, and checks that each policy keeps the keys that it
-// values. These share a slot, so the cutoff must not depend on the slot under the hand.
+// ranks highest. Those keys share a slot, so the test fails if the cutoff is derived from the slot
+// that the evictor is reading.
 func TestEvictionPolicies(t *testing.T) {
 	t.Parallel()
 	const kept, limit = 100, 256 << 10
@@ -128,7 +129,7 @@ func TestEvictionPolicies(t *testing.T) {
 			}
 			c.settle()
 			if n := c.read("{kept}", kept); n < tc.atLeast {
-				t.Errorf("%d of %d valuable keys remain", n, kept)
+				t.Errorf("only %d of the %d keys that the policy should keep remain", n, kept)
 			}
 			c.await("the count of evictions", func() bool {
 				return c.limiter.stats().EvictedKeys == uint64(kept+rounds*perRound-c.DBCounts(0).Keys)
@@ -177,7 +178,8 @@ func (g *testGuard) Paused() bool             { return g.paused.Load() }
 func (g *testGuard) ProtectsSlot(uint16) bool { return g.protects.Load() }
 func (g *testGuard) ProtectsKey([]byte) bool  { return false }
 
-// TestEvictionObstacles lowers the limit while eviction is impossible for one reason after another.
+// TestEvictionObstacles lowers the limit while eviction is impossible, and tries each possible
+// cause in turn.
 func TestEvictionObstacles(t *testing.T) {
 	t.Parallel()
 	c, guard := openCache(t, Limit{}), new(testGuard)
@@ -191,7 +193,7 @@ func TestEvictionObstacles(t *testing.T) {
 	guard.paused.Store(true)
 	c.SuspendEviction(false)
 	if c.OverLimit() {
-		t.Error("a pause rejects writes")
+		t.Error("writes are rejected while eviction is paused")
 	}
 	guard.protects.Store(true)
 	guard.paused.Store(false)
@@ -243,8 +245,8 @@ func TestLimitBoundsFiles(t *testing.T) {
 	}
 }
 
-// TestSearchIndexesCountAgainstTheLimit reports indexes that alone exceed the limit, and that never
-// learn of the evictions.
+// TestSearchIndexesCountAgainstTheLimit reports a size of the search indexes that exceeds the limit
+// by itself, and does not update it after evictions.
 func TestSearchIndexesCountAgainstTheLimit(t *testing.T) {
 	t.Parallel()
 	const limit = 256 << 10

@@ -34,7 +34,8 @@ func (s *Store) PauseExpire(until time.Time) { s.expiries.paused.Store(until.Uni
 func (s *Store) SuspendExpiry(suspend bool) { s.expiries.suspended.Store(suspend) }
 
 // IgnoreExpiry sets whether the transaction treats expired keys, fields and members as live and
-// stores expiry times in the past. It returns the previous setting, which outlasts Commit.
+// stores expiry times in the past. The setting remains in effect after Commit. IgnoreExpiry returns
+// the previous setting.
 func (t *Txn) IgnoreExpiry(ignore bool) (previous bool) {
 	previous, t.ignoresExpiry = t.ignoresExpiry, ignore
 	return previous

@@ -49,7 +49,7 @@ func TestSuspendAndIgnoreExpiry(t *testing.T) {
 	poll.Until(t, "the key is deleted", func() bool { return s.DBCounts(0).Keys == 0 })
 }
 
-// TestKeysWithExpiringFields follows the count through writes, a rollback, a replica, restarts and
+// TestKeysWithExpiringFields checks the count after writes, a rollback, a replica, restarts and
 // FLUSHALL. One slot needs several batches to recount.
 func TestKeysWithExpiringFields(t *testing.T) {
 	t.Parallel()

@@ -18,12 +18,13 @@ import (
 // drained, and most indexes are resident, so entries with a short TTL never reach Pebble.
 
 // expiries holds a lower bound on the earliest expiry time of each slot, or 0 if it has none. The
-// expirer scans all slots in a few microseconds, so no priority queue is needed. A slot's time
-// changes under its write lock.
+// expirer scans all slots in a few microseconds, so no priority queue is needed. A slot's entry
+// changes only under the slot's write lock.
 type expiries struct {
 	earliest [keys.Slots]atomic.Int64
 	bounds   [keys.Slots / boundSlots]atomic.Pointer[expiryBound] // see dueSlots
-	// deleting is 1 + the slot whose time the expirer has advanced ahead of its commit, or 0.
+	// deleting is 1 + the number of the slot whose earliest expiry time the expirer has already
+	// advanced, although it has not yet committed the deletions. It is 0 if there is no such slot.
 	deleting  atomic.Int32
 	off       atomic.Bool
 	suspended atomic.Bool  // see SuspendExpiry
@@ -49,8 +50,9 @@ func (e *expiries) set(slot uint16, at int64) {
 // boundSlots is the number of consecutive slots that share an expiryBound.
 const boundSlots = 256
 
-// expiryBound is a lower bound on the earliest expiry times of some slots. It is published before
-// they are scanned, so each time is either seen by the scan or recorded in later.
+// expiryBound is a lower bound on the earliest expiry times of boundSlots slots. It is published
+// before those slots are scanned, so a concurrent change is either seen by the scan or recorded in
+// the field later.
 type expiryBound struct {
 	scanned atomic.Int64 // 0 until the scan is complete
 	later   atomic.Int64
@@ -75,7 +77,8 @@ func (e *expiries) dueSlots(now int64) (due []uint16) {
 		}
 		b.scanned.Store(first)
 	}
-	// Until its deletions are published, the slot has expired keys that its time does not show.
+	// Until the expirer's deletions are published, the slot still has expired keys, although its
+	// earliest expiry time has already been advanced.
 	if n := e.deleting.Load(); n != 0 && !slices.Contains(due, uint16(n-1)) {
 		due = append(due, uint16(n-1))
 	}

@@ -723,7 +723,7 @@ func TestLostCounters(t *testing.T) {
 		t.Errorf("after an import: got read-only slots %v, want %v", got, lost[2:])
 	}
 
-	// So does a slot repair, which writes only to Pebble.
+	// A slot repair, which writes only to Pebble, also restores the counters.
 	repaired := (&keys.Counters{NextID: 7}).Append(nil)
 	if err := errors.Join(offline.EmptySlots(s.db, lost[2:3]),
 		s.db.Set(keys.AppendCounters(nil, lost[2]), repaired, pebble.NoSync), s.Flush(context.Background())); err != nil {

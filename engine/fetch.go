@@ -10,28 +10,29 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// Fetcher reads records into the record cache, many at a time and without holding a lock while the
-// disk works. Fetching is only an optimization: a record that could not be fetched, or is evicted
+// Fetcher reads records into the record cache, many at a time and without holding a lock during
+// disk I/O. Fetching is only an optimization: a record that could not be fetched, or is evicted
 // again, is read by the transaction that needs it, which also reports any error.
 //
-// A Fetcher belongs to one goroutine, and can pass to another only while its Backlog is 0. It may
-// serve several stores, and outlive them.
+// A Fetcher is used by one goroutine at a time, and may be handed to another only while its Backlog
+// is 0. It may serve several stores, and outlive them.
 type Fetcher struct {
 	queue   diskio.Queue
 	decoder tables.Decoder
-	// waiting are the fetches whose next read is not issued yet. The first few of each group have
-	// priority, so that a single GET does not queue behind long pipelines.
+	// waiting holds the fetches whose next read has not been issued. The first few fetches of each
+	// group go to waiting[0], which has priority, so that a single GET does not queue behind long
+	// pipelines.
 	waiting  [2]fetchList
 	backlog  int // fetches in waiting
 	inFlight int
-	issued   uint // counts the reads, for next
+	issued   uint // number of reads issued; used by the method next
 	free     fetchList
 	spare    int // fetches in free
 	buffers  [][]byte
 	finished []*FetchGroup
 }
 
-// FetchGroup is a set of fetches whose end is awaited together. The zero value is empty.
+// FetchGroup is a set of fetches that the caller waits for as a unit. The zero value is empty.
 type FetchGroup struct {
 	// Owner identifies the group to the caller of Complete.
 	Owner   any
@@ -80,20 +81,21 @@ const (
 	syncReads = "sync"
 	// urgentFetches is how many fetches of a group have priority.
 	urgentFetches = 4
-	// One read in bulkShare goes to the other fetches, which a saturated disk would otherwise
-	// starve.
+	// One in every bulkShare reads is reserved for the fetches without priority, which would
+	// otherwise starve when the disk is saturated.
 	bulkShare = 4
 	// maxSpareFetches bounds the memory that a Fetcher retains after a burst.
 	maxSpareFetches = MaxPreload
 	// fetchBuffer is the size of the pooled buffers, which fit nearly all blocks.
 	fetchBuffer = 24 << 10
-	// maxFetchKey bounds the keys that are fetched, and with it the memory of waiting fetches.
+	// maxFetchKey is the maximum length of a key that is fetched. It bounds the memory used by
+	// waiting fetches.
 	maxFetchKey = 1 << 10
 )
 
-// NewFetcher returns a Fetcher that uses a method of Options.DiskReads, or nil for sync. Unless Fd
-// returns a descriptor, wake is called from another goroutine when Complete has work; it may be
-// nil.
+// NewFetcher returns a Fetcher that reads with the given method, which is a value of
+// Options.DiskReads. It returns nil for the method sync. If the Fetcher has no descriptor (see Fd),
+// it calls wake from another goroutine when Complete has work. wake may be nil.
 func NewFetcher(method string, wake func()) (*Fetcher, error) {
 	if method == syncReads {
 		return nil, nil
@@ -108,7 +110,8 @@ func NewFetcher(method string, wake func()) (*Fetcher, error) {
 // Method returns how the Fetcher reads: uring, aio or threads.
 func (f *Fetcher) Method() string { return string(f.queue.Method()) }
 
-// Fd returns a descriptor that an edge-triggered epoll reports when reads have finished, or -1.
+// Fd returns a descriptor that triggers an edge-triggered epoll when reads have finished, or -1 if
+// there is none.
 func (f *Fetcher) Fd() int { return f.queue.Fd() }
 
 // Ready reports whether Complete has work.
@@ -208,7 +211,7 @@ func (f *Fetcher) releaseBuffer(x *fetch) {
 	x.buffer = nil
 }
 
-// requeue returns a fetch that has had its turn to the backlog, with priority.
+// requeue returns a fetch that was already dequeued once to the backlog, with priority.
 func (f *Fetcher) requeue(x *fetch) {
 	f.backlog++
 	f.waiting[0].push(x)
@@ -307,17 +310,21 @@ func (x *fetch) fill(value []byte) {
 	defer s.world.RUnlock()
 	if st := &s.slots[x.slot]; st.mu.TryRLock() {
 		defer st.mu.RUnlock()
-		if !s.shadowed(x.key) { // before FillIf, which detects that the trees were saved and dropped
+		// Check the trees before FillIf. If they are saved and dropped in between, FillIf detects
+		// that.
+		if !s.shadowed(x.key) {
 			s.records.FillIf(x.hash, x.key, value, &x.saved)
 		}
 	}
 }
 
-// A request for one element of a large collection needs two reads, of the record and then of a
-// sub-key. SubReady and FetchSub are the equivalents of Txn.Ready and Txn.Fetch for the second.
+// A request for one element of a large collection needs two reads: first the record, then a
+// sub-key. SubReady and FetchSub are the equivalents of Txn.Ready and Txn.Fetch for the second
+// read.
 
-// CachedCollection returns the record of k if it is in memory, has sub-keys, and these are on
-// average small enough to be cached. It never reads from disk. The slot's lock must be held.
+// CachedCollection returns the record of k if the record is in memory and the value has sub-keys
+// that are, on average, small enough to be cached. It never reads from disk. The slot's lock must
+// be held.
 func (t *Txn) CachedCollection(k Key) (*Record, bool) {
 	if !t.peek(k) {
 		return nil, false
@@ -335,7 +342,8 @@ func (t *Txn) SubReady(slot uint16, id uint64, sub []byte) bool {
 		return false
 	}
 	var l tables.Lookup
-	// Unflushed does not rule out a read: a range deletion marks all sub-keys of its slot.
+	// The status Unflushed does not rule out a disk read, because after a range deletion all
+	// sub-keys of the slot have that status.
 	return l.Start(t.s.tables, t.keyBuf) == tables.Absent
 }
 
@@ -359,8 +367,8 @@ func (t *Txn) subInMemory(slot uint16, id uint64, sub []byte) bool {
 }
 
 // shadowed reports whether a stored key is a sub-key whose current value is in the trees. A write
-// invalidates only a copy that is already cached, so a fetch that ends later must not add one. The
-// slot's lock must be held.
+// invalidates only a copy that is already cached, so a fetch that finishes after the write must not
+// cache the old value. The slot's lock must be held.
 func (s *Store) shadowed(key []byte) bool {
 	if keys.Kind(key[2]) != keys.KindSub {
 		return false

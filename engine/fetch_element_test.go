@@ -10,7 +10,7 @@ import (
 )
 
 // TestFetchDoesNotCacheStaleElements changes an element between the read of its block and the end
-// of the fetch, and reads it after the change has left the trees.
+// of the fetch, and reads it after the change has been drained and evicted from the trees.
 func TestFetchDoesNotCacheStaleElements(t *testing.T) {
 	t.Parallel()
 	for _, change := range []string{"none", "put", "delete"} {

@@ -96,8 +96,8 @@ func TestFetchDoesNotCacheStaleRecords(t *testing.T) {
 	}
 }
 
-// TestLargeGroupsDoNotStarve keeps more single fetches waiting than the queue can take, as many
-// clients of a saturated disk do.
+// TestLargeGroupsDoNotStarve keeps more single fetches waiting than the queue can take, as happens
+// when many clients saturate the disk.
 func TestLargeGroupsDoNotStarve(t *testing.T) {
 	t.Parallel()
 	s := openTest(t, "db", testOptions(vfs.NewMem()))
@@ -112,7 +112,8 @@ func TestLargeGroupsDoNotStarve(t *testing.T) {
 	tx.Lock([]uint16{key("k").Slot}, true) // keeps the record from being cached
 	defer tx.Discard()
 	var large FetchGroup
-	poll.Until(t, "the fetches have started", func() bool { // none does while a new table is loaded
+	// No fetch starts while a new table is being loaded.
+	poll.Until(t, "the fetches have started", func() bool {
 		for range 20 - large.pending {
 			tx.Fetch(f, &large, key("k"))
 		}

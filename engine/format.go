@@ -75,9 +75,9 @@ func (s *Store) permitFormat(format int) error {
 	return nil
 }
 
-// permitType is called before a record of a type other than the core types is written. The veto
-// comes this early so that it fails one command and not the whole commit, which several clients may
-// share.
+// permitType is called before a record of a type other than the core types is written. It checks
+// for a veto now rather than at commit time, so that a veto fails one command and not the whole
+// commit, which several clients may share.
 func (t *Txn) permitType(typ keys.Type) error {
 	if t.s.hasFormat(typ.Format()) {
 		return nil

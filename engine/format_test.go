@@ -135,7 +135,7 @@ func TestFormatFollowsTheLog(t *testing.T) {
 	catchUp(t, rand.New(rand.NewPCG(1, 1)), primary, replica)
 	wantFormat(t, replica, 2)
 	if _, err := replica.Divergent(fork); !errors.Is(err, ErrNoRepair) {
-		t.Errorf("slot repair across the raise: got %v, want ErrNoRepair", err)
+		t.Errorf("slot repair across a format change: got %v, want ErrNoRepair", err)
 	}
 
 	noError(t, errors.Join(replica.CloseUnflushed(), Rewind("/b", fork, o)))
@@ -173,7 +173,8 @@ func TestImportRaisesFormat(t *testing.T) {
 	wantFormat(t, to, 2)
 }
 
-// TestBuilderKeepsFormat uses a new builder for each step, as a load does that is interrupted.
+// TestBuilderKeepsFormat uses a new builder for each step, like a load that is interrupted and
+// resumed.
 func TestBuilderKeepsFormat(t *testing.T) {
 	t.Parallel()
 	from := openTest(t, "d", testOptions(vfs.NewMem()))

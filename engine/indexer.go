@@ -28,9 +28,9 @@ type Indexer interface {
 	// Flushing is called before t flushes a logical database, or all of them if db is negative. It
 	// may call t.SetCatalog.
 	Flushing(t *Txn, db int) error
-	// Checkpoint links the files of the indexes into the new directory dir, and returns a hold on
-	// the log that they have not applied yet. The hold is nil if that part of the log is gone. If
-	// there are no files to link, ok is false.
+	// Checkpoint links the files of the indexes into the new directory dir. It returns a hold on
+	// the part of the log that the indexes have not applied yet, or a nil hold if that part has
+	// already been dropped. If there are no files to link, ok is false.
 	Checkpoint(dir string) (hold *wal.Hold, ok bool)
 }
 
@@ -91,15 +91,17 @@ func (s *Store) SearchDir() (dir string, err error) {
 // loan is the part of the caches' memory that the search indexes have borrowed.
 type loan struct {
 	mu sync.Mutex
-	// fromIndexes is the part of Options.IndexBytes, and fromRecords that of the record cache.
+	// fromIndexes is the amount borrowed from Options.IndexBytes, and fromRecords the amount
+	// borrowed from the record cache.
 	fromIndexes atomic.Int64
 	fromRecords int64
 }
 
-// BorrowMemory sets the total amount of the caches' memory that the caller uses instead of them,
-// and returns how much of it is granted. The store first lends the part of Options.IndexBytes that
-// it does not need, and then up to Options.RecordCacheLoanBytes of the record cache. Its own needs
-// may grow, so the caller must repeat the call every few seconds.
+// BorrowMemory asks the store to shrink its caches so that the caller can use the memory. bytes is
+// the total that the caller wants, and the result is the total granted. The store first lends the
+// part of Options.IndexBytes that it does not need, and then up to Options.RecordCacheLoanBytes of
+// the record cache. The store's own needs may grow, so the caller must repeat the call every few
+// seconds.
 func (s *Store) BorrowMemory(bytes int64) (granted int64) {
 	l := &s.loan
 	l.mu.Lock()
@@ -129,9 +131,9 @@ func (s *Store) DiskSpace() (free, reserve uint64) {
 type SearchUsage struct {
 	Files int64 // all segments
 	// Live is the part of Files that counts against the limit. It excludes the space that a merge
-	// or the removal of a dropped index frees, because eviction does not.
+	// or the removal of a dropped index will free, because evicting keys would not free that space.
 	Live int64
-	// Data is the value that DataBytes had at a log offset that the indexes have passed.
+	// Data is the value that DataBytes had at a log offset that the indexes have already applied.
 	Data int64
 }
 
@@ -165,7 +167,7 @@ func (s *Store) PlannedTruncation() (at Offset, planned bool) {
 }
 
 // ReadImports makes the slots that are being imported visible to Get, GetSub and WalkSub. A value
-// in such a slot may be incomplete. It implies SetNoTouch, and outlasts Commit.
+// in such a slot may be incomplete. It implies SetNoTouch, and remains in effect after Commit.
 func (t *Txn) ReadImports() { t.readsImports, t.noTouch = true, true }
 
 // readsImport reports whether the transaction reads a slot that is being imported. All data of
@@ -176,7 +178,7 @@ func (t *Txn) readsImport(slot uint16) bool {
 
 // DueKeys calls fn, until it returns false, for each key of a logical database that has expired but
 // has not been deleted yet, and for each key that has such a field. name is valid only during the
-// call. t is nil, or holds the world lock; its own writes are ignored.
+// call. t must either be nil or hold the world lock. Its uncommitted writes are ignored.
 func (s *Store) DueKeys(ctx context.Context, t *Txn, db int, fn func(name []byte, field bool) bool) error {
 	now, locked := s.nowMillis(), t != nil
 	if locked {
@@ -230,8 +232,8 @@ func (t *Txn) dueKeys(slot uint16, db uint8, now int64, fn func(name []byte, fie
 	if err := w.close(); err != nil {
 		return false, err
 	}
-	// A replica runs no expirer that would advance the time. The read lock suffices, because
-	// concurrent readers store the same value.
+	// A replica runs no expirer, so the slot's earliest expiry time must be advanced here. The read
+	// lock suffices, because concurrent readers store the same value.
 	if s.following.Load() {
 		s.expiries.set(slot, first)
 	}

@@ -17,9 +17,9 @@ import (
 )
 
 // A limit is enforced by two independent loops. Eviction (evict.go) bounds the size of the data,
-// which is computed from the counters and reacts to a commit at once. Compaction (sweep.Bound)
-// bounds the garbage in Pebble's files. Slow compactions therefore delay writes, but never cause
-// evictions.
+// which is computed from the counters and reflects each commit immediately. Compaction
+// (sweep.Bound) bounds the garbage in Pebble's files. Slow compactions therefore delay writes, but
+// never cause evictions.
 
 // Limit bounds the size of a store's data. The zero value is no limit.
 type Limit struct {
@@ -34,7 +34,8 @@ type Limit struct {
 	LogFactor int
 	Decay     time.Duration
 	// SketchBytes is the memory for recording accesses. By default it is 1/16 of the limit, up to a
-	// quarter of the record cache's size. It never exceeds half of the limit, or that whole size.
+	// quarter of the record cache's size. It never exceeds half of the limit, or the size of the
+	// record cache.
 	SketchBytes int64
 	// Guard restricts eviction. It may be nil.
 	Guard EvictionGuard
@@ -84,8 +85,8 @@ type activeLimit struct {
 	sketch *evict.Sketch // nil unless the policy uses one
 }
 
-// evictAbove returns the size at which eviction starts. Bursts of writes fill the rest of the limit
-// without waiting.
+// evictAbove returns the size at which eviction starts. The headroom between this size and the
+// limit absorbs bursts of writes without a stall.
 func (l *activeLimit) evictAbove() int64 { return l.bytes - l.bytes/20 }
 
 // step returns the hysteresis of eviction and of the write stall, in bytes.
@@ -102,8 +103,8 @@ func (l *activeLimit) candidates(c counters.Counts) int64 {
 	return c.Keys
 }
 
-// The approximate bytes that the counters omit: a key's sequence number and filter bits, and its
-// entry in the expiry index.
+// The approximate per-key overhead, in bytes, that the counters omit: a key's sequence number and
+// filter bits, and its entry in the expiry index.
 const (
 	keyOverhead    = 8
 	expiryOverhead = 32
@@ -117,8 +118,9 @@ func dataSize(c counters.Counts) int64 {
 func (s *Store) liveCounts() counters.Counts { return s.counters.Live(&s.dbs.Load().IsLive) }
 
 // searchSize returns the size of the indexes that counts against the limit, given the current
-// dataSize. They learn of deletions with a delay, so they are assumed to shrink with the data
-// until their next report. Otherwise eviction would continue throughout that delay.
+// dataSize. The indexes apply deletions with a delay, so until they next report their size they are
+// assumed to shrink in proportion to the data. Otherwise eviction would continue throughout that
+// delay.
 func (l *limiter) searchSize(data int64) int64 {
 	u := l.search.Load()
 	switch {
@@ -136,8 +138,9 @@ func (l *limiter) used(c counters.Counts) int64 {
 	return data + l.searchSize(data)
 }
 
-// boundBytes returns the size limit of the files, or 0. Compactions cannot remove data that
-// exceeds the limit or awaits reclamation.
+// boundBytes returns the size limit for Pebble's files, or 0 if there is none. The result is at
+// least the size of the stored data, because compactions cannot remove data that exceeds the limit
+// or awaits reclamation.
 func (s *Store) boundBytes() int64 {
 	limit := s.limiter.bytes()
 	if limit == 0 {
@@ -187,8 +190,8 @@ func (s *Store) SetLimit(limit Limit) error {
 	return nil
 }
 
-// SuspendEviction stops (true) or resumes (false) eviction. Meanwhile the limit is enforced as
-// under noeviction.
+// SuspendEviction stops (true) or resumes (false) eviction. While eviction is suspended, the limit
+// is enforced as under noeviction.
 func (s *Store) SuspendEviction(suspend bool) {
 	s.limiter.suspended.Store(suspend)
 	s.limiter.update(0)
@@ -199,7 +202,7 @@ func (l *limiter) requestedBytes() int64 {
 	return cmp.Or(l.requested.Bytes, int64(l.s.admission.space.Total()/100)*int64(l.requested.Percent))
 }
 
-// poll handles the changes that no commit reports, such as a resized volume.
+// poll detects the changes that do not come from a commit, such as a resized volume.
 func (l *limiter) poll() {
 	l.followVolume()
 	if l.active.Load() != nil {
@@ -250,11 +253,13 @@ func (l *limiter) activate() {
 	}
 }
 
-// sketchFor returns the current sketch if its size is suitable, because a new one has no history.
+// sketchFor returns the sketch to use for a. It reuses the current sketch if its size is suitable,
+// because a new one would have no access history.
 func (l *limiter) sketchFor(a *activeLimit) *evict.Sketch {
 	const minBytes = 1 << 20
 	size := cmp.Or(a.SketchBytes, max(min(a.bytes/16, l.s.records.Limit()/4), minBytes))
-	// The record cache is sized from the available memory, so a mistyped size cannot exhaust it.
+	// Cap the size at that of the record cache, which is derived from the available memory, so that
+	// a mistyped SketchBytes cannot exhaust memory.
 	size = min(size, max(min(a.bytes/2, l.s.records.Limit()), minBytes))
 	if old := l.active.Load(); old != nil && old.sketch != nil && old.SketchBytes == a.SketchBytes && 2*old.sketch.Bytes() >= size {
 		return old.sketch
@@ -281,9 +286,9 @@ func (l *limiter) setIndexBytes(bytes int64) {
 	l.reportMemory()
 }
 
-// tolerateExcess accepts the current size for now. It is for an excess that writers have not
-// caused, such as that of a lowered limit, which may take hours to evict. Meanwhile writers may use
-// half of the space that eviction frees.
+// tolerateExcess lets writes continue although the data currently exceeds the limit. It is used
+// when writers did not cause the excess, for example after the limit was lowered. Evicting such an
+// excess may take hours; until then, writers may use half of the space that eviction frees.
 func (l *limiter) tolerateExcess() {
 	l.mu.Lock()
 	l.excess = 0
@@ -359,7 +364,7 @@ func (l *limiter) wait(ctx context.Context) error {
 }
 
 // OverLimit reports whether the committed data exceeds the limit and eviction cannot reduce it. The
-// caller should then reject writes that add data. It may hold locks.
+// caller should then reject writes that add data. OverLimit may be called while holding locks.
 func (s *Store) OverLimit() bool { return s.limiter.full.Load() && s.limiter.stillFull() }
 
 func (l *limiter) stillFull() bool {
@@ -374,7 +379,8 @@ type LimitStats struct {
 	SketchBytes int64
 	EvictedKeys uint64
 	Full        bool // see Store.OverLimit
-	// OverTime is the total time spent above the limit, and OverNow the current part of it.
+	// OverTime is the total time spent above the limit. OverNow is how long the data has currently
+	// been above it, or 0.
 	OverTime, OverNow time.Duration
 }
 
@@ -399,8 +405,8 @@ func (l *limiter) resetStats() {
 	l.overTime = 0
 }
 
-// SetNoTouch starts a command, and sets whether its accesses are hidden from the eviction policy.
-// Such reads also do not cache a collection's elements.
+// SetNoTouch is called at the start of a command, and sets whether the command's accesses are
+// hidden from the eviction policy. Hidden reads do not cache a collection's elements either.
 func (t *Txn) SetNoTouch(noTouch bool) { t.noTouch, t.lastTouched = noTouch, 0 }
 
 // touch records an access to the memo's key. A command that reads a key and then writes it counts
@@ -413,8 +419,8 @@ func (t *Txn) touch(a *activeLimit) {
 	a.sketch.Touch(&a.policy, t.memo.hash, t.Now())
 }
 
-// touchWritten records a write of the memo's key that replaced old. A new key needs no entry,
-// because its record holds the time of the write.
+// touchWritten records a write of the memo's key that replaced old. A new key needs no entry in the
+// sketch, because its record holds the time of the write.
 func (t *Txn) touchWritten(a *activeLimit, old *retired) {
 	if old.found && !old.expired {
 		t.touch(a)

@@ -7,7 +7,7 @@ import "github.com/cairndb/cairn/engine/internal/arena"
 type Meter interface {
 	// Charge accounts for bytes that are about to be allocated, or returns why they may not be.
 	Charge(bytes int) error
-	// TryCharge is Charge for memory that the caller can do without, so its failure has no effect.
+	// TryCharge is like Charge, for optional memory. If it fails, the command can continue.
 	TryCharge(bytes int) bool
 	// Refund returns bytes that are no longer used.
 	Refund(bytes int)
@@ -26,14 +26,14 @@ const (
 // metering is the state of a transaction's Meter.
 type metering struct {
 	meter Meter
-	// covered is the value of writeMemory up to which no further charge is due.
+	// covered is the value that writeMemory may reach before another charge is needed.
 	covered int
-	// writes and scratch are the bytes charged for writes, and by Charge.
+	// writes is the number of bytes charged for writes, and scratch the number charged by Charge.
 	writes, scratch int
 }
 
-// StartMeter charges the memory of further writes, and that passed to Charge, to m. After a charge
-// has failed, writes and iterations return its error.
+// StartMeter starts charging m for the memory of subsequent writes and for the bytes passed to
+// Charge. After a charge has failed, writes and iterations return its error.
 func (t *Txn) StartMeter(m Meter) {
 	t.metering = metering{meter: m, covered: t.writeMemory() + unmeteredWrites}
 }
@@ -106,7 +106,8 @@ func (t *Txn) Err() error {
 }
 
 // writeMemory returns the memory that the pending writes will use while they are committed. The
-// arena also holds the results of reads, which stay alive only in chunks that a write refers to.
+// arena also holds the results of reads, but those are retained only if they share a chunk with a
+// write.
 func (t *Txn) writeMemory() int {
 	ops, bytes := t.set.Len(), t.set.Bytes()
 	return min(t.arena.Used(), bytes+ops*arena.MaxChunk) + commitCopies*bytes + 2*ops*opBytes

@@ -11,8 +11,8 @@ import (
 	wal "github.com/cairndb/cairn/engine/log"
 )
 
-// This file has the operations on a store that is not open. They lock its directory and leave the
-// work to packages offline and datadir.
+// This file contains the operations on a store that is not open. They lock its directory and leave
+// the work to packages offline and datadir.
 
 var (
 	// ErrIncomplete indicates that Install found no complete store to install.
@@ -144,8 +144,8 @@ func AppendSlotSet(b []byte, slots []uint16) []byte { return offline.AppendSlotS
 func DecodeSlotSet(b []byte) (slots []uint16) { return offline.DecodeSlotSet(b) }
 
 // SlotRepair stages the data for a repair. Write the output of the other node's CopySlots to it.
-// Put that node's log, from the fork to at least the offset that CopySlots returned, into the log
-// directory of Incoming. Then call Repair.
+// Put that node's log, from the point where the logs diverge to at least the offset that CopySlots
+// returned, into the log directory of Incoming. Then call Repair.
 type SlotRepair struct{ w *offline.RepairWriter }
 
 // NewSlotRepair starts staging a repair of the given slots of the store in dir, whose log diverges

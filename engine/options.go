@@ -27,20 +27,21 @@ type Options struct {
 	// CacheBytes is the size of Pebble's block cache. Memtables count against it.
 	CacheBytes int64
 	// RecordCacheBytes is the size of the record cache, which holds recently read records and
-	// written records that are not in Pebble yet. A small size is raised to the minimum that the
-	// latter need.
+	// written records that are not in Pebble yet. A size that is too small for the written records
+	// is raised to the minimum.
 	RecordCacheBytes int64
 	// RecordCacheLoanBytes is how much of the record cache BorrowMemory may take.
 	RecordCacheLoanBytes int64
 	// IndexBytes bounds the Bloom filters and block indexes that are kept in memory for point
 	// reads. They take about 1.5 bytes per key.
 	IndexBytes int64
-	// OnIndexBytes is called, from any goroutine, when the memory that they take has changed. The
-	// size includes the sketch of a Limit, and the part of IndexBytes that BorrowMemory has taken.
+	// OnIndexBytes is called, from any goroutine, when the memory used by those filters and indexes
+	// has changed. The size includes the sketch of a Limit, and the part of IndexBytes that
+	// BorrowMemory has taken.
 	OnIndexBytes func(bytes int64)
-	// BufferedBytes is how many bytes of the store's files point reads access through the page
-	// cache, counted from the top level. The rest are read with direct I/O. The default is all of
-	// them; a negative value means none.
+	// BufferedBytes limits how much of the store's files, starting at the top LSM level, is read
+	// through the page cache by point reads. The rest are read with direct I/O. The default is all
+	// of them; a negative value means none.
 	BufferedBytes int64
 	// DiskReads selects how a batch of reads is issued: auto, uring, aio, threads, or sync for one
 	// at a time.
@@ -67,7 +68,8 @@ type Options struct {
 	// Compactions is the maximum number of concurrent compactions.
 	Compactions int
 	// MaxOpenFiles limits the file descriptors of Pebble's files, including those of the search
-	// indexes. A small value is exceeded if the files that Compactions write need more.
+	// indexes. The limit is exceeded if it is too small for the files that concurrent compactions
+	// write.
 	MaxOpenFiles int
 	// LogSegmentBytes is the size of a log segment.
 	LogSegmentBytes int64
@@ -106,8 +108,9 @@ type Options struct {
 	// earliest field expiry of each hash.
 	ExpireFields func(t *Txn, k Key, r Record, limit int) (n int, err error)
 	// Verify validates the encoding of values, which this package does not interpret. Check calls
-	// it for each record. It returns an error if the record is invalid. For a spread value it also
-	// returns a Verifier for the sub-keys, or nil. The Verifier may retain the record.
+	// it for each record. It returns an error if the record is invalid. For a spread value (one
+	// that is stored in sub-keys) it also returns a Verifier for the sub-keys, or nil. The Verifier
+	// may retain the record.
 	Verify func(Record) (Verifier, error)
 	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
@@ -266,8 +269,8 @@ func (o *Options) newFailure() *storeerr.Failure {
 	})
 }
 
-// derivedShare limits the cache of Txn.SetDerived to 1/derivedShare of the record cache's size, in
-// addition to it.
+// derivedShare limits the cache of Txn.SetDerived to 1/derivedShare of the record cache's size.
+// This memory is in addition to the record cache.
 const derivedShare = 8
 
 // MemoryBudget estimates the store's peak memory usage with these options, in bytes: caches,

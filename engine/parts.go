@@ -95,13 +95,15 @@ func (t *Txn) endPart(v subtree.ValueID) error {
 	if err := p.Commit(); err != nil {
 		return err
 	}
-	given.FirstID = 0 // the allocation is now stored, and the ids no longer count as new
+	// The id allocation has been committed with the part, so the ids no longer count as newly
+	// allocated.
+	given.FirstID = 0
 	t.latestOK = false
 	t.dependOn(p.Barrier())
 	return nil
 }
 
-// refer records that a meta record with this id, which may be 0, is being written.
+// refer records that a meta record that refers to this id is being written. The id may be 0.
 func (t *Txn) refer(slot uint16, id uint64) {
 	v := subtree.ValueID{Slot: slot, ID: id}
 	if t.pending.ValueID == v {

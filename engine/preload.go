@@ -39,8 +39,8 @@ func (s *Store) Preload(list []Key) {
 	}
 }
 
-// PreloadSubs reads n sub-keys of an id into the record cache, all at once, if recent reads have
-// waited for the disk. The slice that sub returns is used before the next call.
+// PreloadSubs reads n sub-keys of an id into the record cache, in one batch, if recent reads have
+// waited for the disk. sub may reuse the slice that it returns.
 func (t *Txn) PreloadSubs(slot uint16, id uint64, n int, sub func(i int) []byte) {
 	s := t.s
 	if n < 2 || !s.reads.slow() || t.detached || t.hidden(slot) {
@@ -61,7 +61,8 @@ func (t *Txn) PreloadSubs(slot uint16, id uint64, n int, sub func(i int) []byte)
 	})
 }
 
-// withFetcher lends a Fetcher to start, and waits for its fetches. Without one it does nothing.
+// withFetcher calls start with a pooled Fetcher, and waits for the fetches that it starts. It does
+// nothing if no Fetcher is available.
 func (s *Store) withFetcher(start func(*Fetcher, *FetchGroup)) {
 	f := s.fetchers.get(s.o.DiskReads, int(min(1+s.o.RecordCacheBytes/cachePerFetcher, maxFetchers)))
 	if f == nil {
@@ -72,7 +73,8 @@ func (s *Store) withFetcher(start func(*Fetcher, *FetchGroup)) {
 	start(f, &FetchGroup{})
 }
 
-// fetcherPool has the Fetchers of callers that wait. Each has a descriptor or threads, and buffers.
+// fetcherPool holds the Fetchers for callers that block until their fetches finish. Each Fetcher
+// owns buffers, and either a file descriptor or threads.
 type fetcherPool struct {
 	mu     sync.Mutex
 	idle   []*Fetcher
@@ -83,7 +85,8 @@ type fetcherPool struct {
 const (
 	// maxFetchers is enough to saturate a disk. Further callers read one key at a time.
 	maxFetchers = 8
-	// A Fetcher retains about 5 MB, so a store has only one for this much of its record cache.
+	// A Fetcher retains about 5 MB, so a store may have only one Fetcher per cachePerFetcher bytes
+	// of record cache.
 	cachePerFetcher = 32 << 20
 )
 

@@ -14,9 +14,9 @@ import (
 	"github.com/cairndb/cairn/engine/wake"
 )
 
-// A point read that memory cannot answer goes to the table files directly (package tables), and to
-// Pebble only if that gives no answer. This file has the reads that block; fetch.go has those that
-// run many at a time.
+// A point read that misses the in-memory caches reads the table files directly (package tables),
+// and falls back to Pebble only if that lookup is inconclusive. This file contains the blocking
+// reads; fetch.go contains the batched, asynchronous ones.
 
 // read is lsm.DB.Lookup for keys that are never cached. It records the time that the read takes.
 func (s *Store) read(key []byte) (value []byte, closer io.Closer, err error) {
@@ -34,9 +34,10 @@ func (s *Store) searchesTables(key []byte) bool {
 	return s.tables != nil && keys.Kind(key[2]) == keys.KindMeta || s.exceedsBlockCache()
 }
 
-// exceedsBlockCache reports whether package tables serves a store that the block cache cannot hold.
+// exceedsBlockCache reports whether direct table reads are enabled and the store is too large for
+// the block cache.
 func (s *Store) exceedsBlockCache() bool {
-	const expansion = 2 // of compressed blocks, roughly
+	const expansion = 2 // approximate compression ratio of blocks
 	return s.tables != nil && expansion*s.tables.FileBytes() > s.o.CacheBytes
 }
 
@@ -54,7 +55,8 @@ func (t *Txn) read(slot uint16, hash uint64, key []byte) (value []byte, err erro
 	if s.searchesTables(key) {
 		status = l.Start(s.tables, key)
 	}
-	if status == tables.Absent { // the filters answer as cheaply as the cache would
+	// Do not cache the miss: checking the Bloom filters is as cheap as a cache lookup.
+	if status == tables.Absent {
 		s.reads.count(false)
 		return nil, nil
 	}
@@ -66,11 +68,13 @@ func (t *Txn) read(slot uint16, hash uint64, key []byte) (value []byte, err erro
 		value, err = t.readPebble(slot, key, status == tables.Unflushed)
 		s.reads.note(time.Since(start))
 	}
-	// A scan by a tool reads each element once, and would displace the hot records.
+	// A tool that scans the data reads each element once. Caching those elements would displace the
+	// hot records.
 	if t.noTouch && keys.Kind(key[2]) != keys.KindMeta && !t.mayWrite(slot) {
 		return value, err
 	}
-	// A transaction that may write an absent key is about to, which caches it.
+	// Do not cache the absence of a key if the transaction may write to the slot. It is probably
+	// about to create the key, and that write will cache it.
 	if err == nil && (value != nil || !t.mayWrite(slot)) {
 		s.records.Fill(hash, key, value)
 	}
@@ -153,7 +157,8 @@ const (
 	slowFrom      = 64
 )
 
-// note records a read through Pebble, whose duration is the only sign that it waited.
+// note records a read through Pebble. Pebble does not report whether a read waited for the disk, so
+// that is inferred from its duration.
 func (r *readMonitor) note(took time.Duration) {
 	r.count(took >= slowRead)
 	if took >= slowRead {

@@ -329,7 +329,8 @@ func (r *reclaimer) reclaimDBSlot(t *Txn, db uint8, slot uint16) (n int, err err
 	}
 	t.Lock([]uint16{slot}, true)
 	if !r.s.dbs.Load().Dirty[db] {
-		t.Discard() // a FLUSHALL came first, and the number may be in use again
+		// A FLUSHALL has already removed the keys, and the database number may be in use again.
+		t.Discard()
 		return 0, nil
 	}
 	for _, name := range names {

@@ -39,7 +39,8 @@ func (l *loader) recover() error {
 	if end := s.log.End(); s.recovery.Reach > end {
 		s.o.Logger.Error("store: the tail of the log is missing, and the store contains some of its writes; verify the data directory with cairn check",
 			"end", end, "reach", s.recovery.Reach)
-		if !s.o.ReadOnly { // the search indexes cannot learn of those writes from the log
+		// The search indexes follow the log and would miss those writes, so they must be rebuilt.
+		if !s.o.ReadOnly {
 			if err := s.dir.RemoveSearch(); err != nil {
 				return err
 			}

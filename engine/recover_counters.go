@@ -37,14 +37,16 @@ func (l *loader) loadCounters(applied Offset) error {
 	return nil
 }
 
-// In a large store each slot's seek waits for the disk, so several readers share the slots.
+// In a large store each slot's seek waits for the disk, so the slots are divided among several
+// goroutines.
 const (
 	bytesPerReader    = 32 << 20
 	maxCounterReaders = 32
 )
 
-// loadRange loads the counters of the slots from first to end (exclusive). It changes the store
-// under l.mu, after a seek without the mutex has cached the blocks.
+// loadRange loads the counters of the slots from first to end (exclusive). For each slot it first
+// seeks without holding l.mu, which loads the blocks into the cache, and then updates the store
+// under l.mu.
 func (l *loader) loadRange(first, end int) error {
 	it, err := l.s.db.NewIter(&pebble.IterOptions{UpperBound: keys.AppendSlot(nil, end)})
 	if err != nil {

@@ -121,7 +121,7 @@ type applier struct {
 }
 
 // gather decodes the next batch of records. A record that affects the entire store or an entire
-// slot forms a batch of its own.
+// slot forms a separate batch.
 func (a *applier) gather(raw []byte) (n, need int, err error) {
 	a.records, a.slots, a.world, a.drops = a.records[:0], a.slots[:0], false, false
 	at := a.s.log.End()

@@ -365,8 +365,9 @@ func (w *metaIter) names(slot uint16, n int, now int64) (names [][]byte) {
 // writes.
 
 const (
-	// minTableScan is the smallest page that is read from the table files. Smaller pages of many
-	// clients would each read a block per run, where the block cache would have had it.
+	// minTableScan is the smallest page size, in keys, for which a scan reads the table files
+	// directly. With smaller pages, each of many clients would read one block per sorted run,
+	// although the block cache would have held those blocks.
 	minTableScan = 100
 	// maxTableScanBytes limits the keys and values in one view.
 	maxTableScanBytes = 256 << 10
@@ -374,10 +375,11 @@ const (
 	maxIdleScans = 4
 )
 
-// tableScan is the state that a scan of the table files keeps from one page to the next.
+// tableScan is the state that a scan of the table files keeps from one page (one call of Scan) to
+// the next.
 type tableScan struct {
 	scanner tables.Scanner
-	cursor  uint64 // of the next page
+	cursor  uint64 // cursor of the next page
 	ops     []writeset.Op
 	arena   arena.Arena
 	overlay []*writeset.Op // buffer for metaIter.overlay
@@ -426,7 +428,7 @@ func (w *metaIter) readTables(from []byte) bool {
 		to = keys.AppendKindEnd(nil, w.p.Slot, keys.KindMeta)
 	}
 	if !ts.scanner.Scan(w.s.tables, w.db, from, to, func(key, value []byte) bool {
-		// One more record shows where the page's last bucket ends.
+		// Read one record more than needed, to find where the page's last bucket ends.
 		if len(ts.ops) > max(w.wanted, minViewSize) || ts.arena.Used() >= maxTableScanBytes {
 			end = slices.Clone(key)
 			return false

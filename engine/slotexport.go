@@ -44,7 +44,8 @@ func (s *Store) snapshotSlot(slot uint16, locked func() error) (*slotSnapshot, e
 	}
 	s.closeMu.RLock()
 	n := &slotSnapshot{s: s, slot: slot, at: s.log.End()}
-	// Collect these before the snapshot, so that anything drained in between is in both.
+	// Collect the unsaved writes before taking the snapshot, so that a write that is drained in
+	// between appears in both rather than in neither.
 	n.unsaved = s.records.UnsavedWrites(new(arena.Arena), slot)
 	n.snap = s.db.NewSnapshot()
 	return n, nil
@@ -191,9 +192,9 @@ func (e *exporter) entry(p keys.Parsed, key, value []byte) error {
 // after the returned offset. No lock is held while writing to w. Close waits for CopySlots to
 // return.
 //
-// The output is a sequence of SlotBatch encodings without their three portability translations,
-// each prefixed with its length (4 bytes, little endian). Their format byte is always 1, because
-// the log that accompanies them carries the data format.
+// The output is a sequence of SlotBatch encodings without the three translations that make a batch
+// portable (see package slotbatch), each prefixed with its length (4 bytes, little endian). Their
+// format byte is always 1, because the log that accompanies them carries the data format.
 func (s *Store) CopySlots(ctx context.Context, slots []uint16, w io.Writer) (at Offset, err error) {
 	out := s.newBatchWriter(ctx, func(b SlotBatch) error {
 		_, err := w.Write(binary.LittleEndian.AppendUint32(nil, uint32(len(b))))

@@ -62,7 +62,7 @@ var (
 	ErrImporting = errors.New("engine: the slot is being imported")
 	// ErrNotImporting indicates that the slot is not being imported.
 	ErrNotImporting = errors.New("engine: the slot is not being imported")
-	// ErrExportAgain indicates that the tail cannot continue the export, for example because
+	// ErrExportAgain indicates that SlotTail cannot continue the export, for example because
 	// databases were renumbered. Drop the slot on the target and start again.
 	ErrExportAgain = errors.New("engine: the slot must be exported again")
 )

@@ -399,7 +399,8 @@ func TestMoveModel(t *testing.T) {
 			slices.Sort(m.slots)
 			m.slots = slices.Compact(m.slots)
 			m.between = func() {
-				// With more groups, databases would be renumbered during every export.
+				// Run transactions only rarely. Otherwise databases would be renumbered during
+				// every export.
 				if rng.IntN(10) == 0 {
 					mt.group()
 				}

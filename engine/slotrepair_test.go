@@ -28,7 +28,7 @@ type fork struct {
 	t   testing.TB
 	rng *rand.Rand
 	at  Offset
-	o   Options // of the old primary
+	o   Options // options of the old primary
 	// The old primary has writes on disk that the new one lacks.
 	old, primary *modelTest
 }

@@ -46,9 +46,9 @@ type Stats struct {
 	BlockCacheMax      int64
 	IndexBytes         int64 // Bloom filters and block indexes in memory
 	IndexMax           int64
-	IndexMissing       int64  // an estimate of those that are not
-	DirectBytes        int64  // of files that point reads access with direct I/O
-	BlockReads         uint64 // by point reads that bypass the block cache
+	IndexMissing       int64  // estimated size of those not in memory
+	DirectBytes        int64  // size of the files that point reads access with direct I/O
+	BlockReads         uint64 // blocks read by point reads that bypass the block cache
 	MemTables          int64
 	MemTableBytes      uint64
 	L0Files            int64
@@ -68,8 +68,8 @@ type Stats struct {
 	TableReader        TableReaderStats
 }
 
-// TableReaderStats describe the reader that bypasses Pebble. The counts are of errors after which
-// it has left a read, or a file, to Pebble.
+// TableReaderStats describes the reader that bypasses Pebble. It counts the errors after which the
+// reader fell back to Pebble, for one read or for a whole file.
 type TableReaderStats struct {
 	Enabled          bool
 	IOErrors         uint64

@@ -295,8 +295,9 @@ func (s *Store) close(persist func() error) error {
 	return errors.Join(err, dbErr, s.log.Close(), s.lock.Close())
 }
 
-// awaitWorkers waits for the background workers to exit. A worker may be blocked on Pebble, and
-// Pebble on a log that cannot be written; in that case the wait for the log is cancelled.
+// awaitWorkers waits for the background workers to exit. A worker may be waiting for Pebble while
+// Pebble is waiting for a log that cannot be written. In that case awaitWorkers cancels Pebble's
+// wait.
 func (s *Store) awaitWorkers() {
 	ended := make(chan struct{})
 	go func() {

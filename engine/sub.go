@@ -185,7 +185,8 @@ func (t *Txn) WalkSub(slot uint16, id uint64, r SubRange, reverse bool, fn func(
 		if !fn(w.Key(), v) {
 			break
 		}
-		// A reply that is incomplete because memory ran out must not reach onStep and be sent.
+		// If the command has exceeded its memory limit, the reply is incomplete. Do not call
+		// onStep, which would send it.
 		if err = t.Err(); err == nil && t.onStep != nil {
 			err = t.runOnStep(w)
 		}

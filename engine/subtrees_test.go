@@ -107,7 +107,8 @@ func TestEmptiedWhileDrained(t *testing.T) {
 	remove := func(i int) {
 		inTxn(t, s, k.Slot, func(tx *Txn) error { return tx.DeleteSub(k.Slot, id, numbered(i)) })
 	}
-	// drain calls concurrently after the drainer has taken the unsaved writes.
+	// drain runs a drain, and calls the function concurrently after the drainer has taken the
+	// unsaved writes.
 	drain := func(concurrently func()) {
 		s.drainer.mu.Lock()
 		defer s.drainer.mu.Unlock()
@@ -296,7 +297,7 @@ func TestWritesTakeBoundedMemory(t *testing.T) {
 	t.Parallel()
 	const collections, rounds, perRound = 64, 12, 20
 	o := testOptions(vfs.NewMem())
-	o.RecordCacheBytes, o.MemTableBytes = 64<<20, 16<<20 // no drain starts on its own
+	o.RecordCacheBytes, o.MemTableBytes = 64<<20, 16<<20 // no drain starts automatically
 	s := openTest(t, "d", o)
 	limitTrees(s, 1<<20)
 	name := func(i int) Key { return key(fmt.Sprint("collection", i)) }

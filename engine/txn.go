@@ -189,7 +189,8 @@ func (t *Txn) Ready(k Key) bool {
 	return r == nil || r.ID == 0
 }
 
-// largeValue is the size in bytes above which commands on a value run on a worker.
+// largeValue is the size in bytes above which a value counts as large. Commands on such a value run
+// on a worker goroutine.
 const largeValue = 1 << 20
 
 // Large returns the record of k if its value is large and may therefore be slow to read. Large may

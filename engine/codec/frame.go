@@ -1,5 +1,6 @@
-// Package codec has the primitives that the protocols between nodes and some stored records share.
-// Each protocol defines its own frame header. The package is not a stable API.
+// Package codec provides the encoding primitives that are shared by the protocols between nodes and
+// by some stored records. Each protocol defines its own frame header. The package is not a stable
+// API.
 package codec
 
 import (
@@ -16,8 +17,8 @@ var ErrTooLarge = errors.New("the frame is too large")
 const firstRead = 64 << 10
 
 // ReadBody reads a frame body of the declared size into buf, which may be nil, and returns it. The
-// buffer grows as data arrives, so a declared size alone causes no large allocation. The end of the
-// input is always unexpected, because the header has been read.
+// buffer grows as data arrives, so a declared size alone causes no large allocation. Reaching the
+// end of the input is always an unexpected EOF, because the frame's header has already been read.
 func ReadBody(r io.Reader, buf []byte, size, limit int) ([]byte, error) {
 	if size < 0 || size > limit {
 		return nil, fmt.Errorf("%w: %d bytes", ErrTooLarge, size)

@@ -35,9 +35,9 @@ func ReplaceFile(fs vfs.FS, path string, content []byte) error {
 	return Rename(fs, path+TempSuffix, path)
 }
 
-// ReplaceUserFile is ReplaceFile for a path that a user has chosen, with the output of write. It
-// follows a symbolic link, keeps the permissions of an existing file, and leaves no temporary file
-// if it fails. A new file gets mode.
+// ReplaceUserFile is like ReplaceFile, for a path that a user has chosen. It calls write to produce
+// the content. It follows a symbolic link, keeps the permissions of an existing file, and leaves no
+// temporary file if it fails. A new file gets mode.
 func ReplaceUserFile(path string, mode os.FileMode, write func(io.Writer) error) error {
 	if info, err := os.Stat(path); err == nil {
 		mode = info.Mode().Perm()
@@ -56,7 +56,7 @@ func ReplaceUserFile(path string, mode os.FileMode, write func(io.Writer) error)
 		err = Rename(vfs.Default, f.Name(), path)
 	}
 	if err != nil {
-		_ = os.Remove(f.Name()) // err is the cause
+		_ = os.Remove(f.Name()) // report err, not this error
 	}
 	return err
 }

@@ -86,8 +86,8 @@ var ErrHeader = errors.New("keys: malformed header")
 
 // Len returns the encoded length of the header.
 func (h *Header) Len() (n int) {
-	// Every write calls Len, so it must stay within the inlining budget, and is close to exceeding
-	// it.
+	// Every write calls Len, so it must remain inlinable. It is close to the compiler's inlining
+	// budget.
 	if h.ID != 0 {
 		n = (bits.Len64(h.ID)+6)/7 + UvarintLen(h.Count) // the first term is UvarintLen(h.ID)
 		if h.Type != TypeString {

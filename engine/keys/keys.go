@@ -265,9 +265,9 @@ func SetDB(key []byte, db uint8) {
 	}
 }
 
-// Split returns the length of the key prefix that Bloom filters hold in stores created before
-// format 3. That is the entire key, except that the sub-keys of an id share a prefix. A key that
-// does not parse is its own prefix.
+// Split returns the length of the key prefix that Bloom filters hold in stores created before draft
+// format 3, which preceded version 1. That is the entire key, except that the sub-keys of an id
+// share a prefix. A key that does not parse is its own prefix.
 func Split(key []byte) int {
 	if len(key) > subLen && key[2] == byte(KindSub) && key[0] < Slots>>8 {
 		return subLen

@@ -183,8 +183,8 @@ type Log struct {
 	holds       []*Hold
 	counters    Stats
 
-	waiters   waiters // waiting for Stable
-	followers waiters // waiting for Written
+	waiters   waiters // callbacks waiting for Stable
+	followers waiters // callbacks waiting for Written
 
 	// Preallocating a segment can take arbitrarily long and must not delay callbacks, so the
 	// preallocator and the notifier are separate goroutines.

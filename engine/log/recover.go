@@ -277,8 +277,8 @@ func (r *recovery) tail(last int, corruption *CorruptionError) error {
 }
 
 // isForeign reports whether the synced offsets in segment i's records refer to another node. When
-// the flag changes, the header is synced before any record, so a segment with a corrupt header
-// inherits the flag of its predecessor.
+// the flag changes, the new header is synced before any record is written. A segment with an
+// invalid header is therefore assumed to have the same flag as its predecessor.
 func (r *recovery) isForeign(i int) bool {
 	for i > 0 && r.segs[i].bad != nil {
 		i--

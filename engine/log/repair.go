@@ -15,9 +15,9 @@ import (
 
 const repairTmpName = "repair.tmp"
 
-// Repair is a plan for repairing a corrupt log that is needed from a given offset on. The records
-// from that offset up to the first invalid bytes become a new, single-segment log. Everything else
-// is discarded.
+// Repair is a plan for repairing a corrupt log whose records are needed from a given offset
+// onwards. The records from that offset up to the first invalid bytes become a new, single-segment
+// log. Everything else is discarded.
 type Repair struct {
 	From, End uint64 // start and end offsets of the new log
 	Records   uint64 // number of records retained

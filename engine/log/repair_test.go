@@ -145,7 +145,8 @@ func TestRepairWithoutFiles(t *testing.T) {
 	}
 }
 
-// A store that has applied more than is readable continues at its own offset.
+// If the store has applied more of the log than is still readable, the repaired log starts at the
+// store's applied offset.
 func TestRepairBeyondEnd(t *testing.T) {
 	t.Parallel()
 	fs := makeLog(t, 10, true)

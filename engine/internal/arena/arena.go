@@ -47,7 +47,7 @@ func (a *Arena) Drop(p []byte) {
 	}
 }
 
-// Release subtracts n bytes from Used, for allocations that the caller has handed on.
+// Release subtracts n bytes from Used, for allocations whose ownership the caller has transferred.
 func (a *Arena) Release(n int) { a.used -= n }
 
 // Used returns the number of bytes allocated since the last Reset.

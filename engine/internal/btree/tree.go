@@ -105,8 +105,9 @@ func (t *Tree) GetFrom(p Hint, key []byte) (value []byte, mark uint32, found boo
 	return l.value(pos), l.mark(pos), true
 }
 
-// Put sets the value and mark of a key. The mark is fresh if the key is new or already has that
-// mark, and again otherwise. If the key existed, Put returns its previous mark.
+// Put sets the value and mark of a key. If the key is new or its mark already equals fresh, the
+// mark is set to fresh. Otherwise it is set to again. If the key existed, Put returns its previous
+// mark.
 func (t *Tree) Put(key, value []byte, fresh, again uint32) (old uint32, replaced bool) {
 	return t.PutFrom(Hint{}, key, value, fresh, again)
 }

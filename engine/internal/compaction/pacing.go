@@ -11,21 +11,24 @@ import (
 	"github.com/cairndb/cairn/engine/wake"
 )
 
-// One compaction of L0 overfills every level below it. In a large store, the resulting cascade
-// rewrites gigabytes, and at full speed it takes the CPU and the disk from clients, although the
-// next one may be a quarter of an hour away. While the store serves requests, the compaction debt
-// is therefore spread over the time that the current writes need to fill L0.
+// One compaction of L0 pushes every level below it over its target size. In a large store, the
+// resulting cascade of compactions rewrites gigabytes. At full speed it would take CPU time and
+// disk bandwidth from clients, although the next cascade may be 15 minutes away. While the store
+// serves requests, the compaction debt is therefore spread over the time that the current writes
+// need to fill L0.
 
 const (
 	// minShare is the fraction of the concurrency limit that compactions may always use.
 	minShare = 0.1
 	// flushSlowdown divides minShare during a flush. Flushes are not paced.
 	flushSlowdown = 2
-	// maxPacedWork limits the work that one pause compensates for. A longer time between two calls
-	// was spent waiting, for example for a sync.
+	// maxPacedWork limits the amount of work time from which one pause is computed. If more time
+	// has passed between two calls, the compaction is assumed to have been waiting, for example for
+	// a sync.
 	maxPacedWork = 4 * timeslice.Short
-	// minSpeed is the lowest speed that a compaction is assumed to have, in bytes per second. One
-	// that drops most of its input, or leaves the values in blob files, writes less than it repays.
+	// minSpeed is the lowest speed that a compaction is assumed to have, in bytes per second. A
+	// compaction that drops most of its input, or leaves the values in blob files, reduces the
+	// compaction debt by more than it writes.
 	minSpeed = 16 << 20
 )
 
@@ -46,7 +49,8 @@ type Load struct {
 }
 
 // Share returns how many compactions should be working on average, if each writes speed bytes per
-// second of work. limit is the maximum number of concurrent compactions, and means full speed.
+// second of work. limit is the maximum number of concurrent compactions. A result equal to limit
+// means full speed.
 func (l Load) Share(speed float64, limit int) float64 {
 	if l.Depth >= l.MaxDepth || l.Reclaiming {
 		return float64(limit)
@@ -57,7 +61,8 @@ func (l Load) Share(speed float64, limit int) float64 {
 	}
 	workSeconds := float64(l.Debt) / max(speed, minSpeed)
 	secondsLeft := float64(l.MaxDepth-l.Depth) / l.Growth // infinite without writes
-	// A shallow L0 absorbs a burst, which will probably end before the deadline.
+	// Compact more slowly while L0 is shallow. It can absorb a burst of writes, which will probably
+	// end before L0 reaches MaxDepth.
 	fill := float64(l.Depth) / float64(l.MaxDepth)
 	return min(max(workSeconds/secondsLeft*fill*fill, floor), float64(limit))
 }
@@ -88,8 +93,8 @@ func (a *Activity) Count() uint64 {
 type grant struct {
 	scheduler *Scheduler
 	since     time.Time     // start of the current time slice
-	worked    time.Duration // in earlier time slices
-	activity  uint64        // at the end of the previous time slice
+	worked    time.Duration // work time in earlier time slices
+	activity  uint64        // Load.Activity at the end of the previous time slice
 }
 
 // Started implements pebble.CompactionGrantHandle, as do the next three methods.

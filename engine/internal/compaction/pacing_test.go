@@ -40,7 +40,7 @@ func TestDebtLevelsOff(t *testing.T) {
 	for _, needed := range []float64{0.05, 0.2, 0.5, 1, 1.5} {
 		load := Load{MaxDepth: maxDepth, Growth: needed * speed / perSublevel}
 		var debt float64
-		var peaks [2]int // of the depth, in the second and third hour
+		var peaks [2]int // peak depth in the second and third hour
 		for second := range 3 * 3600 {
 			debt = max(debt+(needed-load.Share(speed, limit))*speed, 0)
 			load.Debt, load.Depth = uint64(debt), int(debt/perSublevel)

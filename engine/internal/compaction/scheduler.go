@@ -25,7 +25,9 @@ type Scheduler struct {
 	changed chan struct{}
 	stop    chan struct{}
 	stopped chan struct{}
-	speed   atomic.Uint64 // of a recent compaction, in bytes per second; the bits of a float64
+	// speed is the speed of a recent compaction in bytes per second, stored as the bits of a
+	// float64.
+	speed atomic.Uint64
 
 	mu      sync.Mutex
 	running int
@@ -96,8 +98,9 @@ func (c *Scheduler) tryAcquire() bool {
 	return true
 }
 
-// needsAnother reports whether the pace calls for another compaction. If the running one holds the
-// base level, Pebble gives a second one only a merge within L0, which repays no debt.
+// needsAnother reports whether another compaction is needed to keep up the pace. Starting one that
+// is not needed would be wasteful: while a running compaction occupies the base level, Pebble can
+// only pick an intra-L0 compaction, which does not reduce the compaction debt.
 func (c *Scheduler) needsAnother() bool {
 	load := c.load()
 	if load.Activity != c.activity {

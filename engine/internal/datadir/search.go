@@ -8,8 +8,9 @@ import (
 	"github.com/cairndb/cairn/engine/fsutil"
 )
 
-// The files of search/ travel in a checkpoint among those of the store, with SearchPrefix before
-// their names. A full sync or a restore therefore leaves them in store/, where Pebble ignores them:
+// A checkpoint includes the files of search/ in the same directory as the store's files, with
+// SearchPrefix added to their names. A full sync or a restore therefore leaves them in store/,
+// where Pebble ignores them:
 //
 //	store/search-X   is moved to search.new/X, for each X
 //	search.new/      then replaces search/

@@ -40,7 +40,7 @@ type aio struct {
 
 	// inFlight keeps the buffers reachable while the kernel writes to them.
 	inFlight [Depth]*Request
-	blocks   [Depth]controlBlock // for the same indexes
+	blocks   [Depth]controlBlock // same indexes as inFlight
 	events   [Depth]aioEvent
 	free     []int
 	added    []*controlBlock

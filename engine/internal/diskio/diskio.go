@@ -28,8 +28,9 @@ const (
 // Depth is the largest number of reads that a Queue may have in flight.
 const Depth = 128
 
-// A Queue belongs to one goroutine, and can pass to another only while no request is outstanding.
-// Until then, the goroutine may be locked to its thread.
+// A Queue performs asynchronous reads. It is used by one goroutine at a time, and may be handed to
+// another only while no request is outstanding. While requests are outstanding, the goroutine may
+// be locked to its OS thread.
 type Queue interface {
 	// Add queues a read. The request and its buffer belong to the queue until Reap returns it.
 	Add(*Request)
@@ -40,7 +41,7 @@ type Queue interface {
 	// Reap returns a finished request. If there is none it returns nil, or waits if wait is set, in
 	// which case a submitted request must be outstanding.
 	Reap(wait bool) *Request
-	// Fd returns a descriptor that an edge-triggered epoll reports when a read has finished, or -1
+	// Fd returns a descriptor that triggers an edge-triggered epoll when a read has finished, or -1
 	// if the queue calls the wake function instead.
 	Fd() int
 	// Method returns the method in use.
@@ -72,7 +73,7 @@ func NewQueue(m Method, wake func()) (Queue, error) {
 
 // Request is one read.
 type Request struct {
-	// Owner identifies the request to its owner.
+	// Owner is an arbitrary value by which the caller identifies the request.
 	Owner any
 	// Data and Err are the result. Data is part of the buffer given to Prepare.
 	Data []byte
@@ -84,9 +85,9 @@ type Request struct {
 
 	file   *File
 	buf    []byte // covers whole alignment units
-	offset int64  // of buf in the file
+	offset int64  // file offset of buf
 	skip   int    // bytes of buf before the data
-	length int    // of the data
+	length int    // length of the data
 }
 
 // maxAlignment is the largest alignment that direct I/O is used with.

@@ -11,7 +11,7 @@ import (
 type File struct {
 	file      vfs.File
 	fd        int // -1 unless reads may bypass the vfs.File
-	alignment int // of offsets, lengths and buffers; a power of two
+	alignment int // required for offsets, lengths and buffers; a power of two
 	direct    atomic.Bool
 }
 
@@ -38,7 +38,8 @@ func (f *File) Unwrap() vfs.File { return f.file }
 // Direct reports whether reads bypass the page cache.
 func (f *File) Direct() bool { return f.direct.Load() }
 
-// cachedRead is more than a read from the page cache takes, and less than one from a fast device.
+// cachedRead is a duration threshold: a read from the page cache takes less, and a read from even a
+// fast device takes more.
 const cachedRead = 25 * time.Microsecond
 
 // Read performs the request in the calling goroutine.

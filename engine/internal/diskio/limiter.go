@@ -16,15 +16,15 @@ var ErrBusy = errors.New("all file descriptors for the store's files are in use"
 // A Limiter bounds the descriptors of any number of immutable files. The limit is strict: a file
 // counts from before it is opened until after it is closed, and only a file without a read in
 // flight is closed to make room. Keys are scattered by hash, so files are read about equally often
-// and the oldest is as good a victim as any.
+// and closing the oldest one is as good as any other choice.
 type Limiter struct {
 	limit   int
-	waiters atomic.Int32 // calls that look for a descriptor
+	waiters atomic.Int32 // number of calls that are acquiring a descriptor
 
 	mu       sync.Mutex
 	released sync.Cond // a descriptor may have become available
 	used     int
-	list     []*LazyFile // those that have a handle, oldest first
+	list     []*LazyFile // open files, oldest first
 }
 
 // NewLimiter returns a Limiter that keeps at most limit files open, and at least one.
@@ -105,10 +105,13 @@ func (f *LazyFile) Acquire(wait bool) (*Handle, error) {
 	return f.install(opened), nil
 }
 
-// reserve takes a free descriptor, or that of an idle handle, which the caller must close.
+// reserve takes a free descriptor from the limit. If there is none, it takes over the descriptor of
+// an idle handle, and returns that handle for the caller to close.
 func (f *LazyFile) reserve(wait bool) (victim *Handle, err error) {
 	l := f.Limiter
-	l.waiters.Add(1) // before the search, so that Release wakes it for any handle that it skips
+	// Register as a waiter before searching, so that releasing a handle that the search has skipped
+	// wakes this call.
+	l.waiters.Add(1)
 	defer l.waiters.Add(-1)
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -2,8 +2,9 @@ package diskio
 
 import "sync"
 
-// poolThreads bounds the threads that all pools together block. Go ends a process that cannot start
-// a thread, and more threads add little on one device.
+// poolThreads limits the number of threads that are blocked in reads, across all pools. The Go
+// runtime terminates a process that cannot start a thread, and more threads add little throughput
+// on one device.
 const poolThreads = 32
 
 var threadSlots = make(chan struct{}, poolThreads)

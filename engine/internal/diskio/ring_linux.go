@@ -16,7 +16,8 @@ const (
 	opRead           = 22
 	enterGetEvents   = 1 << 0
 	offsetEntries    = 0x10000000
-	// Linux 5.12 has both: one mapping for the two rings, and workers that belong to the process.
+	// The required features are a single mapping for both rings, and worker threads that belong to
+	// the process. Linux 5.12 has both.
 	requiredFeatures = 1<<0 | 1<<9
 )
 
@@ -73,7 +74,7 @@ type ring struct {
 	// inFlight keeps the buffers reachable while the kernel writes to them.
 	inFlight [Depth]*Request
 	free     []uint64   // indexes of inFlight
-	added    []*Request // since the last Submit
+	added    []*Request // requests added since the last Submit
 	done     []*Request // finished and not yet reaped, oldest first
 }
 

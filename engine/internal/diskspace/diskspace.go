@@ -77,7 +77,8 @@ func (m *Monitor) Poll(allowRetry func()) {
 			m.logger.Info("store: free disk space is above the reserve again", "available", u.AvailBytes)
 		}
 	}
-	// A compaction that runs out of space releases the space that it had used.
+	// Retry even if space is still low, because a compaction that failed on a full disk has
+	// released the space that it had used.
 	if m.CanDelete() {
 		allowRetry()
 	}

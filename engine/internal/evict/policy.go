@@ -42,7 +42,8 @@ type Usage struct {
 	Count uint8 // logarithmic frequency at that time
 }
 
-// initialCount is the frequency of a new key. It is Redis's, and lets a new key outlive idle ones.
+// initialCount is the frequency of a new key. The value is the same as in Redis, and keeps a new
+// key from being evicted before idle ones.
 const initialCount = 5
 
 // Frequency returns a key's logarithmic access frequency at now, as OBJECT FREQ reports it.
@@ -56,8 +57,9 @@ func (p *Policy) Frequency(u Usage, now int64) uint8 {
 // maxCredit is about four years in milliseconds. It keeps scores from overflowing.
 const maxCredit = 1 << 37
 
-// value orders keys by their usage. Under LFU each count is worth the idle time that would undo it.
-// This gives the order of the decayed frequencies, but does not depend on the current time.
+// value orders keys by their usage. Under LFU, each unit of frequency is converted to the idle time
+// in which it would decay. The resulting order is that of the decayed frequencies, but it does not
+// depend on the current time.
 func (p *Policy) value(u Usage) int64 {
 	switch {
 	case p.Order != LFU:
@@ -87,8 +89,8 @@ func (p *Policy) Score(s *Sketch, hash uint64, modified uint32, expireAt int64) 
 	return v<<tieBits | int64(hash>>16)&(1<<tieBits-1)
 }
 
-// Spares reports whether a key that was written at the given time, in unix milliseconds, is newer
-// than the cutoff allows, whatever its reads. This avoids a lookup in the sketch.
+// Spares reports whether a key that was written at the given time, in unix milliseconds, is certain
+// to score above the cutoff, even if it was never read. This avoids a lookup in the sketch.
 func (p *Policy) Spares(written, cutoff int64) bool {
 	return (p.UsesSketch() || p.Order == LRM) && p.value(Usage{At: written, Count: initialCount}) > cutoff>>tieBits
 }
@@ -103,7 +105,7 @@ type Cutoff struct {
 	ring   []int64
 	next   int // the oldest sample, once the ring is full
 	sorted []int64
-	added  int // samples that sorted lacks
+	added  int // number of samples that are not in sorted yet
 }
 
 // Len returns the number of samples.

@@ -90,12 +90,15 @@ func (s *Sketch) Touch(p *Policy, hash uint64, now int64) {
 	} else {
 		cell = s.leastValued(p, hash)
 	}
-	// As in Redis, the counter is logarithmic: each step takes LogFactor more accesses.
+	// As in Redis, the counter is logarithmic: each increment needs, on average, LogFactor more
+	// accesses than the previous one.
 	if p.Order == LFU && count < 255 && rand.Int64N(max(int64(count)-initialCount, 0)*p.LogFactor+1) == 0 {
 		count++
 	}
 	e := fingerprint(hash)<<(timeBits+8) | uint64(count)<<timeBits | uint64(min(max(now-s.epoch, 0), maxTime))
-	if entry(e) != old { // readers of a hot key then rarely contend for the cache line
+	// Skip the write if nothing has changed, so that readers of a hot key rarely contend for the
+	// cache line.
+	if entry(e) != old {
 		cell.Store(e)
 	}
 }

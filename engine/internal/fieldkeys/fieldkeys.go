@@ -94,17 +94,17 @@ func (f *Counter) MarkStale(slot uint16) {
 	wake.Notify(f.wake)
 }
 
-// Disturb has a slot recounted again if its index changes between two batches of a recount. The
-// caller holds the slot's write lock.
+// Disturb reports a change to a slot's expiry index. If the slot is being recounted, it is marked
+// stale again, because the change falls between two batches of the recount. The caller holds the
+// slot's write lock.
 func (f *Counter) Disturb(slot uint16) {
 	if f.counting.Load() == int32(slot)+1 {
 		f.MarkStale(slot)
 	}
 }
 
-// Run recounts stale slots. It has no timer, so an idle store pays nothing.
-// recount must pass the counts of a slot to Set, unless it cannot determine them. Run returns when
-// stop is closed.
+// Run recounts stale slots. It has no timer, so it uses no CPU in an idle store. recount must pass
+// the counts of a slot to Set, unless it cannot determine them. Run returns when stop is closed.
 func (f *Counter) Run(stop <-chan struct{}, recount func(slot uint16)) {
 	var debt time.Duration // idle time owed for the work done so far
 	for last := time.Now(); ; {
@@ -133,7 +133,7 @@ func (f *Counter) Run(stop <-chan struct{}, recount func(slot uint16)) {
 	}
 }
 
-// sleep waits for d, if it is positive, and reports whether stop is still open.
+// sleep waits for d, if it is positive, and reports whether stop has not been closed.
 func sleep(d time.Duration, stop <-chan struct{}) bool {
 	if d > 0 {
 		select {

@@ -43,8 +43,8 @@ type Store struct {
 
 	// Unchanged reports whether nothing was committed since that instant.
 	Unchanged func() bool
-	// ExpiresLate returns a slot's cached earliest expiry time, and whether it certainly misses a
-	// key of the snapshot that expires at the given time.
+	// ExpiresLate returns a slot's cached earliest expiry time, and whether that time is certainly
+	// too late for a key of the snapshot that expires at the given time.
 	ExpiresLate func(slot uint16, at int64) (earliest int64, late bool)
 	// Verify validates the encoding of a value, as engine.Options.Verify does. It may be nil.
 	Verify func(Record) (Verifier, error)
@@ -243,8 +243,8 @@ func (c *checker) checkStore() error {
 	return nil
 }
 
-// checkTables verifies the blocks that checkStore does not read. It reports only files that no
-// problem names yet.
+// checkTables verifies the blocks that checkStore does not read. It reports only files that are not
+// already named in a problem.
 func (c *checker) checkTables() error {
 	failed, err := c.s.DB.VerifyTables(c.ctx, func(done, total int64) {
 		c.s.Progress("checking the tables", uint64(done), uint64(total))

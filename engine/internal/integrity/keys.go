@@ -255,7 +255,7 @@ func (c *checker) checkCache(slot uint16, key, value []byte) {
 }
 
 // checkCachedSub is checkCache for a sub-key. It also reports a sub-key that is cached as absent,
-// unless its id is dead, because those are never read.
+// unless its id is dead, because the sub-keys of dead ids are never read.
 func (c *checker) checkCachedSub(p keys.Parsed, key, value []byte) {
 	c.arena.Reset()
 	got, known := c.s.Records.Trees().Peek(&c.arena, subtree.ValueID{Slot: p.Slot, ID: p.ID}, p.Sub)

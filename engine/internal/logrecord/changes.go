@@ -35,7 +35,7 @@ const (
 type Change struct {
 	Kind  ChangeKind
 	Slot  uint16
-	DB    uint8 // physical; like Name, it is set only if Kind is KeyChanged
+	DB    uint8 // physical database; DB and Name are set only for KeyChanged
 	Name  []byte
 	ID    uint64
 	Sub   []byte

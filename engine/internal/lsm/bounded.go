@@ -1,6 +1,7 @@
 package lsm
 
-// tightGarbageRatio is the share of garbage in blob files that a tight store tolerates.
+// tightGarbageRatio is the share of garbage that is tolerated in blob files while the store is
+// close to its size limit; see SetTight.
 const tightGarbageRatio = 0.1
 
 // SetBounded sets whether the store has a size limit; see partitions.go.

@@ -1,6 +1,6 @@
-// Package lsm runs Pebble the way the engine needs it: without Pebble's own WAL, on the file system
-// of package storefs, with paced compactions, and with the table set that serves point reads. It
-// holds all of Pebble's tuning, and counts and logs Pebble's events.
+// Package lsm configures and runs Pebble for the engine: without Pebble's own WAL, on the file
+// system of package storefs, with paced compactions, and with the table set that serves point
+// reads. It holds all of Pebble's tuning, and counts and logs Pebble's events.
 package lsm
 
 import (
@@ -112,7 +112,8 @@ func (d *DB) RunTableLoader(stop <-chan struct{}) {
 // Flushed returns a channel that is ready if a memtable was flushed since the last receive.
 func (d *DB) Flushed() <-chan struct{} { return d.flushed }
 
-// ApplyAt adds a log offset to the batch, under the node-local key stamp, and applies the batch.
+// ApplyAt adds a log offset to the batch, under the node-local key given by stamp, and applies the
+// batch.
 func (d *DB) ApplyAt(b *pebble.Batch, stamp []byte, off uint64) error {
 	op := b.SetDeferred(len(stamp), 8)
 	copy(op.Key, stamp)

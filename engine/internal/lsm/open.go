@@ -36,7 +36,9 @@ func Open(o Options) (*DB, error) {
 		d.cache = pebble.NewCache(po.CacheSize)
 		po.Cache = d.cache
 		if d.DB, err = d.openPebble(po); err == nil {
-			d.cache.Unref() // Pebble has its own reference; an abandoned attempt may yet take one
+			// Pebble has its own reference. Keep ours after an error, because an abandoned attempt
+			// to open Pebble may still use the cache.
+			d.cache.Unref()
 		}
 	}
 	if err != nil {
@@ -50,7 +52,7 @@ func Open(o Options) (*DB, error) {
 	return d, nil
 }
 
-// tableFiles returns the part of MaxOpenFiles that the table set reads through.
+// tableFiles returns how many of the MaxOpenFiles descriptors the table set may use for reads.
 func (o *Options) tableFiles() int {
 	if o.ReadOnly || o.DisableTables {
 		return 0
@@ -58,7 +60,8 @@ func (o *Options) tableFiles() int {
 	return o.MaxOpenFiles / 2
 }
 
-// pebbleFiles returns the part of MaxOpenFiles that Pebble reads tables and blob files through.
+// pebbleFiles returns how many of the MaxOpenFiles descriptors Pebble may use to read tables and
+// blob files.
 func (o *Options) pebbleFiles() int {
 	const (
 		perJob = 2 // a flush or compaction writes a table and a blob file

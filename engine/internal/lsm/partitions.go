@@ -12,21 +12,24 @@ import (
 // A partition is a range of slots that no new table spans. Keys are hashed, so each drain covers
 // the whole key space. If its tables ended at arbitrary keys, their overlaps would chain all of L0
 // and the base level into one compaction. That compaction would run for minutes when paced, need
-// disk space for both levels again, and leave Pebble nothing to do meanwhile but merge within L0.
+// enough disk space for a second copy of both levels, and leave Pebble with only intra-L0
+// compactions in the meantime.
 //
 // Partitions have the same width, which is a power of two, so those of different widths are nested.
-// Only a partition with keys ends a table. Otherwise the range deletion that has emptied its slots
-// would be cut into many tables, none of which lets Pebble drop an older table unread.
+// Tables are split only at the ends of partitions that have keys. Otherwise a range deletion that
+// has emptied many slots would be split across many tables, and none of the fragments would let
+// Pebble drop an older table without reading it.
 
 const (
-	// Partitions is the maximum number of partitions with keys. A bounded store also ends its
-	// tables at this many equal ranges of slots, because a compaction needs space for its output
-	// before it frees its input.
+	// Partitions is the maximum number of partitions with keys. A store with a size limit also
+	// splits its tables at the boundaries of this many equal ranges of slots, because a compaction
+	// needs space for its output before it frees its input.
 	Partitions = 16
 	// blobPartitions replaces Partitions once most files are blob files. Each table of a flush has
-	// a blob file of its own, which compactions rarely merge with others.
+	// a separate blob file, which compactions rarely merge with others.
 	blobPartitions = 4
-	// minPartitionBytes is the least that a drain should write to the tables of one partition.
+	// minPartitionBytes is the minimum number of bytes that a drain should write to the tables of
+	// one partition.
 	minPartitionBytes = 4 << 20
 )
 
@@ -39,8 +42,9 @@ func (d *DB) Repartition(size int64, hasKeys func() *[keys.Slots]bool) {
 		total := m.Total()
 		tables := files{total.TablesCount, total.TablesSize}
 		blobs := files{int64(m.BlobFiles.LiveCount), int64(m.BlobFiles.LiveSize)}
-		// Frequent small flushes add sublevels faster than the base level can be rewritten. They
-		// are cheap to merge within L0, but Pebble does that only if no partition is left to pick.
+		// Frequent small flushes add sublevels faster than the base level can be rewritten. An
+		// intra-L0 compaction merges them cheaply, but Pebble picks one only if it cannot compact
+		// any partition into the base level. Partitions are therefore disabled in that case.
 		crowded := size < d.o.DrainBytes/4 && int(m.Levels[0].Sublevels) >= d.o.L0Sublevels/2
 		if n := partitionCount(d.o.DrainBytes, tables, blobs); n > 1 && !crowded {
 			ends = partitionEnds(hasKeys(), n)
@@ -83,7 +87,7 @@ func partitionEnds(hasKeys *[keys.Slots]bool, n int) (ends []int) {
 	}
 }
 
-// spanPolicy adds the boundaries of the partitions to the package's spanPolicy.
+// spanPolicy extends the package-level function spanPolicy with the boundaries of the partitions.
 func (d *DB) spanPolicy(start []byte) (policy pebble.SpanPolicy, end []byte, err error) {
 	if policy, end, err = spanPolicy(start); len(start) < 2 {
 		return policy, end, err

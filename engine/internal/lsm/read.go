@@ -31,7 +31,7 @@ func (d *DB) Lookup(key []byte) (value []byte, closer io.Closer, err error) {
 			return value, it, nil
 		}
 	}
-	if closeErr := it.Close(); err == nil { // otherwise it repeats err
+	if closeErr := it.Close(); err == nil { // if err is set, closeErr only repeats it
 		err = closeErr
 	}
 	if err != nil {

@@ -39,7 +39,7 @@ func (t Tuning) LastLevel() (sstable.WriterOptions, int64) {
 }
 
 const (
-	// garbageRatio is the share of garbage in blob files from which Pebble rewrites them.
+	// garbageRatio is the share of garbage in blob files at which Pebble rewrites them.
 	garbageRatio = 0.3
 	// overdueGarbageRatio is the share at which the rewrites count as overdue.
 	overdueGarbageRatio = 0.4
@@ -147,7 +147,8 @@ var compressions = map[string]struct {
 func withZstdValues(settings pebble.DBCompressionSettings) pebble.DBCompressionSettings {
 	last := settings.Levels[len(settings.Levels)-1]
 	for i, profile := range settings.Levels {
-		changed := *profile // its name stays, because Pebble rejects a store with an unknown one
+		// Keep the profile's name, because Pebble rejects a store with an unknown one.
+		changed := *profile
 		changed.ValueBlocks, changed.AdaptiveReductionCutoffPercent = last.ValueBlocks, 0
 		settings.Levels[i] = &changed
 	}

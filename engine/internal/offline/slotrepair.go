@@ -18,8 +18,8 @@ import (
 	wal "github.com/cairndb/cairn/engine/log"
 )
 
-// If a store's log diverges from another node's, and Pebble already has data from after the fork,
-// the store is repaired slot by slot:
+// If a store's log diverges from another node's at some offset (the fork), and Pebble already has
+// data from after that offset, the store is repaired slot by slot:
 //
 //	slots.new   the other node's copies of the slots that the divergent records touch; being
 //	            fetched, or fetched

@@ -5,8 +5,8 @@ import "github.com/cairndb/cairn/engine/internal/writeset"
 // The record cache evicts with S3-FIFO (Yang et al., "FIFO queues are all you need for cache
 // eviction"), a page at a time. A record that is read enters the probation queue, and one that is
 // written enters the written queue. When its page reaches the head of the queue, it moves to the
-// main queue if it was used again, and is evicted otherwise. So neither uniform reads nor a bulk of
-// writes displace the hot records in the main queue.
+// main queue if it was used again, and is evicted otherwise. As a result, neither uniformly
+// distributed reads nor bulk writes displace the hot records in the main queue.
 
 const (
 	probationQueue = iota
@@ -16,10 +16,10 @@ const (
 )
 
 const (
-	// probationShare is the part of a shard, as a divisor, that probation keeps under pressure.
+	// Under memory pressure, the probation queue keeps 1/probationShare of a shard.
 	probationShare = 10
-	// maxMainRetries is how many pages of the main queue keep their used records before one is
-	// emptied.
+	// maxMainRetries is the number of main queue pages that are swept without evicting their used
+	// records. The next page is evicted regardless of use.
 	maxMainRetries = 8
 	// maxSweep bounds the pages that are swept for one allocation. Otherwise a shard that is full
 	// of unsaved records would sweep all its pages again and again.
@@ -30,7 +30,7 @@ const (
 type pageQueue struct {
 	pages   []uint32 // the oldest first, without the current one
 	current uint32   // receives new entries; 0 for none
-	bytes   int64    // of pages
+	bytes   int64    // total size of the pages
 }
 
 func (sh *shard) push(q *pageQueue, n uint32) {
@@ -51,13 +51,15 @@ func (sh *shard) hasSpace(q *pageQueue, size int) bool {
 	return len(p.buf)-p.used >= size
 }
 
-// justFilled reports whether the entry at a position of the index is in the newest page of
-// probation. A hit there is no sign of reuse: the request that caused the fill makes one.
+// justFilled reports whether the entry at a position of the index is in the newest page of the
+// probation queue. A hit on such an entry does not indicate reuse, because the request that caused
+// the fill reads the entry right afterwards.
 func (sh *shard) justFilled(pos int) bool {
 	return uint32(sh.index[pos])>>16 == sh.queues[probationQueue].current
 }
 
-// ghost returns the position and the tag that remember an evicted record.
+// ghost returns the cell of the ghost table for a hash, and the tag that the cell holds if the
+// record was recently evicted.
 func (sh *shard) ghost(hash uint64) (*uint16, uint16) {
 	return &sh.ghosts[int(uint32(hash)>>1)%len(sh.ghosts)], uint16(hash>>32) | 1
 }
@@ -74,7 +76,7 @@ func (sh *shard) admit(hash uint64) int {
 
 // alloc returns the location of size bytes at the tail of a queue.
 func (sh *shard) alloc(q *pageQueue, size int) uint32 {
-	if size > sh.page { // it gets a page of its own
+	if size > sh.page { // an oversized entry gets a separate page
 		n := sh.newPage(size)
 		sh.pages[n].used = size
 		sh.push(q, n)
@@ -156,8 +158,9 @@ func (sh *shard) awaitsDrain(n uint32) bool {
 	return false
 }
 
-// sweep moves the unsaved entries of a page, and unless forced the used ones, to the main queue,
-// and evicts the others. It reports whether the page is free; if not, it has joined the main queue.
+// sweep evicts the entries of a page, except for those that it moves to the main queue: the unsaved
+// entries and, unless force is set, the recently used ones. It reports whether the page is now
+// free. If not, the page itself has been added to the main queue.
 func (sh *shard) sweep(n uint32, force, remember bool) (free bool) {
 	main, buf := &sh.queues[mainQueue], sh.pages[n].buf[:sh.pages[n].used]
 	sh.pages[n].used = 0

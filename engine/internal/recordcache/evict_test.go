@@ -12,8 +12,8 @@ import (
 	"github.com/cairndb/cairn/tools/seeds"
 )
 
-// TestHotRecordsSurviveColdTraffic sends four times the record cache's size through it, as reads
-// that are never repeated and as writes.
+// TestHotRecordsSurviveColdTraffic passes four times as much data as the record cache can hold
+// through it, as reads that are never repeated and as writes.
 func TestHotRecordsSurviveColdTraffic(t *testing.T) {
 	seeds.SkipSequential(t)
 	t.Parallel()

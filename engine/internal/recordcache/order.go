@@ -333,9 +333,9 @@ func (c *Cache) IsOrdered(slot uint16) bool {
 // View holds a slot's unsaved records, or all of its records, from some key onwards.
 type View struct {
 	Ops      []writeset.Op
-	Complete bool   // ops is complete, so Pebble is not read
+	Complete bool   // the view has all records, so Pebble is not read
 	End      []byte // exclusive end of the view; nil for the end of the slot
-	// An iterator opened at a save count lower than saves may be missing records that are not in
-	// ops.
+	// Saves is the cache's save count when the view was taken. A Pebble iterator that was opened at
+	// a lower count may be missing records that are not in the view.
 	Saves uint64
 }

@@ -60,8 +60,8 @@ type slotRecords struct {
 	hot           bool     // listed in hot
 	next          []uint64 // hashes of the keys written in the current round
 	taken         []uint64 // hashes of the keys in the running drain
-	size          int64    // of next
-	takenSize     int64    // size of taken
+	size          int64    // size of the writes in next
+	takenSize     int64    // size of the writes in taken
 	// The equivalent for sub-keys: the trees of the modified ids, and the size of the writes.
 	subs, subsTaken       []*subtree.Trees
 	subSize, subTakenSize int64
@@ -171,8 +171,9 @@ func (c *Cache) UnsavedBytes() int64 { return c.unsaved.Load() }
 // opened at a lower count may miss records that the cache has evicted since.
 func (c *Cache) SaveCount() uint64 { return c.saves.Load() }
 
-// SavedRound returns the last round of a slot whose writes are all in Pebble. SaveCount grows before
-// it does, so a reader without locks cannot pair a new round with an outdated iterator.
+// SavedRound returns the last round of a slot whose writes are all in Pebble. SaveCount is
+// incremented before the saved round advances, so a reader without locks cannot pair a new round
+// with an outdated iterator.
 func (c *Cache) SavedRound(slot uint16) uint32 { return c.slots[slot].savedUpTo.Load() }
 
 func (c *Cache) shard(hash uint64) *shard { return &c.shards[hash>>58] }
@@ -211,9 +212,10 @@ func (c *Cache) Has(hash uint64, key []byte) bool {
 // held.
 func (c *Cache) Fill(hash uint64, key, rec []byte) { c.FillIf(hash, key, rec, nil) }
 
-// FillIf is like Fill, for a record that was read without the slot's lock, after a miss at which
-// SavedRound returned *saved. A write since then is either still in the cache, or was saved before
-// it was evicted, or was dropped with its slot; the last two change SavedRound.
+// FillIf is like Fill, for a record that was read without the slot's lock. *saved is the value that
+// SavedRound returned at the cache miss. If the key has been written since, either the write is
+// still in the cache, or it was saved and then evicted, or its slot was dropped. The last two cases
+// change SavedRound, so FillIf detects all three and then caches nothing.
 func (c *Cache) FillIf(hash uint64, key, rec []byte, saved *uint32) {
 	sh := c.shard(hash)
 	if size := entrySize(len(key), len(rec)); size > sh.page/2 || size > MaxSubEntry && keys.Kind(key[2]) == keys.KindSub {
@@ -227,7 +229,8 @@ func (c *Cache) FillIf(hash uint64, key, rec []byte, saved *uint32) {
 	}
 }
 
-// count updates the population for a record that existed or not (was), and now exists or not (is).
+// count updates the population after a write. The arguments specify whether the record existed
+// before the write and whether it exists now.
 func (sr *slotRecords) count(was, is bool) {
 	switch {
 	case is && !was:
@@ -266,7 +269,7 @@ func (c *Cache) Put(slot uint16, hash uint64, key, rec []byte) {
 	pos, e := sh.find(hash, key)
 	listed := e != nil && e.round() == sr.round
 	if e != nil && reusable(e, int(size)) && !sh.justFilled(pos) {
-		size = int64(e.size()) // all of which is pinned until the record is saved
+		size = int64(e.size()) // the whole entry is pinned until the record is saved
 		sr.count(e.present() && !sh.stale(e), rec != nil)
 		e.setValue(rec)
 		e.setRound(sr.round)

@@ -20,13 +20,13 @@ func (c *Cache) Trees() *subtree.Set { return &c.trees }
 // updateQuota divides the memory that the trees and orders do not use among the record cache's
 // shards. The commit mutex must be held.
 func (c *Cache) updateQuota() {
-	const minShare = 4 // the shards always get at least this fraction, as a divisor
+	const minShare = 4 // the shards always get at least 1/minShare of the limit
 	limit := c.Limit()
 	c.quota.Store(max(limit-c.trees.Bytes()-c.orderBytes(), limit/minShare) / shardCount)
 }
 
 // YieldToTrees evicts records from the shards if the trees have grown large. A shard otherwise
-// returns to its quota only as it admits records, which writes to collections do not cause.
+// shrinks to its quota only when records are added to it, and writes to collections add none.
 func (c *Cache) YieldToTrees() {
 	const slack = 8
 	c.commitMu.Lock()
@@ -66,9 +66,9 @@ func (c *Cache) clean(x *subtree.Trees) bool {
 	return x.LastRound() <= c.slots[x.Slot].savedUpTo.Load()
 }
 
-// residentExcess returns the number of bytes by which the slots' dirty resident ids exceed the
-// trees' budget on their own. An id that is written continuously is never clean when TrimTrees
-// runs, so only takeSubs can evict it. The commit mutex must be held.
+// residentExcess returns the number of bytes by which the slots' dirty resident ids alone exceed
+// the trees' budget. An id that is written continuously is never clean when TrimTrees runs, so only
+// takeSubs can evict it. The commit mutex must be held.
 func (c *Cache) residentExcess(slots []uint16) int64 {
 	excess := -c.trees.Limit()
 	for _, slot := range slots {

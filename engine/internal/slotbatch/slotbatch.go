@@ -1,4 +1,4 @@
-// Package slotbatch encodes and verifies the batches in which slots travel between stores.
+// Package slotbatch encodes and verifies the batches in which slots are transferred between stores.
 //
 // Format of a batch:
 //

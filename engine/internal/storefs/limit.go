@@ -9,9 +9,9 @@ import (
 	"github.com/cairndb/cairn/engine/internal/diskio"
 )
 
-// Pebble's MaxOpenFiles is not a limit. Each iterator keeps its files open after they have left the
-// file cache, sequential reads open a file a second time, and each shard of the cache queues up to
-// 100 files for closing.
+// Pebble's MaxOpenFiles is not a hard limit. Each iterator keeps its files open after they have
+// left the file cache, sequential reads open a file a second time, and each shard of the cache
+// queues up to 100 files for closing.
 
 // Limit returns a file system on which at most limit tables and blob files have a descriptor for
 // reading. Any number of them can be open: a read reopens its file if necessary, and waits while

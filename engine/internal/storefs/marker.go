@@ -10,8 +10,9 @@ import (
 )
 
 // To move a marker, Pebble (2.1.7) creates and closes the new file, removes the old one, and syncs
-// the directory. It panics if the sync fails, but handles an error from the close. So the close
-// syncs the directory instead. The removal need not be durable, because the newest marker wins.
+// the directory. It panics if the sync fails, but handles an error from the close. This file system
+// therefore syncs the directory when the new file is closed instead. The removal need not be
+// durable, because the newest marker wins.
 
 const markerPrefix = "marker."
 
@@ -33,8 +34,9 @@ type markerDir struct{ vfs.File }
 
 func (markerDir) Sync() error { return nil }
 
-// calledByMarker reports whether a marker opens its directory. Only the call stack distinguishes
-// that handle from the ones through which Pebble makes tables durable.
+// calledByMarker reports whether the caller is Pebble's marker code. Only the call stack
+// distinguishes a marker's directory handle from the handles through which Pebble makes tables
+// durable.
 func calledByMarker() bool {
 	var callers [8]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])

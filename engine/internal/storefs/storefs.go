@@ -12,7 +12,7 @@
 //     immediately and indefinitely.
 //   - A corrupt blob file (blobs.go) or a failed blob file write (outputs.go) results in an error
 //     rather than terminating the process.
-//   - So does a failed directory sync while a marker file is moved (marker.go).
+//   - A failed directory sync while a marker file is moved also results in an error (marker.go).
 package storefs
 
 import (
@@ -65,8 +65,8 @@ type FS struct {
 	// rewriting is the blob file that Pebble is rewriting, or has last rewritten.
 	rewriting atomic.Pointer[string]
 	// See outputs.go. blobsFailed counts the blob files that could not be finished, and badRewrite
-	// is set if the output of the current rewrite is one. rewritten is closed when that output is
-	// complete or abandoned; it is nil if there is no rewrite.
+	// is set if the output of the current rewrite is among them. rewritten is closed when that
+	// output is complete or abandoned; it is nil if there is no rewrite.
 	blobsFailed atomic.Uint64
 	badRewrite  atomic.Bool
 	rewritten   atomic.Pointer[chan struct{}]
@@ -238,7 +238,7 @@ func (fs *FS) syncLog() error {
 type guardedFile struct {
 	vfs.File
 	fs        *FS
-	timeSlice timeslice.Timer // of the flush or compaction that writes the file
+	timeSlice timeslice.Timer // for the flush or compaction that writes the file
 }
 
 func (f *guardedFile) Write(p []byte) (int, error) {

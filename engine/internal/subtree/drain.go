@@ -24,10 +24,10 @@ func (x *Trees) ResidentBytes() int64 {
 
 // Take passes the writes of the rounds in (savedUpTo, round] to the drainer. A resident id stays
 // resident, unless the trees are over budget. excess is the number of bytes by which the dirty
-// resident ids exceed the budget on their own, and Take returns the remainder. The commit mutex
-// must be held.
+// resident ids alone exceed the budget, and Take returns the remainder. The commit mutex must be
+// held.
 func (t *Set) Take(x *Trees, savedUpTo, round uint32, excess int64) int64 {
-	const idShare = 4 // when over budget, one id may use this fraction of it, as a divisor
+	const idShare = 4 // when over budget, one id may use 1/idShare of the budget
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.taken, x.oldTombstones, x.tombstones = x.live, x.tombstones, nil
@@ -70,7 +70,8 @@ type Drain struct {
 	key   []byte
 }
 
-// sentRange is the range of sub-keys [from, to), if any is set. A nil to means no upper bound.
+// sentRange is the range of sub-keys [from, to). It is empty unless the field any is set. A nil to
+// means no upper bound.
 type sentRange struct {
 	any      bool
 	from, to []byte

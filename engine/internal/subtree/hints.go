@@ -51,7 +51,8 @@ func (p *Hints) Expected(v ValueID, sub []byte) btree.Hint {
 		return btree.Hint{}
 	}
 	rest := p.expected[p.next:]
-	if len(rest) > 1 && !rest[0].Matches(sub) && rest[1].Matches(sub) { // one was found in the write set
+	// Skip an expected sub-key whose lookup was served from the write set.
+	if len(rest) > 1 && !rest[0].Matches(sub) && rest[1].Matches(sub) {
 		rest, p.next = rest[1:], p.next+1
 	}
 	if len(rest) == 0 || !rest[0].Matches(sub) {

@@ -57,7 +57,8 @@ func (t *Set) TryBeginLoad() bool { return t.iterCosts.loading.TryLock() }
 // EndLoad lets the next load start.
 func (t *Set) EndLoad() { t.iterCosts.loading.Unlock() }
 
-// MaxResidentBytes returns the size of the largest collection that is made resident at once.
+// MaxResidentBytes returns the size of the largest collection that may be loaded to make it
+// resident.
 func (t *Set) MaxResidentBytes() int64 { return t.limit / loadShare }
 
 // Collect copies all sub-keys of an unpositioned iterator into a tree for Set.MakeResident.

@@ -25,8 +25,8 @@
 // which the drainer also takes. A reader that holds the slot's lock may therefore keep using the
 // layers that it has obtained.
 //
-// Set has the trees of all ids, Iter merges the layers (iter.go), and Drain encodes them for Pebble
-// (drain.go). Package recordcache assigns the rounds and lists the modified trees.
+// Set holds the trees of all ids, Iter merges the layers (iter.go), and Drain encodes them for
+// Pebble (drain.go). Package recordcache assigns the rounds and lists the modified trees.
 package subtree
 
 import (

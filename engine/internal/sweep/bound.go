@@ -23,7 +23,8 @@ import (
 //	+ 1/16       for the output of one compaction; see lsm.Partitions
 //
 // The inputs of a compaction stay on disk until no iterator reads them and Pebble has deleted them.
-// The next compaction waits for that, or the inputs of several would add up.
+// The next compaction waits for that deletion; otherwise the inputs of several compactions would
+// accumulate.
 const (
 	compactAbove = 1.05
 	waitAbove    = 1.17
@@ -48,7 +49,8 @@ type Bound struct {
 	wake   chan struct{}
 	// idle is set if the last check found nothing to compact, and cleared to request another.
 	idle atomic.Bool
-	// pinned is the size of the replaced files that outlasted a wait. Only Run uses it.
+	// pinned is the size of the replaced files that were still on disk when a wait for their
+	// deletion ended. Only Run uses it.
 	pinned uint64
 }
 

@@ -12,14 +12,16 @@ import (
 // A value that is overwritten leaves no tombstone, so Pebble has no estimate for it. If the new
 // values are small, they fill no level either, and the old ones stay in the levels below, such as
 // the last level of a store that was built offline. The sweeper therefore expects the disk usage to
-// shrink in proportion to the logical size. If much more remains once the other checks have nothing
-// to do, it moves the tables of the upper levels down, one in each step.
+// shrink in proportion to the logical size. If the disk usage is still much higher than expected
+// once the other checks have nothing to do, it moves the tables of the upper levels down, one in
+// each step.
 
 // overwriteSweep tracks how much disk space a drop of the logical size has yet to free.
 type overwriteSweep struct {
 	size               uint64 // the logical size
 	peakSize, peakDisk uint64 // the largest logical size and disk usage since the last sweep
-	// before is not 0 during a sweep, which ends when all older data is in the last level.
+	// before is 0 unless a sweep is in progress. The sweep ends when all data older than this
+	// sequence number is in the last level.
 	before pebble.SeqNum
 	// idle is the last state in which there was nothing to do. An idle store must not poll Pebble.
 	idle overwriteState
@@ -45,7 +47,7 @@ func (w *overwriteSweep) excess(disk uint64) uint64 {
 	return disk - min(disk, expected)
 }
 
-// step compacts one table, if a sweep is under way or worthwhile. settled is the time of the last
+// step compacts one table, if a sweep is in progress or worthwhile. settled is the time of the last
 // significant drop of the logical size.
 func (w *overwriteSweep) step(ctx context.Context, s *Sweeper, settled time.Time) error {
 	state := overwriteState{s.db.Stats().Changes, w.size, true}

@@ -23,7 +23,8 @@ type shrinkSweep struct {
 	settled time.Time // when that drop was seen
 }
 
-// newShrinkSweep starts from the size on disk, so that a restart does not forget a shrink.
+// newShrinkSweep starts from the size on disk, so that data that shrank before a restart is still
+// detected.
 func newShrinkSweep(s *Sweeper) shrinkSweep {
 	return shrinkSweep{peak: lsm.DiskUsage(s.db.Metrics()) / 2, settled: time.Now()}
 }

@@ -170,9 +170,9 @@ func (s *Sweeper) compactTableAt(ctx context.Context, key []byte) error {
 	return storeerr.Wrap(s.db.Compact(ctx, key, append(key[:len(key):len(key)], 0), false))
 }
 
-// request reports whether the store has the capacity and disk space for a sweep that is due.
-// It suspends the pacing of compactions until the sweeper's next check, because paced compactions
-// may never leave the idle moment that the sweep waits for.
+// request reports whether the store has the capacity and disk space for a sweep that is due. It
+// suspends the pacing of compactions until the sweeper's next check, because the sweep waits until
+// no compaction is running, which may never happen while they are paced.
 func (s *Sweeper) request() bool {
 	s.db.SuspendPacing(true)
 	return !s.o.Busy() && !s.db.FS().Full() &&

@@ -77,7 +77,7 @@ func TestRequestSuspendsPacing(t *testing.T) {
 		t.Error("pacing is suspended without a request")
 	}
 	if New(db, Options{Busy: func() bool { return true }}).request() {
-		t.Error("a busy store has allowed a sweep")
+		t.Error("a sweep was allowed although the store is busy")
 	}
 	if !db.CompactionLoad().Reclaiming {
 		t.Error("pacing is not suspended")

@@ -11,8 +11,8 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// Source reads the live keys of a store's slot, with logical database numbers. It skips dead
-// ids and flushed databases, which are all that the store's workers can change meanwhile.
+// Source reads the live keys of a store's slot, with logical database numbers. It skips dead ids
+// and flushed databases, which are the only data that the store's workers can change concurrently.
 type Source struct {
 	db       *lsm.DB
 	slot     uint16

@@ -26,7 +26,7 @@ const (
 	columnVirtualBlock, columnBlockOffset, columnBlobValue = 0, 1, 0
 )
 
-// Decoder holds the buffers that lookups need. It belongs to one goroutine at a time, and its zero
+// Decoder holds the buffers that lookups need. It is used by one goroutine at a time, and its zero
 // value is ready for use.
 type Decoder struct {
 	zstd  *zstd.Decoder
@@ -175,7 +175,7 @@ type blobIndex struct {
 	offsets, virtual      colblk.UnsafeUints
 }
 
-// decodeBlobIndex decodes an index block, and keeps it.
+// decodeBlobIndex decodes an index block, and retains data.
 func decodeBlobIndex(data []byte) blobIndex {
 	var columns colblk.BlockDecoder
 	columns.Init(data, blobIndexHeaderLen)
@@ -188,8 +188,8 @@ func decodeBlobIndex(data []byte) blobIndex {
 // end returns the offset at which the value blocks end.
 func (x *blobIndex) end() uint64 { return x.offsets.At(x.blocks) }
 
-// find returns the block and the row of a value. A rewritten file maps the blocks of the original
-// one, which tables still refer to, to its own.
+// find returns the block and the row of a value. Tables still refer to the blocks of the original
+// file after a rewrite, so a rewritten file maps those block numbers to its own.
 func (x *blobIndex) find(blockID, valueID int) (h block.Handle, row int, found bool) {
 	if x.virtualBlocks > 0 {
 		if blockID >= x.virtualBlocks {

@@ -10,7 +10,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/diskio"
 )
 
-// Cause classifies the errors after which a read is left to Pebble.
+// Cause classifies the errors after which a read falls back to Pebble.
 type Cause uint8
 
 const (
@@ -29,11 +29,12 @@ var (
 	errChecksum = errors.New("checksum mismatch")
 	errFormat   = errors.New("unexpected format")
 	errNoValue  = fmt.Errorf("%w: a separated value is not in its blob file", errFormat)
-	// errDeclined means that a read is left to Pebble by design. It is not reported.
+	// errDeclined means that a read falls back to Pebble by design. It is not reported.
 	errDeclined = errors.New("the read needs Pebble")
 )
 
-// panicError converts a panic of Pebble's decoders, which is their way to reject a block.
+// panicError converts a panic in one of Pebble's decoders to an error. The decoders panic to reject
+// a malformed block.
 func panicError(p any) error { return fmt.Errorf("%w: %v", errFormat, p) }
 
 func causeOf(err error) Cause {
@@ -56,8 +57,9 @@ func (s *Set) report(name string, err error) {
 	}
 }
 
-// reportRead is report for a lookup or a scan. Its view may still have a file that a compaction has
-// deleted, which is not an error. Pebble reports a file that is missing for another reason.
+// reportRead is like report, for an error in a lookup or a scan. The reader's view may still list a
+// file that a compaction has deleted, so a missing file is not an error here. If a file is missing
+// for another reason, Pebble reports it.
 func (s *Set) reportRead(f *file, err error) {
 	if !errors.Is(err, errDeclined) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrClosed) {
 		s.report(f.Name, err)

@@ -14,7 +14,8 @@ type filter struct {
 
 const filterLine = 64
 
-// parseFilter returns the filter of a block, which it keeps, or the zero value for another format.
+// parseFilter returns the filter in a block, or the zero value if the block has another format. It
+// retains data.
 func parseFilter(data []byte) filter {
 	n := len(data) - 5
 	if n <= 0 || int64(binary.LittleEndian.Uint32(data[n+1:]))*filterLine != int64(n) {

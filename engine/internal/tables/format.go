@@ -12,9 +12,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
 )
 
-// The formats of Pebble's files. None of them may follow a default of Pebble: it upgrades a store
-// irreversibly when it opens it, earlier releases could then not read the store, and this package
-// decodes blocks itself. See "Upgrade Pebble" in CONTRIBUTING.md.
+// The formats of Pebble's files. They are pinned rather than taken from Pebble's defaults, for two
+// reasons. First, Pebble upgrades a store irreversibly when it opens it, after which earlier
+// releases could not read the store. Second, this package decodes blocks itself. See "Upgrade
+// Pebble" in CONTRIBUTING.md.
 const (
 	formatVersion = pebble.FormatValueSeparation
 	tableFormat   = sstable.TableFormatPebblev7

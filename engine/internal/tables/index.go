@@ -16,18 +16,18 @@ import (
 //
 //	shared(uvarint) unshared(uvarint) unshared bytes of the separator, length(uvarint)
 //
-// Entries form groups of adjacent blocks. A group's first separator is stored whole, and the others
-// omit the prefix that they share with their predecessor.
+// Entries form groups of adjacent blocks. A group's first separator is stored in full, and the
+// others omit the prefix that they share with their predecessor.
 type blockIndex struct {
 	entries []byte
 	groups  []indexGroup
-	end     uint64 // of the last block in the file
+	end     uint64 // end offset of the last block in the file
 }
 
 type indexGroup struct {
-	prefix uint64 // of the group's last separator; see abbreviate
-	offset uint64 // of the group's first block in the file
-	start  int    // in entries
+	prefix uint64 // abbreviation of the group's last separator; see abbreviate
+	offset uint64 // file offset of the group's first block
+	start  int    // position of the group in entries
 }
 
 const groupEntries = 16

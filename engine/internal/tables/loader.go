@@ -9,13 +9,14 @@ import (
 )
 
 const (
-	// firstRounds is how often views are published while the files are loaded for the first time.
-	// Later views are published complete, since the previous one serves until then.
+	// firstRounds is the interval at which partial views are published while the files are loaded
+	// for the first time. Later views are published only when they are complete, because the
+	// previous view can serve reads until then.
 	firstRounds = 200 * time.Millisecond
 	// retryPause is the time between attempts to load a file that could not be read.
 	retryPause = 10 * time.Second
-	// metadataShare estimates the filter and index of a file that is not loaded, as a divisor of
-	// its size.
+	// The filter and index of a file that is not loaded are estimated to take 1/metadataShare of
+	// the file's size.
 	metadataShare = 40
 )
 
@@ -28,7 +29,7 @@ type loader struct {
 	tables  map[string]*table
 	blobs   map[string]*blobFile
 	failed  map[string]time.Time // when a file could not be loaded
-	memory  int64                // of the filters and indexes in the published layout
+	memory  int64                // bytes used by the filters and indexes in the published layout
 
 	// The state of the current round.
 	deadline   time.Time // zero for none
@@ -92,7 +93,8 @@ type source struct {
 // refresh publishes a layout of the current version.
 func (l *loader) refresh(current func() (*version, error)) {
 	l.incomplete, l.live, l.stats = false, map[string]bool{}, Stats{}
-	flushed := l.set.flushed.Load() // before the version, which then has at least these flushes
+	// Load this before the version, so that the version includes at least these flushes.
+	flushed := l.set.flushed.Load()
 	v, err := current()
 	if err != nil {
 		l.set.report(l.set.o.Dir, err)
@@ -114,8 +116,8 @@ func (l *loader) refresh(current func() (*version, error)) {
 			next.runs = append(next.runs, run)
 		}
 	}
-	// Memory goes first to what saves the most reads. The last level's filters help only with keys
-	// that do not exist.
+	// Load the metadata that saves the most reads first, in case memory runs out. The last level's
+	// filters help only with keys that do not exist.
 	for _, s := range upper {
 		l.addTable(s)
 		l.addFilter(s)

@@ -15,9 +15,9 @@ import (
 type Status uint8
 
 const (
-	// Unknown means that Pebble must be asked.
+	// Unknown means that the key must be looked up in Pebble.
 	Unknown Status = iota
-	// Unflushed means that Pebble must be asked, and will most likely find the key in a memtable.
+	// Unflushed means that the key must be looked up in Pebble, and is most likely in a memtable.
 	Unflushed
 	// Absent means that the key does not exist.
 	Absent
@@ -74,7 +74,7 @@ func (l *Lookup) restart() Status {
 	return l.search()
 }
 
-// Reset drops the lookup's references to its view, whose memory they would keep.
+// Reset drops the lookup's references to its view, so that the view's memory can be freed.
 func (l *Lookup) Reset() { *l = Lookup{Request: diskio.Request{Owner: l.Request.Owner}} }
 
 // search advances to the next table that may hold the key. It prefetches the filter lines of
@@ -136,7 +136,8 @@ func (l *Lookup) need(f *file, h block.Handle, blobRow int) Status {
 func (l *Lookup) ReadLen() int { return int(l.block.Length + block.TrailerLen) }
 
 // Prepare sets up Request with a buffer of diskio.BufferSize(ReadLen()) bytes or more, and reports
-// whether the caller must perform it. Continue must be called in either case, unless Busy.
+// whether the caller must perform the read. Continue must be called in either case, unless Busy
+// returns true.
 func (l *Lookup) Prepare(buf []byte) bool {
 	h, err := l.file.Acquire(false)
 	if err != nil {
@@ -185,7 +186,7 @@ func (l *Lookup) Continue(d *Decoder) (status Status) {
 	return l.found(value)
 }
 
-// fail leaves the lookup to Pebble because of an error in the file that it has read last.
+// fail makes the lookup fall back to Pebble, because of an error in the file that it read last.
 func (l *Lookup) fail(err error) Status {
 	l.set.reportRead(l.file, err)
 	return Unknown
@@ -224,8 +225,8 @@ func (l *Lookup) followHandle(encoded []byte) Status {
 	return l.need(&b.file, h, row)
 }
 
-// Wait finishes a lookup that needs a read in the calling goroutine, and reports whether it waited
-// for the device.
+// Wait finishes a lookup that needs a read, performing the read in the calling goroutine. It
+// reports whether the read waited for the device.
 func (l *Lookup) Wait(d *Decoder) (status Status, waited bool) {
 	for status = NeedsRead; status == NeedsRead; status = l.Continue(d) {
 		if l.Prepare(d.inputBuffer(l.ReadLen())) {

@@ -13,9 +13,9 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// generation records what some batches have written, until a view has the tables that they were
-// flushed to. It keeps 32-bit fingerprints rather than a Bloom filter, because a false positive
-// makes Pebble read whole filter blocks.
+// generation records the keys that one or more batches have written. It is kept until a view
+// includes the tables that those batches were flushed to. It keeps 32-bit fingerprints rather than
+// a Bloom filter, because a false positive makes Pebble read whole filter blocks.
 type generation struct {
 	fingerprints []atomic.Uint32 // open addressing; 0 is free
 	// A bit per slot marks range deletions: of any keys, and of sub-keys only.
@@ -26,13 +26,13 @@ type generation struct {
 	// Set.mu guards the rest.
 	capacity int    // operations that may still be added
 	writers  int    // batches that are being applied
-	seqNum   uint64 // of the latest batch
+	seqNum   uint64 // sequence number of the latest batch
 }
 
 const (
 	// sharedOps is the capacity of a generation that small batches share.
 	sharedOps = 32 << 10
-	// largeBatch is the number of operations from which a batch has a generation of its own.
+	// largeBatch is the number of operations at which a batch gets a separate generation.
 	largeBatch = sharedOps / 4
 )
 
@@ -123,11 +123,11 @@ func (s *Set) Apply(db *pebble.DB, b *pebble.Batch) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	g.writers--
-	// Pebble writes the sequence number into the header. The batch itself is empty by now if it was
-	// large. A flush includes a batch entirely or not at all.
+	// Read the sequence number from the header in repr, where Pebble has written it, because Pebble
+	// empties a large batch when it applies it. A flush includes a batch entirely or not at all.
 	g.seqNum = max(g.seqNum, uint64(batchrepr.ReadSeqNum(repr)))
 	if g.seqNum <= s.flushed.Load() {
-		s.Changed() // the flush has overtaken this call
+		s.Changed() // the batch has already been flushed
 	}
 	return err
 }
@@ -166,7 +166,8 @@ func (s *Set) publish(l *layout, flushed uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if flushed != s.published {
-		// Otherwise a stream of small batches would keep the generation from ever being dropped.
+		// Start a new shared generation. Otherwise a stream of small batches would keep the current
+		// one from ever being dropped.
 		s.open, s.published = nil, flushed
 	}
 	s.view.Store(&view{layout: l, generations: slices.DeleteFunc(slices.Clone(s.view.Load().generations), func(g *generation) bool {

@@ -18,9 +18,9 @@ import (
 	"github.com/cairndb/cairn/engine/internal/diskio"
 )
 
-// file is a table or blob file. It is closed when no current view has it, so that its disk space is
-// freed when Pebble deletes it. Its users never wait for a descriptor, because the reads that hold
-// all of them may be their own.
+// file is a table or blob file. It is closed when no current view includes it, so that its disk
+// space is freed when Pebble deletes it. Readers never wait for a descriptor, because their own
+// reads in flight may be holding all descriptors.
 type file = diskio.LazyFile
 
 var randomReads = []vfs.OpenOption{vfs.RandomReadsOption}
@@ -34,7 +34,7 @@ type table struct {
 	file
 	index      blockIndex
 	tombstones []tombstone // sorted, not overlapping
-	bytes      int64       // of memory, without the filter
+	bytes      int64       // memory used, excluding the filter
 
 	// Only the loader uses these. Lookups find the filter in their view.
 	filterBlock block.Handle
@@ -71,7 +71,7 @@ func (t *table) firstTombstone(key []byte) int {
 type blobFile struct {
 	file
 	index blobIndex
-	bytes int64 // of memory
+	bytes int64 // memory used
 }
 
 // borrowed keeps Pebble's readers from closing a file.

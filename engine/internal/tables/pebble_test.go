@@ -62,7 +62,7 @@ func (p *pebbleTest) writeAndFlush() {
 	p.must(p.db.Flush())
 }
 
-// The points of a round at which a flush can finish.
+// The points in a round of the loader at which a flush can finish.
 const (
 	never = iota
 	beforeVersion
@@ -117,7 +117,7 @@ func (p *pebbleTest) ingest() {
 	if excise {
 		p.must(p.db.Excise(p.Context(), span))
 	}
-	p.must(p.db.Flush()) // Pebble queues a table that overlaps a memtable
+	p.must(p.db.Flush()) // Pebble would queue an ingested table that overlaps a memtable
 }
 
 func TestLookupsMatchPebble(t *testing.T) {
@@ -142,14 +142,15 @@ func TestLookupsMatchPebble(t *testing.T) {
 	p.writeAndFlush()
 	p.round(never)
 	if p.compare(); p.answered == 0 || p.scans == 0 {
-		t.Errorf("only %d lookups and %d scans had an answer", p.answered, p.scans)
+		t.Errorf("only %d lookups and %d scans were served without Pebble", p.answered, p.scans)
 	}
 	if got := p.set.Stats().Errors; got != [causes]uint64{} {
 		t.Errorf("got errors %v, want none", got)
 	}
 }
 
-// TestFormatIsFixed fails if a version of Pebble changes what the names of the formats mean.
+// TestFormatIsFixed fails if a version of Pebble changes the formats that the pinned names refer
+// to.
 func TestFormatIsFixed(t *testing.T) {
 	t.Parallel()
 	var o pebble.Options

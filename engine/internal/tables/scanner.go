@@ -23,7 +23,7 @@ type Scanner struct {
 
 	decoder Decoder
 	windows map[windowKey]*window
-	calls   int // of Scan; the clock by which windows age
+	calls   int // number of calls of Scan; used to age windows
 	cursors []runCursor
 	key     []byte // the key that was merged last
 
@@ -31,7 +31,7 @@ type Scanner struct {
 	set  *Set
 	view *view
 	to   []byte
-	file *file // that was read last
+	file *file // the file that was read last
 }
 
 // Scan calls fn for each record of a slot and database in [from, to) until fn returns false. The
@@ -150,7 +150,7 @@ type runCursor struct {
 	block  block.Handle
 	row    int
 	key    colblk.PrefixBytesIter
-	prefix uint64 // of the key; see abbreviate
+	prefix uint64 // abbreviation of the key; see abbreviate
 	dataBlock
 }
 

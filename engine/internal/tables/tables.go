@@ -1,18 +1,19 @@
 // Package tables serves point lookups and scans directly from Pebble's table and blob files.
 //
-// Pebble's own read path blocks, takes an iterator, and passes every block through a cache in which
-// data blocks, which rarely hit when keys are scattered by hash, evict the filters and indexes.
-// This package pins the filters and a compact form of the indexes in memory. A lookup is a state
-// machine that names the one block it needs, so its caller can keep many reads in flight.
+// Pebble's own read path is blocking, needs an iterator, and passes every block through the block
+// cache. Keys are scattered by hash, so cached data blocks are rarely read again, yet they evict
+// the filters and indexes. This package pins the filters and a compact form of the indexes in
+// memory. A lookup is a state machine that returns the next block that it needs, so its caller can
+// keep many reads in flight.
 //
 // A lookup sees a view: the tables of one Pebble version, and the hashes of the keys that were
 // applied to the memtables and may be missing from those tables. A view stays correct while Pebble
 // flushes and compacts, so new views are built in the background. This holds only if every write
 // goes through Set.Apply.
 //
-// Pebble remains the authority. Whatever this package cannot answer (a key in a memtable, a table
-// that is not loaded, an I/O error, corruption) is left to Pebble. Errors are also counted and
-// reported, because Pebble may never read the block that has caused one.
+// Pebble remains the source of truth. A read that this package cannot serve (a key in a memtable, a
+// table that is not loaded, an I/O error, corruption) falls back to Pebble. Errors are also counted
+// and reported, because Pebble may never read the block that has caused one.
 package tables
 
 import (
@@ -39,8 +40,9 @@ type Options struct {
 	Reader sstable.ReaderOptions
 	// MemoryBytes bounds the filters and indexes. The last level's filters are dropped first.
 	MemoryBytes int64
-	// BufferedBytes of files, counted from the top level and less the filters and indexes, are read
-	// through the page cache. The rest are read with direct I/O.
+	// BufferedBytes limits how much of the files, starting at the top level, is read through the
+	// page cache. The memory used by the filters and indexes is subtracted from it. The remaining
+	// files are read with direct I/O.
 	BufferedBytes int64
 	// MaxOpenFiles bounds the files that lookups and scans have open. Run opens one more.
 	MaxOpenFiles int
@@ -50,7 +52,7 @@ type Options struct {
 	OnError func(path string, cause Cause, err error)
 }
 
-// Set is the files of one Pebble database. It is safe for concurrent use.
+// Set represents the files of one Pebble database. It is safe for concurrent use.
 type Set struct {
 	o     Options
 	view  atomic.Pointer[view]
@@ -75,7 +77,7 @@ type view struct {
 	generations []*generation
 }
 
-// layout is the files of one Pebble version.
+// layout lists the files of one Pebble version.
 type layout struct {
 	// runs are the sublevels of level 0 and the other levels, newest first. The tables of a run are
 	// sorted and do not overlap.
@@ -104,7 +106,7 @@ func (s *span) endsBefore(key []byte) bool {
 // locateBlob decodes the handle of a separated value that a span refers to.
 func (l *layout) locateBlob(s *span, handle []byte) (b *blobFile, h block.Handle, row int, err error) {
 	if !block.ValuePrefix(handle[0]).IsBlobValueHandle() {
-		return nil, h, 0, errDeclined // in a value block of the table
+		return nil, h, 0, errDeclined // the value is in a value block of the table
 	}
 	preface, rest := blob.DecodeInlineHandlePreface(handle[1:])
 	suffix := blob.DecodeHandleSuffix(rest)

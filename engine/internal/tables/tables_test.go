@@ -32,7 +32,7 @@ type testDB struct {
 	model   map[string]string
 	decoder Decoder
 	scanner Scanner
-	scans   int // that had an answer
+	scans   int // number of scans that did not fall back to Pebble
 }
 
 type quietLogger struct{ pebble.Logger }
@@ -143,7 +143,7 @@ func (d *testDB) write(rng *rand.Rand, ops int) {
 	d.must(b.Close())
 }
 
-// check compares lookups with the model, and returns how many had no answer.
+// check compares lookups with the model, and returns how many had to fall back to Pebble.
 func (d *testDB) check(step int) (unanswered int) {
 	d.Helper()
 	for i := 0; i < testKeys; i += step {
@@ -236,7 +236,7 @@ func TestLookupsMatchModel(t *testing.T) {
 			}
 			d.flushAndAwaitAnswers()
 			if d.scans == 0 {
-				t.Error("no scan had an answer")
+				t.Error("every scan fell back to Pebble")
 			}
 			poll.Until(t, "the flushed generations are dropped", func() bool { return len(d.set.view.Load().generations) == 0 })
 		})
@@ -244,13 +244,14 @@ func TestLookupsMatchModel(t *testing.T) {
 }
 
 // TestMemoryLimit checks that the last level's filters are dropped before its indexes, and that
-// lookups without indexes are left to Pebble.
+// lookups without indexes fall back to Pebble.
 func TestMemoryLimit(t *testing.T) {
 	t.Parallel()
 	d := openTestDB(t, Options{MemoryBytes: 1 << 30, MaxOpenFiles: 100}, pebble.DBCompressionNone)
 	d.write(rand.New(rand.NewPCG(1, 1)), 3*testKeys)
 	d.must(d.db.Compact(context.Background(), []byte{0}, []byte{0xff}, false))
-	// limited returns the statistics and the unanswered lookups of another Set of the same files.
+	// limited returns the statistics of another Set over the same files, and how many of its
+	// lookups fell back to Pebble.
 	limited := func(limit int64) (Stats, int) {
 		o := d.set.o
 		o.MemoryBytes = limit
@@ -261,13 +262,13 @@ func TestMemoryLimit(t *testing.T) {
 	poll.Until(t, "the compactions are done", func() bool { return d.db.Metrics().Compact.NumInProgress == 0 })
 	all, unanswered := limited(1 << 30)
 	if all.FilterBytes == 0 || all.MissingBytes != 0 || unanswered > 0 {
-		t.Fatalf("without a limit: %+v, %d unanswered", all, unanswered)
+		t.Fatalf("without a limit: %+v, %d fallbacks to Pebble", all, unanswered)
 	}
 	if st, unanswered := limited(all.IndexBytes + 1); st.FilterBytes != 0 || st.MissingBytes != all.FilterBytes || unanswered > 0 {
-		t.Errorf("with memory for the indexes only: %+v, %d unanswered", st, unanswered)
+		t.Errorf("with memory for the indexes only: %+v, %d fallbacks to Pebble", st, unanswered)
 	}
 	if st, unanswered := limited(1); st.IndexBytes >= all.IndexBytes || unanswered == 0 {
-		t.Errorf("without memory: %+v, %d unanswered", st, unanswered)
+		t.Errorf("without memory: %+v, %d fallbacks to Pebble", st, unanswered)
 	}
 }
 
@@ -297,7 +298,7 @@ func TestCorruptionIsLeftToPebble(t *testing.T) {
 		d.must(f.Close())
 	}
 	if d.check(1) == 0 || d.set.Stats().Errors[Corrupt] == 0 {
-		t.Error("no lookup has noticed the corruption")
+		t.Error("no lookup detected the corruption")
 	}
 }
 
@@ -337,7 +338,7 @@ func TestBlockIndex(t *testing.T) {
 		for i := range separators {
 			separators[i] = randomKey()
 		}
-		slices.SortFunc(separators, bytes.Compare) // with duplicates, as versions of one key cause
+		slices.SortFunc(separators, bytes.Compare) // duplicates mimic several versions of a key
 		var b indexBuilder
 		for i, offset := 0, uint64(0); i < n; i++ {
 			handles[i] = block.Handle{Offset: offset + uint64(rng.IntN(50)/49), Length: rng.Uint64N(1 << 20)}

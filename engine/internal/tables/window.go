@@ -17,8 +17,8 @@ const (
 	maxWindowAge = 32
 )
 
-// windowKey includes the run, because virtual tables in different runs can share a file. The run is
-// -1 for a blob file.
+// windowKey identifies a window. It includes the run, because virtual tables in different runs can
+// share a file. The run is -1 for a blob file.
 type windowKey struct {
 	name string
 	run  int
