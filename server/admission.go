@@ -43,8 +43,8 @@ func (x *executor) admit(c *conn, cmd *command.Command, n *footprint, enabled ch
 			return x.redirectOrWait(view, c, n, redirect)
 		}
 	}
-	// It does, but ownership may be about to change. A single view answers both questions
-	// atomically.
+	// This node serves the slots, but their ownership may be about to change. Both checks use the
+	// same cluster view, so they are atomic.
 	if enabled&checkDecided != 0 {
 		if redirect, v = x.waitIfSuspended(view, c, n); redirect != "" || v != proceed {
 			return redirect, v

@@ -42,7 +42,7 @@ func (c *benchConn) run(burst []byte) {
 	c.reader.Lend(c.input)
 	c.reader.Filled(copy(c.reader.Space(len(burst)), burst))
 	v := x.run(c.conn)
-	for v == full { // the run hit groupTime because the machine was busy
+	for v == full { // the run reached groupTime because the machine was busy
 		x.settle()
 		v = x.run(c.conn)
 	}

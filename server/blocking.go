@@ -225,7 +225,7 @@ func (x *executor) serveOne(w *clients.Waiter) outcome {
 	return answered
 }
 
-// own makes the executor the owner of a waiter.
+// own takes ownership of a waiter for this executor.
 func (x *executor) own(w *clients.Waiter) clients.TakeResult {
 	b := x.node.Waiters
 	taken := b.Take(w)

@@ -258,8 +258,8 @@ func TestBlockingEndsOnDemotion(t *testing.T) {
 	})
 }
 
-// TestBlockingWaitsForALock checks that a waiter with another key locked neither delays the pusher
-// nor loses its position in the queue.
+// TestBlockingWaitsForALock checks that a waiter that also needs another, locked key neither delays
+// the pusher nor loses its position in the queue.
 func TestBlockingWaitsForALock(t *testing.T) {
 	allDrivers(t, func(t *testing.T, s setup) {
 		srv := start(t, s)

@@ -44,7 +44,8 @@ type conn struct {
 
 	// group covers the replies starting at the first one that depends on the open commit group.
 	// They must not be sent if the commit fails. unstable covers the replies starting at the first
-	// one that needs the log to be stable up to barrier.
+	// one that must wait until the log is stable (see engine.Store.Stable) up to the offset
+	// barrier.
 	group, unstable revocable
 	barrier         engine.Offset
 	store           *engine.Store // the store that barrier refers to

@@ -158,7 +158,9 @@ func (x *executor) unblocked(c *conn, cmd *command.Command, args [][]byte) bool 
 // on its own. The commit group is empty because the command is Slow.
 func (x *executor) ownLocks(c *conn, cmd *command.Command, args [][]byte) verdict {
 	n := x.footprint(c, cmd, args)
-	n.flags |= command.Asking // MIGRATE moves keys of an open slot, whichever node owns it
+	// MIGRATE may move the keys of a slot that is marked MIGRATING or IMPORTING, regardless of
+	// which node owns the slot.
+	n.flags |= command.Asking
 	if v := x.admitOrRedirect(c, cmd, &n, slotChecks); v != proceed {
 		return v
 	}
@@ -466,7 +468,7 @@ func (x *executor) rerouteWrite(c *conn, cmd *command.Command, n *footprint) ver
 		return v
 	}
 	// Routing admits some requests, such as MIGRATE, for the slots of other nodes. On a replica
-	// they must not call waitAtGate, which would let them retry at once and end up here again.
+	// they must not call waitAtGate, which would let them retry immediately and end up here again.
 	if view = x.node.View(); view.Self().Primary != "" && len(n.keys) > 0 {
 		if slot := n.keys[0].slot; view.Owner(slot) != nil {
 			return x.redirect(c, cmd, moved+endpoint(c, slot, view.Owner(slot)))
@@ -515,7 +517,7 @@ func (x *executor) ready(n *footprint) bool {
 	return weight <= command.MaxWeight
 }
 
-// readyOne is ready for a request with one key.
+// readyOne is like ready, for a request with one key.
 func (x *executor) readyOne(n *footprint) bool {
 	key := n.keys[0].in(x.store)
 	cmd, args := n.request(&n.keys[0])
@@ -529,8 +531,9 @@ func (x *executor) readyOne(n *footprint) bool {
 	return cmd.ValueWeight(&rec) <= command.MaxWeight || !n.takesLong(cmd, args, rec)
 }
 
-// takesLong is Command.TakesLong for one of the footprint's requests. A handler that has Costly may
-// find out only while it runs that it needs a worker, which is too late in EXEC or a script.
+// takesLong is like Command.TakesLong, for one of the footprint's requests. In EXEC or a script it
+// is also true for any command that sets Costly: such a handler may discover only while running
+// that it needs a worker, and by then it cannot move to one.
 func (n *footprint) takesLong(cmd *command.Command, args [][]byte, rec engine.Record) bool {
 	return cmd.Costly != nil && (n.queue != nil || n.inScript) || cmd.TakesLong(args, rec)
 }

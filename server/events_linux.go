@@ -85,8 +85,8 @@ func (l *loop) at(fd int) *conn {
 }
 
 // arm sets the epoll events that c is registered for. EPOLLRDHUP is requested only while the
-// connection is not being read. A query requests it only in place of EPOLLIN, which also reports
-// the end of the input, so that a typical query needs no epoll_ctl.
+// connection is not being read. During a search query, EPOLLRDHUP is requested only if EPOLLIN is
+// not. EPOLLIN also reports the end of the input, so a typical query needs no epoll_ctl call.
 func (l *loop) arm(c *conn, events uint32) {
 	switch {
 	case c.phase == pausing && events&unix.EPOLLIN == 0 && c.AwaitsQuery():

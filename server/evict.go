@@ -49,7 +49,7 @@ type holder struct {
 }
 
 // matters reports whether evicting h would noticeably relieve a crowded pool. Small holders matter
-// only in large numbers, and the likely cause is then unread output.
+// only if there are many of them, which is most likely caused by unread output.
 func (h *holder) matters(b *budget.Budget) bool {
 	const share = 16
 	return h.size > b.Pool()/share || b.Overdrawn() && h.size > budget.Small && h.unread
@@ -63,8 +63,9 @@ func (h *holder) expendable(b *budget.Budget, idle time.Duration, excess int64) 
 	return h.unread || h.awaited && idle > stallTimeout || excess > b.Limit()/2
 }
 
-// evictClients frees memory that is needed. The drivers call it periodically. It reports whether
-// memory is scarce, in which case the next call should not be put off.
+// evictClients disconnects clients whose memory other clients need. The drivers call it
+// periodically. It reports whether memory is scarce, in which case the next call should not be
+// delayed.
 func (s *Server) evictClients(now time.Time) (scarce bool) {
 	b := s.node.ClientMemory
 	if scarce = b.Waiting() > 0 || b.Overdrawn(); !scarce || !s.evicting.TryLock() {

@@ -35,8 +35,9 @@ const (
 	delayed
 	// blocked: the request is blocked on its keys; see clients.Waiters.
 	blocked
-	// unsent: the request is retried once the preceding output is sent. It may block on keys, need
-	// the memory of that output, or follow a message that is being sent in pieces.
+	// unsent: the request is retried once the preceding output is sent. This happens if the request
+	// may block on keys, needs the memory of that output, or follows a message that is being sent
+	// in pieces.
 	unsent
 	// full: the commit group or the rendered replies are large, or a slow command is next. The
 	// group must be committed and the replies sent first.
@@ -210,7 +211,8 @@ func (x *executor) run(c *conn) verdict {
 		case v.again():
 			c.reader.Unread()
 			c.more = true
-			// Each read is tried once. If that did not help, the request goes to a worker.
+			// Each read is tried once. If the data is still not in memory, the request goes to a
+			// worker.
 			if x.missing == probedRead {
 				x.missing = min(max(probedRead, fetched+1), lastProbedRead)
 			}
@@ -229,8 +231,8 @@ func (x *executor) run(c *conn) verdict {
 	}
 }
 
-// mustYield reports whether c must end its run, in which it has run n requests, so that they are
-// committed and their replies sent.
+// mustYield reports whether c, having run n requests in a row, must stop so that they are committed
+// and their replies sent.
 func (x *executor) mustYield(c *conn, n int) bool {
 	if rendered := len(c.Out.Buf) - x.begin; rendered >= unauthenticatedBurst && rendered >= c.burst() {
 		return true
@@ -239,7 +241,7 @@ func (x *executor) mustYield(c *conn, n int) bool {
 }
 
 // incomplete handles the case that the reader has no complete request, including any parse error.
-// The verdict proceed means that the caller must try the reader again.
+// The verdict "proceed" means that the caller must try the reader again.
 func (x *executor) incomplete(c *conn, err error) verdict {
 	switch {
 	case errors.Is(err, resp.ErrSkipped):
@@ -366,7 +368,7 @@ func (x *executor) call(c *conn, cmd *command.Command, args [][]byte, txn *engin
 	return x.callWith(c, cmd, args, txn, nil, nil)
 }
 
-// callWith is call for a request whose keys are known, or whose reply may be streamed.
+// callWith is like call, for a request whose keys are known, or whose reply may be streamed.
 func (x *executor) callWith(c *conn, cmd *command.Command, args [][]byte, txn *engine.Txn, named []keyAt, startStreaming func()) (took time.Duration) {
 	ctx := &x.ctx
 	*ctx = command.Ctx{} // a full composite literal would be built in a temporary and copied

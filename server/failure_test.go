@@ -128,8 +128,8 @@ func TestRepliesWaitForTheSync(t *testing.T) {
 	})
 }
 
-// With appendfsync everysec, replies wait if a sync takes longer than the interval before it. Reads
-// of durable data do not wait.
+// With appendfsync everysec, replies wait if a sync is slow, which means that it takes longer than
+// the interval that preceded it. Reads of durable data do not wait.
 func TestRepliesWaitForASlowSync(t *testing.T) {
 	allDrivers(t, func(t *testing.T, s setup) {
 		fault := &faultyLog{}
@@ -334,8 +334,9 @@ func TestRepliesBeforeASlowCommand(t *testing.T) {
 	})
 }
 
-// Before a connection goes to a worker, only the replies that need no sync are sent. They are not
-// sent early every time: a contended lock or a preempted loop ends the run before the slow command.
+// Before a connection moves to a worker, only the replies that need no sync are sent. The test
+// retries because even those are not always sent early: a contended lock or a preempted loop can
+// end the run before it reaches the slow command.
 func TestWorkerHandoffHoldsUnsyncedReplies(t *testing.T) {
 	t.Parallel()
 	fault := &faultyLog{}

@@ -34,8 +34,8 @@ const (
 	noRead diskRead = iota
 	recordRead
 	elementRead
-	// probedRead is the first round of the reads that command.Command.Probe asks for. Each round
-	// depends on the results of the one before.
+	// probedRead is the first round of reads requested by command.Command.Probe. Each later round
+	// depends on the results of the previous one.
 	probedRead
 	lastProbedRead = probedRead + 15
 )
@@ -78,7 +78,7 @@ func (x *executor) elementReady(key engine.Key, cmd *command.Command, args [][]b
 	return false
 }
 
-// probeReady is elementReady for a command that finds its sub-keys with a Probe.
+// probeReady is like elementReady, for a command that finds its sub-keys with a Probe.
 func (x *executor) probeReady(key engine.Key, cmd *command.Command, args [][]byte) bool {
 	rec, ok := x.txn.CachedCollection(key)
 	if !ok || cmd.ValueWeight(rec) > command.MaxWeight && cmd.TakesLong(args, *rec) {
@@ -94,8 +94,8 @@ func (x *executor) probeReady(key engine.Key, cmd *command.Command, args [][]byt
 	return ready
 }
 
-// fetch starts the reads for the request that was just unread, whose keys are still in x.keys, and
-// for the requests after it. It reports whether any reads are pending.
+// fetch starts the reads for the request that was just put back into the reader, whose keys are
+// still in x.keys, and for the requests after it. It reports whether any reads are pending.
 func (x *executor) fetch(c *conn) bool {
 	if x.fetcher == nil || c.Waits() || len(x.keys) > 1 && x.fetcher.Backlog() >= maxFetchBacklog {
 		return false

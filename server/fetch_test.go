@@ -163,7 +163,8 @@ func TestColdReadsOverlap(t *testing.T) {
 	})
 }
 
-// TestColdPipelines checks the order of replies and the effects of writes with each method.
+// TestColdPipelines checks the order of replies and the effects of writes with each disk-reads
+// method.
 func TestColdPipelines(t *testing.T) {
 	t.Parallel()
 	for _, method := range []string{"auto", "threads", "sync"} {
@@ -210,9 +211,10 @@ func TestClientLeavesDuringFetch(t *testing.T) {
 	expect(t, other, "GET k2", `$"2"`)
 }
 
-// TestColdWritesOfDepartedClientRun sends a pipeline and closes the socket without reading. Waiting
-// for the disk must not send replies, since the peer's reset would discard the remaining requests.
-// A slow machine sends them for other reasons (groupTime), so one complete pipeline is enough.
+// TestColdWritesOfDepartedClientRun sends a pipeline and closes the socket without reading. The
+// server must not send replies while it waits for the disk, because the peer would reset the
+// connection and the remaining requests would be lost. On a slow machine, groupTime causes replies
+// to be sent anyway, so the test passes if any one pipeline runs to completion.
 func TestColdWritesOfDepartedClientRun(t *testing.T) {
 	t.Parallel()
 	srv, _ := startCold(t, setup{}, "threads")

@@ -121,7 +121,8 @@ func TestLibrariesAreLimitedInSize(t *testing.T) {
 	load := func(i, size int) wire.Value {
 		return loadLibrary(t, c, fmt.Sprint("l", i), fmt.Sprintf("redis.register_function('f%d', function() end) --%s", i, strings.Repeat("x", size)))
 	}
-	const size, fitting = 100_000, 10 // in an eighth of 8 MiB
+	// Libraries may use an eighth of the 8 MiB budget, which fits ten of this size.
+	const size, fitting = 100_000, 10
 	for i := range fitting + 1 {
 		if v := load(i, size); (v.Code() == "OOM") != (i == fitting) {
 			t.Fatalf("library %d: got %s", i, v)
@@ -135,7 +136,8 @@ func TestLibrariesAreLimitedInSize(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, c, "CONFIG SET maxmemory-clients 8mb", "+OK")
-	expect(t, c, "FUNCTION DELETE l0", "+OK") // although the rest still exceeds the limit
+	// Deleting is allowed even though the remaining libraries still exceed the limit.
+	expect(t, c, "FUNCTION DELETE l0", "+OK")
 	if v, err := c.Do("FUNCTION", "RESTORE", dump.Text, "FLUSH"); err != nil || v.Code() != "OOM" {
 		t.Errorf("FUNCTION RESTORE: got %s, %v, want OOM", v, err)
 	}
@@ -184,7 +186,8 @@ func TestLibraryKeepsLoadedCode(t *testing.T) {
 	}
 }
 
-// An error's value belongs to the interpreter, which the next script resets.
+// Here the error value is ARGV. It belongs to the interpreter, so the reply must be built before
+// the next script resets the interpreter.
 func TestScriptRaisesItsArguments(t *testing.T) {
 	t.Parallel()
 	v, err := start(t, setup{}).dial().Do("EVAL", "ARGV.err = 'MY error' error(ARGV)", "0")

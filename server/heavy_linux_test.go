@@ -20,7 +20,7 @@ import (
 )
 
 // maxIterationTime is the CPU time that the loop may spend before it serves other clients. A
-// request with many elements takes longer. Only a soak run measures it.
+// request with many elements would exceed it. Only a soak run checks this limit.
 const maxIterationTime = 30 * time.Millisecond
 
 // skippedCommands would end the test, change the server's role or reply mode, or send one reply per

@@ -197,8 +197,8 @@ func TestLargeReplyIsRead(t *testing.T) {
 	if testing.Short() {
 		t.Skip("renders 300 MB of replies")
 	}
-	// One driver at a time, and the reply is not kept, because fresh memory can cost a virtual
-	// machine ten seconds a gigabyte.
+	// Test one driver at a time and discard the reply, because touching fresh memory can take ten
+	// seconds per gigabyte on a virtual machine.
 	for _, name := range soak.Size([]string{"loop"}, []string{"loop", "loops", "portable"}) {
 		t.Run(name, func(t *testing.T) {
 			c := start(t, drivers[name]).dial()
@@ -249,7 +249,9 @@ func TestOutputLimits(t *testing.T) {
 				expect(t, other, "SET big "+strings.Repeat("x", 1<<20), "+OK")
 				_, _ = c.Write(bytes.Repeat([]byte("GET big\r\n"), 100))
 				if s.portable && name == "hard" {
-					return // there, a slow reader blocks its own requests, so little is buffered
+					// The portable driver stops running a slow reader's requests, so it buffers
+					// little.
+					return
 				}
 				poll.Until(t, "the connection is closed", func() bool { return srv.node.Stats.ClientOutLimit.Load() == 1 })
 				expect(t, other, "PING", "+PONG")

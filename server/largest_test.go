@@ -10,8 +10,8 @@ import (
 	"github.com/cairndb/cairn/tools/soak"
 )
 
-// many is the number of elements in a large value, and of repetitions of a variadic argument. So
-// many elements outweigh command.MaxWeight, however small they are.
+// many is the number of elements in a large value, and of repetitions of a variadic argument. This
+// many elements exceed command.MaxWeight, however small they are.
 var many = soak.Size(17_000, 30_000)
 
 // values lists the large values by command group, each with the command that returns its size.

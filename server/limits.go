@@ -21,8 +21,8 @@ const (
 	otherFiles = 128
 	// minStoreFiles is the minimum number of file descriptors available to the store.
 	minStoreFiles = 64
-	// threadShare limits threads: 1/threadShare of them may wait for the disk, and as many again
-	// for slow readers.
+	// threadShare limits threads: 1/threadShare of them may wait for the disk, and the same number
+	// may wait for slow readers.
 	threadShare = 4
 )
 

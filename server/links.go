@@ -8,9 +8,9 @@ import (
 	"github.com/cairndb/cairn/server/command"
 )
 
-// A value may refer to other keys, as a time series does to the destinations of its rules. These
-// are known only once the value's own slot is locked. They are added to the footprint before the
-// handler runs, because a transaction cannot be restarted after its first command.
+// A value may refer to other keys, as a time series does to the destinations of its rules. The
+// linked keys are known only once the value's own slot is locked. They are added to the footprint
+// before the handler runs, because a transaction cannot be restarted after its first command.
 
 // lockLinked extends the locks of a request with the flag FollowsLinks. It returns false if that
 // would block the event loop. It may release the locks meanwhile, so it must precede admission.
@@ -42,7 +42,8 @@ func (x *executor) tryLockLinked(n *footprint, write bool) bool {
 		if !x.blocking && cmd.Costly != nil && cmd.Costly(args) {
 			return false
 		}
-		// MOVE takes links to another database, where a later queued command may follow them.
+		// MOVE carries a value's links to another database, where a later queued command may follow
+		// them.
 		if cmd.Flags&command.FollowsLinks == 0 && cmd.TargetDB == nil {
 			continue
 		}
@@ -80,8 +81,8 @@ func (x *executor) tryLockLinked(n *footprint, write bool) bool {
 	return ok
 }
 
-// importsLinks reports whether a queued command brings in links that cannot be read before the
-// transaction starts.
+// importsLinks reports whether a queued command has arguments with links, which cannot be read
+// before the transaction starts.
 func importsLinks(q command.Queued) bool {
 	return q.Cmd.ImportsLinks != nil && q.Cmd.ImportsLinks(q.Args)
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/cairndb/cairn/tools/seeds"
 )
 
-// Writers of a source lock its destination, which is in another slot, while others write there.
+// A write to a source series locks its compaction destination, which is in another slot and which
+// other clients write concurrently.
 func TestLinkedKeysAreLocked(t *testing.T) {
 	allDrivers(t, func(t *testing.T, s setup) {
 		srv := start(t, s)
@@ -50,7 +51,8 @@ func TestLinkedKeysAreLocked(t *testing.T) {
 	})
 }
 
-// A transaction locks all slots only if it brings in links from its arguments.
+// A transaction locks all slots only if its arguments, such as a RESTORE payload, contain links to
+// other keys.
 func TestTransactionFollowsImportedLinks(t *testing.T) {
 	t.Parallel()
 	srv := start(t, setup{})

@@ -49,7 +49,8 @@ func TestMaxDiskRejectsWrites(t *testing.T) {
 		{"MULTI", "+OK"}, {"DEL b", "+QUEUED"}, {"EXEC", "*[:1]"},
 		{"EVAL return~redis.call('get','c') 0", `$"3"`},
 		{"EVAL return~redis.call('set','f',6) 0", oom},
-		{"EVAL redis.call('del','c');return~redis.call('set','f',6) 0", "+OK"}, // it has written
+		// A script that has already written is not rejected at a later write.
+		{"EVAL redis.call('del','c');return~redis.call('set','f',6) 0", "+OK"},
 		{"EVAL #!lua;return~1 0", oom},
 		{"EVAL #!lua~flags=no-writes;return~1 0", ":1"},
 		{"EVAL #!lua~flags=allow-oom;return~redis.call('set','f',7) 0", "+OK"},

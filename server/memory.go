@@ -12,9 +12,9 @@ import (
 
 // A connection reserves memory from the node's budget (package budget) at three points: before it
 // reads the rest of a large request, before a worker runs a heavy one, and after a command has run
-// out of memory. If the connection has to wait at any of them, the verdict is delayed, so it holds
-// no lock and no worker, and its socket is not read. Replication and the cluster bus never wait for
-// the budget.
+// out of memory. If the connection has to wait at any of them, the request gets the verdict
+// "delayed", so the connection holds no lock and no worker, and its socket is not read. Replication
+// and the cluster bus never wait for the budget.
 
 const (
 	// unreservedInput is how much of a large request is read without a reservation.
@@ -55,7 +55,9 @@ func (c *conn) account() {
 		n = 0
 	}
 	c.Memory.Hold(n)
-	if n > 0 && !c.Memory.Pinned() && !c.InMulti && c.pending() == 0 { // subscriptions, or a blocked request
+	// The remaining memory belongs to subscriptions or a blocked request, and may be held
+	// indefinitely.
+	if n > 0 && !c.Memory.Pinned() && !c.InMulti && c.pending() == 0 {
 		c.Memory.LeaveLane()
 	}
 }
@@ -72,16 +74,16 @@ func (c *conn) reserve(extra int64) verdict {
 	return proceed
 }
 
-// ready is a closed channel, for a request that may be retried at once.
+// ready is a closed channel, for a request that may be retried immediately.
 var ready = func() chan struct{} {
 	ch := make(chan struct{})
 	close(ch)
 	return ch
 }()
 
-// fits returns the verdict for a request that needs a reservation of total bytes: proceed if the
-// budget allows a reservation of that size, unsent if it may do so once the earlier replies have
-// been sent, and ran if the request can never fit.
+// fits returns the verdict for a request that needs a reservation of total bytes: "proceed" if the
+// budget allows a reservation of that size, "unsent" if it may do so once the earlier replies have
+// been sent, and "ran" if the request can never fit.
 func (x *executor) fits(c *conn, total int64) verdict {
 	switch {
 	case total <= x.node.ClientMemory.Largest():
@@ -92,8 +94,8 @@ func (x *executor) fits(c *conn, total int64) verdict {
 	return ran
 }
 
-// admitInput decides whether the rest of an incomplete request may be read. The verdict ran means
-// that it may. The verdict proceed means that the request is too large and is now being skipped.
+// admitInput decides whether the rest of an incomplete request may be read. It returns the verdict
+// "ran" if so, and "proceed" if the request is too large and is now being skipped.
 func (x *executor) admitInput(c *conn) verdict {
 	switch n := c.reader.Buffered(); {
 	case n <= scarceInput/2:
@@ -148,7 +150,8 @@ func (x *executor) awaitMemory(c *conn, cmd *command.Command) verdict {
 	if v == ran {
 		return x.reject(c, cmd, command.MemoryError(x.node, c.Lacking()))
 	}
-	if c.Waits() { // it may return to another executor
+	// A different executor may run the blocked request next.
+	if c.Waits() {
 		x.leaveGroup(c)
 	}
 	if v == unsent {
@@ -179,8 +182,9 @@ func (c *conn) outputGrowth() int64 {
 	return 2 * int64(cap(c.Out.Buf))
 }
 
-// estimate returns the memory that a request is expected to need. It covers the allocations that no
-// command charges for, and spares most commands a second attempt. The request's slots are locked.
+// estimate returns the memory that a request is expected to need. It covers the allocations that
+// commands do not charge to the budget, and lets most commands succeed on the first attempt. The
+// request's slots are locked.
 func (x *executor) estimate(c *conn, n *footprint) int64 {
 	var work, element uint64
 	for i := range n.keys {

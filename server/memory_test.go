@@ -26,7 +26,8 @@ func (s *testServer) unsent() (n int64) {
 	return n
 }
 
-// startScarce starts a server on which one request may use 6 MiB, and all others 2 MiB.
+// startScarce starts a server on which one request may use 6 MiB, and all other requests together 2
+// MiB.
 func startScarce(t *testing.T, s setup) *testServer {
 	s.args = append(s.args, "--maxmemory-clients", "8mb")
 	return start(t, s)
@@ -123,7 +124,7 @@ func TestRequestsWaitForMemory(t *testing.T) {
 	})
 }
 
-// A blocked client that lacks the memory for its element loses nothing.
+// A blocked client does not lose its element if there is not yet enough memory for the reply.
 func TestBlockedClientWaitsForMemory(t *testing.T) {
 	mainDrivers(t, func(t *testing.T, s setup) {
 		srv := startScarce(t, s)
@@ -337,7 +338,8 @@ func TestCrowdIsNotEvicted(t *testing.T) {
 	}
 }
 
-// A blocked client may keep its memory indefinitely, so it does not keep the lane.
+// A blocked client may keep its memory indefinitely, so it must give up the lane (the part of the
+// budget that serves one large request at a time; see package budget).
 func TestBlockedClientsLeaveTheLane(t *testing.T) {
 	mainDrivers(t, func(t *testing.T, s setup) {
 		srv, key := startScarce(t, s), strings.Repeat("k", 100<<10)

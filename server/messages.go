@@ -82,8 +82,8 @@ func (x *executor) announce(c *conn, cmd *command.Command, args [][]byte) verdic
 func (s *Server) outputLimit(c *conn) config.OutputLimit {
 	switch {
 	case !c.everAuthenticated:
-		// Its requests are not read while replies are pending, so disconnect it instead of leaving
-		// it blocked in a write.
+		// An unauthenticated client's requests are not read while replies are pending, so
+		// disconnect the client instead of leaving it blocked in a write.
 		return config.OutputLimit{Soft: 1, SoftFor: unauthenticatedTimeout}
 	case c.Subscribed() || c.Monitoring:
 		return s.conf.ClientOutputLimit(config.ClassPubSub)

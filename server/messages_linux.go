@@ -39,9 +39,9 @@ func (l *loop) closeOverfull(c *conn) {
 	}
 }
 
-// deliverBlocked is deliver for a connection that is blocked on keys. The goroutine that runs its
-// request must find the reply buffer empty, so if the socket does not accept everything at once,
-// the request is retried after the rest has been sent.
+// deliverBlocked is like deliver, for a connection that is blocked on keys. The goroutine that runs
+// its request must find the reply buffer empty, so if the socket does not accept everything
+// immediately, the request is retried after the rest has been sent.
 func (l *loop) deliverBlocked(c *conn) {
 	waiters := l.srv.node.Waiters
 	if !waiters.TryOwn(&c.Client) {

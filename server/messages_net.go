@@ -63,8 +63,8 @@ func (d *netDriver) deliver(c *conn) bool {
 	return c.Mailbox.Load() == nil || !c.Mailbox.Load().Overflowed()
 }
 
-// deliverBlocked is deliver for a connection that is blocked on keys. The verdict blocked means
-// that its request must be retried.
+// deliverBlocked is like deliver, for a connection that is blocked on keys. The verdict "blocked"
+// means that its request must be retried.
 func (d *netDriver) deliverBlocked(c *conn) verdict {
 	waiters := d.srv.node.Waiters
 	if !waiters.TryOwn(&c.Client) {

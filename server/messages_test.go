@@ -104,7 +104,8 @@ func TestSlowSubscriberIsClosed(t *testing.T) {
 			if v, err := p.Do("PUBLISH", "c", strconv.Itoa(i)+" "+payload); err != nil || v.IsError() {
 				t.Fatal(v, err)
 			}
-			// The time limit depends on the machine.
+			// Wait for the subscriber instead of using a fixed rate, which would depend on the
+			// machine.
 			poll.Until(t, "the fast subscriber keeps up", func() bool { return read.Load() > int64(i-5) })
 		}
 		reading.Wait()

@@ -206,7 +206,8 @@ func (x *executor) routeView(view *cluster.View, c *conn, n *footprint) (redirec
 
 // present counts the request's keys that exist locally and those that may be on another node.
 // Key-by-key migration moves only database 0 (see SETSLOT MIGRATING), so a key in another database
-// exists either here or nowhere. other reports whether the request may create such a key.
+// exists either here or nowhere. other reports whether the request may create a key in another
+// database.
 func (x *executor) present(view *cluster.View, c *conn, n *footprint) (existing, missing int, other bool) {
 	for i := range n.keys {
 		switch k := &n.keys[i]; {

@@ -87,8 +87,8 @@ func (x *executor) scriptChecks(view *cluster.View, named []keyAt, n *footprint)
 	if len(n.keys) > 0 && (len(named) == 0 || named[0].slot != n.keys[0].slot || severalSlots(n.keys) || n.undeclared) {
 		needed |= checkOwner | checkDecided
 	}
-	// No lock has been held so far, so since the script was admitted, writes may have been paused
-	// or its slots may have moved to another node.
+	// The script has held no lock so far. Since it was admitted, writes may therefore have been
+	// paused, or its slots may have moved to another node.
 	if len(named) == 0 && !x.txn.HasWorld() {
 		needed |= checkFence
 	}

@@ -116,8 +116,8 @@ func TestScriptInCluster(t *testing.T) {
 	})
 }
 
-// Like any other request, a script waits for a key that expired while MIGRATE was sending it. Only
-// then is it known which node has the key.
+// Like any other request, a script waits for a key that expired while MIGRATE was sending it. Until
+// MIGRATE ends, it is unknown which node has the key.
 func TestScriptWaitsForMigrate(t *testing.T) {
 	allDrivers(t, func(t *testing.T, s setup) {
 		srv, other := clustered(t, s), clustered(t, setup{})

@@ -125,7 +125,8 @@ func TestQueryEndsAtClientKillAndShutdown(t *testing.T) {
 		id := do(t, c, "CLIENT ID")[1:]
 		submit(t, c, slowQuery)
 		srv.awaitQueries(1)
-		submit(t, c, []string{"ECHO", strings.Repeat("x", inputBuffer)}) // hides the end of the input
+		// Fill the input buffer, so that the server cannot see the end of the input.
+		submit(t, c, []string{"ECHO", strings.Repeat("x", inputBuffer)})
 		expect(t, admin, "CLIENT KILL ID "+id, ":1")
 		srv.awaitQueries(0)
 

@@ -75,7 +75,9 @@ func TestCoordinatorWaitsForMemory(t *testing.T) {
 	nodes, conns := shardPair(t)
 	indexLarge(t, conns[1], 3)
 	expect(t, conns[0], "CONFIG SET search-timeout 0", "+OK")
-	nodes[1].occupy() // a shard answers without its client budget, or two coordinators could deadlock
+	// A shard must answer without using its client budget. Otherwise two coordinators could
+	// deadlock.
+	nodes[1].occupy()
 	nodes[0].expectWaits(t, "FT.SEARCH i * LIMIT 0 2", "FT.AGGREGATE i * LOAD * LIMIT 0 2")
 }
 

@@ -155,8 +155,8 @@ func TestLabelQueriesMatchModel(t *testing.T) {
 	}
 }
 
-// A label query is a read: it neither waits for CLIENT PAUSE WRITE nor writes during it, and it
-// creates the index afterwards even if its user may not write.
+// A label query is a read, so it neither waits for CLIENT PAUSE WRITE nor writes during the pause.
+// After the pause it creates the label index, even if its user may not write.
 func TestLabelQueryCreatesIndexUnlessPaused(t *testing.T) {
 	t.Parallel()
 	srv := start(t, setup{})
@@ -173,7 +173,7 @@ func TestLabelQueryCreatesIndexUnlessPaused(t *testing.T) {
 	expect(t, admin, "CLIENT UNPAUSE", "+OK")
 	expect(t, reader, "TS.QUERYINDEX k=v", `*[$"a"]`)
 	if got := srv.node.Search.Stats().Indexes; got != 1 {
-		t.Errorf("got %d indexes, want that of the labels", got)
+		t.Errorf("got %d indexes, want only the label index", got)
 	}
 }
 
@@ -209,7 +209,7 @@ func TestLabelQueriesAcrossShards(t *testing.T) {
 	const sum = "TS.MRANGE - + FILTER k=v GROUPBY k REDUCE sum"
 	c := conns[0]
 
-	// During a move key by key, a series that is on both nodes counts once.
+	// While a slot is migrated key by key, a series that is on both nodes is counted once.
 	id := func(c *wire.Conn) string { return strings.Trim(do(t, c, "CLUSTER MYID"), `$"`) }
 	expect(t, conns[1], "CLUSTER SETSLOT 3300 IMPORTING "+id(c), "+OK")
 	expect(t, c, "CLUSTER SETSLOT 3300 MIGRATING "+id(conns[1]), "+OK")

@@ -13,13 +13,13 @@ import (
 
 // A large reply is streamed to the client in chunks while it is rendered, so that it needs only one
 // chunk of memory. The command iterates over the data as of its start. When the first chunk is
-// full, the command releases its locks and leaves the node. From then on, errors cannot be reported
-// to the client and close the connection instead.
+// full, the command releases its locks and leaves the node (see node.Node.Leave). From then on,
+// errors cannot be reported to the client and close the connection instead.
 //
-// A slow client blocks only its own worker, and another worker takes over that worker's share of
-// the pool. A client that reads less than one chunk in chunkTimeout is disconnected, because the
-// open iterator prevents data deleted in the meantime from being reclaimed. If maxSlowReaders
-// clients are already waiting, the one that has waited longest is disconnected.
+// A slow client blocks only its own worker, and the pool lets another worker run in its place. A
+// client that reads less than one chunk in chunkTimeout is disconnected, because the open iterator
+// prevents data deleted in the meantime from being reclaimed. If maxSlowReaders clients are already
+// waiting, the one that has waited longest is disconnected.
 
 const (
 	// chunkTimeout is the time allowed for sending one chunk, unless client-output-buffer-limit
@@ -44,7 +44,7 @@ type replyStream struct {
 }
 
 // newReplyStream returns a replyStream if a request running on a worker should be streamed, and nil
-// otherwise. The verdict full means that earlier replies must be sent first.
+// otherwise. The verdict "full" means that earlier replies must be sent first.
 func (x *executor) newReplyStream(c *conn, n *footprint) (*replyStream, verdict) {
 	if !x.blocking || n.queue != nil || n.cmd.Flags&command.StreamsReply == 0 || c.ReplyOff || c.ReplySkip {
 		return nil, proceed
@@ -55,7 +55,8 @@ func (x *executor) newReplyStream(c *conn, n *footprint) (*replyStream, verdict)
 		return large && n.cmd.TakesLong(n.args, rec) || rec.ID != 0 && !n.cmd.MayTakeLong()
 	}
 	// For a command without Long, such as MGET, only the handler knows whether the reply is large.
-	// Its keys are worth checking here only if streaming would end the commit group.
+	// Such a command's keys are checked here only if the commit group has members, because
+	// streaming would then force an early commit.
 	if (n.cmd.MayTakeLong() || len(x.members) > 0) && !slices.ContainsFunc(n.keys, long) {
 		return nil, proceed
 	}
@@ -67,7 +68,8 @@ func (x *executor) newReplyStream(c *conn, n *footprint) (*replyStream, verdict)
 	return &replyStream{x: x, c: c, txn: x.txn, begin: len(c.Out.Buf)}, proceed
 }
 
-// callStreaming is call for a streamed reply. It returns ended if the connection must be closed.
+// callStreaming is like call, for a streamed reply. It returns ended if the connection must be
+// closed.
 func (x *executor) callStreaming(p *replyStream, cmd *command.Command, args [][]byte) (took time.Duration, v verdict) {
 	defer p.end()
 	took = x.callWith(p.c, cmd, args, x.txn, nil, p.arm)

@@ -101,7 +101,7 @@ func checkStreamedReply(t *testing.T, srv *testServer, c *wire.Conn, line string
 		t.Errorf("%s: %d elements streamed, %.100s", line, len(replies[4].Elems), whole.String())
 	}
 	if got := replies[6].Text; replies[3].Text != "PONG" || got != line[:3] {
-		t.Errorf("%s: the replies around it are %q and %q", line, replies[3].Text, got)
+		t.Errorf("%s: the preceding and following replies are %q and %q", line, replies[3].Text, got)
 	}
 }
 

@@ -146,8 +146,8 @@ const (
 	maxRecord = 16 << 10
 	// encryptBatch is the number of reply bytes encrypted before each socket write.
 	encryptBatch = 4 * maxRecord
-	// maxUnsent bounds tlsState.out. Replies never reach it, but tls.Conn also answers key update
-	// requests, which a peer can send without authenticating or reading.
+	// maxUnsent bounds tlsState.out. Replies never reach this limit, but tls.Conn also answers key
+	// update requests, which a peer can send without authenticating or reading.
 	maxUnsent = 2 * encryptBatch
 )
 

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// tls.Conn answers each key update request with a record, whether or not the peer reads them.
+// tls.Conn answers each key update request with a record, even if the peer never reads. The unsent
+// records must not accumulate without limit.
 func TestUnsentTLSRecordsAreBounded(t *testing.T) {
 	t.Parallel()
 	conn, record := transport{new(tlsState)}, make([]byte, 27)

@@ -337,7 +337,7 @@ func TestUserFromCertificateURI(t *testing.T) {
 	}
 	state := tls.ConnectionState{PeerCertificates: []*x509.Certificate{cert}}
 	if got := srv.certificateUser(state); got != "" {
-		t.Errorf("an unverified certificate names %q", got)
+		t.Errorf("an unverified certificate selected the user %q", got)
 	}
 	state.VerifiedChains = [][]*x509.Certificate{{cert}}
 	if got := srv.certificateUser(state); got != "spiffe://example/app" {

@@ -154,9 +154,9 @@ func change(c *wire.Conn, random *rand.Rand, keys []string, value string) error 
 	return nil
 }
 
-// neverStale has several clients write to the address writes while others cache what they read from
-// the address reads. When the writers pause, no cached value may be stale. Broadcast mode is tested
-// separately, because it reports every change regardless of what is cached.
+// neverStale has several clients write to one address (writes) while others read from another
+// (reads) and cache the values. When the writers pause, no cached value may be stale. Broadcast
+// mode is tested separately, because it reports every change regardless of what is cached.
 func neverStale(t *testing.T, writes, reads string, rounds int) {
 	rounds = seeds.Cases(soak.Size(rounds/2, rounds))
 	few, all := strings.Fields("a {a}1 {a}2"), strings.Fields("a b c d e f g h {a}1 {a}2")

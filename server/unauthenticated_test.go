@@ -61,7 +61,8 @@ func TestUnauthenticatedClientThatNeverReads(t *testing.T) {
 	}
 }
 
-// The limits end with AUTH, even for the requests that follow it in the same write.
+// The limits on unauthenticated clients end with AUTH, even for requests that follow it in the same
+// write.
 func TestPipelineAfterAuth(t *testing.T) {
 	t.Parallel()
 	for name, portable := range map[string]bool{"loop": false, "portable": true} {

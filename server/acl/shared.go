@@ -16,8 +16,8 @@ import (
 // without consensus.
 //
 // Shared definitions override a node's own files, so that a file written before a user was deleted
-// cannot bring the user back. A node-local change applies until that node restarts. If it is saved,
-// it also applies afterwards; the field own marks such a change.
+// cannot bring the user back. A node-local change applies until that node restarts. If the change
+// is saved to the node's files, it also applies after a restart, and the field own is set.
 type Shared struct {
 	Name string
 	// Rules defines the user, and is empty for a deleted user. It is forwarded verbatim, including

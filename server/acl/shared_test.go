@@ -34,7 +34,8 @@ func names(u *Users) string {
 }
 
 // TestConcurrentChanges checks that two nodes that receive concurrent changes converge in any
-// delivery order. They keep both changes, or the same one if both affect one user.
+// delivery order. Both nodes keep both changes. If the changes affect the same user, both keep the
+// same change.
 func TestConcurrentChanges(t *testing.T) {
 	t.Parallel()
 	a, b := New(table), New(table)
@@ -188,8 +189,9 @@ func TestShareOfLaterRelease(t *testing.T) {
 	}
 }
 
-// TestPasswordOfFile checks that a new requirepass takes effect after all users were shared. If the
-// default user was shared by name, the node detects that it has no effect.
+// TestPasswordOfFile checks that a new requirepass takes effect after all users were shared, which
+// leaves out the default user. If the default user was shared by name, the shared password stays in
+// effect, and OverridesPassword reports this.
 func TestPasswordOfFile(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -211,7 +213,7 @@ func TestPasswordOfFile(t *testing.T) {
 		for _, password := range []string{"leaked", "new"} {
 			valid := after.Authenticate(Default, []byte(password)) != nil
 			if valid != (password == c.valid) || after.OverridesPassword(password) != (c.share != nil && !valid) {
-				t.Errorf("%v shared: the password %s is valid: %v", c.share, password, valid)
+				t.Errorf("shared users %v: password %s accepted = %v", c.share, password, valid)
 			}
 		}
 	}

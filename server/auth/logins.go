@@ -25,8 +25,7 @@ type Logins struct {
 type guesses struct {
 	failed int
 	last   time.Time
-	// recent is the number of failures since the time in the field minute, which is less than a
-	// minute ago.
+	// recent is the number of failures in the one-minute window that started at the field minute.
 	recent int
 	minute time.Time
 }

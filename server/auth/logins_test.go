@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// TestLoginsWait checks that delays grow for an address that guesses, even for the correct
-// password. Other addresses, and a user who logs in from their usual address, are not delayed.
+// TestLoginsWait checks that delays grow for an address that guesses passwords, even for the
+// correct password. Other addresses, and a user who logs in from their usual address, are not
+// delayed.
 func TestLoginsWait(t *testing.T) {
 	t.Parallel()
 	const maxWait = time.Second

@@ -40,8 +40,8 @@ type Store struct {
 	peers *syncer    // nil unless the node is in a cluster with a protected bus
 }
 
-// NewStore returns a Store that follows requirepass and contributes the users to CONFIG REWRITE. In
-// a cluster, the caller must call Run.
+// NewStore returns a Store that applies changes to requirepass and contributes the users to CONFIG
+// REWRITE. In a cluster, the caller must call Run.
 func NewStore(o Options) *Store {
 	s := &Store{o: o}
 	o.Config.OnChange([]string{"requirepass"}, func() error {

@@ -68,10 +68,12 @@ type Command struct {
 	// may create along with key.
 	Implied func(names [][]byte, n *node.Node, key []byte) [][]byte
 	// ImportsLinks reports whether a request's arguments give its key links to other keys. A
-	// transaction that may follow them runs on a worker and, outside a cluster, locks all slots.
+	// transaction that may follow these links runs on a worker and, outside a cluster, locks all
+	// slots.
 	ImportsLinks func(args [][]byte) bool
-	// Costly reports whether a request must run on a worker however small its values are. Without
-	// FollowsLinks it applies only in EXEC and scripts, where a handler cannot call RunAgain.
+	// Costly reports whether a request must run on a worker however small its values are. Unless
+	// the command has FollowsLinks, Costly applies only in EXEC and scripts, where a handler cannot
+	// call RunAgain.
 	Costly func(args [][]byte) bool
 	// TargetDB returns the database to which a request writes its last key, and whether that may
 	// differ from the session's database.

@@ -91,8 +91,8 @@ func (c *Ctx) OneDatabase() bool { return c.Node.View().Enabled() && c.Node.Stor
 // Nested reports whether the command runs inside EXEC or a script, where it must not block.
 func (c *Ctx) Nested() bool { return c.nested }
 
-// UnixMicro returns the time. It is constant throughout a script or EXEC, and lies in the
-// millisecond by which keys expire there.
+// UnixMicro returns the current Unix time in microseconds. Within a script or EXEC it is constant,
+// and falls in the same millisecond as the time used for key expiration.
 func (c *Ctx) UnixMicro() int64 {
 	if !c.nested {
 		return time.Now().UnixMicro()

@@ -35,22 +35,23 @@ func (c *Ctx) EmitRemovalN(class engine.EventClass, name string, n int64, had, r
 	}
 }
 
-// KeyState is the part of a key on which the events of its replacement depend.
+// KeyState holds the properties of a key that determine which events are emitted when the key is
+// overwritten.
 type KeyState struct {
 	Found bool
 	Type  keys.Type
 }
 
 const (
-	// OverwriteEvents are the classes in which the events of a write depend on the value that it
-	// replaces.
+	// OverwriteEvents are the event classes for which a write must know the value that it
+	// overwrites.
 	OverwriteEvents = engine.EventOverwritten | engine.EventTypeChanged
-	// ReplaceEvents are the classes in which the events of a command that stores its result, or
-	// that moves a value, depend on the old key.
+	// ReplaceEvents are the event classes for which a command that stores its result in a key, or
+	// moves a value to it, must know the key's previous state.
 	ReplaceEvents = OverwriteEvents | engine.EventGeneric | engine.EventNew
 )
 
-// Peek reads k, but only if one of the classes is enabled.
+// Peek returns the state of k. It reads the key only if one of the event classes is enabled.
 func (c *Ctx) Peek(k engine.Key, classes engine.EventClass) KeyState {
 	if !c.Txn.WantsEvents(classes) {
 		return KeyState{}
@@ -70,8 +71,8 @@ func (c *Ctx) EmitOverwritten(k engine.Key, old KeyState, kind keys.Type) {
 	}
 }
 
-// EmitStored emits the events of a command that has stored n elements at k. With none, it has
-// deleted the key.
+// EmitStored emits the events of a command that has stored n elements at k. If n is 0, the command
+// has deleted the key.
 func (c *Ctx) EmitStored(kind keys.Type, name string, k engine.Key, n int64, old KeyState) {
 	switch {
 	case n > 0:

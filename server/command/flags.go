@@ -79,10 +79,11 @@ const (
 	// FollowsLinks also accesses the keys that the values of its keys refer to, such as the
 	// destinations of a time series. Dispatch locks them; see Ctx.ResolveLink.
 	FollowsLinks
-	// Expands marks a command with StreamsReply whose reply is far larger than the stored value, so
-	// the value's weight, not only its size, decides whether the reply is streamed.
+	// Expands marks a StreamsReply command whose reply is far larger than the stored value. Whether
+	// such a reply is streamed depends on the value's weight as well as its size.
 	Expands
-	// UsesIndexes takes the world lock inside EXEC and scripts. Rows have it as part of Search.
+	// UsesIndexes takes the world lock inside EXEC and scripts. Commands get this flag as part of
+	// Search.
 	UsesIndexes
 	// Repeatable marks an Unlocked command that may run again if it runs out of memory. Other
 	// Unlocked commands fail instead, because no transaction can undo them.

@@ -7,7 +7,8 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// errLinkUnlocked can occur only if a directive that implies keys changes while a request runs.
+// errLinkUnlocked can occur only if a directive that Command.Implied depends on changes while a
+// request runs.
 var errLinkUnlocked = errors.New("a key that this key refers to is not locked; try again")
 
 // ResolveLink implements types.Resolver for a command with the flag FollowsLinks. In a cluster,

@@ -7,8 +7,8 @@ import (
 )
 
 // Messages is a connection's state for out-of-band messages: those that its commands publish and
-// those that it receives. Session.Messages stays nil until it is needed, so other connections pay
-// nothing for it. Like the session, it is accessed only by the connection's owner.
+// those that it receives. Session.Messages stays nil until it is needed, so connections without
+// such messages have no overhead. Like the session, it is accessed only by the connection's owner.
 //
 // A message from a command is held back together with the command's reply. It is dropped if the
 // reply is retracted, and published once the connection's earlier writes can no longer be rolled

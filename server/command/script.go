@@ -87,7 +87,7 @@ type scriptHost struct {
 	end      context.CancelCauseFunc // nil on the event loop; see Ctx.TimeLimit
 	ctx      context.Context         // canceled by end
 	readOnly bool
-	declares bool // the script has flags, by which maxdisk was checked before it started
+	declares bool // the script declares flags; maxdisk was checked before it started
 	proto3   bool
 	wrote    bool
 	mark     int // transaction mark at the start of the script

@@ -33,7 +33,8 @@ var (
 
 // RunSearch runs the work of a command that has the flag Search. The handler must return without
 // replying. work must not access c or the request: it runs in its own goroutine, and its context is
-// canceled when the client is killed. In EXEC or a script it runs at once, under the world lock.
+// canceled when the client is killed. In EXEC or a script it runs synchronously, under the world
+// lock.
 //
 // A command that is ReadOnly is a query. It is also canceled when the client disconnects, and may
 // hold the world lock only for search-timeout.
@@ -108,7 +109,8 @@ func (c *Ctx) searchMemory() (memory *budget.Task, request int) {
 	return memory, request
 }
 
-// metered is call with the account in ctx, which afterwards holds only the reply.
+// metered is like call, but passes the memory account in ctx. When it returns, the account holds
+// only the memory of the reply.
 func (w SearchWork) metered(ctx context.Context, n *node.Node, caller searchnet.Caller, out *resp.Writer, request int) error {
 	memory := budget.TaskOf(ctx)
 	out.Meter = memory

@@ -12,8 +12,8 @@ func (s *Session) MarkSentinelQuery() { s.askedSentinel = true }
 
 // UsesOnlySentinel reports whether the connection treats this node purely as a Sentinel. INFO
 // reports redis_mode:sentinel to such a connection, because StackExchange.Redis accepts no other
-// server as one. Its connections for data send SENTINEL MASTERS too, but only after CONFIG GET, so
-// they still see a cluster.
+// server as a Sentinel. That client's data connections send SENTINEL MASTERS too, but only after
+// CONFIG GET, so they still see a cluster.
 func (s *Session) UsesOnlySentinel() bool { return s.askedSentinel && !s.usedDatabase }
 
 // initNonClusterMode treats a new connection as not cluster-aware. If the node supports such

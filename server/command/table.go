@@ -144,7 +144,8 @@ func (t *Table) EachRow(fn func(*Command)) {
 	})
 }
 
-// EachCalled calls fn with the counters of each row that n has received since it started.
+// EachCalled calls fn with the counters of each row that node n has been asked to run since it
+// started.
 func (t *Table) EachCalled(n *node.Node, fn func(name string, calls *stats.Calls)) {
 	t.EachRow(func(c *Command) {
 		if s := c.Calls(n); s.Total.Load() != 0 || s.Rejected.Load() != 0 || s.Failed.Load() != 0 {

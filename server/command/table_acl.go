@@ -8,8 +8,8 @@ import (
 	"github.com/cairndb/cairn/server/acl"
 )
 
-// ACL returns the view of the table that ACL rules use. It has the original names of all commands,
-// including those that Rename has removed.
+// ACL returns the view of the table that ACL rules use. The view contains the original names of all
+// commands, including those that Rename has removed.
 func (t *Table) ACL() acl.Table { return aclTable{t} }
 
 type aclTable struct{ t *Table }

@@ -86,8 +86,8 @@ func (c *Command) WaitsForOthers(clustered bool) bool {
 	return clustered && c.changesClaims()
 }
 
-// changesClaims reports whether the command changes slot claims, and so may wait until it is known
-// whether the Raft group decides slot ownership.
+// changesClaims reports whether the command changes slot claims. Such a command may have to wait
+// until the node knows whether the Raft group manages slot ownership.
 func (c *Command) changesClaims() bool {
 	switch c.Name {
 	case "cluster|addslots", "cluster|addslotsrange", "cluster|delslots", "cluster|delslotsrange", "cluster|flushslots", "cluster|setslot":

@@ -76,9 +76,11 @@ var suiteB = [][2]string{
 }
 
 var (
-	// restrictsKeys matches the lists with which OpenSSL also restricts certificates and curves.
+	// restrictsKeys matches the cipher lists that, in OpenSSL, also restrict certificates and
+	// curves.
 	restrictsKeys = regexp.MustCompile(`^SUITEB|@SECLEVEL=[345]`)
-	// namesCiphers matches the lists that may select a suite in OpenSSL, unlike a misspelling.
+	// namesCiphers matches the cipher lists that may select a suite in OpenSSL. It distinguishes
+	// them from misspelled lists.
 	namesCiphers = regexp.MustCompile(`AES|ALL|ARIA|CAMELLIA|CHACHA|DEFAULT|DH|DSS|HIGH|MEDIUM|PSK|RSA|SHA|SRP`)
 	listCommand  = regexp.MustCompile(`@[A-Z]+(=\d)?`)
 )

@@ -120,7 +120,7 @@ func (c *Config) Series() SeriesDefaults {
 	}
 }
 
-// maxErrorRate replaces greater values of bf-error-rate, as in Redis.
+// maxErrorRate caps bf-error-rate, as in Redis.
 const maxErrorRate = 0.25
 
 func parseErrorRate(args []string, _ value) (value, error) {

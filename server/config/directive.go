@@ -79,8 +79,8 @@ type Directive struct {
 	// Summary describes it there. Ignored directives have neither.
 	Topic, Summary string
 
-	// laterWords are further words of an Enum that releases after Redis 7.2 accept. The error for
-	// an unknown word does not list them.
+	// laterWords are additional values of an Enum that releases after Redis 7.2 accept. The error
+	// for an unknown value does not list them.
 	laterWords []string
 	// list parses the words of a List. old is the current value, which some directives update only
 	// in part.

@@ -15,8 +15,9 @@ import (
 // unprobed are the directives that CONFIG SET would apply to the machine or the test's connection.
 var unprobed = regexp.MustCompile(`^(port|bind.*|dir|rdma-.*|tls-port|requirepass|oom-score-adj.*|watchdog-period|io-threads|maxclients|maxmemory.clients)$`)
 
-// TestFilesOfCurrentServers loads what Redis 8 and Valkey write and accept: every directive, hidden
-// ones and aliases included, with each word and bound that the server's own errors name.
+// TestFilesOfCurrentServers checks that Cairn loads the configuration files that Redis 8 and Valkey
+// write and accept. It covers every directive, including hidden ones and aliases, with each enum
+// value and numeric bound that the server lists in its error messages.
 func TestFilesOfCurrentServers(t *testing.T) {
 	testnode.Parallel(t)
 	for name, binary := range map[string]func(testing.TB) string{"redis8": testnode.Redis8, "valkey": testnode.Valkey} {
@@ -77,7 +78,8 @@ func writtenDirectives(t *testing.T, conn *wire.Conn, file string) (names []stri
 
 var validValues = regexp.MustCompile(`following: (.*)|between (\S+) and (\S+) inclusive|be '(yes)' or '(no)'`)
 
-// acceptedValues returns the values that the server's error names and that it then accepts.
+// acceptedValues returns the values that the server lists in its error for an invalid value, and
+// that it accepts when they are set.
 func acceptedValues(conn *wire.Conn, name, current string) (accepted []string) {
 	if unprobed.MatchString(name) {
 		return nil

@@ -26,8 +26,8 @@ type Persisted struct {
 	Restart bool
 	// Ignored is set if the directive has no effect in Cairn.
 	Ignored bool
-	// OverriddenBy is "command line" or "standard input" if that source set another value at
-	// startup, which it would do again at the next start.
+	// OverriddenBy is "command line" or "standard input" if that source set a different value at
+	// startup, and would therefore override the saved value at the next start.
 	OverriddenBy string
 	File         string // where the value is saved
 }

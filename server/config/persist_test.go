@@ -36,7 +36,7 @@ func wantValues(t *testing.T, c *Config, want map[string]string) {
 	}
 }
 
-// TestPersistWithoutFile covers a node that has only a command line.
+// TestPersistWithoutFile covers a node that is configured only by its command line.
 func TestPersistWithoutFile(t *testing.T) {
 	t.Parallel()
 	args := []string{"--dir", t.TempDir(), "--timeout", "5"}
@@ -60,8 +60,8 @@ func TestPersistWithoutFile(t *testing.T) {
 	}
 }
 
-// TestPersistInFile checks that other lines stay, and that neither an include nor CONFIG REWRITE
-// undoes a saved value.
+// TestPersistInFile checks that the file's other lines are preserved, and that neither an include
+// nor CONFIG REWRITE undoes a saved value.
 func TestPersistInFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -111,7 +111,7 @@ func TestPersistRejects(t *testing.T) {
 		}
 	}
 	if _, err := c.Persist([][2]string{{"timeout", "4"}, {"backup-url", "file:///x"}}, true, true); err != nil {
-		t.Errorf("a dry run by a local client: %v", err)
+		t.Errorf("dry run by a local client failed: %v", err)
 	}
 	if files, _ := os.ReadDir(dir); len(files) > 0 {
 		t.Errorf("files were written: %v", files)
@@ -120,7 +120,7 @@ func TestPersistRejects(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := c.Persist([][2]string{{"timeout", "4"}}, false, false); err == nil {
-		t.Error("a failed save counts as success")
+		t.Error("a failed save was reported as successful")
 	}
 	wantValues(t, c, map[string]string{"timeout": "0", "maxclients": "10000"})
 }

@@ -39,7 +39,8 @@ var differs = map[string]string{
 	"logfile":                   "differs per server",
 }
 
-// later are directives that Redis 7.0 does not know: those of later releases and Valkey's.
+// later lists the directives that Redis 7.0 does not know, because later releases or Valkey added
+// them.
 var later = []string{"stream-idmp-duration", "stream-idmp-maxsize", "set-max-listpack-entries", "set-max-listpack-value", "cluster-announce-human-nodename", "locale-collate",
 	"commandlog-execution-slower-than", "commandlog-slow-execution-max-len", "commandlog-request-larger-than", "commandlog-large-request-max-len",
 	"commandlog-reply-larger-than", "commandlog-large-reply-max-len", "unixsocketgroup", "availability-zone", "import-mode",

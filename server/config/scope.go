@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// perNode lists the directives that identify a node or its place on a machine, in addition to
+// perNode lists the directives that identify a node or its resources on a machine, in addition to
 // those that start with cluster-announce-.
 var perNode = []string{
 	"port", "tls-port", "cluster-port", "bind", "bind-source-addr", "unixsocket", "metrics-address", "pprof-address",

@@ -83,7 +83,7 @@ func (p *TLSPolicy) setSuites(list string) {
 // RestrictsTLS13 reports whether tls-ciphersuites excludes any suite.
 func (p *TLSPolicy) RestrictsTLS13() bool { return p.suites != nil && len(p.suites) < len(tls13Suites) }
 
-// ApplyToClient restricts an outgoing connection. The suite of TLS 1.3 is the peer's choice.
+// ApplyToClient restricts an outgoing connection. The peer chooses the TLS 1.3 cipher suite.
 func (p *TLSPolicy) ApplyToClient(conf *tls.Config) {
 	conf.MinVersion, conf.MaxVersion, conf.CipherSuites = slices.Min(p.versions), slices.Max(p.versions), p.ciphers
 }
@@ -92,7 +92,7 @@ func (p *TLSPolicy) ApplyToClient(conf *tls.Config) {
 // VerifyConnection. Use conf with TLSServer.
 func (p *TLSPolicy) ApplyToServer(conf *tls.Config) {
 	p.ApplyToClient(conf)
-	// This check is the guarantee. It covers what tls.Config cannot express: a gap between
+	// This check enforces the policy, including what tls.Config cannot express: a gap between
 	// versions, and the suites of TLS 1.3.
 	conf.VerifyConnection = func(s tls.ConnectionState) error {
 		if !slices.Contains(p.versions, s.Version) || p.excludes(s.CipherSuite) {

@@ -134,7 +134,7 @@ func TestCutEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	reader := dialNode(t, nodes[0])
-	beginOn(t, reader, 10_000) // waits for running writes
+	beginOn(t, reader, 10_000) // waits for writes in progress
 	if got := numberAt(t, reader, key); got != 1 {
 		t.Errorf("a write was applied during the pause: got %d, want 1", got)
 	}

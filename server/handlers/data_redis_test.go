@@ -83,7 +83,8 @@ func TestDataCommandsMatchRedis(t *testing.T) {
 			}
 			last = append(last, brief(args))
 			if len(args) == 3 && args[1] == "REFCOUNT" && p.ours.Do("OBJECT", "ENCODING", args[2]).Text == "int" {
-				// Redis shares a small integer that SET has stored, but not the result of COPY.
+				// Redis uses a shared object for a small integer stored by SET, but not for one
+				// stored by COPY.
 				p.same(false, "GET", args[2])
 				p.same(false, "SET", args[2], p.ours.Do("GET", args[2]).Text, "KEEPTTL")
 			}

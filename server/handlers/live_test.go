@@ -302,7 +302,7 @@ func TestCommandLog(t *testing.T) {
 }
 
 // TestCommandsAreLoggedOnce covers a script that calls a slow command (KEYS) and so runs again on a
-// worker. A reply that is not sent is not logged as large.
+// worker. A reply that is never sent must not appear in the large reply log.
 func TestCommandsAreLoggedOnce(t *testing.T) {
 	t.Parallel()
 	c := startLive(t, "--commandlog-reply-larger-than", "1000", "--slowlog-log-slower-than", "-1").dial()

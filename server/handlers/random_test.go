@@ -9,8 +9,9 @@ import (
 	"github.com/cairndb/cairn/tools/seeds"
 )
 
-// All elements of a small collection are equally likely, even if it is not stored packed. For a
-// uniform distribution, χ² with 19 degrees of freedom exceeds 80 about once in a billion runs.
+// All elements of a small collection are equally likely, even if the collection is not stored
+// packed. For a uniform distribution, χ² with 19 degrees of freedom exceeds 80 about once in a
+// billion runs.
 func TestRandomElementsAreUniform(t *testing.T) {
 	seeds.SkipSequential(t)
 	t.Parallel()

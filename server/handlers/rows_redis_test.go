@@ -12,7 +12,8 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// ownDocs are the groups whose arguments are documented as in Redis 7.2, and so differ from 7.0.
+// ownDocs are the command groups whose arguments are documented as in Redis 7.2, and so differ from
+// 7.0.
 var ownDocs = []string{"connection", "server", "cluster", "transactions"}
 
 // laterDocs are the commands whose arguments are documented as in Redis 7.2 or later.

@@ -8,8 +8,8 @@ import (
 )
 
 // A collection that Redis keeps in a listpack or an intset is returned in one call, regardless of
-// COUNT. These collections are too large for Cairn to store packed, and report the hashtable
-// encoding if they have lost the listpack's order.
+// COUNT. The collections in this test are too large for Cairn to store packed. Those that no longer
+// have a listpack's element order report the hashtable encoding.
 func TestListpacksAreScannedInOneCall(t *testing.T) {
 	t.Parallel()
 	const n = 120

@@ -23,7 +23,7 @@ func TestTimeInScriptsAndTransactions(t *testing.T) {
 		}
 		ms := first.Elems[0].Int()*1000 + first.Elems[1].Int()/1000
 		if expiry.Int() != ms+1000 || ms <= previous {
-			t.Errorf("%s: TIME is %d ms, after %d ms, and a TTL of a second ends at %v", what, ms, previous, expiry)
+			t.Errorf("%s: TIME is %d ms, was %d ms; a 1 s TTL expires at %v", what, ms, previous, expiry)
 		}
 		previous = ms
 	}

@@ -163,7 +163,7 @@ func TestUnwatchAndDiscard(t *testing.T) {
 	for _, end := range []string{"UNWATCH", "DISCARD", "RESET"} {
 		c.Expect("+OK", "WATCH", "k", "k", "j")
 		if n.Watches.Len() != 2 {
-			t.Fatalf("%d watches of two keys", n.Watches.Len())
+			t.Fatalf("got %d watches on two keys", n.Watches.Len())
 		}
 		other.Expect("+OK", "SET", "k", "1")
 		if end == "DISCARD" {

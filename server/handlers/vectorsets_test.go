@@ -12,7 +12,8 @@ import (
 	"github.com/cairndb/cairn/tools/seeds"
 )
 
-// unitVectors returns vectors without clusters, for which an approximate search misses much.
+// unitVectors returns vectors that form no clusters, so that an approximate search misses many
+// neighbors.
 func unitVectors(rng *rand.Rand, n, dim int) [][]float64 {
 	vectors := make([][]float64, n)
 	for i := range vectors {
@@ -47,7 +48,7 @@ func TestVSIMOptionsOnLargeSet(t *testing.T) {
 		h.Expect(":1", withVector("VADD", "added", v, strconv.Itoa(i), "NOQUANT", "SETATTR", `{"n":`+strconv.Itoa(i)+"}")...)
 	}
 	h.Expect("+OK", "RESTORE", "restored", "0", h.Do("DUMP", "added").Text)
-	// missed returns the number of matches that are not among the nearest.
+	// missed returns the number of returned matches that are not among the true nearest neighbors.
 	missed := func(key string, options ...string) (n int) {
 		for _, q := range queries {
 			cosines := make([]float64, elements)
@@ -78,7 +79,7 @@ func TestVSIMOptionsOnLargeSet(t *testing.T) {
 		}
 		rare := withVector("VSIM", key, queries[0], "FILTER", ".n < 10")
 		if all, few := h.Do(rare...), h.Do(append(rare, "FILTER-EF", "1")...); len(all.Elems) != count || len(few.Elems) == count {
-			t.Errorf("%s: a rare filter returns %v, and with FILTER-EF 1 %v", key, all, few)
+			t.Errorf("%s: a selective filter returned %v by default and %v with FILTER-EF 1", key, all, few)
 		}
 	}
 }

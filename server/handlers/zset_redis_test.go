@@ -109,7 +109,8 @@ func TestStoredCombinationsMatchRedis(t *testing.T) {
 		add := []string{verb, key}
 		long := []int{400, 3}[rng.IntN(2)]
 		for range 1 + rng.IntN([]int{5, 140, 400}[rng.IntN(3)]) {
-			if len(add) > 200 { // with more at once, Redis versions differ on the encoding
+			// Redis versions disagree on the encoding if one command adds more than this.
+			if len(add) > 200 {
 				p.same(false, add...)
 				add = []string{verb, key}
 			}

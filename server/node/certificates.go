@@ -17,8 +17,7 @@ func (n *Node) newCertificates() {
 		client:   certs.Reloader[*tls.Config]{Name: "outgoing connections", Load: certs.Files.LoadClient, Log: n.Logger},
 		expiries: certs.Reloader[[]certs.Expiry]{Load: certs.Files.Expiries},
 	}
-	// Load the files now, to have something to fall back on if the first use finds a half-written
-	// file.
+	// Load the files now, so that there is a fallback if the first use finds a half-written file.
 	if n.usesTLS() {
 		_, _ = n.certificates.client.Get(n.Config.TLSFiles())
 		_, _ = n.CertificateExpiries()
@@ -29,8 +28,9 @@ func (n *Node) usesTLS() bool {
 	return n.Config.TLSPort() != 0 || n.Config.TLSCluster() || n.Config.TLSReplication()
 }
 
-// CertificateExpiries returns the expiry of the certificates in use, none without TLS. An error
-// means that the present files are unusable; the result then describes the previous ones.
+// CertificateExpiries returns the expiry times of the certificates in use, or nothing without TLS.
+// An error means that the current files are unusable. The result then describes the previously
+// loaded ones.
 func (n *Node) CertificateExpiries() ([]certs.Expiry, error) {
 	if !n.usesTLS() {
 		return nil, nil

@@ -104,7 +104,7 @@ func (e *Events) clear() {
 }
 
 // add queues the events of a commit. own is set for the store's background commits. No reply
-// follows those, so a goroutine publishes their events.
+// follows such a commit, so a goroutine publishes its events.
 func (e *Events) add(end engine.Offset, events *engine.Events, own bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

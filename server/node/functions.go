@@ -65,7 +65,7 @@ func (n *Node) AdmitFunctions(size int) error {
 	return nil
 }
 
-// ReadyFunctions is Functions for callers that cannot wait for compilation.
+// ReadyFunctions is like Functions, for callers that cannot wait for compilation.
 func (n *Node) ReadyFunctions() (set *script.Set, ready bool) {
 	from := n.Store.Libraries()
 	if from == nil {
@@ -78,7 +78,7 @@ func (n *Node) ReadyFunctions() (set *script.Set, ready bool) {
 }
 
 // Precompile compiles a library ahead of a call to Compile. It gives up if the library's code needs
-// more memory than is available at once.
+// more memory than is immediately available.
 func (n *Node) Precompile(code []byte) {
 	var memory budget.Account
 	memory.Open(n.ClientMemory)
@@ -98,8 +98,8 @@ func (n *Node) Compile(code []byte, memory *budget.Account) (*script.Library, er
 	return n.functions.interpreters.Compile(code, memory)
 }
 
-// InspectLibrary returns the name and the functions of a stored library, which only running its code
-// reveals. The functions must not be called.
+// InspectLibrary returns the name and the functions of a stored library. It has to run the
+// library's code to find them. The functions must not be called.
 func InspectLibrary(code []byte) (*script.Library, error) {
 	return script.NewInterpreters(nil).Recompile(code, noFunctions)
 }

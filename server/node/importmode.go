@@ -72,8 +72,8 @@ func (m *ImportMode) update(change func()) {
 	}
 	if m.store != nil {
 		m.store.SuspendExpiry(m.active())
-		// Only the directive suspends eviction. If an import connection did, a bulk load would make
-		// all writes to a full cache fail.
+		// Only the directive suspends eviction. If import connections also suspended it, a bulk
+		// load would make all writes to a full cache fail.
 		m.store.SuspendEviction(m.configured)
 	}
 }

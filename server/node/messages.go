@@ -16,7 +16,7 @@ type lateNotices struct {
 	running bool
 }
 
-// lateNotice holds notices that wait for a log offset to become final.
+// lateNotice holds notices that wait for a log offset to become final; see waitFinal.
 type lateNotice struct {
 	store   *engine.Store
 	offset  engine.Offset

@@ -97,7 +97,7 @@ func (r *Replication) Halt() error {
 	return r.Manager.Halt()
 }
 
-// Freeze is Halt without waiting for the disk.
+// Freeze is like Halt, but does not wait for the disk.
 func (r *Replication) Freeze() error {
 	defer r.node.killSlowScripts()()
 	return r.Manager.Freeze()

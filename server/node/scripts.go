@@ -121,7 +121,8 @@ func (s *Scripts) add(compiled *script.Script, body []byte, keep bool) (*script.
 		for s.bytes+len(body) > s.maxBytes() && s.recent.Len() > 0 {
 			s.evict(s.recent.Back().Value.(*knownScript))
 		}
-		// EVAL must work even if the cache is full. The next new script then evicts this one.
+		// Only SCRIPT LOAD fails if the cache is full. A script from EVAL is cached anyway, and the
+		// next new script evicts it.
 		if keep && s.bytes+len(body) > s.maxBytes() {
 			return nil, errScriptsFull
 		}
@@ -203,8 +204,8 @@ func (s *Scripts) Begin(parent context.Context, name string, args [][]byte) (ctx
 	}
 }
 
-// memoryCheckInterval is how often the heap size is checked while scripts run. A script can double
-// a string faster than this only while the string is small.
+// memoryCheckInterval is how often the heap size is checked while scripts run. Only a small string
+// can be doubled in less time than this, so the heap cannot grow much between checks.
 const memoryCheckInterval = 20 * time.Millisecond
 
 // watchMemory kills the running scripts if the heap exceeds its limit by 25%, since the memory

@@ -7,11 +7,13 @@ import "errors"
 var ErrSkipped = errors.New("the request was skipped")
 
 const (
-	// leap is the factor by which the buffer may grow at once to hold an entire argument.
+	// leap is the maximum factor by which the buffer may grow in one step to hold an entire
+	// argument.
 	leap = 8
 	// argumentTail is the space after a large argument for the options that may follow it.
 	argumentTail = 2 * readChunk
-	// tableBytes is the peak memory per argument: its span, while that table grows, and its slice.
+	// tableBytes is the peak memory per argument. It covers the argument's span, including the copy
+	// made while the span table grows, and its slice.
 	tableBytes = 64
 )
 
@@ -26,8 +28,8 @@ func (r *Reader) rest() int64 {
 // Announced returns the size of the incomplete request up to the end of its pending argument.
 func (r *Reader) Announced() int64 { return int64(r.Buffered()) + r.rest() }
 
-// Peak returns the most memory that the Reader will hold until it has read the pending argument, or
-// during its next read if that argument's length is not known yet. Call it when Next needs more
+// Peak returns the maximum memory that the Reader will hold until it has read the pending argument,
+// or during its next read if that argument's length is not known yet. Call it when Next needs more
 // bytes.
 func (r *Reader) Peak() int64 {
 	used, rest := int64(r.Buffered()), r.rest()

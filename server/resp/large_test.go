@@ -55,7 +55,7 @@ func TestSkip(t *testing.T) {
 		cut := len("*128\r\n") + rng.IntN(len(request)-len("*128\r\n"))
 		r.Filled(copy(r.Space(cut), request[:cut]))
 		if _, ok, err := r.Next(); ok || err != nil || !r.Skip() || r.Skip() {
-			t.Fatalf("the request was not skipped once: %v, %v", ok, err)
+			t.Fatalf("the request was not skipped exactly once: %v, %v", ok, err)
 		}
 		var got []string
 		for input := request[cut:] + next; input != "" || r.Buffered() > 0; {

@@ -365,7 +365,7 @@ func (r *Reader) Shrink() {
 	if n := r.Buffered(); n == 0 {
 		r.buf, r.own, r.lent = nil, nil, false
 		r.start, r.pos, r.end, r.last = 0, 0, 0, 0
-	} else if !r.lent && roundUp(n) < len(r.buf)/(2*leap) { // unless grown for this request
+	} else if !r.lent && roundUp(n) < len(r.buf)/(2*leap) { // keep a buffer grown for this request
 		r.move(make([]byte, roundUp(n)))
 	}
 	if r.missing == 0 && cap(r.spans) > maxIdleArgs {

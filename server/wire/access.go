@@ -66,7 +66,7 @@ func (a Access) Dial(ctx context.Context, addr string) (*Conn, error) {
 }
 
 // ownName returns a copy of conf that expects the host of addr, if err reports that the certificate
-// is not for the host that conf expects. Otherwise it returns nil. The nodes of a cluster may share
+// does not match the host name in conf. Otherwise it returns nil. The nodes of a cluster may share
 // the first node's certificate, or each have their own.
 func ownName(conf *tls.Config, addr string, err error) *tls.Config {
 	host, _, _ := net.SplitHostPort(addr)

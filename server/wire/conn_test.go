@@ -45,7 +45,7 @@ func TestRequestEncoding(t *testing.T) {
 	}
 }
 
-// The throughput of cairn load depends on this.
+// The throughput of cairn load depends on these commands not allocating.
 func TestAcknowledgedCommandsDoNotAllocate(t *testing.T) {
 	c := newFakeConn(strings.Repeat("+OK\r\n:1\r\n", 100), io.Discard)
 	allocs := testing.AllocsPerRun(100, func() {
@@ -64,7 +64,7 @@ func TestReceiveStatus(t *testing.T) {
 	for reply, want := range map[string]string{
 		"+OK\r\n":        "",
 		"-ERR no\r\n":    "ERR no",
-		"-\r\n":          "failed", // must not pass for an acknowledgement
+		"-\r\n":          "failed", // not an acknowledgement
 		"$536870912\r\n": "failed",
 		"+" + strings.Repeat("x", maxStatus) + "\r\n": "failed",
 	} {

@@ -49,7 +49,7 @@ func NodeAddr(reported, sender string) string {
 	return net.JoinHostPort(host, reported[colon+1:])
 }
 
-// Router takes a request to the node that serves it. The caller provides the connections. At least
+// Router sends a request to the node that serves it. The caller provides the connections. At least
 // one of MaxAttempts and RetryFor must be set, since nodes can redirect to each other indefinitely.
 type Router struct {
 	// MaxAttempts, if positive, limits how often the request is sent. The last reply is returned

@@ -28,7 +28,7 @@ func TestRedirect(t *testing.T) {
 		}
 	}
 	if _, ok := (Value{Kind: '$', Text: "MOVED 1 db:7000"}).Redirect(""); ok {
-		t.Error("a string value was taken for a redirection")
+		t.Error("a string value was mistaken for a redirection")
 	}
 }
 

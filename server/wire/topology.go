@@ -138,8 +138,8 @@ func (c *Conn) Databases() ([]int, error) {
 	return dbs, err
 }
 
-// DatabaseCount returns how many databases the node has. It probes with SELECT, which is allowed
-// more often than CONFIG GET, and leaves database 0 selected.
+// DatabaseCount returns how many databases the node has. It probes with SELECT, which ACLs deny
+// less often than CONFIG GET, and leaves database 0 selected.
 func (c *Conn) DatabaseCount() (int, error) {
 	const limit = 1 << 20 // some proxies accept any index
 	exists, absent := 0, limit

@@ -62,7 +62,7 @@ func (a *Account) Reserved() int64 { return a.reserved.Load() }
 
 func (a *Account) inLane() bool { return a.b.lane.Load() == a }
 
-// Blocks reports whether other accounts wait for the lane that this one holds.
+// Blocks reports whether this account holds the lane while other accounts wait for it.
 func (a *Account) Blocks() bool { return a.Reserved() > 0 && a.b.Waiting() > 0 && a.inLane() }
 
 // Reserve raises the reservation to total bytes, at most Budget.Largest, and keeps it there until

@@ -2,13 +2,13 @@
 // transactions, the working memory of commands and scripts, and queued pub/sub messages.
 //
 // Each connection has an Account, which reserves memory before it is allocated. A quarter of the
-// budget is a pool that all accounts share. The rest is the lane, which belongs to one account at a
-// time. An account that fits into neither waits in a FIFO queue.
+// budget is a pool that all accounts share. The rest, called the lane, serves large requests and
+// belongs to one account at a time. An account that fits into neither waits in a FIFO queue.
 //
-// Waiting cannot deadlock, although waiting accounts keep what they have: the lane's holder never
-// waits for memory, so it either finishes or learns that its request can never fit. The lane then
-// passes to the head of the queue. A holder that waits for its client can stall the queue, and the
-// server disconnects it.
+// Waiting cannot deadlock, even though waiting accounts keep their reservations. The lane's holder
+// never waits for memory, so it either finishes or learns that its request can never fit. The lane
+// then passes to the head of the queue. A holder that waits for its client can stall the queue, and
+// the server disconnects it.
 //
 // An account can use Small bytes beyond its reservation, so small requests reserve nothing.
 package budget
@@ -98,7 +98,7 @@ func (b *Budget) Crowded() bool {
 // Waiting accounts need that margin for the parts of their requests that have already been read.
 func (b *Budget) overdraft() int64 { return b.Pool() + b.Pool()/2 }
 
-// Excess returns the number of bytes that must be freed at once, by evicting clients.
+// Excess returns the number of bytes that must be freed immediately, by evicting clients.
 func (b *Budget) Excess() int64 {
 	over := b.shared.Load() - b.overdraft()
 	if over <= 0 {
@@ -107,8 +107,8 @@ func (b *Budget) Excess() int64 {
 	return max(min(over, b.Used()-b.Limit()), 0)
 }
 
-// Lane returns the account that holds the lane, or nil, and since when it has kept others
-// waiting.
+// Lane returns the account that holds the lane, or nil, and the time since which other accounts
+// have been waiting for it.
 func (b *Budget) Lane() (holder *Account, since time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -29,14 +29,14 @@ func TestLargeRequestsTakeTurns(t *testing.T) {
 	b := New(64 * mib)
 	first, second, third, medium := open(b), open(b), open(b), open(b)
 	if first.Reserve(40*mib) != nil {
-		t.Fatal("the first request has to wait")
+		t.Fatal("the first request had to wait")
 	}
 	secondWait, thirdWait := second.Reserve(20*mib), third.Reserve(20*mib)
 	if secondWait == nil || thirdWait == nil || second.Reserve(20*mib) != secondWait || b.Waiting() != 2 || !first.Blocks() {
 		t.Fatalf("got %d waiting accounts, want 2", b.Waiting())
 	}
 	if medium.Reserve(mib) != nil {
-		t.Error("a request that fits into the pool has to wait")
+		t.Error("a request that fits into the pool had to wait")
 	}
 	if first.Hold(0); closed(secondWait) {
 		t.Error("an unfinished request lost its reservation")
@@ -92,7 +92,8 @@ func TestLowerLimitWakesWhatCannotFit(t *testing.T) {
 	}
 }
 
-// Accounts that wait for more while they keep what they have all finish, within the limit.
+// Accounts that keep their reservations while they wait for more memory all finish, and the budget
+// is never exceeded.
 func TestGrowingAccountsFinish(t *testing.T) {
 	b := New(16 * mib)
 	var all sync.WaitGroup

@@ -27,8 +27,8 @@ type Task struct {
 // NewTask returns a Task that has no memory. It must be closed.
 func NewTask(b *Budget) *Task { return &Task{account: Account{b: b, mode: Retryable}} }
 
-// NewTask returns a Task for a request on the account's connection. Instead of Close, the caller
-// must call End, and then Give unless the account has been closed.
+// NewTask returns a Task for a request on the account's connection. The caller must call End
+// instead of Close. It must then call Give, unless the account has been closed.
 func (a *Account) NewTask() *Task {
 	a.task = NewTask(a.b)
 	a.task.parent = a
@@ -37,7 +37,8 @@ func (a *Account) NewTask() *Task {
 
 type taskKey struct{}
 
-// Start returns a context for the request, in which TaskOf finds t. Waits end with ctx.
+// Start returns a context for the request, from which TaskOf retrieves t. Canceling ctx ends any
+// wait for memory.
 func (t *Task) Start(ctx context.Context) context.Context {
 	t.ctx = ctx
 	return context.WithValue(ctx, taskKey{}, t)
@@ -137,7 +138,8 @@ func (t *Task) Refund(bytes int) {
 // Err implements engine.Meter.
 func (t *Task) Err() error { return t.err }
 
-// Lacking returns the reservation that the request needed if that can never fit, and otherwise 0.
+// Lacking returns the size of the reservation that the request needed, if that size can never be
+// granted. Otherwise it returns 0.
 func (t *Task) Lacking() int64 { return t.account.lacking }
 
 // End releases all memory but the bytes of the reply.
@@ -175,8 +177,8 @@ func (t *Task) Give() {
 	t.account.moveTo(t.parent)
 }
 
-// moveTo adds a's reservation to that of another account. The lane goes with it, so that no waiting
-// request is admitted while the memory is still in use.
+// moveTo adds a's reservation to that of another account. If a holds the lane, the lane is
+// transferred too, so that no waiting request is admitted while the memory is still in use.
 func (a *Account) moveTo(to *Account) {
 	if a.Reserved() == 0 {
 		return

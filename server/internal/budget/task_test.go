@@ -32,7 +32,7 @@ func TestTaskRepeatsWithoutItsMemory(t *testing.T) {
 		t.Errorf("got %v after %d attempts", err, attempts)
 	}
 	if err := task.Charge(4 << 20); !errors.Is(err, ErrExhausted) || task.Lacking() != 7<<20 {
-		t.Errorf("beyond the largest reservation: got %v, lacking %d", err, task.Lacking())
+		t.Errorf("charge above the largest reservation: got %v, Lacking = %d", err, task.Lacking())
 	}
 	if task.Close(); b.Used() != 0 {
 		t.Errorf("%d bytes are still reserved", b.Used())
@@ -54,7 +54,7 @@ func TestTaskPassesTheLane(t *testing.T) {
 	task.End(3 << 20)
 	task.Give()
 	if lane, _ := b.Lane(); lane != &conn || b.Used() != 3<<20 {
-		t.Errorf("the reply has %d bytes, and the lane: %v", b.Used(), lane == &conn)
+		t.Errorf("got %d reserved bytes for the reply; connection holds the lane = %v", b.Used(), lane == &conn)
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -79,7 +79,7 @@ func TestClosedConnectionReleasesItsTask(t *testing.T) {
 			task.End(3 << 20)
 		}
 		if used := conn.Budget().Used(); used != 0 {
-			t.Errorf("ends first %v: %d bytes are still reserved", endsFirst, used)
+			t.Errorf("endsFirst=%v: %d bytes are still reserved", endsFirst, used)
 		}
 	}
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/cairndb/cairn/cluster"
 )
 
-// Cut is a write pause that one connection holds in order to take a consistent backup cut.
+// Cut is a write pause that one connection holds in order to take a backup that is consistent
+// across shards.
 type Cut struct {
 	MaxDuration time.Duration
 	until       monotime

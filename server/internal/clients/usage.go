@@ -8,9 +8,9 @@ import (
 	"github.com/cairndb/cairn/server/internal/stats"
 )
 
-// clientTotals are running totals over all connections, so that INFO does not iterate over them.
-// A connection updates them only when one of its values changes, which a steady sequence of
-// requests and replies does not cause.
+// clientTotals are running totals over all connections, so that INFO does not iterate over them. A
+// connection updates them only when one of its values changes, so a steady sequence of requests and
+// replies causes no updates.
 type clientTotals struct {
 	bytes, blocked atomic.Int64
 	maxIn, maxOut  recentPeak
@@ -110,7 +110,8 @@ func (p *recentPeak) rotate() {
 	p.current.Store(0)
 }
 
-// rotatePeaks starts a new window. Buffers that stay large without changing must count in it too.
+// rotatePeaks starts a new window. Buffers that stay large without changing must also be counted in
+// the new window.
 func (r *Registry) rotatePeaks() {
 	r.totals.maxIn.rotate()
 	r.totals.maxOut.rotate()

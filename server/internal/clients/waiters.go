@@ -242,7 +242,8 @@ func (b *Waiters) Remove(c *Client) {
 		switch {
 		case p.queue.waiters.Len() == 0:
 			b.drop(p.queue)
-		case w.due: // it did not consume its wakeup: pass that on to the next waiter
+		case w.due:
+			// The waiter did not consume its wakeup, so pass it on to the next waiter.
 			b.serveLater(p.queue)
 		}
 	}

@@ -49,8 +49,8 @@ func (b *Waiters) Served() <-chan struct{} {
 	return b.served
 }
 
-// Reserved is Served for a request on one key. It also returns nil if no waiter is blocked on that
-// key or would write it. The caller must hold the key's lock.
+// Reserved is like Served, for a request on one key. It also returns nil if no waiter is blocked on
+// that key or would write it. The caller must hold the key's lock.
 func (b *Waiters) Reserved(name []byte) <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -74,7 +74,8 @@ type Client struct {
 func Connect(t testing.TB, n *Node) *Client {
 	c := &Client{T: t, Node: n.Node, Session: new(command.Session), Txn: n.Store.NewTxn()}
 	c.Session.Addr, c.Session.LAddr, c.Session.FD = "127.0.0.1:1000", "127.0.0.1:6379", -1
-	c.Txn.WriteInParts(4 << 10) // so that every comparison with Redis also covers it
+	// Use small parts, so that every comparison with Redis also covers writing in parts.
+	c.Txn.WriteInParts(4 << 10)
 	c.Session.Connect(n.Node, n.Commands)
 	t.Cleanup(func() {
 		c.Txn.Discard() // releases the locks if the test panics

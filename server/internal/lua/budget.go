@@ -82,7 +82,8 @@ func (vm *VM) tryAllow(size int64) bool {
 	return true
 }
 
-// allow raises the allowance far enough above the memory in use that traversals remain rare.
+// allow raises the allowance (the memory that the run may use without charging its Meter again) far
+// enough above the memory in use that traversals remain rare.
 func (vm *VM) allow(used int64) {
 	least := used + used/8
 	if vm.tryAllow(max(2*used, maxUnmeasured)) || least <= vm.allowance {
@@ -138,8 +139,8 @@ func (t *Thread) Step() {
 // marker traverses all values that a script can reach.
 //
 // It also clears stale pointers: the ref of a Value that holds a number may still point to the
-// previous contents. Any such object was charged after the last traversal, which would otherwise
-// have cleared the pointer, so memory retained in this way stays within the budget.
+// previous contents. Each traversal clears these pointers, so any object that one retains was
+// charged after the last traversal. Memory retained in this way therefore stays within the budget.
 type marker struct {
 	vm    *VM
 	bytes int64

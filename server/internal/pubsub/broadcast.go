@@ -135,8 +135,9 @@ func (t *Tracking) broadcast(p *prefix) {
 	}
 }
 
-// Overlap finds two prefixes of which one starts with the other, which would notify their tracker
-// twice about a key. a is from added. b is from added if given is set, and otherwise from present.
+// Overlap finds two prefixes such that one starts with the other, in which case their tracker would
+// be notified twice about a key. a is an element of added. b is an element of added if given is
+// true, and of present otherwise.
 func Overlap(present, added []string) (a, b string, given, found bool) {
 	type indexedName struct {
 		name string
@@ -154,7 +155,8 @@ func Overlap(present, added []string) (a, b string, given, found bool) {
 		switch first, second := all[x], all[i]; {
 		case !strings.HasPrefix(second.name, first.name):
 			x = i
-		case first.at < 0 && second.at < 0: // both present: the empty prefix was added to others
+		case first.at < 0 && second.at < 0:
+			// Both are already registered, which happens if the empty prefix was added to others.
 		case first.at < 0 || second.at >= 0 && second.at < first.at:
 			return second.name, first.name, first.at >= 0, true
 		default:

@@ -182,7 +182,7 @@ func TestAnyOrder(t *testing.T) {
 				t.Fatalf("%d receivers, want %d", n, total)
 			}
 			if n := len(h.MessagesFor(box.Mailbox, kind, []byte(s.name), nil)); n != want[client] {
-				t.Fatalf("%d messages of its own, want %d", n, want[client])
+				t.Fatalf("MessagesFor returned %d messages, want %d", n, want[client])
 			}
 			if n := h.Publish(kind, []byte(s.name), nil); n != total {
 				t.Fatalf("%d messages, want %d", n, total)
@@ -237,7 +237,7 @@ func TestConcurrentPublishAndSubscribe(t *testing.T) {
 			}
 			var size, p, i int
 			if _, err := fmt.Sscanf(text, "$%d\r\n%d %d\r\n", &size, &p, &i); err != nil || next[p] != i {
-				t.Fatalf("%q: %v; the next one of %d is %d", text, err, p, next[p])
+				t.Fatalf("%q: %v; the next message from publisher %d should be %d", text, err, p, next[p])
 			}
 			next[p]++
 			got++

@@ -14,7 +14,8 @@ type Mailbox struct {
 	subs     [kinds]map[string]*subscription // guarded by Hub.mu
 	counts   [kinds]atomic.Int32             // sizes of subs
 	subBytes atomic.Int64                    // memory of subs
-	// Memory, if set before the first Post, accounts for the messages of a mailbox that is behind.
+	// Memory, if set before the first Post, accounts for the messages of a mailbox whose subscriber
+	// has fallen behind.
 	Memory *budget.Budget
 
 	mu         sync.Mutex
@@ -152,9 +153,9 @@ func (m *Mailbox) Take(buf []byte, proto3 bool, maxBytes int) []byte {
 	return m.take(buf, proto3, maxBytes, math.MaxInt, false)
 }
 
-// TakePiece is Take for an owner that must not copy a large message at once. It writes a message of
-// more than maxBytes in pieces, one per call, and begins such a message only if begin is set. While
-// Split reports true, nothing else may be written to the connection.
+// TakePiece is like Take, for an owner that must not copy a large message in one step. It writes a
+// message of more than maxBytes in pieces, one per call, and begins such a message only if begin is
+// set. While Split reports true, nothing else may be written to the connection.
 func (m *Mailbox) TakePiece(buf []byte, proto3 bool, maxBytes int, begin bool) []byte {
 	return m.take(buf, proto3, maxBytes, maxBytes, begin)
 }

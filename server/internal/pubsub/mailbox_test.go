@@ -18,7 +18,7 @@ func TestLargeMessageInPieces(t *testing.T) {
 		}
 		got := pieces.TakePiece(nil, proto3, 100, false)
 		if got = pieces.TakePiece(got, proto3, 100, false); len(got) > 100 || pieces.Split() {
-			t.Fatalf("a large message was begun: %q", got)
+			t.Fatalf("a large message was split although split is false: %q", got)
 		}
 		for pieces.Pending() {
 			before := len(got)

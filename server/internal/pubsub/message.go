@@ -26,7 +26,7 @@ func NewMessage(text, plain []byte) *Message { return &Message{text: text, plain
 type Notice struct {
 	Kind             Kind
 	Channel, Payload []byte
-	Except           *Mailbox // skipped: already notified, or must not be
+	Except           *Mailbox // not notified: it already was, or must not be
 
 	To   *Mailbox
 	Text *Message

@@ -15,10 +15,10 @@ import (
 //
 // Invariant: a read is recorded (Read) under the lock of its key's slot, before the value is read.
 // A later writer therefore sees that the key is tracked (IsTracked), and arranges for Changed to be
-// called once the write is final. Changed notifies all trackers that are recorded at that time; any
-// that have already read the new value read it again. Like all messages, an invalidation follows
-// the replies to the connection's earlier commands. No cached value is therefore older than the
-// last invalidation.
+// called once the write is final. Changed notifies all trackers that are recorded at that time;
+// those that have already read the new value merely read it again. Like all messages, an
+// invalidation follows the replies to the connection's earlier commands. No cached value is
+// therefore older than the last invalidation.
 //
 // Lock order: Tracking.mu, then tablePart.mu, then Mailbox.mu.
 type Tracking struct {
@@ -289,8 +289,7 @@ func (t *Tracking) Changed(key []byte, by string) {
 }
 
 // maxDroppedSlots is the maximum number of slots for which Dropped invalidates keys individually.
-// For a large share of the slots, a client that caches many keys could not absorb that many
-// messages.
+// If more slots were dropped, a client that caches many keys would receive too many messages.
 const maxDroppedSlots = keys.Slots / 8
 
 // Dropped invalidates the keys of slots that were removed from this node. Trackers in broadcast

@@ -128,7 +128,7 @@ func TestOverlap(t *testing.T) {
 		}
 	}
 	if _, _, _, found := Overlap([]string{"", "b"}, []string{"c"}); !found {
-		t.Error("no overlap with the empty prefix")
+		t.Error("no overlap was found with the empty prefix")
 	}
 }
 

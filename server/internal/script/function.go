@@ -108,8 +108,8 @@ func (p *Interpreters) compile(code []byte, limit time.Duration, meter lua.Meter
 		return l, fmt.Errorf("ERR Error compiling function: %w", err)
 	}
 	var list []*Function
-	// The interpreter is dropped and the first call creates another: each takes about 50 KB, which
-	// the garbage collector would scan for every library, called or not.
+	// Drop the interpreter and let the first call create another. Each takes about 50 KB, which the
+	// garbage collector would otherwise scan even for libraries that are never called.
 	if _, err := l.register(&list, limit, meter); err != nil {
 		return l, err
 	}

@@ -32,7 +32,8 @@ type libraryState struct {
 	// functions holds the functions that the library has registered, by name.
 	functions map[string]*lua.Function
 	element   *list.Element // in Interpreters.recent, while the interpreter is idle
-	// bytes bounds the memory of the interpreter until lua.VM.Used exceeds validUntil.
+	// bytes is an upper bound on the interpreter's memory. It is valid until lua.VM.Used exceeds
+	// validUntil.
 	bytes, validUntil int64
 }
 

@@ -74,7 +74,7 @@ func (s *Script) RecordRun(tooLong bool) {
 	}
 }
 
-// Slow reports whether the script should run where it does not block other clients.
+// Slow reports whether the script should run on a worker, where it does not block other clients.
 func (s *Script) Slow() bool {
 	until := s.slowUntil.Load()
 	return until != 0 && time.Now().UnixNano() < until

@@ -11,7 +11,7 @@ import (
 )
 
 // attachment holds the indexes of one store. Its users acquire and release it, and Detach cancels
-// and waits for them, so they need not enter the node.
+// and waits for them, so they need not call node.Node.Enter.
 type attachment struct {
 	store   *engine.Store
 	indexes *index.Manager // nil if err is set

@@ -9,8 +9,9 @@ import (
 	"github.com/cairndb/cairn/engine"
 )
 
-// slotChanges records when the contents of each slot were last replaced as a whole. Ownership alone
-// cannot show that, because a slot may leave and return while a cursor is open.
+// slotChanges records when the contents of each slot were last replaced as a whole. Comparing slot
+// owners would not detect a replacement, because a slot may leave and return while a cursor is
+// open.
 type slotChanges struct {
 	mu    sync.Mutex
 	clock uint64
@@ -37,8 +38,8 @@ func (c *slotChanges) now() uint64 {
 	return c.clock
 }
 
-// since reports whether any of the slots has changed after the time then, which is a result of the
-// method now.
+// since reports whether any of the slots has changed since then, a value that the method now
+// returned earlier.
 func (c *slotChanges) since(then uint64, slots *slotmap.Set) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -53,8 +54,8 @@ func (c *slotChanges) since(then uint64, slots *slotmap.Set) bool {
 	return false
 }
 
-// claim is the set of slots that this node answers for in one request. The node decides it before
-// it reads, and confirms it afterwards.
+// claim is the set of slots for which this node returns results in one request. The node determines
+// the set before it reads, and confirms it afterwards.
 type claim struct {
 	slots *slotmap.Set // nil in standalone mode
 	// migrating lists, by target, the slots whose keys are being moved one by one.
@@ -116,9 +117,9 @@ func (c *claim) noteMigrating(view *cluster.View) {
 
 // confirm returns errNotServed unless everything that was read since the claim is valid.
 //
-// A slot that has migrated as a whole meanwhile is still valid until its data is dropped: that data
-// is the slot's state at the handover, which happened during the request. Accepting it lets queries
-// finish during a rebalance, which transfers slots many times a second.
+// If a whole slot migrated during the request, its data is still valid until it is dropped. That
+// data is the slot's state at the handover, which happened during the request. Accepting it lets
+// queries finish during a rebalance, which transfers slots many times a second.
 func (s *Service) confirm(store *engine.Store, c *claim) error {
 	if c.slots == nil {
 		return nil

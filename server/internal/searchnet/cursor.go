@@ -50,14 +50,14 @@ func (s *Service) OpenCursor(c Caller, cur *Cursor) (id uint64, err error) {
 		cur.MaxIdle = MaxCursorIdle
 	}
 	if !cur.Stream.reserve() {
-		_ = cur.Stream.Close() // the limit is the cause
+		_ = cur.Stream.Close() // report the limit error instead
 		return 0, errNestedTooLarge
 	}
 	t := &s.cursors
 	t.mu.Lock()
 	if t.closed || len(t.open) >= MaxCursors {
 		t.mu.Unlock()
-		_ = cur.Stream.Close() // the limit is the cause
+		_ = cur.Stream.Close() // report the limit error instead
 		return 0, errTooManyCursors
 	}
 	defer t.mu.Unlock()
@@ -140,7 +140,8 @@ func (s *Service) ReadCursor(ctx context.Context, c Caller, id uint64, read func
 		return err
 	}
 	stream := cur.Stream
-	if c.Txn != nil && !stream.inMemory { // it would wait for the transaction's lock
+	// Reading more rows from the shards would wait for the lock that this transaction holds.
+	if c.Txn != nil && !stream.inMemory {
 		s.cursors.finish(id, cur, true)
 		return errNestedCursor
 	}

@@ -35,7 +35,7 @@ type change struct {
 	DB   int
 	Name string
 	// Expect is the version of the index that the caller's permissions were checked against. It is
-	// zero for an alias that referred to none.
+	// zero if the name was an alias that referred to no index.
 	Expect index.Version
 	// Args holds a schema, the fields to add, or the terms of a synonym group.
 	Args []string
@@ -133,12 +133,14 @@ func (s *Service) modify(ctx context.Context, c Caller, name string, ch change, 
 // defineTimeout limits one attempt to change a definition, including its distribution.
 const defineTimeout = 30 * time.Second
 
-// define passes a change to the home of its name: the primary that serves the name's slot.
+// define sends a change to the name's home, which is the primary that serves the slot to which the
+// name hashes.
 func (s *Service) define(ctx context.Context, c Caller, ch *change) error {
 	if ch.Name == search.LabelIndex {
 		return errReservedName
 	}
-	// A node of an earlier release has no search channel, so check before contacting the home.
+	// A node of an earlier release has no search channel, so check before contacting the name's
+	// home node.
 	if err := s.view().CheckNodesRead(catalogFormat); err != nil {
 		return fmt.Errorf("ERR search requires a newer release on all nodes: %w", err)
 	}
@@ -191,7 +193,8 @@ func (s *Service) defineLocked(c Caller, ch *change) error {
 }
 
 // defineAtHome applies a change on a cluster node, and distributes it. The node first reconciles
-// its catalog with the other primaries, because it may have only just become the home.
+// its catalog with the other primaries, because it may have only just become the name's home (see
+// define).
 func (s *Service) defineAtHome(ctx context.Context, ch *change) error {
 	if !s.isHome(ch.Name) {
 		return errNotServed
@@ -252,7 +255,7 @@ const maxDefinitionBytes = 16 << 20
 var errDefinitionTooLarge = fmt.Errorf("ERR the schema and synonyms of the index exceed %d bytes", maxDefinitionBytes)
 
 func definitionBytes(e *index.Entry) (bytes int) {
-	const header = 16 // of a string
+	const header = 16 // size of a string header
 	add := func(texts ...string) {
 		for _, text := range texts {
 			bytes += header + len(text)
@@ -331,7 +334,7 @@ func (s *Service) modifiedIndex(catalog *index.Manager, ch *change, old Definiti
 		entries := []index.Entry{next}
 		for _, alias := range aliasesOf(catalog.Entries(), ch.DB, ch.Name) {
 			// Raise the version by the smallest possible step, so that a concurrent update on the
-			// alias's home wins.
+			// alias's home node wins.
 			version := index.Version{Counter: alias.Version.Counter + 1, Node: next.Version.Node}
 			entries = append(entries, index.Entry{DB: ch.DB, Name: alias.Name, Version: version, Deleted: true})
 		}
@@ -352,7 +355,7 @@ func aliasesOf(entries []index.Entry, db int, name string) (aliases []index.Entr
 }
 
 // nextVersion returns a version after old, even if the clock is behind. The clock orders changes
-// whose homes could not reach each other.
+// that were made on different home nodes that could not reach each other.
 func (s *Service) nextVersion(old index.Version) index.Version {
 	return index.Version{Counter: max(old.Counter+1, uint64(time.Now().UnixMicro())), Node: string(s.view().Self().ID)}
 }

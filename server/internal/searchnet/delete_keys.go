@@ -84,7 +84,8 @@ func (j *shardJob) commitDeletes(ctx context.Context, names [][]byte) error {
 	if err := t.Commit(); err != nil {
 		return err
 	}
-	if t.WantsEvents(engine.EventGeneric | engine.InvalidationEvents) { // keeps their queue short
+	// Wait until the events are published, which keeps the event queue short.
+	if t.WantsEvents(engine.EventGeneric | engine.InvalidationEvents) {
 		return j.s.o.Host.WaitFinal(ctx, j.a.store, t.Barrier())
 	}
 	return nil

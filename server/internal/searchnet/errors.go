@@ -11,7 +11,7 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 )
 
-// The texts of these errors are their replies. A missing index is index.ErrNoIndex.
+// The texts of these errors are sent to clients verbatim. A missing index is index.ErrNoIndex.
 //
 //nolint:staticcheck // clients match Redis's capitalized texts
 var (
@@ -36,22 +36,22 @@ var (
 	errTooLarge     = errors.New("ERR the request or its result is too large to be sent between nodes")
 	errProtocol     = errors.New("ERR invalid search request from another node")
 
-	// errNotServed means that a node did not do what it was asked, and that asking again is safe.
+	// errNotServed means that a node did not execute a request, and that it is safe to retry.
 	errNotServed = errors.New("TRYAGAIN the node does not serve the slots")
 )
 
 // partialWarning accompanies a result that lacks some slots.
 const partialWarning = "Some shards are not available; the results are partial"
 
-// sentinels lists the errors that keep their identity between nodes. Their positions are sent on
-// the wire, so new ones go at the end.
+// sentinels lists the errors that errors.Is still matches after they are sent to another node.
+// Their positions are sent on the wire, so new ones go at the end.
 var sentinels = []error{
 	errNotServed, index.ErrNoIndex, search.ErrVersion, search.ErrTimeout,
 	ErrIndexExists, ErrAliasExists, ErrNoAlias, engine.ErrReadOnly, engine.ErrUncertain,
 	plan.ErrMemory, series.ErrTooManyEmpty,
 }
 
-// remoteError is an error of another node.
+// remoteError is an error returned by another node.
 type remoteError struct {
 	Text     string
 	Sentinel int // 1 + the position in sentinels, or 0

@@ -23,13 +23,13 @@ import (
 //	length(4, big-endian) gob
 //
 // The frames of each direction form one gob stream, so types are described once per link. The
-// length tooLarge stands for a message that exceeds maxFrame, and ends the link.
+// special length tooLarge indicates a message that exceeds maxFrame, and ends the link.
 const (
 	frameHeader = 4
 	maxFrame    = 256 << 20
 	tooLarge    = math.MaxUint32
-	// maxReusedFrame is the largest frame after which a link is used again. Its encoder and decoder
-	// keep buffers of that size.
+	// maxReusedFrame is the largest frame after which a link is still reused. Its encoder and
+	// decoder keep buffers of that size.
 	maxReusedFrame = 1 << 20
 )
 
@@ -200,7 +200,7 @@ const (
 var errNoResponse = errors.New("TRYAGAIN another node did not respond")
 
 // busTrusted reports whether documents and definitions may travel on the bus. An unprotected bus
-// must not grant more than the client port does.
+// must not grant more access than the client port does.
 func (s *Service) busTrusted() bool { return s.o.Cluster.Protected() || s.o.Host.Unrestricted() }
 
 // call sends a request to a node, which may be this one. It returns errNotServed if the node cannot

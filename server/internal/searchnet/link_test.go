@@ -29,7 +29,7 @@ func linkPair(t *testing.T) (a, b *link) {
 func TestLinkCarriesRequests(t *testing.T) {
 	a, b := linkPair(t)
 	requests := []*request{
-		// An empty selection differs from none, which means NOCONTENT.
+		// An empty selection differs from a nil one, which means NOCONTENT.
 		{Op: opSearch, Slots: (*slotSet)(allSlots), Search: &search.Request{Limit: 10, Load: &source.Selection{}}},
 		{Op: opCompare, Digest: &digest{}},
 		{Op: opSearch, Slots: (*slotSet)(allSlots), Search: &search.Request{}},
@@ -83,7 +83,7 @@ func TestRemoteErrorsKeepTheirIdentity(t *testing.T) {
 		}
 	}
 	if err := (&remoteError{Sentinel: len(sentinels) + 1}).Unwrap(); err != nil {
-		t.Errorf("the sentinel of a newer release is taken for %v", err)
+		t.Errorf("an unknown sentinel from a newer release was decoded as %v", err)
 	}
 }
 

@@ -11,16 +11,16 @@ import (
 	"github.com/cairndb/cairn/server/internal/budget"
 )
 
-// While a query reads this shard, Limits.MaxBytes bounds its memory. Before it stops counting as a
-// running query, it charges its result to the budget.Task of its context. If that fails, the result
-// is dropped, and the query runs again once the memory is reserved.
+// While a query reads this shard, Limits.MaxBytes bounds its memory. Before the query releases the
+// semaphore Service.running, it charges its result to the budget.Task of its context. If that
+// fails, the result is dropped, and the query runs again once the memory is reserved.
 //
 // A coordinator's Task belongs to the client budget, and keeps its memory while it waits for other
 // nodes. Requests from other nodes therefore use another budget, Service.outgoing, whose holders
 // never wait for a coordinator's memory.
 
 const (
-	// ampleResultBytes caps the limit on a result that is derived from the client budget. Only
+	// ampleResultBytes caps the result size limit that is derived from the client budget. Only
 	// search-memory can raise the limit further.
 	ampleResultBytes = 64 << 20
 	// resultShare limits one result to 1/resultShare of the client budget. A request may use three
@@ -94,7 +94,7 @@ func (r *response) bytes() (n int) {
 // keep charges a result to its request.
 func (r *response) keep(ctx context.Context) error { return budget.TaskOf(ctx).Keep(r.bytes()) }
 
-// receiveResult is receive for a response that is charged to the request. It never waits for
+// receiveResult is like receive, for a response that is charged to the request. It never waits for
 // memory, because the other node keeps its own memory until the frame is sent.
 func (l *link) receiveResult(ctx context.Context, res *response) error {
 	size, err := l.receiveHeader()

@@ -17,6 +17,6 @@ func TestContendedQueryRunsAgainAlone(t *testing.T) {
 		return 0, nil
 	}))
 	if len(places) != 2 || places[1] != cap(s.running) || len(s.running) != 0 {
-		t.Errorf("the attempts held %v of %d places, and %d are left", places, cap(s.running), len(s.running))
+		t.Errorf("attempts held %v of %d permits; %d still held", places, cap(s.running), len(s.running))
 	}
 }

@@ -26,7 +26,7 @@ const (
 	// opNext continues the aggregation that is open on the connection.
 	opNext
 
-	// opDefine changes a definition on its home.
+	// opDefine changes a definition on its home node; see Service.define.
 	opDefine
 	// opResolve returns the entry of an index or alias.
 	opResolve
@@ -50,7 +50,7 @@ type request struct {
 	// Timeout is the time that the coordinator has left, or 0 for unlimited.
 	Timeout time.Duration
 
-	// Slots holds the slots to answer for. It is nil in standalone mode.
+	// Slots holds the slots for which results are requested. It is nil in standalone mode.
 	Slots *slotSet
 	// Replica allows a replica to answer. Importing asks for the keys that have arrived in slots
 	// that are being moved key by key.

@@ -34,13 +34,13 @@ func (s *Service) resolve(db int, name string) (Definition, error) {
 	return Definition{e, sc}, nil
 }
 
-// lookupTimeout limits how long a node waits for the home of an unknown name to resolve it; see
-// define.
+// lookupTimeout limits how long a node waits for the home node of an unknown name to resolve it;
+// see define.
 const lookupTimeout = time.Second
 
 // Lookup returns the index that a name or alias refers to, if the caller may read its keys. A
-// cluster node that does not know the name asks the name's home (see define), because it may have
-// missed the definition.
+// cluster node that does not know the name asks the name's home node (see define), because it may
+// have missed the definition.
 func (s *Service) Lookup(ctx context.Context, c Caller, name string) (Definition, error) {
 	def, err := s.find(ctx, c, name)
 	if err == nil && !c.Permit(def.Schema.Prefixes, false) {
@@ -81,7 +81,8 @@ func (s *Service) WithTimeout(ctx context.Context, timeout time.Duration) (conte
 }
 
 // coordinate calls attempt with the index of q and a copy of q that is bound to it. It starts again
-// if the definition changes meanwhile, or with a new timeout after it has waited for memory.
+// if the definition changes meanwhile, and also, with a new timeout, after it has waited for
+// memory.
 func (s *Service) coordinate(ctx context.Context, c Caller, q search.Query, attempt func(context.Context, Definition, search.Query) error) error {
 	growStack()
 	s.queries.Add(1)
@@ -181,5 +182,6 @@ func (s *Service) TagValues(ctx context.Context, c Caller, name, field string) (
 
 func everything(name string) search.Query { return search.Query{Index: name, Text: "*"} }
 
-// catalogFormat is the data format from which nodes store definitions and serve the search channel.
+// catalogFormat is the first data format in which nodes store definitions and serve the search
+// channel.
 const catalogFormat = 2

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// checkInterval is how often a node looks for new, returning and promoted primaries, and
+	// checkInterval is how often a node checks for new, returning and promoted primaries, and
 	// reconcileInterval how often it compares catalogs with the others.
 	checkInterval     = 250 * time.Millisecond
 	reconcileInterval = 30 * time.Second
@@ -33,8 +33,8 @@ type peerEpoch struct {
 	epoch uint64
 }
 
-// reconcileLoop keeps the catalogs of the primaries equal. A node with an empty catalog contacts
-// no other: those that have definitions contact it.
+// reconcileLoop keeps the catalogs of the primaries equal. A node with an empty catalog initiates
+// no exchange. The nodes that have definitions contact it instead.
 func (s *Service) reconcileLoop() {
 	due := map[peerEpoch]time.Time{}
 	for wake.Sleep(s.ctx, checkInterval) == nil {

@@ -20,8 +20,8 @@ import (
 const (
 	minRetryDelay = time.Millisecond
 	maxRetryDelay = 50 * time.Millisecond
-	// unavailableTimeout is how long a request tries to reach a slot, if its own timeout is longer.
-	// partialTimeout applies instead if search-partial-results is set.
+	// unavailableTimeout is how long a request tries to reach a slot, unless the request times out
+	// first. partialTimeout applies instead if search-partial-results is set.
 	unavailableTimeout = 5 * time.Second
 	partialTimeout     = 500 * time.Millisecond
 )
@@ -73,7 +73,7 @@ type scatterRun struct {
 	request *request
 	missing *slotmap.Set
 	// arrived holds, by target, the slots whose source has answered during a key-by-key move. The
-	// target is asked second, so a key that moves in between is seen twice instead of never.
+	// target is asked second, so a key that moves in between is seen twice instead of being missed.
 	arrived map[slotmap.NodeID]*slotmap.Set
 }
 
@@ -143,8 +143,9 @@ func (r *scatterRun) complete(ctx context.Context, replicas bool) error {
 	}
 }
 
-// assign divides the missing slots among nodes. hopeless reports that waiting will not help some of
-// them: they have no owner, or their owner has failed and has no replica.
+// assign divides the missing slots among nodes. hopeless is true if some slots will stay
+// unavailable however long the request waits: they have no owner, or their owner has failed and has
+// no replica.
 func (r *scatterRun) assign(replicas, partial bool) (work []assignment, hopeless bool) {
 	l := r.s.currentLayout()
 	skip := func(n *cluster.Node) bool { return n.Fail && partial || shardIsDown(l.view, n) }

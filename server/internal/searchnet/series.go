@@ -17,17 +17,17 @@ import (
 	"github.com/cairndb/cairn/server/internal/budget"
 )
 
-// errReservedName rejects a definition with the name of the index of labels.
+// errReservedName rejects a definition with the name of the label index.
 var errReservedName = errors.New("ERR the name is reserved for a built-in index")
 
-// backfillInterval is how often a label query checks whether the index of labels is complete.
+// backfillInterval is how often a label query checks whether the label index is complete.
 const backfillInterval = 20 * time.Millisecond
 
 // seriesQuery is the part of a request for opSeries.
 type seriesQuery struct {
 	Request *search.SeriesRequest
-	// Readable holds the glob patterns of the keys that the user may read. Shards apply them,
-	// because they reduce groups.
+	// Readable holds the glob patterns of the keys that the user may read. The shards must apply
+	// them, because each shard aggregates its series into groups before it responds.
 	Readable []string
 }
 
@@ -69,12 +69,13 @@ func (s *Service) Series(ctx context.Context, c Caller, r *search.SeriesRequest,
 	return search.MergeSeries(r, parts), nil
 }
 
-// series answers opSeries. A primary creates the index of labels if it is missing, and waits for its
+// series answers opSeries. A primary creates the label index if it is missing, and waits for its
 // backfill. A transaction can do neither, and a replica cannot create it, so they scan the keys.
 func (j *shardJob) series(ctx context.Context) (*response, error) {
 	res := &response{}
-	// A store in an earlier format has no series, and a read must not raise its format. However, a
-	// transaction may have written the first series, because only its commit raises the format.
+	// A store in an earlier format has no series, and a read must not raise its format. However,
+	// the current transaction may have written the first series, which does not raise the format
+	// until it commits.
 	early, wrote := j.a.store.Format() < catalogFormat, false
 	if early && j.t != nil {
 		j.t.ChangedKeys(func(engine.Key) { wrote = true })
@@ -125,7 +126,7 @@ func (j *shardJob) seriesOptions() search.SeriesOptions {
 	}
 }
 
-// createLabelIndex creates the index of labels and reports whether it succeeded. A failure is only
+// createLabelIndex creates the label index and reports whether it succeeded. A failure is only
 // logged, because queries must also work while writes fail.
 func (s *Service) createLabelIndex(ctx context.Context, db int) bool {
 	err := s.merge(ctx, []index.Entry{search.LabelEntry(db)})
@@ -135,7 +136,7 @@ func (s *Service) createLabelIndex(ctx context.Context, db int) bool {
 	return err == nil
 }
 
-// createLabelIndexLater creates the index of labels that a transaction found missing, once that
+// createLabelIndexLater creates the label index that a transaction found missing, once that
 // transaction has ended.
 func (s *Service) createLabelIndexLater(db int) {
 	if !s.creatingLabels.CompareAndSwap(false, true) {

@@ -214,8 +214,9 @@ func (j *shardJob) run(ctx context.Context) (*response, error) {
 	})
 }
 
-// step runs work as one of the node's running queries, and then waits until the data it has read is
-// final. If reads is set, work reads the store, so the claim must still hold afterwards.
+// step runs work as one of the node's running queries, and then waits until the data it has read
+// can no longer be rolled back. If reads is set, work reads the store, so the claim must still hold
+// afterwards.
 func (j *shardJob) step(ctx context.Context, reads bool, work func() (engine.Offset, error)) error {
 	if j.t != nil { // the running queries may be waiting for this transaction's lock
 		_, err := work()

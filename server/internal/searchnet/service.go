@@ -90,7 +90,7 @@ type Service struct {
 	outgoing *budget.Budget
 	changes  slotChanges
 	cursors  cursorTable
-	// buffers bounds the rows that aggregations hold, also between the reads of a cursor.
+	// buffers bounds the rows that aggregations hold, including between the reads of a cursor.
 	buffers aggregate.Budget
 
 	creatingLabels atomic.Bool // see createLabelIndexLater
@@ -106,7 +106,8 @@ type Service struct {
 	queries, timeouts, retries, delayedWrites atomic.Uint64
 }
 
-// Divisors that give running queries, and the cache of decoded postings, their part of Options.Memory.
+// Running queries and the cache of decoded postings each get Options.Memory divided by one of
+// these.
 const (
 	queryShare = 4
 	cacheShare = 8
@@ -217,7 +218,7 @@ type Stats struct {
 	// Running counts the queries that read this shard now, and Cursors the open cursors.
 	Running, Cursors int
 	// Queries counts the requests that this node has coordinated, Timeouts those that ran out of
-	// time, and Retries the rounds in which it asked for slots again.
+	// time, and Retries the rounds in which it had to request some slots again.
 	Queries, Timeouts, Retries uint64
 	// DelayedWrites counts how often a write has waited for the indexing backlog.
 	DelayedWrites uint64

@@ -99,7 +99,8 @@ func TestSynonymsAreBounded(t *testing.T) {
 	}
 }
 
-// A transaction reads all rows at once, and its cursor then holds them.
+// Inside a transaction, an aggregation reads all rows immediately, and its cursor then holds them
+// in memory.
 func TestCursorsOfTransactionsAreBounded(t *testing.T) {
 	s, store := newService(t, "i")
 	c := admin

@@ -29,15 +29,15 @@ type shardStream struct {
 	closing   sync.Once
 }
 
-// documentSource notes when the pipeline has read all documents. From then on, its remaining rows
+// documentSource records when the pipeline has read all documents. From then on, its remaining rows
 // do not depend on the slots.
 type documentSource struct {
 	*search.Rows
 	done bool
 
 	// A pipeline holds several copies of a row, so after reading a row of more than wideBytes it
-	// must acquire turn, which only one pipeline holds at a time. turn is nil in a transaction,
-	// because the holder of turn may be waiting for that transaction.
+	// must acquire the semaphore turn, which only one pipeline holds at a time. turn is nil in a
+	// transaction, because the holder of turn may be waiting for that transaction.
 	turn      chan struct{}
 	wideBytes int
 	hasTurn   bool
@@ -95,7 +95,9 @@ func (j *shardJob) openStream(ctx context.Context) (*response, error) {
 	res, err := stream.batch(ctx, true)
 	if err == nil {
 		res.Warnings = warnings
-		stream.documents.TakeSkipped() // targets are asked after this batch, and have those keys
+		// Documents that a key-by-key migration removed so far are not lost: the migration targets
+		// are queried after this batch, and have those keys.
+		stream.documents.TakeSkipped()
 	}
 	return res, err
 }
@@ -133,8 +135,8 @@ func (st *shardStream) next(ctx context.Context) (res *response, err error) {
 	return res, err
 }
 
-// lostKeys reports whether a key-by-key move may have taken a document since the last batch. Its
-// target has already answered, or was never asked, so the document would be missing.
+// lostKeys reports whether a key-by-key move may have removed a document since the last batch. The
+// move's target has already responded, or was never queried, so the document would be missing.
 func (st *shardStream) lostKeys() bool {
 	skipped := st.documents.TakeSkipped()
 	for _, slots := range st.claim.migrating {

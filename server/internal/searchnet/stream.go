@@ -58,8 +58,8 @@ type Stream struct {
 	index    string // never an alias
 	prefixes []string
 	inMemory bool // every shard has sent all its rows
-	// received is the size of the rows that a transaction has read at once, and reserved the part
-	// of it that a cursor has taken from Service.buffers.
+	// received is the size of the rows that a transaction has read in advance. reserved is the part
+	// of that size that a cursor has reserved from Service.buffers.
 	received, reserved int
 
 	timeout  time.Duration // as in search.Query

@@ -18,7 +18,7 @@ import (
 
 const adminFlags = command.Admin | command.NoScript | command.Unlocked
 
-// adminCommands are the server commands that have no file of their own.
+// adminCommands are the server commands that are not defined in a separate file.
 var adminCommands = []*command.Command{
 	{Name: "save", Arity: 1, Flags: adminFlags | command.NoAsyncLoading | command.NoMulti | command.Slow, Run: save,
 		Group: "server", Since: "1.0.0", Complexity: "O(N) where N is the total number of keys in all databases",

@@ -67,7 +67,7 @@ func configPersist(c *command.Ctx) {
 }
 
 // persistDenial returns the error for a user who may not run both CONFIG SET and CONFIG REWRITE, so
-// that rules which predate CONFIG PERSIST keep their meaning.
+// that ACL rules written before CONFIG PERSIST existed keep their meaning.
 func persistDenial(c *command.Ctx) string {
 	for _, sub := range []string{"set", "rewrite"} {
 		args := [][]byte{c.Args[0], []byte(sub)}

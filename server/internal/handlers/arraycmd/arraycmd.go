@@ -108,6 +108,6 @@ func writeUnsigned(c *command.Ctx, n uint64) {
 	}
 }
 
-// onEventLoop reports whether the command delays other clients while it runs, and can instead run
-// again on a worker.
+// onEventLoop reports whether the command is running on the event loop, where it delays other
+// clients, and can be rerun on a worker instead.
 func onEventLoop(c *command.Ctx) bool { return c.TimeLimit != nil && !c.Nested() }

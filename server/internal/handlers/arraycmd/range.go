@@ -18,7 +18,8 @@ func argetrange(c *command.Ctx, a *array.Array) {
 	case !ok || !open(c, a):
 	case r.Len() > maxRange:
 		c.Out.Error("ERR range exceeds maximum of 1000000 items")
-	case r.Len() > maxNullsOnLoop && onEventLoop(c): // the record does not reveal this cost
+	case r.Len() > maxNullsOnLoop && onEventLoop(c):
+		// Command.Long cannot predict this cost from the key's record.
 		c.RunAgain()
 	default:
 		replyPositions(c, a, r.Len(), r)
@@ -63,8 +64,8 @@ func replyPositions(c *command.Ctx, a *array.Array, n uint64, ranges ...array.Ra
 // nullsPerStep is the number of nulls after which a streamed reply can be sent.
 const nullsPerStep = 1 << 13
 
-// writePositions writes the positions in r. An iteration sends output only after an element, so it
-// is ended before a long gap, and a new one starts after it.
+// writePositions writes the positions in r. An iterator sends output only after an element, so
+// writePositions ends the iteration before a long gap and starts a new one after the gap.
 func writePositions(c *command.Ctx, a *array.Array, r array.Range) error {
 	for {
 		rest, written, gap := r, uint64(0), r.Len()
@@ -129,7 +130,7 @@ func arscan(c *command.Ctx, a *array.Array) {
 	}
 }
 
-// selection is the elements that ARSCAN or ARGREP returns.
+// selection describes the elements that ARSCAN or ARGREP returns.
 type selection struct {
 	array.Range
 	filter     *grep // nil selects every element

@@ -22,7 +22,7 @@ func finishWrite(c *command.Ctx, a *array.Array, n uint64, err error) {
 	writeUnsigned(c, n)
 }
 
-// finishDelete is finishWrite for a command that has deleted n elements.
+// finishDelete is like finishWrite, for a command that has deleted n elements.
 func finishDelete(c *command.Ctx, a *array.Array, n uint64, err error) {
 	if n == 0 {
 		c.ReplyInt(0, err)

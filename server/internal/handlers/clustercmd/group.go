@@ -34,9 +34,9 @@ var sharedDirectives = []string{
 	"replication-acks-timeout", "tls-replication",
 }
 
-// GroupInfo reports the state of the Raft group for CLUSTER INFO and INFO cluster. It omits a group
-// that the electors have not chosen yet, because such a group has voters and a leader but tolerates
-// no failure.
+// GroupInfo reports the state of the Raft group for CLUSTER INFO and INFO cluster. It reports
+// nothing until the electors (the nodes that form the group) have chosen the group. Before then,
+// the group has voters and a leader but tolerates no failure.
 func GroupInfo(n *node.Node, field func(name string, value any)) {
 	s, lease, ok := n.Cluster.GroupStatus()
 	if !ok || s.Cluster == "" {
@@ -75,8 +75,8 @@ func groupState(s epoch.Status) string {
 }
 
 // awaitChange runs a change that may wait for other nodes, and replies. Inside EXEC it waits
-// synchronously, outside the node (Node.Outside). Such a transaction holds no locks; an example is
-// the one from redis-cli --cluster fix, which only adds and deletes slots. See QueueNeeds.
+// synchronously, outside the node (Node.Outside). Such a transaction holds no locks (see
+// QueueNeeds). For example, redis-cli --cluster fix sends one that only adds and deletes slots.
 func awaitChange(c *command.Ctx, change func() error) {
 	var err error
 	if c.Txn != nil {
@@ -103,7 +103,7 @@ func whenGranted(c *command.Ctx, run func(*command.Ctx)) {
 	case wait == nil || c.InExec() && !c.Cmd.WaitsForOthers(true):
 		run(c)
 	case c.Cmd.Flags&command.Slow != 0 || c.InExec():
-		// The command runs on a worker and may start a wait of its own.
+		// The command runs on a worker and may start another wait.
 		c.Node.Outside(func() { wait(c.Node.Context()) })
 		run(c)
 	default:

@@ -51,8 +51,9 @@ func clusterGetKeys(c *command.Ctx) {
 }
 
 // withKeyCount returns a function that calls fn with the number of keys in the slot. If slot is
-// nil, the number is nonzero if the node has any keys. The keys are locked during the call, so the
-// number remains valid while fn changes their owner. The returned function does not access c.
+// nil, fn receives a nonzero number if the node has any keys, and 0 otherwise. The keys are locked
+// during the call, so the number remains valid while fn changes their owner. The returned function
+// does not access c.
 func withKeyCount(c *command.Ctx, slot *uint16) func(func(keys int64) error) error {
 	n := c.Node
 	return func(fn func(int64) error) error {

@@ -137,7 +137,9 @@ func TestLateDeletionSparesNewKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer eraser.Close()
-	for _, resent := range []bool{true, true, false} { // the key was absent; it was present; it is stale
+	// In the three rounds, the key on the target is initially absent, then present, then a stale
+	// copy that is not sent again.
+	for _, resent := range []bool{true, true, false} {
 		var last wire.Value
 		for _, args := range [][]string{{"UNWATCH"}, {"ASKING"}, {"WATCH", "{bar}1"}, nil, {"ASKING"}, {"MULTI"}, {"DEL", "{bar}1"}, {"EXEC"}} {
 			if args != nil {

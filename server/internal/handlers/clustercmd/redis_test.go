@@ -271,7 +271,7 @@ func (l *soloNode) blank(v wire.Value, ids ...string) wire.Value {
 	elems := make([]wire.Value, len(v.Elems))
 	for i, e := range v.Elems {
 		elems[i] = l.blank(e, ids...)
-		// A port follows a string, unlike a slot with the same number.
+		// Only a number that follows a string is a port. Any other may be a slot.
 		if i > 0 && v.Elems[i-1].Kind != ':' && e.Kind == ':' && e.Text == strconv.Itoa(l.node.Port) {
 			elems[i].Text = "$port"
 		}

@@ -62,9 +62,9 @@ func absent(c *command.Ctx) bool {
 	return err == nil
 }
 
-// moveToWorker makes a request run again off the event loop if the sketch's depth makes it slow. In
-// EXEC or a script a request cannot move, so Command.Costly is always true for the commands that
-// call this function.
+// moveToWorker reruns a request on a worker if the sketch's depth makes it slow. In EXEC or a
+// script a request cannot move, so Command.Costly is always true for the commands that call this
+// function.
 func moveToWorker(c *command.Ctx, s *countmin.Sketch, items [][]byte) bool {
 	if c.TimeLimit == nil || c.Nested() || s.Work(items) <= command.MaxWeight {
 		return false

@@ -10,8 +10,8 @@ import (
 	"github.com/cairndb/cairn/server/internal/commandtest"
 )
 
-// TestGenericCommands checks that adding the family to the list is all that the commands for every
-// type need.
+// TestGenericCommands checks that the generic key commands work on a new type as soon as its family
+// is added to the list of families.
 func TestGenericCommands(t *testing.T) {
 	t.Parallel()
 	table := command.NewTable(append(handlers.Families(), Commands())...)

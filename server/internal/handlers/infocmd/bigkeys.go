@@ -16,7 +16,8 @@ import (
 // The size of each slot is known exactly, and the size of a key follows from its record. The search
 // therefore visits slots in descending order of size, and stops when no remaining slot could hold a
 // key larger than those found. If keys are too similar in size for that, it stops at a time limit.
-// A key that is much larger than the others makes its slot stand out and is found by then.
+// A key that is much larger than the others makes its slot one of the largest, and is therefore
+// found before the limit.
 
 const (
 	bigKeysTime = 200 * time.Millisecond

@@ -7,7 +7,7 @@ import (
 	"github.com/cairndb/cairn/server/internal/commandtest"
 )
 
-// Two nodes in a process count their own calls.
+// Two nodes in the same process count their calls separately.
 func TestCallsAreCountedByNode(t *testing.T) {
 	t.Parallel()
 	a, b := commandtest.Connect(t, commandtest.StartNode(t, commands)), commandtest.Connect(t, commandtest.StartNode(t, commands))

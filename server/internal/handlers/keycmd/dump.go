@@ -144,7 +144,7 @@ func expiryAfter(ttl, now int64) int64 {
 // payloadHasLinks reports whether the payload of a RESTORE is of a type that can have links.
 func payloadHasLinks(args [][]byte) bool { return mayHaveLinks(args[3]) }
 
-// valuesHaveLinks is payloadHasLinks for CAIRN.LOAD.
+// valuesHaveLinks is like payloadHasLinks, for CAIRN.LOAD.
 func valuesHaveLinks(args [][]byte) bool {
 	for i := 2; i < len(args); i += 2 {
 		if mayHaveLinks(args[i]) {
@@ -204,7 +204,9 @@ func restore(c *command.Ctx) {
 			c.Emit(engine.EventGeneric, "del", 1)
 		}
 	} else if err = rdb.Store(c.Txn, k, &value, expireAt); err == nil {
-		if found { // Store may have deleted and recreated the key, which placementEvents reports too
+		// Drop the events from Store, which may have deleted and recreated the key. placementEvents
+		// reports the replacement.
+		if found {
 			c.Txn.TruncateEvents(events)
 		}
 		placementEvents(c, k, command.KeyState{Found: found, Type: rec.Type}, "restore", nil)

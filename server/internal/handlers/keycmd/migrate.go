@@ -293,7 +293,7 @@ func (s *migrator) add(b *batch, k engine.Key) (wait func() error, err error) {
 		if other := s.shared.InFlight.Add(b.sent, k.Name); other != nil {
 			return func() error { return s.await(other) }, nil
 		}
-		// Check this only now, when no other MIGRATE can leave a stale copy of the key.
+		// Check for stale copies after the key is in flight, when no other MIGRATE can create one.
 		if late := s.shared.StaleCopies.Drained(k.Name, s.addr); late != nil {
 			return func() error { return s.awaitLate(late) }, nil
 		}
@@ -381,7 +381,8 @@ func (s *migrator) remove(b *batch) error {
 	if err := s.lockOutsideCuts(slots); err != nil {
 		return err
 	}
-	// Check under the locks, which replication from another node also needs.
+	// Check the role under the slot locks. Replication from a new primary needs the same locks, so
+	// it cannot change the keys after this check.
 	if s.primaryTerm.Err() != nil {
 		txn.Discard()
 		return errDeposed
@@ -402,9 +403,9 @@ func (s *migrator) remove(b *batch) error {
 	return txn.Commit()
 }
 
-// lockOutsideCuts write-locks slots at a time when no cut is pausing writes. This write was
-// admitted before the cut. If it ran during the cut, it would redirect clients to the target, where
-// the cut may not have been taken yet.
+// lockOutsideCuts write-locks slots at a time when no backup cut is pausing writes. The deletion of
+// the migrated keys was admitted before the cut. If it ran during the cut, clients would be
+// redirected to the target, where the cut may not have been taken yet.
 func (s *migrator) lockOutsideCuts(slots []uint16) error {
 	for {
 		s.c.Txn.Lock(slots, true)

@@ -130,7 +130,7 @@ func scan(c *command.Ctx) {
 
 // randomTries is how many times RANDOMKEY retries if it draws a key from a slot that has been
 // migrated away. In the short time until such keys are dropped, a node with few other keys may
-// reply that it has none.
+// reply that it has no keys.
 const randomTries = 100
 
 func randomkey(c *command.Ctx) {

@@ -17,7 +17,7 @@ import (
 // serves the next cursor.
 //
 // A step takes no locks. It checks that this node serves the range before and after reading it,
-// because a node drops a slot's keys only after its view has changed.
+// which suffices because a node drops a slot's keys only after its view has changed.
 
 const (
 	defaultStepKeys = 1000
@@ -81,7 +81,7 @@ func parseStep(c *command.Ctx, options ...string) (*step, bool) {
 	return s, s.authorize()
 }
 
-// setFlag reports whether name is an option without a value.
+// setFlag enables the named option if it takes no value, and reports whether it did.
 func (s *step) setFlag(name string) bool {
 	switch name {
 	case "importing":
@@ -181,7 +181,7 @@ func (s *step) run(fn func(*engine.SurveyedKey)) bool {
 }
 
 // route returns the end of the part of the range that this node can serve. A slot that is being
-// migrated key by key gets a step of its own, because the client must also read it on the target.
+// migrated key by key gets a separate step, because the client must also read it on the target.
 func (s *step) route() (to uint64, migratingTo, refusal string) {
 	c, view := s.c, s.c.Node.View()
 	if !view.Enabled() {

@@ -109,8 +109,8 @@ func surveyScan(c *command.Ctx) {
 }
 
 const (
-	// largeKeyBytes is the size from which USAGE lists a key instead of adding it to a sum, so that
-	// the client need not extrapolate from it.
+	// largeKeyBytes is the size at or above which USAGE lists a key individually instead of adding
+	// it to a sum, so that the client need not extrapolate from it.
 	largeKeyBytes = 16 << 10
 	// maxPrefixBytes limits how many bytes a group's prefix may add to the requested prefix.
 	maxPrefixBytes = 256

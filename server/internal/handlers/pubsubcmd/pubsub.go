@@ -29,7 +29,8 @@ func ssubscribe(c *command.Ctx) {
 		return
 	}
 	if c.Node.Relay != nil {
-		c.Node.FollowShards() // the view that routed the request, or a later one
+		// Record the slot owners from a view at least as new as the one that routed the request.
+		c.Node.FollowShards()
 	}
 	subscribeAll(c, pubsub.Shard)
 }

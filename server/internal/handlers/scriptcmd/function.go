@@ -60,7 +60,8 @@ func functionLoad(c *command.Ctx) {
 	}
 	var text []byte
 	if n := len(old.Libraries); n > 0 && len(set.Libraries) > n {
-		// Nothing was replaced, and the stored order is irrelevant: the others need no encoding.
+		// Nothing was replaced and the stored order is irrelevant, so append the new library
+		// instead of encoding all of them again.
 		text = rdb.AppendLibrary(slices.Clip(*c.Node.Store.Libraries()), library.Code)
 	} else {
 		text = encodeLibraries(set)

@@ -50,7 +50,8 @@ func runAggregate(c *command.Ctx, args [][]byte, p *profile) {
 		g := &aggregation{stream, maxRows, k.service.MaxReplyBytes()}
 		defer stream.Close()
 		b, err := g.read(ctx, k.out, math.MaxInt)
-		if err == nil && b.more { // the result may end exactly at a limit
+		// The result may end exactly at a limit, so check whether another row follows.
+		if err == nil && b.more {
 			_, b.more, err = stream.Next(ctx)
 		}
 		if err := cmp.Or(err, b.requireAll()); err != nil {
@@ -186,8 +187,8 @@ func writeAggregateRow(out *resp.Writer, row expr.Row) {
 	out.Array(0)
 }
 
-// framingBytes is enough for what usually surrounds the rows of a reply, so that its last bytes do
-// not make a large buffer grow.
+// framingBytes is the space reserved for the usual framing around the rows of a reply, so that
+// writing the last few bytes does not grow a large buffer.
 const framingBytes = 256
 
 func (g *aggregation) write(out *resp.Writer, b *batch) {

@@ -91,7 +91,8 @@ func TestCursorOutlivesItsAlias(t *testing.T) {
 	}
 }
 
-// Only the coordinator renames a distance, after the memory of the hits has been counted.
+// The length of a distance's alias must be limited, because the coordinator applies the alias after
+// the memory of the hits has been counted.
 func TestReturnedNamesAreBounded(t *testing.T) {
 	v := gearShop(t)(`FT.SEARCH gear "*=>[KNN 5 @my\\-v $v AS d]" PARAMS 2 v a DIALECT 2 RETURN 3 d AS ` + strings.Repeat("x", 1025))
 	if !strings.Contains(v.Text, "longer than 1024 bytes") {

@@ -29,7 +29,8 @@ func create(c *command.Ctx) {
 		if err != nil {
 			return err
 		}
-		if s.On == schema.OnSeries { // only the built-in index of labels has this source
+		// Only the built-in label index may index time series.
+		if s.On == schema.OnSeries {
 			return replyError("Invalid rule type: TIMESERIES")
 		}
 		return k.replyOK(k.service.Create(ctx, k.caller, name, s))
@@ -39,7 +40,8 @@ func create(c *command.Ctx) {
 func alter(c *command.Ctx) {
 	a := &arguments{all: c.Args[1:]}
 	name := a.name()
-	a.accept("skipinitialscan") // an index depends on the keys alone
+	// SKIPINITIALSCAN is ignored, because the contents of an index depend only on the keys.
+	a.accept("skipinitialscan")
 	switch {
 	case !a.accept("schema"):
 		a.fail("ALTER must be followed by SCHEMA")

@@ -50,7 +50,8 @@ func parseHybrid(c *command.Ctx, a *arguments) *hybridRequest {
 		case clauses.accept():
 		case a.accept("combine"):
 			r.parseCombine(a)
-		case a.accept("nosort"): // permits any order, so the order of the scores is valid
+		case a.accept("nosort"):
+			// NOSORT permits any order, so sorting by score is still valid.
 		case a.accept("withcursor"):
 			a.fail("ERR the option WITHCURSOR is not supported by FT.HYBRID")
 		case !a.queryOption(&r.query):

@@ -1,5 +1,5 @@
-// Package searchcmd implements the FT.* commands on package searchnet. A handler parses and copies
-// its arguments, and then does its work away from the event loop.
+// Package searchcmd implements the FT.* commands on top of package searchnet. A handler parses and
+// copies its arguments, and then does its work off the event loop.
 package searchcmd
 
 import (
@@ -25,15 +25,15 @@ func noSuchIndex(name string) error {
 	return replyError(command.Excerpt([]byte(name)) + ": no such index")
 }
 
-// call is the part of a request that runs away from the event loop, where it must not use the Ctx.
+// call is the part of a request that runs off the event loop, where it must not use the Ctx.
 type call struct {
 	service *searchnet.Service
 	caller  searchnet.Caller
 	out     *resp.Writer
 }
 
-// run calls work to write the reply. If work fails, its error replaces the reply; the error missing
-// is sent in place of index.ErrNoIndex. The user must be able to read all keys of each index that
+// run calls work to write the reply. If work fails, its error replaces the reply; index.ErrNoIndex
+// is replaced by the parameter missing. The user must be able to read all keys of each index that
 // work uses.
 func run(c *command.Ctx, missing error, work func(context.Context, *call) error) {
 	k, permit := &call{service: c.Node.Search}, c.PrefixFilter()

@@ -41,7 +41,9 @@ func runSearch(c *command.Ctx, args [][]byte, p *profile) {
 		if err != nil {
 			return err
 		}
-		k.out.Ensure(res.ReplyBytes()) // more than the reply usually needs, but less than a growing buffer
+		// The estimate usually exceeds the reply's size, but uses less memory than growing the
+		// buffer in steps.
+		k.out.Ensure(res.ReplyBytes())
 		p.begin(k.out)
 		if k.out.Proto3 {
 			r.writeMaps(k.out, res)

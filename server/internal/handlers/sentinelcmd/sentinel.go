@@ -73,7 +73,7 @@ func severalShards(v *cluster.View) string {
 	return fmt.Sprintf("ERR This cluster has %d shards, so there is no single primary: use a cluster-aware client", shards)
 }
 
-// namedShard is findSoleShard for a command that names the primary in args[2].
+// namedShard is like findSoleShard, for a command that names the primary in args[2].
 func namedShard(c *command.Ctx) (s soleShard, ok bool) {
 	if s, ok = findSoleShard(c); ok && string(c.Args[2]) != s.name {
 		c.Out.Error(errNoMaster)

@@ -155,9 +155,9 @@ func saddex(c *command.Ctx) {
 	c.ReplyInt(1, err)
 }
 
-// deferToWorker reports whether the request must run again on a worker because it gives a large set
-// its first expiring member, which the record does not reveal in advance. It must be called before
-// any write.
+// deferToWorker arranges for the request to be rerun on a worker if it gives a large set its first
+// expiring member, and reports whether it did so. Command.Long cannot predict this cost from the
+// key's record. deferToWorker must be called before any write.
 func deferToWorker(c *command.Ctx, s *types.Set) bool {
 	if c.TimeLimit == nil || c.Nested() || s.FirstExpiryCost() <= collection.FewElements {
 		return false

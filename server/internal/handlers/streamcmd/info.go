@@ -147,8 +147,8 @@ func infoEntriesAndGroups(c *command.Ctx, s *types.Stream, count uint64) error {
 }
 
 func infoGroupFull(c *command.Ctx, g *types.Group, count uint64) error {
-	// Only groups that have seen XNACK report nacked-count: parsers written for Redis 7 reject
-	// unknown fields.
+	// Only groups on which XNACK has been used report nacked-count, because parsers written for
+	// Redis 7 reject unknown fields.
 	released, nacked, err := g.ReleasedCount()
 	if err != nil {
 		return err

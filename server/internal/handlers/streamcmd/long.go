@@ -52,7 +52,8 @@ func pendingLong(args [][]byte, _ engine.Record) bool {
 // trimLong is Long for XADD and XTRIM. Trimming reads the counts of each node that it deletes;
 // approximate trimming reads only a few.
 func trimLong(args [][]byte, rec engine.Record) bool {
-	nodes := uint64(100 * collection.FewElements) // entries in the most nodes that the event loop may read
+	// The number of entries in the largest number of stream nodes that the event loop may read.
+	nodes := uint64(100 * collection.FewElements)
 	if trimsOneByOne(args) {
 		nodes = collection.FewElements
 	}

@@ -54,7 +54,7 @@ func lcs(c *command.Ctx) {
 	if !ok {
 		return
 	}
-	// The lengths are known before the strings are read.
+	// Check the lengths first. They are known without reading the strings.
 	if types.CheckLCS(of[0].Len(), of[1].Len(), c.MaxString()) != nil {
 		c.Out.Error("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
 		return

@@ -61,7 +61,8 @@ var rows = []*command.Command{
 	},
 }
 
-// oneStringLong is true if the entries are large on average, for example because of their payloads.
+// oneStringLong reports whether the entries are large on average, for example because of their
+// payloads.
 func oneStringLong(_ [][]byte, rec engine.Record) bool { return collection.ElementsLong(0, 1, rec) }
 
 func fail(c *command.Ctx, err error) {

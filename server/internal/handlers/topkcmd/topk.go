@@ -49,8 +49,8 @@ func open(c *command.Ctx) (*topk.Sketch, bool) {
 	return s, err == nil
 }
 
-// moveToWorker makes a slow request run again off the event loop, and reports whether it will. In
-// EXEC or a script a request cannot move, so Command.Costly is always true for the commands that
+// moveToWorker arranges for a slow request to be rerun on a worker, and reports whether it did so.
+// In EXEC or a script a request cannot move, so Command.Costly is always true for the commands that
 // call this function.
 func moveToWorker(c *command.Ctx, slow bool) bool {
 	if !slow || c.TimeLimit == nil || c.Nested() {

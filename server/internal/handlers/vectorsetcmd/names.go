@@ -13,7 +13,7 @@ import (
 // sampleWeight is the work of returning a random element, in the unit of command.MaxWeight.
 const sampleWeight = command.MaxWeight / collection.FewElements
 
-// replyNames replies with an array of the names that the iterator each yields.
+// replyNames replies with an array of the names yielded by the iterator passed as each.
 func replyNames(c *command.Ctx, each func(yield func(name []byte) bool) error) {
 	begin, n, size := len(c.Out.Buf), 0, collection.RandomSize(0)
 	err := each(func(name []byte) bool {
@@ -73,7 +73,7 @@ func randomElements(c *command.Ctx) {
 }
 
 // parseBound converts a bound of VRANGE to a position in the order of names, or to nil for - and +.
-// If the bound's bracket equals the parameter after, the position is just past the bound's name;
+// If the bound starts with the bracket given in after, the position is just past the bound's name;
 // otherwise it is the name itself.
 func parseBound(bound []byte, after byte) (position []byte, ok bool) {
 	switch {

@@ -117,7 +117,7 @@ var rows = []*command.Command{
 	},
 }
 
-// oneElementLong is true if the elements are large on average, for example because of their
+// oneElementLong reports whether the elements are large on average, for example because of their
 // attributes.
 func oneElementLong(_ [][]byte, rec engine.Record) bool { return collection.ElementsLong(0, 1, rec) }
 

@@ -153,7 +153,8 @@ func (r *simRequest) reply(c *command.Ctx, matches []vectorset.Match) {
 	}
 }
 
-// vlinks replies with one layer, of as many neighbors as Redis's lowest layer can have.
+// vlinks implements VLINKS. It replies with a single layer, which has up to as many neighbors as
+// the lowest layer in Redis.
 func vlinks(c *command.Ctx) {
 	r := simRequest{withScores: len(c.Args) == 4 && c.ArgIs(3, "withscores")}
 	if len(c.Args) > 3 && !r.withScores {

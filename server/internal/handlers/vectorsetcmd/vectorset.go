@@ -56,9 +56,9 @@ func openElement(c *command.Ctx) (s *vectorset.Set, e vectorset.Element, ok bool
 	return s, e, ok
 }
 
-// moveToWorker makes a request run again off the event loop if its work, in the unit of
-// command.MaxWeight, is too large, and reports whether it will. In EXEC or a script a request
-// cannot move, so the commands that call this function set Command.Costly.
+// moveToWorker arranges for a request to be rerun on a worker if its weight (see command.MaxWeight)
+// is too large, and reports whether it did so. In EXEC or a script a request cannot move, so the
+// commands that call this function set Command.Costly.
 func moveToWorker(c *command.Ctx, work int64) bool {
 	if work <= command.MaxWeight || c.TimeLimit == nil || c.Nested() {
 		return false
