@@ -27,7 +27,7 @@ func (e *Entry) Bare(to *strings.Builder) {
 	to.Write(footer[:])
 }
 
-// Text decodes the string of a PartString if its length in bytes exceeds the argument above.
+// Text decodes the string of a PartString if it is longer than the given number of bytes.
 func (e *Entry) Text(above int) (text []byte, long bool, err error) {
 	r := reader{rest: e.value}
 	n, encoding, err := r.length()

@@ -67,7 +67,8 @@ func firstVersion(kind byte) int {
 
 // Convert calls yield for commands that store the value of a payload on a server whose newest RDB
 // version is version, replacing the key. expireAt is in unix milliseconds, or 0. The result is a
-// single RESTORE if the server has the value's encoding, or if no commands can create the value.
+// single RESTORE if the server supports the value's encoding, or if no commands can create the
+// value.
 func Convert(key, payload string, expireAt int64, version int, yield func(args []string) error) error {
 	at := strconv.FormatInt(expireAt, 10)
 	restore := func(payload string) error {

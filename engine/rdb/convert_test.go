@@ -131,8 +131,8 @@ func TestConvert(t *testing.T) {
 	}
 }
 
-// TestLongStreamKeepsDeletedPending: the commands for a stream that is read in parts start with a
-// skeleton that has the pending entries and the consumers' times.
+// TestLongStreamKeepsDeletedPending checks that the commands for a stream that is read in parts
+// start with a skeleton that has the pending entries and the consumers' times.
 func TestLongStreamKeepsDeletedPending(t *testing.T) {
 	t.Parallel()
 	second := blob(streamIDText(5, 1))

@@ -28,7 +28,7 @@ func (f *File) array() error {
 	return err
 }
 
-// arrayHead reads what precedes the elements of an array, and returns their number.
+// arrayHead reads the fields that precede the elements of an array, and returns their number.
 func (f *File) arrayHead() (uint64, error) {
 	n, err := f.number()
 	if err != nil {

@@ -28,8 +28,8 @@ type longValue struct {
 	left     uint64 // number of elements not yet read
 	form     string // form of an element
 	rest     string // form of the data after the elements
-	// all is true if captured holds the entire value: either it is not a counted sequence of
-	// elements, or it only becomes long after them.
+	// all is true if captured holds the entire value: either the value is not a counted sequence of
+	// elements, or it exceeds the size limit only in the data that follows them.
 	all bool
 }
 

@@ -32,8 +32,8 @@ func (f *File) moduleValue(e *Entry) error {
 	return err
 }
 
-// builtInValue reads a value of a kind that is built into Redis, but that no core type has. It
-// skips the value unless its type is registered.
+// builtInValue reads a value of a kind that is built into Redis, but is not one of Cairn's core
+// types. It skips the value unless its type is registered.
 func (f *File) builtInValue(kind byte, l *layout, e *Entry) error {
 	t := typeOfKind(kind)
 	if t == keys.TypeNone {
@@ -49,7 +49,7 @@ func (f *File) builtInValue(kind byte, l *layout, e *Entry) error {
 	return err
 }
 
-// payloadLimit returns the size above which a value of a registered type becomes commands.
+// payloadLimit returns the size above which a value of a registered type is converted to commands.
 func (f *File) payloadLimit(t keys.Type) int {
 	if fieldCodec(t).Commands == nil {
 		return math.MaxInt
@@ -57,8 +57,8 @@ func (f *File) payloadLimit(t keys.Type) int {
 	return f.maxPayload
 }
 
-// registeredValue ends the capture of a value, and completes its entry. Only the first part of a
-// long module value has been captured.
+// registeredValue ends the capture of a value, and completes its entry. For a long module value,
+// the capture holds only the first part.
 func (f *File) registeredValue(e *Entry, t keys.Type, kind byte, long bool) {
 	switch captured := f.endCapture(); {
 	case f.over:
@@ -91,7 +91,7 @@ func (f *File) nextFields(t keys.Type) ([]byte, error) {
 // maxModuleData is the size in bytes above which Entry.Fields is not available.
 const maxModuleData = 16 << 20
 
-// moduleData reads the data that a module has stored apart from the keys.
+// moduleData reads the data that a module has stored separately from the keys.
 func (f *File) moduleData() (Entry, error) {
 	id, err := f.number()
 	if err == nil {

@@ -18,7 +18,7 @@ type FileStats struct {
 	Bytes   int64
 	// Omitted is the number of keys that the format cannot hold; see types.RDBCodec.CairnOnly.
 	Omitted int64
-	// OmittedNames lists the first of them, quoted and separated by commas.
+	// OmittedNames lists the first few omitted keys, quoted and separated by commas.
 	OmittedNames string
 }
 
@@ -45,8 +45,8 @@ const (
 	FormatRedis Format = "redis"
 	// FormatValkey is the oldest version of Valkey's format that can hold the keys.
 	FormatValkey Format = "valkey"
-	// FormatNewest is for Cairn itself: it saves a pass over the keys, and keeps the active times
-	// of stream consumers.
+	// FormatNewest is for Cairn itself: it avoids an extra pass over the keys, and keeps the active
+	// times of stream consumers.
 	FormatNewest Format = "newest"
 )
 

@@ -73,7 +73,8 @@ type layout struct {
 	Type keys.Type // TypeNone unless it is a core type
 	// form describes the serialized value: s is a string, n a length, t a score as text, and 8 and
 	// i are 8 and 16 raw bytes. Brackets denote a count followed by that many repetitions of their
-	// contents. A is an array, a one of its elements, and T the values for a hash template.
+	// contents. The letter A is an array, the letter a is one array element, and T is the values
+	// for a hash template.
 	form        string
 	unsupported string // plural name of any other type, for errors if it is not registered
 }

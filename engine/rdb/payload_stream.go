@@ -66,9 +66,9 @@ func (w *payloadWriter) Write(p []byte) (int, error) {
 }
 
 // Restore reads the payload of a registered type, and calls yield for commands that replace the key
-// with its value. A long value is not held in memory if its type has commands, so some of them
-// precede an error about the checksum. limit is the maximum size of an argument, and expireAt is in
-// Unix milliseconds, or 0.
+// with its value. If the type's codec has Commands, a long value is not held in memory, so Restore
+// may yield some commands before it detects a checksum error. limit is the maximum size of an
+// argument, and expireAt is in Unix milliseconds, or 0.
 func Restore(key string, payload io.Reader, expireAt int64, limit int, yield func(args []string) error) error {
 	in := &summingReader{in: payload}
 	var kind [1]byte

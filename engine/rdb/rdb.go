@@ -119,10 +119,10 @@ func appendFooter(dst []byte, begin int, version uint16) []byte {
 	return binary.LittleEndian.AppendUint64(dst, checksum(dst[begin:]))
 }
 
-// Load decodes and validates a payload. It checks neither a collection for duplicate elements nor
-// the fields of a registered type; Store does. It returns engine.ErrTooLarge if there are too many
-// elements for one transaction. Its allocations are bounded by what the payload can encode, and by
-// maxLen bytes per string.
+// Load decodes and validates a payload. Duplicate elements and the fields of a registered type are
+// not checked until Store. It returns engine.ErrTooLarge if there are too many elements for one
+// transaction. Its allocations are bounded by what the payload can encode, and by maxLen bytes per
+// string.
 func Load(payload []byte, maxLen int64) (Value, error) { return load(nil, payload, maxLen) }
 
 func load(t *engine.Txn, payload []byte, maxLen int64) (Value, error) {

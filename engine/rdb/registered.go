@@ -97,7 +97,7 @@ var registeredCodec = codec{
 	empty:    true,
 }
 
-// openRegistered completes open for a kind of value that no core type has.
+// openRegistered completes open for a kind of value that does not belong to a core type.
 func (v *Value) openRegistered() error {
 	switch l := layoutOf[v.kind]; {
 	case v.kind == kindModule2:
@@ -131,7 +131,8 @@ func (w *writer) registered(t *engine.Txn, k engine.Key, rec engine.Record) erro
 	return cmp.Or(fields.Err(), err)
 }
 
-// registered emits the commands for a value of a registered type. See fieldReader for file.
+// registered emits the commands for a value of a registered type. file may be nil; see
+// fieldReader.file.
 func (c *emitter) registered(v *Value, file *File) error {
 	commands := fieldCodec(v.Type).Commands
 	if commands == nil {

@@ -117,7 +117,7 @@ func (r *reader) textHead() (t longText, ok bool) {
 }
 
 // longField reports whether the next field of a module is a string that is too long for a payload.
-// If so, head is the length of what precedes its body.
+// If so, head is the length of the bytes that precede its body.
 func (f *File) longField() (t longText, head int, ok bool) {
 	// The input may be a connection, so the peeks must not wait for bytes beyond the file's end.
 	// The first length of a long string, which follows the tag and any encoding, has the 32-bit or

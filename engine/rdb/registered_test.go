@@ -53,8 +53,8 @@ func TestFields(t *testing.T) {
 	}
 }
 
-// TestLongModuleValue checks that a long value of a registered type becomes commands, or is
-// skipped, wherever its parts end.
+// TestLongModuleValue checks that a long value of a registered type is converted to commands, or
+// skipped, regardless of where its parts end.
 func TestLongModuleValue(t *testing.T) {
 	t.Parallel()
 	tally := fieldCodec(example.Code)

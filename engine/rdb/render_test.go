@@ -71,7 +71,7 @@ func render(v *Value) (string, error) {
 	return strings.Join(lines, "\n"), err
 }
 
-// ask renders the value at k on a server.
+// ask reads the value at k from a server and formats it like render.
 func ask(t *testing.T, c *wire.Conn, k string) string {
 	t.Helper()
 	do := func(args ...string) wire.Value {

@@ -8,8 +8,8 @@ import (
 )
 
 // StreamBuilder is a StreamVisitor that yields the commands which replace a key with the stream. It
-// holds the groups in memory, but not the entries. Stream is optional if there are no groups.
-// Consecutive groups or consumers with the same name are treated as one.
+// holds the groups in memory, but not the entries. Calling Stream is optional if there are no
+// groups. Consecutive groups or consumers with the same name are treated as one.
 type StreamBuilder struct {
 	key      string
 	yield    func(args []string) error

@@ -8,12 +8,12 @@ import (
 	"strconv"
 )
 
-// Commands cannot recreate a consumer's times, or a pending entry whose stream entry was deleted.
-// A stream is therefore rebuilt in three steps: RESTORE of a skeleton that has the groups but no
-// entries, XADD for each entry, and then the IDs and the idempotency records.
+// Commands cannot recreate a consumer's times, or a pending entry whose stream entry was deleted. A
+// stream is therefore rebuilt in three steps: RESTORE of a skeleton that has the groups but no
+// entries, XADD for each entry, and then commands that set the IDs and the idempotency records.
 
-// maxSkeleton bounds the pending entries of a skeleton, which RESTORE writes in one transaction.
-// XCLAIM creates those that exceed it.
+// maxSkeleton limits the number of pending entries in a skeleton, because RESTORE writes them in
+// one transaction. Any further pending entries are created with XCLAIM.
 const maxSkeleton = maxElements / 2
 
 // streamTail holds all parts of a stream except its entries.

@@ -72,8 +72,8 @@ func (v *Value) visitStream(to StreamVisitor) error {
 	return r.times(r.node)
 }
 
-// VisitKey is like Value.Visit for the stored value at k, whose record is rec. Its memory does not
-// depend on the size of the value.
+// VisitKey is like Value.Visit for the stored value at k, whose record is rec. Its memory use does
+// not depend on the size of the value.
 func VisitKey(t *engine.Txn, k engine.Key, rec engine.Record, to Visitor) error {
 	v := storedVisit{to: to}
 	err := v.value(t, k, rec.Type)

@@ -23,7 +23,8 @@ import (
 	"github.com/cairndb/cairn/tools/poll"
 )
 
-// fixture is a store with the index "i". Its clock stands still, and expired keys are not deleted.
+// fixture is a store with the index "i". Its clock does not advance, and expired keys are not
+// deleted.
 type fixture struct {
 	t       testing.TB
 	store   *engine.Store
@@ -180,7 +181,7 @@ func (f *fixture) ask(ctx context.Context, t *engine.Txn, r *Request, shards int
 	return parts, nil
 }
 
-// transfer returns v as another node receives it.
+// transfer returns v as another node would receive it, after encoding and decoding.
 func transfer[T any](t testing.TB, v *T) *T {
 	var buf bytes.Buffer
 	must(t, gob.NewEncoder(&buf).Encode(v))

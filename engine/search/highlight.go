@@ -52,7 +52,7 @@ func marksOf(s *schema.Schema, r *Request) (marks []mark) {
 	return marks
 }
 
-// apply returns the length of the marked value.
+// apply highlights or summarizes the column in row, and returns the length of the new value.
 func (m *mark) apply(q *query.Query, row expr.Row) int {
 	v, ok := row.Get(m.column)
 	if !ok || v.Kind != expr.String {

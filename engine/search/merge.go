@@ -10,12 +10,14 @@ import (
 	"github.com/cairndb/cairn/engine/search/plan"
 )
 
-// eagerResults is the greatest Offset+Limit for which several shards load their hits at once.
+// eagerResults is the greatest Offset+Limit for which the shards of a multi-shard query load their
+// hits in the first request.
 const eagerResults = 100
 
 // Gather answers r from the given number of shards. ask sends a request to all of them, and returns
 // results that count each slot once. For large results Gather first asks for names and sort keys,
-// and then for the fields of the winners only, so it may call ask up to three times.
+// and then for the fields of only those hits that are in the final result (the winners), so it may
+// call ask up to three times.
 func Gather(ctx context.Context, r *Request, shards int, ask func(context.Context, *Request) ([]*Result, error)) (*Result, error) {
 	first := *r
 	switch {
@@ -109,7 +111,8 @@ func Merge(r *Request, parts []*Result) *Result {
 	return res
 }
 
-// removeDuplicates keeps one hit of a key that two nodes report while its slot moves.
+// removeDuplicates keeps only one hit for each key. Two nodes can report the same key while its
+// slot migrates.
 func (res *Result) removeDuplicates() {
 	seen := make(map[string]struct{}, len(res.Hits))
 	res.Hits = slices.DeleteFunc(res.Hits, func(h Hit) bool {
@@ -137,7 +140,7 @@ func (res *Result) normalizeScores(parts []*Result) {
 // wanted returns Offset+Limit, without overflow.
 func (r *Request) wanted() int { return r.Offset + min(r.Limit, math.MaxInt-r.Offset) }
 
-// order returns the comparison of the request's hits.
+// order returns the function that orders the request's hits.
 func (r *Request) order(knn bool) func(a, b Hit) int {
 	switch {
 	case r.SortBy != "":

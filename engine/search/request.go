@@ -1,7 +1,7 @@
 // Package search answers queries on one shard, and merges the results of several shards. It waits
 // for the index, masks slots and expired keys, runs package plan on the segments, and loads the
-// results from the store. It knows no protocol and no network; all requests and results can be
-// encoded with gob.
+// results from the store. It is independent of the wire protocol and the network; all requests and
+// results can be encoded with gob.
 package search
 
 import (
@@ -22,7 +22,7 @@ import (
 var (
 	// ErrTimeout means that a query ran out of time.
 	ErrTimeout = errors.New("Timeout limit was reached")
-	// ErrVersion means that the shard has another version of the definition than Query.Version.
+	// ErrVersion means that the shard has a different version of the definition from Query.Version.
 	ErrVersion = errors.New("TRYAGAIN the definition of the index is changing")
 )
 
@@ -53,8 +53,8 @@ type Query struct {
 	Scorer  string         // empty for BM25STD
 	InKeys  [][]byte       // if not empty, only these keys can match
 	Slots   *index.SlotSet // nil for all slots
-	// Timeout is for the coordinator: zero for its default, negative for none. A Shard obeys only
-	// its context.
+	// Timeout is applied by the coordinator. Zero selects the default, and a negative value
+	// disables the timeout. A Shard ignores Timeout and uses only its context.
 	Timeout time.Duration
 }
 

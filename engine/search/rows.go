@@ -14,7 +14,7 @@ import (
 )
 
 // Rows lists the matches of a query for aggregation: nearest first for KNN, and otherwise in no
-// particular order. It holds its segments until Close, and is for one goroutine at a time.
+// particular order. It holds its segments until Close, and is not safe for concurrent use.
 type Rows struct {
 	x        *run
 	warnings []string
@@ -94,8 +94,9 @@ func (r *Rows) selectColumns(w Wanted) (err error) {
 	return err
 }
 
-// isFaithful reports whether the sort key of a field is the value that loading it would return,
-// unless it is truncated. In JSON, the sort key of an array is that of its first element.
+// isFaithful reports whether the sort key of a field equals the value that loading the field would
+// return, apart from truncation. This is not true for JSON, where the sort key of an array is that
+// of its first element.
 func isFaithful(s *schema.Schema, f *schema.Field) bool {
 	return s.On == schema.OnHash && (f.Type == schema.Numeric || f.Type == schema.Tag || f.Type == schema.Text)
 }
@@ -160,8 +161,8 @@ func (r *Rows) startRow(c *plan.Candidate) expr.Row {
 	return r.x.matches.AppendDistances(row, c.Ref)
 }
 
-// appendIndexed appends the sort keys of fields. It takes them from the document changed if that is
-// not nil, and otherwise from the index. whole is false if any sort key may be truncated.
+// appendIndexed appends the sort keys of fields. If changed is not nil, it takes them from that
+// document, and otherwise from the index. whole is false if any sort key may be truncated.
 func (r *Rows) appendIndexed(row expr.Row, c *plan.Candidate, changed *schema.Document, fields []int) (_ expr.Row, whole bool, err error) {
 	whole = true
 	for _, i := range fields {

@@ -12,7 +12,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/source"
 )
 
-// preloadHits is the number of keys that are read from the disk at once.
+// preloadHits is the number of keys that are read from the disk concurrently.
 const preloadHits = 64
 
 // Search returns the shard's best Offset+Limit hits, or all k for KNN. Gather turns the results of
@@ -111,7 +111,7 @@ func (x *searchRun) hits(ctx context.Context) ([]Hit, error) {
 	} else if x.r.Limit == 0 {
 		return nil, nil
 	}
-	var earlier map[string]Hit // loaded in former rounds
+	var earlier map[string]Hit // loaded in earlier rounds
 	for spare := 0; ; {
 		candidates, err := x.matches.Top(ctx, max(want, want+spare), x.order)
 		if err != nil {

@@ -42,7 +42,7 @@ type SeriesOptions struct {
 	Readable func(key []byte) bool
 	// Scan finds the series by scanning the database instead of using LabelIndex.
 	Scan bool
-	// Cluster ignores the compaction rules between slots.
+	// Cluster makes the query ignore compaction rules that link series in different slots.
 	Cluster bool
 	// Separate returns a group for each series, so that MergeSeries can drop those that another
 	// node has also returned.

@@ -106,7 +106,8 @@ func (gs groups) rows(q *series.Query) (all []SeriesRows) {
 }
 
 // MergeSeries combines the results of one or more shards, in order of name. A series may be
-// repeated in a later part, but only in a group of its own; see SeriesOptions.Separate.
+// repeated in a later part, but only in a group that contains no other series; see
+// SeriesOptions.Separate.
 func MergeSeries(r *SeriesRequest, parts [][]SeriesRows) []SeriesRows {
 	all := slices.Concat(parts...)
 	if r.Reducer != 0 {

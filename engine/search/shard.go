@@ -20,9 +20,9 @@ const backfillWarning = "The index is still being built; results may be incomple
 
 // Shard answers queries from one store. It is safe for concurrent use.
 //
-// Its methods take a transaction t that is either nil or holds the world lock. With nil they wait
-// until the index has all earlier writes, and lock one slot at a time. Otherwise they never wait,
-// and see the writes of t.
+// Its methods take a transaction t that either is nil or holds the world lock. If t is nil, they
+// wait until the index reflects all earlier writes, and lock one slot at a time. Otherwise they
+// never wait, and see the writes of t.
 type Shard struct {
 	store   *engine.Store
 	indexes *index.Manager
@@ -102,7 +102,7 @@ func (s *Shard) newRun(t *engine.Txn, q *Query) *run {
 	return x
 }
 
-// close is idempotent.
+// close releases the query's resources. It is idempotent.
 func (x *run) close() {
 	x.memory.Release()
 	if x.view != nil {
@@ -130,7 +130,7 @@ func MapTimeout(err error) error {
 	return err
 }
 
-// define adopts the definition of the index.
+// define checks the version of the index's definition, and records its schema.
 func (x *run) define(e *index.Entry, s *schema.Schema) error {
 	if x.q.Version != (index.Version{}) && x.q.Version != e.Version {
 		return ErrVersion

@@ -16,7 +16,7 @@ func sum2(a, b float64) doubleDouble {
 	return doubleDouble{s, (a - (s - bb)) + (b - bb)}
 }
 
-// norm returns a + b. a must not be less than b.
+// norm returns a + b. The magnitude of a must not be less than that of b.
 func norm(a, b float64) doubleDouble {
 	s := a + b
 	return doubleDouble{s, b - (s - a)}

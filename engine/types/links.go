@@ -5,8 +5,9 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// Resolver returns the key with a name that the value at from refers to. The transaction holds its
-// lock. ok is false if the reference cannot be followed, as between the slots of a cluster.
+// Resolver returns the key that the value at from refers to by name. The transaction holds the lock
+// of the returned key. ok is false if the reference cannot be followed, for example because it
+// crosses slots in a cluster.
 type Resolver func(from engine.Key, name []byte) (k engine.Key, ok bool, err error)
 
 // AppendLinks appends the names of the keys that a value refers to; see Descriptor.Links.

@@ -31,8 +31,8 @@ import (
 // LINSERT puts an element halfway between two others, and LREM leaves holes; both make the list
 // irregular. odd counts the irregularities: elements that are not on a grid point, and empty grid
 // points between head and tail. An irregular list has an index of the element counts in its parts,
-// and the state's index field is the size that it contributes to Header.Bytes. When the last
-// irregularity is removed, the list is regular again and has no index.
+// and the state's index field is the number of bytes that this index contributes to Header.Bytes.
+// When the last irregularity is removed, the list is regular again and has no index.
 const (
 	listStep   = 1 << 12
 	listFirst  = 1 << 63       // lowest position

@@ -10,7 +10,7 @@ import (
 
 func TestMain(m *testing.M) {
 	seeds.FixRapid()
-	// This precedes the parsing of the flags, so -rapid.checks takes precedence.
+	// This runs before the flags are parsed, so -rapid.checks on the command line takes precedence.
 	if err := flag.Set("rapid.checks", soak.Size("30", "100")); err != nil {
 		panic(err)
 	}

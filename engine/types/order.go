@@ -25,10 +25,10 @@ import (
 // shrinks. Groups are large, so that a burst of writes touches few of them.
 //
 // All markers are loaded on first use and cached while memory permits (engine.Txn.Derived); 10
-// million elements have about 3,500. In memory, a large group is subdivided into sections, either
-// as it grows or, if it was loaded from the store, on the first rank query that reaches it. Every
-// write updates the cache. A rank query therefore scans one section, plus its group once after a
-// restart.
+// million elements have about 3,500. In memory, a large group is subdivided into sections as it
+// grows. A group that was loaded from the store is subdivided by the first rank query that reaches
+// it. Every write updates the cache. A rank query therefore scans only one section, except that the
+// first query after a restart scans the entire group.
 type order struct {
 	txn      *engine.Txn
 	slot     uint16

@@ -23,7 +23,7 @@ func ElementSubKey(buf []byte, r *engine.Record, element []byte) []byte {
 }
 
 // A command that names several elements of a large collection preloads them, so that their disk
-// reads overlap. Preloading changes nothing but the time that the lookups take.
+// reads overlap. Preloading affects only the speed of the lookups.
 
 // Preload prepares for lookups of the fields.
 func (h *Hash) Preload(fields [][]byte) { h.preload(fields, 1) }

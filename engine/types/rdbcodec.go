@@ -32,8 +32,8 @@ type RDBCodec struct {
 	Encode func(w RDBWriter, t *engine.Txn, k engine.Key) error
 	// Decode reads all fields of a value and stores it, without an expiry, at k, which does not
 	// exist. The input is untrusted: Decode returns ErrRDBFormat unless the result would pass
-	// Descriptor.Verify, and does not allocate memory according to a count that it has read. After
-	// an error, the caller rolls back the transaction.
+	// Descriptor.Verify, and must not size an allocation by a count from the input. After an error,
+	// the caller rolls back the transaction.
 	Decode func(r RDBReader, t *engine.Txn, k engine.Key) error
 	// Commands, if set, reads all fields of a value and emits commands that recreate it at a key
 	// that does not exist. It lets a value of many megabytes be loaded from a file incrementally,
@@ -54,9 +54,10 @@ type RDBWriter interface {
 	Float32(f float32)
 	Float64(f float64)
 	Bytes(p []byte)
-	// Extents writes a string field of size bytes without holding it in memory. each yields pieces
-	// in ascending order, and all other bytes are zero. If compress is set, the gaps take little
-	// space, and each is called twice. Extents returns the error of each.
+	// Extents writes a string field of size bytes without holding it in memory. The function each
+	// yields the pieces of the string in ascending order, and all other bytes are zero. If compress
+	// is set, the gaps take little space, and each is called twice. Extents returns any error from
+	// the function each.
 	Extents(size uint64, compress bool, each func(yield func(offset uint64, p []byte) bool) error) error
 	// Err returns the first error. Encode need not return it.
 	Err() error

@@ -40,16 +40,17 @@ type Descriptor struct {
 	// the value is stored.
 	Digest func(d *Digest, t *engine.Txn, k engine.Key) error
 	// AfterCopy, if set, is called when Copy has written an exact copy at k. It removes state that
-	// must not be duplicated, such as references to other keys, and that Digest therefore omits.
-	// Rename does not call it.
+	// must not be duplicated, such as references to other keys. Digest must omit such state. Rename
+	// does not call AfterCopy.
 	AfterCopy func(t *engine.Txn, k engine.Key) error
 	// Links, if set, appends the names of the keys that the value refers to, in its own database.
 	// They alias rec. Commands that follow such references lock these keys too.
 	Links func(names [][]byte, rec engine.Record) [][]byte
 	// AfterRename, if set, updates the keys that refer to a value that is now at to.
 	AfterRename func(t *engine.Txn, from, to engine.Key, resolve Resolver) error
-	// ElementHead, if set, returns the first 8 bytes of the sub-key that the argument after a key
-	// names, as a big-endian number. It only guides prefetching, so it need not validate.
+	// ElementHead, if set, takes the command argument that follows the key, and returns the first 8
+	// bytes of the corresponding sub-key as a big-endian number. The result only guides
+	// prefetching, so the argument need not be validated.
 	ElementHead func(element []byte) uint64
 	// RDB converts values to and from Redis's serialization. It is unset for the core types, whose
 	// many historical encodings package rdb implements itself.

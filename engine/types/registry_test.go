@@ -51,7 +51,7 @@ func TestValidateDescriptor(t *testing.T) {
 	} {
 		d := valid
 		if change(&d); d.validate() == nil {
-			t.Errorf("%s: the descriptor is accepted", name)
+			t.Errorf("%s: the invalid descriptor was accepted", name)
 		}
 	}
 }

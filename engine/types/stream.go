@@ -37,12 +37,12 @@ import (
 // times and numbers that may be -1 are varints. Names, fields and values are length-prefixed unless
 // they end a key. A span (pendingSpan) is present if there are pending entries.
 //
-// All live entries are between first and top, the last existing entry. Scans are limited to that
-// range, so they never encounter recent tombstones at either end.
+// All live entries are between first and top, the IDs of the first and the last existing entry.
+// Scans are limited to that range, so they never encounter recent tombstones at either end.
 //
-// A node is the run of entries that Redis would keep in one listpack. It is not a unit of storage
-// here, but approximate trimming deletes entire nodes, and storing their counts separately allows a
-// node to be dropped without reading its entries.
+// A node is the run of entries that Redis would keep in one listpack. Cairn does not store a node's
+// entries together. It tracks nodes because approximate trimming deletes entire nodes, and storing
+// the counts of each node separately allows a node to be dropped without reading its entries.
 const (
 	streamNodes   = 'b'
 	streamEntries = 'e'
@@ -211,8 +211,8 @@ type streamState struct {
 	added      uint64   // number of entries ever added
 	groups     uint64   // number of consumer groups
 	nextGroup  uint64   // number to assign to the next group
-	// cut is the largest ID ever covered by a range deletion. Point reads may not observe range
-	// deletions.
+	// cut is the largest ID ever covered by a range deletion. A point read may still return an
+	// entry that a range deletion has removed, so IDs up to cut are looked up with a scan.
 	cut   StreamID
 	nodes uint64
 	head  streamNode // valid if nodes >= 2

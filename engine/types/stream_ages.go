@@ -8,15 +8,15 @@ import (
 )
 
 // pendingAges indexes the pending entries of a consumer group by delivery time, at the granularity
-// of blocks of consecutive IDs. A search for idle entries uses it to skip blocks. It is stored in
-// the streamCache from the first search on.
+// of blocks of consecutive IDs. A search for idle entries uses it to skip blocks. The first such
+// search builds the index and stores it in the streamCache.
 //
 // Each block records a lower bound on the delivery times of its entries. Deliveries maintain the
 // bound, but it is not raised when the block's oldest entry is acknowledged or claimed. The next
 // search that scans the block tightens it.
 //
-// It is modified under the slot's write lock. Readers also tighten the bounds, and mu synchronizes
-// them.
+// The index is modified under the slot's write lock. Readers also tighten the bounds, so mu
+// synchronizes concurrent readers.
 type pendingAges struct {
 	mu        sync.Mutex
 	size      int // number of entries in a new block
@@ -26,7 +26,8 @@ type pendingAges struct {
 	accounted int      // bytes accounted for in streamCache
 }
 
-// ageBlock covers the pending entries with IDs from its from to that of the next block.
+// ageBlock covers the pending entries whose IDs are at least its from field and less than that of
+// the next block.
 type ageBlock struct {
 	from  StreamID
 	since int64  // lower bound on the delivery times, in Unix milliseconds
@@ -35,9 +36,9 @@ type ageBlock struct {
 }
 
 const (
-	// Blocks are sized to hold at least ageBlockEntries entries, and to number at most about
-	// ageBlocks, because a search for the oldest delivery scans all blocks and then the entries of
-	// one.
+	// The block size is at least ageBlockEntries entries, and is chosen so that there are at most
+	// about ageBlocks blocks. Both matter because a search for the oldest delivery scans all blocks
+	// and then the entries of one block.
 	ageBlockEntries = 128
 	ageBlocks       = 4096
 	ageBlockBytes   = 32
@@ -111,7 +112,7 @@ func (a *pendingAges) oldest() int {
 }
 
 // next returns the first block that overlaps [from, to] and may contain an entry delivered at or
-// before until, and the block's largest ID.
+// before until. It also returns the block's largest ID.
 func (a *pendingAges) next(from, to StreamID, until int64) (b ageBlock, end StreamID, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -141,8 +142,8 @@ func (a *pendingAges) beginRound(first StreamID) {
 	}
 }
 
-// unvisitedSince returns a lower bound of the deliveries in the blocks that the current round has
-// neither read nor skipped, or math.MaxInt64 if there are none.
+// unvisitedSince returns a lower bound on the delivery times in the blocks that the current round
+// has neither read nor skipped, or math.MaxInt64 if there are none.
 func (a *pendingAges) unvisitedSince() int64 {
 	if i := a.oldest(); i >= 0 {
 		return a.blocks[i].since
@@ -150,8 +151,8 @@ func (a *pendingAges) unvisitedSince() int64 {
 	return math.MaxInt64
 }
 
-// scanBlock calls fn for each entry of block i and rebuilds the block. It is split if it has many
-// entries, and removed if it has none.
+// scanBlock calls fn for each entry of block i and rebuilds the block. The block is split if it has
+// many entries, and removed if it has none.
 func (g *Group) scanBlock(a *pendingAges, i int, fn func(p *PendingEntry)) error {
 	var few [2]ageBlock
 	found := few[:0]

@@ -62,7 +62,7 @@ const (
 	maxCachedGroups    = 8
 	maxCachedConsumers = 64
 	maxCachedNameLen   = 64 // bytes
-	// aheadEntries and aheadBytes limit a readAhead.
+	// aheadEntries and aheadBytes limit the number of entries in a readAhead and their total size.
 	aheadEntries = 256
 	aheadBytes   = 64 << 10
 	// cacheOverhead is the approximate size of a streamCache and of each cached group.

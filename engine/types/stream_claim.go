@@ -11,8 +11,9 @@ type ClaimIdleOptions struct {
 	Wait int64
 }
 
-// claimBatch is the number of idle entries to search for at a time. It grows, up to maxClaimBatch,
-// with the number of deleted entries, which every search has to read again.
+// claimBatch is the number of idle entries to search for at a time. The batch grows, up to
+// maxClaimBatch, with the number of pending entries that were deleted from the stream, because
+// every search has to read those entries again.
 const (
 	claimBatch    = 1024
 	maxClaimBatch = 64 << 10

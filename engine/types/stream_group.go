@@ -38,8 +38,8 @@ type Group struct {
 
 // groupState is the decoded record of a consumer group.
 type groupState struct {
-	// LastID is the ID of the last delivered entry. Read is the number of stream entries up to it
-	// (entries-read in Redis), or UnknownRead.
+	// LastID is the ID of the last delivered entry. Read is the number of stream entries up to
+	// LastID (entries-read in Redis), or UnknownRead.
 	LastID StreamID
 	Read   int64
 

@@ -22,11 +22,11 @@ import (
 // A producer's keys are numbered in arrival order, in [first, end). kept is the number that remain,
 // and latest is the time of the newest. Producers and names may have any length, so they are stored
 // as digests. A producer's digest starts with clears, the number of times that all keys were
-// discarded at once. Point reads, which may not observe that range deletion, therefore never find a
-// discarded key.
+// discarded at once. A point read may still return a sub-key that a range deletion has removed, but
+// the new digest ensures that it never finds a discarded key.
 //
-// A stream that has never used idempotency has none of these sub-keys. Releases that predate them
-// leave them untouched.
+// A stream that has never used idempotency has none of these sub-keys. Releases that do not support
+// idempotency leave the sub-keys untouched.
 const streamIdempotency = 'i'
 
 // digest is the fixed-length hash of a name.
@@ -53,9 +53,9 @@ const (
 	MaxIdempotencyKeys    = 10000
 )
 
-// maxSweep is the maximum number of expired keys that one sweep of a producer removes. Each new
-// entry sweeps its own producer and others, so it can remove more keys than it adds, but never
-// many.
+// maxSweep is the maximum number of expired keys that one sweep of a producer removes. Adding an
+// entry sweeps the entry's producer and some other producers. An addition can therefore remove more
+// keys than it adds, but its work is bounded.
 const maxSweep = 16
 
 // IdempotencyKey identifies an entry by its producer and the name that the producer gave it.
@@ -235,8 +235,8 @@ func (m *IdempotencyTable) Add(key IdempotencyKey, id StreamID, at int64) error 
 	if err := m.sweep(&p, at); err != nil {
 		return err
 	}
-	// Check two producers per addition. With one, checks that find nothing would let expired
-	// producers accumulate.
+	// Check two producers per addition. With only one, the checks that find nothing to remove would
+	// let expired producers accumulate.
 	for range 2 {
 		if err := m.sweepAnother(p.key, at); err != nil {
 			return err

@@ -18,7 +18,8 @@ type idleSearch struct {
 	// last result that turned out not to be in the stream; the search resumes after it.
 	first   StreamID
 	deleted *PendingEntry
-	// nextIdle is the earliest delivery among the entries that the last run found not idle enough.
+	// nextIdle is the earliest delivery time among the entries that the last run skipped because
+	// they were not idle for long enough.
 	nextIdle int64
 }
 

@@ -149,7 +149,7 @@ func (s *Stream) storedNode(from, to StreamID, reverse bool) (n streamNode, leng
 	return n, length, err
 }
 
-// nextNode returns the node that holds the first entry between two IDs, if there is such an entry.
+// nextNode returns the node that holds the first entry in [from, to], if there is such an entry.
 func (s *Stream) nextNode(from, to StreamID) (n streamNode, found bool, err error) {
 	first, err := s.frontEntries(from, to, 1, nil)
 	if err != nil || len(first) == 0 {

@@ -32,8 +32,8 @@ func decodePending(id StreamID, value []byte) (p PendingEntry, err error) {
 // Idle returns the number of milliseconds since the last delivery.
 func (p *PendingEntry) Idle(now int64) int64 { return now - p.Delivered }
 
-// deliverAgain increments the delivery count. The maximum count, which marks a permanently failed
-// entry, is preserved.
+// deliverAgain increments the delivery count. A count that is already at the maximum marks a
+// permanently failed entry, and is left unchanged.
 func (p *PendingEntry) deliverAgain() {
 	if p.Count < math.MaxInt64 {
 		p.Count++

@@ -218,7 +218,7 @@ func (s *Stream) trimReferenced(trim Trim) (removed uint64, err error) {
 	d, maxDeleted := deletion{s: s}, s.maxDeleted
 	for removed < limit && from.Compare(to) <= 0 {
 		end := to
-		if trim.Limit > 0 { // as in Redis, a node is entered only if all of it is within the limit
+		if trim.Limit > 0 { // as in Redis, trim a node only if all of it fits in the limit
 			n, found, err := s.nextNode(from, to)
 			if err != nil {
 				return removed, err
@@ -241,7 +241,7 @@ func (s *Stream) trimReferenced(trim Trim) (removed uint64, err error) {
 	return removed, s.endDeletion(&d, &r)
 }
 
-// trim deletes up to limit entries between two IDs, except those that a group still needs.
+// trim deletes up to limit entries in [from, to], except those that a group still needs.
 func (r *referrers) trim(d *deletion, from, to StreamID, limit uint64) (removed uint64, err error) {
 	for {
 		batch, err := d.s.frontEntries(from, to, minStreamRangeDelete, nil)

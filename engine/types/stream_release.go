@@ -1,10 +1,10 @@
 package types
 
 // An entry that a consumer releases with XNACK remains pending, and any consumer can claim it
-// immediately. It is assigned to a placeholder consumer that has no name and has never been seen,
-// which older releases treat as an ordinary consumer. Its delivery time is moved so far into the
-// past that it satisfies any minimum idle time, and entries are claimed in the order of their
-// release.
+// immediately. It is assigned to a placeholder consumer that has no name and has never been seen.
+// Older versions of Cairn treat the placeholder as an ordinary consumer. The entry's delivery time
+// is moved so far into the past that it satisfies any minimum idle time. Released entries are
+// claimed in the order of their release.
 
 // releaseOffset is the number of milliseconds, about 35,000 years, by which the delivery time of a
 // released entry is moved back.

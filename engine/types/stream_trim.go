@@ -60,7 +60,7 @@ func (t *trimmer) takes(n *streamNode) bool {
 }
 
 // Trim deletes entries from the start of the stream and returns their number. It reads the counts
-// of the deleted nodes, but the entries of only a few.
+// of the deleted nodes, but reads the entries of only a few nodes.
 func (s *Stream) Trim(trim Trim) (removed uint64, err error) {
 	if trim.References != KeepReferences && s.groups > 0 {
 		return s.trimReferenced(trim)
@@ -92,8 +92,8 @@ func (s *Stream) Trim(trim Trim) (removed uint64, err error) {
 	return removed, s.findEnds(!known, false)
 }
 
-// findTrimmed finds the nodes to delete entirely. If the nodes before it are deleted, next is the
-// first remaining node that has its own sub-key, and length is the length of its value.
+// findTrimmed finds the nodes to delete entirely. If the search reaches the nodes that have their
+// own sub-keys, next is the first of them that remains, and length is the length of its value.
 func (s *Stream) findTrimmed(t *trimmer) (next streamNode, length int, err error) {
 	if s.nodes > 1 {
 		if !t.takes(&s.head) {

@@ -10,7 +10,8 @@ import (
 )
 
 // streamVerifier checks that a stream's sub-keys are consistent with its record and with each
-// other. They arrive in the order nodes, entries, groups, idempotency records, group members.
+// other. The sub-keys arrive in this order: nodes, entries, groups, idempotency records, group
+// members.
 type streamVerifier struct {
 	streamState
 	count       uint64 // number of entries according to the header

@@ -47,7 +47,7 @@ type zsetEnd struct {
 	spent    bool   // bound is the removed outermost key, and no insert has followed
 
 	// fill reuses these buffers, so a sort key must not be retained past the next save. order.least
-	// is reassigned after each removal, by which time bound has been reassigned too.
+	// is safe, because it is reassigned after each removal, and bound has been reassigned by then.
 	list  [][]byte
 	arena []byte
 }

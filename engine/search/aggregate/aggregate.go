@@ -1,13 +1,14 @@
 // Package aggregate runs the pipelines of FT.AGGREGATE and FT.HYBRID, on one shard or on many.
 //
 // Each shard and the coordinator parse the same Spec. A shard runs the leading APPLY and FILTER
-// steps, and the partial form of the step that follows them: partial groups, a sorted run, or a
-// truncated stream. The coordinator merges these, and runs the remaining steps. A node without a
-// cluster is the case of one shard.
+// steps, and the partial form of the step that follows them, which produces partial groups, a
+// sorted run, or a truncated stream. The coordinator merges these results, and runs the remaining
+// steps. A standalone node is treated as a single shard.
 //
-// Inside a pipeline, column 0 of a row is its position, which breaks all ties: the key's name at
-// first, and a sequence number after a sort or a grouping. Sorts and groups therefore do not depend
-// on the division of documents among shards, or on what was spilled to disk.
+// Inside a pipeline, column 0 of a row is its position, which breaks all ties. The position is
+// initially the key's name, and becomes a sequence number after a sort or a grouping. Sorts and
+// groups therefore do not depend on the division of documents among shards, or on what was spilled
+// to disk.
 package aggregate
 
 import (
@@ -27,21 +28,22 @@ const (
 	ScoreColumn = "__score"
 )
 
-// Source is a stream of rows for one goroutine at a time. The caller owns each row. After an error,
-// only Close may be called.
+// Source is a stream of rows that is not safe for concurrent use. The caller owns each row. After
+// an error, only Close may be called.
 type Source interface {
 	Next(ctx context.Context) (row expr.Row, ok bool, err error)
 	Close() error
 }
 
-// Env is the resources of one call of Shard, Combine or Fuse.
+// Env holds the resources for one call of Shard, Combine or Fuse.
 type Env struct {
 	Memory  int     // bytes for sorts and groups; 0 means 16 MiB
 	Budget  *Budget // shared with other aggregations; nil means unlimited
 	TempDir string  // for spill files; created on first use. If it is empty, spilling is an error
 	Disk    int64   // bytes that one step may spill; 0 means 4 GiB
 	FS      vfs.FS  // nil means vfs.Default
-	// OwnBytes is the part of Memory that needs no Budget, up to 1 MiB; 0 means 1 MiB.
+	// OwnBytes is the part of Memory that can be used without reserving it from Budget. It is at
+	// most 1 MiB; 0 means 1 MiB.
 	OwnBytes int
 	// RowBytes limits a row that APPLY or REDUCE has extended; 0 means 64 MiB.
 	RowBytes int
@@ -49,14 +51,15 @@ type Env struct {
 	DiskFull func() bool
 }
 
-// Wanted is the columns that the input of Shard must have, besides KeyColumn and the distances that
-// the query yields.
+// Wanted describes the columns that the input of Shard must have, besides KeyColumn and the
+// distances that the query yields.
 type Wanted struct {
 	All    bool         // LOAD *
 	Load   []Projection // the fields that LOAD names
 	Fields []string     // fields of the schema that steps read without a LOAD
 	Scores bool         // ScoreColumn
-	// Operands names the JSON columns that steps read, which must not be the arrays of dialect 3.
+	// Operands names the JSON columns that steps read. They must be loaded as single values, even
+	// in dialect 3, which otherwise returns arrays.
 	Operands []string
 }
 
@@ -91,7 +94,8 @@ type run struct {
 	counter step // the step whose input Rows.Total counts, if any
 }
 
-// newRun prepares an execution. inMemory means that the input is free to read.
+// newRun prepares an execution. inMemory means that the input rows are already in memory, so
+// counting all of them is cheap.
 func newRun(steps []step, e Env, inMemory bool) *run {
 	r := &run{env: e}
 	if e.Memory <= 0 {
@@ -153,8 +157,8 @@ func (p *Pipeline) split() int {
 	return len(p.steps)
 }
 
-// Shard runs a shard's part of the pipeline. Its rows have a meaning only for Combine. Closing the
-// result closes in.
+// Shard runs a shard's part of the pipeline. Its rows are meaningful only as input to Combine.
+// Closing the result also closes the source in.
 func (p *Pipeline) Shard(in Source, e Env) Source {
 	n := p.split()
 	r := newRun(p.steps[:min(n+1, len(p.steps))], e, false)

@@ -50,7 +50,7 @@ func parseRows(text string) (rows []expr.Row) {
 	return rows
 }
 
-// supply returns the columns of a document that a shard would.
+// supply returns the columns of a document that a shard would supply.
 func supply(w Wanted, doc expr.Row) (row expr.Row) {
 	for _, c := range doc {
 		if w.All || c.Name == KeyColumn || c.Name == "distance" || slices.Contains(w.Fields, c.Name) ||
@@ -66,7 +66,7 @@ func supply(w Wanted, doc expr.Row) (row expr.Row) {
 	return row
 }
 
-// start runs a pipeline on documents that are dealt to the shards in turn.
+// start runs a pipeline on documents that are distributed round-robin over the shards.
 func start(p *Pipeline, docs []expr.Row, shards int, e Env) *Rows {
 	sources := make([]Source, shards)
 	for i := range sources {

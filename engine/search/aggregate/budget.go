@@ -3,8 +3,8 @@ package aggregate
 import "sync/atomic"
 
 const (
-	// ownBytes is the memory that one execution may use without a Budget, so that others cannot
-	// make a small aggregation spill.
+	// ownBytes is the memory that one execution may use without a Budget, so that concurrent
+	// aggregations cannot force a small one to spill.
 	ownBytes = 1 << 20
 	// reserveBytes is the unit in which steps reserve memory.
 	reserveBytes = 64 << 10
@@ -16,7 +16,7 @@ type Budget struct {
 	used  atomic.Int64
 }
 
-// Reserve reports whether it has reserved the bytes.
+// Reserve tries to reserve bytes from the budget, and reports whether it succeeded.
 func (b *Budget) Reserve(bytes int) bool {
 	if b.used.Add(int64(bytes)) <= b.Limit {
 		return true
@@ -25,13 +25,13 @@ func (b *Budget) Reserve(bytes int) bool {
 	return false
 }
 
-// Release returns reserved bytes.
+// Release returns reserved bytes to the budget.
 func (b *Budget) Release(bytes int) { b.used.Add(-int64(bytes)) }
 
 // Used returns the reserved bytes.
 func (b *Budget) Used() int64 { return b.used.Load() }
 
-// allowance is the memory of one sort or grouping.
+// allowance tracks the memory of one sort or grouping.
 type allowance struct {
 	maxBytes int // of this step
 	own      int // needs no reservation

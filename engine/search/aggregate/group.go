@@ -14,8 +14,8 @@ import (
 // groupStep is GROUPBY with its reducers.
 //
 // Its partial result is a sorted run of records, each of bounded size, so that even one group may
-// exceed the memory. A group has one summary record, and one record for each distinct element that
-// a reducer such as COUNT_DISTINCT or QUANTILE has seen:
+// exceed the memory limit. A group has one summary record, and one record for each distinct element
+// that a reducer such as COUNT_DISTINCT or QUANTILE has seen:
 //
 //	key     part    payload
 //	values  0       the states of all reducers
@@ -128,8 +128,8 @@ func (t *groupTable) addRow(ctx context.Context, row expr.Row) error {
 	return t.expand(ctx, row, 0)
 }
 
-// checkRetained limits each reducer that retains values to an equal share of rowBytes, because
-// the summary of a group is one record however often it is spilled.
+// checkRetained limits each reducer that retains values to an equal share of rowBytes, because the
+// summary of a group must fit in one record, which spilling cannot split.
 func (g *groupStep) checkRetained(row expr.Row, rowBytes int) error {
 	for _, r := range g.reducers {
 		if r.kind != reduceDistinct && r.kind != reduceList && r.kind != reduceFirst && r.kind != reduceSample {
@@ -144,7 +144,7 @@ func (g *groupStep) checkRetained(row expr.Row, rowBytes int) error {
 	return nil
 }
 
-// expand adds the row to the group of each combination of the items of the lists in t.key[from:].
+// expand adds the row to one group for each combination of items from the lists in t.key[from:].
 func (t *groupTable) expand(ctx context.Context, row expr.Row, from int) error {
 	for i := from; i < len(t.key); i++ {
 		list := t.key[i]
@@ -276,7 +276,8 @@ func (g *groupStep) combine(shards []Source, r *run) Source {
 	}})
 }
 
-// minListBytes is the size that the lists of one group may have however small the memory is.
+// minListBytes is the size that the lists of one group may always reach, even if the memory limit
+// is lower.
 const minListBytes = 1 << 20
 
 // groupResult is a group whose element records are being read.

@@ -23,8 +23,8 @@ const (
 // defaultLimit is the number of rows that SORTBY returns without MAX or LIMIT.
 const defaultLimit = 10
 
-// Spec is the clauses of a pipeline as the client sent them: LOAD, APPLY, FILTER, GROUPBY, REDUCE,
-// SORTBY, LIMIT and ADDSCORES. It can be encoded with gob.
+// Spec holds the clauses of a pipeline as the client sent them: LOAD, APPLY, FILTER, GROUPBY,
+// REDUCE, SORTBY, LIMIT and ADDSCORES. It can be encoded with gob.
 type Spec struct {
 	Args   []string
 	Params map[string]string
@@ -140,7 +140,8 @@ func (p *parser) parse(args []string) error {
 	return p.checkPaths()
 }
 
-// checkPaths rejects a LOAD that gives another value the name of a field that showByPath reads.
+// checkPaths rejects a LOAD whose alias equals the name of a field that showByPath reads, unless it
+// loads that same field.
 func (p *parser) checkPaths() error {
 	for _, c := range p.columns {
 		hides := func(l Projection) bool { return l.As == c.Identifier && l.Identifier != l.As && l.Identifier != c.As }
@@ -201,7 +202,7 @@ func countedList(clause string, args []string) (items []string, value *string, e
 	return args[1 : n+1], value, nil
 }
 
-// show makes the input column from visible under the name as, unless that name is taken.
+// show makes the input column named from visible under the name as, unless that name is taken.
 func (p *parser) show(from, as string) bool {
 	if p.known[as] {
 		return false

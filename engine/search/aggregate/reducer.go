@@ -44,7 +44,7 @@ var reducerSyntax = map[string]struct {
 }
 
 // reducer is one REDUCE clause. observe converts a row to a state, and merge combines states in any
-// order. Reducers that need all distinct values get them afterwards from collect.
+// order. Reducers that need all distinct values receive them afterwards through collect.
 type reducer struct {
 	kind         reducerKind
 	property, as string
@@ -56,9 +56,10 @@ type reducer struct {
 // state is the partial result of a reducer. The zero state has seen no row.
 type state struct {
 	n float64 // the number of values
-	x float64 // their sum, extreme or mean; the quantile
-	y float64 // their sum of squared deviations; the number of values that collect has passed
-	// The best candidates in order, each a list of rank, position and value; the result of TOLIST.
+	x float64 // their sum, minimum, maximum or mean; for QUANTILE, the result
+	y float64 // their sum of squared deviations; for QUANTILE, the values collected so far
+	// items holds the best candidates in order, each as a list of rank, position and value. For
+	// TOLIST, it holds the result.
 	items []expr.Value
 }
 

@@ -92,7 +92,7 @@ func (s *sortStep) combine(shards []Source, r *run) Source {
 	})
 }
 
-// sorter retains the needed rows of an ordering.
+// sorter sorts rows, and retains only as many as the result needs.
 type sorter struct {
 	spill
 	rows  []expr.Row

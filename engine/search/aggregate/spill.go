@@ -139,7 +139,8 @@ func (s *spill) finish(ctx context.Context, last []expr.Row) (Source, error) {
 	if len(s.runs) == 0 {
 		return fromRows(last), nil
 	}
-	// A merge holds a row of each run, and a cursor can keep the last merge open for minutes.
+	// A merge holds one row of each run in memory, and a cursor can keep the last merge open for
+	// minutes. The last merge therefore gets a smaller memory limit than the earlier ones.
 	width, lastWidth := max(s.runsWithin(s.maxBytes), 2), max(s.runsWithin(s.own), 1)
 	for len(s.runs) > lastWidth {
 		merged := merge(s.take(min(width, len(s.runs)-lastWidth+1)), s.ordering)
@@ -187,7 +188,8 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// appendValue encodes two values alike if and only if expr.Compare finds them equal.
+// appendValue produces the same encoding for two values if and only if expr.Compare finds them
+// equal.
 func appendValue(b []byte, v expr.Value) []byte {
 	b = append(b, byte(v.Kind))
 	switch v.Kind {

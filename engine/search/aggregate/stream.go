@@ -11,7 +11,7 @@ import (
 
 type nextFunc func(ctx context.Context) (expr.Row, bool, error)
 
-// stream makes a Source of two functions.
+// stream implements Source with two functions.
 type stream struct {
 	next  nextFunc
 	close func() error
@@ -63,8 +63,8 @@ func transform(in Source, fn func(expr.Row) (out expr.Row, keep bool, err error)
 			if !ok || err != nil {
 				return nil, false, err
 			}
-			// Check ctx after reading the row: the checks of all steps would otherwise precede the
-			// work of the first step, and each step may be expensive.
+			// Check ctx after reading the row, because each step may be expensive. Otherwise all
+			// steps would check ctx before the first step did any work.
 			if err := ctx.Err(); err != nil {
 				return nil, false, err
 			}
@@ -203,7 +203,7 @@ func (c *compute) run(in Source, r *run) Source {
 	})
 }
 
-// window is the rows that LIMIT or MAX selects.
+// window is the range of rows that LIMIT or MAX selects.
 type window struct{ offset, count int }
 
 func (w window) end() int { return w.offset + w.count }

@@ -1,15 +1,16 @@
 // Package ann stores the vectors of one field of a search segment, and finds nearest neighbors in
 // several segments together.
 //
-// Every vector is kept as an 8-bit copy, in order of document number. Unless the field is flat, a
-// disk segment also divides its vectors into partitions, and keeps a 1-bit code of each vector with
-// the others of its partition. A search narrows its candidates in up to three steps, each more
-// precise and more expensive than the one before:
+// Every vector is stored as a "copy", which is quantized to 8 bits per element (see vector.Copy).
+// Copies are in order of document number. Unless the field is flat, a disk segment also divides its
+// vectors into partitions, and keeps a "code" of each vector, with 1 bit per element, grouped by
+// partition. A search narrows its candidates in up to three steps, each more precise and more
+// expensive than the one before:
 //
 //  1. The codes of the partitions whose centroids are nearest to the query (probe.go, scan.go).
 //  2. The copies of the documents that the codes could not rule out. An exact search starts here,
 //     with all copies, and uses bounds that always hold (copies.go).
-//  3. The vectors in the keys, through Request.Exact (search.go).
+//  3. The original vectors, read from the keys through Request.Exact (search.go).
 //
 // layout.go describes the stored entries.
 package ann
@@ -57,7 +58,7 @@ type KV interface {
 // KV's methods counts as being in progress.
 type Cursor interface {
 	Get(key []byte, fn func(value []byte) error) (found bool, err error)
-	// Close releases what the Cursor holds. It can be used again afterwards.
+	// Close releases the Cursor's resources. The Cursor can be used again afterwards.
 	Close()
 }
 
@@ -113,7 +114,7 @@ type Request struct {
 	// document is gone. Search calls it at most once for each document, and never within a call of
 	// KV's methods.
 	Exact func(part int, doc uint32) (d float32, ok bool, err error)
-	// Warm, if set, reads into the cache what Exact needs for a document. When reads wait for the
+	// Warm, if set, prefetches the data that Exact needs for a document. When reads wait for the
 	// disk, Search calls it concurrently for several documents, but never during a call of Exact.
 	Warm func(part int, doc uint32)
 }

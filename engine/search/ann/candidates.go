@@ -131,8 +131,9 @@ func (c *candidates) prune() {
 // take removes the candidates, and returns them by ascending lower bound. They are valid until the
 // next add.
 //
-// Equal bounds, in all 128 bits, come from equal vectors. take returns only as many of them as a
-// result can hold, so that a million duplicates do not cost a million reads.
+// Candidates whose bounds are identical in all 128 bits are treated as duplicate vectors. take
+// returns only as many duplicates as a result can hold, so that a million duplicates do not cost a
+// million reads.
 func (c *candidates) take() []candidate {
 	c.prune()
 	slices.SortFunc(c.list, func(a, b candidate) int {

@@ -8,7 +8,8 @@ import (
 	"github.com/cairndb/cairn/engine/search/vector"
 )
 
-// windowBytes is how much of the centroids a Reader holds if they are not loaded.
+// windowBytes is the number of bytes of centroids that a Reader buffers if it has not loaded all of
+// them.
 const windowBytes = 16 << 10
 
 // centroidRows gives a search access to a segment's centroids. If they are not loaded, it reads
@@ -18,7 +19,8 @@ type centroidRows struct {
 	count       int
 	window      centroidTable
 	first, last int // window holds the partitions in [first, last)
-	// err is the first failure to read. Rows are zero from then on, and readCodes reports it.
+	// err is the first read error. After it, all rows read as zero, and readCodes returns the
+	// error.
 	err error
 }
 

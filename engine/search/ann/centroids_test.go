@@ -32,6 +32,6 @@ func TestUnloadedCentroids(t *testing.T) {
 		r.centroids.centroid(i)
 	}
 	if err := r.readCodes(r.kv.Cursor(), 0, nil); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("with a truncated chunk: got the error %v", err)
+		t.Errorf("with a truncated chunk: got error %v", err)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/cairndb/cairn/engine/search/vector"
 )
 
-// CacheCodes makes searches keep the codes that they read in a table of the pool. It must precede
-// them.
+// CacheCodes makes searches keep the codes that they read in a table of the pool. It must be called
+// before any search.
 func (r *Reader) CacheCodes(pool *resident.Pool, table *resident.Table) {
 	r.pool, r.codes = pool, table
 }

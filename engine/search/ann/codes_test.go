@@ -55,7 +55,7 @@ func TestCachedCodesKeepResults(t *testing.T) {
 
 func TestInParallel(t *testing.T) {
 	t.Parallel()
-	inParallel(0, func(int) { t.Error("there is no task") })
+	inParallel(0, func(int) { t.Error("work was called although there are no tasks") })
 	var calls [100]atomic.Int32
 	defer func() {
 		if v := recover(); v != "bug" {

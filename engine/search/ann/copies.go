@@ -51,7 +51,8 @@ func (s *search) scanCopies(part int) error {
 	}
 }
 
-// runCopyTask does not modify s. If documents have too many vectors, it ends with errTooMany.
+// runCopyTask finds the candidates of one task without modifying s. The task fails with errTooMany
+// if it finds too many, which can happen if documents have several vectors.
 func (s *search) runCopyTask(part int, t *copyTask) {
 	t.found = t.found[:0]
 	step := func() error {
@@ -89,7 +90,7 @@ func (s *search) bounds(r record) (lo, hi float64) {
 	return s.query.LikelyBounds(r.copy())
 }
 
-// addCopy makes a record a candidate, and reports whether it may be among the nearest.
+// addCopy adds a record to the candidates, and reports whether it may be among the nearest.
 func (s *search) addCopy(part int, r record) bool {
 	lo, hi := s.bounds(r)
 	if float32(lo) > s.copies.limit {

@@ -91,7 +91,8 @@ func single(next func() []float32) func(int) [][]float32 {
 	return func(int) [][]float32 { return [][]float32{next()} }
 }
 
-// merge writes a disk segment with the documents in random order, and drops the given share.
+// merge writes a disk segment with the documents in random order, and drops the given fraction of
+// them.
 func merge(t testing.TB, c Config, rng *rand.Rand, memory int, drop float64, from ...segment) segment {
 	t.Helper()
 	var kept []ref

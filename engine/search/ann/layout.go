@@ -24,7 +24,7 @@ const (
 	summarySize = 12
 	rowHeader   = 12 // of a partition in a 'z' entry
 
-	// blockBytes is small, because rescoring reads a block for the sake of one record.
+	// blockBytes is small, because rescoring reads a block to get one record.
 	blockBytes = 4000
 	// chunkCodes is large enough that nearly every partition is one entry.
 	chunkCodes = 2 * partitionSize
@@ -32,7 +32,7 @@ const (
 	chunkBytes = 64 << 10
 )
 
-// ErrCorrupt reports entries that Write cannot have emitted for the given Config.
+// ErrCorrupt indicates stored entries that Write could not have produced for the given Config.
 var ErrCorrupt = errors.New("corrupt vector index")
 
 func appendKey(dst []byte, prefix byte, numbers ...uint32) []byte {
@@ -44,7 +44,7 @@ func appendKey(dst []byte, prefix byte, numbers ...uint32) []byte {
 }
 
 // record is a vector of a document. Its ordinal is its position among the records of its source,
-// which tells the vectors of a document apart.
+// which distinguishes the vectors of one document.
 //
 //	document(4) ordinal(4) copy
 type record []byte

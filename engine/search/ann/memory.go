@@ -18,7 +18,8 @@ type Memory struct {
 	current snapshot // only Add changes it
 }
 
-// snapshot is the first n records of a Memory. Later records go to bytes that it does not read.
+// snapshot is the first n records of a Memory. Later records are written to memory that the
+// snapshot does not read.
 type snapshot struct {
 	config      Config
 	pages       [][]byte

@@ -13,8 +13,9 @@ import (
 const (
 	// minCoded is the number of vectors below which scanning all copies is as fast as using codes.
 	minCoded = 1024
-	// maxUnclustered is the number of vectors up to which a segment is not clustered. Its
-	// partitions, only one if the buffer allows, are then scanned by every search.
+	// maxUnclustered is the number of vectors up to which a segment is not clustered. Such a
+	// segment has one partition, or several if its vectors exceed the buffer, and every search
+	// scans all of them.
 	maxUnclustered = 16384
 	// partitionSize is the intended number of vectors in a partition.
 	partitionSize = 256
@@ -40,7 +41,7 @@ func (w *writer) divide(s *selection) error {
 	if err != nil {
 		return err
 	}
-	// Groups vary in size, so they aim at half of the buffer.
+	// Groups vary in size, so aim for an average of half the buffer.
 	k := max(2, min(2*s.size/w.capacity+1, len(sample)/32, maxBranches))
 	clusters, err := vector.Train(w.config.Metric, sample, k, w.rng, w.pause)
 	if err != nil {
@@ -95,7 +96,7 @@ func (w *writer) sample(s *selection) ([]vector.Copy, error) {
 	if len(w.buffer) >= size/2*w.config.recordSize() {
 		return w.points(), nil
 	}
-	// A few documents have most of the vectors, and the draw missed them.
+	// A few documents have most of the vectors, and the random sample missed them.
 	w.buffer = w.buffer[:0]
 	err := w.visit(s, func(input int, r record) {
 		if len(w.buffer) < size*len(r) {

@@ -10,9 +10,10 @@ import (
 var slowRead = 70 * time.Microsecond
 
 const (
-	// A slow read outweighs slowWeight fast ones, because waiting for the disk costs about that many
-	// needless prefetches. The data counts as not cached from a score of coldScore, which takes three
-	// slow reads: a single one may be due to the scheduler.
+	// A prefetcher keeps a score of recent reads. One slow read counts as much as slowWeight fast
+	// ones, because waiting for the disk costs about as much as that many needless prefetches. The
+	// data is considered uncached once the score reaches coldScore. That takes three slow reads,
+	// because a single one may be due to the scheduler.
 	slowWeight = 24
 	coldScore  = 5 * slowWeight / 2
 	maxScore   = 4 * slowWeight
@@ -44,7 +45,7 @@ func slowSince(start time.Time) int {
 }
 
 // fetch calls read concurrently for each number below n, and returns how many calls were slow.
-// Failures are left for the real reads to report.
+// Failures are left for the subsequent reads to report.
 func fetch(n int, read func(i int)) int {
 	var next, slow atomic.Int64
 	var wg sync.WaitGroup

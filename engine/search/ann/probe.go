@@ -9,8 +9,8 @@ import (
 // These values aim at a recall of 0.95 for 10 neighbors. They are tuned on Fashion-MNIST, on text
 // vectors made from a dictionary, and on synthetic data with little structure.
 const (
-	// probeFactor times the square root of the number of partitions is how many of them a search
-	// for 10 neighbors scans at least.
+	// A search for 10 neighbors scans at least probeFactor * sqrt(n) partitions, where n is the
+	// total number of partitions.
 	probeFactor = 3.6
 	// The search continues until it has scanned hitFactor times as many partitions as when it last
 	// found a neighbor, up to maxExtension times the minimum.
@@ -20,8 +20,8 @@ const (
 	// codes, in standard deviations.
 	knnDeviations   = 2.0
 	rangeDeviations = 2.5
-	// missesPerNeighbor limits rescoring where codes are too coarse to rule out much: it ends after
-	// this many copies for each neighbor have turned out to be too far.
+	// missesPerNeighbor limits rescoring where codes are too coarse to exclude many candidates.
+	// Rescoring ends after this many copies for each neighbor have turned out to be too far.
 	missesPerNeighbor = 30
 
 	// Partitions are scanned in batches of minBatch to maxBatch. Copies are prefetched in batches
@@ -149,8 +149,8 @@ func (p *prober) scanNearest(k int, effort float64) error {
 	if partitions == 0 {
 		return nil
 	}
-	// With a filter, finding k allowed vectors takes as deep a search as finding many more than k
-	// without one.
+	// With a filter, finding k allowed vectors requires as deep a search as finding many more than
+	// k vectors without a filter.
 	depth := max(float64(max(k, 1))*vectors/allowed/10, 1)
 	if p.Range {
 		depth = 1

@@ -110,7 +110,7 @@ func (b *blockReader) read(docs []uint32) error {
 	b.docs = docs
 	blockDocs := b.source.config.blockDocs()
 	first, last := docs[0]/blockDocs, docs[len(docs)-1]/blockDocs
-	const minScanned = 16 // blocks; fewer do not repay the cost of starting a scan
+	const minScanned = 16 // blocks; for fewer, lookups are cheaper than starting a scan
 	if last-first < minScanned {
 		return b.readEach()
 	}

@@ -13,8 +13,8 @@ const (
 	maxPreviewHits = 64
 )
 
-// preview is the result of scanning a partition's cached codes ahead of its turn, with a limit that
-// may since have become tighter. Applying it has the same effect as a scan.
+// preview is the result of scanning a partition's cached codes in advance, with a distance limit
+// that may since have become tighter. Applying it has the same effect as a scan.
 type preview struct {
 	valid  bool
 	hits   []codeHit

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// MaxTies is the number of documents beyond the K nearest that Search returns at most.
+	// MaxTies is the maximum number of documents that Search returns in addition to the K nearest.
 	MaxTies = 1000
 	// maxExact is the number of allowed documents up to which a search is exact by default.
 	maxExact = 10000
@@ -42,7 +42,8 @@ type search struct {
 // document that it returns.
 //
 // The result is exact if the field is flat, if at most 10,000 documents are allowed, or if the
-// policy is AdHoc. Otherwise it may miss documents, but has K if that many exist.
+// policy is AdHoc. Otherwise it may miss documents, but still contains K documents if that many
+// exist.
 func Search(ctx context.Context, c Config, parts []Part, r Request) ([]Neighbor, error) {
 	if len(r.Vector) != c.Dim {
 		return nil, fmt.Errorf("query vector has %d elements, but the field has %d", len(r.Vector), c.Dim)
@@ -192,7 +193,7 @@ func (s *search) resolve() error {
 	if err != nil {
 		return err
 	}
-	// The results rule out further candidates more sharply than their bounds did.
+	// The exact distances give a tighter limit for further candidates than their bounds did.
 	s.copies.limit = min(s.copies.limit, s.best.limit)
 	return s.ctx.Err()
 }

@@ -122,7 +122,8 @@ func TestRecall(t *testing.T) {
 	}
 }
 
-// Duplicates cannot be clustered or told apart by bounds, and one huge vector dominates any mean.
+// Duplicates cannot be clustered or distinguished by their bounds, and one huge vector dominates
+// any mean.
 func TestDegenerateData(t *testing.T) {
 	seeds.SkipSequential(t)
 	rng := newRand(t)

@@ -16,7 +16,7 @@ type function struct {
 }
 
 var functions = map[string]function{
-	// These two evaluate their arguments lazily, so the parser gives them nodes of their own.
+	// These two evaluate their arguments lazily, so the parser builds dedicated nodes for them.
 	"exists": {1, 1, "", nil},
 	"case":   {3, 3, "", nil},
 
@@ -79,7 +79,7 @@ func caseFunction(convert func(rune) rune) function {
 	}}
 }
 
-// contains counts occurrences, overlapping ones included. Those make the work quadratic, so each
+// contains counts occurrences, overlapping ones included. Overlaps make the work quadratic, so each
 // occurrence is charged to the budget.
 func contains(ev *evaluation, args []Value) Value {
 	s, part := args[0].Str, args[1].Str

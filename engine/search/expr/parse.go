@@ -40,7 +40,7 @@ func Parse(text string, params map[string]string) (*Expr, error) {
 	return &Expr{root, p.properties}, nil
 }
 
-// Error is a mistake in an expression or in its operands. Its text is the error reply.
+// Error is an error in an expression or in its operands. Its text is the error reply.
 type Error string
 
 func (e Error) Error() string { return string(e) }

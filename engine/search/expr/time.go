@@ -35,7 +35,7 @@ func startOfMonth(t time.Time) int64 {
 	return time.Date(t.Year(), t.Month(), 1, 0, 0, 0, 0, time.UTC).Unix()
 }
 
-// composites are the conversions that stand for a layout in the POSIX locale.
+// composites are the conversions that expand to several others in the POSIX locale.
 var composites = [256]string{
 	'c': "%a %b %e %H:%M:%S %Y", 'D': "%m/%d/%y", 'F': "%Y-%m-%d", 'h': "%b", 'n': "\n",
 	'r': "%I:%M:%S %p", 'R': "%H:%M", 't': "\t", 'T': "%H:%M:%S", 'x': "%m/%d/%y", 'X': "%H:%M:%S",
@@ -86,7 +86,7 @@ func timefmt(ev *evaluation, args []Value) Value {
 	return StringValue(string(out))
 }
 
-// goLayouts are the conversions that the time package has.
+// goLayouts are the conversions that package time supports.
 var goLayouts = [256]string{
 	'a': "Mon", 'A': "Monday", 'b': "Jan", 'B': "January", 'd': "02", 'e': "_2", 'H': "15", 'I': "03",
 	'j': "002", 'm': "01", 'M': "04", 'p': "PM", 'P': "pm", 'S': "05", 'y': "06", 'z': "-0700",

@@ -87,9 +87,9 @@ type name struct {
 	name string
 }
 
-// identity is a hash of everything that determines the documents of an index, and of its name.
-// Entries with the same identity share an index, so a recreated definition can reuse (adopt) a
-// dropped index.
+// identity is a hash of an index's name and of everything that determines its documents. Entries
+// with the same identity share an index, so a recreated definition can reuse (adopt) a dropped
+// index.
 type identity [16]byte
 
 func identityOf(n name, args []string) identity {
@@ -108,8 +108,9 @@ type definition struct {
 	id     identity
 }
 
-// parseDefinition returns a definition without a schema, and an error, if it does not understand
-// the arguments. They may come from a newer release, and must still take part in synchronization.
+// parseDefinition decodes a catalog entry. If it cannot parse the index's arguments, it returns
+// both an error and a definition without a schema. The arguments may come from a newer release, so
+// the entry must still be synchronized with other nodes.
 func parseDefinition(n name, value []byte) (*definition, error) {
 	e, err := decodeEntry(n, value)
 	if err != nil {
@@ -157,7 +158,8 @@ func (c *catalog) resolve(n name) *definition {
 	return d
 }
 
-// takeChanges returns the changed entries, or all of them, with nil for a name that has no index.
+// takeChanges returns the entries that have changed since the last call, or all entries if all is
+// set. A name that has no index maps to nil.
 func (c *catalog) takeChanges(all bool) map[name]*definition {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -244,8 +246,8 @@ const maxOpenWait = 10 * time.Second
 
 func (h hooks) Checkpoint(dir string) (hold *wal.Hold, ok bool) {
 	m := h.m
-	// A full sync or a snapshot often begins directly after a start. Without the files, its
-	// receiver would have to rebuild all indexes.
+	// A full sync or a snapshot often begins immediately after startup. Without the index files,
+	// its receiver would have to rebuild all indexes.
 	select {
 	case <-m.opened.Done():
 	case <-m.store.Closing():
@@ -303,7 +305,7 @@ func (m *Manager) Put(ctx context.Context, entries ...Entry) (engine.Offset, err
 	if !slices.ContainsFunc(entries, m.isNewer) {
 		return m.store.End(), nil
 	}
-	// A definition is tiny, and dropping an index is a way to free disk space.
+	// Admit this like a delete: a definition is tiny, and dropping an index frees disk space.
 	if err := m.store.AdmitDelete(ctx); err != nil {
 		return 0, err
 	}
@@ -325,8 +327,8 @@ func (m *Manager) isNewer(e Entry) bool {
 	return e.Version.Compare(old.Version) > 0
 }
 
-// PutLocked is like Put, within a transaction that holds the world lock. The entries take effect at
-// once, and are undone by a rollback.
+// PutLocked is like Put, within a transaction that holds the world lock. The entries take effect
+// immediately, and are undone by a rollback.
 func (m *Manager) PutLocked(t *engine.Txn, entries ...Entry) error {
 	if err := context.Cause(m.ctx); err != nil {
 		return err

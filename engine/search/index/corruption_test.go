@@ -57,7 +57,7 @@ func TestCorruptFilesAreRebuilt(t *testing.T) {
 }
 
 // wordyNode returns a stopped node whose one segment has 50 documents. Most of its blocks hold
-// terms, which a start does not read.
+// terms, which are not read at startup.
 func wordyNode(t *testing.T, o Options) *node {
 	n := newNode(t, o)
 	words := make([]string, 2000)
@@ -118,7 +118,7 @@ func TestQueryFindsCorruption(t *testing.T) {
 				failure.Store(&cause)
 			}
 			if err := readTerms(v); !errors.Is(err, engine.ErrCorrupt) {
-				t.Fatalf("got the error %v", err)
+				t.Fatalf("got error %v", err)
 			}
 			n.update(func(t *engine.Txn) error {
 				locked, stale, err := n.m.ViewLocked(t, 0, "i")
@@ -135,7 +135,7 @@ func TestQueryFindsCorruption(t *testing.T) {
 				t.Errorf("got %+v", n.m.Stats())
 			}
 			if err := readTerms(v); !errors.Is(err, segment.ErrClosed) {
-				t.Errorf("the old view: got the error %v", err)
+				t.Errorf("the old view: got error %v", err)
 			}
 		})
 	}
@@ -150,7 +150,7 @@ func TestShortageIsNoCorruption(t *testing.T) {
 	defer v.Release()
 	failure.Store(new(error(syscall.ENOMEM)))
 	if err := readTerms(v); !errors.Is(err, syscall.ENOMEM) || errors.Is(err, engine.ErrCorrupt) {
-		t.Errorf("got the error %v", err)
+		t.Errorf("got error %v", err)
 	}
 	failure.Store(nil)
 	n.must(readTerms(v))

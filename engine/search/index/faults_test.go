@@ -75,7 +75,7 @@ func TestPanicReleasesLocks(t *testing.T) {
 		panic("injected")
 	})
 	if !errors.Is(err, guard.ErrPanic) {
-		t.Errorf("got the error %v", err)
+		t.Errorf("got error %v", err)
 	}
 	n.define(0, "i", plain) // takes the world lock
 	n.verify()
@@ -179,8 +179,8 @@ func TestFailedManifestWrite(t *testing.T) {
 	}
 }
 
-// A planned failover waits for CatchUp only for a while, so a replica can be promoted while its
-// index lags.
+// A planned failover waits for CatchUp only for a limited time, so a replica can be promoted while
+// its index lags.
 func TestPromotionWithLaggingIndex(t *testing.T) {
 	t.Parallel()
 	n, replica := indexedNode(t, Options{}), stoppedNode(t, Options{})
@@ -211,12 +211,12 @@ func TestPromotionWithLaggingIndex(t *testing.T) {
 	ctx, cancel := context.WithTimeout(n.ctx, 20*time.Millisecond)
 	defer cancel()
 	if err := replica.m.CatchUp(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("CatchUp: got the error %v", err)
+		t.Errorf("CatchUp: got error %v", err)
 	}
 	n.must(replica.s.Promote())
 	replica.fill(58, 62, "third")
 	if _, err := replica.m.View(ctx, 0, "i"); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("a view of the lagging index: got the error %v", err)
+		t.Errorf("a view of the lagging index: got error %v", err)
 	}
 	resume()
 	replica.wantAnalyzed(22)
@@ -260,7 +260,7 @@ func TestCheckAfterKillInFirstFlush(t *testing.T) {
 	}
 }
 
-// TestCheckpointWaitsForLoad takes a checkpoint directly after a start on a slow disk.
+// TestCheckpointWaitsForLoad takes a checkpoint immediately after startup on a slow disk.
 func TestCheckpointWaitsForLoad(t *testing.T) {
 	t.Parallel()
 	n := indexedNode(t, Options{})

@@ -24,10 +24,11 @@ import (
 //	background  remove unused segments; build new ones; sync the log; commit in one ingestion
 //	follower    replace the frozen segments, minus the documents that have died meanwhile
 //
-// A merged segment becomes durable only as part of a flush. It lacks documents whose replacements
-// may exist only in memory, or whose deletion may not be synced yet.
+// A merged segment can become durable only as part of a flush, because it omits dead documents.
+// Their replacements may exist only in memory, and their deletion may not be synced yet.
 
-// Each of these triggers a flush. The first two bound the work after a crash.
+// Reaching any of these limits triggers a flush. The first two bound the recovery work after a
+// crash.
 const (
 	flushWork     = 2 * time.Second
 	flushLogBytes = 64 << 20
@@ -92,7 +93,7 @@ type rewrite struct {
 	disk   *segment.Disk
 }
 
-// newRewrite requires Manager.mu.
+// newRewrite returns a rewrite of the given segments. The caller must hold Manager.mu.
 func (f *follower) newRewrite(ix *index, inputs []*part) *rewrite {
 	f.nextID++
 	return &rewrite{ix: ix, id: f.nextID - 1, inputs: pin(inputs)}
@@ -125,7 +126,7 @@ func (f *follower) abandon(r *rewrite) {
 	r.inputs.release()
 }
 
-// flush is the job of one flush.
+// flush holds the state of one flush.
 type flush struct {
 	db       *segment.DB
 	rewrites []*rewrite
@@ -199,7 +200,7 @@ func (f *follower) freeze(ix *index) *rewrite {
 func (m *Manager) write(j *flush) (err error) {
 	defer guard.Recover(&err)
 	m.removeSegments(j.db, j.remove)
-	// The other half of the reserve is for the store's own flushes.
+	// Use at most half of the disk reserve. The store needs the other half for its own flushes.
 	if free, reserve := m.store.DiskSpace(); free < reserve/2 {
 		return syscall.ENOSPC
 	}
@@ -312,8 +313,8 @@ func (f *follower) flushFailed(j *flush) error {
 		f.m.o.Logger.Error("search: failed to write the indexes; retrying", "err", j.err)
 	}
 	f.flushErr, f.obsolete = j.err, append(f.obsolete, j.obsolete...)
-	// Release the log rather than let it fill the disk. If the records are gone at the next start,
-	// the indexes are verified.
+	// Release the log rather than let it fill the disk. If the records are no longer in the log at
+	// the next start, the indexes are verified against the keys instead.
 	free, reserve := f.store.DiskSpace()
 	if free < reserve || f.position-min(f.position, f.hold.Offset()) > 2*flushLogBytes {
 		f.hold.Move(f.position)
@@ -357,8 +358,8 @@ func (f *follower) install(r *rewrite, committed *roaring.Bitmap) {
 	}
 }
 
-// removeNext deletes one unused segment between flushes. Under load, one flush follows another at
-// once, so each of them also deletes the segments that are unused at its start.
+// removeNext deletes one unused segment between flushes. Under load, there is no pause between
+// flushes, so each flush also deletes the segments that are unused at its start.
 func (f *follower) removeNext() (bool, error) {
 	if f.flush != nil { // its commit would block the follower
 		return false, nil
@@ -387,7 +388,7 @@ func (f *follower) takeRemovable(limit int) (unused []*part) {
 	return unused
 }
 
-// removeSegments reports whether it has deleted all of them.
+// removeSegments deletes the given segments, and reports whether all deletions succeeded.
 func (m *Manager) removeSegments(db *segment.DB, unused []*part) bool {
 	for _, p := range unused {
 		if err := db.Remove(p.id); err != nil {

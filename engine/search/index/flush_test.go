@@ -58,7 +58,7 @@ func TestBusyFollowerRemovesSegments(t *testing.T) {
 	expect := func(id uint64, want error) {
 		t.Helper()
 		if _, err := f.db.Open(id, ix.schema); !errors.Is(err, want) {
-			t.Errorf("segment %d of %v: got the error %v, want %v", id, ids, err, want)
+			t.Errorf("segment %d of %v: got error %v, want %v", id, ids, err, want)
 		}
 	}
 	expect(ids[0], nil) // it has a reader
@@ -93,7 +93,7 @@ func TestFailedFlushesAddNoSegments(t *testing.T) {
 	}
 	failing.Store(false)
 	if f.indexAndFlush(); f.flushErr != nil || ix.docs() != 6 || f.unflushed.growing != 0 || f.unflushed.frozen != 0 {
-		t.Errorf("got %d documents, %+v and the error %v", ix.docs(), f.unflushed, f.flushErr)
+		t.Errorf("got %d documents, %+v and error %v", ix.docs(), f.unflushed, f.flushErr)
 	}
 }
 

@@ -27,8 +27,9 @@ func segmentError(err error) error {
 	return err
 }
 
-// follower holds the state of the indexes from their loading until Close or a failure. After a
-// failure, a new follower starts from the manifest, as after a crash.
+// follower reads the store's log and applies the changes to the indexes. It holds the state of the
+// indexes from their loading until Close or a failure. After a failure, a new follower starts from
+// the manifest, as after a crash.
 type follower struct {
 	m     *Manager
 	store *engine.Store
@@ -93,9 +94,9 @@ func newFollower(m *Manager) *follower {
 	return f
 }
 
-// run follows the log until the manager is closed, the last index is gone, or an error occurs. It
-// takes over the hold of the previous follower, if any. If recovering is set, an index that is not
-// in the manifest may have been complete, so its queries wait for it.
+// run follows the log until the manager is closed, the last index is dropped, or an error occurs.
+// It takes over the log hold of the previous follower, if any. If recovering is set, an index that
+// is not in the manifest may have been complete, so queries wait until it has been rebuilt.
 func (f *follower) run(previous *wal.Hold, recovering bool) error {
 	defer f.close()
 	defer f.m.setOpened()
@@ -130,7 +131,7 @@ func (f *follower) step() (busy bool, err error) {
 		return false, err
 	}
 	f.updateCongestion()
-	// An index that a query is waiting for goes first, and the others still get their turns.
+	// Serve an index that a query is waiting for first, but without starving the other indexes.
 	for _, next := range []func() (bool, error){f.serveWanted, f.indexNext, f.verifyNext, f.removeNext} {
 		did, err := next()
 		if busy = busy || did; err != nil {
@@ -228,7 +229,7 @@ func (f *follower) maintain() error {
 	return nil
 }
 
-// close stops the background jobs, and withdraws the indexes from queries.
+// close stops the background jobs, and makes the indexes unavailable to queries.
 func (f *follower) close() {
 	m := f.m
 	f.stopMerges()

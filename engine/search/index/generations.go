@@ -7,11 +7,12 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 )
 
-// An index outlives its definition for a while. If the same definition is created again, it adopts
-// the index; some applications drop and create their index at every start. If the definition has
-// gained fields, the old index answers queries until the new one is complete.
+// An index outlives its definition for a while. If the same definition is created again, it reuses
+// (adopts) the index. This helps because some applications drop and create their index at every
+// start. If the definition has gained fields, the old index answers queries until the new one is
+// complete.
 
-// maxRetired limits the dropped indexes that are kept current.
+// maxRetired limits the number of dropped indexes that are kept up to date.
 const maxRetired = 32
 
 // reconcile creates and retires indexes to match changed definitions, and closes those that have
@@ -74,7 +75,7 @@ func (f *follower) register(ix *index) {
 	f.indexes[ix.id] = ix
 }
 
-// retire ends the use of old by its definition. next is the index that replaces it, or nil.
+// retire detaches the index old from its definition. next is the index that replaces it, or nil.
 func (f *follower) retire(old, next *index) {
 	f.lock()
 	defer f.unlock()

@@ -33,8 +33,8 @@ const (
 	testTimeout = time.Minute
 )
 
-// node is a store with a manager, on a file system in memory. Its clock stands still, and expired
-// keys are not deleted.
+// node is a store with a manager, on a file system in memory. Its clock does not advance, and
+// expired keys are not deleted.
 type node struct {
 	t       *testing.T
 	ctx     context.Context
@@ -56,7 +56,8 @@ func newNode(t *testing.T, o Options) *node {
 
 func stoppedNode(t *testing.T, o Options) *node {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*testTimeout)
-	// Tests that count segments or analyzed documents must not see a flush because they run slowly.
+	// Tests that count segments or analyzed documents must not see a flush that is triggered only
+	// because they run slowly.
 	o.flushWork, o.flushAge = time.Hour, cmp.Or(o.flushAge, time.Hour)
 	n := &node{t: t, ctx: ctx, mem: vfs.NewCrashableMem(), o: o}
 	n.now.Store(1_700_000_000_000)
@@ -369,7 +370,7 @@ func (n *node) hasFiles() bool {
 	return err == nil
 }
 
-// restart also requires that Check finds no problem in between.
+// restart stops and starts the node, and checks that Check finds no problem in between.
 func (n *node) restart() {
 	n.t.Helper()
 	n.stop()

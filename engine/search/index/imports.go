@@ -11,7 +11,7 @@ import (
 // copy of the slot, in which all meta records precede all sub-keys, and continues with the source's
 // later writes, in batches that can end within a transaction. So a key is queued:
 //
-//   - at once, if its value is in its meta record;
+//   - immediately, if its value is in its meta record;
 //   - when its sub-keys add up to the size in its header, if it belongs to the copy; and
 //   - otherwise at the end of the import.
 //

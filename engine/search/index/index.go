@@ -25,10 +25,12 @@ type index struct {
 	physical uint8   // the physical database whose keys it holds
 	parts    []*part // the last one is the growing memory segment, if there is one
 	queue    queue
-	// unverified holds the slots whose documents may differ from their keys. Queries wait for the
-	// subset stale, and return partial results for the rest, which is the backfill.
+	// unverified holds the slots whose documents may differ from their keys. stale is the subset
+	// that queries wait for. The other unverified slots are being backfilled, and queries return
+	// partial results for them.
 	unverified, stale *roaring.Bitmap
-	// previous is the generation before FT.ALTER. It serves queries until the backfill is complete.
+	// previous is the index as it was before FT.ALTER. It serves queries until the backfill is
+	// complete.
 	previous *index
 	retired  time.Time // when the definition was dropped or replaced, or zero
 	failures failures
@@ -112,7 +114,7 @@ func newDiskPart(disk *segment.Disk, dead *roaring.Bitmap) *part {
 	return p
 }
 
-// reader returns a reader for the part's segment. It requires Manager.mu.
+// reader returns a reader for the part's segment. The caller must hold Manager.mu.
 func (p *part) reader() segment.Reader {
 	if p.memory == nil {
 		return p.disk
@@ -123,13 +125,14 @@ func (p *part) reader() segment.Reader {
 	return p.snapshot
 }
 
-// share returns the current state, which later changes leave intact. It requires Manager.mu.
+// share returns the current state, which later changes leave intact. The caller must hold
+// Manager.mu.
 func (p *part) share() segment.Part {
 	p.shared = true
 	return segment.Part{Reader: p.reader(), Live: p.live}
 }
 
-// edit returns live for modification. It requires Manager.mu.
+// edit returns live for modification. The caller must hold Manager.mu.
 func (p *part) edit() *roaring.Bitmap {
 	if p.shared {
 		p.live, p.shared = p.live.Clone(), false
@@ -145,7 +148,7 @@ type pinned struct {
 }
 
 // pin keeps the segments of the given parts on disk until they are released. It omits the parts
-// that have no live document, and requires Manager.mu.
+// that have no live document. The caller must hold Manager.mu.
 func pin(owners []*part) (s pinned) {
 	s.owners, s.parts = make([]*part, 0, len(owners)), make([]segment.Part, 0, len(owners))
 	for _, p := range owners {
@@ -157,7 +160,7 @@ func pin(owners []*part) (s pinned) {
 	return s
 }
 
-// release requires Manager.mu.
+// release unpins the segments. The caller must hold Manager.mu.
 func (s *pinned) release() {
 	for _, p := range s.owners {
 		p.refs--
@@ -165,8 +168,8 @@ func (s *pinned) release() {
 	s.owners = nil
 }
 
-// queue holds the names of the keys that an index has yet to read, once each, oldest first. A name
-// is removed only when its document has been indexed.
+// queue holds the names of the keys that an index has yet to read, oldest first and without
+// duplicates. A name is removed only when its document has been indexed.
 type queue struct {
 	items []queued
 	names map[string]struct{}
@@ -174,7 +177,8 @@ type queue struct {
 
 type queued struct {
 	name string
-	// at is the start of the first record that named the key, or 0 for a key to redo.
+	// at is the offset of the first log record that named the key, or 0 for a key that must be
+	// reindexed.
 	at engine.Offset
 }
 

@@ -126,7 +126,7 @@ func (f *follower) restoreIndex(ix *index, s *storedIndex) error {
 	return nil
 }
 
-// removeUnused deletes the segments that a crash has left behind, or whose index is gone. The
+// removeUnused deletes the segments that a crash has left behind, or whose index was dropped. The
 // manifest may still list the segments of such an index; if its definition returns before the next
 // flush and the node restarts, the indexes are rebuilt.
 func (f *follower) removeUnused() error {

@@ -11,7 +11,7 @@ import (
 	wal "github.com/cairndb/cairn/engine/log"
 )
 
-// The limits of ViewLocked, which keeps all other clients waiting.
+// The limits of ViewLocked, which blocks all other clients.
 const (
 	maxLockedKeys = 100_000
 	maxLockedLog  = 64 << 20
@@ -22,7 +22,8 @@ type lag struct {
 	d        *definition
 	physical uint8
 	names    map[string]struct{}
-	// slots holds the slots in which any key may differ. In backfill, documents may be missing.
+	// slots holds the slots in which any key may differ. backfill holds the slots in which
+	// documents may be missing.
 	slots, backfill *roaring.Bitmap
 }
 
@@ -75,8 +76,8 @@ func (m *Manager) ViewLocked(t *engine.Txn, db int, key string) (_ *View, stale 
 	return v, stale, nil
 }
 
-// capture returns the current state of the index, and a hold on the log that it has yet to read.
-// The hold is nil if the index cannot be used.
+// capture returns the current state of the index, and a hold on the part of the log that the index
+// has yet to read. The hold is nil if the index cannot be used.
 func (m *Manager) capture(t *engine.Txn, l *lag) (*View, *wal.Hold) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

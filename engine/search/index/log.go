@@ -56,7 +56,8 @@ func (f *follower) publishPosition() {
 
 func (f *follower) queuesFull() bool { return f.queued >= f.m.share(queueShare) }
 
-// seek positions the follower in the log, and holds the log from there.
+// seek positions the follower in the log, and prevents the log from being discarded from that
+// offset on.
 func (f *follower) seek(to engine.Offset) error {
 	log := f.store.Log()
 	hold, err := log.Hold(to)
@@ -144,7 +145,7 @@ func (f *follower) enqueue(k engine.Key, at engine.Offset) error {
 	if !f.queuesFull() || f.checking {
 		return nil
 	}
-	if err := f.dropEmptied(); err != nil { // run later, it would drop the new documents too
+	if err := f.dropEmptied(); err != nil { // doing this later would also drop the new documents
 		return err
 	}
 	for f.queuesFull() {
@@ -195,7 +196,7 @@ func (f *follower) isEmpty(db uint8) bool {
 	if f.store.DBCounts(db).Keys > 0 {
 		return false
 	}
-	found := false // a slot that has lost its counters has keys that are not counted
+	found := false // DBCounts omits the keys of a slot whose counters were lost
 	next, err := f.store.Scan(f.txn(0), db, 0, 1, -1, func([]byte, engine.Record) { found = true })
 	return !found && next == 0 && err == nil
 }
@@ -230,8 +231,9 @@ func (f *follower) dropSlots(ix *index, slots *SlotSet, all bool) error {
 	return nil
 }
 
-// remap points each index at the current physical number of its database. That may be ahead of the
-// follower's position, which is harmless, because the slots are then verified.
+// remap points each index at the current physical number of its database. That number may result
+// from a log record that the follower has not read yet. This is harmless, because the slots are
+// then verified.
 func (f *follower) remap() {
 	var physical [engine.MaxDatabases]uint8
 	t := f.txn(0)

@@ -18,7 +18,7 @@
 //
 // One goroutine, the follower, makes all changes to the indexes. It holds Manager.mu while it
 // changes what views can see, and reads without it. It never takes a lock of the store while it
-// holds Manager.mu, because a transaction with the world lock may be waiting for that.
+// holds Manager.mu, because a transaction with the world lock may be waiting for Manager.mu.
 //
 // # Source layout
 //
@@ -64,8 +64,9 @@ type Options struct {
 	Dir string
 	// Memory is search-memory in bytes. The indexes use up to five eighths of it.
 	Memory int64
-	// MaxBacklog is the estimated indexing work at which writes to an index's keys wait. If it is
-	// zero, they wait only while the queues are short of memory.
+	// MaxBacklog limits the estimated time needed to index the queued keys. Above the limit, writes
+	// to an index's keys wait. If MaxBacklog is zero, writes wait only while the queues use too
+	// much memory.
 	MaxBacklog time.Duration
 	// Cluster makes definitions survive FLUSHALL and FLUSHDB, and retains deletion markers.
 	Cluster bool
@@ -73,7 +74,7 @@ type Options struct {
 	// SegmentDocs is the number of new documents that triggers a flush. It is for tests.
 	SegmentDocs int
 
-	// retention is how long a dropped index is kept current, so that it can be adopted.
+	// retention is how long a dropped index is kept up to date, so that it can be adopted.
 	retention time.Duration
 	// flushWork and flushAge replace the constants, so that tests do not depend on their own speed.
 	flushWork, flushAge time.Duration
@@ -214,8 +215,8 @@ func (m *Manager) SetMemory(bytes int64) {
 // SetMaxBacklog changes Options.MaxBacklog.
 func (m *Manager) SetMaxBacklog(d time.Duration) { m.maxBacklog.Store(int64(d)) }
 
-// Each use of memory gets Options.Memory divided by its constant. The first five shares add up to
-// less than half of the memory.
+// Each use of memory gets Options.Memory divided by one of these constants. The first five shares
+// add up to less than half of the memory.
 const (
 	segmentShare  = 8  // growing memory segments, and as much again for those being flushed
 	buildShare    = 24 // each of the flush and the two merges
@@ -263,7 +264,7 @@ func (m *Manager) follow(hold *wal.Hold, recovering bool) {
 			if m.closeErr = err; m.catalog.isEmpty() {
 				m.removeFiles()
 			}
-			return // the hold stays, so that the store's last flush keeps the log for the next start
+			return // keep the hold, so that the store retains the log for the next start
 		case err == nil:
 			m.removeFiles()
 			if m.catalog.stopIfEmpty() {

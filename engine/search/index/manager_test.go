@@ -67,7 +67,7 @@ func TestEntryEncodingIsStable(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	if got, err := decodeEntry(name{1, "i"}, []byte(want)); err != nil || !reflect.DeepEqual(got, e) {
-		t.Errorf("got %+v and the error %v", got, err)
+		t.Errorf("got %+v and error %v", got, err)
 	}
 	for i := range want {
 		if _, err := decodeEntry(name{}, []byte(want[:i])); err == nil {
@@ -82,7 +82,7 @@ func TestCatalog(t *testing.T) {
 	n.s.OnFormatRaise(func(int) error { return errors.New("an old node") })
 	older, newer := n.entry(0, "i", plain), n.entry(0, "i", plain+" n NUMERIC")
 	if _, err := n.m.Put(n.ctx, newer); !errors.Is(err, engine.ErrFormatVetoed) || len(n.m.Entries()) > 0 || n.s.Format() != 1 {
-		t.Fatalf("got the error %v and format %d", err, n.s.Format())
+		t.Fatalf("got error %v and format %d", err, n.s.Format())
 	}
 	n.s.OnFormatRaise(nil)
 	alias, deleted := Entry{Name: "alias", AliasOf: "i"}, n.entry(1, "gone", "")
@@ -158,7 +158,7 @@ func TestIndexesAreReused(t *testing.T) {
 	n.fill(10, 13, "second")
 	n.wantAnalyzed(3)
 
-	// A copy needs only the log since the last flush.
+	// The replica needs to index only the log records since the last flush.
 	replica := stoppedNode(t, Options{})
 	replica.follow = true
 	n.copyTo(replica)
@@ -273,7 +273,7 @@ func TestFullDisk(t *testing.T) {
 	ctx, cancel := context.WithTimeout(n.ctx, 20*time.Millisecond)
 	defer cancel()
 	if _, err := n.m.View(ctx, 0, "i"); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("a view of an incomplete index: got the error %v", err)
+		t.Errorf("a view of an incomplete index: got error %v", err)
 	}
 	if s := n.m.Stats(); s.MemoryBytes > minMemory {
 		t.Errorf("the index takes %d bytes", s.MemoryBytes)
@@ -347,7 +347,7 @@ func TestOldGenerationAnswersDuringAlter(t *testing.T) {
 	v, err := n.m.View(n.ctx, 0, "i")
 	n.must(err)
 	if got, err := documents(v.Parts); !v.Indexing || len(v.Schema.Fields) != 2 || len(got) != 1000 {
-		t.Errorf("got %d documents, indexing %v and the error %v", len(got), v.Indexing, err)
+		t.Errorf("got %d documents, indexing %v and error %v", len(got), v.Indexing, err)
 	}
 	v.Release()
 	resume()
@@ -360,7 +360,7 @@ func TestOldGenerationAnswersDuringAlter(t *testing.T) {
 	})
 }
 
-// The store must not drop the log between its own start and that of the manager.
+// The store must not drop the log after it has opened but before the manager has.
 func TestLogOutlastsAStartWithoutManager(t *testing.T) {
 	t.Parallel()
 	n := indexedNode(t, Options{})
@@ -398,7 +398,7 @@ func TestInfo(t *testing.T) {
 		t.Errorf("got %+v", info)
 	}
 	if _, err := n.m.Info(n.ctx, 1, "i"); !errors.Is(err, ErrNoIndex) {
-		t.Errorf("another database: got the error %v", err)
+		t.Errorf("another database: got error %v", err)
 	}
 }
 
@@ -430,7 +430,7 @@ func TestManyIndexes(t *testing.T) {
 	}
 }
 
-// Whether a document is indexed does not depend on the limit of a worker.
+// Whether a document is indexed does not depend on a worker's size limit.
 func TestDocumentsBeyondAWorkersLimit(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2 * maxWorkers))
 	n := newNode(t, Options{Memory: minMemory})

@@ -36,7 +36,8 @@ type storedIndex struct {
 	unverified, stale *roaring.Bitmap
 	redo              []string // keys that truncated log records have named
 	failures          failures
-	// successor and args are set for the generation before FT.ALTER, which is not in the catalog.
+	// successor and args are set for the version of an index that preceded FT.ALTER, which is not
+	// in the catalog.
 	successor identity
 	args      []string
 }
@@ -134,8 +135,8 @@ func decodeManifest(b []byte) (*manifest, error) {
 	return man, r.finish()
 }
 
-// inHistory reports whether the log contains everything that the manifest was derived from. A term
-// has one writer, so the term and the offset identify that history.
+// inHistory reports whether the store's log history includes everything that the manifest was
+// derived from. A term has one writer, so the term and the offset identify that history.
 func (man *manifest) inHistory(log *wal.Log) bool {
 	return man.reach > 0 && wal.CommonPoint([]wal.Term{man.term}, man.reach, log.Terms(), log.End()) == man.reach
 }

@@ -20,13 +20,13 @@ const (
 	mergeBytesPerDoc = 10
 	// A segment is rewritten once 1/deadShare of its documents are dead.
 	deadShare = 5
-	// A merge of more than largeMerge bytes runs beside the small ones, so that segments do not
-	// pile up meanwhile.
+	// A merge of more than largeMerge bytes runs concurrently with the small merges, so that
+	// segments do not pile up meanwhile.
 	largeMerge = 256 << 20
 	mergeRetry = 10 * time.Second
 )
 
-// merge is the job of one merge.
+// merge holds the state of one merge.
 type merge struct {
 	*rewrite
 	lane int
@@ -83,8 +83,8 @@ func (p *part) isSparse() bool {
 	return deadShare*(docs-p.live.GetCardinality()) >= docs
 }
 
-// startMerges starts the merges that are due, if their lane (small or large) is free and the disk
-// has space.
+// startMerges starts the merges that are due, if the disk has space. One small and one large merge
+// can run at a time, each in its own lane.
 func (f *follower) startMerges() {
 	if f.merging[0] || f.readOnly || f.flushErr != nil || time.Now().Before(f.mergeAfter) {
 		return
@@ -135,7 +135,7 @@ func (f *follower) startMerge(ix *index, inputs []*part) bool {
 	return true
 }
 
-// finishMerge leaves a merged segment for the next flush.
+// finishMerge records a merged segment for the next flush to commit.
 func (f *follower) finishMerge(j *merge) error {
 	f.merging[j.lane] = false
 	if j.err != nil {

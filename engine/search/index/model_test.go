@@ -204,7 +204,8 @@ func (w *world) queryInTransaction() {
 	})
 }
 
-// importSlot replaces a slot with that of another store, while that is being written.
+// importSlot replaces a slot with the same slot of another store, while the other store is being
+// written to.
 func (w *world) importSlot() {
 	if w.source == nil {
 		w.source = newNode(w.t, Options{})

@@ -11,7 +11,7 @@ import (
 // A panic ends the follower, and the next one starts from the manifest. The log and the keys are
 // stored, so the panic may recur, and the next follower therefore avoids its cause:
 //
-//   - A document that a memory segment has panicked on counts as an indexing failure.
+//   - A document that caused a panic in a memory segment counts as an indexing failure.
 //   - After a second panic elsewhere, the log is skipped and all slots are verified.
 //   - After a third, the index files are deleted too.
 
@@ -22,7 +22,8 @@ const (
 	maxRejected = 4096
 )
 
-// panics is the history that followers pass on. Only the current follower uses it.
+// panics is the history of recent panics, which each follower passes to the next. Only the current
+// follower uses it.
 type panics struct {
 	count    int
 	last     time.Time

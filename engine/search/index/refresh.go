@@ -17,19 +17,20 @@ import (
 	"github.com/cairndb/cairn/engine/search/source"
 )
 
-// Refreshing a key makes its document match its current values. It is idempotent, so a key can be
-// refreshed too often, or later than the record that names it.
+// Refreshing a key makes its document match its current values. It is idempotent, so a key can
+// safely be refreshed more often than necessary, or later than the record that names it.
 
 const (
-	// batchKeys, batchTime and batchBytes end a batch of keys. batchBytes counts raw values.
+	// batchKeys, batchTime and batchBytes limit a batch of keys. batchBytes counts raw values.
 	batchKeys  = 256
 	batchTime  = 2 * time.Millisecond
 	batchBytes = 256 << 10
 	// keysPerWorker is the number of keys for which another goroutine is worthwhile.
 	keysPerWorker = 16
 	maxWorkers    = 8
-	// workerShare is the divisor of Options.Memory for the values that all workers analyze at once.
-	// Analysis takes many times their size, so a larger document is analyzed alone.
+	// workerShare limits the values that all workers analyze concurrently to
+	// Options.Memory/workerShare bytes. Analysis takes many times their size, so a larger document
+	// is analyzed alone.
 	workerShare = 32
 )
 
@@ -37,7 +38,7 @@ const (
 var notLagging atomic.Bool
 
 // txn returns the idle transaction of a worker. Expired keys stay in the index until they are
-// deleted, so that it depends on the stored data alone and not on the clock.
+// deleted, so that the index depends on the stored data alone and not on the clock.
 func (f *follower) txn(worker int) *engine.Txn {
 	for len(f.txns) <= worker {
 		t := f.store.NewTxn()
@@ -96,7 +97,7 @@ func (f *follower) indexQueued(ix *index) (bool, error) {
 	return true, nil
 }
 
-// difference is what must change for an index to match a key.
+// difference is the change that is needed for an index to match a key.
 type difference struct {
 	name    string
 	old     *part // has the document to remove, or is nil
@@ -176,7 +177,7 @@ func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader,
 		}
 	}
 	defer func() {
-		if r := recover(); r != nil { // the key is stored, so it would stop the node at every start
+		if r := recover(); r != nil { // a panic on a stored key would recur at every start
 			d.new, d.failure = nil, fmt.Errorf("internal error: %v", r)
 		}
 	}()

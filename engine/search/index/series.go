@@ -7,8 +7,9 @@ import (
 	"github.com/cairndb/cairn/engine/search/source"
 )
 
-// hasSameLabels reports whether ix indexes labels, and a key's labels still have the fingerprint of
-// its document. It reads only the meta record, which makes appends cheap to follow.
+// hasSameLabels reports whether ix indexes labels, and the fingerprint of a key's labels still
+// equals that of its document. It reads only the meta record, which makes appending samples cheap
+// for the indexer.
 func hasSameLabels(t *engine.Txn, ix *index, key []byte, fingerprint uint64) bool {
 	if ix.schema.On != schema.OnSeries {
 		return false

@@ -24,7 +24,7 @@ type Info struct {
 	// Indexing is set while slots are unverified, and Progress is the fraction that is verified.
 	Indexing bool
 	Progress float64
-	// Reach is the log offset that a reply must wait for.
+	// Reach is the log offset on which the result depends. The reply must wait for it.
 	Reach engine.Offset
 }
 
@@ -79,7 +79,7 @@ func isLive(parts []segment.Part, key []byte) (bool, error) {
 	return false, nil
 }
 
-// sizes returns the size of an index on disk and in memory. It requires Manager.mu.
+// sizes returns the size of an index on disk and in memory. The caller must hold Manager.mu.
 func (m *Manager) sizes(ix *index) (disk, memory int64) {
 	for _, p := range ix.parts {
 		memory += m.cache.Size(&p.masks[hiddenMask]) + m.cache.Size(&p.masks[queryMask])
@@ -116,7 +116,7 @@ type Stats struct {
 	// read from the index files.
 	CodeBytes  int64
 	CodeMisses uint64
-	// Indexed counts the documents that were analyzed. All four count from Open.
+	// Indexed counts the documents that were analyzed. All four counters start at zero in Open.
 	Indexed, Flushes, Merges, Rebuilds uint64
 }
 

@@ -10,13 +10,13 @@ import (
 // measureInterval limits how often the follower adds up the sizes of all segments.
 const measureInterval = 100 * time.Millisecond
 
-// usage is the follower's account of memory and disk space.
+// usage tracks the memory and disk space that the indexes use.
 type usage struct {
 	measured time.Time
 	bitmaps  int64 // bytes
 	disk     engine.SearchUsage
-	// data is the store's size in bytes at the log offset at. It is reported once the indexes have
-	// caught up to that offset.
+	// data is the store's size in bytes as of the log offset in the field at. It is reported once
+	// the indexes have caught up to that offset.
 	data int64
 	at   engine.Offset
 }

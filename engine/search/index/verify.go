@@ -11,8 +11,9 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// Verifying a slot refreshes all of its keys, and then the documents whose keys it has not come
-// across. Finding a slot's documents reads a column of each segment, so a pass covers many slots.
+// To verify a slot, the follower refreshes all of its keys, and then the documents whose keys the
+// scan did not return. Finding a slot's documents reads a column of each segment, so one pass
+// verifies many slots together.
 
 const (
 	// passSlots is the number of slots in a pass over a large database. After a restart, the
@@ -167,7 +168,7 @@ func (f *follower) fill(ix *index, p *pass) (more bool, err error) {
 	return false, nil
 }
 
-// scan makes the next keys of the pass's slots pending.
+// scan adds the next keys of the pass's slots to the pending names.
 func (f *follower) scan(ix *index, p *pass) error {
 	at, _ := keys.ParseCursor(p.cursor)
 	it := p.slots.Iterator()

@@ -20,7 +20,7 @@ type View struct {
 	// Parts has at most one live document for each key. It excludes slots that are being imported,
 	// and includes the keys of Expired. It must not be modified.
 	Parts []segment.Part
-	// Reach is the log offset that a reply must wait for.
+	// Reach is the log offset on which the view depends. A reply must wait for it.
 	Reach engine.Offset
 	// Indexing is set during a backfill. Parts then lacks documents, or the fields that FT.ALTER has
 	// added.
@@ -38,9 +38,9 @@ func (v *View) Release() {
 	v.pins.release()
 }
 
-// Expired returns two lists of covered keys, as of when the view was requested. keys had expired
-// but were not yet deleted, and must be masked. fields lists the other keys that had such an
-// expired field; they must be evaluated directly.
+// Expired returns two lists of covered keys, as of when the view was requested. keys lists those
+// that had expired but were not yet deleted; the caller must mask them. fields lists the other keys
+// that had an expired field that was not yet deleted; the caller must evaluate them directly.
 func (v *View) Expired() (keys, fields [][]byte) { return v.due.keys, v.due.fields }
 
 // backfillWait is how long queries wait for a backfill of any size, measured from its start.
@@ -60,8 +60,8 @@ func (m *Manager) view(ctx context.Context, n name, boundedWait bool, inspect fu
 		if d == nil {
 			return nil, ErrNoIndex
 		}
-		// An import that ends or a key that expires after these two calls is in the log after
-		// target, or is concurrent.
+		// If an import ends or a key expires after the next two calls, that event is either in the
+		// log after target or concurrent with the query.
 		importing := m.store.Importing()
 		due, err := m.awaitDue(ctx, d)
 		if err != nil {
@@ -96,7 +96,8 @@ type request struct {
 	view    *View
 }
 
-// ready requires Manager.mu. It returns true without a view if the definition has changed.
+// ready reports whether the wait is over. It returns true without a view if the definition has
+// changed. The caller must hold Manager.mu.
 func (r *request) ready() bool {
 	m := r.m
 	if m.catalog.resolve(r.name) != r.d {
@@ -127,7 +128,7 @@ func (r *request) ready() bool {
 }
 
 // usable returns the index of a definition, or nil if it is not loaded or is about to be rebuilt.
-// It requires mu.
+// The caller must hold mu.
 func (m *Manager) usable(d *definition) *index {
 	if m.db != nil && m.db.Corrupted() && !m.resources.ReadOnly {
 		return nil
@@ -135,7 +136,7 @@ func (m *Manager) usable(d *definition) *index {
 	return m.indexes[d.id]
 }
 
-// newView requires mu.
+// newView returns a view of the current state of an index. The caller must hold mu.
 func (m *Manager) newView(d *definition, parts []*part) *View {
 	v := &View{Entry: d.Entry, Schema: d.schema, Reach: m.store.End(), m: m, pins: pin(parts)}
 	v.Parts = v.pins.parts
@@ -201,11 +202,12 @@ type mask struct {
 	slots   *SlotSet // interned
 	docs    uint32
 	outside *roaring.Bitmap // the documents in other slots
-	// masked is live without outside.
+	// masked holds the documents of live that are not in outside.
 	live, masked *roaring.Bitmap
 }
 
-// bytes includes live, which the mask keeps in memory after the segment has replaced it.
+// bytes returns the memory size of the mask. It includes live, which the mask keeps in memory after
+// the segment has replaced it.
 func (m *mask) bytes() int64 {
 	const overhead = 256
 	bytes := overhead + m.outside.GetSizeInBytes() + m.live.GetSizeInBytes()
@@ -271,7 +273,8 @@ func (v *View) mask(use int, slots *SlotSet) ([]segment.Part, error) {
 	return parts, nil
 }
 
-// intern returns an immutable copy of slots, which is the same for consecutive equal sets.
+// intern returns an immutable copy of slots, and returns the same copy for consecutive calls with
+// equal sets.
 func (m *Manager) intern(use int, slots *SlotSet) *SlotSet {
 	if last := m.lastSlots[use].Load(); last != nil && *last == *slots {
 		return last

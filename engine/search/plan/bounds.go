@@ -33,7 +33,7 @@ type bounds struct {
 	minLength uint32  // of a document that has words
 }
 
-// newBounds returns nil if scores have no known bound.
+// newBounds computes the bounds for a chunk. It returns nil if scores have no known bound.
 func (m *Matches) newBounds(p *part, chunk *roaring.Bitmap) *bounds {
 	if m.c.Schema.ScoreField != "" || m.c.Schema.Score <= 0 || !m.root.text {
 		return nil

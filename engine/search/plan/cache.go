@@ -59,7 +59,7 @@ func (c *Cache) Bytes() int64 {
 
 func (p *part) cacheable() bool { return p.disk != weak.Pointer[segment.Disk]{} }
 
-// get returns nil if the entry is absent.
+// get returns the value of an entry, or nil if the entry is absent.
 func (c *Cache) get(p *part, key cacheKey) any {
 	if !p.cacheable() {
 		return nil

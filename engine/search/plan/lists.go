@@ -8,7 +8,8 @@ import (
 	"github.com/cairndb/cairn/engine/search/segment"
 )
 
-// minCachedPostings is the length from which decoding a list costs more than caching it.
+// minCachedPostings is the minimum length of a list that is cached. Shorter lists are cheaper to
+// decode again.
 const minCachedPostings = 16
 
 // list is the postings of one term in one field of one segment.

@@ -52,8 +52,8 @@ func (n *node) needsResult() bool {
 	return false
 }
 
-// result returns the matches of a node that needsResult. They are complete among the documents
-// that match all of its ancestors.
+// result returns the matches of a node for which needsResult is true. They are complete only among
+// the documents that match all of the node's ancestors.
 func (p *part) result(n *node) *roaring.Bitmap {
 	if p.results == nil || p.results[n.id] == nil {
 		return none
@@ -189,7 +189,8 @@ func (m *Matches) matchWords(p *part, n *node, within *roaring.Bitmap) *roaring.
 	var found []*roaring.Bitmap
 	for _, w := range n.words {
 		for _, l := range m.lists(p, w) {
-			// The lists of words are decoded in any case, for their statistics.
+			// Scored words have their lists decoded anyway, for the statistics, so probing would
+			// save nothing.
 			if !n.text && l.decoded == nil && isFew(within, l.count) {
 				found = append(found, m.probe(p, l, within))
 			} else {

@@ -9,16 +9,18 @@ import (
 // ErrMemory means that a query exceeds the limit of its Account.
 var ErrMemory = errors.New("the query needs more memory than search-memory allows")
 
-// ErrContended is the ErrMemory of a query that might fit if it ran alone.
+// ErrContended is a form of ErrMemory for a query that might fit if no other queries were running.
 var ErrContended = fmt.Errorf("%w while other queries and cursors hold theirs", ErrMemory)
 
 // ownBytes is the memory that a query may use regardless of others, so that a large query can't
 // make the small ones fail.
 const ownBytes = 1 << 20
 
-// Account counts the memory of one query. It is for one goroutine. The zero Account has no limit.
+// Account counts the memory of one query. It is not safe for concurrent use. The zero Account has
+// no limit.
 type Account struct {
-	// Limit bounds this query and, if Shared is set, the sum of all queries beyond their first MiB.
+	// Limit bounds this query and, if Shared is set, the total memory of all queries, not counting
+	// the first MiB of each.
 	Limit  int64
 	Shared *atomic.Int64
 
@@ -67,9 +69,9 @@ func (m *Matches) heldListBytes() int64 {
 	return 16 << 20
 }
 
-// hold attaches d to l. Every phase of a query handles one segment after another, so a query that
-// holds too much drops the lists of the segment that it has left, and decodes them again if needed.
-// Its memory then depends on the size of a segment, not on that of the index.
+// hold attaches d to l. Every phase of a query handles one segment after another. A query that
+// holds too many decoded lists therefore drops those of the previous segment, and decodes them
+// again if needed. Its memory then depends on the size of a segment, not on that of the index.
 func (m *Matches) hold(p *part, l *list, d *decoded) *decoded {
 	if p.document == nil {
 		if left := m.current; left != p && left != nil && m.listBytes > m.heldListBytes() {

@@ -2,8 +2,9 @@
 //
 // Run computes the matches of each segment as a bitmap, which gives the exact total. Matches.Top
 // then ranks them by score, by a column or by distance, and a Cursor lists them. No result depends
-// on how the documents are divided into segments or on the dead ones: statistics count only live
-// documents, and ties are broken by key name. Approximate vector search is the exception.
+// on how the documents are divided into segments or on dead documents (old versions of keys that
+// were changed or deleted): statistics count only live documents, and ties are broken by key name.
+// Approximate vector search is the exception.
 package plan
 
 import (
@@ -55,8 +56,8 @@ type Candidate struct {
 	Sort        expr.Value
 }
 
-// Matches holds the documents that match a query. It is for one goroutine. After an error, all
-// methods return that error.
+// Matches holds the documents that match a query. It is not safe for concurrent use. After an
+// error, all methods return that error.
 type Matches struct {
 	c      Config
 	ctx    context.Context // of the running method

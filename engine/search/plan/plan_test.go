@@ -284,7 +284,7 @@ func TestLimits(t *testing.T) {
 }
 
 // The expected scores follow from the formulas in Redis's documentation: the second document has
-// the word twice among 14, and the first once among 7.
+// the word twice among its 14 words, and the first has it once among 7.
 func TestScorers(t *testing.T) {
 	t.Parallel()
 	f := declare(t, "SCHEMA t TEXT")

@@ -12,7 +12,8 @@ import (
 
 // Documents are scored one chunk at a time and, within it, one word at a time. A chunk is one
 // container of a Roaring bitmap, so that intersecting it with a list takes microseconds. Every
-// document's sum is formed in the order of the query, so its rounding is the same in any segment.
+// document's sum is added up in the order of the query's terms, so its rounding is the same in any
+// segment.
 const (
 	chunkBits = 16
 	chunkDocs = 1 << chunkBits
@@ -162,8 +163,8 @@ type lengths struct {
 	least uint16 // of those that are not 0
 }
 
-// chunkLengths returns nil if scores need more columns than the length, or if the lengths are not
-// worth caching.
+// chunkLengths returns the lengths of a chunk's documents. It returns nil if scores need more
+// columns than the length, or if the lengths are not worth caching.
 func (m *Matches) chunkLengths(p *part, chunk *roaring.Bitmap) *lengths {
 	if m.c.Schema.ScoreField != "" || m.c.Scorer == TFIDF || !p.cacheable() {
 		return nil
@@ -273,7 +274,8 @@ func (s *chunkScorer) addWord(sums []float64, w *word, within *roaring.Bitmap, w
 	scorer := m.c.Scorer
 	weight *= w.idf
 	for _, i := range touched {
-		// The conversion forbids a fused multiply-add, with which processors would disagree.
+		// The conversion prevents a fused multiply-add, which would make the result depend on the
+		// processor.
 		sums[i] += float64(weight * scorer.saturate(freqs[i], s.norms[i]))
 		freqs[i] = 0
 	}

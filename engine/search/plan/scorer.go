@@ -13,11 +13,11 @@ import (
 
 // Scorer selects the ranking function.
 //
-// A word scores by the scorer's formula, from its frequencies multiplied by the weights of their
-// fields. A tag and "*" score 1, and other filters 0. A conjunction adds the scores of its
-// children. So does a union, which instead takes the greatest if it has no words or the scorer is
-// DisMax. Each node multiplies its score by its weight. Except for DisMax, the result is multiplied
-// by the document's score.
+// The score of a word is computed by the scorer's formula from the word's frequency in each field,
+// multiplied by the field's weight. A tag and "*" score 1, and other filters 0. A conjunction adds
+// the scores of its children. A union also adds them, unless it has no words or the scorer is
+// DisMax, in which case it takes the greatest. Each node multiplies its score by its weight. Except
+// for DisMax, the result is multiplied by the document's score.
 type Scorer uint8
 
 // The scorers. TFIDF, TFIDFDocNorm and BM25 also divide by the distance between the words.
@@ -72,11 +72,11 @@ func (s Scorer) idf(st *statistics, docs float64) float64 {
 	return math.Logb(1 + st.docs/max(docs, 1))
 }
 
-// norm returns the value to pass to saturate as norm for a document.
+// norm returns a document's normalization factor, which is an argument of saturate.
 func (s Scorer) norm(st *statistics, length, maxFreq uint32) float64 {
 	switch s {
 	case BM25:
-		// Redis has k1 in single precision here, and clients compare the scores exactly.
+		// Redis uses k1 in single precision here, and clients compare the scores exactly.
 		return float64(float64(float32(k1)) * (1 - legacyB + legacyB*st.averageLength))
 	case TFIDF:
 		return float64(max(maxFreq, 1))
@@ -113,7 +113,7 @@ func (s Scorer) finish(sum, docScore float64) float64 {
 	return sum * docScore
 }
 
-// takesMax reports whether the union n scores by its best child.
+// takesMax reports whether the score of the union n is that of its best child.
 func (s Scorer) takesMax(n *node) bool { return !n.text || s == DisMax }
 
 // constant returns the score of n if it is the same for every match.
@@ -147,7 +147,7 @@ func (n *node) constant() (score float64, ok bool) {
 // defaultDocScore is the score of every document if the schema has no SCORE_FIELD.
 func (m *Matches) defaultDocScore() float64 { return float64(float32(m.c.Schema.Score)) }
 
-// constantScore returns the score of the matches if they all have the same.
+// constantScore returns the score of the matches if they all have the same score.
 func (m *Matches) constantScore() (float64, bool) {
 	sum, ok := m.root.constant()
 	if m.c.Schema.ScoreField != "" || !ok && m.c.Scorer != DocScore {

@@ -72,10 +72,11 @@ func (o *Order) compare(x, y *Candidate) int {
 const (
 	// candidateBytes estimates the memory of a candidate without its key and sort key.
 	candidateBytes = 128
-	// lazyKeys is the greatest number of candidates whose keys are read only for ties and at the end.
-	// For more, it is cheaper to read them while the documents ascend.
+	// lazyKeys is the greatest number of candidates whose keys are read only for ties and at the
+	// end. For more, it is cheaper to read them while the documents are visited in ascending order.
 	lazyKeys = 64
-	// firstBatch is how many documents are scored for each candidate before the first pruning.
+	// firstBatch is the number of documents to score, per requested result, before the first
+	// pruning.
 	firstBatch = 32
 	// minPruned is the minimum number of documents for which pruning costs less than scoring.
 	minPruned = 16
@@ -227,7 +228,8 @@ func (r *ranking) addByColumn(p *part) {
 }
 
 // narrow offers a sample of the matches, and returns the others that may still be candidates. The
-// sample takes runs from the whole segment, because values often rise with the key name.
+// sample takes runs from the whole segment, because values often correlate with the order of key
+// names.
 func (r *ranking) narrow(p *part, offer func(doc uint32) bool) *roaring.Bitmap {
 	const runs = 8
 	run, matches := uint64(r.limit+16), p.matches.GetCardinality()
@@ -263,7 +265,8 @@ func (r *ranking) narrow(p *part, offer func(doc uint32) bool) *roaring.Bitmap {
 	return better
 }
 
-// offer adds c if it is among the best so far. Between two resets of lostTie, documents must ascend.
+// offer adds c if it is among the best so far. Between two resets of lostTie, documents must be
+// offered in ascending order.
 func (r *ranking) offer(p *part, c *Candidate) {
 	if !r.full() {
 		r.admit(c)

@@ -66,7 +66,7 @@ func (m *Matches) exact(v *vectorSearch, p *part, doc uint32) (float32, bool, er
 	return distance, ok, err
 }
 
-// warm reads into the cache what exact needs. It is safe for concurrent use.
+// warm prefetches the data that exact needs. It is safe for concurrent use.
 func (m *Matches) warm(v *vectorSearch, p *part, doc uint32) {
 	if key, _, err := p.Reader.Columns().Name(doc); err == nil && m.c.Warm != nil {
 		m.c.Warm(key, v.field)
@@ -142,8 +142,8 @@ func (m *Matches) neighbors() []ann.Neighbor {
 			parts, owners = append(parts, ann.Part{Source: source, Allowed: p.filter}), append(owners, p)
 		}
 	}
-	// ann computes the exact distance of every document that could tie with the k-th, so choosing
-	// among all of them by key name gives the same result for any division into segments.
+	// Package ann computes the exact distance of every document that could tie with the k-th, so
+	// choosing among all of them by key name gives the same result for any division into segments.
 	var read []ann.Neighbor
 	r.Exact = func(i int, doc uint32) (distance float32, ok bool, err error) {
 		ref := Ref{owners[i].index, doc}

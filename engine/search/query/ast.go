@@ -134,7 +134,7 @@ type Term struct {
 // infix, wildcard and fuzzy terms. Match rejects stems and the empty term.
 type Pattern struct {
 	Fields []int
-	Prefix string                 // every accepted term begins with it
+	Prefix string                 // every accepted term starts with it
 	Match  func(term string) bool // safe for concurrent use
 	Weight float64
 
@@ -229,14 +229,14 @@ func (q *Query) Yielded() []string {
 
 // HighlightOptions holds the HIGHLIGHT argument of FT.SEARCH.
 type HighlightOptions struct {
-	Fields      []string // the caller applies it; empty for all fields
+	Fields      []string // applied by the caller; empty for all fields
 	Open, Close string   // <b> and </b> if both are empty
 }
 
 // SummarizeOptions holds the SUMMARIZE argument of FT.SEARCH. Zero values stand for the defaults.
 type SummarizeOptions struct {
-	Fields    []string // the caller applies it; empty for all fields
-	Frags     int      // 3
-	Len       int      // words in a fragment; 20
-	Separator string   // "... "
+	Fields    []string // applied by the caller; empty for all fields
+	Frags     int      // default 3
+	Len       int      // words in a fragment; default 20
+	Separator string   // default "... "
 }

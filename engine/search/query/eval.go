@@ -144,8 +144,9 @@ func WithinSlop(positions [][]uint32, slop int, inOrder bool) bool {
 	}
 }
 
-// withinOrderedSpan follows each start with the earliest possible positions. Those never move back
-// as the start advances, so each list is read once.
+// withinOrderedSpan tries each position of the first list as the start, and chooses the earliest
+// possible position from each later list. Those positions never move back as the start advances, so
+// each list is read once.
 func withinOrderedSpan(lists [][]uint32, span int64) bool {
 	for _, start := range lists[0] {
 		last := start

@@ -14,16 +14,17 @@ import (
 // are not marked.
 const maxMarkupBytes = 1 << 20
 
-// span is a word of a value. hit numbers the distinct matching words from 1, and is 0 for others.
+// span is a word of a value. hit identifies the matching word, counting distinct words from 1, and
+// is 0 if the word does not match.
 type span struct{ start, end, hit int32 }
 
 // fragment is a range of spans.
 type fragment struct{ from, to, score int }
 
-// Highlight returns a value of a field with its matching words in tags, if h is not nil, and
-// reduced to the passages with the most matches, if s is not nil. It returns the value unchanged
-// unless field is the number of a TEXT field. In a JSON index, it treats each string of an array
-// as a value of its own, so the result is still valid JSON.
+// Highlight highlights or summarizes a value of a field. If h is not nil, it encloses the matching
+// words in tags. If s is not nil, it reduces the value to the passages with the most matches. It
+// returns the value unchanged unless field is the number of a TEXT field. In a JSON index, it
+// treats each string of an array as a separate value, so the result is still valid JSON.
 func (q *Query) Highlight(field int, value string, h *HighlightOptions, s *SummarizeOptions) string {
 	if field < 0 || field >= len(q.schema.Fields) || q.schema.Fields[field].Type != schema.Text || h == nil && s == nil {
 		return value

@@ -7,7 +7,8 @@ import (
 	"github.com/cairndb/cairn/engine/search/schema"
 )
 
-// A request must not multiply a long tag or separator by the number of matches.
+// A request must not be able to inflate the reply by repeating a long tag or separator for every
+// match.
 func TestHighlightBoundsItsMarkup(t *testing.T) {
 	t.Parallel()
 	s, _ := fixture(t)
@@ -58,7 +59,7 @@ func TestHighlightKeepsJSONArraysValid(t *testing.T) {
 		t.Errorf("got the summary %s, want %s", got, want)
 	}
 
-	// The strings share one budget, also those without a match.
+	// All strings share one budget, including those without a match.
 	long := strings.Repeat("#", maxMarkupBytes/16)
 	many := "[" + strings.Repeat(`"red x","one two",`, 100) + "null]"
 	got := q.Highlight(0, many, &HighlightOptions{Open: long}, &SummarizeOptions{Len: 1, Separator: long})

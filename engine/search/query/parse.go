@@ -269,7 +269,7 @@ func (p *parser) plainWordNext() bool { return p.wordAt(p.pos) && p.at(p.wordEnd
 func (p *parser) fieldName() int {
 	offset := p.pos
 	p.take("@")
-	// A name that the schema has may contain dots and hyphens without escapes.
+	// A field name that is in the schema may contain dots and hyphens without escapes.
 	end := p.wordEnd(p.pos)
 	for (p.at(end) == '.' || p.at(end) == '-') && p.wordAt(end+1) {
 		end = p.wordEnd(end + 1)
@@ -340,7 +340,7 @@ func (p *parser) typedField(sc scope, t schema.FieldType) *schema.Field {
 	return nil
 }
 
-// acceptMissing consumes "ismissing(", and nothing if that does not follow.
+// acceptMissing consumes "ismissing(", if it is next.
 func (p *parser) acceptMissing() bool {
 	start := p.pos
 	if p.acceptKeyword("ismissing") && p.accept("(") {

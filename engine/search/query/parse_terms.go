@@ -12,7 +12,7 @@ import (
 const errIndexEmpty = "Use `INDEXEMPTY` in field creation in order to index and query for empty strings"
 
 // fieldsPerNode makes a word that searches many fields count as several nodes, so that MaxNodes
-// also bounds the product of both.
+// also bounds the number of words times the number of fields.
 const fieldsPerNode = 32
 
 // operandAt reports whether a word, a parameter or a quoted string starts at offset i.
@@ -71,7 +71,8 @@ func (p *parser) textTerm(sc scope) Node {
 	if word == "" {
 		return p.emptyText(sc)
 	}
-	// Dropping a parameter would let its value remove a condition from the query.
+	// A parameter is not dropped as a stop word, because its value could then remove a condition
+	// from the query.
 	if word = normalize(word); !isParameter && p.isStopWord([]byte(word)) {
 		return nil
 	}

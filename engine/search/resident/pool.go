@@ -18,10 +18,11 @@ const (
 	loanStep = 16
 )
 
-// Pool holds immutable rows of bytes in borrowed memory. It is safe for concurrent use.
+// Pool holds immutable rows of bytes in memory that it borrows from a lender (see NewPool). The
+// amount borrowed is its loan. It is safe for concurrent use.
 //
-// Rows stay in order of arrival, and new ones are rejected when the pool is full. Frequently read
-// rows tend to arrive first.
+// When the pool is full, it rejects new rows instead of evicting old ones. Frequently read rows
+// tend to arrive first.
 type Pool struct {
 	borrow func(bytes int64) (granted int64)
 	full   atomic.Bool // the lender has refused since the last renewal

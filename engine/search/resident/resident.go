@@ -1,8 +1,8 @@
 // Package resident decides which of the values that queries can reload or recompute stay in memory.
 //
 // Each query uses the values of all segments of its index in turn. If they do not all fit, an LRU
-// cache would evict each one just before its next use. So a value displaces only those that are no
-// longer in use, and the values that do not fit are not cached.
+// cache would evict each one just before its next use. A new value therefore evicts only values
+// that are no longer in use, and the values that do not fit are not cached.
 package resident
 
 import (
@@ -29,8 +29,8 @@ type Cache struct {
 // Entry holds one value in a Cache. The zero value is empty. The cache refers to an Entry while the
 // Entry has a value, so the Entry's owner must call Cache.Close.
 type Entry struct {
-	// Preferred marks a value that is small for the work that it saves. It displaces ordinary ones
-	// even if they are in use. It must not change after the first use.
+	// Preferred marks a value that is small relative to the work that it saves. Such a value evicts
+	// ordinary ones even if they are in use. Preferred must not change after the first use.
 	Preferred bool
 
 	value          any

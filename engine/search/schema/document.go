@@ -11,7 +11,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/expr"
 )
 
-// AnalysisVersion changes whenever Analyze returns another document for the same values, which
+// AnalysisVersion changes whenever Analyze returns a different document for the same values, which
 // includes changes of the tokenizer and the stemmers.
 const AnalysisVersion = 1
 
@@ -51,7 +51,7 @@ type Document struct {
 	Fields      []Values // parallel to Schema.Fields
 }
 
-// Values holds what is indexed of one field. A NOINDEX field has only Present and Sort.
+// Values holds the indexed data of one field. A NOINDEX field has only Present and Sort.
 type Values struct {
 	Present bool   // for ismissing()
 	Terms   []Term // TEXT and TAG; sorted and unique. The empty term is for INDEXEMPTY
@@ -64,8 +64,8 @@ type Values struct {
 // MaxSortBytes is the greatest length of Values.Sort unless the field is SORTABLE.
 const MaxSortBytes = 256
 
-// longTextSortBytes is how much is kept of a TEXT value that exceeds MaxSortBytes. Such text is
-// rarely sorted by, and keeping more would store much of it twice.
+// longTextSortBytes is the number of bytes that are kept of a TEXT value that exceeds MaxSortBytes.
+// Such text is rarely sorted by, and keeping more would store much of it twice.
 const longTextSortBytes = 32
 
 // truncatedSortBytes returns the length to which a value that exceeds MaxSortBytes is cut.

@@ -57,7 +57,7 @@ type VectorOptions struct {
 	Dim       int
 	Metric    vector.Metric
 
-	// These have Redis's defaults unless the algorithm is Flat. For Vamana they stand for
+	// These fields have Redis's defaults unless the algorithm is Flat. For Vamana they hold
 	// GRAPH_MAX_DEGREE, CONSTRUCTION_WINDOW_SIZE and SEARCH_WINDOW_SIZE.
 	M, EFConstruction, EFRuntime int
 	Epsilon                      float64
@@ -116,7 +116,7 @@ type Schema struct {
 	stop     *text.StopWords
 	language *text.Language
 	filter   *expr.Expr
-	// These are indexes into inputs. The first two are -1 without the option.
+	// These are indexes into inputs. The first two are -1 if their option is not set.
 	languageInput, scoreInput int
 	filterInputs              map[string]int
 }
@@ -146,8 +146,8 @@ func (s *Schema) Covers(key []byte) bool {
 	return false
 }
 
-// Inputs returns what Analyze needs of a key: an entry for each field, followed by those that only
-// LANGUAGE_FIELD, SCORE_FIELD and FILTER read. The result must not be modified.
+// Inputs returns the values that Analyze needs from a key: an entry for each field, followed by
+// those that only LANGUAGE_FIELD, SCORE_FIELD and FILTER read. The result must not be modified.
 func (s *Schema) Inputs() []Input { return s.inputs }
 
 // Stop returns the stop words in effect.

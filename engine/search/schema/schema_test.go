@@ -128,7 +128,7 @@ func TestLimits(t *testing.T) {
 	if _, err := s.Add([]string{"more", "TAG"}); err == nil || !strings.Contains(err.Error(), "limited to 1024") {
 		t.Errorf("too many fields: %v", err)
 	}
-	// The canonical form has the name twice, and must remain parseable.
+	// The canonical form contains the name twice, and must remain parseable.
 	if _, err := Parse([]string{"SCHEMA", strings.Repeat("n", MaxBytes/2), "TAG"}); err == nil {
 		t.Error("an oversized definition was accepted")
 	}
@@ -178,7 +178,7 @@ func TestTruncatedSortValuesAreRecognized(t *testing.T) {
 		}
 		for i, v := range d.Fields {
 			if got := len(v.Sort.Str); got != want[i] || s.Fields[i].MaybeTruncated(v.Sort) != (got < length) {
-				t.Errorf("field %d keeps %d of %d bytes, or misreports that", i, got, length)
+				t.Errorf("field %d: kept %d of %d bytes, or wrong truncation flag", i, got, length)
 			}
 		}
 	}

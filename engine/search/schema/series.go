@@ -7,8 +7,9 @@ import (
 )
 
 // The first field of an OnSeries schema is a tag field with one term for each label. Its raw values
-// are the fingerprint of the labels, followed by their names and values. That fingerprint becomes
-// the document's, so the indexer can recognize an append by the meta record alone.
+// are the fingerprint of the labels, followed by their names and values. That fingerprint is also
+// used as the document's, so the indexer can determine from the meta record alone that a write only
+// appended samples.
 
 // LabelArgs returns the definition of the built-in index of labels.
 func LabelArgs() []string {

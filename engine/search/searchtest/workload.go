@@ -25,7 +25,7 @@ var (
 	tags = []string{"a", "b", "ab", "abc", "Abd", "c", "new york", "x-1", "bcd", "A"}
 )
 
-// Workload generates the commands for one index. It is for one goroutine.
+// Workload generates the commands for one index. It is not safe for concurrent use.
 type Workload struct {
 	rnd    *rand.Rand
 	index  string

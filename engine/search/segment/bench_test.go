@@ -69,7 +69,7 @@ func commitText(db *DB, id uint64, parts ...Part) *Disk {
 	return must(db.Open(id, textSchema))
 }
 
-// TestLargeSegment covers the builds whose terms and positions need tables of their own.
+// TestLargeSegment covers the builds whose terms and positions need separate tables.
 func TestLargeSegment(t *testing.T) {
 	t.Parallel()
 	seeds.SkipSequential(t)

@@ -16,7 +16,7 @@ import (
 //	values  n | shift | [documents] | each value minus the one before, shifted right
 const (
 	blockNorms = 2048
-	// A block of a column ends at either limit.
+	// A block of a column ends when it reaches either of these limits.
 	blockEntries    = 256
 	blockEntryBytes = 4 << 10
 	blockValues     = 1024
@@ -57,7 +57,8 @@ func (b *normsBlock) decode(value []byte, number, docs uint32) error {
 	return nil
 }
 
-// slot masks the stored number, because callers use it as an index.
+// slot returns the slot of a document. It reduces the stored number to the valid range, because
+// callers use it as an index.
 func (b *normsBlock) slot(doc uint32) uint16 {
 	return uint16(b.slots.at(int(doc-b.first)) % keys.Slots)
 }

@@ -83,7 +83,8 @@ type builder struct {
 	sources []source
 	columns []*columns
 	remap   [][]uint32
-	// By new document number: the part, and the number in it.
+	// fromPart and fromDoc map each new document number to its part and its old number in that
+	// part.
 	fromPart []uint16
 	fromDoc  []uint32
 

@@ -100,8 +100,8 @@ func writeState(w *tableWriter, dead map[uint64]*roaring.Bitmap, manifest []byte
 	return w.finish()
 }
 
-// compactState merges the tables of writeState from time to time. The first commit after a start
-// does so, because the commit count is not persisted.
+// compactState merges the tables of writeState from time to time. The first commit after startup
+// always compacts, because the commit count is not persisted.
 func (db *DB) compactState() {
 	if db.commits++; db.commits%commitsPerCompaction != 1 {
 		return
@@ -144,7 +144,7 @@ func (db *DB) Dead(id uint64) (*roaring.Bitmap, error) {
 	return db.bitmap(deadKey(id), math.MaxUint32)
 }
 
-// bitmap returns an empty bitmap if the key is absent.
+// bitmap reads the bitmap stored under a key. It returns an empty bitmap if the key is absent.
 func (db *DB) bitmap(key []byte, limit uint32) (*roaring.Bitmap, error) {
 	b := roaring.New()
 	_, err := db.get(key, func(value []byte) (err error) {
@@ -171,8 +171,8 @@ func (db *DB) Remove(id uint64) error {
 	return nil
 }
 
-// RemoveOthers removes the segments that keep rejects, such as those that a crash has left behind.
-// It reads no segment, so it also removes corrupt ones.
+// RemoveOthers removes the segments for which keep returns false, such as those that a crash has
+// left behind. It reads no segment, so it also removes corrupt ones.
 func (db *DB) RemoveOthers(keep func(id uint64) bool) error {
 	if err := db.enterToWrite(); err != nil {
 		return err

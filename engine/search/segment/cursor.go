@@ -10,7 +10,8 @@ import (
 )
 
 // vectorCursor implements ann.Cursor. Its iterator keeps the current table and its index blocks,
-// which a new one would look up in the cache again. The keys exist, so it skips the Bloom filters.
+// which a new iterator would have to look up in the cache again. The keys that it reads are known
+// to exist, so it skips the Bloom filters.
 type vectorCursor struct {
 	db     *DB
 	it     *pebble.Iterator // nil while closed
@@ -42,7 +43,7 @@ func (c *vectorCursor) Get(key []byte, fn func(value []byte) error) (found bool,
 
 func (c *vectorCursor) Close() {
 	if c.it != nil {
-		var reported error // by Get
+		var reported error // Get has already returned this error
 		c.db.closeIter(c.it, &reported)
 		c.it = nil
 	}

@@ -113,7 +113,7 @@ func (db *DB) open(dir string) error {
 	go func() {
 		var err error
 		defer func() { opened <- err }()
-		defer guard.Recover(&err) // the files would otherwise stop the node at every start
+		defer guard.Recover(&err) // a panic on corrupt files would recur at every start
 		if db.pebble, err = pebble.Open(dir, po); err == nil && db.Failed() != nil {
 			_ = db.pebble.Close()
 		}
@@ -200,7 +200,7 @@ func (db *DB) pebbleOptions(fs vfs.FS) *pebble.Options {
 // is reopened.
 func (db *DB) Failed() error { return db.failure.Err() }
 
-// result returns the outcome of a write for which Pebble has returned err.
+// result returns the outcome of a write for which Pebble returned err.
 func (db *DB) result(err error) error { return cmp.Or(db.Failed(), storeerr.Wrap(err)) }
 
 // Corrupted reports whether a read has found a corrupt, missing or unreadable file.
@@ -226,13 +226,15 @@ func (db *DB) readError(err error) error {
 	return fmt.Errorf("%w: search index: %w", ErrCorrupt, err)
 }
 
-// LacksResources reports whether an error is caused by a shortage, and not by the files.
+// LacksResources reports whether an error is caused by a lack of system resources, and not by the
+// contents of the files.
 func LacksResources(err error) bool {
 	errno, _ := errors.AsType[syscall.Errno](err)
 	return errno == syscall.ENOSPC || errno == syscall.EMFILE || errno == syscall.ENFILE || errno == syscall.ENOMEM
 }
 
-// enter must precede each use of Pebble, and leave must follow if it succeeds. Calls may be nested.
+// enter must be called before each use of Pebble. If it succeeds, leave must be called afterwards.
+// Calls may be nested.
 func (db *DB) enter() error {
 	if db.users.Add(1); db.closing.Load() {
 		db.leave()

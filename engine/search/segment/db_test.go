@@ -274,7 +274,7 @@ func TestUnreadableBlocks(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
 	db := openDB(t, mem)
-	// The data is fixed, because no read may find its block among those that Open has cached.
+	// The data is deterministic, because each read must need a block that Open has not cached.
 	noError(advance(db, 1, randomMemory(rand.New(rand.NewPCG(2, 1)), 400, 1000)))
 	noError(db.Close())
 	for name, read := range map[string]func(*Disk) error{
@@ -304,7 +304,7 @@ func TestUnreadableBlocks(t *testing.T) {
 		d := must(db.Open(1, testSchema))
 		failing.Store(true)
 		if err := read(d); !errors.Is(err, ErrCorrupt) || !db.Corrupted() {
-			t.Errorf("%s: got the error %v, and Corrupted is %v", name, err, db.Corrupted())
+			t.Errorf("%s: got error %v, and Corrupted is %v", name, err, db.Corrupted())
 		}
 		noError(db.Close())
 	}
@@ -321,11 +321,11 @@ func TestPanicWhileOpening(t *testing.T) {
 		return nil
 	}))})
 	if !errors.Is(err, ErrCorrupt) {
-		t.Errorf("got the error %v", err)
+		t.Errorf("got error %v", err)
 	}
 }
 
-// TestCorruptValues changes values behind valid checksums, as a bug might.
+// TestCorruptValues corrupts values but keeps their checksums valid, as a bug might.
 func TestCorruptValues(t *testing.T) {
 	t.Parallel()
 	r, db := newRand(t), openDB(t, vfs.NewMem())
@@ -378,7 +378,7 @@ func TestLifecycle(t *testing.T) {
 	tables := func() int { return len(slices.Concat(must(db.pebble.SSTables())...)) }
 	equal(t, "tables: one for each segment, and one for the state", tables(), last+1)
 	if err := advance(db, 1, m); err == nil {
-		t.Error("Commit accepts an ID that is in use")
+		t.Error("Commit accepted an ID that is in use")
 	}
 	noError(db.Checkpoint("copy"))
 	removed := must(db.Open(1, testSchema))

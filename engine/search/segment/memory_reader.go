@@ -28,7 +28,7 @@ func (s *snapshot) Stats() Stats        { return s.stats }
 func (s *snapshot) Columns() Columns    { return s.columns() }
 func (s *snapshot) columns() *columns   { return &columns{loader: s, docs: s.Docs()} }
 
-// field returns an empty field if the schema lacks it.
+// field returns the data of a field, which is empty if the schema lacks it.
 func (s *snapshot) field(i int) *memoryField {
 	if i < len(s.m.fields) {
 		return &s.m.fields[i]

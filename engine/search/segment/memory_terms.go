@@ -99,7 +99,7 @@ func (t *termTable) prefetch(hashes []uint64) {
 	t.touched = sum
 }
 
-// find returns nil if the term is absent.
+// find returns a term, or nil if it is absent.
 func (t *termTable) find(hash uint64, text string) *memoryTerm {
 	if len(t.slots) == 0 {
 		return nil

@@ -205,7 +205,7 @@ func (m model) checkColumns(t *testing.T, r *rand.Rand) {
 		t.Fatalf("Lookup of an absent key = %v, %v", ok, err)
 	}
 	if _, err := c.Key(m.Docs()); err == nil {
-		t.Fatal("Key accepts a document after the last")
+		t.Fatal("Key accepted a document number that is out of range")
 	}
 }
 

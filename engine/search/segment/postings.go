@@ -13,9 +13,10 @@ import (
 //	block     n | last document - previous | length of the rest | [gaps] | [numbers of positions]
 //	positions [the positions of each document, as differences from the one before]
 //
-// Previous is the document after the preceding block, or the chunk's first, or 0 in a term. A gap
-// is the number of documents that are skipped. Seek finds a chunk by its key and skips blocks by
-// their headers.
+// Here, previous is the document number after the last one of the preceding block. For the first
+// block of a chunk it is the chunk's first document, and for a block stored in a term it is 0. A
+// gap is the number of documents that are skipped. Seek finds a chunk by its key and skips blocks
+// by their headers.
 const (
 	blockPostings = 128
 	chunkBlocks   = 16

@@ -10,8 +10,8 @@ import (
 )
 
 // Seeker lets postings and columns share one Pebble iterator, because opening an iterator and its
-// table costs more than a seek. It is for one goroutine. Outside Hold and Release, each read opens
-// an iterator of its own.
+// table costs more than a seek. It is not safe for concurrent use. Outside Hold and Release, each
+// read opens a new iterator.
 type Seeker struct {
 	held bool
 	db   *DB
@@ -31,7 +31,7 @@ func (s *Seeker) Release() {
 
 func (s *Seeker) close() {
 	if s.it != nil {
-		var reported error // by seek
+		var reported error // seek has already returned this error
 		s.db.closeIter(s.it, &reported)
 		s.it = nil
 	}

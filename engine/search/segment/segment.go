@@ -1,5 +1,5 @@
 // Package segment stores the segments of search indexes: the growing one in memory, and immutable
-// ones in a Pebble instance of their own. DB.Build turns any set of them into one new segment.
+// ones in a separate Pebble instance. DB.Build turns any set of them into one new segment.
 //
 // # Layout
 //
@@ -25,7 +25,8 @@
 // Each value is described beside its encoder. The keys 'd' and 'm' sort before all segments, so
 // that one small table per commit holds both without overlapping a segment.
 //
-// The layout is not part of the stored format: an index can always be rebuilt from the keys.
+// The layout is not part of Cairn's stable on-disk format, because an index can always be rebuilt
+// from the keys.
 package segment
 
 import (
@@ -73,7 +74,7 @@ type Reader interface {
 	// Terms calls fn for the terms that are not less than from, in ascending order, until it
 	// returns false. fn may use the Reader.
 	Terms(field int, from string, fn func(term string, docs int) bool) error
-	// Postings returns nil if no document has the term.
+	// Postings returns an iterator over the documents that have a term, or nil if there are none.
 	Postings(field int, term string) (Postings, error)
 	// Range returns the documents with any value from lo to hi, inclusive.
 	Range(field int, lo, hi float64) (*roaring.Bitmap, error)
@@ -81,7 +82,7 @@ type Reader interface {
 	// Columns.Points.
 	Near(field int, lon, lat, meters float64) (*roaring.Bitmap, error)
 	Present(field int) (*roaring.Bitmap, error)
-	// Vectors returns nil if the field has no vectors.
+	// Vectors returns the vectors of a field, or nil if it has none.
 	Vectors(field int) (ann.Source, error)
 }
 
@@ -91,9 +92,9 @@ type Stats struct {
 	Records uint64 // postings, numbers and points
 }
 
-// Columns reads values by document number. It is for one goroutine, and caches the last block of
-// each column, so ascending order is the cheapest. The results of Numbers and Points are valid
-// until the next call of the same method. A key stays valid, and must not be modified.
+// Columns reads values by document number. It is not safe for concurrent use. It caches the last
+// block of each column, so ascending order is the cheapest. The results of Numbers and Points are
+// valid until the next call of the same method. A key stays valid, and must not be modified.
 type Columns interface {
 	Key(doc uint32) ([]byte, error)
 	// Name returns the key and the fingerprint, which are stored together.
@@ -114,8 +115,8 @@ type Meta struct {
 	Score           float32
 }
 
-// Postings iterates over the documents that have a term. It is for one goroutine. After an error it
-// behaves as if it were exhausted, so check Err at the end.
+// Postings iterates over the documents that have a term. It is not safe for concurrent use. After
+// an error it behaves as if it were exhausted, so check Err at the end.
 type Postings interface {
 	Count() int
 	// MaxFreq returns an upper bound of Freq.
@@ -159,7 +160,7 @@ type source interface {
 type termCursor interface {
 	// nextTerm's result is valid until its next call.
 	nextTerm() (term []byte, ok bool)
-	// nextDoc returns Dropped at the end of the term.
+	// nextDoc returns the next document, or Dropped at the end of the term's postings.
 	nextDoc() uint32
 	positions() []uint32
 	// close returns the first error.

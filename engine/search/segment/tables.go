@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// A table ends at either limit. Its filter is one block, which must fit well into the cache.
+	// A table ends when it reaches either of these limits. Its Bloom filter is a single block,
+	// which must be small relative to the cache.
 	maxTableBytes = 64 << 20
 	maxTableKeys  = 256 << 10
 	// maxDeferredBytes is how much a deferredWriter holds in memory.
@@ -98,7 +99,7 @@ func (db *DB) removeTemp(paths []string) {
 }
 
 // deferredWriter buffers keys that sort after the keys that another writer is still receiving. It
-// starts tables of its own only when the keys outgrow its buffer, so that a small segment is one
+// starts separate tables only when the keys outgrow its buffer, so that a small segment is one
 // file.
 type deferredWriter struct {
 	own     tableWriter

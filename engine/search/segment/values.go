@@ -30,7 +30,7 @@ func orderedNumber(f float64) uint64 {
 // valueRange is an inclusive range of values.
 type valueRange struct{ lo, hi uint64 }
 
-// numberRange returns an empty range if a bound is NaN.
+// numberRange converts numeric bounds to a valueRange, which is empty if a bound is NaN.
 func numberRange(lo, hi float64) valueRange {
 	if lo <= hi {
 		return valueRange{orderedNumber(lo), orderedNumber(hi)}
@@ -104,7 +104,8 @@ func (b box) filter() func(value uint64) bool {
 	}
 }
 
-// ranges returns the parts of the curve that belong to at most 4 by 4 squares that cover the box.
+// ranges covers the box with a grid of at most 4 by 4 squares, and returns the range of the Z-order
+// curve for each square.
 func (b box) ranges() (ranges []valueRange) {
 	shift := 0
 	for b.east>>shift > b.west>>shift+3 || b.north>>shift > b.south>>shift+3 {

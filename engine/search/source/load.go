@@ -38,7 +38,7 @@ type Selection struct {
 	// Dialect 3 and later return all matches of a JSON path as a JSON array. Earlier ones return the
 	// first match.
 	Dialect int
-	// Scalars names the columns that have the first match in every dialect.
+	// Scalars names the columns that return only the first match in every dialect.
 	Scalars []string
 	// Typed returns the NUMERIC fields among Fields, and JSON numbers, as numbers instead of text.
 	Typed bool

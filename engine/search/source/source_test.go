@@ -68,7 +68,7 @@ func TestExtractResolvesPages(t *testing.T) {
 		}
 	}
 	if _, ok, err := Extract(txn, k, parseSchema(t, "SCHEMA text TEXT")); ok || err != nil {
-		t.Errorf("a document in an index of hashes: got %v and the error %v", ok, err)
+		t.Errorf("a document in an index of hashes: got %v and error %v", ok, err)
 	}
 }
 
@@ -78,12 +78,12 @@ func TestRepeatedMatchesAreLimited(t *testing.T) {
 	setJSON(t, txn, k, strings.Repeat("[", 40)+`"`+strings.Repeat("x", 1<<20)+`"`+strings.Repeat("]", 40))
 	s := parseSchema(t, "ON JSON SCHEMA $..*..* AS all TEXT")
 	if _, ok, err := Extract(txn, k, s); !ok || !errors.Is(err, ErrTooLarge) {
-		t.Errorf("Extract: got %v and the error %v", ok, err)
+		t.Errorf("Extract: got %v and error %v", ok, err)
 	}
 	l, err := NewLoader(s, Selection{Fields: []Projection{{Identifier: "all"}}, Dialect: 3})
 	must(t, err)
 	if _, err := l.Load(txn, k); !errors.Is(err, ErrTooLarge) {
-		t.Errorf("Load: got the error %v", err)
+		t.Errorf("Load: got error %v", err)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestExpiredFieldsAreAbsent(t *testing.T) {
 		txn.SetNow(now + int64(1000*i+1))
 		r, ok, err := Extract(txn, k, s)
 		if got := fmt.Sprintf("%s %v", r, ok); err != nil || got != want {
-			t.Errorf("with %d expired fields: got %s and the error %v, want %s", i, got, err, want)
+			t.Errorf("with %d expired fields: got %s and error %v, want %s", i, got, err, want)
 		}
 	}
 }

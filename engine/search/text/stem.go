@@ -27,7 +27,7 @@ import (
 )
 
 const (
-	// MinStemBytes is the minimum length at which the words of a document are stemmed, as in Redis.
+	// MinStemBytes is the minimum length of a document's word that is stemmed, as in Redis.
 	MinStemBytes = 4
 	// Longer tokens are identifiers rather than words.
 	maxStemBytes = 64

@@ -106,7 +106,7 @@ func appendCopy(dst []byte, unit []float32, length float64) []byte {
 }
 
 // quantize rounds a multiple of unit to integers of magnitude up to limit, with a factor of at most
-// maxFactor. It returns the scale that makes dst a unit vector, and a bound of the angle between
+// maxFactor. It returns the scale that makes dst a unit vector, and a bound on the angle between
 // that unit vector and the vector before its rotation.
 func quantize[T byte | int16](dst []T, unit []float32, limit, maxFactor float64) (scale, angle float64) {
 	var largest uint32

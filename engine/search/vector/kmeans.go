@@ -19,7 +19,8 @@ const (
 
 	// pauseWork is the number of multiplications between calls of pause: about 100 µs.
 	pauseWork = 1 << 22
-	// assignBatch is the number of points that stay in the L1 cache while all centroids pass.
+	// assignBatch is the number of points that stay in the L1 cache while they are compared with
+	// all centroids.
 	assignBatch = 16
 )
 
@@ -151,8 +152,8 @@ func (c *Clusters) Split(points []Copy, pause func() error) ([][]Copy, error) {
 }
 
 // AppendCentroid appends the centroid for the 1-bit codes of points, as a Copy, to dst. It is their
-// mean, except that very long vectors are shortened: one of them would spoil all codes. It also
-// returns by how much the longest point exceeds the median length.
+// mean, except that very long vectors are shortened: a single long vector would otherwise make all
+// codes inaccurate. It also returns by how much the longest point exceeds the median length.
 func AppendCentroid(dst []byte, m Metric, points []Copy) (_ []byte, excess float64) {
 	lengths := make([]float64, len(points))
 	for i, p := range points {

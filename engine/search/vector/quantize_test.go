@@ -35,7 +35,7 @@ func TestRotationSpreadsSparseVectors(t *testing.T) {
 	}
 }
 
-// awkward returns a vector that tries the limits of rounding.
+// awkward returns a vector that is an edge case for rounding.
 func awkward(rng *rand.Rand, dim int) []float32 {
 	scale := []float64{0, 1e-44, 1e-20, 1e-3, 1, 1, 1, 1e6, 1e19, 4e37}[rng.IntN(10)]
 	v := gaussian(rng, dim, scale)
@@ -150,7 +150,7 @@ func TestTrain(t *testing.T) {
 		for i, members := range clusters {
 			for _, p := range members {
 				if group[&p[0]] != group[&members[0][0]] || c.Nearest(p) != i {
-					t.Fatalf("%v: cluster %d has a foreign point", m, i)
+					t.Fatalf("%v: cluster %d has a point that belongs to another cluster", m, i)
 				}
 			}
 		}

@@ -48,8 +48,8 @@ func (t Type) Size() int { return typeSizes[t] }
 // ErrNotFinite reports a vector that has no meaningful distance to any other.
 var ErrNotFinite = errors.New("vector has an element that is NaN, infinite or too large for FLOAT32")
 
-// Decode appends the elements of blob to dst. It fails if blob ends within an element, and with
-// ErrNotFinite. The caller checks the dimension.
+// Decode appends the elements of blob to dst. It fails if blob ends within an element, and returns
+// ErrNotFinite if an element is NaN or infinite. The caller checks the dimension.
 func Decode(dst []float32, t Type, blob []byte) ([]float32, error) {
 	if len(blob)%t.Size() != 0 {
 		return dst, fmt.Errorf("vector blob size (%d) is not a multiple of the size of %v", len(blob), t)

@@ -102,9 +102,9 @@ func parseNumber(x *big.Float, value []byte) bool {
 }
 
 // heldAsDouble reports whether Redis keeps a decimal as a double, in which case aggregations use
-// the value of that double. That requires the two lowest bits to be zero, and the double to print
-// as the same text. Redis prints an exponent if there are many decimals and the magnitude is far
-// from 1.
+// the value of that double. Redis does so if the two lowest bits of the double are zero and the
+// double prints as the same text. Redis prints an exponent if there are many decimal places and the
+// magnitude is far from 1.
 func heldAsDouble(value []byte) (float64, bool) {
 	const maxLen, manyDecimals = 32, 7
 	point := bytes.IndexByte(value[:min(len(value), maxLen)], '.')

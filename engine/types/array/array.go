@@ -11,8 +11,8 @@
 // [staleFrom, staleTo) covers every index that a range deletion has removed and that has not been
 // written since. Txn.GetSub may still return those elements, so they are looked up by iteration.
 //
-// An array has at least one element. A ring has no state of its own: its size is an argument of
-// each write.
+// An array has at least one element. An array that is used as a ring buffer stores no additional
+// state, because each write passes the size of the ring.
 package array
 
 import (

@@ -100,7 +100,8 @@ func TestStoredForm(t *testing.T) {
 	expect("10 01ae46" + "06ad46" + " 0000000000000000=0 0000000000000005=ab 000000000000232d=8999")
 }
 
-// TestRangeDeletionHidesCachedElements covers the elements that Txn.GetSub still returns.
+// TestRangeDeletionHidesCachedElements checks that elements removed by a range deletion are not
+// returned, even though Txn.GetSub can still find them in the cache.
 func TestRangeDeletionHidesCachedElements(t *testing.T) {
 	t.Parallel()
 	const n = maxPointDeletes + 10

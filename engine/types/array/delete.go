@@ -6,7 +6,8 @@ import (
 
 // A transaction holds its individual deletions in memory, whereas a range deletion needs no memory
 // but slows down later lookups. A handle therefore deletes up to maxPointDeletes elements
-// individually. After that, it does so only for ranges of up to minRangeDelete elements.
+// individually. After that, it uses a range deletion for every range of more than minRangeDelete
+// elements.
 const (
 	maxPointDeletes = 8192
 	minRangeDelete  = 16

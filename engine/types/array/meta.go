@@ -32,8 +32,8 @@ func (m *Meta) Len() uint64 { return m.length }
 // Next returns the cursor: the index at which Insert writes, or Exhausted.
 func (m *Meta) Next() uint64 { return m.next }
 
-// Probe calls cold with the sub-key that accessing an index would read from disk, if any. id is the
-// ID of the spread array. Probe returns false if the access needs more than that one read.
+// Probe calls cold with the sub-key of an index if accessing that index would read from disk. id is
+// the ID of the spread array. Probe returns false if the access needs more than that one read.
 func (m *Meta) Probe(t *engine.Txn, slot uint16, id, index uint64, cold func(sub []byte)) bool {
 	if m.stale(index) {
 		return false

@@ -8,7 +8,8 @@ import (
 	"github.com/cairndb/cairn/engine"
 )
 
-// Range is the indexes from First to Last, both included. It descends if First is the greater one.
+// Range is the range of indexes from First to Last, inclusive. It is in descending order if First
+// is greater than Last.
 type Range struct{ First, Last uint64 }
 
 // All is the range of all indexes, in ascending order.
@@ -29,7 +30,7 @@ func (r Range) Len() uint64 {
 // Reversed returns the same indexes in the opposite order.
 func (r Range) Reversed() Range { return Range{r.Last, r.First} }
 
-// Covers reports whether r includes all elements, as far as the meta record shows.
+// Covers reports whether r includes all elements, judging by the meta record alone.
 func (m *Meta) Covers(r Range) bool {
 	lo, hi := r.Bounds()
 	return lo == 0 && hi+1 >= m.length

@@ -29,8 +29,8 @@ const (
 	intBits = 62
 )
 
-// encode writes decimals as strings, because Redis may print a double with other digits than those
-// that were stored.
+// encode writes decimals as strings, because Redis may print a double with different digits from
+// those that were stored.
 func encode(w types.RDBWriter, t *engine.Txn, k engine.Key) error {
 	var a Array
 	if err := a.Open(t, k); err != nil {

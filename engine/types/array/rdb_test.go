@@ -95,7 +95,7 @@ func TestLongValueInFile(t *testing.T) {
 				return nil
 			}))
 			if next != n || strings.Join(last, " ") != "ARSEEK array 100" {
-				t.Errorf("got %d elements, and then %.20q", next, last)
+				t.Errorf("got %d elements, followed by %.20q", next, last)
 			}
 		}
 		if _, err := f.Next(); !errors.Is(err, io.EOF) {
@@ -104,7 +104,7 @@ func TestLongValueInFile(t *testing.T) {
 	}
 }
 
-// FuzzRestore checks that an accepted payload is dumped again. The store is checked at the end.
+// FuzzRestore checks that an accepted payload can be dumped again. The store is checked at the end.
 func FuzzRestore(f *testing.F) {
 	f.Add([]byte(fromRedis[1:]))
 	s := newStore(f)

@@ -55,8 +55,8 @@ func Reverse(ranges []Range) {
 	}
 }
 
-// resize keeps up to size of the newest elements, back to the first gap, and moves them to the
-// indexes from 0, oldest first.
+// resize keeps up to size of the newest elements, stopping at the first gap. It moves them to
+// consecutive indexes starting at 0, oldest first.
 func (a *Array) resize(size uint64) error {
 	end := (cmp.Or(a.next, a.length)-1)%a.length + 1
 	kept, err := a.runLength(a.before(end, min(size, a.length)))
@@ -103,8 +103,8 @@ func (a *Array) runLength(ranges []Range) (total uint64, err error) {
 	return total, err
 }
 
-// copySpread writes the elements in ranges of old under a new ID, at the indexes from 0. They are
-// committed in parts, so they need not fit in memory.
+// copySpread copies the elements of old that are in ranges to a new ID, at consecutive indexes
+// starting at 0. The copies are committed in parts, so they need not fit in memory.
 func (a *Array) copySpread(old *Array, ranges []Range) error {
 	if err := a.spreadOut(); err != nil {
 		return err

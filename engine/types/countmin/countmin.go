@@ -33,7 +33,7 @@ const (
 	stateLen   = 20
 )
 
-// Errors of the operations, in addition to those of package types.
+// Errors returned by sketch operations, in addition to those of package types.
 var (
 	ErrExists   = errors.New("countmin: the key already exists")
 	ErrSize     = errors.New("countmin: the dimensions are out of range")
@@ -55,9 +55,9 @@ func newGrid(width, depth uint64) grid.Grid {
 	return grid.Grid{Width: width, Depth: depth, CellLen: counterLen}
 }
 
-// Dimensions returns the width and depth for the given error bounds. With at most the given
-// probability, an estimate exceeds the true count by more than overestimate times the total count.
-// Both arguments must be between 0 and 1, exclusive.
+// Dimensions returns the width and depth for the given error bounds. probability bounds the chance
+// that an estimate exceeds the true count by more than overestimate times the total count. Both
+// arguments must be between 0 and 1, exclusive.
 func Dimensions(overestimate, probability float64) (width, depth uint64) {
 	return uint64(min(math.Ceil(2/overestimate), 1<<62)), uint64(max(math.Ceil(-math.Log2(probability)), 1))
 }
@@ -111,7 +111,8 @@ func (s *Sketch) Info() (width, depth, total int64) {
 	return int64(s.grid.Width), int64(s.grid.Depth), s.total
 }
 
-// Work estimates the time that adding or counting the items takes, as a number of bytes to copy.
+// Work estimates the time needed to add or count the items, expressed as the number of bytes that
+// could be copied in that time.
 func (s *Sketch) Work(items [][]byte) uint64 { return s.grid.Work(items) }
 
 // Add increases the count of each item by its increment, which must not be negative, and passes
@@ -149,7 +150,7 @@ func (s *Sketch) Count(items [][]byte, fn func(count uint32)) error {
 	})
 }
 
-// Probe passes to cold the sub-keys that adding or counting the items would read from disk. rec is
+// Probe calls cold with each sub-key that adding or counting the items would read from disk. rec is
 // the record of k. Probe reports false if rec is not a sketch, or if there are too many items.
 func Probe(t *engine.Txn, k engine.Key, rec *engine.Record, items [][]byte, cold func(sub []byte)) bool {
 	if rec.Type != Code {

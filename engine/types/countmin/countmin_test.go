@@ -29,7 +29,8 @@ func numbered(n int) (items [][]byte) {
 	return items
 }
 
-// add returns a function that adds i+1 to each item i below n, and creates the sketch if necessary.
+// add returns a function that creates the sketch if necessary, and then adds i+1 to the count of
+// each item i below n.
 func add(width, depth uint64, n int) typetest.Write {
 	return func(t *engine.Txn, k engine.Key) error {
 		if err := Create(t, k, width, depth); err != nil && !errors.Is(err, ErrExists) {
@@ -111,7 +112,7 @@ func TestEstimatesAreWithinTheirBounds(t *testing.T) {
 		}
 	}
 	if float64(outliers) > probability*float64(len(items)) {
-		t.Errorf("%d of %d estimates exceed the bound", outliers, len(items))
+		t.Errorf("%d of %d estimates exceed the error bound", outliers, len(items))
 	}
 }
 
@@ -132,7 +133,7 @@ func TestMergeEqualsAdding(t *testing.T) {
 			}, a, b)
 		}
 		must(t, merge(Source{a, 3}, Source{b, 1}, Source{a, -1}))
-		// The total stays in range, so this fails only at a large counter.
+		// The total stays in range, so this merge fails only when it reaches a large counter.
 		if err := merge(Source{b, MaxCount / 20}); !errors.Is(err, types.ErrOverflow) {
 			t.Errorf("width %d: got %v, want an overflow", width, err)
 		}

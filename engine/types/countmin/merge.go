@@ -10,7 +10,7 @@ import (
 	"github.com/cairndb/cairn/engine/types/internal/paged"
 )
 
-// windowBytes is the part of a sketch that a merge computes at a time.
+// windowBytes is the number of bytes of a sketch that a merge computes at a time.
 const windowBytes = 128 << 10
 
 // Source is an input of Merge.

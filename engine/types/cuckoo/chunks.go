@@ -36,7 +36,7 @@ func (h *header) dump(layers int) []byte {
 	return p
 }
 
-// ScanDump returns the header for the iterator 0, and otherwise the next chunk. next is the
+// ScanDump returns the header if the iterator is 0, and the next chunk otherwise. next is the
 // iterator for the following call and for LoadChunk, or 0 at the end.
 func (f *Filter) ScanDump(iterator int64) (next int64, data []byte, err error) {
 	if iterator == 0 {

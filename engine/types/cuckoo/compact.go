@@ -5,11 +5,11 @@ import (
 )
 
 // A compaction moves fingerprints to free slots in older layers, starting with the newest layer,
-// and removes that layer if it becomes empty. No layer has more buckets than a newer one, so the
-// number of a bucket determines its counterparts in all older layers.
+// and removes that layer if it becomes empty. No layer has more buckets than a newer one, so a
+// bucket's index determines the corresponding bucket in all older layers.
 //
-// A compaction of a large filter is divided into steps, each with a budget of pairs of buckets to
-// search. The filter is valid after every step.
+// A compaction of a large filter is divided into steps, each of which searches a limited number of
+// bucket pairs. The filter is valid after every step.
 const (
 	deleteBudget  = 1 << 12
 	compactBudget = 1 << 18
@@ -18,8 +18,8 @@ const (
 // cursor is the position of the next slot to move.
 type cursor struct{ layer, offset uint64 }
 
-// deletionCompacts reports whether the next deletion starts or continues a compaction. It does if
-// the deletions then exceed a tenth of the items.
+// deletionCompacts reports whether the next deletion starts or continues a compaction. That is the
+// case if, after it, the number of deletions exceeds a tenth of the number of items.
 func (f *Filter) deletionCompacts() bool {
 	return f.array.Layers() > 1 && (f.cursor.layer != 0 || f.deletions+1 > (max(f.items, 1)-1)/10)
 }

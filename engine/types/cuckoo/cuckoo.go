@@ -213,7 +213,7 @@ func (f *Filter) Contains(items [][]byte, reply func(found bool)) error {
 	})
 }
 
-// Count returns an upper bound for the number of times that an item is in the filter.
+// Count returns an upper bound on the number of times that an item is in the filter.
 func (f *Filter) Count(item []byte) (int64, error) {
 	e := entryOf(item)
 	n := f.count(e, e.fingerprint)
@@ -244,8 +244,8 @@ const (
 // Add adds items in order, and calls reply with the outcome of each. If unique is set, it skips
 // those that are probably present. The filter grows to at most layerLimit layers.
 func (f *Filter) Add(items [][]byte, unique bool, layerLimit int, reply func(Outcome)) error {
-	// All items of a command share an allowance of evictions. Otherwise each could use the largest
-	// MaxIterations in a full filter, and a small request would take seconds.
+	// All items of a command share one budget of evictions. Otherwise each item could cause up to
+	// MaxIterations evictions in a full filter, and a small request would take seconds.
 	const evictionsPerItem = 64
 	allowance, first := uint64(MaxIterations), f.array.Layers()-1
 	if unique {
@@ -332,8 +332,9 @@ const (
 	Deleting
 )
 
-// Probe passes to cold the sub-keys that must be read from disk for items. It returns false if they
-// cannot be predicted: if rec is not a valid filter, or if an eviction or a compaction is possible.
+// Probe calls cold with each sub-key that must be read from disk for items. It returns false if the
+// reads cannot be predicted: if rec is not a valid filter, or if an eviction or a compaction is
+// possible.
 func Probe(t *engine.Txn, k engine.Key, rec *engine.Record, items [][]byte, access Access, cold func(sub []byte)) bool {
 	if rec.Type != Code {
 		return false

@@ -21,7 +21,7 @@ func numbered(from, n int) (items [][]byte) {
 	return items
 }
 
-// add returns a function that adds n further items to a filter, which it creates if necessary.
+// add returns a function that creates a filter if necessary, and then adds n more items to it.
 func add(p Params, n int) typetest.Write {
 	return func(t *engine.Txn, k engine.Key) error {
 		f, err := Open(t, k)
@@ -208,7 +208,7 @@ func TestCompactionResumes(t *testing.T) {
 		m.do(func(f *Filter) error {
 			err := f.compact(100, true)
 			if f.array.Layers() != want {
-				t.Errorf("%d layers with the cursor %+v, want %d", f.array.Layers(), f.cursor, want)
+				t.Errorf("%d layers with cursor %+v, want %d layers", f.array.Layers(), f.cursor, want)
 			}
 			return err
 		})

@@ -14,7 +14,7 @@ const (
 	MaxCapacity = paged.MaxBytes
 	// MaxBucketSize is the maximum number of slots in a bucket.
 	MaxBucketSize = 255
-	// MaxIterations is the greatest limit for the evictions of one insertion.
+	// MaxIterations is the largest allowed limit on the number of evictions per insertion.
 	MaxIterations = 65535
 	// MaxExpansion is the maximum ratio between the sizes of successive layers.
 	MaxExpansion = 32768

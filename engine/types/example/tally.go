@@ -1,7 +1,7 @@
 // Package example is a complete data type in its own package, as a model for new ones. It is not
 // part of the cairn binary and is not a stable API.
 //
-// A tally maps names to positive counts, and knows their total. It is always spread:
+// A tally maps names to positive counts, and stores their total. It is always spread:
 //
 //	meta      total(8)
 //	sub-keys  name → count(8)

@@ -14,16 +14,16 @@ import (
 
 const (
 	// maxResultBytes bounds the memory of a query's results, each of which takes resultOverhead
-	// besides its bytes. Twice as much is held between two sorts.
+	// besides its bytes. A query may hold twice this much before it sorts and trims its results.
 	maxResultBytes = 64 << 20
 	resultOverhead = 80
-	// exactScore ranks the string that equals the prefix first.
+	// exactScore is the score of a string that equals the prefix, which ranks it first.
 	exactScore = math.MaxInt32
 	// skipAfter is the number of consecutive mismatches after which a fuzzy query seeks.
 	skipAfter = 8
 )
 
-// Errors of Complete.
+// Errors returned by Complete.
 var (
 	ErrLongPrefix  = fmt.Errorf("the prefix exceeds %d bytes", MaxString)
 	ErrLargeResult = errors.New("the result exceeds 64 MiB: use a smaller MAX")
@@ -116,7 +116,8 @@ func prefixDistance(prefix, s []byte) (distance, decidedAt int) {
 	return 2, decidedAt
 }
 
-// commonLen returns the length in bytes of the common prefix of a and b, in whole characters.
+// commonLen returns the length in bytes of the common prefix of a and b, rounded down to a
+// character boundary.
 func commonLen(a, b []byte) (n int) {
 	for n < len(a) && n < len(b) && a[n] == b[n] {
 		n++

@@ -59,9 +59,9 @@ func digest(sum *types.Digest, t *engine.Txn, k engine.Key) error {
 	})
 }
 
-// rdbVersion is the version of Redis's form that is written: the number of strings, then each
-// string, its score and its payload. Strings and payloads end in a zero byte. Version 0 has no
-// payloads, and version 2 may add a count after each.
+// rdbVersion is the version of Redis's serialized form that Cairn writes. The form is the number of
+// strings, then each string, its score and its payload. Strings and payloads end in a zero byte.
+// Version 0 has no payloads, and version 2 may add a count after each.
 const rdbVersion = 1
 
 func encode(w types.RDBWriter, t *engine.Txn, k engine.Key) error {

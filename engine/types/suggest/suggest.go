@@ -32,7 +32,7 @@ const MaxString = 1024
 
 const valueHeadLen = 6
 
-// Errors of Add.
+// Errors returned by Add.
 var (
 	ErrLongString = fmt.Errorf("the suggestion exceeds %d bytes", MaxString)
 	ErrScore      = errors.New("invalid score")
@@ -50,7 +50,7 @@ type Suggestion struct {
 
 // fold converts s to lower case, and replaces invalid UTF-8. The result is stored, so it must not
 // depend on Go's Unicode version: only the alphabets up to Armenian, and the Latin and Greek
-// extensions, are converted. Their letters are fixed.
+// extensions, are converted. The case mappings of those letters are stable.
 func fold(s []byte) []byte {
 	return bytes.Map(func(r rune) rune {
 		if r < 0x0590 || r >= 0x1e00 && r < 0x2000 {

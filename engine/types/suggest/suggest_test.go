@@ -14,7 +14,8 @@ import (
 	"github.com/cairndb/cairn/tools/seeds"
 )
 
-// add returns a function that increments the scores of the words, by their position.
+// add returns a function that increments the score of each word by its position in words, counting
+// from 1.
 func add(words ...string) typetest.Write {
 	return func(t *engine.Txn, k engine.Key) error {
 		d, err := Open(t, k)
@@ -49,8 +50,9 @@ func TestConformance(t *testing.T) {
 
 func FuzzDecode(f *testing.F) { typetest.Fuzz(f, values) }
 
-// TestCompleteAgreesWithEveryString checks the range scan and the skipping of fuzzy queries against
-// the matcher of search queries, applied to every prefix of every string.
+// TestCompleteAgreesWithEveryString compares Complete, which scans a range and skips parts of it in
+// fuzzy queries, with a reference. The reference applies the matcher of search queries to every
+// prefix of every string.
 func TestCompleteAgreesWithEveryString(t *testing.T) {
 	t.Parallel()
 	rng, k := rand.New(rand.NewPCG(seeds.Next(t), 0)), engine.Key{Slot: keys.Slot([]byte("k")), Name: []byte("k")}
@@ -89,7 +91,7 @@ func TestCompleteAgreesWithEveryString(t *testing.T) {
 			t.Fatalf("%q at distance %d: got %d strings, want %d", prefix, distance, len(all), len(want))
 		}
 		if best := complete(Query{Prefix: []byte(prefix), Max: 3, Fuzzy: distance > 0}); !slices.Equal(best, all[:min(3, len(all))]) {
-			t.Fatalf("%q at distance %d: the best are %q, which do not start the complete result", prefix, distance, best)
+			t.Fatalf("%q at distance %d: best results %q are not a prefix of the full result", prefix, distance, best)
 		}
 	}
 }

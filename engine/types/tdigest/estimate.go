@@ -7,7 +7,7 @@ import (
 	"sort"
 )
 
-// centroid stands for weight adjacent observations.
+// centroid represents a run of adjacent observations. weight is their number.
 type centroid struct {
 	mean   float64
 	weight int64
@@ -67,7 +67,7 @@ func mergeNeighbors(nodes []centroid, total, scale float64) []centroid {
 	return out
 }
 
-// knot is a point of the estimated distribution: rank observations lie below value.
+// knot is a point of the estimated distribution. rank is the number of observations below value.
 type knot struct{ rank, value float64 }
 
 // Distribution answers queries about the observations of a digest. If there are none, its methods
@@ -86,7 +86,8 @@ func (s *Sketch) Distribution() (*Distribution, error) {
 	if err != nil || len(nodes) == 0 {
 		return d, err
 	}
-	// A single observation is exact, so it is a step. A larger centroid is a point at its middle.
+	// A single observation is exact, so it becomes a step in the distribution. A larger centroid
+	// becomes one knot, at the middle of its ranks.
 	d.knots = append(make([]knot, 0, 2*len(nodes)+2), knot{0, d.min})
 	rank := 0.0
 	for _, c := range nodes {
@@ -167,8 +168,8 @@ func (d *Distribution) Rank(v float64, reverse bool) int64 {
 	return int64(math.Ceil(rank - 0.5)) // rounds a half down, so that the first value has rank 0
 }
 
-// ByRank returns the value with a rank, counted from the largest if reverse is set. Beyond the last
-// observation it returns an infinity.
+// ByRank returns the value at the given rank, counting from the largest value if reverse is set.
+// For a rank beyond the last observation it returns an infinity.
 func (d *Distribution) ByRank(rank int64, reverse bool) float64 {
 	switch {
 	case d.total == 0:

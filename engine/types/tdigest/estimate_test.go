@@ -48,8 +48,8 @@ func TestEstimatesMatchSortedData(t *testing.T) {
 	}
 }
 
-// With these weights no two neighbors fit the limit of the lowest compression, although there are
-// more of them than the digest can hold.
+// With these weights, no two neighbors can be merged within the weight limit of the lowest
+// compression, although there are more centroids than the digest can hold.
 func TestCompressLeavesSpaceForValues(t *testing.T) {
 	t.Parallel()
 	half := []int64{1, 1}

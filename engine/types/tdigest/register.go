@@ -76,7 +76,8 @@ func (v *verifier) End() error {
 	return nil
 }
 
-// digest covers the merged centroids, because serialization merges the buffer.
+// digest hashes the centroids as they would be after a merge, because serialization merges the
+// buffer.
 func digest(d *types.Digest, t *engine.Txn, k engine.Key) error {
 	s, err := Open(t, k)
 	if err != nil {

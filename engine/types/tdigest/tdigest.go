@@ -9,9 +9,9 @@
 //	'b' index(4)  a block of 64 buffered values
 //	'c'           [mean(8) weight(8)], in ascending order of the means
 //
-// All numbers are big endian. weight is that of the centroids. The meta record has fewer than 64
-// values, and the digest is inline if it has no sub-keys. Header.Count is the number of centroids
-// and buffered values.
+// All numbers are big endian. weight is the total weight of the centroids. The meta record has
+// fewer than 64 values, and the digest is inline if it has no sub-keys. Header.Count is the number
+// of centroids and buffered values.
 package tdigest
 
 import (
@@ -50,7 +50,7 @@ const (
 	blockLen    = 64 * valueLen
 )
 
-// Errors of the operations, in addition to those of package types.
+// Errors returned by digest operations, in addition to those of package types.
 var (
 	ErrExists      = errors.New("tdigest: the key already exists")
 	ErrCompression = errors.New("tdigest: the compression is out of range")
@@ -228,9 +228,9 @@ func (s *Sketch) Reset() error {
 }
 
 // Merge stores the union of the sources at dest. Unless override is set, an existing destination is
-// a further source, and keeps its compression. A compression of 0 otherwise selects the largest
-// compression of the sources. Only one source is in memory at a time. Merge returns ErrTooMuchWork
-// if the sources have too many centroids and buffered values in total.
+// also a source, and keeps its compression. In all other cases, a compression of 0 selects the
+// largest compression of the sources. Only one source is in memory at a time. Merge returns
+// ErrTooMuchWork if the sources have too many centroids and buffered values in total.
 func Merge(t *engine.Txn, dest engine.Key, sources []engine.Key, compression int64, override bool) error {
 	if compression < 0 || compression > MaxCompression {
 		return ErrCompression

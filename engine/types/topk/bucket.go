@@ -5,7 +5,7 @@ import "math"
 // maxSampledDecays bounds the random numbers that one increment draws for a bucket.
 const maxSampledDecays = 32
 
-// bucket counts the occurrences of the item with a fingerprint. It is free if count is 0.
+// bucket counts the occurrences of the item that has its fingerprint. It is free if count is 0.
 type bucket struct{ fingerprint, count uint32 }
 
 // add returns the bucket after n occurrences of an item. If another item owns the bucket, each

@@ -13,7 +13,7 @@ import (
 const (
 	entryLen  = 16
 	numberLen = 4
-	// hashLen makes collisions infeasible, so a lookup need not read the item.
+	// hashLen is large enough to make collisions infeasible, so a lookup need not read the item.
 	hashLen = 20
 
 	hashPrefix = paged.ExtraPrefix + "h"
@@ -79,7 +79,7 @@ func (s *Sketch) entries() ([]entry, error) {
 	return entries, err
 }
 
-// lookup returns the number of the item with a hash key, or 0 if it is not tracked.
+// lookup returns the number of the item with the given hash key, or 0 if it is not tracked.
 func (s *Sketch) lookup(hash []byte) (uint32, error) {
 	p, found, err := s.txn.GetSub(s.slot, s.id, hash)
 	if !found || err != nil {
@@ -104,7 +104,7 @@ func (s *Sketch) withItem(number uint32, fn func(item []byte)) error {
 	return cmp.Or(err, missing)
 }
 
-// putItem stores an item under a number that has none.
+// putItem stores an item under a number that is not in use.
 func (s *Sketch) putItem(number uint32, hash, item []byte) error {
 	sub := itemKey(number)
 	s.array.AddBytes(storedBytes(hash, item))
@@ -121,7 +121,8 @@ func storedBytes(hash, item []byte) int64 {
 	return int64(keys.SubBytes(hash, sub[:numberLen]) + keys.SubBytes(sub[:], item))
 }
 
-// expel passes an item to fn and frees its number, which putItem must reuse.
+// expel removes an item from the top k and passes it to fn. The caller must reuse the item's number
+// with putItem.
 func (s *Sketch) expel(number uint32, fn func(expelled []byte, ok bool)) error {
 	item, found, err := s.txn.GetSub(s.slot, s.id, itemKey(number))
 	if !found || err != nil {

@@ -22,7 +22,7 @@ const (
 	maxProbedK = 256
 )
 
-// Probe passes to cold the sub-keys that an operation on the items would read from disk, and must
+// Probe calls cold with each sub-key that an operation on the items would read from disk. It must
 // be called again when those sub-keys are in memory. rec is the record of k. Probe reports false if
 // rec is not a sketch, or if the reads are too many or cannot be predicted.
 func Probe(t *engine.Txn, k engine.Key, rec *engine.Record, access Access, items [][]byte, cold func(sub []byte)) bool {

@@ -34,8 +34,9 @@ func verify(rec engine.Record) (engine.Verifier, error) {
 }
 
 // verifier checks in constant memory that the heap, the positions, the items and the hashes agree.
-// Each fact is stored twice. One occurrence adds its checksum to balance, and the other subtracts
-// it. The order of the heap is not checked, because Redis does not always maintain it.
+// Each property of an item is stored in two places. The verifier adds the property's checksum to
+// balance for one copy and subtracts it for the other. The order of the heap is not checked,
+// because Redis does not always maintain it.
 type verifier struct {
 	pages          engine.Verifier
 	items, longest uint32
@@ -44,7 +45,7 @@ type verifier struct {
 	balance        uint64
 }
 
-// fact is one property of the item with a number.
+// fact is one property of the item with the given number.
 type fact struct {
 	number, position, fingerprint, length uint32
 	hash                                  string

@@ -53,7 +53,7 @@ const (
 	fingerprintSeed = 1919
 )
 
-// Errors of the operations, in addition to those of package types.
+// Errors returned by sketch operations, in addition to those of package types.
 var (
 	ErrExists = errors.New("topk: the key already exists")
 	ErrParams = errors.New("topk: the parameters are out of range")
@@ -176,7 +176,8 @@ func (s *Sketch) save() error {
 // Params returns the parameters of the sketch.
 func (s *Sketch) Params() Params { return s.params }
 
-// Work estimates the time that adding the items takes at most, as a number of bytes to copy.
+// Work estimates the maximum time needed to add the items, expressed as the number of bytes that
+// could be copied in that time.
 func (s *Sketch) Work(items [][]byte) uint64 {
 	const decayWork, heapWork = 1 << 10, 4 << 10
 	each := s.params.Depth*decayWork + heapWork + uint64(s.longest)
@@ -232,7 +233,8 @@ func (s *Sketch) Count(items [][]byte, fn func(count uint32)) error {
 				estimate = max(estimate, b.count)
 			}
 		}
-		// As in Redis, a tracked item whose buckets have decayed below the heap's minimum counts 0.
+		// As in Redis, the count of a tracked item is 0 if its buckets have decayed below the
+		// heap's minimum.
 		if estimate > 0 && estimate < s.entry(0).count {
 			if tracked, err := s.Contains(items[i]); err != nil {
 				return err
@@ -245,8 +247,8 @@ func (s *Sketch) Count(items [][]byte, fn func(count uint32)) error {
 	})
 }
 
-// List passes the number of tracked items with a positive count to begin, and then each of them to
-// fn, in descending order of the counts. An item is valid only during the call. After begin, List
+// List passes the number of tracked items with a positive count to begin, and then passes each item
+// to fn, in descending order of count. An item is valid only during the call. After begin, List
 // only iterates over sub-keys, so the transaction may detach.
 func (s *Sketch) List(begin func(n int), fn func(item []byte, count uint32)) error {
 	entries, err := s.entries()

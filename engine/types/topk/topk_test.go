@@ -21,8 +21,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// add returns a function that adds items, and creates the sketch if necessary. A decay of 1 leaves
-// nothing to chance.
+// add returns a function that adds items, and creates the sketch if necessary. A decay of 1 makes
+// the result deterministic.
 func add(k, width uint64, items ...string) typetest.Write {
 	return func(t *engine.Txn, key engine.Key) error {
 		if err := Create(t, key, Params{k, width, 2, 1}); err != nil && !errors.Is(err, ErrExists) {
@@ -66,7 +66,8 @@ ffff6900000001: 61
 	}
 }
 
-// The replies of Add determine the tracked items, and these include the heavy hitters.
+// The items that Add reports as expelled must be consistent with the tracked items, which must
+// include the most frequent ones.
 func TestHeavyHittersAreFound(t *testing.T) {
 	t.Parallel()
 	const k, heavy = 50, 10
@@ -128,7 +129,8 @@ func TestHeavyHittersAreFound(t *testing.T) {
 	}
 }
 
-// On average, one large increment has the effect of tossing a coin for each occurrence.
+// On average, one large increment must have the same effect as the same number of single
+// increments.
 func TestIncrementsMatchSingleOccurrences(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(seeds.Next(t), 0))

@@ -81,8 +81,8 @@ func Fuzz(f *testing.F, values map[string]Write) {
 	})
 }
 
-// ColdReads stores a value, reopens the store, and returns the result of a probe for the value and
-// the number of sub-keys that it reports as not in memory.
+// ColdReads stores a value, reopens the store, and probes the value. It returns the probe's result
+// and the number of sub-keys that the probe reports as not in memory.
 func ColdReads(t testing.TB, write Write, probe func(*engine.Txn, engine.Key, *engine.Record, func(sub []byte)) bool) (n int, ok bool) {
 	s := newStore(t)
 	k := s.Key("key")

@@ -22,8 +22,9 @@ import (
 	"github.com/cairndb/cairn/tools/soak"
 )
 
-// Write creates a value at k through the type's own operations, the same one each time. If k holds
-// the value of an earlier call, Write modifies it, so that its digest changes.
+// Write creates a value at k through the type's own operations. It must create the same value each
+// time. If k already holds the value of an earlier call, Write modifies it, so that its digest
+// changes.
 type Write func(t *engine.Txn, k engine.Key) error
 
 // Run checks a registered type with each of the named values, which must differ from each other.
@@ -207,7 +208,7 @@ func checkMalformed(v *value) {
 		}
 		return err
 	}
-	// Headers and counts are at the start, so the steps grow with the position.
+	// Headers and counts are at the start, so later positions are tested more sparsely.
 	for i, slope := 1, soak.Size(4, 8); i < len(body); i += 1 + i/slope {
 		if restore(body[:i]) == nil {
 			v.t.Fatalf("accepted a value that is truncated to %d of its %d bytes", i, len(body))

@@ -189,7 +189,7 @@ func TestAfterCopy(t *testing.T) {
 }
 
 // TestBuiltInKind checks that a kind that is built into Redis has no tags, raises the RDB version,
-// and is not written for Valkey, where its number has no meaning.
+// and is not written for Valkey, which does not define that kind.
 func TestBuiltInKind(t *testing.T) {
 	t.Parallel()
 	v := newValue(t, floatsCode, writeFloat)

@@ -11,8 +11,8 @@ import (
 const DefaultEF = 100
 
 const (
-	// leafFactor times the square root of the number of elements is how many leaves a search for 10
-	// matches scans at least.
+	// A search for 10 matches scans at least leafFactor * sqrt(n) leaves, where n is the number of
+	// elements.
 	leafFactor = 0.12
 	// The search continues until it has scanned hitFactor times as many leaves as when it last found
 	// a match, up to maxExtension times the minimum.
@@ -32,7 +32,8 @@ const (
 	readsPerMatch = 4
 	// A search may read candidatesPerMatch elements for each match before it resorts to a scan.
 	candidatesPerMatch = 100
-	// readsPerAttempt converts Query.FilterEF to elements. One step in a graph tests several.
+	// readsPerAttempt converts Query.FilterEF to a number of elements. It approximates the number
+	// of elements that one step of a graph search would test.
 	readsPerAttempt = 8
 )
 
@@ -46,7 +47,8 @@ type approximation struct {
 	budget               int64 // the elements that may still be read
 	scanned, lastHit     int   // counts of leaves
 
-	// Codes estimate cosines, but an Int8 distance is that of vectors whose lengths are only about 1.
+	// Codes estimate cosines, but Int8 distances are computed from vectors whose lengths are only
+	// approximately 1.
 	targetLength, lengthError float64
 
 	queue      queue // refers to candidates
@@ -61,7 +63,7 @@ type candidate struct {
 }
 
 // searchIndex collects matches from the index. It returns false if the set has to be scanned
-// instead, because that is cheaper or the filter has rejected too much.
+// instead, because that is cheaper or the filter has rejected too many elements.
 func (s *Set) searchIndex(best *collector) (ok bool, err error) {
 	elements, count := float64(s.header.Count), float64(max(best.Count, 10))
 	effort := float64(cmp.Or(best.EF, DefaultEF)) / DefaultEF
@@ -109,7 +111,7 @@ func (a *approximation) wanted() int {
 // scanLeaves queues the candidates of a round, and reports whether more leaves may follow.
 func (a *approximation) scanLeaves(leaves *level) (more bool, err error) {
 	a.queue, a.candidates, a.names = a.queue[:0], a.candidates[:0], a.names[:0]
-	// The first rounds are short, because they have no useful limit.
+	// The first rounds are short, because there is no useful distance limit yet.
 	for range min(a.wanted(), roundLeaves, 2+a.scanned) {
 		leaf, err := leaves.next()
 		if leaf == nil {

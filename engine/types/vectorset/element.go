@@ -28,7 +28,7 @@ const (
 	maxInt8        = 127
 )
 
-// Element is the value of a name.
+// Element is the vector and the attributes that are stored under a name.
 type Element struct {
 	Norm       float32 // the length of the original vector, or 1 for the zero vector
 	Range      float32 // for Int8, the largest absolute component after scaling; otherwise 0

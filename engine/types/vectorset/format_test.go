@@ -126,11 +126,11 @@ func checkCodes(t *testing.T, s *Set, n *node) []float32 {
 			}
 		}))
 		if math.Abs(distance) > 0.01 {
-			t.Errorf("node %d: %x is at the distance %v from its own code", n.id, name, distance)
+			t.Errorf("node %d: %x is at distance %v from its own code", n.id, name, distance)
 		}
 	}
 	if d := s.quantizer().Query(vector.Cosine, sum).Estimate(n.centroid); math.Abs(d) > 0.001 {
-		t.Errorf("node %d: the centroid is at the distance %v from the mean", n.id, d)
+		t.Errorf("node %d: the centroid is at distance %v from the mean", n.id, d)
 	}
 	return sum
 }

@@ -11,17 +11,17 @@ import (
 // replicated, moved and recovered with the elements. Each node has a centroid, and a 1-bit code for
 // each of its entries: elements in a leaf, and the centroids of children in other nodes.
 //
-//   - An element is in exactly one leaf, which its sampling key names. While the index is being
-//     built, that holds only for the names below the cursor, and the others are in none.
+//   - An element is in exactly one leaf, whose ID is in its sampling key. While the index is being
+//     built, only the names below the cursor are in a leaf.
 //   - A node has at most maxEntries entries. Only the root can be empty.
 //   - A search depends on no other property: any arrangement is correct, and a good one is faster.
 const (
 	maxEntries = 256
-	// A leaf with fewer than minEntries is dissolved.
+	// A leaf with fewer than minEntries entries is removed, and its elements are inserted again.
 	minEntries = 16
 	// buildStep is the number of existing elements that a write adds to an incomplete index.
 	buildStep = 8
-	// rotationSeed is part of the format.
+	// rotationSeed is part of the stored format and must not change.
 	rotationSeed = 0x76736574
 )
 

@@ -54,7 +54,8 @@ func (m *model) vector() []float32 {
 	return v
 }
 
-// elementName returns names that include the empty one, and some that fill a page.
+// elementName returns the name of element i. Name 0 is empty, and some names are long enough to
+// fill a page.
 func elementName(i int) []byte {
 	switch {
 	case i == 0:
@@ -108,8 +109,8 @@ func (m *model) view(fn func(s *Set)) {
 	}, m.key))
 }
 
-// recall returns the share of the model's nearest elements that searches like q find. Every result
-// must have the right length, order and scores.
+// recall returns the fraction of the model's nearest elements that searches like q find. Every
+// result must have the right length, order and scores.
 func (m *model) recall(q Query) float64 {
 	m.t.Helper()
 	q.Count, q.Epsilon = cmp.Or(q.Count, 10), cmp.Or(q.Epsilon, 1)
@@ -180,7 +181,8 @@ func (m *model) check(stage string) {
 	}
 }
 
-// expect checks the state of the index, and that a complete one spares a search most elements.
+// expect checks the state of the index. If the index is complete, it also checks that a search
+// reads only a small fraction of the elements.
 func (m *model) expect(building bool) {
 	m.t.Helper()
 	m.view(func(s *Set) {
@@ -242,7 +244,8 @@ func TestIndexFollowsModel(t *testing.T) {
 	}
 }
 
-// TestTallIndex splits and dissolves inner nodes. Leaves are split early, to need fewer elements.
+// TestTallIndex splits and dissolves inner nodes. Leaves are split early, so that the test needs
+// fewer elements.
 func TestTallIndex(t *testing.T) {
 	t.Parallel()
 	seeds.SkipSequential(t)
@@ -281,7 +284,8 @@ func TestTallIndex(t *testing.T) {
 	m.verify()
 }
 
-// TestEqualVectors covers leaves that 2-means cannot divide.
+// TestEqualVectors covers leaves whose vectors are all equal, so that 2-means clustering cannot
+// split them.
 func TestEqualVectors(t *testing.T) {
 	t.Parallel()
 	m := newModel(t, Int8, 2)
@@ -299,7 +303,8 @@ func TestEqualVectors(t *testing.T) {
 	})
 }
 
-// TestLargeSetWithoutIndex starts from the layout of releases that have no index.
+// TestLargeSetWithoutIndex starts with a large set as stored by releases that did not build an
+// index.
 func TestLargeSetWithoutIndex(t *testing.T) {
 	t.Parallel()
 	seeds.SkipSequential(t)
@@ -367,7 +372,8 @@ func restore(t *engine.Txn, from, to engine.Key) error {
 	return rdb.Store(t, to, &loaded, 0)
 }
 
-// TestVerifyChecksIndex omits each sub-key of an index in turn, and misdirects each reference.
+// TestVerifyChecksIndex checks that the verifier detects each missing sub-key of an index, and each
+// reference to the wrong leaf.
 func TestVerifyChecksIndex(t *testing.T) {
 	t.Parallel()
 	txn, s := written(t, add(Config{Int8, 4, 0, DefaultM}, maxCopyElements+40, false))
@@ -392,10 +398,10 @@ func TestVerifyChecksIndex(t *testing.T) {
 	for i, sub := range subs {
 		switch {
 		case (sub[0] == nodePrefix || sub[0] == cursorPrefix) && verifyWithout(i) == nil:
-			t.Errorf("the absence of %x is not detected", sub)
+			t.Errorf("missing sub-key %x was not detected", sub)
 		case sub[0] == samplePrefix && len(values[i]) > 0 && !misdirected:
 			if values[i][idLen-1]++; verifyWithout(-1) == nil {
-				t.Error("a wrong leaf is not detected")
+				t.Error("a reference to the wrong leaf was not detected")
 			}
 			values[i][idLen-1]--
 			misdirected = true

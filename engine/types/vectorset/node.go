@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// idLen lets the sub-keys of nodes differ in their first 8 bytes, which the store compares fastest.
+	// idLen is short enough that the sub-keys of nodes differ in their first 8 bytes, which the
+	// store compares fastest.
 	idLen       = 5
 	nodeKeyLen  = 1 + idLen
 	nodeHeadLen = 1 + idLen + 2 + 2
@@ -96,7 +97,7 @@ func (s *Set) peekElement(name []byte) (Element, error) {
 	return s.decodeElement(stored)
 }
 
-// uncount removes a sub-key, if it exists, from the set's size.
+// uncount subtracts the size of a sub-key, if it exists, from the set's size.
 func (s *Set) uncount(sub []byte) error {
 	old, found, err := s.peek(sub)
 	if found {
@@ -171,7 +172,8 @@ func (s *Set) appendEntries(n *node, names [][]byte, points []vector.Copy) error
 	return s.writeNode(n)
 }
 
-// findEntry returns the number of the page that has a name, and that page's other entries.
+// findEntry returns the number of the page that contains the given name, and that page's other
+// entries.
 func (s *Set) findEntry(n *node, name []byte) (int, []entry, error) {
 	for i := range n.pages {
 		p, err := s.peekPage(n, i)

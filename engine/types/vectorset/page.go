@@ -6,8 +6,8 @@ import (
 	"github.com/cairndb/cairn/engine/search/vector"
 )
 
-// A page holds n entries of a node. Its codes are a group of vector.AppendCodes without the ids and
-// the unused lanes:
+// A page holds n entries of a node. Its codes have the layout of one group from vector.AppendCodes,
+// without the ids and the unused lanes:
 //
 //	n(1) | n f(4) | n g(4) | for each byte of a code: that byte of all n | n ends of names(4) | names
 const (

@@ -9,12 +9,13 @@ import (
 const (
 	// deviations is the margin of error allowed for a code's estimate, in standard deviations.
 	deviations = 2.5
-	// A level opens firstParents nodes of the level above, and one more for every childrenPerParent
-	// nodes that it yields.
+	// A level reads the children of firstParents nodes of the level above, and of one more node for
+	// every childrenPerParent nodes that it yields.
 	firstParents      = 3
 	childrenPerParent = 6
-	// A level compares the query with at most firstCentroids centroids, and centroidsPerNode more for
-	// each node that it yields. That bounds the work where codes are too coarse to rule out much.
+	// A level compares the query with at most firstCentroids centroids, and centroidsPerNode more
+	// for each node that it yields. That bounds the work where codes are too coarse to exclude many
+	// nodes.
 	firstCentroids   = 12
 	centroidsPerNode = 3
 )
@@ -27,7 +28,8 @@ type probe struct {
 	group   []byte
 }
 
-// newProbe returns a probe whose margins of error grow with the effort, which is 1 by default.
+// newProbe returns a probe whose margins of error grow with effort. A default search has an effort
+// of 1.
 func (s *Set) newProbe(v []float32, effort float64) *probe {
 	query := s.quantizer().Query(vector.Cosine, v)
 	return &probe{s, query, vector.NewScanner(query, deviations+min(math.Log2(max(effort, 1))/2, 2)), s.newGroup()}

@@ -16,9 +16,10 @@ import (
 //	with hasProjection: input dim, matrix
 //	for each element: name, attributes (with hasAttributes), vector, n, n integers
 //
-// The last of the integers is norm | range<<32, in the bits of float32. In Redis's version the
-// others are the element's links in the graph, which are skipped. Cairn has no graph, so it writes
-// a version that Redis rejects: n is 1, and the standard matrix is an empty string.
+// The last of the integers is norm | range<<32, in the bits of float32. In Redis's version of the
+// form, the other integers are the element's links in the graph, which are skipped. Cairn has no
+// graph, so it writes a version that Redis rejects: n is 1, and the standard matrix is an empty
+// string.
 const (
 	redisVersion = 0
 	ownVersion   = 512
@@ -26,7 +27,8 @@ const (
 	hasProjection = 1
 	hasAttributes = 2
 
-	// DefaultM is the M of VADD, and of a set from a Redis that did not save it.
+	// DefaultM is the default for VADD's M option. It also applies to a set from a version of Redis
+	// that did not save M.
 	DefaultM = 16
 )
 

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// smallSample is the size up to which a set's names are all read and sampled uniformly.
+	// smallSample is the maximum size of a set that is sampled uniformly, by reading all of its
+	// names.
 	smallSample = 128
 	// maxSkip is the maximum number of names that are skipped after a random seek, so that the gap
 	// before a name has little effect on its chance of being selected.

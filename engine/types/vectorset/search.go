@@ -132,7 +132,8 @@ func (c *collector) limit() float64 {
 	return 2 * c.Epsilon
 }
 
-// offer reports whether an element is near enough for a match, and whether it became one.
+// offer considers an element as a match. It reports whether the element is near enough, and whether
+// it also passed the filter and was added.
 func (c *collector) offer(name []byte, e Element) (near, accepted bool) {
 	m, full := Match{Name: name, distance: c.distance(e)}, c.full()
 	if float64(m.distance) > c.limit() || full && compareMatches(m, c.matches[0]) > 0 {
@@ -191,8 +192,8 @@ func (c *Config) distanceTo(target Element) func(Element) float32 {
 	}
 }
 
-// clampDistance corrects rounding errors. It also maps NaN to 2, which only a restored vector that
-// is not of length 1 can cause.
+// clampDistance corrects rounding errors. It also maps NaN to 2, which can occur only for a
+// restored vector whose length is not 1.
 func clampDistance(d float32) float32 {
 	if d <= 2 {
 		return max(d, 0)

@@ -8,7 +8,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/vector"
 )
 
-// members are entries of a node, with the vectors from which their codes are made.
+// members holds entries of a node, with the vectors from which their codes are made.
 type members struct {
 	names  [][]byte
 	points []vector.Copy
@@ -59,9 +59,9 @@ func (m *members) bisect(seed uint64) (halves [2]members, err error) {
 	return halves, nil
 }
 
-// split replaces a node with two nodes. The larger one keeps the id, so its entries need no change
-// of owner. Moving entries to other nodes whose centroids are now nearer would improve recall by
-// less than 0.01.
+// split replaces a node with two nodes. The larger one keeps the id, so its entries need not be
+// updated. Entries are not moved to other nodes whose centroids are now nearer, because that would
+// improve recall by less than 0.01.
 func (s *Set) split(n *node) error {
 	all, err := s.members(n)
 	if len(all.names) != n.count {
@@ -98,7 +98,7 @@ func (s *Set) split(n *node) error {
 	return s.attach(parent, encodeID(sibling.id), sibling.centroid)
 }
 
-// adopt adds entries to a node that has room for them, and makes it their owner.
+// adopt adds entries to a node that has capacity for them, and records that they belong to it.
 func (s *Set) adopt(n *node, m members) error {
 	err := s.appendEntries(n, m.names, m.points)
 	for i := 0; i < len(m.names) && err == nil; i++ {

@@ -108,7 +108,7 @@ func TestSearchIsExact(t *testing.T) {
 			}
 			for i, m := range got {
 				if math.Abs(m.Score()-want[i]) > 0.002 || math.Abs(m.Score()-scores[string(m.Name)]) > 0.002 {
-					t.Fatalf("%v: match %d is %s with %v, want the score %v", c, i, m.Name, m.Score(), want[i])
+					t.Fatalf("%v: match %d is %s with %v, want score %v", c, i, m.Name, m.Score(), want[i])
 				}
 			}
 		}
@@ -169,6 +169,6 @@ func TestExtremeVectors(t *testing.T) {
 		}
 	}
 	if _, err := c.Quantize([]float32{3e38, 3e38}); !errors.Is(err, ErrNotFinite) {
-		t.Errorf("a length beyond float32: got %v", err)
+		t.Errorf("a vector whose length overflows float32: got %v", err)
 	}
 }

@@ -75,7 +75,7 @@ func (v *verifier) End() error {
 	return v.endNode()
 }
 
-// link returns the hash of the fact that a node has an entry.
+// link returns a hash that represents the membership of an entry in a node.
 func (v *verifier) link(level int, owner uint64, name []byte) uint64 {
 	return maphash.Bytes(v.seed, append(append(encodeID(owner), byte(level)), name...))
 }

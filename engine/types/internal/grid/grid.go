@@ -1,6 +1,6 @@
 // Package grid maps items to the cells of a table in which each row has its own hash function, as
-// count-min sketches and top-k need. The table is layer 0 of a paged array, row after row. In row
-// i, an item has the column MurmurHash2(item, seed i) mod width, as in Redis.
+// in count-min and top-k sketches. The table is layer 0 of a paged array, row after row. In row i,
+// an item maps to column MurmurHash2(item, seed i) mod width, as in Redis.
 package grid
 
 import (
@@ -24,7 +24,8 @@ const (
 	cellWork = 64
 	// maxWork limits the work of one operation, so that it holds its lock for seconds at most.
 	maxWork = 4 << 30
-	// maxProbedCells is the number of cells up to which fetching pages is cheaper than a worker.
+	// maxProbedCells is the maximum number of cells for which prefetching their pages is cheaper
+	// than running the command on a worker.
 	maxProbedCells = 256
 )
 
@@ -45,7 +46,8 @@ func (g Grid) Valid() bool {
 // Size returns the size of a valid table in bytes.
 func (g Grid) Size() uint64 { return g.Width * g.Depth * g.CellLen }
 
-// Work estimates the time that Visit takes, as a number of bytes to copy.
+// Work estimates the time that Visit takes, expressed as the number of bytes that could be copied
+// in that time.
 func (g Grid) Work(items [][]byte) (work uint64) {
 	for _, item := range items {
 		work += uint64(len(item)) + cellWork

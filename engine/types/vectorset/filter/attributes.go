@@ -9,10 +9,10 @@ import (
 )
 
 // Attributes are not validated when they are stored. As in Redis, they are read only as far as the
-// last selected member, and the members before it are only skipped.
+// last selected member, and the other members are skipped without being decoded.
 
-// selectMembers fills f.selected, and reports whether each selector has a value. The first of
-// several members with the same name counts.
+// selectMembers fills f.selected, and reports whether each selector has a value. If several members
+// have the same name, the first one is used.
 func (f *Filter) selectMembers(text []byte) bool {
 	clear(f.selected)
 	missing := len(f.selected)
