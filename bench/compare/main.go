@@ -127,7 +127,7 @@ func run(ctx context.Context, mode string, o harness.Options) error {
 		if o.Against != "" {
 			o.Rivals, err = harness.FindRivals(o.Against)
 		}
-	case "snapshots", "cold": // they choose their rival themselves
+	case "snapshots", "cold": // these modes choose their own rival
 	default:
 		if o.Against != "" {
 			err = fmt.Errorf("%s mode does not support -against", mode)

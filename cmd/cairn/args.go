@@ -71,7 +71,8 @@ func (m *strictMapper) decode(ctx *kong.DecodeContext, text string, target refle
 		return errEmptyValue
 	case explicit && !v.IsCumulative():
 		if m.previous != nil && *m.previous != text {
-			return errors.New("given more than once with different values") // which may be secret
+			// The message omits the values, which may be secret.
+			return errors.New("given more than once with different values")
 		}
 		m.previous = &text
 	}

@@ -95,8 +95,8 @@ func (v modelValue) samples(t *testing.T) [2]string {
 // TestEveryValueIsStrict walks the command-line model, so it also covers flags added later.
 func TestEveryValueIsStrict(t *testing.T) {
 	t.Parallel()
-	// An empty value of these flags cannot widen an operation. The empty string is a valid key, and
-	// a valid value of some directives.
+	// These flags accept an empty value, because it cannot widen the scope of an operation. The
+	// empty string is a valid key, and a valid value of some directives.
 	mayBeEmpty := []string{"user", "cacert", "cert", "cert-key", "identity", "key", "name-value"}
 	parser := testParser(t, new(commandLine))
 	values := modelValues(parser, parser.Model.Node, nil)

@@ -205,7 +205,7 @@ func keyOnOtherNode(nodes []*testnode.Node, key string) string {
 type backupExpectation struct {
 	name   string
 	before []int64 // writes acknowledged when the backup started
-	after  []int64 // and when it finished
+	after  []int64 // writes acknowledged when it finished
 }
 
 func numbersOf(all []*pairs) (numbers []int64) {
@@ -301,7 +301,8 @@ func TestBackupOfShards(t *testing.T) {
 		n := soak.Size([]int{2, 1, 3}, []int{5, 3, 1, 3, 5})[i]
 		backups[i].compare(t, n, restoreOnto(t, url, backups[i].name, n), all, static)
 	}
-	// At any other time each shard is consistent on its own, and migrating slots are complete.
+	// At any other point in time, each shard is consistent only within itself, but slots that were
+	// migrating must have all their keys.
 	for _, at := range times {
 		got := restoreOnto(t, url, at.Format(time.RFC3339Nano), 2)
 		for key, value := range static {
@@ -357,8 +358,9 @@ func checkPrintedCommands(t *testing.T, url, at string, static map[string]string
 }
 
 // startMigrations migrates slots back and forth between two primaries, both key by key with
-// redis-cli and with server-side migration. It returns after the first of the latter, when the next
-// reshard begins. stop waits for one more, so slots move while the caller works.
+// redis-cli and with server-side migration. It returns after the first server-side migration, when
+// the next reshard begins. stop waits for one more migration, so that slots move while the caller
+// works.
 func startMigrations(t *testing.T, a, b *testnode.Node) (stop func() (moves int)) {
 	t.Helper()
 	cli := testnode.Peer(t, "redis-cli")

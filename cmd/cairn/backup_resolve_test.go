@@ -11,7 +11,8 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// TestBackupResolve: a node restarts without its data, and the operator has to choose a history.
+// TestBackupResolve restarts a node without its data, so that the operator has to choose between
+// two histories.
 func TestBackupResolve(t *testing.T) {
 	testnode.Parallel(t)
 	url := "file://" + t.TempDir()

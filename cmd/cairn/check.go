@@ -88,8 +88,9 @@ func printIndexReport(out *output, r *index.Report) {
 	}
 }
 
-// pendingLog is the amount of unapplied log, in bytes, that is not reported. It exceeds the size of
-// the records written by a start and a clean shutdown, which the store need not have applied.
+// pendingLog is the amount of unapplied log, in bytes, up to which check reports nothing. It
+// exceeds the size of the records written by a start and a clean shutdown, which the store need not
+// have applied.
 const pendingLog = 256
 
 func printReport(out *output, r *engine.Report) {

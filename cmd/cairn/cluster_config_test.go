@@ -56,7 +56,7 @@ func TestClusterConfig(t *testing.T) {
 		t.Errorf("%+v, %v", change, err)
 	}
 
-	// A user who may not run CONFIG SET on one node stops the change on all.
+	// If the user may not run CONFIG SET on one node, no node is changed.
 	do(t, nodes[0].Port, "ACL", "SETUSER", "op", "on", ">pw", "+@all")
 	do(t, other.Port, "ACL", "SETUSER", "op", "on", ">pw", "+@all", "-config|set")
 	expectOutput(t, exitFailure, "cluster config set redis://op:pw@"+nodes[0].Addr()+" maxclients 77 -y", other.Addr()+": NOPERM")

@@ -27,7 +27,7 @@ func TestOneShard(t *testing.T) {
 		t.Errorf("%v\n%s", err, v.Text)
 	}
 	if out := cairn(t, 1, "cluster", "create", nodes[0].Addr(), nodes[1].Addr(), "--replicas", "1", "--yes"); strings.Count(out, "already belongs to a cluster") != 2 {
-		t.Errorf("without one of the nodes:\n%s", out)
+		t.Errorf("create with one node omitted printed:\n%s", out)
 	}
 
 	w := startWriter(t, nodes, "a")

@@ -73,7 +73,7 @@ func (c *clusterStatusCmd) Run(out *output, access *accessFlags) error {
 	return exitOf(report)
 }
 
-// watch prints the status until ctx ends. It outlasts the failure of any node, including the seeds.
+// watch prints the status until ctx ends. It keeps running if any node fails, including the seeds.
 func (c *clusterStatusCmd) watch(ctx context.Context, out *output, client *admin.Client, seeds []string) error {
 	client.Pool = new(admin.Pool)
 	defer client.Pool.Close()

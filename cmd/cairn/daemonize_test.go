@@ -34,7 +34,7 @@ func TestDaemonize(t *testing.T) {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	})
-	// CombinedOutput returns only when the daemon has released the pipe, too.
+	// CombinedOutput returns only when the daemon has also closed its end of the output pipe.
 	start := func(source, more string, code int, want string) {
 		t.Helper()
 		cmd := exec.Command(testnode.Binary(t), "server", source,
@@ -63,7 +63,7 @@ func TestDaemonize(t *testing.T) {
 		t.Fatal(err)
 	}
 	poll.Until(t, "the daemon removes its pidfile", func() bool { return daemonPID() == 0 })
-	// It writes to the data directory until it releases the lock.
+	// The daemon writes to the data directory until it releases the lock.
 	poll.Until(t, "the daemon closes its store", func() bool {
 		return exec.Command(testnode.Binary(t), "check", dir).Run() == nil
 	})

@@ -58,7 +58,7 @@ type exportReport struct {
 	At     string        `json:"at,omitempty"`
 	DryRun bool          `json:"dry_run"`
 
-	delivered bool // the keys have been written, even if the file of --indexes fails
+	delivered bool // the keys were written, even if writing the --indexes file fails
 }
 
 func (c *exportCmd) Run(out *output, access *accessFlags) error {
@@ -134,8 +134,8 @@ func (c *exportCmd) options() (export.Options, error) {
 	return o, nil
 }
 
-// withIndexes calls exportKeys, and then completes the file of --indexes. It creates that file
-// first, so that a wrong path fails before the export.
+// withIndexes calls exportKeys, and then completes the --indexes file. It creates that file first,
+// so that a wrong path fails before the export.
 func (c *exportCmd) withIndexes(report *exportReport, exportKeys func() error) error {
 	if c.Indexes == "" || c.DryRun {
 		return exportKeys()

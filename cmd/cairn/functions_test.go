@@ -50,8 +50,9 @@ func TestFunctionsAreData(t *testing.T) {
 	adds(target)
 }
 
-// TestRestoreMergesLibraries restores two shards onto one node. They have one library in common,
-// one of their own each, two versions of another, and two libraries that define the same function.
+// TestRestoreMergesLibraries restores two shards onto one node. The shards have one identical
+// library, one unique library each, different versions of another library, and two libraries that
+// define the same function.
 func TestRestoreMergesLibraries(t *testing.T) {
 	testnode.Parallel(t)
 	url, dir := "file://"+t.TempDir(), filepath.Join(t.TempDir(), "restored")

@@ -78,7 +78,8 @@ func replicated(t *testing.T, nodes []*testnode.Node, replicas int) {
 				return fmt.Errorf("port %d has no Raft group: %v", n.Port, err)
 			}
 			if strings.Contains(v.Text, "cluster_group_voters:1\r") || strings.Contains(v.Text, "cluster_group_voters:2\r") {
-				return fmt.Errorf("port %d: the Raft group is still growing", n.Port) // and cannot survive a failure yet
+				// A Raft group of this size cannot survive a failure.
+				return fmt.Errorf("port %d: the Raft group is still growing", n.Port)
 			}
 			if v, err = n.Do("CLUSTER", "NODES"); err != nil || strings.Count(v.Text, "slave ") != replicas {
 				return fmt.Errorf("port %d: the Raft group has not assigned all replicas yet: %v, %v", n.Port, v, err)

@@ -17,8 +17,8 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// cairn runs a command to completion and returns its output. To save the start of a process, it
-// runs the commands that are only clients in this one, except in a soak run.
+// cairn runs a command to completion and returns its output. Except in a soak run, client commands
+// run inside the test process, which saves starting a new one.
 func cairn(t *testing.T, code int, args ...string) string {
 	t.Helper()
 	if soak.Enabled || !isClientCommand(args) {

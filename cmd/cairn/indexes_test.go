@@ -13,8 +13,8 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// answers waits until a node gives the replies, which can take until its indexes are built. The
-// arguments alternate between commands and replies.
+// answers waits until a node gives the replies, which it may not do until its indexes are built.
+// The arguments alternate between commands and replies.
 func answers(t *testing.T, when string, n *testnode.Node, pairs ...string) {
 	t.Helper()
 	poll.Succeeds(t, time.Minute, func() error {
@@ -27,7 +27,8 @@ func answers(t *testing.T, when string, n *testnode.Node, pairs ...string) {
 	})
 }
 
-// analyzedNone checks that a node has taken over complete index files.
+// analyzedNone checks that a node has reused complete index files, and so has not analyzed any
+// document again.
 func analyzedNone(t *testing.T, when string, n *testnode.Node) {
 	t.Helper()
 	if info, err := n.Info("search"); err != nil || info["search_indexed_documents"] != "0" {
@@ -77,7 +78,7 @@ func TestIndexesTravel(t *testing.T) {
 	for _, key := range []string{"a", "b"} { // in different halves of the slots
 		send("TS.ADD %s 1 1 LABELS room 7", key)
 	}
-	// check expects the documents from first to 39.
+	// check verifies that the indexes contain the documents numbered first to 39.
 	check := func(when string, n *testnode.Node, first int) {
 		t.Helper()
 		answers(t, when, n,

@@ -127,7 +127,8 @@ func (c *keysUsageCmd) Run(out *output, access *accessFlags) error {
 func (c *keysUsageCmd) measure(ctx context.Context, out *output, client *keytool.Client, db int) (*keytool.Usage, error) {
 	set, end := keyScanBar(out.stderr)
 	defer end()
-	if !c.Exact { // takes a few seconds at most
+	// Sampling takes a few seconds at most, so it needs no progress bar.
+	if !c.Exact {
 		set = nil
 	}
 	return client.Usage(ctx, keytool.UsageOptions{

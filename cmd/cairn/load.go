@@ -97,7 +97,8 @@ func (c *loadCmd) Run(out *output, access *accessFlags) error {
 	if err != nil {
 		return err
 	}
-	if c.Demo != "" { // only after connecting, because it can take seconds
+	// Generate the demo data only after connecting, because it can take seconds.
+	if c.Demo != "" {
 		in, err = c.demo(ctx)
 	} else if !c.DryRun {
 		err = l.Import()

@@ -152,7 +152,7 @@ type randomWriter struct {
 	rounds atomic.Int64 // completed rounds of twenty commands
 }
 
-// advance waits until some hundred more commands have completed.
+// advance waits until a few hundred more commands have completed.
 func (w *randomWriter) advance(t *testing.T) {
 	t.Helper()
 	until := w.rounds.Load() + soak.Size[int64](30, 200)
@@ -355,7 +355,8 @@ func sameInClusters(t *testing.T, sources, targets []*wire.Conn) {
 					v, err := c.Do("EXISTS", key)
 					return err == nil && !v.IsError()
 				})]
-				for _, command := range [][]string{{"DEBUG", "DIGEST-VALUE", key}, {"PEXPIRETIME", key}} { // the first is not redirected
+				// DEBUG is not redirected, so both commands go directly to the owners.
+				for _, command := range [][]string{{"DEBUG", "DIGEST-VALUE", key}, {"PEXPIRETIME", key}} {
 					if want, got := mustReply(t, source, command...), mustReply(t, target, command...); !got.Equal(want) {
 						return fmt.Errorf("%.50q: %v, want %v", command, got, want)
 					}

@@ -121,7 +121,7 @@ func (c *offlineFlags) memory() (int64, error) {
 
 var errLoadInterrupted = errors.New("the load was interrupted")
 
-// runBulk runs a load and shows its progress. On a signal it returns at once: the load may be
+// runBulk runs a load and shows its progress. On a signal it returns immediately: the load may be
 // blocked on its input, and it tolerates the end of the process at any point.
 func runBulk(o bulk.Options, stderr io.Writer) (bulk.Result, error) {
 	ctx, stop := interruptible()

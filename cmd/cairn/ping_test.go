@@ -10,8 +10,8 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// TestProbes follows a cluster as an orchestrator does: formed over zones, joined by an empty node,
-// and restarted while another node is down.
+// TestProbes probes a cluster as an orchestrator does: while it is formed across zones, when an
+// empty node joins, and when a node restarts while another is down.
 func TestProbes(t *testing.T) {
 	testnode.Parallel(t)
 	var nodes []*testnode.Node

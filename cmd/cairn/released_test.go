@@ -20,7 +20,8 @@ import (
 
 var addToReleased = flag.Bool("released", false, "add the current interface to the list of released names")
 
-// releasedFile lists the interface that programs, scripts and operators may rely on. It only grows.
+// releasedFile lists the interface that programs, scripts and operators may rely on. Entries are
+// added to it but never removed.
 const releasedFile = "testdata/released.txt"
 
 // TestReleasedInterfaceIsSupported checks that everything in releasedFile is still supported.

@@ -158,7 +158,8 @@ func (o *intoFlags) into(out *output, target wire.Endpoint) restore.IntoOptions 
 	return into
 }
 
-// interrupted explains how to finish a restore to moment that a signal stopped.
+// interrupted explains how to finish a restore that a signal has stopped. moment is the point in
+// time being restored.
 func (c *restoreCmd) interrupted(moment time.Time) error {
 	hint := ""
 	if c.Into != "" && !moment.IsZero() && (c.At == "" || timespec.IsRelative(c.At)) {

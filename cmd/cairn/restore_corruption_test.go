@@ -115,8 +115,8 @@ func TestRestoreKeyOfCorruptLog(t *testing.T) {
 	}
 }
 
-// TestRestoreSkipsCorruptLog checks that the restore uses a second object with the same log, as
-// exists if nodes cannot delete.
+// TestRestoreSkipsCorruptLog checks that the restore uses a second object that covers the same log
+// range. Such duplicates exist if the nodes have no permission to delete objects.
 func TestRestoreSkipsCorruptLog(t *testing.T) {
 	testnode.Parallel(t)
 	bucket, url := goldenBucket(t, "plain")

@@ -222,7 +222,7 @@ func (s *shutdownScenario) now() {
 // write.
 func (s *shutdownScenario) timeOut() {
 	s.lag()
-	const timeout = 4 // seconds, in which the test must observe the wait
+	const timeout = 4 // seconds; the test must observe the wait within this time
 	s.expectReply("OK", "CONFIG", "SET", "shutdown-timeout", strconv.Itoa(timeout))
 	began := time.Now()
 	stop := s.send("SHUTDOWN")

@@ -95,7 +95,8 @@ func TestShutdownTimeout(t *testing.T) {
 			if err := n.Stop(time.Minute); err != nil {
 				t.Error(err)
 			}
-			if took := time.Since(began); took < time.Second { // load can only lengthen it
+			// A busy machine can only make the shutdown take longer.
+			if took := time.Since(began); took < time.Second {
 				t.Errorf("stopped after only %v", took)
 			}
 			if log := n.Log(); !strings.Contains(log, c.logs) {

@@ -71,7 +71,8 @@ func explainParseError(root *kong.Node, args []string, err error) error {
 		}
 		switch {
 		case node.DefaultCmd != nil:
-		case looksLikeAddress(word): // which may contain a password
+		// The message omits the word, which may contain a password.
+		case looksLikeAddress(word):
 			return usageError("%s needs a command before the address: %s", node.FullPath(), strings.Join(names, ", "))
 		default:
 			return usageError("unknown command %q; %s has: %s", word, node.FullPath(), strings.Join(names, ", "))

@@ -98,7 +98,8 @@ func withoutIdle(v wire.Value) wire.Value {
 }
 
 // TestExportIsConsistent checks that a file exported during writes contains each transaction
-// entirely or not at all, and no write without those acknowledged before it was sent.
+// entirely or not at all, and that if it contains a write, it also contains all writes acknowledged
+// before that write was sent.
 func TestExportIsConsistent(t *testing.T) {
 	testnode.Parallel(t)
 	testnode.Peer(t, "redis-cli")

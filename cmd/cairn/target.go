@@ -41,8 +41,9 @@ func (f *accessFlags) resolve(raw, password string) (addr string, a wire.Access,
 	return e.Addr, a, nil
 }
 
-// resolveWithDBFlag is resolve for a command that selects its database with --db. The general advice
-// to remove a URL's database number would make such a command work on another database.
+// resolveWithDBFlag is like resolve, but for a command that selects its database with --db. The
+// general advice to remove a URL's database number would make such a command work on another
+// database.
 func (f *accessFlags) resolveWithDBFlag(raw, password string) (addr string, a wire.Access, err error) {
 	if u, err := url.Parse(raw); err == nil && u.Host != "" {
 		if db, err := strconv.ParseUint(strings.Trim(u.Path, "/"), 10, 8); err == nil && db > 0 {
@@ -52,7 +53,8 @@ func (f *accessFlags) resolveWithDBFlag(raw, password string) (addr string, a wi
 	return f.resolve(raw, password)
 }
 
-// resolveAll is resolve for several nodes of one cluster, which share the settings of any URL.
+// resolveAll is like resolve, but for several nodes of one cluster, which share the settings of any
+// URL.
 func (f *accessFlags) resolveAll(raw []string, password string) (addrs []string, a wire.Access, err error) {
 	a = f.with(password)
 	for _, one := range raw {

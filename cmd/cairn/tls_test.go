@@ -126,7 +126,7 @@ func TestReplicasSwitchToTLS(t *testing.T) {
 // node's files are renewed, its connections to the renewed nodes fail.
 func TestRenewalOfOutgoingCertificates(t *testing.T) {
 	testnode.Parallel(t)
-	// Each node has a directory of its own, with the certificates of the CA that it was given.
+	// Each node has its own directory, with the certificates of the CA that it was given.
 	install := func(dir string, ca *testnode.Authority) {
 		t.Helper()
 		cert, key := ca.Issue(t, "node")

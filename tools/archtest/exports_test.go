@@ -10,7 +10,8 @@ import (
 )
 
 // TestExportedNamesStay checks that programs that embed a release's engine still compile. Each
-// release has passed this test, so the newest one stands for all, except in a soak run.
+// release has passed this test, so checking the newest one is enough. A soak run checks all of
+// them.
 func TestExportedNamesStay(t *testing.T) {
 	t.Parallel()
 	root, err := testnode.ModuleRoot()

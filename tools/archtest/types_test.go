@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestTypesAreLinked checks that the command table, and so every program that serves it, has each
-// data type except the example.
+// TestTypesAreLinked checks that the package of the command table, and so every server program,
+// links each data type except the example.
 func TestTypesAreLinked(t *testing.T) {
 	t.Parallel()
 	imports := make(map[string][]string)

@@ -17,7 +17,7 @@ import (
 type Group struct {
 	dir string
 	v2  bool
-	// undo reverts the changes to the parent that version 2 needs.
+	// undo reverts the changes to the parent cgroup that cgroup v2 requires.
 	undo func()
 }
 
@@ -65,8 +65,8 @@ func (g *Group) create(parent string, limit int64) error {
 	return writeControl(g.dir, limitFile, bytes)
 }
 
-// enableMemory enables the memory controller for the parent's children. Version 2 permits that only
-// while the parent has no processes, so this one moves to a sibling of the new cgroup.
+// enableMemory enables the memory controller for the parent's children. cgroup v2 permits that only
+// while the parent has no processes, so this process moves to a sibling of the new cgroup.
 func (g *Group) enableMemory(parent string) error {
 	const control = "cgroup.subtree_control"
 	if enabled, _ := os.ReadFile(filepath.Join(parent, control)); slices.Contains(strings.Fields(string(enabled)), "memory") {
@@ -97,7 +97,7 @@ func writeControl(dir, name, value string) error {
 }
 
 // ownDir returns the directory of the process's memory cgroup, given /proc/self/cgroup and
-// /proc/self/mountinfo. On a hybrid system the controller belongs to version 1 if it is listed
+// /proc/self/mountinfo. On a hybrid system the controller belongs to cgroup v1 if it is listed
 // there.
 func ownDir(membership, mounts string) (dir string, v2 bool, err error) {
 	path := ""

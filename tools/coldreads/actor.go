@@ -15,8 +15,8 @@ const (
 	flushedGroups = 8
 )
 
-// actor is the only client of its groups. It overlaps a read and a write by sending both, on
-// separate connections, before it receives the replies to either.
+// actor is a client with exclusive use of some groups of records. It overlaps a read and a write by
+// sending both, on separate connections, before it receives the replies to either.
 type actor struct {
 	accesses *atomic.Int64
 
@@ -35,8 +35,9 @@ func newActor(id int, o Options, accesses *atomic.Int64) *actor {
 	return a
 }
 
-// round reads part of a random group while it writes some of the same records. A stale fill would
-// soon be evicted again, so it then rereads its own write, either now or after the next race.
+// round reads part of a random group while it writes some of the same records. It then reads the
+// written records again, either immediately or after the next round, because a stale cache entry
+// would soon be evicted.
 func (a *actor) round() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -11,7 +11,8 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// TestWorkloadFindsStaleRecords changes records behind the workload's back, as a stale fill would.
+// TestWorkloadFindsStaleRecords changes records without the workload's knowledge, to imitate stale
+// cache entries.
 func TestWorkloadFindsStaleRecords(t *testing.T) {
 	t.Parallel()
 	n, ctx := testnode.StartCairn(t), t.Context()
@@ -78,7 +79,7 @@ func TestWriteOutcomes(t *testing.T) {
 func TestMeter(t *testing.T) {
 	t.Parallel()
 	var m Meter
-	// The second run's store is replaced once.
+	// The samples come from two runs of a node. In the second run, the store is replaced once.
 	for _, sample := range [][2]string{{"a", "10"}, {"a", "30"}, {"b", "40"}, {"b", "5"}} {
 		m.add(sample[0], map[string]string{"store_reads": sample[1]})
 	}

@@ -82,7 +82,8 @@ func TestCold(t *testing.T) {
 	testnode.Parallel(t)
 	var out bytes.Buffer
 	c := campaign{kills: 2, workers: 2, seed: seeds.Next(t), longest: 300 * time.Millisecond, out: &out}
-	c.args = []string{"--direct-io", "auto"} // not every file system supports it
+	// Not every file system supports direct I/O.
+	c.args = []string{"--direct-io", "auto"}
 	if err := runPolicy(testnode.Binary(t), "everysec", true, c); err != nil || !strings.Contains(out.String(), "reads went to the store") {
 		t.Errorf("%v\n%s", err, out.String())
 	}

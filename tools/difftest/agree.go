@@ -51,7 +51,7 @@ func (c *comparison) sameAnswer(conn int, args []string, redis, cairn wire.Value
 	return redis.Null == cairn.Null
 }
 
-// rewrites lists the commands behind the intended differences "WATCH and SETBIT" and "WATCH and
+// rewrites lists the commands that cause the intended differences "WATCH and SETBIT" and "WATCH and
 // consumer groups".
 var rewrites = []string{"setbit", "bitfield", "xreadgroup", "xack", "xackdel", "xnack", "xclaim", "xautoclaim", "xgroup"}
 

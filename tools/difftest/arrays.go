@@ -22,7 +22,8 @@ func (c *comparison) arraySteps(conn int, key string) []step {
 	}
 }
 
-// exactSlices is the number of elements up to which Cairn counts the slices of an array.
+// exactSlices is the largest number of elements for which Cairn's count of an array's slices is
+// exact.
 const exactSlices = 500
 
 // sameArrayInfo compares the names of ARINFO's fields, and the values that do not describe Redis's

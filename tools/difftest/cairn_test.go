@@ -88,8 +88,8 @@ func TestOneShardAgainstRedis(t *testing.T) {
 	}
 }
 
-// TestClusterAgainstOracles compares a cluster, between whose nodes the slots of all keys move,
-// with an oracle that is a cluster of one node.
+// TestClusterAgainstOracles compares a Cairn cluster with an oracle that runs as a single-node
+// cluster. During the test, the slots of all keys migrate between Cairn's nodes.
 func TestClusterAgainstOracles(t *testing.T) {
 	testnode.Parallel(t)
 	forEachOracle(t, compareCluster)
@@ -161,8 +161,8 @@ func compareCommandTables(t *testing.T, o oracle.Oracle, program string) {
 	}
 }
 
-// unknown reports whether the oracle has no entry for a command, as for those specific to Cairn,
-// Valkey or later releases.
+// unknown reports whether the oracle has no entry for a command. That is the case for commands that
+// are specific to Cairn, Valkey or later releases.
 func unknown(reply wire.Value) bool {
 	return len(reply.Elems) == 0 || len(reply.Elems) == 1 && reply.Elems[0].Null
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/cairndb/cairn/tools/difftest/workload"
 )
 
-// census counts the replies to each command, in total and per option. It exposes weak coverage: a
-// command that always fails or finds nothing compares little.
+// census counts the replies to each command, in total and per option. It exposes weak coverage:
+// little is compared for a command that always fails or finds nothing.
 type census map[string]*tally
 
 type tally struct{ sent, rejected, empty int }

@@ -327,8 +327,8 @@ func (c *comparison) compareCluster(index int) (*difference, error) {
 	steps := c.keySteps(names)
 	for _, k := range names {
 		// The digest of a sorted set distinguishes 0 from -0, which a listpack does not preserve.
-		// Redis's digest of an array visits every position, so it may never finish.
-		// That of a vector set includes its graph.
+		// Redis's digest of an array visits every position, so it may never finish. The digest of a
+		// vector set includes its graph.
 		if v, err := c.redis.conns[0].Must("TYPE", k); err == nil && v.Text != "zset" && v.Text != "array" && v.Text != "vectorset" {
 			steps = append(steps, command("DEBUG", "DIGEST-VALUE", k))
 		}

@@ -232,8 +232,8 @@ func within(tolerance int64) rule {
 	}
 }
 
-// sameLeaves reports whether two replies have the same structure, and alike accepts each pair of
-// scalars that are not equal.
+// sameLeaves reports whether two replies have the same structure, and whether the function alike
+// accepts each pair of scalars that are not equal.
 func sameLeaves(redis, cairn wire.Value, alike func(redis, cairn wire.Value) bool) bool {
 	return redis.Kind == cairn.Kind && redis.Null == cairn.Null && (redis.Text == cairn.Text || alike(redis, cairn)) &&
 		slices.EqualFunc(redis.Elems, cairn.Elems, func(a, b wire.Value) bool { return sameLeaves(a, b, alike) })

@@ -91,7 +91,7 @@ var changedIn72 = []string{"client|setinfo", "client|no-touch", "cluster|myshard
 	"xadd", "xtrim", "xread", "xreadgroup", "bitop", "geosearch", "geosearchstore"}
 
 // sameDocs compares the structure of COMMAND DOCS: the commands and their arguments. It ignores
-// descriptions, which are Cairn's own, and histories, which refer to Redis releases.
+// descriptions, which Cairn words differently, and histories, which refer to Redis releases.
 func sameDocs(args []string, redis, cairn wire.Value) bool {
 	if len(args) == 2 {
 		return true

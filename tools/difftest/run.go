@@ -24,8 +24,8 @@ type step = workload.Step
 // maxBurst is the maximum number of commands in a pipeline.
 const maxBurst = 16
 
-// maxSkew is the longest time in which both servers must execute a pipeline. After a longer stall
-// of the machine, relative expiry times may differ by more than the rules tolerate.
+// maxSkew is the time within which both servers must execute a pipeline. After a longer stall of
+// the machine, relative expiry times may differ by more than the rules tolerate.
 const maxSkew = 2 * time.Second
 
 // closed is the placeholder reply for a server that closed the connection.
@@ -110,7 +110,7 @@ func (d *difference) kind() string {
 // comparison runs steps on both servers.
 type comparison struct {
 	redis, cairn *server
-	oracle       oracle.Oracle // which server redis is
+	oracle       oracle.Oracle // the product that the redis side runs
 	sessions     [workload.Connections]session
 	commands     int  // executed so far
 	small        bool // use low packing limits
@@ -187,7 +187,7 @@ func (c *comparison) runCase(steps []step) (*difference, error) {
 	return c.compareState(len(steps))
 }
 
-// run executes the steps; base is the index that the first one is reported under.
+// run executes the steps. base is the index of the first step in reports.
 func (c *comparison) run(steps []step, base int) (*difference, error) {
 	for i := 0; i < len(steps); {
 		n := burstLength(steps[i:])
@@ -271,8 +271,8 @@ func (c *comparison) runBurst(steps []step) (*difference, error) {
 	return nil, nil
 }
 
-// exchange returns one reply per step. Steps that got no reply because the server closed the
-// connection get closed.
+// exchange returns one reply per step. If the server closes the connection, the remaining steps get
+// the placeholder reply closed.
 func (s *server) exchange(conn int, steps []step) ([]wire.Value, error) {
 	c := s.conns[conn]
 	// The server may close the connection during the write. The reads below detect that.
@@ -508,7 +508,7 @@ func (s *server) rewriteAOF() error {
 	if _, isCairn := info["cairn_version"]; err != nil || isCairn {
 		return err
 	}
-	// A new connection, because those of the case may be inside a transaction.
+	// Use a new connection, because the case's connections may be inside a transaction.
 	if err := s.dial(0); err != nil {
 		return err
 	}

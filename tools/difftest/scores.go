@@ -11,8 +11,8 @@ import (
 	"github.com/cairndb/cairn/tools/difftest/workload"
 )
 
-// sameScores compares replies that contain scores. Cairn's must have the shortest exact form. If
-// format is not nil, it returns the oracle's form of a score.
+// sameScores compares replies that contain scores. Cairn's scores must have the shortest exact
+// form. If format is not nil, it returns the oracle's form of a score.
 func sameScores(format func(float64) string) rule {
 	return func(args []string, redis, cairn wire.Value) bool {
 		return sameLeaves(redis, cairn, func(redis, cairn wire.Value) bool {
@@ -35,8 +35,8 @@ func sameCoordinates(_ []string, redis, cairn wire.Value) bool {
 	})
 }
 
-// holdsDistances reports whether the scores in a command's key may be distances, as they may in
-// geospatial indexes and their copies.
+// holdsDistances reports whether the scores in a command's key may be distances, which is possible
+// for geospatial indexes and their copies.
 func holdsDistances(args []string) bool {
 	key := workload.Untagged(args[1])
 	return strings.HasPrefix(key, "g") || strings.HasPrefix(key, "o")

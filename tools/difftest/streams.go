@@ -77,7 +77,7 @@ func (s streamInfo) sameList(redis, cairn wire.Value) bool {
 	return redis.Kind == cairn.Kind && slices.EqualFunc(rows(redis), rows(cairn), s.sameMap)
 }
 
-// onDemand maps the fields that Cairn omits to the values at which it omits them.
+// onDemand lists the fields that Cairn omits while they have the value given here.
 var onDemand = map[string]string{
 	"idmp-duration": "100", "idmp-maxsize": "100", "pids-tracked": "0", "iids-tracked": "0", "iids-added": "0", "iids-duplicates": "0", "nacked-count": "0",
 }

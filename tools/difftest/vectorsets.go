@@ -57,8 +57,8 @@ func similarElements(v wire.Value, withAttributes bool) (elements []similarEleme
 	return elements
 }
 
-// sameSimilar compares replies of VSIM. Elements with equal scores may be in any order, and COUNT
-// may select different ones of those that tie for the last position.
+// sameSimilar compares replies of VSIM. Elements with equal scores may be in any order, and if
+// several tie for the last position, COUNT may select any of them.
 func sameSimilar(args []string, redis, cairn wire.Value) bool {
 	if len(redis.Elems) != len(cairn.Elems) || !differences.Has(args, "withscores") {
 		return len(redis.Elems) == len(cairn.Elems)

@@ -21,8 +21,8 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// An application runs firstRounds rounds without faults. It then pauses after each round, to leave
-// CPU time for the nodes.
+// An application runs firstRounds rounds without faults. After those, it pauses after each round,
+// to leave CPU time for the nodes.
 var (
 	firstRounds = soak.Size(20, 100)
 	roundPause  = soak.Size(300*time.Millisecond, 30*time.Millisecond)

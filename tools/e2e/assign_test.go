@@ -47,7 +47,7 @@ func (g *slotRelease) race(key string, trips int, command ...string) (gone bool)
 		t.Fatal(err)
 	}
 	if left := keysOf(t, g.node); !v.IsError() && left > 0 {
-		t.Errorf("%q: %s, but %d keys are left after %d writes", command, v, left, written)
+		t.Errorf("%q replied %s, but %d keys remain after %d writes", command, v, left, written)
 	}
 	do(t, g.node, "FLUSHALL")
 	return !v.IsError()

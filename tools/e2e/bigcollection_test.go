@@ -77,7 +77,7 @@ func (h *bigHash) check(n *testnode.Node, from ...string) {
 		}
 	}
 	if got, err := conn.Must("HLEN", h.key); err != nil || got.Int() != int64(len(h.version)) {
-		h.t.Fatalf("port %d: it has %d fields, %v; want %d", n.Port, got.Int(), err, len(h.version))
+		h.t.Fatalf("port %d: the hash has %d fields, error %v; want %d", n.Port, got.Int(), err, len(h.version))
 	}
 	for at := 0; at < len(h.version); at += 100 {
 		args := []string{"HMGET", h.key}

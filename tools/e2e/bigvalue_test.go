@@ -128,7 +128,7 @@ func (v *bigValue) check(n *testnode.Node, from ...string) {
 		}
 	}
 	if got, err := conn.Must("STRLEN", v.key); err != nil || got.Int() != int64(len(v.want)) {
-		v.t.Fatalf("port %d: it has %d bytes, %v; want %d", n.Port, got.Int(), err, len(v.want))
+		v.t.Fatalf("port %d: the value has %d bytes, error %v; want %d", n.Port, got.Int(), err, len(v.want))
 	}
 	const step = 4 << 20
 	for at := 0; at < len(v.want); at += step {
@@ -162,7 +162,7 @@ func startBigMove(t *testing.T) (nodes []*testnode.Node, replica *testnode.Node)
 }
 
 // wantBounded logs the memory of the source, target and replica, and fails if any has grown too
-// much. Only the values of a soak run are larger than the bound.
+// much. The values exceed that bound only in a soak run.
 func wantBounded(t *testing.T, before, after []testnode.Usage) {
 	t.Helper()
 	for i, name := range []string{"source", "target", "replica"} {
@@ -219,7 +219,7 @@ func (v *bigValue) report(source *testnode.Node, size int) {
 		}
 	}
 	if soak.Enabled && pause > 3_000_000 {
-		v.t.Errorf("commands have waited for %d µs", pause)
+		v.t.Errorf("the source paused commands for %d µs", pause)
 	}
 }
 

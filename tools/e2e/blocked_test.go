@@ -18,7 +18,8 @@ type waiters struct {
 	conns []*wire.Conn
 }
 
-// startWaiters blocks new connections on a node. already is the number of clients blocked before.
+// startWaiters blocks new connections on a node. The parameter already is the number of clients
+// that were blocked before the call.
 func startWaiters(t *testing.T, n *testnode.Node, slot, already int) (w waiters) {
 	t.Helper()
 	tag := tagIn(uint16(slot))

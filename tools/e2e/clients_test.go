@@ -95,10 +95,10 @@ func goRedis(t *testing.T, addr string, protocol int) {
 		return err
 	}, tag+"a")
 	if !errors.Is(err, redis.TxFailedErr) {
-		t.Errorf("a transaction over a changed key: %v", err)
+		t.Errorf("a transaction whose watched key changed returned %v", err)
 	}
 	if err := db.MGet(ctx, name+":1", name+":2", name+":3").Err(); err == nil || !strings.Contains(err.Error(), "CROSSSLOT") {
-		t.Errorf("keys in several slots: %v", err)
+		t.Errorf("MGET of keys in several slots returned %v", err)
 	}
 }
 

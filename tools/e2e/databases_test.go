@@ -48,7 +48,7 @@ func TestSlotsMoveWithTheirDatabases(t *testing.T) {
 		var m map[string]string
 		poll.Within(t, "the migration ends", time.Minute, func() bool { m = migrations(t, nodes[0])[0]; return m["state"] == "failed" || m["state"] == "success" })
 		if m["state"] != "failed" || !strings.Contains(m["message"], "keys in database 3, and the target has 1") {
-			t.Errorf("to a node with one database: %v", m)
+			t.Errorf("the migration to a node with one database ended with %v", m)
 		}
 	}
 	// redis-cli fails while a new node has not learned the owners of all slots.
@@ -57,7 +57,7 @@ func TestSlotsMoveWithTheirDatabases(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := tryManage(t, "reshard", nodes[0].Addr(), "--cluster-from", idOf(t, nodes[0]), "--cluster-to", idOf(t, nodes[1]), "--cluster-slots", "8", "--cluster-yes"); err == nil {
-		t.Error("redis-cli has moved slots without their other databases")
+		t.Error("redis-cli migrated slots without the keys in their other databases")
 	}
 	if got := mustDo(t, conn, "GET", key); got != "three" {
 		t.Errorf("the key in database 3: got %q, want three", got)
@@ -219,7 +219,8 @@ func TestOneShardFailoverKeepsTransactions(t *testing.T) {
 		}
 		defer c.Close()
 		for acked < total {
-			if acked == total/2 && killed == nil { // n has just acknowledged one
+			// n has just acknowledged a transaction.
+			if acked == total/2 && killed == nil {
 				killed = n
 				n.Kill()
 			}
@@ -247,7 +248,7 @@ func TestOneShardFailoverKeepsTransactions(t *testing.T) {
 				return false
 			}
 			if foo, bar := v.Elems[0].Text, v.Elems[1].Text; foo != bar {
-				t.Fatalf("wrong counters after half of a transaction: %s and %s", foo, bar)
+				t.Fatalf("wrong counters, a transaction was partly applied: %s and %s", foo, bar)
 			}
 			if n, _ := strconv.Atoi(v.Elems[0].Text); n < acked || n > acked+unknown {
 				return false

@@ -13,8 +13,9 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// registeredTypes has the commands that write a value of each type outside the core, with the key @
-// and a size #. add is followed by one element for each number up to the size.
+// registeredTypes lists, for each data type outside the core, the commands that write a value. In
+// them, @ stands for the key and # for the size. The add command gets one element for each number
+// below the size.
 var registeredTypes = []struct{ name, create, add, element string }{
 	{"json", `JSON.SET @ $ {"a\"b":{"n":1.0,"list":[]},"null":null}`, "JSON.ARRAPPEND @ $..list", ` {"id":%d,"v":[0.5,null]}`},
 	{"series", "TS.CREATE @ RETENTION 86400000 DUPLICATE_POLICY last LABELS room 7", "TS.MADD", " @ %d 0.%[1]d1"},
@@ -28,8 +29,9 @@ var registeredTypes = []struct{ name, create, add, element string }{
 	{"suggest", "FT.SUGADD @ First 1", "FT.SUGADD @ First 2 INCR", "\nFT.SUGADD @ word%d 1%[1]d PAYLOAD p%[1]d"},
 }
 
-// writeRegisteredTypes writes a value in the meta record and one in sub-keys for each type, and
-// returns their digests. All keys are in slot 3443. The large ones have an expiry.
+// writeRegisteredTypes writes two values of each type and returns their digests: a small one that
+// is stored in the meta record, and a large one that is stored in sub-keys. All keys are in slot
+// 3443. The large values have an expiry.
 func writeRegisteredTypes(t *testing.T, n *testnode.Node) map[string]string {
 	t.Helper()
 	conn, digests := inDatabase(t, n, 0), map[string]string{}

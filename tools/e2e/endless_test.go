@@ -42,7 +42,7 @@ func TestEndlessScript(t *testing.T) {
 		return c
 	}
 	// A script that the event loop has only just passed to a worker may restart after the node has
-	// become a replica. It then fails with the error code restarted.
+	// become a replica. It then fails with the error code given in the parameter restarted.
 	wantEnded := func(c *wire.Conn, restarted string) {
 		t.Helper()
 		v, err := c.Receive()

@@ -33,8 +33,8 @@ func TestKeyspaceEventsOfACluster(t *testing.T) {
 	l.wantReply("*[", "SUBSCRIBE", "__keyevent@0__:set")
 	const here, there = "b", "a" // slots 3300 and 15495
 	set := func(n *testnode.Node, key string) { do(t, n, "SET", key, "1") }
-	// Notifications are not replayed, so write until the replica publishes one. Its successors may
-	// still be in flight.
+	// Notifications are not replayed, so write until the replica publishes one. Later notifications
+	// may still be in flight.
 	written := 0
 	poll.Until(t, "the replica publishes notifications", func() bool {
 		written++

@@ -81,7 +81,7 @@ func brokenSlots(t *testing.T, a, b *testnode.Node) []brokenSlot {
 	if !soak.Enabled {
 		return all
 	}
-	// To find this one, redis-cli needs a round trip for each slot and node.
+	// To detect this case, redis-cli needs a round trip for each slot and node.
 	return append(all,
 		brokenSlot{"keys on several nodes", 16, func(slot string, names []string) {
 			move(slot, names[:fixKeys/2])
@@ -164,7 +164,8 @@ func TestClaimSlotAfterRelease(t *testing.T) {
 	claims.Wait()
 	id := idOf(t, nodes[1])
 	for slot, err := range errs {
-		// Each election restarts that wait, so a claim may time out. It must never be rejected.
+		// Each election restarts the wait for the lease, so a claim may time out. It must never be
+		// rejected.
 		if err != nil && !strings.Contains(err.Error(), "did not respond in time") {
 			t.Fatalf("slot %d: %v", slot, err)
 		}
@@ -248,8 +249,8 @@ func TestKilledReshard(t *testing.T) {
 		if err := testnode.WaitClusterOK(nodes, 30*time.Second); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
-		// A restarted node is still learning the slot owners. Until it has, fix reports that the
-		// nodes disagree.
+		// A restarted node is still learning the slot owners. Until it knows them, fix reports that
+		// the nodes disagree.
 		poll.Succeeds(t, 30*time.Second, func() error {
 			fixed, err := tryManage(t, "fix", nodes[2].Addr())
 			if out += fixed; err != nil {

@@ -11,16 +11,16 @@ import (
 
 var format2Path = filepath.Join("testdata", "releases", "format2.zip")
 
-// format2Sizes are the items that a round adds. They select the inline and the paged layout of each
-// type.
+// format2Sizes are the numbers of items that a round adds. The small size selects the inline layout
+// of each type, and the large size the paged layout.
 var format2Sizes = []int{3, 600}
 
-// withSize replaces # with a size, and @ with a hundred times that.
+// withSize replaces # with a size, and @ with a hundred times the size.
 func withSize(request string, size int) string {
 	return strings.NewReplacer("#", strconv.Itoa(size), "@", strconv.Itoa(100*size)).Replace(request)
 }
 
-// numbered concatenates a format for n consecutive numbers.
+// numbered formats each of n consecutive numbers and concatenates the results.
 func numbered(format string, from, n int) string {
 	var b strings.Builder
 	for i := range n {
@@ -64,8 +64,8 @@ func format2Writes(round int) (writes []string) {
 	return writes
 }
 
-// format2Reads reads every item, and as many that were never added. It avoids computed floats,
-// whose rounding depends on the processor.
+// format2Reads reads every item, and the same number of items that were never added. It avoids
+// computed floats, whose rounding depends on the processor.
 func format2Reads() []string {
 	reads := []string{"DBSIZE"}
 	for _, size := range format2Sizes {

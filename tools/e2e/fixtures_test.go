@@ -106,7 +106,8 @@ func checkFixture(t *testing.T, archive string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// The fixture names its own requests, so later releases may extend fixtureReads.
+		// The fixture records the requests along with their replies, so later releases may extend
+		// fixtureReads.
 		conn := inDatabase(t, n, 0)
 		for line := range strings.Lines(string(want)) {
 			request, _, _ := strings.Cut(line, " => ")
@@ -198,8 +199,8 @@ func fixtureReads() []string {
 // fixtureRounds is the number of rounds of writes in a fixture.
 const fixtureRounds = 3
 
-// buildFixture leaves data in Pebble's files, in the log only, in a backup's snapshot and in its
-// archived log only.
+// buildFixture writes a fixture archive. Its data is spread over four locations: Pebble's files,
+// the unflushed part of the log, a backup's snapshot, and the archived log after that snapshot.
 func buildFixture(t *testing.T, path, program string, writes func(round int) []string, reads []string) {
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }

@@ -14,8 +14,8 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// newTypeWrites maps the types of data format 2 to a command that creates a key, which is named
-// after the type and inserted as the first argument.
+// newTypeWrites maps each type of data format 2 to a command that creates a key of that type. The
+// key is named after the type, and is inserted as the first argument.
 var newTypeWrites = map[string]string{
 	"ReJSON-RL": `JSON.SET $ {"a":1}`,
 	"TSDB-TYPE": "TS.ADD 1000 1.5",
@@ -35,7 +35,7 @@ func newTypeWrite(typ string) []string {
 	return append([]string{words[0], newTypeKey(typ)}, words[1:]...)
 }
 
-// writeNewTypes creates a key of each type, once the node has heard of all upgrades.
+// writeNewTypes creates a key of each type, once the node has learned that all nodes are upgraded.
 func writeNewTypes(t *testing.T, n *testnode.Node) {
 	t.Helper()
 	for typ := range newTypeWrites {
@@ -164,8 +164,8 @@ func testFormatWithAnOldReplica(t *testing.T, old string) {
 	wantFailure(t, "version 2", old, "check", replica.Dir)
 }
 
-// TestRestoreAcrossFormats restores times before and after the step to format 2, with this build
-// and with the last release.
+// TestRestoreAcrossFormats restores points in time before and after the upgrade to data format 2,
+// with this build and with the last release.
 func TestRestoreAcrossFormats(t *testing.T) {
 	testnode.Parallel(t)
 	testnode.EachRelease(t, testRestoreAcrossFormats)

@@ -46,7 +46,8 @@ func TestManualLibrary(t *testing.T) {
 	runGo(t, dir, offline, "get", get[1]+"@"+version)
 	// This fails if a dependency is missing or an import is not allowed.
 	runGo(t, dir, offline, "list", "-deps", ".")
-	// The build cache has the engine only as a part of this module.
+	// The build cache holds the engine only as compiled for this module, so only a soak run builds
+	// the example in the new module.
 	if got := runGo(t, soak.Size(root, dir), offline, "run", filepath.Join(dir, "main.go")); got != "Ada\n2 keys\n" {
 		t.Errorf("the example printed %q", got)
 	}

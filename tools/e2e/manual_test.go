@@ -163,8 +163,8 @@ func (sh *tourShell) run(line string) string {
 	return string(out)
 }
 
-// retry repeats a command until it succeeds and prints the lines that the page shows, because the
-// test does not leave the cluster the time to converge that a reader does.
+// retry repeats a command until it succeeds and prints the lines that the page shows. The test
+// enters commands faster than a reader would, so the cluster may not have converged yet.
 func (sh *tourShell) retry(line, shown string) {
 	poll.Succeeds(sh.t, time.Minute, func() error {
 		out, err := sh.command(line).CombinedOutput()

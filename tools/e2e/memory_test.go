@@ -17,8 +17,9 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// A node survives every command whose memory grows with its input or its result, from many clients
-// at once, on several times more data than it has memory.
+// TestMemoryBudget checks that a node survives every command whose memory use grows with its input
+// or result. Many clients send the commands concurrently, and the data is several times larger than
+// the node's memory.
 func TestMemoryBudget(t *testing.T) {
 	testnode.NeedUsage(t)
 	testnode.Parallel(t)
@@ -52,8 +53,8 @@ type limitedNode struct {
 	data *memoryData
 }
 
-// startLimitedNode starts a node in a memory cgroup. Without the privileges for one, check still
-// notices if the node exceeds the limit.
+// startLimitedNode starts a node in a memory cgroup. If the test lacks the privileges to create a
+// cgroup, the check method still detects that the node has exceeded the limit.
 func startLimitedNode(t *testing.T, memory int) *limitedNode {
 	o := testnode.CairnOptions(testnode.Binary(t), filepath.Join(t.TempDir(), "node"), "--total-memory", strconv.Itoa(memory))
 	group, err := cgroup.New(int64(memory))

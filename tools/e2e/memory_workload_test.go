@@ -23,7 +23,7 @@ type memoryWorkload struct {
 	short, once, tooLarge bool
 }
 
-// readMemoryWorkloads returns the lines of a file that this run of the tests includes.
+// readMemoryWorkloads returns the workloads in a file that apply to this test run.
 func readMemoryWorkloads(t *testing.T, name string) (list []memoryWorkload) {
 	text, err := os.ReadFile("testdata/memory/" + name + ".txt")
 	if err != nil {
@@ -43,7 +43,7 @@ func readMemoryWorkloads(t *testing.T, name string) (list []memoryWorkload) {
 }
 
 // memoryData expands the placeholders of workloads. Arguments are generated as they are sent,
-// because those of all clients together are large.
+// because the arguments of all clients together would take too much memory.
 type memoryData struct {
 	memory  int
 	value   string
@@ -156,7 +156,8 @@ func randomVector(dim int) string {
 	return string(blob)
 }
 
-// do sends a command, as often as it asks for. It returns the first error in a reply, if any.
+// do sends a command once, or N times if it has the prefix "Nx ". It returns the first error in a
+// reply, if any.
 func (d *memoryData) do(c *wire.Conn, command string, client int) (err error) {
 	var times int
 	if _, err := fmt.Sscanf(command, "%dx ", &times); err != nil {

@@ -17,7 +17,8 @@ import (
 )
 
 // crawl is a slot-migration-max-bandwidth at which a migration of a hundred small keys lasts until
-// the test intervenes. After the limit is lifted, a sender still sleeps for its last batch.
+// the test intervenes. After the limit is lifted, the source still finishes the pause that follows
+// its last batch.
 const crawl = "200"
 
 // migrations returns the entries of CLUSTER GETSLOTMIGRATIONS, newest first.
@@ -133,7 +134,7 @@ func TestSlotsMoveWhileClientsUseThem(t *testing.T) {
 			t.Errorf("the target shows %v", m)
 		}
 		if n := sizeOf(t, nodes[:1]); n != 0 {
-			t.Errorf("the source counts %d keys that are another node's", n)
+			t.Errorf("the source still counts %d keys of slots that it no longer owns", n)
 		}
 		poll.Within(t, "the source drops the migrated keys", time.Minute, func() bool {
 			return infoField(t, nodes[0], "cluster_slot_migration_slots_to_drop") == "0" && sizeOf(t, nodes[:1]) == 0

@@ -85,7 +85,8 @@ func awaitExport(t *testing.T, n *testnode.Node) {
 	})
 }
 
-// lastNodeLacksSlots is the slot counts of four nodes. A rebalance by slots leaves each with 4096.
+// lastNodeLacksSlots holds the slot counts of four nodes. A rebalance by slots leaves each with
+// 4096.
 var lastNodeLacksSlots = soak.Size([]int{4352, 4224, 4224, 3584}, []int{5461, 5461, 5462, 0})
 
 // TestRebalanceResumesAfterKills checks that a new primary gets its share of slots although it is
@@ -123,7 +124,7 @@ func TestRebalanceResumesAfterKills(t *testing.T) {
 	verify(t, all, "still", keys)
 	for _, by := range []string{"bytes", "keys"} {
 		if out := startRebalance(t, added.Addr(), "--yes", "--by", by, "--tolerance", "5").end(); !strings.Contains(out, "Nothing to move.") {
-			t.Errorf("rebalanced once more by %s:\n%s", by, out)
+			t.Errorf("a second rebalance by %s moved slots:\n%s", by, out)
 		}
 	}
 }
@@ -190,16 +191,16 @@ func TestRebalanceByLoad(t *testing.T) {
 		has[slotOwner(text, first+100*i)]++
 	}
 	if has[idOf(t, nodes[0])] == hot {
-		t.Error("no slot with load has moved")
+		t.Error("no hot slot was migrated")
 	}
 	// Load is the time that commands take. On a busy machine, one slot can seem to have most of it.
 	for _, n := range nodes {
 		if soak.Enabled && has[idOf(t, n)] == 0 {
-			t.Errorf("port %d has none of the %d slots with load", n.Port, hot)
+			t.Errorf("port %d has none of the %d hot slots", n.Port, hot)
 		}
 	}
 	if got, want := slotsOf(t, nodes[0]), slots-hot+has[idOf(t, nodes[0])]; got != want {
-		t.Errorf("the node with the load has %d slots, should have %d", got, want)
+		t.Errorf("the loaded node has %d slots, should have %d", got, want)
 	}
 	poll.Within(t, "the source drops the migrated keys", time.Minute, func() bool { return sizeOf(t, nodes) == keys+hot })
 	verify(t, nodes, "still", keys)

@@ -146,7 +146,7 @@ func TestRedisCLICluster(t *testing.T) {
 		}
 	}
 	if moved == 0 || moved == keys {
-		t.Errorf("%d of %d keys are elsewhere", moved, keys)
+		t.Errorf("%d of %d keys are on other nodes", moved, keys)
 	}
 	wants(t, "-c over several nodes", cli(t, nodes[0], "GET key:1\nGET key:2\nGET key:3\n", "-c"), "value 1", "value 2", "value 3")
 

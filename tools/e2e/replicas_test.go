@@ -50,7 +50,7 @@ func testReplicasOfTheLastRelease(t *testing.T, old string) {
 				return err == nil && v.Text == "99"
 			})
 			if after := syncs(t, primary); after != before {
-				t.Errorf("the link broke: %s, then %s", before, after)
+				t.Errorf("the replica had to resync: %s before, %s after", before, after)
 			}
 		})
 	}

@@ -23,8 +23,8 @@ import (
 // primaryName is the Sentinel master name in these tests.
 const primaryName = "mymaster"
 
-// throughSentinel runs clients that write in Sentinel mode while during runs. Each must recover
-// automatically and lose at most maxLost acknowledged writes.
+// throughSentinel runs clients that write in Sentinel mode while the function during runs. Each
+// client must recover automatically and lose at most maxLost acknowledged writes.
 func throughSentinel(t *testing.T, sentinels []string, maxLost int, during func()) {
 	t.Helper()
 	all, maxLostArg := strings.Join(sentinels, ","), strconv.Itoa(maxLost)
@@ -40,8 +40,8 @@ func throughSentinel(t *testing.T, sentinels []string, maxLost int, during func(
 	t.Run("ioredis", func(t *testing.T) {
 		script("ioredis", nodeWith(t, "ioredis"), filepath.Join("node", "sentinel.cjs"))
 	})
-	// All clients run concurrently regardless of -parallel, because none exits before during
-	// returns.
+	// All clients run concurrently regardless of -parallel, because none exits before the function
+	// during returns.
 	var running sync.WaitGroup
 	defer running.Wait()
 	for _, run := range clients {
@@ -180,7 +180,7 @@ func TestStockSentinel(t *testing.T) {
 			})
 		}
 		if file, err := os.ReadFile(nodes[0].Dir + ".conf"); err != nil || !strings.Contains(string(file), "replicaof ") {
-			t.Errorf("the configuration does not keep the role: %v\n%s", err, file)
+			t.Errorf("the configuration file has no replicaof directive: %v\n%s", err, file)
 		}
 	})
 }
@@ -235,7 +235,7 @@ func TestOneShardForAnyClient(t *testing.T) {
 			t.Errorf("the primary's ROLE: %v, %v", v, err)
 		}
 		if v, err := second.Do("SET", "k", "v"); err != nil || !strings.HasPrefix(v.Text, "READONLY ") {
-			t.Errorf("a write to the replica: %v, %v", v, err)
+			t.Errorf("a write to the replica returned %v, %v", v, err)
 		}
 	})
 }
@@ -258,7 +258,7 @@ func pairs(v wire.Value) map[string]string {
 	return m
 }
 
-// agreedPrimary waits until all the given nodes name the same one of them as the primary.
+// agreedPrimary waits until all the given nodes agree on which of them is the primary.
 func agreedPrimary(t *testing.T, nodes []*testnode.Node) (primary *testnode.Node) {
 	t.Helper()
 	poll.Within(t, "the nodes agree on a primary", time.Minute, func() bool {

@@ -13,7 +13,7 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// startShards is like startSteadyShards for tests in which a node fails.
+// startShards is like startSteadyShards, but for tests in which a node fails.
 func startShards(t *testing.T, args ...string) []*testnode.Node {
 	t.Helper()
 	nodes := startSteadyShards(t, append(args, "--cluster-node-timeout", testnode.NodeTimeout)...)

@@ -11,8 +11,8 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// startUnevenCluster starts a node for each count, and assigns that many slots to it, in order. It
-// lets a test empty or fill a node by migrating few slots, because each one takes time.
+// startUnevenCluster starts a node for each count, and assigns that many slots to it, in order.
+// Each slot takes time to migrate, so uneven counts let a test empty or fill a node quickly.
 func startUnevenCluster(t *testing.T, counts []int, args ...string) []*testnode.Node {
 	t.Helper()
 	nodes, first := testnode.StartClusterNodes(t, len(counts), args...), 0
@@ -36,7 +36,7 @@ func startUnevenCluster(t *testing.T, counts []int, args ...string) []*testnode.
 // migration groups.
 var movedSlots = soak.Size(384, 5460)
 
-// smallFirstNode is the slot counts of three nodes, of which the first has movedSlots.
+// smallFirstNode holds the slot counts of three nodes. The first node has movedSlots slots.
 var smallFirstNode = []int{movedSlots, (testnode.Slots - movedSlots) / 2, (testnode.Slots - movedSlots) / 2}
 
 // slotOwners parses CLUSTER NODES and returns the owner of each slot, or "" if it has none.

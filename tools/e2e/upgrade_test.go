@@ -117,7 +117,7 @@ func (u *upgrade) promote(to *testnode.Node) {
 // rolling downgrade and a second upgrade, while clients write. No request may fail and no data may
 // be lost. It covers replication, slot migration and failover in both directions between the
 // versions. The types of data format 2 must be rejected until the last node is upgraded. A soak run
-// downgrades all nodes, and other runs only one, which then becomes a primary.
+// downgrades all nodes. Other runs downgrade only one node, which then becomes a primary.
 func TestUpgradeFromTheLastRelease(t *testing.T) {
 	testnode.Parallel(t)
 	testnode.EachRelease(t, testUpgradeFromTheLastRelease)
@@ -184,8 +184,8 @@ func testUpgradeFromTheLastRelease(t *testing.T, old string) {
 	checkCluster(t, u.nodes)
 }
 
-// upgradeLastNode upgrades the last node, a replica, which keeps even the primary of another shard
-// from raising its format.
+// upgradeLastNode upgrades the last old node, which is a replica. Until then, not even the primary
+// of another shard may raise its data format.
 func (u *upgrade) upgradeLastNode(last, primary *testnode.Node) {
 	t, id := u.t, idOf(u.t, last)
 	wantNewTypesRejected(t, primary, id)
@@ -201,8 +201,9 @@ func (u *upgrade) upgradeLastNode(last, primary *testnode.Node) {
 	writeNewTypes(t, primary)
 }
 
-// checkOldNodesAreRejected takes the primary of slot 0, which has format 2, its replica, and the
-// primary of a shard that still has format 1.
+// checkOldNodesAreRejected checks that a slot with data of format 2 can migrate to an upgraded
+// node, but not to a node of the old release. Its arguments are the primary of slot 0, which has
+// format 2, its replica, and the primary of a shard that still has format 1.
 func (u *upgrade) checkOldNodesAreRejected(primary, replica, other *testnode.Node) {
 	t := u.t
 	awaitFormat(t, replica, 2)

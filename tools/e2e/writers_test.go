@@ -32,8 +32,9 @@ type writers struct {
 	failed  []error // errors of writes, which may or may not have been applied
 	written int
 	keep    bool // never delete keys
-	// steady is for operations that fail no request but may be slow on a busy machine, where leases
-	// can expire and the client retries unanswered requests. Only idempotent writes are sent.
+	// steady is set for tests in which no request may fail, but requests may be slow: on a busy
+	// machine, leases can expire and the client then retries unanswered requests. Only idempotent
+	// writes are sent.
 	steady bool
 
 	database int

@@ -104,8 +104,8 @@ func formatSize(n int64) string {
 	return strconv.FormatInt(n, 10) + unit
 }
 
-// directiveNames returns a paragraph with the sorted names of the directives that have all flags of
-// with and none of without.
+// directiveNames returns a paragraph with the sorted names of the directives that have all of the
+// flags in with and none of the flags in without.
 func directiveNames(with, without config.Flags) string {
 	var names []string
 	for _, d := range config.Directives() {

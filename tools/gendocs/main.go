@@ -98,7 +98,8 @@ func render() []byte {
 	return out.Bytes()
 }
 
-// served returns how a command differs from Redis, or from Valkey if the command is Valkey's.
+// served describes a command's compatibility: how it differs from Redis, or from Valkey if the
+// command originates there.
 func served(c *command.Command) string {
 	if strings.HasPrefix(c.Since, "0.") { // only Cairn's versions start with 0
 		return "Cairn's own"

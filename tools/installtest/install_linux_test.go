@@ -72,7 +72,7 @@ rm -r control old`
 
 // TestDebianPackage installs the package with dpkg, runs the last release's binary as the systemd
 // unit would, upgrades it and removes it. The configuration must survive until the purge, and the
-// data must survive that too.
+// data must survive even the purge.
 func TestDebianPackage(t *testing.T) {
 	testnode.Parallel(t)
 	testnode.Peer(t, "dpkg-deb")

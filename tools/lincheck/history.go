@@ -30,7 +30,7 @@ const (
 	geo                   // GEOADD; otherwise modelled like bag
 	hll                   // PFADD, PFCOUNT
 	stream                // a stream with a consumer group: XADD, XRANGE, XGROUP CREATE, XREADGROUP, XACK
-	// The remaining kinds are tallies.
+	// The remaining kinds are modelled as counters; see tally.
 	document
 	series
 	array

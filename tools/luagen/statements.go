@@ -145,7 +145,9 @@ func (g *generator) field() string {
 }
 
 func (g *generator) key() kind {
-	return kind(g.IntN(2)) // for other key types, the order and thus the border of a sparse table depend on addresses
+	// With other key types, the iteration order of a sparse table, and so its length, would depend
+	// on memory addresses.
+	return kind(g.IntN(2))
 }
 
 func (g *generator) ifThen() {

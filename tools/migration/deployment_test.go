@@ -48,7 +48,7 @@ type deployment struct {
 	addr      string // of the first node's proxy
 }
 
-// start starts the nodes that are migrated. Those of a cluster announce their proxy's port.
+// start starts the nodes to migrate from. Cluster nodes announce their proxy's port.
 func (d *deployment) start(t *testing.T, clusterSize int, options func(dir string, args ...string) testnode.Options) {
 	d.network = newNetwork(t)
 	size := 1
@@ -118,10 +118,11 @@ func (d *deployment) rewriteAOF(t *testing.T) {
 		nodes = slices.Concat(d.primaries, d.nodes)
 	}
 	for _, n := range nodes {
-		awaitRewrite(t, n) // a new replica is already rewriting
+		// A new replica may already be rewriting its append-only file.
+		awaitRewrite(t, n)
 		do(t, n, "BGREWRITEAOF")
-		// A base of commands cannot represent pending entries that were deleted from their stream.
-		// Reloading it keeps the source equal to its own file.
+		// A base file of commands cannot represent pending entries that were deleted from their
+		// stream. Reloading the file keeps the source equal to its own file.
 		if do(t, n, "CONFIG", "GET", "aof-use-rdb-preamble").Elems[1].Text == "no" {
 			awaitRewrite(t, n)
 			do(t, n, "DEBUG", "LOADAOF")

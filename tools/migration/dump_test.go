@@ -196,7 +196,7 @@ func diffDumps(source, target dump) (differences []string) {
 	return differences
 }
 
-// requireVariety guards against a workload or a dump that has become too poor to prove anything.
+// requireVariety guards against a workload or a dump that has become too uniform to detect errors.
 func requireVariety(t *testing.T, d dump, hasArrays bool) {
 	seen := map[string]bool{"array": !hasArrays}
 	for name, facts := range d {

@@ -64,8 +64,9 @@ type combination struct {
 	source, target shape
 }
 
-// combinations returns only the first unless peers are required, as in CI. A soak run then has all
-// of them, and other runs have each product and each shape at least once.
+// combinations returns the combinations of product, source shape and target shape to test. A soak
+// run has all of them. If peers are required, as in CI, other runs have each product and each shape
+// at least once. Otherwise only the first combination runs.
 func combinations() []combination {
 	var all []combination
 	for _, p := range products {

@@ -20,8 +20,8 @@ type route struct {
 	name string
 	// move returns an error unless every run of "cairn load" exits with 0.
 	move func(*move) error
-	// replays is true if the data arrives as commands. Redis omits some state of consumer groups
-	// from those; see compare.Options.IgnoreUnreplicated.
+	// replays is true if the data arrives as commands. Redis does not include all state of consumer
+	// groups in those commands; see compare.Options.IgnoreUnreplicated.
 	replays       bool
 	faults        []fault
 	faultsPerSeed int
@@ -33,7 +33,8 @@ type fault struct {
 	atSource bool
 	harmless bool           // the migration must succeed nevertheless
 	strike   func(*network) // nil for none
-	// writes makes the application write while the first request that contains it is held back.
+	// writes, if set, is a text. The first request that contains it is delayed while the
+	// application writes.
 	writes string
 }
 
@@ -84,7 +85,8 @@ func (f fault) arm(m *move, offset int64) {
 	}
 }
 
-// writeAndWait has the test's goroutine run the application, since only that one may fail the test.
+// writeAndWait has the test's goroutine run the application, since only that goroutine may fail the
+// test.
 func (m *move) writeAndWait() {
 	done := make(chan struct{})
 	select {

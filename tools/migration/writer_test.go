@@ -117,9 +117,11 @@ func (w *writer) replayable(args []string) bool {
 	switch {
 	case differences.Has(args, "storedist"): // the last digit of a distance depends on the C library
 		return false
-	case differences.Is(args, "bitfield"): // a failed overflow extends the string, unreplicated
+	// An overflow with FAIL extends the string, but Redis does not replicate that.
+	case differences.Is(args, "bitfield"):
 		return !differences.Has(args, "fail")
-	case differences.Is(args, "msetex") && w.oracle == oracle.Redis8: // its replicas can skip one with several expiries
+	// Redis 8's replicas can skip an MSETEX that has several expiry options.
+	case differences.Is(args, "msetex") && w.oracle == oracle.Redis8:
 		return workload.ExpiryOptions(args) <= 1
 	case differences.Is(args, "lset"): // Redis 8 and Valkey truncate the index to 32 bits
 		_, err := strconv.ParseInt(args[min(2, len(args)-1)], 10, 32)

@@ -39,7 +39,8 @@ func (x *Index) Define(do Do) error {
 	return nil
 }
 
-// Backfilled returns an error while the index is still reading the keys that preceded it.
+// Backfilled returns an error while the index is still reading the keys that existed before it was
+// created.
 func (x *Index) Backfilled(do Do) error {
 	v, err := do("FT.INFO", x.Name)
 	if err == nil && v.Field("indexing").Text != "0" {

@@ -51,8 +51,9 @@ func buildCheckout(name string, flags ...string) (string, error) {
 	return path, buildCairn(root, path, flags...)
 }
 
-// openSources opens every directory of the product's source. "go test" reuses a test's result until
-// a file or directory that the test process opened changes, and does not see what "go build" reads.
+// openSources opens every directory of the product's source. This makes source changes invalidate
+// cached test results: "go test" tracks the files and directories that the test process opens, but
+// not those that "go build" reads.
 func openSources(root string) error {
 	for _, name := range []string{"go.mod", "engine", "server", "cluster", "replication", "cmd"} {
 		err := filepath.WalkDir(filepath.Join(root, name), func(_ string, d fs.DirEntry, err error) error {

@@ -81,8 +81,9 @@ func AwaitPromotion(t testing.TB, replica *Node) {
 	promote(t, replica, time.Now())
 }
 
-// promote repeats CLUSTER FAILOVER, because the command replies before the failover, which is
-// abandoned if it times out on a busy machine. accepted is when the replica last accepted it.
+// promote repeats CLUSTER FAILOVER until the replica is promoted. The command replies before the
+// failover completes, and the failover is abandoned if it times out on a busy machine. accepted is
+// the time at which the replica last accepted the command.
 func promote(t testing.TB, replica *Node, accepted time.Time) {
 	t.Helper()
 	const retryInterval = 10 * time.Second

@@ -168,7 +168,7 @@ func (n *Node) WaitReady(ctx context.Context) error {
 	})
 }
 
-// poll calls fn until it is done, fails, or ctx ends.
+// poll calls fn until it reports done or returns an error, or until ctx ends.
 func poll(ctx context.Context, every time.Duration, fn func() (done bool, err error)) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()

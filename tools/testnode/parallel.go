@@ -35,8 +35,9 @@ func Main(m *testing.M) {
 // Parallel replaces t.Parallel in a test that starts processes. It also waits for a permit, which
 // limits the load that the tests of all packages put on the machine.
 //
-// The parallel subtests of such a test must call Parallel too. They take over from their parent,
-// which would otherwise hold a permit while they wait, and could deadlock the run.
+// The parallel subtests of such a test must call Parallel too. This releases the parent's permit.
+// Otherwise the parent would hold it while the subtests wait for theirs, which could deadlock the
+// run.
 func Parallel(t *testing.T) {
 	t.Helper()
 	for name := t.Name(); strings.Contains(name, "/"); {

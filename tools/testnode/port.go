@@ -46,7 +46,7 @@ func FreePort() (int, error) { return FreePorts(1) }
 
 // FreePorts is like FreePort but returns the first of n consecutive ports.
 //
-// Ports are allocated in a circle, so they need no release. A port whose server is stopped or not
+// Ports are allocated cyclically, so they need no release. A port whose server is stopped or not
 // yet started is safe until the process has allocated the rest of its block.
 func FreePorts(n int) (int, error) {
 	portMu.Lock()

@@ -76,7 +76,9 @@ func TestStartReportsWhyItFailed(t *testing.T) {
 	}
 }
 
-// Go ends the thread of a goroutine that returns while locked, and Linux then signals its children.
+// TestNodeOutlivesItsStarter checks that a node survives the goroutine that started it. Go ends the
+// thread of a goroutine that returns while locked to it, and Linux then signals that thread's
+// children.
 func TestNodeOutlivesItsStarter(t *testing.T) {
 	Parallel(t)
 	n := StartRedis(t)

@@ -38,8 +38,8 @@ func Unprivileged(t testing.TB, cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 }
 
-// RerunUnprivileged reports whether the process is root's. If so, it has run the calling top-level
-// test in an unprivileged process, and the caller must return.
+// RerunUnprivileged reports whether the process runs as root. If so, it has already run the calling
+// top-level test in an unprivileged process, and the caller must return.
 func RerunUnprivileged(t *testing.T) bool {
 	t.Helper()
 	if os.Geteuid() != 0 {

@@ -9,7 +9,8 @@ import (
 
 // TestRuns runs the tests in testdata/sample with the go command.
 func TestRuns(t *testing.T) {
-	// The test cache tracks only the files that this process opens, so it tests a copy.
+	// The test cache tracks only the files that this process opens, so the test reads the sample by
+	// making a copy.
 	sample := t.TempDir()
 	if err := os.CopyFS(sample, os.DirFS("testdata/sample")); err != nil {
 		t.Fatal(err)

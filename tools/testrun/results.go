@@ -28,7 +28,7 @@ type results struct {
 	failures        []*failure
 }
 
-// packageRun is the state of a package whose tests have not all ended.
+// packageRun is the state of a package whose tests are still running.
 type packageRun struct {
 	output   strings.Builder             // output that belongs to no test
 	tests    map[string]*strings.Builder // the output of unfinished tests and subtests
@@ -137,8 +137,8 @@ func (r *results) endPackage(p *packageRun, e event) {
 	}
 	fmt.Fprint(r.out, unfinished.String(), output)
 	r.failures = append(r.failures, p.failures...)
-	// Retries can make up only for failed tests. They cannot for tests that never ran because the
-	// process ended early, in which case it did not print the final FAIL line.
+	// Retries can make up for failed tests, but not for tests that never ran because the process
+	// ended early. Such a process does not print the final FAIL line.
 	completed := len(p.tests) == 0 && strings.Contains("\n"+output, "\nFAIL\n")
 	if len(p.failures) == 0 || !completed || crashReason(output) != "" {
 		r.failures = append(r.failures, &failure{pkg: e.Package, output: unfinished.String() + output})

@@ -423,7 +423,8 @@ func (c *campaign) progress() {
 	c.logf("%d deletes by pattern checked, %d of them run again after a failure; %d keys evicted", c.purges.verified, c.purges.repeated, c.churn.evicted())
 	c.logf("%v", c.search)
 	if c.cold != nil {
-		text, _ := c.coldShare() // only the share of the complete run must be large enough
+		// The error is ignored, because the minimum share applies only to the complete run.
+		text, _ := c.coldShare()
 		c.logf("%s", text)
 	}
 }

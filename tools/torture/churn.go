@@ -48,7 +48,8 @@ type process struct {
 	launched time.Time
 }
 
-// churnValue returns the only value that a key may have. A hash has one part of it in each field.
+// churnValue returns the only value that a key may have. For a hash, the value is split across the
+// fields.
 func churnValue(key string) string {
 	value := make([]byte, churnSize)
 	_, _ = rand.NewChaCha8(sha256.Sum256([]byte(key))).Read(value) // never fails

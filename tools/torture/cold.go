@@ -11,8 +11,8 @@ import (
 	"github.com/cairndb/cairn/tools/lincheck"
 )
 
-// coldObjects is the number of additional objects, each of which is used so rarely that it is
-// evicted in between.
+// coldObjects is the number of additional objects. Each is used so rarely that it is evicted from
+// the cache between uses.
 const coldObjects = 20 * lincheck.LiveObjects
 
 // coldRun runs the workload of package coldreads alongside the workers.

@@ -113,7 +113,8 @@ func (c *campaign) writeDocuments(ctx context.Context, r *searchRun) {
 	do := routed(ctx, cl, 200*time.Millisecond)
 	for i := 0; wake.Sleep(ctx, c.interval/4) == nil; i++ {
 		r.changingMu.Lock()
-		// A string would fill the report's table of error replies with WRONGTYPE.
+		// Skip SET, because string keys would fill the report's table of error replies with
+		// WRONGTYPE.
 		if args := r.changing[i%len(r.changing)].Write(); args[0] != "SET" {
 			_, _ = do(args...)
 		}
@@ -122,7 +123,7 @@ func (c *campaign) writeDocuments(ctx context.Context, r *searchRun) {
 }
 
 // queryDuringFaults sends queries on the fixed index to random nodes. A query may fail. Its answer
-// must be exact unless it overlaps a key-by-key migration, in which a key on its way may be missed
+// must be exact unless it overlaps a key-by-key migration, in which a key in transit may be missed
 // or counted twice.
 func (c *campaign) queryDuringFaults(ctx context.Context, r *searchRun, rng *rand.Rand) {
 	for wake.Sleep(ctx, 2*c.interval) == nil {
@@ -169,7 +170,8 @@ func (c *campaign) checkSearch(ctx context.Context) error {
 	for _, x := range r.indexes() {
 		read := func() (changed bool, err error) { return x.Read(do) }
 		if x == r.fixed && c.fleet.acks > 0 {
-			read = func() (bool, error) { return false, nil } // a lost key must show as a wrong answer
+			// Do not reread the keys, so that a lost key shows up as a wrong answer.
+			read = func() (bool, error) { return false, nil }
 		}
 		if err := c.checkIndex(ctx, x, read); err != nil && ctx.Err() == nil {
 			return violation{fmt.Sprintf("index %s: %v", x.Name, err)}
@@ -178,8 +180,8 @@ func (c *campaign) checkSearch(ctx context.Context) error {
 	return nil
 }
 
-// checkIndex retries commands that fail. It repeats a comparison only if a key has changed during
-// it, which a write whose outcome was unknown can cause.
+// checkIndex retries commands that fail. It repeats a comparison only if a key has changed
+// meanwhile, which can happen after a write whose outcome was unknown.
 func (c *campaign) checkIndex(ctx context.Context, x *searchcheck.Index, read func() (changed bool, err error)) (wrong error) {
 	failed := poll.Retry(ctx, readTimeout, func() error {
 		if _, err := read(); err != nil {

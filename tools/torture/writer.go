@@ -119,8 +119,8 @@ func (w *writer) other(than string) string {
 	return w.members[(slices.Index(w.members, than)+1)%len(w.members)]
 }
 
-// since returns the time from moment to the first write acknowledged by any node except the one
-// passed as not. It returns 0 if there is no such write yet.
+// since returns the time from moment to the first write acknowledged by any node except the node
+// given in the parameter not. It returns 0 if there is no such write yet.
 func (w *writer) since(moment time.Time, not string) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()

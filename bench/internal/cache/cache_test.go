@@ -19,7 +19,8 @@ func TestExactLRU(t *testing.T) {
 	}
 }
 
-// TestRun runs every kind of test at a size that is too small for the other targets to apply.
+// TestRun runs every kind of test at a size that is too small for most performance targets to
+// apply.
 func TestRun(t *testing.T) {
 	testnode.Parallel(t)
 	o := harness.Options{

@@ -106,8 +106,8 @@ func (b benchmark) cairnHits(ctx context.Context, w workload, policy string) (hi
 	return r, err
 }
 
-// redisHits runs the workload with as many resident keys as Cairn had, and no faster, because
-// Redis's recency and frequency depend on the clock.
+// redisHits runs the workload with as many resident keys as Cairn had, and no faster than Cairn ran
+// it, because Redis's LRU and LFU counters depend on the clock.
 func (b benchmark) redisHits(ctx context.Context, w workload, policy string, cairn hitResult) (hitResult, error) {
 	n, err := testnode.New(testnode.RedisOptions(b.Rivals[0].Program, filepath.Join(b.Dir, "redis"), "--appendonly", "no", "--maxmemory-policy", policy))
 	if err == nil {

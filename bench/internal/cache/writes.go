@@ -138,7 +138,7 @@ func (b benchmark) diskUsage(ctx context.Context) error {
 	defer discard(n)
 	w, began, done := b.newWriter(n), time.Now(), make(chan error, 1)
 	go func() {
-		// However short the time, the node must reach its limit.
+		// The node must reach maxdisk even if the configured write time is short.
 		err := w.writeFor(ctx, b.WriteTime)
 		if err == nil {
 			err = w.overfill(ctx, b.MaxDisk)

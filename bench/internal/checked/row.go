@@ -204,7 +204,8 @@ const (
 	LoadPipeline = 64
 )
 
-// Sustained multiplies the duration of the rows that must outlast the memtables: 60 s for 8 s.
+// Sustained is the factor by which rows that must outlast the memtables run longer: 60 s instead of
+// 8 s.
 const Sustained = 7.5
 
 // LoadRow sends request(0) to request(total-1). Request i always goes through client i%LoadClients,

@@ -28,7 +28,7 @@ var dataSets = []setMaker{
 	{"hashes", hashesSet}, {"zsets", sortedSetsSet}, {"lists", listsSet}, {"streams", streamsSet},
 }
 
-// findRival returns Kvrocks, another build of Cairn, or a server without a name for "none".
+// findRival returns Kvrocks, another build of Cairn, or, for "none", a server with an empty name.
 func findRival(o harness.Options) (harness.CgroupServer, error) {
 	if o.Against == "none" {
 		return harness.CgroupServer{}, nil

@@ -55,7 +55,8 @@ func (b *bench) largeDocuments(ctx context.Context) error {
 		}
 		rival := b.rival
 		if i > 0 {
-			rival = nil // it would rewrite the whole document for each change
+			// The rival would rewrite the whole document for each change.
+			rival = nil
 		}
 		if err := must([]string{"JSON.SET", "doc", "$", text}, b.cairn, rival); err != nil {
 			return err
@@ -75,7 +76,7 @@ func (b *bench) largeDocuments(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		// Every write pays for the round trip and the commit.
+		// A plain SET is the baseline: every write includes a round trip and a commit.
 		plain, _, err := b.sequential(b.cairn, b.Requests/10, func(i int) []string { return []string{"SET", "plain", strconv.Itoa(i)} })
 		if err != nil {
 			return err

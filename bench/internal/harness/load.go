@@ -19,7 +19,7 @@ type Loader struct {
 	Total   int
 	// Command builds the i-th command; scratch holds random bytes that it may use.
 	Command func(i int, scratch []byte) []string
-	// Random is the number of random bytes that command needs.
+	// Random is the number of random bytes that Command needs.
 	Random int
 }
 

@@ -65,7 +65,7 @@ func collectionTestOf(name string) *collectionTest {
 	return &collectionTests[i]
 }
 
-// arguments returns the redis-benchmark arguments that select the test.
+// testArguments returns the redis-benchmark arguments that select the test.
 func testArguments(w harness.Workload, valueSize int) []string {
 	t := collectionTestOf(w.Test)
 	if t == nil {

@@ -116,8 +116,8 @@ func (r *scaleRun) sync(ctx context.Context) error {
 		r.reportPeak("full sync: peak resident memory of the replica, MiB", replica))
 }
 
-// startWithBackups runs a node that backs up into a new directory. It starts its first snapshot at
-// once.
+// startWithBackups runs a node that backs up into a new directory. It starts its first snapshot
+// immediately.
 func (r *scaleRun) startWithBackups(ctx context.Context, args ...string) (n *testnode.Node, bucket string, err error) {
 	bucket = filepath.Join(r.work, "bucket")
 	if err := os.Mkdir(bucket, 0o755); err != nil {
@@ -167,7 +167,8 @@ func (r *scaleRun) backup(ctx context.Context) error {
 	return r.restore(ctx, bucket, size)
 }
 
-// restore restores the backup. If the disk cannot hold a third copy, the result replaces the data.
+// restore restores the backup. If the disk cannot hold a third copy, the restored directory
+// replaces the loaded data.
 func (r *scaleRun) restore(ctx context.Context, bucket string, size int64) error {
 	dir := filepath.Join(r.work, "restored")
 	replace := harness.CheckFreeSpace(r.work, size+size/4) != nil

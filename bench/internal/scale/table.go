@@ -11,7 +11,7 @@ import (
 // scaleTable collects the results of a run, with a column per size.
 type scaleTable struct {
 	sizes []int
-	out   io.Writer // gets each result at once
+	out   io.Writer // receives each result immediately
 	rows  []scaleRow
 	// A new row is inserted at next, after the previous result of the same size.
 	size, next int

@@ -117,7 +117,7 @@ func (r *scaleRun) mixed(ctx context.Context) error {
 }
 
 // sustained overwrites keys as fast as possible, in a store whose levels are full, for a sixth of
-// the time of mixed.
+// the duration of the mixed step.
 func (r *scaleRun) sustained(ctx context.Context) error {
 	n, keys, err := r.startFilled(ctx)
 	if err != nil {

@@ -152,7 +152,7 @@ func (b *bench) copies(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	// The restored node's log starts at the snapshot, so a new replica can't just replay it.
+	// The restored node's log starts at the snapshot, so a new replica cannot just replay it.
 	if _, err := b.copyRow(ctx, d, "a full sync", "replica", "--replicaof", restored.Host(), strconv.Itoa(restored.Port)); err != nil {
 		return err
 	}

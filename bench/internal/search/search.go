@@ -162,8 +162,8 @@ func load(ctx context.Context, n *testnode.Node, total int, command func(i int) 
 	return l.Run(ctx)
 }
 
-// index loads documents, waits for the merges that they cause, and returns the rate of both.
-// The rate is 0 if an earlier run has loaded them.
+// index loads documents, waits for the merges that they cause, and returns the indexing rate,
+// including the merges. The rate is 0 if an earlier run has loaded them.
 func (b *bench) index(ctx context.Context, n *testnode.Node, total int, command func(i int) []string) (float64, error) {
 	if b.loaded {
 		return 0, errors.Join(awaitMerges(ctx, n), checkCount(n, total))

@@ -151,7 +151,7 @@ func (b *bench) readYourWrite(context.Context) error {
 	return err
 }
 
-// text measures indexing and BM25 ranking on passages of a dictionary, beside bleve.
+// text measures indexing and BM25 ranking on passages of a dictionary, compared with bleve.
 func (b *bench) text(ctx context.Context) error {
 	words, err := readCorpus(b.Records)
 	if err != nil {
@@ -212,7 +212,7 @@ func (b *bench) rankTwoWords(ctx context.Context, n *testnode.Node, rival bleve,
 	return nil
 }
 
-// operator joins the words of a query.
+// operator is the text that joins the words of a query.
 type operator struct{ name, cairn, bleve string }
 
 // compareRanking asks both sides for the same data: the exact total, and ten keys with their

@@ -35,7 +35,8 @@ type searcher struct {
 	skip    int // elements of the reply that precede the names
 }
 
-// knn searches the index, in the buckets below passing.
+// knn returns a searcher that queries the index. Its filter selects the buckets numbered below
+// passing.
 func knn(passing int) searcher {
 	filter := "*"
 	if passing < buckets {
@@ -74,7 +75,7 @@ type quality struct {
 
 func (q quality) String() string { return fmt.Sprintf("recall %.3f, %v", q.recall, q.latencies) }
 
-// search warms the server up and runs each measured query once. If cached is set, the warm-up uses
+// search warms up the server and runs each measured query once. If cached is set, the warm-up uses
 // the same queries. It ignores -row-time, because the recall of a few queries means little.
 func search(n *testnode.Node, d *dataset, s searcher, exact *truth, cached bool) (q quality, err error) {
 	blobs := make([]string, heldOut)

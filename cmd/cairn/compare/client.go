@@ -177,7 +177,7 @@ func (c *client) call(addr string, db int, args ...string) (wire.Value, error) {
 	return v, nil
 }
 
-// must is call with an error reply turned into an error.
+// must is like call, but returns an error reply as an error.
 func (c *client) must(addr string, db int, args ...string) (wire.Value, error) {
 	v, err := c.call(addr, db, args...)
 	if err == nil && v.IsError() {

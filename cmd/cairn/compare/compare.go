@@ -5,8 +5,9 @@
 // The second scans the target for keys that the source lacks. A key that differs is rechecked
 // until it matches or Options.Settle has passed, which absorbs replication lag and expiry.
 //
-// Whatever cannot be read is an error or an unverified key; it never counts as equal. Memory use
-// does not depend on the number of keys or on the size of a value, only on the largest element.
+// Data that cannot be read causes an error or is reported as unverified; it never counts as equal.
+// Memory use does not depend on the number of keys or on the size of a value, only on the largest
+// element.
 package compare
 
 import (
@@ -94,7 +95,8 @@ func Run(ctx context.Context, source, target Server, opts Options) (Result, erro
 	}
 	err := c.run(ctx)
 	if ctx.Err() != nil {
-		err = context.Cause(ctx) // rather than the errors of the connections that it closed
+		// Report the cancellation, not the errors of the connections that it closed.
+		err = context.Cause(ctx)
 	}
 	c.result.Complete = err == nil
 	return c.result, err

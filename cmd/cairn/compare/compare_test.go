@@ -88,8 +88,8 @@ func series(format string, n int) string {
 	return b.String()
 }
 
-// plant is a key whose content differs in one way, or not at all. In the scripts, @ stands for
-// the key.
+// plant is a test key whose content differs between the two sides in one way, or not at all. In the
+// scripts, @ stands for the key.
 type plant struct {
 	name                 string
 	both, source, target string
@@ -204,8 +204,8 @@ func TestPlantedDifferences(t *testing.T) {
 			source, target := start(t), testnode.StartCairn(t)
 			planted := slices.DeleteFunc(slices.Clone(plants), func(p plant) bool { return p.needs != "" && name == "redis7" })
 			if name != "redis8" && !soak.Enabled {
-				// The equal values cover the paging on this source. Finding a difference in a page
-				// does not depend on the source.
+				// The equal values are enough to test paging on this source. Finding a difference
+				// in a page does not depend on the source.
 				planted = slices.DeleteFunc(planted, func(p plant) bool { return p.isLong() && p.kind != "" })
 			}
 			var strict, lenient []string

@@ -23,8 +23,8 @@ const (
 type batch struct {
 	db   int
 	keys []string
-	// extraOnly marks keys of the target's scan, which need a comparison only if the source lacks
-	// them: the source's scan covers all others.
+	// extraOnly marks keys from the target's scan. They need a comparison only if the source lacks
+	// them, because the source's scan covers all others.
 	extraOnly bool
 }
 
@@ -57,8 +57,8 @@ func (c *comparison) enumerate(ctx context.Context, s *side, batches chan<- batc
 
 // sweep scans the pending slots, and removes those from the set that it has covered completely.
 //
-// A key that migrates could escape if its new node were scanned before its old one. Therefore the
-// owners are scanned first and the importing nodes afterwards, and a slot whose owner changed
+// A key that migrates could be missed if its new node were scanned before its old one. Therefore
+// the owners are scanned first and the importing nodes afterwards, and a slot whose owner changed
 // meanwhile stays pending.
 func (e *enumerator) sweep(pending *slotSet) error {
 	before, err := e.client.refresh()
@@ -183,7 +183,8 @@ func (e *enumerator) sample() (sampled bool, err error) {
 	for i, addr := range nodes {
 		for db, n := range counts[i] {
 			quota := 1 + int(float64(e.opts.Sample-1)*float64(n)/float64(total))
-			// RANDOMKEY cannot filter, and repeats itself if the sample is a large share.
+			// RANDOMKEY cannot filter, and returns many duplicates if the sample is a large share
+			// of the keys.
 			if len(e.patterns) > 0 || int64(quota) > n/4 {
 				err = e.scan(addr, db, nil, quota)
 			} else {

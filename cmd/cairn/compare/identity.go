@@ -34,7 +34,7 @@ func (w *worker) connect() error {
 	return nil
 }
 
-// identityProbes is the number of connections with which sameWithoutRunIDs recognizes a server.
+// identityProbes is the number of connections that sameWithoutRunIDs opens to recognize a server.
 const identityProbes = 16
 
 // sameWithoutRunIDs reports whether one process owns slot 0 on both sides, for users who may not

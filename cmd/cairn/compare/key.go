@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// assumedElementBytes stands in for the estimate of a server that rejects MEMORY USAGE.
+	// assumedElementBytes is the element size that is assumed if a server rejects MEMORY USAGE.
 	assumedElementBytes = 16 << 10
 
 	// Replies of PEXPIRETIME and its variants for fields and members.
@@ -147,7 +147,7 @@ func (p *probe) compareValue(typeName string) *finding {
 	return t.compare(p, length)
 }
 
-// expiryFromTTL serves Redis before 7.0, which has no PEXPIRETIME.
+// expiryFromTTL derives the expiry times from PTTL, because Redis before 7.0 has no PEXPIRETIME.
 func (p *probe) expiryFromTTL() (expiry [2]int64, f *finding) {
 	replies, f := p.both(command{"PTTL", p.key})
 	if f != nil {
@@ -216,7 +216,7 @@ func (p *probe) ask(commands [2][]command) (replies [2][]wire.Value, f *finding)
 
 var roles = [2]string{src: "source", dst: "target"}
 
-// optional reports whether a comparison stays exact in spite of an error reply.
+// optional reports whether an error reply can be ignored without making the comparison inexact.
 func optional(command string, reply wire.Value) bool {
 	switch command {
 	case "MEMORY": // only sizes the pages

@@ -118,7 +118,7 @@ func (c *client) keyCounts(addr string) (map[int]int64, error) {
 	return counts, nil
 }
 
-// probeKeyCounts is keyCounts for a user who may not run INFO.
+// probeKeyCounts is like keyCounts, but works for a user who may not run INFO.
 func (c *client) probeKeyCounts(addr string) (map[int]int64, error) {
 	cn, err := c.conn(addr, 0)
 	if err != nil {

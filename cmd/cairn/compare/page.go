@@ -13,9 +13,10 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// Commands take a number of elements, but memory depends on their size, of which only an average is
-// known in advance. The replies for a page therefore have an allowance. If they exceed it, they are
-// discarded while they arrive, and the page is read again with fewer elements.
+// A page is requested as a number of elements, but its memory use depends on their size, and only
+// the average size is known in advance. The replies for a page therefore have a size limit, the
+// allowance. If they exceed it, they are discarded while they arrive, and the page is read again
+// with fewer elements.
 
 const (
 	// pageBytes and pageElements bound one read of a value. A page has at least one element.
@@ -77,7 +78,8 @@ func (p *probe) readPage(step func() *finding) *finding {
 	}
 }
 
-// readBoth is readPage for one command, which read builds for a number of elements.
+// readBoth is like readPage for a single command. The function read builds that command for a given
+// number of elements.
 func (p *probe) readBoth(read func(count int) command) (a, b []wire.Value, count int, f *finding) {
 	f = p.readPage(func() *finding {
 		count = p.page

@@ -45,7 +45,7 @@ func TestUnevenElements(t *testing.T) {
 	send(t, target, commands...)
 	wantKeys(t, mustRun(t, server(source), server(target), Options{Settle: quick}))
 
-	// The reads of the list are answered here, to see how much of each reply is kept.
+	// The test answers the reads of the list itself, to measure how much of each reply is retained.
 	p, reads := &probe{key: "list", opts: &Options{}}, 0
 	c := newClient(t.Context(), &side{Server: server(target)})
 	defer c.close()

@@ -9,7 +9,8 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// maxSuggestions bounds a dictionary that is compared. No command reads a part of one.
+// maxSuggestions is the maximum size of a suggestion dictionary that is compared. No command reads
+// a dictionary in parts.
 const maxSuggestions = 100_000
 
 // compareVectorSet compares the stored vectors and the attributes, but not the graph.

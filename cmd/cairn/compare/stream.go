@@ -69,7 +69,9 @@ func (p *probe) compareGroup(name string, groups [2]record) *finding {
 	if f := compareAttributes(prefix, groupAttributes, groups); f != nil {
 		return f
 	}
-	if !p.opts.IgnoreUnreplicated { // otherwise the pending entries name the consumers that count
+	// With IgnoreUnreplicated, only consumers with pending entries matter, and the comparison of
+	// those entries covers them.
+	if !p.opts.IgnoreUnreplicated {
 		replies, f := p.both(command{"XINFO", "CONSUMERS", p.key, name})
 		if f != nil {
 			return f
@@ -83,7 +85,8 @@ func (p *probe) compareGroup(name string, groups [2]record) *finding {
 	p.resize(elementOverhead, pending)
 	read := func(start, count string) command { return command{"XPENDING", p.key, name, start, "+", count} }
 	return p.compareByID(prefix+"pending entry", pending, read, func(a, b []wire.Value) *finding {
-		const consumer, deliveries = 1, 3 // the idle time between them depends on the clock
+		// The idle time, at index 2, depends on the clock and is not compared.
+		const consumer, deliveries = 1, 3
 		switch {
 		case len(a) <= deliveries || len(b) <= deliveries:
 			return &finding{Unverified, "XPENDING: unexpected reply"}

@@ -25,7 +25,7 @@ const (
 	suspectOverhead = 256
 
 	firstRecheck = 20 * time.Millisecond
-	// A key that keeps changing gets this many times Options.Settle to match once.
+	// A key that keeps changing has changingFactor times Options.Settle in which to match once.
 	changingFactor = 5
 )
 
@@ -43,9 +43,9 @@ type worker struct {
 type suspect struct {
 	key     string
 	last    finding
-	first   time.Time // of the first check
-	changed time.Time // of the first check that produced the finding in last
-	due     time.Time // of the next check
+	first   time.Time // time of the first check
+	changed time.Time // time of the first check that produced the finding in last
+	due     time.Time // time of the next check
 }
 
 func (c *comparison) newWorker(ctx context.Context) *worker {

@@ -120,8 +120,8 @@ var dataTypes = []Difference{
 		Cairn:    "`SORT` does not convert a sorted set to a `skiplist`.",
 		Note:     "Reads do not modify data.",
 		match: func(x Exchange) bool {
-			// The tester sorts only sorted sets with these names; a script can create one under a
-			// list's name.
+			// These are the only sorted sets that the tester passes to SORT; a script can create
+			// one under a list's name.
 			return x.encodings("skiplist", "listpack") && slices.ContainsFunc([]string{"sz", "l0", "l1", "ll"}, func(name string) bool {
 				return strings.HasSuffix(x.Args[2], name)
 			})

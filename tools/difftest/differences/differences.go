@@ -31,7 +31,7 @@ type Difference struct {
 	// "config|*" means every subcommand, and "*|help" every subcommand of that name.
 	Commands string
 	// match reports whether two replies differ in this way. It is nil if the tester does not
-	// generate such a case, or compares it by a rule of its own.
+	// generate such a case, or compares it with a dedicated rule.
 	match func(Exchange) bool
 	// diverges is set if the servers can be in different states afterwards.
 	diverges bool

@@ -21,8 +21,8 @@ func (e Event) parts() (name, key string) {
 	return e.Text, about
 }
 
-// Comparable normalizes the notifications that some commands caused on an oracle and on Cairn, so
-// that they are equal unless they differ in a way that is not listed.
+// Comparable normalizes the notifications that some commands caused on an oracle and on Cairn. It
+// removes the intended differences, so any difference between the two results is a bug.
 func Comparable(o oracle.Oracle, commands []Exchange, ofOracle, ofCairn []Event) (_, _ []Event) {
 	normalize := func(events []Event) []Event {
 		var ordered, misses []Event
@@ -49,7 +49,8 @@ func Comparable(o oracle.Oracle, commands []Exchange, ofOracle, ofCairn []Event)
 
 func compareEvents(a, b Event) int { return strings.Compare(a.String(), b.String()) }
 
-// excuses reports whether, because of a command, only one server may publish an event for a key.
+// excuses reports whether a command makes it acceptable that only one of the servers publishes an
+// event for a key.
 func excuses(o oracle.Oracle, x Exchange, event, key string) bool {
 	if event == "keymiss" && x.is("sort", "sort_ro") && Has(x.Args, "limit") && SortOrderUnspecified(x.Args) && getsKey(x.Args, key) {
 		return true

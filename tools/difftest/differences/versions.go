@@ -460,7 +460,8 @@ var fromRedis7 = []Difference{
 			if Is(x.Args, "config", "set", "get") && len(x.Args) > 2 {
 				return strings.HasPrefix(strings.ToLower(x.Args[2]), "set-max-listpack-") && (x.Oracle.IsError() || len(x.Oracle.Elems) == 0)
 			}
-			// Since 7.2 the number of arguments of SADD counts, even if members are repeated.
+			// Since Redis 7.2, the encoding depends on the number of arguments of SADD, even if
+			// members are repeated.
 			return x.encodings("hashtable", "listpack") || x.encodings("intset", "listpack hashtable")
 		},
 	},
@@ -591,8 +592,8 @@ var fromRedis7 = []Difference{
 // fieldCommands are the hash commands with a FIELDS argument.
 var fieldCommands = strings.Fields("hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl")
 
-// oddCursor reports whether the cursor of a scan starts with one of the bytes; "" stands for an
-// empty cursor.
+// oddCursor reports whether the cursor of a scan starts with one of the characters in first; ""
+// stands for an empty cursor.
 func oddCursor(args []string, first ...string) bool {
 	cursor := args[1]
 	if !Is(args, "scan") {
@@ -627,7 +628,7 @@ func lenientFloat(s string) bool {
 	return s == "" || strings.HasPrefix(s, "0x") || strings.HasPrefix(s, " ") || strings.Contains(s, "\x00")
 }
 
-// sameErrorCodes compares replies, and of the errors in them only the first word.
+// sameErrorCodes compares two replies. For errors, it compares only the first word.
 func sameErrorCodes(a, b wire.Value) bool {
 	if a.IsError() && b.IsError() {
 		codeA, _, _ := strings.Cut(a.Text, " ")

@@ -1,8 +1,8 @@
 package workload
 
 // arrayTemplates are the templates of the arrays family. The long runs, and the occasional large
-// value, make Cairn spread an array over sub-keys. Arrays stay out of the keys of other families,
-// because those are passed to DEBUG DIGEST-VALUE.
+// value, make Cairn spread an array over sub-keys. Arrays never use the keys of other families,
+// because those keys are passed to DEBUG DIGEST-VALUE.
 var arrayTemplates = []string{
 	"7 @8 ARSET <array> <position> <cell>+",
 	"1 @8 (ARSET <array> <position>|ARINSERT <array>|ARRING <ring> <ringsize>) <cell>{200}",
@@ -46,7 +46,8 @@ var cells = []string{
 }
 
 // regexps holds patterns that mean the same to Redis and to Cairn. In Redis, $ also matches before
-// a zero byte, so it follows only text that no such value starts with.
+// a zero byte, so the patterns use $ only after text that does not start any value with a zero
+// byte.
 var regexps = []string{
 	"a", "^hello world$", "^.", `^.\xa9`, "a.b", "^[0-9]+", `^-?\d+\.\d*$`, "hello|seven", "(e){3,}", "[^a-z]", "^[[:alpha:]]{2}", `\bw`, `\w\s\w`,
 	"é", `\xff`, "", "(", "[", "a{2,1}", `(a)\1`, "[b-a]", `\`,

@@ -105,8 +105,8 @@ func (g *Generator) mixed(special int, pool []string, usual func() string) strin
 	return usual()
 }
 
-// time returns a random expiry. Unless Options.MaxTTL is set, it is far enough in the future or the
-// past that its effect does not depend on when the command runs.
+// time returns a random expiry. Unless Options.MaxTTL is set, the expiry is far enough in the
+// future or the past that its effect does not depend on when the command runs.
 func (g *Generator) time(name string) string {
 	g.timed = true
 	if g.rng.IntN(4) == 0 {

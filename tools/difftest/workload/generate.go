@@ -61,9 +61,9 @@ func (g *Generator) cross() Step {
 	return Step{Kind: Cross, Conn: Connections - 1, Args: args}
 }
 
-// burst appends commands for one connection, which may be pipelined. Before each SORT it makes
-// Redis parse another number, because SORT rejects every weight if the last number parsed by any
-// command was out of range.
+// burst appends commands for one connection, which may be pipelined. Redis's SORT rejects every
+// weight if the last number that any command parsed was out of range, so each SORT is preceded by a
+// command that makes Redis parse another number.
 func (g *Generator) burst(steps []Step, conn, n int) []Step {
 	for range n {
 		args := g.command()

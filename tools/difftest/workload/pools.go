@@ -36,8 +36,8 @@ var pools = map[string][]string{
 	"sortlist": {"l0", "l1", "ll"},
 	"sortset":  {"s:0", "s:1", "ss"},
 	"sortzset": {"sz"}, // SORT makes it a skiplist in Redis
-	// "any" has keys of every type. "other" has destinations for copies of them and is not
-	// otherwise written.
+	// "any" has keys of every type. "other" has the destination keys for copies of them, which no
+	// other command writes.
 	"any":     {"k0", "k1", "c0", "h0", "h1", "l0", "l1", "s:0", "s:1", "z0", "z1", "lex0", "g0", "g1", "p0", "p1", "x0", "o0", "o1"},
 	"other":   {"o0", "o1", "o2"},
 	"briefly": {"0.001", "0.001", "0.002", "0.001", "-1", "abc", "", "inf", "nan", "1e400"},
@@ -166,7 +166,7 @@ var times = []string{
 	"0", "-1", "-1000", "-9223372036854775808", "-9223372036854775809", "9223372036854775807", "9223372036854775808", "9223372036854775", "9223372036854776", "", "abc", "1.5", "1e5", " 100000",
 }
 
-// counts replace the number before a list of fields, keys or IDs.
+// counts holds replacements for the number before a list of fields, keys or IDs.
 var counts = []string{"0", "-1", "1", "2", "4", "100", "abc", "", "9223372036854775807", "9223372036854775808"}
 
 var badDigests = []string{"", "abc", "0", "0000000000000000", "zzzzzzzzzzzzzzzz", "00000000000000000"}

@@ -10,7 +10,7 @@ import (
 // streamLines holds the stream templates. IDs never come from a clock; most are 9-<n>, so that
 // commands find each other's entries. BLOCK never waits for long. XSETID only moves forward and
 // copies are never written, because Redis 7.0 neither checks an ID against the maximum deleted ID
-// nor copies that field.
+// nor copies that maximum.
 var streamLines = []string{
 	"9 XADD <stream> <newid> (<word> <value>)+",
 	"7 XADD <stream> <newid> <xfield> <word>",

@@ -68,15 +68,16 @@ func unsafeCommand(args []string) bool {
 	return false
 }
 
-// hitsBug reports whether an oracle would handle a command in a way that leaves nothing to compare
-// afterwards.
+// hitsBug reports whether a command triggers a bug or quirk of an oracle after which the servers
+// can no longer be compared.
 func hitsBug(o oracle.Oracle, args []string) bool {
 	switch name := strings.ToLower(args[0]); {
 	case o == oracle.Redis7:
 		// The arities differ, and an arity error aborts a transaction.
 		return (name == "zrank" || name == "zrevrank") && len(args) > 3 || differences.Is(args, "command", "getkeys", "getkeysandflags") && len(args) == 3
 	case o == oracle.Valkey:
-		// It logs only the last expiry as an absolute time, and then cannot replay the command.
+		// The oracle logs only the last expiry as an absolute time, and then cannot replay the
+		// command.
 		return (name == "msetex" || name == "hsetex" || name == "hgetex") && ExpiryOptions(args) > 1
 	case name == "set":
 		return repliesTwice(args)

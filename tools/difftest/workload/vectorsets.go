@@ -1,8 +1,8 @@
 package workload
 
 // vectorSetTemplates are the templates of the vectorsets family. Each key has its own
-// representation, and stays out of other families, whose keys are dumped and digested. VSIM always
-// has TRUTH, because Redis's graph search is approximate.
+// representation, and is not used by other families, whose keys are passed to DUMP and DEBUG
+// DIGEST-VALUE. VSIM always has TRUTH, because Redis's graph search is approximate.
 var vectorSetTemplates = []string{
 	"9 @8 VADD <vq8> " + vector + " <velement> [Q8] [SETATTR <attributes>]",
 	"5 @8 VADD <vf32> " + vector + " <velement> NOQUANT M 8 [EF 50] [SETATTR <attributes>]",

@@ -34,8 +34,8 @@ type Generator struct {
 	rng      *rand.Rand
 	oracle   oracle.Oracle
 	families []*weighted
-	// main is the family of most commands of a case. If they were spread evenly over all families,
-	// few would find data that others have written.
+	// main is the family of most commands of a case. If commands were spread evenly over all
+	// families, few would find data that others have written.
 	main      *weighted
 	sets      bool     // families includes "sets"
 	scenarios []string // keys of blockScenarios
@@ -122,7 +122,7 @@ func (g *Generator) family() *weighted {
 	return g.main
 }
 
-// expand draws a command from a few template lines.
+// expand draws a command from the given template lines.
 func (g *Generator) expand(lines []string) []string {
 	return parseFamily(lines, g.oracle).pick(g.rng).expand(g, nil)
 }

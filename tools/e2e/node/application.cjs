@@ -61,7 +61,7 @@ exports.retry = async (work, tries = 1000) => {
   }
 };
 
-// Rounds calls work with 0, 1, 2 and so on, in several lanes at once.
+// Rounds calls work with 0, 1, 2 and so on, with up to `lanes` calls in progress at a time.
 exports.Rounds = class {
   constructor(lanes, work) {
     this.lanes = lanes;

@@ -11,7 +11,7 @@ const kinds = [
 ];
 
 run(async () => {
-  // One slot for all keys of a queue: BullMQ's scripts need it in a cluster.
+  // BullMQ's scripts require all keys of a queue to be in one slot in a cluster.
   const options = () => ({ prefix: '{bull}', connection: connect({ maxRetriesPerRequest: null }) });
   const queue = new Queue('sums', options());
   let flows = new FlowProducer(options());

@@ -75,7 +75,7 @@ async function series(db, key) {
   same((await db.ts.info(k)).totalSamples, 3);
 }
 
-// redis-om brings its own release of node-redis.
+// redis-om depends on a different release of node-redis.
 async function objects(port) {
   const db = await connect(require(require.resolve('redis', { paths: [require.resolve('redis-om')] })), port);
   for (const dataStructure of ['JSON', 'HASH']) {

@@ -9,7 +9,7 @@ const { RedisSaver } = require('@langchain/langgraph-checkpoint-redis');
 const { RedisStore } = require('@langchain/langgraph-checkpoint-redis/store');
 const { emptyCheckpoint } = require('@langchain/langgraph-checkpoint');
 
-// These libraries bring an earlier release of node-redis.
+// These libraries depend on an earlier release of node-redis.
 const redis = require(require.resolve('redis', { paths: [require.resolve('@langchain/redis')] }));
 
 const [standalonePort, clusterPort] = process.argv.slice(2);
@@ -65,7 +65,7 @@ const documents = [
 const texts = (...numbers) => numbers.map((n) => documents[n].pageContent);
 const contents = (results) => results.map((r) => (r[0] ?? r).pageContent);
 
-// A call writes in one transaction, so in a cluster it can add only one document.
+// Each call of the store writes in one transaction, so in a cluster it can add only one document.
 async function fill(store) {
   for (const document of documents) await store.addDocuments([document]);
   return store;
@@ -103,7 +103,8 @@ async function checkpoints(saver, clustered) {
   const counts = async (filter) => {
     const found = [];
     for await (const tuple of saver.list(thread, { filter })) found.push(tuple.checkpoint.channel_values.count);
-    return found.sort(); // checkpoints of one millisecond have no order
+    // Checkpoints that are created in the same millisecond have no defined order.
+    return found.sort();
   };
   same(await counts({}), [0, 1, 2]);
   same(await counts({ source: 'loop' }), [1, 2]);

@@ -1,5 +1,5 @@
-// socket.io: two server processes, joined by its Redis adapters, with a client at each. The first
-// process starts the second with the argument "server".
+// socket.io: two server processes are connected through its Redis adapters, and each has one
+// client. The first process starts the second with the argument "server".
 const assert = require('node:assert');
 const { fork } = require('node:child_process');
 const { createAdapter, createShardedAdapter } = require('@socket.io/redis-adapter');

@@ -94,7 +94,7 @@ func (a *Client) Cluster(ctx context.Context, seeds []string) ([]NodeState, erro
 	first := answers[0].Self().ID
 	queried, responded := map[string]bool{first: true}, map[string]bool{first: true}
 	for batch := answers; len(batch) > 0; {
-		// A node can also respond at the address of a node that it has replaced.
+		// Drop duplicates: a node can also respond at the address of a node that it has replaced.
 		batch = slices.DeleteFunc(a.queryAll(ctx, undiscovered(batch, queried)), func(answer NodeState) bool {
 			id := answer.Self().ID
 			duplicate := answer.Err == nil && responded[id]
@@ -297,9 +297,9 @@ func Number(s string) int64 {
 	return n
 }
 
-// votes reports whether the node is an active voter in the Raft configuration that newest reports;
-// a replaced voter may not know that it was replaced. If newest does not list the voters, the
-// node's own state is trusted.
+// votes reports whether the node is an active voter in the Raft configuration that the node newest
+// reports; a replaced voter may not know that it was replaced. If newest does not list the voters,
+// the node's own state is trusted.
 func (answer *NodeState) votes(newest *NodeState) bool {
 	if answer.Err != nil || answer.fields["cluster_group_id"] != newest.fields["cluster_group_id"] {
 		return false

@@ -374,7 +374,7 @@ const (
 	maxCreatePoll    = 3 * time.Second
 )
 
-// await polls all nodes until lacks returns "" for each of them.
+// await polls all nodes until the function lacks returns "" for each of them.
 func (c *Creation) await(ctx context.Context, a *Client, advice string, lacks func(*newNode) string) error {
 	missing := "not all nodes responded in time"
 	for {

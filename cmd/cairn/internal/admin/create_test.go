@@ -39,8 +39,8 @@ func TestDivide(t *testing.T) {
 	}
 }
 
-// TestNodesWithKeys checks that nodes that have met may have keys only if they also have a role in
-// the cluster.
+// TestNodesWithKeys checks that a node with keys is accepted only if it already owns slots or is a
+// replica.
 func TestNodesWithKeys(t *testing.T) {
 	t.Parallel()
 	withSlots := NodeEntry{Slots: []slotRange{{0, 100}}}

@@ -56,7 +56,7 @@ func checkNode(conn *wire.Conn) (seeds []string, err error) {
 
 // findCluster returns the address of a node behind the seeds whose cluster has slots, or "".
 func (a *Client) findCluster(ctx context.Context, seeds []string) string {
-	// An unreachable seed must not use up the probe's own time.
+	// An unreachable seed must not use up the probe's entire timeout.
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout/2)
 	defer cancel()
 	var addrs []string
@@ -75,8 +75,9 @@ func (a *Client) findCluster(ctx context.Context, seeds []string) string {
 	return ""
 }
 
-// SafeToStop returns an error if stopping the node now would cost the Raft group its quorum, or if
-// another member of the node's shard is unavailable. A standalone node is always safe to stop.
+// SafeToStop returns an error if stopping the node now would make the Raft group lose its quorum,
+// or if another member of the node's shard is unavailable. A standalone node is always safe to
+// stop.
 func (a *Client) SafeToStop(ctx context.Context, addr string) error {
 	client := *a
 	client.AllowStandalone = true
@@ -104,7 +105,7 @@ func stopRisk(self *NodeState, others []NodeState) error {
 			risks = append(risks, fmt.Errorf("%s, of the same shard, is unreachable or not in sync", n.addr))
 		}
 	}
-	// With fewer than three voters every stop costs the quorum, so waiting cannot help.
+	// With fewer than three voters stopping any of them loses the quorum, so waiting cannot help.
 	if voters := int(self.number("cluster_group_voters")); voters >= 3 && self.votes(self) {
 		left := 0
 		for i := range others {

@@ -212,7 +212,7 @@ func (c *Rebalance) planAgain(ctx context.Context) (*Plan, error) {
 }
 
 const (
-	// rebalanceChunk is the number of slots per migration, and so the most copying that an
+	// rebalanceChunk is the number of slots per migration. It bounds the amount of copying that an
 	// interruption can waste.
 	rebalanceChunk = 128
 	rebalancePoll  = 100 * time.Millisecond

@@ -12,7 +12,7 @@ import (
 )
 
 // A slot migration moves only keys. Backups, replicas, settings and function libraries belong to
-// the shard, so a plan reports which of these the keys would lose, and copies missing libraries.
+// the shard, so a plan reports which of these the target shard lacks, and copies missing libraries.
 
 // shardTraits are the properties of a shard that its keys depend on.
 type shardTraits struct {

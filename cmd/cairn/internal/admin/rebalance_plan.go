@@ -121,7 +121,8 @@ func (e *balancer) pass(shards []*shardLoad, exact bool) (more bool) {
 	for _, from := range shards {
 		enough := e.mean
 		if e.gain(from) > 0 {
-			enough += e.slack // pass on newly received slots only beyond the tolerance
+			// A shard that has just received slots gives some up only if it exceeds the tolerance.
+			enough += e.slack
 		}
 		var to *shardLoad
 		// Move slots in order, and to the same shard until it is full, to keep the number of ranges

@@ -36,8 +36,8 @@ type Report struct {
 	Keys   int64        `json:"keys"`
 	Epoch  int64        `json:"current_epoch"`
 	Group  *groupReport `json:"group,omitempty"`
-	// BackupLagMS is the largest backup lag of any shard. Lost shards are not included, so only the
-	// storage shows which points in time can be restored.
+	// BackupLagMS is the largest backup lag of any shard. Lost shards are not included, so only a
+	// listing of the backup storage shows which points in time can be restored.
 	BackupLagMS *int64             `json:"backup_lag_ms,omitempty"`
 	Certificate *certificateReport `json:"first_certificate_expiry,omitempty"`
 	Unserved    *Unserved          `json:"unserved,omitempty"`
@@ -242,7 +242,7 @@ func (a *assessment) warnTentatively(about string, applied int64, format string,
 	a.Warnings = append(a.Warnings, d.warning)
 }
 
-// confirm withdraws the tentative warnings that the previous report does not share. While slots
+// confirm withdraws the tentative warnings that are not also in the previous report. While slots
 // migrate, nodes queried in sequence report different points in time. A node that has since caught
 // up with the previous report is not lagging, unless its view differs at the same Raft index.
 func (r *Report) confirm(before *Report) {

@@ -11,7 +11,7 @@ import (
 )
 
 // LongGone is how long a node must have been down before a report suggests replacing it. A reboot
-// or a rescheduled container takes less.
+// or a rescheduled container takes less time.
 const LongGone = 30 * time.Minute
 
 // Unserved describes the slots for which requests fail.
@@ -27,7 +27,8 @@ type Unserved struct {
 	Summary string `json:"summary"`
 }
 
-// checkUnserved puts an outage before all other warnings. It needs the shards and the Raft group.
+// checkUnserved reports an outage as the first warning. The report's shards and Raft group must
+// already be filled in.
 func (a *assessment) checkUnserved() {
 	slots, count, counted := keys.Slots-a.Slots, int64(0), true
 	var stranded []string // failed primaries without a replica to promote
@@ -85,7 +86,8 @@ func (a *assessment) keysOfShard(s *shardReport) (count int64, known bool) {
 	return 0, false
 }
 
-// hasQuorum reports whether most voters respond, counting the nodes that only reject this user.
+// hasQuorum reports whether a majority of the voters respond. A node that rejects this user's login
+// counts as responding.
 func (a *assessment) hasQuorum() bool {
 	if a.Group == nil {
 		return true
@@ -99,7 +101,7 @@ func (a *assessment) hasQuorum() bool {
 	return up > a.Group.Voters/2
 }
 
-// outlook states what ends an outage.
+// outlook describes how an outage can end.
 func (a *assessment) outlook(stranded []string) string {
 	switch {
 	case !a.hasQuorum():

@@ -8,7 +8,7 @@ import (
 // seeMore is the advice for a command that only diagnoses a problem.
 const seeMore = "For details:"
 
-// maxDiskRefusal starts the Refusal of a node that rejects writes with OOM.
+// maxDiskRefusal is the prefix of the Refusal field of a node that rejects writes with OOM.
 const maxDiskRefusal = "its data has reached maxdisk"
 
 // warnOfShards adds the warnings for each shard, followed by those for its nodes.
@@ -88,8 +88,8 @@ func (a *assessment) warnOfNode(n nodeReport) {
 	}
 }
 
-// warnOfRefusal puts the advice in the warning itself, because clients get errors until it is
-// followed.
+// warnOfRefusal warns that a node rejects writes. The advice is part of the warning itself, because
+// clients get errors until an operator acts on it.
 func (a *assessment) warnOfRefusal(n nodeReport) {
 	advice := "See its log for the cause."
 	switch {

@@ -39,7 +39,8 @@ type Restart struct {
 	StateFile string
 	FromStart bool
 
-	// Logf reports events, Waiting what is being waited for, and Progress how many nodes are done.
+	// Logf reports events, Waiting reports the condition being waited for, and Progress reports the
+	// number of nodes that are done.
 	Logf     func(format string, args ...any)
 	Waiting  func(reason string)
 	Progress func(done int64)
@@ -165,7 +166,8 @@ func (r *Restart) prepare(ctx context.Context, p *RestartPlan, s *RestartStep) e
 	return nil
 }
 
-// replaceProcess has the node restarted, and returns once a new process responds.
+// replaceProcess restarts the node or asks the operator to do so, and returns once a new process
+// responds.
 func (r *Restart) replaceProcess(ctx context.Context, p *RestartPlan, s *RestartStep) error {
 	if r.Exec == nil {
 		r.Logf("Restart %s now. This command continues when the node is back.", s.Address)
@@ -229,7 +231,8 @@ func (r *Restart) promote(ctx context.Context, p *RestartPlan, replica *NodeStat
 }
 
 // settle waits until any node could be stopped. A replica has caught up once it has reached the
-// offset that its primary had at the previous poll, which is possible under constant writes.
+// offset that its primary had at the previous poll, a condition that it can meet even under
+// constant writes.
 func (r *Restart) settle(ctx context.Context, p *RestartPlan) (*clusterView, error) {
 	var before *clusterView
 	for deadline := time.Now().Add(r.Wait); ; {

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestShellRestart checks that the node reaches the command as data, however it is quoted.
+// TestShellRestart checks that the node's address and ID are passed to the command as data and
+// never interpreted by the shell, however the placeholders are quoted.
 func TestShellRestart(t *testing.T) {
 	t.Parallel()
 	const command = `host=x; printf '%s|' {addr} "a {host}" 'b {port} c' \"{id} "$1" "$CAIRN_NODE_PORT" ${host} {other}`

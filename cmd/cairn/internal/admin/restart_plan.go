@@ -57,7 +57,8 @@ func (r *Restart) Plan(ctx context.Context) (*RestartPlan, error) {
 		}
 	}
 	for _, s := range plan.Steps {
-		// A directive was saved after this node's restart. A node that is down has to come first.
+		// Restart a node again if a directive was saved after its restart, but only if all nodes
+		// are up. A node that is down must be handled first.
 		if n := view.nodes[s.ID]; s.Done && n != nil && len(view.nodes) == len(plan.Steps) && len(n.pendingRestart()) > 0 {
 			s.RunID, s.Begun, s.Done = n.fields["run_id"], false, false
 		}
@@ -178,7 +179,8 @@ func (r *Restart) loadPlan() *RestartPlan {
 	return p
 }
 
-// savePlan records the progress. A failure costs only the ability to resume, and is reported once.
+// savePlan records the progress. If that fails, the restart continues but cannot be resumed. The
+// failure is reported once.
 func (r *Restart) savePlan(p *RestartPlan) {
 	if r.StateFile == "" {
 		return

@@ -51,8 +51,8 @@ type NodeFailure struct {
 	Error   string `json:"error"`
 }
 
-// Settings reads the directives that match the glob patterns, or all without patterns, from the
-// nodes that Cluster or Poll has returned.
+// Settings reads the directives that match the glob patterns, or all directives if there are no
+// patterns, from the nodes that Cluster or Poll has returned.
 func (a *Client) Settings(ctx context.Context, nodes []NodeState, patterns ...string) *Settings {
 	if len(patterns) == 0 {
 		patterns = []string{"*"}
@@ -184,8 +184,8 @@ func writeSettings(b *strings.Builder, indent string, settings []Setting, nodes 
 	}
 }
 
-// nodeList names some of total nodes. A large majority is only counted, so that the exceptions
-// stand out.
+// nodeList formats a subset of total nodes. If the subset is a large majority, it prints only their
+// number, so that the exceptions stand out.
 func nodeList(addrs []string, total int) string {
 	if len(addrs) > 3 && len(addrs) > total/2 {
 		return human.Count(len(addrs), "node", "nodes")

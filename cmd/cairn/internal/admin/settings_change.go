@@ -87,8 +87,8 @@ func assigned(set []Assignment, name string) *Assignment {
 	return nil
 }
 
-// PlanSettings has every node validate the assignments, and changes nothing. An unreachable node is
-// an error, unless skipUnreachable is set.
+// PlanSettings asks every node to validate the assignments, and changes nothing. An unreachable
+// node is an error, unless skipUnreachable is set.
 func (a *Client) PlanSettings(ctx context.Context, addr string, set []Assignment, skipUnreachable bool) (*SettingsChange, error) {
 	c := &SettingsChange{client: a, set: slices.Clone(set), NeedRestart: []string{}, Warnings: []string{}}
 	nodes, err := c.discover(ctx, addr)

@@ -15,9 +15,10 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// The console reads the backup storage with its own credentials, where no ACL applies. So it asks
-// the nodes first: a user must be allowed to read the setting backup-url, and, to see or restore an
-// earlier value of a key, to read a live value of that name and type.
+// The console reads the backup storage with its own credentials, and no ACL applies there. It
+// therefore checks the user's permissions on the nodes first. The user must be allowed to read the
+// setting backup-url. To see or restore an earlier value of a key, the user must also be allowed to
+// read a live key of that name and type.
 
 const previewSize = 64 << 10 // bytes of an earlier value that the page shows
 
@@ -28,7 +29,7 @@ type backupsView struct {
 }
 
 // withBackups calls fn with the backup storage, if the session's user may know its location.
-// Requests take turns, since each can need much memory and bandwidth.
+// Requests run one at a time, since each can need much memory and bandwidth.
 func (c *Console) withBackups(ctx context.Context, s *session, fn func(*restore.Source) error) error {
 	url, err := restore.Locate(ctx, c.endpoint(s))
 	if err != nil && (c.BackupURL == "" || !errors.Is(err, restore.ErrNoBackupURL)) {
@@ -67,9 +68,9 @@ func (c *Console) backups(s *session, r *http.Request) (any, error) {
 	return out, err
 }
 
-// checkReadable returns a node's error unless the user may read a key as the given type. If kind
-// is empty, one type suffices. A node checks permissions before it reads the key, so the result
-// does not depend on the key's current value.
+// checkReadable returns a node's error unless the user may read a key as the given type. If kind is
+// empty, permission for any one type suffices. A node checks permissions before it reads the key,
+// so the result does not depend on the key's current value.
 func (c *Console) checkReadable(ctx context.Context, s *session, db int, key, kind string) error {
 	probes := map[string][]string{
 		"string": {"GETRANGE", key, "0", "0"},
@@ -161,7 +162,7 @@ func (c *Console) planRestore(ctx context.Context, s *session, want jobRequest) 
 		Title: "Restore " + human.Word(key),
 		Plan:  fmt.Sprintf("Restores the %s as of %s\ninto %s in database %d.", v.Type, repo.FormatTime(v.Time), human.Word(target), want.DB),
 	}
-	// With its original expiry time, the key would be restored only to vanish.
+	// With its original expiry time, the restored key would expire immediately.
 	expired := v.ExpireAt > 0 && v.ExpireAt <= time.Now().UnixMilli()
 	if expired {
 		state.Plan += "\nIt has expired since, so it gets the TTL that it had then."

@@ -78,7 +78,7 @@ func (c *Console) planDelete(ctx context.Context, s *session, want jobRequest) (
 
 // An export is streamed to the browser as a download, so neither side holds it in memory. A
 // download cannot carry the token header. Its URL has the job's ID instead, which only the page
-// knows and which works once, together with the session cookie.
+// knows and which is valid for one request that also has the session cookie.
 
 // downloadWait limits how long a started export waits for the browser to request the file.
 const downloadWait = 30 * time.Second
@@ -154,7 +154,8 @@ func (c *Console) download(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// claimDownload returns the file name and the channel of a session's running export, once.
+// claimDownload returns the file name and the channel of a session's running export. It succeeds
+// only once per export.
 func (all *jobs) claimDownload(s *session, id string) (name string, files <-chan *io.PipeReader) {
 	all.mu.Lock()
 	defer all.mu.Unlock()

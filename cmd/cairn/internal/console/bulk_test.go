@@ -77,7 +77,7 @@ func TestRestrictedUser(t *testing.T) {
 	if status, _ := root.download(id); status != http.StatusNotFound {
 		t.Errorf("download by another session: got status %d", status)
 	}
-	// The export blocks only its own user's next job on keys.
+	// The export blocks further jobs on keys, but only those of the same user.
 	v.rejects("start", m{"id": mustPost[jobState](v, "plan", m{"kind": "delete", "pattern": "none:"}).ID}, "another job")
 	root.start(m{"kind": "delete", "pattern": "none:"})
 	root.await(done)

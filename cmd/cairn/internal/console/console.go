@@ -46,7 +46,8 @@ type Options struct {
 	Timeout time.Duration // for a node's response
 	// BackUp makes a named backup of the cluster or node at addr, and reports its progress.
 	BackUp func(ctx context.Context, account Account, addr, name string, report func(string)) error
-	// BackupURL, if set, replaces the nodes' backup-url as the place where backups are read.
+	// BackupURL, if set, replaces the nodes' backup-url as the location from which backups are
+	// read.
 	BackupURL string
 	// Identities lists the files with the private keys of encrypted backups.
 	Identities []string

@@ -48,7 +48,8 @@ type jobState struct {
 type job struct {
 	jobState
 	user string // the only user who may see it
-	// session provides the credentials that run uses. Both fields are nil once the job has ended.
+	// session provides the credentials that run uses. Both session and run are nil once the job has
+	// ended.
 	session *session
 	run     func(ctx context.Context, j *job) error
 	stop    context.CancelFunc

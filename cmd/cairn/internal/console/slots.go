@@ -109,7 +109,7 @@ func (w *watcher) nodes() (addrs []string) {
 // ownerOf returns the address of the primary that owns a key, or "" if unknown. w.mu must be held.
 func (w *watcher) ownerOf(key string) string { return w.ownerOfSlot(int(keys.Slot([]byte(key)))) }
 
-// ownerOfSlot is ownerOf for a slot. A negative slot has no owner.
+// ownerOfSlot is like ownerOf, but takes a slot. A negative slot has no owner.
 func (w *watcher) ownerOfSlot(slot int) string {
 	if w.report == nil || slot < 0 {
 		return ""

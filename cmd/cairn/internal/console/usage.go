@@ -17,7 +17,7 @@ type prefixTree struct {
 	Root  *prefixNode `json:"root"`
 }
 
-// prefixNode is a keytool.Prefix whose names survive JSON if they are binary.
+// prefixNode is a keytool.Prefix that can encode binary names in JSON without loss.
 type prefixNode struct {
 	Word        string        `json:"word"`
 	Search      string        `json:"search"` // finds its keys; see searchPattern

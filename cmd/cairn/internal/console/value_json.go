@@ -51,7 +51,7 @@ func (n jsonNode) text(limit int64) (string, error) {
 	return strings.TrimSuffix(strings.TrimPrefix(v.Text, "["), "]"), err
 }
 
-// jsonLengths has, by JSON type, the command that returns a value's length, and its unit.
+// jsonLengths maps each JSON type to the command that returns a value's length, and its unit.
 var jsonLengths = map[string]struct{ command, unit string }{
 	"object": {"JSON.OBJLEN", "members"},
 	"array":  {"JSON.ARRLEN", "elements"},

@@ -60,7 +60,7 @@ func TestViewsOfTypes(t *testing.T) {
 			from = page.Next
 		}
 		if len(rows) != c.rows || c.rows > 0 && rows[c.rows-1] != c.lastRow || c.fact != "" && !strings.Contains(facts, c.fact+"\n") {
-			t.Errorf("%s %s: got %d rows, ending in %.100q, and the facts\n%s", c.key, c.path, len(rows), rows[max(len(rows)-1, 0):], facts)
+			t.Errorf("%s %s: got %d rows, ending in %.100q, and the properties\n%s", c.key, c.path, len(rows), rows[max(len(rows)-1, 0):], facts)
 		}
 	}
 }

@@ -132,8 +132,9 @@ func (d *Daemon) Stop() error {
 func (d *Daemon) Signal(sig os.Signal) (exit bool) { return d.stop.signal(sig) }
 
 // Kill stops the node without a failover, without waiting for replicas or clients, and without
-// recording a clean shutdown. It returns once the node is closed. Closing still writes and sends,
-// so a test that simulates a crash must first disconnect the node and clone its file system.
+// recording a clean shutdown. It returns once the node is closed. Closing still writes to disk and
+// sends on the network, so a test that simulates a crash must first disconnect the node and clone
+// its file system.
 func (d *Daemon) Kill() {
 	d.stop.request(stopCause{reason: "killed", Stop: node.Stop{Now: true}, err: ErrKilled})
 	<-d.done

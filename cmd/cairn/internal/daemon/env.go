@@ -10,7 +10,8 @@ import (
 	"github.com/cairndb/cairn/cluster/network"
 )
 
-// Env is the environment in which a node runs. The zero value is the real machine, without a log.
+// Env is the environment in which a node runs. The zero value uses the real machine and logs
+// nothing.
 type Env struct {
 	// FS holds the data directory.
 	FS vfs.FS

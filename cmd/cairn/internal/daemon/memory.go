@@ -89,8 +89,9 @@ func nodeMemory(conf *config.Config, m machine) (total, ceiling int64) {
 	return total, ceiling
 }
 
-// divisible returns the memory to which the shares of the caches and the clients apply. The shares
-// leave enough for the process's fixed needs in a node of defaultMemory, but not in a smaller one.
+// divisible returns the memory to which the shares of the caches and the clients apply. With at
+// least defaultMemory, the shares leave enough for the process's fixed overhead, so they apply to
+// all memory. With less, they apply to a reduced amount.
 func divisible(total int64) int64 {
 	const fixed = 96 << 20 // the runtime, slot tables, and buffers for compactions and reads
 	if total >= defaultMemory {
@@ -117,7 +118,8 @@ func planMemory(conf *config.Config, m machine, o *engine.Options) (heapLimit fu
 	o.CacheBytes = cmp.Or(conf.BlockCacheSize(), total/blockCacheShare)
 	o.IndexBytes = cmp.Or(conf.IndexCacheSize(), total/indexCacheShare)
 	if !conf.TableReader() && conf.BlockCacheSize() == 0 && conf.IndexCacheSize() == 0 {
-		// The block cache holds the filters and indexes, and the index cache only lends to search.
+		// The block cache holds the filters and indexes, and the index cache's budget serves only
+		// as memory that search can borrow.
 		o.CacheBytes, o.IndexBytes = o.IndexBytes, o.CacheBytes
 	}
 	if o.MemTableBytes == engine.DefaultOptions().MemTableBytes {

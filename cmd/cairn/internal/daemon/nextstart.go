@@ -10,8 +10,8 @@ import (
 )
 
 // checkNextStart returns the error with which a node would fail to start on this machine. It covers
-// the startup directives that CONFIG PERSIST accepts, because a node that is down cannot be asked to
-// undo them.
+// the startup directives that CONFIG PERSIST accepts, because CONFIG PERSIST cannot undo them once
+// the node fails to start.
 func checkNextStart(next *config.Config) error {
 	fetcher, err := engine.NewFetcher(next.DiskReads(), func() {})
 	if err != nil {

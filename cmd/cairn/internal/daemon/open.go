@@ -179,7 +179,7 @@ func warnOfDatabases(conf *config.Config, n *node.Node, log *slog.Logger) {
 }
 
 // retainLogForBackup retains the log that was not yet archived when the node last stopped. Call
-// done once the backup has its own hold on the log.
+// done once the backup retains the log itself.
 func retainLogForBackup(conf *config.Config, store *engine.Store) (done func()) {
 	if conf.BackupURL() == "" {
 		return func() {}

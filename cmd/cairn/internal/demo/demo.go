@@ -86,8 +86,9 @@ func packages(ctx context.Context) (*Set, error) {
 	}
 	return &Set{
 		Description: "the Debian package index",
-		Size:        size + 1, // no newline precedes the first
-		Hint:        "Try: GET package:redis-server   STRLEN package:bash\n",
+		// The first record is not preceded by a newline, so it was not counted.
+		Size: size + 1,
+		Hint: "Try: GET package:redis-server   STRLEN package:bash\n",
 		each: func(yield func(string, string) error) error {
 			for stanza := range bytes.SplitSeq(out, []byte("\n\n")) {
 				name, ok := strings.CutPrefix(firstLine(stanza), "Package: ")

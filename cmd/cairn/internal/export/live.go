@@ -24,8 +24,9 @@ const (
 	valueRate = 64 << 20
 )
 
-// Live exports the matching keys of a running node or cluster. The result is not a snapshot: it has
-// each key that exists throughout the export once, as it was at some time during the export.
+// Live exports the matching keys of a running node or cluster. The result is not a snapshot: each
+// key that exists throughout the export appears once, with the value that it had at some time
+// during the export.
 func Live(ctx context.Context, e wire.Endpoint, o Options, out io.Writer) (Result, error) {
 	client, err := keytool.Open(ctx, e)
 	if err != nil {
@@ -41,7 +42,8 @@ func Live(ctx context.Context, e wire.Endpoint, o Options, out io.Writer) (Resul
 			return Result{}, err
 		}
 	}
-	// Otherwise the indexes are only named in a note, which must not fail the export.
+	// Without Options.Definitions, the indexes are only named in a note, so a failure to read them
+	// must not fail the export.
 	if err := s.readIndexes(ctx, e); err != nil && o.Definitions {
 		return Result{}, fmt.Errorf("reading the search indexes: %w", err)
 	}

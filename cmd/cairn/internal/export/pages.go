@@ -244,8 +244,8 @@ func (v *liveValue) stream(ctx context.Context) error {
 	}
 }
 
-// streamInfo returns XINFO STREAM FULL, which alone has the exact delivery times. Its COUNT also
-// applies to the entries, so the size of the reply limits how many pending entries it lists.
+// streamInfo returns XINFO STREAM FULL, the only reply that has the exact delivery times. Its COUNT
+// also applies to the entries, so the size of the reply limits how many pending entries it lists.
 func (v *liveValue) streamInfo(ctx context.Context) (wire.Value, error) {
 	info, err := v.do(ctx, "XINFO", "STREAM", v.key, "FULL", "COUNT", "1")
 	if err != nil {

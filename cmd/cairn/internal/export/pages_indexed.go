@@ -29,7 +29,8 @@ func (v *liveValue) array(ctx context.Context) error {
 	}, func(index uint64, value string) error { return v.to.Indexed(index, []byte(value)) })
 }
 
-// series reads the samples up to the last one at the start, so that clients may append to it.
+// series reads the samples up to the one that was last when the read started, so that clients may
+// append to it.
 func (v *liveValue) series(ctx context.Context) error {
 	info, err := v.do(ctx, "TS.INFO", v.key)
 	if err != nil {

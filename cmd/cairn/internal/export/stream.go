@@ -14,7 +14,7 @@ import (
 // This file reads large values that no command returns in pages. Each is one atomic reply, which is
 // converted to records while it arrives.
 
-// streamers has the command that returns each such type.
+// streamers maps each such type to the command that returns its value.
 var streamers = map[string]string{
 	record.TypeJSON: "JSON.GET", "CMSk-TYPE": "DUMP", "TopK-TYPE": "DUMP", "vectorset": "DUMP", "trietype0": "DUMP",
 }
@@ -31,8 +31,9 @@ func (v *liveValue) streamed(ctx context.Context, head record.Record, command st
 		in, to := bufio.NewReader(reply), record.NewBuilder(head, v.partSize, v.emit)
 		write := to.Document
 		if command == "DUMP" {
-			const moduleHeadLen = 10             // the kind and the module's ID
-			start, err := in.Peek(moduleHeadLen) // any payload has a footer of this length
+			const moduleHeadLen = 10 // the kind and the module's ID
+			// Even the shortest payload is this long, because of its footer.
+			start, err := in.Peek(moduleHeadLen)
 			if err != nil {
 				return err
 			}

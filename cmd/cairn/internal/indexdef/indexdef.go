@@ -70,7 +70,7 @@ func Script(all []Definition) string {
 	return text.String()
 }
 
-// Loss describes how a copy of the index falls short of the source, or returns "".
+// Loss describes the parts of the source's index that a copy lacks, or returns "".
 func (d *Definition) Loss() string {
 	switch {
 	case d.Err != nil:

@@ -91,7 +91,7 @@ var rdbCases = []struct {
 		"FT._CREATEIFNX a" + plainArgs + "v VECTOR FLAT 6 TYPE FLOAT64 DIM 3 DISTANCE_METRIC IP"},
 	{24, "1 a 0x53 1 v 0 16 0 -1 12 2 1 0 0 3 2 0 100 8 50 20" + plainRule + "0 0 0",
 		"FT._CREATEIFNX a" + plainArgs + "v VECTOR HNSW 12 TYPE FLOAT32 DIM 3 DISTANCE_METRIC COSINE M 8 EF_CONSTRUCTION 50 EF_RUNTIME 20"},
-	// An unknown field costs only its index.
+	// An unknown field causes only its own index to be skipped.
 	{25, "2 a 0x53 1 v 0 16 0 -1 12 2 3 0 0 3 2 1.5 7" + plainRule + "0 0 0" + plainIndex,
 		`search index "a" is left out: the field "v" has the unknown vector algorithm 3 (ft_index0, encoding 25)` +
 			"\nFT._CREATEIFNX b" + plainArgs + "n NUMERIC"},

@@ -33,7 +33,7 @@ func List(conn *wire.Conn) (all []Definition, err error) {
 			}
 		}
 		v, err := conn.Must("FT._LIST")
-		// Other servers and proxies have their own words for an unknown command.
+		// Other servers and proxies use different error messages for an unknown command.
 		if wire.IsReply(err, "ERR") && (!cairn || strings.Contains(err.Error(), "unknown command")) {
 			continue
 		} else if err != nil {

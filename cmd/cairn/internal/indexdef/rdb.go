@@ -61,7 +61,7 @@ const (
 	shapeField
 )
 
-// The vector algorithms. The code of another algorithm follows tiered.
+// The vector algorithms. In the file, tiered is followed by the code of another algorithm.
 const (
 	flat = iota
 	hnsw
@@ -92,8 +92,8 @@ var (
 	vectorWidths = []uint64{4, 8, 2, 2, 1, 1}
 )
 
-// FromRDB reads the record of IndexModule. It returns an error if it cannot even name all indexes,
-// together with those that it has found.
+// FromRDB reads the record of IndexModule. If it cannot read even the names of all indexes, it
+// returns an error along with the indexes that it has found.
 func FromRDB(fields types.RDBReader) (all []Definition, err error) {
 	explain := func(err error) error { return fmt.Errorf("%w (%s, encoding %d)", err, IndexModule, fields.Version()) }
 	r := &reader{in: fields}

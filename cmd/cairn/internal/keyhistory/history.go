@@ -115,7 +115,8 @@ func List(ctx context.Context, src *restore.Source, q Query) (*History, error) {
 			return nil, q.uncovered(trace)
 		}
 		intact = cmp.Or(intact, trace)
-		// Without its first or last object, a backup merely looks shorter.
+		// Compare the gaps with those of the first plan, because a backup that loses its first or
+		// last object merely looks shorter.
 		trace.Lost = trace.Lost || gapTime(trace) > gapTime(intact)
 		h, err := read(ctx, src, &q, trace)
 		// Other objects may cover the same time. If none do, the next plan reports a gap.

@@ -24,8 +24,8 @@ const atLayout = "2006-01-02T15:04:05.000Z07:00"
 // the key, its database and the time. They must not contain passwords.
 type Commands struct{ Show, Restore []string }
 
-// A Report is a History with its query and the commands that go back to before each change. Its
-// JSON form is the output of "cairn keys history --json".
+// A Report is a History with its query and the commands that show and restore the state before each
+// change. Its JSON form is the output of "cairn keys history --json".
 type Report struct {
 	Since   time.Time          `json:"since"`
 	Until   time.Time          `json:"until"`
@@ -57,7 +57,8 @@ func (h *History) Report(q *Query, commands Commands) *Report {
 		if c.RenamedTo != nil {
 			reported.To = strconv.Quote(*c.RenamedTo)
 		}
-		// Times have a resolution of 1 ms, so changes within one share the state before them.
+		// Times have a resolution of 1 ms, so changes in the same millisecond share the same
+		// earlier state.
 		first := c
 		for j := i; j >= 0 && h.Changes[j].Time.Equal(c.Time); j-- {
 			first = h.Changes[j]

@@ -42,8 +42,8 @@ func (v *version) sameValue(o *version) bool {
 
 // A tracker follows one key through the log of one shard. The log holds the effects of commands on
 // the store, not the commands, so a change is derived by comparing the key's meta record before and
-// after each log record. It keeps that record for every physical database, because SWAPDB can bring
-// any of them into view.
+// after each log record. The tracker keeps the meta record for every physical database, because
+// SWAPDB can make any of them visible.
 type tracker struct {
 	name []byte
 	slot uint16
@@ -101,7 +101,7 @@ type effects struct {
 	table   []byte // the new physical number of each logical database
 }
 
-// apply processes a log record that a restore includes from wall on.
+// apply processes a log record. wall is the earliest time for which a restore includes the record.
 func (t *tracker) apply(r *wal.Record, wall int64) error {
 	t.expire(r.WallMillis)
 	before, importing := t.versions[t.physical], t.importing

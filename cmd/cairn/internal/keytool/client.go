@@ -251,7 +251,8 @@ func (c *Client) routeWith(ctx context.Context, slot uint16, send func(wire.Hop)
 	}
 	router := wire.Router{MaxAttempts: 4, FollowAsk: true, OnRedirect: func(to wire.Hop) {
 		if !to.Ask {
-			_ = c.refresh(ctx) // only saves later redirections
+			// A failure is harmless: the refresh only saves later redirections.
+			_ = c.refresh(ctx)
 		}
 	}}
 	// send also returns a redirection as an error, which would stop the router.

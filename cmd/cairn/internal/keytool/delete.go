@@ -36,10 +36,11 @@ type Deleted struct {
 
 // deletion is the state of Delete.
 //
-// The nodes find the keys, and UNLINK deletes them, so that permissions, migrations, replication and
-// notifications apply as for any client. A failover or a crash can undo acknowledged deletes. Each
-// slot therefore records the histories of the nodes that served it, and is repeated unless all of
-// them are still current at the end.
+// The nodes find the keys, and UNLINK deletes them, so that permissions, migrations, replication
+// and notifications apply as for any client. A failover or a crash can undo acknowledged deletes.
+// The deletion therefore records, for each slot, the history IDs of the nodes that served it. A
+// history ID changes with a restart, a failover or SWAPDB. A slot is repeated unless all of its IDs
+// are still current at the end.
 type deletion struct {
 	client *Client
 	db     int
@@ -51,9 +52,9 @@ type deletion struct {
 	rerouted  slotSet // slots with deletes that ran in an unknown history
 }
 
-// Delete deletes the matching keys. If it returns no error, all keys that matched from its start
-// are gone, except for Deleted.Denied. Keys that are created meanwhile may remain. With an error, it
-// returns the counts so far.
+// Delete deletes the matching keys. If it returns no error, all keys that matched when it started
+// are gone, except for Deleted.Denied. Keys that are created meanwhile may remain. With an error,
+// it returns the counts so far.
 func (c *Client) Delete(ctx context.Context, s Selection) (Deleted, error) {
 	if s.Match == "" {
 		return Deleted{}, ErrEmptyPattern

@@ -135,7 +135,8 @@ func TestStandalone(t *testing.T) {
 	})
 }
 
-// A uniform sample would miss the giant keys, and misjudge the slot with a hash tag.
+// TestSampleOfSkewedData uses data in which a uniform sample would miss the giant keys, and
+// misjudge the slot with a hash tag.
 func TestSampleOfSkewedData(t *testing.T) {
 	sim.Run(t, func(t *testing.T, s *sim.Sim) {
 		n := startStandalone(t, s)
@@ -154,7 +155,7 @@ func TestSampleOfSkewedData(t *testing.T) {
 		}
 		for _, prefix := range []string{"", "small:", "medium:", "tagged:", "giant:"} {
 			got, want := find(sampled.Root, prefix), find(exact.Root, prefix)
-			// Four margins are exceeded by chance less than once in a million runs.
+			// The chance of an error above four times the margin is less than one in a million.
 			near := func(got, margin, want int64) bool { return max(got-want, want-got) <= 4*margin && margin <= want/2+100 }
 			if want.Keys == 0 || !near(got.Keys, got.KeysMargin, want.Keys) || !near(got.Bytes, got.BytesMargin, want.Bytes) {
 				t.Errorf("the estimate is %+v, want %+v", got, want)

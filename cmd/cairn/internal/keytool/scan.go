@@ -81,7 +81,7 @@ type nodeLimit struct {
 	nodes map[string]*throttle.Throttle
 }
 
-// batch reduces n to what takes about a tenth of a second.
+// batch reduces n to the amount of work that the rate allows in about a tenth of a second.
 func (l *nodeLimit) batch(n int64) int64 {
 	if l.rate > 0 {
 		return min(n, l.rate/10+1)

@@ -35,7 +35,7 @@ type estimate struct {
 	total, persistent float64
 	variance          float64              // within the certain slots
 	parts             *[replicates]float64 // the share of total from each replicate, or nil
-	// missed bounds what was merged into a sibling before the prefix was tracked.
+	// missed bounds the amount that was merged into a sibling before the prefix was tracked.
 	missed float64
 }
 
@@ -89,7 +89,8 @@ func (e *estimate) margin(counters *[replicates]float64) float64 {
 type node struct {
 	keys, bytes estimate
 	children    map[string]*node // by segment
-	// mergedKeys and mergedBytes bound what one name has contributed to the child others.
+	// mergedKeys and mergedBytes bound the amount that any one name has contributed to the merged
+	// child; see others.
 	mergedKeys, mergedBytes float64
 }
 

@@ -218,7 +218,7 @@ func (o *Operator) rebalance(v *view, by string, tolerance float64) *admin.Rebal
 }
 
 // migrate waits until slots can move, and then runs the rebalance that configure returns, if any.
-// A migration that a killed command has left behind ends during that wait.
+// The wait also lets a migration that a killed command has left running finish.
 func (o *Operator) migrate(ctx context.Context, configure func(*view) (*admin.Rebalance, error)) error {
 	var r *admin.Rebalance
 	var moves *admin.Plan

@@ -7,10 +7,10 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// Failover specifies a change of a shard's primary. It names an end state, and is never a toggle,
-// so that a second run changes nothing.
+// Failover specifies a change of a shard's primary. It names the end state instead of swapping
+// roles, so a second run changes nothing.
 type Failover struct {
-	// Node is to be the primary of its shard or, if Demote is set, a replica.
+	// Node becomes the primary of its shard or, if Demote is set, a replica.
 	Node   string
 	Demote bool
 	// Mode is empty for a planned failover, or the option of CLUSTER FAILOVER: FORCE or TAKEOVER.

@@ -20,8 +20,8 @@ func (o *Operator) journalPath(addr string) string {
 	return filepath.Join(o.JournalDir, "node-"+url.PathEscape(addr))
 }
 
-// recordRemoval adds an entry for each address. A failure only makes a further run report the
-// addresses as unknown.
+// recordRemoval adds an entry for each address. If that fails, the only consequence is that a later
+// run reports the addresses as unknown.
 func (o *Operator) recordRemoval(addrs, members []string) {
 	if o.JournalDir == "" {
 		return

@@ -30,8 +30,8 @@ type Operator struct {
 	Wait time.Duration
 	// Force turns the failed checks that an operator may override into warnings.
 	Force bool
-	// JournalDir holds the record of earlier removals, unless it is empty. Without such a record,
-	// the address of a node to remove must be a member's, unless IgnoreMissing is set.
+	// JournalDir holds the record of earlier removals, unless it is empty. Without such a record, a
+	// node to remove must be a current member, unless IgnoreMissing is set.
 	JournalDir    string
 	IgnoreMissing bool
 	// Logf reports each step as it starts. Progress starts a progress display.
@@ -92,7 +92,7 @@ func (p *Plan) reject(format string, args ...any) {
 	p.problems = append(p.problems, fmt.Errorf(format, args...))
 }
 
-// object records a problem that prevents the operation unless it is forced.
+// object records a problem that prevents the operation, or only a warning if o.Force is set.
 func (o *Operator) object(p *Plan, format string, args ...any) {
 	if o.Force {
 		p.warn(format, args...)

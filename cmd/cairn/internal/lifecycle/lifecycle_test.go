@@ -84,7 +84,7 @@ func (f *fixture) attempt(op operation, limit time.Duration) (*Plan, error) {
 	return p, o.Execute(ctx, p)
 }
 
-// run executes an operation with interruptions after growing intervals, and checks that a further
+// run executes an operation, interrupting it after increasing intervals, and checks that a further
 // run has nothing to do. It returns the first plan.
 func (f *fixture) run(op operation) (first *Plan) {
 	f.Helper()
@@ -266,7 +266,8 @@ func TestAddAndRemoveShard(t *testing.T) {
 	})
 }
 
-// A drained node must not be forgotten before it has dropped its keys, or it would keep them.
+// TestRemoveAwaitsDrop checks that a drained node is not forgotten before it has dropped its keys.
+// Otherwise it would keep them.
 func TestRemoveAwaitsDrop(t *testing.T) {
 	sim.Run(t, func(t *testing.T, s *sim.Sim) {
 		nodes := s.StartNodes(3)

@@ -21,7 +21,7 @@ type NewNode struct {
 	Access wire.Access
 }
 
-// profile is a node's state, with everything in which a new node must match the others.
+// profile is a node's state, including all properties that a new node must share with the others.
 type profile struct {
 	NewNode
 	state admin.NodeState
@@ -93,7 +93,7 @@ func (o *Operator) describeNew(ctx context.Context, n NewNode) (*profile, error)
 }
 
 // compare records how a new node differs from ref, a primary. Replicas receive their primary's
-// functions, and new primaries those that they lack.
+// functions, and new primaries receive the functions that they lack.
 func (o *Operator) compare(p *Plan, n, ref *profile, replica bool) {
 	for _, x := range []*profile{n, ref} {
 		if err := cmp.Or(x.server.Err(), x.config.Err(), x.functions.Err(), x.users.Err()); err != nil {

@@ -290,7 +290,7 @@ func (o *Operator) release(ctx context.Context, v *view, n *node, leaving []*nod
 }
 
 // reset empties a node that the cluster has forgotten, and gives it a new ID, so that it can be
-// added again at once.
+// added again immediately.
 func (o *Operator) reset(ctx context.Context, n *node) error {
 	return o.await(ctx, func() error {
 		state := o.client(o.Access).Node(ctx, n.state.Addr)

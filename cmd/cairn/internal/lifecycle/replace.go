@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// Replace plans to put a new node in the shard of the node at oldAddr, and then to remove that one.
-// The old node may be running or lost, and the new one may have its address.
+// Replace plans to put a new node in the shard of the node at oldAddr, and then to remove the old
+// node. The old node may be running or lost, and the new one may have its address.
 func (o *Operator) Replace(ctx context.Context, oldAddr string, with NewNode) (*Plan, error) {
 	v, err := o.begin(ctx)
 	if err != nil {
@@ -104,7 +104,7 @@ func (o *Operator) planSuccession(ctx context.Context, p *Plan, v *view, old *no
 	return nil
 }
 
-// label names a node that is not known yet.
+// label is the display name of a node that is not known yet.
 type label string
 
 func (l label) String() string { return string(l) }

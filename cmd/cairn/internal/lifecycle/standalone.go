@@ -145,7 +145,8 @@ func (o *Operator) awaitFollowing(ctx context.Context, primary *profile, nodes .
 	})
 }
 
-// planPersist plans to save the nodes' roles. Nothing shows whether an earlier run has done so.
+// planPersist plans to save the nodes' roles. It cannot detect whether an earlier run has already
+// saved them.
 func (o *Operator) planPersist(p *Plan, nodes []*profile) {
 	for _, n := range nodes {
 		if n.info("config_file") == "" {

@@ -273,7 +273,7 @@ func (v *view) checkQuorum() error {
 
 // checkGroupSettled returns an error unless the Raft group has a leader and an odd number of
 // voters. An even number means that another change follows, which may remove the leader. While a
-// node is down, the group may be unable to make that change, so there is nothing to wait for.
+// node is down, the group may be unable to make that change, so an even number is then accepted.
 func (v *view) checkGroupSettled() error {
 	voters := len(v.voters())
 	switch {
@@ -328,7 +328,8 @@ func (o *Operator) at(ctx context.Context, v *view, addr string) []*node {
 	hosts := append(o.lookup(ctx, host), host)
 	return v.filter(func(n *node) bool {
 		h, p, _ := net.SplitHostPort(n.Addr)
-		// A pod keeps its hostname, which may be typed without its domain, but not its IP address.
+		// A restarted pod keeps its hostname but not its IP address. The user may omit the
+		// hostname's domain.
 		named := n.Hostname != "" && (n.Hostname == host || strings.HasPrefix(n.Hostname, host+"."))
 		return self.Err == nil && n.ID == self.Self().ID || p == port && (named || slices.Contains(hosts, h))
 	})

@@ -146,7 +146,8 @@ func (f *follower) catchUp(ctx context.Context, shard int) (*sourceCopy, error) 
 		case want.id == got.id && state.applied >= want.offset:
 			return state.copy, nil
 		case want.id == got.id && (got.offset >= want.offset || got != last):
-			// The source is sending, or only the target is behind, which has its own timeouts.
+			// Extend the deadline: either the source is still sending, or only the target is
+			// behind, and the target has its own timeouts.
 			last, deadline = got, time.Now().Add(f.session.timeout)
 		case time.Now().After(deadline):
 			return nil, unconfirmed(&state, want, cause)

@@ -19,7 +19,7 @@ const maxTrackedKeys = 1 << 21
 // before the replay ends, and a later command depends on the key. The tracker may overestimate the
 // risk, but never underestimates it.
 //
-// Times are unix milliseconds, and 0 stands for none. Only atRisk is safe for concurrent use.
+// Times are Unix milliseconds, and 0 stands for none. Only atRisk is safe for concurrent use.
 type expiryTracker struct {
 	seed      maphash.Seed
 	keys      map[uint64]int64 // earliest expiry by hash of the name; nil if keys are not tracked

@@ -166,7 +166,7 @@ func (f *exportFile) value(r *record.Record) error {
 	return err
 }
 
-// collectionCommands has, by type, the commands that add elements and that set their expiry.
+// collectionCommands maps each type to the commands that add elements and that set their expiry.
 var collectionCommands = map[string]struct{ add, expire, keyword string }{
 	record.TypeList: {add: "RPUSH"},
 	record.TypeZSet: {add: "ZADD"},

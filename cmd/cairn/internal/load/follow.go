@@ -124,7 +124,7 @@ func (s *Session) emptyOnce(l *Loader) error {
 }
 
 // rehearseCutover warns, before the application is stopped, if the cutover would fail because the
-// source is a replica whose primary cannot be asked.
+// source is a replica whose primary cannot be queried.
 func (s *Session) rehearseCutover() error {
 	_, err := primaryPosition(s.ctx, s.Source, s.Source.Addr, func(*wire.Conn) (position, error) { return position{}, nil })
 	if err != nil && s.ctx.Err() == nil {

@@ -84,7 +84,8 @@ func isFatal(err error) bool {
 func (f *follower) follow(ctx context.Context, l *Loader) error {
 	f.loader.Store(l)
 	copies, linked := make(chan *sourceCopy), make(chan error, 1)
-	go func() { linked <- f.link.run(l.ctx, copies) }() // so a failure of the target also ends the link
+	// The link runs with l.ctx, so that a failure of the target also ends the link.
+	go func() { linked <- f.link.run(l.ctx, copies) }()
 	for c := range copies {
 		if err := f.load(l, c); !errors.Is(err, errNewCopy) {
 			l.cancel(err)
@@ -113,7 +114,7 @@ func (f *follower) reset(l *Loader, c *sourceCopy) (err error) {
 	return err
 }
 
-// deleteCopy deletes what an earlier copy of this primary has left on the target.
+// deleteCopy deletes the data that an earlier copy of this primary has left on the target.
 func (f *follower) deleteCopy(l *Loader) error {
 	if f.shard != nil {
 		return l.wipe(f.shard, allDatabases)

@@ -25,7 +25,7 @@ import (
 const guardInterval = time.Second
 
 // errUnproven marks a load in which every command succeeded, but data may be missing. A comparison
-// of all keys can settle that.
+// of all keys can determine whether it is.
 var errUnproven = errors.New("data may be missing")
 
 // importMode holds the target of a Loader in import mode.

@@ -93,7 +93,8 @@ func TestLostImportConnectionFailsTheLoad(t *testing.T) {
 	testnode.Parallel(t)
 	target := testnode.StartCairn(t)
 	err := loadRecords(t, target, func(yield func([]string) error) error {
-		run(t, target, "CLIENT KILL TYPE normal") // before any lane is connected, so only the guard
+		// No lane is connected yet, so this kills only the guard connection.
+		run(t, target, "CLIENT KILL TYPE normal")
 		return yield([]string{"SET", "k", "v"})
 	})
 	wantError(t, err, "lost the import connection")
@@ -137,7 +138,7 @@ func TestFileFailures(t *testing.T) {
 		}
 	}
 	if err := loadFile(t, target, "no-index.rdb", "REDIS0010"+index+"\x02\x00\x00"+end); err != nil {
-		t.Errorf("a module that stores nothing: %v", err)
+		t.Errorf("loading a file with empty module data failed: %v", err)
 	}
 	wantError(t, loadFile(t, testnode.StartCairn(t, "--cluster-enabled", "yes"), "file", "SET a 1"), "the cluster is down")
 }

@@ -62,7 +62,8 @@ func indexChange(name string, args []string, logged bool) (command []string, rep
 		return args, ""
 	case c.name == "FT.ALIASADD":
 		c.name = "FT.ALIASUPDATE"
-	case c.repeated == replyUnknownIndex && hasOption(args[2:], "_FORCEKEEPDOCS"): // the log has the deletions
+	// The log contains the deletions of the documents as separate commands.
+	case c.repeated == replyUnknownIndex && hasOption(args[2:], "_FORCEKEEPDOCS"):
 		return []string{dropIndex, args[1]}, c.repeated
 	}
 	return append([]string{c.name}, args[1:]...), c.repeated
@@ -74,7 +75,8 @@ func changesDictionary(name string, args []string) bool {
 	return len(args) > 1 && (name == "FT.DICTADD" || name == "FT.DICTDEL")
 }
 
-// dictionaryRemark is not a failure: a dictionary is no key, and no command of Cairn uses one.
+// dictionaryRemark returns the message for a skipped dictionary. Skipping one is not a failure,
+// because a dictionary is not a key and no Cairn command uses one.
 func dictionaryRemark(name string) string {
 	return "note: the dictionary " + quoted(name) + " is not copied, because Cairn has no FT.SPELLCHECK"
 }
@@ -212,7 +214,7 @@ func (s *scanner) readIndexes(conn *wire.Conn) error {
 	return nil
 }
 
-// describeIndexFailure is DescribeFailure for a command that changes a definition.
+// describeIndexFailure is like DescribeFailure, but for a command that changes a definition.
 func describeIndexFailure(args []string, why string) (text string, ok bool) {
 	name := strings.ToUpper(args[0])
 	c, ok := indexCommands[name]

@@ -15,7 +15,7 @@ type Input struct {
 	records Records
 }
 
-// OpenInput opens what OpenFile accepts, or standard input for "-".
+// OpenInput opens any path that OpenFile accepts, or standard input for "-".
 func OpenInput(path string) (in *Input, err error) {
 	in = &Input{}
 	if path == "-" {
@@ -92,7 +92,8 @@ func (in *Input) Commands(now time.Time, yield func(db int, args []string) error
 // FlushesSlots reports whether a command deletes ranges of slots, which only a Loader emulates.
 func FlushesSlots(args []string) bool { return flushedSlots(strings.ToUpper(args[0]), args) != nil }
 
-// stringAsSet returns a loadValue of a string as a SET, and any other unchanged.
+// stringAsSet converts a loadValue command for a string to a SET. It returns any other command
+// unchanged.
 func stringAsSet(args []string) []string {
 	text, expireAt, ok := rdb.BareString(args[2], MaxArgument)
 	switch {

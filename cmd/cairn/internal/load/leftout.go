@@ -21,8 +21,8 @@ type LeftOut struct {
 	remarks      []string // how the file was interpreted, and lines about search indexes
 
 	replay bool                          // commands follow the snapshot, and may renew keys that have expired
-	onFail func(description, key string) // if set, is called at once for each failure
-	// onRemark, if set, is called at once for each remark.
+	onFail func(description, key string) // if set, called immediately for each failure
+	// onRemark, if set, is called immediately for each remark.
 	onRemark func(text string, failed bool)
 
 	now      time.Time     // reference time for a snapshot's expiries; zero uses the clock

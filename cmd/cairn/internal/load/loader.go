@@ -321,7 +321,7 @@ func (l *Loader) report(text string) {
 	}
 }
 
-// addSample requires l.mu.
+// addSample records a line for Samples. l.mu must be held.
 func (l *Loader) addSample(text string) {
 	text = printable(text)
 	if slices.Contains(l.samples, text) {
@@ -376,7 +376,8 @@ func (l *Loader) fail(args []string, why string) {
 // if the failure loses no data.
 func DescribeFailure(args []string, why string) string {
 	if args[0] == markCommand && (strings.Contains(why, "no entry with this ID") || strings.Contains(why, "No such message")) {
-		return "" // the entry has been trimmed, so its record has no use
+		// The entry has been trimmed, so its idempotency ID is no longer needed.
+		return ""
 	}
 	if text, ok := describeIndexFailure(args, why); ok {
 		return text

@@ -150,7 +150,8 @@ func (m *Migration) checkTargetNode(conn *wire.Conn, addr string, source []strin
 // changed.
 func (m *Migration) targetEvictions(ctx context.Context, addrs []string) (counts string) {
 	for _, addr := range addrs {
-		_ = withConn(ctx, m.Target, addr, func(conn *wire.Conn) error { // a failure also changes the result
+		// A failure also changes the result, so the later check notices it.
+		_ = withConn(ctx, m.Target, addr, func(conn *wire.Conn) error {
 			info, err := conn.Info("stats")
 			counts += info["evicted_keys"] + " "
 			return err

@@ -10,7 +10,8 @@ import (
 // replay is the part of translating a sequence of commands that does not depend on the target.
 type replay struct {
 	// logged is set once the input is known to have been written by a server: it has a snapshot,
-	// several parts, or a record of an idempotency ID. One of these precedes every duplicate XADD.
+	// several parts, or a record of an idempotency ID. In such input, one of these signs always
+	// precedes a duplicate XADD.
 	logged bool
 
 	multi bool       // a transaction is open

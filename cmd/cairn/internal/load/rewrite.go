@@ -10,7 +10,7 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// markCommand records the idempotency ID of an entry that a stream already has.
+// markCommand records the idempotency ID of an entry that is already in a stream.
 const markCommand = "XIDMPRECORD"
 
 // Redis writes forms of XADD and XTRIM to replicas and files that it rejects from clients:
@@ -18,7 +18,7 @@ const markCommand = "XIDMPRECORD"
 //   - An approximate threshold becomes exact but keeps its LIMIT, which a replica then ignores.
 //   - The generated ID replaces "*" even if the entry has an idempotency ID.
 //
-// It also writes an XADD that it ignored as a duplicate, and that one keeps its "*".
+// Redis also writes an XADD that it ignored as a duplicate. Such an XADD keeps its "*".
 
 // isDuplicate reports whether a command that a server logged is an XADD that added no entry.
 func isDuplicate(args []string) bool {

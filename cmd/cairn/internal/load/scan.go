@@ -219,8 +219,8 @@ func (s *scanner) values(conn *wire.Conn, db int, names []string, expiry string)
 	return nil
 }
 
-// maxWholePayload is the size above which a value is sent in parts, as those of a snapshot are. A
-// node rejects a request that is large for its memory.
+// maxWholePayload is the size above which a value is sent in parts, like the large values of a
+// snapshot. A node rejects a request that is too large for its memory.
 const maxWholePayload = 4 << 20
 
 // restore emits the commands that replace a key with the value of a DUMP payload.

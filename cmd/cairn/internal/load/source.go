@@ -22,7 +22,8 @@ func sourceTopology(ctx context.Context, source wire.Endpoint, addr string) (t w
 	case wire.IsReply(err, "NOAUTH"):
 		err = fmt.Errorf("%s requires a password: include it in the URL, as in redis://user:password@host:port", addr)
 	case err != nil && source.TLS != nil && source.TLS.GetClientCertificate == nil && errors.As(err, new(*net.OpError)):
-		// TLS 1.3 reports a missing client certificate after the handshake, or just closes.
+		// TLS 1.3 reports a missing client certificate after the handshake, or just closes the
+		// connection.
 		err = fmt.Errorf("%w (if the source requires a client certificate, use --cert and --cert-key)", err)
 	}
 	return t, err

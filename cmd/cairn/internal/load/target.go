@@ -71,7 +71,7 @@ func (t *target) acceptsPayload(payload string) bool {
 func (t *target) Primaries() []string { return primaries(&t.topology) }
 
 // locate returns the address of a node that answers, and the topology that it reports now. In a
-// cluster, any node that was known at the start can stand in for the one that the user named.
+// cluster, any node that was known at the start can be used instead of the one that the user named.
 func (t *target) locate(ctx context.Context) (addr string, now wire.Topology, failed error) {
 	if !t.topology.Cluster {
 		return t.endpoint.Addr, t.topology, nil

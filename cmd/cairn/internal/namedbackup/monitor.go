@@ -29,8 +29,8 @@ func (e *storageStalledError) Error() string {
 	return fmt.Sprintf("%s could not write to the backup storage for %v (--storage-timeout): %s", e.addr, e.after, e.cause)
 }
 
-// monitor shows the progress of a named backup and explains its delays. Nodes retry failed
-// uploads indefinitely, so without it a full or unreachable storage would look like a slow one.
+// monitor shows the progress of a named backup and explains its delays. Nodes retry failed uploads
+// indefinitely, so without the monitor a full or unreachable storage would look like a slow one.
 type monitor struct {
 	out     io.Writer
 	dial    func(ctx context.Context, addr string) (*wire.Conn, error)
@@ -124,7 +124,8 @@ func (m *monitor) sample(ctx context.Context, addr string) (storageSample, error
 		sample.behind = true
 		sample.position += " " + info["backup_archived_offset"]
 	}
-	// A snapshot can stall on its own: on a replica, or if the storage rejects only large objects.
+	// A snapshot can stall while the log archive is current: on a replica, or if the storage
+	// rejects only large objects.
 	sample.behind = sample.behind || job["state"] == backup.JobSnapshot && job["error"] != ""
 	return sample, err
 }
@@ -152,7 +153,8 @@ func (s *storageStall) observe(now time.Time, sample storageSample) (notice stri
 		s.failing = now
 	}
 	switch {
-	// An error alone is no reason to give up: it may come from pruning, which blocks no backup.
+	// Do not give up because of an error alone: it may come from pruning, which does not block
+	// backups.
 	case hasError && sample.behind && s.timeout > 0 && now.Sub(s.failing) >= s.timeout:
 		return "", &storageStalledError{s.addr, sample.lastError, s.timeout}
 	case now.Sub(s.noticed) < storageNoticeInterval && (s.hadError || !hasError):

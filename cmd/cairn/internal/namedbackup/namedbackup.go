@@ -34,7 +34,7 @@ type Request struct {
 
 // A Result describes a completed backup. Its JSON form is the output of "cairn backup now --json".
 type Result struct {
-	// Exact is set if writes were paused on all shards at once, for PausedMillis.
+	// Exact is set if writes were paused on all shards simultaneously, for PausedMillis.
 	Exact        bool    `json:"exact"`
 	PausedMillis float64 `json:"heldMS"`
 	// Shards is empty for a standalone node.
@@ -52,7 +52,7 @@ type ShardResult struct {
 	Size
 }
 
-// Size counts the files of a snapshot, and those of them that were not in the storage yet.
+// Size counts the files of a snapshot, and how many of them were not yet in the storage.
 type Size struct {
 	Files     int64 `json:"files"`
 	FilesSent int64 `json:"filesSent"`
@@ -70,7 +70,7 @@ func Make(ctx context.Context, req Request) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Fixing the log offset takes a flush and a round trip to the storage.
+	// Choosing the log offset takes a flush and a round trip to the storage.
 	conn.Timeout = 2 * time.Minute
 	info, err := conn.Must("INFO", "cluster")
 	if err != nil {

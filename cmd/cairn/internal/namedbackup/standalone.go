@@ -10,7 +10,7 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// backUpNode has a standalone node make the backup.
+// backUpNode asks a standalone node to make the backup.
 func backUpNode(ctx context.Context, req Request, m *monitor, conn *wire.Conn) (result *Result, err error) {
 	stop := m.watch(ctx, req.Addr)
 	if _, err = conn.Must("CAIRN.BACKUP", "START", req.Name); err == nil && !req.Background {

@@ -7,8 +7,8 @@ import (
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 
-// A Catalog describes what a backup storage can restore. Its JSON form is the output of "cairn
-// backup list --json".
+// A Catalog describes the restorable contents of a backup storage. Its JSON form is the output of
+// "cairn backup list --json".
 type Catalog struct {
 	URL       string          `json:"url"`
 	Encrypted bool            `json:"encrypted"`

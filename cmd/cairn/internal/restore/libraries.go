@@ -13,9 +13,9 @@ import (
 	"github.com/cairndb/cairn/server/node"
 )
 
-// Each shard has its own function libraries, so a store that combines shards needs those of all of
-// them. A node serves no function if two of its libraries share a name or a function's name. In
-// such a conflict, the store therefore keeps the library that it already has.
+// Each shard has its own function libraries, so a store that combines shards needs the libraries of
+// all of them. A node cannot serve any function if two of its libraries share a name or a
+// function's name. In such a conflict, the store therefore keeps the library that it already has.
 
 // mergeLibraries implements backup.Restorer.Merge.
 func mergeLibraries(into, from *engine.Store, line *repo.RestoreLine) (leftOut []string, err error) {

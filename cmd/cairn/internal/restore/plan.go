@@ -26,7 +26,8 @@ type intoPlan struct {
 }
 
 // replacesDefinitions reports whether function libraries and search indexes are restored. They
-// belong to no key or slot and cannot be renamed, so a filter or prefix leaves the live ones alone.
+// belong to no key or slot and cannot be renamed, so a filter or prefix leaves the current ones
+// unchanged.
 func (j *intoJob) replacesDefinitions(s *selection) bool { return j.to.Replace && s.unfiltered() }
 
 // planInto reads the key names in the backup and checks that the target can take them.

@@ -74,7 +74,8 @@ func (s *Source) OpenView(ctx context.Context, o ViewOptions) (*View, error) {
 // Close closes the store and removes the temporary files.
 func (v *View) Close() error { return errors.Join(v.Store.Close(), os.RemoveAll(v.dir)) }
 
-// WriteRDB writes the view as an RDB file. A view of one key writes that name from every database.
+// WriteRDB writes the view as an RDB file. For a view of one key, it writes the keys with that name
+// in all databases.
 func (v *View) WriteRDB(ctx context.Context, out io.Writer) error {
 	shard := shardView{store: v.Store}
 	if v.key != nil {
@@ -170,7 +171,7 @@ func (j *Job) openKeyImage(ctx context.Context, dir string, want repo.Target, db
 	return nil, nil
 }
 
-// unlessAvoidable returns nil for an error that a full restore may avoid.
+// unlessAvoidable returns nil if a full restore may avoid err, and otherwise err.
 func unlessAvoidable(err error) error {
 	if errors.Is(err, repo.ErrCorrupt) || errors.Is(err, engine.ErrCorrupt) || errors.Is(err, bucket.ErrNotFound) ||
 		errors.Is(err, backup.ErrImageTooLarge) {

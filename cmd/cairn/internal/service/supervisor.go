@@ -49,7 +49,8 @@ func (s *supervisor) Opened(d *daemon.Daemon) (closing func()) {
 func (s *supervisor) Ready() {
 	s.systemd.ready()
 	if s.stopWatchdog != nil {
-		return // a shutdown was aborted
+		// Ready has been called again, after an aborted shutdown.
+		return
 	}
 	if s.parent != nil {
 		s.parent.detach(s.log)

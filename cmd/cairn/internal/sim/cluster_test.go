@@ -20,7 +20,7 @@ import (
 // This file has the helpers that form clusters and inspect them.
 
 // skipVariant skips a test with -short, which "make race" sets. It is for tests that check another
-// outcome of the same concurrent code that the remaining tests run.
+// outcome of concurrent code that the remaining tests already run.
 func skipVariant(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

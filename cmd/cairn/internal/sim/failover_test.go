@@ -124,7 +124,8 @@ func TestReplicasWithFailoverDisabled(t *testing.T) {
 func TestValidityFactor(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
-		// Valid for 1 s * 1 + 1 s.
+		// A replica stays eligible for 2 s: the node timeout times the factor, plus the ping
+		// period.
 		nodes := oneShard(t, s, 3, 0, "--cluster-replica-validity-factor", "1", "--repl-ping-replica-period", "1")
 		a, b, c := nodes[0], nodes[1], nodes[2]
 		admin, reader := newReplyPoller(t, a), newReplyPoller(t, b, "READONLY")

@@ -117,7 +117,8 @@ func TestKeyByKeyLimits(t *testing.T) {
 			r.source.PowerOff()
 			r.source.Start()
 			if strings.Contains(do(r.t, r.source, "CLUSTER", "NODES"), "[0->-") {
-				expect(r, r.moved, "old") // the periodic save of nodes.conf came just in time
+				// The periodic save of nodes.conf recorded the open slot before the kill.
+				expect(r, r.moved, "old")
 				return
 			}
 			expect(r, r.moved, "")

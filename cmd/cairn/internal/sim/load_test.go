@@ -167,7 +167,7 @@ func (w *writer) lost() (n int) {
 	return n
 }
 
-// checkNothingLost stops the writer, and checks that all acknowledged writes are there.
+// checkNothingLost stops the writer, and checks that all acknowledged writes are present.
 func (w *writer) checkNothingLost() {
 	w.t.Helper()
 	if lost := w.lost(); lost != 0 {

@@ -97,7 +97,8 @@ func moveAvoidingLeader(t *testing.T, nodes []*Node, count int) (m move, leader 
 }
 
 // checkSlots waits until all nodes agree on the owner of every slot and no slot is open, which is
-// what redis-cli --cluster check verifies, and until only its shard has keys of a migrated slot.
+// what redis-cli --cluster check verifies, and until only the owning shard has keys of each
+// migrated slot.
 func checkSlots(t *testing.T, nodes []*Node, m move) {
 	t.Helper()
 	poll.Succeeds(t, time.Minute, func() error {

@@ -46,7 +46,8 @@ func loadDocs(t *testing.T, nodes []*Node, count int, name func(int) string) {
 	}
 }
 
-// errWrongResult marks a query that succeeded with another result than the documents of loadDocs.
+// errWrongResult marks a query that succeeded, but whose result does not match the documents that
+// loadDocs wrote.
 var errWrongResult = errors.New("wrong result")
 
 // checkDocs runs each kind of query once.
@@ -238,7 +239,8 @@ func TestSearchWhileKeysMoveOneByOne(t *testing.T) {
 	})
 }
 
-// A cursor reads the source's documents long after the target has answered.
+// TestSearchCursorWhileKeysMoveOneByOne covers a cursor that reads the source's documents long
+// after the target has answered.
 func TestSearchCursorWhileKeysMoveOneByOne(t *testing.T) {
 	seeds.SkipSequential(t)
 	Run(t, func(t *testing.T, s *Sim) {
@@ -284,7 +286,7 @@ func TestSearchCursorWhileKeysMoveOneByOne(t *testing.T) {
 	})
 }
 
-// nameIn returns an index name whose home is the owner of a slot.
+// nameIn returns an index name whose home node is the owner of a slot.
 func nameIn(slot int, suffix string) string { return "{" + tagIn(slot) + "}" + suffix }
 
 func listIndexes(t *testing.T, n *Node) []string {
@@ -417,7 +419,8 @@ func TestSearchCursorsAndHashTags(t *testing.T) {
 			t.Fatalf("a cursor whose slot has moved returned %v", err)
 		}
 
-		// Only the shard of the hash tag is needed, and only there may a transaction query the index.
+		// A query needs only the shard that owns the hash tag, and a transaction may query the
+		// index only on that shard.
 		transaction := [][]string{{"MULTI"}, {"FT.SEARCH", "idx", "*", "LIMIT", "0", "0"}, {"EXEC"}}
 		if v, err := dial(t, nodes[1]).Pipeline(transaction...); err != nil || v.String() != "*[*[:2500]]" {
 			t.Fatalf("a transaction on the owner returned %v, %v", v, err)
@@ -462,7 +465,8 @@ func TestSearchWithoutACluster(t *testing.T) {
 		expect("*[:2]", write(1), count)
 		expect("*[:3]", []string{"EVAL", "redis.call('HSET', KEYS[1], 'n', 2) return redis.call('FT.SEARCH', 'idx', '*', 'LIMIT', 0, 0)", "1", docName(2)})
 
-		// A full sync replaces the replica's store under its own index and an open cursor.
+		// A full sync replaces the replica's store while the replica has its own index and an open
+		// cursor.
 		do(t, replica, "FT.CREATE", "own", "SCHEMA", "n", "NUMERIC")
 		do(t, replica, "EVAL", "for i = 1, 1100 do redis.call('HSET', i, 'n', i) end", "0")
 		cursor, err := replica.Do(strings.Fields("FT.AGGREGATE own * LOAD 1 @n WITHCURSOR COUNT 1")...)
@@ -475,7 +479,7 @@ func TestSearchWithoutACluster(t *testing.T) {
 		expectError(t, replica, "no such index", "FT.SEARCH", "own", "*")
 		expectError(t, replica, "READONLY", "FT.DROPINDEX", "idx")
 
-		// A result waits for the acknowledgement of the writes that it shows.
+		// A query's reply waits until the writes that it includes have been acknowledged.
 		do(t, primary, "CONFIG", "SET", "replication-acks", "1")
 		s.Isolate(replica)
 		expectError(t, primary, "NOREPLICAS", write(3)...)

@@ -79,7 +79,8 @@ async function countSlots() {
 function problems(state) {
   const report = state.report;
   if (state.problems.length) {
-    const listed = state.problems.filter((p) => p.text !== report.unserved?.summary); // that is the banner
+    // The banner already shows the outage.
+    const listed = state.problems.filter((p) => p.text !== report.unserved?.summary);
     show(parts.problems, el('ul', { class: 'problems', 'aria-label': 'Problems' }, listed.toSorted((a, b) => b.bad - a.bad).map((p) => el('li', { class: p.bad && 'bad' },
       el('strong', null, p.text),
       (p.advice || p.command) && el('div', { class: 'remedy' }, p.advice && el('span', null, p.advice), p.command && [el('code', null, p.command), copier(p.command)])))));

@@ -95,7 +95,8 @@ async function more() {
 
 function draw() {
   const { keys, scanned, next, busy, failure, pattern, type, db } = search;
-  // Bulk actions select keys by pattern alone, so they are offered only if the list does too.
+  // Bulk actions select keys by pattern alone, so they are offered only if the list has no other
+  // filter.
   const bulk = pattern !== undefined && !type && keys.length > 0;
   const seen = next && total ? ` Scanned about ${count(Math.min(scanned, total))} of ${count(total)}.` : '';
   show(parts.found,

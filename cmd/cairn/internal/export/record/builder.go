@@ -72,7 +72,8 @@ func (b *Builder) Text(p []byte) error {
 	for len(b.text)+len(p) > b.limit {
 		n := b.limit + 1 - len(b.text)
 		b.text, p = append(b.text, p[:n]...), p[n:]
-		cut := b.limit // at the start of a character, so that the parts of a text remain readable
+		// Cut at the start of a character, so that the parts of a text remain readable.
+		cut := b.limit
 		for cut > max(b.limit-utf8.UTFMax, 1) && !utf8.RuneStart(b.text[cut]) {
 			cut--
 		}

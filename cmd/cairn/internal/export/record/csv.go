@@ -262,7 +262,7 @@ func (s *csvSource) decodeText(cell string) (string, error) {
 	case s.utf8Line > 0 || s.unicodeOnly:
 		return "", fmt.Errorf("%s is not UTF-8, but the file starts in UTF-8: %s", Quote(cell), fix)
 	}
-	// Western languages have few consecutive letters outside ASCII; other scripts have many.
+	// Western languages have few consecutive non-ASCII letters; other scripts have many.
 	const maxRun = 3
 	var text strings.Builder
 	for i, run := 0, 0; i < len(cell); i++ {

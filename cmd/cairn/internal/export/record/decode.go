@@ -49,7 +49,7 @@ func checkUnknown(name string) error {
 // decoder converts a JSON object to a record. Its methods return zero values after an error, of
 // which it keeps the first.
 type decoder struct {
-	now     time.Time         // the start of a "ttl"
+	now     time.Time         // the time from which a "ttl" counts
 	ignored func(name string) // is called for each unknown member
 	err     error
 }

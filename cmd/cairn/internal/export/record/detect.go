@@ -27,8 +27,8 @@ var ErrNoHeader = errors.New(`neither a command nor the header of a table: a CSV
 	`that names its columns, and JSON Lines must start with "{"`)
 
 // Open detects the encoding and the format of a text. If it is neither JSON Lines nor CSV, Open
-// returns no Reader, but the text without its byte-order mark and converted from UTF-16.
-// isCommand reports whether a word is the name of a command.
+// returns no Reader. It then returns the text itself, without its byte-order mark and converted
+// from UTF-16 if necessary. isCommand reports whether a word is the name of a command.
 func Open(in *bufio.Reader, isCommand func(word string) bool) (*Reader, *bufio.Reader, error) {
 	if mark, _ := in.Peek(4); string(mark) == "\xff\xfe\x00\x00" || string(mark) == "\x00\x00\xfe\xff" {
 		return nil, nil, errors.New("line 1: the encoding is UTF-32: save the file as UTF-8")
@@ -102,7 +102,8 @@ func separatorLine(line []byte) (separator byte, ok bool) {
 }
 
 // findHeader returns a source for the first line that names the columns key and value, or nil. If
-// a line so far looks like a command, such as SET with tabs, all columns must be known ones.
+// that line or an earlier one looks like a command, such as SET with tabs, all columns must be
+// known ones.
 func findHeader(lines []string, startsWithCommand func(string) bool) *csvSource {
 	candidates, strict := separators, false
 	for i, line := range lines {

@@ -234,7 +234,7 @@ func appendScore(dst []byte, score float64) []byte {
 		return append(dst, `"inf"`...)
 	case math.IsInf(score, -1):
 		return append(dst, `"-inf"`...)
-	case math.IsNaN(score): // only a sample can be
+	case math.IsNaN(score): // only a time series sample can be NaN
 		return append(dst, `"nan"`...)
 	case abs >= 1e-6 && abs < 1e21:
 		return strconv.AppendFloat(dst, score, 'f', -1, 64)

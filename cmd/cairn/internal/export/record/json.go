@@ -22,7 +22,7 @@ const (
 )
 
 // node is a JSON value. Package encoding/json only validates the syntax: it would reorder members,
-// drop repeated ones, and silently replace what is not Unicode.
+// drop repeated ones, and silently replace invalid Unicode.
 type node struct {
 	kind  kind
 	name  string // of an object's member
@@ -51,7 +51,8 @@ var errUnfinished = errors.New("the JSON ends in the middle of a value")
 func parseJSON(text []byte) (node, error) {
 	if !json.Valid(text) {
 		var syntax *json.SyntaxError
-		// The newline turns an end inside a literal or an escape into an error after the text.
+		// With the appended newline, a text that ends inside a literal or an escape fails at an
+		// offset beyond its end.
 		err := json.Unmarshal(append(text[:len(text):len(text)], '\n'), new(json.RawMessage))
 		if errors.As(err, &syntax) && syntax.Offset <= int64(len(text)) {
 			return node{}, fmt.Errorf("invalid JSON at %s: %w", Quote(string(text[max(syntax.Offset-1, 0):])), err)

@@ -39,7 +39,7 @@ type Reader struct {
 // Line returns the number of the line on which the last record starts.
 func (r *Reader) Line() int { return r.start }
 
-// Notes returns what the user should know about how the file was interpreted.
+// Notes returns notes for the user about how the file was interpreted.
 func (r *Reader) Notes() []string { return r.notes }
 
 func (r *Reader) note(text string) {

@@ -126,7 +126,7 @@ func isCellText(s string) bool {
 }
 
 // needsGuard reports whether a cell needs a leading apostrophe: because a spreadsheet could run it
-// as a formula, or because it looks like a cell that has been given one.
+// as a formula, or because it looks like a cell that already has such an apostrophe.
 func needsGuard(s string) bool {
 	for _, r := range strings.TrimLeft(s, "'") {
 		if strings.ContainsRune("=+-@\t\r\n＝＋－＠", r) {
@@ -139,7 +139,7 @@ func needsGuard(s string) bool {
 	return false
 }
 
-// unguard reverses the guard of appendCell.
+// unguard removes the leading apostrophe that appendCell has added.
 func unguard(s string) string {
 	if rest, found := strings.CutPrefix(s, "'"); found && needsGuard(rest) {
 		return rest

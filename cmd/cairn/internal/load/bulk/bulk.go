@@ -46,7 +46,7 @@ type Options struct {
 	Progress  func(phase Phase, done, total int64)
 	OnProblem func(text string)
 
-	// Tests lower these.
+	// Tests set lower values for these fields.
 	partitions      int // a power of two
 	checkpointBytes int64
 }
@@ -64,7 +64,7 @@ const (
 // Result describes a complete data directory.
 type Result struct {
 	engine.BuildResult
-	// Failed counts the commands that failed, without those in the Left field of each input.
+	// Failed counts the commands that failed, excluding those in the Left field of each input.
 	Failed int64
 }
 
@@ -163,7 +163,7 @@ func (j *job) storeOptions(memory int64) engine.Options {
 	o.Compactions = 1
 	o.Databases = engine.MaxDatabases
 	o.SuspendExpiry = true
-	// This is too small for a ballast file, which a temporary store does not need.
+	// This reserve is too small for a ballast file, which a temporary store does not need.
 	o.FreeSpaceReserve = 15 << 20
 	o.LogBacklogBytes = 0
 	o.OnFailure = nil

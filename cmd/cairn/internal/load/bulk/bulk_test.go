@@ -120,8 +120,9 @@ func mixedInput(seed uint64, n int) string {
 	return b.String()
 }
 
-// TestMemoryDoesNotChangeResult compares sorting in memory with split partitions, and with the
-// handlers of the server alone, to which the least memory sends every slot.
+// TestMemoryDoesNotChangeResult loads the same input with three memory budgets. The largest sorts
+// in memory, the next has to split partitions, and the smallest sends every slot through the
+// server's handlers.
 func TestMemoryDoesNotChangeResult(t *testing.T) {
 	t.Parallel()
 	input := mixedInput(seeds.Next(t), 1500)
@@ -197,7 +198,8 @@ func TestResumeAfterFullDisk(t *testing.T) {
 				}
 				return nil
 			})), input))
-			// Another worker's scratch store may notice first, and reports it in its own words.
+			// Another worker's scratch store may detect the full disk first, and reports it with a
+			// different message.
 			if text := fmt.Sprint(err); !strings.Contains(text, "no space left") && !strings.Contains(text, "disk is full") {
 				t.Fatalf("got %v", err)
 			}

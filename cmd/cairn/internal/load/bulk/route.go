@@ -143,7 +143,8 @@ func (r *router) encode(db int, args []string) {
 	r.args = r.encoded.args(r.args)
 }
 
-// obstacle returns why the current command cannot run on a store that has only its slot, or "".
+// obstacle returns the reason why the current command cannot run on a store that has only its slot,
+// or "".
 func (r *router) obstacle(cmd *command.Command) string {
 	switch {
 	case cmd.Flags&command.RunsCommands != 0:

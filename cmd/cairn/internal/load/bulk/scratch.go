@@ -153,7 +153,7 @@ func isStoreFailure(reply string) bool {
 }
 
 // transact runs a command in the current transaction. As in the server, a command on entire
-// databases gets a transaction of its own.
+// databases gets its own transaction.
 func (s *scratch) transact(cmd *command.Command) (reply string, err error) {
 	if changesIndex(cmd) { // it takes the world lock itself
 		if err := s.commit(); err != nil {

@@ -177,7 +177,8 @@ func (s *sorter) parseSet(r record) (str engine.InlineString, ok bool) {
 	return str, true
 }
 
-// is reports whether arg is word in any ASCII case. The lengths rule out Unicode folding.
+// is reports whether arg is word in any ASCII case. Requiring equal lengths rules out Unicode case
+// folding.
 func is(arg []byte, word string) bool {
 	return len(arg) == len(word) && (string(arg) == word || bytes.EqualFold(arg, []byte(word)))
 }

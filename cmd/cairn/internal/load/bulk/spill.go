@@ -88,7 +88,7 @@ func newSpillWriter(ctx context.Context, fs vfs.FS, files []spillFile, memory in
 }
 
 // stagger gives the next blocks different sizes. Buffers fill at the same rate, and would otherwise
-// all be written at once while the input waits.
+// all be written at the same time while the input waits.
 func (w *spillWriter) stagger() {
 	for i := range w.buffers {
 		w.buffers[i].limit = w.blockBytes * (i + 1) / len(w.buffers)
