@@ -226,8 +226,8 @@ func (c *benchCollection) groups(b *testing.B, n int, write bool, fn func()) {
 	}
 }
 
-// cool empties the record cache, as after a restart.
-func (c *benchCollection) cool() {
+// clearCache empties the record cache, as after a restart.
+func (c *benchCollection) clearCache() {
 	c.s.records = recordcache.New(c.s.o.RecordCacheBytes, &c.s.commitMu)
 }
 
@@ -244,7 +244,7 @@ func BenchmarkSub(b *testing.B) {
 		c := newBenchCollection(b, elements)
 		if cool {
 			must(b, c.s.Flush(b.Context()))
-			c.cool()
+			c.clearCache()
 		}
 		run := func(name string, write bool, fn func(b *testing.B)) {
 			b.Run(fmt.Sprintf("%s/cool=%v", name, cool), func(b *testing.B) {

@@ -118,8 +118,8 @@ func (bt *blobTest) unreadable(s *Store) (bad []string) {
 	return bad
 }
 
-// heal overwrites or deletes the unreadable keys.
-func (bt *blobTest) heal(s *Store, bad []string) {
+// replaceUnreadable overwrites or deletes the unreadable keys.
+func (bt *blobTest) replaceUnreadable(s *Store, bad []string) {
 	bt.Helper()
 	for i, name := range bad {
 		if i%2 == 0 {
@@ -194,7 +194,7 @@ func TestCorruptBlob(t *testing.T) {
 					t.Fatalf("%d keys are unreadable after a restart, want %d", len(again), len(bad))
 				}
 			}
-			bt.heal(s, bad)
+			bt.replaceUnreadable(s, bad)
 			bt.wantIntact(s)
 			compact(t, s)
 			bt.wantIntact(s)
@@ -260,7 +260,7 @@ func TestCorruptBlobExpires(t *testing.T) {
 	if len(bad) == 0 {
 		t.Error("all keys are readable")
 	}
-	bt.heal(s, bad)
+	bt.replaceUnreadable(s, bad)
 	bt.wantIntact(s)
 }
 
@@ -287,7 +287,7 @@ func TestMissingBlob(t *testing.T) {
 	s := openTest(t, "d", bt.o)
 	bad := bt.unreadable(s)
 	wantBad(t, bt, bad, true)
-	bt.heal(s, bad)
+	bt.replaceUnreadable(s, bad)
 	bt.wantIntact(s)
 }
 
@@ -302,7 +302,7 @@ func TestBlobDisappears(t *testing.T) {
 	}
 	bad := bt.unreadable(s)
 	wantBad(t, bt, bad, true)
-	bt.heal(s, bad)
+	bt.replaceUnreadable(s, bad)
 	bt.wantIntact(s)
 }
 
@@ -344,7 +344,7 @@ func TestRewriteCorruptBlob(t *testing.T) {
 	if again := bt.unreadable(s); len(again) != len(bad) {
 		t.Errorf("%d keys are unreadable, want %d", len(again), len(bad))
 	}
-	bt.heal(s, bt.unreadable(s))
+	bt.replaceUnreadable(s, bt.unreadable(s))
 	bt.wantIntact(s)
 }
 

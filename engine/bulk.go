@@ -41,8 +41,8 @@ type bulkPart struct {
 	tree *btree.Tree // nil if they go directly to Pebble
 }
 
-// bulkFrom is the minimum number of sub-keys that justifies a separate log record.
-const bulkFrom = 128
+// minBulkSubs is the minimum number of sub-keys that justifies a separate log record.
+const minBulkSubs = 128
 
 // Bulk starts writing the sub-keys of a new id, none of which may have been deleted. Until End, the
 // transaction may iterate but must not write.
@@ -152,7 +152,7 @@ func (b *Bulk) End() error {
 	switch {
 	case b.n == 0:
 		return nil
-	case b.parts > 0 && b.count >= bulkFrom:
+	case b.parts > 0 && b.count >= minBulkSubs:
 		return b.commit()
 	}
 	defer b.Close()

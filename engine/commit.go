@@ -136,7 +136,7 @@ func logError(err error) error {
 // encode appends to the payload the ops that have not been superseded, and the counters of the
 // slots that they change.
 func (t *Txn) encode(slots []uint16) error {
-	if t.set.Len() > writeset.OpsKeep { // otherwise the buffer from earlier commits suffices
+	if t.set.Len() > writeset.MaxRetainedOps { // otherwise the buffer from earlier commits suffices
 		t.payload = slices.Grow(t.payload, t.set.Size())
 	}
 	ops := t.set.Effective()
@@ -226,7 +226,7 @@ func (t *Txn) encodeFlushAll() error {
 func (t *Txn) publish(end Offset) {
 	s := t.s
 	if t.set.Flushed() {
-		s.forgetAll()
+		s.resetMemoryState()
 	}
 	if t.locks.world {
 		s.worldOffset = end
@@ -263,9 +263,9 @@ func (t *Txn) publish(end Offset) {
 	t.publishSlots(end)
 }
 
-// forgetAll clears the in-memory state for a FLUSHALL, except for the counters. The world lock, the
-// drainer's batch mutex and the commit mutex must be held.
-func (s *Store) forgetAll() {
+// resetMemoryState clears the in-memory state for a FLUSHALL, except for the counters. The world
+// lock, the drainer's batch mutex and the commit mutex must be held.
+func (s *Store) resetMemoryState() {
 	s.drainer.flushes++
 	s.records.Reset()
 	s.derived.Clear()

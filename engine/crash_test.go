@@ -81,8 +81,8 @@ type crashTest struct {
 	cr      *crasher
 	o       Options
 	// The offset that must survive the last crash, and where that crash occurred.
-	promised Offset
-	crashing string
+	mustSurvive Offset
+	crashing    string
 }
 
 // begin arms a crash on fs.
@@ -93,7 +93,7 @@ func (ct *crashTest) begin(fs *vfs.MemFS) {
 	cr.cfg.RNG = rand.New(rand.NewPCG(ct.rng.Uint64(), 0))
 	cr.cfg.UnsyncedDataPercent = []int{0, 30, 90, 100}[ct.rng.IntN(4)]
 	cr.countdown.Store(1 + int64(ct.rng.ExpFloat64()*400))
-	cr.acked.Store(ct.promised)
+	cr.acked.Store(ct.mustSurvive)
 	ct.cr = cr
 	ct.o.FS = errorfs.Wrap(fs, cr)
 }
@@ -142,8 +142,8 @@ func (ct *crashTest) step() {
 // verify compares the recovered store with the model at the expected commit.
 func (ct *crashTest) verify() {
 	end := ct.s.recovery.To
-	if end < ct.promised {
-		ct.t.Fatalf("crash at %s: recovered to %d, but %d was acknowledged (policy %v)", ct.crashing, end, ct.promised, ct.policy)
+	if end < ct.mustSurvive {
+		ct.t.Fatalf("crash at %s: recovered to %d, but %d was acknowledged (policy %v)", ct.crashing, end, ct.mustSurvive, ct.policy)
 	}
 	i := len(ct.history) - 1
 	for ct.history[i].end > end {
@@ -170,7 +170,7 @@ func (ct *crashTest) run(n int) {
 		for !ct.cr.done() {
 			ct.step()
 		}
-		fs, ct.promised = ct.cr.crashed, ct.cr.ackedAt
+		fs, ct.mustSurvive = ct.cr.crashed, ct.cr.ackedAt
 		ct.crashing = fmt.Sprintf("%s, with %d%% of unsynced data kept", ct.cr.crashing, ct.cr.cfg.UnsyncedDataPercent)
 		ct.fatal(s.Close())
 	}

@@ -84,7 +84,7 @@ func (t *Txn) Attach() {
 	t.detached, t.aborted, t.snap, t.paused = false, false, nil, false
 	clear(t.frozen)
 	t.frozen = t.frozen[:0]
-	t.forgetLayers()
+	t.invalidateLayers()
 	t.s.closeMu.RUnlock()
 }
 

@@ -36,7 +36,7 @@ type drainer struct {
 	count     atomic.Uint64
 	took      atomic.Int64 // total duration of drains, in nanoseconds
 	flushes   uint64       // number of FLUSHALLs; guarded by batch
-	broken    error        // error that interrupted the last drain; guarded by mu
+	err       error        // error that interrupted the last drain; guarded by mu
 
 	left    int // estimated bytes left to write in this drain, or 0 if unknown
 	ops     []writeset.Op
@@ -48,8 +48,8 @@ type drainer struct {
 	val     []byte
 }
 
-// drainOpsKeep is the maximum capacity in ops that the drainer retains between slots.
-const drainOpsKeep = 4096
+// maxRetainedDrainOps is the maximum capacity in ops that the drainer retains between slots.
+const maxRetainedDrainOps = 4096
 
 // drainPoll is how often the drainer checks whether Pebble has caught up.
 const drainPoll = 5 * time.Millisecond
@@ -96,7 +96,7 @@ func (d *drainer) drain() error {
 	s := d.s
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := cmp.Or(s.failure.Err(), d.broken); err != nil {
+	if err := cmp.Or(s.failure.Err(), d.err); err != nil {
 		// A failed drain may have taken records without writing them, so the applied offset must
 		// not advance again.
 		return err
@@ -136,7 +136,7 @@ func (d *drainer) drainHot() error {
 	s := d.s
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := cmp.Or(s.failure.Err(), d.broken); err != nil {
+	if err := cmp.Or(s.failure.Err(), d.err); err != nil {
 		return err // records taken by a failed drain must stay visible to readers
 	}
 	s.commitMu.Lock()
@@ -160,7 +160,7 @@ func (d *drainer) writeSlots(slots []uint16, size int64, flushes uint64) error {
 	defer d.subs.Begin(nil) // do not pin the last slot's trees
 	for len(slots) > 0 {
 		if err := d.waitForPebble(); err != nil {
-			d.broken = err
+			d.err = err
 			return err
 		}
 		if bound > 0 {
@@ -265,7 +265,7 @@ func (d *drainer) encodeUnsaved(b *pebble.Batch, slot uint16) error {
 			return err
 		}
 	}
-	if cap(d.ops) > drainOpsKeep {
+	if cap(d.ops) > maxRetainedDrainOps {
 		d.ops = nil
 	}
 	return nil
@@ -302,7 +302,7 @@ func (d *drainer) drainSlots(slots ...uint16) error {
 	s := d.s
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := cmp.Or(s.failure.Err(), d.broken); err != nil {
+	if err := cmp.Or(s.failure.Err(), d.err); err != nil {
 		return err
 	}
 	s.commitMu.Lock()

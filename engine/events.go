@@ -77,9 +77,9 @@ type event struct {
 	name  string
 }
 
-// eventsKeep is the maximum capacity, in events, of an Events that is returned to the pool. Its key
-// buffer may hold up to 16 times as many bytes.
-const eventsKeep = 16 << 10
+// maxPooledEvents is the maximum capacity, in events, of an Events that is returned to the pool.
+// Its key buffer may hold up to 16 times as many bytes.
+const maxPooledEvents = 16 << 10
 
 var eventsPool = sync.Pool{New: func() any { return new(Events) }}
 
@@ -101,7 +101,7 @@ func (e *Events) Each(fn func(class EventClass, name string, db int, key []byte)
 
 // Release returns e to a pool. Neither e nor its keys may be used afterwards.
 func (e *Events) Release() {
-	if cap(e.list) > eventsKeep || cap(e.names) > 16*eventsKeep {
+	if cap(e.list) > maxPooledEvents || cap(e.names) > 16*maxPooledEvents {
 		return
 	}
 	e.truncate(0)

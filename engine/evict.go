@@ -112,7 +112,7 @@ func (e *evictor) run() {
 			continue
 		}
 		if err := e.step(counts, need); err != nil && s.db.ShouldLog("evict") {
-			s.o.Logger.Warn("store: failed to evict keys; continuing with others", "err", s.skipped(err))
+			s.o.Logger.Warn("store: failed to evict keys; continuing with others", "err", s.noteSkipped(err))
 		}
 		if e.idleLaps >= stuckLaps {
 			l.stuck.Store(true)
@@ -214,7 +214,7 @@ func (e *evictor) collect(cutoff int64, wanted int) (lapEnded bool, err error) {
 	e.victims = e.victims[:0]
 	e.arena.Reset()
 	policy, seen := &e.limit.policy, 0
-	c.storedOnly = policy.Spares(e.s.drainer.drainedAt.Load(), cutoff)
+	c.storedOnly = policy.AboveCutoff(e.s.drainer.drainedAt.Load(), cutoff)
 	more := func() bool { return len(e.victims) < wanted && seen < handKeys && e.arena.Used() < maxBytes }
 	for err == nil && more() {
 		if !c.enter(e.limit, policy.Order == evict.TTL) {
@@ -225,7 +225,7 @@ func (e *evictor) collect(cutoff int64, wanted int) (lapEnded bool, err error) {
 		err = c.read(e.limit, cutoff, wanted, func(v victim, h *keys.Header) bool {
 			seen++
 			if h.ExpireAt != 0 && h.ExpireAt < now ||
-				!policy.Spares(int64(h.Modified)*1000, cutoff) && e.score(v.hash, h) <= cutoff {
+				!policy.AboveCutoff(int64(h.Modified)*1000, cutoff) && e.score(v.hash, h) <= cutoff {
 				v.Name = e.arena.Copy(v.Name)
 				v.stored = e.arena.Copy(v.stored)
 				e.victims = append(e.victims, v)

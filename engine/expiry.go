@@ -59,9 +59,9 @@ func (e *expiries) stopped(now int64) bool {
 
 const (
 	expirePoll = 100 * time.Millisecond
-	// expireSoon replaces expirePoll while EventExpired is enabled.
-	expireSoon  = 5 * time.Millisecond
-	expireBatch = 128
+	// expireEventPoll replaces expirePoll while EventExpired is enabled.
+	expireEventPoll = 5 * time.Millisecond
+	expireBatch     = 128
 	// fieldBatch is the maximum number of fields deleted from a hash in one step.
 	fieldBatch = 512
 	// errorBackoff is how long background work skips a slot after a read error.
@@ -81,7 +81,7 @@ func (e *expirer) run() {
 			left = time.Duration(min(first+1-s.nowMillis(), idle.MaxSleep.Milliseconds())) * time.Millisecond
 		}
 		if p.Interval = expirePoll; s.hooks.wantsEvents(EventExpired) {
-			p.Interval = expireSoon
+			p.Interval = expireEventPoll
 		}
 	}
 }
@@ -258,7 +258,7 @@ func (e *expirer) commitBatch(slot uint16, fromStart bool) (next []byte, err err
 	for _, p := range e.due {
 		done, entryErr := t.expireEntry(p)
 		if entryErr != nil {
-			err = s.skipped(entryErr)
+			err = s.noteSkipped(entryErr)
 		}
 		if n += done; n >= expireBatch { // the entry's hash may have more expired fields
 			next = keys.AppendExpiry(nil, slot, p.ExpireAt, p.Expiry, p.DB, p.Name)

@@ -314,8 +314,8 @@ func TestPersistentStallRejectsWrites(t *testing.T) {
 	wantKeys(t, s, written)
 }
 
-// TestBallastSavesManifest uses a disk that is full as long as the ballast file exists.
-func TestBallastSavesManifest(t *testing.T) {
+// TestBallastAllowsManifestWrite uses a disk that is full as long as the ballast file exists.
+func TestBallastAllowsManifestWrite(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewCrashableMem()
 	f := &faults{err: syscall.ENOSPC}
@@ -377,9 +377,9 @@ func TestFreeSpaceGuard(t *testing.T) {
 	}
 }
 
-// TestFinalFailures checks that the store rejects writes after an error with an unknown outcome,
-// and that the next start recovers all acknowledged writes.
-func TestFinalFailures(t *testing.T) {
+// TestPermanentFailures checks that the store rejects writes after an error with an unknown
+// outcome, and that the next start recovers all acknowledged writes.
+func TestPermanentFailures(t *testing.T) {
 	t.Parallel()
 	for name, f := range map[string]*faults{
 		"log sync":       {err: syscall.EIO, hits: syncsOf("/" + datadir.LogDir + "/")},
@@ -700,7 +700,7 @@ func TestLostCounters(t *testing.T) {
 	again("a clean stop", lost)
 	s = crash()
 	again("another crash", lost)
-	t.Run("replica", func(t *testing.T) { healsReplica(t, intact, corrupted, o, n, lost) })
+	t.Run("replica", func(t *testing.T) { testReplicaRestoresCounters(t, intact, corrupted, o, n, lost) })
 
 	// An import from another node repairs a slot.
 	if _, err := s.BeginImport(lost[:1]); !errors.Is(err, ErrSlotInUse) {
@@ -768,9 +768,9 @@ func TestLostCounters(t *testing.T) {
 	}
 }
 
-// healsReplica makes the corrupt store follow one with the same history, and checks that the
-// primary's log records restore its counters.
-func healsReplica(t *testing.T, intact, corrupted *vfs.MemFS, o Options, n int, lost []uint16) {
+// testReplicaRestoresCounters makes the corrupt store follow one with the same history, and checks
+// that the primary's log records restore its counters.
+func testReplicaRestoresCounters(t *testing.T, intact, corrupted *vfs.MemFS, o Options, n int, lost []uint16) {
 	o.FS = intact
 	primary := openTest(t, "d", o)
 	o.FS, o.Follow = corrupted, true

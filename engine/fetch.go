@@ -79,11 +79,11 @@ func (l *fetchList) pop() *fetch {
 const (
 	// syncReads is the Options.DiskReads that disables fetching.
 	syncReads = "sync"
-	// urgentFetches is how many fetches of a group have priority.
-	urgentFetches = 4
-	// One in every bulkShare reads is reserved for the fetches without priority, which would
+	// priorityFetches is how many fetches of a group have priority.
+	priorityFetches = 4
+	// One in every lowPriorityShare reads is reserved for the fetches without priority, which would
 	// otherwise starve when the disk is saturated.
-	bulkShare = 4
+	lowPriorityShare = 4
 	// maxSpareFetches bounds the memory that a Fetcher retains after a burst.
 	maxSpareFetches = MaxPreload
 	// fetchBuffer is the size of the pooled buffers, which fit nearly all blocks.
@@ -151,7 +151,7 @@ func (f *Fetcher) start(s *Store, g *FetchGroup, slot uint16, key []byte, locked
 	x.store, x.group, x.hash, x.slot, x.saved, x.locked, x.waited = s, g, hash, slot, saved, locked, false
 	g.pending++
 	f.backlog++
-	f.waiting[min(g.pending/(urgentFetches+1), 1)].push(x)
+	f.waiting[min(g.pending/(priorityFetches+1), 1)].push(x)
 }
 
 func (f *Fetcher) release(x *fetch) {
@@ -167,7 +167,7 @@ func (f *Fetcher) release(x *fetch) {
 func (f *Fetcher) next() *fetch {
 	f.backlog--
 	f.issued++
-	if f.waiting[0].head == nil || f.waiting[1].head != nil && f.issued%bulkShare == 0 {
+	if f.waiting[0].head == nil || f.waiting[1].head != nil && f.issued%lowPriorityShare == 0 {
 		return f.waiting[1].pop()
 	}
 	return f.waiting[0].pop()

@@ -16,16 +16,18 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// laterType is a type that needs format 2.
-const laterType keys.Type = 254
+// format2Type is a type that needs format 2.
+const format2Type keys.Type = 254
 
-func init() { keys.RegisterType(laterType) }
+func init() { keys.RegisterType(format2Type) }
 
 var errOldNode = errors.New("upgrade node x")
 
-func putLater(tx *Txn) error { return tx.Put(key("later"), keys.Header{Type: laterType}, []byte("v")) }
+func putFormat2Key(tx *Txn) error {
+	return tx.Put(key("later"), keys.Header{Type: format2Type}, []byte("v"))
+}
 
-func setLater(s *Store) error { return s.Update(putLater, key("later")) }
+func setFormat2Key(s *Store) error { return s.Update(putFormat2Key, key("later")) }
 
 func noError(t *testing.T, err error) {
 	t.Helper()
@@ -59,7 +61,7 @@ func TestFormatIsRaisedOnlyByACommittedKey(t *testing.T) {
 	veto := errOldNode
 	s.OnFormatRaise(func(int) error { return veto })
 	mustSet(t, s, "core", "v")
-	if err := setLater(s); !errors.Is(err, ErrFormatVetoed) || !errors.Is(err, errOldNode) {
+	if err := setFormat2Key(s); !errors.Is(err, ErrFormatVetoed) || !errors.Is(err, errOldNode) {
 		t.Errorf("vetoed write: got %v", err)
 	}
 	veto = nil
@@ -67,18 +69,18 @@ func TestFormatIsRaisedOnlyByACommittedKey(t *testing.T) {
 		mustPut(t, tx, "{later}core", "v", 0)
 		mark := tx.Mark()
 		defer tx.Rollback(mark)
-		return putLater(tx)
+		return putFormat2Key(tx)
 	})
 	full.on.Store(true)
-	if err := setLater(s); !errors.Is(err, ErrReadOnly) {
+	if err := setFormat2Key(s); !errors.Is(err, ErrReadOnly) {
 		t.Errorf("write with a full disk: got %v, want ErrReadOnly", err)
 	}
 	full.on.Store(false)
 	wantFormat(t, s, 1)
 
-	noError(t, setLater(s))
+	noError(t, setFormat2Key(s))
 	veto = errOldNode // no longer consulted
-	noError(t, setLater(s))
+	noError(t, setFormat2Key(s))
 	withGlobalLock(t, s, (*Txn).FlushAll)
 	wantFormat(t, s, 2)
 	checkStore(t, s)
@@ -107,7 +109,7 @@ func TestCrashWhileRaisingFormat(t *testing.T) {
 	}}
 	s := openTest(t, "d", testOptions(errorfs.Wrap(mem, observer)))
 	observer.on.Store(true)
-	noError(t, errors.Join(setLater(s), s.Log().Sync()))
+	noError(t, errors.Join(setFormat2Key(s), s.Log().Sync()))
 	observer.on.Store(false)
 	crash()
 	mu.Lock()
@@ -131,7 +133,7 @@ func TestFormatFollowsTheLog(t *testing.T) {
 	replica.OnFormatRaise(func(int) error { return errOldNode })
 	mustSet(t, primary, "core", "v")
 	fork := primary.End()
-	noError(t, setLater(primary))
+	noError(t, setFormat2Key(primary))
 	catchUp(t, rand.New(rand.NewPCG(1, 1)), primary, replica)
 	wantFormat(t, replica, 2)
 	if _, err := replica.Divergent(fork); !errors.Is(err, ErrNoRepair) {
@@ -162,7 +164,7 @@ func TestImportRaisesFormat(t *testing.T) {
 	_, err := to.BeginImport(slots)
 	noError(t, err)
 	at, err := from.ExportSlot(t.Context(), slots[0], load)
-	noError(t, errors.Join(err, setLater(from)))
+	noError(t, errors.Join(err, setFormat2Key(from)))
 	if _, err := from.SlotTail(t.Context(), slots, at, from.End(), load); !errors.Is(err, ErrFormatVetoed) {
 		t.Errorf("got %v, want ErrFormatVetoed", err)
 	}
@@ -178,7 +180,7 @@ func TestImportRaisesFormat(t *testing.T) {
 func TestBuilderKeepsFormat(t *testing.T) {
 	t.Parallel()
 	from := openTest(t, "d", testOptions(vfs.NewMem()))
-	noError(t, setLater(from))
+	noError(t, setFormat2Key(from))
 	o := testOptions(vfs.NewMem())
 	var tables []string
 	for _, step := range []func(*Builder) error{

@@ -147,9 +147,9 @@ func TestGapSkippingSeesAllWrites(t *testing.T) {
 	}
 }
 
-// TestQueueBehindAnOldElement checks that reading the head of a queue takes few steps, even if an
+// TestQueueAfterOldElement checks that reading the head of a queue takes few steps, even if an
 // old element precedes all popped ones.
-func TestQueueBehindAnOldElement(t *testing.T) {
+func TestQueueAfterOldElement(t *testing.T) {
 	t.Parallel()
 	seeds.SkipSequential(t)
 	elements := soak.Size(1500, 4000)

@@ -204,15 +204,15 @@ func (l *limiter) requestedBytes() int64 {
 
 // poll detects the changes that do not come from a commit, such as a resized volume.
 func (l *limiter) poll() {
-	l.followVolume()
+	l.checkVolumeSize()
 	if l.active.Load() != nil {
 		l.update(0)
 		l.s.bound.Check()
 	}
 }
 
-// followVolume applies a percentage again if the volume was resized.
-func (l *limiter) followVolume() {
+// checkVolumeSize applies a percentage again if the volume was resized.
+func (l *limiter) checkVolumeSize() {
 	l.setMu.Lock()
 	defer l.setMu.Unlock()
 	current := l.bytes()

@@ -145,7 +145,7 @@ func (t *Txn) EndCommand() {
 	t.now = 0
 	t.accessed = t.accessed[:0]
 	if t.latestOK && !t.mayWrite(t.latest.Slot) {
-		t.forgetLayers()
+		t.invalidateLayers()
 	}
 	if len(t.locks.reads) > 0 {
 		t.releaseReads()

@@ -158,7 +158,7 @@ func (mt *modelTest) put(k modelKey) {
 		mt.fatal(err)
 		n := 1 + mt.rng.IntN(5)
 		if mt.rng.IntN(30) == 0 {
-			n = reclaimByPoint + 10
+			n = maxPointDeletes + 10
 		}
 		v.subs = map[string]string{}
 		for i := range n {

@@ -41,13 +41,14 @@ type pendingValue struct {
 // a command.
 func (t *Txn) WriteInParts(bytes int) { t.partBytes = bytes }
 
-// begin records that a value is about to be written under a new id.
-func (t *Txn) begin(slot uint16, id uint64) {
+// beginValue records that a value is about to be written under a new id.
+func (t *Txn) beginValue(slot uint16, id uint64) {
 	t.pending = pendingValue{ValueID: subtree.ValueID{Slot: slot, ID: id}, from: t.set.Len()}
 }
 
-// wrote accounts for a write of n bytes under an id, and commits the current part if it is full.
-func (t *Txn) wrote(slot uint16, id uint64, n int) error {
+// noteSubWrite accounts for a write of n bytes under an id, and commits the current part if it is
+// full.
+func (t *Txn) noteSubWrite(slot uint16, id uint64, n int) error {
 	m := &t.pending
 	if t.partBytes == 0 || t.set.Flushed() || m.ValueID != (subtree.ValueID{Slot: slot, ID: id}) {
 		return nil
@@ -87,24 +88,25 @@ func (t *Txn) endPart(v subtree.ValueID) error {
 	p := t.part
 	if !slices.Contains(t.partialIDs, v) {
 		t.partialIDs = append(t.partialIDs, v)
-		const many = reclaimByPoint + 1
+		const many = maxPointDeletes + 1
 		p.write(writeset.OpSet, v.Slot, keys.AppendGarbage(nil, v.Slot, v.ID), binary.AppendUvarint(nil, many))
 	}
-	given := t.touched.At(v.Slot)
-	p.touched.At(v.Slot).FirstID = given.FirstID
+	change := t.touched.At(v.Slot)
+	p.touched.At(v.Slot).FirstID = change.FirstID
 	if err := p.Commit(); err != nil {
 		return err
 	}
 	// The id allocation has been committed with the part, so the ids no longer count as newly
 	// allocated.
-	given.FirstID = 0
+	change.FirstID = 0
 	t.latestOK = false
 	t.dependOn(p.Barrier())
 	return nil
 }
 
-// refer records that a meta record that refers to this id is being written. The id may be 0.
-func (t *Txn) refer(slot uint16, id uint64) {
+// noteReference records that a meta record that refers to this id is being written. The id may be
+// 0.
+func (t *Txn) noteReference(slot uint16, id uint64) {
 	v := subtree.ValueID{Slot: slot, ID: id}
 	if t.pending.ValueID == v {
 		t.pending = pendingValue{}

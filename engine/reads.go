@@ -151,10 +151,10 @@ type readMonitor struct {
 }
 
 const (
-	slowRead      = 100 * time.Microsecond
-	slowReadScore = 32
-	maxReadScore  = 1024
-	slowFrom      = 64
+	slowRead           = 100 * time.Microsecond
+	slowReadScore      = 32
+	maxReadScore       = 1024
+	slowScoreThreshold = 64
 )
 
 // note records a read through Pebble. Pebble does not report whether a read waited for the disk, so
@@ -192,7 +192,7 @@ func (r *readMonitor) noteHit() {
 	}
 }
 
-func (r *readMonitor) slow() bool { return r.score.Load() >= slowFrom }
+func (r *readMonitor) slow() bool { return r.score.Load() >= slowScoreThreshold }
 
 // ReadWait returns the total time that reads have blocked on the disk since the store was opened.
 func (s *Store) ReadWait() time.Duration { return time.Duration(s.reads.time.Load()) }

@@ -62,12 +62,12 @@ func (r *reclaimer) len() int {
 
 const (
 	reclaimPoll = 100 * time.Millisecond
-	// reclaimByPoint is the maximum number of sub-keys that are deleted individually. A range
+	// maxPointDeletes is the maximum number of sub-keys that are deleted individually. A range
 	// deletion slows down every reader of the memtable (see FlushDelayDeleteRange), so it is used
 	// only for larger values.
-	reclaimByPoint = 512
-	rangePause     = 10 * time.Millisecond
-	flushBatch     = 512
+	maxPointDeletes = 512
+	rangePause      = 10 * time.Millisecond
+	flushBatch      = 512
 )
 
 // run reclaims until the store closes.
@@ -167,7 +167,7 @@ func (r *reclaimer) reclaimSlot(t *Txn, slot uint16) error {
 			return nil
 		}
 		if idErr := r.reclaimID(t, slot, d); idErr != nil {
-			err = r.s.skipped(idErr)
+			err = r.s.noteSkipped(idErr)
 		}
 	}
 	if len(dead) == deadBatch && err == nil {
@@ -207,7 +207,7 @@ func (r *reclaimer) reclaimID(t *Txn, slot uint16, d deadID) error {
 	s := r.s
 	lower, upper := keys.AppendSub(nil, slot, d.id, nil), keys.AppendSubEnd(nil, slot, d.id)
 	v := subtree.ValueID{Slot: slot, ID: d.id}
-	byRange := d.count > reclaimByPoint
+	byRange := d.count > maxPointDeletes
 	var subs [][]byte
 	saves, resident := s.records.SaveCount(), s.records.Trees().Resident(v)
 	if !byRange && !resident {
@@ -222,7 +222,7 @@ func (r *reclaimer) reclaimID(t *Txn, slot uint16, d deadID) error {
 		return err
 	}
 	if !byRange {
-		inMemory := s.records.Trees().Keys(v, reclaimByPoint)
+		inMemory := s.records.Trees().Keys(v, maxPointDeletes)
 		if resident != s.records.Trees().Resident(v) || !resident && saves != s.records.SaveCount() {
 			// Sub-keys that were only in memory may have been drained and evicted since.
 			var err error
@@ -232,7 +232,7 @@ func (r *reclaimer) reclaimID(t *Txn, slot uint16, d deadID) error {
 			}
 		}
 		subs = append(subs, inMemory...)
-		byRange = len(subs) > reclaimByPoint
+		byRange = len(subs) > maxPointDeletes
 	}
 	if byRange {
 		t.touched.At(slot)
@@ -257,13 +257,13 @@ func (r *reclaimer) reclaimID(t *Txn, slot uint16, d deadID) error {
 }
 
 // listSubs returns the sub-keys of a dead id in Pebble, stopping once there are more than
-// reclaimByPoint. Nothing refers to the id, so no lock is needed.
+// maxPointDeletes. Nothing refers to the id, so no lock is needed.
 func (r *reclaimer) listSubs(lower, upper []byte) (subs [][]byte, err error) {
 	it, err := r.s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return nil, storeerr.Wrap(err)
 	}
-	for ok := it.First(); ok && len(subs) <= reclaimByPoint; ok = it.Next() {
+	for ok := it.First(); ok && len(subs) <= maxPointDeletes; ok = it.Next() {
 		subs = append(subs, append([]byte(nil), it.Key()...))
 	}
 	return subs, storeerr.Wrap(it.Close())
@@ -310,7 +310,7 @@ func (r *reclaimer) reclaimDB(t *Txn, db uint8) (err error) {
 		return nil
 	}
 	if s.counters.LossesLocked() > 0 { // the number must not be reused while it may have keys
-		return errUncounted
+		return errCountersLost
 	}
 	table.Dirty[db] = false
 	t.setTable(&table)
@@ -335,7 +335,7 @@ func (r *reclaimer) reclaimDBSlot(t *Txn, db uint8, slot uint16) (n int, err err
 	}
 	for _, name := range names {
 		if _, nameErr := t.Delete(Key{Slot: slot, DB: db, Name: name}); nameErr != nil {
-			err = r.s.skipped(nameErr)
+			err = r.s.noteSkipped(nameErr)
 		} else {
 			n++
 		}

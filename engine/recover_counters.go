@@ -216,8 +216,8 @@ func (l *loader) loadSummary(applied Offset) (bool, error) {
 // when it is dropped (and possibly imported again), after FLUSHALL, or, on a replica, from a log
 // record of the primary that contains them.
 
-// errUncounted indicates that a database may have keys that the counters do not include.
-var errUncounted = fmt.Errorf("%w: the counters of some slots are unreadable", ErrCorrupt)
+// errCountersLost indicates that a database may have keys that the counters do not include.
+var errCountersLost = fmt.Errorf("%w: the counters of some slots are unreadable", ErrCorrupt)
 
 // errLost returns the error for a write to a slot whose counters are lost.
 func errLost(slot uint16) error {
@@ -240,7 +240,7 @@ func (l *loader) loadByPointRead(slot uint16) error {
 	case importing:
 		l.s.setImport(slot, &slotImport{counters: c, earliest: 1})
 	case errors.Is(err, ErrCorrupt):
-		l.loseCounters(slot)
+		l.markCountersLost(slot)
 	default: // if err is nil, the slot is empty
 		return err
 	}
@@ -260,10 +260,10 @@ func (l *loader) readCounters(key []byte, c *keys.Counters) (found bool, err err
 	return true, nil
 }
 
-// loseCounters marks a slot's counters as lost. If a FLUSHALL makes the slot writable again, its
-// ids start at the current time in nanoseconds. Ids are allocated sequentially, so no earlier id
-// can be that high.
-func (l *loader) loseCounters(slot uint16) {
+// markCountersLost marks a slot's counters as lost. If a FLUSHALL makes the slot writable again,
+// its ids start at the current time in nanoseconds. Ids are allocated sequentially, so no earlier
+// id can be that high.
+func (l *loader) markCountersLost(slot uint16) {
 	s := l.s
 	l.loadSlot(slot, &keys.Counters{NextID: uint64(s.o.Now().UnixNano())})
 	s.slots[slot].nextIDAtOpen = 1 // makes the reclaimer skip the slot

@@ -138,14 +138,14 @@ func (a *applier) gather(raw []byte) (n, need int, err error) {
 		if err := r.Decode(); err != nil {
 			return 0, 0, err
 		}
-		if r.Alone && len(a.records) > 0 {
+		if r.Barrier && len(a.records) > 0 {
 			break
 		}
 		a.records = append(a.records, r)
 		a.slots = append(a.slots, v.Slots...)
 		n += size
 		at += uint64(size)
-		if r.Alone {
+		if r.Barrier {
 			a.world, a.drops = r.World, len(r.Drops) > 0
 			break
 		}
@@ -302,13 +302,13 @@ func (a *applier) publish(r *logrecord.Record) error {
 		return nil
 	}
 	if r.Kind == wal.KindFlushAll {
-		s.forgetAll()
+		s.resetMemoryState()
 		for db := range s.o.Databases {
 			s.hooks.modified(s.DB(db), nil)
 		}
 	}
 	if len(r.Drops) > 0 {
-		a.forgetSlots(r.Drops)
+		a.resetSlotState(r.Drops)
 		s.hooks.slotsChanged(r.Drops...)
 	}
 	for _, slot := range r.Slots {

@@ -36,7 +36,7 @@ func (s *Store) Scan(t *Txn, db uint8, cursor uint64, count int, slot int, fn fu
 	if cursor >= keys.CursorEnd {
 		return 0, nil
 	}
-	now := s.readNow(t)
+	now := s.beginRead(t)
 	at, hash := keys.ParseCursor(cursor)
 	last := keys.Slots - 1
 	if slot >= 0 {
@@ -90,9 +90,9 @@ func (s *Store) Scan(t *Txn, db uint8, cursor uint64, count int, slot int, fn fu
 	return 0, w.err
 }
 
-// readNow returns the time for a read's expiry checks, and makes t depend on all commits that the
+// beginRead returns the time for a read's expiry checks, and makes t depend on all commits that the
 // read may see.
-func (s *Store) readNow(t *Txn) int64 {
+func (s *Store) beginRead(t *Txn) int64 {
 	if t == nil {
 		return s.nowMillis()
 	}
@@ -293,7 +293,7 @@ func (s *Store) RandomKey(t *Txn, db uint8) (name []byte, ok bool, err error) {
 	if s.closed.Load() {
 		return nil, false, ErrClosed
 	}
-	now := s.readNow(t)
+	now := s.beginRead(t)
 	w := &metaIter{s: s, t: t, db: db}
 	defer w.close()
 	for range randomTries {
@@ -483,7 +483,7 @@ func (t *Txn) Survey(r SurveyRange, fn func(*SurveyedKey)) (next uint64, err err
 		w.tables = s.idleScans.take(r.From)
 		defer func() { s.idleScans.put(w.tables, next%keys.CursorEnd) }()
 	}
-	return w.survey(r, s.readNow(t), fn)
+	return w.survey(r, s.beginRead(t), fn)
 }
 
 func (w *metaIter) survey(r SurveyRange, now int64, fn func(*SurveyedKey)) (next uint64, err error) {

@@ -67,9 +67,9 @@ func (n *slotSnapshot) each(from []byte, fn entryFunc) (err error) {
 	return err
 }
 
-// renewAfter is the number of bytes after which an iterator is reopened, so that it does not pin
-// flushed memtables.
-const renewAfter = 32 << 20
+// iterReopenBytes is the number of bytes after which an iterator is reopened, so that it does not
+// pin flushed memtables.
+const iterReopenBytes = 32 << 20
 
 // readSome reads part of the slot with one iterator. It returns the key to resume at, or nil at the
 // end.
@@ -83,7 +83,7 @@ func (n *slotSnapshot) readSome(from []byte, fn entryFunc) (next []byte, err err
 	m.Overlay(n.unsaved, false)
 	for size, ok := 0, m.Seek(from); ok; ok = m.Next() {
 		key := m.Key()
-		if size >= renewAfter {
+		if size >= iterReopenBytes {
 			return slices.Clone(key), nil
 		}
 		value, err := m.Value()

@@ -239,9 +239,9 @@ func (a *applier) commitRecord(r *logrecord.Record) (Offset, error) {
 	return end, nil
 }
 
-// forgetSlots clears the in-memory state of slots that were emptied. Their locks and the commit
+// resetSlotState clears the in-memory state of slots that were emptied. Their locks and the commit
 // mutex must be held, and no drain batch may be in progress.
-func (a *applier) forgetSlots(slots []uint16) {
+func (a *applier) resetSlotState(slots []uint16) {
 	s := a.s
 	s.records.ResetSlots(slots)
 	s.counters.Drop(slots)

@@ -108,8 +108,8 @@ type mover struct {
 	slots    []uint16
 	at       Offset
 	// between is called between two batches.
-	between func()
-	again   int // number of restarted exports
+	between  func()
+	restarts int // number of restarted exports
 }
 
 func (m *mover) send(b SlotBatch) error {
@@ -144,7 +144,7 @@ func (m *mover) tail() {
 	to := m.from.End()
 	at, err := m.from.SlotTail(context.Background(), m.slots, m.at, to, m.send)
 	if errors.Is(err, ErrExportAgain) {
-		m.again++
+		m.restarts++
 		m.export()
 		m.tail()
 		return
@@ -443,7 +443,7 @@ func TestMoveModel(t *testing.T) {
 			}
 			checkStore(t, source)
 			checkStore(t, target)
-			t.Logf("exported again %d times", m.again)
+			t.Logf("exported again %d times", m.restarts)
 		})
 	}
 }
@@ -559,7 +559,7 @@ func TestMoveCrash(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	batches := smaller(t, large, 20<<10)
+	batches := splitBatches(t, large, 20<<10)
 	for range soak.Size(4, 12) {
 		seed := seeds.Next(t)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -570,8 +570,8 @@ func TestMoveCrash(t *testing.T) {
 	}
 }
 
-// smaller splits batches into smaller ones.
-func smaller(t *testing.T, large []SlotBatch, size int) (batches []SlotBatch) {
+// splitBatches splits batches into smaller ones.
+func splitBatches(t *testing.T, large []SlotBatch, size int) (batches []SlotBatch) {
 	w := slotbatch.NewWriter(func(b SlotBatch) error { batches = append(batches, slices.Clone(b)); return nil })
 	for _, b := range large {
 		r := batchrepr.Reader(b[slotbatch.HeaderLen:])

@@ -481,8 +481,8 @@ func (s *Store) stopping() bool {
 	}
 }
 
-// skipped counts a corrupt record that background work has skipped, and returns err.
-func (s *Store) skipped(err error) error {
+// noteSkipped counts a corrupt record that background work has skipped, and returns err.
+func (s *Store) noteSkipped(err error) error {
 	if errors.Is(err, ErrCorrupt) {
 		s.corruptRecords.Add(1)
 	}

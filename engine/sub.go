@@ -22,7 +22,7 @@ func (t *Txn) NewID(slot uint16) (uint64, error) {
 		ts.FirstID = id
 	}
 	st.nextID++
-	t.begin(slot, id)
+	t.beginValue(slot, id)
 	return id, nil
 }
 
@@ -99,7 +99,7 @@ func (t *Txn) PutSub(slot uint16, id uint64, sub, value []byte) error {
 	}
 	key := keys.AppendSub(t.arena.Alloc(subtree.SubPrefixLen + len(sub))[:0], slot, id, sub)
 	t.write(writeset.OpSet, slot, key, t.arena.Copy(value)).Hint = t.hints.Of(sub)
-	return t.wrote(slot, id, len(key)+len(value))
+	return t.noteSubWrite(slot, id, len(key)+len(value))
 }
 
 // DeleteSub deletes a sub-key of an id. It is not an error if the sub-key does not exist.

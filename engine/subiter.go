@@ -180,10 +180,10 @@ func (t *Txn) noteAccess(v subtree.ValueID) {
 	}
 }
 
-// forgetLayers makes the next command look up the layers again, because other transactions may
+// invalidateLayers makes the next command look up the layers again, because other transactions may
 // write once the locks are released. Write locks are held beyond the end of a command, so layers
 // obtained under a write lock are kept.
-func (t *Txn) forgetLayers() {
+func (t *Txn) invalidateLayers() {
 	if t.latestOK {
 		t.latest, t.latestOK = frozenID{}, false
 	}

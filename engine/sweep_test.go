@@ -23,7 +23,7 @@ func TestSweep(t *testing.T) {
 	o := testOptions(vfs.NewMem())
 	o.FreeSpaceReserve, o.rewriteAge = 1, 1
 	s := openTest(t, "d", o)
-	const collections, elements = 40, 2 * reclaimByPoint
+	const collections, elements = 40, 2 * maxPointDeletes
 	rng := rand.NewChaCha8([32]byte{1})
 	value := make([]byte, 300)
 	name := func(i int) Key { return key(fmt.Sprint("collection", i)) }
@@ -96,7 +96,7 @@ func TestSweepOfLevelZero(t *testing.T) {
 	o := testOptions(vfs.NewMem())
 	o.RecordCacheBytes, o.MemTableBytes, o.SeparateBytes = 256<<20, 16<<20, 1<<20
 	s := openTest(t, "d", o)
-	const collections, elements = 6, 2 * reclaimByPoint
+	const collections, elements = 6, 2 * maxPointDeletes
 	name := func(i int) Key { return key(fmt.Sprint("collection", i)) }
 	rng, value := rand.NewChaCha8([32]byte{2}), make([]byte, sweep.MinTotalGain/2/elements)
 	for i := range collections {

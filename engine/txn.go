@@ -149,7 +149,7 @@ func (t *Txn) Size() (writes, bytes int) { return t.set.Len(), t.arena.Used() }
 
 // Reserve preallocates space for this many writes, which is cheaper than growing incrementally.
 func (t *Txn) Reserve(writes int) {
-	if writes > writeset.OpsKeep && t.TryCharge(writes*opBytes) {
+	if writes > writeset.MaxRetainedOps && t.TryCharge(writes*opBytes) {
 		t.set.Reserve(writes)
 	}
 }
@@ -269,7 +269,7 @@ func (t *Txn) Put(k Key, h keys.Header, value []byte) error {
 	if old.expireAt != h.ExpireAt || old.fieldExpireAt != h.FieldExpireAt {
 		t.moveExpiries(k, &old, &h)
 	}
-	t.refer(k.Slot, h.ID)
+	t.noteReference(k.Slot, h.ID)
 	t.s.hooks.modified(k.DB, k.Name)
 	if t.WantsEvents(EventNew | EventExpired | EventChanged) {
 		t.notifyPut(k, &old)
@@ -374,7 +374,7 @@ func (t *Txn) moveExpiry(k Key, kind keys.ExpiryKind, from, to int64) {
 		return
 	}
 	if kind == keys.ExpireField {
-		t.s.fieldKeys.Disturb(k.Slot)
+		t.s.fieldKeys.NoteChange(k.Slot)
 	}
 	entry := func(at int64) []byte {
 		return keys.AppendExpiry(t.arena.Alloc(16 + len(k.Name))[:0], k.Slot, at, kind, k.DB, k.Name)
@@ -472,7 +472,7 @@ func (t *Txn) finish() {
 	}
 	t.set.Reset()
 	t.touched.Reset()
-	t.forgetLayers()
+	t.invalidateLayers()
 	t.derived = derivedEntry{}
 	t.hints.Reset()
 	t.releaseLocks()

@@ -39,7 +39,7 @@ func (r *emptyReader) Read(p []byte) (int, error) {
 	return 0, io.EOF
 }
 
-func TestReadBodyDistrustsTheDeclaredSize(t *testing.T) {
+func TestReadBodyDoesNotPreallocateDeclaredSize(t *testing.T) {
 	t.Parallel()
 	var r emptyReader
 	if _, err := ReadBody(&r, nil, 1<<30, 1<<30); !errors.Is(err, io.ErrUnexpectedEOF) {

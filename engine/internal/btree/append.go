@@ -49,8 +49,8 @@ func (t *Tree) Join(other *Tree, mark uint32) {
 		*t = *other
 		t.own = own
 	case last != nil && last.endsBefore(c.leaf.heads()[0], c.Key()):
-		t.branchOut()
-		other.branchOut()
+		t.ensureBranch()
+		other.ensureBranch()
 		t.heads = append(t.heads, other.heads...)
 		t.branches = append(t.branches, other.branches...)
 		t.count += other.count
@@ -78,7 +78,7 @@ func (t *Tree) TakeLeaf(c *Cursor) {
 		*t = Tree{own: t.own, only: l, count: int(l.n), bytes: l.size()}
 		return
 	}
-	t.branchOut()
+	t.ensureBranch()
 	at := len(t.branches) - 1
 	i := len(t.ownBranch(at).leaves)
 	t.insertLeaf(at, i, l)

@@ -19,9 +19,9 @@ func headOf(key []byte) uint64 {
 	return h
 }
 
-// lastFrom returns the index of the last of the sorted heads that is not greater than head, or 0 if
-// there is none.
-func lastFrom(heads []uint64, head uint64) (i int) {
+// lastAtMost returns the index of the last of the sorted heads that is not greater than head, or 0
+// if there is none.
+func lastAtMost(heads []uint64, head uint64) (i int) {
 	for n := len(heads); n > 1; n -= n >> 1 {
 		i += step(n>>1, heads[i+n>>1], head)
 	}
@@ -38,7 +38,7 @@ func step(n int, head, wanted uint64) int {
 // locate returns the index of the last node whose first key is at most key, or 0 if there is none.
 // first returns the first key of a node, and heads holds the heads of those keys.
 func locate(heads []uint64, head uint64, key []byte, first func(i int) []byte) int {
-	i := lastFrom(heads, head)
+	i := lastAtMost(heads, head)
 	if i == 0 || heads[i] != head || bytes.Compare(first(i), key) <= 0 {
 		return i
 	}
@@ -147,7 +147,7 @@ func (t *Tree) LocateAll(dst []Hint, keys [][]byte) []Hint {
 			s.at, s.i, s.heads = len(t.branches)-1, len(last.heads)-1, last.heads
 			continue
 		}
-		s.at = lastFrom(t.heads, s.head)
+		s.at = lastAtMost(t.heads, s.head)
 		s.heads = t.branches[s.at].heads
 		longest = max(longest, len(s.heads))
 	}

@@ -140,7 +140,7 @@ func (l *leaf) search(head uint64, guess int) int {
 		guess = 0
 	}
 	if guess < len(heads) && heads[guess] < head {
-		guess = lastFrom(heads, head-1) + 1
+		guess = lastAtMost(heads, head-1) + 1
 	}
 	return guess
 }
@@ -185,13 +185,13 @@ func (l *leaf) fits(size int) bool {
 	return true
 }
 
-// spares holds buffers for compact, so that it need not allocate or clear one.
-var spares = sync.Pool{New: func() any { return new([leafBytes]byte) }}
+// compactBufs holds buffers for compact, so that it need not allocate or clear one.
+var compactBufs = sync.Pool{New: func() any { return new([leafBytes]byte) }}
 
 // compact removes the garbage from data. A leaf with a standard-size buffer swaps it for a spare
 // one. Other leaves keep their buffer unless it is much larger.
 func (l *leaf) compact() {
-	spare := spares.Get().(*[leafBytes]byte)
+	spare := compactBufs.Get().(*[leafBytes]byte)
 	data, old := spare[:0], l.data
 	offsets := l.offsets()
 	for i := range offsets {
@@ -209,7 +209,7 @@ func (l *leaf) compact() {
 		data = slices.Clone(data)
 	}
 	l.data, l.garbage = data, 0
-	spares.Put(spare)
+	compactBufs.Put(spare)
 }
 
 // fetch prefetches all entries, for a caller that is about to move them.
@@ -312,13 +312,13 @@ func (l *leaf) split(pos int) *leaf {
 	return right
 }
 
-// mayTake reports whether the leaf would be at most half full after adding the entries of other.
-func (l *leaf) mayTake(other *leaf) bool {
+// canMerge reports whether the leaf would be at most half full after adding the entries of other.
+func (l *leaf) canMerge(other *leaf) bool {
 	return l.n+other.n <= leafEntries/2 && len(l.data)-int(l.garbage)+len(other.data)-int(other.garbage) <= leafBytes/2
 }
 
-// take appends the entries of the next leaf.
-func (l *leaf) take(next *leaf) {
+// mergeNext appends the entries of the next leaf.
+func (l *leaf) mergeNext(next *leaf) {
 	if len(l.data)+len(next.data)-int(next.garbage) > leafBytes {
 		l.compact()
 	}

@@ -105,18 +105,18 @@ func (t *Tree) GetFrom(p Hint, key []byte) (value []byte, mark uint32, found boo
 	return l.value(pos), l.mark(pos), true
 }
 
-// Put sets the value and mark of a key. If the key is new or its mark already equals fresh, the
-// mark is set to fresh. Otherwise it is set to again. If the key existed, Put returns its previous
-// mark.
-func (t *Tree) Put(key, value []byte, fresh, again uint32) (old uint32, replaced bool) {
-	return t.PutFrom(Hint{}, key, value, fresh, again)
+// Put sets the value and mark of a key. If the key is new or its mark already equals newMark, the
+// mark is set to newMark. Otherwise it is set to updateMark. If the key existed, Put returns its
+// previous mark.
+func (t *Tree) Put(key, value []byte, newMark, updateMark uint32) (old uint32, replaced bool) {
+	return t.PutFrom(Hint{}, key, value, newMark, updateMark)
 }
 
 // PutFrom is like Put, but uses a hint.
-func (t *Tree) PutFrom(p Hint, key, value []byte, fresh, again uint32) (old uint32, replaced bool) {
-	head, mark := headOf(key), fresh
+func (t *Tree) PutFrom(p Hint, key, value []byte, newMark, updateMark uint32) (old uint32, replaced bool) {
+	head, mark := headOf(key), newMark
 	size := entryHeader + len(key) + len(value)
-	if t.append(head, size, key, value, fresh) {
+	if t.append(head, size, key, value, newMark) {
 		return 0, false
 	}
 	for {
@@ -128,8 +128,8 @@ func (t *Tree) PutFrom(p Hint, key, value []byte, fresh, again uint32) (old uint
 		pos, found := l.find(head, key, int(p.pos))
 		if found {
 			old, replaced = l.mark(pos), true
-			if old != fresh {
-				mark = again
+			if old != newMark {
+				mark = updateMark
 			}
 			if l.replace(pos, value, mark) {
 				return old, true
@@ -149,7 +149,7 @@ func (t *Tree) PutFrom(p Hint, key, value []byte, fresh, again uint32) (old uint
 		fits := l.fits(size)
 		t.bytes += l.size()
 		if !fits {
-			t.branchOut()
+			t.ensureBranch()
 			newIndex := t.newLeafIndex(at, i, pos)
 			if newIndex < 0 {
 				t.split(at, i, pos)
@@ -243,9 +243,9 @@ func (t *Tree) begin() {
 	t.bytes = t.only.size()
 }
 
-// branchOut moves a tree's single leaf, which it must own, into a branch, so that more leaves can
-// be added.
-func (t *Tree) branchOut() {
+// ensureBranch moves a tree's single leaf, which it must own, into a branch, so that more leaves
+// can be added.
+func (t *Tree) ensureBranch() {
 	if t.only == nil {
 		return
 	}
@@ -338,7 +338,7 @@ func (t *Tree) drop(at, i int) {
 func (t *Tree) merge(at, i int) {
 	b := t.branches[at]
 	left := max(i-1, 0)
-	if !b.leaves[left].mayTake(b.leaves[left+1]) {
+	if !b.leaves[left].canMerge(b.leaves[left+1]) {
 		return
 	}
 	into := t.writable(at, left)
@@ -346,7 +346,7 @@ func (t *Tree) merge(at, i int) {
 		into = t.exchange(at, left, into.widened())
 	}
 	t.bytes -= into.size()
-	into.take(b.leaves[left+1])
+	into.mergeNext(b.leaves[left+1])
 	t.bytes += into.size()
 	t.drop(at, left+1)
 }

@@ -117,15 +117,15 @@ func (t *Changes) AddTo(sum *Counts, db uint8) {
 	}
 }
 
-// changesKeep is the maximum number of slots for which Reset retains memory.
-const changesKeep = 4096
+// maxRetainedSlots is the maximum number of slots for which Reset retains memory.
+const maxRetainedSlots = 4096
 
 // Reset removes all slots.
 func (t *Changes) Reset() {
 	for i := range t.list {
 		t.index[t.list[i].Slot] = 0
 	}
-	if cap(t.list) > changesKeep {
+	if cap(t.list) > maxRetainedSlots {
 		t.list = nil
 	}
 	t.list = t.list[:0]

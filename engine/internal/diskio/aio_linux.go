@@ -33,10 +33,10 @@ type aioEvent struct {
 // aio is a Queue on Linux's native asynchronous I/O, which containers permit even where they forbid
 // io_uring. That interface is asynchronous only with direct I/O, so other reads go to a pool.
 type aio struct {
-	context   uintptr
-	eventFd   int
-	pool      *pool
-	poolsTurn bool
+	context    uintptr
+	eventFd    int
+	pool       *pool
+	preferPool bool
 
 	// inFlight keeps the buffers reachable while the kernel writes to them.
 	inFlight [Depth]*Request
@@ -124,7 +124,7 @@ func (q *aio) Reap(wait bool) *Request {
 		_, _ = unix.Read(q.eventFd, count[:])
 	}
 	// The two sources alternate, so that neither can starve the other.
-	if q.poolsTurn = !q.poolsTurn; q.pool.Ready() && (q.poolsTurn || len(q.done) == 0) {
+	if q.preferPool = !q.preferPool; q.pool.Ready() && (q.preferPool || len(q.done) == 0) {
 		return q.pool.Reap(false)
 	}
 	return popFirst(&q.done)

@@ -89,9 +89,9 @@ func (p *Policy) Score(s *Sketch, hash uint64, modified uint32, expireAt int64) 
 	return v<<tieBits | int64(hash>>16)&(1<<tieBits-1)
 }
 
-// Spares reports whether a key that was written at the given time, in unix milliseconds, is certain
-// to score above the cutoff, even if it was never read. This avoids a lookup in the sketch.
-func (p *Policy) Spares(written, cutoff int64) bool {
+// AboveCutoff reports whether a key that was written at the given time, in unix milliseconds, is
+// certain to score above the cutoff, even if it was never read. This avoids a lookup in the sketch.
+func (p *Policy) AboveCutoff(written, cutoff int64) bool {
 	return (p.UsesSketch() || p.Order == LRM) && p.value(Usage{At: written, Count: initialCount}) > cutoff>>tieBits
 }
 

@@ -88,7 +88,7 @@ func (s *Sketch) Touch(p *Policy, hash uint64, now int64) {
 	if cell != nil {
 		count = p.Frequency(s.decode(old), now)
 	} else {
-		cell = s.leastValued(p, hash)
+		cell = s.lowestScoring(p, hash)
 	}
 	// As in Redis, the counter is logarithmic: each increment needs, on average, LogFactor more
 	// accesses than the previous one.
@@ -103,7 +103,7 @@ func (s *Sketch) Touch(p *Policy, hash uint64, now int64) {
 	}
 }
 
-func (s *Sketch) leastValued(p *Policy, hash uint64) (cell *atomic.Uint64) {
+func (s *Sketch) lowestScoring(p *Policy, hash uint64) (cell *atomic.Uint64) {
 	b, lowest := s.bucket(hash), int64(0)
 	for i := range b {
 		e := entry(b[i].Load())

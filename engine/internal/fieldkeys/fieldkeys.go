@@ -72,7 +72,7 @@ func (f *Counter) Set(slot uint16, counts map[uint8]int64) {
 // Forget clears a slot whose keys have all been removed.
 func (f *Counter) Forget(slot uint16) {
 	f.Set(slot, nil)
-	f.Disturb(slot)
+	f.NoteChange(slot)
 }
 
 // ForgetAll clears all slots.
@@ -94,10 +94,10 @@ func (f *Counter) MarkStale(slot uint16) {
 	wake.Notify(f.wake)
 }
 
-// Disturb reports a change to a slot's expiry index. If the slot is being recounted, it is marked
-// stale again, because the change falls between two batches of the recount. The caller holds the
-// slot's write lock.
-func (f *Counter) Disturb(slot uint16) {
+// NoteChange reports a change to a slot's expiry index. If the slot is being recounted, it is
+// marked stale again, because the change falls between two batches of the recount. The caller holds
+// the slot's write lock.
+func (f *Counter) NoteChange(slot uint16) {
 	if f.counting.Load() == int32(slot)+1 {
 		f.MarkStale(slot)
 	}

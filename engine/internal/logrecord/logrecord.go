@@ -34,10 +34,10 @@ type Record struct {
 	Repr   []byte // Ops as a Pebble batch if they all go directly to Pebble, or nil
 	World  bool   // needs the world lock
 	Format int    // the data format that it raises the store to, or 0
-	// Alone is set if the record must be applied before later records are processed, because it
+	// Barrier is set if the record must be applied before later records are processed, because it
 	// starts or ends a slot import or drops slots.
-	Alone bool
-	Drops []uint16 // slots that it empties, ascending; not set for FLUSHALL
+	Barrier bool
+	Drops   []uint16 // slots that it empties, ascending; not set for FLUSHALL
 }
 
 // Decode verifies a record's operations and determines which locks they need.
@@ -57,7 +57,7 @@ func (r *Record) Decode() (err error) {
 	if err == nil && n != r.Count {
 		err = fmt.Errorf("%w: record at %d: %d operations instead of %d", storeerr.ErrCorrupt, r.Start, n, r.Count)
 	}
-	r.Alone = r.Alone || r.World
+	r.Barrier = r.Barrier || r.World
 	return err
 }
 
@@ -90,9 +90,9 @@ func (r *Record) decodeOp(kind pebble.InternalKeyKind, key, value []byte) (err e
 	}
 	if DropsSlot(kind, key, value) {
 		r.Drops = append(r.Drops, slot)
-		r.Alone = true
+		r.Barrier = true
 	}
-	r.Alone = r.Alone || p.Kind == keys.KindImport
+	r.Barrier = r.Barrier || p.Kind == keys.KindImport
 	return nil
 }
 

@@ -65,9 +65,9 @@ type DB struct {
 	tables   *tables.Set
 	flushed  chan struct{}
 
-	pacingSuspended atomic.Bool
-	bounded, tight  atomic.Bool           // see SetBounded and SetTight
-	partitionEnds   atomic.Pointer[[]int] // see Repartition
+	pacingSuspended    atomic.Bool
+	bounded, nearLimit atomic.Bool           // see SetBounded and SetNearLimit
+	partitionEnds      atomic.Pointer[[]int] // see Repartition
 	// rewriteAfter is the earliest time for the next blob file rewrite, in unix nanoseconds.
 	rewriteAfter atomic.Int64
 	logLimiter   logLimiter
@@ -136,7 +136,7 @@ func (d *DB) CompactionLoad() compaction.Load {
 		return compaction.Load{}
 	}
 	load := d.o.Load()
-	load.Reclaiming = load.Reclaiming || d.lowSpace() || d.pacingSuspended.Load() || d.tight.Load()
+	load.Reclaiming = load.Reclaiming || d.lowSpace() || d.pacingSuspended.Load() || d.nearLimit.Load()
 	return load
 }
 

@@ -68,8 +68,8 @@ func (d *DB) valueSeparationPolicy() pebble.ValueSeparationPolicy {
 		RewriteMinimumAge:  d.o.RewriteAge,
 		TargetGarbageRatio: garbageRatio,
 	}
-	if d.tight.Load() {
-		p.TargetGarbageRatio = tightGarbageRatio
+	if d.nearLimit.Load() {
+		p.TargetGarbageRatio = nearLimitGarbageRatio
 	}
 	if d.lowSpace() { // rejected writes add no garbage, so rewriting terminates
 		p.TargetGarbageRatio = 0.03

@@ -148,7 +148,7 @@ func (s *Store) validateRepair(fresh string) error {
 	}
 	for _, slot := range touched {
 		if _, found := slices.BinarySearch(slots, slot); !found {
-			return fmt.Errorf("%w: slot %d was touched and is not repaired", ErrNoRepair, slot)
+			return fmt.Errorf("%w: slot %d has diverged but is not part of the repair", ErrNoRepair, slot)
 		}
 	}
 	return s.checkRepairSpace(fresh, int64(fetched.End()-from))

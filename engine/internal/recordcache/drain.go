@@ -92,7 +92,7 @@ func (c *Cache) Saved(slots []uint16) {
 		c.unsaved.Add(-sr.takenSize - sr.subTakenSize)
 		sr.takenSize, sr.subTakenSize = 0, 0
 		c.subsSaved(sr)
-		if cap(sr.taken) > listKeep {
+		if cap(sr.taken) > maxRetainedListCap {
 			sr.taken = nil
 		}
 		sr.taken = sr.taken[:0]

@@ -19,7 +19,7 @@ import (
 // sorts the slot's unsaved records and merges them with Pebble. Its cost then grows with the number
 // of unsaved records, and with the tombstones that remain in Pebble until a compaction.
 //
-// Once scans of a slot have wasted enough steps, the slot gets an ordered index (slotOrder): a tree
+// Once scans of a slot have wasted enough steps, the slot gets an orderedIndex: a tree
 // of all writes, including deletions, that were unsaved at the time or have been made since. If
 // scans continue to waste steps, a prefix of the tree is made complete, by adding the existing keys
 // from Pebble and removing the deletions. Within that prefix a scan needs neither the cache nor
@@ -30,48 +30,51 @@ import (
 //
 // Invariant: every entry in the tree is current. A key after the complete prefix that is not in the
 // tree has not been written since the tree was created, so Pebble has its current state. Entries
-// remain after they are drained, and an order that grows too large is discarded entirely.
+// remain after they are drained, and an ordered index that grows too large is discarded entirely.
 
 const (
-	// minOrderSteps is the number of steps that scans must waste before a slot gets an order.
+	// minOrderSteps is the number of steps that scans must waste before a slot gets an ordered
+	// index.
 	minOrderSteps = 1024
-	// orderGain is the number of records that may be read to complete an order, per wasted step.
+	// orderGain is the number of records that may be read to complete an ordered index, per wasted
+	// step.
 	orderGain = 8
 	// maxOrderFill limits the records that one scan reads on behalf of later scans.
 	maxOrderFill = 16 << 10
-	// orderedSlots limits the number of slots with an order.
+	// orderedSlots limits the number of slots with an ordered index.
 	orderedSlots = 64
-	// maxUnreadWrites is the number of writes without a read after which an order is discarded.
+	// maxUnreadWrites is the number of writes without a read after which an ordered index is
+	// discarded.
 	maxUnreadWrites = 1 << 20
-	// orderShare limits all orders to 1/orderShare of the record cache's size.
+	// orderShare limits all ordered indexes to 1/orderShare of the record cache's size.
 	orderShare = 8
-	// minOrderBytes is the minimum budget for orders, for small record caches.
+	// minOrderBytes is the minimum budget for ordered indexes, for small record caches.
 	minOrderBytes = 4 << 20
-	// orderStep is the number of records added to an order at a time, which blocks the slot's
-	// writers.
+	// orderStep is the number of records added to an ordered index at a time, which blocks the
+	// slot's writers.
 	orderStep = 256
 )
 
-// Marks of the entries in an order.
+// Marks of the entries in an ordered index.
 const (
 	markLive = iota
 	markDeleted
 )
 
-// slotOrder is an index of a slot's records in key order.
-type slotOrder struct {
+// orderedIndex is an index of a slot's records in key order.
+type orderedIndex struct {
 	mu           sync.Mutex // guards all fields; ordered after the commit mutex
 	records      btree.Tree
-	to           []byte // the order is complete up to this key (exclusive)
+	to           []byte // the ordered index is complete up to this key (exclusive)
 	ready        bool   // the initially unsaved records have been added
 	filling      bool   // a scan is adding older records
 	unreadWrites int
 }
 
-func (o *slotOrder) complete(key []byte) bool { return bytes.Compare(key, o.to) < 0 }
+func (o *orderedIndex) complete(key []byte) bool { return bytes.Compare(key, o.to) < 0 }
 
 // put records a write, or a deletion if rec is nil.
-func (o *slotOrder) put(key, rec []byte) {
+func (o *orderedIndex) put(key, rec []byte) {
 	switch {
 	case rec != nil:
 		o.records.Put(key, rec, markLive, markLive)
@@ -83,7 +86,7 @@ func (o *slotOrder) put(key, rec []byte) {
 }
 
 // add inserts older records, skipping keys that have been written since.
-func (o *slotOrder) add(records []writeset.Op) {
+func (o *orderedIndex) add(records []writeset.Op) {
 	for i := range records {
 		if _, _, found := o.records.Get(records[i].Key); !found {
 			o.put(records[i].Key, records[i].Val)
@@ -91,9 +94,9 @@ func (o *slotOrder) add(records []writeset.Op) {
 	}
 }
 
-// read returns up to n entries, starting at from. v.all is set if the order is complete in that
-// range.
-func (o *slotOrder) read(a *arena.Arena, slot uint16, from []byte, n int) (v View, ok bool) {
+// read returns up to n entries, starting at from. v.all is set if the ordered index is complete in
+// that range.
+func (o *orderedIndex) read(a *arena.Arena, slot uint16, from []byte, n int) (v View, ok bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.ready {
@@ -121,8 +124,9 @@ func (o *slotOrder) read(a *arena.Arena, slot uint16, from []byte, n int) (v Vie
 
 func metaEnd(slot uint16) []byte { return keys.AppendKindEnd(nil, slot, keys.KindMeta) }
 
-// extend marks the order as complete up to a key. All existing keys before it must be in the tree.
-func (o *slotOrder) extend(to []byte) {
+// extend marks the ordered index as complete up to a key. All existing keys before it must be in
+// the tree.
+func (o *orderedIndex) extend(to []byte) {
 	var gone [][]byte
 	c := o.records.Cursor()
 	for ok := c.SeekGE(o.to); ok && bytes.Compare(c.Key(), to) < 0; ok = c.Next() {
@@ -136,16 +140,16 @@ func (o *slotOrder) extend(to []byte) {
 	o.to = to
 }
 
-func (o *slotOrder) bytes() int64 {
+func (o *orderedIndex) bytes() int64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.records.Bytes()
 }
 
-// orderBudget returns the memory budget for all orders, in bytes.
+// orderBudget returns the memory budget for all ordered indexes, in bytes.
 func (c *Cache) orderBudget() int64 { return max(minOrderBytes, c.Limit()/orderShare) }
 
-// orderBytes returns the memory used by all orders. The commit mutex must be held.
+// orderBytes returns the memory used by all ordered indexes. The commit mutex must be held.
 func (c *Cache) orderBytes() (size int64) {
 	for _, slot := range c.ordered {
 		size += c.slots[slot].order.bytes()
@@ -153,11 +157,11 @@ func (c *Cache) orderBytes() (size int64) {
 	return size
 }
 
-// acquireOrder returns the slot's order, or nil if it has none. Without an order, the slot's
-// unsaved records count as wasted steps. fill is the number of records that the caller may read to
-// fill the order, in proportion to the wasted steps, or 0. If the order is new, hashes lists the
-// unsaved records. The commit mutex must be held.
-func (c *Cache) acquireOrder(slot uint16) (o *slotOrder, hashes []uint64, fill int) {
+// acquireOrderedIndex returns the slot's ordered index, or nil if it has none. Without an ordered
+// index, the slot's unsaved records count as wasted steps. fill is the number of records that the
+// caller may read to fill the ordered index, in proportion to the wasted steps, or 0. If the
+// ordered index is new, hashes lists the unsaved records. The commit mutex must be held.
+func (c *Cache) acquireOrderedIndex(slot uint16) (o *orderedIndex, hashes []uint64, fill int) {
 	sr := &c.slots[slot]
 	threshold, unsaved := minOrderSteps, len(sr.taken)+len(sr.next)
 	if sr.order == nil {
@@ -168,7 +172,7 @@ func (c *Cache) acquireOrder(slot uint16) (o *slotOrder, hashes []uint64, fill i
 		return sr.order, nil, 0
 	}
 	if sr.order == nil {
-		sr.order = &slotOrder{to: keys.AppendKind(nil, slot, keys.KindMeta)}
+		sr.order = &orderedIndex{to: keys.AppendKind(nil, slot, keys.KindMeta)}
 		c.ordered = append(c.ordered, slot)
 		hashes = slices.Concat(sr.taken, sr.next)
 	}
@@ -184,9 +188,9 @@ func (c *Cache) acquireOrder(slot uint16) (o *slotOrder, hashes []uint64, fill i
 	return o, hashes, fill
 }
 
-// fillOrder adds the unsaved records to a new order, and extends the complete prefix by up to limit
-// steps. It ignores errors, because the scan will encounter them again.
-func (c *Cache) fillOrder(db *pebble.DB, o *slotOrder, slot uint16, hashes []uint64, limit int) {
+// fillOrderedIndex adds the unsaved records to a new ordered index, and extends the complete prefix
+// by up to limit steps. It ignores errors, because the scan will encounter them again.
+func (c *Cache) fillOrderedIndex(db *pebble.DB, o *orderedIndex, slot uint16, hashes []uint64, limit int) {
 	var a arena.Arena
 	for step := range slices.Chunk(c.unsavedOps(nil, &a, slot, hashes), orderStep) {
 		o.mu.Lock()
@@ -196,18 +200,18 @@ func (c *Cache) fillOrder(db *pebble.DB, o *slotOrder, slot uint16, hashes []uin
 	o.mu.Lock()
 	o.ready = true
 	o.mu.Unlock()
-	_ = c.completeOrder(db, o, slot, limit)
+	_ = c.completeOrderedIndex(db, o, slot, limit)
 	o.mu.Lock()
 	o.filling = false
 	o.mu.Unlock()
 	c.commitMu.Lock()
 	defer c.commitMu.Unlock()
-	c.boundOrders()
+	c.trimOrderedIndexes()
 }
 
-// completeOrder extends the complete prefix with records from Pebble, until it has made limit steps
-// or the order uses half of the budget.
-func (c *Cache) completeOrder(db *pebble.DB, o *slotOrder, slot uint16, limit int) (err error) {
+// completeOrderedIndex extends the complete prefix with records from Pebble, until it has made
+// limit steps or the ordered index uses half of the budget.
+func (c *Cache) completeOrderedIndex(db *pebble.DB, o *orderedIndex, slot uint16, limit int) (err error) {
 	end := metaEnd(slot)
 	if bytes.Equal(o.to, end) || o.bytes() >= c.orderBudget()/2 {
 		return nil
@@ -246,9 +250,9 @@ func (c *Cache) completeOrder(db *pebble.DB, o *slotOrder, slot uint16, limit in
 	}
 }
 
-// boundOrders discards orders, oldest first, until the rest are within the limits. The commit mutex
-// must be held.
-func (c *Cache) boundOrders() {
+// trimOrderedIndexes discards ordered indexes, oldest first, until the rest are within the limits.
+// The commit mutex must be held.
+func (c *Cache) trimOrderedIndexes() {
 	size := int64(0)
 	for i := len(c.ordered) - 1; i >= 0; i-- {
 		size += c.slots[c.ordered[i]].order.bytes()
@@ -262,9 +266,9 @@ func (c *Cache) boundOrders() {
 	}
 }
 
-// forgetOrders discards the orders of slots whose records change without passing through the cache.
-// The commit mutex must be held.
-func (c *Cache) forgetOrders(slots ...uint16) {
+// dropOrderedIndexes discards the ordered indexes of slots whose records change without passing
+// through the cache. The commit mutex must be held.
+func (c *Cache) dropOrderedIndexes(slots ...uint16) {
 	for _, slot := range slots {
 		if c.slots[slot].order != nil {
 			c.slots[slot].order = nil
@@ -273,8 +277,8 @@ func (c *Cache) forgetOrders(slots ...uint16) {
 	}
 }
 
-// notePut updates a slot's order after a record was written to the cache. The commit mutex must be
-// held.
+// notePut updates a slot's ordered index after a record was written to the cache. The commit mutex
+// must be held.
 func (c *Cache) notePut(slot uint16, key, rec []byte) {
 	o := c.slots[slot].order
 	o.mu.Lock()
@@ -285,20 +289,21 @@ func (c *Cache) notePut(slot uint16, key, rec []byte) {
 	o.mu.Unlock()
 	switch {
 	case idle:
-		c.forgetOrders(slot)
+		c.dropOrderedIndexes(slot)
 	case grown:
-		c.boundOrders()
+		c.trimOrderedIndexes()
 	}
 }
 
-// UnsavedFrom returns a slot's unsaved records from a key onwards. If the slot has an order, it
-// returns only the first n entries. It may read db to build the order, and takes the commit mutex.
+// UnsavedFrom returns a slot's unsaved records from a key onwards. If the slot has an ordered
+// index, it returns only the first n entries. It may read db to build the ordered index, and takes
+// the commit mutex.
 func (c *Cache) UnsavedFrom(db *pebble.DB, buf []writeset.Op, a *arena.Arena, slot uint16, from []byte, n int) (v View) {
 	c.commitMu.Lock()
-	o, hashes, fill := c.acquireOrder(slot)
+	o, hashes, fill := c.acquireOrderedIndex(slot)
 	c.commitMu.Unlock()
 	if fill > 0 {
-		c.fillOrder(db, o, slot, hashes, fill)
+		c.fillOrderedIndex(db, o, slot, hashes, fill)
 	}
 	if o != nil {
 		if v, ok := o.read(a, slot, from, n); ok {
@@ -311,7 +316,7 @@ func (c *Cache) UnsavedFrom(db *pebble.DB, buf []writeset.Op, a *arena.Arena, sl
 }
 
 // Unsaved returns all unsaved records of a slot in key order, and the save count as in View. Unlike
-// UnsavedFrom, it never builds an order.
+// UnsavedFrom, it never builds an ordered index.
 func (c *Cache) Unsaved(buf []writeset.Op, a *arena.Arena, slot uint16) (ops []writeset.Op, saves uint64) {
 	return c.unsavedRecords(buf, a, slot)
 }
@@ -323,7 +328,7 @@ func (c *Cache) NoteWastedSteps(slot uint16, n int) {
 	c.slots[slot].wastedSteps += n
 }
 
-// IsOrdered reports whether a slot has an order. It takes the commit mutex.
+// IsOrdered reports whether a slot has an ordered index. It takes the commit mutex.
 func (c *Cache) IsOrdered(slot uint16) bool {
 	c.commitMu.Lock()
 	defer c.commitMu.Unlock()

@@ -97,9 +97,9 @@ func TestFillWithConcurrentWrites(t *testing.T) {
 	m := &orderModel{t: t, rng: rand.New(rand.NewPCG(seeds.Next(t), 0)), cache: cache, db: db, records: map[string]string{}}
 	for range seeds.Cases(soak.Size(12, 30)) {
 		m.change()
-		cache.forgetOrders(orderSlot)
+		cache.dropOrderedIndexes(orderSlot)
 		cache.NoteWastedSteps(orderSlot, minOrderSteps)
-		order, hashes, fill := cache.acquireOrder(orderSlot)
+		order, hashes, fill := cache.acquireOrderedIndex(orderSlot)
 		if fill == 0 {
 			t.Fatal("the wasted steps did not trigger building the order")
 		}
@@ -112,7 +112,7 @@ func TestFillWithConcurrentWrites(t *testing.T) {
 		m.scan()
 		for !order.complete(keys.AppendMetaSeek(nil, orderSlot, 1<<32-1)) {
 			m.change()
-			m.must(cache.completeOrder(db, order, orderSlot, m.rng.IntN(300)))
+			m.must(cache.completeOrderedIndex(db, order, orderSlot, m.rng.IntN(300)))
 			m.scan()
 		}
 		m.change()

@@ -47,14 +47,14 @@ func (c *Cache) prefetchEntry(hash uint64) {
 	if !sh.mu.TryLock() {
 		return
 	}
-	if e := sh.likely(hash); e != nil {
+	if e := sh.findByTag(hash); e != nil {
 		btree.Prefetch(&e[0], 1)
 	}
 	sh.mu.Unlock()
 }
 
-// likely returns the first entry whose tag matches the hash, without reading the entry.
-func (sh *shard) likely(hash uint64) entry {
+// findByTag returns the first entry whose tag matches the hash, without reading the entry.
+func (sh *shard) findByTag(hash uint64) entry {
 	mask, tag := len(sh.index)-1, uint32(hash)
 	pos := int(tag) & mask
 	for v := sh.index[pos]; v != 0; v = sh.index[pos] {
@@ -73,7 +73,7 @@ func (c *Cache) idOf(hash uint64) (v subtree.ValueID, ok bool) {
 		return v, false
 	}
 	defer sh.mu.Unlock()
-	e := sh.likely(hash)
+	e := sh.findByTag(hash)
 	if e == nil || !e.present() || e.kind() != keys.KindMeta {
 		return v, false
 	}

@@ -44,7 +44,7 @@ type Cache struct {
 	quota    atomic.Int64 // per shard; the trees also count against limit
 	trees    subtree.Set
 	commitMu *sync.Mutex
-	ordered  []uint16 // slots with a slotOrder, newest last; guarded by the commit mutex
+	ordered  []uint16 // slots with an orderedIndex, newest last; guarded by the commit mutex
 }
 
 // slotRecords tracks the unsaved records of a slot. Writes are grouped into rounds: a drain closes
@@ -66,8 +66,8 @@ type slotRecords struct {
 	subs, subsTaken       []*subtree.Trees
 	subSize, subTakenSize int64
 	// See order.go. Both are guarded by the commit mutex.
-	order       *slotOrder // nil until scans have wasted enough steps to justify it
-	wastedSteps int        // steps wasted by scans since the order was last filled
+	order       *orderedIndex // nil until scans have wasted enough steps to justify it
+	wastedSteps int           // steps wasted by scans since the ordered index was last filled
 	// population holds two counts: the slot's cached records that exist (low 32 bits), and those
 	// ever evicted (high 32 bits). If two reads return the same value, no record was added or
 	// removed in between. It changes under a shard's mutex.
@@ -95,8 +95,9 @@ const (
 	// hotSlotBytes the bytes that it has to copy.
 	hotSlotRecords = 16 << 10
 	hotSlotBytes   = 8 << 20
-	// listKeep is the maximum capacity that a slot's lists of unsaved writes retain after a drain.
-	listKeep = 4096
+	// maxRetainedListCap is the maximum capacity that a slot's lists of unsaved writes retain after
+	// a drain.
+	maxRetainedListCap = 4096
 )
 
 // shard is the part of the cache for the keys whose hashes share their top bits.
@@ -319,7 +320,7 @@ func (c *Cache) CountersChanged(slot uint16) {
 // NoteBypassed records that records of a slot were written directly to Pebble, where open iterators
 // may not see them. The commit mutex must be held.
 func (c *Cache) NoteBypassed(slot uint16) {
-	c.forgetOrders(slot)
+	c.dropOrderedIndexes(slot)
 	c.saves.Add(1)
 }
 
@@ -384,7 +385,7 @@ func (c *Cache) ResetSlots(slots []uint16) {
 	}
 	c.dirty = without(c.dirty, slots)
 	c.hot = without(c.hot, slots)
-	c.forgetOrders(slots...)
+	c.dropOrderedIndexes(slots...)
 	c.trees.DropSlots(slots)
 	c.saves.Add(1)
 }

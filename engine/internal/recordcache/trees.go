@@ -17,8 +17,8 @@ const treeShare = 2
 // them only through a SubWriter.
 func (c *Cache) Trees() *subtree.Set { return &c.trees }
 
-// updateQuota divides the memory that the trees and orders do not use among the record cache's
-// shards. The commit mutex must be held.
+// updateQuota divides the memory that the trees and ordered indexes do not use among the record
+// cache's shards. The commit mutex must be held.
 func (c *Cache) updateQuota() {
 	const minShare = 4 // the shards always get at least 1/minShare of the limit
 	limit := c.Limit()
@@ -97,7 +97,7 @@ func (c *Cache) subsSaved(sr *slotRecords) {
 	}
 	clear(sr.subsTaken)
 	sr.subsTaken = sr.subsTaken[:0]
-	if cap(sr.subsTaken) > listKeep {
+	if cap(sr.subsTaken) > maxRetainedListCap {
 		sr.subsTaken = nil
 	}
 }

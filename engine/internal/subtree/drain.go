@@ -49,7 +49,7 @@ func (t *Set) Saved(x *Trees, clean bool) {
 	x.mu.Lock()
 	x.closeGaps()
 	x.taken, x.oldLive, x.oldTombstones, x.oldDeleted, x.oldResident = nil, nil, nil, nil, false
-	x.sent = sentRange{}
+	x.inFlight = inFlightRange{}
 	t.bytes.Add(x.resize())
 	// Trees that were modified since are listed for the next drain, even if they are empty.
 	empty := x.live.Len() == 0 && x.tombstones == nil && len(x.gaps) == 0 && clean
@@ -70,9 +70,9 @@ type Drain struct {
 	key   []byte
 }
 
-// sentRange is the range of sub-keys [from, to). It is empty unless the field any is set. A nil to
-// means no upper bound.
-type sentRange struct {
+// inFlightRange is the range of sub-keys [from, to). It is empty unless the field any is set. A nil
+// to means no upper bound.
+type inFlightRange struct {
 	any      bool
 	from, to []byte
 }
@@ -88,8 +88,8 @@ func (d *Drain) Begin(taken []*Trees) {
 
 // Applied records that the batch was applied to Pebble. The commit mutex must be held.
 func (d *Drain) Applied() {
-	if len(d.ids) > 0 { // the other ids' sent ranges are cleared when the slot is saved
-		d.ids[0].sent = sentRange{}
+	if len(d.ids) > 0 { // the other ids' in-flight ranges are cleared when the slot is saved
+		d.ids[0].inFlight = inFlightRange{}
 	}
 }
 
@@ -142,14 +142,14 @@ func (d *Drain) encodeSome(b *pebble.Batch, x *Trees) (more bool, err error) {
 	}
 	tree := x.oldTombstones
 	if d.sets {
-		tree, x.sent = x.taken, sentRange{any: true, from: d.begun}
+		tree, x.inFlight = x.taken, inFlightRange{any: true, from: d.begun}
 	}
 	c, least := tree.Cursor(), mark(x.savedUpTo+1, false)
 	ok := c.SeekGE(d.from) && c.NextMarked(least)
 	for n := 0; ok; ok = c.Next() && c.NextMarked(least) {
 		if n++; n > DrainStep {
 			if d.from = bytes.Clone(c.Key()); d.sets {
-				x.sent.to = d.from
+				x.inFlight.to = d.from
 			}
 			return true, nil
 		}

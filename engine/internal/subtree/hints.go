@@ -151,7 +151,7 @@ func (c *CommitPrefetcher) locate() {
 
 // End releases the references to the commit's writes.
 func (c *CommitPrefetcher) End() {
-	if clear(c.ops); cap(c.ops) > writeset.OpsKeep {
+	if clear(c.ops); cap(c.ops) > writeset.MaxRetainedOps {
 		c.ops = nil
 	}
 }

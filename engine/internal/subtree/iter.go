@@ -52,15 +52,15 @@ func (w *Iter) HasSources() bool { return w.n > 0 }
 
 // subSource is one input of an Iter.
 type subSource struct {
-	ops    []writeset.Op // the transaction's ops; list indexes them in key order
-	list   []int32
-	pos    int
-	tree   btree.Cursor
-	store  *pebble.Iterator // or nil
-	hides  bool             // the entries are tombstones
-	isTree bool
-	ok     bool
-	key    []byte // current sub-key, if ok
+	ops          []writeset.Op // the transaction's ops; list indexes them in key order
+	list         []int32
+	pos          int
+	tree         btree.Cursor
+	store        *pebble.Iterator // or nil
+	isTombstones bool             // the entries are tombstones
+	isTree       bool
+	ok           bool
+	key          []byte // current sub-key, if ok
 }
 
 // AddLayers adds the in-memory layers.
@@ -83,11 +83,11 @@ func (w *Iter) CloneWrites() {
 	}
 }
 
-func (w *Iter) addTree(tree *btree.Tree, hides bool) {
+func (w *Iter) addTree(tree *btree.Tree, isTombstones bool) {
 	if tree == nil || tree.Len() == 0 {
 		return
 	}
-	w.sources[w.n] = subSource{tree: tree.Cursor(), isTree: true, hides: hides}
+	w.sources[w.n] = subSource{tree: tree.Cursor(), isTree: true, isTombstones: isTombstones}
 	w.n++
 }
 
@@ -97,7 +97,7 @@ func (w *Iter) Only() (tree *btree.Tree, only bool) {
 	switch s := &w.sources[0]; {
 	case w.n == 0:
 		return nil, true
-	case w.n > 1 || !s.isTree || s.hides || len(w.ranges) > 0:
+	case w.n > 1 || !s.isTree || s.isTombstones || len(w.ranges) > 0:
 		return nil, false
 	default:
 		return s.tree.Tree(), true
@@ -167,7 +167,7 @@ func (w *Iter) skipShadowed(at int) (some bool) {
 	key := w.sources[at].key
 	for i := range w.sources[:w.n] {
 		if s := &w.sources[i]; i != at && s.ok && bytes.Equal(s.key, key) {
-			s.step(w, w.sources[at].hides)
+			s.step(w, w.sources[at].isTombstones)
 			some = true
 		}
 	}
@@ -175,13 +175,13 @@ func (w *Iter) skipShadowed(at int) (some bool) {
 }
 
 // frontSource returns the source whose sub-key is first in iteration order, preferring the upper
-// source in a tie, or -1 if all are exhausted. Tombstone sources are considered only if hiding is
-// set.
-func (w *Iter) frontSource(hiding bool) int {
+// source in a tie, or -1 if all are exhausted. Tombstone sources are considered only if
+// withTombstones is set.
+func (w *Iter) frontSource(withTombstones bool) int {
 	first := -1
 	for i := range w.sources[:w.n] {
 		s := &w.sources[i]
-		if !s.ok || s.hides && !hiding {
+		if !s.ok || s.isTombstones && !withTombstones {
 			continue
 		}
 		if first >= 0 {
@@ -221,10 +221,10 @@ func (w *Iter) align() bool {
 				continue
 			}
 		}
-		if !s.hides && (s.list == nil || s.ops[s.list[s.pos]].Kind == writeset.OpSet) {
+		if !s.isTombstones && (s.list == nil || s.ops[s.list[s.pos]].Kind == writeset.OpSet) {
 			return true
 		}
-		if w.skipShadowed(first) || !s.hides {
+		if w.skipShadowed(first) || !s.isTombstones {
 			s.step(w, false)
 		} else {
 			w.catchUp(s)

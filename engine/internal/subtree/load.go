@@ -26,8 +26,8 @@ type iterCosts struct {
 	mu    sync.Mutex
 	cells [iterCostCells]struct {
 		ValueID
-		passed int
-		price  int // steps required before the next attempt
+		steps         int
+		loadThreshold int // steps required before the next attempt
 	}
 }
 
@@ -39,13 +39,13 @@ func (t *Set) AddSteps(v ValueID, n int) (budget int) {
 	defer p.mu.Unlock()
 	c := &p.cells[(uint64(v.Slot)<<32+v.ID)*0x9e3779b97f4a7c15>>(64-10)]
 	if c.ValueID != v {
-		c.ValueID, c.passed, c.price = v, 0, minLoadSteps
+		c.ValueID, c.steps, c.loadThreshold = v, 0, minLoadSteps
 	}
-	if c.passed += n; c.passed < c.price {
+	if c.steps += n; c.steps < c.loadThreshold {
 		return 0
 	}
-	budget = c.passed
-	c.passed, c.price = 0, 2*c.price
+	budget = c.steps
+	c.steps, c.loadThreshold = 0, 2*c.loadThreshold
 	return budget
 }
 

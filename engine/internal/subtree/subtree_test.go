@@ -167,7 +167,7 @@ func TestSecondIterationSkipsGap(t *testing.T) {
 	}
 }
 
-func TestLoadPriceDoubles(t *testing.T) {
+func TestLoadThresholdDoubles(t *testing.T) {
 	t.Parallel()
 	var s Set
 	var budgets []int

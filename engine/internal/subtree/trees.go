@@ -43,8 +43,8 @@ type Trees struct {
 	taken *btree.Tree // the tree being drained
 	// The drainer writes the entries of taken whose rounds are in (savedUpTo, takenRound].
 	savedUpTo, takenRound uint32
-	// sent is the range of taken that may be in a batch that the drainer has not applied yet.
-	sent sentRange
+	// inFlight is the range of taken that may be in a batch that the drainer has not applied yet.
+	inFlight inFlightRange
 	// deleted and oldDeleted replace tombstones and oldTombstones for deletions made
 	// while the id is resident.
 	deleted, oldDeleted *subList
@@ -122,11 +122,11 @@ func (x *Trees) Remove(at btree.Hint, sub []byte, round uint32) int64 {
 	if x.resident && !found || found && old == mark(round, true) {
 		return 0
 	}
-	return x.hide(sub, round)
+	return x.addTombstone(sub, round)
 }
 
-// hide records a tombstone for a deleted sub-key that Pebble may have or may yet receive.
-func (x *Trees) hide(sub []byte, round uint32) int64 {
+// addTombstone records a tombstone for a deleted sub-key that Pebble may have or may yet receive.
+func (x *Trees) addTombstone(sub []byte, round uint32) int64 {
 	if x.resident {
 		if x.deleted == nil {
 			x.deleted = &subList{}
@@ -147,7 +147,7 @@ func (x *Trees) hide(sub []byte, round uint32) int64 {
 // millions of sub-keys and all writers are blocked on the commit mutex, so entire leaves are
 // unlinked at once. The range deletion itself goes directly to Pebble.
 func (x *Trees) RemoveRange(from, to []byte, round uint32) (size int64) {
-	size = x.hideSent(from, to, round)
+	size = x.tombstoneInFlight(from, to, round)
 	x.live.DeleteRange(from, to)
 	if c := x.oldLive.Cursor(); c.SeekGE(from) && (to == nil || bytes.Compare(c.Key(), to) < 0) {
 		x.oldLive = x.oldLive.Clone() // readers without locks may be using the tree
@@ -160,23 +160,23 @@ func (x *Trees) RemoveRange(from, to []byte, round uint32) (size int64) {
 // RemoveAll is RemoveRange for all sub-keys. It simply releases the trees.
 func (x *Trees) RemoveAll(round uint32) (size int64) {
 	x.Layers = Layers{resident: true, tombstones: x.tombstones}
-	size = x.hideSent(nil, nil, round)
+	size = x.tombstoneInFlight(nil, nil, round)
 	x.taken, x.oldDeleted = nil, nil
 	return size
 }
 
-// hideSent records tombstones for the sub-keys in a deleted range that may reach Pebble after the
-// range deletion, and returns the increase in unsaved bytes. These are at most one drain batch,
-// plus the sub-keys written within its range during the drain.
-func (x *Trees) hideSent(from, to []byte, round uint32) (size int64) {
-	if !x.sent.any {
+// tombstoneInFlight records tombstones for the sub-keys in a deleted range that may reach Pebble
+// after the range deletion, and returns the increase in unsaved bytes. These are at most one drain
+// batch, plus the sub-keys written within its range during the drain.
+func (x *Trees) tombstoneInFlight(from, to []byte, round uint32) (size int64) {
+	if !x.inFlight.any {
 		return 0
 	}
-	if bytes.Compare(x.sent.from, from) > 0 {
-		from = x.sent.from
+	if bytes.Compare(x.inFlight.from, from) > 0 {
+		from = x.inFlight.from
 	}
-	if to == nil || x.sent.to != nil && bytes.Compare(x.sent.to, to) < 0 {
-		to = x.sent.to
+	if to == nil || x.inFlight.to != nil && bytes.Compare(x.inFlight.to, to) < 0 {
+		to = x.inFlight.to
 	}
 	c, minMark := x.taken.Cursor(), mark(x.savedUpTo+1, false)
 	for ok := c.SeekGE(from) && c.NextMarked(minMark); ok; ok = c.Next() && c.NextMarked(minMark) {
@@ -184,7 +184,7 @@ func (x *Trees) hideSent(from, to []byte, round uint32) (size int64) {
 			break
 		}
 		if c.Mark() != mark(round, true) {
-			size += x.hide(c.Key(), round)
+			size += x.addTombstone(c.Key(), round)
 		}
 	}
 	return size

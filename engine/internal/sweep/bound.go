@@ -107,8 +107,8 @@ func (b *Bound) Run(stop <-chan struct{}) {
 func (b *Bound) shrink(ctx context.Context) error {
 	defer b.idle.Store(true)
 	for ctx.Err() == nil {
-		tight := b.exceeds(compactAbove)
-		if b.db.SetTight(tight); !tight || b.db.FS().Full() {
+		nearLimit := b.exceeds(compactAbove)
+		if b.db.SetNearLimit(nearLimit); !nearLimit || b.db.FS().Full() {
 			break
 		}
 		from, to, ok := b.dirtiest()

@@ -55,7 +55,7 @@ func (d *Decoder) decode(stored []byte, h block.Handle, maxLen int) ([]byte, err
 		return nil, fmt.Errorf("%w in the block at offset %d", errChecksum, h.Offset)
 	}
 	data, err := d.decompress(block.CompressionIndicator(stored[h.Length]), stored[:h.Length], maxLen)
-	if err != nil && !errors.Is(err, errDeclined) {
+	if err != nil && !errors.Is(err, errUsePebble) {
 		err = fmt.Errorf("%w: the block at offset %d: %w", errFormat, h.Offset, err)
 	}
 	return data, err
@@ -67,7 +67,7 @@ func (d *Decoder) decompress(compression block.CompressionIndicator, stored []by
 		return nil, err
 	}
 	if n < 0 || n > maxLen {
-		return nil, errDeclined
+		return nil, errUsePebble
 	}
 	if cap(d.block) < n+zstdSlack {
 		d.block = make([]byte, max(n+zstdSlack, 16<<10))

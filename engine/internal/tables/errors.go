@@ -29,8 +29,8 @@ var (
 	errChecksum = errors.New("checksum mismatch")
 	errFormat   = errors.New("unexpected format")
 	errNoValue  = fmt.Errorf("%w: a separated value is not in its blob file", errFormat)
-	// errDeclined means that a read falls back to Pebble by design. It is not reported.
-	errDeclined = errors.New("the read needs Pebble")
+	// errUsePebble means that a read falls back to Pebble by design. It is not reported.
+	errUsePebble = errors.New("the read needs Pebble")
 )
 
 // panicError converts a panic in one of Pebble's decoders to an error. The decoders panic to reject
@@ -61,7 +61,7 @@ func (s *Set) report(name string, err error) {
 // file that a compaction has deleted, so a missing file is not an error here. If a file is missing
 // for another reason, Pebble reports it.
 func (s *Set) reportRead(f *file, err error) {
-	if !errors.Is(err, errDeclined) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrClosed) {
+	if !errors.Is(err, errUsePebble) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrClosed) {
 		s.report(f.Name, err)
 	}
 }

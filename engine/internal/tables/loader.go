@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// firstRounds is the interval at which partial views are published while the files are loaded
-	// for the first time. Later views are published only when they are complete, because the
+	// partialViewInterval is the interval at which partial views are published while the files are
+	// loaded for the first time. Later views are published only when they are complete, because the
 	// previous view can serve reads until then.
-	firstRounds = 200 * time.Millisecond
+	partialViewInterval = 200 * time.Millisecond
 	// retryPause is the time between attempts to load a file that could not be read.
 	retryPause = 10 * time.Second
 	// The filter and index of a file that is not loaded are estimated to take 1/metadataShare of
@@ -55,7 +55,7 @@ func (s *Set) Run(db *pebble.DB, stop <-chan struct{}, yield func()) {
 	for first := true; !l.stopped(); {
 		l.deadline = time.Time{}
 		if first {
-			l.deadline = time.Now().Add(firstRounds)
+			l.deadline = time.Now().Add(partialViewInterval)
 		}
 		l.refresh(func() (*version, error) { return currentVersion(db) })
 		if first = first && l.incomplete; l.incomplete {

@@ -74,10 +74,10 @@ type blobFile struct {
 	bytes int64 // memory used
 }
 
-// borrowed keeps Pebble's readers from closing a file.
-type borrowed struct{ vfs.File }
+// noCloseFile keeps Pebble's readers from closing a file.
+type noCloseFile struct{ vfs.File }
 
-func (borrowed) Close() error { return nil }
+func (noCloseFile) Close() error { return nil }
 
 // withFile calls read with the open file. Pebble's decoders panic on some malformed blocks.
 func withFile(fs vfs.FS, name string, read func(vfs.File) error) (err error) {
@@ -91,7 +91,7 @@ func withFile(fs vfs.FS, name string, read func(vfs.File) error) (err error) {
 		}
 		err = errors.Join(err, f.Close())
 	}()
-	return read(borrowed{f})
+	return read(noCloseFile{f})
 }
 
 func newTableReader(f vfs.File, o sstable.ReaderOptions) (*sstable.Reader, error) {

@@ -104,7 +104,7 @@ func (sc *Scanner) merge(db uint8, fn func(key, value []byte) bool) error {
 		if !bytes.Equal(first.key.Buf, sc.key) {
 			sc.key = append(sc.key[:0], first.key.Buf...)
 			if p, ok := keys.Parse(sc.key); !ok {
-				return errDeclined
+				return errUsePebble
 			} else if p.DB == db || sc.AllDatabases {
 				if value, live, err := sc.value(first); err != nil || live && !fn(sc.key, value) {
 					return err
@@ -122,7 +122,7 @@ func (sc *Scanner) value(c *runCursor) (value []byte, live bool, err error) {
 	e := c.entry(c.row)
 	switch status := e.status(); {
 	case status == Unknown:
-		return nil, false, errDeclined
+		return nil, false, errUsePebble
 	case status == Absent:
 		return nil, false, nil
 	case !e.external:
@@ -174,7 +174,7 @@ func (sc *Scanner) enterSpan(c *runCursor, from []byte) error {
 			from = s.smallest
 		}
 		if s.table == nil || s.table.deletesIn(from, sc.to) {
-			return errDeclined
+			return errUsePebble
 		}
 		for h, ok := s.table.index.find(from); ok; h, ok = s.table.index.next(h) {
 			if err := sc.loadBlock(c, h); err != nil {

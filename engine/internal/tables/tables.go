@@ -106,12 +106,12 @@ func (s *span) endsBefore(key []byte) bool {
 // locateBlob decodes the handle of a separated value that a span refers to.
 func (l *layout) locateBlob(s *span, handle []byte) (b *blobFile, h block.Handle, row int, err error) {
 	if !block.ValuePrefix(handle[0]).IsBlobValueHandle() {
-		return nil, h, 0, errDeclined // the value is in a value block of the table
+		return nil, h, 0, errUsePebble // the value is in a value block of the table
 	}
 	preface, rest := blob.DecodeInlineHandlePreface(handle[1:])
 	suffix := blob.DecodeHandleSuffix(rest)
 	if b = l.blobs[s.blobIDs[preface.ReferenceID]]; b == nil {
-		return nil, h, 0, errDeclined
+		return nil, h, 0, errUsePebble
 	}
 	h, row, found := b.index.find(int(suffix.BlockID), int(suffix.ValueID))
 	if !found {

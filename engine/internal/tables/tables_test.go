@@ -199,9 +199,9 @@ func (d *testDB) checkScans() {
 	}
 }
 
-func (d *testDB) flushAndAwaitAnswers() {
+func (d *testDB) flushAndAwaitLoad() {
 	d.must(d.db.Flush())
-	poll.Until(d, "every lookup has an answer", func() bool { return d.check(1) == 0 })
+	poll.Until(d, "no lookup falls back to Pebble", func() bool { return d.check(1) == 0 })
 }
 
 // TestLookupsMatchModel checks lookups and scans while Pebble flushes, compacts and rewrites blob
@@ -231,10 +231,10 @@ func TestLookupsMatchModel(t *testing.T) {
 				case 1:
 					d.must(d.db.Compact(context.Background(), []byte{0}, []byte{byte(1 + step)}, false))
 				case 2, 3, 4:
-					d.flushAndAwaitAnswers()
+					d.flushAndAwaitLoad()
 				}
 			}
-			d.flushAndAwaitAnswers()
+			d.flushAndAwaitLoad()
 			if d.scans == 0 {
 				t.Error("every scan fell back to Pebble")
 			}
@@ -272,12 +272,12 @@ func TestMemoryLimit(t *testing.T) {
 	}
 }
 
-// TestCorruptionIsLeftToPebble flips a bit in every 200 bytes of the files.
-func TestCorruptionIsLeftToPebble(t *testing.T) {
+// TestCorruptionFallsBackToPebble flips a bit in every 200 bytes of the files.
+func TestCorruptionFallsBackToPebble(t *testing.T) {
 	t.Parallel()
 	d := openTestDB(t, Options{MemoryBytes: 1 << 30, MaxOpenFiles: 100}, pebble.DBCompressionFastest)
 	d.write(rand.New(rand.NewPCG(1, 1)), 300)
-	d.flushAndAwaitAnswers()
+	d.flushAndAwaitLoad()
 	poll.Until(t, "Pebble has read the tables' statistics", func() bool { return d.db.Metrics().Table.PendingStatsCollectionCount == 0 })
 	names, err := d.fs.List("db")
 	d.must(err)

@@ -44,7 +44,7 @@ func (sc *Scanner) readBlock(f *file, run int, h block.Handle, end uint64) ([]by
 		sc.dropWindows(0)
 	}
 	if h.Length > MaxBlock || w == nil && len(sc.windows) == maxWindows {
-		return nil, errDeclined
+		return nil, errUsePebble
 	}
 	if w == nil {
 		if w = new(window); sc.windows == nil {

@@ -43,9 +43,9 @@ func (w *Set) Effective() []Op { return w.ops[w.flush:] }
 const (
 	tableMin = 64
 
-	// OpsKeep is the maximum capacity in ops that a transaction retains between commits. It allows
-	// several writes for each of 1000 commands in a commit group.
-	OpsKeep = 16 << 10
+	// MaxRetainedOps is the maximum capacity in ops that a transaction retains between commits. It
+	// allows several writes for each of 1000 commands in a commit group.
+	MaxRetainedOps = 16 << 10
 )
 
 // Find returns the index of the last op of key, or -1.
@@ -205,14 +205,14 @@ func (w *Set) Fold(since int) (to int, replaced []byte) {
 
 // Reset removes all ops, and releases unusually large buffers.
 func (w *Set) Reset() {
-	if len(w.ops) == 0 && cap(w.ops) <= OpsKeep {
+	if len(w.ops) == 0 && cap(w.ops) <= MaxRetainedOps {
 		return
 	}
 	w.own.reset()
 	w.clearTable()
 	clear(w.ops)
 	w.ops = w.ops[:0]
-	if cap(w.ops) > OpsKeep {
+	if cap(w.ops) > MaxRetainedOps {
 		w.ops = nil
 	}
 	w.used, w.flush, w.ranges, w.bytes = 0, 0, 0, 0
@@ -222,7 +222,7 @@ func (w *Set) Reset() {
 // sequences of the keys in use.
 func (w *Set) clearTable() {
 	switch {
-	case len(w.table) > 4*OpsKeep:
+	case len(w.table) > 4*MaxRetainedOps:
 		w.table = nil
 	case w.popped || 16*len(w.ops) > len(w.table):
 		clear(w.table)
