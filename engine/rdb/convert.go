@@ -39,8 +39,8 @@ func ServerVersion(server, release string) int {
 	return oldestVersion
 }
 
-// reads reports whether a server whose newest RDB version is newest can read version.
-func reads(newest, version int) bool {
+// canRead reports whether a server whose newest RDB version is newest can read version.
+func canRead(newest, version int) bool {
 	return version <= newest && (version <= sharedVersion || isValkey(version) == isValkey(newest))
 }
 
@@ -48,7 +48,7 @@ func reads(newest, version int) bool {
 // payload or a bare value.
 func Readable(payload string, newest int) bool {
 	body := len(payload) - footerLen
-	return body <= 0 || reads(newest, int(payload[body])|int(payload[body+1])<<8)
+	return body <= 0 || canRead(newest, int(payload[body])|int(payload[body+1])<<8)
 }
 
 // firstVersion returns the oldest version, not older than oldestVersion, that supports a kind of
@@ -82,7 +82,7 @@ func Convert(key, payload string, expireAt int64, version int, yield func(args [
 	if binary.LittleEndian.Uint64(p[body+2:]) != checksum(p[:body+2]) {
 		return ErrChecksum
 	}
-	if needed := firstVersion(kindOf(p[0], written)); reads(version, needed) {
+	if needed := firstVersion(kindOf(p[0], written)); canRead(version, needed) {
 		return restore(string(appendFooter(p[:body], 0, uint16(needed))))
 	}
 	v, err := open(nil, p, math.MaxInt32)

@@ -103,8 +103,8 @@ func TestConvert(t *testing.T) {
 			payload := func(body string, version uint16) string { return string(appendFooter([]byte(body), 0, version)) }
 			stream := strings.Replace(idleStream, "\x02\x05\x01\x05\x01", "\x01\x05\x01\x05\x01", 1)
 			for _, k := range []struct {
-				payload, ask, want string
-				fieldExpiry        bool
+				payload, command, want string
+				fieldExpiry            bool
 			}{
 				{payload("\x00\x01v", valkeyFirst), "GET k", `$"v"`, false},
 				{payload("\x14"+blob(listpackOfTexts("a")), redisVersion), "SMEMBERS k", `*[$"a"]`, false},
@@ -116,15 +116,15 @@ func TestConvert(t *testing.T) {
 				err := Convert("k", k.payload, farFuture, version, run)
 				if k.fieldExpiry && version < fieldExpiryVersion {
 					if !wire.IsReply(err, "ERR unknown command") {
-						t.Errorf("%s: field expiry was dropped silently: %v", k.ask, err)
+						t.Errorf("%s: field expiry was dropped silently: %v", k.command, err)
 					}
 					continue
 				}
 				if err != nil {
-					t.Fatalf("%s: %v", k.ask, err)
+					t.Fatalf("%s: %v", k.command, err)
 				}
-				if got := reply(t, c, k.ask) + reply(t, c, "PEXPIRETIME k"); got != k.want+":4102444800000" {
-					t.Errorf("%s: got %s, want %s", k.ask, got, k.want)
+				if got := reply(t, c, k.command) + reply(t, c, "PEXPIRETIME k"); got != k.want+":4102444800000" {
+					t.Errorf("%s: got %s, want %s", k.command, got, k.want)
 				}
 			}
 		})

@@ -205,7 +205,7 @@ func lpEntry(p []byte) (e element, n int, err error) {
 		size = uint64(first & lpMaxShortStr)
 	case first < 0xE0:
 		u, ok = integer(1)
-		return element{n: signed(uint64(first&0x1F)<<8|u, 13), isInt: true}, head, formatUnless(ok)
+		return element{n: signed(uint64(first&0x1F)<<8|u, 13), isInt: true}, head, checkFormat(ok)
 	case first < 0xF0:
 		u, ok = integer(1)
 		size = uint64(first&0x0F)<<8 | u
@@ -214,7 +214,7 @@ func lpEntry(p []byte) (e element, n int, err error) {
 	case first <= lpInt64:
 		width := [...]int{2, 3, 4, 8}[first-lpInt16] // bytes
 		u, ok = integer(width)
-		return element{n: signed(u, 8*width), isInt: true}, head, formatUnless(ok)
+		return element{n: signed(u, 8*width), isInt: true}, head, checkFormat(ok)
 	default:
 		return e, 0, ErrFormat
 	}
@@ -225,7 +225,7 @@ func lpEntry(p []byte) (e element, n int, err error) {
 	return element{s: p[head:n]}, n, nil
 }
 
-func formatUnless(ok bool) error {
+func checkFormat(ok bool) error {
 	if !ok {
 		return ErrFormat
 	}
@@ -310,7 +310,7 @@ func (w *listpackWriter) string(s []byte) {
 // int appends an integer.
 func (w *listpackWriter) int(n int64) {
 	begin := len(w.buf)
-	little := func(encoding byte, width int) {
+	littleEndian := func(encoding byte, width int) {
 		var b [8]byte
 		binary.LittleEndian.PutUint64(b[:], uint64(n))
 		w.buf = append(append(w.buf, encoding), b[:width]...)
@@ -321,13 +321,13 @@ func (w *listpackWriter) int(n int64) {
 	case n >= -1<<12 && n < 1<<12:
 		w.buf = append(w.buf, 0xC0|byte(n>>8)&0x1F, byte(n))
 	case n >= math.MinInt16 && n <= math.MaxInt16:
-		little(lpInt16, 2)
+		littleEndian(lpInt16, 2)
 	case n >= -1<<23 && n < 1<<23:
-		little(lpInt24, 3)
+		littleEndian(lpInt24, 3)
 	case n >= math.MinInt32 && n <= math.MaxInt32:
-		little(lpInt32, 4)
+		littleEndian(lpInt32, 4)
 	default:
-		little(lpInt64, 8)
+		littleEndian(lpInt64, 8)
 	}
 	w.end(begin)
 }

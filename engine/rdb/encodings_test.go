@@ -136,7 +136,7 @@ func TestForms(t *testing.T) {
 		checkForm(t, c.name, c.body, c.want)
 		if _, err := redis.Must("RESTORE", "k", "0", string(appendFooter([]byte(c.body), 0, Version)), "REPLACE"); err != nil {
 			t.Errorf("%s: Redis returned %v", c.name, err)
-		} else if got := ask(t, redis, "k"); got != c.want {
+		} else if got := renderFromServer(t, redis, "k"); got != c.want {
 			t.Errorf("%s: Redis loaded\n%s\nwant\n%s", c.name, got, c.want)
 		}
 	}

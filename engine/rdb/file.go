@@ -41,7 +41,7 @@ type File struct {
 	capturing    bool // see beginCapture
 	captureStart int  // offset in buf at which the capture starts
 	captureLimit int  // maximum size of the capture
-	over         bool // the capture exceeded captureLimit and was discarded
+	overLimit    bool // the capture exceeded captureLimit and was discarded
 
 	db          uint64
 	key         string
@@ -150,7 +150,7 @@ func OpenFile(in io.Reader, limit int) (*File, error) {
 		digits, found = bytes.CutPrefix(head, []byte("VALKEY"))
 	}
 	if err := f.take(uint64(headLen)); err != nil {
-		return nil, f.explain(err)
+		return nil, f.withPosition(err)
 	}
 	version, err := strconv.ParseUint(string(digits), 10, 16)
 	if !found || err != nil {
@@ -176,7 +176,7 @@ func (f *File) Next() (Entry, error) {
 		e, err = f.entry()
 	}
 	if err != nil && err != io.EOF {
-		err = f.explain(err)
+		err = f.withPosition(err)
 	}
 	return e, err
 }
@@ -191,7 +191,7 @@ func (f *File) Offset() int64 { return f.before + int64(f.next) }
 // errTruncated indicates that the file ends prematurely.
 var errTruncated = errors.New("the file is truncated")
 
-func (f *File) explain(err error) error {
+func (f *File) withPosition(err error) error {
 	where := ""
 	if len(f.key) > 0 {
 		where = fmt.Sprintf(", in the value of %q", f.key[:min(len(f.key), maxKeyInError)])
@@ -352,7 +352,7 @@ func (f *File) coreValue(kind byte, l *layout, e *Entry) error {
 	switch {
 	case err != nil:
 		return err
-	case f.over:
+	case f.overLimit:
 		e.Part = PartTooLong
 		return nil
 	case long != nil && !usesTemplate(kind):
@@ -371,19 +371,19 @@ func (f *File) coreValue(kind byte, l *layout, e *Entry) error {
 
 func (f *File) readKey() (key string, err error) {
 	key, err = f.text()
-	if err == nil && f.over {
+	if err == nil && f.overLimit {
 		err = errors.New("key exceeds the size limit")
 	}
 	f.key = key
 	return key, err
 }
 
-// text reads a string. It sets f.over if the string exceeds the limit.
+// text reads a string. It sets f.overLimit if the string exceeds the limit.
 func (f *File) text() (string, error) {
 	f.beginCapture(f.limit + maxLengthLen)
 	err := f.string()
 	captured := f.endCapture()
-	if err != nil || f.over {
+	if err != nil || f.overLimit {
 		return "", err
 	}
 	r := reader{rest: captured, maxLen: int64(f.limit)}
@@ -393,12 +393,12 @@ func (f *File) text() (string, error) {
 
 // beginCapture starts retaining the bytes that are read, up to limit bytes.
 func (f *File) beginCapture(limit int) {
-	f.capturing, f.over, f.captureStart, f.captureLimit = true, false, f.next, limit
+	f.capturing, f.overLimit, f.captureStart, f.captureLimit = true, false, f.next, limit
 }
 
 // captured returns the number of bytes captured so far.
 func (f *File) captured() int {
-	if f.over {
+	if f.overLimit {
 		return 0
 	}
 	return f.next - f.captureStart
@@ -407,7 +407,7 @@ func (f *File) captured() int {
 // endCapture stops capturing and returns the captured bytes, which are valid until the next read.
 func (f *File) endCapture() []byte {
 	f.capturing = false
-	if f.over {
+	if f.overLimit {
 		return nil
 	}
 	return f.buf[f.captureStart:f.next]
@@ -434,7 +434,7 @@ func (f *File) walk(form string) (err error) {
 		case 'T':
 			err = f.templated()
 		case '[':
-			end := closing(form, i)
+			end := closingBracket(form, i)
 			var n uint64
 			for n, err = f.number(); n > 0 && err == nil; n-- {
 				err = f.walk(form[i+1 : end])
@@ -445,8 +445,8 @@ func (f *File) walk(form string) (err error) {
 	return err
 }
 
-// closing returns the index of the bracket that matches the one at form[i].
-func closing(form string, i int) int {
+// closingBracket returns the index of the bracket that matches the one at form[i].
+func closingBracket(form string, i int) int {
 	for depth := 0; ; i++ {
 		switch form[i] {
 		case '[':
@@ -493,7 +493,7 @@ func (f *File) short() bool {
 	default:
 		return false
 	}
-	if n > len(p) || f.capturing && (f.over || n > f.captureLimit-f.captured()) {
+	if n > len(p) || f.capturing && (f.overLimit || n > f.captureLimit-f.captured()) {
 		return false
 	}
 	f.next += n
@@ -552,8 +552,8 @@ func (f *File) read(n int) ([]byte, error) {
 
 // take consumes n bytes.
 func (f *File) take(n uint64) error {
-	if f.capturing && !f.over {
-		f.over = n > uint64(max(f.captureLimit-f.captured(), 0))
+	if f.capturing && !f.overLimit {
+		f.overLimit = n > uint64(max(f.captureLimit-f.captured(), 0))
 	}
 	for {
 		p := f.buf[f.next:]
@@ -587,7 +587,7 @@ func (f *File) peek(n int) []byte {
 // buffer.
 func (f *File) shift() {
 	from := f.next
-	if f.capturing && !f.over {
+	if f.capturing && !f.overLimit {
 		from = f.captureStart
 	}
 	f.sum = addChecksum(f.sum, f.buf[:from])

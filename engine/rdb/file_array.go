@@ -78,7 +78,7 @@ func (f *File) arrayValue(t keys.Type, e *Entry) error {
 func (f *File) nextArrayPart() ([]byte, error) {
 	f.beginCapture(f.limit)
 	err := f.more(&f.longStorage)
-	if f.over {
+	if f.overLimit {
 		err = cmp.Or(err, errors.New("element exceeds the size limit"))
 	}
 	return f.endCapture(), err

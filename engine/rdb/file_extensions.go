@@ -22,7 +22,7 @@ func (f *File) template() error {
 	if err != nil {
 		return err
 	}
-	if f.over {
+	if f.overLimit {
 		return errors.New("hash template exceeds the size limit")
 	}
 	r := reader{rest: captured, maxLen: int64(f.limit)}
@@ -122,7 +122,7 @@ func (f *File) command() ([]string, error) {
 		f.beginCapture(f.limit)
 		err = f.take(size)
 		arg := string(f.endCapture())
-		if err == nil && f.over {
+		if err == nil && f.overLimit {
 			err = errors.New("command argument exceeds the size limit")
 		}
 		if err != nil {

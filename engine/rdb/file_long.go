@@ -46,7 +46,7 @@ func (f *File) elements(l *layout) (*longValue, error) {
 	if err := f.walk(l.form[:open]); err != nil {
 		return nil, err
 	}
-	end, head := closing(l.form, open), f.captured()
+	end, head := closingBracket(l.form, open), f.captured()
 	long := &f.longStorage
 	*long = longValue{form: l.form[open+1 : end], rest: l.form[end+1:]}
 	var err error
@@ -58,7 +58,7 @@ func (f *File) elements(l *layout) (*longValue, error) {
 		return nil, err
 	}
 	if long.left > 0 {
-		if !f.over {
+		if !f.overLimit {
 			long.head = string(f.buf[f.captureStart : f.captureStart+head])
 		}
 		return long, nil
@@ -127,7 +127,7 @@ func (f *File) Commands(yield func(args []string) error) error {
 		err = c.yield("PEXPIREAT", f.key, strconv.FormatInt(long.expireAt, 10))
 	}
 	if err != nil && failed == nil {
-		return f.explain(err)
+		return f.withPosition(err)
 	}
 	return err
 }
@@ -172,7 +172,7 @@ func (f *File) eachPart(long *longValue, fn func(elements []byte) error) error {
 		if err != nil {
 			return err
 		}
-		if f.over {
+		if f.overLimit {
 			return errors.New("element exceeds the size limit")
 		}
 	}

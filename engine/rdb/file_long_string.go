@@ -49,7 +49,7 @@ func (f *File) stringValue(e *Entry) error {
 		return err
 	}
 	e.Part, e.kind, e.value = PartString, kindString, f.endCapture()
-	if f.over || t.size > uint64(f.limit+footerLen) {
+	if f.overLimit || t.size > uint64(f.limit+footerLen) {
 		e.Part, e.value = PartTooLong, nil
 	}
 	return nil
@@ -73,7 +73,7 @@ func (f *File) emitText(t *longText, c *emitter) error {
 		sent = min(len(out), lzfWindow)
 		out = out[:copy(out, out[len(out)-sent:])]
 	}
-	return formatUnless(t.size == 0)
+	return checkFormat(t.size == 0)
 }
 
 // readText reads the next part of a long string, and appends its bytes to out.

@@ -61,7 +61,7 @@ func (f *File) payloadLimit(t keys.Type) int {
 // the capture holds only the first part.
 func (f *File) registeredValue(e *Entry, t keys.Type, kind byte, long bool) {
 	switch captured := f.endCapture(); {
-	case f.over:
+	case f.overLimit:
 		e.Part = PartTooLong
 	case long:
 		e.Part = PartLong
@@ -82,7 +82,7 @@ func (f *File) nextFields(t keys.Type) ([]byte, error) {
 	if !ended && err == nil {
 		_, err = f.fieldsUpTo(t, f.maxPayload)
 	}
-	if f.over {
+	if f.overLimit {
 		err = cmp.Or(err, errors.New("element exceeds the size limit"))
 	}
 	return f.endCapture(), err

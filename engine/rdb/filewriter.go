@@ -144,7 +144,7 @@ func (f *fileWriter) run() error {
 	if err := f.w.spill(); err != nil {
 		return err
 	}
-	f.w.little(f.sum)
+	f.w.littleEndian(f.sum)
 	return f.w.spill()
 }
 

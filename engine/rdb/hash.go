@@ -302,7 +302,7 @@ func (w *writer) packedHash(h *types.Hash) error {
 }
 
 // valkeyExpiry appends the expiry of an element. at is 0 for no expiry.
-func (w *writer) valkeyExpiry(at int64) { w.little(uint64(cmp.Or(at, -1))) }
+func (w *writer) valkeyExpiry(at int64) { w.littleEndian(uint64(cmp.Or(at, -1))) }
 
 // expiringHash writes Valkey's encoding in a file for Valkey, and kind 24 otherwise. Kind 24 stores
 // times relative to the recorded earliest expiry, which may precede those of all remaining fields.
@@ -326,7 +326,7 @@ func (w *writer) expiringHash(h *types.Hash, earliest int64) error {
 		})
 	}
 	w.kind(kindHashExpiring)
-	w.little(uint64(earliest))
+	w.littleEndian(uint64(earliest))
 	w.length(uint64(n))
 	return h.EachWithExpiry(func(field, value []byte, at int64) bool {
 		w.length(fieldExpiry(at, earliest))

@@ -167,7 +167,7 @@ func openZipmap(p []byte) (*zipmap, error) {
 
 func (z *zipmap) next() (e element, ok bool, err error) {
 	if len(z.rest) == 0 && !z.value {
-		return e, false, formatUnless(z.left <= 0)
+		return e, false, checkFormat(z.left <= 0)
 	}
 	if !z.value {
 		if z.left == 0 {

@@ -45,7 +45,7 @@ func expand(out, p []byte, size int, all bool) (_, rest []byte, err error) {
 			if n > len(p) || len(out)+n > size {
 				return nil, nil, ErrFormat
 			}
-			out, p = appendFew(out, p, n), p[n:]
+			out, p = appendShortRun(out, p, n), p[n:]
 			continue
 		}
 		n, back := ctrl>>5, (ctrl&0x1f)<<8
@@ -61,7 +61,7 @@ func expand(out, p []byte, size int, all bool) (_, rest []byte, err error) {
 			return nil, nil, ErrFormat
 		}
 		if from+n <= len(out) {
-			out = appendFew(out, out[from:], n)
+			out = appendShortRun(out, out[from:], n)
 			continue
 		}
 		for n > 0 { // an overlapping back-reference repeats the available bytes
@@ -73,9 +73,9 @@ func expand(out, p []byte, size int, all bool) (_, rest []byte, err error) {
 	return out, p, nil
 }
 
-// appendFew appends the first n bytes of p. Most runs are short, and a fixed 16-byte copy, if there
-// is capacity for it, is faster than a call to memmove.
-func appendFew(out, p []byte, n int) []byte {
+// appendShortRun appends the first n bytes of p. Most runs are short, and a fixed 16-byte copy, if
+// there is capacity for it, is faster than a call to memmove.
+func appendShortRun(out, p []byte, n int) []byte {
 	const few = 16
 	at := len(out)
 	if n > few || len(p) < few || cap(out)-at < few {

@@ -110,7 +110,7 @@ func (v *Value) openRegistered() error {
 			return fmt.Errorf("%w: %s", ErrUnsupported, l.unsupported)
 		}
 	}
-	return formatUnless(v.Type != keys.TypeNone)
+	return checkFormat(v.Type != keys.TypeNone)
 }
 
 func (w *writer) registered(t *engine.Txn, k engine.Key, rec engine.Record) error {
@@ -169,7 +169,7 @@ func (f fieldWriter) Int(n int64) {
 	if f.tagged {
 		f.Uint(uint64(n))
 	} else if f.begin(moduleUnsigned, 0) {
-		f.w.little(uint64(n))
+		f.w.littleEndian(uint64(n))
 	}
 }
 
@@ -181,7 +181,7 @@ func (f fieldWriter) Float32(x float32) {
 
 func (f fieldWriter) Float64(x float64) {
 	if f.begin(moduleDouble, 0) {
-		f.w.little(math.Float64bits(x))
+		f.w.littleEndian(math.Float64bits(x))
 	}
 }
 
@@ -192,7 +192,7 @@ func (f fieldWriter) Bytes(p []byte) {
 }
 
 func (f fieldWriter) Err() error {
-	if f.w.over {
+	if f.w.overLimit {
 		return ErrTooLarge
 	}
 	return f.w.err
@@ -226,7 +226,7 @@ func (f *fieldReader) begin(want uint64) bool {
 	}
 	if f.err == nil && f.tagged {
 		tag, err := f.r.number()
-		f.err = formatUnless(err == nil && (tag == want || tag == moduleSigned && want == moduleUnsigned))
+		f.err = checkFormat(err == nil && (tag == want || tag == moduleSigned && want == moduleUnsigned))
 	}
 	return f.err == nil
 }
@@ -254,13 +254,13 @@ func (f *fieldReader) Peek() types.RDBField {
 // finish checks that all fields have been read. err is the result of the function that read them.
 func (f *fieldReader) finish(err error) error {
 	if err == nil && f.begin(moduleEnd) {
-		err = formatUnless(len(f.r.rest) == 0)
+		err = checkFormat(len(f.r.rest) == 0)
 	}
 	return cmp.Or(f.err, err)
 }
 
-// little reads a field that is a little-endian integer of size bytes.
-func (f *fieldReader) little(tag, size uint64) uint64 {
+// littleEndian reads a field that is a little-endian integer of size bytes.
+func (f *fieldReader) littleEndian(tag, size uint64) uint64 {
 	var buf [8]byte
 	if f.begin(tag) {
 		var p []byte
@@ -281,14 +281,14 @@ func (f *fieldReader) Int() int64 {
 	if f.tagged {
 		return int64(f.Uint())
 	}
-	return int64(f.little(moduleUnsigned, 8))
+	return int64(f.littleEndian(moduleUnsigned, 8))
 }
 
 func (f *fieldReader) Float32() float32 {
-	return math.Float32frombits(uint32(f.little(moduleFloat, 4)))
+	return math.Float32frombits(uint32(f.littleEndian(moduleFloat, 4)))
 }
 
-func (f *fieldReader) Float64() float64 { return math.Float64frombits(f.little(moduleDouble, 8)) }
+func (f *fieldReader) Float64() float64 { return math.Float64frombits(f.littleEndian(moduleDouble, 8)) }
 
 func (f *fieldReader) Bytes() (p []byte) {
 	if f.begin(moduleString) {

@@ -199,5 +199,5 @@ func (s *fieldStream) fill() (err error) {
 		s.in = s.in[used:]
 	}
 	// The caller stops reading after size bytes, so both lengths must run out together.
-	return cmp.Or(err, formatUnless((s.text.size == 0) == (s.text.stored == 0)))
+	return cmp.Or(err, checkFormat((s.text.size == 0) == (s.text.stored == 0)))
 }

@@ -71,8 +71,8 @@ func render(v *Value) (string, error) {
 	return strings.Join(lines, "\n"), err
 }
 
-// ask reads the value at k from a server and formats it like render.
-func ask(t *testing.T, c *wire.Conn, k string) string {
+// renderFromServer reads the value at k from a server and formats it like render.
+func renderFromServer(t *testing.T, c *wire.Conn, k string) string {
 	t.Helper()
 	do := func(args ...string) wire.Value {
 		v, err := c.Must(args...)

@@ -118,7 +118,7 @@ func (w *writer) expiringSet(s *types.Set, earliest int64) error {
 		})
 	}
 	w.kind(kindSetExpiring)
-	w.little(uint64(earliest))
+	w.littleEndian(uint64(earliest))
 	w.length(uint64(s.Len()))
 	return s.EachWithExpiry(func(member []byte, at int64) bool {
 		w.length(fieldExpiry(at, earliest))

@@ -28,14 +28,14 @@ const (
 	smallScratch = 16 << 10
 )
 
-var smalls = sync.Pool{New: func() any { return &small{scratch: make([]byte, smallScratch)} }}
+var smallPool = sync.Pool{New: func() any { return &small{scratch: make([]byte, smallScratch)} }}
 
 // storeSmall implements Store for a small collection. done is false if v does not qualify.
 func storeSmall(t *engine.Txn, k engine.Key, v *Value, expireAt int64) (done bool, err error) {
 	if len(v.body) > smallValue {
 		return false, nil
 	}
-	s := smalls.Get().(*small)
+	s := smallPool.Get().(*small)
 	if s.gather(v) {
 		switch v.Type {
 		case keys.TypeList:
@@ -51,7 +51,7 @@ func storeSmall(t *engine.Txn, k engine.Key, v *Value, expireAt int64) (done boo
 	clear(s.elements) // release the payload
 	clear(s.scored)
 	s.elements, s.scored, s.digits = s.elements[:0], s.scored[:0], s.digits[:0]
-	smalls.Put(s)
+	smallPool.Put(s)
 	return done, err
 }
 

@@ -88,7 +88,7 @@ func roundTrip(t *testing.T, p *scratchStore, redis *wire.Conn, name, payload, w
 	}
 	if _, err := redis.Must("RESTORE", "k", "0", string(ours), "REPLACE"); err != nil {
 		t.Errorf("%s: Redis returned %v", name, err)
-	} else if got := ask(t, redis, "k"); got != want {
+	} else if got := renderFromServer(t, redis, "k"); got != want {
 		t.Errorf("%s: Redis loaded\n%.1000s\nwant\n%.1000s", name, got, want)
 	}
 	if _, err := p.dump(int64(len(ours)) - 1); !errors.Is(err, ErrTooLarge) {
@@ -147,7 +147,7 @@ func TestRedisValues(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		roundTrip(t, p, redis, c.encoding+" "+c.make[:10], theirs.Text, ask(t, redis, "k"))
+		roundTrip(t, p, redis, c.encoding+" "+c.make[:10], theirs.Text, renderFromServer(t, redis, "k"))
 	}
 }
 

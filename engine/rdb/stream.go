@@ -152,7 +152,7 @@ func (r *streamReader) tail() error {
 }
 
 func (r *streamReader) idempotency() error {
-	limits, err := r.twoNumbers()
+	limits, err := r.streamIDFromLengths()
 	if err == nil {
 		err = r.visit.idempotencyLimits(limits.ms, limits.seq)
 	}
@@ -169,7 +169,7 @@ func (r *streamReader) idempotency() error {
 			if err != nil {
 				return err
 			}
-			id, err := r.twoNumbers()
+			id, err := r.streamIDFromLengths()
 			if err != nil {
 				return err
 			}
@@ -232,7 +232,7 @@ func (r *streamReader) node() error {
 	if _, _, err := it.next(); err != nil { // also validates the listpack's element count
 		return err
 	}
-	return formatUnless(seen[0] == head[0] && seen[1] == head[1] && seen[0]+seen[1] > 0)
+	return checkFormat(seen[0] == head[0] && seen[1] == head[1] && seen[0]+seen[1] > 0)
 }
 
 // ints reads len(dst) integers.
@@ -304,7 +304,7 @@ func (r *streamReader) entry(it *listpack, base streamID) (deleted bool, err err
 	return false, r.visit.entry(id, r.fields)
 }
 
-func (r *reader) twoNumbers() (id streamID, err error) {
+func (r *reader) streamIDFromLengths() (id streamID, err error) {
 	if id.ms, err = r.number(); err == nil {
 		id.seq, err = r.number()
 	}
@@ -315,7 +315,7 @@ func (r *streamReader) state() (s streamState, err error) {
 	if s.length, err = r.number(); err != nil {
 		return s, err
 	}
-	if s.last, err = r.twoNumbers(); err != nil {
+	if s.last, err = r.streamIDFromLengths(); err != nil {
 		return s, err
 	}
 	if r.entries > 0 && s.last.compare(r.last) < 0 {
@@ -326,10 +326,10 @@ func (r *streamReader) state() (s streamState, err error) {
 		s.first, s.added = r.first, s.length
 		return s, nil
 	}
-	if s.first, err = r.twoNumbers(); err != nil {
+	if s.first, err = r.streamIDFromLengths(); err != nil {
 		return s, err
 	}
-	if s.maxDeleted, err = r.twoNumbers(); err != nil {
+	if s.maxDeleted, err = r.streamIDFromLengths(); err != nil {
 		return s, err
 	}
 	s.first = r.first // derived from the entries, not the stored value
@@ -364,7 +364,7 @@ func (r *streamReader) group(s *streamState, names map[string]bool) error {
 		return ErrFormat
 	}
 	names[string(name)] = true
-	last, err := r.twoNumbers()
+	last, err := r.streamIDFromLengths()
 	if err != nil {
 		return err
 	}
@@ -396,7 +396,7 @@ func (r *streamReader) group(s *streamState, names map[string]bool) error {
 			return err
 		}
 	}
-	return formatUnless(!slices.ContainsFunc(pending, func(d delivery) bool { return !d.taken }))
+	return checkFormat(!slices.ContainsFunc(pending, func(d delivery) bool { return !d.taken }))
 }
 
 // The engine stores the entries that XNACK has released under a consumer with an empty name, and

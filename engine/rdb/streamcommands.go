@@ -108,15 +108,15 @@ func (t *streamTail) skeleton(version int) []byte {
 		w.length(uint64(len(all)))
 		for _, d := range all {
 			w.raw(d.id.append(nil))
-			w.little(uint64(d.at))
+			w.littleEndian(uint64(d.at))
 			w.length(d.count)
 		}
 		w.length(uint64(len(g.consumers)))
 		for _, c := range g.consumers {
 			w.string([]byte(c.name))
-			w.little(uint64(c.seen))
+			w.littleEndian(uint64(c.seen))
 			if w.version >= sharedVersion {
-				w.little(uint64(c.active))
+				w.littleEndian(uint64(c.active))
 			}
 			w.length(uint64(len(c.pending)))
 			for _, d := range c.pending {
@@ -189,7 +189,7 @@ func (f *File) emitStream(long *longValue, c *emitter) error {
 	if first.rest = f.endCapture(); err != nil {
 		return err
 	}
-	if f.over {
+	if f.overLimit {
 		return errors.New("the stream's consumer groups exceed the size limit")
 	}
 	if err := first.tail(); err != nil {

@@ -72,9 +72,9 @@ func (w *writer) stream(t *engine.Txn, k engine.Key, rec engine.Record) error {
 	if err == nil {
 		err = failed
 	}
-	if groups.differs {
+	if groups.needsTrailer {
 		w.raw(groups.active)
-		w.little(uint64(len(groups.active) / 8))
+		w.littleEndian(uint64(len(groups.active) / 8))
 		w.raw([]byte(activeTrailer))
 	}
 	return err
@@ -83,9 +83,9 @@ func (w *writer) stream(t *engine.Txn, k engine.Key, rec engine.Record) error {
 // groupWriter writes the consumer groups of a stream.
 type groupWriter struct {
 	*writer
-	inline  bool   // the encoding includes active times
-	active  []byte // times for the payload's trailer
-	differs bool   // the trailer is needed
+	inline       bool   // the encoding includes active times
+	active       []byte // times for the payload's trailer
+	needsTrailer bool   // the trailer is needed
 }
 
 // entries writes the entries as listpacks and returns the number of listpacks.
@@ -189,7 +189,7 @@ func (w *groupWriter) group(g *types.Group) error {
 	w.length(g.Pending())
 	err := g.EachPending(nil, types.StreamID{}, types.MaxStreamID, false, func(p types.PendingEntry, _ *types.Consumer) bool {
 		w.rawID(p.ID)
-		w.little(uint64(p.Delivered))
+		w.littleEndian(uint64(p.Delivered))
 		w.length(p.Count)
 		return w.fits(0)
 	})
@@ -200,12 +200,12 @@ func (w *groupWriter) group(g *types.Group) error {
 	failed := error(nil)
 	err = g.EachConsumer(func(c *types.Consumer) bool {
 		w.string(c.Name)
-		w.little(uint64(c.Seen))
+		w.littleEndian(uint64(c.Seen))
 		if w.inline {
-			w.little(uint64(c.Active))
+			w.littleEndian(uint64(c.Active))
 		} else if w.file == nil {
 			w.active = binary.LittleEndian.AppendUint64(w.active, uint64(c.Active))
-			w.differs = w.differs || c.Active != c.Seen
+			w.needsTrailer = w.needsTrailer || c.Active != c.Seen
 		}
 		w.length(c.Pending())
 		failed = g.EachPending(c, types.StreamID{}, types.MaxStreamID, false, func(p types.PendingEntry, _ *types.Consumer) bool {

@@ -14,13 +14,13 @@ var ErrTooLarge = errors.New("rdb: the payload would be too long")
 
 // writer appends a payload to buf, or writes parts of a file.
 type writer struct {
-	buf     []byte
-	begin   int
-	limit   int64       // bytes
-	over    bool        // the payload has exceeded limit
-	txn     *engine.Txn // charged for a payload
-	charged int         // payload size that txn has been charged for
-	version uint16      // for a payload, the oldest that supports its contents; otherwise the file's
+	buf       []byte
+	begin     int
+	limit     int64       // bytes
+	overLimit bool        // the payload has exceeded limit
+	txn       *engine.Txn // charged for a payload
+	charged   int         // payload size that txn has been charged for
+	version   uint16      // the file's version, or the oldest that supports a payload's contents
 
 	// The following fields are used only for files.
 	file     io.Writer // receives the contents of buf on each flush
@@ -38,12 +38,12 @@ func (w *writer) fits(more int) bool {
 		return w.reserved || len(w.buf) < spillSize || w.spill() == nil
 	}
 	size := len(w.buf) - w.begin + more
-	w.over = w.over || int64(size) > w.limit
-	if size > w.charged && w.txn != nil && !w.over {
+	w.overLimit = w.overLimit || int64(size) > w.limit
+	if size > w.charged && w.txn != nil && !w.overLimit {
 		// Charge double, because the old and the new buffer both exist while buf grows.
-		w.over, w.charged = w.txn.Charge(2*(size+size/4-w.charged)) != nil, size+size/4
+		w.overLimit, w.charged = w.txn.Charge(2*(size+size/4-w.charged)) != nil, size+size/4
 	}
-	return !w.over
+	return !w.overLimit
 }
 
 // spillSize is the number of buffered bytes at which they are flushed to the file.
@@ -69,7 +69,7 @@ func (w *writer) long(rec *engine.Record) bool { return w.file != nil && rec.Spr
 func (w *writer) kind(k byte) {
 	if w.expireAt != 0 {
 		w.buf = append(w.buf, opExpireMilli)
-		w.little(uint64(w.expireAt))
+		w.littleEndian(uint64(w.expireAt))
 	}
 	w.buf = append(w.buf, k)
 	if w.file != nil {
@@ -83,8 +83,8 @@ func (w *writer) string(s []byte) { w.buf = appendString(w.buf, s) }
 
 func (w *writer) raw(p []byte) { w.buf = append(w.buf, p...) }
 
-// little appends a little-endian 8-byte integer: a time or the bits of a float.
-func (w *writer) little(n uint64) { w.buf = binary.LittleEndian.AppendUint64(w.buf, n) }
+// littleEndian appends a little-endian 8-byte integer: a time or the bits of a float.
+func (w *writer) littleEndian(n uint64) { w.buf = binary.LittleEndian.AppendUint64(w.buf, n) }
 
 // maxCountLen is the number of bytes reserved for a count that is not known in advance.
 const maxCountLen = 5

@@ -74,7 +74,7 @@ func (r *reader) double() (float64, error) {
 		return 0, err
 	}
 	f := math.Float64frombits(binary.LittleEndian.Uint64(p))
-	return f, formatUnless(!math.IsNaN(f))
+	return f, checkFormat(!math.IsNaN(f))
 }
 
 func (r *reader) scoreText() (float64, error) {
@@ -110,7 +110,7 @@ func (w *writer) zset(t *engine.Txn, k engine.Key, rec engine.Record) error {
 	// head.
 	return z.Walk(types.Span{}, true, 0, -1, func(e types.Scored) bool {
 		w.string(e.Member)
-		w.little(math.Float64bits(e.Score))
+		w.littleEndian(math.Float64bits(e.Score))
 		return w.fits(0)
 	})
 }
@@ -165,10 +165,10 @@ func storeZSet(t *engine.Txn, k engine.Key, v *Value) error {
 		return nil
 	})
 	if err == nil {
-		err = formatUnless(n > 0)
+		err = checkFormat(n > 0)
 	}
 	if err == nil && n >= types.BulkThreshold && n > t.Packing().ZSetEntries && n <= maxBatch {
-		return storeZSetAtOnce(&z, v, n)
+		return storeZSetInBulk(&z, v, n)
 	}
 	if err == nil {
 		err = z.Expect(n, longest)
@@ -189,8 +189,8 @@ func storeZSet(t *engine.Txn, k engine.Key, v *Value) error {
 	return z.Save()
 }
 
-// storeZSetAtOnce loads all n elements into memory and writes them in bulk.
-func storeZSetAtOnce(z *types.ZSet, v *Value, n int) error {
+// storeZSetInBulk loads all n elements into memory and writes them in bulk.
+func storeZSetInBulk(z *types.ZSet, v *Value, n int) error {
 	all := make([]types.Scored, 0, n)
 	err := v.eachScored(func(member []byte, score float64) error {
 		all = append(all, types.Scored{Member: member, Score: score})
@@ -200,5 +200,5 @@ func storeZSetAtOnce(z *types.ZSet, v *Value, n int) error {
 		return err
 	}
 	done, err := z.AddAll(all, 0)
-	return cmp.Or(err, formatUnless(done.New == int64(n)))
+	return cmp.Or(err, checkFormat(done.New == int64(n)))
 }

@@ -26,13 +26,13 @@ import (
 // fixture is a store with the index "i". Its clock does not advance, and expired keys are not
 // deleted.
 type fixture struct {
-	t       testing.TB
-	store   *engine.Store
-	indexes *index.Manager
-	shard   *Shard
-	limits  Limits
-	now     atomic.Int64
-	asked   int // requests that gather has sent to the shards
+	t             testing.TB
+	store         *engine.Store
+	indexes       *index.Manager
+	shard         *Shard
+	limits        Limits
+	now           atomic.Int64
+	shardRequests int // requests that gather has sent to the shards
 }
 
 func must(t testing.TB, err error) {
@@ -156,12 +156,12 @@ func (f *fixture) search(r *Request) *Result {
 // gather divides the slots among several shards, which are all the same store.
 func (f *fixture) gather(t *engine.Txn, r *Request, shards int) (*Result, error) {
 	return Gather(f.t.Context(), r, shards, func(ctx context.Context, r *Request) ([]*Result, error) {
-		return f.ask(ctx, t, r, shards)
+		return f.queryShards(ctx, t, r, shards)
 	})
 }
 
-func (f *fixture) ask(ctx context.Context, t *engine.Txn, r *Request, shards int) (parts []*Result, err error) {
-	f.asked++
+func (f *fixture) queryShards(ctx context.Context, t *engine.Txn, r *Request, shards int) (parts []*Result, err error) {
+	f.shardRequests++
 	if shards == 1 {
 		res, err := f.shard.Search(ctx, t, r)
 		return []*Result{res}, err

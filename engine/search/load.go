@@ -50,7 +50,7 @@ func (x *run) read(name []byte, loader *source.Loader) (doc stored, err error) {
 		}()
 	}
 	k.DB = x.shard.store.DB(x.q.DB)
-	x.reach = max(x.reach, t.Barrier())
+	x.barrier = max(x.barrier, t.Barrier())
 	x.profile.Loaded++
 	doc.raw, doc.found, err = source.Extract(t, k, x.schema)
 	if errors.Is(err, source.ErrTooLarge) {

@@ -14,11 +14,11 @@ import (
 // hits in the first request.
 const eagerResults = 100
 
-// Gather answers r from the given number of shards. ask sends a request to all of them, and returns
-// results that count each slot once. For large results Gather first asks for names and sort keys,
-// and then for the fields of only those hits that are in the final result (the winners), so it may
-// call ask up to three times.
-func Gather(ctx context.Context, r *Request, shards int, ask func(context.Context, *Request) ([]*Result, error)) (*Result, error) {
+// Gather answers r from the given number of shards. queryShards sends a request to all of them, and
+// returns results that count each slot once. For large results Gather first asks for names and sort
+// keys, and then for the fields of only those hits that are in the final result (the winners), so
+// it may call queryShards up to three times.
+func Gather(ctx context.Context, r *Request, shards int, queryShards func(context.Context, *Request) ([]*Result, error)) (*Result, error) {
 	first := *r
 	switch {
 	case shards <= 1:
@@ -26,7 +26,7 @@ func Gather(ctx context.Context, r *Request, shards int, ask func(context.Contex
 	case r.wanted() > eagerResults:
 		first.Skip = math.MaxInt
 	}
-	parts, err := ask(ctx, &first)
+	parts, err := queryShards(ctx, &first)
 	if err != nil {
 		return nil, err
 	}
@@ -43,23 +43,24 @@ func Gather(ctx context.Context, r *Request, shards int, ask func(context.Contex
 	if len(second.Winners) == 0 {
 		return res, nil
 	}
-	if parts, err = ask(ctx, &second); err != nil {
+	if parts, err = queryShards(ctx, &second); err != nil {
 		return nil, err
 	}
-	if fillIn(res, parts) {
+	if fillUnloadedHits(res, parts) {
 		return res, nil
 	}
 	// The key of a winning hit has changed. Repeat the search with loading, which reevaluates the
 	// key and falls back to the next candidate.
 	first.Skip, first.LoadAll = 0, true
-	if parts, err = ask(ctx, &first); err != nil {
+	if parts, err = queryShards(ctx, &first); err != nil {
 		return nil, err
 	}
 	return Merge(r, parts), nil
 }
 
-// fillIn replaces the hits of res that are not loaded, and reports whether parts had all of them.
-func fillIn(res *Result, parts []*Result) bool {
+// fillUnloadedHits replaces the hits of res that are not loaded, and reports whether parts had all
+// of them.
+func fillUnloadedHits(res *Result, parts []*Result) bool {
 	loaded := map[string]*Hit{}
 	for _, p := range parts {
 		for i := range p.Hits {

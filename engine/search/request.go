@@ -127,6 +127,6 @@ type ProfileNode = plan.ProfileNode
 // column that a document lacks is absent from its row.
 type Wanted struct {
 	Load   source.Selection // always read from the store
-	Fields []string         // schema fields; read from the index if isFaithful
+	Fields []string         // schema fields; read from the index if sortKeyEqualsValue
 	Scores bool             // adds ScoreColumn
 }

@@ -83,7 +83,7 @@ func (r *Rows) selectColumns(w Wanted) (err error) {
 				r.sortable = append(r.sortable, i)
 			}
 			continue
-		case ok && isFaithful(s, &s.Fields[i]):
+		case ok && sortKeyEqualsValue(s, &s.Fields[i]):
 			r.plain = append(r.plain, i)
 		default:
 			r.loads = true
@@ -94,10 +94,10 @@ func (r *Rows) selectColumns(w Wanted) (err error) {
 	return err
 }
 
-// isFaithful reports whether the sort key of a field equals the value that loading the field would
-// return, apart from truncation. This is not true for JSON, where the sort key of an array is that
-// of its first element.
-func isFaithful(s *schema.Schema, f *schema.Field) bool {
+// sortKeyEqualsValue reports whether the sort key of a field equals the value that loading the
+// field would return, apart from truncation. This is not true for JSON, where the sort key of an
+// array is that of its first element.
+func sortKeyEqualsValue(s *schema.Schema, f *schema.Field) bool {
 	return s.On == schema.OnHash && (f.Type == schema.Numeric || f.Type == schema.Tag || f.Type == schema.Text)
 }
 
@@ -186,8 +186,8 @@ func (r *Rows) TakeSkipped() (slots index.SlotSet) {
 	return slots
 }
 
-// Reach returns the log offset on which the rows returned so far depend.
-func (r *Rows) Reach() engine.Offset { return r.x.reach }
+// Barrier returns the log offset on which the rows returned so far depend.
+func (r *Rows) Barrier() engine.Offset { return r.x.barrier }
 
 // Warnings returns the warnings of the query.
 func (r *Rows) Warnings() []string { return r.warnings }

@@ -34,7 +34,7 @@ func (s *Shard) Search(ctx context.Context, t *engine.Txn, r *Request) (*Result,
 	if err != nil {
 		return nil, MapTimeout(err)
 	}
-	res.Reach, res.K = x.reach, x.k()
+	res.Reach, res.K = x.barrier, x.k()
 	return res, nil
 }
 
@@ -243,7 +243,7 @@ func (x *searchRun) loadWinners(ctx context.Context) (*Result, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		if !x.serves(h.Key) {
+		if !x.inRequestedSlots(h.Key) {
 			continue
 		}
 		doc, err := x.read(h.Key, x.loader)

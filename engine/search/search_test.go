@@ -40,8 +40,8 @@ func (f *fixture) expect(r *Request, want string) {
 	}
 }
 
-// searchAround runs change after the matches of r are found, and before they are loaded.
-func (f *fixture) searchAround(r *Request, change func()) string {
+// searchWithChange runs change after the matches of r are found, and before they are loaded.
+func (f *fixture) searchWithChange(r *Request, change func()) string {
 	x := &searchRun{run: f.shard.newRun(nil, &r.Query), r: r}
 	defer x.close()
 	must(f.t, x.match(f.t.Context(), false))
@@ -61,7 +61,7 @@ func TestKeysChangeBeforeLoading(t *testing.T) {
 	}
 	r := request("@n:[0 20]")
 	r.SortBy, r.Limit = "n", 3
-	got := f.searchAround(r, func() {
+	got := f.searchWithChange(r, func() {
 		f.write("DEL", "k0")
 		f.write("HSET", "k1", "n", "21")
 		f.write("SET", "k2", "string")
@@ -91,7 +91,7 @@ func TestVectorsChangeBeforeLoading(t *testing.T) {
 		}
 		r := request(text)
 		r.Options.Params, r.Load, r.SortBy = map[string][]byte{"v": []byte(blob(0))}, &source.Selection{}, "d"
-		got := f.searchAround(r, func() {
+		got := f.searchWithChange(r, func() {
 			f.write("DEL", "k0")
 			f.write("HSET", "k1", "v", blob(2.5))
 		})
@@ -171,26 +171,26 @@ func TestGatherLoadsOnlyWinners(t *testing.T) {
 	r := request("*")
 	r.SortBy, r.Offset, r.Limit = "n", 200, 2
 	for _, c := range []struct {
-		deleted      string // between the first two requests
-		want         string
-		asked, loads int
+		deleted              string // between the first two requests
+		want                 string
+		shardRequests, loads int
 	}{
 		{"absent", "300 k200,n=200 k201,n=201", 2, 2},
 		{"k200", "299 k201,n=201 k202,n=202", 3, 300},
 	} {
 		loads := 0
-		f.asked = 0
+		f.shardRequests = 0
 		res, err := Gather(t.Context(), r, 3, func(ctx context.Context, r *Request) ([]*Result, error) {
 			defer f.write("DEL", c.deleted)
-			parts, err := f.ask(ctx, nil, r, 3)
+			parts, err := f.queryShards(ctx, nil, r, 3)
 			for _, p := range parts {
 				loads += len(slices.DeleteFunc(slices.Clone(p.Hits), func(h Hit) bool { return !h.Loaded }))
 			}
 			return parts, err
 		})
 		must(t, err)
-		if got := summary(res.Total, res.Hits); got != c.want || f.asked != c.asked || loads != c.loads {
-			t.Errorf("got %q from %d requests and %d loads, want %+v", got, f.asked, loads, c)
+		if got := summary(res.Total, res.Hits); got != c.want || f.shardRequests != c.shardRequests || loads != c.loads {
+			t.Errorf("got %q from %d requests and %d loads, want %+v", got, f.shardRequests, loads, c)
 		}
 	}
 }

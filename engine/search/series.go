@@ -69,7 +69,7 @@ func (s *Shard) Series(ctx context.Context, t *engine.Txn, r *SeriesRequest, o S
 	if err != nil {
 		return nil, 0, MapTimeout(err)
 	}
-	return append(x.found, x.groups.rows(r.Range)...), x.reach, nil
+	return append(x.found, x.groups.rows(r.Range)...), x.barrier, nil
 }
 
 // seriesRun is the state of one label query on a shard.
@@ -84,7 +84,7 @@ type seriesRun struct {
 }
 
 func (x *seriesRun) addCandidate(name []byte) error {
-	if !x.serves(name) || !x.o.Readable(name) {
+	if !x.inRequestedSlots(name) || !x.o.Readable(name) {
 		return nil
 	}
 	x.names = append(x.names, bytes.Clone(name))
@@ -156,7 +156,7 @@ func (x *seriesRun) scan(ctx context.Context) error {
 			}
 		})
 		if err = cmp.Or(err, full, ctx.Err()); err != nil || cursor == 0 {
-			x.reach = store.End()
+			x.barrier = store.End()
 			return err
 		}
 	}
@@ -188,7 +188,7 @@ func (x *seriesRun) visit(ctx context.Context, name []byte) error {
 			x.txn.Lock([]uint16{k.Slot, other}, false)
 			defer x.txn.Discard()
 		}
-		k.DB, x.reach = x.shard.store.DB(x.o.DB), max(x.reach, x.txn.Barrier())
+		k.DB, x.barrier = x.shard.store.DB(x.o.DB), max(x.barrier, x.txn.Barrier())
 		s, err := series.Open(x.txn, k, resolve)
 		if errors.Is(err, types.ErrNoKey) || errors.Is(err, types.ErrWrongType) {
 			return nil

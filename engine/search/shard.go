@@ -68,18 +68,18 @@ func (s *Shard) TagValues(ctx context.Context, t *engine.Txn, q *Query, field st
 		return nil, 0, errors.New("Not a tag field") //nolint:staticcheck // Redis's text
 	}
 	tags, err := plan.Terms(ctx, x.config(), i)
-	return tags, x.reach, MapTimeout(err)
+	return tags, x.barrier, MapTimeout(err)
 }
 
 // run is the state of one query on a shard.
 type run struct {
-	shard  *Shard
-	q      *Query
-	limits Limits
-	memory plan.Account
-	txn    *engine.Txn
-	ownTxn bool // txn is from the pool, and locks each slot that it reads
-	reach  engine.Offset
+	shard   *Shard
+	q       *Query
+	limits  Limits
+	memory  plan.Account
+	txn     *engine.Txn
+	ownTxn  bool // txn is from the pool, and locks each slot that it reads
+	barrier engine.Offset
 
 	view    *index.View
 	schema  *schema.Schema

@@ -29,17 +29,17 @@ func (x *run) openView(ctx context.Context) (err error) {
 	if err = x.define(&x.view.Entry, x.view.Schema); err != nil {
 		return err
 	}
-	x.reach, x.parts = x.view.Reach, x.view.Parts
+	x.barrier, x.parts = x.view.Barrier, x.view.Parts
 	if x.q.Slots != nil {
 		if x.parts, err = x.view.Masked(x.q.Slots); err != nil {
 			return err
 		}
 	}
-	expired, withDueFields := x.view.Expired()
-	if len(stale)+len(expired)+len(withDueFields) == 0 {
+	expired, withExpiredFields := x.view.Expired()
+	if len(stale)+len(expired)+len(withExpiredFields) == 0 {
 		return nil
 	}
-	stale = slices.Concat(stale, withDueFields)
+	stale = slices.Concat(stale, withExpiredFields)
 	if !x.ownTxn {
 		// Expiry follows the transaction's clock, which does not advance.
 		stale, expired = append(stale, expired...), nil
@@ -82,7 +82,7 @@ func (x *run) addCurrent(ctx context.Context, names [][]byte) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if seen[string(name)] || !x.serves(name) || !x.schema.Covers(name) {
+		if seen[string(name)] || !x.inRequestedSlots(name) || !x.schema.Covers(name) {
 			continue
 		}
 		seen[string(name)] = true
@@ -104,5 +104,7 @@ func (x *run) addCurrent(ctx context.Context, names [][]byte) error {
 	return nil
 }
 
-// serves reports whether the key is in the requested slots.
-func (x *run) serves(name []byte) bool { return x.q.Slots == nil || x.q.Slots.Has(keys.Slot(name)) }
+// inRequestedSlots reports whether the key is in the requested slots.
+func (x *run) inRequestedSlots(name []byte) bool {
+	return x.q.Slots == nil || x.q.Slots.Has(keys.Slot(name))
+}

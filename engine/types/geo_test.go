@@ -61,7 +61,7 @@ func TestShapeIsCovered(t *testing.T) {
 		} else {
 			s.Radius = size.Draw(t, "radius")
 		}
-		p := drawLocation("place", s.Center, reach)
+		p := drawLocation("location", s.Center, reach)
 		score := p.Score()
 		stored := LocationOf(score)
 		if math.Abs(stored.Lon-p.Lon) > 6e-6 || math.Abs(stored.Lat-p.Lat) > 3e-6 {

@@ -60,7 +60,7 @@ type Hash struct {
 	rec     engine.Record
 	found   bool
 	state   byte
-	own     bool // packed may be modified in place
+	owned   bool // packed may be modified in place
 	changed bool
 	// staleExpiry is set if the earliest expiry of a spread hash was removed. Save then finds the
 	// next one.
@@ -150,13 +150,13 @@ func openHash(t *engine.Txn, k engine.Key, rec engine.Record, found bool) (h Has
 }
 
 func (h *Hash) open(t *engine.Txn, k engine.Key, rec engine.Record, found bool) error {
-	if h.own && h.packed != nil {
+	if h.owned && h.packed != nil {
 		h.memory = h.packed
 	}
 	*h = Hash{txn: t, key: k, rec: rec, found: found, count: -1, buf: reused(h.buf), value: reused(h.value), memory: reused(h.memory)}
 	if !found {
 		h.rec.Type = keys.TypeHash
-		h.packed, h.own, h.count = append(slices.Grow(h.memory, 64), 0), true, 0
+		h.packed, h.owned, h.count = append(slices.Grow(h.memory, 64), 0), true, 0
 		return nil
 	}
 	states := byte(hashStates)
@@ -177,7 +177,7 @@ func (h *Hash) open(t *engine.Txn, k engine.Key, rec engine.Record, found bool) 
 func (h *Hash) limits() *engine.Packing {
 	if h.packing == nil {
 		if h.packing = h.txn.Packing(); h.rec.Timed {
-			h.packing = packingOfTimed(h.packing)
+			h.packing = timedPacking(h.packing)
 		}
 	}
 	return h.packing
@@ -513,9 +513,9 @@ func (h *Hash) putPacked(field []byte, old storedField, had bool, f *storedField
 // ownPacked makes a private copy of h.packed, with capacity for more additional bytes, if it still
 // aliases the record.
 func (h *Hash) ownPacked(more int) {
-	if !h.own {
+	if !h.owned {
 		h.packed = append(slices.Grow(h.memory, len(h.packed)+more), h.packed...)
-		h.own = true
+		h.owned = true
 	}
 }
 

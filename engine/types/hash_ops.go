@@ -155,7 +155,7 @@ func (h *Hash) expirePacked(expired func(field []byte)) (n int, err error) {
 		kept = append(kept, h.packed[f.from:f.to]...)
 		return true
 	})
-	h.packed, h.own = kept, true
+	h.packed, h.owned = kept, true
 	if err == nil && wasLong && h.count > 0 && !anyTooLong(h.limits(), kept, -1) {
 		h.state |= stateTable
 		err = h.spreadOut()
@@ -223,7 +223,7 @@ func (h *Hash) RandomField() (field []byte, err error) {
 				return field, err
 			}
 		}
-		if field, err = h.drawField(); err != nil {
+		if field, err = h.sampleField(); err != nil {
 			return nil, err
 		}
 		if _, live, err := h.Get(field); live || err != nil {
@@ -238,9 +238,9 @@ func (h *Hash) RandomField() (field []byte, err error) {
 	return field, err
 }
 
-// drawField returns a random field of a spread hash, which may have expired, and caches its
+// sampleField returns a random field of a spread hash, which may have expired, and caches its
 // neighbours.
-func (h *Hash) drawField() ([]byte, error) {
+func (h *Hash) sampleField() ([]byte, error) {
 	some := newNeighbours()
 	// Wrap around at the end of the hash space.
 	for _, from := range [...]uint32{rand.Uint32(), 0} {
@@ -251,7 +251,7 @@ func (h *Hash) drawField() ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if some.enough() {
+		if some.full() {
 			return cacheSamples(h.txn, h.key.Slot, h.rec.ID, some.names), nil
 		}
 	}

@@ -21,8 +21,8 @@ var (
 // hllsketch.go.
 type HLL struct {
 	s     String
-	bytes []byte // nil if the key does not exist; aliases the record unless own is set
-	own   bool
+	bytes []byte // nil if the key does not exist; aliases the record unless owned is set
+	owned bool
 }
 
 // OpenHLL returns the HyperLogLog at k. It returns ErrWrongType if k holds another type, and
@@ -54,13 +54,13 @@ func (h *HLL) Dense() bool { return isDense(h.bytes) }
 // key does not exist.
 func (h *HLL) writable() {
 	switch {
-	case h.own:
+	case h.owned:
 	case h.bytes == nil:
 		h.bytes = newSketch()
 	default:
 		h.bytes = bytes.Clone(h.bytes)
 	}
-	h.own = true
+	h.owned = true
 }
 
 // store writes h.bytes, preserving the expiry.
@@ -173,7 +173,7 @@ func (h *HLL) ToDense() (changed bool, err error) {
 	if h.bytes, err = denseSketch(h.bytes); err != nil {
 		return false, err
 	}
-	h.own = true
+	h.owned = true
 	return true, h.store()
 }
 

@@ -21,7 +21,7 @@ import (
 //	state    flags(1)            1 quicklist (for OBJECT ENCODING), 2 irregular
 //	         head(8, big endian) position of the first element
 //	         listpack(uvarint)   size that the elements would have in a listpack
-//	         if irregular: tail(8, big endian) odd(uvarint) index(uvarint)
+//	         if irregular: tail(8, big endian) irregularities(uvarint) index(uvarint)
 //
 // A spread list is never packed again. Positions are in the upper half of the uint64 range.
 // Elements are pushed at consecutive multiples of listStep, called grid points. In a list that has
@@ -29,7 +29,7 @@ import (
 // and takes one read. Such a list is regular.
 //
 // LINSERT puts an element halfway between two others, and LREM leaves holes; both make the list
-// irregular. odd counts the irregularities: elements that are not on a grid point, and empty grid
+// irregular. The irregularities are the elements that are not on a grid point, and empty grid
 // points between head and tail. An irregular list has an index of the element counts in its parts,
 // and the state's index field is the number of bytes that this index contributes to Header.Bytes.
 // When the last irregularity is removed, the list is regular again and has no index.
@@ -79,11 +79,11 @@ type List struct {
 
 // listState is the state that follows the header of a spread list.
 type listState struct {
-	quick      bool   // Redis would use a quicklist
-	head, tail uint64 // positions of the first and the last element
-	listpack   uint64 // size of the elements in a listpack
-	odd        uint64 // number of irregularities
-	indexBytes uint64
+	quicklist      bool   // Redis would use a quicklist
+	head, tail     uint64 // positions of the first and the last element
+	listpack       uint64 // size of the elements in a listpack
+	irregularities uint64
+	indexBytes     uint64
 }
 
 var errListState = errors.New("types: malformed list state")
@@ -140,11 +140,11 @@ func (l *List) Len() int64 {
 func (l *List) spread() bool { return l.rec.Encoding == keys.EncodingSpread }
 
 // regular reports whether element i is at head + i*listStep for every i.
-func (s *listState) regular() bool { return s.odd == 0 }
+func (s *listState) regular() bool { return s.irregularities == 0 }
 
 func (s *listState) append(dst []byte) []byte {
 	flags := byte(0)
-	if s.quick {
+	if s.quicklist {
 		flags |= flagQuicklist
 	}
 	if !s.regular() {
@@ -154,7 +154,7 @@ func (s *listState) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, s.listpack)
 	if !s.regular() {
 		dst = binary.BigEndian.AppendUint64(dst, s.tail)
-		dst = binary.AppendUvarint(dst, s.odd)
+		dst = binary.AppendUvarint(dst, s.irregularities)
 		dst = binary.AppendUvarint(dst, s.indexBytes)
 	}
 	return dst
@@ -166,7 +166,7 @@ func (s *listState) decode(b []byte, count uint64) error {
 		return errListState
 	}
 	flags, ok := b[0], true
-	*s = listState{quick: flags&flagQuicklist != 0, head: binary.BigEndian.Uint64(b[1:])}
+	*s = listState{quicklist: flags&flagQuicklist != 0, head: binary.BigEndian.Uint64(b[1:])}
 	b, ok = listUvarint(b[9:], &s.listpack, ok)
 	if s.head < listFirst || s.head > listLast {
 		return errListState
@@ -179,9 +179,10 @@ func (s *listState) decode(b []byte, count uint64) error {
 			return errListState
 		}
 		s.tail = binary.BigEndian.Uint64(b)
-		b, ok = listUvarint(b[8:], &s.odd, ok)
+		b, ok = listUvarint(b[8:], &s.irregularities, ok)
 		b, ok = listUvarint(b, &s.indexBytes, ok)
-		ok = ok && s.odd > 0 && s.tail >= s.head && s.tail <= listLast && s.tail-s.head >= count-1 && (count > 1 || s.tail == s.head)
+		ok = ok && s.irregularities > 0 && s.tail >= s.head && s.tail <= listLast &&
+			s.tail-s.head >= count-1 && (count > 1 || s.tail == s.head)
 	}
 	if !ok || len(b) > 0 || flags > flagQuicklist|flagIrregular {
 		return errListState
@@ -271,7 +272,7 @@ func (l *List) inBulk(push func() error) error {
 func (l *List) grow(elements ...[]byte) error {
 	p := l.txn.Packing()
 	if l.spread() {
-		l.quick = l.quick || exceedsListpack(p, l.listpack, l.Len(), elements)
+		l.quicklist = l.quicklist || exceedsListpack(p, l.listpack, l.Len(), elements)
 		return nil
 	}
 	size, listpack := 0, uint64(0)
@@ -282,21 +283,21 @@ func (l *List) grow(elements ...[]byte) error {
 	for _, e := range elements {
 		size += entryLen(len(e))
 	}
-	quick := exceedsListpack(p, listpack, l.Len(), elements)
-	if !quick && size <= p.Bytes {
+	quicklist := exceedsListpack(p, listpack, l.Len(), elements)
+	if !quicklist && size <= p.Bytes {
 		return nil
 	}
-	return l.spreadOut(quick)
+	return l.spreadOut(quicklist)
 }
 
 // spreadOut moves the elements of a packed list to sub-keys.
-func (l *List) spreadOut(quick bool) error {
+func (l *List) spreadOut(quicklist bool) error {
 	id, err := l.txn.NewID(l.key.Slot)
 	if err != nil {
 		return err
 	}
 	elements := l.packed
-	l.packed, l.listState, l.fresh = nil, listState{quick: quick}, true
+	l.packed, l.listState, l.fresh = nil, listState{quicklist: quicklist}, true
 	l.rec.Encoding, l.rec.ID, l.rec.Count, l.rec.Bytes = keys.EncodingSpread, id, 0, 0
 	for _, e := range elements {
 		if err := l.push(Right, e); err != nil {
@@ -412,7 +413,7 @@ func (l *List) pop(end End, n int64, fn func(e []byte)) error {
 	if err != nil {
 		return err
 	}
-	return l.cut(end, &s)
+	return l.removeEndSpan(end, &s)
 }
 
 // Move pops an element from the list at from, pushes it onto the list at to, and returns it. The

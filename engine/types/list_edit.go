@@ -56,7 +56,7 @@ func (l *List) Insert(pivot []byte, after bool, e []byte) (bool, error) {
 	case next == 0:
 		err = l.push(Right, e)
 	case next-before < 2:
-		err = l.insertCrowded(before, next, e)
+		err = l.insertWithRespacing(before, next, e)
 	default:
 		at := before + (next-before)/2
 		l.inserted(at)
@@ -96,10 +96,10 @@ type listElement struct {
 	e  []byte
 }
 
-// insertCrowded inserts e between two elements at adjacent positions by respacing as many
+// insertWithRespacing inserts e between two elements at adjacent positions by respacing as many
 // neighbours as necessary. The required spacing grows with the number of elements moved, so that
 // later insertions find free positions.
-func (l *List) insertCrowded(before, next uint64, e []byte) error {
+func (l *List) insertWithRespacing(before, next uint64, e []byte) error {
 	minGap := uint64(8)
 	for n := 8; ; n *= 2 {
 		left, err := l.neighbours(before, n+1, true)
@@ -121,7 +121,7 @@ func (l *List) insertCrowded(before, next uint64, e []byte) error {
 		slices.Reverse(left)
 		crowd := slices.Concat(left, []listElement{{e: e}}, right)
 		if gap := (last - from) / uint64(len(crowd)+1); gap >= minGap {
-			return l.moveApart(crowd, from, gap)
+			return l.respace(crowd, from, gap)
 		}
 		minGap += minGap / 4
 	}
@@ -146,7 +146,7 @@ func (l *List) repush(end End, e []byte, elements []listElement) error {
 	for _, m := range elements {
 		s.add(m.at, m.e)
 	}
-	if err := l.cut(end, &s); err != nil {
+	if err := l.removeEndSpan(end, &s); err != nil {
 		return err
 	}
 	if err := l.push(end, e); err != nil {
@@ -160,14 +160,14 @@ func (l *List) repush(end End, e []byte, elements []listElement) error {
 	return nil
 }
 
-// moveApart places elements, one of which is new, gap positions apart after position from.
-func (l *List) moveApart(elements []listElement, from, gap uint64) error {
+// respace places elements, one of which is new, gap positions apart after position from.
+func (l *List) respace(elements []listElement, from, gap uint64) error {
 	for _, m := range elements {
 		if m.at == 0 {
 			continue
 		}
 		l.removed(m.at)
-		l.takeOut(m.e, 1)
+		l.subtractElement(m.e, 1)
 		if err := l.deletePositions([]uint64{m.at}); err != nil {
 			return err
 		}
@@ -182,8 +182,8 @@ func (l *List) moveApart(elements []listElement, from, gap uint64) error {
 	return nil
 }
 
-// takeOut subtracts n occurrences of the element e from the list's totals.
-func (l *List) takeOut(e []byte, n int64) {
+// subtractElement subtracts n occurrences of the element e from the list's totals.
+func (l *List) subtractElement(e []byte, n int64) {
 	l.rec.Count -= uint64(n)
 	l.rec.Bytes -= uint64(n) * elementBytes(e)
 	l.listpack -= uint64(n) * listpackSize(e)
@@ -277,7 +277,7 @@ func (l *List) removeSpread(reverse bool, limit int64, e []byte) (removed int64,
 			return 0, err
 		}
 	}
-	l.takeOut(e, removed)
+	l.subtractElement(e, removed)
 	near, far := Left, Right
 	if reverse {
 		near, far = far, near
@@ -302,7 +302,7 @@ func (l *List) rewriteWithout(reverse bool, limit int64, e []byte) (removed int6
 	if reverse {
 		end = Left
 	}
-	l.listState, l.index = listState{quick: old.quick}, listIndex{}
+	l.listState, l.index = listState{quicklist: old.quicklist}, listIndex{}
 	l.rec.ID, l.rec.Count, l.rec.Bytes = id, 0, 0
 	err = l.inBulk(func() (failed error) {
 		err := old.walk(old.head, old.tail, reverse, func(_ uint64, v []byte) bool {
@@ -344,10 +344,10 @@ func (l *List) shrinkEnd(end End, to uint64) error {
 	}
 	if end == Left {
 		l.head = to
-		l.odd -= uint64(gridPoints(from, to-1))
+		l.irregularities -= uint64(gridPoints(from, to-1))
 	} else {
 		l.tail = to
-		l.odd -= uint64(gridPoints(to+1, from))
+		l.irregularities -= uint64(gridPoints(to+1, from))
 	}
 	return nil
 }

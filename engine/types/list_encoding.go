@@ -8,7 +8,7 @@ import (
 // ListEncoding returns the OBJECT ENCODING of a list's record.
 func ListEncoding(rec engine.Record) string {
 	var s listState
-	if rec.Encoding == keys.EncodingSpread && s.decode(rec.Value, rec.Count) == nil && s.quick {
+	if rec.Encoding == keys.EncodingSpread && s.decode(rec.Value, rec.Count) == nil && s.quicklist {
 		return "quicklist"
 	}
 	return "listpack"
@@ -52,13 +52,13 @@ func exceedsListpack(p *engine.Packing, bytes uint64, count int64, others [][]by
 
 // saveShrunk saves the list after a removal, updating its Redis encoding.
 func (l *List) saveShrunk() error {
-	if l.quick {
+	if l.quicklist {
 		maxBytes, maxCount := listpackLimits(l.txn.Packing())
 		fits := l.listpack+listpackOverhead <= maxBytes/2
 		if maxCount > 0 {
 			fits = l.Len() <= maxCount/2
 		}
-		l.quick = !fits
+		l.quicklist = !fits
 	}
 	return l.save()
 }

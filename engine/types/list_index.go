@@ -55,14 +55,14 @@ func (l *List) addSurplus(level uint8, group uint64, n int64) {
 }
 
 // inserted and removed record the insertion or removal of an element between head and tail.
-func (l *List) inserted(at uint64) { l.noteChange(at, 1) }
-func (l *List) removed(at uint64)  { l.noteChange(at, -1) }
+func (l *List) inserted(at uint64) { l.recordChange(at, 1) }
+func (l *List) removed(at uint64)  { l.recordChange(at, -1) }
 
-func (l *List) noteChange(at uint64, n int64) {
+func (l *List) recordChange(at uint64, n int64) {
 	if (at%listStep == 0) == (n > 0) {
-		l.odd--
+		l.irregularities--
 	} else {
-		l.odd++
+		l.irregularities++
 	}
 	for level := range uint8(indexLevels) {
 		l.addSurplus(level, groupOf(level, at), n)
@@ -88,7 +88,7 @@ func (l *List) moveHead(to uint64, n int64) error {
 			continue
 		}
 		if n > 1 { // a single element is in the old head's group
-			first, _ := below(level, to)
+			first, _ := childGroupRange(level, to)
 			more, err := l.countIn(level, group, first-1)
 			if err != nil {
 				return err
@@ -115,7 +115,7 @@ func (l *List) moveTail(to uint64, n int64) error {
 			continue
 		}
 		if n > 1 {
-			_, last := below(level, to)
+			_, last := childGroupRange(level, to)
 			more, err := l.countIn(level, last+1, end)
 			if err != nil {
 				return err
@@ -132,9 +132,9 @@ func (l *List) moveTail(to uint64, n int64) error {
 	return nil
 }
 
-// below returns the first and last position of the group at level-1 that contains at. At level 0,
-// both are at.
-func below(level uint8, at uint64) (first, last uint64) {
+// childGroupRange returns the first and last position of the group at level-1 that contains at. At
+// level 0, both are at.
+func childGroupRange(level uint8, at uint64) (first, last uint64) {
 	if level == 0 {
 		return at, at
 	}
@@ -283,16 +283,16 @@ func (l *List) seek(i int64) (uint64, error) {
 	from, last := l.head, l.tail
 	for level := indexLevels - 1; level >= 0; level-- {
 		var err error
-		if from, last, i, err = l.enter(uint8(level), from, last, i); err != nil {
+		if from, last, i, err = l.findIndexGroup(uint8(level), from, last, i); err != nil {
 			return 0, err
 		}
 	}
 	return l.skip(i, from, last)
 }
 
-// enter finds the group at the given level that contains element i of the range [from, last]. It
-// returns the group's intersection with the range, and the element's index within it.
-func (l *List) enter(level uint8, from, last uint64, i int64) (first, end uint64, in int64, err error) {
+// findIndexGroup finds the group at the given level that contains element i of the range [from,
+// last]. It returns the group's intersection with the range, and the element's index within it.
+func (l *List) findIndexGroup(level uint8, from, last uint64, i int64) (first, end uint64, in int64, err error) {
 	next, found := from, false // elements before next have been counted
 	err = l.eachSurplus(level, groupOf(level, from), last, func(group uint64, surplus int64) bool {
 		first, end = max(group, from), min(groupLast(level, group), last)

@@ -44,12 +44,12 @@ func MoveMany(t *engine.Txn, m Transfer) (moved [][]byte, err error) {
 // take pops the elements and returns them in destination order.
 func (l *List) take(m Transfer) (taken [][]byte, err error) {
 	err = l.Pop(m.PopAt, m.N, func(e []byte) { taken = append(taken, bytes.Clone(e)) })
-	m.arrange(taken)
+	m.toDestinationOrder(taken)
 	return taken, err
 }
 
-// arrange reorders elements from pop order to destination order.
-func (m Transfer) arrange(popped [][]byte) {
+// toDestinationOrder reorders elements from pop order to destination order.
+func (m Transfer) toDestinationOrder(popped [][]byte) {
 	backwards := m.PopAt == Right
 	if m.OneByOne {
 		backwards = m.PushAt == Left
@@ -85,7 +85,7 @@ func (l *List) rotateMany(m Transfer) (moved [][]byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	m.arrange(moved)
+	m.toDestinationOrder(moved)
 	if err := l.Push(Right, moved...); err != nil {
 		return nil, err
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/cairndb/cairn/tools/seeds"
 )
 
-// wantIntact checks all stored data of a list against its elements.
-func wantIntact(t rapid.TB, l *List) {
+// checkStoredList checks all stored data of a list against its elements.
+func checkStoredList(t rapid.TB, l *List) {
 	t.Helper()
 	if !l.Exists() || !l.spread() {
 		return
@@ -48,9 +48,9 @@ func wantIntact(t rapid.TB, l *List) {
 	if s.n != l.Len() || positions[0] != l.head || positions[last] != l.tail {
 		t.Fatalf("the header records %d elements from %x to %x, but found %d from %x to %x", l.Len(), l.head, l.tail, s.n, positions[0], positions[last])
 	}
-	if bytes != l.rec.Bytes || bytes-s.bytes != l.indexBytes || s.listpack != l.listpack || s.odd(l.head, l.tail) != l.odd {
+	if bytes != l.rec.Bytes || bytes-s.bytes != l.indexBytes || s.listpack != l.listpack || s.irregularities(l.head, l.tail) != l.irregularities {
 		t.Fatalf("got bytes %d, index bytes %d, listpack bytes %d, irregularities %d; want %d, %d, %d, %d",
-			l.rec.Bytes, l.indexBytes, l.listpack, l.odd, bytes, bytes-s.bytes, s.listpack, s.odd(l.head, l.tail))
+			l.rec.Bytes, l.indexBytes, l.listpack, l.irregularities, bytes, bytes-s.bytes, s.listpack, s.irregularities(l.head, l.tail))
 	}
 	for level := range uint8(indexLevels) {
 		for _, at := range positions {
@@ -103,7 +103,7 @@ func (m *listModel) compare(t rapid.TB, rng *rand.Rand) {
 	if n == 0 {
 		return
 	}
-	wantIntact(t, l)
+	checkStoredList(t, l)
 	from := rng.Int64N(n)
 	to := from + rng.Int64N(n-from+1)
 	for _, reverse := range []bool{false, true} {
@@ -291,7 +291,7 @@ func TestListAgainstModel(t *testing.T) {
 				}
 			},
 			"find": func(t *rapid.T) {
-				m.find(t, element(), rng.IntN(2) == 0, rapid.SampledFrom([]int64{1, 10, math.MaxInt64}).Draw(t, "most"))
+				m.find(t, element(), rng.IntN(2) == 0, rapid.SampledFrom([]int64{1, 10, math.MaxInt64}).Draw(t, "limit"))
 			},
 			"rotate": func(t *rapid.T) {
 				from, to := end(), end()
@@ -482,7 +482,7 @@ func TestListCrash(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wantIntact(t, &l)
+		checkStoredList(t, &l)
 		var b bytes.Buffer
 		if err := l.Each(0, l.Len(), false, func(e []byte) bool { fmt.Fprintf(&b, "%q ", e); return true }); err != nil {
 			t.Fatal(err)
@@ -590,7 +590,7 @@ func TestListVerify(t *testing.T) {
 		"count":    func(rec *engine.Record, _ *listState) { rec.Count++ },
 		"head":     func(_ *engine.Record, s *listState) { s.head -= listStep },
 		"tail":     func(_ *engine.Record, s *listState) { s.tail += listStep },
-		"odd":      func(_ *engine.Record, s *listState) { s.odd++ },
+		"odd":      func(_ *engine.Record, s *listState) { s.irregularities++ },
 		"listpack": func(_ *engine.Record, s *listState) { s.listpack++ },
 		"index":    func(_ *engine.Record, s *listState) { s.indexBytes-- },
 	} {
@@ -609,7 +609,7 @@ func FuzzList(f *testing.F) {
 	state := listState{head: listMiddle, tail: listMiddle, listpack: 3}
 	f.Add([]byte("\x01a\x02bc"), uint64(0), []byte(nil), []byte(nil))
 	f.Add(state.append(nil), uint64(1), []byte("\xc0\x00\x00\x00\x00\x00\x00\x00"), []byte("a"))
-	state.odd, state.tail = 1, listMiddle+2*listStep
+	state.irregularities, state.tail = 1, listMiddle+2*listStep
 	f.Add(state.append(nil), uint64(2), []byte("\xc0\x00\x00\x00\x00\x00\x20\x00"), []byte("b"))
 	f.Add(state.append(nil), uint64(2), []byte("\x00\xc0\x00\x00\x00\x00\x00\x00\x00"), []byte("\x01"))
 	s := openStore(f)

@@ -27,14 +27,14 @@ func verifyList(rec engine.Record) (engine.Verifier, error) {
 // before the elements.
 type listVerifier struct {
 	listState
-	count      int64
-	last       uint64
-	span       listSpan
-	index      map[indexKey]int64 // entries whose groups have not been checked yet
-	indexTaken uint64
-	sums       [indexLevels]int64  // sum of each level's entries
-	groups     [indexLevels]uint64 // current group at each level
-	in         [indexLevels]int64  // elements seen so far in each current group
+	count          int64
+	last           uint64
+	span           listSpan
+	index          map[indexKey]int64 // entries whose groups have not been checked yet
+	seenIndexBytes uint64
+	sums           [indexLevels]int64  // sum of each level's entries
+	groups         [indexLevels]uint64 // current group at each level
+	in             [indexLevels]int64  // elements seen so far in each current group
 }
 
 func (v *listVerifier) Sub(sub, value []byte) error {
@@ -54,7 +54,7 @@ func (v *listVerifier) entry(k indexKey, value []byte) error {
 	}
 	v.index[k] = surplus
 	v.sums[k.level] += surplus
-	v.indexTaken += entryBytes(surplus)
+	v.seenIndexBytes += entryBytes(surplus)
 	return nil
 }
 
@@ -95,7 +95,7 @@ func (v *listVerifier) End() error {
 	if v.span.n != v.count || v.last != v.tail {
 		return fmt.Errorf("list has %d elements; its record has a count of %d", v.span.n, v.count)
 	}
-	if v.span.listpack != v.listpack || v.span.odd(v.head, v.tail) != v.odd || v.indexTaken != v.indexBytes {
+	if v.span.listpack != v.listpack || v.span.irregularities(v.head, v.tail) != v.irregularities || v.seenIndexBytes != v.indexBytes {
 		return fmt.Errorf("element totals do not match the list's record")
 	}
 	for level := range uint8(indexLevels) {

@@ -42,9 +42,9 @@ func (s *listSpan) add(at uint64, e []byte) {
 	s.listpack += listpackSize(e)
 }
 
-// odd returns the number of irregularities in [from, last], given that the span's elements are the
-// only ones in that range.
-func (s *listSpan) odd(from, last uint64) uint64 {
+// irregularities returns the number of irregularities in [from, last], given that the span's
+// elements are the only ones in that range.
+func (s *listSpan) irregularities(from, last uint64) uint64 {
 	return uint64(s.off + gridPoints(from, last) - (s.n - s.off))
 }
 
@@ -244,15 +244,15 @@ func (l *List) keep(i, n int64) error {
 		return err
 	}
 	right := l.Len() - i - n
-	if err := l.cutEnd(Left, i); err != nil {
+	if err := l.deleteFromEnd(Left, i); err != nil {
 		return err
 	}
-	if err := l.cutEnd(Right, right); err != nil {
+	if err := l.deleteFromEnd(Right, right); err != nil {
 		return err
 	}
 	l.rec.Bytes, l.listpack = s.bytes+l.indexBytes, s.listpack
 	if !l.regular() {
-		l.odd = s.odd(l.head, l.tail)
+		l.irregularities = s.irregularities(l.head, l.tail)
 	}
 	return nil
 }
@@ -270,11 +270,11 @@ func (l *List) drop(end End, n int64) error {
 	if err := l.each(i, n, false, func(at uint64, e []byte) bool { s.add(at, e); return true }); err != nil {
 		return err
 	}
-	return l.cut(end, &s)
+	return l.removeEndSpan(end, &s)
 }
 
-// cut removes the elements summarized by s from an end.
-func (l *List) cut(end End, s *listSpan) error {
+// removeEndSpan removes the elements summarized by s from an end.
+func (l *List) removeEndSpan(end End, s *listSpan) error {
 	switch {
 	case s.n == l.Len():
 		l.packed, l.rec.Count = nil, 0 // deleting the meta record deletes all sub-keys
@@ -288,7 +288,7 @@ func (l *List) cut(end End, s *listSpan) error {
 		return nil
 	}
 	head, tail := l.head, l.tail
-	if err := l.cutEnd(end, s.n); err != nil {
+	if err := l.deleteFromEnd(end, s.n); err != nil {
 		return err
 	}
 	l.rec.Bytes -= s.bytes
@@ -296,16 +296,16 @@ func (l *List) cut(end End, s *listSpan) error {
 	switch {
 	case l.regular():
 	case end == Left:
-		l.odd -= s.odd(head, l.head-1)
+		l.irregularities -= s.irregularities(head, l.head-1)
 	default:
-		l.odd -= s.odd(l.tail+1, tail)
+		l.irregularities -= s.irregularities(l.tail+1, tail)
 	}
 	return nil
 }
 
-// cutEnd deletes n elements from an end of a spread list. At least one element must remain. The
-// caller must update the totals.
-func (l *List) cutEnd(end End, n int64) error {
+// deleteFromEnd deletes n elements from an end of a spread list. At least one element must remain.
+// The caller must update the totals.
+func (l *List) deleteFromEnd(end End, n int64) error {
 	if n == 0 {
 		return nil
 	}

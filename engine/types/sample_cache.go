@@ -62,7 +62,7 @@ func (n *neighbours) add(name []byte) bool {
 	}
 	n.names = append(n.names, append(make([]byte, 0, len(name)), name...))
 	n.size += len(name)
-	return !n.enough()
+	return !n.full()
 }
 
-func (n *neighbours) enough() bool { return len(n.names) == sampleWindow || n.size >= sampleCacheBytes }
+func (n *neighbours) full() bool { return len(n.names) == sampleWindow || n.size >= sampleCacheBytes }

@@ -50,25 +50,25 @@ var errSet = fmt.Errorf("%w: malformed set", engine.ErrCorrupt)
 
 // Set is a transaction's view of the set at a key, which need not exist.
 type Set struct {
-	txn   *engine.Txn
-	key   engine.Key
-	rec   engine.Record // Count is also maintained for a packed set
-	found bool
-	form  setForm
-	loose bool // see grown
+	txn               *engine.Txn
+	key               engine.Key
+	rec               engine.Record // Count is also maintained for a packed set
+	found             bool
+	form              setForm
+	intsMayBecomeList bool // see afterAdd
 
 	// packed holds a packed set, and is nil until the first member is added. form may be setTable
 	// even for a packed set; see the layout above.
-	packed intsOrList
+	packed packedSet
 	owned  bool   // packed may be modified in place
 	long   bool   // a member is longer than longThreshold
 	memory []byte // backing array for packed, once it is owned
 
-	// timed is non-nil for a timed set; see set_timed.go. uncounted is true while rec.Count may
+	// timed is non-nil for a timed set; see set_timed.go. staleCount is true while rec.Count may
 	// include expired members. failed is the error, if any, from counting them.
-	timed     *Hash
-	uncounted bool
-	failed    error
+	timed      *Hash
+	staleCount bool
+	failed     error
 
 	// State of a spread set.
 	removed       uint64
@@ -153,7 +153,7 @@ func (s *Set) Exists() bool { return s.found }
 // Len returns the number of unexpired members. Its cost is proportional to the number of expired
 // members that have not been removed yet.
 func (s *Set) Len() int64 {
-	if s.uncounted {
+	if s.staleCount {
 		s.countTimed()
 	}
 	return int64(s.rec.Count)
@@ -356,7 +356,7 @@ func SetEncoding(rec engine.Record) string {
 
 func setEncoding(rec engine.Record, p *engine.Packing) string {
 	if rec.Timed {
-		return hashEncoding(rec, packingOfTimed(p))
+		return hashEncoding(rec, timedPacking(p))
 	}
 	s := Set{rec: rec, found: true}
 	if s.decode(p) != nil {

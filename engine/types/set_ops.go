@@ -46,7 +46,7 @@ func InterStore(t *engine.Txn, k engine.Key, sets []Set) (int64, error) {
 	}
 	smallest := setsBySize(sets)[0]
 	dst := newSet(t, k, setInts)
-	dst.loose = !(smallest.form == setInts)
+	dst.intsMayBecomeList = !(smallest.form == setInts)
 	var list [][]byte // preserves listpack order, unless all members are integers
 	onlyInts := true
 	gather := !smallest.spread() && smallest.form == setList
@@ -204,7 +204,7 @@ func DiffStore(t *engine.Txn, k engine.Key, sets []Set) (int64, error) {
 		return storeTimed(t, k, sets, diffWithExpiry)
 	}
 	dst := newSet(t, k, setInts)
-	if copiesFirst(sets) {
+	if diffCopiesFirstSet(sets) {
 		var err error
 		if dst.form, err = sets[0].copyForm(); err != nil {
 			return 0, err
@@ -216,9 +216,9 @@ func DiffStore(t *engine.Txn, k engine.Key, sets []Set) (int64, error) {
 	return dst.Len(), dst.Store()
 }
 
-// copiesFirst reports whether Redis would compute the difference by copying the first set and
-// removing the others' members. If so, the result has the form of that copy.
-func copiesFirst(sets []Set) bool {
+// diffCopiesFirstSet reports whether Redis would compute the difference by copying the first set
+// and removing the others' members. If so, the result has the form of that copy.
+func diffCopiesFirstSet(sets []Set) bool {
 	test, remove := int64(0), int64(0)
 	for i := range sets {
 		if i > 0 && sets[i].sameKey(&sets[0]) {
@@ -239,7 +239,7 @@ func (s *Set) copyForm() (form setForm, err error) {
 	n, longest := int64(0), 0
 	err = s.Each(func(member []byte) bool {
 		_, isInt := ParseInt(member)
-		form = form.grown(p, n, member, isInt, longest, false)
+		form = form.afterAdd(p, n, member, isInt, longest, false)
 		n, longest = n+1, max(longest, len(member))
 		return form != setTable
 	})

@@ -7,14 +7,14 @@ import (
 	"strconv"
 )
 
-// intsOrList is the stored representation of a packed set: a form byte followed by the members.
-type intsOrList []byte
+// packedSet is the stored representation of a packed set: a form byte followed by the members.
+type packedSet []byte
 
 // packedList is the form byte of a set stored as entries. For a set of integers, the form byte is
 // their width.
 const packedList = byte(setList)
 
-// checkPackedSet validates a packed set; the methods of intsOrList assume that it succeeded. It
+// checkPackedSet validates a packed set; the methods of packedSet assume that it succeeded. It
 // returns the number of members and, for a list, the length of the longest.
 func checkPackedSet(v []byte) (form setForm, n, longest int, err error) {
 	if len(v) < 2 {
@@ -32,10 +32,10 @@ func checkPackedSet(v []byte) (form setForm, n, longest int, err error) {
 	return 0, 0, 0, errSet
 }
 
-func (p intsOrList) isList() bool { return p[0] == packedList }
-func (p intsOrList) width() int   { return int(p[0]) }
+func (p packedSet) isList() bool { return p[0] == packedList }
+func (p packedSet) width() int   { return int(p[0]) }
 
-func (p intsOrList) len() int {
+func (p packedSet) len() int {
 	switch {
 	case len(p) == 0:
 		return 0
@@ -47,7 +47,7 @@ func (p intsOrList) len() int {
 }
 
 // int returns the integer at index i.
-func (p intsOrList) int(i int) int64 {
+func (p packedSet) int(i int) int64 {
 	w := p.width()
 	b := p[1+i*w:]
 	switch w {
@@ -60,7 +60,7 @@ func (p intsOrList) int(i int) int64 {
 }
 
 // at returns the member at index i.
-func (p intsOrList) at(i int) []byte {
+func (p packedSet) at(i int) []byte {
 	if p.isList() {
 		_, member := pickEntry(p[1:], i)
 		return member
@@ -69,7 +69,7 @@ func (p intsOrList) at(i int) []byte {
 }
 
 // search returns the index at which v is or would be inserted, and whether it is present.
-func (p intsOrList) search(v int64) (i int, ok bool) {
+func (p packedSet) search(v int64) (i int, ok bool) {
 	lo, hi := 0, p.len()
 	for lo < hi {
 		if mid := int(uint(lo+hi) >> 1); p.int(mid) < v {
@@ -81,7 +81,7 @@ func (p intsOrList) search(v int64) (i int, ok bool) {
 	return lo, lo < p.len() && p.int(lo) == v
 }
 
-func (p intsOrList) has(member []byte) bool {
+func (p packedSet) has(member []byte) bool {
 	if len(p) == 0 {
 		return false
 	}
@@ -95,7 +95,7 @@ func (p intsOrList) has(member []byte) bool {
 	return ok
 }
 
-func (p intsOrList) each(fn func(member []byte) bool) {
+func (p packedSet) each(fn func(member []byte) bool) {
 	if len(p) == 0 {
 		return
 	}
@@ -116,8 +116,8 @@ func (p intsOrList) each(fn func(member []byte) bool) {
 	}
 }
 
-// cut removes member, which must be present. It may modify p.
-func (p intsOrList) cut(member []byte) intsOrList {
+// remove removes member, which must be present. It may modify p.
+func (p packedSet) remove(member []byte) packedSet {
 	if p.isList() {
 		at := 1 + entryIndex(p[1:], member)
 		return slices.Delete(p, at, at+entryLen(len(member)))
@@ -129,7 +129,7 @@ func (p intsOrList) cut(member []byte) intsOrList {
 }
 
 // addInt adds v, which must not be present, to a set of integers. It may modify p.
-func (p intsOrList) addInt(v int64) intsOrList {
+func (p packedSet) addInt(v int64) packedSet {
 	if w := intWidth(v); len(p) == 0 || w > p.width() {
 		p = p.widen(w)
 	}
@@ -141,8 +141,8 @@ func (p intsOrList) addInt(v int64) intsOrList {
 }
 
 // widen returns a copy of the integers in p with width w.
-func (p intsOrList) widen(w int) intsOrList {
-	wide := intsOrList{byte(w)}
+func (p packedSet) widen(w int) packedSet {
+	wide := packedSet{byte(w)}
 	if len(p) == 0 {
 		return wide
 	}
@@ -167,8 +167,8 @@ func intWidth(v int64) int {
 }
 
 // toList converts a set of integers to a list.
-func (p intsOrList) toList() intsOrList {
-	list := intsOrList{packedList}
+func (p packedSet) toList() packedSet {
+	list := packedSet{packedList}
 	p.each(func(member []byte) bool {
 		list = appendEntry(list, member)
 		return true
@@ -177,8 +177,8 @@ func (p intsOrList) toList() intsOrList {
 }
 
 // split calls emit for n random members of p and returns a copy of p without them.
-func (p intsOrList) split(n int, emit func(member []byte)) intsOrList {
-	rest, left := append(make(intsOrList, 0, len(p)), p[0]), p.len()
+func (p packedSet) split(n int, emit func(member []byte)) packedSet {
+	rest, left := append(make(packedSet, 0, len(p)), p[0]), p.len()
 	at := 1
 	p.each(func(member []byte) bool {
 		size := entryLen(len(member))

@@ -55,19 +55,19 @@ func (s *Set) Pop(n int64, emit func(member []byte)) error {
 		s.rec.Count = uint64(rest)
 		return s.Store()
 	case rest <= n/popRewriteRatio:
-		return s.popMost(rest, emit)
+		return s.popAndRewrite(rest, emit)
 	case shouldRewrite(n, s.Len()):
 		return s.rewrite(s.popAllBut(rest, emit))
 	}
-	if err := s.popSome(n, emit); err != nil {
+	if err := s.popSpread(n, emit); err != nil {
 		return err
 	}
 	return s.Store()
 }
 
-// popMost pops all but rest members of a set that Redis would encode as a hash table. It rewrites
-// the remaining members in the form that a new set would have.
-func (s *Set) popMost(rest int64, emit func(member []byte)) error {
+// popAndRewrite pops all but rest members of a set that Redis would encode as a hash table. It
+// rewrites the remaining members in the form that a new set would have.
+func (s *Set) popAndRewrite(rest int64, emit func(member []byte)) error {
 	form := setList
 	if s.form == setInts {
 		form = setInts
@@ -102,8 +102,8 @@ func (s *Set) popAllBut(rest int64, emit func(member []byte)) (retain func(membe
 	}
 }
 
-// popSome pops n members from a spread set that has more than n.
-func (s *Set) popSome(n int64, emit func(member []byte)) error {
+// popSpread pops n members from a spread set that has more than n.
+func (s *Set) popSpread(n int64, emit func(member []byte)) error {
 	for n > 0 {
 		if s.numPrefetched == 0 {
 			members, size := maxPrefetched, maxPrefetchedBytes
@@ -124,7 +124,7 @@ func (s *Set) popSome(n int64, emit func(member []byte)) error {
 		}
 		at, member := pickEntry(s.prefetched, rand.IntN(s.numPrefetched))
 		emit(member)
-		s.cutPrefetched(at, entryLen(len(member)))
+		s.removePrefetched(at, entryLen(len(member)))
 		n--
 	}
 	return nil
@@ -279,7 +279,7 @@ func (s *Set) randomFrom(offset, span uint64) ([][]byte, error) {
 		length = allHashes
 	}
 	err := s.walkHashes(uint32(uint64(s.position)+offset), length, take)
-	if err == nil && found && !some.enough() {
+	if err == nil && found && !some.full() {
 		err = s.walkHashes(s.position, min(span, offset), take)
 	}
 	return some.names, err

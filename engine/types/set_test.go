@@ -403,7 +403,7 @@ func TestRandomMembers(t *testing.T) {
 // FuzzSetRecord checks that any record that decodes as a set can be read and modified, and that
 // corruption yields ErrCorrupt.
 func FuzzSetRecord(f *testing.F) {
-	ints := intsOrList(nil)
+	ints := packedSet(nil)
 	for _, v := range []int64{1, -70_000, 1 << 40} {
 		ints = ints.addInt(v)
 		f.Add(bytes.Clone(ints), false)

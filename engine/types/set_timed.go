@@ -17,8 +17,8 @@ import (
 // When a packed timed set is opened, Set builds an ordinary packed list of its unexpired members,
 // so that read-only code needs no special case.
 
-// packingOfTimed returns a copy of p in which the hash limits are replaced by the set limits.
-func packingOfTimed(p *engine.Packing) *engine.Packing {
+// timedPacking returns a copy of p in which the hash limits are replaced by the set limits.
+func timedPacking(p *engine.Packing) *engine.Packing {
 	q := *p
 	q.HashEntries, q.HashValue = p.SetEntries, p.SetValue
 	return &q
@@ -55,9 +55,9 @@ func (s *Set) openTimed() error {
 // refresh updates the set's view from the underlying hash.
 func (s *Set) refresh() error {
 	h := s.timed
-	s.rec, s.found, s.form, s.packed, s.uncounted = h.rec, h.found, setList, nil, false
+	s.rec, s.found, s.form, s.packed, s.staleCount = h.rec, h.found, setList, nil, false
 	if h.spread() {
-		s.uncounted = h.mayHaveExpired()
+		s.staleCount = h.mayHaveExpired()
 		if h.state&stateTable != 0 {
 			s.form = setTable
 		}
@@ -80,7 +80,7 @@ func (s *Set) refresh() error {
 // error.
 func (s *Set) countTimed() {
 	live, err := s.timed.Live()
-	if s.uncounted, s.failed = false, err; err == nil {
+	if s.staleCount, s.failed = false, err; err == nil {
 		s.rec.Count = uint64(live)
 	}
 }
@@ -109,8 +109,8 @@ func (s *Set) FirstExpiryCost() int64 {
 	return s.Len()
 }
 
-// becomeTimed converts an ordinary set to a timed set. It rewrites all members.
-func (s *Set) becomeTimed() error {
+// convertToTimed converts an ordinary set to a timed set. It rewrites all members.
+func (s *Set) convertToTimed() error {
 	h, err := newTimed(s.txn, s.key)
 	if err != nil {
 		return err
@@ -185,7 +185,7 @@ func (s *Set) SetExpiry(member []byte, at int64, cond Condition) (FieldResult, e
 		_, err = s.Remove([][]byte{member})
 		return FieldDeleted, err
 	}
-	if err := s.becomeTimed(); err != nil {
+	if err := s.convertToTimed(); err != nil {
 		return 0, err
 	}
 	return s.timed.SetExpiry(member, at, Always)
@@ -218,7 +218,7 @@ func (s *Set) AddWithExpiry(members [][]byte, at int64, keep bool) (done SetAddR
 			done.New, err = s.Add(members)
 			return done, err
 		}
-		if err := s.becomeTimed(); err != nil {
+		if err := s.convertToTimed(); err != nil {
 			return done, err
 		}
 	}

@@ -35,7 +35,7 @@ func (s *Set) Add(members [][]byte) (added int64, err error) {
 // Insert is like Add, but does not call Store and does not support timed sets. A new set that is
 // built by many calls is written incrementally until it is stored.
 func (s *Set) Insert(members [][]byte) (added int64, err error) {
-	s.expect(members)
+	s.chooseForm(members)
 	if s.Len() == 0 && s.form == setTable && len(members) >= BulkThreshold {
 		return s.insertMany(members)
 	}
@@ -56,9 +56,9 @@ func (s *Set) Insert(members [][]byte) (added int64, err error) {
 	return added, nil
 }
 
-// expect chooses the form for adding members. Like Redis, it considers only their number and the
-// first one.
-func (s *Set) expect(members [][]byte) {
+// chooseForm chooses the form for adding members. Like Redis, it considers only their number and
+// the first one.
+func (s *Set) chooseForm(members [][]byte) {
 	p, n := s.txn.Packing(), len(members)
 	if s.Len() == 0 {
 		s.form = setList
@@ -82,7 +82,7 @@ func (s *Set) insert(member []byte) error {
 	if err != nil {
 		return err
 	}
-	form := s.form.grown(p, s.Len(), member, isInt, longest, s.loose)
+	form := s.form.afterAdd(p, s.Len(), member, isInt, longest, s.intsMayBecomeList)
 	if !s.spread() && !s.pack(p, form, member, v) {
 		if err := s.spreadOut(); err != nil {
 			return err
@@ -96,16 +96,16 @@ func (s *Set) insert(member []byte) error {
 	return nil
 }
 
-// grown returns the form of a set of n members after member is added (setTypeAddAux in Redis). If
-// the existing members are integers, longest is the length of the longest. If loose is true, a set
-// with too many integers for an intset may also become a list: Redis collects the result of
-// SINTERSTORE in a listpack and converts it to an intset at the end.
-func (f setForm) grown(p *engine.Packing, n int64, member []byte, isInt bool, longest int, loose bool) setForm {
+// afterAdd returns the form of a set of n members after member is added (setTypeAddAux in Redis).
+// If the existing members are integers, longest is the length of the longest. If intsMayBecomeList
+// is true, a set with too many integers for an intset may also become a list: Redis collects the
+// result of SINTERSTORE in a listpack and converts it to an intset at the end.
+func (f setForm) afterAdd(p *engine.Packing, n int64, member []byte, isInt bool, longest int, intsMayBecomeList bool) setForm {
 	list := n < int64(p.SetEntries) && len(member) <= p.SetValue
 	switch {
 	case f == setInts && isInt && n < int64(min(p.SetInts, maxSetInts)):
 		return setInts
-	case f == setInts && list && longest <= p.SetValue && (loose || !isInt), f == setList && list:
+	case f == setInts && list && longest <= p.SetValue && (intsMayBecomeList || !isInt), f == setList && list:
 		return setList
 	}
 	return setTable
@@ -164,9 +164,9 @@ func (s *Set) own() {
 	}
 }
 
-// lostLong reports whether a packed set must be spread because it has lost its last long member,
-// which implied that Redis would use a hash table.
-func (s *Set) lostLong() bool {
+// lostLastLongMember reports whether a packed set must be spread because it has lost its last long
+// member, which implied that Redis would use a hash table.
+func (s *Set) lostLastLongMember() bool {
 	if s.spread() || s.form != setTable {
 		return false
 	}
@@ -209,7 +209,7 @@ func (s *Set) Store() error {
 		return err
 	}
 	s.rec.Type = keys.TypeSet
-	if s.lostLong() {
+	if s.lostLastLongMember() {
 		if err := s.spreadOut(); err != nil {
 			return err
 		}
@@ -319,13 +319,13 @@ func (s *Set) remove(member []byte) (bool, error) {
 			return false, nil
 		}
 		s.own()
-		s.packed = s.packed.cut(member)
+		s.packed = s.packed.remove(member)
 		s.rec.Count--
 		return true, nil
 	}
 	if s.numPrefetched > 0 {
 		if at := entryIndex(s.prefetched, member); at >= 0 {
-			s.cutPrefetched(at, entryLen(len(member)))
+			s.removePrefetched(at, entryLen(len(member)))
 			return true, nil
 		}
 	}
@@ -338,8 +338,8 @@ func (s *Set) remove(member []byte) (bool, error) {
 	return true, s.deleteSub(sub)
 }
 
-// cutPrefetched removes a prefetched member from the set.
-func (s *Set) cutPrefetched(at, size int) {
+// removePrefetched removes a prefetched member from the set.
+func (s *Set) removePrefetched(at, size int) {
 	s.drawn = append(append(s.drawn[:0], s.prefetched[:at]...), s.prefetched[at+size:]...)
 	s.prefetched = s.drawn
 	s.numPrefetched--

@@ -16,7 +16,7 @@ import (
 // Stream layout. A stream is never packed, because every XADD would then rewrite it.
 //
 //	header       EncodingSpread, ID, Count = entries, Bytes = size of all sub-keys
-//	state        format(1) last first top maxDeleted added groups nextGroup cut nodes
+//	state        format(1) last first top maxDeleted added groups nextGroup maxRangeDeleted nodes
 //	             [head node] [tail node]
 //
 //	'b' id(16)                       → a node other than the first and the last:
@@ -211,12 +211,13 @@ type streamState struct {
 	added      uint64   // number of entries ever added
 	groups     uint64   // number of consumer groups
 	nextGroup  uint64   // number to assign to the next group
-	// cut is the largest ID ever covered by a range deletion. A point read may still return an
-	// entry that a range deletion has removed, so IDs up to cut are looked up with a scan.
-	cut   StreamID
-	nodes uint64
-	head  streamNode // valid if nodes >= 2
-	tail  streamNode // valid if nodes >= 1
+	// maxRangeDeleted is the largest ID ever covered by a range deletion. A point read may still
+	// return an entry that a range deletion has removed, so IDs up to this one are looked up with a
+	// scan.
+	maxRangeDeleted StreamID
+	nodes           uint64
+	head            streamNode // valid if nodes >= 2
+	tail            streamNode // valid if nodes >= 1
 }
 
 func (s *streamState) append(dst []byte) []byte {
@@ -227,7 +228,7 @@ func (s *streamState) append(dst []byte) []byte {
 	for _, n := range [...]uint64{s.added, s.groups, s.nextGroup} {
 		dst = binary.AppendUvarint(dst, n)
 	}
-	dst = s.cut.appendValue(dst)
+	dst = s.maxRangeDeleted.appendValue(dst)
 	dst = binary.AppendUvarint(dst, s.nodes)
 	if s.nodes > 1 {
 		dst = s.head.append(s.head.first.appendValue(dst))
@@ -249,7 +250,7 @@ func (s *streamState) decode(value []byte) error {
 	for _, n := range [...]*uint64{&s.added, &s.groups, &s.nextGroup} {
 		*n = r.uint()
 	}
-	s.cut = r.id()
+	s.maxRangeDeleted = r.id()
 	s.nodes = r.uint()
 	if s.nodes > 1 {
 		s.head.first = r.id()
@@ -374,18 +375,18 @@ const absent = -1
 
 // put writes a sub-key. old is the length of its previous value, or absent.
 func (s *Stream) put(sub, value []byte, old int) error {
-	s.uncount(sub, old)
+	s.subtractSize(sub, old)
 	s.rec.Bytes += keys.SubBytes(sub, value)
 	return s.txn.PutSub(s.key.Slot, s.rec.ID, sub, value)
 }
 
 // drop deletes a sub-key. old is the length of its value.
 func (s *Stream) drop(sub []byte, old int) error {
-	s.uncount(sub, old)
+	s.subtractSize(sub, old)
 	return s.txn.DeleteSub(s.key.Slot, s.rec.ID, sub)
 }
 
-func (s *Stream) uncount(sub []byte, old int) {
+func (s *Stream) subtractSize(sub []byte, old int) {
 	if old != absent {
 		s.rec.Bytes -= keys.SubBytes(sub, nil) + uint64(old)
 	}

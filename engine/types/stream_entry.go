@@ -109,7 +109,7 @@ func (s *Stream) entry(id StreamID) (value []byte, ok bool, err error) {
 	if s.rec.Count == 0 || id.Compare(s.first) < 0 || id.Compare(s.top) > 0 {
 		return nil, false, nil
 	}
-	if id.Compare(s.cut) > 0 {
+	if id.Compare(s.maxRangeDeleted) > 0 {
 		return s.get(streamKey(streamEntries, id))
 	}
 	err = s.walk(streamRange(streamEntries, id, id), false, func(_, v []byte) bool {
@@ -225,8 +225,8 @@ func (s *Stream) Delete(ids []StreamID) (deleted int, err error) {
 
 // deletion deletes a sequence of entries by ID.
 type deletion struct {
-	s                  *Stream
-	firstGone, topGone bool
+	s                        *Stream
+	firstDeleted, topDeleted bool
 }
 
 // delete deletes the entry with the given ID and reports whether it existed.
@@ -246,32 +246,32 @@ func (d *deletion) delete(id StreamID) (ok bool, err error) {
 	s.invalidateReadAheads(id, id)
 	s.rec.Count--
 	s.maxDeleted = maxID(s.maxDeleted, id)
-	d.firstGone = d.firstGone || id == s.first
-	d.topGone = d.topGone || id == s.top
+	d.firstDeleted = d.firstDeleted || id == s.first
+	d.topDeleted = d.topDeleted || id == s.top
 	return true, nil
 }
 
-func (d *deletion) end() error { return d.s.findEnds(d.firstGone, d.topGone) }
+func (d *deletion) end() error { return d.s.findEnds(d.firstDeleted, d.topDeleted) }
 
 // findEnds recomputes s.first and s.top after those entries were deleted.
-func (s *Stream) findEnds(firstGone, topGone bool) (err error) {
+func (s *Stream) findEnds(firstDeleted, topDeleted bool) (err error) {
 	if s.rec.Count == 0 {
 		s.first, s.top = StreamID{}, StreamID{}
 		return nil
 	}
 	from, to := s.first, s.top
-	if firstGone {
-		s.first, err = s.edge(from, to, false)
+	if firstDeleted {
+		s.first, err = s.boundaryID(from, to, false)
 	}
-	if topGone && err == nil {
-		s.top, err = s.edge(from, to, true)
+	if topDeleted && err == nil {
+		s.top, err = s.boundaryID(from, to, true)
 	}
 	return err
 }
 
-// edge returns the ID of the first entry in [from, to], or the last if reverse is true. The range
-// must not be empty.
-func (s *Stream) edge(from, to StreamID, reverse bool) (edge StreamID, err error) {
+// boundaryID returns the ID of the first entry in [from, to], or the last if reverse is true. The
+// range must not be empty.
+func (s *Stream) boundaryID(from, to StreamID, reverse bool) (edge StreamID, err error) {
 	found := false
 	err = s.walkIDs(streamEntries, from, to, reverse, func(id StreamID, _ []byte) bool {
 		edge, found = id, true

@@ -29,7 +29,7 @@ type Group struct {
 	groupState
 
 	s             *Stream
-	one           *Consumer            // first consumer loaded
+	firstLoaded   *Consumer            // first consumer loaded
 	loaded        map[uint64]*Consumer // other loaded consumers
 	firstConsumer Consumer             // storage for the first consumer read
 	changed       []*Consumer
@@ -268,7 +268,7 @@ func (s *Stream) EachGroup(fn func(g *Group) bool) error {
 		}
 		return fn(g)
 	})
-	return orElse(err, bad)
+	return firstError(err, bad)
 }
 
 // CreateGroup creates a consumer group, which Group.Save writes. It returns ErrGroupExists if the
@@ -408,8 +408,8 @@ func (g *Group) consumer(id uint64) (*Consumer, error) {
 
 // find returns the consumer with the given number, or nil if there is none.
 func (g *Group) find(id uint64) (*Consumer, error) {
-	if g.one != nil && g.one.id == id {
-		return g.one, nil
+	if g.firstLoaded != nil && g.firstLoaded.id == id {
+		return g.firstLoaded, nil
 	}
 	if c := g.loaded[id]; c != nil {
 		return c, nil
@@ -437,8 +437,8 @@ func (g *Group) find(id uint64) (*Consumer, error) {
 
 func (g *Group) load(c *Consumer) {
 	switch {
-	case g.one == nil:
-		g.one = c
+	case g.firstLoaded == nil:
+		g.firstLoaded = c
 		return
 	case g.loaded == nil:
 		g.loaded = make(map[uint64]*Consumer)
@@ -485,7 +485,7 @@ func (g *Group) DeleteConsumer(c *Consumer) error {
 		sub := g.pendingKey(id)
 		value, ok, err := g.s.get(sub)
 		if err != nil || !ok {
-			return orElse(err, errStream)
+			return firstError(err, errStream)
 		}
 		if err := g.drop(sub, len(value)); err != nil {
 			return err
@@ -505,8 +505,8 @@ func (g *Group) DeleteConsumer(c *Consumer) error {
 	g.pending -= uint64(len(ids))
 	g.span.removed += uint64(len(ids))
 	g.consumers--
-	if delete(g.loaded, c.id); g.one == c {
-		g.one = nil
+	if delete(g.loaded, c.id); g.firstLoaded == c {
+		g.firstLoaded = nil
 	}
 	g.changed = slices.DeleteFunc(g.changed, func(other *Consumer) bool { return other == c })
 	if err := g.drop(g.nameKey(c.Name), len(binary.AppendUvarint(nil, c.id))); err != nil {
@@ -534,7 +534,7 @@ func (g *Group) EachConsumer(fn func(c *Consumer) bool) error {
 		}
 		return fn(c)
 	})
-	return orElse(err, bad)
+	return firstError(err, bad)
 }
 
 // Lag returns the number of undelivered entries; ok is false if it cannot be determined. If the
@@ -551,7 +551,7 @@ func (g *Group) Lag() (lag int64, ok bool) {
 	case g.Read != UnknownRead && !s.deletedAfter(g.LastID):
 		return int64(s.added) - g.Read, true
 	}
-	if read := s.readUpTo(g.LastID); read != UnknownRead {
+	if read := s.estimateEntriesRead(g.LastID); read != UnknownRead {
 		return int64(s.added) - read, true
 	}
 	return 0, false
@@ -563,9 +563,9 @@ func (s *Stream) deletedAfter(id StreamID) bool {
 	return s.rec.Count > 0 && s.first.Compare(s.maxDeleted) <= 0 && id.Compare(s.maxDeleted) < 0
 }
 
-// readUpTo returns the number of entries ever added up to id, or UnknownRead if it cannot be
-// derived from the state (streamEstimateDistanceFromFirstEverEntry in Redis).
-func (s *Stream) readUpTo(id StreamID) int64 {
+// estimateEntriesRead returns the number of entries ever added up to id, or UnknownRead if it
+// cannot be derived from the state (streamEstimateDistanceFromFirstEverEntry in Redis).
+func (s *Stream) estimateEntriesRead(id StreamID) int64 {
 	added, count := int64(s.added), int64(s.rec.Count)
 	last := id.Compare(s.last)
 	switch {

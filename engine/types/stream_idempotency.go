@@ -217,7 +217,7 @@ func (m *IdempotencyTable) Add(key IdempotencyKey, id StreamID, at int64) error 
 	if err != nil {
 		return err
 	}
-	if err := m.forgetOlder(&p, key.name); err != nil {
+	if err := m.removeExpiredKey(&p, key.name); err != nil {
 		return err
 	}
 	time := binary.BigEndian.AppendUint64(nil, uint64(at))
@@ -238,15 +238,15 @@ func (m *IdempotencyTable) Add(key IdempotencyKey, id StreamID, at int64) error 
 	// Check two producers per addition. With only one, the checks that find nothing to remove would
 	// let expired producers accumulate.
 	for range 2 {
-		if err := m.sweepAnother(p.key, at); err != nil {
+		if err := m.sweepNextProducer(p.key, at); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// forgetOlder removes an expired key with the same name, if there is one.
-func (m *IdempotencyTable) forgetOlder(p *producer, name digest) error {
+// removeExpiredKey removes an expired key with the same name, if there is one.
+func (m *IdempotencyTable) removeExpiredKey(p *producer, name digest) error {
 	value, ok, err := m.s.get(p.name(name))
 	if !ok || err != nil {
 		return err
@@ -254,10 +254,10 @@ func (m *IdempotencyTable) forgetOlder(p *producer, name digest) error {
 	if len(value) != idempotencyKeyLen {
 		return errStream
 	}
-	return m.forget(p, binary.BigEndian.Uint64(value[24:]), name)
+	return m.removeKey(p, binary.BigEndian.Uint64(value[24:]), name)
 }
 
-func (m *IdempotencyTable) forget(p *producer, number uint64, name digest) error {
+func (m *IdempotencyTable) removeKey(p *producer, number uint64, name digest) error {
 	p.kept--
 	m.Kept--
 	if err := m.s.drop(p.number(number), numberLen); err != nil {
@@ -281,7 +281,7 @@ func (m *IdempotencyTable) sweep(p *producer, now int64) error {
 			if p.kept <= m.Most && !m.expired(binary.BigEndian.Uint64(value), now) {
 				break
 			}
-			if err := m.forget(p, p.first, digest(value[8:])); err != nil {
+			if err := m.removeKey(p, p.first, digest(value[8:])); err != nil {
 				return err
 			}
 		}
@@ -304,8 +304,9 @@ func (m *IdempotencyTable) sweep(p *producer, now int64) error {
 	return m.s.put(p.key, value, old)
 }
 
-// sweepAnother checks the next producer in turn, so that inactive producers are eventually removed.
-func (m *IdempotencyTable) sweepAnother(except []byte, now int64) error {
+// sweepNextProducer checks the next producer in turn, so that inactive producers are eventually
+// removed.
+func (m *IdempotencyTable) sweepNextProducer(except []byte, now int64) error {
 	if m.Producers < 2 {
 		return nil
 	}

@@ -35,7 +35,7 @@ func TestIdempotencyKeys(t *testing.T) {
 			marks, _, err := h.s.OpenIdempotency()
 			h.must(err)
 			if rapid.IntRange(0, 40).Draw(rt, "limits") == 0 {
-				s, m := rapid.Int64Range(1, 5).Draw(rt, "seconds"), rapid.IntRange(1, 5).Draw(rt, "most")
+				s, m := rapid.Int64Range(1, 5).Draw(rt, "seconds"), rapid.IntRange(1, 5).Draw(rt, "maxKeys")
 				if s != seconds || m != maxKeys {
 					clear(model)
 				}

@@ -32,9 +32,9 @@ func decodePending(id StreamID, value []byte) (p PendingEntry, err error) {
 // Idle returns the number of milliseconds since the last delivery.
 func (p *PendingEntry) Idle(now int64) int64 { return now - p.Delivered }
 
-// deliverAgain increments the delivery count. A count that is already at the maximum marks a
+// countDelivery increments the delivery count. A count that is already at the maximum marks a
 // permanently failed entry, and is left unchanged.
-func (p *PendingEntry) deliverAgain() {
+func (p *PendingEntry) countDelivery() {
 	if p.Count < math.MaxInt64 {
 		p.Count++
 	}
@@ -61,7 +61,7 @@ func (g *Group) assign(p *PendingEntry, was *PendingEntry, c *Consumer) error {
 	}
 	if was == nil || was.consumer != c.id {
 		if was != nil {
-			if err := g.disown(was); err != nil {
+			if err := g.unassign(was); err != nil {
 				return err
 			}
 		} else {
@@ -80,8 +80,8 @@ func (g *Group) assign(p *PendingEntry, was *PendingEntry, c *Consumer) error {
 	return g.put(g.pendingKey(p.ID), p.append(make([]byte, 0, 24)), old)
 }
 
-// disown removes a pending entry from its consumer.
-func (g *Group) disown(p *PendingEntry) error {
+// unassign removes a pending entry from its consumer.
+func (g *Group) unassign(p *PendingEntry) error {
 	c, err := g.consumer(p.consumer)
 	if err != nil {
 		return err
@@ -97,7 +97,7 @@ func (g *Group) disown(p *PendingEntry) error {
 
 // acknowledge removes p from the pending entries list.
 func (g *Group) acknowledge(p *PendingEntry) error {
-	if err := g.disown(p); err != nil {
+	if err := g.unassign(p); err != nil {
 		return err
 	}
 	g.pending--
@@ -205,7 +205,7 @@ func (g *Group) advance(id StreamID) {
 	if g.Read != UnknownRead && g.LastID.Compare(g.s.first) >= 0 && !g.s.deletedAfter(g.LastID) {
 		g.Read++
 	} else if g.s.added > 0 {
-		g.Read = g.s.readUpTo(id)
+		g.Read = g.s.estimateEntriesRead(id)
 	}
 	g.LastID = id
 }
@@ -240,11 +240,11 @@ func (g *Group) HistoryWhile(c *Consumer, from StreamID, count uint64, fn func(i
 		}
 		was, ok, err := g.pendingEntry(id)
 		if err != nil || !ok {
-			return orElse(err, errStream)
+			return firstError(err, errStream)
 		}
 		p := was
 		p.Delivered = g.s.txn.Now()
-		p.deliverAgain()
+		p.countDelivery()
 		if err := g.assign(&p, &was, c); err != nil {
 			return err
 		}
@@ -281,7 +281,7 @@ func (g *Group) walkSpan(span *pendingSpan, pending uint64, prefix []byte, from,
 		}
 		return fn(id, value)
 	})
-	return orElse(err, bad)
+	return firstError(err, bad)
 }
 
 // EachPending calls fn with each pending entry in [from, to] and its consumer, in ascending or
@@ -301,7 +301,7 @@ func (g *Group) EachPending(only *Consumer, from, to StreamID, reverse bool, fn 
 		err = g.walkOwned(only, from, to, reverse, func(id StreamID) bool {
 			p, ok, err := g.pendingEntry(id)
 			if !ok {
-				err = orElse(err, errStream)
+				err = firstError(err, errStream)
 			}
 			return visit(p, err)
 		})
@@ -310,7 +310,7 @@ func (g *Group) EachPending(only *Consumer, from, to StreamID, reverse bool, fn 
 			return visit(decodePending(id, value))
 		})
 	}
-	return orElse(err, bad)
+	return firstError(err, bad)
 }
 
 // PendingEnds returns the smallest and largest pending IDs. The group must have pending entries.
@@ -391,7 +391,7 @@ func (g *Group) claim(p, was *PendingEntry, c *Consumer, opts Claim) error {
 	if opts.Count >= 0 {
 		p.Count = uint64(opts.Count)
 	} else if !opts.JustID {
-		p.deliverAgain()
+		p.countDelivery()
 	}
 	g.SetTimes(c, c.Seen, g.s.txn.Now())
 	return g.assign(p, was, c)
@@ -459,5 +459,5 @@ func (g *Group) eachPendingRaw(from, to StreamID, fn func(p PendingEntry) (bool,
 		bad = err
 		return more && err == nil
 	})
-	return orElse(err, bad)
+	return firstError(err, bad)
 }

@@ -423,7 +423,7 @@ func (m *streamModel) deliver(g *Group, c *Consumer) {
 	}
 	for range times {
 		if m.rng.IntN(4) == 0 {
-			m.disturb(g)
+			m.mutateUndelivered(g)
 		}
 		want := m.ids[sort.Search(len(m.ids), func(i int) bool { return m.ids[i].Compare(g.LastID) > 0 }):]
 		if count > 0 {
@@ -442,8 +442,8 @@ func (m *streamModel) deliver(g *Group, c *Consumer) {
 	}
 }
 
-// disturb deletes an entry that is about to be delivered to the group, or adds one.
-func (m *streamModel) disturb(g *Group) {
+// mutateUndelivered deletes an entry that is about to be delivered to the group, or adds one.
+func (m *streamModel) mutateUndelivered(g *Group) {
 	if m.rng.IntN(2) == 0 {
 		id := StreamID{m.s.LastID().Ms + 1, 0}
 		m.add(id, "field", "new")

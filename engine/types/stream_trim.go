@@ -19,14 +19,14 @@ type Trim struct {
 // trimmer plans a trim before anything is deleted.
 type trimmer struct {
 	Trim
-	left    uint64   // entries that remain after the planned deletions
-	nodes   uint64   // number of nodes to delete entirely
-	entries uint64   // number of entries in those nodes
-	bytes   uint64   // total sub-key size of those entries
-	last    StreamID // last ID added to those nodes
-	records []nodeRecord
-	partly  bool // some entries of the next node are also deleted
-	corrupt bool
+	left        uint64   // entries that remain after the planned deletions
+	nodes       uint64   // number of nodes to delete entirely
+	entries     uint64   // number of entries in those nodes
+	bytes       uint64   // total sub-key size of those entries
+	last        StreamID // last ID added to those nodes
+	records     []nodeRecord
+	partialNode bool // some entries of the next node are also deleted
+	corrupt     bool
 }
 
 // nodeRecord identifies a node's sub-key and the length of its value.
@@ -35,8 +35,8 @@ type nodeRecord struct {
 	length int
 }
 
-// takes reports whether a node can be deleted entirely, and if so adds it to the plan.
-func (t *trimmer) takes(n *streamNode) bool {
+// tryAddNode reports whether a node can be deleted entirely, and if so adds it to the plan.
+func (t *trimmer) tryAddNode(n *streamNode) bool {
 	if t.corrupt = t.corrupt || n.live > t.left; t.corrupt {
 		return false
 	}
@@ -48,7 +48,7 @@ func (t *trimmer) takes(n *streamNode) bool {
 		whole = n.last.Compare(t.MinID) < 0
 	}
 	if !whole {
-		t.partly = !t.Approximate
+		t.partialNode = !t.Approximate
 		return false
 	}
 	t.nodes++
@@ -81,7 +81,7 @@ func (s *Stream) Trim(trim Trim) (removed uint64, err error) {
 		}
 	}
 	known := t.entries == 0
-	if t.partly {
+	if t.partialNode {
 		n, foundFirst, err := s.trimFront(&t)
 		if err != nil {
 			return 0, err
@@ -96,7 +96,7 @@ func (s *Stream) Trim(trim Trim) (removed uint64, err error) {
 // own sub-keys, next is the first of them that remains, and length is the length of its value.
 func (s *Stream) findTrimmed(t *trimmer) (next streamNode, length int, err error) {
 	if s.nodes > 1 {
-		if !t.takes(&s.head) {
+		if !t.tryAddNode(&s.head) {
 			return next, 0, t.err()
 		}
 		var bad error
@@ -106,7 +106,7 @@ func (s *Stream) findTrimmed(t *trimmer) (next streamNode, length int, err error
 				if next, bad = decodeNode(id, value); bad != nil {
 					return false
 				}
-				if all = t.takes(&next); all {
+				if all = t.tryAddNode(&next); all {
 					t.records = append(t.records, nodeRecord{id, len(value)})
 				}
 				length = len(value)
@@ -117,11 +117,11 @@ func (s *Stream) findTrimmed(t *trimmer) (next streamNode, length int, err error
 			err = bad
 		}
 		if err != nil || !all {
-			return next, length, orElse(err, t.err())
+			return next, length, firstError(err, t.err())
 		}
 	}
 	if s.nodes > 0 {
-		t.takes(&s.tail)
+		t.tryAddNode(&s.tail)
 	}
 	if t.nodes > s.nodes || t.nodes+1 < s.nodes {
 		t.corrupt = true
@@ -136,7 +136,7 @@ func (t *trimmer) err() error {
 	return nil
 }
 
-func orElse(err, other error) error {
+func firstError(err, other error) error {
 	if err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func orElse(err, other error) error {
 func (s *Stream) dropEntries(t *trimmer) error {
 	s.invalidateReadAheads(s.first, t.last)
 	if t.entries >= minStreamRangeDelete {
-		if err := s.cutEntries(s.first, t.last, t.bytes); err != nil {
+		if err := s.deleteEntryRange(s.first, t.last, t.bytes); err != nil {
 			return err
 		}
 	} else if t.entries > 0 {
@@ -169,9 +169,10 @@ func (s *Stream) dropEntries(t *trimmer) error {
 	return nil
 }
 
-// cutEntries deletes the entries in [from, to], whose total size is bytes, with a range deletion.
-func (s *Stream) cutEntries(from, to StreamID, bytes uint64) error {
-	s.cut = maxID(s.cut, to)
+// deleteEntryRange deletes the entries in [from, to], whose total size is bytes, with a range
+// deletion.
+func (s *Stream) deleteEntryRange(from, to StreamID, bytes uint64) error {
+	s.maxRangeDeleted = maxID(s.maxRangeDeleted, to)
 	s.rec.Bytes -= bytes
 	return s.txn.DeleteSubRange(s.key.Slot, s.rec.ID, streamRange(streamEntries, from, to))
 }
@@ -211,7 +212,7 @@ func (s *Stream) dropEach(batch []frontEntry) (bytes uint64, err error) {
 func (s *Stream) dropNodes(t *trimmer, next *streamNode, length int) error {
 	if n := len(t.records); n >= minStreamRangeDelete {
 		for _, r := range t.records {
-			s.uncount(streamKey(streamNodes, r.first), r.length)
+			s.subtractSize(streamKey(streamNodes, r.first), r.length)
 		}
 		r := streamRange(streamNodes, t.records[0].first, t.records[n-1].first)
 		if err := s.txn.DeleteSubRange(s.key.Slot, s.rec.ID, r); err != nil {

@@ -219,7 +219,7 @@ func (z *ZSet) Expect(n int, first []byte) error {
 	}
 	p := z.txn.Packing()
 	if z.listpack() && (n > p.ZSetEntries || (!z.found && len(first) > p.ZSetValue)) {
-		z.outgrow()
+		z.markSkiplist()
 	}
 	if n > p.ZSetEntries && !z.spread() {
 		return z.spreadOut()
@@ -227,8 +227,8 @@ func (z *ZSet) Expect(n int, first []byte) error {
 	return nil
 }
 
-// outgrow records that Redis would no longer encode the set as a listpack.
-func (z *ZSet) outgrow() {
+// markSkiplist records that Redis would no longer encode the set as a listpack.
+func (z *ZSet) markSkiplist() {
 	z.dirty = true
 	if z.spread() {
 		z.setFlag(zsetListpack, false)
@@ -242,7 +242,7 @@ func (z *ZSet) insert(member []byte, score float64) error {
 	p := z.txn.Packing()
 	full := z.Len() >= int64(p.ZSetEntries)
 	if (full || len(member) > p.ZSetValue) && z.listpack() {
-		z.outgrow()
+		z.markSkiplist()
 	}
 	if !z.spread() && (full || len(z.rec.Value)+entryLen(len(member))+scoreLen > p.Bytes) {
 		if err := z.spreadOut(); err != nil {

@@ -31,7 +31,7 @@ func (m *ZSetBuilder) Add(e Scored) error {
 	}
 	full := len(m.buffered) >= p.ZSetEntries
 	if (full || len(e.Member) > p.ZSetValue) && !z.skiplist {
-		m.outgrow()
+		m.markSkiplist()
 	}
 	m.size += entryLen(len(e.Member)) + scoreLen
 	if full || z.skiplist && m.size > p.Bytes {
@@ -44,8 +44,8 @@ func (m *ZSetBuilder) Add(e Scored) error {
 	return nil
 }
 
-// outgrow records that Redis would not encode the set as a listpack.
-func (m *ZSetBuilder) outgrow() {
+// markSkiplist records that Redis would not encode the set as a listpack.
+func (m *ZSetBuilder) markSkiplist() {
 	m.set.skiplist = true
 	for i := range m.buffered {
 		if e := &m.buffered[i]; m.sequential && e.Score == 0 {

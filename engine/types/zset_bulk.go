@@ -73,7 +73,7 @@ func (z *ZSet) addMany(elements []Scored, flags ZAddFlags) (done ZAddAllResult, 
 		return done, z.rewriteAll(all)
 	}
 	if z.listpack() {
-		z.outgrow()
+		z.markSkiplist()
 	}
 	z.txn.Reserve(3 * changes)
 	for i := range all {

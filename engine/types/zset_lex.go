@@ -52,20 +52,20 @@ func (z *ZSet) ByLex(r LexRange, reverse bool) (s Span, err error) {
 	case first.Score == last.Score:
 		return Span{lexSortKey(first.Score, r.Min, r.Min.Ex), lexSortKey(first.Score, r.Max, !r.Max.Ex)}, nil
 	case r.above(first.Member) || r.below(last.Member):
-		return noSpan, nil
+		return emptySpan, nil
 	case reverse:
 		return z.lexRunBack(r)
 	}
 	return z.lexRun(r)
 }
 
-// noSpan is an empty span.
-var noSpan = Span{from: make([]byte, scoreLen), to: make([]byte, scoreLen)}
+// emptySpan is an empty span.
+var emptySpan = Span{from: make([]byte, scoreLen), to: make([]byte, scoreLen)}
 
 func (z *ZSet) lexRun(r LexRange) (s Span, err error) {
 	first, err := z.seek(s, false, func(member []byte) bool { return !r.below(member) })
 	if err != nil || first == nil || r.above(first[scoreLen:]) {
-		return noSpan, err
+		return emptySpan, err
 	}
 	s.from = first
 	s.to, err = z.seek(s, false, r.above)
@@ -75,7 +75,7 @@ func (z *ZSet) lexRun(r LexRange) (s Span, err error) {
 func (z *ZSet) lexRunBack(r LexRange) (s Span, err error) {
 	last, err := z.seek(s, true, func(member []byte) bool { return !r.above(member) })
 	if err != nil || last == nil || r.below(last[scoreLen:]) {
-		return noSpan, err
+		return emptySpan, err
 	}
 	s.to = append(last, 0)
 	before, err := z.seek(s, true, r.below)

@@ -102,7 +102,7 @@ func (z *ZSet) Walk(s Span, reverse bool, skip, limit int64, fn func(Scored) boo
 		return nil
 	}
 	if skip > walkSkip && z.flag(zsetOrdered) {
-		found, err := z.jump(&s, reverse, skip)
+		found, err := z.skipElements(&s, reverse, skip)
 		if err != nil || !found {
 			return err
 		}
@@ -194,9 +194,9 @@ func (z *ZSet) walkPacked(s Span, reverse bool, skip, limit int64, fn func(Score
 	}
 }
 
-// jump removes the first skip elements, in iteration order, from a span. It reports whether any may
-// remain.
-func (z *ZSet) jump(s *Span, reverse bool, skip int64) (bool, error) {
+// skipElements removes the first skip elements, in iteration order, from a span. It reports whether
+// any may remain.
+func (z *ZSet) skipElements(s *Span, reverse bool, skip int64) (bool, error) {
 	if err := z.openOrder(); err != nil {
 		return false, err
 	}

@@ -40,11 +40,11 @@ const (
 type zsetEnds [2]zsetEnd
 
 type zsetEnd struct {
-	greatest bool
-	sortKeys [][]byte
-	bound    []byte // used if sortKeys is empty; nil if the set is empty
-	stale    bool   // the end must be refilled before it is saved
-	spent    bool   // bound is the removed outermost key, and no insert has followed
+	greatest     bool
+	sortKeys     [][]byte
+	bound        []byte // used if sortKeys is empty; nil if the set is empty
+	stale        bool   // the end must be refilled before it is saved
+	boundRemoved bool   // bound is the removed outermost key, and no insert has followed
 
 	// fill reuses these buffers, so a sort key must not be retained past the next save. order.least
 	// is safe, because it is reassigned after each removal, and bound has been reassigned by then.
@@ -173,14 +173,14 @@ func (e *zsetEnd) insert(sortKey []byte, complete bool) {
 	n := len(e.sortKeys)
 	at := 0
 	if n == 0 {
-		e.spent = false
+		e.boundRemoved = false
 		if e.bound != nil && !e.beyondBound(sortKey) {
 			return
 		}
-	} else if !e.outside(sortKey, e.sortKeys[n-1]) {
+	} else if !e.closerToEnd(sortKey, e.sortKeys[n-1]) {
 		return
 	} else {
-		at = slices.IndexFunc(e.sortKeys, func(p []byte) bool { return e.outside(sortKey, p) })
+		at = slices.IndexFunc(e.sortKeys, func(p []byte) bool { return e.closerToEnd(sortKey, p) })
 	}
 	switch {
 	case !complete:
@@ -197,13 +197,13 @@ func (e *zsetEnd) insert(sortKey []byte, complete bool) {
 	}
 }
 
-// outside reports whether a is closer to this end than b.
-func (e *zsetEnd) outside(a, b []byte) bool {
+// closerToEnd reports whether a is closer to this end than b.
+func (e *zsetEnd) closerToEnd(a, b []byte) bool {
 	return (bytes.Compare(a, b) > 0) == e.greatest && !bytes.Equal(a, b)
 }
 
 func (e *zsetEnd) beyondBound(sortKey []byte) bool {
-	return e.outside(sortKey, e.bound) && !(e.greatest && bytes.HasPrefix(sortKey, e.bound))
+	return e.closerToEnd(sortKey, e.bound) && !(e.greatest && bytes.HasPrefix(sortKey, e.bound))
 }
 
 func (e *zsetEnd) setBound(sortKey []byte) {
@@ -215,7 +215,7 @@ func (ends *zsetEnds) remove(sortKey []byte) {
 	for i := range ends {
 		e := &ends[i]
 		at := -1
-		if n := len(e.sortKeys); n > 0 && !e.outside(e.sortKeys[n-1], sortKey) {
+		if n := len(e.sortKeys); n > 0 && !e.closerToEnd(e.sortKeys[n-1], sortKey) {
 			at = slices.IndexFunc(e.sortKeys, func(p []byte) bool { return bytes.Equal(p, sortKey) })
 		}
 		switch {
@@ -227,7 +227,7 @@ func (ends *zsetEnds) remove(sortKey []byte) {
 			}
 			if len(e.sortKeys) == 0 {
 				e.setBound(sortKey)
-				e.stale, e.spent = true, true
+				e.stale, e.boundRemoved = true, true
 			}
 		case len(e.sortKeys) == 0 && bytes.HasPrefix(sortKey, e.bound):
 			e.stale = true
@@ -286,12 +286,12 @@ func (z *ZSet) fill(e *zsetEnd) error {
 	// own deletions and reads only one tree.
 	s := z.ends.clamp(Span{})
 	switch {
-	case e.spent && e.greatest:
+	case e.boundRemoved && e.greatest:
 		s.to = e.bound
-	case e.spent:
+	case e.boundRemoved:
 		s.from = append(slices.Clip(e.bound), 0)
 	}
-	e.spent = false
+	e.boundRemoved = false
 	e.list, e.arena = slices.Grow(e.list[:0], limit), e.arena[:0]
 	err := z.walkSubs(s, e.greatest, func(sortKey, value []byte) bool {
 		complete := len(value) == 0 && len(sortKey) <= maxEndKeyLen

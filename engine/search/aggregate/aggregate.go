@@ -88,10 +88,10 @@ type distributed interface {
 
 // run is the state that the steps of one execution share.
 type run struct {
-	env     Env // Memory is the share of one step
-	own     int // one step's share of ownBytes
-	total   int64
-	counter step // the step whose input Rows.Total counts, if any
+	env        Env // Memory is the share of one step
+	unreserved int // one step's share of ownBytes
+	total      int64
+	counter    step // the step whose input Rows.Total counts, if any
 }
 
 // newRun prepares an execution. inMemory means that the input rows are already in memory, so
@@ -131,7 +131,7 @@ func newRun(steps []step, e Env, inMemory bool) *run {
 		}
 	}
 	r.env.Memory /= max(1, buffering)
-	r.own = min(cmp.Or(e.OwnBytes, ownBytes), ownBytes) / max(1, buffering)
+	r.unreserved = min(cmp.Or(e.OwnBytes, ownBytes), ownBytes) / max(1, buffering)
 	return r
 }
 

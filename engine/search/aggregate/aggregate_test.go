@@ -289,7 +289,7 @@ func TestResultsShareOneBudget(t *testing.T) {
 	}
 }
 
-func TestElementsOfOneRowObeyTheMemory(t *testing.T) {
+func TestElementsOfOneRowSpillAtMemoryLimit(t *testing.T) {
 	p := mustParse(t, "APPLY split(@tags) AS l GROUPBY 1 @kind REDUCE TOLIST 1 @l")
 	g := p.steps[1].(*groupStep)
 	table := &groupTable{step: g, spill: newRun(p.steps, spilling(100_000), false).newSpill(g.ordering(), 1)}
@@ -411,7 +411,7 @@ func FuzzPipeline(f *testing.F) {
 	})
 }
 
-func TestMergesOfLargeRowsAreNarrow(t *testing.T) {
+func TestLargeRowsAreMergedInSeveralPasses(t *testing.T) {
 	s := newRun(nil, spilling(100<<10), false).newSpill(orderBy(nil), math.MaxInt)
 	defer s.close()
 	const runs = 5

@@ -33,15 +33,15 @@ func (b *Budget) Used() int64 { return b.used.Load() }
 
 // allowance tracks the memory of one sort or grouping.
 type allowance struct {
-	maxBytes int // of this step
-	own      int // needs no reservation
-	budget   *Budget
-	reserved int
+	maxBytes   int // of this step
+	unreserved int // needs no reservation
+	budget     *Budget
+	reserved   int
 }
 
 // fits reports whether the step may hold this many bytes, and reserves them.
 func (a *allowance) fits(bytes int) bool {
-	missing := bytes - a.own - a.reserved
+	missing := bytes - a.unreserved - a.reserved
 	if bytes > a.maxBytes || missing <= 0 {
 		return bytes <= a.maxBytes
 	}

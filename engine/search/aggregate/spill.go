@@ -43,7 +43,7 @@ type spill struct {
 func (r *run) newSpill(o ordering, needed int) spill {
 	return spill{
 		env: r.env, ordering: o, needed: needed,
-		allowance: allowance{maxBytes: r.env.Memory, own: r.own, budget: r.env.Budget},
+		allowance: allowance{maxBytes: r.env.Memory, unreserved: r.unreserved, budget: r.env.Budget},
 	}
 }
 
@@ -141,7 +141,7 @@ func (s *spill) finish(ctx context.Context, last []expr.Row) (Source, error) {
 	}
 	// A merge holds one row of each run in memory, and a cursor can keep the last merge open for
 	// minutes. The last merge therefore gets a smaller memory limit than the earlier ones.
-	width, lastWidth := max(s.runsWithin(s.maxBytes), 2), max(s.runsWithin(s.own), 1)
+	width, lastWidth := max(s.runsWithin(s.maxBytes), 2), max(s.runsWithin(s.unreserved), 1)
 	for len(s.runs) > lastWidth {
 		merged := merge(s.take(min(width, len(s.runs)-lastWidth+1)), s.ordering)
 		if err := s.write(ctx, merged); err != nil {

@@ -56,9 +56,9 @@ func TestCorruptFilesAreRebuilt(t *testing.T) {
 	}
 }
 
-// wordyNode returns a stopped node whose one segment has 50 documents. Most of its blocks hold
-// terms, which are not read at startup.
-func wordyNode(t *testing.T, o Options) *node {
+// nodeWithManyTerms returns a stopped node whose one segment has 50 documents. Most of its blocks
+// hold terms, which are not read at startup.
+func nodeWithManyTerms(t *testing.T, o Options) *node {
 	n := newNode(t, o)
 	words := make([]string, 2000)
 	for i := range words {
@@ -106,7 +106,7 @@ func TestQueryFindsCorruption(t *testing.T) {
 	for _, cause := range []error{nil, syscall.EIO, io.EOF} {
 		t.Run(fmt.Sprint(cause), func(t *testing.T) {
 			t.Parallel()
-			n := wordyNode(t, Options{})
+			n := nodeWithManyTerms(t, Options{})
 			if cause == nil {
 				n.corruptTerms()
 			}
@@ -141,9 +141,9 @@ func TestQueryFindsCorruption(t *testing.T) {
 	}
 }
 
-func TestShortageIsNoCorruption(t *testing.T) {
+func TestOutOfMemoryIsNotCorruption(t *testing.T) {
 	t.Parallel()
-	n := wordyNode(t, Options{})
+	n := nodeWithManyTerms(t, Options{})
 	failure := n.failReads()
 	n.start()
 	v := n.view(0, "i")
@@ -159,20 +159,20 @@ func TestShortageIsNoCorruption(t *testing.T) {
 
 func TestFollowerFindsUnreadableBlock(t *testing.T) {
 	t.Parallel()
-	n := wordyNode(t, Options{})
+	n := nodeWithManyTerms(t, Options{})
 	failure := n.failReads()
 	n.start()
 	n.must(n.m.CatchUp(n.ctx))
 	failure.Store(new(error(syscall.EIO)))
 	n.fill(0, 1, "second")
-	poll.Within(t, "a rebuild", testTimeout, func() bool { return n.m.Stats().Rebuilds == 1 })
+	poll.Within(t, "the index is rebuilt", testTimeout, func() bool { return n.m.Stats().Rebuilds == 1 })
 	failure.Store(nil)
 	n.wantAnalyzed(50)
 }
 
 func TestCheckReadsAllBlocks(t *testing.T) {
 	t.Parallel()
-	n := wordyNode(t, Options{})
+	n := nodeWithManyTerms(t, Options{})
 	n.corruptTerms()
 	if r := n.check(); len(r.Problems) != 1 || !strings.Contains(r.Problems[0], "checksum") {
 		t.Errorf("got %+v", r)

@@ -37,7 +37,7 @@ func (l *logBuffer) Write(p []byte) (int, error) {
 
 func (l *logBuffer) await(t *testing.T, message string) {
 	t.Helper()
-	poll.Within(t, "the log has "+message, testTimeout, func() bool {
+	poll.Within(t, "the log contains "+message, testTimeout, func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return strings.Contains(l.text.String(), message)
@@ -69,7 +69,7 @@ func TestPanicReleasesLocks(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, Options{})
 	f := newFollower(n.m)
-	err := f.protect(func() error {
+	err := f.runWithRecover(func() error {
 		f.txn(0).Lock([]uint16{1}, false)
 		f.lock()
 		panic("injected")
@@ -126,7 +126,7 @@ func TestBackgroundJobsSurvivePanics(t *testing.T) {
 			for i := 0; i < 50 && armed.Load(); i += 2 { // leaves dead documents in every segment
 				flushes := n.m.Stats().Flushes
 				n.fill(i, i+2, "second")
-				poll.Within(t, "a flush", testTimeout, func() bool { return n.m.Stats().Flushes > flushes })
+				poll.Within(t, "the index is flushed", testTimeout, func() bool { return n.m.Stats().Flushes > flushes })
 			}
 			log.await(t, message)
 			log.await(t, "internal error: injected")
@@ -167,11 +167,11 @@ func TestFailedManifestWrite(t *testing.T) {
 			armed.Store(true)
 			n.fill(50, 52, "second")
 			log.await(t, "failed to write the indexes")
-			poll.Within(t, "a retry", testTimeout, func() bool { return probes.Load() > 0 })
+			poll.Within(t, "the flush is retried", testTimeout, func() bool { return probes.Load() > 0 })
 			n.fill(52, 55, "third")
 			n.wantAnalyzed(5) // a new follower would analyze the first two again
 			armed.Store(false)
-			poll.Within(t, "a flush", testTimeout, func() bool { return n.m.Stats().Flushes > 0 })
+			poll.Within(t, "the index is flushed", testTimeout, func() bool { return n.m.Stats().Flushes > 0 })
 			n.verify() // the flush may have left keys in the queue
 			n.restart()
 			n.wantAnalyzed(0)

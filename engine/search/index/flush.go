@@ -47,7 +47,8 @@ type unflushed struct {
 	growing, frozen int           // bytes in memory segments
 }
 
-func (u *unflushed) note() {
+// markDirty records when the first change since the last flush was made.
+func (u *unflushed) markDirty() {
 	if u.since.IsZero() {
 		u.since = time.Now()
 	}
@@ -226,7 +227,7 @@ func (m *Manager) write(j *flush) (err error) {
 		}
 		commit.Add = append(commit.Add, r.built)
 	}
-	if log := m.store.Log(); log.Synced() < j.manifest.reach {
+	if log := m.store.Log(); log.Synced() < j.manifest.maxOffset {
 		if err := log.Sync(); err != nil {
 			return err
 		}
@@ -287,9 +288,9 @@ func (f *follower) finishFlush(j *flush) error {
 	return nil
 }
 
-// thaw lets an index's last memory segment grow again after a failed flush. Otherwise each retry
-// would add a segment that all queries have to read.
-func (f *follower) thaw(ix *index) {
+// unfreeze lets an index's last memory segment grow again after a failed flush. Otherwise each
+// retry would add a segment that all queries have to read.
+func (f *follower) unfreeze(ix *index) {
 	if n := len(ix.parts); n > 0 && ix.parts[n-1].frozen {
 		p := ix.parts[n-1]
 		p.frozen = false
@@ -303,7 +304,7 @@ func (f *follower) thaw(ix *index) {
 func (f *follower) flushFailed(j *flush) error {
 	for _, r := range j.rewrites {
 		f.abandon(r)
-		f.thaw(r.ix)
+		f.unfreeze(r.ix)
 		f.postponed[r.ix] = struct{}{}
 	}
 	for _, p := range j.dirty {
@@ -366,7 +367,7 @@ func (f *follower) removeNext() (bool, error) {
 	}
 	unused := f.takeRemovable(1)
 	if !f.m.removeSegments(f.db, unused) {
-		f.unflushed.note() // the next flush detects a lasting failure
+		f.unflushed.markDirty() // the next flush detects a lasting failure
 	}
 	return len(unused) > 0, nil
 }

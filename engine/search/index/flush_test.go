@@ -17,8 +17,8 @@ type manualFollower struct {
 	n *node
 }
 
-// takeOver replaces the node's manager with a manual follower.
-func (n *node) takeOver() manualFollower {
+// useManualFollower replaces the node's manager with a manual follower.
+func (n *node) useManualFollower() manualFollower {
 	n.t.Helper()
 	n.must(n.m.Close())
 	m := newManager(n.s, n.o)
@@ -46,7 +46,7 @@ func (f manualFollower) indexAndFlush() {
 func TestBusyFollowerRemovesSegments(t *testing.T) {
 	t.Parallel()
 	n := indexedNode(t, Options{})
-	f := n.takeOver()
+	f := n.useManualFollower()
 	ix := f.current[name{0, "i"}]
 	read := pin(ix.parts)
 	ids := []uint64{ix.parts[0].id}
@@ -82,7 +82,7 @@ func TestFailedFlushesAddNoSegments(t *testing.T) {
 	n.start()
 	n.define(0, "i", plain)
 	n.verify()
-	f := n.takeOver()
+	f := n.useManualFollower()
 	ix := f.current[name{0, "i"}]
 	failing.Store(true)
 	for i := range 5 {
@@ -120,7 +120,7 @@ func TestReopenedBackfillIsStale(t *testing.T) {
 	n.verify()
 	armed.Store(true)
 	n.fill(0, 1, "second")
-	poll.Within(t, "the panic", testTimeout, func() bool { return !armed.Load() })
+	poll.Within(t, "the injected panic occurs", testTimeout, func() bool { return !armed.Load() })
 	for range 10 {
 		v, err := n.m.View(n.ctx, 0, "i")
 		n.must(err)

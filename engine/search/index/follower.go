@@ -101,7 +101,7 @@ func (f *follower) run(previous *wal.Hold, recovering bool) error {
 	defer f.close()
 	defer f.m.setOpened()
 	f.hold = previous
-	return f.protect(func() error { return f.loop(recovering) })
+	return f.runWithRecover(func() error { return f.loop(recovering) })
 }
 
 func (f *follower) loop(recovering bool) (err error) {
@@ -132,7 +132,7 @@ func (f *follower) step() (busy bool, err error) {
 	}
 	f.updateCongestion()
 	// Serve an index that a query is waiting for first, but without starving the other indexes.
-	for _, next := range []func() (bool, error){f.serveWanted, f.indexNext, f.verifyNext, f.removeNext} {
+	for _, next := range []func() (bool, error){f.serveAwaited, f.indexNext, f.verifyNext, f.removeNext} {
 		did, err := next()
 		if busy = busy || did; err != nil {
 			return false, err
@@ -148,12 +148,12 @@ func (f *follower) step() (busy bool, err error) {
 	return busy, f.maintain()
 }
 
-// serveWanted works on one index that a query is waiting for.
-func (f *follower) serveWanted() (bool, error) {
+// serveAwaited works on one index that a query is waiting for.
+func (f *follower) serveAwaited() (bool, error) {
 	var ix *index
 	f.lock()
-	for ix = range f.m.wanted {
-		delete(f.m.wanted, ix)
+	for ix = range f.m.awaited {
+		delete(f.m.awaited, ix)
 		break
 	}
 	f.unlock()
@@ -234,7 +234,7 @@ func (f *follower) close() {
 	m := f.m
 	f.stopMerges()
 	f.jobs.Wait()
-	if err := f.protect(f.collectJobs); err != nil {
+	if err := f.runWithRecover(f.collectJobs); err != nil {
 		m.o.Logger.Error("search: failed to finish the background jobs", "err", err)
 	}
 	for _, ix := range f.indexes {
@@ -245,7 +245,7 @@ func (f *follower) close() {
 	m.fixedBytes.Store(0)
 	m.mu.Lock()
 	m.indexes, m.db = nil, nil
-	clear(m.wanted)
+	clear(m.awaited)
 	m.mu.Unlock()
 	clear(f.congested)
 	f.updateCongestion()

@@ -61,7 +61,7 @@ func (f *follower) activate(d *definition, stale bool) *index {
 		ix.successor.previous, ix.successor = nil, nil
 	}
 	ix.retired, f.retired, f.current[n] = time.Time{}, without(f.retired, ix), ix
-	f.unflushed.note()
+	f.unflushed.markDirty()
 	return ix
 }
 
@@ -91,7 +91,7 @@ func (f *follower) retire(old, next *index) {
 		}
 	}
 	old.previous = nil
-	f.unflushed.note()
+	f.unflushed.markDirty()
 }
 
 // extends reports whether the definition of next is that of old with more fields.
@@ -143,7 +143,7 @@ func (f *follower) pruneLocked(ix *index) {
 		f.m.evict(p)
 		return true
 	})
-	f.unflushed.note()
+	f.unflushed.markDirty()
 }
 
 // physicalDB returns the committed physical number of a logical database.

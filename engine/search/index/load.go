@@ -23,7 +23,7 @@ func (f *follower) load(recovering bool) error {
 	if err != nil {
 		return err
 	}
-	resumed := man != nil && !f.m.panics.distrustLog() && man.inHistory(f.store.Log()) && f.seek(man.position) == nil
+	resumed := man != nil && !f.m.panics.shouldSkipLog() && man.inHistory(f.store.Log()) && f.seek(man.position) == nil
 	for !resumed {
 		if err = f.seek(f.store.Published()); err == nil {
 			break

@@ -63,7 +63,7 @@ func (m *Manager) ViewLocked(t *engine.Txn, db int, key string) (_ *View, stale 
 		return nil, nil, err
 	}
 	var ok bool
-	if v.due, ok, err = m.findDue(m.ctx, t, d); err != nil {
+	if v.expired, ok, err = m.findExpired(m.ctx, t, d); err != nil {
 		return nil, nil, err
 	}
 	if !ok || len(l.names) > maxLockedKeys {
@@ -72,7 +72,7 @@ func (m *Manager) ViewLocked(t *engine.Txn, db int, key string) (_ *View, stale 
 	for key := range l.names {
 		stale = append(stale, []byte(key))
 	}
-	v.due = due{exclude(v.due.keys, stale), exclude(v.due.fields, stale)}
+	v.expired = expiredKeys{exclude(v.expired.keys, stale), exclude(v.expired.fields, stale)}
 	return v, stale, nil
 }
 

@@ -132,7 +132,7 @@ type Manager struct {
 	durable  engine.Offset // the position in the manifest
 	db       *segment.DB   // nil until the first flush
 	progress chan struct{} // closed after the follower's next step; nil if there are no waiters
-	wanted   map[*index]struct{}
+	awaited  map[*index]struct{}
 	counters counters
 }
 
@@ -166,7 +166,7 @@ func Open(store *engine.Store, o Options) (*Manager, error) {
 }
 
 func newManager(store *engine.Store, o Options) *Manager {
-	m := &Manager{store: store, resources: store.Resources(), wake: make(chan struct{}, 1), wanted: map[*index]struct{}{}}
+	m := &Manager{store: store, resources: store.Resources(), wake: make(chan struct{}, 1), awaited: map[*index]struct{}{}}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.retention, o.smallDB = cmp.Or(o.retention, time.Minute), cmp.Or(o.smallDB, 10_000)
 	o.flushWork, o.flushAge = cmp.Or(o.flushWork, flushWork), cmp.Or(o.flushAge, flushAge)
@@ -222,7 +222,7 @@ const (
 	buildShare    = 24 // each of the flush and the two merges
 	queueShare    = 16
 	importShare   = 32
-	dueShare      = 32 // expired keys of one view
+	expiredShare  = 32 // expired keys of one view
 	stemShare     = 16
 	minCacheShare = 32 // centroids and masks, which also get what is unused; see cacheLimit
 )
@@ -251,7 +251,7 @@ func (m *Manager) follow(hold *wal.Hold, recovering bool) {
 		f.reopenAfter = began.Add(reopenDelay)
 		err := f.run(hold, recovering)
 		if errors.Is(err, guard.ErrPanic) {
-			if m.panics.note(f.adding); f.adding == (documentID{}) && m.panics.distrustFiles() {
+			if m.panics.record(f.adding); f.adding == (documentID{}) && m.panics.shouldRemoveFiles() {
 				err = errors.Join(errUnusable, err)
 			}
 		}

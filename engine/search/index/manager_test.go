@@ -79,7 +79,7 @@ func TestEntryEncodingIsStable(t *testing.T) {
 func TestCatalog(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, Options{Cluster: true})
-	n.s.OnFormatRaise(func(int) error { return errors.New("an old node") })
+	n.s.OnFormatRaise(func(int) error { return errors.New("another node runs an older version") })
 	older, newer := n.entry(0, "i", plain), n.entry(0, "i", plain+" n NUMERIC")
 	if _, err := n.m.Put(n.ctx, newer); !errors.Is(err, engine.ErrFormatVetoed) || len(n.m.Entries()) > 0 || n.s.Format() != 1 {
 		t.Fatalf("got error %v and format %d", err, n.s.Format())
@@ -137,7 +137,7 @@ func TestNoIndexCostsNothing(t *testing.T) {
 	for range 2 {
 		n.define(0, "i", plain)
 		n.verify()
-		poll.Within(t, "a flush", testTimeout, n.hasFiles)
+		poll.Within(t, "the index is flushed", testTimeout, n.hasFiles)
 		n.define(0, "i", "")
 		poll.Within(t, "the follower stops", testTimeout, idle)
 	}
@@ -174,8 +174,8 @@ func TestIndexesAreReused(t *testing.T) {
 
 	replica.s.PlanTruncation(fork)
 	n.must(errors.Join(replica.m.Close(), replica.s.CloseUnflushed(), engine.Rewind(dataDir, fork, replica.storeOptions())))
-	if man := replica.loadManifest(); man.reach != fork {
-		t.Errorf("the reach is %d, want %d", man.reach, fork)
+	if man := replica.loadManifest(); man.maxOffset != fork {
+		t.Errorf("maxOffset is %d, want %d", man.maxOffset, fork)
 	}
 	replica.start()
 	replica.wantAnalyzed(4)
@@ -228,7 +228,7 @@ func TestCheckFindsDifferences(t *testing.T) {
 		t.Fatalf("with the changes in the log: %+v", r)
 	}
 	man := n.loadManifest()
-	man.position, man.reach = end, end
+	man.position, man.maxOffset = end, end
 	n.storeManifest(man)
 	r := n.check()
 	for _, want := range []string{`key "a:49" is out of date`, `lacks key "a:50"`, `key "a:0", which should have none`} {
@@ -266,7 +266,7 @@ func TestFullDisk(t *testing.T) {
 	n.verify()
 	full.Store(true)
 	n.fill(0, 1500, "second")
-	poll.Within(t, "the follower passes the writes", testTimeout, func() bool {
+	poll.Within(t, "the follower has read the writes", testTimeout, func() bool {
 		s := n.m.Stats()
 		return s.LogLag == 0 && s.Queued == 0 && s.UnverifiedSlots > 0
 	})
@@ -361,7 +361,7 @@ func TestOldGenerationAnswersDuringAlter(t *testing.T) {
 }
 
 // The store must not drop the log after it has opened but before the manager has.
-func TestLogOutlastsAStartWithoutManager(t *testing.T) {
+func TestLogIsRetainedUntilManagerOpens(t *testing.T) {
 	t.Parallel()
 	n := indexedNode(t, Options{})
 	n.stop()

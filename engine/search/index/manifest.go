@@ -21,12 +21,12 @@ const manifestVersion = 1
 // manifest describes the indexes on the disk.
 type manifest struct {
 	// position is the log offset at which the follower resumes. The indexes contain nothing from
-	// after the offset reach, which belongs to term. The log was synced up to reach.
-	position, reach engine.Offset
-	term            wal.Term
-	closed          bool // written by Close
-	nextID          uint64
-	indexes         []storedIndex
+	// after maxOffset, which belongs to term. The log was synced up to maxOffset.
+	position, maxOffset engine.Offset
+	term                wal.Term
+	closed              bool // written by Close
+	nextID              uint64
+	indexes             []storedIndex
 }
 
 type storedIndex struct {
@@ -44,12 +44,12 @@ type storedIndex struct {
 
 // newManifest captures the indexes as they will be once the parts in replaced have been rewritten.
 func (f *follower) newManifest(replaced map[*part]uint64, closed bool, cut *truncation) *manifest {
-	man := &manifest{position: f.position, reach: f.store.End(), closed: closed, nextID: f.nextID}
+	man := &manifest{position: f.position, maxOffset: f.store.End(), closed: closed, nextID: f.nextID}
 	if cut != nil {
-		man.position, man.reach = min(man.position, cut.at), min(man.reach, cut.at)
+		man.position, man.maxOffset = min(man.position, cut.at), min(man.maxOffset, cut.at)
 	}
 	for _, t := range f.store.Log().Terms() {
-		if t.Start < man.reach {
+		if t.Start < man.maxOffset {
 			man.term = t
 		}
 	}
@@ -84,7 +84,7 @@ func (f *follower) newManifest(replaced map[*part]uint64, closed bool, cut *trun
 
 func (man *manifest) encode() []byte {
 	var w encoder
-	for _, n := range []uint64{manifestVersion, man.position, man.reach, man.term.Start, man.nextID} {
+	for _, n := range []uint64{manifestVersion, man.position, man.maxOffset, man.term.Start, man.nextID} {
 		w.uint(n)
 	}
 	w.string(man.term.ID)
@@ -116,7 +116,7 @@ func decodeManifest(b []byte) (*manifest, error) {
 	if version := r.Uvarint(); version != manifestVersion {
 		return nil, fmt.Errorf("unknown manifest version %d", version)
 	}
-	man := &manifest{position: r.Uvarint(), reach: r.Uvarint(), term: wal.Term{Start: r.Uvarint()}, nextID: r.Uvarint()}
+	man := &manifest{position: r.Uvarint(), maxOffset: r.Uvarint(), term: wal.Term{Start: r.Uvarint()}, nextID: r.Uvarint()}
 	man.term.ID, man.closed = r.string(), r.bool()
 	for n := r.count(); n > 0 && !r.Failed(); n-- {
 		var s storedIndex
@@ -138,7 +138,7 @@ func decodeManifest(b []byte) (*manifest, error) {
 // inHistory reports whether the store's log history includes everything that the manifest was
 // derived from. A term has one writer, so the term and the offset identify that history.
 func (man *manifest) inHistory(log *wal.Log) bool {
-	return man.reach > 0 && wal.CommonPoint([]wal.Term{man.term}, man.reach, log.Terms(), log.End()) == man.reach
+	return man.maxOffset > 0 && wal.CommonPoint([]wal.Term{man.term}, man.maxOffset, log.Terms(), log.End()) == man.maxOffset
 }
 
 // readManifest opens the index files. It returns nil if there are none.

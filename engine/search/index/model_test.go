@@ -30,7 +30,7 @@ func TestViewsMatchTheKeys(t *testing.T) {
 			if rng.IntN(2) == 0 {
 				o.smallDB, o.Memory = 10, minMemory
 			}
-			w := &world{node: newNode(t, o), rng: rng}
+			w := &simulation{node: newNode(t, o), rng: rng}
 			defer func() {
 				if t.Failed() {
 					t.Logf("options %+v, events %s", o, strings.Join(w.events[max(0, len(w.events)-40):], " "))
@@ -44,7 +44,7 @@ func TestViewsMatchTheKeys(t *testing.T) {
 	}
 }
 
-type world struct {
+type simulation struct {
 	*node
 	rng    *rand.Rand
 	source *node // of imports
@@ -61,14 +61,14 @@ var definitions = []string{
 
 const tags = 6
 
-func (w *world) slots() (slots []uint16) {
+func (w *simulation) slots() (slots []uint16) {
 	for range 1 + w.rng.IntN(3) {
 		slots = append(slots, keys.Slot(fmt.Append(nil, w.rng.IntN(tags))))
 	}
 	return slots
 }
 
-func (w *world) step() {
+func (w *simulation) step() {
 	events := []struct {
 		name   string
 		weight int
@@ -101,7 +101,7 @@ func (w *world) step() {
 	}
 }
 
-func (w *world) randomEntry() Entry {
+func (w *simulation) randomEntry() Entry {
 	definition := ""
 	if w.rng.IntN(5) > 0 {
 		definition = definitions[w.rng.IntN(len(definitions))]
@@ -109,7 +109,7 @@ func (w *world) randomEntry() Entry {
 	return w.entry(w.rng.IntN(4)/3, fmt.Sprint("i", w.rng.IntN(2)), definition)
 }
 
-func (w *world) writeSome(n *node) {
+func (w *simulation) writeSome(n *node) {
 	n.update(func(t *engine.Txn) (err error) {
 		for i := w.rng.IntN(8); i >= 0 && err == nil; i-- {
 			err = w.write(n, t)
@@ -118,7 +118,7 @@ func (w *world) writeSome(n *node) {
 	})
 }
 
-func (w *world) write(n *node, t *engine.Txn) (err error) {
+func (w *simulation) write(n *node, t *engine.Txn) (err error) {
 	rng, tag := w.rng, w.rng.IntN(tags)
 	name := func() engine.Key {
 		return n.key(rng.IntN(4)/3, fmt.Sprintf("%c:{%d}%d", "aaabc"[rng.IntN(5)], tag, rng.IntN(4)))
@@ -158,7 +158,7 @@ func (w *world) write(n *node, t *engine.Txn) (err error) {
 	return err
 }
 
-func (w *world) changeDatabases(t *engine.Txn) error {
+func (w *simulation) changeDatabases(t *engine.Txn) error {
 	switch w.rng.IntN(5) {
 	case 0:
 		return t.FlushAll()
@@ -169,7 +169,7 @@ func (w *world) changeDatabases(t *engine.Txn) error {
 }
 
 // queryInTransaction compares ViewLocked with the keys after some writes, which may be rolled back.
-func (w *world) queryInTransaction() {
+func (w *simulation) queryInTransaction() {
 	w.update(func(t *engine.Txn) (err error) {
 		for i := w.rng.IntN(4); i > 0 && err == nil; i-- {
 			switch w.rng.IntN(12) {
@@ -206,7 +206,7 @@ func (w *world) queryInTransaction() {
 
 // importSlot replaces a slot with the same slot of another store, while the other store is being
 // written to.
-func (w *world) importSlot() {
+func (w *simulation) importSlot() {
 	if w.source == nil {
 		w.source = newNode(w.t, Options{})
 	}
@@ -254,12 +254,12 @@ func (w *world) importSlot() {
 	w.must(w.s.Log().Sync()) // otherwise a crash could leave the import unfinished
 }
 
-func (w *world) crashRandomly() {
+func (w *simulation) crashRandomly() {
 	w.crash(vfs.CrashCloneCfg{UnsyncedDataPercent: 50 * w.rng.IntN(3), RNG: rand.New(rand.NewPCG(w.rng.Uint64(), 0))})
 }
 
 // truncate discards some writes that the indexes have seen, with or without announcing it.
-func (w *world) truncate() {
+func (w *simulation) truncate() {
 	at := w.s.End()
 	for range 5 {
 		w.writeSome(w.node)
@@ -278,7 +278,7 @@ func (w *world) truncate() {
 	w.start()
 }
 
-func (w *world) moveToCopy() {
+func (w *simulation) moveToCopy() {
 	to := stoppedNode(w.t, w.o)
 	w.copyTo(to)
 	w.abort()

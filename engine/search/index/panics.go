@@ -16,8 +16,8 @@ import (
 //   - After a third, the index files are deleted too.
 
 const (
-	// panicMemory is the time without a panic after which the earlier ones are forgotten.
-	panicMemory = 10 * time.Minute
+	// panicWindow is the time without a panic after which the earlier ones are forgotten.
+	panicWindow = 10 * time.Minute
 	// maxRejected limits panics.rejected. Beyond it, arbitrary entries are forgotten.
 	maxRejected = 4096
 )
@@ -38,8 +38,8 @@ type documentID struct {
 
 var errRejected = fmt.Errorf("%w while adding the document; see the server's log", guard.ErrPanic)
 
-// note records a panic. adding is the document that was being added.
-func (p *panics) note(adding documentID) {
+// record records a panic. adding is the document that was being added.
+func (p *panics) record(adding documentID) {
 	if adding == (documentID{}) {
 		p.count, p.last = p.recent()+1, time.Now()
 		return
@@ -57,17 +57,18 @@ func (p *panics) note(adding documentID) {
 }
 
 func (p *panics) recent() int {
-	if time.Since(p.last) > panicMemory {
+	if time.Since(p.last) > panicWindow {
 		return 0
 	}
 	return p.count
 }
 
-func (p *panics) distrustLog() bool   { return p.recent() >= 2 }
-func (p *panics) distrustFiles() bool { return p.recent() >= 3 }
+func (p *panics) shouldSkipLog() bool     { return p.recent() >= 2 }
+func (p *panics) shouldRemoveFiles() bool { return p.recent() >= 3 }
 
-// protect calls fn, and turns a panic into an error. It then releases the locks that fn may hold.
-func (f *follower) protect(fn func() error) (err error) {
+// runWithRecover calls fn, and turns a panic into an error. It then releases the locks that fn may
+// hold.
+func (f *follower) runWithRecover(fn func() error) (err error) {
 	defer func() {
 		if !errors.Is(err, guard.ErrPanic) {
 			return
@@ -85,7 +86,7 @@ func (f *follower) protect(fn func() error) (err error) {
 	return fn()
 }
 
-// lock acquires Manager.mu for the follower's goroutine, so that protect can release it.
+// lock acquires Manager.mu for the follower's goroutine, so that runWithRecover can release it.
 func (f *follower) lock() {
 	f.m.mu.Lock()
 	f.locked = true

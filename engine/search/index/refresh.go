@@ -240,7 +240,7 @@ func (f *follower) apply(ix *index, d *difference) {
 	}
 	f.lock()
 	defer f.unlock()
-	f.unflushed.note()
+	f.unflushed.markDirty()
 	if d.failure != nil && (!errors.Is(d.failure, engine.ErrCorrupt) || !f.store.IsImporting(slot)) {
 		ix.failures.add(d.name, d.failure)
 	}

@@ -50,7 +50,7 @@ func (m *Manager) InfoInSlots(ctx context.Context, db int, key string, slots *Sl
 	if err != nil {
 		return Info{}, err
 	}
-	info.Indexing, info.Reach = v.Indexing, v.Reach
+	info.Indexing, info.Reach = v.Indexing, v.Barrier
 	for _, p := range parts {
 		stats := p.Reader.Stats()
 		info.Docs += int64(p.Live.GetCardinality())
@@ -58,7 +58,7 @@ func (m *Manager) InfoInSlots(ctx context.Context, db int, key string, slots *Sl
 		info.Terms += int64(stats.Terms)
 		info.Records += int64(stats.Records)
 	}
-	for _, key := range v.due.keys {
+	for _, key := range v.expired.keys {
 		found, err := isLive(parts, key)
 		if err != nil {
 			return Info{}, err

@@ -44,7 +44,7 @@ func (f *follower) markStale(ix *index, slots *roaring.Bitmap) {
 	ix.unverified.Or(slots)
 	ix.stale.Or(slots)
 	f.unlock()
-	f.unflushed.note()
+	f.unflushed.markDirty()
 	f.scheduleVerification(ix)
 }
 
@@ -229,7 +229,7 @@ func (f *follower) finishPass(ix *index) {
 	ix.unverified.AndNot(slots)
 	ix.stale.AndNot(slots)
 	f.unlock()
-	f.unflushed.note()
+	f.unflushed.markDirty()
 	if ix.unverified.IsEmpty() && ix.previous != nil {
 		f.closeIndex(ix.previous)
 	}

@@ -20,15 +20,15 @@ type View struct {
 	// Parts has at most one live document for each key. It excludes slots that are being imported,
 	// and includes the keys of Expired. It must not be modified.
 	Parts []segment.Part
-	// Reach is the log offset on which the view depends. A reply must wait for it.
-	Reach engine.Offset
+	// Barrier is the log offset on which the view depends. A reply must wait for it.
+	Barrier engine.Offset
 	// Indexing is set during a backfill. Parts then lacks documents, or the fields that FT.ALTER has
 	// added.
 	Indexing bool
 
-	m    *Manager
-	pins pinned
-	due  due
+	m       *Manager
+	pins    pinned
+	expired expiredKeys
 }
 
 // Release allows the view's segments to be removed. It is idempotent.
@@ -41,7 +41,7 @@ func (v *View) Release() {
 // Expired returns two lists of covered keys, as of when the view was requested. keys lists those
 // that had expired but were not yet deleted; the caller must mask them. fields lists the other keys
 // that had an expired field that was not yet deleted; the caller must evaluate them directly.
-func (v *View) Expired() (keys, fields [][]byte) { return v.due.keys, v.due.fields }
+func (v *View) Expired() (keys, fields [][]byte) { return v.expired.keys, v.expired.fields }
 
 // backfillWait is how long queries wait for a backfill of any size, measured from its start.
 const backfillWait = time.Second
@@ -63,19 +63,19 @@ func (m *Manager) view(ctx context.Context, n name, boundedWait bool, inspect fu
 		// If an import ends or a key expires after the next two calls, that event is either in the
 		// log after target or concurrent with the query.
 		importing := m.store.Importing()
-		due, err := m.awaitDue(ctx, d)
+		expired, err := m.awaitExpired(ctx, d)
 		if err != nil {
 			return nil, err
 		}
 		r := request{m: m, name: n, d: d, target: m.store.Published(), inspect: inspect}
 		if boundedWait {
-			r.giveUp = time.Now().Add(backfillWait)
+			r.verifyDeadline = time.Now().Add(backfillWait)
 		}
 		if err := m.await(ctx, r.ready); err != nil {
 			return nil, err
 		}
 		if v := r.view; v != nil {
-			v.due = due
+			v.expired = expired
 			if err := v.hide(importing); err != nil {
 				v.Release()
 				return nil, err
@@ -87,13 +87,13 @@ func (m *Manager) view(ctx context.Context, n name, boundedWait bool, inspect fu
 
 // request is a view that is being waited for.
 type request struct {
-	m       *Manager
-	name    name
-	d       *definition
-	target  engine.Offset
-	giveUp  time.Time // when to stop waiting for verification, or zero
-	inspect func(*index)
-	view    *View
+	m              *Manager
+	name           name
+	d              *definition
+	target         engine.Offset
+	verifyDeadline time.Time // when to stop waiting for verification, or zero
+	inspect        func(*index)
+	view           *View
 }
 
 // ready reports whether the wait is over. It returns true without a view if the definition has
@@ -113,10 +113,10 @@ func (r *request) ready() bool {
 		if !soon && ix.previous != nil {
 			use = ix.previous
 		}
-		verified = !soon && use.stale.IsEmpty() || !r.giveUp.IsZero() && !time.Now().Before(r.giveUp)
+		verified = !soon && use.stale.IsEmpty() || !r.verifyDeadline.IsZero() && !time.Now().Before(r.verifyDeadline)
 	}
 	if !verified || m.position < r.target || !use.passed(r.target) {
-		m.wanted[use] = struct{}{}
+		m.awaited[use] = struct{}{}
 		return false
 	}
 	r.view = m.newView(r.d, use.parts)
@@ -138,17 +138,18 @@ func (m *Manager) usable(d *definition) *index {
 
 // newView returns a view of the current state of an index. The caller must hold mu.
 func (m *Manager) newView(d *definition, parts []*part) *View {
-	v := &View{Entry: d.Entry, Schema: d.schema, Reach: m.store.End(), m: m, pins: pin(parts)}
+	v := &View{Entry: d.Entry, Schema: d.schema, Barrier: m.store.End(), m: m, pins: pin(parts)}
 	v.Parts = v.pins.parts
 	return v
 }
 
-// due lists expired keys, and keys with expired fields.
-type due struct{ keys, fields [][]byte }
+// expiredKeys lists expired keys, and keys with expired fields.
+type expiredKeys struct{ keys, fields [][]byte }
 
-// findDue lists the expired keys that d covers. ok is false if they exceed their share of memory.
-func (m *Manager) findDue(ctx context.Context, t *engine.Txn, d *definition) (found due, ok bool, err error) {
-	left := max(m.share(dueShare), 1<<20)
+// findExpired lists the expired keys that d covers. ok is false if they exceed their share of
+// memory.
+func (m *Manager) findExpired(ctx context.Context, t *engine.Txn, d *definition) (found expiredKeys, ok bool, err error) {
+	left := max(m.share(expiredShare), 1<<20)
 	err = m.store.DueKeys(ctx, t, d.DB, func(key []byte, field bool) bool {
 		switch {
 		case !d.schema.Covers(key):
@@ -165,16 +166,16 @@ func (m *Manager) findDue(ctx context.Context, t *engine.Txn, d *definition) (fo
 	return found, left >= 0, err
 }
 
-// awaitDue waits while there are too many expired keys for the view to list.
-func (m *Manager) awaitDue(ctx context.Context, d *definition) (due, error) {
+// awaitExpired waits while there are too many expired keys for the view to list.
+func (m *Manager) awaitExpired(ctx context.Context, d *definition) (expiredKeys, error) {
 	const retry = 20 * time.Millisecond
 	for {
-		found, ok, err := m.findDue(ctx, nil, d)
+		found, ok, err := m.findExpired(ctx, nil, d)
 		if ok || err != nil {
 			return found, err
 		}
 		if err := wake.Sleep(ctx, retry); err != nil {
-			return due{}, err
+			return expiredKeys{}, err
 		}
 	}
 }

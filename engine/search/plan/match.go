@@ -191,7 +191,7 @@ func (m *Matches) matchWords(p *part, n *node, within *roaring.Bitmap) *roaring.
 		for _, l := range m.lists(p, w) {
 			// Scored words have their lists decoded anyway, for the statistics, so probing would
 			// save nothing.
-			if !n.text && l.decoded == nil && isFew(within, l.count) {
+			if !n.text && l.decoded == nil && probeIsCheaper(within, l.count) {
 				found = append(found, m.probe(p, l, within))
 			} else {
 				found = append(found, m.decode(p, l).docs())
@@ -217,8 +217,8 @@ func (m *Matches) matchWords(p *part, n *node, within *roaring.Bitmap) *roaring.
 // one, instead of being merged first. A stemmed word has up to three.
 const maxSeparateLists = 3
 
-// isFew reports whether looking up each of docs is cheaper than reading this many entries.
-func isFew(docs *roaring.Bitmap, entries int) bool {
+// probeIsCheaper reports whether looking up each of docs is cheaper than reading this many entries.
+func probeIsCheaper(docs *roaring.Bitmap, entries int) bool {
 	return docs.GetCardinality() <= uint64(entries/probeRatio+1)
 }
 
@@ -240,7 +240,7 @@ func (m *Matches) matchRange(p *part, q *query.Range, within *roaring.Bitmap) *r
 	if q.Min > q.Max {
 		return none
 	}
-	if isFew(within, int(p.Reader.Docs())) {
+	if probeIsCheaper(within, int(p.Reader.Docs())) {
 		return m.keep(within, func(doc uint32) bool {
 			numbers, err := p.columns().Numbers(q.Field, doc)
 			m.fail(err)
@@ -256,7 +256,7 @@ func (m *Matches) matchRange(p *part, q *query.Range, within *roaring.Bitmap) *r
 }
 
 func (m *Matches) matchGeo(p *part, q *query.Geo, within *roaring.Bitmap) *roaring.Bitmap {
-	if !isFew(within, int(p.Reader.Docs())) {
+	if !probeIsCheaper(within, int(p.Reader.Docs())) {
 		near, err := p.Reader.Near(q.Field, q.Lon, q.Lat, q.Meters)
 		if m.fail(err) {
 			return none

@@ -89,12 +89,12 @@ type part struct {
 	// document is set if the part holds a single document that changed after the query started.
 	document *schema.Document
 
-	words   []wordLists       // by word.id
-	held    []*list           // those that are decoded
-	results []*roaring.Bitmap // by node.id, for nodes whose matches scores or positions depend on
-	gone    *roaring.Bitmap   // documents that Config.Vectors did not find
-	filter  *roaring.Bitmap   // the matches of the root
-	matches *roaring.Bitmap   // filter, or its nearest documents for KNN
+	words          []wordLists       // by word.id
+	held           []*list           // those that are decoded
+	results        []*roaring.Bitmap // by node.id; only those needed for scores or positions
+	missingVectors *roaring.Bitmap   // documents that Config.Vectors did not find
+	filter         *roaring.Bitmap   // the matches of the root
+	matches        *roaring.Bitmap   // filter, or its nearest documents for KNN
 }
 
 // none is the empty result. Like every result, it is never modified.
@@ -124,8 +124,8 @@ func Run(ctx context.Context, c Config) (*Matches, error) {
 	m.root = m.compile(c.Query.Root)
 	for _, p := range m.parts {
 		p.filter = m.match(p, m.root, m.eligible(p))
-		if p.gone != nil {
-			p.filter = roaring.AndNot(p.filter, p.gone)
+		if p.missingVectors != nil {
+			p.filter = roaring.AndNot(p.filter, p.missingVectors)
 		}
 		p.matches = p.filter
 		m.retain(p.filter)

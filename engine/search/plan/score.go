@@ -34,9 +34,9 @@ type chunkScorer struct {
 	docScores []float64
 	freqs     []float64 // all zero between two words
 
-	place   [chunkDocs]uint16 // the index in docs, by the low bits of a document
-	touched []uint16          // the indexes at which freqs is not zero
-	hits    []uint32
+	docIndex [chunkDocs]uint16 // the index in docs, by the low bits of a document
+	touched  []uint16          // the indexes at which freqs is not zero
+	hits     []uint32
 }
 
 var chunkScorers = sync.Pool{New: func() any { return new(chunkScorer) }}
@@ -133,7 +133,7 @@ func (s *chunkScorer) start(chunk *roaring.Bitmap) {
 	m.scored += int64(n)
 	s.scores, s.norms, s.freqs, s.docScores = zeros(s.scores, n), zeros(s.norms, n), zeros(s.freqs, n), s.docScores[:0]
 	for i, doc := range s.docs {
-		s.place[uint16(doc)] = uint16(i)
+		s.docIndex[uint16(doc)] = uint16(i)
 	}
 	scorer, ownScores := m.c.Scorer, m.c.Schema.ScoreField != ""
 	if !m.root.text && !ownScores {
@@ -213,7 +213,7 @@ func (s *chunkScorer) add(sums []float64, n *node, within *roaring.Bitmap, weigh
 	case !n.text:
 		s.hits = listDocs(s.hits, within)
 		for _, doc := range s.hits {
-			sums[s.place[uint16(doc)]] += weight
+			sums[s.docIndex[uint16(doc)]] += weight
 		}
 	case s.m.c.Scorer == DisMax:
 		s.addBest(sums, len(n.words), func(own []float64, i int) { s.addWord(own, n.words[i], within, weight) })
@@ -264,7 +264,7 @@ func (s *chunkScorer) addWord(sums []float64, w *word, within *roaring.Bitmap, w
 			if len(repeats) > 0 && repeats[0].doc == doc {
 				freq, repeats = float64(freq*float64(repeats[0].freq)), repeats[1:]
 			}
-			i := s.place[uint16(doc)]
+			i := s.docIndex[uint16(doc)]
 			if freqs[i] == 0 {
 				touched = append(touched, i)
 			}

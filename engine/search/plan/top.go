@@ -273,7 +273,7 @@ func (r *ranking) offer(p *part, c *Candidate) {
 		r.heap = append(r.heap, *c)
 		if r.full() {
 			for i := len(r.heap)/2 - 1; i >= 0; i-- {
-				r.sink(i)
+				r.siftDown(i)
 			}
 		}
 		return
@@ -291,7 +291,7 @@ func (r *ranking) offer(p *part, c *Candidate) {
 	r.account(-candidateBytes - len(worst.Key) - len(worst.Sort.Str))
 	r.admit(c)
 	*worst, r.lostTie = *c, false
-	r.sink(0)
+	r.siftDown(0)
 }
 
 func (r *ranking) losesTie(p *part, doc uint32, worst *Candidate) bool {
@@ -313,7 +313,7 @@ func (r *ranking) account(size int) {
 	r.m.charge(int64(size))
 }
 
-func (r *ranking) sink(i int) {
+func (r *ranking) siftDown(i int) {
 	for h := r.heap; ; {
 		child := 2*i + 1
 		if child+1 < len(h) && r.compare(&h[child+1], &h[child]) > 0 {

@@ -58,10 +58,10 @@ func (m *Matches) exact(v *vectorSearch, p *part, doc uint32) (float32, bool, er
 	vectors, err := m.c.Vectors(c.Key, c.Fingerprint, v.field)
 	distance, ok := v.distanceTo(vectors)
 	if !ok {
-		if p.gone == nil {
-			p.gone = roaring.New()
+		if p.missingVectors == nil {
+			p.missingVectors = roaring.New()
 		}
-		p.gone.Add(doc)
+		p.missingVectors.Add(doc)
 	}
 	return distance, ok, err
 }

@@ -355,7 +355,7 @@ func (s seeking) Postings(field int, term string) (Postings, error) {
 	return s.seeker.Postings(s.Reader, field, term)
 }
 
-func TestSegmentsAnswerLikeTheirDocuments(t *testing.T) {
+func TestSegmentsMatchModel(t *testing.T) {
 	t.Parallel()
 	sizes := []int{0, 1, 20, 128, 129, 3, 256, 2100}
 	if testing.Short() {

@@ -35,8 +35,8 @@ func TestRotationSpreadsSparseVectors(t *testing.T) {
 	}
 }
 
-// awkward returns a vector that is an edge case for rounding.
-func awkward(rng *rand.Rand, dim int) []float32 {
+// edgeCaseVector returns a vector that is an edge case for rounding.
+func edgeCaseVector(rng *rand.Rand, dim int) []float32 {
 	scale := []float64{0, 1e-44, 1e-20, 1e-3, 1, 1, 1, 1e6, 1e19, 4e37}[rng.IntN(10)]
 	v := gaussian(rng, dim, scale)
 	switch rng.IntN(4) {
@@ -55,7 +55,7 @@ func TestBoundsContainDistance(t *testing.T) {
 	for _, dim := range []int{1, 2, 3, 64, 65, 768, MaxDim} {
 		z := NewQuantizer(dim, rng.Uint64())
 		for range seeds.Cases(4 + 40000/(dim+64)) {
-			a, b := awkward(rng, dim), awkward(rng, dim)
+			a, b := edgeCaseVector(rng, dim), edgeCaseVector(rng, dim)
 			if rng.IntN(2) == 0 { // parallel, or almost
 				sign := float32(rng.IntN(2)*2 - 1)
 				b = near(rng, a, Norm(a)*[]float64{0, 1e-7, 1e-4}[rng.IntN(3)])

@@ -91,7 +91,7 @@ func (a *Array) ReduceBits(r Range, op Operation) (result int64, seen bool, err 
 func parseNumber(x *big.Float, value []byte) bool {
 	if n, ok := types.ParseInt(value); ok {
 		x.SetInt64(n)
-	} else if f, ok := heldAsDouble(value); ok {
+	} else if f, ok := storedAsDouble(value); ok {
 		x.SetFloat64(f)
 	} else if long, ok := types.ParseLongDouble(value); ok {
 		x.Set(long)
@@ -101,11 +101,11 @@ func parseNumber(x *big.Float, value []byte) bool {
 	return true
 }
 
-// heldAsDouble reports whether Redis keeps a decimal as a double, in which case aggregations use
+// storedAsDouble reports whether Redis keeps a decimal as a double, in which case aggregations use
 // the value of that double. Redis does so if the two lowest bits of the double are zero and the
 // double prints as the same text. Redis prints an exponent if there are many decimal places and the
 // magnitude is far from 1.
-func heldAsDouble(value []byte) (float64, bool) {
+func storedAsDouble(value []byte) (float64, bool) {
 	const maxLen, manyDecimals = 32, 7
 	point := bytes.IndexByte(value[:min(len(value), maxLen)], '.')
 	if point < 0 || len(value) > maxLen {

@@ -8,7 +8,7 @@ import (
 	"github.com/cairndb/cairn/engine/json"
 )
 
-// This file moves values from memory to pages, and frees them again.
+// This file writes in-memory values to pages, and frees the pages of deleted values.
 
 // fill returns the target weight of new leaves; see weight. The spare space lets numbers grow
 // without a split.
@@ -55,9 +55,9 @@ func (d *Document) fit(v json.Value, limit int) json.Value {
 	return d.writeRoot(root, treeLeaf+1, v.Kind(), leaves)
 }
 
-// divide iterates over leaves of at most the target weight that together hold the items of v, which
-// is in memory. It moves large children to pages. A member with a long name may exceed the target.
-// Each leaf is valid until the next one is produced.
+// divide splits the items of v, which is in memory, into leaves of at most the target weight, and
+// iterates over those leaves. It moves large children to pages. A member with a long name may
+// exceed the target. Each leaf is valid until the next one is produced.
 func (d *Document) divide(v json.Value, target int) iter.Seq[json.Value] {
 	return func(yield func(json.Value) bool) {
 		if v.Kind() != json.String && !v.Packed() {
@@ -77,7 +77,7 @@ func (d *Document) divide(v json.Value, target int) iter.Seq[json.Value] {
 	}
 }
 
-// characterEnd returns the last boundary between characters of s that is not after i.
+// characterEnd returns the last UTF-8 character boundary in s at or before i.
 func characterEnd(s []byte, i int) int {
 	if i >= len(s) {
 		return len(s)
@@ -116,8 +116,8 @@ func container(kind json.Kind, items []byte, count int) json.Value {
 	return json.ArrayValue(items, count)
 }
 
-// writeRoot makes root the root of a tree whose pages of level-1 are children. It adds levels as
-// needed, and returns the reference to the tree.
+// writeRoot builds a tree above children, which are pages at level-1, and writes its top page to
+// root. It adds levels as needed, and returns the reference to the tree.
 func (d *Document) writeRoot(root *page, level byte, kind json.Kind, children []child) json.Value {
 	for ; len(children) > d.limits.fanout; level++ {
 		children = d.writeInner(d.allocate(), level, kind, children)

@@ -22,11 +22,11 @@ const (
 const (
 	// prefixLen is the length of a prefix and a page number.
 	prefixLen = 1 + 8
-	// cachedPages is the number of clean pages, and of dirty ones, that a handle retains.
+	// cachedPages limits the clean pages that a Document caches and, separately, the dirty pages.
 	cachedPages = 256
-	// pointReads is the number of pages that a handle reads with GetSub. GetSub is faster than
-	// WalkSub, but its results count towards the transaction's memory, and it cannot stream a
-	// reply.
+	// pointReads is the number of pages that a Document reads with GetSub before it switches to
+	// WalkSub. GetSub is faster than WalkSub, but its results count towards the transaction's
+	// memory, and it cannot stream a reply.
 	pointReads = 16
 	// readBlock is the number of consecutive pages that one WalkSub reads.
 	readBlock = 8
@@ -36,7 +36,7 @@ const (
 	minRangeDelete = 128
 )
 
-// pageCache is the state of a handle that belongs to the document's id.
+// pageCache is the part of a Document that is valid only for its current collection ID.
 type pageCache struct {
 	nextPage     uint64
 	clean, dirty map[uint64]*page // dirty takes precedence
@@ -151,9 +151,9 @@ func (d *Document) free(p *page, index bool) {
 	}
 }
 
-// flushFreed deletes the freed pages. A value that was written at once has consecutive pages, so a
-// few range deletions remove it. GetSub may still return those sub-keys, but nothing refers to
-// their page numbers again.
+// flushFreed deletes the freed pages. A value that was written in one operation has consecutive
+// pages, so a few range deletions remove it. GetSub may still return sub-keys that a range deletion
+// has removed. That is harmless, because page numbers are never reused.
 func (d *Document) flushFreed() {
 	slices.SortFunc(d.freed, func(a, b freedPage) int { return cmp.Compare(a.number, b.number) })
 	slot, id := d.key.Slot, d.header.ID

@@ -19,7 +19,7 @@ import (
 const (
 	// commandBytes is the approximate amount of text in one command.
 	commandBytes = 1 << 20
-	// commandMembers is the number of members in one JSON.MSET. Each rewrites a few pages.
+	// commandMembers is the number of members in one JSON.MSET. Each member rewrites a few pages.
 	commandMembers = 256
 )
 
@@ -72,8 +72,8 @@ func (s *splitter) send(args ...string) {
 	}
 }
 
-// peek returns the next window of text, which is shorter only at the end. It invalidates the
-// result of earlier calls.
+// peek returns the next window of text, or less at the end of the text. It invalidates the
+// results of earlier calls.
 func (s *splitter) peek() []byte {
 	if len(s.rest) < s.window && s.in != nil {
 		kept := copy(s.buf, s.rest)
@@ -155,8 +155,8 @@ func valueLen(p []byte, last bool) int {
 	return 0
 }
 
-// long converts a value that exceeds the window and is inside depth containers. create must emit
-// the command that stores an empty value at path.
+// long emits the commands for a value that exceeds the window and is inside depth containers.
+// create must emit the command that stores an empty value at path.
 func (s *splitter) long(path string, depth int, create func(empty string)) {
 	switch {
 	case s.accept('"'):
@@ -173,7 +173,7 @@ func (s *splitter) long(path string, depth int, create func(empty string)) {
 	}
 }
 
-// characters converts the rest of a string.
+// characters emits the commands for the rest of a string.
 func (s *splitter) characters(path string) {
 	s.pieces(func(quoted string) { s.send("JSON.STRAPPEND", s.key, path, quoted) })
 }
@@ -196,8 +196,9 @@ func (s *splitter) pieces(fn func(quoted string)) {
 	}
 }
 
-// wholeCharacters returns the length of a prefix of a string's text that divides no character, and
-// whether the closing quote follows it.
+// wholeCharacters returns the length of the longest prefix of p that does not split a character or
+// an escape sequence, and whether the closing quote follows that prefix. p is the text inside a
+// string.
 func wholeCharacters(p []byte) (n int, closed bool) {
 	const unicodeEscape = len(`\u0000`)
 	for n < len(p) && p[n] != '"' {
@@ -250,7 +251,7 @@ func (b *batch) flush() {
 	}
 }
 
-// elements converts the rest of an array.
+// elements emits the commands for the rest of an array.
 func (s *splitter) elements(path string, depth int) {
 	const maxElements = 16 << 10
 	if s.accept(']') {
@@ -271,7 +272,8 @@ func (s *splitter) elements(path string, depth int) {
 	b.flush()
 }
 
-// members converts the rest of an object. JSON.MERGE would be cheaper, but it drops nulls.
+// members emits the commands for the rest of an object. JSON.MERGE would be cheaper, but it drops
+// nulls.
 func (s *splitter) members(path string, depth int) {
 	if s.accept('}') {
 		return

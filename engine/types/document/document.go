@@ -16,14 +16,15 @@
 //	child     count(n) page(n) ordinal(n)
 //
 // A leaf is a nonempty value of the tree's kind that holds consecutive items: bytes, elements or
-// members. The leaves of a string do not divide characters. The children of an inner page are one
-// level lower, and count is the number of items below each. kind is 6 for a string, 7 for an array
-// and 8 for an object. Page numbers are never reused.
+// members. A string is split only between characters. The children of an inner page are one
+// level lower, and count is the number of items below each child. kind is 6 for a string, 7 for an
+// array and 8 for an object. Page numbers are never reused.
 //
 // An object with inner pages has an index from names to ordinals, which ascend in the order of the
-// members. A child's ordinal is at most that of its first member, and above those of all earlier
-// members; it is 0 in other trees. Splitting or merging pages therefore leaves the index unchanged.
-// A name of more than 64 bytes is indexed as 0xFF followed by its SHA-256.
+// members. In such an object, a child's ordinal is at most the ordinal of its first member, and
+// greater than the ordinals of all earlier members. In arrays and strings, it is 0. Splitting or
+// merging pages therefore leaves the index unchanged. A name of more than 64 bytes is indexed as
+// 0xFF followed by its SHA-256.
 //
 // Header.Count is the number of sub-keys.
 package document
@@ -47,21 +48,22 @@ var ErrNotFound = errors.New("document: no such value")
 
 var errCorrupt = fmt.Errorf("%w: malformed JSON document", engine.ErrCorrupt)
 
-// limits are the sizes in bytes that shape a document. Readers do not depend on them.
+// limits determine how a document is split into pages. All but fanout are sizes in bytes. Reading a
+// document does not depend on them.
 type limits struct {
 	inline int // maximum for an inline document that is written as a whole
 	page   int // maximum for a leaf, and for an inline document after an edit
 	child  int // maximum for a value that stays in its parent when the parent is split
-	// root applies to the value in a spread meta record. The engine requires such records to be
-	// too short for blob files.
+	// root is the maximum for the value in the meta record of a spread document. The engine
+	// requires such records to be short enough to stay out of blob files.
 	root   int
-	fanout int // children of an inner page
+	fanout int // maximum number of children of an inner page
 }
 
 var defaultLimits = limits{inline: 16 << 10, page: 4 << 10, child: 1 << 10, root: 256, fanout: 128}
 
 // Document is a handle for the value at one key. It is valid until the command ends. Edits take
-// effect with Save.
+// effect when Save is called.
 //
 // An edit that returns ErrNotFound or json.ErrDepth has changed nothing. After any other error, the
 // caller must roll back the transaction. Values that are passed to an edit must be entirely in
@@ -70,7 +72,7 @@ type Document struct {
 	txn      *engine.Txn
 	key      engine.Key
 	header   keys.Header
-	storedID uint64 // the id in the stored meta record
+	storedID uint64 // the collection ID in the stored meta record
 	limits   *limits
 	root     json.Value
 	changed  bool
@@ -113,8 +115,8 @@ func splitMeta(rec *engine.Record) (nextPage uint64, value []byte) {
 func (d *Document) Exists() bool { return d.root.Exists() }
 
 // Root returns the document's value, which is Invalid if it has none. The value and its descendants
-// read pages on demand, so check Err after using them. An edit invalidates those that refer to
-// pages; names, and values without such references, remain valid.
+// read pages on demand, so check Err after using them. An edit invalidates the values that refer
+// to pages. Member names and all other values remain valid.
 //
 // Reading many pages runs the transaction's OnStep function, so a reply can be streamed.
 func (d *Document) Root() json.Value { return d.root }
@@ -168,7 +170,7 @@ func (d *Document) Save() error {
 	return d.txn.Put(d.key, d.header, d.root.Encode(value))
 }
 
-// dropPages makes the document inline. The engine reclaims the sub-keys of the stored id when the
+// dropPages makes the document inline. The engine reclaims the sub-keys of the stored ID when the
 // meta record is replaced.
 func (d *Document) dropPages() {
 	d.header = keys.Header{Type: Code, ExpireAt: d.header.ExpireAt}
@@ -176,9 +178,10 @@ func (d *Document) dropPages() {
 }
 
 // replaceRoot replaces the entire document with v, which may be Invalid. A large value is written
-// under a new id, and therefore in parts.
+// under a new collection ID, which allows the transaction to write it in parts.
 func (d *Document) replaceRoot(v json.Value) error {
-	if d.header.ID != d.storedID { // only sub-keys that a record has referred to are reclaimed
+	// The engine reclaims sub-keys only if a meta record has referred to their ID.
+	if d.header.ID != d.storedID {
 		d.fail(d.Save())
 	}
 	d.dropPages()
@@ -188,7 +191,7 @@ func (d *Document) replaceRoot(v json.Value) error {
 	return d.err
 }
 
-// setRoot sets the root to a copy of v whose references can be followed.
+// setRoot sets the root to a copy of v that reads its pages through d.
 func (d *Document) setRoot(v json.Value) {
 	d.root, _ = json.Decode(v.Encode(nil), (*pager)(d))
 }

@@ -155,7 +155,8 @@ func TestRejectedEdits(t *testing.T) {
 	}
 }
 
-// largeText has about 2 MB in an array, an object, an array of floats and a string.
+// largeText returns a document with about 2 MB in an array, an object, an array of floats and a
+// string.
 func largeText() string {
 	return fmt.Sprintf(`{"array":[%s],"object":{%s},"floats":[%s],"string":"%s"}`,
 		repeated(`{"id":%d,"text":"`+strings.Repeat("x", 100)+`"}`, 10_000), repeated(`"%d":1`, 5000),

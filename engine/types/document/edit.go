@@ -49,7 +49,7 @@ func (d *Document) locate(v json.Value, s json.Step) (json.Value, int) {
 	return v.Index(s.Index), s.Index
 }
 
-// item returns a container of the kind of parent whose only child is v.
+// item returns a container of the same kind as parent whose only child is v.
 func item(parent json.Value, s json.Step, v json.Value) json.Value {
 	var items []byte
 	if parent.Kind() == json.Object {
@@ -121,16 +121,17 @@ func (d *Document) replaceWithLast(object json.Value, i int) json.Value {
 	return d.apply(object, splice{from: i, to: i + 1, insert: last, update: true})
 }
 
-// memberAt returns an object that has only a copy of the member i of object.
+// memberAt returns a new object whose only member is a copy of member i of object.
 func memberAt(object json.Value, i int) json.Value {
 	c := object.Cursor(i)
 	c.Next()
 	return item(object, c.Step, c.Value)
 }
 
-// DeleteAll deletes the values at locations that all refer to the document before the call, and
-// returns their number. It skips duplicates, missing values and values inside deleted ones. Steps
-// into arrays must have no Name. DeleteAll overwrites locations.
+// DeleteAll deletes the values at the given locations, and returns the number of values deleted.
+// All locations refer to the document as it was before the call. It skips duplicates, missing
+// values and values inside deleted ones. Steps into arrays must have no Name. DeleteAll modifies
+// the locations slice.
 func (d *Document) DeleteAll(locations []json.Location) (deleted int, err error) {
 	slices.SortFunc(locations, compareLocations)
 	outermost := locations[:0]
@@ -159,7 +160,7 @@ func (d *Document) DeleteAll(locations []json.Location) (deleted int, err error)
 }
 
 // adjacentElements returns the number of locations at the end of a sorted list that are consecutive
-// elements of one array, but at least 1.
+// elements of one array. The result is at least 1.
 func (d *Document) adjacentElements(sorted []json.Location) int {
 	last := sorted[len(sorted)-1]
 	if len(last) == 0 || len(last[len(last)-1].Name) > 0 {
@@ -192,7 +193,7 @@ func hasPrefix(at, prefix json.Location) bool {
 	return len(at) >= len(prefix) && compareLocations(at[:len(prefix)], prefix) == 0
 }
 
-// Insert inserts values into an array, before the element index. An index equal to the array's
+// Insert inserts values into an array, before the element at index. An index equal to the array's
 // length appends them.
 func (d *Document) Insert(at json.Location, index int, values ...json.Value) error {
 	var items []byte
@@ -238,8 +239,9 @@ func (d *Document) Clear(at json.Location) error {
 	return d.Set(at, empty(kind))
 }
 
-// Merge applies a JSON merge patch (RFC 7396) at a location, which may be missing as for Set. A
-// null patch deletes the value, unless it is the root, which becomes null.
+// Merge applies a JSON merge patch (RFC 7396) at a location. As with Set, the last step of the
+// location may be missing. A null patch deletes the value, unless it is the root, which becomes
+// null.
 func (d *Document) Merge(at json.Location, patch json.Value) error {
 	if len(at)+patch.Depth() > json.MaxDepth {
 		return json.ErrDepth

@@ -13,11 +13,11 @@ import (
 const (
 	// maxIndexedName is the length above which a name is indexed by its hash.
 	maxIndexedName = 64
-	// hashedName precedes such a hash. It does not occur in UTF-8.
+	// hashedName precedes the hash in an index key. This byte does not occur in UTF-8.
 	hashedName = 0xFF
 	ordinalLen = 8
-	// maxIndexDeletes is the number of index entries of deleted objects that a handle deletes one
-	// by one, before it uses range deletions.
+	// maxIndexDeletes is the number of index entries that a Document deletes one by one when
+	// it deletes objects. Beyond that number, it uses range deletions.
 	maxIndexDeletes = 1024
 )
 
@@ -43,7 +43,8 @@ func (d *Document) lookUp(root uint64, name []byte) (ordinal uint64, found bool)
 	return binary.BigEndian.Uint64(stored), true
 }
 
-// ordinalAt returns the ordinal of the member i of object, which is the indexed object or a leaf.
+// ordinalAt returns the ordinal of member i of object, which is either the indexed object or one of
+// its leaves.
 func (d *Document) ordinalAt(root uint64, object json.Value, i int) uint64 {
 	c := object.Cursor(i)
 	c.Next()
@@ -54,7 +55,8 @@ func (d *Document) ordinalAt(root uint64, object json.Value, i int) uint64 {
 	return ordinal
 }
 
-// index adds the members of an object in memory, with consecutive ordinals.
+// index adds index entries for members, an in-memory object. Their ordinals are consecutive and
+// start at first.
 func (d *Document) index(root uint64, members json.Value, first uint64) {
 	var stored [ordinalLen]byte
 	for c := members.Cursor(0); d.err == nil && c.Next(); {
@@ -65,8 +67,8 @@ func (d *Document) index(root uint64, members json.Value, first uint64) {
 	}
 }
 
-// unindex removes the members of an object in memory. If byRange is set it only updates the
-// header, and the caller must free the root together with its index.
+// unindex removes the index entries for members, an in-memory object. If byRange is set, it only
+// updates the header, and the caller must free the root together with its index.
 func (d *Document) unindex(root uint64, members json.Value, byRange bool) {
 	var stored [ordinalLen]byte
 	for c := members.Cursor(0); d.err == nil && c.Next(); {

@@ -69,7 +69,7 @@ func repeated(format string, n int) string {
 	return strings.Join(items, ",")
 }
 
-// update saves the edits of fn, and returns the size of the transaction.
+// update runs fn and saves its edits, and returns the size of the transaction.
 func (f *fixture) update(fn func(d *Document) error) (writes, bytes int) {
 	f.t.Helper()
 	must(f.t, f.Update(func(t *engine.Txn) error {

@@ -14,9 +14,9 @@ import (
 
 // node is the model of a value.
 type node struct {
-	kind     json.Kind // Null for all scalars but strings
+	kind     json.Kind // Null for all scalars except strings
 	text     string    // the content of a string, or the text of another scalar
-	name     string    // of a member
+	name     string    // set for an object member
 	children []*node
 }
 
@@ -240,7 +240,7 @@ func (g generator) deleteSome(t *testing.T, root *node, d *Document) error {
 	return err
 }
 
-// compare finds every descendant of n by its name or index.
+// compare checks that v equals n, looking up every descendant by its name or index.
 func compare(t *testing.T, n *node, v json.Value) {
 	if n.kind < json.Array {
 		if v.String() != n.String() {

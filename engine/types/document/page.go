@@ -6,21 +6,21 @@ import (
 	"github.com/cairndb/cairn/engine/json"
 )
 
-// The levels of leaves. Inner pages have higher ones.
+// The levels of leaves. Inner pages have higher levels.
 const (
 	soleLeaf = 0
 	treeLeaf = 1
 )
 
-// page is an immutable, decoded page. The zero page stands for one that could not be read.
+// page is an immutable, decoded page. The zero page represents a page that could not be read.
 type page struct {
 	number   uint64
 	stored   []byte
 	level    byte
 	kind     json.Kind
 	count    int        // items in or below the page
-	leaf     json.Value // of a leaf
-	children []child    // of an inner page
+	leaf     json.Value // set for a leaf
+	children []child    // set for an inner page
 }
 
 // child is an inner page's entry for a page below it.
@@ -93,8 +93,9 @@ func (p *page) decodeChildren(stored []byte) []byte {
 	return nil
 }
 
-// itemBytes is the size of a float with its tag. Every element or member weighs at least this much,
-// which bounds the time to search a leaf, and lets a packed leaf be unpacked without a split.
+// itemBytes is the size of a float with its tag. weight counts at least this many bytes for each
+// element or member. That bounds the time to search a leaf, and lets a packed leaf be unpacked
+// without a split.
 const itemBytes = 9
 
 // weight returns the size of a leaf for the purpose of splitting and merging.

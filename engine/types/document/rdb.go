@@ -21,7 +21,8 @@ const (
 	rdbBinary      = 4 // not supported
 )
 
-// errBinary does not wrap ErrRDBFormat, because RESTORE would then reply with a fixed text.
+// errBinary does not wrap ErrRDBFormat, because RESTORE would then replace this message with a
+// generic one.
 var errBinary = errors.New("JSON encoding 4 is not supported; copy the document with JSON.GET and JSON.SET")
 
 func encode(w types.RDBWriter, t *engine.Txn, k engine.Key) error {
@@ -81,7 +82,8 @@ func (d *Document) restoreShort(text io.Reader, size uint64) error {
 	return d.Set(nil, v)
 }
 
-// readText starts to read the text of a value. The caller must read all of it before skipTrailer.
+// readText starts to read the text of a value. The caller must read all of the text before it calls
+// skipTrailer.
 func readText(r types.RDBReader) (size uint64, text io.Reader, err error) {
 	if err := checkVersion(r); err != nil {
 		return 0, nil, err

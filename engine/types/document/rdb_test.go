@@ -106,7 +106,7 @@ func parsePath(t *testing.T, path string) (l json.Location) {
 	return l
 }
 
-// run executes a command of textCommands.
+// run executes a command that textCommands has emitted.
 func run(t *testing.T, d *Document, args []string) (err error) {
 	l := parsePath(t, args[2])
 	for i := 3; i < len(args) && err == nil; i++ {

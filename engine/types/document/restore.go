@@ -38,7 +38,7 @@ func (d *Document) restore(text io.Reader, window int) error {
 type restorer struct {
 	splitter
 	d *Document
-	// text has the items that are not parsed yet. It is empty while a large child is read.
+	// text holds the items that have not been parsed yet. It is empty while a large child is read.
 	text    []byte
 	encoded []byte
 }
@@ -55,7 +55,7 @@ func (r *restorer) parse(text []byte, depth int) (v json.Value) {
 }
 
 // large stores a value that exceeds the window and is inside depth containers. It returns the value
-// for the parent.
+// to store in the parent.
 func (r *restorer) large(depth int) json.Value {
 	t := growingTree{r: r}
 	switch {
@@ -150,8 +150,8 @@ type growingTree struct {
 	r      *restorer
 	root   *page // nil until there is a second leaf
 	leaves []child
-	last   json.Value // the leaf that is not written yet; initially an empty value of the kind
-	count  uint64     // members in leaves
+	last   json.Value // the unwritten last leaf; initially an empty string, array or object
+	count  uint64     // number of object members in leaves
 }
 
 // add appends the items of v, which is in memory.
@@ -178,7 +178,8 @@ func (t *growingTree) writeLast() {
 	if t.last.Kind() != json.Object {
 		return
 	}
-	// The earlier value of a repeated name is already stored. No server writes such a document.
+	// Reject duplicate names, because the earlier value is already stored. No server writes a
+	// document with duplicate names.
 	for c := t.last.Cursor(0); c.Next(); {
 		if _, repeated := d.lookUp(t.root.number, c.Name); repeated {
 			t.r.fail(types.ErrRDBFormat)

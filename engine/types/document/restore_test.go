@@ -130,7 +130,7 @@ func TestRestoreStopsReadingALongName(t *testing.T) {
 	}
 }
 
-// FuzzRestore checks that only valid text is restored, and to a well-formed document.
+// FuzzRestore checks that only valid text is restored, and that the result is well formed.
 func FuzzRestore(f *testing.F) {
 	f.Add(`{"a":[1,2.5,"\ud83d\ude00 and é\n",{"b":null}], "0123456789abcdefgh" : "0123456789abcdefgh"} `)
 	store := newFixture(f, &tinyLimits)

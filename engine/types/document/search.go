@@ -40,7 +40,7 @@ func (d *Document) expect(p *page, ok bool) *page {
 }
 
 // descend returns a leaf at or below p, and the index of its first item. On each level it moves to
-// the next child while reaches reports true. start is the index of that child's first item.
+// the next child as long as reaches returns true for that child and the index of its first item.
 func (d *Document) descend(p *page, reaches func(next child, start int) bool) (leaf json.Value, first int) {
 	for p.inner() {
 		rest := p.children
@@ -53,7 +53,7 @@ func (d *Document) descend(p *page, reaches func(next child, start int) bool) (l
 }
 
 // member returns a member of an object and its position. If there is none, it returns an Invalid
-// value and the position of a new member.
+// value and the position at which the member would be added.
 func (d *Document) member(object json.Value, name []byte) (json.Value, int) {
 	leaf, first, indexed := object, 0, false
 	if object.Paged() {

@@ -6,8 +6,8 @@ import (
 	"github.com/cairndb/cairn/engine/json"
 )
 
-// splice is the one primitive of all edits: it replaces the items [from, to) of a string, array or
-// object with those of insert.
+// splice is the primitive on which all edits are built. It replaces the items [from, to) of a
+// string, array or object with the items of insert.
 type splice struct {
 	from, to int
 	insert   json.Value // in memory and of the same kind, or Invalid
@@ -38,7 +38,7 @@ func (d *Document) apply(v json.Value, s splice) json.Value {
 	if slices.Equal(children, root.children) {
 		return v
 	}
-	for len(children) == 1 && d.err == nil { // the tree becomes lower
+	for len(children) == 1 && d.err == nil { // the tree loses a level
 		only := d.read(children[0].page)
 		if d.free(only, false); !only.inner() {
 			t.unindex(only.leaf)
@@ -68,8 +68,8 @@ func (d *Document) spliceLeaf(leaf json.Value, s splice) json.Value {
 	return leaf.Splice(s.from, s.to, s.insert)
 }
 
-// writeSoleLeaf stores the new content of a tree that has only its root, and returns the value for
-// its parent.
+// writeSoleLeaf stores the new content of a tree that has only its root, and returns the value to
+// store in its parent.
 func (d *Document) writeSoleLeaf(root *page, content json.Value) json.Value {
 	if content.Len() > 0 && content.EncodedLen() > d.limits.root/2 && weight(content) <= d.limits.page {
 		return d.reference(content.Kind(), d.write(root, encodeLeaf(soleLeaf, content), 0))

@@ -11,8 +11,8 @@ import (
 )
 
 // verifier checks a spread document in one pass and in constant memory. It adds a hash for each
-// reference and subtracts one for each page, so the sum is zero if they match one to one. The same
-// goes for index entries and the members of indexed objects.
+// reference and subtracts one for each page, so the sum is zero if they match one to one. It
+// compares the index entries with the members of indexed objects in the same way.
 type verifier struct {
 	seed         maphash.Seed
 	nextPage     uint64
@@ -20,7 +20,7 @@ type verifier struct {
 	pages, names uint64
 }
 
-// pageSummary is the information that a reference has about a page.
+// pageSummary holds the properties of a page that a reference to it also records.
 type pageSummary struct {
 	number   uint64
 	count    int

@@ -153,7 +153,7 @@ func (s *Sketch) offer(item []byte, fingerprint, count uint32, fn func(expelled 
 		if position >= s.params.K {
 			return cmp.Or(s.array.Err(), errCorrupt)
 		}
-		s.settle(position, e)
+		s.replaceAndSift(position, e)
 		fn(nil, false)
 		return nil
 	case root.number == 0:
@@ -166,15 +166,15 @@ func (s *Sketch) offer(item []byte, fingerprint, count uint32, fn func(expelled 
 			return err
 		}
 	}
-	s.settle(0, e)
+	s.replaceAndSift(0, e)
 	return s.putItem(e.number, hash, item)
 }
 
-// settle replaces the entry at a position with e, and restores the order of the heap.
+// replaceAndSift replaces the entry at a position with e, and restores the order of the heap.
 //
 // Ties decide which item is expelled next, so they are resolved as Redis resolves them: e passes an
 // equal child on the first step only, and the left of two equal children is preferred.
-func (s *Sketch) settle(start uint64, e entry) {
+func (s *Sketch) replaceAndSift(start uint64, e entry) {
 	position := start
 	for position > 0 { // a count falls if the item's buckets have decayed
 		parent := s.entry((position - 1) / 2)

@@ -45,24 +45,24 @@ type verifier struct {
 	balance        uint64
 }
 
-// fact is one property of the item with the given number.
-type fact struct {
+// itemProperty is one property of the item with the given number.
+type itemProperty struct {
 	number, position, fingerprint, length uint32
 	hash                                  string
 }
 
-func (v *verifier) sum(f fact) uint64 { return maphash.Comparable(v.seed, f) }
+func (v *verifier) sum(f itemProperty) uint64 { return maphash.Comparable(v.seed, f) }
 
 func (v *verifier) Sub(sub, value []byte) error {
 	switch {
 	case bytes.HasPrefix(sub, []byte(hashPrefix)) && len(value) == numberLen:
-		v.balance += v.sum(fact{number: binary.BigEndian.Uint32(value), hash: string(sub)})
+		v.balance += v.sum(itemProperty{number: binary.BigEndian.Uint32(value), hash: string(sub)})
 	case bytes.HasPrefix(sub, []byte(itemPrefix)):
 		if v.seen++; !bytes.Equal(sub, itemKey(v.seen)) || len(value) > int(v.longest) {
 			return errors.New("top-k sketch has an unexpected item")
 		}
-		v.balance -= v.sum(fact{number: v.seen, hash: string(hashKey(value))})
-		v.balance -= v.sum(fact{number: v.seen, fingerprint: fingerprintOf(value), length: uint32(len(value))})
+		v.balance -= v.sum(itemProperty{number: v.seen, hash: string(hashKey(value))})
+		v.balance -= v.sum(itemProperty{number: v.seen, fingerprint: fingerprintOf(value), length: uint32(len(value))})
 	default:
 		if err := v.pages.Sub(sub, value); err != nil {
 			return err
@@ -77,14 +77,14 @@ func (v *verifier) page(id paged.PageID, p []byte) {
 	case id >= positions:
 		for number := uint32(id-positions)*(paged.PageSize/positionLen) + 1; len(p) > 0; number, p = number+1, p[positionLen:] {
 			if position := binary.LittleEndian.Uint32(p); position != 0 {
-				v.balance -= v.sum(fact{number: number, position: position})
+				v.balance -= v.sum(itemProperty{number: number, position: position})
 			}
 		}
 	case id >= heap:
 		for position := uint32(id-heap)*(paged.PageSize/entryLen) + 1; len(p) > 0; position, p = position+1, p[entryLen:] {
 			if e := decodeEntry(p); e != (entry{}) {
-				v.balance += v.sum(fact{number: e.number, position: position})
-				v.balance += v.sum(fact{number: e.number, fingerprint: e.fingerprint, length: e.length})
+				v.balance += v.sum(itemProperty{number: e.number, position: position})
+				v.balance += v.sum(itemProperty{number: e.number, fingerprint: e.fingerprint, length: e.length})
 			}
 		}
 	}

@@ -86,7 +86,7 @@ func (s *Set) searchIndex(best *collector) (ok bool, err error) {
 		a.budget = best.FilterEF * readsPerAttempt
 	}
 	leaves, err := a.leaves()
-	for more := true; more && err == nil && a.budget > 0 && a.wanted() > 0 && !best.overflows(); {
+	for more := true; more && err == nil && a.budget > 0 && a.remainingLeaves() > 0 && !best.overflows(); {
 		if more, err = a.scanLeaves(leaves); err == nil {
 			err = a.readCandidates()
 		}
@@ -99,8 +99,8 @@ func (a *approximation) limit() float64 {
 	return 1 - (1-a.best.limit())/a.targetLength + a.lengthError
 }
 
-// wanted returns the current estimate of how many more leaves the search must scan.
-func (a *approximation) wanted() int {
+// remainingLeaves returns the current estimate of how many more leaves the search must scan.
+func (a *approximation) remainingLeaves() int {
 	leaves := hitFactor * a.lastHit
 	if a.best.full() && a.best.Accept == nil {
 		leaves = min(leaves, maxExtension*a.minLeaves)
@@ -112,7 +112,7 @@ func (a *approximation) wanted() int {
 func (a *approximation) scanLeaves(leaves *level) (more bool, err error) {
 	a.queue, a.candidates, a.names = a.queue[:0], a.candidates[:0], a.names[:0]
 	// The first rounds are short, because there is no useful distance limit yet.
-	for range min(a.wanted(), roundLeaves, 2+a.scanned) {
+	for range min(a.remainingLeaves(), roundLeaves, 2+a.scanned) {
 		leaf, err := leaves.next()
 		if leaf == nil {
 			return false, err

@@ -143,7 +143,7 @@ func (s *Set) unindex(name []byte) error {
 	}
 	names, err := s.names(leaf)
 	if err == nil {
-		err = s.dissolve(leaf)
+		err = s.deleteEmptyBranch(leaf)
 	}
 	for i := 0; i < len(names) && err == nil; i++ {
 		err = s.insert(names[i])
@@ -151,9 +151,9 @@ func (s *Set) unindex(name []byte) error {
 	return err
 }
 
-// dissolve deletes a node other than the root, and the ancestors that become empty. A root with one
-// child is replaced by that child.
-func (s *Set) dissolve(n *node) error {
+// deleteEmptyBranch deletes a node other than the root, and the ancestors that become empty. A root
+// with one child is replaced by that child.
+func (s *Set) deleteEmptyBranch(n *node) error {
 	parent, err := s.readNode(n.parent)
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ func (s *Set) dissolve(n *node) error {
 		return err
 	}
 	if parent.count == 0 {
-		return s.dissolve(parent)
+		return s.deleteEmptyBranch(parent)
 	}
 	for root := parent; root.parent == 0 && root.level > 0 && root.count == 1; {
 		names, err := s.names(root)

@@ -97,8 +97,8 @@ func (s *Set) peekElement(name []byte) (Element, error) {
 	return s.decodeElement(stored)
 }
 
-// uncount subtracts the size of a sub-key, if it exists, from the set's size.
-func (s *Set) uncount(sub []byte) error {
+// subtractSize subtracts the size of a sub-key, if it exists, from the set's size.
+func (s *Set) subtractSize(sub []byte) error {
 	old, found, err := s.peek(sub)
 	if found {
 		s.header.Bytes -= keys.SubBytes(sub, old)
@@ -107,14 +107,14 @@ func (s *Set) uncount(sub []byte) error {
 }
 
 func (s *Set) replaceSub(sub, value []byte) error {
-	if err := s.uncount(sub); err != nil {
+	if err := s.subtractSize(sub); err != nil {
 		return err
 	}
 	return s.putSub(sub, value)
 }
 
 func (s *Set) deleteSub(sub []byte) error {
-	return cmp.Or(s.uncount(sub), s.txn.DeleteSub(s.key.Slot, s.header.ID, sub))
+	return cmp.Or(s.subtractSize(sub), s.txn.DeleteSub(s.key.Slot, s.header.ID, sub))
 }
 
 func (s *Set) writeNode(n *node) error {
@@ -157,13 +157,13 @@ func (s *Set) appendEntries(n *node, names [][]byte, points []vector.Copy) error
 		if err != nil {
 			return err
 		}
-		if all := append(last.entries(), entries...); fitting(all) > last.n {
+		if all := append(last.entries(), entries...); countFitting(all) > last.n {
 			entries = all
 			n.pages--
 		}
 	}
 	for ; len(entries) > 0; n.pages++ {
-		fit := fitting(entries)
+		fit := countFitting(entries)
 		if err := s.replaceSub(pageKey(n.id, n.pages), encodePage(entries[:fit])); err != nil {
 			return err
 		}
@@ -202,7 +202,7 @@ func (s *Set) removeEntry(n *node, name []byte) error {
 			return err
 		}
 		rest = append(rest, last.entries()...)
-		fit := fitting(rest)
+		fit := countFitting(rest)
 		if err := s.replaceSub(pageKey(n.id, i), encodePage(rest[:fit])); err != nil {
 			return err
 		}

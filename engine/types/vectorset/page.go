@@ -27,8 +27,8 @@ type entry struct {
 
 func (c *Config) codeLen() int { return factorsLen + vector.Padded(c.Dim)/8 }
 
-// fitting returns how many of the first entries fit in a page.
-func fitting(entries []entry) int {
+// countFitting returns how many of the first entries fit in a page.
+func countFitting(entries []entry) int {
 	size := 1
 	for i, e := range entries {
 		if size += len(e.code) + 4 + len(e.name); i == lanes || i > 0 && size > maxPageBytes {

@@ -161,7 +161,7 @@ func (st *shardStream) batch(ctx context.Context, first bool) (*response, error)
 		if err == nil && first {
 			err = res.keep(ctx)
 		}
-		return st.documents.Reach(), err
+		return st.documents.Barrier(), err
 	})
 	if err != nil {
 		return nil, err
