@@ -23,10 +23,10 @@ const (
 	resolveRetryInterval = 200 * time.Millisecond
 )
 
-// depart suspends the slots while request asks the Raft group to take them from this node. If the
-// outcome is unknown, they stay suspended until it is resolved. check runs first and may cancel the
-// request by returning an error.
-func (c *groupClient) depart(set *slotmap.Set, check, request func() error) error {
+// giveUpSlots suspends the slots while request asks the Raft group to take them from this node. If
+// the outcome is unknown, they stay suspended until it is resolved. check runs first and may cancel
+// the request by returning an error.
+func (c *groupClient) giveUpSlots(set *slotmap.Set, check, request func() error) error {
 	hold := c.table.Views().Suspend(set)
 	err := check()
 	if err == nil {
@@ -45,7 +45,7 @@ func (c *groupClient) depart(set *slotmap.Set, check, request func() error) erro
 func mayBeGranted(err error) bool {
 	var rejected *epoch.RejectedError
 	switch {
-	case err == nil, errors.As(err, &rejected), IsRejection(err), errors.Is(err, epoch.ErrUnreached), errors.Is(err, topology.ErrStaleView):
+	case err == nil, errors.As(err, &rejected), IsRejection(err), errors.Is(err, epoch.ErrLeaderUnreachable), errors.Is(err, topology.ErrStaleView):
 		return false
 	}
 	return true

@@ -17,7 +17,7 @@ func TestMayBeGranted(t *testing.T) {
 		err  error
 		want bool
 	}{
-		{nil, false}, {&epoch.RejectedError{Outcome: epoch.Stale}, false}, {topology.Reject("no"), false}, {fmt.Errorf("%w: late", epoch.ErrUnreached), false},
+		{nil, false}, {&epoch.RejectedError{Outcome: epoch.Stale}, false}, {topology.Reject("no"), false}, {fmt.Errorf("%w: late", epoch.ErrLeaderUnreachable), false},
 		{topology.ErrStaleView, false}, {fmt.Errorf("%w: late", epoch.ErrUnknown), true}, {errors.New("the view has not come"), true},
 	} {
 		if got := mayBeGranted(c.err); got != c.want {

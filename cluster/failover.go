@@ -72,7 +72,7 @@ func (f *failover) promote(mode FailoverMode) error {
 	if rejected := (*epoch.RejectedError)(nil); errors.As(err, &rejected) && rejected.Outcome == epoch.NotInSync {
 		err = topology.ErrNotInSync
 	}
-	if mode == FailoverTakeover && (errors.Is(err, epoch.ErrUnreached) || errors.Is(err, epoch.ErrUnknown)) {
+	if mode == FailoverTakeover && (errors.Is(err, epoch.ErrLeaderUnreachable) || errors.Is(err, epoch.ErrUnknown)) {
 		err = f.takeOver(r)
 	}
 	return err
@@ -115,7 +115,7 @@ func (f *failover) recoverQuorum() error {
 	switch {
 	case err == nil:
 		return topology.Reject("The Raft group has a quorum: there is nothing to recover")
-	case !errors.Is(err, epoch.ErrUnreached) && !errors.Is(err, epoch.ErrUnknown):
+	case !errors.Is(err, epoch.ErrLeaderUnreachable) && !errors.Is(err, epoch.ErrUnknown):
 		return err
 	}
 	ctx, cancel = f.group.proposeContext()

@@ -126,7 +126,7 @@ func (f *failover) handOver(to slotmap.NodeID, stays bool) error {
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 	began := time.Now()
-	end, everything, resume := rep.Quiesce(deadline)
+	end, pauseAll, resume := rep.Quiesce(deadline)
 	defer resume()
 	if err := f.awaitOffset(ctx, rep, to, end); err != nil {
 		return err
@@ -136,7 +136,7 @@ func (f *failover) handOver(to slotmap.NodeID, stays bool) error {
 	if err := rep.WaitAcked(ctx, end); err != nil {
 		return err
 	}
-	everything()
+	pauseAll()
 	if err := f.stepDown(ctx, rep, s, to, stays); err != nil {
 		f.role.RestartTerm()
 		return err

@@ -33,17 +33,17 @@ func (c *groupClient) giveUpVote(hard bool) error {
 	defer cancel()
 	err := g.Leave(ctx)
 	switch {
-	case errors.Is(err, epoch.ErrNeeded):
+	case errors.Is(err, epoch.ErrVoterNeeded):
 		return topology.Reject("Nothing was changed: this node is a voter that the cluster still needs for quorum. " +
 			"Start the nodes that are down, or CLUSTER FORGET them, and try again in a few seconds")
 	case errors.Is(err, epoch.ErrNoMajority):
 		return topology.Reject("Nothing was changed: a majority of the voters is unreachable, and this node is " +
 			"one of the remaining ones. Start the others. Only if they are permanently lost, run " +
 			"CLUSTER RECOVER on this node, then try again")
-	case errors.Is(err, epoch.ErrAlone) && !hard:
+	case errors.Is(err, epoch.ErrNoOtherVoter) && !hard:
 		return topology.Reject("Nothing was changed: this node is a voter and cannot reach any other " +
 			"voter. Start the others. Only if they are permanently lost, run CLUSTER RESET HARD")
-	case errors.Is(err, epoch.ErrAlone):
+	case errors.Is(err, epoch.ErrNoOtherVoter):
 		c.log.Warn("cluster: resetting although no other voter is reachable; " +
 			"the surviving voters may need cairn cluster recover")
 		return nil
@@ -61,7 +61,7 @@ func (c *groupClient) dismiss(id slotmap.NodeID) error {
 	}
 	ctx, cancel := context.WithTimeout(c.tasks.Context(), voteTimeout)
 	defer cancel()
-	if errors.Is(g.Dismiss(ctx, id), epoch.ErrNeeded) {
+	if errors.Is(g.Dismiss(ctx, id), epoch.ErrVoterNeeded) {
 		return topology.Reject("Nothing was changed: node %s is a voter that the cluster still needs for quorum. "+
 			"Start the nodes that are down, or forget them first, and try again in a few seconds", id)
 	}

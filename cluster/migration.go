@@ -71,10 +71,10 @@ func (m *migrations) MoveTarget(set *slotmap.Set, to slotmap.NodeID) (slotmap.No
 	// A primary that has lost data, or the tail of its log, never starts serving. It must not
 	// export slots either, because its copy would replace the complete copy on its replicas.
 	if !m.lease.Leads() {
-		return "", fmt.Errorf("%w: this node has not started serving as a primary", migrate.ErrNotNow)
+		return "", fmt.Errorf("%w: this node has not started serving as a primary", migrate.ErrUnavailable)
 	}
 	if t.Down(other.Primary) {
-		return "", fmt.Errorf("%w: the primary of the target's shard is unreachable", migrate.ErrNotNow)
+		return "", fmt.Errorf("%w: the primary of the target's shard is unreachable", migrate.ErrUnavailable)
 	}
 	return other.Primary, nil
 }
@@ -85,20 +85,20 @@ func (m *migrations) MayImport(set *slotmap.Set, from slotmap.NodeID) error {
 	t := m.table.Lock()
 	defer m.table.Unlock()
 	if !t.Formed() {
-		return fmt.Errorf("%w: the cluster has not formed its Raft group yet", migrate.ErrNotNow)
+		return fmt.Errorf("%w: the cluster has not formed its Raft group yet", migrate.ErrUnavailable)
 	}
 	switch mine := t.Grants().ShardOf(t.Self()); {
 	case mine == nil || mine.Primary != t.Self() || !m.lease.Serving():
-		return fmt.Errorf("%w: this node is not a primary", migrate.ErrNotNow)
+		return fmt.Errorf("%w: this node is not a primary", migrate.ErrUnavailable)
 	case t.Retiring():
-		return fmt.Errorf("%w: this node is about to become a replica", migrate.ErrNotNow)
+		return fmt.Errorf("%w: this node is about to become a replica", migrate.ErrUnavailable)
 	case !t.Grants().Owns(from, set):
-		return fmt.Errorf("%w: target node does not agree about current slot ownership", migrate.ErrNotNow)
+		return fmt.Errorf("%w: target node does not agree about current slot ownership", migrate.ErrUnavailable)
 	case mine.PendingDrop != nil && slotmap.Intersect(mine.PendingDrop, set).Len() > 0:
-		return fmt.Errorf("%w: this node has not yet dropped its stale data for the slots", migrate.ErrNotNow)
+		return fmt.Errorf("%w: this node has not yet dropped its stale data for the slots", migrate.ErrUnavailable)
 	}
 	if slotmap.Intersect(t.ImportingSlots(), set).Len() > 0 {
-		return fmt.Errorf("%w: slots are being manually imported", migrate.ErrNotNow)
+		return fmt.Errorf("%w: slots are being manually imported", migrate.ErrUnavailable)
 	}
 	return nil
 }

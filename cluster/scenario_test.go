@@ -441,7 +441,7 @@ func TestConfigureReportsSaveError(t *testing.T) {
 }
 
 // Start rejects a malformed nodes.conf, with an error that identifies the problem.
-func TestBadFile(t *testing.T) {
+func TestMalformedNodesConf(t *testing.T) {
 	t.Parallel()
 	bed := newTestbed(t)
 	o := bed.options(short)

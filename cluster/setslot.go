@@ -68,7 +68,7 @@ func (c *slotCommands) Assign(slot uint16, to string, withKeys func(func(keys in
 			}
 			ask := func() error { return c.assign(slot, id, left) }
 			if id != c.table.View().Self().ID {
-				return c.group.depart(singleSlot(slot), count, ask)
+				return c.group.giveUpSlots(singleSlot(slot), count, ask)
 			}
 			if c.AwaitDropped(slot); c.table.View().HasPendingDrop(slot) {
 				return topology.ErrPendingDrop

@@ -100,7 +100,7 @@ func (c *slotCommands) DelSlots(set *slotmap.Set, taking bool) error {
 			if set.Len() == 0 {
 				return nil
 			}
-			return c.group.depart(set, func() error { return nil }, func() error { return c.group.grantSlots(set, "", true) })
+			return c.group.giveUpSlots(set, func() error { return nil }, func() error { return c.group.grantSlots(set, "", true) })
 		})
 }
 
@@ -121,7 +121,7 @@ func (c *slotCommands) FlushSlots(withKeys func(func(keys int64) error) error) e
 		empty(c.locally(func(t *topology.Table, _ int64) error { t.FlushSlots(); return nil })),
 		func() error {
 			set := slotmap.SetOf(c.table.View().Self().Slots)
-			return c.group.depart(set, empty(func() error { return nil }), func() error {
+			return c.group.giveUpSlots(set, empty(func() error { return nil }), func() error {
 				if set.Len() == 0 {
 					return nil
 				}

@@ -211,7 +211,7 @@ func parseFiles(f *frame) (files []engine.CheckpointFile, last bool, err error) 
 // validFileName reports whether a name received from another node is safe, in particular that it
 // cannot escape its directory.
 func validFileName(name string) bool {
-	return name != "" && name != "." && name != ".." && len(name) <= maxFileName && visible(name) && !strings.ContainsAny(name, `/\:`)
+	return name != "" && name != "." && name != ".." && len(name) <= maxFileName && isPrintable(name) && !strings.ContainsAny(name, `/\:`)
 }
 
 // fetch is the replica side of a full sync.

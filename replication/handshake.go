@@ -96,7 +96,7 @@ func parseHello(args [][]byte) (hello, error) {
 		return h, fmt.Errorf("unsupported replication protocol version; this node supports %d", protocolVersion)
 	}
 	h.nodeID, h.addr = string(args[1]), string(args[3])
-	if len(h.nodeID) == 0 || len(h.nodeID) > maxID || !visible(h.nodeID) || len(h.addr) > maxAddr || !visible(h.addr) {
+	if len(h.nodeID) == 0 || len(h.nodeID) > maxID || !isPrintable(h.nodeID) || len(h.addr) > maxAddr || !isPrintable(h.addr) {
 		return h, errHello
 	}
 	port, err := strconv.ParseUint(string(args[2]), 10, 16)
@@ -123,7 +123,7 @@ func parseHello(args [][]byte) (hello, error) {
 	return h, nil
 }
 
-func visible(s string) bool {
+func isPrintable(s string) bool {
 	for i := range len(s) {
 		if s[i] <= ' ' || s[i] > '~' {
 			return false
@@ -158,7 +158,7 @@ func parseTerms(b []byte) ([]wal.Term, error) {
 	for part := range strings.SplitSeq(string(b), ",") {
 		id, digits, ok := strings.Cut(part, ":")
 		start, err := strconv.ParseUint(digits, 10, 64)
-		if !ok || err != nil || len(id) != idLen || !visible(id) || len(terms) == maxTerms {
+		if !ok || err != nil || len(id) != idLen || !isPrintable(id) || len(terms) == maxTerms {
 			return nil, errHello
 		}
 		if n := len(terms); n > 0 && terms[n-1].Start >= start {

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestMessagesInPieces checks that messages arrive intact and in order however the stream is split,
-// and that a full outbox drops the newest.
-func TestMessagesInPieces(t *testing.T) {
+// TestMessagesSplitAcrossFrames checks that messages arrive intact and in order however the stream
+// is split, and that a full outbox drops the newest.
+func TestMessagesSplitAcrossFrames(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 1))

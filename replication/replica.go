@@ -196,12 +196,12 @@ type linkConn struct {
 	frameArrived chan struct{} // signalled when a frame arrives
 	pending      []byte        // an incomplete record
 	need         int           // its full size, or 0 if unknown
-	// goal is the primary's end offset at the start of the stream, taken from its first ping. The
-	// link is up once that offset is applied.
-	goal   engine.Offset
-	pinged bool
-	began  time.Time // origin of acknowledgement timestamps
-	inbox  inbox
+	// catchUpOffset is the primary's end offset at the start of the stream, taken from its first
+	// ping. The link is up once that offset is applied.
+	catchUpOffset engine.Offset
+	pinged        bool
+	began         time.Time // origin of acknowledgement timestamps
+	inbox         inbox
 }
 
 func (c *linkConn) handshake() error {
@@ -377,7 +377,7 @@ func (c *linkConn) stream(ctx context.Context, acksEnded <-chan struct{}) error 
 
 // checkCaughtUp marks the link as up once the stream has reached its goal.
 func (c *linkConn) checkCaughtUp() {
-	if c.pinged && c.store.End() >= c.goal && linkState(c.l.state.Load()) == linkSync {
+	if c.pinged && c.store.End() >= c.catchUpOffset && linkState(c.l.state.Load()) == linkSync {
 		c.l.m.filling.Store(false)
 		c.l.state.Store(int32(linkConnected))
 	}
@@ -390,7 +390,7 @@ func (c *linkConn) handlePing(f *frame) error {
 		return errFrame
 	}
 	if !c.pinged {
-		c.pinged, c.goal = true, end
+		c.pinged, c.catchUpOffset = true, end
 	}
 	if stamp == 0 || behind < 0 {
 		return nil

@@ -50,7 +50,7 @@ func decide(t *Table, r *Request) Result {
 		return Result{}
 	case r.Op == OpAdopt:
 		return t.adopt(r)
-	case !t.Formed() || t.Into != "":
+	case !t.Formed() || t.YieldedTo != "":
 		return Result{Outcome: NotFormed}
 	}
 	var res Result
@@ -80,7 +80,7 @@ func (t *Table) adopt(r *Request) Result {
 	if t.Formed() {
 		return Result{Outcome: AlreadyFormed}
 	}
-	if r.Table == nil || !r.Table.Formed() || r.Table.Into != "" || r.Table.check() != nil {
+	if r.Table == nil || !r.Table.Formed() || r.Table.YieldedTo != "" || r.Table.check() != nil {
 		return Result{Outcome: Malformed}
 	}
 	version, voters := t.Version, t.Voters
@@ -91,8 +91,8 @@ func (t *Table) adopt(r *Request) Result {
 	return Result{Epoch: t.Epoch}
 }
 
-// mint allocates the next epoch, which is greater than every claim seen.
-func (t *Table) mint(r *Request) (uint64, bool) {
+// allocateEpoch allocates the next epoch, which is greater than every claim seen.
+func (t *Table) allocateEpoch(r *Request) (uint64, bool) {
 	seen := max(t.Epoch, r.Seen)
 	if seen == math.MaxUint64 {
 		return 0, false
@@ -122,7 +122,7 @@ func (t *Table) grantSlots(r *Request) Result {
 		}
 	}
 	slots := *t.slots
-	e, ok := t.mint(r)
+	e, ok := t.allocateEpoch(r)
 	if !ok {
 		return Result{Outcome: Exhausted}
 	}
@@ -171,7 +171,7 @@ func (t *Table) grantPrimary(r *Request) Result {
 	case r.Released && s.Strict && r.Node != s.Primary:
 		inSync = with(inSync, s.Primary)
 	}
-	e, ok := t.mint(r)
+	e, ok := t.allocateEpoch(r)
 	if !ok {
 		return Result{Outcome: Exhausted}
 	}
@@ -220,7 +220,7 @@ func (t *Table) join(r *Request) Result {
 		}
 	}
 	if to == nil {
-		e, ok := t.mint(r)
+		e, ok := t.allocateEpoch(r)
 		if !ok || len(t.Shards) >= maxMembers || t.lastNumber == math.MaxUint32 {
 			return Result{Outcome: Exhausted}
 		}
@@ -265,6 +265,6 @@ func (t *Table) dissolve(r *Request) Result {
 	case r.Cluster == "" || r.Cluster == t.Cluster || !r.Released && r.Cluster > t.Cluster:
 		return Result{Outcome: Malformed}
 	}
-	t.Into = r.Cluster
+	t.YieldedTo = r.Cluster
 	return Result{}
 }

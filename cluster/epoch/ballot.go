@@ -83,7 +83,7 @@ func (g *Group) vote(p proposal) (vote, error) {
 
 // promise records a request unless its ballot is outdated. g.memberMu is held.
 func (g *Group) promise(p proposal) error {
-	if g.absent.Load() {
+	if g.openFailed.Load() {
 		return errors.New("epoch: this node cannot open its Raft log, which may hold a table")
 	}
 	order := p.ballot.compare(g.acceptor.promised)
@@ -111,7 +111,7 @@ func (g *Group) chosen() (proposal, bool) {
 		return proposal{final, t.Cluster, t.Voters}, true
 	}
 	m := g.member()
-	if m == nil || m.blank() {
+	if m == nil || m.knownEmpty() {
 		return proposal{}, false
 	}
 	servers, err := m.servers()
@@ -152,10 +152,10 @@ func (g *Group) votersForgotten(voters []slotmap.NodeID) bool {
 	return v.node(g.o.Self) != nil && known < majority(len(voters))
 }
 
-// enlist makes this node a first voter of the Raft group that a ballot names, and returns its
-// incarnation. An outdated ballot is rejected, so that a deposed founder cannot take voters away
-// from the chosen group.
-func (g *Group) enlist(b ballot) (uint64, error) {
+// joinAsFirstVoter makes this node a first voter of the Raft group that a ballot names, and returns
+// its incarnation. An outdated ballot is rejected, so that a deposed founder cannot take voters
+// away from the chosen group.
+func (g *Group) joinAsFirstVoter(b ballot) (uint64, error) {
 	g.memberMu.Lock()
 	defer g.memberMu.Unlock()
 	if _, ok := g.chosen(); ok {

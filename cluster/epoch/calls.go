@@ -13,12 +13,12 @@ import (
 
 // Response codes, sent as the first byte of a response. Their values must not change.
 const (
-	answerDone      = 1
-	answerNotLeader = 2 // followed by the leader's ID, or zeros if unknown
-	answerUnknown   = 3 // the outcome is unknown
-	answerRefused   = 4
-	answerNothing   = 5 // no newer table
-	followTimeout   = time.Second
+	answerDone         = 1
+	answerNotLeader    = 2 // followed by the leader's ID, or zeros if unknown
+	answerUnknown      = 3 // the outcome is unknown
+	answerRefused      = 4
+	answerNoNewerTable = 5
+	followTimeout      = time.Second
 )
 
 // answer handles one call. It returns nil for an unknown or malformed call, which closes the
@@ -109,12 +109,12 @@ func (g *Group) answerFollow(ctx context.Context, d *decoder) []byte {
 		select {
 		case <-changed:
 		case <-timer.C:
-			if m := g.member(); m == nil || !m.follows(2*g.o.Election) {
+			if m := g.member(); m == nil || !m.isFollowing(2*g.o.Election) {
 				return g.notLeader(m) // a newer table may exist that has not reached this node
 			}
-			return []byte{answerNothing}
+			return []byte{answerNoNewerTable}
 		case <-ctx.Done():
-			return []byte{answerNothing}
+			return []byte{answerNoNewerTable}
 		}
 	}
 }
@@ -130,7 +130,7 @@ func (g *Group) answerInvite(d *decoder) []byte {
 	var incarnation uint64
 	var err error
 	if round > 0 {
-		incarnation, err = g.enlist(ballot{round, cluster})
+		incarnation, err = g.joinAsFirstVoter(ballot{round, cluster})
 	} else {
 		incarnation, err = g.join(cluster, generation)
 	}

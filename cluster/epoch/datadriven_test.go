@@ -106,8 +106,8 @@ func (a args) slots() *slotmap.Set {
 func (t *Table) describeForTest() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "epoch %d", t.Epoch)
-	if t.Into != "" {
-		fmt.Fprintf(&b, ", gave way to %s", short(t.Into))
+	if t.YieldedTo != "" {
+		fmt.Fprintf(&b, ", yielded to %s", short(t.YieldedTo))
 	}
 	b.WriteByte('\n')
 	for _, s := range t.Shards {

@@ -90,7 +90,7 @@ func decodeRequest(b []byte) (*Request, error) {
 func appendTable(b []byte, t *Table, answers bool) []byte {
 	b = append(b, formatVersion, bit(t.Granted, 1))
 	b = t.Cluster.Append(b)
-	b = t.Into.Append(b)
+	b = t.YieldedTo.Append(b)
 	b = binary.AppendUvarint(b, t.Generation)
 	b = binary.AppendUvarint(b, t.Version)
 	b = binary.AppendUvarint(b, t.Epoch)
@@ -160,7 +160,7 @@ func (d *decoder) table() (*Table, error) {
 	}
 	flags := d.Byte()
 	t := &Table{Granted: flags == 1, slots: new([slotmap.Slots]slot)}
-	t.Cluster, t.Into = d.id(), d.id()
+	t.Cluster, t.YieldedTo = d.id(), d.id()
 	t.Generation, t.Version, t.Epoch = d.Uvarint(), d.Uvarint(), d.Uvarint()
 	t.lastNumber = d.Uvarint32()
 	t.Voters = d.ids()

@@ -30,7 +30,7 @@ func (g *Group) follow() {
 	for g.ctx.Err() == nil {
 		t, changed := g.changed()
 		m := g.member()
-		if m != nil && m.decides() && m.follows(2*g.o.Election) {
+		if m != nil && m.hasActiveTable() && m.isFollowing(2*g.o.Election) {
 			g.pause(changed, g.o.Election)
 			continue
 		}
@@ -113,7 +113,7 @@ func (g *Group) pullTable(ctx context.Context, id slotmap.NodeID, base, t *Table
 		return false
 	}
 	if b[0] != answerDone {
-		return b[0] == answerNothing
+		return b[0] == answerNoNewerTable
 	}
 	newer, err := decodeTable(b[1:])
 	if err != nil {

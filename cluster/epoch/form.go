@@ -172,7 +172,7 @@ const (
 
 // FoundingLease is how long a primary may serve without a Raft group after it has called Unformed.
 // A new group replaces no primary for foundingGrace, which is longer by the usual lease margin.
-const FoundingLease = foundingGrace * servePart / 10
+const FoundingLease = foundingGrace * serveTenths / 10
 
 // Unformed reports whether no Raft group was chosen before the call: every quorum contains an
 // elector that has not accepted a group.
@@ -194,7 +194,7 @@ func (g *Group) Unformed(ctx context.Context) bool {
 // create starts the Raft group that a ballot names. It returns when the group has committed its
 // configuration, and therefore no longer depends on this node.
 func (g *Group) create(ctx context.Context, b ballot) (proposal, error) {
-	incarnation, err := g.enlist(b)
+	incarnation, err := g.joinAsFirstVoter(b)
 	if err != nil {
 		return proposal{}, err
 	}

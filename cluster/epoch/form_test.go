@@ -113,7 +113,7 @@ func (c *cluster) expectOneGroup(want slotmap.NodeID) {
 			if g == nil {
 				continue
 			}
-			if m := g.member(); m != nil && m.id.cluster != want && !m.blank() {
+			if m := g.member(); m != nil && m.id.cluster != want && !m.knownEmpty() {
 				c.t.Fatalf("node %s has a table of a second group", n.id)
 			}
 			all = all && g.Table().Cluster == want
@@ -250,7 +250,7 @@ func TestRestartedGroupIsNotFormedAgain(t *testing.T) {
 			}
 		}
 		c.nodes[0].start()
-		if _, err := c.nodes[0].get().enlist(ballot{9, sid(9)}); !errors.Is(err, errOtherGroup) {
+		if _, err := c.nodes[0].get().joinAsFirstVoter(ballot{9, sid(9)}); !errors.Is(err, errOtherGroup) {
 			t.Errorf("enlisting a voter in another group: got %v, want errOtherGroup", err)
 		}
 		c.nodes[1].start()

@@ -18,8 +18,8 @@ type fsm struct {
 	lease   time.Duration
 	publish func(*Table)
 	onApply func() // called after an entry is applied
-	// disowned is the time at which this member last saw slots being unassigned.
-	disowned atomic.Int64
+	// unassignedAt is the time at which this member last saw slots being unassigned.
+	unassignedAt atomic.Int64
 	// adopted is the Raft group's first table and the time it was applied, if this member applied
 	// it.
 	adopted atomic.Pointer[adopted]
@@ -40,7 +40,7 @@ const recentAdoption = 3 * foundingGrace
 func newFSM(c Clock, lease time.Duration, publish func(*Table)) *fsm {
 	f := &fsm{clock: c, lease: lease, publish: publish, onApply: func() {}}
 	f.table.Store(empty())
-	f.disowned.Store(int64(c.Now()))
+	f.unassignedAt.Store(int64(c.Now()))
 	f.changed = c.Now() - lease
 	f.replaced.Store(int64(f.changed)) // log replay or Restore updates this if needed
 	f.removedEarly.Store(int64(f.changed))
@@ -58,7 +58,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		res.Outcome = Malformed
 	}
 	if r.Op == OpSlots && r.Shard == "" {
-		f.disowned.Store(int64(f.clock.Now()))
+		f.unassignedAt.Store(int64(f.clock.Now()))
 	}
 	if r.Op == OpPrimary && res.Outcome == OK && !r.Released {
 		f.replaced.Store(int64(f.clock.Now()))
@@ -92,8 +92,8 @@ func (f *fsm) set(t *Table) {
 	f.publish(t)
 }
 
-// sinceDisowned returns the time since this node last saw slots being unassigned.
-func (f *fsm) sinceDisowned() time.Duration { return f.since(&f.disowned) }
+// sinceUnassigned returns the time since this node last saw slots being unassigned.
+func (f *fsm) sinceUnassigned() time.Duration { return f.since(&f.unassignedAt) }
 
 func (f *fsm) since(at *atomic.Int64) time.Duration {
 	return f.clock.Now() - time.Duration(at.Load())
@@ -114,7 +114,7 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 		return err
 	}
 	f.changed = f.clock.Now()
-	for _, at := range []*atomic.Int64{&f.disowned, &f.replaced, &f.removedEarly} {
+	for _, at := range []*atomic.Int64{&f.unassignedAt, &f.replaced, &f.removedEarly} {
 		at.Store(int64(f.changed))
 	}
 	f.set(t)

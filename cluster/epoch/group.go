@@ -101,7 +101,7 @@ type Group struct {
 	table      atomic.Pointer[Table]
 	view       atomic.Pointer[View]
 	wakeLead   chan struct{} // wakes lead
-	absent     atomic.Bool   // see resume
+	openFailed atomic.Bool   // see resume
 	wakeRepair chan struct{} // wakes repair
 
 	// memberMu is held while the member is replaced, which involves disk I/O. mu is never held
@@ -357,14 +357,14 @@ var errOtherGroup = errors.New("epoch: this node belongs to another Raft group")
 func (g *Group) mayLeave(m *member, other slotmap.NodeID) bool {
 	t := m.fsm.table.Load()
 	switch {
-	case t.Into != "":
+	case t.YieldedTo != "":
 		return true
 	case t.Granted:
 		return false
 	case t.Formed():
 		return g.Table().Cluster == other && m.leader() == ""
 	}
-	return g.Table().Cluster == other && m.blank() || other < m.id.cluster || m.leader() == ""
+	return g.Table().Cluster == other && m.knownEmpty() || other < m.id.cluster || m.leader() == ""
 }
 
 // publish installs a table received from Raft or from another node, if it supersedes the current
@@ -395,7 +395,7 @@ func supersedes(t, cur *Table) bool {
 	case t.Cluster == cur.Cluster:
 		return t.Newer(cur)
 	default:
-		return cur.Into == t.Cluster || yields(cur.Cluster, cur.Granted, t.Cluster, t.Granted)
+		return cur.YieldedTo == t.Cluster || yields(cur.Cluster, cur.Granted, t.Cluster, t.Granted)
 	}
 }
 
@@ -488,8 +488,8 @@ type Status struct {
 	Cluster    slotmap.NodeID
 	Generation uint64
 	Epoch      uint64
-	// Silence is the rest of this voter's quiet period, in which it promises no leases.
-	Silence time.Duration
+	// QuietLeft is the rest of this voter's quiet period, in which it promises no leases.
+	QuietLeft time.Duration
 }
 
 // Status returns this node's view of the Raft group.
@@ -502,7 +502,7 @@ func (g *Group) Status() Status {
 	if m := g.member(); m != nil && (m.id.cluster == t.Cluster || !t.Formed()) && (has(t.Voters, g.o.Self) || m.leader() != "") {
 		s.State = m.raft.State().String()
 		s.Leader, s.Term, s.Last = m.leader(), m.raft.CurrentTerm(), m.raft.LastIndex()
-		s.Silence = m.silence(g.o.Clock.Now())
+		s.QuietLeft = m.quietLeft(g.o.Clock.Now())
 	}
 	return s
 }

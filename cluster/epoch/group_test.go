@@ -349,7 +349,7 @@ func TestVoterWithLostLogIsReplaced(t *testing.T) {
 		})
 		c.eventually("the node rejoins with a new incarnation", func() bool {
 			m := victim.get().member()
-			return m != nil && m.id.incarnation != old.incarnation && m.follows(time.Second) && len(victim.get().Table().Voters) == 3
+			return m != nil && m.id.incarnation != old.incarnation && m.isFollowing(time.Second) && len(victim.get().Table().Voters) == 3
 		})
 	})
 }
@@ -510,9 +510,9 @@ func TestRenewalInterval(t *testing.T) {
 	}
 }
 
-// foundAlone makes a node create a Raft group that elects a leader but adopts no table. The group's
-// ID takes precedence over all others.
-func (c *cluster) foundAlone(n *testNode) {
+// createEmptyGroup makes a node create a Raft group that elects a leader but adopts no table. The
+// group's ID takes precedence over all others.
+func (c *cluster) createEmptyGroup(n *testNode) {
 	c.t.Helper()
 	g := n.get()
 	c.eventually("gossip has discovered all nodes", func() bool { return len(g.view.Load().Nodes) == len(c.nodes) })
@@ -588,7 +588,7 @@ func TestFounderLost(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 6, 3)
-		c.foundAlone(c.nodes[0])
+		c.createEmptyGroup(c.nodes[0])
 		var outside *testNode // the node that was not invited
 		for _, n := range c.nodes {
 			if n.get().member() == nil {
@@ -610,7 +610,7 @@ func TestFirstVotersLost(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 6, 3)
-		c.foundAlone(c.nodes[0])
+		c.createEmptyGroup(c.nodes[0])
 		var left *testNode
 		lost := []*testNode{c.nodes[0]}
 		for _, n := range c.nodes[1:] {
@@ -659,7 +659,7 @@ func TestCloseWithProposalsInFlight(t *testing.T) {
 			for range 16 {
 				wg.Go(func() {
 					for k := 0; ; k++ {
-						if _, err := g.Propose(t.Context(), Request{Op: OpMember, Node: nid(k % 10), Shard: sid(k % 5)}); errors.Is(err, ErrUnreached) || errors.Is(err, ErrUnknown) {
+						if _, err := g.Propose(t.Context(), Request{Op: OpMember, Node: nid(k % 10), Shard: sid(k % 5)}); errors.Is(err, ErrLeaderUnreachable) || errors.Is(err, ErrUnknown) {
 							return
 						}
 					}

@@ -62,7 +62,7 @@ func (g *Group) lead() {
 // are any.
 func (g *Group) replaceDead(m *member, running *failoverSet) (found bool) {
 	t, v := m.fsm.table.Load(), g.view.Load()
-	if !t.Formed() || t.Into != "" || v.node(g.o.Self) == nil {
+	if !t.Formed() || t.YieldedTo != "" || v.node(g.o.Self) == nil {
 		return false
 	}
 	for _, s := range t.Shards {
@@ -82,7 +82,7 @@ func (g *Group) repair() {
 	pause := max(tick, min(idleInterval, g.o.Lease/5))
 	g.runLoop(g.wakeRepair, func() time.Duration {
 		m := g.member()
-		g.revive(m)
+		g.reopenIfFailed(m)
 		if m == nil {
 			return pause
 		}
@@ -105,7 +105,7 @@ func (g *Group) repair() {
 // now follows, it was recovered without this member, or it was abandoned while another group was
 // formed.
 func (g *Group) leaveObsoleteGroup(m *member) {
-	into, t := m.fsm.table.Load().Into, g.Table()
+	into, t := m.fsm.table.Load().YieldedTo, g.Table()
 	outdated := t.Cluster == m.id.cluster && t.Generation > m.id.generation
 	abandoned := t.Formed() && t.Cluster != m.id.cluster && g.o.Clock.Now()-m.openedAt > g.o.Lease && m.abandoned()
 	if !outdated && !abandoned && (into == "" || t.Cluster != into) {
@@ -127,7 +127,7 @@ func (g *Group) leaveObsoleteGroup(m *member) {
 // dissolveIfOutranked dissolves this Raft group if gossip has found one that takes precedence.
 func (g *Group) dissolveIfOutranked(m *member) {
 	t := m.fsm.table.Load()
-	if !t.Formed() || t.Into != "" || t.Granted {
+	if !t.Formed() || t.YieldedTo != "" || t.Granted {
 		return
 	}
 	for _, n := range g.view.Load().Nodes {
@@ -145,7 +145,7 @@ func (g *Group) dissolveIfOutranked(m *member) {
 // voter early based on gossip alone, because a new leader may not have learned of all nodes yet.
 func (g *Group) repairOne(m *member, early bool) bool {
 	v, t := g.view.Load(), m.fsm.table.Load()
-	if v.node(g.o.Self) == nil || !t.Formed() || t.Into != "" {
+	if v.node(g.o.Self) == nil || !t.Formed() || t.YieldedTo != "" {
 		return false
 	}
 	servers, err := m.servers()
@@ -168,7 +168,7 @@ func (g *Group) repairOne(m *member, early bool) bool {
 			break
 		}
 	}
-	if early && m.pacer.fresh() {
+	if early && m.pacer.unchangedInTerm() {
 		changes = slices.DeleteFunc(changes, func(c change) bool { return c.reason != "left" })
 	}
 	possible := slices.IndexFunc(changes, func(c change) bool {

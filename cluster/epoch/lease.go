@@ -33,10 +33,10 @@ type Promise struct {
 	Index uint64
 }
 
-// servePart is the fraction of a lease, in tenths, during which its holder serves. Voters wait for
-// the full lease, which tolerates any clock drift rate r with 9/10 <= (1-r)/(1+r), that is, up to
-// 5%.
-const servePart = 9
+// serveTenths is the fraction of a lease, in tenths, during which its holder serves. Voters wait
+// for the full lease, which tolerates any clock drift rate r with 9/10 <= (1-r)/(1+r), that is, up
+// to 5%.
+const serveTenths = 9
 
 // foundingGrace is how long a newly formed Raft group waits before replacing a primary that has not
 // renewed yet. Such a primary may keep serving briefly after it learns of the group.
@@ -83,7 +83,7 @@ func NewHolder(node slotmap.NodeID, lease time.Duration, session uint64) *Holder
 // Learn installs a newer table. Promises made for a different grant are discarded.
 func (h *Holder) Learn(t *Table) {
 	s := t.ShardOf(h.node)
-	if s != nil && (s.Primary != h.node || s.Epoch == h.released || s.Strict && s.Epoch <= h.uncleanEpoch || h.lost && len(s.Members) > 1) || t.Into != "" {
+	if s != nil && (s.Primary != h.node || s.Epoch == h.released || s.Strict && s.Epoch <= h.uncleanEpoch || h.lost && len(s.Members) > 1) || t.YieldedTo != "" {
 		s = nil
 	}
 	same := h.shard != nil && s != nil && h.shard.ID == s.ID && h.shard.Epoch == s.Epoch &&
@@ -161,7 +161,7 @@ func (h *Holder) extend() {
 		return
 	}
 	slices.Sort(sent)
-	h.until = max(h.until, sent[len(sent)-need]+h.lease*servePart/10)
+	h.until = max(h.until, sent[len(sent)-need]+h.lease*serveTenths/10)
 }
 
 // Until returns the lease's expiry time. The lease is valid strictly before it.
@@ -255,7 +255,7 @@ func (v *Voter) Renew(now time.Duration, t *Table, index uint64, r Renewal) Prom
 	s := t.Shard(r.Shard)
 	refused := Promise{Index: index}
 	switch {
-	case t.Cluster != r.Cluster || t.Generation != r.Generation || t.Into != "":
+	case t.Cluster != r.Cluster || t.Generation != r.Generation || t.YieldedTo != "":
 		return refused
 	case s == nil || s.Primary != r.Node || s.Epoch != r.Epoch:
 		return refused
@@ -284,17 +284,18 @@ func (v *Voter) Renew(now time.Duration, t *Table, index uint64, r Renewal) Prom
 	return Promise{Granted: true, Index: index}
 }
 
-// Silence returns the remaining duration of this voter's quiet period.
-func (v *Voter) Silence(now time.Duration) time.Duration {
+// QuietLeft returns the remaining duration of this voter's quiet period.
+func (v *Voter) QuietLeft(now time.Duration) time.Duration {
 	if v.Fresh {
 		return 0
 	}
 	return max(0, v.start+v.lease-now)
 }
 
-// young reports whether this voter's obligations still depend on Fresh. They do until a full lease
-// and foundingGrace have both passed since the voter started and applied its first table.
-func (v *Voter) young(now time.Duration) bool {
+// dependsOnFresh reports whether this voter's obligations still depend on Fresh. They do until a
+// full lease and foundingGrace have both passed since the voter started and applied its first
+// table.
+func (v *Voter) dependsOnFresh(now time.Duration) bool {
 	return v.Fresh && (v.adopted == nil || now < max(v.start, v.adopted.at)+max(v.lease, foundingGrace))
 }
 

@@ -47,7 +47,7 @@ func (g *Group) LeaseLeft() time.Duration {
 // that the voters are out of their quiet periods, and so could also grant the lease to another
 // node.
 func (g *Group) Renewed(ctx context.Context) error {
-	want := int64(g.o.Clock.Now() + g.o.Lease*servePart/10)
+	want := int64(g.o.Clock.Now() + g.o.Lease*serveTenths/10)
 	poll := time.NewTicker(firstRenewInterval)
 	defer poll.Stop()
 	ask := time.NewTicker(g.o.Lease / 20) // each tick sends a message to every voter

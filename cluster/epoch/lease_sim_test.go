@@ -32,7 +32,7 @@ type simulation struct {
 	changed      time.Duration // time of the last configuration change
 	removedEarly time.Duration // time of the last change within a lease of the previous one
 	replaced     time.Duration // time of the last primary replacement
-	disowned     time.Duration
+	unassignedAt time.Duration
 	renewals     []sim[Renewal]
 	promises     []sim[Promise]
 	releases     []sim[Renewal]
@@ -284,8 +284,8 @@ func (w *simulation) slot() {
 	switch {
 	case owner != nil:
 		w.request(Request{Op: OpSlots, Slots: t.Expect(one(contested))})
-		w.disowned = w.now
-	case w.since(w.disowned):
+		w.unassignedAt = w.now
+	case w.since(w.unassignedAt):
 		to := t.Shards[w.IntN(2)]
 		w.request(Request{Op: OpSlots, Shard: to.ID, Expect: to.Epoch, Slots: t.Expect(one(contested))})
 	}

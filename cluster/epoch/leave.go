@@ -18,12 +18,12 @@ import (
 
 // Errors returned if a voter cannot be removed. In each case nothing has changed.
 var (
-	// ErrNeeded means that there is a leader, but it cannot remove the voter yet.
-	ErrNeeded = errors.New("epoch: the Raft group still needs this voter")
+	// ErrVoterNeeded means that there is a leader, but it cannot remove the voter yet.
+	ErrVoterNeeded = errors.New("epoch: the Raft group still needs this voter")
 	// ErrNoMajority means that other voters respond, but too few for a quorum.
 	ErrNoMajority = errors.New("epoch: a majority of the voters is unreachable")
-	// ErrAlone means that no other voter responds.
-	ErrAlone = errors.New("epoch: no other voter is reachable")
+	// ErrNoOtherVoter means that no other voter responds.
+	ErrNoOtherVoter = errors.New("epoch: no other voter is reachable")
 )
 
 // Leave removes this node from the voters.
@@ -56,15 +56,15 @@ func (g *Group) isVoter() bool {
 }
 
 func (g *Group) dismiss(ctx context.Context, id slotmap.NodeID, votes func() bool) error {
-	why := ErrAlone
+	why := ErrNoOtherVoter
 	for votes() {
 		switch g.requestRemoval(ctx, id) {
 		case answerDone:
 			return nil
 		case answerUnknown:
-			why = ErrNeeded
+			why = ErrVoterNeeded
 		case answerNotLeader:
-			if !errors.Is(why, ErrNeeded) {
+			if !errors.Is(why, ErrVoterNeeded) {
 				why = ErrNoMajority
 			}
 		}

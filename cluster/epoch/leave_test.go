@@ -38,8 +38,8 @@ func slowShard(t *testing.T, nodes int) *cluster {
 	return c
 }
 
-// decides fails the test unless the node's Raft group commits a request promptly.
-func (n *testNode) decides() {
+// mustCommit fails the test unless the node's Raft group commits a request promptly.
+func (n *testNode) mustCommit() {
 	n.c.t.Helper()
 	n.c.propose(n, Request{Op: OpForget, Node: slotmap.NewNodeID()})
 }
@@ -89,7 +89,7 @@ func TestVotersLeaveSequentially(t *testing.T) {
 				gone.kill()
 			}
 			last := c.leader()
-			last.decides()
+			last.mustCommit()
 			c.eventually("the last node is the only voter", func() bool { return len(last.get().Table().Voters) == 1 })
 		}
 	})
@@ -104,9 +104,9 @@ func TestNeededVoterStays(t *testing.T) {
 		nodes, dead int
 		want        error
 	}{
-		{"one of three is dead", 3, 1, ErrNeeded},
+		{"one of three is dead", 3, 1, ErrVoterNeeded},
 		{"three of five are dead", 5, 3, ErrNoMajority},
-		{"all others are dead", 3, 2, ErrAlone},
+		{"all others are dead", 3, 2, ErrNoOtherVoter},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
@@ -123,7 +123,7 @@ func TestNeededVoterStays(t *testing.T) {
 					for _, n := range left {
 						leader = leader || leads(n)
 					}
-					return leader == errors.Is(tc.want, ErrNeeded)
+					return leader == errors.Is(tc.want, ErrVoterNeeded)
 				})
 				ctx, cancel := context.WithTimeout(t.Context(), 4*testElection)
 				defer cancel()
@@ -133,7 +133,7 @@ func TestNeededVoterStays(t *testing.T) {
 				for _, n := range dead {
 					n.start()
 				}
-				left[0].decides()
+				left[0].mustCommit()
 			})
 		})
 	}
@@ -152,10 +152,10 @@ func TestFrozenVoterDoesNotCount(t *testing.T) {
 		c.net.cut(true, c.ids(), frozen)
 		ctx, cancel := context.WithTimeout(t.Context(), 6*testElection)
 		defer cancel()
-		if err := leaver.get().Leave(ctx); !errors.Is(err, ErrNeeded) {
-			t.Errorf("got %v, want %v", err, ErrNeeded)
+		if err := leaver.get().Leave(ctx); !errors.Is(err, ErrVoterNeeded) {
+			t.Errorf("got %v, want %v", err, ErrVoterNeeded)
 		}
-		leaver.decides()
+		leaver.mustCommit()
 	})
 }
 

@@ -181,15 +181,15 @@ func (m *member) leader() slotmap.NodeID {
 	return slotmap.NodeID(id)
 }
 
-// follows reports whether the table is currently being updated through Raft's log.
-func (m *member) follows(within time.Duration) bool {
+// isFollowing reports whether the table is currently being updated through Raft's log.
+func (m *member) isFollowing(within time.Duration) bool {
 	return m.isLeader() || m.leader() != "" && time.Since(m.raft.LastContact()) < within
 }
 
-// decides reports whether the member's Raft group has a table and has not dissolved.
-func (m *member) decides() bool {
+// hasActiveTable reports whether the member's Raft group has a table and has not dissolved.
+func (m *member) hasActiveTable() bool {
 	t := m.fsm.table.Load()
-	return t.Formed() && t.Into == ""
+	return t.Formed() && t.YieldedTo == ""
 }
 
 // abandoned reports whether the member is an initial voter of a Raft group that, as far as this
@@ -197,11 +197,11 @@ func (m *member) decides() bool {
 // group cannot lose any decision.
 func (m *member) abandoned() bool {
 	servers, err := m.servers()
-	return err == nil && len(servers) > 0 && m.blank()
+	return err == nil && len(servers) > 0 && m.knownEmpty()
 }
 
-// blank reports whether the member's log certainly holds no table, committed or not.
-func (m *member) blank() bool {
+// knownEmpty reports whether the member's log certainly holds no table, committed or not.
+func (m *member) knownEmpty() bool {
 	if m.fsm.table.Load().Formed() {
 		return false
 	}
@@ -257,10 +257,10 @@ func (m *member) release(r Renewal) {
 	m.voter.Release(r)
 }
 
-func (m *member) silence(now time.Duration) time.Duration {
+func (m *member) quietLeft(now time.Duration) time.Duration {
 	m.voterMu.Lock()
 	defer m.voterMu.Unlock()
-	return m.voter.Silence(now)
+	return m.voter.QuietLeft(now)
 }
 
 func (m *member) agree(now time.Duration, shard ShardID, epoch uint64) time.Duration {

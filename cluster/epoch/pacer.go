@@ -17,11 +17,11 @@ import (
 // leader's term and its first change. Only a removal may happen earlier. See "Lease safety" and
 // "Removing voters in quick succession" in the package comment.
 type changePacer struct {
-	mu    sync.Mutex
-	term  uint64
-	after time.Duration
-	busy  bool
-	began bool // the voters have changed in this term
+	mu        sync.Mutex
+	term      uint64
+	notBefore time.Duration
+	busy      bool
+	changed   bool // the voters have changed in this term
 }
 
 // begin reports whether a configuration change may start now, and whether it would be early. If ok
@@ -30,27 +30,27 @@ func (p *changePacer) begin(term uint64, now, lease time.Duration) (ok, early bo
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.term != term {
-		p.term, p.after, p.began = term, now+lease, false
+		p.term, p.notBefore, p.changed = term, now+lease, false
 	}
 	if p.busy {
 		return false, false
 	}
 	p.busy = true
-	return true, now < p.after
+	return true, now < p.notBefore
 }
 
 // end records the earliest time for the next change.
-func (p *changePacer) end(after time.Duration) {
+func (p *changePacer) end(notBefore time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.busy, p.began, p.after = false, p.began || after > 0, max(p.after, after)
+	p.busy, p.changed, p.notBefore = false, p.changed || notBefore > 0, max(p.notBefore, notBefore)
 }
 
-// fresh reports whether the voters are unchanged in the current term.
-func (p *changePacer) fresh() bool {
+// unchangedInTerm reports whether the voters are unchanged in the current term.
+func (p *changePacer) unchangedInTerm() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !p.began
+	return !p.changed
 }
 
 // paced runs change unless another change is in progress or this node is not the leader. change
@@ -64,11 +64,11 @@ func (g *Group) paced(m *member, change func(early bool) bool) {
 	if !ok {
 		return
 	}
-	after := time.Duration(0)
+	notBefore := time.Duration(0)
 	if change(early) {
-		after = g.o.Clock.Now() + g.o.Lease
+		notBefore = g.o.Clock.Now() + g.o.Lease
 	}
-	m.pacer.end(after)
+	m.pacer.end(notBefore)
 }
 
 // errEarly is returned if a voter cannot be removed until a lease has elapsed.

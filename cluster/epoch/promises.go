@@ -39,11 +39,11 @@ const (
 func (d stateDir) savePromises(m *member, now time.Duration) error {
 	m.voterMu.Lock()
 	m.voter.adopted = m.fsm.adopted.Load()
-	head, young := promisesHead(m.id), m.voter.young(now)
+	head, dependsOnFresh := promisesHead(m.id), m.voter.dependsOnFresh(now)
 	b := appendPromises(appendClocks(head, now), m.voter)
 	m.voter.retire()
 	m.voterMu.Unlock()
-	if head == nil || young {
+	if head == nil || dependsOnFresh {
 		return nil
 	}
 	return d.write(promisesFile, b)

@@ -53,7 +53,7 @@ func TestPromisesAreRestoredOnce(t *testing.T) {
 	if v == nil {
 		t.Fatal("no promises were restored")
 	}
-	if v.Silence(now) != 0 || v.Renew(now+lease-1, granted, 1, other).Granted || !v.Renew(now+lease, granted, 1, other).Granted {
+	if v.QuietLeft(now) != 0 || v.Renew(now+lease-1, granted, 1, other).Granted || !v.Renew(now+lease, granted, 1, other).Granted {
 		t.Error("the restored promise does not last exactly one lease")
 	}
 	if take(id, now) != nil {
@@ -106,7 +106,7 @@ func TestCleanRestartSkipsQuietPeriod(t *testing.T) {
 		n.start()
 		// Status shows the member only once it has a leader or a stored table.
 		m := n.get().member()
-		return m != nil && m.silence(wallClock{}.Now()) == 0
+		return m != nil && m.quietLeft(wallClock{}.Now()) == 0
 	})
 }
 
@@ -127,7 +127,7 @@ func TestRenewedWaitsForQuorum(t *testing.T) {
 		if err := c.nodes[0].get().Renewed(ctx); err != nil {
 			t.Fatal(err)
 		}
-		if c.nodes[1].get().Status().Silence > 0 && c.nodes[2].get().Status().Silence > 0 {
+		if c.nodes[1].get().Status().QuietLeft > 0 && c.nodes[2].get().Status().QuietLeft > 0 {
 			t.Error("voters renewed the lease during their quiet period")
 		}
 	})

@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	// ErrUnreached means that no leader was found in time. The request was not submitted.
-	ErrUnreached = errors.New("epoch: the Raft leader is unreachable")
+	// ErrLeaderUnreachable means that no leader was found in time. The request was not submitted.
+	ErrLeaderUnreachable = errors.New("epoch: the Raft leader is unreachable")
 	// ErrUnknown means that the request was submitted and may still be granted. Propose the same ID
 	// again to learn the outcome.
 	ErrUnknown = errors.New("epoch: the outcome is unknown")
@@ -63,7 +63,7 @@ func (g *Group) Propose(ctx context.Context, r Request) (Result, error) {
 		if made {
 			return Result{}, fmt.Errorf("%w: %w", ErrUnknown, context.Cause(ctx))
 		}
-		return Result{}, fmt.Errorf("%w: %w", ErrUnreached, context.Cause(ctx))
+		return Result{}, fmt.Errorf("%w: %w", ErrLeaderUnreachable, context.Cause(ctx))
 	}
 }
 
@@ -197,7 +197,7 @@ func (g *Group) awaitLeaseExpiry(ctx context.Context, m *member, r *Request) err
 	if !free {
 		return nil
 	}
-	wait := g.o.Lease - m.fsm.sinceDisowned()
+	wait := g.o.Lease - m.fsm.sinceUnassigned()
 	if wait <= 0 {
 		return nil
 	}

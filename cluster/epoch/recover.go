@@ -29,7 +29,7 @@ func (g *Group) recoverFrom(ctx context.Context, fallback *Table) error {
 	defer g.memberMu.Unlock()
 	t := g.Table()
 	if m := g.member(); m != nil {
-		if m.leader() != "" && !m.blank() {
+		if m.leader() != "" && !m.knownEmpty() {
 			return errors.New("epoch: the Raft group has a leader: there is nothing to recover")
 		}
 		id := m.id
@@ -75,7 +75,7 @@ func (g *Group) Force(ctx context.Context, founders []Founder, candidates []slot
 		return err
 	}
 	survivors := Electorate{Nodes: slices.Sorted(maps.Keys(votes)), Quorum: majority(len(votes)), forced: true}
-	p, generation := g.rumored()
+	p, generation := g.groupOfUnreachableNodes()
 	if p.cluster == "" {
 		if p, err = g.choose(ctx, func() Electorate { return survivors }); err != nil {
 			return err
@@ -96,8 +96,9 @@ func (g *Group) Force(ctx context.Context, founders []Founder, candidates []slot
 	return g.recoverFrom(ctx, t)
 }
 
-// rumored returns a Raft group that only unreachable nodes have reported, and its generation.
-func (g *Group) rumored() (p proposal, generation uint64) {
+// groupOfUnreachableNodes returns a Raft group that only unreachable nodes have reported, and its
+// generation.
+func (g *Group) groupOfUnreachableNodes() (p proposal, generation uint64) {
 	for _, n := range g.view.Load().Nodes {
 		switch {
 		case n.Cluster == "":

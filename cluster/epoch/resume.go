@@ -31,7 +31,7 @@ func (g *Group) resume() error {
 	case errors.Is(err, errUnreadable):
 		return g.setAside(dir, err)
 	default:
-		g.absent.Store(true)
+		g.openFailed.Store(true)
 		g.o.Logger.Error("failed to open the Raft log; this node will not vote until it succeeds", "err", err)
 		return nil
 	}
@@ -44,9 +44,9 @@ func (g *Group) setAside(path string, why error) error {
 	return errors.Join(g.o.FS.RemoveAll(aside), g.o.FS.Rename(path, aside))
 }
 
-// revive reopens this node's member if its log rejects all writes or could not be opened.
-func (g *Group) revive(m *member) {
-	if m == nil && !g.absent.Load() || m != nil && !m.log.stuck() {
+// reopenIfFailed reopens this node's member if its log rejects all writes or could not be opened.
+func (g *Group) reopenIfFailed(m *member) {
+	if m == nil && !g.openFailed.Load() || m != nil && !m.log.stuck() {
 		return
 	}
 	g.memberMu.Lock()
@@ -57,7 +57,7 @@ func (g *Group) revive(m *member) {
 	if m != nil {
 		g.o.Logger.Warn("appends to the Raft log keep failing; reopening it")
 	}
-	g.absent.Store(false)
+	g.openFailed.Store(false)
 	if err := g.resume(); err != nil && !errors.Is(err, ErrClosed) {
 		g.o.Logger.Error("failed to reopen the Raft log", "err", err)
 	}

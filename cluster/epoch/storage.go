@@ -39,13 +39,13 @@ type storage struct {
 	Store
 	// failingSince is the Unix time in nanoseconds at which appends started to fail, or 0.
 	failingSince atomic.Int64
-	ending       chan struct{} // closed when Raft is shutting down
+	stopping     chan struct{} // closed when Raft is shutting down
 	end          func()        // lets Raft shut down even if the disk is failing
 }
 
 func newStorage(store Store) *storage {
-	s := &storage{Store: store, ending: make(chan struct{})}
-	s.end = sync.OnceFunc(func() { close(s.ending) })
+	s := &storage{Store: store, stopping: make(chan struct{})}
+	s.end = sync.OnceFunc(func() { close(s.stopping) })
 	return s
 }
 
@@ -104,7 +104,7 @@ func (s *storage) SetUint64(key []byte, value uint64) error {
 			return err
 		}
 		select {
-		case <-s.ending:
+		case <-s.stopping:
 			return nil
 		case <-time.After(termRetryInterval):
 		}

@@ -100,7 +100,7 @@ func TestCorruptVoterIsReplaced(t *testing.T) {
 				victim = nil
 				for _, n := range c.nodes {
 					m := n.get().member()
-					if m == nil || !m.follows(time.Second) || len(n.get().Table().Voters) != 3 {
+					if m == nil || !m.isFollowing(time.Second) || len(n.get().Table().Voters) != 3 {
 						return false
 					}
 					if !m.isLeader() {
@@ -119,7 +119,7 @@ func TestCorruptVoterIsReplaced(t *testing.T) {
 			}
 			c.eventually(name+": the node rejoins with a new incarnation", func() bool {
 				m := victim.get().member()
-				return m != nil && m.id.incarnation != old.incarnation && m.follows(time.Second)
+				return m != nil && m.id.incarnation != old.incarnation && m.isFollowing(time.Second)
 			})
 		}
 	})
@@ -154,7 +154,7 @@ func TestStuckLogIsReopened(t *testing.T) {
 		}
 		c.eventually("the voter is reopened and follows", func() bool {
 			m := victim.get().member()
-			return m != nil && m != stuck && m.follows(time.Second) && m.log.failingSince.Load() == 0
+			return m != nil && m != stuck && m.isFollowing(time.Second) && m.log.failingSince.Load() == 0
 		})
 	})
 }

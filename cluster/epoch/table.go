@@ -67,9 +67,9 @@ type Table struct {
 	// Granted is set by the first grant after the claims were adopted. From then on the Raft group
 	// cannot dissolve.
 	Granted bool
-	// Into is the Raft group that this one yielded to, if any. Once it is set, nothing more is
+	// YieldedTo is the Raft group that this one yielded to, if any. Once it is set, nothing more is
 	// granted.
-	Into slotmap.NodeID
+	YieldedTo slotmap.NodeID
 	// Voters lists the Raft group's voters in ascending order.
 	Voters []slotmap.NodeID
 	// Shards is sorted by ID.

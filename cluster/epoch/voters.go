@@ -110,8 +110,8 @@ func chooseVoters(nodes []Node, current []slotmap.NodeID) []slotmap.NodeID {
 			return cmp.Or(
 				cmp.Compare(hosts[a.Host], hosts[b.Host]),
 				cmp.Compare(shards[a.Shard], shards[b.Shard]),
-				first(slices.Contains(current, a.ID), slices.Contains(current, b.ID)),
-				first(a.Primary, b.Primary),
+				trueFirst(slices.Contains(current, a.ID), slices.Contains(current, b.ID)),
+				trueFirst(a.Primary, b.Primary),
 				strings.Compare(string(a.ID), string(b.ID)),
 			)
 		})
@@ -123,7 +123,7 @@ func chooseVoters(nodes []Node, current []slotmap.NodeID) []slotmap.NodeID {
 	return chosen
 }
 
-func first(a, b bool) int {
+func trueFirst(a, b bool) int {
 	switch {
 	case a == b:
 		return 0

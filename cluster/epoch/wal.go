@@ -17,8 +17,9 @@ import (
 	"github.com/hashicorp/raft-wal/metadb"
 )
 
-// walSegment is the size of a log segment. An entry may be larger than a segment. Space for two
-// segments is preallocated.
+// walSegment is the size of a log segment. An entry may be larger than a segment. raft-wal
+// preallocates each segment file when it creates it, and creates the next one only after it has
+// sealed the current one.
 const walSegment = 1 << 20
 
 // walStore is the default Store: raft-wal and Raft's snapshot files. Both use the operating
@@ -134,14 +135,14 @@ func newestSnapshot(dir string) (name string, err error) {
 		if n, _ := fmt.Sscanf(e.Name(), "%d-%d-%d", &at[0], &at[1], &at[2]); n < 3 || strings.HasSuffix(e.Name(), ".tmp") {
 			continue
 		}
-		if name == "" || later(at, newest) {
+		if name == "" || isNewer(at, newest) {
 			name, newest = e.Name(), at
 		}
 	}
 	return name, nil
 }
 
-func later(a, b [3]uint64) bool {
+func isNewer(a, b [3]uint64) bool {
 	for i := range a {
 		if a[i] != b[i] {
 			return a[i] > b[i]

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Gate blocks requests until it is opened or times out. Create one with Shut. It is safe for
+// Gate blocks requests until it is opened or times out. Create one with NewClosed. It is safe for
 // concurrent use.
 type Gate struct {
 	opened chan struct{} // closed when the gate opens
@@ -18,8 +18,8 @@ type Gate struct {
 	timer  *time.Timer
 }
 
-// Shut returns a shut gate that opens automatically after timeout.
-func Shut(timeout time.Duration) *Gate {
+// NewClosed returns a closed gate that opens automatically after timeout.
+func NewClosed(timeout time.Duration) *Gate {
 	g := &Gate{opened: make(chan struct{})}
 	g.timer = time.AfterFunc(timeout, g.release)
 	return g
@@ -56,7 +56,7 @@ func (d *Lazy) Wait(timeout time.Duration) (wait <-chan struct{}, shut bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if shut = d.gate == nil; shut {
-		d.gate = Shut(timeout)
+		d.gate = NewClosed(timeout)
 	}
 	return d.gate.Wait(), shut
 }

@@ -7,7 +7,7 @@ import (
 
 func TestGate(t *testing.T) {
 	t.Parallel()
-	g := Shut(time.Hour)
+	g := NewClosed(time.Hour)
 	wait := g.Wait()
 	if wait == nil {
 		t.Fatal("a closed gate does not block")
@@ -18,7 +18,7 @@ func TestGate(t *testing.T) {
 	if g.Wait() != nil {
 		t.Error("an open gate blocks")
 	}
-	expired := Shut(time.Nanosecond)
+	expired := NewClosed(time.Nanosecond)
 	if wait := expired.Wait(); wait != nil {
 		<-wait
 	}

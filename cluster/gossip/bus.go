@@ -277,7 +277,7 @@ func (b *Bus) accept(l net.Listener) {
 
 func (b *Bus) serve(raw net.Conn) {
 	defer b.untrack(raw)
-	conn, kind, err := b.admit(raw)
+	conn, kind, err := b.handshakeAsServer(raw)
 	<-b.handshakes
 	if err != nil {
 		b.o.Logger.Debug("cluster bus: connection rejected", "peer", raw.RemoteAddr(), "err", err)
@@ -292,8 +292,8 @@ func (b *Bus) serve(raw net.Conn) {
 	_ = conn.Close()
 }
 
-// admit performs the server side of the handshakes.
-func (b *Bus) admit(raw net.Conn) (net.Conn, Kind, error) {
+// handshakeAsServer performs the server side of the handshakes.
+func (b *Bus) handshakeAsServer(raw net.Conn) (net.Conn, Kind, error) {
 	ctx, cancel := context.WithTimeout(b.ctx, handshakeTimeout)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
@@ -335,7 +335,7 @@ func (b *Bus) Dial(ctx context.Context, addr string, kind Kind) (net.Conn, error
 		_ = raw.Close()
 		return nil, net.ErrClosed
 	}
-	conn, err := b.introduce(ctx, raw, kind)
+	conn, err := b.handshakeAsClient(ctx, raw, kind)
 	if err != nil {
 		_ = raw.Close()
 		b.untrack(raw)
@@ -345,8 +345,8 @@ func (b *Bus) Dial(ctx context.Context, addr string, kind Kind) (net.Conn, error
 	return &trackedConn{Conn: conn, done: func() { b.untrack(raw) }}, nil
 }
 
-// introduce performs the client side of the handshakes.
-func (b *Bus) introduce(ctx context.Context, raw net.Conn, kind Kind) (net.Conn, error) {
+// handshakeAsClient performs the client side of the handshakes.
+func (b *Bus) handshakeAsClient(ctx context.Context, raw net.Conn, kind Kind) (net.Conn, error) {
 	deadline, _ := ctx.Deadline()
 	_ = raw.SetDeadline(deadline)
 	conn, err := b.o.TLS.connect(ctx, raw)

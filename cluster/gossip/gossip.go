@@ -189,7 +189,7 @@ func (g *Gossip) config() *memberlist.Config {
 }
 
 // Alive returns the other nodes that are responsive. A missing node has been unresponsive for about
-// Silence.
+// DetectionDelay.
 func (g *Gossip) Alive() map[slotmap.NodeID]bool {
 	members := g.list.Members()
 	g.size.Store(int64(len(members)))
@@ -201,9 +201,9 @@ func (g *Gossip) Alive() map[slotmap.NodeID]bool {
 	return alive
 }
 
-// Silence returns the minimum time for which a node has been unresponsive when memberlist declares
-// it dead: one probe plus the suspicion period (memberlist suspicionTimeout).
-func (g *Gossip) Silence() time.Duration {
+// DetectionDelay returns the minimum time for which a node has been unresponsive when memberlist
+// declares it dead: one probe plus the suspicion period (memberlist suspicionTimeout).
+func (g *Gossip) DetectionDelay() time.Duration {
 	scale := math.Max(1, math.Log10(float64(g.members())))
 	return g.probe + time.Duration(scale*float64(g.suspicion))
 }
@@ -225,7 +225,7 @@ func address(id slotmap.NodeID) memberlist.Address {
 
 // Announce gossips an update.
 func (g *Gossip) Announce(n Update) {
-	if g.fresh(n) {
+	if g.markSeen(n) {
 		g.enqueue(n)
 	}
 }
@@ -233,8 +233,8 @@ func (g *Gossip) Announce(n Update) {
 // maxSeen limits the memory that updates for unknown node IDs can consume.
 const maxSeen = 4096
 
-// fresh reports whether n is newer than all updates seen for its subject, and records it.
-func (g *Gossip) fresh(n Update) bool {
+// markSeen reports whether n is newer than all updates seen for its subject, and records it.
+func (g *Gossip) markSeen(n Update) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if v, ok := g.mu.seen[n.Subject]; ok && v >= n.Version {
@@ -319,7 +319,7 @@ func (d delegate) GetBroadcasts(overhead, limit int) [][]byte {
 // may still deliver it.
 func (d delegate) NotifyMsg(b []byte) {
 	n, err := decodeUpdate(b)
-	if err != nil || !d.g.knows(n.Subject) && !d.g.knows(n.Holder) || !d.g.fresh(n) {
+	if err != nil || !d.g.knows(n.Subject) && !d.g.knows(n.Holder) || !d.g.markSeen(n) {
 		return
 	}
 	d.g.o.OnUpdate(n)

@@ -66,14 +66,14 @@ func (l *links) run(addr string, queue chan []byte) {
 	}()
 	conn, err := l.bus.Dial(l.bus.ctx, addr, KindPackets)
 	if err == nil {
-		err = carry(l.bus.ctx, conn, queue)
+		err = sendPackets(l.bus.ctx, conn, queue)
 	}
 	if err != nil {
 		l.bus.o.Logger.Debug("cluster bus: failed to send packets", "peer", addr, "err", err)
 	}
 }
 
-func carry(ctx context.Context, conn net.Conn, queue <-chan []byte) error {
+func sendPackets(ctx context.Context, conn net.Conn, queue <-chan []byte) error {
 	var counted atomic.Uint64
 	ended := make(chan struct{})
 	go func() {

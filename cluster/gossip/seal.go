@@ -27,31 +27,31 @@ type sealedConn struct {
 	net.Conn
 
 	readMu  sync.Mutex
-	opener  half
+	opener  cipherState
 	frame   []byte // ciphertext, then plaintext in place
 	pending []byte // plaintext not yet read
 
 	writeMu sync.Mutex
-	sealer  half
+	sealer  cipherState
 	out     []byte
 }
 
-// half is the cipher state of one direction.
-type half struct {
+// cipherState is the cipher state of one direction.
+type cipherState struct {
 	aead  cipher.AEAD
 	count uint64
 }
 
-func newHalf(key []byte) (half, error) {
+func newCipherState(key []byte) (cipherState, error) {
 	block, err := aes.NewCipher(key)
 	if err != nil {
-		return half{}, err
+		return cipherState{}, err
 	}
 	aead, err := cipher.NewGCM(block)
-	return half{aead: aead}, err
+	return cipherState{aead: aead}, err
 }
 
-func (h *half) nonce() []byte {
+func (h *cipherState) nonce() []byte {
 	n := make([]byte, h.aead.NonceSize())
 	binary.BigEndian.PutUint64(n[len(n)-8:], h.count)
 	h.count++
@@ -63,11 +63,11 @@ func seal(conn net.Conn, s *session, client bool) (net.Conn, error) {
 	if !client {
 		send, receive = receive, send
 	}
-	sealer, err := newHalf(s.mac(send))
+	sealer, err := newCipherState(s.mac(send))
 	if err != nil {
 		return nil, err
 	}
-	opener, err := newHalf(s.mac(receive))
+	opener, err := newCipherState(s.mac(receive))
 	if err != nil {
 		return nil, err
 	}

@@ -211,7 +211,7 @@ func TestPacketsUnacknowledged(t *testing.T) {
 		defer theirs.Close()
 		go func() { _, _ = io.Copy(io.Discard, theirs) }()
 		queue, ended := make(chan []byte), make(chan error, 1)
-		go func() { ended <- carry(context.Background(), ours, queue) }()
+		go func() { ended <- sendPackets(context.Background(), ours, queue) }()
 		tick := time.NewTicker(50 * time.Millisecond)
 		defer tick.Stop()
 		for deadline := time.Now().Add(4 * ackTimeout); ; <-tick.C {

@@ -67,7 +67,7 @@ func FuzzExport(f *testing.F) {
 		proposed, granted := false, false
 		for _, e := range events {
 			e := event(e) % event(len(eventNames))
-			was := x.doing
+			was := x.current
 			act := x.next(e)
 			if was == actPropose {
 				granted = granted || e == evGranted

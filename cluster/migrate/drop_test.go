@@ -204,7 +204,7 @@ func TestPendingDropBlocksMigration(t *testing.T) {
 		poll.Until(t, "the drop has started", func() bool { return !idle(m) })
 		r := &importRun{m: m, from: "other"}
 		one := slotmap.SetOf([]slotmap.Range{{First: slotOf("a"), Last: slotOf("a")}})
-		if err := r.register(&opening{name: "job", group: one, all: one}); err == nil && !idle(m) {
+		if err := r.register(&beginPayload{name: "job", group: one, all: one}); err == nil && !idle(m) {
 			t.Error("an import started during the drop")
 		}
 		poll.Within(t, "the drop has finished", 10*time.Second, func() bool { return idle(m) })

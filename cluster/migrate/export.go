@@ -20,19 +20,19 @@ const (
 	finishTimeout = time.Second
 	// proposeTimeout limits one proposal. Proposals are retried until the outcome is known.
 	proposeTimeout = 3 * time.Second
-	// nearTime is the duration of a complete catch-up round below which the backlog counts as
+	// shortRound is the duration of a complete catch-up round below which the backlog counts as
 	// small.
-	nearTime = 10 * time.Millisecond
+	shortRound = 10 * time.Millisecond
 	// enoughRounds is the number of catch-up rounds after which a looser limit applies, for slots
 	// under sustained writes.
 	enoughRounds = 50
-	// nearBytes is the largest log backlog that is sent while commands are suspended. It doubles
-	// each time it is exceeded.
-	nearBytes     = 2 << 20
-	pollInterval  = 50 * time.Millisecond
-	firstBackoff  = 200 * time.Millisecond
-	maxBackoff    = 5 * time.Second
-	checkInterval = 100 * time.Millisecond
+	// maxFinalBacklog is the largest log backlog that is sent while commands are suspended. It
+	// doubles each time it is exceeded.
+	maxFinalBacklog = 2 << 20
+	pollInterval    = 50 * time.Millisecond
+	firstBackoff    = 200 * time.Millisecond
+	maxBackoff      = 5 * time.Second
+	checkInterval   = 100 * time.Millisecond
 )
 
 // fatal wraps an error that retrying cannot fix.
@@ -103,7 +103,7 @@ type exportRun struct {
 
 	ctx     context.Context // canceled if the job is cancelled or can no longer succeed
 	end     context.CancelCauseFunc
-	why     error // cause of the last event
+	cause   error // cause of the last event
 	backoff time.Duration
 
 	store *engine.Store
@@ -143,7 +143,7 @@ func (m *Manager) exportGroup(j *job, group, left *slotmap.Set) State {
 	for e := evStart; ; {
 		act := r.x.next(e)
 		if act == actWait {
-			m.log.Warn("slot migration: attempt failed; retrying", "name", j.name, "target", j.target, "err", r.why, "tries", r.x.tries)
+			m.log.Warn("slot migration: attempt failed; retrying", "name", j.name, "target", j.target, "err", r.cause, "tries", r.x.tries)
 		}
 		if r.x.state.Ended() {
 			break
@@ -158,7 +158,7 @@ func (m *Manager) exportGroup(j *job, group, left *slotmap.Set) State {
 	switch r.x.state {
 	case Failed:
 		j.set(Failed, r.message())
-		m.log.Warn("slot migration: failed", "name", j.name, "slots", rangesText(group), "target", j.target, "err", r.why)
+		m.log.Warn("slot migration: failed", "name", j.name, "slots", rangesText(group), "target", j.target, "err", r.cause)
 	case Cancelled:
 		j.set(Cancelled, "")
 		m.notice("slot migration: cancelled", "name", j.name, "slots", rangesText(group))
@@ -167,31 +167,31 @@ func (m *Manager) exportGroup(j *job, group, left *slotmap.Set) State {
 }
 
 func (r *exportRun) message() string {
-	if r.why == nil {
+	if r.cause == nil {
 		return ""
 	}
-	return r.why.Error()
+	return r.cause.Error()
 }
 
 var errSlow = errors.New("commands would have been suspended for too long")
 
 // event translates an action's result into an event.
 func (r *exportRun) event(err error) event {
-	if r.x.doing == actPropose {
+	if r.x.current == actPropose {
 		switch {
 		case err == nil:
 			return evGranted
 		case errors.Is(err, ErrDenied):
-			r.why = err
+			r.cause = err
 			return evDenied
 		}
 		return evUnknown
 	}
 	var f fatal
 	switch {
-	case err != nil && (r.x.doing == actConclude || r.x.doing == actDrop):
+	case err != nil && (r.x.current == actConclude || r.x.current == actDrop):
 		return evLost
-	case err == nil && r.x.doing == actUndo && errors.Is(context.Cause(r.ctx), errCancelled):
+	case err == nil && r.x.current == actUndo && errors.Is(context.Cause(r.ctx), errCancelled):
 		return evCancel
 	case err == nil:
 		return evDone
@@ -203,7 +203,7 @@ func (r *exportRun) event(err error) event {
 	if cause := context.Cause(r.ctx); cause != nil {
 		err = cause
 	}
-	r.why = err
+	r.cause = err
 	if errors.As(err, &f) {
 		return evFatal
 	}
@@ -232,7 +232,7 @@ func (r *exportRun) watch(stop <-chan struct{}) {
 // target returns the primary of the target shard.
 func (r *exportRun) target() (slotmap.NodeID, error) {
 	to, err := r.m.o.Cluster.MoveTarget(r.group, r.j.target)
-	if err != nil && !errors.Is(err, ErrNotNow) {
+	if err != nil && !errors.Is(err, ErrUnavailable) {
 		err = fatal{err}
 	}
 	return to, err
@@ -249,7 +249,7 @@ func (r *exportRun) do(act action) error {
 		return r.copy()
 	case actFollow:
 		return r.follow()
-	case actNote:
+	case actMarkLeaving:
 		return r.prepare()
 	case actSuspend:
 		return r.suspend()
@@ -304,7 +304,7 @@ func (r *exportRun) closeLink() {
 }
 
 func (r *exportRun) establish() error {
-	o := opening{name: r.j.name, group: r.group, all: r.left}
+	o := beginPayload{name: r.j.name, group: r.group, all: r.left}
 	if err := r.link.send(frameBegin, o.encode()); err != nil {
 		return err
 	}
@@ -316,7 +316,7 @@ func (r *exportRun) establish() error {
 	if err := r.checkTargetReads(r.store.Format()); err != nil {
 		return err
 	}
-	return r.fits()
+	return r.checkDatabases()
 }
 
 // checkTargetReads returns an error if the target cannot read a data format.
@@ -327,8 +327,9 @@ func (r *exportRun) checkTargetReads(format int) error {
 	return nil
 }
 
-// fits returns an error if the slots have keys in a database that the target does not serve.
-func (r *exportRun) fits() error {
+// checkDatabases returns an error if the slots have keys in a database that the target does not
+// serve.
+func (r *exportRun) checkDatabases() error {
 	if used := r.store.UsedDatabases(slotsOf(r.group)); used > r.databases {
 		return fatal{fmt.Errorf("the slots have keys in database %d, and the target has %d (cluster-databases)", used-1, r.databases)}
 	}
@@ -367,7 +368,7 @@ func (r *exportRun) batch(b engine.SlotBatch) error {
 	r.j.sent.Add(int64(n))
 	r.j.remaining.Store(max(0, r.j.remaining.Load()-int64(len(b))))
 	if err != nil {
-		return r.link.why(err)
+		return r.link.writeError(err)
 	}
 	return r.m.throttle.Wait(r.ctx, n)
 }
@@ -404,7 +405,7 @@ func (r *exportRun) follow() error {
 			return err
 		}
 		took := time.Since(began)
-		if took < nearTime || round > enoughRounds && took < finishTimeout/4 {
+		if took < shortRound || round > enoughRounds && took < finishTimeout/4 {
 			return nil
 		}
 	}
@@ -449,7 +450,7 @@ func (r *exportRun) suspend() error {
 	if r.m.o.Busy() {
 		return errSlow // MIGRATE has read keys and is about to delete them
 	}
-	return errors.Join(r.ctx.Err(), r.fits())
+	return errors.Join(r.ctx.Err(), r.checkDatabases())
 }
 
 // drainCommands waits for the commands that were already running when the slots were suspended.
@@ -463,7 +464,7 @@ func drainCommands(store *engine.Store, set *slotmap.Set) {
 
 // sendRest sends the final records and waits until the target has everything.
 func (r *exportRun) sendRest() error {
-	if end := r.store.End(); end-r.at > nearBytes<<min(r.slow, 20) { // a large value was just written
+	if end := r.store.End(); end-r.at > maxFinalBacklog<<min(r.slow, 20) { // a large value was just written
 		r.slow++
 		return errSlow
 	}
@@ -527,7 +528,7 @@ func (r *exportRun) release() (paused time.Duration) {
 func (r *exportRun) undo() error {
 	r.release()
 	if r.link != nil {
-		_ = r.link.send(frameAbort, []byte(cut(r.message())))
+		_ = r.link.send(frameAbort, []byte(truncateText(r.message())))
 	}
 	r.closeLink()
 	if r.markedLeaving {
@@ -540,4 +541,4 @@ func (r *exportRun) undo() error {
 	return nil
 }
 
-func cut(s string) string { return s[:min(len(s), maxText)] }
+func truncateText(s string) string { return s[:min(len(s), maxText)] }

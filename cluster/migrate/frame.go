@@ -184,14 +184,14 @@ func parseNumber(b []byte) (uint64, bool) {
 	return binary.BigEndian.Uint64(b), true
 }
 
-// opening is the payload of the source's first frame.
-type opening struct {
+// beginPayload is the payload of the source's first frame.
+type beginPayload struct {
 	name slotmap.NodeID
 	// group is the migration group that moves now. all also includes the job's remaining slots.
 	group, all *slotmap.Set
 }
 
-func (o *opening) encode() []byte {
+func (o *beginPayload) encode() []byte {
 	b := append(o.name.Append(nil), linkFormat)
 	return appendRanges(appendRanges(b, o.group), o.all)
 }
@@ -206,11 +206,11 @@ func appendRanges(b []byte, set *slotmap.Set) []byte {
 	return b
 }
 
-func parseOpening(b []byte) (*opening, error) {
+func parseBeginPayload(b []byte) (*beginPayload, error) {
 	if len(b) < slotmap.NodeIDBytes+1 {
 		return nil, errFrame
 	}
-	o := &opening{name: slotmap.DecodeNodeID(b)}
+	o := &beginPayload{name: slotmap.DecodeNodeID(b)}
 	if format := b[slotmap.NodeIDBytes]; format != linkFormat {
 		return nil, fmt.Errorf("migrate: the source uses format %d, but this node uses format %d", format, linkFormat)
 	}

@@ -62,33 +62,33 @@ func TestMalformedFramesAreRejected(t *testing.T) {
 	}
 }
 
-func TestOpeningRoundTrip(t *testing.T) {
+func TestBeginPayloadRoundTrip(t *testing.T) {
 	t.Parallel()
 	all := slotmap.SetOf([]slotmap.Range{{First: 0, Last: 5}, {First: 7, Last: 7}, {First: 16000, Last: 16383}})
 	group := slotmap.SetOf([]slotmap.Range{{First: 2, Last: 3}})
-	was := opening{name: slotmap.NewNodeID(), group: group, all: all}
+	was := beginPayload{name: slotmap.NewNodeID(), group: group, all: all}
 	b := was.encode()
-	got, err := parseOpening(b)
+	got, err := parseBeginPayload(b)
 	if err != nil || got.name != was.name || *got.group != *group || *got.all != *all {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	for n := range b {
-		if _, err := parseOpening(b[:n]); err == nil {
+		if _, err := parseBeginPayload(b[:n]); err == nil {
 			t.Fatalf("parseOpening accepted %d of %d bytes", n, len(b))
 		}
 	}
 }
 
 func FuzzOpening(f *testing.F) {
-	o := opening{name: slotmap.NewNodeID(), group: slotmap.SetOf([]slotmap.Range{{First: 1, Last: 2}}), all: new(slotmap.Set)}
+	o := beginPayload{name: slotmap.NewNodeID(), group: slotmap.SetOf([]slotmap.Range{{First: 1, Last: 2}}), all: new(slotmap.Set)}
 	f.Add(o.encode())
 	f.Add([]byte(strings.Repeat("\xff", 64)))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		o, err := parseOpening(b)
+		o, err := parseBeginPayload(b)
 		if err != nil {
 			return
 		}
-		again, err := parseOpening(o.encode())
+		again, err := parseBeginPayload(o.encode())
 		if err != nil || *again.group != *o.group || *again.all != *o.all || again.name != o.name {
 			t.Fatalf("%+v, %+v, %v", o, again, err)
 		}

@@ -29,7 +29,7 @@ type importRun struct {
 	l    *link
 	x    importState
 	j    *job
-	o    *opening
+	o    *beginPayload
 	ctx  context.Context // lifetime of the link
 	term context.Context // this node's term as primary
 
@@ -60,7 +60,7 @@ func (m *Manager) Serve(from slotmap.NodeID, conn net.Conn) {
 	defer endTerm()
 	err := r.run()
 	cancel()
-	r.after(err)
+	r.finishUndecided(err)
 }
 
 // run serves the link until it closes.
@@ -129,16 +129,16 @@ func (r *importRun) do(t task, payload []byte) error {
 
 // begin accepts the import or sends a rejection.
 func (r *importRun) begin(payload []byte) error {
-	o, err := parseOpening(payload)
+	o, err := parseBeginPayload(payload)
 	if err == nil {
 		err = r.accept(o)
 	}
 	if err != nil {
 		again := byte(0)
-		if errors.Is(err, ErrNotNow) {
+		if errors.Is(err, ErrUnavailable) {
 			again = 1
 		}
-		_, _ = r.l.write(frameRefuse, []byte{again}, []byte(cut(err.Error())))
+		_, _ = r.l.write(frameRefuse, []byte{again}, []byte(truncateText(err.Error())))
 		return err
 	}
 	context.AfterFunc(r.term, func() { _ = r.l.conn.Close() })
@@ -147,13 +147,13 @@ func (r *importRun) begin(payload []byte) error {
 	return err
 }
 
-func (r *importRun) accept(o *opening) error {
+func (r *importRun) accept(o *beginPayload) error {
 	m := r.m
 	if err := m.o.Cluster.MayImport(o.group, r.from); err != nil {
 		return err
 	}
 	if r.term.Err() != nil {
-		return fmt.Errorf("%w: this node has only just become a primary", ErrNotNow)
+		return fmt.Errorf("%w: this node has only just become a primary", ErrUnavailable)
 	}
 	if err := r.register(o); err != nil {
 		return err
@@ -168,19 +168,19 @@ func (r *importRun) accept(o *opening) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrNotNow, err)
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	return nil
 }
 
 // register registers the import, unless another migration involves the same slots.
-func (r *importRun) register(o *opening) error {
+func (r *importRun) register(o *beginPayload) error {
 	m := r.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, busy := range []*slotmap.Set{&m.mu.exporting, &m.mu.importing, &m.mu.dropping, &m.mu.leaving} {
 		if slot, ok := common(busy, o.group); ok {
-			return fmt.Errorf("%w: slot %d is still part of another migration", ErrNotNow, slot)
+			return fmt.Errorf("%w: slot %d is still part of another migration", ErrUnavailable, slot)
 		}
 	}
 	i := slices.IndexFunc(m.mu.jobs, func(j *job) bool { return !j.exporting && j.name == o.name })
@@ -198,7 +198,7 @@ func (r *importRun) register(o *opening) error {
 func (r *importRun) batch(b []byte) error {
 	off, err := r.store.Import(r.term, engine.SlotBatch(b))
 	if errors.Is(err, engine.ErrFormatVetoed) { // a retry would not help
-		_, _ = r.l.write(frameRefuse, []byte{0}, []byte(cut(err.Error())))
+		_, _ = r.l.write(frameRefuse, []byte{0}, []byte(truncateText(err.Error())))
 	}
 	if err != nil {
 		return err
@@ -303,10 +303,10 @@ func (r *importRun) drop() error {
 	return err
 }
 
-// after completes or drops an import that was still undecided when the link closed. If this node is
-// no longer the primary, its successor does so instead. The imported data is in the log, where the
-// successor's cleanupLoop finds it.
-func (r *importRun) after(err error) {
+// finishUndecided completes or drops an import that was still undecided when the link closed. If
+// this node is no longer the primary, its successor does so instead. The imported data is in the
+// log, where the successor's cleanupLoop finds it.
+func (r *importRun) finishUndecided(err error) {
 	if r.j == nil {
 		return
 	}

@@ -27,7 +27,7 @@ type Cluster interface {
 	// Serving reports whether this node is a primary with a valid lease.
 	Serving() bool
 	// MoveTarget checks that this node may migrate the slots to a node's shard, and returns that
-	// shard's primary. An error that wraps ErrNotNow is transient.
+	// shard's primary. An error that wraps ErrUnavailable is transient.
 	MoveTarget(set *slotmap.Set, to slotmap.NodeID) (slotmap.NodeID, error)
 	// MayImport returns an error if this node cannot import the slots from another node.
 	MayImport(set *slotmap.Set, from slotmap.NodeID) error
@@ -62,10 +62,10 @@ type Plan func(ctx context.Context) (version uint64, err error)
 var (
 	// ErrDenied means that the Raft group has permanently rejected the grant.
 	ErrDenied = errors.New("migrate: the Raft group rejected the grant")
-	// ErrNotNow marks a transient error.
-	ErrNotNow = errors.New("migrate: temporarily unavailable")
-	// ErrNone means that there is no migration to cancel.
-	ErrNone error = Rejection("No migrations ongoing")
+	// ErrUnavailable marks a transient error.
+	ErrUnavailable = errors.New("migrate: temporarily unavailable")
+	// ErrNoMigrations means that there is no migration to cancel.
+	ErrNoMigrations error = Rejection("No migrations ongoing")
 )
 
 // Rejection is an error that is sent to clients after "ERR ". Its texts match Valkey's.
@@ -211,7 +211,7 @@ func (m *Manager) Start(ctx context.Context, requests []Request) error {
 // tryStart is Start without the wait. ending is true if the conflicting migration is about to end.
 func (m *Manager) tryStart(requests []Request, all *slotmap.Set) (ending bool, _ error) {
 	for _, r := range requests {
-		if _, err := m.o.Cluster.MoveTarget(r.Slots, r.Target); err != nil && !errors.Is(err, ErrNotNow) {
+		if _, err := m.o.Cluster.MoveTarget(r.Slots, r.Target); err != nil && !errors.Is(err, ErrUnavailable) {
 			return false, err
 		}
 	}
@@ -274,7 +274,7 @@ func (m *Manager) Cancel() error {
 		}
 	}
 	if !found {
-		return ErrNone
+		return ErrNoMigrations
 	}
 	return nil
 }

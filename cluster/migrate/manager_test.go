@@ -13,7 +13,7 @@ func (s *fakeShard) MoveTarget(*slotmap.Set, slotmap.NodeID) (slotmap.NodeID, er
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.targets++
-	return "", ErrNotNow
+	return "", ErrUnavailable
 }
 
 func (s *fakeShard) Owned(set *slotmap.Set) *slotmap.Set { return set }
@@ -72,14 +72,14 @@ func TestImportedSlotsAreFree(t *testing.T) {
 		runs := []*importRun{{m: m, from: "other"}, {m: m, from: "another"}}
 		for i, r := range runs {
 			name := slotmap.NewNodeID()
-			if err := r.register(&opening{name: name, group: one, all: one}); err != nil {
+			if err := r.register(&beginPayload{name: name, group: one, all: one}); err != nil {
 				t.Fatalf("import %d: %v", i, err)
 			}
 			if i == 0 {
 				r.finish(Success, "")
 			}
 		}
-		runs[0].after(nil)
+		runs[0].finishUndecided(nil)
 		if !m.Moving(slotOf("b")) {
 			t.Error("the second import is no longer registered")
 		}

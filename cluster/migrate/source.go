@@ -3,7 +3,7 @@ package migrate
 // This file is the source's state machine for one migration group. It is pure: each event changes
 // the state and yields one action, whose result is the next event.
 //
-//	connect ▶ establish ▶ copy ▶ follow ▶ note ▶ suspend ▶ finish ▶ propose ▶ conclude ▶ drop
+//	connect ▶ establish ▶ copy ▶ follow ▶ mark ▶ suspend ▶ finish ▶ propose ▶ conclude ▶ drop
 //	   ▲                           ▲                         │        │ ▲
 //	   │                           └──── resume ◀── too slow ┘        └─┘ outcome unknown
 //	   └── wait ◀── undo ◀── any failure, or rejection by the Raft group
@@ -41,32 +41,32 @@ func (e event) String() string { return eventNames[e] }
 type action uint8
 
 const (
-	actNone      action = iota
-	actConnect          // open a link to the target
-	actEstablish        // ask the target to start an import
-	actCopy             // send a snapshot of the slots
-	actFollow           // send new log records until the backlog is small
-	actNote             // durably mark the slots as leaving
-	actSuspend          // suspend commands for the slots and drain running ones
-	actFinish           // send the final records and wait for the target
-	actPropose          // ask the Raft group to grant the slots to the target
-	actConclude         // resume commands, notify the target, wait until it serves
-	actDrop             // drop the slots' data and the leaving marker
-	actResume           // resume commands, to suspend them again later
-	actUndo             // resume commands, remove the marker and close the link
-	actWait             // back off before the next attempt
+	actNone        action = iota
+	actConnect            // open a link to the target
+	actEstablish          // ask the target to start an import
+	actCopy               // send a snapshot of the slots
+	actFollow             // send new log records until the backlog is small
+	actMarkLeaving        // durably mark the slots as leaving
+	actSuspend            // suspend commands for the slots and drain running ones
+	actFinish             // send the final records and wait for the target
+	actPropose            // ask the Raft group to grant the slots to the target
+	actConclude           // resume commands, notify the target, wait until it serves
+	actDrop               // drop the slots' data and the leaving marker
+	actResume             // resume commands, to suspend them again later
+	actUndo               // resume commands, remove the marker and close the link
+	actWait               // back off before the next attempt
 )
 
 var actionNames = [...]string{
-	"none", "connect", "establish", "copy", "follow", "note", "suspend", "finish", "propose", "conclude", "drop", "resume", "undo", "wait",
+	"none", "connect", "establish", "copy", "follow", "mark", "suspend", "finish", "propose", "conclude", "drop", "resume", "undo", "wait",
 }
 
 func (a action) String() string { return actionNames[a] }
 
 // export is the state of one migration group on its source.
 type export struct {
-	state State
-	doing action
+	state   State
+	current action
 	// tries counts the failed attempts. end is the state that follows an undo; Connecting means
 	// retry.
 	tries int
@@ -79,31 +79,31 @@ const maxTries = 10
 // next processes an event and returns the next action. An event that does not apply in the current
 // state changes nothing and returns actNone.
 func (x *export) next(e event) action {
-	was := x.doing
-	x.doing = x.decide(e)
-	if x.doing == actNone && !x.state.Ended() {
-		x.doing = was
+	was := x.current
+	x.current = x.decide(e)
+	if x.current == actNone && !x.state.Ended() {
+		x.current = was
 		return actNone
 	}
-	return x.doing
+	return x.current
 }
 
 func (x *export) decide(e event) action {
 	switch {
 	case x.state.Ended():
 		return actNone
-	case x.doing == actPropose:
+	case x.current == actPropose:
 		return x.answered(e)
-	case x.doing == actConclude || x.doing == actDrop:
+	case x.current == actConclude || x.current == actDrop:
 		return x.finish(e)
-	case x.doing == actUndo:
+	case x.current == actUndo:
 		return x.undone(e)
 	}
 	switch e {
 	case evStart, evDone:
 		return x.forward(e)
 	case evSlow:
-		if x.doing == actSuspend || x.doing == actFinish {
+		if x.current == actSuspend || x.current == actFinish {
 			x.state = WaitingToPause
 			return actResume
 		}
@@ -119,10 +119,10 @@ func (x *export) decide(e event) action {
 
 // forward advances along the success path.
 func (x *export) forward(e event) action {
-	if e == evStart && x.doing != actNone {
+	if e == evStart && x.current != actNone {
 		return actNone
 	}
-	switch x.doing {
+	switch x.current {
 	case actNone, actWait:
 		x.state = Connecting
 		return actConnect
@@ -137,8 +137,8 @@ func (x *export) forward(e event) action {
 		return actFollow
 	case actFollow:
 		x.state = WaitingToPause
-		return actNote
-	case actNote:
+		return actMarkLeaving
+	case actMarkLeaving:
 		x.state = Paused
 		return actSuspend
 	case actSuspend:
@@ -169,7 +169,7 @@ func (x *export) answered(e event) action {
 func (x *export) finish(e event) action {
 	switch {
 	case e != evDone && e != evLost && e != evSlow:
-	case x.doing == actConclude:
+	case x.current == actConclude:
 		return actDrop
 	case e == evDone:
 		x.state = Success

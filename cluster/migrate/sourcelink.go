@@ -108,14 +108,14 @@ func (s *sourceLink) take(kind byte, payload []byte) error {
 // send writes a frame. On failure it returns the reason why the link closed.
 func (s *sourceLink) send(kind byte, payload []byte) error {
 	if _, err := s.l.write(kind, payload); err != nil {
-		return s.why(err)
+		return s.writeError(err)
 	}
 	return nil
 }
 
-// why returns the cause of a failed write: the target's fatal rejection if it sent one, and
+// writeError returns the cause of a failed write: the target's fatal rejection if it sent one, and
 // otherwise err.
-func (s *sourceLink) why(err error) error {
+func (s *sourceLink) writeError(err error) error {
 	s.stop()
 	s.wg.Wait()
 	s.mu.Lock()

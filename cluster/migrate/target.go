@@ -64,7 +64,7 @@ func (x *importState) next(h importEvent) task {
 	case h == onOwned || h == onNotOwned:
 		return x.decided(h)
 	case h == onLost || h == onAbort:
-		return x.over(h)
+		return x.interrupted(h)
 	case h == onBegin && !x.begun:
 		x.begun, x.state = true, Receiving
 		return taskBegin
@@ -99,8 +99,8 @@ func (x *importState) data(h importEvent) task {
 	return taskRefuse
 }
 
-// over handles a lost link or an abort by the source.
-func (x *importState) over(h importEvent) task {
+// interrupted handles a lost link or an abort by the source.
+func (x *importState) interrupted(h importEvent) task {
 	switch {
 	case !x.begun:
 		x.state = Failed

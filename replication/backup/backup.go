@@ -217,7 +217,7 @@ func (m *Manager) identify(ctx context.Context, role *Role) error {
 		return err
 	}
 	if begun {
-		return fmt.Errorf("%s: %w %s", m.b, ErrNotMounted, m.stateDir.path(begunFile))
+		return fmt.Errorf("%s: %w %s", m.b, ErrNotMounted, m.stateDir.path(usedBucketsFile))
 	}
 	if err := repo.Put(ctx, m.b, &repo.Identity{Cluster: role.Cluster, Recipients: m.sealer.Recipients()}); err != nil {
 		return err

@@ -14,8 +14,8 @@ import (
 
 // BeginPart starts this node's part of a cluster backup: the snapshot of its line, if this node
 // takes the snapshots. It returns once the snapshot's content is fixed; Last reports its progress.
-// mine is false if another member takes the snapshots.
-func (m *Manager) BeginPart(ctx context.Context) (mine bool, err error) {
+// isSnapshotNode is false if another member takes the snapshots.
+func (m *Manager) BeginPart(ctx context.Context) (isSnapshotNode bool, err error) {
 	if role := m.o.Line.BackupRole(); role.Line == "" || !role.Snapshots {
 		return false, nil
 	}
@@ -39,7 +39,7 @@ func (m *Manager) end(j *Job, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.state == JobStarting {
-		defer close(j.taken)
+		defer close(j.positionFixed)
 	}
 	j.took = m.o.Now().Sub(j.Began)
 	if j.state, j.err = JobDone, err; err != nil {

@@ -18,11 +18,11 @@ type jobs struct {
 
 // Job is a running or finished named backup of one node.
 type Job struct {
-	Name  string
-	Began time.Time
-	m     *Manager
-	run   *SnapshotRun  // nil until the checkpoint exists
-	taken chan struct{} // closed once the log position is fixed or the job has failed
+	Name          string
+	Began         time.Time
+	m             *Manager
+	run           *SnapshotRun  // nil until the checkpoint exists
+	positionFixed chan struct{} // closed once the log position is fixed or the job has failed
 
 	mu    sync.Mutex
 	state string
@@ -67,7 +67,7 @@ func (m *Manager) Begin(ctx context.Context, name string) (*Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	<-j.taken
+	<-j.positionFixed
 	if st := j.Status(); st.State == JobFailed {
 		return nil, st.Err
 	}
@@ -89,7 +89,7 @@ func (m *Manager) begin(ctx context.Context, name string) (*Job, error) {
 	if m.work.Err() != nil {
 		return nil, errors.New("the node is shutting down")
 	}
-	j := &Job{Name: name, Began: m.o.Now(), m: m, state: JobStarting, taken: make(chan struct{})}
+	j := &Job{Name: name, Began: m.o.Now(), m: m, state: JobStarting, positionFixed: make(chan struct{})}
 	m.jobs.last = j
 	m.wg.Go(func() { m.end(j, m.runJob(ctx, j)) })
 	return j, nil
@@ -160,7 +160,7 @@ func (m *Manager) runJob(begin context.Context, j *Job) error {
 	j.mu.Lock()
 	j.run, j.state = run, JobSnapshot
 	j.mu.Unlock()
-	close(j.taken)
+	close(j.positionFixed)
 	if err := run.Wait(ctx); err != nil {
 		return err
 	}

@@ -70,12 +70,12 @@ func statField(sys any, name string) uint64 {
 	return 0
 }
 
-const knownNew = knownName + ".new"
+const knownTempName = knownName + ".new"
 
 // loadKnown reads the list of files that earlier snapshots uploaded, and starts a new list.
 func (f *stateDir) loadKnown() (*knownFiles, error) {
 	k := &knownFiles{f: f, byFile: map[fileID]knownFile{}, bySum: map[string]knownFile{}}
-	for _, name := range []string{knownName, knownNew} {
+	for _, name := range []string{knownName, knownTempName} {
 		if err := k.read(name); err != nil {
 			return nil, err
 		}
@@ -90,7 +90,7 @@ func (f *stateDir) loadKnown() (*knownFiles, error) {
 		return nil, err
 	}
 	var err error
-	k.out, err = f.fs.Create(f.path(knownNew), vfs.WriteCategoryUnspecified)
+	k.out, err = f.fs.Create(f.path(knownTempName), vfs.WriteCategoryUnspecified)
 	return k, err
 }
 
@@ -153,7 +153,7 @@ func (k *knownFiles) close(used []knownFile) error {
 		return err
 	}
 	err = errors.Join(err, k.f.writeKnown(used))
-	if rmErr := k.f.fs.Remove(k.f.path(knownNew)); err == nil {
+	if rmErr := k.f.fs.Remove(k.f.path(knownTempName)); err == nil {
 		err = rmErr
 	}
 	return err
@@ -180,7 +180,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // forgetKnown makes the next snapshot upload all files again.
 func (f *stateDir) forgetKnown() error {
-	err := f.fs.Remove(f.path(knownNew))
+	err := f.fs.Remove(f.path(knownTempName))
 	if errors.Is(err, iofs.ErrNotExist) {
 		err = nil
 	}

@@ -70,8 +70,8 @@ func backUpLines(t *testing.T, m *combineModel) (b *buckettest.Memory, halves [2
 				t.Error(err)
 			}
 		})
-		if mine, err := manager.BeginPart(t.Context()); !mine || err != nil {
-			t.Fatal(mine, err)
+		if isSnapshotNode, err := manager.BeginPart(t.Context()); !isSnapshotNode || err != nil {
+			t.Fatal(isSnapshotNode, err)
 		}
 		if err := manager.Last().run.Wait(t.Context()); err != nil {
 			t.Fatal(err)

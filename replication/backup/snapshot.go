@@ -28,9 +28,9 @@ const (
 
 // snapshotter takes snapshots on schedule and on request.
 type snapshotter struct {
-	m      *Manager
-	wakeUp chan struct{}
-	mine   bool // this node has been taking the line's snapshots
+	m               *Manager
+	wakeUp          chan struct{}
+	wasSnapshotNode bool // this node has been taking the line's snapshots
 
 	mu        sync.Mutex
 	lastCheck time.Time         // last check for other members' snapshots
@@ -78,13 +78,13 @@ func (s *snapshotter) snapshotIfDue(ctx context.Context) error {
 	store := s.m.o.Store()
 	archive, _ := s.m.archive.state()
 	if !role.Snapshots && !role.Archives || role.Line == "" || archive.source != store {
-		s.mine = false
+		s.wasSnapshotNode = false
 		return nil
 	}
-	if !s.mine || !role.Snapshots {
+	if !s.wasSnapshotNode || !role.Snapshots {
 		s.expireCache()
 	}
-	s.mine = role.Snapshots
+	s.wasSnapshotNode = role.Snapshots
 	last, err := s.newest(ctx, store, &role)
 	if err != nil || !role.Snapshots || s.due(store, last, &archive) == "" {
 		return err
@@ -177,9 +177,9 @@ type SnapshotRun struct {
 
 	cancel context.CancelCauseFunc
 
-	fixed chan struct{} // closed once the checkpoint exists
-	done  chan struct{}
-	err   error
+	checkpointed chan struct{} // closed once the checkpoint exists
+	done         chan struct{}
+	err          error
 }
 
 // Wait blocks until the snapshot is in the bucket.
@@ -206,7 +206,7 @@ func (s *snapshotter) begin(ctx context.Context) (*SnapshotRun, error) {
 	r := s.running
 	if r == nil {
 		ctx, cancel := context.WithCancelCause(s.m.work)
-		r = &SnapshotRun{cancel: cancel, fixed: make(chan struct{}), done: make(chan struct{})}
+		r = &SnapshotRun{cancel: cancel, checkpointed: make(chan struct{}), done: make(chan struct{})}
 		s.running = r
 		s.m.wg.Go(func() {
 			defer cancel(nil)
@@ -223,7 +223,7 @@ func (s *snapshotter) begin(ctx context.Context) (*SnapshotRun, error) {
 	}
 	s.mu.Unlock()
 	select {
-	case <-r.fixed:
+	case <-r.checkpointed:
 		return r, nil
 	case <-r.done:
 		return r, r.err
@@ -277,7 +277,7 @@ func (s *snapshotter) take(ctx context.Context, r *SnapshotRun) (err error) {
 	c.ReleaseLog() // the archiver holds the log while space permits
 	state, _ = m.archive.state()
 	r.Until, r.Wall = c.Until, c.Wall+state.skew
-	close(r.fixed)
+	close(r.checkpointed)
 
 	snap := &repo.Snapshot{
 		Line: role.Line, Node: role.Node, Cairn: m.o.Version, Run: newID()[:8],

@@ -19,10 +19,10 @@ import (
 // DIR/backup holds a node's local backup state. If it is removed, the node starts a new line and
 // uploads all files again.
 const (
-	stateDirName = "backup"
-	lineFile     = "line"  // line ID of a standalone node
-	begunFile    = "begun" // buckets known to hold backups, one URL per line
-	knownName    = "known" // see known.go
+	stateDirName    = "backup"
+	lineFile        = "line"  // line ID of a standalone node
+	usedBucketsFile = "begun" // buckets known to hold backups, one URL per line
+	knownName       = "known" // see known.go
 )
 
 type stateDir struct {
@@ -67,7 +67,7 @@ func (f *stateDir) create() error {
 }
 
 func (f *stateDir) hasBackups(url string) (bool, error) {
-	text, err := f.read(begunFile)
+	text, err := f.read(usedBucketsFile)
 	return strings.Contains("\n"+text, "\n"+url+"\n"), err
 }
 
@@ -76,11 +76,11 @@ func (f *stateDir) markHasBackups(url string) error {
 	if err != nil || begun {
 		return err
 	}
-	text, err := f.read(begunFile)
+	text, err := f.read(usedBucketsFile)
 	if err != nil {
 		return err
 	}
-	return f.write(begunFile, text+url+"\n")
+	return f.write(usedBucketsFile, text+url+"\n")
 }
 
 // Standalone implements Line for a node that is not in a cluster.

@@ -25,19 +25,20 @@ func restoreWith(ctx context.Context, t *testing.T, n *node, fs vfs.FS, ttl TTL,
 	return g.Run(ctx, r)
 }
 
-var errCutOff = errors.New("cut off")
+var errInterrupted = errors.New("interrupted")
 
-// cutOff interrupts a restore after it has rewritten the expiry times of the first database.
-type cutOff struct {
+// interruptingContext interrupts a restore after it has rewritten the expiry times of the first
+// database.
+type interruptingContext struct {
 	context.Context
 	fs   vfs.FS
 	seen int
 }
 
-func (c *cutOff) Err() error {
+func (c *interruptingContext) Err() error {
 	if _, r, err := readRestoring(c.fs, "new"); err == nil && r.Step == stepTTL {
 		if c.seen++; c.seen > 1 {
-			return errCutOff
+			return errInterrupted
 		}
 	}
 	return nil
@@ -85,7 +86,7 @@ func TestTTLModes(t *testing.T) {
 	}{{TTLKeep, 1}, {TTLShift, 3}, {TTLNone, -1}} {
 		fs := vfs.NewMem()
 		if c.ttl == TTLShift {
-			if err := restoreWith(&cutOff{Context: t.Context(), fs: fs}, t, n, fs, c.ttl, plan); !errors.Is(err, errCutOff) {
+			if err := restoreWith(&interruptingContext{Context: t.Context(), fs: fs}, t, n, fs, c.ttl, plan); !errors.Is(err, errInterrupted) {
 				t.Fatalf("interrupted restore: got %v, want the interruption", err)
 			}
 			if err := CheckRestored(fs, "new"); !errors.Is(err, ErrRestoring) {

@@ -50,7 +50,7 @@ func (r clusterRole) AwaitScripts() { r.node.AwaitScripts() }
 
 func (r clusterRole) AwaitIndexes(ctx context.Context) error { return r.node.Search.CatchUp(ctx) }
 
-func (r clusterRole) Quiesce(until time.Time) (end uint64, everything, resume func()) {
+func (r clusterRole) Quiesce(until time.Time) (end uint64, pauseAll, resume func()) {
 	pauses := &r.node.Clients.Pauses
 	pauses.PauseForFailover(until, true)
 	return r.node.endOfWrites(), func() { pauses.PauseForFailover(until, false) }, pauses.EndFailoverPause

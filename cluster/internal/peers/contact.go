@@ -69,7 +69,7 @@ func (c *contacts) update(t *topology.Table, now int64) {
 		if !t.Knows(id) {
 			delete(c.peers, id)
 		} else if a.again {
-			c.reach(t, id, now, true)
+			c.tryContact(t, id, now, true)
 		}
 	}
 	for id, how := range t.Contacts(now) {
@@ -81,9 +81,9 @@ func (c *contacts) update(t *topology.Table, now int64) {
 		case topology.ContactByIntroduction:
 			c.requestIntroduction(t, now)
 		case topology.ContactNow:
-			c.reach(t, id, now, false)
+			c.tryContact(t, id, now, false)
 		case topology.ContactInTurn:
-			if now >= c.lastTurn+introductionInterval*c.sizeFactor() && c.reach(t, id, now, false) {
+			if now >= c.lastTurn+introductionInterval*c.sizeFactor() && c.tryContact(t, id, now, false) {
 				c.lastTurn = now
 			}
 		}
@@ -128,12 +128,12 @@ func (c *contacts) reset() {
 func (c *contacts) reachUrgently(t *topology.Table, id slotmap.NodeID, now int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.reach(t, id, now, true)
+	c.tryContact(t, id, now, true)
 }
 
-// reach starts an exchange with a peer and reports whether it did. It does not start one if another
-// is in progress or the last failure is too recent. The caller must hold mu.
-func (c *contacts) reach(t *topology.Table, id slotmap.NodeID, now int64, urgent bool) (started bool) {
+// tryContact starts an exchange with a peer and reports whether it did. It does not start one if
+// another is in progress or the last failure is too recent. The caller must hold mu.
+func (c *contacts) tryContact(t *topology.Table, id slotmap.NodeID, now int64, urgent bool) (started bool) {
 	busy := 0
 	for _, a := range c.peers {
 		if a.busy {

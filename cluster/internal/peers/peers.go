@@ -165,10 +165,10 @@ func (m *Manager) Tick() bool {
 	if g == nil {
 		return false
 	}
-	alive, silence := g.Alive(), g.Silence().Milliseconds()
+	alive, detectionDelay := g.Alive(), g.DetectionDelay().Milliseconds()
 	t, now := m.table.Lock(), m.table.Now()
 	defer m.table.Unlock()
-	changed, reached := t.Observe(alive, now-silence, now)
+	changed, reached := t.Observe(alive, now-detectionDelay, now)
 	if reached {
 		m.bus.ReleaseFormerPort()
 	}

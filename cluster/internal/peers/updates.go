@@ -59,14 +59,14 @@ type gossiper struct {
 	// announced is the last announced version of this node's record.
 	announced atomic.Uint64
 
-	life    wake.Mutex // held while gossip is started or stopped
-	running atomic.Pointer[gossip.Gossip]
+	lifecycleMu wake.Mutex // held while gossip is started or stopped
+	running     atomic.Pointer[gossip.Gossip]
 }
 
 // start starts gossip with the given callbacks.
 func (g *gossiper) start(o gossip.Options) error {
-	g.life.Lock()
-	defer g.life.Unlock()
+	g.lifecycleMu.Lock()
+	defer g.lifecycleMu.Unlock()
 	view := g.table.View()
 	if view.Withdrawn() || g.running.Load() != nil {
 		return nil
@@ -84,8 +84,8 @@ func (g *gossiper) start(o gossip.Options) error {
 }
 
 func (g *gossiper) stop() {
-	g.life.Lock()
-	defer g.life.Unlock()
+	g.lifecycleMu.Lock()
+	defer g.lifecycleMu.Unlock()
 	if running := g.running.Swap(nil); running != nil {
 		_ = running.Close()
 	}

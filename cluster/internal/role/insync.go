@@ -26,8 +26,8 @@ import (
 //     of its own, which invalidates any outstanding grants of its predecessor.
 type inSync struct {
 	shard *epoch.Shard // from the table; nil if this node is not a primary
-	// sure is set once this process knows of every grant that can still be committed.
-	sure bool
+	// knowsAllGrants is set once this process knows of every grant that can still be committed.
+	knowsAllGrants bool
 	// requested is a grant whose outcome is unknown.
 	requested *inSyncGrant
 	joining   map[slotmap.NodeID]*joining
@@ -46,18 +46,18 @@ type inSyncGrant struct {
 // joining is a replica that writes wait for so that it can join the set.
 type joining struct {
 	since int64
-	// point is the log offset that the replica must reach. It is sampled in the step after the
+	// target is the log offset that the replica must reach. It is sampled in the step after the
 	// waiting started.
-	point uint64
-	begun bool
+	target uint64
+	begun  bool
 }
 
 // progress tracks a replica's lag: target was the end of the log at time since, and the replica has
 // not reached it yet.
 type progress struct {
-	target uint64
-	since  int64
-	gone   bool // the replica is disconnected
+	target       uint64
+	since        int64
+	disconnected bool // the replica is disconnected
 }
 
 // replicaAt is a connected replica and its acknowledged offset.
@@ -67,10 +67,10 @@ type replicaAt struct {
 }
 
 // inSyncGoals holds replication-acks (want), and how long a replica may lag (late) or be
-// disconnected (gone) before it leaves the set.
+// disconnected before it leaves the set.
 type inSyncGoals struct {
-	want       int
-	late, gone int64
+	want               int
+	late, disconnected int64
 }
 
 // inSyncRule lists the replicas that writes wait for. If bound is false, every replica counts.
@@ -90,7 +90,7 @@ func (m *inSync) learn(s *epoch.Shard) {
 	case m.shard == nil || m.shard.ID != s.ID || m.shard.Epoch != s.Epoch:
 		*m = inSync{joining: make(map[slotmap.NodeID]*joining), progress: make(map[slotmap.NodeID]*progress)}
 	case m.requested != nil && s.Revision != m.requested.revision:
-		m.requested, m.sure = nil, true
+		m.requested, m.knowsAllGrants = nil, true
 	}
 	m.shard = s
 }
@@ -142,8 +142,8 @@ func (m *inSync) join(now int64, g inSyncGoals, end uint64, at map[slotmap.NodeI
 		case slices.Contains(m.set(), id), !linked, now-j.since > g.late:
 			delete(m.joining, id)
 		case !j.begun:
-			j.begun, j.point = true, end
-		case stable >= j.point:
+			j.begun, j.target = true, end
+		case stable >= j.target:
 			ready = append(ready, id)
 		}
 	}
@@ -161,8 +161,8 @@ func (m *inSync) measure(now int64, end uint64, at map[slotmap.NodeID]uint64) {
 	for _, id := range m.set() {
 		stable, linked := at[id]
 		p := m.progress[id]
-		if p == nil || p.gone == linked || linked && stable >= p.target {
-			m.progress[id] = &progress{target: end, since: now, gone: !linked}
+		if p == nil || p.disconnected == linked || linked && stable >= p.target {
+			m.progress[id] = &progress{target: end, since: now, disconnected: !linked}
 		}
 	}
 }
@@ -172,7 +172,7 @@ func (m *inSync) choose(now int64, g inSyncGoals, ready []slotmap.NodeID) {
 	set := m.set()
 	next := slices.DeleteFunc(slices.Clone(set), func(id slotmap.NodeID) bool {
 		p := m.progress[id]
-		return p.gone && now-p.since >= g.gone || !p.gone && now-p.since >= g.late
+		return p.disconnected && now-p.since >= g.disconnected || !p.disconnected && now-p.since >= g.late
 	})
 	next = union(next, ready)
 	if len(next) < g.want {
@@ -181,7 +181,7 @@ func (m *inSync) choose(now int64, g inSyncGoals, ready []slotmap.NodeID) {
 	switch {
 	case !m.shard.Strict && len(next) < g.want:
 		// Nothing has been acknowledged yet, so any member may be promoted.
-	case !m.sure || !m.shard.Strict || !slices.Equal(next, set):
+	case !m.knowsAllGrants || !m.shard.Strict || !slices.Equal(next, set):
 		m.request(next, true)
 	}
 }
@@ -193,7 +193,7 @@ func (m *inSync) request(set []slotmap.NodeID, strict bool) {
 // rule returns the replicas that writes must wait for.
 func (m *inSync) rule() inSyncRule {
 	r := inSyncRule{bound: true}
-	if !m.sure || !m.shard.Strict {
+	if !m.knowsAllGrants || !m.shard.Strict {
 		return r
 	}
 	r.wait, r.members = m.set(), len(m.set())

@@ -102,7 +102,7 @@ func (k *inSyncKeeper) goals() (*epoch.Shard, inSyncGoals) {
 	t := k.o.Table.Lock()
 	defer k.o.Table.Unlock()
 	set := t.Settings()
-	g := inSyncGoals{want: set.ReplicationAcks, late: max(set.AcksTimeout/2, minLate).Milliseconds(), gone: disconnectGrace.Milliseconds()}
+	g := inSyncGoals{want: set.ReplicationAcks, late: max(set.AcksTimeout/2, minLate).Milliseconds(), disconnected: disconnectGrace.Milliseconds()}
 	if s := t.ShardOf(t.Self()); s != nil && s.Primary == t.Self() {
 		return s, g
 	}

@@ -38,7 +38,6 @@ type Replicator interface {
 	// AwaitIndexes waits until the search indexes have reached the current end of the log.
 	AwaitIndexes(ctx context.Context) error
 	// Quiesce pauses writes until resume is called or the deadline passes. It waits for the writes
-	// in flight and returns the end of the log. It also returns a function named everything, which
-	// extends the pause to all commands.
-	Quiesce(until time.Time) (end uint64, everything, resume func())
+	// in flight and returns the end of the log. pauseAll extends the pause to all commands.
+	Quiesce(until time.Time) (end uint64, pauseAll, resume func())
 }

@@ -22,9 +22,9 @@ type state struct {
 	configured bool
 	role       topology.Role
 	leads      bool
-	// stuck is set while the node is halted by a promise, and since is when the halt started.
-	stuck bool
-	since time.Duration
+	// halted is set while the node is halted by a promise, and since is when the halt started.
+	halted bool
+	since  time.Duration
 }
 
 // inputs is the state on which a role decision is based.
@@ -75,7 +75,7 @@ func (r *state) next(s inputs) step {
 	if s.restartTerm {
 		r.leads = false
 	}
-	r.stuck = r.stuck && s.want.Halted
+	r.halted = r.halted && s.want.Halted
 	switch {
 	case s.want.Halted:
 		return r.halt(s)
@@ -126,10 +126,10 @@ func (r *state) halt(s inputs) step {
 	switch {
 	case !r.configured || !r.role.Halted:
 		return step{act: haltNow}
-	case !r.stuck:
-		r.stuck, r.since = true, s.now
+	case !r.halted:
+		r.halted, r.since = true, s.now
 	case s.now-r.since > 2*s.lease:
-		r.stuck = false
+		r.halted = false
 		return step{act: requestGrant}
 	}
 	return step{}

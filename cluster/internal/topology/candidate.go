@@ -17,7 +17,7 @@ import (
 func (t *Table) Willing(shard epoch.ShardID, link *replication.LinkStatus) bool {
 	s := t.ShardOf(t.self)
 	switch {
-	case s == nil || s.ID != shard || t.follows == 0 || t.duplicates.lost:
+	case s == nil || s.ID != shard || t.logEpoch == 0 || t.duplicates.lost:
 		return false
 	case s.Primary == t.self:
 		return true // this primary has restarted or was partitioned
@@ -51,7 +51,7 @@ func (t *Table) Regrant(at uint64) *epoch.Request {
 	if s == nil || s.Epoch != at {
 		return nil
 	}
-	if p := t.peers[s.Primary]; p == nil || p.failed || p.refuses || p.Unclean || p.Lost {
+	if p := t.peers[s.Primary]; p == nil || p.failed || p.connRefused || p.Unclean || p.Lost {
 		return nil
 	}
 	return &epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: s.Primary, Expect: s.Epoch}
@@ -85,11 +85,11 @@ func (t *Table) MayFailover(mode FailoverMode, unclean bool) error {
 		return Reject("This replica has not been added to a shard yet")
 	case s == nil:
 		return Reject("The cluster has not formed its Raft group yet")
-	case t.follows == 0 && mode != FailoverManual:
+	case t.logEpoch == 0 && mode != FailoverManual:
 		return Reject("This replica has not completed its first sync with its master")
 	case mode == FailoverForce && (!s.Eligible(t.self) || s.Strict && unclean):
 		return ErrNotInSync
-	case mode == FailoverManual && (peer.failed || peer.refuses):
+	case mode == FailoverManual && (peer.failed || peer.connRefused):
 		return Reject("Master is down or failed, please use CLUSTER FAILOVER FORCE")
 	}
 	return nil

@@ -80,15 +80,15 @@ func (w *candidate) run(t *testing.T, d *datadriven.TestData) string {
 		w.tab.Learn(g, 0)
 		return ""
 	case "data":
-		w.tab.follows = 0
+		w.tab.logEpoch = 0
 		if has("from") {
-			w.tab.follows = at("from")
+			w.tab.logEpoch = at("from")
 		}
 	case "link":
 		w.setLink(t, args)
 	case "peer":
 		p := w.tab.peers[digitID(d.CmdArgs[0].Key)]
-		p.failed, p.refuses, p.Unclean = has("failed"), has("refuses"), has("unclean")
+		p.failed, p.connRefused, p.Unclean = has("failed"), has("refuses"), has("unclean")
 	case "stay":
 		w.tab.set.ReplicaNoFailover = true
 	case "validity":
@@ -100,7 +100,7 @@ func (w *candidate) run(t *testing.T, d *datadriven.TestData) string {
 		case w.tab.Promise(shard(), at("epoch")) != nil:
 			return "too late"
 		}
-		return fmt.Sprintf("promised %d, has the log of %d", w.tab.promised, w.tab.follows)
+		return fmt.Sprintf("promised %d, has the log of %d", w.tab.promised, w.tab.logEpoch)
 	case "role":
 		return w.role()
 	case "regrant":

@@ -180,7 +180,7 @@ func (t *Table) Bump() bool {
 	if e := t.me().Epoch; e != 0 && e == t.maxEpoch() {
 		return false
 	}
-	t.mint()
+	t.bumpEpoch()
 	return true
 }
 

@@ -62,8 +62,8 @@ func (t *Table) Conf() []byte {
 		b.WriteByte('\n')
 	}
 	fmt.Fprintf(&b, "vars currentEpoch %d lastVoteEpoch %d", t.currentEpoch, t.promised)
-	if t.follows != 0 {
-		fmt.Fprintf(&b, " logEpoch %d", t.follows)
+	if t.logEpoch != 0 {
+		fmt.Fprintf(&b, " logEpoch %d", t.logEpoch)
 	}
 	for i, r := range t.leaving.Ranges() {
 		b.WriteString([]string{" leaving ", ","}[min(i, 1)] + r.String())
@@ -98,7 +98,7 @@ type Saved struct {
 	self                 slotmap.NodeID
 	records              []Record
 	currentEpoch         uint64
-	promised, follows    uint64
+	promised, logEpoch   uint64
 	leaving              slotmap.Set
 	boot                 string
 	dropped, lost        bool
@@ -204,7 +204,7 @@ func (s *Saved) vars(words []string) (err error) {
 		case "lastVoteEpoch":
 			at = &s.promised
 		case "logEpoch":
-			at = &s.follows
+			at = &s.logEpoch
 		case "leaving":
 			for word := range strings.SplitSeq(words[i+1], ",") {
 				r, ok := slotmap.ParseRange(word)

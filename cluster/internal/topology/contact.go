@@ -45,7 +45,7 @@ func (t *Table) Contacts(now int64) iter.Seq2[slotmap.NodeID, Contact] {
 			switch {
 			case id == t.self:
 				continue
-			case p.answers && !p.stored:
+			case p.gossipAlive && !p.stored:
 				how = InContact
 			case large && (!p.stored || t.Formed()) && now < p.created+introduction:
 				how = ContactByIntroduction
@@ -62,13 +62,13 @@ func (t *Table) Contacts(now int64) iter.Seq2[slotmap.NodeID, Contact] {
 // Responds reports whether gossip reaches a peer.
 func (t *Table) Responds(id slotmap.NodeID) bool {
 	p := t.peers[id]
-	return p != nil && p.answers
+	return p != nil && p.gossipAlive
 }
 
 // RandomResponsive returns a random peer that gossip reaches, or "" if there is none.
 func (t *Table) RandomResponsive() slotmap.NodeID {
 	for id, p := range t.peers { // in random order
-		if id != t.self && p.answers {
+		if id != t.self && p.gossipAlive {
 			return id
 		}
 	}
@@ -79,7 +79,7 @@ func (t *Table) RandomResponsive() slotmap.NodeID {
 func (t *Table) InMinority() bool {
 	reached := 1
 	for id, p := range t.peers {
-		if id != t.self && p.answers {
+		if id != t.self && p.gossipAlive {
 			reached++
 		}
 	}
@@ -93,7 +93,7 @@ func (t *Table) Watched() map[slotmap.NodeID]bool {
 	all := len(t.peers) <= SmallClusterSize || t.Formed() && slices.Contains(t.grants.Voters, t.self)
 	shard, watched := t.ShardOf(t.self), make(map[slotmap.NodeID]bool)
 	for id, p := range t.peers {
-		if id != t.self && (all || p.refuses || shard != nil && shard.Has(id)) {
+		if id != t.self && (all || p.connRefused || shard != nil && shard.Has(id)) {
 			watched[id] = true
 		}
 	}

@@ -17,10 +17,10 @@ package topology
 // detectDataLoss checks at startup whether the store that nodes.conf refers to is gone. A single
 // node skips the check, because it has no peer to recover from.
 func (t *Table) detectDataLoss(was *Saved, fresh bool) {
-	if was == nil || len(was.records) < 2 || !was.lost && (!fresh || was.follows == 0) {
+	if was == nil || len(was.records) < 2 || !was.lost && (!fresh || was.logEpoch == 0) {
 		return
 	}
-	t.follows, t.me().Lost = 0, true
+	t.logEpoch, t.me().Lost = 0, true
 	t.touch()
 }
 
@@ -29,17 +29,17 @@ func (t *Table) DataLost() bool { return t.me().Lost }
 
 // LogEpoch returns the epoch of the primary whose log this node's log continues, or 0 if the node
 // has none of its shard's data.
-func (t *Table) LogEpoch() uint64 { return t.follows }
+func (t *Table) LogEpoch() uint64 { return t.logEpoch }
 
 // SetLogEpoch records that this node's log continues the epoch of role r, and reports whether that
 // changed the table. It does nothing if r is no longer the desired role. The node then has data
 // again, or has become primary without it.
 func (t *Table) SetLogEpoch(r Role) bool {
 	at, me := max(r.Epoch, 1), t.me()
-	if t.follows == at || t.PrimaryOf(t.self) != r.Primary || t.epochOf(me) != r.Epoch {
+	if t.logEpoch == at || t.PrimaryOf(t.self) != r.Primary || t.epochOf(me) != r.Epoch {
 		return false
 	}
-	t.follows = at
+	t.logEpoch = at
 	if me.Lost {
 		me.Lost = false
 		t.touch()

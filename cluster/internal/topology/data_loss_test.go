@@ -18,17 +18,17 @@ func TestDetectDataLoss(t *testing.T) {
 		want  bool
 	}{
 		{"new node", true, nil, false},
-		{"store is intact", false, &Saved{records: two, follows: 3}, false},
-		{"store is lost", true, &Saved{records: two, follows: 3}, true},
+		{"store is intact", false, &Saved{records: two, logEpoch: 3}, false},
+		{"store is lost", true, &Saved{records: two, logEpoch: 3}, true},
 		{"node never had a store", true, &Saved{records: two}, false},
 		{"store was lost earlier", false, &Saved{records: two, lost: true}, true},
-		{"only node of its shard", true, &Saved{records: two[:1], follows: 3}, false},
+		{"only node of its shard", true, &Saved{records: two[:1], logEpoch: 3}, false},
 	} {
 		tab := formedTable(t)
-		tab.follows = 3
+		tab.logEpoch = 3
 		tab.detectDataLoss(tc.was, tc.fresh)
-		if tab.DataLost() != tc.want || (tab.follows == 0) != tc.want {
-			t.Errorf("%s: lost %v, follows %d", tc.name, tab.DataLost(), tab.follows)
+		if tab.DataLost() != tc.want || (tab.logEpoch == 0) != tc.want {
+			t.Errorf("%s: lost %v, log epoch %d", tc.name, tab.DataLost(), tab.logEpoch)
 		}
 	}
 }
@@ -39,8 +39,8 @@ func TestLostReplica(t *testing.T) {
 	t.Parallel()
 	tab := formedTable(t)
 	tab.Learn(ownShard(t, digitID("b"), 2, 5), 0)
-	tab.follows = 5
-	tab.detectDataLoss(&Saved{records: []Record{{ID: digitID("a")}, {ID: digitID("b")}}, follows: 5}, true)
+	tab.logEpoch = 5
+	tab.detectDataLoss(&Saved{records: []Record{{ID: digitID("a")}, {ID: digitID("b")}}, logEpoch: 5}, true)
 	if tab.Willing(digitID("1"), nil) || tab.View().Synced() {
 		t.Error("a replica without data is a candidate")
 	}

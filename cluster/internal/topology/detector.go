@@ -22,12 +22,12 @@ import (
 
 // liveness is this node's view of a peer's health.
 type liveness struct {
-	// answers is set if gossip reaches the peer. Otherwise silentSince is when it last did.
-	answers     bool
+	// gossipAlive is set if gossip reaches the peer. Otherwise silentSince is when it last did.
+	gossipAlive bool
 	silentSince int64
 	lastAnswer  int64
 	suspected   bool // unresponsive for the node timeout
-	refuses     bool // its port refuses connections
+	connRefused bool // its port refuses connections
 	failed      bool
 	// reports maps each node that suspects this peer to the time of its report.
 	reports map[slotmap.NodeID]int64
@@ -58,10 +58,10 @@ func (t *Table) recordReports(sender *peer, now int64) {
 func (t *Table) Observe(alive map[slotmap.NodeID]bool, silentSince, now int64) (changed, reached bool) {
 	for id, p := range t.peers {
 		switch {
-		case alive[id] && !p.refuses && (!p.answers || p.stored && t.Formed()):
+		case alive[id] && !p.connRefused && (!p.gossipAlive || p.stored && t.Formed()):
 			t.answered(id, now)
 			changed, reached = true, true
-		case !alive[id] && p.answers:
+		case !alive[id] && p.gossipAlive:
 			t.silent(id, silentSince)
 			changed = true
 		}
@@ -79,7 +79,7 @@ func (t *Table) ProbeAnswered(id slotmap.NodeID, now int64) {
 // Down reports whether a node is unknown, has failed, or refuses connections.
 func (t *Table) Down(id slotmap.NodeID) bool {
 	p := t.peers[id]
-	return p == nil || p.failed || p.refuses
+	return p == nil || p.failed || p.connRefused
 }
 
 // FailureReports returns the number of other nodes that report a node as unreachable. ok is false
@@ -95,25 +95,25 @@ func (t *Table) FailureReports(id slotmap.NodeID) (n int, ok bool) {
 // claims, so this also confirms its record. Without one, confirmation requires a state exchange.
 func (t *Table) answered(id slotmap.NodeID, now int64) {
 	if p := t.peers[id]; p != nil && id != t.self {
-		p.answers, p.lastAnswer = true, now
+		p.gossipAlive, p.lastAnswer = true, now
 		p.stored = p.stored && !t.Formed()
 	}
 }
 
 // silent records that gossip has not reached a peer since the given time.
 func (t *Table) silent(id slotmap.NodeID, since int64) {
-	if p := t.peers[id]; p != nil && p.answers {
-		p.answers, p.silentSince = false, max(since, p.lastAnswer)
+	if p := t.peers[id]; p != nil && p.gossipAlive {
+		p.gossipAlive, p.silentSince = false, max(since, p.lastAnswer)
 	}
 }
 
 // Refused records whether a peer's port refuses connections, and reports whether that changed.
 func (t *Table) Refused(id slotmap.NodeID, yes bool, now int64) bool {
 	p := t.peers[id]
-	if p == nil || id == t.self || p.refuses == yes {
+	if p == nil || id == t.self || p.connRefused == yes {
 		return false
 	}
-	p.refuses = yes
+	p.connRefused = yes
 	if yes {
 		t.silent(id, now)
 	}
@@ -133,8 +133,8 @@ func (t *Table) detect(now int64) (changed bool) {
 		if id == t.self {
 			continue
 		}
-		suspected := !p.answers && now-p.silentSince >= timeout
-		if counts && (suspected || p.refuses) {
+		suspected := !p.gossipAlive && now-p.silentSince >= timeout
+		if counts && (suspected || p.connRefused) {
 			suspects = append(suspects, id)
 			if !p.failed {
 				again = timeout / 2

@@ -34,7 +34,7 @@ func (t *Table) hasOlderRelease() bool {
 }
 
 // unreachable reports whether a peer's process is gone or has been silent for the node timeout.
-func (p *peer) unreachable() bool { return p.refuses || p.suspected }
+func (p *peer) unreachable() bool { return p.connRefused || p.suspected }
 
 // electorate returns the nodes that choose the group: the owners of the lowest slots, on which all
 // nodes agree even while they are still meeting each other.
@@ -82,7 +82,7 @@ func (t *Table) FounderRank(now int64) (rank int, ok bool) {
 		switch {
 		case id == t.self:
 		case p.unreachable() && !mixed:
-		case p.stored || !p.answers || !p.ClaimsFrozen:
+		case p.stored || !p.gossipAlive || !p.ClaimsFrozen:
 			return 0, false
 		case id == first || id < t.self:
 			rank++

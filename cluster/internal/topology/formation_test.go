@@ -21,7 +21,7 @@ func TestReadsWaitForTheFirstSync(t *testing.T) {
 	rest := slotmap.Range{First: 8192, Last: slotmap.Slots - 1}
 	tab.peers[one] = &peer{Record: Record{ID: one, Shard: node(11), BusPort: 1, Epoch: 1}}
 	tab.peers[two] = &peer{Record: Record{ID: two, Shard: node(12), BusPort: 1, Epoch: 2}}
-	tab.follows = 3 // the epoch of its own term as a primary
+	tab.logEpoch = 3 // the epoch of its own term as a primary
 	group := func(version uint64, replicas ...slotmap.NodeID) *epoch.Table {
 		founders := []epoch.Founder{
 			{Shard: node(11), Primary: one, Epoch: 1, Slots: []slotmap.Range{half}},
@@ -47,7 +47,7 @@ func TestReadsWaitForTheFirstSync(t *testing.T) {
 	}
 	tab.Learn(group(1, self), 1)
 	want(0, false)
-	tab.follows = 1
+	tab.logEpoch = 1
 	want(0, true)
 	want(9000, false)
 	tab.Learn(group(2, "", self), 2)

@@ -130,7 +130,7 @@ func (t *Table) avoidCollisions() {
 	}
 	for _, p := range t.peers {
 		if p.Primary == "" && p.ID != t.self && p.Epoch == me.Epoch && t.self < p.ID {
-			t.mint()
+			t.bumpEpoch()
 			return
 		}
 	}

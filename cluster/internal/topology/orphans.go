@@ -81,7 +81,7 @@ func (t *Table) donor() (donor slotmap.NodeID) {
 
 func (t *Table) alive(id slotmap.NodeID) bool {
 	p := t.peers[id]
-	return p != nil && (id == t.self || !p.failed && !p.refuses && !p.suspected)
+	return p != nil && (id == t.self || !p.failed && !p.connRefused && !p.suspected)
 }
 
 // liveReplicas returns a shard's live replicas in ascending order.

@@ -66,7 +66,7 @@ func (p *Publisher) publish(v *View) {
 
 // add publishes a hold on the slots.
 func (p *Publisher) add(to *[]*Hold, set *slotmap.Set, timeout time.Duration) *Hold {
-	hold := &Hold{set, gate.Shut(timeout)}
+	hold := &Hold{set, gate.NewClosed(timeout)}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	*to = append(slices.Clip(*to), hold)

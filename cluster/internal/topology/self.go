@@ -40,7 +40,7 @@ func Restore(was *Saved, p Process, set Settings, now int64) (t *Table, last Rec
 	if was != nil {
 		t.currentEpoch = max(t.currentEpoch, was.currentEpoch)
 		t.migrating, t.importing = was.migrating, was.importing
-		t.promised, t.follows, t.leaving = was.promised, was.follows, was.leaving
+		t.promised, t.logEpoch, t.leaving = was.promised, was.logEpoch, was.leaving
 		t.dropped = was.dropped
 		for _, r := range was.records {
 			if r.ID != was.self {

@@ -14,7 +14,9 @@ import (
 // table for peers that do not have it yet.
 
 // Formed reports whether there is an active Raft group.
-func (t *Table) Formed() bool { return t.grants != nil && t.grants.Formed() && t.grants.Into == "" }
+func (t *Table) Formed() bool {
+	return t.grants != nil && t.grants.Formed() && t.grants.YieldedTo == ""
+}
 
 // Grants returns the Raft group's table, or nil if there is no active group.
 func (t *Table) Grants() *epoch.Table {
@@ -91,7 +93,7 @@ func (t *Table) syncRecord() {
 	if me.Shard != s.ID {
 		t.promised = 0 // the promise concerned another shard's primary
 		if primary != "" {
-			t.follows = 0
+			t.logEpoch = 0
 		}
 	}
 	if me.Shard != s.ID || me.Primary != primary || me.Epoch != s.Epoch {
@@ -173,7 +175,7 @@ func (t *Table) Replicate(id slotmap.NodeID) error {
 	me := t.me()
 	if shard := t.shardID(t.peers[id]); me.Primary != id {
 		if me.Shard != shard {
-			t.follows = 0
+			t.logEpoch = 0
 		}
 		me.Primary, me.Shard, me.Slots = id, shard, nil
 		t.touch()
@@ -227,7 +229,7 @@ func (t *Table) GroupView(now int64) *epoch.View {
 	v := &epoch.View{Nodes: make([]epoch.Node, 0, len(t.peers))}
 	for _, id := range t.ids() {
 		p := t.peers[id]
-		dead := p.failed || p.refuses || p.suspected && !agreed
+		dead := p.failed || p.connRefused || p.suspected && !agreed
 		n := epoch.Node{
 			ID: id, Host: p.IP, Shard: t.shardID(p), Primary: t.PrimaryOf(id) == "", Alive: !dead || id == t.self,
 			Unclean: p.Unclean, Lost: p.Lost, Cluster: p.Group, Generation: p.Generation, Granted: p.Granted,

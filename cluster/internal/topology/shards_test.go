@@ -169,7 +169,7 @@ func TestMayReplicate(t *testing.T) {
 func TestGroupView(t *testing.T) {
 	t.Parallel()
 	tab := covered(t)
-	tab.peers[digitID("b")].refuses, tab.peers[digitID("b")].silentSince = true, 400
+	tab.peers[digitID("b")].connRefused, tab.peers[digitID("b")].silentSince = true, 400
 	v := tab.GroupView(1000)
 	alive := func(i int, id string, primary, want bool) {
 		if n := v.Nodes[i]; n.ID != digitID(id) || n.Primary != primary || n.Alive != want {
@@ -224,7 +224,7 @@ func TestLearnKeepsShard(t *testing.T) {
 func TestPromiseEndsWithShard(t *testing.T) {
 	t.Parallel()
 	tab := formedTable(t)
-	tab.promised, tab.follows = 7, 7
+	tab.promised, tab.logEpoch = 7, 7
 	tab.Recompute(0)
 	if tab.promised != 7 {
 		t.Error("the promise was lost")
@@ -236,8 +236,8 @@ func TestPromiseEndsWithShard(t *testing.T) {
 		t.Fatal(err)
 	}
 	tab.Learn(moved, 0)
-	if tab.promised != 0 || tab.follows != 0 || tab.PrimaryOf(tab.self) != digitID("b") {
-		t.Errorf("promised %d, follows %d", tab.promised, tab.follows)
+	if tab.promised != 0 || tab.logEpoch != 0 || tab.PrimaryOf(tab.self) != digitID("b") {
+		t.Errorf("promised %d, log epoch %d", tab.promised, tab.logEpoch)
 	}
 }
 

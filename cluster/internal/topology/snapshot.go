@@ -6,7 +6,7 @@ import "github.com/cairndb/cairn/cluster/slotmap"
 func (t *Table) View() *View {
 	v := &View{
 		enabled: true, up: t.up.ok, readsWhenDown: t.set.AllowReadsWhenDown && !t.duplicates.lost, crossSlot: t.set.AllowCrossSlot,
-		assigned: t.owners.Assigned(), currentEpoch: t.currentEpoch, synced: t.follows != 0, withdrawn: t.duplicates.lost,
+		assigned: t.owners.Assigned(), currentEpoch: t.currentEpoch, synced: t.logEpoch != 0, withdrawn: t.duplicates.lost,
 	}
 	v.nodes = t.Nodes()
 	index := make(map[slotmap.NodeID]uint16, len(v.nodes))
@@ -62,7 +62,7 @@ func (t *Table) Nodes() []*Node {
 		n := &Node{
 			ID: id, IP: p.IP, Hostname: p.Hostname, Port: p.Port, BusPort: p.BusPort, TLSPort: p.TLSPort, Zone: p.Zone,
 			ShardID: t.shardID(p), Epoch: t.epochOf(p), Primary: t.PrimaryOf(id), Offset: p.Offset, Created: p.created,
-			Myself: id == t.self, Fail: p.failed, Suspected: (p.suspected || p.refuses) && !p.failed, Connected: p.answers || id == t.self,
+			Myself: id == t.self, Fail: p.failed, Suspected: (p.suspected || p.connRefused) && !p.failed, Connected: p.gossipAlive || id == t.self,
 			PongReceived: p.lastAnswer, NoFailover: p.NoFailover, Unlinked: p.Unlinked, Unsynced: p.Unsynced,
 			MaxFormat: max(1, int(p.MaxFormat)),
 		}

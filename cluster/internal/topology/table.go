@@ -36,9 +36,9 @@ type Table struct {
 	// grouped is set if this node is configured to take part in a Raft group.
 	grouped bool
 	// promised is the greatest primary epoch that this node has promised, in a failover offer, to
-	// reject. follows is the epoch of the primary whose log this node's log continues, or 0 if it
+	// reject. logEpoch is the epoch of the primary whose log this node's log continues, or 0 if it
 	// has none of its shard's data yet.
-	promised, follows uint64
+	promised, logEpoch uint64
 	// leaving holds the slots that this node may have migrated away (cluster/migrate), or whose
 	// data it has yet to drop.
 	leaving slotmap.Set
@@ -158,8 +158,8 @@ func (t *Table) ids() []slotmap.NodeID {
 	return slices.SortedFunc(maps.Keys(t.peers), compareID)
 }
 
-// mint gives this node a config epoch greater than all known epochs.
-func (t *Table) mint() {
+// bumpEpoch gives this node a config epoch greater than all known epochs.
+func (t *Table) bumpEpoch() {
 	t.currentEpoch = max(t.currentEpoch, t.maxEpoch()) + 1
 	t.me().Epoch = t.currentEpoch
 	t.touch()
@@ -203,7 +203,7 @@ func (t *Table) Quiescent() bool {
 		return false
 	}
 	for id, p := range t.peers {
-		if id != t.self && (!p.answers || p.stored || p.suspected || p.refuses || p.failed || len(p.reports) > 0) {
+		if id != t.self && (!p.gossipAlive || p.stored || p.suspected || p.connRefused || p.failed || len(p.reports) > 0) {
 			return false
 		}
 	}
@@ -358,7 +358,7 @@ func (t *Table) Reset(hard bool, now int64) {
 	if me.Shard == "" || replica {
 		me.Shard = slotmap.NewNodeID()
 	}
-	t.grants, t.promised, t.follows, t.desiredPrimary, t.dropped, me.Lost = nil, 0, 0, "", false, false
+	t.grants, t.promised, t.logEpoch, t.desiredPrimary, t.dropped, me.Lost = nil, 0, 0, "", false, false
 	t.leaving, t.successorShard = slotmap.Set{}, ""
 	if hard {
 		me.ID, me.Shard = slotmap.NewNodeID(), slotmap.NewNodeID()

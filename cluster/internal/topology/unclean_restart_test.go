@@ -60,13 +60,13 @@ func TestUncleanSurvivesRestart(t *testing.T) {
 func TestConfKeepsVars(t *testing.T) {
 	t.Parallel()
 	tab := covered(t)
-	tab.promised, tab.follows, tab.boot, tab.dropped = 3, 2, "x/always", true
+	tab.promised, tab.logEpoch, tab.boot, tab.dropped = 3, 2, "x/always", true
 	tab.me().Lost = true
 	s, err := ParseConf(bytes.NewReader(tab.Conf()))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.promised != 3 || s.follows != 2 || s.boot != "x/always" || !s.dropped || !s.lost {
+	if s.promised != 3 || s.logEpoch != 2 || s.boot != "x/always" || !s.dropped || !s.lost {
 		t.Errorf("%+v", s)
 	}
 }

@@ -22,7 +22,7 @@ func signedBy(t *testing.T, refused func(key string) bool) (address string, keys
 	t.Helper()
 	var mu sync.Mutex
 	var seen []string
-	_, address = between(t, buckettest.StartFake(t), func(_ int, w http.ResponseWriter, r *http.Request) bool {
+	_, address = startProxy(t, buckettest.StartFake(t), func(_ int, w http.ResponseWriter, r *http.Request) bool {
 		_, key, _ := strings.Cut(r.Header.Get("Authorization"), "Credential=")
 		key, _, _ = strings.Cut(key, "/")
 		mu.Lock()

@@ -151,7 +151,7 @@ func copyExactly(ctx context.Context, file *os.File, r io.Reader, size int64) er
 		if _, werr := file.Write(buf[:n]); werr != nil {
 			return mapFileError(werr)
 		}
-		writeOut(file, done-int64(n), int64(n))
+		startWriteback(file, done-int64(n), int64(n))
 		switch {
 		case err == nil:
 		case !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF):

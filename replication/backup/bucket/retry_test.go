@@ -36,8 +36,8 @@ func privateTransport(t *testing.T) *http.Transport {
 	return transport
 }
 
-// between puts a proxy in front of a bucket's server, and returns it with the proxied URL.
-func between(t *testing.T, inner string, rule func(n int, w http.ResponseWriter, r *http.Request) bool) (*proxy, string) {
+// startProxy puts a proxy in front of a bucket's server, and returns it with the proxied URL.
+func startProxy(t *testing.T, inner string, rule func(n int, w http.ResponseWriter, r *http.Request) bool) (*proxy, string) {
 	t.Helper()
 	u, err := url.Parse(inner)
 	if err != nil {
@@ -80,7 +80,7 @@ func refuse(w http.ResponseWriter, status int, code, message string) bool {
 func TestRetries(t *testing.T) {
 	t.Parallel()
 	const bad = 7
-	_, address := between(t, buckettest.StartFake(t), func(n int, w http.ResponseWriter, _ *http.Request) bool {
+	_, address := startProxy(t, buckettest.StartFake(t), func(n int, w http.ResponseWriter, _ *http.Request) bool {
 		return n <= bad && refuse(w, http.StatusServiceUnavailable, "SlowDown", "Reduce your request rate.")
 	})
 	var log bytes.Buffer
@@ -116,7 +116,7 @@ func TestRetryLimits(t *testing.T) {
 	} {
 		t.Run(c.code, func(t *testing.T) {
 			t.Parallel()
-			p, address := between(t, buckettest.StartFake(t), func(_ int, w http.ResponseWriter, _ *http.Request) bool {
+			p, address := startProxy(t, buckettest.StartFake(t), func(_ int, w http.ResponseWriter, _ *http.Request) bool {
 				return refuse(w, c.status, c.code, c.message)
 			})
 			check := func(err error) {
@@ -151,7 +151,7 @@ func TestBrokenDownload(t *testing.T) {
 	inner := buckettest.StartFake(t)
 	data := pattern(1 << 20)
 	var ranges []string
-	_, address := between(t, inner, func(_ int, w http.ResponseWriter, r *http.Request) bool {
+	_, address := startProxy(t, inner, func(_ int, w http.ResponseWriter, r *http.Request) bool {
 		if r.Method != http.MethodGet || strings.HasSuffix(r.URL.Path, "/") {
 			return false
 		}
@@ -190,7 +190,7 @@ func TestLostResponses(t *testing.T) {
 	var mu sync.Mutex
 	seen := map[string]bool{}
 	transport := privateTransport(t)
-	_, address := between(t, inner, func(_ int, _ http.ResponseWriter, r *http.Request) bool {
+	_, address := startProxy(t, inner, func(_ int, _ http.ResponseWriter, r *http.Request) bool {
 		key := r.Method + r.URL.Path + r.URL.Query().Get("partNumber") + fmt.Sprint(r.URL.Query().Has("uploads"))
 		mu.Lock()
 		again := seen[key]
@@ -225,7 +225,7 @@ func TestLostResponses(t *testing.T) {
 // TestSilentStorage checks that a request without a response fails.
 func TestSilentStorage(t *testing.T) {
 	t.Parallel()
-	_, address := between(t, buckettest.StartFake(t), func(n int, _ http.ResponseWriter, r *http.Request) bool {
+	_, address := startProxy(t, buckettest.StartFake(t), func(n int, _ http.ResponseWriter, r *http.Request) bool {
 		if n > 1 {
 			return false
 		}
@@ -241,7 +241,7 @@ func TestSilentStorage(t *testing.T) {
 // it.
 func TestObjectLock(t *testing.T) {
 	t.Parallel()
-	p, address := between(t, buckettest.StartFake(t), func(_ int, w http.ResponseWriter, r *http.Request) bool {
+	p, address := startProxy(t, buckettest.StartFake(t), func(_ int, w http.ResponseWriter, r *http.Request) bool {
 		return r.Method == http.MethodPut && r.Header.Get("Content-Md5") == "" && refuse(w, http.StatusBadRequest, "InvalidRequest",
 			"Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters")
 	})

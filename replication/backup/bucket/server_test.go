@@ -191,9 +191,9 @@ func TestServerIncompleteUploads(t *testing.T) {
 	}
 }
 
-// TestFull checks that a full disk is reported as such, for both a directory and a server, and that
-// the upload resumes once there is space.
-func TestFull(t *testing.T) {
+// TestDiskFull checks that a full disk is reported as such, for both a directory and a server, and
+// that the upload resumes once there is space.
+func TestDiskFull(t *testing.T) {
 	seeds.SkipSequential(t)
 	t.Parallel()
 	for name, start := range map[string]func(t *testing.T, dir string) string{

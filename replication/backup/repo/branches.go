@@ -286,9 +286,9 @@ func (x *line) historyAt(wall int64) (*history, int64) {
 // expired reports whether the entire history is older than the retention horizon.
 func (h *history) expired() bool { return h.wall < h.listing.pruned() }
 
-// blank reports whether the history's log has only the records that start its terms, so that
+// isEmpty reports whether the history's log has only the records that start its terms, so that
 // nothing was ever stored.
-func (h *history) blank() bool {
+func (h *history) isEmpty() bool {
 	for i, t := range h.terms {
 		if t.Start != uint64(i)*termRecordSize {
 			return false

@@ -193,7 +193,7 @@ func (h *history) conflictWith(main *history) (ConflictKind, int64) {
 	if since, ok := concurrent(h, main); ok {
 		return ConflictCopy, since
 	}
-	if h.blank() { // for example a new node that then became a replica
+	if h.isEmpty() { // for example a new node that then became a replica
 		return "", 0
 	}
 	since, last := h.wall, h.lastStart()

@@ -27,19 +27,19 @@ type GarbageSet struct {
 func Garbage(l *Listing, keep time.Duration, now time.Time) *GarbageSet {
 	v, _ := newView(l, "")
 	now = v.clock(now)
-	guard := now.Add(-GracePeriod)
-	newest, ok := v.coverage(allSlots()).before(guard)
+	graceCutoff := now.Add(-GracePeriod)
+	newest, ok := v.coverage(allSlots()).before(graceCutoff)
 	if !ok {
 		return &GarbageSet{} // it is not yet known what the first restore will need
 	}
-	horizon := min(guard.Add(-max(keep, 0)).UnixMilli(), newest.UnixMilli())
+	horizon := min(graceCutoff.Add(-max(keep, 0)).UnixMilli(), newest.UnixMilli())
 	for _, c := range v.conflicts() { // the operator may choose any of the histories
 		for _, b := range c.Branches {
 			horizon = min(horizon, b.To.UnixMilli())
 		}
 	}
 	g := &collector{
-		view: v, horizon: horizon, guard: guard,
+		view: v, horizon: horizon, graceCutoff: graceCutoff,
 		snapshots: map[SnapshotRef]bool{}, log: map[*history][]run{}, pieces: map[Piece]bool{}, terms: map[[2]string]bool{},
 	}
 	g.markHistories()
@@ -90,21 +90,21 @@ func (l *Listing) clock(now time.Time) time.Time {
 // collector marks the objects that are still needed.
 type collector struct {
 	*view
-	horizon   int64     // only kept cuts must be restorable before this time
-	guard     time.Time // objects uploaded later are always retained
-	snapshots map[SnapshotRef]bool
-	log       map[*history][]run // needed ranges
-	pieces    map[Piece]bool
-	terms     map[[2]string]bool // keyed by line and term
+	horizon     int64     // only kept cuts must be restorable before this time
+	graceCutoff time.Time // objects uploaded later are always retained
+	snapshots   map[SnapshotRef]bool
+	log         map[*history][]run // needed ranges
+	pieces      map[Piece]bool
+	terms       map[[2]string]bool // keyed by line and term
 }
 
-// need marks a snapshot and the log from its start to offset to.
-func (g *collector) need(h *history, s *ListedSnapshot, to uint64) {
+// markSnapshot marks a snapshot and the log from its start to offset to.
+func (g *collector) markSnapshot(h *history, s *ListedSnapshot, to uint64) {
 	g.snapshots[s.SnapshotRef] = true
-	g.needLog(h, s.Start, max(to, s.Until))
+	g.markLog(h, s.Start, max(to, s.Until))
 }
 
-func (g *collector) needLog(h *history, from, to uint64) {
+func (g *collector) markLog(h *history, from, to uint64) {
 	if from < to {
 		g.log[h] = append(g.log[h], run{from, to})
 	}
@@ -143,13 +143,13 @@ func (g *collector) markHistories() {
 			limit, ok := h.at(min(g.horizon, h.wall))
 			g.terms[[2]string{x.id, h.terms.Last()}] = true
 			from := limit.MinOffset
-			if s := h.snapshotSince(limit, g.guard); ok && s != nil {
-				g.need(h, s, h.end)
+			if s := h.snapshotSince(limit, g.graceCutoff); ok && s != nil {
+				g.markSnapshot(h, s, h.end)
 				from = s.Start
 			}
 			for j := range h.snapshots {
 				if s := &h.snapshots[j]; s.Until >= limit.MinOffset && s.Until <= h.termEnd(s.Term) {
-					g.need(h, s, s.Until)
+					g.markSnapshot(h, s, s.Until)
 				}
 			}
 			if h.remnant {
@@ -157,7 +157,7 @@ func (g *collector) markHistories() {
 				// a rollback.
 				from = min(from, h.fork)
 			}
-			g.needLog(h, from, h.end)
+			g.markLog(h, from, h.end)
 		}
 	}
 }
@@ -171,15 +171,15 @@ func (g *collector) markCuts() {
 		}
 		for i := range c.Lines {
 			h := p.position(&c.Lines[i])
-			if s := h.snapshotSince(Limit{Offset: h.end, MinOffset: h.end}, g.guard); s != nil {
-				g.need(h, s, h.end)
+			if s := h.snapshotSince(Limit{Offset: h.end, MinOffset: h.end}, g.graceCutoff); s != nil {
+				g.markSnapshot(h, s, h.end)
 			}
 		}
 	}
 }
 
 func (g *collector) retains(c *Cut) bool {
-	return c.Wall >= g.horizon || g.Times[c.Name()].After(g.guard) || g.IsKept(c)
+	return c.Wall >= g.horizon || g.Times[c.Name()].After(g.graceCutoff) || g.IsKept(c)
 }
 
 // markParents marks the snapshots on which a snapshot in progress may be based, because it
@@ -188,13 +188,13 @@ func (g *collector) markParents() {
 	for _, x := range g.lines {
 		newest := slices.SortedFunc(slices.Values(x.snapshots), func(a, b ListedSnapshot) int { return b.Put.Compare(a.Put) })
 		for i := range newest {
-			if i > 0 && newest[i-1].Put.Before(g.guard) || i == 0 && newest[i].Put.UnixMilli() < g.horizon {
+			if i > 0 && newest[i-1].Put.Before(g.graceCutoff) || i == 0 && newest[i].Put.UnixMilli() < g.horizon {
 				break
 			}
 			s := &newest[i]
 			for _, h := range x.leaves {
 				if s.Until <= h.termEnd(s.Term) {
-					g.need(h, s, s.Until)
+					g.markSnapshot(h, s, s.Until)
 				}
 			}
 			g.snapshots[s.SnapshotRef] = true
@@ -216,7 +216,7 @@ func (g *collector) sweep() *GarbageSet {
 		}
 	}
 	for _, s := range g.Snapshots {
-		if !g.snapshots[s.SnapshotRef] && s.Put.Before(g.guard) {
+		if !g.snapshots[s.SnapshotRef] && s.Put.Before(g.graceCutoff) {
 			w.First = append(w.First, s.Name())
 		}
 	}
@@ -225,7 +225,7 @@ func (g *collector) sweep() *GarbageSet {
 		// An incomplete piece is unusable, but it is kept as evidence of corruption for as long as
 		// its neighbours are retained.
 		unused := !g.pieces[p.Piece] && (p.Stored == p.Size || p.Wall < g.horizon)
-		if p.Put.Before(g.guard) && (unused || covered[p.Piece]) {
+		if p.Put.Before(g.graceCutoff) && (unused || covered[p.Piece]) {
 			w.Then = append(w.Then, p.Name())
 		}
 	}
@@ -252,7 +252,7 @@ func (g *collector) sweep() *GarbageSet {
 
 // addIfOld adds a metadata object unless it was uploaded within the grace period.
 func (w *GarbageSet) addIfOld(g *collector, o Object) {
-	if g.Times[o.Name()].Before(g.guard) {
+	if g.Times[o.Name()].Before(g.graceCutoff) {
 		w.Then = append(w.Then, o.Name())
 	}
 }
@@ -268,7 +268,7 @@ func (g *collector) covered() map[Piece]bool {
 		for i := range pieces {
 			p := &pieces[i]
 			switch {
-			case !p.Put.Before(g.guard):
+			case !p.Put.Before(g.graceCutoff):
 			case largest != nil && largest.Term == p.Term && p.To <= largest.To:
 				covered[p.Piece] = true
 			default:

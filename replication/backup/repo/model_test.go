@@ -33,7 +33,7 @@ func TestRetentionPreservesRestores(t *testing.T) {
 			"snapshot": w.snapshot,
 			"failover": w.failover,
 			"hole":     w.hole,
-			"set back": w.rollBack,
+			"rollback": w.rollBack,
 			"cut":      w.cut,
 			"restore":  w.restore,
 			"prune":    w.prune,
@@ -50,31 +50,31 @@ type record struct {
 
 // shard is the current state of a line, and the expected contents of its archive.
 type shard struct {
-	id       string
-	node     string            // the primary
-	writers  map[string]string // the node of each term
-	terms    Terms
-	records  []record
-	archived uint64      // end of the archive
-	known    int64       // everything up to this time is archived
-	shots    []*Snapshot // snapshots of this history
-	small    []Piece     // may be merged
-	holes    []Hole      // Wall is when each hole started
-	past     []past      // histories from before rollbacks
-	files    []string    // data objects of the store
-	sent     map[string]int64
-	named    []File    // files of the last snapshot
-	making   *Snapshot // the snapshot in progress
-	begun    int64     // when that snapshot started
+	id            string
+	node          string            // the primary
+	writers       map[string]string // the node of each term
+	terms         Terms
+	records       []record
+	archived      uint64      // end of the archive
+	archivedUntil int64       // everything up to this time is archived
+	snapshots     []*Snapshot // snapshots of this history
+	small         []Piece     // may be merged
+	holes         []Hole      // Wall is when each hole started
+	past          []past      // histories from before rollbacks
+	files         []string    // data objects of the store
+	sent          map[string]int64
+	lastFiles     []File    // files of the last snapshot
+	pending       *Snapshot // the snapshot in progress
+	pendingSince  int64     // when that snapshot started
 }
 
 // past is a log that was current until some time.
 type past struct {
-	until   int64
-	cut     bool // ended by a failover, so only the last records differ
-	records []record
-	terms   Terms
-	shots   []*Snapshot // its snapshots
+	until     int64
+	cut       bool // ended by a failover, so only the last records differ
+	records   []record
+	terms     Terms
+	snapshots []*Snapshot // its snapshots
 }
 
 type model struct {
@@ -85,12 +85,12 @@ type model struct {
 	shards  []*shard
 	n       int // for names
 	cuts    []*Cut
-	plans   []*running
+	plans   []*runningRestore
 	pruning bool
 }
 
-// running is a restore in progress, which may take hours.
-type running struct {
+// runningRestore is a restore in progress, which may take hours.
+type runningRestore struct {
 	*Restore
 	began time.Time
 }
@@ -122,12 +122,12 @@ func (w *model) name() string {
 	return id(fmt.Sprintf("%x", w.n) + "f")
 }
 
-func (w *model) any(t *rapid.T) *shard {
+func (w *model) drawShard(t *rapid.T) *shard {
 	return w.shards[rapid.IntRange(0, len(w.shards)-1).Draw(t, "shard")]
 }
 
-// pass advances the clock.
-func (w *model) pass(d time.Duration) {
+// advance advances the clock.
+func (w *model) advance(d time.Duration) {
 	w.now = w.now.Add(d)
 }
 
@@ -140,7 +140,7 @@ func (s *shard) end() uint64 {
 
 // append writes a record. No two events share a millisecond.
 func (w *model) append(s *shard, size uint64) {
-	w.pass(time.Millisecond)
+	w.advance(time.Millisecond)
 	s.records = append(s.records, record{s.end() + size, w.now.UnixMilli()})
 }
 
@@ -157,23 +157,23 @@ func (w *model) write(t *rapid.T) {
 	if w.pruning { // a prune does not take hours
 		unit = time.Minute
 	}
-	w.pass(time.Duration(rapid.IntRange(1, 20).Draw(t, "hours")) * unit)
+	w.advance(time.Duration(rapid.IntRange(1, 20).Draw(t, "hours")) * unit)
 	for range rapid.IntRange(1, 4).Draw(t, "records") {
-		w.append(w.any(t), 100)
-		w.pass(time.Duration(rapid.IntRange(1, 2000).Draw(t, "ms")) * time.Millisecond)
+		w.append(w.drawShard(t), 100)
+		w.advance(time.Duration(rapid.IntRange(1, 2000).Draw(t, "ms")) * time.Millisecond)
 	}
 }
 
 // archive uploads the log of all shards, as nodes do every few seconds.
 func (w *model) archive(t *rapid.T) {
-	w.pass(time.Second)
+	w.advance(time.Second)
 	for _, s := range w.shards {
 		w.archiveOne(s)
 	}
 }
 
 func (w *model) archiveOne(s *shard) {
-	w.pass(time.Millisecond)
+	w.advance(time.Millisecond)
 	now := w.now.UnixMilli()
 	for s.archived < s.end() {
 		i := slices.IndexFunc(s.terms, func(t log.Term) bool { return t.Start > s.archived })
@@ -182,7 +182,7 @@ func (w *model) archiveOne(s *shard) {
 			to, term = s.terms[i].Start, s.terms[i-1]
 		}
 		if term.Start == s.archived {
-			w.put(&Head{Line: s.id, Node: s.writers[term.ID], Position: Position{s.terms.Before(term.Start + 1), s.archived}, Wall: s.known, Slots: "0"})
+			w.put(&Head{Line: s.id, Node: s.writers[term.ID], Position: Position{s.terms.Before(term.Start + 1), s.archived}, Wall: s.archivedUntil, Slots: "0"})
 			s.small = nil
 		}
 		p := Piece{Line: s.id, Term: term.ID, From: s.archived, To: to, Wall: now, Size: 1}
@@ -197,7 +197,7 @@ func (w *model) archiveOne(s *shard) {
 		w.putPiece(p)
 		s.archived, s.small = to, append(s.small, p)
 	}
-	s.known = now
+	s.archivedUntil = now
 	w.put(&Head{Line: s.id, Node: s.node, Position: Position{s.terms, s.archived}, Wall: now, Slots: "0", Holes: s.holes})
 }
 
@@ -208,7 +208,7 @@ func (w *model) putPiece(p Piece) {
 }
 
 func (w *model) merge(t *rapid.T) {
-	s := w.any(t)
+	s := w.drawShard(t)
 	if len(s.small) < 2 {
 		return
 	}
@@ -228,20 +228,20 @@ func (w *model) merge(t *rapid.T) {
 
 // snapshot starts a snapshot, or finishes the running one, possibly hours later.
 func (w *model) snapshot(t *rapid.T) {
-	s := w.any(t)
-	if s.making == nil {
+	s := w.drawShard(t)
+	if s.pending == nil {
 		w.beginSnapshot(t, s)
 		return
 	}
-	m := s.making
-	s.making = nil
-	if w.now.UnixMilli()-s.begun > (24 * time.Hour).Milliseconds() {
+	m := s.pending
+	s.pending = nil
+	if w.now.UnixMilli()-s.pendingSince > (24 * time.Hour).Milliseconds() {
 		return // a snapshot this old would have to recheck its parent
 	}
 	w.archiveOne(s)
 	w.put(m)
-	s.named = m.Files
-	s.shots = append(s.shots, m)
+	s.lastFiles = m.Files
+	s.snapshots = append(s.snapshots, m)
 }
 
 func (w *model) beginSnapshot(t *rapid.T, s *shard) {
@@ -251,45 +251,45 @@ func (w *model) beginSnapshot(t *rapid.T, s *shard) {
 	if len(s.holes) > 0 {
 		start = max(start, s.holes[len(s.holes)-1].To)
 	}
-	s.making = &Snapshot{
+	s.pending = &Snapshot{
 		Line: s.id, Node: id("d"), Run: run, Start: Start{Offset: min(start, s.end())}, Until: s.end(), Terms: s.terms, WallUntil: w.now.UnixMilli(),
 	}
-	s.begun = w.now.UnixMilli()
+	s.pendingSince = w.now.UnixMilli()
 	// Compactions have replaced some files. The objects of the others are reused if the last
 	// snapshot references them or they are recent.
 	s.files = slices.DeleteFunc(s.files, func(key string) bool {
-		return rapid.IntRange(0, 2).Draw(t, "compacted") == 0 || s.begun-s.sent[key] > (12*time.Hour).Milliseconds() &&
-			!slices.ContainsFunc(s.named, func(f File) bool { return f.Key == key })
+		return rapid.IntRange(0, 2).Draw(t, "compacted") == 0 || s.pendingSince-s.sent[key] > (12*time.Hour).Milliseconds() &&
+			!slices.ContainsFunc(s.lastFiles, func(f File) bool { return f.Key == key })
 	})
 	var sum [32]byte
 	binary.LittleEndian.PutUint64(sum[:], uint64(w.n))
 	key := DataKey(sha256.Sum256(sum[:]), run)
 	_, _ = w.b.Put(context.Background(), key, strings.NewReader("x"), 1)
-	s.files, s.sent[key] = append(s.files, key), s.begun
+	s.files, s.sent[key] = append(s.files, key), s.pendingSince
 	for i, key := range s.files {
-		s.making.Files = append(s.making.Files, File{Name: fmt.Sprint(i, ".sst"), Size: 1, Stored: 1, Key: key})
+		s.pending.Files = append(s.pending.Files, File{Name: fmt.Sprint(i, ".sst"), Size: 1, Stored: 1, Key: key})
 	}
 }
 
 // failover starts a term. The new term may lack the last records, which were archived but are no
 // longer on any node.
 func (w *model) failover(t *rapid.T) {
-	s := w.any(t)
+	s := w.drawShard(t)
 	if rapid.Bool().Draw(t, "archived") {
 		w.append(s, 100)
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.archiveOne(s)
 	}
 	n := len(s.records) - 1
 	for n > 0 && rapid.Bool().Draw(t, "lost") && w.now.UnixMilli()-s.records[n].wall < 60_000 && s.records[n].end > s.terms[len(s.terms)-1].Start+10 {
 		n--
 	}
-	w.pass(5 * time.Second)
+	w.advance(5 * time.Second)
 	s.past = append(s.past, past{w.now.UnixMilli(), true, s.records, s.terms, nil})
 	s.records = slices.Clone(s.records[:n+1])
-	s.dropShots()
-	if s.making != nil && s.making.Until > s.end() {
-		s.making = nil
+	s.dropSnapshots()
+	if s.pending != nil && s.pending.Until > s.end() {
+		s.pending = nil
 	}
 	s.archived, s.small = min(s.archived, s.end()), nil
 	s.node = id(map[string]string{id("d"): "e", id("e"): "d"}[s.node])
@@ -297,15 +297,15 @@ func (w *model) failover(t *rapid.T) {
 	w.archiveOne(s)
 }
 
-// dropShots removes the snapshots that include truncated records.
-func (s *shard) dropShots() {
-	s.shots = slices.DeleteFunc(slices.Clone(s.shots), func(m *Snapshot) bool { return m.Until > s.end() })
+// dropSnapshots removes the snapshots that include truncated records.
+func (s *shard) dropSnapshots() {
+	s.snapshots = slices.DeleteFunc(slices.Clone(s.snapshots), func(m *Snapshot) bool { return m.Until > s.end() })
 }
 
 // rollBack continues a shard from a state that is hours old, as after reverting a machine to a disk
 // snapshot.
 func (w *model) rollBack(t *rapid.T) {
-	s := w.any(t)
+	s := w.drawShard(t)
 	if rapid.IntRange(0, 3).Draw(t, "rare") > 0 || len(s.holes) > 0 {
 		return
 	}
@@ -314,10 +314,10 @@ func (w *model) rollBack(t *rapid.T) {
 	if n == len(s.records) || w.now.UnixMilli()-s.records[n].wall < time.Hour.Milliseconds() {
 		return
 	}
-	w.pass(time.Minute)
-	s.past = append(s.past, past{w.now.UnixMilli(), false, s.records, s.terms, s.shots})
-	s.records, s.making, s.small = slices.Clone(s.records[:n]), nil, nil
-	s.dropShots()
+	w.advance(time.Minute)
+	s.past = append(s.past, past{w.now.UnixMilli(), false, s.records, s.terms, s.snapshots})
+	s.records, s.pending, s.small = slices.Clone(s.records[:n]), nil, nil
+	s.dropSnapshots()
 	s.terms, s.archived = s.terms.Before(s.end()), s.end()
 	w.begin(s)
 	w.archiveOne(s)
@@ -333,22 +333,22 @@ func (w *model) rollBack(t *rapid.T) {
 
 // hole drops a part of the log before it is archived.
 func (w *model) hole(t *rapid.T) {
-	s := w.any(t)
+	s := w.drawShard(t)
 	if rapid.IntRange(0, 3).Draw(t, "rare") > 0 {
 		return
 	}
 	w.archiveOne(s)
-	w.pass(time.Minute)
+	w.advance(time.Minute)
 	w.append(s, 100)
-	s.holes = append(s.holes, Hole{From: s.archived, To: s.end(), Wall: s.known, Why: "the storage was away"})
-	s.archived, s.small, s.making = s.end(), nil, nil
-	w.pass(time.Minute)
+	s.holes = append(s.holes, Hole{From: s.archived, To: s.end(), Wall: s.archivedUntil, Why: "the storage was unreachable"})
+	s.archived, s.small, s.pending = s.end(), nil, nil
+	w.advance(time.Minute)
 	w.archiveOne(s)
 }
 
-// good reports whether a time must be restorable: each shard had a snapshot by then, with no hole
-// after it.
-func (w *model) good(wall int64) bool {
+// mustBeRestorable reports whether a time must be restorable: each shard had a snapshot by then,
+// with no hole after it.
+func (w *model) mustBeRestorable(wall int64) bool {
 	for _, s := range w.shards {
 		logs := s.at(wall)
 		now := logs[len(logs)-1]
@@ -358,7 +358,7 @@ func (w *model) good(wall int64) bool {
 				hole = h.Wall
 			}
 		}
-		if wall > s.known || !slices.ContainsFunc(now.shots, func(m *Snapshot) bool { return m.WallUntil <= wall && m.WallUntil > hole }) {
+		if wall > s.archivedUntil || !slices.ContainsFunc(now.snapshots, func(m *Snapshot) bool { return m.WallUntil <= wall && m.WallUntil > hole }) {
 			return false
 		}
 	}
@@ -368,7 +368,7 @@ func (w *model) good(wall int64) bool {
 // cut creates a named backup.
 func (w *model) cut(t *rapid.T) {
 	w.archive(t)
-	if !w.good(w.now.UnixMilli()) {
+	if !w.mustBeRestorable(w.now.UnixMilli()) {
 		return
 	}
 	w.n++
@@ -430,7 +430,7 @@ func (b *steppedBucket) Delete(ctx context.Context, names ...string) error {
 // restore starts a restore that reads its objects over the following hours.
 func (w *model) restore(t *rapid.T) {
 	if r, err := Plan(w.load(), Target{}); err == nil {
-		w.plans = append(w.plans, &running{r, w.now})
+		w.plans = append(w.plans, &runningRestore{r, w.now})
 	}
 }
 
@@ -449,8 +449,8 @@ func (w *model) check(t *rapid.T) {
 	l := w.load()
 	walls := []int64{w.now.UnixMilli()}
 	for _, s := range w.shards {
-		walls = append(walls, s.known)
-		for _, m := range s.shots {
+		walls = append(walls, s.archivedUntil)
+		for _, m := range s.snapshots {
 			walls = append(walls, m.WallUntil)
 		}
 		for _, r := range s.records {
@@ -473,7 +473,7 @@ func (w *model) check(t *rapid.T) {
 		if inside != (err == nil) && wall >= l.pruned() {
 			t.Fatalf("%d: inside windows %v = %v, but Plan returned %v\n%s", wall, reach.Times, inside, err, w.dump())
 		}
-		if w.good(wall) && at.After(w.now.Add(-w.keep)) && err != nil {
+		if w.mustBeRestorable(wall) && at.After(w.now.Add(-w.keep)) && err != nil {
 			t.Fatalf("failed to restore %d: %v\n%s", wall, err, w.dump())
 		}
 		if err == nil {
@@ -492,7 +492,7 @@ func (w *model) check(t *rapid.T) {
 		}
 		w.checkObjects(t, r)
 	}
-	w.plans = slices.DeleteFunc(w.plans, func(r *running) bool { return w.now.Sub(r.began) > 40*time.Hour })
+	w.plans = slices.DeleteFunc(w.plans, func(r *runningRestore) bool { return w.now.Sub(r.began) > 40*time.Hour })
 	for _, r := range w.plans {
 		w.checkObjects(t, r.Restore)
 	}
@@ -502,7 +502,7 @@ func (w *model) check(t *rapid.T) {
 func (w *model) dump() string {
 	var out strings.Builder
 	for _, s := range w.shards {
-		fmt.Fprintf(&out, "%.4s %.4v known %d holes %v archived %d\n  %v\n", s.id, s.terms, s.known, s.holes, s.archived, s.records)
+		fmt.Fprintf(&out, "%.4s %.4v known %d holes %v archived %d\n  %v\n", s.id, s.terms, s.archivedUntil, s.holes, s.archived, s.records)
 	}
 	_ = w.b.List(context.Background(), "", "", func(o bucket.Object) error {
 		if !strings.HasPrefix(o.Name, dataDir) {
@@ -535,7 +535,7 @@ func (w *model) checkPlan(t *rapid.T, r *Restore, wall int64) {
 // at returns the logs that may have been current at a time. There are several if a failover
 // discarded the writes of the last minute.
 func (s *shard) at(wall int64) []past {
-	now := past{0, false, s.records, s.terms, s.shots}
+	now := past{0, false, s.records, s.terms, s.snapshots}
 	var cut []past
 	for _, p := range slices.Backward(s.past) {
 		switch {

@@ -114,20 +114,20 @@ func (x *line) startTime() int64 {
 	return first
 }
 
-// opening identifies a period during which a slot was open, as reported by one of the two lines.
-type opening struct {
+// openPeriod identifies a period during which a slot was open, as reported by one of the two lines.
+type openPeriod struct {
 	line string
 	OpenSlot
 }
 
-func openKey(line string, o OpenSlot) opening {
+func openKey(line string, o OpenSlot) openPeriod {
 	o.Until = 0
-	return opening{line, o}
+	return openPeriod{line, o}
 }
 
 // closings returns the time at which each open slot was closed, or 0 if it is still open.
-func (l *Listing) closings() map[opening]int64 {
-	closed := map[opening]int64{}
+func (l *Listing) closings() map[openPeriod]int64 {
+	closed := map[openPeriod]int64{}
 	for _, m := range l.Moves {
 		for _, o := range m.Open {
 			k := openKey(m.Line, o)

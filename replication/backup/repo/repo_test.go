@@ -179,8 +179,8 @@ func TestSeal(t *testing.T) {
 	}
 }
 
-// TestSealInPieces checks that sealing works with any read sizes on either side.
-func TestSealInPieces(t *testing.T) {
+// TestSealWithAnyReadSize checks that sealing works with any read sizes on either side.
+func TestSealWithAnyReadSize(t *testing.T) {
 	t.Parallel()
 	public, file := keyPair(t)
 	opener, err1 := NewOpener([]string{file})

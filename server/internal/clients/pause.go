@@ -143,6 +143,6 @@ func (p *Pauses) Resumed() <-chan struct{} {
 			return wait
 		}
 	}
-	p.gate = gate.Shut(time.Until(p.PausedUntil()))
+	p.gate = gate.NewClosed(time.Until(p.PausedUntil()))
 	return p.gate.Wait()
 }

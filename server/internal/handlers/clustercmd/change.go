@@ -29,7 +29,7 @@ func changeError(err error) string {
 		return "TRYAGAIN " + err.Error()
 	case errors.As(err, &rejected):
 		return refusalError(rejected.Outcome)
-	case errors.Is(err, epoch.ErrUnreached):
+	case errors.Is(err, epoch.ErrLeaderUnreachable):
 		return "ERR Nothing was changed: this node cannot reach the leader of the Raft group. A majority of the voters must be up (see CLUSTER INFO)"
 	case errors.Is(err, epoch.ErrUnknown):
 		return "ERR The Raft group did not respond in time. The change may still be applied: check CLUSTER NODES before retrying"

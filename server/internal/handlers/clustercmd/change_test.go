@@ -22,7 +22,7 @@ func TestChangeErrors(t *testing.T) {
 		{&epoch.RejectedError{Outcome: epoch.Stale}, "TRYAGAIN The cluster configuration changed concurrently"},
 		{&epoch.RejectedError{Outcome: epoch.Owned}, "ERR Another node owns the slots"},
 		{&epoch.RejectedError{Outcome: epoch.Exhausted}, "ERR The Raft group rejected the change: epochs or shards are exhausted"},
-		{fmt.Errorf("%w: %w", epoch.ErrUnreached, context.DeadlineExceeded), "ERR Nothing was changed"},
+		{fmt.Errorf("%w: %w", epoch.ErrLeaderUnreachable, context.DeadlineExceeded), "ERR Nothing was changed"},
 		{fmt.Errorf("%w: %w", epoch.ErrUnknown, context.DeadlineExceeded), "ERR The Raft group did not respond in time"},
 		{epoch.ErrClosed, "ERR This node is leaving its cluster or shutting down"},
 	} {

@@ -56,7 +56,7 @@ func GroupInfo(n *node.Node, field func(name string, value any)) {
 	field("cluster_group_epoch", s.Epoch)
 	field("cluster_group_applied", s.Applied)
 	field("cluster_group_last", s.Last)
-	field("cluster_group_silence_ms", s.Silence.Milliseconds())
+	field("cluster_group_silence_ms", s.QuietLeft.Milliseconds())
 	field("cluster_lease_ms", lease.Milliseconds())
 }
 

@@ -4,4 +4,4 @@ package bucket
 
 import "os"
 
-func writeOut(*os.File, int64, int64) {}
+func startWriteback(*os.File, int64, int64) {}

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writeOut starts writeback of a file range. It is only a hint.
-func writeOut(file *os.File, from, n int64) {
+// startWriteback starts writeback of a file range. It is only a hint.
+func startWriteback(file *os.File, from, n int64) {
 	_ = unix.SyncFileRange(int(file.Fd()), from, n, unix.SYNC_FILE_RANGE_WRITE)
 }
