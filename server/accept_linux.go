@@ -104,8 +104,8 @@ func (l *loop) register(ln *listener, c *conn, remote net.Addr) bool {
 			local = address(sa)
 		}
 	}
-	if refusal := l.srv.register(c, local, remote); refusal != "" {
-		_, _ = c.sendTo([]byte("-" + refusal + "\r\n"))
+	if rejection := l.srv.register(c, local, remote); rejection != "" {
+		_, _ = c.sendTo([]byte("-" + rejection + "\r\n"))
 		_ = unix.Close(c.fd)
 		return false
 	}

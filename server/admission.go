@@ -80,7 +80,7 @@ func (x *executor) admit(c *conn, cmd *command.Command, n *footprint, enabled ch
 	}
 	// The store was checked before the locks were taken and may have become a replica since.
 	if enabled&checkStore != 0 && n.write {
-		switch text := x.node.Replication.RefuseWrite(); text {
+		switch text := x.node.Replication.WriteRejection(); text {
 		case "":
 		case resp.ErrReadOnly:
 			return "", x.rerouteWrite(c, cmd, n)

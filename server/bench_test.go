@@ -43,11 +43,11 @@ func (c *benchConn) run(burst []byte) {
 	c.reader.Filled(copy(c.reader.Space(len(burst)), burst))
 	v := x.run(c.conn)
 	for v == full { // the run reached groupTime because the machine was busy
-		x.settle()
+		x.commitGroup()
 		v = x.run(c.conn)
 	}
 	c.reader.Reclaim()
-	x.settle()
+	x.commitGroup()
 	if v == wouldBlock {
 		c.handedOver++
 		v = c.blocker.runStable(context.Background(), c.conn)

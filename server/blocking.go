@@ -92,7 +92,7 @@ func (x *executor) serveReady() {
 		x.toServe = slices.Delete(x.toServe, 0, 1)
 		x.serveQueue(q)
 	}
-	x.settle()
+	x.commitGroup()
 }
 
 // serveQueue runs the requests of the connections blocked on a key, in arrival order, until the key
@@ -130,11 +130,11 @@ func (x *executor) serveQueue(q *clients.WaitQueue) bool {
 				}
 				idle[w.Group()] = true
 			}
-			if x.large() {
+			if x.groupIsLarge() {
 				if !x.blocking {
 					return false
 				}
-				x.settle()
+				x.commitGroup()
 			}
 		}
 		if len(batch) < batchSize {
@@ -232,7 +232,7 @@ func (x *executor) own(w *clients.Waiter) clients.TakeResult {
 	if taken != clients.Busy || !x.blocking {
 		return taken
 	}
-	x.settle()
+	x.commitGroup()
 	x.leave()
 	taken = b.Await(w)
 	x.enter()

@@ -286,9 +286,9 @@ func TestBlockingWaitsForALock(t *testing.T) {
 	})
 }
 
-// TestBlockingServesFirst checks that waiters are served before any other client can access the
-// keys, even if serving them outlasts the write that pushed the elements.
-func TestBlockingServesFirst(t *testing.T) {
+// TestBlockedClientsAreServedFirst checks that waiters are served before any other client can
+// access the keys, even if serving them outlasts the write that pushed the elements.
+func TestBlockedClientsAreServedFirst(t *testing.T) {
 	allDrivers(t, func(t *testing.T, s setup) {
 		srv := start(t, s)
 		admin := srv.dial()
@@ -361,8 +361,8 @@ func awaitBlocked(t testing.TB, c *wire.Conn, n int) {
 	})
 }
 
-// TestServedClientLeaves disconnects a client just as its request is served.
-func TestServedClientLeaves(t *testing.T) {
+// TestClientDisconnectsAsItIsServed disconnects a client just as its request is served.
+func TestClientDisconnectsAsItIsServed(t *testing.T) {
 	allDrivers(t, func(t *testing.T, o setup) {
 		s := start(t, o)
 		writer := s.dial()

@@ -21,8 +21,8 @@ const (
 	unauthenticatedBurst = 4 << 10
 	// unauthenticatedTimeout is how long an unauthenticated client may leave replies unread.
 	unauthenticatedTimeout = 2 * time.Second
-	// scarceBurst replaces outputBurst while the memory budget is overdrawn.
-	scarceBurst = 16 << 10
+	// lowMemoryBurst replaces outputBurst while the memory budget is overdrawn.
+	lowMemoryBurst = 16 << 10
 	// maxBacklog is the number of reply bytes buffered for a slow reader before its requests are
 	// paused, if the budget allows. It is generous because some clients send a long pipeline before
 	// they read the first reply.
@@ -203,7 +203,7 @@ func (c *conn) burst() int {
 	case !c.everAuthenticated:
 		return unauthenticatedBurst
 	case c.Memory.Budget().Overdrawn():
-		return scarceBurst
+		return lowMemoryBurst
 	}
 	return outputBurst
 }
@@ -232,7 +232,7 @@ func (s *Server) recordWrite(c *conn, n int, now time.Time) {
 // mayContinue reports whether c may run more requests, given its unsent replies.
 func (s *Server) mayContinue(c *conn) bool {
 	n, b := int64(c.pending()), s.node.ClientMemory
-	return n == 0 || c.everAuthenticated && n < maxBacklog && !b.Overdrawn() && !c.Memory.Blocks()
+	return n == 0 || c.everAuthenticated && n < maxBacklog && !b.Overdrawn() && !c.Memory.BlocksOthers()
 }
 
 // overLimit reports whether c's unsent output exceeds client-output-buffer-limit.
@@ -272,7 +272,7 @@ func (s *Server) protocolError(c *conn, err error) {
 
 // register adds an established connection to the node. If the connection must be rejected, it
 // returns the error reply.
-func (s *Server) register(c *conn, local, remote net.Addr) (refusal string) {
+func (s *Server) register(c *conn, local, remote net.Addr) (rejection string) {
 	c.Unix = remote == nil || remote.Network() == "unix"
 	c.LAddr = local.String()
 	c.Addr = c.LAddr + ":0" // Redis's format for Unix socket peers

@@ -52,7 +52,7 @@ func (x *executor) dispatch(c *conn, args [][]byte) verdict {
 	if x.node.Loading() && cmd.AwaitsStore() && !c.InMulti {
 		return c.delayUntil(x.node.Opened())
 	}
-	if text := x.refusal(cmd); text != "" {
+	if text := x.rejection(cmd); text != "" {
 		return x.reject(c, cmd, text)
 	}
 	if !x.blocking && cmd.Weight(len(args), c.reader.Size()) > command.MaxWeight {
@@ -68,10 +68,10 @@ func (x *executor) dispatch(c *conn, args [][]byte) verdict {
 		if v := x.beforeSlow(c); v != proceed {
 			return v
 		}
-		x.settle()
+		x.commitGroup()
 	}
 	if cmd.Flags&command.AfterCommit != 0 {
-		x.settle()
+		x.commitGroup()
 	}
 	switch {
 	case cmd.Name == "exec":
@@ -84,16 +84,16 @@ func (x *executor) dispatch(c *conn, args [][]byte) verdict {
 	return x.locked(c, cmd, args)
 }
 
-// refusal returns the error reply if cmd cannot be served because the node is a replica or has too
-// few replicas. A cluster replica redirects writes to its primary instead of rejecting them.
-func (x *executor) refusal(cmd *command.Command) string {
+// rejection returns the error reply if cmd cannot be served because the node is a replica or has
+// too few replicas. A cluster replica redirects writes to its primary instead of rejecting them.
+func (x *executor) rejection(cmd *command.Command) string {
 	write := cmd.Flags&command.Write != 0
 	switch {
 	case x.node.Loading() && (cmd.Flags&command.Loading == 0 && !cmd.IgnoresStore() || cmd.Name == "exec" || cmd.Name == "watch"):
 		// EXEC and WATCH read data.
 		return resp.ErrLoading
 	case write && !x.node.View().Enabled():
-		if text := x.node.Replication.RefuseWrite(); text != "" {
+		if text := x.node.Replication.WriteRejection(); text != "" {
 			return text
 		}
 	}
@@ -404,7 +404,7 @@ func (x *executor) checkWritable(c *conn, cmd *command.Command, n *footprint) ve
 	}
 	ok, err := x.writableNow(n.adds)
 	if !ok && err == nil && x.blocking {
-		x.settle()
+		x.commitGroup()
 		wait := x.store.AdmitDelete
 		if n.adds {
 			wait = x.store.AdmitWrite
@@ -442,7 +442,7 @@ func (x *executor) overLimit(flags command.Flags) bool {
 	if !x.store.OverLimit() || flags&command.DenyOOM == 0 {
 		return false
 	}
-	x.settle() // earlier requests of the pipeline may have deleted keys
+	x.commitGroup() // earlier requests of the pipeline may have deleted keys
 	return x.store.OverLimit()
 }
 
@@ -484,7 +484,7 @@ func (x *executor) rerouteWrite(c *conn, cmd *command.Command, n *footprint) ver
 // lockAll takes the locks that n needs. It returns false if that would block the event loop.
 func (x *executor) lockAll(n *footprint) bool {
 	if n.world {
-		x.settle()
+		x.commitGroup()
 		x.txn.LockWorld()
 		return true
 	}
@@ -601,7 +601,7 @@ func (x *executor) exec(c *conn, cmd *command.Command, args [][]byte) verdict {
 		if v := x.beforeSlow(c); v != proceed {
 			return v
 		}
-		x.settle()
+		x.commitGroup()
 	}
 	if queued.Claims {
 		if c.wait = x.node.Cluster.FormationPending(); c.wait != nil {

@@ -107,7 +107,7 @@ func (l *loop) shutdownStep() {
 				l.read(c)
 			}
 		}
-		l.settle()
+		l.commitAndReply()
 	}
 	force := l.force.Load()
 	for _, c := range l.conns {

@@ -21,7 +21,7 @@ func (l *loop) event(ev *unix.EpollEvent) {
 	if c == nil || c.gen != ev.Pad {
 		return
 	}
-	broken := ev.Events&(unix.EPOLLERR|unix.EPOLLHUP) != 0 || ev.Events&unix.EPOLLRDHUP != 0 && c.endsWithPeer()
+	broken := ev.Events&(unix.EPOLLERR|unix.EPOLLHUP) != 0 || ev.Events&unix.EPOLLRDHUP != 0 && c.closesOnPeerEOF()
 	switch {
 	case c.phase == working && broken: // epoll would keep reporting it
 		c.killed.Store(true)
@@ -51,7 +51,7 @@ func (l *loop) event(ev *unix.EpollEvent) {
 	}
 	switch {
 	case !c.finish && !c.eof && !c.more && !l.draining && l.srv.mayContinue(c):
-		l.traffic.count(&c.tally)
+		l.traffic.count(&c.requestCounter)
 		l.read(c)
 	case broken:
 		l.close(c)
@@ -91,7 +91,7 @@ func (l *loop) arm(c *conn, events uint32) {
 	switch {
 	case c.phase == pausing && events&unix.EPOLLIN == 0 && c.AwaitsQuery():
 		events |= unix.EPOLLRDHUP
-	case !c.endsWithPeer():
+	case !c.closesOnPeerEOF():
 		events &^= unix.EPOLLRDHUP
 	}
 	if c.events == events || c.gone {
@@ -102,9 +102,9 @@ func (l *loop) arm(c *conn, events uint32) {
 	}
 }
 
-// endsWithPeer reports whether the connection may wait indefinitely, and must therefore be closed
-// when the peer closes its write side.
-func (c *conn) endsWithPeer() bool {
+// closesOnPeerEOF reports whether the connection may wait indefinitely, and must therefore be
+// closed when the peer closes its write side.
+func (c *conn) closesOnPeerEOF() bool {
 	return c.phase == blocking || c.phase == pausing && c.AwaitsTimed()
 }
 
@@ -112,7 +112,7 @@ func (c *conn) endsWithPeer() bool {
 func (l *loop) read(c *conn) {
 	input := l.input
 	if l.srv.node.ClientMemory.Overdrawn() {
-		input = input[:scarceInput]
+		input = input[:lowMemoryInput]
 	}
 	c.reader.Lend(input)
 	n, errno := l.receiveFrom(c)
@@ -141,7 +141,7 @@ func (l *loop) read(c *conn) {
 	l.process(c)
 }
 
-// process runs the buffered requests. Their replies are sent when the iteration settles.
+// process runs the buffered requests. Their replies are sent at the end of the iteration.
 func (l *loop) process(c *conn) {
 	if c.Out.Buf == nil {
 		c.Out.Buf = l.buffer()
@@ -168,8 +168,8 @@ func (l *loop) process(c *conn) {
 		c.dirty = true
 		l.dirty = append(l.dirty, c)
 	}
-	if c.v == full && l.x.large() {
-		l.settle()
+	if c.v == full && l.x.groupIsLarge() {
+		l.commitAndReply()
 	}
 }
 

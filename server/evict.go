@@ -40,27 +40,28 @@ func (s *Server) resizeBudget() {
 	s.node.ClientMemory.SetLimit(limit)
 }
 
-// holder is a connection that may be evicted.
-type holder struct {
-	c       *conn
-	size    int64
-	awaited bool // see conn.awaitsClient
-	unread  bool // replies or messages wait for the client
+// evictionCandidate is a connection that may be evicted.
+type evictionCandidate struct {
+	c               *conn
+	size            int64
+	awaitsClient    bool // see conn.awaitsClient
+	hasUnreadOutput bool // replies or messages wait for the client
 }
 
-// matters reports whether evicting h would noticeably relieve a crowded pool. Small holders matter
-// only if there are many of them, which is most likely caused by unread output.
-func (h *holder) matters(b *budget.Budget) bool {
+// isSignificant reports whether evicting h would noticeably relieve a nearly full pool. Small
+// candidates are significant only if there are many of them, which is most likely caused by unread
+// output.
+func (h *evictionCandidate) isSignificant(b *budget.Budget) bool {
 	const share = 16
-	return h.size > b.Pool()/share || b.Overdrawn() && h.size > budget.Small && h.unread
+	return h.size > b.Pool()/share || b.Overdrawn() && h.size > budget.Small && h.hasUnreadOutput
 }
 
-// expendable reports whether h may be evicted to reduce an excess. That is the case if it has
-// unread output, or has waited for its client for longer than stallTimeout. Any other holder, such
-// as one that is still sending a request or is queued for memory, is spared unless the excess is
-// more than half of the budget.
-func (h *holder) expendable(b *budget.Budget, idle time.Duration, excess int64) bool {
-	return h.unread || h.awaited && idle > stallTimeout || excess > b.Limit()/2
+// canEvict reports whether h may be evicted to reduce an excess. That is the case if it has
+// unread output, or has waited for its client for longer than stallTimeout. Any other candidate,
+// such as one that is still sending a request or is queued for memory, is spared unless the excess
+// is more than half of the budget.
+func (h *evictionCandidate) canEvict(b *budget.Budget, idle time.Duration, excess int64) bool {
+	return h.hasUnreadOutput || h.awaitsClient && idle > stallTimeout || excess > b.Limit()/2
 }
 
 // evictClients disconnects clients whose memory other clients need. The drivers call it
@@ -73,16 +74,16 @@ func (s *Server) evictClients(now time.Time) (scarce bool) {
 	}
 	defer s.evicting.Unlock()
 	lane, since := b.Lane()
-	holders, leaving := s.holders()
-	excess, relieve := b.Excess()-leaving, b.Crowded() && leaving == 0
-	for _, h := range holders {
+	candidates, closingBytes := s.evictionCandidates()
+	excess, relieve := b.Excess()-closingBytes, b.NearlyFull() && closingBytes == 0
+	for _, h := range candidates {
 		idle := now.Sub(time.UnixMilli(h.c.LastActive.Load()))
 		switch {
 		case &h.c.Memory == lane:
-			if h.awaited && (b.Waiting() > 0 || excess > 0) && (idle > stallTimeout || now.Sub(since) > laneTimeout) {
+			if h.awaitsClient && (b.Waiting() > 0 || excess > 0) && (idle > stallTimeout || now.Sub(since) > laneTimeout) {
 				s.evict(h)
 			}
-		case excess > 0 && h.expendable(b, idle, excess), relieve && h.awaited && idle > stallTimeout && h.matters(b):
+		case excess > 0 && h.canEvict(b, idle, excess), relieve && h.awaitsClient && idle > stallTimeout && h.isSignificant(b):
 			s.evict(h)
 			excess, relieve = excess-h.size, false
 		}
@@ -90,10 +91,10 @@ func (s *Server) evictClients(now time.Time) (scarce bool) {
 	return true
 }
 
-// holders returns the connections that may be evicted, and the memory of those that are already
-// closing. Connections that wait for their clients come first in the list; within each group, the
-// largest come first.
-func (s *Server) holders() (list []holder, leaving int64) {
+// evictionCandidates returns the connections that may be evicted, and the memory of those that are
+// already closing. Connections that wait for their clients come first in the list; within each
+// group, the largest come first.
+func (s *Server) evictionCandidates() (list []evictionCandidate, closingBytes int64) {
 	s.node.Clients.Each(func(client *clients.Client) bool {
 		c, ok := client.Conn.(*conn)
 		if !ok {
@@ -107,25 +108,25 @@ func (s *Server) holders() (list []holder, leaving int64) {
 		switch {
 		case size == 0 || c.Replica.Load():
 		case c.killed.Load():
-			leaving += size
+			closingBytes += size
 		case !c.State().NoEvict:
-			list = append(list, holder{c, size, c.awaitsClient.Load(), mail+c.OutBuf.Load() > 0})
+			list = append(list, evictionCandidate{c, size, c.awaitsClient.Load(), mail+c.OutBuf.Load() > 0})
 		}
 		return true
 	})
-	slices.SortFunc(list, func(a, b holder) int {
+	slices.SortFunc(list, func(a, b evictionCandidate) int {
 		switch {
-		case a.awaited == b.awaited:
+		case a.awaitsClient == b.awaitsClient:
 			return cmp.Compare(b.size, a.size)
-		case a.awaited:
+		case a.awaitsClient:
 			return -1
 		}
 		return 1
 	})
-	return list, leaving
+	return list, closingBytes
 }
 
-func (s *Server) evict(h holder) {
+func (s *Server) evict(h evictionCandidate) {
 	s.node.Stats.EvictedClients.Add(1)
 	s.log.Warn("evicting a client whose memory is needed (maxmemory-clients)", "client", h.c.Addr, "bytes", h.size)
 	h.c.Kill()

@@ -59,8 +59,8 @@ const (
 )
 
 // executor runs requests in one transaction. The commands that it runs form a commit group, which
-// settle commits. A non-blocking executor never waits. A blocking executor commits the group before
-// it waits, so that it never holds a lock while waiting for the disk or for another lock.
+// commitGroup commits. A non-blocking executor never waits. A blocking executor commits the group
+// before it waits, so that it never holds a lock while waiting for the disk or for another lock.
 //
 // Invariant: every reply that depends on the uncommitted group is in its connection's revocable
 // range conn.group. These are the replies to writes, and to reads of a slot that the group has
@@ -84,10 +84,10 @@ type executor struct {
 	ctx           command.Ctx
 	admitScriptFn func(*command.Command, [][]byte) (string, bool) // admitScriptCommand
 	// writes is set if the current request holds its locks for writing.
-	writes bool
-	brief  *lua.Watchdog // see command.Ctx; nil if blocking
-	// load is the total weight of the current script's commands; see command.MaxWeight.
-	load          int
+	writes    bool
+	timeLimit *lua.Watchdog // see command.Ctx; nil if blocking
+	// scriptWeight is the total weight of the current script's commands; see command.MaxWeight.
+	scriptWeight  int
 	scratch       command.Scratch // see command.Ctx
 	ahead         resp.Lookahead  // scratch space for lookAhead
 	keysAt        []int           // scratch space for footprint
@@ -118,7 +118,7 @@ func (s *Server) newExecutor(blocking bool) *executor {
 	x := &executor{srv: s, node: s.node, table: s.o.Commands, blocking: blocking}
 	x.admitScriptFn = x.admitScriptCommand
 	if !blocking {
-		x.brief = command.NewTimeLimit()
+		x.timeLimit = command.NewTimeLimit()
 	}
 	return x
 }
@@ -178,8 +178,8 @@ func (x *executor) run(c *conn) verdict {
 		if c.killed.Load() || x.blocking && x.node.Context().Err() != nil {
 			return c.abort()
 		}
-		if x.blocking && x.large() {
-			x.settle()
+		if x.blocking && x.groupIsLarge() {
+			x.commitGroup()
 		}
 		replaced := x.store != x.node.Store // while a command waited outside the node
 		if x.mustYield(c, n) || replaced {
@@ -237,7 +237,7 @@ func (x *executor) mustYield(c *conn, n int) bool {
 	if rendered := len(c.Out.Buf) - x.begin; rendered >= unauthenticatedBurst && rendered >= c.burst() {
 		return true
 	}
-	return x.large() || n >= groupCommands && !x.blocking || c.Messages.DeferredBytes() >= outputBurst || n > 0 && c.Memory.Blocks()
+	return x.groupIsLarge() || n >= groupCommands && !x.blocking || c.Messages.DeferredBytes() >= outputBurst || n > 0 && c.Memory.BlocksOthers()
 }
 
 // incomplete handles the case that the reader has no complete request, including any parse error.
@@ -310,8 +310,8 @@ func (x *executor) prefetchKeys(named []keyAt) {
 	}
 }
 
-// large reports whether the commit group should be committed before it grows further.
-func (x *executor) large() bool {
+// groupIsLarge reports whether the commit group should be committed before it grows further.
+func (x *executor) groupIsLarge() bool {
 	if x.commands >= groupCommands || x.busy >= groupTime {
 		return true
 	}
@@ -325,7 +325,7 @@ func (x *executor) runOne(c *conn, args [][]byte) (v verdict) {
 	if c.Waits() {
 		x.node.Waiters.Unsuspend(&c.Client)
 	}
-	v = x.guarded(c, args)
+	v = x.dispatchWithRecover(c, args)
 	if c.Waits() && v == delayed {
 		x.node.Waiters.Suspend(&c.Client)
 	}
@@ -345,9 +345,9 @@ func (x *executor) runOne(c *conn, args [][]byte) (v verdict) {
 	return v
 }
 
-// guarded dispatches a request and recovers from a handler panic by discarding the commit group,
-// replying with an error and closing the connection.
-func (x *executor) guarded(c *conn, args [][]byte) (v verdict) {
+// dispatchWithRecover dispatches a request and recovers from a handler panic by discarding the
+// commit group, replying with an error and closing the connection.
+func (x *executor) dispatchWithRecover(c *conn, args [][]byte) (v verdict) {
 	start := len(c.Out.Buf)
 	defer func() {
 		if p := recover(); p != nil {
@@ -373,11 +373,11 @@ func (x *executor) callWith(c *conn, cmd *command.Command, args [][]byte, txn *e
 	ctx := &x.ctx
 	*ctx = command.Ctx{} // a full composite literal would be built in a temporary and copied
 	ctx.Session, ctx.Node, ctx.Cmd, ctx.Args, ctx.Txn = &c.Session, x.node, cmd, args, txn
-	ctx.Scratch, ctx.StartStreaming, ctx.AdmitNested, ctx.TimeLimit, ctx.Clock = &x.scratch, startStreaming, x.admitScriptFn, x.brief, x.now
+	ctx.Scratch, ctx.StartStreaming, ctx.AdmitNested, ctx.TimeLimit, ctx.Clock = &x.scratch, startStreaming, x.admitScriptFn, x.timeLimit, x.now
 	if len(named) > 0 {
 		ctx.Routed, ctx.Slot = named[0].name, named[0].slot
 	}
-	x.load, x.now = 0, 0
+	x.scriptWeight, x.now = 0, 0
 	took = x.ctx.Call()
 	if !x.blocking {
 		x.now = x.ctx.Clock
@@ -415,7 +415,7 @@ func (x *executor) lock(slots []uint16, write bool) bool {
 			if !x.blocking {
 				return false
 			}
-			x.settle()
+			x.commitGroup()
 			x.txn.Lock(slots, write)
 			return true
 		}
@@ -467,9 +467,9 @@ func (x *executor) commit() error {
 	return err
 }
 
-// settle commits the commit group. Afterwards, its members' replies depend only on the log becoming
-// stable up to their barriers.
-func (x *executor) settle() {
+// commitGroup commits the current commit group. Afterwards, its members' replies depend only on the
+// log becoming stable up to their barriers.
+func (x *executor) commitGroup() {
 	x.now = 0
 	err := x.commit()
 	for _, c := range x.members {

@@ -65,11 +65,11 @@ func sendWaiting(t *testing.T, srv *testServer, c *wire.Conn) (lock *engine.Txn)
 		lock.Discard()
 		t.Fatal(err)
 	}
-	poll.Until(t, "the write blocks", func() bool { return !isFree(srv, "b") })
+	poll.Until(t, "the write blocks", func() bool { return !isUnlocked(srv, "b") })
 	return lock
 }
 
-func isFree(srv *testServer, key string) bool {
+func isUnlocked(srv *testServer, key string) bool {
 	txn := srv.Store().NewTxn()
 	defer txn.Discard()
 	return txn.TryLock(keys.Slot([]byte(key)), true)
@@ -87,7 +87,7 @@ func TestPauseDuringAWrite(t *testing.T) {
 	if paused != "+OK" {
 		t.Fatal(paused)
 	}
-	poll.Until(t, "the write has released its locks", func() bool { return isFree(srv, "b") })
+	poll.Until(t, "the write has released its locks", func() bool { return isUnlocked(srv, "b") })
 	expect(t, admin, "EXISTS a b", ":0")
 	expect(t, admin, "CLIENT UNPAUSE", "+OK")
 	if v, err := writer.Receive(); err != nil || v.String() != "+OK" {

@@ -187,8 +187,9 @@ func TestColdPipelines(t *testing.T) {
 	}
 }
 
-// TestClientLeavesDuringFetch closes one connection and kills another while their reads are held.
-func TestClientLeavesDuringFetch(t *testing.T) {
+// TestClientDisconnectsDuringFetch closes one connection and kills another while their reads are
+// held.
+func TestClientDisconnectsDuringFetch(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only event loops park connections")
 	}
@@ -211,11 +212,11 @@ func TestClientLeavesDuringFetch(t *testing.T) {
 	expect(t, other, "GET k2", `$"2"`)
 }
 
-// TestColdWritesOfDepartedClientRun sends a pipeline and closes the socket without reading. The
+// TestColdWritesOfDisconnectedClientRun sends a pipeline and closes the socket without reading. The
 // server must not send replies while it waits for the disk, because the peer would reset the
 // connection and the remaining requests would be lost. On a slow machine, groupTime causes replies
 // to be sent anyway, so the test passes if any one pipeline runs to completion.
-func TestColdWritesOfDepartedClientRun(t *testing.T) {
+func TestColdWritesOfDisconnectedClientRun(t *testing.T) {
 	t.Parallel()
 	srv, _ := startCold(t, setup{}, "threads")
 	other := srv.dial()

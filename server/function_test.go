@@ -100,7 +100,7 @@ func TestFunctionKeepsArguments(t *testing.T) {
 
 func TestLibraryCodeRunsWithinMemory(t *testing.T) {
 	t.Parallel()
-	srv := startScarce(t, setup{})
+	srv := startLowMemory(t, setup{})
 	c := srv.dial()
 	for _, code := range []string{
 		"local s = 'x' while true do s = s .. s end",
@@ -117,7 +117,7 @@ func TestLibraryCodeRunsWithinMemory(t *testing.T) {
 
 func TestLibrariesAreLimitedInSize(t *testing.T) {
 	t.Parallel()
-	c := startScarce(t, setup{}).dial()
+	c := startLowMemory(t, setup{}).dial()
 	load := func(i, size int) wire.Value {
 		return loadLibrary(t, c, fmt.Sprint("l", i), fmt.Sprintf("redis.register_function('f%d', function() end) --%s", i, strings.Repeat("x", size)))
 	}
@@ -145,7 +145,7 @@ func TestLibrariesAreLimitedInSize(t *testing.T) {
 
 func TestLibraryVariablesAreBounded(t *testing.T) {
 	t.Parallel()
-	srv := startScarce(t, setup{})
+	srv := startLowMemory(t, setup{})
 	c, limit := srv.dial(), srv.node.ClientMemory.Limit()/4
 	const libraries = 5
 	for i := range libraries {
@@ -173,7 +173,7 @@ func TestLibraryVariablesAreBounded(t *testing.T) {
 // Code that a function loads counts as memory, even if only a nested function of it is kept.
 func TestLibraryKeepsLoadedCode(t *testing.T) {
 	t.Parallel()
-	c := startScarce(t, setup{}).dial()
+	c := startLowMemory(t, setup{}).dial()
 	loadLibrary(t, c, "l", `local kept = {}
 		redis.register_function('keep', function()
 			kept[#kept+1] = loadstring('return function() return "' .. ('x'):rep(5e4) .. '" end')()

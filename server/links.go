@@ -21,7 +21,7 @@ func (x *executor) lockLinked(n *footprint) bool {
 		}
 		// Each round adds a slot, so the loop ends even if the links keep changing.
 		x.txn.EndCommand()
-		x.settle()
+		x.commitGroup()
 		slices.Sort(n.slots)
 		n.slots = slices.Compact(n.slots)
 		x.txn.Lock(n.slots, n.write)
@@ -76,7 +76,7 @@ func (x *executor) tryLockLinked(n *footprint, write bool) bool {
 	}
 	x.slots = n.slots
 	if n.inScript {
-		x.load += int(weight) // limits the script's further commands; see isCheap
+		x.scriptWeight += int(weight) // limits the script's further commands; see isCheap
 	}
 	return ok
 }

@@ -157,7 +157,7 @@ func TestColdDestinationNeedsWorker(t *testing.T) {
 	})
 }
 
-func TestWriteToDestinationIsObserved(t *testing.T) {
+func TestWriteToDestinationNotifiesClients(t *testing.T) {
 	t.Parallel()
 	srv := start(t, setup{args: []string{"--notify-keyspace-events", "Kd"}})
 	c, watcher, tracker, subscriber := srv.dial(), srv.dial(), srv.dial(), srv.dial()

@@ -32,7 +32,7 @@ const (
 
 // loop is an epoll event loop. It owns its connections, except while a worker has them.
 //
-// Each iteration reads every ready connection once, runs the requests, and settles them with one
+// Each iteration reads every ready connection once, runs the requests, and finishes them with one
 // commit, one log write and one write per socket. Sockets are level-triggered. Read interest is
 // removed only when an event arrives that cannot be served yet, so a typical request needs no
 // epoll_ctl.
@@ -96,20 +96,20 @@ const (
 
 // epollConn is the event loop's per-connection state.
 type epollConn struct {
-	loop     *loop
-	fd       int
-	gen      int32 // detects stale events for an earlier connection with the same descriptor
-	events   uint32
-	phase    phase
-	v        verdict
-	dirty    bool
-	queued   bool      // in loop.again
-	eof      bool      // the peer has closed its write side
-	parkedAt time.Time // when it started waiting for the log
-	secure   *tlsState // nil without TLS
-	finish   bool      // close when the replies are sent
-	gone     bool
-	tally    tally
+	loop           *loop
+	fd             int
+	gen            int32 // detects stale events for an earlier connection with the same descriptor
+	events         uint32
+	phase          phase
+	v              verdict
+	dirty          bool
+	queued         bool      // in loop.again
+	eof            bool      // the peer has closed its write side
+	parkedAt       time.Time // when it started waiting for the log
+	secure         *tlsState // nil without TLS
+	finish         bool      // close when the replies are sent
+	gone           bool
+	requestCounter requestCounter
 }
 
 func newLoop(s *Server) (*loop, error) {
@@ -197,7 +197,7 @@ func (l *loop) turn(events []unix.EpollEvent) {
 	}
 	l.runAgain()
 	l.submitFetches() // overlap disk reads with sending replies
-	l.settle()
+	l.commitAndReply()
 	l.deliverAll()
 	since := l.now.Sub(l.lastCron)
 	if l.srv.node.ClientMemory.Excess() > 0 {
@@ -231,7 +231,7 @@ func (l *loop) wait(events []unix.EpollEvent) int {
 		l.yielded = l.now
 		runtime.Gosched() // let workers start before this thread sleeps while holding its processor
 	}
-	if l.traffic.nap > 0 && timeout > 0 {
+	if l.traffic.batchDelay > 0 && timeout > 0 {
 		if n, _ := unix.EpollWait(l.epfd, events, 0); n > 0 {
 			return n
 		}
@@ -272,30 +272,30 @@ func (l *loop) gather(events []unix.EpollEvent) {
 
 // cron enforces timeouts and does periodic work. It reports whether a deadline is pending for which
 // idleInterval is too coarse.
-func (l *loop) cron() (awaited bool) {
+func (l *loop) cron() (hasPendingWork bool) {
 	for _, ln := range l.listeners {
 		if !ln.resume.IsZero() && l.now.After(ln.resume) {
 			ln.resume = time.Time{}
 			_ = l.ctl(unix.EPOLL_CTL_ADD, ln.fd, 0, unix.EPOLLIN)
 		}
-		awaited = awaited || !ln.resume.IsZero()
+		hasPendingWork = hasPendingWork || !ln.resume.IsZero()
 	}
 	l.expireAcks()
-	awaited = l.srv.evictClients(l.now) || awaited || len(l.parked) > 0
+	hasPendingWork = l.srv.evictClients(l.now) || hasPendingWork || len(l.parked) > 0
 	if node := l.srv.node; l == l.driver.loops[0] {
 		node.Stats.Sample(l.now)
 		node.SweepBlocked()
 		l.srv.resizeBudget()
 		node.Events.Release() // there may be no further reply to trigger this
 		node.InvalidateLostSlots()
-		awaited = awaited || node.Events.Waiting()
-		awaited = awaited || node.Cluster != nil && (node.Waiters.Any() || node.Tracking.Any())
+		hasPendingWork = hasPendingWork || node.Events.Waiting()
+		hasPendingWork = hasPendingWork || node.Cluster != nil && (node.Waiters.Any() || node.Tracking.Any())
 	}
 	for _, c := range l.conns {
 		if c == nil || c.phase != serving {
 			continue
 		}
-		awaited = awaited || c.pending() > 0
+		hasPendingWork = hasPendingWork || c.pending() > 0
 		switch {
 		case l.srv.overLimit(c, l.now):
 			l.closeOverLimit(c)
@@ -305,5 +305,5 @@ func (l *loop) cron() (awaited bool) {
 			l.handleBacklog(c)
 		}
 	}
-	return awaited
+	return hasPendingWork
 }

@@ -66,7 +66,7 @@ func TestMaxDiskRejectsWrites(t *testing.T) {
 	awaitInfo(t, c, "maxdisk:549755813850")
 }
 
-func TestEvictionIsObserved(t *testing.T) {
+func TestEvictionNotifiesClients(t *testing.T) {
 	t.Parallel()
 	srv := start(t, setup{args: []string{"--maxmemory-policy", "allkeys-lfu", "--lfu-log-factor", "0", "--lfu-decay-time", "0", "--notify-keyspace-events", "Ee"}})
 	if log := srv.log.String(); !strings.Contains(log, "no effect without maxdisk") {

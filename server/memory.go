@@ -19,9 +19,9 @@ import (
 const (
 	// unreservedInput is how much of a large request is read without a reservation.
 	unreservedInput = 16 << 10
-	// scarceInput replaces inputBuffer while the budget is overdrawn, and half of it replaces
+	// lowMemoryInput replaces inputBuffer while the budget is overdrawn, and half of it replaces
 	// unreservedInput, so that thousands of connections can wait in little memory.
-	scarceInput = 4 << 10
+	lowMemoryInput = 4 << 10
 	// minAccounted is the retained memory below which a connection is not accounted for.
 	minAccounted = 4 << 10
 	// workingMemory is the memory that a command needs to work through a value of any size: the
@@ -47,7 +47,7 @@ func (c *conn) retained() int64 {
 // account releases the memory of the requests that have run, and accounts for what c retains. It
 // must not be called while their writes are uncommitted.
 func (c *conn) account() {
-	if !c.Memory.Pinned() && c.Memory.Blocks() {
+	if !c.Memory.Pinned() && c.Memory.BlocksOthers() {
 		c.reader.Shrink()
 	}
 	n := c.retained()
@@ -81,10 +81,10 @@ var ready = func() chan struct{} {
 	return ch
 }()
 
-// fits returns the verdict for a request that needs a reservation of total bytes: "proceed" if the
-// budget allows a reservation of that size, "unsent" if it may do so once the earlier replies have
-// been sent, and "ran" if the request can never fit.
-func (x *executor) fits(c *conn, total int64) verdict {
+// checkReservation returns the verdict for a request that needs a reservation of total bytes:
+// "proceed" if the budget allows a reservation of that size, "unsent" if it may do so once the
+// earlier replies have been sent, and "ran" if the request can never fit.
+func (x *executor) checkReservation(c *conn, total int64) verdict {
 	switch {
 	case total <= x.node.ClientMemory.Largest():
 		return proceed
@@ -98,13 +98,13 @@ func (x *executor) fits(c *conn, total int64) verdict {
 // "ran" if so, and "proceed" if the request is too large and is now being skipped.
 func (x *executor) admitInput(c *conn) verdict {
 	switch n := c.reader.Buffered(); {
-	case n <= scarceInput/2:
+	case n <= lowMemoryInput/2:
 		return ran
 	case (n <= unreservedInput || c.reader.Announced() <= budget.Small) && !x.node.ClientMemory.Overdrawn():
 		return ran
 	}
 	total := c.retained() - int64(c.reader.Cap()) + c.reader.Peak()
-	switch v := x.fits(c, total); {
+	switch v := x.checkReservation(c, total); {
 	case v == unsent:
 		return v
 	case v == ran && c.reader.Skip():
@@ -131,7 +131,7 @@ func (x *executor) admitQueued(c *conn, cmd *command.Command, args [][]byte) ver
 	if total <= max(c.Memory.Reserved(), budget.Small) || c.MultiFailed {
 		return proceed
 	}
-	switch x.fits(c, total) {
+	switch x.checkReservation(c, total) {
 	case unsent:
 		return unsent
 	case ran:
@@ -146,9 +146,9 @@ func (x *executor) admitQueued(c *conn, cmd *command.Command, args [][]byte) ver
 // awaitMemory handles a command that has run out of memory. It reserves twice the memory that the
 // command needed, which bounds the number of attempts.
 func (x *executor) awaitMemory(c *conn, cmd *command.Command) verdict {
-	v := x.fits(c, c.Lacking())
+	v := x.checkReservation(c, c.NeededBytes())
 	if v == ran {
-		return x.reject(c, cmd, command.MemoryError(x.node, c.Lacking()))
+		return x.reject(c, cmd, command.MemoryError(x.node, c.NeededBytes()))
 	}
 	// A different executor may run the blocked request next.
 	if c.Waits() {
@@ -157,7 +157,7 @@ func (x *executor) awaitMemory(c *conn, cmd *command.Command) verdict {
 	if v == unsent {
 		return v
 	}
-	if wait := c.Memory.Reserve(2 * c.Lacking()); wait != nil {
+	if wait := c.Memory.Reserve(2 * c.NeededBytes()); wait != nil {
 		return c.delayUntil(wait)
 	}
 	return c.delayUntil(ready)

@@ -26,9 +26,9 @@ func (s *testServer) unsent() (n int64) {
 	return n
 }
 
-// startScarce starts a server on which one request may use 6 MiB, and all other requests together 2
-// MiB.
-func startScarce(t *testing.T, s setup) *testServer {
+// startLowMemory starts a server on which one request may use 6 MiB, and all other requests
+// together 2 MiB.
+func startLowMemory(t *testing.T, s setup) *testServer {
 	s.args = append(s.args, "--maxmemory-clients", "8mb")
 	return start(t, s)
 }
@@ -80,7 +80,7 @@ func sendAll(t *testing.T, c *wire.Conn, lines ...string) (last func() wire.Valu
 // Large requests wait without locks while small ones proceed, and take effect exactly once.
 func TestRequestsWaitForMemory(t *testing.T) {
 	mainDrivers(t, func(t *testing.T, s setup) {
-		srv := startScarce(t, s)
+		srv := startLowMemory(t, s)
 		c, value := srv.dial(), strings.Repeat("v", 400<<10)
 		for _, key := range []string{"a", "b", "c"} {
 			expect(t, c, "SET "+key+" "+value, "+OK")
@@ -127,7 +127,7 @@ func TestRequestsWaitForMemory(t *testing.T) {
 // A blocked client does not lose its element if there is not yet enough memory for the reply.
 func TestBlockedClientWaitsForMemory(t *testing.T) {
 	mainDrivers(t, func(t *testing.T, s setup) {
-		srv := startScarce(t, s)
+		srv := startLowMemory(t, s)
 		c, value := srv.dial(), strings.Repeat("v", 400<<10)
 		expect(t, c, "SELECT 1", "+OK")
 		expect(t, c, "RPUSH list "+value, ":1")
@@ -147,7 +147,7 @@ func TestBlockedClientWaitsForMemory(t *testing.T) {
 // A request that can never fit fails without effect, and the connection remains usable.
 func TestRequestTooLargeForMemory(t *testing.T) {
 	mainDrivers(t, func(t *testing.T, s setup) {
-		srv := startScarce(t, s)
+		srv := startLowMemory(t, s)
 		c, huge := srv.dial(), strings.Repeat("x", 7<<20)
 		expect(t, c, fmt.Sprint("SETRANGE big ", len(huge), " x"), ":"+strconv.Itoa(len(huge)+1))
 		for _, lines := range [][]string{
@@ -177,7 +177,7 @@ func TestRequestTooLargeForMemory(t *testing.T) {
 // Replies that exceed the budget are streamed.
 func TestRepliesLargerThanMemory(t *testing.T) {
 	mainDrivers(t, func(t *testing.T, s setup) {
-		srv := startScarce(t, s)
+		srv := startLowMemory(t, s)
 		c, value := srv.dial(), strings.Repeat("v", 100<<10)
 		const n = 70
 		expect(t, c, "SET k "+value, "+OK")
@@ -207,7 +207,7 @@ func TestRepliesLargerThanMemory(t *testing.T) {
 // A message that is sent in pieces is not interleaved with replies.
 func TestLargeMessagesAmongReplies(t *testing.T) {
 	mainDrivers(t, func(t *testing.T, s setup) {
-		srv := startScarce(t, s)
+		srv := startLowMemory(t, s)
 		publisher, subscriber, payload := srv.dial(), srv.dial(), strings.Repeat("m", 3*outputBurst)
 		do(t, subscriber, "SUBSCRIBE news")
 		for range 10 {
@@ -234,7 +234,7 @@ func TestLargeMessagesAmongReplies(t *testing.T) {
 // The reply to a blocked client does not interrupt a message that is sent in pieces.
 func TestLargeMessageToBlockedClient(t *testing.T) {
 	mainDrivers(t, func(t *testing.T, s setup) {
-		srv := startScarce(t, s)
+		srv := startLowMemory(t, s)
 		publisher, subscriber, payload := srv.dial(), srv.dial(), strings.Repeat("m", 4*outputBurst)
 		do(t, subscriber, "HELLO 3")
 		do(t, subscriber, "SUBSCRIBE news")
@@ -262,7 +262,7 @@ func TestStalledClientIsEvicted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			mainDrivers(t, func(t *testing.T, s setup) {
-				srv := startScarce(t, s)
+				srv := startLowMemory(t, s)
 				exempt, stalled := srv.dial(), srv.dial()
 				expect(t, exempt, "CLIENT NO-EVICT on", "+OK")
 				if v := sendAll(t, exempt, "MULTI", "SET queued "+value[:600<<10])(); v.Text != "QUEUED" {
@@ -300,7 +300,7 @@ func TestStalledClientIsEvicted(t *testing.T) {
 // The replies and messages of clients that do not read stay within the budget.
 func TestSlowReadersAreEvicted(t *testing.T) {
 	mainDrivers(t, func(t *testing.T, s setup) {
-		srv := startScarce(t, s)
+		srv := startLowMemory(t, s)
 		c, value := srv.dial(), strings.Repeat("v", 32<<10)
 		expect(t, c, "SET k "+value, "+OK")
 		const readers = 4
@@ -321,9 +321,9 @@ func TestSlowReadersAreEvicted(t *testing.T) {
 }
 
 // Clients whose medium requests together exceed the budget wait instead of being evicted.
-func TestCrowdIsNotEvicted(t *testing.T) {
+func TestClientsWaitingForMemoryAreNotEvicted(t *testing.T) {
 	t.Parallel()
-	srv, value := startScarce(t, setup{}), strings.Repeat("v", 60<<10)
+	srv, value := startLowMemory(t, setup{}), strings.Repeat("v", 60<<10)
 	release := srv.occupy()
 	var replies []func() wire.Value
 	for i := range 200 {
@@ -340,9 +340,9 @@ func TestCrowdIsNotEvicted(t *testing.T) {
 
 // A blocked client may keep its memory indefinitely, so it must give up the lane (the part of the
 // budget that serves one large request at a time; see package budget).
-func TestBlockedClientsLeaveTheLane(t *testing.T) {
+func TestBlockedClientsReleaseLane(t *testing.T) {
 	mainDrivers(t, func(t *testing.T, s setup) {
-		srv, key := startScarce(t, s), strings.Repeat("k", 100<<10)
+		srv, key := startLowMemory(t, s), strings.Repeat("k", 100<<10)
 		const blocked = 20
 		for range blocked {
 			send(t, srv.dial(), "BLPOP "+key+" 0")
@@ -361,7 +361,7 @@ func TestBlockedClientsLeaveTheLane(t *testing.T) {
 // The caches that clients fill are limited in bytes.
 func TestClientCachesAreBounded(t *testing.T) {
 	t.Parallel()
-	srv, padding := startScarce(t, setup{}), strings.Repeat("x", 100<<10)
+	srv, padding := startLowMemory(t, setup{}), strings.Repeat("x", 100<<10)
 	c, tracker := srv.dial(), srv.dial()
 	do(t, tracker, "CLIENT TRACKING on")
 	loaded := 0

@@ -48,7 +48,7 @@ func (c *conn) finishMessages(start int) {
 // publishOrphans hands the node the messages of a connection that closes before its writes are
 // final, to be published once they are.
 func (s *Server) publishOrphans(c *conn) {
-	if notices := c.Messages.Orphans(); len(notices) > 0 || s.node.Events.Waiting() && c.store != nil {
+	if notices := c.Messages.OrphanedNotices(); len(notices) > 0 || s.node.Events.Waiting() && c.store != nil {
 		s.node.PublishWhenFinal(c.store, c.barrier, notices...)
 		c.Messages.Rollback(command.MessageMark{})
 	}

@@ -14,8 +14,8 @@ type netMail struct {
 	reading bool          // the connection's goroutine is reading the socket; guarded by the driver's mu
 }
 
-// longAgo is a deadline that interrupts a read immediately.
-var longAgo = time.Unix(1, 0)
+// pastDeadline is a deadline that interrupts a read immediately.
+var pastDeadline = time.Unix(1, 0)
 
 func isTimeout(err error) bool {
 	ne := net.Error(nil)
@@ -34,7 +34,7 @@ func (d *netDriver) notifyMail(c *conn) {
 	defer d.mu.Unlock()
 	wake.Notify(c.arrived)
 	if c.reading {
-		_ = c.nc.SetReadDeadline(longAgo)
+		_ = c.nc.SetReadDeadline(pastDeadline)
 	}
 }
 

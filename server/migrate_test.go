@@ -104,9 +104,9 @@ func TestMigrateUnderWrites(t *testing.T) {
 	}
 }
 
-// silent starts a target that accepts connections and never replies. It delivers each connection
-// on which a request has arrived.
-func silent(t *testing.T) (host, port string, received <-chan net.Conn) {
+// startSilentTarget starts a target that accepts connections and never replies. It delivers each
+// connection on which a request has arrived.
+func startSilentTarget(t *testing.T) (host, port string, received <-chan net.Conn) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -146,7 +146,7 @@ func silent(t *testing.T) (host, port string, received <-chan net.Conn) {
 func TestMigrateToSilentTarget(t *testing.T) {
 	t.Parallel()
 	s := start(t, setup{args: []string{"--worker-threads", "4"}})
-	host, port, received := silent(t)
+	host, port, received := startSilentTarget(t)
 	admin, writer, swapper, other := s.dial(), s.dial(), s.dial(), s.dial()
 	doArgs(t, other, "SET", "k", "1")
 	if err := admin.Send("MIGRATE", host, port, "k", "0", "600000"); err != nil {
@@ -225,7 +225,7 @@ func TestMigrateToSilentTarget(t *testing.T) {
 func TestMigrateEndsOnDemotion(t *testing.T) {
 	t.Parallel()
 	s := start(t, setup{args: []string{"--worker-threads", "4"}})
-	host, port, received := silent(t)
+	host, port, received := startSilentTarget(t)
 	admin, writer, other := s.dial(), s.dial(), s.dial()
 	writer.Timeout = 20 * time.Second
 	doArgs(t, other, "SET", "k", "1")
@@ -248,8 +248,9 @@ func TestMigrateEndsOnDemotion(t *testing.T) {
 	}
 }
 
-// TestMigrateForms compares MIGRATE's replies, and the resulting data on both sides, with Redis's.
-func TestMigrateForms(t *testing.T) {
+// TestMigrateMatchesRedis compares MIGRATE's replies, and the resulting data on both sides, with
+// Redis's.
+func TestMigrateMatchesRedis(t *testing.T) {
 	testnode.Parallel(t)
 	dial := func(n *testnode.Node) *wire.Conn {
 		c, err := n.Dial()
@@ -365,9 +366,9 @@ func TestMigrateForms(t *testing.T) {
 	}
 }
 
-// TestMigrateAndReplacement replaces the store while MIGRATE waits for its target. MIGRATE must
-// then delete nothing.
-func TestMigrateAndReplacement(t *testing.T) {
+// TestStoreReplacedDuringMigrate replaces the store while MIGRATE waits for its target. MIGRATE
+// must then delete nothing.
+func TestStoreReplacedDuringMigrate(t *testing.T) {
 	allDrivers(t, func(t *testing.T, s setup) {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {

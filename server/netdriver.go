@@ -116,8 +116,8 @@ func (d *netDriver) openConn(nc net.Conn) {
 	if _, ok := remote.(*net.TCPAddr); !ok {
 		remote = nil
 	}
-	if refusal := d.srv.register(c, nc.LocalAddr(), remote); refusal != "" {
-		_, _ = nc.Write([]byte("-" + refusal + "\r\n"))
+	if rejection := d.srv.register(c, nc.LocalAddr(), remote); rejection != "" {
+		_, _ = nc.Write([]byte("-" + rejection + "\r\n"))
 		_ = nc.Close()
 		return
 	}
@@ -212,7 +212,7 @@ func (d *netDriver) setReadDeadline(c *conn) bool {
 		return false
 	}
 	if c.reading = true; len(c.arrived) > 0 {
-		deadline = longAgo
+		deadline = pastDeadline
 	}
 	return c.nc.SetReadDeadline(deadline) == nil
 }

@@ -10,7 +10,7 @@ import (
 
 // A node starts with the ACL file that Redis 8 or Valkey saves for a user whose rules name every
 // command and category of that server.
-func TestACLFilesOfCurrentServers(t *testing.T) {
+func TestACLFilesOfRedis8AndValkey(t *testing.T) {
 	testnode.Parallel(t)
 	for name, binary := range map[string]func(testing.TB) string{"redis8": testnode.Redis8, "valkey": testnode.Valkey} {
 		t.Run(name, func(t *testing.T) {

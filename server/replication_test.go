@@ -310,7 +310,7 @@ func TestStopWhileAReplicaConnects(t *testing.T) {
 	if err := c.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	poll.Until(t, "the write blocks", func() bool { return !isFree(p, "b") })
+	poll.Until(t, "the write blocks", func() bool { return !isUnlocked(p, "b") })
 	var stopping sync.WaitGroup
 	stopping.Go(func() { stopGracefully(t, p) })
 	poll.Until(t, "the server stops", func() bool {

@@ -4,13 +4,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// settle commits the commit group. For each connection that ran, it then sends the replies, parks
-// the connection, or hands it to a worker.
-func (l *loop) settle() {
+// commitAndReply commits the commit group. For each connection that ran, it then sends the replies,
+// parks the connection, or hands it to a worker.
+func (l *loop) commitAndReply() {
 	if len(l.dirty) == 0 && l.x.commands == 0 {
 		return
 	}
-	l.x.settle()
+	l.x.commitGroup()
 	err := l.flushLog()
 	parkUntil := uint64(0)
 	for i := 0; i < len(l.dirty); i++ {
@@ -152,10 +152,10 @@ func (l *loop) handOver(c *conn) {
 	c.phase = working
 	c.setAwaitsClient(false)
 	l.handedOver = true
-	l.srv.workers.submit(job{c, l.giveBack})
+	l.srv.workers.submit(job{c, l.returnToLoop})
 }
 
-func (l *loop) giveBack(c *conn, v verdict) { l.post(message{c: c, kind: msgReturn, v: v}) }
+func (l *loop) returnToLoop(c *conn, v verdict) { l.post(message{c: c, kind: msgReturn, v: v}) }
 
 // write sends as much of the replies up to end as the socket accepts. It returns false if it closed
 // the connection.

@@ -62,14 +62,14 @@ func hasOpenSlot(view *cluster.View, n *footprint) bool {
 	return slices.ContainsFunc(n.keys, func(k keyAt) bool { return view.Migrating(k.slot) != nil || view.Importing(k.slot) })
 }
 
-// mayLack reports whether k may be missing locally only because its slot is being migrated key by
-// key.
-func (n *footprint) mayLack(view *cluster.View, c *conn, k *keyAt) bool {
-	return view.Migrating(k.slot) != nil && view.Owns(k.slot) || n.asked(c) && view.Importing(k.slot)
+// mayBeMigrating reports whether k may be missing locally only because its slot is being migrated
+// key by key.
+func (n *footprint) mayBeMigrating(view *cluster.View, c *conn, k *keyAt) bool {
+	return view.Migrating(k.slot) != nil && view.Owns(k.slot) || n.isAsking(c) && view.Importing(k.slot)
 }
 
-// asked reports whether the client is following an ASK redirect.
-func (n *footprint) asked(c *conn) bool { return c.Asking || n.flags&command.Asking != 0 }
+// isAsking reports whether the client is following an ASK redirect.
+func (n *footprint) isAsking(c *conn) bool { return c.Asking || n.flags&command.Asking != 0 }
 
 // migratesStrayKeys reports whether the request is MIGRATE and this node holds keys in a slot that
 // another node owns. Such keys are unreachable here, and may be migrated: this is how redis-cli
@@ -193,11 +193,11 @@ func (x *executor) routeView(view *cluster.View, c *conn, n *footprint) (redirec
 	case n.flags&command.Pubsub != 0 && view.Replicates(slot):
 		// All nodes of a shard serve its shard channels.
 		return ""
-	case view.Owns(slot) || !several && (n.asked(c) && view.Importing(slot) || n.migratesStrayKeys(x, slot)):
+	case view.Owns(slot) || !several && (n.isAsking(c) && view.Importing(slot) || n.migratesStrayKeys(x, slot)):
 		return ""
 	case c.ReadOnlyMode && n.flags&command.Write == 0 && view.Replicates(slot) && !x.node.Replication.Filling() && !slices.ContainsFunc(n.slots, x.store.IsImporting):
 		// If this replica is stale, redirect to the primary.
-		if text := x.node.Replication.RefuseReads(); text != resp.ErrStale {
+		if text := x.node.Replication.ReadRejection(); text != resp.ErrStale {
 			return text
 		}
 	}
@@ -211,7 +211,7 @@ func (x *executor) routeView(view *cluster.View, c *conn, n *footprint) (redirec
 func (x *executor) present(view *cluster.View, c *conn, n *footprint) (existing, missing int, other bool) {
 	for i := range n.keys {
 		switch k := &n.keys[i]; {
-		case !n.mayLack(view, c, k) || x.has(k):
+		case !n.mayBeMigrating(view, c, k) || x.has(k):
 			existing++
 		case k.db == 0:
 			missing++

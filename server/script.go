@@ -20,7 +20,7 @@ const (
 // fails, or the command has to wait for something else (c.wait), ok is false and the script is
 // retried. If it returns both a refusal and !ok, the script is aborted and its writes are
 // discarded: where scripts may write to several slots, they are all-or-nothing.
-func (x *executor) admitScriptCommand(cmd *command.Command, args [][]byte) (refusal string, ok bool) {
+func (x *executor) admitScriptCommand(cmd *command.Command, args [][]byte) (rejection string, ok bool) {
 	c := x.ctx.Session.Conn.(*conn)
 	c.wait = nil
 	// Preserve the keys and slots of the script's own request.
@@ -31,7 +31,7 @@ func (x *executor) admitScriptCommand(cmd *command.Command, args [][]byte) (refu
 	n.inScript = true
 	switch {
 	case n.write && !x.writes:
-		return x.unwritable()
+		return x.handleReadOnlyWrite()
 	case n.world && !x.txn.HasWorld():
 		return "", false
 	}
@@ -67,13 +67,13 @@ func (x *executor) isCheap(n *footprint) bool {
 	for _, arg := range n.args {
 		size += len(arg)
 	}
-	x.load += n.cmd.Weight(len(n.args), size)
-	return n.cmd.Flags&command.Slow == 0 && x.load <= command.MaxWeight && (n.cmd.Costly == nil || !n.cmd.Costly(n.args))
+	x.scriptWeight += n.cmd.Weight(len(n.args), size)
+	return n.cmd.Flags&command.Slow == 0 && x.scriptWeight <= command.MaxWeight && (n.cmd.Costly == nil || !n.cmd.Costly(n.args))
 }
 
-// unwritable handles a write by a script that is running read-only because the store did not accept
-// writes when it started.
-func (x *executor) unwritable() (refusal string, ok bool) {
+// handleReadOnlyWrite handles a write by a script that is running read-only because the store did
+// not accept writes when it started.
+func (x *executor) handleReadOnlyWrite() (rejection string, ok bool) {
 	if _, err := x.store.TryAdmitWrite(); err != nil {
 		return command.ErrorText(err), true
 	}

@@ -104,7 +104,7 @@ func TestQueryEndsWhenItsTLSClientDisconnects(t *testing.T) {
 	}
 }
 
-func TestCanceledQueryNamesTheShutdown(t *testing.T) {
+func TestCanceledQueryReportsShutdown(t *testing.T) {
 	t.Parallel()
 	srv := start(t, setup{})
 	c := srv.dial()

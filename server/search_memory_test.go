@@ -56,7 +56,7 @@ func (s *testServer) expectWaits(t *testing.T, requests ...string) {
 func TestQueriesWaitForMemory(t *testing.T) {
 	mainDrivers(t, func(t *testing.T, s setup) {
 		s.args = append(s.args, "--search-timeout", "0")
-		srv := startScarce(t, s)
+		srv := startLowMemory(t, s)
 		c := srv.dial()
 		indexLarge(t, c, 3)
 		for _, name := range []string{"x", "y"} {
@@ -83,7 +83,7 @@ func TestCoordinatorWaitsForMemory(t *testing.T) {
 
 func TestCursorEndsWithAFailedReply(t *testing.T) {
 	t.Parallel()
-	srv := startScarce(t, setup{args: []string{"--search-timeout", "0"}})
+	srv := startLowMemory(t, setup{args: []string{"--search-timeout", "0"}})
 	c := srv.dial()
 	expect(t, c, "FT.CREATE i SCHEMA n NUMERIC", "+OK")
 	// The second and third rows fit into the budget, but not together with their copy in the reply.
@@ -103,7 +103,7 @@ func TestCursorEndsWithAFailedReply(t *testing.T) {
 
 func TestResultsAreLimitedByTheBudget(t *testing.T) {
 	t.Parallel()
-	srv := startScarce(t, setup{args: []string{"--search-memory", "8mb", "--search-timeout", "0"}})
+	srv := startLowMemory(t, setup{args: []string{"--search-memory", "8mb", "--search-timeout", "0"}})
 	c := srv.dial()
 	indexLarge(t, c, 8)
 	for line, want := range map[string]string{

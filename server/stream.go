@@ -105,7 +105,7 @@ func (p *replyStream) spill() {
 			p.x.node.Leave()
 			p.began = true
 			c.Memory.Begin(budget.Final)
-			p.aborted = !p.x.mayBegin(c)
+			p.aborted = !p.x.waitToStream(c)
 		}
 		if p.aborted = p.aborted || !p.send(); p.aborted {
 			p.abort()
@@ -130,8 +130,8 @@ func (p *replyStream) clear() {
 	p.c.sent = p.begin
 }
 
-// mayBegin waits until the rendered output is safe to send, and reports whether it may be sent.
-func (x *executor) mayBegin(c *conn) bool {
+// waitToStream waits until the rendered output is safe to send, and reports whether it may be sent.
+func (x *executor) waitToStream(c *conn) bool {
 	if x.waitSendable(x.srv.node.Context(), x.store, c) != "" || !x.srv.mayReply(c) {
 		return false
 	}

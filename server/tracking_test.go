@@ -54,11 +54,11 @@ func (c *cache) fetch(keys []string) error {
 			}
 		}
 	}
-	return c.settle()
+	return c.drain()
 }
 
-// settle processes all received messages and pending replies.
-func (c *cache) settle() error {
+// drain processes all received messages and pending replies.
+func (c *cache) drain() error {
 	c.pending = append(c.pending, "")
 	if err := c.Send("PING"); err != nil {
 		return err
@@ -96,7 +96,7 @@ func (c *cache) invalidate(v wire.Value) {
 // stale describes the cache's stale entries.
 func (c *cache) stale(t testing.TB, truth *wire.Conn) string {
 	t.Helper()
-	if err := c.settle(); err != nil {
+	if err := c.drain(); err != nil {
 		t.Fatal(err)
 	}
 	wrong := ""
@@ -255,7 +255,7 @@ func TestReplacedStoreFlushesCaches(t *testing.T) {
 				}
 			}
 			defer func() {
-				if err := c.settle(); err != nil || len(c.values) > 0 {
+				if err := c.drain(); err != nil || len(c.values) > 0 {
 					t.Errorf("%v: got cached values %v, %v; want none", mode, c.values, err)
 				}
 			}()
@@ -276,14 +276,14 @@ func TestTrackingTableIsBounded(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := c.settle(); err != nil || len(c.values) != 10 {
+		if err := c.drain(); err != nil || len(c.values) != 10 {
 			t.Errorf("got %d cached keys, %v", len(c.values), err)
 		}
 		if n := srv.node.Tracking.Counts(); n.Clients != 1 || n.Keys != 10 || n.Copies != 10 {
 			t.Errorf("the table has %+v", n)
 		}
 		expect(t, srv.dial(), "CONFIG SET tracking-table-max-keys 3", "+OK")
-		if err := c.settle(); err != nil || len(c.values) != 3 {
+		if err := c.drain(); err != nil || len(c.values) != 3 {
 			t.Errorf("got %d cached keys, %v", len(c.values), err)
 		}
 		c.Close()
@@ -399,6 +399,6 @@ func TestInvalidationsWaitForTheSync(t *testing.T) {
 				t.Fatal(v, err)
 			}
 		}
-		poll.Until(t, "both keys are invalidated", func() bool { return c.settle() == nil && len(c.values) == 0 })
+		poll.Until(t, "both keys are invalidated", func() bool { return c.drain() == nil && len(c.values) == 0 })
 	})
 }

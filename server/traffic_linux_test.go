@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// TestNaps checks that a loop naps only under load, and only for a small fraction of the busiest
-// client's request interval.
-func TestNaps(t *testing.T) {
+// TestBatchDelay checks that a loop sleeps only under load, and only for a small fraction of the
+// busiest client's request interval.
+func TestBatchDelay(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		clients []int // requests per client in 100 ms
-		nap     time.Duration
-		lone    bool
+		clients    []int // requests per client in 100 ms
+		batchDelay time.Duration
+		lone       bool
 	}{
 		"no clients":                         {nil, 0, false},
 		"a client that waits for each reply": {[]int{3_000}, 0, true},
@@ -25,14 +25,14 @@ func TestNaps(t *testing.T) {
 		var l traffic
 		l.endRound(time.Second)
 		for _, requests := range c.clients {
-			var client tally
+			var client requestCounter
 			for range requests {
 				l.count(&client)
 			}
 		}
 		l.endRound(100 * time.Millisecond)
-		if l.nap != c.nap || l.singleClient != c.lone {
-			t.Errorf("%s: got nap %v, singleClient %v", name, l.nap, l.singleClient)
+		if l.batchDelay != c.batchDelay || l.singleClient != c.lone {
+			t.Errorf("%s: got batchDelay %v, singleClient %v", name, l.batchDelay, l.singleClient)
 		}
 	}
 }

@@ -128,7 +128,7 @@ func (w *workers) work() {
 func (x *executor) runStable(ctx context.Context, c *conn) verdict {
 	x.enter()
 	v := x.run(c)
-	x.settle()
+	x.commitGroup()
 	store := x.store
 	x.leave()
 	if text := x.waitSendable(ctx, store, c); text != "" {

@@ -25,10 +25,10 @@ type Entry struct {
 }
 
 const (
-	// groupWithin is the maximum time between two entries that are merged.
-	groupWithin = time.Minute
-	// groupAmong is the number of recent entries that are searched for a match.
-	groupAmong = 10
+	// mergeWindow is the maximum time between two entries that are merged.
+	mergeWindow = time.Minute
+	// mergeSearchDepth is the number of recent entries that are searched for a match.
+	mergeSearchDepth = 10
 )
 
 // Add records e and truncates the log to the newest maxLen entries.
@@ -37,9 +37,9 @@ func (l *Log) Add(e Entry, maxLen int) {
 	defer l.mu.Unlock()
 	now := time.Now()
 	e.ID, e.Count, e.Created, e.Updated = l.last, 1, now, now
-	among := l.entries[:min(len(l.entries), groupAmong)]
+	among := l.entries[:min(len(l.entries), mergeSearchDepth)]
 	i := slices.IndexFunc(among, func(o Entry) bool {
-		return o.Reason == e.Reason && o.Context == e.Context && o.Object == e.Object && o.Username == e.Username && now.Sub(o.Updated) <= groupWithin
+		return o.Reason == e.Reason && o.Context == e.Context && o.Object == e.Object && o.Username == e.Username && now.Sub(o.Updated) <= mergeWindow
 	})
 	if i >= 0 {
 		old := l.entries[i]

@@ -78,8 +78,8 @@ func TestDeletedUserStaysDeleted(t *testing.T) {
 	}
 }
 
-// TestDeletedElsewhere checks that a node can delete a user that exists only on another node.
-func TestDeletedElsewhere(t *testing.T) {
+// TestDeleteUserOfOtherNode checks that a node can delete a user that exists only on another node.
+func TestDeleteUserOfOtherNode(t *testing.T) {
 	t.Parallel()
 	here, there := New(table), New(table)
 	if _, err := there.Set("eve", []string{"on", "nopass", "+@all"}); err != nil {
@@ -173,9 +173,9 @@ func TestRulesOfLaterRelease(t *testing.T) {
 	}
 }
 
-// TestShareOfLaterRelease checks that sharing users preserves rules that only later releases
-// support.
-func TestShareOfLaterRelease(t *testing.T) {
+// TestSharePreservesUnsupportedRules checks that sharing users preserves rules that only later
+// releases support.
+func TestSharePreservesUnsupportedRules(t *testing.T) {
 	t.Parallel()
 	u := New(table)
 	shared, err := u.ParseShared("5 user ann on -@all +later +get\n")
@@ -189,10 +189,10 @@ func TestShareOfLaterRelease(t *testing.T) {
 	}
 }
 
-// TestPasswordOfFile checks that a new requirepass takes effect after all users were shared, which
-// leaves out the default user. If the default user was shared by name, the shared password stays in
-// effect, and OverridesPassword reports this.
-func TestPasswordOfFile(t *testing.T) {
+// TestConfigPasswordAndSharedDefaultUser checks that a new requirepass takes effect after all users
+// were shared, which leaves out the default user. If the default user was shared by name, the
+// shared password stays in effect, and OverridesPassword reports this.
+func TestConfigPasswordAndSharedDefaultUser(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		share []string

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// TestLoginsWait checks that delays grow for an address that guesses passwords, even for the
-// correct password. Other addresses, and a user who logs in from their usual address, are not
-// delayed.
-func TestLoginsWait(t *testing.T) {
+// TestFailedLoginsAreThrottled checks that delays grow for an address that guesses passwords, even
+// for the correct password. Other addresses, and a user who logs in from their usual address, are
+// not delayed.
+func TestFailedLoginsAreThrottled(t *testing.T) {
 	t.Parallel()
 	const maxWait = time.Second
 	var l Logins
@@ -51,9 +51,9 @@ func TestLoginsWait(t *testing.T) {
 	}
 }
 
-// TestLoginsOfKnownUser checks that after 100 failures, an attacker who shares a known user's
-// address can no longer learn from fast replies. A minute later the user is exempt again.
-func TestLoginsOfKnownUser(t *testing.T) {
+// TestLoginThrottlingOfKnownUser checks that after 100 failures, an attacker who shares a known
+// user's address can no longer learn from fast replies. A minute later the user is exempt again.
+func TestLoginThrottlingOfKnownUser(t *testing.T) {
 	t.Parallel()
 	const maxWait = time.Second
 	var l Logins

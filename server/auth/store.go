@@ -66,14 +66,14 @@ func NewStore(o Options) *Store {
 // file, the default user with the password from requirepass, and the cluster-wide users, which
 // override them. fs holds the data directory.
 func LoadUsers(fs vfs.FS, conf *config.Config, table acl.Table) (*acl.Users, error) {
-	users, err := loadOwnUsers(conf, table)
+	users, err := loadLocalUsers(conf, table)
 	if err != nil {
 		return nil, err
 	}
 	return users, loadShared(fs, conf, users)
 }
 
-func loadOwnUsers(conf *config.Config, table acl.Table) (*acl.Users, error) {
+func loadLocalUsers(conf *config.Config, table acl.Table) (*acl.Users, error) {
 	users := acl.New(table)
 	users.AllChannels = conf.ACLPubsubAllChannels
 	if password := conf.RequirePass(); password != "" {

@@ -194,7 +194,7 @@ func (s *syncer) syncWith(ctx context.Context, id slotmap.NodeID) error {
 	if _, err := conn.Write(binary.BigEndian.AppendUint64(nil, digestOf(s.users.SharedText(false)))); err != nil {
 		return err
 	}
-	if same, err := readMark(conn); err != nil || same {
+	if same, err := readFlag(conn); err != nil || same {
 		return err
 	}
 	text, err := readText(conn)
@@ -205,7 +205,7 @@ func (s *syncer) syncWith(ctx context.Context, id slotmap.NodeID) error {
 	if err := writeText(conn, nil, s.users.SharedText(false)); err != nil {
 		return err
 	}
-	_, err = readMark(conn)
+	_, err = readFlag(conn)
 	return err
 }
 
@@ -231,7 +231,7 @@ func (s *syncer) serve(conn net.Conn) {
 	}
 }
 
-func readMark(r io.Reader) (set bool, err error) {
+func readFlag(r io.Reader) (set bool, err error) {
 	var mark [1]byte
 	_, err = io.ReadFull(r, mark[:])
 	return mark[0] == 1, err

@@ -28,7 +28,7 @@ const (
 	// Searching means that the command continues in the background; see Ctx.RunSearch.
 	Searching
 	// NeedsMemory means that the command ran out of memory. Its effects have been rolled back, and
-	// it must run again with more; see Session.Lacking.
+	// it must run again with more; see Session.NeededBytes.
 	NeedsMemory
 )
 

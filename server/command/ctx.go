@@ -97,11 +97,11 @@ func (c *Ctx) UnixMicro() int64 {
 	if !c.nested {
 		return time.Now().UnixMicro()
 	}
-	if c.instant == 0 {
+	if c.frozenMicros == 0 {
 		first := c.Txn.Now() * 1000
-		c.instant = min(max(time.Now().UnixMicro(), first), first+999)
+		c.frozenMicros = min(max(time.Now().UnixMicro(), first), first+999)
 	}
-	return c.instant
+	return c.frozenMicros
 }
 
 // InScript reports whether a script called the command.

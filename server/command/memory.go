@@ -37,9 +37,9 @@ func (s *Session) Retained() int64 {
 // QueueBytes returns the size of the queued commands.
 func (s *Session) QueueBytes() int { return s.queueBytes }
 
-// Lacking returns the reservation, in bytes, that would have covered the failed charge of a request
-// with the outcome NeedsMemory.
-func (s *Session) Lacking() int64 { return s.lacking }
+// NeededBytes returns the reservation, in bytes, that would have covered the failed charge of a
+// request with the outcome NeedsMemory.
+func (s *Session) NeededBytes() int64 { return s.neededBytes }
 
 // undoPoint is the state to which a request that runs out of memory returns.
 type undoPoint struct {
@@ -68,8 +68,8 @@ func (c *Ctx) endMetering(undo *undoPoint) {
 	if c.Txn != nil {
 		c.Txn.StopMeter()
 	}
-	lacking, mode := c.Memory.End()
-	if lacking == 0 || c.outcome != Replied {
+	neededBytes, mode := c.Memory.End()
+	if neededBytes == 0 || c.outcome != Replied {
 		return
 	}
 	if c.WriteWait > 0 {
@@ -88,9 +88,9 @@ func (c *Ctx) endMetering(undo *undoPoint) {
 		c.Out.Buf = bytes.Clone(c.Out.Buf)
 	}
 	if mode == budget.Retryable {
-		c.outcome, c.lacking = NeedsMemory, lacking
+		c.outcome, c.neededBytes = NeedsMemory, neededBytes
 		return
 	}
 	c.errorCounted = false
-	c.Out.Error(MemoryError(c.Node, lacking))
+	c.Out.Error(MemoryError(c.Node, neededBytes))
 }

@@ -147,8 +147,9 @@ func (m *Messages) Release() {
 	}
 }
 
-// Orphans returns the deferred notices of a connection that closes before its writes are final.
-func (m *Messages) Orphans() []pubsub.Notice {
+// OrphanedNotices returns the deferred notices of a connection that closes before its writes are
+// final.
+func (m *Messages) OrphanedNotices() []pubsub.Notice {
 	if m == nil {
 		return nil
 	}

@@ -34,7 +34,7 @@ func (c *Ctx) RunScript(s *script.Script, keys, args [][]byte) {
 		return
 	}
 	if !c.nested {
-		c.instant = 0
+		c.frozenMicros = 0
 	}
 	mark, begin := c.Txn.Mark(), len(c.Out.Buf)
 	messageMark := c.Messages.Mark()
@@ -196,7 +196,7 @@ func (h *scriptHost) admit(cmd *Command, args [][]byte) string {
 		return "ERR Write commands are not allowed from read-only scripts."
 	}
 	if cmd.Flags&Write != 0 && !h.wrote { // only the script's first write can be rejected
-		if text := h.c.Node.Replication.RefuseWrite(); text != "" {
+		if text := h.c.Node.Replication.WriteRejection(); text != "" {
 			return text
 		}
 		if cmd.Flags&DenyOOM != 0 && !h.declares && h.c.Node.Store.OverLimit() {

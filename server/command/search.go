@@ -68,7 +68,7 @@ func (c *Ctx) RunSearch(work SearchWork) {
 		err = explainSearchError(n, query, query && ctx.Err() != nil, err)
 	}, func(c *Ctx) {
 		c.outcome = Replied
-		memory.Give()
+		memory.ReturnToParent()
 		reply := len(c.Out.Buf)
 		replySearch(c, out, err)
 		failed := reply < len(c.Out.Buf) && c.Out.Buf[reply] == '-'
@@ -104,7 +104,7 @@ func (c *Ctx) searchMemory() (memory *budget.Task, request int) {
 	}
 	memory = c.Memory.NewTask()
 	if request > budget.Small && len(c.Out.Buf) <= budget.Small {
-		memory.Take()
+		memory.TakeFromParent()
 	}
 	return memory, request
 }
@@ -118,8 +118,8 @@ func (w SearchWork) metered(ctx context.Context, n *node.Node, caller searchnet.
 	if err == nil {
 		err = cmp.Or(w.call(ctx, caller, out), memory.Err())
 	}
-	if lacking := memory.Lacking(); lacking > 0 {
-		err = errors.New(MemoryError(n, lacking))
+	if neededBytes := memory.NeededBytes(); neededBytes > 0 {
+		err = errors.New(MemoryError(n, neededBytes))
 	}
 	if err != nil {
 		out.Buf = nil

@@ -49,12 +49,12 @@ type Session struct {
 	monitorLines  monitorLines      // MONITOR output of the current request
 	pendingLog    []pendingLogEntry // command log entries of the current script
 
-	task      *clients.Task
-	taskReply func(*Ctx) // called when the background task finishes
-	querying  bool       // see AwaitsQuery
-	outcome   Outcome    // of the command that just ran
-	lacking   int64      // see Lacking
-	instant   int64      // see Ctx.UnixMicro; 0 until the script or EXEC asks for it
+	task         *clients.Task
+	taskReply    func(*Ctx) // called when the background task finishes
+	querying     bool       // see AwaitsQuery
+	outcome      Outcome    // of the command that just ran
+	neededBytes  int64      // see NeededBytes
+	frozenMicros int64      // see Ctx.UnixMicro; 0 until the script or EXEC asks for it
 
 	watched     map[clients.WatchKey]*clients.Watch
 	queueBytes  int // memory used by Queue

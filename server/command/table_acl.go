@@ -21,7 +21,7 @@ func (a aclTable) Count() int { return a.t.Rows() }
 func (a aclTable) Find(name string) (acl.Command, bool) {
 	c, isSub := a.t.byFullName[name], strings.Contains(name, "|")
 	if c == nil {
-		return acl.Command{Number: -1, IsSub: isSub}, a.t.existsElsewhere(name)
+		return acl.Command{Number: -1, IsSub: isSub}, a.t.isUnsupported(name)
 	}
 	return acl.Command{Number: c.index, Subcommands: c.subIndexes(), Container: c.subs != nil, IsSub: isSub}, true
 }
@@ -36,8 +36,8 @@ func (a aclTable) Category(name string) (numbers []int, ok bool) {
 	return numbers, len(numbers) > 0 || slices.Contains(categories, name) || slices.Contains(emptyCategories, name)
 }
 
-// existsElsewhere reports whether name is a Redis or Valkey command that Cairn does not support.
-func (t *Table) existsElsewhere(name string) bool {
+// isUnsupported reports whether name is a Redis or Valkey command that Cairn does not support.
+func (t *Table) isUnsupported(name string) bool {
 	container, _, _ := strings.Cut(name, "|")
 	return t.unsupported[name] || t.unsupported[container]
 }

@@ -10,12 +10,12 @@ import (
 // tally buffers the statistics of a script's commands. On the event loop they are recorded only
 // when the script ends, because a script that has to run again would otherwise be counted twice.
 type tally struct {
-	calls        []tallied
+	calls        []talliedCall
 	errors       [][]byte
 	hits, misses uint64
 }
 
-type tallied struct {
+type talliedCall struct {
 	cmd    *Command
 	took   time.Duration
 	failed bool
@@ -49,7 +49,7 @@ func (t *tally) call(n *node.Node, cmd *Command, took time.Duration, failed bool
 		n.Stats.Of(cmd.index).Record(took, failed, n.Config.LatencyTracking())
 		return
 	}
-	t.calls = append(t.calls, tallied{cmd, took, failed})
+	t.calls = append(t.calls, talliedCall{cmd, took, failed})
 }
 
 // error counts an error reply, without its leading '-'.

@@ -15,7 +15,7 @@ func (c *Command) Writes(n *node.Node) bool {
 	if c.Flags&(Write|CachesResult) != CachesResult {
 		return c.Flags&Write != 0
 	}
-	if n.Replication.RefuseWrite() != "" {
+	if n.Replication.WriteRejection() != "" {
 		return false
 	}
 	ok, err := n.Store.TryAdmitWrite()
@@ -36,7 +36,7 @@ func (c *Command) deriveMayGrow() bool {
 
 // StaleError returns the error reply if the command needs fresher data than the node has, or "". A
 // cluster primary that is about to start serving has fresh data; commands wait for its lease.
-// Commands with keys on a cluster replica are checked by routing instead (RefuseReads).
+// Commands with keys on a cluster replica are checked by routing instead (ReadRejection).
 func (c *Command) StaleError(n *node.Node) string {
 	r := n.Replication
 	if c.Flags&Stale != 0 || !n.Store.Following() {
@@ -48,7 +48,7 @@ func (c *Command) StaleError(n *node.Node) string {
 	if r.Filling() && n.Cluster == nil && c.Flags&Loading == 0 { // a cluster replica redirects
 		return resp.ErrLoading
 	}
-	if text := r.RefuseReads(); text != resp.ErrStale || c.Flags&ReadOnly != 0 {
+	if text := r.ReadRejection(); text != resp.ErrStale || c.Flags&ReadOnly != 0 {
 		return text
 	}
 	return ""

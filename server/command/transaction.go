@@ -328,7 +328,7 @@ func watchesChanged(c *Ctx) (bool, error) {
 func runQueue(c *Ctx, queue []Queued) {
 	c.Out.Array(len(queue))
 	q := *c
-	q.nested, q.instant = true, 0
+	q.nested, q.frozenMicros = true, 0
 	for i := range queue {
 		q.Cmd, q.Args = queue[i].Cmd, queue[i].Args
 		if text := c.aclErrorInExec(c.Node, q.Cmd, q.Args); text != "" {

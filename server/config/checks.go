@@ -19,7 +19,7 @@ func databaseCount(name, def string, f Flags) *Directive {
 	}).orElse(strconv.Itoa(maxDatabases))
 }
 
-func plainName(msg string) func(value) error {
+func checkFileName(msg string) func(value) error {
 	return func(v value) error {
 		if strings.ContainsRune(v.text, '/') || v.text == "" {
 			return errors.New(msg)
@@ -44,13 +44,13 @@ const hostChars = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ012345678
 
 // address rejects values that would corrupt the output of CLUSTER NODES, INFO or nodes.conf.
 func address(v value) error {
-	if !fitsLine(v.text) {
+	if !isValidHostText(v.text) {
 		return errors.New("argument must be at most 255 printable ASCII characters, without spaces, commas or @")
 	}
 	return nil
 }
 
-func fitsLine(host string) bool {
+func isValidHostText(host string) bool {
 	return len(host) <= maxHostname && !strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r > '~' || r == ',' || r == '@' })
 }
 

@@ -85,8 +85,8 @@ var (
 	listCommand  = regexp.MustCompile(`@[A-Z]+(=\d)?`)
 )
 
-// plainRules rewrites a list as rules that consist of an operator and keywords.
-func plainRules(list string) []string {
+// normalizeRules rewrites a list as rules that consist of an operator and keywords.
+func normalizeRules(list string) []string {
 	for _, b := range suiteB {
 		if strings.HasPrefix(list, b[0]) {
 			return []string{b[1]}
@@ -110,7 +110,7 @@ func plainRules(list string) []string {
 // selects. Rules that only change the order have no effect, because crypto/tls chooses the order.
 func parseCipherList(list string) (ids []uint16, err error) {
 	enabled, banned := map[uint16]bool{}, map[uint16]bool{}
-	for _, rule := range plainRules(list) {
+	for _, rule := range normalizeRules(list) {
 		op, term := byte(0), rule
 		if strings.ContainsRune("!-+", rune(rule[0])) {
 			op, term = rule[0], rule[1:]

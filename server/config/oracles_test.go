@@ -15,10 +15,10 @@ import (
 // unprobed are the directives that CONFIG SET would apply to the machine or the test's connection.
 var unprobed = regexp.MustCompile(`^(port|bind.*|dir|rdma-.*|tls-port|requirepass|oom-score-adj.*|watchdog-period|io-threads|maxclients|maxmemory.clients)$`)
 
-// TestFilesOfCurrentServers checks that Cairn loads the configuration files that Redis 8 and Valkey
-// write and accept. It covers every directive, including hidden ones and aliases, with each enum
-// value and numeric bound that the server lists in its error messages.
-func TestFilesOfCurrentServers(t *testing.T) {
+// TestConfigFilesOfRedis8AndValkey checks that Cairn loads the configuration files that Redis 8 and
+// Valkey write and accept. It covers every directive, including hidden ones and aliases, with each
+// enum value and numeric bound that the server lists in its error messages.
+func TestConfigFilesOfRedis8AndValkey(t *testing.T) {
 	testnode.Parallel(t)
 	for name, binary := range map[string]func(testing.TB) string{"redis8": testnode.Redis8, "valkey": testnode.Valkey} {
 		t.Run(name, func(t *testing.T) {

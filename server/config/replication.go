@@ -75,7 +75,7 @@ func (c *Config) ReplicaAddress() (host string, port int) {
 	if port == 0 {
 		port = c.TLSPort()
 	}
-	if host = replicaAnnounceIP.of(c); !fitsLine(host) {
+	if host = replicaAnnounceIP.of(c); !isValidHostText(host) {
 		host = "" // Redis accepts anything
 	}
 	return host, port

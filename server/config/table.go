@@ -199,7 +199,7 @@ var persistence = []*Directive{
 	boolean("rdbchecksum", "yes", Ignored),
 	boolean("rdb-save-incremental-fsync", "yes", Hot|Ignored),
 	boolean("rdb-del-sync-files", "no", Hot|Ignored),
-	text("dbfilename", "dump.rdb", Hot|Ignored|Protected).checked(plainName("dbfilename can't be a path, just a filename")),
+	text("dbfilename", "dump.rdb", Hot|Ignored|Protected).checked(checkFileName("dbfilename can't be a path, just a filename")),
 	choice("sanitize-dump-payload", "no", "no yes clients", Hot|Ignored),
 }
 

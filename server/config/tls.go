@@ -106,7 +106,7 @@ func (p *TLSPolicy) ApplyToServer(conf *tls.Config) {
 	// crypto/tls would pick its preferred suite and then fail that check. It picks from the slice
 	// that it passes here, so overwriting the excluded entries steers it to an allowed suite.
 	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		if conn, ok := hello.Conn.(*steeredConn); ok {
+		if conn, ok := hello.Conn.(*suiteRestoringConn); ok {
 			conn.offer, conn.original = hello.CipherSuites, slices.Clone(hello.CipherSuites)
 		}
 		for i, id := range hello.CipherSuites {
@@ -121,28 +121,28 @@ func (p *TLSPolicy) ApplyToServer(conf *tls.Config) {
 // TLSServer is tls.Server for a configuration that went through ApplyToServer.
 func TLSServer(conn net.Conn, conf *tls.Config) *tls.Conn {
 	if conf.GetConfigForClient != nil {
-		conn = &steeredConn{Conn: conn}
+		conn = &suiteRestoringConn{Conn: conn}
 	}
 	return tls.Server(conn, conf)
 }
 
 // TLSSocket returns the connection that was passed to TLSServer.
 func TLSSocket(conn *tls.Conn) net.Conn {
-	if steered, ok := conn.NetConn().(*steeredConn); ok {
+	if steered, ok := conn.NetConn().(*suiteRestoringConn); ok {
 		return steered.Conn
 	}
 	return conn.NetConn()
 }
 
-// steeredConn restores the suites that the client offered when the server first writes, which is
-// after it has picked one. After a HelloRetryRequest, crypto/tls requires the second ClientHello to
-// offer the same suites as the first.
-type steeredConn struct {
+// suiteRestoringConn restores the suites that the client offered when the server first writes,
+// which is after it has picked one. After a HelloRetryRequest, crypto/tls requires the second
+// ClientHello to offer the same suites as the first.
+type suiteRestoringConn struct {
 	net.Conn
 	offer, original []uint16
 }
 
-func (c *steeredConn) Write(b []byte) (int, error) {
+func (c *suiteRestoringConn) Write(b []byte) (int, error) {
 	if c.offer != nil {
 		copy(c.offer, c.original)
 		c.offer, c.original = nil, nil

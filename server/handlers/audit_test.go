@@ -7,15 +7,15 @@ import (
 	"github.com/cairndb/cairn/server/command"
 )
 
-// routine lists the commands that Redis flags as dangerous but that the audit log omits: those that
-// monitoring tools and clients send constantly, and single-key writes.
-var routine = []string{"info", "role", "lastsave", "keys", "sort", "sort_ro", "ft.tagvals", "memory|bigkeys", "restore", "restore-asking", "cairn.load"}
+// unauditedCommands lists the commands that Redis flags as dangerous but that the audit log omits:
+// those that monitoring tools and clients send constantly, and single-key writes.
+var unauditedCommands = []string{"info", "role", "lastsave", "keys", "sort", "sort_ro", "ft.tagvals", "memory|bigkeys", "restore", "restore-asking", "cairn.load"}
 
 // TestDangerousCommandsAreAudited checks that every command that Redis flags as dangerous is either
 // audited or listed in routine.
 func TestDangerousCommandsAreAudited(t *testing.T) {
 	t.Parallel()
-	left := slices.Clone(routine)
+	left := slices.Clone(unauditedCommands)
 	commands.EachRow(func(c *command.Command) {
 		if c.Run == nil || !slices.Contains(c.Categories, "dangerous") {
 			return

@@ -45,13 +45,13 @@ func (p *pair) same(sort bool, args ...string) (ok bool) {
 		got, want = got.Sorted(), want.Sorted()
 	}
 	if !got.Equal(want) {
-		p.Errorf("%s\n got %.300s\nwant %.300s", brief(args), got, want)
+		p.Errorf("%s\n got %.300s\nwant %.300s", abbreviate(args), got, want)
 		return false
 	}
 	return true
 }
 
-func brief(args []string) string {
+func abbreviate(args []string) string {
 	short := make([]string, len(args))
 	for i, a := range args {
 		short[i] = fmt.Sprintf("%.40q", a)
@@ -81,7 +81,7 @@ func TestDataCommandsMatchRedis(t *testing.T) {
 			if len(args) == 3 && (args[0] == "BITCOUNT" || strings.HasPrefix(args[1], "GETKEYS")) {
 				continue // Redis 7.0 rejects these forms; later servers accept them
 			}
-			last = append(last, brief(args))
+			last = append(last, abbreviate(args))
 			if len(args) == 3 && args[1] == "REFCOUNT" && p.ours.Do("OBJECT", "ENCODING", args[2]).Text == "int" {
 				// Redis uses a shared object for a small integer stored by SET, but not for one
 				// stored by COPY.

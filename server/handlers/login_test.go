@@ -8,10 +8,10 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// TestGuessesAreSlow checks that a client that guesses passwords is delayed increasingly, and is
-// rejected inside MULTI. Other clients are not delayed, including one with the right password that
-// has logged in from the same address before.
-func TestGuessesAreSlow(t *testing.T) {
+// TestPasswordGuessesAreThrottled checks that a client that guesses passwords is delayed
+// increasingly, and is rejected inside MULTI. Other clients are not delayed, including one with the
+// right password that has logged in from the same address before.
+func TestPasswordGuessesAreThrottled(t *testing.T) {
 	t.Parallel()
 	l := startLive(t, "--requirepass", "secret", "--login-max-wait", "50")
 	root, guesser := l.dial(), l.dial()

@@ -9,15 +9,15 @@ import (
 	"github.com/cairndb/cairn/server/internal/pubsub"
 )
 
-// lateNotices is the FIFO queue behind PublishWhenFinal.
-type lateNotices struct {
+// deferredNotices is the FIFO queue behind PublishWhenFinal.
+type deferredNotices struct {
 	mu      sync.Mutex
-	queue   []lateNotice
+	queue   []deferredNotice
 	running bool
 }
 
-// lateNotice holds notices that wait for a log offset to become final; see waitFinal.
-type lateNotice struct {
+// deferredNotice holds notices that wait for a log offset to become final; see waitFinal.
+type deferredNotice struct {
 	store   *engine.Store
 	offset  engine.Offset
 	notices []pubsub.Notice
@@ -30,14 +30,14 @@ func (n *Node) PublishWhenFinal(store *engine.Store, offset engine.Offset, notic
 	l := &n.late
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.queue = append(l.queue, lateNotice{store, offset, notices})
+	l.queue = append(l.queue, deferredNotice{store, offset, notices})
 	if !l.running {
 		l.running = true
-		n.Go(n.publishLate)
+		n.Go(n.publishDeferred)
 	}
 }
 
-func (n *Node) publishLate() {
+func (n *Node) publishDeferred() {
 	l := &n.late
 	for {
 		l.mu.Lock()

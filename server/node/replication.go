@@ -119,8 +119,8 @@ func (r *Replication) Promote() error {
 	return nil
 }
 
-// RefuseWrite returns the error reply if this node must not accept writes, and "" otherwise.
-func (r *Replication) RefuseWrite() string {
+// WriteRejection returns the error reply if this node must not accept writes, and "" otherwise.
+func (r *Replication) WriteRejection() string {
 	if r.node.Store.Following() {
 		return resp.ErrReadOnly
 	}
@@ -136,10 +136,10 @@ func (r *Replication) tooFewReplicas() bool {
 	return n > 0 && lag > 0 && r.good.count(r.Manager, lag) < n
 }
 
-// RefuseReads returns the error reply if this replica must not serve reads, and "" otherwise. That
-// is the case if its link to the primary is down (replica-serve-stale-data) or its data may be too
-// old (replica-max-staleness).
-func (r *Replication) RefuseReads() string {
+// ReadRejection returns the error reply if this replica must not serve reads, and "" otherwise.
+// That is the case if its link to the primary is down (replica-serve-stale-data) or its data may be
+// too old (replica-max-staleness).
+func (r *Replication) ReadRejection() string {
 	limit := r.node.Config.ReplicaMaxStaleness()
 	if limit == 0 && r.node.Config.ReplicaServeStaleData() {
 		return ""

@@ -51,7 +51,7 @@ func (h searchHost) WaitFinal(ctx context.Context, store *engine.Store, offset e
 }
 
 func (h searchHost) ReplicaIsFresh() bool {
-	return !h.n.Replication.Filling() && h.n.Replication.RefuseReads() == ""
+	return !h.n.Replication.Filling() && h.n.Replication.ReadRejection() == ""
 }
 
 func (h searchHost) WriteDelay(keys [][]byte) <-chan struct{} {

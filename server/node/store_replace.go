@@ -92,7 +92,7 @@ func (n *Node) adopt(store *engine.Store) {
 		n.Watches.SlotsChanged(slots)
 		n.Search.SlotsChanged(slots)
 	})
-	store.OnFormatRaise(n.checkPeersRead)
+	store.OnFormatRaise(n.checkPeersSupportFormat)
 	store.OnExpire(n.Waiters.KeyExpired)
 	n.Events.adopt(store)
 	n.Import.adopt(store)
@@ -108,9 +108,10 @@ func (n *Node) adopt(store *engine.Store) {
 	}
 }
 
-// checkPeersRead returns an error that names a node or replica that does not read a data format.
-// Any node of a cluster may later receive this node's data, by slot migration or as a replica.
-func (n *Node) checkPeersRead(format int) error {
+// checkPeersSupportFormat returns an error that names a node or replica that does not read a data
+// format. Any node of a cluster may later receive this node's data, by slot migration or as a
+// replica.
+func (n *Node) checkPeersSupportFormat(format int) error {
 	if n.Cluster != nil {
 		if err := n.Cluster.View().CheckNodesRead(format); err != nil {
 			return err

@@ -7,9 +7,9 @@ import (
 	"github.com/cairndb/cairn/tools/poll"
 )
 
-// TestCurrentStoreInsideTheNode checks that a command can call CurrentStore while a full sync waits
-// for that command.
-func TestCurrentStoreInsideTheNode(t *testing.T) {
+// TestCurrentStoreDuringStoreSwap checks that a command can call CurrentStore while a full sync
+// waits for that command.
+func TestCurrentStoreDuringStoreSwap(t *testing.T) {
 	t.Parallel()
 	n, store := new(Node), new(engine.Store)
 	n.current.Store(store)

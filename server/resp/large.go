@@ -7,9 +7,9 @@ import "errors"
 var ErrSkipped = errors.New("the request was skipped")
 
 const (
-	// leap is the maximum factor by which the buffer may grow in one step to hold an entire
-	// argument.
-	leap = 8
+	// maxGrowthFactor is the maximum factor by which the buffer may grow in one step to hold an
+	// entire argument.
+	maxGrowthFactor = 8
 	// argumentTail is the space after a large argument for the options that may follow it.
 	argumentTail = 2 * readChunk
 	// tableBytes is the peak memory per argument. It covers the argument's span, including the copy
@@ -42,7 +42,7 @@ func (r *Reader) Peak() int64 {
 		return tables + size + int64(len(r.buf))
 	}
 	size = used + rest + argumentTail
-	return tables + size + max(2*size/leap, int64(len(r.buf)))
+	return tables + size + max(2*size/maxGrowthFactor, int64(len(r.buf)))
 }
 
 // Skip discards the incomplete request, including the part that has not arrived yet. It reports

@@ -156,7 +156,7 @@ func (r *Reader) expected() int {
 	if r.missing > 1 {
 		minimum = max(minimum, used/2)
 	}
-	if r.bulk > 4*argumentTail && rest < int64(leap-1)*int64(used) {
+	if r.bulk > 4*argumentTail && rest < int64(maxGrowthFactor-1)*int64(used) {
 		return max(int(rest)+argumentTail, minimum)
 	}
 	return int(min(max(rest, int64(minimum)), int64(max(used, readChunk))))
@@ -365,7 +365,8 @@ func (r *Reader) Shrink() {
 	if n := r.Buffered(); n == 0 {
 		r.buf, r.own, r.lent = nil, nil, false
 		r.start, r.pos, r.end, r.last = 0, 0, 0, 0
-	} else if !r.lent && roundUp(n) < len(r.buf)/(2*leap) { // keep a buffer grown for this request
+	} else if !r.lent && roundUp(n) < len(r.buf)/(2*maxGrowthFactor) {
+		// The threshold is low enough to keep a buffer that has grown for this request.
 		r.move(make([]byte, roundUp(n)))
 	}
 	if r.missing == 0 && cap(r.spans) > maxIdleArgs {

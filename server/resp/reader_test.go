@@ -143,7 +143,7 @@ func TestQueryBufferLimit(t *testing.T) {
 }
 
 // An announced length must not cause an allocation: only received bytes are held.
-func TestAnnouncedLengthCostsNothing(t *testing.T) {
+func TestDeclaredLengthIsNotPreallocated(t *testing.T) {
 	t.Parallel()
 	r := &Reader{Limits: defaultLimits}
 	if _, err := readAll(r, []byte("*2147483647\r\n$536870912\r\nx"), nil, func() int { return 7 }); err != nil {

@@ -67,10 +67,10 @@ func (w *Writer) BulkInt(n int64) {
 }
 
 // Null writes the null bulk string, or RESP3's null.
-func (w *Writer) Null() { w.either("$-1\r\n", "_\r\n") }
+func (w *Writer) Null() { w.writeByProtocol("$-1\r\n", "_\r\n") }
 
 // NullArray writes the null array, or RESP3's null.
-func (w *Writer) NullArray() { w.either("*-1\r\n", "_\r\n") }
+func (w *Writer) NullArray() { w.writeByProtocol("*-1\r\n", "_\r\n") }
 
 // Array writes the header of an array of n elements.
 func (w *Writer) Array(n int) { w.header('*', int64(n)) }
@@ -106,9 +106,9 @@ func (w *Writer) Decimal(digits []byte) {
 // Bool writes a boolean, in RESP2 the integer 0 or 1.
 func (w *Writer) Bool(b bool) {
 	if b {
-		w.either(":1\r\n", "#t\r\n")
+		w.writeByProtocol(":1\r\n", "#t\r\n")
 	} else {
-		w.either(":0\r\n", "#f\r\n")
+		w.writeByProtocol(":0\r\n", "#f\r\n")
 	}
 }
 
@@ -178,7 +178,7 @@ func appendHeader(dst []byte, prefix byte, n int64) []byte {
 	return append(strconv.AppendInt(append(dst, prefix), n, 10), '\r', '\n')
 }
 
-func (w *Writer) either(resp2, resp3 string) {
+func (w *Writer) writeByProtocol(resp2, resp3 string) {
 	switch {
 	case !w.Ensure(0):
 	case w.Proto3:

@@ -56,7 +56,7 @@ func TestDouble(t *testing.T) {
 	}
 }
 
-func TestPayloadCannotEndItsLine(t *testing.T) {
+func TestPayloadCannotInjectLineBreaks(t *testing.T) {
 	t.Parallel()
 	const payload = "7\r\n+X\n\xff"
 	for want, write := range map[string]func(w *Writer){

@@ -58,17 +58,17 @@ func DialContext(ctx context.Context, addr string) (*Conn, error) { return Acces
 // Dial connects to a node without authenticating. The connection outlives ctx.
 func (a Access) Dial(ctx context.Context, addr string) (*Conn, error) {
 	conn, err := a.dial(ctx, addr)
-	if own := ownName(a.TLS, addr, err); own != nil {
+	if own := configForHost(a.TLS, addr, err); own != nil {
 		a.TLS = own
 		return a.dial(ctx, addr)
 	}
 	return conn, err
 }
 
-// ownName returns a copy of conf that expects the host of addr, if err reports that the certificate
-// does not match the host name in conf. Otherwise it returns nil. The nodes of a cluster may share
-// the first node's certificate, or each have their own.
-func ownName(conf *tls.Config, addr string, err error) *tls.Config {
+// configForHost returns a copy of conf that expects the host of addr, if err reports that the
+// certificate does not match the host name in conf. Otherwise it returns nil. The nodes of a
+// cluster may share the first node's certificate, or each have their own.
+func configForHost(conf *tls.Config, addr string, err error) *tls.Config {
 	host, _, _ := net.SplitHostPort(addr)
 	if !errors.As(err, new(x509.HostnameError)) || host == conf.ServerName {
 		return nil

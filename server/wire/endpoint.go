@@ -110,7 +110,7 @@ func (e Endpoint) Dial(ctx context.Context, addr string) (*Conn, error) {
 	dialCtx, cancel := context.WithTimeout(ctx, DialTimeout)
 	defer cancel()
 	raw, err := e.dialWith(dialCtx, addr, e.TLS)
-	if own := ownName(e.TLS, addr, err); own != nil {
+	if own := configForHost(e.TLS, addr, err); own != nil {
 		raw, err = e.dialWith(dialCtx, addr, own)
 	}
 	if err != nil {

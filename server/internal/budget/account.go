@@ -19,11 +19,11 @@ type Account struct {
 	b        *Budget
 	reserved atomic.Int64
 
-	inUse   int64
-	pinned  int64 // see Reserve
-	mode    Mode
-	lacking int64 // the total at which a charge failed, or 0
-	task    *Task // the running request, if it has its own account
+	inUse       int64
+	pinned      int64 // see Reserve
+	mode        Mode
+	neededBytes int64 // the total at which a charge failed, or 0
+	task        *Task // the running request, if it has its own account
 
 	// Guarded by Budget.mu.
 	wanted  int64
@@ -62,8 +62,8 @@ func (a *Account) Reserved() int64 { return a.reserved.Load() }
 
 func (a *Account) inLane() bool { return a.b.lane.Load() == a }
 
-// Blocks reports whether this account holds the lane while other accounts wait for it.
-func (a *Account) Blocks() bool { return a.Reserved() > 0 && a.b.Waiting() > 0 && a.inLane() }
+// BlocksOthers reports whether this account holds the lane while other accounts wait for it.
+func (a *Account) BlocksOthers() bool { return a.Reserved() > 0 && a.b.Waiting() > 0 && a.inLane() }
 
 // Reserve raises the reservation to total bytes, at most Budget.Largest, and keeps it there until
 // Finish. If that is not possible yet, it returns a channel that is closed when the caller should
@@ -142,16 +142,16 @@ func (a *Account) Begin(mode Mode) { a.mode = mode }
 
 // End stops metering. If a charge has failed, it returns the reservation that would have covered
 // it, and the command's mode.
-func (a *Account) End() (lacking int64, mode Mode) {
-	lacking, mode = a.lacking, a.mode
-	a.lacking, a.mode = 0, Unmetered
-	return lacking, mode
+func (a *Account) End() (neededBytes int64, mode Mode) {
+	neededBytes, mode = a.neededBytes, a.mode
+	a.neededBytes, a.mode = 0, Unmetered
+	return neededBytes, mode
 }
 
 // TryCharge implements engine.Meter.
 func (a *Account) TryCharge(bytes int) bool {
 	total := a.inUse + int64(bytes)
-	if a.lacking > 0 || total > a.Reserved()+Small && a.mode != Unmetered && !a.grow(total) {
+	if a.neededBytes > 0 || total > a.Reserved()+Small && a.mode != Unmetered && !a.grow(total) {
 		return false
 	}
 	a.inUse = total
@@ -177,8 +177,8 @@ func (a *Account) Charge(bytes int) error {
 	if a.TryCharge(bytes) {
 		return nil
 	}
-	if a.lacking == 0 {
-		a.lacking = a.inUse + int64(bytes)
+	if a.neededBytes == 0 {
+		a.neededBytes = a.inUse + int64(bytes)
 	}
 	return ErrExhausted
 }
@@ -188,7 +188,7 @@ func (a *Account) Refund(bytes int) { a.inUse = max(a.inUse-int64(bytes), 0) }
 
 // Err implements engine.Meter.
 func (a *Account) Err() error {
-	if a.lacking > 0 {
+	if a.neededBytes > 0 {
 		return ErrExhausted
 	}
 	return nil

@@ -27,10 +27,10 @@ const (
 	MinLimit = 4 << 20
 
 	poolShare = 4
-	// A reservation of more than 1/largeShare of the pool must leave 1/keptShare of it free, so
+	// A reservation of more than 1/largeShare of the pool must leave 1/headroomShare of it free, so
 	// that large requests do not delay medium ones.
-	largeShare = 16
-	keptShare  = 4
+	largeShare    = 16
+	headroomShare = 4
 )
 
 // Budget is the memory for a node's clients.
@@ -88,8 +88,8 @@ func (b *Budget) Waiting() int64 { return b.waiting.Load() }
 // not be rejected.
 func (b *Budget) Overdrawn() bool { return b.shared.Load() > b.Pool() }
 
-// Crowded reports whether the pool is too full for large reservations.
-func (b *Budget) Crowded() bool {
+// NearlyFull reports whether the pool is too full for large reservations.
+func (b *Budget) NearlyFull() bool {
 	large := b.Pool()/largeShare + 1
 	return !b.fitsPool(large, large)
 }
@@ -127,7 +127,7 @@ func (b *Budget) Add(bytes int64) {
 func (b *Budget) fitsPool(more, total int64) bool {
 	size := b.Pool()
 	if total > size/largeShare {
-		size -= size / keptShare
+		size -= size / headroomShare
 	}
 	return b.shared.Load()+more <= size
 }

@@ -25,14 +25,14 @@ func closed(wait <-chan struct{}) bool {
 	}
 }
 
-func TestLargeRequestsTakeTurns(t *testing.T) {
+func TestLargeRequestsAreSerialized(t *testing.T) {
 	b := New(64 * mib)
 	first, second, third, medium := open(b), open(b), open(b), open(b)
 	if first.Reserve(40*mib) != nil {
 		t.Fatal("the first request had to wait")
 	}
 	secondWait, thirdWait := second.Reserve(20*mib), third.Reserve(20*mib)
-	if secondWait == nil || thirdWait == nil || second.Reserve(20*mib) != secondWait || b.Waiting() != 2 || !first.Blocks() {
+	if secondWait == nil || thirdWait == nil || second.Reserve(20*mib) != secondWait || b.Waiting() != 2 || !first.BlocksOthers() {
 		t.Fatalf("got %d waiting accounts, want 2", b.Waiting())
 	}
 	if medium.Reserve(mib) != nil {
@@ -70,8 +70,8 @@ func TestCharges(t *testing.T) {
 	if a.Charge(mib) == nil || a.Charge(0) == nil || a.Err() == nil {
 		t.Error("a failure must persist")
 	}
-	if lacking, mode := a.End(); lacking != mib+Small || mode != Retryable || a.Err() != nil {
-		t.Errorf("got %d, %v", lacking, mode)
+	if neededBytes, mode := a.End(); neededBytes != mib+Small || mode != Retryable || a.Err() != nil {
+		t.Errorf("got %d, %v", neededBytes, mode)
 	}
 	a.Begin(Final)
 	if a.Charge(7*mib) != nil || !b.Overdrawn() || b.Excess() != 0 || a.Charge(mib) == nil {
@@ -82,7 +82,7 @@ func TestCharges(t *testing.T) {
 	}
 }
 
-func TestLowerLimitWakesWhatCannotFit(t *testing.T) {
+func TestLowerLimitWakesOversizedRequests(t *testing.T) {
 	b := New(64 * mib)
 	open(b).Reserve(40 * mib)
 	a := open(b)

@@ -6,19 +6,19 @@ import (
 	"sync"
 )
 
-// ErrRepeat is the error of Task.Keep. It makes Task.Repeat wait for memory.
+// ErrRepeat is the error of Task.ChargeOrRepeat. It makes Task.Repeat wait for memory.
 var ErrRepeat = errors.New("budget: the attempt must be repeated with more memory")
 
 // Task is the account of a request that runs in its own goroutine. Such a request holds no locks,
-// so it can wait for memory. Keep and Refund may be called concurrently. A nil Task has no limit,
-// but is not a Meter.
+// so it can wait for memory. ChargeOrRepeat and Refund may be called concurrently. A nil Task has
+// no limit, but is not a Meter.
 type Task struct {
 	ctx context.Context // ends waits
 
-	mu      sync.Mutex
-	account Account
-	short   int64 // the greatest total at which Keep has failed in this attempt
-	err     error
+	mu           sync.Mutex
+	account      Account
+	attemptBytes int64 // the greatest total at which ChargeOrRepeat has failed in this attempt
+	err          error
 
 	parent           *Account
 	ended, abandoned bool
@@ -28,7 +28,7 @@ type Task struct {
 func NewTask(b *Budget) *Task { return &Task{account: Account{b: b, mode: Retryable}} }
 
 // NewTask returns a Task for a request on the account's connection. The caller must call End
-// instead of Close. It must then call Give, unless the account has been closed.
+// instead of Close. It must then call ReturnToParent, unless the account has been closed.
 func (a *Account) NewTask() *Task {
 	a.task = NewTask(a.b)
 	a.task.parent = a
@@ -78,7 +78,7 @@ func (t *Task) await(needed, wanted int64) error {
 	defer a.Finish()
 	for t.err == nil {
 		if needed > a.b.Largest() {
-			a.lacking, t.err = needed, ErrExhausted
+			a.neededBytes, t.err = needed, ErrExhausted
 			break
 		}
 		wait := a.Reserve(wanted)
@@ -94,9 +94,9 @@ func (t *Task) await(needed, wanted int64) error {
 	return t.err
 }
 
-// Keep accounts for memory without waiting. If it fails, the caller must drop everything that the
-// current attempt of Repeat has allocated.
-func (t *Task) Keep(bytes int) error {
+// ChargeOrRepeat accounts for memory without waiting. If it fails, the caller must drop everything
+// that the current attempt of Repeat has allocated.
+func (t *Task) ChargeOrRepeat(bytes int) error {
 	if t == nil {
 		return nil
 	}
@@ -105,7 +105,7 @@ func (t *Task) Keep(bytes int) error {
 	if t.account.TryCharge(bytes) {
 		return nil
 	}
-	t.short = max(t.short, t.account.inUse+int64(bytes))
+	t.attemptBytes = max(t.attemptBytes, t.account.inUse+int64(bytes))
 	return ErrRepeat
 }
 
@@ -115,12 +115,12 @@ func (t *Task) Repeat(attempt func() error) error {
 	if t == nil {
 		return attempt()
 	}
-	for before := t.account.inUse; ; t.short = 0 {
+	for before := t.account.inUse; ; t.attemptBytes = 0 {
 		if err := attempt(); !errors.Is(err, ErrRepeat) {
 			return err
 		}
 		t.account.Hold(before)
-		if err := t.await(t.short, 2*t.short); err != nil {
+		if err := t.await(t.attemptBytes, 2*t.attemptBytes); err != nil {
 			return err
 		}
 	}
@@ -138,9 +138,9 @@ func (t *Task) Refund(bytes int) {
 // Err implements engine.Meter.
 func (t *Task) Err() error { return t.err }
 
-// Lacking returns the size of the reservation that the request needed, if that size can never be
-// granted. Otherwise it returns 0.
-func (t *Task) Lacking() int64 { return t.account.lacking }
+// NeededBytes returns the size of the reservation that the request needed, if that size can never
+// be granted. Otherwise it returns 0.
+func (t *Task) NeededBytes() int64 { return t.account.neededBytes }
 
 // End releases all memory but the bytes of the reply.
 func (t *Task) End(reply int) {
@@ -164,14 +164,14 @@ func (t *Task) abandon() {
 	}
 }
 
-// Take moves the connection's reservation to t, before the request starts.
-func (t *Task) Take() {
+// TakeFromParent moves the connection's reservation to t, before the request starts.
+func (t *Task) TakeFromParent() {
 	t.parent.Finish()
 	t.parent.moveTo(&t.account)
 }
 
-// Give moves the memory of the reply to the connection.
-func (t *Task) Give() {
+// ReturnToParent moves the memory of the reply to the connection.
+func (t *Task) ReturnToParent() {
 	t.parent.inUse += t.account.inUse
 	t.parent.task = nil
 	t.account.moveTo(t.parent)

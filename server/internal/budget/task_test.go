@@ -8,7 +8,7 @@ import (
 	"github.com/cairndb/cairn/tools/poll"
 )
 
-func TestTaskRepeatsWithoutItsMemory(t *testing.T) {
+func TestTaskReleasesMemoryBeforeRepeating(t *testing.T) {
 	b := New(8 << 20)
 	holder, task := NewTask(b), NewTask(b)
 	holder.Start(t.Context())
@@ -20,7 +20,7 @@ func TestTaskRepeatsWithoutItsMemory(t *testing.T) {
 	go func() {
 		done <- task.Repeat(func() error {
 			attempts++
-			return errors.Join(task.Keep(1<<20), task.Keep(2<<20))
+			return errors.Join(task.ChargeOrRepeat(1<<20), task.ChargeOrRepeat(2<<20))
 		})
 	}()
 	poll.Until(t, "the task waits", func() bool { return b.Waiting() == 1 })
@@ -31,28 +31,28 @@ func TestTaskRepeatsWithoutItsMemory(t *testing.T) {
 	if err := <-done; err != nil || attempts != 2 {
 		t.Errorf("got %v after %d attempts", err, attempts)
 	}
-	if err := task.Charge(4 << 20); !errors.Is(err, ErrExhausted) || task.Lacking() != 7<<20 {
-		t.Errorf("charge above the largest reservation: got %v, Lacking = %d", err, task.Lacking())
+	if err := task.Charge(4 << 20); !errors.Is(err, ErrExhausted) || task.NeededBytes() != 7<<20 {
+		t.Errorf("charge above the largest reservation: got %v, NeededBytes = %d", err, task.NeededBytes())
 	}
 	if task.Close(); b.Used() != 0 {
 		t.Errorf("%d bytes are still reserved", b.Used())
 	}
 }
 
-func TestTaskPassesTheLane(t *testing.T) {
+func TestTaskTransfersLane(t *testing.T) {
 	b := New(8 << 20)
 	var conn Account
 	conn.Open(b)
 	conn.Reserve(4 << 20)
 	task := conn.NewTask()
 	task.Start(t.Context())
-	task.Take()
+	task.TakeFromParent()
 	conn.Hold(0)
 	if err := task.Charge(5 << 20); err != nil {
 		t.Fatal(err)
 	}
 	task.End(3 << 20)
-	task.Give()
+	task.ReturnToParent()
 	if lane, _ := b.Lane(); lane != &conn || b.Used() != 3<<20 {
 		t.Errorf("got %d reserved bytes for the reply; connection holds the lane = %v", b.Used(), lane == &conn)
 	}

@@ -73,7 +73,7 @@ type Block struct {
 	Group string
 	// Timeout is 0 to wait indefinitely.
 	Timeout time.Duration
-	// Memo is returned by Waited when the command is retried.
+	// Memo is returned by BlockMemo when the command is retried.
 	Memo any
 }
 
@@ -446,8 +446,8 @@ func (b *Waiters) Ended(c *Client) (how WaitEnd, ended bool) {
 // retried.
 func (c *Client) Waits() bool { return c.waiter != nil }
 
-// Waited returns Block.Memo if the command is being retried after blocking, and nil otherwise.
-func (c *Client) Waited() any {
+// BlockMemo returns Block.Memo if the command is being retried after blocking, and nil otherwise.
+func (c *Client) BlockMemo() any {
 	if c.waiter == nil {
 		return nil
 	}

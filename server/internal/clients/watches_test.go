@@ -92,7 +92,7 @@ func TestWatchesFromManyConnections(t *testing.T) {
 	}
 }
 
-func TestNoWatchCostsNothing(t *testing.T) {
+func TestNoAllocationsWithoutWatches(t *testing.T) {
 	w, _ := newWatches()
 	name := []byte("some:key")
 	if n := testing.AllocsPerRun(100, func() { w.KeyModified(0, name) }); n != 0 {

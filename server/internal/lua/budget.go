@@ -68,7 +68,7 @@ func (vm *VM) SetMeter(m Meter) {
 	if vm.allowance > freeAllowance {
 		vm.meter.Refund(int(vm.allowance - freeAllowance))
 	}
-	vm.meter, vm.allowance, vm.starved = m, freeAllowance, nil
+	vm.meter, vm.allowance, vm.meterErr = m, freeAllowance, nil
 	if vm.chargeable = vm.limits.Bytes; m != nil {
 		vm.chargeable = vm.charged + freeAllowance
 	}
@@ -89,7 +89,7 @@ func (vm *VM) allow(used int64) {
 	if vm.tryAllow(max(2*used, maxUnmeasured)) || least <= vm.allowance {
 		return
 	}
-	if vm.starved = vm.meter.Charge(int(least - vm.allowance)); vm.starved != nil {
+	if vm.meterErr = vm.meter.Charge(int(least - vm.allowance)); vm.meterErr != nil {
 		vm.abort()
 	}
 	vm.allowance = least

@@ -40,7 +40,7 @@ type VM struct {
 	mark                uint32
 	meter               Meter
 	allowance           int64 // bytes that may be in use without a further charge to meter
-	starved             error // the meter's failure, which has aborted the run
+	meterErr            error // the meter's failure, which has aborted the run
 
 	ids uint32
 }
@@ -164,7 +164,7 @@ func (vm *VM) run(ctx context.Context, f *Function, args []Value) (results []Val
 		if r := recover(); r != nil {
 			results = nil
 			if _, ok := r.(interruption); ok {
-				err = cmp.Or(context.Cause(ctx), vm.starved)
+				err = cmp.Or(context.Cause(ctx), vm.meterErr)
 			} else {
 				vm.aborting = true // so that reset creates a new thread
 				err = &PanicError{Reason: r, Stack: debug.Stack()}

@@ -137,9 +137,9 @@ func TestAbortedRunWithExhaustedBudget(t *testing.T) {
 	}
 }
 
-// TestListsBelongToTheRun checks that a script's changes to a list that the VM owns do not reach
-// the next run, and that large values do not stay on the stack.
-func TestListsBelongToTheRun(t *testing.T) {
+// TestListsAreResetBetweenRuns checks that a script's changes to a list that the VM owns do not
+// reach the next run, and that large values do not stay on the stack.
+func TestListsAreResetBetweenRuns(t *testing.T) {
 	t.Parallel()
 	vm := New(Limits{})
 	OpenBase(vm)

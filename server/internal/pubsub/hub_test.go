@@ -130,8 +130,9 @@ func TestDropNotifiesSubscribers(t *testing.T) {
 	}
 }
 
-// TestAnyOrder compares a hub with a simple model of the subscriptions after each of many steps.
-func TestAnyOrder(t *testing.T) {
+// TestHubMatchesModel compares a hub with a simple model of the subscriptions after each of many
+// steps.
+func TestHubMatchesModel(t *testing.T) {
 	t.Parallel()
 	type sub struct {
 		client int

@@ -173,9 +173,9 @@ func TestBroadcasts(t *testing.T) {
 	}
 }
 
-// TestEndedTrackersHoldNothing checks that a tracker that stays in the table after Off retains
-// neither its connection nor its redirection target.
-func TestEndedTrackersHoldNothing(t *testing.T) {
+// TestEndedTrackersReleaseConnections checks that a tracker that stays in the table after Off
+// retains neither its connection nor its redirection target.
+func TestEndedTrackersReleaseConnections(t *testing.T) {
 	t.Parallel()
 	var hub Hub
 	all := NewTracking(&hub)
@@ -195,9 +195,9 @@ func TestEndedTrackersHoldNothing(t *testing.T) {
 	all.Changed([]byte("k"), "")
 }
 
-// TestClosedMailboxesHoldNothing checks that the mailbox of a redirection target, which outlives
-// its connection, does not retain the connection.
-func TestClosedMailboxesHoldNothing(t *testing.T) {
+// TestClosedMailboxesReleaseConnections checks that the mailbox of a redirection target, which
+// outlives its connection, does not retain the connection.
+func TestClosedMailboxesReleaseConnections(t *testing.T) {
 	t.Parallel()
 	var hub Hub
 	all, owner := NewTracking(&hub), new([1 << 10]byte)

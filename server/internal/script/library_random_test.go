@@ -54,7 +54,7 @@ func TestRandomInputMatchesRedis(t *testing.T) {
 	g := &generator{rand.New(rand.NewPCG(seeds.Next(t), 0))}
 	for range soak.Size(100, 300) {
 		for _, s := range randomScripts {
-			script, arg := showing(s.snippet), s.generate(g)
+			script, arg := wrapSnippet(s.snippet), s.generate(g)
 			if got, want := here(t, script, arg), there(t, script, arg); got != want {
 				t.Errorf("%s\nwith %.300q:\n got %.300s\nwant %.300s", s.snippet, arg, got, want)
 			}

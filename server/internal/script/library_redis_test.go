@@ -50,8 +50,8 @@ local function all(ok, ...)
 	return (ok and "" or "error ") .. table.concat(shown, " ")
 end `
 
-// showing wraps a snippet, on line 1, in a script that returns its results or its error.
-func showing(snippet string) string {
+// wrapSnippet wraps a snippet, on line 1, in a script that returns its results or its error.
+func wrapSnippet(snippet string) string {
 	return strings.ReplaceAll(showPrelude, "\n", " ") + "return all(pcall(function() " + snippet + " end))"
 }
 
@@ -123,9 +123,10 @@ func TestLibraries(t *testing.T) {
 	runLibraries(t, evaluateHere(t))
 }
 
-// TestLibrariesAreRedis runs the same snippets in a real Redis, which defines the expected results.
-// To update them, run go test ./server/internal/script -run TestLibrariesAreRedis -rewrite.
-func TestLibrariesAreRedis(t *testing.T) {
+// TestLibrariesMatchRedis runs the same snippets in a real Redis, which defines the expected
+// results. To update them, run go test ./server/internal/script -run TestLibrariesMatchRedis
+// -rewrite.
+func TestLibrariesMatchRedis(t *testing.T) {
 	testnode.Parallel(t)
 	runLibraries(t, evaluateInRedis(t))
 }
@@ -135,7 +136,7 @@ func runLibraries(t *testing.T, evaluate evaluator) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			var out strings.Builder
 			for snippet := range strings.Lines(d.Input) {
-				out.WriteString(evaluate(t, showing(strings.TrimSpace(snippet))) + "\n")
+				out.WriteString(evaluate(t, wrapSnippet(strings.TrimSpace(snippet))) + "\n")
 			}
 			return out.String()
 		})

@@ -21,7 +21,7 @@ func compileAndRun(ctx context.Context, t *testing.T, code string) (string, erro
 	return runScript(ctx, s)
 }
 
-func TestSettingsOfJSONEndWithTheScript(t *testing.T) {
+func TestJSONSettingsAreResetAfterScript(t *testing.T) {
 	t.Parallel()
 	for range 3 { // usually reuses one interpreter
 		if got, err := compileAndRun(t.Context(), t, `return cjson.encode(1/3)`); got != "0.33333333333333" {
@@ -34,9 +34,10 @@ func TestSettingsOfJSONEndWithTheScript(t *testing.T) {
 	}
 }
 
-// TestLibrariesTrustNoLength checks that a length declared in the input causes no allocation before
-// the data is read. It must not run in parallel, because it measures the memory of the process.
-func TestLibrariesTrustNoLength(t *testing.T) {
+// TestLibrariesDoNotPreallocateDeclaredLengths checks that a length declared in the input causes no
+// allocation before the data is read. It must not run in parallel, because it measures the memory
+// of the process.
+func TestLibrariesDoNotPreallocateDeclaredLengths(t *testing.T) {
 	for _, script := range []string{
 		`cmsgpack.unpack("\221\255\255\255\255\1")`,
 		`cmsgpack.unpack("\223\255\255\255\255\1")`,
@@ -60,8 +61,8 @@ func TestLibrariesTrustNoLength(t *testing.T) {
 	}
 }
 
-// TestLongCallsEnd checks that a script can be killed during a call of a library function.
-func TestLongCallsEnd(t *testing.T) {
+// TestLongCallsCanBeAborted checks that a script can be killed during a call of a library function.
+func TestLongCallsCanBeAborted(t *testing.T) {
 	t.Parallel()
 	for _, script := range []string{
 		`string.find(string.rep("a", 10000), ".-.-.-.-.-b")`,
@@ -164,8 +165,8 @@ func FuzzPattern(f *testing.F) {
 	})
 }
 
-// TestLaterAPI covers what Redis and Valkey have added since Redis 7.0.
-func TestLaterAPI(t *testing.T) {
+// TestAPIAddedAfterRedis7 covers what Redis and Valkey have added since Redis 7.0.
+func TestAPIAddedAfterRedis7(t *testing.T) {
 	t.Parallel()
 	for code, want := range map[string]string{
 		`return tostring(server == redis and __server__err__handler == __redis__err__handler)`:    "true",

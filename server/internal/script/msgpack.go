@@ -177,21 +177,21 @@ func (w *msgpackWriter) table(t *lua.Table, depth int) {
 }
 
 // msgpackUnpack returns all values that are encoded in a string.
-func msgpackUnpack(t *lua.Thread) int { return unpackSome(t, 0, 0) }
+func msgpackUnpack(t *lua.Thread) int { return unpackRange(t, 0, 0) }
 
 // msgpackUnpackOne returns the offset after one value, or -1 at the end, followed by the value.
-func msgpackUnpackOne(t *lua.Thread) int { return unpackSome(t, 1, t.OptInt(2, 0)) }
+func msgpackUnpackOne(t *lua.Thread) int { return unpackRange(t, 1, t.OptInt(2, 0)) }
 
 // msgpackUnpackLimit returns the offset after the values, or -1 at the end, followed by up to the
 // requested number of values.
 func msgpackUnpackLimit(t *lua.Thread) int {
 	limit := t.CheckInt(2)
-	return unpackSome(t, limit, t.OptInt(3, 0))
+	return unpackRange(t, limit, t.OptInt(3, 0))
 }
 
-// unpackSome returns the next offset and up to limit values from offset. If both are 0, it returns
+// unpackRange returns the next offset and up to limit values from offset. If both are 0, it returns
 // all values and no offset.
-func unpackSome(t *lua.Thread, limit, offset int64) int {
+func unpackRange(t *lua.Thread, limit, offset int64) int {
 	data := t.CheckString(1)
 	if offset < 0 || limit < 0 {
 		t.Errorf("Invalid request to unpack with offset of %d and limit of %d.", int32(offset), len(data))

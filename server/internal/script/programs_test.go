@@ -18,9 +18,9 @@ var (
 	firstProgram = flag.Uint64("first-program", 0, "seed of the first one; 0 derives it from CAIRN_SEED")
 )
 
-// TestRandomProgramsAreLua checks that random programs have the same results and error messages as
-// in the reference interpreter.
-func TestRandomProgramsAreLua(t *testing.T) {
+// TestRandomProgramsMatchReferenceLua checks that random programs have the same results and error
+// messages as in the reference interpreter.
+func TestRandomProgramsMatchReferenceLua(t *testing.T) {
 	seeds.SkipSequential(t)
 	testnode.Parallel(t)
 	original, err := luagen.StartOriginal()
@@ -47,7 +47,7 @@ func TestRandomProgramsAreLua(t *testing.T) {
 	}
 	differ := func(program string) bool {
 		here, there := outcomes(program)
-		if here == there || failsAsAWhole(there) {
+		if here == there || isIncomparable(there) {
 			return false
 		}
 		_, again := outcomes(program) // a result may depend on the address of a table
@@ -71,8 +71,8 @@ func TestRandomProgramsAreLua(t *testing.T) {
 	}
 }
 
-// failsAsAWhole reports whether a program produced no comparable result. A server words such errors
-// differently, and the reference interpreter starts at a greater call depth.
-func failsAsAWhole(outcome string) bool {
+// isIncomparable reports whether a program produced no comparable result. A server words such
+// errors differently, and the reference interpreter starts at a greater call depth.
+func isIncomparable(outcome string) bool {
 	return outcome == "nil" || strings.HasPrefix(outcome, "error: ") || strings.Contains(outcome, "C stack overflow")
 }

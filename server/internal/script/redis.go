@@ -35,9 +35,9 @@ func (s *state) redisLibrary() *lua.Table {
 		"setresp": s.setResp, "sha1hex": sha1hex, "error_reply": errorReply, "status_reply": statusReply,
 		"acl_check_cmd": s.checkCommand,
 		// The effects of commands are always replicated, so these do nothing.
-		"set_repl": setRepl, "replicate_commands": yes,
+		"set_repl": setRepl, "replicate_commands": returnTrue,
 		// There is no debugger.
-		"breakpoint": no, "debug": nothing,
+		"breakpoint": returnFalse, "debug": returnNothing,
 	})
 	setNumbers(t, []constant{{"REPL_NONE", 0}, {"REPL_AOF", 1}, {"REPL_SLAVE", 2}, {"REPL_REPLICA", 2}, {"REPL_ALL", 3}})
 	return t
@@ -235,8 +235,8 @@ func setRepl(t *lua.Thread) int {
 	return 0
 }
 
-func yes(t *lua.Thread) int { return t.Return(lua.True) }
+func returnTrue(t *lua.Thread) int { return t.Return(lua.True) }
 
-func no(t *lua.Thread) int { return t.Return(lua.False) }
+func returnFalse(t *lua.Thread) int { return t.Return(lua.False) }
 
-func nothing(*lua.Thread) int { return 0 }
+func returnNothing(*lua.Thread) int { return 0 }

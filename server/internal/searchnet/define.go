@@ -117,7 +117,7 @@ func (s *Service) modifyAlias(ctx context.Context, c Caller, ch *change) error {
 
 // modify applies a change to the index that a name or alias refers to. before may be nil.
 func (s *Service) modify(ctx context.Context, c Caller, name string, ch change, before func(context.Context, Definition, search.Query) error) error {
-	q := everything(name)
+	q := matchAllQuery(name)
 	q.Timeout = -1
 	return s.coordinate(ctx, c, q, func(ctx context.Context, def Definition, q search.Query) error {
 		if before != nil {

@@ -19,7 +19,7 @@ type Info struct {
 
 // Info returns the statistics of an index, summed over the shards.
 func (s *Service) Info(ctx context.Context, c Caller, name string) (info Info, err error) {
-	err = s.coordinate(ctx, c, everything(name), func(ctx context.Context, def Definition, q search.Query) error {
+	err = s.coordinate(ctx, c, matchAllQuery(name), func(ctx context.Context, def Definition, q search.Query) error {
 		g, err := s.scatter(ctx, c, def, &request{Op: opInfo, Search: &search.Request{Query: q}})
 		if err != nil {
 			return err

@@ -20,15 +20,15 @@ import (
 // never wait for a coordinator's memory.
 
 const (
-	// ampleResultBytes caps the result size limit that is derived from the client budget. Only
+	// maxDerivedResultBytes caps the result size limit that is derived from the client budget. Only
 	// search-memory can raise the limit further.
-	ampleResultBytes = 64 << 20
+	maxDerivedResultBytes = 64 << 20
 	// resultShare limits one result to 1/resultShare of the client budget. A request may use three
 	// times as much, which leaves enough for the reply and the growth of its buffer.
 	resultShare = 4
-	// ownShare lets each aggregation hold rows of up to 1/ownShare of Service.buffers without a
-	// reservation; see aggregate.Env.OwnBytes.
-	ownShare = 16
+	// unreservedShare lets each aggregation hold rows of up to 1/unreservedShare of Service.buffers
+	// without a reservation; see aggregate.Env.OwnBytes.
+	unreservedShare = 16
 	// rowCopies is the number of copies of a row in a sort that spills.
 	rowCopies = 8
 	// nodeBytes is the memory for one node of a parsed query, which has at least nodeText bytes.
@@ -40,12 +40,12 @@ const (
 // MaxReplyBytes returns the size limit for all rows of one reply, which also applies to a single
 // row.
 func (s *Service) MaxReplyBytes() int {
-	return int(min(s.o.ClientMemory.Limit()/resultShare, ampleResultBytes))
+	return int(min(s.o.ClientMemory.Limit()/resultShare, maxDerivedResultBytes))
 }
 
 // MaxCursorBytes returns the size at which a cursor ends a reply, which leaves memory for one row.
 func (s *Service) MaxCursorBytes() int {
-	return int(min(s.o.ClientMemory.Limit()/resultShare/2, ampleResultBytes))
+	return int(min(s.o.ClientMemory.Limit()/resultShare/2, maxDerivedResultBytes))
 }
 
 func (s *Service) maxQueryBytes() int64 { return max(s.o.Memory/queryShare, int64(s.MaxReplyBytes())) }
@@ -91,8 +91,10 @@ func (r *response) bytes() (n int) {
 	return n
 }
 
-// keep charges a result to its request.
-func (r *response) keep(ctx context.Context) error { return budget.TaskOf(ctx).Keep(r.bytes()) }
+// charge counts a result against its request's memory budget.
+func (r *response) charge(ctx context.Context) error {
+	return budget.TaskOf(ctx).ChargeOrRepeat(r.bytes())
+}
 
 // receiveResult is like receive, for a response that is charged to the request. It never waits for
 // memory, because the other node keeps its own memory until the frame is sent.
@@ -102,7 +104,7 @@ func (l *link) receiveResult(ctx context.Context, res *response) error {
 		return err
 	}
 	task := budget.TaskOf(ctx)
-	if err = task.Keep(frameCopies * size); err != nil {
+	if err = task.ChargeOrRepeat(frameCopies * size); err != nil {
 		return err
 	}
 	err = l.receiveBody(size, res)
@@ -110,7 +112,7 @@ func (l *link) receiveResult(ctx context.Context, res *response) error {
 	if err != nil {
 		return err
 	}
-	return res.keep(ctx)
+	return res.charge(ctx)
 }
 
 // repeatable is like step, but for work that can run again. If other queries hold the memory that
@@ -120,8 +122,8 @@ func (j *shardJob) repeatable(ctx context.Context, reads bool, work func() (engi
 	if j.t != nil || !errors.Is(err, plan.ErrContended) {
 		return err
 	}
-	j.alone = true
-	defer func() { j.alone = false }()
+	j.runExclusive = true
+	defer func() { j.runExclusive = false }()
 	return j.step(ctx, reads, work)
 }
 

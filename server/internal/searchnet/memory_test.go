@@ -7,7 +7,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/plan"
 )
 
-func TestContendedQueryRunsAgainAlone(t *testing.T) {
+func TestContendedQueryRetriesExclusively(t *testing.T) {
 	s, _ := newService(t)
 	var places []int
 	must(t, (&shardJob{s: s}).repeatable(t.Context(), false, func() (engine.Offset, error) {

@@ -166,7 +166,7 @@ func (s *Service) shardsOf(def Definition) int {
 
 // TagValues returns the sorted, distinct values of a tag field.
 func (s *Service) TagValues(ctx context.Context, c Caller, name, field string) (values []string, err error) {
-	err = s.coordinate(ctx, c, everything(name), func(ctx context.Context, def Definition, q search.Query) error {
+	err = s.coordinate(ctx, c, matchAllQuery(name), func(ctx context.Context, def Definition, q search.Query) error {
 		g, err := s.scatter(ctx, c, def, &request{Op: opTagValues, Search: &search.Request{Query: q}, Field: field})
 		if err != nil {
 			return err
@@ -180,7 +180,7 @@ func (s *Service) TagValues(ctx context.Context, c Caller, name, field string) (
 	return slices.Compact(values), err
 }
 
-func everything(name string) search.Query { return search.Query{Index: name, Text: "*"} }
+func matchAllQuery(name string) search.Query { return search.Query{Index: name, Text: "*"} }
 
 // catalogFormat is the first data format in which nodes store definitions and serve the search
 // channel.

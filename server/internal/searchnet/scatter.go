@@ -116,8 +116,8 @@ func (r *scatterRun) complete(ctx context.Context, replicas bool) error {
 	}
 	var retry backoff
 	for {
-		work, hopeless := r.assign(replicas, partial)
-		if hopeless && !partial {
+		work, unavailable := r.assign(replicas, partial)
+		if unavailable && !partial {
 			return errClusterDown
 		}
 		r.ask(ctx, work)
@@ -143,10 +143,9 @@ func (r *scatterRun) complete(ctx context.Context, replicas bool) error {
 	}
 }
 
-// assign divides the missing slots among nodes. hopeless is true if some slots will stay
-// unavailable however long the request waits: they have no owner, or their owner has failed and has
-// no replica.
-func (r *scatterRun) assign(replicas, partial bool) (work []assignment, hopeless bool) {
+// assign divides the missing slots among nodes. unavailable is true if some slots cannot be served
+// however long the request waits: they have no owner, or their owner has failed and has no replica.
+func (r *scatterRun) assign(replicas, partial bool) (work []assignment, unavailable bool) {
 	l := r.s.currentLayout()
 	skip := func(n *cluster.Node) bool { return n.Fail && partial || shardIsDown(l.view, n) }
 	rest := r.missing

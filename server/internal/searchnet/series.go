@@ -87,7 +87,7 @@ func (j *shardJob) series(ctx context.Context) (*response, error) {
 	for {
 		err := j.repeatable(ctx, true, func() (reach engine.Offset, err error) {
 			if res.Series, reach, err = j.a.shard.Series(ctx, j.t, j.request.Series.Request, o); err == nil {
-				err = res.keep(ctx)
+				err = res.charge(ctx)
 			}
 			return reach, err
 		})

@@ -161,14 +161,14 @@ func (s *Service) read(ctx context.Context, t *engine.Txn, r *request) (res *res
 
 // shardJob is one request that reads this node's slots.
 type shardJob struct {
-	s       *Service
-	a       *attachment
-	t       *engine.Txn
-	claim   *claim
-	request *request
-	search  search.Request // limited to the claimed slots
-	schema  *schema.Schema
-	alone   bool // see repeatable
+	s            *Service
+	a            *attachment
+	t            *engine.Txn
+	claim        *claim
+	request      *request
+	search       search.Request // limited to the claimed slots
+	schema       *schema.Schema
+	runExclusive bool // see repeatable
 }
 
 func (j *shardJob) run(ctx context.Context) (*response, error) {
@@ -208,7 +208,7 @@ func (j *shardJob) run(ctx context.Context) (*response, error) {
 			}
 		}
 		if err == nil {
-			err = res.keep(ctx)
+			err = res.charge(ctx)
 		}
 		return reach, err
 	})
@@ -223,7 +223,7 @@ func (j *shardJob) step(ctx context.Context, reads bool, work func() (engine.Off
 		return err
 	}
 	run := j.s.limited
-	if j.alone {
+	if j.runExclusive {
 		run = j.s.exclusive
 	}
 	reach, err := run(ctx, work)

@@ -84,8 +84,8 @@ type Service struct {
 	running chan struct{}              // semaphore for the queries of this shard
 	// draining is held by the one query that is acquiring the entire semaphore running; see
 	// exclusive.
-	draining chan struct{}
-	wideTurn chan struct{} // see documentSource
+	draining   chan struct{}
+	wideRowSem chan struct{} // see documentSource
 	// outgoing bounds the results that have not been sent to other nodes yet.
 	outgoing *budget.Budget
 	changes  slotChanges
@@ -116,7 +116,7 @@ const (
 // New returns a Service without a store; see Attach.
 func New(o Options) *Service {
 	s := &Service{o: o, log: o.Logger, outgoing: budget.New(0)}
-	s.draining, s.wideTurn = make(chan struct{}, 1), make(chan struct{}, 1)
+	s.draining, s.wideRowSem = make(chan struct{}, 1), make(chan struct{}, 1)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.buffers.Limit = o.Memory / queryShare
 	// Queries also wait for the disk and for the indexer, so there are more of them than cores.

@@ -114,7 +114,7 @@ func TestCursorsOfTransactionsAreBounded(t *testing.T) {
 		must(t, errors.Join(err, h.Save()))
 	}
 	open := func() (uint64, error) {
-		q := everything("i")
+		q := matchAllQuery("i")
 		stream, err := s.Aggregate(t.Context(), c, &q, aggregate.Spec{Args: []string{"LOAD", "*"}})
 		must(t, err)
 		return s.OpenCursor(c, &Cursor{Stream: stream})

@@ -36,20 +36,20 @@ type documentSource struct {
 	done bool
 
 	// A pipeline holds several copies of a row, so after reading a row of more than wideBytes it
-	// must acquire the semaphore turn, which only one pipeline holds at a time. turn is nil in a
-	// transaction, because the holder of turn may be waiting for that transaction.
-	turn      chan struct{}
-	wideBytes int
-	hasTurn   bool
+	// must acquire the semaphore wideRowSem, which only one pipeline holds at a time. wideRowSem is
+	// nil in a transaction, because its holder may be waiting for that transaction.
+	wideRowSem chan struct{}
+	wideBytes  int
+	holdsSem   bool
 }
 
 func (d *documentSource) Next(ctx context.Context) (expr.Row, bool, error) {
 	row, ok, err := d.Rows.Next(ctx)
 	d.done = !ok
-	if d.turn != nil && !d.hasTurn && row.Bytes() > d.wideBytes {
+	if d.wideRowSem != nil && !d.holdsSem && row.Bytes() > d.wideBytes {
 		select {
-		case d.turn <- struct{}{}:
-			d.hasTurn = true
+		case d.wideRowSem <- struct{}{}:
+			d.holdsSem = true
 		case <-ctx.Done():
 			return nil, false, ctx.Err()
 		}
@@ -57,10 +57,10 @@ func (d *documentSource) Next(ctx context.Context) (expr.Row, bool, error) {
 	return row, ok, err
 }
 
-func (d *documentSource) endTurn() {
-	if d.hasTurn {
-		d.hasTurn = false
-		<-d.turn
+func (d *documentSource) releaseSem() {
+	if d.holdsSem {
+		d.holdsSem = false
+		<-d.wideRowSem
 	}
 }
 
@@ -78,7 +78,7 @@ func (j *shardJob) openStream(ctx context.Context) (*response, error) {
 		if err == nil {
 			stream.documents = &documentSource{Rows: rows, wideBytes: int(j.s.maxQueryBytes() / rowCopies)}
 			if j.t == nil {
-				stream.documents.turn = j.s.wideTurn
+				stream.documents.wideRowSem = j.s.wideRowSem
 			}
 			stream.source = p.Shard(stream.documents, j.s.Env())
 		}
@@ -159,7 +159,7 @@ func (st *shardStream) batch(ctx context.Context, first bool) (*response, error)
 	err := st.step(ctx, !st.documents.done, func() (engine.Offset, error) {
 		err := st.read(ctx, res)
 		if err == nil && first {
-			err = res.keep(ctx)
+			err = res.charge(ctx)
 		}
 		return st.documents.Barrier(), err
 	})
@@ -173,7 +173,7 @@ func (st *shardStream) batch(ctx context.Context, first bool) (*response, error)
 }
 
 func (st *shardStream) read(ctx context.Context, res *response) error {
-	defer st.documents.endTurn()
+	defer st.documents.releaseSem()
 	for size := 0; ; {
 		if st.t != nil && int64(size) > st.s.maxQueryBytes() {
 			return errNestedTooLarge

@@ -28,7 +28,7 @@ func changeError(err error) string {
 	case errors.As(err, &again):
 		return "TRYAGAIN " + err.Error()
 	case errors.As(err, &rejected):
-		return refusalError(rejected.Outcome)
+		return rejectionError(rejected.Outcome)
 	case errors.Is(err, epoch.ErrLeaderUnreachable):
 		return "ERR Nothing was changed: this node cannot reach the leader of the Raft group. A majority of the voters must be up (see CLUSTER INFO)"
 	case errors.Is(err, epoch.ErrUnknown):
@@ -39,8 +39,8 @@ func changeError(err error) string {
 	return "ERR " + err.Error()
 }
 
-// refusalError returns the error reply for a change that the Raft group rejected.
-func refusalError(o epoch.Outcome) string {
+// rejectionError returns the error reply for a change that the Raft group rejected.
+func rejectionError(o epoch.Outcome) string {
 	switch o {
 	case epoch.Stale:
 		return "TRYAGAIN The cluster configuration changed concurrently"

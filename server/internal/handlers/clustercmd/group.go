@@ -87,10 +87,10 @@ func awaitChange(c *command.Ctx, change func() error) {
 	c.Await(func(context.Context) { err = change() }, func(c *command.Ctx) { replyChange(c, err) })
 }
 
-// whenGranted delays a CLUSTER subcommand that depends on slot ownership until this node's view
+// runAfterGrants delays a CLUSTER subcommand that depends on slot ownership until this node's view
 // reflects every SETSLOT NODE that it has acknowledged (Cluster.PendingGrants). SETSLOT itself
 // waits only for its own slot.
-func whenGranted(c *command.Ctx, run func(*command.Ctx)) {
+func runAfterGrants(c *command.Ctx, run func(*command.Ctx)) {
 	switch c.Cmd.Name {
 	case "cluster|nodes", "cluster|slots", "cluster|shards", "cluster|info", "cluster|addslots", "cluster|addslotsrange", "cluster|delslots", "cluster|delslotsrange",
 		"cluster|flushslots", "cluster|migrateslots", "cluster|migration", "cluster|replicate", "cluster|failover", "cluster|forget", "cluster|reset":

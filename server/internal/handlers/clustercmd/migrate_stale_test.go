@@ -123,9 +123,9 @@ func TestDeletedKeysStayDeleted(t *testing.T) {
 	}
 }
 
-// TestLateDeletionSparesNewKey checks that the requests that delete a stale copy on the target
+// TestStaleCopyDeletionKeepsNewKey checks that the requests that delete a stale copy on the target
 // delete nothing if the key arrives again between them.
-func TestLateDeletionSparesNewKey(t *testing.T) {
+func TestStaleCopyDeletionKeepsNewKey(t *testing.T) {
 	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2)
 	a, b := nodes[0], nodes[1]

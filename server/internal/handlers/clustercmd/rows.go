@@ -12,39 +12,39 @@ var clusterCommands = []*command.Command{{
 	Name: "cluster", Arity: -2, Flags: command.Unlocked, Group: "cluster", Since: "3.0.0", Complexity: "Depends on subcommand.",
 	Summary: "Inspects and manages the cluster from this node.",
 	Sub: []*command.Command{
-		clusterChange("addslots", -3, "3.0.0", clusterAddSlots, "Assigns slots to this node.",
+		clusterChangeRow("addslots", -3, "3.0.0", clusterAddSlots, "Assigns slots to this node.",
 			"O(N) where N is the total number of hash slot arguments", slotArgs...),
-		clusterChange("addslotsrange", -4, "7.0.0", clusterAddSlotsRange, "Assigns ranges of slots to this node.",
+		clusterChangeRow("addslotsrange", -4, "7.0.0", clusterAddSlotsRange, "Assigns ranges of slots to this node.",
 			"O(N) where N is the total number of the slots between the start slot and end slot arguments.", slotRangeArgs...),
-		nondeterministic(clusterChange("bumpepoch", 2, "3.0.0", clusterBumpEpoch, "Gives this node the highest config epoch in the cluster.", "O(1)")),
-		nondeterministic(clusterAdmin("count-failure-reports", 3, "3.0.0", clusterFailureReports,
+		nondeterministic(clusterChangeRow("bumpepoch", 2, "3.0.0", clusterBumpEpoch, "Gives this node the highest config epoch in the cluster.", "O(1)")),
+		nondeterministic(clusterAdminRow("count-failure-reports", 3, "3.0.0", clusterFailureReports,
 			"Counts the nodes that report a node as failing.", "O(N) where N is the number of failure reports", nodeArg)),
-		clusterShow("countkeysinslot", 3, "3.0.0", clusterCountKeys, "Counts this node's keys in a slot.", "O(1)", slotArg),
-		clusterMove("cancelslotmigrations", 2, clusterCancelMigrations, "Cancels all slot migrations from this node.",
+		clusterReadRow("countkeysinslot", 3, "3.0.0", clusterCountKeys, "Counts this node's keys in a slot.", "O(1)", slotArg),
+		clusterMigrationRow("cancelslotmigrations", 2, clusterCancelMigrations, "Cancels all slot migrations from this node.",
 			"O(N), where N is the number of slot migration operations being cancelled."),
-		clusterChange("delslots", -3, "3.0.0", clusterDelSlots, "Unassigns slots in this node's view of the cluster.",
+		clusterChangeRow("delslots", -3, "3.0.0", clusterDelSlots, "Unassigns slots in this node's view of the cluster.",
 			"O(N) where N is the total number of hash slot arguments", slotArgs...),
-		clusterChange("delslotsrange", -4, "7.0.0", clusterDelSlotsRange, "Unassigns ranges of slots in this node's view of the cluster.",
+		clusterChangeRow("delslotsrange", -4, "7.0.0", clusterDelSlotsRange, "Unassigns ranges of slots in this node's view of the cluster.",
 			"O(N) where N is the total number of the slots between the start slot and end slot arguments.", slotRangeArgs...),
-		clusterChange("failover", -2, "3.0.0", clusterFailover, "Starts a manual failover that promotes this replica to primary.", "O(1)",
+		clusterChangeRow("failover", -2, "3.0.0", clusterFailover, "Starts a manual failover that promotes this replica to primary.", "O(1)",
 			arg.Doc{Name: "options", Type: "oneof", Optional: true, Args: []arg.Doc{
 				{Name: "force", Type: "pure-token", Token: "FORCE"}, {Name: "takeover", Type: "pure-token", Token: "TAKEOVER"}}}),
-		clusterChange("flushslots", 2, "3.0.0", clusterFlushSlots, "Unassigns all of this node's slots.", "O(1)"),
-		clusterChange("forget", 3, "3.0.0", clusterForget, "Removes a node from this node's table, for at least a minute.", "O(1)", nodeArg),
+		clusterChangeRow("flushslots", 2, "3.0.0", clusterFlushSlots, "Unassigns all of this node's slots.", "O(1)"),
+		clusterChangeRow("forget", 3, "3.0.0", clusterForget, "Removes a node from this node's table, for at least a minute.", "O(1)", nodeArg),
 		nondeterministic(clusterRow("getkeysinslot", 4, "3.0.0", command.Stale|command.Slow, clusterGetKeys, "Lists up to a given number of this node's keys in a slot.",
 			"O(log(N)) where N is the number of requested keys", slotArg, arg.Doc{Name: "count", Type: "integer"})),
-		nondeterministic(clusterMove("getslotmigrations", 2, clusterSlotMigrations, "Lists current and past slot migrations from and to this node.",
+		nondeterministic(clusterMigrationRow("getslotmigrations", 2, clusterSlotMigrations, "Lists current and past slot migrations from and to this node.",
 			"O(N), where N is the number of active slot import and export jobs.")),
 		clusterRow("help", 2, "5.0.0", command.Loading|command.Stale, clusterHelp, "Describes the subcommands.", "O(1)"),
-		nondeterministic(clusterShow("info", 2, "3.0.0", clusterInfo, "Describes the state of the cluster.", "O(1)")),
-		clusterShow("keyslot", 3, "3.0.0", clusterKeySlot, "Returns the hash slot of a key.",
+		nondeterministic(clusterReadRow("info", 2, "3.0.0", clusterInfo, "Describes the state of the cluster.", "O(1)")),
+		clusterReadRow("keyslot", 3, "3.0.0", clusterKeySlot, "Returns the hash slot of a key.",
 			"O(N) where N is the number of bytes in the key", arg.Doc{Name: "key", Type: "string"}),
-		nondeterministic(clusterShow("links", 2, "7.0.0", clusterLinks, "Lists the connections to and from the other nodes.",
+		nondeterministic(clusterReadRow("links", 2, "7.0.0", clusterLinks, "Lists the connections to and from the other nodes.",
 			"O(N) where N is the total number of Cluster nodes")),
-		meetRow(clusterChange("meet", -4, "3.0.0", clusterMeet, "Joins this node and another node into one cluster.", "O(1)",
+		meetRow(clusterChangeRow("meet", -4, "3.0.0", clusterMeet, "Joins this node and another node into one cluster.", "O(1)",
 			arg.Doc{Name: "ip", Type: "string"}, arg.Doc{Name: "port", Type: "integer"},
 			arg.Doc{Name: "cluster_bus_port", Type: "integer", Since: "4.0.0", Optional: true})),
-		onWorker(clusterMove("migrateslots", -4, clusterMigrateSlots, "Migrates slots and their keys from this node to other nodes, online.",
+		onWorker(clusterMigrationRow("migrateslots", -4, clusterMigrateSlots, "Migrates slots and their keys from this node to other nodes, online.",
 			"O(N) where N is the total number of the slots between all start slot and end slot arguments.",
 			arg.Doc{Name: "migration-group", Type: "block", Multiple: true, Args: []arg.Doc{
 				{Name: "slotsrange-token", Type: "pure-token", Token: "SLOTSRANGE"},
@@ -52,16 +52,16 @@ var clusterCommands = []*command.Command{{
 				{Name: "node-token", Type: "pure-token", Token: "NODE"},
 				{Name: "node-id", Type: "string"}}})),
 		migrationRow(),
-		clusterShow("myid", 2, "3.0.0", clusterMyID, "Returns this node's ID.", "O(1)"),
-		nondeterministic(clusterShow("myshardid", 2, "7.2.0", clusterMyShardID, "Returns the ID of this node's shard.", "O(1)")),
-		nondeterministic(clusterShow("nodes", 2, "3.0.0", clusterNodes, "Lists the nodes, with their slots.",
+		clusterReadRow("myid", 2, "3.0.0", clusterMyID, "Returns this node's ID.", "O(1)"),
+		nondeterministic(clusterReadRow("myshardid", 2, "7.2.0", clusterMyShardID, "Returns the ID of this node's shard.", "O(1)")),
+		nondeterministic(clusterReadRow("nodes", 2, "3.0.0", clusterNodes, "Lists the nodes, with their slots.",
 			"O(N) where N is the total number of Cluster nodes")),
-		nondeterministic(clusterAdmin("replicas", 3, "5.0.0", clusterReplicas, "Lists the replicas of a primary.", "O(1)", nodeArg)),
-		clusterChange("replicate", 3, "3.0.0", clusterReplicate, "Makes this node a replica of another one.", "O(1)", nodeArg),
+		nondeterministic(clusterAdminRow("replicas", 3, "5.0.0", clusterReplicas, "Lists the replicas of a primary.", "O(1)", nodeArg)),
+		clusterChangeRow("replicate", 3, "3.0.0", clusterReplicate, "Makes this node a replica of another one.", "O(1)", nodeArg),
 		resetRow(clusterRow("reset", -2, "3.0.0", command.Admin|command.NoScript|command.Stale|command.Slow, clusterReset, "Leaves the cluster and clears this node's cluster state.",
 			"O(N) where N is the number of known nodes. The command may execute a FLUSHALL as a side effect.")),
-		clusterChange("saveconfig", 2, "3.0.0", clusterSaveConfig, "Writes nodes.conf.", "O(1)"),
-		clusterChange("set-config-epoch", 3, "3.0.0", clusterSetConfigEpoch, "Sets the config epoch of a new node.", "O(1)",
+		clusterChangeRow("saveconfig", 2, "3.0.0", clusterSaveConfig, "Writes nodes.conf.", "O(1)"),
+		clusterChangeRow("set-config-epoch", 3, "3.0.0", clusterSetConfigEpoch, "Sets the config epoch of a new node.", "O(1)",
 			arg.Doc{Name: "config-epoch", Type: "integer"}),
 		clusterRow("setslot", -4, "3.0.0", command.Admin|command.Stale|command.NoAsyncLoading|command.AfterCommit, clusterSetSlot, "Sets or clears a slot's migration state, or assigns the slot to a node.", "O(1)",
 			slotArg, arg.Doc{Name: "subcommand", Type: "oneof", Args: []arg.Doc{
@@ -69,13 +69,13 @@ var clusterCommands = []*command.Command{{
 				{Name: "node-id", Type: "string", Token: "MIGRATING"},
 				{Name: "node-id", Type: "string", Token: "NODE"},
 				{Name: "stable", Type: "pure-token", Token: "STABLE"}}}),
-		clusterOwn("recover", 2, clusterRecover, "Rebuilds the Raft group from this node's state after a permanent loss of quorum."),
-		nondeterministic(clusterShow("shards", 2, "7.0.0", clusterShards, "Lists the shards with their slots and nodes.",
+		clusterCairnRow("recover", 2, clusterRecover, "Rebuilds the Raft group from this node's state after a permanent loss of quorum."),
+		nondeterministic(clusterReadRow("shards", 2, "7.0.0", clusterShards, "Lists the shards with their slots and nodes.",
 			"O(N) where N is the total number of cluster nodes")),
-		nondeterministic(clusterAdmin("slaves", 3, "3.0.0", clusterReplicas, "Lists the replicas of a primary.", "O(1)", nodeArg)),
+		nondeterministic(clusterAdminRow("slaves", 3, "3.0.0", clusterReplicas, "Lists the replicas of a primary.", "O(1)", nodeArg)),
 		slotStatsRow(clusterRow("slot-stats", -4, "8.0.0", command.Stale|command.Slow, clusterSlotStats, "Returns the key count and size of each slot in this node's shard, and this node's CPU time for it.",
 			"O(N) where N is the total number of slots based on arguments. O(N*log(N)) with ORDERBY subcommand.")),
-		slotsRow(nondeterministic(clusterShow("slots", 2, "3.0.0", clusterSlots, "Lists the slot ranges with their nodes.",
+		slotsRow(nondeterministic(clusterReadRow("slots", 2, "3.0.0", clusterSlots, "Lists the slot ranges with their nodes.",
 			"O(N) where N is the total number of Cluster nodes"))),
 	},
 }}
@@ -99,30 +99,30 @@ func clusterRow(name string, arity int, since string, flags command.Flags, run f
 				c.Out.Error(resp.ErrClusterOff)
 				return
 			}
-			whenGranted(c, run)
+			runAfterGrants(c, run)
 		},
 	}
 }
 
-func clusterShow(name string, arity int, since string, run func(*command.Ctx), summary, complexity string, args ...arg.Doc) *command.Command {
+func clusterReadRow(name string, arity int, since string, run func(*command.Ctx), summary, complexity string, args ...arg.Doc) *command.Command {
 	return clusterRow(name, arity, since, command.Stale, run, summary, complexity, args...)
 }
 
-func clusterAdmin(name string, arity int, since string, run func(*command.Ctx), summary, complexity string, args ...arg.Doc) *command.Command {
+func clusterAdminRow(name string, arity int, since string, run func(*command.Ctx), summary, complexity string, args ...arg.Doc) *command.Command {
 	return clusterRow(name, arity, since, command.Admin|command.Stale, run, summary, complexity, args...)
 }
 
-func clusterChange(name string, arity int, since string, run func(*command.Ctx), summary, complexity string, args ...arg.Doc) *command.Command {
+func clusterChangeRow(name string, arity int, since string, run func(*command.Ctx), summary, complexity string, args ...arg.Doc) *command.Command {
 	return clusterRow(name, arity, since, command.Admin|command.Stale|command.NoAsyncLoading|command.Slow, run, summary, complexity, args...)
 }
 
-// clusterOwn returns the row of a Cairn-specific subcommand.
-func clusterOwn(name string, arity int, run func(*command.Ctx), summary string) *command.Command {
-	return clusterChange(name, arity, "0.1.0", run, summary, "O(N) where N is the number of nodes")
+// clusterCairnRow returns the row of a Cairn-specific subcommand.
+func clusterCairnRow(name string, arity int, run func(*command.Ctx), summary string) *command.Command {
+	return clusterChangeRow(name, arity, "0.1.0", run, summary, "O(N) where N is the number of nodes")
 }
 
-// clusterMove returns the row of one of Valkey's slot migration subcommands.
-func clusterMove(name string, arity int, run func(*command.Ctx), summary, complexity string, args ...arg.Doc) *command.Command {
+// clusterMigrationRow returns the row of one of Valkey's slot migration subcommands.
+func clusterMigrationRow(name string, arity int, run func(*command.Ctx), summary, complexity string, args ...arg.Doc) *command.Command {
 	return clusterRow(name, arity, "9.0.0", command.Admin|command.Stale|command.NoAsyncLoading, run, summary, complexity, args...)
 }
 

@@ -193,9 +193,9 @@ func runOpenSlots(t *testing.T, nodes []*testnode.Node) (replies []string) {
 	return replies
 }
 
-// TestExpiredKeysHoldNoSlot checks that a slot whose keys have all expired counts as empty for a
-// migration, even if the keys have not been deleted yet.
-func TestExpiredKeysHoldNoSlot(t *testing.T) {
+// TestSlotWithOnlyExpiredKeysIsEmpty checks that a slot whose keys have all expired counts as empty
+// for a migration, even if the keys have not been deleted yet.
+func TestSlotWithOnlyExpiredKeysIsEmpty(t *testing.T) {
 	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2, "--enable-debug-command", "yes")
 	a, b := nodes[0], nodes[1]
@@ -224,9 +224,9 @@ func TestExpiredKeysHoldNoSlot(t *testing.T) {
 	}
 }
 
-// TestInFlightWritesHoldSlot checks that a key that is being written when its slot is marked
-// MIGRATING is among the keys to move. A tool that finds the slot empty would reassign it.
-func TestInFlightWritesHoldSlot(t *testing.T) {
+// TestSlotWithInFlightWriteIsNotEmpty checks that a key that is being written when its slot is
+// marked MIGRATING is among the keys to move. A tool that finds the slot empty would reassign it.
+func TestSlotWithInFlightWriteIsNotEmpty(t *testing.T) {
 	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2, "--enable-debug-command", "yes")
 	a, b := nodes[0], nodes[1]

@@ -22,10 +22,10 @@ import (
 type clientFilter struct {
 	ids, notIDs idSet
 	// conditions are keyed by the filter's name, so the last of a repeated filter applies.
-	conditions map[string]clientPredicate
-	skipMe     bool
-	anyID      bool   // ID also accepts numbers below 1
-	stray      string // the error for an unknown filter, if it is not a syntax error
+	conditions       map[string]clientPredicate
+	skipMe           bool
+	anyID            bool   // ID also accepts numbers below 1
+	unknownFilterErr string // the error for an unknown filter, if it is not a syntax error
 }
 
 type clientPredicate func(*clients.Client) bool
@@ -72,7 +72,7 @@ func parseClientFilter(c *command.Ctx, f *clientFilter) bool {
 		name, ok := strings.ToLower(string(c.Args[i])), true
 		switch {
 		case i+1 == len(c.Args):
-			c.Out.Error(cmp.Or(f.stray, resp.ErrSyntax))
+			c.Out.Error(cmp.Or(f.unknownFilterErr, resp.ErrSyntax))
 			return false
 		case name == "id":
 			i, ok = parseClientIDs(c, i+1, &f.ids, f.anyID)
@@ -116,7 +116,7 @@ func (f *clientFilter) addCondition(c *command.Ctx, name string, value []byte) b
 		c.Out.Error("ERR " + problem)
 		return false
 	case meets == nil:
-		c.Out.Error(cmp.Or(f.stray, resp.ErrSyntax))
+		c.Out.Error(cmp.Or(f.unknownFilterErr, resp.ErrSyntax))
 		return false
 	case strings.HasPrefix(name, "not-"):
 		f.conditions[name] = func(s *clients.Client) bool { return !meets(s) }
@@ -252,9 +252,9 @@ func listedClients(c *command.Ctx) (sessions []*clients.Client, ok bool) {
 	}
 	f := clientFilter{anyID: true}
 	if len(c.Args) > 3 && c.ArgIs(2, "id") {
-		f.stray = "ERR Invalid client ID"
+		f.unknownFilterErr = "ERR Invalid client ID"
 		if _, number := types.ParseInt(c.Args[3]); !number {
-			c.Out.Error(f.stray)
+			c.Out.Error(f.unknownFilterErr)
 			return nil, false
 		}
 	}

@@ -49,9 +49,9 @@ func open(c *command.Ctx) (*countmin.Sketch, bool) {
 	return s, err == nil
 }
 
-// absent reports whether the key does not exist, or else replies with an error. As in Redis, that
-// error is the same for all types, and takes precedence over errors in the other arguments.
-func absent(c *command.Ctx) bool {
+// requireAbsent reports whether the key does not exist, or else replies with an error. As in Redis,
+// that error is the same for all types, and takes precedence over errors in the other arguments.
+func requireAbsent(c *command.Ctx) bool {
 	_, found, err := c.Txn.Get(c.Key(1))
 	if found {
 		err = countmin.ErrExists
@@ -81,7 +81,7 @@ func probe(stride int) func(*engine.Txn, engine.Key, *engine.Record, [][]byte, f
 }
 
 func initByDim(c *command.Ctx) {
-	if !absent(c) {
+	if !requireAbsent(c) {
 		return
 	}
 	width, widthOK := types.ParseInt(c.Args[2])
@@ -102,7 +102,7 @@ func parseFraction(text []byte) (float64, bool) {
 }
 
 func initByProb(c *command.Ctx) {
-	if !absent(c) {
+	if !requireAbsent(c) {
 		return
 	}
 	overestimate, overestimateOK := parseFraction(c.Args[2])

@@ -10,7 +10,7 @@ import (
 	"github.com/cairndb/cairn/server/command"
 )
 
-// maxErrorRate replaces greater error rates, as in Redis.
+// maxErrorRate is the largest error rate. As in Redis, higher rates are clamped to it.
 const maxErrorRate = 0.25
 
 var (

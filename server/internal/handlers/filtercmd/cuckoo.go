@@ -23,7 +23,7 @@ var cuckooErrors = []errorText{
 }
 
 // openCuckoo opens the request's filter, or replies with an error. ifMissing is the error for a
-// missing filter, or "" if that is allowed.
+// missing filter, or "" if the filter may be missing.
 func openCuckoo(c *command.Ctx, ifMissing string) (*cuckoo.Filter, bool) {
 	f, err := cuckoo.Open(c.Txn, c.Key(1))
 	switch {

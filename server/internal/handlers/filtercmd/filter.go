@@ -32,11 +32,11 @@ const (
 	// event loop, and fewBits the maximum number of bits of a Bloom filter that it may test.
 	fewPages = 1000
 	fewBits  = 2048
-	// nestedItems is the maximum number of items of a request in a transaction or a script that
-	// runs on the event loop.
+	// nestedItems is the maximum number of items that a request in a transaction or script may have
+	// and still run on the event loop.
 	nestedItems = 16
-	// probedItems is the maximum number of items for which the event loop fetches pages. A worker
-	// reads those of a longer request in batches.
+	// probedItems is the maximum number of items for which the event loop fetches pages. For a
+	// request with more items, a worker reads the pages in batches.
 	probedItems = 32
 )
 
@@ -69,7 +69,7 @@ func moveToWorker(c *command.Ctx) bool {
 	return true
 }
 
-// errorText is the reply for an error of a type's package.
+// errorText maps an error of package bloom or cuckoo to its reply.
 type errorText struct {
 	err  error
 	text string

@@ -23,8 +23,9 @@ func must(c *commandtest.Client, args ...string) {
 	}
 }
 
-// TestExchange moves a filter with a small and a large, sparse layer in each possible way.
-func TestExchange(t *testing.T) {
+// TestExportImportRoundTrip copies a filter with SCANDUMP and LOADCHUNK, with DUMP and RESTORE, and
+// through an RDB file. The filter has a small layer and a large, sparse one.
+func TestExportImportRoundTrip(t *testing.T) {
 	t.Parallel()
 	for family, parameters := range map[string]string{"BF": "0.01 200 EXPANSION 16000", "CF": "256 EXPANSION 32768"} {
 		c := connect(t)

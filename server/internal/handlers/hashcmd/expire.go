@@ -71,7 +71,7 @@ func hgetdel(c *command.Ctx) {
 	if !ok {
 		return
 	}
-	takeFields(c, h, names, "", func(name []byte) (types.FieldResult, error) {
+	replyFields(c, h, names, "", func(name []byte) (types.FieldResult, error) {
 		_, err := h.Delete(name)
 		return types.FieldDeleted, err
 	})
@@ -89,11 +89,11 @@ func hgetex(c *command.Ctx) {
 	}
 	switch {
 	case o.Expires:
-		takeFields(c, h, names, "hexpire", func(name []byte) (types.FieldResult, error) { return h.SetExpiry(name, o.At, types.Always) })
+		replyFields(c, h, names, "hexpire", func(name []byte) (types.FieldResult, error) { return h.SetExpiry(name, o.At, types.Always) })
 	case o.Flag:
-		takeFields(c, h, names, "hpersist", h.Persist)
+		replyFields(c, h, names, "hpersist", h.Persist)
 	default:
-		takeFields(c, h, names, "", func([]byte) (types.FieldResult, error) { return types.FieldUnchanged, nil })
+		replyFields(c, h, names, "", func([]byte) (types.FieldResult, error) { return types.FieldUnchanged, nil })
 	}
 }
 

@@ -103,14 +103,14 @@ func hget(c *command.Ctx) {
 
 func hmget(c *command.Ctx) {
 	if h, ok := hash(c); ok {
-		takeFields(c, h, c.Args[2:], "", nil)
+		replyFields(c, h, c.Args[2:], "", nil)
 	}
 }
 
-// takeFields replies with the values of the named fields. If change is not nil, it is called for
+// replyFields replies with the values of the named fields. If change is not nil, it is called for
 // each existing field after that field has been read, expired fields are deleted, and the hash is
 // saved.
-func takeFields(c *command.Ctx, h *types.Hash, names [][]byte, event string, change func(name []byte) (types.FieldResult, error)) {
+func replyFields(c *command.Ctx, h *types.Hash, names [][]byte, event string, change func(name []byte) (types.FieldResult, error)) {
 	begin, done := len(c.Out.Buf), expiry.Events{Words: &fieldWords, Set: event}
 	h.Preload(names)
 	c.Out.Array(len(names))

@@ -200,7 +200,7 @@ func arrtrim(r *request) error {
 		n := v.Len()
 		from := fromStart(start, v, n)
 		to := max(from, min(fromStart(stop, v, n)+1, n))
-		if r.large() && (n-(to-from) > loopEdits && hasPages(v) || rangeHasPages(v, 0, from) || rangeHasPages(v, to, n)) {
+		if r.needsWorkerToFree() && (n-(to-from) > loopEdits && hasPages(v) || rangeHasPages(v, 0, from) || rangeHasPages(v, to, n)) {
 			return json.Value{}, errNeedsWorker
 		}
 		if to < n {

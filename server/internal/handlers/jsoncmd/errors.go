@@ -14,7 +14,7 @@ type replyError string
 
 func (e replyError) Error() string { return string(e) }
 
-// Redis's errors. Some have no code.
+// Error replies that match Redis's. Some have no error code.
 const (
 	errKeyType      replyError = "Existing key has wrong Redis type"
 	errInteger      replyError = "Couldn't parse as integer"
@@ -37,7 +37,7 @@ const (
 	errBadPrecision replyError = "ERR invalid FPHA type"
 )
 
-// The errors for Cairn's limits.
+// Error replies for Cairn's own limits.
 const (
 	errTooMuchWork    replyError = "ERR the path is too expensive to evaluate"
 	errTooManyMatches replyError = "ERR the path matches too many values for one write"

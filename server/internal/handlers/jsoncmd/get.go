@@ -11,22 +11,22 @@ import (
 )
 
 // outputMode is the destination of JSON text. A bulk string starts with its length, so text that is
-// too long to keep is printed twice: to measure it, and then to send it.
+// too long to buffer is printed twice: first to measure it, and then to send it.
 type outputMode uint8
 
 const (
-	keep    outputMode = iota // in request.text
-	measure                   // nowhere
-	send                      // in the reply
+	outputBuffer  outputMode = iota // append to request.text
+	outputMeasure                   // only count the bytes
+	outputSend                      // append to the reply
 )
 
-// maxKeptText is the length of the longest text that is printed only once.
-const maxKeptText = loopBytes
+// maxBufferedText is the length of the longest text that is printed only once.
+const maxBufferedText = loopBytes
 
 // replyText replies with the text that render writes, as a bulk string. If stream is set, long text
 // is sent while it is written.
 func (r *request) replyText(stream bool, render func() error) error {
-	r.text, r.size, r.output = r.text[:0], 0, keep
+	r.text, r.size, r.output = r.text[:0], 0, outputBuffer
 	budget := r.eval.Budget
 	if err := render(); err != nil {
 		return err
@@ -34,7 +34,7 @@ func (r *request) replyText(stream bool, render func() error) error {
 	if err := r.checkReply(r.size); err != nil {
 		return err
 	}
-	if r.output == keep {
+	if r.output == outputBuffer {
 		r.Out.Bulk(r.text)
 		return nil
 	}
@@ -44,7 +44,7 @@ func (r *request) replyText(stream bool, render func() error) error {
 	if r.Out.BulkHeader(r.size); stream {
 		r.StreamReply()
 	}
-	r.size, r.output, r.eval.Budget = 0, send, budget
+	r.size, r.output, r.eval.Budget = 0, outputSend, budget
 	if err := render(); err != nil {
 		return err
 	}
@@ -56,12 +56,12 @@ var crlf = []byte("\r\n")
 
 // write outputs a piece of text, and reports whether the reply is still within its limit.
 func (r *request) write(piece []byte) bool {
-	if r.output == send {
+	if r.output == outputSend {
 		r.Out.Raw(piece)
 		return true
 	}
-	if r.size += int64(len(piece)); r.size > maxKeptText {
-		r.output = measure
+	if r.size += int64(len(piece)); r.size > maxBufferedText {
+		r.output = outputMeasure
 	} else {
 		r.text = append(r.text, piece...)
 	}
@@ -72,7 +72,7 @@ func (r *request) writeByte(c byte) { r.write([]byte{c}) }
 
 // writeValue outputs v, indented as if it were inside level containers.
 func (r *request) writeValue(f *json.Format, v json.Value, level int) error {
-	// Without pages or white space the text is short, and needs no buffer of its own.
+	// A value without pages or white space has short text, which needs no separate buffer.
 	short := v.Kind() < json.String || f.Compact() && !r.inPages(v)
 	if !short {
 		f.Write(v, level, r.write)
@@ -87,7 +87,7 @@ func (r *request) writeValue(f *json.Format, v json.Value, level int) error {
 }
 
 func (r *request) inPages(v json.Value) bool {
-	return v.EncodedLen() > maxKeptText/8 || r.doc.Paged() && hasPages(v)
+	return v.EncodedLen() > maxBufferedText/8 || r.doc.Paged() && hasPages(v)
 }
 
 // writeLine starts a line at the level of indentation.
@@ -98,7 +98,8 @@ func (r *request) writeLine(f *json.Format, level int) {
 	}
 }
 
-// writeMatches outputs the first match of p if legacy is set, and otherwise an array of all.
+// writeMatches outputs the first match of p if legacy is set, and otherwise an array of all
+// matches.
 func (r *request) writeMatches(f *json.Format, p jsonpath.Path, legacy bool, level int) error {
 	if legacy {
 		v, err := r.first(p)

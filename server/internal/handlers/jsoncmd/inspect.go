@@ -6,15 +6,16 @@ import (
 	"github.com/cairndb/cairn/server/command"
 )
 
-// query describes a read that replies with one element for each match. If the error field for a
-// case is nil, the reply is null. Redis's choice between an error and null differs from command to
-// command.
+// query describes a read that replies with one element for each match. The error fields give the
+// reply when there is no key or no usable match; nil means a null reply. Redis's choice between an
+// error and null differs from command to command.
 type query struct {
 	kind json.Kind // the kind that reply accepts; Invalid for any
-	// noKey is the error of a JSONPath for a missing key. A legacy path replies with null.
+	// noKey is the error for a missing key if the path is a JSONPath. With a legacy path, the reply
+	// is null.
 	noKey error
-	// noMatch and otherKind are the errors of a legacy path. If otherKind is nil, the error is
-	// WRONGTYPE.
+	// noMatch and otherKind are the errors for a legacy path that matches nothing, or a value of
+	// another kind. If otherKind is nil, the error is WRONGTYPE.
 	noMatch, otherKind error
 	// streams is set if the reply for one match can be large.
 	streams bool
@@ -194,7 +195,7 @@ func replySize(r *request, v json.Value) error {
 	return r.budgetError()
 }
 
-// storedSize returns the bytes of the encoding of v, including the parts in pages.
+// storedSize returns the encoded size of v in bytes, including the parts stored in pages.
 func (r *request) storedSize(v json.Value) (size int64) {
 	if !r.doc.Paged() || v.Kind() < json.String || v.Len() == 0 {
 		return int64(v.EncodedLen())
@@ -205,7 +206,7 @@ func (r *request) storedSize(v json.Value) (size int64) {
 		}
 		for c := leaf.Cursor(0); !leaf.Packed() && c.Next() && r.eval.Spend(1); {
 			size += r.storedSize(c.Value)
-			if !c.Value.Paged() { // the leaf includes it
+			if !c.Value.Paged() { // already counted in the leaf's size
 				size -= int64(c.Value.EncodedLen())
 			}
 		}

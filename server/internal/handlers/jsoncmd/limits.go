@@ -15,19 +15,20 @@ import (
 // document's shape: "$..*..*" is expensive in a small one, and "$.a" may be most of a large one. A
 // request on the event loop therefore starts with small limits. If it reaches one, it is rolled
 // back and runs again on a worker, where the limits grow with the size of its documents and
-// reaching one is an error. Inside EXEC or a script, a request cannot move and always has the
-// worker's limits, so Command.Costly sends the entire transaction or script to a worker if the
-// request may need those limits. In EXEC or a script, any request for a large document also counts
-// as Long.
+// reaching one is an error. Inside EXEC or a script, a request cannot move to a worker and always
+// has the worker's limits, so Command.Costly sends the entire transaction or script to a worker if
+// the request may need those limits. In EXEC or a script, any request for a large document also
+// counts as Long.
 
 const (
 	loopSteps = 100_000
-	// loopBytes limits the reply, and the bytes that a write adds.
+	// loopBytes limits the reply size, and the bytes that a write adds, on the event loop.
 	loopBytes = 512 << 10
 	loopEdits = 64
 	// loopPatchBytes limits a merge patch, each of whose members is an edit.
 	loopPatchBytes = 2 << 10
-	// nestedPatchBytes is loopPatchBytes in EXEC or a script, which may have hundreds of patches.
+	// nestedPatchBytes replaces loopPatchBytes in EXEC or a script, which may have hundreds of
+	// patches.
 	nestedPatchBytes = 128
 
 	baseSteps    = 4 << 20
@@ -43,7 +44,7 @@ const (
 	// matchBytes and stepBytes are the approximate sizes of a match and of a json.Step.
 	matchBytes = 128
 	stepBytes  = 32
-	// chargeStep is the least memory that is charged to the transaction at a time.
+	// chargeStep is the smallest amount of memory that is charged to the transaction at a time.
 	chargeStep = 64 << 10
 )
 
@@ -81,7 +82,7 @@ func (r *request) budgetError() error {
 	return nil
 }
 
-// checkReply checks the size of the reply with pending more bytes.
+// checkReply checks that the reply stays within its limit if pending bytes are added.
 func (r *request) checkReply(pending int64) error {
 	switch {
 	case int64(r.BytesSent+len(r.Out.Buf)-r.begin)+pending <= r.maxReply:
@@ -104,13 +105,15 @@ func (r *request) checkGrowth(size int) error {
 	return nil
 }
 
-// large reports whether the request must move to a worker before it frees an unknown number of the
-// current document's pages.
-func (r *request) large() bool { return r.canMove() && int64(r.doc.Size()) > command.MaxWeight }
+// needsWorkerToFree reports whether the request must move to a worker before it frees an unknown
+// number of the current document's pages.
+func (r *request) needsWorkerToFree() bool {
+	return r.canMove() && int64(r.doc.Size()) > command.MaxWeight
+}
 
 // checkRemoval checks a write that removes or replaces v.
 func (r *request) checkRemoval(v json.Value) error {
-	if r.large() && hasPages(v) {
+	if r.needsWorkerToFree() && hasPages(v) {
 		return errNeedsWorker
 	}
 	return nil
@@ -128,8 +131,8 @@ func hasPages(v json.Value) bool {
 	return false
 }
 
-// pathLong returns Long for a command with the path args[i] whose work for one match does not
-// depend on the size of the document.
+// pathLong returns Command.Long for a command whose path is args[i]. The command's work for one
+// match must not depend on the size of the document.
 func pathLong(i int) func([][]byte, engine.Record) bool {
 	return func(args [][]byte, _ engine.Record) bool { return i < len(args) && !isStatic(args[i]) }
 }

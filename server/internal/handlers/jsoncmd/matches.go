@@ -41,7 +41,7 @@ func (r *request) collect(p jsonpath.Path) error {
 		for i, step := range at {
 			if i < len(previous) && bytes.Equal(step.Name, previous[i].Name) {
 				step.Name = previous[i].Name
-			} else { // the original would keep its entire page in memory
+			} else { // copy the name, which would otherwise keep its entire page in memory
 				memory += len(step.Name)
 				r.names = append(reserve(r.names, len(step.Name)), step.Name...)
 				step.Name = r.names[len(r.names)-len(step.Name):]
@@ -54,8 +54,8 @@ func (r *request) collect(p jsonpath.Path) error {
 	})
 }
 
-// reserve returns block if it has space for n more items, and otherwise a new, empty block. Copying
-// the old items would be useless, because their users still refer to the old block.
+// reserve returns block if it has space for n more items, and otherwise a new, empty block. The old
+// items are not copied, because existing slices still refer to the old block.
 func reserve[T any](block []T, n int) []T {
 	const minBlock, maxBlock = 32, 16 << 10
 	if cap(block)-len(block) >= n {
@@ -109,7 +109,7 @@ func (r *request) update(p jsonpath.Path, growth int, edit editFunc) (last json.
 	return last, r.save(1, r.Cmd.Name)
 }
 
-// updateLengths is update for the commands that reply with integers. noMatch is the error of a
+// updateLengths is update for the commands that reply with integers. noMatch is the error for a
 // legacy path to which no edit applied.
 func (r *request) updateLengths(p jsonpath.Path, growth int, noMatch error, edit editFunc) error {
 	last, err := r.update(p, growth, edit)

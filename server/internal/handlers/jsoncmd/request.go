@@ -1,8 +1,8 @@
 // Package jsoncmd implements the JSON.* commands on engine/types/document.
 //
-// A JSONPath replies with an array that has an element for each match, which is null if the match
-// has the wrong type. A legacy path replies with one result or an error: a read uses the first
-// match, and a write changes all matches and reports the last.
+// With a JSONPath, a command replies with an array that has an element for each match. The element
+// is null if the match has the wrong type. With a legacy path, a command replies with one result or
+// an error: a read uses the first match, and a write changes all matches and reports the last.
 package jsoncmd
 
 import (
@@ -24,16 +24,16 @@ type request struct {
 	mark  int // the transaction's mark before the first write
 	doc   *document.Document
 	eval  jsonpath.Evaluator
-	// limits are those that remain for the request; see limits.go.
+	// limits holds the request's remaining limits; see limits.go.
 	limits
 
 	encoded []byte // the values that were parsed from arguments
 	text    []byte // JSON text for the reply
-	size    int64  // the length of the text, including the part that was not kept
+	size    int64  // the length of the text, including the part that was not buffered
 	output  outputMode
 	matches []match
-	steps   []json.Step // the memory of the locations in matches
-	names   []byte      // the memory of the names in steps
+	steps   []json.Step // backing storage for the locations in matches
+	names   []byte      // backing storage for the names in steps
 	order   []int32
 	// matchCharge is the memory of matches that has been charged to the transaction.
 	matchCharge int
@@ -84,7 +84,7 @@ func (r *request) release() {
 	requests.Put(r)
 }
 
-// open makes the key args[i] the current document. It need not exist.
+// open makes the key args[i] the current document. The key need not exist.
 func (r *request) open(i int) error {
 	d, err := document.Open(r.Txn, r.Key(i))
 	if err == nil {
@@ -143,7 +143,7 @@ func (r *request) parse(i int, precision json.Precision) (v json.Value, err erro
 	return v, err
 }
 
-// parseOperand is parse for the commands whose syntax errors have a code.
+// parseOperand is like parse, for the commands whose syntax errors have an error code.
 func (r *request) parseOperand(i int) (json.Value, error) {
 	v, err := r.parse(i, json.Exact)
 	if err != nil {

@@ -30,7 +30,7 @@ var (
 	numberArgs   = []arg.Doc{keyArg, pathArg, arg.Double("value")}
 )
 
-// A row without Long may read all of a document with any path.
+// A command whose row has no Long function may read the entire document, whatever its path.
 var rows = withCostly([]*command.Command{
 	{
 		Name: "json.set", Arity: -4, Flags: grow, Run: handler(set), Long: pathLong(2),

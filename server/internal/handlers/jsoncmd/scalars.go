@@ -92,7 +92,8 @@ func (op arithmetic) apply(a, b json.Value) (json.Value, error) {
 	return json.FloatValue(f), nil
 }
 
-// integers computes exactly. The result may exceed the range of int64 only if an operand does.
+// integers applies op to two integers without rounding. The result may exceed the range of int64
+// only if an operand does.
 func (op arithmetic) integers(a, b json.Value) (json.Value, error) {
 	signed := a.Kind() == json.Int && b.Kind() == json.Int
 	if sum := a.Int() + b.Int(); signed && op == add && (sum > a.Int()) == (b.Int() > 0) {

@@ -119,7 +119,7 @@ func (a assignment) assign(r *request, p jsonpath.Path, v json.Value) (applied b
 	}
 	_, err = r.editAll(func(at json.Location, old json.Value) (json.Value, error) {
 		if a.merge && v.Kind() == json.Object { // any other patch, even null, replaces the value
-			if r.canMove() && v.EncodedLen() > loopPatchBytes || r.large() && mergeFreesPages(old, v) {
+			if r.canMove() && v.EncodedLen() > loopPatchBytes || r.needsWorkerToFree() && mergeFreesPages(old, v) {
 				return json.Value{}, errNeedsWorker
 			}
 			return json.Value{}, r.doc.Merge(at, v)
@@ -178,7 +178,7 @@ func del(r *request) error {
 	locations := make([]json.Location, len(r.matches))
 	for i := range r.matches {
 		// Deleting the root deletes the key, which frees its pages in the background.
-		if locations[i] = r.matches[i].at; r.large() && !p.IsRoot() && hasPages(r.doc.Root().At(locations[i])) {
+		if locations[i] = r.matches[i].at; r.needsWorkerToFree() && !p.IsRoot() && hasPages(r.doc.Root().At(locations[i])) {
 			return errNeedsWorker
 		}
 	}

@@ -194,14 +194,14 @@ func (s *migrator) run() error {
 	return nil
 }
 
-// errDeposed means that the node lost its primary role. No keys are deleted afterwards, even if it
+// errDemoted means that the node lost its primary role. No keys are deleted afterwards, even if it
 // becomes a primary again, because it may since have replicated values that differ from those sent.
-var errDeposed = errors.New("this node was demoted during MIGRATE: keys in flight were not deleted from this node and may also exist on the target")
+var errDemoted = errors.New("this node was demoted during MIGRATE: keys in flight were not deleted from this node and may also exist on the target")
 
 // outside calls wait outside the node (Node.Outside), so that it blocks nothing on this node.
 func (s *migrator) outside(wait func() error) (err error) {
 	if !s.c.Node.Outside(func() { err = wait() }) || s.primaryTerm.Err() != nil {
-		return errDeposed
+		return errDemoted
 	}
 	return err
 }
@@ -231,9 +231,9 @@ func (s *migrator) await(wait <-chan struct{}) error {
 	}
 }
 
-// awaitLate waits until data from an earlier MIGRATE can no longer arrive after the data of this
-// one. The request's timeout applies, because the target causes the wait.
-func (s *migrator) awaitLate(over <-chan struct{}) error {
+// awaitEarlierMigrate waits until data from an earlier MIGRATE can no longer arrive after the data
+// of this one. The request's timeout applies, because the target causes the wait.
+func (s *migrator) awaitEarlierMigrate(over <-chan struct{}) error {
 	timer := time.NewTimer(s.timeout)
 	defer timer.Stop()
 	select {
@@ -242,7 +242,7 @@ func (s *migrator) awaitLate(over <-chan struct{}) error {
 	case <-timer.C:
 		return &linkError{"reading to target instance", os.ErrDeadlineExceeded}
 	case <-s.primaryTerm.Done():
-		return errDeposed
+		return errDemoted
 	case <-s.shared.Context().Done():
 		return s.shared.Context().Err()
 	}
@@ -295,7 +295,7 @@ func (s *migrator) add(b *batch, k engine.Key) (wait func() error, err error) {
 		}
 		// Check for stale copies after the key is in flight, when no other MIGRATE can create one.
 		if late := s.shared.StaleCopies.Drained(k.Name, s.addr); late != nil {
-			return func() error { return s.awaitLate(late) }, nil
+			return func() error { return s.awaitEarlierMigrate(late) }, nil
 		}
 	}
 	payload, err := rdb.Dump(nil, txn, k, rec, s.c.Node.Config.ProtoMaxBulkLen())
@@ -322,12 +322,12 @@ func (s *migrator) move(b *batch) error {
 		return nil
 	}
 	sent := s.outside(func() error { return s.deliver(b) })
-	if s.copy || sent == errDeposed {
+	if s.copy || sent == errDemoted {
 		return sent
 	}
 	err := s.remove(b)
-	if err == errDeposed || errors.Is(err, engine.ErrReplica) {
-		return errDeposed
+	if err == errDemoted || errors.Is(err, engine.ErrReplica) {
+		return errDemoted
 	}
 	s.recordStaleCopies(b, err == nil)
 	if err != nil {
@@ -385,7 +385,7 @@ func (s *migrator) remove(b *batch) error {
 	// it cannot change the keys after this check.
 	if s.primaryTerm.Err() != nil {
 		txn.Discard()
-		return errDeposed
+		return errDemoted
 	}
 	db := s.c.Node.Store.DB(s.c.DB)
 	for i := range b.keys {

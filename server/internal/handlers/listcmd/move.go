@@ -94,8 +94,8 @@ func blmovem(c *command.Ctx) {
 	}
 }
 
-// howMany returns the arguments that specify the number of elements.
-func howMany() arg.Doc {
+// countArgs returns the arguments that specify the number of elements.
+func countArgs() arg.Doc {
 	return arg.Block("how-many",
 		arg.OneOf("selector", arg.Integer("count").After("COUNT"), arg.Integer("exactly").After("EXACTLY")),
 		arg.OneOf("ordering", arg.Token("obo", "OBO"), arg.Token("bulk", "BULK"))).Opt()
@@ -114,7 +114,7 @@ var listMoveCommands = []*command.Command{
 		Summary: "Moves elements from one list to another, blocking until they are available.",
 		Args: []arg.Doc{
 			arg.Key("source", 0), arg.Key("destination", 1), arg.OneOf("wherefrom", listEnds...), arg.OneOf("whereto", listEnds...),
-			arg.Double("timeout"), howMany(),
+			arg.Double("timeout"), countArgs(),
 		},
 	},
 	{
@@ -123,7 +123,7 @@ var listMoveCommands = []*command.Command{
 		Categories: []string{"list"}, Keys: collection.MovedBetween,
 		Summary: "Moves elements from one list to another and returns them.",
 		Args: []arg.Doc{
-			arg.Key("source", 0), arg.Key("destination", 1), arg.OneOf("wherefrom", listEnds...), arg.OneOf("whereto", listEnds...), howMany(),
+			arg.Key("source", 0), arg.Key("destination", 1), arg.OneOf("wherefrom", listEnds...), arg.OneOf("whereto", listEnds...), countArgs(),
 		},
 	},
 }

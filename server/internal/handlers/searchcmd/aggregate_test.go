@@ -100,7 +100,7 @@ func TestReturnedNamesAreBounded(t *testing.T) {
 	}
 }
 
-func TestHybridFilterIsAQueryOfItsOwn(t *testing.T) {
+func TestHybridFilterIsParsedSeparately(t *testing.T) {
 	v := gearShop(t)(`FT.HYBRID gear SEARCH red VSIM @my-v a RANGE 2 RADIUS 1 FILTER "blue) | (red"`)
 	if !strings.Contains(v.Text, "Syntax error") {
 		t.Errorf("got %s", v)

@@ -175,12 +175,12 @@ func (a *arguments) queryOption(q *search.Query) bool {
 		}
 	case a.accept("withcount"), a.accept("withoutcount"): // totals are always exact
 	default:
-		return a.refusedOption()
+		return a.rejectUnsupportedOption()
 	}
 	return true
 }
 
-func (a *arguments) refusedOption() bool {
+func (a *arguments) rejectUnsupportedOption() bool {
 	for _, option := range []string{"payload", "withpayloads", "explainscore"} {
 		if a.accept(option) {
 			a.fail("ERR the option %s is not supported", strings.ToUpper(option))

@@ -39,7 +39,7 @@ func parseHybrid(c *command.Ctx, a *arguments) *hybridRequest {
 	for a.more() && !a.accept("vsim") {
 		if a.accept("scorer") {
 			r.query.Scorer = strings.ToUpper(a.text("SCORER"))
-		} else if !a.yield(&r.fusion.TextAs) && !a.refusedOption() {
+		} else if !a.yield(&r.fusion.TextAs) && !a.rejectUnsupportedOption() {
 			a.fail("Unknown argument `%s` in SEARCH", command.Excerpt(a.all[a.at]))
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 )
 
-// run answers a label query on all shards, away from the event loop.
+// run executes a label query on all shards, off the event loop.
 func (r *labelRequest) run(c *command.Ctx, reply func(*resp.Writer, []search.SeriesRows)) {
 	service, readable := c.Node.Search, c.ReadablePatterns()
 	c.RunSearch(func(ctx context.Context, caller searchnet.Caller, out *resp.Writer) error {
@@ -98,8 +98,8 @@ func (r *labelRequest) writeRanges(w *resp.Writer, found []search.SeriesRows) {
 	}
 }
 
-// beginGroup is beginEntry for a group. RESP2 replies have no metadata, so the reducer and the
-// sources are reported as labels.
+// beginGroup is like beginEntry, for a group. RESP2 replies have no metadata, so the reducer and
+// the sources are reported as labels.
 func (r *labelRequest) beginGroup(w *resp.Writer, s *search.SeriesRows) {
 	reducer := strings.ToLower(r.Reducer.String())
 	var labels series.Labels
@@ -124,7 +124,7 @@ func beginEntries(w *resp.Writer, n int) {
 }
 
 // beginEntry writes the name and the labels of a series. The caller must then call writeMetadata as
-// many times as metadata specifies, and write the samples.
+// many times as the metadata argument specifies, and write the samples.
 func (r *labelRequest) beginEntry(w *resp.Writer, name string, labels series.Labels, metadata int) {
 	if w.Proto3 {
 		w.BulkString(name)
@@ -151,7 +151,7 @@ func (r *labelRequest) beginEntry(w *resp.Writer, name string, labels series.Lab
 	}
 }
 
-// writeMetadata writes a map with one list, which only RESP3 has.
+// writeMetadata writes a map with one list, in RESP3 only.
 func writeMetadata(w *resp.Writer, name string, list ...string) {
 	if !w.Proto3 {
 		return

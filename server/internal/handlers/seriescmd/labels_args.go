@@ -40,7 +40,7 @@ func (w *words) until(keywords []string) words {
 	return list
 }
 
-// parseFilter parses label=value, label=(value,...) or label=, each also with != for =.
+// parseFilter parses label=value, label=(value,...) or label=. Each form may use != instead of =.
 func parseFilter(text string) (f series.Filter, err error) {
 	label, value, found := strings.Cut(text, "=")
 	if f.Label, f.Not = strings.CutSuffix(label, "!"); !found || f.Label == "" {
@@ -49,7 +49,7 @@ func parseFilter(text string) (f series.Filter, err error) {
 	list, isList := strings.CutPrefix(value, "(")
 	list, closed := strings.CutSuffix(list, ")")
 	switch {
-	case value == "": // label= asks for the series without the label
+	case value == "": // label= selects the series that lack the label
 		f.AnyValue, f.Not = true, !f.Not
 	case !isList:
 		f.Values = []string{value}

@@ -9,7 +9,7 @@ import (
 	"github.com/cairndb/cairn/server/command"
 )
 
-// words reads options. Like Redis, its users skip the words that they do not know.
+// words holds the arguments that remain to be parsed. As in Redis, the parsers skip unknown words.
 type words [][]byte
 
 // next removes and returns the first word, or returns nil.
@@ -34,10 +34,10 @@ type request struct {
 	hasLabels bool
 }
 
-// defaults returns the options that the directives give a new series.
+// defaults returns the configured default options for a new series.
 func defaults(c *command.Ctx) series.Options {
 	d := c.Node.Config.Series()
-	policy, _ := series.ParsePolicy(d.DuplicatePolicy) // validated as a directive
+	policy, _ := series.ParsePolicy(d.DuplicatePolicy) // validated by package config
 	return series.Options{
 		Retention: d.Retention, ChunkSize: d.ChunkSize, Uncompressed: d.Uncompressed, Policy: policy,
 		IgnoreTime: d.IgnoreMaxTimeDiff, IgnoreValue: d.IgnoreMaxValDiff,
@@ -103,8 +103,8 @@ func (r *request) parseIgnore(w *words) error {
 	return nil
 }
 
-// parseLabels takes the remaining pairs, except for a final IGNORE option, which several client
-// libraries send after the labels.
+// parseLabels consumes the remaining words as label-value pairs, except for a final IGNORE option,
+// which several client libraries send after the labels.
 func (r *request) parseLabels(w *words) error {
 	const ignoreWords = 3
 	all, n := *w, len(*w)/2*2
@@ -121,7 +121,7 @@ func (r *request) parseLabels(w *words) error {
 	return nil
 }
 
-// find returns the words after a keyword that precedes the labels.
+// find returns the words after keyword. It searches only the words before LABELS.
 func find(w words, keyword string) (rest words, found bool) {
 	for i, p := range w {
 		if command.EqualFold(p, "labels") {

@@ -29,7 +29,8 @@ func parseBounds(args [][]byte) (from, to int64, err error) {
 type rangeRequest struct {
 	series.Query
 	latest bool
-	// align and bucketTime are the arguments of options that depend on others, if present.
+	// align and bucketTime are the arguments of ALIGN and BUCKETTIMESTAMP, or nil. They are applied
+	// last because they depend on other options.
 	align, bucketTime *string
 }
 
@@ -64,7 +65,7 @@ func parseRange(args [][]byte) (r rangeRequest, err error) {
 		}
 	}
 	if err == nil {
-		err = r.placeBuckets(args)
+		err = r.alignBuckets(args)
 	}
 	return r, err
 }
@@ -96,8 +97,8 @@ func (r *rangeRequest) parseValues(w *words) error {
 	return nil
 }
 
-// placeBuckets applies ALIGN and BUCKETTIMESTAMP.
-func (r *rangeRequest) placeBuckets(args [][]byte) error {
+// alignBuckets applies ALIGN and BUCKETTIMESTAMP.
+func (r *rangeRequest) alignBuckets(args [][]byte) error {
 	switch {
 	case len(r.Aggregators) > 0:
 	case r.align != nil:
@@ -139,8 +140,8 @@ func (r *rangeRequest) placeBuckets(args [][]byte) error {
 	return nil
 }
 
-// isCostly reports whether a read may take long although its own series is small: EMPTY generates
-// rows, and LATEST reads another series.
+// isCostly reports whether a read may take long even if the requested series is small: EMPTY
+// generates rows, and LATEST reads another series.
 func isCostly(args [][]byte) bool {
 	return slices.ContainsFunc(args[2:], func(p []byte) bool {
 		return command.EqualFold(p, "empty") || command.EqualFold(p, "latest")

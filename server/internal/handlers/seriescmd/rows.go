@@ -45,7 +45,7 @@ var (
 	})
 )
 
-// withOptions appends the options that all commands that create or alter a series have.
+// withOptions appends the options common to all commands that create or alter a series.
 func withOptions(args ...arg.Doc) []arg.Doc {
 	return append(args,
 		arg.Integer("retention-period").After("RETENTION").Opt(), arg.Integer("size").After("CHUNK_SIZE").Opt(),

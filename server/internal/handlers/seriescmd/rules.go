@@ -103,9 +103,10 @@ func restoreLinks(c *command.Ctx) {
 	saveOK(c, s, "ts.alter", err)
 }
 
-// policyKey returns the name of the destination that a rule of ts-compaction-policy gives key.
+// policyKey returns the name of the destination series for key under the ts-compaction-policy rule
+// r.
 func policyKey(key []byte, r config.Compaction) []byte {
-	a, _ := chunk.ParseAggregator(r.Aggregator) // validated as a directive
+	a, _ := chunk.ParseAggregator(r.Aggregator) // validated by package config
 	name := fmt.Appendf(nil, "%s_%s_%d", key, a, r.Bucket)
 	if r.Align != 0 {
 		name = fmt.Appendf(name, "_%d", r.Align)
@@ -121,7 +122,7 @@ func policyKeys(names [][]byte, n *node.Node, key []byte) [][]byte {
 }
 
 // createPolicyRules creates the destinations of ts-compaction-policy for the new series at args[1].
-// It skips those that exist and, in a cluster, those of other slots.
+// It skips destinations that already exist and, in a cluster, those in other slots.
 func createPolicyRules(c *command.Ctx, s *series.Series) error {
 	for _, r := range c.Node.Config.Series().Compactions {
 		k, ok, err := c.ResolveLink(c.Key(1), policyKey(c.Args[1], r))

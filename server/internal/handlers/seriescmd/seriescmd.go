@@ -11,7 +11,7 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 )
 
-// requestError is the text of an error reply, without the prefix that all of them have.
+// requestError is the text of an error reply, without the common errorPrefix.
 type requestError string
 
 func (e requestError) Error() string { return errorPrefix + string(e) }
@@ -92,7 +92,7 @@ var typeErrors = map[error]requestError{
 	series.ErrTooManyEmpty:       "EMPTY would report more than 1000000 values; use a larger bucket, a shorter range or COUNT",
 }
 
-// replyText returns the reply to an error that the request has caused, or "" for any other.
+// replyText returns the error reply if err was caused by the request, and "" otherwise.
 func replyText(err error) string {
 	if own := requestError(""); errors.As(err, &own) {
 		return own.Error()
@@ -144,7 +144,7 @@ func parseNatural(p []byte) (int64, bool) {
 	return n, ok && n >= 0
 }
 
-// writeRow writes a time and its values, which RESP2 has as simple strings.
+// writeRow writes a timestamp and its values. In RESP2 the values are simple strings.
 func writeRow(w *resp.Writer, at int64, values ...float64) {
 	w.Array(1 + len(values))
 	w.Int(at)

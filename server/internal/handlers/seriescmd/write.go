@@ -70,8 +70,8 @@ func parseTime(p []byte, now int64) (int64, error) {
 	return at, nil
 }
 
-// parseSample parses the time and the value that follow the key args[i]. Clients cannot add an
-// infinite value, but a sum can overflow to one, so an import must be able to copy it.
+// parseSample parses the time and the value that follow the key args[i]. Only an import may add an
+// infinite value: a sum can overflow to infinity, and the import must be able to copy that sample.
 func parseSample(c *command.Ctx, i int) (x series.Sample, err error) {
 	value, ok := parseValue(c.Args[i+2])
 	if !ok || math.IsInf(value, 0) && !c.ImportSource() {
@@ -151,7 +151,7 @@ func madd(c *command.Ctx) {
 		if errors.Is(err, types.ErrNoKey) {
 			err = errNotSeries
 		}
-		if err != nil && replyText(err) == "" { // fail as a whole, which rolls back
+		if err != nil && replyText(err) == "" { // fail and roll back the entire command
 			c.Out.Buf = c.Out.Buf[:begin]
 			c.Fail(err)
 			return

@@ -9,9 +9,9 @@ import (
 	"github.com/cairndb/cairn/server/internal/handlers/collection"
 )
 
-// countsMany reports whether the COUNT argument, or defaultCount in its absence, is too large for
-// the event loop.
-func countsMany(args [][]byte, from int, defaultCount int64) bool {
+// hasLargeCount reports whether the COUNT argument, or defaultCount in its absence, is too large
+// for the event loop.
+func hasLargeCount(args [][]byte, from int, defaultCount int64) bool {
 	n := defaultCount
 	for i := from; i+1 < len(args); i++ {
 		if command.EqualFold(args[i], "count") {
@@ -24,12 +24,12 @@ func countsMany(args [][]byte, from int, defaultCount int64) bool {
 
 // rangeLong is Long for XRANGE and XREVRANGE.
 func rangeLong(args [][]byte, rec engine.Record) bool {
-	return rec.Count > collection.FewElements && countsMany(args, 4, 0)
+	return rec.Count > collection.FewElements && hasLargeCount(args, 4, 0)
 }
 
 // readLong is Long for XREAD.
 func readLong(args [][]byte, rec engine.Record) bool {
-	return rec.Count > collection.FewElements && countsMany(args, 1, 0)
+	return rec.Count > collection.FewElements && hasLargeCount(args, 1, 0)
 }
 
 // readGroupLong is Long for XREADGROUP, which may scan all pending entries with the option CLAIM.
@@ -38,7 +38,7 @@ func readGroupLong(args [][]byte, rec engine.Record) bool {
 }
 
 // autoclaimLong is Long for XAUTOCLAIM.
-func autoclaimLong(args [][]byte, _ engine.Record) bool { return countsMany(args, 6, 100) }
+func autoclaimLong(args [][]byte, _ engine.Record) bool { return hasLargeCount(args, 6, 100) }
 
 // pendingLong is Long for XPENDING. With IDLE it may scan all pending entries.
 func pendingLong(args [][]byte, _ engine.Record) bool {

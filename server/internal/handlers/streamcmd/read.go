@@ -97,7 +97,7 @@ func parseStreamRead(c *command.Ctx, group bool) (r streamRead, ok bool) {
 			return r, false
 		}
 	}
-	if from, ok := c.Waited().([]streamFrom); ok {
+	if from, ok := c.BlockMemo().([]streamFrom); ok {
 		r.from = from // $ as resolved when the command first blocked
 	}
 	return r, true

@@ -179,21 +179,21 @@ func streamEntries(c *command.Ctx, s *types.Stream, from, to types.StreamID, rev
 
 // addOptions are the options of XADD and XTRIM.
 type addOptions struct {
-	trim       types.Trim
-	trims      bool
-	references types.References
-	referred   bool // KEEPREF, DELREF or ACKED was given
-	noMkStream bool
-	mark       types.IdempotencyKey // idempotency mark, if marked
-	marked     bool
-	marks      *types.IdempotencyTable // nil until the stream exists
-	producer   []byte                  // set if the mark is derived from the fields
-	id         types.StreamID
-	auto       bool // the ID is *
-	autoSeq    bool // <ms>-*
-	limitGiven bool
-	fields     int // index of the first field
-	limit      int64
+	trim            types.Trim
+	trims           bool
+	references      types.References
+	referencesGiven bool // KEEPREF, DELREF or ACKED was given
+	noMkStream      bool
+	mark            types.IdempotencyKey // idempotency mark, if marked
+	marked          bool
+	marks           *types.IdempotencyTable // nil until the stream exists
+	producer        []byte                  // set if the mark is derived from the fields
+	id              types.StreamID
+	auto            bool // the ID is *
+	autoSeq         bool // <ms>-*
+	limitGiven      bool
+	fields          int // index of the first field
+	limit           int64
 }
 
 // parseAddOptions parses the options and, for XADD, the ID that follows them.
@@ -202,8 +202,8 @@ func parseAddOptions(c *command.Ctx, xadd bool) (o addOptions, ok bool) {
 	for ; i < len(c.Args); i++ {
 		more := len(c.Args) - 1 - i
 		arg := c.Args[i]
-		if references, ok := parseReferences(c, i, !o.referred); ok {
-			o.references, o.referred = references, true
+		if references, ok := parseReferences(c, i, !o.referencesGiven); ok {
+			o.references, o.referencesGiven = references, true
 			continue
 		}
 		switch {

@@ -13,11 +13,11 @@ import (
 // increxOptions are the options of INCREX.
 type increxOptions struct {
 	types.Increment
-	nx, xx   bool
-	expire   int // index of the time argument, 0 for none
-	unit     expiry.Unit
-	persist  bool
-	onlyOnce bool // ENX: set the expiry only if there is none
+	nx, xx  bool
+	expire  int // index of the time argument, 0 for none
+	unit    expiry.Unit
+	persist bool
+	enx     bool // ENX: set the expiry only if there is none
 }
 
 func parseIncrex(c *command.Ctx) (o increxOptions, ok bool) {
@@ -34,10 +34,10 @@ func parseIncrex(c *command.Ctx) (o increxOptions, ok bool) {
 		case c.ArgIs(i, "saturate") && !o.Saturate:
 			o.Saturate = true
 			continue
-		case c.ArgIs(i, "enx") && !o.onlyOnce && !o.persist:
-			o.onlyOnce = true
+		case c.ArgIs(i, "enx") && !o.enx && !o.persist:
+			o.enx = true
 			continue
-		case c.ArgIs(i, "persist") && !o.persist && !o.onlyOnce && o.expire == 0:
+		case c.ArgIs(i, "persist") && !o.persist && !o.enx && o.expire == 0:
 			o.persist = true
 			continue
 		case (c.ArgIs(i, "byint") || c.ArgIs(i, "byfloat")) && more && o.By == nil:
@@ -64,7 +64,7 @@ func parseIncrex(c *command.Ctx) (o increxOptions, ok bool) {
 	if !o.validBounds(c) {
 		return o, false
 	}
-	if o.onlyOnce && o.expire == 0 {
+	if o.enx && o.expire == 0 {
 		c.Out.Error("ERR ENX flag requires an expiration")
 		return o, false
 	}
@@ -155,7 +155,7 @@ func increx(c *command.Ctx) {
 
 // store writes the sum. An expiry time in the past deletes the key immediately.
 func (o *increxOptions) store(c *command.Ctx, sum types.IncrementResult, expiry, newExpiry int64) error {
-	changes := o.persist && expiry != 0 || o.expire != 0 && !(o.onlyOnce && expiry != 0)
+	changes := o.persist && expiry != 0 || o.expire != 0 && !(o.enx && expiry != 0)
 	if changes {
 		expiry = newExpiry
 	}

@@ -256,8 +256,8 @@ func (r *zrange) count(z *types.ZSet, s types.Span) (int64, error) {
 func zrangeStore(c *command.Ctx, z *types.ZSet, s types.Span, r *zrange) {
 	// For a range by rank, Redis knows the number of elements in advance, and chooses the encoding
 	// accordingly.
-	inTurn := r.by != byRank || r.limit <= int64(c.Txn.Packing().ZSetEntries)
-	stored := types.NewZSetBuilder(c.Txn, c.Key(1), inTurn)
+	sequential := r.by != byRank || r.limit <= int64(c.Txn.Packing().ZSetEntries)
+	stored := types.NewZSetBuilder(c.Txn, c.Key(1), sequential)
 	err := error(nil)
 	if r.offset >= 0 {
 		err = z.Each(s, r.reverse, r.offset, r.limit, stored.Add)
