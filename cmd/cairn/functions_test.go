@@ -13,9 +13,9 @@ import (
 
 const addLibrary = "#!lua name=sums\nredis.register_function{function_name='add', callback=function(_, a) return a[1] + a[2] end, flags={'no-writes'}}"
 
-// TestFunctionsAreData checks that functions survive a crash, replicate, and are exported to and
-// imported from Redis.
-func TestFunctionsAreData(t *testing.T) {
+// TestFunctionsPersistAndReplicate checks that functions survive a crash, replicate, and are
+// exported to and imported from Redis.
+func TestFunctionsPersistAndReplicate(t *testing.T) {
 	testnode.Parallel(t)
 	n := testnode.StartCairn(t)
 	mustReply(t, dial(t, n), "FUNCTION", "LOAD", addLibrary)

@@ -58,9 +58,9 @@ func serveDir(t *testing.T, dir string, args ...string) *testnode.Node {
 	return testnode.Start(t, testnode.CairnOptions(testnode.Binary(t), dir, args...))
 }
 
-// TestIndexesTravel takes indexes, their aliases and synonyms, and label queries through a full
-// sync, every kind of restore, a copy by scan, and an export.
-func TestIndexesTravel(t *testing.T) {
+// TestIndexesAreCopiedWithData takes indexes, their aliases and synonyms, and label queries through
+// a full sync, every kind of restore, a copy by scan, and an export.
+func TestIndexesAreCopiedWithData(t *testing.T) {
 	testnode.Parallel(t)
 	url, dir := "file://"+t.TempDir(), t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }

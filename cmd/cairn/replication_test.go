@@ -226,9 +226,10 @@ func TestFullSyncUnderWrites(t *testing.T) {
 	t.Logf("%d writes", len(acked))
 }
 
-// TestAcksSurvivePrimary kills a primary with replication-acks 1. Its promoted replica has every
-// acknowledged write, and the old primary, which has additional writes, becomes its replica.
-func TestAcksSurvivePrimary(t *testing.T) {
+// TestAckedWritesSurvivePrimaryFailure kills a primary with replication-acks 1. Its promoted
+// replica has every acknowledged write, and the old primary, which has additional writes, becomes
+// its replica.
+func TestAckedWritesSurvivePrimaryFailure(t *testing.T) {
 	testnode.Parallel(t)
 	a, b := testnode.StartCairn(t), testnode.StartCairn(t)
 	follow(t, b, a)

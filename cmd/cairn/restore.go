@@ -121,7 +121,7 @@ func (c *restoreCmd) Run(out *output, access *accessFlags) error {
 	})
 	err = c.run(ctx, job, out, access)
 	if ctx.Err() != nil && !errors.Is(err, errDeclined) {
-		return c.interrupted(job.Moment())
+		return c.interrupted(job.PointInTime())
 	}
 	return restoreError(restore.Explain(err))
 }

@@ -298,9 +298,9 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-// TestLoadRefused checks that for every kind of input, load fails and names the address if the
-// connection is refused.
-func TestLoadRefused(t *testing.T) {
+// TestLoadConnectionRefused checks that for every kind of input, load fails and names the address
+// if the connection is refused.
+func TestLoadConnectionRefused(t *testing.T) {
 	testnode.Parallel(t)
 	port, err := testnode.FreePort() // it has just been closed, and no other test gets it
 	if err != nil {

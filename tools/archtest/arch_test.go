@@ -138,25 +138,25 @@ var ranks = map[string]int{
 	"bench/":                              120,
 }
 
-// outside is the rank of programs and their shared helpers, which may import each other.
-const outside = 120
+// programRank is the rank of programs and their shared helpers, which may import each other.
+const programRank = 120
 
-// apart maps a top-level directory to the ones that its packages must not import.
-var apart = map[string][]string{
+// forbiddenImports maps a top-level directory to the ones that its packages must not import.
+var forbiddenImports = map[string][]string{
 	"engine":      {"replication", "cluster", "server"},
 	"replication": {"server"},
 	"cluster":     {"server"},
 }
 
-// bare lists the packages that may import only the standard library.
-var bare = []string{"engine/keys", "cluster/slotmap", "server/glob", "server/internal/lua"}
+// stdlibOnly lists the packages that may import only the standard library.
+var stdlibOnly = []string{"engine/keys", "cluster/slotmap", "server/glob", "server/internal/lua"}
 
 type pkg struct {
 	ImportPath string
 	Imports    []string
 }
 
-func TestImportsPointDown(t *testing.T) {
+func TestImportLayering(t *testing.T) {
 	t.Parallel()
 	for _, p := range packages(t) {
 		name := strings.TrimPrefix(p.ImportPath, module)
@@ -170,30 +170,30 @@ func TestImportsPointDown(t *testing.T) {
 			if !ours {
 				continue
 			}
-			if r, _ := rankOf(dep); r >= rank && !(r == outside && rank == outside) {
+			if r, _ := rankOf(dep); r >= rank && !(r == programRank && rank == programRank) {
 				t.Errorf("%s (rank %d) imports %s (rank %d)", name, rank, dep, r)
 			}
 		}
 	}
 }
 
-func TestPartsStayApart(t *testing.T) {
+func TestForbiddenImports(t *testing.T) {
 	t.Parallel()
 	for _, p := range packages(t) {
 		part, _, _ := strings.Cut(strings.TrimPrefix(p.ImportPath, module), "/")
 		for _, imp := range p.Imports {
 			dep, ours := strings.CutPrefix(imp, module)
-			if other, _, _ := strings.Cut(dep, "/"); ours && slices.Contains(apart[part], other) {
+			if other, _, _ := strings.Cut(dep, "/"); ours && slices.Contains(forbiddenImports[part], other) {
 				t.Errorf("%s imports %s", strings.TrimPrefix(p.ImportPath, module), dep)
 			}
 		}
 	}
 }
 
-func TestBarePackagesUseTheStandardLibraryOnly(t *testing.T) {
+func TestStdlibOnlyPackages(t *testing.T) {
 	t.Parallel()
 	for _, p := range packages(t) {
-		for _, b := range bare {
+		for _, b := range stdlibOnly {
 			if p.ImportPath != module+b {
 				continue
 			}

@@ -9,10 +9,10 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// TestExportedNamesStay checks that programs that embed a release's engine still compile. Each
-// release has passed this test, so checking the newest one is enough. A soak run checks all of
+// TestExportedAPIIsCompatible checks that programs that embed a release's engine still compile.
+// Each release has passed this test, so checking the newest one is enough. A soak run checks all of
 // them.
-func TestExportedNamesStay(t *testing.T) {
+func TestExportedAPIIsCompatible(t *testing.T) {
 	t.Parallel()
 	root, err := testnode.ModuleRoot()
 	if err != nil {

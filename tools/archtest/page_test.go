@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestPageHasTheRanks compares the table in docs/internals/architecture.md with ranks. Rows with
-// "…" cover several packages.
-func TestPageHasTheRanks(t *testing.T) {
+// TestArchitectureDocListsRanks compares the table in docs/internals/architecture.md with ranks.
+// Rows with "…" cover several packages.
+func TestArchitectureDocListsRanks(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/internals/architecture.md")
 	if err != nil {
@@ -23,7 +23,7 @@ func TestPageHasTheRanks(t *testing.T) {
 		}
 	}
 	for name, rank := range ranks {
-		if rank < outside && !shown[name] {
+		if rank < programRank && !shown[name] {
 			t.Errorf("docs/internals/architecture.md lacks %s", name)
 		}
 	}

@@ -41,8 +41,8 @@ type Options struct {
 	Seed uint64
 	// Actors is the number of independent clients. Each has about 4 MB of records.
 	Actors int
-	// Pace is an actor's mean pause between two rounds.
-	Pace time.Duration
+	// Interval is an actor's mean pause between two rounds.
+	Interval time.Duration
 	// Database is the number of the database that holds the records.
 	Database int
 	// Address returns the node that is believed to serve a key.
@@ -56,15 +56,15 @@ type Options struct {
 // Workload is a set of records, with the versions that each may have. It assumes that acknowledged
 // writes are never lost. Its methods may be called concurrently.
 type Workload struct {
-	actors []*actor
-	pace   time.Duration
+	actors   []*actor
+	interval time.Duration
 	// accesses counts the records in commands that were answered.
 	accesses atomic.Int64
 }
 
 // New returns a workload whose records are absent.
 func New(o Options) *Workload {
-	w := &Workload{pace: o.Pace}
+	w := &Workload{interval: o.Interval}
 	for i := range o.Actors {
 		w.actors = append(w.actors, newActor(i, o, &w.accesses))
 	}
@@ -108,7 +108,7 @@ func (w *Workload) Run(ctx context.Context) error {
 			if err := a.round(); err != nil {
 				return err
 			}
-			wake.Sleep(ctx, rand.N(2*w.pace+1))
+			wake.Sleep(ctx, rand.N(2*w.interval+1))
 		}
 		return nil
 	})

@@ -33,7 +33,7 @@ type coldRun struct {
 
 func newColdRun(n *testnode.Node, seed uint64, args []string) *coldRun {
 	// A separate database keeps the workload out of the workers' DBSIZE.
-	o := coldreads.Options{Seed: seed, Actors: 4, Pace: time.Millisecond, Database: 1, Address: func(string) string { return n.Addr() }}
+	o := coldreads.Options{Seed: seed, Actors: 4, Interval: time.Millisecond, Database: 1, Address: func(string) string { return n.Addr() }}
 	return &coldRun{node: n, rng: rand.New(rand.NewPCG(seed, 2)), args: args, workload: coldreads.New(o)}
 }
 

@@ -27,8 +27,8 @@ func TestModelAgainstRedis(t *testing.T) {
 	}
 }
 
-// TestVerifyNoticesLoss simulates a lost write with a model that is ahead of the server.
-func TestVerifyNoticesLoss(t *testing.T) {
+// TestVerifyDetectsLoss simulates a lost write with a model that is ahead of the server.
+func TestVerifyDetectsLoss(t *testing.T) {
 	testnode.Parallel(t)
 	n := testnode.StartRedis(t)
 	conn, err := n.Dial()

@@ -86,8 +86,8 @@ func (c *comparison) intended(args []string, redis, cairn wire.Value) bool {
 func (c *comparison) executed(x differences.Exchange) {
 	c.recent = append(c.recent, x)
 	c.nacked = c.nacked || differences.Is(x.Args, "xnack") && x.Oracle.Kind == ':' && x.Oracle.Text != "0"
-	if c.census != nil {
-		c.census.add(x.Args, x.Oracle)
+	if c.replyStats != nil {
+		c.replyStats.add(x.Args, x.Oracle)
 	}
 	if !x.Oracle.IsError() && slices.Contains(rewrites, strings.ToLower(x.Args[0])) {
 		for i := range c.sessions {

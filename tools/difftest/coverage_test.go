@@ -60,7 +60,7 @@ func TestCoverage(t *testing.T) {
 	forEachOracle(t, func(t *testing.T, o oracle.Oracle, program string) {
 		cairn := testnode.StartCairn(t)
 		theirs, ours := documented(t, startOracle(t, program)), documented(t, cairn)
-		generated := newCensus()
+		generated := newReplyStats()
 		for _, args := range workload.Samples(o) {
 			generated.add(args, wire.Value{})
 		}
@@ -76,12 +76,12 @@ func TestCoverage(t *testing.T) {
 				continue
 			}
 			for _, option := range theirs[name] {
-				switch tally := generated[name+" "+option]; {
+				switch counts := generated[name+" "+option]; {
 				case !slices.Contains(ours[name], option):
 					if !slices.Contains(notDocumented, name+":"+option) {
 						t.Errorf("COMMAND DOCS %s lacks %s", name, option)
 					}
-				case tally.sent == 0 && !isExempt(name+":"+option):
+				case counts.sent == 0 && !isExempt(name+":"+option):
 					t.Errorf("%s %s is neither generated nor exempt", name, option)
 				}
 			}

@@ -32,17 +32,17 @@ const maxPrintedSteps = 40
 
 // options configures a run.
 type options struct {
-	seed      uint64
-	commands  int // total number of commands
-	perCase   int // commands per case; each case starts empty
-	families  []string
-	small     bool // use low packing limits, so that most collections are unpacked
-	restarts  int  // cases between restarts; 0 for two restarts mid-run
-	maxDiffs  int
-	shrinkFor time.Duration
-	census    bool // print the census at the end
-	events    bool // also compare keyspace notifications
-	out       io.Writer
+	seed       uint64
+	commands   int // total number of commands
+	perCase    int // commands per case; each case starts empty
+	families   []string
+	small      bool // use low packing limits, so that most collections are unpacked
+	restarts   int  // cases between restarts; 0 for two restarts mid-run
+	maxDiffs   int
+	shrinkFor  time.Duration
+	replyStats bool // print the reply statistics at the end
+	events     bool // also compare keyspace notifications
+	out        io.Writer
 }
 
 func main() {
@@ -62,7 +62,7 @@ func main() {
 	flag.IntVar(&nodes, "cluster", 0, "run this many Cairn nodes and migrate the keys' slots between them; Redis runs as a single-node cluster")
 	flag.IntVar(&o.restarts, "restarts", 0, "restart once every this many cases (default: twice in the middle of the run)")
 	flag.BoolVar(&o.small, "small", false, "start each case with low packing limits, so that most collections are unpacked")
-	flag.BoolVar(&o.census, "census", false, "report how often each command and option was sent, was rejected and returned an empty reply")
+	flag.BoolVar(&o.replyStats, "census", false, "report how often each command and option was sent, was rejected and returned an empty reply")
 	flag.BoolVar(&o.events, "events", false, "also compare keyspace notifications")
 	flag.BoolVar(&selfPlay, "self-play", false, "compare Redis with itself, to check the tester")
 	flag.Parse()
@@ -189,9 +189,9 @@ func (c *comparison) campaign(o options) (int, error) {
 		return 0, fmt.Errorf("%v has no commands of the families %q", c.oracle, o.families)
 	}
 	c.small = o.small
-	if o.census {
-		c.census = newCensus()
-		defer func() { c.census.print(o.out) }()
+	if o.replyStats {
+		c.replyStats = newReplyStats()
+		defer func() { c.replyStats.print(o.out) }()
 	}
 	if o.events {
 		c.subscribers = &subscribers{}

@@ -123,7 +123,7 @@ type comparison struct {
 	// data. Both are then emptied, resets is incremented, and the case continues.
 	diverged    bool
 	resets      int
-	census      census                 // nil unless requested
+	replyStats  replyStats             // nil unless requested
 	recent      []differences.Exchange // the commands whose notifications are compared next
 	subscribers *subscribers           // nil unless notifications are compared
 }

@@ -23,11 +23,11 @@ func closeTimes(redis, cairn wire.Value) bool {
 func sameRows(at int, redis, cairn wire.Value) bool {
 	return redis.Kind == cairn.Kind && redis.Null == cairn.Null && slices.EqualFunc(redis.Elems, cairn.Elems, func(a, b wire.Value) bool {
 		return a.Kind == b.Kind && len(a.Elems) > at && len(a.Elems) == len(b.Elems) && closeTimes(a.Elems[at], b.Elems[at]) &&
-			sameBut(at, a.Elems, b.Elems)
+			sameExceptAt(at, a.Elems, b.Elems)
 	})
 }
 
-func sameBut(at int, a, b []wire.Value) bool {
+func sameExceptAt(at int, a, b []wire.Value) bool {
 	for i := range a {
 		if i != at && !a[i].Equal(b[i]) {
 			return false
@@ -47,7 +47,7 @@ func sameClaims(args []string, redis, cairn wire.Value) bool {
 		return false
 	}
 	if len(redis.Elems) == 4 && len(cairn.Elems) == 4 && redis.Elems[2].Kind == ':' {
-		return closeTimes(redis.Elems[2], cairn.Elems[2]) && sameBut(2, redis.Elems, cairn.Elems)
+		return closeTimes(redis.Elems[2], cairn.Elems[2]) && sameExceptAt(2, redis.Elems, cairn.Elems)
 	}
 	return slices.EqualFunc(redis.Elems, cairn.Elems, func(a, b wire.Value) bool { return sameClaims(args, a, b) })
 }

@@ -196,7 +196,7 @@ func moveSlotsTo(t *testing.T, nodes []*testnode.Node, to *testnode.Node, slots 
 			t.Fatal(err)
 		}
 		if owner := nodes[ownerOf(t, nodes, slot, slot)]; owner != to {
-			askToMove(t, owner, to, slot, slot)
+			requestMigration(t, owner, to, slot, slot)
 		}
 	}
 	poll.Within(t, "the slots have moved", time.Minute, func() bool {

@@ -80,7 +80,7 @@ func useCache(t *testing.T, n *testnode.Node, names ...string) *caching {
 	}
 }
 
-func TestCachesOfClients(t *testing.T) {
+func TestClientSideCaching(t *testing.T) {
 	testnode.Parallel(t)
 	n := testnode.StartCairn(t)
 	c := useCache(t, n, "a", "b", "c")
@@ -102,9 +102,9 @@ func TestCachesOfClients(t *testing.T) {
 	}
 }
 
-// TestCachesInACluster checks that client-side caches stay correct through slot migrations and
-// failovers.
-func TestCachesInACluster(t *testing.T) {
+// TestClientSideCachingInCluster checks that client-side caches stay correct through slot
+// migrations and failovers.
+func TestClientSideCachingInCluster(t *testing.T) {
 	testnode.Parallel(t)
 	nodes := startShards(t)
 	last := testnode.Slots - 1
@@ -115,7 +115,7 @@ func TestCachesInACluster(t *testing.T) {
 		if source == target {
 			target = nodes[ownerOf(t, nodes, testnode.Slots/2-1, testnode.Slots/2-1)]
 		}
-		askToMove(t, source, target, 0, 2)
+		requestMigration(t, source, target, 0, 2)
 		c.checkInvalidation(fmt.Sprint("while slots move, ", i))
 		poll.Succeeds(t, time.Minute, func() error { return settled(t, nodes, 0) })
 		c.checkInvalidation(fmt.Sprint("when they have moved, ", i))
@@ -143,9 +143,9 @@ func TestRedisCLIMonitors(t *testing.T) {
 	shows(`] "SET" "k" "v"`)
 }
 
-// TestCachesEndWithTheLease checks that an isolated primary invalidates its clients' caches,
+// TestLeaseExpiryInvalidatesCaches checks that an isolated primary invalidates its clients' caches,
 // because another node may be promoted.
-func TestCachesEndWithTheLease(t *testing.T) {
+func TestLeaseExpiryInvalidatesCaches(t *testing.T) {
 	testnode.Parallel(t)
 	nodes := startShards(t)
 	cut := nodes[ownerOf(t, nodes, 0, 0)]

@@ -29,18 +29,18 @@ func TestIdleNodesDoNotPoll(t *testing.T) {
 		poll.Within(t, c.name+": all nodes are idle for two seconds", time.Minute, func() bool {
 			begin, before := time.Now(), map[*testnode.Node]int{}
 			for _, n := range c.nodes {
-				before[n] = wakes(t, n.PID())
+				before[n] = contextSwitches(t, n.PID())
 			}
 			poll.Until(t, "time passes", func() bool { return time.Since(begin) > 2*time.Second })
 			return !slices.ContainsFunc(c.nodes, func(n *testnode.Node) bool {
-				return float64(wakes(t, n.PID())-before[n])/time.Since(begin).Seconds() >= c.limit
+				return float64(contextSwitches(t, n.PID())-before[n])/time.Since(begin).Seconds() >= c.limit
 			})
 		})
 	}
 }
 
-// wakes returns the number of voluntary context switches of a process's threads.
-func wakes(t *testing.T, pid int) (sum int) {
+// contextSwitches returns the number of voluntary context switches of a process's threads.
+func contextSwitches(t *testing.T, pid int) (sum int) {
 	t.Helper()
 	all, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
 	if err != nil || len(all) == 0 {

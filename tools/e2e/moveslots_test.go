@@ -16,10 +16,10 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// crawl is a slot-migration-max-bandwidth at which a migration of a hundred small keys lasts until
-// the test intervenes. After the limit is lifted, the source still finishes the pause that follows
-// its last batch.
-const crawl = "200"
+// slowBandwidth is a slot-migration-max-bandwidth at which a migration of a hundred small keys
+// lasts until the test intervenes. After the limit is lifted, the source still finishes the pause
+// that follows its last batch.
+const slowBandwidth = "200"
 
 // migrations returns the entries of CLUSTER GETSLOTMIGRATIONS, newest first.
 func migrations(t *testing.T, n *testnode.Node) (all []map[string]string) {
@@ -175,7 +175,7 @@ func TestMigrationsAreCancelled(t *testing.T) {
 	nodes := testnode.StartCluster(t, 3)
 	const keys = 20_000
 	load(t, nodes, "still", keys)
-	do(t, nodes[0], "CONFIG", "SET", "slot-migration-max-bandwidth", crawl)
+	do(t, nodes[0], "CONFIG", "SET", "slot-migration-max-bandwidth", slowBandwidth)
 	do(t, nodes[0], "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "0", "99", "NODE", idOf(t, nodes[1]), "SLOTSRANGE", "200", "299", "NODE", idOf(t, nodes[2]))
 	poll.Until(t, "both copy", func() bool {
 		m := migrations(t, nodes[0])
@@ -223,8 +223,8 @@ func firstSlot(t *testing.T, n *testnode.Node) int {
 	return slot
 }
 
-// askToMove starts a migration once the source has finished any earlier one.
-func askToMove(t *testing.T, source, target *testnode.Node, first, last int) {
+// requestMigration starts a migration once the source has finished any earlier one.
+func requestMigration(t *testing.T, source, target *testnode.Node, first, last int) {
 	t.Helper()
 	to := idOf(t, target)
 	poll.Succeeds(t, time.Minute, func() error {
@@ -233,9 +233,9 @@ func askToMove(t *testing.T, source, target *testnode.Node, first, last int) {
 	})
 }
 
-// TestWatchOfASlotThatComesBack checks that a write made while the slot was on another node aborts
+// TestWatchAcrossSlotRoundTrip checks that a write made while the slot was on another node aborts
 // a watching transaction.
-func TestWatchOfASlotThatComesBack(t *testing.T) {
+func TestWatchAcrossSlotRoundTrip(t *testing.T) {
 	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2)
 	slot := firstSlot(t, nodes[0])

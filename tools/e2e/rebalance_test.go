@@ -99,7 +99,7 @@ func TestRebalanceResumesAfterKills(t *testing.T) {
 	const keys = 20_000
 	load(t, nodes, "still", keys)
 	for _, n := range nodes {
-		do(t, n, "CONFIG", "SET", "slot-migration-max-bandwidth", crawl)
+		do(t, n, "CONFIG", "SET", "slot-migration-max-bandwidth", slowBandwidth)
 	}
 	r := startRebalance(t, nodes[0].Addr(), "--yes", "--by", "slots")
 	awaitExport(t, nodes[0])
@@ -150,7 +150,7 @@ func TestRebalanceResumesAfterFailover(t *testing.T) {
 	if err := testnode.WaitVoters(nodes, 3, time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	do(t, nodes[0], "CONFIG", "SET", "slot-migration-max-bandwidth", crawl)
+	do(t, nodes[0], "CONFIG", "SET", "slot-migration-max-bandwidth", slowBandwidth)
 	r := startRebalance(t, nodes[0].Addr(), "--yes", "--by", "slots")
 	awaitExport(t, nodes[0])
 	nodes[0].Kill()
@@ -215,7 +215,7 @@ func TestRebalanceDrains(t *testing.T) {
 	load(t, nodes, "still", keys)
 	w := startWriters(t, nodes, 4, false)
 	leaving, others, id := nodes[0], nodes[1:], idOf(t, nodes[0])
-	do(t, leaving, "CONFIG", "SET", "slot-migration-max-bandwidth", crawl)
+	do(t, leaving, "CONFIG", "SET", "slot-migration-max-bandwidth", slowBandwidth)
 	r := startRebalance(t, others[0].Addr(), "--yes", "--drain", leaving.Addr())
 	awaitExport(t, leaving)
 	if err := r.cmd.Process.Signal(os.Interrupt); err != nil {

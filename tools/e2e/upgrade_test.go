@@ -215,7 +215,7 @@ func (u *upgrade) checkOldNodesAreRejected(primary, replica, other *testnode.Nod
 	old := u.add(u.old)
 	do(t, old, "CLUSTER", "MEET", other.Host(), strconv.Itoa(other.Port))
 	u.awaitSynced()
-	askToMove(t, other, old, 0, 0)
+	requestMigration(t, other, old, 0, 0)
 	poll.Succeeds(t, time.Minute, func() error {
 		if m := migrations(t, other)[0]; m["state"] != "failed" || !strings.Contains(m["message"], "upgrade the target") {
 			return fmt.Errorf("migration to an old node: %v", m)

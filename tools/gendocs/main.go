@@ -92,15 +92,15 @@ func render() []byte {
 			group = c.Group
 			fmt.Fprintf(&out, "\n## %s\n\n| command | description | complexity | since | compatibility |\n|---|---|---|---|---|\n", groups[rank(group)].title)
 		}
-		fmt.Fprintf(&out, "| `%s` | %s | %s | %s | %s |\n", cell(usage(c)), cell(c.Summary), cell(c.Complexity), c.Since, served(c))
+		fmt.Fprintf(&out, "| `%s` | %s | %s | %s | %s |\n", cell(usage(c)), cell(c.Summary), cell(c.Complexity), c.Since, compatibility(c))
 	}
 	out.WriteString(missing())
 	return out.Bytes()
 }
 
-// served describes a command's compatibility: how it differs from Redis, or from Valkey if the
-// command originates there.
-func served(c *command.Command) string {
+// compatibility describes a command's compatibility: how it differs from Redis, or from Valkey if
+// the command originates there.
+func compatibility(c *command.Command) string {
 	if strings.HasPrefix(c.Since, "0.") { // only Cairn's versions start with 0
 		return "Cairn's own"
 	}

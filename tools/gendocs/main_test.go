@@ -40,10 +40,11 @@ func TestEachTypeHasACategory(t *testing.T) {
 	}
 }
 
-// TestOwnCommandsAreNamed checks that Cairn's commands cannot collide with future Redis commands.
-func TestOwnCommandsAreNamed(t *testing.T) {
+// TestCairnCommandsHavePrefix checks that Cairn's commands cannot collide with future Redis
+// commands.
+func TestCairnCommandsHavePrefix(t *testing.T) {
 	commands.Each(func(c *command.Command) {
-		if served(c) == "Cairn's own" && !strings.HasPrefix(c.Name, "cairn.") {
+		if compatibility(c) == "Cairn's own" && !strings.HasPrefix(c.Name, "cairn.") {
 			t.Errorf("%s is specific to Cairn, so its name must start with cairn.", c.Name)
 		}
 	})

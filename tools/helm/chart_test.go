@@ -110,8 +110,8 @@ func TestOneShard(t *testing.T) {
 	}
 }
 
-// TestEverything checks three shards across zones with all options enabled.
-func TestEverything(t *testing.T) {
+// TestAllOptions checks three shards across zones with all options enabled.
+func TestAllOptions(t *testing.T) {
 	all, err := decode(t, map[string]any{
 		"password": "p", "busSecret": "s", "shards": 3, "replicas": 1, "zones": true,
 		"tls":          map[string]any{"secretName": "certificates"},

@@ -58,9 +58,9 @@ func makePackages() error {
 	return nil
 }
 
-// older is a script that repackages new.deb with an earlier version number. The user cairn exists
-// while it runs, so that the files are owned by name.
-const older = `set -e
+// repackageAsOlder is a script that repackages new.deb with an earlier version number. The user
+// cairn exists while it runs, so that the files are owned by name.
+const repackageAsOlder = `set -e
 cd /tmp
 dpkg-deb -e new.deb control
 control/preinst install
@@ -78,7 +78,7 @@ func TestDebianPackage(t *testing.T) {
 	testnode.Peer(t, "dpkg-deb")
 	m := newMachine(t)
 	m.put(filepath.Join(packages(t), "cairn_1.1.0_"+runtime.GOARCH+".deb"), "/tmp/new.deb")
-	m.run(older)
+	m.run(repackageAsOlder)
 
 	if out := m.run("dpkg -i /tmp/old.deb"); !strings.Contains(out, "systemctl enable --now cairn") {
 		t.Errorf("the installation does not print the next step:\n%s", out)

@@ -19,18 +19,18 @@ import (
 type kind int
 
 const (
-	register  kind = iota // SET of unique values, GET
-	counter               // INCR, GET
-	list                  // APPEND of unique tokens, GET
-	group                 // three keys of one slot: transactions write all or one, or read all
-	queue                 // a list: LPUSH, RPOP, LRANGE
-	hash                  // a hash: HSET of three fields, HINCRBY of another one, HMGET
-	bag                   // a set: SADD, SPOP, SMEMBERS
-	sortedSet             // a sorted set: ZADD, ZPOPMIN, ZRANGE
-	geo                   // GEOADD; otherwise modelled like bag
-	hll                   // PFADD, PFCOUNT
-	stream                // a stream with a consumer group: XADD, XRANGE, XGROUP CREATE, XREADGROUP, XACK
-	// The remaining kinds are modelled as counters; see tally.
+	register     kind = iota // SET of unique values, GET
+	counter                  // INCR, GET
+	list                     // APPEND of unique tokens, GET
+	group                    // three keys of one slot: transactions write all or one, or read all
+	queue                    // a list: LPUSH, RPOP, LRANGE
+	hash                     // a hash: HSET of three fields, HINCRBY of another one, HMGET
+	unorderedSet             // a set: SADD, SPOP, SMEMBERS
+	sortedSet                // a sorted set: ZADD, ZPOPMIN, ZRANGE
+	geo                      // GEOADD; otherwise modelled like unorderedSet
+	hll                      // PFADD, PFCOUNT
+	stream                   // a stream with a consumer group: XADD, XRANGE, XGROUP CREATE, XREADGROUP, XACK
+	// The remaining kinds are modelled as counters; see counterType.
 	document
 	series
 	array
@@ -116,7 +116,7 @@ func (o *Object) Slot() uint16 { return slotOf(o.name) }
 // commands returns the commands that implement op.
 func (o *Object) commands(op operation) [][]string {
 	k := o.key("")
-	if t, ok := tallies[o.kind]; ok {
+	if t, ok := counterTypes[o.kind]; ok {
 		return t.commands(k, op)
 	}
 	switch {
@@ -142,7 +142,7 @@ func (o *Object) commands(op operation) [][]string {
 // observe converts replies to an operation's output.
 func (o *Object) observe(op operation, replies []wire.Value) observed {
 	v := replies[len(replies)-1]
-	if t, ok := tallies[o.kind]; ok {
+	if t, ok := counterTypes[o.kind]; ok {
 		return observed{true, t.observe(v)}
 	}
 	if o.kind.collection() {
@@ -180,7 +180,7 @@ func (o *Object) full() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	limit := maxUnknown
-	if o.kind == bag || o.kind == geo {
+	if o.kind == unorderedSet || o.kind == geo {
 		limit = maxUnknownTakes
 	}
 	return len(o.history) >= maxHistory || o.unknowns >= limit
@@ -275,7 +275,7 @@ func increment(s string) string {
 
 // model returns the porcupine model for a kind.
 func model(k kind, from state) porcupine.Model {
-	if k == bag || k == geo {
+	if k == unorderedSet || k == geo {
 		return nondeterministicModel(k, from)
 	}
 	return porcupine.Model{

@@ -31,7 +31,7 @@ func (o *Object) collectionCommands(op operation) []string {
 	case hash:
 		f := "f" + strconv.Itoa(len(op.value)%3)
 		return op.choose([]string{"HMGET", k, "f0", "f1", "f2", "n"}, []string{"HSET", k, f, op.value}, []string{"HINCRBY", k, "n", "1"}, nil)
-	case bag:
+	case unorderedSet:
 		return op.choose([]string{"SMEMBERS", k}, []string{"SADD", k, op.value}, nil, []string{"SPOP", k})
 	case sortedSet:
 		return op.choose([]string{"ZRANGE", k, "0", "-1"}, []string{"ZADD", k, op.score(), op.value}, nil, []string{"ZPOPMIN", k})
@@ -73,7 +73,7 @@ func (o *Object) observeCollection(op operation, v wire.Value) string {
 		return v.Elems[0].Text
 	case op.action == read && o.kind != hll:
 		items := v.Strings()
-		if o.kind == bag || o.kind == geo {
+		if o.kind == unorderedSet || o.kind == geo {
 			slices.Sort(items)
 		}
 		return strings.Join(items, ",")

@@ -63,8 +63,8 @@ func dumpAll(t *testing.T, nodes []*testnode.Node, replayed bool) dump {
 
 func (d dumper) do(args ...string) wire.Value { return pipeline(d.T, d.conn, args)[0] }
 
-// lasting reports whether a reply of PEXPIRETIME or HPEXPIRETIME is no TTL or a long one.
-func lasting(expiry wire.Value) bool {
+// outlivesTest reports whether a reply of PEXPIRETIME or HPEXPIRETIME is no TTL or a long one.
+func outlivesTest(expiry wire.Value) bool {
 	return expiry.Int() == -1 || expiry.Int() > time.Now().Add(6*time.Hour).UnixMilli()
 }
 
@@ -79,7 +79,7 @@ func (d dumper) database() dump {
 	var present []int
 	commands = nil
 	for i, key := range names {
-		if typeName := heads[2*i].Text; lasting(heads[2*i+1]) {
+		if typeName := heads[2*i].Text; outlivesTest(heads[2*i+1]) {
 			read, ok := readCommands[typeName]
 			if !ok {
 				d.Fatalf("%q has the type %q", key, typeName)
@@ -146,7 +146,7 @@ func (d dumper) describeHash(key string, pairs []string) (facts []string) {
 		if !strings.HasPrefix(expiries.Text, "ERR unknown command") {
 			expiry = expiries.Elems[i]
 		}
-		if lasting(expiry) {
+		if outlivesTest(expiry) {
 			facts = append(facts, fmt.Sprintf("%q=%q expires %s", pairs[2*i], pairs[2*i+1], expiry.Text))
 		}
 	}

@@ -20,12 +20,12 @@ type network struct {
 	trigger *trigger
 }
 
-// trigger runs strike, with the network locked, once offset bytes have been forwarded. If marker
+// trigger runs inject, with the network locked, once offset bytes have been forwarded. If marker
 // is set, it waits for data that contains it instead.
 type trigger struct {
 	offset int64
 	marker string
-	strike func(*network)
+	inject func(*network)
 }
 
 type proxy struct{ net.Listener }
@@ -113,7 +113,7 @@ func (n *network) admit(data []byte) (allowed int, resume time.Time) {
 		allowed = int(min(int64(allowed), t.offset-n.bytes))
 	default:
 		n.trigger = nil
-		t.strike(n)
+		t.inject(n)
 	}
 	n.bytes += int64(allowed)
 	return allowed, n.resume

@@ -32,7 +32,7 @@ type fault struct {
 	name     string
 	atSource bool
 	harmless bool           // the migration must succeed nevertheless
-	strike   func(*network) // nil for none
+	inject   func(*network) // nil for none
 	// writes, if set, is a text. The first request that contains it is delayed while the
 	// application writes.
 	writes string
@@ -40,14 +40,14 @@ type fault struct {
 
 var (
 	targetFaults = []fault{
-		{name: "target-stall", harmless: true, strike: (*network).stall},
-		{name: "target-cut", strike: (*network).cut},
-		{name: "target-outage", strike: (*network).outage},
+		{name: "target-stall", harmless: true, inject: (*network).stall},
+		{name: "target-cut", inject: (*network).cut},
+		{name: "target-outage", inject: (*network).outage},
 	}
 	linkFaults = append([]fault{
-		{name: "source-stall", atSource: true, harmless: true, strike: (*network).stall},
-		{name: "source-cut", atSource: true, strike: (*network).cut},
-		{name: "source-outage", atSource: true, strike: (*network).outage},
+		{name: "source-stall", atSource: true, harmless: true, inject: (*network).stall},
+		{name: "source-cut", atSource: true, inject: (*network).cut},
+		{name: "source-outage", atSource: true, inject: (*network).outage},
 	}, targetFaults...)
 	scanFaults = append([]fault{{name: "source-writes", atSource: true, writes: "\r\nDUMP\r\n"}}, linkFaults...)
 )
@@ -77,11 +77,11 @@ func (f fault) arm(m *move, offset int64) {
 		n = m.source.network
 	}
 	switch {
-	case f.strike != nil:
-		n.arm(trigger{offset: offset, strike: f.strike})
+	case f.inject != nil:
+		n.arm(trigger{offset: offset, inject: f.inject})
 	case f.writes != "":
 		m.requests = make(chan func())
-		n.arm(trigger{marker: f.writes, strike: func(*network) { m.writeAndWait() }})
+		n.arm(trigger{marker: f.writes, inject: func(*network) { m.writeAndWait() }})
 	}
 }
 

@@ -60,7 +60,7 @@ func (r *release) image(programs []built) ([]string, error) {
 		return nil, err
 	}
 	name := fmt.Sprintf("cairn_%s_image.tar", r.version.ordered)
-	return []string{name}, r.gather(dir, name)
+	return []string{name}, r.archiveDir(dir, name)
 }
 
 // readTree returns the files under dir, with prefix before their relative paths.
@@ -77,8 +77,8 @@ func readTree(dir, prefix string) (all []file, err error) {
 	return all, err
 }
 
-// gather archives a directory.
-func (r *release) gather(dir, name string) error {
+// archiveDir archives a directory.
+func (r *release) archiveDir(dir, name string) error {
 	all, err := readTree(dir, "")
 	if err != nil {
 		return err

@@ -42,7 +42,7 @@ func (r *release) installed(program []byte) ([]file, error) {
 	all = append(all, file{path: "/usr/share/doc/cairn/", mode: 0o755})
 	all = append(all, manual...)
 	for _, name := range []string{"cairn.1", "cairn.conf.5"} {
-		page, err := squeezed(r.texts[name])
+		page, err := gzipManPage(r.texts[name])
 		if err != nil {
 			return nil, err
 		}

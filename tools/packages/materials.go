@@ -28,7 +28,7 @@ type hash struct {
 	Content   string `json:"content"`
 }
 
-type bill struct {
+type sbom struct {
 	Format   string `json:"bomFormat"`
 	Spec     string `json:"specVersion"`
 	Version  int    `json:"version"`
@@ -51,7 +51,7 @@ func (r *release) materials(b built, program []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	bom := bill{Format: "CycloneDX", Spec: "1.5", Version: 1}
+	bom := sbom{Format: "CycloneDX", Spec: "1.5", Version: 1}
 	bom.Metadata.Time = r.time.Format(time.RFC3339)
 	bom.Metadata.Component = module("application", info.Main.Path, r.version.name)
 	bom.Metadata.Component.Hashes = []hash{{"SHA-256", fmt.Sprintf("%x", sha256.Sum256(program))}}

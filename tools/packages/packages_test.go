@@ -31,8 +31,8 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-// TestSameBytes checks that release builds are reproducible.
-func TestSameBytes(t *testing.T) {
+// TestReproducibleBuild checks that release builds are reproducible.
+func TestReproducibleBuild(t *testing.T) {
 	t.Parallel()
 	first, second := makeAll(t), makeAll(t)
 	if len(first) != 6 {

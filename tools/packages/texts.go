@@ -74,8 +74,8 @@ func set(conf []byte, directives ...string) ([]byte, error) {
 	return []byte(text[1:]), nil
 }
 
-// squeezed compresses a man page for installation.
-func squeezed(page []byte) ([]byte, error) {
+// gzipManPage compresses a man page for installation.
+func gzipManPage(page []byte) ([]byte, error) {
 	var b bytes.Buffer
 	w, err := gzip.NewWriterLevel(&b, gzip.BestCompression)
 	if err != nil {

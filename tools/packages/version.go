@@ -14,8 +14,9 @@ import (
 // order.
 type version struct{ name, ordered string }
 
-// described matches the output of git describe after a release tag: tag, commit count and hash.
-var described = regexp.MustCompile(`^v?(\d+\.\d+\.\d+)-(\d+)-g([0-9a-f]+)(-dirty)?$`)
+// gitDescribePattern matches the output of git describe after a release tag: tag, commit count and
+// hash.
+var gitDescribePattern = regexp.MustCompile(`^v?(\d+\.\d+\.\d+)-(\d+)-g([0-9a-f]+)(-dirty)?$`)
 
 var tagged = regexp.MustCompile(`^v?(\d+\.\d+\.\d+([-+].*)?)$`)
 
@@ -23,7 +24,7 @@ var tagged = regexp.MustCompile(`^v?(\d+\.\d+\.\d+([-+].*)?)$`)
 // before the first release sort by time.
 func newVersion(name string, at time.Time) version {
 	v := version{name: name}
-	if m := described.FindStringSubmatch(name); m != nil {
+	if m := gitDescribePattern.FindStringSubmatch(name); m != nil {
 		v.ordered = fmt.Sprintf("%s+%s.g%s", m[1], m[2], m[3])
 	} else if m := tagged.FindStringSubmatch(name); m != nil {
 		v.ordered = m[1]

@@ -97,7 +97,7 @@ func (x *Index) Verify(do Do, queries int, sharded bool) error {
 		if i == 0 {
 			s = x.Everything()
 		}
-		if err := x.Ask(do, s, sharded); err != nil {
+		if err := x.CheckQuery(do, s, sharded); err != nil {
 			return err
 		}
 	}
@@ -111,8 +111,8 @@ func (x *Index) Everything() *searchtest.Search {
 	return s
 }
 
-// Ask sends a query and compares its answer with the known state.
-func (x *Index) Ask(do Do, s *searchtest.Search, sharded bool) error {
+// CheckQuery sends a query and compares its answer with the known state.
+func (x *Index) CheckQuery(do Do, s *searchtest.Search, sharded bool) error {
 	v, err := do(s.Args()...)
 	if err != nil {
 		return fmt.Errorf("%q: %w", s.Args(), err)

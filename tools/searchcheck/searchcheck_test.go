@@ -7,8 +7,8 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// TestAskNoticesWrongAnswers gives made-up replies to the query for all documents.
-func TestAskNoticesWrongAnswers(t *testing.T) {
+// TestCheckQueryDetectsWrongAnswers gives made-up replies to the query for all documents.
+func TestCheckQueryDetectsWrongAnswers(t *testing.T) {
 	t.Parallel()
 	x := New(1, "x", 2)
 	for _, key := range x.Keys() {
@@ -33,7 +33,7 @@ func TestAskNoticesWrongAnswers(t *testing.T) {
 			}
 			return v, nil
 		}
-		if err := x.Ask(do, x.Everything(), true); !errors.Is(err, c.want) {
+		if err := x.CheckQuery(do, x.Everything(), true); !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, want %v", c.name, err, c.want)
 		}
 	}

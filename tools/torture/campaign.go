@@ -50,13 +50,13 @@ type campaign struct {
 	checked      int
 	compared     int // keys compared with their replicas
 	inconclusive int // objects whose linearizability check timed out or does not apply
-	injected     map[string]*tally
+	injected     map[string]*faultStats
 
 	interrupted bool
 }
 
-// tally holds the statistics for one kind of fault.
-type tally struct {
+// faultStats holds the statistics for one kind of fault.
+type faultStats struct {
 	times int
 	gaps  []time.Duration
 }
@@ -78,7 +78,7 @@ func (c *campaign) logf(format string, args ...any) {
 // run starts the cluster and injects faults until the duration elapses, ctx is done or a check
 // fails. On failure, the directory is kept.
 func (c *campaign) run(ctx context.Context) (err error) {
-	c.began, c.injected, c.fleet.logf = time.Now(), make(map[string]*tally), c.logf
+	c.began, c.injected, c.fleet.logf = time.Now(), make(map[string]*faultStats), c.logf
 	c.logf("seed %d, %d shards with %d replicas each, replication-acks %d, directory %s", c.seed, c.fleet.shards, c.fleet.replicas, c.fleet.acks, c.fleet.dir)
 	if c.cluster, err = newFleet(ctx, c.fleet); err != nil {
 		return err
@@ -275,7 +275,7 @@ func (c *campaign) round(ctx context.Context, n *nemesis, plan roundPlan) error 
 func (c *campaign) recordDowntime(names string, from, recovered time.Time, healing time.Duration) {
 	t := c.injected[names]
 	if t == nil {
-		t = &tally{}
+		t = &faultStats{}
 		c.injected[names] = t
 	}
 	t.times++

@@ -28,7 +28,7 @@ type coldRun struct {
 func (c *campaign) startCold(ctx context.Context) (*coldRun, error) {
 	c.store.Grow(coldObjects)
 	r := &coldRun{workload: coldreads.New(coldreads.Options{
-		Seed: c.seed, Actors: 2 * c.fleet.shards, Pace: c.interval / 2,
+		Seed: c.seed, Actors: 2 * c.fleet.shards, Interval: c.interval / 2,
 		Address: func(key string) string { return c.router.Owner(keys.Slot([]byte(key))) }, Failed: c.router.Refresh,
 	})}
 	if err := r.workload.Load(ctx); err != nil {

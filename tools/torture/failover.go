@@ -45,7 +45,7 @@ const (
 var trials = []trial{
 	{name: "primary killed", batch: defaultBatch, interval: defaultInterval, do: (*campaign).tryKill},
 	{name: "primary paused", batch: defaultBatch, interval: defaultInterval, do: (*campaign).tryPause},
-	{name: "two primaries killed, including the leader", batch: defaultBatch, interval: defaultInterval, do: (*campaign).tryTwo, leader: true},
+	{name: "two primaries killed, including the leader", batch: defaultBatch, interval: defaultInterval, do: (*campaign).tryKillTwo, leader: true},
 	{name: "CLUSTER FAILOVER", batch: 16, interval: 12 * time.Millisecond, do: (*campaign).tryManual, gap: true, lossless: true},
 	{name: "primary partitioned", batch: defaultBatch, interval: defaultInterval, do: cut(true, true), gap: true, network: true},
 	{name: "primary's incoming traffic dropped", batch: defaultBatch, interval: defaultInterval, do: cut(false, true), gap: true, network: true},
@@ -246,8 +246,8 @@ func (c *campaign) tryKill(_ context.Context, s topology) ([]int, time.Time, fun
 	return []int{victim}, time.Now(), nil, nil
 }
 
-// tryTwo kills the Raft leader, which is a primary, and one other primary.
-func (c *campaign) tryTwo(_ context.Context, s topology) ([]int, time.Time, func() error, error) {
+// tryKillTwo kills the Raft leader, which is a primary, and one other primary.
+func (c *campaign) tryKillTwo(_ context.Context, s topology) ([]int, time.Time, func() error, error) {
 	victims := []int{s.leader}
 	for _, p := range s.primaries {
 		if p != s.leader && len(victims) < 2 {

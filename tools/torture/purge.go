@@ -52,7 +52,7 @@ func (c *campaign) startPurge(ctx context.Context) (*purge, error) {
 	defer cl.Close()
 	if last := c.purges.last; last != nil {
 		for _, g := range last.groups {
-			if _, err := insist(ctx, cl, append([]string{"DEL"}, g.spared...)); err != nil {
+			if _, err := retryUntilAcked(ctx, cl, append([]string{"DEL"}, g.spared...)); err != nil {
 				return nil, err
 			}
 		}
@@ -71,7 +71,7 @@ func (c *campaign) startPurge(ctx context.Context) (*purge, error) {
 				set = append(set, key, "v")
 			}
 		}
-		if _, err := insist(ctx, cl, set, []string{"HSET", hash, "a", "1", "b", "2", "c", "3", "d", "4"}); err != nil {
+		if _, err := retryUntilAcked(ctx, cl, set, []string{"HSET", hash, "a", "1", "b", "2", "c", "3", "d", "4"}); err != nil {
 			return nil, err
 		}
 		p.groups = append(p.groups, g)
@@ -129,7 +129,7 @@ func (c *campaign) checkPurge(ctx context.Context, p *purge, mover *lincheck.Mov
 	cl := lincheck.NewClient(c.router, c.seed)
 	defer cl.Close()
 	for _, g := range p.groups {
-		left, err := insist(ctx, cl, append([]string{"EXISTS"}, g.matching...))
+		left, err := retryUntilAcked(ctx, cl, append([]string{"EXISTS"}, g.matching...))
 		if err != nil {
 			return err
 		}
@@ -139,7 +139,7 @@ func (c *campaign) checkPurge(ctx context.Context, p *purge, mover *lincheck.Mov
 		if left > 0 {
 			c.logf("%d matching keys remain in the slot of %s, whose key-by-key migration was interrupted", left, g.matching[0])
 		}
-		spared, err := insist(ctx, cl, append([]string{"EXISTS"}, g.spared...))
+		spared, err := retryUntilAcked(ctx, cl, append([]string{"EXISTS"}, g.spared...))
 		if err != nil {
 			return err
 		}
@@ -151,9 +151,9 @@ func (c *campaign) checkPurge(ctx context.Context, p *purge, mover *lincheck.Mov
 	return nil
 }
 
-// insist repeats idempotent commands until they are acknowledged, and returns the first reply as a
-// number. It returns no error if ctx is done.
-func insist(ctx context.Context, cl *lincheck.Client, commands ...[]string) (n int, err error) {
+// retryUntilAcked repeats idempotent commands until they are acknowledged, and returns the first
+// reply as a number. It returns no error if ctx is done.
+func retryUntilAcked(ctx context.Context, cl *lincheck.Client, commands ...[]string) (n int, err error) {
 	limited, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	err = poll.Retry(limited, readTimeout, func() error {

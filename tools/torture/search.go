@@ -134,7 +134,7 @@ func (c *campaign) queryDuringFaults(ctx context.Context, r *searchRun, rng *ran
 		if rng.IntN(2) == 0 {
 			s = r.fixed.Search()
 		}
-		err := r.fixed.Ask(c.cluster.coordinatedBy(address), s, true)
+		err := r.fixed.CheckQuery(c.cluster.coordinatedBy(address), s, true)
 		r.fixedMu.Unlock()
 		after, _ := c.mover.KeyByKey()
 		switch {

@@ -25,9 +25,9 @@ type reclaimCase struct {
 }
 
 const (
-	// manyEach is the number of elements per collection, about 1 MB, in cases with many
-	// collections.
-	manyEach = 10_000
+	// elementsPerCollection is the number of elements per collection, about 1 MB, in cases with
+	// many collections.
+	elementsPerCollection = 10_000
 	// popped is the number of elements that one command pops.
 	popped = 100
 	// reclaimTimeout limits the wait for disk space to be reclaimed.
@@ -54,9 +54,9 @@ func popper(verb string) func(i, elements int) []string {
 }
 
 var reclaimCases = []reclaimCase{
-	{"many", "DEL of collections of 10,000 elements", func(n int) harness.Loader { return filler(n, manyEach, "HSET", harness.FieldArgs) },
-		func(i, _ int) []string { return words("DEL c:%d", i) }, batchesOf(manyEach)},
-	{"flushall", "FLUSHALL of collections of 10,000 elements", func(n int) harness.Loader { return filler(n, manyEach, "HSET", harness.FieldArgs) },
+	{"many", "DEL of collections of 10,000 elements", func(n int) harness.Loader { return filler(n, elementsPerCollection, "HSET", harness.FieldArgs) },
+		func(i, _ int) []string { return words("DEL c:%d", i) }, batchesOf(elementsPerCollection)},
+	{"flushall", "FLUSHALL of collections of 10,000 elements", func(n int) harness.Loader { return filler(n, elementsPerCollection, "HSET", harness.FieldArgs) },
 		func(int, int) []string { return []string{"FLUSHALL"} }, one},
 	{"lpop", "LPOP of all elements, 100 at a time", func(n int) harness.Loader { return filler(n, n, "RPUSH", harness.MemberArgs) }, popper("LPOP"), batchesOf(popped)},
 	{"zpopmin", "ZPOPMIN of all elements, 100 at a time", func(n int) harness.Loader { return filler(n, n, "ZADD", harness.ScoredArgs) }, popper("ZPOPMIN"), batchesOf(popped)},

@@ -39,9 +39,9 @@ type sized struct {
 
 type sizedOp struct {
 	name string
-	// deep marks operations that need more than one lookup. They have no threshold.
-	deep    bool
-	command func(key string, i, n int) []string
+	// multiLookup marks operations that need more than one lookup. They have no threshold.
+	multiLookup bool
+	command     func(key string, i, n int) []string
 }
 
 func words(format string, args ...any) []string {
@@ -194,7 +194,7 @@ func (op *sizedOp) measure(c *wire.Conn, elements int) error {
 	slices.Sort(times[1])
 	small, large := times[0][len(times[0])/2], times[1][len(times[1])/2]
 	ratio, verdict := float64(large)/float64(small), ""
-	if !op.deep {
+	if !op.multiLookup {
 		verdict = fmt.Sprintf(" (≤ %.1f): ok", sizeThreshold)
 		if ratio > sizeThreshold {
 			verdict = fmt.Sprintf(" (≤ %.1f): above", sizeThreshold)

@@ -103,7 +103,7 @@ func (b *bench) firstQuery(ctx context.Context, n *testnode.Node, d *dataset, ke
 			return err
 		}
 		defer c.Close()
-		ids, err = knn(buckets).ask(c, blob)
+		ids, err = knn(buckets).neighbors(c, blob)
 		return err
 	})
 	elapsed := time.Since(begin)

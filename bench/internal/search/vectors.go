@@ -51,8 +51,8 @@ var vsim = searcher{command: func(blob string) []string {
 	return []string{"VSIM", "set", "FP32", blob, "COUNT", strconv.Itoa(topK)}
 }}
 
-// ask returns the numbers of the documents that the server finds.
-func (s searcher) ask(c *wire.Conn, blob string) (ids []int, err error) {
+// neighbors returns the numbers of the documents that the server finds.
+func (s searcher) neighbors(c *wire.Conn, blob string) (ids []int, err error) {
 	v, err := c.Must(s.command(blob)...)
 	if err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func (q quality) String() string { return fmt.Sprintf("recall %.3f, %v", q.recal
 
 // search warms up the server and runs each measured query once. If cached is set, the warm-up uses
 // the same queries. It ignores -row-time, because the recall of a few queries means little.
-func search(n *testnode.Node, d *dataset, s searcher, exact *truth, cached bool) (q quality, err error) {
+func search(n *testnode.Node, d *dataset, s searcher, exact *groundTruth, cached bool) (q quality, err error) {
 	blobs := make([]string, heldOut)
 	for i := range blobs {
 		blobs[i] = d.blob(d.n + i)
@@ -86,12 +86,12 @@ func search(n *testnode.Node, d *dataset, s searcher, exact *truth, cached bool)
 	if cached {
 		warmup = blobs[:measuredQueries]
 	}
-	if _, err := timeRequests(n, len(warmup), 0, func(c *wire.Conn, i int) error { _, err := s.ask(c, warmup[i]); return err }); err != nil {
+	if _, err := timeRequests(n, len(warmup), 0, func(c *wire.Conn, i int) error { _, err := s.neighbors(c, warmup[i]); return err }); err != nil {
 		return q, err
 	}
 	var found, wanted int
 	q.latencies, err = timeRequests(n, measuredQueries, 0, func(c *wire.Conn, i int) error {
-		ids, err := s.ask(c, blobs[i])
+		ids, err := s.neighbors(c, blobs[i])
 		found, wanted = found+exact[i].found(ids), wanted+len(exact[i])
 		return err
 	})
@@ -206,15 +206,15 @@ func (b *bench) fashion(ctx context.Context) error {
 	return nil
 }
 
-func vectorSet(ctx context.Context, n *testnode.Node, d *dataset, exact *truth) (q quality, text string, err error) {
+func vectorSet(ctx context.Context, n *testnode.Node, d *dataset, exact *groundTruth) (q quality, text string, err error) {
 	r, err := load(ctx, n, d.n, d.vadd)
 	if err != nil {
 		return q, "", err
 	}
-	var own truth
+	var own groundTruth
 	linear := searcher{command: func(blob string) []string { return append(vsim.command(blob), "TRUTH") }}
 	_, err = timeRequests(n, measuredQueries, 0, func(c *wire.Conn, i int) error {
-		ids, err := linear.ask(c, d.blob(d.n+i))
+		ids, err := linear.neighbors(c, d.blob(d.n+i))
 		for _, id := range ids {
 			own[i] = append(own[i], neighbor{ID: id})
 		}

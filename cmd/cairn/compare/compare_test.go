@@ -88,9 +88,9 @@ func series(format string, n int) string {
 	return b.String()
 }
 
-// plant is a test key whose content differs between the two sides in one way, or not at all. In the
-// scripts, @ stands for the key.
-type plant struct {
+// keyCase is a test key whose content differs between the two sides in one way, or not at all. In
+// the scripts, @ stands for the key.
+type keyCase struct {
 	name                 string
 	both, source, target string
 	kind                 Kind   // "" if the key is equal
@@ -99,10 +99,10 @@ type plant struct {
 }
 
 const (
-	later   = "4102444800000" // 2100-01-01
-	later2s = "4102444802000"
-	stream  = "XADD @ 1-1 a b; XADD @ 2-1 c d; XADD @ 3-1 e f;"
-	grouped = stream + "XGROUP CREATE @ g 0; XREADGROUP GROUP g c COUNT 2 STREAMS @ >;"
+	farExpiry       = "4102444800000" // 2100-01-01
+	farExpiryPlus2s = "4102444802000"
+	stream          = "XADD @ 1-1 a b; XADD @ 2-1 c d; XADD @ 3-1 e f;"
+	grouped         = stream + "XGROUP CREATE @ g 0; XREADGROUP GROUP g c COUNT 2 STREAMS @ >;"
 )
 
 var (
@@ -114,8 +114,8 @@ var (
 	longString = "SETRANGE @ 1100000 end"
 )
 
-var plants = []plant{
-	{name: "equal-string", both: "SET @ v PXAT " + later},
+var keyCases = []keyCase{
+	{name: "equal-string", both: "SET @ v PXAT " + farExpiry},
 	{name: "equal-long-string", both: longString},
 	{name: "equal-long-list", both: longList},
 	{name: "equal-long-set", both: longSet},
@@ -126,8 +126,8 @@ var plants = []plant{
 	{name: "equal-order", source: "HSET @ a 1 b 2", target: "HSET @ b 2 a 1"},
 	{name: "equal-hll-encoding", both: "PFADD @" + series(" %d", 300), source: "PFDEBUG TODENSE @"},
 	{name: "equal-hll-cache", both: "PFADD @ a b c", target: "PFCOUNT @"},
-	{name: "equal-within-tolerance", source: "SET @ v PXAT " + later, target: "SET @ v PXAT 4102444800900"},
-	{name: "equal-field-ttl", both: "HSET @ a 1; HPEXPIREAT @ " + later + " FIELDS 1 a", needs: "HPEXPIREAT"},
+	{name: "equal-within-tolerance", source: "SET @ v PXAT " + farExpiry, target: "SET @ v PXAT 4102444800900"},
+	{name: "equal-field-ttl", both: "HSET @ a 1; HPEXPIREAT @ " + farExpiry + " FIELDS 1 a", needs: "HPEXPIREAT"},
 
 	{name: "missing", source: "SET @ v", kind: Missing},
 	{name: "missing-hash", source: "HSET @ a 1", kind: Missing},
@@ -137,9 +137,9 @@ var plants = []plant{
 	{name: "database", source: "SELECT 3; SET @ v", kind: Missing},
 	{name: "extra-database", target: "SELECT 9; SET @ v", kind: Extra},
 	{name: "type", source: "SADD @ a", target: "RPUSH @ a", kind: Type},
-	{name: "ttl-lost", both: "SET @ v", source: "PEXPIREAT @ " + later, kind: TTL, detail: "target none"},
-	{name: "ttl-added", both: "HSET @ a 1", target: "PEXPIREAT @ " + later, kind: TTL, detail: "source none"},
-	{name: "ttl-moved", source: "SET @ v PXAT " + later, target: "SET @ v PXAT " + later2s, kind: TTL},
+	{name: "ttl-lost", both: "SET @ v", source: "PEXPIREAT @ " + farExpiry, kind: TTL, detail: "target none"},
+	{name: "ttl-added", both: "HSET @ a 1", target: "PEXPIREAT @ " + farExpiry, kind: TTL, detail: "source none"},
+	{name: "ttl-moved", source: "SET @ v PXAT " + farExpiry, target: "SET @ v PXAT " + farExpiryPlus2s, kind: TTL},
 
 	{name: "string", source: "SET @ a", target: "SET @ b", kind: Value, detail: `source "a", target "b"`},
 	{name: "string-prefix", source: "SET @ a", target: "SET @ ab", kind: Value},
@@ -158,9 +158,9 @@ var plants = []plant{
 	{name: "hash-value", both: longHash, target: "HSET @ f1500 x", kind: Value, detail: `"f1500"`},
 	{name: "hash-lacks", both: longHash, target: "HDEL @ f9", kind: Value, detail: "only in the source"},
 	{name: "hash-gains", both: longHash, target: "HSET @ x y", kind: Value, detail: "only in the target"},
-	{name: "field-ttl-added", both: longHash, target: "HPEXPIREAT @ " + later + " FIELDS 1 f5", kind: TTL},
-	{name: "field-ttl-lost", both: "HSET @ a 1 b 2", source: "HPEXPIREAT @ " + later + " FIELDS 1 b", kind: TTL, needs: "HPEXPIREAT"},
-	{name: "member-ttl-added", both: "SADD @ a b", target: "SPEXPIREAT @ " + later + " MEMBERS 1 b", kind: TTL},
+	{name: "field-ttl-added", both: longHash, target: "HPEXPIREAT @ " + farExpiry + " FIELDS 1 f5", kind: TTL},
+	{name: "field-ttl-lost", both: "HSET @ a 1 b 2", source: "HPEXPIREAT @ " + farExpiry + " FIELDS 1 b", kind: TTL, needs: "HPEXPIREAT"},
+	{name: "member-ttl-added", both: "SADD @ a b", target: "SPEXPIREAT @ " + farExpiry + " MEMBERS 1 b", kind: TTL},
 	{name: "zset-member", source: "ZADD @ 1 a", target: "ZADD @ 1 b", kind: Value},
 	{name: "zset-score", source: "ZADD @ 0.1 a", target: "ZADD @ 0.10000000000000002 a", kind: Value},
 	{name: "zset-end", both: longZset, target: "ZADD @ 9999 m2099", kind: Value, detail: "score"},
@@ -188,10 +188,10 @@ func startPeer(t testing.TB, binary string, args ...string) *testnode.Node {
 	return testnode.Start(t, testnode.RedisOptions(binary, filepath.Join(t.TempDir(), "peer"), args...))
 }
 
-// isLong reports whether the plant's value has several pages.
-func (p plant) isLong() bool { return len(p.both) > 10_000 || p.both == longString }
+// isLong reports whether the key's value has several pages.
+func (p keyCase) isLong() bool { return len(p.both) > 10_000 || p.both == longString }
 
-func TestPlantedDifferences(t *testing.T) {
+func TestDetectsDifferences(t *testing.T) {
 	testnode.Parallel(t)
 	for name, start := range map[string]func(testing.TB) *testnode.Node{
 		"cairn":  func(t testing.TB) *testnode.Node { return testnode.StartCairn(t) },
@@ -202,14 +202,14 @@ func TestPlantedDifferences(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testnode.Parallel(t)
 			source, target := start(t), testnode.StartCairn(t)
-			planted := slices.DeleteFunc(slices.Clone(plants), func(p plant) bool { return p.needs != "" && name == "redis7" })
+			selected := slices.DeleteFunc(slices.Clone(keyCases), func(p keyCase) bool { return p.needs != "" && name == "redis7" })
 			if name != "redis8" && !soak.Enabled {
 				// The equal values are enough to test paging on this source. Finding a difference
 				// in a page does not depend on the source.
-				planted = slices.DeleteFunc(planted, func(p plant) bool { return p.isLong() && p.kind != "" })
+				selected = slices.DeleteFunc(selected, func(p keyCase) bool { return p.isLong() && p.kind != "" })
 			}
 			var strict, lenient []string
-			for _, p := range planted {
+			for _, p := range selected {
 				exec(t, source, strings.ReplaceAll(p.both+";"+p.source, "@", p.name))
 				exec(t, target, strings.ReplaceAll(p.both+";"+p.target, "@", p.name))
 				if p.kind == "" {
@@ -224,9 +224,9 @@ func TestPlantedDifferences(t *testing.T) {
 			result := mustRun(t, server(source), server(target), opts)
 			wantKeys(t, result, strict...)
 			for _, d := range result.Differences {
-				i := slices.IndexFunc(planted, func(p plant) bool { return p.name == d.Key })
-				if !strings.Contains(d.Detail, planted[i].detail) {
-					t.Errorf("%s: want %q in the detail", d, planted[i].detail)
+				i := slices.IndexFunc(selected, func(p keyCase) bool { return p.name == d.Key })
+				if !strings.Contains(d.Detail, selected[i].detail) {
+					t.Errorf("%s: want %q in the detail", d, selected[i].detail)
 				}
 			}
 			opts.IgnoreExtra, opts.IgnoreUnreplicated = true, true

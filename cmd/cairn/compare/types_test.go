@@ -12,7 +12,7 @@ func TestArrays(t *testing.T) {
 	source, target := startPeer(t, testnode.Redis8(t)), startPeer(t, testnode.Redis8(t))
 	long := "ARMSET @ 18446744073709551614 last" + series(" 1%[1]d0 v%[1]d", 2100)
 	var want []string
-	for _, p := range []plant{
+	for _, p := range []keyCase{
 		{name: "equal", both: long},
 		{name: "element", both: long, target: "ARSET @ 120000 other", kind: Value},
 		{name: "index", source: "ARSET @ 1 a", target: "ARSET @ 2 a", kind: Value},

@@ -48,7 +48,7 @@ func TestKeymissOfSort(t *testing.T) {
 		"SORT l BY k* LIMIT 0 2 GET h*":          false,
 		"SORT l ALPHA LIMIT 0 2 GET h*":          false,
 	} {
-		if got := excuses(oracle.Redis8, Exchange{Args: strings.Fields(request)}, "keymiss", "h1"); got != want {
+		if got := explainsEventDifference(oracle.Redis8, Exchange{Args: strings.Fields(request)}, "keymiss", "h1"); got != want {
 			t.Errorf("%s: excused is %v", request, got)
 		}
 	}

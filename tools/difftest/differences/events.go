@@ -28,7 +28,7 @@ func Comparable(o oracle.Oracle, commands []Exchange, ofOracle, ofCairn []Event)
 		var ordered, misses []Event
 		for _, e := range events {
 			switch name, key := e.parts(); {
-			case slices.ContainsFunc(commands, func(x Exchange) bool { return excuses(o, x, name, key) }):
+			case slices.ContainsFunc(commands, func(x Exchange) bool { return explainsEventDifference(o, x, name, key) }):
 			case name == "expired": // it is published in the background
 			case o == oracle.Redis7 && (name == "xgroup-createconsumer" || name == "xgroup-delconsumer"):
 			case name == "keymiss":
@@ -49,9 +49,9 @@ func Comparable(o oracle.Oracle, commands []Exchange, ofOracle, ofCairn []Event)
 
 func compareEvents(a, b Event) int { return strings.Compare(a.String(), b.String()) }
 
-// excuses reports whether a command makes it acceptable that only one of the servers publishes an
-// event for a key.
-func excuses(o oracle.Oracle, x Exchange, event, key string) bool {
+// explainsEventDifference reports whether a command makes it acceptable that only one of the
+// servers publishes an event for a key.
+func explainsEventDifference(o oracle.Oracle, x Exchange, event, key string) bool {
 	if event == "keymiss" && x.is("sort", "sort_ro") && Has(x.Args, "limit") && SortOrderUnspecified(x.Args) && getsKey(x.Args, key) {
 		return true
 	}

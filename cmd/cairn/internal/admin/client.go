@@ -173,8 +173,8 @@ var stateCommands = [][]string{
 	{"INFO", "engine"}, {"INFO", "tls"}, {"INFO", "server"},
 }
 
-// refusalField is the INFO engine field that explains why the node rejects writes.
-const refusalField = "engine_writes_refused"
+// writeRejectionField is the INFO engine field that explains why the node rejects writes.
+const writeRejectionField = "engine_writes_refused"
 
 // connect returns an authenticated connection.
 func (a *Client) connect(ctx context.Context, addr string) (*wire.Conn, error) {

@@ -109,7 +109,7 @@ func (a *Client) PlanCreation(ctx context.Context, addrs []string, replicas int)
 	if err := errors.Join(problems...); err != nil {
 		return nil, err
 	}
-	plan := divide(nodes, len(nodes)/(replicas+1))
+	plan := assignRoles(nodes, len(nodes)/(replicas+1))
 	return plan, plan.resume()
 }
 
@@ -150,11 +150,11 @@ func reachable(nodes []*newNode) error {
 	return fmt.Errorf("%s: nodes on other machines cannot reach this address: use an address that they can reach", nodes[here].addr)
 }
 
-// divide picks the primaries from the first nodes of each host, and assigns the other nodes to them
-// round-robin. Zones take precedence over hosts.
-func divide(nodes []*newNode, primaries int) *Creation {
+// assignRoles picks the primaries from the first nodes of each host, and assigns the other nodes to
+// them round-robin. Zones take precedence over hosts.
+func assignRoles(nodes []*newNode, primaries int) *Creation {
 	if inZones(nodes) {
-		return divideByZone(nodes, primaries)
+		return assignRolesByZone(nodes, primaries)
 	}
 	taken := make(map[string]int)
 	left := slices.Clone(nodes)

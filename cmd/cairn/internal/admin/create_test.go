@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestDivide spreads the members of each shard over the hosts.
-func TestDivide(t *testing.T) {
+// TestAssignRoles spreads the members of each shard over the hosts.
+func TestAssignRoles(t *testing.T) {
 	for _, c := range []struct {
 		hosts     string // one letter per node
 		primaries int
@@ -24,7 +24,7 @@ func TestDivide(t *testing.T) {
 		for i, h := range strings.Split(c.hosts, "") {
 			nodes = append(nodes, &newNode{addr: fmt.Sprint(h, i), host: h})
 		}
-		plan := divide(nodes, c.primaries)
+		plan := assignRoles(nodes, c.primaries)
 		var got []string
 		for _, p := range plan.nodes[:c.primaries] {
 			shard := ""

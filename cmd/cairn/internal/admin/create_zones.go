@@ -13,10 +13,10 @@ func inZones(nodes []*newNode) bool {
 		slices.ContainsFunc(nodes, func(f *newNode) bool { return f.zone != nodes[0].zone })
 }
 
-// divideByZone sorts the nodes by zone and host, and assigns them to the shards round-robin. No
-// shard gets two nodes of a zone unless that zone has more nodes than there are shards. Each
+// assignRolesByZone sorts the nodes by zone and host, and assigns them to the shards round-robin.
+// No shard gets two nodes of a zone unless that zone has more nodes than there are shards. Each
 // shard's primary is its member in the zone with the fewest primaries so far.
-func divideByZone(nodes []*newNode, primaries int) *Creation {
+func assignRolesByZone(nodes []*newNode, primaries int) *Creation {
 	sorted := slices.Clone(nodes)
 	slices.SortStableFunc(sorted, func(a, b *newNode) int {
 		return cmp.Or(cmp.Compare(a.zone, b.zone), cmp.Compare(a.host, b.host))

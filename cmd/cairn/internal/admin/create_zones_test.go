@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestDivideByZone(t *testing.T) {
+func TestAssignRolesByZone(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		zones     string // one letter per node
@@ -23,7 +23,7 @@ func TestDivideByZone(t *testing.T) {
 		for i, zone := range strings.Split(c.zones, "") {
 			nodes = append(nodes, &newNode{addr: fmt.Sprint(zone, i), host: fmt.Sprint(i), zone: zone})
 		}
-		plan := divide(nodes, c.primaries)
+		plan := assignRoles(nodes, c.primaries)
 		var got []string
 		for _, p := range plan.nodes[:c.primaries] {
 			shard := ""
@@ -36,7 +36,7 @@ func TestDivideByZone(t *testing.T) {
 			t.Errorf("%s with %d primaries: %v, %v; want %s", c.zones, c.primaries, got, err, c.want)
 		}
 	}
-	if err := divide([]*newNode{{addr: "a", zone: "a"}, {addr: "b"}}, 1).CheckZones(); err == nil {
+	if err := assignRoles([]*newNode{{addr: "a", zone: "a"}, {addr: "b"}}, 1).CheckZones(); err == nil {
 		t.Error("CheckZones accepted a node without a zone")
 	}
 }

@@ -38,7 +38,7 @@ func (answer *NodeState) KeyCount() int64 { return answer.keys }
 func (answer *NodeState) RejectsLogin() bool { return answer.authFailed() }
 
 // Supersedes reports whether the node has a more authoritative view of the cluster than other.
-func (answer *NodeState) Supersedes(other *NodeState) bool { return better(answer, other) }
+func (answer *NodeState) Supersedes(other *NodeState) bool { return moreAuthoritative(answer, other) }
 
 // SharedDirectives returns the directives that should have the same value on all nodes.
 func SharedDirectives() (names []string) {

@@ -103,7 +103,7 @@ func (c *Rebalance) Migrate(ctx context.Context, plan *Plan) (*Plan, error) {
 		}
 		if stuck++; stuck < rebalanceTries && ctx.Err() == nil {
 			c.Logf("%v\nWaiting for the cluster to recover before moving the remaining slots.", err)
-			plan, err = c.planAgain(ctx)
+			plan, err = c.replan(ctx)
 		}
 		if ctx.Err() != nil {
 			return nil, errors.New("interrupted: completed migrations are kept; run the command again to resume")
@@ -200,8 +200,8 @@ func (c *Rebalance) checkDropped(ctx context.Context, addr string) error {
 	})
 }
 
-// planAgain retries Plan until it succeeds or c.Wait has elapsed.
-func (c *Rebalance) planAgain(ctx context.Context) (*Plan, error) {
+// replan retries Plan until it succeeds or c.Wait has elapsed.
+func (c *Rebalance) replan(ctx context.Context) (*Plan, error) {
 	for deadline := time.Now().Add(c.Wait); ; {
 		plan, err := c.Plan(ctx)
 		if err == nil || ctx.Err() != nil || time.Now().After(deadline) {

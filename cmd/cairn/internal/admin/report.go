@@ -182,7 +182,7 @@ func assess(answers []NodeState) *Report {
 			continue
 		}
 		a.byID[answer.Self().ID] = answer
-		if a.base == nil || better(answer, a.base) {
+		if a.base == nil || moreAuthoritative(answer, a.base) {
 			a.base = answer
 		}
 	}
@@ -203,9 +203,10 @@ func assess(answers []NodeState) *Report {
 	return &a.Report
 }
 
-// better reports whether x has a more authoritative view than y. It prefers cluster_state:ok, which
-// requires a majority, then the higher applied Raft index, then the higher epoch.
-func better(x, y *NodeState) bool {
+// moreAuthoritative reports whether x has a more authoritative view than y. It prefers
+// cluster_state:ok, which requires a majority, then the higher applied Raft index, then the higher
+// epoch.
+func moreAuthoritative(x, y *NodeState) bool {
 	state := func(n *NodeState) int {
 		if n.fields["cluster_state"] == "ok" {
 			return 1
@@ -395,10 +396,10 @@ func (a *assessment) checkShards() {
 		}
 	}
 	slices.SortFunc(a.Others, compareNodes)
-	a.warnOfShards()
+	a.warnAboutShards()
 	a.checkSettings()
 	for _, n := range a.Others {
-		a.warnOfNode(n)
+		a.warnAboutNode(n)
 	}
 }
 
@@ -492,10 +493,10 @@ func (a *assessment) unreachableReason(n NodeEntry) string {
 // addOwnState fills in the fields that the node reports about itself.
 func (n *nodeReport) addOwnState(answer *NodeState) {
 	n.Version, n.Disk = answer.fields["cairn_version"], answer.Disk()
-	if why := answer.fields[refusalField]; why != "" {
-		n.Health, n.Refusal = "refuses writes", plainRefusal(why)
+	if why := answer.fields[writeRejectionField]; why != "" {
+		n.Health, n.Refusal = "refuses writes", trimRejectionReason(why)
 	} else if answer.number("maxdisk_rejecting") > 0 {
-		n.Health, n.Refusal = "refuses writes", fmt.Sprintf("%s (%s)", maxDiskRefusal, human.Bytes(answer.number("maxdisk")))
+		n.Health, n.Refusal = "refuses writes", fmt.Sprintf("%s (%s)", maxDiskReason, human.Bytes(answer.number("maxdisk")))
 	}
 	if offset := answer.number("master_repl_offset"); offset >= 0 {
 		n.Offset = &offset
@@ -518,8 +519,8 @@ func (n *nodeReport) addOwnState(answer *NodeState) {
 	}
 }
 
-// plainRefusal strips the internal prefixes from the reason for rejecting writes.
-func plainRefusal(why string) string {
+// trimRejectionReason strips the internal prefixes from the reason for rejecting writes.
+func trimRejectionReason(why string) string {
 	return strings.TrimPrefix(strings.ReplaceAll(why, "engine: ", ""), "writes are refused: ")
 }
 
@@ -589,7 +590,7 @@ func unknownTo(x, y *NodeState) string {
 	}
 	for _, n := range y.nodes {
 		if !slices.ContainsFunc(x.nodes, func(known NodeEntry) bool { return known.ID == n.ID }) {
-			return fmt.Sprintf("; %s does not know %s (a forgotten node is kept out for 60 s, or until CLUSTER MEET)", x.Addr, cmp.Or(n.addr, n.ID))
+			return fmt.Sprintf("; %s does not know %s (a forgotten node is banned for 60 s, or until CLUSTER MEET)", x.Addr, cmp.Or(n.addr, n.ID))
 		}
 	}
 	return ""

@@ -35,7 +35,7 @@ func (a *assessment) checkBackups() {
 		lag := n.number("backup_lag_ms")
 		known = known && lag >= 0
 		oldest = max(oldest, lag)
-		a.warnOfBackup(BriefSlots(s.Slots), n, lag)
+		a.checkShardBackup(BriefSlots(s.Slots), n, lag)
 	}
 	if !some {
 		return // no reachable primary has backups enabled
@@ -54,7 +54,7 @@ func (answer *NodeState) lacksBackupURL() bool {
 	return answer.fields["backup_state"] == backup.StateOff && answer.fields["backup_lag_ms"] == ""
 }
 
-func (a *assessment) warnOfBackup(slots string, n *NodeState, lag int64) {
+func (a *assessment) checkShardBackup(slots string, n *NodeState, lag int64) {
 	if conflict := n.fields["backup_conflict"]; conflict != "" {
 		a.warn("shard %s: %s; see `cairn backup resolve --help`", slots, conflict)
 	}
@@ -65,15 +65,15 @@ func (a *assessment) warnOfBackup(slots string, n *NodeState, lag int64) {
 	switch {
 	case n.fields["backup_state"] == backup.StateHole:
 		a.warn("shard %s: the backup has a gap, and nothing after it can be restored yet%s", slots, why)
-		a.suggest(seeMore, "redis-cli -u redis://%s info backup", n.Addr)
+		a.suggest(detailsAdvice, "redis-cli -u redis://%s info backup", n.Addr)
 	case lag < 0 && why != "":
 		a.warn("shard %s: there is no backup to restore%s", slots, why)
-		a.suggest(seeMore, "redis-cli -u redis://%s info backup", n.Addr)
+		a.suggest(detailsAdvice, "redis-cli -u redis://%s info backup", n.Addr)
 	case lag < 0:
 		a.Notes = append(a.Notes, fmt.Sprintf("shard %s: the first backup is in progress", slots))
 	case lag > maxBackupLag.Milliseconds():
 		a.warn("shard %s: the latest restorable state is %v old%s", slots, ageOf(lag), why)
-		a.suggest(seeMore, "redis-cli -u redis://%s info backup", n.Addr)
+		a.suggest(detailsAdvice, "redis-cli -u redis://%s info backup", n.Addr)
 	}
 }
 

@@ -10,9 +10,9 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// LongGone is how long a node must have been down before a report suggests replacing it. A reboot
-// or a rescheduled container takes less time.
-const LongGone = 30 * time.Minute
+// ReplaceAfter is how long a node must have been down before a report suggests replacing it. A
+// reboot or a rescheduled container takes less time.
+const ReplaceAfter = 30 * time.Minute
 
 // Unserved describes the slots for which requests fail.
 type Unserved struct {
@@ -62,7 +62,7 @@ func (a *assessment) checkUnserved() {
 	case slots == keys.Slots:
 		u.Summary = "All data is unavailable"
 	}
-	u.Summary += ": " + a.outlook(stranded)
+	u.Summary += ": " + a.describeRecovery(stranded)
 	a.Unserved = u
 	a.Warnings = slices.Insert(a.Warnings, 0, u.Summary)
 	a.remedies[u.Summary] = Remedy{Urgent: true}
@@ -101,8 +101,8 @@ func (a *assessment) hasQuorum() bool {
 	return up > a.Group.Voters/2
 }
 
-// outlook describes how an outage can end.
-func (a *assessment) outlook(stranded []string) string {
+// describeRecovery describes how an outage can end.
+func (a *assessment) describeRecovery(stranded []string) string {
 	switch {
 	case !a.hasQuorum():
 		return "service resumes when a majority of the voters is running again"
@@ -143,8 +143,8 @@ func (a *assessment) downSeconds(id string) (longest *int64) {
 	return longest
 }
 
-// longGone reports whether the node has been down for at least LongGone. A node that only this
-// client cannot reach does not count.
-func (n nodeReport) longGone() bool {
-	return n.Health != "unreachable" && n.DownSeconds != nil && *n.DownSeconds >= int64(LongGone.Seconds())
+// isReplacementDue reports whether the node has been down for at least ReplaceAfter. A node that
+// only this client cannot reach does not count.
+func (n nodeReport) isReplacementDue() bool {
+	return n.Health != "unreachable" && n.DownSeconds != nil && *n.DownSeconds >= int64(ReplaceAfter.Seconds())
 }

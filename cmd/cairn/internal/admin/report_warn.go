@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// seeMore is the advice for a command that only diagnoses a problem.
-const seeMore = "For details:"
+// detailsAdvice is the advice for a command that only diagnoses a problem.
+const detailsAdvice = "For details:"
 
-// maxDiskRefusal is the prefix of the Refusal field of a node that rejects writes with OOM.
-const maxDiskRefusal = "its data has reached maxdisk"
+// maxDiskReason is the prefix of the Refusal field of a node that rejects writes with OOM.
+const maxDiskReason = "its data has reached maxdisk"
 
-// warnOfShards adds the warnings for each shard, followed by those for its nodes.
-func (a *assessment) warnOfShards() {
+// warnAboutShards adds the warnings for each shard, followed by those for its nodes.
+func (a *assessment) warnAboutShards() {
 	replicas := 0
 	for _, s := range a.Shards {
 		replicas += len(s.Replicas)
@@ -29,7 +29,7 @@ func (a *assessment) warnOfShards() {
 			a.warn("shard %s: unavailable, the primary has failed", BriefSlots(s.Slots))
 			if r := s.liveReplica(); r != "" {
 				a.suggest("A replica is promoted automatically. If none is:", "cairn cluster failover %s --force", r)
-			} else if s.Primary.longGone() {
+			} else if s.Primary.isReplacementDue() {
 				a.suggest("Restart it. Only if it and all its replicas are permanently lost:", "redis-cli --cluster fix %s", a.SeenBy)
 			} else {
 				a.suggest("Restart it.", "")
@@ -39,7 +39,7 @@ func (a *assessment) warnOfShards() {
 			a.warn("%s: the primary has no lease and is not serving requests", s.Primary.Address)
 		}
 		for _, n := range append([]nodeReport{s.Primary}, s.Replicas...) {
-			a.warnOfNode(n)
+			a.warnAboutNode(n)
 		}
 		for _, o := range s.Open {
 			if !a.matched(s.Primary.ID, o) {
@@ -66,9 +66,9 @@ func (a *assessment) matched(id string, o openSlot) bool {
 	return false
 }
 
-func (a *assessment) warnOfNode(n nodeReport) {
+func (a *assessment) warnAboutNode(n nodeReport) {
 	if n.Refusal != "" {
-		a.warnOfRefusal(n)
+		a.warnWritesRejected(n)
 	}
 	switch {
 	case n.Health == "ok", n.Health == "refuses writes":
@@ -84,28 +84,28 @@ func (a *assessment) warnOfNode(n nodeReport) {
 		a.suggestForLostNode(n)
 	default:
 		a.warn("%s: %s", n.Address, n.Health)
-		a.suggest(seeMore, "redis-cli -u redis://%s info replication", n.Address)
+		a.suggest(detailsAdvice, "redis-cli -u redis://%s info replication", n.Address)
 	}
 }
 
-// warnOfRefusal warns that a node rejects writes. The advice is part of the warning itself, because
-// clients get errors until an operator acts on it.
-func (a *assessment) warnOfRefusal(n nodeReport) {
+// warnWritesRejected warns that a node rejects writes. The advice is part of the warning itself,
+// because clients get errors until an operator acts on it.
+func (a *assessment) warnWritesRejected(n nodeReport) {
 	advice := "See its log for the cause."
 	switch {
 	case strings.Contains(n.Refusal, "disk is full"):
 		advice = "Free disk space; writes then resume automatically."
-	case strings.HasPrefix(n.Refusal, maxDiskRefusal):
+	case strings.HasPrefix(n.Refusal, maxDiskReason):
 		advice = "Delete keys, raise maxdisk, or choose a maxmemory-policy that can evict them."
 	}
 	a.warn("%s: refuses writes: %s. %s", n.Address, n.Refusal, advice)
-	a.remedies[a.Warnings[len(a.Warnings)-1]] = Remedy{Advice: seeMore, Command: "redis-cli -u redis://" + n.Address + " info engine", Urgent: true}
+	a.remedies[a.Warnings[len(a.Warnings)-1]] = Remedy{Advice: detailsAdvice, Command: "redis-cli -u redis://" + n.Address + " info engine", Urgent: true}
 }
 
 func (a *assessment) suggestForLostNode(n nodeReport) {
 	switch {
 	case isAuthError(n.Error):
-	case n.longGone():
+	case n.isReplacementDue():
 		advice := fmt.Sprintf("It has been down for %s. If it is permanently lost, start an empty node and replace it:", ageOf(*n.DownSeconds*1000))
 		a.suggest(advice, "cairn cluster replace %s %s NEW:PORT", a.SeenBy, n.displayName())
 	default:

@@ -36,12 +36,12 @@ func (c *SettingsChange) describe(nodes []NodeState) {
 				source, strings.Join(overridden[source], " "), a.Name))
 		}
 	}
-	c.warnOfUnboundedCache()
+	c.warnAboutUnboundedCache()
 	c.listRestarts()
 }
 
-// warnOfUnboundedCache warns if the change leaves a node with an eviction policy but no limit.
-func (c *SettingsChange) warnOfUnboundedCache() {
+// warnAboutUnboundedCache warns if the change leaves a node with an eviction policy but no limit.
+func (c *SettingsChange) warnAboutUnboundedCache() {
 	if assigned(c.set, "maxmemory-policy") == nil && assigned(c.set, "maxdisk") == nil {
 		return
 	}

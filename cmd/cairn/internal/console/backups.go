@@ -37,8 +37,8 @@ func (c *Console) withBackups(ctx context.Context, s *session, fn func(*restore.
 	}
 	url = cmp.Or(c.BackupURL, url)
 	select {
-	case c.backupTurn <- struct{}{}:
-		defer func() { <-c.backupTurn }()
+	case c.backupSem <- struct{}{}:
+		defer func() { <-c.backupSem }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}

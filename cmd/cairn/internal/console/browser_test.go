@@ -23,7 +23,7 @@ func TestBrowser(t *testing.T) {
 			t.Fatal(v, err)
 		}
 	}
-	v := visit(t, Options{Access: wire.Access{User: "ada"}}, node.Addr())
+	v := openConsole(t, Options{Access: wire.Access{User: "ada"}}, node.Addr())
 	page.Go(v.server.URL)
 	shows := func(want string) {
 		t.Helper()

@@ -16,7 +16,7 @@ import (
 )
 
 // start plans a job and starts it.
-func (v *visitor) start(request m) jobState {
+func (v *testClient) start(request m) jobState {
 	v.t.Helper()
 	plan := mustPost[jobState](v, "plan", request)
 	mustPost[m](v, "start", m{"id": plan.ID})
@@ -24,7 +24,7 @@ func (v *visitor) start(request m) jobState {
 }
 
 // await waits for the latest job to end, and checks its state.
-func (v *visitor) await(want string) {
+func (v *testClient) await(want string) {
 	v.t.Helper()
 	var job jobState
 	poll.Within(v.t, "the job has ended", time.Minute, func() bool {
@@ -36,7 +36,7 @@ func (v *visitor) await(want string) {
 	}
 }
 
-func (v *visitor) download(id string) (status int, body string) {
+func (v *testClient) download(id string) (status int, body string) {
 	v.t.Helper()
 	response, err := v.client.Get(v.server.URL + "/api/download/" + id)
 	if err != nil {
@@ -55,14 +55,14 @@ func (v *visitor) download(id string) (status int, body string) {
 func TestRestrictedUser(t *testing.T) {
 	testnode.Parallel(t)
 	node := testnode.StartCairn(t, "--backup-url", "file://"+t.TempDir(), "--backup-recipients", "none")
-	root := visit(t, Options{Open: true}, node.Addr())
+	root := openConsole(t, Options{Open: true}, node.Addr())
 	root.expect("MSET own:1 first own:2 second shared:1 common hidden:1 secret inbox:1 secret", "OK")
 	root.expect("ACL SETUSER ada on >pw +@all ~own:* %R~shared:* %W~inbox:*", "OK")
 	root.expect("CONFIG SET masterauth secret", "OK")
 	if _, err := namedbackup.Make(t.Context(), namedbackup.Request{Addr: node.Addr(), Name: "before", Progress: io.Discard}); err != nil {
 		t.Fatal(err)
 	}
-	v := visit(t, Options{}, node.Addr())
+	v := openConsole(t, Options{}, node.Addr())
 	v.token = mustPost[sessionInfo](v, "login", Account{"ada", "pw"}).Token
 
 	var prefixes []string

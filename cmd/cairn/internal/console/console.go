@@ -1,6 +1,6 @@
 // Package console serves a web console for monitoring and managing a cluster or a standalone node.
 //
-// The console is an ordinary client: a visitor logs in as an ACL user of the cluster, and every
+// The console is an ordinary client: each user logs in as an ACL user of the cluster, and every
 // request reaches the nodes with that user's permissions. A Console holds the sessions, one watcher
 // per account, which records the last hour of metrics, and the jobs that users have started. None
 // of this is persisted.
@@ -60,8 +60,8 @@ type Console struct {
 	http     http.Handler
 	sessions sessions
 	jobs     jobs
-	// backupTurn is held while the backup storage is read.
-	backupTurn chan struct{}
+	// backupSem is held while the backup storage is read.
+	backupSem chan struct{}
 
 	end        context.CancelFunc
 	background sync.WaitGroup
@@ -75,7 +75,7 @@ var files embed.FS
 
 // New creates a console. Call Close to stop its background work.
 func New(o Options) *Console {
-	c := &Console{Options: o, backupTurn: make(chan struct{}, 1)}
+	c := &Console{Options: o, backupSem: make(chan struct{}, 1)}
 	c.sessions.start, c.sessions.busy, c.sessions.onEnd = c.watch, c.jobs.busy, c.jobs.endSession
 	ctx, end := context.WithCancel(context.Background())
 	c.end = end

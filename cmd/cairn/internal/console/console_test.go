@@ -22,16 +22,16 @@ import (
 
 func TestMain(m *testing.M) { testnode.Main(m) }
 
-// visitor is a browser with the console's page open.
-type visitor struct {
+// testClient is a browser with the console's page open.
+type testClient struct {
 	t      *testing.T
 	server *httptest.Server
 	client *http.Client
 	token  string
 }
 
-// visit opens the console of the nodes at the addresses.
-func visit(t *testing.T, o Options, seeds ...string) *visitor {
+// openConsole opens the console of the nodes at the addresses.
+func openConsole(t *testing.T, o Options, seeds ...string) *testClient {
 	t.Helper()
 	o.Seeds, o.Timeout, o.Logger = seeds, time.Minute, slog.New(slog.DiscardHandler)
 	c := New(o)
@@ -41,12 +41,12 @@ func visit(t *testing.T, o Options, seeds ...string) *visitor {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v := &visitor{t: t, server: server, client: &http.Client{Jar: jar}}
-	v.enter()
+	v := &testClient{t: t, server: server, client: &http.Client{Jar: jar}}
+	v.fetchSession()
 	return v
 }
 
-func (v *visitor) enter() (w sessionInfo) {
+func (v *testClient) fetchSession() (w sessionInfo) {
 	v.t.Helper()
 	if status := v.send(http.MethodGet, "session", nil, nil, &w); status != http.StatusOK {
 		v.t.Fatalf("session: %d", status)
@@ -56,7 +56,7 @@ func (v *visitor) enter() (w sessionInfo) {
 }
 
 // send sends a request as the page does, with the given headers overridden.
-func (v *visitor) send(method, path string, headers map[string]string, body, answer any) int {
+func (v *testClient) send(method, path string, headers map[string]string, body, answer any) int {
 	v.t.Helper()
 	content, err := json.Marshal(body)
 	if err != nil {
@@ -93,7 +93,7 @@ func (v *visitor) send(method, path string, headers map[string]string, body, ans
 }
 
 // mustPost returns the response to a request that must succeed.
-func mustPost[T any](v *visitor, path string, body any) (answer T) {
+func mustPost[T any](v *testClient, path string, body any) (answer T) {
 	v.t.Helper()
 	if status := v.send(http.MethodPost, path, nil, body, &answer); status != http.StatusOK {
 		v.t.Fatalf("%s %v: %d %+v", path, body, status, answer)
@@ -102,7 +102,7 @@ func mustPost[T any](v *visitor, path string, body any) (answer T) {
 }
 
 // failure returns the error message of a request that must fail.
-func (v *visitor) failure(path string, body any) string {
+func (v *testClient) failure(path string, body any) string {
 	v.t.Helper()
 	var answer struct{ Error string }
 	if status := v.send(http.MethodPost, path, nil, body, &answer); status == http.StatusOK {
@@ -111,7 +111,7 @@ func (v *visitor) failure(path string, body any) string {
 	return answer.Error
 }
 
-func (v *visitor) run(line string) string {
+func (v *testClient) run(line string) string {
 	v.t.Helper()
 	out := mustPost[[]output](v, "command", map[string]any{"line": line, "confirmed": true})
 	return out[0].Text
@@ -123,7 +123,7 @@ type m = map[string]any
 func TestGuards(t *testing.T) {
 	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
-	v := visit(t, Options{Open: true, Hosts: []string{"cairn.example"}}, node.Addr())
+	v := openConsole(t, Options{Open: true, Hosts: []string{"cairn.example"}}, node.Addr())
 	for name, c := range map[string]struct {
 		headers map[string]string
 		want    int
@@ -175,7 +175,7 @@ func TestGuards(t *testing.T) {
 	}
 }
 
-// TestUsers checks that a visitor has an ACL user's permissions, for as long as the cluster accepts
+// TestUsers checks that a user has an ACL user's permissions, for as long as the cluster accepts
 // that user.
 func TestUsers(t *testing.T) {
 	testnode.Parallel(t)
@@ -193,7 +193,7 @@ func TestUsers(t *testing.T) {
 		}
 		_ = conn.Close()
 	}
-	v := visit(t, Options{Open: true}, node.Addr())
+	v := openConsole(t, Options{Open: true}, node.Addr())
 	if v.token != "" {
 		t.Fatal("got a session without a password")
 	}
@@ -205,10 +205,10 @@ func TestUsers(t *testing.T) {
 	if !w.Named || w.User != "reader" {
 		t.Errorf("%+v", w)
 	}
-	if v.enter().Token != w.Token {
+	if v.fetchSession().Token != w.Token {
 		t.Error("reloading the page ended the session")
 	}
-	if v.token = ""; v.enter().Token != "" {
+	if v.token = ""; v.fetchSession().Token != "" {
 		t.Error("the cookie alone resumed the session")
 	}
 	v.token = w.Token
@@ -224,7 +224,7 @@ func TestUsers(t *testing.T) {
 			t.Error("the password is in the cookie")
 		}
 	}
-	other := visit(t, Options{}, node.Addr())
+	other := openConsole(t, Options{}, node.Addr())
 	other.token = mustPost[sessionInfo](other, "login", Account{"admin", "other"}).Token
 	if got := other.run("ACL SETUSER reader resetpass >new"); got != "OK\n" {
 		t.Fatal(got)
@@ -242,7 +242,7 @@ func TestUsers(t *testing.T) {
 func TestOneNode(t *testing.T) {
 	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
-	v := visit(t, Options{Open: true}, node.Addr())
+	v := openConsole(t, Options{Open: true}, node.Addr())
 	var p clusterView
 	poll.Until(t, "the console reports the node", func() bool { p = mustPost[clusterView](v, "state", m{}); return p.Report != nil })
 	if !p.Standalone || p.Report.Health != "healthy" || len(p.Report.Shards) != 1 || p.Nodes[node.Addr()].Memory == 0 || len(p.Problems) != 0 {
@@ -321,7 +321,7 @@ func TestEachTypeIsShown(t *testing.T) {
 func TestPagination(t *testing.T) {
 	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
-	v := visit(t, Options{Open: true}, node.Addr())
+	v := openConsole(t, Options{Open: true}, node.Addr())
 	long := strings.Repeat("ä", stringPageSize)
 	large := strings.Repeat("x", 1<<20)
 	conn, err := node.Dial()
@@ -361,7 +361,7 @@ func TestPagination(t *testing.T) {
 func TestConfirmation(t *testing.T) {
 	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
-	v := visit(t, Options{Open: true}, node.Addr())
+	v := openConsole(t, Options{Open: true}, node.Addr())
 	v.run("SET a 1")
 	for _, line := range []string{
 		"FLUSHALL", "config set maxclients 7", "CLUSTER MIGRATION IMPORT 0 99", "CLUSTER MIGRATION CANCEL ALL", "CLUSTER RECOVER",
@@ -394,7 +394,7 @@ func TestConfirmation(t *testing.T) {
 func TestClusterUnreachable(t *testing.T) {
 	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
-	v := visit(t, Options{Open: true}, node.Addr())
+	v := openConsole(t, Options{Open: true}, node.Addr())
 	seen := func(condition string, ok func(p clusterView) bool) {
 		t.Helper()
 		poll.Until(t, condition, func() bool { return ok(mustPost[clusterView](v, "state", m{})) })
@@ -417,7 +417,7 @@ func TestJobs(t *testing.T) {
 	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
 	made := make(chan string, 1)
-	v := visit(t, Options{Open: true, BackUp: func(_ context.Context, _ Account, addr, name string, report func(string)) error {
+	v := openConsole(t, Options{Open: true, BackUp: func(_ context.Context, _ Account, addr, name string, report func(string)) error {
 		report("made\n")
 		made <- name + " at " + addr
 		return nil

@@ -9,7 +9,7 @@ import (
 )
 
 // expect runs a command and checks its reply.
-func (v *visitor) expect(line, want string) {
+func (v *testClient) expect(line, want string) {
 	v.t.Helper()
 	if got := strings.TrimSpace(v.run(line)); got != want {
 		v.t.Errorf("%s: got %s, want %s", line, got, want)
@@ -17,7 +17,7 @@ func (v *visitor) expect(line, want string) {
 }
 
 // rejects checks that a request fails with an error that contains want.
-func (v *visitor) rejects(path string, body any, want string) {
+func (v *testClient) rejects(path string, body any, want string) {
 	v.t.Helper()
 	if got := v.failure(path, body); !strings.Contains(got, want) {
 		v.t.Errorf("%s %v: got error %q, want %q", path, body, got, want)
@@ -25,7 +25,7 @@ func (v *visitor) rejects(path string, body any, want string) {
 }
 
 // loadForEdit loads an element as the page does, and returns the request that saves it unchanged.
-func (v *visitor) loadForEdit(kind, key, name string) editRequest {
+func (v *testClient) loadForEdit(kind, key, name string) editRequest {
 	v.t.Helper()
 	ref := elementRef{Key: []byte(key), Type: kind, Name: []byte(name)}
 	e := mustPost[element](v, "element", ref)
@@ -37,7 +37,7 @@ func (v *visitor) loadForEdit(kind, key, name string) editRequest {
 func TestEdit(t *testing.T) {
 	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
-	v := visit(t, Options{Open: true}, node.Addr())
+	v := openConsole(t, Options{Open: true}, node.Addr())
 	const expiry = "9999999999999"
 
 	for _, text := range []string{"\x00\xff\"\\", "a\r\nb", "", "\ufeffä", strings.Repeat("long ", 4*stringPageSize)} {

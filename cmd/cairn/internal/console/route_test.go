@@ -37,7 +37,7 @@ func TestRouting(t *testing.T) {
 	testnode.Parallel(t)
 	nodes := startCluster(t, 2)
 	first, second := nodes[0].Addr(), nodes[1].Addr()
-	v := visit(t, Options{Open: true}, second)
+	v := openConsole(t, Options{Open: true}, second)
 	reached := func(line, choice string) (addrs []string) {
 		for _, out := range mustPost[[]output](v, "command", m{"line": line, "node": choice, "confirmed": true}) {
 			addrs = append(addrs, out.Node)
@@ -88,7 +88,7 @@ func TestDrainCopiesFunctions(t *testing.T) {
 			return !strings.Contains(reply.Text, "cluster_group_state:") || !strings.Contains(reply.Text, "cluster_state:ok")
 		})
 	})
-	v := visit(t, Options{Open: true}, nodes[0].Addr())
+	v := openConsole(t, Options{Open: true}, nodes[0].Addr())
 	plan := mustPost[jobState](v, "plan", m{"kind": "drain", "by": "slots", "node": nodes[1].Addr()})
 	if !strings.Contains(plan.Plan, `copy function library "counters" to `+nodes[0].Addr()) {
 		t.Errorf("plan:\n%s", plan.Plan)

@@ -10,7 +10,7 @@ import (
 
 func TestSearchView(t *testing.T) {
 	testnode.Parallel(t)
-	v := visit(t, Options{Open: true}, testnode.StartCairn(t).Addr())
+	v := openConsole(t, Options{Open: true}, testnode.StartCairn(t).Addr())
 	v.expect(`FT.CREATE "a\xff" PREFIX 1 p: SCHEMA title TEXT n NUMERIC`, "OK")
 	// This waits for the backfill, which would otherwise count the failing key a second time.
 	v.expect(`FT.SEARCH "a\xff" * LIMIT 0 0`, "1) (integer) 0")

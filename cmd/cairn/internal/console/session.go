@@ -55,7 +55,7 @@ func (all *sessions) add(account Account) *session {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if len(all.byID) >= maxSessions {
-		if s := all.idlest(); s != nil {
+		if s := all.leastRecentlyUsed(); s != nil {
 			all.drop(s)
 		}
 	}
@@ -65,9 +65,9 @@ func (all *sessions) add(account Account) *session {
 	return s
 }
 
-// idlest returns the least recently used session without a running job, or nil if there is none.
-// all.mu must be held.
-func (all *sessions) idlest() (oldest *session) {
+// leastRecentlyUsed returns the least recently used session without a running job, or nil if there
+// is none. all.mu must be held.
+func (all *sessions) leastRecentlyUsed() (oldest *session) {
 	for _, s := range all.byID {
 		if (oldest == nil || s.used.Before(oldest.used)) && !all.busy(s) {
 			oldest = s
@@ -236,7 +236,7 @@ type sessionInfo struct {
 }
 
 // session returns the session token to the page. If no password is required, it creates a session
-// for a new visitor. The token of a logged-in session is returned only to a caller that already has
+// for a new user. The token of a logged-in session is returned only to a caller that already has
 // it, because the cookie alone may have leaked to another port.
 func (c *Console) session(w http.ResponseWriter, r *http.Request) {
 	s := c.sessions.of(r)

@@ -16,9 +16,9 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-func consoleOf(v *visitor) *Console { return v.server.Config.Handler.(*Console) }
+func consoleOf(v *testClient) *Console { return v.server.Config.Handler.(*Console) }
 
-// onlySession returns the session of a console that has one visitor.
+// onlySession returns the session of a console that has one user.
 func onlySession(t *testing.T, c *Console) *session {
 	t.Helper()
 	c.sessions.mu.Lock()
@@ -73,9 +73,9 @@ func TestCluster(t *testing.T) {
 	if out, err := exec.Command(testnode.Binary(t), viewerLine(t, nodes[0].Addr())...).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	viewer := visit(t, Options{}, nodes[0].Addr())
+	viewer := openConsole(t, Options{}, nodes[0].Addr())
 	viewer.token = mustPost[sessionInfo](viewer, "login", Account{"viewer", "secret"}).Token
-	sees := func(v *visitor) {
+	sees := func(v *testClient) {
 		t.Helper()
 		poll.Until(t, "both nodes are reported", func() bool {
 			p := mustPost[clusterView](v, "state", m{})
@@ -89,7 +89,7 @@ func TestCluster(t *testing.T) {
 	}
 	awaitSessionEnd(t, consoleOf(viewer), s)
 
-	admin := visit(t, Options{Open: true}, nodes[1].Addr())
+	admin := openConsole(t, Options{Open: true}, nodes[1].Addr())
 	sees(admin)
 	if err := nodes[0].Pause(); err != nil {
 		t.Fatal(err)
@@ -118,7 +118,7 @@ func TestIdleSession(t *testing.T) {
 	if v, err := node.Do("ACL", "SETUSER", "ada", "on", ">secret", "+@all"); err != nil || v.IsError() {
 		t.Fatal(v, err)
 	}
-	v := visit(t, Options{}, node.Addr())
+	v := openConsole(t, Options{}, node.Addr())
 	v.token = mustPost[sessionInfo](v, "login", Account{"ada", "secret"}).Token
 	s := onlySession(t, consoleOf(v))
 	s.idleTimer.Reset(0) // simulate the timeout
@@ -134,7 +134,7 @@ func TestJobsDropPasswords(t *testing.T) {
 		t.Fatal(v, err)
 	}
 	began := make(chan Account, 1)
-	v := visit(t, Options{BackUp: func(ctx context.Context, account Account, _, _ string, _ func(string)) error {
+	v := openConsole(t, Options{BackUp: func(ctx context.Context, account Account, _, _ string, _ func(string)) error {
 		began <- account
 		<-ctx.Done()
 		return ctx.Err()

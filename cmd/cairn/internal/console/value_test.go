@@ -12,7 +12,7 @@ import (
 func TestViewsOfTypes(t *testing.T) {
 	testnode.Parallel(t)
 	node := testnode.StartCairn(t)
-	v := visit(t, Options{Open: true}, node.Addr())
+	v := openConsole(t, Options{Open: true}, node.Addr())
 	numbered := func(format string) (text string) {
 		for i := range 120 {
 			text += fmt.Sprintf(format, i)

@@ -131,7 +131,7 @@ func (c *Console) poll(ctx context.Context, w *watcher) error {
 	if w.newest.Lost != "" && w.report != nil {
 		w.events.add(now, eventGood, "nodes are responding again")
 	}
-	c.learn(answers)
+	c.rememberAddresses(answers)
 	w.events.compare(now, w.report, report)
 	w.report = report
 	w.update(now, report, answers)
@@ -186,7 +186,7 @@ func (c *Console) addresses() []string {
 // maxKnown limits the number of addresses that are tried if no node responds.
 const maxKnown = 20
 
-func (c *Console) learn(answers []admin.NodeState) {
+func (c *Console) rememberAddresses(answers []admin.NodeState) {
 	var known []string
 	for i := range answers {
 		if answers[i].Err == nil && len(known) < maxKnown {

@@ -19,7 +19,7 @@ const (
 // and indexes.
 func clientMemory(conf *config.Config, m machine, indexBytes int64) int64 {
 	total, _ := nodeMemory(conf, m)
-	base := divisible(total)
+	base := budgetBase(total)
 	share := base/clientShare - max(indexBytes-base/freeIndexShare, 0)
 	return cmp.Or(conf.MaxMemoryClients(total), max(share, base/minClientShare))
 }

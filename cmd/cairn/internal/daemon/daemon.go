@@ -79,7 +79,7 @@ func New(conf *config.Config, env Env) (*Daemon, error) {
 	if err != nil {
 		return nil, ConfigError{err}
 	}
-	warnOfMemory(conf, machineMemory(), env.Logger)
+	warnAboutMemory(conf, machineMemory(), env.Logger)
 	StoreOptions(conf, env).OnIndexBytes(0) // sets the initial heap limit
 	return &Daemon{
 		conf: conf, env: env, log: env.Logger, commands: commands, users: users,

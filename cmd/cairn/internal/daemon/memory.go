@@ -54,8 +54,8 @@ func configuredHeapLimit(conf *config.Config, m machine) int64 {
 	return conf.MemoryLimit()
 }
 
-// warnOfMemory logs the directives that ask for more memory than the node can have.
-func warnOfMemory(conf *config.Config, m machine, log *slog.Logger) {
+// warnAboutMemory logs the directives that ask for more memory than the node can have.
+func warnAboutMemory(conf *config.Config, m machine, log *slog.Logger) {
 	if m.exceededBy(conf.TotalMemory()) {
 		log.Warn("total-memory exceeds the memory of the machine or container; using the available memory instead",
 			"total-memory", conf.TotalMemory(), "available", m.available)
@@ -89,10 +89,10 @@ func nodeMemory(conf *config.Config, m machine) (total, ceiling int64) {
 	return total, ceiling
 }
 
-// divisible returns the memory to which the shares of the caches and the clients apply. With at
+// budgetBase returns the memory to which the shares of the caches and the clients apply. With at
 // least defaultMemory, the shares leave enough for the process's fixed overhead, so they apply to
 // all memory. With less, they apply to a reduced amount.
-func divisible(total int64) int64 {
+func budgetBase(total int64) int64 {
 	const fixed = 96 << 20 // the runtime, slot tables, and buffers for compactions and reads
 	if total >= defaultMemory {
 		return total
@@ -110,7 +110,7 @@ func searchMemory(conf *config.Config, m machine) int64 {
 // filters and indexes.
 func planMemory(conf *config.Config, m machine, o *engine.Options) (heapLimit func(indexBytes int64) int64) {
 	total, ceiling := nodeMemory(conf, m)
-	total = divisible(total)
+	total = budgetBase(total)
 	o.RecordCacheBytes = cmp.Or(conf.RecordCacheSize(), total/recordCacheShare)
 	if conf.RecordCacheSize() == 0 {
 		o.RecordCacheLoanBytes = o.RecordCacheBytes - o.RecordCacheBytes/keptRecordsShare

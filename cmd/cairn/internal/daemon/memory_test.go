@@ -60,7 +60,7 @@ func TestMemoryAboveLimit(t *testing.T) {
 			t.Fatal(err)
 		}
 		var logged strings.Builder
-		warnOfMemory(conf, container, slog.New(slog.NewTextHandler(&logged, nil)))
+		warnAboutMemory(conf, container, slog.New(slog.NewTextHandler(&logged, nil)))
 		if got := logged.String(); !strings.Contains(got, warning) || warning == "" && got != "" {
 			t.Errorf("%q: got the log %q, want %q", directives, got, warning)
 		}

@@ -125,7 +125,7 @@ func (d *Daemon) openServer() (err error) {
 	if err != nil {
 		return err
 	}
-	warnOfDatabases(d.conf, d.srv.Node(), d.log)
+	warnAboutDatabases(d.conf, d.srv.Node(), d.log)
 	err = d.srv.Node().StartBackup()
 	releaseLog()
 	if err != nil {
@@ -165,8 +165,8 @@ func (d *Daemon) guardDir() {
 	}()
 }
 
-// warnOfDatabases logs a warning if there are keys in databases that clients cannot select.
-func warnOfDatabases(conf *config.Config, n *node.Node, log *slog.Logger) {
+// warnAboutDatabases logs a warning if there are keys in databases that clients cannot select.
+func warnAboutDatabases(conf *config.Config, n *node.Node, log *slog.Logger) {
 	directive := "databases"
 	if conf.ClusterEnabled() {
 		directive = "cluster-databases"

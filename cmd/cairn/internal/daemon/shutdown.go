@@ -34,7 +34,7 @@ func (d *Daemon) prepareStop(cause *stopCause) bool {
 		return d.stop.advance(cause, stopCommitted)
 	}
 	d.env.Supervisor.WaitingForReplicas(cause.reason, d.conf.ShutdownTimeout())
-	if d.handOver(cause) && d.catchUpReplicas(cause) {
+	if d.failOverIfPrimary(cause) && d.catchUpReplicas(cause) {
 		return true
 	}
 	notice.Log(d.log, "Shutdown canceled by SHUTDOWN ABORT")
@@ -42,9 +42,9 @@ func (d *Daemon) prepareStop(cause *stopCause) bool {
 	return false
 }
 
-// handOver performs a planned failover if the node is a cluster primary. Once it has started, the
-// shutdown cannot be aborted. It returns false if the shutdown was aborted earlier.
-func (d *Daemon) handOver(cause *stopCause) bool {
+// failOverIfPrimary performs a planned failover if the node is a cluster primary. Once it has
+// started, the shutdown cannot be aborted. It returns false if the shutdown was aborted earlier.
+func (d *Daemon) failOverIfPrimary(cause *stopCause) bool {
 	if d.cluster == nil {
 		return true
 	}

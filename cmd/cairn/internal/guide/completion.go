@@ -124,7 +124,7 @@ function __%[1]s_at
 end
 `, name, patterns(commands, " "))
 	for _, c := range commands {
-		for _, w := range c.below {
+		for _, w := range c.subcommands {
 			fmt.Fprintf(b, "complete -c %s -n '__%s_at %s' -f -a %s -d %s\n", name, name, c.path, w.Word, quote(brief(w.Help), `\'`))
 		}
 		for _, f := range c.flags {

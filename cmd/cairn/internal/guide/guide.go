@@ -24,17 +24,17 @@ type Flag struct {
 
 // command lists the words that may follow a command's name.
 type command struct {
-	path  string // including the program name, as in "cairn backup list"
-	below []Flag // its subcommands
-	flags []Flag
+	path        string // including the program name, as in "cairn backup list"
+	subcommands []Flag
+	flags       []Flag
 }
 
-func (c *command) words() []Flag { return append(append([]Flag{}, c.below...), c.flags...) }
+func (c *command) words() []Flag { return append(append([]Flag{}, c.subcommands...), c.flags...) }
 
 // commands returns the program itself and all commands that are not hidden.
-func (p *Program) commands() []command { return p.under(p.Model, p.Model.Name) }
+func (p *Program) commands() []command { return p.commandsUnder(p.Model, p.Model.Name) }
 
-func (p *Program) under(n *kong.Node, path string) []command {
+func (p *Program) commandsUnder(n *kong.Node, path string) []command {
 	c := command{path: path, flags: p.Own[n.Name]}
 	if c.flags == nil {
 		for _, group := range n.AllFlags(true) {
@@ -46,8 +46,8 @@ func (p *Program) under(n *kong.Node, path string) []command {
 	all := []command{c}
 	for _, child := range n.Children {
 		if !child.Hidden {
-			all[0].below = append(all[0].below, Flag{Word: child.Name, Help: child.Help})
-			all = append(all, p.under(child, path+" "+child.Name)...)
+			all[0].subcommands = append(all[0].subcommands, Flag{Word: child.Name, Help: child.Help})
+			all = append(all, p.commandsUnder(child, path+" "+child.Name)...)
 		}
 	}
 	return all

@@ -291,12 +291,12 @@ func joinMigrations(changes []Change, split []repo.Window) []Change {
 		}
 		apart := b.Time.Sub(a.Time)
 		switch {
-		case a.Kind == Created && b.Kind == Deleted && apart <= migrateTime && a.New.resembles(b.Old):
+		case a.Kind == Created && b.Kind == Deleted && apart <= migrateTime && a.New.mayBeCopy(b.Old):
 			if b.Old.arrived >= a.Time.UnixMilli() { // the entire slot moved in between
 				continue
 			}
 			changes[i].Kind, changes[i].Old = Migrated, b.Old
-		case a.Kind == Deleted && b.Kind == Created && apart <= clockSkew && a.Old.resembles(b.New) && a.Old.Bytes == b.New.Bytes:
+		case a.Kind == Deleted && b.Kind == Created && apart <= clockSkew && a.Old.mayBeCopy(b.New) && a.Old.Bytes == b.New.Bytes:
 			changes[i].Kind, changes[i].New = Migrated, b.New
 		default:
 			continue
@@ -306,8 +306,8 @@ func joinMigrations(changes []Change, split []repo.Window) []Change {
 	return changes
 }
 
-// resembles reports whether o may be a copy of s. RESTORE can encode a collection differently, so
+// mayBeCopy reports whether o may be a copy of s. RESTORE can encode a collection differently, so
 // only strings are compared.
-func (s *State) resembles(o *State) bool {
+func (s *State) mayBeCopy(o *State) bool {
 	return s.Type == o.Type && (s.Type != "string" || s.Bytes == o.Bytes && s.sum == o.sum)
 }

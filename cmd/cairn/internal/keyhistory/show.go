@@ -159,7 +159,7 @@ type Value struct {
 	Truncated bool   `json:"truncated"`
 }
 
-var errEnough = errors.New("the preview is complete")
+var errPreviewFull = errors.New("the preview is complete")
 
 // Preview returns at most maxBytes of a key's value in the backup. at is a time or the name of a
 // backup.
@@ -178,9 +178,9 @@ func Preview(ctx context.Context, src *restore.Source, db int, key, at string, m
 		if err := p.print(r); err != nil || text.Len() <= maxBytes {
 			return err
 		}
-		return errEnough
+		return errPreviewFull
 	})
-	if v.Text = text.String(); errors.Is(err, errEnough) {
+	if v.Text = text.String(); errors.Is(err, errPreviewFull) {
 		for maxBytes > 0 && !utf8.RuneStart(v.Text[maxBytes]) {
 			maxBytes--
 		}

@@ -306,7 +306,7 @@ func (c *Client) Databases(ctx context.Context) (dbs []int, restricted bool, err
 	var denial error
 	allowed := false
 	for db := 0; ; db++ {
-		n, err := c.census(ctx, db)
+		n, err := c.keyspaceStats(ctx, db)
 		switch {
 		case err == nil:
 			if allowed = true; n.keys > 0 {
@@ -331,16 +331,16 @@ func (c *Client) Databases(ctx context.Context) (dbs []int, restricted bool, err
 // slotSize is the exact size of a slot.
 type slotSize struct{ keys, bytes int64 }
 
-// census holds the counters of one database on all primaries.
-type census struct {
+// keyspaceStats holds the counters of one database on all primaries.
+type keyspaceStats struct {
 	slots     []slotSize
 	keys      int64
 	histories map[string]bool
 }
 
-func (c *Client) census(ctx context.Context, db int) (n census, err error) {
+func (c *Client) keyspaceStats(ctx context.Context, db int) (n keyspaceStats, err error) {
 	err = c.retry(ctx, func() error {
-		n = census{slots: make([]slotSize, keys.Slots), histories: map[string]bool{}}
+		n = keyspaceStats{slots: make([]slotSize, keys.Slots), histories: map[string]bool{}}
 		owned := int64(0)
 		for _, s := range c.shards() {
 			v, err := c.call(ctx, wire.Hop{Addr: s.Primary}, db, "CAIRN.KEYS", "SLOTS")

@@ -59,7 +59,7 @@ func (c *Client) Delete(ctx context.Context, s Selection) (Deleted, error) {
 	if s.Match == "" {
 		return Deleted{}, ErrEmptyPattern
 	}
-	n, err := c.census(ctx, s.DB)
+	n, err := c.keyspaceStats(ctx, s.DB)
 	if err != nil {
 		return Deleted{}, err
 	}
@@ -79,7 +79,7 @@ func (c *Client) Delete(ctx context.Context, s Selection) (Deleted, error) {
 			return d.result, err
 		}
 		d.awaitReplicas(ctx)
-		if n, err = c.census(ctx, s.DB); err != nil {
+		if n, err = c.keyspaceStats(ctx, s.DB); err != nil {
 			return d.result, err
 		}
 		if slots = d.takeUnverified(n.histories); !slices.Contains(slots[:], true) {

@@ -88,7 +88,7 @@ func TestStandalone(t *testing.T) {
 			find(app, "app:*:").Keys != 300 || len(u.Largest) != 1 || u.Largest[0].Name != "app:large" {
 			t.Errorf("the usage is %+v, with app: %+v", u, app)
 		}
-		if counters, err := c.census(t.Context(), 0); err != nil || counters.within(slotsOf()).bytes != u.Root.Bytes {
+		if counters, err := c.keyspaceStats(t.Context(), 0); err != nil || counters.within(slotsOf()).bytes != u.Root.Bytes {
 			t.Errorf("%d bytes differ from the counters: %v", u.Root.Bytes, err)
 		}
 		if u := n.usage(c, UsageOptions{Prefix: "app:7", Separator: ":n"}); u.Root.Keys != 11 {

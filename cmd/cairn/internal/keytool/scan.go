@@ -215,7 +215,7 @@ func slotsOf(patterns ...string) *slotSet {
 }
 
 // within returns the total size of a set of slots.
-func (n *census) within(set *slotSet) (sum slotSize) {
+func (n *keyspaceStats) within(set *slotSet) (sum slotSize) {
 	for slot, size := range n.slots {
 		if set[slot] {
 			sum.keys += size.keys
@@ -298,7 +298,7 @@ type ScanOptions struct {
 // the scan is passed exactly once, and any other key at most once. Scan returns the number of
 // matching keys that it skipped because the user may not read them.
 func (c *Client) Scan(ctx context.Context, o ScanOptions, fn func(Batch) error) (denied int64, err error) {
-	n, err := c.census(ctx, o.DB)
+	n, err := c.keyspaceStats(ctx, o.DB)
 	if err != nil {
 		return 0, err
 	}

@@ -107,7 +107,7 @@ func (b *bulkReader) finish() error {
 		return err
 	}
 	if b.remaining != 0 || string(end[:]) != "\r\n" {
-		return errors.New("a string reply does not end where it should")
+		return errors.New("a string reply has an invalid terminator")
 	}
 	return nil
 }

@@ -99,7 +99,7 @@ type survey struct {
 // Usage sums the keys of a database by prefix.
 func (c *Client) Usage(ctx context.Context, o UsageOptions) (*Usage, error) {
 	o.Separator, o.Depth, o.Top = cmp.Or(o.Separator, ":"), cmp.Or(o.Depth, 3), cmp.Or(o.Top, 10)
-	n, err := c.census(ctx, o.DB)
+	n, err := c.keyspaceStats(ctx, o.DB)
 	if err != nil {
 		return nil, err
 	}

@@ -38,7 +38,7 @@ func (o *Operator) Add(ctx context.Context, a Addition) (*Plan, error) {
 	if err := v.checkQuorum(); err != nil {
 		return nil, err
 	}
-	nodes, err := o.newcomers(ctx, v, a.Nodes)
+	nodes, err := o.inspectNewNodes(ctx, v, a.Nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func (o *Operator) Add(ctx context.Context, a Addition) (*Plan, error) {
 	return p.checked()
 }
 
-func (o *Operator) addReplicas(ctx context.Context, p *Plan, v *view, nodes []*newcomer, replicaOf string) error {
+func (o *Operator) addReplicas(ctx context.Context, p *Plan, v *view, nodes []*joiningNode, replicaOf string) error {
 	var named *node
 	if replicaOf != "" {
 		m, err := o.member(ctx, v, replicaOf)
@@ -65,14 +65,14 @@ func (o *Operator) addReplicas(ctx context.Context, p *Plan, v *view, nodes []*n
 		if named, err = v.primaryOf(m.ID); err != nil {
 			return err
 		}
-		if slices.ContainsFunc(nodes, func(n *newcomer) bool { return n.id() == m.ID }) {
+		if slices.ContainsFunc(nodes, func(n *joiningNode) bool { return n.id() == m.ID }) {
 			return fmt.Errorf("%s cannot be a replica of itself", m)
 		}
 	}
 	planned := map[string]int{}
 	var results []string
 	for _, n := range nodes {
-		primary := cmp.Or(named, v.neediest(planned, nil))
+		primary := cmp.Or(named, v.leastReplicatedPrimary(planned, nil))
 		if !n.unassigned(v) {
 			current, err := v.primaryOf(n.id())
 			if err != nil {
@@ -100,7 +100,7 @@ func (o *Operator) addReplicas(ctx context.Context, p *Plan, v *view, nodes []*n
 	return nil
 }
 
-func (n *newcomer) errHasRole(v *view) error {
+func (n *joiningNode) errHasRole(v *view) error {
 	role := "a primary"
 	if primary := v.byID(n.member.Primary); primary != nil {
 		role = "a replica of " + primary.String()
@@ -108,19 +108,19 @@ func (n *newcomer) errHasRole(v *view) error {
 	return fmt.Errorf("%s is already in the cluster, as %s: to give it another role, first run cairn cluster remove %s %[1]s", n, role, v.base)
 }
 
-func (o *Operator) addShards(ctx context.Context, p *Plan, v *view, nodes []*newcomer, a Addition) error {
+func (o *Operator) addShards(ctx context.Context, p *Plan, v *view, nodes []*joiningNode, a Addition) error {
 	if a.Replicas < 0 {
 		a.Replicas = len(nodes) - 1
 	}
-	groups, err := divide(v, nodes, a.Replicas)
+	groups, err := groupIntoShards(v, nodes, a.Replicas)
 	if err != nil {
 		return err
 	}
-	ref, err := o.reference(ctx, v.neediest(nil, nil))
+	ref, err := o.reference(ctx, v.leastReplicatedPrimary(nil, nil))
 	if err != nil {
 		return err
 	}
-	var primaries, empty []*newcomer
+	var primaries, empty []*joiningNode
 	for _, g := range groups {
 		primaries = append(primaries, g.primary)
 		if m := g.primary.member; m == nil || m.Slots == 0 {
@@ -150,7 +150,7 @@ func (o *Operator) checkNewShard(p *Plan, v *view, g *group, ref *profile) {
 		replicas = max(replicas, len(v.liveReplicas(m)))
 	}
 	if need, directive := g.primary.requiredReplicas(); replicas < need {
-		o.object(p, "%s has %s %d, so its shard would reject writes: list its replicas after it, or add it as a replica with --replica-of", g.primary, directive, need)
+		o.rejectUnlessForced(p, "%s has %s %d, so its shard would reject writes: list its replicas after it, or add it as a replica with --replica-of", g.primary, directive, need)
 	} else if replicas == 0 && slices.ContainsFunc(v.nodes, func(n *node) bool { return n.Primary != "" }) {
 		p.warn("%s will be a new shard without a replica, so its keys have no failover. To add it as a replica instead, pass --replica-of.", g.primary)
 	}
@@ -158,7 +158,7 @@ func (o *Operator) checkNewShard(p *Plan, v *view, g *group, ref *profile) {
 		return
 	}
 	if ref.setting("cluster-sentinel-name") != "" {
-		o.object(p, "the cluster serves Sentinel clients (cluster-sentinel-name), which need a single shard: to add a replica, pass --replica-of")
+		o.rejectUnlessForced(p, "the cluster serves Sentinel clients (cluster-sentinel-name), which need a single shard: to add a replica, pass --replica-of")
 	} else if ref.setting("cluster-allow-cross-slot") == "yes" {
 		p.warn("With more than one shard, cross-slot requests fail if their keys are in different shards.")
 	}
@@ -169,7 +169,7 @@ const rebalanceTolerance = 2
 
 // planRebalance plans to give the primaries their share of the slots. empty lists the primaries
 // that have no slots.
-func (o *Operator) planRebalance(ctx context.Context, p *Plan, v *view, primaries, empty []*newcomer, by string) {
+func (o *Operator) planRebalance(ctx context.Context, p *Plan, v *view, primaries, empty []*joiningNode, by string) {
 	rebalance := func(v *view) *admin.Rebalance {
 		r := o.rebalance(v, by, rebalanceTolerance)
 		for _, n := range primaries {

@@ -11,17 +11,17 @@ import (
 
 // group is a shard that consists of nodes to add.
 type group struct {
-	primary  *newcomer
-	replicas []*newcomer
+	primary  *joiningNode
+	replicas []*joiningNode
 }
 
 // sharing counts the group's members that are in the same zone as n or, without zones, on its host.
-func (g *group) sharing(n *newcomer) (count int) {
-	domain := func(n *newcomer) string {
+func (g *group) sharing(n *joiningNode) (count int) {
+	domain := func(n *joiningNode) string {
 		host, _, _ := net.SplitHostPort(n.Addr)
 		return cmp.Or(n.info("availability_zone"), host)
 	}
-	for _, m := range append([]*newcomer{g.primary}, g.replicas...) {
+	for _, m := range append([]*joiningNode{g.primary}, g.replicas...) {
 		if domain(m) == domain(n) {
 			count++
 		}
@@ -29,12 +29,13 @@ func (g *group) sharing(n *newcomer) (count int) {
 	return count
 }
 
-// divide groups the nodes into shards with the given number of replicas. Nodes keep the roles that
-// they have. Nodes without a role first complete the existing shards, and then form new ones in the
-// order given. For each replica, divide picks the first node that shares a zone (or, without zones,
-// a host) with the fewest of the shard's members, and then improves the result with spread.
-func divide(v *view, nodes []*newcomer, replicas int) (groups []*group, err error) {
-	var free []*newcomer
+// groupIntoShards groups the nodes into shards with the given number of replicas. Nodes keep the
+// roles that they have. Nodes without a role first complete the existing shards, and then form new
+// ones in the order given. For each replica, divide picks the first node that shares a zone (or,
+// without zones, a host) with the fewest of the shard's members, and then improves the result with
+// spread.
+func groupIntoShards(v *view, nodes []*joiningNode, replicas int) (groups []*group, err error) {
+	var free []*joiningNode
 	for _, n := range nodes {
 		if n.unassigned(v) {
 			free = append(free, n)
@@ -54,8 +55,8 @@ func divide(v *view, nodes []*newcomer, replicas int) (groups []*group, err erro
 	}
 	fill := func(g *group, size int) {
 		for len(g.replicas) < size && len(free) > 0 {
-			n := slices.MinFunc(free, func(a, b *newcomer) int { return g.sharing(a) - g.sharing(b) })
-			g.replicas, free = append(g.replicas, n), slices.DeleteFunc(free, func(f *newcomer) bool { return f == n })
+			n := slices.MinFunc(free, func(a, b *joiningNode) int { return g.sharing(a) - g.sharing(b) })
+			g.replicas, free = append(g.replicas, n), slices.DeleteFunc(free, func(f *joiningNode) bool { return f == n })
 		}
 	}
 	for _, g := range groups {

@@ -8,7 +8,7 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-func TestDivideSeparatesZones(t *testing.T) {
+func TestGroupIntoShardsSeparatesZones(t *testing.T) {
 	for _, c := range []struct {
 		zones    string // one letter for each node
 		replicas int
@@ -20,14 +20,14 @@ func TestDivideSeparatesZones(t *testing.T) {
 		{"abcdcd", 2, "adc dcb"},
 		{"aaab", 1, "ab aa"},
 	} {
-		var nodes []*newcomer
+		var nodes []*joiningNode
 		for i, zone := range c.zones {
-			nodes = append(nodes, &newcomer{profile: &profile{
+			nodes = append(nodes, &joiningNode{profile: &profile{
 				NewNode: NewNode{Addr: fmt.Sprint("127.0.0.1:", 7000+i)},
 				server:  wire.Value{Text: "availability_zone:" + string(zone) + "\r\n"},
 			}})
 		}
-		groups, err := divide(nil, nodes, c.replicas)
+		groups, err := groupIntoShards(nil, nodes, c.replicas)
 		var shards []string
 		for _, g := range groups {
 			zones := g.primary.info("availability_zone")

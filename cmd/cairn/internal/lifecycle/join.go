@@ -11,20 +11,20 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 )
 
-// newcomer is a node to add, which an earlier run may have added in part.
-type newcomer struct {
+// joiningNode is a node to add, which an earlier run may have added in part.
+type joiningNode struct {
 	*profile
 	member *node // nil if it has not joined
 }
 
 // unassigned reports whether the node has no role in a shard yet.
-func (n *newcomer) unassigned(v *view) bool {
+func (n *joiningNode) unassigned(v *view) bool {
 	m := n.member
 	return m == nil || m.Primary == "" && m.Slots == 0 && len(v.replicas(m)) == 0
 }
 
-// newcomers queries the nodes to add, and checks that each is empty or already a member.
-func (o *Operator) newcomers(ctx context.Context, v *view, nodes []NewNode) (all []*newcomer, err error) {
+// inspectNewNodes queries the nodes to add, and checks that each is empty or already a member.
+func (o *Operator) inspectNewNodes(ctx context.Context, v *view, nodes []NewNode) (all []*joiningNode, err error) {
 	p := newPlan()
 	for _, given := range nodes {
 		described, err := o.describeNew(ctx, given)
@@ -32,7 +32,7 @@ func (o *Operator) newcomers(ctx context.Context, v *view, nodes []NewNode) (all
 			p.reject("%w", err)
 			continue
 		}
-		n := &newcomer{profile: described}
+		n := &joiningNode{profile: described}
 		if m := v.byID(n.id()); m != nil && m.live() {
 			n.member = m
 		}
@@ -41,7 +41,7 @@ func (o *Operator) newcomers(ctx context.Context, v *view, nodes []NewNode) (all
 		switch {
 		case n.state.Standalone():
 			p.reject("%s is not in cluster mode: start it with cluster-enabled yes", n)
-		case slices.ContainsFunc(all, func(other *newcomer) bool { return other.id() == n.id() }):
+		case slices.ContainsFunc(all, func(other *joiningNode) bool { return other.id() == n.id() }):
 			p.reject("%s is listed twice", n)
 		case n.member != nil:
 		case len(peers) > 1 && !related:
@@ -66,7 +66,7 @@ func (o *Operator) reference(ctx context.Context, n *node) (*profile, error) {
 }
 
 // planJoin checks a node that has no role yet, and plans its introduction to the cluster.
-func (o *Operator) planJoin(p *Plan, v *view, n *newcomer, ref *profile, replica bool) {
+func (o *Operator) planJoin(p *Plan, v *view, n *joiningNode, ref *profile, replica bool) {
 	if !n.unassigned(v) {
 		return
 	}
@@ -78,7 +78,7 @@ func (o *Operator) planJoin(p *Plan, v *view, n *newcomer, ref *profile, replica
 }
 
 // join waits until all live nodes know the new one, and it has the cluster's users.
-func (o *Operator) join(ctx context.Context, n *newcomer, ref *profile) error {
+func (o *Operator) join(ctx context.Context, n *joiningNode, ref *profile) error {
 	var meet resender
 	return o.awaitView(ctx, func(v *view) error {
 		m := v.byID(n.id())
@@ -100,7 +100,7 @@ func (o *Operator) join(ctx context.Context, n *newcomer, ref *profile) error {
 	})
 }
 
-func (o *Operator) meet(ctx context.Context, n *newcomer, member *node) error {
+func (o *Operator) meet(ctx context.Context, n *joiningNode, member *node) error {
 	host, port, _ := net.SplitHostPort(member.Addr)
 	// MEET needs an IP address. The member's address is a host name only if the cluster has a
 	// single node.
@@ -120,7 +120,7 @@ func (o *Operator) meet(ctx context.Context, n *newcomer, member *node) error {
 }
 
 // planReplica plans to make a node an in-sync replica in the shard of the member with the ID shard.
-func (o *Operator) planReplica(p *Plan, n *newcomer, shard string, primary fmt.Stringer) {
+func (o *Operator) planReplica(p *Plan, n *joiningNode, shard string, primary fmt.Stringer) {
 	if m := n.member; m != nil && m.inSync() {
 		return
 	}
@@ -190,7 +190,7 @@ func (s *syncProgress) finish() {
 }
 
 // checkAdded returns an error unless each node is a live primary or an in-sync replica.
-func (v *view) checkAdded(nodes []*newcomer) error {
+func (v *view) checkAdded(nodes []*joiningNode) error {
 	for _, added := range nodes {
 		n, err := v.reach(added.id())
 		if err != nil {

@@ -92,8 +92,9 @@ func (p *Plan) reject(format string, args ...any) {
 	p.problems = append(p.problems, fmt.Errorf(format, args...))
 }
 
-// object records a problem that prevents the operation, or only a warning if o.Force is set.
-func (o *Operator) object(p *Plan, format string, args ...any) {
+// rejectUnlessForced records a problem that prevents the operation, or only a warning if o.Force is
+// set.
+func (o *Operator) rejectUnlessForced(p *Plan, format string, args ...any) {
 	if o.Force {
 		p.warn(format, args...)
 		return

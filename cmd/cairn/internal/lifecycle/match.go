@@ -37,8 +37,8 @@ func (p *profile) info(field string) string { return wire.Fields(p.server.Text)[
 
 func (p *profile) setting(name string) string { return p.config.Field(name).Text }
 
-// knows reports whether the node's release has a directive.
-func (p *profile) knows(name string) bool { return p.config.Field(name).Kind != 0 }
+// hasDirective reports whether the node's release has a directive.
+func (p *profile) hasDirective(name string) bool { return p.config.Field(name).Kind != 0 }
 
 // errNotEmpty returns the error for a new node that has keys, or does not report their number.
 func (p *profile) errNotEmpty() error {
@@ -97,16 +97,16 @@ func (o *Operator) describeNew(ctx context.Context, n NewNode) (*profile, error)
 func (o *Operator) compare(p *Plan, n, ref *profile, replica bool) {
 	for _, x := range []*profile{n, ref} {
 		if err := cmp.Or(x.server.Err(), x.config.Err(), x.functions.Err(), x.users.Err()); err != nil {
-			o.object(p, "failed to compare %s with the other nodes: %v", x, err)
+			o.rejectUnlessForced(p, "failed to compare %s with the other nodes: %v", x, err)
 			return
 		}
 	}
 	if have, want := n.info("cairn_version"), ref.info("cairn_version"); !strings.Contains(n.server.Text, "cairn_version:") {
 		p.reject("%s is not a Cairn node", n)
 	} else if have != want {
-		o.object(p, "%s runs version %s, but %s runs %s: install the same version", n, have, ref, want)
+		o.rejectUnlessForced(p, "%s runs version %s, but %s runs %s: install the same version", n, have, ref, want)
 	} else if len(n.config.Elems) != len(ref.config.Elems) { // builds from source may have no version
-		o.object(p, "%s runs another build than %s, with other directives: install the same version", n, ref)
+		o.rejectUnlessForced(p, "%s runs a different build than %s, with different directives: install the same version", n, ref)
 	}
 	o.compareSettings(p, n, ref)
 	o.compareFunctions(p, n, ref, replica)
@@ -122,21 +122,21 @@ func (o *Operator) compareSettings(p *Plan, n, ref *profile) {
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		have, want := n.setting(name), ref.setting(name)
-		if have == want || !n.knows(name) || !ref.knows(name) {
+		if have == want || !n.hasDirective(name) || !ref.hasDirective(name) {
 			continue
 		}
 		text := fmt.Sprintf("%s has %s %q, but %s has %q", n, name, redact(have), ref, redact(want))
 		if slices.Contains(required, name) {
-			o.object(p, "%s: restart it with the same value", text)
+			o.rejectUnlessForced(p, "%s: restart it with the same value", text)
 		} else {
 			p.warn("%s.", text)
 		}
 	}
 	if !ref.state.Standalone() && n.setting("cluster-bus-secret") != ref.setting("cluster-bus-secret") {
-		o.object(p, "%s has a different cluster-bus-secret than %s: restart it with the same value", n, ref)
+		o.rejectUnlessForced(p, "%s has a different cluster-bus-secret than %s: restart it with the same value", n, ref)
 	}
 	if n.setting("masterauth") == "" && (ref.setting("masterauth") != "" || ref.needsPassword()) {
-		o.object(p, "%s has no masterauth, so it cannot log in to a primary: set masterauth on it", n)
+		o.rejectUnlessForced(p, "%s has no masterauth, so it cannot log in to a primary: set masterauth on it", n)
 	}
 }
 
@@ -160,7 +160,7 @@ func (o *Operator) compareFunctions(p *Plan, n, ref *profile, replica bool) {
 	have, want := admin.Libraries(n.functions), admin.Libraries(ref.functions)
 	for _, name := range slices.Sorted(maps.Keys(have)) {
 		if have[name] != want[name] {
-			o.object(p, "%s has function library %q, which %s lacks or has in another version: run FUNCTION FLUSH on it", n, name, ref)
+			o.rejectUnlessForced(p, "%s has function library %q, which %s lacks or has in another version: run FUNCTION FLUSH on it", n, name, ref)
 		}
 	}
 	missing := slices.DeleteFunc(slices.Sorted(maps.Keys(want)), func(name string) bool { return have[name] != "" })
@@ -178,14 +178,14 @@ func (o *Operator) compareFunctions(p *Plan, n, ref *profile, replica bool) {
 func (o *Operator) compareUsers(p *Plan, n, ref *profile) {
 	differ, extra := admin.DifferentUsers(ref.users, n.users)
 	if len(extra) > 0 {
-		o.object(p, "%s has users that %s lacks: %s: delete them from its configuration", n, ref, quote(extra))
+		o.rejectUnlessForced(p, "%s has users that %s lacks: %s: delete them from its configuration", n, ref, quote(extra))
 	}
 	switch {
 	case len(differ) == 0:
 	case int64(len(differ)) <= admin.Number(ref.state.Fields()["cluster_users"]):
 		p.note("%s will receive cluster-wide users when it joins: %s.", n, quote(differ))
 	default:
-		o.object(p, "%v", usersError(n.Addr, ref, differ))
+		o.rejectUnlessForced(p, "%v", usersError(n.Addr, ref, differ))
 	}
 }
 

@@ -166,7 +166,7 @@ func (o *Operator) checkRemainingReplicas(ctx context.Context, p *Plan, v *view,
 	if err != nil {
 		p.reject("%w", err)
 	} else if need, directive := ref.requiredReplicas(); left < need {
-		o.object(p, "the shard of %s would have %s, and reject writes because of %s %d: add a replica first, or use cairn cluster replace",
+		o.rejectUnlessForced(p, "the shard of %s would have %s, and reject writes because of %s %d: add a replica first, or use cairn cluster replace",
 			primary, human.Count(left, "replica", "replicas"), directive, need)
 	} else if left == 0 {
 		p.warn("The shard of %s will have no replica, so its keys have no failover.", primary)
@@ -273,7 +273,7 @@ func (o *Operator) release(ctx context.Context, v *view, n *node, leaving []*nod
 		return fmt.Errorf("%s has no slots, but still has keys", n)
 	}
 	for _, r := range v.liveReplicas(n) {
-		stays := v.neediest(nil, v.filter(func(m *node) bool {
+		stays := v.leastReplicatedPrimary(nil, v.filter(func(m *node) bool {
 			return slices.ContainsFunc(leaving, func(l *node) bool { return l.ID == m.ID })
 		}))
 		if stays == nil {

@@ -16,13 +16,13 @@ func (o *Operator) Replace(ctx context.Context, oldAddr string, with NewNode) (*
 		return nil, err
 	}
 	if v.standalone {
-		return nil, fmt.Errorf("%s is not in cluster mode, so it keeps no list of members: add the new node with cairn cluster add, "+
+		return nil, fmt.Errorf("%s is not in cluster mode, so it has no member list: add the new node with cairn cluster add, "+
 			"promote it with cairn cluster failover if necessary, and stop the old one", o.Seed)
 	}
 	if err := v.checkQuorum(); err != nil {
 		return nil, err
 	}
-	added, err := o.newcomers(ctx, v, []NewNode{with})
+	added, err := o.inspectNewNodes(ctx, v, []NewNode{with})
 	if err != nil {
 		if oldAddr == with.Addr {
 			err = fmt.Errorf("%w\nStart an empty node at this address, or give the new node's address as the third argument", err)
@@ -55,10 +55,10 @@ func (o *Operator) Replace(ctx context.Context, oldAddr string, with NewNode) (*
 }
 
 // planSuccession plans to make n an in-sync member of old's shard, in which old is then a replica.
-func (o *Operator) planSuccession(ctx context.Context, p *Plan, v *view, old *node, n *newcomer) error {
+func (o *Operator) planSuccession(ctx context.Context, p *Plan, v *view, old *node, n *joiningNode) error {
 	primary := v.byID(old.shard())
 	if primary == nil || primary.Slots == 0 && !primary.live() { // its shard is gone
-		if primary = v.neediest(nil, nil); !n.unassigned(v) {
+		if primary = v.leastReplicatedPrimary(nil, nil); !n.unassigned(v) {
 			primary = v.byID(n.member.shard())
 		}
 	}

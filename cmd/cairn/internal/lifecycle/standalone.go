@@ -186,7 +186,7 @@ func (o *Operator) removeStandalone(ctx context.Context, r Removal) (*Plan, erro
 		}
 	}
 	if need, directive := primary.requiredReplicas(); left < need && len(p.Steps) > 0 {
-		o.object(p, "%s would reject writes because of %s %d: add a replica first", primary, directive, need)
+		o.rejectUnlessForced(p, "%s would reject writes because of %s %d: add a replica first", primary, directive, need)
 	}
 	o.planPersist(p, removed)
 	p.Result = fmt.Sprintf("You can now stop %s.", list(removed))

@@ -216,9 +216,9 @@ func (v *view) liveReplicas(primary *node) []*node {
 	return slices.DeleteFunc(v.replicas(primary), func(n *node) bool { return !n.live() })
 }
 
-// neediest returns the live primary with slots that has the fewest live replicas, or nil. planned
-// counts further replicas by the primary's ID.
-func (v *view) neediest(planned map[string]int, except []*node) *node {
+// leastReplicatedPrimary returns the live primary with slots that has the fewest live replicas, or
+// nil. planned counts further replicas by the primary's ID.
+func (v *view) leastReplicatedPrimary(planned map[string]int, except []*node) *node {
 	owners := v.filter(func(n *node) bool { return n.Slots > 0 && n.live() && !slices.Contains(except, n) })
 	if len(owners) == 0 {
 		return nil

@@ -15,10 +15,10 @@ import (
 const (
 	// awaitRecord waits for the replies to all earlier commands. Values are sent in batches and
 	// resent one by one if a node rejects a batch, so later commands must not overtake them.
-	awaitRecord = "CAIRN.ANSWERED"
+	awaitRecord = "CAIRN.AWAIT"
 	// checkSizeRecord, with a key and a length in bytes, announces a string that follows in parts.
 	// If the record's result is errValueSkipped, the parts are not sent.
-	checkSizeRecord = "CAIRN.ROOM"
+	checkSizeRecord = "CAIRN.CHECKSIZE"
 	// refetchRecord, with a key, stands for a value that must be requested from the running source.
 	refetchRecord = "CAIRN.REFETCH"
 )

@@ -53,7 +53,7 @@ func (m *Migration) Follow(ctx context.Context) (*Session, error) {
 		if err != nil {
 			return nil, s.close(err)
 		}
-		if cause := l.imports.exposed.Load(); cause != nil && i == 0 {
+		if cause := l.imports.unprotected.Load(); cause != nil && i == 0 {
 			m.Log("warning: %s; if keys expire during the copy, the cutover compares all keys", *cause)
 		}
 		f := &follower{session: s, link: newLink(m.Source, shard.Primary, m.Log)}

@@ -18,7 +18,7 @@ import (
 //
 // The loader therefore holds one import connection, a guard, to every node from before the first
 // command until after the last reply. The loss of a primary's guard fails the load. A node that was
-// not in import mode throughout (it lacks the mode, or joined later) is exposed: then the load
+// not in import mode throughout (it lacks the mode, or joined later) is unprotected: then the load
 // succeeds only if expiryTracker shows that no expiry can have affected the result.
 
 // guardInterval is how often a guard is checked, which also keeps idle timeouts from closing it.
@@ -30,11 +30,11 @@ var errUnproven = errors.New("data may be missing")
 
 // importMode holds the target of a Loader in import mode.
 type importMode struct {
-	guards   map[string]*guard // by address; not changed after startImport
-	exposed  atomic.Pointer[string]
-	expiries expiryTracker
-	owned    *importSwitch // to reset on close; nil if it is shared with other loaders
-	wg       sync.WaitGroup
+	guards      map[string]*guard // by address; not changed after startImport
+	unprotected atomic.Pointer[string]
+	expiries    expiryTracker
+	owned       *importSwitch // to reset on close; nil if it is shared with other loaders
+	wg          sync.WaitGroup
 }
 
 type guard struct {
@@ -111,7 +111,7 @@ func (l *Loader) addGuard(sw *importSwitch, addr string, primary bool) error {
 	}
 	if err != nil && primary {
 		reply, _, _ := strings.Cut(errors.Unwrap(err).Error(), ",")
-		l.imports.expose(fmt.Sprintf("%s has no import mode, or denies it (%s)", addr, reply))
+		l.imports.markUnprotected(fmt.Sprintf("%s has no import mode, or denies it (%s)", addr, reply))
 		l.imports.expiries.trackKeys()
 	}
 	conn.Timeout = 2 * replyTimeout // a large command may block the node
@@ -135,7 +135,7 @@ func lostGuard(addr string, err error) error {
 	return fmt.Errorf("lost the import connection to %s, so keys may have expired there: %w", addr, err)
 }
 
-func (m *importMode) expose(cause string) { m.exposed.CompareAndSwap(nil, &cause) }
+func (m *importMode) markUnprotected(cause string) { m.unprotected.CompareAndSwap(nil, &cause) }
 
 // join makes conn, a new connection to the node at addr, an import connection.
 func (m *importMode) join(conn *wire.Conn, addr string) error {
@@ -144,7 +144,7 @@ func (m *importMode) join(conn *wire.Conn, addr string) error {
 		return err
 	}
 	if g := m.guards[addr]; err != nil || g == nil || !g.importing.Load() {
-		m.expose(addr + " has not been in import mode throughout")
+		m.markUnprotected(addr + " has not been in import mode throughout")
 	}
 	return nil
 }
@@ -178,7 +178,7 @@ func (l *Loader) checkImport(ctx context.Context) error {
 	for _, addr := range primaries(&owners) {
 		g := m.guards[addr]
 		if g == nil {
-			m.expose(addr + " has not been in import mode throughout")
+			m.markUnprotected(addr + " has not been in import mode throughout")
 		} else if !g.primary {
 			promoted = addr
 		}
@@ -191,7 +191,7 @@ func (l *Loader) checkImport(ctx context.Context) error {
 	if promoted != "" {
 		return fmt.Errorf("%w: the target failed over to %s, which may not have received every write", errUnproven, promoted)
 	}
-	if cause := m.exposed.Load(); cause != nil && m.expiries.atRisk(max(now, time.Now().UnixMilli())) {
+	if cause := m.unprotected.Load(); cause != nil && m.expiries.atRisk(max(now, time.Now().UnixMilli())) {
 		return fmt.Errorf("%w: keys may have expired on the target before a later command changed or renewed them, because %s", errUnproven, *cause)
 	}
 	return nil

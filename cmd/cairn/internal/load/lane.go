@@ -357,7 +357,7 @@ func (n *lane) pause(on bool) {
 func (n *lane) sendWithRetry(c *sentCommand) (wire.Value, error) {
 	router := wire.Router{RetryFor: retryTimeout, FollowAsk: true, OnRedirect: func(to wire.Hop) {
 		if n.l.imports != nil { // a slot migration need not carry keys that have expired
-			n.l.imports.expose("slots have moved within the target")
+			n.l.imports.markUnprotected("slots have moved within the target")
 		}
 		if !to.Ask && c.slot >= 0 {
 			n.movedSlots[c.slot] = to.Addr

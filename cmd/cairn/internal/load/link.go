@@ -57,7 +57,7 @@ type sourceCopy struct {
 var errSnapshots = fmt.Errorf("the transfer of the snapshot has failed %d times in a row (the source's log may have the cause)", maxAttempts)
 
 // errNewCopy ends a sourceCopy that a full sync replaces.
-var errNewCopy = errors.New("the source sends a new copy")
+var errNewCopy = errors.New("the source is sending a new snapshot")
 
 func newLink(source wire.Endpoint, addr string, log func(string, ...any)) *link {
 	return &link{source: source, log: log, ackNow: make(chan struct{}, 1), addr: addr, peers: []string{addr}}

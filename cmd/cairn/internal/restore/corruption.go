@@ -43,7 +43,7 @@ func (j *Job) printSnapshotFallback(s repo.SnapshotRef) {
 
 // requireNewest returns an error if the user asked for the newest state, but the plan stops early
 // because later log is unusable. Only the user can accept the loss of those writes, with --at.
-func (j *Job) requireNewest(listing *repo.Listing, want repo.Target, moment time.Time) error {
+func (j *Job) requireNewest(listing *repo.Listing, want repo.Target, pointInTime time.Time) error {
 	if j.req.At != "" || !want.Time.IsZero() { // a resumed restore has passed this check
 		return nil
 	}
@@ -53,15 +53,15 @@ func (j *Job) requireNewest(listing *repo.Listing, want repo.Target, moment time
 	}
 	return fmt.Errorf("the backup has log records up to %s, but those from %s onward cannot be used, because %s. "+
 		"To restore the newest state before that, add --at %q",
-		repo.FormatTime(gap.To), repo.FormatTime(gap.From), gap.Why, repo.FormatTime(moment))
+		repo.FormatTime(gap.To), repo.FormatTime(gap.From), gap.Why, repo.FormatTime(pointInTime))
 }
 
 // skipCorruptPiece returns the listing without a corrupt log piece, if the remaining pieces reach
 // the same point in time. Otherwise it returns err, extended with the latest restorable time before
 // the corruption.
-func (j *Job) skipCorruptPiece(listing *repo.Listing, want repo.Target, moment time.Time, corrupt *repo.CorruptPieceError, err error) (*repo.Listing, error) {
+func (j *Job) skipCorruptPiece(listing *repo.Listing, want repo.Target, pointInTime time.Time, corrupt *repo.CorruptPieceError, err error) (*repo.Listing, error) {
 	if want.Cut == "" {
-		want.Time = moment
+		want.Time = pointInTime
 	}
 	intact := listing.WithoutPiece(corrupt.Piece)
 	if len(intact.Pieces) == len(listing.Pieces) { // the piece is newer than the listing
@@ -72,7 +72,7 @@ func (j *Job) skipCorruptPiece(listing *repo.Listing, want repo.Target, moment t
 		fmt.Fprintf(j.req.Stderr, "%v. Using other objects that contain the same log\n", err)
 		return intact, nil
 	}
-	before := repo.NewestUntil(intact, want, moment)
+	before := repo.NewestUntil(intact, want, pointInTime)
 	if before.IsZero() {
 		return nil, fmt.Errorf("%w. Nothing before it can be restored: %w", err, planErr)
 	}

@@ -116,7 +116,7 @@ func (j *intoJob) apply(ctx context.Context, plan *intoPlan, view *backupView) e
 	}
 	restoresFunctions := plan.libraries > 0 && j.replacesDefinitions(s)
 	if written+deleted == 0 && len(s.names) > 0 {
-		return unchanged(fmt.Errorf("no such key at %s: %s%s", repo.FormatTime(j.moment), quotedList(s.names), j.expiryHint()))
+		return unchanged(fmt.Errorf("no such key at %s: %s%s", repo.FormatTime(j.pointInTime), quotedList(s.names), j.expiryHint()))
 	}
 	fmt.Fprintf(j.req.Stdout, "%d keys restored into %s", written, l)
 	if restoresFunctions {

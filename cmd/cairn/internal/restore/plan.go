@@ -95,7 +95,7 @@ func (j *intoJob) formatPlan(p *intoPlan, s *selection) string {
 	var text strings.Builder
 	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "target\t%s\n", j.to.Target.Addr)
-	fmt.Fprintf(w, "time\t%s\n", repo.FormatTime(j.moment))
+	fmt.Fprintf(w, "time\t%s\n", repo.FormatTime(j.pointInTime))
 	fmt.Fprintf(w, "select\t%s\n", s)
 	fmt.Fprintf(w, "write\t%s", human.Count(p.keys, "key", "keys"))
 	if j.to.Prefix != "" {

@@ -67,7 +67,7 @@ func (s *Source) OpenView(ctx context.Context, o ViewOptions) (*View, error) {
 	if v.Store, err = j.openFrozen(ctx, &o); err != nil {
 		return nil, errors.Join(Explain(err), os.RemoveAll(v.dir))
 	}
-	v.Time = j.moment
+	v.Time = j.pointInTime
 	return v, nil
 }
 
@@ -86,10 +86,10 @@ func (v *View) WriteRDB(ctx context.Context, out io.Writer) error {
 
 // Explain adds the remedy to the errors that users commonly meet when they read a backup.
 func Explain(err error) error {
-	var moment *repo.NotRestorableError
+	var notRestorable *repo.NotRestorableError
 	switch {
-	case errors.As(err, &moment) && moment.Time.After(time.Now()):
-		return fmt.Errorf("%s is in the future: %w", repo.FormatTime(moment.Time), err)
+	case errors.As(err, &notRestorable) && notRestorable.Time.After(time.Now()):
+		return fmt.Errorf("%s is in the future: %w", repo.FormatTime(notRestorable.Time), err)
 	case errors.Is(err, repo.ErrNoKey):
 		return fmt.Errorf("the backup is encrypted; specify its private key with --identity FILE: %w", err)
 	}
@@ -97,9 +97,9 @@ func Explain(err error) error {
 }
 
 // FrozenOptions returns the options of a store in which nothing expires after moment.
-func FrozenOptions(moment time.Time) engine.Options {
+func FrozenOptions(pointInTime time.Time) engine.Options {
 	o := storeOptions()
-	o.Now = func() time.Time { return moment }
+	o.Now = func() time.Time { return pointInTime }
 	return o
 }
 
@@ -121,7 +121,7 @@ func (j *Job) openFrozen(ctx context.Context, o *ViewOptions) (*engine.Store, er
 	if err := j.restoreWithFallback(ctx, want, r); err != nil {
 		return nil, err
 	}
-	options := FrozenOptions(j.moment)
+	options := FrozenOptions(j.pointInTime)
 	options.ReadOnly = true
 	return engine.Open(j.dir, options)
 }
@@ -138,7 +138,7 @@ func (j *Job) openKeyImage(ctx context.Context, dir string, want repo.Target, db
 	if err := j.requireNewest(j.listing, want, plan.Time); err != nil {
 		return nil, err
 	}
-	j.moment = plan.Time
+	j.pointInTime = plan.Time
 	slot := keys.Slot([]byte(name))
 	slices.SortStableFunc(plan.Lines, func(a, b repo.RestoreLine) int { return b.Slots.Len() - a.Slots.Len() }) // the owner first
 	complete, partial := false, false

@@ -57,11 +57,11 @@ type Job struct {
 	opener  *repo.Opener
 	started time.Time // the reference for relative times
 
-	listing *repo.Listing
-	dir     string // where the store is built
-	export  string // the file that ToRDB writes
-	moment  time.Time
-	frozen  bool // the store is for a View
+	listing     *repo.Listing
+	dir         string // where the store is built
+	export      string // the file that ToRDB writes
+	pointInTime time.Time
+	frozen      bool // the store is for a View
 }
 
 // NewJob returns a restore from b. opener decrypts its objects.
@@ -69,8 +69,9 @@ func NewJob(b bucket.Bucket, opener *repo.Opener, req Request) *Job {
 	return &Job{req: req, bucket: b, opener: opener, started: time.Now()}
 }
 
-// Moment returns the point in time that is being restored, or zero if it has not been chosen yet.
-func (j *Job) Moment() time.Time { return j.moment }
+// PointInTime returns the point in time that is being restored, or zero if it has not been chosen
+// yet.
+func (j *Job) PointInTime() time.Time { return j.pointInTime }
 
 // ToDir creates a data directory, or completes one that the same request has started. It returns
 // the slots to assign if the directory is meant for a cluster node, and otherwise nil.
@@ -107,7 +108,7 @@ func (j *Job) restore(ctx context.Context, listing *repo.Listing, want repo.Targ
 	if err := j.requireNewest(listing.Without(corrupt...), want, plan.Time); err != nil {
 		return err
 	}
-	r.Moment, j.moment = plan.Time, plan.Time
+	r.Moment, j.pointInTime = plan.Time, plan.Time
 	restorer := &backup.Restorer{Bucket: j.bucket, Opener: j.opener, Plan: plan, Options: storeOptions(), TTL: j.req.TTL}
 	if j.frozen {
 		restorer.Options = FrozenOptions(plan.Time)

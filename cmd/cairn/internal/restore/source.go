@@ -87,5 +87,5 @@ func (s *Source) RestoreKey(ctx context.Context, k KeyRestore) (time.Time, error
 	if err != nil && messages.Len() > 0 { // the node's error replies are among them
 		err = fmt.Errorf("%w\n%s", err, strings.TrimSpace(messages.String()))
 	}
-	return j.Moment(), err
+	return j.PointInTime(), err
 }

@@ -160,7 +160,7 @@ func (j *Job) openImages(ctx context.Context, want repo.Target, s *selection) (*
 	if err := j.requireNewest(j.listing, want, plan.Time); err != nil {
 		return nil, err
 	}
-	j.moment = plan.Time
+	j.pointInTime = plan.Time
 	p := &backupView{selection: s}
 	for i := range plan.Lines {
 		line := &plan.Lines[i]

@@ -39,7 +39,7 @@ var faults = []func(*nemesis, *Node){
 	(*nemesis).cutOneWay,
 	(*nemesis).cutLink,
 	(*nemesis).slowDown,
-	func(m *nemesis, n *Node) { stutter(n, m.rng, time.Second) },
+	func(m *nemesis, n *Node) { pauseRepeatedly(n, m.rng, time.Second) },
 	(*nemesis).failOver,
 	(*nemesis).moveSlots,
 	(*nemesis).moveSlots,

@@ -62,7 +62,7 @@ func (m move) command(t *testing.T) []string {
 	return []string{"CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", strconv.Itoa(m.first), strconv.Itoa(m.last), "NODE", idOf(t, m.target)}
 }
 
-func (m move) back() move { return move{m.target, m.source, m.first, m.last} }
+func (m move) reversed() move { return move{m.target, m.source, m.first, m.last} }
 
 // start starts the migration once the source has finished any earlier one.
 func (m move) start(t *testing.T) {
@@ -147,7 +147,7 @@ func TestKilledWhileSlotsMove(t *testing.T) {
 			victim.Kill()
 			victim.Start()
 			m.settle(t, nodes)
-			m = m.back()
+			m = m.reversed()
 		}
 		checkSlots(t, nodes, m)
 		load.check()
@@ -288,7 +288,7 @@ func TestBackToBackMigrations(t *testing.T) {
 			t.Fatalf("%s owns the slots", owner)
 		}
 		time.AfterFunc(100*time.Millisecond, b.Release)
-		do(t, m.target, m.back().command(t)...)
+		do(t, m.target, m.reversed().command(t)...)
 		awaitState(t, m.target, "success")
 
 		do(t, m.source, "CONFIG", "SET", "slot-migration-max-bandwidth", "10000")

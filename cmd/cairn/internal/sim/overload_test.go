@@ -28,7 +28,7 @@ func TestOverloadedCluster(t *testing.T) {
 		for range soak.Size(1, 3) {
 			order := rng.Perm(len(nodes))
 			s.Isolate(nodes[order[0]], nodes[order[1]])
-			stutter(nodes[order[2]], rng, 1500*time.Millisecond)
+			pauseRepeatedly(nodes[order[2]], rng, 1500*time.Millisecond)
 			var stalls []func(context.Context)
 			for _, n := range nodes {
 				stalls = append(stalls, stallBriefly(n, rand.New(rand.NewPCG(seed, rng.Uint64()))))
@@ -47,8 +47,9 @@ func TestOverloadedCluster(t *testing.T) {
 	})
 }
 
-// stutter pauses a node three times, each for between half and one and a half times the timeout.
-func stutter(n *Node, rng *rand.Rand, timeout time.Duration) {
+// pauseRepeatedly pauses a node three times, each for between half and one and a half times the
+// timeout.
+func pauseRepeatedly(n *Node, rng *rand.Rand, timeout time.Duration) {
 	for range 3 {
 		n.Pause()
 		time.Sleep(timeout/2 + time.Duration(rng.Int64N(int64(timeout))))

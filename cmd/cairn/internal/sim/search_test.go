@@ -155,7 +155,7 @@ func TestSearchCountsEachSlotOnce(t *testing.T) {
 		queries.progress(t, 6)
 
 		queries.mayFail.Store(true)
-		m = m.back()
+		m = m.reversed()
 		at := m.source.BreakAt("export:conclude") // granted, but the target has not been notified
 		m.start(t)
 		at.Wait()

@@ -35,7 +35,7 @@ const (
 // The heap is shared by the process, so only its first server makes the request.
 var PreferHugePages = sync.OnceFunc(func() {
 	if heap := debug.SetMemoryLimit(-1); heap <= AvailableMemory()/2 && hasHugePages() && mayReserve() {
-		whenLarge(func() {
+		onLargeHeap(func() {
 			collapse()
 			reserve(heap)
 			close(hugePagesRequested)
@@ -62,15 +62,15 @@ func mayReserve() bool {
 		unix.Getrlimit(unix.RLIMIT_AS, &limit) == nil && limit.Cur == math.MaxUint64
 }
 
-// whenLarge calls fn after the first garbage collection whose heap goal exceeds smallHeap.
-func whenLarge(fn func()) {
+// onLargeHeap calls fn after the first garbage collection whose heap goal exceeds smallHeap.
+func onLargeHeap(fn func()) {
 	collected := new([64]byte)
 	runtime.AddCleanup(collected, func(fn func()) {
 		goal := []metrics.Sample{{Name: "/gc/heap/goal:bytes"}}
 		if metrics.Read(goal); goal[0].Value.Uint64() > smallHeap {
 			go fn()
 		} else {
-			whenLarge(fn)
+			onLargeHeap(fn)
 		}
 	}, fn)
 }

@@ -1,5 +1,5 @@
-{{- /* Forms the cluster once. If the Job's pod is interrupted, the next one continues. Nodes that
-       know their zones are placed by zone; otherwise consecutive pods form a shard. */ -}}
+{{- /* Forms the cluster once. If the Job's pod is interrupted, the next one continues. If the nodes
+       have zones, shards are formed by zone; otherwise consecutive pods form a shard. */ -}}
 {{- $members := int (add .Values.replicas 1) }}
 apiVersion: batch/v1
 kind: Job

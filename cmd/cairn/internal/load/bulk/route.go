@@ -123,7 +123,7 @@ func (r *router) command(db int, args []string) error {
 	if changesIndex(cmd) {
 		return r.routeIndexChange(cmd, args)
 	}
-	if why := r.obstacle(cmd); why != "" {
+	if why := r.unsupportedReason(cmd); why != "" {
 		return r.unsupported(cmd.Name, why)
 	}
 	if cmd.Flags&command.World != 0 {
@@ -143,9 +143,9 @@ func (r *router) encode(db int, args []string) {
 	r.args = r.encoded.args(r.args)
 }
 
-// obstacle returns the reason why the current command cannot run on a store that has only its slot,
-// or "".
-func (r *router) obstacle(cmd *command.Command) string {
+// unsupportedReason returns the reason why the current command cannot run on a store that has only
+// its slot, or "".
+func (r *router) unsupportedReason(cmd *command.Command) string {
 	switch {
 	case cmd.Flags&command.RunsCommands != 0:
 		return "a script can access any key"

@@ -31,7 +31,7 @@ func (j *Job) loadListing(ctx context.Context) error {
 		}
 		j.listing = listing
 		want := repo.Target{Branch: j.req.Branch}
-		if j.wantedMoment(&want) != nil || want.Cut != "" || want.Time.After(began) || began.Sub(want.Time) > logArchiveWait || time.Since(began) > logArchiveWait {
+		if j.parseAt(&want) != nil || want.Cut != "" || want.Time.After(began) || began.Sub(want.Time) > logArchiveWait || time.Since(began) > logArchiveWait {
 			return nil
 		}
 		if _, err := repo.Plan(listing, want); !errors.Is(err, repo.ErrNotRestorable) {
@@ -56,7 +56,7 @@ func (j *Job) arguments() []string {
 func (j *Job) begin() (*backup.RestoreState, repo.Target, error) {
 	want := repo.Target{Branch: j.req.Branch}
 	request := backup.RestoreState{URL: escapeInvalidUTF8(j.req.URL), Want: j.arguments()}
-	if err := j.wantedMoment(&want); err != nil {
+	if err := j.parseAt(&want); err != nil {
 		return nil, want, RequestError{err}
 	}
 	r, err := backup.BeginRestore(vfs.Default, j.dir, j.req.Command, request)
@@ -70,8 +70,8 @@ func (j *Job) begin() (*backup.RestoreState, repo.Target, error) {
 	return r, want, err
 }
 
-// wantedMoment parses --at, which is the name of a backup or else a time.
-func (j *Job) wantedMoment(want *repo.Target) (err error) {
+// parseAt parses --at, which is the name of a backup or else a time.
+func (j *Job) parseAt(want *repo.Target) (err error) {
 	if j.req.At == "" {
 		return nil
 	}

@@ -14,14 +14,14 @@ import (
 	"github.com/cairndb/cairn/tools/difftest/workload"
 )
 
-// census counts the replies to each command, in total and per option. It exposes weak coverage:
+// replyStats counts the replies to each command, in total and per option. It exposes weak coverage:
 // little is compared for a command that always fails or finds nothing.
-type census map[string]*tally
+type replyStats map[string]*replyCounts
 
-type tally struct{ sent, rejected, empty int }
+type replyCounts struct{ sent, rejected, empty int }
 
 // add counts a command's reply.
-func (c census) add(args []string, reply wire.Value) {
+func (c replyStats) add(args []string, reply wire.Value) {
 	row, options := tokensOf(args)
 	if row == "" {
 		return
@@ -34,7 +34,7 @@ func (c census) add(args []string, reply wire.Value) {
 	}
 }
 
-func (c census) count(name string, reply wire.Value) {
+func (c replyStats) count(name string, reply wire.Value) {
 	t := c[name]
 	t.sent++
 	switch {
@@ -54,15 +54,15 @@ func isEmpty(v wire.Value) bool {
 	return v.Null || v.Text == "" || v.Kind == ':' && v.Text == "0"
 }
 
-// newCensus returns a census with a row for every command and option, so that unsent ones are
+// newReplyStats returns a table with a row for every command and option, so that unsent ones are
 // listed too.
-func newCensus() census {
-	c := make(census)
+func newReplyStats() replyStats {
+	c := make(replyStats)
 	var list func(*table.Command)
 	list = func(row *table.Command) {
-		c[row.Name] = &tally{}
+		c[row.Name] = &replyCounts{}
 		for _, token := range tokens(row.Args) {
-			c[row.Name+" "+token] = &tally{}
+			c[row.Name+" "+token] = &replyCounts{}
 		}
 		for _, sub := range row.Sub {
 			list(sub)
@@ -73,7 +73,7 @@ func newCensus() census {
 }
 
 // print writes a line for each command and option.
-func (c census) print(out io.Writer) {
+func (c replyStats) print(out io.Writer) {
 	fmt.Fprintf(out, "%-40s %9s %9s %9s\n", "", "sent", "rejected", "empty")
 	for _, name := range slices.Sorted(maps.Keys(c)) {
 		fmt.Fprintf(out, "%-40s %9d %9d %9d\n", name, c[name].sent, c[name].rejected, c[name].empty)

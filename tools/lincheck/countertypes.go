@@ -7,10 +7,10 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// tally describes a kind that is modelled as a counter of the values added to it. A write is a
-// transaction that creates the key if necessary, adds a unique number, and reads the count. In the
-// commands, KEY and VALUE are placeholders.
-type tally struct {
+// counterType describes a kind that is modelled as a counter of the values added to it. A write is
+// a transaction that creates the key if necessary, adds a unique number, and reads the count. In
+// the commands, KEY and VALUE are placeholders.
+type counterType struct {
 	create, add, count string
 	// field names the count if the reply is a list of fields.
 	field string
@@ -19,7 +19,7 @@ type tally struct {
 // padding makes documents and arrays outgrow their meta record within an object's history.
 var padding = strings.Repeat("x", 100)
 
-var tallies = map[kind]tally{
+var counterTypes = map[kind]counterType{
 	document:    {create: "JSON.SET KEY $ [] NX", add: `JSON.ARRAPPEND KEY . "VALUE` + padding + `"`, count: "JSON.ARRLEN KEY"},
 	series:      {add: "TS.ADD KEY VALUE VALUE", count: "TS.INFO KEY", field: "totalSamples"},
 	array:       {add: "ARSET KEY VALUE " + padding, count: "ARCOUNT KEY"},
@@ -32,7 +32,7 @@ var tallies = map[kind]tally{
 	suggestions: {add: "FT.SUGADD KEY VALUE 1", count: "FT.SUGLEN KEY"},
 }
 
-func (t tally) commands(key string, op operation) (commands [][]string) {
+func (t counterType) commands(key string, op operation) (commands [][]string) {
 	templates := []string{t.create, t.add, t.count}
 	if op.action == read {
 		templates = templates[2:]
@@ -47,7 +47,7 @@ func (t tally) commands(key string, op operation) (commands [][]string) {
 }
 
 // observe returns the count in a reply, or "" for a missing key, as GET does for a counter.
-func (t tally) observe(v wire.Value) string {
+func (t counterType) observe(v wire.Value) string {
 	if v.IsError() {
 		return ""
 	}
@@ -63,7 +63,8 @@ func (t tally) observe(v wire.Value) string {
 	return text
 }
 
-// reportsExistence reports whether an error says that a tally's key already exists, or does not.
+// reportsExistence reports whether an error says that a counterType's key already exists, or does
+// not.
 func reportsExistence(text string) bool {
 	return strings.HasSuffix(text, "key already exists") || strings.HasSuffix(text, "key does not exist") || text == "ERR not found"
 }

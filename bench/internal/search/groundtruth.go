@@ -43,11 +43,11 @@ func (l *nearest) found(ids []int) (count int) {
 	return count
 }
 
-// truth holds the exact answer to each measured query under one filter.
-type truth [measuredQueries]nearest
+// groundTruth holds the exact answer to each measured query under one filter.
+type groundTruth [measuredQueries]nearest
 
 // exactAnswers returns the result of exhaustive, and saves it with the test's data for -keep.
-func (b *bench) exactAnswers(ctx context.Context, d *dataset, filters ...int) (exact []truth, err error) {
+func (b *bench) exactAnswers(ctx context.Context, d *dataset, filters ...int) (exact []groundTruth, err error) {
 	path := filepath.Join(b.Dir, d.name+".json")
 	if saved, err := os.ReadFile(path); err == nil {
 		err = json.Unmarshal(saved, &exact)
@@ -63,15 +63,15 @@ func (b *bench) exactAnswers(ctx context.Context, d *dataset, filters ...int) (e
 // exhaustive compares each measured query with every vector, by cosine similarity. It returns the
 // answers for each filter, given as the number of buckets that pass. It shares no code with the
 // server.
-func exhaustive(ctx context.Context, d *dataset, filters ...int) ([]truth, error) {
+func exhaustive(ctx context.Context, d *dataset, filters ...int) ([]groundTruth, error) {
 	var queries [measuredQueries][]float32
 	for q := range queries {
 		queries[q] = d.unit(d.n+q, nil)
 	}
-	parts := make([][]truth, runtime.GOMAXPROCS(0))
+	parts := make([][]groundTruth, runtime.GOMAXPROCS(0))
 	var wg sync.WaitGroup
 	for p := range parts {
-		parts[p] = make([]truth, len(filters))
+		parts[p] = make([]groundTruth, len(filters))
 		wg.Go(func() {
 			var v []float32
 			for i := p; i < d.n && ctx.Err() == nil; i += len(parts) {
