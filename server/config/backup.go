@@ -9,7 +9,7 @@ import (
 // destination or disable their encryption.
 var backupDirectives = []*Directive{
 	text("backup-url", "", CairnOnly|Protected).
-		doc(topicBackup, "The backup storage"),
+		doc(topicBackup, "The URL of the backup storage"),
 	text("backup-recipients", "", CairnOnly|Protected).
 		doc(topicBackup, "The age public keys to encrypt backups to, or `none` for no encryption"),
 	number("backup-log-interval", "10", 1, 3600, Hot|CairnOnly).

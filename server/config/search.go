@@ -9,11 +9,11 @@ var searchDirectives = []*Directive{
 	memory("search-memory", "0", 0, maxLong, CairnOnly).checked(checkSearchMemory).
 		doc(topicSearch, "The memory for indexing and queries. 0 means a sixteenth of `total-memory`"),
 	number("search-max-backlog", "50", 1, maxInt, Hot|CairnOnly).
-		doc(topicSearch, "The milliseconds of queued indexing work above which writes to indexed keys wait"),
+		doc(topicSearch, "Writes to indexed keys wait while the indexing backlog exceeds this many ms"),
 	number("search-timeout", "5000", 0, maxInt, Hot).
 		doc(topicSearch, "The default `TIMEOUT` of a query, in milliseconds. 0 means unlimited"),
 	choice("search-on-timeout", "fail", "fail return", Hot).checked(checkOnTimeout).orElse("fail").
-		doc(topicSearch, "What a query does at its timeout. Only `fail` is supported"),
+		doc(topicSearch, "The behavior of a query that times out. Only `fail` is supported"),
 	boolean("search-partial-results", "no", Hot|CairnOnly).
 		doc(topicSearch, "Answer queries without the shards that are down, instead of failing"),
 	number("search-default-dialect", "1", 1, 4, Hot).

@@ -29,12 +29,12 @@ var network = []*Directive{
 		doc(topicNetwork, "The interval between keep-alive probes, in seconds. 0 disables them"),
 	number("socket-mark-id", "0", 0, 1<<32-1, Ignored),
 	number("io-threads", "1", 1, 256, 0).scaled(func(cores int64) int64 { return min(cores/8, 8) }).
-		doc(topicThreads, "Event loops. Unlike in Redis, they also execute commands"),
+		doc(topicThreads, "The number of event loops. Unlike Redis's I/O threads, they execute commands"),
 	number("cold-io-threads", "1", 1, 256, CairnOnly).scaled(func(cores int64) int64 { return min(max(cores/2, 2), cores, 16) }).
-		doc(topicThreads, "Event loops for new connections while the data exceeds the record cache"),
+		doc(topicThreads, "The number of event loops for new connections if data exceeds the record cache"),
 	boolean("io-threads-do-reads", "no", Ignored),
 	number("worker-threads", "16", 1, 1024, CairnOnly).scaled(func(cores int64) int64 { return min(4*cores, 256) }).
-		doc(topicThreads, "Concurrent commands that are slow, or wait for a lock or the disk"),
+		doc(topicThreads, "How many slow commands, or ones that wait for a lock or the disk, run at a time"),
 	text("pprof-address", "", CairnOnly).
 		doc(topicSecurity, "The HTTP address for Go profiles"),
 	text("metrics-address", "", CairnOnly).
@@ -72,7 +72,7 @@ var general = []*Directive{
 	list("shutdown-on-sigint", "default", parseShutdown, Hot|Ignored),
 	list("shutdown-on-sigterm", "default", parseShutdown, Hot|Ignored),
 	number("shutdown-timeout", "10", 0, maxInt, Hot).
-		doc(topicProcess, "The seconds that a shutdown may wait for replicas and received requests"),
+		doc(topicProcess, "How long a shutdown may wait for replicas and pending requests, in seconds"),
 	text("availability-zone", "", Hot).
 		doc(topicNetwork, "The node's zone, so that clients can read from a nearby replica"),
 	text("requirepass", "", Hot).
@@ -95,29 +95,29 @@ var general = []*Directive{
 		doc(topicSecurity, "Allow `DEBUG`; `local` allows it for clients on this machine"),
 	choice("enable-module-command", "no", "no yes local", Ignored),
 	number("slowlog-log-slower-than", "10000", -1, maxLong, Hot).alias("commandlog-execution-slower-than").
-		doc(topicDiagnostics, "The microseconds from which `SLOWLOG` records a command. -1 disables it"),
+		doc(topicDiagnostics, "Record commands that take at least this many microseconds. -1 disables it"),
 	number("slowlog-max-len", "128", 0, maxLong, Hot).alias("commandlog-slow-execution-max-len").
 		doc(topicDiagnostics, "The number of entries that `SLOWLOG` keeps"),
 	number("slowlog-entry-max-argc", "32", 2, maxInt, Hot).
 		doc(topicDiagnostics, "The number of arguments that `SLOWLOG` and `COMMANDLOG` keep"),
 	number("slowlog-entry-max-string-len", "128", 1, maxLong, Hot).
-		doc(topicDiagnostics, "The bytes per argument that `SLOWLOG` and `COMMANDLOG` keep"),
+		doc(topicDiagnostics, "The number of bytes per argument that `SLOWLOG` and `COMMANDLOG` keep"),
 	number("commandlog-request-larger-than", "1048576", -1, maxLong, Hot).
-		doc(topicDiagnostics, "The request size in bytes from which `COMMANDLOG` records. -1 disables it"),
+		doc(topicDiagnostics, "Record requests of at least this many bytes in `COMMANDLOG`. -1 disables it"),
 	number("commandlog-large-request-max-len", "128", 0, maxLong, Hot).
 		doc(topicDiagnostics, "The number of large requests that `COMMANDLOG` keeps"),
 	number("commandlog-reply-larger-than", "1048576", -1, maxLong, Hot).
-		doc(topicDiagnostics, "The reply size in bytes from which `COMMANDLOG` records. -1 disables it"),
+		doc(topicDiagnostics, "Record replies of at least this many bytes in `COMMANDLOG`. -1 disables it"),
 	number("commandlog-large-reply-max-len", "128", 0, maxLong, Hot).
 		doc(topicDiagnostics, "The number of large replies that `COMMANDLOG` keeps"),
 	number("latency-monitor-threshold", "0", 0, maxLong, Hot).
-		doc(topicDiagnostics, "The milliseconds from which `LATENCY` records an event. 0 disables it"),
+		doc(topicDiagnostics, "Record events that take at least this many ms in `LATENCY`. 0 disables it"),
 	boolean("latency-tracking", "yes", Hot).
 		doc(topicDiagnostics, "Track the latency distribution of each command"),
 	list("latency-tracking-info-percentiles", "50 99 99.9", parsePercentiles, Hot).
 		doc(topicDiagnostics, "The percentiles that `INFO latencystats` reports"),
 	number("busy-reply-threshold", "5000", 0, maxLong, Hot).alias("lua-time-limit").
-		doc(topicClients, "The milliseconds after which `SCRIPT KILL` can terminate a script"),
+		doc(topicClients, "How long a script must run before `SCRIPT KILL` can terminate it, in ms"),
 	list("notify-keyspace-events", "", parseNotify, Hot|Unsplit).
 		doc(topicClients, "The keyspace notifications to publish, as a string of letters"),
 }
@@ -150,11 +150,11 @@ var engineDirectives = []*Directive{
 	choice("disk-reads", "auto", "auto uring aio threads sync", CairnOnly).
 		doc(topicStorage, "How the disk reads of a pipeline or a multi-key command are issued"),
 	choice("direct-io", "auto", "auto yes no", CairnOnly).
-		doc(topicStorage, "Whether point reads bypass the page cache; `auto` for files that exceed it"),
+		doc(topicStorage, "Bypass the page cache for point reads. `auto`: only for files that do not fit"),
 	memory("memory-limit", "0", 0, maxLong, CairnOnly).
 		doc(topicMemory, "The soft limit of the Go heap. It also caps the default of `total-memory`"),
 	number("compaction-threads", "2", 1, 64, CairnOnly).scaled(func(cores int64) int64 { return min(cores/2, 16) }).
-		doc(topicThreads, "Concurrent compactions"),
+		doc(topicThreads, "The maximum number of concurrent compactions"),
 	number("store-open-files", "1000", 64, maxInt, CairnOnly).
 		doc(topicStorage, "The number of store files to keep open"),
 	choice("compression", "fastest", "none fastest balanced good", CairnOnly).
@@ -164,16 +164,16 @@ var engineDirectives = []*Directive{
 	memory("free-space-reserve", "256mb", 1, maxLong, Hot|CairnOnly).
 		doc(topicStorage, "Writes are rejected while free disk space is below this size"),
 	memory("maxdisk", "0", -100, maxLong, Hot|CairnOnly|Percent).
-		doc(topicStorage, "The [limit on the data](../guides/cache.md), such as `1tb` or `60%`. 0 is none"),
+		doc(topicStorage, "The [data size limit](../guides/cache.md), as in `1tb` or `60%`. 0 disables it"),
 	choice("maxmemory-policy", "noeviction", "volatile-lru volatile-lfu volatile-random volatile-ttl allkeys-lru allkeys-lfu allkeys-random noeviction", Hot).
 		later("volatile-lrm allkeys-lrm").
 		doc(topicStorage, "Which keys are evicted at `maxdisk`. `noeviction` rejects writes instead"),
 	number("maxmemory-samples", "5", 1, maxInt, Hot).
-		doc(topicStorage, "The least valuable key in this many, at most 64, may be evicted"),
+		doc(topicStorage, "Eviction precision: only the lowest-ranked 1/N of keys are evicted. Capped at 64"),
 	number("lfu-log-factor", "10", 0, maxInt, Hot).
 		doc(topicStorage, "How slowly the access frequency of a key grows under an LFU policy"),
 	number("lfu-decay-time", "1", 0, maxInt, Hot).
-		doc(topicStorage, "The idle minutes that lower a key's access frequency by one. 0 for never"),
+		doc(topicStorage, "A key's LFU counter drops by one after this many idle minutes. 0 disables decay"),
 	memory("eviction-sketch-size", "0", 0, 64<<30, Hot|CairnOnly).
 		doc(topicMemory, "The memory in which LRU and LFU policies record accesses, at 8 bytes per key"),
 }
@@ -213,11 +213,11 @@ var clients = []*Directive{
 	list("client-output-buffer-limit", "normal 0 0 0 slave 256mb 64mb 60 pubsub 32mb 8mb 60", parseOutputLimits, Hot|Cumulative).
 		doc(topicClients, "The limits of unsent replies: class, hard limit, soft limit, seconds"),
 	memory("maxmemory-clients", "0", -100, maxLong, Hot|Percent).
-		doc(topicClients, "Memory for all clients, in bytes or percent of total-memory. 0 means a quarter"),
+		doc(topicClients, "The memory for all clients, in bytes or as a % of `total-memory`. 0 means 25%"),
 	boolean("import-mode", "no", Hot).
 		doc(topicClients, "Keep expired data on disk, for import tools written for Valkey"),
 	number("tracking-table-max-keys", "1000000", 0, maxLong, Hot).
-		doc(topicClients, "The maximum number of keys for client-side caching. 0 means unlimited"),
+		doc(topicClients, "The maximum number of keys tracked for client-side caching. 0 means unlimited"),
 }
 
 var clusterDirectives = []*Directive{
@@ -226,7 +226,7 @@ var clusterDirectives = []*Directive{
 	text("cluster-config-file", "nodes.conf", 0).
 		doc(topicCluster, "The file in which the node saves its identity and its view of the cluster"),
 	number("cluster-node-timeout", "15000", 0, maxLong, Hot).
-		doc(topicCluster, "The milliseconds without contact after which a node is considered failing"),
+		doc(topicCluster, "A node is considered failing after this many milliseconds without contact"),
 	number("cluster-port", "0", 0, 65535, 0).
 		doc(topicCluster, "The port of the cluster bus. 0 means the client port + 10000"),
 	text("cluster-announce-ip", "", Hot).checked(address).
@@ -258,7 +258,7 @@ var clusterDirectives = []*Directive{
 	boolean("cluster-replica-no-failover", "no", Hot).alias("cluster-slave-no-failover").
 		doc(topicCluster, "Never promote this replica automatically"),
 	number("cluster-replica-validity-factor", "10", 0, maxInt, Hot).alias("cluster-slave-validity-factor").
-		doc(topicCluster, "Node timeouts of disconnection that bar automatic promotion. 0 disables it"),
+		doc(topicCluster, "Limits how long a replica can be disconnected and still be promoted; see below"),
 	memory("cluster-link-sendbuf-limit", "0", 0, maxLong, Hot|Ignored),
 	boolean("cluster-keyspace-events", "no", Hot|CairnOnly).
 		doc(topicCluster, "Deliver keyspace notifications to subscribers on all nodes"),
@@ -294,22 +294,22 @@ var replication = []*Directive{
 	boolean("replica-ignore-maxmemory", "yes", Hot|Ignored).alias("slave-ignore-maxmemory"),
 	boolean("replica-ignore-disk-write-errors", "no", Hot|Ignored),
 	boolean("replica-announced", "yes", Hot).
-		doc(topicReplication, "Only reported by `INFO`"),
+		doc(topicReplication, "Has no effect, except that `INFO` reports its value"),
 	text("replica-announce-ip", "", Hot).alias("slave-announce-ip").
 		doc(topicReplication, "The replica's address, if it is not the one that its primary sees"),
 	number("replica-announce-port", "0", 0, 65535, Hot).alias("slave-announce-port").
 		doc(topicReplication, "The replica's port, if it is not the one that its primary sees"),
 	number("replica-priority", "100", 0, maxInt, Hot).alias("slave-priority").
-		doc(topicReplication, "Among equally up-to-date replicas, the lowest is promoted. 0 prevents it"),
+		doc(topicReplication, "The lowest value wins among equally up-to-date replicas. 0 prevents promotion"),
 	number("min-replicas-to-write", "0", 0, maxInt, Hot).alias("min-slaves-to-write").
 		doc(topicReplication, "Reject writes unless this many replicas respond. 0 disables the check"),
 	number("min-replicas-max-lag", "10", 0, maxInt, Hot).alias("min-slaves-max-lag").
-		doc(topicReplication, "The seconds within which those replicas must have responded"),
+		doc(topicReplication, "Only replicas that responded in this many seconds meet `min-replicas-to-write`"),
 	memory("repl-backlog-size", "1mb", 1, maxLong, Hot).
 		doc(topicReplication, "The amount of log to keep so that a replica can resume"),
 	number("repl-backlog-ttl", "3600", 0, maxLong, Hot|Ignored),
 	number("repl-timeout", "60", 1, maxInt, Hot).
-		doc(topicReplication, "The timeout of a silent replication link, in seconds"),
+		doc(topicReplication, "Close a replication link that has received nothing for this many seconds"),
 	number("repl-ping-replica-period", "10", 1, maxInt, Hot).alias("repl-ping-slave-period").
 		doc(topicReplication, "The interval at which a primary pings its replicas, in seconds"),
 	boolean("repl-disable-tcp-nodelay", "no", Hot|Ignored),
@@ -328,9 +328,9 @@ var replication = []*Directive{
 	memory("slot-migration-max-bandwidth", "0", 0, maxLong, Hot|CairnOnly).
 		doc(topicCluster, "Bytes per second for all outgoing slot migrations. 0 means unlimited"),
 	choice("rdb-export-format", "redis", "redis valkey", Hot|CairnOnly).
-		doc(topicReplication, "The format for `redis-cli --rdb`"),
+		doc(topicReplication, "The format of the RDB file that `redis-cli --rdb` downloads"),
 	choice("replication-compression", "auto", "auto yes no", Hot|CairnOnly).
-		doc(topicReplication, "Compress the stream; `auto` does unless the replica is on this machine"),
+		doc(topicReplication, "Compress the replication stream. `auto`: only for replicas on other machines"),
 	memory("replication-max-held", "16gb", 0, maxLong, Hot|CairnOnly).
 		doc(topicReplication, "The maximum amount of log to retain for a lagging replica. 0 means unlimited"),
 	choice("propagation-error-behavior", "ignore", "ignore panic panic-on-replicas", Hot|Ignored),
@@ -342,7 +342,7 @@ var encodings = []*Directive{
 	memory("hash-max-listpack-value", "64", 0, maxLong, Hot).alias("hash-max-ziplist-value").
 		doc(topicEncodings, "The maximum size of a field or value of a packed hash"),
 	number("list-max-listpack-size", "-2", -1<<31, maxInt, Hot).alias("list-max-ziplist-size").
-		doc(topicEncodings, "The limit of a packed list: elements, or -1 to -5 for 4 to 64 KiB"),
+		doc(topicEncodings, "The maximum length of a packed list. -1 to -5 limit its size to 4 to 64 KiB"),
 	number("list-compress-depth", "0", 0, maxInt, Hot|Ignored),
 	number("set-max-intset-entries", "512", 0, maxLong, Hot).
 		doc(topicEncodings, "The maximum number of members of a packed set of integers"),
@@ -361,7 +361,7 @@ var encodings = []*Directive{
 	number("stream-node-max-entries", "100", 0, maxLong, Hot).
 		doc(topicEncodings, "The maximum number of entries of a stream node"),
 	number("stream-idmp-duration", "100", 1, 86400, Hot).
-		doc(topicEncodings, "The seconds for which a stream remembers the IDs of `XADD IDMP`"),
+		doc(topicEncodings, "How long a stream retains the IDs of `XADD IDMP`, in seconds"),
 	number("stream-idmp-maxsize", "100", 1, 10000, Hot).
 		doc(topicEncodings, "The number of IDs of `XADD IDMP` that a stream keeps per producer"),
 	memory("packed-max-bytes", "2kb", 0, 32<<10, Hot|CairnOnly).
@@ -417,7 +417,7 @@ var tlsDirectives = []*Directive{
 	text("tls-ca-cert-file", "", Hot|Volatile).
 		doc(topicTLS, "The CAs that must have issued the certificates of clients and other nodes"),
 	text("tls-ca-cert-dir", "", Hot|Volatile).
-		doc(topicTLS, "A directory of such CAs"),
+		doc(topicTLS, "A directory of CA certificates, used like `tls-ca-cert-file`"),
 	text("tls-protocols", "", Hot).
 		doc(topicTLS, "The allowed versions; by default, `TLSv1.2 TLSv1.3`"),
 	text("tls-ciphers", "", Hot).

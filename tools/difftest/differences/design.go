@@ -30,7 +30,7 @@ var keyspace = []Difference{
 	{
 		Name:     "expired keys",
 		Commands: "dbsize",
-		Cairn:    "A key that is given an expiry in the past is deleted at once. Other expired keys count in `DBSIZE` until they are deleted in the background.",
+		Cairn:    "A key that is given an expiry in the past is deleted immediately. Other expired keys count in `DBSIZE` until they are deleted in the background.",
 		Note:     "Redis deletes an expired key on access or in its own background cycle.",
 	},
 	{
@@ -42,13 +42,13 @@ var keyspace = []Difference{
 	{
 		Name:     "expiring set members",
 		Commands: "saddex sexpire sexpireat sexpiretime spersist spexpire spexpireat spexpiretime spttl sttl",
-		Cairn:    "`SEXPIRE` and related commands follow Redis 8.12. An expired member is absent for every command except `SCARD`. `ZUNION` and `ZINTER` accept such sets.",
-		Note:     "The same rule as for hash fields. Redis's `SREM` counts an expired member.",
+		Cairn:    "`SEXPIRE` and related commands follow Redis 8.12. An expired member is absent for every command except `SCARD`. `ZUNION` and `ZINTER` accept sets with expiring members.",
+		Note:     "Set members expire like hash fields. Redis's `SREM` counts an expired member.",
 	},
 	{
 		Name:     "idle time",
 		Commands: "object|freq object|idletime restore touch",
-		Cairn:    "Reads count for `OBJECT IDLETIME` only with `maxdisk` and an LRU or LFU policy, and approximately. `OBJECT FREQ` needs `maxdisk` and an LFU policy. `RESTORE` ignores `IDLETIME` and `FREQ`.",
+		Cairn:    "Reads reset `OBJECT IDLETIME` (approximately) only with `maxdisk` and an LRU or LFU policy. `OBJECT FREQ` needs `maxdisk` and an LFU policy. `RESTORE` ignores `IDLETIME` and `FREQ`.",
 		Note:     "Accesses are recorded in a bounded sketch in memory, because recording them on disk would cost more than the read.",
 		match: func(x Exchange) bool {
 			return Is(x.Args, "object", "freq") && fails(x.Oracle, "An LFU") && fails(x.Cairn, "An LFU")
@@ -67,7 +67,7 @@ var keyspace = []Difference{
 	{
 		Name:     "DUMP",
 		Commands: "dump migrate",
-		Cairn:    "`DUMP` writes RDB version 10 (later for arrays or expiring elements) and does not compress the core types. It fails above `proto-max-bulk-len`, and omits the `IDMP` history of a stream.",
+		Cairn:    "`DUMP` writes RDB version 10 (newer for arrays or expiring elements) and does not compress the core types. It fails if the payload exceeds `proto-max-bulk-len`, and omits a stream's `IDMP` history.",
 		Note:     "Redis 7.0 and all later servers read version 10.",
 	},
 	{
@@ -91,7 +91,7 @@ var dataTypes = []Difference{
 		Name:     "encoding of hashes and sets",
 		Commands: "object|encoding",
 		Cairn:    "A hash or set larger than `packed-max-bytes` is a `hashtable`, even within the `*-max-listpack-*` and `set-max-intset-entries` limits, and loses its insertion order.",
-		Note:     "A write then stores one element, not the whole value. `packed-max-bytes 16kb` keeps the order.",
+		Note:     "A write to such a key stores one element, not the whole value. To keep the order, set `packed-max-bytes 16kb`.",
 		match: func(x Exchange) bool {
 			if Is(x.Args, "config", "set", "get") && Has(x.Args, "packed-max-bytes") {
 				return x.Oracle.IsError() || len(x.Oracle.Elems) < len(x.Cairn.Elems)
@@ -102,14 +102,14 @@ var dataTypes = []Difference{
 	{
 		Name:     "encoding of long elements",
 		Commands: "object|encoding",
-		Cairn:    "If only an element of more than 64 bytes determines the encoding, the name follows changes of `*-max-listpack-value`.",
-		Note:     "The name is derived from the current setting.",
+		Cairn:    "If a collection is not a `listpack` only because an element is longer than 64 bytes, changing `*-max-listpack-value` can change its reported encoding.",
+		Note:     "Cairn derives the encoding from the current setting each time it is reported.",
 	},
 	{
 		Name:     "encoding of lists",
 		Commands: "object|encoding",
-		Cairn:    "A `quicklist` is reported as `listpack` again when it shrinks to half of `list-max-listpack-size`.",
-		Note:     "Redis also waits until it has one node, which depends on its history.",
+		Cairn:    "A list that has become a `quicklist` is reported as a `listpack` again as soon as it shrinks to half of `list-max-listpack-size`.",
+		Note:     "Redis also requires the quicklist to have a single node, which depends on the list's earlier writes.",
 		match: func(x Exchange) bool {
 			return x.encodings("quicklist", "listpack")
 		},
@@ -130,7 +130,7 @@ var dataTypes = []Difference{
 	{
 		Name:     "ties in SORT",
 		Commands: "sort sort_ro",
-		Cairn:    "Elements with equal `BY … ALPHA` weights, and the members of an unsorted set, can be in a different order. `LIMIT` then selects other elements, for which `GET` reads other keys.",
+		Cairn:    "Elements with equal `BY … ALPHA` weights, and the members of a set with `BY nosort`, can be in a different order. `LIMIT` can then select different elements, and `GET` read different keys.",
 		Note:     "Redis guarantees no order for them.",
 	},
 	{
@@ -146,7 +146,7 @@ var dataTypes = []Difference{
 	{
 		Name:     "lexical ranges",
 		Commands: "zlexcount zrange zrangebylex zrangestore zremrangebylex zrevrangebylex zscan",
-		Cairn:    "`BYLEX` ranges can differ in a skiplist whose members have different scores. `ZSCAN` returns a skiplist in a different order.",
+		Cairn:    "`BYLEX` ranges can differ if the members of a `skiplist` sorted set have different scores. `ZSCAN` returns the members of a `skiplist` in a different order.",
 		Note:     "Redis specifies lexical ranges only for equal scores.",
 	},
 	{
@@ -164,14 +164,14 @@ var dataTypes = []Difference{
 	{
 		Name:     "consumer group lag",
 		Commands: "xinfo|groups xinfo|stream",
-		Cairn:    "`lag` and `entries-read` stay correct when unread entries are deleted or trimmed. The lag is unknown only if `XDEL` removed entries ahead of the group.",
+		Cairn:    "`lag` and `entries-read` stay correct when unread entries are deleted or trimmed. The lag is unknown only if `XDEL` removed entries that the group has not read yet.",
 		Note:     "Autoscalers depend on the lag. Redis miscounts it or reports it as unknown.",
 	},
 	{
 		Name:     "stream internals",
 		Commands: "xinfo|stream",
-		Cairn:    "`radix-tree-keys` is the number of nodes that Redis would have, and `radix-tree-nodes` is one more. `RESTORE` regroups entries by the current limits.",
-		Note:     "There is no tree. Node boundaries are kept so that `~` trims the same entries.",
+		Cairn:    "`radix-tree-keys` is the number of stream nodes that Redis would have, and `radix-tree-nodes` is that number plus one. `RESTORE` regroups entries by the current `stream-node-max-*` limits.",
+		Note:     "Cairn has no radix tree. It tracks node boundaries so that trimming with `~` removes the same entries as in Redis.",
 	},
 }
 
@@ -191,13 +191,13 @@ var limits = []Difference{
 	{
 		Name:     "large replies",
 		Commands: "dump get getrange hgetall hkeys hvals lpop lrange mget rpop smembers spop substr xrange xread xrevrange zpopmax zpopmin zrange zrangebylex zrangebyscore zrevrange zrevrangebylex zrevrangebyscore",
-		Cairn:    "A large reply about one key, or to `MGET`, is streamed. `client-output-buffer-limit` bounds the unsent part (256 KiB or one element), not the total.",
+		Cairn:    "A large reply is streamed if it comes from one key or from `MGET`. `client-output-buffer-limit` applies to the buffered part (256 KiB or one element), not to the whole reply.",
 		Note:     "Redis holds the entire reply in memory.",
 	},
 	{
 		Name:  "slow readers",
-		Cairn: "A client that reads less than 256 KiB of a streamed reply in a minute (or within its soft limit) is disconnected, as is the longest-waiting one when 256 others wait.",
-		Note:  "A streamed reply holds resources until it is read.",
+		Cairn: "A client is disconnected if it takes over a minute to read 256 KiB of a streamed reply. If 256 replies are already waiting for their clients, the client that has stalled longest is disconnected.",
+		Note:  "A streamed reply holds resources until it is read. If `client-output-buffer-limit` sets a soft limit for normal clients, its duration replaces the minute.",
 	},
 	{
 		Name:  "aborted replies",
@@ -206,18 +206,18 @@ var limits = []Difference{
 	},
 	{
 		Name:  "client memory",
-		Cairn: "`maxmemory-clients` is relative to `total-memory`, by default a quarter of it. Large requests wait for memory, and one that needs more than three quarters of the limit fails with `OOM`.",
+		Cairn: "`maxmemory-clients` defaults to a quarter of `total-memory`, to which percentages also refer. Large requests wait for memory. A request that needs over three quarters of the limit fails with `OOM`.",
 		Note:  "Redis has no limit by default, and enforces one only by disconnecting clients.",
 	},
 	{
 		Name:     "script size",
 		Commands: "eval eval_ro script|load",
-		Cairn:    "A script is limited to 1 MiB, and fails with `not enough memory` when its values exceed 1 GiB. If it exceeds `maxmemory-clients` first, it is rolled back. Compiling needs 16 times its size.",
-		Note:     "A script must not exhaust the memory of the process.",
+		Cairn:    "A script's source is limited to 1 MiB. A script fails with `not enough memory` if its Lua values exceed 1 GiB. If it reaches `maxmemory-clients` before that, its writes are rolled back.",
+		Note:     "A script must not exhaust the memory of the process. Compiling it needs 16 bytes per byte of source.",
 	},
 	{
 		Name:  "script cache",
-		Cairn: "A script loaded only by `EVAL` is evicted after 500 newer ones, as in Redis 7.4. The sources of all scripts, and those of all libraries, are limited to an eighth of `maxmemory-clients`.",
+		Cairn: "A script loaded only by `EVAL` is evicted after 500 newer ones, as in Redis 7.4. Cached scripts may use an eighth of `maxmemory-clients` for their source code, and so may function libraries.",
 		Note:  "The cache is bounded.",
 	},
 	{
@@ -256,12 +256,12 @@ var execution = []Difference{
 		Name:     "blocked clients",
 		Commands: "blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin xread xreadgroup",
 		Cairn:    "A blocked client that is woken and finds nothing keeps its position in the queue.",
-		Note:     "Clients are served in order of arrival. Redis 7.2 moves it to the end.",
+		Note:     "Clients are served in order of arrival. Redis 7.2 moves such a client to the end of the queue.",
 	},
 	{
 		Name:     "concurrent scripts",
 		Commands: "eval eval_ro evalsha evalsha_ro",
-		Cairn:    "A script delays only commands that need its keys; no client gets `-BUSY`. Commands that need all keys (`FLUSHALL`, `SORT … BY`) wait for all scripts and delay all others.",
+		Cairn:    "A script delays only commands that need its keys; no client gets `-BUSY`. Commands that need all keys (`FLUSHALL`, `SORT … BY`) wait for all running scripts and delay all other commands.",
 		Note:     "Redis runs one command at a time.",
 	},
 	{
@@ -273,7 +273,7 @@ var execution = []Difference{
 	{
 		Name:     "library variables",
 		Commands: "fcall fcall_ro",
-		Cairn:    "Concurrent calls have separate copies of a library's local variables. A copy is discarded after an aborted call, and if all idle copies exceed a quarter of `maxmemory-clients`.",
+		Cairn:    "Concurrent calls have separate copies of a library's local variables. A copy is discarded if its call is aborted, or if the idle copies together exceed a quarter of `maxmemory-clients`.",
 		Note:     "Functions run in parallel, and their memory is bounded. Keep state in keys.",
 	},
 	{
@@ -290,13 +290,13 @@ var execution = []Difference{
 	},
 	{
 		Name:  "expired notifications",
-		Cairn: "`expired` is published about 10 ms after the expiry (up to 500 ms under load), even if no client accesses the key. An expiry in the past publishes it at once.",
+		Cairn: "`expired` is published about 10 ms after the expiry (up to 500 ms under load), even if no client accesses the key. Setting an expiry in the past publishes it immediately.",
 		Note:  "Expiry is driven by an index, not by sampling.",
 	},
 	{
 		Name:  "keymiss notifications",
-		Cairn: "`keymiss` is published once per missing key; for a command that fails, and for `DELEX`, `HGETEX`, `XDELEX` and `XACKDEL`, it can differ.",
-		Note:  "The servers differ in when they look up keys.",
+		Cairn: "`keymiss` is published once per missing key. For `DELEX`, `HGETEX`, `XDELEX`, `XACKDEL` and any command that fails, Cairn and Redis or Valkey can disagree on whether to publish it.",
+		Note:  "The servers look up keys at different points in these commands.",
 	},
 	{
 		Name:  "other notifications",
@@ -306,13 +306,13 @@ var execution = []Difference{
 	{
 		Name:     "tracking invalidations",
 		Commands: "client|tracking",
-		Cairn:    "Invalidations follow the replies to earlier commands. They are also sent when a slot moves, after `SWAPDB` or a full sync, and with `NOLOOP` when others change a key that the client wrote.",
+		Cairn:    "Invalidations arrive after the replies to earlier commands. A slot migration, `SWAPDB` and a full sync also send them. With `NOLOOP`, a key stays tracked after the client's own write.",
 		Note:     "No client may keep a stale value.",
 	},
 	{
 		Name:     "tracking permissions",
 		Commands: "client|tracking",
-		Cairn:    "`BCAST` reports only keys that the user may read. After a change of permissions, a client that missed a key gets a full invalidation.",
+		Cairn:    "`BCAST` reports only keys that the user may read. If an invalidation was withheld for that reason, a change of the user's permissions invalidates the client's entire cache.",
 		Note:     "Key names are subject to the user's ACL.",
 	},
 }
@@ -327,13 +327,13 @@ var replication = []Difference{
 	{
 		Name:     "SHUTDOWN",
 		Commands: "shutdown",
-		Cairn:    "`NOSAVE` loses nothing, and `FORCE` only overrides `SAFE`. The node waits for lagging replicas, but not for those in a full sync.",
+		Cairn:    "`NOSAVE` loses no data, and the only effect of `FORCE` is to override `SAFE`. The node waits for lagging replicas, but not for those in a full sync.",
 		Note:     "There is no save that can fail.",
 	},
 	{
 		Name:     "SHUTDOWN in a cluster",
 		Commands: "shutdown",
-		Cairn:    "A primary first fails over to a replica, even with `NOW`, unless `NOW NOSAVE` is given. `SHUTDOWN ABORT` is rejected meanwhile.",
+		Cairn:    "A primary first fails over to a replica. `NOW NOSAVE` skips the failover, but `NOW` alone does not. `SHUTDOWN ABORT` is rejected during the failover.",
 		Note:     "Clients do not have to wait for failure detection.",
 	},
 	{
@@ -357,19 +357,19 @@ var replication = []Difference{
 	{
 		Name:     "MIGRATE",
 		Commands: "migrate",
-		Cairn:    "`MIGRATE` sends nothing if the target rejects `AUTH` or `SELECT`, deletes only keys acknowledged with `+OK`, and can move keys of a slot that another node owns.",
-		Note:     "No key reaches the wrong database, and `redis-cli --cluster fix` can collect a split slot.",
+		Cairn:    "`MIGRATE` sends no keys if the target rejects `AUTH` or `SELECT`. It deletes a key only after the target has replied `+OK`. It can also move local keys whose slot belongs to another node.",
+		Note:     "No key reaches the wrong database, and `redis-cli --cluster fix` can repair a slot whose keys are on several nodes.",
 	},
 	{
 		Name:     "SETSLOT on the target",
 		Commands: "cluster|setslot",
 		Cairn:    "`CLUSTER SETSLOT … NODE` is rejected if the slot is being imported from a node that no longer owns it.",
-		Note:     "The source's promoted replica may have accepted new keys, which would be lost.",
+		Note:     "The source has failed over. Its successor may have accepted new keys, which would be lost.",
 	},
 	{
 		Name:     "SETSLOT on a replica",
 		Commands: "cluster|setslot",
-		Cairn:    "A replica answers `CLUSTER SETSLOT … NODE` with `OK` if that node already owns the slot.",
+		Cairn:    "A replica answers `CLUSTER SETSLOT … NODE` with `OK` if the named node already owns the slot.",
 		Note:     "`redis-cli --cluster reshard` continues after a source has become a replica.",
 	},
 	{
@@ -396,7 +396,7 @@ var introspection = []Difference{
 		Name:     "memory figures",
 		Commands: "info memory|malloc-stats memory|purge memory|stats",
 		Cairn:    "`used_memory` is the Go heap in use plus the record cache; `allocator_*` describe the Go runtime. Main-thread CPU, Lua memory, defragmentation and fork figures are 0.",
-		Note:     "Fields without a meaning in Cairn have neutral values. `INFO engine` describes the store.",
+		Note:     "Fields that do not apply to Cairn have neutral values. `INFO engine` describes the store.",
 	},
 	{
 		Name:     "LATENCY",

@@ -11,20 +11,20 @@ import (
 // byVersion are the differences from only some oracles, where the oracles disagree with each other.
 var byVersion = []Section{
 	{Title: "Redis 8.8 and Valkey 9.1", From: oracle.Redis8 | oracle.Valkey, Entries: fromBoth,
-		Intro: "Both servers have changed these since Redis 7.2. Cairn keeps the behaviour that its users rely on."},
+		Intro: "Cairn differs from both servers on the following points, where they have changed since Redis 7.2. Cairn keeps the\nbehaviour that its users rely on."},
 	{Title: "Redis 8.8", From: oracle.Redis8, Entries: fromRedis8,
-		Intro: "Cairn keeps the replies of its earlier releases, or also accepts Valkey's syntax."},
+		Intro: "These differences apply only to Redis 8.8. In most cases, Cairn keeps the replies of its own earlier releases or also\naccepts Valkey's syntax."},
 	{Title: "Valkey 9.1", From: oracle.Valkey, Entries: fromValkey,
-		Intro: "Cairn follows Redis, except where noted."},
+		Intro: "These differences apply only to Valkey 9.1. Cairn behaves like Redis here, except where noted."},
 	{Title: "Redis 7.0", From: oracle.Redis7, Entries: fromRedis7,
-		Intro: "Cairn follows later releases of Redis."},
+		Intro: "These differences apply only to Redis 7.0. Cairn behaves like later releases of Redis here."},
 }
 
 var fromBoth = []Difference{
 	{
 		Name:  "malformed cursors",
 		Cairn: "An empty or negative scan cursor is accepted, and one with a leading space is rejected.",
-		Note:  "The reverse.",
+		Note:  "An empty or negative cursor is rejected, and one with a leading space is accepted.",
 		match: func(x Exchange) bool {
 			return x.is("scan", "hscan", "sscan", "zscan") && (fails(x.Oracle, "invalid cursor") && oddCursor(x.Args, "", "\x00", "-") || fails(x.Cairn, "invalid cursor") && oddCursor(x.Args, " "))
 		},
@@ -68,7 +68,7 @@ var fromBoth = []Difference{
 		Name:     "command metadata",
 		Commands: "command|info",
 		Cairn:    "Flags and tips in `COMMAND INFO` are mostly those of Redis 7. Arities and key positions are the same.",
-		Note:     "Some commands have more, such as `request_policy` for `ACL SETUSER`.",
+		Note:     "Some commands have additional flags or tips, such as `request_policy` for `ACL SETUSER`.",
 	},
 	{
 		Name:  "Lua clock",
@@ -83,17 +83,17 @@ var fromBoth = []Difference{
 	{
 		Name:     "ignored directives",
 		Commands: "config|get config|set",
-		Cairn:    "`CONFIG GET` returns directives without effect, `primaryauth` and `primaryuser` only by exact name. `CONFIG SET` accepts any value for the former.",
-		Note:     "Patterns match them, and values are validated.",
+		Cairn:    "`CONFIG GET` patterns do not match `primaryauth`, `primaryuser` or ignored directives that Redis 7.2 lacks; use the exact name. `CONFIG SET` accepts any value for those ignored directives.",
+		Note:     "Patterns match all of these directives, and values are validated.",
 	},
 	{
 		Name:  "ACL rules for modules",
-		Cairn: "Rules about the commands and categories of modules that Cairn lacks are accepted without effect. `ACL CAT` lists only categories that have commands.",
-		Note:  "They apply if the commands exist.",
+		Cairn: "ACL rules that name a command or category of a module that Cairn lacks are accepted, but have no effect. `ACL CAT` lists only categories that have commands.",
+		Note:  "The rules apply if the module's commands exist.",
 	},
 	{
 		Name:  "tls-ciphers",
-		Cairn: "The order has no effect, and RSA key exchange must be named. `SUITEB…` and `@SECLEVEL` above 2 restrict only the suites of TLS 1.2.",
+		Cairn: "The order of the list has no effect, and RSA key exchange must be enabled explicitly. `SUITEB…` and `@SECLEVEL` above 2 restrict only the suites of TLS 1.2.",
 		Note:  "OpenSSL's full syntax applies, and also restricts certificates and curves.",
 	},
 	{
@@ -115,13 +115,13 @@ var fromRedis8 = []Difference{
 	{
 		Name:     "array slices",
 		Commands: "arinfo",
-		Cairn:    "Arrays have no slices. `ARINFO` derives its fields about them from the indexes, for slices of 4,096 positions. Without `FULL`, `slices` is an upper bound above 500 elements.",
+		Cairn:    "Arrays are not stored in slices. `ARINFO` computes its slice fields from the indexes in use, assuming 4,096 positions per slice. Above 500 elements, `slices` is only an upper bound without `FULL`.",
 		Note:     "The fields describe allocated memory, and depend on the `array-*` directives.",
 	},
 	{
 		Name:     "regular expressions",
 		Commands: "argrep",
-		Cairn:    "`ARGREP … RE` has the syntax of Go's `regexp`, on bytes. It rejects unknown escapes, an unmatched `)` and a leading `*`, and a backslash also escapes inside brackets.",
+		Cairn:    "`ARGREP … RE` uses the syntax of Go's `regexp` and matches bytes. It rejects unknown escapes, an unmatched `)` and a leading `*`. A backslash is an escape character even inside brackets.",
 		Note:     "The syntax is that of the TRE library, in which `$` also matches before a NUL byte.",
 		match: func(x Exchange) bool {
 			return x.is("argrep") && fails(x.Cairn, "missing argument to repetition", "invalid escape", "unexpected )")
@@ -130,14 +130,14 @@ var fromRedis8 = []Difference{
 	{
 		Name:     "vector set graph",
 		Commands: "vadd vinfo vlinks vsim",
-		Cairn:    "A vector set has no graph. `VSIM` searches partitions above 4,096 elements, and orders ties by name. `VLINKS` returns the nearest elements as one layer. `max-level` and `vset-uid` are 0.",
+		Cairn:    "There is no graph. Above 4,096 elements, `VSIM` scans only the nearest partitions. Ties are ordered by name. `VLINKS` returns the nearest elements as one layer. `max-level` and `vset-uid` are 0.",
 		Note:     "`VSIM` searches an HNSW graph in memory, and is approximate without `TRUTH`.",
 	},
 	{
 		Name:     "vector set arguments",
 		Commands: "vadd vsim",
-		Cairn:    "Vectors must be finite. An empty `SETATTR` stores none. `FILTER` also accepts `true`, `false`, `!!`, signed exponents and escapes in strings. Some error texts differ.",
-		Note:     "An infinite component makes the stored vector NaN. A new element keeps empty attributes.",
+		Cairn:    "Vector components must be finite. `SETATTR` with an empty string stores no attributes. `FILTER` also accepts `true`, `false`, `!!`, signed exponents and escapes in strings. Some error texts differ.",
+		Note:     "An infinite component is accepted and makes the stored vector NaN. For a new element, an empty `SETATTR` is stored as an empty string.",
 		match: func(x Exchange) bool {
 			const syntax = "syntax error in FILTER"
 			return fails(x.Oracle, syntax) && fails(x.Cairn, syntax) ||
@@ -146,13 +146,13 @@ var fromRedis8 = []Difference{
 	},
 	{
 		Name:  "vector set payloads",
-		Cairn: "Redis cannot read the `DUMP` payload of a vector set, and RDB files for Redis omit vector sets. `DEBUG DIGEST-VALUE` differs.",
-		Note:  "The payload contains the graph. Cairn reads it.",
+		Cairn: "Cairn can restore Redis's `DUMP` payload of a vector set, but Redis cannot restore Cairn's. RDB files exported for Redis omit vector sets. `DEBUG DIGEST-VALUE` returns a different digest.",
+		Note:  "The payload contains the HNSW graph.",
 	},
 	{
 		Name:  "array payloads",
-		Cairn: "`RESTORE` rejects an array whose indexes do not ascend, or that has a double that is not finite. `DEBUG DIGEST-VALUE` of an array differs, and includes the cursor.",
-		Note:  "Such payloads are accepted, but never written.",
+		Cairn: "`RESTORE` rejects an array payload with indexes out of order, or with an infinite or NaN double. `DEBUG DIGEST-VALUE` returns a different digest for an array, which also covers its cursor.",
+		Note:  "`RESTORE` accepts such payloads, although `DUMP` never produces them.",
 	},
 	{
 		Name:  "BITCOUNT without an end",
@@ -170,7 +170,7 @@ var fromRedis8 = []Difference{
 	{
 		Name:  "unknown commands",
 		Cairn: "The error ends in `with args beginning with:` even if there are no arguments, like Redis 7 and Valkey.",
-		Note:  "That part is omitted.",
+		Note:  "Without arguments, the error omits that ending.",
 		match: func(x Exchange) bool {
 			return strings.Contains(x.Cairn.Text, "unknown command") &&
 				strings.TrimSuffix(strings.TrimSuffix(x.Cairn.Text, "\r\n"), ", with args beginning with: ") == strings.TrimSuffix(x.Oracle.Text, "\r\n")
@@ -184,8 +184,8 @@ var fromRedis8 = []Difference{
 	{
 		Name:     "XNACK in RDB files",
 		Commands: "xnack",
-		Cairn:    "Entries released by `XNACK` are exported under a consumer with an empty name. They are imported as released, or under the consumer `(released)` if the group has a consumer with an empty name.",
-		Note:     "They have no consumer.",
+		Cairn:    "An export assigns entries released by `XNACK` to a consumer with an empty name. An import keeps them released or, if the group has a consumer with an empty name, assigns them to `(released)`.",
+		Note:     "Released entries have no consumer.",
 	},
 	{
 		Name:     "Valkey's options",
@@ -228,23 +228,23 @@ var fromRedis8 = []Difference{
 		Name:     "XNACK and empty names",
 		Commands: "xnack",
 		Cairn:    "A consumer whose name is the empty string owns the entries that `XNACK` has released.",
-		Note:     "They have no consumer.",
+		Note:     "Released entries have no consumer.",
 	},
 	{
 		Name:     "new XINFO fields",
 		Commands: "xinfo|stream",
-		Cairn:    "The `IDMP` fields and `nacked-count` appear only after a stream has used these features, because older clients reject unknown fields. Expired IDs count until the next one is added.",
-		Note:     "They are always present.",
+		Cairn:    "`XINFO STREAM` shows the `IDMP` fields and `nacked-count` only after the stream has used `IDMP` or `XNACK`, respectively. Expired idempotent IDs are counted until the next one is added.",
+		Note:     "The fields are always present, which breaks older clients that reject unknown fields.",
 	},
 	{
 		Name:  "notification order",
 		Cairn: "`SET` with an expiry in the past publishes `set`, `expire` and `expired`. `MSETEX` publishes `set` before `expire`.",
-		Note:  "It publishes `del`. `MSETEX` uses the opposite order.",
+		Note:  "Such a `SET` publishes `del`. `MSETEX` publishes `expire` before `set`.",
 	},
 	{
 		Name:  "notification classes",
-		Cairn: "`CONFIG GET notify-keyspace-events` shows `n`, `o` and `c` next to `A`, and `A` does not require `a`.",
-		Note:  "They are omitted next to `A`.",
+		Cairn: "`CONFIG GET notify-keyspace-events` lists the classes `n`, `o` and `c` even if its reply contains `A`.",
+		Note:  "They are omitted if the reply contains `A`.",
 	},
 	{
 		Name:  "acl_check_cmd",
@@ -279,7 +279,7 @@ var fromValkey = []Difference{
 	{
 		Name:  "script errors",
 		Cairn: "Errors name Redis and the SHA-1 of the script; `NOSCRIPT` suggests `EVAL`.",
-		Note:  "These parts are omitted.",
+		Note:  "Errors omit the name Redis, the SHA-1 and the suggestion.",
 		match: func(x Exchange) bool {
 			return x.is("eval", "eval_ro", "evalsha", "evalsha_ro", "script", "fcall", "fcall_ro") && sameErrorCodes(x.Oracle, x.Cairn)
 		},
@@ -331,7 +331,7 @@ var fromValkey = []Difference{
 	{
 		Name:     "import mode",
 		Commands: "client|import-source",
-		Cairn:    "`CLIENT IMPORT-SOURCE ON` needs no `import-mode yes`. Expiry pauses while such a connection is open.",
+		Cairn:    "`CLIENT IMPORT-SOURCE ON` works without `import-mode yes`. Expiry is paused while a connection that has sent it is open.",
 		Note:     "The directive must be set first.",
 	},
 	{
@@ -380,7 +380,7 @@ var fromValkey = []Difference{
 	{
 		Name:     "protocol errors",
 		Cairn:    "Text directly after a closing quote is an error in an inline command. The two bytes after a bulk string are not checked.",
-		Note:     "The reverse.",
+		Note:     "Text after a closing quote is accepted. A bulk string that is not followed by CRLF is an error.",
 		diverges: true,
 		match: func(x Exchange) bool {
 			return x.is(RawRequest) && (strings.Contains(x.Oracle.Text, "invalid CRLF") || strings.Contains(x.Args[1], "'a'b"))
@@ -393,8 +393,8 @@ var fromValkey = []Difference{
 	},
 	{
 		Name:  "database permissions",
-		Cairn: "`MOVE`, `COPY`, `DEBUG` and the key commands of `CLUSTER` also need access to the current database. `ACL LIST` and `ACL GETUSER` omit the default `alldbs`.",
-		Note:  "They do not, and the rule is shown.",
+		Cairn: "`MOVE`, `COPY`, `DEBUG` and the `CLUSTER` subcommands for keys require the user to have access to the selected database. `ACL LIST` and `ACL GETUSER` omit `alldbs`, which is the default.",
+		Note:  "These commands do not require access to the selected database, and `alldbs` is shown.",
 	},
 	{
 		Name:     "Valkey's options for operators",
@@ -408,7 +408,7 @@ var fromValkey = []Difference{
 	{
 		Name:  "expiry in the past",
 		Cairn: "`EXPIRE` and `HEXPIRE` with a time in the past publish `del` and `hdel`.",
-		Note:  "They publish `expired`, and `hexpired` (after `hexpire` for `HSETEX`).",
+		Note:  "They publish `expired` and `hexpired`. `HSETEX` publishes `hexpire` before `hexpired`.",
 	},
 	{
 		Name:     "DUMP with field expiry",
@@ -430,8 +430,8 @@ var fromValkey = []Difference{
 	},
 	{
 		Name:  "other encodings",
-		Cairn: "An integer that a script stores is an `int`. `ZADD … XX` of a long member that is absent leaves a `listpack` as it is.",
-		Note:  "They are an `embstr` and a `skiplist`.",
+		Cairn: "An integer that a script stores is an `int`. `ZADD … XX` with a long member that is not in the set does not convert a `listpack`.",
+		Note:  "The integer is an `embstr`, and the sorted set becomes a `skiplist`.",
 		match: func(x Exchange) bool {
 			return x.encodings("embstr", "int") || x.encodings("skiplist", "listpack")
 		},
@@ -473,7 +473,7 @@ var fromRedis7 = []Difference{
 	{
 		Name:  "small sorted sets",
 		Cairn: "`ZADD` and `GEOADD` with more arguments than fit in a `listpack` create a `skiplist`.",
-		Note:  "Only distinct members count.",
+		Note:  "Only distinct members count toward the limit.",
 		match: func(x Exchange) bool {
 			return x.encodings("listpack", "skiplist")
 		},
@@ -481,7 +481,7 @@ var fromRedis7 = []Difference{
 	{
 		Name:  "BITCOUNT and BITPOS",
 		Cairn: "Arguments are validated before the key is read. The end of `BITCOUNT` is optional.",
-		Note:  "A missing key returns 0 or -1, and `WRONGTYPE` takes precedence.",
+		Note:  "The key is read first: a missing key returns 0 or -1, and `WRONGTYPE` takes precedence over argument errors.",
 		match: func(x Exchange) bool {
 			return x.is("bitcount", "bitpos") && (x.Oracle.Kind == ':' || fails(x.Oracle, "WRONGTYPE")) && x.Cairn.IsError() ||
 				x.is("bitcount") && len(x.Args) == 3 && fails(x.Oracle, "syntax error")
@@ -534,8 +534,8 @@ var fromRedis7 = []Difference{
 	},
 	{
 		Name:  "blocking on several keys",
-		Cairn: "If a transaction makes several keys ready, the first one that the command names is used.",
-		Note:  "The first one written is used.",
+		Cairn: "If a transaction makes several keys ready, a blocked command uses the one that comes first in its arguments.",
+		Note:  "It uses the key that was written first.",
 	},
 	{
 		Name:  "huge timeouts",
@@ -547,7 +547,7 @@ var fromRedis7 = []Difference{
 	},
 	{
 		Name:  "COMMAND GETKEYS",
-		Cairn: "A command without arguments is accepted, and `PFMERGE` without a source has one key.",
+		Cairn: "The command to be analyzed may have no arguments. For `PFMERGE` without a source, the destination key is returned.",
 		Note:  "Both are errors.",
 		match: func(x Exchange) bool {
 			return Is(x.Args, "command", "getkeys", "getkeysandflags") && x.Oracle.IsError() &&
@@ -566,8 +566,8 @@ var fromRedis7 = []Difference{
 	},
 	{
 		Name:  "own messages",
-		Cairn: "A client that subscribes to its own messages receives them after the reply to `PUBLISH` or `EXEC`.",
-		Note:  "They come first, even among a transaction's replies.",
+		Cairn: "If a client publishes to a channel to which it is subscribed, it receives the message after the reply to `PUBLISH` or `EXEC`.",
+		Note:  "The message arrives before the reply, even in the middle of a transaction's replies.",
 	},
 	{
 		Name:  "permission errors",

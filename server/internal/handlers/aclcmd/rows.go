@@ -14,7 +14,7 @@ func aclRow(name string, arity int, flags command.Flags, run func(*command.Ctx),
 }
 
 const (
-	perUser     = "O(N). Where N is the number of configured users."
+	perUser     = "O(N) where N is the number of configured users."
 	sinceChans  = "Added Pub/Sub channel patterns."
 	aclEveryone = command.NoScript | command.Loading | command.Stale | command.Unlocked
 )
@@ -32,7 +32,7 @@ var aclCommands = []*command.Command{{
 			Args:    []arg.Doc{arg.String("username"), arg.String("command"), arg.String("arg").Opt().Many()}},
 		aclRow("genpass", -2, aclEveryone, aclGenPass, "Generates a random password.", "O(1)", arg.Integer("bits").Opt()),
 		aclRow("getuser", 3, aclAdmin, aclGetUser, "Returns a user's permissions.",
-			"O(N). Where N is the number of password, command and pattern rules that the user has.", arg.String("username")).
+			"O(N) where N is the number of password, command and pattern rules that the user has.", arg.String("username")).
 			WithHistory([2]string{"6.2.0", sinceChans},
 				[2]string{"7.0.0", "Added selectors and changed the format of key and channel patterns from a list to their rule representation."}),
 		aclRow("help", 2, command.Loading|command.Stale|command.Unlocked, aclHelp, "Describes the subcommands.", "O(1)"),
@@ -41,7 +41,7 @@ var aclCommands = []*command.Command{{
 		aclRow("log", -2, aclAdmin, aclLog, "Lists or clears recent permission denials and failed logins.", "O(N) with N being the number of entries shown.",
 			arg.OneOf("operation", arg.Integer("count"), arg.Token("reset", "RESET")).Opt()),
 		aclRow("save", 2, aclAdmin|command.Slow, aclSave, "Saves the users to the ACL file (aclfile).", perUser),
-		aclRow("setuser", -3, aclAdmin, aclSetUser, "Creates a user or changes a user's permissions.", "O(N). Where N is the number of rules provided.",
+		aclRow("setuser", -3, aclAdmin, aclSetUser, "Creates a user or changes a user's permissions.", "O(N) where N is the number of rules provided.",
 			arg.String("username"), arg.String("rule").Opt().Many()).
 			WithHistory([2]string{"6.2.0", sinceChans}, [2]string{"7.0.0", "Added selectors and key based permissions."}),
 		aclRow("users", 2, aclAdmin, aclUsers, "Lists all usernames.", perUser),

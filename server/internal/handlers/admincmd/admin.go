@@ -21,8 +21,8 @@ const adminFlags = command.Admin | command.NoScript | command.Unlocked
 // adminCommands are the server commands that are not defined in a separate file.
 var adminCommands = []*command.Command{
 	{Name: "save", Arity: 1, Flags: adminFlags | command.NoAsyncLoading | command.NoMulti | command.Slow, Run: save,
-		Group: "server", Since: "1.0.0", Complexity: "O(N) where N is the total number of keys in all databases",
-		Summary: "Flushes all data to disk and waits for completion."},
+		Group: "server", Since: "1.0.0", Complexity: "O(N) where N is the amount of data that has not been flushed yet",
+		Summary: "Syncs the log, flushes buffered writes to the store's files and waits for completion. Writes no RDB file."},
 	{Name: "bgsave", Arity: -1, Flags: adminFlags | command.NoAsyncLoading, Run: bgsave,
 		Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Flushes all data to disk in the background.",
 		History: [][2]string{{"3.2.2", "Added the `SCHEDULE` option."}},
@@ -38,7 +38,7 @@ var adminCommands = []*command.Command{
 		Summary: "Returns the server's Unix time as seconds and microseconds."},
 	{Name: "shutdown", Arity: -1, Flags: adminFlags | command.Loading | command.Stale | command.NoMulti | command.AllowBusy | command.Sentinel, Run: shutdown,
 		Group: "server", Since: "1.0.0",
-		Complexity: "O(N) when saving, where N is the total number of keys in all databases when saving data, otherwise O(1)",
+		Complexity: "O(N) where N is the amount of data that has not been flushed yet; O(1) with NOSAVE",
 		Summary:    "Shuts down the server.",
 		History:    [][2]string{{"7.0.0", "Added the `NOW`, `FORCE` and `ABORT` modifiers."}},
 		Args: []arg.Doc{
@@ -46,7 +46,7 @@ var adminCommands = []*command.Command{
 			arg.Token("now", "NOW").Opt().AddedIn("7.0.0"), arg.Token("force", "FORCE").Opt().AddedIn("7.0.0"), arg.Token("abort", "ABORT").Opt().AddedIn("7.0.0"),
 		}},
 	{Name: "monitor", Arity: 1, Flags: adminFlags | command.Loading | command.Stale, Run: monitor,
-		Group: "server", Since: "1.0.0", Summary: "Streams every command that the server runs to the connection."},
+		Group: "server", Since: "1.0.0", Summary: "Sends the connection a live feed of every command that the server runs."},
 	{Name: "lolwut", Arity: -1, Flags: command.ReadOnly | command.Fast | command.Unlocked, Run: lolwut,
 		Group: "server", Since: "5.0.0", Summary: "Draws a cairn and shows the server version.",
 		Args: []arg.Doc{arg.Integer("version").After("VERSION").Opt()}},

@@ -12,13 +12,13 @@ var configCommands = []*command.Command{
 		Summary: "Reads and changes the configuration.",
 		Sub: []*command.Command{
 			configRow("config|get", -3, "2.0.0", configGet, "Returns the directives whose names match the patterns, with their values.",
-				"O(N) when N is the number of configuration parameters provided", func(c *command.Command) {
+				"O(N) where N is the number of configuration parameters provided", func(c *command.Command) {
 					c.History = [][2]string{{"7.0.0", "Added the ability to pass multiple pattern parameters in one call"}}
 					c.Args = []arg.Doc{{Name: "parameter", Type: "block", Multiple: true,
 						Args: []arg.Doc{{Name: "parameter", Type: "string"}}}}
 				}),
 			configRow("config|set", -4, "2.0.0", configSet, "Sets directives atomically.",
-				"O(N) when N is the number of configuration parameters provided", func(c *command.Command) {
+				"O(N) where N is the number of configuration parameters provided", func(c *command.Command) {
 					c.Tips = []string{"request_policy:all_nodes", "response_policy:all_succeeded"}
 					c.History = [][2]string{{"7.0.0", "Added the ability to set multiple parameters in one call."}}
 					c.Args = []arg.Doc{{Name: "parameter_value", Type: "block", Multiple: true,

@@ -10,7 +10,7 @@ import (
 
 var configPersistRow = configRow("config|persist", -4, "0.3.0", configPersist,
 	"Saves directives for the next start, and applies those that can change at run time.",
-	"O(N) when N is the size of the configuration file", func(c *command.Command) {
+	"O(N) where N is the size of the configuration file", func(c *command.Command) {
 		c.Flags |= command.Slow // it syncs a file
 		c.Args = []arg.Doc{
 			{Name: "dryrun", Type: "pure-token", Token: "DRYRUN", Optional: true},

@@ -40,7 +40,7 @@ var cutCommands = []*command.Command{{
 	Sub: []*command.Command{
 		{Name: "cairn.cut|begin", Arity: 3, Flags: command.Admin | command.NoScript | command.Unlocked | command.NoMulti, Run: beginCut,
 			Group: "server", Since: "0.2.0", Complexity: "O(N) where N is the number of slots",
-			Summary: "Pauses writes until END, for at most the given milliseconds, and returns the end offset of this primary's log. 0 does not pause writes.",
+			Summary: "Pauses writes until CAIRN.CUT END or the timeout, and returns the end offset of this primary's log. With a timeout of 0, writes are not paused.",
 			Args:    []arg.Doc{arg.Integer("milliseconds")}},
 		{Name: "cairn.cut|end", Arity: 2, Flags: command.Admin | command.NoScript | command.Unlocked | command.NoMulti, Run: endCut,
 			Group: "server", Since: "0.2.0", Complexity: "O(1)",
@@ -53,7 +53,7 @@ var cutCommands = []*command.Command{{
 			Summary: "Waits until this primary's log is archived up to an offset.", Args: []arg.Doc{arg.String("term"), arg.Integer("offset")}},
 		{Name: "cairn.cut|name", Arity: 3, Flags: command.Admin | command.NoScript | command.Unlocked | command.NoMulti, Run: cutName,
 			Group: "server", Since: "0.2.0", Complexity: "O(1)",
-			Summary: "Records a cut, whose offsets have been archived, in the backup.", Args: []arg.Doc{arg.String("json")}},
+			Summary: "Saves a cut as a named backup. The log of each shard must already be archived up to the cut's offset.", Args: []arg.Doc{arg.String("json")}},
 	},
 }}
 

@@ -228,7 +228,7 @@ func migrationRow() *command.Command {
 	id := arg.Doc{Name: "task-id", Type: "string", Token: "ID"}
 	all := arg.Doc{Name: "all", Type: "pure-token", Token: "ALL"}
 	row := clusterMigrationRow("migration", -4, clusterMigration, "Imports slots from another node, and reports on or cancels slot migrations.",
-		"O(N) where N is the total number of the slots between the start slot and end slot arguments.",
+		"O(N) where N is the number of slots in the ranges.",
 		arg.Doc{Name: "subcommand", Type: "oneof", Args: []arg.Doc{
 			{Name: "import", Type: "block", Token: "IMPORT", Multiple: true, Args: []arg.Doc{{Name: "start-slot", Type: "integer"}, {Name: "end-slot", Type: "integer"}}},
 			{Name: "cancel", Type: "oneof", Token: "CANCEL", Args: []arg.Doc{id, all}},

@@ -86,7 +86,7 @@ var clientCommands = []*command.Command{{
 			arg.Integer("client-id"), arg.OneOf("unblock-type", arg.Token("timeout", "TIMEOUT"), arg.Token("error", "ERROR")).Opt()).
 			WithComplexity("O(log N) where N is the number of client connections"),
 		client("unpause", 2, "6.2.0", clientAdminFlags, clientUnpause, "Resumes clients after CLIENT PAUSE.").
-			WithComplexity("O(N) Where N is the number of paused clients"),
+			WithComplexity("O(N) where N is the number of paused clients"),
 		client("help", 2, "5.0.0", command.Loading|command.Stale|command.Unlocked, clientHelp, "Describes the subcommands."),
 	),
 }}

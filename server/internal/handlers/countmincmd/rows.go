@@ -37,7 +37,7 @@ var rows = []*command.Command{
 	{
 		Name: "cms.incrby", Arity: -4, Flags: command.Write | command.DenyOOM | command.Quick, Run: incrBy,
 		Probe: probe(2), Costly: command.AlwaysCostly,
-		Group: "cms", Since: "2.0.0", Complexity: "O(N D) for N items and the depth D",
+		Group: "cms", Since: "2.0.0", Complexity: "O(N D) for N items and a sketch of depth D",
 		Categories: categories, Keys: updatesKey,
 		Summary: "Increases the counts of items in a count-min sketch.",
 		Args:    []arg.Doc{arg.Key("key", 0), arg.Block("items", arg.String("item"), arg.Integer("increment")).Many()},
@@ -45,7 +45,7 @@ var rows = []*command.Command{
 	{
 		Name: "cms.query", Arity: -3, Flags: command.ReadOnly | command.Quick, Run: query,
 		Probe: probe(1), Costly: command.AlwaysCostly,
-		Group: "cms", Since: "2.0.0", Complexity: "O(N D) for N items and the depth D",
+		Group: "cms", Since: "2.0.0", Complexity: "O(N D) for N items and a sketch of depth D",
 		Categories: categories, Keys: readsKey,
 		Summary: "Estimates the counts of items in a count-min sketch.",
 		Args:    []arg.Doc{arg.Key("key", 0), arg.String("item").Many()},

@@ -24,7 +24,7 @@ var cuckooRows = []*command.Command{
 		Name: "cf.add", Arity: 3, Flags: command.Write | command.DenyOOM, Run: cuckooAdd(false),
 		Group: "cf", Since: "1.0.0", Complexity: "O(L + I) for L sub-filters and I iterations",
 		Categories: cuckooCategory, Keys: writesKey,
-		Summary: "Adds an item to a cuckoo filter, which it creates if necessary.",
+		Summary: "Adds an item to a cuckoo filter, creating it if it is missing.",
 		Args:    []arg.Doc{arg.Key("key", 0), arg.String("item")},
 	}),
 	onCuckooItems(afterKey, cuckoo.Adding, &command.Command{
@@ -38,7 +38,7 @@ var cuckooRows = []*command.Command{
 		Name: "cf.insert", Arity: -4, Flags: command.Write | command.DenyOOM, Run: cuckooInsert(false),
 		Group: "cf", Since: "1.0.0", Complexity: "O(N (L + I)) for N items, L sub-filters and I iterations",
 		Categories: cuckooCategory, Keys: writesKey,
-		Summary: "Adds items to a cuckoo filter, with the capacity for a new one.",
+		Summary: "Adds items to a cuckoo filter, creating it with the given capacity if it is missing.",
 		Args: []arg.Doc{
 			arg.Key("key", 0), arg.Integer("capacity").After("CAPACITY").Opt(),
 			arg.Token("nocreate", "NOCREATE").Opt(), arg.Token("items", "ITEMS"),
@@ -88,7 +88,7 @@ var cuckooRows = []*command.Command{
 		Name: "cf.compact", Arity: 2, Flags: command.Write | command.Slow, Run: cuckooCompact,
 		Group: "cf", Since: "1.0.0", Complexity: "O(N L) for N items and L sub-filters, up to a fixed limit",
 		Categories: cuckooCategory, Keys: writesKey,
-		Summary: "Moves items to older sub-filters, and removes those that become empty.",
+		Summary: "Moves items to older sub-filters, and removes the sub-filters that become empty.",
 		Args:    []arg.Doc{arg.Key("key", 0)},
 	},
 	{

@@ -8,7 +8,7 @@ import (
 var commandCommands = []*command.Command{
 	{
 		Name: "command", Arity: -1, Flags: command.Loading | command.Stale | command.Unlocked, Run: commandAll,
-		Group: "server", Since: "2.8.13", Complexity: "O(N) where N is the total number of Redis commands",
+		Group: "server", Since: "2.8.13", Complexity: "O(N) where N is the total number of commands",
 		Categories: []string{"connection"},
 		Summary:    "Describes every command.",
 		Tips:       []string{"nondeterministic_output_order"},
@@ -60,7 +60,7 @@ var commandCommands = []*command.Command{
 			},
 			{
 				Name: "command|list", Arity: -2, Flags: command.Loading | command.Stale | command.Unlocked, Run: commandList,
-				Group: "server", Since: "7.0.0", Complexity: "O(N) where N is the total number of Redis commands",
+				Group: "server", Since: "7.0.0", Complexity: "O(N) where N is the total number of commands",
 				Categories: []string{"connection"},
 				Summary:    "Lists command names, optionally filtered.",
 				Args: []arg.Doc{

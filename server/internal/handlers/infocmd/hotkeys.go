@@ -21,7 +21,7 @@ var hotkeysCommands = []*command.Command{{
 			arg.Doc{Name: "metrics", Type: "block", Token: "METRICS", Args: []arg.Doc{arg.Integer("count"), arg.Token("cpu", "CPU").Opt(), arg.Token("net", "NET").Opt()}},
 			arg.Integer("k").After("COUNT").Opt(), arg.Integer("seconds").After("DURATION").Opt(), arg.Integer("ratio").After("SAMPLE").Opt(),
 			arg.Doc{Name: "slots", Type: "block", Token: "SLOTS", Optional: true, Args: []arg.Doc{arg.Integer("count"), arg.Integer("slot").Many()}}),
-		hotkeysRow("get", 2, "O(K) where K is the number of keys returned.", hotkeysGet, "Returns the keys found so far, the hottest first."),
+		hotkeysRow("get", 2, "O(K) where K is the number of keys returned.", hotkeysGet, "Returns the hot keys found so far, the hottest first."),
 		hotkeysRow("stop", 2, "O(1)", hotkeysStop, "Stops tracking hot keys and keeps the results."),
 		hotkeysRow("reset", 2, "O(1)", hotkeysReset, "Clears the hot key results."),
 		{Name: "hotkeys|help", Arity: 2, Flags: command.Loading | command.Stale | command.Unlocked, Run: hotkeysHelp,

@@ -23,7 +23,7 @@ var memoryCommands = []*command.Command{{
 	Sub: []*command.Command{
 		{Name: "memory|usage", Arity: -3, Flags: command.ReadOnly | command.Quick | command.NoTouch, Run: memoryUsage,
 			Keys:  []command.KeySpec{{Flags: []string{"RO"}, BeginIndex: 2, Step: 1}},
-			Group: "server", Since: "4.0.0", Complexity: "O(N) where N is the number of samples.",
+			Group: "server", Since: "4.0.0", Complexity: "O(1)",
 			Summary: "Estimates the size of a key and its value in bytes.",
 			Args:    []arg.Doc{arg.Key("key", 0), arg.Integer("count").After("SAMPLES").Opt()}},
 		bigKeysRow,

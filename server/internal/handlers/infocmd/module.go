@@ -14,7 +14,7 @@ var moduleCommands = []*command.Command{{
 	Sub: []*command.Command{
 		{Name: "module|list", Arity: 2, Flags: command.Admin | command.NoScript | command.Unlocked, Run: moduleList,
 			Group: "server", Since: "4.0.0", Complexity: "O(1)",
-			Summary: "Returns the modules of Redis whose commands are built in.", Tips: []string{"nondeterministic_output_order"}},
+			Summary: "Lists the Redis modules whose commands are built in.", Tips: []string{"nondeterministic_output_order"}},
 		{Name: "module|help", Arity: 2, Flags: command.Loading | command.Stale | command.Unlocked, Run: moduleHelp,
 			Group: "server", Since: "5.0.0", Complexity: "O(1)", Summary: "Describes the subcommands."},
 	},

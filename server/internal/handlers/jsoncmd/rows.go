@@ -46,7 +46,7 @@ var rows = withCostly([]*command.Command{
 	},
 	{
 		Name: "json.mset", Arity: -4, Flags: grow, Run: handler(mset), Long: msetLong,
-		Group: "json", Since: "2.6.0", Complexity: "That of JSON.SET for each key", Categories: categories,
+		Group: "json", Since: "2.6.0", Complexity: "The same as JSON.SET, for each key", Categories: categories,
 		Keys:    []command.KeySpec{{Flags: []string{"RW", "access", "update"}, BeginIndex: 1, LastKey: -1, Step: 3}},
 		Summary: "Sets values in several JSON documents atomically.",
 		Args:    []arg.Doc{arg.Block("triplet", keyArg, pathArg, valueArg).Many()},
@@ -71,7 +71,7 @@ var rows = withCostly([]*command.Command{
 	},
 	{
 		Name: "json.mget", Arity: -3, Flags: read, Run: handler(mget), Costly: lastPathCostly,
-		Group: "json", Since: "1.0.0", Complexity: "That of JSON.GET for each key", Categories: categories,
+		Group: "json", Since: "1.0.0", Complexity: "The same as JSON.GET, for each key", Categories: categories,
 		Keys:    []command.KeySpec{{Flags: []string{"RO", "access"}, BeginIndex: 1, LastKey: -2, Step: 1}},
 		Summary: "Returns the values at one path in several JSON documents.",
 		Args:    []arg.Doc{keyArg.Many(), pathArg},
@@ -84,7 +84,7 @@ var rows = withCostly([]*command.Command{
 	{
 		Name: "json.forget", Arity: -2, Flags: command.Write, Run: handler(del), Long: pathLong(2),
 		Group: "json", Since: "1.0.0", Complexity: perRemoval, Categories: categories, Keys: deleteKey,
-		Summary: "Is an alias of JSON.DEL.", Args: optionalPath,
+		Summary: "Deletes the values at a path, like JSON.DEL.", Args: optionalPath,
 	},
 	{
 		Name: "json.clear", Arity: -2, Flags: command.Write, Run: handler(clearValues), Long: pathLong(2),
@@ -104,7 +104,7 @@ var rows = withCostly([]*command.Command{
 	{
 		Name: "json.numincrby", Arity: 4, Flags: command.Write, Run: handler(add.run), Long: pathLong(2),
 		Group: "json", Since: "1.0.0", Complexity: perMatch, Categories: categories, Keys: updateKey,
-		Summary: "Adds to the numbers at a path.", Args: numberArgs,
+		Summary: "Increments the numbers at a path by a given amount.", Args: numberArgs,
 	},
 	{
 		Name: "json.nummultby", Arity: 4, Flags: command.Write, Run: handler(multiply.run), Long: pathLong(2),
@@ -134,7 +134,7 @@ var rows = withCostly([]*command.Command{
 	{
 		Name: "json.objlen", Arity: -2, Flags: read, Run: handler(objlen.run), Long: pathLong(2),
 		Group: "json", Since: "1.0.0", Complexity: perMatch, Categories: categories, Keys: readKey,
-		Summary: "Returns the numbers of members of the objects at a path.", Args: optionalPath,
+		Summary: "Returns the number of members of each object at a path.", Args: optionalPath,
 	},
 	{
 		Name: "json.objkeys", Arity: -2, Flags: read, Run: handler(objkeys.run),

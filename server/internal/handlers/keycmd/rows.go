@@ -223,7 +223,7 @@ var genericCommands = []*command.Command{
 	},
 	{
 		Name: "rename", Arity: 3, Flags: command.Write | command.CopiesElements | command.FollowsLinks, Run: rename, Long: renameLong,
-		Group: "generic", Since: "1.0.0", Complexity: "O(1) within a slot; O(N) for a value of size N over slots",
+		Group: "generic", Since: "1.0.0", Complexity: "O(1) if both names are in the same slot; otherwise O(N) where N is the size of the value",
 		Categories: []string{"keyspace"},
 		Summary:    "Renames a key, replacing any key with the new name.",
 		Keys:       []command.KeySpec{{Flags: []string{"RW", "access", "delete"}, BeginIndex: 1, Step: 1}, {Flags: []string{"OW", "update"}, BeginIndex: 2, Step: 1}},
@@ -234,7 +234,7 @@ var genericCommands = []*command.Command{
 	},
 	{
 		Name: "renamenx", Arity: 3, Flags: command.Write | command.Fast | command.CopiesElements | command.FollowsLinks, Run: renamenx, Long: renameLong,
-		Group: "generic", Since: "1.0.0", Complexity: "O(1) within a slot; O(N) for a value of size N over slots",
+		Group: "generic", Since: "1.0.0", Complexity: "O(1) if both names are in the same slot; otherwise O(N) where N is the size of the value",
 		Categories: []string{"keyspace"},
 		Summary:    "Renames a key only if the new name is unused.",
 		Keys:       []command.KeySpec{{Flags: []string{"RW", "access", "delete"}, BeginIndex: 1, Step: 1}, {Flags: []string{"OW", "insert"}, BeginIndex: 2, Step: 1}},
@@ -295,7 +295,7 @@ var genericCommands = []*command.Command{
 		Name: "unlink", Arity: -2, Flags: command.Write | command.Fast, Run: del,
 		Group: "generic", Since: "4.0.0", Complexity: "O(N) where N is the number of keys",
 		Categories: []string{"keyspace"},
-		Summary:    "Deletes keys and reclaims their memory in the background.",
+		Summary:    "Deletes keys and reclaims their disk space in the background.",
 		Keys:       []command.KeySpec{{Flags: []string{"RM", "delete"}, BeginIndex: 1, LastKey: -1, Step: 1}},
 		Args: []arg.Doc{
 			arg.Key("key", 0).Many(),
@@ -373,7 +373,7 @@ var genericCommands = []*command.Command{
 		Name: "restore-asking", Arity: -4, Flags: command.Write | command.DenyOOM | command.Asking | command.Quick | command.Dense, Run: restore, ImportsLinks: payloadHasLinks,
 		Group: "server", Since: "3.0.0", Complexity: "O(N) where N is the size of the value",
 		Categories: []string{"keyspace", "dangerous"},
-		Summary:    "RESTORE into a slot that is being imported: MIGRATE sends it in cluster mode.",
+		Summary:    "Restores a key into a slot that is being imported. Used internally by MIGRATE in cluster mode.",
 		Keys:       []command.KeySpec{{Flags: []string{"OW", "update"}, BeginIndex: 1, Step: 1}},
 		Args: []arg.Doc{
 			arg.Key("key", 0),

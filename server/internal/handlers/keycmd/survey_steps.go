@@ -36,7 +36,7 @@ var surveyCommands = []*command.Command{{
 		{
 			Name: "cairn.keys|usage", Arity: -4, Flags: surveyFlags, Run: surveyUsage, ScanMemory: longScanMemory,
 			Group: "generic", Since: "0.3.0", Complexity: "O(N) where N is the count", Categories: []string{"keyspace"},
-			Summary: "Sums the keys between two SCAN cursors by prefix.",
+			Summary: "Returns the count and size of the keys between two SCAN cursors, grouped by prefix.",
 			Args: stepArgs(arg.String("prefix").After("PREFIX").Opt(), arg.String("separator").After("SEPARATOR").Opt(),
 				arg.Integer("depth").After("DEPTH").Opt(), arg.Token("largeonly", "LARGEONLY").Opt()),
 			Tips: []string{"nondeterministic_output"},

@@ -40,7 +40,7 @@ var pubsubCommands = []*command.Command{
 		"O(N+M) where N is the number of patterns given and M is the number of patterns that have subscribers.",
 		arg.Pattern("pattern").Opt().Many()),
 	channelRow("spublish", 3, "7.0.0", command.Pubsub|command.Loading|command.Stale|command.Fast|command.Unlocked|command.MayReplicate, spublish, "Publishes a message to the subscribers of a shard channel.",
-		"O(N) where N is the number of listeners.", arg.String("shardchannel"), arg.String("message")).WithKeys(shardChannels(0)).WithChannels(oneChannel),
+		"O(N) where N is the number of subscribers.", arg.String("shardchannel"), arg.String("message")).WithKeys(shardChannels(0)).WithChannels(oneChannel),
 	channelRow("ssubscribe", -2, "7.0.0", subscribeFlags, ssubscribe, "Subscribes to shard channels, which are routed by the hash slot of their name.",
 		"O(N) where N is the number of channels.", arg.String("shardchannel").Many()).WithKeys(shardChannels(-1)).WithChannels(allChannels),
 	channelRow("sunsubscribe", -1, "7.0.0", subscribeFlags, sunsubscribe, "Unsubscribes from the given shard channels, or from all shard channels.",

@@ -53,7 +53,7 @@ var functionCommands = []*command.Command{
 			functionRow("load", -3, functionWrite|command.DenyOOM, functionLoad, "Loads a library of functions.",
 				"O(N) to copy the code of all libraries; only the new one is compiled", arg.Token("replace", "REPLACE").Opt(), arg.String("function-code")).WithTips(onAllShards...).WithPrepare(precompile),
 			functionRow("restore", -3, functionWrite|command.DenyOOM, functionRestore, "Restores libraries from a FUNCTION DUMP payload.",
-				"O(N) where N is the number of functions on the payload", arg.String("serialized-value"),
+				"O(N) where N is the number of functions in the payload", arg.String("serialized-value"),
 				arg.OneOf("policy", arg.Token("flush", "FLUSH"), arg.Token("append", "APPEND"), arg.Token("replace", "REPLACE")).Opt()).WithTips(onAllShards...),
 			functionRow("stats", 2, command.NoScript|command.AllowBusy|command.Unlocked, functionStats, "Returns the running function and the number of libraries and functions.", "O(1)").
 				WithTips("nondeterministic_output", "request_policy:all_shards", "response_policy:special"),

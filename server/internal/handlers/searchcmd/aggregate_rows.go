@@ -68,7 +68,7 @@ var aggregateRows = []*command.Command{
 	},
 	{
 		Name: "ft.hybrid", Arity: -7, Flags: readFlags, Run: hybrid,
-		Group: "search", Since: "8.4.0", Complexity: "That of the text query plus that of the vector query",
+		Group: "search", Since: "8.4.0", Complexity: "The sum of the complexities of the text query and the vector query",
 		Categories: categories,
 		Summary:    "Runs a text query and a vector query, and fuses their rankings.",
 		Args: slices.Concat([]arg.Doc{

@@ -47,7 +47,7 @@ var definitionRows = []*command.Command{
 		Name: "ft.create", Arity: -5, Flags: writeFlags | command.DenyOOM, Run: create,
 		Group: "search", Since: "1.0.0", Complexity: "O(F) for F fields; existing keys are indexed in the background",
 		Categories: categories,
-		Summary:    "Creates an index on the hashes or JSON documents whose names have certain prefixes.",
+		Summary:    "Creates an index on the hashes or JSON documents whose keys start with the given prefixes.",
 		Args: []arg.Doc{
 			indexArg, arg.OneOf("type", arg.Token("hash", "HASH"), arg.Token("json", "JSON")).After("ON").Opt(),
 			counted("prefixes", "PREFIX", arg.String("prefix")), arg.String("filter").After("FILTER").Opt(),
@@ -68,14 +68,14 @@ var definitionRows = []*command.Command{
 		Name: "ft.dropindex", Arity: -2, Flags: writeFlags | command.Audited, Run: dropIndex,
 		Group: "search", Since: "2.0.0", Complexity: "O(1), or O(N) for N documents with DD",
 		Categories: dangerous,
-		Summary:    "Deletes an index, and with DD the keys that it has indexed.",
+		Summary:    "Deletes an index. With DD, also deletes the indexed keys.",
 		Args:       []arg.Doc{indexArg, flag("dd", "DD")},
 	},
 	{
 		Name: "ft.drop", Arity: -2, Flags: writeFlags | command.Audited, Run: legacyDrop,
 		Group: "search", Since: "1.0.0", Complexity: "O(N) for N documents, or O(1) with KEEPDOCS",
 		Categories: dangerous, DeprecatedSince: "2.0.0", ReplacedBy: "`FT.DROPINDEX`",
-		Summary: "Deletes an index, and without KEEPDOCS the keys that it has indexed.",
+		Summary: "Deletes an index. Also deletes the indexed keys, unless KEEPDOCS is given.",
 		Args:    []arg.Doc{indexArg, flag("keepdocs", "KEEPDOCS")},
 	},
 	{
@@ -206,7 +206,7 @@ var queryRows = []*command.Command{
 	},
 	{
 		Name: "ft.profile", Arity: -5, Flags: readFlags, Run: profileCommand,
-		Group: "search", Since: "2.2.0", Complexity: "That of the query",
+		Group: "search", Since: "2.2.0", Complexity: "The same as the profiled query",
 		Categories: categories,
 		Summary:    "Runs a query, and reports the time that each shard spent on its steps.",
 		Args: []arg.Doc{

@@ -74,7 +74,7 @@ var rows = []*command.Command{
 		Name: "ts.add", Arity: -4, Flags: adds, Run: add, Long: addLong, Implied: policyKeys,
 		Group: "timeseries", Since: "1.0.0", Complexity: "O(R) for R compaction rules",
 		Categories: categories, Keys: writesKey,
-		Summary: "Adds a sample to a time series, which it creates if necessary.",
+		Summary: "Adds a sample to a time series, creating it if it is missing.",
 		Args:    withOptions(keyArg, arg.String("timestamp"), arg.Double("value"), encodingArg, arg.String("override").After("ON_DUPLICATE").Opt()),
 	},
 	{
@@ -139,14 +139,14 @@ var rows = []*command.Command{
 	},
 	{
 		Name: "ts.range", Arity: -4, Flags: ranges, Run: query(false), Costly: isCostly,
-		Group: "timeseries", Since: "1.0.0", Complexity: "O(log N + M) for M of N samples in the range",
+		Group: "timeseries", Since: "1.0.0", Complexity: "O(log N + M) for N samples in the series and M in the range",
 		Categories: categories, Keys: readsKey,
 		Summary: "Returns or aggregates the samples in a range of time, oldest first.",
 		Args:    rangeArgs,
 	},
 	{
 		Name: "ts.revrange", Arity: -4, Flags: ranges, Run: query(true), Costly: isCostly,
-		Group: "timeseries", Since: "1.4.0", Complexity: "O(log N + M) for M of N samples in the range",
+		Group: "timeseries", Since: "1.4.0", Complexity: "O(log N + M) for N samples in the series and M in the range",
 		Categories: categories, Keys: readsKey,
 		Summary: "Returns or aggregates the samples in a range of time, newest first.",
 		Args:    rangeArgs,
@@ -169,14 +169,14 @@ var rows = []*command.Command{
 		Name: "ts.mrange", Arity: -4, Flags: byLabels, Run: mrange(false),
 		Group: "timeseries", Since: "1.0.0", Complexity: "O(S + M) for S series with the listed label values and M samples in the range",
 		Categories: categories,
-		Summary:    "Returns or aggregates a range of the time series whose labels match filters, oldest first.",
+		Summary:    "Returns or aggregates the samples in a time range for each series whose labels match filters, oldest first.",
 		Args:       mrangeArgs,
 	},
 	{
 		Name: "ts.mrevrange", Arity: -4, Flags: byLabels, Run: mrange(true),
 		Group: "timeseries", Since: "1.4.0", Complexity: "O(S + M) for S series with the listed label values and M samples in the range",
 		Categories: categories,
-		Summary:    "Returns or aggregates a range of the time series whose labels match filters, newest first.",
+		Summary:    "Returns or aggregates the samples in a time range for each series whose labels match filters, newest first.",
 		Args:       mrangeArgs,
 	},
 	{

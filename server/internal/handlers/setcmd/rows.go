@@ -31,7 +31,7 @@ var setCommands = []*command.Command{
 	},
 	{
 		Name: "sdiff", Arity: -2, Flags: command.ReadOnly | command.StreamsReply, Run: sdiff,
-		Group: "set", Since: "1.0.0", Complexity: "O(N) where N is the number of members of the first set, and of others of a like size",
+		Group: "set", Since: "1.0.0", Complexity: "O(N*M) where N is the number of members of the first set and M the number of sets",
 		Categories: []string{"set"},
 		Summary:    "Returns the difference between the first set and the others.",
 		Keys:       []command.KeySpec{{Flags: []string{"RO", "access"}, BeginIndex: 1, LastKey: -1, Step: 1}},
@@ -42,7 +42,7 @@ var setCommands = []*command.Command{
 	},
 	{
 		Name: "sdiffcard", Arity: -3, Flags: command.ReadOnly, Run: sdiffcard,
-		Group: "set", Since: "8.10.0", Complexity: "O(N) where N is the number of members of the first set, and of others of a like size",
+		Group: "set", Since: "8.10.0", Complexity: "O(N*M) where N is the number of members of the first set and M the number of sets",
 		Categories: []string{"set"},
 		Summary:    "Counts the members in the difference between the first set and the others.",
 		Keys:       []command.KeySpec{{Flags: []string{"RO", "access"}, BeginIndex: 1, ByKeyNum: true, FirstKey: 1, Step: 1}},
@@ -54,7 +54,7 @@ var setCommands = []*command.Command{
 	},
 	{
 		Name: "sdiffstore", Arity: -3, Flags: command.Write | command.DenyOOM, Run: sdiffstore,
-		Group: "set", Since: "1.0.0", Complexity: "O(N) where N is the number of members of the first set, and of others of a like size",
+		Group: "set", Since: "1.0.0", Complexity: "O(N*M) where N is the number of members of the first set and M the number of sets",
 		Categories: []string{"set"},
 		Summary:    "Stores the difference between the first set and the others.",
 		Keys:       []command.KeySpec{{Flags: []string{"OW", "update"}, BeginIndex: 1, Step: 1}, {Flags: []string{"RO", "access"}, BeginIndex: 2, LastKey: -1, Step: 1}},

@@ -8,7 +8,7 @@ import (
 var hllCommands = []*command.Command{
 	{
 		Name: "pfadd", Arity: -2, Flags: command.Write | command.DenyOOM | command.Fast, Run: pfadd,
-		Group: "hyperloglog", Since: "2.8.9", Complexity: "O(1) to add every element.",
+		Group: "hyperloglog", Since: "2.8.9", Complexity: "O(1) for each element.",
 		Categories: []string{"hyperloglog"},
 		Summary:    "Adds elements to a HyperLogLog, creating it if it is missing.",
 		Keys:       []command.KeySpec{{Flags: []string{"RW", "insert"}, BeginIndex: 1, Step: 1}},

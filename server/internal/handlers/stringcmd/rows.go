@@ -71,7 +71,7 @@ var stringCommands = []*command.Command{
 	},
 	{
 		Name: "getrange", Arity: 4, Flags: command.ReadOnly | command.StreamsReply, Run: getrange, Long: bytesLong,
-		Group: "string", Since: "2.4.0", Complexity: "O(N) where N is the length of the part",
+		Group: "string", Since: "2.4.0", Complexity: "O(N) where N is the length of the substring",
 		Categories: []string{"string"},
 		Summary:    "Returns a substring of the string at a key.",
 		Keys:       []command.KeySpec{{Flags: []string{"RO", "access"}, BeginIndex: 1, Step: 1}},
@@ -144,7 +144,7 @@ var stringCommands = []*command.Command{
 	},
 	{
 		Name: "lcs", Arity: -3, Flags: command.ReadOnly | command.Slow, Run: lcs,
-		Group: "string", Since: "7.0.0", Complexity: "O(N*M) where N and M are the lengths of s1 and s2, respectively",
+		Group: "string", Since: "7.0.0", Complexity: "O(N*M) where N and M are the lengths of the two strings",
 		Categories: []string{"string"},
 		Summary:    "Finds the longest common subsequence of two strings.",
 		Keys:       []command.KeySpec{{Flags: []string{"RO", "access"}, BeginIndex: 1, LastKey: 1, Step: 1}},
@@ -264,7 +264,7 @@ var stringCommands = []*command.Command{
 	},
 	{
 		Name: "substr", Arity: 4, Flags: command.ReadOnly | command.StreamsReply, Run: getrange, Long: bytesLong,
-		Group: "string", Since: "1.0.0", Complexity: "O(N) where N is the length of the part",
+		Group: "string", Since: "1.0.0", Complexity: "O(N) where N is the length of the substring",
 		Categories:      []string{"string"},
 		Summary:         "Returns a substring of the string at a key.",
 		Keys:            []command.KeySpec{{Flags: []string{"RO", "access"}, BeginIndex: 1, Step: 1}},

@@ -30,7 +30,7 @@ var rows = []*command.Command{
 	{
 		Name: "topk.add", Arity: -3, Flags: command.Write | command.DenyOOM | command.Quick, Run: add,
 		Probe: probe(topk.Adding, 1), Costly: command.AlwaysCostly,
-		Group: "topk", Since: "2.0.0", Complexity: "O(N (D + log K)) for N items and the depth D",
+		Group: "topk", Since: "2.0.0", Complexity: "O(N (D + log K)) for N items and a sketch of depth D",
 		Categories: categories, Keys: updatesKey,
 		Summary: "Counts items in a top-k sketch, and returns those that leave the top k.",
 		Args:    []arg.Doc{arg.Key("key", 0), arg.String("item").Many()},
@@ -38,7 +38,7 @@ var rows = []*command.Command{
 	{
 		Name: "topk.incrby", Arity: -4, Flags: command.Write | command.DenyOOM | command.Quick, Run: incrBy,
 		Probe: probe(topk.Adding, 2), Costly: command.AlwaysCostly,
-		Group: "topk", Since: "2.0.0", Complexity: "O(N (D + log K)) for N items and the depth D",
+		Group: "topk", Since: "2.0.0", Complexity: "O(N (D + log K)) for N items and a sketch of depth D",
 		Categories: categories, Keys: updatesKey,
 		Summary: "Increases the counts of items in a top-k sketch, and returns those that leave the top k.",
 		Args:    []arg.Doc{arg.Key("key", 0), arg.Block("items", arg.String("item"), arg.Integer("increment")).Many()},
@@ -54,7 +54,7 @@ var rows = []*command.Command{
 	{
 		Name: "topk.count", Arity: -3, Flags: command.ReadOnly | command.Quick, Run: count,
 		Probe: probe(topk.Counting, 1), Costly: command.AlwaysCostly,
-		Group: "topk", Since: "2.0.0", Complexity: "O(N D) for N items and the depth D",
+		Group: "topk", Since: "2.0.0", Complexity: "O(N D) for N items and a sketch of depth D",
 		Categories: categories, Keys: readsKey,
 		Summary: "Estimates the counts of items in a top-k sketch.",
 		Args:    []arg.Doc{arg.Key("key", 0), arg.String("item").Many()},

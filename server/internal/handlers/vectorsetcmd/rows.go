@@ -25,7 +25,7 @@ var (
 var rows = []*command.Command{
 	{
 		Name: "vadd", Arity: -5, Flags: command.Write | command.DenyOOM, Run: vadd, Long: oneElementLong, Costly: command.AlwaysCostly,
-		Group: group, Since: "8.0.0", Complexity: "O(D × log(N)) for N elements of the dimension D; REDUCE adds O(D × the input dimension)",
+		Group: group, Since: "8.0.0", Complexity: "O(D × log(N)) for N elements of dimension D; REDUCE adds O(D × the input dimension)",
 		Categories: categories, Keys: updatesKey,
 		Summary: "Adds an element to a vector set, or replaces its vector.",
 		Args: []arg.Doc{
@@ -38,13 +38,13 @@ var rows = []*command.Command{
 	},
 	{
 		Name: "vrem", Arity: 3, Flags: command.Write, Run: vrem, Long: oneElementLong, Costly: command.AlwaysCostly,
-		Group: group, Since: "8.0.0", Complexity: "O(D × log(N)) amortized, for N elements of the dimension D", Categories: categories, Keys: updatesKey,
+		Group: group, Since: "8.0.0", Complexity: "O(D × log(N)) amortized, for N elements of dimension D", Categories: categories, Keys: updatesKey,
 		Summary: "Removes an element from a vector set. Deletes the set if the last element was removed.",
 		Args:    []arg.Doc{key, element},
 	},
 	{
 		Name: "vsim", Arity: -4, Flags: command.ReadOnly, Run: vsim, Costly: command.AlwaysCostly,
-		Group: group, Since: "8.0.0", Complexity: "O(√N × D) for N elements of the dimension D; O(N × D) with TRUTH or a selective FILTER", Categories: categories, Keys: readsKey,
+		Group: group, Since: "8.0.0", Complexity: "O(√N × D) for N elements of dimension D; O(N × D) with TRUTH or a selective FILTER", Categories: categories, Keys: readsKey,
 		Summary: "Returns the elements of a vector set that are most similar to a vector or an element.",
 		Args: []arg.Doc{
 			key, arg.OneOf("target", element.After("ELE"), blob, components),
@@ -57,7 +57,7 @@ var rows = []*command.Command{
 	},
 	{
 		Name: "vlinks", Arity: -3, Flags: command.ReadOnly, Run: vlinks,
-		Group: group, Since: "8.0.0", Complexity: "O(√N × D) for N elements of the dimension D", Categories: categories, Keys: readsKey,
+		Group: group, Since: "8.0.0", Complexity: "O(√N × D) for N elements of dimension D", Categories: categories, Keys: readsKey,
 		Summary: "Returns the nearest neighbors of an element of a vector set.",
 		Args:    []arg.Doc{key, element, arg.Token("withscores", "WITHSCORES").Opt()},
 	},
@@ -81,7 +81,7 @@ var rows = []*command.Command{
 	},
 	{
 		Name: "vemb", Arity: -3, Flags: command.ReadOnly | command.Fast, Run: vemb, Long: oneElementLong,
-		Group: group, Since: "8.0.0", Complexity: "O(D) for the dimension D", Categories: categories, Keys: readsKey,
+		Group: group, Since: "8.0.0", Complexity: "O(D) for a vector of dimension D", Categories: categories, Keys: readsKey,
 		Summary: "Returns the vector of an element of a vector set.",
 		Args:    []arg.Doc{key, element, arg.Token("raw", "RAW").Opt()},
 	},

@@ -47,7 +47,7 @@ var zsetCommands = []*command.Command{
 	},
 	{
 		Name: "zdiff", Arity: -3, Flags: command.ReadOnly, Run: zdiff,
-		Group: "sorted-set", Since: "6.2.0", Complexity: "O(L + M log M) where L is the number of elements of all sets and M of the result",
+		Group: "sorted-set", Since: "6.2.0", Complexity: "O(L + M log M) where L is the total size of all sets and M the size of the result",
 		Categories: []string{"sortedset"},
 		Summary:    "Returns the difference between the first sorted set and the others.",
 		Keys:       []command.KeySpec{{Flags: []string{"RO", "access"}, BeginIndex: 1, ByKeyNum: true, KeyNumIdx: 0, FirstKey: 1, Step: 1}},
@@ -59,7 +59,7 @@ var zsetCommands = []*command.Command{
 	},
 	{
 		Name: "zdiffstore", Arity: -4, Flags: command.Write | command.DenyOOM, Run: zdiffstore,
-		Group: "sorted-set", Since: "6.2.0", Complexity: "O(L + M log M) where L is the number of elements of all sets and M of the result",
+		Group: "sorted-set", Since: "6.2.0", Complexity: "O(L + M log M) where L is the total size of all sets and M the size of the result",
 		Categories: []string{"sortedset"},
 		Summary:    "Stores the difference between the first sorted set and the others.",
 		Keys:       []command.KeySpec{{Flags: []string{"OW", "update"}, BeginIndex: 1, Step: 1}, {Flags: []string{"RO", "access"}, BeginIndex: 2, ByKeyNum: true, KeyNumIdx: 0, FirstKey: 1, Step: 1}},
@@ -83,7 +83,7 @@ var zsetCommands = []*command.Command{
 	},
 	{
 		Name: "zinter", Arity: -3, Flags: command.ReadOnly | command.CostBySmallestKey, Run: zinter,
-		Group: "sorted-set", Since: "6.2.0", Complexity: "O(NK + M log M) where N is the size of the smallest of K sets and M of the result",
+		Group: "sorted-set", Since: "6.2.0", Complexity: "O(NK + M log M) where N is the size of the smallest of K sets and M the size of the result",
 		Categories: []string{"sortedset"},
 		Summary:    "Returns the intersection of sorted sets.",
 		Keys:       []command.KeySpec{{Flags: []string{"RO", "access"}, BeginIndex: 1, ByKeyNum: true, KeyNumIdx: 0, FirstKey: 1, Step: 1}},
@@ -109,7 +109,7 @@ var zsetCommands = []*command.Command{
 	},
 	{
 		Name: "zinterstore", Arity: -4, Flags: command.Write | command.DenyOOM, Run: zinterstore,
-		Group: "sorted-set", Since: "2.0.0", Complexity: "O(NK + M log M) where N is the size of the smallest of K sets and M of the result",
+		Group: "sorted-set", Since: "2.0.0", Complexity: "O(NK + M log M) where N is the size of the smallest of K sets and M the size of the result",
 		Categories: []string{"sortedset"},
 		Summary:    "Stores the intersection of sorted sets.",
 		Keys:       []command.KeySpec{{Flags: []string{"OW", "update"}, BeginIndex: 1, Step: 1}, {Flags: []string{"RO", "access"}, BeginIndex: 2, ByKeyNum: true, KeyNumIdx: 0, FirstKey: 1, Step: 1}},
@@ -400,7 +400,7 @@ var zsetCommands = []*command.Command{
 	},
 	{
 		Name: "zunion", Arity: -3, Flags: command.ReadOnly, Run: zunion,
-		Group: "sorted-set", Since: "6.2.0", Complexity: "O(N + M log M) where N is the number of elements of all sets and M of the result",
+		Group: "sorted-set", Since: "6.2.0", Complexity: "O(N + M log M) where N is the total size of all sets and M the size of the result",
 		Categories: []string{"sortedset"},
 		Summary:    "Returns the union of sorted sets.",
 		Keys:       []command.KeySpec{{Flags: []string{"RO", "access"}, BeginIndex: 1, ByKeyNum: true, KeyNumIdx: 0, FirstKey: 1, Step: 1}},
@@ -414,7 +414,7 @@ var zsetCommands = []*command.Command{
 	},
 	{
 		Name: "zunionstore", Arity: -4, Flags: command.Write | command.DenyOOM, Run: zunionstore,
-		Group: "sorted-set", Since: "2.0.0", Complexity: "O(N + M log M) where N is the number of elements of all sets and M of the result",
+		Group: "sorted-set", Since: "2.0.0", Complexity: "O(N + M log M) where N is the total size of all sets and M the size of the result",
 		Categories: []string{"sortedset"},
 		Summary:    "Stores the union of sorted sets.",
 		Keys:       []command.KeySpec{{Flags: []string{"OW", "update"}, BeginIndex: 1, Step: 1}, {Flags: []string{"RO", "access"}, BeginIndex: 2, ByKeyNum: true, KeyNumIdx: 0, FirstKey: 1, Step: 1}},
