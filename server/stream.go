@@ -13,8 +13,9 @@ import (
 
 // A large reply is streamed to the client in chunks while it is rendered, so that it needs only one
 // chunk of memory. The command iterates over the data as of its start. When the first chunk is
-// full, the command releases its locks and leaves the node (see node.Node.Leave). From then on,
-// errors cannot be reported to the client and close the connection instead.
+// full, the command releases its locks, including the one that prevents the store from being
+// replaced (see node.Node.Leave). From then on, an error cannot be reported to the client, so it
+// closes the connection instead.
 //
 // A slow client blocks only its own worker, and the pool lets another worker run in its place. A
 // client that reads less than one chunk in chunkTimeout is disconnected, because the open iterator
@@ -54,8 +55,8 @@ func (x *executor) newReplyStream(c *conn, n *footprint) (*replyStream, verdict)
 		large = large || n.cmd.Flags&command.Expands != 0 && n.cmd.ValueWeight(&rec) > command.MaxWeight
 		return large && n.cmd.TakesLong(n.args, rec) || rec.ID != 0 && !n.cmd.MayTakeLong()
 	}
-	// For a command without Long, such as MGET, only the handler knows whether the reply is large.
-	// Such a command's keys are checked here only if the commit group has members, because
+	// If a command has no Long function, as with MGET, only its handler knows whether the reply is
+	// large. Its keys are checked here only if the commit group already contains requests, because
 	// streaming would then force an early commit.
 	if (n.cmd.MayTakeLong() || len(x.members) > 0) && !slices.ContainsFunc(n.keys, long) {
 		return nil, proceed

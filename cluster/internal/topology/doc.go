@@ -8,6 +8,6 @@
 // Raft group (formation.go, orphans.go, retire.go). A Table is not safe for concurrent use; package
 // shared adds the lock and the file.
 //
-// A View is immutable. Publisher makes it available to commands, together with the holds on slots
-// whose ownership is being decided.
+// A View is immutable. Publisher makes it available to commands, together with the current Holds.
+// A Hold blocks commands for slots whose ownership is being decided.
 package topology

@@ -3,7 +3,7 @@
 // Format of a batch:
 //
 //	0  crc     4  CRC-32C of the remaining bytes, little endian
-//	4  format  1  the data format of the source; the target raises its own to it
+//	4  format  1  the source's data format; the target upgrades to it if necessary
 //	5  operations, in Pebble's batch format:
 //	   kind(1) key length(uvarint) key, and except for a deletion: length(uvarint) value
 //

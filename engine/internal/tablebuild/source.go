@@ -25,13 +25,13 @@ type Source struct {
 	err   error // ends a stream early, and is returned by close
 }
 
-// EmptySource returns a slot without keys.
+// EmptySource returns a Source for a slot that has no keys.
 func EmptySource(slot uint16) *Source {
 	return &Source{slot: slot, counters: keys.Counters{NextID: 1}}
 }
 
-// NewSource returns a slot of db, which must contain all writes to it. stored holds the slot's
-// counters, and table the databases of its store.
+// NewSource returns a Source that reads a slot from db. All writes to the slot must have been
+// drained to db. stored holds the slot's counters, and table is the store's database table.
 func NewSource(db *lsm.DB, slot uint16, stored *keys.Counters, table *dbtable.Table) (*Source, error) {
 	src := &Source{db: db, slot: slot, logical: table.Inverse(), liveIDs: make([]uint64, stored.NextID/64+1)}
 	for _, d := range stored.DBs {
@@ -43,8 +43,8 @@ func NewSource(db *lsm.DB, slot uint16, stored *keys.Counters, table *dbtable.Ta
 	return src, err
 }
 
-// byDatabase returns the meta records or expiry entries. Renumbering the databases can change the
-// order of their keys, so each has its own stream.
+// byDatabase returns one stream of meta records or expiry entries per database. The streams are
+// separate because renumbering the databases can change the order of their keys.
 func (src *Source) byDatabase(kind keys.Kind) (streams []entryStream) {
 	for _, physical := range src.dbs {
 		db, _ := src.logical.Of(physical)

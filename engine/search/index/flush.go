@@ -24,8 +24,9 @@ import (
 //	background  remove unused segments; build new ones; sync the log; commit in one ingestion
 //	follower    replace the frozen segments, minus the documents that have died meanwhile
 //
-// A merged segment can become durable only as part of a flush, because it omits dead documents.
-// Their replacements may exist only in memory, and their deletion may not be synced yet.
+// A merged segment omits dead (deleted or replaced) documents. Outside a flush, their replacements
+// may exist only in memory and their deletions may not be synced yet, so a merged segment can
+// become durable only as part of a flush.
 
 // Reaching any of these limits triggers a flush. The first two bound the recovery work after a
 // crash.

@@ -48,8 +48,8 @@ func (p *profile) errNotEmpty() error {
 	return fmt.Errorf("%s is not empty: start it with an empty data directory", p)
 }
 
-// backupTuning lists the backup settings that may differ between nodes without making the backups
-// unrestorable.
+// backupTuning lists the backup settings that may safely differ between nodes: the backups can
+// still be restored.
 var backupTuning = []string{"backup-log-interval", "backup-snapshot-interval", "backup-keep"}
 
 func profileCommands() [][]string {
@@ -89,7 +89,7 @@ func (o *Operator) describeNew(ctx context.Context, n NewNode) (*profile, error)
 			return nil, fmt.Errorf("%s: %w: start the node, and check that this machine can reach it", n.Addr, state.Err)
 		}
 	}
-	return nil, fmt.Errorf("%s rejects this user or password: give it the cluster's, or write its own as redis://USER:PASSWORD@%[1]s", n.Addr)
+	return nil, fmt.Errorf("%s rejects this user or password: configure it with the cluster's credentials, or pass its own credentials as redis://USER:PASSWORD@%[1]s", n.Addr)
 }
 
 // compare records how a new node differs from ref, a primary. Replicas receive their primary's
@@ -190,7 +190,7 @@ func (o *Operator) compareUsers(p *Plan, n, ref *profile) {
 }
 
 func usersError(addr string, ref *profile, differ []string) error {
-	advice := "configure it as the other nodes"
+	advice := "configure the same users as on the other nodes"
 	if !ref.state.Standalone() {
 		advice += ", or make the users cluster-wide with cairn cluster acl"
 	}

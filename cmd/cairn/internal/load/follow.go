@@ -26,7 +26,7 @@ type Session struct {
 	cancel context.CancelCauseFunc
 	wg     sync.WaitGroup
 
-	writes atomic.Int64 // commands of the streams that only an application can have caused
+	writes atomic.Int64 // number of replicated commands, excluding backgroundCommands
 
 	emptying sync.Mutex
 	emptied  bool
@@ -35,7 +35,7 @@ type Session struct {
 	current  wire.Topology // of a source cluster, after failovers
 }
 
-// Follow starts to replicate the source to the target. The end of ctx aborts the session.
+// Follow starts to replicate the source to the target. Canceling ctx aborts the session.
 func (m *Migration) Follow(ctx context.Context) (*Session, error) {
 	t, err := inspectTarget(ctx, m.Target)
 	if err != nil {
@@ -110,8 +110,8 @@ func (s *Session) openTarget(ctx context.Context) (*Loader, error) {
 	return l, nil
 }
 
-// emptyOnce implements Replace when the first snapshot arrives, so that nothing is deleted for a
-// source that rejects replication.
+// emptyOnce empties the target if Replace is set. It runs when the first snapshot arrives, so that
+// nothing is deleted if the source rejects replication.
 func (s *Session) emptyOnce(l *Loader) error {
 	s.emptying.Lock()
 	defer s.emptying.Unlock()
@@ -193,7 +193,7 @@ func (s *Session) State() (text, phase string) {
 	case slices.ContainsFunc(s.followers, func(f *follower) bool { return !f.link.online.Load() }):
 		text, phase = fmt.Sprintf("no link to the source: %d commands so far", loaded), "lost"
 	case lag == 0:
-		text, phase = fmt.Sprintf("live, lag 0: %d commands", loaded), "even"
+		text, phase = fmt.Sprintf("live, lag 0: %d commands", loaded), "caught up"
 	default:
 		text, phase = fmt.Sprintf("live, lag %d bytes: %d commands", lag, loaded), "behind"
 	}

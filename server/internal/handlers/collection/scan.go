@@ -1,6 +1,6 @@
-// Package collection holds the code that the families of the collection types share: cursor scans,
-// the size limit of random samples, key specifications of blocking commands, and functions for
-// Command.Long.
+// Package collection holds code shared by the command handlers of the collection types: cursor
+// scans, the size limit of random samples, key specifications of blocking commands, and
+// implementations of Command.Long.
 package collection
 
 import (
