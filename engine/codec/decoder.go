@@ -27,6 +27,9 @@ func (d *Decoder) Len() int { return len(d.rest) }
 // Complete reports whether the message was well-formed and has no trailing bytes.
 func (d *Decoder) Complete() bool { return !d.failed && len(d.rest) == 0 }
 
+// Peek returns the unread bytes without consuming them.
+func (d *Decoder) Peek() []byte { return d.rest }
+
 // Rest reads all remaining bytes.
 func (d *Decoder) Rest() []byte { return d.Bytes(uint64(len(d.rest))) }
 

@@ -48,9 +48,9 @@ type normsBlock struct {
 func (b *normsBlock) decode(value []byte, number, docs uint32) error {
 	first := number * blockNorms
 	n := min(blockNorms, docs-first)
-	d := decoder{b: value}
+	d := newDecoder(value)
 	*b = normsBlock{first, first + n, d.packed(uint64(n)), d.packed(uint64(n)), d.packed(uint64(n)), d.packed(uint64(n))}
-	if !d.done() {
+	if !d.Complete() {
 		*b = normsBlock{}
 		return corrupt("block of norms")
 	}
@@ -78,10 +78,10 @@ func appendColumnBlock(b []byte, lengths []uint32, data []byte) []byte {
 // decode copies the entries of the documents in [from, to) out of the block that ends with document
 // last. If the block starts after them, b is empty.
 func (b *columnBlock) decode(value []byte, last, from, to uint32) error {
-	d := decoder{b: value}
+	d := newDecoder(value)
 	n := d.upTo(min(blockEntries, last+1))
 	lengths := d.packed(uint64(n))
-	if d.bad || n == 0 {
+	if d.Failed() || n == 0 {
 		return corrupt("block of a column")
 	}
 	var offsets [blockEntries + 1]uint32
@@ -91,7 +91,7 @@ func (b *columnBlock) decode(value []byte, last, from, to uint32) error {
 		total += uint64(length)
 		offsets[i] = uint32(total)
 	}
-	if total != uint64(len(d.b)) {
+	if total != uint64(d.Len()) {
 		return corrupt("block of a column")
 	}
 	first := last + 1 - n
@@ -101,7 +101,7 @@ func (b *columnBlock) decode(value []byte, last, from, to uint32) error {
 	for i := range b.ends {
 		b.ends[i] = offsets[b.first-first+uint32(i)+1] - start
 	}
-	b.data = slices.Clone(d.b[start:offsets[b.end-first]])
+	b.data = slices.Clone(d.Peek()[start:offsets[b.end-first]])
 	return nil
 }
 
@@ -124,18 +124,18 @@ func appendValuesBlock(b []byte, entries []valueEntry) []byte {
 
 // decodeValuesBlock decodes a block of a segment of docs documents. It reuses buf.
 func decodeValuesBlock(buf []valueEntry, value []byte, docs uint32) ([]valueEntry, error) {
-	d := decoder{b: value}
+	d := newDecoder(value)
 	n, shift := d.upTo(blockValues), d.upTo(63)
 	numbers := d.packed(uint64(n))
 	entries, previous := resize(buf, int(n)), uint64(0)
 	for i := range entries {
-		e := valueEntry{previous + d.uvarint()<<shift, numbers.at(i)}
+		e := valueEntry{previous + d.Uvarint()<<shift, numbers.at(i)}
 		if e.doc >= docs || e.value < previous {
-			d.fail()
+			d.Fail()
 		}
 		entries[i], previous = e, e.value
 	}
-	if !d.done() || n == 0 {
+	if !d.Complete() || n == 0 {
 		return nil, corrupt("block of values")
 	}
 	return entries, nil

@@ -8,53 +8,22 @@ import (
 	"math/bits"
 
 	"github.com/RoaringBitmap/roaring/v2"
+
+	"github.com/cairndb/cairn/engine/codec"
 )
 
 func corrupt(what string) error { return fmt.Errorf("%w: search index: invalid %s", ErrCorrupt, what) }
 
-// decoder reads a value. After the first malformed item, bad is set and all results are zero.
-type decoder struct {
-	b   []byte
-	bad bool
-}
+// decoder reads the fields of a stored value.
+type decoder struct{ codec.Decoder }
 
-func (d *decoder) fail() { d.b, d.bad = nil, true }
-
-// done reports whether the value was well-formed and has been read completely.
-func (d *decoder) done() bool { return !d.bad && len(d.b) == 0 }
-
-func (d *decoder) uvarint() uint64 {
-	v, n := binary.Uvarint(d.b)
-	if n <= 0 {
-		d.fail()
-		return 0
-	}
-	d.b = d.b[n:]
-	return v
-}
+func newDecoder(b []byte) decoder { return decoder{codec.NewDecoder(b)} }
 
 // upTo reads a uvarint that must not exceed limit.
-func (d *decoder) upTo(limit uint32) uint32 {
-	v := d.uvarint()
-	if v > uint64(limit) {
-		d.fail()
-		return 0
-	}
-	return uint32(v)
-}
-
-func (d *decoder) bytes(n uint64) []byte {
-	if n > uint64(len(d.b)) {
-		d.fail()
-		return nil
-	}
-	b := d.b[:n]
-	d.b = d.b[n:]
-	return b
-}
+func (d *decoder) upTo(limit uint32) uint32 { return uint32(d.UvarintMax(uint64(limit))) }
 
 func (d *decoder) uint64() uint64 {
-	if b := d.bytes(8); b != nil {
+	if b := d.Bytes(8); b != nil {
 		return binary.LittleEndian.Uint64(b)
 	}
 	return 0
@@ -70,7 +39,7 @@ func appendNumber(b []byte, f float64) []byte {
 }
 
 func (d *decoder) number() float64 {
-	u := d.uvarint()
+	u := d.Uvarint()
 	if u&1 != 0 {
 		return math.Float64frombits(d.uint64())
 	}
@@ -116,8 +85,8 @@ func (d *decoder) packed(n uint64) packed {
 		return packed{}
 	}
 	p := packed{base: d.upTo(math.MaxUint32), width: d.upTo(32)}
-	p.b = d.b
-	if d.bytes((n*uint64(p.width) + 7) / 8); d.bad {
+	p.b = d.Peek()
+	if d.Bytes((n*uint64(p.width) + 7) / 8); d.Failed() {
 		return packed{}
 	}
 	return p

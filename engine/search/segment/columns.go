@@ -133,8 +133,8 @@ func (c *columns) Sort(field int, doc uint32) (expr.Value, error) {
 	case expr.String:
 		return expr.Value{Kind: expr.String, Str: string(e[1:])}, nil
 	case expr.Number:
-		d := decoder{b: e[1:]}
-		if f := d.number(); d.done() {
+		d := newDecoder(e[1:])
+		if f := d.number(); d.Complete() {
 			return expr.Value{Kind: expr.Number, Num: f}, nil
 		}
 	}
@@ -146,11 +146,11 @@ func (c *columns) Numbers(field int, doc uint32) ([]float64, error) {
 	if len(e) == 0 {
 		return nil, err
 	}
-	d := decoder{b: e}
-	for c.numbers = c.numbers[:0]; len(d.b) > 0; {
+	d := newDecoder(e)
+	for c.numbers = c.numbers[:0]; d.Len() > 0; {
 		c.numbers = append(c.numbers, d.number())
 	}
-	if d.bad {
+	if d.Failed() {
 		return nil, corrupt("number")
 	}
 	return c.numbers, nil
@@ -161,11 +161,11 @@ func (c *columns) Points(field int, doc uint32) ([]schema.Point, error) {
 	if len(e) == 0 {
 		return nil, err
 	}
-	d := decoder{b: e}
-	for c.points = c.points[:0]; len(d.b) > 0; {
+	d := newDecoder(e)
+	for c.points = c.points[:0]; d.Len() > 0; {
 		c.points = append(c.points, schema.Point{Lon: d.number(), Lat: d.number()})
 	}
-	if d.bad {
+	if d.Failed() {
 		return nil, corrupt("point")
 	}
 	return c.points, nil

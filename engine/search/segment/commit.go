@@ -116,9 +116,9 @@ func appendVersions(b []byte) []byte {
 }
 
 func (d *decoder) versions() error {
-	layout, analysis := d.uvarint(), d.uvarint()
+	layout, analysis := d.Uvarint(), d.Uvarint()
 	switch {
-	case d.bad:
+	case d.Failed():
 		return corrupt("version")
 	case layout != LayoutVersion || analysis != schema.AnalysisVersion:
 		return fmt.Errorf("%w: layout %d, analysis %d", ErrLayout, layout, analysis)
@@ -129,11 +129,11 @@ func (d *decoder) versions() error {
 // Manifest returns the last manifest that was committed, or nil.
 func (db *DB) Manifest() (manifest []byte, err error) {
 	_, err = db.get(manifestKey, func(value []byte) error {
-		d := decoder{b: value}
+		d := newDecoder(value)
 		if err := d.versions(); err != nil {
 			return err
 		}
-		manifest = slices.Clone(d.b)
+		manifest = slices.Clone(d.Peek())
 		return nil
 	})
 	return manifest, err

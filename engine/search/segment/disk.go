@@ -37,15 +37,15 @@ func (h *header) append(b []byte) []byte {
 }
 
 func (h *header) decode(value []byte) error {
-	d := decoder{b: value}
+	d := newDecoder(value)
 	if err := d.versions(); err != nil {
 		return err
 	}
-	h.docs, h.totalLength, h.stats = d.upTo(MaxDocs), d.uvarint(), Stats{d.uvarint(), d.uvarint()}
-	for len(d.b) > 0 {
+	h.docs, h.totalLength, h.stats = d.upTo(MaxDocs), d.Uvarint(), Stats{d.Uvarint(), d.Uvarint()}
+	for d.Len() > 0 {
 		h.vectorFields = append(h.vectorFields, int(d.upTo(math.MaxInt32)))
 	}
-	if d.bad {
+	if d.Failed() {
 		return corrupt("segment header")
 	}
 	return nil
@@ -135,8 +135,8 @@ func (d *Disk) Stats() Stats { return d.stats }
 // Lookup implements Reader. The value of a name is the fingerprint (8) and the document (uvarint).
 func (d *Disk) Lookup(key []byte) (doc uint32, fingerprint uint64, ok bool, err error) {
 	ok, err = d.db.get(append(segmentKey(nil, d.id, nameKind), key...), func(value []byte) error {
-		in := decoder{b: value}
-		if fingerprint, doc = in.uint64(), in.upTo(MaxDocs); !in.done() || doc >= d.docs {
+		in := newDecoder(value)
+		if fingerprint, doc = in.uint64(), in.upTo(MaxDocs); !in.Complete() || doc >= d.docs {
 			return corrupt("document number")
 		}
 		return nil
@@ -232,7 +232,7 @@ func (d *Disk) InSlots(in func(slot uint16) bool) (*roaring.Bitmap, error) {
 // Terms implements Reader.
 func (d *Disk) Terms(field int, from string, fn func(term string, docs int) bool) error {
 	return d.scanField(termKind, field, []byte(from), func(term, value []byte) (bool, error) {
-		in := decoder{b: value}
+		in := newDecoder(value)
 		count := in.upTo(d.docs)
 		if count == 0 {
 			return false, corrupt("term")

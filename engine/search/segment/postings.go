@@ -133,15 +133,15 @@ func (p *diskPostings) inline() bool { return p.count <= blockPostings }
 
 // reset starts the list of a term's value, which it retains.
 func (p *diskPostings) reset(value []byte) error {
-	d := decoder{b: value}
+	d := newDecoder(value)
 	p.count, p.maxFreq = d.upTo(p.disk.docs), d.upTo(math.MaxUint32)
 	if !p.inline() {
 		p.list = d.upTo(math.MaxUint32)
 	}
-	if d.bad || p.count == 0 || p.inline() == (len(d.b) == 0) {
+	if d.Failed() || p.count == 0 || p.inline() == (d.Len() == 0) {
 		return corrupt("term")
 	}
-	p.chunk, p.next, p.docs, p.i, p.exhausted = d.b, 0, p.docs[:0], 0, false
+	p.chunk, p.next, p.docs, p.i, p.exhausted = d.Peek(), 0, p.docs[:0], 0, false
 	return nil
 }
 
@@ -182,18 +182,18 @@ func (p *diskPostings) seekBlock(target uint32) bool {
 		if len(p.chunk) == 0 && !p.loadChunk(max(target, p.next)) {
 			return false
 		}
-		d := decoder{b: p.chunk}
+		d := newDecoder(p.chunk)
 		first, n := p.next, d.upTo(blockPostings)
 		last := uint64(first) + uint64(d.upTo(math.MaxUint32))
-		size := d.uvarint()
-		body := d.b // includes what follows, for the speed of packed.at
-		d.bytes(size)
-		if d.bad || n == 0 || last >= uint64(p.disk.docs) {
+		size := d.Uvarint()
+		body := d.Peek() // includes what follows, for the speed of packed.at
+		d.Bytes(size)
+		if d.Failed() || n == 0 || last >= uint64(p.disk.docs) {
 			return p.stop(corrupt("block of postings"))
 		}
-		p.chunk, p.next = d.b, uint32(last)+1
+		p.chunk, p.next = d.Peek(), uint32(last)+1
 		if p.next > target {
-			return p.decodeBlock(body, len(d.b), first, n)
+			return p.decodeBlock(body, d.Len(), first, n)
 		}
 	}
 	return false
@@ -202,10 +202,10 @@ func (p *diskPostings) seekBlock(target uint32) bool {
 // decodeBlock decodes the documents of a block. trailing is the number of bytes in body that must
 // remain after the block's arrays.
 func (p *diskPostings) decodeBlock(body []byte, trailing int, first, n uint32) bool {
-	d := decoder{b: body}
+	d := newDecoder(body)
 	gaps := d.packed(uint64(n))
 	p.freqs = d.packed(uint64(n))
-	if d.bad || len(d.b) != trailing {
+	if d.Failed() || d.Len() != trailing {
 		return p.stop(corrupt("block of postings"))
 	}
 	p.docs, p.i, p.starts = resize(p.docs, int(n)), 0, p.starts[:0]
@@ -239,12 +239,12 @@ func (p *diskPostings) loadChunk(target uint32) bool {
 	if err != nil || !found {
 		return p.stop(err)
 	}
-	d := decoder{b: p.chunkBuf}
+	d := newDecoder(p.chunkBuf)
 	first := d.upTo(p.disk.docs)
-	if d.bad || first < p.next { // chunks that overlap could be read indefinitely
+	if d.Failed() || first < p.next { // chunks that overlap could be read indefinitely
 		return p.stop(corrupt("chunk of postings"))
 	}
-	p.chunk, p.next = d.b, first
+	p.chunk, p.next = d.Peek(), first
 	return true
 }
 
@@ -281,7 +281,7 @@ func (p *diskPostings) loadPositions() bool {
 	if total == 0 {
 		return true
 	}
-	d := decoder{b: p.chunk}
+	d := newDecoder(p.chunk)
 	if !p.inline() {
 		p.positionsBuf = p.positionsBuf[:0]
 		key := segmentKey(nil, p.disk.id, positionsKind, p.list, p.next-1)
@@ -292,10 +292,10 @@ func (p *diskPostings) loadPositions() bool {
 		if err != nil {
 			return p.stop(err)
 		}
-		d.b = p.positionsBuf
+		d = newDecoder(p.positionsBuf)
 	}
 	p.deltas = d.packed(total)
-	return d.done() && p.deltas.width > 0 && total <= math.MaxInt32 || p.stop(corrupt("positions"))
+	return d.Complete() && p.deltas.width > 0 && total <= math.MaxInt32 || p.stop(corrupt("positions"))
 }
 
 func (p *diskPostings) NextBlock(b *Block) bool {

@@ -121,8 +121,8 @@ func (d *deferredWriter) set(key, value []byte) {
 }
 
 func (d *deferredWriter) replay(w *tableWriter) {
-	for in := (decoder{b: d.buf}); len(in.b) > 0; {
-		w.set(in.bytes(in.uvarint()), in.bytes(in.uvarint()))
+	for in := newDecoder(d.buf); in.Len() > 0; {
+		w.set(in.Bytes(in.Uvarint()), in.Bytes(in.Uvarint()))
 	}
 	d.buf = nil
 }
