@@ -12,6 +12,7 @@ import (
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/internal/datadir"
 	"github.com/cairndb/cairn/engine/internal/writeset"
+	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
@@ -191,4 +192,29 @@ func TestReclaimCollection(t *testing.T) {
 			checkStore(t, s)
 		})
 	}
+}
+
+// TestReclaimEmptyValue checks that the garbage marker of a value without sub-keys, such as an
+// unused filter, does not ask for a range deletion, however large the value's Count is.
+func TestReclaimEmptyValue(t *testing.T) {
+	t.Parallel()
+	s := openTest(t, "d", testOptions(vfs.NewMem()))
+	k := key("filter")
+	h := keys.Header{Type: keys.TypeSet, Encoding: keys.EncodingSpread, Count: 10 * maxPointDeletes}
+	inTxn(t, s, k.Slot, func(tx *Txn) (err error) {
+		if h.ID, err = tx.NewID(k.Slot); err != nil {
+			return err
+		}
+		return tx.Put(k, h, nil)
+	})
+	inTxn(t, s, k.Slot, func(tx *Txn) error {
+		_, err := tx.Delete(k)
+		marker := keys.AppendGarbage(nil, k.Slot, h.ID)
+		if i := tx.set.Find(writeset.Hash(marker), marker); i < 0 || !bytes.Equal(tx.set.Ops()[i].Val, []byte{0}) {
+			t.Error("the transaction has no garbage marker with a count of 0")
+		}
+		return err
+	})
+	poll.Until(t, "the id is reclaimed", func() bool { return s.Stats().ReclaimedIDs == 1 })
+	checkStore(t, s)
 }

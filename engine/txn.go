@@ -312,8 +312,10 @@ func (t *Txn) retire(k Key, newID uint64, old *retired) error {
 	}
 	if r.ID != 0 && r.ID != newID {
 		count := r.Count
-		if r.Type == keys.TypeString {
-			count = 0 // Count is in bytes for strings
+		// A string's Count is in bytes, and a filter's includes pages that are not stored. With a
+		// count of 0, the reclaimer lists the sub-keys before it chooses how to delete them.
+		if r.Type == keys.TypeString || r.Bytes == 0 {
+			count = 0
 		}
 		key := keys.AppendGarbage(t.arena.Alloc(16)[:0], k.Slot, r.ID)
 		t.write(writeset.OpSet, k.Slot, key, binary.AppendUvarint(t.arena.Alloc(binary.MaxVarintLen64)[:0], count))

@@ -203,10 +203,10 @@ func (a *Array) ID() (uint64, error) {
 // only if the transaction that allocates the id also writes to it. Without Renew, the pages of an
 // array that was created empty would be read back from Pebble after every drain.
 //
-// Reclaiming the old id may take a range deletion, so call Renew only before the first change in
-// the array's life.
+// The old id has to be reclaimed, so an owner whose array is often emptied should not call Renew
+// each time.
 func (a *Array) Renew() {
-	// Count is 0 until the first Save under an id, so an id is never replaced while it is new.
+	// Count is 0 until Save, so an id that this handle allocated is not replaced.
 	if h := &a.header; h.ID != 0 && h.Count > 0 && h.Bytes == 0 && a.err == nil {
 		h.Count = 0
 		h.ID, a.err = a.txn.NewID(a.key.Slot)
