@@ -37,8 +37,8 @@ func newBenchConnTo(tb testing.TB, srv *testServer) *benchConn {
 // run runs pipelined requests like one loop iteration, without the socket system calls.
 func (c *benchConn) run(burst []byte) {
 	x := c.loop
-	x.enter()
-	defer x.leave()
+	x.pinStore()
+	defer x.unpinStore()
 	c.reader.Lend(c.input)
 	c.reader.Filled(copy(c.reader.Space(len(burst)), burst))
 	v := x.run(c.conn)

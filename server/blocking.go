@@ -84,8 +84,8 @@ func (s *Server) serveLater() {
 
 // serveReady is the blocking variant of serveWaiters. It holds no locks while it waits.
 func (x *executor) serveReady() {
-	x.enter()
-	defer x.leave()
+	x.pinStore()
+	defer x.unpinStore()
 	x.serving = x.node.Serving()
 	for len(x.toServe) > 0 {
 		q := x.toServe[0]
@@ -233,9 +233,9 @@ func (x *executor) own(w *clients.Waiter) clients.TakeResult {
 		return taken
 	}
 	x.commitGroup()
-	x.leave()
+	x.unpinStore()
 	taken = b.Await(w)
-	x.enter()
+	x.pinStore()
 	x.serving = x.node.Serving()
 	return taken
 }

@@ -66,8 +66,8 @@ func (d *netDriver) resume(c *conn) { c.woken <- blocked }
 func (d *netDriver) served(_ *executor, c *conn, v verdict) { c.woken <- v }
 
 func (d *netDriver) sweepBlocked() {
-	d.srv.node.Enter()
-	defer d.srv.node.Leave()
+	d.srv.node.PinStore()
+	defer d.srv.node.UnpinStore()
 	d.srv.node.SweepBlocked()
 }
 

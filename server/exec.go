@@ -68,7 +68,7 @@ const (
 type executor struct {
 	srv      *Server
 	node     *node.Node
-	store    *engine.Store // the node's store as of enter
+	store    *engine.Store // the node's store as of pinStore
 	txn      *engine.Txn
 	blocking bool
 	pool     *workers // the pool that owns the executor, or nil
@@ -123,10 +123,10 @@ func (s *Server) newExecutor(blocking bool) *executor {
 	return x
 }
 
-// enter and leave bracket every use of the executor. enter reports whether the store has been
-// replaced since the last call.
-func (x *executor) enter() (replaced bool) {
-	x.node.Enter()
+// pinStore and unpinStore bracket every use of the executor. pinStore reports whether the store has
+// been replaced since the last call.
+func (x *executor) pinStore() (replaced bool) {
+	x.node.PinStore()
 	if x.store == x.node.Store {
 		return false
 	}
@@ -144,7 +144,7 @@ func (x *executor) newTxn() {
 	}
 }
 
-func (x *executor) leave() { x.node.Leave() }
+func (x *executor) unpinStore() { x.node.UnpinStore() }
 
 // replacedText is the error for replies that depend on writes to a store that has been replaced.
 const replacedText = resp.ErrWriteUncertain + "this node became a replica, and its data was replaced by the primary's"
@@ -181,7 +181,7 @@ func (x *executor) run(c *conn) verdict {
 		if x.blocking && x.groupIsLarge() {
 			x.commitGroup()
 		}
-		replaced := x.store != x.node.Store // while a command waited outside the node
+		replaced := x.store != x.node.Store // while a command waited with the store unpinned
 		if x.mustYield(c, n) || replaced {
 			c.more = true
 			return full

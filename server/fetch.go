@@ -162,8 +162,8 @@ func (x *executor) fetchProbed(c *conn, key engine.Key, cmd *command.Command, ar
 
 // preload reads the records of a connection's buffered requests. It runs on a worker.
 func (x *executor) preload(c *conn) {
-	x.enter()
-	defer x.leave()
+	x.pinStore()
+	defer x.unpinStore()
 	if x.node.Loading() || !c.Authenticated(x.node) || !x.store.DiskBound() {
 		return
 	}

@@ -214,8 +214,8 @@ func (h *loopTimer) offer(request []string) verdict {
 	}
 	c := newBenchConnTo(h.t, h.srv)
 	c.reader.Filled(copy(c.reader.Space(len(encoded.Buf)), encoded.Buf))
-	c.loop.enter()
-	defer c.loop.leave()
+	c.loop.pinStore()
+	defer c.loop.unpinStore()
 	defer c.loop.commitAndReply()
 	v := c.loop.run(c.conn)
 	c.reader = resp.Reader{} // the connection lives until the test ends

@@ -178,10 +178,10 @@ func (l *loop) turn(events []unix.EpollEvent) {
 	n := l.wait(events)
 	wasIdle := l.idle
 	l.idle = false
-	if l.x.enter() {
+	if l.x.pinStore() {
 		l.failParked()
 	}
-	defer l.x.leave()
+	defer l.x.unpinStore()
 	l.now = time.Now()
 	if wasIdle && l == l.driver.loops[0] {
 		l.srv.node.Stats.Sample(l.now) // so that INFO's rates reflect the idle period

@@ -14,7 +14,7 @@ import (
 // A large reply is streamed to the client in chunks while it is rendered, so that it needs only one
 // chunk of memory. The command iterates over the data as of its start. When the first chunk is
 // full, the command releases its locks, including the one that prevents the store from being
-// replaced (see node.Node.Leave). From then on, an error cannot be reported to the client, so it
+// replaced (see node.Node.PinStore). From then on, an error cannot be reported to the client, so it
 // closes the connection instead.
 //
 // A slow client blocks only its own worker, and the pool lets another worker run in its place. A
@@ -103,7 +103,7 @@ func (p *replyStream) spill() {
 		return
 	default:
 		if !p.began {
-			p.x.node.Leave()
+			p.x.node.UnpinStore()
 			p.began = true
 			c.Memory.Begin(budget.Final)
 			p.aborted = !p.x.waitToStream(c)
@@ -151,7 +151,7 @@ func (p *replyStream) end() {
 		p.c.killed.Store(true)
 	}
 	p.txn.Attach()
-	p.x.node.Enter()
+	p.x.node.PinStore()
 	p.x.serving = p.x.node.Serving()
 }
 

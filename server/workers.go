@@ -126,11 +126,11 @@ func (w *workers) work() {
 // runStable runs the buffered requests and waits until their replies are safe to send. Only the
 // lease check remains, which the driver performs when it sends them.
 func (x *executor) runStable(ctx context.Context, c *conn) verdict {
-	x.enter()
+	x.pinStore()
 	v := x.run(c)
 	x.commitGroup()
 	store := x.store
-	x.leave()
+	x.unpinStore()
 	if text := x.waitSendable(ctx, store, c); text != "" {
 		c.fail(&c.unstable, text)
 		c.barrier = 0

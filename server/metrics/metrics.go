@@ -60,8 +60,8 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector. It reads the values inside the node, and sends them
-// after leaving it.
+// Collect implements prometheus.Collector. It reads the values with the store pinned, and sends
+// them after unpinning it.
 func (c collector) Collect(ch chan<- prometheus.Metric) {
 	for _, m := range c.read() {
 		ch <- m
@@ -69,8 +69,8 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 }
 
 func (c collector) read() []prometheus.Metric {
-	c.node.Enter()
-	defer c.node.Leave()
+	c.node.PinStore()
+	defer c.node.UnpinStore()
 	s := scrape{node: c.node, table: c.commands, info: infocmd.Fields(c.node), series: make(map[string]bool)}
 	for i := range fieldMetrics {
 		p := &fieldMetrics[i]

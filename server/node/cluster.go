@@ -21,14 +21,14 @@ type clusterRole struct {
 }
 
 func (r clusterRole) End() uint64 {
-	r.node.Enter()
-	defer r.node.Leave()
+	r.node.PinStore()
+	defer r.node.UnpinStore()
 	return r.node.Store.End()
 }
 
 func (r clusterRole) HasKeys() bool {
-	r.node.Enter()
-	defer r.node.Leave()
+	r.node.PinStore()
+	defer r.node.UnpinStore()
 	return r.node.HasKeys() || len(r.node.Store.Importing()) > 0
 }
 
@@ -72,8 +72,8 @@ func (n *Node) Empty() error {
 			return ctx.Err()
 		}
 	}
-	n.Enter()
-	defer n.Leave()
+	n.PinStore()
+	defer n.UnpinStore()
 	txn := n.Store.NewTxn()
 	defer txn.Discard()
 	txn.LockWorld()
@@ -99,7 +99,7 @@ func (n *Node) UsedDatabases() int { return n.Store.UsedDatabases(allSlots) }
 
 // SweepBlocked retries the blocked requests that this node may no longer serve, because their slot
 // has moved, the node has changed role or lost its lease, or the cluster is down. It is called a
-// few times per second, inside the node.
+// few times per second, with the store pinned.
 func (n *Node) SweepBlocked() {
 	if n.Cluster != nil && n.Waiters.Any() {
 		n.Waiters.Sweep(n.View(), n.Serving())

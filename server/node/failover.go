@@ -209,8 +209,8 @@ func (n *Node) successor(to Successor, end engine.Offset, pausedAt time.Time) (S
 // paused new writes.
 func (n *Node) endOfWrites() engine.Offset {
 	defer n.killSlowScripts()()
-	n.Enter()
-	defer n.Leave()
+	n.PinStore()
+	defer n.UnpinStore()
 	txn := n.Store.NewTxn()
 	defer txn.Discard()
 	txn.LockWorld()

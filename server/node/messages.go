@@ -63,9 +63,9 @@ func (n *Node) waitFinal(ctx context.Context, store *engine.Store, offset engine
 	if waitStable(ctx, store, offset) != nil {
 		return false
 	}
-	n.Enter()
+	n.PinStore()
 	same, acks := n.Store == store && !n.Loading(), n.Replication.NeedsAcks()
-	n.Leave()
+	n.UnpinStore()
 	if !same || acks && n.Replication.WaitAcked(ctx, offset) != nil {
 		return false
 	}

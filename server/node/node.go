@@ -40,7 +40,7 @@ type Node struct {
 	// are served.
 	DiskReads string
 
-	// Store may be replaced while the node runs; see Enter.
+	// Store may be replaced while the node runs; see PinStore.
 	Store   *engine.Store
 	Cluster *cluster.Cluster // nil when cluster-enabled is no
 	Config  *config.Config

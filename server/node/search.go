@@ -23,7 +23,7 @@ func (n *Node) newSearch(memory int64) {
 	})
 }
 
-// searchHost implements searchnet.Host. None of its methods enters the node, because a store
+// searchHost implements searchnet.Host. None of its methods pins the store, because a store
 // replacement waits for their callers.
 type searchHost struct{ n *Node }
 

@@ -9,35 +9,35 @@ import (
 )
 
 // A replica's store can be replaced while the server runs: by a new store after a full sync, or by
-// the same store with a truncated log. A goroutine is "inside the node" between Enter and Leave,
-// and Store changes only while no goroutine is inside. Between closing the old store and opening
-// the new one, commands get a LOADING error (CLUSTER subcommands that need the store wait instead).
-// During that time Store is the old, closed store, whose in-memory state can still be read.
+// the same store with a truncated log. Store changes only while no goroutine has it pinned. Between
+// closing the old store and opening the new one, commands get a LOADING error (CLUSTER subcommands
+// that need the store wait instead). During that time Store is the old, closed store, whose
+// in-memory state can still be read.
 
-// Enter prevents Store from being replaced until Leave is called. Every use of Store must be
-// between the two. The caller must not wait for another node or for a client in between.
-func (n *Node) Enter() { n.storeMu.RLock() }
+// PinStore prevents Store from being replaced until UnpinStore is called. Every use of Store must
+// be between the two. The caller must not wait for another node or for a client in between.
+func (n *Node) PinStore() { n.storeMu.RLock() }
 
-// Leave undoes Enter.
-func (n *Node) Leave() { n.storeMu.RUnlock() }
+// UnpinStore undoes PinStore.
+func (n *Node) UnpinStore() { n.storeMu.RUnlock() }
 
-// Outside leaves the node while fn waits for another node. The caller must be inside the node and
-// hold no store resources. same reports whether the same store is still in use afterwards.
-func (n *Node) Outside(fn func()) (same bool) {
+// WithoutStore unpins the store while fn waits for another node. The caller must have pinned the
+// store and hold none of its resources. same reports whether the store is still in use afterwards.
+func (n *Node) WithoutStore(fn func()) (same bool) {
 	store := n.Store
 	func() {
-		n.Leave()
-		defer n.Enter()
+		n.UnpinStore()
+		defer n.PinStore()
 		fn()
 	}()
 	return n.Store == store && !n.Loading()
 }
 
-// Loading reports whether the store is being replaced. The caller must be inside the node.
+// Loading reports whether the store is being replaced. The store must be pinned.
 func (n *Node) Loading() bool { return n.opening != nil }
 
-// Opened returns a channel that is closed when the store has been replaced. The caller must be
-// inside the node.
+// Opened returns a channel that is closed when the store has been replaced. The store must be
+// pinned.
 func (n *Node) Opened() <-chan struct{} { return n.opening }
 
 // errCannotReplaceStore indicates that Node.StoreOptions is not set.
@@ -120,6 +120,6 @@ func (n *Node) checkPeersSupportFormat(format int) error {
 	return n.Replication.CheckReplicasRead(format)
 }
 
-// CurrentStore returns Store. It may be called from inside or outside the node. It does not call
-// Enter, because entering twice could deadlock with a pending store replacement.
+// CurrentStore returns Store. The caller need not have pinned it. CurrentStore does not pin it
+// either, because pinning twice could deadlock with a pending store replacement.
 func (n *Node) CurrentStore() *engine.Store { return n.current.Load() }

@@ -13,7 +13,7 @@ func TestCurrentStoreDuringStoreSwap(t *testing.T) {
 	t.Parallel()
 	n, store := new(Node), new(engine.Store)
 	n.current.Store(store)
-	n.Enter()
+	n.PinStore()
 	swapped := make(chan struct{})
 	go func() {
 		n.storeMu.Lock()
@@ -33,6 +33,6 @@ func TestCurrentStoreDuringStoreSwap(t *testing.T) {
 	if <-found != store {
 		t.Error("CurrentStore returned a different store")
 	}
-	n.Leave()
+	n.UnpinStore()
 	<-swapped
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // attachment holds the indexes of one store. Its users acquire and release it, and Detach cancels
-// and waits for them, so they need not call node.Node.Enter.
+// and waits for them, so they need not call node.Node.PinStore.
 type attachment struct {
 	store   *engine.Store
 	indexes *index.Manager // nil if err is set
@@ -122,7 +122,7 @@ func (s *Service) CatchUp(ctx context.Context) error {
 }
 
 // Admit returns a channel to wait on if a write to a key must wait for the indexing backlog, and
-// nil otherwise. Without an index it costs two atomic loads. The caller must be inside the node.
+// nil otherwise. Without an index it costs two atomic loads. The store must be pinned.
 func (s *Service) Admit(db int, key []byte) <-chan struct{} {
 	a := s.current.Load()
 	if a == nil || a.indexes == nil || a.indexes.TryAdmit(db, key) {

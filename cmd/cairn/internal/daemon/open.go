@@ -171,8 +171,8 @@ func warnAboutDatabases(conf *config.Config, n *node.Node, log *slog.Logger) {
 	if conf.ClusterEnabled() {
 		directive = "cluster-databases"
 	}
-	n.Enter()
-	defer n.Leave()
+	n.PinStore()
+	defer n.UnpinStore()
 	if used := n.UsedDatabases(); used > conf.Databases() {
 		log.Warn("keys exist in databases beyond the configured number and are inaccessible", "greatest", used-1, directive, conf.Databases())
 	}

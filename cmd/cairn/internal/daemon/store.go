@@ -49,7 +49,7 @@ func applySettings(conf *config.Config, store *engine.Store) {
 }
 
 // followSettings applies CONFIG SET changes to the current store. CONFIG SET runs between
-// Node.Enter and Node.Leave, so the store cannot be replaced meanwhile.
+// Node.PinStore and Node.UnpinStore, so the store cannot be replaced meanwhile.
 func followSettings(conf *config.Config, store func() *engine.Store) {
 	names := append([]string{"appendfsync", "repl-backlog-size", "free-space-reserve"}, config.PackingDirectives...)
 	conf.OnChange(names, func() error {

@@ -143,8 +143,8 @@ func findCut(ctx context.Context, n *node.Node, begun *clients.Cut) (p cutPositi
 	if begun.Term, err = n.Cluster.PrimaryTerm(); err != nil {
 		return p, err
 	}
-	n.Enter()
-	defer n.Leave()
+	n.PinStore()
+	defer n.UnpinStore()
 	if p.wall = time.Now().UnixMilli(); begun.MaxDuration > 0 {
 		if err := awaitWrites(ctx, begun.Ended, n); err != nil {
 			return p, err

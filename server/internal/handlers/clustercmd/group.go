@@ -75,12 +75,12 @@ func groupState(s epoch.Status) string {
 }
 
 // awaitChange runs a change that may wait for other nodes, and replies. Inside EXEC it waits
-// synchronously, outside the node (Node.Outside). Such a transaction holds no locks (see
+// synchronously, with the store unpinned. Such a transaction holds no locks (see
 // QueueNeeds). For example, redis-cli --cluster fix sends one that only adds and deletes slots.
 func awaitChange(c *command.Ctx, change func() error) {
 	var err error
 	if c.Txn != nil {
-		c.Node.Outside(func() { err = change() })
+		c.Node.WithoutStore(func() { err = change() })
 		replyChange(c, err)
 		return
 	}
@@ -104,7 +104,7 @@ func runAfterGrants(c *command.Ctx, run func(*command.Ctx)) {
 		run(c)
 	case c.Cmd.Flags&command.Slow != 0 || c.InExec():
 		// The command runs on a worker and may start another wait.
-		c.Node.Outside(func() { wait(c.Node.Context()) })
+		c.Node.WithoutStore(func() { wait(c.Node.Context()) })
 		run(c)
 	default:
 		c.Await(wait, run)

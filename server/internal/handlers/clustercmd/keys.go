@@ -57,8 +57,8 @@ func clusterGetKeys(c *command.Ctx) {
 func withKeyCount(c *command.Ctx, slot *uint16) func(func(keys int64) error) error {
 	n := c.Node
 	return func(fn func(int64) error) error {
-		n.Enter()
-		defer n.Leave()
+		n.PinStore()
+		defer n.UnpinStore()
 		txn := n.Store.NewTxn()
 		defer txn.Discard()
 		if slot != nil {

@@ -138,8 +138,8 @@ func moveKeyByKey(n *node.Node, slot uint16, to string) error {
 // onlyDatabase0 returns an error if the slot has keys outside database 0. It waits for any command
 // that is writing such a key.
 func onlyDatabase0(n *node.Node, slot uint16) error {
-	n.Enter()
-	defer n.Leave()
+	n.PinStore()
+	defer n.UnpinStore()
 	txn := n.Store.NewTxn()
 	defer txn.Discard()
 	txn.Lock([]uint16{slot}, true)

@@ -7,7 +7,7 @@ import (
 
 // Fields returns the single-valued fields of INFO and CLUSTER INFO by name. Values are numbers,
 // booleans, and strings such as "ok" and "up". Sections with several values per field (commands,
-// errors, databases) are excluded. The caller must have entered the node (Node.Enter).
+// errors, databases) are excluded. The caller must have pinned the store (Node.PinStore).
 func Fields(n *node.Node) map[string]any {
 	values := make(map[string]any, 300)
 	set := func(name string, value any) { values[name] = value }

@@ -181,7 +181,7 @@ func (s *migrator) run() error {
 			return err
 		}
 		if wait != nil { // the next key is, or was, part of another MIGRATE
-			if err := s.outside(wait); err != nil {
+			if err := s.withoutStore(wait); err != nil {
 				return err
 			}
 			continue
@@ -198,9 +198,9 @@ func (s *migrator) run() error {
 // becomes a primary again, because it may since have replicated values that differ from those sent.
 var errDemoted = errors.New("this node was demoted during MIGRATE: keys in flight were not deleted from this node and may also exist on the target")
 
-// outside calls wait outside the node (Node.Outside), so that it blocks nothing on this node.
-func (s *migrator) outside(wait func() error) (err error) {
-	if !s.c.Node.Outside(func() { err = wait() }) || s.primaryTerm.Err() != nil {
+// withoutStore calls wait with the store unpinned, so that it blocks nothing on this node.
+func (s *migrator) withoutStore(wait func() error) (err error) {
+	if !s.c.Node.WithoutStore(func() { err = wait() }) || s.primaryTerm.Err() != nil {
 		return errDemoted
 	}
 	return err
@@ -321,7 +321,7 @@ func (s *migrator) move(b *batch) error {
 	if len(b.keys) == 0 {
 		return nil
 	}
-	sent := s.outside(func() error { return s.deliver(b) })
+	sent := s.withoutStore(func() error { return s.deliver(b) })
 	if s.copy || sent == errDemoted {
 		return sent
 	}
@@ -414,7 +414,7 @@ func (s *migrator) lockOutsideCuts(slots []uint16) error {
 			return nil
 		}
 		s.c.Txn.Discard()
-		if err := s.outside(func() error { return s.await(cut.Done()) }); err != nil {
+		if err := s.withoutStore(func() error { return s.await(cut.Done()) }); err != nil {
 			return err
 		}
 	}

@@ -56,8 +56,8 @@ func replicaOf(c *command.Ctx) {
 }
 
 // awaitRole replies OK after the role has changed, which may require waiting for other clients'
-// commands. Inside EXEC, which is how Sentinel sends it, it waits synchronously outside the node;
-// see awaitChange.
+// commands. Inside EXEC, which is how Sentinel sends it, it waits synchronously with the store
+// unpinned; see awaitChange.
 func awaitRole(c *command.Ctx, change func() error) {
 	answer := func(c *command.Ctx, err error) {
 		if err != nil {
@@ -68,7 +68,7 @@ func awaitRole(c *command.Ctx, change func() error) {
 	}
 	var err error
 	if c.InExec() {
-		c.Node.Outside(func() { err = change() })
+		c.Node.WithoutStore(func() { err = change() })
 		answer(c, err)
 		return
 	}
