@@ -52,8 +52,8 @@ func TestCopyDuringDrain(t *testing.T) {
 	}
 }
 
-// TestBulkDuringDrain checks that a part gets a new tree if, under memory pressure, the drainer
-// takes the value's tree between two parts.
+// TestBulkDuringDrain writes a value in parts. Between two parts, memory pressure makes the drainer
+// take the value's in-memory tree. The next part must then get a new tree.
 func TestBulkDuringDrain(t *testing.T) {
 	t.Parallel()
 	const slot, elements = 7, 1000

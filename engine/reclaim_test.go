@@ -12,7 +12,6 @@ import (
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/internal/datadir"
 	"github.com/cairndb/cairn/engine/internal/writeset"
-	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"

@@ -216,7 +216,7 @@ func (h *loopTimer) offer(request []string) verdict {
 	c.reader.Filled(copy(c.reader.Space(len(encoded.Buf)), encoded.Buf))
 	c.loop.pinStore()
 	defer c.loop.unpinStore()
-	defer c.loop.commitAndReply()
+	defer c.loop.commitGroup()
 	v := c.loop.run(c.conn)
 	c.reader = resp.Reader{} // the connection lives until the test ends
 	return v

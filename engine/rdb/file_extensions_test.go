@@ -25,7 +25,7 @@ var stream5 = "\x01" + blob(streamIDText(5, 1)) + blob(listpackOfTexts("2", "0",
 	"\x40\x64\x32\x01\x02p1\x01\x03iid\x05\x01\x07\x02" // producers
 
 const stream5Text = "5-1 [\"f\" \"v1\"]\n6-1 [\"f\" \"v2\"]\nlength 2 last 6-1 deleted 0-0 added 2\ngroup \"group\" 6-1 read 2\n" +
-	"consumer \"alice\" seen 2000\npending 5-1 1000 3\nconsumer \"\" seen 0\npending 6-1 -1125899906842624 1\nmarks 100 s, 50\nmark \"p1\" \"iid\" 5-1"
+	"consumer \"alice\" seen 2000\npending 5-1 1000 3\nconsumer \"\" seen 0\npending 6-1 -1125899906842624 1\nidmp 100 s, 50\niid \"p1\" \"iid\" 5-1"
 
 // newerForms are the encodings added since Redis 7.4, constructed from their descriptions.
 var newerForms = []struct {

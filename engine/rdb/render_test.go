@@ -57,9 +57,9 @@ func render(v *Value) (string, error) {
 			},
 			consumer:          func(name []byte, seen, _ int64) error { return add("consumer %q seen %d", name, seen) },
 			pending:           func(d delivery) error { return add("pending %d-%d %d %d", d.id.ms, d.id.seq, d.at, d.count) },
-			idempotencyLimits: func(seconds, maxKeys uint64) error { return add("marks %d s, %d", seconds, maxKeys) },
+			idempotencyLimits: func(seconds, maxKeys uint64) error { return add("idmp %d s, %d", seconds, maxKeys) },
 			idempotencyKey: func(producer, name []byte, id streamID) error {
-				return add("mark %q %q %d-%d", producer, name, id.ms, id.seq)
+				return add("iid %q %q %d-%d", producer, name, id.ms, id.seq)
 			},
 		})
 	default:

@@ -32,7 +32,7 @@ func TestIdempotencyKeys(t *testing.T) {
 		for range rapid.IntRange(1, 150).Draw(rt, "steps") {
 			h.ms += rapid.Int64Range(0, 400).Draw(rt, "passes")
 			h.begin()
-			marks, _, err := h.s.OpenIdempotency()
+			table, _, err := h.s.OpenIdempotency()
 			h.must(err)
 			if rapid.IntRange(0, 40).Draw(rt, "limits") == 0 {
 				s, m := rapid.Int64Range(1, 5).Draw(rt, "seconds"), rapid.IntRange(1, 5).Draw(rt, "maxKeys")
@@ -40,15 +40,15 @@ func TestIdempotencyKeys(t *testing.T) {
 					clear(model)
 				}
 				seconds, maxKeys = s, m
-				h.must(marks.SetLimits(uint64(s), uint64(m)))
+				h.must(table.SetLimits(uint64(s), uint64(m)))
 			}
 			producer := fmt.Sprint("producer ", rapid.IntRange(0, 5).Draw(rt, "producer"))
 			name := fmt.Sprint(rapid.IntRange(0, 8).Draw(rt, "name"))
 			sent := model[producer]
 			sent = slices.DeleteFunc(sent, func(m sentKey) bool { return m.at+seconds*1000 <= h.ms })
 			i := slices.IndexFunc(sent, func(m sentKey) bool { return m.name == name })
-			mark := NewIdempotencyKey([]byte(producer), []byte(name))
-			id, ok, err := marks.Find(mark, h.ms)
+			idmpKey := NewIdempotencyKey([]byte(producer), []byte(name))
+			id, ok, err := table.Find(idmpKey, h.ms)
 			h.must(err)
 			switch {
 			case ok != (i >= 0) || ok && id != sent[i].id:
@@ -58,12 +58,12 @@ func TestIdempotencyKeys(t *testing.T) {
 				id, err = h.s.NextID(h.ms)
 				h.must(err)
 				h.must(h.s.Add(id, [][]byte{[]byte("f"), []byte("v")}))
-				h.must(marks.Add(mark, id, h.ms))
+				h.must(table.Add(idmpKey, id, h.ms))
 				sent = append(sent, sentKey{name, id, h.ms})
 				sent = sent[max(0, len(sent)-maxKeys):]
 			}
 			model[producer] = sent
-			h.must(marks.Save())
+			h.must(table.Save())
 			h.must(h.s.Save())
 			h.end()
 		}
@@ -80,14 +80,14 @@ func TestInactiveProducers(t *testing.T) {
 		if !h.s.Exists() {
 			h.must(h.s.Create(0))
 		}
-		marks, _, err := h.s.OpenIdempotency()
+		table, _, err := h.s.OpenIdempotency()
 		h.must(err)
-		h.must(marks.Add(NewIdempotencyKey(fmt.Append(nil, i), []byte("once")), StreamID{Ms: 1}, h.ms))
-		h.must(marks.Save())
+		h.must(table.Add(NewIdempotencyKey(fmt.Append(nil, i), []byte("once")), StreamID{Ms: 1}, h.ms))
+		h.must(table.Save())
 		h.must(h.s.Save())
-		if marks.Producers > 250 || marks.Producers != marks.Kept {
+		if table.Producers > 250 || table.Producers != table.Kept {
 			h.t.Discard()
-			t.Fatalf("%d producers with %d keys after %d", marks.Producers, marks.Kept, i+1)
+			t.Fatalf("%d producers with %d keys after %d", table.Producers, table.Kept, i+1)
 		}
 		if i%500 == 0 {
 			h.verify()
@@ -99,18 +99,18 @@ func TestInactiveProducers(t *testing.T) {
 
 func TestContentIdempotencyKey(t *testing.T) {
 	t.Parallel()
-	mark := func(fields ...string) IdempotencyKey {
+	idmpKey := func(fields ...string) IdempotencyKey {
 		var b [][]byte
 		for _, f := range fields {
 			b = append(b, []byte(f))
 		}
 		return ContentIdempotencyKey([]byte("p"), b)
 	}
-	one := mark("a", "1", "b", "2")
-	if mark("b", "2", "a", "1") != one {
+	one := idmpKey("a", "1", "b", "2")
+	if idmpKey("b", "2", "a", "1") != one {
 		t.Error("the key depends on the order of the fields")
 	}
-	for _, other := range []IdempotencyKey{mark("a", "1"), mark("a1", "", "b", "2"), mark("a", "2", "b", "1"), mark("a", "1", "b", "2", "b", "2")} {
+	for _, other := range []IdempotencyKey{idmpKey("a", "1"), idmpKey("a1", "", "b", "2"), idmpKey("a", "2", "b", "1"), idmpKey("a", "1", "b", "2", "b", "2")} {
 		if other == one {
 			t.Errorf("%v is the key of two different entries", one)
 		}

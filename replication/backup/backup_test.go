@@ -263,8 +263,8 @@ func TestUnmounted(t *testing.T) {
 	n.restoreSome(len(n.points))
 }
 
-// TestMerge checks that small pieces are merged, and that every time within them remains
-// restorable.
+// TestMerge checks that small pieces are merged, and that any point in time that they cover can
+// still be restored.
 func TestMerge(t *testing.T) {
 	t.Parallel()
 	b := memory()

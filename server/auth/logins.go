@@ -25,9 +25,9 @@ type Logins struct {
 type guesses struct {
 	failed int
 	last   time.Time
-	// recent is the number of failures in the one-minute window that started at the field minute.
-	recent int
-	minute time.Time
+
+	recent int       // failures in the current one-minute window
+	minute time.Time // start of that window
 }
 
 // at returns g without the failures that have expired by now.

@@ -33,9 +33,9 @@ var typeDirectives = []*Directive{
 	choice("ts-duplicate-policy", "block", "block first last min max sum", Hot).
 		doc(topicTypes, "The default `DUPLICATE_POLICY` of a time series"),
 	number("ts-chunk-size-bytes", "4096", 48, 1<<20, Hot).checked(checkChunkSize).
-		doc(topicTypes, "The default `CHUNK_SIZE` of a time series, which is only reported"),
+		doc(topicTypes, "The default `CHUNK_SIZE` of a time series. It does not affect storage"),
 	choice("ts-encoding", "compressed", "compressed uncompressed", Hot).
-		doc(topicTypes, "The default `ENCODING` of a time series, which is only reported"),
+		doc(topicTypes, "The default `ENCODING` of a time series. It does not affect storage"),
 	list("ts-compaction-policy", "", parseCompactionPolicy, Hot|Unsplit).
 		doc(topicTypes, "The compaction rules of a time series that is created implicitly"),
 	number("ts-ignore-max-time-diff", "0", 0, maxLong, Hot).

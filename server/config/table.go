@@ -34,7 +34,7 @@ var network = []*Directive{
 		doc(topicThreads, "The number of event loops for new connections if data exceeds the record cache"),
 	boolean("io-threads-do-reads", "no", Ignored),
 	number("worker-threads", "16", 1, 1024, CairnOnly).scaled(func(cores int64) int64 { return min(4*cores, 256) }).
-		doc(topicThreads, "How many slow commands, or ones that wait for a lock or the disk, run at a time"),
+		doc(topicThreads, "The maximum number of concurrent commands that are slow or wait for locks or I/O"),
 	text("pprof-address", "", CairnOnly).
 		doc(topicSecurity, "The HTTP address for Go profiles"),
 	text("metrics-address", "", CairnOnly).
@@ -150,7 +150,7 @@ var engineDirectives = []*Directive{
 	choice("disk-reads", "auto", "auto uring aio threads sync", CairnOnly).
 		doc(topicStorage, "How the disk reads of a pipeline or a multi-key command are issued"),
 	choice("direct-io", "auto", "auto yes no", CairnOnly).
-		doc(topicStorage, "Bypass the page cache for point reads. `auto`: only for files that do not fit"),
+		doc(topicStorage, "Bypass the page cache for point reads. `auto`: for files that do not fit in it"),
 	memory("memory-limit", "0", 0, maxLong, CairnOnly).
 		doc(topicMemory, "The soft limit of the Go heap. It also caps the default of `total-memory`"),
 	number("compaction-threads", "2", 1, 64, CairnOnly).scaled(func(cores int64) int64 { return min(cores/2, 16) }).
@@ -304,7 +304,7 @@ var replication = []*Directive{
 	number("min-replicas-to-write", "0", 0, maxInt, Hot).alias("min-slaves-to-write").
 		doc(topicReplication, "Reject writes unless this many replicas respond. 0 disables the check"),
 	number("min-replicas-max-lag", "10", 0, maxInt, Hot).alias("min-slaves-max-lag").
-		doc(topicReplication, "Only replicas that responded in this many seconds meet `min-replicas-to-write`"),
+		doc(topicReplication, "`min-replicas-to-write` counts replicas that responded within this many seconds"),
 	memory("repl-backlog-size", "1mb", 1, maxLong, Hot).
 		doc(topicReplication, "The amount of log to keep so that a replica can resume"),
 	number("repl-backlog-ttl", "3600", 0, maxLong, Hot|Ignored),

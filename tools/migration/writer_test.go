@@ -23,7 +23,8 @@ const (
 	burstSize = 100
 	// sessionLife is the number of bursts after which a session gets a long TTL.
 	sessionLife = 3
-	// sessionDB is not 0, because a replica forwards its primary's stream without a first SELECT.
+	// sessionDB is not 0, to check that the load takes the current database from the RDB file: a
+	// replica forwards its primary's stream without an initial SELECT.
 	sessionDB = 3
 )
 

@@ -214,8 +214,9 @@ func (t *Tree) nextStartsAfter(at, i int, head uint64) bool {
 	return at+1 == len(t.heads) || head < t.heads[at+1]
 }
 
-// Prefetch prefetches the leaf of a single-leaf tree or, if entries is true, its first entries, for
-// which the leaf should already be cached. For other trees, use LocateAll.
+// Prefetch prefetches the leaf of a single-leaf tree. If entries is true, it prefetches the leaf's
+// first entries instead, and the leaf should already be in the CPU cache. For other trees, use
+// LocateAll.
 func (t *Tree) Prefetch(entries bool) {
 	switch {
 	case t == nil || t.only == nil:

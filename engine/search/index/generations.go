@@ -40,7 +40,7 @@ func (f *follower) reconcile(changes map[name]*definition, stale bool) {
 	}
 }
 
-// activate returns the index for a definition, which it adopts or creates.
+// activate adopts or creates the index for a definition, and returns it.
 func (f *follower) activate(d *definition, stale bool) *index {
 	n := name{d.DB, d.Name}
 	ix := f.indexes[d.id]
@@ -99,7 +99,8 @@ func extends(next, old *index) bool {
 	if len(next.args) <= len(old.args) || !slices.Equal(next.args[:len(old.args)], old.args) {
 		return false
 	}
-	added, err := old.schema.Add(next.args[len(old.args):]) // the extra arguments may not be fields
+	// Check that the extra arguments define fields.
+	added, err := old.schema.Add(next.args[len(old.args):])
 	return err == nil && slices.Equal(added.Args(), next.args)
 }
 

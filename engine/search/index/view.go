@@ -18,7 +18,7 @@ type View struct {
 	Entry  Entry
 	Schema *schema.Schema
 	// Parts has at most one live document for each key. It excludes slots that are being imported,
-	// and includes the keys of Expired. It must not be modified.
+	// but includes the keys that Expired returns. It must not be modified.
 	Parts []segment.Part
 	// Barrier is the log offset on which the view depends. A reply must wait for it.
 	Barrier engine.Offset
@@ -224,8 +224,8 @@ const (
 	queryMask
 )
 
-// Masked returns Parts without the documents outside some slots, or all of them if slots is nil.
-// The result is cached, and must not be modified.
+// Masked returns Parts, restricted to the documents in the given slots. If slots is nil, it returns
+// Parts unchanged. The result is cached, and must not be modified.
 func (v *View) Masked(slots *SlotSet) ([]segment.Part, error) {
 	if slots == nil || slots.Len() == len(slots)*64 {
 		return v.Parts, nil

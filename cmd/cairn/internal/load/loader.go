@@ -375,7 +375,7 @@ func (l *Loader) fail(args []string, why string) {
 // DescribeFailure returns a line that names a failed command, its error and its key. It returns ""
 // if the failure loses no data.
 func DescribeFailure(args []string, why string) string {
-	if args[0] == markCommand && (strings.Contains(why, "no entry with this ID") || strings.Contains(why, "No such message")) {
+	if args[0] == idmpCommand && (strings.Contains(why, "no entry with this ID") || strings.Contains(why, "No such message")) {
 		// The entry has been trimmed, so its idempotency ID is no longer needed.
 		return ""
 	}

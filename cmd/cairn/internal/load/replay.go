@@ -51,17 +51,17 @@ func (r *replay) unwrap(args []string, execute func(name string, args []string) 
 	return nil
 }
 
-// normalize returns a write in a form that clients may send, or nil if it must be skipped. mark, if
+// normalize returns a write in a form that clients may send, or nil if it must be skipped. record, if
 // not nil, is a command that must follow. live is set for the stream of a running server.
-func (r *replay) normalize(name string, args []string, live bool) (command, mark []string) {
+func (r *replay) normalize(name string, args []string, live bool) (command, record []string) {
 	switch {
-	case name == markCommand:
+	case name == idmpCommand:
 		r.logged = true
 	case name == "XADD" && (live || r.logged) && isDuplicate(args):
 		return nil, nil // the target may not know the idempotency ID, and would add the entry
 	case name == "XADD" || name == "XTRIM":
-		args, mark = rewriteStream(args)
-		r.logged = r.logged || mark != nil
+		args, record = rewriteStream(args)
+		r.logged = r.logged || record != nil
 	case name == "EXPIRE" || name == "PEXPIRE":
 		args = expireAsDelete(name, args)
 	case name == "HEXPIRE" || name == "HPEXPIRE":
@@ -73,7 +73,7 @@ func (r *replay) normalize(name string, args []string, live bool) (command, mark
 	case (name == "RESTORE" || name == "RESTORE-ASKING") && len(args) >= 4:
 		args = append([]string{"RESTORE"}, args[1:]...)
 	}
-	return args, mark
+	return args, record
 }
 
 // parseDatabase parses the argument of SELECT. An invalid one is fatal, because the commands that

@@ -10,8 +10,8 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// markCommand records the idempotency ID of an entry that is already in a stream.
-const markCommand = "XIDMPRECORD"
+// idmpCommand records the idempotency ID of an entry that is already in a stream.
+const idmpCommand = "XIDMPRECORD"
 
 // Redis writes forms of XADD and XTRIM to replicas and files that it rejects from clients:
 //
@@ -26,9 +26,9 @@ func isDuplicate(args []string) bool {
 	return idmp != nil && id < len(args) && args[id] == "*"
 }
 
-// rewriteStream returns an XADD or XTRIM in a form that clients may send. mark, if not nil, records
+// rewriteStream returns an XADD or XTRIM in a form that clients may send. record, if not nil, records
 // the entry's idempotency ID.
-func rewriteStream(args []string) (rewritten, mark []string) {
+func rewriteStream(args []string) (rewritten, record []string) {
 	i, limit, idmp, exact := streamOptions(args)
 	if !exact || i > len(args) {
 		limit = nil
@@ -41,16 +41,16 @@ func rewriteStream(args []string) (rewritten, mark []string) {
 	}
 	switch len(idmp) {
 	case 2:
-		mark = []string{markCommand, args[1], args[idmp[1]], string(rdb.AutoID(args[i+1:])), args[i]}
+		record = []string{idmpCommand, args[1], args[idmp[1]], string(rdb.AutoID(args[i+1:])), args[i]}
 	case 3:
-		mark = []string{markCommand, args[1], args[idmp[1]], args[idmp[2]], args[i]}
+		record = []string{idmpCommand, args[1], args[idmp[1]], args[idmp[2]], args[i]}
 	}
 	for at, arg := range args {
 		if at >= i || !slices.Contains(limit, at) && !slices.Contains(idmp, at) {
 			rewritten = append(rewritten, arg)
 		}
 	}
-	return rewritten, mark
+	return rewritten, record
 }
 
 // streamOptions returns the position of the entry's ID, the positions of the arguments of LIMIT and

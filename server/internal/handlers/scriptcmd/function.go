@@ -78,7 +78,8 @@ func encodeLibraries(set *script.Set) (text []byte) {
 	return text
 }
 
-// storeFunctions makes set, whose encoding is text, the node's functions, or replies with an error.
+// storeFunctions replaces the node's functions with set, or replies with an error. text is the
+// encoding of set.
 func storeFunctions(c *command.Ctx, set *script.Set, text []byte) bool {
 	if id := c.Node.Replication.ReplicaWithoutFunctions(); id != "" {
 		c.Out.Error("ERR a replica runs a release that does not support functions: upgrade it first (" + id + ")")
@@ -155,7 +156,7 @@ func functionRestore(c *command.Ctx) {
 		l, err := c.Node.Compile(code, &c.Memory)
 		if err == nil {
 			size += l.Bytes
-			err = c.Node.AdmitFunctions(size) // before all of them are compiled
+			err = c.Node.AdmitFunctions(size) // fail before compiling the remaining libraries
 		}
 		if err != nil {
 			c.Out.Error(err.Error())

@@ -9,12 +9,12 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 )
 
-// markOption parses IDMP <producer> <name> or IDMPAUTO <producer> at args[i] and returns the index
+// parseIdempotency parses IDMP <producer> <name> or IDMPAUTO <producer> at args[i] and returns the index
 // of its last argument.
-func markOption(c *command.Ctx, i int, o *addOptions) (last int, ok bool) {
+func parseIdempotency(c *command.Ctx, i int, o *addOptions) (last int, ok bool) {
 	producer := c.Args[i+1]
 	switch {
-	case o.marked:
+	case o.idempotent:
 		c.Out.Error("ERR syntax error, IDMP/IDMPAUTO specified multiple times")
 		return i, false
 	case c.ArgIs(i, "idmpauto"):
@@ -22,7 +22,7 @@ func markOption(c *command.Ctx, i int, o *addOptions) (last int, ok bool) {
 			c.Out.Error("ERR syntax error, IDMPAUTO requires a non-empty producer ID")
 			return i, false
 		}
-		o.marked, o.producer = true, producer
+		o.idempotent, o.producer = true, producer
 		return i + 1, true
 	case len(producer) == 0:
 		c.Out.Error("ERR syntax error, IDMP requires a non-empty producer ID")
@@ -31,7 +31,7 @@ func markOption(c *command.Ctx, i int, o *addOptions) (last int, ok bool) {
 		c.Out.Error("ERR syntax error, IDMP requires a non-empty idempotent ID")
 		return i, false
 	}
-	o.marked, o.mark = true, types.NewIdempotencyKey(producer, c.Args[i+2])
+	o.idempotent, o.idmpKey = true, types.NewIdempotencyKey(producer, c.Args[i+2])
 	return i + 2, true
 }
 
@@ -39,24 +39,24 @@ func markOption(c *command.Ctx, i int, o *addOptions) (last int, ok bool) {
 // whether it replied.
 func replyIfDuplicate(c *command.Ctx, s *types.Stream, o *addOptions) bool {
 	if o.producer != nil {
-		o.mark = types.ContentIdempotencyKey(o.producer, c.Args[o.fields:])
+		o.idmpKey = types.ContentIdempotencyKey(o.producer, c.Args[o.fields:])
 	}
 	if !s.Exists() {
 		return false
 	}
-	marks, _, err := s.OpenIdempotency()
+	idmp, _, err := s.OpenIdempotency()
 	if err != nil {
 		c.Fail(err)
 		return true
 	}
-	o.marks = marks
-	id, ok, err := marks.Find(o.mark, c.Txn.Now())
+	o.idmp = idmp
+	id, ok, err := idmp.Find(o.idmpKey, c.Txn.Now())
 	if err == nil && !ok && o.producer != nil { // entries imported from Redis carry Redis's IID
-		id, ok, err = marks.Find(types.NewIdempotencyKey(o.producer, rdb.AutoID(c.Args[o.fields:])), c.Txn.Now())
+		id, ok, err = idmp.Find(types.NewIdempotencyKey(o.producer, rdb.AutoID(c.Args[o.fields:])), c.Txn.Now())
 	}
 	if ok {
-		marks.Repeated++
-		if err = marks.Save(); err == nil {
+		idmp.Repeated++
+		if err = idmp.Save(); err == nil {
 			err = s.Save()
 		}
 	}
@@ -71,12 +71,12 @@ func replyIfDuplicate(c *command.Ctx, s *types.Stream, o *addOptions) bool {
 	return true
 }
 
-// recordMark records that the entry id was added with the idempotency mark at the given time.
-func recordMark(marks *types.IdempotencyTable, mark types.IdempotencyKey, id types.StreamID, at int64) error {
-	if err := marks.Add(mark, id, at); err != nil {
+// recordKey records that the entry id was added with the idempotency key at the given time.
+func recordKey(idmp *types.IdempotencyTable, idmpKey types.IdempotencyKey, id types.StreamID, at int64) error {
+	if err := idmp.Add(idmpKey, id, at); err != nil {
 		return err
 	}
-	return marks.Save()
+	return idmp.Save()
 }
 
 func xcfgset(c *command.Ctx) {
@@ -119,30 +119,30 @@ func xcfgset(c *command.Ctx) {
 			maxSize = n
 		}
 	}
-	c.ReplyOK(limitMarks(s, uint64(seconds), uint64(maxSize)))
+	c.ReplyOK(setKeyLimits(s, uint64(seconds), uint64(maxSize)))
 }
 
-func limitMarks(s *types.Stream, seconds, maxSize uint64) error {
-	marks, _, err := s.OpenIdempotency()
+func setKeyLimits(s *types.Stream, seconds, maxSize uint64) error {
+	idmp, _, err := s.OpenIdempotency()
 	if err != nil {
 		return err
 	}
 	if seconds == 0 {
-		seconds = marks.Seconds
+		seconds = idmp.Seconds
 	}
 	if maxSize == 0 {
-		maxSize = marks.Most
+		maxSize = idmp.Most
 	}
-	if err := marks.SetLimits(seconds, maxSize); err != nil {
+	if err := idmp.SetLimits(seconds, maxSize); err != nil {
 		return err
 	}
-	if err := marks.Save(); err != nil {
+	if err := idmp.Save(); err != nil {
 		return err
 	}
 	return s.Save()
 }
 
-// xidmprecord records the idempotency mark of an existing entry. Redis writes this command to
+// xidmprecord records the idempotency key of an existing entry. Redis writes this command to
 // append-only files.
 func xidmprecord(c *command.Ctx) {
 	id, ok := streamID(c, 4)
@@ -171,18 +171,18 @@ func xidmprecord(c *command.Ctx) {
 		c.Out.Error("ERR No such message in stream")
 		return
 	}
-	mark, now := types.NewIdempotencyKey(c.Args[2], c.Args[3]), c.Txn.Now()
-	marks, _, err := s.OpenIdempotency()
+	idmpKey, now := types.NewIdempotencyKey(c.Args[2], c.Args[3]), c.Txn.Now()
+	idmp, _, err := s.OpenIdempotency()
 	if err != nil {
 		c.Fail(err)
 		return
 	}
-	known, ok, err := marks.Find(mark, now)
+	known, ok, err := idmp.Find(idmpKey, now)
 	switch {
 	case err != nil:
 		c.Fail(err)
 	case !ok:
-		if err = recordMark(marks, mark, id, min(now, int64(min(id.Ms, 1<<62)))); err == nil {
+		if err = recordKey(idmp, idmpKey, id, min(now, int64(min(id.Ms, 1<<62)))); err == nil {
 			err = s.Save()
 		}
 		c.ReplyOK(err)
@@ -193,8 +193,8 @@ func xidmprecord(c *command.Ctx) {
 	}
 }
 
-// infoMarks writes the six map entries that describe idempotent production.
-func infoMarks(c *command.Ctx, m *types.IdempotencyTable) {
+// infoIdempotency writes the six map entries that describe idempotent production.
+func infoIdempotency(c *command.Ctx, m *types.IdempotencyTable) {
 	infoInt(c, "idmp-duration", int64(m.Seconds))
 	infoInt(c, "idmp-maxsize", int64(m.Most))
 	infoInt(c, "pids-tracked", int64(m.Producers))

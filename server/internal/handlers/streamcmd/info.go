@@ -44,8 +44,8 @@ func xinfoStream(c *command.Ctx) {
 	if !ok {
 		return
 	}
-	// A stream without idempotency marks is described as in Redis 7.2, which does not have them.
-	marks, marked, err := s.OpenIdempotency()
+	// A stream without idempotency keys is described as in Redis 7.2, which does not have them.
+	idmp, idempotent, err := s.OpenIdempotency()
 	if err != nil {
 		c.Fail(err)
 		return
@@ -54,13 +54,13 @@ func xinfoStream(c *command.Ctx) {
 	if full {
 		pairs--
 	}
-	if marked {
+	if idempotent {
 		pairs += 6
 	}
 	c.Out.Map(pairs)
 	infoState(c, s)
-	if marked {
-		infoMarks(c, marks)
+	if idempotent {
+		infoIdempotency(c, idmp)
 	}
 	if full {
 		err = infoEntriesAndGroups(c, s, count)

@@ -49,16 +49,16 @@ func pendingLong(args [][]byte, _ engine.Record) bool {
 	return !ok || n > collection.FewElements || command.EqualFold(args[3], "idle")
 }
 
-// trimLong is Long for XADD and XTRIM. Trimming reads the counts of each node that it deletes;
-// approximate trimming reads only a few.
+// trimLong is Long for XADD and XTRIM. Trimming reads the entry counts of each stream node that it
+// deletes. Approximate trimming reads only a few nodes.
 func trimLong(args [][]byte, rec engine.Record) bool {
-	// The number of entries in the largest number of stream nodes that the event loop may read.
+	// The maximum number of entries to trim on the event loop, assuming 100 per stream node.
 	nodes := uint64(100 * collection.FewElements)
 	if trimsOneByOne(args) {
 		nodes = collection.FewElements
 	}
 	for i := 2; i+1 < len(args); i++ {
-		i += markArgs(args[i])
+		i += idempotencyArgs(args[i])
 		if i+1 >= len(args) {
 			break
 		}
@@ -84,8 +84,8 @@ func trimLong(args [][]byte, rec engine.Record) bool {
 func trimsOneByOne(args [][]byte) bool {
 	for i := 2; i < len(args); i++ {
 		switch arg := args[i]; {
-		case markArgs(arg) > 0:
-			i += markArgs(arg) - 1
+		case idempotencyArgs(arg) > 0:
+			i += idempotencyArgs(arg) - 1
 		case len(arg) == 1 && arg[0] == '*':
 			return false
 		case command.EqualFold(arg, "delref"), command.EqualFold(arg, "acked"):
@@ -95,10 +95,10 @@ func trimsOneByOne(args [][]byte) bool {
 	return false
 }
 
-// markArgs returns the number of arguments of an idempotency option of XADD, including the option
+// idempotencyArgs returns the number of arguments of an idempotency option of XADD, including the option
 // itself, or 0 for any other option. The producer chooses these arguments, so they may look like
 // options.
-func markArgs(option []byte) int {
+func idempotencyArgs(option []byte) int {
 	switch {
 	case command.EqualFold(option, "idmp"):
 		return 3
@@ -108,5 +108,5 @@ func markArgs(option []byte) int {
 	return 0
 }
 
-// cfgsetLong is Long for XCFGSET, which deletes all idempotency marks.
+// cfgsetLong is Long for XCFGSET, which deletes all idempotency keys.
 func cfgsetLong(_ [][]byte, rec engine.Record) bool { return rec.Bytes > 1<<20 }

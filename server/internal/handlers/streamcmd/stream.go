@@ -184,10 +184,10 @@ type addOptions struct {
 	references      types.References
 	referencesGiven bool // KEEPREF, DELREF or ACKED was given
 	noMkStream      bool
-	mark            types.IdempotencyKey // idempotency mark, if marked
-	marked          bool
-	marks           *types.IdempotencyTable // nil until the stream exists
-	producer        []byte                  // set if the mark is derived from the fields
+	idmpKey         types.IdempotencyKey // valid if IDMP or IDMPAUTO was given
+	idempotent      bool
+	idmp            *types.IdempotencyTable // nil until the stream exists
+	producer        []byte                  // set if the idempotency key is derived from the fields
 	id              types.StreamID
 	auto            bool // the ID is *
 	autoSeq         bool // <ms>-*
@@ -229,7 +229,7 @@ func parseAddOptions(c *command.Ctx, xadd bool) (o addOptions, ok bool) {
 			o.noMkStream = true
 			continue
 		case xadd && (c.ArgIs(i, "idmp") && more > 1 || c.ArgIs(i, "idmpauto") && more > 0):
-			if i, ok = markOption(c, i, &o); !ok {
+			if i, ok = parseIdempotency(c, i, &o); !ok {
 				return o, false
 			}
 			continue
@@ -245,7 +245,7 @@ func parseAddOptions(c *command.Ctx, xadd bool) (o addOptions, ok bool) {
 		break
 	}
 	o.fields = i + 1
-	if o.marked && !o.auto && i < len(c.Args) { // a missing ID is an arity error
+	if o.idempotent && !o.auto && i < len(c.Args) { // a missing ID is an arity error
 		c.Out.Error("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs")
 		return o, false
 	}
@@ -337,7 +337,7 @@ func xadd(c *command.Ctx) {
 		c.Out.Null()
 		return
 	}
-	if o.marked && replyIfDuplicate(c, s, &o) {
+	if o.idempotent && replyIfDuplicate(c, s, &o) {
 		return
 	}
 	id, err := add(c, s, &o)
@@ -380,15 +380,15 @@ func add(c *command.Ctx, s *types.Stream, o *addOptions) (id types.StreamID, err
 	if err != nil {
 		return id, err
 	}
-	if err := s.Add(id, c.Args[o.fields:]); err != nil || !o.marked {
+	if err := s.Add(id, c.Args[o.fields:]); err != nil || !o.idempotent {
 		return id, err
 	}
-	if o.marks == nil {
-		if o.marks, _, err = s.OpenIdempotency(); err != nil {
+	if o.idmp == nil {
+		if o.idmp, _, err = s.OpenIdempotency(); err != nil {
 			return id, err
 		}
 	}
-	return id, recordMark(o.marks, o.mark, id, c.Txn.Now())
+	return id, recordKey(o.idmp, o.idmpKey, id, c.Txn.Now())
 }
 
 func xtrim(c *command.Ctx) {
