@@ -244,8 +244,8 @@ func (a *admission) pollStall() (stalled, busy bool) {
 	a.pressure.set(load >= 0.5)
 	// Imports create no unsaved records, so unsaved records do not count as pressure.
 	load = max(load, float64(s.records.UnsavedBytes())/float64(s.records.Limit()*2/3))
-	late := s.log.End()-s.drainer.drained.Load() >= s.o.replayLimit()*3/2
-	a.lagging.Store(a.pressure.active.Load() || load >= 0.75 || late)
+	replayTooLong := s.log.End()-s.drainer.drained.Load() >= s.o.replayLimit()*3/2
+	a.lagging.Store(a.pressure.active.Load() || load >= 0.75 || replayTooLong)
 	// A stall ends somewhat below the limit, to avoid flapping.
 	stalled = load >= 1 || a.stalled.active.Load() && load >= 0.8
 	a.stalled.set(stalled)

@@ -34,7 +34,7 @@ type drainer struct {
 	// 0.
 	drainedAt atomic.Int64
 	count     atomic.Uint64
-	took      atomic.Int64 // total duration of drains, in nanoseconds
+	totalTime atomic.Int64 // total duration of drains, in nanoseconds
 	flushes   uint64       // number of FLUSHALLs; guarded by batch
 	err       error        // error that interrupted the last drain; guarded by mu
 
@@ -124,7 +124,7 @@ func (d *drainer) drain() error {
 	d.drained.Store(off)
 	d.drainedAt.Store(at)
 	d.count.Add(1)
-	d.took.Add(int64(time.Since(start)))
+	d.totalTime.Add(int64(time.Since(start)))
 	if _, err := s.db.AsyncFlush(); err != nil {
 		return storeerr.Wrap(err)
 	}

@@ -63,12 +63,12 @@ func TestExpirySkipsCorruptRecord(t *testing.T) {
 }
 
 // lockedBatch is batch for a caller that found expiry enabled before it took the lock.
-func (e *expirer) lockedBatch(slot uint16, from []byte, begun bool) (next []byte, err error) {
+func (e *expirer) lockedBatch(slot uint16, from []byte, started bool) (next []byte, err error) {
 	e.t.Lock([]uint16{slot}, true)
-	if err := e.find(slot, from, begun); err != nil {
+	if err := e.find(slot, from, started); err != nil {
 		return nil, err
 	}
-	return e.commitBatch(slot, begun)
+	return e.commitBatch(slot, started)
 }
 
 // TestBulkExpiryIsLinear checks that keys of one slot with the same expiry time are deleted in a

@@ -155,23 +155,23 @@ func TestQueueAfterOldElement(t *testing.T) {
 	elements := soak.Size(1500, 4000)
 	for _, reverse := range []bool{false, true} {
 		g := newGapsTest(t, 1, elements)
-		for taken := 1; taken < elements-10; taken++ {
+		for removed := 1; removed < elements-10; removed++ {
 			inTxn(t, g.s, g.slot, func(tx *Txn) error {
-				i := taken
+				i := removed
 				if reverse {
-					i = elements - 1 - taken
+					i = elements - 1 - removed
 				}
 				g.write(tx, g.subs[g.slot], i, i+1, false)
 				return nil
 			})
-			if taken%100 == 0 {
+			if removed%100 == 0 {
 				g.step()
 			}
 			tx, seen := g.s.NewTxn(), 0
 			tx.Lock([]uint16{g.slot}, false)
 			g.fatal(tx.WalkSub(g.slot, g.id, SubRange{}, reverse, func(_, _ []byte) bool { seen++; return seen < 3 }))
 			if tx.Discard(); tx.IterSteps() > 3*subtree.MinGapSteps {
-				t.Fatalf("reverse %v: iteration took %d steps after %d elements were removed", reverse, tx.IterSteps(), taken)
+				t.Fatalf("reverse %v: iteration took %d steps after %d elements were removed", reverse, tx.IterSteps(), removed)
 			}
 		}
 	}

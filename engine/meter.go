@@ -118,15 +118,15 @@ func (t *Txn) chargeWrite(n int) error {
 	if t.meter == nil {
 		return nil
 	}
-	due := t.writeMemory() + (1+commitCopies)*n - t.covered
-	if due <= 0 {
+	uncharged := t.writeMemory() + (1+commitCopies)*n - t.covered
+	if uncharged <= 0 {
 		return nil
 	}
-	due += unmeteredWrites
-	if err := t.meter.Charge(due); err != nil {
+	uncharged += unmeteredWrites
+	if err := t.meter.Charge(uncharged); err != nil {
 		return err
 	}
-	t.covered += due
-	t.writes += due
+	t.covered += uncharged
+	t.writes += uncharged
 	return nil
 }

@@ -316,8 +316,10 @@ type Packing struct {
 	HLLSparseBytes         int // hll-sparse-max-bytes
 	StreamNodeBytes        int // stream-node-max-bytes
 	StreamNodeEntries      int // stream-node-max-entries
-	StreamMarkSeconds      int // stream-idmp-duration, 0 for the default
-	StreamMarks            int // stream-idmp-maxsize, 0 for the default
+
+	// StreamMarkSeconds and StreamMarks limit the age and number of a stream's idempotency keys.
+	StreamMarkSeconds int // stream-idmp-duration, 0 for the default
+	StreamMarks       int // stream-idmp-maxsize, 0 for the default
 	// Bytes limits the total size of a packed collection, because every write rewrites all of it.
 	Bytes int
 }

@@ -91,8 +91,8 @@ func (s *Store) ApplyReplicated(ctx context.Context, raw []byte) (n, need int, e
 		if !s.following.Load() {
 			return n, 0, fmt.Errorf("%w: it is a primary", ErrDiverged)
 		}
-		took, need, err := a.gather(raw[n:])
-		if err != nil || took == 0 {
+		gathered, need, err := a.gather(raw[n:])
+		if err != nil || gathered == 0 {
 			return n, need, err
 		}
 		if err := s.admission.wait(ctx, s.admission.tryDelete); err != nil {

@@ -117,7 +117,7 @@ type metaIter struct {
 	viewSize int // number of entries of the slot's order in the next view
 	closed   int // steps made by closed iterators
 	found    int // records returned by Pebble
-	noted    int // wasted steps already reported
+	reported int // wasted steps already reported
 
 	// tables is nil unless stored records are read from the table files; see readTables.
 	tables *tableScan
@@ -249,12 +249,12 @@ func (w *metaIter) within(ok bool) bool {
 // leaves a slot.
 func (w *metaIter) noteWastedSteps() {
 	wasted := w.cost() - w.found
-	if wasted-w.noted < longGap {
+	if wasted-w.reported < longGap {
 		return
 	}
 
-	w.s.records.NoteWastedSteps(w.p.Slot, wasted-w.noted)
-	w.noted = wasted
+	w.s.records.NoteWastedSteps(w.p.Slot, wasted-w.reported)
+	w.reported = wasted
 }
 
 // cost returns the number of records stepped over, including deletions and old versions.

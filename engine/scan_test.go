@@ -83,7 +83,7 @@ func (m *slotModel) scan(tx *Txn) {
 		cursor = 0
 	}
 	_, from := keys.ParseCursor(max(cursor, keys.Cursor(m.slot, 0)))
-	for begun := false; !begun || cursor != 0; begun = true {
+	for started := false; !started || cursor != 0; started = true {
 		var err error
 		cursor, err = m.s.Scan(tx, 0, cursor, 1+m.rng.IntN(500), int(m.slot), func(name []byte, _ Record) { got = append(got, string(name)) })
 		if err != nil {
@@ -193,7 +193,7 @@ func TestScanWithConcurrentWriters(t *testing.T) {
 	}
 	for range seeds.Cases(soak.Size(80, 150)) {
 		seen := map[string]int{}
-		for cursor, begun := uint64(0), false; !begun || cursor != 0; begun = true {
+		for cursor, started := uint64(0), false; !started || cursor != 0; started = true {
 			var err error
 			cursor, err = s.Scan(nil, 0, cursor, 100, int(slot), func(name []byte, _ Record) {
 				if strings.HasPrefix(string(name), "{a}stays") {

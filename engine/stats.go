@@ -130,7 +130,7 @@ func (s *Store) Stats() Stats {
 	st.RecordCacheHits, st.RecordCacheMisses = cache.Hits, cache.Misses
 	st.ElementCacheBytes = s.records.Trees().Bytes()
 	st.UnsavedBytes = s.records.UnsavedBytes()
-	st.Drains, st.DrainTime = s.drainer.count.Load(), time.Duration(s.drainer.took.Load())
+	st.Drains, st.DrainTime = s.drainer.count.Load(), time.Duration(s.drainer.totalTime.Load())
 	s.pebbleStats(&st)
 	if s.tables != nil {
 		t := s.tables.Stats()

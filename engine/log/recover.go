@@ -32,14 +32,14 @@ type recovery struct {
 	// leftovers are temporary files.
 	leftovers []string
 
-	synced uint64 // highest offset known to be synced
-	own    uint64 // highest offset known to be synced by this node; see rewrite
-	first  int    // segment in which reading started
-	last   int    // segment in which the log ends; -1 if none remains
-	end    uint64
-	link   uint32 // crc of the last record
-	torn   bool   // there is data after the end that must be removed
-	terms  []Term
+	synced        uint64 // highest offset known to be synced
+	syncedLocally uint64 // highest offset known to be synced by this node; see rewrite
+	first         int    // segment in which reading started
+	last          int    // segment in which the log ends; -1 if none remains
+	end           uint64
+	link          uint32 // crc of the last record
+	torn          bool   // there is data after the end that must be removed
+	terms         []Term
 }
 
 // scan reads the log directory.
@@ -55,7 +55,7 @@ func (r *recovery) scan() (err error) {
 			return err
 		}
 	}
-	r.synced, r.own = r.state.synced, r.state.synced
+	r.synced, r.syncedLocally = r.state.synced, r.state.synced
 	if err := r.list(); err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (r *recovery) list() error {
 		}
 		if f.bad == nil {
 			r.synced = max(r.synced, f.header.synced)
-			r.own = max(r.own, f.header.synced)
+			r.syncedLocally = max(r.syncedLocally, f.header.synced)
 			if f.header.term.ID != "" {
 				r.terms = mergeTerms(r.terms, f.header.term)
 			}
@@ -231,7 +231,7 @@ func (r *recovery) readSegment(i int) (complete bool, err error) {
 		r.end, r.link = h.end(), h.crc
 		r.synced = max(r.synced, h.synced)
 		if !f.header.foreign {
-			r.own = max(r.own, h.synced)
+			r.syncedLocally = max(r.syncedLocally, h.synced)
 		}
 		if h.kind == KindTerm && validID(string(rec.Payload)) {
 			r.terms = mergeTerms(r.terms, Term{ID: string(rec.Payload), Start: h.offset})
@@ -340,8 +340,8 @@ func (r *recovery) rewrite(i int, file vfs.File) error {
 		end = r.segs[i+1].start
 	}
 	pos := int64(0)
-	if r.own > s.start {
-		pos = s.position(r.own)
+	if r.syncedLocally > s.start {
+		pos = s.position(r.syncedLocally)
 	}
 	b := make([]byte, readBufferSize)
 	for to := s.position(end); pos < to; {

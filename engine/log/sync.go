@@ -335,9 +335,9 @@ func (w *waiters) anyAfter(off uint64) bool {
 	return false
 }
 
-// call calls the waiters for offsets up to stable with nil. If rest is not nil, it calls the others
-// with rest.
-func (w *waiters) call(stable uint64, rest error) {
+// call calls the waiters for offsets up to stable with nil. If err is not nil, it calls the
+// remaining waiters with err.
+func (w *waiters) call(stable uint64, err error) {
 	if w.count.Load() == 0 {
 		return
 	}
@@ -345,7 +345,7 @@ func (w *waiters) call(stable uint64, rest error) {
 	var due []waiter
 	kept := w.list[:0]
 	for _, it := range w.list {
-		if it.off <= stable || rest != nil {
+		if it.off <= stable || err != nil {
 			due = append(due, it)
 		} else {
 			kept = append(kept, it)
@@ -359,7 +359,7 @@ func (w *waiters) call(stable uint64, rest error) {
 		if it.off <= stable {
 			it.fn(nil)
 		} else {
-			it.fn(rest)
+			it.fn(err)
 		}
 	}
 }

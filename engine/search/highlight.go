@@ -8,16 +8,16 @@ import (
 	"github.com/cairndb/cairn/engine/search/schema"
 )
 
-// mark is a returned column that is highlighted, summarized or both.
-type mark struct {
+// markupColumn is a returned column that is highlighted, summarized or both.
+type markupColumn struct {
 	column    string
 	field     int
 	highlight *query.HighlightOptions
 	summarize *query.SummarizeOptions
 }
 
-// marksOf returns the columns of r that hold a TEXT field which HIGHLIGHT or SUMMARIZE selects.
-func marksOf(s *schema.Schema, r *Request) (marks []mark) {
+// markupColumns returns the columns of r whose TEXT field is selected by HIGHLIGHT or SUMMARIZE.
+func markupColumns(s *schema.Schema, r *Request) (markups []markupColumn) {
 	if r.Highlight == nil && r.Summarize == nil {
 		return nil
 	}
@@ -25,7 +25,7 @@ func marksOf(s *schema.Schema, r *Request) (marks []mark) {
 		f := &s.Fields[i]
 		names := func(name string) bool { return name == f.Name || name == f.Identifier }
 		selects := func(list []string) bool { return len(list) == 0 || slices.ContainsFunc(list, names) }
-		m := mark{field: i}
+		m := markupColumn{field: i}
 		if r.Highlight != nil && selects(r.Highlight.Fields) {
 			m.highlight = r.Highlight
 		}
@@ -36,8 +36,8 @@ func marksOf(s *schema.Schema, r *Request) (marks []mark) {
 			continue
 		}
 		add := func(column string) {
-			if m.column = column; !slices.ContainsFunc(marks, func(o mark) bool { return o.column == column }) {
-				marks = append(marks, m)
+			if m.column = column; !slices.ContainsFunc(markups, func(o markupColumn) bool { return o.column == column }) {
+				markups = append(markups, m)
 			}
 		}
 		for _, p := range r.Load.Fields {
@@ -49,11 +49,11 @@ func marksOf(s *schema.Schema, r *Request) (marks []mark) {
 			add(f.Identifier)
 		}
 	}
-	return marks
+	return markups
 }
 
 // apply highlights or summarizes the column in row, and returns the length of the new value.
-func (m *mark) apply(q *query.Query, row expr.Row) int {
+func (m *markupColumn) apply(q *query.Query, row expr.Row) int {
 	v, ok := row.Get(m.column)
 	if !ok || v.Kind != expr.String {
 		return 0

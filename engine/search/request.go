@@ -100,7 +100,8 @@ type Result struct {
 	Total    int64
 	Hits     []Hit
 	Warnings []string
-	// Reach is the log offset on which a shard's result depends. Merge leaves it zero.
+	// Reach is the reply barrier: the log offset on which a shard's result depends. Merge leaves it
+	// zero.
 	Reach engine.Offset
 	// K is the k of KNN, or -1.
 	K int

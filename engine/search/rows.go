@@ -162,9 +162,9 @@ func (r *Rows) startRow(c *plan.Candidate) expr.Row {
 }
 
 // appendIndexed appends the sort keys of fields. If changed is not nil, it takes them from that
-// document, and otherwise from the index. whole is false if any sort key may be truncated.
-func (r *Rows) appendIndexed(row expr.Row, c *plan.Candidate, changed *schema.Document, fields []int) (_ expr.Row, whole bool, err error) {
-	whole = true
+// document, and otherwise from the index. complete is false if any sort key may be truncated.
+func (r *Rows) appendIndexed(row expr.Row, c *plan.Candidate, changed *schema.Document, fields []int) (_ expr.Row, complete bool, err error) {
+	complete = true
 	for _, i := range fields {
 		var v expr.Value
 		if changed != nil {
@@ -174,10 +174,10 @@ func (r *Rows) appendIndexed(row expr.Row, c *plan.Candidate, changed *schema.Do
 		}
 		if v.Kind != expr.Null {
 			row = append(row, expr.Column{Name: r.x.schema.Fields[i].Name, Value: v})
-			whole = whole && !r.x.schema.Fields[i].MaybeTruncated(v)
+			complete = complete && !r.x.schema.Fields[i].MaybeTruncated(v)
 		}
 	}
-	return row, whole, nil
+	return row, complete, nil
 }
 
 // TakeSkipped returns the slots in which Next has skipped a document since the last call.

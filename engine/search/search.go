@@ -41,17 +41,17 @@ func (s *Shard) Search(ctx context.Context, t *engine.Txn, r *Request) (*Result,
 // searchRun is the state of one call of Search.
 type searchRun struct {
 	*run
-	r      *Request
-	order  plan.Order
-	loader *source.Loader // nil for NOCONTENT
-	marks  []mark
-	bytes  int64 // of the current hits
+	r       *Request
+	order   plan.Order
+	loader  *source.Loader // nil for NOCONTENT
+	markups []markupColumn
+	bytes   int64 // of the current hits
 }
 
 func (x *searchRun) prepareLoading() (err error) {
 	if x.r.Load != nil {
 		x.loader, err = source.NewLoader(x.schema, *x.r.Load)
-		x.marks = marksOf(x.schema, x.r)
+		x.markups = markupColumns(x.schema, x.r)
 	}
 	return err
 }
@@ -189,7 +189,7 @@ func (x *searchRun) hit(c *plan.Candidate) Hit {
 
 func (x *searchRun) fill(h *Hit, row expr.Row) {
 	bytes := int64(0)
-	for _, m := range x.marks {
+	for _, m := range x.markups {
 		if bytes += int64(m.apply(x.parsed, row)); x.limits.MaxBytes > 0 && bytes > x.limits.MaxBytes {
 			break // account rejects the hit
 		}

@@ -93,7 +93,7 @@ func (a *Activity) Count() uint64 {
 type grant struct {
 	scheduler *Scheduler
 	since     time.Time     // start of the current time slice
-	worked    time.Duration // work time in earlier time slices
+	workTime  time.Duration // work time in earlier time slices
 	activity  uint64        // Load.Activity at the end of the previous time slice
 }
 
@@ -111,8 +111,8 @@ func (g *grant) CumulativeStats(stats pebble.CompactionGrantHandleStats) {
 		return
 	}
 	c := g.scheduler
-	g.worked += slice
-	speed := float64(stats.CumWriteBytes) / g.worked.Seconds()
+	g.workTime += slice
+	speed := float64(stats.CumWriteBytes) / g.workTime.Seconds()
 	c.speed.Store(math.Float64bits(speed))
 	if load := c.load(); load.Activity != g.activity {
 		g.activity = load.Activity

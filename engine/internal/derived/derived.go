@@ -90,12 +90,12 @@ func (d *Cache) Drop(slot uint16) {
 // Clear invalidates all entries.
 func (d *Cache) Clear() { d.dropWhere(func(*derivedValue) bool { return true }) }
 
-func (d *Cache) dropWhere(gone func(*derivedValue) bool) {
+func (d *Cache) dropWhere(shouldDrop func(*derivedValue) bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for e := d.order.Front(); e != nil; {
 		next := e.Next()
-		if gone(e.Value.(*derivedValue)) {
+		if shouldDrop(e.Value.(*derivedValue)) {
 			d.remove(e)
 		}
 		e = next

@@ -157,7 +157,7 @@ func (c *checker) checkMeta(p keys.Parsed, key, value []byte) {
 // spread holds the state for checking a value that is stored in sub-keys.
 type spread struct {
 	rec      Record
-	begun    bool
+	started  bool
 	bytes    uint64   // size of the sub-keys, as in Header.Bytes
 	verifier Verifier // nil if there is none or it has returned an error
 }
@@ -187,7 +187,7 @@ func (c *checker) beginSpread(v *spread) {
 	if c.spread = v; v == nil {
 		return
 	}
-	v.begun = true
+	v.started = true
 	if c.s.Verify != nil {
 		var err error
 		v.verifier, err = c.s.Verify(v.rec)
@@ -222,7 +222,7 @@ func (c *checker) reportValue(v *spread, err error) {
 func (c *checker) endSpreads() {
 	c.endSpread()
 	for _, v := range c.ids {
-		if v != nil && !v.begun {
+		if v != nil && !v.started {
 			c.beginSpread(v)
 			c.endSpread()
 		}

@@ -45,8 +45,8 @@ func (d *DB) Repartition(size int64, hasKeys func() *[keys.Slots]bool) {
 		// Frequent small flushes add sublevels faster than the base level can be rewritten. An
 		// intra-L0 compaction merges them cheaply, but Pebble picks one only if it cannot compact
 		// any partition into the base level. Partitions are therefore disabled in that case.
-		crowded := size < d.o.DrainBytes/4 && int(m.Levels[0].Sublevels) >= d.o.L0Sublevels/2
-		if n := partitionCount(d.o.DrainBytes, tables, blobs); n > 1 && !crowded {
+		preferIntraL0 := size < d.o.DrainBytes/4 && int(m.Levels[0].Sublevels) >= d.o.L0Sublevels/2
+		if n := partitionCount(d.o.DrainBytes, tables, blobs); n > 1 && !preferIntraL0 {
 			ends = partitionEnds(hasKeys(), n)
 		}
 	}

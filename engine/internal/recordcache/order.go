@@ -127,14 +127,14 @@ func metaEnd(slot uint16) []byte { return keys.AppendKindEnd(nil, slot, keys.Kin
 // extend marks the ordered index as complete up to a key. All existing keys before it must be in
 // the tree.
 func (o *orderedIndex) extend(to []byte) {
-	var gone [][]byte
+	var toDelete [][]byte
 	c := o.records.Cursor()
 	for ok := c.SeekGE(o.to); ok && bytes.Compare(c.Key(), to) < 0; ok = c.Next() {
 		if c.Mark() == markDeleted {
-			gone = append(gone, bytes.Clone(c.Key()))
+			toDelete = append(toDelete, bytes.Clone(c.Key()))
 		}
 	}
-	for _, key := range gone {
+	for _, key := range toDelete {
 		o.records.Delete(key)
 	}
 	o.to = to

@@ -47,10 +47,10 @@ func (c *Cache) YieldToTrees() {
 // mutex between steps.
 func (c *Cache) TrimTrees() {
 	const step = 1024
-	for left, begun := 0, false; left > 0 || !begun; left -= step {
+	for left, started := 0, false; left > 0 || !started; left -= step {
 		c.commitMu.Lock()
-		if !begun {
-			left, begun = 2*c.trees.Len(), true
+		if !started {
+			left, started = 2*c.trees.Len(), true
 		}
 		c.trees.Trim(min(step, left), c.clean)
 		if !c.trees.OverBudget() {

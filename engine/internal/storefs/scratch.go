@@ -88,8 +88,8 @@ func (fs *scratchFS) List(dir string) ([]string, error) {
 	fs.mu.Lock()
 	names = slices.DeleteFunc(names, func(n string) bool { return fs.removed[fs.PathJoin(dir, n)] })
 	fs.mu.Unlock()
-	if mine, err := fs.mem.List(dir); err == nil {
-		names = append(names, mine...)
+	if inMemory, err := fs.mem.List(dir); err == nil {
+		names = append(names, inMemory...)
 	}
 	slices.Sort(names)
 	return slices.Compact(names), nil

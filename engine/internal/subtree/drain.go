@@ -61,13 +61,13 @@ func (t *Set) Saved(x *Trees, clean bool) {
 
 // Drain is the drainer's position in the sub-keys of a slot.
 type Drain struct {
-	all   []*Trees
-	ids   []*Trees // remaining ids, starting with the current one
-	chunk int      // next chunk of the current id's deletion list
-	sets  bool     // the deletions are done, and live sub-keys are being written
-	from  []byte   // resume key in either phase, or nil at the start; immutable
-	begun []byte   // first live sub-key of the current id in this batch
-	key   []byte
+	all        []*Trees
+	ids        []*Trees // remaining ids, starting with the current one
+	chunk      int      // next chunk of the current id's deletion list
+	sets       bool     // the deletions are done, and live sub-keys are being written
+	from       []byte   // resume key in either phase, or nil at the start; immutable
+	batchStart []byte   // first live sub-key of the current id in this batch
+	key        []byte
 }
 
 // inFlightRange is the range of sub-keys [from, to). It is empty unless the field any is set. A nil
@@ -96,8 +96,8 @@ func (d *Drain) Applied() {
 // Encode adds sub-keys to the batch until it reaches limit bytes, and reports whether the slot is
 // finished.
 func (d *Drain) Encode(b *pebble.Batch, limit int, slice *timeslice.Timer) (done bool, err error) {
-	if d.begun = nil; d.sets {
-		d.begun = d.from
+	if d.batchStart = nil; d.sets {
+		d.batchStart = d.from
 	}
 	for len(d.ids) > 0 {
 		if b.Len() >= limit {
@@ -113,7 +113,7 @@ func (d *Drain) Encode(b *pebble.Batch, limit int, slice *timeslice.Timer) (done
 		case d.sets:
 			d.ids, d.chunk = d.ids[1:], 0
 		}
-		d.sets, d.from, d.begun = !d.sets, nil, nil
+		d.sets, d.from, d.batchStart = !d.sets, nil, nil
 	}
 	return true, nil
 }
@@ -142,11 +142,11 @@ func (d *Drain) encodeSome(b *pebble.Batch, x *Trees) (more bool, err error) {
 	}
 	tree := x.oldTombstones
 	if d.sets {
-		tree, x.inFlight = x.taken, inFlightRange{any: true, from: d.begun}
+		tree, x.inFlight = x.taken, inFlightRange{any: true, from: d.batchStart}
 	}
-	c, least := tree.Cursor(), mark(x.savedUpTo+1, false)
-	ok := c.SeekGE(d.from) && c.NextMarked(least)
-	for n := 0; ok; ok = c.Next() && c.NextMarked(least) {
+	c, minMark := tree.Cursor(), mark(x.savedUpTo+1, false)
+	ok := c.SeekGE(d.from) && c.NextMarked(minMark)
+	for n := 0; ok; ok = c.Next() && c.NextMarked(minMark) {
 		if n++; n > DrainStep {
 			if d.from = bytes.Clone(c.Key()); d.sets {
 				x.inFlight.to = d.from
@@ -184,13 +184,13 @@ func (x *Trees) AppendUnsaved(dst []writeset.Op, a *arena.Arena, savedUpTo uint3
 	x.mu.Lock()
 	from := len(dst)
 	for _, l := range [...]struct {
-		deleted    *subList
-		gone, live *btree.Tree
+		deleted          *subList
+		tombstones, live *btree.Tree
 	}{{x.oldDeleted, x.oldTombstones, x.oldLive}, {x.deleted, x.tombstones, x.live}} {
 		for sub := range subsOf(l.deleted.all()...) {
 			dst = append(dst, writeset.Op{Kind: writeset.OpDelete, Slot: x.Slot, Key: x.keyIn(a, sub)})
 		}
-		dst = appendMarked(dst, a, x.ValueID, l.gone, writeset.OpDelete, savedUpTo)
+		dst = appendMarked(dst, a, x.ValueID, l.tombstones, writeset.OpDelete, savedUpTo)
 		dst = appendMarked(dst, a, x.ValueID, l.live, writeset.OpSet, savedUpTo)
 	}
 	x.mu.Unlock()
@@ -207,8 +207,8 @@ func (x *Trees) AppendUnsaved(dst []writeset.Op, a *arena.Arena, savedUpTo uint3
 }
 
 func appendMarked(dst []writeset.Op, a *arena.Arena, v ValueID, tree *btree.Tree, kind writeset.Kind, savedUpTo uint32) []writeset.Op {
-	c, least := tree.Cursor(), mark(savedUpTo+1, false)
-	for ok := c.First() && c.NextMarked(least); ok; ok = c.Next() && c.NextMarked(least) {
+	c, minMark := tree.Cursor(), mark(savedUpTo+1, false)
+	for ok := c.First() && c.NextMarked(minMark); ok; ok = c.Next() && c.NextMarked(minMark) {
 		o := writeset.Op{Kind: kind, Slot: v.Slot, Key: v.keyIn(a, c.Key())}
 		if kind == writeset.OpSet {
 			o.Val = a.Copy(c.Value())

@@ -257,12 +257,12 @@ func (t *Set) DropSlots(slots []uint16) {
 	})
 }
 
-// dropWhere removes the trees of the slots for which gone returns true, even if they are unsaved.
+// dropWhere removes the trees of the slots that shouldDrop selects, even if they are unsaved.
 // The commit mutex must be held.
-func (t *Set) dropWhere(gone func(slot uint16) bool) {
+func (t *Set) dropWhere(shouldDrop func(slot uint16) bool) {
 	for x := t.lru.front; x != nil; {
 		next := x.next
-		if gone(x.Slot) {
+		if shouldDrop(x.Slot) {
 			x.dropped = true
 			t.drop(x)
 		}

@@ -145,7 +145,7 @@ func (x *Trees) addTombstone(sub []byte, round uint32) int64 {
 
 // RemoveRange deletes the sub-keys in [from, to); a nil to means no upper bound. The range may hold
 // millions of sub-keys and all writers are blocked on the commit mutex, so entire leaves are
-// unlinked at once. The range deletion itself goes directly to Pebble.
+// unlinked immediately. The range deletion itself goes directly to Pebble.
 func (x *Trees) RemoveRange(from, to []byte, round uint32) (size int64) {
 	size = x.tombstoneInFlight(from, to, round)
 	x.live.DeleteRange(from, to)

@@ -18,9 +18,9 @@ import (
 
 // shrinkSweep tracks the logical size of the store between two polls of the sweeper.
 type shrinkSweep struct {
-	peak    uint64    // the largest size since the last compaction
-	level   uint64    // the largest size since the last significant drop
-	settled time.Time // when that drop was seen
+	peak       uint64    // the largest size since the last compaction
+	recentPeak uint64    // the largest size since the last significant drop
+	settled    time.Time // when that drop was seen
 }
 
 // newShrinkSweep starts from the size on disk, so that data that shrank before a restart is still
@@ -32,9 +32,9 @@ func newShrinkSweep(s *Sweeper) shrinkSweep {
 // due records the logical size and its peak since the last poll, and reports whether a compaction
 // is due.
 func (w *shrinkSweep) due(s *Sweeper, size, peak uint64, now time.Time) bool {
-	w.peak, w.level = max(w.peak, peak), max(w.level, peak)
-	if w.level-size >= minSweepGain {
-		w.level, w.settled = size, now
+	w.peak, w.recentPeak = max(w.peak, peak), max(w.recentPeak, peak)
+	if w.recentPeak-size >= minSweepGain {
+		w.recentPeak, w.settled = size, now
 	}
 	return w.peak-size >= s.worthSweeping(w.peak) && now.Sub(w.settled) >= s.o.SettleTime
 }

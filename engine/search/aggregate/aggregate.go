@@ -42,9 +42,9 @@ type Env struct {
 	TempDir string  // for spill files; created on first use. If it is empty, spilling is an error
 	Disk    int64   // bytes that one step may spill; 0 means 4 GiB
 	FS      vfs.FS  // nil means vfs.Default
-	// OwnBytes is the part of Memory that can be used without reserving it from Budget. It is at
-	// most 1 MiB; 0 means 1 MiB.
-	OwnBytes int
+	// UnreservedBytes is the part of Memory that can be used without reserving it from Budget. It
+	// is at most 1 MiB; 0 means 1 MiB.
+	UnreservedBytes int
 	// RowBytes limits a row that APPLY or REDUCE has extended; 0 means 64 MiB.
 	RowBytes int
 	// DiskFull, unless it is nil, reports whether spilling must stop for lack of disk space.
@@ -89,7 +89,7 @@ type distributed interface {
 // run is the state that the steps of one execution share.
 type run struct {
 	env        Env // Memory is the share of one step
-	unreserved int // one step's share of ownBytes
+	unreserved int // one step's share of maxUnreservedBytes
 	total      int64
 	counter    step // the step whose input Rows.Total counts, if any
 }
@@ -131,7 +131,7 @@ func newRun(steps []step, e Env, inMemory bool) *run {
 		}
 	}
 	r.env.Memory /= max(1, buffering)
-	r.unreserved = min(cmp.Or(e.OwnBytes, ownBytes), ownBytes) / max(1, buffering)
+	r.unreserved = min(cmp.Or(e.UnreservedBytes, maxUnreservedBytes), maxUnreservedBytes) / max(1, buffering)
 	return r
 }
 

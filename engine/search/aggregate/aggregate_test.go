@@ -416,7 +416,7 @@ func TestLargeRowsAreMergedInSeveralPasses(t *testing.T) {
 	defer s.close()
 	const runs = 5
 	for i := range runs {
-		row := expr.Row{{Value: expr.NumberValue(float64(-i))}, {Value: expr.StringValue(strings.Repeat("x", ownBytes))}}
+		row := expr.Row{{Value: expr.NumberValue(float64(-i))}, {Value: expr.StringValue(strings.Repeat("x", maxUnreservedBytes))}}
 		if err := s.write(t.Context(), fromRows([]expr.Row{row})); err != nil {
 			t.Fatal(err)
 		}

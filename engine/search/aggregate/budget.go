@@ -3,9 +3,9 @@ package aggregate
 import "sync/atomic"
 
 const (
-	// ownBytes is the memory that one execution may use without a Budget, so that concurrent
-	// aggregations cannot force a small one to spill.
-	ownBytes = 1 << 20
+	// maxUnreservedBytes is the memory that one execution may use without a Budget, so that
+	// concurrent aggregations cannot force a small one to spill.
+	maxUnreservedBytes = 1 << 20
 	// reserveBytes is the unit in which steps reserve memory.
 	reserveBytes = 64 << 10
 )

@@ -147,7 +147,7 @@ func (c *candidates) take() []candidate {
 	if c.k == 0 {
 		return all
 	}
-	taken := all[:0]
+	selected := all[:0]
 	for len(all) > 0 {
 		bounds, run := [2]float64{all[0].lo, all[0].hi}, 1
 		for run < len(all) && all[run].lo == bounds[0] && all[run].hi == bounds[1] {
@@ -160,7 +160,7 @@ func (c *candidates) take() []candidate {
 		if run >= MaxTies/10 {
 			c.repeats[bounds] += n
 		}
-		taken, all = append(taken, all[:n]...), all[run:]
+		selected, all = append(selected, all[:n]...), all[run:]
 	}
-	return taken
+	return selected
 }

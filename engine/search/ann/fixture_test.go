@@ -136,7 +136,7 @@ type index struct {
 	config     Config
 	segments   []segment
 	parts      []Part
-	gone       func(part int, doc uint32) bool // may be nil
+	isDeleted  func(part int, doc uint32) bool // may be nil
 	exactCalls int
 }
 
@@ -160,7 +160,7 @@ func (x *index) distance(q []float32, part int, doc uint32) (float32, bool) {
 	for _, v := range vectors {
 		best = min(best, vector.Distance(x.config.Metric, q, v))
 	}
-	return best, len(vectors) > 0 && (x.gone == nil || !x.gone(part, doc))
+	return best, len(vectors) > 0 && (x.isDeleted == nil || !x.isDeleted(part, doc))
 }
 
 func (x *index) search(t testing.TB, r Request) []Neighbor {

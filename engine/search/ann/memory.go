@@ -85,7 +85,7 @@ func (s *snapshot) seek(i int, doc uint32) int {
 }
 
 func (s *snapshot) visit(docs *roaring.Bitmap, step func() error, fn func(record)) error {
-	wanted, stretch, visited := docs.Iterator(), s.config.stepRecords(), 0
+	wanted, stepRecords, visited := docs.Iterator(), s.config.stepRecords(), 0
 	for i := 0; i < s.n; {
 		r := s.record(i)
 		if wanted.AdvanceIfNeeded(r.doc()); !wanted.HasNext() {
@@ -97,7 +97,7 @@ func (s *snapshot) visit(docs *roaring.Bitmap, step func() error, fn func(record
 		}
 		fn(r)
 		i++
-		if visited++; visited%stretch == 0 {
+		if visited++; visited%stepRecords == 0 {
 			if err := step(); err != nil {
 				return err
 			}

@@ -59,7 +59,7 @@ func (r *Reader) visit(docs *roaring.Bitmap, step func() error, fn func(record))
 		return nil
 	}
 	// Stepping over a few blocks is cheaper than a seek.
-	maxGap, stretch := 4*r.config.blockDocs(), r.config.stepRecords()
+	maxGap, maxBatch := 4*r.config.blockDocs(), r.config.stepRecords()
 	var batch []uint32
 	var runs [][]uint32
 	var ahead prefetcher
@@ -70,10 +70,10 @@ func (r *Reader) visit(docs *roaring.Bitmap, step func() error, fn func(record))
 	read := func(i int) (bool, error) { return true, reader.read(runs[i]) }
 	for wanted := docs.Iterator(); wanted.HasNext(); {
 		batch, runs = batch[:0], runs[:0]
-		for len(runs) < prefetchBatch && len(batch) < stretch && wanted.HasNext() {
+		for len(runs) < prefetchBatch && len(batch) < maxBatch && wanted.HasNext() {
 			first := len(batch)
 			batch = append(batch, wanted.Next())
-			for len(batch) < stretch && wanted.HasNext() && wanted.PeekNext()-batch[len(batch)-1] <= maxGap {
+			for len(batch) < maxBatch && wanted.HasNext() && wanted.PeekNext()-batch[len(batch)-1] <= maxGap {
 				batch = append(batch, wanted.Next())
 			}
 			runs = append(runs, batch[first:])

@@ -50,7 +50,7 @@ func TestExactSearchMatchesExhaustive(t *testing.T) {
 		share := []float64{1, 0.5, 0.05}[rng.IntN(3)]
 		x := newIndex(c, func([][]float32) bool { return rng.Float64() < share }, merged, segment{}, generate(c, docs, vectors))
 		if rng.IntN(2) == 0 {
-			x.gone = func(_ int, doc uint32) bool { return doc%3 > 0 }
+			x.isDeleted = func(_ int, doc uint32) bool { return doc%3 > 0 }
 		}
 		for _, k := range []int{1, 3, 20, math.MaxInt} {
 			r := Request{Vector: next(), K: k}
@@ -111,7 +111,7 @@ func TestRecall(t *testing.T) {
 		}
 		check("large EF", x, 1, Request{K: 10, EF: 100000})
 		check("range", x, 0.95, Request{Range: true})
-		x.gone = func(_ int, doc uint32) bool { return doc%20 > 0 }
+		x.isDeleted = func(_ int, doc uint32) bool { return doc%20 > 0 }
 		check("most documents gone", x, 0.85, Request{K: 10})
 
 		x = newIndex(c, func([][]float32) bool { return rng.IntN(20) == 0 }, segments...)

@@ -22,7 +22,7 @@ import (
 //
 //	follower    freeze the memory segments; capture bitmaps and the manifest
 //	background  remove unused segments; build new ones; sync the log; commit in one ingestion
-//	follower    replace the frozen segments, minus the documents that have died meanwhile
+//	follower    replace the frozen segments, minus the documents deleted or replaced since the freeze
 //
 // A merged segment omits dead (deleted or replaced) documents. Outside a flush, their replacements
 // may exist only in memory and their deletions may not be synced yet, so a merged segment can
@@ -101,7 +101,8 @@ func (f *follower) newRewrite(ix *index, inputs []*part) *rewrite {
 	return &rewrite{ix: ix, id: f.nextID - 1, inputs: pin(inputs)}
 }
 
-// dead returns the documents of the new segment that have died since the rewrite started.
+// dead returns the documents of the new segment that were deleted or replaced since the rewrite
+// started.
 func (r *rewrite) dead() *roaring.Bitmap {
 	dead := roaring.New()
 	for i, p := range r.inputs.owners {
@@ -115,7 +116,7 @@ func (r *rewrite) dead() *roaring.Bitmap {
 	return dead
 }
 
-// abandon gives up a rewrite, and leaves its inputs in use.
+// abandon cancels a rewrite, and leaves its inputs in use.
 func (f *follower) abandon(r *rewrite) {
 	if r.built != nil {
 		r.built.Discard()
@@ -368,7 +369,7 @@ func (f *follower) removeNext() (bool, error) {
 	}
 	unused := f.takeRemovable(1)
 	if !f.m.removeSegments(f.db, unused) {
-		f.unflushed.markDirty() // the next flush detects a lasting failure
+		f.unflushed.markDirty() // the next flush detects a persistent failure
 	}
 	return len(unused) > 0, nil
 }

@@ -23,10 +23,10 @@ type slotImport struct {
 	hasSubs bool // the meta records of the copy are complete
 	// partial holds the keys of the copy that lack sub-keys, by id.
 	partial map[uint64]*partialKey
-	// late holds the keys to queue at the end of the import, each as its physical database followed
-	// by its name.
-	late  map[string]struct{}
-	bytes int
+	// deferred holds the keys to queue at the end of the import, each as its physical database
+	// followed by its name.
+	deferred map[string]struct{}
+	bytes    int
 }
 
 type partialKey struct {
@@ -64,14 +64,14 @@ func (f *follower) deferImported(imp *slotImport, c *logrecord.Change) bool {
 		return true
 	}
 	if imp.partial == nil {
-		imp.partial, imp.late = map[uint64]*partialKey{}, map[string]struct{}{}
+		imp.partial, imp.deferred = map[uint64]*partialKey{}, map[string]struct{}{}
 	}
 	tagged := string([]byte{c.DB}) + string(c.Name)
-	if _, known := imp.late[tagged]; known {
+	if _, known := imp.deferred[tagged]; known {
 		return true
 	}
 	if imp.hasSubs || imp.partial[h.ID] != nil {
-		imp.late[tagged] = struct{}{}
+		imp.deferred[tagged] = struct{}{}
 	} else {
 		imp.partial[h.ID] = &partialKey{engine.Key{Slot: c.Slot, DB: c.DB, Name: []byte(tagged[1:])}, int64(h.Bytes)}
 	}
@@ -111,14 +111,14 @@ func (f *follower) endImport(slot uint16, at engine.Offset) error {
 	if imp == nil {
 		return nil
 	}
-	partial, late := imp.partial, imp.late
+	partial, deferred := imp.partial, imp.deferred
 	f.resetImport(slot, true)
 	for _, p := range partial {
 		if err := f.enqueue(p.key, at); err != nil {
 			return err
 		}
 	}
-	for tagged := range late {
+	for tagged := range deferred {
 		if err := f.enqueue(engine.Key{Slot: slot, DB: tagged[0], Name: []byte(tagged[1:])}, at); err != nil {
 			return err
 		}

@@ -208,10 +208,10 @@ func (f *follower) dropSlots(ix *index, slots *SlotSet, all bool) error {
 		return nil
 	}
 	readers := f.readers(ix)
-	gone := make([]*roaring.Bitmap, len(readers))
+	removed := make([]*roaring.Bitmap, len(readers))
 	for i := 0; i < len(readers) && !all; i++ {
 		var err error
-		if gone[i], err = readers[i].InSlots(slots.Has); err != nil {
+		if removed[i], err = readers[i].InSlots(slots.Has); err != nil {
 			return segmentError(err)
 		}
 	}
@@ -220,8 +220,8 @@ func (f *follower) dropSlots(ix *index, slots *SlotSet, all bool) error {
 	for i, p := range ix.parts {
 		if all {
 			p.live, p.shared = roaring.New(), false
-		} else if p.live.Intersects(gone[i]) {
-			p.edit().AndNot(gone[i])
+		} else if p.live.Intersects(removed[i]) {
+			p.edit().AndNot(removed[i])
 			f.mergeable[ix] = struct{}{}
 		}
 	}

@@ -224,7 +224,7 @@ const (
 	importShare   = 32
 	expiredShare  = 32 // expired keys of one view
 	stemShare     = 16
-	minCacheShare = 32 // centroids and masks, which also get what is unused; see cacheLimit
+	minCacheShare = 32 // centroids and masks, plus any unused memory; see cacheLimit
 )
 
 func (m *Manager) share(divisor int) int { return int(m.memory.Load() / int64(divisor)) }

@@ -24,7 +24,7 @@ type Info struct {
 	// Indexing is set while slots are unverified, and Progress is the fraction that is verified.
 	Indexing bool
 	Progress float64
-	// Reach is the log offset on which the result depends. The reply must wait for it.
+	// Reach is the reply barrier: the log offset on which the result depends.
 	Reach engine.Offset
 }
 

@@ -52,7 +52,7 @@ func (f *follower) measure() {
 	live, current := int64(0), f.position >= u.at
 	for _, ix := range f.indexes {
 		counts := ix.retired.IsZero()
-		// A stale slot may have documents whose keys are long gone.
+		// A stale slot may have documents whose keys were deleted long ago.
 		current = current && (!counts || ix.passed(u.at) && ix.stale.IsEmpty())
 		for _, p := range ix.parts {
 			if u.bitmaps += int64(p.live.GetSizeInBytes()); p.disk == nil {

@@ -22,7 +22,7 @@ func TestCacheLimit(t *testing.T) {
 	// Under a bulk load, both sets of memory segments reach the size that triggers a flush.
 	used := int64(stems + vectors/8 + 2*newFollower(m).flushBytes() + 3*m.share(buildShare))
 	if limit := m.cacheLimit(used); limit < centroids || used+limit > memory*5/8 {
-		t.Errorf("the limit is %d beside %d, and the centroids of 5 million vectors take %d", limit, used, centroids)
+		t.Errorf("the cache limit is %d with %d bytes in use, and the centroids of 5 million vectors take %d", limit, used, centroids)
 	}
 }
 

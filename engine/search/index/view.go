@@ -109,11 +109,11 @@ func (r *request) ready() bool {
 	}
 	use, verified := ix, true
 	if !ix.unverified.IsEmpty() {
-		soon := time.Since(ix.created) < backfillWait || m.store.DBCounts(ix.physical).Keys <= m.o.smallDB
-		if !soon && ix.previous != nil {
+		awaitBackfill := time.Since(ix.created) < backfillWait || m.store.DBCounts(ix.physical).Keys <= m.o.smallDB
+		if !awaitBackfill && ix.previous != nil {
 			use = ix.previous
 		}
-		verified = !soon && use.stale.IsEmpty() || !r.verifyDeadline.IsZero() && !time.Now().Before(r.verifyDeadline)
+		verified = !awaitBackfill && use.stale.IsEmpty() || !r.verifyDeadline.IsZero() && !time.Now().Before(r.verifyDeadline)
 	}
 	if !verified || m.position < r.target || !use.passed(r.target) {
 		m.awaited[use] = struct{}{}

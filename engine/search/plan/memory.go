@@ -12,9 +12,9 @@ var ErrMemory = errors.New("the query needs more memory than search-memory allow
 // ErrContended is a form of ErrMemory for a query that might fit if no other queries were running.
 var ErrContended = fmt.Errorf("%w while other queries and cursors hold theirs", ErrMemory)
 
-// ownBytes is the memory that a query may use regardless of others, so that a large query can't
-// make the small ones fail.
-const ownBytes = 1 << 20
+// unreservedBytes is the memory that a query may use regardless of other queries, so that a large
+// query can't make the small ones fail.
+const unreservedBytes = 1 << 20
 
 // Account counts the memory of one query. It is not safe for concurrent use. The zero Account has
 // no limit.
@@ -29,9 +29,9 @@ type Account struct {
 
 // Charge adds to the memory in use, or subtracts from it. It counts the bytes even if it fails.
 func (a *Account) Charge(bytes int64) error {
-	excess := -max(0, a.bytes-ownBytes)
+	excess := -max(0, a.bytes-unreservedBytes)
 	a.bytes += bytes
-	excess += max(0, a.bytes-ownBytes)
+	excess += max(0, a.bytes-unreservedBytes)
 	var all int64
 	if excess != 0 && a.Shared != nil {
 		all = a.Shared.Add(excess)

@@ -12,7 +12,7 @@ import (
 // Options holds the arguments of a command that affect the meaning of its query.
 type Options struct {
 	Params      map[string][]byte
-	Dialect     int // 1 to 4; 0 stands for 1
+	Dialect     int // 1 to 4; 0 means 1
 	Verbatim    bool
 	NoStopWords bool
 	InOrder     bool
@@ -24,8 +24,8 @@ type Options struct {
 	GeoFilters     []GeoFilter
 	NoKeys         bool // INKEYS has an empty list, so nothing matches
 
-	MaxExpansions int                 // 0 stands for DefaultMaxExpansions
-	MinPrefix     int                 // 0 stands for DefaultMinPrefix
+	MaxExpansions int                 // 0 means DefaultMaxExpansions
+	MinPrefix     int                 // 0 means DefaultMinPrefix
 	Synonyms      map[string][]string // the terms of each group
 }
 

@@ -25,13 +25,13 @@ const (
 // tend to arrive first.
 type Pool struct {
 	borrow func(bytes int64) (granted int64)
-	full   atomic.Bool // the lender has refused since the last renewal
+	full   atomic.Bool // a loan request was denied since the last renewal
 	misses atomic.Uint64
 
 	mu          sync.Mutex // also guards the tables and slabs
 	slabs       []*slab    // oldest first
 	bytes, loan int64
-	timer       *time.Timer // nil unless there is a loan or a refusal to reconsider
+	timer       *time.Timer // nil unless there is a loan to renew or a denied request to retry
 	closed      bool
 }
 

@@ -17,7 +17,7 @@ const rotationError = 1e-5
 // independent of the data. Stored copies depend on it, so it must not change.
 //
 // Each round flips random signs, and applies a Hadamard transform to the first or the last
-// elements, as many as the largest power of two allows. The two ranges may hardly overlap, so the
+// elements, as many as the largest power of two allows. The two ranges may barely overlap, so the
 // halves of v are mixed once in between.
 func rotate(v []float32, seed uint64) {
 	n := 1 << (bits.Len(uint(len(v))) - 1)

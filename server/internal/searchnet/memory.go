@@ -27,7 +27,7 @@ const (
 	// times as much, which leaves enough for the reply and the growth of its buffer.
 	resultShare = 4
 	// unreservedShare lets each aggregation hold rows of up to 1/unreservedShare of Service.buffers
-	// without a reservation; see aggregate.Env.OwnBytes.
+	// without a reservation; see aggregate.Env.UnreservedBytes.
 	unreservedShare = 16
 	// rowCopies is the number of copies of a row in a sort that spills.
 	rowCopies = 8

@@ -22,7 +22,7 @@ const spillDir = "spill"
 // Env returns the resources for one aggregation.
 func (s *Service) Env() aggregate.Env {
 	return aggregate.Env{
-		Memory: s.queryMemory(), Budget: &s.buffers, OwnBytes: int(s.buffers.Limit / unreservedShare), RowBytes: s.MaxReplyBytes(),
+		Memory: s.queryMemory(), Budget: &s.buffers, UnreservedBytes: int(s.buffers.Limit / unreservedShare), RowBytes: s.MaxReplyBytes(),
 		TempDir: filepath.Join(s.o.Config.Dir(), spillDir), FS: s.o.FS, DiskFull: s.diskFull,
 	}
 }
