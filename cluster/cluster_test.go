@@ -107,8 +107,8 @@ func (m *member) signature() string {
 // id returns the node's ID.
 func (m *member) id() slotmap.NodeID { return m.View().Self().ID }
 
-// sees returns m's view of another node.
-func (m *member) sees(id slotmap.NodeID) *Node {
+// viewOf returns m's view of another node.
+func (m *member) viewOf(id slotmap.NodeID) *Node {
 	for _, n := range m.Nodes() {
 		if n.ID == id {
 			return n
@@ -118,7 +118,7 @@ func (m *member) sees(id slotmap.NodeID) *Node {
 }
 
 func (m *member) failed(id slotmap.NodeID) bool {
-	n := m.sees(id)
+	n := m.viewOf(id)
 	return n != nil && n.Fail
 }
 

@@ -87,11 +87,11 @@ func (c *groupClient) resolveOwnership(ctx context.Context, set *slotmap.Set) (*
 		if t == nil {
 			return nil, topology.ErrStaleView
 		}
-		again, err := c.confirm(ctx, t, set)
+		retry, err := c.confirm(ctx, t, set)
 		if err != nil {
 			return nil, err
 		}
-		if !again {
+		if !retry {
 			return c.owned(set), nil
 		}
 		if err := c.catchUp(ctx, t); err != nil {
@@ -100,8 +100,8 @@ func (c *groupClient) resolveOwnership(ctx context.Context, set *slotmap.Set) (*
 	}
 }
 
-// confirm makes one attempt based on t. again is true if t was stale.
-func (c *groupClient) confirm(ctx context.Context, t *epoch.Table, set *slotmap.Set) (again bool, err error) {
+// confirm makes one attempt based on t. retry is true if t was stale.
+func (c *groupClient) confirm(ctx context.Context, t *epoch.Table, set *slotmap.Set) (retry bool, err error) {
 	for _, s := range t.Shards {
 		part := slotmap.Intersect(t.SlotsOf(s.ID), set)
 		if part.Len() == 0 {

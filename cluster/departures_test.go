@@ -64,7 +64,7 @@ func TestLateGrant(t *testing.T) {
 			t.Fatal("granted without a majority")
 		}
 		t.Logf("request without a quorum returned: %v", err)
-		if _, yes := source.View().Suspended([]uint16{slot}, false); !yes && mayBeGranted(err) {
+		if _, suspended := source.View().Suspended([]uint16{slot}, false); !suspended && mayBeGranted(err) {
 			t.Error("commands run although the slot may still be granted to another node")
 		}
 		source.stop()
@@ -73,13 +73,13 @@ func TestLateGrant(t *testing.T) {
 			m.start()
 		}
 		again(source)
-		if _, yes := source.View().Suspended([]uint16{slot}, false); !yes {
+		if _, suspended := source.View().Suspended([]uint16{slot}, false); !suspended {
 			t.Error("after the restart, commands run although the slot may still be granted to another node")
 		}
 		for _, m := range others {
 			again(m)
 		}
-		poll.Within(t, "the slot's owner is known", time.Minute, func() bool { _, yes := source.View().Suspended([]uint16{slot}, false); return !yes })
+		poll.Within(t, "the slot's owner is known", time.Minute, func() bool { _, suspended := source.View().Suspended([]uint16{slot}, false); return !suspended })
 		owner := source.View().Owner(slot).ID
 		t.Logf("granted late: %v", owner == target)
 		settled(t, members)

@@ -42,7 +42,7 @@ func TestFoundByHostname(t *testing.T) {
 		names.Set(o.Settings.AnnounceHostname, "::1")
 	})
 	settled(t, members)
-	if n := members[0].sees(members[2].id()); n.IP != "::1" || n.Hostname != "node-2.test" {
+	if n := members[0].viewOf(members[2].id()); n.IP != "::1" || n.Hostname != "node-2.test" {
 		t.Errorf("node has unexpected address %s and host name %s", n.IP, n.Hostname)
 	}
 	// If the search by host name fails too, its error follows after a semicolon.

@@ -103,7 +103,7 @@ func TestCopiedDataDir(t *testing.T) {
 				poll.Within(t, "the original logs the duplicate", 20*time.Second, func() bool { return logs.has("keeps serving") })
 				settled(t, members)
 				for _, m := range members {
-					if n := m.sees(original.id()); n.BusPort != original.BusPort() {
+					if n := m.viewOf(original.id()); n.BusPort != original.BusPort() {
 						t.Errorf("the original is known at the wrong port %d", n.BusPort)
 					}
 				}
@@ -128,8 +128,8 @@ func TestConnectionRefused(t *testing.T) {
 		id := members[2].id()
 		members[0].tick() // starts the watches
 		members[2].stop()
-		took := poll.Within(t, "the node is suspected", 2*time.Second, func() bool { return members[0].sees(id).Suspected })
-		if n := members[0].sees(id); n.Fail || n.Connected || !members[0].View().Up() {
+		took := poll.Within(t, "the node is suspected", 2*time.Second, func() bool { return members[0].viewOf(id).Suspected })
+		if n := members[0].viewOf(id); n.Fail || n.Connected || !members[0].View().Up() {
 			t.Errorf("after %v: %v", took, n)
 		}
 		took += poll.Within(t, "the node is marked as failed", 20*time.Second, func() bool { return members[0].failed(id) })

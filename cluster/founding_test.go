@@ -197,7 +197,7 @@ func TestReplacementKeepsFoundingLease(t *testing.T) {
 	simulate(t, func(t *testing.T, bed *testbed) {
 		primary, replicas := unformedShard(t, bed, 2)
 		replicas[0].stop()
-		poll.Within(t, "the primary suspects the stopped replica", time.Minute, func() bool { return primary.sees(replicas[0].id()).Suspected })
+		poll.Within(t, "the primary suspects the stopped replica", time.Minute, func() bool { return primary.viewOf(replicas[0].id()).Suspected })
 		o := bed.groupOptions(short)
 		replacement := start(t, o)
 		replacement.Meet("127.0.0.1", 7000, primary.BusPort())

@@ -102,9 +102,9 @@ var (
 
 // handOver performs a planned failover to a replica without losing writes: writes are paused, the
 // replica catches up, this node releases its lease, and the Raft group grants the role. A lagging
-// replica must catch up before clients are paused. If stays is set, this node then joins the new
+// replica must catch up before clients are paused. If rejoin is set, this node then joins the new
 // primary's in-sync set.
-func (f *failover) handOver(to slotmap.NodeID, stays bool) error {
+func (f *failover) handOver(to slotmap.NodeID, rejoin bool) error {
 	f.handOverMu.Lock()
 	defer f.handOverMu.Unlock()
 	t, rep, self, g := f.table.Grants(), f.role.Replicator(), f.table.View().Self().ID, f.lease.Group()
@@ -137,7 +137,7 @@ func (f *failover) handOver(to slotmap.NodeID, stays bool) error {
 		return err
 	}
 	pauseAll()
-	if err := f.stepDown(ctx, rep, s, to, stays); err != nil {
+	if err := f.stepDown(ctx, rep, s, to, rejoin); err != nil {
 		f.role.RestartTerm()
 		return err
 	}
@@ -167,7 +167,7 @@ func (f *failover) awaitRenewal(g *epoch.Group) error {
 // stepDown ends this node's term as primary. The log is final only after the node has stopped
 // serving, because the store may have written on its own since the pause, for example to expire
 // keys.
-func (f *failover) stepDown(ctx context.Context, rep Replicator, s *epoch.Shard, to slotmap.NodeID, stays bool) error {
+func (f *failover) stepDown(ctx context.Context, rep Replicator, s *epoch.Shard, to slotmap.NodeID, rejoin bool) error {
 	g := f.lease.Group()
 	if g == nil {
 		return epoch.ErrClosed // this node is being reset
@@ -180,7 +180,7 @@ func (f *failover) stepDown(ctx context.Context, rep Replicator, s *epoch.Shard,
 		return err
 	}
 	g.ReleaseLease(ctx)
-	res, err := f.group.Propose(ctx, epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: to, Expect: s.Epoch, Released: stays})
+	res, err := f.group.Propose(ctx, epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: to, Expect: s.Epoch, Released: rejoin})
 	switch {
 	case err == nil:
 		// Wait for the new primary to learn of its grant. Clients are redirected to it next, and a

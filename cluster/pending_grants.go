@@ -179,11 +179,11 @@ func (p *pendingGrants) overdue() *pendingGrant {
 // awaitOverdue waits for overdue grants. This is cheaper than falling back to one grant per reply,
 // because a few batched grants cover all acknowledged slots.
 func (p *pendingGrants) awaitOverdue() {
-	late := time.After(pendingGrantTimeout)
+	timedOut := time.After(pendingGrantTimeout)
 	for a := p.overdue(); a != nil; a = p.overdue() {
 		select {
 		case <-a.known:
-		case <-late:
+		case <-timedOut:
 			return
 		case <-p.tasks.WaitContext().Done():
 			return

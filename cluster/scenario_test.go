@@ -49,7 +49,7 @@ func TestSixNodesLoseTwo(t *testing.T) {
 		}))
 		t.Logf("four of six agree on two failures after %v", took)
 		poll.Within(t, "the minority goes down without marking any node as failed", 40*time.Second, allMembers(lost, func(m *member) bool {
-			n := m.sees(rest[0].id())
+			n := m.viewOf(rest[0].id())
 			return !m.View().Up() && n.Suspected && !n.Fail
 		}))
 		if n, ok := rest[0].FailureReports(string(lost[0].id())); !ok || n < 2 {
@@ -95,7 +95,7 @@ func TestAddressChange(t *testing.T) {
 	}
 	settled(t, members)
 	poll.Until(t, "all nodes know the new address", allMembers(members, func(m *member) bool {
-		n := m.sees(members[2].id())
+		n := m.viewOf(members[2].id())
 		return n.IP == "127.0.0.2" && n.Port == 7777 && n.Endpoint(false) == "127.0.0.2:7777"
 	}))
 }
@@ -176,12 +176,12 @@ func TestForget(t *testing.T) {
 		// The forgotten node still knows the others and keeps contacting them.
 		time.Sleep(10 * time.Second)
 		for _, m := range rest {
-			if m.sees(gone.id()) != nil {
+			if m.viewOf(gone.id()) != nil {
 				t.Error("the forgotten node reappeared")
 			}
 		}
 		gone.Meet("127.0.0.1", 7000, rest[0].BusPort())
-		poll.Within(t, "MEET lifts the ban", 20*time.Second, func() bool { return rest[0].sees(gone.id()) != nil })
+		poll.Within(t, "MEET lifts the ban", 20*time.Second, func() bool { return rest[0].viewOf(gone.id()) != nil })
 	})
 }
 
@@ -262,7 +262,7 @@ func TestReusedAddress(t *testing.T) {
 		poll.Within(t, "the unrelated nodes meet", 20*time.Second, func() bool { return len(other.Nodes()) == 2 })
 		poll.Within(t, "the old node has failed", 40*time.Second, func() bool { return members[0].failed(id) })
 		for _, m := range members[:2] {
-			if len(m.Nodes()) != 3 || m.sees(unrelated.id()) != nil {
+			if len(m.Nodes()) != 3 || m.viewOf(unrelated.id()) != nil {
 				t.Error("the clusters have merged")
 			}
 		}

@@ -66,9 +66,9 @@ func (c *slotCommands) Assign(slot uint16, to string, withKeys func(func(keys in
 			if ok, err := c.assignSoon(slot, id, func() (int64, error) { err := count(); return left, err }); ok || err != nil {
 				return err
 			}
-			ask := func() error { return c.assign(slot, id, left) }
+			requestGrant := func() error { return c.assign(slot, id, left) }
 			if id != c.table.View().Self().ID {
-				return c.group.giveUpSlots(singleSlot(slot), count, ask)
+				return c.group.giveUpSlots(singleSlot(slot), count, requestGrant)
 			}
 			if c.AwaitDropped(slot); c.table.View().HasPendingDrop(slot) {
 				return topology.ErrPendingDrop
@@ -76,7 +76,7 @@ func (c *slotCommands) Assign(slot uint16, to string, withKeys func(func(keys in
 			if err := count(); err != nil {
 				return err
 			}
-			return ask()
+			return requestGrant()
 		})
 }
 
@@ -102,12 +102,12 @@ func (c *slotCommands) assign(slot uint16, to slotmap.NodeID, keys int64) error 
 		c.group.refresh()
 	}
 	t := c.table.Lock()
-	ask, err := t.MayGrant(slot, to, keys)
+	needsGrant, err := t.MayGrant(slot, to, keys)
 	c.table.Unlock()
 	if err != nil {
 		return err
 	}
-	if ask {
+	if needsGrant {
 		set := singleSlot(slot)
 		if to == self {
 			defer c.table.Views().Expect(set)()

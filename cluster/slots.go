@@ -146,11 +146,11 @@ func (c *slotCommands) AwaitDropped(slot uint16) {
 // awaitDrop waits, for at most dropTimeout, until pending returns false. It reports whether pending
 // returned false.
 func (c *slotCommands) awaitDrop(pending func() bool) bool {
-	late := time.After(dropTimeout)
+	timedOut := time.After(dropTimeout)
 	for pending() {
 		select {
 		case <-time.After(dropPollInterval):
-		case <-late:
+		case <-timedOut:
 			return false
 		case <-c.tasks.WaitContext().Done():
 			return false

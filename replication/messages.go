@@ -41,7 +41,7 @@ type outbox struct {
 
 	// Owned by the session's sender: the dequeued messages, and the offset up to which the log must
 	// be sent before them.
-	taken []byte
+	batch []byte
 	after engine.Offset
 }
 
@@ -113,29 +113,29 @@ func (o *outbox) take(empty []byte) (waiting []byte, dropped int) {
 func (s *session) sendMessages(sent engine.Offset) error {
 	o := s.outbox
 	for o != nil {
-		if len(o.taken) == 0 {
+		if len(o.batch) == 0 {
 			s.takeMessages()
 		}
-		if len(o.taken) == 0 || sent < o.after {
+		if len(o.batch) == 0 || sent < o.after {
 			return nil
 		}
-		for piece := range slices.Chunk(o.taken, chunkSize) {
+		for piece := range slices.Chunk(o.batch, chunkSize) {
 			if err := s.w.write(frameMessages, 0, piece); err != nil {
 				return err
 			}
 		}
-		o.taken = o.taken[:0]
+		o.batch = o.batch[:0]
 	}
 	return nil
 }
 
 func (s *session) takeMessages() {
 	o := s.outbox
-	if cap(o.taken) > 4*chunkSize {
-		o.taken = nil
+	if cap(o.batch) > 4*chunkSize {
+		o.batch = nil
 	}
 	var dropped int
-	o.taken, dropped = o.take(o.taken)
+	o.batch, dropped = o.take(o.batch)
 	o.after = s.store.Log().Written()
 	if dropped > 0 {
 		s.m.o.Logger.Warn("replication: replica is too slow; dropped pub/sub messages", "replica", s.hello.nodeID, "messages", dropped)

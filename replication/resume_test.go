@@ -281,7 +281,7 @@ func TestAllKindsOfRecords(t *testing.T) {
 	a, b := newNode(t, "a", func(n *node) { n.set.Compression = CompressYes }), newNode(t, "b")
 	b.follow(a)
 	a.put(0, 400, 750)
-	whole := func(fn func(*engine.Txn) error) {
+	withWorldLock := func(fn func(*engine.Txn) error) {
 		t.Helper()
 		tx := a.m.Store().NewTxn()
 		tx.LockWorld()
@@ -292,12 +292,12 @@ func TestAllKindsOfRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	whole(func(tx *engine.Txn) error { return tx.SwapDB(0, 3) })
+	withWorldLock(func(tx *engine.Txn) error { return tx.SwapDB(0, 3) })
 	a.put(0, 200, 10)
 	converge(t, a, b)
-	whole(func(tx *engine.Txn) error { return tx.FlushDB(0) })
+	withWorldLock(func(tx *engine.Txn) error { return tx.FlushDB(0) })
 	a.put(0, 300, 10)
-	whole((*engine.Txn).FlushAll)
+	withWorldLock((*engine.Txn).FlushAll)
 	a.put(100, 400, 20)
 	large(t, a, "large", 9<<20)
 	converge(t, a, b)

@@ -34,15 +34,15 @@ func (f *Files) names() []string {
 }
 
 // Pairs returns this node's server certificate and the one that it presents as a client.
-func (f *Files) Pairs() (own, shown tls.Certificate, err error) {
-	if own, err = loadPair(f.Cert, f.Key, f.KeyPass); err != nil {
-		return own, own, err
+func (f *Files) Pairs() (serverCert, clientCert tls.Certificate, err error) {
+	if serverCert, err = loadPair(f.Cert, f.Key, f.KeyPass); err != nil {
+		return serverCert, serverCert, err
 	}
 	if f.ClientCert == "" && f.ClientKey == "" {
-		return own, own, nil
+		return serverCert, serverCert, nil
 	}
-	shown, err = loadPair(f.ClientCert, f.ClientKey, f.ClientKeyPass)
-	return own, shown, err
+	clientCert, err = loadPair(f.ClientCert, f.ClientKey, f.ClientKeyPass)
+	return serverCert, clientCert, err
 }
 
 // Client returns a configuration like ClientConfig's that reloads the files when they change, for
@@ -59,8 +59,8 @@ func (f *Files) Client() (*tls.Config, error) {
 	conf := ClientConfig(nil)
 	conf.VerifyConnection = func(s tls.ConnectionState) error { return current().VerifyConnection(s) }
 	conf.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		if shown := current().Certificates; len(shown) > 0 && request.SupportsCertificate(&shown[0]) == nil {
-			return &shown[0], nil
+		if clientCerts := current().Certificates; len(clientCerts) > 0 && request.SupportsCertificate(&clientCerts[0]) == nil {
+			return &clientCerts[0], nil
 		}
 		return new(tls.Certificate), nil
 	}
@@ -69,27 +69,27 @@ func (f *Files) Client() (*tls.Config, error) {
 
 // LoadClient returns the ClientConfig for the current contents of the files.
 func (f Files) LoadClient() (*tls.Config, error) {
-	var shown []tls.Certificate
+	var clientCerts []tls.Certificate
 	if f.Cert != "" || f.ClientCert != "" {
 		_, pair, err := f.Pairs()
 		if err != nil {
 			return nil, err
 		}
-		shown = []tls.Certificate{pair}
+		clientCerts = []tls.Certificate{pair}
 	}
 	authorities, err := f.Authorities()
 	if err != nil {
 		return nil, err
 	}
-	return ClientConfig(authorities, shown...), nil
+	return ClientConfig(authorities, clientCerts...), nil
 }
 
 // ClientConfig returns a client configuration that presents the given certificates and requires the
 // server's certificate to be issued by one of the CAs. Host names are not verified, because
 // addresses may change.
-func ClientConfig(authorities *x509.CertPool, shown ...tls.Certificate) *tls.Config {
+func ClientConfig(authorities *x509.CertPool, clientCerts ...tls.Certificate) *tls.Config {
 	return &tls.Config{
-		MinVersion: tls.VersionTLS12, Certificates: shown,
+		MinVersion: tls.VersionTLS12, Certificates: clientCerts,
 		// VerifyConnection verifies the chain. Only host name verification is skipped.
 		InsecureSkipVerify: true,
 		VerifyConnection:   verifyServer(authorities),
@@ -245,8 +245,8 @@ func (f *Files) caDirEntries() (names []string, err error) {
 // requests no client certificate.
 func (f *Files) Server(log *slog.Logger) (*tls.Config, error) {
 	files, r := *f, &Reloader[*tls.Certificate]{Name: "HTTPS", Log: log, Load: func(f Files) (*tls.Certificate, error) {
-		own, _, err := f.Pairs()
-		return &own, err
+		serverCert, _, err := f.Pairs()
+		return &serverCert, err
 	}}
 	if err := r.Reload(files); err != nil {
 		return nil, err

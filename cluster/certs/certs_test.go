@@ -50,8 +50,8 @@ func TestPassphrases(t *testing.T) {
 			"node":   {Cert: cert, Key: c.key, KeyPass: c.pass},
 			"client": {Cert: cert, Key: plain, ClientCert: cert, ClientKey: c.key, ClientKeyPass: c.pass},
 		} {
-			_, shown, err := f.Pairs()
-			if c.want == "" && (err != nil || !shown.Leaf.Equal(pair.Leaf)) {
+			_, clientCert, err := f.Pairs()
+			if c.want == "" && (err != nil || !clientCert.Leaf.Equal(pair.Leaf)) {
 				t.Errorf("%s: failed to load the %s's key: %v", c.name, owner, err)
 			}
 			if c.want != "" && !strings.Contains(fmt.Sprint(err), c.key+": "+c.want) {

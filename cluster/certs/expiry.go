@@ -31,17 +31,17 @@ func (e Expiry) Due(now time.Time) bool {
 // Expiries returns the expiry of each configured certificate. With several CAs, it reports the one
 // that issued this node's certificate, so that a retired CA in a bundle raises no alarm.
 func (f Files) Expiries() (all []Expiry, err error) {
-	var own tls.Certificate
+	var keyPair tls.Certificate
 	for _, p := range []struct{ kind, cert, key, pass string }{
 		{"client", f.ClientCert, f.ClientKey, f.ClientKeyPass}, {"server", f.Cert, f.Key, f.KeyPass},
 	} {
 		if p.cert == "" {
 			continue
 		}
-		if own, err = loadPair(p.cert, p.key, p.pass); err != nil {
+		if keyPair, err = loadPair(p.cert, p.key, p.pass); err != nil {
 			return nil, err
 		}
-		chain := parseAll(own.Certificate)
+		chain := parseAll(keyPair.Certificate)
 		if len(chain) == 0 {
 			return nil, errors.New(p.cert + " holds no certificate")
 		}
@@ -51,7 +51,7 @@ func (f Files) Expiries() (all []Expiry, err error) {
 	if err != nil {
 		return nil, err
 	}
-	chain := parseAll(own.Certificate)
+	chain := parseAll(keyPair.Certificate)
 	issuers := slices.DeleteFunc(slices.Clone(authorities), func(ca *x509.Certificate) bool {
 		return !slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return c.CheckSignatureFrom(ca) == nil })
 	})

@@ -123,17 +123,17 @@ func TestClientAndServerFollowFiles(t *testing.T) {
 	must(t, err)
 	defer l.Close()
 	uses := func(name string) bool {
-		shown := make(chan []*x509.Certificate, 1)
+		presented := make(chan []*x509.Certificate, 1)
 		go func() {
-			defer close(shown)
+			defer close(presented)
 			if conn, err := l.Accept(); err == nil {
 				defer conn.Close()
 				_ = conn.(*tls.Conn).Handshake()
-				shown <- conn.(*tls.Conn).ConnectionState().PeerCertificates
+				presented <- conn.(*tls.Conn).ConnectionState().PeerCertificates
 			}
 		}()
 		conn, err := tls.DialWithDialer(&net.Dialer{Timeout: time.Minute}, "tcp", l.Addr().String(), client)
-		theirs := <-shown
+		theirs := <-presented
 		if err != nil {
 			return false
 		}

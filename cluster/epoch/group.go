@@ -422,11 +422,11 @@ func (g *Group) Await(ctx context.Context, version uint64) (*Table, error) {
 	if t := g.Table(); t.Version >= version {
 		return t, nil
 	}
-	asking, cancel := context.WithCancel(ctx)
+	fetchCtx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	wg.Go(func() { g.fetch(asking, version) })
+	wg.Go(func() { g.fetch(fetchCtx, version) })
 	for {
 		t, ch := g.changed()
 		if t.Version >= version {

@@ -194,8 +194,8 @@ func (h *Holder) SetUncleanEpoch(epoch uint64) {
 }
 
 // SetDataLost records whether this node has lost its data.
-func (h *Holder) SetDataLost(yes bool) {
-	h.lost = yes
+func (h *Holder) SetDataLost(lost bool) {
+	h.lost = lost
 	h.Learn(h.table)
 }
 

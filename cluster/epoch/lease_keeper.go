@@ -13,16 +13,16 @@ import (
 
 // leaseKeeper renews this node's lease while the table lists it as a primary.
 type leaseKeeper struct {
-	g     *Group
-	until atomic.Int64
-	again chan struct{}
+	g        *Group
+	until    atomic.Int64
+	renewNow chan struct{}
 
 	mu     sync.Mutex
 	holder *Holder
 }
 
 func newLeaseKeeper(g *Group) *leaseKeeper {
-	k := &leaseKeeper{g: g, again: make(chan struct{}, 1), holder: NewHolder(g.o.Self, g.o.Lease, rand.Uint64())}
+	k := &leaseKeeper{g: g, renewNow: make(chan struct{}, 1), holder: NewHolder(g.o.Self, g.o.Lease, rand.Uint64())}
 	k.holder.SetUncleanEpoch(g.o.UncleanEpoch)
 	k.holder.SetDataLost(g.o.Lost)
 	return k
@@ -128,7 +128,7 @@ func (g *Group) SetUncleanEpoch(epoch uint64) {
 
 // SetDataLost records whether this node has lost its data. If so, it holds no lease on a shard that
 // has other members.
-func (g *Group) SetDataLost(yes bool) { g.lease.change(func(h *Holder) { h.SetDataLost(yes) }) }
+func (g *Group) SetDataLost(lost bool) { g.lease.change(func(h *Holder) { h.SetDataLost(lost) }) }
 
 // change applies fn to the holder and makes the result take effect immediately.
 func (k *leaseKeeper) change(fn func(*Holder)) {
@@ -141,7 +141,7 @@ func (k *leaseKeeper) change(fn func(*Holder)) {
 
 // renew triggers an immediate renewal.
 func (k *leaseKeeper) renew() {
-	wake.Notify(k.again)
+	wake.Notify(k.renewNow)
 }
 
 // publish makes the holder's lease expiry visible to Serving. The caller must hold k.mu.
@@ -191,7 +191,7 @@ func (k *leaseKeeper) run() {
 		timer.Reset(max(due-now, time.Millisecond))
 		select {
 		case <-changed:
-		case <-k.again:
+		case <-k.renewNow:
 			due, tries = 0, 0
 		case <-timer.C:
 		case <-k.g.ctx.Done():
@@ -222,12 +222,12 @@ func (k *leaseKeeper) send(wg *sync.WaitGroup, voters []slotmap.NodeID, r Renewa
 				p = k.ask(v, r)
 			}
 			k.mu.Lock()
-			had := k.holder.Until()
+			prevUntil := k.holder.Until()
 			k.holder.Answered(v, r.Round, p)
 			got := k.holder.Until()
 			k.publish()
 			k.mu.Unlock()
-			if had == 0 && got > 0 {
+			if prevUntil == 0 && got > 0 {
 				k.renew() // the interval has changed
 			}
 		})

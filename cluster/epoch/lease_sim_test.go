@@ -256,13 +256,13 @@ func (w *simulation) primary() {
 }
 
 func (w *simulation) reconfigure() {
-	id, t, soon := w.draw(w.ids), w.table(), !w.since(w.changed)
+	id, t, changedRecently := w.draw(w.ids), w.table(), !w.since(w.changed)
 	switch {
-	case !has(t.Voters, id) && len(t.Voters) < MaxVoters && !soon:
+	case !has(t.Voters, id) && len(t.Voters) < MaxVoters && !changedRecently:
 		w.commit(configure(t, t.Version+1, with(t.Voters, id)))
-	case has(t.Voters, id) && len(t.Voters) > 1 && (!soon || w.since(w.replaced)):
+	case has(t.Voters, id) && len(t.Voters) > 1 && (!changedRecently || w.since(w.replaced)):
 		w.commit(configure(t, t.Version+1, without(t.Voters, id)))
-		if soon {
+		if changedRecently {
 			w.removedEarly = w.now
 		}
 	default:

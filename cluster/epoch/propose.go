@@ -39,14 +39,14 @@ func (g *Group) Propose(ctx context.Context, r Request) (Result, error) {
 	if len(body) > maxRequest {
 		return Result{}, rejection(Malformed)
 	}
-	made := false
+	mayHaveApplied := false
 	for hint := slotmap.NodeID(""); ; {
 		res, next, state := g.tryPropose(ctx, &r, body, hint)
 		switch state {
 		case tryDone:
 			return res, res.Err()
 		case tryUnknown:
-			made = true
+			mayHaveApplied = true
 		case tryElsewhere:
 		}
 		if hint = next; hint != "" {
@@ -60,7 +60,7 @@ func (g *Group) Propose(ctx context.Context, r Request) (Result, error) {
 		case <-ctx.Done():
 		case <-g.ctx.Done():
 		}
-		if made {
+		if mayHaveApplied {
 			return Result{}, fmt.Errorf("%w: %w", ErrUnknown, context.Cause(ctx))
 		}
 		return Result{}, fmt.Errorf("%w: %w", ErrLeaderUnreachable, context.Cause(ctx))

@@ -48,7 +48,7 @@ func loadTLSConfigs(f certs.Files) (none tlsConfigs, err error) {
 	if f.CACert == "" && f.CADir == "" {
 		return none, errors.New("tls-ca-cert-file or tls-ca-cert-dir must be set")
 	}
-	own, shown, err := f.Pairs()
+	serverCert, clientCert, err := f.Pairs()
 	if err != nil {
 		return none, err
 	}
@@ -56,11 +56,11 @@ func loadTLSConfigs(f certs.Files) (none tlsConfigs, err error) {
 	if err != nil {
 		return none, err
 	}
-	client := certs.ClientConfig(authorities, shown)
+	client := certs.ClientConfig(authorities, clientCert)
 	client.MinVersion = tls.VersionTLS13
 	return tlsConfigs{
 		server: &tls.Config{
-			MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{own},
+			MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{serverCert},
 			ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: authorities,
 		},
 		client: client,

@@ -38,51 +38,51 @@ func (m *Manager) drop(set *slotmap.Set) {
 // repeats the drop.
 func (m *Manager) dropNow(term context.Context, set *slotmap.Set) {
 	for _, group := range split(set, groupSlots) {
-		gone, end, err := m.dropGroup(term, group)
+		dropped, end, err := m.dropGroup(term, group)
 		if err != nil {
 			m.log.Warn("slot migration: failed to drop the data of migrated slots", "slots", rangesText(group), "err", err)
 			return
 		}
-		if gone.Len() > 0 {
-			m.reportDropped(term, gone, end)
+		if dropped.Len() > 0 {
+			m.reportDropped(term, dropped, end)
 		}
 	}
 }
 
 // dropGroup checks which slots are pending drop and drops them. The slots are suspended throughout,
 // so no new data is lost if they are granted back concurrently.
-func (m *Manager) dropGroup(term context.Context, group *slotmap.Set) (gone *slotmap.Set, end engine.Offset, err error) {
+func (m *Manager) dropGroup(term context.Context, group *slotmap.Set) (dropped *slotmap.Set, end engine.Offset, err error) {
 	defer m.o.Cluster.Suspend(group)()
 	store := m.o.Store()
 	drainCommands(store, group)
-	if gone = slotmap.Intersect(group, m.o.Cluster.PendingDrop()); gone.Len() == 0 {
-		return gone, 0, nil
+	if dropped = slotmap.Intersect(group, m.o.Cluster.PendingDrop()); dropped.Len() == 0 {
+		return dropped, 0, nil
 	}
 	if err := context.Cause(term); err != nil {
 		return nil, 0, err
 	}
-	end, err = store.DropSlots(slotsOf(gone))
-	return gone, end, err
+	end, err = store.DropSlots(slotsOf(dropped))
+	return dropped, end, err
 }
 
 // reportDropped reports a drop to the Raft group once the log is safe up to end.
-func (m *Manager) reportDropped(term context.Context, gone *slotmap.Set, end engine.Offset) {
+func (m *Manager) reportDropped(term context.Context, dropped *slotmap.Set, end engine.Offset) {
 	m.o.OnStep("export:dropped")
 	for {
 		try, cancel := context.WithTimeout(term, linkTimeout)
 		err := m.o.WaitSafe(try, end)
 		if err == nil {
-			err = m.o.Cluster.Dropped(try, gone)
+			err = m.o.Cluster.Dropped(try, dropped)
 		}
 		cancel()
 		if err == nil || term.Err() != nil {
 			return
 		}
 		// A drained node that is removed and reset remains a primary, but has no Raft group.
-		if slotmap.Intersect(gone, m.o.Cluster.PendingDrop()).Len() == 0 {
+		if slotmap.Intersect(dropped, m.o.Cluster.PendingDrop()).Len() == 0 {
 			return
 		}
-		m.log.Warn("slot migration: failed to report dropped slots to the Raft group; retrying", "slots", rangesText(gone), "err", err)
+		m.log.Warn("slot migration: failed to report dropped slots to the Raft group; retrying", "slots", rangesText(dropped), "err", err)
 		if wake.Sleep(term, retryInterval) != nil {
 			return
 		}

@@ -130,9 +130,9 @@ func startFakeShard(t *testing.T) (*fakeShard, *Manager) {
 func (s *fakeShard) has(name string) bool { return s.store.SlotCounts(slotOf(name)).Keys > 0 }
 
 // idle reports whether no drop is in progress.
-func idle(m *Manager) (yes bool) {
-	m.update(func() { yes = m.mu.dropping.Len() == 0 })
-	return yes
+func idle(m *Manager) (isIdle bool) {
+	m.update(func() { isIdle = m.mu.dropping.Len() == 0 })
+	return isIdle
 }
 
 // A primary drops exactly the slots that its shard has migrated away, once it is serving.

@@ -134,11 +134,11 @@ func (r *importRun) begin(payload []byte) error {
 		err = r.accept(o)
 	}
 	if err != nil {
-		again := byte(0)
+		retryable := byte(0)
 		if errors.Is(err, ErrUnavailable) {
-			again = 1
+			retryable = 1
 		}
-		_, _ = r.l.write(frameRefuse, []byte{again}, []byte(truncateText(err.Error())))
+		_, _ = r.l.write(frameRefuse, []byte{retryable}, []byte(truncateText(err.Error())))
 		return err
 	}
 	context.AfterFunc(r.term, func() { _ = r.l.conn.Close() })

@@ -197,9 +197,9 @@ func (m *Manager) Start(ctx context.Context, requests []Request) error {
 		}
 		union(&all, r.Slots)
 	}
-	for late := time.Now().Add(startTimeout); ; {
+	for deadline := time.Now().Add(startTimeout); ; {
 		ending, err := m.tryStart(requests, &all)
-		if !ending || time.Now().After(late) {
+		if !ending || time.Now().After(deadline) {
 			return err
 		}
 		if err := wake.Sleep(ctx, startPollInterval); err != nil {

@@ -64,12 +64,12 @@ func crcWord(p uint64) uint64 {
 }
 
 // shiftStripe returns crc updated with crcStripe zero bytes.
-func shiftStripe(crc uint64) (past uint64) {
+func shiftStripe(crc uint64) (shifted uint64) {
 	of := stripeShifts()
 	for ; crc != 0; crc &= crc - 1 {
-		past ^= of[bits.TrailingZeros64(crc)]
+		shifted ^= of[bits.TrailingZeros64(crc)]
 	}
-	return past
+	return shifted
 }
 
 // stripeShifts holds shiftStripe of each single bit. The function is linear, so its result for any

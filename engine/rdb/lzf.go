@@ -76,11 +76,11 @@ func expand(out, p []byte, size int, all bool) (_, rest []byte, err error) {
 // appendShortRun appends the first n bytes of p. Most runs are short, and a fixed 16-byte copy, if
 // there is capacity for it, is faster than a call to memmove.
 func appendShortRun(out, p []byte, n int) []byte {
-	const few = 16
+	const shortCopy = 16
 	at := len(out)
-	if n > few || len(p) < few || cap(out)-at < few {
+	if n > shortCopy || len(p) < shortCopy || cap(out)-at < shortCopy {
 		return append(out, p[:n]...)
 	}
-	*(*[few]byte)(out[at : at+few]) = [few]byte(p)
+	*(*[shortCopy]byte)(out[at : at+shortCopy]) = [shortCopy]byte(p)
 	return out[:at+n]
 }

@@ -81,14 +81,14 @@ func Restore(key string, payload io.Reader, expireAt int64, limit int, yield fun
 		return err
 	}
 	e, err := f.Next()
-	var whole []string
+	var restoreCmd []string
 	switch {
 	case err != nil:
 	case e.Part == PartValue:
 		var bare strings.Builder
 		e.Bare(&bare)
 		text, _ := PayloadOf(bare.String())
-		whole = []string{"RESTORE", key, strconv.FormatInt(expireAt, 10), text, "REPLACE", "ABSTTL"}
+		restoreCmd = []string{"RESTORE", key, strconv.FormatInt(expireAt, 10), text, "REPLACE", "ABSTTL"}
 	case e.Part == PartLong:
 		f.key, f.long.expireAt = key, expireAt
 		err = f.Commands(yield)
@@ -109,8 +109,8 @@ func Restore(key string, payload io.Reader, expireAt int64, limit int, yield fun
 		return err
 	case n != footerLen || in.sum != 0:
 		return ErrChecksum
-	case whole != nil:
-		return yield(whole)
+	case restoreCmd != nil:
+		return yield(restoreCmd)
 	}
 	return nil
 }

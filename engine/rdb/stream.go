@@ -81,7 +81,7 @@ type delivery struct {
 	at    int64 // Unix milliseconds
 	count uint64
 
-	taken bool // assigned to a consumer
+	assigned bool // assigned to a consumer
 }
 
 // streamVisitor receives the parts of a stream, in the order of its fields. Slices are valid only
@@ -396,7 +396,7 @@ func (r *streamReader) group(s *streamState, names map[string]bool) error {
 			return err
 		}
 	}
-	return checkFormat(!slices.ContainsFunc(pending, func(d delivery) bool { return !d.taken }))
+	return checkFormat(!slices.ContainsFunc(pending, func(d delivery) bool { return !d.assigned }))
 }
 
 // The engine stores the entries that XNACK has released under a consumer with an empty name, and
@@ -524,9 +524,9 @@ func (r *streamReader) owned(of deliveries) (delivery, error) {
 		return delivery{}, err
 	}
 	i, found := slices.BinarySearchFunc(of, id, func(d delivery, id streamID) int { return d.id.compare(id) })
-	if !found || of[i].taken {
+	if !found || of[i].assigned {
 		return delivery{}, ErrFormat
 	}
-	of[i].taken = true
+	of[i].assigned = true
 	return of[i], nil
 }

@@ -9,16 +9,16 @@ import (
 	"github.com/cairndb/cairn/engine"
 )
 
-// benched runs commands on one key, in transactions as large as one event loop iteration of a busy
-// server.
-type benched struct {
+// benchRunner runs commands on one key, in transactions as large as one event loop iteration of a
+// busy server.
+type benchRunner struct {
 	b *testing.B
 	s *engine.Store
 	t *engine.Txn
 	k engine.Key
 }
 
-func newBenched(b *testing.B) *benched {
+func newBenchRunner(b *testing.B) *benchRunner {
 	o := engine.DefaultOptions()
 	o.FreeSpaceReserve, o.ExpireFields, o.Verify = 1<<20, ExpireFields, Verify
 	s, err := engine.Open(b.TempDir(), o)
@@ -26,11 +26,11 @@ func newBenched(b *testing.B) *benched {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { _ = s.Close() })
-	return &benched{b: b, s: s, t: s.NewTxn(), k: engine.Key{Slot: 1, Name: []byte("key")}}
+	return &benchRunner{b: b, s: s, t: s.NewTxn(), k: engine.Key{Slot: 1, Name: []byte("key")}}
 }
 
 // run runs fn n times.
-func (r *benched) run(n int, fn func() error) {
+func (r *benchRunner) run(n int, fn func() error) {
 	const together = 200
 	for n > 0 {
 		r.must(r.s.AdmitWrite(r.b.Context()))
@@ -48,7 +48,7 @@ func (r *benched) run(n int, fn func() error) {
 	}
 }
 
-func (r *benched) must(err error) {
+func (r *benchRunner) must(err error) {
 	if err != nil {
 		r.b.Helper()
 		r.b.Fatal(err)
@@ -57,7 +57,7 @@ func (r *benched) must(err error) {
 
 // timed runs fn b.N times and reports the process's CPU time per operation, including flushes and
 // compactions.
-func (r *benched) timed(fn func() error) {
+func (r *benchRunner) timed(fn func() error) {
 	cpu := func() int64 {
 		var u unix.Rusage
 		r.must(unix.Getrusage(unix.RUSAGE_SELF, &u))
@@ -74,7 +74,7 @@ func (r *benched) timed(fn func() error) {
 // BenchmarkList pushes to and pops from the ends of a list, and reads 100 elements.
 func BenchmarkList(b *testing.B) {
 	value := bytes.Repeat([]byte("x"), 128)
-	list := func(r *benched, fn func(l *List) error) func() error {
+	list := func(r *benchRunner, fn func(l *List) error) func() error {
 		return func() error {
 			l, err := OpenList(r.t, r.k)
 			r.must(err)
@@ -84,18 +84,18 @@ func BenchmarkList(b *testing.B) {
 	for _, end := range []End{Left, Right} {
 		name := []string{"left", "right"}[end]
 		b.Run("push="+name, func(b *testing.B) {
-			r := newBenched(b)
+			r := newBenchRunner(b)
 			r.run(1000, list(r, func(l *List) error { return l.Push(end, value) }))
 			r.timed(list(r, func(l *List) error { return l.Push(end, value) }))
 		})
 		b.Run("pop="+name, func(b *testing.B) {
-			r := newBenched(b)
+			r := newBenchRunner(b)
 			r.run(1000+b.N, list(r, func(l *List) error { return l.Push(Right, value) }))
 			r.timed(list(r, func(l *List) error { _, err := l.PopOne(end); return err }))
 		})
 	}
 	b.Run("range=100", func(b *testing.B) {
-		r := newBenched(b)
+		r := newBenchRunner(b)
 		r.run(10_000, list(r, func(l *List) error { return l.Push(Left, value) }))
 		r.timed(list(r, func(l *List) error { return l.Each(0, 100, false, func([]byte) bool { return true }) }))
 	})
@@ -105,7 +105,7 @@ func BenchmarkList(b *testing.B) {
 // group.
 func BenchmarkStream(b *testing.B) {
 	fields := [][]byte{[]byte("field"), bytes.Repeat([]byte("x"), 128)}
-	add := func(r *benched) func() error {
+	add := func(r *benchRunner) func() error {
 		return func() error {
 			s, err := OpenStream(r.t, r.k)
 			r.must(err)
@@ -121,7 +121,7 @@ func BenchmarkStream(b *testing.B) {
 			return s.Save()
 		}
 	}
-	read := func(r *benched, acknowledge bool) func() error {
+	read := func(r *benchRunner, acknowledge bool) func() error {
 		var ids []StreamID
 		group := func() *Group {
 			s, err := OpenStream(r.t, r.k)
@@ -151,13 +151,13 @@ func BenchmarkStream(b *testing.B) {
 		}
 	}
 	b.Run("add", func(b *testing.B) {
-		r := newBenched(b)
+		r := newBenchRunner(b)
 		r.run(1000, add(r))
 		r.timed(add(r))
 	})
 	for _, acknowledge := range []bool{false, true} {
 		b.Run([]string{"read", "read+acknowledge"}[map[bool]int{true: 1}[acknowledge]], func(b *testing.B) {
-			r := newBenched(b)
+			r := newBenchRunner(b)
 			r.run(b.N, add(r))
 			r.timed(read(r, acknowledge))
 		})

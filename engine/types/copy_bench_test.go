@@ -12,7 +12,7 @@ func BenchmarkCopy(b *testing.B) {
 	for _, n := range []int{1000, 100_000} {
 		for _, of := range []string{"list", "set", "hash", "zset"} {
 			b.Run(fmt.Sprint(of, "/", n), func(b *testing.B) {
-				r := newBenched(b)
+				r := newBenchRunner(b)
 				tx, from, to := r.t, key("from"), key("to")
 				tx.WriteInParts(engine.PartBytes)
 				tx.Lock([]uint16{from.Slot, to.Slot}, true)

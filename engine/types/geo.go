@@ -227,10 +227,10 @@ func (s *GeoShape) bounds() geoArea {
 	return geoArea{min: Location{s.Center.Lon - lon, s.Center.Lat - lat}, max: Location{s.Center.Lon + lon, s.Center.Lat + lat}}
 }
 
-// reach returns the maximum distance of the shape from its center, in metres.
-func (s *GeoShape) reach() float64 {
+// boundingRadius returns the maximum distance of the shape from its center, in metres.
+func (s *GeoShape) boundingRadius() float64 {
 	if s.Polygon != nil {
-		return s.Polygon.reach(s.Center)
+		return s.Polygon.boundingRadius(s.Center)
 	}
 	if !s.Box {
 		return s.Radius * s.Unit
@@ -239,13 +239,13 @@ func (s *GeoShape) reach() float64 {
 	return math.Sqrt(float64(w*w)+float64(h*h)) * s.Unit
 }
 
-// estimateStep returns the geohash precision for a search of the given reach at latitude lat.
-func estimateStep(reach, lat float64) uint {
-	if reach == 0 {
+// estimateStep returns the geohash precision for a search of the given radius at latitude lat.
+func estimateStep(radius, lat float64) uint {
+	if radius == 0 {
 		return geoSteps
 	}
 	step := 1
-	for ; reach < mercatorMax; reach *= 2 {
+	for ; radius < mercatorMax; radius *= 2 {
 		step++
 	}
 	step -= 2
@@ -263,7 +263,7 @@ func estimateStep(reach, lat float64) uint {
 // the map.
 func (s *GeoShape) Ranges() []ScoreRange {
 	bounds := s.bounds()
-	step := estimateStep(s.reach(), s.Center.Lat)
+	step := estimateStep(s.boundingRadius(), s.Center.Lat)
 	at := s.Center
 	if s.Polygon != nil { // the center may be on or beyond the edge of the map
 		const inside = 1 - 1e-12

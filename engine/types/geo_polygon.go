@@ -43,9 +43,9 @@ func (p *Polygon) contains(at Location) bool {
 	return inside
 }
 
-// reach returns the distance in metres between from and the farthest corner of the polygon's
-// bounding box.
-func (p *Polygon) reach(from Location) (metres float64) {
+// boundingRadius returns the distance in metres between from and the farthest corner of the
+// polygon's bounding box.
+func (p *Polygon) boundingRadius(from Location) (metres float64) {
 	for _, corner := range [...]Location{p.area.min, p.area.max, {p.area.min.Lon, p.area.max.Lat}, {p.area.max.Lon, p.area.min.Lat}} {
 		metres = max(metres, Distance(from, corner))
 	}

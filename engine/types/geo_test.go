@@ -50,18 +50,18 @@ func TestTrigIsExact(t *testing.T) {
 func TestShapeIsCovered(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		drawLocation := func(name string, from Location, reach float64) Location {
-			return Location{from.Lon + rapid.Float64Range(-reach, reach).Draw(t, name+" lon"), from.Lat + rapid.Float64Range(-reach, reach).Draw(t, name+" lat")}
+		drawLocation := func(name string, from Location, maxDegrees float64) Location {
+			return Location{from.Lon + rapid.Float64Range(-maxDegrees, maxDegrees).Draw(t, name+" lon"), from.Lat + rapid.Float64Range(-maxDegrees, maxDegrees).Draw(t, name+" lat")}
 		}
-		reach := rapid.SampledFrom([]float64{0.001, 0.1, 5}).Draw(t, "reach")
+		maxDegrees := rapid.SampledFrom([]float64{0.001, 0.1, 5}).Draw(t, "maxDegrees")
 		s := GeoShape{Center: drawLocation("center", Location{}, 55), Unit: rapid.SampledFrom([]float64{1, 0.3048, 1000}).Draw(t, "unit")}
-		size := rapid.Float64Range(0, reach*200_000/s.Unit)
+		size := rapid.Float64Range(0, maxDegrees*200_000/s.Unit)
 		if s.Box = rapid.Bool().Draw(t, "box"); s.Box {
 			s.Width, s.Height = size.Draw(t, "width"), size.Draw(t, "height")
 		} else {
 			s.Radius = size.Draw(t, "radius")
 		}
-		p := drawLocation("location", s.Center, reach)
+		p := drawLocation("location", s.Center, maxDegrees)
 		score := p.Score()
 		stored := LocationOf(score)
 		if math.Abs(stored.Lon-p.Lon) > 6e-6 || math.Abs(stored.Lat-p.Lat) > 3e-6 {

@@ -66,10 +66,10 @@ const (
 // sinSeries and cosSeries are the coefficients of the even powers in sin(x)/x and cos(x).
 var sinSeries, cosSeries = series(1), series(0)
 
-func series(odd int) (c [trigTerms]doubleDouble) {
+func series(parity int) (c [trigTerms]doubleDouble) {
 	c[0] = doubleDouble{hi: 1}
 	for n := 1; n < trigTerms; n++ {
-		c[n] = c[n-1].div(float64((2*n - 1 + odd) * (2*n + odd))).neg()
+		c[n] = c[n-1].div(float64((2*n - 1 + parity) * (2*n + parity))).neg()
 	}
 	return c
 }

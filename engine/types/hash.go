@@ -363,9 +363,9 @@ func (h *Hash) EachWithExpiry(fn func(field, value []byte, at int64) bool) error
 // walk is like Each, but starts at the given field hash if h is spread.
 func (h *Hash) walk(hash uint32, fn func(field, value []byte) bool) error {
 	if !h.spread() {
-		some := h.mayHaveExpired()
+		checkExpiry := h.mayHaveExpired()
 		return eachPacked(h.packed, func(field []byte, f *storedField) bool {
-			return some && h.expired(f.expireAt) || fn(field, f.value)
+			return checkExpiry && h.expired(f.expireAt) || fn(field, f.value)
 		})
 	}
 	return h.walkSpread(hashKeyOf(hash), func(sub []byte, f *storedField) bool { return fn(sub[setHashLen:], f.value) })
@@ -376,13 +376,13 @@ func (h *Hash) walk(hash uint32, fn func(field, value []byte) bool) error {
 func (h *Hash) walkSpread(from []byte, fn func(sub []byte, f *storedField) bool) error {
 	var f storedField
 	var failed error
-	some := h.mayHaveExpired()
+	checkExpiry := h.mayHaveExpired()
 	r := engine.SubRange{From: append([]byte{hashField}, from...), To: []byte{hashField + 1}}
 	err := h.txn.WalkSub(h.key.Slot, h.rec.ID, r, false, func(sub, stored []byte) bool {
 		if failed = f.decodeSub(sub, stored); failed != nil {
 			return false
 		}
-		return some && h.expired(f.expireAt) || fn(sub[1:], &f)
+		return checkExpiry && h.expired(f.expireAt) || fn(sub[1:], &f)
 	})
 	if err == nil {
 		err = failed
@@ -397,10 +397,10 @@ func (h *Hash) Scan(cursor uint64, count int, fn func(field, value []byte)) (nex
 		return 0, h.Each(func(field, value []byte) bool { fn(field, value); return true })
 	}
 	var f storedField
-	some := h.mayHaveExpired()
+	checkExpiry := h.mayHaveExpired()
 	return scanBuckets(h.txn, h.key.Slot, h.rec.ID, []byte{hashField}, cursor, count, func(field, stored []byte) error {
 		err := f.decode(stored)
-		if err == nil && !(some && h.expired(f.expireAt)) {
+		if err == nil && !(checkExpiry && h.expired(f.expireAt)) {
 			fn(field, f.value)
 		}
 		return err

@@ -168,18 +168,18 @@ const minExpiryRangeDelete = 256
 
 // expireSpread removes up to limit expired fields, earliest first, and passes each to expired.
 func (h *Hash) expireSpread(limit int, expired func(field []byte)) (n int, err error) {
-	type due struct {
+	type expiredField struct {
 		at    int64
 		field []byte
 	}
-	var all []due
+	var all []expiredField
 	next := int64(0)
 	err = h.walkExpiries(math.MaxInt64, func(at int64, field []byte) bool {
 		if len(all) == limit || !h.expired(at) {
 			next = at
 			return false
 		}
-		all = append(all, due{at, append([]byte(nil), field...)})
+		all = append(all, expiredField{at, append([]byte(nil), field...)})
 		return true
 	})
 	if err != nil {
@@ -241,18 +241,18 @@ func (h *Hash) RandomField() (field []byte, err error) {
 // sampleField returns a random field of a spread hash, which may have expired, and caches its
 // neighbours.
 func (h *Hash) sampleField() ([]byte, error) {
-	some := newNeighbours()
+	window := newNeighbours()
 	// Wrap around at the end of the hash space.
 	for _, from := range [...]uint32{rand.Uint32(), 0} {
 		r := engine.SubRange{From: binary.BigEndian.AppendUint32([]byte{hashField}, from), To: []byte{hashField + 1}, KeysOnly: true}
 		err := h.txn.WalkSub(h.key.Slot, h.rec.ID, r, false, func(sub, _ []byte) bool {
-			return len(sub) >= fieldPrefix && some.add(sub[fieldPrefix:])
+			return len(sub) >= fieldPrefix && window.add(sub[fieldPrefix:])
 		})
 		if err != nil {
 			return nil, err
 		}
-		if some.full() {
-			return cacheSamples(h.txn, h.key.Slot, h.rec.ID, some.names), nil
+		if window.full() {
+			return cacheSamples(h.txn, h.key.Slot, h.rec.ID, window.names), nil
 		}
 	}
 	return nil, errFewFields
@@ -326,7 +326,7 @@ func (h *Hash) Sample(n, live int64, fn func(field, value []byte)) error {
 	}
 	seen := make(map[string]struct{})
 	take := func(field, value []byte) {
-		if _, again := seen[string(field)]; !again {
+		if _, duplicate := seen[string(field)]; !duplicate {
 			seen[string(field)] = struct{}{}
 			fn(field, value)
 		}

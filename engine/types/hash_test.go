@@ -304,9 +304,9 @@ func compareHash(t *rapid.T, tx *engine.Txn, k engine.Key, want map[string]model
 	if err != nil || all < n || h.Exists() != (all > 0) {
 		t.Fatalf("%d fields of which %d live, exists %v, %v", all, n, h.Exists(), err)
 	}
-	some := rapid.Int64Range(0, max(n, 1)).Draw(t, "sample")
-	ok(h.Sample(some, n, func(f, v []byte) { add(f, v) }))
-	same("sample", int(min(some, n)))
+	sampleSize := rapid.Int64Range(0, max(n, 1)).Draw(t, "sample")
+	ok(h.Sample(sampleSize, n, func(f, v []byte) { add(f, v) }))
+	same("sample", int(min(sampleSize, n)))
 	picks := 0
 	ok(h.Random(5, func(f, v []byte) bool { picks++; return add(f, v) }))
 	if (picks == 5) != (n > 0) {

@@ -119,9 +119,9 @@ func (l *List) insertWithRespacing(before, next uint64, e []byte) error {
 		from, last := left[n].at, right[n].at
 		left, right = left[:n], right[:n]
 		slices.Reverse(left)
-		crowd := slices.Concat(left, []listElement{{e: e}}, right)
-		if gap := (last - from) / uint64(len(crowd)+1); gap >= minGap {
-			return l.respace(crowd, from, gap)
+		neighborhood := slices.Concat(left, []listElement{{e: e}}, right)
+		if gap := (last - from) / uint64(len(neighborhood)+1); gap >= minGap {
+			return l.respace(neighborhood, from, gap)
 		}
 		minGap += minGap / 4
 	}

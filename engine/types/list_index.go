@@ -79,8 +79,8 @@ func (l *List) moveEnd(end End, to uint64, n int64) error {
 }
 
 func (l *List) moveHead(to uint64, n int64) error {
-	// gone counts the removed elements that are in the new head's group.
-	gone := int64(0)
+	// removed counts the removed elements that are in the new head's group.
+	removed := int64(0)
 	for level := range uint8(indexLevels) {
 		group := groupOf(level, to)
 		if groupOf(level, l.head) == group {
@@ -93,9 +93,9 @@ func (l *List) moveHead(to uint64, n int64) error {
 			if err != nil {
 				return err
 			}
-			gone += more
+			removed += more
 		}
-		l.addSurplus(level, group, gridPoints(group, to-1)-gone)
+		l.addSurplus(level, group, gridPoints(group, to-1)-removed)
 	}
 	for level := range uint8(indexLevels) {
 		if err := l.clearIndex(level, groupOf(level, l.head), groupOf(level, to)-1); err != nil {
@@ -107,7 +107,7 @@ func (l *List) moveHead(to uint64, n int64) error {
 
 // moveTail mirrors moveHead.
 func (l *List) moveTail(to uint64, n int64) error {
-	gone := int64(0)
+	removed := int64(0)
 	for level := range uint8(indexLevels) {
 		group, end := groupOf(level, to), groupLast(level, to)
 		if groupOf(level, l.tail) == group {
@@ -120,9 +120,9 @@ func (l *List) moveTail(to uint64, n int64) error {
 			if err != nil {
 				return err
 			}
-			gone += more
+			removed += more
 		}
-		l.addSurplus(level, group, gridPoints(to+1, end)-gone)
+		l.addSurplus(level, group, gridPoints(to+1, end)-removed)
 	}
 	for level := range uint8(indexLevels) {
 		if err := l.clearIndex(level, groupLast(level, to)+1, l.tail); err != nil {

@@ -42,10 +42,10 @@ func MoveMany(t *engine.Txn, m Transfer) (moved [][]byte, err error) {
 }
 
 // take pops the elements and returns them in destination order.
-func (l *List) take(m Transfer) (taken [][]byte, err error) {
-	err = l.Pop(m.PopAt, m.N, func(e []byte) { taken = append(taken, bytes.Clone(e)) })
-	m.toDestinationOrder(taken)
-	return taken, err
+func (l *List) take(m Transfer) (popped [][]byte, err error) {
+	err = l.Pop(m.PopAt, m.N, func(e []byte) { popped = append(popped, bytes.Clone(e)) })
+	m.toDestinationOrder(popped)
+	return popped, err
 }
 
 // toDestinationOrder reorders elements from pop order to destination order.

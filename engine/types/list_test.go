@@ -587,12 +587,12 @@ func TestListVerify(t *testing.T) {
 		}
 	}
 	for name, change := range map[string]func(rec *engine.Record, s *listState){
-		"count":    func(rec *engine.Record, _ *listState) { rec.Count++ },
-		"head":     func(_ *engine.Record, s *listState) { s.head -= listStep },
-		"tail":     func(_ *engine.Record, s *listState) { s.tail += listStep },
-		"odd":      func(_ *engine.Record, s *listState) { s.irregularities++ },
-		"listpack": func(_ *engine.Record, s *listState) { s.listpack++ },
-		"index":    func(_ *engine.Record, s *listState) { s.indexBytes-- },
+		"count":          func(rec *engine.Record, _ *listState) { rec.Count++ },
+		"head":           func(_ *engine.Record, s *listState) { s.head -= listStep },
+		"tail":           func(_ *engine.Record, s *listState) { s.tail += listStep },
+		"irregularities": func(_ *engine.Record, s *listState) { s.irregularities++ },
+		"listpack":       func(_ *engine.Record, s *listState) { s.listpack++ },
+		"index":          func(_ *engine.Record, s *listState) { s.indexBytes-- },
 	} {
 		rec, state := l.rec, l.listState
 		change(&rec, &state)

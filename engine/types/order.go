@@ -128,17 +128,17 @@ func openOrder(t *engine.Txn, slot uint16, id uint64, elements, markers byte) (*
 
 // cachedOrder is like openOrder, but returns nil if the index is not cached.
 func cachedOrder(t *engine.Txn, slot uint16, id uint64, elements, markers byte) *order {
-	kept, ok := t.Derived(slot, id).(*orderBlocks)
+	cached, ok := t.Derived(slot, id).(*orderBlocks)
 	if !ok {
 		return nil
 	}
-	o := kept.writer
+	o := cached.writer
 	if o == nil || !t.Writable(slot) {
 		o = &order{}
 	}
-	*o = order{txn: t, slot: slot, id: id, elements: elements, markers: markers, blocks: kept, buf: o.buf}
+	*o = order{txn: t, slot: slot, id: id, elements: elements, markers: markers, blocks: cached, buf: o.buf}
 	if t.Writable(slot) {
-		kept.writer = o
+		cached.writer = o
 	}
 	return o
 }

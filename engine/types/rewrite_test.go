@@ -12,8 +12,8 @@ import (
 // removal removes a large fraction of the elements of a collection made by fillCollection, or of a
 // list with an "x" before each element, and returns the names that it removed.
 type removal struct {
-	of, how string
-	do      func(tx *engine.Txn, k engine.Key, names [][]byte) (gone [][]byte, n int64, err error)
+	of, op string
+	do     func(tx *engine.Txn, k engine.Key, names [][]byte) (gone [][]byte, n int64, err error)
 }
 
 // removalArgs returns each name in gone twice, plus one that does not exist.
@@ -178,7 +178,7 @@ func without(names, gone [][]byte, last bool) (left [][]byte) {
 func TestRemoveLargeFraction(t *testing.T) {
 	t.Parallel()
 	for _, r := range removals {
-		t.Run(r.of+"/"+r.how, func(t *testing.T) {
+		t.Run(r.of+"/"+r.op, func(t *testing.T) {
 			t.Parallel()
 			s := openStore(t)
 			tx, k := s.NewTxn(), key("k")
@@ -197,7 +197,7 @@ func TestRemoveLargeFraction(t *testing.T) {
 			if writes, _ := tx.Size(); writes > 500 {
 				t.Errorf("the transaction holds %d writes", writes)
 			}
-			want := without(names, gone, r.how == "last")
+			want := without(names, gone, r.op == "last")
 			if r.of != "list" {
 				slices.SortFunc(want, bytes.Compare)
 			}

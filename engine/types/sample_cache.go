@@ -21,15 +21,15 @@ const sampleCacheBytes = 16 << 10
 
 // takeSample removes and returns a cached element, or returns nil if there is none.
 func takeSample(t *engine.Txn, slot uint16, id uint64) (name []byte) {
-	kept, ok := t.Derived(slot, id).(*sampleCache)
+	cached, ok := t.Derived(slot, id).(*sampleCache)
 	if !ok {
 		return nil
 	}
-	kept.mu.Lock()
-	defer kept.mu.Unlock()
-	if last := len(kept.names) - 1; last >= 0 {
-		name = kept.names[last]
-		kept.names = kept.names[:last]
+	cached.mu.Lock()
+	defer cached.mu.Unlock()
+	if last := len(cached.names) - 1; last >= 0 {
+		name = cached.names[last]
+		cached.names = cached.names[:last]
 	}
 	return name
 }

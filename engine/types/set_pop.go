@@ -94,11 +94,11 @@ func (s *Set) popAllBut(rest int64, emit func(member []byte)) (retain func(membe
 	n := s.Len()
 	i := n - rand.Int64N(n) // the remaining members are a contiguous run that wraps around
 	return func(member []byte) bool {
-		stay := i%n < rest
-		if i++; !stay {
+		keep := i%n < rest
+		if i++; !keep {
 			emit(member)
 		}
-		return stay
+		return keep
 	}
 }
 
@@ -266,23 +266,23 @@ func (s *Set) randomMembers() ([][]byte, error) {
 // randomFrom returns some of the first members in the span hashes that start at s.position+offset.
 // It returns none if there are none before the scan wraps around to s.position.
 func (s *Set) randomFrom(offset, span uint64) ([][]byte, error) {
-	some, found := newNeighbours(), false
+	window, found := newNeighbours(), false
 	take := func(sub, _ []byte) bool {
 		if len(sub) < setHashLen {
 			return false
 		}
 		found = true
-		return some.add(sub[setHashLen:])
+		return window.add(sub[setHashLen:])
 	}
 	length := min(span, allHashes-offset)
 	if offset == 0 {
 		length = allHashes
 	}
 	err := s.walkHashes(uint32(uint64(s.position)+offset), length, take)
-	if err == nil && found && !some.full() {
+	if err == nil && found && !window.full() {
 		err = s.walkHashes(s.position, min(span, offset), take)
 	}
-	return some.names, err
+	return window.names, err
 }
 
 // walkHashes calls fn for the sub-keys in a range of n hashes that starts at from and may wrap

@@ -154,8 +154,8 @@ func (a *pendingAges) unvisitedSince() int64 {
 // scanBlock calls fn for each entry of block i and rebuilds the block. The block is split if it has
 // many entries, and removed if it has none.
 func (g *Group) scanBlock(a *pendingAges, i int, fn func(p *PendingEntry)) error {
-	var few [2]ageBlock
-	found := few[:0]
+	var scratch [2]ageBlock
+	found := scratch[:0]
 	top := a.blocks[i].from // all entries of earlier blocks are smaller
 	err := g.eachPendingRaw(a.blocks[i].from, a.end(i), func(p PendingEntry) (bool, error) {
 		if n := len(found); n == 0 || int(found[n-1].count) >= a.size {

@@ -11,9 +11,9 @@ type idleSearch struct {
 	now, minIdle int64
 	limit        int
 	found        []PendingEntry
-	// taken holds the entries already claimed, which would otherwise be found again if minIdle is
-	// 0.
-	taken map[StreamID]bool
+	// claimedIDs holds the entries already claimed, which would otherwise be found again if minIdle
+	// is 0.
+	claimedIDs map[StreamID]bool
 	// first is the stream's first entry; pending entries before it were trimmed. deleted is the
 	// last result that turned out not to be in the stream; the search resumes after it.
 	first   StreamID
@@ -44,17 +44,17 @@ func (s *idleSearch) take(id StreamID) {
 	if s.minIdle > 0 {
 		return
 	}
-	if s.taken == nil {
-		s.taken = map[StreamID]bool{}
+	if s.claimedIDs == nil {
+		s.claimedIDs = map[StreamID]bool{}
 	}
-	s.taken[id] = true
+	s.claimedIDs[id] = true
 }
 
 func (s *idleSearch) add(p *PendingEntry) {
 	if p.ID.Compare(s.first) < 0 || s.deleted != nil && byDelivery(*p, *s.deleted) <= 0 {
 		return
 	}
-	if p.Idle(s.now) < s.minIdle || s.taken[p.ID] {
+	if p.Idle(s.now) < s.minIdle || s.claimedIDs[p.ID] {
 		s.nextIdle = min(s.nextIdle, p.Delivered)
 		return
 	}

@@ -51,12 +51,12 @@ func TestClaimVisitsFewBlocks(t *testing.T) {
 		h.begin()
 		g := h.group("g")
 		c := h.consumer(g, "two")
-		how := ClaimIdleOptions{MinIdle: n / 2, Count: 10}
+		opts := ClaimIdleOptions{MinIdle: n / 2, Count: 10}
 		if i%3 == 2 {
-			how.MinIdle = 10 * n // no entry has been idle this long
+			opts.MinIdle = 10 * n // no entry has been idle this long
 		}
 		claimed := uint64(0)
-		h.must(g.ClaimIdle(c, &how, func(p PendingEntry, _ Fields) bool {
+		h.must(g.ClaimIdle(c, &opts, func(p PendingEntry, _ Fields) bool {
 			if p.ID.Ms != next {
 				t.Errorf("claimed %v, want %d-0", p.ID, next)
 			}
@@ -65,10 +65,10 @@ func TestClaimVisitsFewBlocks(t *testing.T) {
 			return true
 		}))
 		maxBlocks := 2
-		if how.MinIdle > n {
-			maxBlocks, how.Count = 1, 0
+		if opts.MinIdle > n {
+			maxBlocks, opts.Count = 1, 0
 		}
-		if blocks := visitedBlocks(g); i > 0 && (blocks > maxBlocks || claimed != how.Count) {
+		if blocks := visitedBlocks(g); i > 0 && (blocks > maxBlocks || claimed != opts.Count) {
 			t.Errorf("claim %d: claimed %d entries and visited %d of %d blocks", i, claimed, blocks, len(g.ages().blocks))
 		}
 		h.must(g.Save())
@@ -96,15 +96,15 @@ func TestClaimSkipsDeleted(t *testing.T) {
 	g := h.group("g")
 	c := h.consumer(g, "two")
 	next := uint64(trimmed + deleted + 1)
-	claim := func(how ClaimIdleOptions) ClaimIdleOptions {
-		h.must(g.ClaimIdle(c, &how, func(p PendingEntry, _ Fields) bool {
+	claim := func(opts ClaimIdleOptions) ClaimIdleOptions {
+		h.must(g.ClaimIdle(c, &opts, func(p PendingEntry, _ Fields) bool {
 			if p.ID.Ms != next {
 				t.Errorf("claimed %v, want %d-0", p.ID, next)
 			}
 			next++
 			return true
 		}))
-		return how
+		return opts
 	}
 	if claim(ClaimIdleOptions{MinIdle: 100, Count: 1}); c.Pending() != 1 {
 		t.Errorf("claimed %d entries, want 1", c.Pending())

@@ -477,25 +477,25 @@ func (m *streamModel) acknowledge(g *Group) {
 
 // claimIdle claims idle entries, oldest first, and compares the result with a full scan.
 func (m *streamModel) claimIdle(g *Group, c *Consumer) {
-	how := ClaimIdleOptions{MinIdle: int64(m.rng.IntN(30)), Count: uint64(m.rng.IntN(4) * m.rng.IntN(700))}
+	opts := ClaimIdleOptions{MinIdle: int64(m.rng.IntN(30)), Count: uint64(m.rng.IntN(4) * m.rng.IntN(700))}
 	var want []PendingEntry
 	m.must(g.EachPending(nil, StreamID{}, MaxStreamID, false, func(p PendingEntry, _ *Consumer) bool {
-		if _, exists := slices.BinarySearchFunc(m.ids, p.ID, StreamID.Compare); exists && p.Idle(m.t.Now()) >= how.MinIdle {
+		if _, exists := slices.BinarySearchFunc(m.ids, p.ID, StreamID.Compare); exists && p.Idle(m.t.Now()) >= opts.MinIdle {
 			want = append(want, p)
 		}
 		return true
 	}))
 	slices.SortStableFunc(want, func(a, b PendingEntry) int { return cmp.Compare(a.Delivered, b.Delivered) })
-	if how.Count > 0 {
-		want = want[:min(len(want), int(how.Count))]
+	if opts.Count > 0 {
+		want = want[:min(len(want), int(opts.Count))]
 	}
 	var got []PendingEntry
-	m.must(g.ClaimIdle(c, &how, func(p PendingEntry, _ Fields) bool {
+	m.must(g.ClaimIdle(c, &opts, func(p PendingEntry, _ Fields) bool {
 		got = append(got, p)
 		return true
 	}))
 	if !slices.Equal(got, want) {
-		m.must(fmt.Errorf("%+v: claimed %d entries, want %d: %.500v, want %.500v", how, len(got), len(want), fmt.Sprint(got), fmt.Sprint(want)))
+		m.must(fmt.Errorf("%+v: claimed %d entries, want %d: %.500v, want %.500v", opts, len(got), len(want), fmt.Sprint(got), fmt.Sprint(want)))
 	}
 }
 

@@ -43,11 +43,11 @@ func (t *trimmer) tryAddNode(n *streamNode) bool {
 	if !t.ByID && t.left <= t.MaxLen || t.Limit > 0 && t.entries+n.live > t.Limit {
 		return false
 	}
-	whole := t.left-n.live >= t.MaxLen
+	removeNode := t.left-n.live >= t.MaxLen
 	if t.ByID {
-		whole = n.last.Compare(t.MinID) < 0
+		removeNode = n.last.Compare(t.MinID) < 0
 	}
-	if !whole {
+	if !removeNode {
 		t.partialNode = !t.Approximate
 		return false
 	}

@@ -67,11 +67,11 @@ type ZSet struct {
 	ends  *zsetEnds // for a spread set; loaded lazily
 	order *order    // for a set with markers; loaded lazily
 
-	buf      []byte // buffer for memberKey
-	scoreKey []byte // buffer for score sub-keys
-	score    [scoreLen]byte
-	popped   []Scored // result of Pop
-	taken    []byte   // sort keys that back popped
+	buf        []byte // buffer for memberKey
+	scoreKey   []byte // buffer for score sub-keys
+	score      [scoreLen]byte
+	popped     []Scored // result of Pop
+	poppedKeys []byte   // sort keys that back popped
 }
 
 // OpenZSet returns the sorted set at k, or ErrWrongType if k holds another type.
@@ -83,9 +83,9 @@ func OpenZSet(t *engine.Txn, k engine.Key) (z ZSet, err error) {
 // Open is like OpenZSet, but reuses the memory of z. It invalidates all data that z returned
 // earlier.
 func (z *ZSet) Open(t *engine.Txn, k engine.Key) (err error) {
-	memory, buf, scoreKey, popped, taken := z.memory, z.buf, z.scoreKey, z.popped, z.taken
+	memory, buf, scoreKey, popped, poppedKeys := z.memory, z.buf, z.scoreKey, z.popped, z.poppedKeys
 	*z = ZSet{} // see Set.Open
-	z.txn, z.key, z.memory, z.buf, z.scoreKey, z.popped, z.taken = t, k, memory, buf, scoreKey, popped, taken
+	z.txn, z.key, z.memory, z.buf, z.scoreKey, z.popped, z.poppedKeys = t, k, memory, buf, scoreKey, popped, poppedKeys
 	if z.found, err = readInto(t, k, keys.TypeZSet, &z.rec); err == nil {
 		err = z.decode()
 	}
@@ -389,8 +389,8 @@ func zsetEncoding(rec engine.Record, p *engine.Packing) string {
 // The following methods implement the members interface.
 
 func (z *ZSet) byHash() bool {
-	const few = 16 // up to this many, point reads are cheaper than sorting
-	return z.spread() || z.Len() > few
+	const maxPointReads = 16 // up to this many, point reads are cheaper than sorting
+	return z.spread() || z.Len() > maxPointReads
 }
 
 func (z *ZSet) lookup(member []byte) (float64, bool, error) { return z.Score(member) }

@@ -32,14 +32,14 @@ func TestAddAll(t *testing.T) {
 			for i := range elements {
 				elements[i] = Scored{fmt.Appendf(nil, "member %d", rng.IntN(among)), float64(rng.IntN(scores) - scores/2)}
 			}
-			how := []ZAddFlags{0, 0, 0, ZIfAbsent, ZIfPresent, ZIfGreater, ZIfLess}[rng.IntN(7)]
+			flags := []ZAddFlags{0, 0, 0, ZIfAbsent, ZIfPresent, ZIfGreater, ZIfLess}[rng.IntN(7)]
 			tx.Lock([]uint16{bulk.Slot}, true)
 			var want ZAddAllResult
 			z, err := OpenZSet(tx, oneByOne)
-			if err == nil && (z.Exists() || how&ZIfPresent == 0) {
+			if err == nil && (z.Exists() || flags&ZIfPresent == 0) {
 				err = z.Expect(len(elements), elements[0].Member)
 				for _, e := range elements {
-					done, failed := z.Add(e.Member, e.Score, how)
+					done, failed := z.Add(e.Member, e.Score, flags)
 					err = errors.Join(err, failed)
 					want.record(done)
 					want.Last = done
@@ -53,7 +53,7 @@ func TestAddAll(t *testing.T) {
 				t.Fatal(err)
 			}
 			id := z.rec.ID
-			done, err := z.AddAll(elements, how)
+			done, err := z.AddAll(elements, flags)
 			if err != nil || done != want {
 				t.Fatalf("seed %d, step %d: got %+v, want %+v: %v", seed, step, done, want, err)
 			}

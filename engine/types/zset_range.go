@@ -388,11 +388,11 @@ func (z *ZSet) outermost(greatest bool, n int64) ([]Scored, error) {
 	if int64(len(sortKeys)) < n {
 		return elements, nil
 	}
-	z.taken = z.taken[:0]
+	z.poppedKeys = z.poppedKeys[:0]
 	for _, sortKey := range sortKeys[:n] {
-		at := len(z.taken)
-		z.taken = append(z.taken, sortKey...)
-		e, ok := decodeSortKey(slices.Clip(z.taken[at:]), nil)
+		at := len(z.poppedKeys)
+		z.poppedKeys = append(z.poppedKeys, sortKey...)
+		e, ok := decodeSortKey(slices.Clip(z.poppedKeys[at:]), nil)
 		if !ok {
 			return nil, errZSetState
 		}

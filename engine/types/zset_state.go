@@ -367,17 +367,17 @@ func (z *ZSet) saveSpread() error {
 		z.rec.Bytes += uint64(size)
 		z.setFlag(zsetOrdered, true)
 	}
-	kept, limit := &cachedEnds{}, maxStoredEndKeys
+	cached, limit := &cachedEnds{}, maxStoredEndKeys
 	if z.order != nil {
 		size, err := z.order.save()
 		if err != nil {
 			return err
 		}
 		z.rec.Bytes += uint64(size)
-		kept, limit = &z.order.blocks.ends, 1
+		cached, limit = &z.order.blocks.ends, 1
 	}
-	kept.value = z.ends.append(append(kept.value[:0], z.rec.Value[0]), limit)
-	kept.ends, z.rec.Value = z.ends, kept.value
+	cached.value = z.ends.append(append(cached.value[:0], z.rec.Value[0]), limit)
+	cached.ends, z.rec.Value = z.ends, cached.value
 	return z.txn.Put(z.key, z.rec.Header, z.rec.Value)
 }
 

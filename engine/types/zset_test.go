@@ -129,31 +129,31 @@ func (t *zsetTest) add(z *ZSet) {
 	if t.rng.IntN(10) == 0 {
 		n = 40
 	}
-	how := ZAddFlags(0)
+	flags := ZAddFlags(0)
 	if t.rng.IntN(3) == 0 {
-		how = []ZAddFlags{ZIfAbsent, ZIfPresent, ZIfGreater, ZIfLess, ZIncrement, ZIncrement | ZIfGreater, ZIfPresent | ZIfLess}[t.rng.IntN(7)]
+		flags = []ZAddFlags{ZIfAbsent, ZIfPresent, ZIfGreater, ZIfLess, ZIncrement, ZIncrement | ZIfGreater, ZIfPresent | ZIfLess}[t.rng.IntN(7)]
 	}
-	if how&ZIfPresent == 0 || z.Exists() {
+	if flags&ZIfPresent == 0 || z.Exists() {
 		t.fatal(z.Expect(n, []byte("x")))
 	}
 	for range n {
 		m, score := t.member(), t.score()
 		old, had := t.model.scores[m]
-		got, err := z.Add([]byte(m), score, how)
-		if had && how&ZIncrement != 0 {
+		got, err := z.Add([]byte(m), score, flags)
+		if had && flags&ZIncrement != 0 {
 			score += old
 		}
 		if errors.Is(err, ErrScoreNaN) && math.IsNaN(score) {
 			continue
 		}
 		t.fatal(err)
-		met := !(had && (how&ZIfAbsent != 0 || how&ZIfGreater != 0 && score <= old || how&ZIfLess != 0 && score >= old) || !had && how&ZIfPresent != 0)
+		met := !(had && (flags&ZIfAbsent != 0 || flags&ZIfGreater != 0 && score <= old || flags&ZIfLess != 0 && score >= old) || !had && flags&ZIfPresent != 0)
 		want := ZAddResult{Met: met, New: met && !had, Moved: met && had && score != old}
 		if met {
 			want.Score = score
 		}
 		if got != want {
-			t.Fatalf("add %s %g (%g %v) in mode %d: got %+v, want %+v", m, score, old, had, how, got, want)
+			t.Fatalf("add %s %g (%g %v) in mode %d: got %+v, want %+v", m, score, old, had, flags, got, want)
 		}
 		if got.New || got.Moved {
 			t.model.set(m, z.stored(score))
@@ -448,11 +448,11 @@ func zsetStep(t *testing.T, tx *engine.Txn, k engine.Key, words []string) string
 	var result any
 	switch words[0] {
 	case "add", "incr":
-		how := ZAddFlags(0)
+		flags := ZAddFlags(0)
 		if words[0] == "incr" {
-			how = ZIncrement
+			flags = ZIncrement
 		}
-		result, err = z.Add([]byte(words[2]), number(1), how)
+		result, err = z.Add([]byte(words[2]), number(1), flags)
 		result = fmt.Sprintf("%+v", result)
 	case "remove":
 		result, err = z.Remove([]byte(words[1]))

@@ -63,8 +63,8 @@ type zsetVerifier struct {
 var zsetSeed = maphash.MakeSeed()
 
 func scoredDigest(e Scored) uint64 {
-	const odd = 0x9E3779B97F4A7C15
-	return (maphash.Bytes(zsetSeed, e.Member) ^ math.Float64bits(e.Score)*odd) * odd
+	const multiplier = 0x9E3779B97F4A7C15
+	return (maphash.Bytes(zsetSeed, e.Member) ^ math.Float64bits(e.Score)*multiplier) * multiplier
 }
 
 func (v *zsetVerifier) Sub(sub, value []byte) error {

@@ -40,10 +40,10 @@ type archiver struct {
 	// failing indicates that the next round is a retry, which waits for its backoff.
 	failing atomic.Bool
 
-	store   *engine.Store // the store that the fields below describe; nil if unknown
-	line    string
-	leading bool // the previous round archived
-	terms   repo.Terms
+	store     *engine.Store // the store that the fields below describe; nil if unknown
+	line      string
+	archiving bool // the previous round archived
+	terms     repo.Terms
 	// found is the newest head of this history that the bucket had when attach ran, or nil.
 	found *repo.Head
 	// attached is the repo.Head.Attached value for attachedTerm.
@@ -141,7 +141,7 @@ func (a *archiver) round(ctx context.Context) error {
 		return nil
 	}
 	if !role.Archives {
-		a.leading = false
+		a.archiving = false
 		// Check in every round until the primary's head is found, because snapshots wait for it.
 		if s, _ := a.state(); s.source == store && !a.followRequested.Swap(false) && time.Since(a.lastFollow) < followInterval {
 			return nil
@@ -150,7 +150,7 @@ func (a *archiver) round(ctx context.Context) error {
 		return a.followHead(ctx, store, &role)
 	}
 	a.m.recordResult(taskOwners, a.owners.savePending(&a.m.stateDir, &role))
-	if a.store != store || a.line != role.Line || !a.leading {
+	if a.store != store || a.line != role.Line || !a.archiving {
 		if err := a.attach(ctx, store, &role); err != nil {
 			return err
 		}
@@ -317,14 +317,14 @@ func (a *archiver) pack(ctx context.Context, from, end, limit uint64) (*repo.Pac
 			return nil, err
 		}
 		have += n
-		taken, err := p.Add(buf[:have])
+		consumed, err := p.Add(buf[:have])
 		if err != nil {
 			return nil, fmt.Errorf("the log at offset %d can't be archived: %w", p.To(), err)
 		}
-		if n == 0 && taken == 0 && !p.AtTermStart() {
+		if n == 0 && consumed == 0 && !p.AtTermStart() {
 			return nil, fmt.Errorf("the log at offset %d can't be archived: it ends in the middle of a record", p.To())
 		}
-		have = copy(buf, buf[taken:have])
+		have = copy(buf, buf[consumed:have])
 		runtime.Gosched() // yield to clients
 	}
 	return p, nil

@@ -44,7 +44,7 @@ func (a *archiver) attach(ctx context.Context, store *engine.Store, role *Role) 
 		return err
 	}
 	fresh := archived{source: store, at: at}
-	a.store, a.line, a.leading = store, role.Line, true
+	a.store, a.line, a.archiving = store, role.Line, true
 	a.found, a.headTerm, a.holes, a.small = head, "", nil, nil
 	if head == nil {
 		fresh.at = log.Start()
@@ -139,7 +139,7 @@ func (a *archiver) advanceOverPieces(ctx context.Context, line, term string, at,
 
 // detach resets the archiver's state and releases the log hold.
 func (a *archiver) detach() {
-	a.store, a.line, a.leading, a.small = nil, "", false, nil
+	a.store, a.line, a.archiving, a.small = nil, "", false, nil
 	a.progress(func(p *archived) { *p = archived{} })
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -212,11 +212,11 @@ func (m *Manager) identify(ctx context.Context, role *Role) error {
 	case !errors.Is(err, repo.ErrNoBackups):
 		return err
 	}
-	begun, err := m.stateDir.hasBackups(m.b.String())
+	hasBackups, err := m.stateDir.hasBackups(m.b.String())
 	if err != nil {
 		return err
 	}
-	if begun {
+	if hasBackups {
 		return fmt.Errorf("%s: %w %s", m.b, ErrNotMounted, m.stateDir.path(usedBucketsFile))
 	}
 	if err := repo.Put(ctx, m.b, &repo.Identity{Cluster: role.Cluster, Recipients: m.sealer.Recipients()}); err != nil {

@@ -273,8 +273,8 @@ func TestMerge(t *testing.T) {
 	for from := n.store.Log().End(); n.store.Log().End()-from < 4*n.piece; rounds++ {
 		n.write(10)
 		n.fatal(n.m.WaitArchived(t.Context(), n.store.Log().End()))
-		noted := n.points[len(n.points)-1].wall
-		poll.Until(t, "the clock advances", func() bool { return time.Now().UnixMilli() > noted+1 })
+		lastWall := n.points[len(n.points)-1].wall
+		poll.Until(t, "the clock advances", func() bool { return time.Now().UnixMilli() > lastWall+1 })
 	}
 	n.archived()
 	l, err := repo.Load(t.Context(), b)

@@ -125,12 +125,12 @@ func (m *combineModel) keysOf(s *engine.Store) map[string][]byte {
 const (
 	leftBehind = 100 // line 1 owns it; line 0 has not dropped it yet
 	// Line 1 owns it in the map, but its import is unfinished. Line 0 has all of its keys.
-	arriving = 5600
-	opened   = 6000 // migrating key by key from line 1 to line 2
-	copied   = 6100 // line 1 owns it, and is copying it to line 0
-	settled  = 6200 // just migrated key by key from line 0, which still has an old copy
-	returned = 6400 // just migrated key by key to line 1, which is copying it to line 0
-	bare     = 6401 // the same, without keys
+	arriving      = 5600
+	opened        = 6000 // migrating key by key from line 1 to line 2
+	copied        = 6100 // line 1 owns it, and is copying it to line 0
+	settled       = 6200 // just migrated key by key from line 0, which still has an old copy
+	returned      = 6400 // just migrated key by key to line 1, which is copying it to line 0
+	returnedEmpty = 6401 // the same, without keys
 	// Line 2 owns it in the map and is importing it. Line 1 has all of its keys, and line 0 a few
 	// old ones.
 	scattered = 6500
@@ -154,7 +154,7 @@ func newCombineModel(t *testing.T) *combineModel {
 	m.lines[2].Open = []repo.OpenSlot{{Slot: opened, Line: m.lines[1].Line, Into: true}}
 	m.lines[0].Open = []repo.OpenSlot{{Slot: settled, Line: m.lines[1].Line}}
 	m.lines[1].Open = append(m.lines[1].Open, repo.OpenSlot{Slot: settled, Line: m.lines[0].Line, Into: true})
-	for _, slot := range []uint16{returned, bare} {
+	for _, slot := range []uint16{returned, returnedEmpty} {
 		m.lines[0].Open = append(m.lines[0].Open, repo.OpenSlot{Slot: slot, Line: m.lines[1].Line})
 		m.lines[1].Open = append(m.lines[1].Open, repo.OpenSlot{Slot: slot, Line: m.lines[0].Line, Into: true})
 	}
@@ -198,7 +198,7 @@ func (m *combineModel) line(i int) *engine.Store {
 		m.put(s, settled, 0, 3, "old")
 		m.begin(s, returned)
 		m.importKeys(s, returned, 2)
-		m.begin(s, bare)
+		m.begin(s, returnedEmpty)
 		m.put(s, scattered, 0, 2, "old")
 	case 1:
 		m.put(s, leftBehind, 0, 4, "moved")

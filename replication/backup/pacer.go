@@ -18,8 +18,8 @@ const workChunk = 64 << 10
 type pacer struct {
 	*throttle.Throttle
 	limited func() bool
-	// turn serializes the workers while a bandwidth limit is set.
-	turn sync.Mutex
+	// serial serializes the workers while a bandwidth limit is set.
+	serial sync.Mutex
 }
 
 // paced returns a reader that reads r in small chunks, within the snapshot bandwidth limit. Each
@@ -53,8 +53,8 @@ func (p pacedReader) Read(b []byte) (int, error) {
 func (p *pacer) read(r io.Reader, b []byte) (int, error) {
 	defer runtime.Gosched() // yield to other goroutines
 	if p.limited() {
-		p.turn.Lock()
-		defer p.turn.Unlock()
+		p.serial.Lock()
+		defer p.serial.Unlock()
 	}
 	return r.Read(b)
 }

@@ -72,8 +72,8 @@ func (f *stateDir) hasBackups(url string) (bool, error) {
 }
 
 func (f *stateDir) markHasBackups(url string) error {
-	begun, err := f.hasBackups(url)
-	if err != nil || begun {
+	recorded, err := f.hasBackups(url)
+	if err != nil || recorded {
 		return err
 	}
 	text, err := f.read(usedBucketsFile)

@@ -31,7 +31,7 @@ const (
 // attempts tracks this node's attempts to reach a peer or the seeds.
 type attempts struct {
 	busy    bool
-	again   bool  // an attempt was requested while busy or too early
+	pending bool  // an attempt was requested while busy or too early
 	done    int64 // end of the last attempt, in Unix ms
 	next    int64 // earliest next attempt unless urgent, in Unix ms
 	backoff int64 // backoff in ms; doubles until the peer responds
@@ -39,7 +39,7 @@ type attempts struct {
 
 // end ends an attempt and increases the delay before the next. It returns true when the delay first
 // reaches its maximum.
-func (a *attempts) end(now int64, nodeTimeout time.Duration) (lasting bool) {
+func (a *attempts) end(now int64, nodeTimeout time.Duration) (persistent bool) {
 	longest := min(maxContactBackoff, max(minContactBackoff, nodeTimeout.Milliseconds()/2))
 	pause := max(a.backoff, minContactBackoff)
 	a.busy, a.done = false, now
@@ -68,12 +68,12 @@ func (c *contacts) update(t *topology.Table, now int64) {
 	for id, a := range c.peers {
 		if !t.Knows(id) {
 			delete(c.peers, id)
-		} else if a.again {
+		} else if a.pending {
 			c.tryContact(t, id, now, true)
 		}
 	}
-	for id, how := range t.Contacts(now) {
-		switch how {
+	for id, method := range t.Contacts(now) {
+		switch method {
 		case topology.InContact:
 			if a := c.peers[id]; a != nil {
 				a.backoff = minContactBackoff
@@ -111,7 +111,7 @@ func (c *contacts) busy() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, a := range c.peers {
-		if a.busy || a.again {
+		if a.busy || a.pending {
 			return true
 		}
 	}
@@ -146,7 +146,7 @@ func (c *contacts) tryContact(t *topology.Table, id slotmap.NodeID, now int64, u
 		c.peers[id] = a
 	}
 	if a.busy || urgent && now < a.done+minExchangeInterval || busy >= maxContacts {
-		a.again = a.again || urgent
+		a.pending = a.pending || urgent
 		c.wake()
 		return false
 	}
@@ -157,7 +157,7 @@ func (c *contacts) tryContact(t *topology.Table, id slotmap.NodeID, now int64, u
 	if !known || r.IP == "" && r.Hostname == "" {
 		return false
 	}
-	a.busy, a.again = true, false
+	a.busy, a.pending = true, false
 	addr, name, join := "", "", !t.Responds(id)
 	if r.IP != "" {
 		addr = r.BusAddr()
@@ -208,11 +208,11 @@ func (c *contacts) finish(id slotmap.NodeID, addr, name string, err error) {
 	if a == nil {
 		return
 	}
-	lasting := a.end(c.table.Now(), timeout)
+	persistent := a.end(c.table.Now(), timeout)
 	c.wake()
 	switch {
 	case err == nil || c.ctx.Err() != nil:
-	case lasting && name != "":
+	case persistent && name != "":
 		c.log.Warn("cluster: failed to reach a node at its address or by its host name; retrying", "node", id, "addr", addr, "name", name, "err", err)
 	default:
 		c.log.Debug("cluster: failed to reach a node", "node", id, "addr", addr, "err", err)

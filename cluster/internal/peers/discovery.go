@@ -130,10 +130,10 @@ func (d *discovery) maybeContactSeeds(t *topology.Table, now int64) {
 		err := d.contactSeeds(seeds)
 		timeout := d.nodeTimeout()
 		d.mu.Lock()
-		lasting := d.seeds.end(d.table.Now(), timeout)
+		persistent := d.seeds.end(d.table.Now(), timeout)
 		d.mu.Unlock()
 		d.wake()
-		if lasting && named && err != nil && d.ctx.Err() == nil {
+		if persistent && named && err != nil && d.ctx.Err() == nil {
 			d.log.Warn("cluster: failed to find a known node through cluster-seeds", "err", err)
 		}
 	})

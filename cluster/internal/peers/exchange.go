@@ -130,7 +130,7 @@ func (e *exchanger) answer(request []byte, local net.Addr) ([]byte, error) {
 	if len(request) < requestHead || request[0] != exchangeFormat {
 		return nil, topology.ErrMalformed
 	}
-	meet, anyone := request[1]&flagMeet != 0, request[1]&flagMember != 0
+	meet, anyMember := request[1]&flagMeet != 0, request[1]&flagMember != 0
 	expected := slotmap.DecodeNodeID(request[2:])
 	s, err := topology.DecodeState(request[requestHead:])
 	if err != nil {
@@ -139,7 +139,7 @@ func (e *exchanger) answer(request []byte, local net.Addr) ([]byte, error) {
 	view := e.table.View()
 	known := view.Node(s.Sender) != nil && s.Sender != view.Self().ID
 	switch {
-	case view.Withdrawn(), anyone && !known, !meet && !anyone && expected != view.Self().ID:
+	case view.Withdrawn(), anyMember && !known, !meet && !anyMember && expected != view.Self().ID:
 		return []byte{statusOther}, nil
 	case !meet && view.Node(s.Sender) == nil:
 		return topology.AppendState([]byte{statusUnknownCaller}, shared.Locked(e.table, (*topology.Table).OwnState)), nil

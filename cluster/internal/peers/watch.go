@@ -94,10 +94,10 @@ func isLocalError(err error) bool {
 }
 
 // refused records whether a node's port refuses connections.
-func (w *watcher) refused(id slotmap.NodeID, yes bool) {
+func (w *watcher) refused(id slotmap.NodeID, refused bool) {
 	t, now := w.table.Lock(), w.table.Now()
 	defer w.table.Unlock()
-	if w.ctx.Err() == nil && t.Refused(id, yes, now) {
+	if w.ctx.Err() == nil && t.Refused(id, refused, now) {
 		t.Tick(now)
 		w.table.PublishDeferred()
 	}

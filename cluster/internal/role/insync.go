@@ -66,11 +66,11 @@ type replicaAt struct {
 	stable uint64
 }
 
-// inSyncGoals holds replication-acks (want), and how long a replica may lag (late) or be
+// inSyncGoals holds replication-acks (want), and how long a replica may lag (maxLag) or be
 // disconnected before it leaves the set.
 type inSyncGoals struct {
-	want               int
-	late, disconnected int64
+	want                 int
+	maxLag, disconnected int64
 }
 
 // inSyncRule lists the replicas that writes wait for. If bound is false, every replica counts.
@@ -139,7 +139,7 @@ func (m *inSync) join(now int64, g inSyncGoals, end uint64, at map[slotmap.NodeI
 	for id, j := range m.joining {
 		stable, linked := at[id]
 		switch {
-		case slices.Contains(m.set(), id), !linked, now-j.since > g.late:
+		case slices.Contains(m.set(), id), !linked, now-j.since > g.maxLag:
 			delete(m.joining, id)
 		case !j.begun:
 			j.begun, j.target = true, end
@@ -172,7 +172,7 @@ func (m *inSync) choose(now int64, g inSyncGoals, ready []slotmap.NodeID) {
 	set := m.set()
 	next := slices.DeleteFunc(slices.Clone(set), func(id slotmap.NodeID) bool {
 		p := m.progress[id]
-		return p.disconnected && now-p.since >= g.disconnected || !p.disconnected && now-p.since >= g.late
+		return p.disconnected && now-p.since >= g.disconnected || !p.disconnected && now-p.since >= g.maxLag
 	})
 	next = union(next, ready)
 	if len(next) < g.want {

@@ -23,7 +23,7 @@ const (
 	// disconnectGrace is how long a replica may be disconnected before it leaves the set. A
 	// connected replica may lag for half of replication-acks-timeout.
 	disconnectGrace = 100 * time.Millisecond
-	minLate         = 100 * time.Millisecond
+	minLagLimit     = 100 * time.Millisecond
 )
 
 // inSyncKeeper drives inSync. Only its loop uses it.
@@ -102,7 +102,7 @@ func (k *inSyncKeeper) goals() (*epoch.Shard, inSyncGoals) {
 	t := k.o.Table.Lock()
 	defer k.o.Table.Unlock()
 	set := t.Settings()
-	g := inSyncGoals{want: set.ReplicationAcks, late: max(set.AcksTimeout/2, minLate).Milliseconds(), disconnected: disconnectGrace.Milliseconds()}
+	g := inSyncGoals{want: set.ReplicationAcks, maxLag: max(set.AcksTimeout/2, minLagLimit).Milliseconds(), disconnected: disconnectGrace.Milliseconds()}
 	if s := t.ShardOf(t.Self()); s != nil && s.Primary == t.Self() {
 		return s, g
 	}

@@ -19,7 +19,7 @@ import (
 func TestInSync(t *testing.T) {
 	t.Parallel()
 	datadriven.Walk(t, "testdata/insync", func(t *testing.T, path string) {
-		m, at, goals := inSync{}, int64(0), inSyncGoals{want: 1, late: 500, disconnected: 100}
+		m, at, goals := inSync{}, int64(0), inSyncGoals{want: 1, maxLag: 500, disconnected: 100}
 		shard := &epoch.Shard{ID: fixture.ID("1"), Primary: fixture.ID("f"), Epoch: 1, Revision: 1, Members: []slotmap.NodeID{fixture.ID("a"), fixture.ID("b"), fixture.ID("c"), fixture.ID("f")}}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {

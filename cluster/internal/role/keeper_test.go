@@ -137,8 +137,8 @@ func TestGate(t *testing.T) {
 	if k.step(); !closed(wait) || !k.o.Lease.Serving() {
 		t.Error("commands still wait although the node serves")
 	}
-	if over, _ := k.gate.Wait(time.Nanosecond); over != nil {
-		<-over
+	if opened, _ := k.gate.Wait(time.Nanosecond); opened != nil {
+		<-opened
 	}
 	if k.Wait() != nil {
 		t.Error("commands wait indefinitely")

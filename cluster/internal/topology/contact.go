@@ -41,18 +41,18 @@ func (t *Table) Contacts(now int64) iter.Seq2[slotmap.NodeID, Contact] {
 		large := len(t.peers) > SmallClusterSize && t.RandomResponsive() != ""
 		introduction := min(maxIntroduction, t.set.NodeTimeout.Milliseconds()/4)
 		for id, p := range t.peers {
-			how := ContactInTurn
+			method := ContactInTurn
 			switch {
 			case id == t.self:
 				continue
 			case p.gossipAlive && !p.stored:
-				how = InContact
+				method = InContact
 			case large && (!p.stored || t.Formed()) && now < p.created+introduction:
-				how = ContactByIntroduction
+				method = ContactByIntroduction
 			case !large || !t.Formed():
-				how = ContactNow
+				method = ContactNow
 			}
-			if !yield(id, how) {
+			if !yield(id, method) {
 				return
 			}
 		}

@@ -108,13 +108,13 @@ func (t *Table) silent(id slotmap.NodeID, since int64) {
 }
 
 // Refused records whether a peer's port refuses connections, and reports whether that changed.
-func (t *Table) Refused(id slotmap.NodeID, yes bool, now int64) bool {
+func (t *Table) Refused(id slotmap.NodeID, refused bool, now int64) bool {
 	p := t.peers[id]
-	if p == nil || id == t.self || p.connRefused == yes {
+	if p == nil || id == t.self || p.connRefused == refused {
 		return false
 	}
-	p.connRefused = yes
-	if yes {
+	p.connRefused = refused
+	if refused {
 		t.silent(id, now)
 	}
 	return true
@@ -127,7 +127,7 @@ func (t *Table) detect(now int64) (changed bool) {
 	var suspects []slotmap.NodeID
 	// Once all suspects are marked as failed, the report is repeated rarely, because only newly
 	// started nodes need it.
-	again := 3 * timeout / 2
+	reportInterval := 3 * timeout / 2
 	for _, id := range t.ids() {
 		p := t.peers[id]
 		if id == t.self {
@@ -137,14 +137,14 @@ func (t *Table) detect(now int64) (changed bool) {
 		if counts && (suspected || p.connRefused) {
 			suspects = append(suspects, id)
 			if !p.failed {
-				again = timeout / 2
+				reportInterval = timeout / 2
 			}
 		}
 		changed = changed || suspected != p.suspected
 		p.suspected = suspected
 	}
 	me := t.me()
-	if !slices.Equal(me.Suspects, suspects) || len(suspects) > 0 && now-t.up.reported >= again {
+	if !slices.Equal(me.Suspects, suspects) || len(suspects) > 0 && now-t.up.reported >= reportInterval {
 		me.Suspects, t.up.reported, changed = suspects, now, true
 		t.touch()
 	}

@@ -13,10 +13,10 @@ func TestSuspicionsAreRateLimited(t *testing.T) {
 	t.Parallel()
 	const timeout, dead = 1000, "d"
 	for _, c := range []struct {
-		name                   string
-		slots                  string
-		agreed                 bool // the other primary also suspects the node
-		atLeast, most, suspect int
+		name                     string
+		slots                    string
+		agreed                   bool // the other primary also suspects the node
+		atLeast, atMost, suspect int
 	}{
 		{"primary with an unconfirmed suspicion", "0-5", false, 16, 21, 1},
 		{"primary after the node has failed", "0-5", true, 6, 9, 1},
@@ -50,8 +50,8 @@ func TestSuspicionsAreRateLimited(t *testing.T) {
 				}
 				tab.Tick(now)
 			}
-			if published := int(tab.me().Version - before); published < c.atLeast || published > c.most {
-				t.Errorf("%d new records in ten node timeouts, want %d to %d", published, c.atLeast, c.most)
+			if published := int(tab.me().Version - before); published < c.atLeast || published > c.atMost {
+				t.Errorf("%d new records in ten node timeouts, want %d to %d", published, c.atLeast, c.atMost)
 			}
 			if n := len(tab.me().Suspects); n != c.suspect {
 				t.Errorf("the record lists %d suspects", n)

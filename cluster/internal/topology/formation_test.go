@@ -39,9 +39,9 @@ func TestReadsWaitForTheFirstSync(t *testing.T) {
 		g.Version = version
 		return g
 	}
-	want := func(slot uint16, yes bool) {
+	want := func(slot uint16, replicates bool) {
 		t.Helper()
-		if got := tab.View().Replicates(slot); got != yes {
+		if got := tab.View().Replicates(slot); got != replicates {
 			t.Errorf("slot %d: Replicates() = %v, want the opposite", slot, got)
 		}
 	}

@@ -26,13 +26,13 @@ func TestHeldSlots(t *testing.T) {
 	t.Parallel()
 	b := emptyPublisher()
 	held := func(slots ...uint16) (<-chan struct{}, bool) { return b.Load().Suspended(slots, len(slots) == 0) }
-	if _, yes := held(); yes {
+	if _, suspended := held(); suspended {
 		t.Error("a slot is suspended although no grant is pending")
 	}
 	both, one := b.Suspend(set(7, 8)), b.Suspend(set(8, 8))
-	seven, yes7 := held(7)
-	eight, yes8 := held(3, 8)
-	if _, yes9 := held(9); seven == nil || eight == nil || !yes7 || !yes8 || yes9 {
+	seven, suspended7 := held(7)
+	eight, suspended8 := held(3, 8)
+	if _, suspended9 := held(9); seven == nil || eight == nil || !suspended7 || !suspended8 || suspended9 {
 		t.Fatal("want slots 7 and 8, but not 9, to be suspended")
 	}
 	if wait, blocked := held(); wait == nil || !blocked {
@@ -41,21 +41,21 @@ func TestHeldSlots(t *testing.T) {
 	b.Release(both)
 	<-seven
 	<-eight // the caller should check again
-	_, yes7 = held(7)
-	if _, yes8 = held(8); yes7 || !yes8 {
+	_, suspended7 = held(7)
+	if _, suspended8 = held(8); suspended7 || !suspended8 {
 		t.Error("want only slot 8 to remain suspended")
 	}
 	one.gate.Open() // as on a timeout
-	if wait, yes := held(8); wait != nil || !yes {
+	if wait, suspended := held(8); wait != nil || !suspended {
 		t.Error("want slot 8 to remain suspended without a wait channel")
 	}
 	b.Release(one)
-	if _, yes := held(8); yes {
+	if _, suspended := held(8); suspended {
 		t.Error("slot 8 is still suspended")
 	}
 	late := b.Suspend(set(9, 9))
 	b.ReleaseAll()
-	if _, yes := held(9); yes || b.Suspends(late) {
+	if _, suspended := held(9); suspended || b.Suspends(late) {
 		t.Error("a slot is suspended after all holds were released")
 	}
 }
@@ -106,7 +106,7 @@ func TestGrantedWhileHeld(t *testing.T) {
 		b.Store(v)
 	}
 	show(mine)
-	var given sync.Mutex // models the slot lock, which the granter acquires after suspending
+	var slotLock sync.Mutex // models the slot lock, which the granter acquires after suspending
 	done := make(chan struct{})
 	var readers sync.WaitGroup
 	granted := false // the slot has been granted away
@@ -118,27 +118,27 @@ func TestGrantedWhileHeld(t *testing.T) {
 					return
 				default:
 				}
-				given.Lock()
+				slotLock.Lock()
 				v := b.Load()
 				if _, held := v.Suspended([]uint16{slot}, false); !held && v.Owns(slot) && granted {
 					t.Error("a command may run on a slot that was granted to another node")
 				}
-				given.Unlock()
+				slotLock.Unlock()
 			}
 		})
 	}
 	for range seeds.Cases(soak.Size(400, 2000)) {
 		one := b.Suspend(only(slot))
-		given.Lock() // all earlier commands have finished
+		slotLock.Lock() // all earlier commands have finished
 		granted = true
-		given.Unlock()
+		slotLock.Unlock()
 		show(others)
 		b.Release(one)
 		one = b.Suspend(only(slot))
 		show(mine) // the slot returns
-		given.Lock()
+		slotLock.Lock()
 		granted = false
-		given.Unlock()
+		slotLock.Unlock()
 		b.Release(one)
 	}
 	close(done)

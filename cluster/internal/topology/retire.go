@@ -23,15 +23,15 @@ import (
 // errRetiring rejects an import on a primary that is about to leave its shard.
 const errRetiring = TryAgain("This node has lost its last slot and is about to become a replica")
 
-// findSuccessorShard determines which shard has taken this node's last slot. had holds the slots
-// that the node owned before the latest table.
-func (t *Table) findSuccessorShard(had []slotmap.Range) {
+// findSuccessorShard determines which shard has taken this node's last slot. prevSlots holds the
+// slots that the node owned before the latest table.
+func (t *Table) findSuccessorShard(prevSlots []slotmap.Range) {
 	s := t.ShardOf(t.self)
 	if s == nil || s.Primary != t.self || len(t.me().Slots) > 0 {
 		t.successorShard = ""
 		return
 	}
-	lost := slotmap.SetOf(had)
+	lost := slotmap.SetOf(prevSlots)
 	if t.successorShard == "" { // a previous run may have migrated the last slots away
 		for _, r := range t.leaving.Ranges() {
 			lost.AddRange(r)

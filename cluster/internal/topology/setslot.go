@@ -43,7 +43,7 @@ func (t *Table) PendingDrop() *slotmap.Set {
 }
 
 // MayGrant validates SETSLOT NODE and reports whether a grant must be requested.
-func (t *Table) MayGrant(slot uint16, to slotmap.NodeID, keys int64) (ask bool, err error) {
+func (t *Table) MayGrant(slot uint16, to slotmap.NodeID, keys int64) (needsGrant bool, err error) {
 	owner, from := t.owners.Owner(slot), t.importing[slot]
 	switch {
 	case t.peers[to] == nil:

@@ -49,14 +49,14 @@ func (t *Table) Learn(g *epoch.Table, now int64) (unmarked []uint16) {
 	t.grants = g
 	t.currentEpoch = max(t.currentEpoch, g.Epoch)
 	me := t.me()
-	had := me.Slots
+	prevSlots := me.Slots
 	if me.Group != g.Cluster || me.Generation != g.Generation || me.Granted != g.Granted {
 		me.Group, me.Generation, me.Granted = g.Cluster, g.Generation, g.Granted
 		t.touch()
 	}
 	t.Recompute(now)
-	if len(had) > 0 && len(me.Slots) == 0 || t.successorShard != "" || t.leaving != (slotmap.Set{}) {
-		t.findSuccessorShard(had)
+	if len(prevSlots) > 0 && len(me.Slots) == 0 || t.successorShard != "" || t.leaving != (slotmap.Set{}) {
+		t.findSuccessorShard(prevSlots)
 	}
 	t.UpdateHealth(now)
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(marked)), t.isMarked)

@@ -245,12 +245,12 @@ func TestMayGrant(t *testing.T) {
 	t.Parallel()
 	a, b, c := digitID("a"), digitID("b"), digitID("c")
 	for _, tc := range []struct {
-		name     string
-		slot     uint16
-		to, from slotmap.NodeID
-		keys     int64
-		ask      bool
-		err      string
+		name       string
+		slot       uint16
+		to, from   slotmap.NodeID
+		keys       int64
+		needsGrant bool
+		err        string
 	}{
 		{"assigned to another node, empty", 1, b, "", 0, true, ""},
 		{"assigned to another node, with keys", 1, b, "", 1, false, "Can't assign hashslot 1"},
@@ -266,9 +266,9 @@ func TestMayGrant(t *testing.T) {
 		if tc.from != "" {
 			tab.importing[tc.slot] = tc.from
 		}
-		ask, err := tab.MayGrant(tc.slot, tc.to, tc.keys)
-		if ask != tc.ask || (err == nil) != (tc.err == "") || err != nil && !strings.HasPrefix(err.Error(), tc.err) {
-			t.Errorf("%s: %v %v", tc.name, ask, err)
+		needsGrant, err := tab.MayGrant(tc.slot, tc.to, tc.keys)
+		if needsGrant != tc.needsGrant || (err == nil) != (tc.err == "") || err != nil && !strings.HasPrefix(err.Error(), tc.err) {
+			t.Errorf("%s: %v %v", tc.name, needsGrant, err)
 		}
 	}
 }

@@ -237,9 +237,9 @@ func (t *Table) expireOverrides(claimed *slotmap.Map, now int64) {
 	for slot, e := range t.local {
 		confirmed := e.owner != "" && claimed.Owner(slot) == e.owner
 		overtaken := claimed.Epoch(slot) > e.epoch && claimed.Owner(slot) != t.self
-		late := e.until != 0 && now >= e.until
+		expired := e.until != 0 && now >= e.until
 		gone := e.owner != "" && t.peers[e.owner] == nil
-		if confirmed || overtaken || late || gone {
+		if confirmed || overtaken || expired || gone {
 			delete(t.local, slot)
 		}
 	}
@@ -248,17 +248,17 @@ func (t *Table) expireOverrides(claimed *slotmap.Map, now int64) {
 // applyOverrides removes the overridden slots from other nodes' claims and adds the claims that
 // replace them.
 func (t *Table) applyOverrides(claims []slotmap.Claim) []slotmap.Claim {
-	given := make(map[slotmap.NodeID]*slotmap.Set)
+	assigned := make(map[slotmap.NodeID]*slotmap.Set)
 	for slot, e := range t.local {
 		if e.owner == "" || e.owner == t.self {
 			continue
 		}
-		if given[e.owner] == nil {
-			given[e.owner] = new(slotmap.Set)
+		if assigned[e.owner] == nil {
+			assigned[e.owner] = new(slotmap.Set)
 		}
-		given[e.owner].Add(slot)
+		assigned[e.owner].Add(slot)
 	}
-	out := make([]slotmap.Claim, 0, len(claims)+len(given))
+	out := make([]slotmap.Claim, 0, len(claims)+len(assigned))
 	for _, c := range claims {
 		if c.Node != t.self {
 			set := slotmap.SetOf(c.Slots)
@@ -269,7 +269,7 @@ func (t *Table) applyOverrides(claims []slotmap.Claim) []slotmap.Claim {
 		}
 		out = append(out, c)
 	}
-	for id, set := range given {
+	for id, set := range assigned {
 		out = append(out, slotmap.Claim{Node: id, Epoch: t.currentEpoch, Slots: set.Ranges()})
 	}
 	return out

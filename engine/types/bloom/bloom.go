@@ -148,9 +148,9 @@ func (f *Filter) appendPages(ids []paged.PageID, n int, h hash, from uint64) []p
 // bit. Up to half of the bits are set, so an absent item costs at most two pages on average.
 func (f *Filter) inLayer(n int, h hash) bool {
 	// After this many set bits the item is probably present, so a probe requests all other pages.
-	const convincing = 4
+	const preloadAfterBits = 4
 	for l, i := &f.layers[n], uint64(0); i < l.hashes; i++ {
-		if f.probing && i == convincing {
+		if f.probing && i == preloadAfterBits {
 			f.array.Preload(f.appendPages(nil, n, h, i))
 		}
 		if !f.isSet(n, l.bit(h, i)) {

@@ -51,7 +51,7 @@ func (q *Query) rejects(x Sample) bool {
 }
 
 // selected is like scan, but visits only the samples that q selects.
-func (s *Series) selected(q *Query, whole func(c *chunk.Chunk) (used, more bool), fn func([]Sample) bool) error {
+func (s *Series) selected(q *Query, useSummary func(c *chunk.Chunk) (used, more bool), fn func([]Sample) bool) error {
 	from, to := max(q.From, s.cutoff()), q.To
 	if len(q.Times) > 0 {
 		from, to = max(from, q.Times[0]), min(to, q.Times[len(q.Times)-1])
@@ -78,8 +78,8 @@ func (s *Series) selected(q *Query, whole func(c *chunk.Chunk) (used, more bool)
 		if stopped() {
 			return true, false
 		}
-		if whole != nil && !q.filters() {
-			used, more = whole(c)
+		if useSummary != nil && !q.filters() {
+			used, more = useSummary(c)
 		}
 		return used, more
 	}

@@ -85,14 +85,15 @@ func (s *Series) walk(from, to int64, reverse bool, fn func(c *storedChunk) bool
 }
 
 // scan is like walk, but passes fn the samples in the range, one chunk at a time and in ascending
-// order within each chunk. If whole is not nil, scan first calls it for each chunk that is entirely
-// in the range. If whole reports that it used the chunk's summary, fn is not called for that chunk.
-func (s *Series) scan(from, to int64, reverse bool, whole func(c *chunk.Chunk) (used, more bool), fn func([]Sample) bool) error {
+// order within each chunk. If useSummary is not nil, scan first calls it for each chunk that is
+// entirely in the range. If useSummary reports that it used the chunk's summary, fn is not called
+// for that chunk.
+func (s *Series) scan(from, to int64, reverse bool, useSummary func(c *chunk.Chunk) (used, more bool), fn func([]Sample) bool) error {
 	var buf []Sample
 	var corrupt error
 	err := s.walk(from, to, reverse, func(c *storedChunk) bool {
-		if whole != nil && c.within(from, to) {
-			if used, more := whole(&c.Chunk); used {
+		if useSummary != nil && c.within(from, to) {
+			if used, more := useSummary(&c.Chunk); used {
 				return more
 			}
 		}

@@ -72,13 +72,13 @@ type value struct {
 	write  Write
 	key    engine.Key
 	digest types.Digest
-	// neighbor is another key in the same slot, and distant a key in another slot.
-	neighbor, distant engine.Key
+	// neighbor is another key in the same slot, and otherSlot a key in another slot.
+	neighbor, otherSlot engine.Key
 }
 
 func newValue(t *testing.T, code keys.Type, write Write) *value {
 	s := newStore(t)
-	v := &value{store: s, write: write, key: s.Key("{a}key"), neighbor: s.Key("{a}neighbor"), distant: s.Key("{b}distant")}
+	v := &value{store: s, write: write, key: s.Key("{a}key"), neighbor: s.Key("{a}neighbor"), otherSlot: s.Key("{b}distant")}
 	v.writeAt(v.key)
 	if got := v.record(v.key).Type; got != code {
 		t.Fatalf("the value has type %d, want %d", got, code)
@@ -96,7 +96,7 @@ func (v *value) writeAt(k engine.Key) {
 
 // checkCopy checks that a copy is equal to the original and independent of it.
 func checkCopy(v *value) {
-	for _, to := range []engine.Key{v.neighbor, v.distant} {
+	for _, to := range []engine.Key{v.neighbor, v.otherSlot} {
 		v.update(func(t *engine.Txn) error { return errorOf(types.Copy(t, v.key, to)) }, v.key, to)
 		v.expect(to, v.digest)
 		if v.writeAt(to); v.digestOf(to) == v.digest {
@@ -108,7 +108,7 @@ func checkCopy(v *value) {
 
 func checkRename(v *value) {
 	from := v.key
-	for _, to := range []engine.Key{v.neighbor, v.distant} {
+	for _, to := range []engine.Key{v.neighbor, v.otherSlot} {
 		v.update(func(t *engine.Txn) error { return errorOf(types.Rename(t, from, to)) }, from, to)
 		v.expect(to, v.digest)
 		v.expect(from, types.Digest{})
@@ -179,14 +179,14 @@ func checkDump(v *value) {
 	restore := func(expireAt int64) {
 		loaded, err := rdb.Load(payload, math.MaxInt32)
 		v.must(err)
-		v.update(func(t *engine.Txn) error { return rdb.Store(t, v.distant, &loaded, expireAt) }, v.distant)
+		v.update(func(t *engine.Txn) error { return rdb.Store(t, v.otherSlot, &loaded, expireAt) }, v.otherSlot)
 	}
 	for range 2 {
 		restore(0)
-		v.expect(v.distant, v.digest)
-		v.writeAt(v.distant)
+		v.expect(v.otherSlot, v.digest)
+		v.writeAt(v.otherSlot)
 	}
-	if restore(math.MaxInt64); v.record(v.distant).ExpireAt != math.MaxInt64 {
+	if restore(math.MaxInt64); v.record(v.otherSlot).ExpireAt != math.MaxInt64 {
 		v.t.Error("the restored key has no expiry")
 	}
 }
@@ -201,7 +201,7 @@ func checkMalformed(v *value) {
 	restore := func(body []byte) error {
 		loaded, _, err := rdb.OpenBare(slices.Concat(body, footer), 1<<20)
 		if err == nil {
-			err = v.Update(func(t *engine.Txn) error { return rdb.Store(t, v.distant, &loaded, 0) }, v.distant)
+			err = v.Update(func(t *engine.Txn) error { return rdb.Store(t, v.otherSlot, &loaded, 0) }, v.otherSlot)
 		}
 		if err != nil && !errors.Is(err, rdb.ErrFormat) {
 			v.t.Fatalf("got %v, want ErrFormat", err)
@@ -216,7 +216,7 @@ func checkMalformed(v *value) {
 		for _, flip := range []byte{0x01, 0x80} {
 			changed := bytes.Clone(body)
 			if changed[i] ^= flip; restore(changed) == nil {
-				v.verify(v.distant)
+				v.verify(v.otherSlot)
 			}
 		}
 	}
@@ -246,8 +246,8 @@ func checkFile(v *value) {
 	e.Bare(&bare)
 	loaded, _, err := rdb.OpenBare([]byte(bare.String()), math.MaxInt32)
 	v.must(err)
-	v.update(func(t *engine.Txn) error { return rdb.Store(t, v.distant, &loaded, 0) }, v.distant)
-	v.expect(v.distant, v.digest)
+	v.update(func(t *engine.Txn) error { return rdb.Store(t, v.otherSlot, &loaded, 0) }, v.otherSlot)
+	v.expect(v.otherSlot, v.digest)
 	if _, err := f.Next(); !errors.Is(err, io.EOF) {
 		v.t.Errorf("after the value: got %v, want the end of the file", err)
 	}

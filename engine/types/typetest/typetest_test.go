@@ -181,9 +181,9 @@ func TestAfterCopy(t *testing.T) {
 	t.Parallel()
 	v := newValue(t, floatsCode, writeFloat)
 	v.update(func(t *engine.Txn) error {
-		return errors.Join(errorOf(types.Copy(t, v.key, v.neighbor)), errorOf(types.Rename(t, v.key, v.distant)))
-	}, v.key, v.distant)
-	if copied, renamed := v.record(v.neighbor).Value[0], v.record(v.distant).Value[0]; copied != 1 || renamed != 0 {
+		return errors.Join(errorOf(types.Copy(t, v.key, v.neighbor)), errorOf(types.Rename(t, v.key, v.otherSlot)))
+	}, v.key, v.otherSlot)
+	if copied, renamed := v.record(v.neighbor).Value[0], v.record(v.otherSlot).Value[0]; copied != 1 || renamed != 0 {
 		t.Errorf("AfterCopy ran %d times for Copy and %d times for Rename", copied, renamed)
 	}
 }

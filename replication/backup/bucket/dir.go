@@ -70,11 +70,11 @@ func mapFileError(err error) error {
 }
 
 func (f *dirBackend) put(ctx context.Context, t *retrier, name string, r io.Reader, size int64) (at time.Time, err error) {
-	seeker, again := r.(io.Seeker)
+	seeker, canRetry := r.(io.Seeker)
 	var start int64
-	if again {
+	if canRetry {
 		if start, err = seeker.Seek(0, io.SeekCurrent); err != nil {
-			again = false // for example an os.File that is a pipe
+			canRetry = false // for example an os.File that is a pipe
 		}
 	}
 	first := true
@@ -85,7 +85,7 @@ func (f *dirBackend) put(ctx context.Context, t *retrier, name string, r io.Read
 			}
 		}
 		first = false
-		if at, err = f.write(ctx, name, r, size); err != nil && !again {
+		if at, err = f.write(ctx, name, r, size); err != nil && !canRetry {
 			return permanentError{err}
 		}
 		return err

@@ -9,15 +9,15 @@ import (
 
 func TestURLs(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ url, shown, fails string }{
-		{url: "file:///mnt/backup", shown: "file:///mnt/backup"},
-		{url: "file:///mnt/my%20backup/", shown: "file:///mnt/my%20backup"},
-		{url: "s3://bucket", shown: "s3://bucket/"},
-		{url: "s3://bucket/", shown: "s3://bucket/"},
-		{url: "s3://bucket/a/b/?region=eu-west-1", shown: "s3://bucket/a/b?region=eu-west-1"},
-		{url: "s3://bucket/a?endpoint=https://host:9000/&role=yes", shown: "s3://bucket/a?endpoint=https://host:9000&role=yes"},
-		{url: "s3://bucket/a?lock-days=7&style=path&lock=GOVERNANCE", shown: "s3://bucket/a?style=path&lock=governance&lock-days=7"},
-		{url: "s3://bucket/a?as-of=2026-01-01T08:00:00+08:00", shown: "s3://bucket/a?as-of=2026-01-01T00:00:00Z"},
+	for _, c := range []struct{ url, canonical, fails string }{
+		{url: "file:///mnt/backup", canonical: "file:///mnt/backup"},
+		{url: "file:///mnt/my%20backup/", canonical: "file:///mnt/my%20backup"},
+		{url: "s3://bucket", canonical: "s3://bucket/"},
+		{url: "s3://bucket/", canonical: "s3://bucket/"},
+		{url: "s3://bucket/a/b/?region=eu-west-1", canonical: "s3://bucket/a/b?region=eu-west-1"},
+		{url: "s3://bucket/a?endpoint=https://host:9000/&role=yes", canonical: "s3://bucket/a?endpoint=https://host:9000&role=yes"},
+		{url: "s3://bucket/a?lock-days=7&style=path&lock=GOVERNANCE", canonical: "s3://bucket/a?style=path&lock=governance&lock-days=7"},
+		{url: "s3://bucket/a?as-of=2026-01-01T08:00:00+08:00", canonical: "s3://bucket/a?as-of=2026-01-01T00:00:00Z"},
 		{url: "s3://bucket/a?as-of=2026-01-01T08:00:00", fails: "with a zone"},
 		{url: "s3://bucket/a?as-of=", fails: "with a zone"},
 		{url: "s3://bucket/a?style=", fails: "path or virtual"},
@@ -53,12 +53,12 @@ func TestURLs(t *testing.T) {
 		switch {
 		case err == nil && c.fails != "":
 			t.Errorf("%s: Open succeeded, want an error", c.url)
-		case err == nil && b.String() != c.shown:
-			t.Errorf("%s: String() = %s, want %s", c.url, b, c.shown)
+		case err == nil && b.String() != c.canonical:
+			t.Errorf("%s: String() = %s, want %s", c.url, b, c.canonical)
 		case err != nil && (c.fails == "" || !strings.Contains(err.Error(), c.fails) || strings.Contains(err.Error(), "HIDDEN")):
 			t.Errorf("%s: %v", c.url, err)
 		case err == nil:
-			if again, err := bucket.Open(b.String(), bucket.Options{}); err != nil || again.String() != c.shown {
+			if again, err := bucket.Open(b.String(), bucket.Options{}); err != nil || again.String() != c.canonical {
 				t.Errorf("%s: reopening its String() returned %v, %v", c.url, again, err)
 			}
 		}

@@ -106,10 +106,10 @@ func readGolden(t *testing.T, b bucket.Bucket) {
 	if end := readAll(t, b, opener, &cut.Lines[0]); end != cut.Cut.Lines[0].Offset {
 		t.Errorf("the log ends at %d: %+v", end, cut.Lines[0])
 	}
-	reach := Windows(l)
+	covered := Windows(l)
 	latest, err := Plan(l, Target{})
-	if err != nil || len(reach.Times) != 1 || !latest.Time.Equal(reach.Times[0].To) {
-		t.Fatalf("%v: %+v, %v", reach, latest, err)
+	if err != nil || len(covered.Times) != 1 || !latest.Time.Equal(covered.Times[0].To) {
+		t.Fatalf("%v: %+v, %v", covered, latest, err)
 	}
 	if end := readAll(t, b, opener, &latest.Lines[0]); end != latest.Lines[0].Limit.Offset {
 		t.Errorf("the log ends at %d: %+v", end, latest.Lines[0])

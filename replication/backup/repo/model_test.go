@@ -458,20 +458,20 @@ func (w *model) check(t *rapid.T) {
 		}
 	}
 	view, _ := newView(l, "")
-	reach := view.coverage(allSlots())
-	if len(reach.Conflicts) > 0 {
-		t.Fatalf("unexpected conflicts: %v\n%s", reach.Conflicts, w.dump())
+	covered := view.coverage(allSlots())
+	if len(covered.Conflicts) > 0 {
+		t.Fatalf("unexpected conflicts: %v\n%s", covered.Conflicts, w.dump())
 	}
-	if i := slices.IndexFunc(reach.Gaps, func(g Gap) bool { return g.Corrupt }); i >= 0 {
-		t.Fatalf("unexpected corruption: %+v\n%s", reach.Gaps[i], w.dump())
+	if i := slices.IndexFunc(covered.Gaps, func(g Gap) bool { return g.Corrupt }); i >= 0 {
+		t.Fatalf("unexpected corruption: %+v\n%s", covered.Gaps[i], w.dump())
 	}
 	for range 5 {
 		wall := rapid.SampledFrom(walls).Draw(t, "wall")
 		at := time.UnixMilli(wall)
 		r, err := Plan(l, Target{Time: at})
-		inside := slices.ContainsFunc(reach.Times, func(x Window) bool { return !at.Before(x.From) && !at.After(x.To) })
+		inside := slices.ContainsFunc(covered.Times, func(x Window) bool { return !at.Before(x.From) && !at.After(x.To) })
 		if inside != (err == nil) && wall >= l.pruned() {
-			t.Fatalf("%d: inside windows %v = %v, but Plan returned %v\n%s", wall, reach.Times, inside, err, w.dump())
+			t.Fatalf("%d: inside windows %v = %v, but Plan returned %v\n%s", wall, covered.Times, inside, err, w.dump())
 		}
 		if w.mustBeRestorable(wall) && at.After(w.now.Add(-w.keep)) && err != nil {
 			t.Fatalf("failed to restore %d: %v\n%s", wall, err, w.dump())

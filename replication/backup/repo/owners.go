@@ -62,11 +62,11 @@ func (l *Listing) claims() map[string]*slotmap.Set {
 	heads := slices.SortedFunc(maps.Values(newest), func(a, b *Head) int {
 		return cmp.Or(cmp.Compare(b.Wall, a.Wall), cmp.Compare(a.Line, b.Line))
 	})
-	taken, sets := &slotmap.Set{}, map[string]*slotmap.Set{}
+	assigned, sets := &slotmap.Set{}, map[string]*slotmap.Set{}
 	for _, h := range heads {
 		set, _ := ParseSlots(h.Slots)
-		sets[h.Line] = slotmap.Without(set, taken)
-		addAll(taken, set)
+		sets[h.Line] = slotmap.Without(set, assigned)
+		addAll(assigned, set)
 	}
 	return sets
 }

@@ -139,9 +139,9 @@ func decodeIndex(b []byte) (i Index, err error) {
 			err = errIndex
 			return make([]byte, n)
 		}
-		taken := b[:n]
+		consumed := b[:n]
 		b = b[n:]
-		return taken
+		return consumed
 	}
 	head := take(4)
 	if err == nil && (head[0] < indexVersion || head[0] > MaxFormat) {
@@ -220,10 +220,10 @@ func (p *Pack) Reset(from uint64) {
 // data, so its buffer should hold at least 4 MiB; larger records are consumed in parts. Add stops
 // before a record that starts a term, unless it is the piece's first; see AtTermStart. Invalid
 // records result in log.ErrNotRecord.
-func (p *Pack) Add(raw []byte) (taken int, err error) {
+func (p *Pack) Add(raw []byte) (consumed int, err error) {
 	var slots []uint16
 	for !p.term {
-		rest := raw[taken:]
+		rest := raw[consumed:]
 		if p.rest > 0 {
 			rest = rest[:min(p.rest, len(rest))]
 			p.rest -= len(rest)
@@ -231,7 +231,7 @@ func (p *Pack) Add(raw []byte) (taken int, err error) {
 			v, size, ok, err := log.DecodeRecord(rest, p.to, slots[:0])
 			switch {
 			case err != nil:
-				return taken, err
+				return consumed, err
 			case ok && v.Kind == log.KindTerm && p.to > p.from:
 				p.term = true
 				continue
@@ -245,19 +245,19 @@ func (p *Pack) Add(raw []byte) (taken int, err error) {
 				p.index.slots = nil
 				p.rest = size - len(rest)
 			default:
-				return taken, nil
+				return consumed, nil
 			}
 		}
 		if len(rest) == 0 {
-			return taken, nil
+			return consumed, nil
 		}
 		if _, err := p.enc.Write(rest); err != nil {
-			return taken, err
+			return consumed, err
 		}
-		taken += len(rest)
+		consumed += len(rest)
 		p.to += uint64(len(rest))
 	}
-	return taken, nil
+	return consumed, nil
 }
 
 // recordTime records the timestamp of a record.
