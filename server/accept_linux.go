@@ -89,7 +89,7 @@ func (l *loop) newConn(fd int) *conn {
 	c.loop, c.driver, c.Conn = l, l, c
 	c.Kill = func() {
 		if c.killed.CompareAndSwap(false, true) {
-			c.taken.kill()
+			c.detached.kill()
 			l.post(message{c: c, kind: msgKill})
 		}
 	}

@@ -36,7 +36,7 @@ func (l *loop) expireAcks() {
 	stable := l.x.store.Stable()
 	timeout := l.srv.conf.ReplicationAcksTimeout()
 	for _, c := range l.parked {
-		if !c.gone && c.barrier <= stable && l.now.Sub(c.parkedAt) > timeout && l.x.awaitsAcks(c) {
+		if !c.removed && c.barrier <= stable && l.now.Sub(c.parkedAt) > timeout && l.x.awaitsAcks(c) {
 			c.fail(&c.unstable, resp.ErrNotAcked)
 			c.barrier = 0
 		}
@@ -49,7 +49,7 @@ func (l *loop) failParked() {
 	list := l.parked
 	l.parked = nil
 	for _, c := range list {
-		if !c.gone {
+		if !c.removed {
 			l.x.bindStore(c)
 			l.proceed(c)
 		}

@@ -41,10 +41,10 @@ func (x *executor) noteWritten(n *footprint) {
 		return
 	}
 	for _, k := range n.keys {
-		had := len(x.toServe)
+		oldLen := len(x.toServe)
 		x.toServe = b.Queues(x.toServe, k.name)
-		if had > 0 && len(x.toServe) > had && slices.Contains(x.toServe[:had], x.toServe[had]) {
-			x.toServe = x.toServe[:had]
+		if oldLen > 0 && len(x.toServe) > oldLen && slices.Contains(x.toServe[:oldLen], x.toServe[oldLen]) {
+			x.toServe = x.toServe[:oldLen]
 		}
 	}
 }
@@ -228,16 +228,16 @@ func (x *executor) serveOne(w *clients.Waiter) outcome {
 // own takes ownership of a waiter for this executor.
 func (x *executor) own(w *clients.Waiter) clients.TakeResult {
 	b := x.node.Waiters
-	taken := b.Take(w)
-	if taken != clients.Busy || !x.blocking {
-		return taken
+	result := b.Take(w)
+	if result != clients.Busy || !x.blocking {
+		return result
 	}
 	x.commitGroup()
 	x.unpinStore()
-	taken = b.Await(w)
+	result = b.Await(w)
 	x.pinStore()
 	x.serving = x.node.Serving()
-	return taken
+	return result
 }
 
 // unblockedConn is a blocked connection whose request this executor ran on behalf of its driver.

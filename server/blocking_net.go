@@ -30,7 +30,7 @@ func (d *netDriver) block(c *conn) verdict {
 			if v = d.deliverBlocked(c); v != proceed {
 				return v
 			}
-		case <-peer.gone:
+		case <-peer.disconnected:
 			if !b.TryOwn(&c.Client) {
 				<-c.woken
 			}
@@ -73,15 +73,15 @@ func (d *netDriver) sweepBlocked() {
 
 // peerWatch reads from a client whose request is waiting, in order to detect a disconnect.
 type peerWatch struct {
-	nc    net.Conn
-	gone  chan struct{}
-	done  chan struct{}
-	ended atomic.Bool
-	read  []byte
+	nc           net.Conn
+	disconnected chan struct{}
+	done         chan struct{}
+	ended        atomic.Bool
+	read         []byte
 }
 
 func watchPeer(nc net.Conn) *peerWatch {
-	w := &peerWatch{nc: nc, gone: make(chan struct{}), done: make(chan struct{})}
+	w := &peerWatch{nc: nc, disconnected: make(chan struct{}), done: make(chan struct{})}
 	go w.run()
 	return w
 }
@@ -95,7 +95,7 @@ func (w *peerWatch) run() {
 		w.read = append(w.read, chunk[:n]...)
 		if err != nil {
 			if !w.ended.Load() {
-				close(w.gone)
+				close(w.disconnected)
 			}
 			return
 		}

@@ -72,7 +72,7 @@ type conn struct {
 	interrupted chan struct{} // portable driver only: notified when the client is killed
 	takingOver  bool          // portable driver only: pass the connection to Session.Takeover
 	netMail
-	taken takenConn
+	detached detachedConn
 	epollConn
 }
 

@@ -42,7 +42,7 @@ func (l *loop) event(ev *unix.EpollEvent) {
 	case ev.Events&unix.EPOLLOUT != 0:
 		l.send(c)
 	}
-	if c.gone {
+	if c.removed {
 		return
 	}
 	if ev.Events&(unix.EPOLLIN|unix.EPOLLERR|unix.EPOLLHUP) == 0 {
@@ -94,7 +94,7 @@ func (l *loop) arm(c *conn, events uint32) {
 	case !c.closesOnPeerEOF():
 		events &^= unix.EPOLLRDHUP
 	}
-	if c.events == events || c.gone {
+	if c.events == events || c.removed {
 		return
 	}
 	if err := l.ctl(unix.EPOLL_CTL_MOD, c.fd, c.gen, events); err == nil {
@@ -179,7 +179,7 @@ func (l *loop) runAgain() {
 	for i, c := range list {
 		list[i] = nil
 		c.queued = false
-		if !c.gone && c.phase == serving && !c.finish && l.srv.mayContinue(c) {
+		if !c.removed && c.phase == serving && !c.finish && l.srv.mayContinue(c) {
 			l.process(c)
 		}
 	}

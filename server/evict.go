@@ -67,15 +67,15 @@ func (h *evictionCandidate) canEvict(b *budget.Budget, idle time.Duration, exces
 // evictClients disconnects clients whose memory other clients need. The drivers call it
 // periodically. It reports whether memory is scarce, in which case the next call should not be
 // delayed.
-func (s *Server) evictClients(now time.Time) (scarce bool) {
+func (s *Server) evictClients(now time.Time) (underPressure bool) {
 	b := s.node.ClientMemory
-	if scarce = b.Waiting() > 0 || b.Overdrawn(); !scarce || !s.evicting.TryLock() {
-		return scarce
+	if underPressure = b.Waiting() > 0 || b.Overdrawn(); !underPressure || !s.evicting.TryLock() {
+		return underPressure
 	}
 	defer s.evicting.Unlock()
 	lane, since := b.Lane()
 	candidates, closingBytes := s.evictionCandidates()
-	excess, relieve := b.Excess()-closingBytes, b.NearlyFull() && closingBytes == 0
+	excess, needsSpace := b.Excess()-closingBytes, b.NearlyFull() && closingBytes == 0
 	for _, h := range candidates {
 		idle := now.Sub(time.UnixMilli(h.c.LastActive.Load()))
 		switch {
@@ -83,9 +83,9 @@ func (s *Server) evictClients(now time.Time) (scarce bool) {
 			if h.awaitsClient && (b.Waiting() > 0 || excess > 0) && (idle > stallTimeout || now.Sub(since) > laneTimeout) {
 				s.evict(h)
 			}
-		case excess > 0 && h.canEvict(b, idle, excess), relieve && h.awaitsClient && idle > stallTimeout && h.isSignificant(b):
+		case excess > 0 && h.canEvict(b, idle, excess), needsSpace && h.awaitsClient && idle > stallTimeout && h.isSignificant(b):
 			s.evict(h)
-			excess, relieve = excess-h.size, false
+			excess, needsSpace = excess-h.size, false
 		}
 	}
 	return true

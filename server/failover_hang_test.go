@@ -11,15 +11,15 @@ import (
 	"github.com/cairndb/cairn/tools/poll"
 )
 
-// hangingLink proxies a replica's connection to its primary. While mute is locked, the primary
+// hangingLink proxies a replica's connection to its primary. While pause is locked, the primary
 // receives nothing from the replica.
-func hangingLink(t *testing.T, primary string) (port string, mute *sync.Mutex) {
+func hangingLink(t *testing.T, primary string) (port string, pause *sync.Mutex) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	mute = new(sync.Mutex)
+	pause = new(sync.Mutex)
 	var all sync.WaitGroup
 	t.Cleanup(all.Wait)
 	t.Cleanup(func() { _ = l.Close() })
@@ -29,14 +29,14 @@ func hangingLink(t *testing.T, primary string) (port string, mute *sync.Mutex) {
 			if err != nil {
 				return
 			}
-			all.Go(func() { forward(replica, primary, mute) })
+			all.Go(func() { forward(replica, primary, pause) })
 		}
 	})
 	_, port, _ = net.SplitHostPort(l.Addr().String())
-	return port, mute
+	return port, pause
 }
 
-func forward(replica net.Conn, primary string, mute *sync.Mutex) {
+func forward(replica net.Conn, primary string, pause *sync.Mutex) {
 	defer replica.Close()
 	up, err := net.Dial("tcp", primary)
 	if err != nil {
@@ -56,9 +56,9 @@ func forward(replica net.Conn, primary string, mute *sync.Mutex) {
 		if err != nil {
 			return
 		}
-		mute.Lock()
+		pause.Lock()
 		_, err = up.Write(buf[:n])
-		mute.Unlock()
+		pause.Unlock()
 		if err != nil {
 			return
 		}
@@ -70,7 +70,7 @@ func forward(replica net.Conn, primary string, mute *sync.Mutex) {
 func TestFailoverToHungReplica(t *testing.T) {
 	t.Parallel()
 	p, r := replicated(t, setup{}), replicated(t, setup{})
-	link, mute := hangingLink(t, p.addr)
+	link, pause := hangingLink(t, p.addr)
 	_, port := r.hostPort()
 	admin, replica := p.dial(), r.dial()
 	expect(t, replica, "CONFIG SET replica-announce-port "+port, "+OK")
@@ -79,8 +79,8 @@ func TestFailoverToHungReplica(t *testing.T) {
 	caughtUp(t, r, p)
 	expect(t, admin, "WAIT 1 0", ":1")
 	defer expect(t, replica, "REPLICAOF NO ONE", "+OK") // closes the link
-	mute.Lock()
-	defer mute.Unlock()
+	pause.Lock()
+	defer pause.Unlock()
 	// An acknowledgement that is still in transit would show the replica to be responsive.
 	poll.Until(t, "the primary has received nothing for a second", func() bool {
 		return !strings.Contains(do(t, admin, "INFO replication"), ",lag=0")

@@ -44,7 +44,7 @@ func (l *loop) submitFetches() (ready bool) {
 func (l *loop) completeFetches() {
 	if f := l.x.fetcher; f != nil && f.Ready() {
 		f.Complete(completionsPerTurn, func(g *engine.FetchGroup) {
-			if c := g.Owner.(*conn); !c.gone && c.phase == serving {
+			if c := g.Owner.(*conn); !c.removed && c.phase == serving {
 				l.resumeLater(c)
 			}
 		})

@@ -58,7 +58,7 @@ func (l *loop) receive() {
 			close(m.answer)
 		case msgKill:
 			switch {
-			case m.c.gone || m.c.phase == working || m.c.gen == 0:
+			case m.c.removed || m.c.phase == working || m.c.gen == 0:
 				// adopt closes a connection that was killed before adoption.
 			case m.c.phase == blocking:
 				l.closeBlocked(m.c)
@@ -87,7 +87,7 @@ func (l *loop) returned(c *conn) {
 // retry runs a delayed request again.
 func (l *loop) retry(c *conn) {
 	c.Blocked.Store(false)
-	if !c.gone {
+	if !c.removed {
 		c.phase = serving
 		l.process(c)
 	}
@@ -115,7 +115,7 @@ func (l *loop) retryDelayed(wait <-chan struct{}) {
 	list := l.delayed[wait]
 	delete(l.delayed, wait)
 	for _, c := range list {
-		if !c.gone && c.pending() == 0 { // waiting does not count as idle time
+		if !c.removed && c.pending() == 0 { // waiting does not count as idle time
 			c.LastActive.Store(l.now.UnixMilli())
 		}
 		l.retry(c)

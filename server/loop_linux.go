@@ -108,7 +108,7 @@ type epollConn struct {
 	parkedAt       time.Time // when it started waiting for the log
 	secure         *tlsState // nil without TLS
 	finish         bool      // close when the replies are sent
-	gone           bool
+	removed        bool      // closed, or detached from the loop
 	requestCounter requestCounter
 }
 

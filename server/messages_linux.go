@@ -17,7 +17,7 @@ func (l *loop) deliverAll() {
 // pending replies.
 func (l *loop) deliver(c *conn) {
 	switch {
-	case c.gone || c.dirty:
+	case c.removed || c.dirty:
 	case c.Mailbox.Load().Overflowed():
 		l.closeOverfull(c)
 	case c.phase == blocking:

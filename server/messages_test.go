@@ -38,18 +38,18 @@ func TestMessagesWaitForTheSync(t *testing.T) {
 			o.SyncPolicy = wal.Always
 		}
 		srv := start(t, s)
-		a, b, gone, l := srv.dial(), srv.dial(), srv.dial(), srv.dial()
+		a, b, disconnected, l := srv.dial(), srv.dial(), srv.dial(), srv.dial()
 		fault.slowSync(t, a, "SET stable 1")
 		expect(t, l, "SUBSCRIBE c", `*[$"subscribe" $"c" :1]`)
 
 		release := fault.hold(t)
 		send(t, a, "SET k v", "PUBLISH c written", "MULTI", "PUBLISH c together", "SET k w", "EXEC")
-		send(t, gone, "SET k2 v", "PUBLISH c orphaned")
+		send(t, disconnected, "SET k2 v", "PUBLISH c orphaned")
 		poll.Until(t, "a sync starts", func() bool { return fault.blocked.Load() > 0 })
 		expect(t, b, "PUBLISH c other", ":1")
 		expectMessage(t, l, "other")
 		expectSilence(t, "got a message before the sync", l)
-		gone.Close()
+		disconnected.Close()
 		release()
 		received := map[string]int{}
 		for i := range 3 {

@@ -266,8 +266,8 @@ func TestMigrateMatchesRedis(t *testing.T) {
 	}
 	ours, theirs := start(t, setup{}), testnode.StartRedis(t)
 	from := map[string]*wire.Conn{"cairn": ours.dial(), "redis": dial(theirs)}
-	to, inside := dial(target), dial(locked)
-	doArgs(t, inside, "AUTH", "secret")
+	to, authenticated := dial(target), dial(locked)
+	doArgs(t, authenticated, "AUTH", "secret")
 	const script = `
 	MIGRATE
 	MIGRATE $h $t a 0
@@ -313,7 +313,7 @@ func TestMigrateMatchesRedis(t *testing.T) {
 	replies := make(map[string][]string)
 	for _, name := range []string{"redis", "cairn"} {
 		doArgs(t, to, "FLUSHALL")
-		doArgs(t, inside, "FLUSHALL")
+		doArgs(t, authenticated, "FLUSHALL")
 		for line := range strings.Lines(script) {
 			args := strings.Fields(strings.NewReplacer("$h", "127.0.0.1", "$t", strconv.Itoa(target.Port), "$l", strconv.Itoa(locked.Port), `""`, "\x00").Replace(line))
 			if len(args) == 0 {
@@ -324,7 +324,7 @@ func TestMigrateMatchesRedis(t *testing.T) {
 			}
 			replies[name] = append(replies[name], strings.TrimSpace(line)+" -> "+doArgs(t, from[name], args...))
 		}
-		for _, c := range []*wire.Conn{to, inside} {
+		for _, c := range []*wire.Conn{to, authenticated} {
 			for _, db := range []string{"0", "3"} {
 				doArgs(t, c, "SELECT", db)
 				for _, key := range []string{"a", "b", "c", "d", "e", "f"} {

@@ -260,11 +260,11 @@ func (d *netDriver) process(c *conn) bool {
 func (d *netDriver) pause(c *conn) bool {
 	c.Blocked.Store(true)
 	defer c.Blocked.Store(false)
-	var gone <-chan struct{}
+	var disconnected <-chan struct{}
 	if (c.AwaitsTimed() || c.AwaitsQuery()) && d.clearReadDeadline(c) {
 		peer := watchPeer(c.nc)
 		defer peer.end(c)
-		gone = peer.gone
+		disconnected = peer.disconnected
 	}
 	for {
 		select {
@@ -274,12 +274,12 @@ func (d *netDriver) pause(c *conn) bool {
 			return !d.draining.Load()
 		case <-c.interrupted:
 			return false
-		case <-gone:
+		case <-disconnected:
 			if c.AwaitsTimed() {
 				return false
 			}
 			c.AbandonQuery()
-			gone = nil
+			disconnected = nil
 		case <-c.arrived:
 			if !d.deliver(c) {
 				return false

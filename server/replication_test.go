@@ -224,12 +224,12 @@ func TestWait(t *testing.T) {
 			t.Fatal(err)
 		}
 		poll.Until(t, "WAIT waits", func() bool { return strings.Contains(do(t, other, "CLIENT LIST"), "flags=b") })
-		gone := p.dial()
-		_ = gone.Send("WAIT", "5", "0")
-		if err := gone.Flush(); err != nil {
+		disconnected := p.dial()
+		_ = disconnected.Send("WAIT", "5", "0")
+		if err := disconnected.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		_ = gone.Close()
+		_ = disconnected.Close()
 		follow(t, r, p)
 		for _, want := range []string{"+OK", ":1", `$"w"`} {
 			if v, err := c.Receive(); err != nil || v.String() != want {

@@ -17,7 +17,7 @@ func (l *loop) commitAndReply() {
 		c := l.dirty[i]
 		c.dirty = false
 		switch {
-		case c.gone:
+		case c.removed:
 		case c.v == ended && c.killed.Load():
 			l.close(c)
 		case err != nil && c.barrier > l.x.stable:
@@ -73,7 +73,7 @@ func (l *loop) unpark() {
 	l.parked = list[:0]
 	for _, c := range list {
 		switch {
-		case c.gone:
+		case c.removed:
 		case !l.x.awaits(c):
 			l.proceed(c)
 		case failed != nil:
@@ -117,7 +117,7 @@ func (l *loop) proceed(c *conn) {
 		c.finish = c.Takeover == nil
 	}
 	l.send(c)
-	if c.gone || c.finish {
+	if c.removed || c.finish {
 		return
 	}
 	switch c.v {
@@ -277,10 +277,10 @@ func (l *loop) closeOverLimit(c *conn) {
 
 // close closes a connection that no worker owns.
 func (l *loop) close(c *conn) {
-	if c.gone {
+	if c.removed {
 		return
 	}
-	c.gone = true
+	c.removed = true
 	c.clearRevocable()
 	l.conns[c.fd] = nil
 	l.open--

@@ -162,7 +162,7 @@ func (p *replyStream) send() bool {
 	if l := s.conf.ClientOutputLimit(config.ClassNormal); l.Soft > 0 {
 		limit = l.SoftFor
 	}
-	began, taken, waiting := time.Now(), 0, false
+	began, written, waiting := time.Now(), 0, false
 	defer func() {
 		if waiting {
 			c.setAwaitsClient(false)
@@ -179,8 +179,8 @@ func (p *replyStream) send() bool {
 			return false
 		}
 		c.sent += n
-		if taken += n; taken >= outputBurst {
-			began, taken = time.Now(), 0
+		if written += n; written >= outputBurst {
+			began, written = time.Now(), 0
 		}
 		s.recordWrite(c, n, time.Now())
 		if c.pending() == 0 {

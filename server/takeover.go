@@ -14,16 +14,16 @@ func (s *Server) takeover(c *conn, nc net.Conn) {
 	c.Takeover(nc)
 }
 
-// takenConn is a connection that has been detached from its loop. CLIENT KILL closes it from
+// detachedConn is a connection that has been detached from its loop. CLIENT KILL closes it from
 // another goroutine.
-type takenConn struct {
+type detachedConn struct {
 	mu     sync.Mutex
 	nc     net.Conn
 	killed bool
 }
 
 // adopt sets the underlying connection, and closes it immediately if it was already killed.
-func (t *takenConn) adopt(nc net.Conn) {
+func (t *detachedConn) adopt(nc net.Conn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.nc = nc
@@ -32,7 +32,7 @@ func (t *takenConn) adopt(nc net.Conn) {
 	}
 }
 
-func (t *takenConn) kill() {
+func (t *detachedConn) kill() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.killed = true

@@ -18,7 +18,7 @@ func (l *loop) release(c *conn) {
 	_ = l.ctl(unix.EPOLL_CTL_DEL, c.fd, 0, 0)
 	l.conns[c.fd] = nil
 	l.open--
-	c.gone = true
+	c.removed = true
 	file := os.NewFile(uintptr(c.fd), "connection "+strconv.Itoa(c.fd))
 	nc, err := net.FileConn(file) // duplicates the descriptor
 	_ = file.Close()
@@ -31,7 +31,7 @@ func (l *loop) release(c *conn) {
 		c.secure.nc = nc
 		nc = c.secure.conn
 	}
-	c.taken.adopt(nc)
+	c.detached.adopt(nc)
 	l.srv.replicas.Go(func() {
 		defer l.srv.unregister(c)
 		defer nc.Close()

@@ -191,10 +191,10 @@ func checkCaches(t *testing.T, writes, reads string, rounds int, keys []string, 
 				}
 			})
 		}
-		for c, asks := range caches {
+		for c, client := range caches {
 			reading.Go(func() {
 				for !over.Load() {
-					if err := c.fetch(asks); err != nil {
+					if err := c.fetch(client); err != nil {
 						t.Error(err)
 						return
 					}

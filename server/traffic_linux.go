@@ -56,10 +56,10 @@ func (t *traffic) count(c *requestCounter) {
 
 // endRound derives the wait strategy from a round's counts and duration, and starts the next round.
 func (t *traffic) endRound(took time.Duration) {
-	between, own := took/time.Duration(max(t.requests, 1)), took/time.Duration(max(t.maxPerClient, 1))
-	next := traffic{round: t.round + 1, busy: between <= busyThreshold}
+	requestInterval, clientInterval := took/time.Duration(max(t.requests, 1)), took/time.Duration(max(t.maxPerClient, 1))
+	next := traffic{round: t.round + 1, busy: requestInterval <= busyThreshold}
 	next.singleClient = next.busy && t.maxPerClient == t.requests
-	if delay := min(own/batchDelayShare, maxBatchDelay); between <= batchThreshold && delay >= minBatchDelay {
+	if delay := min(clientInterval/batchDelayShare, maxBatchDelay); requestInterval <= batchThreshold && delay >= minBatchDelay {
 		next.batchDelay = delay
 	}
 	*t = next

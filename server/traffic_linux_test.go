@@ -10,9 +10,9 @@ import (
 func TestBatchDelay(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		clients    []int // requests per client in 100 ms
-		batchDelay time.Duration
-		lone       bool
+		clients      []int // requests per client in 100 ms
+		batchDelay   time.Duration
+		singleClient bool
 	}{
 		"no clients":                         {nil, 0, false},
 		"a client that waits for each reply": {[]int{3_000}, 0, true},
@@ -31,7 +31,7 @@ func TestBatchDelay(t *testing.T) {
 			}
 		}
 		l.endRound(100 * time.Millisecond)
-		if l.batchDelay != c.batchDelay || l.singleClient != c.lone {
+		if l.batchDelay != c.batchDelay || l.singleClient != c.singleClient {
 			t.Errorf("%s: got batchDelay %v, singleClient %v", name, l.batchDelay, l.singleClient)
 		}
 	}

@@ -52,17 +52,17 @@ type Key struct {
 
 // Check returns Allowed if one of the user's selectors allows the entire request. Otherwise it
 // returns the reason and the argument index from the selector that came closest.
-func (r *Permissions) Check(q *Request) (why Reason, at int) {
+func (r *Permissions) Check(q *Request) (reason Reason, at int) {
 	for _, s := range r.selectors {
 		denied, arg := s.check(q)
 		if denied == Allowed {
 			return Allowed, 0
 		}
-		if denied > why || denied == why && arg > at {
-			why, at = denied, arg
+		if denied > reason || denied == reason && arg > at {
+			reason, at = denied, arg
 		}
 	}
-	return why, at
+	return reason, at
 }
 
 func (s *selector) check(q *Request) (Reason, int) {
@@ -132,8 +132,8 @@ func (r *Permissions) AllKeys(command, db int) bool {
 // starts with one of the prefixes. If write is set, it must allow writing them, too.
 func (r *Permissions) AllowsPrefixes(q *Request, prefixes []string, write bool) bool {
 	return slices.ContainsFunc(r.selectors, func(s *selector) bool {
-		why, _ := s.check(q)
-		return why == Allowed && !slices.ContainsFunc(prefixes, func(prefix string) bool { return !s.allowsPrefix(prefix, write) })
+		reason, _ := s.check(q)
+		return reason == Allowed && !slices.ContainsFunc(prefixes, func(prefix string) bool { return !s.allowsPrefix(prefix, write) })
 	})
 }
 
@@ -146,7 +146,7 @@ func (s *selector) allowsPrefix(prefix string, write bool) bool {
 // ReadablePatterns returns the glob patterns of the keys that the selectors that allow q may read.
 func (r *Permissions) ReadablePatterns(q *Request) (globs []string) {
 	for _, s := range r.selectors {
-		if why, _ := s.check(q); why != Allowed {
+		if reason, _ := s.check(q); reason != Allowed {
 			continue
 		}
 		if s.allKeys {

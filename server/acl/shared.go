@@ -17,7 +17,7 @@ import (
 //
 // Shared definitions override a node's own files, so that a file written before a user was deleted
 // cannot bring the user back. A node-local change applies until that node restarts. If the change
-// is saved to the node's files, it also applies after a restart, and the field own is set.
+// is saved to the node's files, it also applies after a restart, and the field localChange is set.
 type Shared struct {
 	Name string
 	// Rules defines the user, and is empty for a deleted user. It is forwarded verbatim, including
@@ -25,9 +25,9 @@ type Shared struct {
 	Rules string
 	// version is a timestamp in microseconds, raised if necessary to exceed all versions known to
 	// the node.
-	version uint64
-	own     bool         // never sent to other nodes
-	perms   *Permissions // from the Rules that this release can apply
+	version     uint64
+	localChange bool         // never sent to other nodes
+	perms       *Permissions // from the Rules that this release can apply
 }
 
 // newer reports whether s supersedes o. Ties are broken the same way on all nodes.
@@ -99,7 +99,7 @@ func (u *Users) OverridesPassword(password string) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	s := u.shared[Default]
-	return s != nil && !s.own && !slices.Equal(s.perms.passwords, []string{hash([]byte(password))})
+	return s != nil && !s.localChange && !slices.Equal(s.perms.passwords, []string{hash([]byte(password))})
 }
 
 // nextVersion returns a version greater than all known versions, regardless of clock skew. The
@@ -122,7 +122,7 @@ func (u *Users) Merge(updates []*Shared) (changes []Change) {
 		}
 		u.shared[s.Name] = s
 		switch user := u.byName[s.Name]; {
-		case s.own:
+		case s.localChange:
 		case s.perms != nil:
 			changes = append(changes, u.put(s.Name, u.current(s.Name), s.perms))
 		case user != nil:
@@ -137,7 +137,7 @@ func (u *Users) Merge(updates []*Shared) (changes []Change) {
 func (u *Users) applyShared(with map[string]*Permissions) {
 	for name, s := range u.shared {
 		switch {
-		case s.own:
+		case s.localChange:
 		case s.perms != nil:
 			with[name] = s.perms
 		default:
@@ -162,9 +162,9 @@ func (u *Users) MarkLocalChanges() (changed bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for name, s := range u.shared {
-		if own := u.differs(s); own != s.own {
+		if differs := u.differs(s); differs != s.localChange {
 			marked := *s
-			marked.own, changed = own, true
+			marked.localChange, changed = differs, true
 			u.shared[name] = &marked
 		}
 	}
@@ -184,8 +184,8 @@ type SharedState struct {
 	// Digest is equal on all nodes that have received the same definitions. It does not depend on
 	// passwords.
 	Digest uint64
-	// Own is the number of users with node-local changes.
-	Own int
+	// LocalChanges is the number of users with node-local changes.
+	LocalChanges int
 }
 
 // SharedState returns a summary of the shared users.
@@ -200,7 +200,7 @@ func (u *Users) SharedState() (state SharedState) {
 			state.Users++
 		}
 		if u.differs(s) {
-			state.Own++
+			state.LocalChanges++
 		}
 	}
 	if len(u.shared) > 0 {
@@ -215,8 +215,8 @@ func (u *Users) SharedState() (state SharedState) {
 //	version [own] user name rules…
 //	version [own] deleted name
 //
-// If own is false, the text is identical on all nodes that have the same definitions.
-func (u *Users) SharedText(own bool, updates ...*Shared) string {
+// If includeLocal is false, the text is identical on all nodes that have the same definitions.
+func (u *Users) SharedText(includeLocal bool, updates ...*Shared) string {
 	u.mu.Lock()
 	all := maps.Clone(u.shared)
 	u.mu.Unlock()
@@ -229,7 +229,7 @@ func (u *Users) SharedText(own bool, updates ...*Shared) string {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		s := all[name]
 		fmt.Fprint(&text, s.version)
-		if own && s.own {
+		if includeLocal && s.localChange {
 			text.WriteString(" own")
 		}
 		if s.Rules == "" {
@@ -268,8 +268,8 @@ func (u *Users) parseShared(words []string) (*Shared, error) {
 	if err != nil {
 		return nil, errShared
 	}
-	s := &Shared{version: version, own: words[1] == "own"}
-	if words = words[1:]; s.own {
+	s := &Shared{version: version, localChange: words[1] == "own"}
+	if words = words[1:]; s.localChange {
 		words = words[1:]
 	}
 	switch {

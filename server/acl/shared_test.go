@@ -60,11 +60,11 @@ func TestDeletedUserStaysDeleted(t *testing.T) {
 	here, unreachable := New(table), New(table)
 	share(t, here, "eve", "on", "nopass", "+@all")
 	replicate(t, here, unreachable)
-	gone, err := here.DraftDelete([]string{"eve", "no body", "", "eve"})
-	if err != nil || len(gone) != 1 {
-		t.Fatalf("%v, %v", gone, err)
+	deletions, err := here.DraftDelete([]string{"eve", "no body", "", "eve"})
+	if err != nil || len(deletions) != 1 {
+		t.Fatalf("%v, %v", deletions, err)
 	}
-	here.Merge(gone)
+	here.Merge(deletions)
 	replicate(t, unreachable, here)
 	if _, err := here.Load("file", "user eve on nopass +@all\nuser own on\n"); err != nil {
 		t.Fatal(err)
@@ -86,11 +86,11 @@ func TestDeleteUserOfOtherNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, want := range []int{1, 0} { // the second time, the deletion is already known
-		gone, err := here.DraftDelete([]string{"eve"})
-		if err != nil || len(gone) != want {
-			t.Fatalf("attempt %d: %v, %v", i+1, gone, err)
+		deletions, err := here.DraftDelete([]string{"eve"})
+		if err != nil || len(deletions) != want {
+			t.Fatalf("attempt %d: %v, %v", i+1, deletions, err)
 		}
-		if changes := here.Merge(gone); len(changes) != 0 {
+		if changes := here.Merge(deletions); len(changes) != 0 {
 			t.Errorf("got changes for nonexistent users: %v", changes)
 		}
 	}
@@ -132,7 +132,7 @@ func TestLocalChange(t *testing.T) {
 	if !u.MarkLocalChanges() || u.MarkLocalChanges() {
 		t.Error("want MarkLocalChanges to report the change exactly once")
 	}
-	if u = restart(u); commands() != "-@all +get +set" || u.SharedState().Own != 1 {
+	if u = restart(u); commands() != "-@all +get +set" || u.SharedState().LocalChanges != 1 {
 		t.Errorf("saved change, after the restart: got %s", commands())
 	}
 	share(t, u, "ann", "+config")

@@ -217,12 +217,12 @@ func (s *syncer) serve(conn net.Conn) {
 	if _, err := io.ReadFull(conn, digest[:]); err != nil {
 		return
 	}
-	mine := s.users.SharedText(false)
-	if binary.BigEndian.Uint64(digest[:]) == digestOf(mine) {
+	local := s.users.SharedText(false)
+	if binary.BigEndian.Uint64(digest[:]) == digestOf(local) {
 		_, _ = conn.Write([]byte{1})
 		return
 	}
-	if writeText(conn, []byte{0}, mine) != nil {
+	if writeText(conn, []byte{0}, local) != nil {
 		return
 	}
 	if text, err := readText(conn); err == nil {

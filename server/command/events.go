@@ -27,10 +27,10 @@ func (c *Ctx) EmitRemoval(class engine.EventClass, name string, i int, remains b
 
 // EmitRemovalN emits the events of a command that removed n elements from the collection at
 // args[1]. The key may have been deleted even if n is 0, if all remaining elements had expired.
-func (c *Ctx) EmitRemovalN(class engine.EventClass, name string, n int64, had, remains bool) {
+func (c *Ctx) EmitRemovalN(class engine.EventClass, name string, n int64, existed, remains bool) {
 	if n > 0 {
 		c.EmitRemoval(class, name, 1, remains)
-	} else if had && !remains {
+	} else if existed && !remains {
 		c.Emit(engine.EventGeneric, "del", 1)
 	}
 }

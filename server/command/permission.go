@@ -30,46 +30,46 @@ func (s *Session) ACLError(n *node.Node, cmd *Command, args [][]byte) string {
 	if s.InMulti {
 		context = contextMulti
 	}
-	if why := s.checkACL(n, cmd, args, context); why != acl.Allowed {
-		return "NOPERM " + DenialText(why, s.user, cmd)
+	if reason := s.checkACL(n, cmd, args, context); reason != acl.Allowed {
+		return "NOPERM " + DenialText(reason, s.user, cmd)
 	}
 	return ""
 }
 
 // DenialText describes a denied request with the texts of Redis 7.2 and, for databases, of Valkey.
-func DenialText(why acl.Reason, user *acl.User, cmd *Command) string {
-	switch why {
+func DenialText(reason acl.Reason, user *acl.User, cmd *Command) string {
+	switch reason {
 	case acl.DeniedCommand:
 		return "User " + user.Name + " has no permissions to run the '" + cmd.Name + "' command"
 	case acl.DeniedDatabase:
 		return "No permissions to access database"
 	}
-	return "No permissions to access a " + why.String()
+	return "No permissions to access a " + reason.String()
 }
 
 // aclErrorInExec is ACLError for a command that was permitted when it was queued.
 func (s *Session) aclErrorInExec(n *node.Node, cmd *Command, args [][]byte) string {
-	why := ""
+	reason := ""
 	switch s.checkACL(n, cmd, args, contextMulti) {
 	case acl.Allowed:
 		return ""
 	case acl.DeniedDatabase:
-		why = "no permission"
+		reason = "no permission"
 	case acl.DeniedCommand:
-		why = "no permission to execute the command or subcommand"
+		reason = "no permission to execute the command or subcommand"
 	case acl.DeniedKey:
-		why = "no permission to touch the specified keys"
+		reason = "no permission to touch the specified keys"
 	case acl.DeniedChannel:
-		why = "no permission to access one of the channels used as arguments"
+		reason = "no permission to access one of the channels used as arguments"
 	}
 	return "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. " +
-		"This command is no longer allowed for the following reason: " + why
+		"This command is no longer allowed for the following reason: " + reason
 }
 
 // aclErrorInScript is ACLError for a command that a script calls.
 func (s *Session) aclErrorInScript(n *node.Node, cmd *Command, args [][]byte) string {
-	if why := s.checkACL(n, cmd, args, contextLua); why != acl.Allowed {
-		return "ERR ACL failure in script: " + DenialText(why, s.user, cmd)
+	if reason := s.checkACL(n, cmd, args, contextLua); reason != acl.Allowed {
+		return "ERR ACL failure in script: " + DenialText(reason, s.user, cmd)
 	}
 	return ""
 }
@@ -88,37 +88,37 @@ func (s *Session) checkACL(n *node.Node, cmd *Command, args [][]byte, context st
 	if perms.RestrictsDatabases() {
 		cmd.addACLDatabases(&s.aclRequest, s.QueueDB(), n.Store.Databases())
 	}
-	why, at := perms.Check(&s.aclRequest)
-	if why != acl.Allowed {
+	reason, at := perms.Check(&s.aclRequest)
+	if reason != acl.Allowed {
 		object := cmd.Name
 		if at > 0 {
 			object = string(args[at][:min(len(args[at]), maxLoggedObject)])
 		}
-		n.Audit.Record(audit.Denied, s.Addr, s.user.Name, cmd.Name, why.String())
-		s.logDenied(n, why, context, object, s.user.Name)
+		n.Audit.Record(audit.Denied, s.Addr, s.user.Name, cmd.Name, reason.String())
+		s.logDenied(n, reason, context, object, s.user.Name)
 	}
 	s.aclRequest.Args = nil
-	return why
+	return reason
 }
 
 // DryRun checks a request against a user's permissions without logging a denial. It returns the
 // index of the denied argument, or 0. Arguments that are missing are not checked.
-func (c *Ctx) DryRun(user *acl.User, cmd *Command, args [][]byte) (why acl.Reason, at int) {
-	given := len(args)
-	if missing := max(cmd.Arity, -cmd.Arity) - given; missing > 0 { // finding keys relies on the arity
+func (c *Ctx) DryRun(user *acl.User, cmd *Command, args [][]byte) (reason acl.Reason, at int) {
+	argCount := len(args)
+	if missing := max(cmd.Arity, -cmd.Arity) - argCount; missing > 0 { // finding keys relies on the arity
 		args = append(slices.Clip(args), make([][]byte, missing)...)
 	}
 	var q acl.Request
 	cmd.fillACLRequest(&q, args)
 	cmd.addACLDatabases(&q, c.DB, c.Node.Store.Databases())
-	q.Keys = slices.DeleteFunc(q.Keys, func(k acl.Key) bool { return k.At >= given })
-	q.Channels[1] = min(q.Channels[1], given)
+	q.Keys = slices.DeleteFunc(q.Keys, func(k acl.Key) bool { return k.At >= argCount })
+	q.Channels[1] = min(q.Channels[1], argCount)
 	return user.Permissions().Check(&q)
 }
 
-func (s *Session) logDenied(n *node.Node, why acl.Reason, context, object, user string) {
-	n.Stats.Denied[why].Add(1)
-	n.Users.Log.Add(acl.Entry{Reason: why, Context: context, Object: object, Username: user, Client: DescribeClient(&s.Client, time.Now())},
+func (s *Session) logDenied(n *node.Node, reason acl.Reason, context, object, user string) {
+	n.Stats.Denied[reason].Add(1)
+	n.Users.Log.Add(acl.Entry{Reason: reason, Context: context, Object: object, Username: user, Client: DescribeClient(&s.Client, time.Now())},
 		n.Config.ACLLogMaxLen())
 }
 

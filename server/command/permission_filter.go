@@ -14,14 +14,14 @@ func (c *Ctx) KeyFilter(name string, write bool) (allowed func(key []byte) bool,
 	q := cmd.aclTemplate
 	q.Args = [][]byte{[]byte(name), nil}
 	q.Databases = []acl.Database{{ID: c.DB}}
-	if why, _ := perms.Check(&q); why != acl.Allowed {
-		return nil, "NOPERM " + DenialText(why, c.user, cmd)
+	if reason, _ := perms.Check(&q); reason != acl.Allowed {
+		return nil, "NOPERM " + DenialText(reason, c.user, cmd)
 	}
 	q.Keys = []acl.Key{{At: 1, Read: !write, Write: write}}
 	return func(key []byte) bool {
 		q.Args[1] = key
-		why, _ := perms.Check(&q)
-		return why == acl.Allowed
+		reason, _ := perms.Check(&q)
+		return reason == acl.Allowed
 	}, ""
 }
 

@@ -8,20 +8,20 @@ import (
 // slowlogArgs returns truncated copies of the arguments, with secrets redacted.
 func slowlogArgs(cmd *Command, args [][]byte, maxArgs, maxBytes int) []string {
 	n := min(len(args), maxArgs)
-	kept := make([]string, n)
-	for i := range kept {
+	redacted := make([]string, n)
+	for i := range redacted {
 		switch {
 		case i == maxArgs-1 && len(args) > maxArgs:
-			kept[i] = fmt.Sprintf("... (%d more arguments)", len(args)-maxArgs+1)
+			redacted[i] = fmt.Sprintf("... (%d more arguments)", len(args)-maxArgs+1)
 		case secretArg(cmd, args, i):
-			kept[i] = "(redacted)"
+			redacted[i] = "(redacted)"
 		case len(args[i]) > maxBytes:
-			kept[i] = fmt.Sprintf("%s... (%d more bytes)", args[i][:maxBytes], len(args[i])-maxBytes)
+			redacted[i] = fmt.Sprintf("%s... (%d more bytes)", args[i][:maxBytes], len(args[i])-maxBytes)
 		default:
-			kept[i] = string(args[i])
+			redacted[i] = string(args[i])
 		}
 	}
-	return kept
+	return redacted
 }
 
 // secretDirectives are the directives whose values are passwords or usernames.

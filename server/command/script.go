@@ -132,12 +132,12 @@ func (h *scriptHost) run(s *script.Script, keys, args [][]byte) error {
 
 // stop aborts the script, which rolls it back. After errRerun, the script runs again with all the
 // locks and time that it needs.
-func (h *scriptHost) stop(why error) {
+func (h *scriptHost) stop(cause error) {
 	if h.end == nil {
-		h.c.TimeLimit.Abort(why)
+		h.c.TimeLimit.Abort(cause)
 		return
 	}
-	h.end(why)
+	h.end(cause)
 }
 
 // Call implements script.Host.
@@ -178,8 +178,8 @@ func (h *scriptHost) admit(cmd *Command, args [][]byte) string {
 	switch {
 	case cmd == nil:
 		text := "ERR Unknown Redis command called from script"
-		if why := h.c.table.unsupportedNote(string(args[0])); why != "" {
-			text += ": '" + string(args[0]) + "'" + why
+		if note := h.c.table.unsupportedNote(string(args[0])); note != "" {
+			text += ": '" + string(args[0]) + "'" + note
 		}
 		return text
 	case !cmd.ArityOK(len(args)):
@@ -226,8 +226,8 @@ func (h *scriptHost) Permitted(args [][]byte) (known, permitted bool) {
 	if cmd == nil {
 		return false, false
 	}
-	why, _ := h.c.DryRun(h.c.user, cmd, args)
-	return true, why == acl.Allowed
+	reason, _ := h.c.DryRun(h.c.user, cmd, args)
+	return true, reason == acl.Allowed
 }
 
 // Log implements script.Host.

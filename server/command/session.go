@@ -117,16 +117,16 @@ func (s *Session) Disconnect(n *node.Node) {
 
 // PublishState makes the session's state visible to CLIENT LIST on other connections.
 func (s *Session) PublishState() {
-	shown := clients.SessionInfo{
+	info := clients.SessionInfo{
 		DB: s.DB, Multi: -1, MultiBytes: s.queueBytes + s.watchBytes, Watched: len(s.watched),
 		Proto3: s.Out.Proto3, ReadOnly: s.ReadOnlyMode, NoEvict: s.NoEvict, NoTouch: s.NoTouch, Redirects: s.Redirects,
 		Closing: s.CloseAfterReply, Monitoring: s.Monitoring, User: s.user.Name, FieldBytes: s.Fieldsets.bytes,
 		ImportSource: s.importSource,
 	}
 	if s.InMulti {
-		shown.Multi = len(s.Queue)
+		info.Multi = len(s.Queue)
 	}
-	s.SetInfo(shown)
+	s.SetInfo(info)
 }
 
 // Reset restores the state of a new connection, except for the protocol limits (RESET).

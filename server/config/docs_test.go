@@ -48,10 +48,10 @@ func TestSampleFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shown := map[string][]string{}
+	documented := map[string][]string{}
 	for line := range strings.SplitSeq(string(content), "\n") {
 		if name, v, ok := strings.Cut(strings.TrimPrefix(line, "# "), " "); ok {
-			shown[name] = append(shown[name], v)
+			documented[name] = append(documented[name], v)
 		}
 	}
 	// The file shows these with an example instead, or on several lines.
@@ -60,7 +60,7 @@ func TestSampleFile(t *testing.T) {
 		if v, def := c.value(d), Default().value(d); v.text != def.text {
 			t.Errorf("cairn.conf sets %s to %q; the default is %q", d.Name, v.text, def.text)
 		}
-		values := shown[d.Name]
+		values := documented[d.Name]
 		switch {
 		case d.Flags&Ignored != 0:
 			if values != nil {

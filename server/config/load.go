@@ -200,8 +200,8 @@ func (l *loader) apply(at FileError, d *Directive, words []string, depth int) er
 }
 
 // warn records a line that is accepted but does not have its full effect.
-func (l *loader) warn(d *Directive, at FileError, why error) {
-	at.Err = why
+func (l *loader) warn(d *Directive, at FileError, cause error) {
+	at.Err = cause
 	l.warnings = append(l.warnings, lineError{d, &at})
 }
 

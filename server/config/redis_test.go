@@ -135,11 +135,11 @@ func compareSet(t *testing.T, c *Config, conn *wire.Conn, pairs ...[2]string) {
 		t.Errorf("CONFIG SET %q\n got %s\nwant %s", pairs, got, want)
 		return
 	}
-	shown, err := conn.Must(get...)
+	reported, err := conn.Must(get...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a, b := fmt.Sprint(c.Get(names)), fmt.Sprint(sortedPairs(shown)); a != b {
+	if a, b := fmt.Sprint(c.Get(names)), fmt.Sprint(sortedPairs(reported)); a != b {
 		t.Errorf("after CONFIG SET %q: %s, Redis has %s", pairs, a, b)
 	}
 }

@@ -128,8 +128,8 @@ func TLSServer(conn net.Conn, conf *tls.Config) *tls.Conn {
 
 // TLSSocket returns the connection that was passed to TLSServer.
 func TLSSocket(conn *tls.Conn) net.Conn {
-	if steered, ok := conn.NetConn().(*suiteRestoringConn); ok {
-		return steered.Conn
+	if wrapper, ok := conn.NetConn().(*suiteRestoringConn); ok {
+		return wrapper.Conn
 	}
 	return conn.NetConn()
 }

@@ -307,11 +307,11 @@ func TestCommandsAreLoggedOnce(t *testing.T) {
 	t.Parallel()
 	c := startLive(t, "--commandlog-reply-larger-than", "1000", "--slowlog-log-slower-than", "-1").dial()
 	must(t, c, "SET", "k", strings.Repeat("v", 1000))
-	const turnsSlow = "redis.call('GET', KEYS[1]) return redis.call('KEYS', 'none')"
-	must(t, c, "EVAL", turnsSlow, "1", "k")
+	const becomesSlow = "redis.call('GET', KEYS[1]) return redis.call('KEYS', 'none')"
+	must(t, c, "EVAL", becomesSlow, "1", "k")
 	expect(t, c, ":1", "COMMANDLOG", "LEN", "large-reply")
 	must(t, c, "CONFIG", "SET", "slowlog-log-slower-than", "0")
-	must(t, c, "EVAL", turnsSlow, "1", "k")
+	must(t, c, "EVAL", becomesSlow, "1", "k")
 	must(t, c, "MULTI")
 	must(t, c, "GET", "k")
 	must(t, c, "EXEC")

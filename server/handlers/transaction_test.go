@@ -80,7 +80,7 @@ func TestWatch(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		name    string
-		mine    [][]string // before WATCH
+		before  [][]string // before WATCH
 		watch   []string
 		other   [][]string // by another client, between WATCH and MULTI
 		aborted bool
@@ -110,7 +110,7 @@ func TestWatch(t *testing.T) {
 			t.Parallel()
 			n := commandtest.StartNode(t, commands)
 			c, other := commandtest.Connect(t, n), commandtest.Connect(t, n)
-			for _, cmd := range tc.mine {
+			for _, cmd := range tc.before {
 				c.Do(cmd...)
 			}
 			c.Expect("+OK", append([]string{"WATCH"}, tc.watch...)...)

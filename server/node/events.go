@@ -103,12 +103,12 @@ func (e *Events) clear() {
 	e.waiting.Store(false)
 }
 
-// add queues the events of a commit. own is set for the store's background commits. No reply
+// add queues the events of a commit. background is set for the store's background commits. No reply
 // follows such a commit, so a goroutine publishes its events.
-func (e *Events) add(end engine.Offset, events *engine.Events, own bool) {
+func (e *Events) add(end engine.Offset, events *engine.Events, background bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if own && e.node.ctx.Err() == nil {
+	if background && e.node.ctx.Err() == nil {
 		if e.backgroundEnd = end; !e.backgroundRunning {
 			e.backgroundRunning = true
 			e.node.Go(e.publishBackground)
@@ -247,8 +247,8 @@ func (e *Events) publish(channel, payload []byte) {
 
 // replicas returns a function that reports whether a node is a replica of this one.
 func (n *Node) replicas() func(slotmap.NodeID) bool {
-	own := n.View().Replicas(n.View().Self().ID)
+	replicas := n.View().Replicas(n.View().Self().ID)
 	return func(id slotmap.NodeID) bool {
-		return slices.ContainsFunc(own, func(o *cluster.Node) bool { return o.ID == id })
+		return slices.ContainsFunc(replicas, func(o *cluster.Node) bool { return o.ID == id })
 	}
 }

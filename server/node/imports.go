@@ -84,10 +84,10 @@ func (n *Node) followImport(name, source slotmap.NodeID) {
 			n.Moves.Conclude(name, migrate.Failed, "the source has left the cluster")
 			return
 		}
-		end, why, err := n.importState(name, owner)
+		end, reason, err := n.importState(name, owner)
 		if err == nil && end.Ended() {
 			if end != migrate.Success { // this node learns of success through the migration itself
-				n.Moves.Conclude(name, end, why)
+				n.Moves.Conclude(name, end, reason)
 			}
 			return
 		}
@@ -97,7 +97,7 @@ func (n *Node) followImport(name, source slotmap.NodeID) {
 var errUnknownState = errors.New("unknown state")
 
 // importState returns the state of a job on its source.
-func (n *Node) importState(name slotmap.NodeID, owner *cluster.Node) (state migrate.State, why string, err error) {
+func (n *Node) importState(name slotmap.NodeID, owner *cluster.Node) (state migrate.State, reason string, err error) {
 	ctx, cancel := context.WithTimeout(n.ctx, importTimeout)
 	defer cancel()
 	p, err := n.dialOwner(ctx, owner)

@@ -27,7 +27,7 @@ type deferredNotice struct {
 // is used for background work and for connections that have closed. Notices are published in call
 // order.
 func (n *Node) PublishWhenFinal(store *engine.Store, offset engine.Offset, notices ...pubsub.Notice) {
-	l := &n.late
+	l := &n.deferred
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.queue = append(l.queue, deferredNotice{store, offset, notices})
@@ -38,7 +38,7 @@ func (n *Node) PublishWhenFinal(store *engine.Store, offset engine.Offset, notic
 }
 
 func (n *Node) publishDeferred() {
-	l := &n.late
+	l := &n.deferred
 	for {
 		l.mu.Lock()
 		queue := l.queue
@@ -48,10 +48,10 @@ func (n *Node) publishDeferred() {
 		if len(queue) == 0 {
 			return
 		}
-		for _, late := range queue {
-			if n.waitFinal(n.ctx, late.store, late.offset) {
+		for _, deferred := range queue {
+			if n.waitFinal(n.ctx, deferred.store, deferred.offset) {
 				n.Events.Release()
-				n.Hub.Dispatch(late.notices)
+				n.Hub.Dispatch(deferred.notices)
 			}
 		}
 	}

@@ -116,7 +116,7 @@ type Node struct {
 	cancel      context.CancelFunc
 	standalone  *cluster.View
 	tasks       sync.WaitGroup
-	late        deferredNotices
+	deferred    deferredNotices
 	shards      shardChannels
 	lastServing servingState
 	functions   Functions

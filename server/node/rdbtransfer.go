@@ -76,8 +76,8 @@ type RDBTransfer struct {
 	mark    string // EOF marker, sent before and after the file
 	ctx     context.Context
 
-	mu    sync.Mutex
-	begun bool
+	mu      sync.Mutex
+	started bool
 }
 
 // NewRDBTransfer creates a transfer to the client on conn.
@@ -102,8 +102,8 @@ func (f *RDBTransfer) SendAll(ctx context.Context, file []byte) error {
 func (f *RDBTransfer) Write(p []byte) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.begun {
-		f.begun = true
+	if !f.started {
+		f.started = true
 		if _, err := f.put([]byte("$EOF:" + f.mark + "\r\n")); err != nil {
 			return 0, err
 		}
@@ -127,7 +127,7 @@ func (f *RDBTransfer) put(p []byte) (int, error) {
 func (f *RDBTransfer) Fail(text string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.begun {
+	if !f.started {
 		_, _ = f.put(append(resp.AppendSingleLine([]byte("-"), text), "\r\n"...))
 	}
 }
@@ -147,15 +147,15 @@ func (f *RDBTransfer) sendKeepalives(ctx context.Context, giveUp context.CancelC
 		case <-tick.C:
 		}
 		f.mu.Lock()
-		begun, err := f.begun, error(nil)
-		if !begun {
+		started, err := f.started, error(nil)
+		if !started {
 			_, err = f.put([]byte("\n"))
 		}
 		f.mu.Unlock()
 		if err != nil {
 			giveUp(err)
 		}
-		if begun || err != nil {
+		if started || err != nil {
 			return
 		}
 	}

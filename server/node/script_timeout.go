@@ -46,7 +46,7 @@ func (n *Node) AwaitScripts() {
 	tick := time.NewTicker(killPollInterval)
 	defer tick.Stop()
 	for began := time.Now(); time.Since(began) < scriptTimeout+scriptKillGrace; <-tick.C {
-		if oldest := n.Scripts.oldest(); oldest == nil || oldest.begun.After(began) {
+		if oldest := n.Scripts.oldest(); oldest == nil || oldest.startedAt.After(began) {
 			return
 		}
 		n.killTimedOutScripts()

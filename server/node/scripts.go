@@ -45,11 +45,11 @@ type knownScript struct {
 }
 
 type runningScript struct {
-	begun time.Time
-	end   context.CancelCauseFunc
-	name  string
-	args  [][]byte // its request; valid while it runs
-	ended bool     // it has been killed
+	startedAt time.Time
+	end       context.CancelCauseFunc
+	name      string
+	args      [][]byte // its request; valid while it runs
+	ended     bool     // it has been killed
 }
 
 func newScripts(memory *budget.Budget) *Scripts {
@@ -188,7 +188,7 @@ func (s *Scripts) Flush() {
 // when it finishes.
 func (s *Scripts) Begin(parent context.Context, name string, args [][]byte) (ctx context.Context, end context.CancelCauseFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
-	r := &runningScript{begun: time.Now(), end: cancel, name: name, args: args}
+	r := &runningScript{startedAt: time.Now(), end: cancel, name: name, args: args}
 	s.mu.Lock()
 	s.running[r] = struct{}{}
 	if !s.watched {
@@ -218,7 +218,7 @@ func (s *Scripts) watchMemory() {
 	}
 	if limit := debug.SetMemoryLimit(-1); heapBytes() > uint64(limit/4*5) {
 		for r := range s.running {
-			if time.Since(r.begun) > memoryCheckInterval {
+			if time.Since(r.startedAt) > memoryCheckInterval {
 				r.end(errScriptMemory)
 			}
 		}
@@ -241,12 +241,12 @@ func (s *Scripts) Kill(longer time.Duration) (found bool) {
 
 // killOlderThan is Kill with a given reason. newlyKilled reports whether any of the scripts had not
 // been killed before.
-func (s *Scripts) killOlderThan(olderThan time.Duration, why ScriptEnd) (found, newlyKilled bool) {
+func (s *Scripts) killOlderThan(olderThan time.Duration, reason ScriptEnd) (found, newlyKilled bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for r := range s.running {
-		if time.Since(r.begun) > olderThan {
-			r.end(why)
+		if time.Since(r.startedAt) > olderThan {
+			r.end(reason)
 			newlyKilled = newlyKilled || !r.ended
 			r.ended, found = true, true
 		}
@@ -286,7 +286,7 @@ func (s *Scripts) oldest() (oldest *runningScript) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for r := range s.running {
-		if oldest == nil || r.begun.Before(oldest.begun) {
+		if oldest == nil || r.startedAt.Before(oldest.startedAt) {
 			oldest = r
 		}
 	}
@@ -304,7 +304,7 @@ func (s *Scripts) Longest() (name string, args []string, took time.Duration, fou
 	for _, a := range r.args {
 		args = append(args, string(a))
 	}
-	return r.name, args, time.Since(r.begun), true
+	return r.name, args, time.Since(r.startedAt), true
 }
 
 // ScriptEnd is the error reply of a killed script. The script's writes are rolled back.

@@ -77,8 +77,8 @@ func (n *Node) InvalidateLostSlots() {
 	case old.leased && !n.lastServing.leased:
 		n.Tracking.Flush()
 	case old.view != nil && old.view != n.lastServing.view:
-		if gone := n.lastServing.view.LostSince(old.view); len(gone) > 0 {
-			n.Tracking.Dropped(gone)
+		if lost := n.lastServing.view.LostSince(old.view); len(lost) > 0 {
+			n.Tracking.Dropped(lost)
 		}
 	}
 }

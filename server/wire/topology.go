@@ -81,10 +81,10 @@ func (c *Conn) mode() string {
 	return cmp.Or(info["redis_mode"], info["server_mode"])
 }
 
-func parseSlots(v Value, asked string) (Topology, error) {
-	askedHost, _, _ := net.SplitHostPort(asked)
+func parseSlots(v Value, dialedAddr string) (Topology, error) {
+	dialedHost, _, _ := net.SplitHostPort(dialedAddr)
 	nodeAddr := func(node Value) string { // an empty host means the node that was queried
-		return net.JoinHostPort(cmp.Or(node.Elems[0].Text, askedHost), node.Elems[1].Text)
+		return net.JoinHostPort(cmp.Or(node.Elems[0].Text, dialedHost), node.Elems[1].Text)
 	}
 	for _, entry := range v.Elems {
 		if len(entry.Elems) < 3 || entry.Elems[0].Int() < 0 || entry.Elems[1].Int() >= slotCount ||

@@ -37,18 +37,18 @@ func (p *Pauses) BeginCut(session uint64, maxDuration time.Duration) *Cut {
 }
 
 // EndCut ends a session's cut and resumes the writes that it paused. It returns nil if there is no
-// cut. lasted reports whether the cut had not yet expired.
-func (p *Pauses) EndCut(session uint64) (c *Cut, lasted bool) {
+// cut. unexpired reports whether the cut had not yet expired.
+func (p *Pauses) EndCut(session uint64) (c *Cut, unexpired bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if c = p.cuts[session]; c == nil {
 		return nil, false
 	}
-	lasted = p.monotime(time.Now()) < c.until
+	unexpired = p.monotime(time.Now()) < c.until
 	c.release()
 	delete(p.cuts, session)
 	p.ended()
-	return c, lasted
+	return c, unexpired
 }
 
 // Cutting returns the context of one of the active cuts, or nil if there is none.

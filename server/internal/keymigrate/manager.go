@@ -30,11 +30,11 @@ type Manager struct {
 	Cursors     SlotCursors
 	Targets     Targets
 
-	o       Options
-	max     int
-	erasers sync.WaitGroup // see DeleteStaleCopies
-	ctx     context.Context
-	cancel  context.CancelFunc
+	o        Options
+	max      int
+	deleters sync.WaitGroup // see DeleteStaleCopies
+	ctx      context.Context
+	cancel   context.CancelFunc
 
 	mu      sync.Mutex
 	running int
@@ -85,5 +85,5 @@ func (m *Manager) Cancel() { m.cancel() }
 func (m *Manager) Close() {
 	m.cancel()
 	m.Targets.closeAll()
-	m.erasers.Wait()
+	m.deleters.Wait()
 }

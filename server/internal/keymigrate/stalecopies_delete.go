@@ -35,7 +35,7 @@ func (m *Manager) DeleteStaleCopies(term context.Context, names []string, addr s
 		return
 	}
 	m.StaleCopies.add(d)
-	m.erasers.Go(func() {
+	m.deleters.Go(func() {
 		ctx, cancel := context.WithCancel(m.ctx)
 		defer cancel()
 		defer context.AfterFunc(term, cancel)()

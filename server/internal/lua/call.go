@@ -299,14 +299,14 @@ func (t *Thread) insertCallable(at, args int) int {
 // adjustVarargs moves the named parameters above the variable arguments, which are not moved, and
 // returns the base of the frame.
 func (t *Thread) adjustVarargs(p *Proto, at, args int) int {
-	given := args
+	argCount := args
 	args = max(args, p.params)
 	base := at + args
 	if need := base + window; need > len(t.stack) {
 		t.growStack(need - len(t.stack))
 	}
 	stack := t.stack
-	for i := given; i < p.params; i++ {
+	for i := argCount; i < p.params; i++ {
 		stack[at+i] = Nil
 	}
 	arg := Nil

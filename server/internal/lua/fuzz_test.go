@@ -36,7 +36,7 @@ func FuzzRun(f *testing.F) {
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 		defer cancel()
 		_, err = vm.Run(ctx, p)
-		if own := (*Error)(nil); err != nil && !errors.As(err, &own) && !errors.Is(err, context.DeadlineExceeded) {
+		if luaErr := (*Error)(nil); err != nil && !errors.As(err, &luaErr) && !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatal(err)
 		}
 	})

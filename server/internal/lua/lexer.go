@@ -127,12 +127,12 @@ func (l *lexer) failNear(text string, near token) {
 	if near == 0 { // a zero byte
 		l.fail(text)
 	}
-	shown := near.text()
+	excerpt := near.text()
 	switch near {
 	case tokenNumber, tokenName, tokenString:
-		shown, _, _ = strings.Cut(string(l.raw), "\x00")
+		excerpt, _, _ = strings.Cut(string(l.raw), "\x00")
 	}
-	l.fail(text + " near '" + shown + "'")
+	l.fail(text + " near '" + excerpt + "'")
 }
 
 func (l *lexer) keep() {

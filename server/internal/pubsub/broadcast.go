@@ -136,9 +136,9 @@ func (t *Tracking) broadcast(p *prefix) {
 }
 
 // Overlap finds two prefixes such that one starts with the other, in which case their tracker would
-// be notified twice about a key. a is an element of added. b is an element of added if given is
+// be notified twice about a key. a is an element of added. b is an element of added if bothAdded is
 // true, and of present otherwise.
-func Overlap(present, added []string) (a, b string, given, found bool) {
+func Overlap(present, added []string) (a, b string, bothAdded, found bool) {
 	type indexedName struct {
 		name string
 		at   int // index in added, or -1

@@ -178,13 +178,13 @@ func (h *Hub) UnsubscribeAll(m *Mailbox, closed bool) {
 	}
 }
 
-// Drop removes all subscriptions to the topics of a kind for which gone returns true, and sends
-// each subscriber an unsubscribe message.
-func (h *Hub) Drop(kind Kind, gone func(name string) bool) {
+// Drop removes all subscriptions to the topics of a kind for which shouldDrop returns true, and
+// sends each subscriber an unsubscribe message.
+func (h *Hub) Drop(kind Kind, shouldDrop func(name string) bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for name, t := range h.topics[kind] {
-		if !gone(name) {
+		if !shouldDrop(name) {
 			continue
 		}
 		for len(t.subscribers) > 0 {

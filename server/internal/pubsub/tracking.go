@@ -299,15 +299,15 @@ func (t *Tracking) Dropped(slots []uint16) {
 		t.Flush()
 		return
 	}
-	gone := make(map[uint16]bool, len(slots))
+	dropped := make(map[uint16]bool, len(slots))
 	parts := make(map[*tablePart]bool)
 	for _, slot := range slots {
-		gone[slot], parts[t.part(slot)] = true, true
+		dropped[slot], parts[t.part(slot)] = true, true
 	}
 	for p := range parts {
 		p.mu.Lock()
 		for name, c := range p.keys {
-			if gone[keys.Slot([]byte(name))] {
+			if dropped[keys.Slot([]byte(name))] {
 				t.invalidate(p, name, c, nil)
 			}
 		}

@@ -116,10 +116,10 @@ func TestOverlap(t *testing.T) {
 		{"a", "a", "a a"},
 		{"a b", "", ""},
 	} {
-		a, b, given, found := Overlap(strings.Fields(c.present), strings.Fields(c.added))
+		a, b, bothAdded, found := Overlap(strings.Fields(c.present), strings.Fields(c.added))
 		got := ""
 		if found {
-			if got = a + " " + b; given {
+			if got = a + " " + b; bothAdded {
 				got += " given"
 			}
 		}

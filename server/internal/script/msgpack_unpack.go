@@ -80,9 +80,9 @@ func (r *msgpackReader) value(slots int) lua.Value {
 	return lua.Nil
 }
 
-func (r *msgpackReader) needSlots(slots int, why string) {
+func (r *msgpackReader) needSlots(slots int, reason string) {
 	if slots > maxSlots {
-		r.t.Errorf("stack overflow (%s)", why)
+		r.t.Errorf("stack overflow (%s)", reason)
 	}
 }
 

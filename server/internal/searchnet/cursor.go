@@ -77,11 +77,11 @@ func (s *Service) OpenCursor(c Caller, cur *Cursor) (id uint64, err error) {
 // the shard has any.
 func (s *Service) newCursorID() uint64 {
 	local := &s.currentLayout().local
-	anywhere := isEmpty(local)
+	anySlot := isEmpty(local)
 	var text [20]byte
 	for {
 		id := rand.Uint64N(1 << 53)
-		if anywhere || local.Has(keys.Slot(strconv.AppendUint(text[:0], id, 10))) {
+		if anySlot || local.Has(keys.Slot(strconv.AppendUint(text[:0], id, 10))) {
 			return id
 		}
 	}

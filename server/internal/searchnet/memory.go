@@ -135,13 +135,13 @@ func (s *Service) exclusive(ctx context.Context, work func() (engine.Offset, err
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
-	taken := 0
+	acquired := 0
 	defer func() {
-		for range taken {
+		for range acquired {
 			<-s.running
 		}
 	}()
-	for ; taken < cap(s.running); taken++ {
+	for ; acquired < cap(s.running); acquired++ {
 		select {
 		case s.running <- struct{}{}:
 		case <-ctx.Done():

@@ -85,11 +85,11 @@ func (j *shardJob) series(ctx context.Context) (*response, error) {
 	}
 	o := j.seriesOptions()
 	for {
-		err := j.repeatable(ctx, true, func() (reach engine.Offset, err error) {
-			if res.Series, reach, err = j.a.shard.Series(ctx, j.t, j.request.Series.Request, o); err == nil {
+		err := j.repeatable(ctx, true, func() (barrier engine.Offset, err error) {
+			if res.Series, barrier, err = j.a.shard.Series(ctx, j.t, j.request.Series.Request, o); err == nil {
 				err = res.charge(ctx)
 			}
-			return reach, err
+			return barrier, err
 		})
 		missing := errors.Is(err, index.ErrNoIndex)
 		switch {

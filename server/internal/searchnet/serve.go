@@ -194,23 +194,23 @@ func (j *shardJob) run(ctx context.Context) (*response, error) {
 		return &response{}, j.deleteKeys(ctx)
 	}
 	res := &response{}
-	return res, j.repeatable(ctx, true, func() (reach engine.Offset, err error) {
+	return res, j.repeatable(ctx, true, func() (barrier engine.Offset, err error) {
 		switch j.request.Op {
 		case opSearch:
 			if res.Result, err = j.a.shard.Search(ctx, j.t, &j.search); err == nil {
-				reach = res.Result.Reach
+				barrier = res.Result.Reach
 			}
 		case opTagValues:
-			res.Values, reach, err = j.a.shard.TagValues(ctx, j.t, q, j.request.Field)
+			res.Values, barrier, err = j.a.shard.TagValues(ctx, j.t, q, j.request.Field)
 		case opInfo:
 			if res.Info, err = j.info(ctx); err == nil {
-				reach = res.Info.Reach
+				barrier = res.Info.Reach
 			}
 		}
 		if err == nil {
 			err = res.charge(ctx)
 		}
-		return reach, err
+		return barrier, err
 	})
 }
 
@@ -226,11 +226,11 @@ func (j *shardJob) step(ctx context.Context, reads bool, work func() (engine.Off
 	if j.runExclusive {
 		run = j.s.exclusive
 	}
-	reach, err := run(ctx, work)
+	barrier, err := run(ctx, work)
 	if err != nil || !reads {
 		return err
 	}
-	err = j.s.o.Host.WaitFinal(ctx, j.a.store, reach)
+	err = j.s.o.Host.WaitFinal(ctx, j.a.store, barrier)
 	if lost := j.s.confirm(j.a.store, j.claim); lost != nil {
 		return lost
 	}

@@ -50,13 +50,13 @@ func ruleError(command string, err error) string {
 }
 
 func aclDelUser(c *command.Ctx) {
-	gone, err := c.Node.Users.Delete(texts(c.Args[2:]))
+	deleted, err := c.Node.Users.Delete(texts(c.Args[2:]))
 	if err != nil {
 		c.Out.Error("ERR " + err.Error())
 		return
 	}
-	usersChanged(c, gone...)
-	c.Out.Int(int64(len(gone)))
+	usersChanged(c, deleted...)
+	c.Out.Int(int64(len(deleted)))
 }
 
 // usersChanged closes the connections that the changes no longer authorize. The current connection
@@ -208,15 +208,15 @@ func aclDryRun(c *command.Ctx) {
 		c.Out.Error("ERR wrong number of arguments for '" + cmd.Name + "' command")
 		return
 	}
-	switch why, at := c.DryRun(user, cmd, request); why {
+	switch reason, at := c.DryRun(user, cmd, request); reason {
 	case acl.Allowed:
 		c.Out.OK()
 	case acl.DeniedCommand:
-		c.Out.BulkString(command.DenialText(why, user, cmd))
+		c.Out.BulkString(command.DenialText(reason, user, cmd))
 	case acl.DeniedDatabase:
 		c.Out.BulkString("User " + user.Name + " has no permissions to access database " + string(request[at]))
 	default:
-		c.Out.BulkString("User " + user.Name + " has no permissions to access the '" + string(request[at]) + "' " + why.String())
+		c.Out.BulkString("User " + user.Name + " has no permissions to access the '" + string(request[at]) + "' " + reason.String())
 	}
 }
 

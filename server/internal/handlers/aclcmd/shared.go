@@ -39,7 +39,7 @@ func sharedSetUser(c *command.Ctx) {
 
 func sharedDelUser(c *command.Ctx) {
 	names := texts(c.Args[2:])
-	shareUsers(c, func(u *acl.Users) ([]*acl.Shared, error) { return u.DraftDelete(names) }, func(c *command.Ctx, gone int) { c.Out.Int(int64(gone)) })
+	shareUsers(c, func(u *acl.Users) ([]*acl.Shared, error) { return u.DraftDelete(names) }, func(c *command.Ctx, deleted int) { c.Out.Int(int64(deleted)) })
 }
 
 func sharedShare(c *command.Ctx) {

@@ -39,9 +39,9 @@ func TestLargeSelections(t *testing.T) {
 
 func TestMatchTimeIsLimited(t *testing.T) {
 	t.Parallel()
-	hasty := *rows[slices.IndexFunc(rows, func(row *command.Command) bool { return row.Name == "argrep" })]
-	hasty.Name, hasty.Run = "hasty", withHandle(argrepWithin(0))
-	c := commandtest.Connect(t, commandtest.StartNode(t, command.NewTable(append(slices.Clone(rows), &hasty))))
+	zeroTimeout := *rows[slices.IndexFunc(rows, func(row *command.Command) bool { return row.Name == "argrep" })]
+	zeroTimeout.Name, zeroTimeout.Run = "hasty", withHandle(argrepWithin(0))
+	c := commandtest.Connect(t, commandtest.StartNode(t, command.NewTable(append(slices.Clone(rows), &zeroTimeout))))
 	c.Do("ARSET", "one", "0", strings.Repeat("a", 1<<20))
 	c.Do(append([]string{"ARSET", "many", "0"}, slices.Repeat([]string{strings.Repeat("a", 1000)}, 1000)...)...)
 	for _, test := range []struct {

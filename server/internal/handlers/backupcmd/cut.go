@@ -124,14 +124,14 @@ func (p *cutPosition) reply(out *resp.Writer) {
 }
 
 func endCut(c *command.Ctx) {
-	begun, lasted := c.Node.Clients.EndCut(c.ID)
+	begun, unexpired := c.Node.Clients.EndCut(c.ID)
 	if begun == nil {
 		c.Out.Error("ERR this connection has not started a cut")
 		return
 	}
 	// Check the lease after the pause has ended: if it is valid now, it was valid then.
 	term, err := c.Node.Cluster.PrimaryTerm()
-	if lasted && err == nil && term == begun.Term {
+	if unexpired && err == nil && term == begun.Term {
 		c.Out.Int(1)
 		return
 	}

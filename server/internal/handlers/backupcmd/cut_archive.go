@@ -29,14 +29,14 @@ func cutSnapshot(c *command.Ctx) {
 	if !requireBackup(c) {
 		return
 	}
-	var mine bool
+	var isSnapshotNode bool
 	var err error
 	m := c.Node.Backup
-	c.Await(func(ctx context.Context) { mine, err = m.BeginPart(ctx) }, func(c *command.Ctx) {
+	c.Await(func(ctx context.Context) { isSnapshotNode, err = m.BeginPart(ctx) }, func(c *command.Ctx) {
 		switch {
 		case err != nil:
 			c.Out.Error("ERR " + command.OneLine(err.Error()))
-		case mine:
+		case isSnapshotNode:
 			c.Out.Int(1)
 		default:
 			c.Out.Int(0)

@@ -117,5 +117,5 @@ func sharedInfo(n *node.Node, field func(name string, value any)) {
 	state := n.Users.SharedState()
 	field("cluster_users", state.Users)
 	field("cluster_users_digest", fmt.Sprintf("%016x", state.Digest))
-	field("cluster_users_changed_here", state.Own)
+	field("cluster_users_changed_here", state.LocalChanges)
 }

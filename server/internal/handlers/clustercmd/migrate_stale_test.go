@@ -132,18 +132,18 @@ func TestStaleCopyDeletionKeepsNewKey(t *testing.T) {
 	mustDo(t, a, "SET", "{bar}1", "x")
 	payload := mustDo(t, a, "DUMP", "{bar}1")
 	mustDo(t, b, "CLUSTER", "SETSLOT", "5061", "IMPORTING", mustDo(t, a, "CLUSTER", "MYID"))
-	eraser, err := b.Dial()
+	deleter, err := b.Dial()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer eraser.Close()
+	defer deleter.Close()
 	// In the three rounds, the key on the target is initially absent, then present, then a stale
 	// copy that is not sent again.
 	for _, resent := range []bool{true, true, false} {
 		var last wire.Value
 		for _, args := range [][]string{{"UNWATCH"}, {"ASKING"}, {"WATCH", "{bar}1"}, nil, {"ASKING"}, {"MULTI"}, {"DEL", "{bar}1"}, {"EXEC"}} {
 			if args != nil {
-				last, err = eraser.Must(args...)
+				last, err = deleter.Must(args...)
 			} else if resent {
 				mustDo(t, b, "RESTORE-ASKING", "{bar}1", "0", payload, "REPLACE")
 			}

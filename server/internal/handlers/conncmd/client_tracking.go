@@ -129,11 +129,11 @@ func trackingModeError(old, m *pubsub.Mode, on bool) string {
 	case m.OptIn && old.OptOut, m.OptOut && old.OptIn:
 		return "You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode."
 	}
-	a, b, given, found := pubsub.Overlap(old.Prefixes, m.Prefixes)
+	a, b, bothAdded, found := pubsub.Overlap(old.Prefixes, m.Prefixes)
 	switch {
 	case !found:
 		return ""
-	case given:
+	case bothAdded:
 		return "Prefix '" + a + "' overlaps with another provided prefix '" + b + "'. Prefixes for a single client must not overlap."
 	}
 	return "Prefix '" + a + "' overlaps with an existing prefix '" + b + "'. Prefixes for a single client must not overlap."

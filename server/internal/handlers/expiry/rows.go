@@ -6,11 +6,11 @@ import (
 	"github.com/cairndb/cairn/server/command/arg"
 )
 
-// OptionArg returns the expiration options of HGETEX and HSETEX. timeless is the option that
+// OptionArg returns the expiration options of HGETEX and HSETEX. extra is the option that
 // takes no time argument.
-func OptionArg(timeless arg.Doc) arg.Doc {
+func OptionArg(extra arg.Doc) arg.Doc {
 	return arg.OneOf("expiration", arg.Integer("seconds").After("EX"), arg.Integer("milliseconds").After("PX"),
-		arg.UnixTime("unix-time-seconds").After("EXAT"), arg.UnixTime("unix-time-milliseconds").After("PXAT"), timeless).Opt()
+		arg.UnixTime("unix-time-seconds").After("EXAT"), arg.UnixTime("unix-time-milliseconds").After("PXAT"), extra).Opt()
 }
 
 // Rows builds the expiration rows that hash fields and set members have in common.

@@ -220,7 +220,7 @@ func hdel(c *command.Ctx) {
 	if !ok {
 		return
 	}
-	had := h.Exists()
+	existed := h.Exists()
 	n, deleted, err := deleteFields(c, h, c.Args[2:])
 	if err != nil {
 		c.Fail(err)
@@ -232,7 +232,7 @@ func hdel(c *command.Ctx) {
 	if n > 0 {
 		fieldEvent(c, "hdel", 1, deleted)
 	}
-	if had && !h.Exists() {
+	if existed && !h.Exists() {
 		c.Emit(engine.EventGeneric, "del", 1)
 	}
 	c.Out.Int(n)

@@ -119,9 +119,9 @@ func infoClients(n *node.Node, w *infoWriter) {
 	w.field("blocked_clients", u.Blocked)
 	w.field("tracking_clients", n.Tracking.Counts().Clients)
 	w.zero("clients_in_timeout_table")
-	keys, onGone := n.Waiters.BlockedKeys()
+	keys, onNoKey := n.Waiters.BlockedKeys()
 	w.field("total_blocking_keys", keys)
-	w.field("total_blocking_keys_on_nokey", onGone)
+	w.field("total_blocking_keys_on_nokey", onNoKey)
 }
 
 func infoMemory(n *node.Node, w *infoWriter) {

@@ -78,10 +78,10 @@ func (r *request) writeValue(f *json.Format, v json.Value, level int) error {
 		f.Write(v, level, r.write)
 		return r.checkReply(r.size)
 	}
-	kept := len(r.text)
+	oldLen := len(r.text)
 	r.text = f.Append(r.text, v, level)
-	piece := r.text[kept:]
-	r.text = r.text[:kept]
+	piece := r.text[oldLen:]
+	r.text = r.text[:oldLen]
 	r.write(piece)
 	return r.checkReply(r.size)
 }

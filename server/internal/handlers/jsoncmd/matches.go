@@ -30,8 +30,8 @@ func (r *request) collect(p jsonpath.Path) error {
 		if memory += matchBytes + len(at)*stepBytes; memory > maxMatchBytes || len(r.matches) == maxMatches {
 			return errTooManyMatches
 		}
-		if due := memory - r.matchCharge; due >= chargeStep {
-			if err := r.Txn.Charge(due); err != nil {
+		if uncharged := memory - r.matchCharge; uncharged >= chargeStep {
+			if err := r.Txn.Charge(uncharged); err != nil {
 				return err
 			}
 			r.matchCharge = memory

@@ -70,14 +70,14 @@ func renamenx(c *command.Ctx) {
 func renameKey(c *command.Ctx, onlyIfFree bool) bool {
 	from, to := c.Key(1), c.Key(2)
 	rec, found, err := c.Txn.Get(from)
-	taken := false
+	targetExists := false
 	if err == nil && found && onlyIfFree {
-		_, taken, err = c.Txn.Get(to)
+		_, targetExists, err = c.Txn.Get(to)
 	}
 	if err == nil && !found {
 		err = types.ErrNoKey
 	}
-	if err == nil && !taken && string(from.Name) != string(to.Name) {
+	if err == nil && !targetExists && string(from.Name) != string(to.Name) {
 		old := c.Peek(to, command.OverwriteEvents|engine.EventNew)
 		if _, err = types.Rename(c.Txn, from, to); err == nil {
 			placementEvents(c, to, old, "rename_to", &from)
@@ -88,7 +88,7 @@ func renameKey(c *command.Ctx, onlyIfFree bool) bool {
 	case err != nil:
 		c.Fail(err)
 		return false
-	case taken:
+	case targetExists:
 		c.Out.Int(0)
 		return false
 	}
@@ -155,14 +155,14 @@ func copyKey(c *command.Ctx) {
 		c.Out.Error(resp.ErrSameObject)
 		return
 	}
-	to, taken := keyIn(c, db, 2), false
+	to, targetExists := keyIn(c, db, 2), false
 	_, done, err := c.Txn.Get(c.Key(1))
 	c.CountLookup(1, done)
 	if err == nil && done && !replace {
-		_, taken, err = c.Txn.Get(to)
+		_, targetExists, err = c.Txn.Get(to)
 	}
 	var old command.KeyState
-	if done = done && !taken; done && err == nil {
+	if done = done && !targetExists; done && err == nil {
 		old = c.Peek(to, command.OverwriteEvents|engine.EventNew)
 		done, err = types.Copy(c.Txn, c.Key(1), to)
 	}
@@ -190,9 +190,9 @@ func moveKey(c *command.Ctx) {
 		return
 	}
 	to := keyIn(c, db, 1)
-	_, taken, err := c.Txn.Get(to)
+	_, targetExists, err := c.Txn.Get(to)
 	moved := false
-	if err == nil && !taken {
+	if err == nil && !targetExists {
 		moved, err = c.Txn.Move(c.Key(1), to)
 	}
 	if err != nil {

@@ -163,11 +163,11 @@ type batchKey struct {
 
 // linkError is a connection error, with the operation that failed.
 type linkError struct {
-	doing string
-	err   error
+	op  string
+	err error
 }
 
-func (e *linkError) Error() string { return "IOERR error or timeout " + e.doing }
+func (e *linkError) Error() string { return "IOERR error or timeout " + e.op }
 func (e *linkError) Unwrap() error { return e.err }
 
 // errRefused means that the target rejected the request. migrator.refusal holds the reason.
@@ -176,7 +176,7 @@ var errRefused = errors.New("rejected by the target")
 func (s *migrator) run() error {
 	defer s.release()
 	for rest := s.names; len(rest) > 0; {
-		b, taken, wait, err := s.pack(rest)
+		b, consumed, wait, err := s.pack(rest)
 		if err != nil {
 			return err
 		}
@@ -186,7 +186,7 @@ func (s *migrator) run() error {
 			}
 			continue
 		}
-		rest = rest[taken:]
+		rest = rest[consumed:]
 		if err := s.move(b); err != nil {
 			return err
 		}
@@ -248,9 +248,9 @@ func (s *migrator) awaitEarlierMigrate(over <-chan struct{}) error {
 	}
 }
 
-// pack reads a batch from the front of names and registers its keys as in flight. taken is the
+// pack reads a batch from the front of names and registers its keys as in flight. consumed is the
 // number of names consumed. If it is 0, wait blocks until the first key may be sent.
-func (s *migrator) pack(names [][]byte) (b *batch, taken int, wait func() error, err error) {
+func (s *migrator) pack(names [][]byte) (b *batch, consumed int, wait func() error, err error) {
 	names = names[:min(len(names), batchKeys)]
 	slots := make([]uint16, len(names))
 	for i, name := range names {
@@ -263,8 +263,8 @@ func (s *migrator) pack(names [][]byte) (b *batch, taken int, wait func() error,
 	// Only reading is metered. A key that has been sent must be deleted.
 	txn.StartMeter(&s.c.Memory)
 	defer txn.StopMeter()
-	for taken < len(names) && b.bytes < batchBytes {
-		k := s.c.KeyNamed(names[taken])
+	for consumed < len(names) && b.bytes < batchBytes {
+		k := s.c.KeyNamed(names[consumed])
 		if wait, err = s.add(b, k); err != nil {
 			s.shared.InFlight.End(b.sent)
 			return nil, 0, nil, err
@@ -272,14 +272,14 @@ func (s *migrator) pack(names [][]byte) (b *batch, taken int, wait func() error,
 		if wait != nil {
 			break
 		}
-		taken++
+		consumed++
 	}
-	if taken > 0 {
+	if consumed > 0 {
 		wait = nil
 	} else if wait != nil {
 		s.shared.InFlight.End(b.sent) // the key that must wait was already registered
 	}
-	return b, taken, wait, nil
+	return b, consumed, wait, nil
 }
 
 // add adds a key to the batch if it exists.
@@ -294,8 +294,8 @@ func (s *migrator) add(b *batch, k engine.Key) (wait func() error, err error) {
 			return func() error { return s.await(other) }, nil
 		}
 		// Check for stale copies after the key is in flight, when no other MIGRATE can create one.
-		if late := s.shared.StaleCopies.Drained(k.Name, s.addr); late != nil {
-			return func() error { return s.awaitEarlierMigrate(late) }, nil
+		if drained := s.shared.StaleCopies.Drained(k.Name, s.addr); drained != nil {
+			return func() error { return s.awaitEarlierMigrate(drained) }, nil
 		}
 	}
 	payload, err := rdb.Dump(nil, txn, k, rec, s.c.Node.Config.ProtoMaxBulkLen())

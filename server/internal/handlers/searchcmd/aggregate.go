@@ -93,9 +93,9 @@ type clauseReader struct {
 }
 
 func newClauseReader(a *arguments, maxLimit int) *clauseReader {
-	whole := arguments{all: a.all}
-	r := &clauseReader{arguments: a, texts: whole.rest(), maxLimit: maxLimit}
-	a.err = cmp.Or(a.err, whole.err)
+	fromStart := arguments{all: a.all}
+	r := &clauseReader{arguments: a, texts: fromStart.rest(), maxLimit: maxLimit}
+	a.err = cmp.Or(a.err, fromStart.err)
 	return r
 }
 

@@ -187,9 +187,9 @@ func (f fields) reply(c *command.Ctx) {
 // state returns the fields that all descriptions start with. unusable marks a node as down even if
 // it is reachable.
 func (s *soleShard) state(c *command.Ctx, n *cluster.Node, name, role string, unusable bool) fields {
-	flags, silent := []string{role}, int64(0)
+	flags, sincePong := []string{role}, int64(0)
 	if !n.Myself {
-		silent = max(0, time.Now().UnixMilli()-n.PongReceived)
+		sincePong = max(0, time.Now().UnixMilli()-n.PongReceived)
 	}
 	if n.Fail || n.Suspected || unusable {
 		flags = append(flags, "s_down")
@@ -209,8 +209,8 @@ func (s *soleShard) state(c *command.Ctx, n *cluster.Node, name, role string, un
 	f.add("link-pending-commands", 0)
 	f.add("link-refcount", 1)
 	f.add("last-ping-sent", 0)
-	f.add("last-ok-ping-reply", silent)
-	f.add("last-ping-reply", silent)
+	f.add("last-ok-ping-reply", sincePong)
+	f.add("last-ping-reply", sincePong)
 	f.add("down-after-milliseconds", c.Node.Config.ClusterNodeTimeout().Milliseconds())
 	return f
 }

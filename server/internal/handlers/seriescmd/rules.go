@@ -149,8 +149,8 @@ func createPolicyRule(c *command.Ctx, s *series.Series, k engine.Key, r config.C
 	o := defaults(c)
 	o.Retention, o.IgnoreTime, o.IgnoreValue = r.Retention, 0, 0
 	dest := series.New(c.Txn, k, o, c.ResolveLink)
-	own := [][]byte{[]byte("aggregation"), []byte(a.String()), []byte("time_bucket"), strconv.AppendInt(nil, r.Bucket, 10)}
-	if err := dest.SetLabels(slices.Concat(labels, own)); err != nil {
+	ruleLabels := [][]byte{[]byte("aggregation"), []byte(a.String()), []byte("time_bucket"), strconv.AppendInt(nil, r.Bucket, 10)}
+	if err := dest.SetLabels(slices.Concat(labels, ruleLabels)); err != nil {
 		return err
 	}
 	return s.CreateRule(dest, a, chunk.Grid{Duration: r.Bucket, Align: r.Align})

@@ -94,8 +94,8 @@ var typeErrors = map[error]requestError{
 
 // replyText returns the error reply if err was caused by the request, and "" otherwise.
 func replyText(err error) string {
-	if own := requestError(""); errors.As(err, &own) {
-		return own.Error()
+	if reqErr := requestError(""); errors.As(err, &reqErr) {
+		return reqErr.Error()
 	}
 	if errors.Is(err, types.ErrWrongType) {
 		return "ERR " + resp.ErrWrongType

@@ -139,9 +139,9 @@ func saddex(c *command.Ctx) {
 		}
 	}
 	if o.Expires && o.At <= c.Txn.ExpiryNow() { // add nothing, and remove existing members
-		had := s.Exists()
+		existed := s.Exists()
 		n, err := s.Remove(o.members)
-		c.EmitRemovalN(engine.EventSet, "srem", n, had, s.Exists())
+		c.EmitRemovalN(engine.EventSet, "srem", n, existed, s.Exists())
 		c.ReplyInt(1, err)
 		return
 	}

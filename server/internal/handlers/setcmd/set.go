@@ -81,9 +81,9 @@ func sadd(c *command.Ctx) {
 
 func srem(c *command.Ctx) {
 	if s, ok := openSet(c, 1); ok {
-		had := s.Exists()
+		existed := s.Exists()
 		n, err := s.Remove(c.Args[2:])
-		c.EmitRemovalN(engine.EventSet, "srem", n, had, s.Exists())
+		c.EmitRemovalN(engine.EventSet, "srem", n, existed, s.Exists())
 		c.ReplyInt(n, err)
 	}
 }

@@ -194,11 +194,11 @@ func xidmprecord(c *command.Ctx) {
 }
 
 // infoIdempotency writes the six map entries that describe idempotent production.
-func infoIdempotency(c *command.Ctx, m *types.IdempotencyTable) {
-	infoInt(c, "idmp-duration", int64(m.Seconds))
-	infoInt(c, "idmp-maxsize", int64(m.Most))
-	infoInt(c, "pids-tracked", int64(m.Producers))
-	infoInt(c, "iids-tracked", int64(m.Kept))
-	infoInt(c, "iids-added", int64(m.Added))
-	infoInt(c, "iids-duplicates", int64(m.Repeated))
+func infoIdempotency(c *command.Ctx, idmp *types.IdempotencyTable) {
+	infoInt(c, "idmp-duration", int64(idmp.Seconds))
+	infoInt(c, "idmp-maxsize", int64(idmp.Most))
+	infoInt(c, "pids-tracked", int64(idmp.Producers))
+	infoInt(c, "iids-tracked", int64(idmp.Kept))
+	infoInt(c, "iids-added", int64(idmp.Added))
+	infoInt(c, "iids-duplicates", int64(idmp.Repeated))
 }

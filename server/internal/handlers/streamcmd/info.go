@@ -86,11 +86,11 @@ func infoFull(c *command.Ctx) (full bool, count uint64, ok bool) {
 	if n == 4 {
 		return true, defaultCount, true
 	}
-	asked, ok := c.IntArg(5)
-	if asked < 0 {
-		asked = defaultCount
+	requested, ok := c.IntArg(5)
+	if requested < 0 {
+		requested = defaultCount
 	}
-	return true, uint64(asked), ok
+	return true, uint64(requested), ok
 }
 
 // infoState writes the seven map entries that describe the stream's length and IDs.

@@ -11,13 +11,13 @@ import (
 type readLimits struct {
 	count, size int64 // entries and bytes; 0 means unlimited
 	begin       int   // start of the reply in Out.Buf
-	taken       int64 // entries
+	written     int64 // entries
 	full        bool
 }
 
 func (l *readLimits) any() bool { return l.count > 0 || l.size > 0 }
 
-func (l *readLimits) reached() bool { return l.full || l.count > 0 && l.taken >= l.count }
+func (l *readLimits) reached() bool { return l.full || l.count > 0 && l.written >= l.count }
 
 // capCount limits count, the number of entries requested from the next stream, to the remaining
 // budget. 0 means unlimited.
@@ -25,7 +25,7 @@ func (l *readLimits) capCount(count uint64) uint64 {
 	if l.count == 0 {
 		return count
 	}
-	left := uint64(l.count - l.taken)
+	left := uint64(l.count - l.written)
 	if count == 0 {
 		return left
 	}
@@ -35,11 +35,11 @@ func (l *readLimits) capCount(count uint64) uint64 {
 // take reports whether the entry that starts at Buf[at] fits in the reply, and removes it if not.
 // The first entry always fits, so that a reader makes progress.
 func (l *readLimits) take(c *command.Ctx, at int) bool {
-	if l.size > 0 && l.taken > 0 && int64(len(c.Out.Buf)-l.begin) > l.size {
+	if l.size > 0 && l.written > 0 && int64(len(c.Out.Buf)-l.begin) > l.size {
 		c.Out.Buf, l.full = c.Out.Buf[:at], true
 		return false
 	}
-	l.taken++
+	l.written++
 	return true
 }
 

@@ -247,8 +247,8 @@ func readStreams(c *command.Ctx, r *streamRead) (served bool, err error) {
 		}
 		c.InsertHeader(at, prefix, n)
 	}
-	alone := len(r.from) == 1 && r.group == nil && !r.limits.any()
-	if !alone { // no other stream can be opened after the first chunk is sent
+	singleStream := len(r.from) == 1 && r.group == nil && !r.limits.any()
+	if !singleStream { // no other stream can be opened after the first chunk is sent
 		c.StartStreaming = nil
 	}
 	for i := range r.from {
@@ -269,7 +269,7 @@ func readStreams(c *command.Ctx, r *streamRead) (served bool, err error) {
 			got, err = readGroup(c, r, k, r.from[i])
 		} else if s.Len() > 0 && s.TopID().Compare(r.from[i].id) > 0 {
 			got = true
-			if alone {
+			if singleStream {
 				head(1)
 			}
 			streamName(c, k)
@@ -289,7 +289,7 @@ func readStreams(c *command.Ctx, r *streamRead) (served bool, err error) {
 			c.Out.Buf = c.Out.Buf[:begin]
 		}
 	}
-	if n > 0 && !alone {
+	if n > 0 && !singleStream {
 		head(n)
 	}
 	return n > 0, nil

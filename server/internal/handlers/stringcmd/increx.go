@@ -160,8 +160,8 @@ func (o *increxOptions) store(c *command.Ctx, sum types.IncrementResult, expiry,
 		expiry = newExpiry
 	}
 	if expiry != 0 && expiry <= c.Txn.ExpiryNow() {
-		had, err := c.Txn.Delete(c.Key(1))
-		if had {
+		existed, err := c.Txn.Delete(c.Key(1))
+		if existed {
 			c.EmitExpiry(1, expiry)
 		}
 		return err

@@ -164,8 +164,8 @@ func setString(c *command.Ctx, key, value int, o setOptions) {
 // immediately.
 func setUntil(c *command.Ctx, key, value int, expireAt int64) error {
 	if expireAt != 0 && expireAt <= c.Txn.ExpiryNow() {
-		had, err := c.Txn.Delete(c.Key(key))
-		if err == nil && !had {
+		existed, err := c.Txn.Delete(c.Key(key))
+		if err == nil && !existed {
 			c.Emit(engine.EventNew, "new", key)
 		}
 		return err

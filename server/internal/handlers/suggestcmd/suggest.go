@@ -66,8 +66,8 @@ var rows = []*command.Command{
 func oneStringLong(_ [][]byte, rec engine.Record) bool { return collection.ElementsLong(0, 1, rec) }
 
 func fail(c *command.Ctx, err error) {
-	for _, own := range []error{suggest.ErrLongString, suggest.ErrScore, suggest.ErrLongPrefix, suggest.ErrLargeResult} {
-		if errors.Is(err, own) {
+	for _, known := range []error{suggest.ErrLongString, suggest.ErrScore, suggest.ErrLongPrefix, suggest.ErrLargeResult} {
+		if errors.Is(err, known) {
 			c.Out.Error("ERR " + err.Error())
 			return
 		}

@@ -19,8 +19,8 @@ const (
 )
 
 func fail(c *command.Ctx, err error) {
-	for _, own := range []error{vectorset.ErrLongName, vectorset.ErrNotFinite, vectorset.ErrProjection, vectorset.ErrLargeResult} {
-		if errors.Is(err, own) {
+	for _, known := range []error{vectorset.ErrLongName, vectorset.ErrNotFinite, vectorset.ErrProjection, vectorset.ErrLargeResult} {
+		if errors.Is(err, known) {
 			c.Out.Error("ERR " + err.Error())
 			return
 		}

@@ -65,18 +65,18 @@ func (r *addRequest) parse(c *command.Ctx) bool {
 }
 
 // mismatch returns the error reply if a request's configuration is not that of the existing set.
-func mismatch(asked, have vectorset.Config) string {
+func mismatch(requested, have vectorset.Config) string {
 	switch {
-	case asked.Quantization != have.Quantization:
+	case requested.Quantization != have.Quantization:
 		return "ERR asked quantization mismatch with existing vector set"
-	case asked.M != have.M:
+	case requested.M != have.M:
 		return "ERR asked M value mismatch with existing vector set"
-	case asked.InputDim != 0 && have.InputDim == 0:
+	case requested.InputDim != 0 && have.InputDim == 0:
 		return "ERR cannot add projection to existing set without projection"
-	case asked.Dim != have.Dim || asked.InputDim == 0 && have.InputDim != 0:
-		return dimensionMismatch(cmp.Or(asked.InputDim, asked.Dim), have.Dim)
-	case asked.InputDim != have.InputDim:
-		return inputMismatch(asked.InputDim, have.InputDim)
+	case requested.Dim != have.Dim || requested.InputDim == 0 && have.InputDim != 0:
+		return dimensionMismatch(cmp.Or(requested.InputDim, requested.Dim), have.Dim)
+	case requested.InputDim != have.InputDim:
+		return inputMismatch(requested.InputDim, have.InputDim)
 	}
 	return ""
 }
