@@ -93,8 +93,8 @@ func TestPointInTimeRecovery(t *testing.T) {
 		for k := range soak.Size(10, 50) {
 			writers[i].keys = append(writers[i].keys, fmt.Sprintf("key%d-%d", i, k))
 		}
-		own := rand.New(rand.NewPCG(seed, uint64(i+1)))
-		wg.Go(func() { writers[i].run(nodes, own, &ended) })
+		writerRNG := rand.New(rand.NewPCG(seed, uint64(i+1)))
+		wg.Go(func() { writers[i].run(nodes, writerRNG, &ended) })
 	}
 	begun := time.Now()
 	from, to := owner(t, nodes, "still0"), owner(t, nodes, keyOnOtherNode(nodes, "still0"))

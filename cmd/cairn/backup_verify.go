@@ -62,15 +62,15 @@ func (c *backupVerifyCmd) Run(out *output) error {
 		return err
 	}
 	report := verification{URL: b.String(), Objects: v.Objects, Bytes: v.Bytes, Read: c.Read, Damage: restore.CorruptObjects(v)}
-	reach := repo.Windows(l)
-	report.Conflicts = restore.DescribeConflicts(reach.Conflicts)
-	switch n := len(reach.Times); {
+	windows := repo.Windows(l)
+	report.Conflicts = restore.DescribeConflicts(windows.Conflicts)
+	switch n := len(windows.Times); {
 	case n > 0:
-		report.Newest = reach.Times[n-1].To
-	case reach.Corrupt:
-		report.Damage = append(report.Damage, restore.CorruptObject{Object: "snapshots/", Problem: "nothing can be restored: " + reach.Why})
+		report.Newest = windows.Times[n-1].To
+	case windows.Corrupt:
+		report.Damage = append(report.Damage, restore.CorruptObject{Object: "snapshots/", Problem: "nothing can be restored: " + windows.Why})
 	case len(report.Damage)+len(report.Conflicts) == 0:
-		return fmt.Errorf("no corruption found, but nothing can be restored yet: %s. INFO backup on the nodes shows their progress", reach.Why)
+		return fmt.Errorf("no corruption found, but nothing can be restored yet: %s. INFO backup on the nodes shows their progress", windows.Why)
 	}
 	if c.Restore != "" && len(report.Conflicts) == 0 {
 		problems, err := c.restore(ctx, out, b, l)

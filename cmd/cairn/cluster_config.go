@@ -29,9 +29,9 @@ func (clusterConfigCmd) Help() string {
 
 var negativeNumber = regexp.MustCompile(`^-\d+$`)
 
-// literalMark precedes a negative number, which kong would take for a flag. No real argument can
-// contain a zero byte.
-const literalMark = "\x00"
+// literalPrefix precedes a negative number, which kong would take for a flag. No real argument
+// can contain a zero byte.
+const literalPrefix = "\x00"
 
 // normalizeConfigArgs rewrites the forms of "cairn cluster config" that kong cannot parse: the
 // address before get or set, and negative values.
@@ -45,7 +45,7 @@ func normalizeConfigArgs(root *kong.Node, args []string) []string {
 	if node.FullPath() == "cairn cluster config set" {
 		for _, i := range rest {
 			if negativeNumber.MatchString(args[i]) {
-				args[i] = literalMark + args[i]
+				args[i] = literalPrefix + args[i]
 			}
 		}
 	}
@@ -177,7 +177,7 @@ func (c *clusterConfigSetCmd) Run(out *output, access *accessFlags) error {
 
 func (c *clusterConfigSetCmd) assignments() ([]admin.Assignment, error) {
 	for i, word := range c.Pairs {
-		c.Pairs[i] = strings.TrimPrefix(word, literalMark)
+		c.Pairs[i] = strings.TrimPrefix(word, literalPrefix)
 	}
 	set, err := admin.ParseAssignments(c.Pairs)
 	if err != nil {

@@ -33,7 +33,7 @@ func TestOneShard(t *testing.T) {
 	w := startWriter(t, nodes, "a")
 	w.progress(someWrites, time.Minute)
 	for range soak.Size(1, 2) { // in the second round, the first primary has returned
-		w.mark()
+		w.resetGap()
 		old := owner(t, nodes, "a")
 		old.Kill()
 		w.progress(someWrites, 30*time.Second)

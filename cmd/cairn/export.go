@@ -218,7 +218,7 @@ func (c *exportCmd) showProgress(out *output, o *export.Options) (end func()) {
 			bar.End()
 		}
 	}
-	switch shown := -1; {
+	switch barDB := -1; {
 	case c.quiet(out):
 	case c.fromBackup():
 		bar = progress.NewBar(out.stderr, "Exporting", "keys", 0)
@@ -227,9 +227,9 @@ func (c *exportCmd) showProgress(out *output, o *export.Options) (end func()) {
 		o.Scanned = func(db int, done, total int64) {
 			mu.Lock()
 			defer mu.Unlock()
-			if db != shown {
+			if db != barDB {
 				end()
-				shown, bar = db, progress.NewBar(out.stderr, fmt.Sprintf("Scanning database %d", db), "keys", total)
+				barDB, bar = db, progress.NewBar(out.stderr, fmt.Sprintf("Scanning database %d", db), "keys", total)
 			}
 			bar.Set(done)
 		}

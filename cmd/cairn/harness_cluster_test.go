@@ -208,8 +208,8 @@ func (w *writer) acknowledged(key, value string) {
 	w.acked[key], w.last = value, now
 }
 
-// mark resets the longest gap, and returns the number of acknowledged writes.
-func (w *writer) mark() int {
+// resetGap resets the longest gap, and returns the number of acknowledged writes.
+func (w *writer) resetGap() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.gap = 0
@@ -232,7 +232,7 @@ func (w *writer) progress(n int, limit time.Duration) {
 	})
 }
 
-// longest returns the longest time between two acknowledgements since mark.
+// longest returns the longest time between two acknowledgements since resetGap.
 func (w *writer) longest() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()

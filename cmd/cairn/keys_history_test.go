@@ -167,8 +167,8 @@ func TestKeyHistory(t *testing.T) {
 
 	runPrinted(t, last.Restore)
 	show(exitOK, "no TTL\n\"brief\"\n", n.Addr(), "k")
-	odd := keyHistory(t, []keyhistory.Kind{keyhistory.Created, keyhistory.Written}, flags(n.Addr(), "--no-wait", "--hex", fmt.Sprintf("%x", binary))...)
-	runPrinted(t, odd.Changes[1].Restore)
+	binaryHistory := keyHistory(t, []keyhistory.Kind{keyhistory.Created, keyhistory.Written}, flags(n.Addr(), "--no-wait", "--hex", fmt.Sprintf("%x", binary))...)
+	runPrinted(t, binaryHistory.Changes[1].Restore)
 	show(exitOK, `"\x00\xff\x1b[2J" in database 0`, n.Addr(), "--hex", fmt.Sprintf("%x", binary))
 	if got := mustDo(t, conn, "GET", binary); got != "1" {
 		t.Errorf("the restored value is %q", got)

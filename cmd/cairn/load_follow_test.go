@@ -444,11 +444,11 @@ func TestFollowCluster(t *testing.T) {
 		fromAny(t, conns, "SET", fmt.Sprint("end", i), "v") // of three nodes
 	}
 	poll.Succeeds(t, 60*time.Second, func() error {
-		brief := 0
+		shortLived := 0
 		for _, conn := range append(conns, node) {
-			brief += len(mustReply(t, conn, "KEYS", "brief:*").Elems)
+			shortLived += len(mustReply(t, conn, "KEYS", "brief:*").Elems)
 		}
-		if v := mustReply(t, node, "EXISTS", "end0", "end1", "end2"); v.Int() != 3 || brief > 0 || !strings.Contains(f.output(t), "live, lag") {
+		if v := mustReply(t, node, "EXISTS", "end0", "end1", "end2"); v.Int() != 3 || shortLived > 0 || !strings.Contains(f.output(t), "live, lag") {
 			return fmt.Errorf("the last commands have not arrived; output of load:\n%s", f.output(t))
 		}
 		return nil

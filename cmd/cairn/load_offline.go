@@ -127,13 +127,13 @@ func runBulk(o bulk.Options, stderr io.Writer) (bulk.Result, error) {
 	ctx, stop := interruptible()
 	defer stop()
 	var bar *progress.Bar
-	var shown bulk.Phase
+	var barPhase bulk.Phase
 	o.Progress = func(phase bulk.Phase, done, total int64) {
-		if bar == nil || phase != shown {
+		if bar == nil || phase != barPhase {
 			if bar != nil {
 				bar.End()
 			}
-			shown, bar = phase, progress.NewBar(stderr, string(phase), "commands", total)
+			barPhase, bar = phase, progress.NewBar(stderr, string(phase), "commands", total)
 		}
 		bar.Set(done)
 	}

@@ -49,17 +49,17 @@ func TestRecover(t *testing.T) {
 	}
 
 	var lost, left []*testnode.Node
-	taken := make(map[*testnode.Node]bool)
+	isVictim := make(map[*testnode.Node]bool)
 	for _, key := range keys[:3] { // one in each shard
 		n := owner(t, nodes, key)
 		victim := n
 		if groupState(t, n)["cluster_group_state"] == "learner" {
 			victim = replicaOf(t, nodes, n)
 		}
-		taken[victim] = true
+		isVictim[victim] = true
 	}
 	for _, n := range nodes {
-		if taken[n] {
+		if isVictim[n] {
 			lost = append(lost, n)
 		} else {
 			left = append(left, n)

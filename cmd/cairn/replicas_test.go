@@ -50,7 +50,7 @@ func TestPausedPrimary(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	w.mark()
+	w.resetGap()
 	if err := old.Pause(); err != nil {
 		t.Fatal(err)
 	}

@@ -233,7 +233,7 @@ func TestShutdownFailsOver(t *testing.T) {
 		w := startWriter(t, nodes, stop.key)
 		w.progress(someWrites, 30*time.Second)
 		old := owner(t, nodes, stop.key)
-		w.mark()
+		w.resetGap()
 		if err := stop.by(old); err != nil {
 			t.Fatal(err)
 		}

@@ -15,15 +15,15 @@ func TestArchitectureDocListsRanks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shown := map[string]bool{}
+	documented := map[string]bool{}
 	for _, row := range regexp.MustCompile("(?m)^\\| ([0-9]+) \\| `([a-z0-9/]+)` \\|").FindAllStringSubmatch(string(page), -1) {
-		shown[row[2]] = true
+		documented[row[2]] = true
 		if rank, ok := rankOf(row[2]); !ok || strconv.Itoa(rank) != row[1] {
 			t.Errorf("docs/internals/architecture.md gives %s rank %s; it is %d", row[2], row[1], rank)
 		}
 	}
 	for name, rank := range ranks {
-		if rank < programRank && !shown[name] {
+		if rank < programRank && !documented[name] {
 			t.Errorf("docs/internals/architecture.md lacks %s", name)
 		}
 	}

@@ -112,12 +112,12 @@ func (w *worker) groupOperation(k string) operation {
 	}
 	count := 1 + w.rng.IntN(10)
 	return onStream(k, []string{"XREADGROUP", "GROUP", "g", "c", "COUNT", strconv.Itoa(count), "STREAMS", k, ">"}, func(s *stream) string {
-		given := 0
+		delivered := 0
 		for _, e := range s.entries {
-			if n := number(e); s.grouped && n > s.last && given < count {
+			if n := number(e); s.grouped && n > s.last && delivered < count {
 				s.last = n
 				s.pending = append(s.pending, n)
-				given++
+				delivered++
 			}
 		}
 		return ""

@@ -32,7 +32,7 @@ var tableRows = [2]int{8, 200}
 
 func overwrite(_, value int) int { return value }
 func increment(old, _ int) int   { return old + 1 }
-func mark(_, _ int) int          { return 1 }
+func setPresent(_, _ int) int    { return 1 }
 
 // padding makes a large document or array outgrow its meta record after a few writes.
 var padding = strings.Repeat("x", 400)
@@ -47,10 +47,10 @@ var tableTypes = []tableType{{
 	name: "array", write: "ARSET KEY ROW VALUE" + padding, update: overwrite, read: "ARSCAN KEY 0 1000", parse: parsePairs,
 }, {
 	name: "bloom", create: [2]string{"BF.RESERVE KEY 1e-9 4", "BF.RESERVE KEY 1e-9 1000"},
-	write: "BF.ADD KEY ROW", update: mark, read: "BF.MEXISTS KEY ROWS", parse: parseColumn,
+	write: "BF.ADD KEY ROW", update: setPresent, read: "BF.MEXISTS KEY ROWS", parse: parseColumn,
 }, {
 	name: "cuckoo", create: [2]string{"CF.RESERVE KEY 1000", "CF.RESERVE KEY 500000"},
-	write: "CF.ADDNX KEY ROW", update: mark, read: "CF.MEXISTS KEY ROWS", parse: parseColumn,
+	write: "CF.ADDNX KEY ROW", update: setPresent, read: "CF.MEXISTS KEY ROWS", parse: parseColumn,
 }, {
 	name: "cms", create: [2]string{"CMS.INITBYDIM KEY 64 7", "CMS.INITBYDIM KEY 5000 7"},
 	write: "CMS.INCRBY KEY ROW 1", update: increment, read: "CMS.QUERY KEY ROWS", parse: parseColumn,

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// maxWholeReply is the length in bytes up to which a report prints replies in full.
-const maxWholeReply = 800
+// maxUntruncatedReply is the length in bytes up to which a report prints replies in full.
+const maxUntruncatedReply = 800
 
 // excerptContext is the number of words that an excerpt keeps on each side of a differing word.
 const excerptContext = 6
@@ -15,7 +15,7 @@ const excerptContext = 6
 // excerpts shortens two long replies by omitting runs of words that they have in common. It keeps
 // later differences too, because the first may be a tolerated one, such as a timestamp.
 func excerpts(a, b string) (_, _ string) {
-	if max(len(a), len(b)) <= maxWholeReply {
+	if max(len(a), len(b)) <= maxUntruncatedReply {
 		return a, b
 	}
 	wordsA, wordsB := strings.Split(a, " "), strings.Split(b, " ")

@@ -15,7 +15,7 @@ func TestReportShowsEveryDifference(t *testing.T) {
 	}
 	report := (&difference{redis: reply("R"), cairn: reply("C")}).String()
 	for want := range strings.FieldsSeq("R1 R2 R3 C1 C2 C3") {
-		if !strings.Contains(report, want) || len(report) > 2*maxWholeReply {
+		if !strings.Contains(report, want) || len(report) > 2*maxUntruncatedReply {
 			t.Fatalf("the report lacks %s or is too long: %s", want, report)
 		}
 	}

@@ -68,13 +68,13 @@ func TestReleaseSlotWhileWriting(t *testing.T) {
 		*c = conn
 	}
 	poll.Within(t, "the Raft group has a leader", time.Minute, func() bool { return strings.Contains(do(t, g.node, "CLUSTER", "INFO"), "cluster_group_leader:") })
-	to, given := idOf(t, nodes[1]), 0
+	to, releasedSlots := idOf(t, nodes[1]), 0
 	for slot := range soak.Size[uint16](18, 60) {
 		if g.race(tagIn(slot), int(slot%6), "CLUSTER", "SETSLOT", fmt.Sprint(slot), "NODE", to) {
-			given++
+			releasedSlots++
 		}
 	}
-	t.Logf("%d slots were released", given)
+	t.Logf("%d slots were released", releasedSlots)
 	poll.Until(t, "all slots are released", func() bool { return g.race(tagIn(100), 2, "CLUSTER", "FLUSHSLOTS") })
 }
 

@@ -26,9 +26,9 @@ func TestEmptiedPrimary(t *testing.T) {
 	poll.Within(t, "the replica has its primary's data", 30*time.Second, func() bool { return replicationField(t, nodes[3], "master_link_status") == "up" })
 	replica := idOf(t, nodes[3])
 	poll.Until(t, "the primary knows its replica", func() bool { return strings.Contains(do(t, nodes[0], "CLUSTER", "NODES"), "slave ") })
-	for _, mark := range []string{"MIGRATING", "NODE"} {
-		if v, err := nodes[0].Do("CLUSTER", "SETSLOT", "5", mark, replica); err != nil || !strings.Contains(v.Text, "Target node is not a master") {
-			t.Errorf("%s a replica: %v, %v", mark, v, err)
+	for _, subcommand := range []string{"MIGRATING", "NODE"} {
+		if v, err := nodes[0].Do("CLUSTER", "SETSLOT", "5", subcommand, replica); err != nil || !strings.Contains(v.Text, "Target node is not a master") {
+			t.Errorf("%s a replica: %v, %v", subcommand, v, err)
 		}
 	}
 	do(t, nodes[3], "CLUSTER", "FAILOVER")

@@ -49,8 +49,8 @@ func (c Cluster) QueryWithin(address string, timeout time.Duration, args ...stri
 const queryTimeout = 3 * time.Second
 
 // Healthy returns an error unless all nodes consider the cluster healthy and it has the given
-// number of primaries. If grown is set, the Raft group must have all of its voters.
-func (c Cluster) Healthy(shards int, grown bool) error {
+// number of primaries. If allVoters is set, the Raft group must have all of its voters.
+func (c Cluster) Healthy(shards int, allVoters bool) error {
 	replicas := 0
 	for _, address := range c.Addrs() {
 		v, err := c.Query(address, "CLUSTER", "INFO")
@@ -64,7 +64,7 @@ func (c Cluster) Healthy(shards int, grown bool) error {
 		// A learner does not know the leader.
 		case info["cluster_group_leader"] == "" && info["cluster_group_state"] != "learner":
 			return fmt.Errorf("%s: the Raft group has no leader", address)
-		case grown && info["cluster_group_voters"] != strconv.Itoa(min(5, len(c.Addrs()))):
+		case allVoters && info["cluster_group_voters"] != strconv.Itoa(min(5, len(c.Addrs()))):
 			return fmt.Errorf("%s: %s voters", address, info["cluster_group_voters"])
 		}
 		if v, err = c.Query(address, "INFO", "replication"); err != nil {

@@ -230,7 +230,7 @@ func (f *fleet) leader() string {
 }
 
 // healthy returns an error unless all nodes consider the cluster healthy.
-func (f *fleet) healthy(grown bool) error { return f.Healthy(f.shards, grown) }
+func (f *fleet) healthy(allVoters bool) error { return f.Healthy(f.shards, allVoters) }
 
 // publish makes the nodes' current addresses available to the clients.
 func (f *fleet) publish() {

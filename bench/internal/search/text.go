@@ -116,13 +116,13 @@ func (b *bench) tags(ctx context.Context, shards int, target time.Duration) erro
 }
 
 // expectHits runs a query for the best ten documents, and checks the bounds of its total.
-func expectHits(c *wire.Conn, query string, least, most int) error {
+func expectHits(c *wire.Conn, query string, minHits, maxHits int) error {
 	v, err := c.Must("FT.SEARCH", indexName, query, "DIALECT", "2")
 	if err != nil {
 		return fmt.Errorf("%s: %w", query, err)
 	}
-	if total := int(v.Elems[0].Int()); total < least || total > most || len(v.Elems) != 1+2*min(total, topK) {
-		return fmt.Errorf("%s: want %d to %d hits, got %.200s", query, least, most, v)
+	if total := int(v.Elems[0].Int()); total < minHits || total > maxHits || len(v.Elems) != 1+2*min(total, topK) {
+		return fmt.Errorf("%s: want %d to %d hits, got %.200s", query, minHits, maxHits, v)
 	}
 	return nil
 }

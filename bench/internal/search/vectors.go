@@ -211,12 +211,12 @@ func vectorSet(ctx context.Context, n *testnode.Node, d *dataset, exact *groundT
 	if err != nil {
 		return q, "", err
 	}
-	var own groundTruth
+	var serverTruth groundTruth
 	linear := searcher{command: func(blob string) []string { return append(vsim.command(blob), "TRUTH") }}
 	_, err = timeRequests(n, measuredQueries, 0, func(c *wire.Conn, i int) error {
 		ids, err := linear.neighbors(c, d.blob(d.n+i))
 		for _, id := range ids {
-			own[i] = append(own[i], neighbor{ID: id})
+			serverTruth[i] = append(serverTruth[i], neighbor{ID: id})
 		}
 		return err
 	})
@@ -225,7 +225,7 @@ func vectorSet(ctx context.Context, n *testnode.Node, d *dataset, exact *groundT
 	}
 	original, err := search(n, d, vsim, exact, true)
 	if err == nil {
-		q, err = search(n, d, vsim, &own, true)
+		q, err = search(n, d, vsim, &serverTruth, true)
 	}
 	return q, fmt.Sprintf("%v; recall %.3f against the originals; VADD %.0f/s", q, original.recall, r.Rate(d.n)), err
 }

@@ -64,16 +64,16 @@ func Backup(ctx context.Context, o harness.Options, binary string) error {
 	}
 	parts := []func(context.Context) error{b.load, b.toDir, b.restores, b.clientLatency, b.toServer, b.writers, b.dumps}
 	if o.Tests != "" {
-		alone := map[string][]func(context.Context) error{"dir": {b.load, b.toDir, b.restores}, "s3": {b.load, b.toServer}, "archive": {b.writers}, "dump": {b.dumps}}
+		partsByName := map[string][]func(context.Context) error{"dir": {b.load, b.toDir, b.restores}, "s3": {b.load, b.toServer}, "archive": {b.writers}, "dump": {b.dumps}}
 		parts = nil
 		for name := range strings.SplitSeq(o.Tests, ",") {
-			if alone[name] == nil {
+			if partsByName[name] == nil {
 				return fmt.Errorf("backup mode has no test %s", name)
 			}
 			if name == "s3" && b.server == nil {
 				return errors.New("versitygw is not installed")
 			}
-			parts = append(parts, alone[name]...)
+			parts = append(parts, partsByName[name]...)
 		}
 	}
 	for _, part := range parts {

@@ -46,7 +46,7 @@ func Migrate(ctx context.Context, o harness.Options, binary string) error {
 		return err
 	}
 	harness.Progress("moving %d slots with %d keys", movedSlots, o.Keys)
-	alone, err := harness.MigrateSlots(ctx, nodes[0], nodes[1], movedSlots)
+	withoutClients, err := harness.MigrateSlots(ctx, nodes[0], nodes[1], movedSlots)
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func Migrate(ctx context.Context, o harness.Options, binary string) error {
 	}
 	rate := func(n int, d time.Duration) float64 { return float64(n) / d.Seconds() }
 	fmt.Printf("| %d slots, %d keys of %d bytes | keys/s |\n|---|---|\n", movedSlots, o.Keys, o.ValueSize)
-	fmt.Printf("| CLUSTER MIGRATESLOTS | %.0f |\n", rate(o.Keys, alone))
+	fmt.Printf("| CLUSTER MIGRATESLOTS | %.0f |\n", rate(o.Keys, withoutClients))
 	fmt.Printf("| with %d clients (%.0f operations/s, %d failed) | %.0f |\n", o.Clients, rate(ops, busy), failed, rate(o.Keys, busy))
 	fmt.Printf("| redis-cli --cluster reshard, %d keys | %.0f |\n", o.Keys/reshardDivisor, redis)
 	fmt.Printf("\nMaximum client latency per slot: median %v, p99 %v, max %v; over %v without a migration: median %v, p99 %v. Commands were paused for %s µs.\n",

@@ -36,7 +36,7 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// TestKeymissOfSort checks that a miss is excused only if it depends on how ties are broken.
+// TestKeymissOfSort checks that a miss is accepted only if it depends on how ties are broken.
 func TestKeymissOfSort(t *testing.T) {
 	t.Parallel()
 	for request, want := range map[string]bool{
@@ -49,7 +49,7 @@ func TestKeymissOfSort(t *testing.T) {
 		"SORT l ALPHA LIMIT 0 2 GET h*":          false,
 	} {
 		if got := explainsEventDifference(oracle.Redis8, Exchange{Args: strings.Fields(request)}, "keymiss", "h1"); got != want {
-			t.Errorf("%s: excused is %v", request, got)
+			t.Errorf("%s: accepted is %v", request, got)
 		}
 	}
 }

@@ -26,7 +26,7 @@ var fromBoth = []Difference{
 		Cairn: "An empty or negative scan cursor is accepted, and one with a leading space is rejected.",
 		Note:  "An empty or negative cursor is rejected, and one with a leading space is accepted.",
 		match: func(x Exchange) bool {
-			return x.is("scan", "hscan", "sscan", "zscan") && (fails(x.Oracle, "invalid cursor") && oddCursor(x.Args, "", "\x00", "-") || fails(x.Cairn, "invalid cursor") && oddCursor(x.Args, " "))
+			return x.is("scan", "hscan", "sscan", "zscan") && (fails(x.Oracle, "invalid cursor") && cursorStartsWith(x.Args, "", "\x00", "-") || fails(x.Cairn, "invalid cursor") && cursorStartsWith(x.Args, " "))
 		},
 	},
 	{
@@ -592,9 +592,9 @@ var fromRedis7 = []Difference{
 // fieldCommands are the hash commands with a FIELDS argument.
 var fieldCommands = strings.Fields("hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl")
 
-// oddCursor reports whether the cursor of a scan starts with one of the characters in first; ""
-// stands for an empty cursor.
-func oddCursor(args []string, first ...string) bool {
+// cursorStartsWith reports whether the cursor of a scan starts with one of the characters in
+// first. An empty string in first matches an empty cursor.
+func cursorStartsWith(args []string, first ...string) bool {
 	cursor := args[1]
 	if !Is(args, "scan") {
 		cursor = args[2]

@@ -86,9 +86,9 @@ func streamPools() map[string][]string {
 		}
 		return ids
 	}
-	odd := []string{"-", "+", "0", "0-0", "9", "10", "8-3", "10-1", "5-", "-5", "5-x", "1-1-1", "", "abc", "(", "(9-3", "009-4", " 9-4", "9- 4", "+9-4", "9-+4",
+	edgeCases := []string{"-", "+", "0", "0-0", "9", "10", "8-3", "10-1", "5-", "-5", "5-x", "1-1-1", "", "abc", "(", "(9-3", "009-4", " 9-4", "9- 4", "+9-4", "9-+4",
 		"18446744073709551615", "18446744073709551616-1", "18446744073709551615-18446744073709551615", "9-18446744073709551615", "9-\x00", strings.Repeat("9", 130)}
-	ids := slices.Concat(numbers("9-%d", 0, 120), odd[:12])
+	ids := slices.Concat(numbers("9-%d", 0, 120), edgeCases[:12])
 	return map[string][]string{
 		"stream":   {"x0", "x1", "x2", "{t}x"},
 		"copied":   {"y0"},
@@ -99,12 +99,12 @@ func streamPools() map[string][]string {
 		"consumer": {"c0", "c1", "c2", ""},
 		"xfield":   {"f", "f", "f", "field", "12", "-1", ""},
 		"newid": slices.Concat(slices.Repeat([]string{"9-*"}, 200), numbers("9-%d", 1, 30), slices.Repeat([]string{"8-*"}, 3),
-			[]string{"10-*", "0-*", "0-0", "0-1", "9-18446744073709551615", "18446744073709551615-18446744073709551614"}, odd[10:16]),
-		"xid":      slices.Concat(ids, ids, odd),
-		"xfrom":    slices.Concat(slices.Repeat([]string{"-"}, 30), numbers("9-%d", 0, 40), numbers("(9-%d", 0, 10), odd),
-		"xto":      slices.Concat(slices.Repeat([]string{"+"}, 30), numbers("9-%d", 20, 90), numbers("(9-%d", 0, 10), odd, []string{"(0-0", "(-"}),
+			[]string{"10-*", "0-*", "0-0", "0-1", "9-18446744073709551615", "18446744073709551615-18446744073709551614"}, edgeCases[10:16]),
+		"xid":      slices.Concat(ids, ids, edgeCases),
+		"xfrom":    slices.Concat(slices.Repeat([]string{"-"}, 30), numbers("9-%d", 0, 40), numbers("(9-%d", 0, 10), edgeCases),
+		"xto":      slices.Concat(slices.Repeat([]string{"+"}, 30), numbers("9-%d", 20, 90), numbers("(9-%d", 0, 10), edgeCases, []string{"(0-0", "(-"}),
 		"xold":     slices.Concat(numbers("9-%d", 0, 120), numbers("9-%d", 0, 120), []string{"-", "+", "0", "8-3", "5-", "-5", "abc", "", " 9-4", "9- 4"}),
-		"xlow":     slices.Concat(numbers("9-%d", 0, 12), numbers("9-%d", 0, 12), numbers("9-%d", 0, 40), odd[:4]),
+		"xlow":     slices.Concat(numbers("9-%d", 0, 12), numbers("9-%d", 0, 12), numbers("9-%d", 0, 40), edgeCases[:4]),
 		"producer": {"p0", "p0", "p0", "p1", "p\x00", ""},
 		"xset":     slices.Concat(numbers("9-%d", 121, 140), []string{"-", "+", "", "abc", "5-"}),
 		"trimto":   slices.Concat(numbers("%d", 0, 30), []string{"100", "1000", "-1", "abc", "", "9223372036854775808", "1.5"}),

@@ -156,17 +156,17 @@ func assignRoles(nodes []*newNode, primaries int) *Creation {
 	if inZones(nodes) {
 		return assignRolesByZone(nodes, primaries)
 	}
-	taken := make(map[string]int)
+	nodesPerHost := make(map[string]int)
 	left := slices.Clone(nodes)
 	c := &Creation{primaries: primaries}
 	for range primaries {
 		i := 0
 		for j, f := range left {
-			if taken[f.host] < taken[left[i].host] {
+			if nodesPerHost[f.host] < nodesPerHost[left[i].host] {
 				i = j
 			}
 		}
-		taken[left[i].host]++
+		nodesPerHost[left[i].host]++
 		c.nodes = append(c.nodes, left[i])
 		left = slices.Delete(left, i, i+1)
 	}

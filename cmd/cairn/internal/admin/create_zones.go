@@ -25,11 +25,11 @@ func assignRolesByZone(nodes []*newNode, primaries int) *Creation {
 	for i, f := range sorted {
 		shards[i%primaries] = append(shards[i%primaries], f)
 	}
-	c, taken := &Creation{primaries: primaries}, map[string]int{}
+	c, primariesPerZone := &Creation{primaries: primaries}, map[string]int{}
 	var replicas []*newNode
 	for _, members := range shards {
-		primary := slices.MinFunc(members, func(a, b *newNode) int { return taken[a.zone] - taken[b.zone] })
-		taken[primary.zone]++
+		primary := slices.MinFunc(members, func(a, b *newNode) int { return primariesPerZone[a.zone] - primariesPerZone[b.zone] })
+		primariesPerZone[primary.zone]++
 		c.nodes = append(c.nodes, primary)
 		for _, f := range members {
 			if f != primary {

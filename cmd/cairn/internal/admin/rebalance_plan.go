@@ -179,22 +179,22 @@ func (e *balancer) cancel() {
 		for _, slot := range back.slots {
 			returning[e.load[slot]]++
 		}
-		spared := map[int64]int{}
+		canceled := map[int64]int{}
 		m.slots = slices.DeleteFunc(m.slots, func(slot int) bool {
 			load := e.load[slot]
 			if returning[load] == 0 {
 				return false
 			}
 			returning[load]--
-			spared[load]++
+			canceled[load]++
 			return true
 		})
 		back.slots = slices.DeleteFunc(back.slots, func(slot int) bool {
 			load := e.load[slot]
-			if spared[load] == 0 {
+			if canceled[load] == 0 {
 				return false
 			}
-			spared[load]--
+			canceled[load]--
 			m.load, back.load, e.slots = m.load-load, back.load-load, e.slots-2
 			return true
 		})

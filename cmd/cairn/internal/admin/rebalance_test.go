@@ -113,11 +113,11 @@ func TestRebalancePlansByLoad(t *testing.T) {
 			t.Errorf("%s: got load %d, want a quarter of 50000", addr, got)
 		}
 	}
-	alone := new([keys.Slots]int64)
-	alone[7] = 1000
+	hotSlot := new([keys.Slots]int64)
+	hotSlot[7] = 1000
 	for _, rest := range []int64{0, 10, 50} {
-		alone[8], alone[16000] = rest, 10
-		p := planRebalance(divided(8192, 8192), alone, ByLoad, 0.1)
+		hotSlot[8], hotSlot[16000] = rest, 10
+		p := planRebalance(divided(8192, 8192), hotSlot, ByLoad, 0.1)
 		for _, m := range p.moves {
 			if slices.Contains(m.slots, 7) {
 				t.Errorf("plan needlessly moves the slot that has nearly all load: %v", m.slots)

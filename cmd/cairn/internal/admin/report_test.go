@@ -60,12 +60,12 @@ func TestTentativeWarnings(t *testing.T) {
 	cluster := func(a, b, appliedA, appliedB, open int) *Report {
 		node := func(addr, self string, last, applied int) string {
 			flags := map[bool]string{true: "myself,master", false: "master"}
-			given := ""
+			migrating := ""
 			if open > 0 && self == idA {
-				given = fmt.Sprintf(" [%d->-%s]", open, idB)
+				migrating = fmt.Sprintf(" [%d->-%s]", open, idB)
 			}
 			return fmt.Sprintf("@ %s\n%s 127.0.0.1:7000@17000 %s - 0 0 1 connected 0-%d%s\n%s 127.0.0.1:7001@17001 %s - 0 0 2 connected %d-16383\n"+
-				"cluster_state:ok\ncluster_group_applied:%d\n", addr, idA, flags[self == idA], last, given, idB, flags[self == idB], last+1, applied)
+				"cluster_state:ok\ncluster_group_applied:%d\n", addr, idA, flags[self == idA], last, migrating, idB, flags[self == idB], last+1, applied)
 		}
 		return assess(parseNodeStates(t, node("127.0.0.1:7000", idA, a, appliedA)+node("127.0.0.1:7001", idB, b, appliedB)))
 	}

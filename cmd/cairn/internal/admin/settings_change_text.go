@@ -56,11 +56,11 @@ func (c *SettingsChange) warnAboutUnboundedCache() {
 func groupedLines(addrsByText map[string][]string, nodes int) string {
 	var b strings.Builder
 	for _, text := range slices.Sorted(maps.Keys(addrsByText)) {
-		who := strings.Join(addrsByText[text], " ")
+		addrList := strings.Join(addrsByText[text], " ")
 		if len(addrsByText[text]) == nodes && nodes > 1 {
-			who = "all nodes"
+			addrList = "all nodes"
 		}
-		fmt.Fprintf(&b, "\n  %s: %s", who, displayValue(text))
+		fmt.Fprintf(&b, "\n  %s: %s", addrList, displayValue(text))
 	}
 	return b.String()
 }

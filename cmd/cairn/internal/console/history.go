@@ -40,10 +40,10 @@ type series struct {
 // history holds the last hour of metrics for each node, and the totals under the empty name.
 // Current values compare the last two polls, and recorded values compare two steps.
 type history struct {
-	last, mark map[string]*reading // readings of the last poll and of the last step
-	marked     int64               // the last step
-	series     map[string]*series
-	commands   []commandRate
+	last, atLastStep map[string]*reading // readings of the last poll and of the last step
+	lastStep         int64               // the last step
+	series           map[string]*series
+	commands         []commandRate
 }
 
 // add records a poll, and returns the activity since the previous one.
@@ -53,7 +53,7 @@ func (h *history) add(now time.Time, readings map[string]*reading) (map[string]m
 		nodes[addr] = r.since(h.last[addr]).metrics
 	}
 	h.last = readings
-	if step := now.UnixNano() / int64(historyStep); step != h.marked {
+	if step := now.UnixNano() / int64(historyStep); step != h.lastStep {
 		h.record(step, readings)
 	}
 	return nodes, h.commands
@@ -65,17 +65,17 @@ func (h *history) record(step int64, readings map[string]*reading) {
 	}
 	var all sample
 	for addr, r := range readings {
-		s := r.since(h.mark[addr])
+		s := r.since(h.atLastStep[addr])
 		all.add(s)
-		if h.mark[addr] != nil {
+		if h.atLastStep[addr] != nil {
 			h.put(addr, step, pointOf(s))
 		}
 	}
 	all.summarize()
-	if h.marked != 0 {
+	if h.lastStep != 0 {
 		h.put("", step, pointOf(all))
 	}
-	h.mark, h.marked, h.commands = readings, step, all.rates()
+	h.atLastStep, h.lastStep, h.commands = readings, step, all.rates()
 	for addr, s := range h.series {
 		if s.newest() < step-historySteps {
 			delete(h.series, addr)
@@ -110,12 +110,12 @@ type hour struct {
 }
 
 func (h *history) hour(addr string) hour {
-	out := hour{End: h.marked * historyStep.Milliseconds(), Step: historyStep.Milliseconds(), Values: map[string][]*float32{}}
+	out := hour{End: h.lastStep * historyStep.Milliseconds(), Step: historyStep.Milliseconds(), Values: map[string][]*float32{}}
 	s := h.series[addr]
 	for i, name := range pointNames {
 		values := make([]*float32, historySteps)
 		for at := range values {
-			step := h.marked - historySteps + 1 + int64(at)
+			step := h.lastStep - historySteps + 1 + int64(at)
 			if s == nil || step < 0 || s.steps[step%historySteps] != step {
 				continue
 			}

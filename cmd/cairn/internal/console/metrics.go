@@ -118,23 +118,23 @@ func (r *reading) since(before *reading) sample {
 		before = &reading{at: before.at}
 	}
 	s.seconds = r.at.Sub(before.at).Seconds()
-	grown := func(fields ...string) (by float64) {
+	increase := func(fields ...string) (by float64) {
 		for _, f := range fields {
 			by += max(0, r.number(f)-before.number(f))
 		}
 		return by / s.seconds
 	}
-	s.In, s.Out = grown("total_net_input_bytes"), grown("total_net_output_bytes")
-	s.CPU, s.Evictions = grown("used_cpu_sys", "used_cpu_user"), grown("evicted_keys")
-	if syncs := grown("log_syncs"); syncs > 0 {
-		took := grown("log_sync_usec") / syncs
+	s.In, s.Out = increase("total_net_input_bytes"), increase("total_net_output_bytes")
+	s.CPU, s.Evictions = increase("used_cpu_sys", "used_cpu_user"), increase("evicted_keys")
+	if syncs := increase("log_syncs"); syncs > 0 {
+		took := increase("log_sync_usec") / syncs
 		s.Sync = &took
 	}
 	for name, now := range r.commands {
 		s.commands[name] = now.since(before.commands[name])
 	}
 	if r.commands == nil {
-		s.others = grown("total_commands_processed")
+		s.others = increase("total_commands_processed")
 	}
 	s.summarize()
 	return s

@@ -33,7 +33,7 @@ type slotCount struct {
 type slotLoad struct {
 	at     time.Time
 	counts *[keys.Slots]int64
-	grown  slotCounts
+	deltas slotCounts
 }
 
 // slots returns the distribution of keys, bytes or load over the slots.
@@ -51,7 +51,7 @@ func (c *Console) slots(s *session, r *http.Request) (any, error) {
 	primaries := w.primaries()
 	w.mu.Unlock()
 	if req.By == admin.ByLoad && time.Since(load.at) < slotLoadTTL {
-		return load.grown, nil
+		return load.deltas, nil
 	}
 	counts, err := w.client.SlotCounts(r.Context(), primaries, req.By)
 	if counts == nil {
@@ -62,14 +62,14 @@ func (c *Console) slots(s *session, r *http.Request) (any, error) {
 	}
 	now := slotLoad{at: time.Now(), counts: counts}
 	if load.counts != nil {
-		now.grown = countsOf(admin.Deltas(load.counts, counts))
+		now.deltas = countsOf(admin.Deltas(load.counts, counts))
 	} else {
-		now.grown = countsOf(new([keys.Slots]int64))
+		now.deltas = countsOf(new([keys.Slots]int64))
 	}
 	w.mu.Lock()
 	w.load = now
 	w.mu.Unlock()
-	return now.grown, nil
+	return now.deltas, nil
 }
 
 func countsOf(counts *[keys.Slots]int64) slotCounts {

@@ -21,8 +21,8 @@ const (
 	memtableShare    = 64 // limits the default size of one memtable
 	// pageCacheShare is the share that the heap always leaves to the kernel.
 	pageCacheShare = 8
-	// keptRecordsShare is the share of a default record cache that vector codes cannot borrow.
-	keptRecordsShare = 4
+	// reservedRecordsShare is the share of a default record cache that vector codes cannot borrow.
+	reservedRecordsShare = 4
 )
 
 const (
@@ -113,7 +113,7 @@ func planMemory(conf *config.Config, m machine, o *engine.Options) (heapLimit fu
 	total = budgetBase(total)
 	o.RecordCacheBytes = cmp.Or(conf.RecordCacheSize(), total/recordCacheShare)
 	if conf.RecordCacheSize() == 0 {
-		o.RecordCacheLoanBytes = o.RecordCacheBytes - o.RecordCacheBytes/keptRecordsShare
+		o.RecordCacheLoanBytes = o.RecordCacheBytes - o.RecordCacheBytes/reservedRecordsShare
 	}
 	o.CacheBytes = cmp.Or(conf.BlockCacheSize(), total/blockCacheShare)
 	o.IndexBytes = cmp.Or(conf.IndexCacheSize(), total/indexCacheShare)

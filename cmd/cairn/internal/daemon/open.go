@@ -86,10 +86,10 @@ const progressInterval = 5 * time.Second
 
 // recoveryProgress returns a callback that periodically reports the progress of a long startup.
 func (d *Daemon) recoveryProgress() func(phase string, done, total uint64) {
-	shown := time.Now()
+	lastLogged := time.Now()
 	return func(phase string, done, total uint64) {
-		if time.Since(shown) >= progressInterval {
-			shown = time.Now()
+		if time.Since(lastLogged) >= progressInterval {
+			lastLogged = time.Now()
 			notice.Log(d.log, "Recovering", "phase", phase, "done", done, "total", total)
 			d.env.Supervisor.Recovering(phase, done, total)
 		}

@@ -300,9 +300,9 @@ func TestLargeSeries(t *testing.T) {
 	var out bytes.Buffer
 	w := record.NewWriter(&out, record.JSONL)
 	r := newLiveReader(c, record.CSV, false, w.Write)
-	r.maxWhole = 1 << 10
+	r.maxDumpSize = 1 << 10
 	for _, name := range []string{"k:s", "k:sums"} {
-		check(t, r.key(t.Context(), 0, keytool.Key{Name: name, Type: record.TypeSeries, Bytes: 2 * r.maxWhole}))
+		check(t, r.key(t.Context(), 0, keytool.Key{Name: name, Type: record.TypeSeries, Bytes: 2 * r.maxDumpSize}))
 	}
 	check(t, w.Close())
 	if stats := ask(t, c, 0, "INFO commandstats :"); strings.Contains(stats, "cmdstat_dump") || !strings.Contains(out.String(), `"part":2`) {

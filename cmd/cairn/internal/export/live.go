@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// maxWhole is the size of the largest value that is read atomically, with one DUMP.
-	maxWhole = 8 << 20
+	// maxDumpSize is the size of the largest value that is read atomically, with one DUMP.
+	maxDumpSize = 8 << 20
 	// valueRate limits the bytes per second that a throttled export reads outside of the scan.
 	valueRate = 64 << 20
 )
@@ -124,12 +124,12 @@ func LiveKey(ctx context.Context, e wire.Endpoint, db int, name string, emit fun
 
 // liveReader converts the keys of running nodes to records.
 type liveReader struct {
-	client   *keytool.Client
-	throttle *throttle.Throttle
-	partSize int
-	maxWhole int64
-	emit     func(*record.Record) error
-	changed  []record.Name
+	client      *keytool.Client
+	throttle    *throttle.Throttle
+	partSize    int
+	maxDumpSize int64
+	emit        func(*record.Record) error
+	changed     []record.Name
 }
 
 func newLiveReader(client *keytool.Client, format record.Format, throttled bool, emit func(*record.Record) error) *liveReader {
@@ -139,7 +139,7 @@ func newLiveReader(client *keytool.Client, format record.Format, throttled bool,
 	}
 	return &liveReader{
 		client: client, throttle: throttle.New(func() int64 { return rate }),
-		partSize: format.PartSize(), maxWhole: maxWhole, emit: emit,
+		partSize: format.PartSize(), maxDumpSize: maxDumpSize, emit: emit,
 	}
 }
 
@@ -167,10 +167,10 @@ func (r *liveReader) fetch(ctx context.Context, head record.Record, size int64) 
 		}
 		v.size = n.Int()
 	}
-	if pager, ok := pagers[head.Type]; ok && v.size > r.maxWhole {
+	if pager, ok := pagers[head.Type]; ok && v.size > r.maxDumpSize {
 		return v.inPages(ctx, head, pager)
 	}
-	if command, ok := streamers[head.Type]; ok && v.size > r.maxWhole {
+	if command, ok := streamers[head.Type]; ok && v.size > r.maxDumpSize {
 		if err := v.streamed(ctx, head, command); !errors.Is(err, errReplaced) {
 			return err
 		}

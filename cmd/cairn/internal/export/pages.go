@@ -256,7 +256,7 @@ func (v *liveValue) streamInfo(ctx context.Context) (wire.Value, error) {
 		wanted = max(wanted, g.Field("pel-count").Int())
 	}
 	const pendingBytes = 64
-	count := min(wanted, v.maxWhole/(v.size/(v.length+1)+1+pendingBytes*int64(len(groups))))
+	count := min(wanted, v.maxDumpSize/(v.size/(v.length+1)+1+pendingBytes*int64(len(groups))))
 	if count <= 1 {
 		return info, nil
 	}

@@ -234,17 +234,17 @@ func (w *walker) walk(ctx context.Context, slots *slotSet, fn func(context.Conte
 		if !slots[slot] {
 			continue
 		}
-		own := &spans[1+slices.IndexFunc(shards, func(s wire.Shard) bool { return s.Has(int(slot)) })]
-		if s, n := slotSpan(slot), len(*own); n > 0 && (*own)[n-1].to == s.from {
-			(*own)[n-1].to = s.to
+		shardSpans := &spans[1+slices.IndexFunc(shards, func(s wire.Shard) bool { return s.Has(int(slot)) })]
+		if s, n := slotSpan(slot), len(*shardSpans); n > 0 && (*shardSpans)[n-1].to == s.from {
+			(*shardSpans)[n-1].to = s.to
 		} else {
-			*own = append(*own, s)
+			*shardSpans = append(*shardSpans, s)
 		}
 	}
 	group, ctx := errgroup.WithContext(ctx)
-	for _, own := range spans {
+	for _, shardSpans := range spans {
 		group.Go(func() error {
-			for _, s := range own {
+			for _, s := range shardSpans {
 				for s.from < s.to {
 					replies, covered, err := w.step(ctx, s, stepKeys)
 					if err == nil {

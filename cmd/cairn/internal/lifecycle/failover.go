@@ -46,7 +46,7 @@ func (o *Operator) Failover(ctx context.Context, f Failover) (*Plan, error) {
 			}
 		}
 	}
-	if _, err := v.reach(next.ID); err != nil {
+	if _, err := v.reachableMember(next.ID); err != nil {
 		return nil, err
 	}
 	p := newPlan()
@@ -97,7 +97,7 @@ func (o *Operator) planAutomaticFailover(p *Plan, lost *node) {
 func (o *Operator) promote(ctx context.Context, id, mode string) error {
 	var request resender
 	return o.awaitView(ctx, func(v *view) error {
-		n, err := v.reach(id)
+		n, err := v.reachableMember(id)
 		switch {
 		case err != nil:
 			return err
@@ -123,7 +123,7 @@ func (o *Operator) promote(ctx context.Context, id, mode string) error {
 // checkPromoted returns an error unless a node serves as a primary, its live replicas follow it,
 // and all live nodes know that. Other shards may be down.
 func (v *view) checkPromoted(id string) error {
-	n, err := v.reach(id)
+	n, err := v.reachableMember(id)
 	switch {
 	case err != nil:
 		return err

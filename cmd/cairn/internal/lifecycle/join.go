@@ -88,7 +88,7 @@ func (o *Operator) join(ctx context.Context, n *joiningNode, ref *profile) error
 			}
 			return fmt.Errorf("%s has not reached the cluster: open the bus ports (the client port + 10000, TCP and UDP) between the nodes", n)
 		}
-		if _, err := v.reach(m.ID); err != nil {
+		if _, err := v.reachableMember(m.ID); err != nil {
 			return err
 		}
 		for _, other := range v.filter((*node).live) {
@@ -134,7 +134,7 @@ func (o *Operator) replicate(ctx context.Context, id, shard string) error {
 	transfer := syncProgress{o: o}
 	defer transfer.finish()
 	return o.awaitView(ctx, func(v *view) error {
-		n, err := v.reach(id)
+		n, err := v.reachableMember(id)
 		if err != nil {
 			return err
 		}
@@ -192,7 +192,7 @@ func (s *syncProgress) finish() {
 // checkAdded returns an error unless each node is a live primary or an in-sync replica.
 func (v *view) checkAdded(nodes []*joiningNode) error {
 	for _, added := range nodes {
-		n, err := v.reach(added.id())
+		n, err := v.reachableMember(added.id())
 		if err != nil {
 			return err
 		}

@@ -185,8 +185,8 @@ func (v *view) byID(id string) *node {
 	return nil
 }
 
-// reach returns the member with an ID, or an error if it does not respond.
-func (v *view) reach(id string) (*node, error) {
+// reachableMember returns the member with an ID, or an error if it does not respond.
+func (v *view) reachableMember(id string) (*node, error) {
 	switch n := v.byID(id); {
 	case n == nil:
 		return nil, fmt.Errorf("node %s is not in the cluster", id)
@@ -202,7 +202,7 @@ func (v *view) primaryOf(id string) (*node, error) {
 	if n := v.byID(id); n != nil {
 		id = n.shard()
 	}
-	return v.reach(id)
+	return v.reachableMember(id)
 }
 
 // owners returns the primaries that own slots.

@@ -201,15 +201,15 @@ func (a *applier) write(name string, args []string) error {
 
 // translate is the part of write that follows its checks.
 func (a *applier) translate(name string, args []string) error {
-	args, mark := a.normalize(name, args, a.live)
+	args, idmpRecord := a.normalize(name, args, a.live)
 	switch {
 	case args == nil:
 		return nil
-	case mark != nil:
+	case idmpRecord != nil:
 		if err := a.route(args); err != nil {
 			return err
 		}
-		return a.route(mark)
+		return a.route(idmpRecord)
 	case name == loadValue && len(args) == 3 && !a.l.acceptsPayload(args[2]):
 		payload, expireAt := rdb.PayloadOf(args[2])
 		return a.convert(args, payload, expireAt)

@@ -40,7 +40,7 @@ func (a *applier) executeCrossSlot(args []string, idx []int) error {
 		return nil
 	}
 	home := slotOf(args[idx[0]])
-	own := slices.Clone(args)
+	rewritten := slices.Clone(args)
 	copies := map[string]string{}
 	for _, i := range idx {
 		key := args[i]
@@ -53,9 +53,9 @@ func (a *applier) executeCrossSlot(args []string, idx []int) error {
 				return err
 			}
 		}
-		own[i] = copies[key]
+		rewritten[i] = copies[key]
 	}
-	v, err := a.l.call(a.db, home, own...)
+	v, err := a.l.call(a.db, home, rewritten...)
 	if err != nil {
 		return err
 	}
@@ -97,8 +97,8 @@ func (a *applier) copyCrossSlot(args []string, db int) error {
 	if err != nil {
 		return err
 	}
-	taken, err := a.must(db, "EXISTS", args[2])
-	if err == nil && exists.Int() == 1 && (taken.Int() == 0 || hasOption(args[3:], "REPLACE")) {
+	destExists, err := a.must(db, "EXISTS", args[2])
+	if err == nil && exists.Int() == 1 && (destExists.Int() == 0 || hasOption(args[3:], "REPLACE")) {
 		err = a.copyKey(args[1], db, args[2])
 	}
 	a.l.loaded.Add(1)

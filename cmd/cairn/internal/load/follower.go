@@ -22,8 +22,9 @@ const (
 	// maxAttempts bounds the consecutive copies that fail before they are complete. Each one makes
 	// the source fork and send all of its keys.
 	maxAttempts = 3
-	// markEvery is the maximum number of commands between two updates of the applied offset.
-	markEvery = 4096
+	// offsetUpdateInterval is the maximum number of commands between two updates of the applied
+	// offset.
+	offsetUpdateInterval = 4096
 )
 
 // errSource marks data from the source that is neither an RDB file nor a command.
@@ -189,13 +190,13 @@ var backgroundCommands = []string{"PING", "ping", "PUBLISH", "SELECT", "MULTI", 
 // stream applies the commands after a snapshot.
 func (f *follower) stream(a *applier, c *sourceCopy, in *bufio.Reader) error {
 	commands := &commandReader{name: "the source", in: in, sawRESP: true}
-	for unmarked := markEvery; ; unmarked++ {
-		if (in.Buffered() == 0 || unmarked >= markEvery) && !a.multi {
+	for sinceUpdate := offsetUpdateInterval; ; sinceUpdate++ {
+		if (in.Buffered() == 0 || sinceUpdate >= offsetUpdateInterval) && !a.multi {
 			at := c.from + commands.offset
 			if err := a.l.afterReplies(func() { f.link.reached(c, at) }); err != nil {
 				return err
 			}
-			unmarked = 0
+			sinceUpdate = 0
 		}
 		args, err := commands.next()
 		if err != nil {

@@ -61,12 +61,12 @@ func (in *Input) Commands(now time.Time, yield func(db int, args []string) error
 			in.Left.remark(dictionaryRemark(args[1]))
 			return nil
 		}
-		args, mark := r.normalize(name, args, false)
+		args, idmpRecord := r.normalize(name, args, false)
 		if args != nil {
 			err = yield(db, args)
 		}
-		if mark != nil && err == nil {
-			err = yield(db, mark)
+		if idmpRecord != nil && err == nil {
+			err = yield(db, idmpRecord)
 		}
 		return err
 	}

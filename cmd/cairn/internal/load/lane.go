@@ -336,10 +336,10 @@ var errOvertaken = errors.New("the cluster changed during the load, which reorde
 
 // overtakes reports whether the executed command c shares a key with an earlier, rejected command.
 func (n *lane) overtakes(c *sentCommand) bool {
-	mine := keysOf(c.args)
+	keyIndexes := keysOf(c.args)
 	return slices.ContainsFunc(n.rejected, func(r sentCommand) bool {
 		return r.slot == c.slot && r.db == c.db && slices.ContainsFunc(keysOf(r.args), func(i int) bool {
-			return slices.ContainsFunc(mine, func(j int) bool { return r.args[i] == c.args[j] })
+			return slices.ContainsFunc(keyIndexes, func(j int) bool { return r.args[i] == c.args[j] })
 		})
 	})
 }

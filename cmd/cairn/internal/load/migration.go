@@ -196,11 +196,11 @@ func (m *Migration) compare(ctx context.Context, sourceAddr, targetAddr string, 
 	}
 	result, err := compare.Run(ctx, compare.Server{Addr: sourceAddr, Dial: m.Source.Dial}, compare.Server{Addr: targetAddr, Dial: m.Target.Dial}, options)
 	result.Differences = slices.DeleteFunc(result.Differences, func(d compare.Difference) bool {
-		own := d.Library != "" && d.Kind == compare.Extra && !p.ownsFunctions
-		if own {
+		targetOnlyLibrary := d.Library != "" && d.Kind == compare.Extra && !p.ownsFunctions
+		if targetOnlyLibrary {
 			result.Different--
 		}
-		return own
+		return targetOnlyLibrary
 	})
 	switch {
 	case errors.Is(err, compare.ErrDenied) && options.Sample > 0:

@@ -74,8 +74,8 @@ func TestCutoverFromReplica(t *testing.T) {
 func TestCutoverFails(t *testing.T) {
 	testnode.Parallel(t)
 	for name, c := range map[string]struct {
-		spoil func(t *testing.T, m *testMigration, s *Session, source, target *testnode.Node)
-		want  string
+		injectFault func(t *testing.T, m *testMigration, s *Session, source, target *testnode.Node)
+		want        string
 	}{
 		"lost source": {func(_ *testing.T, _ *testMigration, s *Session, source, _ *testnode.Node) {
 			s.timeout = 200 * time.Millisecond
@@ -102,7 +102,7 @@ func TestCutoverFails(t *testing.T) {
 			run(t, source, "SET k v")
 			m := migration(t, source.Addr(), target)
 			s := m.live(t)
-			c.spoil(t, m, s, source, target)
+			c.injectFault(t, m, s, source, target)
 			wantError(t, s.Cutover(), c.want)
 		})
 	}

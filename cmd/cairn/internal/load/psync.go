@@ -88,8 +88,8 @@ func receiveFile(c *wire.Conn, to *sourceCopy) error {
 			want = buf[:min(int64(len(buf)), left)]
 		} else if have := c.Reader().Buffered(); have > 0 { // never past the mark: commands may follow it
 			peek, _ := c.Reader().Peek(have)
-			whole := append(slices.Clone(tail), peek...)
-			if i := bytes.Index(whole, to.mark); i >= 0 {
+			window := append(slices.Clone(tail), peek...)
+			if i := bytes.Index(window, to.mark); i >= 0 {
 				want = buf[:min(len(buf), i+markLen-len(tail))]
 			}
 		} else if _, err := c.Reader().Peek(1); err != nil {

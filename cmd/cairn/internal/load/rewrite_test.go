@@ -11,7 +11,7 @@ import (
 
 func TestRewriteStream(t *testing.T) {
 	testnode.Parallel(t)
-	for _, c := range []struct{ given, want, mark string }{
+	for _, c := range []struct{ given, want, idmpRecord string }{
 		{"XADD s 5-1 f v", "XADD s 5-1 f v", ""},
 		{"XADD s MAXLEN ~ 10 LIMIT 5 IDMP p a 5-1 idmp v", "XADD s MAXLEN ~ 10 LIMIT 5 5-1 idmp v", "XIDMPRECORD s p a 5-1"},
 		{"xadd s idmp maxlen * NOMKSTREAM 5-1 f v", "xadd s NOMKSTREAM 5-1 f v", "XIDMPRECORD s maxlen * 5-1"},
@@ -24,9 +24,9 @@ func TestRewriteStream(t *testing.T) {
 		{"XTRIM s MAXLEN = 10 LIMIT", "XTRIM s MAXLEN = 10 LIMIT", ""},
 		{"XTRIM", "XTRIM", ""},
 	} {
-		got, mark := rewriteStream(strings.Fields(c.given))
-		if strings.Join(got, " ") != c.want || strings.Join(mark, " ") != c.mark {
-			t.Errorf("%s: got %q and %q", c.given, got, mark)
+		got, idmpRecord := rewriteStream(strings.Fields(c.given))
+		if strings.Join(got, " ") != c.want || strings.Join(idmpRecord, " ") != c.idmpRecord {
+			t.Errorf("%s: got %q and %q", c.given, got, idmpRecord)
 		}
 	}
 }

@@ -26,11 +26,11 @@ type Bar struct {
 	pool *mpb.Progress // nil when not in a terminal
 	bar  *mpb.Bar
 
-	mu    sync.Mutex
-	done  int64
-	total int64 // 0 if unknown
-	shown time.Time
-	ended bool
+	mu          sync.Mutex
+	done        int64
+	total       int64 // 0 if unknown
+	lastPrinted time.Time
+	ended       bool
 }
 
 // lineInterval is the time between progress lines if the output is not a terminal.
@@ -38,7 +38,7 @@ const lineInterval = 5 * time.Second
 
 // NewBar starts displaying an operation of total units; 0 means unknown.
 func NewBar(out io.Writer, label, unit string, total int64) *Bar {
-	b := &Bar{out: out, label: label, unit: unit, total: total, began: time.Now(), shown: time.Now()}
+	b := &Bar{out: out, label: label, unit: unit, total: total, began: time.Now(), lastPrinted: time.Now()}
 	if f, ok := out.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		columns, _, err := term.GetSize(int(f.Fd()))
 		if err != nil {
@@ -97,10 +97,10 @@ func (b *Bar) Set(done int64) {
 		b.bar.SetCurrent(done)
 		return
 	}
-	if time.Since(b.shown) < lineInterval {
+	if time.Since(b.lastPrinted) < lineInterval {
 		return
 	}
-	b.shown = time.Now()
+	b.lastPrinted = time.Now()
 	if b.total > 0 {
 		fmt.Fprintf(b.out, "%s: %d of %d %s\n", b.label, done, b.total, b.unit)
 	} else {

@@ -16,15 +16,15 @@ type Status struct {
 	out      io.Writer
 	terminal bool
 
-	mu    sync.Mutex
-	state string
-	shown time.Time
+	mu          sync.Mutex
+	state       string
+	lastPrinted time.Time
 }
 
 // NewStatus returns an empty status.
 func NewStatus(out io.Writer) *Status {
 	f, ok := out.(*os.File)
-	return &Status{out: out, shown: time.Now(), terminal: ok && term.IsTerminal(int(f.Fd()))}
+	return &Status{out: out, lastPrinted: time.Now(), terminal: ok && term.IsTerminal(int(f.Fd()))}
 }
 
 // Printf prints a line above the status.
@@ -38,7 +38,7 @@ func (s *Status) Printf(format string, args ...any) {
 	if s.terminal {
 		fmt.Fprint(s.out, s.state)
 	} else { // so that the next state is printed, and the last line is always the current state
-		s.state, s.shown = "", time.Time{}
+		s.state, s.lastPrinted = "", time.Time{}
 	}
 }
 
@@ -49,8 +49,8 @@ func (s *Status) Set(state string, now bool) {
 	switch {
 	case s.terminal:
 		fmt.Fprint(s.out, "\r\x1b[K"+state)
-	case state != s.state && (now || time.Since(s.shown) >= lineInterval):
-		s.shown = time.Now()
+	case state != s.state && (now || time.Since(s.lastPrinted) >= lineInterval):
+		s.lastPrinted = time.Now()
 		fmt.Fprintln(s.out, state)
 	default:
 		return

@@ -78,18 +78,18 @@ func CorruptObjects(v *repo.VerifyResult) []CorruptObject {
 }
 
 func describeBackups(l *repo.Listing) *Catalog {
-	reach := repo.Windows(l)
-	list := &Catalog{Encrypted: len(l.Identity.Recipients) > 0, Why: reach.Why, Times: []TimeSpan{}, Gaps: []TimeSpan{}, Branches: []Branch{}, Backups: []NamedBackup{}}
-	for _, w := range reach.Times {
+	windows := repo.Windows(l)
+	list := &Catalog{Encrypted: len(l.Identity.Recipients) > 0, Why: windows.Why, Times: []TimeSpan{}, Gaps: []TimeSpan{}, Branches: []Branch{}, Backups: []NamedBackup{}}
+	for _, w := range windows.Times {
 		list.Times = append(list.Times, TimeSpan{From: w.From, To: w.To})
 	}
-	for _, g := range reach.Gaps {
+	for _, g := range windows.Gaps {
 		list.Gaps = append(list.Gaps, TimeSpan{g.From, g.To, g.Why})
 	}
-	for _, x := range reach.Branches {
+	for _, x := range windows.Branches {
 		list.Branches = append(list.Branches, describeBranch(x))
 	}
-	list.Conflicts = DescribeConflicts(reach.Conflicts)
+	list.Conflicts = DescribeConflicts(windows.Conflicts)
 	for _, cut := range l.Cuts {
 		x := NamedBackup{Name: cut.Title, Time: time.UnixMilli(cut.Wall), Exact: cut.Exact, Kept: l.IsKept(cut), Bytes: cut.Bytes}
 		if _, err := repo.Plan(l, repo.Target{Cut: cut.Title}); err != nil {

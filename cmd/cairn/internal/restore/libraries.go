@@ -23,19 +23,19 @@ func mergeLibraries(into, from *engine.Store, line *repo.RestoreLine) (leftOut [
 	if err != nil {
 		return nil, err
 	}
-	offered, err := librariesOf(from)
+	fromBackup, err := librariesOf(from)
 	if err != nil {
 		return nil, err
 	}
-	offered = slices.DeleteFunc(offered, func(code []byte) bool {
-		return slices.ContainsFunc(have, func(own []byte) bool { return bytes.Equal(own, code) })
+	fromBackup = slices.DeleteFunc(fromBackup, func(code []byte) bool {
+		return slices.ContainsFunc(have, func(existing []byte) bool { return bytes.Equal(existing, code) })
 	})
-	if len(offered) == 0 {
+	if len(fromBackup) == 0 {
 		return nil, nil
 	}
 	names := libraryNames{libraries: map[string]bool{}, functions: map[string]string{}}
 	var merged []byte
-	for i, code := range slices.Concat(have, offered) {
+	for i, code := range slices.Concat(have, fromBackup) {
 		switch err := names.add(code); {
 		case err == nil:
 		case i < len(have):

@@ -96,7 +96,7 @@ func Explain(err error) error {
 	return err
 }
 
-// FrozenOptions returns the options of a store in which nothing expires after moment.
+// FrozenOptions returns the options of a store in which nothing expires after pointInTime.
 func FrozenOptions(pointInTime time.Time) engine.Options {
 	o := storeOptions()
 	o.Now = func() time.Time { return pointInTime }

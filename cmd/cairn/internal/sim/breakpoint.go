@@ -35,8 +35,8 @@ func (b *Breakpoint) Wait() {
 // Release lets the migration continue.
 func (b *Breakpoint) Release() { close(b.released) }
 
-// reach is called by a process at each step of a migration.
-func (n *Node) reach(alive context.Context, step string) {
+// pauseAtBreakpoint is called by a process at each step of a migration.
+func (n *Node) pauseAtBreakpoint(alive context.Context, step string) {
 	b := n.breakpoint.Load()
 	if b == nil || b.step != step || alive.Err() != nil || !n.breakpoint.CompareAndSwap(b, nil) {
 		return

@@ -19,7 +19,7 @@ func TestFailover(t *testing.T) {
 		w := startWriter(t, nodes, "a")
 		w.progress(soak.Size(200, 1000))
 		old := owner(t, nodes, "a")
-		w.mark()
+		w.resetGap()
 		old.Kill()
 		w.progress(200)
 		if gap := w.longestGap(); gap > 3*time.Second {

@@ -26,12 +26,12 @@ func startReshard(t *testing.T, s *Sim, args ...string) *reshard {
 	r := &reshard{t: t, sim: s, nodes: nodes, source: nodes[0], target: nodes[1], moved: tag + "moved", key: tag + "key"}
 	eventually(t, r.source, "MSET", r.moved, "old", r.key, "old")
 	eventually(t, r.target, "SET", tagIn(8000), "the target accepts writes")
-	r.mark()
+	r.setMigrating()
 	do(t, r.source, r.migrate(r.moved)...)
 	return r
 }
 
-func (r *reshard) mark() {
+func (r *reshard) setMigrating() {
 	r.t.Helper()
 	eventually(r.t, r.target, "CLUSTER", "SETSLOT", "0", "IMPORTING", idOf(r.t, r.source))
 	eventually(r.t, r.source, "CLUSTER", "SETSLOT", "0", "MIGRATING", idOf(r.t, r.target))
@@ -132,7 +132,7 @@ func TestKeyByKeyLimits(t *testing.T) {
 		"a deleted key reappears after a failover of the target": func(r *reshard) {
 			r.leaveStaleCopy()
 			r.target = r.failOver(r.target)
-			r.mark()
+			r.setMigrating()
 			expect(r, r.key, "old")
 		},
 		"a deleted key reappears when the slot is assigned": func(r *reshard) {

@@ -48,7 +48,7 @@ func TestKeyToolsSurviveFaults(t *testing.T) {
 		time.Sleep(time.Second)
 		do(t, nodes[1], "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "8000", "8000", "NODE", idOf(t, nodes[0]))
 		poll.Until(t, "slot 8000 has moved", func() bool { return owner(t, nodes, tagIn(8000)) == nodes[0] })
-		r.mark()
+		r.setMigrating()
 		for i := range 30 {
 			do(t, r.source, r.migrate(fmt.Sprintf("old:{%s}:%d", tagIn(0), i))...)
 		}

@@ -119,15 +119,15 @@ func (w *writer) acknowledged(key, value string) {
 	w.acked[key], w.last = value, time.Now()
 }
 
-// mark resets the longest gap, and returns the number of acknowledged writes.
-func (w *writer) mark() int {
+// resetGap resets the longest gap, and returns the number of acknowledged writes.
+func (w *writer) resetGap() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.gap = 0
 	return len(w.acked)
 }
 
-// longestGap returns the longest time between two acknowledgements since mark.
+// longestGap returns the longest time between two acknowledgements since resetGap.
 func (w *writer) longestGap() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()

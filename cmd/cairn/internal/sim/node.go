@@ -131,7 +131,7 @@ func (n *Node) Start() {
 			return epochtest.OpenStore(n.slowDisk(alive, fs), dir, log)
 		},
 		Clock: n.clock, BootID: fmt.Sprint("boot-", n.boots), Logger: n.sim.log.logger(alive, n.name),
-		OnMigrationStep: func(step string) { n.reach(alive, step) },
+		OnMigrationStep: func(step string) { n.pauseAtBreakpoint(alive, step) },
 	})
 	if err == nil {
 		err = p.daemon.Start()

@@ -20,7 +20,7 @@ func TestClusterRestartCommand(t *testing.T) {
 		nodes := formShards(t, s.StartNodes(4), 2)
 		w := startWriter(t, nodes, "tag")
 		w.progress(10)
-		w.mark()
+		w.resetGap()
 		var order []*Node
 		r := &admin.Restart{
 			Client: &admin.Client{Access: wire.Access{Dialer: s.Dial}, Timeout: time.Second},

@@ -226,7 +226,7 @@ func TestSearchWhileKeysMoveOneByOne(t *testing.T) {
 		eventually(t, nodes[0], createIndex...)
 		loadDocs(t, nodes, docs, name)
 		r := &reshard{t: t, sim: s, nodes: nodes, source: nodes[0], target: nodes[1]}
-		r.mark()
+		r.setMigrating()
 		for i := range docs {
 			expectDocs(t, docs, nodes...)
 			do(t, r.source, r.migrate(name(i))...)
@@ -258,7 +258,7 @@ func TestSearchCursorWhileKeysMoveOneByOne(t *testing.T) {
 		}
 		r := &reshard{t: t, sim: s, nodes: nodes, source: nodes[0], target: nodes[1]}
 		cursors := []string{open()}
-		r.mark()
+		r.setMigrating()
 		cursors = append(cursors, open())
 		if v, err := nodes[2].Do("FT.CURSOR", "READ", "idx", open(), "COUNT", "2000"); err != nil || v.IsError() || len(v.Elems[0].Elems) != docs {
 			t.Fatalf("before any key has moved, the cursor returned %.100v, %v", v, err)

@@ -102,14 +102,14 @@ func reserve(heap int64) {
 	// The untouched allocations must not trigger a garbage collection.
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))
-	var taken [][]byte
+	var chunks [][]byte
 	for ; heap > 0; heap -= reserveChunk {
 		piece := make([]byte, min(heap, reserveChunk))
 		if unix.Madvise(piece, unix.MADV_HUGEPAGE) != nil {
 			break // huge pages are not supported
 		}
-		taken = append(taken, piece)
+		chunks = append(chunks, piece)
 	}
-	clear(taken)
+	clear(chunks)
 	debug.FreeOSMemory()
 }
