@@ -51,8 +51,8 @@ func (r *replay) unwrap(args []string, execute func(name string, args []string) 
 	return nil
 }
 
-// normalize returns a write in a form that clients may send, or nil if it must be skipped. record, if
-// not nil, is a command that must follow. live is set for the stream of a running server.
+// normalize returns a write in a form that clients may send, or nil if it must be skipped. record,
+// if not nil, is a command that must follow. live is set for the stream of a running server.
 func (r *replay) normalize(name string, args []string, live bool) (command, record []string) {
 	switch {
 	case name == idmpCommand:

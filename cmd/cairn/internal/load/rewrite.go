@@ -26,8 +26,8 @@ func isDuplicate(args []string) bool {
 	return idmp != nil && id < len(args) && args[id] == "*"
 }
 
-// rewriteStream returns an XADD or XTRIM in a form that clients may send. record, if not nil, records
-// the entry's idempotency ID.
+// rewriteStream returns an XADD or XTRIM in a form that clients may send. record, if not nil,
+// records the entry's idempotency ID.
 func rewriteStream(args []string) (rewritten, record []string) {
 	i, limit, idmp, exact := streamOptions(args)
 	if !exact || i > len(args) {

@@ -9,8 +9,8 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 )
 
-// parseIdempotency parses IDMP <producer> <name> or IDMPAUTO <producer> at args[i] and returns the index
-// of its last argument.
+// parseIdempotency parses IDMP <producer> <name> or IDMPAUTO <producer> at args[i] and returns the
+// index of its last argument.
 func parseIdempotency(c *command.Ctx, i int, o *addOptions) (last int, ok bool) {
 	producer := c.Args[i+1]
 	switch {

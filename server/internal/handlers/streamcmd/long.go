@@ -95,9 +95,9 @@ func trimsOneByOne(args [][]byte) bool {
 	return false
 }
 
-// idempotencyArgs returns the number of arguments of an idempotency option of XADD, including the option
-// itself, or 0 for any other option. The producer chooses these arguments, so they may look like
-// options.
+// idempotencyArgs returns the number of arguments of an idempotency option of XADD, including the
+// option itself, or 0 for any other option. The producer chooses these arguments, so they may look
+// like options.
 func idempotencyArgs(option []byte) int {
 	switch {
 	case command.EqualFold(option, "idmp"):
