@@ -66,6 +66,7 @@ func (g *Group) grantedRecently(id ShardID) bool {
 	return ok && g.o.Clock.Now()-at < g.o.Lease+replacedFor
 }
 
+// replacedFor, plus one lease, is how long a grant counts as recent; see grantedRecently.
 const replacedFor = 2 * time.Second
 
 // grace returns how long a failover waits for unresponsive members once others have responded.
@@ -88,6 +89,7 @@ func (r *replacement) deliver(fn func(now time.Duration)) {
 	}
 }
 
+// agree asks a voter whether the old primary's lease has expired, and passes the response to f.
 func (r *replacement) agree(f *Failover, voter slotmap.NodeID) {
 	if voter == r.g.o.Self {
 		wait := r.m.agree(r.g.o.Clock.Now(), r.s.ID, r.s.Epoch)
@@ -104,6 +106,8 @@ func (r *replacement) agree(f *Failover, voter slotmap.NodeID) {
 	}
 }
 
+// offer asks a shard member for its log position and whether it may be promoted, and passes the
+// response to f.
 func (r *replacement) offer(f *Failover, node slotmap.NodeID) {
 	if node == r.g.o.Self {
 		o := r.g.offer(r.ctx, r.s.ID, r.s.Epoch)

@@ -61,7 +61,7 @@ func TestEmptyDisk(t *testing.T) {
 		t.Errorf("status does not explain how to replace the lost node, or counts the new one as a voter:\n%s", out)
 	}
 	replace := []string{"cluster", "replace", nodes[0].Addr(), lost.Addr()}
-	cairn(t, 2, replace...) // it cannot ask
+	cairn(t, 2, replace...) // fails without --yes: there is no terminal for the prompt
 	for _, step := range [][2]string{{"--dry-run", "planned"}, {"--yes", "done"}, {"--yes", "unchanged"}} {
 		if out := cairn(t, 0, append(replace, "--json", step[0])...); !strings.Contains(out, `"status": "`+step[1]+`"`) {
 			t.Fatalf("%s: want the status %s:\n%s", step[0], step[1], out)

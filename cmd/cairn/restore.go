@@ -54,7 +54,7 @@ To restore keys into a running cluster, under a prefix or over the current keys:
   cairn restore s3://acme/cairn --into 10.0.0.1:7000 --match 'cart:*' --at before-deploy --replace
 
 At a terminal, a restore that can overwrite or delete keys other than those named with --key shows its plan
-and asks first. Scripts are not asked.
+and asks for confirmation. Without a terminal, there is no prompt.
 
 Times are local unless a zone is given: "2026-12-20T08:14:05Z", "08:14", "yesterday 12:00", "90m ago".
 To resume an interrupted restore, run the same command again. A server does not start on an incomplete one.`

@@ -12,9 +12,9 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// TestRestore kills and stops a node during backups. A named backup restores the writes before it,
-// and the latest state restores all writes. An interrupted restore keeps a server from starting
-// until the same command completes it.
+// TestRestore backs up a node that is killed once and later stopped. Restoring a named backup must
+// recover the writes that preceded it, and restoring without --at must recover all writes. A server
+// must not start on an incomplete restore, and running the restore again must complete it.
 func TestRestore(t *testing.T) {
 	testnode.Parallel(t)
 	dir := t.TempDir()

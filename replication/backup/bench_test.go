@@ -14,7 +14,8 @@ import (
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 
-// BenchmarkArchive packs ten seconds of writes, in batches of ten SETs, and reports the log bytes.
+// BenchmarkArchive packs and encrypts a log of 100,000 SETs, committed in batches of ten. It
+// reports the throughput in log bytes, and the ratio of stored bytes to log bytes.
 func BenchmarkArchive(b *testing.B) {
 	const writes, together = 100_000, 10
 	s, err := engine.Open("data", engine.Options{FS: vfs.NewMem(), FreeSpaceReserve: 1})

@@ -48,7 +48,7 @@ func main() {
 	workers := flag.Int("workers", 4, "number of writing connections")
 	seed := flag.Uint64("seed", rand.Uint64N(1e9), "random seed for operations and kill times")
 	longest := flag.Duration("longest", time.Second, "maximum time between kills")
-	cold := flag.Bool("cold", false, "use tiny caches and add a checked workload that exceeds them, with FLUSHALL")
+	cold := flag.Bool("cold", false, "use tiny caches, a larger workload and periodic FLUSHALL")
 	flag.Parse()
 	binary, err := testnode.Build()
 	if err != nil {

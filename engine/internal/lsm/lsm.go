@@ -112,8 +112,8 @@ func (d *DB) RunTableLoader(stop <-chan struct{}) {
 // Flushed returns a channel that is ready if a memtable was flushed since the last receive.
 func (d *DB) Flushed() <-chan struct{} { return d.flushed }
 
-// ApplyAt adds a log offset to the batch, under the node-local key given by stamp, and applies the
-// batch.
+// ApplyAt applies b and, in the same batch, stores the log offset off. stamp is the node-local key
+// under which the offset is stored, such as keys.AppliedKey.
 func (d *DB) ApplyAt(b *pebble.Batch, stamp []byte, off uint64) error {
 	op := b.SetDeferred(len(stamp), 8)
 	copy(op.Key, stamp)

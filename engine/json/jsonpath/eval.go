@@ -10,7 +10,7 @@ import (
 var ErrBudget = errors.New("jsonpath: the evaluation exceeds its budget")
 
 const (
-	// seekCost is the number of steps for finding a child in pages.
+	// seekCost is the cost, in steps, of finding a child of a paged array or object.
 	seekCost = 256
 	// bytesPerStep is the number of bytes that can be compared in one step.
 	bytesPerStep = 64
@@ -107,7 +107,7 @@ func (e *Evaluator) enter(step json.Step, rest []segment, child json.Value, visi
 	return more
 }
 
-// apply continues with the rest of the path in the children of the container v that s selects.
+// apply evaluates the rest of the path on each child of the container v that matches selector s.
 func (e *Evaluator) apply(s *selector, rest []segment, v json.Value, visit visitor) bool {
 	switch {
 	case !e.Spend(1):
@@ -145,7 +145,7 @@ func fromStart(i, length int) int {
 	return i
 }
 
-// children continues in each child of v that passes the filter, which may be nil.
+// children evaluates the rest of the path on each child of v that passes filter, which may be nil.
 func (e *Evaluator) children(filter *condition, rest []segment, v json.Value, visit visitor) bool {
 	for c := v.Cursor(0); c.Next() && e.Budget >= 0; {
 		step := json.Step{Index: c.Index}

@@ -94,8 +94,8 @@ func (b *Budget) NearlyFull() bool {
 	return !b.fitsPool(large, large)
 }
 
-// overdraft returns the size up to which the pool may be overdrawn even if the lane is full.
-// Waiting accounts need that margin for the parts of their requests that have already been read.
+// overdraft returns the usage that an overdrawn pool may reach, even if the lane is also full: 1.5
+// times the pool's size. Waiting accounts need this margin for their partially read requests.
 func (b *Budget) overdraft() int64 { return b.Pool() + b.Pool()/2 }
 
 // Excess returns the number of bytes that must be freed immediately, by evicting clients.

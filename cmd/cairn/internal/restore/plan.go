@@ -61,8 +61,8 @@ func planInto(ctx context.Context, view *backupView, target liveTarget, withDefi
 	return p, target.requireDatabase(p.lastDatabase)
 }
 
-// confirm shows the plan and asks, if a user is present and the restore can overwrite or delete
-// keys that the user did not name.
+// confirm shows the plan and asks for confirmation, if the restore is interactive and can overwrite
+// or delete keys that the user did not name.
 func (j *intoJob) confirm(ctx context.Context, p *intoPlan, view *backupView, target liveTarget) error {
 	s := view.selection
 	if j.to.Confirm == nil || s.namesOnly() {
