@@ -362,7 +362,7 @@ func TestSlotRepairRejects(t *testing.T) {
 	}
 	err = Repair(forkDir, f.o)
 	wantRejected("slots are missing", err)
-	if !strings.Contains(fmt.Sprint(err), "not repaired") {
+	if !strings.Contains(fmt.Sprint(err), "not part of the repair") {
 		t.Error(err)
 	}
 	if r, err = NewSlotRepair(forkDir, f.o.FS, f.at-1, []uint16{1}); err != nil {

@@ -134,7 +134,7 @@ func TestKilledWhileSlotsMove(t *testing.T) {
 		static := loadKeys(t, nodes, soak.Size(2000, 5000))
 		load, w := startWorkload(t, nodes, seeds.Next(t), soak.Size(1, 2)), startSlowWriter(t, nodes, tagIn(m.first))
 		for _, step := range seeds.Sample(strings.Fields(`
-			export:establish export:copy export:slot export:follow export:note export:suspend
+			export:establish export:copy export:slot export:follow export:mark export:suspend
 			export:finish export:propose export:conclude export:drop export:dropped
 			import:begin import:import import:answer import:ready import:answered import:end import:ended`)) {
 			victim := m.source
