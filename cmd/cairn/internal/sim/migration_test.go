@@ -162,7 +162,7 @@ func TestLeaderKilledWhileSlotsMove(t *testing.T) {
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := formShards(t, s.StartNodes(3, "--cluster-node-timeout", "2000"), 3)
 		static := loadKeys(t, nodes, soak.Size(2000, 5000))
-		for step := range strings.FieldsSeq("copy note suspend finish propose conclude drop") {
+		for step := range strings.FieldsSeq("copy mark suspend finish propose conclude drop") {
 			m, leader := moveAvoidingLeader(t, nodes, soak.Size(41, 101))
 			b := m.source.BreakAt("export:" + step)
 			m.start(t)
