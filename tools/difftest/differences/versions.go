@@ -2,6 +2,7 @@ package differences
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/cairndb/cairn/server/wire"
@@ -266,6 +267,20 @@ var fromRedis8 = []Difference{
 		Note:  "It is a syntax error.",
 		match: func(x Exchange) bool {
 			return Is(x.Args, "client", "list") && len(x.Args) > 4 && fails(x.Oracle, "syntax error")
+		},
+	},
+	{
+		Name:  "CLIENT KILL with several IDs",
+		Cairn: "`ID` may be followed by several IDs, as in Valkey.",
+		Note:  "It is a syntax error.",
+		match: hasSeveralClientIDs,
+	},
+	{
+		Name:  "set-max-listpack-value",
+		Cairn: "The value may have a unit, like that of `hash-max-listpack-value`.",
+		Note:  "It must be an integer, and the errors differ.",
+		match: func(x Exchange) bool {
+			return Is(x.Args, "config", "set") && fails(x.Oracle, "'set-max-listpack-value'") && fails(x.Cairn, "'set-max-listpack-value'")
 		},
 	},
 }
@@ -587,10 +602,30 @@ var fromRedis7 = []Difference{
 			return Is(x.Args, "client", "list") && len(x.Args) > 4 && fails(x.Oracle, "syntax error")
 		},
 	},
+	{
+		Name:  "CLIENT KILL with several IDs",
+		Cairn: "`ID` may be followed by several IDs, as in Valkey.",
+		Note:  "It is a syntax error.",
+		match: hasSeveralClientIDs,
+	},
 }
 
 // fieldCommands are the hash commands with a FIELDS argument.
 var fieldCommands = strings.Fields("hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime hpttl hsetex httl")
+
+// hasSeveralClientIDs reports whether the oracle rejected a CLIENT KILL in which two numbers follow
+// ID.
+func hasSeveralClientIDs(x Exchange) bool {
+	if !Is(x.Args, "client", "kill") || !fails(x.Oracle, "syntax error") {
+		return false
+	}
+	for i := 2; i+2 < len(x.Args); i++ {
+		if _, err := strconv.ParseInt(x.Args[i+2], 10, 64); err == nil && strings.EqualFold(x.Args[i], "id") {
+			return true
+		}
+	}
+	return false
+}
 
 // cursorStartsWith reports whether the cursor of a scan starts with one of the characters in
 // first. An empty string in first matches an empty cursor.
