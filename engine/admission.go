@@ -31,6 +31,8 @@ type admission struct {
 	// Options.replayLimit. Background work then yields less often.
 	lagging atomic.Bool
 	space   diskspace.Monitor
+	// stuck is the error that keeps level 0 too full for a stall to end, or nil.
+	stuck atomic.Pointer[error]
 
 	stalls    atomic.Uint64
 	stallTime atomic.Int64 // total duration of finished stalls, in nanoseconds
@@ -52,6 +54,8 @@ type writeStall struct {
 const (
 	stallPoll = 100 * time.Millisecond
 	spacePoll = time.Second
+	// stallEndLoad is the share of the limit below which a stall ends. The margin avoids flapping.
+	stallEndLoad = 0.8
 	// maxImportDelay limits how long an imported batch yields to clients, so that imports progress
 	// even if the store is always under pressure.
 	maxImportDelay = time.Second
@@ -117,6 +121,9 @@ func (a *admission) try(hasSpace bool) (ok bool, err error) {
 	}
 	if err := s.db.FS().Unwritable(); err != nil { // the stall may never end
 		return false, fmt.Errorf("%w: %w", ErrReadOnly, err)
+	}
+	if err := a.stuck.Load(); err != nil {
+		return false, fmt.Errorf("%w: %w", ErrReadOnly, *err)
 	}
 	return false, nil
 }
@@ -235,19 +242,21 @@ func (a *admission) pollStall() (stalled, busy bool) {
 	s := a.s
 	m := s.db.Metrics()
 	a.updateCompactionLoad(m)
+	levelZero := float64(m.Levels[0].Sublevels) / float64(s.o.L0Sublevels)
 	// Measure memtables by size, not by count. Pebble starts with small memtables and queues them
 	// until a flush is worthwhile, so a long queue can be normal.
-	load := max(
-		float64(m.MemTable.Size)/float64(s.o.MemTables)/float64(s.o.MemTableBytes),
-		float64(m.Levels[0].Sublevels)/float64(s.o.L0Sublevels),
-	)
+	load := max(levelZero, float64(m.MemTable.Size)/float64(s.o.MemTables)/float64(s.o.MemTableBytes))
 	a.pressure.set(load >= 0.5)
 	// Imports create no unsaved records, so unsaved records do not count as pressure.
 	load = max(load, float64(s.records.UnsavedBytes())/float64(s.records.Limit()*2/3))
 	replayTooLong := s.log.End()-s.drainer.drained.Load() >= s.o.replayLimit()*3/2
 	a.lagging.Store(a.pressure.active.Load() || load >= 0.75 || replayTooLong)
-	// A stall ends somewhat below the limit, to avoid flapping.
-	stalled = load >= 1 || a.stalled.active.Load() && load >= 0.8
+	if err := s.db.CompactionError(m); err != nil && levelZero >= stallEndLoad {
+		a.stuck.Store(&err)
+	} else {
+		a.stuck.Store(nil)
+	}
+	stalled = load >= 1 || a.stalled.active.Load() && load >= stallEndLoad
 	a.stalled.set(stalled)
 	return stalled, stalled || a.pressure.active.Load() || m.Flush.NumInProgress > 0 || m.Compact.NumInProgress > 0
 }

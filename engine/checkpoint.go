@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/cairndb/cairn/engine/internal/datadir"
-	"github.com/cairndb/cairn/engine/internal/storeerr"
 	wal "github.com/cairndb/cairn/engine/log"
 )
 
@@ -54,6 +54,9 @@ func (s *Store) CheckpointWithIndexes(ctx context.Context, floor Offset) (*Check
 	s.world.RLock()
 	x := s.hooks.indexer
 	s.world.RUnlock()
+	if c := s.log.Corruption(); c != nil {
+		floor = max(floor, c.Offset+1)
+	}
 	return s.checkpoint(ctx, x, floor)
 }
 
@@ -81,8 +84,8 @@ func (s *Store) checkpoint(ctx context.Context, x Indexer, floor Offset) (_ *Che
 	}
 	name := strconv.FormatUint(s.checkpoints.Add(1), 10)
 	c.Dir = s.o.FS.PathJoin(s.dir.Join(datadir.CheckpointDir), name)
-	if err := s.db.Checkpoint(c.Dir); err != nil {
-		return nil, storeerr.Wrap(err)
+	if err := s.db.Checkpoint(ctx, c.Dir); err != nil {
+		return nil, err
 	}
 	// Add the indexes before Until is determined, because Until must cover every log record that
 	// they have read.
@@ -112,7 +115,7 @@ func (c *Checkpoint) addIndexes(x Indexer, from, floor Offset) (_ Offset, err er
 			from = min(from, at)
 		}
 	}
-	if !ok {
+	if !ok || slices.ContainsFunc(c.s.db.CorruptFiles(), c.s.inSearchDir) {
 		return from, nil
 	}
 	names, err := fs.List(dir)

@@ -278,7 +278,10 @@ func (d *drainer) waitForPebble() error {
 	s := d.s
 	for {
 		m := s.db.Metrics()
-		if m.MemTable.Size <= 2*uint64(d.batchBytes()) && m.Levels[0].Sublevels < int32(s.o.L0Sublevels) {
+		// If level 0 cannot shrink, writes are rejected, so little is left to drain. Waiting would
+		// block flushes, checkpoints and slot exports indefinitely.
+		compacting := m.Levels[0].Sublevels >= int32(s.o.L0Sublevels) && s.db.CompactionError(m) == nil
+		if m.MemTable.Size <= 2*uint64(d.batchBytes()) && !compacting {
 			return s.failure.Err()
 		}
 		if s.closed.Load() {

@@ -2,8 +2,10 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -17,31 +19,72 @@ func (s *Store) Key(name string) Key {
 }
 
 // Update runs fn in a transaction that may read and write the given keys. It returns when the
-// writes are durable according to Options.SyncPolicy. If fn returns an error, all writes are rolled
-// back.
+// writes are durable according to Options.SyncPolicy. If fn returns an error or panics, all writes
+// are rolled back. Other keys may be read as in View.
 func (s *Store) Update(fn func(t *Txn) error, of ...Key) error {
 	ctx := context.Background()
 	if err := s.AdmitWrite(ctx); err != nil {
 		return err
 	}
-	t := s.lockKeys(of, true)
-	defer s.embedded.Put(t)
-	if err := fn(t); err != nil {
-		t.Discard()
+	var barrier Offset
+	err := s.runEmbedded(of, true, func(t *Txn) error {
+		if err := fn(t); err != nil {
+			return err
+		}
+		err := t.Commit()
+		barrier = t.Barrier()
+		return err
+	})
+	if err != nil {
 		return err
 	}
-	if err := t.Commit(); err != nil {
-		return err
-	}
-	return s.awaitStable(ctx, t.Barrier())
+	return s.awaitStable(ctx, barrier)
 }
 
-// View runs fn in a transaction that may read the given keys.
-func (s *Store) View(fn func(t *Txn) error, of ...Key) error {
-	t := s.lockKeys(of, false)
-	defer s.embedded.Put(t)
-	defer t.Discard()
-	return fn(t)
+// View runs fn in a transaction that may read the given keys. Any other key is locked when fn first
+// reads it. That can deadlock, so such a read fails if the lock is unavailable for a second.
+func (s *Store) View(fn func(t *Txn) error, of ...Key) error { return s.runEmbedded(of, false, fn) }
+
+// runEmbedded calls fn with the keys locked, and discards whatever fn has not committed.
+func (s *Store) runEmbedded(of []Key, write bool, fn func(t *Txn) error) error {
+	t := s.lockKeys(of, write)
+	t.locksOnRead = true
+	err := func() error {
+		defer t.Discard()
+		return fn(t)
+	}()
+	// A transaction is not reused after a panic, which may have interrupted any of its methods.
+	t.locksOnRead = false
+	s.embedded.Put(t)
+	return err
+}
+
+// undeclaredLockTimeout limits the wait for a lock that is taken out of order.
+const undeclaredLockTimeout = time.Second
+
+var errUndeclared = errors.New("engine: the key is locked by another transaction: pass it to Store.Update or Store.View")
+
+// lockForRead makes a transaction of Update or View hold the lock of a slot that it is about to
+// read. Without the lock, the read could put a stale record into the cache.
+func (t *Txn) lockForRead(slot uint16) error {
+	if !t.locksOnRead {
+		return nil
+	}
+	return t.lockUndeclared(slot)
+}
+
+// lockUndeclared is separate so that lockForRead is inlined.
+func (t *Txn) lockUndeclared(slot uint16) error {
+	if t.detached || t.Locked(slot) {
+		return nil
+	}
+	for start := time.Now(); !t.TryLock(slot, false); {
+		if time.Since(start) >= undeclaredLockTimeout {
+			return errUndeclared
+		}
+		time.Sleep(time.Millisecond)
+	}
+	return nil
 }
 
 // borrowTxn returns an idle transaction, which the caller must return to s.embedded.

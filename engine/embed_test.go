@@ -47,3 +47,49 @@ func TestUpdate(t *testing.T) {
 		break
 	}
 }
+
+func TestUpdatePanics(t *testing.T) {
+	t.Parallel()
+	s := openTest(t, "d", testOptions(vfs.NewMem()))
+	a, b := s.Key("a"), s.Key("b")
+	func() {
+		defer func() {
+			if p := recover(); p != "bug" {
+				t.Errorf("got the panic %v, want the callback's", p)
+			}
+		}()
+		_ = s.Update(func(tx *Txn) error {
+			mustPut(t, tx, "a", "abandoned", 0)
+			panic("bug")
+		}, a)
+	}()
+	if err := s.Update(func(tx *Txn) error { return tx.Put(b, stringHeader, nil) }, a, b); err != nil {
+		t.Fatal(err)
+	}
+	if v, ok := get(t, s, "a"); ok {
+		t.Errorf("got %q, want no key", v)
+	}
+	checkStore(t, s)
+}
+
+func TestUndeclaredReadsAreLocked(t *testing.T) {
+	t.Parallel()
+	s := openTest(t, "d", testOptions(vfs.NewMem()))
+	mustSet(t, s, "a", "v")
+	a, writer := s.Key("a"), s.NewTxn()
+	defer writer.Discard()
+	read := func(tx *Txn) error {
+		r, _, err := tx.Get(a)
+		if err == nil && (string(r.Value) != "v" || !tx.Locked(a.Slot)) {
+			t.Errorf("got %q with locked=%v, want v under the lock", r.Value, tx.Locked(a.Slot))
+		}
+		return err
+	}
+	if err := errors.Join(s.View(read), s.Update(read, s.Key("b"))); err != nil {
+		t.Fatal(err)
+	}
+	writer.Lock([]uint16{a.Slot}, true)
+	if err := s.View(read); !errors.Is(err, errUndeclared) {
+		t.Errorf("got %v, want errUndeclared", err)
+	}
+}

@@ -13,9 +13,9 @@ import (
 //	world    (shared by transactions that lock slots; exclusive for store-wide transactions)
 //	slots, in ascending order
 //	format.mu
+//	closeMu  (shared by reads that hold no slot lock; exclusive for Close)
 //	drainer.mu, then drainer.batch (FLUSHALL also takes the latter)
 //	commit mutex
-//	closeMu  (shared by reads that hold no slot lock; exclusive for Close)
 //	the trees of an id (package subtree)
 //	leaf locks: reclaimer.mu, writeStall.mu, and the mutexes of the counters, of the sweeper, and of
 //	the shards of the record cache and of the trees

@@ -105,6 +105,9 @@ func (t *Txn) lookup(slot uint16, hash uint64, key []byte) ([]byte, error) {
 	if t.detached {
 		return nil, errDetached
 	}
+	if err := t.lockForRead(slot); err != nil {
+		return nil, err
+	}
 	if i := t.set.Find(hash, key); i >= 0 {
 		if o := &t.set.Ops()[i]; o.Kind == writeset.OpSet && i >= t.set.Start() {
 			return o.Val, nil

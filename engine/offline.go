@@ -2,11 +2,13 @@ package engine
 
 import (
 	"errors"
+	"fmt"
 	"io"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/offline"
 	wal "github.com/cairndb/cairn/engine/log"
 )
@@ -60,6 +62,33 @@ func Install(dir string, o Options) error {
 		return err
 	}
 	return errors.Join(d.Install(), lock.Close())
+}
+
+// VerifyIncoming checks that the staged files form a store that opens, and that the staged log
+// continues it. It modifies nothing, and the store in dir may be open. It is meant for the server.
+func VerifyIncoming(dir string, fs vfs.FS) error {
+	d, o := datadir.Dir{FS: fs, Path: dir}, Options{FS: fs, CacheBytes: 1 << 20}
+	if err := o.ensureDefaults(); err != nil {
+		return err
+	}
+	options := o.lsmOptions(d, o.newFailure())
+	options.Dir, options.ReadOnly = d.Join(datadir.NewStoreDir), true
+	db, err := lsm.Open(options)
+	if err != nil {
+		return err
+	}
+	applied, err := db.AppliedOffset(false)
+	if err := errors.Join(err, db.Close()); err != nil {
+		return err
+	}
+	log, err := wal.Open(d.Join(datadir.NewLogDir), wal.Options{FS: d.FS, ReadOnly: true})
+	if err != nil {
+		return err
+	}
+	if applied < log.Start() || applied > log.End() {
+		err = fmt.Errorf("%w: the store has applied the log up to offset %d, but the log holds %d to %d", ErrCorrupt, applied, log.Start(), log.End())
+	}
+	return errors.Join(err, log.Close())
 }
 
 // Rewind truncates the log of a store that is not open at the offset where it diverges from another
@@ -127,6 +156,9 @@ func (p *LogRepair) plan() (err error) {
 // Apply replaces the log with the repaired one. It returns the directory in which the old files are
 // preserved.
 func (p *LogRepair) Apply() (kept string, err error) {
+	if err := p.store.Dir.MarkLogRepaired(); err != nil {
+		return "", err
+	}
 	kept = p.store.Dir.Join("log-damaged-" + p.store.Now().UTC().Format("20060102T150405"))
 	return kept, p.Log.Apply(kept)
 }

@@ -62,7 +62,7 @@ func (s *Store) Promote() error {
 	if err := s.log.SetForeign(false); err != nil {
 		return fmt.Errorf("engine: leaving follower mode: %w", err)
 	}
-	if err := s.log.BeginTerm(newReplicationID()); err != nil {
+	if err := s.beginTerm(""); err != nil {
 		return errors.Join(fmt.Errorf("engine: starting a term: %w", err), s.log.SetForeign(true))
 	}
 	s.following.Store(false)
@@ -103,6 +103,7 @@ func (s *Store) ApplyReplicated(ctx context.Context, raw []byte) (n, need int, e
 		if err != nil {
 			return n, 0, err
 		}
+		s.clearLogRepaired()
 	}
 	return n, 0, nil
 }

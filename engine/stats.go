@@ -66,6 +66,11 @@ type Stats struct {
 	StallTime          time.Duration
 	Limit              LimitStats
 	TableReader        TableReaderStats
+	// Health is "corrupt" while a file that was found to be corrupt is in use, "unwritable" while
+	// the disk is full or failing, and otherwise "ok".
+	Health string
+	// CorruptFiles lists up to 8 such files, separated by commas, relative to the data directory.
+	CorruptFiles string
 }
 
 // TableReaderStats describes the reader that bypasses Pebble. It counts the errors after which the
@@ -119,6 +124,7 @@ func (s *Store) Stats() Stats {
 	if _, err := s.admission.tryWrite(); err != nil {
 		st.ReadOnlyReason = strings.ReplaceAll(err.Error(), "engine: ", "")
 	}
+	s.healthStats(&st)
 	s.closeMu.RLock()
 	defer s.closeMu.RUnlock()
 	if s.closed.Load() {

@@ -2,8 +2,6 @@ package engine
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -67,6 +65,8 @@ type Store struct {
 	truncation  atomic.Pointer[Offset] // see PlanTruncation
 	// awaitsIndexer is set while the directory has search indexes that no Indexer has taken over.
 	awaitsIndexer atomic.Bool
+	// logRepaired is set until a repaired log is continued.
+	logRepaired atomic.Bool
 
 	counters  counters.Table
 	dbs       atomic.Pointer[dbtable.Table]
@@ -108,6 +108,8 @@ type Recovery struct {
 	Records  uint64
 	Clean    bool // the last close was clean
 	Took     time.Duration
+	// LogRepaired is set if the log ended where a LogRepair had left it.
+	LogRepaired bool
 }
 
 // Open opens or creates the store in dir, replays the log, and starts its workers.
@@ -182,6 +184,8 @@ func (s *Store) open() (err error) {
 		return nil
 	}
 	s.admission.pollSpace()
+	s.recovery.LogRepaired = s.dir.LogRepaired()
+	s.logRepaired.Store(s.recovery.LogRepaired)
 	s.awaitsIndexer.Store(s.dir.HasSearch())
 	if s.o.Follow {
 		s.following.Store(true)
@@ -190,7 +194,7 @@ func (s *Store) open() (err error) {
 	if err := s.dir.DiscardStaged(); err != nil {
 		return err
 	}
-	return s.log.BeginTerm(newReplicationID())
+	return s.beginTerm(restartSuffix)
 }
 
 // openDataDir validates and locks the data directory. Unless o.ReadOnly is set, it also creates the
@@ -227,12 +231,6 @@ func (s *Store) openLSM() (err error) {
 		Busy:       func() bool { return a.pressure.active.Load() || s.failure.Err() != nil },
 	})
 	return nil
-}
-
-func newReplicationID() string {
-	var id [20]byte
-	_, _ = rand.Read(id[:])
-	return hex.EncodeToString(id[:])
 }
 
 // abandon releases the resources of a failed open.

@@ -28,6 +28,9 @@ func (t *Txn) NewID(slot uint16) (uint64, error) {
 
 // GetSub returns the value of a sub-key (a chunk or an element) of an id, and whether it exists.
 func (t *Txn) GetSub(slot uint16, id uint64, sub []byte) ([]byte, bool, error) {
+	if err := t.lockForRead(slot); err != nil {
+		return nil, false, err
+	}
 	t.keyBuf = keys.AppendSub(t.keyBuf[:0], slot, id, sub)
 	hash := uint64(0)
 	if t.set.Len() > 0 {

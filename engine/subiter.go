@@ -59,6 +59,9 @@ type subIter struct {
 
 // openSubIter returns an unpositioned iterator.
 func (t *Txn) openSubIter(v subtree.ValueID, r SubRange, reverse bool) (w *subIter, err error) {
+	if err := t.lockForRead(v.Slot); err != nil {
+		return nil, err
+	}
 	if w = &t.iter; w.busy {
 		w.CloneWrites()
 		w = &subIter{}

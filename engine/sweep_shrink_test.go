@@ -36,11 +36,20 @@ func loadForShrink(t *testing.T, separateBytes int) (*Store, Options) {
 	return s, o
 }
 
+// deleteForShrink deletes all keys in one commit. These stores have no settle time, so a sweep
+// could run between two commits, and the remainder might be less than sweep.MinTotalGain.
 func deleteForShrink(t *testing.T, s *Store) {
 	t.Helper()
+	tx := s.NewTxn()
+	tx.LockWorld()
+	defer tx.Discard()
 	for i := range shrinkKeys {
-		k := key(fmt.Sprint("k", i))
-		inTxn(t, s, k.Slot, func(tx *Txn) error { _, err := tx.Delete(k); return err })
+		if _, err := tx.Delete(key(fmt.Sprint("k", i))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := tx.Commit(); err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -35,6 +35,7 @@ type Txn struct {
 	origin        string // see SetOrigin
 	ignoresExpiry bool   // see IgnoreExpiry
 	noTouch       bool   // see SetNoTouch
+	locksOnRead   bool   // see lockForRead
 	readsImports  bool   // see ReadImports
 	mayRaise      bool   // a record may need a newer data format; see permitType
 	lastTouched   uint64 // hash of the key whose access was recorded last
@@ -181,6 +182,9 @@ func (t *Txn) SetNow(ms int64) { t.now = ms }
 func (t *Txn) Ready(k Key) bool {
 	if !t.s.reads.slow() || t.set.Flushed() {
 		return true
+	}
+	if t.lockForRead(k.Slot) != nil {
+		return false
 	}
 	if !t.peek(k) {
 		return t.readyUncached(k.Slot)

@@ -139,14 +139,7 @@ func (c *Cursor) readError(off uint64, err error) error {
 	if !isInvalidRecord(err) {
 		return fmt.Errorf("log: reading %s: %w", name, err)
 	}
-	return &CorruptionError{
-		File:   name,
-		Offset: off,
-		Pos:    c.in.seg.position(off),
-		Synced: c.l.Synced(),
-		Reason: err.Error(),
-		kind:   ErrCorrupt,
-	}
+	return c.l.noteCorruption(c.in.seg.start, off, err)
 }
 
 // Offset returns the offset of the next record.

@@ -147,10 +147,11 @@ type Log struct {
 	// Invariant: start <= synced <= written <= end. Written under mu; read without it.
 	start, synced, written, end atomic.Uint64
 	policy                      atomic.Int32
-	lastSync                    atomic.Int64               // duration of the last sync, in ns
-	syncStart                   atomic.Pointer[time.Time]  // start time of the sync in progress
-	delayed                     atomic.Uint64              // see Stats.Delayed
-	writeErr                    atomic.Pointer[writeError] // see Err
+	lastSync                    atomic.Int64                    // duration of the last sync, in ns
+	syncStart                   atomic.Pointer[time.Time]       // start time of the sync in progress
+	delayed                     atomic.Uint64                   // see Stats.Delayed
+	writeErr                    atomic.Pointer[writeError]      // see Err
+	corruption                  atomic.Pointer[CorruptionError] // see Corruption
 
 	// syncMu is held while syncing or writing the state file.
 	syncMu sync.Mutex

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -11,13 +12,14 @@ import (
 	"github.com/cairndb/cairn/engine/wake"
 )
 
-// RawReader reads the log as a byte stream. It does not parse or verify records, and reads may end
-// in the middle of a record. It is not safe for concurrent use.
+// RawReader reads the log as a byte stream. Reads may end in the middle of a record, and only a
+// reader from ReadVerified verifies records. It is not safe for concurrent use.
 type RawReader struct {
 	l          *Log
 	off        uint64
 	file       vfs.File
-	start, end uint64 // last known bounds of the open segment
+	start, end uint64    // last known bounds of the open segment
+	verifier   *verifier // may be nil
 }
 
 // ReadRaw returns a reader positioned at from. Possible errors are ErrDropped and ErrBeyondEnd.
@@ -37,6 +39,13 @@ func (r *RawReader) Offset() uint64 { return r.off }
 // Read fills p with bytes that have been written to the operating system. It returns io.EOF if
 // there are none, and may be called again later.
 func (r *RawReader) Read(p []byte) (n int, err error) {
+	if r.verifier != nil {
+		return r.readVerified(p)
+	}
+	return r.read(p)
+}
+
+func (r *RawReader) read(p []byte) (n int, err error) {
 	for n < len(p) {
 		ok, err := r.ready()
 		if err != nil {
@@ -50,6 +59,9 @@ func (r *RawReader) Read(p []byte) (n int, err error) {
 		n += m
 		r.off += uint64(m)
 		if uint64(m) < want {
+			if errors.Is(err, io.EOF) { // a truncated segment is not the end of the log
+				err = io.ErrUnexpectedEOF
+			}
 			return n, fmt.Errorf("log: reading %s: %w", r.l.segmentPath(r.start), err)
 		}
 	}

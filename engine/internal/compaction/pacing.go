@@ -34,6 +34,8 @@ const (
 
 // Load is the state of the store that determines the pace. The zero value disables pacing.
 type Load struct {
+	// Paused prevents compactions from starting.
+	Paused bool
 	// Activity changes whenever the store serves a request or commits.
 	Activity uint64
 	// Debt is Pebble's estimate of the bytes that compactions have yet to write.

@@ -90,7 +90,7 @@ func (c *Scheduler) tryAcquire() bool {
 	if c.closed || c.running >= c.db.GetAllowedWithoutPermission() {
 		return false
 	}
-	if c.running > 0 && !c.needsAnother() {
+	if c.load().Paused || c.running > 0 && !c.needsAnother() {
 		c.waiting = true // the load may change
 		return false
 	}

@@ -10,6 +10,7 @@
 //	checkpoints/  checkpoints that are being sent
 //	store.new/, log.new/, INSTALL   see install.go
 //	slots.new, REPAIR               see engine/internal/offline/slotrepair.go
+//	LOG-REPAIRED                    see logrepair.go
 //
 // The directory may also contain other files, such as nodes.conf or a configuration file.
 package datadir

@@ -59,6 +59,9 @@ func (d Dir) finishInstall() error {
 			return fmt.Errorf("engine: installing %s: %w", name, err)
 		}
 	}
+	if err := d.ClearLogRepaired(); err != nil {
+		return fmt.Errorf("engine: installing: %w", err)
+	}
 	if err := d.FS.Remove(d.Join(installFile)); err != nil {
 		return fmt.Errorf("engine: installing: %w", err)
 	}

@@ -39,7 +39,7 @@ func comparerOf(fs vfs.FS, optionsFile string) (*pebble.Comparer, error) {
 		return nil, err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, 1<<20))
+	b, err := io.ReadAll(io.LimitReader(f, maxOptionsBytes))
 	if bytes.Contains(b, []byte("comparer="+legacyComparer.Name+"\n")) {
 		return legacyComparer, err
 	}

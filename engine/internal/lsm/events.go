@@ -44,6 +44,7 @@ func (d *DB) events() *pebble.EventListener {
 		CompactionEnd: func(i pebble.CompactionInfo) {
 			d.changes.Add(1)
 			d.filesChanged()
+			d.noteCompaction(i.Err)
 			d.o.Logger.Debug("store: compaction", "reason", i.Reason, "from", levelSizes(i.Input),
 				"to", levelSizes{i.Output}, "err", i.Err, "took", i.TotalDuration)
 			if i.Err == nil {
@@ -128,24 +129,13 @@ func (d *DB) ShouldLog(subject string) bool {
 	return true
 }
 
-// noteCorrupt logs a corrupt file, and counts it the first time.
-func (d *DB) noteCorrupt(path string, err error) {
-	name := d.o.FS.PathBase(path)
-	if _, known := d.corruptFiles.LoadOrStore(name, true); !known {
-		d.corruptions.Add(1)
-	}
-	if d.ShouldLog(name) {
-		d.o.Logger.Error("store: corrupt file", "path", path, "err", err)
-	}
-}
-
 // noteTableError logs an error of the table set. Except for corruption, a cause usually affects
 // many files, so its messages share one limit.
 func (d *DB) noteTableError(path string, cause tables.Cause, err error) {
 	var message string
 	switch cause {
 	case tables.Corrupt:
-		d.noteCorrupt(path, err)
+		d.noteCorrupt(d.o.FS.PathJoin(d.o.Dir, d.o.FS.PathBase(path)), err)
 		return
 	case tables.Unreadable:
 		message = "store: the table reader failed to read a file; falling back to Pebble"

@@ -69,9 +69,10 @@ type DB struct {
 	bounded, nearLimit atomic.Bool           // see SetBounded and SetNearLimit
 	partitionEnds      atomic.Pointer[[]int] // see Repartition
 	// rewriteAfter is the earliest time for the next blob file rewrite, in unix nanoseconds.
-	rewriteAfter atomic.Int64
-	logLimiter   logLimiter
-	corruptFiles sync.Map // the set of their names
+	rewriteAfter      atomic.Int64
+	logLimiter        logLimiter
+	corruptFiles      sync.Map // the set of their paths
+	compactionFailure atomic.Pointer[compactionFailure]
 
 	changes, metricsCalls, backgroundErrors, corruptions atomic.Uint64
 }
@@ -136,6 +137,7 @@ func (d *DB) CompactionLoad() compaction.Load {
 		return compaction.Load{}
 	}
 	load := d.o.Load()
+	load.Paused = d.compactionsPaused()
 	load.Reclaiming = load.Reclaiming || d.lowSpace() || d.pacingSuspended.Load() || d.nearLimit.Load()
 	return load
 }

@@ -1,6 +1,7 @@
 package lsm
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	iofs "io/fs"
@@ -91,8 +92,7 @@ func (d *DB) pebbleOptions() *pebble.Options {
 	return po
 }
 
-// inspect determines the comparer and checks the blob files of an existing store, before it is
-// opened.
+// inspect determines the comparer and checks the files of an existing store, before it is opened.
 func (d *DB) inspect() error {
 	found, err := pebble.Peek(d.o.Dir, d.fs)
 	if errors.Is(err, iofs.ErrNotExist) || err == nil && !found.Exists {
@@ -104,7 +104,26 @@ func (d *DB) inspect() error {
 	if err != nil {
 		return err
 	}
-	return d.checkBlobFiles()
+	po := d.pebbleOptions()
+	po.ReadOnly, po.CacheSize = true, 1<<20
+	db, err := d.openPebble(po)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.checkManifest(db, found.ManifestFilename), d.checkBlobFiles(db), db.Close())
+}
+
+// checkManifest fails if the MANIFEST has an invalid record, unless the log can replace all that
+// follows, as it can after a torn write. Pebble ignores the rest of such a MANIFEST, and would
+// delete the tables that it lists.
+func (d *DB) checkManifest(db *pebble.DB, path string) error {
+	if d.o.Log == nil {
+		return nil
+	}
+	if applied, err := (&DB{DB: db}).AppliedOffset(false); err == nil && applied >= d.o.Log.Start() {
+		return nil
+	}
+	return VerifyFile(context.Background(), d.o.FS, path)
 }
 
 // openPebble opens Pebble, and abandons the attempt at the first fatal error. Our logger's Fatalf
@@ -154,13 +173,7 @@ func (d *DB) readerOptions() sstable.ReaderOptions {
 
 // checkBlobFiles verifies that every blob file in the MANIFEST exists, as Pebble does for sstables.
 // A file with the wrong size is logged, and reads from it return an error.
-func (d *DB) checkBlobFiles() error {
-	po := d.pebbleOptions()
-	po.ReadOnly, po.CacheSize = true, 1<<20
-	db, err := d.openPebble(po)
-	if err != nil {
-		return err
-	}
+func (d *DB) checkBlobFiles(db *pebble.DB) (err error) {
 	for f := range db.DebugCurrentVersion().BlobFiles.All() {
 		name := d.fs.PathJoin(d.o.Dir, f.Physical.FileNum.String()+storefs.BlobSuffix)
 		info, statErr := d.fs.Stat(name)
@@ -174,5 +187,5 @@ func (d *DB) checkBlobFiles() error {
 			d.noteCorrupt(name, fmt.Errorf("%w: file size is %d bytes, expected %d; reading its values will return an error", storeerr.ErrCorrupt, info.Size(), f.Physical.Size))
 		}
 	}
-	return errors.Join(err, db.Close())
+	return err
 }

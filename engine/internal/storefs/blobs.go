@@ -121,6 +121,15 @@ func (fs *FS) corruptionError(name, format string, args ...any) error {
 	return err
 }
 
+// VerifyBlob verifies the footer and every block of f, the blob file at path.
+func VerifyBlob(disk vfs.FS, path string, f vfs.File) error {
+	b := &blobFile{File: f, fs: &FS{FS: disk}, name: path}
+	if err := b.readFooter(); err != nil {
+		return err
+	}
+	return b.readBlocks()
+}
+
 // readBlocks reads and verifies every block of the file.
 func (b *blobFile) readBlocks() error {
 	if b.format != blobFormat {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -52,11 +53,46 @@ func (v Verifier) Run(ctx context.Context, from, to []byte) (failed map[string]e
 	return failed, nil
 }
 
-func (v Verifier) verify(f vfs.File) error {
-	r, err := newTableReader(f, v.Reader)
+func (v Verifier) verify(f vfs.File) error { return VerifyTable(f, v.Reader) }
+
+// VerifyTable verifies the checksums of a table's footer and blocks. Unlike Pebble's
+// ValidateBlockChecksums, it includes value blocks, and does not decompress data.
+func VerifyTable(f vfs.File, o sstable.ReaderOptions) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = panicError(p)
+		}
+	}()
+	r, err := newTableReader(noCloseFile{f}, o)
 	if err != nil {
 		return err
 	}
 	defer r.Close()
-	return r.ValidateBlockChecksums()
+	l, err := r.Layout() // verifies the index blocks
+	if err != nil {
+		return err
+	}
+	var blocks []block.Handle
+	for i := range l.Data {
+		blocks = append(blocks, l.Data[i].Handle)
+	}
+	for _, filter := range l.Filter {
+		blocks = append(blocks, filter.Handle)
+	}
+	blocks = append(append(blocks, l.ValueBlock...), l.RangeDel, l.RangeKey, l.BlobReferenceIndex)
+	var buf []byte
+	for _, h := range blocks {
+		if h.Length == 0 {
+			continue
+		}
+		n := int(h.Length) + block.TrailerLen
+		buf = slices.Grow(buf[:0], n)[:n]
+		if _, err := f.ReadAt(buf, int64(h.Offset)); err != nil {
+			return err
+		}
+		if err := block.ValidateChecksum(block.ChecksumTypeCRC32c, buf, h); err != nil {
+			return err
+		}
+	}
+	return nil
 }
