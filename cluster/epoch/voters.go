@@ -1,9 +1,7 @@
 package epoch
 
 import (
-	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
@@ -15,6 +13,8 @@ const MaxVoters = 5
 // Node is a node's state according to gossip.
 type Node struct {
 	ID slotmap.NodeID
+	// Zone is the node's availability-zone, or empty.
+	Zone string
 	// Host is the node's IP address.
 	Host  string
 	Shard ShardID
@@ -96,39 +96,4 @@ func planVoters(v *View, current []slotmap.NodeID, timeout time.Duration) []chan
 // hasSpare reports whether there is a live node that is not a voter.
 func hasSpare(v *View, current []slotmap.NodeID) bool {
 	return slices.ContainsFunc(v.Nodes, func(n Node) bool { return n.Alive && !slices.Contains(current, n.ID) })
-}
-
-// chooseVoters greedily picks an odd number of nodes. It prefers, in order, the host with the
-// fewest voters so far, the shard with the fewest, current voters, and primaries.
-func chooseVoters(nodes []Node, current []slotmap.NodeID) []slotmap.NodeID {
-	hosts, shards := make(map[string]int), make(map[ShardID]int)
-	left := slices.Clone(nodes)
-	n := min(MaxVoters, len(nodes)-(len(nodes)+1)%2)
-	var chosen []slotmap.NodeID
-	for len(chosen) < n {
-		next := slices.MinFunc(left, func(a, b Node) int {
-			return cmp.Or(
-				cmp.Compare(hosts[a.Host], hosts[b.Host]),
-				cmp.Compare(shards[a.Shard], shards[b.Shard]),
-				trueFirst(slices.Contains(current, a.ID), slices.Contains(current, b.ID)),
-				trueFirst(a.Primary, b.Primary),
-				strings.Compare(string(a.ID), string(b.ID)),
-			)
-		})
-		chosen = append(chosen, next.ID)
-		hosts[next.Host]++
-		shards[next.Shard]++
-		left = slices.DeleteFunc(left, func(x Node) bool { return x.ID == next.ID })
-	}
-	return chosen
-}
-
-func trueFirst(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return -1
-	}
-	return 1
 }
