@@ -31,10 +31,7 @@ func (c *Cluster) Replicate(node string) error {
 	case err != nil:
 		return err
 	case s == nil:
-		return c.table.Change(func(t *topology.Table, _ int64) error {
-			t.DesirePrimary(id)
-			return t.Replicate(id)
-		})
+		return c.replicateUngrouped(id)
 	}
 	ctx, cancel := c.group.proposeContext()
 	defer cancel()
@@ -45,9 +42,43 @@ func (c *Cluster) Replicate(node string) error {
 	// last, the node ends up in the wrong shard, and membership has to repeat this request.
 	t = c.table.Lock()
 	t.DesirePrimary(id)
+	t.EndQuarantine()
+	c.table.PublishDeferred()
 	c.table.Unlock()
-	c.role.Wake()
 	return nil
+}
+
+// replicateUngrouped makes this node a replica of a primary that the Raft group has not added to a
+// shard yet. membership submits the request later.
+func (c *Cluster) replicateUngrouped(id slotmap.NodeID) error {
+	var formed bool
+	err := c.table.Change(func(t *topology.Table, _ int64) error {
+		if err := t.Replicate(id); err != nil {
+			return err
+		}
+		t.DesirePrimary(id)
+		formed = t.Formed()
+		return nil
+	})
+	if err != nil || !formed {
+		return err
+	}
+	// This node has already confirmed that it is a primary, so it can still be granted a slot.
+	if err := c.group.awaitFormation(); err != nil {
+		return err
+	}
+	t := c.table.Lock()
+	defer c.table.Unlock()
+	if err = t.MayReplicate(id); err != nil {
+		t.DesirePrimary("")
+	}
+	return err
+}
+
+// MayDiscardData returns an error if this replica may have the only copy of its shard's data.
+// primary is the node that it is about to replicate, or empty if it is about to be reset.
+func (c *Cluster) MayDiscardData(primary string) error {
+	return shared.Locked(c.table, func(t *topology.Table) error { return t.MayDiscardData(slotmap.NodeID(primary)) })
 }
 
 // Bump gives this node the greatest config epoch. changed is false if the node's epoch was already

@@ -18,6 +18,7 @@ import (
 	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/engine/wake"
 )
 
 const (
@@ -27,6 +28,8 @@ const (
 	// refreshTimeout limits a request to the leader for a table that would eventually arrive
 	// anyway.
 	refreshTimeout = time.Second
+	// confirmTimeout limits the wait for a node's record to agree with the table.
+	confirmTimeout = 3 * time.Second
 )
 
 // groupClient opens this node's part of the Raft group, submits requests to the group, and applies
@@ -119,9 +122,14 @@ func (c *groupClient) learn(grants *epoch.Table) {
 	if !t.HasLearned() {
 		c.lease.StartGrace()
 	}
+	quarantined := t.Quarantined()
 	if unmarked := c.table.Learn(grants); unmarked {
 		// If this fails, the next nodes.conf includes the marks.
 		c.tasks.Go(func() { _ = c.table.SaveMarks() })
+	}
+	if t.Quarantined() && !quarantined {
+		c.log.Error("cluster: this node has data that the recovered Raft group does not know of; it will not replicate its primary until CLUSTER REPLICATE")
+		c.tasks.Go(c.table.SaveDeferred)
 	}
 	c.openFormationGate(t)
 	c.learned(t)
@@ -220,6 +228,11 @@ func (c *groupClient) grantSlots(set *slotmap.Set, to slotmap.NodeID, released b
 			if s == nil {
 				return topology.Reject("Node %s has not been added to a shard yet", to)
 			}
+			if s.Primary != to || t.SlotsOf(s.ID).Len() == 0 {
+				if err := c.confirmPrimary(ctx, to); err != nil {
+					return err
+				}
+			}
 			r.Shard, r.Expect = s.ID, s.Epoch
 		}
 		_, err := c.Propose(ctx, r)
@@ -233,6 +246,21 @@ func (c *groupClient) grantSlots(set *slotmap.Set, to slotmap.NodeID, released b
 			continue
 		}
 		return err
+	}
+}
+
+// confirmPrimary waits briefly until another node's gossip confirms that it is a primary.
+func (c *groupClient) confirmPrimary(ctx context.Context, id slotmap.NodeID) error {
+	if id == c.table.View().Self().ID {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	for {
+		err := shared.Locked(c.table, func(t *topology.Table) error { return t.ConfirmsPrimary(id) })
+		if n := c.table.View().Node(id); err == nil || n == nil || n.Primary != "" || wake.Sleep(ctx, pendingGrantPoll) != nil {
+			return err
+		}
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/cairndb/cairn/cluster/internal/peers"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/engine/wake"
 )
 
 const (
@@ -27,6 +28,9 @@ const (
 // requestPromotion takes over from the primary in a planned failover. Clients that the primary
 // redirects here wait until this node learns of its grant.
 func (f *failover) requestPromotion(primary slotmap.NodeID) error {
+	if err := f.awaitFirstSync(); err != nil {
+		return err
+	}
 	if rep := f.role.Replicator(); rep != nil {
 		rep.AwaitScripts() // running scripts block replication on this node
 		f.awaitIndexes(rep)
@@ -43,6 +47,18 @@ func (f *failover) requestPromotion(primary slotmap.NodeID) error {
 	defer tick.Stop()
 	for f.table.View().Self().Primary != "" && ctx.Err() == nil {
 		<-tick.C
+	}
+	return nil
+}
+
+// awaitFirstSync waits until this replica has its shard's data on disk.
+func (f *failover) awaitFirstSync() error {
+	ctx, cancel := context.WithTimeout(f.tasks.Context(), handOverTimeout)
+	defer cancel()
+	for !f.table.View().Synced() {
+		if wake.Sleep(ctx, handOverPoll) != nil {
+			return errReplicaLagging
+		}
 	}
 	return nil
 }

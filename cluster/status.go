@@ -59,6 +59,14 @@ func (c *Cluster) FailureReports(node string) (n int, ok bool) {
 // DataLost reports whether this node has lost its data. If so, replicas must not sync from it.
 func (c *Cluster) DataLost() bool { return shared.Locked(c.table, (*topology.Table).DataLost) }
 
+// LogEpoch returns the epoch of the primary whose log this node's log continues, or 0 if the node
+// has none of its shard's data.
+func (c *Cluster) LogEpoch() uint64 { return shared.Locked(c.table, (*topology.Table).LogEpoch) }
+
+// Quarantined reports whether this replica does not sync, because it has data that a recovered Raft
+// group does not know of.
+func (c *Cluster) Quarantined() bool { return shared.Locked(c.table, (*topology.Table).Quarantined) }
+
 // MayLackWrites reports whether this node may have lost the tail of its log in a power failure, and
 // has not been confirmed as primary since. If so, replicas must not sync from it, because they
 // would truncate their logs to match, and lose the only copies of acknowledged writes.

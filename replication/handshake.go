@@ -34,6 +34,8 @@ const (
 	// capFormat precedes the newest data format that the replica reads. Without this capability,
 	// the format is 1.
 	capFormat = "format="
+	// capShard precedes the ID of the shard whose data the replica expects.
+	capShard = "shard="
 )
 
 var errHello = errors.New("malformed " + Command)
@@ -51,6 +53,7 @@ type hello struct {
 	nodeID string
 	port   int
 	addr   string
+	shard  string // empty if any data will do
 	s2     bool
 	// messages indicates that the replica wants the messages sent alongside the log.
 	messages bool
@@ -78,6 +81,9 @@ func (h *hello) args() []string {
 	}
 	if h.maxFormat > 1 {
 		caps = append(caps, capFormat+strconv.Itoa(h.maxFormat))
+	}
+	if h.shard != "" {
+		caps = append(caps, capShard+h.shard)
 	}
 	return []string{
 		Command, strconv.Itoa(protocolVersion), h.nodeID, strconv.Itoa(h.port), h.addr, strings.Join(caps, ","),
@@ -107,7 +113,7 @@ func parseHello(args [][]byte) (hello, error) {
 	// Unknown capabilities are ignored.
 	caps := strings.Split(string(args[4]), ",")
 	h.s2, h.messages, h.functions = slices.Contains(caps, capS2), slices.Contains(caps, capMessages), slices.Contains(caps, capFunctions)
-	h.maxFormat = parseMaxFormat(caps)
+	h.maxFormat, h.shard = parseMaxFormat(caps), parseShard(caps)
 	if h.end, err = strconv.ParseUint(string(args[5]), 10, 64); err != nil {
 		return h, errHello
 	}

@@ -24,6 +24,9 @@ var ErrClosed = errors.New("replication: closed")
 type Options struct {
 	// NodeID identifies the node to its primary.
 	NodeID string
+	// Shard returns the ID of the node's shard, and whether the node has that shard's data. The ID is
+	// empty outside a cluster. Shard may be nil.
+	Shard func() (id string, hasData bool)
 	// Dir and FS locate the store's directory.
 	Dir string
 	FS  vfs.FS

@@ -69,6 +69,10 @@ func (m *Manager) HandleSync(conn net.Conn, args [][]byte) error {
 		m.reject(conn, "ERR "+err.Error())
 		return err
 	}
+	if err := m.checkShard(&h); err != nil {
+		m.reject(conn, "ERR "+err.Error())
+		return err
+	}
 	if !h.functions && m.Store().Libraries() != nil {
 		m.reject(conn, "ERR this primary has functions, which the replica's release does not support; upgrade the replica")
 		return errors.New("replication: the replica's release does not support functions")

@@ -226,6 +226,7 @@ func (c *linkConn) handshake() error {
 	}
 	h.end, h.link = log.Tail()
 	h.terms = log.Terms()
+	h.shard, _ = m.shard()
 	return c.command(h.args(), greeting)
 }
 

@@ -14,11 +14,11 @@
 //
 // # Membership
 //
-// Up to five nodes vote, spread across hosts and shards (planVoters). Only voters are Raft servers,
-// so an entry costs four messages regardless of cluster size. All other nodes long-poll a voter,
-// which responds with the complete table (a few KB) as soon as a newer one exists. With 100 nodes,
-// each voter has 20 pending calls. A node persists the last table it received and uses it to find
-// the voters after a restart. Without a table, it asks a node that advertises one in gossip.
+// Up to five nodes vote, spread across zones, hosts and shards (placement.go). Only voters are Raft
+// servers, so an entry costs four messages regardless of cluster size. All other nodes long-poll a
+// voter, which responds with the complete table (a few KB) as soon as a newer one exists. With 100
+// nodes, each voter has 20 pending calls. Every node persists its latest table, and resumes from it
+// after a restart (saved_table.go). Without a table, it asks a node that advertises one in gossip.
 //
 // Raft peers are identified by node ID and resolved by a Dialer, so all network addresses may
 // change at once. A Raft address is the node ID plus the incarnation of its log. Each connection

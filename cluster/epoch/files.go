@@ -18,8 +18,8 @@ import (
 )
 
 // Three small files, each ending in its CRC-32C, are stored next to the member's directory: the
-// identity, the Paxos state (ballot.go), and the latest table that this node received, which it
-// uses to find the voters after a restart.
+// identity, the Paxos state (ballot.go), and the latest table that this node received
+// (saved_table.go).
 
 const (
 	identityFile = "identity"

@@ -9,23 +9,8 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
-// storeInterval is the minimum time between two saves of the table by follow. A slightly older
-// table is just as good for finding the voters after a restart.
-const storeInterval = time.Second
-
 // follow long-polls a voter to keep the table up to date while Raft does not deliver it.
 func (g *Group) follow() {
-	var followed, stored *Table
-	var storedAt time.Time
-	store := func() {
-		if followed == stored || !followed.Formed() {
-			return
-		}
-		if err := g.dir.storeTable(followed); err != nil {
-			g.o.Logger.Warn("failed to save the slot table", "err", err)
-		}
-		stored, storedAt = followed, time.Now()
-	}
 	failed := 0
 	for g.ctx.Err() == nil {
 		t, changed := g.changed()
@@ -42,16 +27,7 @@ func (g *Group) follow() {
 		if !g.followFrom(from[failed%len(from)], t) {
 			failed++
 			g.pause(nil, min(retryInterval<<min(failed/len(from), 5), g.o.Election))
-			continue
 		}
-		// followFrom returns periodically even if no newer table arrives, so the last table is
-		// eventually saved too.
-		if followed = g.Table(); time.Since(storedAt) >= storeInterval {
-			store()
-		}
-	}
-	if followed == g.Table() { // false if this node was reset
-		store()
 	}
 }
 

@@ -104,6 +104,10 @@ type Group struct {
 	openFailed atomic.Bool   // see resume
 	wakeRepair chan struct{} // wakes repair
 
+	// saveMu guards the table's file and saved, its content. It is acquired after memberMu.
+	saveMu wake.Mutex
+	saved  *Table
+
 	// memberMu is held while the member is replaced, which involves disk I/O. mu is never held
 	// while blocking.
 	memberMu wake.Mutex
@@ -133,7 +137,8 @@ func Open(o Options) (*Group, error) {
 	g := &Group{o: o, dir: newStateDir(o.FS, o.Dir), wakeLead: make(chan struct{}, 1), wakeRepair: make(chan struct{}, 1)}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	g.peers = newPeers(g.ctx, o.Dialer)
-	g.table.Store(g.dir.loadTable())
+	g.saved = g.dir.loadTable()
+	g.table.Store(g.saved)
 	g.view.Store(&View{})
 	g.mu.changed = make(chan struct{})
 	g.mu.replaced = make(map[ShardID]time.Duration)
@@ -148,6 +153,7 @@ func Open(o Options) (*Group, error) {
 		return nil, err
 	}
 	g.wg.Go(g.follow)
+	g.wg.Go(g.saveTables)
 	g.wg.Go(g.lead)
 	g.wg.Go(g.repair)
 	g.wg.Go(g.lease.run)
@@ -517,6 +523,8 @@ func (g *Group) Reset() error {
 	if err := g.forgetMember(); err != nil {
 		return err
 	}
+	g.saveMu.Lock()
+	defer g.saveMu.Unlock()
 	if err := errors.Join(g.dir.remove(tableFile), g.dir.remove(ballotFile)); err != nil {
 		return err
 	}

@@ -12,6 +12,15 @@ import (
 // Serving reports whether the node may serve the slots that it owns.
 func (n *Node) Serving() bool { return n.Cluster == nil || n.Cluster.Serving() }
 
+// shardData implements replication.Options.Shard.
+func (n *Node) shardData() (id string, hasData bool) {
+	if n.Cluster == nil {
+		return "", false
+	}
+	v := n.Cluster.View()
+	return string(v.Self().ShardID), v.Self().Primary == "" || v.Synced()
+}
+
 // ClusterRole returns the interface through which the cluster controls the node's replication.
 func (n *Node) ClusterRole() cluster.Replicator { return clusterRole{n.Replication, n} }
 
@@ -36,6 +45,8 @@ func (r clusterRole) Push() (done func(), err error) {
 	_, err = r.node.CurrentStore().Log().Flush()
 	return r.Acks().Request(replication.Written), err
 }
+
+func (r clusterRole) SyncLog() error { return r.node.CurrentStore().Log().Sync() }
 
 func (r clusterRole) SetAckRule(rule replication.Rule) {
 	if rule.Bound && rule.Members == 0 {

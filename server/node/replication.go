@@ -41,7 +41,7 @@ func newReplication(n *Node) *Replication {
 		id = string(n.Cluster.View().Self().ID)
 	}
 	r.Manager = replication.NewManager(n.Store, replication.Options{
-		NodeID: id, FS: n.fs, Dir: n.Config.Dir(), LogSegmentBytes: n.Config.LogSegmentSize(),
+		NodeID: id, Shard: n.shardData, FS: n.fs, Dir: n.Config.Dir(), LogSegmentBytes: n.Config.LogSegmentSize(),
 		Replace: n.replaceStore, Logger: n.Logger, OnMessage: n.primaryMessageHandler(), Dial: n.dialPrimary,
 	}, r.settings())
 	if n.Cluster == nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -133,7 +134,10 @@ func (k *Keeper) step() (done bool) {
 		k.o.Lease.leading.Store(false)
 	}
 	if next.continues {
-		k.recordLogEpoch(in.want)
+		k.recordLogEpoch(rep, in.want)
+	}
+	if in.linked || in.want.Primary == "" && in.leased {
+		k.recordCurrent()
 	}
 	err := k.apply(rep, next.act, in.want)
 	if err == nil {
@@ -182,6 +186,13 @@ func (k *Keeper) apply(rep Replicator, act action, want topology.Role) error {
 	case startLeading:
 		return k.lead(rep, want)
 	case startFollowing:
+		// The first sync discards the data of the node's previous shard. After a crash, the node
+		// must not pass for a copy of that shard.
+		if !k.o.Table.View().Synced() {
+			if err := k.o.Table.Save(); err != nil {
+				return err
+			}
+		}
 		k.o.Logger.Info("cluster: replicating a primary", "primary", want.Primary, "host", want.Host, "port", want.Port, "epoch", want.Epoch)
 		return rep.ReplicaOf(want.Host, want.Port)
 	case haltNow:
@@ -220,8 +231,30 @@ func (k *Keeper) regrant(want topology.Role) {
 	}
 }
 
-// recordLogEpoch saves that this node's log continues the epoch of role r.
-func (k *Keeper) recordLogEpoch(r topology.Role) {
+// recordCurrent records that this node's data is up to date now.
+func (k *Keeper) recordCurrent() {
+	t := k.o.Table.Lock()
+	defer k.o.Table.Unlock()
+	if t.MarkCurrent(k.o.Table.Now()) {
+		k.o.Table.PublishDeferred()
+	}
+}
+
+// recordLogEpoch saves that this node's log continues the epoch of role r. That qualifies a replica
+// for promotion, so its log is synced first: a power failure must not leave the epoch without the
+// data.
+func (k *Keeper) recordLogEpoch(rep Replicator, r topology.Role) {
+	if shared.Locked(k.o.Table, (*topology.Table).LogEpoch) == max(r.Epoch, 1) {
+		return
+	}
+	if s, ok := rep.(logSyncer); ok && r.Primary != "" && s.SyncLog() != nil {
+		return // the store reports the error, and the next step retries
+	}
+	var saving sync.WaitGroup // a failover waits for both files, so they are written in parallel
+	defer saving.Wait()
+	if g := k.o.Lease.Group(); g != nil {
+		saving.Go(func() { _ = g.SaveTable() }) // the Group retries and logs the error
+	}
 	t := k.o.Table.Lock()
 	defer k.o.Table.Unlock()
 	lost := t.DataLost()
@@ -270,7 +303,9 @@ func (k *Keeper) Offer(_ context.Context, shard epoch.ShardID, at uint64) epoch.
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	link := rep.Status().Link
-	willing := shared.Locked(k.o.Table, func(t *topology.Table) bool { return t.Willing(shard, link) })
+	willing := shared.Locked(k.o.Table, func(t *topology.Table) bool {
+		return t.Willing(shard, link) && !t.Outdated(link, k.o.Table.Now())
+	})
 	if !willing || k.Promise(shard, at) != nil {
 		return epoch.Offer{}
 	}

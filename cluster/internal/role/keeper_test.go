@@ -68,7 +68,7 @@ func idleKeeper(t *testing.T, files vfs.FS, rep Replicator) *Keeper {
 	k := NewKeeper(Options{
 		Table: table, Lease: NewLease(epoch.Boottime{}), LeaseDuration: time.Second, Logger: slog.New(slog.DiscardHandler),
 	})
-	k.recordLogEpoch(topology.Role{Epoch: 5})
+	k.recordLogEpoch(k.Replicator(), topology.Role{Epoch: 5})
 	k.Attach(rep)
 	return k
 }

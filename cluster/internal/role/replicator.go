@@ -41,3 +41,9 @@ type Replicator interface {
 	// in flight and returns the end of the log. pauseAll extends the pause to all commands.
 	Quiesce(until time.Time) (end uint64, pauseAll, resume func())
 }
+
+// logSyncer is a Replicator whose log is on a disk.
+type logSyncer interface {
+	// SyncLog makes the entire log durable.
+	SyncLog() error
+}

@@ -1,8 +1,6 @@
 package topology
 
 import (
-	"time"
-
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/replication"
@@ -21,7 +19,7 @@ func (t *Table) Willing(shard epoch.ShardID, link *replication.LinkStatus) bool 
 		return false
 	case s.Primary == t.self:
 		return true // this primary has restarted or was partitioned
-	case t.set.ReplicaNoFailover || link != nil && link.Syncing:
+	case t.set.ReplicaNoFailover || t.Quarantined() || link != nil && link.Syncing:
 		return false
 	case s.Strict && t.peers[s.Primary] != nil && t.peers[s.Primary].Unclean:
 		// A primary that restarted uncleanly rejects replicas until this failover has completed, so
@@ -29,7 +27,7 @@ func (t *Table) Willing(shard epoch.ShardID, link *replication.LinkStatus) bool 
 		// all writes.
 		return true
 	case t.set.ValidityFactor > 0 && link != nil && !link.Up:
-		return link.Down <= t.set.NodeTimeout*time.Duration(t.set.ValidityFactor)+t.set.PingPeriod
+		return link.Down <= t.validity() || t.allCopiesCompete(s)
 	}
 	return true
 }
@@ -48,7 +46,7 @@ func (t *Table) Promise(shard epoch.ShardID, at uint64) error {
 // has promised to reject it, or nil if none is needed. at is the epoch of the promise.
 func (t *Table) Regrant(at uint64) *epoch.Request {
 	s := t.ShardOf(t.self)
-	if s == nil || s.Epoch != at {
+	if s == nil || s.Epoch != at || t.Quarantined() {
 		return nil
 	}
 	if p := t.peers[s.Primary]; p == nil || p.failed || p.connRefused || p.Unclean || p.Lost {
@@ -140,7 +138,7 @@ type Role struct {
 // DesiredRole returns the role that this node should have.
 func (t *Table) DesiredRole() Role {
 	p := Role{Epoch: t.epochOf(t.me()), Primary: t.PrimaryOf(t.self)}
-	p.Halted = t.promised > 0 && p.Epoch <= t.promised
+	p.Halted = t.promised > 0 && p.Epoch <= t.promised || t.Quarantined()
 	if peer := t.peers[p.Primary]; peer != nil {
 		p.Host, p.Port = peer.IP, peer.Port
 		if t.set.TLSReplication && peer.TLSPort != 0 {

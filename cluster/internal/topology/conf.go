@@ -20,12 +20,13 @@ import (
 //	<id> <ip>:<port>@<busport>,<hostname>,shard-id=<id> <flags> <primary|-> 0 0 <epoch>
 //	    connected <slots>
 //	vars currentEpoch <n> lastVoteEpoch <n> [logEpoch <n>] [leaving <ranges>] [dropped 1] [lost 1]
-//	    [boot <id>]
+//	    [currentAt <Unix ms>] [quarantined 1] [boot <id>]
 //
 // lastVoteEpoch is the epoch of the last primary that this node has promised to reject. logEpoch is
 // the epoch of the primary whose log this node's log continues. leaving lists the slots that this
 // node may have migrated away (see cluster/migrate). dropped means that the Raft group has removed
-// this node (CLUSTER FORGET). See data_loss.go for lost and unclean_restart.go for boot.
+// this node (CLUSTER FORGET). See data_loss.go for lost, validity.go for currentAt, quarantine.go
+// for quarantined, and unclean_restart.go for boot.
 //
 // Later SETSLOT marks may be appended after the vars line, one per line:
 //
@@ -74,6 +75,12 @@ func (t *Table) Conf() []byte {
 	if t.me().Lost {
 		b.WriteString(" lost 1")
 	}
+	if t.currentAt != 0 {
+		fmt.Fprintf(&b, " currentAt %d", t.currentAt)
+	}
+	if t.quarantined {
+		b.WriteString(" quarantined 1")
+	}
 	if boot := t.savedBoot(); boot != "" {
 		b.WriteString(" boot " + boot)
 	}
@@ -99,6 +106,8 @@ type Saved struct {
 	records              []Record
 	currentEpoch         uint64
 	promised, logEpoch   uint64
+	currentAt            uint64
+	quarantined          bool
 	leaving              slotmap.Set
 	boot                 string
 	dropped, lost        bool
@@ -205,6 +214,11 @@ func (s *Saved) vars(words []string) (err error) {
 			at = &s.promised
 		case "logEpoch":
 			at = &s.logEpoch
+		case "currentAt":
+			at = &s.currentAt
+		case "quarantined":
+			s.quarantined = words[i+1] == "1"
+			continue
 		case "leaving":
 			for word := range strings.SplitSeq(words[i+1], ",") {
 				r, ok := slotmap.ParseRange(word)

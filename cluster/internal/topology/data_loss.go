@@ -20,7 +20,7 @@ func (t *Table) detectDataLoss(was *Saved, fresh bool) {
 	if was == nil || len(was.records) < 2 || !was.lost && (!fresh || was.logEpoch == 0) {
 		return
 	}
-	t.logEpoch, t.me().Lost = 0, true
+	t.logEpoch, t.me().Lost, t.quarantined = 0, true, false
 	t.touch()
 }
 
@@ -40,6 +40,7 @@ func (t *Table) SetLogEpoch(r Role) bool {
 		return false
 	}
 	t.logEpoch = at
+	t.quarantined = t.Quarantined() // a promotion ends the quarantine
 	if me.Lost {
 		me.Lost = false
 		t.touch()

@@ -26,7 +26,7 @@ func (t *Table) orphaned(now int64) *epoch.Shard {
 	since := make(map[epoch.ShardID]int64)
 	owners := t.slotOwners()
 	for _, s := range t.grants.Shards {
-		if !t.alive(s.Primary) || len(t.liveReplicas(s)) > 0 || !owners[s.Primary] {
+		if !t.hasData(s, s.Primary) || len(t.liveReplicas(s)) > 0 || !owners[s.Primary] {
 			continue
 		}
 		at, ok := t.orphans[s.ID]
@@ -51,7 +51,7 @@ func (t *Table) Adopt(now int64) *Adoption {
 		return nil
 	}
 	// The primary must keep enough replicas for the migration barrier and for replication-acks.
-	if keep := max(t.set.MigrationBarrier, t.set.ReplicationAcks, 1); len(t.liveReplicas(from)) <= keep {
+	if keep := max(t.set.MigrationBarrier, t.set.ReplicationAcks, 1); len(t.linkedReplicas(from)) <= keep {
 		return nil
 	}
 	if t.donor() != t.self {
@@ -61,14 +61,15 @@ func (t *Table) Adopt(now int64) *Adoption {
 }
 
 // donor returns the replica that should migrate: the one with the smallest ID in the shards with
-// the most live replicas.
+// the most linked replicas. A replica that is still syncing is no substitute for the one that
+// leaves.
 func (t *Table) donor() (donor slotmap.NodeID) {
 	maxReplicas := 0
 	for _, s := range t.grants.Shards {
-		if !t.alive(s.Primary) {
+		if !t.hasData(s, s.Primary) {
 			continue
 		}
-		live := t.liveReplicas(s)
+		live := t.linkedReplicas(s)
 		if len(live) > maxReplicas {
 			maxReplicas, donor = len(live), ""
 		}

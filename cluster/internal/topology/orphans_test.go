@@ -91,12 +91,13 @@ func (w *adoptionScript) tick(t *testing.T, now int64) string {
 		tab.grouped = true
 		for _, id := range w.nodes {
 			if id != self {
-				tab.accept(&Record{ID: id, Version: 1, BusPort: 1}, 0)
+				tab.accept(&Record{ID: id, Primary: g.ShardOf(id).Primary, Version: 1, BusPort: 1}, 0)
 				tab.answered(id, 0)
 				tab.peers[id].failed = slices.Contains(w.silent, id)
 			}
 		}
 		tab.Learn(g, now)
+		tab.SetLink(false, false)
 		tab.up.ok, tab.orphans = true, w.orphans[self]
 		if a := tab.Adopt(now); a != nil {
 			out += digits([]slotmap.NodeID{self}) + " moves to " + digits([]slotmap.NodeID{a.To.Primary}) + "\n"

@@ -68,8 +68,11 @@ func (t *Table) MayRetire() bool {
 	if t.successorShard == "" || !t.Formed() || !t.set.ReplicaMigration || len(t.importing) > 0 {
 		return false
 	}
+	if t.DataLost() { // its replicas may have keys that were left behind
+		return false
+	}
 	s, to := t.ShardOf(t.self), t.grants.Shard(t.successorShard)
-	return s != nil && to != nil && s != to && s.PendingDrop == nil && t.alive(to.Primary)
+	return s != nil && to != nil && s != to && s.PendingDrop == nil && t.hasData(to, to.Primary)
 }
 
 // NextRetirement returns the request that moves the next member of this node's shard, or nil if no

@@ -41,7 +41,7 @@ func Restore(was *Saved, p Process, set Settings, now int64) (t *Table, last Rec
 		t.currentEpoch = max(t.currentEpoch, was.currentEpoch)
 		t.migrating, t.importing = was.migrating, was.importing
 		t.promised, t.logEpoch, t.leaving = was.promised, was.logEpoch, was.leaving
-		t.dropped = was.dropped
+		t.dropped, t.currentAt, t.quarantined = was.dropped, was.currentAt, was.quarantined
 		for _, r := range was.records {
 			if r.ID != was.self {
 				t.peers[r.ID] = &peer{Record: r, created: now, stored: true, liveness: newLiveness(now)}

@@ -32,6 +32,12 @@ func (t *Table) HasLearned() bool { return t.grants != nil }
 
 // IsNewer reports whether g is newer than this node's table or belongs to another Raft group.
 func (t *Table) IsNewer(g *epoch.Table) bool {
+	// In earlier releases, a voter's saved table can predate its promotion in another shard.
+	if me := t.me(); t.grants == nil && len(me.Slots) > 0 && g.Epoch < t.logEpoch {
+		if s := g.ShardOf(t.self); s != nil && s.ID != me.Shard && s.Primary != t.self {
+			return false
+		}
+	}
 	return g.Formed() && (t.grants == nil || t.grants.Cluster != g.Cluster || g.Newer(t.grants))
 }
 
@@ -46,6 +52,7 @@ func (t *Table) Learn(g *epoch.Table, now int64) (unmarked []uint16) {
 	if t.grants == nil && t.me().Primary != "" && unassignedNode(g, t.self) {
 		t.desiredPrimary = t.me().Primary
 	}
+	t.quarantined = t.quarantined || t.needsQuarantine(g)
 	t.grants = g
 	t.currentEpoch = max(t.currentEpoch, g.Epoch)
 	me := t.me()
@@ -93,7 +100,7 @@ func (t *Table) syncRecord() {
 	if me.Shard != s.ID {
 		t.promised = 0 // the promise concerned another shard's primary
 		if primary != "" {
-			t.logEpoch = 0
+			t.logEpoch, me.Unlinked, me.Unsynced = 0, true, true
 		}
 	}
 	if me.Shard != s.ID || me.Primary != primary || me.Epoch != s.Epoch {
@@ -175,7 +182,7 @@ func (t *Table) Replicate(id slotmap.NodeID) error {
 	me := t.me()
 	if shard := t.shardID(t.peers[id]); me.Primary != id {
 		if me.Shard != shard {
-			t.logEpoch = 0
+			t.logEpoch, me.Unlinked, me.Unsynced = 0, true, true
 		}
 		me.Primary, me.Shard, me.Slots = id, shard, nil
 		t.touch()
@@ -221,6 +228,20 @@ func (t *Table) MayReplicate(id slotmap.NodeID) error {
 	return nil
 }
 
+// ConfirmsPrimary returns nil if a node's own record shows that it follows the Raft group as a
+// primary. Until then, it may have accepted a CLUSTER REPLICATE that the group does not know of.
+func (t *Table) ConfirmsPrimary(id slotmap.NodeID) error {
+	switch p := t.peers[id]; {
+	case p == nil:
+		return Reject("Unknown node %s", id)
+	case p.Primary != "" || t.isReplica(id):
+		return errNotMaster
+	case p.Group == "":
+		return Reject("Node %s has not been added to a shard yet", id)
+	}
+	return nil
+}
+
 // GroupView returns the node states to report to the Raft group. A node whose port refuses
 // connections is reported as dead immediately; the voters decide when its lease has expired. If too
 // few slot owners are reachable to agree on failures, this node's own suspicion is used instead.
@@ -231,7 +252,7 @@ func (t *Table) GroupView(now int64) *epoch.View {
 		p := t.peers[id]
 		dead := p.failed || p.connRefused || p.suspected && !agreed
 		n := epoch.Node{
-			ID: id, Host: p.IP, Shard: t.shardID(p), Primary: t.PrimaryOf(id) == "", Alive: !dead || id == t.self,
+			ID: id, Zone: p.Zone, Host: p.IP, Shard: t.shardID(p), Primary: t.PrimaryOf(id) == "", Alive: !dead || id == t.self,
 			Unclean: p.Unclean, Lost: p.Lost, Cluster: p.Group, Generation: p.Generation, Granted: p.Granted,
 		}
 		if !n.Alive {

@@ -39,6 +39,10 @@ type Table struct {
 	// reject. logEpoch is the epoch of the primary whose log this node's log continues, or 0 if it
 	// has none of its shard's data yet.
 	promised, logEpoch uint64
+	// currentAt is when this node's data was last known to be up to date, or 0. See validity.go.
+	currentAt uint64
+	// quarantined is set if this node must not sync from its primary. See quarantine.go.
+	quarantined bool
 	// leaving holds the slots that this node may have migrated away (cluster/migrate), or whose
 	// data it has yet to drop.
 	leaving slotmap.Set
@@ -360,6 +364,7 @@ func (t *Table) Reset(hard bool, now int64) {
 	}
 	t.grants, t.promised, t.logEpoch, t.desiredPrimary, t.dropped, me.Lost = nil, 0, 0, "", false, false
 	t.leaving, t.successorShard = slotmap.Set{}, ""
+	t.currentAt, t.quarantined = 0, false
 	if hard {
 		me.ID, me.Shard = slotmap.NewNodeID(), slotmap.NewNodeID()
 		me.Epoch, t.currentEpoch = 0, 0

@@ -65,6 +65,8 @@ func (d *Daemon) openStore() error {
 	if err != nil {
 		return datadir.OpenError(d.conf.Dir(), err)
 	}
+	// An earlier start may have created the store, and failed before nodes.conf recorded the loss.
+	d.fresh = d.fresh || o.Follow && store.End() == 0
 	d.store, d.guard = store, datadir.NewGuard(d.env.FS, d.conf.Dir())
 	d.onClose(func() { d.recordCloseErr(d.closeStore()) })
 	return d.serveWeb("pprof-address", d.conf.PprofAddress(), profiles())

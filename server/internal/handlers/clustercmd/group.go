@@ -58,6 +58,10 @@ func GroupInfo(n *node.Node, field func(name string, value any)) {
 	field("cluster_group_last", s.Last)
 	field("cluster_group_silence_ms", s.QuietLeft.Milliseconds())
 	field("cluster_lease_ms", lease.Milliseconds())
+	field("cluster_log_epoch", n.Cluster.LogEpoch())
+	if n.Cluster.Quarantined() {
+		field("cluster_quarantined", 1)
+	}
 }
 
 // groupState returns "leader", "follower" or "candidate" for a voter, and "learner" for a node that

@@ -88,6 +88,9 @@ func clusterReset(c *command.Ctx) {
 		c.SyntaxError()
 		return
 	}
+	if !hard && rejectLastCopy(c, "") {
+		return
+	}
 	cl, node := c.Node.Cluster, c.Node
 	leave := func() error {
 		if err := cl.Reset(hard); err != nil {
@@ -136,6 +139,8 @@ func clusterReplicate(c *command.Ctx) {
 	case c.Node.View().Self().Primary == "" && c.Node.HasKeys():
 		c.Out.Error("ERR To set a master the node must be empty and without assigned slots.")
 		return
+	case rejectLastCopy(c, string(n.ID)):
+		return
 	}
 	cl := c.Node.Cluster
 	awaitChange(c, func() error { return cl.Replicate(string(n.ID)) })
@@ -166,4 +171,15 @@ func clusterFailover(c *command.Ctx) {
 func clusterRecover(c *command.Ctx) {
 	cl := c.Node.Cluster
 	awaitChange(c, cl.Recover)
+}
+
+// rejectLastCopy replies with an error if this replica has keys that may exist nowhere else, and
+// reports whether it did. See cluster.Cluster.MayDiscardData.
+func rejectLastCopy(c *command.Ctx, primary string) bool {
+	err := c.Node.Cluster.MayDiscardData(primary)
+	if err == nil || !c.Node.HasKeys() {
+		return false
+	}
+	replyChange(c, err)
+	return true
 }
