@@ -16,7 +16,8 @@ type clusterRecoverCmd struct {
 func (clusterRecoverCmd) Help() string {
 	return `A Raft group of up to five voters decides slot ownership. If it loses its quorum, the cluster makes no decisions and serves no
 requests. If the lost voters can be restarted, restart them: the cluster resumes automatically. If they are permanently lost, this command
-rebuilds the Raft group from the surviving nodes, starting with the most up-to-date one. The survivors replace lost primaries and elect new voters.
+rebuilds the Raft group from the surviving nodes, starting with the most up-to-date one. It replaces each lost primary with its most
+up-to-date surviving replica, and exits with 0 only when all slots are served.
 
 Decisions known only to the lost voters, such as the most recent slot migrations and failovers, are lost. Nodes that return later take the
 role that the new Raft group assigns. Do not start them unless they can reach a surviving node: a majority of the old voters would make its own
@@ -49,6 +50,6 @@ func (c *clusterRecoverCmd) Run(out *output, access *accessFlags) error {
 	if err := plan.Recover(ctx, client); err != nil {
 		return err
 	}
-	fmt.Fprintf(out.stdout, "recovered: %d nodes follow the new Raft group, and will serve requests within about one cluster-node-timeout\n", plan.Survivors())
+	fmt.Fprintf(out.stdout, "recovered: %d nodes follow the new Raft group, and all slots are served\n", plan.Survivors())
 	return nil
 }

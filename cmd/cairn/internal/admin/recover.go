@@ -21,6 +21,9 @@ type Recovery struct {
 	voting     []string
 	orphans    []slotRange // slots of shards that lost all their members
 	generation int64
+	// rebuilt is set if an earlier run has rebuilt the Raft group, and only promotions remain.
+	rebuilt    bool
+	promotions []promotion
 }
 
 // PlanRecovery plans a recovery from the most up-to-date surviving node.
@@ -38,7 +41,6 @@ func PlanRecovery(answers []NodeState) (*Recovery, error) {
 			p.lost = append(p.lost, fmt.Sprintf("%s (%v)", a.Addr, a.Err))
 			continue
 		}
-		p.answering = append(p.answering, a.Addr)
 		if a.number("cluster_group_generation") >= 0 {
 			grouped = append(grouped, a)
 		}
@@ -54,32 +56,30 @@ func PlanRecovery(answers []NodeState) (*Recovery, error) {
 			p.voting = append(p.voting, a.Addr)
 		}
 	}
-	if len(p.voting) > p.voters/2 {
-		return nil, fmt.Errorf("%d of %d voters are reachable: there is nothing to recover", len(p.voting), p.voters)
+	for _, a := range answers {
+		switch {
+		case a.Err != nil:
+		case len(a.nodes) > 1 || a.Addr == p.chosen.Addr:
+			p.answering = append(p.answering, a.Addr)
+		default:
+			p.lost = append(p.lost, a.Addr+" (the node at this address is not a member)")
+		}
 	}
-	p.orphans = orphans(p.chosen.nodes, answers)
+	p.promotions, p.orphans = planPromotions(&p.chosen, answers)
+	p.rebuilt = len(p.voting) > p.voters/2
+	if p.rebuilt && (p.generation == 0 || len(p.promotions) == 0) {
+		advice := ""
+		if len(p.promotions) > 0 {
+			advice = fmt.Sprintf(". If no replica is promoted automatically, run cairn cluster failover %s --force", p.promotions[0].candidates[0].Addr)
+		}
+		return nil, fmt.Errorf("%d of %d voters are reachable: there is nothing to recover%s", len(p.voting), p.voters, advice)
+	}
 	return p, nil
 }
 
 // lastIndex returns the index of the last Raft entry that a node may have.
 func lastIndex(a NodeState) int64 {
 	return max(a.number("cluster_group_applied"), a.number("cluster_group_last"))
-}
-
-// orphans returns the slots whose primary and replicas are all lost.
-func orphans(nodes []NodeEntry, answers []NodeState) (slots []slotRange) {
-	alive := make(map[string]bool)
-	for _, a := range answers {
-		if a.Err == nil {
-			alive[a.Self().ID] = true
-		}
-	}
-	for _, n := range nodes {
-		if n.Primary == "" && !alive[n.ID] && !slices.ContainsFunc(nodes, func(r NodeEntry) bool { return r.Primary == n.ID && alive[r.ID] }) {
-			slots = append(slots, n.Slots...)
-		}
-	}
-	return slots
 }
 
 // String formats the plan for display.
@@ -91,6 +91,9 @@ func (p *Recovery) String() string {
 	}
 	fmt.Fprintf(w, "voters   %d of %d reachable: %s\n", len(p.voting), p.voters, strings.Join(p.voting, " "))
 	fmt.Fprintf(w, "source   %s, which has Raft entries up to index %d\n", p.chosen.Addr, lastIndex(p.chosen))
+	for _, m := range p.promotions {
+		fmt.Fprintf(w, "promote  %s for slots %s: writes that had not reached it are lost\n", m.candidates[0].Addr, m.slots())
+	}
 	for _, s := range p.orphans {
 		fmt.Fprintf(w, "missing  slots %d-%d: no reachable node has their data\n", s.First, s.Last)
 	}
@@ -105,13 +108,24 @@ func (p *Recovery) Survivors() int { return len(p.answering) }
 // group to form.
 const recoverTimeout = 60 * time.Second
 
-// Recover makes the chosen node rebuild the Raft group, and waits until all surviving nodes follow
-// it.
+// recoverPoll is the interval at which a recovery checks its progress.
+const recoverPoll = 200 * time.Millisecond
+
+// Recover makes the chosen node rebuild the Raft group, and replaces the lost primaries. It returns
+// nil only if every slot is served.
 func (p *Recovery) Recover(ctx context.Context, client *Client) error {
-	if err := p.begin(ctx, client.Access); err != nil {
-		return fmt.Errorf("%s: %w", p.chosen.Addr, err)
+	if !p.rebuilt {
+		if err := p.begin(ctx, client.Access); err != nil {
+			return fmt.Errorf("%s: %w", p.chosen.Addr, err)
+		}
+		if err := p.await(ctx, client); err != nil {
+			return err
+		}
 	}
-	return p.await(ctx, client)
+	if err := p.restoreService(ctx, client); err != nil {
+		return fmt.Errorf("the Raft group is rebuilt, but %w", err)
+	}
+	return nil
 }
 
 func (p *Recovery) begin(ctx context.Context, access wire.Access) error {
@@ -135,7 +149,7 @@ func (p *Recovery) begin(ctx context.Context, access wire.Access) error {
 func (p *Recovery) await(ctx context.Context, client *Client) error {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
-	tick := time.NewTicker(200 * time.Millisecond)
+	tick := time.NewTicker(recoverPoll)
 	defer tick.Stop()
 	for {
 		missing := ""

@@ -36,6 +36,8 @@ type Report struct {
 	Keys   int64        `json:"keys"`
 	Epoch  int64        `json:"current_epoch"`
 	Group  *groupReport `json:"group,omitempty"`
+	// Zones is set if a node that responds has an availability-zone.
+	Zones []zoneReport `json:"zones,omitempty"`
 	// BackupLagMS is the largest backup lag of any shard. Lost shards are not included, so only a
 	// listing of the backup storage shows which points in time can be restored.
 	BackupLagMS *int64             `json:"backup_lag_ms,omitempty"`
@@ -193,7 +195,9 @@ func assess(answers []NodeState) *Report {
 	a.checkGroup()
 	a.checkSlots()
 	a.checkShards()
+	a.checkZones()
 	a.checkStrayKeys()
+	a.checkQuarantine()
 	a.checkBackups()
 	a.checkCertificates()
 	a.checkViews()

@@ -46,6 +46,11 @@ func (answer *NodeState) settings() map[string]string {
 	return values
 }
 
+// sharedNumber returns a numeric shared directive, or 0 if the node does not report it.
+func (answer *NodeState) sharedNumber(directive string) int64 {
+	return max(0, Number(answer.settings()[directive]))
+}
+
 // addSettings records the differences among all directives, which only CONFIG GET reveals.
 func (r *Report) addSettings(s *Settings, answers []NodeState) {
 	r.Differences, r.compared = s.Differences(), len(s.Nodes)

@@ -132,3 +132,13 @@ func (a *assessment) checkStrayKeys() {
 		a.suggest("If its data directory was built for other slots, form the cluster again with those.", "")
 	}
 }
+
+// checkQuarantine warns of replicas that keep data which a recovered Raft group does not know of.
+func (a *assessment) checkQuarantine() {
+	for i := range a.answers {
+		if n := &a.answers[i]; n.number("cluster_quarantined") > 0 {
+			a.warn("%s: quarantined: it may have the only copy of slots that were assigned to it before the Raft group was recovered", n.Addr)
+			a.suggest("Save its data directory. Then discard its data:", "redis-cli -u redis://%s cluster replicate %s", n.Addr, n.Self().Primary)
+		}
+	}
+}
