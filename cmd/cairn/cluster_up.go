@@ -66,14 +66,16 @@ func (c *clusterUpCmd) run(ctx context.Context, out io.Writer) (err error) {
 		human.Count(conf.Replicas, "replica", "replicas"), conf.Port, conf.Port+conf.Processes()-1, conf.Dir)
 	began := time.Now()
 	defer func() { err = errors.Join(err, local.Stop()) }()
-	if err := local.Start(ctx); err != nil {
+	notify := func(text string) { fmt.Fprintln(out, text) }
+	if err := local.Start(ctx, notify); err != nil {
 		if ctx.Err() != nil {
 			return nil // stopped by Ctrl-C
 		}
 		return err
 	}
+	conf.Port = local.EntryPort()
 	fmt.Fprintf(out, "cluster_state:ok after %v\n%s", time.Since(began).Round(10*time.Millisecond), clusterAdvice(conf, local.BackupURL()))
-	if err := local.Watch(ctx, func(report string) { fmt.Fprintln(out, report) }); err != nil {
+	if err := local.Watch(ctx, notify); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "\nStopping the nodes")

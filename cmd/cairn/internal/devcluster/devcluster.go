@@ -3,11 +3,13 @@
 package devcluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -44,6 +46,7 @@ type Cluster struct {
 	conf      Config
 	state     *state
 	backupURL string
+	entry     int           // see EntryPort
 	nodes     []*process    // the primaries come first
 	exited    chan *process // receives each process once, when it exits
 }
@@ -71,18 +74,29 @@ func (c *Cluster) Config() Config { return c.conf }
 // BackupURL returns the location of the backups, or "" if they are disabled.
 func (c *Cluster) BackupURL() string { return c.backupURL }
 
+// EntryPort returns the port of a node that is a member of the cluster, once Start has returned.
+func (c *Cluster) EntryPort() int { return cmp.Or(c.entry, c.conf.Port) }
+
 // Start starts the nodes, forms the cluster if it is new, and waits until it is healthy. Call Stop
 // even if Start fails. On Linux, the nodes shut down when the calling thread exits, so the caller
-// must have called runtime.LockOSThread.
-func (c *Cluster) Start(ctx context.Context) error {
+// must have called runtime.LockOSThread. notify reports the nodes that need the user's attention.
+func (c *Cluster) Start(ctx context.Context, notify func(string)) error {
 	for i := range c.conf.Processes() {
 		if err := c.startNode(c.conf.Port + i); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	limited, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	return c.form(ctx)
+	for _, p := range c.nodes {
+		if err := c.until(limited, p, "responded", func() error { return p.do(nil, "PING") }); err != nil {
+			return err
+		}
+	}
+	if c.state.Formed {
+		return c.awaitResumed(ctx, notify)
+	}
+	return c.form(limited)
 }
 
 // Watch calls onExit with a report for each node that exits. It returns nil once ctx is done, or an
@@ -112,7 +126,27 @@ func (c *Cluster) Stop() error {
 		}
 	}
 	deadline := time.Now().Add(stopTimeout)
-	return errors.Join(terminate(replicas, deadline), terminate(others, deadline))
+	err := terminate(replicas, deadline)
+	for _, p := range others {
+		// SIGTERM would promote a replica that the user has added, and the next start would then
+		// depend on that node.
+		if c.hasExtraReplica(p) {
+			_ = p.do(nil, "WAITAOF", "1", "1", "1000") // the replica can also catch up after the next start
+			_ = p.do(nil, "SHUTDOWN", "NOSAVE", "NOW") // closes the connection without a reply
+		}
+	}
+	return errors.Join(err, terminate(others, deadline))
+}
+
+// hasExtraReplica reports whether a node has a connected replica that c has not started.
+func (c *Cluster) hasExtraReplica(primary *process) bool {
+	var text string
+	_ = primary.do(&text, "INFO", "replication") // the node may have exited
+	replicas := strings.Count(text, ",port=")
+	for _, p := range c.nodes {
+		replicas -= strings.Count(text, fmt.Sprintf(",port=%d,", p.port))
+	}
+	return replicas > 0
 }
 
 // checkPorts reports a port that is in use before any node is started.

@@ -17,16 +17,9 @@ import (
 // commands, then waits until every node reports cluster_state:ok. It skips steps that an
 // interrupted run has completed.
 func (c *Cluster) form(ctx context.Context) error {
-	for _, p := range c.nodes {
-		if err := c.until(ctx, p, "responded", func() error { return p.do(nil, "PING") }); err != nil {
-			return err
-		}
-	}
-	if !c.state.Formed {
-		for i, p := range c.nodes {
-			if err := p.join(i, c.nodes[:c.conf.Primaries]); err != nil {
-				return fmt.Errorf("node %d: %w", p.port, err)
-			}
+	for i, p := range c.nodes {
+		if err := p.join(i, c.nodes[:c.conf.Primaries]); err != nil {
+			return fmt.Errorf("node %d: %w", p.port, err)
 		}
 	}
 	for _, p := range c.nodes {
@@ -35,27 +28,23 @@ func (c *Cluster) form(ctx context.Context) error {
 		}
 	}
 	for i, p := range c.nodes[c.conf.Primaries:] {
-		if err := c.until(ctx, p, "synced with its primary", func() error { return p.replicate(c.nodes[i%c.conf.Primaries], c.state.Formed) }); err != nil {
+		if err := c.until(ctx, p, "synced with its primary", func() error { return p.replicate(c.nodes[i%c.conf.Primaries]) }); err != nil {
 			return err
 		}
-	}
-	if c.state.Formed {
-		return nil
 	}
 	c.state.Formed = true
 	return c.state.save(c.conf.Dir)
 }
 
-// replicate makes the node a replica of primary, and returns an error until it is in sync. If the
-// cluster was formed earlier, the node may have either role by now.
-func (p *process) replicate(primary *process, formed bool) error {
+// replicate makes the node a replica of primary, and returns an error until it is in sync.
+func (p *process) replicate(primary *process) error {
 	var text, id string
 	if err := p.do(&text, "INFO", "replication"); err != nil {
 		return err
 	}
 	info := wire.Fields(text)
 	switch {
-	case info["role"] == "master" && formed, info["master_link_status"] == "up":
+	case info["master_link_status"] == "up":
 		return nil
 	case info["role"] == "master":
 		if err := primary.do(&id, "CLUSTER", "MYID"); err != nil {
@@ -133,10 +122,8 @@ func (p *process) do(text *string, args ...string) error {
 		return err
 	}
 	defer conn.Close()
-	// The password may have been set since the node started. The node itself reports an invalid
-	// file.
-	if conf, _, err := config.Load(p.confPath, nil); err == nil && conf.RequirePass() != "" {
-		if _, err := conn.Do("AUTH", conf.RequirePass()); err != nil {
+	if password := p.password(); password != "" {
+		if _, err := conn.Do("AUTH", password); err != nil {
 			return err
 		}
 	}
@@ -147,21 +134,38 @@ func (p *process) do(text *string, args ...string) error {
 	return err
 }
 
+// password returns the node's password, which may have been set since it started.
+func (p *process) password() string {
+	conf, _, err := config.Load(p.confPath, nil)
+	if err != nil {
+		return "" // the node itself reports an invalid file
+	}
+	return conf.RequirePass()
+}
+
 // until retries fn until it succeeds, a node exits or ctx is done.
 func (c *Cluster) until(ctx context.Context, p *process, goal string, fn func() error) error {
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
 	for {
 		err := fn()
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if ended := c.pause(ctx); ctx.Err() != nil {
 			return fmt.Errorf("node %d never %s: %w\n%s", p.port, goal, err, p.logTail())
-		case dead := <-c.exited:
-			return errors.New(dead.exitReport())
-		case <-tick.C:
+		} else if ended != nil {
+			return ended
 		}
+	}
+}
+
+// pause waits between two polls. It returns an error if a node exits or ctx is done.
+func (c *Cluster) pause(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case dead := <-c.exited:
+		return errors.New(dead.exitReport())
+	case <-time.After(100 * time.Millisecond):
+		return nil
 	}
 }
