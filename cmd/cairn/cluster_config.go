@@ -131,7 +131,7 @@ func (clusterConfigSetCmd) Help() string {
 	return `Every node validates the values before any node is changed. Each node then applies them, and saves them in its
 configuration file or, if it has none that it can write, in cairn.auto.conf in its data directory. A directive that cannot
 change at run time is only saved, and the command names the nodes to restart. It warns if a node's command line would
-override the saved value.
+override the saved value, if keys would be evicted, or if writes would stop.
 
 Directives that are specific to a node, such as port and dir, are rejected. Setting requirepass also sets masterauth,
 unless the nodes have a masteruser. After a failure or an interruption, run the same command again.

@@ -32,7 +32,7 @@ type clusterAddCmd struct {
 	Replicas       *int     `xor:"role" placeholder:"N" help:"Form several shards, each with this many replicas."`
 	NoRebalance    bool     `help:"Do not move slots to the new shards."`
 	By             string   `enum:"keys,bytes,slots" default:"keys" help:"The quantity to balance: keys, bytes or slots."`
-	Force          bool     `help:"Add nodes even if they differ from the others."`
+	Force          bool     `help:"Add nodes even if they differ from the others, or lack the capacity for their data."`
 	lifecycleFlags `embed:""`
 }
 
@@ -70,12 +70,13 @@ func (c *clusterAddCmd) Run(out *output, access *accessFlags) error {
 }
 
 type clusterRemoveCmd struct {
-	target         `embed:""`
-	Nodes          []string `arg:"" name:"node" help:"The nodes to remove, running or lost. To remove a shard, list its primary and its replicas."`
-	KeepShards     bool     `help:"Promote a replica that stays instead of draining its primary."`
-	Force          bool     `help:"Remove replicas even if their shard then has too few to accept writes."`
-	missingFlag    `embed:""`
-	lifecycleFlags `embed:""`
+	target            `embed:""`
+	Nodes             []string `arg:"" name:"node" help:"The nodes to remove, running or lost. To remove a shard, list its primary and its replicas."`
+	KeepShards        bool     `help:"Promote a replica that stays instead of draining its primary."`
+	DrainUnreplicated bool     `help:"With --keep-shards: drain a primary that has no replica instead of stopping."`
+	Force             bool     `help:"Proceed even if a shard then lacks the capacity or the replicas to accept writes, or other copies of the data cannot be confirmed."`
+	missingFlag       `embed:""`
+	lifecycleFlags    `embed:""`
 }
 
 // Help is shown by "cairn cluster remove --help".
@@ -95,7 +96,7 @@ func (c *clusterRemoveCmd) Run(out *output, access *accessFlags) error {
 		if err != nil {
 			return nil, err
 		}
-		r := lifecycle.Removal{KeepShards: c.KeepShards}
+		r := lifecycle.Removal{KeepShards: c.KeepShards, DrainUnreplicated: c.DrainUnreplicated}
 		for _, n := range nodes {
 			r.Nodes = append(r.Nodes, n.Addr)
 		}
@@ -108,7 +109,7 @@ type clusterReplaceCmd struct {
 	target         `embed:""`
 	Old            string `arg:"" help:"The node to replace, lost or running."`
 	New            string `arg:"" optional:"" help:"The new, empty node (default: the node that now runs at the old address)."`
-	Force          bool   `help:"Add the new node even if it differs from the others."`
+	Force          bool   `help:"Add the new node even if it differs from the others, or lacks the capacity for the data."`
 	missingFlag    `embed:""`
 	lifecycleFlags `embed:""`
 }

@@ -15,6 +15,7 @@ type clusterRebalanceCmd struct {
 	Over        time.Duration `default:"10s" help:"With --by load: how long to measure."`
 	Tolerance   *float64      `help:"Move nothing if every shard is within this percentage of the mean (default: 2, or 10 with --by load, which fluctuates)."`
 	Drain       []string      `placeholder:"NODE" help:"Move all slots off these primaries (node ID, port or host:port)."`
+	Force       bool          `help:"Move slots even to shards that lack the capacity (maxdisk or free disk space)."`
 	changeFlags `embed:""`
 	adminFlags  `embed:"" set:"timeout=10s"`
 	Wait        time.Duration `default:"1m" help:"How long to wait for a node that fails or restarts during the rebalance."`
@@ -24,7 +25,8 @@ type clusterRebalanceCmd struct {
 func (clusterRebalanceCmd) Help() string {
 	return `Shows the planned slot migrations, asks for confirmation, and runs them with CLUSTER MIGRATESLOTS while the cluster stays online.
 You can interrupt the command and run it again: running migrations are canceled, and completed ones remain. If a node fails, the command waits
-until the node returns or a replica is promoted, and then continues. "cairn cluster add" and "cairn cluster remove" move slots themselves.
+for the cluster to recover, and then continues. It stops if a shard that is to receive slots lacks the capacity, or has a replica that is down.
+"cairn cluster add" and "cairn cluster remove" move slots themselves.
 
   cairn cluster rebalance 10.0.0.1:7000 --dry-run
   cairn cluster rebalance 10.0.0.1:7000 --by bytes --yes
@@ -48,7 +50,7 @@ func (c *clusterRebalanceCmd) Run(out *output, access *accessFlags) error {
 	ctx, stop := interruptible()
 	defer stop()
 	r := &admin.Rebalance{
-		Seeds: addrs, By: c.By, Tolerance: c.tolerance(), Drain: c.Drain, Access: client.Access, Over: c.Over, Timeout: c.Timeout, Wait: c.Wait,
+		Seeds: addrs, By: c.By, Tolerance: c.tolerance(), Drain: c.Drain, Access: client.Access, Over: c.Over, Timeout: c.Timeout, Wait: c.Wait, Force: c.Force,
 		Logf: func(format string, args ...any) { fmt.Fprintf(c.text(out), format+"\n", args...) },
 		Moving: func(slots int) (set func(int64), end func()) {
 			bar := progress.NewBar(c.text(out), "Moving", "slots", int64(slots))
@@ -64,7 +66,9 @@ func (c *clusterRebalanceCmd) Run(out *output, access *accessFlags) error {
 	}
 	fmt.Fprint(c.text(out), plan)
 	done := true
-	if plan.Slots() == 0 {
+	if err = plan.Err(); err != nil {
+		done = false
+	} else if plan.Slots() == 0 {
 		r.Logf("Nothing to move.")
 		err = r.FinishDrain(ctx, plan)
 	} else if done, err = c.approve(ctx, out, "Move these slots?"); done {

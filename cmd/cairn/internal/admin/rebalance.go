@@ -28,6 +28,12 @@ type Rebalance struct {
 	Access        wire.Access
 	Over          time.Duration // how long to measure the load
 	Timeout, Wait time.Duration
+	Force         bool // move slots even to shards that lack the capacity
+
+	// Planned and Removed anticipate a change of membership, for a plan that is only displayed.
+	// Planned lists the members of each new shard, primary first. Removed lists IDs of replicas.
+	Planned [][]Capacity
+	Removed []string
 
 	// Logf reports events to the user. Moving is called before slots move, and its set function
 	// receives the number moved so far.
@@ -40,9 +46,11 @@ type Rebalance struct {
 	// replicas are the nodes named in Drain that are replicas, such as a previously drained
 	// primary.
 	replicas []NodeEntry
+	sizes    [keys.Slots]int64 // the stored bytes of each slot
 }
 
 // Plan queries the cluster through the first seed that responds, and returns the migrations to run.
+// Plan.Err reports whether they may run.
 func (c *Rebalance) Plan(ctx context.Context) (*Plan, error) {
 	shards, err := c.shards(ctx, c.Seeds)
 	if err != nil {
@@ -64,10 +72,10 @@ func (c *Rebalance) Plan(ctx context.Context) (*Plan, error) {
 			// Without load, balance the number of slots.
 			plan := planRebalance(shards, new([keys.Slots]int64), c.By, c.Tolerance/100)
 			plan.note = note
-			return c.inspect(ctx, plan), nil
+			return c.inspect(ctx, plan)
 		}
 	}
-	return c.inspect(ctx, planRebalance(shards, load, c.By, c.Tolerance/100)), nil
+	return c.inspect(ctx, planRebalance(shards, load, c.By, c.Tolerance/100))
 }
 
 // Execute calls Migrate, then FinishDrain.
@@ -83,6 +91,9 @@ func (c *Rebalance) Execute(ctx context.Context, plan *Plan) error {
 // again. It returns the last plan.
 func (c *Rebalance) Migrate(ctx context.Context, plan *Plan) (*Plan, error) {
 	for stuck := 0; plan.slots > 0; {
+		if err := plan.Err(); err != nil {
+			return nil, err
+		}
 		for _, s := range plan.shards {
 			if !slices.Contains(c.Seeds, s.addr) {
 				c.Seeds = append(c.Seeds, s.addr)
@@ -98,7 +109,8 @@ func (c *Rebalance) Migrate(ctx context.Context, plan *Plan) (*Plan, error) {
 		if moved > 0 {
 			stuck = 0
 		}
-		if errors.Is(err, errCancelled) {
+		// The source has already waited for a replica that is down.
+		if errors.Is(err, errCancelled) || strings.Contains(err.Error(), replicaStalled) {
 			stuck = rebalanceTries
 		}
 		if stuck++; stuck < rebalanceTries && ctx.Err() == nil {
@@ -200,16 +212,19 @@ func (c *Rebalance) checkDropped(ctx context.Context, addr string) error {
 	})
 }
 
-// replan retries Plan until it succeeds or c.Wait has elapsed.
+// replan retries Plan until it succeeds with all targets available, or c.Wait has elapsed.
 func (c *Rebalance) replan(ctx context.Context) (*Plan, error) {
 	for deadline := time.Now().Add(c.Wait); ; {
 		plan, err := c.Plan(ctx)
-		if err == nil || ctx.Err() != nil || time.Now().After(deadline) {
+		if err == nil && len(plan.unavailable) == 0 || ctx.Err() != nil || time.Now().After(deadline) {
 			return plan, err
 		}
 		_ = wake.Sleep(ctx, rebalancePause)
 	}
 }
+
+// replicaStalled is part of the message of a migration that a replica of its target has blocked.
+const replicaStalled = "a replica cannot store the data"
 
 const (
 	// rebalanceChunk is the number of slots per migration. It bounds the amount of copying that an

@@ -24,11 +24,12 @@ type shardTraits struct {
 	librariesErr error
 }
 
-func (answer *NodeState) traits() (t shardTraits) {
+// traits returns the traits of a primary's shard, without the replicas whose IDs are in removed.
+func (answer *NodeState) traits(removed []string) (t shardTraits) {
 	state := answer.fields["backup_state"]
 	t.backups, t.settings = state != "" && state != backup.StateOff, answer.settings()
 	for _, n := range answer.nodes {
-		if n.Primary == answer.Self().ID {
+		if n.Primary == answer.Self().ID && !slices.Contains(removed, n.ID) {
 			t.replicas++
 		}
 	}
@@ -41,11 +42,15 @@ type libraryCopy struct {
 	to         *shardLoad
 }
 
-// inspect reads the function libraries of the shards that take part in a plan, and compares them.
-func (c *Rebalance) inspect(ctx context.Context, p *Plan) *Plan {
+// inspect reads the capacity and the function libraries of the shards that take part in a plan, and
+// records the plan's consequences.
+func (c *Rebalance) inspect(ctx context.Context, p *Plan) (*Plan, error) {
 	for _, s := range p.shards {
-		if !slices.ContainsFunc(p.moves, func(m *slotMove) bool { return m.from == s || m.to == s }) {
+		if s.planned || !slices.ContainsFunc(p.moves, func(m *slotMove) bool { return m.from == s || m.to == s }) {
 			continue
+		}
+		if err := c.readCapacity(ctx, s); err != nil {
+			return nil, err
 		}
 		s.librariesErr = c.session(ctx, s.addr, func(conn *wire.Conn) error {
 			v, err := conn.Must("FUNCTION", "LIST", "WITHCODE")
@@ -54,9 +59,13 @@ func (c *Rebalance) inspect(ctx context.Context, p *Plan) *Plan {
 			}
 			return err
 		})
+		if err := s.librariesErr; err != nil && !isForbidden(err) {
+			return nil, fmt.Errorf("failed to list the functions of %s: %w", s.addr, err)
+		}
 	}
 	p.compareShards()
-	return p
+	p.checkTargets(&c.sizes, c.Force)
+	return p, nil
 }
 
 func parseLibraries(list wire.Value) map[string]string {
@@ -75,6 +84,12 @@ func parseLibraries(list wire.Value) map[string]string {
 func (p *Plan) compareShards() {
 	for _, m := range p.moves {
 		from, to := m.from, m.to
+		if to.planned {
+			continue
+		}
+		if len(to.members) > 0 && to.members[0].policy != from.members[0].policy {
+			p.warn("%s has maxmemory-policy %s, but the keys that move there had %s.", to.addr, to.members[0].policy, from.members[0].policy)
+		}
 		if from.backups && !to.backups {
 			p.warn("%s makes no backups: keys that move there cannot be restored to any later time. Set backup-url on it first.", to.addr)
 		}

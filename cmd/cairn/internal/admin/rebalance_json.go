@@ -2,7 +2,8 @@ package admin
 
 import "encoding/json"
 
-// MarshalJSON lists the plan's migrations and warnings. A load is in the unit that "by" names.
+// MarshalJSON lists the plan's migrations, its warnings, and the problems that prevent it. A load
+// is in the unit that "by" names.
 func (p *Plan) MarshalJSON() ([]byte, error) {
 	type move struct {
 		From  string `json:"from"`
@@ -17,5 +18,6 @@ func (p *Plan) MarshalJSON() ([]byte, error) {
 	return json.Marshal(map[string]any{
 		"by": p.unit, "slots": p.slots, "moves": moves, "before": p.before, "after": p.after,
 		"note": p.note, "warnings": append([]string{}, p.warnings...),
+		"problems": append(append([]string{}, p.unavailable...), p.shortages...),
 	})
 }

@@ -17,7 +17,11 @@ type shardLoad struct {
 	ID, addr string
 	slots    []int
 	drain    bool // move all slots off this shard
+	planned  bool // see Rebalance.Planned
 	shardTraits
+
+	liveReplicas, downReplicas []string
+	members                    []Capacity // the primary comes first; set only if slots move to or from the shard
 }
 
 // slotMove moves slots from one primary to another.
@@ -36,7 +40,8 @@ type Plan struct {
 	moves         []*slotMove
 	slots         int
 	copies        []libraryCopy
-	warnings      []string
+
+	warnings, shortages, unavailable []string // see Findings
 }
 
 // A cluster counts as idle, with no load to balance, if all commands together took less than

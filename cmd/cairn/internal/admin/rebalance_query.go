@@ -37,7 +37,8 @@ func (c *Rebalance) shards(ctx context.Context, seeds []string) ([]*shardLoad, e
 		if err := n.checkStable(); err != nil {
 			return nil, err
 		}
-		s := &shardLoad{ID: self.ID, addr: n.Addr, shardTraits: n.traits()}
+		s := &shardLoad{ID: self.ID, addr: n.Addr, shardTraits: n.traits(c.Removed)}
+		s.liveReplicas, s.downReplicas = c.replicaStates(n, answers)
 		for _, r := range self.Slots {
 			for slot := r.First; slot <= r.Last; slot++ {
 				s.slots = append(s.slots, slot)
@@ -52,6 +53,9 @@ func (c *Rebalance) shards(ctx context.Context, seeds []string) ([]*shardLoad, e
 	}
 	if err := c.markDrained(answers, shards); err != nil {
 		return nil, err
+	}
+	for _, members := range c.Planned {
+		shards = append(shards, &shardLoad{addr: members[0].addr, planned: true, members: members})
 	}
 	slices.SortFunc(shards, func(a, b *shardLoad) int { return strings.Compare(a.addr, b.addr) })
 	return shards, nil
@@ -145,6 +149,9 @@ func (c *Rebalance) loads(ctx context.Context, shards []*shardLoad) (*[keys.Slot
 		for i := range load {
 			load[i] = 1
 		}
+		if err := c.readAll(ctx, shards, nil); err != nil && !isForbidden(err) {
+			return nil, err
+		}
 		return load, nil
 	}
 	if err := c.readAll(ctx, shards, load); err != nil || c.By != ByLoad {
@@ -171,13 +178,21 @@ func Deltas(before, after *[keys.Slots]int64) *[keys.Slots]int64 {
 	return by
 }
 
-// readAll reads the metric for all slots from their primaries.
+// readAll reads the metric for all slots from their primaries, unless load is nil. It also updates
+// c.sizes.
 func (c *Rebalance) readAll(ctx context.Context, shards []*shardLoad, load *[keys.Slots]int64) error {
 	for _, s := range shards {
+		if s.planned {
+			continue
+		}
 		err := c.session(ctx, s.addr, func(conn *wire.Conn) error {
 			stats, err := conn.Must("CLUSTER", "SLOT-STATS", "SLOTSRANGE", "0", strconv.Itoa(keys.Slots-1))
 			if err != nil {
 				return err
+			}
+			_ = readLoads(&c.sizes, stats, slotMetrics["bytes"]) // optional; see slotMove.footprint
+			if load == nil {
+				return nil
 			}
 			return readLoads(load, stats, slotMetrics[c.By])
 		})
@@ -202,6 +217,12 @@ func readLoads(load *[keys.Slots]int64, stats wire.Value, metric string) error {
 		load[slot] = max(0, values[i+1].Int())
 	}
 	return nil
+}
+
+// isForbidden reports whether a command has failed because of the ACL or rename-command, so that a
+// retry cannot succeed.
+func isForbidden(err error) bool {
+	return isAuthError(err.Error()) || strings.Contains(err.Error(), "ERR unknown")
 }
 
 // session calls fn with a short-lived authenticated connection.

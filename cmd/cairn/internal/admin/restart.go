@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -77,6 +78,13 @@ func (r *Restart) observe(ctx context.Context, p *RestartPlan) (*clusterView, er
 	return view, nil
 }
 
+// describes reports whether a node has responded, including to INFO. A missing run ID must not be
+// mistaken for a new one, nor a missing offset for one that has been reached.
+func (v *clusterView) describes(id string) bool {
+	n := v.nodes[id]
+	return n != nil && n.fields["run_id"] != "" && n.fields["role"] != ""
+}
+
 // replicasOf returns the replicas of a primary that responded, sorted by address.
 func (v *clusterView) replicasOf(id string) (replicas []*NodeState) {
 	for _, n := range v.nodes {
@@ -93,7 +101,7 @@ func (v *clusterView) successor(id string) *NodeState {
 	if n := v.nodes[id]; n == nil || n.standalone || len(n.Self().Slots) == 0 {
 		return nil
 	}
-	eligible := slices.DeleteFunc(v.replicasOf(id), func(n *NodeState) bool { return n.number("slave_priority") == 0 })
+	eligible := slices.DeleteFunc(v.replicasOf(id), func(n *NodeState) bool { return n.number("slave_priority") == 0 || n.ReportsCorruption() })
 	if len(eligible) == 0 {
 		return nil
 	}
@@ -131,6 +139,16 @@ func (r *Restart) restartNode(ctx context.Context, p *RestartPlan, s *RestartSte
 	}
 	// An interrupted run may have left the node stopped, or already restarted.
 	n := view.nodes[s.ID]
+	if n == nil { // one failed query must not bypass the failover of a running primary
+		if again := r.Client.Node(ctx, s.Address); again.Err == nil && again.Self().ID == s.ID {
+			n = &again
+		} else if errors.As(again.Err, new(wire.ReplyError)) {
+			return again.Err
+		}
+	}
+	if n != nil && n.fields["run_id"] == "" {
+		return errors.New("the node does not report its run_id")
+	}
 	if !s.Begun || n != nil && n.fields["run_id"] == s.RunID {
 		if err := r.prepare(ctx, p, s); err != nil {
 			return err
@@ -144,7 +162,7 @@ func (r *Restart) restartNode(ctx context.Context, p *RestartPlan, s *RestartSte
 	if view, err = r.settle(ctx, p); err != nil {
 		return err
 	}
-	if n := view.nodes[s.ID]; r.FailBack && s.Role == "primary" && !p.Standalone && n.Self().Primary != "" {
+	if n := view.nodes[s.ID]; r.FailBack && s.Role == "primary" && !p.Standalone && n.Self().Primary != "" && !n.ReportsCorruption() {
 		r.Logf("Failing back to %s.", n.Addr)
 		return r.promote(ctx, p, n)
 	}
@@ -159,9 +177,34 @@ func (r *Restart) prepare(ctx context.Context, p *RestartPlan, s *RestartStep) e
 	}
 	s.Address, s.Begun = view.nodes[s.ID].Addr, true
 	r.savePlan(p)
+	primary := view.nodes[cmp.Or(view.nodes[s.ID].Self().Primary, s.ID)]
 	if next := view.successor(s.ID); next != nil && view.nodes[s.ID].fields["run_id"] == s.RunID {
 		r.Logf("Failing over from %s to %s.", s.Address, next.Addr)
-		return r.promote(ctx, p, next)
+		if err := r.promote(ctx, p, next); err != nil {
+			return err
+		}
+		primary = next
+	}
+	return r.syncLogs(ctx, primary)
+}
+
+// syncLogs asks a shard's members to sync their logs, because the restart command may reset the
+// machine. A user without the permission for WAITAOF relies on a graceful shutdown.
+func (r *Restart) syncLogs(ctx context.Context, primary *NodeState) error {
+	if primary == nil || primary.fields[writeRejectionField] != "" { // a restart may be its remedy
+		return nil
+	}
+	timeout := strconv.FormatInt(max(1, r.Client.Timeout.Milliseconds()/2), 10)
+	state := r.Client.Node(ctx, primary.Addr)
+	if state.Self().Primary != "" { // in a chain of standalone replicas
+		return nil
+	}
+	synced, err := r.Client.Call(ctx, primary.Addr, "WAITAOF", "1", strconv.Itoa(len(state.followers())), timeout)
+	switch {
+	case err != nil && !isForbidden(err):
+		return fmt.Errorf("failed to sync the log of %s: %w", primary.Addr, err)
+	case len(synced.Elems) > 0 && synced.Elems[0].Int() == 0:
+		return fmt.Errorf("%s did not sync its log within %s ms", primary.Addr, timeout)
 	}
 	return nil
 }
@@ -183,7 +226,7 @@ func (r *Restart) replaceProcess(ctx context.Context, p *RestartPlan, s *Restart
 	}
 	for since := time.Now(); ; {
 		var n *NodeState
-		if view, err := r.observe(ctx, p); err == nil {
+		if view, err := r.observe(ctx, p); err == nil && view.describes(s.ID) {
 			n = view.nodes[s.ID]
 		}
 		switch {
@@ -261,7 +304,7 @@ func (r *Restart) settle(ctx context.Context, p *RestartPlan) (*clusterView, err
 // worse, such as a late backup, do not count.
 func (v *clusterView) unsettled(p *RestartPlan) error {
 	for _, s := range p.Steps {
-		if v.nodes[s.ID] == nil {
+		if !v.describes(s.ID) {
 			return fmt.Errorf("%s does not respond", s.Address)
 		}
 	}

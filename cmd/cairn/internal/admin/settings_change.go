@@ -121,6 +121,7 @@ func (a *Client) PlanSettings(ctx context.Context, addr string, set []Assignment
 		return nil, err
 	}
 	c.describe(nodes)
+	c.warnAboutEffects(ctx, nodes)
 	return c, nil
 }
 

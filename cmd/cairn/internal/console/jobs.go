@@ -290,6 +290,9 @@ func (c *Console) planMoves(ctx context.Context, s *session, want jobRequest) (*
 		moves.Drain, title = []string{want.Node}, "Drain all slots from "+want.Node
 	}
 	plan, err := moves.Plan(ctx)
+	if err == nil {
+		err = plan.Err()
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -92,6 +92,9 @@ func (o *Operator) addReplicas(ctx context.Context, p *Plan, v *view, nodes []*j
 			results = append(results, fmt.Sprintf("%s is the primary of its shard.", n))
 			continue
 		}
+		if n.unassigned(v) {
+			o.checkNewReplica(ctx, p, n.profile, primary.state)
+		}
 		o.planJoin(p, v, n, ref, true)
 		o.planReplica(p, n, primary.ID, primary)
 		results = append(results, fmt.Sprintf("%s is an in-sync replica of %s.", n, primary))
@@ -121,14 +124,21 @@ func (o *Operator) addShards(ctx context.Context, p *Plan, v *view, nodes []*joi
 		return err
 	}
 	var primaries, empty []*joiningNode
+	preview := o.rebalance(v, a.By, rebalanceTolerance)
 	for _, g := range groups {
 		primaries = append(primaries, g.primary)
 		if m := g.primary.member; m == nil || m.Slots == 0 {
 			empty = append(empty, g.primary)
 			o.checkNewShard(p, v, g, ref)
+			if err := o.anticipate(ctx, preview, v, g); err != nil {
+				return err
+			}
 		}
 		o.planJoin(p, v, g.primary, ref, false)
 		for _, r := range g.replicas {
+			if m := g.primary.member; m != nil && m.Slots > 0 && r.unassigned(v) {
+				o.checkNewReplica(ctx, p, r.profile, m.state)
+			}
 			o.planJoin(p, v, r, ref, true)
 			o.planReplica(p, r, g.primary.id(), g.primary)
 		}
@@ -139,7 +149,9 @@ func (o *Operator) addShards(ctx context.Context, p *Plan, v *view, nodes []*joi
 		return nil
 	}
 	p.Result = fmt.Sprintf("The cluster has %s, and all slots are served.", human.Count(len(v.owners())+len(empty), "shard", "shards"))
-	o.planRebalance(ctx, p, v, primaries, empty, a.By)
+	if o.preview(ctx, p, preview) || len(empty) > 0 {
+		o.planRebalance(p, v, primaries, empty, a.By)
+	}
 	return nil
 }
 
@@ -169,7 +181,7 @@ const rebalanceTolerance = 2
 
 // planRebalance plans to give the primaries their share of the slots. empty lists the primaries
 // that have no slots.
-func (o *Operator) planRebalance(ctx context.Context, p *Plan, v *view, primaries, empty []*joiningNode, by string) {
+func (o *Operator) planRebalance(p *Plan, v *view, primaries, empty []*joiningNode, by string) {
 	rebalance := func(v *view) *admin.Rebalance {
 		r := o.rebalance(v, by, rebalanceTolerance)
 		for _, n := range primaries {
@@ -187,11 +199,9 @@ func (o *Operator) planRebalance(ctx context.Context, p *Plan, v *view, primarie
 		}
 		share := func(n int64) int64 { return n * int64(len(empty)) / shards }
 		description = fmt.Sprintf("Move about %d slots (%s) to %s, balancing by %s", share(keys.Slots), human.Count(share(total), "key", "keys"), list(empty), by)
-	} else if moves, err := rebalance(v).Plan(ctx); err == nil && moves.Slots() == 0 {
-		return
 	}
 	p.step("rebalance", primaries[0].Addr, description, func(ctx context.Context) error {
-		if err := o.migrate(ctx, func(v *view) (*admin.Rebalance, error) { return rebalance(v), nil }); err != nil {
+		if err := o.migrate(ctx, p, func(v *view) (*admin.Rebalance, error) { return rebalance(v), nil }); err != nil {
 			return err
 		}
 		return o.awaitView(ctx, func(v *view) error {
@@ -208,7 +218,7 @@ func (o *Operator) planRebalance(ctx context.Context, p *Plan, v *view, primarie
 // rebalance returns a rebalance that leaves out all primaries without slots.
 func (o *Operator) rebalance(v *view, by string, tolerance float64) *admin.Rebalance {
 	r := &admin.Rebalance{
-		Seeds: slices.Clone(o.seedAddrs()), By: by, Tolerance: tolerance, Access: o.Access, Timeout: o.Timeout, Wait: o.Wait, Logf: o.Logf,
+		Seeds: slices.Clone(o.seedAddrs()), By: by, Tolerance: tolerance, Access: o.Access, Timeout: o.Timeout, Wait: o.Wait, Force: o.Force, Logf: o.Logf,
 		Moving: func(slots int) (func(int64), func()) { return o.Progress("Moving", "slots", int64(slots)) },
 	}
 	for _, n := range v.filter(func(n *node) bool { return n.Slots == 0 && n.Primary == "" }) {
@@ -219,7 +229,7 @@ func (o *Operator) rebalance(v *view, by string, tolerance float64) *admin.Rebal
 
 // migrate waits until slots can move, and then runs the rebalance that configure returns, if any.
 // The wait also lets a migration that a killed command has left running finish.
-func (o *Operator) migrate(ctx context.Context, configure func(*view) (*admin.Rebalance, error)) error {
+func (o *Operator) migrate(ctx context.Context, p *Plan, configure func(*view) (*admin.Rebalance, error)) error {
 	var r *admin.Rebalance
 	var moves *admin.Plan
 	err := o.awaitView(ctx, func(v *view) (err error) {
@@ -234,6 +244,13 @@ func (o *Operator) migrate(ctx context.Context, configure func(*view) (*admin.Re
 	})
 	if err != nil || r == nil {
 		return err
+	}
+	warnings, _, _ := moves.Findings()
+	if p.unchecked {
+		for _, text := range warnings {
+			p.warn("%s", text)
+			o.Logf("Warning: %s", text)
+		}
 	}
 	_, err = r.Migrate(ctx, moves)
 	return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -60,15 +61,30 @@ func (o *Operator) Failover(ctx context.Context, f Failover) (*Plan, error) {
 	case next == primary:
 	case f.Mode != "":
 		p.warn("Writes that %s has not received from %s are lost.", next, primary)
+		v.checkForcedPromotion(p, next, primary)
+		if next.corrupt() {
+			p.warn("%s reports corruption, so some of its keys may be unreadable.", next)
+		}
 		p.step("failover", next.Addr, fmt.Sprintf("Promote %s without contacting its primary %s", next, primary),
 			func(ctx context.Context) error { return o.promote(ctx, next.ID, f.Mode) })
 	case !primary.live():
 		return nil, fmt.Errorf("the primary %s does not respond (%w): wait for the automatic failover, "+
 			"or pass --force and lose the writes that %s has not received", primary, primary.err, next)
 	default:
+		o.checkFailover(ctx, p, next.state, primary.state)
 		o.planPromotion(p, next.ID, next, primary)
 	}
-	return p, nil
+	return p.checked()
+}
+
+// checkFailover records the consequences of a planned failover.
+func (o *Operator) checkFailover(ctx context.Context, p *Plan, next, primary *admin.NodeState) {
+	if next.ReportsCorruption() && !primary.ReportsCorruption() {
+		p.reject("%s reports corruption: promote another replica, or replace this one", next.Addr)
+	}
+	for _, s := range o.promotionShortages(ctx, next, primary) {
+		p.warn("%s.", s.Text)
+	}
 }
 
 func errNoSuccessor(primary fmt.Stringer) error {

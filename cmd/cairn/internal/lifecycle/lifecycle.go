@@ -54,7 +54,8 @@ type Plan struct {
 	Result string `json:"-"`
 
 	problems    []error
-	overridable int // the number of problems that Operator.Force overrides
+	overridable int  // the number of problems that Operator.Force overrides
+	unchecked   bool // the consequences of moving slots are not known yet
 	verify      func(context.Context) error
 	// removes lists the addresses to record in the journal, and members identifies their cluster.
 	removes, members []string

@@ -54,7 +54,8 @@ var backupTuning = []string{"backup-log-interval", "backup-snapshot-interval", "
 
 func profileCommands() [][]string {
 	get := []string{
-		"CONFIG", "GET", "backup-url", "backup-recipients", "masterauth", "cluster-bus-secret", "cluster-sentinel-name", "databases", "maxdisk",
+		"CONFIG", "GET", "backup-url", "backup-recipients", "masterauth", "cluster-bus-secret", "cluster-sentinel-name", "databases",
+		"maxdisk", "maxmemory-policy", "min-replicas-max-lag",
 	}
 	return [][]string{{"INFO", "server"}, slices.Concat(get, backupTuning, admin.SharedDirectives()), {"FUNCTION", "LIST", "WITHCODE"}, {"ACL", "LIST"}}
 }
@@ -118,7 +119,7 @@ func (o *Operator) compareSettings(p *Plan, n, ref *profile) {
 	if ref.state.Standalone() {
 		required[2] = "databases"
 	}
-	names := slices.Concat(required, backupTuning, admin.SharedDirectives(), []string{"cluster-sentinel-name", "maxdisk"})
+	names := slices.Concat(required, backupTuning, admin.SharedDirectives(), []string{"cluster-sentinel-name", "maxdisk", "maxmemory-policy"})
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		have, want := n.setting(name), ref.setting(name)
@@ -228,10 +229,5 @@ func quote(names []string) string {
 // requiredReplicas returns the number of replicas without which the node rejects writes as a
 // primary, and the directive that demands them.
 func (p *profile) requiredReplicas() (count int, directive string) {
-	for _, name := range []string{"replication-acks", "min-replicas-to-write"} {
-		if n := int(admin.Number(p.setting(name))); n > count {
-			count, directive = n, name
-		}
-	}
-	return count, directive
+	return admin.RequiredReplicas(p.setting)
 }

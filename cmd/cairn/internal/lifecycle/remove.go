@@ -8,6 +8,7 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/server/wire"
 )
 
 // Removal specifies nodes to remove. A primary among them is drained, unless it has the only shard.
@@ -16,8 +17,17 @@ import (
 // another shard, which a second run would then remove.
 type Removal struct {
 	Nodes []string
-	// KeepShards promotes a replica that stays instead of draining its primary.
-	KeepShards bool
+	// KeepShards promotes a replica that stays instead of draining its primary. A primary is then
+	// drained only if all of its replicas are listed too or, with DrainUnreplicated, if it has none.
+	KeepShards, DrainUnreplicated bool
+}
+
+// listsShard reports whether the removal of a primary with these replicas is meant for its shard.
+func (r Removal) listsShard(replicas, leaving []*node) bool {
+	if len(replicas) == 0 {
+		return r.DrainUnreplicated
+	}
+	return !slices.ContainsFunc(replicas, func(n *node) bool { return !n.among(leaving) })
 }
 
 // Remove plans a removal.
@@ -62,10 +72,18 @@ func (o *Operator) Remove(ctx context.Context, r Removal) (*Plan, error) {
 	}
 	leaving = v.filter(func(n *node) bool { return slices.Contains(leaving, n) })
 	o.checkRemainingQuorum(p, v, leaving)
-	o.planHandover(ctx, p, v, leaving, r.KeepShards)
-	o.planEvictions(p, v, leaving)
+	o.checkEvictions(ctx, p, v, leaving)
+	drained := o.planHandover(ctx, p, v, leaving, r)
+	// Lost nodes go first: they count against the quorum, and no slots can move to their shards.
+	lost := slices.DeleteFunc(slices.Clone(leaving), (*node).live)
+	running := slices.DeleteFunc(slices.Clone(leaving), func(n *node) bool { return !n.live() })
+	o.planEvictions(p, lost, leaving)
+	if len(drained) > 0 {
+		o.planDrain(ctx, p, v, drained, lost)
+	}
+	o.planEvictions(p, running, leaving)
 	p.Result = fmt.Sprintf("The cluster has %s, and all slots are served.", human.Count(len(v.nodes)-len(leaving), "node", "nodes"))
-	if running := slices.DeleteFunc(slices.Clone(leaving), func(n *node) bool { return !n.live() }); len(running) > 0 {
+	if len(running) > 0 {
 		p.Result += fmt.Sprintf(" You can now stop %s.", list(running))
 	}
 	p.verify = o.verifyMembers(func(v *view) error { return v.checkRemoved(leaving) })
@@ -86,11 +104,16 @@ func (o *Operator) includesSeed(ctx context.Context, addrs []string) bool {
 // there is evidence of its removal: an entry in the journal, or a node that has been reset.
 func (o *Operator) planForgotten(ctx context.Context, p *Plan, v *view, addr string) {
 	state := o.client(o.Access).Node(ctx, addr)
-	n := &node{Peer: admin.Peer{ID: state.Self().ID, Addr: addr}, state: &state}
+	n := &node{Peer: admin.Peer{ID: state.Self().ID, Addr: addr}, state: &state, fields: state.Fields()}
 	switch related := slices.ContainsFunc(v.nodes, func(m *node) bool { return n.lists(m.ID) }); {
+	case errors.As(state.Err, new(wire.ReplyError)) && !state.RejectsLogin():
+		p.reject("%s: %w", addr, state.Err)
+	case state.Err == nil && related && state.Self().Primary == "" && state.KeyCount() > 0:
+		p.reject("%w. The cluster has already forgotten it", errFormerPrimary(n))
 	case state.Err == nil && related:
+		o.checkCopies(p, v, n, nil)
 		p.step("remove", addr, fmt.Sprintf("Erase the data of %s, which the cluster has already forgotten", addr),
-			func(ctx context.Context) error { return o.reset(ctx, n) })
+			func(ctx context.Context) error { return o.evict(ctx, n, []*node{n}) })
 	case o.wasRemoved(addr, v.ids()):
 		p.note("%s has already been removed.", addr)
 	case state.Err == nil && (len(state.Peers()) > 1 || len(state.Self().Slots) > 0): // serves other data
@@ -118,9 +141,8 @@ func (o *Operator) checkRemainingQuorum(p *Plan, v *view, leaving []*node) {
 	}
 }
 
-// planHandover plans to move the data of the leaving primaries to nodes that stay.
-func (o *Operator) planHandover(ctx context.Context, p *Plan, v *view, leaving []*node, keepShards bool) {
-	var drained []*node
+// planHandover plans the failovers of the leaving primaries, and returns those to drain instead.
+func (o *Operator) planHandover(ctx context.Context, p *Plan, v *view, leaving []*node, r Removal) (drained []*node) {
 	owners := v.owners()
 	for _, primary := range owners {
 		staying := slices.DeleteFunc(v.liveReplicas(primary), func(n *node) bool { return slices.Contains(leaving, n) })
@@ -133,27 +155,32 @@ func (o *Operator) planHandover(ctx context.Context, p *Plan, v *view, leaving [
 			o.planAutomaticFailover(p, primary)
 		case !leaves:
 			o.checkRemainingReplicas(ctx, p, v, primary, len(staying))
-		case len(staying) > 0 && (keepShards || len(owners) == 1):
+		case r.KeepShards && len(staying) == 0 && !r.listsShard(v.replicas(primary), leaving):
+			p.reject("the shard of %s cannot be kept, because no running replica would remain to promote: start or add one, "+
+				"or omit --keep-shards to move its slots to the other shards", primary)
+		case len(staying) > 0 && (r.KeepShards || len(owners) == 1):
 			next := o.successor(ctx, v, primary, leaving)
 			if next == nil {
 				p.reject("%w", errNoSuccessor(primary))
 				continue
 			}
 			o.checkRemainingReplicas(ctx, p, v, primary, len(staying)-1)
+			o.recordShortages(p, o.promotionShortages(ctx, next.state, primary.state))
 			o.planPromotion(p, next.ID, next, primary)
 		default:
 			drained = append(drained, primary)
-			if len(staying) > 0 {
+			if r.KeepShards {
+				p.warn("The shard of %s is dissolved, because all of its nodes are listed.", primary)
+			} else if len(staying) > 0 {
 				p.note("The shard of %s is dissolved, and its replicas (%s) move to another shard. To remove them too, list them. To keep the shard, pass --keep-shards.", primary, list(staying))
 			}
 		}
 	}
 	if len(drained) == len(owners) {
 		p.reject("no shard would remain to receive the slots of %s: add a shard first, or keep a replica and pass --keep-shards", list(drained))
+		return nil
 	}
-	if len(drained) > 0 {
-		o.planDrain(p, v, drained)
-	}
+	return drained
 }
 
 // checkRemainingReplicas records the consequences of leaving a shard with the given number of live
@@ -163,6 +190,9 @@ func (o *Operator) checkRemainingReplicas(ctx context.Context, p *Plan, v *view,
 		return
 	}
 	ref, err := o.reference(ctx, primary)
+	if err == nil && ref.config.IsError() {
+		p.warn("Failed to check how many replicas %s needs to accept writes: %v.", primary, ref.config.Err())
+	}
 	if err != nil {
 		p.reject("%w", err)
 	} else if need, directive := ref.requiredReplicas(); left < need {
@@ -186,14 +216,21 @@ func (v *view) errPrimaryDown(primary *node) error {
 // drainTolerance is so large that no slots move between the shards that stay.
 const drainTolerance = 1e5
 
-func (o *Operator) planDrain(p *Plan, before *view, drained []*node) {
+// planDrain plans to move all slots off some primaries, after the lost nodes have been removed.
+func (o *Operator) planDrain(ctx context.Context, p *Plan, before *view, drained, lost []*node) {
+	preview := o.rebalance(before, "keys", drainTolerance)
 	slots, total := 0, int64(0)
 	for _, n := range drained {
 		slots, total = slots+n.Slots, total+max(0, n.state.KeyCount())
+		preview.Drain = append(preview.Drain, n.ID)
 	}
+	for _, n := range lost {
+		preview.Removed = append(preview.Removed, n.ID)
+	}
+	o.preview(ctx, p, preview)
 	description := fmt.Sprintf("Move %s (%s) from %s to the other shards", human.Count(slots, "slot", "slots"), human.Count(total, "key", "keys"), list(drained))
 	p.step("drain", drained[0].Addr, description, func(ctx context.Context) error {
-		return o.migrate(ctx, func(v *view) (*admin.Rebalance, error) {
+		return o.migrate(ctx, p, func(v *view) (*admin.Rebalance, error) {
 			r := o.rebalance(v, "keys", drainTolerance)
 			for _, planned := range drained {
 				// A replica may have been promoted, or an earlier run's last migration may have ended.
@@ -211,24 +248,29 @@ func (o *Operator) planDrain(p *Plan, before *view, drained []*node) {
 	})
 }
 
-// planEvictions plans to remove lost nodes first, so that they stop counting against the quorum,
-// and replicas before primaries, because a replica cannot forget its primary.
-func (o *Operator) planEvictions(p *Plan, v *view, leaving []*node) {
+// planEvictions plans to remove some of the leaving nodes. Replicas precede primaries, because a
+// replica cannot forget its primary.
+func (o *Operator) planEvictions(p *Plan, nodes, leaving []*node) {
 	rank := func(n *node) int {
-		switch {
-		case !n.live():
+		if n.Primary != "" {
 			return 0
-		case n.Primary != "":
-			return 1
 		}
-		return 2
+		return 1
 	}
-	for _, n := range slices.SortedStableFunc(slices.Values(leaving), func(a, b *node) int { return rank(a) - rank(b) }) {
+	for _, n := range slices.SortedStableFunc(slices.Values(nodes), func(a, b *node) int { return rank(a) - rank(b) }) {
 		description := fmt.Sprintf("Remove %s from the cluster, and erase its copy of the data", n)
 		if !n.live() {
 			description = fmt.Sprintf("Remove the lost node %s (%.8s) from the cluster", n, n.ID)
 		}
 		p.step("remove", n.Addr, description, func(ctx context.Context) error { return o.evict(ctx, n, leaving) })
+	}
+}
+
+// checkEvictions records the problems of removing nodes, and stops using them as seeds.
+func (o *Operator) checkEvictions(ctx context.Context, p *Plan, v *view, leaving []*node) {
+	for _, n := range leaving {
+		o.checkCopies(p, v, n, leaving)
+		o.checkErasable(ctx, p, n)
 	}
 	if down := v.filter(func(n *node) bool { return !n.live() && !slices.Contains(leaving, n) }); len(down) > 0 && len(leaving) > 0 {
 		p.warn("Not responding: %s. If cairn cluster status lists a removed node after they return, remove it again.", list(down))
@@ -238,12 +280,23 @@ func (o *Operator) planEvictions(p *Plan, v *view, leaving []*node) {
 
 // evict makes all nodes forget a node, which also removes it from the voters, and then resets it.
 func (o *Operator) evict(ctx context.Context, planned *node, leaving []*node) error {
+	barrier := syncBarrier{o: o, leaving: leaving}
+	last := planned // the node's state when it was last a member
 	err := o.awaitView(ctx, func(v *view) error {
 		n := v.byID(planned.ID)
-		if n == nil {
+		switch {
+		case n == nil && planned.live():
+			return barrier.check(ctx, v, last)
+		case n == nil:
 			return nil
+		case n.live() && !planned.live():
+			return permanentError{fmt.Errorf("%s was to be removed as a lost node, but has returned", n)}
 		}
+		last = n
 		if err := o.release(ctx, v, n, leaving); err != nil {
+			return err
+		}
+		if err := barrier.check(ctx, v, n); err != nil {
 			return err
 		}
 		for _, other := range v.filter(func(other *node) bool { return other != n && other.lists(n.ID) }) {
@@ -262,20 +315,19 @@ func (o *Operator) evict(ctx context.Context, planned *node, leaving []*node) er
 // release returns nil once the cluster no longer depends on a node. It moves the replicas of a
 // primary without slots to other shards.
 func (o *Operator) release(ctx context.Context, v *view, n *node, leaving []*node) error {
-	switch primary := v.byID(n.Primary); {
+	switch {
 	case n.Slots > 0 || n.live() && len(n.state.Self().Slots) > 0:
 		return fmt.Errorf("%s still owns slots", n)
-	case !n.live() && !n.Failing && !errors.Is(n.err, errSuperseded):
+	case !n.live() && !n.lost():
 		return fmt.Errorf("%s does not respond to this machine (%w), but the cluster does not report it as failed", n, n.err)
-	case primary != nil && primary.Slots > 0 && !primary.live() && n.live():
-		return v.errPrimaryDown(primary)
 	case n.Primary == "" && n.live() && n.state.KeyCount() != 0:
 		return fmt.Errorf("%s has no slots, but still has keys", n)
 	}
 	for _, r := range v.liveReplicas(n) {
-		stays := v.leastReplicatedPrimary(nil, v.filter(func(m *node) bool {
-			return slices.ContainsFunc(leaving, func(l *node) bool { return l.ID == m.ID })
-		}))
+		if !n.live() && r.state.KeyCount() != 0 && v.holder(r) == nil && !o.Force {
+			return permanentError{fmt.Errorf("%s may have the only copy of the keys of its lost primary %s: to erase them, pass --force", r, n)}
+		}
+		stays := v.leastReplicatedPrimary(nil, v.filter(func(m *node) bool { return m.among(leaving) }))
 		if stays == nil {
 			return fmt.Errorf("no shard can take %s, a replica of %s", r, n)
 		}
@@ -297,7 +349,10 @@ func (o *Operator) reset(ctx context.Context, n *node) error {
 		if state.Err != nil {
 			return fmt.Errorf("%s has been removed, but not reset: %w", n, state.Err)
 		}
-		if state.Self().ID != n.ID {
+		switch reset := state.Self().ID != n.ID; {
+		case reset && state.KeyCount() != 0:
+			return fmt.Errorf("%s has been reset, but still has keys: stop it, and delete its data directory", n)
+		case reset:
 			return nil
 		}
 		return o.send(ctx, n.state.Addr, "CLUSTER", "RESET", "HARD")

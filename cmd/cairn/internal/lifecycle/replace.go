@@ -49,7 +49,8 @@ func (o *Operator) Replace(ctx context.Context, oldAddr string, with NewNode) (*
 	if err := o.planSuccession(ctx, p, v, old[0], n); err != nil {
 		return nil, err
 	}
-	o.planEvictions(p, v, old)
+	o.checkEvictions(ctx, p, v, old)
+	o.planEvictions(p, old, old)
 	o.seeds = append(o.seeds, n.Addr)
 	return p.checked()
 }
@@ -73,6 +74,12 @@ func (o *Operator) planSuccession(ctx context.Context, p *Plan, v *view, old *no
 		}
 		return n.errHasRole(v)
 	}
+	if primary == old && old.corrupt() { // the new node needs an intact source
+		if next := o.successor(ctx, v, old, nil); next != nil {
+			o.planPromotion(p, next.ID, next, old)
+			primary = next
+		}
+	}
 	source, name := primary, fmt.Stringer(primary)
 	if !primary.live() {
 		replicas := v.liveReplicas(primary)
@@ -85,6 +92,9 @@ func (o *Operator) planSuccession(ctx context.Context, p *Plan, v *view, old *no
 	ref, err := o.reference(ctx, source)
 	if err != nil {
 		return err
+	}
+	if n.unassigned(v) {
+		o.checkNewReplica(ctx, p, n.profile, source.state)
 	}
 	o.planJoin(p, v, n, ref, true)
 	role := "an in-sync replica of " + name.String()

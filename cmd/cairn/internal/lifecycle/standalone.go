@@ -88,6 +88,7 @@ func (o *Operator) addStandalone(ctx context.Context, a Addition) (*Plan, error)
 			p.reject("%s cannot reach the primary at %s: use an address that other machines can reach", n, primary)
 		default:
 			o.compare(p, n, primary, true)
+			o.checkNewReplica(ctx, p, n, &primary.state)
 			o.planFollow(p, n, primary.Addr)
 		}
 		added = append(added, n)
@@ -188,6 +189,9 @@ func (o *Operator) removeStandalone(ctx context.Context, r Removal) (*Plan, erro
 	if need, directive := primary.requiredReplicas(); left < need && len(p.Steps) > 0 {
 		o.rejectUnlessForced(p, "%s would reject writes because of %s %d: add a replica first", primary, directive, need)
 	}
+	if primary.state.ReportsCorruption() && len(p.Steps) > 0 {
+		o.rejectUnlessForced(p, "the primary %s reports corruption: %s", primary, corruptPrimaryAdvice)
+	}
 	o.planPersist(p, removed)
 	p.Result = fmt.Sprintf("You can now stop %s.", list(removed))
 	p.verify = func(ctx context.Context) error { return o.awaitPrimaries(ctx, removed...) }
@@ -264,7 +268,7 @@ func (o *Operator) planSwap(ctx context.Context, p *Plan, primary, replica *prof
 	followers := o.followers(ctx, p, primary)
 	offset := func(n *profile) int64 { return admin.Number(n.state.Fields()["slave_repl_offset"]) }
 	for _, r := range followers {
-		chosen := replica != nil && r.same(replica) || replica == nil && (next == nil || offset(r) > offset(next)) && o.promotable(ctx, r.Addr)
+		chosen := replica != nil && r.same(replica) || replica == nil && (next == nil || offset(r) > offset(next)) && !r.state.ReportsCorruption() && o.promotable(ctx, r.Addr)
 		if chosen && linkUp(r.state.Fields()) {
 			next = r
 		}
@@ -277,6 +281,7 @@ func (o *Operator) planSwap(ctx context.Context, p *Plan, primary, replica *prof
 	case next.needsPassword() && primary.setting("masterauth") == "":
 		return nil, fmt.Errorf("%s has no masterauth, so it cannot log in to its new primary: set masterauth on it", primary)
 	}
+	o.checkFailover(ctx, p, &next.state, &primary.state)
 	p.step("failover", next.Addr, fmt.Sprintf("Promote %s; %s pauses writes briefly and becomes its replica", next, primary), func(ctx context.Context) error {
 		host, port, _ := net.SplitHostPort(next.Addr)
 		// With the timeout, the primary resumes writes even if this process is killed.

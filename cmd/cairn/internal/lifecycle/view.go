@@ -13,6 +13,7 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/wake"
+	"github.com/cairndb/cairn/server/wire"
 )
 
 // node is a member of the cluster.
@@ -26,6 +27,9 @@ type node struct {
 func (n *node) String() string { return cmp.Or(n.Addr, n.ID) }
 
 func (n *node) live() bool { return n.state != nil }
+
+// lost reports whether the node is down, as opposed to unreachable from this machine.
+func (n *node) lost() bool { return !n.live() && (n.Failing || errors.Is(n.err, errSuperseded)) }
 
 // lists reports whether the node's own table contains id.
 func (n *node) lists(id string) bool {
@@ -80,7 +84,14 @@ func (o *Operator) inspectWithin(ctx context.Context, timeout time.Duration) (*v
 	if answers[0].Standalone() {
 		return &view{standalone: true}, nil
 	}
-	return newView(answers), nil
+	v := newView(answers)
+	for _, n := range v.nodes {
+		// A node that replies with an error is running, and must not be mistaken for lost.
+		if errors.As(n.err, new(wire.ReplyError)) && !n.Failing && !(&admin.NodeState{Err: n.err}).RejectsLogin() {
+			return nil, fmt.Errorf("%s: %w", n, n.err)
+		}
+	}
+	return v, nil
 }
 
 func (o *Operator) seedAddrs() []string {
@@ -227,12 +238,12 @@ func (v *view) leastReplicatedPrimary(planned map[string]int, except []*node) *n
 	return slices.MinFunc(owners, func(a, b *node) int { return count(a) - count(b) })
 }
 
-// successor returns the in-sync replica with the longest log that may be promoted, or nil.
+// successor returns the intact, in-sync replica with the longest log that may be promoted, or nil.
 func (o *Operator) successor(ctx context.Context, v *view, primary *node, except []*node) *node {
 	var best *node
 	offset := func(n *node) int64 { return admin.Number(n.fields["slave_repl_offset"]) }
 	for _, n := range v.replicas(primary) {
-		if n.inSync() && !slices.Contains(except, n) && (best == nil || offset(n) > offset(best)) && o.promotable(ctx, n.state.Addr) {
+		if n.inSync() && !n.corrupt() && n.number("slave_priority") != 0 && !slices.Contains(except, n) && (best == nil || offset(n) > offset(best)) && o.promotable(ctx, n.state.Addr) {
 			best = n
 		}
 	}
