@@ -67,6 +67,9 @@ func (c *Cluster) LogEpoch() uint64 { return shared.Locked(c.table, (*topology.T
 // group does not know of.
 func (c *Cluster) Quarantined() bool { return shared.Locked(c.table, (*topology.Table).Quarantined) }
 
+// SamePrimary implements replication.Options.SamePrimary.
+func (c *Cluster) SamePrimary() bool { return shared.Locked(c.table, (*topology.Table).SamePrimary) }
+
 // MayLackWrites reports whether this node may have lost the tail of its log in a power failure, and
 // has not been confirmed as primary since. If so, replicas must not sync from it, because they
 // would truncate their logs to match, and lose the only copies of acknowledged writes.

@@ -26,7 +26,8 @@
 //
 // The reply is either an error or "+CAIRN 4", after which both sides exchange frames. The number is
 // the newest version that both sides support. To allow rolling upgrades, a node also supports the
-// versions of the previous release. All integers are little endian.
+// versions of the previous release. All integers are little endian. Earlier releases omit and
+// ignore the fields in brackets at the end of D and P.
 //
 //	0  crc      4  CRC-32C of the rest of the frame
 //	4  length   4  of the payload, at most 1 MiB
@@ -36,14 +37,16 @@
 //	10 payload
 //
 //	from the primary
-//	  D decision  mode(1) offset(8)       resume at offset, truncate the log at offset, or perform
-//	                                      a full sync (also the reply to R if that is cheaper)
+//	  D decision  mode(1) offset(8) [fork(8) cause(1)]
+//	                                      resume at offset, truncate the log at offset, or perform
+//	                                      a full sync (also the reply to R if that is cheaper);
+//	                                      where and why the histories diverge (guard.go)
 //	  L log       offset(8) bytes         part of the log, not aligned to record boundaries
-//	  P ping      end(8) stamp(8) behind(8)
+//	  P ping      end(8) stamp(8) behind(8) [synced(8)]
 //	                                      the primary's written offset when the ping was sent, the
 //	                                      stamp of the last acknowledgement received before that,
 //	                                      and the staleness of the primary's own data in
-//	                                      nanoseconds, negative if unknown
+//	                                      nanoseconds, negative if unknown; its synced offset
 //	  F files     last(1) n×[size(8) length(1) name]
 //	  C chunk     file(4) offset(8) bytes
 //	  E end       file(4) crc(4)          checksum of the entire file
@@ -76,6 +79,7 @@
 // again, so an interrupted sync resumes, even after a restart of the primary or with a different
 // checkpoint. The primary then sends the log from the checkpoint's offset. The replica keeps using
 // its old data until the new data is complete, and then replaces its store and reconnects.
+// Both sides verify the checksums within each file and log record.
 //
 // # Slot repair
 //

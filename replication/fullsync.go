@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -39,6 +40,9 @@ type progress struct{ done, reused, total atomic.Int64 }
 // sendFull performs a full sync: it sends a checkpoint's files and the part of the log that makes
 // them consistent.
 func (s *session) sendFull(ctx context.Context) error {
+	if err := s.store.ConfirmCorruption(ctx); err != nil {
+		return err
+	}
 	c, err := s.store.CheckpointWithIndexes(ctx, 0)
 	if err != nil {
 		return err
@@ -96,9 +100,13 @@ func (s *session) sendList(files []engine.CheckpointFile) error {
 	}
 }
 
-// sendFile sends the part of a file that the replica lacks, and the checksum of the entire file.
+// sendFile verifies a file, and sends the part that the replica lacks and the checksum of the
+// entire file.
 func (s *session) sendFile(ctx context.Context, t *throttle.Throttle, c *engine.Checkpoint, i int, got filePrefix) error {
 	fs, info := s.m.o.FS, c.Files[i]
+	if err := c.Verify(ctx, info.Name); err != nil {
+		return err
+	}
 	file, err := fs.Open(fs.PathJoin(c.Dir, info.Name), vfs.SequentialReadsOption)
 	if err != nil {
 		return err
@@ -144,7 +152,7 @@ func (s *session) sendLogTail(ctx context.Context, t *throttle.Throttle, start w
 	if err != nil {
 		return err
 	}
-	in, err := s.store.Log().ReadRaw(start.Offset)
+	in, err := s.store.Log().ReadVerified(start.Offset)
 	if err != nil {
 		return err
 	}
@@ -236,6 +244,8 @@ type fetch struct {
 	until         engine.Offset
 	onNext        func() // called after each frame
 	lastCompleted int
+	// indexErr is set if a file of the search indexes is corrupt.
+	indexErr error
 }
 
 // run fetches the files and the log, and returns once both are complete and synced.
@@ -257,6 +267,13 @@ func (f *fetch) run() (err error) {
 	}
 	if err := f.fetchFiles(); err != nil {
 		return err
+	}
+	if f.indexErr != nil {
+		f.logOptions.Logger.Warn("replication: received corrupt search indexes; rebuilding them", "err", f.indexErr)
+		f.files = slices.DeleteFunc(f.files, func(file engine.CheckpointFile) bool { return engine.IsIndexFile(file.Name) })
+		if err := f.prune(); err != nil {
+			return err
+		}
 	}
 	if err := fsutil.SyncDir(f.fs, f.dir); err != nil {
 		return err
@@ -481,7 +498,22 @@ func (f *fetch) endFile(fr *frame) error {
 		return errors.Join(fmt.Errorf("%w: file %s", errChecksum, f.files[i].Name), f.fs.Remove(name))
 	}
 	f.lastCompleted = i
-	return nil
+	return f.verify(f.files[i].Name)
+}
+
+// verify checks the blocks of a received file. The checksum of the transfer covers only the bytes
+// that the primary has read, and earlier releases do not verify those.
+func (f *fetch) verify(name string) error {
+	path := f.fs.PathJoin(f.dir, name)
+	err := engine.VerifyFile(f.ctx, f.fs, path)
+	switch {
+	case !errors.Is(err, engine.ErrCorrupt):
+		return err
+	case engine.IsIndexFile(name):
+		f.indexErr = err
+		return nil
+	}
+	return errors.Join(fmt.Errorf("replication: the full sync delivered a corrupt file; keeping the current data: %w", err), f.fs.Remove(path))
 }
 
 func (f *fetch) beginLog(fr *frame) (err error) {

@@ -41,6 +41,9 @@ type Options struct {
 	// OnMessage receives the primary's messages (see Publish) in order. It must not block, or
 	// retain or modify the bytes. If nil, the node does not request messages.
 	OnMessage func(message []byte)
+	// SamePrimary reports whether this replica's data came from its current primary, with no
+	// failover since. If nil, the primary is identified by its address, which is saved in Dir.
+	SamePrimary func() bool
 	// Logger receives log output. If nil, the output is discarded.
 	Logger *slog.Logger
 }
@@ -132,6 +135,9 @@ func NewManager(store *engine.Store, o Options, s Settings) *Manager {
 	m := &Manager{o: o, store: store, sessions: map[*session]context.CancelFunc{}, retained: map[string]*retained{}, smallRepair: smallRepair}
 	m.beginPrimaryTerm()
 	m.SetSettings(s)
+	if !store.Following() {
+		m.forgetSource()
+	}
 	return m
 }
 
@@ -212,6 +218,7 @@ func (m *Manager) Promote() error {
 	}
 	m.beginPrimaryTerm()
 	m.filling.Store(false)
+	m.forgetSource()
 	return engine.DiscardIncoming(m.o.Dir, m.o.FS)
 }
 

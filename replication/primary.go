@@ -120,7 +120,14 @@ func (s *session) run(ctx context.Context) (err error) {
 		return err
 	}
 	d, err := s.decide()
+	// This node is often about to be promoted, and the replica's backoff would then delay writes.
+	for until := time.Now().Add(min(maxBackoff, s.m.timeout()/2)); errors.Is(err, errBehind) && time.Now().Before(until); {
+		if err = wake.Sleep(ctx, behindPoll); err == nil {
+			d, err = s.decide()
+		}
+	}
 	if err != nil {
+		_ = s.w.write(frameError, 0, []byte(err.Error()))
 		return err
 	}
 	s.m.notice("replication: replica connected", "replica", s.hello.nodeID, "address", s.conn.RemoteAddr().String(),
@@ -159,7 +166,14 @@ func (s *session) decide() (decision, error) {
 		return decision{}, err
 	}
 	own := position{start: log.Start(), end: log.Written(), terms: log.Terms()}
+	f := findFork(own, s.hello.position, s.store.Following())
+	if f.cause == forkUpstream && f.at == own.end && f.at < s.hello.end {
+		return decision{}, errBehind
+	}
 	d := decide(own, &s.hello, log.LinkAt)
+	if c := log.Corruption(); c != nil && d.mode != modeFull && d.offset <= c.Offset {
+		d = decision{modeFull, 0, fmt.Sprintf("the log is corrupt at %d", c.Offset)}
+	}
 	if d.mode != modeFull { // a replica that rewinds reconnects for the rest of the log
 		var err error
 		if s.hold, err = log.Hold(d.offset); err != nil {
@@ -175,7 +189,7 @@ func (s *session) decide() (decision, error) {
 			s.m.partialErr.Add(1)
 		}
 	}
-	return d, s.w.write(frameDecision, 0, []byte{byte(d.mode)}, u64(d.offset))
+	return d, s.w.write(frameDecision, 0, []byte{byte(d.mode)}, u64(d.offset), u64(f.at), []byte{byte(f.cause)})
 }
 
 func (s *session) serve(ctx context.Context, d decision) error {
@@ -195,7 +209,7 @@ func (s *session) serve(ctx context.Context, d decision) error {
 
 // stream sends the log starting at from, and follows it as it grows.
 func (s *session) stream(ctx context.Context, from engine.Offset) error {
-	in, err := s.store.Log().ReadRaw(from)
+	in, err := s.store.Log().ReadVerified(from)
 	if err != nil {
 		return err
 	}
@@ -298,14 +312,14 @@ func (s *session) ping(ctx context.Context) error {
 func (s *session) online() bool { return sessionState(s.state.Load()) == stateOnline }
 
 // sendPing sends the written offset, the timestamp of the latest acknowledgement received before
-// that offset was read, and this node's own staleness.
+// that offset was read, this node's own staleness, and its synced offset.
 func (s *session) sendPing(flags byte) error {
-	echo, behind := s.stamp.Load(), time.Duration(0)
+	echo, behind, synced := s.stamp.Load(), time.Duration(0), s.store.Log().Synced()
 	if s.store.Following() {
 		_, behind = s.m.Link()
 	}
 	end := s.store.Log().Written() // read last, so it is no older than echo and behind
-	return s.w.write(framePing, flags, u64(end), u64(echo), u64(uint64(behind)))
+	return s.w.write(framePing, flags, u64(end), u64(echo), u64(uint64(behind)), u64(synced))
 }
 
 // requestAck makes the session request an acknowledgement from its replica.

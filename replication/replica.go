@@ -44,6 +44,9 @@ const (
 	maxReplyLine = 4 << 10
 	minBackoff   = 100 * time.Millisecond
 	maxBackoff   = 5 * time.Second
+	// corruptBackoffFactor lengthens the backoff after a corrupt full sync, because each attempt
+	// reads the files on both nodes.
+	corruptBackoffFactor = 12
 	// maxDiverged is the number of times that the primary's stream may fail to continue the local
 	// log before the replica requests a full sync.
 	maxDiverged = 3
@@ -69,6 +72,10 @@ type link struct {
 	// repairs counts the slot repairs attempted since.
 	ahead   bool
 	repairs int
+	// primarySynced is the primary's synced offset in the last ping. refusal is the last result of
+	// checkDecision.
+	primarySynced engine.Offset
+	refusal       error
 
 	mu      sync.Mutex
 	fresh   freshness
@@ -146,7 +153,11 @@ func (l *link) run(ctx context.Context) {
 			continue
 		}
 		l.m.o.Logger.Warn("replication: link to the primary failed; retrying", "primary", l.address(), "err", err, "after", time.Since(began))
-		_ = wake.Sleep(ctx, backoff(failures))
+		delay := backoff(failures)
+		if errors.Is(err, engine.ErrCorrupt) {
+			delay *= corruptBackoffFactor
+		}
+		_ = wake.Sleep(ctx, delay)
 		failures++
 	}
 }
@@ -281,20 +292,33 @@ func readLine(in *bufio.Reader) (string, error) {
 
 func (c *linkConn) touch() { c.l.lastIO.Store(time.Now().UnixNano()) }
 
-// follow reads the primary's decision and carries it out.
-func (c *linkConn) follow(ctx context.Context) error {
+// readDecision returns the primary's decision, if it is safe to carry out.
+func (c *linkConn) readDecision() (mode, engine.Offset, error) {
 	f, err := c.in.next()
 	if err != nil {
-		return err
+		return 0, 0, err
 	}
 	c.touch()
 	p := f.parse()
 	mode, off := mode(p.u8()), p.u64()
+	common := fork{at: off}
+	if len(p.b) > 0 {
+		common = fork{p.u64(), forkCause(p.u8())}
+	}
 	switch {
 	case f.kind == frameError:
-		return remoteError(&f)
+		return 0, 0, remoteError(&f)
 	case f.kind != frameDecision || !p.ok:
-		return errFrame
+		return 0, 0, errFrame
+	}
+	return mode, off, c.checkDecision(mode, common)
+}
+
+// follow reads the primary's decision and carries it out.
+func (c *linkConn) follow(ctx context.Context) error {
+	mode, off, err := c.readDecision()
+	if err != nil {
+		return err
 	}
 	c.l.m.notice("replication: connected to the primary", "primary", c.l.address(), "mode", mode.String(), "offset", off)
 	if mode == modeRewind && !c.l.ahead {
@@ -340,6 +364,7 @@ func (c *linkConn) follow(ctx context.Context) error {
 func (c *linkConn) stream(ctx context.Context, acksEnded <-chan struct{}) error {
 	c.l.state.Store(int32(linkSync))
 	c.l.markConverged()
+	c.l.saveSource()
 	if c.store.End() == 0 {
 		c.l.m.filling.Store(true)
 	}
@@ -390,6 +415,7 @@ func (c *linkConn) handlePing(f *frame) error {
 	if !p.ok || stamp < 0 || stamp > time.Since(c.began) {
 		return errFrame
 	}
+	c.l.primarySynced = p.u64() // 0 if the primary's release does not send it
 	if !c.pinged {
 		c.pinged, c.catchUpOffset = true, end
 	}
@@ -530,6 +556,10 @@ func (c *linkConn) sendAck() error {
 // rewind truncates the log where it diverges from the primary's. If that is not possible, it
 // arranges for the next connection to request a slot repair or a full sync.
 func (c *linkConn) rewind(ctx context.Context, to engine.Offset) error {
+	if to == 0 && hasData(c.store) { // only a full sync keeps the data until it has a replacement
+		c.l.full = true
+		return errRetry
+	}
 	c.store.PlanTruncation(to)
 	err := c.l.m.replace(ctx, func(dir string, o engine.Options) error {
 		err := engine.Rewind(dir, to, o)
@@ -547,7 +577,8 @@ func (c *linkConn) rewind(ctx context.Context, to engine.Offset) error {
 	case errors.Is(err, engine.ErrAhead) && to > 0:
 		c.l.ahead = true
 		return errRetry
-	case errors.Is(err, engine.ErrAhead) || errors.Is(err, wal.ErrDropped) || errors.Is(err, wal.ErrNotBoundary):
+	case errors.Is(err, engine.ErrAhead), errors.Is(err, wal.ErrDropped), errors.Is(err, wal.ErrNotBoundary),
+		errors.Is(err, wal.ErrCorrupt), errors.Is(err, engine.ErrCorrupt):
 		c.l.m.notice("replication: failed to truncate the diverged log; requesting a full sync", "offset", to, "err", err)
 		c.l.full = true
 		return errRetry
@@ -598,10 +629,14 @@ const progressPeriod = 5 * time.Second
 
 // install replaces the store with the fetched one.
 func (c *linkConn) install(ctx context.Context) error {
+	if err := engine.VerifyIncoming(c.l.m.o.Dir, c.l.m.o.FS); err != nil {
+		return fmt.Errorf("replication: failed to open the fetched store; keeping the current data: %w", err)
+	}
 	if err := c.l.m.replace(ctx, engine.Install); err != nil {
 		return err
 	}
-	c.l.full, c.l.diverged = false, 0
+	c.l.full, c.l.diverged, c.l.primarySynced = false, 0, 0
+	c.l.saveSource()
 	c.l.markConverged()
 	c.l.resetFreshness()
 	c.l.m.filling.Store(false)

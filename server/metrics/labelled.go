@@ -44,6 +44,7 @@ var (
 	configClients  = gauge("redis_config_maxclients", "Value of maxclients")
 	configMemory   = gauge("redis_config_maxmemory", "Value of maxmemory, which has no effect in Cairn")
 	writesRefused  = gauge("cairn_engine_writes_refused", "1 while writes are rejected; INFO engine reports the reason")
+	engineHealth   = gauge("cairn_engine_health", "1 for the current value of engine_health, and 0 for the others", "state")
 	calls          = counter("redis_commands_total", "Calls per command", "cmd")
 	callSeconds    = counter("redis_commands_duration_seconds_total", "Total execution time per command", "cmd")
 	callsRejected  = counter("redis_commands_rejected_calls_total", "Calls rejected before execution", "cmd")
@@ -97,6 +98,9 @@ func (s *scrape) instance() {
 	s.add(configClients, float64(n.Config.MaxClients()))
 	s.add(configMemory, float64(n.Config.MaxMemory()))
 	s.add(writesRefused, boolValue(s.text("engine_writes_refused") != ""))
+	for _, state := range []string{"ok", "corrupt", "unwritable"} {
+		s.add(engineHealth, boolValue(s.text("engine_health") == state), state)
+	}
 }
 
 func boolValue(on bool) float64 {

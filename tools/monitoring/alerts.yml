@@ -35,12 +35,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports that the cluster is down"
           description: "cairn cluster status HOST:PORT reports the cause: slots without an owner, or loss of quorum."
+      - alert: CairnPrimaryLostData
+        expr: cairn_replication_primary_lost_data == 1
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} has data that its primary has lost"
+          description: "This replica may have the last copy. Run cairn cluster status on it for the remedy."
       - alert: CairnDamage
-        expr: cairn_engine_corruptions_total > 0 or cairn_engine_corrupt_records_total > 0
+        expr: cairn_engine_health{state="corrupt"} == 1 or ignoring(state) cairn_engine_corruptions_total > 0 or cairn_engine_corrupt_records_total > 0
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has detected data corruption"
-          description: "Run cairn check on a copy of the data directory, then restore or replace the node."
+          description: "cairn cluster status HOST:PORT names the files and the remedy."
       - alert: CairnDiskFillsUp
         expr: cairn_disk_available_bytes < 0.2 * cairn_disk_total_bytes
         for: 10m

@@ -133,7 +133,11 @@ func (k *Keeper) step() (done bool) {
 	if in.want.Halted || in.want.Primary != "" {
 		k.o.Lease.leading.Store(false)
 	}
-	if next.continues {
+	// While the Raft log is replayed after a restart, the table may show a grant that this node has
+	// long lost. Recording that epoch would make its log appear older than it is.
+	outdated := in.want.Primary == "" && next.act != startLeading &&
+		in.want.Epoch < shared.Locked(k.o.Table, (*topology.Table).LogEpoch)
+	if next.continues && !outdated {
 		k.recordLogEpoch(rep, in.want)
 	}
 	if in.linked || in.want.Primary == "" && in.leased {

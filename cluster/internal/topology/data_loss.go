@@ -10,6 +10,8 @@ package topology
 //     CLUSTER FAILOVER TAKEOVER starts with an empty data set.
 //   - A shard without replicas starts empty, because no other copy exists.
 //
+// A node whose log was repaired is treated in the same way, although it keeps the rest of its data.
+//
 // nodes.conf records the loss until the node has data again. A node that loses nodes.conf is a new
 // node with a new ID. It joins through CLUSTER MEET, and becomes a candidate once it has been
 // assigned a primary and has synced with it.
@@ -30,6 +32,12 @@ func (t *Table) DataLost() bool { return t.me().Lost }
 // LogEpoch returns the epoch of the primary whose log this node's log continues, or 0 if the node
 // has none of its shard's data.
 func (t *Table) LogEpoch() uint64 { return t.logEpoch }
+
+// SamePrimary reports whether this node's log continues its shard's current grant.
+func (t *Table) SamePrimary() bool {
+	s := t.ShardOf(t.self)
+	return s != nil && t.logEpoch != 0 && s.Epoch == t.logEpoch
+}
 
 // SetLogEpoch records that this node's log continues the epoch of role r, and reports whether that
 // changed the table. It does nothing if r is no longer the desired role. The node then has data

@@ -120,6 +120,8 @@ type nodeReport struct {
 	Sync       *syncReport `json:"full_sync,omitempty"`
 	Version    string      `json:"version,omitempty"`
 	Disk       *DiskUsage  `json:"disk,omitempty"`
+	// Storage is the node's engine_health, unless that is "ok".
+	Storage string `json:"engine_health,omitempty"`
 	// DownSeconds is how long the other nodes have had no response from an unreachable node.
 	DownSeconds *int64 `json:"down_seconds,omitempty"`
 }
@@ -196,6 +198,7 @@ func assess(answers []NodeState) *Report {
 	a.checkSlots()
 	a.checkShards()
 	a.checkZones()
+	a.checkStorage()
 	a.checkStrayKeys()
 	a.checkQuarantine()
 	a.checkBackups()
@@ -497,6 +500,7 @@ func (a *assessment) unreachableReason(n NodeEntry) string {
 // addOwnState fills in the fields that the node reports about itself.
 func (n *nodeReport) addOwnState(answer *NodeState) {
 	n.Version, n.Disk = answer.fields["cairn_version"], answer.Disk()
+	n.Storage = answer.storageProblem()
 	if why := answer.fields[writeRejectionField]; why != "" {
 		n.Health, n.Refusal = "refuses writes", trimRejectionReason(why)
 	} else if answer.number("maxdisk_rejecting") > 0 {

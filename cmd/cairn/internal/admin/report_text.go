@@ -112,7 +112,7 @@ type layout struct {
 
 func (r *Report) layout() (l layout) {
 	widen := func(n nodeReport) {
-		l.address, l.health = max(l.address, len(n.displayName())), max(l.health, len(n.Health))
+		l.address, l.health = max(l.address, len(n.displayName())), max(l.health, len(healthText(n)))
 	}
 	for _, s := range r.Shards {
 		widen(s.Primary)
@@ -165,7 +165,7 @@ func (l layout) node(b *strings.Builder, n nodeReport) {
 	if l.standalone {
 		id = ""
 	}
-	line := fmt.Sprintf("  %s  %-*s  %s%-*s  %s", n.Role, l.address, n.displayName(), id, l.health, n.Health, n.metrics())
+	line := fmt.Sprintf("  %s  %-*s  %s%-*s  %s", n.Role, l.address, n.displayName(), id, l.health, healthText(n), n.metrics())
 	fmt.Fprintln(b, strings.TrimRight(line, " "))
 }
 

@@ -53,6 +53,11 @@ func (a *Client) fromPrimary(ctx context.Context, first NodeState) NodeState {
 		return first
 	}
 	if primary := a.Node(ctx, first.Self().Primary); primary.Err == nil && primary.standalone && primary.Self().Primary == "" {
+		// The primary lists only the replicas that are connected, and a problem may prevent that.
+		if first.fields["master_link_status"] != "up" && primary.follower(first.Addr) == nil &&
+			(first.storageProblem() != "" || first.keepsLostData()) {
+			primary.nodes = append(primary.nodes, NodeEntry{ID: first.Addr, addr: first.Addr, Primary: primary.Addr})
+		}
 		return primary
 	}
 	return first

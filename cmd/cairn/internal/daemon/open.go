@@ -67,6 +67,8 @@ func (d *Daemon) openStore() error {
 	}
 	// An earlier start may have created the store, and failed before nodes.conf recorded the loss.
 	d.fresh = d.fresh || o.Follow && store.End() == 0
+	// A node whose log was repaired must defer to the other members of its shard, like an empty one.
+	d.fresh = d.fresh || store.Stats().Recovery.LogRepaired
 	d.store, d.guard = store, datadir.NewGuard(d.env.FS, d.conf.Dir())
 	d.onClose(func() { d.recordCloseErr(d.closeStore()) })
 	return d.serveWeb("pprof-address", d.conf.PprofAddress(), profiles())

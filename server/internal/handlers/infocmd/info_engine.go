@@ -2,11 +2,14 @@ package infocmd
 
 import (
 	"cmp"
+	"errors"
 	"math"
 	"runtime/debug"
 	"strconv"
+	"strings"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/replication"
 	"github.com/cairndb/cairn/server/node"
 )
 
@@ -58,6 +61,10 @@ var engineFields = []EngineField{
 		stat(func(s *engine.Stats) bool { return s.Failed })},
 	{"engine_writes_refused", "", 0, "the reason why writes are rejected (`cairn_engine_writes_refused` is then 1)", "empty", "any text",
 		stat(func(s *engine.Stats) string { return s.ReadOnlyReason })},
+	{"engine_health", "", 0, "`ok`; `corrupt` while a file that was found to be corrupt is in use; or `unwritable` while the disk is full or failing", "`ok`", "any other value: `cairn cluster status` shows the remedy",
+		stat(func(s *engine.Stats) string { return s.Health })},
+	{"engine_corrupt_files", "", 0, "up to 8 of the corrupt files that are in use", "empty", "any text",
+		stat(func(s *engine.Stats) string { return s.CorruptFiles })},
 	{"engine_data_format", "cairn_engine_data_format", 0, "the store's data format; it changes from 1 to 2 when data that needs format 2 is first written", "1 or 2", "",
 		func(n *node.Node, _ *engine.Stats) any { return n.Store.Format() }},
 	{"engine_max_data_format", "cairn_engine_max_data_format", 0, "the newest data format that this release reads", "the same on all nodes", "",
@@ -86,7 +93,7 @@ var engineFields = []EngineField{
 		stat(func(s *engine.Stats) bool { return s.Limit.Full })},
 	{"eviction_sketch_bytes", "cairn_eviction_sketch_bytes", 0, "memory in which an LRU or LFU policy records accesses", "constant", "",
 		stat(func(s *engine.Stats) int64 { return s.Limit.SketchBytes })},
-	{"engine_corruptions", "cairn_engine_corruptions_total", 0, "store files that were found to be corrupt", "0", "above 0: run `cairn check` on a copy of the data directory, then restore or replace the node",
+	{"engine_corruptions", "cairn_engine_corruptions_total", 0, "store files that were found to be corrupt", "0", "above 0: see `engine_health`, and check the disk",
 		stat(func(s *engine.Stats) uint64 { return s.Corruptions })},
 	{"engine_corrupt_records", "cairn_engine_corrupt_records_total", 0, "unreadable records that expiry or reclamation skipped", "0", "above 0: see `engine_corruptions`",
 		stat(func(s *engine.Stats) uint64 { return s.CorruptRecords })},
@@ -143,6 +150,17 @@ var engineFields = []EngineField{
 		func(n *node.Node, _ *engine.Stats) any { return n.Replication.Status().SlotRepairs }},
 	{"replication_log_rewinds", "cairn_replication_log_rewinds_total", 0, "as a replica: times the log was truncated to the last offset shared with the primary", "0, or one after a failover", "",
 		func(n *node.Node, _ *engine.Stats) any { return n.Replication.Status().Rewinds }},
+	{"replication_link_error", "", 0, "as a replica: why the link to the primary is down", "empty", "",
+		func(n *node.Node, _ *engine.Stats) any {
+			if err := linkError(n); err != nil {
+				return strings.Join(strings.Fields(err.Error()), " ")
+			}
+			return ""
+		}},
+	{"replication_primary_lost_data", "cairn_replication_primary_lost_data", 0, "as a replica: whether it does not sync because it has data that its primary has lost", "0", "1: `cairn cluster status` shows the remedy",
+		func(n *node.Node, _ *engine.Stats) any {
+			return errors.Is(linkError(n), replication.ErrPrimaryLostData)
+		}},
 	{"replication_promotions", "cairn_replication_promotions_total", 0, "times this node was promoted to primary since startup", "0 or 1, plus one for each failover to this node", "growing for no known reason",
 		func(n *node.Node, _ *engine.Stats) any { return n.Replication.Promotions.Load() }},
 
@@ -224,6 +242,14 @@ var engineFields = []EngineField{
 		stat(func(s *engine.Stats) uint64 { return s.Stalls })},
 	{"store_stall_msec", "cairn_store_stall_seconds_total", millis, "total duration of write stalls", "rarely grows", "growing for minutes",
 		stat(func(s *engine.Stats) int64 { return s.StallTime.Milliseconds() })},
+}
+
+// linkError returns the error that ended a replica's last connection, unless its link is up.
+func linkError(n *node.Node) error {
+	if l := n.Replication.Status().Link; l != nil && !l.Up {
+		return l.Err
+	}
+	return nil
 }
 
 // level returns the field for one LSM level.

@@ -1,0 +1,86 @@
+package sim
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"path"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/fsutil"
+	"github.com/cairndb/cairn/tools/poll"
+)
+
+// TestPrimaryLosesSyncedLog restarts a primary without writes that its replica has.
+func TestPrimaryLosesSyncedLog(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 2, 1)
+		a, b := nodes[0], nodes[1]
+		write := func(n *Node, value string) {
+			for _, key := range []string{"key", "later"} {
+				eventually(t, n, "SET", key, value)
+				time.Sleep(2 * time.Second) // both nodes sync their logs
+			}
+		}
+		expect := func(n *Node, value string) {
+			awaitRole(t, n, "master", time.Minute)
+			awaitHealthy(t, nodes, 1)
+			if got := do(t, n, "GET", "key"); got != value {
+				t.Fatalf("got %q, want %q", got, value)
+			}
+		}
+
+		// A primary whose log was repaired is replaced automatically.
+		write(a, "in a corrupt record")
+		killAll(nodes)
+		if err := corruptAndRepairLog(a, "in a corrupt record"); err != nil {
+			t.Fatal(err)
+		}
+		startAll(nodes)
+		expect(b, "in a corrupt record")
+
+		// A primary cannot know that its disk was rolled back, but its replica does.
+		snapshot := b.CopyDisk()
+		write(b, "after the snapshot")
+		killAll(nodes)
+		b.Disk = snapshot
+		startAll(nodes)
+		poll.Until(t, "the replica keeps its data", func() bool {
+			return info(t, a, "engine", "replication_primary_lost_data") == "1"
+		})
+		eventually(t, a, "CLUSTER", "FAILOVER", "FORCE")
+		expect(a, "after the snapshot")
+	})
+}
+
+// corruptAndRepairLog corrupts the first record that contains text in the oldest log segment of a
+// stopped node, and repairs the log.
+func corruptAndRepairLog(n *Node, text string) error {
+	names, err := n.Disk.List(path.Join(DataDir, "log"))
+	if err != nil {
+		return err
+	}
+	segment := path.Join(DataDir, "log", slices.Min(names))
+	f, err := n.Disk.Open(segment)
+	if err != nil {
+		return err
+	}
+	content, err := io.ReadAll(f)
+	content = bytes.Replace(content, []byte(text), make([]byte, len(text)), 1)
+	if err := errors.Join(err, f.Close(), fsutil.WriteFile(n.Disk, segment, content)); err != nil {
+		return err
+	}
+	plan, err := engine.PlanLogRepair(DataDir, engine.Options{FS: n.Disk})
+	if err != nil {
+		return err
+	}
+	defer plan.Close()
+	if plan.Damage == nil {
+		return errors.New("the log is intact")
+	}
+	_, err = plan.Apply()
+	return err
+}

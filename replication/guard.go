@@ -1,0 +1,155 @@
+package replication
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/fsutil"
+	wal "github.com/cairndb/cairn/engine/log"
+)
+
+// A replica discards the records that its primary lacks. That is correct after a failover, and
+// after a power failure in which the primary lost records that it had not synced. But if the same
+// primary returns without data that it had synced, the replica may have the last copy. It then
+// keeps its data and does not sync until an operator has chosen between the two histories.
+
+// ErrPrimaryLostData is the LinkStatus.Err of a replica that does not sync because it has data that
+// its primary has lost.
+var ErrPrimaryLostData = errors.New("replication: the primary has lost data that this replica has")
+
+// errBehind rejects a replica that is ahead of this node while this node is a replica too. The
+// extra records have not diverged, and may be about to arrive.
+var errBehind = errors.New("this node is a replica, and has not reached the end of your log yet")
+
+// behindPoll is how often a session checks whether errBehind still applies.
+const behindPoll = 20 * time.Millisecond
+
+// forkCause is the reason why the primary's log does not continue like the replica's.
+type forkCause byte
+
+const (
+	forkUnknown   forkCause = iota // the primary's release does not report it
+	forkPromotion                  // also if the logs have not diverged
+	forkRestart
+	forkLogRepair
+	forkUpstream // the primary is itself a replica, and has accepted the history of its own primary
+)
+
+// fork is the end of the history that a replica shares with its primary.
+type fork struct {
+	at    engine.Offset
+	cause forkCause
+}
+
+// findFork compares the primary's position with the replica's.
+func findFork(primary, replica position, following bool) fork {
+	f := fork{wal.CommonPoint(primary.terms, primary.end, replica.terms, replica.end), forkPromotion}
+	i := slices.IndexFunc(primary.terms, func(t wal.Term) bool { return t.Start == f.at })
+	switch {
+	case following:
+		f.cause = forkUpstream
+	case i >= 0 && engine.BeganWithLogRepair(primary.terms[i]):
+		f.cause = forkLogRepair
+	case i >= 0 && engine.BeganWithRestart(primary.terms[i]):
+		f.cause = forkRestart
+	}
+	return f
+}
+
+// checkDecision returns ErrPrimaryLostData if carrying out the primary's decision could destroy the
+// last copy of synced data.
+func (c *linkConn) checkDecision(mode mode, f fork) error {
+	l := c.l
+	if mode == modePartial || !l.samePrimary() || !hasData(c.store) {
+		l.refusal = nil
+		return nil
+	}
+	if mode == modeFull && f.cause == forkUnknown { // so is f.at
+		return l.refusal
+	}
+	l.refusal = nil
+	if loss := c.describeLoss(f); loss != "" {
+		l.refusal = fmt.Errorf("%w: %s; keeping the data, see cairn cluster status", ErrPrimaryLostData, loss)
+	}
+	return l.refusal
+}
+
+// describeLoss returns the evidence that the primary has lost synced data, or "" if there is none.
+func (c *linkConn) describeLoss(f fork) string {
+	// An address may move to another node in a failover, so it does not prove a restart.
+	restarted := f.cause == forkRestart || c.l.m.o.SamePrimary != nil
+	switch {
+	case f.at >= c.store.End() || f.cause == forkUpstream:
+		return ""
+	case f.at == 0:
+		return "its data directory was emptied or replaced"
+	case f.cause == forkLogRepair:
+		return fmt.Sprintf("its log was repaired, and lacks offsets %d to %d", f.at, c.store.End())
+	case restarted && (c.l.primarySynced > f.at || syncedBeyond(c.store.Log(), f.at)):
+		return fmt.Sprintf("its log lacks synced records after offset %d", f.at)
+	}
+	return ""
+}
+
+// syncedBeyond reports whether the records after off show that their writer had synced its log
+// beyond off.
+func syncedBeyond(log *wal.Log, off engine.Offset) bool {
+	cur, err := log.Read(max(off, log.Start()))
+	if err != nil {
+		return false
+	}
+	defer cur.Close()
+	for {
+		if rec, err := cur.Next(); err != nil || rec.Synced > off {
+			return err == nil
+		}
+	}
+}
+
+func hasData(s *engine.Store) bool {
+	_, bytes := s.CopySize(nil)
+	return bytes > 0
+}
+
+// sourceFile holds the address of the primary from which a standalone replica has its data. Any
+// other address is an operator's request to replace that data.
+const sourceFile = "REPLICA-OF"
+
+func (m *Manager) sourcePath() string { return m.o.FS.PathJoin(m.o.Dir, sourceFile) }
+
+// samePrimary reports whether the store's data came from the link's primary.
+func (l *link) samePrimary() bool {
+	if same := l.m.o.SamePrimary; same != nil {
+		return same()
+	}
+	f, err := l.m.o.FS.Open(l.m.sourcePath())
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	address, _ := io.ReadAll(io.LimitReader(f, maxReplyLine))
+	return string(address) == l.address()
+}
+
+// saveSource records that the store continues the log of the link's primary. A failure does not
+// stop replication, which may be needed to free disk space.
+func (l *link) saveSource() {
+	if l.m.o.SamePrimary != nil || l.samePrimary() {
+		return
+	}
+	if err := fsutil.ReplaceFile(l.m.o.FS, l.m.sourcePath(), []byte(l.address())); err != nil {
+		l.m.o.Logger.Warn("replication: failed to save the primary's address; this replica will sync even if the primary loses its data", "err", err)
+	}
+}
+
+// forgetSource undoes saveSource when the node becomes a primary.
+func (m *Manager) forgetSource() {
+	if err := m.o.FS.Remove(m.sourcePath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		m.o.Logger.Warn("replication: failed to remove the former primary's address", "err", err)
+	}
+}
