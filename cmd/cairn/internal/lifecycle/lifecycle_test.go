@@ -166,7 +166,7 @@ func (f *fixture) check(nodes, shards int) {
 	if err != nil || r.Health != admin.Healthy || r.Nodes != nodes || len(r.Shards) != shards {
 		f.Fatalf("want %d healthy nodes in %d shards: %v\n%v", nodes, shards, err, r)
 	}
-	if r.Group.Voters%2 == 0 {
+	if r.Group != nil && r.Group.Voters%2 == 0 {
 		f.Fatalf("the Raft group is still changing its voters:\n%v", r)
 	}
 	f.checkKeys()

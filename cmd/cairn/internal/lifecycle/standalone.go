@@ -226,6 +226,7 @@ func (o *Operator) failoverStandalone(ctx context.Context, f Failover) (*Plan, e
 		}
 		if err == nil {
 			nodes := append(o.followers(ctx, p, next), next)
+			warnAboutChains(p, nodes[:len(nodes)-1], next)
 			o.planPersist(p, slices.DeleteFunc(nodes, func(n *profile) bool { return n.info("config_file") == "" }))
 		}
 	case f.Demote:
@@ -239,6 +240,17 @@ func (o *Operator) failoverStandalone(ctx context.Context, f Failover) (*Plan, e
 	p.Result = fmt.Sprintf("%s is the primary.", next)
 	p.verify = func(ctx context.Context) error { return o.awaitPrimaries(ctx, next) }
 	return p.checked()
+}
+
+// warnAboutChains reports replicas of replicas. An interrupted failover leaves them behind, but they
+// may also be intended.
+func warnAboutChains(p *Plan, replicas []*profile, primary *profile) {
+	host, port, _ := net.SplitHostPort(primary.Addr)
+	for _, r := range replicas {
+		if admin.Number(r.state.Fields()["connected_slaves"]) > 0 {
+			p.warn("The replica %s has replicas of its own. If they should follow the primary, run REPLICAOF %s %s on them.", r, host, port)
+		}
+	}
 }
 
 func (o *Operator) planStandalonePromotion(ctx context.Context, p *Plan, n *profile, force bool) error {
