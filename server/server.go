@@ -49,6 +49,8 @@ type Options struct {
 	OnMigrationStep func(step string)
 	// SearchMemory is node.Options.SearchMemory.
 	SearchMemory int64
+	// SearchDocumentMemory is node.Options.SearchDocumentMemory.
+	SearchDocumentMemory int64
 	// ClientMemory returns the size of the memory budget for all clients, in bytes. It is called
 	// periodically. The default is maxmemory-clients, or 1 GiB.
 	ClientMemory func() int64
@@ -145,6 +147,7 @@ func New(o Options) (_ *Server, err error) {
 			Store: o.Store, Config: o.Config, Cluster: o.Cluster, Users: o.Users, RunID: o.RunID,
 			Commands: o.Commands.Rows(), Logger: o.Logger,
 			Network: o.Network, FS: o.FS, OnMigrationStep: o.OnMigrationStep, SearchMemory: o.SearchMemory,
+			SearchDocumentMemory: o.SearchDocumentMemory,
 		}),
 		stopped: make(chan struct{}),
 		done:    make(chan struct{}),

@@ -53,7 +53,7 @@ func newFixture(t testing.TB, segmentDocs int) *fixture {
 	must(t, err)
 	t.Cleanup(func() { must(t, f.store.Close()) })
 	f.store.SetActiveExpire(false)
-	f.indexes, err = index.Open(f.store, index.Options{SegmentDocs: segmentDocs})
+	f.indexes, err = index.Open(f.store, index.Options{SegmentDocs: segmentDocs, DocumentMemory: 8 << 20})
 	must(t, err)
 	t.Cleanup(func() { must(t, f.indexes.Close()) })
 	f.shard = NewShard(f.store, f.indexes, func() Limits { return f.limits })

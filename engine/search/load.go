@@ -38,7 +38,32 @@ func (doc *stored) bytes() int {
 
 // read returns the indexed values of a key and, if loader is not nil, the values to return to the
 // client. Both are read under one lock.
-func (x *run) read(name []byte, loader *source.Loader) (doc stored, err error) {
+func (x *run) read(name []byte, loader *source.Loader) (stored, error) {
+	values, _ := x.shard.indexes.DocumentLimits()
+	rowBytes := int(min(cmp.Or(x.limits.MaxBytes, source.MaxBytes), source.MaxBytes))
+	x.profile.Loaded++
+	if !x.mayReadLarge() {
+		doc, err := x.readWithin(name, loader, min(values, x.smallBytes()), min(rowBytes, x.smallBytes()))
+		if !errors.Is(err, source.ErrTooLarge) {
+			return doc, err
+		}
+		if err := x.awaitTurn(); err != nil {
+			return stored{}, err
+		}
+	}
+	doc, err := x.readWithin(name, loader, values, rowBytes)
+	switch {
+	case !errors.Is(err, source.ErrTooLarge):
+	case !doc.found: // the index excludes the key
+		err = nil
+	case rowBytes < source.MaxBytes:
+		err = x.memory.Exceeded()
+	}
+	return doc, err
+}
+
+// readWithin is like read, with limits for the indexed and the returned values.
+func (x *run) readWithin(name []byte, loader *source.Loader, values, rowBytes int) (doc stored, err error) {
 	t, k := x.txn, engine.Key{Slot: keys.Slot(name), Name: name}
 	if x.ownTxn {
 		t.SetNoTouch(loader == nil) // for eviction, only results count as accessed
@@ -51,17 +76,16 @@ func (x *run) read(name []byte, loader *source.Loader) (doc stored, err error) {
 	}
 	k.DB = x.shard.store.DB(x.q.DB)
 	x.barrier = max(x.barrier, t.Barrier())
-	x.profile.Loaded++
-	doc.raw, doc.found, err = source.Extract(t, k, x.schema)
-	if errors.Is(err, source.ErrTooLarge) {
-		return stored{}, nil
+	if x.mayReadLarge() {
+		doc.raw, doc.found, err = source.ExtractWithin(t, k, x.schema, values)
+	} else {
+		doc.raw, doc.found, err = source.ExtractSmall(t, k, x.schema, values)
 	}
-	if err == nil && doc.found && loader != nil {
-		limit := min(cmp.Or(x.limits.MaxBytes, source.MaxBytes), source.MaxBytes)
-		doc.row, err = loader.LoadWithin(t, k, int(limit))
-		if limit < source.MaxBytes && errors.Is(err, source.ErrTooLarge) {
-			err = x.memory.Exceeded()
-		}
+	if err != nil {
+		return stored{}, err
+	}
+	if doc.found && loader != nil {
+		doc.row, err = loader.LoadWithin(t, k, rowBytes)
 	}
 	return doc, err
 }
@@ -71,15 +95,21 @@ func (doc *stored) has(fingerprint uint64) bool {
 }
 
 // analyze returns the document for one state of a key, or nil if the index would exclude it.
-func (x *run) analyze(name []byte, doc stored) *schema.Document {
+func (x *run) analyze(name []byte, doc stored) (*schema.Document, error) {
 	if !doc.found {
-		return nil
+		return nil, nil
 	}
-	d, err := x.schema.Analyze(name, doc.raw)
-	if err != nil {
-		return nil
+	if !x.mayReadLarge() {
+		if d, err := x.schema.AnalyzeWithin(name, doc.raw, x.smallBytes()); !errors.Is(err, schema.ErrTooLarge) {
+			return d, nil
+		}
+		if err := x.awaitTurn(); err != nil {
+			return nil, err
+		}
 	}
-	return d
+	_, memory := x.shard.indexes.DocumentLimits()
+	d, _ := x.schema.AnalyzeWithin(name, doc.raw, memory) // an error excludes the key
+	return d, nil
 }
 
 // load reads a candidate. If its key has changed, it evaluates the query on the new state, updates
@@ -92,7 +122,7 @@ func (x *run) load(ctx context.Context, c *plan.Candidate, loader *source.Loader
 	if err != nil || doc.has(c.Fingerprint) {
 		return doc.row, nil, err == nil, err
 	}
-	if changed = x.analyze(c.Key, doc); changed != nil {
+	if changed, err = x.analyze(c.Key, doc); changed != nil {
 		ok, err = x.matches.Reevaluate(ctx, c, changed, o)
 	}
 	return doc.row, changed, ok, err
@@ -136,9 +166,9 @@ func (x *run) storedVectors(name []byte, fingerprint uint64, field int) ([][]flo
 		v, err := vector.Decode(nil, x.schema.Fields[field].Vector.Type, doc.raw[field][0])
 		return [][]float32{v}, err
 	}
-	d := x.analyze(name, doc)
+	d, err := x.analyze(name, doc)
 	if d == nil || !unchanged && !x.parsed.Matches(d) {
-		return nil, nil
+		return nil, err
 	}
 	return d.Fields[field].Vectors, nil
 }

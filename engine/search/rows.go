@@ -26,15 +26,17 @@ type Rows struct {
 	loader   *source.Loader
 	loads    bool // every key is loaded
 
-	cursor    *plan.Cursor // nil for KNN
-	batch     []plan.Candidate
-	preloaded int           // how many candidates of batch are preloaded
-	skipped   index.SlotSet // see TakeSkipped
+	cursor      *plan.Cursor // nil for KNN
+	batch       []plan.Candidate
+	preloaded   int           // how many candidates of batch are preloaded
+	skipped     index.SlotSet // see TakeSkipped
+	fingerprint uint64
 }
 
 // Rows runs a query. If t is not nil, the result must be closed before t's command ends.
 func (s *Shard) Rows(ctx context.Context, t *engine.Txn, q *Query, w Wanted) (*Rows, error) {
-	r := &Rows{x: s.newRun(t, q)}
+	r := &Rows{x: s.newRun(ctx, t, q)}
+	defer r.x.endTurn()
 	if err := r.start(ctx, w); err != nil {
 		r.x.close()
 		return nil, MapTimeout(err)
@@ -104,6 +106,8 @@ func sortKeyEqualsValue(s *schema.Schema, f *schema.Field) bool {
 // Next returns the next row, which belongs to the caller, or false at the end. It skips documents
 // that no longer match.
 func (r *Rows) Next(ctx context.Context) (expr.Row, bool, error) {
+	r.x.ctx = ctx
+	defer r.x.endTurn()
 	for r.x.view != nil {
 		if len(r.batch) == 0 {
 			if r.cursor == nil {
@@ -121,6 +125,7 @@ func (r *Rows) Next(ctx context.Context) (expr.Row, bool, error) {
 		c := &r.batch[0]
 		r.batch, r.preloaded = r.batch[1:], max(0, r.preloaded-1)
 		if row, ok, err := r.row(ctx, c); ok || err != nil {
+			r.fingerprint = c.Fingerprint
 			return row, ok, MapTimeout(err)
 		}
 	}
@@ -179,6 +184,9 @@ func (r *Rows) appendIndexed(row expr.Row, c *plan.Candidate, changed *schema.Do
 	}
 	return row, complete, nil
 }
+
+// Fingerprint returns the fingerprint of the document that Next has returned last.
+func (r *Rows) Fingerprint() uint64 { return r.fingerprint }
 
 // TakeSkipped returns the slots in which Next has skipped a document since the last call.
 func (r *Rows) TakeSkipped() (slots index.SlotSet) {

@@ -18,7 +18,7 @@ const preloadHits = 64
 // Search returns the shard's best Offset+Limit hits, or all k for KNN. Gather turns the results of
 // one or more shards into the answer.
 func (s *Shard) Search(ctx context.Context, t *engine.Txn, r *Request) (*Result, error) {
-	x := &searchRun{run: s.newRun(t, &r.Query), r: r}
+	x := &searchRun{run: s.newRun(ctx, t, &r.Query), r: r}
 	defer x.close()
 	if r.Offset < 0 || r.Limit < 0 {
 		return nil, fmt.Errorf("LIMIT %d %d is negative", r.Offset, r.Limit)

@@ -42,7 +42,7 @@ func (f *fixture) expect(r *Request, want string) {
 
 // searchWithChange runs change after the matches of r are found, and before they are loaded.
 func (f *fixture) searchWithChange(r *Request, change func()) string {
-	x := &searchRun{run: f.shard.newRun(nil, &r.Query), r: r}
+	x := &searchRun{run: f.shard.newRun(f.t.Context(), nil, &r.Query), r: r}
 	defer x.close()
 	must(f.t, x.match(f.t.Context(), false))
 	change()

@@ -53,7 +53,7 @@ type SeriesOptions struct {
 // depends. The result is never partial: unless o.Scan is set, the error is index.ErrNoIndex or
 // ErrLabelsIndexing until LabelIndex is complete.
 func (s *Shard) Series(ctx context.Context, t *engine.Txn, r *SeriesRequest, o SeriesOptions) ([]SeriesRows, engine.Offset, error) {
-	x := &seriesRun{run: s.newRun(t, &Query{DB: o.DB, Index: LabelIndex, Slots: o.Slots}), r: r, o: o, groups: groups{}}
+	x := &seriesRun{run: s.newRun(ctx, t, &Query{DB: o.DB, Index: LabelIndex, Slots: o.Slots}), r: r, o: o, groups: groups{}}
 	defer x.close()
 	find := x.lookUp
 	if o.Scan {

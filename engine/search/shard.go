@@ -24,17 +24,18 @@ const backfillWarning = "The index is still being built; results may be incomple
 // wait until the index reflects all earlier writes, and lock one slot at a time. Otherwise they
 // never wait, and see the writes of t.
 type Shard struct {
-	store   *engine.Store
-	indexes *index.Manager
-	limits  func() Limits
-	cache   *plan.Cache
-	txns    sync.Pool
-	running atomic.Int64 // see plan.Account
+	store     *engine.Store
+	indexes   *index.Manager
+	limits    func() Limits
+	cache     *plan.Cache
+	txns      sync.Pool
+	running   atomic.Int64  // see plan.Account
+	largeTurn chan struct{} // see large.go
 }
 
 // NewShard returns a Shard for the indexes of a store. It calls limits for every query.
 func NewShard(store *engine.Store, m *index.Manager, limits func() Limits) *Shard {
-	s := &Shard{store: store, indexes: m, limits: limits}
+	s := &Shard{store: store, indexes: m, limits: limits, largeTurn: make(chan struct{}, 1)}
 	s.cache = plan.NewCache(func() int64 { return limits().CacheBytes })
 	s.txns.New = func() any { return store.NewTxn() }
 	return s
@@ -55,7 +56,7 @@ func (s *Shard) Count(ctx context.Context, t *engine.Txn, q *Query) (int64, engi
 // TagValues returns the distinct tags of a field in ascending order, and the log offset on which
 // they depend. It ignores the text of q.
 func (s *Shard) TagValues(ctx context.Context, t *engine.Txn, q *Query, field string) ([]string, engine.Offset, error) {
-	x := s.newRun(t, q)
+	x := s.newRun(ctx, t, q)
 	defer x.close()
 	if err := x.openView(ctx); err != nil {
 		return nil, 0, MapTimeout(err)
@@ -73,12 +74,14 @@ func (s *Shard) TagValues(ctx context.Context, t *engine.Txn, q *Query, field st
 
 // run is the state of one query on a shard.
 type run struct {
+	ctx     context.Context // of the current call, for the callbacks of package plan
 	shard   *Shard
 	q       *Query
 	limits  Limits
 	memory  plan.Account
 	txn     *engine.Txn
 	ownTxn  bool // txn is from the pool, and locks each slot that it reads
+	hasTurn bool // see large.go
 	barrier engine.Offset
 
 	view    *index.View
@@ -92,8 +95,8 @@ type run struct {
 	lapEnd  time.Time
 }
 
-func (s *Shard) newRun(t *engine.Txn, q *Query) *run {
-	x := &run{shard: s, q: q, limits: s.limits(), txn: t, lapEnd: time.Now()}
+func (s *Shard) newRun(ctx context.Context, t *engine.Txn, q *Query) *run {
+	x := &run{ctx: ctx, shard: s, q: q, limits: s.limits(), txn: t, lapEnd: time.Now()}
 	x.memory = plan.Account{Limit: x.limits.MaxBytes, Shared: &s.running}
 	if t == nil {
 		x.txn, x.ownTxn = s.txns.Get().(*engine.Txn), true
@@ -104,6 +107,7 @@ func (s *Shard) newRun(t *engine.Txn, q *Query) *run {
 
 // close releases the query's resources. It is idempotent.
 func (x *run) close() {
+	x.endTurn()
 	x.memory.Release()
 	if x.view != nil {
 		x.view.Release()

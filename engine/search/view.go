@@ -90,8 +90,12 @@ func (x *run) addCurrent(ctx context.Context, names [][]byte) error {
 		if err != nil {
 			return err
 		}
+		d, err := x.analyze(name, doc)
+		if err != nil {
+			return err
+		}
 		before := mem.Bytes()
-		if d := x.analyze(name, doc); d != nil {
+		if d != nil {
 			live.Add(mem.Add(d, keys.Slot(name)))
 		}
 		if err := x.memory.Charge(int64(mem.Bytes() - before)); err != nil {

@@ -155,7 +155,9 @@ type Options struct {
 	// SearchMemory is the memory budget of search in bytes. The default is search-memory or, if that
 	// is not set, 64 MiB.
 	SearchMemory int64
-	Logger       *slog.Logger
+	// SearchDocumentMemory limits the memory for indexing one document. The default is 160 MiB.
+	SearchDocumentMemory int64
+	Logger               *slog.Logger
 }
 
 // New creates a Node. Call it before the store receives traffic, because the node registers for the
@@ -213,7 +215,7 @@ func New(o Options) *Node {
 	n.Replication = newReplication(n)
 	n.Events = &Events{node: n}
 	n.Events.MaxBytes.Store(defaultMaxEventBytes)
-	n.newSearch(o.SearchMemory)
+	n.newSearch(o.SearchMemory, o.SearchDocumentMemory)
 	n.followImportMode() // before adopt, which would otherwise resume expiry for a moment
 	n.adopt(store)
 	n.Events.watchConfig()

@@ -16,10 +16,11 @@ import (
 // defaultSearchMemory applies if neither the host program nor search-memory sets a budget.
 const defaultSearchMemory = 64 << 20
 
-func (n *Node) newSearch(memory int64) {
+func (n *Node) newSearch(memory, documentMemory int64) {
 	n.Search = searchnet.New(searchnet.Options{
 		Config: n.Config, Cluster: n.Cluster, FS: n.fs, Host: searchHost{n}, Logger: n.Logger,
 		Memory: cmp.Or(memory, n.Config.SearchMemory(), defaultSearchMemory), ClientMemory: n.ClientMemory,
+		DocumentMemory: documentMemory,
 	})
 }
 

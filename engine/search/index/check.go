@@ -31,8 +31,10 @@ func (r *Report) problem(format string, args ...any) {
 }
 
 // Check compares the indexes on the disk with the keys. It changes neither. The store must have no
-// Manager and no writer.
+// Manager and no writer. Keys beyond o.DocumentMemory are not compared. It defaults to the lowest
+// limit that the node which built the indexes can have had.
 func Check(ctx context.Context, store *engine.Store, o Options) (r Report, err error) {
+	o.DocumentMemory = max(o.DocumentMemory, minDocumentMemory)
 	m := newManager(store, o)
 	defer m.cancel(nil)
 	m.resources.ReadOnly = true
@@ -106,7 +108,7 @@ func (f *follower) checkSlots(ctx context.Context, ix *index, slots *roaring.Bit
 		for _, d := range differences {
 			_, queued := ix.queue.names[d.name]
 			switch {
-			case queued || err != nil:
+			case queued || err != nil || isTooLarge(d.failure):
 			case d.old != nil && d.new != nil:
 				r.problem("index %q: the document of key %q is out of date", ix.name.name, d.name)
 			case d.old != nil:

@@ -57,7 +57,7 @@ func (u *unflushed) markDirty() {
 
 // mustAwaitFlush reports whether indexing has to pause until a flush has freed memory.
 func (f *follower) mustAwaitFlush() bool {
-	return f.flush != nil && f.flushErr == nil && f.unflushed.growing >= f.m.share(segmentShare)
+	return f.flush != nil && f.flushErr == nil && f.unflushed.growing >= f.m.share(segmentShare) || f.flushingLargeDocument()
 }
 
 // flushBytes is the size of the memory segments that triggers a flush.
@@ -66,7 +66,8 @@ func (f *follower) flushBytes() int { return f.m.share(segmentShare) * 3 / 4 }
 // mayVerify reports whether there is memory for verification. It leaves some for queued keys, so
 // that a backfill does not make queries wait for flushes.
 func (f *follower) mayVerify() bool {
-	return !f.outOfMemory() && (f.flush == nil || f.flushErr != nil || f.unflushed.growing < f.flushBytes())
+	return !f.outOfMemory() && !f.flushingLargeDocument() &&
+		(f.flush == nil || f.flushErr != nil || f.unflushed.growing < f.flushBytes())
 }
 
 // outOfMemory reports whether the memory segments are full and cannot be flushed.

@@ -64,6 +64,8 @@ type Options struct {
 	Dir string
 	// Memory is search-memory in bytes. The indexes use up to five eighths of it.
 	Memory int64
+	// DocumentMemory limits the additional memory for analyzing and indexing one document, in bytes.
+	DocumentMemory int64
 	// MaxBacklog limits the estimated time needed to index the queued keys. Above the limit, writes
 	// to an index's keys wait. If MaxBacklog is zero, writes wait only while the queues use too
 	// much memory.
@@ -170,6 +172,7 @@ func newManager(store *engine.Store, o Options) *Manager {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.retention, o.smallDB = cmp.Or(o.retention, time.Minute), cmp.Or(o.smallDB, 10_000)
 	o.flushWork, o.flushAge = cmp.Or(o.flushWork, flushWork), cmp.Or(o.flushAge, flushAge)
+	o.DocumentMemory = max(cmp.Or(o.DocumentMemory, defaultDocumentMemory), minDocumentMemory)
 	if o.FS == nil {
 		o.FS = m.resources.FS
 	}

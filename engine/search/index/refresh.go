@@ -127,10 +127,7 @@ func (f *follower) compare(ix *index, names []string) ([]difference, error) {
 	differences := make([]difference, len(names))
 	errs := make([]error, max(1, min(runtime.GOMAXPROCS(0)/2, maxWorkers, len(names)/keysPerWorker)))
 	f.txn(len(errs) - 1)
-	limit := source.MaxBytes
-	if len(errs) > 1 {
-		limit = min(f.m.share(workerShare)/len(errs), limit)
-	}
+	limits := f.m.workerLimits(len(errs))
 	var next, bytes atomic.Int64
 	work := func(worker int) {
 		defer guard.Recover(&errs[worker])
@@ -141,7 +138,7 @@ func (f *follower) compare(ix *index, names []string) ([]difference, error) {
 			}
 			var size int
 			differences[i].name = names[i]
-			size, errs[worker] = differences[i].compute(f.txns[worker], ix, readers, limit)
+			size, errs[worker] = differences[i].compute(f.txns[worker], ix, readers, limits)
 			if bytes.Add(int64(size)) >= batchBytes || time.Now().After(deadline) {
 				return
 			}
@@ -158,13 +155,13 @@ func (f *follower) compare(ix *index, names []string) ([]difference, error) {
 	if i := slices.IndexFunc(differences, func(d difference) bool { return d.large }); i >= 0 && err == nil {
 		differences = differences[:i+1]
 		differences[i] = difference{name: names[i]}
-		_, err = differences[i].compute(f.txns[0], ix, readers, source.MaxBytes)
+		_, err = differences[i].compute(f.txns[0], ix, readers, f.m.workerLimits(1))
 	}
 	return differences, err
 }
 
 // compute compares a key with its document, and returns the size of its indexed values.
-func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader, limit int) (size int, err error) {
+func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader, limits workerLimits) (size int, err error) {
 	key := []byte(d.name)
 	var fingerprint uint64
 	for i := len(readers) - 1; i >= 0 && d.old == nil; i-- {
@@ -185,12 +182,12 @@ func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader,
 		d.old = nil
 		return 0, nil
 	}
-	raw, exists, err := extract(t, ix, key, limit)
+	raw, exists, err := extract(t, ix, key, limits)
 	switch {
-	case errors.Is(err, source.ErrTooLarge) && limit < source.MaxBytes:
-		d.large = true
+	case isTooLarge(err):
+		d.exceeded(err, limits)
 		return batchBytes, nil
-	case errors.Is(err, source.ErrTooLarge), errors.Is(err, engine.ErrCorrupt):
+	case errors.Is(err, engine.ErrCorrupt):
 		d.failure = err
 		return 0, nil
 	case err != nil || !exists:
@@ -199,8 +196,11 @@ func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader,
 		d.old = nil
 		return 0, nil
 	}
-	if d.new, err = ix.schema.Analyze(key, raw); err != nil {
-		if d.new = nil; !errors.Is(err, schema.ErrFiltered) {
+	if d.new, err = ix.schema.AnalyzeWithin(key, raw, limits.memory); isTooLarge(err) {
+		d.exceeded(err, limits)
+		return batchBytes, nil
+	} else if err != nil {
+		if !errors.Is(err, schema.ErrFiltered) {
 			d.failure = err
 		}
 		return 0, nil
@@ -213,11 +213,14 @@ func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader,
 	return size, nil
 }
 
-func extract(t *engine.Txn, ix *index, key []byte, limit int) (schema.Raw, bool, error) {
+func extract(t *engine.Txn, ix *index, key []byte, limits workerLimits) (schema.Raw, bool, error) {
 	k := engine.Key{Slot: keys.Slot(key), DB: ix.physical, Name: key}
 	t.Lock([]uint16{k.Slot}, false)
 	defer t.Discard()
-	return source.ExtractWithin(t, k, ix.schema, limit)
+	if limits.shared {
+		return source.ExtractSmall(t, k, ix.schema, limits.values)
+	}
+	return source.ExtractWithin(t, k, ix.schema, limits.values)
 }
 
 // apply replaces a key's document. Views see the change atomically.

@@ -30,6 +30,12 @@ const (
 // Analyze returns the document for a key whose Inputs have the values r. The error is ErrFiltered,
 // or describes a value that does not fit its field. Analyze is safe for concurrent use.
 func (s *Schema) Analyze(key []byte, r Raw) (*Document, error) {
+	return s.AnalyzeWithin(key, r, math.MaxInt)
+}
+
+// AnalyzeWithin is like Analyze, but stops with ErrTooLarge as soon as the memory needed to analyze
+// and index the document exceeds limit bytes. The outcome depends only on the arguments.
+func (s *Schema) AnalyzeWithin(key []byte, r Raw, limit int) (*Document, error) {
 	if len(r) != len(s.inputs) {
 		return nil, fmt.Errorf("got %d inputs for a schema with %d", len(r), len(s.inputs))
 	}
@@ -38,7 +44,7 @@ func (s *Schema) Analyze(key []byte, r Raw) (*Document, error) {
 	}
 	a := analyzers.Get().(*analyzer)
 	defer a.release()
-	a.schema, a.language, a.position = s, s.language, 0
+	a.schema, a.language, a.position, a.memoryLeft = s, s.language, 0, limit
 	a.doc = &Document{
 		Key: bytes.Clone(key), Fingerprint: r.Fingerprint(), Score: float32(s.Score),
 		Fields: make([]Values, len(s.Fields)),
@@ -126,6 +132,9 @@ func (a *analyzer) addField(f *Field, out *Values, values [][]byte) error {
 		if err != nil {
 			return err
 		}
+		if a.exhausted() {
+			return ErrTooLarge
+		}
 	}
 	if f.NoIndex {
 		out.Numbers, out.Points = nil, nil
@@ -142,7 +151,7 @@ func (a *analyzer) addMatch(v json.Value) error {
 	if a.field.Type == Vector {
 		return a.addArrayVector(v)
 	}
-	for c := v.Cursor(0); c.Next(); {
+	for c := v.Cursor(0); !a.exhausted() && c.Next(); {
 		if err := a.addScalar(c.Value); err != nil {
 			return err
 		}
@@ -183,6 +192,7 @@ func (a *analyzer) addString(p []byte) error {
 		if err != nil {
 			return err
 		}
+		a.memoryLeft -= pointCost
 		a.out.Points = append(a.out.Points, point)
 	case Text:
 		if !f.NoIndex {
@@ -200,6 +210,7 @@ func (a *analyzer) addString(p []byte) error {
 		} else if !f.Sortable && len(p) > MaxSortBytes {
 			p = p[:f.truncatedSortBytes()]
 		}
+		a.memoryLeft -= textByteCost * len(p)
 		a.out.Sort = expr.StringValue(string(p))
 	}
 	return nil
@@ -212,7 +223,13 @@ func (a *analyzer) addNumber(n float64) {
 	if len(a.out.Numbers) == 0 {
 		a.out.Sort = expr.NumberValue(n)
 	}
+	a.memoryLeft -= numberCost
 	a.out.Numbers = append(a.out.Numbers, n)
+}
+
+func (a *analyzer) addVector(v []float32) {
+	a.memoryLeft -= vectorCost + dimensionCost*len(v)
+	a.out.Vectors = append(a.out.Vectors, v)
 }
 
 func (a *analyzer) addBlobVector(p []byte) error {
@@ -224,7 +241,7 @@ func (a *analyzer) addBlobVector(p []byte) error {
 	if err != nil {
 		return errorf("Could not add vector to field `%.128s`: %v", a.field.Name, err)
 	}
-	a.out.Vectors = append(a.out.Vectors, v)
+	a.addVector(v)
 	return nil
 }
 
@@ -248,7 +265,7 @@ func (a *analyzer) addArrayVector(array json.Value) error {
 		}
 		v = append(v, float32(x))
 	}
-	a.out.Vectors = append(a.out.Vectors, v)
+	a.addVector(v)
 	return nil
 }
 

@@ -164,7 +164,9 @@ func (s *Schema) parseOption(a *arguments) (err error) {
 		if !slices.Contains(s.Flags, option) {
 			s.Flags = append(s.Flags, option)
 		}
-	case "SKIPINITIALSCAN", "ASYNC": // an index depends on the keys alone
+	case "SKIPINITIALSCAN":
+		s.SkipInitialScan = true
+	case "ASYNC": // existing keys are always indexed in the background
 	case "INDEXALL": // only speeds up queries in Redis
 		if word, err = a.value(option); err == nil && !strings.EqualFold(word, "ENABLE") && !strings.EqualFold(word, "DISABLE") {
 			return errorf("Invalid argument for `INDEXALL`, use ENABLE/DISABLE")
@@ -297,6 +299,9 @@ func (s *Schema) Args() []string {
 	}
 	if s.CustomStopWords {
 		args = append(append(args, "STOPWORDS", strconv.Itoa(len(s.StopWords))), s.StopWords...)
+	}
+	if s.SkipInitialScan {
+		args = append(args, "SKIPINITIALSCAN")
 	}
 	args = append(append(args, s.Flags...), "SCHEMA")
 	for i := range s.Fields {

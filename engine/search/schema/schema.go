@@ -108,6 +108,10 @@ type Schema struct {
 	// Flags lists NOOFFSETS, NOHL, NOFIELDS, NOFREQS and MAXTEXTFIELDS, if they were declared. They
 	// are only reported.
 	Flags []string
+	// SkipInitialScan records that the definition excludes the keys that preceded it. They are
+	// indexed nevertheless, because an index depends on the keys alone, but must not be deleted
+	// with the index.
+	SkipInitialScan bool
 
 	Fields []Field
 

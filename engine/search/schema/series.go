@@ -41,7 +41,9 @@ func (a *analyzer) addLabels(values [][]byte) error {
 	a.resetTerms()
 	for i := 1; i < len(values); i += 2 {
 		a.scratch = AppendLabelTerm(a.scratch[:0], values[i], values[i+1])
-		a.intern(a.scratch)
+		if a.intern(a.scratch); a.exhausted() {
+			return ErrTooLarge
+		}
 	}
 	a.doc.Fields[0] = Values{Present: true, Terms: a.finishTerms()}
 	return nil

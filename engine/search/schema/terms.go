@@ -15,10 +15,11 @@ import (
 // analyzer holds the state of one call of Analyze. Its buffers are reused, so that the terms of a
 // field take three allocations regardless of their number.
 type analyzer struct {
-	schema   *Schema
-	language *text.Language
-	doc      *Document
-	position uint32 // of the last word, plus any gap
+	schema     *Schema
+	language   *text.Language
+	doc        *Document
+	position   uint32 // of the last word, plus any gap
+	memoryLeft int    // see cost.go
 
 	field *Field
 	out   *Values
@@ -91,6 +92,7 @@ func (a *analyzer) intern(p []byte) (term uint32, added bool) {
 			return term, false
 		}
 	}
+	a.memoryLeft -= termCost + textByteCost*len(p)
 	start := uint32(len(a.texts))
 	a.texts = append(a.texts, p...)
 	a.terms = append(a.terms, pendingTerm{start: start, end: uint32(len(a.texts)), hash: hash, stem: -1})
@@ -111,6 +113,7 @@ func (a *analyzer) growTable() {
 }
 
 func (a *analyzer) addOccurrence(term uint32) {
+	a.memoryLeft -= occurrenceCost
 	a.terms[term].count++
 	a.occurrences = append(a.occurrences, occurrence{term, a.position})
 }
@@ -125,7 +128,7 @@ func (a *analyzer) addWords(p []byte) {
 		a.position++
 		a.addOccurrence(term)
 	}
-	for a.tokenizer.Reset(p); a.tokenizer.Next(); {
+	for a.tokenizer.Reset(p); !a.exhausted() && a.tokenizer.Next(); {
 		word := a.tokenizer.Word
 		if a.schema.stop.Has(word) {
 			continue
@@ -151,7 +154,7 @@ func (a *analyzer) addWords(p []byte) {
 
 // addTags adds one value of a TAG field.
 func (a *analyzer) addTags(p []byte) {
-	for more := true; more; {
+	for more := true; more && !a.exhausted(); {
 		tag := p
 		if more = a.field.Separator != 0; more {
 			tag, p, more = bytes.Cut(p, []byte{a.field.Separator})

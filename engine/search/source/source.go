@@ -10,6 +10,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/json"
 	"github.com/cairndb/cairn/engine/json/jsonpath"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/search/schema"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/engine/types/document"
@@ -26,9 +27,9 @@ const (
 	stepsPerByte = 32
 )
 
-// ErrTooLarge means that the selected values of a key exceed MaxBytes, or that evaluating its JSON
+// ErrTooLarge means that the selected values of a key exceed the limit, or that evaluating its JSON
 // paths takes too many steps. Unlike other errors, it depends only on the key's content.
-var ErrTooLarge = errors.New("the selected values of the document exceed 64 MiB, or its paths are too expensive")
+var ErrTooLarge = errors.New("the selected values of the document are too large, or its paths are too expensive")
 
 // budget is the number of bytes that may still be copied from a key.
 type budget int
@@ -49,9 +50,30 @@ func ExtractWithin(t *engine.Txn, k engine.Key, s *schema.Schema, limit int) (r 
 	return extract(t, k, s, s.Inputs(), budget(limit))
 }
 
-// Warm reads the value of one field into the cache. A later Extract reports any error.
+// ExtractSmall is like ExtractWithin, but also rejects a hash whose total size exceeds the limit.
+// The size of a field is known only after it has been read, so only this bounds the memory used.
+func ExtractSmall(t *engine.Txn, k engine.Key, s *schema.Schema, limit int) (r schema.Raw, ok bool, err error) {
+	if isLargeHash(t, k, s, limit) {
+		return nil, true, ErrTooLarge
+	}
+	return ExtractWithin(t, k, s, limit)
+}
+
+func isLargeHash(t *engine.Txn, k engine.Key, s *schema.Schema, limit int) bool {
+	if s.On != schema.OnHash {
+		return false
+	}
+	rec, found, _ := t.Get(k) // the caller's next read reports the error
+	return found && rec.Type == keys.TypeHash && rec.Bytes > uint64(limit)
+}
+
+// Warm reads the value of one field into the cache, unless it may be large. A later Extract reports
+// any error.
 func Warm(t *engine.Txn, k engine.Key, s *schema.Schema, field int) {
-	_, _, _ = extract(t, k, s, s.Inputs()[field:field+1], MaxBytes)
+	const limit = 512 << 10
+	if !isLargeHash(t, k, s, limit) {
+		_, _, _ = extract(t, k, s, s.Inputs()[field:field+1], limit)
+	}
 }
 
 func extract(t *engine.Txn, k engine.Key, s *schema.Schema, inputs []schema.Input, left budget) (schema.Raw, bool, error) {

@@ -35,7 +35,7 @@ func (s *Service) Attach(store *engine.Store) {
 	a.ctx, a.cancel = context.WithCancel(s.ctx)
 	indexes, err := index.Open(store, index.Options{
 		Memory: s.o.Memory, Cluster: s.o.Cluster != nil, Logger: s.log,
-		MaxBacklog: s.o.Config.Search().MaxBacklog,
+		MaxBacklog: s.o.Config.Search().MaxBacklog, DocumentMemory: s.o.DocumentMemory,
 	})
 	if err != nil {
 		s.log.Error("failed to open the search indexes; search commands will fail", "err", err)

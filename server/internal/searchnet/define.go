@@ -27,6 +27,7 @@ const (
 	updateAlias
 	deleteAlias
 	updateSynonyms
+	clearSkipInitialScan
 )
 
 // change is a request to modify the catalog entry of a name.
@@ -48,7 +49,11 @@ func (s *Service) Create(ctx context.Context, c Caller, name string, sc *schema.
 	if !c.Permit(sc.Prefixes, false) {
 		return ErrNoPermission
 	}
-	return s.define(ctx, c, &change{Kind: createIndex, DB: c.DB, Name: name, Args: sc.Args()})
+	err := s.define(ctx, c, &change{Kind: createIndex, DB: c.DB, Name: name, Args: sc.Args()})
+	if err == nil && sc.SkipInitialScan {
+		s.clearSkipIfEmpty(ctx, c, name)
+	}
+	return err
 }
 
 // Alter adds fields to an index; see schema.Schema.Add.
@@ -70,6 +75,9 @@ func (s *Service) Drop(ctx context.Context, c Caller, name string, deleteKeys bo
 	return s.modify(ctx, c, name, change{Kind: dropIndex}, func(ctx context.Context, def Definition, q search.Query) error {
 		if !c.Permit(def.Schema.Prefixes, true) {
 			return ErrNoPermission
+		}
+		if def.Schema.SkipInitialScan {
+			return errSkippedKeys
 		}
 		if err := s.checkNested(c); err != nil {
 			return err
@@ -329,6 +337,10 @@ func (s *Service) modifiedIndex(catalog *index.Manager, ch *change, old Definiti
 		terms := slices.Concat(next.Synonyms[ch.Target], ch.Args)
 		slices.Sort(terms)
 		next.Synonyms[ch.Target] = slices.Compact(terms)
+	case clearSkipInitialScan:
+		sc := *old.Schema
+		sc.SkipInitialScan = false
+		next.Args, next.Synonyms = sc.Args(), old.Entry.Synonyms
 	case dropIndex:
 		next.Deleted = true
 		entries := []index.Entry{next}

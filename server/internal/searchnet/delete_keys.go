@@ -2,6 +2,7 @@ package searchnet
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/cairndb/cairn/engine"
@@ -15,9 +16,18 @@ import (
 // deleteBatch is the number of keys that one commit deletes. It bounds how long slots stay locked.
 const deleteBatch = 128
 
+// indexedKey is a key, and the fingerprint of its document in the index.
+type indexedKey struct {
+	name        []byte
+	fingerprint uint64
+}
+
 // deleteKeys deletes the documents of an index in the claimed slots (FT.DROPINDEX DD). It is
 // idempotent, so the coordinator repeats it if a slot moves meanwhile.
 func (j *shardJob) deleteKeys(ctx context.Context) error {
+	if j.schema.SkipInitialScan { // a coordinator of an earlier release does not check this
+		return errSkippedKeys
+	}
 	rows, err := j.a.shard.Rows(ctx, j.t, &j.search.Query, search.Wanted{})
 	for err == nil && len(rows.Warnings()) > 0 { // a backfill has yet to find some of the keys
 		_ = rows.Close()
@@ -32,7 +42,7 @@ func (j *shardJob) deleteKeys(ctx context.Context) error {
 		return err
 	}
 	defer rows.Close()
-	var names [][]byte
+	var batch []indexedKey
 	for {
 		row, more, err := rows.Next(ctx)
 		if err != nil {
@@ -41,18 +51,19 @@ func (j *shardJob) deleteKeys(ctx context.Context) error {
 		if !more {
 			break
 		}
+		batch = append(batch, indexedKey{[]byte(row[0].Value.Str), rows.Fingerprint()})
 		// A transaction must not write while its query still reads.
-		if names = append(names, []byte(row[0].Value.Str)); len(names) == deleteBatch && j.t == nil {
-			if err := j.commitDeletes(ctx, names); err != nil {
+		if len(batch) == deleteBatch && j.t == nil {
+			if err := j.commitDeletes(ctx, batch); err != nil {
 				return err
 			}
-			names = names[:0]
+			batch = batch[:0]
 		}
 	}
 	if j.t != nil {
-		return j.deleteIn(j.t, names)
+		return j.deleteIn(j.t, batch)
 	}
-	if err := j.commitDeletes(ctx, names); err != nil {
+	if err := j.commitDeletes(ctx, batch); err != nil {
 		return err
 	}
 	if j.s.o.Cluster != nil && j.s.confirm(j.a.store, j.claim) != nil {
@@ -62,13 +73,13 @@ func (j *shardJob) deleteKeys(ctx context.Context) error {
 }
 
 // commitDeletes deletes keys in one transaction, under the conditions that apply to DEL.
-func (j *shardJob) commitDeletes(ctx context.Context, names [][]byte) error {
-	if len(names) == 0 {
+func (j *shardJob) commitDeletes(ctx context.Context, batch []indexedKey) error {
+	if len(batch) == 0 {
 		return nil
 	}
-	slots := make([]uint16, len(names))
-	for i, name := range names {
-		slots[i] = keys.Slot(name)
+	names, slots := make([][]byte, len(batch)), make([]uint16, len(batch))
+	for i, k := range batch {
+		names[i], slots[i] = k.name, keys.Slot(k.name)
 	}
 	t := j.a.store.NewTxn()
 	defer t.Discard()
@@ -78,7 +89,7 @@ func (j *shardJob) commitDeletes(ctx context.Context, names [][]byte) error {
 	if !j.mayWrite(slots) {
 		return errNotServed
 	}
-	if err := j.deleteIn(t, names); err != nil {
+	if err := j.deleteIn(t, batch); err != nil {
 		return err
 	}
 	if err := t.Commit(); err != nil {
@@ -102,11 +113,19 @@ func (j *shardJob) mayWrite(slots []uint16) bool {
 	return !suspended && j.s.o.Cluster.Serving() && !slices.ContainsFunc(slots, foreign)
 }
 
-func (j *shardJob) deleteIn(t *engine.Txn, names [][]byte) error {
-	for _, name := range names {
-		k := engine.Key{Slot: keys.Slot(name), DB: j.a.store.DB(j.search.DB), Name: name}
-		// The key may have been replaced by a value of another type since it was indexed.
-		if _, ok, err := source.Extract(t, k, j.schema); err == nil && !ok {
+// deleteIn deletes the keys that still belong to the index. t holds their locks, which also exclude
+// changes of the definition.
+func (j *shardJob) deleteIn(t *engine.Txn, batch []indexedKey) error {
+	if err := j.resolve(); err != nil {
+		return err
+	}
+	for _, indexed := range batch {
+		k := engine.Key{Slot: keys.Slot(indexed.name), DB: j.a.store.DB(j.search.DB), Name: indexed.name}
+		belongs, err := j.belongsToIndex(t, k, indexed.fingerprint)
+		if err != nil {
+			return err
+		}
+		if !belongs {
 			continue
 		}
 		found, err := t.Delete(k)
@@ -114,8 +133,25 @@ func (j *shardJob) deleteIn(t *engine.Txn, names [][]byte) error {
 			return err
 		}
 		if found && t.WantsEvents(engine.EventGeneric) {
-			t.Notify(engine.EventGeneric, "del", j.search.DB, name)
+			t.Notify(engine.EventGeneric, "del", j.search.DB, k.Name)
 		}
 	}
 	return nil
+}
+
+// belongsToIndex reports whether the index accepts the current value of a key. Since the key was
+// listed, it may have changed its type, stopped matching the FILTER, or become impossible to index.
+func (j *shardJob) belongsToIndex(t *engine.Txn, k engine.Key, fingerprint uint64) (bool, error) {
+	values, memory := j.a.indexes.DocumentLimits()
+	raw, ok, err := source.ExtractWithin(t, k, j.schema, values)
+	switch {
+	case errors.Is(err, source.ErrTooLarge):
+		return false, nil
+	case err != nil || !ok:
+		return false, err
+	case raw.Fingerprint() == fingerprint:
+		return true, nil
+	}
+	_, err = j.schema.AnalyzeWithin(k.Name, raw, memory)
+	return err == nil, nil
 }

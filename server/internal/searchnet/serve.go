@@ -171,19 +171,27 @@ type shardJob struct {
 	runExclusive bool // see repeatable
 }
 
+// resolve sets j.schema, provided that the index has the version that the request expects.
+func (j *shardJob) resolve() error {
+	e, sc, ok := j.a.indexes.Resolve(j.search.DB, j.search.Index)
+	switch {
+	case !ok:
+		return index.ErrNoIndex
+	case e.Version != j.search.Version:
+		return search.ErrVersion
+	}
+	j.schema = sc
+	return nil
+}
+
 func (j *shardJob) run(ctx context.Context) (*response, error) {
 	if j.request.Op == opSeries {
 		return j.series(ctx)
 	}
-	q := &j.search.Query
-	e, sc, ok := j.a.indexes.Resolve(q.DB, q.Index)
-	switch {
-	case !ok:
-		return nil, index.ErrNoIndex
-	case e.Version != q.Version:
-		return nil, search.ErrVersion
+	if err := j.resolve(); err != nil {
+		return nil, err
 	}
-	j.schema = sc
+	q := &j.search.Query
 	if slots := j.claim.slots; slots != nil && *slots != *allSlots {
 		q.Slots = (*index.SlotSet)(slots)
 	}

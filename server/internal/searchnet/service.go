@@ -35,6 +35,8 @@ type Options struct {
 	Cluster *cluster.Cluster // nil in standalone mode
 	// Memory is the budget for indexing and queries, in bytes.
 	Memory int64
+	// DocumentMemory is index.Options.DocumentMemory.
+	DocumentMemory int64
 	// ClientMemory is the budget for results and replies. Its size also limits single queries.
 	ClientMemory *budget.Budget
 	// FS holds the data directory.

@@ -17,6 +17,7 @@ const (
 	blockCacheShare  = 8
 	indexCacheShare  = 3 // upper limit; filters and indexes use only as much as they need
 	searchShare      = 16
+	documentShare    = 6 // upper limit, used only while search indexes a large document
 	minIndexShare    = 16
 	memtableShare    = 64 // limits the default size of one memtable
 	// pageCacheShare is the share that the heap always leaves to the kernel.
@@ -104,6 +105,12 @@ func budgetBase(total int64) int64 {
 func searchMemory(conf *config.Config, m machine) int64 {
 	total, _ := nodeMemory(conf, m)
 	return cmp.Or(conf.SearchMemory(), max(total/searchShare, config.MinSearchMemory))
+}
+
+// searchDocumentMemory returns the memory that search may use to index one document.
+func searchDocumentMemory(conf *config.Config, m machine) int64 {
+	total, _ := nodeMemory(conf, m)
+	return total / documentShare
 }
 
 // planMemory sizes the store's caches. It returns the heap limit as a function of the size of the

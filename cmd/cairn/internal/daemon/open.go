@@ -120,7 +120,7 @@ func (d *Daemon) openServer() (err error) {
 		Config: d.conf, Commands: d.commands, Users: d.users, Store: d.store, Cluster: d.cluster, RunID: newRunID(), Version: d.env.Version, Logger: d.log,
 		Listeners: d.listeners, OnShutdown: d.stop.shutdownCommand, OnAbort: d.stop.abort,
 		Network: d.env.Network, FS: d.env.FS, OnMigrationStep: d.env.OnMigrationStep,
-		SearchMemory: searchMemory(d.conf, m),
+		SearchMemory: searchMemory(d.conf, m), SearchDocumentMemory: searchDocumentMemory(d.conf, m),
 		ClientMemory: func() int64 { return clientMemory(d.conf, m, d.indexBytes.Load()) },
 		StoreOptions: d.storeOptions,
 		OnStore:      func(s *engine.Store) { applySettings(d.conf, s) },

@@ -107,7 +107,11 @@ func (d *Definition) SameName(o Definition) bool { return d.DB == o.DB && d.Name
 func (d *Definition) Matches(args []string) bool {
 	a, errA := schema.Parse(d.Args)
 	b, errB := schema.Parse(args)
-	return errA == nil && errB == nil && slices.Equal(a.Args(), b.Args())
+	if errA != nil || errB != nil {
+		return false
+	}
+	b.SkipInitialScan = a.SkipInitialScan // it does not affect the documents
+	return slices.Equal(a.Args(), b.Args())
 }
 
 func (d *Definition) add(args ...string) { d.Args = append(d.Args, args...) }
