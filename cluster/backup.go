@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"errors"
+	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/cairndb/cairn/cluster/internal/topology"
@@ -56,6 +58,38 @@ func soleOwnerRole(t *topology.Table, serving bool) backup.Role {
 		// This map sorts before all maps of a Raft group.
 		Maps: []*repo.Map{{Wall: time.Now().UnixMilli(), Slots: map[string]string{line: all}}},
 	}
+}
+
+// AttachBackup makes a primary that has lost its last slot archive the rest of its log before it
+// joins another shard, which replaces that log.
+func (c *Cluster) AttachBackup(m *backup.Manager) { c.membership.finalArchive.backup.Store(m) }
+
+// finalArchiveTimeout limits how long unreachable backup storage keeps a drained shard in existence.
+const finalArchiveTimeout = 30 * time.Second
+
+// finalArchive tracks the last log upload of a drained shard.
+type finalArchive struct {
+	backup atomic.Pointer[backup.Manager]
+	since  atomic.Pointer[time.Time] // when the shard was first found to be empty
+}
+
+func (f *finalArchive) reset() { f.since.Store(nil) }
+
+// done reports whether the log may be discarded. The shard must have no slots and no keys.
+func (f *finalArchive) done(log *slog.Logger) bool {
+	m, since, now := f.backup.Load(), f.since.Load(), time.Now()
+	if since == nil {
+		since = &now
+		f.since.Store(since)
+	}
+	switch {
+	case m == nil || m.ArchivedThrough(*since):
+	case now.Sub(*since) < finalArchiveTimeout:
+		return false
+	default:
+		log.Warn("cluster: failed to archive the end of the drained shard's log; point-in-time recovery will have a gap")
+	}
+	return true
 }
 
 // PrimaryTerm identifies the grant under which a node is primary. If a node has the same

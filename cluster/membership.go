@@ -18,6 +18,8 @@ type membership struct {
 	env
 	group *groupClient
 	role  *role.Keeper
+
+	finalArchive finalArchive
 }
 
 // tick starts the request that is due, if any. The Raft group must be formed.
@@ -32,6 +34,8 @@ func (m *membership) tick(t *topology.Table, now int64) {
 		m.group.inBackground(proposeTimeout, func(ctx context.Context) error { return m.adopt(ctx, self, a) })
 	} else if t.MayRetire() {
 		m.group.inBackground(proposeTimeout, m.retire)
+	} else {
+		m.finalArchive.reset()
 	}
 }
 
@@ -54,7 +58,7 @@ func (m *membership) adopt(ctx context.Context, self slotmap.NodeID, a *topology
 // retries it until it succeeds.
 func (m *membership) retire(ctx context.Context) error {
 	rep := m.role.Replicator()
-	if rep == nil || rep.HasKeys() || !shared.Locked(m.table, (*topology.Table).BeginRetiring) {
+	if rep == nil || rep.HasKeys() || !m.finalArchive.done(m.log) || !shared.Locked(m.table, (*topology.Table).BeginRetiring) {
 		return nil
 	}
 	defer func() {

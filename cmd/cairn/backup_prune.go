@@ -43,6 +43,9 @@ func (c *backupPruneCmd) Run(out *output) error {
 	if err != nil {
 		return err
 	}
+	if p.Unusable != "" {
+		fmt.Fprintf(out.stderr, "WARNING: a snapshot failed verification, so the previous one and its log are retained: %s\n", p.Unusable)
+	}
 	if p.UploadsUnchecked != "" {
 		fmt.Fprintf(out.stderr, "WARNING: incomplete uploads were not removed; use a lifecycle rule for them: %s\n", p.UploadsUnchecked)
 	}

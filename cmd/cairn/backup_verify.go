@@ -19,13 +19,14 @@ type backupVerifyCmd struct {
 	JSON bool   `name:"json" help:"Print JSON."`
 
 	Restore  string   `type:"path" help:"Restore the latest state into this new directory, check all of its data, and remove it." placeholder:"DIR"`
-	Identity []string `type:"path" allowempty:"" help:"File with the private key, for --restore of an encrypted backup." placeholder:"FILE"`
+	Identity []string `type:"path" allowempty:"" help:"File with the private key, for --read or --restore of an encrypted backup." placeholder:"FILE"`
 }
 
 // Help is shown by "cairn backup verify --help".
 func (backupVerifyCmd) Help() string {
 	return `Checks that every object that the backups need exists and has the expected size. --read also verifies the contents. Neither needs
-the private key. --restore performs a real restore and checks all keys and values. The command is designed to run on a schedule.
+the private key, except to check the files that an earlier release uploaded without verifying them. --restore performs a real restore and
+checks all keys and values. The command is designed to run on a schedule.
 
 Exit codes: 0 intact, 1 could not be verified, 3 an object is corrupt, missing or archived, or a shard has conflicting histories.`
 }
@@ -39,6 +40,7 @@ type verification struct {
 	Newest    time.Time               `json:"newest,omitzero"` // the latest restorable time
 	Damage    []restore.CorruptObject `json:"damage"`
 	Conflicts []restore.Conflict      `json:"conflicts"`
+	Unchecked int                     `json:"unchecked_files,omitempty"` // see restore.FileInspector
 }
 
 func (c *backupVerifyCmd) Run(out *output) error {
@@ -48,20 +50,11 @@ func (c *backupVerifyCmd) Run(out *output) error {
 	if err != nil {
 		return err
 	}
-	var bar *progress.Bar
-	v, err := repo.Verify(ctx, b, l, c.Read, func(done, total int64) {
-		if bar == nil {
-			bar = progress.NewBar(out.stderr, "reading", "MiB", total>>20)
-		}
-		bar.Set(done >> 20)
-	})
-	if bar != nil {
-		bar.End()
-	}
+	v, unchecked, err := c.verifyObjects(ctx, out, b, l)
 	if err != nil {
 		return err
 	}
-	report := verification{URL: b.String(), Objects: v.Objects, Bytes: v.Bytes, Read: c.Read, Damage: restore.CorruptObjects(v)}
+	report := verification{URL: b.String(), Objects: v.Objects, Bytes: v.Bytes, Read: c.Read, Unchecked: unchecked, Damage: restore.CorruptObjects(v)}
 	windows := repo.Windows(l)
 	report.Conflicts = restore.DescribeConflicts(windows.Conflicts)
 	switch n := len(windows.Times); {
@@ -103,6 +96,33 @@ func (c *backupVerifyCmd) Run(out *output) error {
 			repo.FormatTime(report.Newest), time.Since(report.Newest).Round(time.Second))
 	}
 	return nil
+}
+
+// verifyObjects checks the objects, and with --read also the store files in them.
+func (c *backupVerifyCmd) verifyObjects(ctx context.Context, out *output, b bucket.Bucket, l *repo.Listing) (v *repo.VerifyResult, unchecked int, err error) {
+	if !c.Read {
+		v, err = repo.Verify(ctx, b, l, false, nil)
+		return v, 0, err
+	}
+	var files restore.FileInspector
+	if files.Opener, err = repo.NewOpener(c.Identity); err != nil {
+		return nil, 0, exitError{exitUsage, err}
+	}
+	var bar *progress.Bar
+	v, err = repo.VerifyContents(ctx, b, l, files.Inspect, func(done, total int64) {
+		if bar == nil {
+			bar = progress.NewBar(out.stderr, "reading", "MiB", total>>20)
+		}
+		bar.Set(done >> 20)
+	})
+	if bar != nil {
+		bar.End()
+	}
+	if err == nil && files.Unchecked > 0 {
+		fmt.Fprintf(out.stderr, "WARNING: %s from an earlier release could not be checked for corruption that preceded the upload: %v\n",
+			human.Count(files.Unchecked, "file", "files"), files.Reason)
+	}
+	return v, files.Unchecked, err
 }
 
 // restore runs the trial restore of --restore, and returns the problems found.

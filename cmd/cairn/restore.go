@@ -174,6 +174,9 @@ func restoreError(err error) error {
 	if errors.As(err, new(restore.RequestError)) {
 		return exitError{exitUsage, err}
 	}
+	if restore.IsCorruptSnapshot(err) {
+		return exitError{exitCorrupt, err}
+	}
 	return err
 }
 

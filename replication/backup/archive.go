@@ -249,6 +249,14 @@ func (a *archiver) put(ctx context.Context, role *Role, end uint64, wall int64) 
 		}
 	}
 	p, err := a.pack(ctx, a.at, end, a.m.o.piece)
+	if corrupt := (*wal.CorruptionError)(nil); errors.As(err, &corrupt) {
+		if corrupt.Offset <= a.at {
+			// No restore can replay past this record. The hole triggers a snapshot that follows it.
+			a.addHole(end, corrupt.Error())
+			return nil
+		}
+		p, err = a.pack(ctx, a.at, corrupt.Offset, a.m.o.piece)
+	}
 	if err != nil {
 		return err
 	}
@@ -289,7 +297,7 @@ func (a *archiver) put(ctx context.Context, role *Role, end uint64, wall int64) 
 // pack reads the log for a piece that starts at from and ends at the first record boundary after
 // limit bytes.
 func (a *archiver) pack(ctx context.Context, from, end, limit uint64) (*repo.Pack, error) {
-	in, err := a.store.Log().ReadRaw(from)
+	in, err := a.store.Log().ReadVerified(from)
 	if err != nil {
 		return nil, err
 	}
@@ -339,6 +347,7 @@ func (a *archiver) putHead(ctx context.Context, role *Role, terms repo.Terms, wa
 	head := &repo.Head{
 		Line: a.line, Node: role.Node, Position: repo.Position{Terms: terms, Offset: a.at},
 		Wall: wall, Slots: role.Slots, Holes: a.holes, Keep: int64(a.m.o.Settings().Keep / time.Second), Origin: a.m.origin,
+		Verifies: true,
 	}
 	term := terms.Last()
 	if f := a.found; f != nil && f.Node != "" && f.Terms.Last() == term {
@@ -398,6 +407,20 @@ func (m *Manager) WaitArchived(ctx context.Context, to engine.Offset) error {
 	return m.waitArchive(ctx, func(s *archived) bool { return s.at >= to })
 }
 
+// requireLogSince returns an error if the archive has a hole after an offset. WaitArchived does not
+// report holes.
+func (m *Manager) requireLogSince(from engine.Offset) error {
+	s, _ := m.archive.state()
+	if s.since <= from {
+		return nil
+	}
+	err := fmt.Errorf("the archive lacks the snapshot's log: it starts at %d", s.since)
+	if corrupt := m.o.Store().Log().Corruption(); corrupt != nil {
+		return fmt.Errorf("%w: %w", err, corrupt)
+	}
+	return err
+}
+
 // waitTime blocks until the archive is complete up to wall, by this node's clock, or until a
 // timeout. The wait usually makes the time of a named backup available for point-in-time recovery
 // too.
@@ -405,6 +428,17 @@ func (m *Manager) waitTime(ctx context.Context, wall int64) {
 	ctx, cancel := context.WithTimeout(ctx, timeWait)
 	defer cancel()
 	_ = m.waitArchive(ctx, func(s *archived) bool { return s.wall >= wall+s.skew })
+}
+
+// ArchivedThrough reports whether the archive is complete up to a time of this node's clock. If it
+// is not, an upload starts without waiting for the log interval.
+func (m *Manager) ArchivedThrough(t time.Time) bool {
+	s, _ := m.archive.state()
+	complete := s.wall > t.UnixMilli()+s.skew
+	if !complete && !m.archive.failing.Load() {
+		m.archive.wake()
+	}
+	return complete
 }
 
 func (m *Manager) waitArchive(ctx context.Context, enough func(*archived) bool) error {

@@ -61,7 +61,11 @@ func (m *Manager) Archived(ctx context.Context, term string, offset uint64) erro
 	if !within(store.Log().Terms(), store.Log().End(), term, offset) {
 		return ErrOtherHistory
 	}
+	before, _ := m.archive.state()
 	if err := m.WaitArchived(ctx, offset); err != nil {
+		return err
+	}
+	if err := m.requireLogSince(before.since); err != nil && before.source == store {
 		return err
 	}
 	m.waitTime(ctx, now)

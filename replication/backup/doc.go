@@ -33,6 +33,7 @@
 //     bucket, and the log is archived up to the snapshot's end.
 //  3. Log pieces are uploaded in order, so a piece never exists without its predecessors.
 //  4. A head never claims a time beyond the primary's lease.
+//  5. Files and log records are verified against their own checksums before they are uploaded.
 //
 // # Restore
 //

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"slices"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -59,27 +60,14 @@ func (f *Fetcher) Fetch(ctx context.Context, dir string, line *repo.RestoreLine)
 		return err
 	}
 	store, log := engine.Incoming(dir, f.FS)
-	if err := f.prune(store, snap); err != nil {
+	if err := f.prune(store, snap.Files); err != nil {
 		return err
 	}
 	if err := f.checkFreeSpace(store, snap, line); err != nil {
 		return err
 	}
-	g, inner := errgroup.WithContext(ctx)
-	g.SetLimit(fetchers)
-	for i := range snap.Files {
-		g.Go(func() error {
-			if err := inner.Err(); err != nil {
-				return err
-			}
-			if err := f.file(inner, store, &snap.Files[i], len(snap.Encrypted) > 0); err != nil {
-				return fmt.Errorf("%s (%s): %w", snap.Files[i].Key, snap.Files[i].Name, err)
-			}
-			return nil
-		})
-	}
-	if err := g.Wait(); err != nil {
-		if errors.Is(err, repo.ErrCorrupt) {
+	if err := f.files(ctx, store, snap); err != nil {
+		if isCorrupt(err) {
 			err = &CorruptSnapshotError{line.Snapshot, err}
 		}
 		return err
@@ -90,7 +78,42 @@ func (f *Fetcher) Fetch(ctx context.Context, dir string, line *repo.RestoreLine)
 	return f.log(ctx, log, snap, line)
 }
 
-// CorruptSnapshotError reports a snapshot whose stored data has changed. An older snapshot can
+func isCorrupt(err error) bool {
+	return errors.Is(err, repo.ErrCorrupt) || errors.Is(err, engine.ErrCorrupt)
+}
+
+// files fetches and verifies the files of a snapshot. An object's checksum is not enough, because
+// earlier releases uploaded files that were already corrupt. If such a file belongs to the search
+// indexes, they are omitted, and the node rebuilds them.
+func (f *Fetcher) files(ctx context.Context, dir string, snap *repo.Snapshot) error {
+	var omitIndexes atomic.Bool
+	g, inner := errgroup.WithContext(ctx)
+	g.SetLimit(fetchers)
+	for i := range snap.Files {
+		g.Go(func() error {
+			if err := inner.Err(); err != nil {
+				return err
+			}
+			file := &snap.Files[i]
+			err := f.file(inner, dir, file, len(snap.Encrypted) > 0)
+			if err == nil {
+				err = engine.VerifyFile(inner, f.FS, f.FS.PathJoin(dir, file.Name))
+			}
+			if errors.Is(err, engine.ErrCorrupt) && engine.IsIndexFile(file.Name) {
+				omitIndexes.Store(true)
+			} else if err != nil {
+				return fmt.Errorf("%s (%s): %w", file.Key, file.Name, err)
+			}
+			return nil
+		})
+	}
+	if err := g.Wait(); err != nil || !omitIndexes.Load() {
+		return err
+	}
+	return f.prune(dir, slices.DeleteFunc(slices.Clone(snap.Files), func(f repo.File) bool { return engine.IsIndexFile(f.Name) }))
+}
+
+// CorruptSnapshotError reports a snapshot that has a corrupt file. An older snapshot can
 // reach the same time by replaying more log; see repo.Listing.Without.
 type CorruptSnapshotError struct {
 	repo.SnapshotRef
@@ -101,14 +124,14 @@ func (d *CorruptSnapshotError) Error() string { return d.err.Error() }
 
 func (d *CorruptSnapshotError) Unwrap() error { return d.err }
 
-// prune removes files that do not belong to the snapshot.
-func (f *Fetcher) prune(dir string, snap *repo.Snapshot) error {
+// prune removes all files except those in keep.
+func (f *Fetcher) prune(dir string, keep []repo.File) error {
 	if err := f.FS.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	wanted := make(map[string]bool, len(snap.Files))
-	for i := range snap.Files {
-		wanted[snap.Files[i].Name] = true
+	wanted := make(map[string]bool, len(keep))
+	for i := range keep {
+		wanted[keep[i].Name] = true
 	}
 	names, err := f.FS.List(dir)
 	if err != nil {
@@ -188,7 +211,8 @@ func (f *Fetcher) file(ctx context.Context, dir string, file *repo.File, encrypt
 	return nil
 }
 
-// has reports whether a file exists with the given size and checksum.
+// has reports whether a file exists with the given size and checksum. It syncs the file, which an
+// interrupted run may not have done.
 func (f *Fetcher) has(ctx context.Context, name string, size int64, sum [16]byte) bool {
 	file, err := f.FS.Open(name, vfs.SequentialReadsOption)
 	if err != nil {
@@ -201,7 +225,7 @@ func (f *Fetcher) has(ctx context.Context, name string, size int64, sum [16]byte
 	}
 	h := sha256.New()
 	_, err = io.CopyBuffer(h, onlyReader{file}, make([]byte, fetchRead))
-	return err == nil && ctx.Err() == nil && [16]byte(h.Sum(nil)[:16]) == sum
+	return err == nil && ctx.Err() == nil && [16]byte(h.Sum(nil)[:16]) == sum && file.Sync() == nil
 }
 
 // fileWriter writes and hashes a file, starts writeback as data arrives, and counts progress.

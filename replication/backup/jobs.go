@@ -168,6 +168,9 @@ func (m *Manager) runJob(begin context.Context, j *Job) error {
 	if err := m.WaitArchived(ctx, end); err != nil {
 		return err
 	}
+	if err := m.requireLogSince(run.Manifest.Start.Offset); err != nil {
+		return err
+	}
 	m.waitTime(ctx, cut.Wall-state.skew)
 	if m.o.Store() != store {
 		return errors.New("the node's store was replaced during the backup")

@@ -45,6 +45,8 @@ type knownFile struct {
 	CRC    uint32 `json:"crc"`
 	For    string `json:"for"` // the bucket and the recipients
 	Sent   int64  `json:"sent"`
+	// Verified is false for a file that an earlier release uploaded, which may be corrupt.
+	Verified bool `json:"verified,omitempty"`
 }
 
 func (k *knownFile) file(name string) repo.File {

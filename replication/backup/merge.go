@@ -51,8 +51,8 @@ func (a *archiver) merge(ctx context.Context, last bool) error {
 func (a *archiver) replace(ctx context.Context, small []smallPiece) error {
 	last := small[len(small)-1]
 	p, err := a.pack(ctx, small[0].From, last.To, last.To)
-	if errors.Is(err, wal.ErrDropped) {
-		return nil // dropped for lack of space; keep the small pieces
+	if errors.Is(err, wal.ErrDropped) || errors.Is(err, wal.ErrCorrupt) {
+		return nil // the node no longer has these records; keep the small pieces
 	}
 	if err != nil {
 		return err

@@ -46,6 +46,9 @@ func (m *Manager) pruneIfDue(ctx context.Context, role *Role) error {
 		return err
 	default:
 		m.log.Info("backup: pruned expired objects", "objects", done.Objects, "bytes", done.Bytes)
+		if done.Unusable != "" {
+			m.log.Warn("backup: failed to verify a snapshot; retaining the previous one and its log", "err", done.Unusable)
+		}
 		if done.UploadsUnchecked != "" {
 			m.log.Info("backup: failed to remove incomplete uploads; use a lifecycle rule", "err", done.UploadsUnchecked)
 		}

@@ -79,6 +79,9 @@ func (g *Restorer) Run(ctx context.Context, r *RestoreState) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, unlock()) }()
+	if err := r.checkUnused(); err != nil {
+		return err
+	}
 	if i := g.Main(); r.Main == "" && i >= 0 {
 		r.Main = g.Plan.Lines[i].Line
 	}

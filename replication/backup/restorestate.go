@@ -122,6 +122,16 @@ func (r *RestoreState) lock() (unlock func() error, err error) {
 	return func() error { return errors.Join(r.fs.Remove(name), lock.Close()) }, nil
 }
 
+// checkUnused returns ErrNotEmpty if the directory has a store that is not part of a restore. A node
+// or another restore may have created it since BeginRestore, which does not hold the lock.
+func (r *RestoreState) checkUnused() error {
+	names, err := r.fs.List(r.dir)
+	if err == nil && slices.Contains(names, "store") && !slices.Contains(names, RestoringFile) {
+		return fmt.Errorf("%s: %w", r.dir, ErrNotEmpty)
+	}
+	return err
+}
+
 // Save persists the restore's progress.
 func (r *RestoreState) Save() error {
 	text, err := json.Marshal(r)

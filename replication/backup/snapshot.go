@@ -282,7 +282,7 @@ func (s *snapshotter) take(ctx context.Context, r *SnapshotRun) (err error) {
 	snap := &repo.Snapshot{
 		Line: role.Line, Node: role.Node, Cairn: m.o.Version, Run: newID()[:8],
 		Start: repo.Start{Offset: c.Start.Offset, Link: c.Start.Link}, Until: c.Until, Terms: c.Terms,
-		WallUntil: r.Wall, Keys: c.Keys, Format: c.Format, Encrypted: m.sealer.Recipients(),
+		WallUntil: r.Wall, Keys: c.Keys, Format: c.Format, Encrypted: m.sealer.Recipients(), Verified: true,
 	}
 	send := &upload{m: m, c: c, run: r, snap: snap, now: began.UnixMilli(), target: m.b.String() + " " + strings.Join(m.sealer.Recipients(), ",")}
 	if ref != nil {
@@ -296,8 +296,8 @@ func (s *snapshotter) take(ctx context.Context, r *SnapshotRun) (err error) {
 	if err := send.awaitLog(ctx, c.Until); err != nil {
 		return err
 	}
-	if state, _ := m.archive.state(); state.since > c.Start.Offset {
-		return fmt.Errorf("the archive lacks the snapshot's log: it starts at %d", state.since)
+	if err := m.requireLogSince(c.Start.Offset); err != nil {
+		return err
 	}
 	if err := repo.Put(ctx, m.b, snap); err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"maps"
 	"slices"
@@ -112,7 +113,8 @@ func (s *upload) all(ctx context.Context) (err error) {
 	return nil
 }
 
-// file returns the object that holds a file's content, uploading it if necessary.
+// file returns the object that holds a file's content, uploading it if necessary. Each object
+// is verified once, so an intact object is reused even if the local file is corrupted later.
 func (s *upload) file(ctx context.Context, f engine.CheckpointFile) (repo.File, error) {
 	fs := s.m.o.FS
 	file, err := fs.Open(fs.PathJoin(s.c.Dir, f.Name), vfs.SequentialReadsOption)
@@ -125,14 +127,17 @@ func (s *upload) file(ctx context.Context, f engine.CheckpointFile) (repo.File, 
 		return repo.File{}, err
 	}
 	id := idOf(f.Name, info)
-	if k, ok := s.known.find(id, s.usable); ok {
+	if k, ok := s.known.find(id, s.usable); ok && k.Verified {
 		return s.reuse(k, id), nil
 	}
-	src := io.NewSectionReader(file, 0, f.Size)
+	src := &summedReader{file: io.NewSectionReader(file, 0, f.Size)}
 	hash := sha256.New()
 	hashed := s.m.paced(ctx, io.TeeReader(src, hash))
 	if n, err := io.CopyBuffer(onlyWriter{io.Discard}, hashed, make([]byte, workChunk)); err != nil || n != f.Size {
 		return repo.File{}, errors.Join(err, fmt.Errorf("%d of %d bytes read", n, f.Size))
+	}
+	if err := s.c.Verify(ctx, f.Name); err != nil {
+		return repo.File{}, err
 	}
 	var sum [sha256.Size]byte
 	hash.Sum(sum[:0])
@@ -148,7 +153,7 @@ func (s *upload) file(ctx context.Context, f engine.CheckpointFile) (repo.File, 
 // reuse references an existing object.
 func (s *upload) reuse(k knownFile, id fileID) repo.File {
 	s.run.Reused.Add(k.Size)
-	k.fileID = id
+	k.fileID, k.Verified = id, true
 	s.use(k)
 	return k.file(id.Name)
 }
@@ -159,14 +164,15 @@ func (s *upload) use(k knownFile) {
 	s.used = append(s.used, k)
 }
 
-func (s *upload) send(ctx context.Context, id fileID, src io.ReadSeeker, sum [sha256.Size]byte) (repo.File, error) {
+func (s *upload) send(ctx context.Context, id fileID, src *summedReader, sum [sha256.Size]byte) (repo.File, error) {
 	if free, ok := s.m.stateDir.free(); ok && free < 2*s.m.o.Settings().Reserve {
 		return repo.File{}, errLowSpace(free)
 	}
+	verified := src.crc
 	if _, err := src.Seek(0, io.SeekStart); err != nil {
 		return repo.File{}, err
 	}
-	k := knownFile{fileID: id, Key: repo.DataKey(sum, s.snap.Run), Stored: s.m.sealer.SealedSize(id.Size), For: s.target}
+	k := knownFile{fileID: id, Key: repo.DataKey(sum, s.snap.Run), Stored: s.m.sealer.SealedSize(id.Size), For: s.target, Verified: true}
 	sealed := s.m.sealer.Seal(src)
 	began := s.m.now()
 	at, err := s.m.b.Put(ctx, k.Key, s.m.paced(ctx, sealed), k.Stored)
@@ -174,11 +180,35 @@ func (s *upload) send(ctx context.Context, id fileID, src io.ReadSeeker, sum [sh
 		return repo.File{}, err
 	}
 	s.m.archive.compareClocks(began, at)
+	if src.crc != verified {
+		return repo.File{}, fmt.Errorf("%w: the file changed during its upload", engine.ErrCorrupt)
+	}
 	k.CRC, k.Sent = sealed.CRC(), s.m.now()
 	s.run.Sent.Add(1)
 	s.run.New.Add(id.Size)
 	s.use(k)
 	return k.file(id.Name), s.known.record(k)
+}
+
+// summedReader computes the checksum of the bytes read since the last Seek to the start, which
+// shows whether two passes over a file have read the same content.
+type summedReader struct {
+	file io.ReadSeeker
+	crc  uint32
+}
+
+func (r *summedReader) Read(p []byte) (int, error) {
+	n, err := r.file.Read(p)
+	r.crc = crc32.Update(r.crc, castagnoli, p[:n])
+	return n, err
+}
+
+func (r *summedReader) Seek(offset int64, whence int) (int64, error) {
+	at, err := r.file.Seek(offset, whence)
+	if at == 0 {
+		r.crc = 0
+	}
+	return at, err
 }
 
 // recheckAfter is how long a snapshot may wait for its log before it checks its objects again.

@@ -23,6 +23,9 @@ func (n *Node) StartBackup() error {
 		return err
 	}
 	n.Backup.Adopt(n.Store)
+	if n.Cluster != nil {
+		n.Cluster.AttachBackup(n.Backup)
+	}
 	return nil
 }
 

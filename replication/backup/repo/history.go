@@ -59,6 +59,7 @@ type view struct {
 	*Listing
 	lines      map[string]*line
 	ownerships []ownership
+	drained    map[string]int64 // see findDrained
 }
 
 // newView indexes a listing and selects the histories named by branch; see Target.Branch.
@@ -73,6 +74,7 @@ func newView(l *Listing, branch string) (*view, error) {
 	if err := v.choose(branch); err != nil {
 		return nil, err
 	}
+	v.drained = v.findDrained()
 	return v, nil
 }
 

@@ -81,7 +81,7 @@ func (v *view) owners(wall int64) map[string]*slotmap.Set {
 }
 
 // ownersAround returns the slots that each line owned within a minute of a time. It omits shards
-// that were added after that time, because they had no data yet.
+// that were added after that time, because they had no data yet, and drained shards.
 func (v *view) ownersAround(wall int64) map[string]*slotmap.Set {
 	now, sets := v.owners(wall), map[string]*slotmap.Set{}
 	for i := range v.ownerships {
@@ -89,7 +89,7 @@ func (v *view) ownersAround(wall int64) map[string]*slotmap.Set {
 			continue
 		}
 		for line, set := range v.ownerships[i].sets {
-			if slotsOf(now, line).Len() == 0 && v.lines[line].startTime() > wall {
+			if slotsOf(now, line).Len() == 0 && v.lines[line].startTime() > wall || v.isDrained(line, wall) {
 				continue
 			}
 			if sets[line] == nil {
@@ -154,9 +154,12 @@ func (all openSlots) add(line string, o OpenSlot) {
 }
 
 // openAt returns the slots that were being migrated key by key at a time.
-func (l *Listing) openAt(wall int64) openSlots {
+func (v *view) openAt(wall int64) openSlots {
 	open := openSlots{}
-	for k, until := range l.closings() {
+	for k, until := range v.closings() {
+		if v.isDrained(k.line, wall) || v.isDrained(k.Line, wall) { // it may never have closed the slot
+			continue
+		}
 		if k.Since > wall+openSlack || until > 0 && until < wall-openSlack {
 			continue
 		}

@@ -24,6 +24,8 @@ type PruneResult struct {
 	// UploadsUnchecked is the reason why incomplete uploads could not be removed, or empty. They
 	// consume storage, but no restore depends on them.
 	UploadsUnchecked string
+	// Unusable describes a snapshot because of which expired objects were retained, or is empty.
+	Unusable string
 }
 
 const deleteBatch = 1000
@@ -47,8 +49,11 @@ func Prune(ctx context.Context, b bucket.Bucket, cluster string, keep time.Durat
 	if keep == ConfiguredRetention {
 		keep = l.retention()
 	}
-	p := &PruneResult{}
-	w := Garbage(l, keep, now)
+	w, unusable, err := verifiedGarbage(ctx, b, l, keep, now)
+	if err != nil {
+		return nil, fmt.Errorf("nothing was deleted: %w", err)
+	}
+	p := &PruneResult{Unusable: unusable}
 	// The horizon must not advance on storage that rejects deletions, so delete one object before
 	// writing it.
 	probe := w.takeProbe(l)

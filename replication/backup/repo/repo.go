@@ -96,6 +96,8 @@ type Snapshot struct {
 	// encrypted.
 	Encrypted []string `json:"encrypted,omitempty"`
 	Files     []File   `json:"files"`
+	// Verified indicates that the node checked the files' own checksums. Earlier releases did not.
+	Verified bool `json:"verified,omitempty"`
 }
 
 // Start is the start of the log that belongs to a snapshot's files.
@@ -157,6 +159,8 @@ type Head struct {
 	// Origin is the node's host name and data directory. It only helps operators to distinguish
 	// copies.
 	Origin string `json:"origin,omitempty"`
+	// Verifies indicates that the node's release sets Snapshot.Verified.
+	Verifies bool `json:"verifies,omitempty"`
 }
 
 // Resolution records which of a line's histories is the correct one. See Conflict.

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"reflect"
 	"strings"
@@ -40,7 +41,7 @@ func tenDays(t *testing.T) *buckettest.Memory {
 		err = errors.Join(err,
 			Put(t.Context(), b, &Snapshot{
 				Line: line, Run: run, Terms: terms, Start: Start{Offset: end}, Until: end, WallUntil: wall,
-				Files: []File{{Name: "1.sst", Size: 1, Stored: 1, Key: key}},
+				Files: []File{{Name: "1.sst", Size: 1, Stored: 1, Key: key, CRC: crc32.Checksum([]byte("x"), castagnoli)}},
 			}),
 			Put(t.Context(), b, &Head{Line: line, Position: Position{terms, end}, Wall: wall, Slots: "0-16383"}))
 	}

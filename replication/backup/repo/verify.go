@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"maps"
 	"slices"
@@ -30,7 +29,28 @@ type VerifyResult struct {
 // key. If read is set, it also reads every byte, verifies checksums, and reports the bytes read and
 // the total to progress.
 func Verify(ctx context.Context, b bucket.Bucket, l *Listing, read bool, progress func(done, total int64)) (*VerifyResult, error) {
-	v := &verifier{b: b, data: map[string]*requiredObject{}, VerifyResult: &VerifyResult{Problems: slices.Clone(l.Problems), Objects: len(l.Times) + len(l.Pieces) + 1}}
+	return verify(ctx, b, l, read, nil, progress)
+}
+
+// StoredFile is the object of a store file.
+type StoredFile struct {
+	Name      string // of the file
+	Encrypted bool
+	Verified  bool // by the node; see Snapshot.Verified
+}
+
+// Inspector checks the content of a store file. It need not read the entire object. An error that
+// wraps ErrCorrupt is a finding, and any other error ends the verification.
+type Inspector func(ctx context.Context, f StoredFile, object io.Reader) error
+
+// VerifyContents is like Verify with read set, and passes the store files to concurrent calls of
+// inspect.
+func VerifyContents(ctx context.Context, b bucket.Bucket, l *Listing, inspect Inspector, progress func(done, total int64)) (*VerifyResult, error) {
+	return verify(ctx, b, l, true, inspect, progress)
+}
+
+func verify(ctx context.Context, b bucket.Bucket, l *Listing, read bool, inspect Inspector, progress func(done, total int64)) (*VerifyResult, error) {
+	v := &verifier{b: b, inspect: inspect, data: map[string]*requiredObject{}, VerifyResult: &VerifyResult{Problems: slices.Clone(l.Problems), Objects: len(l.Times) + len(l.Pieces) + 1}}
 	if err := v.manifests(ctx, l); err != nil {
 		return nil, err
 	}
@@ -60,12 +80,14 @@ type requiredObject struct {
 	crc   uint32
 	by    string // a manifest that references it
 	found bool
+	file  StoredFile // zero for a log piece
 }
 
 type verifier struct {
-	b    bucket.Bucket
-	data map[string]*requiredObject
-	mu   sync.Mutex
+	b       bucket.Bucket
+	inspect Inspector // may be nil
+	data    map[string]*requiredObject
+	mu      sync.Mutex
 	*VerifyResult
 }
 
@@ -98,7 +120,10 @@ func (v *verifier) manifests(ctx context.Context, l *Listing) error {
 			for i := range s.Files {
 				f := &s.Files[i]
 				if v.data[f.Key] == nil {
-					v.data[f.Key] = &requiredObject{size: f.Stored, crc: f.CRC, by: name}
+					v.data[f.Key] = &requiredObject{size: f.Stored, crc: f.CRC, by: name, file: StoredFile{Name: f.Name, Encrypted: len(s.Encrypted) > 0}}
+				}
+				if s.Verified {
+					v.data[f.Key].file.Verified = true
 				}
 			}
 			return nil
@@ -293,13 +318,13 @@ func (v *verifier) read(ctx context.Context, progress func(done, total int64)) e
 	g.SetLimit(readers)
 	for _, name := range slices.Sorted(maps.Keys(v.data)) {
 		g.Go(func() error {
-			crc, err := checksum(ctx, v.b, name, count)
+			err := v.data[name].check(ctx, v.b, name, v.inspect, count)
 			switch {
 			case errors.Is(err, bucket.ErrNotFound): // removed by a merge or prune since the listing
+			case errors.Is(err, ErrCorrupt):
+				v.report(name, err)
 			case err != nil:
 				return err
-			case crc != v.data[name].crc:
-				v.report(name, errChecksum)
 			}
 			return nil
 		})
@@ -307,24 +332,35 @@ func (v *verifier) read(ctx context.Context, progress func(done, total int64)) e
 	return g.Wait()
 }
 
-func checksum(ctx context.Context, b bucket.Bucket, name string, count func(int)) (uint32, error) {
-	r, err := b.Get(ctx, name, 0, -1)
+// check reads the object, and returns ErrCorrupt if it is corrupt. inspect may be nil.
+func (o *requiredObject) check(ctx context.Context, b bucket.Bucket, name string, inspect Inspector, count func(int)) error {
+	object, err := b.Get(ctx, name, 0, -1)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	defer r.Close()
-	crc, buf := uint32(0), make([]byte, sealRead)
-	for {
-		n, err := r.Read(buf)
-		crc = crc32.Update(crc, castagnoli, buf[:n])
-		count(n)
-		if errors.Is(err, io.EOF) {
-			return crc, nil
-		}
-		if err != nil {
-			return 0, fmt.Errorf("%s: reading %s: %w", b, name, err)
-		}
+	defer object.Close()
+	r := &checksumReader{ReadCloser: io.NopCloser(io.TeeReader(object, progressWriter(count)))}
+	if inspect != nil && o.file.Name != "" {
+		err = inspect(ctx, o.file, r)
 	}
+	for buf := make([]byte, sealRead); r.err == nil; {
+		_, _ = r.Read(buf)
+	}
+	switch {
+	case !errors.Is(r.err, io.EOF):
+		return fmt.Errorf("%s: reading %s: %w", b, name, r.err)
+	case r.crc != o.crc:
+		return errChecksum
+	}
+	return err
+}
+
+// progressWriter reports the size of each write.
+type progressWriter func(int)
+
+func (count progressWriter) Write(p []byte) (int, error) {
+	count(len(p))
+	return len(p), nil
 }
 
 // Keep exempts a named backup from retention or, if on is false, removes the exemption. It returns

@@ -111,7 +111,7 @@ func (v *view) coverage(wanted *slotmap.Set) *Coverage {
 		}
 	}
 	horizon := v.pruned()
-	edges = append(edges, horizon)
+	edges = slices.AppendSeq(append(edges, horizon), maps.Values(v.drained))
 	for _, t := range v.ownerships {
 		edges = append(edges, t.since-moveSlack, t.since+moveSlack+1)
 	}

@@ -6,9 +6,15 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/replication/backup"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
+
+// IsCorruptSnapshot reports whether a restore has failed because of a corrupt store file.
+func IsCorruptSnapshot(err error) bool {
+	return errors.As(err, new(*backup.CorruptSnapshotError)) || errors.Is(err, engine.ErrCorrupt)
+}
 
 // restoreWithFallback restores want, and falls back to an older snapshot or other log objects if it
 // finds corruption.
@@ -29,6 +35,9 @@ func (j *Job) restoreWithFallback(ctx context.Context, want repo.Target, r *back
 		}
 		fmt.Fprintln(j.req.Stderr, corrupt)
 		older := listing.Without(corrupt.SnapshotRef)
+		if want.Cut == "" {
+			want.Time = r.Moment // other shards may already have been restored to this time
+		}
 		if _, planErr := repo.Plan(older, want); planErr != nil {
 			return err // no other snapshot can reach the target
 		}

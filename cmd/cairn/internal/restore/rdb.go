@@ -30,8 +30,8 @@ func (j *Job) ToRDB(ctx context.Context, scratch, path string, format rdb.Format
 	if err := j.loadListing(ctx); err != nil {
 		return err
 	}
-	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-		return errors.Join(err, RequestError{fmt.Errorf("%s exists: choose another name, or remove it", path)})
+	if err := requireAbsent(path); err != nil {
+		return err
 	}
 	j.export = path
 	j.dir = filepath.Join(cmp.Or(scratch, filepath.Dir(path)), j.scratchName())
@@ -110,7 +110,26 @@ func (j *Job) writeRDB(ctx context.Context, format rdb.Format) (w rdb.FileStats,
 	if err != nil {
 		return w, err
 	}
-	return w, fsutil.Rename(vfs.Default, part, j.export)
+	return w, publish(part, j.export)
+}
+
+// publish durably renames a file, unless the new name exists. A restore can take hours, during
+// which a server may have saved its own file there.
+func publish(part, path string) error {
+	if os.Link(part, path) == nil {
+		return errors.Join(os.Remove(part), fsutil.SyncDir(vfs.Default, filepath.Dir(path)))
+	}
+	if err := requireAbsent(path); err != nil {
+		return err
+	}
+	return fsutil.Rename(vfs.Default, part, path) // the file system has no hard links
+}
+
+func requireAbsent(path string) error {
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+		return errors.Join(err, RequestError{fmt.Errorf("%s exists: choose another name, or remove it", path)})
+	}
+	return nil
 }
 
 // countedFile counts the bytes that are written to a file.

@@ -1,0 +1,110 @@
+package main
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cairndb/cairn/replication/backup/repo"
+	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/testnode"
+)
+
+// addCorruptSnapshot adds a newer copy of a bucket's only snapshot, in which one file was corrupt
+// before its upload. It returns the path of the intact manifest.
+func addCorruptSnapshot(t *testing.T, dir, url, name string) string {
+	t.Helper()
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	b, l, err := listBackups(t.Context(), url)
+	check(err)
+	intact := l.Snapshots[0].Name()
+	s, err := repo.Get[repo.Snapshot](t.Context(), b, intact)
+	check(err)
+	f := &s.Files[slices.IndexFunc(s.Files, func(f repo.File) bool { return f.Name == name })]
+	content, err := os.ReadFile(filepath.Join(dir, f.Key))
+	check(err)
+	content[20] ^= 1
+	f.Key, f.CRC = repo.DataKey(sha256.Sum256(content), s.Run), crc32.Checksum(content, crc32.MakeTable(crc32.Castagnoli))
+	check(os.WriteFile(filepath.Join(dir, f.Key), content, 0o600))
+	s.WallUntil++
+	check(repo.Put(t.Context(), b, s))
+	return filepath.Join(dir, intact)
+}
+
+func TestFileThatWasUploadedCorrupt(t *testing.T) {
+	testnode.Parallel(t)
+	n := testnode.StartCairn(t)
+	for _, name := range []string{"000004.sst", "000005.blob"} {
+		dir, url := goldenBucket(t, "plain")
+		intact := addCorruptSnapshot(t, dir, url, name)
+		expect := func(want int, args ...string) {
+			t.Helper()
+			if code, text, stderr := runCommand(args...); code != want || !strings.Contains(text+stderr, name) {
+				t.Errorf("%v: got exit code %d, want %d and a message about %s\n%s%s", args, code, want, name, text, stderr)
+			}
+		}
+		expect(exitCorrupt, "backup", "verify", url, "--read")
+		restored := filepath.Join(t.TempDir(), "new")
+		expect(exitOK, "restore", url, restored, "--at", "before-flush")
+		if code, text, _ := runCommand("check", restored); code != exitOK || !strings.Contains(text, "keys    10,") {
+			t.Errorf("wrong data from the earlier snapshot: %d\n%s", code, text)
+		}
+
+		if err := os.Remove(intact); err != nil {
+			t.Fatal(err)
+		}
+		expect(exitCorrupt, "restore", url, restored+"2")
+		expect(exitCorrupt, "restore", url, "--rdb", restored+".rdb")
+		expect(exitCorrupt, "restore", url, "--into", n.Addr(), "--prefix", "old:")
+	}
+}
+
+// The log interval is longer than the test, so only the removal makes the drained shard upload.
+func TestRemovingAShardLeavesNoBackupGap(t *testing.T) {
+	testnode.Parallel(t)
+	url := "file://" + t.TempDir()
+	nodes := createCluster(t, 3, 0, "--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "300")
+	poll.Until(t, "the first backup succeeds", func() bool {
+		code, _, _ := runCommand("backup", nodes[0].Addr(), "--name", "before")
+		return code == exitOK
+	})
+	c := shardClient{conns: map[string]*wire.Conn{}}
+	defer c.close()
+	const count = 20
+	for i := range count {
+		c.mustSet(t, nodes[0].Addr(), fmt.Sprint("key", i), "value")
+	}
+	cairn(t, exitOK, "cluster", "remove", nodes[0].Addr(), nodes[2].Addr(), "--yes")
+	removed := time.Now()
+	cairn(t, exitOK, "backup", nodes[0].Addr(), "--name", "after")
+
+	var windows *repo.Coverage
+	poll.Until(t, "a time after the removal is restorable", func() bool {
+		_, l, err := listBackups(t.Context(), url)
+		if err != nil {
+			t.Fatal(err)
+		}
+		windows = repo.Windows(l)
+		return slices.ContainsFunc(windows.Times, func(w repo.Window) bool { return w.To.After(removed) })
+	})
+	if len(windows.Gaps) > 0 {
+		t.Errorf("got the gaps %+v, want none", windows.Gaps)
+	}
+	dir := filepath.Join(t.TempDir(), "new")
+	cairn(t, exitOK, "restore", url, dir)
+	if got := len(dirKeys(t, dir)); got != count {
+		t.Errorf("got %d keys, want %d", got, count)
+	}
+}
