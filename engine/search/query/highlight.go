@@ -14,6 +14,9 @@ import (
 // are not marked.
 const maxMarkupBytes = 1 << 20
 
+// maxFragments bounds the passages of one summary, and so the memory needed to choose them.
+const maxFragments = 1 << 16
+
 // span is a word of a value. hit identifies the matching word, counting distinct words from 1, and
 // is 0 if the word does not match.
 type span struct{ start, end, hit int32 }
@@ -86,6 +89,10 @@ func (q *Query) wordMatcher(field int) func(word []byte) bool {
 func bestFragments(words []span, count, length int) []fragment {
 	length = min(length, len(words))
 	var fragments []fragment
+	keepBest := func() {
+		slices.SortStableFunc(fragments, func(a, b fragment) int { return b.score - a.score })
+		fragments = fragments[:min(count, maxFragments, len(fragments))]
+	}
 	seen := make(map[int32]bool)
 	for i, free := 0, 0; i < len(words); i++ {
 		if words[i].hit == 0 {
@@ -107,11 +114,12 @@ func bestFragments(words []span, count, length int) []fragment {
 			}
 		}
 		f.score = len(seen)
-		fragments = append(fragments, f)
+		if fragments = append(fragments, f); len(fragments) == 2*maxFragments {
+			keepBest()
+		}
 		free, i = f.to, f.to-1
 	}
-	slices.SortStableFunc(fragments, func(a, b fragment) int { return b.score - a.score })
-	fragments = fragments[:min(count, len(fragments))]
+	keepBest()
 	slices.SortFunc(fragments, func(a, b fragment) int { return a.from - b.from })
 	return fragments
 }
