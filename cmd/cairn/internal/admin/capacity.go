@@ -75,15 +75,6 @@ func parseCapacity(addr, info string) Capacity {
 	return c
 }
 
-// ReportsCorruption reports whether the node has found corrupt files in its store. Older releases
-// have only a counter.
-func (answer *NodeState) ReportsCorruption() bool {
-	if health, ok := answer.fields["engine_health"]; ok {
-		return health == "corrupt"
-	}
-	return answer.number("engine_corruptions") > 0
-}
-
 const noEviction = "noeviction"
 
 // evictable returns the bytes of f that the node's policy may evict.

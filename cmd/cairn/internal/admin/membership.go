@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -33,6 +34,13 @@ func (answer *NodeState) Peers() (peers []Peer) {
 
 // KeyCount returns the number of keys in all databases, or -1 if it is unknown.
 func (answer *NodeState) KeyCount() int64 { return answer.keys }
+
+// ReportsCorruption reports whether the node has found corruption that affects its keys, as opposed
+// to only its log or its search indexes.
+func (answer *NodeState) ReportsCorruption() bool {
+	files := answer.fields["engine_corrupt_files"]
+	return answer.storageProblem() == corrupt && (files == "" || strings.Contains(files, "store/"))
+}
 
 // RejectsLogin reports whether the node is reachable but rejects the user or password.
 func (answer *NodeState) RejectsLogin() bool { return answer.authFailed() }

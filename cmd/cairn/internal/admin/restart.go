@@ -162,7 +162,7 @@ func (r *Restart) restartNode(ctx context.Context, p *RestartPlan, s *RestartSte
 	if view, err = r.settle(ctx, p); err != nil {
 		return err
 	}
-	if n := view.nodes[s.ID]; r.FailBack && s.Role == "primary" && !p.Standalone && n.Self().Primary != "" && !n.ReportsCorruption() {
+	if n := view.nodes[s.ID]; r.FailBack && s.Role == "primary" && !p.Standalone && n.Self().Primary != "" {
 		r.Logf("Failing back to %s.", n.Addr)
 		return r.promote(ctx, p, n)
 	}

@@ -58,6 +58,9 @@ func (o *Operator) checkCopies(p *Plan, v *view, n *node, leaving []*node) {
 		}
 		return
 	}
+	if n.number("replication_primary_lost_data") > 0 {
+		o.rejectUnlessForced(p, "%s has data that its primary %s has lost: to keep that data, run cairn cluster failover %[1]s --force", n, primary)
+	}
 	intact := n.live() && !n.corrupt()
 	for _, m := range append(v.replicas(primary), primary) {
 		switch {
