@@ -100,6 +100,7 @@ type Group struct {
 	lease      *leaseKeeper
 	table      atomic.Pointer[Table]
 	view       atomic.Pointer[View]
+	placedAt   atomic.Int64  // see settling
 	wakeLead   chan struct{} // wakes lead
 	openFailed atomic.Bool   // see resume
 	wakeRepair chan struct{} // wakes repair
@@ -470,6 +471,9 @@ func (g *Group) OnChange(fn func(*Table)) {
 // Reconcile supplies the latest gossip state, which the leader uses to repair the voter set and
 // replace failed primaries.
 func (g *Group) Reconcile(v *View) {
+	if !slices.EqualFunc(g.view.Load().Nodes, v.Nodes, samePlacement) {
+		g.placedAt.Store(int64(g.o.Clock.Now()))
+	}
 	if was := g.view.Swap(v); !slices.Equal(was.Nodes, v.Nodes) {
 		g.wake()
 	}

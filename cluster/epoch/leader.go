@@ -154,6 +154,9 @@ func (g *Group) repairOne(m *member, early bool) bool {
 	}
 	current := serverIDs(servers)
 	changes := planVoters(v, current, g.o.DeadVoterTimeout)
+	if len(current) == MaxVoters && g.settling() {
+		changes = slices.DeleteFunc(changes, func(c change) bool { return c.reason == "spread" || c.reason == "surplus" })
+	}
 	for _, s := range servers {
 		if n := v.node(slotmap.NodeID(s.ID)); n != nil && n.Alive && n.ID != g.o.Self {
 			if inc, err := g.invite(n.ID, m.id, 0); err == nil && raftAddress(n.ID, inc) != s.Address {

@@ -3,6 +3,7 @@ package epoch
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
@@ -13,6 +14,16 @@ import (
 
 // fewVoters is the smallest number of voters that tolerates a failure.
 const fewVoters = 3
+
+// settling reports whether a node has joined, left or changed its failure domains within the last
+// lease. Such changes come in bursts, and a full set of voters should move only at the end.
+func (g *Group) settling() bool {
+	return g.o.Clock.Now()-time.Duration(g.placedAt.Load()) < g.o.Lease
+}
+
+func samePlacement(a, b Node) bool {
+	return a.ID == b.ID && a.Zone == b.Zone && a.Host == b.Host && a.Shard == b.Shard
+}
 
 // overlap counts the voters that share a failure domain with a node. Nodes without a zone count as
 // one zone.

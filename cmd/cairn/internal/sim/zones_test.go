@@ -46,6 +46,8 @@ func TestVotersSpreadOverZones(t *testing.T) {
 		for n, zone := range map[*Node]string{voters[3]: "b", voters[4]: "c", learners[0]: "c"} {
 			do(t, n, "CONFIG", "SET", "availability-zone", zone)
 		}
+		awaitStatus("a (3 nodes, 2 voters): the cluster survives its loss", 1)
+		awaitStatus("c (2 nodes, 2 voters): the cluster survives its loss", 1)
 		awaitStatus(`"survives_loss":true`, 3)
 		before, _ := splitByVote(t, nodes)
 		time.Sleep(5 * time.Second)
