@@ -9,7 +9,7 @@ import (
 )
 
 // Stream kinds for Raft group traffic, requests within a shard, slot migration, pub/sub messages,
-// ACL users and search.
+// ACL users, search, SETSLOT marks and key-by-key migration.
 const (
 	kindGroup = gossip.FirstKind + iota
 	kindShard
@@ -17,6 +17,8 @@ const (
 	kindMessages
 	kindUsers
 	kindSearch
+	kindMarks
+	kindKeys
 )
 
 // BusPort returns the port of the cluster bus.
@@ -31,6 +33,24 @@ func (c *Cluster) Traffic() (sent, received uint64) { return c.bus.Traffic() }
 // HandleMoves registers the handler for slot migration streams.
 func (c *Cluster) HandleMoves(fn func(from slotmap.NodeID, conn net.Conn)) {
 	c.peers.Channel(kindMove).Handle(fn)
+}
+
+// CallKeyMigration sends a request to the other side of a key-by-key migration, which may execute
+// it twice or late. It returns errors.ErrUnsupported if that node runs an older release.
+func (c *Cluster) CallKeyMigration(ctx context.Context, to slotmap.NodeID, request []byte) ([]byte, error) {
+	return c.keyCalls.Call(ctx, to, request)
+}
+
+// HandleKeyMigration registers the handler for CallKeyMigration.
+func (c *Cluster) HandleKeyMigration(fn func(from slotmap.NodeID, request []byte) ([]byte, error)) {
+	c.keyHandler.Store(&fn)
+}
+
+func (c *Cluster) serveKeyMigration(from slotmap.NodeID, request []byte) ([]byte, error) {
+	if fn := c.keyHandler.Load(); fn != nil {
+		return (*fn)(from, request)
+	}
+	return nil, errNotServing
 }
 
 // DialMessages opens a stream that carries a node's pub/sub messages.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"sync/atomic"
 
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/gossip"
@@ -13,6 +14,8 @@ import (
 	"github.com/cairndb/cairn/cluster/internal/role"
 	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
+	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/engine/wake"
 )
 
 // Cluster is this node's running instance of the cluster protocol.
@@ -34,6 +37,10 @@ type Cluster struct {
 	membership *membership
 	pending    *pendingGrants
 	failover   *failover
+	marks      *markReplicator
+
+	keyCalls   *peers.Calls
+	keyHandler atomic.Pointer[func(slotmap.NodeID, []byte) ([]byte, error)]
 
 	wakeup chan struct{} // wakes run
 }
@@ -111,7 +118,9 @@ func (c *Cluster) assemble(formerAddr string) {
 	c.membership = &membership{env: e, group: c.group, role: c.role}
 	c.pending = newPendingGrants(e, c.group)
 	c.slotCommands = &slotCommands{env: e, group: c.group, pending: c.pending}
-	c.failover = &failover{env: e, group: c.group, founder: c.founder, role: c.role, channel: c.peers.Channel(kindShard)}
+	c.marks = newMarkReplicator(e, c.peers.Calls(kindMarks, kindShard))
+	c.failover = &failover{env: e, marks: c.marks, group: c.group, founder: c.founder, role: c.role, channel: c.peers.Channel(kindShard)}
+	c.keyCalls = c.peers.Calls(kindKeys, kindShard)
 
 	c.group.learned = c.pending.finishArrived
 	c.group.options = epoch.Options{
@@ -128,6 +137,7 @@ func (c *Cluster) start(primary bool) error {
 		AfterPublish: func(t *topology.Table) {
 			c.role.Wake()
 			c.wake()
+			wake.Notify(c.marks.wakeup)
 			c.peers.Announce(t)
 		},
 	})
@@ -135,6 +145,8 @@ func (c *Cluster) start(primary bool) error {
 		return err
 	}
 	c.peers.Start()
+	c.marks.calls.Handle(c.marks.serve) // before kindShard; see peers.Manager.Calls
+	c.keyCalls.Handle(c.serveKeyMigration)
 	c.failover.channel.Handle(c.failover.serveHandOver)
 	if err := c.group.open(); err != nil {
 		return err
@@ -145,6 +157,7 @@ func (c *Cluster) start(primary bool) error {
 	c.group.resolveMigrating()
 	c.role.Start(c.tasks, primary)
 	c.tasks.Go(c.run)
+	c.tasks.Go(c.marks.run)
 	return nil
 }
 

@@ -28,6 +28,7 @@ func (c *Cluster) HandOver() error { return c.failover.handOverToSuccessor() }
 // automatic failovers, for which role.Keeper supplies this node's offers.
 type failover struct {
 	env
+	marks   *markReplicator
 	group   *groupClient
 	founder *founder
 	role    *role.Keeper

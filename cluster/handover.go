@@ -137,6 +137,9 @@ func (f *failover) handOver(to slotmap.NodeID, rejoin bool) error {
 	if err := f.awaitCaughtUp(rep, s.ID, to); err != nil {
 		return err
 	}
+	if err := f.marks.updateSuccessor(to); err != nil {
+		return err
+	}
 	rep.AwaitScripts()
 	ctx, cancel := context.WithTimeout(f.tasks.Context(), handOverTimeout)
 	defer cancel()

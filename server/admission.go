@@ -67,13 +67,22 @@ func (x *executor) admit(c *conn, cmd *command.Command, n *footprint, enabled ch
 		if c.wait = x.keyConflict(c, n); c.wait != nil {
 			return "", delayed
 		}
+		if hasOpenSlot(view, n) {
+			if redirect, v = x.awaitNoDuplicates(view, c, n); redirect != "" || v != proceed {
+				return redirect, v
+			}
+		}
 	}
 	// While Redis tools migrate a slot key by key, each key is on either the source or the target.
 	// A key that expires in transit is on neither, hence the wait above.
 	if enabled&checkPresence != 0 {
 		if redirect = x.routeOpen(view, c, n); redirect != "" {
-			// The redirect reveals that a key is missing, so it waits like a read. Otherwise a
-			// crash could undo the key's deletion after the client has written it on the target.
+			if strings.HasPrefix(redirect, "ASK ") {
+				if redirect, v = x.awaitRedirect(c, n, redirect); v != proceed {
+					return "", v
+				}
+			}
+			// The redirect reveals that a key is missing, so it waits like a read.
 			x.touch(c, n)
 			return redirect, proceed
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/internal/keymigrate"
 	"github.com/cairndb/cairn/server/node"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -57,7 +58,8 @@ type conn struct {
 	// leased is set if the rendered replies depend on the lease: they are valid only if the node
 	// still holds the lease, or has just released it for a handover; see mayReply.
 	leased    bool
-	wait      <-chan struct{} // after the verdict delayed, blocks the next request
+	wait      <-chan struct{}     // after the verdict delayed, blocks the next request
+	asked     keymigrate.Redirect // see awaitRedirect
 	killed    atomic.Bool
 	more      bool              // the reader may hold requests even if the socket has no new data
 	softSince time.Time         // when the soft output limit was first exceeded

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/internal/clients"
+	"github.com/cairndb/cairn/server/internal/keymigrate"
 	"github.com/cairndb/cairn/server/node"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -38,6 +39,8 @@ type Session struct {
 	ReplConf ReplConf
 	// Fieldsets holds the field names that HIMPORT PREPARE has declared.
 	Fieldsets Fieldsets
+	// Transfer is set between CAIRN.TRANSFER BEGIN and SYNC.
+	Transfer *keymigrate.Transfer
 
 	table      *Table
 	user       *acl.User

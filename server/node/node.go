@@ -193,7 +193,7 @@ func New(o Options) *Node {
 		fs:      cmp.Or(o.FS, vfs.Default),
 	}
 	n.Migrations = keymigrate.New(keymigrate.Options{
-		Cluster: cl, Dial: n.dialTarget, Workers: o.Config.WorkerThreads(), Logger: o.Logger,
+		Cluster: cl, Host: keyMigrationHost{n}, Dial: n.dialTarget, Workers: o.Config.WorkerThreads(), Logger: o.Logger,
 	})
 	n.current.Store(store)
 	n.Tracking = pubsub.NewTracking(n.Hub)
@@ -224,6 +224,7 @@ func New(o Options) *Node {
 	n.Go(func() { n.Clients.AgePeaks(n.ctx) })
 	if cl != nil {
 		n.startMoves(o.OnMigrationStep)
+		n.Migrations.Start()
 		n.startRelay()
 		n.Search.Start()
 		n.Go(func() { n.UserStore.Run(n.ctx) })

@@ -68,7 +68,7 @@ func (h searchHost) WriteDelay(keys [][]byte) <-chan struct{} {
 			}
 		}
 	}
-	return nil
+	return h.n.Migrations.DeleteDelay(keys)
 }
 
 func (h searchHost) CheckReplicas() error {

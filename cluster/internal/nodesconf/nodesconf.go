@@ -3,10 +3,9 @@
 // The file is replaced atomically, so a crash leaves either the old or the new version.
 //
 // redis-cli sends up to five SETSLOT commands per slot, and replacing the file takes two syncs. A
-// SETSLOT mark is therefore only appended to the file, without a sync, and the caller replaces the
-// file soon afterwards. An appended mark survives a process crash. After a power failure it may be
-// missing or torn, which leaves the slot in its previous state, from which redis-cli --cluster fix
-// can continue.
+// SETSLOT mark is therefore appended to the file, and the caller replaces the file soon afterwards.
+// An appended mark survives a process crash, and after SyncMarks also a power failure. A mark that
+// is missing or torn leaves the slot in its previous state.
 package nodesconf
 
 import (
@@ -35,7 +34,9 @@ type Store struct {
 	last  uint64     // sequence number of the latest table or mark
 	next  draft
 	marks []mark // marks not yet included in a saved table
-	force bool   // write even if the contents are unchanged
+	// lastMark and syncedMark are the sequence numbers of the latest mark and the latest synced one.
+	lastMark, syncedMark uint64
+	force                bool // write even if the contents are unchanged
 
 	disk  sync.Mutex // held during disk I/O; acquired before mu
 	saved []byte     // the table at the start of the file
@@ -160,6 +161,7 @@ func (s *Store) AddMark(line string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.last++
+	s.lastMark = s.last
 	s.marks = append(s.marks, mark{seq: s.last, line: line})
 }
 
@@ -168,6 +170,37 @@ func (s *Store) FlushMarks() error {
 	s.disk.Lock()
 	defer s.disk.Unlock()
 	return s.appendMarks()
+}
+
+// SyncMarks returns when the queued marks are durable.
+func (s *Store) SyncMarks() error {
+	s.mu.Lock()
+	last, synced, staged := s.lastMark, s.syncedMark, s.next.seq
+	s.mu.Unlock()
+	if synced >= last {
+		return nil
+	}
+	if !s.syncAppended() {
+		// A repeated sync could succeed without writing anything, so the file is replaced.
+		s.ForceWrite()
+		if err := s.Flush(staged); err != nil {
+			return err
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.syncedMark = max(s.syncedMark, last)
+	return nil
+}
+
+// syncAppended appends and syncs the queued marks, and reports whether they are durable.
+func (s *Store) syncAppended() bool {
+	s.disk.Lock()
+	defer s.disk.Unlock()
+	if s.saved != nil && (s.appendMarks() != nil || s.file != nil && s.file.SyncData() != nil) {
+		s.saved, s.seq = nil, 0
+	}
+	return s.saved != nil
 }
 
 // TryFlushMarks is like FlushMarks, but returns false instead of waiting for another write.
@@ -218,6 +251,7 @@ func (s *Store) closeFile() error {
 	if s.file = nil; f == nil {
 		return nil
 	}
+	s.saved, s.seq = nil, 0 // its marks can no longer be synced
 	return f.Close()
 }
 

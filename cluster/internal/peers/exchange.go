@@ -173,12 +173,14 @@ func WriteFrame(w io.Writer, b []byte) error {
 }
 
 // ReadFrame reads a frame that WriteFrame wrote.
-func ReadFrame(r io.Reader) ([]byte, error) {
+func ReadFrame(r io.Reader) ([]byte, error) { return readFrame(r, topology.MaxStateSize) }
+
+func readFrame(r io.Reader, limit int) ([]byte, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return nil, err
 	}
-	return codec.ReadBody(r, nil, int(binary.BigEndian.Uint32(head[:])), topology.MaxStateSize)
+	return codec.ReadBody(r, nil, int(binary.BigEndian.Uint32(head[:])), limit)
 }
 
 // learnIP offers a connection's local address to the table as this node's IP address.

@@ -209,7 +209,7 @@ func (s *Table) applyMark(line string, fn func(t *topology.Table) error) error {
 	if err := fn(t); err != nil {
 		return err
 	}
-	s.store.AddMark(line)
+	s.store.AddMark(t.StampMark(line))
 	s.recordChange()
 	s.views.Store(t.WithMarks(s.View()))
 	return nil
@@ -233,6 +233,20 @@ func (s *Table) Learn(grants *epoch.Table) (unmarked bool) {
 
 // SaveMarks appends all queued marks to nodes.conf.
 func (s *Table) SaveMarks() error { return wrapSaveErr(s.store.FlushMarks()) }
+
+// SyncMarks returns when all queued marks are durable.
+func (s *Table) SyncMarks() error { return wrapSaveErr(s.store.SyncMarks()) }
+
+// AdoptMarks replaces a replica's marks and queues the changes. The caller must hold the lock. The
+// view stays the same, because a replica does not route by its marks.
+func (s *Table) AdoptMarks(m *topology.MarkSet) error {
+	lines, err := s.table.AdoptMarks(m)
+	for _, line := range lines {
+		s.store.AddMark(line)
+		s.unsaved = true
+	}
+	return err
+}
 
 func wrapSaveErr(err error) error {
 	if err != nil {

@@ -129,6 +129,7 @@ func (t *Table) Import(slot uint16, from slotmap.NodeID) error {
 		return errRetiring
 	}
 	t.importing[slot] = from
+	t.sourceReplaced.Del(slot)
 	return nil
 }
 

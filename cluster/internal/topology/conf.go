@@ -20,7 +20,7 @@ import (
 //	<id> <ip>:<port>@<busport>,<hostname>,shard-id=<id> <flags> <primary|-> 0 0 <epoch>
 //	    connected <slots>
 //	vars currentEpoch <n> lastVoteEpoch <n> [logEpoch <n>] [leaving <ranges>] [dropped 1] [lost 1]
-//	    [currentAt <Unix ms>] [quarantined 1] [boot <id>]
+//	    [currentAt <Unix ms>] [quarantined 1] [boot <id>] [marksEpoch <n>]
 //
 // lastVoteEpoch is the epoch of the last primary that this node has promised to reject. logEpoch is
 // the epoch of the primary whose log this node's log continues. leaving lists the slots that this
@@ -28,7 +28,8 @@ import (
 // this node (CLUSTER FORGET). See data_loss.go for lost, validity.go for currentAt, quarantine.go
 // for quarantined, and unclean_restart.go for boot.
 //
-// Later SETSLOT marks may be appended after the vars line, one per line:
+// Later SETSLOT marks may be appended after the vars line, one per line, each optionally followed
+// by a new marksEpoch (see marks.go):
 //
 //	[<slot>->-<id>]   MIGRATING
 //	[<slot>-<-<id>]   IMPORTING
@@ -56,7 +57,7 @@ func (t *Table) Conf() []byte {
 			b.WriteString(" " + r.String())
 		}
 		if n.Myself {
-			for _, mark := range t.Marks() {
+			for _, mark := range formatMarks(t.migrating, t.importing) {
 				b.WriteString(" " + mark)
 			}
 		}
@@ -84,18 +85,23 @@ func (t *Table) Conf() []byte {
 	if boot := t.savedBoot(); boot != "" {
 		b.WriteString(" boot " + boot)
 	}
+	if t.marksEpoch != 0 && len(t.migrating)+len(t.importing) > 0 {
+		fmt.Fprintf(&b, " marksEpoch %d", t.marksEpoch)
+	}
 	b.WriteByte('\n')
 	return b.Bytes()
 }
 
 // Marks returns the slots marked by SETSLOT, formatted as in CLUSTER NODES.
-func (t *Table) Marks() []string {
+func (t *Table) Marks() []string { return formatMarks(t.marked(false), t.marked(true)) }
+
+func formatMarks(migrating, importing map[uint16]slotmap.NodeID) []string {
 	var out []string
-	for _, slot := range slices.Sorted(maps.Keys(t.migrating)) {
-		out = append(out, fmt.Sprintf("[%d->-%s]", slot, t.migrating[slot]))
+	for _, slot := range slices.Sorted(maps.Keys(migrating)) {
+		out = append(out, fmt.Sprintf("[%d->-%s]", slot, migrating[slot]))
 	}
-	for _, slot := range slices.Sorted(maps.Keys(t.importing)) {
-		out = append(out, fmt.Sprintf("[%d-<-%s]", slot, t.importing[slot]))
+	for _, slot := range slices.Sorted(maps.Keys(importing)) {
+		out = append(out, fmt.Sprintf("[%d-<-%s]", slot, importing[slot]))
 	}
 	return out
 }
@@ -112,6 +118,7 @@ type Saved struct {
 	boot                 string
 	dropped, lost        bool
 	migrating, importing map[uint16]slotmap.NodeID
+	marksEpoch           uint64
 	complete             bool // the vars line has been read; marks may follow
 }
 
@@ -144,6 +151,9 @@ func ParseConf(text io.Reader) (*Saved, error) {
 		if s.complete {
 			if !s.applyMark(words[0]) {
 				break
+			}
+			if stamp, err := strconv.ParseUint(words[len(words)-1], 10, 64); err == nil {
+				s.marksEpoch = max(s.marksEpoch, stamp)
 			}
 			continue
 		}
@@ -219,6 +229,8 @@ func (s *Saved) vars(words []string) (err error) {
 		case "quarantined":
 			s.quarantined = words[i+1] == "1"
 			continue
+		case "marksEpoch":
+			at = &s.marksEpoch
 		case "leaving":
 			for word := range strings.SplitSeq(words[i+1], ",") {
 				r, ok := slotmap.ParseRange(word)

@@ -39,7 +39,7 @@ func Restore(was *Saved, p Process, set Settings, now int64) (t *Table, last Rec
 	t.grouped, t.bootID = p.Grouped, p.Boot
 	if was != nil {
 		t.currentEpoch = max(t.currentEpoch, was.currentEpoch)
-		t.migrating, t.importing = was.migrating, was.importing
+		t.migrating, t.importing, t.marksEpoch = was.migrating, was.importing, was.marksEpoch
 		t.promised, t.logEpoch, t.leaving = was.promised, was.logEpoch, was.leaving
 		t.dropped, t.currentAt, t.quarantined = was.dropped, was.currentAt, was.quarantined
 		for _, r := range was.records {

@@ -53,8 +53,7 @@ func (t *Table) MayGrant(slot uint16, to slotmap.NodeID, keys int64) (needsGrant
 	case owner == t.self && to != t.self && keys != 0:
 		return false, Reject("Can't assign hashslot %d to a different node while I still hold keys for this hash slot.", slot)
 	case to == t.self && owner != to && owner != "" && from != "" && from != owner:
-		// The source has failed over in the meantime. The new primary does not have the MIGRATING
-		// mark and may have accepted new keys.
+		// The slot has moved to a third shard, which may have accepted new keys.
 		return false, Reject("Slot %d is imported from %s, but belongs to %s now", slot, from, owner)
 	}
 	return owner != to && (owner == t.self || to == t.self || owner == "" || from != ""), nil
@@ -69,10 +68,10 @@ func (t *Table) Assigned(slot uint16, to slotmap.NodeID) bool {
 func (t *Table) isMarked(slot uint16) bool { return t.migrating[slot] != "" || t.importing[slot] != "" }
 
 // MigratingSlots returns the slots that are marked MIGRATING.
-func (t *Table) MigratingSlots() *slotmap.Set { return markedSlots(t.migrating) }
+func (t *Table) MigratingSlots() *slotmap.Set { return markedSlots(t.marked(false)) }
 
 // ImportingSlots returns the slots that are marked IMPORTING.
-func (t *Table) ImportingSlots() *slotmap.Set { return markedSlots(t.importing) }
+func (t *Table) ImportingSlots() *slotmap.Set { return markedSlots(t.marked(true)) }
 
 func markedSlots(marks map[uint16]slotmap.NodeID) *slotmap.Set {
 	set := new(slotmap.Set)

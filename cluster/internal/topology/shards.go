@@ -53,6 +53,9 @@ func (t *Table) Learn(g *epoch.Table, now int64) (unmarked []uint16) {
 		t.desiredPrimary = t.me().Primary
 	}
 	t.quarantined = t.quarantined || t.needsQuarantine(g)
+	if t.grants != nil && (g.Cluster != t.grants.Cluster || g.Generation != t.grants.Generation) {
+		t.marksEpoch = min(t.marksEpoch, g.Epoch) // the previous Raft group's last epochs may be lost
+	}
 	t.grants = g
 	t.currentEpoch = max(t.currentEpoch, g.Epoch)
 	me := t.me()
@@ -183,6 +186,7 @@ func (t *Table) Replicate(id slotmap.NodeID) error {
 	if shard := t.shardID(t.peers[id]); me.Primary != id {
 		if me.Shard != shard {
 			t.logEpoch, me.Unlinked, me.Unsynced = 0, true, true
+			clear(t.importing)
 		}
 		me.Primary, me.Shard, me.Slots = id, shard, nil
 		t.touch()

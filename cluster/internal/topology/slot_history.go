@@ -102,13 +102,6 @@ func (p *SlotHistory) recordOwners(t *epoch.Table, now int64) {
 	}
 }
 
-func (t *Table) marked(into bool) map[uint16]slotmap.NodeID {
-	if into {
-		return t.importing
-	}
-	return t.migrating
-}
-
 // Maps returns the slots' recent owners, oldest first.
 func (p *SlotHistory) Maps() []*repo.Map { return slices.Clone(p.maps) }
 

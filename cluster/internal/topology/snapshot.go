@@ -34,7 +34,7 @@ func (t *Table) WithMarks(was *View) *View {
 }
 
 func (v *View) mark(t *Table) {
-	v.migrating, v.importing, v.pendingDrop = v.resolve(t.migrating), v.resolve(t.importing), nil
+	v.migrating, v.importing, v.pendingDrop = v.resolve(t.marked(false)), v.resolve(t.marked(true)), nil
 	if left := t.PendingDrop(); left.Len() > 0 {
 		v.pendingDrop = left
 	}

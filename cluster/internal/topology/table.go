@@ -27,6 +27,9 @@ type Table struct {
 	local map[uint16]override
 	// migrating and importing hold the marks set by CLUSTER SETSLOT, with the other node involved.
 	migrating, importing map[uint16]slotmap.NodeID
+	// marksEpoch is the stamp of the marks. See marks.go, also for sourceReplaced.
+	marksEpoch     uint64
+	sourceReplaced slotmap.Set
 
 	owners *slotmap.Map // computed by fold
 	// grants is the Raft group's table. Once the group is formed, it is the only authority on slots
@@ -282,6 +285,7 @@ func (t *Table) applyOverrides(claims []slotmap.Claim) []slotmap.Claim {
 // yield gives up the claims that this node has lost to others, and clears obsolete marks.
 func (t *Table) yield(now int64) {
 	me := t.me()
+	shard := me.Shard
 	t.syncRecord()
 	mine := t.owners.SlotsOf(t.self)
 	if claimed := slotmap.SetOf(me.Slots); *claimed != *mine && t.mayCopySlots(mine, now) {
@@ -291,15 +295,7 @@ func (t *Table) yield(now int64) {
 			t.fold(now)
 		}
 	}
-	for slot := range t.migrating {
-		if !mine.Has(slot) {
-			delete(t.migrating, slot)
-		}
-	}
-	// A node that was killed between the grant and the end of SETSLOT NODE still has the mark. A
-	// replica imports no slots (Redis clusterCloseAllSlots).
-	replica := t.isReplica(t.self)
-	maps.DeleteFunc(t.importing, func(slot uint16, _ slotmap.NodeID) bool { return replica || mine.Has(slot) })
+	t.updateMarks(me.Shard != shard)
 }
 
 // slotCopyInterval is the minimum time, in milliseconds, between two record versions that only copy
@@ -375,6 +371,7 @@ func (t *Table) Reset(hard bool, now int64) {
 	clear(t.local)
 	clear(t.migrating)
 	clear(t.importing)
+	t.marksEpoch = 0
 	clear(t.bans)
 	t.touch()
 	t.fold(now)

@@ -3,6 +3,8 @@ package topology
 import (
 	"cmp"
 	"fmt"
+	"iter"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -187,6 +189,9 @@ func (v *View) Owner(slot uint16) *Node {
 // Migrating returns the target of a slot that this node owns and SETSLOT has marked MIGRATING, or
 // nil.
 func (v *View) Migrating(slot uint16) *Node { return v.migrating[slot] }
+
+// MigratingSlots returns the slots for which Migrating is not nil.
+func (v *View) MigratingSlots() iter.Seq[uint16] { return maps.Keys(v.migrating) }
 
 // Importing reports whether SETSLOT IMPORTING marked the slot on this node.
 func (v *View) Importing(slot uint16) bool { return v.importing[slot] != nil }

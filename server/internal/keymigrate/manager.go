@@ -1,6 +1,3 @@
-// Package keymigrate holds the state that MIGRATE commands share: the keys in flight, the stale
-// copies that failed transfers leave on their target, the scan position in each migrating slot, and
-// the connections to targets. Package cluster/migrate moves entire slots instead.
 package keymigrate
 
 import (
@@ -15,6 +12,7 @@ import (
 // Options configure a Manager.
 type Options struct {
 	Cluster *cluster.Cluster // nil in standalone mode
+	Host    Host
 	// Dial connects to the client port of a target.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Workers is the number of workers that run commands. At most half of them run MIGRATE at a
@@ -30,20 +28,32 @@ type Manager struct {
 	Cursors     SlotCursors
 	Targets     Targets
 
-	o        Options
-	max      int
-	deleters sync.WaitGroup // see DeleteStaleCopies
-	ctx      context.Context
-	cancel   context.CancelFunc
+	o       Options
+	max     int
+	tasks   sync.WaitGroup // see addTask
+	erasing chan struct{}  // a semaphore of size maxErasers
+	ctx     context.Context
+	cancel  context.CancelFunc
+
+	slotsMu   sync.Mutex // acquired after slot locks, and before mu
+	outgoing  map[uint16]*outgoingSlot
+	fences    map[uint16]*fence
+	transfers uint64 // the number of the latest Transfer
 
 	mu      sync.Mutex
 	running int
 	left    chan struct{} // closed when a MIGRATE ends; nil if none is waiting
 }
 
+// maxErasers limits the number of slots whose duplicates are erased at a time.
+const maxErasers = 16
+
 // New returns a Manager, which must be closed.
 func New(o Options) *Manager {
-	m := &Manager{o: o, max: max(1, o.Workers/2)}
+	m := &Manager{
+		o: o, max: max(1, o.Workers/2), erasing: make(chan struct{}, maxErasers),
+		outgoing: make(map[uint16]*outgoingSlot), fences: make(map[uint16]*fence),
+	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m
 }
@@ -83,7 +93,32 @@ func (m *Manager) Cancel() { m.cancel() }
 
 // Close calls Cancel, closes the cached connections, and waits for background work.
 func (m *Manager) Close() {
+	m.mu.Lock()
 	m.cancel()
+	m.mu.Unlock()
 	m.Targets.closeAll()
-	m.deleters.Wait()
+	m.tasks.Wait()
+}
+
+// addTask makes Close wait for a call of tasks.Done. It returns false after Cancel.
+func (m *Manager) addTask() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.ctx.Err() != nil {
+		return false
+	}
+	m.tasks.Add(1)
+	return true
+}
+
+// spawn runs fn in the background. It returns false after Cancel.
+func (m *Manager) spawn(fn func()) bool {
+	if !m.addTask() {
+		return false
+	}
+	go func() {
+		defer m.tasks.Done()
+		fn()
+	}()
+	return true
 }

@@ -8,7 +8,8 @@ import (
 )
 
 // StaleCopies tracks keys that MIGRATE sent but kept locally, although the target may have stored
-// them, for example because it did not reply in time.
+// them, for example because it did not reply in time. It is used only for targets that do not
+// accept transfers, and lasts only for this node's term as primary.
 //
 // The local key is authoritative. If it is deleted, however, ASK would redirect clients to the
 // target, where the stale copy would reappear. So until the copy is deleted, a client that does not

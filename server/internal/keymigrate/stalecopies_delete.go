@@ -35,7 +35,7 @@ func (m *Manager) DeleteStaleCopies(term context.Context, names []string, addr s
 		return
 	}
 	m.StaleCopies.add(d)
-	m.deleters.Go(func() {
+	m.tasks.Go(func() {
 		ctx, cancel := context.WithCancel(m.ctx)
 		defer cancel()
 		defer context.AfterFunc(term, cancel)()
@@ -50,8 +50,7 @@ func (m *Manager) DeleteStaleCopies(term context.Context, names []string, addr s
 
 // migrationTarget returns the node that a key's slot is migrating to from this node, or "".
 func (m *Manager) migrationTarget(name string) slotmap.NodeID {
-	view, slot := m.o.Cluster.View(), keys.Slot([]byte(name))
-	if to := view.Migrating(slot); to != nil && view.Owns(slot) {
+	if to := m.targetOf(keys.Slot([]byte(name))); to != nil {
 		return to.ID
 	}
 	return ""

@@ -29,7 +29,11 @@ type Target struct {
 	// HasLogin is set once AUTH has been sent. Such a connection is reused only by a MIGRATE that
 	// authenticates again, so no request runs under an earlier request's login.
 	HasLogin bool
-	expiry   *time.Timer // closes the connection after targetIdle
+	// NoTransfers is set if the target has rejected CAIRN.TRANSFER.
+	NoTransfers bool
+	// Denied logs that the ACL of the target denies it.
+	Denied sync.Once
+	expiry *time.Timer // closes the connection after targetIdle
 }
 
 // Dial connects to a target.

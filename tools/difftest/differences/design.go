@@ -357,14 +357,14 @@ var replication = []Difference{
 	{
 		Name:     "MIGRATE",
 		Commands: "migrate",
-		Cairn:    "`MIGRATE` sends no keys if the target rejects `AUTH` or `SELECT`. It deletes a key only after the target has replied `+OK`. It can also move local keys whose slot belongs to another node.",
+		Cairn:    "`MIGRATE` sends no keys if the target rejects `AUTH` or `SELECT`. It deletes a key only after the target has replied `+OK` and, if that is a Cairn node, has synced the key on its whole shard. It can also move local keys whose slot belongs to another node.",
 		Note:     "No key reaches the wrong database, and `redis-cli --cluster fix` can repair a slot whose keys are on several nodes.",
 	},
 	{
 		Name:     "SETSLOT on the target",
 		Commands: "cluster|setslot",
-		Cairn:    "`CLUSTER SETSLOT … NODE` is rejected if the slot is being imported from a node that no longer owns it.",
-		Note:     "The source has failed over. Its successor may have accepted new keys, which would be lost.",
+		Cairn:    "`CLUSTER SETSLOT … NODE` is rejected if the slot is being imported from a shard that still has keys in it, does not respond, or no longer owns it.",
+		Note:     "The remaining keys would become unreachable.",
 	},
 	{
 		Name:     "SETSLOT on a replica",

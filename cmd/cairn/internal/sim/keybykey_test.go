@@ -1,15 +1,17 @@
 package sim
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
 )
 
-// reshard is the key-by-key migration of slot 0 in a cluster with replication-acks.
+// reshard is the key-by-key migration of slot 0.
 type reshard struct {
 	t              *testing.T
 	sim            *Sim
@@ -22,7 +24,7 @@ type reshard struct {
 // startReshard marks the slot on both sides, and migrates the first of its two keys.
 func startReshard(t *testing.T, s *Sim, args ...string) *reshard {
 	t.Helper()
-	nodes, tag := sixNodes(t, s, append(args, withAcks...)...), "{"+tagIn(0)+"}"
+	nodes, tag := sixNodes(t, s, args...), "{"+tagIn(0)+"}"
 	r := &reshard{t: t, sim: s, nodes: nodes, source: nodes[0], target: nodes[1], moved: tag + "moved", key: tag + "key"}
 	eventually(t, r.source, "MSET", r.moved, "old", r.key, "old")
 	eventually(t, r.target, "SET", tagIn(8000), "the target accepts writes")
@@ -38,7 +40,7 @@ func (r *reshard) setMigrating() {
 }
 
 func (r *reshard) migrate(key string) []string {
-	return []string{"MIGRATE", r.target.IP.String(), strconv.Itoa(Port), key, "0", "100"}
+	return []string{"MIGRATE", r.target.IP.String(), strconv.Itoa(Port), key, "0", "1000"}
 }
 
 // failOver performs a planned failover and returns the new primary.
@@ -51,101 +53,195 @@ func (r *reshard) failOver(primary *Node) *Node {
 	return next
 }
 
-// leaveStaleCopy loses the reply to a MIGRATE of r.key, and then deletes the key on the source. An
-// ACL rule keeps the source from deleting the target's copy.
-func (r *reshard) leaveStaleCopy() {
+// crash cuts the power of a primary, and returns its replica once that has been promoted.
+func (r *reshard) crash(primary *Node) *Node {
 	r.t.Helper()
-	do(r.t, r.target, "ACL", "SETUSER", "default", "-watch")
-	r.sim.Cut(r.target, r.source)
-	if v, err := r.source.Do(r.migrate(r.key)...); err != nil || !strings.HasPrefix(v.Text, "IOERR") {
-		r.t.Fatalf("MIGRATE returned %q, %v", v.Text, err)
-	}
+	next := replicaOf(r.t, r.nodes, primary)
+	primary.PowerOff()
 	r.sim.Heal()
-	do(r.t, r.source, "DEL", r.key)
-	if got := r.get(r.key); !strings.HasPrefix(got, "TRYAGAIN") {
-		r.t.Fatalf("GET of a key with a stale copy returned %q", got)
-	}
+	awaitRole(r.t, next, "master", 30*time.Second)
+	return next
 }
 
-// get reads a key from the source and follows a redirect to the target. It returns the value, the
-// text of an error, or "" for a missing key.
-func (r *reshard) get(key string) string {
+// powerCycle cuts the power of a whole shard, and returns its primary after the restart.
+func (r *reshard) powerCycle(primary *Node, slot int) *Node {
 	r.t.Helper()
-	v, err := r.source.Do("GET", key)
-	if err == nil && strings.HasSuffix(v.Text, " "+r.target.Addr()) {
-		v, err = dial(r.t, r.target).Pipeline([]string{"ASKING"}, []string{"GET", key})
-	}
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	return v.Text
+	replica := replicaOf(r.t, r.nodes, primary)
+	primary.PowerOff()
+	replica.PowerOff()
+	r.sim.Heal()
+	r.startAll()
+	return owner(r.t, r.nodes, tagIn(slot))
 }
 
-// TestAskWaitsForTheDeletion checks that the source redirects no client to the target while a
-// failover could bring the migrated key back, which would hide the client's write.
-func TestAskWaitsForTheDeletion(t *testing.T) {
-	Run(t, func(t *testing.T, s *Sim) {
-		r := startReshard(t, s)
-		s.Net.Delay(replicaOf(t, r.nodes, r.source).IP, 100*time.Millisecond)
-		go func() { _, _ = r.source.Do(r.migrate(r.key)...) }()
-		time.Sleep(20 * time.Millisecond) // the key is deleted, but not yet on the replica
-		began := time.Now()
-		if v, err := r.source.Do("SET", r.key, "new"); err != nil || !strings.HasPrefix(v.Text, "ASK ") {
-			t.Fatalf("SET returned %q, %v", v.Text, err)
+func (r *reshard) startAll() {
+	r.t.Helper()
+	for _, n := range r.nodes {
+		if !n.Running() {
+			n.Start()
 		}
-		if took := time.Since(began); took < 80*time.Millisecond {
-			t.Errorf("ASK was sent after %v, before the replica had the deletion", took)
+	}
+	awaitHealthy(r.t, r.nodes, 3)
+}
+
+// leaveDuplicate makes a MIGRATE of r.key fail after the key has reached both nodes of the target.
+// The source cannot reach the target until Sim.Heal.
+func (r *reshard) leaveDuplicate() {
+	r.t.Helper()
+	r.sim.Cut(replicaOf(r.t, r.nodes, r.target), r.target)
+	time.AfterFunc(100*time.Millisecond, func() { r.sim.Cut(r.source, r.target) })
+	r.fails(r.source, "ERR", r.migrate(r.key)...)
+	if got := do(r.t, r.target, "CLUSTER", "COUNTKEYSINSLOT", "0"); got != "2" {
+		r.t.Fatalf("got %s keys on the target, want 2", got)
+	}
+}
+
+// fails sends a command whose error must contain want.
+func (r *reshard) fails(n *Node, want string, args ...string) {
+	r.t.Helper()
+	c := dial(r.t, n)
+	c.Timeout = time.Minute
+	if v, err := c.Do(args...); err != nil || !v.IsError() || !strings.Contains(v.Text, want) {
+		r.t.Fatalf("%q: got %v, %v; want an error with %q", args, v, err, want)
+	}
+}
+
+// expect sends a command as a cluster client would. It retries errors, but the first result counts.
+func (r *reshard) expect(want string, args ...string) {
+	r.t.Helper()
+	var v wire.Value
+	poll.Succeeds(r.t, 30*time.Second, func() (err error) {
+		v, err = r.source.Do(args...)
+		if err == nil && v.IsError() && strings.HasSuffix(v.Text, " "+r.target.Addr()) {
+			v, err = dial(r.t, r.target).Pipeline([]string{"ASKING"}, args)
+		}
+		return cmp.Or(err, v.Err())
+	})
+	if v.Text != want {
+		r.t.Fatalf("%q: got %q, want %q", args, v.Text, want)
+	}
+}
+
+// finish completes the migration, without marking the slot again and without REPLACE.
+func (r *reshard) finish() {
+	r.t.Helper()
+	r.startAll()
+	eventually(r.t, r.source, r.migrate(r.key)...)
+	eventually(r.t, r.target, "CLUSTER", "SETSLOT", "0", "NODE", idOf(r.t, r.target))
+	if got := ownerOfSlots(r.t, r.nodes, 0, 0); got != r.target {
+		r.t.Fatalf("got owner %v, want %v", got, r.target)
+	}
+}
+
+// runReshard runs a test with a node timeout that outlasts its brief partitions.
+func runReshard(t *testing.T, test func(*reshard)) {
+	Run(t, func(t *testing.T, s *Sim) { test(startReshard(t, s, "--cluster-node-timeout", "5000")) })
+}
+
+// TestAskWaitsForTheDeletion checks that the source redirects no write to the target while a
+// failover could bring the key back, which would hide that write.
+func TestAskWaitsForTheDeletion(t *testing.T) {
+	runReshard(t, func(r *reshard) {
+		r.expect("OK", "SET", r.moved, "new")
+		r.sim.Cut(r.source, replicaOf(r.t, r.nodes, r.source))
+		do(r.t, r.source, "DEL", r.key)
+		r.fails(r.source, "TRYAGAIN", "SET", r.key, "new")
+		r.expect("new", "GET", r.moved)
+		r.sim.Heal()
+		r.expect("OK", "SET", r.key, "new")
+		r.source = r.crash(r.source)
+		r.expect("new", "GET", r.key)
+	})
+}
+
+// TestKeyByKeySurvivesFaults interrupts a migration with default durability settings, when one key
+// has moved and another is on both shards. The first must stay visible, and the second must not
+// reappear once it is deleted.
+func TestKeyByKeySurvivesFaults(t *testing.T) {
+	skipVariant(t)
+	t.Parallel()
+	for name, fault := range map[string]func(*reshard){
+		"planned failover of the source": func(r *reshard) {
+			next := replicaOf(r.t, r.nodes, r.source)
+			do(r.t, next, "CLUSTER", "FAILOVER")
+			time.Sleep(time.Second)
+			r.sim.Heal()
+			awaitRole(r.t, next, "master", 30*time.Second)
+			r.source = next
+		},
+		"planned failover of the target":    func(r *reshard) { r.sim.Heal(); r.target = r.failOver(r.target) },
+		"crash of the source":               func(r *reshard) { r.source = r.crash(r.source) },
+		"crash of the target":               func(r *reshard) { r.target = r.crash(r.target) },
+		"power failure of the source shard": func(r *reshard) { r.source = r.powerCycle(r.source, 1) },
+		"power failure of the target shard": func(r *reshard) { r.target = r.powerCycle(r.target, 8000) },
+		"partition": func(r *reshard) {
+			r.fails(r.source, "TRYAGAIN", "DEL", r.key)
+			r.expect("old", "GET", r.key)
+			r.sim.Heal()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runReshard(t, func(r *reshard) {
+				r.leaveDuplicate()
+				fault(r)
+				r.expect("6", "APPEND", r.moved, "new")
+				r.expect("old", "GETDEL", r.key)
+				r.expect("", "GET", r.key)
+				r.finish()
+				r.expect("oldnew", "GET", r.moved)
+				r.expect("", "GET", r.key)
+			})
+		})
+	}
+}
+
+// TestMigratedKeySurvivesPowerFailure cuts the power of the target as soon as the source has synced
+// the deletion. It then checks that no mark outlives the migration on a replica.
+func TestMigratedKeySurvivesPowerFailure(t *testing.T) {
+	skipVariant(t)
+	runReshard(t, func(r *reshard) {
+		do(r.t, r.source, "WAITAOF", "1", "1", "0")
+		r.target = r.powerCycle(r.target, 8000)
+		r.expect("old", "GET", r.moved)
+		r.fails(r.target, "still holds keys", "CLUSTER", "SETSLOT", "0", "NODE", idOf(r.t, r.target))
+		r.finish()
+		do(r.t, r.source, "CLUSTER", "SETSLOT", "1", "MIGRATING", idOf(r.t, r.target))
+		do(r.t, r.source, "CLUSTER", "SETSLOT", "1", "STABLE")
+		for _, n := range []*Node{r.source, r.target} {
+			if got := do(r.t, r.failOver(n), "CLUSTER", "NODES"); strings.Contains(got, "[") {
+				r.t.Errorf("got %s, want no open slots", got)
+			}
 		}
 	})
 }
 
-// TestKeyByKeyLimits reproduces each exception that docs/reference/guarantees.md lists for
-// key-by-key migration. If a case fails because the read has become correct, remove its exception.
-func TestKeyByKeyLimits(t *testing.T) {
+// TestKeyByKeyNeedsEveryReplica checks that a replica that is down stops the migration by name,
+// until it is forgotten, and that its replacement learns of the open slot.
+func TestKeyByKeyNeedsEveryReplica(t *testing.T) {
 	skipVariant(t)
-	t.Parallel()
-	expect := func(r *reshard, key, want string) {
-		r.t.Helper()
-		poll.Until(r.t, "GET returns "+strconv.Quote(want), func() bool { return r.get(key) == want })
-	}
-	for name, test := range map[string]func(*reshard){
-		"a moved key is missing after a failover of the source": func(r *reshard) {
-			r.source = r.failOver(r.source)
-			expect(r, r.moved, "")
-		},
-		"a moved key is missing after a power failure of the source": func(r *reshard) {
-			r.source.PowerOff()
-			r.source.Start()
-			if strings.Contains(do(r.t, r.source, "CLUSTER", "NODES"), "[0->-") {
-				// The periodic save of nodes.conf recorded the open slot before the kill.
-				expect(r, r.moved, "old")
-				return
+	runReshard(t, func(r *reshard) {
+		for _, primary := range []*Node{r.target, r.source} {
+			replica := replicaOf(r.t, r.nodes, primary)
+			id := idOf(r.t, replica)
+			replica.Kill()
+			r.fails(r.source, replica.Addr(), r.migrate(r.key)...)
+			if primary == r.source {
+				r.fails(primary, replica.Addr(), "CLUSTER", "SETSLOT", "1", "MIGRATING", idOf(r.t, r.target))
+			} else {
+				r.fails(primary, replica.Addr(), "CLUSTER", "SETSLOT", "1", "IMPORTING", idOf(r.t, r.source))
 			}
-			expect(r, r.moved, "")
-		},
-		"a deleted key reappears after a restart of the source": func(r *reshard) {
-			r.leaveStaleCopy()
-			r.source.Kill()
-			r.source.Start()
-			expect(r, r.key, "old")
-		},
-		"a deleted key reappears after a failover of the target": func(r *reshard) {
-			r.leaveStaleCopy()
-			r.target = r.failOver(r.target)
-			r.setMigrating()
-			expect(r, r.key, "old")
-		},
-		"a deleted key reappears when the slot is assigned": func(r *reshard) {
-			r.leaveStaleCopy()
-			do(r.t, r.target, "CLUSTER", "SETSLOT", "0", "NODE", idOf(r.t, r.target))
-			expect(r, r.key, "old")
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			// The node timeout lets a restarted source keep its role.
-			Run(t, func(t *testing.T, s *Sim) {
-				test(startReshard(t, s, "--appendfsync", "always", "--cluster-node-timeout", "5000"))
-			})
-		})
-	}
+			r.expect("old", "GET", r.key)
+			r.nodes = without(r.nodes, replica)
+			for _, n := range r.nodes {
+				eventually(r.t, n, "CLUSTER", "FORGET", id)
+			}
+		}
+		do(r.t, r.source, r.migrate(r.key)...)
+		fresh := r.sim.StartNodes(1, "--cluster-node-timeout", "5000")[0]
+		follow(r.t, fresh, r.source)
+		r.nodes = append(r.nodes, fresh)
+		awaitHealthy(r.t, r.nodes, 2)
+		r.source = r.crash(r.source)
+		r.expect("old", "GET", r.key)
+	})
 }

@@ -74,7 +74,7 @@ func countKeys(n *node.Node, slot *uint16, fn func(keys int64) error) error {
 	if slot == nil {
 		return fn(int64(n.UsedDatabases()))
 	}
-	left, err := keysLeft(n, *slot)
+	left, err := n.KeysLeft(*slot)
 	if err != nil {
 		return err
 	}
@@ -93,22 +93,6 @@ func tryCountKeys(n *node.Node, slot uint16) (int64, error) {
 		return 0, errBusy
 	}
 	return n.Store.SlotCounts(slot).Keys, nil
-}
-
-// keysLeft returns the number of keys in the slot. A database whose keys have all expired counts as
-// empty, even if they have not been deleted yet.
-func keysLeft(n *node.Node, slot uint16) (int64, error) {
-	left := n.Store.SlotCounts(slot).Keys
-	for db := range n.Store.UsedDatabases([]uint16{slot}) {
-		live, err := n.Store.DBKeysInSlot(slot, n.Store.DB(db), 1)
-		if err != nil {
-			return left, err
-		}
-		if len(live) == 0 {
-			left -= n.Store.SlotDBCounts(slot, n.Store.DB(db)).Keys
-		}
-	}
-	return left, nil
 }
 
 // withWorldLock runs fn while no command can access any key, so that fn's view of the keys remains

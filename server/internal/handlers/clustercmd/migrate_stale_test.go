@@ -14,20 +14,25 @@ import (
 )
 
 // delayingProxy forwards connections to a node until they close. It holds back the data of the
-// first connection until release is called.
+// first connection, after its first command, until release is called. release returns when the node
+// has executed that data.
 func delayingProxy(t *testing.T, to *testnode.Node) (port string, release func()) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	released := make(chan struct{})
-	release = sync.OnceFunc(func() { close(released) })
+	released, executed := make(chan struct{}), make(chan struct{})
+	unblock := sync.OnceFunc(func() { close(released) })
+	release = func() { unblock(); <-executed }
 	t.Cleanup(func() {
-		release()
+		unblock()
 		_ = l.Close()
 	})
 	pass := func(client net.Conn, wait bool) {
 		defer client.Close()
+		if wait {
+			defer close(executed)
+		}
 		node, err := net.Dial("tcp", to.Addr())
 		if err != nil {
 			return
@@ -35,6 +40,9 @@ func delayingProxy(t *testing.T, to *testnode.Node) (port string, release func()
 		defer node.Close()
 		go func() {
 			if wait {
+				first := make([]byte, 1024)
+				n, _ := client.Read(first)
+				_, _ = node.Write(first[:n])
 				<-released
 			}
 			_, _ = io.Copy(node, client)
@@ -62,6 +70,7 @@ func TestDeletedKeysStayDeleted(t *testing.T) {
 	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2)
 	a, b := nodes[0], nodes[1]
+	mustDo(t, b, "ACL", "SETUSER", "default", "-cairn.transfer") // as if it ran an older release
 	ida, idb := mustDo(t, a, "CLUSTER", "MYID"), mustDo(t, b, "CLUSTER", "MYID")
 	mustDo(t, a, "SET", "{bar}gone", "old")
 	mustDo(t, a, "RPUSH", "{bar}list", "last")
@@ -120,6 +129,36 @@ func TestDeletedKeysStayDeleted(t *testing.T) {
 	}
 	if got := mustDo(t, b, "CLUSTER", "COUNTKEYSINSLOT", "5061"); got != "1" {
 		t.Errorf("got %s migrated keys, want 1", got)
+	}
+}
+
+// TestLateKeysAreRejected checks that the keys of a failed transfer neither bring back a deleted key
+// nor overwrite a key that has since been migrated again.
+func TestLateKeysAreRejected(t *testing.T) {
+	testnode.Parallel(t)
+	nodes := testnode.StartCluster(t, 2)
+	a, b := nodes[0], nodes[1]
+	idb := mustDo(t, b, "CLUSTER", "MYID")
+	mustDo(t, a, "MSET", "{bar}gone", "old", "{bar}stays", "old")
+	mustDo(t, b, "CLUSTER", "SETSLOT", "5061", "IMPORTING", mustDo(t, a, "CLUSTER", "MYID"))
+	mustDo(t, a, "CLUSTER", "SETSLOT", "5061", "MIGRATING", idb)
+	port, release := delayingProxy(t, b)
+	if v, err := a.Do("MIGRATE", "127.0.0.1", port, "", "0", "1000", "REPLACE", "KEYS", "{bar}gone", "{bar}stays"); err != nil || !v.IsError() {
+		t.Fatalf("MIGRATE: got %v, %v; want an error", v, err)
+	}
+	poll.Until(t, "the key is deleted", func() bool {
+		v, err := a.Do("DEL", "{bar}gone")
+		return err == nil && !v.IsError()
+	})
+	poll.Until(t, "the key is written", func() bool {
+		v, err := a.Do("SET", "{bar}stays", "new")
+		return err == nil && !v.IsError()
+	})
+	mustDo(t, a, "MIGRATE", "127.0.0.1", port, "{bar}stays", "0", "20000")
+	mustDo(t, b, "CLUSTER", "SETSLOT", "5061", "NODE", idb)
+	release()
+	if got, want := mustDo(t, b, "MGET", "{bar}gone", "{bar}stays"), `*[$null $"new"]`; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 

@@ -2,6 +2,7 @@ package clustercmd
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/cluster/slotmap"
@@ -56,48 +57,87 @@ func slotChange(c *command.Ctx, slot uint16, node string) func() error {
 	cl, here := c.Node.Cluster, c.Node
 	switch n := len(c.Args); {
 	case n == 4 && c.ArgIs(3, "stable"):
-		return func() error { return cl.Stable(slot) }
+		return func() error { return closeSlot(here, slot) }
 	case n == 5 && c.ArgIs(3, "migrating"):
-		return func() error { return moveKeyByKey(here, slot, node) }
+		return func() error {
+			if to := here.View().Migrating(slot); to != nil && string(to.ID) != node {
+				leaveTarget(here, slot)
+			}
+			// The mark redirects new keys at once, so a replica that is down must be noticed first.
+			if err := here.Migrations.OpenSlot(slot); err != nil {
+				return err
+			}
+			if err := moveKeyByKey(here, slot, node); err != nil {
+				return err
+			}
+			return here.Migrations.SyncMarks(true)
+		}
 	case n == 5 && c.ArgIs(3, "importing"):
 		return func() error {
 			// Wait until the leftover keys of a migrated slot have been dropped, on this node or
 			// another.
 			cl.AwaitDropped(slot)
-			return cl.Import(slot, node)
+			if err := cl.Import(slot, node); err != nil {
+				return err
+			}
+			return here.Migrations.SyncMarks(true)
 		}
 	case n == 5 && c.ArgIs(3, "node"):
 		withKeys := withKeyCount(c, &slot)
-		return func() error { return cl.Assign(slot, node, withKeys) }
+		return func() error { return assignSlot(here, slot, node, withKeys) }
 	}
 	return nil
 }
 
-// trySetSlot applies the change immediately if it does not have to wait. redis-cli --cluster
-// reshard sends SETSLOT to every primary for every slot, and a handoff to a worker would cost more
-// than most of these changes.
+func isOpen(view *cluster.View, slot uint16) bool {
+	return view.Migrating(slot) != nil || view.Importing(slot)
+}
+
+// closeSlot clears a slot's marks. It deletes no key that exists only on the target.
+func closeSlot(n *node.Node, slot uint16) error {
+	leaveTarget(n, slot)
+	if err := n.Cluster.Stable(slot); err != nil {
+		return err
+	}
+	return n.Migrations.SyncMarks(false)
+}
+
+// leaveTarget gives the target of a migration that is being abandoned time to delete its duplicate
+// keys. It does not insist, because the target may be lost permanently.
+func leaveTarget(n *node.Node, slot uint16) {
+	const timeout = 2 * time.Second
+	if err := n.Migrations.AwaitNoDuplicates(slot, timeout); err != nil {
+		n.Logger.Warn("abandoning a key-by-key migration; outdated copies of keys may remain on its target", "slot", slot, "err", err)
+	}
+}
+
+func assignSlot(n *node.Node, slot uint16, to string, withKeys func(func(int64) error) error) error {
+	if err := n.Migrations.CheckAssign(slot, slotmap.NodeID(to)); err != nil {
+		return err
+	}
+	// Naming the current owner cancels a migration. No grant follows that would clear the marks on
+	// the replicas.
+	view := n.View()
+	owner := view.Owner(slot)
+	cancels := isOpen(view, slot) && owner != nil && string(owner.ID) == to
+	if cancels {
+		leaveTarget(n, slot)
+	}
+	if err := n.Cluster.Assign(slot, to, withKeys); err != nil || !cancels {
+		return err
+	}
+	return n.Migrations.SyncMarks(false)
+}
+
+// trySetSlot applies SETSLOT NODE immediately if it does not have to wait. redis-cli --cluster
+// reshard sends it to every primary for every slot, and a handoff to a worker would cost more than
+// the change.
 func trySetSlot(c *command.Ctx, slot uint16, node string) (done bool) {
-	cl, saved, err := c.Node.Cluster, true, error(nil)
-	switch {
-	case c.ArgIs(3, "node"):
-		if !cl.TryAssign(slot, node, func() (int64, error) { return tryCountKeys(c.Node, slot) }) {
-			return false
-		}
-	case c.ArgIs(3, "migrating") && c.Node.Store.Databases() == 1:
-		saved, err = cl.MigrateNoWait(slot, node)
-	case c.ArgIs(3, "importing") && !cl.AnyPendingDrop(slot):
-		saved, err = cl.ImportNoWait(slot, node)
-	default:
+	count := func() (int64, error) { return tryCountKeys(c.Node, slot) }
+	if !c.ArgIs(3, "node") || isOpen(c.Node.View(), slot) || !c.Node.Cluster.TryAssign(slot, node, count) {
 		return false
 	}
-	switch {
-	case cluster.IsRejection(err):
-		return false // the view may lag behind the Raft group; see RetryAfterRefresh
-	case saved:
-		replyChange(c, err)
-	default:
-		awaitChange(c, cl.SaveMarks)
-	}
+	c.Out.OK()
 	return true
 }
 
@@ -128,7 +168,7 @@ func moveKeyByKey(n *node.Node, slot uint16, to string) error {
 	}
 	rejected := onlyDatabase0(n, slot)
 	if rejected != nil {
-		if err := n.Cluster.Stable(slot); err != nil {
+		if err := closeSlot(n, slot); err != nil {
 			return err
 		}
 	}

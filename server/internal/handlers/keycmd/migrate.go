@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/rdb"
@@ -94,19 +95,22 @@ func parseMigration(c *command.Ctx) (m migration, ok bool) {
 	if m.db, ok = c.IntArg(4); !ok {
 		return m, false
 	}
-	m.timeout = defaultMigrateTimeout
-	if timeout > 0 {
-		m.timeout = time.Duration(min(timeout, int64(24*time.Hour/time.Millisecond))) * time.Millisecond
-	}
+	m.timeout = migrateTimeout(timeout)
 	m.addr = net.JoinHostPort(string(c.Args[1]), string(c.Args[2]))
 	return m, true
 }
 
-// runMigrate sends keys to another node and deletes the local copies that the target has
-// acknowledged. It runs on a worker and takes its own locks, but holds none while it waits for the
-// target; see keymigrate.InFlightKeys. After an error, a key may exist on both nodes if the target
-// received it but the acknowledgment was lost. The local copy is then authoritative, and the
-// target's copy is deleted; see keymigrate.StaleCopies.
+func migrateTimeout(millis int64) time.Duration {
+	if millis <= 0 {
+		return defaultMigrateTimeout
+	}
+	return time.Duration(min(millis, int64(24*time.Hour/time.Millisecond))) * time.Millisecond
+}
+
+// runMigrate sends keys to another node and deletes the local copies that the target has confirmed;
+// see transfer.go. It runs on a worker and takes its own locks, but holds none while it waits for
+// the target; see keymigrate.InFlightKeys. After an error, a key may exist on both nodes. The local
+// copy is then authoritative and, if the slot is MIGRATING, the target's copy is deleted.
 func runMigrate(c *command.Ctx) {
 	m, ok := parseMigration(c)
 	if !ok {
@@ -120,6 +124,8 @@ func runMigrate(c *command.Ctx) {
 		c.Out.Error("ERR Target instance replied with error: " + s.refusal)
 	case errors.As(err, &link):
 		c.Out.Error(link.Error())
+	case errors.As(err, new(cluster.TryAgain)):
+		c.Out.Error("TRYAGAIN " + err.Error())
 	case err != nil:
 		c.Fail(err)
 	case !s.found:
@@ -146,11 +152,12 @@ type migrator struct {
 
 // batch is a set of keys that are sent in one pipeline.
 type batch struct {
-	sent    *keymigrate.Batch
-	keys    []batchKey
-	bytes   int
-	written bool // at least partially
-	resent  bool // the first attempt may have stored a key that is now rejected
+	sent     *keymigrate.Batch
+	keys     []batchKey
+	bytes    int
+	written  bool // at least partially
+	transfer bool // sent after CAIRN.TRANSFER BEGIN
+	resent   bool // the first attempt may have stored a key that is now rejected
 }
 
 type batchKey struct {
@@ -176,6 +183,9 @@ var errRefused = errors.New("rejected by the target")
 func (s *migrator) run() error {
 	defer s.release()
 	for rest := s.names; len(rest) > 0; {
+		if err := s.settle(rest[:min(len(rest), batchKeys)]); err != nil {
+			return err
+		}
 		b, consumed, wait, err := s.pack(rest)
 		if err != nil {
 			return err
@@ -192,6 +202,25 @@ func (s *migrator) run() error {
 		}
 	}
 	return nil
+}
+
+// settle prepares the MIGRATING slots of names for the next batch; see keymigrate.Manager.Settle.
+func (s *migrator) settle(names [][]byte) error {
+	if _, migrating := s.c.Node.View().Open(); !migrating || s.copy {
+		return nil
+	}
+	slots := make(map[uint16]struct{})
+	for _, name := range names {
+		slots[keys.Slot(name)] = struct{}{}
+	}
+	return s.withoutStore(func() error {
+		for slot := range slots {
+			if err := s.shared.Settle(slot, max(s.timeout, defaultMigrateTimeout)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // errDemoted means that the node lost its primary role. No keys are deleted afterwards, even if it
@@ -294,6 +323,9 @@ func (s *migrator) add(b *batch, k engine.Key) (wait func() error, err error) {
 			return func() error { return s.await(other) }, nil
 		}
 		// Check for stale copies after the key is in flight, when no other MIGRATE can create one.
+		if duplicated, _ := s.shared.Duplicated(k.Slot, k.Name, true); duplicated {
+			return func() error { return s.shared.AwaitNoDuplicates(k.Slot, s.timeout) }, nil
+		}
 		if drained := s.shared.StaleCopies.Drained(k.Name, s.addr); drained != nil {
 			return func() error { return s.awaitEarlierMigrate(drained) }, nil
 		}
@@ -329,7 +361,8 @@ func (s *migrator) move(b *batch) error {
 	if err == errDemoted || errors.Is(err, engine.ErrReplica) {
 		return errDemoted
 	}
-	s.recordStaleCopies(b, err == nil)
+	// If the deletion may be in the log, the target may have the only copies.
+	s.recordStaleCopies(b, err == nil || errors.Is(err, engine.ErrUncertain))
 	if err != nil {
 		return err
 	}
@@ -343,16 +376,24 @@ func (s *migrator) recordStaleCopies(b *batch, removed bool) {
 	if s.c.Node.Cluster == nil || s.c.DB != 0 || s.db != 0 {
 		return
 	}
-	var names, auth []string // copies, because the arguments are reused after the reply
+	var names, auth []string       // copies, because the arguments are reused after the reply
+	moved := make(map[string]bool) // a request may name a key twice
 	for i := range b.keys {
-		switch k := &b.keys[i]; {
-		case k.acked && removed:
+		if k := &b.keys[i]; k.acked && removed {
 			s.shared.StaleCopies.Remove(k.Name)
-		case b.written && !k.refused:
+			moved[string(k.Name)] = true
+		}
+	}
+	for i := range b.keys {
+		if k := &b.keys[i]; b.written && !k.refused && !moved[string(k.Name)] {
 			names = append(names, string(k.Name))
 		}
 	}
 	if len(names) == 0 {
+		return
+	}
+	if b.transfer {
+		s.shared.AddDuplicates(s.primaryTerm, names)
 		return
 	}
 	for _, arg := range s.auth {
@@ -425,12 +466,15 @@ func (s *migrator) lockOutsideCuts(slots []uint16) error {
 func (s *migrator) deliver(b *batch) error {
 	for {
 		err := s.exchange(b)
-		if err == nil || err == errRefused {
+		if !errors.As(err, new(*linkError)) {
 			return err
 		}
 		if s.to != nil {
 			s.shared.Targets.CloseIdle(s.addr)
 			s.failed, s.to = s.to, nil
+		}
+		if b.transfer { // only a fence keeps its keys from arriving after those of a retry
+			return err
 		}
 		if s.retried || keymigrate.TimedOut(err) || s.shared.Context().Err() != nil || s.primaryTerm.Err() != nil || b.anyAcked() || s.refusal != "" {
 			return err
@@ -460,14 +504,22 @@ func (s *migrator) exchange(b *batch) error {
 	if err := s.handshake(); err != nil {
 		return err
 	}
+	if err := s.beginTransfer(b); err != nil {
+		return err
+	}
 	b.written = true
 	if err := s.write(b); err != nil {
 		return &linkError{"writing to target instance", err}
 	}
+	return s.confirm(b, s.receive(b))
+}
+
+// receive reads the replies for the keys of a batch.
+func (s *migrator) receive(b *batch) error {
 	for i := range b.keys {
-		refusal, err := s.to.ReceiveStatus()
+		refusal, err := s.receiveStatus()
 		if err != nil {
-			return &linkError{"reading to target instance", err}
+			return err
 		}
 		if refusal == "" {
 			b.keys[i].acked = true
@@ -518,23 +570,33 @@ func (s *migrator) handshake() error {
 }
 
 // roundTrip sends a command and waits for its +OK.
-func (s *migrator) roundTrip(args ...[]byte) error {
-	err := s.to.SendBytes(args...)
-	if err == nil {
+func (s *migrator) roundTrip(args ...[]byte) error { return s.checkStatus(s.status(args...)) }
+
+// status sends a command and returns its error reply, or "" for +OK.
+func (s *migrator) status(args ...[]byte) (refusal string, err error) {
+	if err = s.to.SendBytes(args...); err == nil {
 		err = s.to.Flush()
 	}
 	if err != nil {
-		return &linkError{"writing to target instance", err}
+		return "", &linkError{"writing to target instance", err}
 	}
-	refusal, err := s.to.ReceiveStatus()
-	switch {
-	case err != nil:
-		return &linkError{"reading to target instance", err}
-	case refusal != "":
-		s.recordRefusal(refusal)
-		return errRefused
+	return s.receiveStatus()
+}
+
+func (s *migrator) receiveStatus() (refusal string, err error) {
+	if refusal, err = s.to.ReceiveStatus(); err != nil {
+		return "", &linkError{"reading to target instance", err}
 	}
-	return nil
+	return refusal, nil
+}
+
+// checkStatus records an error reply and converts it to errRefused.
+func (s *migrator) checkStatus(refusal string, err error) error {
+	if refusal == "" {
+		return err
+	}
+	s.recordRefusal(refusal)
+	return errRefused
 }
 
 func (s *migrator) write(b *batch) error {
@@ -549,6 +611,11 @@ func (s *migrator) write(b *batch) error {
 			args = append(args, []byte("REPLACE"))
 		}
 		if err := s.to.SendBytes(args...); err != nil {
+			return err
+		}
+	}
+	if b.transfer {
+		if err := s.to.Send("CAIRN.TRANSFER", "SYNC", s.targetTimeout()); err != nil {
 			return err
 		}
 	}

@@ -370,7 +370,7 @@ var genericCommands = []*command.Command{
 		History: [][2]string{{"3.0.0", "Added the `REPLACE` modifier."}, {"5.0.0", "Added the `ABSTTL` modifier."}, {"5.0.0", "Added the `IDLETIME` and `FREQ` options."}},
 	},
 	{
-		Name: "restore-asking", Arity: -4, Flags: command.Write | command.DenyOOM | command.Asking | command.Quick | command.Dense, Run: restore, ImportsLinks: payloadHasLinks,
+		Name: "restore-asking", Arity: -4, Flags: command.Write | command.DenyOOM | command.Asking | command.Quick | command.Dense, Run: restoreAsking, ImportsLinks: payloadHasLinks,
 		Group: "server", Since: "3.0.0", Complexity: "O(N) where N is the size of the value",
 		Categories: []string{"keyspace", "dangerous"},
 		Summary:    "Restores a key into a slot that is being imported. Used internally by MIGRATE in cluster mode.",

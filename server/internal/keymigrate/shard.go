@@ -1,0 +1,82 @@
+package keymigrate
+
+import (
+	"context"
+	"time"
+
+	"github.com/cairndb/cairn/cluster"
+	"github.com/cairndb/cairn/engine"
+)
+
+// Host is the node on which a Manager runs.
+type Host interface {
+	// PrimaryTerm returns a context that is canceled when the node stops being a primary.
+	PrimaryTerm() context.Context
+	// WithStore calls fn with the store pinned. The caller must not have pinned it.
+	WithStore(fn func(*engine.Store) error) error
+	// WaitSynced waits until the log up to off is on the disks of the node and its replicas. Unless
+	// all is set, it skips the replicas that have failed or are loading a full copy.
+	WaitSynced(ctx context.Context, off engine.Offset, all bool) error
+	// WritesPaused reports whether a failover, a backup or a client has paused writes.
+	WritesPaused() bool
+	// KeysLeft counts the keys that keep a slot from being given up. The slot must be locked.
+	KeysLeft(slot uint16) (int64, error)
+}
+
+const (
+	// stepTimeout limits a step that waits for other nodes and has no timeout of its own.
+	stepTimeout = 10 * time.Second
+	// clientWait is how long a client's request is delayed before it gets TRYAGAIN.
+	clientWait = 2 * time.Second
+)
+
+const errNotPrimary = cluster.TryAgain("This node is not serving as a primary")
+
+// during returns a context that ends with term, with the Manager, or after timeout.
+func (m *Manager) during(term context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(term, timeout)
+	stop := context.AfterFunc(m.ctx, cancel)
+	return ctx, func() { stop(); cancel() }
+}
+
+// syncShard waits until the log up to off and the SETSLOT marks are synced in this node's shard. It
+// fails if term has ended, because the log may have been truncated since.
+func (m *Manager) syncShard(term context.Context, off engine.Offset, all bool, timeout time.Duration) error {
+	ctx, cancel := m.during(term, timeout)
+	defer cancel()
+	err := m.o.Host.WaitSynced(ctx, off, all)
+	if err == nil && m.o.Cluster != nil {
+		err = m.o.Cluster.SyncMarks(ctx, all)
+	}
+	// The view shows a demotion first, and then lists no replicas to wait for.
+	if term.Err() != nil || m.o.Cluster != nil && m.o.Cluster.View().Self().Primary != "" {
+		return errNotPrimary
+	}
+	return err
+}
+
+// SyncMarks waits until the SETSLOT marks are synced in this node's shard. See
+// cluster.Cluster.SyncMarks for all.
+func (m *Manager) SyncMarks(all bool) error {
+	ctx, cancel := context.WithTimeout(m.ctx, stepTimeout/2)
+	defer cancel()
+	err := m.o.Cluster.SyncMarks(ctx, all)
+	if err == nil && m.o.Cluster.View().Self().Primary != "" {
+		return errNotPrimary
+	}
+	return err
+}
+
+// slotOffset waits for the commands that are writing to a slot. It returns the log offset that
+// covers this term's writes to the slot, and the end of the log.
+func (m *Manager) slotOffset(slot uint16) (last, end engine.Offset, err error) {
+	err = m.o.Host.WithStore(func(store *engine.Store) error {
+		txn := store.NewTxn()
+		defer txn.Discard()
+		txn.Lock([]uint16{slot}, false)
+		end = store.End()
+		last = min(txn.Barrier(), end)
+		return nil
+	})
+	return last, end, err
+}
