@@ -14,6 +14,7 @@ import (
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -73,6 +74,9 @@ func TestFileThatWasUploadedCorrupt(t *testing.T) {
 
 // The log interval is longer than the test, so only the removal makes the drained shard upload.
 func TestRemovingAShardLeavesNoBackupGap(t *testing.T) {
+	if !soak.Enabled {
+		t.Skip("drains a third of the slots; runs in make soak")
+	}
 	testnode.Parallel(t)
 	url := "file://" + t.TempDir()
 	nodes := createCluster(t, 3, 0, "--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "300")
