@@ -82,7 +82,15 @@ func (c *exportCmd) Run(out *output, access *accessFlags) error {
 	}
 	report := exportReport{Match: c.Match, Format: o.Format, Output: c.Output, DryRun: c.DryRun}
 	err = c.withIndexes(&report, func() error {
-		return c.deliver(out, func(w io.Writer) error { return c.export(ctx, out, access, o, w, &report) })
+		return c.deliver(out, func(w io.Writer) error {
+			if err := c.export(ctx, out, access, o, w, &report); err != nil || !c.replacesData() {
+				return err
+			}
+			if err := report.Incomplete(); err != nil {
+				return fmt.Errorf("%w, so it does not replace an existing file", err)
+			}
+			return nil
+		})
 	})
 	if err == nil {
 		return errors.Join(c.print(out, &report), report.Incomplete())
@@ -97,6 +105,12 @@ func (c *exportCmd) Run(out *output, access *accessFlags) error {
 		err = fmt.Errorf("%w; %s was not written", err, c.Output)
 	}
 	return err
+}
+
+// replacesData reports whether the output is a file that may hold an earlier, complete export.
+func (c *exportCmd) replacesData() bool {
+	info, err := os.Stat(c.Output)
+	return err == nil && !c.DryRun && info.Mode().IsRegular() && info.Size() > 0
 }
 
 func (c *exportCmd) fromBackup() bool { return c.At != "" || c.BackupURL != "" || isBackupURL(c.Addr) }
@@ -119,7 +133,7 @@ func (c *exportCmd) options() (export.Options, error) {
 		return o, usageError("--db: a database number cannot be negative")
 	case slices.Contains([]string{".gz", ".zst", ".bz2", ".xz", ".zip"}, strings.ToLower(filepath.Ext(c.Output))):
 		return o, usageError("--output %s: the export is not compressed; omit --output and pipe it to a program such as gzip", c.Output)
-	case c.Indexes == "-", c.Indexes != "" && c.Indexes == c.Output:
+	case c.Indexes == "-", c.Indexes != "" && filepath.Clean(c.Indexes) == filepath.Clean(c.Output):
 		return o, usageError("--indexes %s: the definitions need a file of their own", c.Indexes)
 	case !c.fromBackup() && (len(c.Branch) > 0 || c.Scratch != ""):
 		return o, usageError("--branch and --scratch require --at")

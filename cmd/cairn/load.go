@@ -23,7 +23,8 @@ type loadCmd struct {
 	Scan         bool     `help:"With --follow: copy the keys once with SCAN and DUMP, for a source that rejects replication."`
 	Replace      bool     `help:"With --follow: first delete all keys and functions of the target."`
 	Verify       bool     `help:"With --follow: compare all keys before reporting success, instead of a sample."`
-	Partial      bool     `help:"Accept a JSON Lines export without its last line, such as one that was filtered."`
+	Partial      bool     `help:"Accept a JSON Lines export without its last line, such as one that was filtered, or load a corrupt RDB file over existing keys."`
+	Commands     bool     `help:"Run the lines of a text as commands, even if they look like a table."`
 	Limit        int      `help:"Load at most this many records of the demo data set; 0 for all."`
 	Addr         string   `help:"The standalone node or any node of the cluster: a port, host:port or URL (default: 127.0.0.1:7000, or :6379 if nothing listens there)."`
 	DryRun       bool     `help:"Connect and read the input, but change nothing."`
@@ -35,7 +36,7 @@ type loadCmd struct {
 
 // Help is shown by "cairn load --help".
 func (loadCmd) Help() string {
-	return `Commands are pipelined to the nodes that own their keys, in order for each key. The format is detected from the content. The keys of an RDB, JSON Lines or CSV file replace existing ones. A CSV file needs a header with the columns key and value. The target expires nothing during the load. Any failed command, and any skipped data, makes the exit code 1.
+	return `Commands are pipelined to the nodes that own their keys, in order for each key. The format is detected from the content. The keys of an RDB, JSON Lines or CSV file replace existing ones, each whole or not at all. A CSV file needs a header with the columns key and value. The target expires nothing during the load. Any failed command, and any skipped data, makes the exit code 1.
 
 To migrate from a running Redis or Valkey, start with --follow, wait for "live", stop the application and press Ctrl-C. The command waits for the last writes of every primary and compares the two sides; exit code 0 means that the application can start on the target. A second Ctrl-C aborts. For a rediss:// source, --cacert adds a CA, and --cert with --cert-key is the client certificate.
 
@@ -97,6 +98,11 @@ func (c *loadCmd) Run(out *output, access *accessFlags) error {
 	if err != nil {
 		return err
 	}
+	if !c.DryRun && !c.Partial {
+		if err := l.VerifySnapshot(&in.left); err != nil {
+			return l.Close(err)
+		}
+	}
 	// Generate the demo data only after connecting, because it can take seconds.
 	if c.Demo != "" {
 		in, err = c.demo(ctx)
@@ -124,7 +130,7 @@ func (c *loadCmd) load(out *output, l *load.Loader, in *input) error {
 	if c.DryRun {
 		run, verb, in.label, in.hint = l.DryRun, "would be loaded", "Reading", ""
 	}
-	in.left.AllowPartial = c.Partial
+	in.left.AllowPartial, in.left.Chunks = c.Partial, l.ReplacesKeys()
 	bar := progress.NewBar(out.stderr, in.label, "records", in.size)
 	l.OnProblem = func(text string) { bar.Println("  " + text) }
 	loaded, failed, err := run(in.each, bar.Set)
@@ -204,7 +210,7 @@ type input struct {
 
 // source opens the file, or standard input.
 func (c *loadCmd) source() (*input, error) {
-	in := &input{label: "Loading"}
+	in := &input{label: "Loading", left: load.LeftOut{Commands: c.Commands}}
 	if c.Demo != "" {
 		return in, nil
 	}

@@ -45,7 +45,7 @@ func (c *loadCmd) build(out *output) error {
 		c.File = []string{"-"}
 	}
 	for _, path := range c.File {
-		in, err := load.OpenInput(path)
+		in, err := load.OpenInput(path, c.Commands)
 		if err != nil {
 			return err
 		}

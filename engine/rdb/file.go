@@ -29,6 +29,9 @@ type File struct {
 	// first returns.
 	StreamDB int
 	AOFBase  bool
+	// Chunks may be set before Next if the receiver of Commands supports CAIRN.LOADCHUNK. Large
+	// vector sets and sketches are then read in parts too.
+	Chunks bool
 
 	in     io.Reader
 	failed error  // error that ended reading from in
@@ -188,8 +191,8 @@ func (f *File) Rest() io.Reader { return io.MultiReader(bytes.NewReader(f.buf[f.
 // Offset returns the offset of the next byte.
 func (f *File) Offset() int64 { return f.before + int64(f.next) }
 
-// errTruncated indicates that the file ends prematurely.
-var errTruncated = errors.New("the file is truncated")
+// ErrTruncated indicates that the file ends prematurely.
+var ErrTruncated = errors.New("the file is truncated")
 
 func (f *File) withPosition(err error) error {
 	where := ""
@@ -605,7 +608,7 @@ func (f *File) shift() {
 // readErr returns the error to report when no more bytes can be read.
 func (f *File) readErr() error {
 	if errors.Is(f.failed, io.EOF) || f.failed == nil {
-		return errTruncated
+		return ErrTruncated
 	}
 	return f.failed
 }

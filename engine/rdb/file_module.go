@@ -51,7 +51,7 @@ func (f *File) builtInValue(kind byte, l *layout, e *Entry) error {
 
 // payloadLimit returns the size above which a value of a registered type is converted to commands.
 func (f *File) payloadLimit(t keys.Type) int {
-	if fieldCodec(t).Commands == nil {
+	if c := fieldCodec(t); c.Commands == nil && (c.Chunks == nil || !f.Chunks) {
 		return math.MaxInt
 	}
 	return f.maxPayload
@@ -129,7 +129,7 @@ func (f *File) fields() (empty bool, err error) {
 // fieldsUpTo reads the fields of a module until they end or more than limit bytes are captured.
 // It also stops before a long string that the type reads as a stream.
 func (f *File) fieldsUpTo(t keys.Type, limit int) (ended bool, err error) {
-	streams := fieldCodec(t).Streams
+	streams := fieldCodec(t).Streams && limit != math.MaxInt
 	for !ended && err == nil && f.captured() <= limit {
 		if streams {
 			if _, _, long := f.longField(); long {

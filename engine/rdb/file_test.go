@@ -113,7 +113,7 @@ func TestFileTruncated(t *testing.T) {
 	t.Parallel()
 	for n := range len(partsFile) {
 		got, err := readParts(strings.NewReader(partsFile[:n]), maxLen)
-		if !errors.Is(err, errTruncated) || !strings.Contains(err.Error(), fmt.Sprintf("byte %d, after %d keys", n, strings.Count(got, ": ")-min(strings.Count(got, "db0 \"\""), 2))) {
+		if !errors.Is(err, ErrTruncated) || !strings.Contains(err.Error(), fmt.Sprintf("byte %d, after %d keys", n, strings.Count(got, ": ")-min(strings.Count(got, "db0 \"\""), 2))) {
 			t.Errorf("truncated at %d: got %v after\n%s", n, err, got)
 		}
 	}

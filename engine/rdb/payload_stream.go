@@ -70,6 +70,15 @@ func (w *payloadWriter) Write(p []byte) (int, error) {
 // may yield some commands before it detects a checksum error. limit is the maximum size of an
 // argument, and expireAt is in Unix milliseconds, or 0.
 func Restore(key string, payload io.Reader, expireAt int64, limit int, yield func(args []string) error) error {
+	return restorePayload(key, payload, expireAt, limit, false, yield)
+}
+
+// RestoreInChunks is like Restore, for a receiver that supports File.Chunks.
+func RestoreInChunks(key string, payload io.Reader, expireAt int64, limit int, yield func(args []string) error) error {
+	return restorePayload(key, payload, expireAt, limit, true, yield)
+}
+
+func restorePayload(key string, payload io.Reader, expireAt int64, limit int, chunks bool, yield func(args []string) error) error {
 	in := &summingReader{in: payload}
 	var kind [1]byte
 	if _, err := io.ReadFull(in, kind[:]); err != nil {
@@ -80,6 +89,7 @@ func Restore(key string, payload io.Reader, expireAt int64, limit int, yield fun
 	if err != nil {
 		return err
 	}
+	f.Chunks = chunks
 	e, err := f.Next()
 	var restoreCmd []string
 	switch {

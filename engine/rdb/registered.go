@@ -135,6 +135,13 @@ func (w *writer) registered(t *engine.Txn, k engine.Key, rec engine.Record) erro
 // fieldReader.file.
 func (c *emitter) registered(v *Value, file *File) error {
 	commands := fieldCodec(v.Type).Commands
+	if chunks := fieldCodec(v.Type).Chunks; chunks != nil {
+		commands = func(r types.RDBReader, key string, emit func(args ...string) error) error {
+			return chunks(r, func(fields ...string) error {
+				return emit(append([]string{"CAIRN.LOADCHUNK", key, types.TypeName(v.Type)}, fields...)...)
+			})
+		}
+	}
 	if commands == nil {
 		return fmt.Errorf("rdb: cannot convert a value of type %s to commands", types.TypeName(v.Type))
 	}

@@ -39,8 +39,13 @@ type RDBCodec struct {
 	// that does not exist. It lets a value of many megabytes be loaded from a file incrementally,
 	// instead of in one transaction. emit may retain its arguments.
 	Commands func(r RDBReader, key string, emit func(args ...string) error) error
-	// Streams is set if Commands reads long strings with RDBReader.Stream. They are then read from
-	// a file in parts, and have no size limit.
+	// Chunks and LoadChunk replace Commands for a type whose own commands cannot recreate a value
+	// exactly. Chunks divides a value into chunks of bounded size, and LoadChunk adds one of them
+	// to the value at k, which the first creates. Its input is untrusted, as for Decode.
+	Chunks    func(r RDBReader, emit func(fields ...string) error) error
+	LoadChunk func(t *engine.Txn, k engine.Key, fields [][]byte) error
+	// Streams is set if Commands or Chunks reads long strings with RDBReader.Stream. They are then
+	// read from a file in parts, and have no size limit.
 	Streams bool
 }
 

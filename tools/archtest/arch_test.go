@@ -25,7 +25,8 @@ var ranks = map[string]int{
 	"cluster/network":        0,
 	"cluster/network/simnet": 5,
 
-	"engine/keys":                   10,
+	"engine/keys":                   1,
+	"internal/staging":              2,
 	"engine/internal/btree":         10,
 	"engine/log":                    10,
 	"engine/notice":                 10,

@@ -1,6 +1,10 @@
 package index
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/cairndb/cairn/internal/staging"
+)
 
 // router finds the indexes whose prefixes match a key, with one map lookup for each distinct prefix
 // length.
@@ -47,8 +51,11 @@ func (r *router) remove(ix *index) {
 	}
 }
 
-// match calls yield for each index, of any database, that has a prefix of key.
+// match calls yield for each index, of any database, whose schema covers key.
 func (r *router) match(key []byte, yield func(*index)) {
+	if staging.Is(key) {
+		return
+	}
 	for _, n := range r.lengths {
 		if n > len(key) {
 			return

@@ -10,6 +10,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/expr"
 	"github.com/cairndb/cairn/engine/search/text"
 	"github.com/cairndb/cairn/engine/search/vector"
+	"github.com/cairndb/cairn/internal/staging"
 )
 
 // Source is the type of the keys that an index covers.
@@ -140,11 +141,11 @@ func (s *Schema) FieldOrPath(name string) (int, bool) {
 	return i, i >= 0
 }
 
-// Covers reports whether key has one of the prefixes.
+// Covers reports whether key has one of the prefixes, and is not a staging key.
 func (s *Schema) Covers(key []byte) bool {
 	for _, p := range s.Prefixes {
 		if len(key) >= len(p) && string(key[:len(p)]) == p {
-			return true
+			return !staging.Is(key)
 		}
 	}
 	return false

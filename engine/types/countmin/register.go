@@ -10,7 +10,10 @@ import (
 func init() {
 	types.Register(types.Descriptor{
 		Code: Code, Name: "CMSk-TYPE", Verify: verify, Digest: digest,
-		RDB: types.RDBCodec{Module: "CMSk-TYPE", Version: rdbVersion, Encode: encode, Decode: decode},
+		RDB: types.RDBCodec{
+			Module: "CMSk-TYPE", Version: rdbVersion,
+			Encode: encode, Decode: decode, Chunks: chunks, LoadChunk: loadChunk, Streams: true,
+		},
 	})
 }
 

@@ -75,7 +75,15 @@ func decode(r types.RDBReader, t *engine.Txn, k engine.Key) error {
 	if err := t.Charge(int(p.K) * entryLen); err != nil {
 		return err
 	}
-	entries, err := readHeap(r, p.K)
+	if err := readItems(r, p.K, s.restoreItem); err != nil {
+		return err
+	}
+	return s.save()
+}
+
+// readItems reads a heap of k entries, and calls fn for those that have an item.
+func readItems(r types.RDBReader, k uint64, fn func(position uint64, item []byte, count uint32) error) error {
+	entries, err := readHeap(r, k)
 	if err != nil {
 		return err
 	}
@@ -87,11 +95,11 @@ func decode(r types.RDBReader, t *engine.Txn, k engine.Key) error {
 		if item = item[:len(item)-1]; len(item) == 0 && e == (entry{}) {
 			continue
 		}
-		if err := s.restoreItem(uint64(position), item, e.count); err != nil {
+		if err := fn(uint64(position), item, e.count); err != nil {
 			return err
 		}
 	}
-	return s.save()
+	return nil
 }
 
 // readHeap reads the counts and fingerprints of the k entries.

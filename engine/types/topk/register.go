@@ -14,7 +14,10 @@ import (
 func init() {
 	types.Register(types.Descriptor{
 		Code: Code, Name: "TopK-TYPE", Verify: verify, Digest: digest,
-		RDB: types.RDBCodec{Module: "TopK-TYPE", Version: rdbVersion, Encode: encode, Decode: decode},
+		RDB: types.RDBCodec{
+			Module: "TopK-TYPE", Version: rdbVersion,
+			Encode: encode, Decode: decode, Chunks: chunks, LoadChunk: loadChunk, Streams: true,
+		},
 	})
 }
 

@@ -156,10 +156,7 @@ func (s *Sketch) setState(p []byte) error {
 		return errCorrupt
 	}
 	be := binary.BigEndian
-	s.params = Params{
-		K: uint64(be.Uint32(p)), Width: be.Uint64(p[4:]), Depth: uint64(be.Uint32(p[12:])),
-		Decay: math.Float64frombits(be.Uint64(p[16:])),
-	}
+	s.params = decodeParams(p)
 	s.items, s.longest = be.Uint32(p[24:]), be.Uint32(p[28:])
 	sizes := [...]uint64{s.array.Size(bucketLayer), s.array.Size(heapLayer), s.array.Size(positionLayer)}
 	if !s.params.valid() || sizes != s.params.layerSizes() || uint64(s.items) > s.params.K {

@@ -2,7 +2,6 @@ package vectorset
 
 import (
 	"bytes"
-	"errors"
 	"math"
 
 	"github.com/cairndb/cairn/engine"
@@ -61,11 +60,14 @@ func encode(w types.RDBWriter, t *engine.Txn, k engine.Key) error {
 	})
 }
 
-func decode(r types.RDBReader, t *engine.Txn, k engine.Key) error {
-	s, err := Open(t, k)
-	if err != nil {
-		return err
-	}
+// serialized holds the fields that precede the elements.
+type serialized struct {
+	Config
+	count, flags uint64
+	matrix       []byte // valid until the next read
+}
+
+func readHeader(r types.RDBReader) (h serialized, err error) {
 	dim, count, config, flags := r.Uint(), r.Uint(), r.Uint(), r.Uint()
 	var inputDim uint64
 	if flags&hasProjection != 0 {
@@ -77,30 +79,58 @@ func decode(r types.RDBReader, t *engine.Txn, k engine.Key) error {
 	}
 	if r.Version() != redisVersion && r.Version() != ownVersion || count == 0 || flags > hasProjection|hasAttributes ||
 		!c.valid() || flags&hasProjection != 0 && inputDim == 0 {
-		return types.ErrRDBFormat
+		return h, types.ErrRDBFormat
 	}
-	if err = s.Create(c); err == nil && inputDim != 0 {
-		err = s.decodeMatrix(r)
+	h = serialized{Config: c, count: count, flags: flags}
+	if inputDim != 0 {
+		if h.matrix = r.Bytes(); len(h.matrix) == 0 && r.Version() != ownVersion {
+			return h, types.ErrRDBFormat
+		}
 	}
-	for ; count > 0 && err == nil; count-- {
-		err = s.decodeOne(r, flags)
-	}
-	for s.building && err == nil {
-		err = s.build()
-	}
-	switch {
-	case errors.Is(err, ErrLongName):
-		return types.ErrRDBFormat
-	case err != nil:
+	return h, nil
+}
+
+func decode(r types.RDBReader, t *engine.Txn, k engine.Key) error {
+	h, err := readHeader(r)
+	if err != nil {
 		return err
+	}
+	s, err := Open(t, k)
+	if err != nil {
+		return err
+	}
+	if err := s.restoreConfig(h.Config, h.matrix); err != nil {
+		return err
+	}
+	for range h.count {
+		name, e, err := h.readElement(r)
+		if err == nil {
+			err = s.restoreElement(name, e)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return s.saveRestored()
+}
+
+// saveRestored completes the index, and saves the set.
+func (s *Set) saveRestored() error {
+	for s.building {
+		if err := s.build(); err != nil {
+			return err
+		}
 	}
 	return s.Save()
 }
 
-func (s *Set) decodeMatrix(r types.RDBReader) error {
-	matrix := r.Bytes()
-	if len(matrix) == 0 && r.Version() == ownVersion || len(matrix) == s.matrixLen() && s.isStandard(matrix) {
-		return nil
+// restoreConfig creates the set. An empty matrix stands for the standard one.
+func (s *Set) restoreConfig(c Config, matrix []byte) error {
+	if !c.valid() {
+		return types.ErrRDBFormat
+	}
+	if err := s.Create(c); err != nil || len(matrix) == 0 || len(matrix) == s.matrixLen() && s.isStandard(matrix) {
+		return err
 	}
 	if len(matrix) != s.matrixLen() {
 		return types.ErrRDBFormat
@@ -112,10 +142,9 @@ func (s *Set) decodeMatrix(r types.RDBReader) error {
 	return s.putSub([]byte{matrixPrefix}, matrix)
 }
 
-func (s *Set) decodeOne(r types.RDBReader, flags uint64) error {
-	var e Element
-	name := bytes.Clone(r.Bytes()) // the next read invalidates the bytes
-	if flags&hasAttributes != 0 {
+func (h *serialized) readElement(r types.RDBReader) (name []byte, e Element, err error) {
+	name = bytes.Clone(r.Bytes()) // the next read invalidates the bytes
+	if h.flags&hasAttributes != 0 {
 		e.Attributes = bytes.Clone(r.Bytes())
 	}
 	e.Vector = bytes.Clone(r.Bytes())
@@ -123,13 +152,20 @@ func (s *Set) decodeOne(r types.RDBReader, flags uint64) error {
 	for i := uint64(0); i < n && r.Err() == nil; i++ {
 		last = r.Uint()
 	}
-	if e.Norm = math.Float32frombits(uint32(last)); s.Quantization == Int8 {
+	if e.Norm = math.Float32frombits(uint32(last)); h.Quantization == Int8 {
 		e.Range = math.Float32frombits(uint32(last >> 32))
 	}
+	if r.Err() != nil || n == 0 {
+		err = types.ErrRDBFormat
+	}
+	return name, e, err
+}
+
+func (s *Set) restoreElement(name []byte, e Element) error {
 	switch _, repeated, err := s.Get(name); {
 	case err != nil:
 		return err
-	case r.Err() != nil || n == 0 || repeated || !s.wellFormed(e):
+	case repeated || len(name) > MaxName || e.Range != 0 && s.Quantization != Int8 || !s.wellFormed(e):
 		return types.ErrRDBFormat
 	}
 	return s.addNew(name, e)

@@ -8,7 +8,10 @@ import (
 func init() {
 	types.Register(types.Descriptor{
 		Code: Code, Name: "vectorset", Verify: verify, Digest: digest,
-		RDB: types.RDBCodec{Module: "vectorset", Version: ownVersion, CairnOnly: true, Encode: encode, Decode: decode},
+		RDB: types.RDBCodec{
+			Module: "vectorset", Version: ownVersion, CairnOnly: true,
+			Encode: encode, Decode: decode, Chunks: chunks, LoadChunk: loadChunk,
+		},
 	})
 }
 

@@ -103,6 +103,9 @@ var harmless = []string{
 // danger describes a command that requires confirmation, or returns "" for an ordinary one. For
 // commands not listed here, the node's @dangerous category decides.
 func danger(request []string, info commandInfo) string {
+	if why := clusterDanger(request); why != "" {
+		return why
+	}
 	names := namesOf(request)
 	for _, name := range names {
 		if why := dangers[name]; why != "" {
@@ -118,6 +121,21 @@ func danger(request []string, info commandInfo) string {
 	}
 	if !slices.Contains(harmless, name) && info.dangerous() {
 		return "The node classifies this command as dangerous."
+	}
+	return ""
+}
+
+// clusterDanger is like danger, for the commands that affect the entire cluster whichever node
+// runs them.
+func clusterDanger(request []string) string {
+	has := func(option string) bool { return len(request) > 2 && strings.EqualFold(request[2], option) }
+	switch name := strings.ToLower(request[0]); {
+	case name == "ft.dropindex" && has("dd"), name == "ft.drop" && !has("keepdocs"):
+		return "Drops the index and deletes all keys that it has indexed, on every shard."
+	case name == "ft.dropindex", name == "ft.drop":
+		return "Drops the index on every shard. The keys remain."
+	case name == "cairn.acl" && len(request) > 1 && !strings.EqualFold(request[1], "share"):
+		return dangers[name+" "+strings.ToLower(request[1])]
 	}
 	return ""
 }

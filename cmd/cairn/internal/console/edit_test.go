@@ -1,10 +1,12 @@
 package console
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/tools/faultproxy"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -114,6 +116,54 @@ func TestSearchPattern(t *testing.T) {
 	} {
 		if got := searchPattern(text); got != want {
 			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+// TestRejectedEdit checks that an edit is applied completely if it reports success, and otherwise
+// not at all, whichever of its commands the node rejects.
+func TestRejectedEdit(t *testing.T) {
+	testnode.Parallel(t)
+	node := testnode.StartCairn(t)
+	proxy := faultproxy.Start(t, node.Addr())
+	v := openConsole(t, Options{Open: true}, proxy.Addr)
+	run := func(lines ...string) (replies string) {
+		for _, line := range lines {
+			reply, err := node.Do(strings.Fields(line)...)
+			if err != nil || reply.IsError() {
+				t.Fatal(line, reply, err)
+			}
+			replies += reply.String()
+		}
+		return replies
+	}
+	for _, c := range []struct{ kind, op, name, create, equivalent string }{
+		{"string", "set", "", "SET k 1", "SET k 2 KEEPTTL"},
+		{"hash", "set", "f", "HSET k f 1", "HSET k f 2"},
+		{"list", "remove", "2", "RPUSH k a b a", "RPOP k"},
+		{"zset", "delete", "m", "ZADD k 1 m", "DEL k"},
+	} {
+		reset := func() { run("DEL k", c.create, "PEXPIREAT k 9999999999999") }
+		state := func() string { return run("DUMP k", "PEXPIRETIME k") }
+		reset()
+		req := v.loadForEdit(c.kind, "k", c.name)
+		req.Op, req.Text = c.op, "2"
+		run(c.equivalent)
+		edited := state()
+		for n := 1; ; n++ {
+			reset()
+			want := state()
+			failed := proxy.FailNth(n, faultproxy.Reject, nil, func() {
+				if v.send(http.MethodPost, "edit", nil, req, nil) == http.StatusOK {
+					want = edited
+				}
+			})
+			if got := state(); got != want || failed == nil && (n == 1 || got != edited) {
+				t.Fatalf("%s %s with %q rejected: got %s, want %s", c.op, c.kind, failed, got, want)
+			}
+			if failed == nil {
+				break
+			}
 		}
 	}
 }

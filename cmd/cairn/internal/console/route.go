@@ -72,7 +72,7 @@ func (c *Console) route(s *session, choice string, request []string, info comman
 		return []string{c.nodeOf(s, info.keys[0])}, true, nil
 	case slotOwner != "":
 		return []string{slotOwner}, true, nil
-	case len(primaries) < 2:
+	case len(primaries) < 2, clusterDanger(request) != "":
 	case changes:
 		return nil, false, httpError{http.StatusBadRequest, name + " has no key and changes the node that runs it: choose a node, all primaries or all nodes"}
 	case name == "SCAN":

@@ -65,6 +65,17 @@ func TestRouting(t *testing.T) {
 			t.Errorf("%s: %s", line, got)
 		}
 	}
+	for line, want := range map[string]string{
+		"FT.DROPINDEX i dd": "deletes all keys", "FT.DROP i": "deletes all keys", `FT.DROP i ""`: "deletes all keys",
+		"FT.DROPINDEX dd": "keys remain", "FT.DROP i KEEPDOCS": "keys remain",
+	} {
+		for _, choice := range []string{automatic, second} {
+			got := mustPost[[]output](v, "command", m{"line": line, "node": choice})[0].Confirm
+			if !strings.Contains(got, want) || !strings.Contains(got, "every shard") {
+				t.Errorf("%s: got the question %q, want one with %q for every shard", line, got, want)
+			}
+		}
+	}
 	if got := reached("SCAN 0", second); !slices.Equal(got, []string{second}) {
 		t.Errorf("SCAN on a chosen node runs on %v", got)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/wire"
@@ -46,6 +47,7 @@ type applier struct {
 	refetcher *refetcher
 
 	replay
+	value   *replacement // the key that is being replaced, or nil
 	db      int
 	missing error // why the target cannot select db
 }
@@ -66,11 +68,21 @@ func (a *applier) apply(args []string) error {
 			return a.checkSize(args)
 		}
 	}
+	switch {
+	case isBoundary(args):
+		return a.boundary(args)
+	case a.multi && !a.live && strings.EqualFold(args[0], "EXEC") && rebuildsKey(a.queue):
+		return replaceKey(a.queue[0][1], a.boundary, func() error { return a.unwrap(args, a.execute) })
+	}
 	return a.unwrap(args, a.execute)
 }
 
 // end is called after the last record, with the error that ended the source.
 func (a *applier) end(err error) {
+	if a.value != nil { // only a file of commands can leave a replacement open
+		a.l.leftOut("an incomplete value", a.value.key)
+		a.l.discard(a.value)
+	}
 	if a.multi {
 		if err == nil {
 			a.l.failed.Add(1)
@@ -188,7 +200,7 @@ func (a *applier) write(name string, args []string) error {
 	if a.shard != nil && len(args) > 1 && firstKeyOnly(name) && !a.shard.Has(slotOf(args[1])) {
 		return errSlotsMoved
 	}
-	if a.refetcher != nil {
+	if a.refetcher != nil && a.value == nil {
 		if names := a.refetcher.affected(name, args); names != nil {
 			return a.refetch(args, names)
 		}
@@ -223,19 +235,28 @@ func (a *applier) translate(name string, args []string) error {
 
 // convert stores a payload whose version the target does not read.
 func (a *applier) convert(args []string, payload string, expireAt int64) error {
-	var sendErr error
-	err := rdb.Convert(args[1], payload, expireAt, a.l.rdbVersion, func(args []string) error {
-		sendErr = a.route(args)
+	build := func() (sendErr error) {
+		err := rdb.Convert(args[1], payload, expireAt, a.l.rdbVersion, func(args []string) error {
+			sendErr = a.route(args)
+			return sendErr
+		})
+		if err != nil && sendErr == nil {
+			a.l.fail(args, err.Error())
+			a.l.discard(a.value)
+		}
 		return sendErr
-	})
-	if err != nil && sendErr == nil {
-		a.l.fail(args, err.Error())
 	}
-	return sendErr
+	if a.value != nil {
+		return build()
+	}
+	return replaceKey(args[1], a.boundary, build)
 }
 
 // route sends a command to the owner of its keys.
 func (a *applier) route(args []string) error {
+	if a.value != nil {
+		return a.l.extend(a.value, args)
+	}
 	if !a.l.topology.Cluster {
 		return a.l.send(a.db, -1, args)
 	}

@@ -62,7 +62,7 @@ func (a *applier) executeCrossSlot(args []string, idx []int) error {
 	a.l.count(args, v)
 	for key, name := range copies {
 		if err := a.copyKey(name, a.db, key); err != nil {
-			return err
+			return fmt.Errorf("%w; the value of %s after %s remains in %s", err, quoted(key), args[0], quoted(name))
 		}
 		if _, err := a.must(a.db, "UNLINK", name); err != nil {
 			return err

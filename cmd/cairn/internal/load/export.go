@@ -9,6 +9,7 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
 	"github.com/cairndb/cairn/engine/rdb"
+	"github.com/cairndb/cairn/server/command"
 )
 
 // exportFile converts JSON Lines or CSV to commands that replace the keys.
@@ -20,12 +21,16 @@ type exportFile struct {
 	db    int
 
 	// The state of the current key, which may have several parts.
-	expired bool
-	stream  *rdb.StreamBuilder
-	after   [][]string // the commands that follow the last part
+	stream *rdb.StreamBuilder
+	after  [][]string // the commands that follow the last part
 }
 
 func isCommand(word string) bool { return commands.Find([]byte(word)) != nil }
+
+func isWrite(word string) bool {
+	cmd := commands.Find([]byte(word))
+	return cmd != nil && (cmd.Flags&(command.Write|command.RunsCommands) != 0 || cmd.Name == "select")
+}
 
 // each implements Records.
 func (f *exportFile) each(yield func([]string) error) error {
@@ -45,46 +50,61 @@ func (f *exportFile) each(yield func([]string) error) error {
 		case err != nil:
 			return fmt.Errorf("%s, %w", f.name, err)
 		}
-		if err := f.record(r); err != nil {
+		if err := f.key(r); err != nil {
 			return err
 		}
 	}
 }
 
-func (f *exportFile) record(r *record.Record) error {
-	if r.Part <= 1 {
-		if f.expired = r.ExpireAt != 0 && f.left.hasExpired(r.ExpireAt); f.expired {
-			f.left.note("keys that have expired")
-		}
+// key yields the commands for the key whose first record is r.
+func (f *exportFile) key(r *record.Record) error {
+	if r.ExpireAt != 0 && f.left.hasExpired(r.ExpireAt) {
+		f.left.note("keys that have expired")
+		return f.eachPart(r, func(*record.Record) error { return nil })
 	}
-	if f.expired {
-		return nil
-	}
-	if err := f.selectDB(r.DB); err != nil {
-		return err
-	}
-	expireAt := strconv.FormatInt(r.ExpireAt, 10)
-	var err error
+	err := f.selectDB(r.DB)
 	switch {
+	case err != nil:
 	case r.Dump != "" && r.More:
-		parts := &dumpReader{in: f.in, r: r, rest: r.Dump}
-		if err = rdb.Restore(r.Key, parts, r.ExpireAt, MaxArgument, f.yield); err != nil {
+		err = replaceKey(r.Key, f.yield, func() error {
+			return restoreInParts(r.Key, &dumpReader{in: f.in, r: r, rest: r.Dump}, r.ExpireAt, f.left.Chunks, f.yield)
+		})
+		if err != nil {
 			err = fmt.Errorf("%s, in the value of %s: %w", f.left.position(), quoted(r.Key), err)
 		}
-		r = parts.r
 	case r.Dump != "":
 		err = f.yield(restoreCommand(r.Key, r.Dump, r.ExpireAt))
-	case r.Type == record.TypeString && r.Part == 0 && r.ExpireAt != 0:
-		err = f.yield([]string{"SET", r.Key, r.Text, "PXAT", expireAt})
+	case r.Type != record.TypeString || r.More:
+		err = replaceKey(r.Key, f.yield, func() error { return f.eachPart(r, f.part) })
+	case r.ExpireAt != 0:
+		err = f.yield([]string{"SET", r.Key, r.Text, "PXAT", strconv.FormatInt(r.ExpireAt, 10)})
 	default:
-		if err = f.value(r); err == nil && !r.More && r.ExpireAt != 0 {
-			err = f.yield([]string{"PEXPIREAT", r.Key, expireAt})
-		}
+		err = f.value(r)
 	}
-	if err == nil && !r.More {
+	if err == nil {
 		f.left.Keys++
 	}
 	return err
+}
+
+// eachPart calls fn for r and for the remaining records of its value.
+func (f *exportFile) eachPart(r *record.Record, fn func(*record.Record) error) error {
+	for {
+		err := fn(r)
+		if err != nil || !r.More {
+			return err
+		}
+		if r, err = f.in.Next(); err != nil {
+			return fmt.Errorf("%s, %w", f.name, err)
+		}
+	}
+}
+
+func (f *exportFile) part(r *record.Record) error {
+	if err := f.value(r); err != nil || r.More || r.ExpireAt == 0 {
+		return err
+	}
+	return f.yield([]string{"PEXPIREAT", r.Key, strconv.FormatInt(r.ExpireAt, 10)})
 }
 
 func (f *exportFile) selectDB(db int) error {

@@ -50,8 +50,11 @@ func openRecords(name string, in io.Reader, left *LeftOut) (Records, error) {
 			return nil, fmt.Errorf("%s %s", name, f.description)
 		}
 	}
-	records, text, err := record.Open(b, isCommand)
+	table := hasOption([]string{".csv", ".tsv", ".tab", ".psv"}, filepath.Ext(name))
+	records, text, err := record.Open(b, record.Syntax{IsCommand: isCommand, IsWrite: isWrite, Table: table, Commands: left != nil && left.Commands})
 	switch {
+	case errors.Is(err, record.ErrNoHeader), errors.Is(err, record.ErrAmbiguous):
+		return nil, fmt.Errorf("%s, %w; to run the lines as commands, pass --commands", name, err)
 	case err != nil:
 		return nil, fmt.Errorf("%s, %w", name, err)
 	case records != nil:
@@ -279,6 +282,9 @@ func OpenFile(path string, left *LeftOut) (Records, error) {
 		}
 		if err != nil {
 			return nil, err
+		}
+		if len(files) == 0 && left.Snapshot && (info.IsDir() || info.Mode().IsRegular()) {
+			left.snapshotPath = name
 		}
 		files = append(files, each)
 	}

@@ -102,6 +102,11 @@ func (f *follower) follow(ctx context.Context, l *Loader) error {
 
 // reset prepares the target for the first record of a copy.
 func (f *follower) reset(l *Loader, c *sourceCopy) (err error) {
+	if f.history != "" || f.session.Replace && slices.ContainsFunc(l.Primaries(), l.mayHaveKeys) {
+		if err := f.awaitSnapshot(l.ctx, c); err != nil {
+			return err
+		}
+	}
 	if f.history == "" {
 		err = f.session.emptyOnce(l)
 	} else {
@@ -113,6 +118,22 @@ func (f *follower) reset(l *Loader, c *sourceCopy) (err error) {
 		l.loaded.Store(0)
 	}
 	return err
+}
+
+// awaitSnapshot waits until all of a copy's snapshot is in its spool. If the source is lost during
+// the transfer, the data on the target may be the last copy.
+func (f *follower) awaitSnapshot(ctx context.Context, c *sourceCopy) error {
+	for {
+		switch state := f.link.state(); {
+		case state.copy != c:
+			return errNewCopy
+		case state.received.id != "":
+			return nil
+		}
+		if wake.Sleep(ctx, 10*time.Millisecond) != nil {
+			return context.Cause(ctx)
+		}
+	}
 }
 
 // deleteCopy deletes the data that an earlier copy of this primary has left on the target.
@@ -138,7 +159,7 @@ func (f *follower) load(l *Loader, c *sourceCopy) error {
 	}
 	var applyErr error
 	empty := true
-	snapshot := &Snapshot{Name: "the snapshot", File: file, live: true, Left: &LeftOut{replay: true, onFail: l.leftOut, onRemark: l.remark}}
+	snapshot := &Snapshot{Name: "the snapshot", File: file, live: true, Left: &LeftOut{Chunks: l.ReplacesKeys(), replay: true, onFail: l.leftOut, onRemark: l.remark}}
 	err = snapshot.Keys(func(args []string) error {
 		if empty {
 			if empty, applyErr = false, f.reset(l, c); applyErr != nil {

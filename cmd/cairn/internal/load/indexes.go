@@ -122,12 +122,28 @@ func (l *Loader) replaceIndex(old *indexdef.Definition, create []string, call in
 		commands = append(commands, []string{"FT.ALIASUPDATE", alias, old.Name})
 	}
 	for _, args := range commands {
-		if v, err = call(args...); err != nil || v.IsError() {
+		if v, err = call(args...); err == nil && v.IsError() && args[0] == createIndex {
+			err = l.reinstateIndex(old, call)
+		}
+		if err != nil || v.IsError() {
 			return v, err
 		}
 	}
 	l.report(fmt.Sprintf("note: replaced the target's %s, which had another definition", old))
 	return v, nil
+}
+
+// reinstateIndex defines a dropped index again, after the target has rejected its replacement.
+func (l *Loader) reinstateIndex(old *indexdef.Definition, call indexdef.Call) error {
+	commands := old.Commands()
+	commands[0][0] = createIndex
+	for _, args := range commands {
+		if v, err := call(args...); err != nil || v.IsError() {
+			l.report(fmt.Sprintf("failed to restore the previous %s; its definition was: %q", old, commands))
+			return err
+		}
+	}
+	return nil
 }
 
 // IndexRecords returns the records that define indexes, and then select database 0. It skips those

@@ -15,9 +15,10 @@ type Input struct {
 	records Records
 }
 
-// OpenInput opens any path that OpenFile accepts, or standard input for "-".
-func OpenInput(path string) (in *Input, err error) {
-	in = &Input{}
+// OpenInput opens any path that OpenFile accepts, or standard input for "-". isCommands is as
+// LeftOut.Commands.
+func OpenInput(path string, isCommands bool) (in *Input, err error) {
+	in = &Input{Left: LeftOut{Chunks: true, Commands: isCommands}}
 	if path == "-" {
 		in.records = StandardInput(&in.Left)
 		return in, nil
@@ -72,6 +73,8 @@ func (in *Input) Commands(now time.Time, yield func(db int, args []string) error
 	}
 	err := in.records(func(args []string) error {
 		switch {
+		case isBoundary(args): // the directory is new, so it has no values to protect
+			return nil
 		case args[0] == awaitRecord:
 			return r.endPart()
 		case args[0] == checkSizeRecord && len(args) == 3:

@@ -27,6 +27,9 @@ type sentCommand struct {
 	db   int
 	slot int       // slot of its keys, or -1 if it has none
 	conn *laneConn // connection on which it was sent
+	// replied, if set, receives the final reply and the slot's owner. The lane then does not count
+	// the command.
+	replied func(v wire.Value, node string)
 }
 
 // bytes returns the approximate size of the command.
@@ -283,7 +286,7 @@ func (n *lane) read(b *batch) error {
 		if merged = mergeCount(b.commands[i:]); merged > 1 || i%64 == 0 {
 			_ = c.conn.SetReadDeadline(time.Now().Add(timeoutFor(b.bytes)))
 		}
-		v, ok, err := c.conn.ReceiveAck()
+		v, ok, err := c.receive()
 		switch {
 		case err != nil:
 			return err
@@ -302,7 +305,7 @@ func (n *lane) read(b *batch) error {
 				n.pause(true)
 				continue
 			}
-			n.l.count(c.args, v)
+			n.finish(c, v)
 		}
 		if len(n.rejected) > 0 && n.overtakes(c) {
 			return errOvertaken
@@ -325,10 +328,28 @@ func (n *lane) read(b *batch) error {
 		if err != nil {
 			return err
 		}
-		n.l.count(c.args, v)
+		n.finish(c, v)
 	}
 	n.rejected = nil
 	return nil
+}
+
+// receive reads the reply to c. If acked is set, it was a success and has been discarded.
+func (c *sentCommand) receive() (v wire.Value, acked bool, err error) {
+	if c.replied == nil {
+		return c.conn.ReceiveAck()
+	}
+	v, err = c.conn.Receive()
+	return v, false, err
+}
+
+// finish handles the final reply to a command.
+func (n *lane) finish(c *sentCommand, v wire.Value) {
+	if c.replied != nil {
+		c.replied(v, n.owner(c.slot))
+	} else {
+		n.l.count(c.args, v)
+	}
 }
 
 // errOvertaken reports that a node rejected a command but executed a later one for the same key.
@@ -405,7 +426,7 @@ func (n *lane) conn(addr string) (*laneConn, error) {
 		return nil, err
 	}
 	c.CloseOnDone(n.l.ctx)
-	loads, err := loadsValues(c)
+	loads, err := supports(c, loadValue)
 	if err == nil && n.l.imports != nil {
 		err = n.l.imports.join(c, addr)
 	}

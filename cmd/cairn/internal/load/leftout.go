@@ -20,6 +20,10 @@ type LeftOut struct {
 	AllowPartial bool     // an export may lack its last line
 	remarks      []string // how the file was interpreted, and lines about search indexes
 
+	Chunks       bool   // the target accepts the commands of rdb.File.Chunks
+	Commands     bool   // the user has stated that a text consists of commands
+	snapshotPath string // of a snapshot that can be read twice
+
 	replay bool                          // commands follow the snapshot, and may renew keys that have expired
 	onFail func(description, key string) // if set, called immediately for each failure
 	// onRemark, if set, is called immediately for each remark.

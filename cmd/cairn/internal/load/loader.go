@@ -6,10 +6,13 @@
 // Migration copies a running server, by replication (follow.go, cutover.go) or by SCAN (scan.go).
 // Input (input.go) translates a file for the offline load of package bulk.
 //
+// A key is replaced whole or not at all (replace.go).
+//
 // Success means that nothing was left out. The package prints nothing.
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,6 +61,10 @@ type Loader struct {
 	budget   *semaphore.Weighted
 	wg       sync.WaitGroup
 
+	probeReplace sync.Once
+	replaces     bool                    // see ReplacesKeys
+	unrenamed    map[string]*replacement // by key; see replace_rename.go
+
 	loaded, failed atomic.Int64
 	mu             sync.Mutex
 	samples        []string
@@ -70,6 +77,7 @@ func New(ctx context.Context, endpoint wire.Endpoint) (*Loader, error) {
 		return nil, err
 	}
 	l := &Loader{target: t, budget: semaphore.NewWeighted(maxInFlight), lanes: make([]*lane, valueLanes)}
+	l.unrenamed = map[string]*replacement{}
 	l.ctx, l.cancel = context.WithCancelCause(ctx)
 	if l.topology.Cluster {
 		l.lanes = make([]*lane, len(l.topology.Shards))
@@ -131,7 +139,7 @@ func (l *Loader) Load(source Records, show func(loaded int64)) (loaded, failed i
 func (l *Loader) DryRun(source Records, show func(read int64)) (read, failed int64, err error) {
 	stopProgress := l.startProgress(show)
 	err = l.Close(source(func(args []string) error {
-		if args[0] != awaitRecord && args[0] != checkSizeRecord {
+		if args[0] != awaitRecord && args[0] != checkSizeRecord && !isBoundary(args) {
 			l.loaded.Add(1)
 		}
 		return context.Cause(l.ctx)
@@ -163,20 +171,35 @@ func (l *Loader) Close(err error) error {
 
 // send queues a command for the owner of slot, which is -1 for a command without keys.
 func (l *Loader) send(db, slot int, args []string) error {
-	if slices.ContainsFunc(args, func(a string) bool { return len(a) > l.maxBulkLen }) {
+	if l.exceedsBulkLen(args) {
 		l.tooLong(args)
 		return nil
 	}
 	if l.imports != nil {
 		l.imports.expiries.observe(args)
 	}
+	// A command must not overtake the replacement of a key that it may use.
+	if len(l.unrenamed) > 0 && (len(args) < 2 || !replacesKeys(args[0], args) || !firstKeyOnly(args[0]) || l.unrenamed[args[1]] != nil) {
+		if err := l.renameStaged(); err != nil {
+			return err
+		}
+	}
+	return l.enqueue(sentCommand{args: args, db: db, slot: slot})
+}
+
+func (l *Loader) exceedsBulkLen(args []string) bool {
+	return slices.ContainsFunc(args, func(a string) bool { return len(a) > l.maxBulkLen })
+}
+
+// enqueue adds a command to its lane.
+func (l *Loader) enqueue(c sentCommand) error {
 	i := 0
-	if l.topology.Cluster && slot >= 0 {
-		i = int(l.owners[slot])
+	if l.topology.Cluster && c.slot >= 0 {
+		i = int(l.owners[c.slot])
 	}
 	if !l.topology.Cluster {
 		var err error
-		if i, err = l.valueLane(args); err != nil {
+		if i, err = l.valueLane(c.args); err != nil {
 			return err
 		}
 	}
@@ -186,7 +209,7 @@ func (l *Loader) send(db, slot int, args []string) error {
 		l.lanes[i] = n
 		n.start()
 	}
-	return n.add(sentCommand{args: args, db: db, slot: slot})
+	return n.add(c)
 }
 
 func (l *Loader) tooLong(args []string) {
@@ -199,7 +222,7 @@ func (l *Loader) valueLane(args []string) (int, error) {
 	value := args[0] == loadValue
 	if value != l.parallel {
 		l.parallel = value
-		if err := l.awaitAll(); err != nil {
+		if err := l.awaitReplies(); err != nil {
 			return 0, err
 		}
 	}
@@ -224,7 +247,7 @@ func (l *Loader) flush() error {
 // afterReplies arranges for fn to be called once all commands sent so far are answered. It does not
 // wait for the replies.
 func (l *Loader) afterReplies(fn func()) error {
-	if err := l.flush(); err != nil {
+	if err := cmp.Or(l.renameStaged(), l.flush()); err != nil {
 		return err
 	}
 	var left atomic.Int32
@@ -246,8 +269,11 @@ func (l *Loader) afterReplies(fn func()) error {
 	return nil
 }
 
-// awaitAll waits until all commands sent so far are answered.
-func (l *Loader) awaitAll() error {
+// awaitAll waits until all commands and complete values sent so far have taken effect or failed.
+func (l *Loader) awaitAll() error { return cmp.Or(l.renameStaged(), l.awaitReplies()) }
+
+// awaitReplies waits until all commands sent so far are answered.
+func (l *Loader) awaitReplies() error {
 	if err := l.flush(); err != nil {
 		return err
 	}

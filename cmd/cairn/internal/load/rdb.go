@@ -46,6 +46,7 @@ func (r *Snapshot) each(yield func([]string) error) error {
 
 // Keys yields the commands that load the keys of the RDB file.
 func (r *Snapshot) Keys(yield func([]string) error) error {
+	r.File.Chunks = r.Left.Chunks
 	var e rdb.Entry
 	for {
 		var err error
@@ -101,16 +102,7 @@ func (r *Snapshot) emit(e *rdb.Entry, yield func([]string) error) error {
 				return ignoreErr(err, errValueSkipped)
 			}
 		}
-		failed := false
-		err := r.File.Commands(func(args []string) error {
-			err := yield(args)
-			failed = err != nil
-			return err
-		})
-		if err != nil && !failed {
-			err = fmt.Errorf("%s, %w", r.Name, err)
-		}
-		return err
+		return replaceKey(e.Key, yield, func() error { return r.longValue(yield) })
 	}
 	args, err := r.storeCommand(e)
 	if err != nil {
@@ -118,6 +110,28 @@ func (r *Snapshot) emit(e *rdb.Entry, yield func([]string) error) error {
 	}
 	r.sent = true
 	return yield(args)
+}
+
+// longValue yields the commands for a value that is read in parts.
+func (r *Snapshot) longValue(yield func([]string) error) error {
+	failed := false
+	err := r.File.Commands(func(args []string) error {
+		err := yield(args)
+		failed = err != nil
+		return err
+	})
+	if err != nil && !failed {
+		err = fmt.Errorf("%s, %w", r.Name, err)
+	}
+	return err
+}
+
+// restoreInParts yields the commands for a large payload. chunks is as in rdb.File.
+func restoreInParts(key string, payload io.Reader, expireAt int64, chunks bool, yield func([]string) error) error {
+	if chunks {
+		return rdb.RestoreInChunks(key, payload, expireAt, MaxArgument, yield)
+	}
+	return rdb.Restore(key, payload, expireAt, MaxArgument, yield)
 }
 
 // awaitValues makes subsequent commands wait for the values sent so far, whose keys they may use.

@@ -31,7 +31,7 @@ func readDocument(conn *wire.Conn, key string, expireAt int64) ([][]string, erro
 	if !text.Null {
 		writes = append(writes, []string{"JSON.SET", key, "$", text.Text})
 	}
-	if expireAt != 0 {
+	if expireAt != 0 && !text.Null {
 		writes = append(writes, []string{"PEXPIREAT", key, strconv.FormatInt(expireAt, 10)})
 	}
 	return writes, nil
@@ -162,8 +162,10 @@ func (a *applier) refetchKey(key string) error {
 	case err != nil:
 		return fmt.Errorf("%w: %w", errSource, err)
 	}
-	for i := 0; i < len(writes) && err == nil; i++ {
-		err = a.translate(writes[i][0], writes[i])
-	}
-	return err
+	return replaceKey(key, a.boundary, func() (err error) {
+		for i := 0; i < len(writes) && err == nil; i++ {
+			err = a.translate(writes[i][0], writes[i])
+		}
+		return err
+	})
 }

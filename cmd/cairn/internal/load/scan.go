@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -121,8 +122,10 @@ type scanner struct {
 	db      int  // database of the last record
 }
 
-// emit yields a record. The target is emptied only when the source has proved to be readable.
-func (s *scanner) emit(args ...string) error {
+func (s *scanner) emit(args ...string) error { return s.record(args) }
+
+// record yields a record. The target is emptied only when the source has proved to be readable.
+func (s *scanner) record(args []string) error {
 	if err := s.start(); err != nil {
 		return err
 	}
@@ -208,10 +211,13 @@ func (s *scanner) values(conn *wire.Conn, db int, names []string, expiry string)
 		return err
 	}
 	for name, at := range documents {
-		writes, err := readDocument(conn, name, at)
-		for i := 0; i < len(writes) && err == nil; i++ {
-			err = s.emit(writes[i]...)
-		}
+		err := replaceKey(name, s.record, func() error {
+			writes, err := readDocument(conn, name, at)
+			for i := 0; i < len(writes) && err == nil; i++ {
+				err = s.record(writes[i])
+			}
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -227,9 +233,12 @@ const maxWholePayload = 4 << 20
 func (s *scanner) restore(key, payload string, expireAt int64) error {
 	if len(payload) > maxWholePayload && hasRedisEncoding(payload) {
 		var sendErr error
-		err := rdb.Restore(key, strings.NewReader(payload), expireAt, MaxArgument, func(args []string) error {
-			sendErr = s.emit(args...)
+		yield := func(args []string) error {
+			sendErr = cmp.Or(sendErr, s.record(args))
 			return sendErr
+		}
+		err := replaceKey(key, yield, func() error {
+			return restoreInParts(key, strings.NewReader(payload), expireAt, s.l.ReplacesKeys(), yield)
 		})
 		if err == nil || sendErr != nil {
 			return sendErr

@@ -41,7 +41,7 @@ func inspectTarget(ctx context.Context, e wire.Endpoint) (target, error) {
 	if t.maxBulkLen = directive(conn, "proto-max-bulk-len"); t.maxBulkLen == 0 {
 		t.maxBulkLen = MaxArgument
 	}
-	cairn, err := loadsValues(conn)
+	cairn, err := supports(conn, loadValue)
 	if err != nil || cairn {
 		return t, err
 	}
@@ -56,9 +56,9 @@ func directive(conn *wire.Conn, name string) int {
 	return int(v.Field(name).Int())
 }
 
-// loadsValues reports whether a node supports loadValue.
-func loadsValues(conn *wire.Conn) (bool, error) {
-	v, err := conn.Do("COMMAND", "INFO", loadValue)
+// supports reports whether a node has a command.
+func supports(conn *wire.Conn, name string) (bool, error) {
+	v, err := conn.Do("COMMAND", "INFO", name)
 	return len(v.Elems) == 1 && !v.Elems[0].Null, err
 }
 

@@ -175,7 +175,7 @@ func (j *intoJob) send(l *load.Loader, activity string, source load.Records) (su
 
 // writeKeys copies the selected keys to the target and returns their number.
 func (j *intoJob) writeKeys(ctx context.Context, l *load.Loader, view *backupView) (written int64, err error) {
-	var left load.LeftOut
+	left := load.LeftOut{Chunks: l.ReplacesKeys()}
 	wants := func(e *rdb.Entry) bool {
 		if e.Part == rdb.PartFunctions {
 			return j.replacesDefinitions(view.selection)

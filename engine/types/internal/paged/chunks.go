@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io"
 	"strconv"
+
+	"github.com/cairndb/cairn/engine/types"
 )
 
 // SCANDUMP and LOADCHUNK transfer the concatenated layers in chunks, none of which spans two
@@ -74,4 +76,28 @@ func (l *Loader) SendLayer(content io.Reader, size uint64) error {
 	return EachNonzero(content, size, func(offset uint64, p []byte) error {
 		return l.Send(FirstIterator+int64(start+offset)+int64(len(p)), p)
 	})
+}
+
+// EmitFirstLayer reads a string field of size bytes, and emits an offset and the data for each of
+// its nonzero parts; see types.RDBCodec.Chunks.
+func EmitFirstLayer(r types.RDBReader, size uint64, emit func(fields ...string) error) error {
+	n, content := r.Stream()
+	if r.Err() != nil || n != size {
+		return types.ErrRDBFormat
+	}
+	return EachNonzero(content, size, func(offset uint64, p []byte) error {
+		return emit(strconv.FormatUint(offset, 10), string(p))
+	})
+}
+
+// LoadFirstLayer writes a chunk from EmitFirstLayer.
+func (a *Array) LoadFirstLayer(fields [][]byte) error {
+	if len(fields) != 2 {
+		return types.ErrRDBFormat
+	}
+	offset, err := strconv.ParseUint(string(fields[0]), 10, 63)
+	if err != nil || offset+uint64(len(fields[1])) > a.sizes[0] {
+		return types.ErrRDBFormat
+	}
+	return a.WriteRange(0, offset, fields[1])
 }

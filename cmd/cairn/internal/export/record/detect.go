@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -22,18 +23,21 @@ const (
 	maxTitleLines = 30
 )
 
-// ErrNoHeader means that a text has separators, but no header that Open recognizes.
+// ErrNoHeader means that a text has no header that Open recognizes, and starts with no command.
 var ErrNoHeader = errors.New(`neither a command nor the header of a table: a CSV file needs a row such as key,value ` +
 	`that names its columns, and JSON Lines must start with "{"`)
 
 // Open detects the encoding and the format of a text. If it is neither JSON Lines nor CSV, Open
 // returns no Reader. It then returns the text itself, without its byte-order mark and converted
-// from UTF-16 if necessary. isCommand reports whether a word is the name of a command.
-func Open(in *bufio.Reader, isCommand func(word string) bool) (*Reader, *bufio.Reader, error) {
+// from UTF-16 if necessary. It does so only if the text cannot be mistaken for data.
+func Open(in *bufio.Reader, syntax Syntax) (*Reader, *bufio.Reader, error) {
 	if mark, _ := in.Peek(4); string(mark) == "\xff\xfe\x00\x00" || string(mark) == "\x00\x00\xfe\xff" {
 		return nil, nil, errors.New("line 1: the encoding is UTF-32: save the file as UTF-8")
 	}
 	in, isUnicode := decodeUnicode(in)
+	if syntax.Commands {
+		return nil, in, nil
+	}
 	if first, _ := in.Peek(2); len(first) == 2 && first[0] == '*' && first[1] >= '0' && first[1] <= '9' {
 		return nil, in, nil // RESP, whose arguments can contain anything
 	}
@@ -54,22 +58,32 @@ func Open(in *bufio.Reader, isCommand func(word string) bool) (*Reader, *bufio.R
 		r.source = jsonSource{r}
 		return r, nil, nil
 	}
-	startsWithCommand := func(line string) bool { return isCommand(strings.Trim(strings.Fields(line)[0], `"'`)) }
-	if table := findHeader(lines, startsWithCommand); table != nil {
+	if table := findHeader(lines, syntax.startsWithCommand); table != nil {
 		table.Reader, table.rows.lines, table.unicodeOnly = r, &r.lines, isUnicode
 		r.source = table
 		return r, nil, nil
 	}
+	line := slices.Index(lines, content[0]) + 1
+	// The reader of commands reports NUL bytes. After a line of RESP, lines can be arguments.
+	if end := slices.IndexFunc(content, endsInlineText.MatchString); end >= 0 {
+		content = content[:end]
+	} else if len(head) >= headSize && len(content) > 1 { // the last line may be incomplete
+		content = content[:len(content)-1]
+	}
 	switch {
-	case slices.ContainsFunc(content, startsWithCommand), bytes.IndexByte(head, 0) >= 0: // not a table
+	case len(content) == 0:
 	case first[0] == '[':
 		r.source = jsonSource{r} // reports the array
 		return r, nil, nil
-	case strings.ContainsAny(strings.Join(content, ""), separators):
-		return nil, nil, fmt.Errorf("line %d: %s is %w", slices.Index(lines, content[0])+1, Quote(first), ErrNoHeader)
+	case !syntax.startsWithCommand(first):
+		return nil, nil, fmt.Errorf("line %d: %s is %w", line, Quote(first), ErrNoHeader)
+	case syntax.mayBeData(content):
+		return nil, nil, fmt.Errorf("line %d: %s %w", line, Quote(first), ErrAmbiguous)
 	}
 	return nil, in, nil
 }
+
+var endsInlineText = regexp.MustCompile(`\x00|^\*-?\d*$`)
 
 // peekHead waits for no more input than the detection needs, because a pipe may be slow.
 func peekHead(in *bufio.Reader) (head []byte, err error) {

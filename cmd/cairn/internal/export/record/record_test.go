@@ -26,7 +26,7 @@ var errCommands = errors.New("not an export")
 
 func read(text string) (records []*Record, err error) {
 	isCommand := func(word string) bool { return strings.EqualFold(word, "set") || strings.EqualFold(word, "keys") }
-	r, _, err := Open(bufio.NewReader(strings.NewReader(text)), isCommand)
+	r, _, err := Open(bufio.NewReader(strings.NewReader(text)), Syntax{IsCommand: isCommand, IsWrite: isCommand})
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,241 @@
+package load
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// A key is replaced whole or not at all. A source encloses the commands that delete and rebuild a
+// key in records (replaceKey). The applier groups those commands into parts, and sends each part as
+// one replaceCommand. The node applies a part atomically, and keeps the value in a staging key
+// until the last part. For servers without that command, see replace_rename.go.
+
+const (
+	beginRecord  = "CAIRN.BEGIN" // with the key
+	commitRecord = "CAIRN.COMMIT"
+	abortRecord  = "CAIRN.ABORT" // the value could not be read completely
+
+	replaceCommand = "CAIRN.REPLACE"
+	replaceHeader  = 4 // its name, the key and two IDs
+
+	// Limits of a part, unless it is a single command.
+	partBytes = 1 << 20
+	partArgs  = 8192
+
+	discardTimeout = 5 * time.Second
+)
+
+// replaceKey calls build, which yields commands that replace a key, and makes them atomic. The
+// command that sets the key's expiry must be the last.
+func replaceKey(key string, yield func([]string) error, build func() error) error {
+	if err := yield([]string{beginRecord, key}); err != nil {
+		return err
+	}
+	if err := build(); err != nil {
+		return cmp.Or(err, yield([]string{abortRecord}))
+	}
+	return yield([]string{commitRecord})
+}
+
+// isBoundary reports whether a record starts or ends a replacement.
+func isBoundary(args []string) bool {
+	return len(args) == 2 && args[0] == beginRecord || len(args) == 1 && (args[0] == commitRecord || args[0] == abortRecord)
+}
+
+// rebuildsKey reports whether a transaction only deletes a key and fills it again.
+func rebuildsKey(queue [][]string) bool {
+	if len(queue) < 2 || len(queue[0]) != 2 || !hasOption([]string{"DEL", "UNLINK"}, queue[0][0]) {
+		return false
+	}
+	for i, args := range queue[1:] {
+		allowed := []string{"HSET", "HMSET", "RPUSH", "LPUSH", "SADD", "ZADD", "GEOADD", "JSON.SET"}
+		if i > 0 && i == len(queue)-2 {
+			allowed = append(allowed, "EXPIRE", "PEXPIRE", "EXPIREAT", "PEXPIREAT")
+		}
+		if len(args) < 3 || args[1] != queue[0][1] || !hasOption(allowed, args[0]) {
+			return false
+		}
+	}
+	return true
+}
+
+// replacement is a value on its way to the target.
+type replacement struct {
+	key      string
+	db, slot int
+	commands int // all that the source has yielded
+
+	part        [][]string // the commands that have not been sent
+	bytes, args int        // their size
+	id          int64      // of the staging key after the last part that was sent; 0 before the first
+
+	// rejection is the first error reply. A lane sets it, so it may be used only while no part is
+	// in flight.
+	rejection string
+	failed    bool // the failure has been reported, and further commands are dropped
+
+	renameState
+}
+
+// boundary handles a record for which isBoundary is true.
+func (a *applier) boundary(args []string) error {
+	r := a.value
+	a.value = nil
+	if args[0] == beginRecord {
+		a.value = &replacement{key: args[1], db: a.db, slot: -1}
+		if a.l.topology.Cluster {
+			a.value.slot = slotOf(args[1])
+		}
+	}
+	switch {
+	case r == nil || r.commands == 0 || r.failed:
+		return nil
+	case args[0] != commitRecord:
+		a.l.discard(r)
+		return nil
+	case r.id == 0 && len(r.part) == 0: // an empty collection
+		return a.l.send(r.db, r.slot, []string{"DEL", r.key})
+	case r.commands == 1 && replacesKeys(r.part[0][0], r.part[0]):
+		return a.l.send(r.db, r.slot, r.part[0])
+	}
+	return a.l.sendPart(r, true)
+}
+
+// extend adds a command to a replacement.
+func (l *Loader) extend(r *replacement, args []string) error {
+	if r.commands++; r.failed {
+		return nil
+	}
+	if l.exceedsBulkLen(args) {
+		l.tooLong(args)
+		l.discard(r)
+		return nil
+	}
+	if l.imports != nil {
+		l.imports.expiries.observe(args)
+	}
+	if r.commands == 1 && (strings.EqualFold(args[0], "DEL") || strings.EqualFold(args[0], "UNLINK")) {
+		return nil
+	}
+	size := (&sentCommand{args: args}).bytes()
+	if len(r.part) > 0 && (r.bytes+size > partBytes || r.args+len(args) > partArgs) {
+		if err := l.sendPart(r, false); err != nil {
+			return err
+		}
+	}
+	r.part, r.bytes, r.args = append(r.part, args), r.bytes+size, r.args+len(args)
+	return nil
+}
+
+// sendPart sends the buffered commands. Only one part of a value is in flight at a time, so that a
+// redirection cannot reorder them. The next part is read meanwhile.
+func (l *Loader) sendPart(r *replacement, last bool) error {
+	defer func() { r.part, r.bytes, r.args = nil, 0, 0 }()
+	from := r.id
+	if from != 0 {
+		if err := l.awaitPart(r); err != nil || r.failed {
+			return err
+		}
+	}
+	if !l.ReplacesKeys() {
+		return l.stageForRename(r, last)
+	}
+	to := int64(0)
+	if !last {
+		r.id = cmp.Or(from, newStagingID()) + 1
+		to = r.id
+	}
+	args := make([]string, 0, replaceHeader+len(r.part)+r.args)
+	args = append(args, replaceCommand, r.key, strconv.FormatInt(from, 10), strconv.FormatInt(to, 10))
+	for _, command := range r.part {
+		args = append(append(args, strconv.Itoa(len(command))), command...)
+	}
+	whole := from == 0 && last
+	err := l.enqueue(sentCommand{args: args, db: r.db, slot: r.slot, replied: func(v wire.Value, _ string) {
+		switch r.rejection = errorIn(v); {
+		case r.rejection == "" && last:
+			l.loaded.Add(int64(r.commands))
+		case whole:
+			l.reportRejection(r)
+		}
+	}})
+	switch {
+	case whole:
+		return err
+	case err != nil || last:
+		return cmp.Or(l.awaitPart(r), err)
+	}
+	return l.flush()
+}
+
+// newStagingID returns a random ID that leaves space for the IDs of the later parts.
+func newStagingID() int64 { return 1 + rand.Int64N(1<<62) }
+
+// awaitPart waits for the part in flight, and discards the value if that part has failed.
+func (l *Loader) awaitPart(r *replacement) error {
+	err := l.awaitReplies()
+	if err == nil && r.rejection != "" {
+		l.reportRejection(r)
+	}
+	if err != nil || r.rejection != "" {
+		l.discard(r)
+	}
+	return err
+}
+
+func (l *Loader) reportRejection(r *replacement) {
+	l.failed.Add(1)
+	l.note(fmt.Sprintf("failed to replace a key: %s (%s)", r.rejection, quoted(r.key)))
+}
+
+// discard gives up replacements and deletes their staging keys. It has its own connections, because
+// it must also work after an interrupt. If it fails, the staging keys expire.
+func (l *Loader) discard(all ...*replacement) {
+	_ = l.awaitReplies() // a failure has canceled l
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(l.ctx), discardTimeout)
+	defer cancel()
+	cleaner := newLane(&Loader{ctx: ctx, target: l.target}, "")
+	defer cleaner.close()
+	for _, r := range all {
+		if r.failed = true; r.id == 0 {
+			continue
+		}
+		requests := [][]string{{"DEL", r.staged}}
+		if r.staged == "" { // the last part may or may not have been applied
+			requests = [][]string{
+				{"CAIRN.UNSTAGE", r.key, strconv.FormatInt(r.id-1, 10)}, {"CAIRN.UNSTAGE", r.key, strconv.FormatInt(r.id, 10)},
+			}
+		}
+		cleaner.addr = l.primary(max(r.slot, 0))
+		for _, args := range requests {
+			if v, err := cleaner.sendWithRetry(&sentCommand{args: args, db: r.db, slot: r.slot}); err != nil || v.IsError() {
+				l.note(fmt.Sprintf("failed to delete a staging key: %v (%s)", cmp.Or(err, v.Err()), quoted(r.key)))
+				break
+			}
+		}
+	}
+}
+
+// ReplacesKeys reports whether all primaries support replaceCommand, and therefore also the chunks
+// of rdb.File.Chunks.
+func (l *Loader) ReplacesKeys() bool {
+	l.probeReplace.Do(func() {
+		l.replaces = !slices.ContainsFunc(l.Primaries(), func(addr string) bool {
+			supported := false
+			err := withConn(l.ctx, l.endpoint, addr, func(conn *wire.Conn) (err error) {
+				supported, err = supports(conn, replaceCommand)
+				return err
+			})
+			return err != nil || !supported
+		})
+	})
+	return l.replaces
+}

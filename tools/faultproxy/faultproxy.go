@@ -1,0 +1,144 @@
+// Package faultproxy is a RESP proxy for tests that makes chosen commands to a standalone node
+// fail.
+package faultproxy
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// Fault is the fate of a command.
+type Fault int
+
+// The faults.
+const (
+	None      Fault = iota
+	Reject          // reply with Rejection instead of executing the command
+	LoseReply       // execute the command, and close the connection
+)
+
+// Rejection is the error reply to a rejected command.
+const Rejection = "OOM injected by the test"
+
+// Proxy forwards commands one at a time.
+type Proxy struct {
+	Addr string
+
+	mu     sync.Mutex
+	decide func(args []string) Fault
+}
+
+// Start runs a proxy for the node at addr until the test ends.
+func Start(t testing.TB, addr string) *Proxy {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &Proxy{Addr: l.Addr().String()}
+	var wg sync.WaitGroup
+	t.Cleanup(func() {
+		_ = l.Close()
+		wg.Wait()
+	})
+	wg.Go(func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			wg.Go(func() {
+				client := wire.NewConn(conn)
+				client.Timeout = 0
+				defer client.Close()
+				defer client.CloseOnDone(t.Context())()
+				if server, err := wire.Dial(addr); err == nil {
+					defer server.Close()
+					p.relay(client, server)
+				}
+			})
+		}
+	})
+	return p
+}
+
+// Intercept sets the function that decides on each command; nil forwards all. Calls do not overlap,
+// and when Intercept returns, the commands that the previous function has seen are complete.
+func (p *Proxy) Intercept(decide func(args []string) Fault) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.decide = decide
+}
+
+// FailNth calls run, during which the nth command, counted from 1, suffers a fault. It returns that
+// command, or nil if there were fewer. A command for which alwaysReject is true is not counted.
+func (p *Proxy) FailNth(n int, fault Fault, alwaysReject func([]string) bool, run func()) (failed []string) {
+	p.Intercept(func(args []string) Fault {
+		if alwaysReject != nil && alwaysReject(args) {
+			return Reject
+		}
+		if n--; n != 0 {
+			return None
+		}
+		failed = args
+		return fault
+	})
+	run()
+	p.Intercept(nil)
+	return failed
+}
+
+func (p *Proxy) relay(client, server *wire.Conn) {
+	for {
+		request, err := client.Receive()
+		if err != nil {
+			return
+		}
+		reply, ok := p.execute(server, request.Strings())
+		if !ok || client.SendRaw(string(appendValue(nil, reply))) != nil || client.Flush() != nil {
+			return
+		}
+	}
+}
+
+func (p *Proxy) execute(server *wire.Conn, args []string) (reply wire.Value, ok bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	fault := None
+	if p.decide != nil {
+		fault = p.decide(args)
+	}
+	if fault != Reject {
+		reply, err := server.Do(args...)
+		return reply, err == nil && fault == None
+	}
+	// As on a real node, a rejection aborts an open transaction.
+	substitute := "NO-SUCH-COMMAND"
+	if strings.EqualFold(args[0], "EXEC") {
+		substitute = "DISCARD"
+	}
+	_, err := server.Do(substitute)
+	return wire.Value{Kind: '-', Text: Rejection}, err == nil
+}
+
+// appendValue encodes a RESP2 value.
+func appendValue(p []byte, v wire.Value) []byte {
+	switch {
+	case v.Null:
+		return fmt.Appendf(p, "%c-1\r\n", v.Kind)
+	case v.Kind == '$':
+		return fmt.Appendf(p, "$%d\r\n%s\r\n", len(v.Text), v.Text)
+	case v.Kind != '*':
+		return fmt.Appendf(p, "%c%s\r\n", v.Kind, v.Text)
+	}
+	p = fmt.Appendf(p, "*%d\r\n", len(v.Elems))
+	for _, e := range v.Elems {
+		p = appendValue(p, e)
+	}
+	return p
+}
