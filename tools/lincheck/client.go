@@ -59,7 +59,7 @@ func (r *Router) Refresh() {
 	if err != nil {
 		return
 	}
-	table := parseNodes(v.Text)
+	table := ParseNodes(v.Text)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, o := range table {
@@ -175,6 +175,16 @@ func (c *Client) Do(ctx context.Context, commands ...[]string) result {
 			_ = wake.Sleep(ctx, time.Duration(min(attempt, 10))*time.Millisecond)
 		}
 	}
+}
+
+// Continue sends a command on the connection on which a node has just acknowledged an operation. It
+// returns an error reply as an error, and must not be called again after an error.
+func (c *Client) Continue(address string, args ...string) (wire.Value, error) {
+	v, err := c.conns[address].Must(args...)
+	if err != nil {
+		c.drop(address)
+	}
+	return v, err
 }
 
 // attempt sends the commands to one node.

@@ -82,11 +82,11 @@ func (c Cluster) Healthy(shards int, allVoters bool) error {
 	if primaries := len(c.Addrs()) - replicas; primaries != shards {
 		return fmt.Errorf("%d primaries", primaries)
 	}
-	return c.agree()
+	return c.Agree()
 }
 
-// agree returns an error unless all nodes agree on the slot owners.
-func (c Cluster) agree() error {
+// Agree returns an error unless all nodes agree on the slot owners.
+func (c Cluster) Agree() error {
 	var first map[string]NodeInfo
 	for _, address := range c.Addrs() {
 		owners, err := c.owners(address)
@@ -129,7 +129,7 @@ func (c Cluster) Table(address string) ([]NodeInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	return parseNodes(v.Text), nil
+	return ParseNodes(v.Text), nil
 }
 
 // pick returns a random element of from.

@@ -137,6 +137,12 @@ func (m *Mover) WasSplit(slot uint16) bool {
 	return split
 }
 
+// Reshard makes one attempt to migrate a slot key by key to the shard of the node with the given
+// ID. If retry is set, an earlier attempt may have stopped at any step.
+func (m *Mover) Reshard(ctx context.Context, slot uint16, target string, retry bool) error {
+	return m.tryMigrate(ctx, migration{slot: slot, target: target}, retry)
+}
+
 var errUnsupported = errors.New("the server does not support CLUSTER MIGRATESLOTS")
 
 // tryMigrate makes one attempt to migrate a slot. If retry is set, an earlier attempt may have

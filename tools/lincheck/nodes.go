@@ -15,10 +15,13 @@ type NodeInfo struct {
 	failing     bool
 	Primary     string // set for a replica
 	Slots       []string
+	// Open maps each slot that the node is migrating or importing to the ID of its target.
+	Open   map[uint16]string
+	myself bool
 }
 
-// parseNodes parses CLUSTER NODES, omitting open slots ([slot->-node]).
-func parseNodes(text string) []NodeInfo {
+// ParseNodes parses CLUSTER NODES.
+func ParseNodes(text string) []NodeInfo {
 	var table []NodeInfo
 	for line := range strings.Lines(text) {
 		words := strings.Fields(line)
@@ -31,10 +34,36 @@ func parseNodes(text string) []NodeInfo {
 		if words[3] != "-" {
 			o.Primary = words[3]
 		}
+		o.myself, o.Open = strings.Contains(words[2], "myself"), parseOpenSlots(o.ID, o.Slots)
 		o.Slots = slices.DeleteFunc(o.Slots, func(s string) bool { return strings.HasPrefix(s, "[") })
 		table = append(table, o)
 	}
 	return table
+}
+
+// parseOpenSlots parses the words [slot->-target] and [slot-<-source] of the node with an ID.
+func parseOpenSlots(id string, words []string) map[uint16]string {
+	open := make(map[uint16]string)
+	for _, word := range words {
+		if parts := strings.Split(strings.Trim(word, "[]"), "-"); len(parts) == 3 {
+			slot, _ := strconv.ParseUint(parts[0], 10, 16)
+			open[uint16(slot)] = id
+			if parts[1] == ">" {
+				open[uint16(slot)] = parts[2]
+			}
+		}
+	}
+	return open
+}
+
+// Myself returns the line of the node that a table came from, or zero for an empty table.
+func Myself(table []NodeInfo) NodeInfo {
+	for _, o := range table {
+		if o.myself {
+			return o
+		}
+	}
+	return NodeInfo{}
 }
 
 // EachSlot iterates over the node's slots.

@@ -55,7 +55,7 @@ func (w *OwnerTracker) Run(ctx context.Context) {
 			}
 			v, err := w.Cluster.QueryWithin(address, 200*time.Millisecond, "CLUSTER", "NODES")
 			if err == nil {
-				w.observe(parseNodes(v.Text), epoch, time.Now())
+				w.observe(ParseNodes(v.Text), epoch, time.Now())
 			}
 		}
 		_ = wake.Sleep(ctx, trackerInterval)

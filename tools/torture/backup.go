@@ -19,7 +19,9 @@ func (f *fleet) backupURL() string { return "file://" + filepath.Join(f.dir, bac
 
 // cairn runs a cairn subcommand and returns its output.
 func (c *campaign) cairn(ctx context.Context, args ...string) (string, error) {
-	out, err := exec.CommandContext(ctx, c.fleet.binary, args...).CombinedOutput()
+	cmd := exec.CommandContext(ctx, c.fleet.binary, args...)
+	cmd.Env = append(cmd.Environ(), "XDG_CACHE_HOME="+c.fleet.dir) // for the journal of removed nodes
+	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("cairn %s: %w\n%s", strings.Join(args, " "), err, out)
 	}

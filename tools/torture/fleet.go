@@ -15,6 +15,7 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/coldreads"
+	"github.com/cairndb/cairn/tools/durability"
 	"github.com/cairndb/cairn/tools/lincheck"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
@@ -38,6 +39,8 @@ type fleet struct {
 type fleetOptions struct {
 	binary, dir       string
 	shards, replicas  int
+	spares            int  // nodes that are not started
+	defaults          bool // change only sizes and the node timeout
 	acks              int
 	timeout           time.Duration // cluster-node-timeout
 	networked, limits bool          // use namespaces and small file systems if available
@@ -51,7 +54,7 @@ type fleetOptions struct {
 // formTimeout limits each step of forming the cluster.
 const formTimeout = 2 * time.Minute
 
-// nodesOnDisks is the number of nodes that get their own small file system.
+// nodesOnDisks is the number of nodes that get their own small file system, unless all do.
 const nodesOnDisks = 2
 
 // newFleet starts the processes and forms the cluster.
@@ -68,7 +71,7 @@ func newFleet(ctx context.Context, o fleetOptions) (_ *fleet, err error) {
 	}
 	count := o.shards * (1 + o.replicas)
 	if o.networked {
-		if f.network, err = newNetwork(count); err != nil {
+		if f.network, err = newNetwork(count + o.spares); err != nil {
 			o.logf("failed to create network namespaces; skipping partitions: %v", err)
 			f.network = nil
 		}
@@ -77,26 +80,43 @@ func newFleet(ctx context.Context, o fleetOptions) (_ *fleet, err error) {
 		if err := f.add(i, o); err != nil {
 			return nil, err
 		}
+		if err := f.nodes[i].Start(); err != nil {
+			return nil, err
+		}
 	}
 	f.publish()
 	if err := testnode.FormCluster(f.nodes[:o.shards], formTimeout); err != nil {
 		return nil, err
 	}
-	return f, f.replicate(ctx)
+	if err := f.replicate(ctx); err != nil {
+		return nil, err
+	}
+	for i := range o.spares {
+		if err := f.add(count+i, o); err != nil {
+			return nil, err
+		}
+	}
+	f.publish()
+	return f, nil
 }
 
-// add starts the i-th node.
-func (f *fleet) add(i int, o fleetOptions) error {
+// directives returns the configuration of the i-th node.
+func (f *fleet) directives(i int, o fleetOptions) []string {
 	args := []string{
 		"--cluster-enabled", "yes", "--cluster-node-timeout", strconv.FormatInt(o.timeout.Milliseconds(), 10), "--loglevel", "verbose",
-		"--replication-acks", strconv.Itoa(o.acks), "--cluster-bus-secret", "torture", "--protected-mode", "no",
+		"--cluster-bus-secret", "torture", "--protected-mode", "no",
 		"--free-space-reserve", "64mb", "--block-cache-size", "16mb", "--record-cache-size", "4mb", "--memtable-size", "1mb", "--search-memory", "8mb",
-		// The retained log is so short that some returning replicas need a full sync. Only
-		// collections of very few elements are packed, so both encodings occur.
-		"--hash-max-listpack-entries", "3", "--set-max-listpack-entries", "4", "--zset-max-listpack-entries", "4", "--packed-max-bytes", "100",
-		"--backup-url", f.backupURL(), "--backup-recipients", "none", "--backup-log-interval", "1", "--backup-max-held", "16mb",
+		// The retained log is so short that some returning replicas need a full sync.
 		"--log-segment-size", "1mb", "--repl-backlog-size", "512kb", "--replication-max-held", "1mb",
 	}
+	if o.defaults {
+		return append(args, "--availability-zone", durability.Zone(i))
+	}
+	args = append(args, "--replication-acks", strconv.Itoa(o.acks),
+		// Only collections of very few elements are packed, so both encodings occur.
+		"--hash-max-listpack-entries", "3", "--set-max-listpack-entries", "4", "--zset-max-listpack-entries", "4", "--packed-max-bytes", "100",
+		"--backup-url", f.backupURL(), "--backup-recipients", "none", "--backup-log-interval", "1", "--backup-max-held", "16mb",
+	)
 	if o.maxDisk > 0 {
 		args = append(args, "--maxdisk", fmt.Sprint(o.maxDisk, "mb"), "--maxmemory-policy", "volatile-lru")
 	}
@@ -105,13 +125,18 @@ func (f *fleet) add(i int, o fleetOptions) error {
 		o.logf("node%d: %s", i, strings.Join(cold, " "))
 		args = append(args, cold...)
 	}
-	options := testnode.CairnOptions(o.binary, filepath.Join(f.dir, fmt.Sprint("node", i)), append(args, o.args...)...)
+	return args
+}
+
+// add prepares the i-th node.
+func (f *fleet) add(i int, o fleetOptions) error {
+	options := testnode.CairnOptions(o.binary, filepath.Join(f.dir, fmt.Sprint("node", i)), append(f.directives(i, o), o.args...)...)
 	options.ReadyTimeout = time.Minute
 	if f.network != nil {
 		options.Host = f.network.host(i)
 		options.Command = append([]string{"ip", "netns", "exec", f.network.namespace(i)}, options.Command...)
 	}
-	if o.limits && i%o.shards == 0 && len(f.disks) < nodesOnDisks {
+	if o.limits && (o.defaults || i%o.shards == 0 && len(f.disks) < nodesOnDisks) {
 		d, err := newDisk(options.Dir)
 		if err != nil {
 			o.logf("failed to mount a tmpfs; skipping full-disk faults: %v", err)
@@ -124,7 +149,7 @@ func (f *fleet) add(i int, o fleetOptions) error {
 		return err
 	}
 	f.nodes = append(f.nodes, n)
-	return n.Start()
+	return nil
 }
 
 // replicate makes the remaining nodes replicas of the primaries and waits until the cluster is

@@ -9,6 +9,7 @@
 //
 //	go run ./tools/torture -duration 1h
 //	go run ./tools/torture -duration 1h -cold    most reads go to table files; see package coldreads
+//	go run ./tools/torture -mode durability -duration 30m
 //	go run ./tools/torture -mode failover -trials 20
 //	go run ./tools/torture -mode crowd -shards 50 -duration 5m
 //
@@ -16,6 +17,9 @@
 // In every round, "cairn keys delete" must remove exactly the keys that match its pattern.
 // Random search indexes must agree with their keys after every round and in the restored backup.
 // During faults, a query on documents that never change may fail, but must not be wrong.
+//
+// In durability mode, nodes have default settings, and the faults and the check are those of
+// package durability, which also destroys disks and runs operator commands.
 //
 // When run as root on Linux, each node gets a network namespace, so that any link can be cut in
 // either direction, and some nodes get a small file system. Otherwise the command reports that it
@@ -30,14 +34,16 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
+	"github.com/cairndb/cairn/tools/durability"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
 func main() {
-	mode := flag.String("mode", "torture", "torture (inject faults and check histories), failover (measure slot downtime) or crowd (measure the cost of many idle nodes)")
+	mode := flag.String("mode", "torture", "torture (inject faults and check histories), durability (check that default settings lose no confirmed write), failover (measure slot downtime) or crowd (measure the cost of many idle nodes)")
 	duration := flag.Duration("duration", 10*time.Minute, "how long to inject faults")
 	seed := flag.Uint64("seed", rand.Uint64N(1e9), "random seed for operations, faults and timing")
 	shards := flag.Int("shards", 3, "number of shards")
@@ -45,7 +51,7 @@ func main() {
 	acks := flag.Int("acks", -1, "value of replication-acks; -1 selects 1, or 0 in failover mode, where a shard's last node must serve alone")
 	workers := flag.Int("workers", 12, "number of clients that read and write")
 	pace := flag.Duration("pace", 20*time.Millisecond, "mean pause between a worker's operations")
-	faults := flag.String("faults", "", "comma-separated faults to inject, by default all: "+faultNames())
+	faults := flag.String("faults", "", "comma-separated faults to inject, by default all: "+faultNames()+"; in durability mode: "+strings.Join(durability.FaultNames(), ","))
 	trials := flag.Int("trials", 20, "trials per scenario in failover mode")
 	dir := flag.String("dir", "", "empty directory for data and logs (default: a temporary directory)")
 	cold := flag.Bool("cold", false, "in torture mode, use tiny caches and add a checked workload that exceeds them")
@@ -92,12 +98,14 @@ func start(mode, dir string, trials int, c *campaign) (err error) {
 	switch mode {
 	case "torture":
 		err = c.run(ctx)
+	case "durability":
+		err = c.checkDurability(ctx)
 	case "failover":
 		err = c.failovers(ctx, trials)
 	case "crowd":
 		err = c.crowd(ctx)
 	default:
-		return fmt.Errorf("-mode %s: must be torture, failover or crowd", mode)
+		return fmt.Errorf("-mode %s: must be torture, durability, failover or crowd", mode)
 	}
 	if err == nil {
 		_ = os.RemoveAll(dir)

@@ -59,6 +59,7 @@ type Node struct {
 	boots int
 
 	syncDelay  atomic.Int64 // a time.Duration
+	diskFull   atomic.Bool
 	breakpoint atomic.Pointer[Breakpoint]
 	process    *process // nil if the node has been killed or stopped
 }
@@ -108,6 +109,14 @@ func (n *Node) Log() string { return n.sim.log.text(n.name) }
 
 // Start starts the node and returns once it accepts clients. It fails the test otherwise.
 func (n *Node) Start() {
+	n.sim.t.Helper()
+	if err := n.TryStart(); err != nil {
+		n.sim.t.Fatalf("starting %v: %v", n, err)
+	}
+}
+
+// TryStart is like Start, but returns the error of a node that fails to start.
+func (n *Node) TryStart() error {
 	t := n.sim.t
 	t.Helper()
 	if n.process != nil {
@@ -121,7 +130,7 @@ func (n *Node) Start() {
 	}
 	alive, end := context.WithCancel(context.Background())
 	p := &process{host: n.sim.Net.Attach(n.IP), end: end}
-	var disk vfs.FS = n.Disk
+	disk := n.fillableDisk(alive)
 	if n.Faults != nil {
 		disk = errorfs.Wrap(disk, n.Faults)
 	}
@@ -137,9 +146,12 @@ func (n *Node) Start() {
 		err = p.daemon.Start()
 	}
 	if err != nil {
-		t.Fatalf("starting %v: %v", n, err)
+		p.host.Crash()
+		end()
+		return err
 	}
 	n.process = p
+	return nil
 }
 
 // Running reports whether the node has been started and has not exited.
@@ -158,11 +170,16 @@ func (n *Node) Running() bool {
 // Stop shuts the node down gracefully, as SIGTERM does, and fails the test on an error.
 func (n *Node) Stop() {
 	n.sim.t.Helper()
-	n.sim.Logf("stopping %v", n)
-	if err := n.process.daemon.Stop(); err != nil {
+	if err := n.TryStop(); err != nil {
 		n.sim.t.Errorf("stopping %v: %v", n, err)
 	}
-	n.Kill()
+}
+
+// TryStop is like Stop, but returns the error of the shutdown.
+func (n *Node) TryStop() error {
+	n.sim.Logf("stopping %v", n)
+	defer n.Kill()
+	return n.process.daemon.Stop()
 }
 
 // Kill ends the node as SIGKILL does: its connections are reset, and everything that it has written

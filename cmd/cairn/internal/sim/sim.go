@@ -149,7 +149,7 @@ func (s *Sim) Cut(from, to *Node) {
 	s.Net.Cut(from.IP, to.IP)
 }
 
-// Heal ends all partitions and pauses, and restores the speed of all nodes.
+// Heal ends all partitions and pauses, and restores the speed and the disk space of all nodes.
 func (s *Sim) Heal() {
 	s.Logf("healing")
 	s.Net.Heal()
@@ -157,5 +157,6 @@ func (s *Sim) Heal() {
 		s.Net.Resume(n.IP)
 		s.Net.Delay(n.IP, 0)
 		n.syncDelay.Store(0)
+		n.diskFull.Store(false)
 	}
 }

@@ -1,0 +1,219 @@
+package durability
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cairndb/cairn/engine/wake"
+	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/lincheck"
+)
+
+const (
+	// repairTimeout is the time within which the operator must get a healthy cluster back.
+	repairTimeout  = time.Minute
+	repairInterval = 250 * time.Millisecond
+	// forceAfter is how long the operator waits for the automatic failover of a destroyed primary.
+	forceAfter = 2 * failoverTime
+)
+
+// repair acts as the operator once the faults have ended, following docs/guides/corruption.md and
+// docs/guides/recovery.md. Its steps depend on each other in ways that vary with the faults, so it
+// repeats them until all succeed.
+func (r *round) repair(ctx context.Context) error {
+	if r.corrupt {
+		if err := r.retireCorrupt(ctx); err != nil {
+			return err
+		}
+	}
+	seed := without(without(members(r.shards), r.reserved...), r.destroyed)[0]
+	limited, cancel := context.WithTimeout(ctx, 2*repairTimeout)
+	defer cancel()
+	for began, last := time.Now(), ""; ; {
+		err := errors.Join(r.replaceDestroyed(limited, seed, time.Since(began) > forceAfter), r.closeSlots(limited, seed), r.resume(limited, seed))
+		if err == nil {
+			err = r.settle(limited, seed)
+		}
+		if err == nil {
+			return nil
+		}
+		if err.Error() != last {
+			last = err.Error()
+			r.Logf("repairing: %v", err)
+		}
+		if time.Since(began) > repairTimeout || wake.Sleep(ctx, repairInterval) != nil {
+			r.logTables()
+			return fmt.Errorf("violation: the cluster is not repaired %v after the faults ended: %w", repairTimeout, err)
+		}
+	}
+}
+
+// retireCorrupt erases the corrupt node, after a planned failover if it is a primary with connected
+// replicas. The corruption first gets time to spread.
+func (r *round) retireCorrupt(ctx context.Context) error {
+	if err := wake.Sleep(ctx, failoverTime); err != nil {
+		return err
+	}
+	if replicas, err := connectedMembers(r.ledger.senderTo(r.addr(r.destroyed))); err == nil {
+		// If this fails, replaceDestroyed forces a failover.
+		r.Logf("the planned failover ended: %v", r.operate(ctx, r.destroyed, Command{Name: "failover", Nodes: replicas[:1]}))
+	}
+	r.corrupt = false
+	return r.erase(r.destroyed)
+}
+
+func (r *round) logTables() {
+	for _, m := range r.inUse {
+		v, err := r.Cluster.Query(r.addr(m), "CLUSTER", "NODES")
+		r.Logf("CLUSTER NODES on node%d: %v\n%s", m, err, v.Text)
+	}
+}
+
+// replaceDestroyed replaces the node that has lost its disk with the new node at its address.
+func (r *round) replaceDestroyed(ctx context.Context, seed int, force bool) error {
+	if r.destroyed == none {
+		return nil
+	}
+	addr := r.addr(r.destroyed)
+	table, err := r.Cluster.Table(r.addr(seed))
+	if err != nil {
+		return err
+	}
+	for _, n := range table {
+		if n.ID != r.destroyedID || len(n.Slots) == 0 {
+			continue
+		}
+		if r.servesAgain(n) {
+			break
+		}
+		if replicas := replicasOf(table, n.ID); force && len(replicas) > 0 {
+			err = r.operate(ctx, seed, Command{"failover", []string{pick(r.rng, replicas)}, "--force"})
+		}
+		return errors.Join(fmt.Errorf("node%d has lost its data, but is still a primary", r.destroyed), err)
+	}
+	if err := r.start(r.destroyed); err != nil {
+		return err
+	}
+	if err := r.operate(ctx, seed, Command{Name: "replace", Nodes: []string{addr, addr}}); err != nil {
+		return err
+	}
+	r.destroyed = none
+	return nil
+}
+
+// servesAgain reports whether a primary that has lost its data but not its ID has replicas again.
+// It may have synced and been promoted since.
+func (r *round) servesAgain(n lincheck.NodeInfo) bool {
+	_, err := connectedMembers(r.ledger.senderTo(n.Address))
+	return err == nil
+}
+
+// closeSlots completes interrupted key-by-key migrations. Like "redis-cli --cluster fix", it knows
+// only the slot states that the primaries report.
+func (r *round) closeSlots(ctx context.Context, seed int) error {
+	if !r.resharding {
+		return nil
+	}
+	table, err := r.Cluster.Table(r.addr(seed))
+	if err != nil {
+		return err
+	}
+	var primaries []int
+	targets := make(map[uint16]string)
+	for _, m := range r.running(r.inUse) {
+		own, err := r.Cluster.Table(r.addr(m))
+		if err != nil {
+			return err
+		}
+		self := lincheck.Myself(own)
+		if self.Primary != "" || !slices.ContainsFunc(table, func(n lincheck.NodeInfo) bool { return n.ID == self.ID }) {
+			continue
+		}
+		primaries = append(primaries, m)
+		for slot, target := range self.Open {
+			if targets[slot] == "" || target == self.ID {
+				targets[slot] = target
+			}
+		}
+	}
+	mover := &lincheck.Mover{Cluster: r.subset(primaries)}
+	if err := mover.Cluster.Agree(); err != nil {
+		return err
+	}
+	for slot, target := range targets {
+		err = errors.Join(err, fmt.Errorf("slot %d was open", slot), mover.Reshard(ctx, slot, target, true))
+	}
+	return err
+}
+
+// resume runs the round's command again until it succeeds. It does so even after a success during
+// the faults, because a node that was down may have missed a removal.
+func (r *round) resume(ctx context.Context, seed int) error {
+	if r.command == nil || r.command.Name == "failover" {
+		return nil
+	}
+	// A failover or a replica migration may have given a new node another role than was requested.
+	if err := r.operate(ctx, seed, *r.command); err != nil && !strings.Contains(err.Error(), "is already in the cluster") {
+		return err
+	}
+	r.command = nil
+	return nil
+}
+
+// settle returns nil once the cluster is ready for the next round, and turns the machines that have
+// left it into spares.
+func (r *round) settle(ctx context.Context, seed int) error {
+	shards, err := r.readShards(seed)
+	if err != nil {
+		return err
+	}
+	if err := r.subset(members(shards)).Healthy(len(shards), false); err != nil {
+		return err
+	}
+	for _, m := range members(shards) {
+		if err := r.checkSettled(m, shards); err != nil {
+			return err
+		}
+	}
+	for _, m := range without(r.inUse, members(shards)...) {
+		if err := r.erase(m); err != nil {
+			return err
+		}
+	}
+	r.inUse = members(shards)
+	if slices.ContainsFunc(shards, func(s shard) bool { return len(s) < 2 }) {
+		// Without a spare, another shard has a replica that migrates automatically.
+		if c, added := r.addReplica(); c != nil {
+			r.command = c
+			err = errors.Join(r.startSpare(added[0]), r.resume(ctx, seed))
+		}
+		return errors.Join(fmt.Errorf("one of the shards %v has no replica", shards), err)
+	}
+	r.shards = shards
+	return r.closeSlots(ctx, seed) // a node may have been promoted since the last call
+}
+
+// checkSettled returns an error unless a node agrees on the shards, migrates no slots, and has a
+// Raft group that survives the loss of a disk.
+func (r *round) checkSettled(m int, want []shard) error {
+	if got, err := r.readShards(m); err != nil || !slices.EqualFunc(got, want, slices.Equal) {
+		return errors.Join(fmt.Errorf("node%d lists the shards %v instead of %v", m, got, want), err)
+	}
+	v, err := r.Cluster.Query(r.addr(m), "CLUSTER", "INFO")
+	if voters, _ := strconv.Atoi(wire.Fields(v.Text)["cluster_group_voters"]); voters < 3 {
+		return errors.Join(fmt.Errorf("node%d counts %d voters", m, voters), err)
+	}
+	v, err = r.Cluster.Query(r.addr(m), "CLUSTER", "GETSLOTMIGRATIONS")
+	for _, job := range v.Elems {
+		fields := job.Strings()
+		if state := fields[slices.Index(fields, "state")+1]; !slices.Contains([]string{"success", "failed", "cancelled"}, state) {
+			return fmt.Errorf("node%d has a slot migration in the state %s", m, state)
+		}
+	}
+	return err
+}
