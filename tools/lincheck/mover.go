@@ -20,20 +20,13 @@ import (
 type Mover struct {
 	Cluster  Cluster
 	Workload *Workload
-	// AtomicOnly selects CLUSTER MIGRATESLOTS for every migration. Otherwise half of them move key
-	// by key.
-	AtomicOnly bool
 	// MoreKeys lists keys outside the workload, some of whose slots also migrate.
 	MoreKeys []string
 
-	mu      sync.Mutex
-	open    []migration // started and not known to be complete
-	running sync.WaitGroup
-	// interrupted holds the slots whose key-by-key migration the last Finish had to retry.
-	interrupted  map[uint16]bool
+	mu           sync.Mutex
+	open         []migration // started and not known to be complete
+	running      sync.WaitGroup
 	startedByKey int // calls of Start that chose to migrate key by key
-	// split holds every slot whose key-by-key migration has failed after keys could have moved.
-	split sync.Map
 }
 
 // migration describes the migration of one slot to a node's shard.
@@ -48,11 +41,11 @@ type migration struct {
 const slotsPerFault = 40
 
 // Start migrates some slots that are in use to the shard of the node with the given ID, in the
-// background. It returns a description.
+// background. Half of the calls migrate key by key. It returns a description.
 func (m *Mover) Start(ctx context.Context, rng *rand.Rand, target string) string {
 	var moves []migration
 	keys := m.Workload.KeysInUse()
-	atOnce := rng.IntN(2) == 0 || m.AtomicOnly
+	atOnce := rng.IntN(2) == 0
 	for i := range slotsPerFault {
 		if i == slotsPerFault*3/4 && len(m.MoreKeys) > 0 {
 			keys = m.MoreKeys
@@ -107,12 +100,6 @@ func (m *Mover) Finish(ctx context.Context) error {
 	// A node rejects CLUSTER MIGRATESLOTS while it migrates any slot key by key.
 	byKey := slices.DeleteFunc(slices.Clone(open), func(mv migration) bool { return mv.atomic })
 	atomic := slices.DeleteFunc(open, func(mv migration) bool { return !mv.atomic })
-	m.mu.Lock()
-	m.interrupted = make(map[uint16]bool)
-	for _, mv := range byKey {
-		m.interrupted[mv.slot] = true
-	}
-	m.mu.Unlock()
 	for _, mv := range append(byKey, atomic...) {
 		if err := poll.Retry(ctx, 30*time.Second, func() error { return m.tryMigrate(ctx, mv, true) }); err != nil {
 			return fmt.Errorf("moving slot %d to the shard of %s: %w", mv.slot, mv.target, err)
@@ -120,21 +107,6 @@ func (m *Mover) Finish(ctx context.Context) error {
 		m.done(mv)
 	}
 	return nil
-}
-
-// Interrupted reports whether the last Finish had to retry a key-by-key migration of the key's
-// slot. Such a migration can hide a key for a while, or bring back a deleted one.
-func (m *Mover) Interrupted(key string) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.interrupted[slotOf(key)]
-}
-
-// WasSplit reports whether a key-by-key migration of the slot has ever failed while its keys could
-// be on both shards. Linearizability is not guaranteed for such a slot.
-func (m *Mover) WasSplit(slot uint16) bool {
-	_, split := m.split.Load(slot)
-	return split
 }
 
 // Reshard makes one attempt to migrate a slot key by key to the shard of the node with the given
@@ -226,7 +198,7 @@ func (m *Mover) migrateAtomically(ctx context.Context, slot uint16, source, targ
 }
 
 // byKey migrates a slot key by key, like redis-cli --cluster reshard.
-func (m *Mover) byKey(ctx context.Context, slot uint16, source, target endpoint, retry bool) (err error) {
+func (m *Mover) byKey(ctx context.Context, slot uint16, source, target endpoint, retry bool) error {
 	s := strconv.Itoa(int(slot))
 	query := m.Cluster.Query
 	if source != target {
@@ -236,11 +208,6 @@ func (m *Mover) byKey(ctx context.Context, slot uint16, source, target endpoint,
 		if _, err := query(source.address, "CLUSTER", "SETSLOT", s, "MIGRATING", target.id); err != nil {
 			return err
 		}
-		defer func() {
-			if err != nil {
-				m.split.Store(slot, true)
-			}
-		}()
 		if err := m.migrateKeys(ctx, s, source.address, target.address, retry); err != nil {
 			return err
 		}

@@ -262,7 +262,7 @@ func (c *campaign) round(ctx context.Context, n *nemesis, plan roundPlan) error 
 	}
 	c.recordDowntime(strings.Join(names, "+"), from, recovered, recovered.Sub(healed))
 	_ = wake.Sleep(ctx, settleTime)
-	if err := c.checkPurge(ctx, purge, n.mover); err != nil && ctx.Err() == nil {
+	if err := c.checkPurge(ctx, purge); err != nil && ctx.Err() == nil {
 		return err
 	}
 	if err := errors.Join(c.checkChurn(), c.checkSearch(ctx)); err != nil {
@@ -328,11 +328,7 @@ func (c *campaign) checkHistory(o *lincheck.Object) error {
 	}
 	switch o.Check() {
 	case porcupine.Illegal:
-		if !c.mover.WasSplit(o.Slot()) {
-			return c.reportViolation(o, "the history of "+o.Name()+" is not linearizable")
-		}
-		c.logf("the history of %s is not linearizable, after a failed key-by-key migration of its slot %d", o.Name(), o.Slot())
-		c.inconclusive++
+		return c.reportViolation(o, "the history of "+o.Name()+" is not linearizable")
 	case porcupine.Unknown:
 		c.inconclusive++
 	}

@@ -104,7 +104,7 @@ func (p *purge) stop() {
 
 // checkPurge waits for the delete, repeats it if it failed, and checks that it removed exactly the
 // matching keys. The cluster must be healthy, and its migrations finished.
-func (c *campaign) checkPurge(ctx context.Context, p *purge, mover *lincheck.Mover) error {
+func (c *campaign) checkPurge(ctx context.Context, p *purge) error {
 	select {
 	case <-p.done:
 	case <-time.After(recoveryTimeout):
@@ -118,8 +118,7 @@ func (c *campaign) checkPurge(ctx context.Context, p *purge, mover *lincheck.Mov
 	}
 	// Without replica acknowledgements, a failover may lose both deletions and spared keys.
 	lossless := c.fleet.acks > 0
-	repeat := p.err != nil || !lossless
-	if repeat {
+	if p.err != nil || !lossless {
 		limited, cancel := context.WithTimeout(ctx, recoveryTimeout)
 		defer cancel()
 		if err := c.deleteMatching(limited, c.cluster.addrs()[0], p.pattern); err != nil {
@@ -133,11 +132,8 @@ func (c *campaign) checkPurge(ctx context.Context, p *purge, mover *lincheck.Mov
 		if err != nil {
 			return err
 		}
-		if left > 0 && (repeat || !mover.Interrupted(g.matching[0])) {
-			return violation{fmt.Sprintf("the delete of %s succeeded, but %d of %q exist", p.pattern, left, g.matching)}
-		}
 		if left > 0 {
-			c.logf("%d matching keys remain in the slot of %s, whose key-by-key migration was interrupted", left, g.matching[0])
+			return violation{fmt.Sprintf("the delete of %s succeeded, but %d of %q exist", p.pattern, left, g.matching)}
 		}
 		spared, err := retryUntilAcked(ctx, cl, append([]string{"EXISTS"}, g.spared...))
 		if err != nil {

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -12,8 +11,6 @@ import (
 	"github.com/cairndb/cairn/tools/seeds"
 	"github.com/cairndb/cairn/tools/soak"
 )
-
-var keyByKey = flag.Bool("key-by-key", false, "also migrate slots with MIGRATE, which is not linearizable during failures")
 
 // nemesis injects random faults into a cluster of three shards with two nodes each.
 type nemesis struct {
@@ -148,7 +145,7 @@ func TestRandomFaults(t *testing.T) {
 				load := startWorkload(t, nodes, seed, 4)
 				m := &nemesis{
 					t: t, sim: s, nodes: nodes, rng: rand.New(rand.NewPCG(seed, 0)), syncAlways: policy == "always",
-					mover: &lincheck.Mover{Cluster: target(nodes), Workload: load.Workload, AtomicOnly: !*keyByKey},
+					mover: &lincheck.Mover{Cluster: target(nodes), Workload: load.Workload},
 				}
 				for range rounds {
 					m.round()
