@@ -115,6 +115,10 @@ func (k *Keeper) run(ctx context.Context) {
 		} else {
 			timer.Reset(stepInterval)
 		}
+		// A failed save of the table publishes a view, which wakes this loop again at once.
+		if k.failing != nil && wake.Sleep(ctx, stepInterval) != nil {
+			return
+		}
 	}
 }
 
