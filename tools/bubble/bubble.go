@@ -20,6 +20,11 @@ func Test(t *testing.T, f func(*testing.T)) {
 		enter()
 		defer leave()
 	}
+	defer func() {
+		if t.Failed() {
+			t.Log("the test ran in virtual time") // tools/testrun does not retry after this message
+		}
+	}()
 	synctest.Test(t, f) //nolint:forbidigo // this is the only caller
 }
 

@@ -230,3 +230,15 @@ func TestRestartKeepsConsumerState(t *testing.T) {
 		}
 	})
 }
+
+func TestSkippedCommandsFailTheRun(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		skipped, executed int
+		fails             bool
+	}{{maxBurst, 100, false}, {maxBurst + 1, 100, true}, {200, 10_000, false}, {201, 10_000, true}} {
+		if err := checkSkipped(c.skipped, c.executed); (err != nil) != c.fails {
+			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+}

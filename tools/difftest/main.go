@@ -197,7 +197,7 @@ func (c *comparison) campaign(o options) (int, error) {
 		c.subscribers = &subscribers{}
 	}
 	cases := max((o.commands+o.perCase-1)/o.perCase, 2)
-	executed, found, start := 0, 0, time.Now()
+	executed, skipped, found, start := 0, 0, 0, time.Now()
 	kinds := make(map[string]bool)
 	progress := time.Now()
 	for i := range cases {
@@ -209,11 +209,12 @@ func (c *comparison) campaign(o options) (int, error) {
 			cl.mover.use(slotsOf(draw.Tags))
 		}
 		steps := workload.New(draw).Steps(o.perCase, restart)
+		c.skipped = 0
 		d, err := c.runCase(steps)
 		if err != nil {
 			return found, fmt.Errorf("seed %d: %w", seed, err)
 		}
-		executed += len(steps)
+		executed, skipped = executed+len(steps), skipped+c.skipped
 		if d != nil {
 			found++
 			// Report only the first difference of each kind.
@@ -230,11 +231,11 @@ func (c *comparison) campaign(o options) (int, error) {
 			fmt.Fprintf(o.out, "%d of %d commands, %d differences, %v\n", executed, cases*o.perCase, found, time.Since(start).Round(time.Second))
 		}
 	}
-	fmt.Fprintf(o.out, "%d commands compared, %d differences from %v, %d resets, seeds from %d, %v\n", executed, found, c.oracle, c.resets, o.seed, time.Since(start).Round(time.Millisecond))
+	fmt.Fprintf(o.out, "%d commands compared, %d skipped, %d differences from %v, %d resets, seeds from %d, %v\n", executed-skipped, skipped, found, c.oracle, c.resets, o.seed, time.Since(start).Round(time.Millisecond))
 	if c.cairn.cluster != nil {
 		fmt.Fprintln(o.out, c.cairn.cluster)
 	}
-	return found, nil
+	return found, checkSkipped(skipped, executed)
 }
 
 // restart returns the kind of restart for case i, or "" for none.

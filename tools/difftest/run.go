@@ -28,6 +28,18 @@ const maxBurst = 16
 // the machine, relative expiry times may differ by more than the rules tolerate.
 const maxSkew = 2 * time.Second
 
+// maxSkippedPercent is the share of commands that may exceed maxSkew in a run that passes.
+const maxSkippedPercent = 2
+
+// checkSkipped returns an error if too few of the executed commands were compared. It always allows
+// one pipeline, so that a short run survives a stall.
+func checkSkipped(skipped, executed int) error {
+	if skipped > max(maxBurst, executed*maxSkippedPercent/100) {
+		return fmt.Errorf("%d of %d commands were not compared, because their pipelines took more than %v", skipped, executed, maxSkew)
+	}
+	return nil
+}
+
 // closed is the placeholder reply for a server that closed the connection.
 var closed = wire.Value{Kind: '?', Text: "(connection closed)"}
 
@@ -113,6 +125,7 @@ type comparison struct {
 	oracle       oracle.Oracle // the product that the redis side runs
 	sessions     [workload.Connections]session
 	commands     int  // executed so far
+	skipped      int  // executed, but not compared because they exceeded maxSkew
 	small        bool // use low packing limits
 	// restarted is set if the servers have restarted in this case, or if values migrate between the
 	// nodes of a cluster.
@@ -255,6 +268,7 @@ func (c *comparison) runBurst(steps []step) (*difference, error) {
 	}
 	if time.Since(start) > maxSkew && !slices.ContainsFunc(cairn, silent.Equal) {
 		c.diverged = true
+		c.skipped += len(steps)
 		return nil, nil
 	}
 	for i, s := range steps {

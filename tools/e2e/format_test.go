@@ -123,7 +123,7 @@ func wantFailure(t *testing.T, text, program string, args ...string) {
 // TestFormatWithAnOldReplica upgrades a standalone primary before its replica.
 func TestFormatWithAnOldReplica(t *testing.T) {
 	testnode.Parallel(t)
-	testnode.EachRelease(t, testFormatWithAnOldReplica)
+	testnode.EachFormat1Release(t, testFormatWithAnOldReplica)
 }
 
 func testFormatWithAnOldReplica(t *testing.T, old string) {
@@ -165,10 +165,10 @@ func testFormatWithAnOldReplica(t *testing.T, old string) {
 }
 
 // TestRestoreAcrossFormats restores points in time before and after the upgrade to data format 2,
-// with this build and with the last release.
+// with this build and with a release that predates that format.
 func TestRestoreAcrossFormats(t *testing.T) {
 	testnode.Parallel(t)
-	testnode.EachRelease(t, testRestoreAcrossFormats)
+	testnode.EachFormat1Release(t, testRestoreAcrossFormats)
 }
 
 func testRestoreAcrossFormats(t *testing.T, old string) {

@@ -116,14 +116,21 @@ func (u *upgrade) promote(to *testnode.Node) {
 // TestUpgradeFromTheLastRelease does a rolling upgrade from the last release to this build, a
 // rolling downgrade and a second upgrade, while clients write. No request may fail and no data may
 // be lost. It covers replication, slot migration and failover in both directions between the
-// versions. The types of data format 2 must be rejected until the last node is upgraded. A soak run
-// downgrades all nodes. Other runs downgrade only one node, which then becomes a primary.
+// versions. A soak run downgrades all nodes. Other runs downgrade only one node, which then becomes
+// a primary.
 func TestUpgradeFromTheLastRelease(t *testing.T) {
 	testnode.Parallel(t)
-	testnode.EachRelease(t, testUpgradeFromTheLastRelease)
+	testRollingUpgrade(t, testnode.Releases[len(testnode.Releases)-1].Binary(t), 2)
 }
 
-func testUpgradeFromTheLastRelease(t *testing.T, old string) {
+// TestUpgradeAcrossFormats does the same with earlier releases. The types of data format 2 must be
+// rejected until the last node is upgraded.
+func TestUpgradeAcrossFormats(t *testing.T) {
+	testnode.Parallel(t)
+	testnode.EachFormat1Release(t, func(t *testing.T, old string) { testRollingUpgrade(t, old, 1) })
+}
+
+func testRollingUpgrade(t *testing.T, old string, oldFormat int) {
 	u := newUpgrade(t, old)
 	a, b := u.add(u.old), u.add(u.old)
 	if err := testnode.FormCluster(u.nodes, time.Minute); err != nil {
@@ -145,7 +152,11 @@ func testUpgradeFromTheLastRelease(t *testing.T, old string) {
 	moveSlots(t, b, a2, 0, 99)           // migration from old to new
 	newcomer := u.addReplica(u.new, b)   // full sync from old to new
 	straggler := u.addReplica(u.old, a2) // full sync from new to old
-	wantNewTypesRejected(t, a2, "does not read format 2")
+	if oldFormat == 1 {
+		wantNewTypesRejected(t, a2, "does not read format 2")
+	} else {
+		writeNewTypes(t, a2)
+	}
 	for _, n := range []*testnode.Node{b2, straggler, a} {
 		u.replace(n, u.new)
 	}
@@ -167,8 +178,13 @@ func testUpgradeFromTheLastRelease(t *testing.T, old string) {
 		u.replace(a, u.new)
 	}
 	u.promote(b2)
-	u.upgradeLastNode(b, a2)
-	u.checkOldNodesAreRejected(a2, a, b2)
+	if oldFormat == 1 {
+		u.upgradeLastNode(b, a2)
+		u.checkOldNodesAreRejected(a2, a, b2)
+	} else {
+		u.replace(b, u.new)
+		wantNewTypes(t, a2)
+	}
 
 	written, failed := w.end()
 	if len(failed) > 0 {

@@ -23,16 +23,32 @@ type Release string
 var Releases = []Release{
 	"4c2ce1580511764ad086a950612a33ec473307ef",
 	"8419347df7b0262f12125c2ad0dacca8fbf36224",
+	"009feef1dbc102048dbc86869f1dbc181a3e50e6",
 }
+
+// format1Releases are the releases that do not read data format 2.
+var format1Releases = Releases[:2]
 
 // String returns the abbreviated commit.
 func (r Release) String() string { return string(r[:7]) }
 
 // EachRelease runs a parallel subtest with the binary of each release. Building one takes minutes
-// of CPU time, so only a soak run includes releases other than the oldest.
+// of CPU time, so only a soak run includes releases other than the newest.
 func EachRelease(t *testing.T, test func(t *testing.T, program string)) {
 	t.Helper()
-	for _, r := range soak.Size(Releases[:1], Releases) {
+	runReleases(t, soak.Size(Releases[len(Releases)-1:], Releases), test)
+}
+
+// EachFormat1Release is EachRelease for the releases that do not read data format 2. Outside of a
+// soak run it uses only the oldest, which other tests need too; see ReleasedBinary.
+func EachFormat1Release(t *testing.T, test func(t *testing.T, program string)) {
+	t.Helper()
+	runReleases(t, soak.Size(format1Releases[:1], format1Releases), test)
+}
+
+func runReleases(t *testing.T, releases []Release, test func(t *testing.T, program string)) {
+	t.Helper()
+	for _, r := range releases {
 		program := r.Binary(t) // without the Git history, the whole test is skipped
 		t.Run(r.String(), func(t *testing.T) {
 			Parallel(t)
@@ -132,7 +148,7 @@ func (r Release) build() (string, error) {
 var releaseBuilds sync.Map
 
 // Binary builds the release from the Git history and returns the path of the binary. Outside of a
-// soak run, tests use only the oldest release; see EachRelease.
+// soak run, tests use only the oldest and the newest release.
 func (r Release) Binary(t testing.TB) string {
 	t.Helper()
 	build, _ := releaseBuilds.LoadOrStore(r, sync.OnceValues(r.build))

@@ -9,7 +9,9 @@ import (
 // policy decides which failures may be retried. A failure is final if it shows:
 //
 //   - a data race, a panic or a property test's counterexample;
-//   - a lost write, a consistency violation or a wrong value;
+//   - a lost write, a consistency violation or a wrong value, even if the test polled for the right
+//     one;
+//   - any error in virtual time, which does not depend on the machine's load;
 //   - in a randomized test, the test of a guarantee, or a test of durability or concurrency, any
 //     error that is not a timing symptom. All their checks concern correctness, however the message
 //     is worded.
@@ -64,6 +66,11 @@ var (
 		`|connection refused|connection reset|broken pipe|address already in use` +
 		`|(^|-|: )(ASK|BUSY|CLUSTERDOWN|LOADING|MASTERDOWN|MOVED|NOREPLICAS|READONLY|TRYAGAIN) \w` +
 		`|\b(took|got) [\d.m]*\d[µm]?s\b`)
+	// pollTimeout is the prefix that package poll gives to the last result of a condition.
+	pollTimeout = regexp.MustCompile(`^timed out after \S+: `)
+	// dataCondition distinguishes a poll that compares data from one that waits for a node.
+	dataCondition = regexp.MustCompile(`(?i)\b(data|everything|caught up|converge\w*|up to date|digests?|keys?|values?|fields?` +
+		`|documents?|results?|index(e[sd])?|functions?|librar(y|ies)|replicated)\b`)
 	// An error that the test expected but did not get is not a timing symptom.
 	expectation = regexp.MustCompile(`\b(want|expected)\b.*`)
 )
@@ -77,6 +84,9 @@ var safetyTest = regexp.MustCompile(
 // randomized is logged by package seeds when a test that uses it fails.
 const randomized = "to repeat these cases, set CAIRN_SEED"
 
+// virtualTime is logged by package bubble when a test fails.
+const virtualTime = "the test ran in virtual time"
+
 // forbidsRetry returns the reason why the failure is final, or "" if the test may run again.
 func (p policy) forbidsRetry(f *failure) string {
 	if reason := crashReason(f.output); reason != "" {
@@ -85,17 +95,22 @@ func (p policy) forbidsRetry(f *failure) string {
 	if f.test == "" {
 		return "the package failed outside its tests"
 	}
+	if strings.Contains(f.output, virtualTime) {
+		return "failure in virtual time"
+	}
 	errors := f.errors()
 	if len(errors) == 0 {
 		return "no error message"
 	}
 	for _, m := range errors {
+		polled, cause := pollTimeout.MatchString(m.text), pollTimeout.ReplaceAllString(m.firstLine(), "")
 		switch {
 		case violation.MatchString(m.text):
 			return "lost write, wrong value or consistency violation"
-		case timingSymptom.MatchString(expectation.ReplaceAllString(m.firstLine(), "")):
-		case wrongValue.MatchString(m.text):
+		case timingSymptom.MatchString(expectation.ReplaceAllString(cause, "")):
+		case wrongValue.MatchString(m.text) || polled && dataCondition.MatchString(cause):
 			return "wrong value"
+		case polled:
 		case strings.Contains(f.output, randomized):
 			return "counterexample"
 		case p.guarantees[f.name()]:

@@ -40,7 +40,12 @@ func TestPolicy(t *testing.T) {
 		{failed(guarantee, "dial tcp 127.0.0.1:7000: connect: connection refused"), ""},
 		{failed(guarantee, "SET: CLUSTERDOWN The cluster is down"), ""},
 		{failed("engine.TestReopen", timeout), ""},
+		{failed(guarantee, "timed out after 1m0s: GET k: got -LOADING Cairn is loading, want 1"), ""},
 
+		{failed(ordinary, `timed out after 30s: GET k: got $"old", want $"new"`), "wrong value"},
+		{failed(ordinary, "timed out after 30s: the replica has its primary's data"), "wrong value"},
+		{failed(ordinary, "timed out after 1m0s: the index is complete"), "wrong value"},
+		{failed(ordinary, timeout, virtualTime), "failure in virtual time"},
 		{failed(ordinary), "no error message"},
 		{failed(ordinary, timeout, "race detected during execution of test"), "data race"},
 		{failed(ordinary, timeout, "log of port 7000:\npanic: nil map"), "panic"},
