@@ -61,6 +61,7 @@ type acked struct {
 type ackWaiter struct {
 	off   engine.Offset
 	n     int
+	ids   []string // replicas that must have off, in addition to any n
 	level Level
 	fn    func(error)
 }
@@ -88,12 +89,21 @@ func (a *Acks) SetRule(r Rule) {
 }
 
 // reached reports whether n replicas have the log up to off. The caller must hold mu. The same
-// applies to boundReached, due and count.
+// applies to satisfied, boundReached, due and count.
 func (a *Acks) reached(off engine.Offset, n int, level Level) bool {
 	if level == Stable && a.rule.Bound {
 		return a.boundReached(n) >= off
 	}
 	return a.count(off, level) >= n
+}
+
+func (a *Acks) satisfied(w *ackWaiter) bool {
+	for _, id := range w.ids {
+		if r := a.replicas[id]; r == nil || r.state[w.level] < w.off {
+			return false
+		}
+	}
+	return a.reached(w.off, w.n, w.level)
 }
 
 // boundReached returns the highest offset acknowledged by all replicas that the rule waits for.
@@ -115,7 +125,7 @@ func (a *Acks) boundReached(n int) engine.Offset {
 // due removes and returns the waiters that are satisfied.
 func (a *Acks) due() (due []*ackWaiter) {
 	a.waiters = slices.DeleteFunc(a.waiters, func(w *ackWaiter) bool {
-		ok := a.reached(w.off, w.n, w.level)
+		ok := a.satisfied(w)
 		if ok {
 			due = append(due, w)
 			a.waiting[w.level]--
@@ -158,20 +168,23 @@ func (a *Acks) Reached(n int, level Level) engine.Offset {
 // caller's if the condition already holds, and must not block. cancel unregisters fn and reports
 // whether it prevented the call.
 func (a *Acks) OnAcked(off engine.Offset, n int, level Level, fn func(error)) (cancel func() bool) {
-	w := &ackWaiter{off: off, n: n, level: level, fn: fn}
+	return a.register(&ackWaiter{off: off, n: n, level: level, fn: fn})
+}
+
+func (a *Acks) register(w *ackWaiter) (cancel func() bool) {
 	a.mu.Lock()
 	switch {
-	case a.reached(off, n, level):
+	case a.satisfied(w):
 		a.mu.Unlock()
-		fn(nil)
+		w.fn(nil)
 		return func() bool { return false }
 	case a.closed:
 		a.mu.Unlock()
-		fn(ErrClosed)
+		w.fn(ErrClosed)
 		return func() bool { return false }
 	}
 	a.waiters = append(a.waiters, w)
-	a.waiting[level]++
+	a.waiting[w.level]++
 	for _, r := range a.replicas {
 		r.s.requestAck()
 	}
@@ -182,7 +195,7 @@ func (a *Acks) OnAcked(off engine.Offset, n int, level Level, fn func(error)) (c
 		i := slices.Index(a.waiters, w)
 		if i >= 0 {
 			a.waiters = slices.Delete(a.waiters, i, i+1)
-			a.waiting[level]--
+			a.waiting[w.level]--
 		}
 		return i >= 0
 	}
@@ -204,6 +217,20 @@ func (a *Acks) Wait(ctx context.Context, off engine.Offset, n int, level Level) 
 		err = ctx.Err()
 	}
 	return a.Count(off, level), err
+}
+
+// WaitAll blocks until all replicas with the given node IDs are connected and have the log up to
+// off, or ctx ends.
+func (a *Acks) WaitAll(ctx context.Context, off engine.Offset, ids []string, level Level) error {
+	done := make(chan error, 1)
+	cancel := a.register(&ackWaiter{off: off, ids: ids, level: level, fn: func(err error) { done <- err }})
+	defer cancel()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // Request makes the replicas acknowledge their current offsets, and all further records, without

@@ -2,9 +2,9 @@
 //
 // The source sends a snapshot of each slot and then repeatedly sends the slots' new log records
 // until the backlog is small. It then suspends commands for the slots and sends the final records.
-// Once the target confirms that it and its replicas have everything, the source asks the Raft group
-// (cluster/epoch) to grant the slots to the target. The suspended commands then resume and are
-// redirected to the target.
+// Once the target confirms that it and all its replicas have synced everything, the source asks the
+// Raft group (cluster/epoch) to grant the slots to the target. The suspended commands then resume
+// and are redirected to the target.
 //
 // Only the Raft group determines a slot's owner, so there is exactly one owner whichever step
 // fails. After a crash, a node resolves ownership by having the Raft group grant the slots to their

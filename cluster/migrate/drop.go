@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"errors"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
@@ -37,15 +38,19 @@ func (m *Manager) drop(set *slotmap.Set) {
 // the drop, or when this node's term as primary has ended. In the latter case, its successor
 // repeats the drop.
 func (m *Manager) dropNow(term context.Context, set *slotmap.Set) {
+	// All groups are dropped before any is reported, because a report waits for the replicas.
+	all, last := new(slotmap.Set), engine.Offset(0)
 	for _, group := range split(set, groupSlots) {
 		dropped, end, err := m.dropGroup(term, group)
 		if err != nil {
 			m.log.Warn("slot migration: failed to drop the data of migrated slots", "slots", rangesText(group), "err", err)
-			return
+			break
 		}
-		if dropped.Len() > 0 {
-			m.reportDropped(term, dropped, end)
-		}
+		union(all, dropped)
+		last = max(last, end)
+	}
+	for _, group := range split(all, groupSlots) {
+		m.reportDropped(term, group, last)
 	}
 }
 
@@ -68,10 +73,12 @@ func (m *Manager) dropGroup(term context.Context, group *slotmap.Set) (dropped *
 // reportDropped reports a drop to the Raft group once the log is safe up to end.
 func (m *Manager) reportDropped(term context.Context, dropped *slotmap.Set, end engine.Offset) {
 	m.o.OnStep("export:dropped")
-	for {
+	everySlot := slotmap.SetOf([]slotmap.Range{{First: 0, Last: slotmap.Slots - 1}})
+	for logged := ""; ; {
 		try, cancel := context.WithTimeout(term, linkTimeout)
-		err := m.o.WaitSafe(try, end)
-		if err == nil {
+		err := m.waitSafe(try, end, replicaCheckTimeout)
+		// A dead replica must not prevent the removal of a drained shard.
+		if err == nil || errors.Is(err, ErrReplicaStalled) && m.o.Cluster.Owned(everySlot).Len() == 0 {
 			err = m.o.Cluster.Dropped(try, dropped)
 		}
 		cancel()
@@ -82,7 +89,10 @@ func (m *Manager) reportDropped(term context.Context, dropped *slotmap.Set, end 
 		if slotmap.Intersect(dropped, m.o.Cluster.PendingDrop()).Len() == 0 {
 			return
 		}
-		m.log.Warn("slot migration: failed to report dropped slots to the Raft group; retrying", "slots", rangesText(dropped), "err", err)
+		if err.Error() != logged {
+			logged = err.Error()
+			m.log.Warn("slot migration: failed to report dropped slots to the Raft group; retrying", "slots", rangesText(dropped), "err", err)
+		}
 		if wake.Sleep(term, retryInterval) != nil {
 			return
 		}
@@ -96,11 +106,7 @@ func (m *Manager) sweep() (pending bool) {
 	if pending = left.Len() > 0; !pending || !m.o.Cluster.Serving() {
 		return pending
 	}
-	m.update(func() {
-		for _, busy := range []*slotmap.Set{&m.mu.exporting, &m.mu.importing, &m.mu.dropping, &m.mu.leaving} {
-			minus(left, busy)
-		}
-	})
+	m.update(func() { minus(left, m.busySlots()) })
 	for _, slot := range m.o.Store().Importing() {
 		left.Del(slot)
 	}

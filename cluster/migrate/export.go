@@ -20,12 +20,6 @@ const (
 	finishTimeout = time.Second
 	// proposeTimeout limits one proposal. Proposals are retried until the outcome is known.
 	proposeTimeout = 3 * time.Second
-	// shortRound is the duration of a complete catch-up round below which the backlog counts as
-	// small.
-	shortRound = 10 * time.Millisecond
-	// enoughRounds is the number of catch-up rounds after which a looser limit applies, for slots
-	// under sustained writes.
-	enoughRounds = 50
 	// maxFinalBacklog is the largest log backlog that is sent while commands are suspended. It
 	// doubles each time it is exceeded.
 	maxFinalBacklog = 2 << 20
@@ -108,6 +102,7 @@ type exportRun struct {
 
 	store *engine.Store
 	link  *sourceLink
+	peer  slotmap.NodeID // the other end of link
 	hold  *wal.Hold
 	at    engine.Offset // offset from which tail continues
 	marks uint64
@@ -288,7 +283,7 @@ func (r *exportRun) connect() error {
 		return err
 	}
 	r.store = r.m.o.Store()
-	r.link = newSourceLink(r.m, r.j, conn)
+	r.link, r.peer = newSourceLink(r.m, r.j, conn), to
 	return nil
 }
 
@@ -393,10 +388,10 @@ func (r *exportRun) tail(ctx context.Context, to engine.Offset) error {
 	return nil
 }
 
-// follow runs catch-up rounds until a round is short. A round sends the backlog and waits until it
-// is stable and replicated on the target.
+// follow runs catch-up rounds until the next one is short enough for commands to wait for it. A
+// round sends the backlog and waits until the target's shard has synced it.
 func (r *exportRun) follow() error {
-	for round := 0; ; round++ {
+	for rounds := new(catchUp); ; {
 		began := time.Now()
 		if err := r.tail(r.ctx, r.store.End()); err != nil {
 			return err
@@ -404,8 +399,7 @@ func (r *exportRun) follow() error {
 		if err := r.mark(frameMark, markTimeout); err != nil {
 			return err
 		}
-		took := time.Since(began)
-		if took < shortRound || round > enoughRounds && took < finishTimeout/4 {
+		if rounds.converged(time.Since(began)) {
 			return nil
 		}
 	}
@@ -427,6 +421,9 @@ func (r *exportRun) prepare() error {
 	to, err := r.target()
 	if err != nil {
 		return err
+	}
+	if to != r.peer { // the former primary may still answer, but its successor drops the import
+		return errors.New("the target's shard has a new primary")
 	}
 	if r.plan, err = r.m.o.Cluster.PlanMove(r.group, to); err != nil {
 		return err

@@ -20,6 +20,11 @@ const (
 	// endTimeout limits how long this node may take to learn of a grant that the source has
 	// reported.
 	endTimeout = 10 * time.Second
+	// replicaTimeout is how long a replica may make no progress before the attempt fails. Together
+	// with the wait for the indexes, it must be shorter than markTimeout.
+	replicaTimeout = markTimeout / 2
+	// replicaCheckTimeout limits the waits for replicas on which no copy of the data depends.
+	replicaCheckTimeout = 2 * time.Second
 )
 
 // importRun executes the tasks of the target's state machine for one migration group.
@@ -134,17 +139,22 @@ func (r *importRun) begin(payload []byte) error {
 		err = r.accept(o)
 	}
 	if err != nil {
-		retryable := byte(0)
-		if errors.Is(err, ErrUnavailable) {
-			retryable = 1
-		}
-		_, _ = r.l.write(frameRefuse, []byte{retryable}, []byte(truncateText(err.Error())))
-		return err
+		return r.reject(err, errors.Is(err, ErrUnavailable) || errors.Is(err, ErrReplicaStalled))
 	}
 	context.AfterFunc(r.term, func() { _ = r.l.conn.Close() })
 	r.m.wg.Go(func() { keepAlive(r.ctx, r.l, frameAlive) })
 	_, err = r.l.write(frameAccept, []byte{byte(r.store.Databases()), engine.MaxFormat})
 	return err
+}
+
+// reject sends the cause of a failed attempt to the source, and returns it.
+func (r *importRun) reject(cause error, retryable bool) error {
+	flag := byte(0)
+	if retryable {
+		flag = 1
+	}
+	_, _ = r.l.write(frameRefuse, []byte{flag}, []byte(truncateText(cause.Error())))
+	return cause
 }
 
 func (r *importRun) accept(o *beginPayload) error {
@@ -155,19 +165,19 @@ func (r *importRun) accept(o *beginPayload) error {
 	if r.term.Err() != nil {
 		return fmt.Errorf("%w: this node has only just become a primary", ErrUnavailable)
 	}
+	// Copying the slots is futile while a replica is down.
+	if err := m.waitSafe(r.term, m.o.Store().End(), replicaCheckTimeout); errors.Is(err, ErrReplicaStalled) {
+		return err
+	}
 	if err := r.register(o); err != nil {
 		return err
 	}
 	r.store = m.o.Store()
-	var err error
-	if r.off, err = r.store.BeginImport(slotsOf(o.group)); errors.Is(err, engine.ErrSlotInUse) {
-		// Data in slots that this node does not own is unreachable. Redis drops it too.
-		m.log.Warn("slot migration: dropping stale data in the slots to be imported", "slots", rangesText(o.group))
-		if _, err = r.store.DropSlots(slotsOf(o.group)); err == nil {
-			r.off, err = r.store.BeginImport(slotsOf(o.group))
-		}
-	}
+	err := checkNoStrayKeys(r.store, o.group)
 	if err != nil {
+		return err
+	}
+	if r.off, err = r.store.BeginImport(slotsOf(o.group)); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	return nil
@@ -178,10 +188,8 @@ func (r *importRun) register(o *beginPayload) error {
 	m := r.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, busy := range []*slotmap.Set{&m.mu.exporting, &m.mu.importing, &m.mu.dropping, &m.mu.leaving} {
-		if slot, ok := common(busy, o.group); ok {
-			return fmt.Errorf("%w: slot %d is still part of another migration", ErrUnavailable, slot)
-		}
+	if slot, ok := common(m.busySlots(), o.group); ok {
+		return fmt.Errorf("%w: slot %d is still part of another migration", ErrUnavailable, slot)
 	}
 	i := slices.IndexFunc(m.mu.jobs, func(j *job) bool { return !j.exporting && j.name == o.name })
 	if i >= 0 {
@@ -197,31 +205,38 @@ func (r *importRun) register(o *beginPayload) error {
 
 func (r *importRun) batch(b []byte) error {
 	off, err := r.store.Import(r.term, engine.SlotBatch(b))
-	if errors.Is(err, engine.ErrFormatVetoed) { // a retry would not help
-		_, _ = r.l.write(frameRefuse, []byte{0}, []byte(truncateText(err.Error())))
-	}
 	if err != nil {
-		return err
+		return r.reject(err, !errors.Is(err, engine.ErrFormatVetoed))
 	}
 	r.off = max(r.off, off)
 	r.j.sent.Add(int64(len(b)))
 	return nil
 }
 
-// answer acknowledges a mark once all preceding data is safe. For a final mark it first suspends
-// the slots, because they may be granted from then on.
+// answer acknowledges a mark once all preceding data is on the disks of the whole shard. The source
+// deletes its copy on the strength of the final mark, so that answer is never sent early. The slots
+// are suspended before it, because they may be granted from then on.
+//
+// Other marks only pace the source, and are answered before it times out even if a replica is still
+// catching up. After a slow answer the source sends another mark, so the wait continues.
 func (r *importRun) answer(t task, payload []byte) error {
 	if _, ok := parseNumber(payload); !ok {
 		return errFrame
 	}
+	r.release()
 	if t == taskReady {
-		r.release()
 		r.resume = r.m.o.Cluster.Suspend(r.o.group)
 	} else {
 		r.awaitIndexes()
 	}
-	if err := r.m.o.WaitSafe(r.term, r.off); err != nil {
-		return err
+	switch err := r.m.waitSafe(r.term, r.off, replicaTimeout); {
+	case err == nil:
+	case !errors.Is(err, context.DeadlineExceeded):
+		return r.reject(err, true)
+	case t == taskReady:
+		return nil // the source has long since resumed its commands, and sends another mark
+	default:
+		r.m.notice("slot migration: waiting for the imported data to be synced", "name", r.o.name, "err", err)
 	}
 	r.m.o.OnStep("import:answered")
 	_, err := r.l.write(frameMarked, payload)
@@ -229,7 +244,6 @@ func (r *importRun) answer(t task, payload []byte) error {
 }
 
 // awaitIndexes waits for the imported keys to be indexed, but answers before the source times out.
-// After a slow answer the source sends another mark, so the wait continues in the next round.
 func (r *importRun) awaitIndexes() {
 	if r.m.o.AwaitIndexes == nil {
 		return
@@ -258,8 +272,8 @@ func (r *importRun) granted(version uint64) error {
 	r.m.log.Info("slot migration: serving imported slots", "name", r.o.name, "slots", rangesText(mine), "source", r.from,
 		"grant_delay", grantDelay.Round(10*time.Microsecond), "after", time.Since(began).Round(10*time.Microsecond))
 	r.m.o.OnStep("import:ended")
-	if err := r.m.o.WaitSafe(ctx, r.store.End()); err != nil {
-		r.m.log.Warn("slot migration: a granted slot's data may not be on the replicas yet", "err", err)
+	if err := r.m.waitSafe(ctx, r.store.End(), replicaCheckTimeout); err != nil {
+		r.m.log.Warn("slot migration: a replica does not serve reads of the imported slots yet", "err", err)
 	}
 	r.finish(Success, "")
 	_, _ = r.l.write(frameEnded)
@@ -297,9 +311,14 @@ func (r *importRun) finish(end State, why string) {
 	r.j.set(end, why)
 }
 
+// drop deletes the imported data. A slot whose import was rejected keeps the keys that it had.
 func (r *importRun) drop() error {
 	r.release()
-	_, err := r.store.DropSlots(slotsOf(r.o.group))
+	imported := slices.DeleteFunc(slices.Clone(r.store.Importing()), func(slot uint16) bool { return !r.o.group.Has(slot) })
+	if len(imported) == 0 {
+		return nil
+	}
+	_, err := r.store.DropSlots(imported)
 	return err
 }
 

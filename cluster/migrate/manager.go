@@ -64,6 +64,8 @@ var (
 	ErrDenied = errors.New("migrate: the Raft group rejected the grant")
 	// ErrUnavailable marks a transient error.
 	ErrUnavailable = errors.New("migrate: temporarily unavailable")
+	// ErrReplicaStalled means that a replica lacks data and is not receiving it.
+	ErrReplicaStalled = errors.New("a replica cannot store the data")
 	// ErrNoMigrations means that there is no migration to cancel.
 	ErrNoMigrations error = Rejection("No migrations ongoing")
 )
@@ -82,8 +84,9 @@ type Options struct {
 	// PrimaryTerm returns a context that is canceled when this node stops being a primary. From
 	// then on, its log may contain another primary's records.
 	PrimaryTerm func() context.Context
-	// WaitSafe waits until the log up to an offset is stable and replicated: to the replicas that
-	// replication-acks requires or, without that setting, to those that are keeping up.
+	// WaitSafe waits until the log up to an offset is synced to the disks of all members of this
+	// node's shard. At the deadline of ctx, its error wraps context.DeadlineExceeded if they are
+	// catching up, and ErrReplicaStalled otherwise.
 	WaitSafe func(ctx context.Context, off engine.Offset) error
 	// AwaitIndexes, if set, waits until the search indexes have reached the end of the log. A target
 	// calls it before the slots are suspended, so a migration runs at the speed of indexing.
@@ -304,9 +307,25 @@ func (m *Manager) Moving(slot uint16) bool {
 	return m.mu.exporting.Has(slot) || m.mu.importing.Has(slot)
 }
 
+// busySlots returns the slots that are in any stage of a migration. The caller must hold mu.
+func (m *Manager) busySlots() *slotmap.Set {
+	all := new(slotmap.Set)
+	for _, set := range []*slotmap.Set{&m.mu.exporting, &m.mu.importing, &m.mu.dropping, &m.mu.leaving} {
+		union(all, set)
+	}
+	return all
+}
+
 // notice logs at the level that operators see by default.
 func (m *Manager) notice(msg string, args ...any) {
 	notice.Log(m.log, msg, args...)
+}
+
+// waitSafe calls Options.WaitSafe with a time limit.
+func (m *Manager) waitSafe(ctx context.Context, off engine.Offset, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return m.o.WaitSafe(ctx, off)
 }
 
 // update calls fn while holding mu.

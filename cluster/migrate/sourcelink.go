@@ -11,7 +11,10 @@ import (
 	"github.com/cairndb/cairn/engine/wake"
 )
 
-var errNoAnswer = errors.New("the target did not respond in time")
+var (
+	errNoAnswer = errors.New("the target did not respond in time")
+	errRejected = errors.New("the target rejected the migration")
+)
 
 // sourceLink is the source's end of a link. One goroutine reads responses, and another sends
 // heartbeats.
@@ -79,7 +82,7 @@ func (s *sourceLink) take(kind byte, payload []byte) error {
 		if len(payload) < 1 || len(payload) > 1+maxText {
 			return errFrame
 		}
-		err := fmt.Errorf("the target rejected the migration: %s", payload[1:])
+		err := fmt.Errorf("%w: %s", errRejected, payload[1:])
 		if payload[0] == 0 {
 			err = fatal{err}
 		}
@@ -113,14 +116,14 @@ func (s *sourceLink) send(kind byte, payload []byte) error {
 	return nil
 }
 
-// writeError returns the cause of a failed write: the target's fatal rejection if it sent one, and
+// writeError returns the cause of a failed write: the target's rejection if it sent one, and
 // otherwise err.
 func (s *sourceLink) writeError(err error) error {
 	s.stop()
 	s.wg.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if f := (fatal{}); errors.As(s.err, &f) {
+	if errors.Is(s.err, errRejected) {
 		return s.err
 	}
 	return err

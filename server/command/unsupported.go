@@ -50,7 +50,7 @@ var alternatives = []struct{ names, instead string }{
 	{"ft._aliasaddifnx ft._aliasdelifx ft._alterifnx ft._createifnx ft._dropifx ft._dropindexifx", "these are internal commands of Redis; use the public ones"},
 	{"ts.nrange ts.nrevrange ts.querylabels ts.read", "use `TS.RANGE` or `TS.MRANGE` for samples, and `TS.MGET WITHLABELS` for labels"},
 	{"script", "there is no script debugger"},
-	{"cluster|flushslot cluster|syncslots trimslots", "slots move with `CLUSTER MIGRATESLOTS`, which deletes their keys from the source"},
+	{"cluster|flushslot cluster|syncslots trimslots", "slots move with `CLUSTER MIGRATESLOTS`, which deletes their keys from the source; `CLUSTER TRIMSLOTS` deletes stray keys"},
 	{"bless", "single keys cannot be exempted from eviction"},
 	{"phget phmget phmset phpathscan phprefixes phset", "there is no path hash type"},
 }

@@ -1,14 +1,11 @@
 package node
 
 import (
-	"context"
 	"slices"
-	"time"
 
 	"github.com/cairndb/cairn/cluster/migrate"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
-	"github.com/cairndb/cairn/replication"
 )
 
 // Package cluster/migrate implements slot migration (CLUSTER MIGRATESLOTS). This file connects it
@@ -19,43 +16,10 @@ import (
 func (n *Node) startMoves(onStep func(string)) {
 	n.Moves = migrate.New(migrate.Options{
 		Self: n.Cluster.View().Self().ID, Cluster: searchMoves{n.Cluster.Migrations(), n.Search}, Store: n.CurrentStore, PrimaryTerm: n.Replication.PrimaryTerm,
-		WaitSafe: n.waitSafe, Busy: n.Migrations.InFlight.Any, Bandwidth: n.Config.SlotMigrationMaxBandwidth, Logger: n.Logger,
+		WaitSafe: n.WaitShardSynced, Busy: n.Migrations.InFlight.Any, Bandwidth: n.Config.SlotMigrationMaxBandwidth, Logger: n.Logger,
 		AwaitIndexes: n.Search.CatchUp, OnStep: onStep,
 	})
 	n.Cluster.HandleMoves(n.Moves.Serve)
-}
-
-const (
-	// waitSafe waits up to replicaGracePeriod for replicas whose last acknowledgment is more recent
-	// than maxReplicaLag, even if replication-acks does not require it.
-	maxReplicaLag      = 2 * time.Second
-	replicaGracePeriod = 100 * time.Millisecond
-)
-
-// waitSafe returns once the log up to off is stable locally and on the replicas that
-// replication-acks requires. Without that directive it still waits briefly for replicas with little
-// lag, so that a slot is likely to survive a failover right after its migration.
-func (n *Node) waitSafe(ctx context.Context, off engine.Offset) error {
-	store := n.CurrentStore()
-	if _, err := store.FlushLog(); err != nil {
-		return err
-	}
-	if err := store.WaitStable(ctx, off); err != nil {
-		return err
-	}
-	if n.Replication.NeedsAcks() {
-		return n.Replication.WaitAcked(ctx, off)
-	}
-	replicas := 0
-	for _, r := range n.Replication.Status().Replicas {
-		if r.State == replication.Online && r.Lag < maxReplicaLag {
-			replicas++
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, replicaGracePeriod)
-	defer cancel()
-	_, _ = n.Replication.Acks().Wait(ctx, off, replicas, replication.Written)
-	return nil
 }
 
 // Importing reports whether any of the slots is being imported. Imported data becomes visible only

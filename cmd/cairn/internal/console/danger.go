@@ -52,6 +52,7 @@ var dangers = map[string]string{
 	"cluster delslots":             "Unassigns slots from this node: their keys become unavailable.",
 	"cluster delslotsrange":        "Unassigns slots from this node: their keys become unavailable.",
 	"cluster flushslots":           "Unassigns all slots from this node: their keys become unavailable.",
+	"cluster trimslots":            "Deletes this node's keys in slots of other shards, which may exist nowhere else.",
 	"cluster setslot":              "Changes a slot's owner or migration state.",
 	"cluster migrateslots":         "Migrates slots and their keys to another node.",
 	"cluster migration import":     "Migrates slots and their keys from other nodes to this one.",

@@ -97,7 +97,7 @@ func awaitChange(c *command.Ctx, change func() error) {
 func runAfterGrants(c *command.Ctx, run func(*command.Ctx)) {
 	switch c.Cmd.Name {
 	case "cluster|nodes", "cluster|slots", "cluster|shards", "cluster|info", "cluster|addslots", "cluster|addslotsrange", "cluster|delslots", "cluster|delslotsrange",
-		"cluster|flushslots", "cluster|migrateslots", "cluster|migration", "cluster|replicate", "cluster|failover", "cluster|forget", "cluster|reset":
+		"cluster|flushslots", "cluster|migrateslots", "cluster|migration", "cluster|replicate", "cluster|failover", "cluster|forget", "cluster|reset", "cluster|trimslots":
 	default:
 		run(c)
 		return

@@ -65,5 +65,7 @@ func clusterHelp(c *command.Ctx) {
 		"    Return the key count, size and CPU time of each slot in this node's shard.",
 		"SLOTS",
 		"    List the slot ranges with their nodes.",
+		"TRIMSLOTS <start slot> <end slot>",
+		"    Delete this node's keys in slots that other shards own.",
 	)
 }

@@ -77,6 +77,9 @@ var clusterCommands = []*command.Command{{
 			"O(N) where N is the total number of slots based on arguments. O(N*log(N)) with ORDERBY subcommand.")),
 		slotsRow(nondeterministic(clusterReadRow("slots", 2, "3.0.0", clusterSlots, "Lists the slot ranges with their nodes.",
 			"O(N) where N is the total number of cluster nodes"))),
+		clusterRow("trimslots", 4, "0.5.0", command.Admin|command.NoScript|command.NoMulti|command.Slow, clusterTrimSlots,
+			"Deletes this node's keys in a range of slots that other shards own, and returns their number.",
+			"O(N) where N is the number of slots in the range.", arg.Integer("start-slot"), arg.Integer("end-slot")),
 	},
 }}
 
