@@ -37,31 +37,7 @@ func (h keyMigrationHost) WritesPaused() bool {
 }
 
 func (h keyMigrationHost) WaitSynced(ctx context.Context, off engine.Offset, all bool) error {
-	log := h.CurrentStore().Log()
-	if _, err := log.Flush(); err != nil {
-		return err
-	}
-	synced := make(chan error, 1)
-	if log.Synced() >= off {
-		synced <- nil
-	} else {
-		h.Go(func() { synced <- log.Sync() }) // overlaps with the replicas' syncs
-	}
-	if err := h.awaitReplicas(ctx, off, all); err != nil {
-		return err
-	}
-	select {
-	case err := <-synced:
-		if err != nil || !h.Replication.NeedsAcks() {
-			return err
-		}
-	case <-ctx.Done():
-		return fmt.Errorf("the log is not yet synced to disk: %w", ctx.Err())
-	}
-	if err := h.Replication.WaitAcked(ctx, off); err != nil {
-		return fmt.Errorf("the shard has fewer in-sync replicas than replication-acks requires: %w", err)
-	}
-	return nil
+	return h.waitSynced(ctx, off, func() error { return h.awaitReplicas(ctx, off, all) })
 }
 
 func (h keyMigrationHost) awaitReplicas(ctx context.Context, off engine.Offset, all bool) error {

@@ -16,7 +16,7 @@ import (
 func (n *Node) startMoves(onStep func(string)) {
 	n.Moves = migrate.New(migrate.Options{
 		Self: n.Cluster.View().Self().ID, Cluster: searchMoves{n.Cluster.Migrations(), n.Search}, Store: n.CurrentStore, PrimaryTerm: n.Replication.PrimaryTerm,
-		WaitSafe: n.WaitShardSynced, Busy: n.Migrations.InFlight.Any, Bandwidth: n.Config.SlotMigrationMaxBandwidth, Logger: n.Logger,
+		WaitSafe: n.waitShardSynced, Busy: n.Migrations.InFlight.Any, Bandwidth: n.Config.SlotMigrationMaxBandwidth, Logger: n.Logger,
 		AwaitIndexes: n.Search.CatchUp, OnStep: onStep,
 	})
 	n.Cluster.HandleMoves(n.Moves.Serve)

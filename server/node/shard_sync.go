@@ -18,14 +18,19 @@ import (
 // membershipInterval is how often a wait for a replica checks that it is still in the shard.
 const membershipInterval = 100 * time.Millisecond
 
-// WaitShardSynced waits until the log up to off is synced to this node's disk and to the disk of
+// waitShardSynced waits until the log up to off is synced to this node's disk and to the disk of
 // every replica of its shard, regardless of appendfsync. A replica that is down counts too, because
 // it may be promoted when it returns. Another shard may delete its copy of the data afterwards.
 //
 // If ctx reaches its deadline, the error names the node that is behind. It wraps
 // context.DeadlineExceeded only if waiting longer is likely to succeed, and otherwise
 // migrate.ErrReplicaStalled. The caller must cancel ctx when this node stops being the primary.
-func (n *Node) WaitShardSynced(ctx context.Context, off engine.Offset) error {
+func (n *Node) waitShardSynced(ctx context.Context, off engine.Offset) error {
+	return n.waitSynced(ctx, off, func() error { return n.waitReplicasSynced(ctx, off) })
+}
+
+// waitSynced syncs the log up to off while waitReplicas runs, and then waits for replication-acks.
+func (n *Node) waitSynced(ctx context.Context, off engine.Offset, waitReplicas func() error) error {
 	log := n.CurrentStore().Log()
 	if _, err := log.Flush(); err != nil {
 		return err
@@ -36,7 +41,7 @@ func (n *Node) WaitShardSynced(ctx context.Context, off engine.Offset) error {
 	} else {
 		n.Go(func() { synced <- log.Sync() }) // overlaps with the replicas' syncs
 	}
-	if err := n.waitReplicasSynced(ctx, off); err != nil {
+	if err := waitReplicas(); err != nil {
 		return err
 	}
 	select {
@@ -58,9 +63,6 @@ func (n *Node) waitReplicasSynced(ctx context.Context, off engine.Offset) error 
 	before := n.connectedReplicas()
 	for {
 		view := n.View()
-		if !view.Enabled() {
-			return nil // a standalone replica is never promoted automatically
-		}
 		if view.Self().Primary != "" { // the view changes before the term ends
 			return errors.New("this node is no longer a primary")
 		}
