@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -97,7 +98,7 @@ func TestVerifiedLogReader(t *testing.T) {
 		t.Fatalf("got %d bytes and %v, want %d", len(intact), err, s.End())
 	}
 	segment := files(t, fs, "d/log", "00*")[0]
-	header := int64(strings.Index(string(readAll(t, fs, segment)), string(intact)))
+	header := int64(bytes.Index(readAll(t, fs, segment), intact))
 	for at := from; at < to; at++ {
 		flipInPlace(t, fs, segment, header+int64(at))
 		if got, err := read(4096); !errors.Is(err, wal.ErrCorrupt) || len(got) != int(from) {

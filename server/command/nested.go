@@ -14,7 +14,7 @@ func (c *Ctx) CallOnKey(args [][]byte, on []byte) {
 	const excluded = World | Slow | Unlocked | Blocking | RunsCommands | NoScript
 	cmd, _ := c.table.Lookup(args)
 	if cmd == nil || !cmd.ArityOK(len(args)) {
-		c.Out.Error("ERR unknown command or wrong number of arguments for '" + string(Excerpt(args[0])) + "'")
+		c.Out.Error("ERR unknown command or wrong number of arguments for '" + Excerpt(args[0]) + "'")
 		return
 	}
 	var buf [1]int

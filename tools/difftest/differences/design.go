@@ -357,7 +357,7 @@ var replication = []Difference{
 	{
 		Name:     "MIGRATE",
 		Commands: "migrate",
-		Cairn:    "`MIGRATE` sends no keys if the target rejects `AUTH` or `SELECT`. It deletes a key only after the target has replied `+OK` and, if that is a Cairn node, has synced the key on its whole shard. It can also move local keys whose slot belongs to another node.",
+		Cairn:    "`MIGRATE` sends no keys if the target rejects `AUTH` or `SELECT`. It deletes a key only after the target has confirmed it. It can also move local keys whose slot belongs to another node.",
 		Note:     "No key reaches the wrong database, and `redis-cli --cluster fix` can repair a slot whose keys are on several nodes.",
 	},
 	{

@@ -113,7 +113,7 @@ func TestRestartAfterAChangeOfShards(t *testing.T) {
 	})
 }
 
-// TestLastCopyStaysInItsShard checks that a replica whose primary is down is neither moved nor reset.
+// TestLastCopyStaysInItsShard checks that a replica whose primary is down is not moved or reset.
 func TestLastCopyStaysInItsShard(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
