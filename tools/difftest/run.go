@@ -227,10 +227,16 @@ func (c *comparison) run(steps []step, base int) (*difference, error) {
 	return nil, nil
 }
 
+// pipelined reports whether a step may share a pipeline. PFSELFTEST takes over a second in Redis,
+// so its whole pipeline could exceed maxSkew.
+func pipelined(s step) bool {
+	return s.Kind == workload.Command && !differences.Is(s.Args, "pfselftest")
+}
+
 // burstLength returns the number of leading steps that can be pipelined.
 func burstLength(steps []step) int {
 	n := 1
-	for n < len(steps) && n < maxBurst && steps[n].Kind == workload.Command && steps[0].Kind == workload.Command && steps[n].Conn == steps[0].Conn {
+	for n < len(steps) && n < maxBurst && pipelined(steps[n]) && pipelined(steps[0]) && steps[n].Conn == steps[0].Conn {
 		n++
 	}
 	return n
