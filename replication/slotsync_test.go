@@ -65,7 +65,7 @@ func TestDivergentTailOnDisk(t *testing.T) {
 	if st.SlotRepairs != 1 || st.Fetched == 0 {
 		t.Errorf("%+v", st)
 	}
-	if st := c.m.Status(); st.SlotRepairs+st.Rewinds == 0 {
+	if st := c.m.Status(); st.SlotRepairs != 1 {
 		t.Errorf("%+v", st)
 	}
 	// The repaired store is complete: it can be promoted and diverge again.

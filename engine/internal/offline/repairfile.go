@@ -2,6 +2,7 @@ package offline
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -79,7 +80,8 @@ func NewRepairWriter(dir string, fs vfs.FS, from uint64, slots []uint16) (*Repai
 
 // Write appends output of CopySlots.
 func (r *RepairWriter) Write(p []byte) (int, error) {
-	n, err := r.out.Write(p)
+	// A large write bypasses the buffer, and a vfs.File, unlike an io.Writer, may modify its input.
+	n, err := r.out.Write(bytes.Clone(p))
 	r.size += int64(n)
 	return n, err
 }
