@@ -26,7 +26,6 @@ var ranks = map[string]int{
 	"cluster/network/simnet": 5,
 
 	"engine/keys":                   1,
-	"internal/staging":              2,
 	"engine/internal/btree":         10,
 	"engine/log":                    10,
 	"engine/notice":                 10,

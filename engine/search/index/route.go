@@ -3,7 +3,7 @@ package index
 import (
 	"slices"
 
-	"github.com/cairndb/cairn/internal/staging"
+	"github.com/cairndb/cairn/engine/keys"
 )
 
 // router finds the indexes whose prefixes match a key, with one map lookup for each distinct prefix
@@ -53,7 +53,7 @@ func (r *router) remove(ix *index) {
 
 // match calls yield for each index, of any database, whose schema covers key.
 func (r *router) match(key []byte, yield func(*index)) {
-	if staging.Is(key) {
+	if keys.IsStaging(key) {
 		return
 	}
 	for _, n := range r.lengths {

@@ -6,11 +6,11 @@ import (
 	"slices"
 
 	"github.com/cairndb/cairn/engine/json/jsonpath"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/search/ann"
 	"github.com/cairndb/cairn/engine/search/expr"
 	"github.com/cairndb/cairn/engine/search/text"
 	"github.com/cairndb/cairn/engine/search/vector"
-	"github.com/cairndb/cairn/internal/staging"
 )
 
 // Source is the type of the keys that an index covers.
@@ -145,7 +145,7 @@ func (s *Schema) FieldOrPath(name string) (int, bool) {
 func (s *Schema) Covers(key []byte) bool {
 	for _, p := range s.Prefixes {
 		if len(key) >= len(p) && string(key[:len(p)]) == p {
-			return !staging.Is(key)
+			return !keys.IsStaging(key)
 		}
 	}
 	return false

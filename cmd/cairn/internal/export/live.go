@@ -11,9 +11,9 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
 	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
 	"github.com/cairndb/cairn/cmd/cairn/internal/keytool"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/engine/types"
-	"github.com/cairndb/cairn/internal/staging"
 	"github.com/cairndb/cairn/replication/throttle"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -56,7 +56,7 @@ func Live(ctx context.Context, e wire.Endpoint, o Options, out io.Writer) (Resul
 		}
 		denied, err := client.Scan(ctx, keytool.ScanOptions{Selection: selection, Payloads: true}, func(b keytool.Batch) error {
 			for _, k := range b.Keys {
-				if staging.Is(k.Name) {
+				if keys.IsStaging(k.Name) {
 					continue
 				}
 				if err := r.key(ctx, db, k); err != nil {

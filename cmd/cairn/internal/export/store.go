@@ -14,7 +14,6 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/engine/types"
-	"github.com/cairndb/cairn/internal/staging"
 	"github.com/cairndb/cairn/server/glob"
 )
 
@@ -62,7 +61,7 @@ func (s *sink) database(ctx context.Context, shard Shard, db int) (err error) {
 	var names []string
 	for cursor := uint64(0); ctx.Err() == nil; names = names[:0] {
 		cursor, err = shard.Store.Scan(nil, shard.Store.DB(db), cursor, batch, -1, func(name []byte, _ engine.Record) {
-			if pattern.Match(name) && !staging.Is(name) && (shard.Slots == nil || shard.Slots.Has(keys.Slot(name))) {
+			if pattern.Match(name) && !keys.IsStaging(name) && (shard.Slots == nil || shard.Slots.Has(keys.Slot(name))) {
 				names = append(names, string(name))
 			}
 		})

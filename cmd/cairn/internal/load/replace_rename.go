@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/cairndb/cairn/internal/staging"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -34,11 +34,11 @@ type renameState struct {
 
 // stageForRename sends the buffered commands of a replacement to its staging key.
 func (l *Loader) stageForRename(r *replacement, last bool) error {
-	ttl := strconv.FormatInt(staging.TTL.Milliseconds(), 10)
+	ttl := strconv.FormatInt(keys.StagingTTL.Milliseconds(), 10)
 	first := r.id == 0
 	if first {
 		r.id = newStagingID()
-		r.staged = string(staging.Name([]byte(r.key), uint64(r.id)))
+		r.staged = string(keys.StagingName([]byte(r.key), uint64(r.id)))
 	} else { // PEXPIRE has the option XX only since Redis 7
 		l.step(r, "PERSIST", r.staged)
 		l.step(r, "PEXPIRE", r.staged, ttl)

@@ -8,7 +8,6 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/engine/keys"
-	"github.com/cairndb/cairn/internal/staging"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/server/glob"
 )
@@ -49,7 +48,7 @@ func (s *selection) isNamed(name string) bool {
 }
 
 func (s *selection) has(db int, name string) bool {
-	if !s.hasDatabase(db) || !s.hasSlotOf(name) || staging.Is(name) {
+	if !s.hasDatabase(db) || !s.hasSlotOf(name) || keys.IsStaging(name) {
 		return false
 	}
 	return len(s.names)+len(s.patterns) == 0 || s.isNamed(name) || slices.ContainsFunc(s.patterns, func(p string) bool {

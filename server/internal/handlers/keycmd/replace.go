@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
-	"github.com/cairndb/cairn/internal/staging"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/command/arg"
 )
@@ -77,7 +77,7 @@ func replace(c *command.Ctx) {
 	}
 	var err error
 	if to != 0 {
-		_, err = types.SetExpiry(c.Txn, k, c.Txn.Now()+staging.TTL.Milliseconds(), types.Always)
+		_, err = types.SetExpiry(c.Txn, k, c.Txn.Now()+keys.StagingTTL.Milliseconds(), types.Always)
 		c.Txn.TruncateEvents(events)
 	}
 	c.ReplyOK(err)
@@ -108,7 +108,7 @@ func needsWorker(args [][]byte) bool {
 func stagingKey(c *command.Ctx, id int64) engine.Key {
 	k := c.Key(1)
 	if id != 0 {
-		k.Name = staging.Name(k.Name, uint64(id))
+		k.Name = keys.StagingName(k.Name, uint64(id))
 	}
 	return k
 }
