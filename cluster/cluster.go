@@ -111,14 +111,15 @@ func (c *Cluster) assemble(formerAddr string) {
 	})
 	e := env{table: c.table, tasks: c.tasks, lease: c.lease, log: c.log}
 	c.group = &groupClient{env: e, channel: c.peers.Channel(kindGroup)}
+	c.marks = newMarkReplicator(e, c.peers.Calls(kindMarks, kindShard), c.AwaitedReplicas)
 	c.role = role.NewKeeper(role.Options{
 		Table: c.table, Lease: c.lease, Group: c.group, Grouped: o.GroupDir != "", LeaseDuration: leaseDuration, Logger: c.log,
+		HasMarks: c.marks.hasOpenSlots,
 	})
 	c.founder = &founder{env: e, group: c.group, role: c.role}
 	c.membership = &membership{env: e, group: c.group, role: c.role}
 	c.pending = newPendingGrants(e, c.group)
 	c.slotCommands = &slotCommands{env: e, group: c.group, pending: c.pending}
-	c.marks = newMarkReplicator(e, c.peers.Calls(kindMarks, kindShard))
 	c.failover = &failover{env: e, marks: c.marks, group: c.group, founder: c.founder, role: c.role, channel: c.peers.Channel(kindShard)}
 	c.keyCalls = c.peers.Calls(kindKeys, kindShard)
 

@@ -137,7 +137,7 @@ func (f *failover) handOver(to slotmap.NodeID, rejoin bool) error {
 	if err := f.awaitCaughtUp(rep, s.ID, to); err != nil {
 		return err
 	}
-	if err := f.marks.updateSuccessor(to); err != nil {
+	if err := f.marks.sendOpenSlots(to); err != nil {
 		return err
 	}
 	rep.AwaitScripts()

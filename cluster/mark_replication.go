@@ -9,12 +9,13 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net"
-	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cairndb/cairn/cluster/internal/peers"
+	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/wake"
@@ -33,8 +34,9 @@ const (
 // group's table. A replica of such a release is skipped.
 type markReplicator struct {
 	env
-	calls  *peers.Calls
-	wakeup chan struct{}
+	calls   *peers.Calls
+	awaited func(ReplicaScope) []*Node
+	wakeup  chan struct{}
 
 	// The table's lock guards the following fields.
 	replicas map[slotmap.NodeID]*markReplica
@@ -61,27 +63,43 @@ type markAck struct {
 
 // markReplica is a primary's knowledge of one replica.
 type markReplica struct {
-	busy  chan struct{} // a semaphore that guards the other fields
+	has atomic.Pointer[markPush] // nil if unknown
+
+	busy  chan struct{} // a semaphore that is held during a push, and guards token
 	token uint64
-	has   *markPush // nil if unknown
+}
+
+// upToDate reports whether a push would change nothing. p may be nil.
+func (r *markReplica) upToDate(p *markPush) bool {
+	h := r.has.Load()
+	return h != nil && p != nil && h.revision == p.revision && h.nonce == p.nonce && h.Marks.SameMarks(&p.Marks)
 }
 
 var errNotServing = topology.TryAgain("This node is not serving as a primary")
 
-func newMarkReplicator(e env, calls *peers.Calls) *markReplicator {
+func newMarkReplicator(e env, calls *peers.Calls, awaited func(ReplicaScope) []*Node) *markReplicator {
 	return &markReplicator{
-		env: e, calls: calls, wakeup: make(chan struct{}, 1), replicas: make(map[slotmap.NodeID]*markReplica), token: rand.Uint64(),
+		env: e, calls: calls, awaited: awaited, wakeup: make(chan struct{}, 1),
+		replicas: make(map[slotmap.NodeID]*markReplica), token: rand.Uint64(),
 	}
 }
 
 // SyncMarks waits until this primary's SETSLOT marks are synced to its disk and to the disks of its
-// replicas. Unless all is set, it skips the replicas that have failed and are not in the in-sync
-// set. If ctx ends first, the error names a replica, which is then updated in the background.
-func (c *Cluster) SyncMarks(ctx context.Context, all bool) error {
+// replicas. If ctx ends first, the error names a replica, which is then updated in the background.
+func (c *Cluster) SyncMarks(ctx context.Context, scope ReplicaScope) error {
+	outdated := c.marks.outdated(scope, "")
+	if len(outdated) == 0 {
+		return c.table.SyncMarks()
+	}
+	for n := range outdated {
+		if n.Fail && scope == PromotableReplicas {
+			c.ExcludeAbsentReplicas()
+		}
+	}
 	var local error
 	var wg sync.WaitGroup
 	wg.Go(func() { local = c.table.SyncMarks() })
-	err := c.marks.replicate(ctx, all, "")
+	err := c.marks.replicate(ctx, scope, "")
 	wg.Wait()
 	if err != nil {
 		wake.Notify(c.marks.wakeup)
@@ -98,30 +116,53 @@ func (m *markReplicator) run() {
 			return
 		}
 		ctx, cancel := context.WithTimeout(m.tasks.Context(), markPushTimeout)
-		if m.replicate(ctx, false, "") != nil {
+		if m.replicate(ctx, LiveReplicas, "") != nil {
 			wake.Notify(m.wakeup)
 		}
 		cancel()
 	}
 }
 
-// updateSuccessor updates the replica that a planned failover is about to promote. It may have
-// joined or returned too recently for run.
-func (m *markReplicator) updateSuccessor(id slotmap.NodeID) error {
-	if importing, migrating := m.table.View().Open(); !importing && !migrating {
+// PrepareReplica must succeed before a node is sent the log. Otherwise it could be promoted without
+// knowing that keys of an open slot are on another shard.
+func (c *Cluster) PrepareReplica(id slotmap.NodeID) error {
+	view := c.table.View()
+	if n := view.Node(id); n != nil && n.Primary != view.Self().ID && c.marks.anyOpen() {
+		c.group.refresh() // it may have just joined the shard
+	}
+	return c.marks.sendOpenSlots(id)
+}
+
+func (m *markReplicator) anyOpen() bool {
+	importing, migrating := m.table.View().Open()
+	return importing || migrating
+}
+
+// hasOpenSlots reports whether a replica has synced the marks, if there are any. If it has not, it
+// is updated in the background.
+func (m *markReplicator) hasOpenSlots(id slotmap.NodeID) bool {
+	if !m.anyOpen() || len(m.outdated(AllReplicas, id)) == 0 {
+		return true
+	}
+	wake.Notify(m.wakeup)
+	return false
+}
+
+// sendOpenSlots updates a replica that may have joined or returned too recently for run.
+func (m *markReplicator) sendOpenSlots(id slotmap.NodeID) error {
+	if !m.anyOpen() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(m.tasks.Context(), markPushTimeout)
 	defer cancel()
-	return m.replicate(ctx, true, id)
+	return m.replicate(ctx, AllReplicas, id)
 }
 
 // replicate retries until the replicas have the marks or ctx ends. If only is not empty, it selects
 // one replica.
-func (m *markReplicator) replicate(ctx context.Context, all bool, only slotmap.NodeID) error {
+func (m *markReplicator) replicate(ctx context.Context, scope ReplicaScope, only slotmap.NodeID) error {
 	for pause := minMarkBackoff; ; pause = min(2*pause, maxMarkBackoff) {
-		replicas := m.members(all)
-		maps.DeleteFunc(replicas, func(n *Node, _ *markReplica) bool { return only != "" && n.ID != only })
+		replicas := m.outdated(scope, only)
 		results := make(chan error, len(replicas))
 		for n, r := range replicas {
 			go func() { results <- markError(n, m.push(ctx, n.ID, r)) }()
@@ -145,8 +186,9 @@ func markError(replica *Node, err error) error {
 		"\"cairn cluster remove\" or CLUSTER FORGET", addr, replica.ID, err)
 }
 
-// members returns the replicas to update. See SyncMarks for all.
-func (m *markReplicator) members(all bool) map[*Node]*markReplica {
+// outdated returns the replicas that are not known to have the marks. See replicate for only.
+func (m *markReplicator) outdated(scope ReplicaScope, only slotmap.NodeID) map[*Node]*markReplica {
+	awaited := m.awaited(scope)
 	t := m.table.Lock()
 	defer m.table.Unlock()
 	s := t.ShardOf(t.Self())
@@ -154,17 +196,19 @@ func (m *markReplicator) members(all bool) map[*Node]*markReplica {
 		return nil
 	}
 	maps.DeleteFunc(m.replicas, func(id slotmap.NodeID, _ *markReplica) bool { return !s.Has(id) })
-	members := make(map[*Node]*markReplica)
-	for _, n := range m.table.View().Replicas(t.Self()) {
-		if !s.Has(n.ID) || !all && n.Fail && !slices.Contains(s.InSync, n.ID) {
+	outdated := make(map[*Node]*markReplica)
+	for _, n := range awaited {
+		if !s.Has(n.ID) || only != "" && n.ID != only {
 			continue
 		}
 		if m.replicas[n.ID] == nil {
 			m.replicas[n.ID] = &markReplica{busy: make(chan struct{}, 1)}
 		}
-		members[n] = m.replicas[n.ID]
+		if r := m.replicas[n.ID]; !r.upToDate(m.current(t, n.ID)) {
+			outdated[n] = r
+		}
 	}
-	return members
+	return outdated
 }
 
 // push sends the current marks to a replica, unless it is known to have them.
@@ -175,14 +219,14 @@ func (m *markReplicator) push(ctx context.Context, id slotmap.NodeID, r *markRep
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	p := m.current(id)
+	p := shared.Locked(m.table, func(t *topology.Table) *markPush { return m.current(t, id) })
 	if p == nil {
 		return errNotServing
 	}
-	if h := r.has; h != nil && h.revision == p.revision && h.nonce == p.nonce && h.Marks.SameMarks(&p.Marks) {
+	if r.upToDate(p) {
 		return nil
 	}
-	r.has = nil
+	r.has.Store(nil)
 	for ack := (markAck{}); !ack.Accepted; r.token = ack.Token {
 		p.Token = r.token
 		request, err := json.Marshal(p)
@@ -200,14 +244,12 @@ func (m *markReplicator) push(ctx context.Context, id slotmap.NodeID, r *markRep
 			return err
 		}
 	}
-	r.has = p
+	r.has.Store(p)
 	return nil
 }
 
 // current returns the push for a replica, or nil if this node's marks are not authoritative.
-func (m *markReplicator) current(id slotmap.NodeID) *markPush {
-	t := m.table.Lock()
-	defer m.table.Unlock()
+func (m *markReplicator) current(t *topology.Table, id slotmap.NodeID) *markPush {
 	s := t.ShardOf(t.Self())
 	if s == nil || s.Primary != t.Self() || !m.lease.Serving() {
 		return nil

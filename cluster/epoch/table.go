@@ -18,8 +18,8 @@ type Shard struct {
 	Epoch   uint64
 	// Members lists the primary and its replicas in ascending order.
 	Members []slotmap.NodeID
-	// Strict is set if writes are acknowledged only after all of InSync hold them. Only a node in
-	// InSync, or the primary itself, may then be made primary.
+	// Strict is set if only a node in InSync, or the primary itself, may be made primary, because
+	// acknowledged writes or a key-by-key migration depend on data that the others may lack.
 	Strict bool
 	// InSync lists the in-sync replicas in ascending order.
 	InSync []slotmap.NodeID

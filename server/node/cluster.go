@@ -48,6 +48,10 @@ func (r clusterRole) Push() (done func(), err error) {
 
 func (r clusterRole) SyncLog() error { return r.node.CurrentStore().Log().Sync() }
 
+func (r clusterRole) SyncReplica(ctx context.Context, id string, off uint64) error {
+	return r.Acks().WaitAll(ctx, off, []string{id}, replication.Synced)
+}
+
 func (r clusterRole) SetAckRule(rule replication.Rule) {
 	if rule.Bound && rule.Members == 0 {
 		r.mark.reset() // a new term may start, in which the previous term's offsets refer to different data

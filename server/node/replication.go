@@ -2,11 +2,13 @@ package node
 
 import (
 	"context"
+	"errors"
 	"net"
 	"strconv"
 	"sync/atomic"
 	"time"
 
+	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/notice"
 	"github.com/cairndb/cairn/replication"
@@ -92,6 +94,18 @@ func (r *Replication) ReplicaOf(host string, port int) error {
 		r.node.Waiters.FinishAll(clients.WaitEnd{Text: resp.ErrRoleChanged, Close: true})
 	}
 	return nil
+}
+
+// HandleSync serves a replica, and closes conn. args are those of the replica's handshake, in which
+// its ID follows the protocol version.
+func (r *Replication) HandleSync(conn net.Conn, args [][]byte) error {
+	if cl := r.node.Cluster; cl != nil && len(args) > 1 {
+		if err := cl.PrepareReplica(slotmap.NodeID(args[1])); err != nil {
+			r.node.Logger.Warn("failed to send the open slots to a replica; disconnecting it", "err", err)
+			return errors.Join(err, conn.Close())
+		}
+	}
+	return r.Manager.HandleSync(conn, args)
 }
 
 // Halt stops the node from accepting writes, from clients or from a primary.

@@ -35,9 +35,8 @@ func (n *Node) ReplicaHealth(v *cluster.View, replica *cluster.Node) ReplicaHeal
 		synced = v.Synced()
 		linked = synced && link != nil && link.Up
 	case replica.Primary == v.Self().ID:
-		linked = slices.ContainsFunc(n.Replication.Status().Replicas, func(r replication.ReplicaStatus) bool {
-			return r.NodeID == string(replica.ID) && r.State == replication.Online
-		})
+		link := replica.Link(n.Replication.Status().Replicas)
+		linked = link != nil && link.State == replication.Online
 		synced = synced || linked
 	}
 	return ReplicaHealth{

@@ -26,11 +26,12 @@ const membershipInterval = 100 * time.Millisecond
 // context.DeadlineExceeded only if waiting longer is likely to succeed, and otherwise
 // migrate.ErrReplicaStalled. The caller must cancel ctx when this node stops being the primary.
 func (n *Node) waitShardSynced(ctx context.Context, off engine.Offset) error {
-	return n.waitSynced(ctx, off, func() error { return n.waitReplicasSynced(ctx, off) })
+	return n.waitSynced(ctx, off, cluster.AllReplicas, 0)
 }
 
-// waitSynced syncs the log up to off while waitReplicas runs, and then waits for replication-acks.
-func (n *Node) waitSynced(ctx context.Context, off engine.Offset, waitReplicas func() error) error {
+// waitSynced is waitShardSynced for the replicas in scope. Unless stallTimeout is 0, it fails early
+// if one of them makes no progress for that long.
+func (n *Node) waitSynced(ctx context.Context, off engine.Offset, scope cluster.ReplicaScope, stallTimeout time.Duration) error {
 	log := n.CurrentStore().Log()
 	if _, err := log.Flush(); err != nil {
 		return err
@@ -41,7 +42,7 @@ func (n *Node) waitSynced(ctx context.Context, off engine.Offset, waitReplicas f
 	} else {
 		n.Go(func() { synced <- log.Sync() }) // overlaps with the replicas' syncs
 	}
-	if err := waitReplicas(); err != nil {
+	if err := n.waitReplicasSynced(ctx, off, scope, stallTimeout); err != nil {
 		return err
 	}
 	select {
@@ -59,55 +60,57 @@ func (n *Node) waitSynced(ctx context.Context, off engine.Offset, waitReplicas f
 	return err
 }
 
-func (n *Node) waitReplicasSynced(ctx context.Context, off engine.Offset) error {
-	before := n.connectedReplicas()
-	for {
-		view := n.View()
-		if view.Self().Primary != "" { // the view changes before the term ends
+func (n *Node) waitReplicasSynced(ctx context.Context, off engine.Offset, scope cluster.ReplicaScope, stallTimeout time.Duration) error {
+	if n.Cluster == nil {
+		return nil // a standalone replica is never promoted automatically
+	}
+	links := n.Replication.Status().Replicas
+	for before, since := links, time.Now(); ; {
+		replicas := n.Cluster.AwaitedReplicas(scope)
+		if n.View().Self().Primary != "" { // the view changes before the term ends
 			return errors.New("this node is no longer a primary")
 		}
-		replicas := view.Replicas(view.Self().ID)
-		ids := make([]string, len(replicas))
-		for i, r := range replicas {
-			ids[i] = string(r.ID)
-		}
 		round, cancel := context.WithTimeout(ctx, membershipInterval)
-		err := n.Replication.Acks().WaitAll(round, off, ids, replication.Synced)
+		err := n.Replication.Acks().WaitAll(round, off, linkIDs(replicas, links), replication.Synced)
 		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}
-		if ctx.Err() != nil {
-			return lagError(replicas, off, before, n.connectedReplicas())
+		if scope == cluster.PromotableReplicas {
+			n.Cluster.ExcludeAbsentReplicas()
+		}
+		links = n.Replication.Status().Replicas
+		if ctx.Err() != nil || stallTimeout > 0 && time.Since(since) >= stallTimeout {
+			if err := lagError(replicas, off, before, links); ctx.Err() != nil || errors.Is(err, migrate.ErrReplicaStalled) {
+				return err
+			}
+			before, since = links, time.Now()
 		}
 	}
 }
 
-// replicaStates holds the connected replicas by node ID.
-type replicaStates map[string]replication.ReplicaStatus
-
-func (n *Node) connectedReplicas() replicaStates {
-	states := replicaStates{}
-	for _, r := range n.Replication.Status().Replicas {
-		// A replica's previous connection may linger, without acknowledged offsets.
-		if other, ok := states[r.NodeID]; !ok || r.Written > other.Written || r.Written == other.Written && r.Lag < other.Lag {
-			states[r.NodeID] = r
+// linkIDs returns the IDs under which the replicas acknowledge offsets.
+func linkIDs(replicas []*cluster.Node, links []replication.ReplicaStatus) []string {
+	ids := make([]string, len(replicas))
+	for i, r := range replicas {
+		ids[i] = string(r.ID)
+		if link := r.Link(links); link != nil {
+			ids[i] = link.NodeID
 		}
 	}
-	return states
+	return ids
 }
 
 // lagError explains why the replicas did not reach off between two observations.
-func lagError(replicas []*cluster.Node, off engine.Offset, before, after replicaStates) error {
+func lagError(replicas []*cluster.Node, off engine.Offset, before, after []replication.ReplicaStatus) error {
 	err := context.DeadlineExceeded
 	for _, r := range replicas {
 		addr := net.JoinHostPort(r.IP, strconv.Itoa(cmp.Or(r.Port, r.TLSPort)))
-		was := before[string(r.ID)]
-		now, connected := after[string(r.ID)]
+		was, now := cmp.Or(r.Link(before), new(replication.ReplicaStatus)), r.Link(after)
 		problem := "is not connected; start it"
 		switch {
-		case !connected:
-		case now.Synced >= off:
+		case now == nil:
+		case now.State == replication.Online && now.Synced >= off:
 			continue
 		case now.Written > was.Written || now.Synced > was.Synced || now.SyncDone > was.SyncDone:
 			err = fmt.Errorf("replica %s (%s) is still catching up: %w", addr, r.ID, context.DeadlineExceeded)

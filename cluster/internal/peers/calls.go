@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/gossip"
+	"github.com/cairndb/cairn/cluster/internal/shared"
+	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
@@ -24,9 +26,13 @@ const maxRequestSize = 1 << 30
 // A request may be executed twice, or after its call has failed.
 type Calls struct {
 	channel, baseline *Channel
+	table             *shared.Table
 
 	mu   sync.Mutex
 	idle map[slotmap.NodeID]*idleStream
+	// unsupported holds the nonces of the processes that lack the channel. Detecting one takes four
+	// connections, which is too many to repeat for each slot of a reshard.
+	unsupported map[slotmap.NodeID]uint64
 }
 
 type idleStream struct {
@@ -42,7 +48,10 @@ func (e RemoteError) Error() string { return string(e) }
 // Calls returns the calls of a kind. Every release must serve the kind baseline, and a node must
 // register its handler after that of kind.
 func (m *Manager) Calls(kind, baseline gossip.Kind) *Calls {
-	return &Calls{channel: m.Channel(kind), baseline: m.Channel(baseline), idle: make(map[slotmap.NodeID]*idleStream)}
+	return &Calls{
+		channel: m.Channel(kind), baseline: m.Channel(baseline), table: m.table,
+		idle: make(map[slotmap.NodeID]*idleStream), unsupported: make(map[slotmap.NodeID]uint64),
+	}
 }
 
 // Handle registers the function that answers requests.
@@ -110,6 +119,13 @@ func (c *Calls) exchange(ctx context.Context, to slotmap.NodeID, conn net.Conn, 
 // dial opens a stream. A node rejects an unknown kind by disconnecting, but so does a node that is
 // starting or stopping. The kind is unknown only if it is rejected between two accepted streams.
 func (c *Calls) dial(ctx context.Context, to slotmap.NodeID) (net.Conn, error) {
+	nonce := shared.Locked(c.table, func(t *topology.Table) uint64 { return t.Nonce(to) })
+	c.mu.Lock()
+	known := nonce != 0 && c.unsupported[to] == nonce
+	c.mu.Unlock()
+	if known {
+		return nil, errors.ErrUnsupported
+	}
 	for range 2 {
 		conn, err := c.channel.Dial(ctx, to)
 		if !errors.Is(err, gossip.ErrHandshake) || !errors.Is(err, io.EOF) {
@@ -120,6 +136,9 @@ func (c *Calls) dial(ctx context.Context, to slotmap.NodeID) (net.Conn, error) {
 		}
 		_ = conn.Close()
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.unsupported[to] = nonce
 	return nil, errors.ErrUnsupported
 }
 

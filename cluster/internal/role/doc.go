@@ -8,7 +8,8 @@
 //	state.go        computes the next step toward the desired role, and when a log term starts
 //	keeper.go       executes those steps, and makes failover offers
 //	insync.go       computes which replicas a primary's writes wait for
-//	insync_loop.go  applies that rule and requests changes to the in-sync set
+//	exclusion.go    computes which replicas a key-by-key migration may skip
+//	insync_loop.go  applies those rules and requests changes to the in-sync set
 //
 // Every role change (by the keeper's loop, an offer or a handover) holds Keeper's lock and uses the
 // same order: the node starts leading after the store accepts local writes, and stops before the

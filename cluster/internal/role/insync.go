@@ -30,7 +30,10 @@ type inSync struct {
 	knowsAllGrants bool
 	// requested is a grant whose outcome is unknown.
 	requested *inSyncGrant
+	// outdated is set if a rejection has shown that shard is not the latest revision.
+	outdated  bool
 	joining   map[slotmap.NodeID]*joining
+	returning map[slotmap.NodeID]*returning
 	progress  map[slotmap.NodeID]*progress
 	lastEnd   uint64
 }
@@ -71,6 +74,9 @@ type replicaAt struct {
 type inSyncGoals struct {
 	want                 int
 	maxLag, disconnected int64
+	// exclude requests the removal of the absent replicas although want is 0. See exclusion.go.
+	exclude bool
+	absent  []slotmap.NodeID
 }
 
 // inSyncRule lists the replicas that writes wait for. If bound is false, every replica counts.
@@ -89,14 +95,16 @@ func (m *inSync) learn(s *epoch.Shard) {
 		return
 	case m.shard == nil || m.shard.ID != s.ID || m.shard.Epoch != s.Epoch:
 		*m = inSync{joining: make(map[slotmap.NodeID]*joining), progress: make(map[slotmap.NodeID]*progress)}
+		m.returning = make(map[slotmap.NodeID]*returning)
 	case m.requested != nil && s.Revision != m.requested.revision:
 		m.requested, m.knowsAllGrants = nil, true
 	}
+	m.outdated = m.outdated && s.Revision == m.shard.Revision
 	m.shard = s
 }
 
 // rejected records that the outstanding request was definitively rejected.
-func (m *inSync) rejected() { m.requested = nil }
+func (m *inSync) rejected() { m.requested, m.outdated = nil, true }
 
 // set returns the replicas that are known to be in sync.
 func (m *inSync) set() []slotmap.NodeID {
@@ -112,19 +120,18 @@ func (m *inSync) step(now int64, g inSyncGoals, end uint64, replicas []replicaAt
 	if m.shard == nil {
 		return nil, inSyncRule{bound: true}
 	}
-	if g.want == 0 {
-		clear(m.joining)
-		if m.requested == nil && m.shard.Strict {
-			m.request(nil, false)
-		}
-		return m.requested, inSyncRule{}
-	}
 	at := make(map[slotmap.NodeID]uint64, len(replicas))
 	for _, r := range replicas {
 		if m.shard.Has(r.id) && r.id != m.shard.Primary {
 			at[r.id] = r.stable
 		}
 	}
+	if g.want == 0 {
+		clear(m.joining)
+		m.exclude(g, end, at)
+		return m.requested, inSyncRule{}
+	}
+	clear(m.returning)
 	ready := m.join(now, g, end, at)
 	m.measure(now, end, at)
 	m.lastEnd = end

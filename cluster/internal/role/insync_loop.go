@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication"
 )
 
@@ -18,7 +21,7 @@ const (
 	// replica is joining or leaving.
 	inSyncInterval     = 50 * time.Millisecond
 	inSyncBusyInterval = 5 * time.Millisecond
-	// inSyncIdleInterval applies while writes do not wait for replicas.
+	// inSyncIdleInterval applies while the shard needs no in-sync set.
 	inSyncIdleInterval = time.Second
 	// disconnectGrace is how long a replica may be disconnected before it leaves the set. A
 	// connected replica may lag for half of replication-acks-timeout.
@@ -31,7 +34,39 @@ type inSyncKeeper struct {
 	o          Options
 	replicator func() Replicator
 	rule       *ackRule
+	exclusion  *exclusion
 	state      inSync
+}
+
+// exclusion connects the loop with the waits of key-by-key migration.
+type exclusion struct {
+	wanted  atomic.Bool
+	current atomic.Pointer[excludedReplicas]
+}
+
+// excludedReplicas is the result of inSync.excluded for one revision of the shard.
+type excludedReplicas struct {
+	shard *epoch.Shard
+	ids   []slotmap.NodeID
+}
+
+// ExcludeAbsent requests that the absent replicas be excluded from promotion. It does not block.
+func (k *Keeper) ExcludeAbsent() {
+	k.exclusion.wanted.Store(true)
+	wake.Notify(k.wakeInSync)
+}
+
+// Excluded reports whether a replica of this primary cannot be promoted until it has the current
+// SETSLOT marks and the log up to its current end. The caller must not hold the table's lock.
+func (k *Keeper) Excluded(id slotmap.NodeID) bool {
+	e := k.exclusion.current.Load()
+	if e == nil || !slices.Contains(e.ids, id) {
+		return false
+	}
+	t := k.o.Table.Lock()
+	defer k.o.Table.Unlock()
+	s := t.ShardOf(t.Self())
+	return s != nil && s.ID == e.shard.ID && s.Epoch == e.shard.Epoch && s.Revision == e.shard.Revision
 }
 
 // run steps until ctx is done.
@@ -45,10 +80,10 @@ func (k *inSyncKeeper) run(ctx context.Context, wakeup <-chan struct{}) {
 		case <-ctx.Done():
 			return
 		}
-		switch awaited := k.step(ctx); {
+		switch needed := k.step(ctx); {
 		case k.state.busy():
 			timer.Reset(inSyncBusyInterval)
-		case awaited:
+		case needed:
 			timer.Reset(inSyncInterval)
 		default:
 			timer.Reset(inSyncIdleInterval)
@@ -56,8 +91,8 @@ func (k *inSyncKeeper) run(ctx context.Context, wakeup <-chan struct{}) {
 	}
 }
 
-// step runs one step and reports whether writes wait for replicas.
-func (k *inSyncKeeper) step(ctx context.Context) (awaited bool) {
+// step runs one step and reports whether the shard needs an in-sync set.
+func (k *inSyncKeeper) step(ctx context.Context) (needed bool) {
 	rep := k.replicator()
 	if rep == nil {
 		return false
@@ -77,12 +112,23 @@ func (k *inSyncKeeper) step(ctx context.Context) (awaited bool) {
 	var replicas []replicaAt
 	names := make(map[slotmap.NodeID]string)
 	for _, id := range shard.Members {
-		if r := topology.ReplicaStatus(st, view.Node(id)); r != nil {
+		if topology.Absent(st, view.Node(id)) {
+			goals.absent = append(goals.absent, id)
+		}
+		r := topology.ReplicaStatus(st, view.Node(id))
+		if r == nil {
+			continue
+		}
+		names[id] = r.NodeID
+		switch {
+		case !shard.Eligible(id) && !k.o.HasMarks(id):
+		case goals.want > 0:
 			replicas = append(replicas, replicaAt{id, r.Stable})
-			names[id] = r.NodeID
+		default:
+			replicas = append(replicas, replicaAt{id, k.syncedOffset(ctx, rep, id, r)})
 		}
 	}
-	if goals.want > 0 && k.state.busy() {
+	if goals.want > 0 && k.state.busy() || len(k.state.returning) > 0 {
 		rep.AskStable()
 	}
 	grant, rule := k.state.step(k.o.Table.Uptime().Milliseconds(), goals, end, replicas)
@@ -91,10 +137,27 @@ func (k *inSyncKeeper) step(ctx context.Context) (awaited bool) {
 		r.Wait = append(r.Wait, cmp.Or(names[id], string(id)))
 	}
 	k.rule.set(rep, shard.Epoch, r)
+	k.exclusion.current.Store(&excludedReplicas{shard, k.state.excluded()})
 	if grant != nil {
 		k.request(ctx, grant)
 	}
-	return goals.want > 0
+	return goals.want > 0 || shard.Strict
+}
+
+// syncedOffset returns how much of the log a replica has synced. It asks a returning replica that
+// has caught up for a sync, which appendfsync may not cause.
+func (k *inSyncKeeper) syncedOffset(ctx context.Context, rep Replicator, id slotmap.NodeID, link *replication.ReplicaStatus) uint64 {
+	r := k.state.returning[id]
+	s, ok := rep.(logSyncer)
+	if !ok || r == nil || !r.begun || link.Written < r.target {
+		return link.Synced
+	}
+	ctx, cancel := context.WithTimeout(ctx, inSyncInterval)
+	defer cancel()
+	if s.SyncReplica(ctx, link.NodeID, r.target) != nil {
+		return link.Synced
+	}
+	return r.target
 }
 
 // goals returns this node's shard, or nil if it is not a primary, and the current settings.
@@ -103,6 +166,7 @@ func (k *inSyncKeeper) goals() (*epoch.Shard, inSyncGoals) {
 	defer k.o.Table.Unlock()
 	set := t.Settings()
 	g := inSyncGoals{want: set.ReplicationAcks, maxLag: max(set.AcksTimeout/2, minLagLimit).Milliseconds(), disconnected: disconnectGrace.Milliseconds()}
+	g.exclude = k.exclusion.wanted.Swap(false)
 	if s := t.ShardOf(t.Self()); s != nil && s.Primary == t.Self() {
 		return s, g
 	}

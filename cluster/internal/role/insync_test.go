@@ -26,6 +26,11 @@ func TestInSync(t *testing.T) {
 			case "want":
 				goals.want = number(t, d.CmdArgs[0].Key)
 				return ""
+			case "absent":
+				goals.absent = digitIDs(strings.Fields(d.Input))
+				return ""
+			case "excluded":
+				return "[" + digits(m.excluded()) + "]"
 			case "shard":
 				next := *shard
 				next.Revision++
@@ -62,6 +67,8 @@ func TestInSync(t *testing.T) {
 			end, replicas := 0, []replicaAt(nil)
 			for _, arg := range d.CmdArgs {
 				switch arg.Key {
+				case "exclude":
+					goals.exclude = true
 				case "at":
 					at = int64(number(t, arg.Vals[0]))
 				case "end":
@@ -71,6 +78,7 @@ func TestInSync(t *testing.T) {
 				}
 			}
 			ask, rule := m.step(at, goals, uint64(end), replicas)
+			goals.exclude = false
 			out := ""
 			switch {
 			case !rule.bound:

@@ -12,6 +12,7 @@ import (
 	"github.com/cairndb/cairn/cluster/gate"
 	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
+	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication"
 )
@@ -40,6 +41,8 @@ type Options struct {
 	Table *shared.Table
 	Lease *Lease
 	Group Proposer
+	// HasMarks reports whether a replica has this primary's open slots on disk. It must not block.
+	HasMarks func(slotmap.NodeID) bool
 	// Grouped is set if the node is configured to take part in a Raft group.
 	Grouped bool
 	// LeaseDuration is the value of cluster-node-timeout at startup.
@@ -52,6 +55,7 @@ type Keeper struct {
 	o          Options
 	replicator atomic.Pointer[Replicator]
 	rule       ackRule
+	exclusion  exclusion
 	// gate blocks commands on a primary that has no lease yet.
 	gate                 gate.Lazy
 	wakeRole, wakeInSync chan struct{}
@@ -72,7 +76,7 @@ func NewKeeper(o Options) *Keeper {
 // Start starts the Keeper's goroutines. primary is set unless the node last ran as a replica.
 func (k *Keeper) Start(tasks *shared.Tasks, primary bool) {
 	k.o.Lease.leading.Store(primary && !k.o.Lease.Fenced())
-	inSync := &inSyncKeeper{o: k.o, replicator: k.Replicator, rule: &k.rule}
+	inSync := &inSyncKeeper{o: k.o, replicator: k.Replicator, rule: &k.rule, exclusion: &k.exclusion}
 	tasks.Go(func() { k.run(tasks.Context()) })
 	tasks.Go(func() { inSync.run(tasks.Context(), k.wakeInSync) })
 }

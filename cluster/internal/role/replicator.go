@@ -46,4 +46,6 @@ type Replicator interface {
 type logSyncer interface {
 	// SyncLog makes the entire log durable.
 	SyncLog() error
+	// SyncReplica waits until a connected replica has synced the log up to off.
+	SyncReplica(ctx context.Context, id string, off uint64) error
 }

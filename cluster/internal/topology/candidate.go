@@ -112,18 +112,6 @@ func Successor(s *epoch.Shard, view *View, st replication.Status) (to slotmap.No
 	return to
 }
 
-// ReplicaStatus returns a node's replication status. It also matches by address, because the node's
-// ID may have changed since it started (CLUSTER RESET HARD).
-func ReplicaStatus(st replication.Status, n *Node) *replication.ReplicaStatus {
-	for i := range st.Replicas {
-		r := &st.Replicas[i]
-		if n != nil && r.State == replication.Online && (r.NodeID == string(n.ID) || r.Address == n.IP && r.Port == n.Port) {
-			return r
-		}
-	}
-	return nil
-}
-
 // Role is the role that a node should have.
 type Role struct {
 	Epoch uint64

@@ -57,6 +57,12 @@ func TestRetire(t *testing.T) {
 	if r := tab.NextRetirement(); r == nil || r.Node != a || r.Shard != digitID("2") {
 		t.Errorf("got %+v, want the primary to retire last", r)
 	}
+	for name, p := range map[string]*peer{"this node": tab.peers[a], "the successor": tab.peers[b]} {
+		if p.Lost = true; tab.MayRetire() {
+			t.Errorf("the shard may retire although %s has lost its data", name)
+		}
+		p.Lost = false
+	}
 	tab.importing[7] = b
 	if tab.MayRetire() {
 		t.Error("a shard that is importing a slot may retire")

@@ -14,8 +14,8 @@
 //  4. The slot changes owner only when the source has no keys, that fact is synced, and no
 //     duplicates remain (release.go).
 //
-// SETSLOT and MIGRATE need every replica. The waits of 2 and 3 delay clients, so they skip replicas
-// that have failed.
+// Opening a slot, and 1, need every replica. The other waits continue without a failed replica once
+// the Raft group has excluded it from promotion (cluster.PromotableReplicas).
 //
 // A target of an older release takes no part in 3; StaleCopies is the weaker substitute.
 package keymigrate

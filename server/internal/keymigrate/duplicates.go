@@ -196,7 +196,7 @@ func (m *Manager) eraseDuplicates(s *outgoingSlot, to *cluster.Node, all bool, n
 	// The local copies are about to become the only ones.
 	_, end, err := m.slotOffset(s.slot)
 	if err == nil {
-		err = m.syncShard(s.term, end, false, stepTimeout)
+		err = m.syncShard(s.term, end, cluster.PromotableReplicas, stepTimeout)
 	}
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
@@ -45,7 +46,7 @@ func (m *Manager) BeginTransfer() *Transfer {
 
 // SyncTransfer waits until all members of this shard have synced the log up to off.
 func (m *Manager) SyncTransfer(t *Transfer, off engine.Offset, timeout time.Duration) error {
-	return m.syncShard(t.term, off, true, timeout)
+	return m.syncShard(t.term, off, cluster.AllReplicas, timeout)
 }
 
 // AdmitKey reports whether a migrated key may be stored. t is nil if the source has not begun a
@@ -142,7 +143,7 @@ func (m *Manager) syncErased(from slotmap.NodeID, r *request) error {
 	}
 	_, end, err := m.slotOffset(r.Slot)
 	if err == nil {
-		err = m.syncShard(term, end, false, stepTimeout/2)
+		err = m.syncShard(term, end, cluster.PromotableReplicas, stepTimeout/2)
 	}
 	if err != nil {
 		return err

@@ -2,9 +2,11 @@ package keymigrate
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/cairndb/cairn/cluster"
+	"github.com/cairndb/cairn/engine"
 )
 
 // outgoingSlot is the state of a MIGRATING slot during one term as primary. Manager.slotsMu guards
@@ -16,6 +18,8 @@ type outgoingSlot struct {
 	inherited  bool
 	duplicates duplicates
 	redirects  redirects
+	// settled is set once the writes that preceded the mark are synced.
+	settled atomic.Bool
 }
 
 // targetOf returns the node that a slot is migrating to from this node, or nil.
@@ -45,7 +49,7 @@ func (m *Manager) OpenSlot(slot uint16) error {
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, stepTimeout/2)
 	defer cancel()
-	if err := m.o.Host.WaitSynced(ctx, 0, true); err != nil {
+	if err := m.o.Host.WaitSynced(ctx, 0, cluster.AllReplicas); err != nil {
 		return err
 	}
 	term := m.o.Host.PrimaryTerm()
@@ -63,10 +67,16 @@ func (m *Manager) OpenSlot(slot uint16) error {
 	return nil
 }
 
-// Settle waits until the target of a MIGRATING slot has no duplicates, and all members of this
-// shard have synced the slot's mark and writes. It does nothing for other slots. Calling it before
-// each batch keeps MIGRATE from running ahead of a replica. The store must not be pinned.
+// Settle prepares a MIGRATING slot for a batch, and ignores other slots. It waits until the
+// target has no duplicates, and this shard has synced the mark and the writes that preceded it. The
+// deletions of earlier batches need no sync: if they are lost, their keys are duplicates. The store
+// must not be pinned.
 func (m *Manager) Settle(slot uint16, timeout time.Duration) error {
+	return m.settle(slot, false, timeout)
+}
+
+// settle implements Settle. If final is set, it syncs all writes to the slot.
+func (m *Manager) settle(slot uint16, final bool, timeout time.Duration) error {
 	if m.targetOf(slot) == nil {
 		return nil
 	}
@@ -75,12 +85,19 @@ func (m *Manager) Settle(slot uint16, timeout time.Duration) error {
 	}
 	s := m.lockSlot(slot)
 	m.slotsMu.Unlock()
-	off, end, err := m.slotOffset(slot)
-	if err != nil {
+	var off engine.Offset
+	if final || !s.settled.Load() {
+		last, end, err := m.slotOffset(slot)
+		if err != nil {
+			return err
+		}
+		if off = last; s.inherited {
+			off = end
+		}
+	}
+	if err := m.syncShard(s.term, off, cluster.PromotableReplicas, timeout); err != nil {
 		return err
 	}
-	if s.inherited {
-		off = end
-	}
-	return m.syncShard(s.term, off, true, timeout)
+	s.settled.Store(true)
+	return nil
 }

@@ -3,6 +3,7 @@ package keymigrate
 import (
 	"time"
 
+	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/wake"
 )
@@ -49,7 +50,7 @@ func (m *Manager) MayRedirect(r *Redirect, slot uint16, keys uint64, off engine.
 func (m *Manager) syncRound(s *outgoingSlot) {
 	_, end, err := m.slotOffset(s.slot)
 	if err == nil {
-		err = m.syncShard(s.term, end, false, clientWait)
+		err = m.syncShard(s.term, end, cluster.PromotableReplicas, clientWait)
 	}
 	if err != nil {
 		_ = wake.Sleep(m.ctx, minEraseBackoff) // the waiting requests start the next round

@@ -80,7 +80,7 @@ func (m *Manager) release(slot uint16) error {
 		return err
 	})
 	if err == nil {
-		err = m.Settle(slot, stepTimeout/2)
+		err = m.settle(slot, true, stepTimeout/2)
 	}
 	if term.Err() != nil {
 		return errNotPrimary

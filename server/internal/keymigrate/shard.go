@@ -14,9 +14,8 @@ type Host interface {
 	PrimaryTerm() context.Context
 	// WithStore calls fn with the store pinned. The caller must not have pinned it.
 	WithStore(fn func(*engine.Store) error) error
-	// WaitSynced waits until the log up to off is on the disks of the node and its replicas. Unless
-	// all is set, it skips the replicas that have failed or are loading a full copy.
-	WaitSynced(ctx context.Context, off engine.Offset, all bool) error
+	// WaitSynced waits until the log up to off is on the disks of the node and its replicas.
+	WaitSynced(ctx context.Context, off engine.Offset, scope cluster.ReplicaScope) error
 	// WritesPaused reports whether a failover, a backup or a client has paused writes.
 	WritesPaused() bool
 	// KeysLeft counts the keys that keep a slot from being given up. The slot must be locked.
@@ -41,12 +40,12 @@ func (m *Manager) during(term context.Context, timeout time.Duration) (context.C
 
 // syncShard waits until the log up to off and the SETSLOT marks are synced in this node's shard. It
 // fails if term has ended, because the log may have been truncated since.
-func (m *Manager) syncShard(term context.Context, off engine.Offset, all bool, timeout time.Duration) error {
+func (m *Manager) syncShard(term context.Context, off engine.Offset, scope cluster.ReplicaScope, timeout time.Duration) error {
 	ctx, cancel := m.during(term, timeout)
 	defer cancel()
-	err := m.o.Host.WaitSynced(ctx, off, all)
+	err := m.o.Host.WaitSynced(ctx, off, scope)
 	if err == nil && m.o.Cluster != nil {
-		err = m.o.Cluster.SyncMarks(ctx, all)
+		err = m.o.Cluster.SyncMarks(ctx, scope)
 	}
 	// The view shows a demotion first, and then lists no replicas to wait for.
 	if term.Err() != nil || m.o.Cluster != nil && m.o.Cluster.View().Self().Primary != "" {
@@ -55,12 +54,11 @@ func (m *Manager) syncShard(term context.Context, off engine.Offset, all bool, t
 	return err
 }
 
-// SyncMarks waits until the SETSLOT marks are synced in this node's shard. See
-// cluster.Cluster.SyncMarks for all.
-func (m *Manager) SyncMarks(all bool) error {
+// SyncMarks waits until the SETSLOT marks are synced in this node's shard.
+func (m *Manager) SyncMarks(scope cluster.ReplicaScope) error {
 	ctx, cancel := context.WithTimeout(m.ctx, stepTimeout/2)
 	defer cancel()
-	err := m.o.Cluster.SyncMarks(ctx, all)
+	err := m.o.Cluster.SyncMarks(ctx, scope)
 	if err == nil && m.o.Cluster.View().Self().Primary != "" {
 		return errNotPrimary
 	}

@@ -195,6 +195,67 @@ func TestKeyByKeySurvivesFaults(t *testing.T) {
 	}
 }
 
+// TestSkippedReplicaIsNotPromoted continues a migration without a failed replica, which returns
+// while its primary is down. On the source, it would bring back a key and hide a newer write. On
+// the target, it would bring back a deleted key.
+func TestSkippedReplicaIsNotPromoted(t *testing.T) {
+	skipVariant(t)
+	t.Parallel()
+	// swap returns the primary of the shard after the replica has caught up and has been promoted.
+	swap := func(r *reshard, primary, replica *Node) *Node {
+		primary.PowerOff()
+		replica.Start()
+		time.Sleep(15 * time.Second)
+		r.startAll()
+		if info(r.t, replica, "replication", "role") == "master" {
+			return replica
+		}
+		time.Sleep(time.Second)
+		return r.crash(primary)
+	}
+	t.Run("source", func(t *testing.T) {
+		runReshard(t, func(r *reshard) {
+			replica := replicaOf(r.t, r.nodes, r.source)
+			replica.Kill()
+			r.expect("old", "GETDEL", r.key)
+			r.expect("OK", "SET", r.key, "new")
+			r.source = swap(r, r.source, replica)
+			r.expect("new", "GET", r.key)
+		})
+	})
+	t.Run("target", func(t *testing.T) {
+		runReshard(t, func(r *reshard) {
+			replica := replicaOf(r.t, r.nodes, r.target)
+			r.leaveDuplicate()
+			replica.Kill()
+			r.sim.Heal()
+			r.expect("old", "GETDEL", r.key)
+			r.target = swap(r, r.target, replica)
+			r.expect("", "GET", r.key)
+		})
+	})
+}
+
+// TestKeyByKeyFinishesWithoutFormerSource completes a migration while the node that started it is
+// down.
+func TestKeyByKeyFinishesWithoutFormerSource(t *testing.T) {
+	skipVariant(t)
+	runReshard(t, func(r *reshard) {
+		lost := r.source
+		r.source = r.crash(lost)
+		r.setMigrating()
+		for _, key := range []string{r.moved, r.key} {
+			eventually(r.t, r.source, r.migrate(key)...)
+		}
+		do(r.t, r.target, "CLUSTER", "SETSLOT", "0", "NODE", idOf(r.t, r.target))
+		if got := ownerOfSlots(r.t, without(r.nodes, lost), 0, 0); got != r.target {
+			r.t.Fatalf("got owner %v, want %v", got, r.target)
+		}
+		r.expect("old", "GET", r.moved)
+		r.expect("old", "GET", r.key)
+	})
+}
+
 // TestMigratedKeySurvivesPowerFailure cuts the power of the target as soon as the source has synced
 // the deletion. It then checks that no mark outlives the migration on a replica.
 func TestMigratedKeySurvivesPowerFailure(t *testing.T) {

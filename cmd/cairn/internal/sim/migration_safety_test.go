@@ -165,3 +165,36 @@ func TestImportKeepsStrayKeys(t *testing.T) {
 		awaitState(t, m.source, "success")
 	})
 }
+
+// TestMigrationToResetReplica gives the target a replica whose ID has changed since it started.
+func TestMigrationToResetReplica(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := s.StartNodes(3)
+		do(t, nodes[2], "CLUSTER", "RESET", "HARD")
+		formShards(t, nodes, 2)
+		m := move{nodes[1], nodes[0], 9000, 9000}
+		eventually(t, m.source, "SET", tagIn(9000), "v")
+		m.start(t)
+		awaitState(t, m.source, "success")
+	})
+}
+
+// TestEmptiedPrimaryKeepsStrayKeys takes the last slot from a primary that has the only copy of a
+// key. It must not become a replica until the key is deleted.
+func TestEmptiedPrimaryKeepsStrayKeys(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 1, 2)
+		m := move{nodes[0], nodes[1], 0, 0}
+		eventually(t, m.source, "SET", tagIn(0), "v")
+		m.start(t)
+		awaitState(t, m.source, "success")
+		eventually(t, m.source, "CLUSTER", "SETSLOT", "0", "NODE", idOf(t, m.source))
+		time.Sleep(5 * time.Second)
+		if got := do(t, m.target, "CLUSTER", "TRIMSLOTS", "0", "0"); got != "1" {
+			t.Fatalf("got %s stray keys, want 1", got)
+		}
+		awaitRole(t, m.target, "slave", time.Minute)
+	})
+}

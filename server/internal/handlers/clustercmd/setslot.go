@@ -70,7 +70,7 @@ func slotChange(c *command.Ctx, slot uint16, node string) func() error {
 			if err := moveKeyByKey(here, slot, node); err != nil {
 				return err
 			}
-			return here.Migrations.SyncMarks(true)
+			return here.Migrations.SyncMarks(cluster.PromotableReplicas)
 		}
 	case n == 5 && c.ArgIs(3, "importing"):
 		return func() error {
@@ -80,7 +80,7 @@ func slotChange(c *command.Ctx, slot uint16, node string) func() error {
 			if err := cl.Import(slot, node); err != nil {
 				return err
 			}
-			return here.Migrations.SyncMarks(true)
+			return here.Migrations.SyncMarks(cluster.AllReplicas)
 		}
 	case n == 5 && c.ArgIs(3, "node"):
 		withKeys := withKeyCount(c, &slot)
@@ -99,7 +99,7 @@ func closeSlot(n *node.Node, slot uint16) error {
 	if err := n.Cluster.Stable(slot); err != nil {
 		return err
 	}
-	return n.Migrations.SyncMarks(false)
+	return n.Migrations.SyncMarks(cluster.LiveReplicas)
 }
 
 // leaveTarget gives the target of a migration that is being abandoned time to delete its duplicate
@@ -126,7 +126,7 @@ func assignSlot(n *node.Node, slot uint16, to string, withKeys func(func(int64) 
 	if err := n.Cluster.Assign(slot, to, withKeys); err != nil || !cancels {
 		return err
 	}
-	return n.Migrations.SyncMarks(false)
+	return n.Migrations.SyncMarks(cluster.LiveReplicas)
 }
 
 // trySetSlot applies SETSLOT NODE immediately if it does not have to wait. redis-cli --cluster
