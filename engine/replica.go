@@ -62,7 +62,11 @@ func (s *Store) Promote() error {
 	if err := s.log.SetForeign(false); err != nil {
 		return fmt.Errorf("engine: leaving follower mode: %w", err)
 	}
-	if err := s.beginTerm(""); err != nil {
+	suffix := ""
+	if s.log.WroteTail() { // in a cluster, even a primary opens its store as a follower
+		suffix = restartSuffix
+	}
+	if err := s.beginTerm(suffix); err != nil {
 		return errors.Join(fmt.Errorf("engine: starting a term: %w", err), s.log.SetForeign(true))
 	}
 	s.following.Store(false)

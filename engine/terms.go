@@ -16,8 +16,8 @@ const (
 	repairSuffix  = "5e9a12ed"
 )
 
-// BeganWithRestart reports whether a term began when its primary opened its store, rather than with
-// a promotion. It is meant for the server.
+// BeganWithRestart reports whether a term began when its primary opened its store or resumed its
+// own log, rather than with the promotion of a replica. It is meant for the server.
 func BeganWithRestart(t wal.Term) bool { return strings.HasSuffix(t.ID, restartSuffix) }
 
 // BeganWithLogRepair reports whether a term is the first after a LogRepair. It is meant for the

@@ -264,7 +264,7 @@ func (l *Log) adopt(r *recovery) {
 		if i < r.last {
 			used = int64(r.segs[i+1].start - f.start)
 		}
-		l.segs = append(l.segs, &segment{start: f.start, reserved: used, nameSynced: true, sealed: true})
+		l.segs = append(l.segs, &segment{start: f.start, reserved: used, nameSynced: true, sealed: true, foreign: f.header.foreign})
 	}
 	l.link, l.terms, l.savedNewest = r.link, r.terms, r.state.newest
 	l.foreign = r.last >= 0 && r.segs[r.last].header.foreign

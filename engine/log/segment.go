@@ -104,6 +104,7 @@ type segment struct {
 	file       vfs.File // for writing and syncing; nil once sealed
 	reserved   int64    // bytes reserved on disk for records
 	nameSynced bool     // its directory entry is synced
+	foreign    bool     // see segmentHeader
 	// sealed indicates that the segment is complete and fully synced. The next segment's header is
 	// synced too, so that segment can become the oldest.
 	sealed bool

@@ -210,6 +210,19 @@ func (l *Log) Foreign() bool {
 	return l.foreign
 }
 
+// WroteTail reports whether the last record originated on this node. It returns false if that
+// record has been dropped.
+func (l *Log) WroteTail() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range slices.Backward(l.segs) {
+		if s.start < l.End() {
+			return !s.foreign
+		}
+	}
+	return false
+}
+
 // trySetForeign returns false if records have been appended since the last sync.
 func (l *Log) trySetForeign(on bool) (bool, error) {
 	l.syncMu.Lock()

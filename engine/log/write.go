@@ -161,7 +161,7 @@ func (l *Log) beginSegment(n int64) error {
 	if err := l.fs.Rename(l.fs.PathJoin(l.dir, nextName), l.segmentPath(h.start)); err != nil {
 		return fileError(err)
 	}
-	next.start = h.start
+	next.start, next.foreign = h.start, h.foreign
 	l.next = nil
 	l.segs = append(l.segs, next)
 	wake.Notify(l.wakeSyncer) // the previous segment is complete

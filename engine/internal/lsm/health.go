@@ -16,7 +16,7 @@ import (
 
 // noteCorrupt logs a corrupt file, and counts it the first time.
 func (d *DB) noteCorrupt(path string, err error) {
-	if _, known := d.corruptFiles.LoadOrStore(path, true); !known {
+	if _, known := d.corruptFiles.Swap(path, d.fileVersion(path)); !known {
 		d.corruptions.Add(1)
 	}
 	if d.ShouldLog(path) {
@@ -24,11 +24,22 @@ func (d *DB) noteCorrupt(path string, err error) {
 	}
 }
 
+// fileVersion distinguishes files that have had the same path. The store never reuses a name, but
+// rebuilt search indexes do.
+func (d *DB) fileVersion(path string) int64 {
+	if d.o.FS.PathDir(path) != d.o.Dir {
+		if info, err := d.o.FS.Stat(path); err == nil {
+			return info.ModTime().UnixNano()
+		}
+	}
+	return 0
+}
+
 // CorruptFiles returns the sorted paths of the files that were found to be corrupt and still exist.
 func (d *DB) CorruptFiles() (paths []string) {
-	for key := range d.corruptFiles.Range {
+	for key, version := range d.corruptFiles.Range {
 		path, _ := key.(string)
-		if _, err := d.o.FS.Stat(path); !errors.Is(err, iofs.ErrNotExist) {
+		if _, err := d.o.FS.Stat(path); !errors.Is(err, iofs.ErrNotExist) && version == d.fileVersion(path) {
 			paths = append(paths, path)
 		}
 	}

@@ -71,7 +71,7 @@ type DB struct {
 	// rewriteAfter is the earliest time for the next blob file rewrite, in unix nanoseconds.
 	rewriteAfter      atomic.Int64
 	logLimiter        logLimiter
-	corruptFiles      sync.Map // the set of their paths
+	corruptFiles      sync.Map // path to fileVersion
 	compactionFailure atomic.Pointer[compactionFailure]
 
 	changes, metricsCalls, backgroundErrors, corruptions atomic.Uint64
