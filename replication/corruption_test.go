@@ -10,6 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine"
+	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/tools/poll"
 )
 
@@ -147,4 +149,41 @@ func TestCorruptLogCausesFullSync(t *testing.T) {
 	if health, syncs := a.m.Store().Stats().Health, a.m.Status().FullSyncs; health != "corrupt" || syncs == 0 {
 		t.Errorf("got %s and %d full syncs, want corrupt and a full sync", health, syncs)
 	}
+}
+
+// oneTableIndexer stands for search indexes that consist of one table.
+type oneTableIndexer struct {
+	engine.Indexer
+	fs    vfs.FS
+	table string
+}
+
+func (x oneTableIndexer) Checkpoint(dir string) (*wal.Hold, bool) {
+	return nil, x.fs.MkdirAll(dir, 0o755) == nil && x.fs.Link(x.table, path.Join(dir, path.Base(x.table))) == nil
+}
+
+func TestCorruptIndexesAreOmitted(t *testing.T) {
+	t.Parallel()
+	a := newNode(t, "a")
+	a.put(0, 100, 100)
+	a.must(a.m.Store().Flush(t.Context()))
+	x := oneTableIndexer{fs: a.o.FS, table: path.Join(a.dir, "search/000001.sst")}
+	a.must(errors.Join(x.fs.MkdirAll(path.Dir(x.table), 0o755), a.m.Store().SetIndexer(x)))
+	intact := path.Join(a.dir, "table")
+	a.must(vfs.Copy(x.fs, a.largest("store/*.sst"), intact))
+	expect := func(b *node, health string, indexes bool) {
+		t.Helper()
+		b.put(0, 1, 1) // forces a full sync
+		b.follow(a)
+		converge(t, a, b)
+		if got, file := a.m.Store().Stats().Health, b.largest("store/search-*"); got != health || (file != "") != indexes {
+			t.Errorf("%s: got %s and the index file %q, want %s and %v", b.name, got, file, health, indexes)
+		}
+	}
+	a.must(vfs.Copy(x.fs, intact, x.table))
+	expect(newNode(t, "in-transit", func(n *node) { n.o.FS = &flippingFS{FS: n.o.FS, part: "search-"} }), "ok", false)
+	a.flip(x.table, 0)
+	expect(newNode(t, "on-the-primary"), "corrupt", false)
+	a.must(x.fs.Rename(intact, x.table))
+	expect(newNode(t, "rebuilt"), "ok", true)
 }

@@ -46,7 +46,8 @@
 //	                                      the primary's written offset when the ping was sent, the
 //	                                      stamp of the last acknowledgement received before that,
 //	                                      and the staleness of the primary's own data in
-//	                                      nanoseconds, negative if unknown; its synced offset
+//	                                      nanoseconds, negative if unknown; its synced offset,
+//	                                      or 0 if it is a replica
 //	  F files     last(1) n×[size(8) length(1) name]
 //	  C chunk     file(4) offset(8) bytes
 //	  E end       file(4) crc(4)          checksum of the entire file

@@ -3,13 +3,10 @@ package replication
 import (
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"slices"
 	"time"
 
 	"github.com/cairndb/cairn/engine"
-	"github.com/cairndb/cairn/engine/fsutil"
 	wal "github.com/cairndb/cairn/engine/log"
 )
 
@@ -46,26 +43,42 @@ type fork struct {
 	cause forkCause
 }
 
-// findFork compares the primary's position with the replica's.
-func findFork(primary, replica position, following bool) fork {
+// findFork compares the primary's position with the replica's. relays indicates that the primary is
+// a replica which has accepted the history of its own primary.
+func findFork(primary, replica position, relays bool) fork {
 	f := fork{wal.CommonPoint(primary.terms, primary.end, replica.terms, replica.end), forkPromotion}
 	i := slices.IndexFunc(primary.terms, func(t wal.Term) bool { return t.Start == f.at })
 	switch {
-	case following:
+	case relays:
 		f.cause = forkUpstream
 	case i >= 0 && engine.BeganWithLogRepair(primary.terms[i]):
 		f.cause = forkLogRepair
-	case i >= 0 && engine.BeganWithRestart(primary.terms[i]):
+	case i >= 0 && !promotedSince(primary.terms, f.at):
 		f.cause = forkRestart
 	}
 	return f
+}
+
+// promotedSince reports whether another node has taken over the log at or after an offset.
+func promotedSince(terms []wal.Term, off engine.Offset) bool {
+	return slices.ContainsFunc(terms, func(t wal.Term) bool {
+		return t.Start >= off && !engine.BeganWithRestart(t) && !engine.BeganWithLogRepair(t)
+	})
+}
+
+// relays reports whether this node has accepted the history of its current primary. That its store
+// is a follower does not show this: so is the store of a primary that waits for its lease.
+func (m *Manager) relays() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.link != nil && m.link.accepted.Load()
 }
 
 // checkDecision returns ErrPrimaryLostData if carrying out the primary's decision could destroy the
 // last copy of synced data.
 func (c *linkConn) checkDecision(mode mode, f fork) error {
 	l := c.l
-	if mode == modePartial || !l.samePrimary() || !hasData(c.store) {
+	if mode == modePartial || !l.samePrimary() && !c.sameWriter(f) || !hasData(c.store) {
 		l.refusal = nil
 		return nil
 	}
@@ -79,6 +92,22 @@ func (c *linkConn) checkDecision(mode mode, f fork) error {
 	return l.refusal
 }
 
+// clearRefusal stops reporting an earlier refusal while the sync that follows it is running.
+func (l *link) clearRefusal() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if errors.Is(l.lastErr, ErrPrimaryLostData) {
+		l.lastErr = nil
+	}
+}
+
+// sameWriter reports whether one member of this node's shard wrote both histories since the fork.
+// The shard's epoch also changes if that member is elected again, which is no failover.
+func (c *linkConn) sameWriter(f fork) bool {
+	_, member := c.l.m.shard()
+	return member && f.cause == forkRestart && f.at > 0 && !promotedSince(c.store.Log().Terms(), f.at)
+}
+
 // describeLoss returns the evidence that the primary has lost synced data, or "" if there is none.
 func (c *linkConn) describeLoss(f fork) string {
 	// An address may move to another node in a failover, so it does not prove a restart.
@@ -90,7 +119,7 @@ func (c *linkConn) describeLoss(f fork) string {
 		return "its data directory was emptied or replaced"
 	case f.cause == forkLogRepair:
 		return fmt.Sprintf("its log was repaired, and lacks offsets %d to %d", f.at, c.store.End())
-	case restarted && (c.l.primarySynced > f.at || syncedBeyond(c.store.Log(), f.at)):
+	case restarted && (syncedBeyond(c.store.Log(), f.at) || c.pingedBeyond(f.at)):
 		return fmt.Sprintf("its log lacks synced records after offset %d", f.at)
 	}
 	return ""
@@ -114,42 +143,4 @@ func syncedBeyond(log *wal.Log, off engine.Offset) bool {
 func hasData(s *engine.Store) bool {
 	_, bytes := s.CopySize(nil)
 	return bytes > 0
-}
-
-// sourceFile holds the address of the primary from which a standalone replica has its data. Any
-// other address is an operator's request to replace that data.
-const sourceFile = "REPLICA-OF"
-
-func (m *Manager) sourcePath() string { return m.o.FS.PathJoin(m.o.Dir, sourceFile) }
-
-// samePrimary reports whether the store's data came from the link's primary.
-func (l *link) samePrimary() bool {
-	if same := l.m.o.SamePrimary; same != nil {
-		return same()
-	}
-	f, err := l.m.o.FS.Open(l.m.sourcePath())
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	address, _ := io.ReadAll(io.LimitReader(f, maxReplyLine))
-	return string(address) == l.address()
-}
-
-// saveSource records that the store continues the log of the link's primary. A failure does not
-// stop replication, which may be needed to free disk space.
-func (l *link) saveSource() {
-	if l.m.o.SamePrimary != nil || l.samePrimary() {
-		return
-	}
-	if err := fsutil.ReplaceFile(l.m.o.FS, l.m.sourcePath(), []byte(l.address())); err != nil {
-		l.m.o.Logger.Warn("replication: failed to save the primary's address; this replica will sync even if the primary loses its data", "err", err)
-	}
-}
-
-// forgetSource undoes saveSource when the node becomes a primary.
-func (m *Manager) forgetSource() {
-	if err := m.o.FS.Remove(m.sourcePath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		m.o.Logger.Warn("replication: failed to remove the former primary's address", "err", err)
-	}
 }

@@ -9,7 +9,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/fsutil"
 	wal "github.com/cairndb/cairn/engine/log"
+	"github.com/cairndb/cairn/tools/poll"
 )
 
 // followByName makes n a replica of p under an address that is the same for every p.
@@ -65,6 +67,11 @@ func TestPrimaryLosesData(t *testing.T) {
 			b.followByName(a)
 			b.expectKept(all, ErrPrimaryLostData.Error())
 
+			a.must(a.m.Halt()) // as while a primary waits for its lease
+			b.followByName(a)
+			b.expectKept(all, ErrPrimaryLostData.Error())
+			a.must(a.m.Promote())
+
 			b.must(b.m.Promote()) // the operator chooses the primary's data
 			b.followByName(a)
 			converge(t, a, b)
@@ -107,6 +114,130 @@ func TestChainWaitsForEmptyReplica(t *testing.T) {
 	converge(t, a, c)
 	c.follow(b)
 	c.expectKept(a.digest(), errBehind.Error())
+	b.follow(a)
+	converge(t, a, b, c)
+}
+
+func TestWaitingReplicaGetsTheReason(t *testing.T) {
+	t.Parallel()
+	b, c := newNode(t, "b", func(n *node) { n.o.Follow = true }), newNode(t, "c")
+	c.put(0, 10, 10)
+	dialed := false
+	c.m.o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+		if dialed { // preserves the first error
+			<-ctx.Done()
+		}
+		dialed = true
+		return c.dial(ctx, address)
+	}
+	c.follow(b)
+	poll.Until(t, "c waits", func() bool { return len(b.m.Status().Replicas) > 0 || c.m.Status().Link.Err != nil })
+	b.must(b.m.replace(t.Context(), func(string, engine.Options) error { return nil }))
+	c.expectKept(c.digest(), errBehind.Error())
+}
+
+// restartInNewEpoch restarts a node as a member of a shard that has held an election since.
+func (n *node) restartInNewEpoch(disk vfs.FS) {
+	n.kill()
+	n.o.FS, n.o.Follow, n.inNewEpoch = disk, true, true
+	n.start()
+}
+
+func TestRolledBackPrimaryIsElectedAgain(t *testing.T) {
+	t.Parallel()
+	for name, stopped := range map[string]bool{"copied while running": false, "copied while stopped": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			a, b := newNode(t, "a", crashable), newNode(t, "b")
+			a.put(0, 10, 10)
+			earlier := a.syncedDisk()
+			if stopped {
+				a.restartInNewEpoch(a.o.FS)
+				a.must(a.m.Promote())
+			}
+			b.follow(a)
+			a.put(10, 20, 10)
+			a.must(a.m.Store().Log().Sync())
+			a.put(20, 30, 10)
+			converge(t, a, b)
+			all := b.digest()
+
+			b.restartInNewEpoch(b.o.FS)
+			a.restartInNewEpoch(earlier)
+			a.restartInNewEpoch(earlier) // the log now ends with an empty segment of a follower
+			a.must(a.m.Promote())
+			a.put(100, 110, 10)
+			b.follow(a)
+			b.expectKept(all, ErrPrimaryLostData.Error())
+
+			b.must(b.m.Promote()) // the operator chooses the replica's data
+			a.follow(b)
+			converge(t, b, a)
+		})
+	}
+}
+
+// TestTakeoverByFormerPrimary covers a primary that resumes its own log after a failover.
+func TestTakeoverByFormerPrimary(t *testing.T) {
+	t.Parallel()
+	a, b := newNode(t, "a"), newNode(t, "b")
+	a.put(0, 10, 10)
+	b.follow(a)
+	converge(t, a, b)
+	for i, n := range []*node{b, a} {
+		n.restartInNewEpoch(n.o.FS)
+		n.must(n.m.Promote())
+		n.put(10, 20, i)
+	}
+	b.follow(a)
+	converge(t, a, b)
+}
+
+// TestLossOfTheLastWrites rolls back writes whose sync no later record shows.
+func TestLossOfTheLastWrites(t *testing.T) {
+	t.Parallel()
+	a, b := newNode(t, "a", crashable), newNode(t, "b", func(n *node) { n.o.Follow = true })
+	a.put(0, 10, 10)
+	earlier := a.syncedDisk()
+	a.put(10, 11, 10)
+	a.must(a.m.Store().Log().Sync())
+	b.followByName(a)
+	poll.Until(t, "a ping reports the sync", func() bool { return b.m.primarySynced.Load() == a.m.Store().End() })
+	all := b.digest()
+	a.kill()
+	a.o.FS = earlier
+	a.start()
+	for range 2 {
+		b.followByName(a)
+		b.expectKept(all, ErrPrimaryLostData.Error())
+		b.stop()
+		b.start()
+	}
+}
+
+func TestEditedSourceFile(t *testing.T) {
+	t.Parallel()
+	l := &link{m: &Manager{o: Options{FS: vfs.NewMem(), Dir: "/"}}, host: "primary", port: 1}
+	for text, want := range map[string]bool{
+		"primary:1": true, "Primary:1\r\n": true, "\ufeffprimary:1": true, "": true, "primary:q": true,
+		"primary:2": false, "other:1\n": false, "[::1]:1": false,
+	} {
+		if err := fsutil.WriteFile(l.m.o.FS, l.m.path(sourceFile), []byte(text)); err != nil {
+			t.Fatal(err)
+		}
+		if got := l.samePrimary(); got != want {
+			t.Errorf("%q: got %v, want %v", text, got, want)
+		}
+	}
+}
+
+func TestChainFollowsANewHistory(t *testing.T) {
+	t.Parallel()
+	a, b, c := newNode(t, "a"), newNode(t, "b"), newNode(t, "c")
+	a.put(0, 10, 10)
+	b.put(10, 20, 10)
+	c.follow(b)
+	converge(t, b, c)
 	b.follow(a)
 	converge(t, a, b, c)
 }

@@ -36,6 +36,8 @@ type node struct {
 	dir  string
 	o    engine.Options
 	set  Settings
+	// inNewEpoch starts the node as a member of a shard whose epoch has changed.
+	inNewEpoch bool
 	// wrap, if set, wraps each connection that the node dials.
 	wrap func(net.Conn) net.Conn
 	// halted is set just before ln is closed. primaries maps the address of each primary that the
@@ -102,6 +104,10 @@ func (n *node) start() {
 		NodeID: n.name, Dir: n.dir, FS: n.o.FS, LogSegmentBytes: n.o.LogSegmentBytes,
 		Replace: n.replace, Dial: n.dial, Logger: n.o.Logger,
 	}, n.set)
+	if n.inNewEpoch {
+		n.m.o.Shard = func() (string, bool) { return "shard", true }
+		n.m.o.SamePrimary = func() bool { return false }
+	}
 	n.wg.Add(1)
 	go n.accept(ln, n.m)
 }

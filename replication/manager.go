@@ -103,6 +103,10 @@ type Manager struct {
 	primaryTerm    context.Context    // see PrimaryTerm; changed under roleMu, too
 	endPrimaryTerm context.CancelFunc // guarded by roleMu
 
+	// primarySynced is the offset up to which pings have shown that the writer of this node's log
+	// has synced it. It outlives a link, because every election stops the link.
+	primarySynced atomic.Uint64
+
 	filling     atomic.Bool
 	smallRepair int64 // defaults to the constant; tests change it under mu
 
@@ -428,6 +432,7 @@ func (m *Manager) replace(ctx context.Context, swap func(dir string, o engine.Op
 		m.release(id, r)
 	}
 	m.mu.Unlock()
+	m.primarySynced.Store(0)
 	store, err := m.o.Replace(ctx, swap)
 	m.mu.Lock()
 	defer m.mu.Unlock()

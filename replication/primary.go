@@ -114,22 +114,17 @@ func (s *session) run(ctx context.Context) (err error) {
 	defer wg.Wait()
 	defer s.conn.Close()
 	defer cancel(nil)
-	stop := context.AfterFunc(ctx, func() { _ = s.conn.Close() })
-	defer stop()
 	if err := s.greet(); err != nil {
 		return err
 	}
-	d, err := s.decide()
-	// This node is often about to be promoted, and the replica's backoff would then delay writes.
-	for until := time.Now().Add(min(maxBackoff, s.m.timeout()/2)); errors.Is(err, errBehind) && time.Now().Before(until); {
-		if err = wake.Sleep(ctx, behindPoll); err == nil {
-			d, err = s.decide()
-		}
-	}
+	d, err := s.awaitDecision(ctx)
 	if err != nil {
 		_ = s.w.write(frameError, 0, []byte(err.Error()))
 		return err
 	}
+	// The writes so far fit into the socket's buffer, so they needed no interruption.
+	stop := context.AfterFunc(ctx, func() { _ = s.conn.Close() })
+	defer stop()
 	s.m.notice("replication: replica connected", "replica", s.hello.nodeID, "address", s.conn.RemoteAddr().String(),
 		"mode", d.mode.String(), "offset", d.offset, "reason", d.reason)
 	s.lastAck.Store(time.Now().UnixNano())
@@ -144,7 +139,7 @@ func (s *session) run(ctx context.Context) (err error) {
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, context.Canceled) {
 		return cause
 	}
-	if err != nil {
+	if err != nil && ctx.Err() == nil {
 		_ = s.w.write(frameError, 0, []byte(err.Error()))
 	}
 	return err
@@ -158,16 +153,29 @@ func (s *session) greet() error {
 	return err
 }
 
+// awaitDecision retries decide while this node is behind the replica. It is then often about to be
+// promoted, and the replica's backoff would delay writes.
+func (s *session) awaitDecision(ctx context.Context) (decision, error) {
+	ctx, cancel := context.WithTimeout(ctx, min(maxBackoff, s.m.timeout()/2))
+	defer cancel()
+	for {
+		if d, err := s.decide(); !errors.Is(err, errBehind) || wake.Sleep(ctx, behindPoll) != nil {
+			return d, err
+		}
+	}
+}
+
 // decide chooses the sync mode, sends it to the replica, and holds the log at the offset where the
 // stream will start.
 func (s *session) decide() (decision, error) {
-	log := s.store.Log()
+	// The role is read first: a position from before a promotion lacks the term that shows its cause.
+	log, following, relays := s.store.Log(), s.store.Following(), s.m.relays()
 	if _, err := log.Flush(); err != nil {
 		return decision{}, err
 	}
 	own := position{start: log.Start(), end: log.Written(), terms: log.Terms()}
-	f := findFork(own, s.hello.position, s.store.Following())
-	if f.cause == forkUpstream && f.at == own.end && f.at < s.hello.end {
+	f := findFork(own, s.hello.position, relays)
+	if following && f.at == own.end && f.at < s.hello.end {
 		return decision{}, errBehind
 	}
 	d := decide(own, &s.hello, log.LinkAt)
@@ -312,11 +320,14 @@ func (s *session) ping(ctx context.Context) error {
 func (s *session) online() bool { return sessionState(s.state.Load()) == stateOnline }
 
 // sendPing sends the written offset, the timestamp of the latest acknowledgement received before
-// that offset was read, this node's own staleness, and its synced offset.
+// that offset was read, this node's own staleness if it is a replica, and otherwise its synced
+// offset.
 func (s *session) sendPing(flags byte) error {
-	echo, behind, synced := s.stamp.Load(), time.Duration(0), s.store.Log().Synced()
+	echo, behind, synced := s.stamp.Load(), time.Duration(0), uint64(0)
 	if s.store.Following() {
 		_, behind = s.m.Link()
+	} else {
+		synced = s.store.Log().Synced()
 	}
 	end := s.store.Log().Written() // read last, so it is no older than echo and behind
 	return s.w.write(framePing, flags, u64(end), u64(echo), u64(uint64(behind)), u64(synced))

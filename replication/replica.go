@@ -72,10 +72,10 @@ type link struct {
 	// repairs counts the slot repairs attempted since.
 	ahead   bool
 	repairs int
-	// primarySynced is the primary's synced offset in the last ping. refusal is the last result of
-	// checkDecision.
-	primarySynced engine.Offset
-	refusal       error
+	// refusal is the last result of checkDecision.
+	refusal error
+	// accepted is set once the log has continued the primary's.
+	accepted atomic.Bool
 
 	mu      sync.Mutex
 	fresh   freshness
@@ -320,6 +320,7 @@ func (c *linkConn) follow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.l.clearRefusal()
 	c.l.m.notice("replication: connected to the primary", "primary", c.l.address(), "mode", mode.String(), "offset", off)
 	if mode == modeRewind && !c.l.ahead {
 		_ = c.conn.Close()
@@ -415,7 +416,10 @@ func (c *linkConn) handlePing(f *frame) error {
 	if !p.ok || stamp < 0 || stamp > time.Since(c.began) {
 		return errFrame
 	}
-	c.l.primarySynced = p.u64() // 0 if the primary's release does not send it
+	// An offset beyond this log may be that of a new primary, which did not write these records.
+	if synced := p.u64(); synced > 0 && synced <= c.store.End() {
+		c.l.m.primarySynced.Store(synced)
+	}
 	if !c.pinged {
 		c.pinged, c.catchUpOffset = true, end
 	}
@@ -635,7 +639,7 @@ func (c *linkConn) install(ctx context.Context) error {
 	if err := c.l.m.replace(ctx, engine.Install); err != nil {
 		return err
 	}
-	c.l.full, c.l.diverged, c.l.primarySynced = false, 0, 0
+	c.l.full, c.l.diverged = false, 0
 	c.l.saveSource()
 	c.l.markConverged()
 	c.l.resetFreshness()

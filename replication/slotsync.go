@@ -140,7 +140,10 @@ func (c *linkConn) repair(ctx context.Context) error {
 }
 
 // markConverged records that the log no longer diverges from the primary's.
-func (l *link) markConverged() { l.ahead, l.repairs = false, 0 }
+func (l *link) markConverged() {
+	l.ahead, l.repairs = false, 0
+	l.accepted.Store(true)
+}
 
 // runSlots is the counterpart of run for a slot repair.
 func (f *fetch) runSlots(dir string, fork engine.Offset, slots []uint16) error {
