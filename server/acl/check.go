@@ -33,6 +33,8 @@ type Request struct {
 	Command, First int
 	// Unrestricted is set for commands that every user may run, such as AUTH.
 	Unrestricted bool
+	// Implied is set if the permissions for other commands also allow this one.
+	Implied *Implication
 	// Keys are the keys in Args.
 	Keys []Key
 	// Channels is the range of Args that holds channels or channel patterns.
@@ -42,6 +44,14 @@ type Request struct {
 	// Both are needed only if Permissions.RestrictsDatabases.
 	Databases    []Database
 	AllDatabases bool
+}
+
+// Implication allows a command to users who can achieve its effect with other commands, unless a
+// rule denies it by name.
+type Implication struct {
+	Name string
+	// By lists sets of command numbers. A selector must allow all commands of one set.
+	By [][]int
 }
 
 // Key is a key of a request.
@@ -71,7 +81,7 @@ func (s *selector) check(q *Request) (Reason, int) {
 			return DeniedDatabase, at
 		}
 	}
-	if !q.Unrestricted && !s.allCommands && !s.has(q.Command) && !s.hasFirstArg(q) {
+	if !q.Unrestricted && !s.allCommands && !s.has(q.Command) && !s.hasFirstArg(q) && !s.implies(q.Implied) {
 		return DeniedCommand, 0
 	}
 	if !s.allKeys {
@@ -89,6 +99,15 @@ func (s *selector) check(q *Request) (Reason, int) {
 		}
 	}
 	return Allowed, 0
+}
+
+func (s *selector) implies(i *Implication) bool {
+	if i == nil || slices.Contains(s.rules, "-"+i.Name) {
+		return false
+	}
+	return slices.ContainsFunc(i.By, func(set []int) bool {
+		return !slices.ContainsFunc(set, func(number int) bool { return !s.has(number) })
+	})
 }
 
 func (s *selector) hasFirstArg(q *Request) bool {

@@ -40,6 +40,7 @@ func NewTable(families ...[]*Command) *Table {
 	}
 	slices.Sort(t.names)
 	t.indexUnsupported()
+	t.linkImpliedPermissions()
 	return t
 }
 

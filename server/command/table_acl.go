@@ -36,6 +36,39 @@ func (a aclTable) Category(name string) (numbers []int, ok bool) {
 	return numbers, len(numbers) > 0 || slices.Contains(categories, name) || slices.Contains(emptyCategories, name)
 }
 
+// impliedBy lists internal commands that loads and MIGRATE send along with, or instead of, ordinary
+// ones. A user who may run one set of the ordinary commands needs no further rule. CAIRN.REPLACE
+// also checks each of its writes.
+var impliedBy = map[string][][]string{
+	"cairn.replace":   replacingCommands,
+	"cairn.unstage":   replacingCommands,
+	"cairn.loadchunk": {{"restore"}, {"cairn.load"}},
+	"cairn.transfer":  {{"restore"}, {"restore-asking"}},
+}
+
+var replacingCommands = [][]string{{"del"}, {"unlink"}, {"restore"}, {"cairn.load"}, {"set", "append"}}
+
+// linkImpliedPermissions applies impliedBy to the rows that the table has.
+func (t *Table) linkImpliedPermissions() {
+	for name, sets := range impliedBy {
+		implied := &acl.Implication{Name: name}
+		for _, set := range sets {
+			var numbers []int
+			for _, other := range set {
+				if c := t.byFullName[other]; c != nil {
+					numbers = append(numbers, c.index)
+				}
+			}
+			if len(numbers) == len(set) {
+				implied.By = append(implied.By, numbers)
+			}
+		}
+		if c := t.byFullName[name]; c != nil {
+			c.aclTemplate.Implied = implied
+		}
+	}
+}
+
 // isUnsupported reports whether name is a Redis or Valkey command that Cairn does not support.
 func (t *Table) isUnsupported(name string) bool {
 	container, _, _ := strings.Cut(name, "|")
