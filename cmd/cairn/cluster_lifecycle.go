@@ -73,7 +73,7 @@ type clusterRemoveCmd struct {
 	target            `embed:""`
 	Nodes             []string `arg:"" name:"node" help:"The nodes to remove, running or lost. To remove a shard, list its primary and its replicas."`
 	KeepShards        bool     `help:"Promote a replica that stays instead of draining its primary."`
-	DrainUnreplicated bool     `help:"With --keep-shards: drain a primary that has no replica instead of stopping."`
+	DrainUnreplicated bool     `hidden:"" help:"Has no effect."`
 	Force             bool     `help:"Proceed even if a shard then lacks the capacity or the replicas to accept writes, or other copies of the data cannot be confirmed."`
 	missingFlag       `embed:""`
 	lifecycleFlags    `embed:""`
@@ -96,7 +96,7 @@ func (c *clusterRemoveCmd) Run(out *output, access *accessFlags) error {
 		if err != nil {
 			return nil, err
 		}
-		r := lifecycle.Removal{KeepShards: c.KeepShards, DrainUnreplicated: c.DrainUnreplicated}
+		r := lifecycle.Removal{KeepShards: c.KeepShards}
 		for _, n := range nodes {
 			r.Nodes = append(r.Nodes, n.Addr)
 		}

@@ -396,7 +396,7 @@ func (c *Creation) await(ctx context.Context, a *Client, advice string, lacks fu
 // may also retry the missing step.
 func (c *Creation) missing(lacks func(*newNode) string) (first string) {
 	for _, f := range c.nodes {
-		problem := "does not respond"
+		problem := fmt.Sprintf("does not respond (%v)", f.err)
 		if f.err == nil {
 			problem = lacks(f)
 		}

@@ -37,6 +37,9 @@ func PlanRecovery(answers []NodeState) (*Recovery, error) {
 		if a.authFailed() {
 			return nil, fmt.Errorf("%s is reachable but rejects the credentials (%w): use the password that all nodes accept, or stop the process that has taken over its address", a.Addr, a.Err)
 		}
+		if a.rejectsQueries() { // it may have the most recent data
+			return nil, fmt.Errorf("%s is reachable but does not report its state (%w): run the command again, or stop that node", a.Addr, a.Err)
+		}
 		if a.Err != nil {
 			p.lost = append(p.lost, fmt.Sprintf("%s (%v)", a.Addr, a.Err))
 			continue
@@ -75,6 +78,11 @@ func PlanRecovery(answers []NodeState) (*Recovery, error) {
 		return nil, fmt.Errorf("%d of %d voters are reachable: there is nothing to recover%s", len(p.voting), p.voters, advice)
 	}
 	return p, nil
+}
+
+// rejectsQueries reports whether a node that may be a member has replied with an error.
+func (answer *NodeState) rejectsQueries() bool {
+	return wire.IsReply(answer.Err, "") && !withoutCluster(wire.Value{Kind: '-', Text: answer.Err.Error()})
 }
 
 // lastIndex returns the index of the last Raft entry that a node may have.

@@ -60,45 +60,54 @@ func planPromotions(base *NodeState, answers []NodeState) (promotions []promotio
 	return promotions, orphans
 }
 
-// rankCandidates sorts replicas by their logs, as an election does. Among equal logs, replicas with
-// failover disabled come last.
+// rankCandidates sorts replicas by their logs, as an election does. Among equal logs, corrupt
+// replicas come last, after those with failover disabled.
 func rankCandidates(candidates []*NodeState) {
 	byEpoch := !slices.ContainsFunc(candidates, func(a *NodeState) bool { return a.logEpoch() < 0 })
 	rank := func(a *NodeState) []int64 {
-		var epoch, willing int64
+		var epoch, intact, willing int64
+		if !a.ReportsCorruption() {
+			intact = 1
+		}
 		if byEpoch {
 			epoch = a.logEpoch()
 		}
 		if !a.Self().is("nofailover") {
 			willing = 1
 		}
-		return []int64{epoch, a.number("master_repl_offset"), willing, -a.number("slave_priority")}
+		return []int64{epoch, a.number("master_repl_offset"), intact, willing, -a.number("slave_priority")}
 	}
 	slices.SortFunc(candidates, func(a, b *NodeState) int {
 		return cmp.Or(slices.Compare(rank(b), rank(a)), strings.Compare(a.Addr, b.Addr))
 	})
 }
 
-// promote promotes the best eligible candidate. If there is none, it returns a permanent error.
-// Otherwise the caller must check the outcome, and repeat the call if necessary.
-func (m *promotion) promote(ctx context.Context, client *Client) error {
+// promote promotes the best eligible candidate, and returns why the shard is not served yet. Unless
+// that is permanent, the caller must check the outcome, and repeat the call if necessary.
+func (m *promotion) promote(ctx context.Context, client *Client) (permanent bool, reason error) {
+	waiting := fmt.Errorf("they have no reachable primary; run cairn cluster failover %s --force", m.candidates[0].Addr)
 	if !m.wiped && !m.primary.is("fail") && !m.primary.is("fail?") {
-		return nil // the primary may be unreachable only for this client
+		return false, waiting // the primary may be unreachable only for this client
 	}
-	var reason error
+	for _, c := range m.candidates {
+		if len(m.candidates) > 1 && c.number("master_repl_offset") < 0 {
+			return false, fmt.Errorf("%s rejects INFO, so the most up-to-date replica is unknown", c.Addr)
+		}
+	}
 	for _, c := range m.candidates {
 		switch _, err := client.Call(ctx, c.Addr, "CLUSTER", "FAILOVER", "FORCE"); {
 		case err == nil:
-			return nil
+			return false, waiting
 		case isAuthError(err.Error()):
-			return fmt.Errorf("%s: %w", c.Addr, err)
+			return true, fmt.Errorf("%s: %w", c.Addr, err)
 		case strings.Contains(err.Error(), "missing acknowledged writes"):
 			reason = cmp.Or(reason, fmt.Errorf("%s may lack acknowledged writes; to accept their loss, run cairn cluster failover %[1]s --takeover", c.Addr))
 		case !strings.Contains(err.Error(), "first sync"):
-			return nil // a transient error is no reason to promote a worse candidate
+			// A transient error is no reason to promote a worse candidate.
+			return false, fmt.Errorf("failed to promote %s: %w", c.Addr, err)
 		}
 	}
-	return cmp.Or(reason, errNoCopy)
+	return true, cmp.Or(reason, errNoCopy)
 }
 
 var errNoCopy = errors.New("no reachable node has their data")
@@ -136,10 +145,11 @@ func (p *Recovery) advance(ctx context.Context, client *Client) (final bool, err
 	promotions, orphans := planPromotions(base, answers)
 	var pending, permanent error
 	for _, m := range promotions {
-		if err := m.promote(ctx, client); err != nil {
-			permanent = errors.Join(permanent, fmt.Errorf("slots %s are not served: %w", m.slots(), err))
+		isPermanent, err := m.promote(ctx, client)
+		if err = fmt.Errorf("slots %s are not served: %w", m.slots(), err); isPermanent {
+			permanent = errors.Join(permanent, err)
 		} else {
-			pending = fmt.Errorf("slots %s have no reachable primary; run cairn cluster failover %s --force", m.slots(), m.candidates[0].Addr)
+			pending = err
 		}
 	}
 	if len(orphans) > 0 {

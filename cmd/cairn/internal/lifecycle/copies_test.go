@@ -152,7 +152,7 @@ func TestPlansCheckTheirTargets(t *testing.T) {
 		f.rejects(f.replace(drained, spare), "would evict", "--force")
 		f.do(spare, "CONFIG", "SET", "maxdisk", "0")
 		f.warns(f.add(Addition{AsReplicas: true}, spare), "maxmemory-policy")
-		f.rejects(removeKeepingShard(target), "no running replica")
+		f.warns(removeKeepingShard(drained), "is dissolved")
 		f.complete(f.add(Addition{AsReplicas: true, ReplicaOf: target.Addr()}, spare))
 
 		f.reporting(spare.Addr(), "engine_disk_total:9000", "engine_disk_available:1000").rejects(remove(drained), spare.Addr(), "disk space")

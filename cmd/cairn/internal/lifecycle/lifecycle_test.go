@@ -29,6 +29,7 @@ type fixture struct {
 	seed   *sim.Node
 
 	journal string
+	down    bool // no keys are served until the operation has succeeded
 }
 
 type operation func(context.Context, *Operator) (*Plan, error)

@@ -45,10 +45,18 @@ func (f *fixture) through(intercept interceptor) *fixture {
 				}
 			}
 		}()
-		return client, nil
+		return addressedConn{client, node.RemoteAddr()}, nil
 	}
 	return &proxied
 }
+
+// addressedConn reports the address of the node behind a pipe.
+type addressedConn struct {
+	net.Conn
+	remote net.Addr
+}
+
+func (c addressedConn) RemoteAddr() net.Addr { return c.remote }
 
 func appendReply(b []byte, v wire.Value) []byte {
 	switch {

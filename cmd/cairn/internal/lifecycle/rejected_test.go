@@ -28,13 +28,15 @@ type rejecter struct {
 	seen  []string
 }
 
-var changes = []string{"MEET", "REPLICATE", "FAILOVER", "MIGRATESLOTS", "FORGET", "RESET", "LOAD"}
+// changes holds the commands and subcommands that change a node.
+var changes = strings.Fields(`MEET REPLICATE FAILOVER MIGRATESLOTS FORGET RESET LOAD ADDSLOTSRANGE SET-CONFIG-EPOCH
+	RECOVER CAIRN.ACL REPLICAOF`)
 
 func (r *rejecter) rejects(addr string, command []string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before := r.count
-	if query := addr + strings.Join(command, " "); len(command) > 1 && slices.Contains(changes, command[1]) {
+	if query := addr + strings.Join(command, " "); slices.Contains(changes, command[0]) || len(command) > 1 && slices.Contains(changes, command[1]) {
 		r.count, r.seen = r.count+1, nil
 	} else if !r.outage && !slices.Contains(r.seen, query) {
 		r.count, r.seen = r.count+1, append(r.seen, query)
@@ -112,7 +114,36 @@ var scenarios = map[string]scenario{
 			f.follows(nodes[0], nodes[1])
 		}
 	},
-	"restart": restartScenario,
+	"restart":   restartScenario,
+	"create":    createScenario,
+	"rebalance": rebalanceScenario,
+	"recover":   recoverScenario,
+	"acl":       aclScenario,
+	"keep shard": func(t *testing.T, s *sim.Sim) (*fixture, operation, func()) {
+		nodes := s.StartNodes(3)
+		f := create(t, s, nodes, 2)
+		f.complete(f.add(Addition{AsReplicas: true}, nodes[1])) // waits for the voters
+		f.seed = nodes[1]
+		return f, removeKeepingShard(nodes[0]), func() {
+			f.check(2, 1)
+			f.isReset(nodes[0])
+			state, voter := f.client().Node(t.Context(), nodes[1].Addr()), nodes[2]
+			if state.Fields()["cluster_group_voter_ids"] == state.Self().ID {
+				voter = nodes[1]
+			}
+			f.rejects(remove(voter), "the only voter")
+		}
+	},
+	"standalone failover": func(t *testing.T, s *sim.Sim) (*fixture, operation, func()) {
+		nodes := s.StartNodes(2, "--cluster-enabled", "no")
+		f := &fixture{T: t, access: wire.Access{Dialer: s.Dial}, seed: nodes[0]}
+		f.fill()
+		f.complete(f.add(Addition{}, nodes[1]))
+		return f, failover(nodes[1], Failover{}), func() {
+			f.follows(nodes[0], nodes[1])
+			f.checkKeys()
+		}
+	},
 }
 
 // restartScenario restarts each node by cutting its power.
@@ -200,7 +231,9 @@ func runRejected(t *testing.T, s *sim.Sim, setup scenario, r *rejecter) {
 			t.Fatalf("got %v, want the injected error", err)
 		}
 		t.Logf("the first run failed: %v", err)
-		f.checkKeys()
+		if !f.down {
+			f.checkKeys()
+		}
 		f.complete(op)
 	}
 	check()

@@ -18,16 +18,8 @@ import (
 type Removal struct {
 	Nodes []string
 	// KeepShards promotes a replica that stays instead of draining its primary. A primary is then
-	// drained only if all of its replicas are listed too or, with DrainUnreplicated, if it has none.
-	KeepShards, DrainUnreplicated bool
-}
-
-// listsShard reports whether the removal of a primary with these replicas is meant for its shard.
-func (r Removal) listsShard(replicas, leaving []*node) bool {
-	if len(replicas) == 0 {
-		return r.DrainUnreplicated
-	}
-	return !slices.ContainsFunc(replicas, func(n *node) bool { return !n.among(leaving) })
+	// drained only if no replica stays, running or not.
+	KeepShards bool
 }
 
 // Remove plans a removal.
@@ -72,6 +64,10 @@ func (o *Operator) Remove(ctx context.Context, r Removal) (*Plan, error) {
 	}
 	leaving = v.filter(func(n *node) bool { return slices.Contains(leaving, n) })
 	o.checkRemainingQuorum(p, v, leaving)
+	// Two nodes have one voter, and the Raft group cannot pass that role to the other node.
+	if len(v.nodes) == 2 && len(leaving) == 1 && slices.Equal(v.voters(), []string{leaving[0].ID}) {
+		p.reject("%s is the only voter of the Raft group: remove the other node instead, or first add a third node", leaving[0])
+	}
 	o.checkEvictions(ctx, p, v, leaving)
 	drained := o.planHandover(ctx, p, v, leaving, r)
 	// Lost nodes go first: they count against the quorum, and no slots can move to their shards.
@@ -155,7 +151,7 @@ func (o *Operator) planHandover(ctx context.Context, p *Plan, v *view, leaving [
 			o.planAutomaticFailover(p, primary)
 		case !leaves:
 			o.checkRemainingReplicas(ctx, p, v, primary, len(staying))
-		case r.KeepShards && len(staying) == 0 && !r.listsShard(v.replicas(primary), leaving):
+		case r.KeepShards && len(staying) == 0 && slices.ContainsFunc(v.replicas(primary), func(n *node) bool { return !n.among(leaving) }):
 			p.reject("the shard of %s cannot be kept, because no running replica would remain to promote: start or add one, "+
 				"or omit --keep-shards to move its slots to the other shards", primary)
 		case len(staying) > 0 && (r.KeepShards || len(owners) == 1):
