@@ -99,9 +99,7 @@ func (c *loadCmd) Run(out *output, access *accessFlags) error {
 		return err
 	}
 	if !c.DryRun && !c.Partial {
-		if err := l.VerifySnapshot(&in.left); err != nil {
-			return l.Close(err)
-		}
+		l.VerifySnapshots(&in.left)
 	}
 	// Generate the demo data only after connecting, because it can take seconds.
 	if c.Demo != "" {

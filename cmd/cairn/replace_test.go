@@ -11,9 +11,11 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/faultproxy"
+	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
@@ -143,7 +145,8 @@ func TestKeysAreReplacedWhole(t *testing.T) {
 	f.run(t, "HSET hash a 1 b 2", "PEXPIREAT hash 9999999999999")
 	check("transaction", f.state(t), nil, "load", f.proxy.Addr,
 		writeInput(t, "commands", "MULTI\nDEL hash\nHSET hash a 1 b 2\nPEXPIREAT hash 9999999999999\nEXEC\n"))
-	f.run(t, "HPEXPIREAT hash 9999999999000 FIELDS 1 a", "SETRANGE text 1500000 x")
+	check("commands", map[string]string{"a": "", "b": ""}, nil, "load", f.proxy.Addr, writeInput(t, "log.aof", "DEL a\nMULTI\nDEL b\nEXEC\n"))
+	f.run(t, "HSET hash a 1 b 2", "PEXPIREAT hash 9999999999999", "HPEXPIREAT hash 9999999999000 FIELDS 1 a", "SETRANGE text 1500000 x")
 	check("rename", f.state(t), probesReplace, "load", f.proxy.Addr, f.export(t, "few.jsonl"))
 
 	f.run(t, "SET text short PXAT 9999999999999", "RPUSH list"+strings.Repeat(" e", 17_000), "PEXPIREAT list 9999999999999",
@@ -160,6 +163,10 @@ func TestKeysAreReplacedWhole(t *testing.T) {
 	cairn(t, exitOK, "restore", f.url, "--at", "b", "--rdb", snapshot)
 	check("rdb", want, nil, "load", f.proxy.Addr, snapshot)
 	check("restore", want, nil, "restore", f.url, "--at", "b", "--into", f.proxy.Addr, "--replace", "--key", "hash", "--key", "text")
+	check("exact", map[string]string{"hash": want["hash"], "hash2": ""}, nil,
+		"restore", f.url, "--at", "b", "--into", f.proxy.Addr, "--replace", "--exact", "--match", "hash*", "--yes")
+	check("prefix", map[string]string{"old:hash": want["hash"]}, nil,
+		"restore", f.url, "--at", "b", "--into", f.proxy.Addr, "--prefix", "old:", "--key", "hash", "--yes")
 	check("delete", map[string]string{"a": "", "b": ""}, nil, "keys", "delete", f.proxy.Addr, "--match", "*", "--yes")
 
 	content, err := os.ReadFile(snapshot)
@@ -170,6 +177,68 @@ func TestKeysAreReplacedWhole(t *testing.T) {
 	old := f.reset(t, want)
 	cairn(t, exitFailure, "load", f.node.Addr(), writeInput(t, "corrupt.rdb", string(content)))
 	f.expect(t, old)
+	for i, state := range []map[string]string{old, want} {
+		pipe := exec.CommandContext(t.Context(), testnode.Binary(t), "load", f.node.Addr())
+		pipe.Stdin = strings.NewReader(string(content))
+		if out, err := pipe.CombinedOutput(); (err != nil) != (i == 0) {
+			t.Errorf("load %d from a pipe: %v\n%s", i, err, out)
+		}
+		f.expect(t, state)
+		content[len(content)-1] ^= 1 // repairs it
+	}
+}
+
+// TestToolsWithRejectedCommands checks settings, exports, named backups and restored definitions,
+// whichever command fails.
+func TestToolsWithRejectedCommands(t *testing.T) {
+	testnode.Parallel(t)
+	f := newReplaceFixture(t)
+	f.run(t, "SET text a", "RPUSH list"+strings.Repeat(" e", 3000), "FT.CREATE all SCHEMA name TEXT", "SELECT 1", "SET other b", "SELECT 0")
+	mustReply(t, f.conn, "FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('one', function() return 1 end)")
+	each := func(prepare func(n int) []string, check func(succeeded bool) bool) {
+		for n, failed := 1, []string{}; failed != nil; n++ {
+			args, code, out := prepare(n), 0, ""
+			failed = f.proxy.FailNth(n, faultproxy.Reject, nil, func() { code, out = runTool(t, args) })
+			if code != exitOK && (code != exitFailure || !strings.Contains(out, faultproxy.Rejection)) || !check(code == exitOK) {
+				t.Errorf("%s with %.30q rejected: wrong result or message for exit code %d\n%s", args[0], failed, code, out)
+			}
+		}
+	}
+	complete, err := os.ReadFile(f.export(t, "all.jsonl"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	each(func(int) []string {
+		f.run(t, "CONFIG SET maxmemory-policy noeviction")
+		return []string{"cluster", "config", "set", f.proxy.Addr, "maxmemory-policy", "allkeys-lru", "--yes"}
+	}, func(succeeded bool) bool {
+		return succeeded == strings.Contains(mustReply(t, f.conn, "CONFIG", "GET", "maxmemory-policy").String(), "lru")
+	})
+	var path, name string
+	each(func(int) []string {
+		path = writeInput(t, "out.jsonl", "old")
+		return []string{"export", f.proxy.Addr, "-o", path}
+	}, func(succeeded bool) bool {
+		got, _ := os.ReadFile(path)
+		return succeeded && slices.Equal(got, complete) || !succeeded && string(got) == "old"
+	})
+	each(func(n int) []string {
+		name = fmt.Sprintf("try%03d", n)
+		poll.Within(t, "the previous backup has ended", time.Minute, func() bool {
+			code, _ := runTool(t, []string{"backup", f.node.Addr(), "--name", fmt.Sprint("after", n)})
+			return code == exitOK
+		})
+		return []string{"backup", f.proxy.Addr, "--name", name}
+	}, func(succeeded bool) bool {
+		return !succeeded || strings.Contains(cairn(t, exitOK, "backup", "list", f.url), name)
+	})
+	each(func(int) []string {
+		f.run(t, "FUNCTION FLUSH", "FT.DROPINDEX all", "FT.CREATE all SCHEMA changed TAG")
+		return []string{"restore", f.url, "--at", name, "--into", f.proxy.Addr, "--replace", "--yes"}
+	}, func(succeeded bool) bool {
+		restored := !strings.Contains(mustReply(t, f.conn, "FT.INFO", "all").String(), "changed")
+		return !succeeded || restored && len(mustReply(t, f.conn, "FUNCTION", "LIST").Elems) == 1
+	})
 }
 
 // TestStagingKeys checks a value that is loaded in parts, on Cairn and on servers that need RENAME.

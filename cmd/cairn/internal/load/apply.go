@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/wire"
@@ -71,7 +70,7 @@ func (a *applier) apply(args []string) error {
 	switch {
 	case isBoundary(args):
 		return a.boundary(args)
-	case a.multi && !a.live && strings.EqualFold(args[0], "EXEC") && rebuildsKey(a.queue):
+	case !a.live && a.endsReplacement(args):
 		return replaceKey(a.queue[0][1], a.boundary, func() error { return a.unwrap(args, a.execute) })
 	}
 	return a.unwrap(args, a.execute)

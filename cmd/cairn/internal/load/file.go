@@ -43,7 +43,7 @@ func openRecords(name string, in io.Reader, left *LeftOut) (Records, error) {
 	b := bufio.NewReaderSize(in, 1<<16)
 	head, _ := b.Peek(8) // a short file yields fewer bytes
 	if rdb.IsFile(head) {
-		return openSnapshot(name, b, left)
+		return openSnapshot(name, in, b, left)
 	}
 	for _, f := range formats {
 		if bytes.HasPrefix(head, []byte(f.magic)) {
@@ -282,9 +282,6 @@ func OpenFile(path string, left *LeftOut) (Records, error) {
 		}
 		if err != nil {
 			return nil, err
-		}
-		if len(files) == 0 && left.Snapshot && (info.IsDir() || info.Mode().IsRegular()) {
-			left.snapshotPath = name
 		}
 		files = append(files, each)
 	}

@@ -36,10 +36,10 @@ func (in *Input) Position() string { return in.Left.position() }
 func (in *Input) Commands(now time.Time, yield func(db int, args []string) error) error {
 	in.Left.now = now
 	var r replay
-	db := 0
+	w := &offlineWriter{yield: yield}
 	execute := func(name string, args []string) (err error) {
 		if name == "SELECT" && len(args) == 2 {
-			if db, err = parseDatabase(args[1]); err != nil {
+			if w.db, err = parseDatabase(args[1]); err != nil {
 				return fmt.Errorf("%s: %w", in.Position(), err)
 			}
 			return nil
@@ -48,15 +48,15 @@ func (in *Input) Commands(now time.Time, yield func(db int, args []string) error
 			return nil
 		}
 		if name == loadValue && len(args) == 3 {
-			return yield(db, stringAsSet(args))
+			return w.write(stringAsSet(args))
 		}
 		if change, repeated := indexChange(name, args, r.logged); change != nil {
 			if repeated == replyIndexExists {
-				if err := yield(db, []string{dropIndex, change[1]}); err != nil {
+				if err := w.write([]string{dropIndex, change[1]}); err != nil {
 					return err
 				}
 			}
-			return yield(db, change)
+			return w.write(change)
 		}
 		if changesDictionary(name, args) {
 			in.Left.remark(dictionaryRemark(args[1]))
@@ -64,17 +64,19 @@ func (in *Input) Commands(now time.Time, yield func(db int, args []string) error
 		}
 		args, idmpRecord := r.normalize(name, args, false)
 		if args != nil {
-			err = yield(db, args)
+			err = w.write(args)
 		}
 		if idmpRecord != nil && err == nil {
-			err = yield(db, idmpRecord)
+			err = w.write(idmpRecord)
 		}
 		return err
 	}
 	err := in.records(func(args []string) error {
 		switch {
-		case isBoundary(args): // the directory is new, so it has no values to protect
-			return nil
+		case isBoundary(args):
+			return w.boundary(args)
+		case r.endsReplacement(args):
+			return replaceKey(r.queue[0][1], w.boundary, func() error { return r.unwrap(args, execute) })
 		case args[0] == awaitRecord:
 			return r.endPart()
 		case args[0] == checkSizeRecord && len(args) == 3:
@@ -86,6 +88,9 @@ func (in *Input) Commands(now time.Time, yield func(db int, args []string) error
 		}
 		return r.unwrap(args, execute)
 	})
+	if err == nil && w.value != nil {
+		in.Left.fail("incomplete values", w.value.key)
+	}
 	if err == nil && r.multi {
 		in.Left.fail("transactions that are cut off before their EXEC", "")
 	}

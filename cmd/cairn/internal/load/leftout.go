@@ -20,9 +20,9 @@ type LeftOut struct {
 	AllowPartial bool     // an export may lack its last line
 	remarks      []string // how the file was interpreted, and lines about search indexes
 
-	Chunks       bool   // the target accepts the commands of rdb.File.Chunks
-	Commands     bool   // the user has stated that a text consists of commands
-	snapshotPath string // of a snapshot that can be read twice
+	Chunks   bool    // the target accepts the commands of rdb.File.Chunks
+	Commands bool    // the user has stated that a text consists of commands
+	verifier *Loader // see VerifySnapshots
 
 	replay bool                          // commands follow the snapshot, and may renew keys that have expired
 	onFail func(description, key string) // if set, called immediately for each failure

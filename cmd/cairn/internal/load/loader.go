@@ -61,9 +61,10 @@ type Loader struct {
 	budget   *semaphore.Weighted
 	wg       sync.WaitGroup
 
-	probeReplace sync.Once
-	replaces     bool                    // see ReplacesKeys
-	unrenamed    map[string]*replacement // by key; see replace_rename.go
+	probeReplace   sync.Once
+	replaces       bool                    // see ReplacesKeys
+	unrenamed      map[string]*replacement // by key; see replace_rename.go
+	unrenamedBytes int                     // the size of their last parts
 
 	loaded, failed atomic.Int64
 	mu             sync.Mutex
@@ -407,6 +408,9 @@ func DescribeFailure(args []string, why string) string {
 	}
 	if text, ok := describeIndexFailure(args, why); ok {
 		return text
+	}
+	if args[0] == replaceCommand && len(args) > 1 {
+		return printable(describeRejection(args[1], why))
 	}
 	text := fmt.Sprintf("%.*s: %s", maxWordLen, args[0], why)
 	if idx := keysOf(args); len(idx) > 0 {

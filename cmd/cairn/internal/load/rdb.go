@@ -27,13 +27,28 @@ type Snapshot struct {
 	Prefix string                // prepended to each key
 }
 
-func openSnapshot(name string, in io.Reader, left *LeftOut) (Records, error) {
-	f, err := rdb.OpenFile(in, MaxArgument)
-	if err != nil {
+// openSnapshot checks the header of the RDB data in buffered, which reads from source.
+func openSnapshot(name string, source io.Reader, buffered *bufio.Reader, left *LeftOut) (Records, error) {
+	head, _ := buffered.Peek(len("REDIS0011")) // a short file yields fewer bytes
+	if _, err := rdb.OpenFile(bytes.NewReader(head), MaxArgument); err != nil {
 		return nil, fmt.Errorf("%s, %w", name, err)
 	}
 	left.Snapshot = true
-	return (&Snapshot{Name: name, File: f, Left: left}).each, nil
+	return func(yield func([]string) error) (err error) {
+		in := io.Reader(buffered)
+		if left.verifier != nil {
+			saved := newSpool()
+			defer saved.end(io.EOF)
+			if in, err = left.verifier.verify(source, buffered, saved); err != nil {
+				return fmt.Errorf("%s, %w; nothing was loaded, because the target has keys (--partial loads as much as can be read)", name, err)
+			}
+		}
+		f, err := rdb.OpenFile(in, MaxArgument)
+		if err != nil {
+			return fmt.Errorf("%s, %w", name, err)
+		}
+		return (&Snapshot{Name: name, File: f, Left: left}).each(yield)
+	}, nil
 }
 
 func (r *Snapshot) each(yield func([]string) error) error {

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/server/wire"
@@ -25,10 +24,6 @@ const (
 
 	replaceCommand = "CAIRN.REPLACE"
 	replaceHeader  = 4 // its name, the key and two IDs
-
-	// Limits of a part, unless it is a single command.
-	partBytes = 1 << 20
-	partArgs  = 8192
 
 	discardTimeout = 5 * time.Second
 )
@@ -69,13 +64,8 @@ func rebuildsKey(queue [][]string) bool {
 
 // replacement is a value on its way to the target.
 type replacement struct {
-	key      string
+	valueParts
 	db, slot int
-	commands int // all that the source has yielded
-
-	part        [][]string // the commands that have not been sent
-	bytes, args int        // their size
-	id          int64      // of the staging key after the last part that was sent; 0 before the first
 
 	// rejection is the first error reply. A lane sets it, so it may be used only while no part is
 	// in flight.
@@ -90,7 +80,7 @@ func (a *applier) boundary(args []string) error {
 	r := a.value
 	a.value = nil
 	if args[0] == beginRecord {
-		a.value = &replacement{key: args[1], db: a.db, slot: -1}
+		a.value = &replacement{valueParts: valueParts{key: args[1]}, db: a.db, slot: -1}
 		if a.l.topology.Cluster {
 			a.value.slot = slotOf(args[1])
 		}
@@ -101,17 +91,15 @@ func (a *applier) boundary(args []string) error {
 	case args[0] != commitRecord:
 		a.l.discard(r)
 		return nil
-	case r.id == 0 && len(r.part) == 0: // an empty collection
-		return a.l.send(r.db, r.slot, []string{"DEL", r.key})
-	case r.commands == 1 && replacesKeys(r.part[0][0], r.part[0]):
-		return a.l.send(r.db, r.slot, r.part[0])
+	case r.soleCommand() != nil:
+		return a.l.send(r.db, r.slot, r.soleCommand())
 	}
 	return a.l.sendPart(r, true)
 }
 
 // extend adds a command to a replacement.
 func (l *Loader) extend(r *replacement, args []string) error {
-	if r.commands++; r.failed {
+	if r.failed {
 		return nil
 	}
 	if l.exceedsBulkLen(args) {
@@ -122,23 +110,12 @@ func (l *Loader) extend(r *replacement, args []string) error {
 	if l.imports != nil {
 		l.imports.expiries.observe(args)
 	}
-	if r.commands == 1 && (strings.EqualFold(args[0], "DEL") || strings.EqualFold(args[0], "UNLINK")) {
-		return nil
-	}
-	size := (&sentCommand{args: args}).bytes()
-	if len(r.part) > 0 && (r.bytes+size > partBytes || r.args+len(args) > partArgs) {
-		if err := l.sendPart(r, false); err != nil {
-			return err
-		}
-	}
-	r.part, r.bytes, r.args = append(r.part, args), r.bytes+size, r.args+len(args)
-	return nil
+	return r.add(args, func() error { return l.sendPart(r, false) })
 }
 
 // sendPart sends the buffered commands. Only one part of a value is in flight at a time, so that a
 // redirection cannot reorder them. The next part is read meanwhile.
 func (l *Loader) sendPart(r *replacement, last bool) error {
-	defer func() { r.part, r.bytes, r.args = nil, 0, 0 }()
 	from := r.id
 	if from != 0 {
 		if err := l.awaitPart(r); err != nil || r.failed {
@@ -150,16 +127,10 @@ func (l *Loader) sendPart(r *replacement, last bool) error {
 	}
 	to := int64(0)
 	if !last {
-		r.id = cmp.Or(from, newStagingID()) + 1
-		to = r.id
-	}
-	args := make([]string, 0, replaceHeader+len(r.part)+r.args)
-	args = append(args, replaceCommand, r.key, strconv.FormatInt(from, 10), strconv.FormatInt(to, 10))
-	for _, command := range r.part {
-		args = append(append(args, strconv.Itoa(len(command))), command...)
+		to = cmp.Or(from, newStagingID()) + 1
 	}
 	whole := from == 0 && last
-	err := l.enqueue(sentCommand{args: args, db: r.db, slot: r.slot, replied: func(v wire.Value, _ string) {
+	err := l.enqueue(sentCommand{args: r.request(to), db: r.db, slot: r.slot, replied: func(v wire.Value, _ string) {
 		switch r.rejection = errorIn(v); {
 		case r.rejection == "" && last:
 			l.loaded.Add(int64(r.commands))
@@ -193,7 +164,11 @@ func (l *Loader) awaitPart(r *replacement) error {
 
 func (l *Loader) reportRejection(r *replacement) {
 	l.failed.Add(1)
-	l.note(fmt.Sprintf("failed to replace a key: %s (%s)", r.rejection, quoted(r.key)))
+	l.note(describeRejection(r.key, r.rejection))
+}
+
+func describeRejection(key, why string) string {
+	return fmt.Sprintf("failed to replace a key: %s (%s)", why, quoted(key))
 }
 
 // discard gives up replacements and deletes their staging keys. It has its own connections, because
@@ -205,7 +180,10 @@ func (l *Loader) discard(all ...*replacement) {
 	cleaner := newLane(&Loader{ctx: ctx, target: l.target}, "")
 	defer cleaner.close()
 	for _, r := range all {
-		if r.failed = true; r.id == 0 {
+		if r.overwritten {
+			l.report("the key " + quoted(r.key) + " was written in place, and may be incomplete")
+		}
+		if r.failed = true; r.id == 0 || r.inPlace {
 			continue
 		}
 		requests := [][]string{{"DEL", r.staged}}
@@ -231,11 +209,22 @@ func (l *Loader) ReplacesKeys() bool {
 		l.replaces = !slices.ContainsFunc(l.Primaries(), func(addr string) bool {
 			supported := false
 			err := withConn(l.ctx, l.endpoint, addr, func(conn *wire.Conn) (err error) {
-				supported, err = supports(conn, replaceCommand)
+				supported, err = supportsReplace(conn)
 				return err
 			})
 			return err != nil || !supported
 		})
 	})
 	return l.replaces
+}
+
+// supportsReplace works even if the user may not run COMMAND: a node checks the number of arguments
+// before the permissions.
+func supportsReplace(conn *wire.Conn) (bool, error) {
+	v, err := conn.Do("COMMAND", "INFO", replaceCommand)
+	if !isDenial(errorIn(v)) {
+		return len(v.Elems) == 1 && !v.Elems[0].Null, err
+	}
+	v, err = conn.Do(replaceCommand)
+	return wire.IsReply(v.Err(), "ERR wrong number of arguments"), err
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/wire"
@@ -18,28 +19,75 @@ import (
 //  2. Remove that TTL, and set the value's own. If there was none to remove, the staging key was
 //     evicted or has expired, and a later command has recreated it with only part of the value.
 //  3. Rename the staging key.
-//  4. Restore the links of a time series, which RENAME would remove from its source.
+//  4. Restore the links of a time series, which RENAME would remove from its source. Expire
+//     the element that has kept the staging key from becoming empty.
 //
 // Values take these steps in groups, so that a small one costs no round trip of its own.
+// If the target denies them, see replace_inplace.go.
 
-const maxUnrenamed = 1024
+// Limits of a group.
+const (
+	maxUnrenamed      = 1024
+	maxUnrenamedBytes = 8 << 20
+)
 
-// renameState is the part of a replacement that only this file uses.
+// renameState is the part of a replacement that is needed only without replaceCommand.
 type renameState struct {
-	staged        string // the name of the staging key
-	node          string // the node that has answered the commands so far
-	expire, links []string
-	expired       bool // the value's own expiry has deleted the staging key
+	staged  string   // the name of the staging key
+	started bool     // a part has been sent
+	node    string   // the node that has answered the commands so far
+	expire  []string // the command for step 2
+	final   []string // the command for step 4
+	expired bool     // the value's own expiry has deleted the staging key
+
+	inPlace     bool // the target denies staging
+	overwritten bool // writes to the key itself have been sent
 }
 
-// stageForRename sends the buffered commands of a replacement to its staging key.
+// stageForRename sends a part to its staging key. A last part waits for the rest of its group.
 func (l *Loader) stageForRename(r *replacement, last bool) error {
-	ttl := strconv.FormatInt(keys.StagingTTL.Milliseconds(), 10)
-	first := r.id == 0
-	if first {
+	if l.unrenamed[r.key] != nil || len(l.unrenamed) >= maxUnrenamed || l.unrenamedBytes >= maxUnrenamedBytes {
+		if err := l.renameStaged(); err != nil {
+			l.discard(r)
+			return err
+		}
+	}
+	if r.id == 0 {
 		r.id = newStagingID()
 		r.staged = string(keys.StagingName([]byte(r.key), uint64(r.id)))
-	} else { // PEXPIRE has the option XX only since Redis 7
+	}
+	if !last {
+		return l.runSteps([]*replacement{r}, l.probeStaging, l.tryInPlace, l.fill)
+	}
+	l.unrenamed[r.key] = r
+	l.unrenamedBytes += r.bytes
+	return nil
+}
+
+// runSteps applies each step to the values that have not failed, and waits for its replies.
+func (l *Loader) runSteps(group []*replacement, steps ...func(*replacement)) error {
+	for _, step := range steps {
+		for _, r := range group {
+			if r.rejection == "" {
+				step(r)
+			}
+		}
+		if err := l.awaitReplies(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fill sends the current part.
+func (l *Loader) fill(r *replacement) {
+	first := !r.started
+	if r.started = true; r.inPlace {
+		l.fillInPlace(r, first)
+		return
+	}
+	ttl := strconv.FormatInt(keys.StagingTTL.Milliseconds(), 10)
+	if !first { // PEXPIRE has the option XX only since Redis 7
 		l.step(r, "PERSIST", r.staged)
 		l.step(r, "PEXPIRE", r.staged, ttl)
 	}
@@ -48,7 +96,13 @@ func (l *Loader) stageForRename(r *replacement, last bool) error {
 		case "EXPIRE", "PEXPIRE", "EXPIREAT", "PEXPIREAT":
 			r.expire = append([]string{name, r.staged}, args[2:]...)
 		case "CAIRN.TSLINK":
-			r.links = args
+			r.final = args
+		case "HPEXPIREAT", "SPEXPIREAT":
+			if r.final == nil && expiryOf(name, args) < time.Now().Add(time.Minute).UnixMilli() {
+				r.final = args
+				continue
+			}
+			fallthrough
 		default:
 			args = slices.Clone(args)
 			for _, i := range keysOf(args) {
@@ -60,15 +114,6 @@ func (l *Loader) stageForRename(r *replacement, last bool) error {
 			}
 		}
 	}
-	if !last {
-		return l.flush()
-	}
-	var err error
-	if l.unrenamed[r.key] != nil || len(l.unrenamed) >= maxUnrenamed {
-		err = l.renameStaged()
-	}
-	l.unrenamed[r.key] = r
-	return err
 }
 
 // step sends a command of a replacement, and records in r whether it has failed.
@@ -85,6 +130,7 @@ func (l *Loader) step(r *replacement, args ...string) {
 			if DescribeFailure(args, why) != "" {
 				r.rejection = why
 			}
+		case r.inPlace:
 		case (name == "PERSIST" || name == "PEXPIRE") && v.Int() == 0:
 			r.rejection = "the incomplete value was evicted or has expired"
 		case name == "PERSIST" && node != r.node && slices.Contains(nodes(&l.topology)[len(l.topology.Shards):], node):
@@ -97,23 +143,15 @@ func (r *replacement) expiryPassed() bool {
 	return r.expire != nil && new(LeftOut).hasExpired(expiryOf(r.expire[0], r.expire))
 }
 
-// renameStaged completes the values whose commands have all been sent.
+// renameStaged completes the values whose commands have all been read.
 func (l *Loader) renameStaged() error {
 	if len(l.unrenamed) == 0 {
 		return nil
 	}
 	group := slices.Collect(maps.Values(l.unrenamed))
 	clear(l.unrenamed)
-	err := l.awaitReplies()
-	for _, step := range []func(*replacement){l.setOwnExpiry, l.rename, l.afterRename} {
-		for _, r := range group {
-			if err == nil && r.rejection == "" {
-				step(r)
-			}
-		}
-		err = l.awaitReplies()
-	}
-	if err != nil {
+	l.unrenamedBytes = 0
+	if err := l.runSteps(group, l.probeStaging, l.tryInPlace, l.fill, l.setOwnExpiry, l.rename, l.afterRename); err != nil {
 		l.discard(group...)
 		return err
 	}
@@ -131,17 +169,24 @@ func (l *Loader) renameStaged() error {
 }
 
 func (l *Loader) setOwnExpiry(r *replacement) {
+	if r.inPlace {
+		return
+	}
 	if l.step(r, "PERSIST", r.staged); r.expire != nil {
 		l.step(r, r.expire...)
 	}
 }
 
-func (l *Loader) rename(r *replacement) { l.step(r, "RENAME", r.staged, r.key) }
+func (l *Loader) rename(r *replacement) {
+	if !r.inPlace {
+		l.step(r, "RENAME", r.staged, r.key)
+	}
+}
 
 func (l *Loader) afterRename(r *replacement) {
 	if r.expired {
 		l.step(r, "DEL", r.key)
-	} else if r.links != nil {
-		l.step(r, r.links...)
+	} else if r.final != nil {
+		l.step(r, r.final...)
 	}
 }

@@ -51,6 +51,11 @@ func (r *replay) unwrap(args []string, execute func(name string, args []string) 
 	return nil
 }
 
+// endsReplacement reports whether a command is the EXEC of a transaction that rebuilds one key.
+func (r *replay) endsReplacement(args []string) bool {
+	return r.multi && strings.EqualFold(args[0], "EXEC") && rebuildsKey(r.queue)
+}
+
 // normalize returns a write in a form that clients may send, or nil if it must be skipped. record,
 // if not nil, is a command that must follow. live is set for the stream of a running server.
 func (r *replay) normalize(name string, args []string, live bool) (command, record []string) {

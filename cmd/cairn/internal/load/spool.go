@@ -26,7 +26,7 @@ type spool struct {
 const spoolMemory = 8 << 20
 
 // errSpool reports that the temporary file cannot be written. Retrying would not help.
-var errSpool = errors.New("failed to buffer the replication backlog in a temporary file (TMPDIR sets the directory)")
+var errSpool = errors.New("failed to buffer the source's data in a temporary file (TMPDIR sets the directory)")
 
 func newSpool() *spool {
 	s := &spool{}

@@ -1,9 +1,10 @@
 package load
 
 import (
+	"bufio"
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -12,28 +13,53 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// VerifySnapshot reads the RDB file that OpenFile has found, if there is one and the target has
-// keys. The checksum is at the end of the file, so a load would detect a corrupt value only after
-// it had replaced an intact one.
-func (l *Loader) VerifySnapshot(left *LeftOut) error {
-	if left.snapshotPath == "" || !slices.ContainsFunc(l.Primaries(), l.mayHaveKeys) {
-		return nil
+// VerifySnapshots makes a source read an RDB file to its end before it yields any key, if the
+// target has keys. The checksum is at the end of the file, so a load would detect a corrupt value
+// only after it had replaced an intact one.
+func (l *Loader) VerifySnapshots(left *LeftOut) { left.verifier = l }
+
+// verify checks the RDB data in buffered, which reads from source, and returns a reader of the same
+// bytes. If source cannot be read twice, they are kept in saved.
+func (l *Loader) verify(source io.Reader, buffered *bufio.Reader, saved *spool) (io.Reader, error) {
+	if !slices.ContainsFunc(l.Primaries(), l.mayHaveKeys) {
+		return buffered, nil
 	}
-	in, err := os.Open(left.snapshotPath)
-	if err != nil {
-		return err
+	if f, ok := source.(*os.File); ok {
+		info, statErr := f.Stat()
+		at, seekErr := f.Seek(0, io.SeekCurrent)
+		if statErr == nil && seekErr == nil && info.Mode().IsRegular() {
+			return buffered, checkSnapshot(l.ctx, io.NewSectionReader(f, at-int64(buffered.Buffered()), info.Size()))
+		}
 	}
-	defer in.Close()
+	copied := &countingWriter{to: saved}
+	err := checkSnapshot(l.ctx, io.TeeReader(buffered, copied))
+	return io.MultiReader(io.LimitReader(saved, copied.n), buffered), cmp.Or(copied.err, err)
+}
+
+func checkSnapshot(ctx context.Context, in io.Reader) error {
 	file, err := rdb.OpenFile(in, MaxArgument)
-	for err == nil && l.ctx.Err() == nil {
+	for err == nil && ctx.Err() == nil {
 		file.Chunks = true // large values are then skipped instead of buffered
 		_, err = file.Next()
 	}
-	// The keys of a truncated file are intact, and the load reports where it ends.
+	// A truncated file has no checksum. The load reports where it ends.
 	if err == nil || errors.Is(err, io.EOF) || errors.Is(err, rdb.ErrTruncated) {
-		return context.Cause(l.ctx)
+		return context.Cause(ctx)
 	}
-	return fmt.Errorf("%s, %w; nothing was loaded, because the target has keys (--partial loads as much as can be read)", left.snapshotPath, err)
+	return err
+}
+
+// countingWriter also retains the first error, which a reader that reads ahead may not report.
+type countingWriter struct {
+	to  io.Writer
+	n   int64
+	err error
+}
+
+func (w *countingWriter) Write(p []byte) (int, error) {
+	n, err := w.to.Write(p)
+	w.n, w.err = w.n+int64(n), cmp.Or(w.err, err)
+	return n, err
 }
 
 func (l *Loader) mayHaveKeys(addr string) bool {

@@ -47,10 +47,31 @@ func (s Syntax) mayBeData(lines []string) bool {
 		if unknown > 0 || capitalized || isHeader || s.Table && (separator != '\t' || !upper) {
 			return true
 		}
+		if slices.ContainsFunc(lines, func(line string) bool { return startsWithCell(line, separator) }) {
+			return true
+		}
 	}
 	// A few unknown commands are typing errors, which the target reports.
 	return unknown > 0 && (s.Table || capitalized || 2*unknown > len(lines))
 }
+
+// startsWithCell reports whether the text before a line's first separator is more likely a cell
+// than the start of a command such as "SET colors red,green".
+func startsWithCell(line string, separator rune) bool {
+	cell, _, _ := strings.Cut(strings.TrimSpace(line), string(separator))
+	words := strings.Fields(cell)
+	switch {
+	case len(words) < 2:
+		return separator != '\t'
+	case strings.ContainsAny(cell, `:_{"`): // typical of keys and JSON
+		return false
+	case strings.EqualFold(words[0], "DEL"), strings.EqualFold(words[0], "UNLINK"):
+		return len(strings.Fields(line)) > 2 // the words of a row would be deleted as keys
+	}
+	return upperCaseWords.MatchString(cell)
+}
+
+var upperCaseWords = regexp.MustCompile(`^\p{Lu}+ \p{Lu}+( \P{Ll}*\p{Lu}\P{Ll}*| *)$`)
 
 // quotedText matches the arguments and cells within which a separator has no meaning.
 var quotedText = regexp.MustCompile(`"(\\.|[^"\\])*"|\s'[^']*'`)

@@ -296,3 +296,17 @@ func TestRejectedItemsAreCounted(t *testing.T) {
 		t.Errorf("got %+v, want one failure", got)
 	}
 }
+
+// TestRejectedValueIsNotLoadedInPart rejects the first, a middle and the last part of a value.
+func TestRejectedValueIsNotLoadedInPart(t *testing.T) {
+	t.Parallel()
+	// The last two commands fail unless k is still a string.
+	const before, after = "SELECT 1\nSET k old\n", "MULTI\nDEL {k}2\nSADD {k}2 a\nEXEC\nRENAME k {k}3\nAPPEND {k}3 x\n"
+	part := "RPUSH k" + strings.Repeat(" e", 5000) + "\n"
+	for i := 1; i <= 3; i++ {
+		value := "MULTI\nDEL k\n" + strings.Repeat(part, i) + "SADD k wrong\n" + strings.Repeat(part, 3-i) + "EXEC\n"
+		if got := complete(t, testOptions(t, vfs.NewMem(), before+value+after)); got.Keys != 2 || got.Failed != 1 {
+			t.Errorf("part %d: got %+v, want two keys and one failure", i, got)
+		}
+	}
+}

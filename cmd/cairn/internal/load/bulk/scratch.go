@@ -31,6 +31,8 @@ type scratch struct {
 	dir     string
 	options engine.Options
 	failed  failures
+	// abandoned is set after a part of a value has failed, until the next value starts.
+	abandoned bool
 
 	store   *engine.Store
 	node    *node.Node
@@ -107,6 +109,10 @@ func (s *scratch) execute(r record, report bool) error {
 	s.args = r.args(s.args)
 	s.session.DB = int(r.db())
 	cmd, _ := s.recent.Lookup(commands, s.args)
+	isPart := cmd.Name == "cairn.replace"
+	if isPart && s.abandoned && string(s.args[2]) != "0" {
+		return nil
+	}
 	reply, err := s.transact(cmd)
 	// FLUSHDB needs an unused database number, which the store frees in the background.
 	for err == nil && reply != "" && reply == command.ErrorText(engine.ErrBusy) {
@@ -119,10 +125,24 @@ func (s *scratch) execute(r record, report bool) error {
 		return err
 	case isStoreFailure(reply):
 		return fmt.Errorf("scratch store %s: %s", s.dir, reply)
+	case isPart:
+		return s.endPart(reply != "")
 	case report:
 		return s.countFailure()
 	}
 	return nil
+}
+
+// endPart follows a CAIRN.REPLACE. If that has failed, it deletes the earlier parts of the value.
+func (s *scratch) endPart(failed bool) error {
+	if s.abandoned = failed; !failed {
+		return nil
+	}
+	key, from := string(s.args[1]), string(s.args[2])
+	if err := s.countFailure(); err != nil || from == "0" {
+		return err
+	}
+	return s.execute(appendRecord(nil, noSlot, uint8(s.session.DB), []string{"CAIRN.UNSTAGE", key, from}), true)
 }
 
 // countFailure counts the last command if its reply rejects it or a part of it.
