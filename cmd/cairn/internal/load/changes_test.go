@@ -74,6 +74,28 @@ func TestSourceRestartsEmpty(t *testing.T) {
 	expect(t, target, "GET k", `$"v"`)
 }
 
+func TestSourceRestartsWithFewerKeys(t *testing.T) {
+	testnode.Parallel(t)
+	source, target := startRedis(t, "--save", ""), startRedis(t)
+	run(t, source, "MSET a 1 b 2", "SAVE", "SET c 3")
+	m := migration(t, source.Addr(), target)
+	s := m.live(t)
+	if err := source.Restart(true); err != nil {
+		t.Fatal(err)
+	}
+	m.awaitLog(t, "deleting the previous copy")
+	awaitLive(t, s)
+
+	run(t, source, "MSET c 3 d 4 e 5")
+	poll.Until(t, "the keys arrive", func() bool { return run(t, target, "DBSIZE").Int() == 5 })
+	if err := source.Restart(true); err != nil {
+		t.Fatal(err)
+	}
+	poll.Until(t, "the session fails", func() bool { return s.ctx.Err() != nil })
+	wantError(t, s.Cutover(), "lacks most of its keys")
+	expect(t, target, "DBSIZE", ":5")
+}
+
 func TestScanRejectsIncompleteSource(t *testing.T) {
 	testnode.Parallel(t)
 	target := startRedis(t)

@@ -30,9 +30,6 @@ const (
 // errSource marks data from the source that is neither an RDB file nor a command.
 var errSource = errors.New("failed to read the source's replication stream")
 
-// errEmptySource keeps a source that has lost its data from erasing what may be the last copy.
-var errEmptySource = errors.New("the source is empty and has a new replication ID, as after a restart without persistence; the target keeps the data that it has received")
-
 // follower copies one primary of the source.
 type follower struct {
 	session *Session
@@ -77,7 +74,7 @@ func (f *follower) run(ctx context.Context, l *Loader) error {
 // isFatal reports whether a new copy would fail in the same way, or would not be correct.
 func isFatal(err error) bool {
 	return errors.Is(err, errSource) || errors.Is(err, errSlotsMoved) || errors.Is(err, errNoStream) ||
-		errors.Is(err, errSnapshots) || errors.Is(err, errSpool) || errors.Is(err, errEmptySource) ||
+		errors.Is(err, errSnapshots) || errors.Is(err, errSpool) || errors.Is(err, errSourceLostData) ||
 		errors.As(err, new(*missingDatabase))
 }
 
@@ -100,12 +97,15 @@ func (f *follower) follow(ctx context.Context, l *Loader) error {
 	return l.Close(context.Cause(ctx))
 }
 
-// reset prepares the target for the first record of a copy.
-func (f *follower) reset(l *Loader, c *sourceCopy) (err error) {
+// reset prepares the target for the first record of a copy, or for a copy that is empty.
+func (f *follower) reset(l *Loader, c *sourceCopy, empty bool) (err error) {
 	if f.history != "" || f.session.Replace && slices.ContainsFunc(l.Primaries(), l.mayHaveKeys) {
 		if err := f.awaitSnapshot(l.ctx, c); err != nil {
 			return err
 		}
+	}
+	if err := f.checkSourceLoss(l, c, empty); err != nil {
+		return err
 	}
 	if f.history == "" {
 		err = f.session.emptyOnce(l)
@@ -162,7 +162,7 @@ func (f *follower) load(l *Loader, c *sourceCopy) error {
 	snapshot := &Snapshot{Name: "the snapshot", File: file, live: true, Left: &LeftOut{Chunks: l.ReplacesKeys(), replay: true, onFail: l.leftOut, onRemark: l.remark}}
 	err = snapshot.Keys(func(args []string) error {
 		if empty {
-			if empty, applyErr = false, f.reset(l, c); applyErr != nil {
+			if empty, applyErr = false, f.reset(l, c, false); applyErr != nil {
 				return applyErr
 			}
 		}
@@ -180,10 +180,8 @@ func (f *follower) load(l *Loader, c *sourceCopy) error {
 	if err != nil {
 		return readError(c, err)
 	}
-	if empty && f.filled && c.id != f.history {
-		return errEmptySource
-	} else if empty {
-		if err := f.reset(l, c); err != nil {
+	if empty {
+		if err := f.reset(l, c, true); err != nil {
 			return err
 		}
 	}
