@@ -130,6 +130,7 @@ func (e *balancer) pass(shards []*shardLoad, exact bool) (more bool) {
 			enough += e.slack
 		}
 		var to *shardLoad
+		skipped := false
 		// Move slots in order, and to the same shard until it is full, to keep the number of ranges
 		// small.
 		for _, slot := range candidates(from, e.load, e.unit) {
@@ -143,17 +144,26 @@ func (e *balancer) pass(shards []*shardLoad, exact bool) (more bool) {
 			if !from.drain && (e.have[from] <= enough || to == from || near[from] && near[to]) {
 				break
 			}
-			if !from.drain && (e.have[from]-w < e.mean-w/2 || e.have[to]+w > e.mean+w/2 || e.have[to]+w > e.have[from]-w/4) {
-				continue // it would overshoot or only reverse the imbalance; a lighter slot may fit
-			}
-			if exact && !from.drain && (e.have[from]-w < e.mean || e.have[to]+w > e.mean) {
-				continue
+			// Empty slots cannot stand in for a heavy one: nearly all of them would have to move.
+			padding := skipped && e.load[slot] == 0 && len(to.slots)+e.gain(to) >= keys.Slots/len(e.staying)
+			if !from.drain && (padding || !e.fits(w, from, to, exact)) {
+				skipped = true
+				continue // a lighter slot may fit
 			}
 			e.move(slot, from, to)
 			more = true
 		}
 	}
 	return more
+}
+
+// fits reports whether moving weight w neither overshoots nor only reverses the imbalance.
+func (e *balancer) fits(w int64, from, to *shardLoad, exact bool) bool {
+	overshoot := w / 2
+	if exact {
+		overshoot = 0
+	}
+	return e.have[from]-w >= e.mean-overshoot && e.have[to]+w <= min(e.mean+overshoot, e.have[from]-w/4)
 }
 
 func (e *balancer) move(slot int, from, to *shardLoad) {

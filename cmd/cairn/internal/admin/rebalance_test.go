@@ -86,6 +86,22 @@ func TestRebalancePlans(t *testing.T) {
 	}
 }
 
+// TestRebalancePlansWithFewHashTags checks that a new shard does not get all empty slots, and with
+// them all future keys.
+func TestRebalancePlansWithFewHashTags(t *testing.T) {
+	t.Parallel()
+	for _, tags := range []int{1, 2, 4, 8, 10, 14, 22} {
+		load := new([keys.Slots]int64)
+		for i := range tags {
+			load[i*keys.Slots/tags+100] = 1000
+		}
+		shards := divided(8192, 8192, 0)
+		if p := planRebalance(shards, load, "keys", 0.02); p.gain(shards[2]) > 8192 {
+			t.Errorf("%d tags:\n%v", tags, p)
+		}
+	}
+}
+
 // TestRebalancePlansByLoad checks that the heaviest slots move, no more than necessary, and no idle
 // ones.
 func TestRebalancePlansByLoad(t *testing.T) {
