@@ -16,7 +16,9 @@ import (
 
 const (
 	// repairTimeout is the time within which the operator must get a healthy cluster back.
-	repairTimeout  = time.Minute
+	repairTimeout = time.Minute
+	// commandTimeout leaves time to move all slots. A command that succeeds restarts repairTimeout.
+	commandTimeout = 5 * time.Minute
 	repairInterval = 250 * time.Millisecond
 	// forceAfter is how long the operator waits for the automatic failover of a destroyed primary.
 	forceAfter = 2 * failoverTime
@@ -32,10 +34,14 @@ func (r *round) repair(ctx context.Context) error {
 		}
 	}
 	seed := without(without(members(r.shards), r.reserved...), r.destroyed)[0]
-	limited, cancel := context.WithTimeout(ctx, 2*repairTimeout)
+	limited, cancel := context.WithTimeout(ctx, repairTimeout+commandTimeout)
 	defer cancel()
 	for began, last := time.Now(), ""; ; {
+		pending := r.command
 		err := errors.Join(r.replaceDestroyed(limited, seed, time.Since(began) > forceAfter), r.closeSlots(limited, seed), r.resume(limited, seed))
+		if r.command != pending {
+			began = time.Now()
+		}
 		if err == nil {
 			err = r.settle(limited, seed)
 		}

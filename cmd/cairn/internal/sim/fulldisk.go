@@ -11,6 +11,8 @@ import (
 
 // FillDisk leaves the node's disk without free space, until Sim.Heal. Writes to preallocated log
 // segments still succeed, as do those to the MANIFEST, for which a real node deletes its ballast.
+// So do those to a new OPTIONS file: Pebble holds its mutex, so the pause after a write error would
+// stop the virtual clock.
 func (n *Node) FillDisk() {
 	n.sim.Logf("filling the disk of %v", n)
 	n.diskFull.Store(true)
@@ -21,7 +23,7 @@ func (n *Node) fillableDisk(alive context.Context) vfs.FS {
 	d := &fillableDisk{full: func() bool { return n.diskFull.Load() && alive.Err() == nil }}
 	d.FS = errorfs.Wrap(n.Disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		grows := op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFilePreallocate
-		if grows && d.full() && !strings.Contains(op.Path, "MANIFEST") {
+		if grows && d.full() && !strings.Contains(op.Path, "MANIFEST") && !strings.HasSuffix(op.Path, ".dbtmp") {
 			return syscall.ENOSPC
 		}
 		return nil
