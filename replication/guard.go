@@ -77,16 +77,23 @@ func (m *Manager) relays() bool {
 // checkDecision returns ErrPrimaryLostData if carrying out the primary's decision could destroy the
 // last copy of synced data.
 func (c *linkConn) checkDecision(mode mode, f fork) error {
-	l := c.l
-	if mode == modePartial || !l.samePrimary() && !c.sameWriter(f) || !hasData(c.store) {
-		l.refusal = nil
-		return nil
-	}
-	if mode == modeFull && f.cause == forkUnknown { // so is f.at
+	l, loss := c.l, ""
+	switch {
+	case mode == modePartial || !hasData(c.store):
+	case c.lacksLostData(f) && (l.m.o.SamePrimary != nil || l.samePrimary()):
+		// In a cluster, a change of primary is not an operator's request to replace the data.
+		loss = fmt.Sprintf("its log lacks offsets %d to %d", f.at, c.store.End())
+	case !l.samePrimary() && !c.sameWriter(f):
+	case mode == modeFull && f.cause == forkUnknown: // so is f.at
 		return l.refusal
+	default:
+		// With any other cause, this node may only have missed a failover.
+		if loss = c.describeLoss(f); loss != "" && (f.cause == forkRestart || f.cause == forkLogRepair) {
+			c.saveLoss(f.at)
+		}
 	}
 	l.refusal = nil
-	if loss := c.describeLoss(f); loss != "" {
+	if loss != "" {
 		l.refusal = fmt.Errorf("%w: %s; keeping the data, see cairn cluster status", ErrPrimaryLostData, loss)
 	}
 	return l.refusal
@@ -119,7 +126,7 @@ func (c *linkConn) describeLoss(f fork) string {
 		return "its data directory was emptied or replaced"
 	case f.cause == forkLogRepair:
 		return fmt.Sprintf("its log was repaired, and lacks offsets %d to %d", f.at, c.store.End())
-	case restarted && (syncedBeyond(c.store.Log(), f.at) || c.pingedBeyond(f.at)):
+	case restarted && (c.l.m.primarySynced.Load() > f.at || syncedBeyond(c.store.Log(), f.at)):
 		return fmt.Sprintf("its log lacks synced records after offset %d", f.at)
 	}
 	return ""

@@ -18,9 +18,8 @@ const (
 	// sourceFile holds the address of the primary from which a standalone replica has its data. Any
 	// other address is an operator's request to replace that data.
 	sourceFile = "REPLICA-OF"
-	// lossFile holds the offset of a fork, and the end and last checksum of the replica's log, if
-	// only a ping has shown that the primary had synced beyond that fork. It has no effect once
-	// the log changes.
+	// lossFile holds the offset after which a primary has lost data, and the end and last checksum
+	// of the replica's log. It has no effect once the log changes.
 	lossFile = "REPLICA-OF.lost"
 )
 
@@ -71,22 +70,26 @@ func (l *link) saveSource() {
 	}
 }
 
-// pingedBeyond reports whether a ping has shown that the primary had synced its log beyond off, and
-// saves a positive result. No record shows that for the last writes before an idle period.
-func (c *linkConn) pingedBeyond(off engine.Offset) bool {
-	m := c.l.m
+// lacksLostData reports whether the primary has none of the data of a loss that saveLoss recorded.
+func (c *linkConn) lacksLostData(f fork) bool {
+	var lost engine.Offset
+	saved, _ := c.l.m.readFile(lossFile)
+	_, err := fmt.Sscan(saved, &lost)
+	return err == nil && saved == c.lossRecord(lost) && f.at <= lost
+}
+
+func (c *linkConn) lossRecord(off engine.Offset) string {
 	end, link := c.store.Log().Tail()
-	loss := fmt.Sprint(off, end, link)
-	if saved, _ := m.readFile(lossFile); saved == loss {
-		return true
+	return fmt.Sprint(off, end, link)
+}
+
+// saveLoss records that the primary has lost the data after off. The evidence may be only a ping,
+// and it does not apply to a later primary that inherits the loss.
+func (c *linkConn) saveLoss(off engine.Offset) {
+	m := c.l.m
+	if err := fsutil.ReplaceFile(m.o.FS, m.path(lossFile), []byte(c.lossRecord(off))); err != nil {
+		m.o.Logger.Warn("replication: failed to record the primary's data loss; this replica may sync after a restart or a failover", "err", err)
 	}
-	if m.primarySynced.Load() <= off {
-		return false
-	}
-	if err := fsutil.ReplaceFile(m.o.FS, m.path(lossFile), []byte(loss)); err != nil {
-		m.o.Logger.Warn("replication: failed to record the primary's data loss; this replica will sync if it restarts", "err", err)
-	}
-	return true
 }
 
 // forgetSource removes the files when the node becomes a primary.

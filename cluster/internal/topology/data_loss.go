@@ -33,9 +33,13 @@ func (t *Table) DataLost() bool { return t.me().Lost }
 // has none of its shard's data.
 func (t *Table) LogEpoch() uint64 { return t.logEpoch }
 
-// SamePrimary reports whether this node's log continues its shard's current grant.
+// SamePrimary reports whether this node's log continues its shard's current grant. A replica that
+// the Raft group has forgotten still follows the primary of its former shard.
 func (t *Table) SamePrimary() bool {
 	s := t.ShardOf(t.self)
+	if s == nil {
+		s = t.ShardOf(t.me().Primary)
+	}
 	return s != nil && t.logEpoch != 0 && s.Epoch == t.logEpoch
 }
 

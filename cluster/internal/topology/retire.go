@@ -14,6 +14,7 @@ import (
 //
 //   - it has dropped the data of the migrated slots and has no other keys (if keys were left
 //     behind, the node stays a primary);
+//   - its live replicas are connected, because one that is not may have data that it has lost;
 //   - no slot is being imported, after which it accepts no new imports;
 //   - all replies that wait for its replicas (replication-acks) have been sent.
 //
@@ -72,7 +73,10 @@ func (t *Table) MayRetire() bool {
 		return false
 	}
 	s, to := t.ShardOf(t.self), t.grants.Shard(t.successorShard)
-	return s != nil && to != nil && s != to && s.PendingDrop == nil && t.hasData(to, to.Primary)
+	if s == nil || to == nil || s == to || s.PendingDrop != nil || !t.hasData(to, to.Primary) {
+		return false
+	}
+	return !slices.ContainsFunc(t.liveReplicas(s), func(id slotmap.NodeID) bool { return t.hasData(s, id) && t.peers[id].Unlinked })
 }
 
 // NextRetirement returns the request that moves the next member of this node's shard, or nil if no

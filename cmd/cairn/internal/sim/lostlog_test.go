@@ -56,6 +56,57 @@ func TestPrimaryLosesSyncedLog(t *testing.T) {
 	})
 }
 
+// TestLostDataSurvivesOperations checks that a replica keeps the data that its primary has lost
+// while the cluster changes around it.
+func TestLostDataSurvivesOperations(t *testing.T) {
+	skipVariant(t)
+	t.Parallel()
+	for name, operate := range map[string]func(t *testing.T, primary, replica, spare *Node){
+		"failover to a new replica": func(t *testing.T, primary, _, spare *Node) {
+			moveReplicaTo(t, spare, primary)
+			eventually(t, spare, "CLUSTER", "FAILOVER")
+			awaitRole(t, spare, "master", time.Minute)
+		},
+		"last slot moves": func(t *testing.T, primary, _, spare *Node) {
+			do(t, primary, "CLUSTER", "DELSLOTSRANGE", "1", "16383")
+			eventually(t, spare, "CLUSTER", "ADDSLOTSRANGE", "1", "16383")
+			eventually(t, primary, "GET", tagIn(0))
+			move{primary, spare, 0, 0}.start(t)
+			time.Sleep(20 * time.Second)
+			expectError(t, primary, "MOVED", "GET", tagIn(0))
+		},
+		"replica is removed": func(t *testing.T, primary, replica, spare *Node) {
+			expectError(t, replica, "has lost", "CLUSTER", "REPLICATE", idOf(t, spare))
+			expectError(t, replica, "has lost", "CLUSTER", "RESET", "SOFT")
+			eventually(t, primary, "CLUSTER", "FORGET", idOf(t, replica))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			Run(t, func(t *testing.T, s *Sim) {
+				nodes := oneShard(t, s, 2, 2)
+				primary, replica := nodes[0], nodes[1]
+				snapshot := primary.CopyDisk()
+				storeOldKey(t, primary, 1)
+				storeOldKey(t, primary, 1) // this record shows that the first one was synced
+				killAll(nodes)
+				primary.Disk = snapshot
+				startAll(nodes)
+				poll.Until(t, "the replica keeps its data", func() bool {
+					return info(t, replica, "engine", "replication_primary_lost_data") == "1"
+				})
+				operate(t, primary, replica, nodes[2])
+				time.Sleep(3 * time.Second)
+				replica.Kill()
+				replica.Start()
+				time.Sleep(5 * time.Second)
+				if got := do(t, replica, "CLUSTER", "COUNTKEYSINSLOT", "0"); got != "1" {
+					t.Fatalf("the key is lost: the replica has %s keys", got)
+				}
+			})
+		})
+	}
+}
+
 // corruptAndRepairLog corrupts the first record that contains text in the oldest log segment of a
 // stopped node, and repairs the log.
 func corruptAndRepairLog(n *Node, text string) error {

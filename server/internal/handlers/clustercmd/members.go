@@ -1,12 +1,14 @@
 package clustercmd
 
 import (
+	"errors"
 	"fmt"
 	"net"
 
 	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/types"
+	"github.com/cairndb/cairn/replication"
 	"github.com/cairndb/cairn/server/command"
 )
 
@@ -176,6 +178,11 @@ func clusterRecover(c *command.Ctx) {
 // rejectLastCopy replies with an error if this replica has keys that may exist nowhere else, and
 // reports whether it did. See cluster.Cluster.MayDiscardData.
 func rejectLastCopy(c *command.Ctx, primary string) bool {
+	if link := c.Node.Replication.Status().Link; link != nil && !link.Up && errors.Is(link.Err, replication.ErrPrimaryLostData) {
+		c.Out.Error("ERR Nothing was changed: this replica has data that its master has lost. " +
+			"Promote it with CLUSTER FAILOVER FORCE, or discard the data with CLUSTER RESET HARD")
+		return true
+	}
 	err := c.Node.Cluster.MayDiscardData(primary)
 	if err == nil || !c.Node.HasKeys() {
 		return false
