@@ -24,6 +24,8 @@ var ErrClosed = errors.New("replication: closed")
 type Options struct {
 	// NodeID identifies the node to its primary.
 	NodeID string
+	// CurrentID, if set, overrides NodeID for each connection. CLUSTER RESET HARD changes the ID.
+	CurrentID func() string
 	// Shard returns the ID of the node's shard, and whether the node has that shard's data. The ID is
 	// empty outside a cluster. Shard may be nil.
 	Shard func() (id string, hasData bool)

@@ -235,6 +235,9 @@ func (c *linkConn) handshake() error {
 		nodeID: m.o.NodeID, port: set.Port, addr: set.Address, full: c.l.full,
 		s2: true, functions: true, messages: m.o.OnMessage != nil, maxFormat: engine.MaxFormat,
 	}
+	if m.o.CurrentID != nil {
+		h.nodeID = m.o.CurrentID()
+	}
 	h.end, h.link = log.Tail()
 	h.terms = log.Terms()
 	h.shard, _ = m.shard()

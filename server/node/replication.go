@@ -38,14 +38,14 @@ var replicationSettings = []string{
 
 func newReplication(n *Node) *Replication {
 	r := &Replication{node: n, RDB: newRDBSender()}
-	id := n.RunID
+	var id func() string
 	var samePrimary func() bool
 	if n.Cluster != nil {
-		id = string(n.Cluster.View().Self().ID)
+		id = func() string { return string(n.Cluster.View().Self().ID) }
 		samePrimary = n.Cluster.SamePrimary
 	}
 	r.Manager = replication.NewManager(n.Store, replication.Options{
-		NodeID: id, Shard: n.shardData, FS: n.fs, Dir: n.Config.Dir(), LogSegmentBytes: n.Config.LogSegmentSize(),
+		NodeID: n.RunID, CurrentID: id, Shard: n.shardData, FS: n.fs, Dir: n.Config.Dir(), LogSegmentBytes: n.Config.LogSegmentSize(),
 		Replace: n.replaceStore, Logger: n.Logger, OnMessage: n.primaryMessageHandler(), Dial: n.dialPrimary,
 		SamePrimary: samePrimary,
 	}, r.settings())

@@ -7,7 +7,7 @@ func (n *Node) Link(links []replication.ReplicaStatus) *replication.ReplicaStatu
 	if link := newestLink(links, func(r *replication.ReplicaStatus) bool { return r.NodeID == string(n.ID) }); link != nil {
 		return link
 	}
-	// After CLUSTER RESET HARD, a node connects under its former ID until it restarts.
+	// After CLUSTER RESET HARD, an earlier release connects under its former ID until it restarts.
 	return newestLink(links, func(r *replication.ReplicaStatus) bool {
 		return r.Address == n.IP && r.Port != 0 && (r.Port == n.Port || r.Port == n.TLSPort)
 	})
