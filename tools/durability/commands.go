@@ -21,7 +21,8 @@ type Command struct {
 	Name string
 	// Nodes are the addresses that follow the seed on the command line.
 	Nodes []string
-	// Flag is empty, or --as-replicas for add, --keep-shards for remove, or --force for failover.
+	// Flag is empty, or --as-replicas for add, --keep-shards for remove, or --force or --takeover
+	// for failover.
 	Flag string
 }
 

@@ -13,7 +13,7 @@ import (
 // claimDisk makes a machine's disk the one that the round destroys, if the cluster can do without
 // it.
 func (r *round) claimDisk(m int) bool {
-	if r.destroyed != none || r.recovered || slices.Contains(r.reserved, m) {
+	if r.destroyed != none || r.recovered || slices.Contains(r.reserved, m) || r.resharding && !r.isReplicated(m) {
 		return false
 	}
 	id, err := r.Cluster.Query(r.addr(m), "CLUSTER", "MYID")
@@ -21,6 +21,13 @@ func (r *round) claimDisk(m int) bool {
 		r.destroyed, r.destroyedID = m, id.Text
 	}
 	return err == nil
+}
+
+// isReplicated reports whether a node is a replica, or a primary whose replicas have all of its log.
+// During a key-by-key migration, any other primary has the only record of which keys have moved.
+func (r *round) isReplicated(m int) bool {
+	self, _ := r.ownedTags(m)
+	return self.Primary != "" || confirm(r.ledger.senderTo(r.addr(m))) == nil
 }
 
 // wipe empties a node's data directory. The node returns with a new ID.

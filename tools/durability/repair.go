@@ -98,7 +98,7 @@ func (r *round) replaceDestroyed(ctx context.Context, seed int, force bool) erro
 			break
 		}
 		if replicas := replicasOf(table, n.ID); force && len(replicas) > 0 {
-			err = r.operate(ctx, seed, Command{"failover", []string{pick(r.rng, replicas)}, "--force"})
+			err = r.promote(ctx, seed, replicas)
 		}
 		return errors.Join(fmt.Errorf("node%d has lost its data, but is still a primary", r.destroyed), err)
 	}
@@ -110,6 +110,18 @@ func (r *round) replaceDestroyed(ctx context.Context, seed int, force bool) erro
 	}
 	r.destroyed = none
 	return nil
+}
+
+// promote forces a failover to one of a destroyed primary's replicas. It resorts to a takeover if a
+// key-by-key migration has excluded all of them from promotion.
+func (r *round) promote(ctx context.Context, seed int, replicas []string) error {
+	for _, i := range r.rng.Perm(len(replicas)) {
+		err := r.operate(ctx, seed, Command{"failover", replicas[i : i+1], "--force"})
+		if err == nil || !r.resharding || !strings.Contains(err.Error(), "may be missing acknowledged writes") {
+			return err
+		}
+	}
+	return r.operate(ctx, seed, Command{"failover", replicas[:1], "--takeover"})
 }
 
 // servesAgain reports whether a primary that has lost its data but not its ID has replicas again.
