@@ -88,11 +88,13 @@ func (c *backupVerifyCmd) Run(out *output) error {
 	case len(report.Conflicts) > 0:
 		return exitError{exitCorrupt, fmt.Errorf("%s has conflicting histories; choose one with `cairn backup resolve URL --branch ID`", b)}
 	case !c.JSON:
-		restored := ""
+		detail := ""
 		if c.Restore != "" {
-			restored = ", and was restored successfully"
+			detail = ", and was restored successfully"
+		} else if unchecked > 0 {
+			detail = fmt.Sprintf(" as uploaded, but the contents of %d files were not checked", unchecked)
 		}
-		fmt.Fprintf(out.stdout, "%s is intact%s: %d objects, %s; the latest restorable time is %s, %v ago\n", b, restored, v.Objects, human.Bytes(v.Bytes),
+		fmt.Fprintf(out.stdout, "%s is intact%s: %d objects, %s; the latest restorable time is %s, %v ago\n", b, detail, v.Objects, human.Bytes(v.Bytes),
 			repo.FormatTime(report.Newest), time.Since(report.Newest).Round(time.Second))
 	}
 	return nil

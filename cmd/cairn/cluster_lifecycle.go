@@ -70,13 +70,12 @@ func (c *clusterAddCmd) Run(out *output, access *accessFlags) error {
 }
 
 type clusterRemoveCmd struct {
-	target            `embed:""`
-	Nodes             []string `arg:"" name:"node" help:"The nodes to remove, running or lost. To remove a shard, list its primary and its replicas."`
-	KeepShards        bool     `help:"Promote a replica that stays instead of draining its primary."`
-	DrainUnreplicated bool     `hidden:"" help:"Has no effect."`
-	Force             bool     `help:"Proceed even if a shard then lacks the capacity or the replicas to accept writes, or other copies of the data cannot be confirmed."`
-	missingFlag       `embed:""`
-	lifecycleFlags    `embed:""`
+	target         `embed:""`
+	Nodes          []string `arg:"" name:"node" help:"The nodes to remove, running or lost. To remove a shard, list its primary and its replicas."`
+	KeepShards     bool     `help:"Promote a replica that stays instead of draining its primary."`
+	Force          bool     `help:"Proceed even if a shard then lacks the capacity or the replicas to accept writes, or other copies of the data cannot be confirmed."`
+	missingFlag    `embed:""`
+	lifecycleFlags `embed:""`
 }
 
 // Help is shown by "cairn cluster remove --help".

@@ -43,9 +43,6 @@ spec:
             - {{ ternary (printf "--replicas=%d" (int .Values.replicas)) "--keep-shards" $grow }}
             {{- if not $grow }}
             - --ignore-missing
-            {{- if eq (int .Values.replicas) 0 }}
-            - --drain-unreplicated
-            {{- end }}
             {{- end }}
             - --yes
             - --wait=10m
