@@ -49,7 +49,8 @@ func (t *Table) Regrant(at uint64) *epoch.Request {
 	if s == nil || s.Epoch != at || t.Quarantined() {
 		return nil
 	}
-	if p := t.peers[s.Primary]; p == nil || p.failed || p.connRefused || p.Unclean || p.Lost {
+	// The Raft leader replaces the primary in exactly these cases.
+	if p := t.peers[s.Primary]; p == nil || p.failed || p.connRefused || p.Unclean && s.Strict || p.Lost {
 		return nil
 	}
 	return &epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: s.Primary, Expect: s.Epoch}
