@@ -149,6 +149,9 @@ func (d *Daemon) Wait() error {
 	return d.err
 }
 
+// LeftStoreOpen reports, after Done, whether the store was left for the process's exit to release.
+func (d *Daemon) LeftStoreOpen() bool { return d.inUse }
+
 // Fatal returns a channel that is closed if the data directory has been replaced by another one.
 // The process must then exit immediately, because even a graceful shutdown would write into the
 // other directory. The log already contains every acknowledged write.

@@ -212,7 +212,12 @@ func (n *Node) abandon(disk *vfs.MemFS) {
 		n.process = nil
 		p.host.Crash()
 		p.end()
-		n.sim.closing.Go(p.daemon.Kill)
+		n.sim.closing.Go(func() {
+			if p.daemon.Kill(); p.daemon.LeftStoreOpen() {
+				time.Sleep(time.Minute) // until the interrupted command has timed out
+				_ = p.daemon.Store().CloseUnflushed()
+			}
+		})
 	}
 }
 
