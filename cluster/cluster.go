@@ -43,6 +43,8 @@ type Cluster struct {
 	keyHandler atomic.Pointer[func(slotmap.NodeID, []byte) ([]byte, error)]
 
 	wakeup chan struct{} // wakes run
+	// resetMu keeps Reset from reopening the Raft group during or after Close.
+	resetMu wake.Mutex
 }
 
 // Start reads nodes.conf, opens the cluster bus, and contacts the previously known nodes.
@@ -219,6 +221,8 @@ func (c *Cluster) Close() error {
 	if !c.tasks.Stop() {
 		return nil
 	}
+	c.resetMu.Lock()
+	defer c.resetMu.Unlock()
 	c.peers.StopGossip()
 	err := errors.Join(c.group.close(), c.bus.Close())
 	c.tasks.Wait()

@@ -108,6 +108,10 @@ func (c *Cluster) Forget(node string) error {
 	if !c.awaitDrop(func() bool { return shared.Locked(c.table, func(t *topology.Table) bool { return t.Draining(id) }) }) {
 		return topology.ErrDraining
 	}
+	// A node that is forgotten only in memory would return with the next restart, and spread.
+	if err := c.table.Save(); err != nil {
+		return err
+	}
 	if err := c.group.dismiss(id); err != nil {
 		return err
 	}
@@ -123,6 +127,11 @@ func (c *Cluster) Reset(hard bool) error {
 		return err
 	}
 	c.group.leaveShard()
+	c.resetMu.Lock()
+	defer c.resetMu.Unlock()
+	if c.tasks.Context().Err() != nil {
+		return epoch.ErrClosed
+	}
 	c.peers.StopGossip()
 	err := c.group.reset()
 	if err == nil {

@@ -173,3 +173,18 @@ func TestSetSlotRespectsReplicate(t *testing.T) {
 		awaitHealthy(t, nodes, 1)
 	})
 }
+
+// TestForgetOnFullDisk checks that a node keeps listing a peer until it can save its removal.
+func TestForgetOnFullDisk(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 4, 0)
+		id := idOf(t, nodes[3])
+		nodes[1].FillDisk()
+		expectError(t, nodes[1], "no space", "CLUSTER", "FORGET", id)
+		do(t, nodes[1], "CLUSTER", "COUNT-FAILURE-REPORTS", id) // fails for an unknown node
+		s.Heal()
+		eventually(t, nodes[1], "CLUSTER", "FORGET", id)
+		expectError(t, nodes[1], "Unknown node", "CLUSTER", "COUNT-FAILURE-REPORTS", id)
+	})
+}
