@@ -121,6 +121,11 @@ func (g *Group) answerLeave(d *decoder) []byte {
 		return nil
 	}
 	if m == nil || !m.isLeader() {
+		// A forgotten node may have missed its removal, and cannot connect to the leader. A response
+		// on an old connection would make it wait for a quorum indefinitely.
+		if g.view.Load().node(node) == nil && !has(g.Table().Voters, node) {
+			return nil
+		}
 		return g.notLeader(m)
 	}
 	if node == g.o.Self {

@@ -95,6 +95,22 @@ func TestVotersLeaveSequentially(t *testing.T) {
 	})
 }
 
+// TestFollowerIgnoresForgottenVoter checks that a voter that has missed its own removal gets no
+// response that suggests a lost quorum.
+func TestFollowerIgnoresForgottenVoter(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.form()
+		follower := c.nodes[(slices.Index(c.nodes, c.leader())+1)%len(c.nodes)]
+		for id, want := range map[slotmap.NodeID]bool{follower.id: true, slotmap.NewNodeID(): false} {
+			if got := follower.get().answer(t.Context(), callLeave, id.Append(nil)); (got != nil) != want {
+				t.Errorf("%s: got %v, want a response: %v", id, got, want)
+			}
+		}
+	})
+}
+
 // TestNeededVoterStays checks that a voter needed for quorum fails to leave promptly and keeps
 // voting.
 func TestNeededVoterStays(t *testing.T) {
