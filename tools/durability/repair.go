@@ -38,9 +38,13 @@ func (r *round) repair(ctx context.Context) error {
 	defer cancel()
 	for began, last := time.Now(), ""; ; {
 		pending := r.command
-		err := errors.Join(r.replaceDestroyed(limited, seed, time.Since(began) > forceAfter), r.closeSlots(limited, seed), r.resume(limited, seed))
+		err := errors.Join(r.replaceDestroyed(limited, seed, time.Since(began) > forceAfter), r.tidySlots(limited, seed), r.resume(limited, seed))
 		if r.command != pending {
 			began = time.Now()
+		}
+		if time.Since(began) > forceAfter && r.lostQuorum(err) {
+			r.recovered = true
+			err = errors.Join(err, r.operate(limited, seed, Command{Name: "recover"}))
 		}
 		if err == nil {
 			err = r.settle(limited, seed)
@@ -57,6 +61,13 @@ func (r *round) repair(ctx context.Context) error {
 			return fmt.Errorf("violation: the cluster is not repaired %v after the faults ended: %w", repairTimeout, err)
 		}
 	}
+}
+
+// lostQuorum reports whether err shows that a voter's disk was destroyed just after a command had
+// removed another of three voters, and before the Raft group had replaced that one.
+func (r *round) lostQuorum(err error) bool {
+	removes := r.command != nil && (r.command.Name == "remove" || r.command.Name == "replace")
+	return removes && r.destroyed != none && err != nil && strings.Contains(err.Error(), "only 1 of 2 voters")
 }
 
 // retireCorrupt erases the corrupt node, after a planned failover if it is a primary with connected
@@ -129,6 +140,29 @@ func (r *round) promote(ctx context.Context, seed int, replicas []string) error 
 func (r *round) servesAgain(n lincheck.NodeInfo) bool {
 	_, err := connectedMembers(r.ledger.senderTo(n.Address))
 	return err == nil
+}
+
+// tidySlots closes the open slots. After a recovery, it also deletes the data that a source shard
+// has kept of migrated slots. Verification fails if that was the only copy.
+func (r *round) tidySlots(ctx context.Context, seed int) (err error) {
+	if err := r.closeSlots(ctx, seed); err != nil || !r.recovered {
+		return err
+	}
+	for _, m := range r.running(r.inUse) {
+		self, owned := r.ownedTags(m)
+		for _, tag := range r.ledger.Tags() {
+			if self.ID == "" || self.Primary != "" || slices.Contains(owned, tag) {
+				continue
+			}
+			slot := strconv.Itoa(int(slotOf(tag)))
+			if count, _ := r.Cluster.Query(r.addr(m), "CLUSTER", "COUNTKEYSINSLOT", slot); count.Int() > 0 {
+				_, trimErr := r.Cluster.Query(r.addr(m), "CLUSTER", "TRIMSLOTS", slot, slot)
+				r.Logf("trimming slot %s on node%d: %v", slot, m, trimErr)
+				err = errors.Join(err, trimErr)
+			}
+		}
+	}
+	return err
 }
 
 // closeSlots completes interrupted key-by-key migrations. Like "redis-cli --cluster fix", it knows
@@ -213,7 +247,7 @@ func (r *round) settle(ctx context.Context, seed int) error {
 		return errors.Join(fmt.Errorf("one of the shards %v has no replica", shards), err)
 	}
 	r.shards = shards
-	return r.closeSlots(ctx, seed) // a node may have been promoted since the last call
+	return r.tidySlots(ctx, seed) // a node may have been promoted since the last call
 }
 
 // checkSettled returns an error unless a node agrees on the shards, migrates no slots, and has a
