@@ -150,6 +150,8 @@ type round struct {
 	inUse   []int        // the members, and the spares that the round has started
 	stopped map[int]bool // machines whose node was stopped on purpose
 	full    map[int]bool // machines with a full disk
+	// restarted lists the machines that were down at some time.
+	restarted []int
 	// destroyed is the machine whose disk was wiped or corrupted, or none.
 	destroyed   int
 	destroyedID string // its node ID at that time

@@ -160,6 +160,7 @@ func (r *round) start(machines ...int) error {
 		switch err := r.Testbed.Start(m); {
 		case err == nil:
 			delete(r.stopped, m)
+			r.restarted = append(r.restarted, m)
 		case r.diskIsFaulty(m):
 			r.Logf("node%d failed to start on its faulty disk: %v", m, err)
 		default:

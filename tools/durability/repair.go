@@ -211,9 +211,20 @@ func (r *round) resume(ctx context.Context, seed int) error {
 	}
 	// A failover or a replica migration may have given a new node another role than was requested.
 	if err := r.operate(ctx, seed, *r.command); err != nil && !strings.Contains(err.Error(), "is already in the cluster") {
-		return err
+		return errors.Join(err, r.eraseFormerPrimary(err))
 	}
 	r.command = nil
+	return nil
+}
+
+// eraseFormerPrimary erases a primary that was removed while it was down and has returned, if a
+// command's error leaves that to the operator.
+func (r *round) eraseFormerPrimary(advice error) error {
+	for _, m := range r.restarted {
+		if strings.Contains(advice.Error(), r.addr(m)+" is a former primary") {
+			return r.erase(m)
+		}
+	}
 	return nil
 }
 
