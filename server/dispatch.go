@@ -49,8 +49,10 @@ func (x *executor) dispatch(c *conn, args [][]byte) verdict {
 	if text := c.PrimaryRedirect(x.node, cmd); text != "" {
 		return x.redirect(c, cmd, text)
 	}
-	if x.node.Loading() && cmd.AwaitsStore() && !c.InMulti {
-		return c.delayUntil(x.node.Opened())
+	if x.node.Loading() {
+		if v := x.withoutStore(c, cmd, args); v != proceed {
+			return v
+		}
 	}
 	if text := x.rejection(cmd); text != "" {
 		return x.reject(c, cmd, text)
@@ -84,15 +86,31 @@ func (x *executor) dispatch(c *conn, args [][]byte) verdict {
 	return x.locked(c, cmd, args)
 }
 
+// withoutStore handles a request while the store is being replaced. It returns proceed if the
+// request needs no store. As in Redis, a redirect takes precedence over LOADING: a former primary
+// replaces its store just when clients have yet to learn of its successor.
+func (x *executor) withoutStore(c *conn, cmd *command.Command, args [][]byte) verdict {
+	var n footprint
+	switch {
+	case cmd.AwaitsStore() && !c.InMulti:
+		return c.delayUntil(x.node.Opened())
+	case cmd.Name == "exec":
+		n = x.queueFootprint(c, cmd, args)
+	case cmd.Name == "watch" || cmd.Flags&command.Loading == 0 && !cmd.IgnoresStore():
+		n = x.footprint(c, cmd, args)
+	default:
+		return proceed
+	}
+	if v := x.admitOrRedirect(c, cmd, &n, checkOwner); v != proceed {
+		return v
+	}
+	return x.reject(c, cmd, resp.ErrLoading)
+}
+
 // rejection returns the error reply if cmd cannot be served because the node is a replica or has
 // too few replicas. A cluster replica redirects writes to its primary instead of rejecting them.
 func (x *executor) rejection(cmd *command.Command) string {
-	write := cmd.Flags&command.Write != 0
-	switch {
-	case x.node.Loading() && (cmd.Flags&command.Loading == 0 && !cmd.IgnoresStore() || cmd.Name == "exec" || cmd.Name == "watch"):
-		// EXEC and WATCH read data.
-		return resp.ErrLoading
-	case write && !x.node.View().Enabled():
+	if cmd.Flags&command.Write != 0 && !x.node.View().Enabled() {
 		if text := x.node.Replication.WriteRejection(); text != "" {
 			return text
 		}
@@ -348,6 +366,23 @@ func (x *executor) footprint(c *conn, cmd *command.Command, args [][]byte) (n fo
 	n.cmd, n.args, n.keys, n.slots = cmd, args, x.keys[:0], x.slots[:0]
 	n.write, n.world, n.adds, n.flags = cmd.Writes(x.node), cmd.Flags&command.World != 0, cmd.MayGrow(), cmd.Flags
 	x.addKeys(&n, c.DB, cmd, args)
+	return n
+}
+
+// queueFootprint collects the keys of the commands that EXEC would run.
+func (x *executor) queueFootprint(c *conn, cmd *command.Command, args [][]byte) footprint {
+	n := footprint{cmd: cmd, args: args, queue: c.Queue, keys: x.keys[:0], slots: x.slots[:0]}
+	db := c.DB
+	for i, q := range c.Queue {
+		from := len(n.keys)
+		x.addKeys(&n, db, q.Cmd, q.Args)
+		db = q.DBAfter(x.node, db)
+		for k := range n.keys[from:] {
+			n.keys[from+k].queued = int32(i)
+		}
+		n.flags |= q.Cmd.Flags & (command.Write | command.Asking | command.DenyOOM | command.FollowsLinks | command.UsesIndexes)
+		n.adds = n.adds || q.Cmd.MayGrow()
+	}
 	return n
 }
 
@@ -616,18 +651,7 @@ func (x *executor) exec(c *conn, cmd *command.Command, args [][]byte) verdict {
 	if queued.Mixed() {
 		return x.reject(c, cmd, resp.ErrMixedExec)
 	}
-	n := footprint{cmd: cmd, args: args, queue: c.Queue, keys: x.keys[:0], slots: x.slots[:0]}
-	db := c.DB
-	for i, q := range c.Queue {
-		from := len(n.keys)
-		x.addKeys(&n, db, q.Cmd, q.Args)
-		db = q.DBAfter(x.node, db)
-		for k := range n.keys[from:] {
-			n.keys[from+k].queued = int32(i)
-		}
-		n.flags |= q.Cmd.Flags & (command.Write | command.Asking | command.DenyOOM | command.FollowsLinks | command.UsesIndexes)
-		n.adds = n.adds || q.Cmd.MayGrow()
-	}
+	n := x.queueFootprint(c, cmd, args)
 	// queued.Slots also includes the slots of the watched keys.
 	n.slots = queued.Slots
 	n.write, n.world = queued.Write, queued.World || n.world
