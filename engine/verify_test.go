@@ -3,6 +3,7 @@ package engine
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -181,20 +182,48 @@ func TestCorruptSlotIsNotExported(t *testing.T) {
 	}
 }
 
+// TestCorruptManifestDeletesNoTables checks that a failed start leaves the store recoverable.
 func TestCorruptManifestDeletesNoTables(t *testing.T) {
 	t.Parallel()
-	fs := vfs.NewMem()
-	o := testOptions(fs)
+	intact := vfs.NewMem()
+	o := testOptions(intact)
 	o.LogBacklogBytes, o.RecordCacheBytes, o.MemTableBytes = 1, 16<<20, 4<<20
 	s := openTest(t, "d", o)
 	fill(t, s, 3000)
 	noError(t, s.Close())
-	manifest := largestFile(t, fs, "d/store", "MANIFEST-*")
-	flip(t, fs, manifest, 0.5)
-	if _, err := Open("d", o); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), fs.PathBase(manifest)) {
-		t.Fatalf("got %v, want ErrCorrupt for %s", err, manifest)
+	manifest := largestFile(t, intact, "d/store", "MANIFEST-*")
+	f, err := intact.Open(manifest)
+	noError(t, err)
+	content, err := io.ReadAll(f)
+	noError(t, errors.Join(err, f.Close()))
+	names, err := intact.List("d/store")
+	noError(t, err)
+	marker := "d/store/" + names[slices.IndexFunc(names, func(name string) bool { return strings.HasPrefix(name, "marker.manifest.") })]
+
+	for name, damage := range map[string]func(fs vfs.FS){
+		"flipped bit": func(fs vfs.FS) { flip(t, fs, manifest, 0.5) },
+		"torn":        func(fs vfs.FS) { noError(t, fsutil.WriteFile(fs, manifest, content[:len(content)/2])) },
+		"first record": func(fs vfs.FS) {
+			noError(t, fsutil.WriteFile(fs, manifest, content[:7+binary.LittleEndian.Uint16(content[4:])]))
+		},
+		"missing marker": func(fs vfs.FS) { noError(t, fs.Remove(marker)) },
+	} {
+		o.FS = vfs.NewMem()
+		_, err := vfs.Clone(intact, o.FS, "d", "d")
+		noError(t, err)
+		damage(o.FS)
+		if _, err := Open("d", o); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "MANIFEST-") {
+			t.Fatalf("%s: got %v, want ErrCorrupt for the MANIFEST", name, err)
+		}
+		if name != "first record" { // that is indistinguishable from missing log segments
+			if _, err := PlanLogRepair("d", o); !errors.Is(err, ErrCorrupt) {
+				t.Fatalf("%s: planning a log repair: got %v, want ErrCorrupt", name, err)
+			}
+		}
+		if name == "missing marker" { // as the error advises
+			noError(t, fsutil.WriteFile(o.FS, "d/store/marker.manifest.000001."+o.FS.PathBase(manifest), nil))
+		}
+		noError(t, fsutil.WriteFile(o.FS, manifest, content))
+		wantKeys(t, openTest(t, "d", o), 3000)
 	}
-	flip(t, fs, manifest, 0.5)
-	s = openTest(t, "d", o)
-	wantKeys(t, s, 3000)
 }

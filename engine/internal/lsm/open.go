@@ -1,10 +1,12 @@
 package lsm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	iofs "io/fs"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -95,13 +97,15 @@ func (d *DB) pebbleOptions() *pebble.Options {
 // inspect determines the comparer and checks the files of an existing store, before it is opened.
 func (d *DB) inspect() error {
 	found, err := pebble.Peek(d.o.Dir, d.fs)
-	if errors.Is(err, iofs.ErrNotExist) || err == nil && !found.Exists {
+	switch {
+	case errors.Is(err, iofs.ErrNotExist):
 		return nil
+	case err != nil:
+		return err
+	case !found.Exists:
+		return d.checkUnused()
 	}
-	if err == nil {
-		d.comparer, err = comparerOf(d.fs, found.OptionsFilename)
-	}
-	if err != nil {
+	if d.comparer, err = comparerOf(d.fs, found.OptionsFilename); err != nil {
 		return err
 	}
 	po := d.pebbleOptions()
@@ -113,17 +117,34 @@ func (d *DB) inspect() error {
 	return errors.Join(d.checkManifest(db, found.ManifestFilename), d.checkBlobFiles(db), db.Close())
 }
 
-// checkManifest fails if the MANIFEST has an invalid record, unless the log can replace all that
-// follows, as it can after a torn write. Pebble ignores the rest of such a MANIFEST, and would
-// delete the tables that it lists.
+// checkUnused fails if a directory without a current MANIFEST has tables. Pebble would create an
+// empty store there, and delete them.
+func (d *DB) checkUnused() error {
+	names, err := d.fs.List(d.o.Dir)
+	isData := func(name string) bool {
+		return strings.HasSuffix(name, storefs.TableSuffix) || strings.HasSuffix(name, storefs.BlobSuffix)
+	}
+	if err != nil || !slices.ContainsFunc(names, isData) {
+		return err
+	}
+	return fmt.Errorf("%w: the store has SSTables, but its file marker.manifest.* is missing. If only that file was lost, "+
+		"create an empty file marker.manifest.000001.MANIFEST-N, where MANIFEST-N is the store's newest MANIFEST", storeerr.ErrCorrupt)
+}
+
+// checkManifest fails unless the log continues the store that the MANIFEST describes. Pebble takes
+// an invalid record or a truncation for the MANIFEST's end, and deletes the tables that later
+// records list. That is harmless only if the log can replace them, as it can after a torn write.
 func (d *DB) checkManifest(db *pebble.DB, path string) error {
 	if d.o.Log == nil {
 		return nil
 	}
-	if applied, err := (&DB{DB: db}).AppliedOffset(false); err == nil && applied >= d.o.Log.Start() {
+	applied, err := (&DB{DB: db}).AppliedOffset(false)
+	if err == nil && applied >= d.o.Log.Start() {
 		return nil
 	}
-	return VerifyFile(context.Background(), d.o.FS, path)
+	return cmp.Or(VerifyFile(context.Background(), d.o.FS, path), err, fmt.Errorf(
+		"%w: the store has applied the log up to offset %d, but the log holds %d to %d: a log segment is missing, or %s is truncated",
+		storeerr.ErrCorrupt, applied, d.o.Log.Start(), d.o.Log.End(), d.fs.PathBase(path)))
 }
 
 // openPebble opens Pebble, and abandons the attempt at the first fatal error. Our logger's Fatalf

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	iofs "io/fs"
 	"math"
 	"strings"
 	"sync"
@@ -62,6 +63,18 @@ func VerifyFile(ctx context.Context, fs vfs.FS, path string) error {
 		return err
 	}
 	return fmt.Errorf("%w: file %s: %w", storeerr.ErrCorrupt, name, err)
+}
+
+// VerifyManifest verifies the current MANIFEST of the store in dir, if there is one.
+func VerifyManifest(fs vfs.FS, dir string) error {
+	found, err := pebble.Peek(dir, fs)
+	switch {
+	case errors.Is(err, iofs.ErrNotExist) || err == nil && !found.Exists:
+		return nil
+	case err != nil:
+		return err
+	}
+	return VerifyFile(context.Background(), fs, found.ManifestFilename)
 }
 
 // watchedFile records I/O errors and cancellation, which Pebble's decoders do not reliably
