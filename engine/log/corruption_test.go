@@ -7,9 +7,11 @@ import (
 	"hash/crc32"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/tools/bubble"
 	"github.com/cairndb/cairn/tools/seeds"
 )
 
@@ -74,6 +76,39 @@ func TestFlippedBit(t *testing.T) {
 			}
 		}
 		writeFile(t, fs, name, good)
+	}
+}
+
+// TestFlippedBitInOldTail checks that records do not remain a possible torn tail just because no
+// later record shows that they were synced.
+func TestFlippedBitInOldTail(t *testing.T) {
+	t.Parallel()
+	for name, busyReplica := range map[string]bool{"idle": false, "busy replica": true} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				fs := newMem(t)
+				l := openTest(t, fs, Options{Policy: EverySec, Foreign: busyReplica, SegmentSize: 1 << 20})
+				appendN(t, l, 0, 5)
+				if err := l.Sync(); err != nil { // the first sync of a segment is always recorded
+					t.Fatal(err)
+				}
+				appendN(t, l, 5, 10)
+				last := segmentHeaderSize + l.End() - 1
+				for i := 10; i < 70; i++ {
+					if time.Sleep(100 * time.Millisecond); busyReplica {
+						appendN(t, l, i, i+1)
+					}
+				}
+				kill(l)
+				file := segmentFiles(t, fs)[0]
+				content := readFile(t, fs, file)
+				content[last] ^= 1
+				writeFile(t, fs, file, content)
+				if _, err := Open(testDir, Options{FS: fs, ReadOnly: true}); !errors.Is(err, ErrCorrupt) {
+					t.Fatalf("got %v, want ErrCorrupt", err)
+				}
+			})
+		})
 	}
 }
 

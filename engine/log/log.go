@@ -158,6 +158,8 @@ type Log struct {
 	// savedNewest is the newest segment recorded in the state file, or noSegment. Guarded by
 	// syncMu.
 	savedNewest uint64
+	// savedSynced is the synced offset recorded in the state file.
+	savedSynced atomic.Uint64
 
 	mu sync.Mutex
 	// cond is signalled when writing, preparing or writeErr changes.
@@ -267,6 +269,7 @@ func (l *Log) adopt(r *recovery) {
 		l.segs = append(l.segs, &segment{start: f.start, reserved: used, nameSynced: true, sealed: true, foreign: f.header.foreign})
 	}
 	l.link, l.terms, l.savedNewest = r.link, r.terms, r.state.newest
+	l.savedSynced.Store(r.state.synced)
 	l.foreign = r.last >= 0 && r.segs[r.last].header.foreign
 	if len(r.segs) > 0 {
 		l.start.Store(r.segs[0].start)
@@ -420,6 +423,7 @@ func (l *Log) saveState(synced uint64) error {
 		return err
 	}
 	l.savedNewest = s.newest
+	l.savedSynced.Store(synced)
 	return nil
 }
 

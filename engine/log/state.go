@@ -34,11 +34,12 @@ const (
 //	cut 4000           present only while Rewind truncates the log at this offset
 //	crc32c 0a1b2c3d    checksum of all preceding lines
 //
-// The file is replaced atomically by a rename on clean shutdown, when a term starts, and when a
-// segment is first synced (before any of its records counts as synced). This makes the loss of the
-// last segments detectable, since no other segment refers to them. The log tolerates an outdated
-// file, because each term is also stored in the record that started it and in the headers of the
-// segments created during it. Version 1 has no segment line.
+// The file is replaced atomically by a rename on clean shutdown, when a term starts, when no record
+// shows the synced offset (see Log.recordSynced), and when a segment is first synced (before any of
+// its records counts as synced). This makes the loss of the last segments detectable, since no
+// other segment refers to them. The log tolerates an outdated file, because each term is also
+// stored in the record that started it and in the headers of the segments created during it.
+// Version 1 has no segment line.
 type state struct {
 	synced uint64
 	newest uint64 // noSegment if unknown

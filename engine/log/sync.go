@@ -203,6 +203,7 @@ func (l *Log) WaitStable(ctx context.Context, off uint64) error {
 func (l *Log) runSyncer() {
 	tick := time.NewTicker(l.o.SyncInterval)
 	defer tick.Stop()
+	var progress syncProgress
 	for {
 		ticked := false
 		select {
@@ -213,6 +214,7 @@ func (l *Log) runSyncer() {
 		case <-l.wakeSyncer:
 		}
 		if ticked {
+			l.recordSynced(&progress)
 			l.retry()
 		}
 		if l.syncNeeded(ticked) {
@@ -221,6 +223,33 @@ func (l *Log) runSyncer() {
 				l.callWaiters()
 			}
 		}
+	}
+}
+
+// foreignStateTicks is how many SyncIntervals may pass before a busy replica records its synced
+// offset.
+const foreignStateTicks = 10
+
+// syncProgress is the syncer's memory of earlier ticks.
+type syncProgress struct {
+	synced uint64 // at the last tick
+	behind int    // the number of consecutive ticks at which the state file was behind
+}
+
+// recordSynced marks the state file as outdated if no record will show the synced offset, because
+// the log is idle or its records are another node's. Open would otherwise take corruption of those
+// records for a torn tail, however old they are.
+func (l *Log) recordSynced(p *syncProgress) {
+	synced := l.synced.Load()
+	idle := synced == p.synced
+	if p.synced = synced; synced <= l.savedSynced.Load() {
+		p.behind = 0
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if p.behind++; idle || l.foreign && p.behind >= foreignStateTicks {
+		l.stateDirty, p.behind = true, 0
 	}
 }
 
