@@ -163,6 +163,21 @@ func (a *Acks) Reached(n int, level Level) engine.Offset {
 	return offs[len(offs)-n]
 }
 
+// least returns the highest offset that all connected replicas have acknowledged. It returns 0 if
+// ids is empty, or if one of them is not connected.
+func (a *Acks) least(ids []string, level Level) engine.Offset {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(ids) == 0 || slices.ContainsFunc(ids, func(id string) bool { return a.replicas[id] == nil }) {
+		return 0
+	}
+	least := engine.Offset(math.MaxUint64)
+	for _, r := range a.replicas {
+		least = min(least, r.state[level])
+	}
+	return least
+}
+
 // OnAcked calls fn once: with nil when n replicas have the log up to off, or with ErrClosed if the
 // manager is closed first. fn runs on one of the manager's goroutines, or immediately on the
 // caller's if the condition already holds, and must not block. cancel unregisters fn and reports

@@ -42,12 +42,12 @@
 //	                                      a full sync (also the reply to R if that is cheaper);
 //	                                      where and why the histories diverge (guard.go)
 //	  L log       offset(8) bytes         part of the log, not aligned to record boundaries
-//	  P ping      end(8) stamp(8) behind(8) [synced(8)]
+//	  P ping      end(8) stamp(8) behind(8) [synced(8) [settled(8)]]
 //	                                      the primary's written offset when the ping was sent, the
 //	                                      stamp of the last acknowledgement received before that,
 //	                                      and the staleness of the primary's own data in
-//	                                      nanoseconds, negative if unknown; its synced offset,
-//	                                      or 0 if it is a replica
+//	                                      nanoseconds, negative if unknown; its synced offset
+//	                                      and its shard's (settled.go), or 0 if it is a replica
 //	  F files     last(1) n×[size(8) length(1) name]
 //	  C chunk     file(4) offset(8) bytes
 //	  E end       file(4) crc(4)          checksum of the entire file

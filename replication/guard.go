@@ -13,7 +13,8 @@ import (
 // A replica discards the records that its primary lacks. That is correct after a failover, and
 // after a power failure in which the primary lost records that it had not synced. But if the same
 // primary returns without data that it had synced, the replica may have the last copy. It then
-// keeps its data and does not sync until an operator has chosen between the two histories.
+// keeps its data and does not sync until an operator has chosen between the two histories. It does
+// the same if any primary lacks data that the whole shard had synced (settled.go).
 
 // ErrPrimaryLostData is the LinkStatus.Err of a replica that does not sync because it has data that
 // its primary has lost.
@@ -34,7 +35,7 @@ const (
 	forkPromotion                  // also if the logs have not diverged
 	forkRestart
 	forkLogRepair
-	forkUpstream // the primary is itself a replica, and has accepted the history of its own primary
+	forkUpstream // the primary is itself a replica, and has discarded records for its own primary
 )
 
 // fork is the end of the history that a replica shares with its primary.
@@ -43,8 +44,8 @@ type fork struct {
 	cause forkCause
 }
 
-// findFork compares the primary's position with the replica's. relays indicates that the primary is
-// a replica which has accepted the history of its own primary.
+// findFork compares the primary's position with the replica's. relays is the primary's result of
+// Manager.relays.
 func findFork(primary, replica position, relays bool) fork {
 	f := fork{wal.CommonPoint(primary.terms, primary.end, replica.terms, replica.end), forkPromotion}
 	i := slices.IndexFunc(primary.terms, func(t wal.Term) bool { return t.Start == f.at })
@@ -66,12 +67,13 @@ func promotedSince(terms []wal.Term, off engine.Offset) bool {
 	})
 }
 
-// relays reports whether this node has accepted the history of its current primary. That its store
-// is a follower does not show this: so is the store of a primary that waits for its lease.
+// relays reports whether this node has discarded records to accept the history of its current
+// primary. A node that started empty accepts any history, so that proves nothing. Nor does a store
+// that is a follower: so is the store of a primary that waits for its lease.
 func (m *Manager) relays() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.link != nil && m.link.accepted.Load()
+	return m.link != nil && m.link.accepted.Load() && m.discarded.Load()
 }
 
 // checkDecision returns ErrPrimaryLostData if carrying out the primary's decision could destroy the
@@ -83,6 +85,8 @@ func (c *linkConn) checkDecision(mode mode, f fork) error {
 	case c.lacksLostData(f) && (l.m.o.SamePrimary != nil || l.samePrimary()):
 		// In a cluster, a change of primary is not an operator's request to replace the data.
 		loss = fmt.Sprintf("its log lacks offsets %d to %d", f.at, c.store.End())
+	case c.lacksSettledData(mode, f):
+		loss = fmt.Sprintf("its log lacks records after offset %d that all members of the shard had synced", f.at)
 	case !l.samePrimary() && !c.sameWriter(f):
 	case mode == modeFull && f.cause == forkUnknown: // so is f.at
 		return l.refusal
@@ -95,8 +99,16 @@ func (c *linkConn) checkDecision(mode mode, f fork) error {
 	l.refusal = nil
 	if loss != "" {
 		l.refusal = fmt.Errorf("%w: %s; keeping the data, see cairn cluster status", ErrPrimaryLostData, loss)
+	} else if f.at < c.store.End() && hasData(c.store) {
+		l.m.discarded.Store(true)
 	}
 	return l.refusal
+}
+
+// lacksSettledData reports whether the primary's history diverges before the settled offset.
+func (c *linkConn) lacksSettledData(mode mode, f fork) bool {
+	known := mode != modeFull || f.cause != forkUnknown
+	return known && f.at > 0 && f.at < c.l.m.loadSettled(c.store)
 }
 
 // clearRefusal stops reporting an earlier refusal while the sync that follows it is running.

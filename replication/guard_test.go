@@ -118,6 +118,27 @@ func TestChainWaitsForEmptyReplica(t *testing.T) {
 	converge(t, a, b, c)
 }
 
+// TestChainKeepsTheLastCopy wipes all nodes of a chain but the last.
+func TestChainKeepsTheLastCopy(t *testing.T) {
+	t.Parallel()
+	a, b, c := newNode(t, "a"), newNode(t, "b"), newNode(t, "c")
+	a.put(0, 100, 100)
+	b.followByName(a)
+	c.followByName(b)
+	converge(t, a, b, c)
+	all := c.digest()
+	for _, n := range []*node{b, a} {
+		n.kill()
+		n.o.FS, n.dir = vfs.NewMem(), "/data"
+		n.start()
+	}
+	a.put(1000, 1200, 100)
+	b.followByName(a)
+	converge(t, a, b)
+	c.followByName(b)
+	c.expectKept(all, ErrPrimaryLostData.Error())
+}
+
 func TestWaitingReplicaGetsTheReason(t *testing.T) {
 	t.Parallel()
 	b, c := newNode(t, "b", func(n *node) { n.o.Follow = true }), newNode(t, "c")

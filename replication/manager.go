@@ -29,6 +29,9 @@ type Options struct {
 	// Shard returns the ID of the node's shard, and whether the node has that shard's data. The ID is
 	// empty outside a cluster. Shard may be nil.
 	Shard func() (id string, hasData bool)
+	// Members returns the node IDs of the other members of this primary's shard, including those
+	// that are down. It is nil outside a cluster.
+	Members func() []string
 	// Dir and FS locate the store's directory.
 	Dir string
 	FS  vfs.FS
@@ -108,6 +111,9 @@ type Manager struct {
 	// primarySynced is the offset up to which pings have shown that the writer of this node's log
 	// has synced it. It outlives a link, because every election stops the link.
 	primarySynced atomic.Uint64
+	settled       settledOffset
+	// discarded is set once this node has agreed to discard records that its primary lacks.
+	discarded atomic.Bool
 
 	filling     atomic.Bool
 	smallRepair int64 // defaults to the constant; tests change it under mu

@@ -48,6 +48,7 @@ type session struct {
 	lastAck atomic.Int64  // Unix nanoseconds
 	stamp   atomic.Uint64 // timestamp of the last ack, by the replica's clock
 	sentEnd atomic.Uint64
+	settled atomic.Uint64 // the last result of Manager.settle
 	// prefixes receives the parts of a checkpoint's files that the replica already has.
 	prefixes chan []filePrefix
 	// repairs receives the slots that the replica requests when it cannot simply truncate its log.
@@ -308,6 +309,7 @@ func (s *session) ping(ctx context.Context) error {
 		if _, err := s.store.Log().Flush(); err != nil && !errors.Is(err, wal.ErrStalled) {
 			return err
 		}
+		s.settled.Store(s.m.settle(s.store))
 		if err := s.sendPing(0); err != nil {
 			return err
 		}
@@ -321,7 +323,7 @@ func (s *session) online() bool { return sessionState(s.state.Load()) == stateOn
 
 // sendPing sends the written offset, the timestamp of the latest acknowledgement received before
 // that offset was read, this node's own staleness if it is a replica, and otherwise its synced
-// offset.
+// and settled offsets.
 func (s *session) sendPing(flags byte) error {
 	echo, behind, synced := s.stamp.Load(), time.Duration(0), uint64(0)
 	if s.store.Following() {
@@ -330,7 +332,7 @@ func (s *session) sendPing(flags byte) error {
 		synced = s.store.Log().Synced()
 	}
 	end := s.store.Log().Written() // read last, so it is no older than echo and behind
-	return s.w.write(framePing, flags, u64(end), u64(echo), u64(uint64(behind)), u64(synced))
+	return s.w.write(framePing, flags, u64(end), u64(echo), u64(uint64(behind)), u64(synced), u64(s.settled.Load()))
 }
 
 // requestAck makes the session request an acknowledgement from its replica.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/notice"
@@ -40,14 +41,16 @@ func newReplication(n *Node) *Replication {
 	r := &Replication{node: n, RDB: newRDBSender()}
 	var id func() string
 	var samePrimary func() bool
+	var members func() []string
 	if n.Cluster != nil {
 		id = func() string { return string(n.Cluster.View().Self().ID) }
 		samePrimary = n.Cluster.SamePrimary
+		members = r.shardMembers
 	}
 	r.Manager = replication.NewManager(n.Store, replication.Options{
 		NodeID: n.RunID, CurrentID: id, Shard: n.shardData, FS: n.fs, Dir: n.Config.Dir(), LogSegmentBytes: n.Config.LogSegmentSize(),
 		Replace: n.replaceStore, Logger: n.Logger, OnMessage: n.primaryMessageHandler(), Dial: n.dialPrimary,
-		SamePrimary: samePrimary,
+		SamePrimary: samePrimary, Members: members,
 	}, r.settings())
 	if n.Cluster == nil {
 		n.Hub.Forward = r.forward
@@ -61,6 +64,20 @@ func newReplication(n *Node) *Replication {
 		return nil
 	})
 	return r
+}
+
+// shardMembers implements replication.Options.Members. It includes a member that has just been
+// promoted, although this node has yet to step down.
+func (r *Replication) shardMembers() []string {
+	view := r.node.Cluster.View()
+	self := view.Self()
+	var members []*cluster.Node
+	for _, n := range view.Nodes() {
+		if n.ID != self.ID && (n.Primary == self.ID || n.ShardID == self.ShardID) {
+			members = append(members, n)
+		}
+	}
+	return linkIDs(members, r.Status().Replicas)
 }
 
 func (r *Replication) settings() replication.Settings {

@@ -107,6 +107,36 @@ func TestLostDataSurvivesOperations(t *testing.T) {
 	}
 }
 
+// TestPromotedReplicaHasLostData promotes a replica whose disk was rolled back while the whole shard
+// was down. The other members must keep the writes that all of them had synced.
+func TestPromotedReplicaHasLostData(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 3, 3)
+		primary, damaged, intact := nodes[0], nodes[1], nodes[2]
+		eventually(t, primary, "SET", "earlier", "value")
+		time.Sleep(2 * time.Second)
+		snapshot := damaged.CopyDisk()
+		storeOldKey(t, primary, 2)
+		time.Sleep(2 * time.Second) // the members learn that all have synced it
+		killAll(nodes[:3])
+		damaged.Disk = snapshot
+		damaged.Start()
+		eventually(t, damaged, "CLUSTER", "FAILOVER", "TAKEOVER")
+		awaitRole(t, damaged, "master", time.Minute)
+		for _, n := range []*Node{primary, intact} {
+			n.Start()
+			poll.Until(t, "the member keeps its data", func() bool {
+				return info(t, n, "engine", "replication_primary_lost_data") == "1"
+			})
+		}
+		eventually(t, primary, "CLUSTER", "FAILOVER", "FORCE")
+		awaitRole(t, primary, "master", time.Minute)
+		awaitHealthy(t, nodes, 2)
+		checkOldKey(t, nodes)
+	})
+}
+
 // corruptAndRepairLog corrupts the first record that contains text in the oldest log segment of a
 // stopped node, and repairs the log.
 func corruptAndRepairLog(n *Node, text string) error {
