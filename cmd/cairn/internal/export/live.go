@@ -35,6 +35,9 @@ func Live(ctx context.Context, e wire.Endpoint, o Options, out io.Writer) (Resul
 	}
 	defer client.Close()
 	client.Logf = o.Logf
+	if err := checkSynced(ctx, e); err != nil {
+		return Result{}, err
+	}
 	s := newSink(o, out)
 	// Requested databases are not filtered, so that a missing or forbidden one is an error.
 	dbs := slices.Compact(slices.Sorted(slices.Values(o.Databases)))
@@ -71,6 +74,28 @@ func Live(ctx context.Context, e wire.Endpoint, o Options, out io.Writer) (Resul
 		}
 	}
 	return s.finish(nil)
+}
+
+// checkSynced rejects a standalone replica that has yet to receive its primary's data. Its export
+// would succeed, and replace the previous one with an empty file.
+func checkSynced(ctx context.Context, e wire.Endpoint) error {
+	conn, err := e.Dial(ctx, e.Addr)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer conn.CloseOnDone(ctx)()
+	info, err := conn.Info("default")
+	if wire.IsReply(err, "") { // the user may not run INFO
+		return nil
+	}
+	if err != nil || info["cluster_enabled"] == "1" || info["master_link_status"] != "down" {
+		return err
+	}
+	if used, err := conn.Databases(); err != nil || len(used) > 0 {
+		return err
+	}
+	return fmt.Errorf("%s is a replica that has not synchronized with its primary: wait for that, or use the primary", e.Addr)
 }
 
 // readIndexes adds the indexes that the user can see.

@@ -45,7 +45,7 @@ func (p *profile) errNotEmpty() error {
 	if p.state.KeyCount() < 0 {
 		return fmt.Errorf("failed to check that %s is empty: %w", p, cmp.Or(p.server.Err(), errors.New("it reports no key count")))
 	}
-	return fmt.Errorf("%s is not empty: start it with an empty data directory", p)
+	return fmt.Errorf("%s is not empty: start it with a new data directory, and keep the old one if it may have the only copy of its keys", p)
 }
 
 // backupTuning lists the backup settings that may safely differ between nodes: the backups can

@@ -263,6 +263,12 @@ func (o *Operator) planStandalonePromotion(ctx context.Context, p *Plan, n *prof
 		return err
 	case !force:
 		return fmt.Errorf("the primary does not respond (%w): pass --force to promote %s and lose the writes that it has not received", err, n)
+	case n.state.KeyCount() != 0:
+	case n.state.Fields()["slave_repl_offset"] == "0":
+		return fmt.Errorf("%s has never synced, so nodes that replicate it would lose their data: "+
+			"promote another replica, or run REPLICAOF NO ONE on it to start empty", n)
+	default:
+		p.warn("%s has no keys. Nodes that become its replicas lose all of theirs.", n)
 	}
 	p.warn("Writes that %s has not received from %s are lost. Make that node and its other replicas replicas of %[1]s before clients use them.", n, primary)
 	p.step("failover", n.Addr, fmt.Sprintf("Promote %s without contacting its primary %s", n, primary),

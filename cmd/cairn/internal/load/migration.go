@@ -106,14 +106,14 @@ func (m *Migration) inspectSource(ctx context.Context, p *plan) (identities []st
 				return err
 			}
 			identities = append(identities, info["run_id"], info["master_replid"])
+			used, err := conn.Databases()
 			switch {
 			case info["master_link_status"] != "down":
-			case info["master_link_down_since_seconds"] == "-1" || info["master_sync_in_progress"] == "1":
+			case info["master_link_down_since_seconds"] == "-1" || info["master_sync_in_progress"] == "1" || len(used) == 0:
 				p.unsynced = addr
 			default:
 				m.Log("warning: %s is a replica that has lost its primary, so its data may be stale", addr)
 			}
-			used, err := conn.Databases()
 			dbs = append(dbs, used...)
 			return err
 		})
