@@ -149,13 +149,15 @@ func (p *LogRepair) plan() (err error) {
 	if p.Damage == nil {
 		return nil
 	}
-	p.Log, err = wal.PlanRepair(p.store.Dir.FS, p.store.Dir.Join(datadir.LogDir), p.Applied)
-	if err != nil || p.Log.Records > 0 || p.Log.Lost.Records == 0 {
-		return err
+	if errors.Is(p.Damage, wal.ErrDropped) {
+		// The store is older than the log. If a corrupt MANIFEST is the cause, the repair would
+		// discard an intact log, and the next start the tables that the MANIFEST hides.
+		if err := lsm.VerifyManifest(p.store.Dir.FS, p.store.Dir.Join(datadir.StoreDir)); err != nil {
+			return err
+		}
 	}
-	// No record continues the store. If a corrupt MANIFEST is the cause, the repair would discard an
-	// intact log, and the next start the tables that the MANIFEST hides.
-	return lsm.VerifyManifest(p.store.Dir.FS, p.store.Dir.Join(datadir.StoreDir))
+	p.Log, err = wal.PlanRepair(p.store.Dir.FS, p.store.Dir.Join(datadir.LogDir), p.Applied)
+	return err
 }
 
 // Apply replaces the log with the repaired one. It returns the directory in which the old files are

@@ -215,7 +215,7 @@ func TestCorruptManifestDeletesNoTables(t *testing.T) {
 		if _, err := Open("d", o); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "MANIFEST-") {
 			t.Fatalf("%s: got %v, want ErrCorrupt for the MANIFEST", name, err)
 		}
-		if name != "first record" { // that is indistinguishable from missing log segments
+		if name == "flipped bit" || name == "missing marker" { // a truncation can resemble missing segments
 			if _, err := PlanLogRepair("d", o); !errors.Is(err, ErrCorrupt) {
 				t.Fatalf("%s: planning a log repair: got %v, want ErrCorrupt", name, err)
 			}

@@ -38,13 +38,14 @@ func (m *Manager) settle(store *engine.Store) engine.Offset {
 }
 
 // saveSettled overwrites the file in place and does not sync it. An older offset is still correct,
-// and a sync would delay replication.
+// and a sync would delay replication. The offset never decreases, not even while a member that has
+// lost data catches up.
 func (m *Manager) saveSettled(store *engine.Store, off engine.Offset) {
 	record := m.settledRecord(store, off)
 	s := &m.settled
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if record == "" || record <= s.saved && record[offsetDigits:] == s.saved[offsetDigits:] {
+	if record == "" || record == s.saved || off < m.loadSettled(store) {
 		return
 	}
 	f, err := m.o.FS.OpenReadWrite(m.path(settledFile), vfs.WriteCategoryUnspecified)
@@ -69,10 +70,8 @@ func (m *Manager) loadSettled(store *engine.Store) (off engine.Offset) {
 	return off
 }
 
-// offsetDigits makes all records equally long, and orders those of one term by offset.
-const offsetDigits = 20
-
 // settledRecord returns the contents of settledFile, or "" if the log does not include off.
+// All records are equally long.
 func (m *Manager) settledRecord(store *engine.Store, off engine.Offset) string {
 	shard, _ := m.shard()
 	term := ""
@@ -84,5 +83,5 @@ func (m *Manager) settledRecord(store *engine.Store, off engine.Offset) string {
 	if shard == "" || term == "" || off > store.End() {
 		return ""
 	}
-	return fmt.Sprintf("%0*d %s %40s", offsetDigits, off, term, shard)
+	return fmt.Sprintf("%020d %s %40s", off, term, shard)
 }

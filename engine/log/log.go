@@ -406,6 +406,11 @@ func (l *Log) saveStateIfDirty() error {
 	if !unsaved {
 		return nil
 	}
+	// No sync can start meanwhile, so a slow write of the file counts as a slow sync.
+	start := time.Now()
+	l.syncStart.Store(&start)
+	defer l.waiters.notify(l.wakeNotifier)
+	defer l.syncStart.Store(nil)
 	return l.saveState(l.synced.Load())
 }
 
