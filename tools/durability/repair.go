@@ -210,7 +210,13 @@ func (r *round) resume(ctx context.Context, seed int) error {
 		return nil
 	}
 	// A failover or a replica migration may have given a new node another role than was requested.
-	if err := r.operate(ctx, seed, *r.command); err != nil && !strings.Contains(err.Error(), "is already in the cluster") {
+	// A seed that has just restarted reports the same until it learns of a failover.
+	hasRole := func(err error) bool { return err != nil && strings.Contains(err.Error(), "is already in the cluster") }
+	err := r.operate(ctx, seed, *r.command)
+	if hasRole(err) && wake.Sleep(ctx, failoverTime) == nil {
+		err = r.operate(ctx, seed, *r.command)
+	}
+	if err != nil && !hasRole(err) {
 		return errors.Join(err, r.eraseFormerPrimary(err))
 	}
 	r.command = nil
