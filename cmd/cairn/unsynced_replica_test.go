@@ -14,9 +14,12 @@ import (
 // synced for a copy of its primary.
 func TestUnsyncedReplicaReplacesNothing(t *testing.T) {
 	testnode.Parallel(t)
-	primary, target := testnode.Start(t, testnode.Options{}), testnode.Start(t, testnode.Options{})
+	start := func(args ...string) *testnode.Node {
+		return testnode.Start(t, testnode.CairnOptions(testnode.Binary(t), t.TempDir(), args...))
+	}
+	primary, target := start(), start()
 	primary.Kill()
-	replica := testnode.Start(t, testnode.Options{Args: []string{"--replicaof", primary.Host(), strconv.Itoa(primary.Port)}})
+	replica := start("--replicaof", primary.Host(), strconv.Itoa(primary.Port))
 	previous := filepath.Join(t.TempDir(), "export.jsonl")
 	if err := os.WriteFile(previous, []byte("previous"), 0o600); err != nil {
 		t.Fatal(err)
