@@ -130,6 +130,9 @@ func TestBackupVerify(t *testing.T) {
 			if code, text, stderr := runCommand(args...); code != exitCorrupt || !strings.Contains(text, name) {
 				t.Errorf("%d: %s%s", code, text, stderr)
 			}
+			if _, err := os.Stat(found[0] + ".corrupt"); (err == nil) != (c.label == "data is corrupt") {
+				t.Errorf("got %v for the marker, want one only for corrupt data", err)
+			}
 			if _, text, _ := runCommand("backup", "list", url); !c.read && !strings.Contains(text, name) {
 				t.Errorf("backup list does not report the object: %s", text)
 			}

@@ -26,7 +26,8 @@ type backupVerifyCmd struct {
 func (backupVerifyCmd) Help() string {
 	return `Checks that every object that the backups need exists and has the expected size. --read also verifies the contents. Neither needs
 the private key, except to check the files that an earlier release uploaded without verifying them. --restore performs a real restore and
-checks all keys and values. The command is designed to run on a schedule.
+checks all keys and values. The command is designed to run on a schedule. If it has write permission, --read marks corrupt store files,
+so that the next snapshot uploads them again.
 
 Exit codes: 0 intact, 1 could not be verified, 3 an object is corrupt, missing or archived, or a shard has conflicting histories.`
 }
@@ -54,6 +55,7 @@ func (c *backupVerifyCmd) Run(out *output) error {
 	if err != nil {
 		return err
 	}
+	markCorrupt(ctx, out, b, v.CorruptData)
 	report := verification{URL: b.String(), Objects: v.Objects, Bytes: v.Bytes, Read: c.Read, Unchecked: unchecked, Damage: restore.CorruptObjects(v)}
 	windows := repo.Windows(l)
 	report.Conflicts = restore.DescribeConflicts(windows.Conflicts)
@@ -125,6 +127,20 @@ func (c *backupVerifyCmd) verifyObjects(ctx context.Context, out *output, b buck
 			human.Count(files.Unchecked, "file", "files"), files.Reason)
 	}
 	return v, files.Unchecked, err
+}
+
+// markCorrupt makes the nodes upload the files of corrupt objects again. A failure is only a
+// warning, because verification does not require write permission.
+func markCorrupt(ctx context.Context, out *output, b bucket.Bucket, objects []string) {
+	if len(objects) == 0 || bucket.ReadOnly(b) {
+		return
+	}
+	count := human.Count(len(objects), "object", "objects")
+	if err := repo.MarkCorrupt(ctx, b, objects...); err != nil {
+		fmt.Fprintf(out.stderr, "WARNING: failed to mark %s as corrupt, so new snapshots may be affected too; repeat this command with write permission: %v\n", count, err)
+		return
+	}
+	fmt.Fprintf(out.stderr, "Marked %s as corrupt, which new snapshots will not reuse. To take one now: cairn backup HOST:PORT --name NAME\n", count)
 }
 
 // restore runs the trial restore of --restore, and returns the problems found.

@@ -47,7 +47,13 @@ type knownFile struct {
 	Sent   int64  `json:"sent"`
 	// Verified is false for a file that an earlier release uploaded, which may be corrupt.
 	Verified bool `json:"verified,omitempty"`
+	// Checked is when the object was last read back, and Modified is its time in the bucket's
+	// listing. Either may be 0.
+	Checked  int64 `json:"checked,omitempty"`
+	Modified int64 `json:"modified,omitempty"`
 }
+
+func (k *knownFile) lastCheck() int64 { return max(k.Sent, k.Checked) }
 
 func (k *knownFile) file(name string) repo.File {
 	return repo.File{Name: name, Size: k.Size, Key: k.Key, Stored: k.Stored, CRC: k.CRC}
@@ -146,6 +152,36 @@ func (k *knownFiles) findSum(sum []byte, usable func(*knownFile) bool) (knownFil
 	defer k.mu.Unlock()
 	e, ok := k.bySum[string(sum)]
 	return e, ok && usable(&e)
+}
+
+// objects returns the entries that usable accepts, by the names of their objects.
+func (k *knownFiles) objects(usable func(*knownFile) bool) map[string]knownFile {
+	all := map[string]knownFile{}
+	k.update(func(e *knownFile) bool {
+		if usable(e) {
+			all[e.Key] = *e
+		}
+		return true
+	})
+	return all
+}
+
+// update calls fn, which may change its argument, at least once for each entry.
+func (k *knownFiles) update(fn func(*knownFile) (keep bool)) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	updateIndex(k.byFile, fn)
+	updateIndex(k.bySum, fn)
+}
+
+func updateIndex[K comparable](index map[K]knownFile, fn func(*knownFile) (keep bool)) {
+	for key, e := range index {
+		if fn(&e) {
+			index[key] = e
+		} else {
+			delete(index, key)
+		}
+	}
 }
 
 // close ends the run. If used is not nil, the run was complete and used replaces the list.

@@ -208,11 +208,13 @@ func TestArchivedFilesAreUploadedAgain(t *testing.T) {
 	first, err := snapshot()
 	n.fatal(err)
 	oldRun.Store(first.Manifest.Run)
-	if _, err := snapshot(); err == nil || !strings.Contains(err.Error(), "archived") {
-		t.Fatalf("snapshot that reuses archived files: got %v, want an error", err)
-	}
-	_, err = snapshot()
+	second, err := snapshot()
 	n.fatal(err)
+	for _, f := range second.Manifest.Files {
+		if strings.HasSuffix(f.Key, first.Manifest.Run) {
+			t.Errorf("got the archived object %s for %s, want a new one", f.Key, f.Name)
+		}
+	}
 	n.write(1)
 	n.archived()
 	n.restoreSome(1)

@@ -38,6 +38,8 @@ type upload struct {
 	target string          // the bucket and its recipients
 	parent map[string]bool // objects of the previous snapshot
 	known  *knownFiles
+	// sinceParent is the age of the previous snapshot, or 0.
+	sinceParent time.Duration
 	// checked is when checkObjects last started.
 	checked time.Time
 
@@ -60,6 +62,7 @@ func (s *upload) loadParent(ctx context.Context, parent string) error {
 		return err
 	}
 	s.snap.Parent = parent
+	s.sinceParent = time.Duration(s.snap.WallUntil-before.WallUntil) * time.Millisecond
 	s.parent = make(map[string]bool, len(before.Files))
 	for i := range before.Files {
 		s.parent[before.Files[i].Key] = true
@@ -89,6 +92,9 @@ func (s *upload) all(ctx context.Context) (err error) {
 	s.run.Files.Store(int64(len(s.c.Files)))
 	s.snap.Bytes = s.run.Total.Load()
 	s.snap.Files = make([]repo.File, len(s.c.Files))
+	if err := s.audit(ctx); err != nil {
+		return err
+	}
 	g, inner := errgroup.WithContext(ctx)
 	g.SetLimit(senders)
 	for i, f := range s.c.Files {
@@ -233,37 +239,28 @@ func (s *upload) awaitLog(ctx context.Context, until uint64) error {
 	return s.checkObjects(ctx)
 }
 
-// checkObjects checks that each object that the manifest will reference exists and is not in an
-// archive storage class.
+// checkObjects checks that each object that the manifest will reference is usable, and records its
+// modification time. After a failure, the next snapshot's audit finds the same objects.
 func (s *upload) checkObjects(ctx context.Context) error {
 	s.checked = s.m.o.Now()
-	want := make(map[string]int64, len(s.snap.Files))
-	for i := range s.snap.Files {
-		want[s.snap.Files[i].Key] = s.snap.Files[i].Stored
+	want := make(map[string]knownFile, len(s.used))
+	for _, k := range s.used {
+		want[k.Key] = k
 	}
-	var found []bucket.Object
-	err := s.m.b.List(ctx, dataPrefix, "", func(o bucket.Object) error {
-		if size, ok := want[o.Name]; ok && size == o.Size {
-			delete(want, o.Name)
-			found = append(found, o)
-		}
-		return nil
-	})
+	listed, bad, err := s.listObjects(ctx, want)
 	if err != nil {
 		return err
 	}
-	archived, err := bucket.FindArchived(ctx, s.m.b, found)
-	for name := range archived {
-		want[name] = 0
+	for name := range bad {
+		return fmt.Errorf("%d uploaded objects are missing, corrupt or archived, such as %s; uploading again", len(bad), name)
 	}
-	if err != nil || len(want) == 0 {
-		return err
+	for i := range s.used {
+		// If the object has changed since the audit, the next audit must notice.
+		if k := &s.used[i]; k.Modified == 0 {
+			k.Modified = listed[k.Key].Time.UnixMilli()
+		}
 	}
-	for key := range want {
-		err = fmt.Errorf("%d uploaded objects are missing, incomplete or archived, such as %s; uploading again", len(want), key)
-		break
-	}
-	return errors.Join(err, s.m.stateDir.forgetKnown())
+	return nil
 }
 
 // renewLocks keeps the objects needed to restore this snapshot locked for as long as the manifest.

@@ -149,7 +149,8 @@ func (p *PruneResult) remove(ctx context.Context, b bucket.Bucket, names []strin
 }
 
 // pruneData deletes file data that no manifest references and that was uploaded before the given
-// time. A snapshot in progress may reference newer objects, and those of its predecessor.
+// time, and likewise its markers. A snapshot in progress may reference newer objects, and those of
+// its predecessor.
 func (p *PruneResult) pruneData(ctx context.Context, b bucket.Bucket, before time.Time) error {
 	named, err := referencedData(ctx, b)
 	if err != nil {
@@ -157,7 +158,7 @@ func (p *PruneResult) pruneData(ctx context.Context, b bucket.Bucket, before tim
 	}
 	var names []string
 	err = b.List(ctx, dataDir, "", func(o bucket.Object) error {
-		key, ok := dataKeyOf(o.Name)
+		key, ok := dataKeyOf(strings.TrimSuffix(o.Name, markerSuffix))
 		if !ok || named[key] || !o.Time.Before(before) {
 			return nil
 		}

@@ -123,7 +123,10 @@ func (c *successorCheck) check(ctx context.Context, x *line, successor SnapshotR
 			continue
 		}
 		if _, read := c.objects[f.Key]; !read {
-			c.objects[f.Key] = (&requiredObject{crc: f.CRC}).check(ctx, c.b, f.Key, nil, func(int) {})
+			c.objects[f.Key] = CheckObject(ctx, c.b, f.Key, f.CRC, func(int) {})
+			if errors.Is(c.objects[f.Key], ErrCorrupt) {
+				_ = MarkCorrupt(ctx, c.b, f.Key) // on failure, the node's own reads find the object later
+			}
 		}
 		if err := c.objects[f.Key]; err != nil {
 			return fmt.Errorf("%s: %w", f.Key, err)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/buckettest"
 )
 
@@ -44,6 +45,7 @@ func TestPruneRetainsTheLastGoodSnapshot(t *testing.T) {
 			id := strings.Repeat("a", 40)
 			terms := Terms{{ID: id}}
 			check(Put(ctx, b, &Identity{Cluster: id}))
+			check(MarkCorrupt(ctx, b, DataKey(sha256.Sum256([]byte("unreferenced")), "00000000")))
 			for i, content := range []string{"a", "b", "c", "c"} {
 				clock = clock.Add(day)
 				end, wall := uint64(100*(i+1)), clock.UnixMilli()
@@ -73,6 +75,16 @@ func TestPruneRetainsTheLastGoodSnapshot(t *testing.T) {
 				if check(err); len(l.Snapshots) != 1 || plan.Lines[0].Snapshot.Until != c.oldest {
 					t.Fatalf("got the snapshots %v, want the one at %d", l.Snapshots, c.oldest)
 				}
+			}
+			var marked []string
+			check(b.List(ctx, dataDir, "", func(o bucket.Object) error {
+				if name, ok := MarkedObject(o.Name); ok {
+					marked = append(marked, name)
+				}
+				return nil
+			}))
+			if (len(marked) == 1) != (c.name == "corrupt") || len(marked) > 1 {
+				t.Errorf("got markers for %v, want one only for a corrupt object that is retained", marked)
 			}
 		})
 	}

@@ -23,6 +23,8 @@ type VerifyResult struct {
 	Problems []Problem
 	// Broken lists the snapshots with missing or corrupt data; see Listing.Without.
 	Broken []SnapshotRef
+	// CorruptData lists the data objects that were read and found corrupt; see MarkCorrupt.
+	CorruptData []string
 }
 
 // Verify checks that all objects that the backups need exist and are complete. It needs no private
@@ -303,6 +305,7 @@ func PlanVerified(ctx context.Context, b bucket.Bucket, l *Listing, want Target)
 const readers = 4
 
 func (v *verifier) read(ctx context.Context, progress func(done, total int64)) error {
+	before := len(v.Problems)
 	var done, total int64
 	for _, w := range v.data {
 		total += w.size
@@ -329,7 +332,13 @@ func (v *verifier) read(ctx context.Context, progress func(done, total int64)) e
 			return nil
 		})
 	}
-	return g.Wait()
+	err := g.Wait()
+	for _, p := range v.Problems[before:] {
+		if isDataKey(p.Name) {
+			v.CorruptData = append(v.CorruptData, p.Name)
+		}
+	}
+	return err
 }
 
 // check reads the object, and returns ErrCorrupt if it is corrupt. inspect may be nil.
