@@ -27,6 +27,8 @@ type NodeState struct {
 	// fields holds CLUSTER INFO and the INFO sections of stateCommands.
 	fields map[string]string
 	keys   int64 // total over all databases; -1 if unknown
+	// keysErr is the node's error reply to INFO keyspace, if any.
+	keysErr error
 	// databases is one more than the highest database with keys.
 	databases int
 	// usedDatabases lists the databases with keys, in ascending order.
@@ -238,7 +240,7 @@ func (a *Client) read(conn *wire.Conn, answer *NodeState) error {
 	if !replies[2].IsError() {
 		answer.add(replies[2].Text)
 	}
-	if !replies[3].IsError() {
+	if answer.keysErr = replies[3].Err(); answer.keysErr == nil {
 		answer.addKeyspace(replies[3].Text)
 	}
 	answer.addState(replies)

@@ -43,6 +43,7 @@ type newNode struct {
 	err    error
 	others []string // IDs of the other nodes that it knows
 	keys   bool
+	hidden bool // see HasOnlyHiddenKeys
 	self   NodeEntry
 	fields map[string]string // of CLUSTER INFO and INFO replication
 }
@@ -52,7 +53,7 @@ func (f *newNode) refresh(ctx context.Context, a *Client) {
 	f.err = a.session(ctx, f.addr, func(conn *wire.Conn) error {
 		f.host, f.port, _ = net.SplitHostPort(conn.RemoteAddr().String())
 		var texts []string
-		for _, command := range [][]string{{"CLUSTER", "NODES"}, {"CLUSTER", "INFO"}, {"INFO", "replication"}, {"INFO", "keyspace"}, {"INFO", "server"}} {
+		for _, command := range [][]string{{"CLUSTER", "NODES"}, {"CLUSTER", "INFO"}, {"INFO", "replication"}, ContentsCommand(), {"INFO", "server"}} {
 			v, err := conn.Must(command...)
 			if err != nil {
 				return err
@@ -63,6 +64,7 @@ func (f *newNode) refresh(ctx context.Context, a *Client) {
 		answer.add(texts[1])
 		answer.add(texts[2])
 		f.self, f.fields, f.keys = answer.Self(), answer.fields, strings.Contains(texts[3], ":keys=")
+		f.hidden = HasOnlyHiddenKeys(texts[3])
 		f.id, f.bus, f.zone = f.self.ID, f.self.bus, wire.Fields(texts[4])["availability_zone"]
 		f.others = nil
 		for _, n := range answer.nodes {
@@ -134,6 +136,8 @@ func (f *newNode) check(nodes []*newNode) error {
 		return nil // it has its role, and may have keys by now; see resume
 	case f.keys:
 		return errors.New("it has keys: omit it, or empty it with FLUSHALL")
+	case f.hidden:
+		return ErrHiddenKeys
 	case len(f.self.Slots) > 0:
 		return errors.New("it already has slots: run CLUSTER RESET on it")
 	}

@@ -35,6 +35,9 @@ func (answer *NodeState) Peers() (peers []Peer) {
 // KeyCount returns the number of keys in all databases, or -1 if it is unknown.
 func (answer *NodeState) KeyCount() int64 { return answer.keys }
 
+// KeyCountErr returns the reason why KeyCount is -1 for a node that responds.
+func (answer *NodeState) KeyCountErr() error { return answer.keysErr }
+
 // ReportsCorruption reports whether the node has found corruption that affects its keys, as opposed
 // to only its log or its search indexes.
 func (answer *NodeState) ReportsCorruption() bool {
@@ -90,4 +93,9 @@ func (a *Client) Call(ctx context.Context, addr string, command ...string) (v wi
 		return v.Err()
 	})
 	return v, err
+}
+
+// Session calls fn with a short-lived authenticated connection.
+func (a *Client) Session(ctx context.Context, addr string, fn func(*wire.Conn) error) error {
+	return a.session(ctx, addr, fn)
 }

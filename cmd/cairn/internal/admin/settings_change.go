@@ -208,6 +208,9 @@ func (c *SettingsChange) checkDatabases(nodes []NodeState) error {
 		if a == nil {
 			continue
 		}
+		if n.keysErr != nil {
+			return fmt.Errorf("nothing was changed: failed to check which databases of %s have keys: %w", n.Addr, n.keysErr)
+		}
 		if count, err := strconv.Atoi(a.Value); err == nil && count < n.databases {
 			return fmt.Errorf("nothing was changed: %s has keys in database %d, so %s must be at least %d", n.Addr, n.databases-1, a.Name, n.databases)
 		}

@@ -25,7 +25,7 @@ func (answer *NodeState) readStandalone(replies []wire.Value) error {
 	}
 	answer.standalone = true
 	answer.add(replies[2].Text)
-	if !replies[3].IsError() {
+	if answer.keysErr = replies[3].Err(); answer.keysErr == nil {
 		answer.addKeyspace(replies[3].Text)
 	}
 	answer.addState(replies)

@@ -95,7 +95,7 @@ func (o *Operator) addReplicas(ctx context.Context, p *Plan, v *view, nodes []*j
 		if n.unassigned(v) {
 			o.checkNewReplica(ctx, p, n.profile, primary.state)
 		}
-		o.planJoin(p, v, n, ref, true)
+		o.planJoin(ctx, p, v, n, ref, true)
 		o.planReplica(p, n, primary.ID, primary)
 		results = append(results, fmt.Sprintf("%s is an in-sync replica of %s.", n, primary))
 	}
@@ -134,12 +134,12 @@ func (o *Operator) addShards(ctx context.Context, p *Plan, v *view, nodes []*joi
 				return err
 			}
 		}
-		o.planJoin(p, v, g.primary, ref, false)
+		o.planJoin(ctx, p, v, g.primary, ref, false)
 		for _, r := range g.replicas {
 			if m := g.primary.member; m != nil && m.Slots > 0 && r.unassigned(v) {
 				o.checkNewReplica(ctx, p, r.profile, m.state)
 			}
-			o.planJoin(p, v, r, ref, true)
+			o.planJoin(ctx, p, v, r, ref, true)
 			o.planReplica(p, r, g.primary.id(), g.primary)
 		}
 	}

@@ -78,7 +78,13 @@ func (o *Operator) checkCopies(p *Plan, v *view, n *node, leaving []*node) {
 // checkErasable rejects the removal of a running primary that has keys but serves no slots. No
 // other node is known to have these keys, and the node rejects CLUSTER RESET.
 func (o *Operator) checkErasable(ctx context.Context, p *Plan, n *node) {
-	if !n.live() || n.Primary != "" || n.Slots > 0 || n.state.Self().Primary != "" || n.state.KeyCount() <= 0 {
+	if !n.live() || n.Primary != "" || n.Slots > 0 || n.state.Self().Primary != "" {
+		return
+	}
+	if n.state.KeyCount() <= 0 {
+		if info, _ := o.contents(ctx, NewNode{n.state.Addr, o.Access}, true); admin.HasOnlyHiddenKeys(info) {
+			p.reject("%s is not erased, because %w. Once it has stopped, remove it as a lost node", n, admin.ErrHiddenKeys)
+		}
 		return
 	}
 	// The source or target of a migration that has just ended is in the same state for a moment.

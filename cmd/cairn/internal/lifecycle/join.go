@@ -66,10 +66,11 @@ func (o *Operator) reference(ctx context.Context, n *node) (*profile, error) {
 }
 
 // planJoin checks a node that has no role yet, and plans its introduction to the cluster.
-func (o *Operator) planJoin(p *Plan, v *view, n *joiningNode, ref *profile, replica bool) {
+func (o *Operator) planJoin(ctx context.Context, p *Plan, v *view, n *joiningNode, ref *profile, replica bool) {
 	if !n.unassigned(v) {
 		return
 	}
+	o.checkContents(ctx, p, n.profile, ref)
 	o.compare(p, n.profile, ref, replica)
 	if differ, _ := admin.DifferentUsers(ref.users, n.users); n.member != nil && len(differ) == 0 {
 		return

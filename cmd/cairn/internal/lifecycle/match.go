@@ -3,7 +3,6 @@ package lifecycle
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/url"
@@ -43,7 +42,7 @@ func (p *profile) hasDirective(name string) bool { return p.config.Field(name).K
 // errNotEmpty returns the error for a new node that has keys, or does not report their number.
 func (p *profile) errNotEmpty() error {
 	if p.state.KeyCount() < 0 {
-		return fmt.Errorf("failed to check that %s is empty: %w", p, cmp.Or(p.server.Err(), errors.New("it reports no key count")))
+		return fmt.Errorf("failed to check that %s is empty: %w", p, p.state.KeyCountErr())
 	}
 	return fmt.Errorf("%s is not empty: start it with a new data directory, and keep the old one if it may have the only copy of its keys", p)
 }
@@ -69,6 +68,10 @@ func (o *Operator) describe(ctx context.Context, n NewNode) (*profile, error) {
 		return p, fmt.Errorf("%s: %w", n.Addr, p.state.Err)
 	}
 	p.server, p.config, p.functions, p.users = p.state.Extra[0], p.state.Extra[1], p.state.Extra[2], p.state.Extra[3]
+	// Only this reply identifies a standalone node, and names its configuration file.
+	if err := p.server.Err(); err != nil && p.state.Standalone() {
+		return p, fmt.Errorf("%s: INFO: %w", n.Addr, err)
+	}
 	return p, nil
 }
 

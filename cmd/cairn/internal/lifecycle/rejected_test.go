@@ -22,6 +22,8 @@ type rejecter struct {
 	// outage counts only the commands that change a node, and rejects all commands from the nth on.
 	// Otherwise queries count too, except repetitions between two changes.
 	outage bool
+	// repetitions counts repeated queries too.
+	repetitions bool
 
 	mu    sync.Mutex
 	count int
@@ -30,7 +32,7 @@ type rejecter struct {
 
 // changes holds the commands and subcommands that change a node.
 var changes = strings.Fields(`MEET REPLICATE FAILOVER MIGRATESLOTS FORGET RESET LOAD ADDSLOTSRANGE SET-CONFIG-EPOCH
-	RECOVER CAIRN.ACL REPLICAOF`)
+	RECOVER CAIRN.ACL REPLICAOF REWRITE PERSIST CAIRN.CUT START`)
 
 func (r *rejecter) rejects(addr string, command []string) bool {
 	r.mu.Lock()
@@ -38,7 +40,7 @@ func (r *rejecter) rejects(addr string, command []string) bool {
 	before := r.count
 	if query := addr + strings.Join(command, " "); slices.Contains(changes, command[0]) || len(command) > 1 && slices.Contains(changes, command[1]) {
 		r.count, r.seen = r.count+1, nil
-	} else if !r.outage && !slices.Contains(r.seen, query) {
+	} else if !r.outage && (r.repetitions || !slices.Contains(r.seen, query)) {
 		r.count, r.seen = r.count+1, append(r.seen, query)
 	}
 	return r.count >= r.n && (r.outage || before < r.n)

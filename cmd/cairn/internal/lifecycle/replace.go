@@ -96,7 +96,7 @@ func (o *Operator) planSuccession(ctx context.Context, p *Plan, v *view, old *no
 	if n.unassigned(v) {
 		o.checkNewReplica(ctx, p, n.profile, source.state)
 	}
-	o.planJoin(p, v, n, ref, true)
+	o.planJoin(ctx, p, v, n, ref, true)
 	role := "an in-sync replica of " + name.String()
 	if n.member != primary {
 		o.planReplica(p, n, source.ID, name)

@@ -32,13 +32,16 @@ func (o *Operator) standalonePrimary(ctx context.Context) (*profile, error) {
 	return o.profileAt(ctx, seed.upstream())
 }
 
-// follows reports whether n is a replica of primary.
-func (o *Operator) follows(ctx context.Context, n, primary *profile) bool {
+// follows reports whether n is a replica of primary, or returns an error if that is unknown.
+func (o *Operator) follows(ctx context.Context, n, primary *profile) (bool, error) {
 	if n.upstream() == "" {
-		return false
+		return false, nil
 	}
 	upstream, err := o.profileAt(ctx, n.upstream())
-	return err == nil && upstream.same(primary)
+	if err != nil {
+		return false, fmt.Errorf("failed to check whether %s is a replica of %s: %w", n, primary, err)
+	}
+	return upstream.same(primary), nil
 }
 
 // followers returns the replicas of a primary that respond, at the addresses that it lists.
@@ -68,15 +71,18 @@ func (o *Operator) addStandalone(ctx context.Context, a Addition) (*Plan, error)
 	var added []*profile
 	for _, given := range a.Nodes {
 		n, err := o.describeNew(ctx, given)
-		switch {
-		case err != nil:
+		if err != nil {
 			p.reject("%w", err)
 			continue
+		}
+		switch follows, err := o.follows(ctx, n, primary); {
 		case !n.state.Standalone():
 			p.reject("%s is in cluster mode, but %s is not: start it without cluster-enabled", n, primary)
 		case n.same(primary):
 			p.reject("%s cannot be a replica of itself", n)
-		case o.follows(ctx, n, primary):
+		case err != nil:
+			p.reject("%w", err)
+		case follows:
 			if !linkUp(n.state.Fields()) {
 				o.planFollow(p, n, primary.Addr)
 			}
@@ -87,6 +93,7 @@ func (o *Operator) addStandalone(ctx context.Context, a Addition) (*Plan, error)
 		case isLoopback(primary.Addr) && !isLoopback(n.Addr):
 			p.reject("%s cannot reach the primary at %s: use an address that other machines can reach", n, primary)
 		default:
+			o.checkContents(ctx, p, n, primary)
 			o.compare(p, n, primary, true)
 			o.checkNewReplica(ctx, p, n, &primary.state)
 			o.planFollow(p, n, primary.Addr)
@@ -133,10 +140,13 @@ func (o *Operator) awaitFollowing(ctx context.Context, primary *profile, nodes .
 	return o.await(ctx, func() error {
 		for _, planned := range nodes {
 			n, err := o.describe(ctx, planned.NewNode)
-			switch {
+			if err != nil {
+				return err
+			}
+			switch follows, err := o.follows(ctx, n, primary); {
 			case err != nil:
 				return err
-			case !o.follows(ctx, n, primary):
+			case !follows:
 				return fmt.Errorf("%s is not a replica of %s", n, primary)
 			case !linkUp(n.state.Fields()):
 				return transfer.observe(n.Addr, n.state.Fields())
@@ -170,12 +180,16 @@ func (o *Operator) removeStandalone(ctx context.Context, r Removal) (*Plan, erro
 	left := len(primary.state.Peers()) - 1
 	for _, addr := range r.Nodes {
 		n, err := o.profileAt(ctx, addr)
-		switch {
-		case err != nil:
+		if err != nil {
 			p.reject("%w: a standalone replica that has stopped needs no removal", err)
+			continue
+		}
+		switch follows, err := o.follows(ctx, n, primary); {
+		case err != nil:
+			p.reject("%w", err)
 		case n.same(primary):
 			p.reject("%s is the primary: first promote a replica with cairn cluster failover %[1]s --demote", n)
-		case o.follows(ctx, n, primary):
+		case follows:
 			left, removed, p.removes = left-1, append(removed, n), append(p.removes, addr)
 			p.step("remove", addr, fmt.Sprintf("Detach %s from %s; it keeps its copy of the data", n, primary),
 				func(ctx context.Context) error { return o.call(ctx, n, "REPLICAOF", "NO", "ONE") })
@@ -185,6 +199,9 @@ func (o *Operator) removeStandalone(ctx context.Context, r Removal) (*Plan, erro
 		default:
 			p.reject("%s is not a replica of %s", n, primary)
 		}
+	}
+	if primary.config.IsError() && len(p.Steps) > 0 {
+		p.warn("Failed to check how many replicas %s needs to accept writes: %v.", primary, primary.config.Err())
 	}
 	if need, directive := primary.requiredReplicas(); left < need && len(p.Steps) > 0 {
 		o.rejectUnlessForced(p, "%s would reject writes because of %s %d: add a replica first", primary, directive, need)

@@ -43,6 +43,8 @@ type clusterBackup struct {
 	req     Request
 	monitor *monitor
 	shards  []*shardBackup
+	// skipped is the error of a node that could not be queried, which may explain a missing shard.
+	skipped error
 }
 
 // shardBackup is one shard's state in a clusterBackup.
@@ -65,12 +67,16 @@ func backUpCluster(ctx context.Context, req Request, m *monitor) (result *Result
 		return nil, ErrNeedsCoordinator
 	}
 	for range backupTries {
-		result, err = (&clusterBackup{req: req, monitor: m}).run(ctx)
-		if err != nil && ctx.Err() != nil {
+		b := &clusterBackup{req: req, monitor: m}
+		result, err = b.run(ctx)
+		if err != nil && ctx.Err() != nil && !errors.As(err, new(*unknownOutcomeError)) {
 			return nil, stoppedWaiting(ctx, "the backup "+req.Name+" was not made")
 		}
 		if !errors.Is(err, errShardChanged) {
 			return result, err
+		}
+		if b.skipped != nil {
+			err = fmt.Errorf("%w; failed to query %w", err, b.skipped)
 		}
 		m.printf("%v; starting again", err)
 	}
@@ -114,8 +120,12 @@ func (b *clusterBackup) discoverShards(ctx context.Context) error {
 		return err
 	}
 	for i := range answers {
+		if err := answers[i].Err; err != nil {
+			b.skipped = fmt.Errorf("%s: %w", answers[i].Addr, err)
+			continue
+		}
 		self := answers[i].Self()
-		if answers[i].Err != nil || self.Primary != "" || len(self.Slots)+len(self.Open) == 0 {
+		if self.Primary != "" || len(self.Slots)+len(self.Open) == 0 {
 			continue
 		}
 		s := &shardBackup{members: []string{answers[i].Addr}}
@@ -133,6 +143,9 @@ func (b *clusterBackup) discoverShards(ctx context.Context) error {
 		}
 	}
 	if len(b.shards) == 0 {
+		if b.skipped != nil {
+			return fmt.Errorf("no node that responds owns any slots; failed to query %w", b.skipped)
+		}
 		return errors.New("no node owns any slots")
 	}
 	return nil
@@ -237,7 +250,7 @@ func (s *shardBackup) awaitLog(ctx context.Context) error {
 		case strings.HasPrefix(v.Text, "LOST"):
 			return fmt.Errorf("%w: %s", errShardChanged, v.Text)
 		default:
-			return v.Err()
+			return fmt.Errorf("%s: %w", s.members[0], v.Err())
 		}
 	}
 	return ctx.Err()

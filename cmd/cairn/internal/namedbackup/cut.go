@@ -64,10 +64,15 @@ func (b *clusterBackup) tryCut(pause time.Duration) (paused time.Duration, err e
 	paused = time.Since(began)
 	ended := b.each(func(s *shardBackup) error {
 		v, err := s.primary.Do("CAIRN.CUT", "END")
-		if err == nil && pause > 0 && v.Int() != 1 {
-			err = errPauseExpired
+		switch {
+		case err != nil || pause == 0:
+			return err
+		case v.IsError():
+			return fmt.Errorf("%s: %w", s.members[0], v.Err())
+		case v.Int() != 1:
+			return errPauseExpired
 		}
-		return err
+		return nil
 	})
 	if err == nil {
 		err = ended
@@ -155,5 +160,18 @@ func (b *clusterBackup) saveCut(result *Result) error {
 		return err
 	}
 	_, err = b.shards[0].primary.Must("CAIRN.CUT", "NAME", string(text))
+	if err != nil && !errors.As(err, new(wire.ReplyError)) {
+		return &unknownOutcomeError{b.req.Name, err}
+	}
 	return err
+}
+
+// unknownOutcomeError means that the request to store the cut got no reply.
+type unknownOutcomeError struct {
+	name  string
+	cause error
+}
+
+func (e *unknownOutcomeError) Error() string {
+	return fmt.Sprintf("%v; the backup %s may have been made: see cairn backup list", e.cause, e.name)
 }

@@ -28,7 +28,7 @@ func awaitNode(ctx context.Context, name string, m *monitor, conn *wire.Conn) (*
 	for {
 		s, err := readJobStatus(conn)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%w; the backup %s has started, and continues if the node is running: see cairn backup list", err, name)
 		}
 		if s["name"] != name {
 			return nil, fmt.Errorf("the node is now making the backup %s and no longer reports on %s", s["name"], name)
