@@ -32,8 +32,8 @@
 //	resolved/<line>/<wall>       Resolution: which of a line's histories is the correct one
 //
 // Lines, terms and nodes are identified by 40 hex digits, and runs by 8. Offsets are padded to 20
-// decimal digits and walls to 15, so that names sort numerically. All objects outside data/ and log/
-// are JSON, with a checksum as the last field (object.go).
+// decimal digits and walls to 15, so that names sort numerically. All objects outside data/ and
+// log/ are JSON, with a checksum as the last field (object.go).
 //
 // Planning needs only object names and the small metadata objects. Manifests are read only when
 // their files are needed.

@@ -8,8 +8,8 @@ import (
 )
 
 // A node keeps the keys in databases beyond its configured number, but omits them from INFO
-// keyspace. It then looks empty, although it rejects CLUSTER REPLICATE and CLUSTER RESET, and a full
-// sync would erase those keys. Only the size of its data reveals them.
+// keyspace. It then looks empty, although it rejects CLUSTER REPLICATE and CLUSTER RESET, and a
+// full sync would erase those keys. Only the size of its data reveals them.
 
 // ErrHiddenKeys describes a node for which HasOnlyHiddenKeys is true.
 var ErrHiddenKeys = errors.New("it has keys in databases beyond its cluster-databases or databases: " +
