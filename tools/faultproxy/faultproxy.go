@@ -1,10 +1,12 @@
-// Package faultproxy is a RESP proxy for tests that makes chosen commands to a standalone node
+// Package faultproxy is a RESP proxy for tests that makes chosen commands to a node or a cluster
 // fail.
 package faultproxy
 
 import (
+	"cmp"
 	"fmt"
 	"net"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -27,20 +29,40 @@ const Rejection = "OOM injected by the test"
 
 // Proxy forwards commands one at a time.
 type Proxy struct {
-	Addr string
+	Addr string // stands for the first node
+
+	ports map[string]string // the proxy's port for that of each node
 
 	mu     sync.Mutex
 	decide func(args []string) Fault
 }
 
-// Start runs a proxy for the node at addr until the test ends.
-func Start(t testing.TB, addr string) *Proxy {
+// Start runs a proxy for the node at addr until the test ends. For a cluster on 127.0.0.1, pass the
+// other nodes too: the proxy then counts the commands to all of them together, and names itself in
+// redirections and in the replies to CLUSTER.
+func Start(t testing.TB, addr string, others ...string) *Proxy {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	p, listeners := &Proxy{ports: map[string]string{}}, map[string]net.Listener{}
+	for _, node := range append([]string{addr}, others...) {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		listeners[node] = l
+		if len(others) > 0 {
+			p.ports[portOf(node)] = portOf(l.Addr().String())
+		}
 	}
-	p := &Proxy{Addr: l.Addr().String()}
+	p.Addr = listeners[addr].Addr().String()
+	for node, l := range listeners {
+		p.serve(t, l, node)
+	}
+	return p
+}
+
+func portOf(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
+
+func (p *Proxy) serve(t testing.TB, l net.Listener, addr string) {
 	var wg sync.WaitGroup
 	t.Cleanup(func() {
 		_ = l.Close()
@@ -64,7 +86,6 @@ func Start(t testing.TB, addr string) *Proxy {
 			})
 		}
 	})
-	return p
 }
 
 // Intercept sets the function that decides on each command; nil forwards all. Calls do not overlap,
@@ -115,6 +136,9 @@ func (p *Proxy) execute(server *wire.Conn, args []string) (reply wire.Value, ok 
 	}
 	if fault != Reject {
 		reply, err := server.Do(args...)
+		if reply.IsError() || strings.EqualFold(args[0], "CLUSTER") {
+			p.translatePorts(&reply)
+		}
 		return reply, err == nil && fault == None
 	}
 	// As on a real node, a rejection aborts an open transaction.
@@ -124,6 +148,21 @@ func (p *Proxy) execute(server *wire.Conn, args []string) (reply wire.Value, ok 
 	}
 	_, err := server.Do(substitute)
 	return wire.Value{Kind: '-', Text: Rejection}, err == nil
+}
+
+var loopbackAddr = regexp.MustCompile(`127\.0\.0\.1:\d+`)
+
+// translatePorts replaces the ports of nodes, in addresses and in the nodes of CLUSTER SLOTS.
+func (p *Proxy) translatePorts(v *wire.Value) {
+	v.Text = loopbackAddr.ReplaceAllStringFunc(v.Text, func(addr string) string {
+		return "127.0.0.1:" + cmp.Or(p.ports[portOf(addr)], portOf(addr))
+	})
+	if len(v.Elems) > 1 && v.Elems[0].Text == "127.0.0.1" {
+		v.Elems[1].Text = cmp.Or(p.ports[v.Elems[1].Text], v.Elems[1].Text)
+	}
+	for i := range v.Elems {
+		p.translatePorts(&v.Elems[i])
+	}
 }
 
 // appendValue encodes a RESP2 value.
