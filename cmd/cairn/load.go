@@ -23,7 +23,7 @@ type loadCmd struct {
 	Scan         bool     `help:"With --follow: copy the keys once with SCAN and DUMP, for a source that rejects replication."`
 	Replace      bool     `help:"With --follow: first delete all keys and functions of the target."`
 	Verify       bool     `help:"With --follow: compare all keys before reporting success, instead of a sample."`
-	Partial      bool     `help:"Accept a JSON Lines export without its last line, such as one that was filtered, or load a corrupt RDB file over existing keys."`
+	Partial      bool     `help:"Accept a JSON Lines export without its last line, such as one that was filtered, or load a corrupt or truncated RDB file over existing keys."`
 	Commands     bool     `help:"Run the lines of a text as commands, even if they look like a table."`
 	Limit        int      `help:"Load at most this many records of the demo data set; 0 for all."`
 	Addr         string   `help:"The standalone node or any node of the cluster: a port, host:port or URL (default: 127.0.0.1:7000, or :6379 if nothing listens there)."`

@@ -133,7 +133,11 @@ func TestLoadSnapshotIntoCluster(t *testing.T) {
 		t.Errorf("%d keys", keys)
 	}
 	write(file.String())
-	if out = cairn(t, exitFailure, "load", path, "--addr", nodes[0].Addr()); !strings.Contains(out, fmt.Sprintf("byte %d, after 1004 keys: the file is truncated", file.Len())) ||
+	if out = cairn(t, exitFailure, "load", path, "--addr", nodes[0].Addr()); !strings.Contains(out, "truncated; nothing was loaded") ||
+		!strings.Contains(out, "(0 commands were loaded") {
+		t.Errorf("wrong output for a truncated file and a target with keys:\n%s", out)
+	}
+	if out = cairn(t, exitFailure, "load", path, "--partial", "--addr", nodes[0].Addr()); !strings.Contains(out, fmt.Sprintf("byte %d, after 1004 keys: the file is truncated", file.Len())) ||
 		!strings.Contains(out, "(1000 commands were loaded before the error, 4 failed)") {
 		t.Errorf("unexpected output for a truncated file:\n%s", out)
 	}

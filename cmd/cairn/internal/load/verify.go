@@ -15,7 +15,8 @@ import (
 
 // VerifySnapshots makes a source read an RDB file to its end before it yields any key, if the
 // target has keys. The checksum is at the end of the file, so a load would detect a corrupt value
-// only after it had replaced an intact one.
+// only after it had replaced an intact one. A truncated file fails too: it has no checksum, and a
+// corrupt length looks the same.
 func (l *Loader) VerifySnapshots(left *LeftOut) { left.verifier = l }
 
 // verify checks the RDB data in buffered, which reads from source, and returns a reader of the same
@@ -42,8 +43,7 @@ func checkSnapshot(ctx context.Context, in io.Reader) error {
 		file.Chunks = true // large values are then skipped instead of buffered
 		_, err = file.Next()
 	}
-	// A truncated file has no checksum. The load reports where it ends.
-	if err == nil || errors.Is(err, io.EOF) || errors.Is(err, rdb.ErrTruncated) {
+	if err == nil || errors.Is(err, io.EOF) {
 		return context.Cause(ctx)
 	}
 	return err
