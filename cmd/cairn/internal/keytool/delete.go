@@ -7,8 +7,10 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -22,6 +24,8 @@ const (
 	maxPasses = 10
 	// replicaWaitMillis is how long Delete waits for the replicas of a primary.
 	replicaWaitMillis = "10000"
+	// replyGrace is how long a deletion that has been stopped waits for outstanding replies.
+	replyGrace = 5 * time.Second
 )
 
 // Deleted is the result of Delete. A request whose reply was lost is missing from the counts, and a
@@ -137,10 +141,15 @@ func (d *deletion) unlinkAll(ctx context.Context, found []Batch) error {
 
 // unlink deletes keys that a node has listed, with one command for each slot.
 func (d *deletion) unlink(ctx context.Context, node string, found []Key) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	inFlight, release := withGrace(ctx)
+	defer release()
 	groups := groupBySlot(found)
 	replies := make([]wire.Value, len(groups))
 	// Groups that fail for any reason are repeated below, which reports a permanent error.
-	_ = d.client.use(ctx, node, d.db, func(cn *conn) (err error) {
+	_ = d.client.use(inFlight, node, d.db, func(cn *conn) (err error) {
 		for _, group := range groups {
 			args := []string{"UNLINK"}
 			for _, k := range group {
@@ -166,16 +175,33 @@ func (d *deletion) unlink(ctx context.Context, node string, found []Key) error {
 	}
 	// During a key-by-key migration, the keys of one slot may be on two nodes.
 	for _, k := range failed {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		d.mu.Lock()
 		d.rerouted[keys.Slot([]byte(k.Name))] = true
 		d.mu.Unlock()
-		v, err := d.client.Do(ctx, d.db, k.Name, "UNLINK", k.Name)
+		v, err := d.client.Do(inFlight, d.db, k.Name, "UNLINK", k.Name)
 		if err != nil {
 			return err
 		}
 		d.count([]Key{k}, v.Int())
 	}
 	return nil
+}
+
+// withGrace returns a context that ends replyGrace after ctx. Deletes that have been sent take
+// effect even after an interrupt or a failure on another node, so their replies must be counted.
+func withGrace(ctx context.Context) (inFlight context.Context, release func()) {
+	inFlight, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		_ = wake.Sleep(inFlight, replyGrace) // release ends it early
+		cancel()
+	})
+	return inFlight, func() {
+		stop()
+		cancel()
+	}
 }
 
 // groupBySlot splits keys, which are in slot order, at each change of slot.
