@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/cairndb/cairn/server/resp"
 )
 
 // ErrAmbiguous means that a text starts like a list of commands, but may be data.
@@ -36,10 +38,15 @@ func (s Syntax) mayBeData(lines []string) bool {
 	unknown, capitalized, upper := 0, false, true
 	for _, line := range lines {
 		if word := firstWord(line); !s.startsWithCommand(line) {
-			unknown++
+			if unknown++; strings.ContainsAny(word, separators) { // a row below a title, not a typing error
+				return true
+			}
 		} else if word != strings.ToUpper(word) {
 			upper, capitalized = false, capitalized || word != strings.ToLower(word)
 		}
+	}
+	if s.Table && capitalized || columnNames.MatchString(lines[0]) && len(lines) > 1 || deletesWords(lines, unknown > 0) {
+		return true
 	}
 	if separator, ok := commonSeparator(lines); ok {
 		isHeader := !upper && !s.IsWrite(firstWord(lines[0]))
@@ -53,6 +60,36 @@ func (s Syntax) mayBeData(lines []string) bool {
 	}
 	// A few unknown commands are typing errors, which the target reports.
 	return unknown > 0 && (s.Table || capitalized || 2*unknown > len(lines))
+}
+
+var (
+	// columnNames matches a header that starts with the name of a command that changes nothing.
+	columnNames = regexp.MustCompile(`^\s*(?i:type|time|role|command)([ \t]+\pL\pL+)+\s*$`)
+	// columnGap matches the white space between the columns of a table.
+	columnGap    = regexp.MustCompile(`\s*\t\s*| {2,}`)
+	doubleQuoted = regexp.MustCompile(`"[^"]*"`)
+	// typicalKey matches a word that is more likely a key than a name, a number or a time.
+	typicalKey = regexp.MustCompile(`^(\{|\pL$|\pL.*[:_{\d])`)
+)
+
+// deletesWords reports whether a line would delete the words of a row or a sentence as keys. DEL
+// accepts any number of arguments, so unlike most commands it does not fail on a further column.
+// If some lines are not commands, the rows may be ragged, as cells with line breaks make them.
+func deletesWords(lines []string, ragged bool) bool {
+	columns := func(line string) int {
+		return len(columnGap.Split(strings.TrimSpace(doubleQuoted.ReplaceAllString(line, "x")), -1))
+	}
+	n := columns(lines[0])
+	isTable := n > 2 && (ragged || !slices.ContainsFunc(lines, func(line string) bool { return columns(line) != n }))
+	return slices.ContainsFunc(lines, func(line string) bool {
+		name := firstWord(line)
+		args, _ := resp.SplitArgs([]byte(line))
+		if !strings.EqualFold(name, "DEL") && !strings.EqualFold(name, "UNLINK") || len(args) < 3 {
+			return false
+		}
+		isSentence := name == "Del" || name == "Unlink"
+		return (isTable || isSentence) && slices.ContainsFunc(args[1:], func(arg []byte) bool { return !typicalKey.Match(arg) })
+	})
 }
 
 // startsWithCell reports whether the text before a line's first separator is more likely a cell
