@@ -39,6 +39,12 @@ func (a *applier) executeCrossSlot(args []string, idx []int) error {
 		}
 		return nil
 	}
+	return a.executeOnCopies(args, idx)
+}
+
+// executeOnCopies is the general case of executeCrossSlot. After a failure, it keeps only the
+// copies that may hold a result, and names them.
+func (a *applier) executeOnCopies(args []string, idx []int) error {
 	home := slotOf(args[idx[0]])
 	rewritten := slices.Clone(args)
 	copies := map[string]string{}
@@ -50,25 +56,40 @@ func (a *applier) executeCrossSlot(args []string, idx []int) error {
 		if copies[key] == "" {
 			copies[key] = fmt.Sprintf("{%s}cairn-load:%d", slotTags()[home], len(copies))
 			if err := a.copyKey(key, a.db, copies[key]); err != nil {
-				return err
+				return errors.Join(err, a.deleteCopies(copies))
 			}
 		}
 		rewritten[i] = copies[key]
 	}
 	v, err := a.l.call(a.db, home, rewritten...)
 	if err != nil {
-		return err
+		return errors.Join(err, describeCopies(copies))
 	}
 	a.l.count(args, v)
 	for key, name := range copies {
 		if err := a.copyKey(name, a.db, key); err != nil {
-			return fmt.Errorf("%w; the value of %s after %s remains in %s", err, quoted(key), args[0], quoted(name))
-		}
-		if _, err := a.must(a.db, "UNLINK", name); err != nil {
-			return err
+			return errors.Join(err, describeCopies(copies))
 		}
 	}
+	return a.deleteCopies(copies)
+}
+
+// deleteCopies deletes the temporary copies, given by key, and names those that remain.
+func (a *applier) deleteCopies(copies map[string]string) error {
+	for key, name := range copies {
+		if _, err := a.must(a.db, "UNLINK", name); err != nil {
+			return errors.Join(err, describeCopies(copies))
+		}
+		delete(copies, key)
+	}
 	return nil
+}
+
+func describeCopies(copies map[string]string) (err error) {
+	for key, name := range copies {
+		err = errors.Join(err, fmt.Errorf("the value of %s, if it has one, remains in %s", quoted(key), quoted(name)))
+	}
+	return err
 }
 
 // targetDB returns the destination database of a MOVE, or of a COPY that specifies one.

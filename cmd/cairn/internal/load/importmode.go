@@ -38,7 +38,6 @@ type importMode struct {
 }
 
 type guard struct {
-	primary   bool        // when the import started
 	importing atomic.Bool // the node has been in import mode since then
 
 	mu   sync.Mutex
@@ -115,7 +114,7 @@ func (l *Loader) addGuard(sw *importSwitch, addr string, primary bool) error {
 		l.imports.expiries.trackKeys()
 	}
 	conn.Timeout = 2 * replyTimeout // a large command may block the node
-	g := &guard{primary: primary, conn: conn}
+	g := &guard{conn: conn}
 	g.importing.Store(err == nil)
 	l.imports.guards[addr] = g
 	l.imports.wg.Go(func() {
@@ -149,12 +148,13 @@ func (m *importMode) join(conn *wire.Conn, addr string) error {
 	return nil
 }
 
-// checkImport verifies that no expiry has interfered with the commands that have been answered. It
-// may be called from any goroutine. An error that wraps errUnproven leaves the loader usable.
+// checkImport verifies that no expiry or failover has interfered with the commands that have been
+// answered. It may be called from any goroutine. An error that wraps errUnproven leaves the loader
+// usable.
 func (l *Loader) checkImport(ctx context.Context) error {
 	m := l.imports
 	if m == nil {
-		return nil
+		return l.checkFailover(ctx)
 	}
 	if err := context.Cause(l.ctx); err != nil {
 		return err
@@ -174,13 +174,9 @@ func (l *Loader) checkImport(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	promoted := ""
 	for _, addr := range primaries(&owners) {
-		g := m.guards[addr]
-		if g == nil {
+		if m.guards[addr] == nil {
 			m.markUnprotected(addr + " has not been in import mode throughout")
-		} else if !g.primary {
-			promoted = addr
 		}
 	}
 	for _, addr := range l.Primaries() {
@@ -188,8 +184,8 @@ func (l *Loader) checkImport(ctx context.Context) error {
 			return lostGuard(addr, err)
 		}
 	}
-	if promoted != "" {
-		return fmt.Errorf("%w: the target failed over to %s, which may not have received every write", errUnproven, promoted)
+	if err := l.failoverIn(&owners); err != nil {
+		return err
 	}
 	if cause := m.unprotected.Load(); cause != nil && m.expiries.atRisk(max(now, time.Now().UnixMilli())) {
 		return fmt.Errorf("%w: keys may have expired on the target before a later command changed or renewed them, because %s", errUnproven, *cause)

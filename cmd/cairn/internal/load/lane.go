@@ -19,6 +19,10 @@ const (
 	batchCommands = 512
 	batchBytes    = 64 << 10
 	retryTimeout  = 30 * time.Second // for a command that the cluster cannot serve yet
+
+	// maxAwaitedSelects limits the round trips that a connection spends on SELECT. Only a log that
+	// interleaves databases exceeds it, and it would otherwise wait for almost every command.
+	maxAwaitedSelects = 1024
 )
 
 // sentCommand is a command that is queued for a node or in flight.
@@ -30,6 +34,9 @@ type sentCommand struct {
 	// replied, if set, receives the final reply and the slot's owner. The lane then does not count
 	// the command.
 	replied func(v wire.Value, node string)
+	// selected, if set, is closed when this SELECT has succeeded. Nothing is sent until then,
+	// because after a rejection it would overwrite keys of the previous database.
+	selected chan struct{}
 }
 
 // bytes returns the approximate size of the command.
@@ -74,14 +81,19 @@ type lane struct {
 // laneConn is a lane's connection to one node. The lane sets its deadlines, per batch.
 type laneConn struct {
 	*wire.Conn
-	loads bool // the node supports loadValue
-	db    int  // the selected database
+	loads   bool // the node supports loadValue
+	db      int  // the selected database
+	selects int  // the number of pipelined SELECT commands
 }
 
 // selectDB records db as the connection's database and returns the SELECT command to send.
 func (c *laneConn) selectDB(db int) sentCommand {
 	c.db = db
-	return sentCommand{args: []string{"SELECT", strconv.Itoa(db)}, db: db, slot: -1, conn: c}
+	command := sentCommand{args: []string{"SELECT", strconv.Itoa(db)}, db: db, slot: -1, conn: c}
+	if c.selects++; c.selects <= maxAwaitedSelects {
+		command.selected = make(chan struct{})
+	}
+	return command
 }
 
 // loadValue is the command that stores a value in its RDB encoding (rdb.Entry.Bare). Consecutive
@@ -198,7 +210,7 @@ func (n *lane) write(b *batch) {
 	defer n.writing.Unlock()
 	n.sent <- b // before writing, because large replies could block the node
 	if err == nil {
-		err = writeBatch(b)
+		err = writeBatch(n.l.ctx, b)
 	}
 	if err != nil {
 		n.fail(err)
@@ -220,7 +232,7 @@ func (n *lane) assignConns(b *batch) (err error) {
 	return nil
 }
 
-func writeBatch(b *batch) error {
+func writeBatch(ctx context.Context, b *batch) error {
 	var last *laneConn
 	for rest := b.commands; len(rest) > 0; {
 		c, n := &rest[0], mergeCount(rest)
@@ -236,7 +248,17 @@ func writeBatch(b *batch) error {
 		if err := last.request(rest[:n]...); err != nil {
 			return err
 		}
-		rest = rest[n:]
+		if rest = rest[n:]; c.selected != nil {
+			if err := last.Flush(); err != nil {
+				return err
+			}
+			select {
+			case <-c.selected:
+				last = nil // renews the deadline
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
+		}
 	}
 	if last == nil {
 		return nil
@@ -290,6 +312,8 @@ func (n *lane) read(b *batch) error {
 		switch {
 		case err != nil:
 			return err
+		case ok && c.selected != nil:
+			close(c.selected)
 		case ok && c.args[0] == "SELECT":
 		case ok:
 			done += int64(merged)
@@ -376,15 +400,20 @@ func (n *lane) pause(on bool) {
 // while the cluster cannot serve the command. A timeout is fatal, because each later command would
 // wait as long.
 func (n *lane) sendWithRetry(c *sentCommand) (wire.Value, error) {
+	return n.retry(c.slot, func(to wire.Hop) (wire.Value, error) { return n.roundTrip(to, c) })
+}
+
+// retry is like sendWithRetry, but calls send for each attempt.
+func (n *lane) retry(slot int, send func(to wire.Hop) (wire.Value, error)) (wire.Value, error) {
 	router := wire.Router{RetryFor: retryTimeout, FollowAsk: true, OnRedirect: func(to wire.Hop) {
 		if n.l.imports != nil { // a slot migration need not carry keys that have expired
 			n.l.imports.markUnprotected("slots have moved within the target")
 		}
-		if !to.Ask && c.slot >= 0 {
-			n.movedSlots[c.slot] = to.Addr
+		if !to.Ask && slot >= 0 {
+			n.movedSlots[slot] = to.Addr
 		}
 	}}
-	return router.Do(n.l.ctx, n.owner(c.slot), func(to wire.Hop) (wire.Value, error) { return n.roundTrip(to, c) })
+	return router.Do(n.l.ctx, n.owner(slot), send)
 }
 
 func (n *lane) roundTrip(to wire.Hop, c *sentCommand) (wire.Value, error) {
@@ -392,14 +421,17 @@ func (n *lane) roundTrip(to wire.Hop, c *sentCommand) (wire.Value, error) {
 	if err != nil {
 		return wire.Value{}, err
 	}
-	var requests [][]string
+	_ = conn.SetDeadline(time.Now().Add(timeoutFor(c.bytes())))
 	if conn.db != c.db {
-		requests = append(requests, conn.selectDB(c.db).args)
+		if v, err := conn.Do("SELECT", strconv.Itoa(c.db)); err != nil || v.IsError() {
+			return v, err
+		}
+		conn.db = c.db
 	}
+	var requests [][]string
 	if to.Ask {
 		requests = append(requests, []string{"ASKING"})
 	}
-	_ = conn.SetDeadline(time.Now().Add(timeoutFor(c.bytes())))
 	return conn.Pipeline(append(requests, conn.translate(c.args))...)
 }
 

@@ -49,6 +49,7 @@ type Loader struct {
 	// OnProblem, if set before the first command, is called for each of the Samples as it occurs.
 	OnProblem func(text string)
 
+	caller context.Context // ends with an interrupt, but unlike ctx not with a failure
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	target
@@ -65,6 +66,8 @@ type Loader struct {
 	replaces       bool                    // see ReplacesKeys
 	unrenamed      map[string]*replacement // by key; see replace_rename.go
 	unrenamedBytes int                     // the size of their last parts
+	probeMulti     sync.Once
+	transactions   bool // see allowsTransactions
 
 	loaded, failed atomic.Int64
 	mu             sync.Mutex
@@ -77,7 +80,7 @@ func New(ctx context.Context, endpoint wire.Endpoint) (*Loader, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &Loader{target: t, budget: semaphore.NewWeighted(maxInFlight), lanes: make([]*lane, valueLanes)}
+	l := &Loader{caller: ctx, target: t, budget: semaphore.NewWeighted(maxInFlight), lanes: make([]*lane, valueLanes)}
 	l.unrenamed = map[string]*replacement{}
 	l.ctx, l.cancel = context.WithCancelCause(ctx)
 	if l.topology.Cluster {

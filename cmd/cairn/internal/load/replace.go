@@ -2,12 +2,9 @@ package load
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strconv"
-	"time"
 
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -24,8 +21,6 @@ const (
 
 	replaceCommand = "CAIRN.REPLACE"
 	replaceHeader  = 4 // its name, the key and two IDs
-
-	discardTimeout = 5 * time.Second
 )
 
 // replaceKey calls build, which yields commands that replace a key, and makes them atomic. The
@@ -66,6 +61,7 @@ func rebuildsKey(queue [][]string) bool {
 type replacement struct {
 	valueParts
 	db, slot int
+	firstID  int64 // the oldest ID that its staging key can have
 
 	// rejection is the first error reply. A lane sets it, so it may be used only while no part is
 	// in flight.
@@ -128,6 +124,7 @@ func (l *Loader) sendPart(r *replacement, last bool) error {
 	to := int64(0)
 	if !last {
 		to = cmp.Or(from, newStagingID()) + 1
+		r.firstID = cmp.Or(r.firstID, to)
 	}
 	whole := from == 0 && last
 	err := l.enqueue(sentCommand{args: r.request(to), db: r.db, slot: r.slot, replied: func(v wire.Value, _ string) {
@@ -169,37 +166,6 @@ func (l *Loader) reportRejection(r *replacement) {
 
 func describeRejection(key, why string) string {
 	return fmt.Sprintf("failed to replace a key: %s (%s)", why, quoted(key))
-}
-
-// discard gives up replacements and deletes their staging keys. It has its own connections, because
-// it must also work after an interrupt. If it fails, the staging keys expire.
-func (l *Loader) discard(all ...*replacement) {
-	_ = l.awaitReplies() // a failure has canceled l
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(l.ctx), discardTimeout)
-	defer cancel()
-	cleaner := newLane(&Loader{ctx: ctx, target: l.target}, "")
-	defer cleaner.close()
-	for _, r := range all {
-		if r.overwritten {
-			l.report("the key " + quoted(r.key) + " was written in place, and may be incomplete")
-		}
-		if r.failed = true; r.id == 0 || r.inPlace {
-			continue
-		}
-		requests := [][]string{{"DEL", r.staged}}
-		if r.staged == "" { // the last part may or may not have been applied
-			requests = [][]string{
-				{"CAIRN.UNSTAGE", r.key, strconv.FormatInt(r.id-1, 10)}, {"CAIRN.UNSTAGE", r.key, strconv.FormatInt(r.id, 10)},
-			}
-		}
-		cleaner.addr = l.primary(max(r.slot, 0))
-		for _, args := range requests {
-			if v, err := cleaner.sendWithRetry(&sentCommand{args: args, db: r.db, slot: r.slot}); err != nil || v.IsError() {
-				l.note(fmt.Sprintf("failed to delete a staging key: %v (%s)", cmp.Or(err, v.Err()), quoted(r.key)))
-				break
-			}
-		}
-	}
 }
 
 // ReplacesKeys reports whether all primaries support replaceCommand, and therefore also the chunks

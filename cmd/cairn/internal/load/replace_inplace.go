@@ -7,8 +7,9 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// A server without replaceCommand may deny the user RENAME or the names of staging keys. No atomic
-// replacement is possible then, so the loader warns, and rebuilds the key in place.
+// A server without replaceCommand may deny the user RENAME or the names of staging keys. The loader
+// then uses a transaction (replace_transaction.go). If it cannot, no atomic replacement is
+// possible, so it warns, and rebuilds the key in place.
 
 func hasAnyPrefix(s string, prefixes ...string) bool {
 	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(s, p) })
@@ -20,7 +21,7 @@ func isDenial(reply string) bool { return hasAnyPrefix(reply, "NOPERM", "ERR unk
 // probeStaging checks the permissions for a staging key, which does not exist yet. They can differ
 // between keys. In a cluster, RENAME of one key to itself also works while the slot is migrating.
 func (l *Loader) probeStaging(r *replacement) {
-	if r.started {
+	if r.started || r.inPlace {
 		return
 	}
 	for _, args := range [][]string{{"RENAME", r.staged, r.staged}, {"PERSIST", r.staged}, {"PEXPIRE", r.staged, "1"}} {
@@ -31,7 +32,7 @@ func (l *Loader) probeStaging(r *replacement) {
 // tryInPlace sends the first write before the key is deleted, so that a target that is full or
 // denies the write keeps the old value. Other errors can be caused by that value.
 func (l *Loader) tryInPlace(r *replacement) {
-	if r.started || !r.inPlace {
+	if r.started || !r.inPlace || r.held != nil {
 		return
 	}
 	l.report("warning: the target denies staging keys, so a failure can leave a key incomplete; " +

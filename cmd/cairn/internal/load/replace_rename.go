@@ -42,6 +42,9 @@ type renameState struct {
 
 	inPlace     bool // the target denies staging
 	overwritten bool // writes to the key itself have been sent
+
+	held      [][]string // the commands for a transaction; see replace_transaction.go
+	heldBytes int
 }
 
 // stageForRename sends a part to its staging key. A last part waits for the rest of its group.
@@ -57,10 +60,10 @@ func (l *Loader) stageForRename(r *replacement, last bool) error {
 		r.staged = string(keys.StagingName([]byte(r.key), uint64(r.id)))
 	}
 	if !last {
-		return l.runSteps([]*replacement{r}, l.probeStaging, l.tryInPlace, l.fill)
+		return l.runSteps([]*replacement{r}, l.probeStaging, l.holdForTransaction, l.tryInPlace, l.fill)
 	}
 	l.unrenamed[r.key] = r
-	l.unrenamedBytes += r.bytes
+	l.unrenamedBytes += r.heldBytes + r.bytes
 	return nil
 }
 
@@ -81,6 +84,9 @@ func (l *Loader) runSteps(group []*replacement, steps ...func(*replacement)) err
 
 // fill sends the current part.
 func (l *Loader) fill(r *replacement) {
+	if r.held != nil {
+		return
+	}
 	first := !r.started
 	if r.started = true; r.inPlace {
 		l.fillInPlace(r, first)
@@ -133,7 +139,7 @@ func (l *Loader) step(r *replacement, args ...string) {
 		case r.inPlace:
 		case (name == "PERSIST" || name == "PEXPIRE") && v.Int() == 0:
 			r.rejection = "the incomplete value was evicted or has expired"
-		case name == "PERSIST" && node != r.node && slices.Contains(nodes(&l.topology)[len(l.topology.Shards):], node):
+		case name == "PERSIST" && node != r.node && slices.Contains(replicas(&l.topology), node):
 			r.rejection = "the target has failed over, and may have lost part of the value"
 		}
 	}})
@@ -151,7 +157,9 @@ func (l *Loader) renameStaged() error {
 	group := slices.Collect(maps.Values(l.unrenamed))
 	clear(l.unrenamed)
 	l.unrenamedBytes = 0
-	if err := l.runSteps(group, l.probeStaging, l.tryInPlace, l.fill, l.setOwnExpiry, l.rename, l.afterRename); err != nil {
+	err := l.runSteps(group, l.probeStaging, l.holdForTransaction, l.tryInPlace, l.fill,
+		l.transact, l.setOwnExpiry, l.rename, l.afterRename)
+	if err != nil {
 		l.discard(group...)
 		return err
 	}

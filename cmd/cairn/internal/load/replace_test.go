@@ -14,6 +14,7 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/faultproxy"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -22,7 +23,7 @@ func TestRestrictedUsers(t *testing.T) {
 	testnode.Parallel(t)
 	input := `{"key":"h","type":"hash","value":{"a":"1"}}` + "\n" +
 		`{"key":"l","type":"list","value":["e"` + strings.Repeat(`,"e"`, 19_999) + "]}\n"
-	check := func(t *testing.T, target *testnode.Node, warns bool) {
+	check := func(t *testing.T, target *testnode.Node, renames bool) {
 		loadAs := func(rules string) (failed int64, messages string) {
 			run(t, target, "MSET h old l old", "ACL SETUSER u reset on >pw +cluster +del "+rules)
 			records, err := openRecords("", strings.NewReader(input), new(LeftOut))
@@ -39,7 +40,8 @@ func TestRestrictedUsers(t *testing.T) {
 			expect(t, target, "DBSIZE", ":2")
 			return failed, fmt.Sprint(l.Samples())
 		}
-		for _, rules := range []string{"~* +hset +rpush", "~* +hset +rpush +command", "~h ~l* +@all", "%W~* +@all", "~* +@all -persist"} {
+		for _, rules := range []string{"~* +hset +rpush", "~* +hset +rpush +command", "~h ~l* +@all", "%W~* +@all", "~* +@all -persist", "~h ~l +@all -exec"} {
+			warns := renames && (!strings.Contains(rules, "+@all") || strings.Contains(rules, "-exec"))
 			if failed, messages := loadAs(rules); failed > 0 || strings.Contains(messages, "warning") != warns {
 				t.Errorf("%s: %d failures: %s", rules, failed, messages)
 			}
@@ -71,6 +73,36 @@ func TestRestrictedUsers(t *testing.T) {
 	} {
 		if got := run(t, node, "ACL SETUSER u reset "+c.rules, "ACL DRYRUN u "+c.command).Text; (got == "OK") != c.allowed {
 			t.Errorf("%s with %s: %s", c.command, c.rules, got)
+		}
+	}
+}
+
+// TestTransactionWithRejectedCommands replaces a value of several parts on Redis, as a user who may
+// not write staging keys, whichever command fails.
+func TestTransactionWithRejectedCommands(t *testing.T) {
+	testnode.Parallel(t)
+	target := startRedis(t)
+	run(t, target, "ACL SETUSER u on >pw ~l +@all")
+	proxy := faultproxy.Start(t, target.Addr())
+	for _, fault := range soak.Size([]faultproxy.Fault{faultproxy.Reject}, []faultproxy.Fault{faultproxy.Reject, faultproxy.LoseReply}) {
+		for n, command := 1, []string{}; command != nil; n++ {
+			run(t, target, "SELECT 1", "DEL l", "RPUSH l old")
+			var failed int64
+			var err error
+			command = proxy.FailNth(n, fault, nil, func() {
+				var l *Loader
+				if l, err = New(t.Context(), wire.Endpoint{Addr: proxy.Addr, User: "u", Password: "pw"}); err != nil {
+					return
+				}
+				push := "RPUSH l " + strings.Repeat("e", partBytes/2) + "\n"
+				records, _ := openRecords("", strings.NewReader("SELECT 1\nMULTI\nDEL l\n"+push+push+"EXEC\n"), new(LeftOut))
+				_, failed, err = l.Load(records, func(int64) {})
+			})
+			got := run(t, target, "SELECT 1", "LLEN l").Int()
+			if succeeded := err == nil && failed == 0; got != 2 && (succeeded || got != 1) || command == nil && !succeeded {
+				t.Errorf("after a failure of %.20q: wrong length %d, with %d failures and the error %v", command[:min(len(command), 3)], got, failed, err)
+			}
+			expect(t, target, "DBSIZE", ":0")
 		}
 	}
 }
@@ -150,7 +182,11 @@ func newStagingCluster(t *testing.T, s *sim.Sim) *stagingCluster {
 	if c.do(c.replica, "ROLE").Elems[1].Text != c.primary.IP.String() {
 		c.replica = nodes[3]
 	}
+	poll.Within(t, "the quorum survives a node", time.Minute, func() bool {
+		return strings.Contains(c.do(c.other, "CLUSTER", "INFO").Text, "cluster_group_voters:3")
+	})
 	c.do(c.primary, "RPUSH", "b", "old")
+	c.do(c.primary, "WAIT", "1", "0")
 	return c
 }
 
@@ -181,6 +217,12 @@ func (c *stagingCluster) change(how string) *sim.Node {
 		c.do(c.replica, "LLEN", "b")
 		c.primary.Resume()
 		return c.replica
+	case "crash", "lossy crash":
+		c.primary.Kill()
+		if !c.replica.Running() {
+			c.replica.Start()
+		}
+		return c.replica
 	case "slot migration":
 		c.do(c.primary, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", id)
 	case "key-by-key migration":
@@ -194,11 +236,11 @@ func (c *stagingCluster) change(how string) *sim.Node {
 	return c.other
 }
 
-// TestOwnerChangesWithinAValue moves a key after two of its four parts. In a lossy failover, the
-// new primary has only the first part.
+// TestOwnerChangesWithinAValue moves a key after three of its five parts. In the lossy cases, the
+// new primary has only the first part. After a crash, the load continues before the failover.
 func TestOwnerChangesWithinAValue(t *testing.T) {
 	t.Parallel()
-	for _, how := range []string{"failover", "lossy failover", "slot migration", "key-by-key migration"} {
+	for _, how := range []string{"failover", "lossy failover", "crash", "lossy crash", "slot migration", "key-by-key migration"} {
 		for _, renames := range []bool{false, true} {
 			t.Run(fmt.Sprint(how, ",rename=", renames), func(t *testing.T) {
 				sim.Run(t, func(t *testing.T, s *sim.Sim) { newStagingCluster(t, s).loadDuring(how, renames) })
@@ -208,7 +250,7 @@ func TestOwnerChangesWithinAValue(t *testing.T) {
 }
 
 func (c *stagingCluster) loadDuring(how string, renames bool) {
-	const parts, elements = 4, 5000
+	const parts, elements = 5, 5000
 	l, err := New(c.Context(), c.client.Access.Endpoint(c.primary.Addr()))
 	if err != nil {
 		c.Fatal(err)
@@ -221,23 +263,21 @@ func (c *stagingCluster) loadDuring(how string, renames bool) {
 				if err := cmp.Or(yield(append([]string{"RPUSH", "b"}, slices.Repeat([]string{"e"}, elements)...)), l.awaitReplies()); err != nil {
 					return err
 				}
-				if sent == 1 && how == "lossy failover" {
-					poll.Within(c.T, "the quorum survives a node", time.Minute, func() bool {
-						return strings.Contains(c.do(c.other, "CLUSTER", "INFO").Text, "cluster_group_voters:3")
-					})
+				if sent == 1 && strings.HasPrefix(how, "lossy") {
 					c.do(c.primary, "WAITAOF", "1", "1", "0")
 					c.replica.Kill()
-				} else if sent == 2 {
-					owner = c.change(how)
-					c.do(owner, "LLEN", "b")
+				} else if sent == 3 {
+					if owner = c.change(how); c.primary.Running() {
+						c.do(owner, "LLEN", "b")
+					}
 				}
 			}
 			return nil
 		})
 	}, func(int64) {})
-	// With RENAME, the loader cannot distinguish the two kinds of failover.
-	length, fails := int64(parts*elements), how == "lossy failover" || how == "failover" && renames
-	if fails {
+	// Any failover may have lost other keys. With RENAME, it may also have lost part of this one.
+	length, fails := int64(parts*elements), !strings.HasSuffix(how, "migration")
+	if fails && (how != "failover" || renames) {
 		length = 1
 	}
 	if owner == nil || (err != nil || failed > 0) != fails {
@@ -245,5 +285,8 @@ func (c *stagingCluster) loadDuring(how string, renames bool) {
 	}
 	if got, ttl := c.do(owner, "LLEN", "b").Int(), c.do(owner, "TTL", "b").Int(); got != length || ttl != -1 {
 		c.Errorf("got %d elements with the TTL %d, want %d without one", got, ttl, length)
+	}
+	if names := c.do(owner, "KEYS", "*").Strings(); len(names) != 1 {
+		c.Errorf("got the keys %q, want no staging key; messages: %q", names, l.Samples())
 	}
 }

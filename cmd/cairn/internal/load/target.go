@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -101,9 +102,31 @@ func (t *target) currentOwners(ctx context.Context) ([]string, error) {
 	return primaries(&now), err
 }
 
+// checkFailover returns an error if a replica has been promoted since the start.
+func (t *target) checkFailover(ctx context.Context) error {
+	if len(replicas(&t.topology)) == 0 {
+		return nil
+	}
+	_, now, err := t.locate(ctx)
+	return cmp.Or(err, t.failoverIn(&now))
+}
+
+// failoverIn is like checkFailover, for a topology that is already known. Replication is
+// asynchronous, so a failover can undo writes that were acknowledged.
+func (t *target) failoverIn(now *wire.Topology) error {
+	before := replicas(&t.topology)
+	for _, addr := range primaries(now) {
+		if slices.Contains(before, addr) {
+			return fmt.Errorf("%w: the target failed over to %s, which may not have received every write", errUnproven, addr)
+		}
+	}
+	return nil
+}
+
 // nodes returns the addresses of the primaries, and then those of the replicas.
-func nodes(t *wire.Topology) []string {
-	addrs := primaries(t)
+func nodes(t *wire.Topology) []string { return append(primaries(t), replicas(t)...) }
+
+func replicas(t *wire.Topology) (addrs []string) {
 	for _, shard := range t.Shards {
 		addrs = append(addrs, shard.Replicas...)
 	}
