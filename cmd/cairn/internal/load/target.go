@@ -108,7 +108,10 @@ func (t *target) checkFailover(ctx context.Context) error {
 		return nil
 	}
 	_, now, err := t.locate(ctx)
-	return cmp.Or(err, t.failoverIn(&now))
+	if err != nil {
+		return fmt.Errorf("%w: all commands succeeded, but the check for a failover failed: %w", errUnproven, err)
+	}
+	return t.failoverIn(&now)
 }
 
 // failoverIn is like checkFailover, for a topology that is already known. Replication is
