@@ -29,7 +29,7 @@ func TestUnsyncedReplicaReplacesNothing(t *testing.T) {
 		args []string
 	}{
 		{"has not synchronized", []string{"export", replica.Addr(), "-o", previous}},
-		{"has not synchronized", []string{"load", "--scan", "redis://" + replica.Addr(), "--addr", target.Addr()}},
+		{"has not synchronized", []string{"load", "--follow", "redis://" + replica.Addr(), "--scan", "--addr", target.Addr()}},
 		{"has never synced", []string{"cluster", "failover", replica.Addr(), "--force", "--yes"}},
 	} {
 		if code, stdout, stderr := runCommand(c.args...); code == 0 || !strings.Contains(stdout+stderr, c.want) {
