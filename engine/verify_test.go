@@ -202,9 +202,9 @@ func TestCorruptManifestDeletesNoTables(t *testing.T) {
 
 	for name, damage := range map[string]func(fs vfs.FS){
 		"flipped bit": func(fs vfs.FS) { flip(t, fs, manifest, 0.5) },
-		"torn":        func(fs vfs.FS) { noError(t, fsutil.WriteFile(fs, manifest, content[:len(content)/2])) },
+		"torn":        func(fs vfs.FS) { noError(t, fsutil.WriteFile(fs, manifest, bytes.Clone(content[:len(content)/2]))) },
 		"first record": func(fs vfs.FS) {
-			noError(t, fsutil.WriteFile(fs, manifest, content[:7+binary.LittleEndian.Uint16(content[4:])]))
+			noError(t, fsutil.WriteFile(fs, manifest, bytes.Clone(content[:7+binary.LittleEndian.Uint16(content[4:])])))
 		},
 		"missing marker": func(fs vfs.FS) { noError(t, fs.Remove(marker)) },
 	} {
@@ -223,7 +223,7 @@ func TestCorruptManifestDeletesNoTables(t *testing.T) {
 		if name == "missing marker" { // as the error advises
 			noError(t, fsutil.WriteFile(o.FS, "d/store/marker.manifest.000001."+o.FS.PathBase(manifest), nil))
 		}
-		noError(t, fsutil.WriteFile(o.FS, manifest, content))
+		noError(t, fsutil.WriteFile(o.FS, manifest, bytes.Clone(content)))
 		wantKeys(t, openTest(t, "d", o), 3000)
 	}
 }
