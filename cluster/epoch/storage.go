@@ -97,11 +97,17 @@ func (s *storage) StoreLogs(logs []*raft.Log) error {
 // retried until the disk has space. In the meantime this member neither votes nor follows. During
 // shutdown the write reports success. This is safe because Raft then stops, and it cannot have
 // voted in that term, since votes are also written.
+//
+// Raft also rewrites the stored term when it starts. Retrying that write would block the node's
+// startup or shutdown, and its failure loses nothing.
 func (s *storage) SetUint64(key []byte, value uint64) error {
+	if string(key) != currentTerm {
+		return s.Store.SetUint64(key, value)
+	}
+	stored, _ := s.GetUint64(key) // 0 if there is none
 	for {
-		err := s.Store.SetUint64(key, value)
-		if err == nil || string(key) != currentTerm {
-			return err
+		if s.Store.SetUint64(key, value) == nil || value == stored {
+			return nil
 		}
 		select {
 		case <-s.stopping:

@@ -1,11 +1,14 @@
 package epoch
 
 import (
+	"log/slog"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
@@ -156,6 +159,35 @@ func TestStuckLogIsReopened(t *testing.T) {
 			m := victim.get().member()
 			return m != nil && m != stuck && m.isFollowing(time.Second) && m.log.failingSince.Load() == 0
 		})
+	})
+}
+
+// fullStore rejects writes of the term and the vote.
+type fullStore struct{ Store }
+
+func (fullStore) SetUint64([]byte, uint64) error { return syscall.ENOSPC }
+
+// TestVoterStartsAndStopsOnFullDisk would hang if Raft waited to rewrite its term at startup.
+func TestVoterStartsAndStopsOnFullDisk(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 3)
+		c.form()
+		victim := c.nodes[0]
+		victim.write()
+		victim.stop()
+		victim.opts = func(o *Options) {
+			o.OpenStore = func(files vfs.FS, dir string, log *slog.Logger) (Store, error) {
+				s, err := openWAL(files, dir, log)
+				return fullStore{s}, err
+			}
+		}
+		victim.start()
+		if victim.get().member() == nil {
+			t.Error("the node is no longer a voter")
+		}
+		time.Sleep(10 * testElection)
+		victim.stop()
 	})
 }
 
