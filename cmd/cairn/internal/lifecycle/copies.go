@@ -36,7 +36,7 @@ func (n *node) containsLog(other *node) bool {
 
 // holder returns the primary with slots that is responsible for n's data, or nil.
 func (v *view) holder(n *node) *node {
-	if primary := v.byID(n.shard()); primary != nil && primary.Slots > 0 {
+	if primary := v.byID(v.shardOf(n)); primary != nil && primary.Slots > 0 {
 		return primary
 	}
 	for _, primary := range v.owners() {
@@ -52,7 +52,7 @@ func (o *Operator) checkCopies(p *Plan, v *view, n *node, leaving []*node) {
 	primary := v.holder(n)
 	if primary == nil {
 		// The replica of a drained primary may not have applied the drop of the slots yet.
-		if upstream := v.byID(n.shard()); n.live() && n.state.KeyCount() != 0 && (upstream == nil || !upstream.live()) {
+		if upstream := v.byID(v.shardOf(n)); n.live() && n.state.KeyCount() != 0 && (upstream == nil || !upstream.live()) {
 			o.rejectUnlessForced(p, "%s may have the only copy of its keys, because no primary's log continues its own: "+
 				"to keep them, stop it and save its data directory", n)
 		}

@@ -34,7 +34,7 @@ func (o *Operator) Failover(ctx context.Context, f Failover) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	primary, next := v.byID(named.shard()), named
+	primary, next := v.byID(v.shardOf(named)), named
 	if primary == nil {
 		return nil, fmt.Errorf("the primary of %s is not in the cluster", named)
 	}

@@ -284,6 +284,24 @@ func TestRemoveAwaitsDrop(t *testing.T) {
 	})
 }
 
+// TestReplaceResumesAfterFailover interrupts a replacement after its first CLUSTER FORGET. The old
+// node is then in no shard, and does not follow the failover.
+func TestReplaceResumesAfterFailover(t *testing.T) {
+	sim.Run(t, func(t *testing.T, s *sim.Sim) {
+		nodes := s.StartNodes(5)
+		f := create(t, s, nodes[:4], 3)
+		primary, old, spare := nodes[0], nodes[3], nodes[4]
+		f.complete(f.add(Addition{AsReplicas: true}, spare))
+		f.do(nodes[1], "CLUSTER", "FORGET", f.do(old, "CLUSTER", "MYID").Text)
+		f.do(spare, "CLUSTER", "FAILOVER")
+		poll.Until(t, "the primary has become a replica", func() bool {
+			return linkUp(wire.Fields(f.do(primary, "INFO", "replication").Text))
+		})
+		f.complete(f.replace(old, spare))
+		f.check(4, 1)
+	})
+}
+
 func TestReplaceAndFailover(t *testing.T) {
 	sim.Run(t, func(t *testing.T, s *sim.Sim) {
 		nodes := s.StartNodes(4, "--replication-acks", "1")

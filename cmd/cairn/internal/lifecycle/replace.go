@@ -57,16 +57,16 @@ func (o *Operator) Replace(ctx context.Context, oldAddr string, with NewNode) (*
 
 // planSuccession plans to make n an in-sync member of old's shard, in which old is then a replica.
 func (o *Operator) planSuccession(ctx context.Context, p *Plan, v *view, old *node, n *joiningNode) error {
-	primary := v.byID(old.shard())
+	primary := v.byID(v.shardOf(old))
 	if primary == nil || primary.Slots == 0 && !primary.live() { // its shard is gone
 		if primary = v.leastReplicatedPrimary(nil, nil); !n.unassigned(v) {
-			primary = v.byID(n.member.shard())
+			primary = v.byID(v.shardOf(n.member))
 		}
 	}
 	if primary == nil {
 		return errors.New("no primary with slots responds; see cairn cluster status")
 	}
-	if !n.unassigned(v) && n.member.shard() != primary.ID {
+	if !n.unassigned(v) && v.shardOf(n.member) != primary.ID {
 		// A lost node can be dropped regardless, as when its successor was added to another shard.
 		if !old.live() && old.Slots == 0 {
 			p.Result = fmt.Sprintf("The lost node is removed; %s keeps its role.", n)

@@ -36,9 +36,6 @@ func (n *node) lists(id string) bool {
 	return n.live() && slices.ContainsFunc(n.state.Peers(), func(p admin.Peer) bool { return p.ID == id })
 }
 
-// shard returns the ID of the primary of the node's shard.
-func (n *node) shard() string { return cmp.Or(n.Primary, n.ID) }
-
 // inSync reports whether the node is a replica that streams its primary's log.
 func (n *node) inSync() bool {
 	return n.live() && n.Primary != "" && n.state.Self().Primary == n.Primary && linkUp(n.fields)
@@ -208,10 +205,19 @@ func (v *view) reachableMember(id string) (*node, error) {
 	}
 }
 
+// shardOf returns the ID of the primary of n's shard. A node that an interrupted removal has dropped
+// from the Raft group's table keeps naming its last primary, which may since have become a replica.
+func (v *view) shardOf(n *node) string {
+	if upstream := v.byID(n.Primary); upstream != nil && upstream.Primary != "" {
+		return upstream.Primary
+	}
+	return cmp.Or(n.Primary, n.ID)
+}
+
 // primaryOf returns the primary of a member's shard, or an error if it does not respond.
 func (v *view) primaryOf(id string) (*node, error) {
 	if n := v.byID(id); n != nil {
-		id = n.shard()
+		id = v.shardOf(n)
 	}
 	return v.reachableMember(id)
 }
