@@ -120,7 +120,7 @@ func (d *decoder) versions() error {
 	switch {
 	case d.Failed():
 		return corrupt("version")
-	case layout != LayoutVersion || analysis != schema.AnalysisVersion:
+	case layout < 1 || layout > LayoutVersion || analysis != schema.AnalysisVersion:
 		return fmt.Errorf("%w: layout %d, analysis %d", ErrLayout, layout, analysis)
 	}
 	return nil

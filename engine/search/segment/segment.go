@@ -41,8 +41,10 @@ import (
 	"github.com/cairndb/cairn/engine/search/schema"
 )
 
-// LayoutVersion must be raised with every change to the keys or values of a DB.
-const LayoutVersion = 1
+// LayoutVersion must be raised with every change to the keys or values of a DB, so that earlier
+// releases rebuild the indexes instead of misreading them. Segments of version 1 remain readable,
+// and can share a DB with newer ones.
+const LayoutVersion = 2
 
 // Dropped marks a document in Built.Remap that is not in the new segment.
 const Dropped = math.MaxUint32
@@ -52,7 +54,7 @@ var (
 	ErrCorrupt = storeerr.ErrCorrupt
 	// ErrClosed indicates that the DB is closed. Queries get it if they outlast a rebuild.
 	ErrClosed = errors.New("TRYAGAIN the index files were closed while the query was running")
-	// ErrLayout indicates data of another LayoutVersion or schema.AnalysisVersion.
+	// ErrLayout indicates data of a later LayoutVersion, or of another schema.AnalysisVersion.
 	ErrLayout = errors.New("search: the index was written by an incompatible version")
 )
 
