@@ -23,7 +23,7 @@ var searchDirectives = []*Directive{
 	number("search-max-aggregate-results", "2147483648", 0, maxLong, Hot).
 		doc(topicSearch, "The maximum number of rows of `FT.AGGREGATE`"),
 	number("search-max-prefix-expansions", "200", 1, maxLong, Hot).
-		doc(topicSearch, "The maximum number of terms that a prefix, wildcard or fuzzy term expands to"),
+		doc(topicSearch, "The number of words that a prefix, wildcard or fuzzy term scores separately. More words score as one"),
 	number("search-min-prefix", "2", 1, maxLong, Hot).
 		doc(topicSearch, "The minimum number of bytes in a prefix, suffix or infix term"),
 }

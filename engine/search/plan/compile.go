@@ -1,19 +1,12 @@
 package plan
 
 import (
-	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/engine/search/query"
 	"github.com/cairndb/cairn/engine/search/schema"
 )
-
-// ErrExpansions means that a pattern matches more terms than Query.MaxExpansions.
-var ErrExpansions = errors.New("Max prefix expansions limit was reached") //nolint:staticcheck // Redis's text
 
 // node is a query node with the state of one run.
 type node struct {
@@ -39,7 +32,9 @@ type word struct {
 	fields   []int
 	scored   bool // the fields are TEXT fields
 	expanded bool // expand has found all of its lists
-	idf      float64
+	// merged, if set, makes the word stand for all terms that the pattern accepts.
+	merged *query.Pattern
+	idf    float64
 }
 
 func (m *Matches) compile(q query.Node) *node {
@@ -92,68 +87,11 @@ const wordBytes = 32
 func (m *Matches) newWord(text string, fields []int) *word {
 	w := &word{id: len(m.words), text: text, fields: fields, scored: m.isText(fields)}
 	m.words = append(m.words, w)
-	m.charge(int64(len(text) + wordBytes*(4+len(m.parts))))
+	m.charge(m.bytesOf(w))
 	return w
 }
 
-// expand returns the terms of live documents that q accepts, in ascending order.
-func (m *Matches) expand(q *query.Pattern) []*word {
-	from := q.Prefix
-	if from == "" && m.isText(q.Fields) {
-		from = string(schema.StemPrefix[0] + 1)
-	}
-	limit := m.c.Query.MaxExpansions
-	found := map[string]*word{}
-	for _, p := range m.parts {
-		for _, field := range q.Fields {
-			m.fail(p.Reader.Terms(field, from, func(term string, docs int) bool {
-				if !strings.HasPrefix(term, q.Prefix) {
-					return false
-				}
-				if !q.Match(term) {
-					return !m.step()
-				}
-				l := &list{field: field, term: strings.Clone(term), count: docs}
-				w := found[term]
-				if w == nil && m.hasLive(p, l) {
-					w = m.newWord(l.term, q.Fields)
-					w.expanded, found[w.text] = true, w
-				}
-				if len(found) > limit {
-					m.fail(fmt.Errorf("%w: a term expands to more than %d; see search-max-prefix-expansions", ErrExpansions, limit))
-				}
-				if w != nil {
-					lists := p.listsOf(w)
-					lists.lists = append(lists.lists, l)
-				}
-				return !m.step()
-			}))
-			if m.fail(m.ctx.Err()) {
-				return nil
-			}
-		}
-	}
-	return slices.SortedFunc(maps.Values(found), func(a, b *word) int { return strings.Compare(a.text, b.text) })
-}
-
-// hasLive reports whether a live document has the term of l. It retains nothing, because callers
-// may ask for every term of a field.
-func (m *Matches) hasLive(p *part, l *list) bool {
-	if dead := uint64(p.Reader.Docs()) - p.Live.GetCardinality(); uint64(l.count) > dead {
-		return true
-	}
-	postings := m.open(p, l)
-	if postings == nil {
-		return false
-	}
-	for doc, ok := postings.Seek(0); ok && !m.step(); doc, ok = postings.Seek(doc + 1) {
-		if p.Live.Contains(doc) {
-			return true
-		}
-	}
-	m.fail(postings.Err())
-	return false
-}
+func (m *Matches) bytesOf(w *word) int64 { return int64(len(w.text) + wordBytes*(4+len(m.parts))) }
 
 // ProfileNode describes one node of a query.
 type ProfileNode struct {
@@ -202,6 +140,9 @@ func (m *Matches) profile(n *node) ProfileNode {
 		}
 	case *query.Pattern:
 		out.Type, out.Term = "UNION", fmt.Sprintf("%s* (%d terms)", q.Prefix, len(n.words))
+		if len(n.words) == 1 && n.words[0].merged != nil {
+			out.Term = fmt.Sprintf("%s* (more than %d terms)", q.Prefix, m.c.Query.MaxExpansions)
+		}
 	case *query.Range:
 		out.Type, out.Term = "NUMERIC", fmt.Sprintf("%g - %g", q.Min, q.Max)
 	case *query.Geo:

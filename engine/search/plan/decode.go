@@ -20,8 +20,15 @@ type listDecoder struct {
 
 var listDecoders = sync.Pool{New: func() any { return new(listDecoder) }}
 
+// blockSource is the part of segment.Postings that decoding needs.
+type blockSource interface {
+	NextBlock(b *segment.Block) bool
+	MaxFreq() uint32
+	Err() error
+}
+
 // readPostings decodes a list from its start.
-func readPostings(postings segment.Postings) (*decoded, error) {
+func readPostings(postings blockSource) (*decoded, error) {
 	s := listDecoders.Get().(*listDecoder)
 	defer listDecoders.Put(s)
 	d, repeats := &decoded{maxFreq: 1}, s.repeats[:0]

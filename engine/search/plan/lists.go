@@ -5,6 +5,7 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2"
 
+	"github.com/cairndb/cairn/engine/search/query"
 	"github.com/cairndb/cairn/engine/search/segment"
 )
 
@@ -16,6 +17,7 @@ const minCachedPostings = 16
 type list struct {
 	field   int
 	term    string
+	merged  *query.Pattern   // replaces term; such a list cannot be opened
 	count   int              // including dead documents
 	unread  segment.Postings // an iterator at its start, or nil
 	decoded *decoded
@@ -57,7 +59,10 @@ func (m *Matches) lists(p *part, w *word) []*list {
 	if in.known || w.expanded && p.document == nil {
 		return in.lists
 	}
-	in.known = true
+	if in.known = true; w.merged != nil {
+		in.lists = m.mergedLists(p, w)
+		return in.lists
+	}
 	for _, field := range w.fields {
 		if d, ok := m.c.Cache.get(p, postingsKey(field, w.text)).(*decoded); ok {
 			l := &list{field: field, term: w.text, count: int(d.docs().GetCardinality())}
@@ -97,6 +102,9 @@ func (m *Matches) open(p *part, l *list) segment.Postings {
 func (m *Matches) decode(p *part, l *list) *decoded {
 	if l.decoded != nil {
 		return l.decoded
+	}
+	if l.merged != nil {
+		return m.decodeMerged(p, l)
 	}
 	key, cacheable := postingsKey(l.field, l.term), l.count >= minCachedPostings
 	if cacheable {

@@ -114,7 +114,8 @@ func (m *Matches) matchAnd(p *part, n *node, q *query.And, within *roaring.Bitma
 	if !q.Positional() || !n.text || within.IsEmpty() {
 		return within
 	}
-	siblings := m.newSiblings(p, n)
+	siblings := m.newSiblings(p, n, within)
+	defer siblings.release()
 	return m.keep(within, func(doc uint32) bool {
 		positions := siblings.at(doc)
 		return len(positions) < 2 || query.WithinSlop(positions, q.Slop, q.InOrder)
@@ -191,7 +192,7 @@ func (m *Matches) matchWords(p *part, n *node, within *roaring.Bitmap) *roaring.
 		for _, l := range m.lists(p, w) {
 			// Scored words have their lists decoded anyway, for the statistics, so probing would
 			// save nothing.
-			if !n.text && l.decoded == nil && probeIsCheaper(within, l.count) {
+			if !n.text && l.decoded == nil && l.merged == nil && probeIsCheaper(within, l.count) {
 				found = append(found, m.probe(p, l, within))
 			} else {
 				found = append(found, m.decode(p, l).docs())

@@ -17,6 +17,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/query"
 	"github.com/cairndb/cairn/engine/search/schema"
 	"github.com/cairndb/cairn/engine/search/segment"
+	"github.com/cairndb/cairn/engine/search/text"
 )
 
 // checkEvery is the number of documents or terms between two checks of the context.
@@ -73,6 +74,9 @@ type Matches struct {
 	yields []*vectorSearch // in the order of Query.Yielded
 	knn    *vectorSearch   // nil without KNN
 	stats  *statistics     // nil until a score is needed
+
+	skipper    *text.Skipper
+	skipperFor *query.Pattern
 
 	current   *part // whose lists were decoded last
 	listBytes int64 // of all held lists

@@ -161,8 +161,9 @@ func TestAgreesWithEvaluator(t *testing.T) {
 			for range len(w.Keys()) / 2 {
 				f.write(w.Write()...)
 			}
-			for range 20 {
+			for i := range 20 {
 				s := w.Search()
+				s.Options.MaxExpansions = i % 3
 				s.Scorer = strings.TrimSuffix(s.Scorer, ".NORM") // package search normalizes
 				f.check(s)
 			}
@@ -210,23 +211,6 @@ func TestLargeSegment(t *testing.T) {
 	if f.cache.Bytes() == 0 {
 		t.Error("nothing is cached")
 	}
-}
-
-func TestExpansionLimit(t *testing.T) {
-	t.Parallel()
-	f := declare(t, "SCHEMA t TEXT")
-	for i := range 4 {
-		f.write("HSET", "k"+strconv.Itoa(i), "t", "word"+strconv.Itoa(i))
-		f.write("HSET", "same"+strconv.Itoa(i), "t", "word0")
-		f.flush()
-	}
-	s := top10("wo*")
-	s.Options.MaxExpansions = 3
-	if _, err := plan.Run(t.Context(), f.config(s)); !errors.Is(err, plan.ErrExpansions) {
-		t.Fatalf("4 terms with a limit of 3: %v", err)
-	}
-	f.write("DEL", "k1") // the terms of dead documents do not count
-	f.check(s)
 }
 
 func TestQueriesShareMemory(t *testing.T) {

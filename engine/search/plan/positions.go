@@ -14,6 +14,7 @@ import (
 type siblings struct {
 	m       *Matches
 	p       *part
+	docs    *roaring.Bitmap    // includes every document that is read
 	sources [][]positionSource // by child
 	buffers [][]uint32
 	found   [][]uint32
@@ -25,10 +26,11 @@ type positionSource struct {
 	list     *list
 	guards   []*roaring.Bitmap // the list's documents, and the matches of enclosing conjunctions
 	postings segment.Postings  // opened when it is first needed
+	window   *positionWindow   // replaces postings for a merged list
 }
 
-func (m *Matches) newSiblings(p *part, n *node) *siblings {
-	s := &siblings{m: m, p: p}
+func (m *Matches) newSiblings(p *part, n *node, docs *roaring.Bitmap) *siblings {
+	s := &siblings{m: m, p: p, docs: docs}
 	for _, c := range n.children {
 		if sources := s.collect(nil, c, nil); len(sources) > 0 {
 			s.sources = append(s.sources, sources)
@@ -36,6 +38,17 @@ func (m *Matches) newSiblings(p *part, n *node) *siblings {
 	}
 	s.buffers = make([][]uint32, len(s.sources))
 	return s
+}
+
+// release refunds the memory of the windows.
+func (s *siblings) release() {
+	for _, sources := range s.sources {
+		for _, source := range sources {
+			if source.window != nil {
+				s.m.c.Memory.Refund(source.window.bytes)
+			}
+		}
+	}
 }
 
 func (s *siblings) collect(dst []positionSource, n *node, guards []*roaring.Bitmap) []positionSource {
@@ -53,7 +66,11 @@ func (s *siblings) collect(dst []positionSource, n *node, guards []*roaring.Bitm
 	}
 	for _, w := range n.words {
 		for _, l := range s.m.lists(s.p, w) {
-			dst = append(dst, positionSource{list: l, guards: append(slices.Clip(guards), s.m.decode(s.p, l).docs())})
+			source := positionSource{list: l, guards: append(slices.Clip(guards), s.m.decode(s.p, l).docs())}
+			if l.merged != nil {
+				source.window = new(positionWindow)
+			}
+			dst = append(dst, source)
 		}
 	}
 	return dst
@@ -87,6 +104,9 @@ func (s *siblings) read(source *positionSource, doc uint32) []uint32 {
 		if !guard.Contains(doc) {
 			return nil
 		}
+	}
+	if source.window != nil {
+		return s.mergedPositions(source, doc)
 	}
 	if source.postings == nil {
 		if source.postings = s.m.open(s.p, source.list); source.postings == nil {

@@ -91,7 +91,8 @@ func (m *Matches) scoreChunk(p *part, chunk *roaring.Bitmap, floor float64, fn f
 	}
 	var words *siblings
 	if _, optional := m.root.query.(*query.Optional); scorer.usesSpread() && m.root.text && !optional {
-		words = m.newSiblings(p, m.root)
+		words = m.newSiblings(p, m.root, chunk)
+		defer words.release()
 	}
 	docScore := m.defaultDocScore()
 	for i, doc := range s.docs {

@@ -53,7 +53,7 @@ type Query struct {
 	Root Node // never nil
 	KNN  *KNN // selects among the matches of Root; nil without the clause
 
-	MaxExpansions int // the number of terms to which a Pattern may expand
+	MaxExpansions int // the number of terms of a Pattern that are scored separately
 
 	schema   *schema.Schema
 	language *text.Language
@@ -136,6 +136,7 @@ type Pattern struct {
 	Fields []int
 	Prefix string                 // every accepted term starts with it
 	Match  func(term string) bool // safe for concurrent use
+	Fuzzy  *text.Fuzzy            // if set, it accepts every term that Match accepts
 	Weight float64
 
 	label string // for Explain

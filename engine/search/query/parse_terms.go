@@ -228,7 +228,12 @@ func (p *parser) fuzzy(sc scope) Node {
 	for range distance {
 		p.expect("%")
 	}
-	return p.newPattern(sc.text, "", "FUZZY{"+word+"}", text.NewFuzzy(word, distance).Match)
+	fuzzy := text.NewFuzzy(word, distance)
+	n := p.newPattern(sc.text, "", "FUZZY{"+word+"}", fuzzy.Match)
+	if pattern, ok := n.(*Pattern); ok && !text.HasSigma(word) { // newPattern adds variants
+		pattern.Fuzzy = &fuzzy
+	}
+	return n
 }
 
 // wildcard parses w'pattern' or w'$parameter'.

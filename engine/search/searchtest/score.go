@@ -17,6 +17,7 @@ type scorer struct {
 	name          string
 	averageLength float64
 	counts        map[wordKey]float64 // the number of documents that have a word
+	merged        map[query.Node]bool
 }
 
 type wordKey struct {
@@ -25,7 +26,7 @@ type wordKey struct {
 }
 
 func newScorer(m *Model, q *query.Query, name string) *scorer {
-	s := &scorer{m: m, q: q, name: name, counts: map[wordKey]float64{}}
+	s := &scorer{m: m, q: q, name: name, counts: map[wordKey]float64{}, merged: map[query.Node]bool{}}
 	for _, d := range m.docs {
 		s.averageLength += float64(d.Length)
 	}
@@ -134,21 +135,65 @@ func (s *scorer) addWords(sum float64, n query.Node, d *schema.Document, weight 
 	if fields == nil {
 		return sum + weight
 	}
+	words := slices.Collect(slices.Chunk(s.texts(n, d), 1))
+	merged := s.isMerged(n)
+	if merged {
+		words = [][]string{s.texts(n, d)}
+	}
 	var best float64
-	for _, text := range s.texts(n, d) {
+	for _, texts := range words {
 		var freq float64
 		for _, f := range fields {
-			if t := d.Fields[f].Find(text); t != nil {
-				freq += float64(s.m.schema.Fields[f].Weight * float64(max(1, len(t.Positions))))
-			}
+			freq += float64(s.m.schema.Fields[f].Weight * float64(occurrences(&d.Fields[f], texts)))
 		}
-		if s.name == "DISMAX" {
+		switch {
+		case s.name == "DISMAX":
 			best = max(best, weight*freq)
-		} else if freq > 0 {
-			sum += float64(s.word(weight, freq, s.count(n, fields, text), d))
+		case freq > 0 && merged:
+			sum += float64(s.word(weight, freq, s.countMatches(n), d))
+		case freq > 0:
+			sum += float64(s.word(weight, freq, s.count(n, fields, texts[0]), d))
 		}
 	}
 	return sum + best
+}
+
+func occurrences(v *schema.Values, texts []string) (n int) {
+	for _, text := range texts {
+		if t := v.Find(text); t != nil {
+			n += max(1, len(t.Positions))
+		}
+	}
+	return n
+}
+
+// isMerged reports whether n is a Pattern with so many terms that they score as one word.
+func (s *scorer) isMerged(n query.Node) bool {
+	if _, ok := n.(*query.Pattern); !ok {
+		return false
+	}
+	if _, ok := s.merged[n]; !ok {
+		var all []string
+		for _, d := range s.m.docs {
+			all = append(all, s.texts(n, d)...)
+		}
+		slices.Sort(all)
+		s.merged[n] = len(slices.Compact(all)) > s.q.MaxExpansions
+	}
+	return s.merged[n]
+}
+
+// countMatches returns the number of documents that have any term of a Pattern.
+func (s *scorer) countMatches(n query.Node) float64 {
+	key := wordKey{node: n}
+	if _, ok := s.counts[key]; !ok {
+		for _, d := range s.m.docs {
+			if s.matches(n, d) {
+				s.counts[key]++
+			}
+		}
+	}
+	return s.counts[key]
 }
 
 func (s *scorer) count(n query.Node, fields []int, text string) float64 {

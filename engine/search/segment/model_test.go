@@ -231,6 +231,7 @@ func (m model) checkTerms(t *testing.T, r *rand.Rand, field int, stats *Stats) {
 		}
 		equal(t, "Terms", got, want)
 	}
+	m.checkDictionary(t, r, field, lists)
 	for _, term := range slices.Sorted(maps.Keys(lists)) {
 		for _, stride := range []uint32{1, 1 << r.IntN(13)} {
 			m.checkPostings(t, r, field, term, lists[term], stride)
@@ -248,6 +249,26 @@ func (m model) checkTerms(t *testing.T, r *rand.Rand, field int, stats *Stats) {
 			t.Fatalf("NextBlock of %q = %v", term, docs)
 		}
 	}
+}
+
+func (m model) checkDictionary(t *testing.T, r *rand.Rand, field int, lists map[string][]uint32) {
+	terms, c := slices.Sorted(maps.Keys(lists)), must(m.Dictionary(field))
+	for ok := c.Seek(nil); ok || len(terms) > 0; {
+		if !ok || len(terms) == 0 || c.Term() != terms[0] {
+			t.Fatalf("Dictionary: found a term: %t; the remaining terms are %q", ok, terms)
+		}
+		var docs []uint32
+		for p, b := c.Postings(), new(Block); p.NextBlock(b); {
+			docs = append(docs, b.Docs...)
+		}
+		equal(t, "postings of the Dictionary", docs, lists[terms[0]])
+		if skip := r.IntN(min(4, len(terms))); skip > 0 {
+			ok, terms = c.Seek([]byte(terms[skip]+"\x00")), terms[skip+1:]
+		} else {
+			ok, terms = c.Next(), terms[1:]
+		}
+	}
+	noError(c.Close())
 }
 
 func (m model) checkPostings(t *testing.T, r *rand.Rand, field int, term string, want []uint32, stride uint32) {

@@ -96,7 +96,7 @@ func randomString(r *rand.Rand, alphabet string) string {
 	return string(s)
 }
 
-func levenshtein(a, b []rune) int {
+func editDistance(a, b []rune) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
@@ -120,7 +120,7 @@ func TestFuzzyAgreesWithFullMatrix(t *testing.T) {
 	r := rand.New(rand.NewPCG(seeds.Next(t), 0))
 	for range seeds.Cases(20000) {
 		a, b, d := randomString(r, "abé"), randomString(r, "abé"), 1+r.IntN(MaxDistance)
-		if got := NewFuzzy(a, d).Match(b); got != (levenshtein([]rune(a), []rune(b)) <= d) {
+		if got := NewFuzzy(a, d).Match(b); got != (editDistance([]rune(a), []rune(b)) <= d) {
 			t.Fatalf("%q and %q within %d: got %t", a, b, d, got)
 		}
 	}
