@@ -74,15 +74,16 @@ func (s *Shard) TagValues(ctx context.Context, t *engine.Txn, q *Query, field st
 
 // run is the state of one query on a shard.
 type run struct {
-	ctx     context.Context // of the current call, for the callbacks of package plan
-	shard   *Shard
-	q       *Query
-	limits  Limits
-	memory  plan.Account
-	txn     *engine.Txn
-	ownTxn  bool // txn is from the pool, and locks each slot that it reads
-	hasTurn bool // see large.go
-	barrier engine.Offset
+	ctx      context.Context // of the current call, for the callbacks of package plan
+	shard    *Shard
+	q        *Query
+	limits   Limits
+	memory   plan.Account
+	txn      *engine.Txn
+	ownTxn   bool // txn is from the pool, and locks each slot that it reads
+	hasTurn  bool // see large.go
+	usesText bool // openView parses the text of the query
+	barrier  engine.Offset
 
 	view    *index.View
 	schema  *schema.Schema
@@ -171,14 +172,11 @@ func (x *run) config() plan.Config {
 
 // match waits for the index and finds the matches.
 func (x *run) match(ctx context.Context, profile bool) (err error) {
+	x.usesText = true
 	if err = x.openView(ctx); err != nil {
 		return err
 	}
 	x.lap(&x.profile.Waiting)
-	if err = x.parse(&x.view.Entry); err != nil {
-		return err
-	}
-	x.lap(&x.profile.Parsing)
 	c := x.config()
 	c.Profile = profile
 	x.matches, err = plan.Run(ctx, c)

@@ -20,13 +20,14 @@ import (
 //	<id> <ip>:<port>@<busport>,<hostname>,shard-id=<id> <flags> <primary|-> 0 0 <epoch>
 //	    connected <slots>
 //	vars currentEpoch <n> lastVoteEpoch <n> [logEpoch <n>] [leaving <ranges>] [dropped 1] [lost 1]
-//	    [currentAt <Unix ms>] [quarantined 1] [boot <id>] [marksEpoch <n>]
+//	    [currentAt <Unix ms>] [quarantined 1] [boot <id>] [marksEpoch <n>] [peerFormat <n>]
 //
 // lastVoteEpoch is the epoch of the last primary that this node has promised to reject. logEpoch is
 // the epoch of the primary whose log this node's log continues. leaving lists the slots that this
 // node may have migrated away (see cluster/migrate). dropped means that the Raft group has removed
 // this node (CLUSTER FORGET). See data_loss.go for lost, validity.go for currentAt, quarantine.go
-// for quarantined, and unclean_restart.go for boot.
+// for quarantined, and unclean_restart.go for boot. peerFormat is the newest data format that all
+// other nodes are known to read, which a node that is down cannot report again after a restart.
 //
 // Later SETSLOT marks may be appended after the vars line, one per line, each optionally followed
 // by a new marksEpoch (see marks.go):
@@ -88,8 +89,22 @@ func (t *Table) Conf() []byte {
 	if t.marksEpoch != 0 && len(t.migrating)+len(t.importing) > 0 {
 		fmt.Fprintf(&b, " marksEpoch %d", t.marksEpoch)
 	}
+	if format := t.peerFormat(); format > 1 {
+		fmt.Fprintf(&b, " peerFormat %d", format)
+	}
 	b.WriteByte('\n')
 	return b.Bytes()
+}
+
+// peerFormat returns the lowest MaxFormat of the other nodes, or 0 if there are none.
+func (t *Table) peerFormat() (format uint8) {
+	first := true
+	for id, p := range t.peers {
+		if id != t.self && (first || p.MaxFormat < format) {
+			format, first = p.MaxFormat, false
+		}
+	}
+	return format
 }
 
 // Marks returns the slots marked by SETSLOT, formatted as in CLUSTER NODES.
@@ -119,6 +134,7 @@ type Saved struct {
 	dropped, lost        bool
 	migrating, importing map[uint16]slotmap.NodeID
 	marksEpoch           uint64
+	peerFormat           uint64
 	complete             bool // the vars line has been read; marks may follow
 }
 
@@ -231,6 +247,8 @@ func (s *Saved) vars(words []string) (err error) {
 			continue
 		case "marksEpoch":
 			at = &s.marksEpoch
+		case "peerFormat":
+			at = &s.peerFormat
 		case "leaving":
 			for word := range strings.SplitSeq(words[i+1], ",") {
 				r, ok := slotmap.ParseRange(word)

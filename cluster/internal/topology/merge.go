@@ -87,7 +87,7 @@ func (t *Table) accept(r *Record, now int64) bool {
 	}
 	was := p.Record
 	p.Record = *r
-	if was.Nonce == r.Nonce { // same process, so same release
+	if was.Nonce == r.Nonce && was.Version != 0 { // same process, so same release
 		p.Ballots, p.MaxFormat = r.Ballots || was.Ballots, max(r.MaxFormat, was.MaxFormat)
 	}
 	t.recordReports(p, now)

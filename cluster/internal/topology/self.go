@@ -44,6 +44,7 @@ func Restore(was *Saved, p Process, set Settings, now int64) (t *Table, last Rec
 		t.dropped, t.currentAt, t.quarantined = was.dropped, was.currentAt, was.quarantined
 		for _, r := range was.records {
 			if r.ID != was.self {
+				r.MaxFormat = uint8(min(was.peerFormat, engine.MaxFormat))
 				t.peers[r.ID] = &peer{Record: r, created: now, stored: true, liveness: newLiveness(now)}
 			}
 		}

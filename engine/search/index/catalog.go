@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cairndb/cairn/engine"
@@ -106,7 +107,14 @@ type definition struct {
 	Entry
 	schema *schema.Schema // nil unless it is an index
 	id     identity
+	// incarnation changes when the index is dropped and created again; see Manager.Incarnation.
+	incarnation uint64
+	// inherited is set if another node may already have reported the index as built.
+	inherited bool
 }
+
+// incarnations numbers the indexes that this process has seen.
+var incarnations atomic.Uint64
 
 // parseDefinition decodes a catalog entry. If it cannot parse the index's arguments, it returns
 // both an error and a definition without a schema. The arguments may come from a newer release, so
@@ -211,16 +219,34 @@ func (h hooks) CatalogChanged(db uint8, key string, value []byte) {
 	c := &m.catalog
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if old := c.entries[n]; old != nil && old.schema != nil {
-		c.indexes--
-		c.changed[n] = struct{}{}
-	}
+	m.setDefinitionLocked(n, d)
+}
+
+// setDefinitionLocked replaces an entry of the catalog, or removes it if d is nil. catalog.mu must
+// be held.
+func (m *Manager) setDefinitionLocked(n name, d *definition) {
+	c := &m.catalog
+	old := c.entries[n]
+	wasIndex, isIndex := old != nil && old.schema != nil, d != nil && d.schema != nil
 	if delete(c.entries, n); d != nil {
 		c.entries[n] = d
 	}
-	if d != nil && d.schema != nil {
+	switch _, pending := c.changed[n]; {
+	case wasIndex && isIndex:
+		d.incarnation, d.inherited = old.incarnation, old.inherited && pending
+	case isIndex:
 		c.indexes++
-		c.changed[n] = struct{}{}
+		d.incarnation = incarnations.Add(1)
+	case wasIndex:
+		c.indexes--
+		if m.o.OnDrop != nil {
+			m.o.OnDrop()
+		}
+	default:
+		return
+	}
+	if c.changed[n] = struct{}{}; isIndex {
+		d.inherited = d.inherited || m.store.Following() || m.puttingMissed.Load()
 		m.startLocked(nil, false)
 	}
 	wake.Notify(m.wake)
@@ -298,6 +324,15 @@ func (m *Manager) Resolve(db int, key string) (Entry, *schema.Schema, bool) {
 	return Entry{}, nil, false
 }
 
+// Incarnation returns a number that identifies an index from its creation until it is dropped, or 0
+// if there is no such index. It is valid only for this Manager.
+func (m *Manager) Incarnation(db int, key string) uint64 {
+	if d := m.catalog.get(name{db, key}); d != nil {
+		return d.incarnation
+	}
+	return 0
+}
+
 // Put commits the entries that are newer than the catalog's, in one log record, and returns the
 // offset that a reply must wait for. It fails on a replica, and can fail with
 // engine.ErrFormatVetoed. Outside a cluster, a deletion marker removes the entry.
@@ -341,6 +376,14 @@ func (m *Manager) PutLocked(t *engine.Txn, entries ...Entry) error {
 		}
 	}
 	return nil
+}
+
+// PutMissedLocked is like PutLocked, for entries that other nodes received earlier. Their indexes
+// may already have been reported as built, so queries wait for the backfill.
+func (m *Manager) PutMissedLocked(t *engine.Txn, entries ...Entry) error {
+	m.puttingMissed.Store(true)
+	defer m.puttingMissed.Store(false)
+	return m.PutLocked(t, entries...)
 }
 
 func (m *Manager) put(t *engine.Txn, e Entry) error {

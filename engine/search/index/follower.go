@@ -44,6 +44,8 @@ type follower struct {
 	current map[name]*index // the index of each definition
 	retired []*index        // oldest first
 	router  router
+	// following is the store's role at the last call of requireBackfills.
+	following bool
 
 	// State of log.go and imports.go.
 	hold        *wal.Hold
@@ -216,6 +218,7 @@ func (f *follower) maintain() error {
 	default:
 	}
 	f.account()
+	f.requireBackfills()
 	switch {
 	case err != nil || f.m.resources.ReadOnly:
 		return err

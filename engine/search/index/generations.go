@@ -21,6 +21,9 @@ func (f *follower) reconcile(changes map[name]*definition, stale bool) {
 	for n, d := range changes {
 		old := f.current[n]
 		if d != nil && old != nil && old.id == d.id {
+			if old.incarnation != d.incarnation { // dropped and created since the last step
+				f.activate(d, stale)
+			}
 			continue
 		}
 		delete(f.current, n)
@@ -47,15 +50,14 @@ func (f *follower) activate(d *definition, stale bool) *index {
 	if ix == nil {
 		ix = &index{id: d.id, name: n, args: d.Args, schema: d.schema, created: time.Now(), physical: f.physicalDB(d.DB)}
 		ix.unverified, ix.stale = allSlots(), roaring.New()
-		if stale {
-			ix.stale = allSlots()
-		}
 		f.register(ix)
+	} else if ix.failures.count > 0 {
+		f.recountFailures(ix)
 	}
 	f.lock()
 	defer f.unlock()
-	if !ix.retired.IsZero() && ix.docs() == 0 {
-		ix.failures = failures{}
+	if ix.incarnation = d.incarnation; stale || d.inherited || f.store.Following() {
+		ix.stale.Or(ix.unverified)
 	}
 	if ix.successor != nil {
 		ix.successor.previous, ix.successor = nil, nil
@@ -63,6 +65,30 @@ func (f *follower) activate(d *definition, stale bool) *index {
 	ix.retired, f.retired, f.current[n] = time.Time{}, without(f.retired, ix), ix
 	f.unflushed.markDirty()
 	return ix
+}
+
+// recountFailures makes an adopted index report the failures of a new one. A key that cannot be
+// indexed has no document, so a backfill finds it again.
+func (f *follower) recountFailures(ix *index) {
+	f.cancelPass(ix)
+	f.lock()
+	ix.failures, ix.unverified, ix.created = failures{}, allSlots(), time.Now()
+	f.unlock()
+	f.scheduleVerification(ix)
+}
+
+// requireBackfills makes queries wait for the backfills of a replica. Its primary may already have
+// reported the indexes as built, so they must not be partial here, even after a promotion.
+func (f *follower) requireBackfills() {
+	following := f.store.Following()
+	if following && !f.following { // activate covers later indexes
+		f.lock()
+		for _, ix := range f.indexes {
+			ix.stale.Or(ix.unverified)
+		}
+		f.unlock()
+	}
+	f.following = following
 }
 
 // register makes the follower maintain an index from its current position on.

@@ -12,7 +12,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/segment"
 )
 
-// index is the state of one definition. Only the follower changes it.
+// index is the state of one definition. Only the follower changes it, except for expiry.
 type index struct {
 	id      identity
 	name    name
@@ -22,9 +22,10 @@ type index struct {
 	since   engine.Offset // the follower has routed all records after this offset to the index
 
 	// The follower changes the following under Manager.mu.
-	physical uint8   // the physical database whose keys it holds
-	parts    []*part // the last one is the growing memory segment, if there is one
-	queue    queue
+	incarnation uint64  // of the definition that the index serves
+	physical    uint8   // the physical database whose keys it holds
+	parts       []*part // the last one is the growing memory segment, if there is one
+	queue       queue
 	// unverified holds the slots whose documents may differ from their keys. stale is the subset
 	// that queries wait for. The other unverified slots are being backfilled, and queries return
 	// partial results for them.
@@ -35,6 +36,10 @@ type index struct {
 	retired  time.Time // when the definition was dropped or replaced, or zero
 	failures failures
 	cost     time.Duration // average time to index a queued key
+	// expiry covers the keys of all documents, and expiryNotes counts its extensions. A view clears
+	// it when it has passed, so the follower too must hold Manager.mu to read it.
+	expiry      expiryRange
+	expiryNotes uint64
 
 	// The following are private to the follower.
 	pass                         *pass // the verification in progress

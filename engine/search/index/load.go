@@ -45,6 +45,7 @@ func (f *follower) load(recovering bool) error {
 	}
 	f.reconcile(definitions, recovering)
 	f.remap()
+	f.requireBackfills()
 	f.lock()
 	f.m.indexes, f.m.position, f.m.durable = f.indexes, f.position, f.position
 	if man != nil {
@@ -79,7 +80,7 @@ func (f *follower) restore(man *manifest, definitions map[name]*definition, resu
 			previous = append(previous, s)
 			continue
 		}
-		ix := &index{id: s.id, name: name{d.DB, d.Name}, args: d.Args, schema: d.schema}
+		ix := &index{id: s.id, name: name{d.DB, d.Name}, args: d.Args, schema: d.schema, incarnation: d.incarnation}
 		if err := f.restoreIndex(ix, s); err != nil {
 			return err
 		}
@@ -104,6 +105,7 @@ func (f *follower) restore(man *manifest, definitions map[name]*definition, resu
 
 func (f *follower) restoreIndex(ix *index, s *storedIndex) error {
 	ix.physical, ix.unverified, ix.stale, ix.failures = s.physical, s.unverified, s.stale, s.failures
+	ix.expiry = s.expiry
 	for _, id := range s.segments {
 		disk, err := f.db.Open(id, ix.schema)
 		if err != nil {

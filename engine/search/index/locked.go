@@ -25,6 +25,7 @@ type lag struct {
 	// slots holds the slots in which any key may differ. backfill holds the slots in which
 	// documents may be missing.
 	slots, backfill *roaring.Bitmap
+	expiry          expiryRange // of the other keys
 }
 
 func (l *lag) add(k engine.Key) {
@@ -62,9 +63,11 @@ func (m *Manager) ViewLocked(t *engine.Txn, db int, key string) (_ *View, stale 
 	if err := m.listSlots(t, l, v); err != nil {
 		return nil, nil, err
 	}
-	var ok bool
-	if v.expired, ok, err = m.findExpired(m.ctx, t, d); err != nil {
-		return nil, nil, err
+	ok := true
+	if l.expiry.due(t.ExpiryNow()) {
+		if v.expired, ok, err = m.findExpired(m.ctx, t, d, nil); err != nil {
+			return nil, nil, err
+		}
 	}
 	if !ok || len(l.names) > maxLockedKeys {
 		return nil, nil, ErrBehind
@@ -86,7 +89,7 @@ func (m *Manager) capture(t *engine.Txn, l *lag) (*View, *wal.Hold) {
 	if ix == nil || ix.physical != l.physical {
 		return m.newView(l.d, nil), nil
 	}
-	altering := ix.previous != nil && ix.previous.physical == l.physical && t.DBCounts(l.physical).Keys > m.o.smallDB
+	altering := m.mayUsePrevious(ix) && ix.previous.physical == l.physical && t.DBCounts(l.physical).Keys > m.o.smallDB
 	if altering {
 		ix = ix.previous
 	}
@@ -94,7 +97,7 @@ func (m *Manager) capture(t *engine.Txn, l *lag) (*View, *wal.Hold) {
 	if err != nil {
 		return m.newView(l.d, nil), nil
 	}
-	l.slots, l.backfill = ix.stale.Clone(), ix.unverified.Clone()
+	l.slots, l.backfill, l.expiry = ix.stale.Clone(), ix.unverified.Clone(), ix.expiry
 	for _, key := range ix.queue.first(maxLockedKeys + 1) {
 		l.names[key] = struct{}{}
 	}

@@ -26,7 +26,8 @@
 // creates and retires them accordingly (generations.go). It reads the log into queues (log.go,
 // imports.go, route.go), indexes the queued keys (refresh.go), verifies slots (verify.go), and
 // writes segments in the background (flush.go, merge.go, manifest.go). It accounts for memory and
-// disk space (usage.go), and recovers from panics (panics.go). Queries use view.go and locked.go.
+// disk space (usage.go), and recovers from panics (panics.go). Queries use view.go, locked.go and
+// expiry.go.
 package index
 
 import (
@@ -73,6 +74,8 @@ type Options struct {
 	// Cluster makes definitions survive FLUSHALL and FLUSHDB, and retains deletion markers.
 	Cluster bool
 	Logger  *slog.Logger
+	// OnDrop is called when an index is dropped. It must not block, or use the Manager or the store.
+	OnDrop func()
 	// SegmentDocs is the number of new documents that triggers a flush. It is for tests.
 	SegmentDocs int
 
@@ -83,6 +86,8 @@ type Options struct {
 	// smallDB is the number of keys up to which queries wait for a backfill, and up to which a
 	// transaction evaluates unverified slots directly.
 	smallDB int64
+	// minExpiredBytes replaces the least memory for the expired keys of a view.
+	minExpiredBytes int
 	// fault lets tests panic in the follower. It receives each key that is added to a memory
 	// segment, and "" before each step.
 	fault func(key string)
@@ -112,6 +117,7 @@ type Manager struct {
 	cache      *resident.Cache // centroids and masks
 	codes      *resident.Pool  // of vectors, in memory that the store lends
 	fixedBytes atomic.Int64    // bitmaps and stems, which reduce the limit of cache
+	clocks     sync.Pool       // of *engine.Txn; see now
 	panics     panics
 	restarted  bool // the current follower is not the first; only followers use it
 
@@ -126,6 +132,8 @@ type Manager struct {
 	closeErr error
 
 	catalog catalog
+	// puttingMissed is set during PutMissedLocked, whose world lock excludes other catalog changes.
+	puttingMissed atomic.Bool
 
 	mu sync.Mutex // guards the following, and the fields of indexes and parts that views read
 	// indexes is nil unless a follower is running and has loaded the manifest.
@@ -183,6 +191,7 @@ func newManager(store *engine.Store, o Options) *Manager {
 		}
 	}
 	m.o = o
+	m.clocks.New = func() any { return store.NewTxn() }
 	m.ctx, m.cancel = context.WithCancelCause(context.Background())
 	m.opened, m.setOpened = context.WithCancel(m.ctx)
 	m.catalog.entries, m.catalog.changed = map[name]*definition{}, map[name]struct{}{}

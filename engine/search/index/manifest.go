@@ -14,9 +14,9 @@ import (
 	"github.com/cairndb/cairn/engine/search/segment"
 )
 
-// manifestVersion must be raised with every change to the manifest. Files of another version are
-// deleted, and the indexes rebuilt.
-const manifestVersion = 1
+// manifestVersion must be raised with every change to the manifest. Files of an unknown version
+// are deleted, and the indexes rebuilt. Version 1 lacks storedIndex.expiry.
+const manifestVersion = 2
 
 // manifest describes the indexes on the disk.
 type manifest struct {
@@ -36,6 +36,7 @@ type storedIndex struct {
 	unverified, stale *roaring.Bitmap
 	redo              []string // keys that truncated log records have named
 	failures          failures
+	expiry            expiryRange
 	// successor and args are set for the version of an index that preceded FT.ALTER, which is not
 	// in the catalog.
 	successor identity
@@ -55,6 +56,9 @@ func (f *follower) newManifest(replaced map[*part]uint64, closed bool, cut *trun
 	}
 	for _, ix := range f.indexes {
 		s := storedIndex{id: ix.id, physical: ix.physical, unverified: ix.unverified.Clone(), stale: ix.stale.Clone(), failures: ix.failures}
+		f.lock()
+		s.expiry = ix.expiry
+		f.unlock()
 		for _, p := range ix.parts {
 			id := p.id
 			if replaced[p] != 0 {
@@ -107,13 +111,16 @@ func (man *manifest) encode() []byte {
 		if w.strings(s.args); len(s.args) > 0 {
 			w.string(string(s.successor[:]))
 		}
+		w.uint(uint64(s.expiry.first))
+		w.uint(uint64(s.expiry.last))
 	}
 	return w
 }
 
 func decodeManifest(b []byte) (*manifest, error) {
 	r := newDecoder(b)
-	if version := r.Uvarint(); version != manifestVersion {
+	version := r.Uvarint()
+	if version < 1 || version > manifestVersion {
 		return nil, fmt.Errorf("unknown manifest version %d", version)
 	}
 	man := &manifest{position: r.Uvarint(), maxOffset: r.Uvarint(), term: wal.Term{Start: r.Uvarint()}, nextID: r.Uvarint()}
@@ -129,6 +136,9 @@ func decodeManifest(b []byte) (*manifest, error) {
 		s.failures = failures{r.Uvarint(), r.string(), r.string()}
 		if s.args = r.strings(); len(s.args) > 0 {
 			copy(s.successor[:], r.string())
+		}
+		if s.expiry = anyExpiry; version > 1 {
+			s.expiry = expiryRange{int64(r.Uvarint()), int64(r.Uvarint())}
 		}
 		man.indexes = append(man.indexes, s)
 	}

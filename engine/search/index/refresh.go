@@ -104,7 +104,8 @@ type difference struct {
 	doc     uint32
 	new     *schema.Document // the document to add, or nil
 	failure error            // why the key cannot be indexed
-	large   bool             // the key exceeds a worker's limit, and has not been compared
+	expiry  expiryRange
+	large   bool // the key exceeds a worker's limit, and has not been compared
 }
 
 // refresh refreshes a non-empty prefix of names, which must be distinct, and returns its length.
@@ -114,6 +115,7 @@ func (f *follower) refresh(ix *index, names []string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	f.noteExpiries(ix, differences)
 	for i := range differences {
 		f.apply(ix, &differences[i])
 	}
@@ -178,11 +180,11 @@ func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader,
 			d.new, d.failure = nil, fmt.Errorf("internal error: %v", r)
 		}
 	}()
-	if d.old != nil && hasSameLabels(t, ix, key, fingerprint) {
+	if d.old != nil && d.hasSameLabels(t, ix, key, fingerprint) {
 		d.old = nil
 		return 0, nil
 	}
-	raw, exists, err := extract(t, ix, key, limits)
+	raw, exists, err := d.extract(t, ix, key, limits)
 	switch {
 	case isTooLarge(err):
 		d.exceeded(err, limits)
@@ -213,10 +215,11 @@ func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader,
 	return size, nil
 }
 
-func extract(t *engine.Txn, ix *index, key []byte, limits workerLimits) (schema.Raw, bool, error) {
+func (d *difference) extract(t *engine.Txn, ix *index, key []byte, limits workerLimits) (schema.Raw, bool, error) {
 	k := engine.Key{Slot: keys.Slot(key), DB: ix.physical, Name: key}
 	t.Lock([]uint16{k.Slot}, false)
 	defer t.Discard()
+	d.expiry = expiryOf(t, k)
 	if limits.shared {
 		return source.ExtractSmall(t, k, ix.schema, limits.values)
 	}

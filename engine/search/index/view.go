@@ -1,7 +1,6 @@
 package index
 
 import (
-	"bytes"
 	"context"
 	"time"
 
@@ -10,7 +9,6 @@ import (
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/search/schema"
 	"github.com/cairndb/cairn/engine/search/segment"
-	"github.com/cairndb/cairn/engine/wake"
 )
 
 // View is an immutable state of an index. It must be released.
@@ -27,6 +25,7 @@ type View struct {
 	Indexing bool
 
 	m       *Manager
+	index   *index
 	pins    pinned
 	expired expiredKeys
 }
@@ -54,35 +53,34 @@ func (m *Manager) View(ctx context.Context, db int, key string) (*View, error) {
 
 // view implements View. If boundedWait is set, it waits for verification only briefly. If inspect
 // is not nil, it is called under mu with the index of the definition.
-func (m *Manager) view(ctx context.Context, n name, boundedWait bool, inspect func(*index)) (*View, error) {
-	for {
-		d := m.catalog.resolve(n)
-		if d == nil {
+func (m *Manager) view(ctx context.Context, n name, boundedWait bool, inspect func(*index)) (v *View, err error) {
+	var verifyDeadline time.Time
+	if boundedWait {
+		verifyDeadline = time.Now().Add(backfillWait)
+	}
+	// If an import ends or a key expires after these two calls, that event is either in the log
+	// before the view's target or concurrent with the query.
+	importing, now := m.store.Importing(), m.now()
+	for listExpired := false; v == nil; {
+		r := request{m: m, name: n, d: m.catalog.resolve(n), verifyDeadline: verifyDeadline, inspect: inspect, now: now}
+		if r.d == nil {
 			return nil, ErrNoIndex
 		}
-		// If an import ends or a key expires after the next two calls, that event is either in the
-		// log after target or concurrent with the query.
-		importing := m.store.Importing()
-		expired, err := m.awaitExpired(ctx, d)
+		if r.listsExpired = r.peekExpiry() || listExpired; r.listsExpired {
+			v, err = r.awaitUnexpired(ctx)
+		} else {
+			v, err = r.await(ctx)
+		}
 		if err != nil {
 			return nil, err
 		}
-		r := request{m: m, name: n, d: d, target: m.store.Published(), inspect: inspect}
-		if boundedWait {
-			r.verifyDeadline = time.Now().Add(backfillWait)
-		}
-		if err := m.await(ctx, r.ready); err != nil {
-			return nil, err
-		}
-		if v := r.view; v != nil {
-			v.expired = expired
-			if err := v.hide(importing); err != nil {
-				v.Release()
-				return nil, err
-			}
-			return v, nil
-		}
+		listExpired = r.listsExpired
 	}
+	if err := v.hide(importing); err != nil {
+		v.Release()
+		return nil, err
+	}
+	return v, nil
 }
 
 // request is a view that is being waited for.
@@ -94,23 +92,37 @@ type request struct {
 	verifyDeadline time.Time // when to stop waiting for verification, or zero
 	inspect        func(*index)
 	view           *View
+
+	now          int64 // when the query started, in Unix milliseconds
+	listsExpired bool  // the view needs a list of expired keys
+	noneExpired  bool  // that list is empty
+	// peeked is the index, and notes its expiryNotes, before the list was made.
+	peeked *index
+	notes  uint64
+}
+
+// await returns a view that includes all published writes, or nil if the caller must start again.
+func (r *request) await(ctx context.Context) (*View, error) {
+	r.target, r.view = r.m.store.Published(), nil
+	err := r.m.await(ctx, r.ready)
+	return r.view, err
 }
 
 // ready reports whether the wait is over. It returns true without a view if the definition has
-// changed. The caller must hold Manager.mu.
+// changed, or if expired keys must be listed first. The caller must hold Manager.mu.
 func (r *request) ready() bool {
 	m := r.m
 	if m.catalog.resolve(r.name) != r.d {
 		return true
 	}
 	ix := m.usable(r.d)
-	if ix == nil {
+	if ix == nil || ix.incarnation != r.d.incarnation {
 		return false
 	}
 	use, verified := ix, true
 	if !ix.unverified.IsEmpty() {
 		awaitBackfill := time.Since(ix.created) < backfillWait || m.store.DBCounts(ix.physical).Keys <= m.o.smallDB
-		if !awaitBackfill && ix.previous != nil {
+		if !awaitBackfill && m.mayUsePrevious(ix) {
 			use = ix.previous
 		}
 		verified = !awaitBackfill && use.stale.IsEmpty() || !r.verifyDeadline.IsZero() && !time.Now().Before(r.verifyDeadline)
@@ -119,12 +131,34 @@ func (r *request) ready() bool {
 		m.awaited[use] = struct{}{}
 		return false
 	}
+	if !r.checkExpiry(use) {
+		return true
+	}
 	r.view = m.newView(r.d, use.parts)
-	r.view.Indexing = !ix.unverified.IsEmpty()
+	r.view.index, r.view.Indexing = use, !ix.unverified.IsEmpty()
 	if r.inspect != nil {
 		r.inspect(ix)
 	}
 	return true
+}
+
+// mayUsePrevious reports whether the generation before FT.ALTER may serve queries. If the new one
+// is stale, it may already have been reported as built. The old one then shows an earlier state,
+// which only a replica may return. The caller must hold mu.
+func (m *Manager) mayUsePrevious(ix *index) bool {
+	return ix.previous != nil && (ix.stale.IsEmpty() || m.store.Following())
+}
+
+// Backfilling reports whether an index has unverified slots, or has not been opened yet.
+func (m *Manager) Backfilling(db int, key string) bool {
+	d := m.catalog.resolve(name{db, key})
+	if d == nil {
+		return false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	ix := m.usable(d)
+	return ix == nil || !ix.unverified.IsEmpty()
 }
 
 // usable returns the index of a definition, or nil if it is not loaded or is about to be rebuilt.
@@ -141,61 +175,6 @@ func (m *Manager) newView(d *definition, parts []*part) *View {
 	v := &View{Entry: d.Entry, Schema: d.schema, Barrier: m.store.End(), m: m, pins: pin(parts)}
 	v.Parts = v.pins.parts
 	return v
-}
-
-// expiredKeys lists expired keys, and keys with expired fields.
-type expiredKeys struct{ keys, fields [][]byte }
-
-// findExpired lists the expired keys that d covers. ok is false if they exceed their share of
-// memory.
-func (m *Manager) findExpired(ctx context.Context, t *engine.Txn, d *definition) (found expiredKeys, ok bool, err error) {
-	left := max(m.share(expiredShare), 1<<20)
-	err = m.store.DueKeys(ctx, t, d.DB, func(key []byte, field bool) bool {
-		switch {
-		case !d.schema.Covers(key):
-			return true
-		case field:
-			found.fields = append(found.fields, bytes.Clone(key))
-		default:
-			found.keys = append(found.keys, bytes.Clone(key))
-		}
-		left -= len(key) + 24
-		return left >= 0
-	})
-	found.fields = exclude(found.fields, found.keys)
-	return found, left >= 0, err
-}
-
-// awaitExpired waits while there are too many expired keys for the view to list.
-func (m *Manager) awaitExpired(ctx context.Context, d *definition) (expiredKeys, error) {
-	const retry = 20 * time.Millisecond
-	for {
-		found, ok, err := m.findExpired(ctx, nil, d)
-		if ok || err != nil {
-			return found, err
-		}
-		if err := wake.Sleep(ctx, retry); err != nil {
-			return expiredKeys{}, err
-		}
-	}
-}
-
-// exclude removes the names in others from names.
-func exclude(names, others [][]byte) [][]byte {
-	if len(names) == 0 || len(others) == 0 {
-		return names
-	}
-	set := make(map[string]bool, len(others))
-	for _, key := range others {
-		set[string(key)] = true
-	}
-	rest := names[:0]
-	for _, key := range names {
-		if !set[string(key)] {
-			rest = append(rest, key)
-		}
-	}
-	return rest
 }
 
 // mask is a segment's cached result for one set of slots.

@@ -34,7 +34,7 @@ func (s *Service) Attach(store *engine.Store) {
 	a := &attachment{store: store, streams: map[*shardStream]struct{}{}}
 	a.ctx, a.cancel = context.WithCancel(s.ctx)
 	indexes, err := index.Open(store, index.Options{
-		Memory: s.o.Memory, Cluster: s.o.Cluster != nil, Logger: s.log,
+		Memory: s.o.Memory, Cluster: s.o.Cluster != nil, Logger: s.log, OnDrop: s.endDroppedCursorsLater,
 		MaxBacklog: s.o.Config.Search().MaxBacklog, DocumentMemory: s.o.DocumentMemory,
 	})
 	if err != nil {

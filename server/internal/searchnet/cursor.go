@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cairndb/cairn/engine/keys"
@@ -34,12 +35,27 @@ type Cursor struct {
 	timer *time.Timer
 	// expiry distinguishes the current timer from one that fired just before a read.
 	expiry uint64
+	// ended is set once the index has been dropped and Stream closed. The cursor then remains only
+	// so that its next read can report the reason.
+	ended bool
+}
+
+func (cur *Cursor) isOpen() bool { return !cur.ended }
+
+// close closes the stream of a cursor that has been removed from the table. No client is left to
+// receive an error.
+func (cur *Cursor) close() {
+	if !cur.ended {
+		_ = cur.Stream.Close()
+	}
 }
 
 type cursorTable struct {
 	mu     sync.Mutex
 	open   map[uint64]*Cursor
 	closed bool
+
+	sweepDue atomic.Bool // a call of endDroppedCursors has been scheduled
 }
 
 // OpenCursor registers a cursor for the caller's user, and returns its ID. It takes ownership of
@@ -54,8 +70,11 @@ func (s *Service) OpenCursor(c Caller, cur *Cursor) (id uint64, err error) {
 		return 0, errNestedTooLarge
 	}
 	t := &s.cursors
+	if t.count((*Cursor).isOpen) >= MaxCursors {
+		s.endDroppedCursors()
+	}
 	t.mu.Lock()
-	if t.closed || len(t.open) >= MaxCursors {
+	if t.closed || t.countLocked((*Cursor).isOpen) >= MaxCursors {
 		t.mu.Unlock()
 		_ = cur.Stream.Close() // report the limit error instead
 		return 0, errTooManyCursors
@@ -100,7 +119,7 @@ func (t *cursorTable) startTimer(id uint64, cur *Cursor) {
 		}
 		t.mu.Unlock()
 		if expired {
-			_ = cur.Stream.Close() // no client is left to report it to
+			cur.close()
 		}
 	})
 }
@@ -128,7 +147,7 @@ func (t *cursorTable) finish(id uint64, cur *Cursor, keep bool) {
 	}
 	t.mu.Unlock()
 	if !keep {
-		_ = cur.Stream.Close() // the client has all that it asked for
+		cur.close()
 	}
 }
 
@@ -140,13 +159,21 @@ func (s *Service) ReadCursor(ctx context.Context, c Caller, id uint64, read func
 		return err
 	}
 	stream := cur.Stream
+	if cur.ended || s.isDropped(c.DB, stream) {
+		s.cursors.finish(id, cur, false)
+		return errCursorIndexDropped
+	}
 	// Reading more rows from the shards would wait for the lock that this transaction holds.
 	if c.Txn != nil && !stream.inMemory {
 		s.cursors.finish(id, cur, true)
 		return errNestedCursor
 	}
 	more := false
-	defer func() { s.cursors.finish(id, cur, more && err == nil) }()
+	defer func() {
+		if s.cursors.finish(id, cur, more && err == nil); s.isDropped(c.DB, stream) {
+			s.endDroppedCursors() // it skips a cursor that is being read
+		}
+	}()
 	switch _, err := s.resolve(c.DB, stream.index); {
 	case errors.Is(err, index.ErrNoIndex):
 		return errCursorIndexDropped
@@ -169,9 +196,52 @@ func (s *Service) DeleteCursor(c Caller, id uint64) error {
 	return err
 }
 
-func (t *cursorTable) count(match func(*Cursor) bool) (n int) {
+// isDropped reports whether the index of a stream has been dropped, even if its name has been
+// reused.
+func (s *Service) isDropped(db int, st *Stream) bool {
+	return st.incarnation != 0 && st.attachment == s.current.Load() &&
+		st.attachment.indexes.Incarnation(db, st.index) != st.incarnation
+}
+
+// endDroppedCursorsLater is index.Options.OnDrop.
+func (s *Service) endDroppedCursorsLater() {
+	if s.cursors.sweepDue.CompareAndSwap(false, true) {
+		s.spawn(func() {
+			s.cursors.sweepDue.Store(false)
+			s.endDroppedCursors()
+		})
+	}
+}
+
+// endDroppedCursors releases the segments and links of the idle cursors of dropped indexes.
+func (s *Service) endDroppedCursors() {
+	t := &s.cursors
+	var streams []*Stream
+	t.mu.Lock()
+	for id, cur := range t.open {
+		if cur.busy || cur.ended || !s.isDropped(cur.db, cur.Stream) {
+			continue
+		}
+		cur.ended, streams = true, append(streams, cur.Stream)
+		if len(t.open) > 2*MaxCursors {
+			cur.timer.Stop()
+			delete(t.open, id)
+		}
+		cur.Stream = &Stream{} // frees the rows
+	}
+	t.mu.Unlock()
+	for _, st := range streams {
+		_ = st.Close() // the next read reports that the index was dropped
+	}
+}
+
+func (t *cursorTable) count(match func(*Cursor) bool) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return t.countLocked(match)
+}
+
+func (t *cursorTable) countLocked(match func(*Cursor) bool) (n int) {
 	for _, cur := range t.open {
 		if match(cur) {
 			n++
@@ -194,6 +264,6 @@ func (t *cursorTable) close() {
 	}
 	t.mu.Unlock()
 	for _, cur := range idle {
-		_ = cur.Stream.Close() // the node is stopping
+		cur.close()
 	}
 }

@@ -147,9 +147,7 @@ func (s *Service) define(ctx context.Context, c Caller, ch *change) error {
 	if ch.Name == search.LabelIndex {
 		return errReservedName
 	}
-	// A node of an earlier release has no search channel, so check before contacting the name's
-	// home node.
-	if err := s.view().CheckNodesRead(catalogFormat); err != nil {
+	if err := s.checkReleases(); err != nil {
 		return fmt.Errorf("ERR search requires a newer release on all nodes: %w", err)
 	}
 	if c.Txn != nil {
@@ -177,6 +175,18 @@ func (s *Service) define(ctx context.Context, c Caller, ch *change) error {
 			return errClusterDown
 		}
 	}
+}
+
+// checkReleases returns an error if a node of an earlier release, which has no search channel,
+// prevents definitions. A node that is down matters only until the first definition, which raises
+// the data format of every shard.
+func (s *Service) checkReleases() error {
+	view := s.view()
+	err := view.CheckNodesRead(catalogFormat)
+	if err != nil && len(s.entries()) > 0 {
+		return view.CheckConnectedNodesRead(catalogFormat)
+	}
+	return err
 }
 
 // checkNested returns an error if a transaction cannot change definitions without other nodes.

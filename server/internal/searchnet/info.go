@@ -40,7 +40,9 @@ func (s *Service) Info(ctx context.Context, c Caller, name string) (info Info, e
 	if err != nil {
 		return Info{}, err
 	}
-	info.Cursors = s.cursors.count(func(cur *Cursor) bool { return cur.db == c.DB && cur.Stream.index == info.Entry.Name })
+	info.Cursors = s.cursors.count(func(cur *Cursor) bool {
+		return cur.isOpen() && cur.db == c.DB && cur.Stream.index == info.Entry.Name && !s.isDropped(cur.db, cur.Stream)
+	})
 	return info, nil
 }
 
@@ -68,6 +70,13 @@ func (j *shardJob) info(ctx context.Context) (*index.Info, error) {
 		info, err := j.a.indexes.InfoInSlots(ctx, q.DB, q.Index, q.Slots)
 		return &info, err
 	}
-	docs, _, err := j.a.shard.Count(ctx, j.t, q)
-	return &index.Info{Docs: docs, MaxDoc: docs, Progress: 1}, err
+	res, err := j.a.shard.Search(ctx, j.t, &search.Request{Query: *q})
+	if err != nil {
+		return nil, err
+	}
+	info := &index.Info{Docs: res.Total, MaxDoc: res.Total, Indexing: len(res.Warnings) > 0}
+	if !info.Indexing {
+		info.Progress = 1
+	}
+	return info, nil
 }

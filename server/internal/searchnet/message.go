@@ -65,6 +65,8 @@ type request struct {
 	Change  *change
 	Entries []index.Entry
 	Digest  *digest
+	// Missed is set if an opMerge repairs a catalog, instead of distributing a new change.
+	Missed bool
 }
 
 type response struct {

@@ -126,11 +126,11 @@ func (s *Service) exchangeCatalogs(ctx context.Context, with slotmap.NodeID, sum
 	if err != nil || res.Same {
 		return err
 	}
-	if err := s.merge(ctx, res.Entries); err != nil {
+	if err := s.merge(ctx, res.Entries, true); err != nil {
 		return err
 	}
 	if missing := newer(s.entries(), res.Entries); len(missing) > 0 {
-		_, err = s.call(ctx, with, &request{Op: opMerge, Entries: missing})
+		_, err = s.call(ctx, with, &request{Op: opMerge, Entries: missing, Missed: true})
 	}
 	return err
 }
@@ -157,8 +157,9 @@ func (s *Service) distribute(ctx context.Context, entries []index.Entry) {
 	}
 }
 
-// merge stores those entries that are newer than this node's.
-func (s *Service) merge(ctx context.Context, entries []index.Entry) error {
+// merge stores those entries that are newer than this node's. missed is set if other nodes have had
+// them for a while; see index.Manager.PutMissedLocked.
+func (s *Service) merge(ctx context.Context, entries []index.Entry, missed bool) error {
 	return s.withStore(ctx, func(ctx context.Context, a *attachment) error {
 		missing := slices.DeleteFunc(slices.Clone(entries), a.has)
 		if len(missing) == 0 {
@@ -172,7 +173,11 @@ func (s *Service) merge(ctx context.Context, entries []index.Entry) error {
 		if err := s.lockForWrite(ctx, a.store, t, nil, t.LockWorld); err != nil {
 			return err
 		}
-		if err := a.indexes.PutLocked(t, missing...); err != nil {
+		put := a.indexes.PutLocked
+		if missed {
+			put = a.indexes.PutMissedLocked
+		}
+		if err := put(t, missing...); err != nil {
 			return err
 		}
 		if err := t.Commit(); err != nil {

@@ -38,7 +38,8 @@ func (q *seriesQuery) valid() bool {
 // Series answers a label query on the time series whose keys match one of the glob patterns in
 // readable. It never returns a partial result.
 func (s *Service) Series(ctx context.Context, c Caller, r *search.SeriesRequest, readable []string) ([]search.SeriesRows, error) {
-	if err := s.view().CheckNodesRead(catalogFormat); err != nil {
+	// A node that is down matters only if it owns slots, which scatter reports.
+	if err := s.view().CheckConnectedNodesRead(catalogFormat); err != nil {
 		return nil, fmt.Errorf("ERR label queries require a newer release on all nodes: %w", err)
 	}
 	s.queries.Add(1)
@@ -129,7 +130,7 @@ func (j *shardJob) seriesOptions() search.SeriesOptions {
 // createLabelIndex creates the label index and reports whether it succeeded. A failure is only
 // logged, because queries must also work while writes fail.
 func (s *Service) createLabelIndex(ctx context.Context, db int) bool {
-	err := s.merge(ctx, []index.Entry{search.LabelEntry(db)})
+	err := s.merge(ctx, []index.Entry{search.LabelEntry(db)}, false)
 	if err != nil {
 		s.log.Debug("search: failed to create the index of labels; the next label query retries", "db", db, "err", err)
 	}

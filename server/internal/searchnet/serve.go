@@ -127,7 +127,7 @@ func (s *Service) handle(ctx context.Context, r *request) (res *response, err er
 	case opCompare:
 		res, err = s.compare(ctx, r.Digest)
 	case opMerge:
-		err = s.merge(ctx, r.Entries)
+		err = s.merge(ctx, r.Entries, r.Missed)
 	case opReconcile:
 		s.reconcile(ctx)
 	default:
@@ -192,6 +192,9 @@ func (j *shardJob) run(ctx context.Context) (*response, error) {
 		return nil, err
 	}
 	q := &j.search.Query
+	if j.claim.replica && j.t == nil && j.a.indexes.Backfilling(q.DB, q.Index) && j.s.primaryIsUp() {
+		return nil, errNotServed // the coordinator asks the primary, which may have finished
+	}
 	if slots := j.claim.slots; slots != nil && *slots != *allSlots {
 		q.Slots = (*index.SlotSet)(slots)
 	}
@@ -254,6 +257,13 @@ func (s *Service) limited(ctx context.Context, work func() (engine.Offset, error
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
+}
+
+// primaryIsUp reports whether this replica's primary appears to be reachable.
+func (s *Service) primaryIsUp() bool {
+	view := s.view()
+	n := view.Node(view.Self().Primary)
+	return n != nil && !n.Fail && !n.Suspected
 }
 
 // primaryOf returns the primary of a node's shard.

@@ -229,7 +229,7 @@ type Stats struct {
 // Stats returns the current statistics.
 func (s *Service) Stats() Stats {
 	st := Stats{
-		Budget: s.o.Memory, Running: len(s.running), Cursors: s.cursors.count(func(*Cursor) bool { return true }),
+		Budget: s.o.Memory, Running: len(s.running), Cursors: s.cursors.count((*Cursor).isOpen),
 		Queries: s.queries.Load(), Timeouts: s.timeouts.Load(), Retries: s.retries.Load(),
 		DelayedWrites: s.delayedWrites.Load(),
 	}

@@ -57,7 +57,11 @@ type Stream struct {
 	warnings []string
 	index    string // never an alias
 	prefixes []string
-	inMemory bool // every shard has sent all its rows
+	// incarnation identifies the index in the catalog of attachment. It is 0 if that catalog lacked
+	// the index.
+	attachment  *attachment
+	incarnation uint64
+	inMemory    bool // every shard has sent all its rows
 	// received is the size of the rows that a transaction has read in advance. reserved is the part
 	// of that size that a cursor has reserved from Service.buffers.
 	received, reserved int
@@ -77,6 +81,9 @@ func (s *Service) Aggregate(ctx context.Context, c Caller, q *search.Query, spec
 		p, err := parsePipeline(def.Schema, &q, spec)
 		if err != nil {
 			return err
+		}
+		if a := s.current.Load(); a != nil && a.indexes != nil {
+			stream.attachment, stream.incarnation = a, a.indexes.Incarnation(q.DB, q.Index)
 		}
 		g, err := s.scatter(ctx, c, def, &request{Op: opAggregate, Search: &search.Request{Query: q}, Spec: &spec})
 		if err != nil {

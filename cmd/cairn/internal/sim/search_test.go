@@ -503,3 +503,28 @@ func TestSearchWithoutACluster(t *testing.T) {
 		}
 	})
 }
+
+func TestSearchAfterRestartWithoutAReplica(t *testing.T) {
+	seeds.SkipSequential(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := formShards(t, s.StartNodes(3), 1)
+		nodes[2].Stop()
+		for _, n := range nodes[:2] {
+			n.Stop()
+		}
+		for _, n := range nodes[:2] {
+			n.Start()
+		}
+		for _, command := range []string{"TS.MGET FILTER a=b", "FT.CREATE i SCHEMA n NUMERIC", "FT.DROPINDEX i"} {
+			poll.Succeeds(t, time.Minute, func() (err error) {
+				for _, n := range nodes[:2] {
+					v, doErr := n.Do(strings.Fields(command)...)
+					if err = errors.Join(doErr, v.Err()); err == nil {
+						break
+					}
+				}
+				return err
+			})
+		}
+	})
+}
