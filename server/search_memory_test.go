@@ -119,3 +119,32 @@ func TestResultsAreLimitedByTheBudget(t *testing.T) {
 		t.Errorf("a cursor's reply of about 1 MiB: got %.200s", v)
 	}
 }
+
+func TestWaitingQueriesAreBounded(t *testing.T) {
+	t.Parallel()
+	srv := startLowMemory(t, setup{args: []string{"--search-timeout", "0"}})
+	indexLarge(t, srv.dial(), 1)
+	release := srv.occupy()
+	const started, waiting = 16, 502 // in 2 MiB and 4 MiB
+	var replies []func() wire.Value
+	for range started {
+		replies = append(replies, sendAll(t, srv.dial(), "FT.SEARCH i *"))
+	}
+	srv.awaitWaiting(started)
+	rejected := srv.node.ClientMemory.Rejected.Load()
+	for range waiting + 1 {
+		replies = append(replies, sendAll(t, srv.dial(), "FT.SEARCH i * NOCONTENT"))
+	}
+	poll.Until(t, "a query is rejected", func() bool { return srv.node.ClientMemory.Rejected.Load() > rejected })
+	expect(t, srv.dial(), "FT.ALIASADD alias i", "+OK")
+	release()
+	var errs []string
+	for _, reply := range replies {
+		if v := reply(); v.IsError() {
+			errs = append(errs, v.Text)
+		}
+	}
+	if len(errs) != 1 || !strings.HasPrefix(errs[0], "OOM") {
+		t.Errorf("got the errors %q", errs)
+	}
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/search/guard"
 	"github.com/cairndb/cairn/server/internal/budget"
+	"github.com/cairndb/cairn/server/internal/clients"
 	"github.com/cairndb/cairn/server/internal/searchnet"
 	"github.com/cairndb/cairn/server/node"
 	"github.com/cairndb/cairn/server/resp"
@@ -59,14 +60,28 @@ func (c *Ctx) RunSearch(work SearchWork) {
 	}
 	var err error
 	var took time.Duration
+	reserved := c.Memory.Reserved() > budget.Small
 	memory, request := c.searchMemory()
-	c.outcome = Searching
-	c.Await(func(ctx context.Context) {
+	run := func(ctx context.Context) {
 		start := time.Now()
 		err = work.metered(memory.Start(ctx), n, caller, out, request)
 		took = time.Since(start)
 		err = explainSearchError(n, query, query && ctx.Err() != nil, err)
-	}, func(c *Ctx) {
+	}
+	if reserved || request > budget.Small {
+		// The budget already bounds such requests, and the running commands may need their memory.
+		c.task = n.StartTask(run)
+	} else {
+		c.task = n.StartSearch(query, clients.QueuedWork{Run: run, Bytes: int64(request), Skip: func(ctx context.Context) {
+			memory.Close()
+			if err = ctx.Err(); err == nil {
+				err = errors.New(MemoryError(n, 0))
+			}
+			err = explainSearchError(n, query, query && ctx.Err() != nil, err)
+		}})
+	}
+	c.outcome, c.querying = Searching, query
+	c.taskReply = func(c *Ctx) {
 		c.outcome = Replied
 		memory.ReturnToParent()
 		reply := len(c.Out.Buf)
@@ -77,8 +92,7 @@ func (c *Ctx) RunSearch(work SearchWork) {
 		}
 		c.tally.call(n, c.Cmd, took, failed)
 		observe(c, took, reply)
-	})
-	c.querying = query
+	}
 }
 
 // AwaitsQuery reports whether the connection is waiting for a query that AbandonQuery can end.

@@ -116,6 +116,7 @@ type Node struct {
 	cancel      context.CancelFunc
 	standalone  *cluster.View
 	tasks       sync.WaitGroup
+	searches    struct{ queries, changes clients.TaskQueue }
 	deferred    deferredNotices
 	shards      shardChannels
 	lastServing servingState

@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"net"
+	"time"
 
 	"github.com/cairndb/cairn/cluster/migrate"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/server/internal/clients"
 	"github.com/cairndb/cairn/server/internal/searchnet"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -22,6 +24,38 @@ func (n *Node) newSearch(memory, documentMemory int64) {
 		Memory: cmp.Or(memory, n.Config.SearchMemory(), defaultSearchMemory), ClientMemory: n.ClientMemory,
 		DocumentMemory: documentMemory,
 	})
+}
+
+const (
+	// Started search commands may use 1/runningSearchShare of the client memory budget, and waiting
+	// ones 1/waitingSearchShare, for memory that they do not reserve.
+	runningSearchShare, waitingSearchShare = 4, 2
+	// runningSearchBytes covers the stack of a command and its allowance of budget.Small.
+	// waitingSearchBytes covers the goroutine that resumes the connection.
+	runningSearchBytes, waitingSearchBytes = 128 << 10, 8 << 10
+	minRunningSearches                     = 16
+	// minSearchWait replaces a shorter search-timeout as the limit of a command's wait to be started,
+	// because the command may have its own TIMEOUT.
+	minSearchWait = 10 * time.Second
+)
+
+// StartSearch is like StartTask for a search command, which may have to wait or be skipped. Queries
+// have their own queue, so that they cannot delay the command that drops their index.
+func (n *Node) StartSearch(query bool, w clients.QueuedWork) *clients.Task {
+	memory := n.ClientMemory.Limit()
+	limits := clients.QueueLimits{
+		Running:      max(int(memory/runningSearchShare/runningSearchBytes), minRunningSearches),
+		WaitingBytes: memory / waitingSearchShare,
+	}
+	if timeout := n.Config.Search().Timeout; timeout > 0 {
+		limits.Wait = max(timeout, minSearchWait)
+	}
+	queue := &n.searches.changes
+	if query {
+		queue = &n.searches.queries
+	}
+	w.Bytes += waitingSearchBytes
+	return queue.Start(n.ctx, &n.tasks, limits, w)
 }
 
 // searchHost implements searchnet.Host. None of its methods pins the store, because a store
