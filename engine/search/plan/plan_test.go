@@ -36,6 +36,8 @@ type fixture struct {
 	where  map[string]plan.Ref
 	cache  *plan.Cache
 	memory *plan.Account
+	// unsorted makes flush omit the sorted lists, like an earlier release.
+	unsorted bool
 }
 
 func must(t testing.TB, err error) {
@@ -90,7 +92,14 @@ func (f *fixture) flush() {
 		return
 	}
 	f.parts[last].Reader = f.mem.Snapshot()
-	built, err := f.db.Build(uint64(last+1), f.schema, f.parts[last:], 64<<20, func() error { return nil })
+	s := f.schema
+	if f.unsorted {
+		s = &schema.Schema{Fields: slices.Clone(s.Fields)}
+		for i := range s.Fields {
+			s.Fields[i].Sortable = false
+		}
+	}
+	built, err := f.db.Build(uint64(last+1), s, f.parts[last:], 64<<20, func() error { return nil })
 	must(f.t, err)
 	must(f.t, f.db.Commit(segment.Commit{Add: []*segment.Built{built}}))
 	disk, err := f.db.Open(built.ID, f.schema)

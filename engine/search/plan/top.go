@@ -11,7 +11,6 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"github.com/cairndb/cairn/engine/search/expr"
-	"github.com/cairndb/cairn/engine/search/schema"
 )
 
 type orderKind uint8
@@ -89,6 +88,8 @@ type ranking struct {
 	limit int
 	heap  []Candidate
 	bytes int64
+	// eagerKeys is set if the key of a candidate is read when it is admitted.
+	eagerKeys bool
 	// lostTie is set if a document of the current part tied with the root and lost, and the part is
 	// ordered. All later ties of that part lose, too.
 	lostTie bool
@@ -103,22 +104,10 @@ func (m *Matches) Top(ctx context.Context, n int, o Order) ([]Candidate, error) 
 	m.seeker.Hold()
 	defer m.seeker.Release()
 	r := &ranking{m: m, order: o, limit: n, heap: make([]Candidate, 0, min(n, checkEvery))}
-	for _, p := range m.parts {
-		if r.lostTie = false; p.matches.IsEmpty() {
-			continue
-		}
-		switch o.by {
-		case byScore:
-			r.addByScore(p)
-		case byColumn:
-			r.addByColumn(p)
-		case byDistance:
-			p.matches.Iterate(func(doc uint32) bool {
-				ref := Ref{p.index, doc}
-				r.offer(p, &Candidate{Ref: ref, Sort: m.distanceValue(o.distance, ref)})
-				return !m.step()
-			})
-		}
+	if r.eagerKeys = n > lazyKeys; o.by == byColumn {
+		r.addByColumn()
+	} else {
+		r.addParts()
 	}
 	if o.Scores && o.by != byScore {
 		m.addScores(r.heap)
@@ -133,6 +122,24 @@ func (m *Matches) Top(ctx context.Context, n int, o Order) ([]Candidate, error) 
 	}
 	slices.SortFunc(r.heap, func(x, y Candidate) int { return r.compare(&x, &y) })
 	return r.heap, nil
+}
+
+// addParts ranks by score or by distance.
+func (r *ranking) addParts() {
+	m := r.m
+	for _, p := range m.parts {
+		switch r.lostTie = false; {
+		case p.matches.IsEmpty():
+		case r.order.by == byScore:
+			r.addByScore(p)
+		default:
+			p.matches.Iterate(func(doc uint32) bool {
+				ref := Ref{p.index, doc}
+				r.offer(p, &Candidate{Ref: ref, Sort: m.distanceValue(r.order.distance, ref)})
+				return !m.step()
+			})
+		}
+	}
 }
 
 func (r *ranking) full() bool { return len(r.heap) == r.limit }
@@ -209,62 +216,6 @@ func split(docs *roaring.Bitmap, n uint64) (head, tail *roaring.Bitmap) {
 	return head, tail
 }
 
-// addByColumn reads the sort key of each match. For a number it first samples the matches, and then
-// uses the field's range index to skip those that are worse than the worst candidate.
-func (r *ranking) addByColumn(p *part) {
-	m, field := r.m, r.order.field
-	offer := func(doc uint32) bool {
-		value, err := p.columns().Sort(field, doc)
-		m.scored++
-		r.offer(p, &Candidate{Ref: Ref{p.index, doc}, Sort: value})
-		return !m.fail(err) && !m.step()
-	}
-	docs := p.matches
-	if f := &m.c.Schema.Fields[field]; f.Type == schema.Numeric && !f.NoIndex {
-		docs = r.narrow(p, offer)
-	}
-	r.lostTie = false
-	docs.Iterate(offer)
-}
-
-// narrow offers a sample of the matches, and returns the others that may still be candidates. The
-// sample takes runs from the whole segment, because values often correlate with the order of key
-// names.
-func (r *ranking) narrow(p *part, offer func(doc uint32) bool) *roaring.Bitmap {
-	const runs = 8
-	run, matches := uint64(r.limit+16), p.matches.GetCardinality()
-	if matches < 4*runs*run || matches < uint64(p.Reader.Docs()/probeRatio) {
-		return p.matches
-	}
-	rest := p.matches.Clone()
-	for i := range uint64(runs) {
-		first, err := p.matches.Select(uint32((matches - run) * i / (runs - 1)))
-		if r.m.fail(err) {
-			return none
-		}
-		it := p.matches.Iterator()
-		it.AdvanceIfNeeded(first)
-		for range run {
-			doc := it.Next()
-			offer(doc)
-			rest.Remove(doc)
-		}
-	}
-	if !r.full() || r.heap[0].Sort.Kind != expr.Number {
-		return rest
-	}
-	lo, hi := math.Inf(-1), r.heap[0].Sort.Num
-	if r.order.descending {
-		lo, hi = hi, math.Inf(1)
-	}
-	better, err := p.Reader.Range(r.order.field, lo, hi)
-	if r.m.fail(err) {
-		return none
-	}
-	better.And(rest)
-	return better
-}
-
 // offer adds c if it is among the best so far. Between two resets of lostTie, documents must be
 // offered in ascending order.
 func (r *ranking) offer(p *part, c *Candidate) {
@@ -303,7 +254,7 @@ func (r *ranking) losesTie(p *part, doc uint32, worst *Candidate) bool {
 }
 
 func (r *ranking) admit(c *Candidate) {
-	if r.account(candidateBytes + len(c.Sort.Str)); r.limit > lazyKeys {
+	if r.account(candidateBytes + len(c.Sort.Str)); r.eagerKeys {
 		r.key(c)
 	}
 }

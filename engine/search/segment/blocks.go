@@ -111,13 +111,13 @@ func appendValuesBlock(b []byte, entries []valueEntry) []byte {
 	var docs [blockValues]uint32
 	var all, previous uint64
 	for i, e := range entries {
-		docs[i], all = e.doc, all|e.value
+		docs[i], all = e.doc, all|e.key
 	}
 	shift := bits.TrailingZeros64(all) % 64
 	b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(len(entries))), uint64(shift))
 	b = appendPacked(b, docs[:len(entries)], 0)
 	for _, e := range entries {
-		b, previous = binary.AppendUvarint(b, (e.value-previous)>>shift), e.value
+		b, previous = binary.AppendUvarint(b, (e.key-previous)>>shift), e.key
 	}
 	return b
 }
@@ -130,13 +130,28 @@ func decodeValuesBlock(buf []valueEntry, value []byte, docs uint32) ([]valueEntr
 	entries, previous := resize(buf, int(n)), uint64(0)
 	for i := range entries {
 		e := valueEntry{previous + d.Uvarint()<<shift, numbers.at(i)}
-		if e.doc >= docs || e.value < previous {
+		if e.doc >= docs || e.key < previous {
 			d.Fail()
 		}
-		entries[i], previous = e, e.value
+		entries[i], previous = e, e.key
 	}
 	if !d.Complete() || n == 0 {
 		return nil, corrupt("block of values")
 	}
 	return entries, nil
+}
+
+// decodeValueDocs is like decodeValuesBlock, but decodes only the documents, and returns their
+// number.
+func decodeValueDocs(dst *[blockValues]uint32, value []byte, docs uint32) (int, error) {
+	d := newDecoder(value)
+	n, _ := d.upTo(blockValues), d.upTo(63)
+	numbers := d.packed(uint64(n))
+	if d.Failed() || n == 0 {
+		return 0, corrupt("block of values")
+	}
+	if numbers.unpack(dst[:n]); slices.Max(dst[:n]) >= docs {
+		return 0, corrupt("block of values")
+	}
+	return int(n), nil
 }

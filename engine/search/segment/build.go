@@ -39,14 +39,14 @@ func (b *Built) Discard() {
 // live. If a key is live more than once, the last version of the last part wins.
 //
 // Build needs 10 bytes of memory for each document, a few MiB of buffers, and up to memory bytes
-// for clustering vectors. It calls pause, which may be nil, between steps of about a millisecond,
-// and fails with its error.
+// for sorting values or clustering vectors. It calls pause, which may be nil, between steps of about
+// a millisecond, and fails with its error.
 func (db *DB) Build(id uint64, s *schema.Schema, parts []Part, memory int, pause func() error) (*Built, error) {
 	if err := db.enterToWrite(); err != nil {
 		return nil, err
 	}
 	defer db.leave()
-	b := &builder{db: db, id: id, schema: s, memory: memory, pause: pause}
+	b := &builder{db: db, id: id, schema: s, memory: memory, pause: pause, traits: make([]byte, len(s.Fields))}
 	b.out.db, b.positions.own.db, b.terms.own.db = db, db, db
 	defer b.out.discard()
 	defer b.positions.own.discard()
@@ -56,12 +56,14 @@ func (db *DB) Build(id uint64, s *schema.Schema, parts []Part, memory int, pause
 	}
 	// Write the parts of the segment in key order.
 	for _, write := range []func() error{
-		b.writeNorms, b.writeColumns, b.writePresence, b.writeNames, b.writeValues, b.writeTerms, b.writeVectors,
+		b.writeNorms, b.writeColumns, b.writePresence, b.writeNames, b.writeSortedLists, b.writeValues,
+		b.writeTerms, b.writeVectors,
 	} {
 		if err := write(); err != nil {
 			return nil, err
 		}
 	}
+	b.out.set(b.newKey(traitsKind), b.traits)
 	b.out.set(b.newKey(headerKind), b.header.append(nil))
 	if err := b.out.finish(); err != nil {
 		return nil, err
@@ -89,6 +91,7 @@ type builder struct {
 	fromDoc  []uint32
 
 	header           header
+	traits           []byte // by field
 	out              tableWriter
 	positions, terms deferredWriter
 	key, value       []byte

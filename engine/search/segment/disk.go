@@ -59,6 +59,7 @@ type Disk struct {
 	id     uint64
 	schema *schema.Schema
 	bytes  int64
+	traits []byte // by field; nil in layout 1
 
 	vectors []resident.Entry // a loaded *ann.Reader for each of vectorFields
 	codes   []resident.Table // for each of vectorFields
@@ -78,6 +79,12 @@ func (db *DB) Open(id uint64, s *schema.Schema) (*Disk, error) {
 	}
 	if !found {
 		return nil, fmt.Errorf("%w: search index: segment %d is missing", ErrCorrupt, id)
+	}
+	if _, err = db.get(segmentKey(nil, id, traitsKind), func(value []byte) error {
+		d.traits = slices.Clone(value)
+		return nil
+	}); err != nil {
+		return nil, err
 	}
 	size, err := db.pebble.EstimateDiskUsage(segmentSpan(id))
 	if err != nil {
@@ -252,10 +259,10 @@ func (d *Disk) scanValues(field int, r valueRange, fn func(e valueEntry)) error 
 	return d.scanField(valuesKind, field, binary.BigEndian.AppendUint64(nil, r.lo), func(_, value []byte) (_ bool, err error) {
 		entries, err = decodeValuesBlock(entries, value, d.docs)
 		for _, e := range entries {
-			if e.value > r.hi {
+			if e.key > r.hi {
 				return false, nil
 			}
-			if e.value >= r.lo {
+			if e.key >= r.lo {
 				fn(e)
 			}
 		}
@@ -266,7 +273,27 @@ func (d *Disk) scanValues(field int, r valueRange, fn func(e valueEntry)) error 
 // Range implements Reader.
 func (d *Disk) Range(field int, lo, hi float64) (*roaring.Bitmap, error) {
 	set := docSet{docs: d.docs}
-	if err := d.scanValues(field, numberRange(lo, hi), func(e valueEntry) { set.add(e.doc) }); err != nil {
+	r, inside := numberRange(lo, hi), false
+	var entries []valueEntry
+	var docs [blockValues]uint32
+	err := d.scanField(valuesKind, field, binary.BigEndian.AppendUint64(nil, r.lo), func(suffix, value []byte) (_ bool, err error) {
+		// Only the first block and the last one can have values outside the range.
+		more := len(suffix) >= 8 && binary.BigEndian.Uint64(suffix) <= r.hi
+		if inside && more {
+			n, err := decodeValueDocs(&docs, value, d.docs)
+			set.addAll(docs[:n])
+			return true, err
+		}
+		inside = true
+		entries, err = decodeValuesBlock(entries, value, d.docs)
+		for _, e := range entries {
+			if r.lo <= e.key && e.key <= r.hi {
+				set.add(e.doc)
+			}
+		}
+		return more, err
+	})
+	if err != nil {
 		return nil, err
 	}
 	return set.bitmap(), nil
@@ -279,7 +306,7 @@ func (d *Disk) Near(field int, lon, lat, meters float64) (*roaring.Bitmap, error
 		inside := box.filter()
 		for _, r := range box.ranges() {
 			err := d.scanValues(field, r, func(e valueEntry) {
-				if inside(e.value) {
+				if inside(e.key) {
 					set.add(e.doc)
 				}
 			})
@@ -363,6 +390,12 @@ func (s *docSet) add(doc uint32) {
 		for _, doc := range s.list {
 			s.add(doc)
 		}
+	}
+}
+
+func (s *docSet) addAll(docs []uint32) {
+	for _, doc := range docs {
+		s.add(doc)
 	}
 }
 

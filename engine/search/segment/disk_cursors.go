@@ -19,7 +19,7 @@ func (d *Disk) valueCursor(field int, remap []uint32) valueCursor {
 			live = block[:0]
 			for _, e := range block {
 				if doc := remap[e.doc]; doc != Dropped {
-					live = append(live, valueEntry{e.value, doc})
+					live = append(live, valueEntry{e.key, doc})
 				}
 			}
 			return len(live) == 0, err

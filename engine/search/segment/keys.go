@@ -15,11 +15,13 @@ const (
 	columnKind    = 'c'
 	presentKind   = 'e'
 	nameKind      = 'k'
+	sortedKind    = 'l'
 	valuesKind    = 'n'
 	postingsKind  = 'o'
 	positionsKind = 'p'
 	termKind      = 't'
 	vectorKind    = 'v'
+	traitsKind    = 'y'
 	headerKind    = 'z'
 )
 

@@ -204,7 +204,7 @@ func (s *snapshot) values(field int) []valueEntry {
 func (s *snapshot) Range(field int, lo, hi float64) (*roaring.Bitmap, error) {
 	b, r := roaring.New(), numberRange(lo, hi)
 	for _, e := range s.values(field) {
-		if r.lo <= e.value && e.value <= r.hi {
+		if r.lo <= e.key && e.key <= r.hi {
 			b.Add(e.doc)
 		}
 	}
@@ -216,7 +216,7 @@ func (s *snapshot) Near(field int, lon, lat, meters float64) (*roaring.Bitmap, e
 	for _, box := range boxesAround(lon, lat, meters) {
 		inside := box.filter()
 		for _, e := range s.values(field) {
-			if inside(e.value) {
+			if inside(e.key) {
 				b.Add(e.doc)
 			}
 		}
@@ -286,7 +286,7 @@ func (s *snapshot) valueCursor(field int, remap []uint32) valueCursor {
 	var entries []valueEntry
 	for _, e := range s.values(field) {
 		if doc := remap[e.doc]; doc != Dropped {
-			entries = append(entries, valueEntry{e.value, doc})
+			entries = append(entries, valueEntry{e.key, doc})
 		}
 	}
 	slices.SortFunc(entries, compareEntries)

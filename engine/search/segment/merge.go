@@ -36,6 +36,8 @@ func (b *builder) mergeValues(field int) (err error) {
 	}
 	var block []valueEntry
 	var number uint32
+	seen := make([]uint64, b.header.docs/64+1)
+	b.traits[field] |= singleValued
 	for runs = slices.DeleteFunc(runs, ended); len(runs) > 0 && err == nil; {
 		least := 0
 		for i := 1; i < len(runs); i++ {
@@ -46,11 +48,15 @@ func (b *builder) mergeValues(field int) (err error) {
 		r := runs[least]
 		e := r.entries[0]
 		block, r.entries = append(block, e), r.entries[1:]
+		if seen[e.doc/64]&(1<<(e.doc%64)) != 0 {
+			b.traits[field] &^= singleValued
+		}
+		seen[e.doc/64] |= 1 << (e.doc % 64)
 		if ended(r) {
 			runs = slices.Delete(runs, least, least+1)
 		}
 		if len(block) == blockValues || len(runs) == 0 {
-			b.key = binary.BigEndian.AppendUint64(b.newKey(valuesKind, uint32(field)), e.value)
+			b.key = binary.BigEndian.AppendUint64(b.newKey(valuesKind, uint32(field)), e.key)
 			b.key, b.value = binary.BigEndian.AppendUint32(b.key, number), appendValuesBlock(b.value[:0], block)
 			b.out.set(b.key, b.value)
 			b.header.stats.Records += uint64(len(block))

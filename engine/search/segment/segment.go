@@ -13,6 +13,8 @@
 //	s ID c column(4) last(4)  a column's entries up to document last; empty blocks are omitted
 //	s ID e field(4)           the documents that have the field, as a Roaring bitmap
 //	s ID k name               document number and fingerprint, found through Bloom filters
+//	s ID l field(4) last block(4)
+//	                          (sort value, document) pairs of a SORTABLE field up to the value last
 //	s ID n field(4) last(8) block(4)
 //	                          (value, document) pairs up to the value last; points in Z-order
 //	s ID o list(4) last(4)    up to 16 blocks of 128 postings, up to document last
@@ -20,6 +22,7 @@
 //	s ID t field(4) term      document count, greatest frequency, and either the only block with
 //	                          its positions or the number of the list
 //	s ID v field(4) ...       the keys of package ann
+//	s ID y                    a byte of traits for each field; absent in layout 1
 //	s ID z                    header: versions, counts, and the fields that have vectors
 //
 // Each value is described beside its encoder. The keys 'd' and 'm' sort before all segments, so

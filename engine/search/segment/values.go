@@ -6,14 +6,11 @@ import (
 )
 
 // valueEntry is a number or a point of a document, as an integer that sorts like it.
-type valueEntry struct {
-	value uint64
-	doc   uint32
-}
+type valueEntry = sortedEntry[uint64]
 
 func compareEntries(a, b valueEntry) int {
-	if a.value != b.value {
-		return cmp.Compare(a.value, b.value)
+	if a.key != b.key {
+		return cmp.Compare(a.key, b.key)
 	}
 	return cmp.Compare(a.doc, b.doc)
 }
