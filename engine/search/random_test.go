@@ -39,6 +39,7 @@ func TestAgreesWithEvaluator(t *testing.T) {
 				}
 				c.compareSearch(txn, w.Search(), 3)
 				c.compareRows(txn, w.Search())
+				c.compareCollapsed(txn, w.Search(), round)
 				if txn != nil {
 					must(t, txn.Commit())
 				}
@@ -170,5 +171,17 @@ func (c *comparison) compareRows(txn *engine.Txn, s *searchtest.Search) {
 	}
 	if len(expected) > 0 {
 		c.t.Fatalf("%q: no rows for %q", s.Args(), slices.Sorted(maps.Keys(expected)))
+	}
+}
+
+// compareCollapsed counts the values of up to two fields, which choice selects.
+func (c *comparison) compareCollapsed(txn *engine.Txn, s *searchtest.Search, choice int) {
+	var wanted Wanted
+	for i, fields := 0, c.w.Schema().Fields; i < choice%3; i++ {
+		wanted.Fields = append(wanted.Fields, fields[(choice/3+2*i)%len(fields)].Name)
+	}
+	want, _ := c.countRows(txn, &requestOf(s).Query, wanted, false)
+	if got, _ := c.countRows(txn, &requestOf(s).Query, wanted, true); !maps.Equal(got, want) {
+		c.t.Fatalf("%q, fields %q: got %v, want %v", s.Args(), wanted.Fields, got, want)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/engine/search/aggregate"
 	"github.com/cairndb/cairn/engine/search/expr"
 	"github.com/cairndb/cairn/engine/search/index"
 	"github.com/cairndb/cairn/engine/search/plan"
@@ -31,7 +32,10 @@ type Rows struct {
 	preloaded   int           // how many candidates of batch are preloaded
 	skipped     index.SlotSet // see TakeSkipped
 	fingerprint uint64
+	count       int // see Count
 }
+
+var _ aggregate.Collapser = (*Rows)(nil)
 
 // Rows runs a query. If t is not nil, the result must be closed before t's command ends.
 func (s *Shard) Rows(ctx context.Context, t *engine.Txn, q *Query, w Wanted) (*Rows, error) {
@@ -125,7 +129,7 @@ func (r *Rows) Next(ctx context.Context) (expr.Row, bool, error) {
 		c := &r.batch[0]
 		r.batch, r.preloaded = r.batch[1:], max(0, r.preloaded-1)
 		if row, ok, err := r.row(ctx, c); ok || err != nil {
-			r.fingerprint = c.Fingerprint
+			r.fingerprint, r.count = c.Fingerprint, max(1, int(c.Count))
 			return row, ok, MapTimeout(err)
 		}
 	}
@@ -184,6 +188,17 @@ func (r *Rows) appendIndexed(row expr.Row, c *plan.Candidate, changed *schema.Do
 	}
 	return row, complete, nil
 }
+
+// Collapse permits Next to return one row in place of many that differ only in KeyColumn. It has an
+// effect only if all other columns come from the index. It must precede Next.
+func (r *Rows) Collapse() {
+	if r.cursor != nil && !r.loads && !r.order.Scores && len(r.x.parsed.Yielded()) == 0 {
+		r.cursor.Collapse(slices.Concat(r.sortable, r.plain))
+	}
+}
+
+// Count returns the number of documents for which the latest row stands.
+func (r *Rows) Count() int { return r.count }
 
 // Fingerprint returns the fingerprint of the document that Next has returned last.
 func (r *Rows) Fingerprint() uint64 { return r.fingerprint }

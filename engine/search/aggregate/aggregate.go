@@ -166,6 +166,10 @@ func (p *Pipeline) Shard(in Source, e Env) Source {
 		key, _ := row.Get(KeyColumn)
 		return p.project(key, row), true, nil
 	})
+	if c, ok := in.(Collapser); ok && p.collapsibleGroup() != nil {
+		c.Collapse()
+		return p.collapsibleGroup().partialCounted(out, c.Count, r)
+	}
 	for _, s := range p.steps[:n] {
 		out = s.run(out, r)
 	}

@@ -79,7 +79,13 @@ func (g *groupStep) run(in Source, r *run) Source {
 }
 
 func (g *groupStep) partial(in Source, r *run) Source {
-	t := &groupTable{step: g, spill: r.newSpill(g.ordering(), math.MaxInt)}
+	return g.partialCounted(in, nil, r)
+}
+
+// partialCounted is like partial. If count is not nil, it returns the number of rows for which the
+// latest one stands.
+func (g *groupStep) partialCounted(in Source, count func() int, r *run) Source {
+	t := &groupTable{step: g, count: count, spill: r.newSpill(g.ordering(), math.MaxInt)}
 	t.reset()
 	release := func() error { return errors.Join(t.close(), in.Close()) }
 	return deferred(release, func(ctx context.Context) (Source, error) {
@@ -92,7 +98,8 @@ func (g *groupStep) partial(in Source, r *run) Source {
 
 // groupTable accumulates records in memory, and spills them all when it is full.
 type groupTable struct {
-	step *groupStep
+	step  *groupStep
+	count func() int
 	spill
 	groups   map[string]*group
 	elements map[string]expr.Row // records by encoded key, part and element
@@ -185,9 +192,13 @@ func (t *groupTable) add(ctx context.Context, row expr.Row) error {
 		t.groups[string(t.scratch)] = g
 		t.bytes += recordBytes + len(t.scratch) + g.key.Bytes() + len(g.states)*stateBytes
 	}
+	count := 1
+	if t.count != nil {
+		count = t.count()
+	}
 	for i, r := range t.step.reducers {
 		v, _ := row[1:].Get(r.property)
-		t.bytes += r.merge(&g.states[i], r.observe(row, v))
+		t.bytes += r.merge(&g.states[i], r.observeAll(row, v, count))
 	}
 	// Each element record repeats the group key, so the elements of one row may exceed the memory
 	// limit. A spill removes g from the table, so the states must be updated first.

@@ -14,6 +14,12 @@ type Cursor struct {
 	docs    roaring.ManyIntIterable // of the current part, or nil
 	numbers []uint32
 	batch   []Candidate
+
+	// The state after Collapse.
+	collapsed  bool
+	fields     []int
+	chunkStart uint32  // the first document of the next chunk
+	classes    []class // those of the current chunk that Next has not returned
 }
 
 // Cursor returns a new cursor, whose candidates have scores on request.
@@ -22,7 +28,9 @@ func (m *Matches) Cursor(scores bool) *Cursor { return &Cursor{m: m, scores: sco
 // Next returns the next matches, or none at the end. They are valid until the next call.
 func (c *Cursor) Next(ctx context.Context) ([]Candidate, error) {
 	m := c.m
-	m.ctx = ctx
+	if m.ctx = ctx; c.collapsed {
+		return c.nextCollapsed(ctx)
+	}
 	if c.numbers == nil {
 		c.numbers = make([]uint32, min(m.Total(), checkEvery))
 	}

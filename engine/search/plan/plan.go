@@ -55,6 +55,7 @@ type Candidate struct {
 	Fingerprint uint64
 	Score       float64
 	Sort        expr.Value
+	Count       uint32 // see Cursor.Collapse; otherwise 0
 }
 
 // Matches holds the documents that match a query. It is not safe for concurrent use. After an

@@ -156,6 +156,33 @@ func (f *fixture) check(s *searchtest.Search) *plan.Matches {
 	return m
 }
 
+// checkCollapsed compares the number of matches for each value of a field with the model.
+func (f *fixture) checkCollapsed(s *searchtest.Search, field int) {
+	m, _ := f.run(s)
+	hits, err := f.model.Matches(s)
+	must(f.t, err)
+	missing := map[string]int{}
+	for _, h := range hits {
+		missing[f.model.Document(h.Key).Fields[field].Sort.String()]++
+	}
+	cursor := m.Cursor(false)
+	cursor.Collapse([]int{field})
+	for {
+		batch, err := cursor.Next(f.t.Context())
+		if must(f.t, err); len(batch) == 0 {
+			break
+		}
+		for _, c := range batch {
+			missing[f.model.Document(string(c.Key)).Fields[field].Sort.String()] -= int(c.Count)
+		}
+	}
+	for value, n := range missing {
+		if n != 0 {
+			f.t.Fatalf("%q: %d documents with the value %q are missing", s.Args(), n, value)
+		}
+	}
+}
+
 func top10(text string) *searchtest.Search {
 	return &searchtest.Search{Text: text, Options: query.Options{Dialect: 2, Slop: -1}, Limit: 10, WithScores: true}
 }
@@ -213,6 +240,7 @@ func TestLargeSegment(t *testing.T) {
 			t.Errorf("read the sort keys of %d of %d matches", m.Scored(), m.Total())
 		}
 		f.check(top10("rare common"))
+		f.checkCollapsed(top10([]string{"*", "rare"}[round]), 1)
 		for range 100 {
 			f.write("DEL", fmt.Sprintf("k%05d", step*rnd.IntN(docs/step)))
 		}
