@@ -9,9 +9,9 @@ import (
 	"github.com/cairndb/cairn/engine/search/segment"
 )
 
-// Cache holds data that queries derive from disk segments: long postings in decoded form, and the
-// lengths of documents. It evicts the least recently used entries, and keeps no segment alive. It is
-// safe for concurrent use.
+// Cache holds data that queries derive from disk segments: long postings in decoded form,
+// terms, the lengths of documents, and the classes of documents with equal values. It evicts the
+// least recently used entries, and keeps no segment alive. It is safe for concurrent use.
 type Cache struct {
 	limit func() int64
 
@@ -27,6 +27,8 @@ const (
 	cachedPostings cacheKind = iota
 	cachedLengths
 	cachedLiveLength
+	cachedClasses
+	cachedTerms // a *termArray, or the cost so far of not having one
 )
 
 type cacheKey struct {

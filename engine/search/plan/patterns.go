@@ -76,6 +76,9 @@ func (m *Matches) eachTerm(p *part, q *query.Pattern, field int, fn func(term st
 		m.fail(err)
 		return
 	}
+	if q.Prefix == "" {
+		terms = m.fullDictionary(p, field, from, terms)
+	}
 	defer func() { m.fail(terms.Close()) }()
 	skipper := m.skipperOf(q)
 	for ok := terms.Seek([]byte(from)); ok && !m.step(); ok = advance(terms, skipper) {

@@ -84,3 +84,21 @@ func TestPositionsOfManyTerms(t *testing.T) {
 		t.Errorf("got %d matches, want 15", m.Total())
 	}
 }
+
+func TestFrequentPatternsUseCachedTerms(t *testing.T) {
+	t.Parallel()
+	f, rnd := declare(t, "SCHEMA t TEXT NOSTEM"), rand.New(rand.NewPCG(seeds.Next(t), 0))
+	const terms, termBytes = 400, 6
+	for i := range terms {
+		f.write("HSET", "d"+strconv.Itoa(i), "t", fmt.Sprintf("wo%04d", i))
+	}
+	f.flush()
+	for range 20 {
+		s := top10(fmt.Sprintf([]string{"%%wo%04d%%", "%%%%wo%d%%%%", "*%02d"}[rnd.IntN(3)], rnd.IntN(terms)))
+		s.Options.MaxExpansions = 5
+		f.check(s)
+	}
+	if f.cache.Bytes() < terms*(termBytes+4) {
+		t.Errorf("the cache holds %d bytes, which is less than the terms", f.cache.Bytes())
+	}
+}

@@ -112,16 +112,36 @@ func (m *Matches) Top(ctx context.Context, n int, o Order) ([]Candidate, error) 
 	if o.Scores && o.by != byScore {
 		m.addScores(r.heap)
 	}
-	slices.SortFunc(r.heap, func(x, y Candidate) int { return cmp.Or(x.Part-y.Part, cmp.Compare(x.Doc, y.Doc)) })
-	for i := range r.heap {
-		r.key(&r.heap[i])
-	}
+	sorted := r.sorted()
 	m.c.Memory.Refund(r.bytes) // the caller accounts for what it keeps
 	if m.err != nil {
 		return nil, m.err
 	}
-	slices.SortFunc(r.heap, func(x, y Candidate) int { return r.compare(&x, &y) })
-	return r.heap, nil
+	return sorted, nil
+}
+
+// sorted reads the missing keys, and sorts the candidates in place. It sorts their indexes first,
+// because a Candidate is expensive to move.
+func (r *ranking) sorted() []Candidate {
+	h, order := r.heap, make([]int, len(r.heap))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(x, y int) int { return cmp.Or(h[x].Part-h[y].Part, cmp.Compare(h[x].Doc, h[y].Doc)) })
+	for _, i := range order {
+		r.key(&h[i])
+	}
+	slices.SortFunc(order, func(x, y int) int { return r.compare(&h[x], &h[y]) })
+	for start := range order { // follow each cycle of the permutation
+		i := start
+		for order[i] != start {
+			next := order[i]
+			h[i], h[next] = h[next], h[i]
+			order[i], i = i, next
+		}
+		order[i] = i
+	}
+	return h
 }
 
 // addParts ranks by score or by distance.
