@@ -34,8 +34,8 @@ const (
 	// waitingSearchBytes covers the goroutine that resumes the connection.
 	runningSearchBytes, waitingSearchBytes = 128 << 10, 8 << 10
 	minRunningSearches                     = 16
-	// minSearchWait replaces a shorter search-timeout as the limit of a command's wait to be started,
-	// because the command may have its own TIMEOUT.
+	// minSearchWait replaces a shorter search-timeout as the limit of a command's wait to be
+	// started, because the command may have its own TIMEOUT.
 	minSearchWait = 10 * time.Second
 )
 

@@ -74,7 +74,7 @@ type Options struct {
 	// Cluster makes definitions survive FLUSHALL and FLUSHDB, and retains deletion markers.
 	Cluster bool
 	Logger  *slog.Logger
-	// OnDrop is called when an index is dropped. It must not block, or use the Manager or the store.
+	// OnDrop is called when an index is dropped. It must not block or use the Manager or store.
 	OnDrop func()
 	// SegmentDocs is the number of new documents that triggers a flush. It is for tests.
 	SegmentDocs int

@@ -14,8 +14,8 @@ import (
 // rewritten, and its updates deleted, when they would exceed its size.
 
 const (
-	// updateFlag marks the database number in the key of an update. The name of the index is followed
-	// by the counter of the update's version, in big-endian order.
+	// updateFlag marks the database number in the key of an update. The name of the index is
+	// followed by the counter of the update's version, in big-endian order.
 	updateFlag   = engine.MaxDatabases
 	counterBytes = 8
 )

@@ -26,8 +26,8 @@ type QueueLimits struct {
 // QueuedWork describes a task. Exactly one of its functions is called.
 type QueuedWork struct {
 	Run func(context.Context)
-	// Skip is called if the queue is full, or if the task is canceled or times out while it waits. It
-	// must not block.
+	// Skip is called if the queue is full, or if the task is canceled or times out while it waits.
+	// It must not block.
 	Skip func(context.Context)
 	// Bytes is the memory that the task holds while it waits.
 	Bytes int64
