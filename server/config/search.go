@@ -18,10 +18,10 @@ var searchDirectives = []*Directive{
 		doc(topicSearch, "Answer queries without the shards that are down, instead of failing"),
 	number("search-default-dialect", "1", 1, 4, Hot).
 		doc(topicSearch, "The default `DIALECT` of a query"),
-	number("search-max-search-results", "1000000", 0, maxLong, Hot).
-		doc(topicSearch, "The maximum of offset plus count in the `LIMIT` of `FT.SEARCH`"),
-	number("search-max-aggregate-results", "2147483648", 0, maxLong, Hot).
-		doc(topicSearch, "The maximum number of rows of `FT.AGGREGATE`"),
+	number("search-max-search-results", "1000000", -1, maxLong, Hot).
+		doc(topicSearch, "The maximum number of results of `FT.SEARCH`, including those that `LIMIT` skips. 0 or -1 means unlimited"),
+	number("search-max-aggregate-results", "2147483648", -1, maxLong, Hot).
+		doc(topicSearch, "The maximum number of rows of `FT.AGGREGATE`. 0 or -1 means unlimited"),
 	number("search-max-prefix-expansions", "200", 1, maxLong, Hot).
 		doc(topicSearch, "The number of words that a prefix, wildcard or fuzzy term scores separately. More words score as one"),
 	number("search-min-prefix", "2", 1, maxLong, Hot).
@@ -77,8 +77,8 @@ func (c *Config) Search() SearchSettings {
 		MaxBacklog:          scaled(searchMaxBacklog.of(c), time.Millisecond),
 		PartialResults:      searchPartial.of(c),
 		Dialect:             int(searchDialect.of(c)),
-		MaxSearchResults:    int(min(searchMaxResults.of(c), maxInt)),
-		MaxAggregateResults: int(min(searchMaxRows.of(c), maxInt)),
+		MaxSearchResults:    int(min(max(searchMaxResults.of(c), 0), maxInt)),
+		MaxAggregateResults: int(min(max(searchMaxRows.of(c), 0), maxInt)),
 		MaxExpansions:       int(min(searchMaxExpansions.of(c), maxInt)),
 		MinPrefix:           int(min(searchMinPrefix.of(c), maxInt)),
 	}

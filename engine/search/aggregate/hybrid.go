@@ -60,7 +60,9 @@ func ParseHybrid(s *schema.Schema, spec Spec, f Fusion) (*Hybrid, error) {
 	}
 	if p.endGroup(); !p.grouped && !p.loaded {
 		p.show(KeyColumn, KeyColumn)
-		p.show(ScoreColumn, ScoreColumn)
+		if f.As == "" { // a named score replaces it
+			p.show(ScoreColumn, ScoreColumn)
+		}
 	}
 	limited := false
 	for _, s := range p.steps {

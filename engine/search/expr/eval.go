@@ -23,9 +23,10 @@ func (e *Expr) Eval(get func(name string) (Value, bool)) (Value, error) {
 
 // evaluation is the state of one Eval. After its first error, values are arbitrary.
 type evaluation struct {
-	get    func(name string) (Value, bool)
-	budget int
-	err    error
+	get     func(name string) (Value, bool)
+	budget  int
+	lenient bool // see Test
+	err     error
 }
 
 func (ev *evaluation) fail(err error) Value {
@@ -76,6 +77,9 @@ type property string
 
 func (n property) eval(ev *evaluation) Value {
 	v, ok := ev.get(string(n))
+	if !ok && ev.lenient {
+		return ev.fail(errMissing)
+	}
 	if !ok {
 		return ev.fail(errorf("Could not find the value for a parameter name, "+
 			"consider using EXISTS if applicable for %.100s", string(n)))
@@ -85,7 +89,7 @@ func (n property) eval(ev *evaluation) Value {
 
 type not struct{ operand node }
 
-func (n not) eval(ev *evaluation) Value { return boolValue(!n.operand.eval(ev).Truthy()) }
+func (n not) eval(ev *evaluation) Value { return boolValue(!ev.holds(n.operand)) }
 
 type sign struct {
 	factor  float64
@@ -110,7 +114,7 @@ func (n exists) eval(ev *evaluation) Value {
 type conditional struct{ condition, then, otherwise node }
 
 func (n conditional) eval(ev *evaluation) Value {
-	if n.condition.eval(ev).Truthy() {
+	if ev.holds(n.condition) {
 		return n.then.eval(ev)
 	}
 	return n.otherwise.eval(ev)
@@ -156,18 +160,17 @@ type binary struct {
 }
 
 func (n *binary) eval(ev *evaluation) Value {
-	a := n.left.eval(ev)
 	switch {
 	case ev.err != nil:
 		return Value{}
 	case n.op.arithmetic != nil:
-		return NumberValue(n.op.arithmetic(ev.number(a), ev.number(n.right.eval(ev))))
+		return NumberValue(n.op.arithmetic(ev.number(n.left.eval(ev)), ev.number(n.right.eval(ev))))
 	case n.op.compare != nil:
-		return boolValue(n.op.compareValues(ev, a, n.right.eval(ev)))
-	case a.Truthy() == (n.op.token == "||"):
-		return boolValue(a.Truthy())
+		return boolValue(ev.unlessMissing(n.op.compareValues(ev, n.left.eval(ev), n.right.eval(ev))))
+	case n.op.token == "||":
+		return boolValue(ev.holds(n.left) || ev.holds(n.right))
 	}
-	return boolValue(n.right.eval(ev).Truthy())
+	return boolValue(ev.holds(n.left) && ev.holds(n.right))
 }
 
 // compareValues compares a number with a string numerically. Null is less than all other values.

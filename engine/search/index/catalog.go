@@ -133,7 +133,7 @@ func parseDefinition(n name, value []byte) (*definition, error) {
 	}
 	s, err := schema.Parse(e.Args)
 	if err == nil {
-		d.schema, d.id = s, identityOf(n, e.Args)
+		d.schema, d.id = s, identityOf(n, slices.Concat(e.Args, s.Revisions()))
 	}
 	return d, err
 }

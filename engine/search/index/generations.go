@@ -120,14 +120,15 @@ func (f *follower) retire(old, next *index) {
 	f.unflushed.markDirty()
 }
 
-// extends reports whether the definition of next is that of old with more fields.
+// extends reports whether the definition of next is that of old, possibly with more fields.
 func extends(next, old *index) bool {
-	if len(next.args) <= len(old.args) || !slices.Equal(next.args[:len(old.args)], old.args) {
-		return false
+	nextArgs, oldArgs := next.schema.Args(), old.schema.Args()
+	if len(nextArgs) <= len(oldArgs) || !slices.Equal(nextArgs[:len(oldArgs)], oldArgs) {
+		return slices.Equal(nextArgs, oldArgs) // see outdatedIndexes
 	}
 	// Check that the extra arguments define fields.
-	added, err := old.schema.Add(next.args[len(old.args):])
-	return err == nil && slices.Equal(added.Args(), next.args)
+	added, err := old.schema.Add(nextArgs[len(oldArgs):])
+	return err == nil && slices.Equal(added.Args(), nextArgs)
 }
 
 // closeIndex forgets a retired index. Its segments are removed after the next flush.

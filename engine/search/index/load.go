@@ -1,6 +1,7 @@
 package index
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -65,6 +66,7 @@ func (f *follower) restore(man *manifest, definitions map[name]*definition, resu
 			defined[d.id] = d
 		}
 	}
+	outdated := outdatedIndexes(man, definitions)
 	var previous []*storedIndex
 	for i := range man.indexes {
 		s := &man.indexes[i]
@@ -75,7 +77,7 @@ func (f *follower) restore(man *manifest, definitions map[name]*definition, resu
 			// The backfill may have finished after the last flush, and queries may have seen that.
 			s.stale = s.unverified.Clone()
 		}
-		d := defined[s.id]
+		d := cmp.Or(defined[s.id], outdated[s.id])
 		if d == nil {
 			previous = append(previous, s)
 			continue

@@ -204,7 +204,7 @@ func (p *parser) unary(sc scope) Node {
 	p.skip()
 	switch {
 	case p.take("-"):
-		if child := p.nested(sc, p.unary); child != nil {
+		if child := p.nested(sc, p.negated); child != nil {
 			return &Not{Child: child}
 		}
 		return nil
@@ -217,6 +217,18 @@ func (p *parser) unary(sc scope) Node {
 	n := p.primary(sc)
 	p.attributes(func(name, value string) { p.setAttribute(n, name, value) })
 	return n
+}
+
+// negated parses the operand of "-". In dialect 1, that includes the plain words after a phrase,
+// just as it includes those after a word.
+func (p *parser) negated(sc scope) Node {
+	p.skip()
+	isPhrase := p.quoteNext()
+	n := p.unary(sc)
+	if p.modern() || !isPhrase || !p.more() || !p.plainWordNext() {
+		return n
+	}
+	return p.newAnd([]Node{n, p.unary(sc)})
 }
 
 // nested calls inner one level deeper. All recursion passes through it.

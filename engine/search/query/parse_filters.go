@@ -45,7 +45,7 @@ func (p *parser) argument() string {
 		return p.parameter()
 	}
 	start := p.pos
-	for p.wordAt(p.pos) || p.peek() == '.' || p.peek() == '+' || p.peek() == '-' {
+	for p.wordAt(p.pos) || p.peek() == '.' && !p.has("..") || p.peek() == '+' || p.peek() == '-' {
 		p.pos = max(p.wordEnd(p.pos), p.pos+1)
 	}
 	if p.pos == start {
@@ -103,7 +103,9 @@ func (p *parser) filter(sc scope) Node {
 	if p.modern() && !low.exclusive && p.accept("]") {
 		return p.newRange(sc, low, low)
 	}
-	p.accept(",")
+	if !p.accept("..") {
+		p.accept(",")
+	}
 	high := p.bound()
 	if p.accept("]") {
 		return p.newRange(sc, low, high)

@@ -66,21 +66,31 @@ func (p *parser) textTerm(sc scope) Node {
 		word = p.literal()
 	}
 	if trailing := p.take("*"); leading || trailing {
-		return p.affix(sc.text, normalize(word), leading, trailing)
+		return p.spellings(word, func(w string) Node { return p.affix(sc.text, normalize(w), leading, trailing) })
 	}
 	if word == "" {
 		return p.emptyText(sc)
 	}
 	// A parameter is not dropped as a stop word, because its value could then remove a condition
 	// from the query.
-	if word = normalize(word); !isParameter && p.isStopWord([]byte(word)) {
+	if !isParameter && p.isStopWord(normalize(word)) {
 		return nil
 	}
-	return p.expanded(sc.text, word)
+	return p.spellings(word, func(w string) Node { return p.expanded(sc.text, normalize(w)) })
 }
 
-func (p *parser) isStopWord(word []byte) bool {
-	return !p.options.NoStopWords && p.schema.Stop().Has(word)
+// spellings returns the union of the nodes that build makes for both forms of a dotted i in s.
+func (p *parser) spellings(s string, build func(string) Node) Node {
+	plain, dotted := text.WithoutDots(s), text.WithDots(s)
+	if plain == dotted {
+		return build(s)
+	}
+	return p.newOr([]Node{build(plain), build(dotted)})
+}
+
+func (p *parser) isStopWord(word string) bool {
+	stop := p.schema.Stop()
+	return !p.options.NoStopWords && (stop.Has([]byte(word)) || stop.Has([]byte(text.WithoutDots(word))))
 }
 
 func (p *parser) newTerm(fields []int, texts ...string) Node {
@@ -111,7 +121,7 @@ func (p *parser) emptyText(sc scope) Node {
 	fields := p.selectFields(sc.text, func(f *schema.Field) bool { return f.IndexEmpty })
 	if !p.modern() {
 		p.syntaxError()
-	} else if len(fields) == 0 {
+	} else if len(fields) == 0 && sc.named {
 		p.failf(errIndexEmpty)
 	}
 	return p.newTerm(fields, "")
@@ -179,9 +189,9 @@ func (p *parser) phrase(sc scope, raw string) Node {
 	}
 	var words []Node
 	var t text.Tokenizer
-	for t.Reset([]byte(raw)); t.Next() && p.err == nil; {
-		if !p.isStopWord(t.Word) {
-			words = append(words, p.newTerm(sc.text, string(t.Word)))
+	for t.Reset([]byte(text.WithDots(raw))); t.Next() && p.err == nil; {
+		if word := string(t.Word); !p.isStopWord(word) {
+			words = append(words, p.spellings(word, func(w string) Node { return p.newTerm(sc.text, w) }))
 		}
 	}
 	return p.combine(words, func(c []Node) Node { return &And{Children: c, InOrder: true, Weight: 1, phrase: true} })
@@ -224,12 +234,16 @@ func (p *parser) fuzzy(sc scope) Node {
 		distance++
 	}
 	p.skipSpace()
-	word := normalize(p.literal())
+	word := p.literal()
 	for range distance {
 		p.expect("%")
 	}
+	return p.spellings(word, func(w string) Node { return p.newFuzzy(sc.text, normalize(w), distance) })
+}
+
+func (p *parser) newFuzzy(fields []int, word string, distance int) Node {
 	fuzzy := text.NewFuzzy(word, distance)
-	n := p.newPattern(sc.text, "", "FUZZY{"+word+"}", fuzzy.Match)
+	n := p.newPattern(fields, "", "FUZZY{"+word+"}", fuzzy.Match)
 	if pattern, ok := n.(*Pattern); ok && !text.HasSigma(word) { // newPattern adds variants
 		pattern.Fuzzy = &fuzzy
 	}
@@ -247,9 +261,13 @@ func (p *parser) wildcard(fields []int, fold bool) Node {
 		p.failf("ERR the wildcard pattern exceeds the limit of %d bytes", text.MaxWordBytes)
 		return nil
 	}
-	if fold {
-		pattern = text.Lower(pattern)
+	if !fold {
+		return p.newWildcard(fields, pattern)
 	}
+	return p.spellings(pattern, func(s string) Node { return p.newWildcard(fields, text.Lower(s)) })
+}
+
+func (p *parser) newWildcard(fields []int, pattern string) Node {
 	w := text.NewWildcard(pattern)
 	return p.newPattern(fields, w.Prefix(), "WILDCARD{"+pattern+"}", w.Match)
 }
@@ -287,27 +305,56 @@ func (p *parser) tag(f *schema.Field, fields []int) Node {
 	switch {
 	case p.peek() == '"' || p.quoteNext() && p.closingQuote(p.pos) >= 0:
 		tag = unescape(p.quoted())
-	case p.peek() == '$' && p.wordAt(p.pos+1):
-		tag = p.parameter()
 	default:
 		tag = p.bareTag()
 	}
-	tag = string(f.AppendTag(nil, []byte(tag)))
-	if trailing := p.take("*"); leading || trailing {
-		return p.affix(fields, tag, leading, trailing)
+	trailing := p.take("*")
+	build := func(tag string) Node {
+		if tag = string(f.AppendTag(nil, []byte(tag))); leading || trailing {
+			return p.affix(fields, tag, leading, trailing)
+		}
+		if tag == "" && !f.IndexEmpty {
+			p.failf(errIndexEmpty)
+		}
+		return p.newTerm(fields, tag)
 	}
-	if tag == "" && !f.IndexEmpty {
-		p.failf(errIndexEmpty)
+	if f.CaseSensitive {
+		return build(tag)
 	}
-	return p.newTerm(fields, tag)
+	return p.spellings(tag, build)
 }
 
-// bareTag consumes a tag without quotes. Punctuation that has no meaning in a list of tags needs no
-// escape. A run of white space inside the tag stands for one space.
+// tagParameterNext reports whether a parameter is next in a tag that starts at offset start. After
+// the first word, a "$" is literal unless it starts a word that names a parameter.
+func (p *parser) tagParameterNext(start int) bool {
+	if p.peek() != '$' || !p.wordAt(p.pos+1) {
+		return false
+	}
+	if p.pos == start {
+		return true
+	}
+	if !p.modern() || !isSpace(p.at(p.pos-1)) {
+		return false
+	}
+	end := p.wordEnd(p.pos + 1)
+	_, defined := p.options.Params[unescape(p.src[p.pos+1:end])]
+	return defined && (isSpace(p.at(end)) || endsTag(p.at(end)))
+}
+
+func endsTag(c byte) bool { return strings.IndexByte("{}|*", c) >= 0 }
+
+// bareTag consumes a tag without quotes, whose words may be parameters. Punctuation that has no
+// meaning in a list of tags needs no escape. A run of white space inside the tag stands for one
+// space.
 func (p *parser) bareTag() string {
 	var tag []byte
-	for !p.atEnd() && !strings.ContainsRune("{}|*", rune(p.peek())) {
+	start := p.pos
+	for !p.atEnd() && !endsTag(p.peek()) {
 		switch {
+		case p.tagParameterNext(start):
+			if tag = append(tag, p.parameter()...); !isSpace(p.peek()) {
+				return string(tag)
+			}
 		case p.escapeAt(p.pos):
 			tag = append(tag, p.src[p.pos+1])
 			p.pos += 2
@@ -320,7 +367,7 @@ func (p *parser) bareTag() string {
 			p.pos++
 		}
 	}
-	if len(tag) == 0 {
+	if p.pos == start {
 		p.syntaxError()
 	}
 	return string(tag)

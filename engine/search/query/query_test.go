@@ -52,6 +52,7 @@ func testOptions() Options {
 	o := Options{Dialect: 2, Slop: -1, Params: map[string][]byte{}, Synonyms: map[string][]string{"g": {"Hat", "cap"}}}
 	for name, value := range map[string]string{
 		"word": "RED", "stop": "the", "syntax": "red|blue", "tag": "a|b", "star": "spo*", "n": "50", "k": "2", "v": "AA",
+		"new": "New", "york": "york",
 	} {
 		o.Params[name] = []byte(value)
 	}

@@ -72,9 +72,9 @@ func (s *Schema) AnalyzeWithin(key []byte, r Raw, limit int) (*Document, error) 
 	return a.doc, nil
 }
 
-// passesFilter treats an expression that fails, for example on a missing field, as false.
+// passesFilter treats an expression that fails, for example on a value of the wrong type, as false.
 func (s *Schema) passesFilter(key []byte, r Raw) bool {
-	result, err := s.filter.Eval(func(name string) (expr.Value, bool) {
+	passes, err := s.filter.Test(func(name string) (expr.Value, bool) {
 		if name == keyProperty {
 			return expr.StringValue(string(key)), true
 		}
@@ -90,7 +90,7 @@ func (s *Schema) passesFilter(key []byte, r Raw) bool {
 		}
 		return v, v.Kind != expr.Null
 	})
-	return err == nil && result.Truthy()
+	return err == nil && passes
 }
 
 // scalar returns the first value of an input. It is null if there is none, or if input is -1.

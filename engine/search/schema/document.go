@@ -11,8 +11,8 @@ import (
 	"github.com/cairndb/cairn/engine/search/expr"
 )
 
-// AnalysisVersion changes whenever Analyze returns a different document for the same values, which
-// includes changes of the tokenizer and the stemmers.
+// AnalysisVersion changes when Analyze returns different documents for every kind of definition,
+// which deletes and rebuilds all indexes. A narrower change belongs in Schema.Revisions.
 const AnalysisVersion = 1
 
 // StemPrefix precedes the stems among the terms of a TEXT field. No word contains it, and it sorts

@@ -102,6 +102,9 @@ func (s *Schema) parseField(a *arguments) (f Field, err error) {
 	if err := f.parseOptions(a); err != nil {
 		return f, err
 	}
+	if s.On == OnJSON && f.Normalized() { // in Redis, SORTABLE implies UNF for JSON
+		f.UNF, s.impliedUNF = true, true
+	}
 	if f.NoIndex && f.IndexMissing {
 		return f, errorf("Field `%.128s` cannot be defined with both `NOINDEX` and `INDEXMISSING`", f.Name)
 	}

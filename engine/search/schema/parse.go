@@ -277,11 +277,23 @@ func (s *Schema) parsePath(identifier string) (jsonpath.Path, error) {
 	if s.On != OnJSON {
 		return jsonpath.Path{}, nil
 	}
-	path, err := jsonpath.Parse([]byte(identifier))
+	path, err := ParsePath(identifier)
 	if err != nil {
 		return path, errorf("Invalid JSONPath '%.128s': %v", identifier, err)
 	}
 	return path, nil
+}
+
+// ParsePath parses a JSON path of a definition or a query. As in Redis, "$name" means "$.name".
+func ParsePath(identifier string) (jsonpath.Path, error) {
+	if lacksFirstDot(identifier) {
+		identifier = "$." + identifier[1:]
+	}
+	return jsonpath.Parse([]byte(identifier))
+}
+
+func lacksFirstDot(path string) bool {
+	return len(path) > 1 && path[0] == '$' && path[1] != '.' && path[1] != '['
 }
 
 // Args returns the canonical arguments of s, from which Parse makes an equal schema. This form is

@@ -124,6 +124,8 @@ type Schema struct {
 	// These are indexes into inputs. The first two are -1 if their option is not set.
 	languageInput, scoreInput int
 	filterInputs              map[string]int
+	// impliedUNF is set if a field has UNF without declaring it. Args declares it.
+	impliedUNF bool
 }
 
 // Field returns the number of the field that queries call name.

@@ -232,3 +232,23 @@ func BenchmarkAnalyze(b *testing.B) {
 		}
 	}
 }
+
+func TestRevisions(t *testing.T) {
+	t.Parallel()
+	for definition, want := range map[string]int{
+		"SCHEMA t TEXT SORTABLE":                                    0,
+		"ON JSON SCHEMA $.t TEXT SORTABLE UNF $.n NUMERIC SORTABLE": 0,
+		"ON JSON SCHEMA $.t TAG SORTABLE":                           1,
+		"ON JSON SCHEMA $t TAG":                                     1,
+		"SCHEMA $t TAG":                                             0,
+		"FILTER @a>1&&strlen(@b)!=2&&exists(@c) SCHEMA t TEXT":      0,
+		"FILTER @__key=='a'||@__key=='b' SCHEMA t TEXT":             0,
+		"FILTER @a||@b SCHEMA t TEXT":                               1,
+		"FILTER @a&&!@b SCHEMA t TEXT":                              1,
+		"FILTER (@a>1)+(@b>1)>0 SCHEMA t TEXT":                      1,
+	} {
+		if got := mustParse(t, definition).Revisions(); len(got) != want {
+			t.Errorf("%s: got %q, want %d revisions", definition, got, want)
+		}
+	}
+}

@@ -15,7 +15,7 @@ import (
 
 // Projection selects one value of a document.
 type Projection struct {
-	// Identifier is the name of a schema field, a hash field or a JSON path.
+	// Identifier is the name of a schema field, a hash field, a JSON path, or "__key".
 	Identifier string
 	// As is the name of the column. It defaults to Identifier.
 	As string
@@ -44,6 +44,9 @@ type Selection struct {
 	Typed bool
 }
 
+// keyIdentifier selects the name of the key.
+const keyIdentifier = "__key"
+
 // arrayDialect is the first dialect that returns all matches of a path.
 const arrayDialect = 3
 
@@ -60,6 +63,7 @@ type column struct {
 	field   []byte // of a hash
 	path    jsonpath.Path
 	numeric bool
+	key     bool // the column has the name of the key
 	array   bool // the column has all matches of path, as an array
 }
 
@@ -72,12 +76,14 @@ func NewLoader(s *schema.Schema, sel Selection) (*Loader, error) {
 		if i, ok := s.Field(p.Identifier); ok {
 			f := &s.Fields[i]
 			c.field, c.path, c.numeric = []byte(f.Identifier), f.Path, f.Type == schema.Numeric
+		} else if p.Identifier == keyIdentifier {
+			c.key = true
 		} else if s.On == schema.OnJSON {
 			if len(c.field) == 0 || c.field[0] != '$' {
 				continue
 			}
 			var err error
-			if c.path, err = jsonpath.Parse(c.field); err != nil {
+			if c.path, err = schema.ParsePath(p.Identifier); err != nil {
 				return nil, fmt.Errorf("invalid JSONPath `%.128s`: %w", p.Identifier, err)
 			}
 		}
@@ -126,6 +132,13 @@ func (l *Loader) loadHash(t *engine.Txn, k engine.Key, left budget) (expr.Row, e
 	row := make(expr.Row, 0, len(l.columns))
 	for i := range l.columns {
 		c := &l.columns[i]
+		if c.key {
+			if !left.spend(len(k.Name)) {
+				return nil, ErrTooLarge
+			}
+			row = append(row, expr.Column{Name: c.name, Value: text(string(k.Name))})
+			continue
+		}
 		stored, found, err := h.Get(c.field)
 		switch {
 		case err != nil:
@@ -165,6 +178,13 @@ func (l *Loader) loadJSON(t *engine.Txn, k engine.Key, left budget) (expr.Row, e
 	row := make(expr.Row, 0, len(l.columns))
 	for i := range l.columns {
 		c := &l.columns[i]
+		if c.key {
+			if !d.left.spend(len(k.Name)) {
+				return nil, ErrTooLarge
+			}
+			row = append(row, expr.Column{Name: c.name, Value: text(string(k.Name))})
+			continue
+		}
 		read := l.firstMatch
 		if c.array {
 			read = l.allMatches

@@ -47,17 +47,7 @@ func (d *Dictionary) Complete(q Query) ([]Suggestion, error) {
 	}
 	q.Prefix = fold(q.Prefix)
 	r := &ranking{Query: q, prefixLen: utf8.RuneCount(q.Prefix), txn: d.txn}
-	var err error
-	if q.Fuzzy {
-		err = d.scanFuzzy(r)
-	} else {
-		err = d.scan(q.Prefix, func(s Suggestion) bool {
-			if bytes.HasPrefix(s.folded, q.Prefix) {
-				return r.add(s, 0)
-			}
-			return bytes.HasPrefix(subKey(s.folded, s.String), q.Prefix) // a prefix with a zero byte
-		})
-	}
+	err := d.scanMatches(r)
 	if r.err != nil {
 		return nil, r.err
 	}
@@ -67,8 +57,38 @@ func (d *Dictionary) Complete(q Query) ([]Suggestion, error) {
 	return r.best, err
 }
 
-// scanFuzzy skips the ranges of strings that share a prefix that cannot match.
-func (d *Dictionary) scanFuzzy(r *ranking) error {
+// scanMatches adds each match to r once.
+func (d *Dictionary) scanMatches(r *ranking) error {
+	prefixes, err := d.spellings(r.Prefix)
+	if r.Fuzzy { // scanFuzzy covers the prefix as it was given
+		prefixes = slices.DeleteFunc(prefixes, func(p []byte) bool { return bytes.Equal(p, r.Prefix) })
+	}
+	more := true
+	for i := 0; i < len(prefixes) && more && err == nil; i++ {
+		err = d.scanPrefix(prefixes[i], func(s Suggestion) bool {
+			more = r.add(s, 0)
+			return more
+		})
+	}
+	if !r.Fuzzy || !more || err != nil {
+		return err
+	}
+	return d.scanFuzzy(r, prefixes)
+}
+
+// scanPrefix is like scan, for the strings whose folded form starts with prefix.
+func (d *Dictionary) scanPrefix(prefix []byte, fn func(Suggestion) bool) error {
+	return d.scan(prefix, func(s Suggestion) bool {
+		if bytes.HasPrefix(s.folded, prefix) {
+			return fn(s)
+		}
+		return bytes.HasPrefix(subKey(s.folded, s.String), prefix) // a prefix with a zero byte
+	})
+}
+
+// scanFuzzy skips the ranges of strings that share a prefix that cannot match. It omits the strings
+// that start with one of the sorted prefixes in done.
+func (d *Dictionary) scanFuzzy(r *ranking, done [][]byte) error {
 	for from, more := []byte(nil), true; more; {
 		mismatches, start := 0, from
 		more = false
@@ -76,7 +96,7 @@ func (d *Dictionary) scanFuzzy(r *ranking) error {
 			distance, decidedAt := prefixDistance(r.Prefix, s.folded)
 			if distance <= 1 {
 				mismatches = 0
-				return r.add(s, distance)
+				return startsWithAny(s.folded, done) || r.add(s, distance)
 			}
 			if mismatches++; mismatches < skipAfter || decidedAt == 0 || bytes.IndexByte(s.folded[:decidedAt], 0) >= 0 {
 				return true

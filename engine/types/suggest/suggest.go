@@ -109,24 +109,26 @@ func (d *Dictionary) Save() error {
 	return d.txn.Put(d.key, d.header, nil)
 }
 
-// take subtracts a sub-key from the totals if it exists, and returns its score.
-func (d *Dictionary) take(sub []byte) (score float32, found bool, err error) {
+// take subtracts a sub-key from the totals if it exists, and returns its entry, which is valid
+// until the next read or write.
+func (d *Dictionary) take(sub []byte) (old Suggestion, found bool, err error) {
 	if d.header.ID == 0 {
-		return 0, false, nil
+		return old, false, nil
 	}
 	stored, found, err := d.txn.GetSub(d.key.Slot, d.header.ID, sub)
 	if !found {
-		return 0, false, err
+		return old, false, err
 	}
 	d.header.Count--
 	d.header.Bytes -= keys.SubBytes(sub, stored)
-	old, err := decodeEntry(sub, stored)
-	return old.Score, true, err
+	old, err = decodeEntry(sub, stored)
+	return old, true, err
 }
 
 // Add stores a suggestion, and reports whether it did. It replaces the payload of an existing
-// string, and replaces or increments its score. As in Redis, it ignores an empty string and a score
-// of 0. After an error the handle must not be used.
+// string, and replaces or increments its score. An increment without a payload keeps the old one.
+// As in Redis, it ignores an empty string and a score of 0. After an error the handle must not be
+// used.
 func (d *Dictionary) Add(s Suggestion, increment bool) (stored bool, err error) {
 	switch {
 	case len(s.String) > MaxString:
@@ -140,7 +142,9 @@ func (d *Dictionary) Add(s Suggestion, increment bool) (stored bool, err error) 
 	sub := subKey(s.folded, s.String)
 	old, _, err := d.take(sub)
 	if increment {
-		s.Score += old
+		if s.Score += old.Score; len(s.Payload) == 0 {
+			s.Payload = old.Payload
+		}
 	}
 	if err == nil && math.IsNaN(float64(s.Score)) {
 		err = ErrScore

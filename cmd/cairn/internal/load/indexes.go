@@ -27,7 +27,7 @@ const (
 	dropIndex   = "FT.DROPINDEX"
 
 	replyIndexExists  = "Index already exists"
-	replyUnknownIndex = "Unknown index name"
+	replyUnknownIndex = "Unknown Index name" // earlier releases write "index"
 	replyUnknownAlias = "Alias does not exist"
 )
 
@@ -86,7 +86,7 @@ func (l *Loader) changeIndex(db int, args []string, repeated string) error {
 	d := &indexdef.Definition{DB: db, Name: args[1]}
 	call := func(args ...string) (wire.Value, error) { return l.call(db, slotOf(d.Name), args...) }
 	v, err := call(args...)
-	if repeated != "" && wire.IsReply(v.Err(), repeated) {
+	if repeated != "" && v.IsError() && hasPrefixFold(v.Text, repeated) {
 		if v = (wire.Value{}); args[0] == createIndex {
 			v, err = l.replaceIndex(d, args, call)
 		}
@@ -103,6 +103,10 @@ func (l *Loader) changeIndex(db int, args []string, repeated string) error {
 		}
 	}
 	return nil
+}
+
+func hasPrefixFold(s, prefix string) bool {
+	return len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix)
 }
 
 // replaceIndex executes create for an index that exists, unless it would change nothing. The index
@@ -237,7 +241,7 @@ func describeIndexFailure(args []string, why string) (text string, ok bool) {
 	if !ok || len(args) < 2 {
 		return "", false
 	}
-	if (c.repeated == replyUnknownIndex || c.repeated == replyUnknownAlias) && why == c.repeated {
+	if (c.repeated == replyUnknownIndex || c.repeated == replyUnknownAlias) && strings.EqualFold(why, c.repeated) {
 		return "", true // there is nothing to delete
 	}
 	return printable(fmt.Sprintf("%s: %s (%s)", name, why, quoted(args[1]))), true

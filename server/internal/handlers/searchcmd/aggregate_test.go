@@ -107,6 +107,16 @@ func TestHybridFilterIsParsedSeparately(t *testing.T) {
 	}
 }
 
+func TestHybridWithNumberOfSubqueries(t *testing.T) {
+	do := gearShop(t)
+	if v := do("FT.HYBRID gear 2 SEARCH red VSIM @my-v a"); v.Field("total_results").Int() != 5 {
+		t.Errorf("two subqueries: got %s", v)
+	}
+	if v := do("FT.HYBRID gear 3 SEARCH red VSIM @my-v a"); !strings.Contains(v.Text, "exactly 2") {
+		t.Errorf("three subqueries: got %s", v)
+	}
+}
+
 func TestReducersRetainBoundedValues(t *testing.T) {
 	do := gearShop(t)
 	reducers := ""
@@ -177,6 +187,7 @@ func TestHybrid(t *testing.T) {
 				"s 0.5 both 5 price 20; t 0.5 s 0.2 both 2.5 price 30; t 1 both 1 price 50"},
 			{"VSIM @my-v $v KNN 2 K 1 FILTER 3 @name:blue POLICY ADHOC LOAD 1 @kind FILTER @price>10 " +
 				"GROUPBY 1 @kind REDUCE SUM 1 @price AS sum SORTBY 2 @sum DESC", 2, "kind tent sum 70; kind lamp sum 30"},
+			{"VSIM @my-v $v COMBINE RRF 6 WINDOW 1 CONSTANT 1 YIELD_SCORE_AS r LIMIT 0 1", 2, "r 0.5 __key 1"},
 			{"VSIM @my-v $v LOAD * NOSORT LIMIT 0 1", 5, "name red kind tent price 10 v a rank 0.25"},
 		} {
 			v := do(search + c.clauses + " PARAMS 2 v a")

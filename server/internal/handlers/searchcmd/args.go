@@ -225,7 +225,8 @@ func (a *arguments) params(o *query.Options) {
 	}
 }
 
-// limit consumes the arguments of LIMIT. maximum bounds their sum, unless it is 0 or less.
+// limit consumes the arguments of LIMIT. Unless maximum is 0, it bounds each of them, and the
+// page is cut after that many results.
 func (a *arguments) limit(maximum int) (offset, count int) {
 	offset, count = a.integer("LIMIT", 0, math.MaxInt), a.integer("LIMIT", 0, math.MaxInt)
 	switch {
@@ -235,8 +236,10 @@ func (a *arguments) limit(maximum int) (offset, count int) {
 		a.fail("The `offset` of the LIMIT must be 0 when `num` is 0")
 	case maximum > 0 && offset > maximum:
 		a.fail("OFFSET exceeds maximum of %d", maximum)
-	case maximum > 0 && count > maximum-offset:
+	case maximum > 0 && count > maximum:
 		a.fail("LIMIT exceeds maximum of %d", maximum)
+	case maximum > 0:
+		count = min(count, maximum-offset)
 	}
 	return offset, count
 }

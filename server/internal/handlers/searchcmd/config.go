@@ -13,7 +13,11 @@ func configGet(c *command.Ctx) {
 	var pairs [][2]string
 	for _, o := range config.SearchOptions {
 		if glob.Match(c.Args[2], []byte(o.Name), true) {
-			pairs = append(pairs, [2]string{o.Name, c.Node.Config.Get([]string{o.Directive})[0][1]})
+			value := c.Node.Config.Get([]string{o.Directive})[0][1]
+			if value == "-1" { // only the limits on results can be negative
+				value = "unlimited"
+			}
+			pairs = append(pairs, [2]string{o.Name, value})
 		}
 	}
 	if c.Out.Proto3 {

@@ -81,7 +81,7 @@ func drop(c *command.Ctx, a *arguments, deleteKeys bool) {
 		return
 	}
 	name := string(c.Args[1])
-	run(c, errUnknownIndex, func(ctx context.Context, k *call) error {
+	run(c, errDropUnknown, func(ctx context.Context, k *call) error {
 		return k.replyOK(k.service.Drop(ctx, k.caller, name, deleteKeys))
 	})
 }

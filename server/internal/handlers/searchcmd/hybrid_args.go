@@ -32,6 +32,9 @@ func parseHybrid(c *command.Ctx, a *arguments) *hybridRequest {
 		fusion: aggregate.Fusion{Constant: 60, Alpha: 0.3, Beta: 0.7},
 		window: 20,
 	}
+	if a.countFollows() && a.integer("the number of subqueries", 0, math.MaxInt) != 2 {
+		a.fail("FT.HYBRID supports exactly 2 subqueries")
+	}
 	if !a.accept("search") {
 		a.fail("SEARCH argument is required")
 	}

@@ -18,7 +18,11 @@ type replyError string
 
 func (e replyError) Error() string { return string(e) }
 
-const errUnknownIndex replyError = "Unknown index name"
+const (
+	errUnknownIndex replyError = "Unknown index name"
+	// Redis capitalizes this text differently when it drops an index, and clients compare the case.
+	errDropUnknown replyError = "Unknown Index name"
+)
 
 // noSuchIndex returns the error of a query for a missing index.
 func noSuchIndex(name string) error {
