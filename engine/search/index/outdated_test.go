@@ -7,7 +7,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/segment"
 )
 
-// relabel rewrites the manifest of a stopped node, as if an earlier release had built its index.
+// relabel rewrites the manifest of a closed manager, as if an earlier release had built its index.
 func (n *node) relabel(e Entry) {
 	n.t.Helper()
 	db, err := n.m.openDB(false)
@@ -28,8 +28,9 @@ func TestOutdatedIndexAnswersWhileItIsRebuilt(t *testing.T) {
 	n.done(n.m.Put(n.ctx, e))
 	n.fill(0, keys, "old")
 	n.verify()
-	n.stop()
+	n.must(n.m.Close())
 	n.relabel(e)
+	n.must(n.s.Close())
 
 	rebuilding, resume := make(chan struct{}), make(chan struct{})
 	n.o.fault = func(string) {

@@ -123,7 +123,7 @@ type Optional struct {
 }
 
 // Term matches if one of Fields has one of Texts. Fields ascend, and are TEXT fields or one TAG
-// field. Texts are distinct: the word followed by its stems and synonyms, or one tag.
+// field. Texts are distinct: the word followed by its stems, synonyms and sound, or one tag.
 type Term struct {
 	Fields []int
 	Texts  []string

@@ -115,6 +115,9 @@ func (e *explainer) node(n Node) {
 // exact reports whether n is a phrase whose constraints no attribute has changed.
 func (n *And) exact() bool { return n.phrase && n.Slop == 0 && n.InOrder }
 
+// derivedMarks has the signs with which Redis prints phonetic codes and stems.
+var derivedMarks = strings.NewReplacer(schema.PhoneticPrefix, "<", schema.StemPrefix, "+")
+
 func (e *explainer) terms(fields []int, texts []string, tail string) {
 	word := texts[0]
 	if word == "" {
@@ -139,7 +142,7 @@ func (e *explainer) terms(fields []int, texts []string, tail string) {
 	e.open(modifier + "UNION")
 	e.line(modifier + word)
 	for _, t := range texts[1:] {
-		e.line(modifier + strings.Replace(t, schema.StemPrefix, "+", 1) + "(expanded)")
+		e.line(modifier + derivedMarks.Replace(t) + "(expanded)")
 	}
 	e.end(tail)
 }

@@ -33,6 +33,7 @@ func (q *Query) Highlight(field int, value string, h *HighlightOptions, s *Summa
 		return value
 	}
 	m := marker{matches: q.wordMatcher(field), hits: make(map[string]int32), summary: s, budget: maxMarkupBytes}
+	m.segment = q.schema.MaySegment(value)
 	if h != nil {
 		if m.open, m.end = h.Open, h.Close; m.open == "" && m.end == "" {
 			m.open, m.end = "<b>", "</b>"
@@ -75,6 +76,11 @@ func (q *Query) wordMatcher(field int) func(word []byte) bool {
 		}
 		if texts[string(word)] || slices.ContainsFunc(patterns, func(p *Pattern) bool { return p.Match(string(word)) }) {
 			return true
+		}
+		if q.schema.Fields[field].Phonetic != "" {
+			if sound := phoneticTerm(word); sound != "" && texts[sound] {
+				return true
+			}
 		}
 		if q.schema.Fields[field].NoStem || len(word) < text.MinStemBytes {
 			return false
@@ -128,6 +134,7 @@ func bestFragments(words []span, count, length int) []fragment {
 type marker struct {
 	matches   func(word []byte) bool
 	hits      map[string]int32 // the values of span.hit
+	segment   bool             // see text.Segmenter
 	open, end string
 	summary   *SummarizeOptions
 	budget    int // bytes of markup that may still be added
@@ -178,20 +185,19 @@ func (m *marker) appendText(dst, value []byte) []byte {
 // split returns the words of value. Without a summary, it returns only those that can be marked.
 func (m *marker) split(value []byte) (words []span) {
 	const countAbove = 64 << 10 // above this many bytes, count the words to presize the slice
-	var t text.Tokenizer
+	var t text.Segmenter
 	if m.summary != nil && len(value) > countAbove {
 		count := 0
-		for t.Reset(value); t.Next(); {
+		for t.Reset(value, m.segment); t.Next(); {
 			count++
 		}
 		words = make([]span, 0, count)
 	}
-	for t.Reset(value); t.Next(); {
-		hit := m.hits[string(t.Word)]
-		if hit == 0 && m.matches(t.Word) {
-			hit = int32(len(m.hits) + 1)
-			m.hits[string(t.Word)] = hit
-		}
+	var previous int32 // the hit of the bigram that ends with this character
+	for t.Reset(value, m.segment); t.Next(); {
+		bigram := m.hit(t.Bigram)
+		hit := cmp.Or(bigram, previous, m.hit(t.Word))
+		previous = bigram
 		if m.summary != nil || hit != 0 && len(words)*(len(m.open)+len(m.end)) <= m.budget {
 			words = append(words, span{int32(t.Start), int32(t.End), hit})
 		}
@@ -199,11 +205,25 @@ func (m *marker) split(value []byte) (words []span) {
 	return words
 }
 
+// hit returns the span.hit of a word, which may be nil.
+func (m *marker) hit(word []byte) int32 {
+	hit := m.hits[string(word)]
+	if hit == 0 && word != nil && m.matches(word) {
+		hit = int32(len(m.hits) + 1)
+		m.hits[string(word)] = hit
+	}
+	return hit
+}
+
 // appendMarked appends value[from:], which contains words.
 func (m *marker) appendMarked(dst, value []byte, from int32, words []span) []byte {
-	for _, w := range words {
+	for i := 0; i < len(words); i++ {
+		w := words[i]
 		if w.hit == 0 || m.budget < len(m.open)+len(m.end) {
 			continue
+		}
+		for ; i+1 < len(words) && words[i+1].hit != 0 && words[i+1].start == w.end; i++ {
+			w.end = words[i+1].end // adjacent characters share their tags
 		}
 		m.budget -= len(m.open) + len(m.end)
 		dst = append(append(dst, value[from:w.start]...), m.open...)

@@ -36,6 +36,7 @@ type parser struct {
 	options  Options
 	language *text.Language
 	synonyms map[string][]string // the groups of each term; made on first use
+	phonetic bool                // the schema has a PHONETIC field
 
 	bytes, depth, nodes, patterns, vectorRanges int
 }
@@ -63,13 +64,11 @@ func Parse(s *schema.Schema, query string, o Options) (*Query, error) {
 }
 
 func parse(s *schema.Schema, query string, o Options) (*Query, error) {
-	p := &parser{scanner: scanner{src: query}, schema: s, options: o}
+	p := &parser{scanner: scanner{src: query}, schema: s, options: o, phonetic: s.HasPhonetic()}
 	p.language = text.FindLanguage(cmp.Or(o.Language, s.Language))
 	switch {
 	case o.Dialect < 1 || o.Dialect > 4:
 		p.failf("DIALECT requires a non negative integer >=1 and <= 4")
-	case strings.EqualFold(o.Language, text.Chinese):
-		p.failf("ERR LANGUAGE chinese is not supported")
 	case p.language == nil:
 		p.failf("No such language")
 	}

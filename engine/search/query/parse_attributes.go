@@ -51,9 +51,7 @@ func (p *parser) setAttribute(n Node, name, value string) {
 			and.InOrder = inOrder
 		}
 	case key == "phonetic":
-		if p.booleanAttribute(name, value) {
-			p.failf("ERR $phonetic is not supported")
-		}
+		p.setPhonetic(n, p.booleanAttribute(name, value))
 	case key == "yield_distance_as" && vectorRange != nil:
 		vectorRange.As = value
 	case key == "epsilon" && vectorRange != nil:

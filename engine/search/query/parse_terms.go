@@ -66,7 +66,12 @@ func (p *parser) textTerm(sc scope) Node {
 		word = p.literal()
 	}
 	if trailing := p.take("*"); leading || trailing {
-		return p.spellings(word, func(w string) Node { return p.affix(sc.text, normalize(w), leading, trailing) })
+		segmented := p.segmentedAffix(sc.text, word)
+		if segmented != nil && p.schema.LanguageField == "" {
+			return segmented
+		}
+		whole := p.spellings(word, func(w string) Node { return p.affix(sc.text, normalize(w), leading, trailing) })
+		return p.newOr([]Node{whole, segmented})
 	}
 	if word == "" {
 		return p.emptyText(sc)
@@ -76,7 +81,7 @@ func (p *parser) textTerm(sc scope) Node {
 	if !isParameter && p.isStopWord(normalize(word)) {
 		return nil
 	}
-	return p.spellings(word, func(w string) Node { return p.expanded(sc.text, normalize(w)) })
+	return p.spellings(word, func(w string) Node { return p.bareWord(sc.text, w) })
 }
 
 // spellings returns the union of the nodes that build makes for both forms of a dotted i in s.
@@ -127,7 +132,7 @@ func (p *parser) emptyText(sc scope) Node {
 	return p.newTerm(fields, "")
 }
 
-// expanded returns the node for a word with its stem and its synonyms.
+// expanded returns the node for a word with its stem, its synonyms and its sound.
 func (p *parser) expanded(fields []int, word string) Node {
 	if p.options.Verbatim || p.err != nil {
 		return p.newTerm(fields, word)
@@ -136,22 +141,22 @@ func (p *parser) expanded(fields []int, word string) Node {
 	plain := append([]string{word}, synonyms...)
 	stemmed := p.selectFields(fields, func(f *schema.Field) bool { return !f.NoStem })
 	if len(stemmed) == 0 {
-		return p.newTerm(fields, plain...)
+		return p.wordTerm(fields, plain...)
 	}
 	stem, differs := p.language.Stem([]byte(word))
 	if !differs || slices.Contains(synonyms, stem) {
 		if !differs {
 			stem = word
 		}
-		return p.newTerm(fields, append([]string{word, schema.StemPrefix + stem}, synonyms...)...)
+		return p.wordTerm(fields, append([]string{word, schema.StemPrefix + stem}, synonyms...)...)
 	}
 	// A word that is its own stem is indexed without StemPrefix, so also search for the plain stem.
-	n := p.newTerm(stemmed, append([]string{word, schema.StemPrefix + stem, stem}, synonyms...)...)
+	n := p.wordTerm(stemmed, append([]string{word, schema.StemPrefix + stem, stem}, synonyms...)...)
 	if len(stemmed) == len(fields) {
 		return n
 	}
 	unstemmed := p.selectFields(fields, func(f *schema.Field) bool { return f.NoStem })
-	return p.newOr([]Node{n, p.newTerm(unstemmed, plain...)})
+	return p.newOr([]Node{n, p.wordTerm(unstemmed, plain...)})
 }
 
 // synonymsOf returns the other terms of the groups that contain word, in order.
@@ -187,12 +192,21 @@ func (p *parser) phrase(sc scope, raw string) Node {
 	if raw == "" {
 		return p.emptyText(sc)
 	}
-	var words []Node
-	var t text.Tokenizer
-	for t.Reset([]byte(text.WithDots(raw))); t.Next() && p.err == nil; {
-		if word := string(t.Word); !p.isStopWord(word) {
-			words = append(words, p.spellings(word, func(w string) Node { return p.newTerm(sc.text, w) }))
-		}
+	terms := p.phraseTerms(raw, false)
+	if !p.schema.MaySegment(raw) {
+		return p.newPhrase(sc.text, terms)
+	}
+	segments := p.phraseTerms(raw, true)
+	if p.schema.LanguageField == "" || slices.Equal(segments, terms) {
+		return p.newPhrase(sc.text, segments)
+	}
+	return p.newOr([]Node{p.newPhrase(sc.text, terms), p.newPhrase(sc.text, segments)})
+}
+
+func (p *parser) newPhrase(fields []int, terms []string) Node {
+	words := make([]Node, len(terms))
+	for i, term := range terms {
+		words[i] = p.spellings(term, func(w string) Node { return p.newTerm(fields, w) })
 	}
 	return p.combine(words, func(c []Node) Node { return &And{Children: c, InOrder: true, Weight: 1, phrase: true} })
 }

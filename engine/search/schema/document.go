@@ -19,6 +19,10 @@ const AnalysisVersion = 1
 // first, so that term expansion can skip stems. A tag may begin with this byte.
 const StemPrefix = "\x00"
 
+// PhoneticPrefix precedes the phonetic codes among the terms of a TEXT field. It starts with
+// StemPrefix, so that term expansion skips them too.
+const PhoneticPrefix = StemPrefix + "\x01"
+
 // ErrFiltered means that the FILTER of the definition excludes a key.
 var ErrFiltered = errors.New("the index's filter excludes the key")
 
@@ -82,7 +86,8 @@ func (f *Field) MaybeTruncated(sort expr.Value) bool {
 }
 
 // Term is a word, a stem or a tag. A word is indexed as it is and, if its stem differs from it,
-// also as StemPrefix + stem.
+// also as StemPrefix + stem. A PHONETIC field adds PhoneticPrefix + code, and a segmented language
+// adds bigrams.
 //
 // The terms of a document share a few allocations: clone Text to retain it.
 type Term struct {

@@ -111,6 +111,9 @@ func (s *Schema) parseField(a *arguments) (f Field, err error) {
 	return f, nil
 }
 
+// phoneticMatchers all select Double Metaphone, which has rules for each of these languages.
+var phoneticMatchers = []string{"dm:en", "dm:fr", "dm:pt", "dm:es"}
+
 // parseOptions consumes arguments up to the next field.
 func (f *Field) parseOptions(a *arguments) error {
 	for {
@@ -149,7 +152,12 @@ func (f *Field) parseOptions(a *arguments) error {
 			}
 			f.Separator = value[0]
 		case option == "PHONETIC" && f.Type == Text:
-			return errorf("ERR PHONETIC is not supported")
+			if a.next(); len(*a) == 0 {
+				return errorf("PHONETIC requires an argument")
+			}
+			if f.Phonetic = strings.ToLower(a.next()); !slices.Contains(phoneticMatchers, f.Phonetic) {
+				return errorf("Matcher Format: expected one of %s", strings.Join(phoneticMatchers, ", "))
+			}
 		default:
 			return nil
 		}
@@ -161,6 +169,9 @@ func (f *Field) appendArgs(args []string) []string {
 	switch f.Type {
 	case Text:
 		args = append(args, "WEIGHT", formatFloat(f.Weight))
+		if f.Phonetic != "" {
+			args = append(args, "PHONETIC", f.Phonetic)
+		}
 	case Tag:
 		args = append(args, "SEPARATOR", string([]byte{f.Separator}))
 	case Vector:

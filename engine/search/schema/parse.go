@@ -136,9 +136,6 @@ func (s *Schema) parseOption(a *arguments) (err error) {
 			return err
 		}
 		s.Language = strings.ToLower(s.Language)
-		if s.Language == text.Chinese {
-			return errorf("ERR LANGUAGE chinese is not supported")
-		}
 		if text.FindLanguage(s.Language) == nil {
 			return errorf("Invalid language")
 		}

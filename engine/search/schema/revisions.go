@@ -15,5 +15,8 @@ func (s *Schema) Revisions() (names []string) {
 	if s.On == OnJSON && slices.ContainsFunc(s.inputs, func(in Input) bool { return lacksFirstDot(in.Identifier) }) {
 		names = append(names, "paths may omit their first dot")
 	}
+	if s.LanguageField != "" {
+		names = append(names, "Chinese and Japanese documents are segmented")
+	}
 	return names
 }

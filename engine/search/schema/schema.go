@@ -76,6 +76,7 @@ type Field struct {
 	Sortable, UNF, NoIndex, IndexMissing, IndexEmpty, WithSuffixTrie, NoStem, CaseSensitive bool
 
 	Weight    float64 // for Text
+	Phonetic  string  // for Text: the matcher, such as dm:en, or empty
 	Separator byte    // for Tag; 0 if values are not split, which is the default for JSON
 	Vector    VectorOptions
 }
@@ -159,3 +160,17 @@ func (s *Schema) Inputs() []Input { return s.inputs }
 
 // Stop returns the stop words in effect.
 func (s *Schema) Stop() *text.StopWords { return s.stop }
+
+// Segmented reports whether the language of the index is written without spaces.
+func (s *Schema) Segmented() bool { return s.language.Segmented() }
+
+// MaySegment reports whether a document with this text may be indexed by a text.Segmenter, and
+// differently than by a text.Tokenizer.
+func (s *Schema) MaySegment(value string) bool {
+	return s.Segmented() || s.LanguageField != "" && text.HasCJK(value)
+}
+
+// HasPhonetic reports whether a field has the option PHONETIC.
+func (s *Schema) HasPhonetic() bool {
+	return slices.ContainsFunc(s.Fields, func(f Field) bool { return f.Phonetic != "" })
+}

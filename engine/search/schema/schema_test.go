@@ -91,7 +91,7 @@ func describe(s *Schema, r Raw) string {
 		}
 		out += fmt.Sprintf("  %s: sort=%q", s.Fields[i].Name, v.Sort.String())
 		for _, term := range v.Terms {
-			out += fmt.Sprintf(" %q", strings.Replace(term.Text, StemPrefix, "+", 1))
+			out += fmt.Sprintf(" %q", strings.NewReplacer(PhoneticPrefix, "<", StemPrefix, "+").Replace(term.Text))
 			if term.Positions != nil {
 				out += fmt.Sprint(term.Positions)
 			}
@@ -240,6 +240,7 @@ func TestRevisions(t *testing.T) {
 		"ON JSON SCHEMA $.t TEXT SORTABLE UNF $.n NUMERIC SORTABLE": 0,
 		"ON JSON SCHEMA $.t TAG SORTABLE":                           1,
 		"ON JSON SCHEMA $t TAG":                                     1,
+		"LANGUAGE_FIELD l SCHEMA t TEXT":                            1,
 		"SCHEMA $t TAG":                                             0,
 		"FILTER @a>1&&strlen(@b)!=2&&exists(@c) SCHEMA t TEXT":      0,
 		"FILTER @__key=='a'||@__key=='b' SCHEMA t TEXT":             0,

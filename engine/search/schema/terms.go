@@ -24,7 +24,7 @@ type analyzer struct {
 	field *Field
 	out   *Values
 
-	tokenizer text.Tokenizer
+	tokenizer text.Segmenter
 	scratch   []byte
 
 	// The distinct terms of the field. table is a hash table with linear probing, whose size is a
@@ -41,6 +41,7 @@ type pendingTerm struct {
 	hash       uint32
 	count      uint32
 	stem       int32  // an index into terms, or -1
+	sound      int32  // likewise, for the phonetic code
 	next       uint32 // where finishTerms puts the next position
 }
 
@@ -61,7 +62,7 @@ func (a *analyzer) release() {
 	const maxPooled = 1 << 18
 	if max(cap(a.texts), cap(a.scratch), cap(a.occurrences)) <= maxPooled {
 		a.schema, a.doc, a.field, a.out = nil, nil, nil, nil
-		a.tokenizer.Reset(nil)
+		a.tokenizer.Reset(nil, false)
 		analyzers.Put(a)
 	}
 }
@@ -95,7 +96,7 @@ func (a *analyzer) intern(p []byte) (term uint32, added bool) {
 	a.memoryLeft -= termCost + textByteCost*len(p)
 	start := uint32(len(a.texts))
 	a.texts = append(a.texts, p...)
-	a.terms = append(a.terms, pendingTerm{start: start, end: uint32(len(a.texts)), hash: hash, stem: -1})
+	a.terms = append(a.terms, pendingTerm{start: start, end: uint32(len(a.texts)), hash: hash, stem: -1, sound: -1})
 	a.table[cell] = uint32(len(a.terms))
 	return uint32(len(a.terms) - 1), true
 }
@@ -128,28 +129,49 @@ func (a *analyzer) addWords(p []byte) {
 		a.position++
 		a.addOccurrence(term)
 	}
-	for a.tokenizer.Reset(p); !a.exhausted() && a.tokenizer.Next(); {
+	for a.tokenizer.Reset(p, a.language.Segmented()); !a.exhausted() && a.tokenizer.Next(); {
 		word := a.tokenizer.Word
-		if a.schema.stop.Has(word) {
+		if !a.tokenizer.CJK && a.schema.stop.Has(word) {
 			continue
 		}
 		term, added := a.intern(word)
-		if added && !a.field.NoStem && len(word) >= text.MinStemBytes {
-			a.scratch = a.language.AppendStem(append(a.scratch[:0], StemPrefix...), word)
-			if !bytes.Equal(a.scratch[len(StemPrefix):], word) {
-				stemTerm, _ := a.intern(a.scratch)
-				a.terms[term].stem = int32(stemTerm)
-			}
+		if added {
+			a.deriveTerms(term, word)
 		}
 		a.position++
 		a.addOccurrence(term)
 		if stem := a.terms[term].stem; stem >= 0 {
 			a.addOccurrence(uint32(stem))
 		}
+		if sound := a.terms[term].sound; sound >= 0 {
+			a.addOccurrence(uint32(sound))
+		}
+		if a.tokenizer.Bigram != nil {
+			bigram, _ := a.intern(a.tokenizer.Bigram)
+			a.addOccurrence(bigram)
+		}
 		a.doc.Length++
 		a.doc.MaxFreq = max(a.doc.MaxFreq, a.terms[term].count)
 	}
 	a.position++ // no phrase continues in the next field
+}
+
+// deriveTerms records the stem and the phonetic code of a new word.
+func (a *analyzer) deriveTerms(term uint32, word []byte) {
+	if !a.field.NoStem && len(word) >= text.MinStemBytes {
+		a.scratch = a.language.AppendStem(append(a.scratch[:0], StemPrefix...), word)
+		if !bytes.Equal(a.scratch[len(StemPrefix):], word) {
+			stem, _ := a.intern(a.scratch)
+			a.terms[term].stem = int32(stem)
+		}
+	}
+	if a.field.Phonetic != "" {
+		a.scratch = text.AppendPhonetic(append(a.scratch[:0], PhoneticPrefix...), word)
+		if len(a.scratch) > len(PhoneticPrefix) {
+			sound, _ := a.intern(a.scratch)
+			a.terms[term].sound = int32(sound)
+		}
+	}
 }
 
 // addTags adds one value of a TAG field.

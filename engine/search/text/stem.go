@@ -33,16 +33,21 @@ const (
 	maxStemBytes = 64
 )
 
-// Chinese names the language that needs segmentation by dictionary, which is not supported.
+// Chinese is the name of a language that is segmented; see Segmenter.
 const Chinese = "chinese"
 
 // Language stems the words of one language. It is safe for concurrent use.
 type Language struct {
 	stem func(*snowballstem.Env) bool // nil if words are left as they are
 	id   uint8                        // distinguishes its entries in the stem cache
+
+	segmented bool
 }
 
-// languages has every language that Redis accepts.
+// Segmented reports whether the words of l are found by a Segmenter.
+func (l *Language) Segmented() bool { return l.segmented }
+
+// languages has every language that Redis accepts, and Japanese.
 var languages = map[string]*Language{
 	"arabic": {stem: arabic.Stem}, "danish": {stem: danish.Stem}, "dutch": {stem: dutch.Stem},
 	"english": {stem: english.Stem}, "finnish": {stem: finnish.Stem}, "french": {stem: french.Stem},
@@ -52,8 +57,10 @@ var languages = map[string]*Language{
 	"russian": {stem: russian.Stem}, "spanish": {stem: spanish.Stem}, "swedish": {stem: swedish.Stem},
 	"tamil": {stem: tamil.Stem}, "turkish": {stem: turkish.Stem},
 
-	"armenian": {}, "basque": {}, "catalan": {}, Chinese: {}, "greek": {}, "hindi": {},
+	"armenian": {}, "basque": {}, "catalan": {}, "greek": {}, "hindi": {},
 	"indonesian": {}, "lithuanian": {}, "nepali": {}, "serbian": {}, "yiddish": {},
+
+	Chinese: {segmented: true}, "japanese": {segmented: true},
 }
 
 func init() {

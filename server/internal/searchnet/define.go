@@ -49,6 +49,9 @@ func (s *Service) Create(ctx context.Context, c Caller, name string, sc *schema.
 	if !c.Permit(sc.Prefixes, false) {
 		return ErrNoPermission
 	}
+	if err := s.checkDefinition(ctx, sc); err != nil {
+		return err
+	}
 	err := s.define(ctx, c, &change{Kind: createIndex, DB: c.DB, Name: name, Args: sc.Args()})
 	if err == nil && sc.SkipInitialScan {
 		s.clearSkipIfEmpty(ctx, c, name)
@@ -58,7 +61,13 @@ func (s *Service) Create(ctx context.Context, c Caller, name string, sc *schema.
 
 // Alter adds fields to an index; see schema.Schema.Add.
 func (s *Service) Alter(ctx context.Context, c Caller, name string, args []string) error {
-	return s.modify(ctx, c, name, change{Kind: alterIndex, Args: args}, nil)
+	return s.modify(ctx, c, name, change{Kind: alterIndex, Args: args}, func(ctx context.Context, def Definition, _ search.Query) error {
+		sc, err := def.Schema.Add(args)
+		if err != nil {
+			return err
+		}
+		return s.checkDefinition(ctx, sc)
+	})
 }
 
 // UpdateSynonyms adds terms to a synonym group of an index.

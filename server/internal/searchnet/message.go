@@ -39,6 +39,10 @@ const (
 
 	// opSeries runs a label query on the slots of a request.
 	opSeries
+
+	// opProbe does nothing. Releases without phonetic fields, segmented languages and spelling
+	// correction reject it.
+	opProbe
 )
 
 func (o op) readsSlots() bool { return o >= opSearch && o <= opDeleteKeys || o == opSeries }

@@ -111,7 +111,7 @@ func (r *request) valid() bool {
 	case r.Op == opCompare:
 		return r.Digest != nil
 	}
-	return r.Op == opMerge || r.Op == opReconcile
+	return r.Op == opMerge || r.Op == opReconcile || r.Op == opProbe
 }
 
 // handle runs a request on this node, outside a transaction.
@@ -128,6 +128,7 @@ func (s *Service) handle(ctx context.Context, r *request) (res *response, err er
 		res, err = s.compare(ctx, r.Digest)
 	case opMerge:
 		err = s.merge(ctx, r.Entries, r.Missed)
+	case opProbe:
 	case opReconcile:
 		s.reconcile(ctx)
 	default:

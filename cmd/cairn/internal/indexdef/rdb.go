@@ -356,7 +356,7 @@ func (r *reader) field(d *Definition) []string {
 		r.failf("the field %.100q has the unknown type %d", name, kind)
 	}
 	if options&phonetic != 0 {
-		d.omit("PHONETIC of the field %.100q", name)
+		args = append(args, "PHONETIC", "dm:en") // the matcher is not stored, and all are equal
 	}
 	for _, o := range fieldOptions {
 		if options&o.bit != 0 {

@@ -111,7 +111,7 @@ func describeField(f *schema.Field) attribute {
 	a := attribute{report: report{{"identifier", f.Identifier}, {"attribute", f.Name}, {"type", f.Type.String()}}}
 	switch f.Type {
 	case schema.Text:
-		a.report = append(a.report, entry{"WEIGHT", f.Weight})
+		a.report = append(a.report, entry{"WEIGHT", f.Weight}).with("PHONETIC", f.Phonetic)
 	case schema.Tag:
 		a.report = append(a.report, entry{"SEPARATOR", string(resp.CString([]byte{f.Separator}))})
 	case schema.Vector:
