@@ -209,14 +209,15 @@ func TestLoadIndexes(t *testing.T) {
 	check := func(when string, n *testnode.Node) {
 		t.Helper()
 		answers(t, when, n, "FT._LIST", `*[$"new" $"old"]`, "FT.SEARCH alias lantern NOCONTENT", `*[:1 $"doc"]`,
-			"FT.SEARCH second @t:{lamp} NOCONTENT", `*[:1 $"doc"]`, "TS.QUERYINDEX room=7", `*[$"a"]`)
+			"FT.SEARCH second @t:{lamp} NOCONTENT", `*[:1 $"doc"]`, "TS.QUERYINDEX room=7", `*[$"a"]`,
+			"FT.DICTDUMP words", `*[$"a"]`, "FT.DICTDUMP more", `*[$"x"]`)
 	}
 	offline := filepath.Join(dir, "offline")
-	mentions(t, cairn(t, exitOK, "load", "--dir", offline, good), `dictionary "words"`, `dictionary "more"`)
+	cairn(t, exitOK, "load", "--dir", offline, good)
 	n := serveDir(t, offline)
 	check("after an offline load", n)
 	do(t, n.Port, "FLUSHALL")
-	mentions(t, cairn(t, exitOK, "load", n.Addr(), good), `dictionary "words"`, `dictionary "more"`)
+	cairn(t, exitOK, "load", n.Addr(), good)
 	check("after a load", n)
 	if err := n.Restart(true); err != nil {
 		t.Fatal(err)

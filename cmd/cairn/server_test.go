@@ -264,7 +264,7 @@ func TestRenamedCommandsAndUnsupportedSettings(t *testing.T) {
 		{"INFO commandstats", "cmdstat_incr:calls=2"},
 		{"SELECT 127", "OK"},
 		{"SELECT 128", "out of range"},
-		{"FT.SPELLCHECK a b", "does not support"},
+		{"FT.SYNADD a b", "does not support"},
 	} {
 		if got := fmt.Sprint(do(t, n.Port, strings.Fields(c.request)...)); !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %s, want %s", c.request, got, c.want)

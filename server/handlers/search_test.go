@@ -20,6 +20,10 @@ func TestSearchInRESP3(t *testing.T) {
 		{"FT.TAGVALS i t", `~[$"x"]`},
 		{"FT.SYNUPDATE i g a", "+OK"},
 		{"FT.SYNDUMP i", `%[$"a" *[$"g"]]`},
+		{"FT.DICTADD d word", ":1"},
+		{"FT.DICTDUMP d", `~[$"word"]`},
+		{"FT.CREATE j SCHEMA t TEXT PHONETIC dm:en", "+OK"},
+		{"FT.SPELLCHECK j wort|y TERMS INCLUDE d", `%[+results %[$"wort" *[%[$"word" ,0]] $"y" *[%[$"x" ,1]]]]`},
 		{"FT.CONFIG GET MINPREFIX", `%[+MINPREFIX $"2"]`},
 	} {
 		h.Expect(c[1], words(t, c[0])...)

@@ -5,13 +5,16 @@ import "unicode/utf8"
 // MaxDistance is the largest edit distance of a fuzzy term.
 const MaxDistance = 3
 
+// MaxSpellingDistance is the largest edit distance of a spelling correction.
+const MaxSpellingDistance = 4
+
 // Fuzzy matches the terms within a Levenshtein distance of a word, counted in characters.
 type Fuzzy struct {
 	word     []rune
 	distance int
 }
 
-// NewFuzzy returns a matcher for a distance of at most MaxDistance.
+// NewFuzzy returns a matcher for a distance of at most MaxSpellingDistance.
 func NewFuzzy(word string, distance int) Fuzzy { return Fuzzy{[]rune(word), distance} }
 
 // Match reports whether term is near enough. It computes only the diagonal band of the distance
@@ -24,7 +27,7 @@ func (f Fuzzy) Match(term string) bool {
 	// After i characters of term, band[k] is their distance from word[:i+k-d]. The extra cell
 	// always holds far.
 	far := d + 1
-	var band [2*MaxDistance + 2]int
+	var band [2*MaxSpellingDistance + 2]int
 	for k := range band {
 		band[k] = far
 		if j := k - d; j >= 0 && j <= min(n, d) {

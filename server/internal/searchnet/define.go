@@ -28,6 +28,8 @@ const (
 	deleteAlias
 	updateSynonyms
 	clearSkipInitialScan
+	addTerms
+	deleteTerms
 )
 
 // change is a request to modify the catalog entry of a name.
@@ -38,7 +40,7 @@ type change struct {
 	// Expect is the version of the index that the caller's permissions were checked against. It is
 	// zero if the name was an alias that referred to no index.
 	Expect index.Version
-	// Args holds a schema, the fields to add, or the terms of a synonym group.
+	// Args holds a schema, the fields to add, or the terms of a synonym group or a dictionary.
 	Args []string
 	// Target is the index of an alias, or the name of a synonym group.
 	Target string
@@ -153,7 +155,7 @@ const defineTimeout = 30 * time.Second
 // define sends a change to the name's home, which is the primary that serves the slot to which the
 // name hashes.
 func (s *Service) define(ctx context.Context, c Caller, ch *change) error {
-	if ch.Name == search.LabelIndex {
+	if ch.usesReservedName() {
 		return errReservedName
 	}
 	if err := s.checkReleases(); err != nil {
@@ -322,6 +324,8 @@ func (s *Service) entriesFor(catalog *index.Manager, ch *change) ([]index.Entry,
 			return nil, search.ErrVersion
 		}
 		next.AliasOf = ch.Target
+	case addTerms, deleteTerms:
+		return changedDictionary(ch, old, next)
 	case deleteAlias:
 		if !exists || isIndex {
 			return nil, ErrNoAlias

@@ -70,7 +70,7 @@ func (s *Service) newOutgoing() *budget.Task {
 
 // hasResult reports whether the response to an op can be large, and the op can be repeated.
 func (o op) hasResult() bool {
-	return o == opSearch || o == opTagValues || o == opAggregate || o == opSeries
+	return o == opSearch || o == opTagValues || o == opAggregate || o == opSeries || o == opSpelling
 }
 
 // bytes estimates the memory of a response's result.
@@ -78,6 +78,9 @@ func (r *response) bytes() (n int) {
 	const stringHeader = 16
 	if r.Result != nil {
 		n = r.Result.Bytes()
+	}
+	if r.Spelling != nil {
+		n += r.Spelling.Bytes()
 	}
 	for _, v := range r.Values {
 		n += stringHeader + len(v)

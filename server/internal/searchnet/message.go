@@ -43,9 +43,13 @@ const (
 	// opProbe does nothing. Releases without phonetic fields, segmented languages and spelling
 	// correction reject it.
 	opProbe
+	// opSpelling reads the slots of a request.
+	opSpelling
 )
 
-func (o op) readsSlots() bool { return o >= opSearch && o <= opDeleteKeys || o == opSeries }
+func (o op) readsSlots() bool {
+	return o >= opSearch && o <= opDeleteKeys || o == opSeries || o == opSpelling
+}
 
 type digest = [sha256.Size]byte
 
@@ -65,6 +69,8 @@ type request struct {
 	Field  string
 	Spec   *aggregate.Spec
 	Series *seriesQuery
+	// Distance is the edit distance of opSpelling.
+	Distance int
 
 	Change  *change
 	Entries []index.Entry
@@ -85,6 +91,8 @@ type response struct {
 	Values []string
 	Info   *index.Info
 	Series []search.SeriesRows
+
+	Spelling *search.Spelling
 
 	// Rows is the next batch of an aggregation. If More is set, opNext returns further ones.
 	Rows     []expr.Row

@@ -62,8 +62,9 @@ func TestFramesOfEarlierNodesAreDecoded(t *testing.T) {
 func TestNumbersOfTheProtocolAreStable(t *testing.T) {
 	got := fmt.Sprint(
 		opSearch, opTagValues, opInfo, opAggregate, opDeleteKeys, opNext, opDefine, opResolve, opCompare, opMerge, opReconcile, opSeries,
-		createIndex, alterIndex, dropIndex, addAlias, updateAlias, deleteAlias, updateSynonyms, clearSkipInitialScan)
-	if want := "1 2 3 4 5 6 7 8 9 10 11 12 1 2 3 4 5 6 7 8"; got != want {
+		createIndex, alterIndex, dropIndex, addAlias, updateAlias, deleteAlias, updateSynonyms, clearSkipInitialScan,
+		opProbe, opSpelling, addTerms, deleteTerms)
+	if want := "1 2 3 4 5 6 7 8 9 10 11 12 1 2 3 4 5 6 7 8 13 14 9 10"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -214,6 +214,8 @@ func (j *shardJob) run(ctx context.Context) (*response, error) {
 			}
 		case opTagValues:
 			res.Values, barrier, err = j.a.shard.TagValues(ctx, j.t, q, j.request.Field)
+		case opSpelling:
+			res.Spelling, barrier, err = j.a.shard.Spelling(ctx, j.t, q, j.request.Distance)
 		case opInfo:
 			if res.Info, err = j.info(ctx); err == nil {
 				barrier = res.Info.Reach

@@ -108,8 +108,8 @@ func TestFromRDB(t *testing.T) {
 			t.Errorf("%s:\n got %s\nwant %s", c.fields, got, c.want)
 		}
 	}
-	names, err := Dictionaries(record(1, encode("3 empty 0 words 2 a 1.0 b 1.0 more 1 c 1.0")))
-	if got := fmt.Sprint(names, err); got != "[words more] <nil>" {
+	commands, err := Dictionaries(record(1, encode("3 empty 0 words 2 a 1.0 b 1.0 more 1 c 1.0")))
+	if got := fmt.Sprint(commands, err); got != "[[FT.DICTADD words a b] [FT.DICTADD more c]] <nil>" {
 		t.Error(got)
 	}
 }

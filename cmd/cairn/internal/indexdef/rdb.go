@@ -118,25 +118,28 @@ func FromRDB(fields types.RDBReader) (all []Definition, err error) {
 	return all, nil
 }
 
-// Dictionaries reads the record of DictionaryModule, and returns the names of the dictionaries that
-// have terms. Its layout is [name [term score]].
-func Dictionaries(fields types.RDBReader) (names []string, err error) {
+// Dictionaries reads the record of DictionaryModule, and returns the FT.DICTADD commands that fill
+// the dictionaries. Its layout is [name [term score]].
+func Dictionaries(fields types.RDBReader) (commands [][]string, err error) {
 	if fields.Peek() == types.RDBEnd { // the record before the keys
 		return nil, nil
 	}
+	const termsPerCommand = 50_000
 	r := &reader{in: fields}
 	r.each(func() {
-		name, terms := r.text(), 0
+		name := r.text()
+		var terms []string
 		r.each(func() {
-			r.text()
+			terms = append(terms, r.text())
 			r.float()
-			terms++
 		})
-		if terms > 0 && r.err == nil {
-			names = append(names, name)
+		if r.err == nil {
+			for part := range slices.Chunk(terms, termsPerCommand) {
+				commands = append(commands, append([]string{"FT.DICTADD", name}, part...))
+			}
 		}
 	})
-	return names, r.err
+	return commands, r.err
 }
 
 var errLayout = errors.New("unknown format")

@@ -192,10 +192,6 @@ func (a *applier) write(name string, args []string) error {
 	if change, repeated := indexChange(name, args, a.live || a.logged); change != nil {
 		return a.l.changeIndex(a.db, change, repeated)
 	}
-	if changesDictionary(name, args) {
-		a.l.report(dictionaryRemark(args[1]))
-		return nil
-	}
 	if a.shard != nil && len(args) > 1 && firstKeyOnly(name) && !a.shard.Has(slotOf(args[1])) {
 		return errSlotsMoved
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
 	"github.com/cairndb/cairn/engine/rdb"
+	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -33,7 +34,10 @@ const (
 
 // indexCommands has the commands as clients send them, and as Redis logs them.
 var indexCommands = func() map[string]indexCommand {
-	all := map[string]indexCommand{"FT.SYNUPDATE": {name: "FT.SYNUPDATE"}, "FT.ALIASUPDATE": {name: "FT.ALIASUPDATE"}}
+	all := map[string]indexCommand{}
+	for _, name := range []string{"FT.SYNUPDATE", "FT.ALIASUPDATE", "FT.DICTADD", "FT.DICTDEL"} {
+		all[name] = indexCommand{name: name}
+	}
 	for logged, c := range map[string]indexCommand{
 		indexdef.Create:    {createIndex, replyIndexExists},
 		"FT._ALTERIFNX":    {"FT.ALTER", "Duplicate field in schema"},
@@ -67,18 +71,6 @@ func indexChange(name string, args []string, logged bool) (command []string, rep
 		return []string{dropIndex, args[1]}, c.repeated
 	}
 	return append([]string{c.name}, args[1:]...), c.repeated
-}
-
-// changesDictionary reports whether a command changes a dictionary.
-func changesDictionary(name string, args []string) bool {
-	name = strings.TrimPrefix(name, "_")
-	return len(args) > 1 && (name == "FT.DICTADD" || name == "FT.DICTDEL")
-}
-
-// dictionaryRemark returns the message for a skipped dictionary. Skipping one is not a failure,
-// because a dictionary is not a key and no Cairn command uses one.
-func dictionaryRemark(name string) string {
-	return "note: the dictionary " + quoted(name) + " is not copied, because Cairn has no FT.SPELLCHECK"
 }
 
 // changeIndex executes the result of indexChange. Any node distributes it to the others.
@@ -172,18 +164,29 @@ func IndexRecords(all []indexdef.Definition) Records {
 	}
 }
 
+// dictionaries yields the commands that fill the spelling dictionaries of database 0.
+func (r *Snapshot) dictionaries(fields types.RDBReader, yield func([]string) error) error {
+	commands, err := indexdef.Dictionaries(fields)
+	if err != nil {
+		r.Left.failWith("spelling dictionaries are left out: " + err.Error())
+	}
+	for _, args := range commands {
+		if err := r.selectDB(0, yield); err != nil {
+			return err
+		}
+		if err := yield(args); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // moduleData handles the data that a module stores apart from the keys.
 func (r *Snapshot) moduleData(e *rdb.Entry, yield func([]string) error) error {
 	switch fields := e.Fields(); {
 	case e.Empty:
 	case e.Module == indexdef.DictionaryModule && fields != nil:
-		names, err := indexdef.Dictionaries(fields)
-		for _, name := range names {
-			r.Left.remark(dictionaryRemark(name))
-		}
-		if err != nil {
-			r.Left.remark("note: dictionaries in an unknown format are not copied, because Cairn has no FT.SPELLCHECK")
-		}
+		return r.dictionaries(fields, yield)
 	case e.Module == indexdef.IndexModule && fields != nil:
 		all, err := indexdef.FromRDB(fields)
 		for i := range all {

@@ -58,10 +58,6 @@ func (in *Input) Commands(now time.Time, yield func(db int, args []string) error
 			}
 			return w.write(change)
 		}
-		if changesDictionary(name, args) {
-			in.Left.remark(dictionaryRemark(args[1]))
-			return nil
-		}
 		args, idmpRecord := r.normalize(name, args, false)
 		if args != nil {
 			err = w.write(args)

@@ -528,3 +528,29 @@ func TestSearchAfterRestartWithoutAReplica(t *testing.T) {
 		}
 	})
 }
+
+func TestSpellcheckAcrossShards(t *testing.T) {
+	seeds.SkipSequential(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := formShards(t, s.StartNodes(2), 2)
+		do(t, nodes[0], strings.Fields("FT.CREATE idx LANGUAGE chinese SCHEMA t TEXT PHONETIC dm:en")...)
+		for slot, words := range map[int]string{0: "color 数据库", keys.Slots - 1: "color colon"} {
+			name := nameIn(slot, "")
+			do(t, owner(t, nodes, name), "HSET", name, "t", words)
+		}
+		for i, c := range [][2]string{
+			{"FT.DICTADD extra cold colt", ":2"},
+			{"FT.DICTDEL extra cold absent", ":1"},
+			{"FT.DICTDEL absent cold", ":0"},
+			{"FT.DICTADD extra colt", ":0"},
+			{"FT.DICTDUMP extra", `*[$"colt"]`},
+			{"FT.SPELLCHECK idx colon|colo TERMS INCLUDE extra", `*[*[$"TERM" $"colo" *[*[$"1" $"color"] *[$"0.5" $"colon"] *[$"0" $"colt"]]]]`},
+			{"FT.SEARCH idx kolor LIMIT 0 0", "*[:2]"},
+			{"FT.SEARCH idx 据库 LIMIT 0 0", "*[:1]"},
+		} {
+			if v, err := nodes[i%2].Do(strings.Fields(c[0])...); err != nil || v.String() != c[1] {
+				t.Errorf("%s: got %v, %v; want %s", c[0], v, err, c[1])
+			}
+		}
+	})
+}

@@ -9,7 +9,9 @@ import (
 )
 
 // Commands returns the rows of the family. The caller must not modify them.
-func Commands() []*command.Command { return slices.Concat(definitionRows, queryRows, aggregateRows) }
+func Commands() []*command.Command {
+	return slices.Concat(definitionRows, queryRows, aggregateRows, spellingRows)
+}
 
 const (
 	readFlags   = command.Search | command.ReadOnly
@@ -221,5 +223,43 @@ var queryRows = []*command.Command{
 		Categories: dangerous,
 		Summary:    "Returns the distinct values of a TAG field.",
 		Args:       []arg.Doc{indexArg, arg.String("field")},
+	},
+}
+
+var dictionaryArg = arg.String("dictionary")
+
+var spellingRows = []*command.Command{
+	{
+		Name: "ft.spellcheck", Arity: -3, Flags: readFlags, Run: spellcheck,
+		Group: "search", Since: "1.4.0", Complexity: "O(W*T) for W unknown words and T terms",
+		Categories: categories,
+		Summary:    "Suggests corrections for the words of a query that no document contains.",
+		Args: []arg.Doc{
+			indexArg, arg.String("query"), arg.Integer("distance").After("DISTANCE").Opt(),
+			arg.Block("terms", arg.OneOf("use", arg.Token("include", "INCLUDE"), arg.Token("exclude", "EXCLUDE")).After("TERMS"),
+				dictionaryArg).Opt().Many(),
+			dialectArg,
+		},
+	},
+	{
+		Name: "ft.dictadd", Arity: -3, Flags: writeFlags | command.DenyOOM, Run: changeDictionary(true),
+		Group: "search", Since: "1.4.0", Complexity: "O(N log N) for N terms in the dictionary",
+		Categories: categories,
+		Summary:    "Adds terms to a spelling dictionary.",
+		Args:       []arg.Doc{dictionaryArg, arg.String("term").Many()},
+	},
+	{
+		Name: "ft.dictdel", Arity: -3, Flags: writeFlags, Run: changeDictionary(false),
+		Group: "search", Since: "1.4.0", Complexity: "O(N log N) for N terms in the dictionary",
+		Categories: categories,
+		Summary:    "Removes terms from a spelling dictionary.",
+		Args:       []arg.Doc{dictionaryArg, arg.String("term").Many()},
+	},
+	{
+		Name: "ft.dictdump", Arity: 2, Flags: readFlags, Run: dumpDictionary,
+		Group: "search", Since: "1.4.0", Complexity: "O(N) for N terms",
+		Categories: categories,
+		Summary:    "Returns the terms of a spelling dictionary.",
+		Args:       []arg.Doc{dictionaryArg},
 	},
 }
