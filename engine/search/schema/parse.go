@@ -168,7 +168,9 @@ func (s *Schema) parseOption(a *arguments) (err error) {
 		if word, err = a.value(option); err == nil && !strings.EqualFold(word, "ENABLE") && !strings.EqualFold(word, "DISABLE") {
 			return errorf("Invalid argument for `INDEXALL`, use ENABLE/DISABLE")
 		}
-	case "TEMPORARY", "PAYLOAD_FIELD":
+	case "PAYLOAD_FIELD":
+		s.PayloadField, err = a.value(option)
+	case "TEMPORARY":
 		return errorf("ERR %s is not supported", option)
 	default:
 		return errorf("Unknown argument `%.128s`", word)
@@ -300,7 +302,7 @@ func (s *Schema) Args() []string {
 	args = append(args, s.Prefixes...)
 	for _, o := range []Option{
 		{"FILTER", s.Filter}, {"LANGUAGE", s.Language}, {"LANGUAGE_FIELD", s.LanguageField},
-		{"SCORE", formatFloat(s.Score)}, {"SCORE_FIELD", s.ScoreField},
+		{"SCORE", formatFloat(s.Score)}, {"SCORE_FIELD", s.ScoreField}, {"PAYLOAD_FIELD", s.PayloadField},
 	} {
 		if o.Value != "" {
 			args = append(args, o.Name, o.Value)

@@ -103,6 +103,7 @@ type Schema struct {
 	Language, LanguageField string // Language is in lower case
 	Score                   float64
 	ScoreField              string
+	PayloadField            string // not indexed; it has no effect for OnJSON
 
 	StopWords       []string // in lower case; meaningful only with CustomStopWords
 	CustomStopWords bool

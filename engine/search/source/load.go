@@ -47,6 +47,9 @@ type Selection struct {
 // keyIdentifier selects the name of the key.
 const keyIdentifier = "__key"
 
+// PayloadIdentifier selects the PAYLOAD_FIELD of a hash, which Selection.All omits.
+const PayloadIdentifier = "\x00payload"
+
 // arrayDialect is the first dialect that returns all matches of a path.
 const arrayDialect = 3
 
@@ -55,7 +58,7 @@ type Loader struct {
 	on      schema.Source
 	sel     Selection
 	columns []column
-	names   map[string]bool
+	names   map[string]bool // the hash fields that Selection.All skips
 }
 
 type column struct {
@@ -78,6 +81,8 @@ func NewLoader(s *schema.Schema, sel Selection) (*Loader, error) {
 			c.field, c.path, c.numeric = []byte(f.Identifier), f.Path, f.Type == schema.Numeric
 		} else if p.Identifier == keyIdentifier {
 			c.key = true
+		} else if p.Identifier == PayloadIdentifier && s.On == schema.OnHash && s.PayloadField != "" {
+			c.field = []byte(s.PayloadField)
 		} else if s.On == schema.OnJSON {
 			if len(c.field) == 0 || c.field[0] != '$' {
 				continue
@@ -88,6 +93,9 @@ func NewLoader(s *schema.Schema, sel Selection) (*Loader, error) {
 			}
 		}
 		l.add(c)
+	}
+	if _, indexed := s.Field(s.PayloadField); s.On == schema.OnHash && s.PayloadField != "" && !indexed {
+		l.names[s.PayloadField] = true
 	}
 	if sel.All && s.On == schema.OnJSON {
 		l.add(column{name: "$"}) // the zero Path is the root

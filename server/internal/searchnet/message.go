@@ -40,8 +40,8 @@ const (
 	// opSeries runs a label query on the slots of a request.
 	opSeries
 
-	// opProbe does nothing. Releases without phonetic fields, segmented languages and spelling
-	// correction reject it.
+	// opProbe does nothing. Releases without phonetic fields, segmented languages, payloads and
+	// spelling correction reject it.
 	opProbe
 	// opSpelling reads the slots of a request.
 	opSpelling

@@ -139,10 +139,10 @@ func (d *Definition) omit(format string, args ...any) {
 	d.Omitted = append(d.Omitted, fmt.Sprintf(format, args...))
 }
 
-// omitPayload records a PAYLOAD_FIELD. Early releases set __payload in every index.
-func (d *Definition) omitPayload(field string) {
-	if field != "" && field != "__payload" {
-		d.omit("PAYLOAD_FIELD %.100q", field)
+// addPayload adds a PAYLOAD_FIELD, except for __payload, which early releases set in every index.
+func (d *Definition) addPayload(field string) {
+	if field != "__payload" {
+		d.addOption("PAYLOAD_FIELD", field)
 	}
 }
 

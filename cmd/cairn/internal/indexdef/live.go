@@ -110,7 +110,7 @@ func (d *Definition) parseInfo(info wire.Value) error {
 	d.addOption("LANGUAGE_FIELD", rule.Field("language_field").Text)
 	d.addOption("SCORE", rule.Field("default_score").Text)
 	d.addOption("SCORE_FIELD", rule.Field("score_field").Text)
-	d.omitPayload(rule.Field("payload_field").Text)
+	d.addPayload(rule.Field("payload_field").Text)
 	if words := info.Field("stopwords_list"); words.Kind != 0 {
 		d.addList("STOPWORDS", words.Strings())
 	}

@@ -308,7 +308,7 @@ func (r *reader) rule(d *Definition) {
 	d.addOption("FILTER", r.optional())
 	d.addOption("LANGUAGE_FIELD", r.optional())
 	d.addOption("SCORE_FIELD", r.optional())
-	d.omitPayload(r.optional())
+	d.addPayload(r.optional())
 	d.add("SCORE", r.float())
 	if code := r.uint(); code < uint64(len(languages)) {
 		d.add("LANGUAGE", languages[code])

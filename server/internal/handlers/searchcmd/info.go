@@ -103,7 +103,8 @@ func describeIndex(i *searchnet.Info) report {
 	}
 	return report{
 		{"index_name", i.Entry.Name}, {"index_options", s.Flags},
-		{"index_definition", definition.with("score_field", s.ScoreField)}, {"attributes", attributes},
+		{"index_definition", definition.with("score_field", s.ScoreField).with("payload_field", s.PayloadField)},
+		{"attributes", attributes},
 	}
 }
 

@@ -56,6 +56,7 @@ var definitionRows = []*command.Command{
 			counted("prefixes", "PREFIX", arg.String("prefix")), arg.String("filter").After("FILTER").Opt(),
 			arg.String("language").After("LANGUAGE").Opt(), arg.String("language_field").After("LANGUAGE_FIELD").Opt(),
 			arg.Double("score").After("SCORE").Opt(), arg.String("score_field").After("SCORE_FIELD").Opt(),
+			arg.String("payload_field").After("PAYLOAD_FIELD").Opt(),
 			counted("stopwords", "STOPWORDS", arg.String("stopword").Opt()), flag("skipinitialscan", "SKIPINITIALSCAN"),
 			arg.Token("schema", "SCHEMA"), fieldArg,
 		},
@@ -177,7 +178,7 @@ var queryRows = []*command.Command{
 		Args: []arg.Doc{
 			indexArg, arg.String("query"),
 			flag("nocontent", "NOCONTENT"), flag("verbatim", "VERBATIM"), flag("nostopwords", "NOSTOPWORDS"),
-			flag("withscores", "WITHSCORES"), flag("withsortkeys", "WITHSORTKEYS"),
+			flag("withscores", "WITHSCORES"), flag("withpayloads", "WITHPAYLOADS"), flag("withsortkeys", "WITHSORTKEYS"),
 			arg.Block("filter", arg.String("field").After("FILTER"), arg.Double("min"), arg.Double("max")).Opt().Many(),
 			arg.Block("geofilter", arg.String("field").After("GEOFILTER"), arg.Double("lon"), arg.Double("lat"), arg.Double("radius"),
 				arg.OneOf("unit", arg.Token("m", "M"), arg.Token("km", "KM"), arg.Token("mi", "MI"), arg.Token("ft", "FT"))).Opt().Many(),

@@ -1,7 +1,9 @@
 package searchcmd
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/cairndb/cairn/engine/search"
@@ -22,8 +24,8 @@ const (
 // searchRequest is a parsed FT.SEARCH.
 type searchRequest struct {
 	search.Request
-	withSortKeys bool
-	names        map[string]string // see returnedNames
+	withSortKeys, withPayloads, withFields bool
+	names                                  map[string]string // see returnedNames
 }
 
 func searchCommand(c *command.Ctx) { runSearch(c, c.Args[2:], nil) }
@@ -78,7 +80,11 @@ func parseSearch(c *command.Ctx, text []byte, a *arguments) *searchRequest {
 		sel.Fields = []source.Projection{{Identifier: r.SortBy}}
 	}
 	if sel.Dialect = r.Options.Dialect; !noContent && (sel.All || len(sel.Fields) > 0) {
-		r.Load, r.names = &sel, returnedNames(sel.Fields)
+		r.Load, r.names, r.withFields = &sel, returnedNames(sel.Fields), true
+	}
+	if r.withPayloads {
+		r.Load = cmp.Or(r.Load, &source.Selection{})
+		r.Load.Fields = append(r.Load.Fields, source.Projection{Identifier: source.PayloadIdentifier})
 	}
 	return r
 }
@@ -88,6 +94,8 @@ func (r *searchRequest) option(a *arguments) bool {
 	switch {
 	case a.accept("withscores"):
 		r.WithScores = true
+	case a.accept("withpayloads"):
+		r.withPayloads = true
 	case a.accept("withsortkeys"):
 		r.withSortKeys = true
 	case a.accept("sortby"):
@@ -177,10 +185,10 @@ func (a *arguments) summarize() *query.SummarizeOptions {
 	}
 }
 
-// itemsPerHit counts the key, and each of score, sort key and fields that the request asks for.
+// itemsPerHit counts the key, and each of score, payload, sort key and fields that are requested.
 func (r *searchRequest) itemsPerHit() int {
 	n := 1
-	for _, wanted := range []bool{r.WithScores, r.withSortKeys, r.Load != nil} {
+	for _, wanted := range []bool{r.WithScores, r.withPayloads, r.withSortKeys, r.withFields} {
 		if wanted {
 			n++
 		}
@@ -217,11 +225,17 @@ func (r *searchRequest) writeHit(out *resp.Writer, h *search.Hit, label func(str
 		label("score")
 		out.Double(h.Score)
 	}
+	if r.withPayloads {
+		label("payload")
+		payload, _ := h.Fields.Get(source.PayloadIdentifier)
+		writeValue(out, payload)
+		h.Fields = slices.DeleteFunc(h.Fields, func(c expr.Column) bool { return c.Name == source.PayloadIdentifier })
+	}
 	if r.withSortKeys {
 		label("sortkey")
 		writeSortKey(out, h.SortKey)
 	}
-	if r.Load != nil {
+	if r.withFields {
 		label("extra_attributes")
 		writeRow(out, r.returned(h.Fields))
 	}
