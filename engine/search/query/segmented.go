@@ -2,8 +2,8 @@ package query
 
 import "github.com/cairndb/cairn/engine/search/text"
 
-// bareWord returns the node for a word without quotes. In Chinese or Japanese text, the word and each
-// of its synonyms can be several terms.
+// bareWord returns the node for a word without quotes. In Chinese or Japanese text, the word and
+// each of its synonyms can be several terms.
 func (p *parser) bareWord(fields []int, word string) Node {
 	normalized := normalize(word)
 	whole := p.expanded(fields, normalized)

@@ -535,7 +535,7 @@ func TestSpellcheckAcrossShards(t *testing.T) {
 		nodes := formShards(t, s.StartNodes(2), 2)
 		do(t, nodes[0], strings.Fields("FT.CREATE idx LANGUAGE chinese SCHEMA t TEXT PHONETIC dm:en")...)
 		for slot, words := range map[int]string{0: "color 数据库", keys.Slots - 1: "color colon"} {
-			name := nameIn(slot, "")
+			name := tagIn(slot)
 			do(t, owner(t, nodes, name), "HSET", name, "t", words)
 		}
 		for i, c := range [][2]string{
