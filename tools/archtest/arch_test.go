@@ -53,6 +53,7 @@ var ranks = map[string]int{
 	"engine/search/guard":           0,
 	"engine/search/resident":        0,
 	"engine/search/ann":             2,
+	"engine/internal/odds":          0,
 	"engine/search/text":            0,
 	"engine/search/schema":          6,
 	"engine/search/query":           7,

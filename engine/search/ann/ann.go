@@ -7,12 +7,13 @@
 // partition. A search narrows its candidates in up to three steps, each more precise and more
 // expensive than the one before:
 //
-//  1. The codes of the partitions whose centroids are nearest to the query (probe.go, scan.go).
-//  2. The copies of the documents that the codes could not rule out. An exact search starts here,
-//     with all copies, and uses bounds that always hold (copies.go).
+//  1. The codes of the partitions that are likely to hold a neighbor (route.go, scan.go).
+//  2. The copies of the documents that the codes could not rule out (probe.go). An exact search
+//     starts here, with all copies, and uses bounds that always hold (copies.go).
 //  3. The original vectors, read from the keys through Request.Exact (search.go).
 //
-// layout.go describes the stored entries.
+// Vectors that crowd far from zero are stored relative to an origin among them (origins.go,
+// frames.go). layout.go describes the stored entries.
 package ann
 
 import (
@@ -39,6 +40,8 @@ type Config struct {
 type Source interface {
 	// Len returns the number of vectors, including those of dead documents.
 	Len() int
+	// frames returns the frames to which the records refer. The first one has no origin.
+	frames() []frame
 	// visit calls fn, in order, for the records of the documents in docs. It calls step after each
 	// small batch of records, outside any call of KV's methods, and returns any error from step.
 	visit(docs *roaring.Bitmap, step func() error, fn func(record)) error

@@ -9,29 +9,29 @@ import (
 
 func TestUnloadedCentroids(t *testing.T) {
 	t.Parallel()
-	c, rng := Config{Dim: 768}, newRand(t)
-	table, kv := c.centroidTable(), &sortedKV{}
-	const partitions = 200 // rows straddle three chunks
-	for range partitions * table.rowSize {
-		table.data = append(table.data, byte(rng.Uint32()))
+	rng, kv := newRand(t), &sortedKV{}
+	const partitions, rowSize = 200, 816 // rows straddle three chunks
+	var table []byte
+	for range partitions * rowSize {
+		table = append(table, byte(rng.Uint32()))
 	}
-	for value := range slices.Chunk(table.data, chunkBytes) {
+	for value := range slices.Chunk(table, chunkBytes) {
 		kv.keys, kv.values = append(kv.keys, appendKey(nil, centroidsPrefix, uint32(len(kv.keys)))), append(kv.values, value)
 	}
-	r := &Reader{config: c, kv: kv, centroids: centroidRows{kv: kv, count: partitions, window: c.centroidTable()}}
+	rows := centroidRows{kv: kv, count: partitions, rowSize: rowSize}
 	for _, i := range rng.Perm(partitions) {
-		if !bytes.Equal(r.centroids.centroid(i), table.centroid(i)) || r.centroids.vectors(i) != table.vectors(i) {
-			t.Fatalf("partition %d differs; error %v", i, r.centroids.err)
+		if !bytes.Equal(rows.row(i), table[i*rowSize:][:rowSize]) {
+			t.Fatalf("partition %d differs; error %v", i, rows.err)
 		}
 	}
-	if held := cap(r.centroids.window.data); held > 2*windowBytes {
+	if held := cap(rows.window); held > 2*windowBytes {
 		t.Errorf("the reader holds %d bytes", held)
 	}
 	kv.values[1] = kv.values[1][1:]
 	for i := range partitions {
-		r.centroids.centroid(i)
+		rows.row(i)
 	}
-	if err := r.readCodes(r.kv.Cursor(), 0, nil); !errors.Is(err, ErrCorrupt) {
+	if _, err := (&Reader{centroids: rows, frameList: []frame{{}}}).partition(0); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("with a truncated chunk: got error %v", err)
 	}
 }

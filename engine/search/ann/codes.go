@@ -21,32 +21,29 @@ func (r *Reader) cachedCodes(partition int) []byte {
 	return r.codes.Get(partition)
 }
 
-// readCodes calls fn with consecutive parts of a partition's codes, and the number of codes in each.
-func (r *Reader) readCodes(cursor Cursor, partition int, fn func(codes []byte, n int)) (err error) {
-	n, codes := r.centroids.vectors(partition), r.cachedCodes(partition)
-	if r.centroids.err != nil {
-		return r.centroids.err
-	}
+// readCodes calls fn with consecutive parts of a partition's n codes, and the number in each part.
+func (r *Reader) readCodes(cursor Cursor, partition, n int, fn func(codes []byte, n int)) (err error) {
+	codes := r.cachedCodes(partition)
 	if codes == nil && r.pool != nil && n > 0 {
 		// A chunk is a whole number of groups of codes, so chunks can be concatenated.
 		codes, err = r.pool.Load(r.codes, partition, vector.CodesSize(r.config.Dim, n), func(rest []byte) error {
-			return r.readChunks(cursor, partition, func(chunk []byte, _ int) { rest = rest[copy(rest, chunk):] })
+			return r.readChunks(cursor, partition, n, func(chunk []byte, _ int) { rest = rest[copy(rest, chunk):] })
 		})
 		if err != nil {
 			return err
 		}
 	}
 	if codes == nil {
-		return r.readChunks(cursor, partition, fn)
+		return r.readChunks(cursor, partition, n, fn)
 	}
 	fn(codes, n)
 	return nil
 }
 
 // readChunks is like readCodes, but bypasses the cache.
-func (r *Reader) readChunks(cursor Cursor, partition int, fn func(codes []byte, n int)) error {
+func (r *Reader) readChunks(cursor Cursor, partition, vectors int, fn func(codes []byte, n int)) error {
 	var key [9]byte
-	for chunk, left := 0, r.centroids.vectors(partition); left > 0; chunk, left = chunk+1, left-chunkCodes {
+	for chunk, left := 0, vectors; left > 0; chunk, left = chunk+1, left-chunkCodes {
 		n, intact := min(left, chunkCodes), false
 		_, err := cursor.Get(appendKey(key[:0], codesPrefix, uint32(partition), uint32(chunk)), func(value []byte) error {
 			if intact = len(value) == vector.CodesSize(r.config.Dim, n); intact {

@@ -14,9 +14,8 @@ func TestCachedCodesKeepResults(t *testing.T) {
 	const dim = 8
 	rng := newRand(t)
 	c, next := Config{Dim: dim, Metric: metrics[0], Seed: rng.Uint64()}, embeddings(rng, dim)
-	// The second segment is one partition of several chunks.
 	segments := []segment{
-		merge(t, c, rng, 0, 0, generate(c, maxUnclustered+1000, single(next))),
+		merge(t, c, rng, 0, 0, generate(c, 12000, single(next))),
 		merge(t, c, rng, 0, 0, generate(c, 3*chunkCodes, single(next))),
 	}
 	x := newIndex(c, func([][]float32) bool { return rng.IntN(4) > 0 }, segments...)

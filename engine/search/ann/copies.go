@@ -21,9 +21,9 @@ type copyTask struct {
 	err   error
 }
 
-// scanCopies adds candidates from the copies of all allowed documents of a part.
-func (s *search) scanCopies(part int) error {
-	p := s.parts[part]
+// scanCopies adds candidates from the copies of some documents of a part.
+func (s *search) scanCopies(part int, allowed *roaring.Bitmap) error {
+	p := Part{s.parts[part].Source, allowed}
 	if p.size() <= 2*taskDocs {
 		return p.Source.visit(p.Allowed, s.step, func(r record) { s.addCopy(part, r) })
 	}
@@ -62,7 +62,7 @@ func (s *search) runCopyTask(part int, t *copyTask) {
 		return s.ctx.Err()
 	}
 	t.err = s.parts[part].Source.visit(&t.docs, step, func(r record) {
-		if lo, hi := s.bounds(r); float32(lo) <= s.copies.limit && len(t.found) <= 2*taskDocs {
+		if lo, hi := s.bounds(part, r); float32(lo) <= s.copies.limit && len(t.found) <= 2*taskDocs {
 			t.found = append(t.found, candidate{lo, hi, makeRef(part, r.doc())})
 		}
 	})
@@ -83,21 +83,14 @@ func (s *search) addTask(part int, t *copyTask) error {
 	return s.step()
 }
 
-func (s *search) bounds(r record) (lo, hi float64) {
-	if s.exact {
-		return s.query.Bounds(r.copy())
-	}
-	return s.query.LikelyBounds(r.copy())
+func (s *search) bounds(part int, r record) (lo, hi float64) {
+	return s.queries[part][r.frame()].Interval(r.copy(), r.drift(), s.exact)
 }
 
-// addCopy adds a record to the candidates, and reports whether it may be among the nearest.
-func (s *search) addCopy(part int, r record) bool {
-	lo, hi := s.bounds(r)
-	if float32(lo) > s.copies.limit {
-		return false
-	}
-	if id := makeRef(part, r.doc()); !s.isResolved(id) {
+// addCopy adds a record to the candidates if it may be among the nearest.
+func (s *search) addCopy(part int, r record) {
+	lo, hi := s.bounds(part, r)
+	if id := makeRef(part, r.doc()); float32(lo) <= s.copies.limit && !s.isResolved(id) {
 		s.copies.add(id, lo, hi)
 	}
-	return true
 }

@@ -106,29 +106,37 @@ func merge(t testing.TB, c Config, rng *rand.Rand, memory int, drop float64, fro
 		}
 	}
 	rng.Shuffle(len(kept), func(i, j int) { kept[i], kept[j] = kept[j], kept[i] })
-	out, vectors := segment{kv: &sortedKV{}}, 0
+	out, vectors := segment{}, 0
 	for doc, old := range kept {
 		inputs[old.part()].Remap[old.doc()] = uint32(doc)
 		out.docs = append(out.docs, from[old.part()].docs[old.doc()])
 		vectors += len(out.docs[doc])
 	}
+	out.source, out.kv = write(t, c, inputs, memory)
+	if out.source.Len() != vectors {
+		t.Fatalf("the segment has %d vectors, want %d", out.source.Len(), vectors)
+	}
+	return out
+}
+
+func write(t testing.TB, c Config, inputs []Input, memory int) (*Reader, *sortedKV) {
+	t.Helper()
+	kv := &sortedKV{}
 	err := Write(c, inputs, memory, nil, func(key, value []byte) error {
-		if n := len(out.kv.keys); n > 0 && bytes.Compare(out.kv.keys[n-1], key) >= 0 {
-			t.Fatalf("key %x follows %x", key, out.kv.keys[n-1])
+		if n := len(kv.keys); n > 0 && bytes.Compare(kv.keys[n-1], key) >= 0 {
+			t.Fatalf("key %x follows %x", key, kv.keys[n-1])
 		}
-		out.kv.keys, out.kv.values = append(out.kv.keys, bytes.Clone(key)), append(out.kv.values, bytes.Clone(value))
+		kv.keys, kv.values = append(kv.keys, bytes.Clone(key)), append(kv.values, bytes.Clone(value))
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out.source, err = Open(c, out.kv); err != nil {
+	r, err := Open(c, kv)
+	if err != nil {
 		t.Fatal(err)
 	}
-	if out.source.Len() != vectors {
-		t.Fatalf("the segment has %d vectors, want %d", out.source.Len(), vectors)
-	}
-	return out
+	return r, kv
 }
 
 // index searches segments, both by Search and exhaustively.

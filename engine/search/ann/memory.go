@@ -1,6 +1,8 @@
 package ann
 
 import (
+	"cmp"
+	"slices"
 	"sort"
 	"sync"
 
@@ -13,6 +15,8 @@ import (
 // and search snapshots.
 type Memory struct {
 	quantizer *vector.Quantizer // made by the first Add, so that an idle index stays small
+	origins   *Origins
+	frameOf   map[*origin]int
 
 	mu      sync.Mutex
 	current snapshot // only Add changes it
@@ -22,6 +26,7 @@ type Memory struct {
 // snapshot does not read.
 type snapshot struct {
 	config      Config
+	frameList   []frame // Snapshot copies it, because Add updates the statistics
 	pages       [][]byte
 	pageRecords int
 	n           int
@@ -30,8 +35,12 @@ type snapshot struct {
 // NewMemory returns an empty Memory.
 func NewMemory(c Config) *Memory {
 	const pageBytes = 16 << 10
-	return &Memory{current: snapshot{config: c, pageRecords: max(1, pageBytes/c.recordSize())}}
+	return &Memory{current: snapshot{config: c, frameList: []frame{{}}, pageRecords: max(1, pageBytes/c.recordSize())}}
 }
+
+// ShareOrigins makes m continue with the origins of the field's previous memory segment, to which
+// nothing may be added afterwards. It must be called before Add.
+func (m *Memory) ShareOrigins(o *Origins) { m.origins = o }
 
 // Add adds a vector of a document, which may have several. Document numbers must not decrease. Add
 // ignores a vector that has the wrong dimension or is not finite, since it has no distance.
@@ -41,15 +50,27 @@ func (m *Memory) Add(doc uint32, v []float32) {
 		return
 	}
 	if m.quantizer == nil {
-		m.quantizer = vector.NewQuantizer(s.config.Dim, s.config.Seed)
+		m.quantizer, m.frameOf = vector.NewQuantizer(s.config.Dim, s.config.Seed), map[*origin]int{}
+		m.origins = cmp.Or(m.origins, new(Origins))
 	}
 	if s.n == len(s.pages)*s.pageRecords {
 		s.pages = append(s.pages, make([]byte, s.pageRecords*s.config.recordSize()))
 	}
-	m.quantizer.AppendCopy(appendRecordHeader(s.record(s.n)[:0], doc, uint32(s.n)), v)
+	r := s.record(s.n)
+	_, sketch := m.quantizer.AppendSketchedCopy(appendRecordHeader(r[:0], doc, uint32(s.n)), s.config.Metric, v)
+	o := m.origins.choose(s.config, v, &sketch)
+	// Origins come and go, so a segment may use more of them than exist at one time.
+	if o != nil && m.frameOf[o] == 0 && len(s.frameList) <= 2*s.config.maxOrigins() {
+		m.frameOf[o], s.frameList = len(s.frameList), append(s.frameList, frame{origin: o.vector})
+	}
+	if i := m.frameOf[o]; i > 0 {
+		m.quantizer.AppendDifference(r[:recordHeader], s.config.Metric, v, o.vector)
+		r.setFrame(i)
+	}
 	s.n++
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	s.frameList[r.frame()].count(r.copy())
 	m.current = s
 }
 
@@ -58,6 +79,7 @@ func (m *Memory) Snapshot() Source {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.current
+	s.frameList = slices.Clone(s.frameList)
 	return &s
 }
 
@@ -65,10 +87,13 @@ func (m *Memory) Snapshot() Source {
 func (m *Memory) Bytes() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return len(m.current.pages) * m.current.pageRecords * m.current.config.recordSize()
+	s := &m.current
+	return len(s.pages)*s.pageRecords*s.config.recordSize() + (len(s.frameList)-1)*4*s.config.Dim
 }
 
 func (s *snapshot) Len() int { return s.n }
+
+func (s *snapshot) frames() []frame { return s.frameList }
 
 func (s *snapshot) record(i int) record {
 	size := s.config.recordSize()

@@ -1,7 +1,6 @@
 package ann
 
 import (
-	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -13,22 +12,39 @@ import (
 const (
 	// minCoded is the number of vectors below which scanning all copies is as fast as using codes.
 	minCoded = 1024
-	// maxUnclustered is the number of vectors up to which a segment is not clustered. Such a
-	// segment has one partition, or several if its vectors exceed the buffer, and every search
-	// scans all of them.
-	maxUnclustered = 16384
 	// partitionSize is the intended number of vectors in a partition.
 	partitionSize = 256
 	// maxBranches is the largest k of k-means. More partitions take several levels.
 	maxBranches = 256
 )
 
-// writeCodes divides the vectors into partitions, and writes their codes.
+// writeCodes divides the vectors of each frame into partitions, and writes their codes.
 func (w *writer) writeCodes(all *selection) error {
-	if all.size <= maxUnclustered {
-		return w.inBatches(all, w.writePartition)
+	if len(w.frames) == 1 {
+		return w.divide(all)
 	}
-	return w.divide(all)
+	groups, err := w.group(all, len(w.frames), func(input int, r record) int { return w.placements[input][r.frame()].frame })
+	for w.frame = 0; w.frame < len(groups) && err == nil; w.frame++ {
+		err = w.divide(groups[w.frame])
+	}
+	return err
+}
+
+// metric returns the metric of the current frame.
+func (w *writer) metric() vector.Metric {
+	if w.frame == 0 {
+		return w.config.Metric
+	}
+	return w.config.Metric.AroundOrigin()
+}
+
+// group splits s into n selections.
+func (w *writer) group(s *selection, n int, groupOf func(input int, r record) int) ([]*selection, error) {
+	groups := make([]*selection, n)
+	for i := range groups {
+		groups[i] = w.newSelection()
+	}
+	return groups, w.visit(s, func(input int, r record) { groups[groupOf(input, r)].add(input, r) })
 }
 
 // divide clusters the vectors in s. If they exceed the buffer, it first splits them into groups by
@@ -43,15 +59,15 @@ func (w *writer) divide(s *selection) error {
 	}
 	// Groups vary in size, so aim for an average of half the buffer.
 	k := max(2, min(2*s.size/w.capacity+1, len(sample)/32, maxBranches))
-	clusters, err := vector.Train(w.config.Metric, sample, k, w.rng, w.pause)
+	clusters, err := vector.Train(w.metric(), sample, k, w.rng, w.pause)
 	if err != nil {
 		return err
 	}
-	groups := make([]*selection, k)
-	for i := range groups {
-		groups[i] = w.newSelection()
-	}
-	err = w.visit(s, func(input int, r record) { groups[clusters.Nearest(r.copy())].add(input, r) })
+	groups, err := w.group(s, k, func(input int, r record) int {
+		w.buffer = w.buffer[:0]
+		w.bufferRecord(input, r)
+		return clusters.Nearest(record(w.buffer).copy())
+	})
 	if err != nil {
 		return err
 	}
@@ -147,22 +163,22 @@ func (w *writer) inBatches(s *selection, fn func(points []vector.Copy) error) er
 	return nil
 }
 
-// points returns the buffered copies. It moves each record's document number to just after the
-// copy, within the slice's capacity, so that docOf can identify the copy after clustering has
-// reordered the points.
+// points returns the buffered copies. It moves each record's header to just after the copy, within
+// the slice's capacity, so that headerOf can identify the copy after clustering has reordered the
+// points.
 func (w *writer) points() []vector.Copy {
 	size := w.config.recordSize()
 	points := make([]vector.Copy, 0, len(w.buffer)/size)
 	for r := range slices.Chunk(w.buffer, size) {
-		doc := record(r).doc()
+		header := [recordHeader]byte(r)
 		p := r[:copy(r, r[recordHeader:])]
-		binary.LittleEndian.PutUint32(r[len(p):], doc)
+		copy(r[len(p):], header[:])
 		points = append(points, p)
 	}
 	return points
 }
 
-func docOf(p vector.Copy) uint32 { return binary.LittleEndian.Uint32(p[len(p):cap(p)]) }
+func headerOf(p vector.Copy) record { return record(p[len(p):cap(p)]) }
 
 // cluster writes the partitions of buffered vectors.
 func (w *writer) cluster(points []vector.Copy) error {
@@ -173,7 +189,7 @@ func (w *writer) cluster(points []vector.Copy) error {
 	if k > maxBranches {
 		k = min(2*k/maxBranches+1, maxBranches)
 	}
-	clusters, err := vector.Train(w.config.Metric, points, k, w.rng, w.pause)
+	clusters, err := vector.Train(w.metric(), points, k, w.rng, w.pause)
 	if err != nil {
 		return err
 	}
@@ -195,24 +211,19 @@ func (w *writer) cluster(points []vector.Copy) error {
 	return nil
 }
 
+// writePartition writes the codes of at most chunkCodes points.
 func (w *writer) writePartition(points []vector.Copy) error {
-	t, partition := &w.centroids, w.centroids.partitions()
-	t.add(w.config.Metric, points)
-	var chunk uint32
-	docs := make([]uint32, 0, chunkCodes)
-	for part := range slices.Chunk(points, chunkCodes) {
-		docs = docs[:0]
-		for _, p := range part {
-			docs = append(docs, docOf(p))
-		}
-		w.value = vector.AppendCodes(w.value[:0], w.config.Metric, t.centroid(partition), part, docs)
-		if err := w.emit(w.value, codesPrefix, uint32(partition), chunk); err != nil {
-			return err
-		}
-		if err := w.pause(); err != nil {
-			return err
-		}
-		chunk++
+	p, docs := partition{vectors: len(points), frame: w.frame}, make([]uint32, len(points))
+	for i, point := range points {
+		docs[i], p.drift = headerOf(point).doc(), max(p.drift, headerOf(point).drift())
 	}
-	return nil
+	p.centroid, _ = vector.AppendCentroid(nil, w.metric(), points)
+	p.radii = vector.MeasureRadii(w.metric(), p.centroid, points)
+	w.value = vector.AppendCodes(w.value[:0], w.metric(), p.centroid, points, docs)
+	if err := w.emit(w.value, codesPrefix, uint32(w.partitions), 0); err != nil {
+		return err
+	}
+	w.rows = appendPartition(w.rows, p)
+	w.partitions++
+	return w.pause()
 }

@@ -87,7 +87,7 @@ func discard([]byte) error { return nil }
 
 // warmCopies reads the block of a document's copies into the cache.
 func (r *Reader) warmCopies(doc uint32) {
-	_, _ = r.kv.Get(appendKey(nil, copiesPrefix, doc/r.config.blockDocs()), discard)
+	_, _ = r.kv.Get(appendKey(nil, copiesPrefix, doc/r.blockDocs()), discard)
 }
 
 // warmCodes reads the first chunk of a partition into the cache.

@@ -2,244 +2,183 @@ package ann
 
 import (
 	"math"
+	"slices"
 
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"github.com/cairndb/cairn/engine/internal/odds"
 	"github.com/cairndb/cairn/engine/search/vector"
 )
 
-// These values aim at a recall of 0.95 for 10 neighbors. They are tuned on Fashion-MNIST, on text
-// vectors made from a dictionary, and on synthetic data with little structure.
 const (
-	// A search for 10 neighbors scans at least probeFactor * sqrt(n) partitions, where n is the
-	// total number of partitions.
-	probeFactor = 3.6
-	// The search continues until it has scanned hitFactor times as many partitions as when it last
-	// found a neighbor, up to maxExtension times the minimum.
-	hitFactor    = 6
-	maxExtension = 8
-	// knnDeviations and rangeDeviations are the margins of error allowed for the estimates of
-	// codes, in standard deviations.
-	knnDeviations   = 2.0
-	rangeDeviations = 2.5
-	// missesPerNeighbor limits rescoring where codes are too coarse to exclude many candidates.
-	// Rescoring ends after this many copies for each neighbor have turned out to be too far.
-	missesPerNeighbor = 30
-
-	// Partitions are scanned in batches of minBatch to maxBatch. Copies are prefetched in batches
-	// of rescoreBatch.
-	minBatch     = 4
-	maxBatch     = 512
+	// deviations is the margin of error allowed for the estimate of a code, in standard deviations.
+	// It rules out a neighbor with a probability of at most 0.6%.
+	deviations = 2.5
+	// Copies are prefetched in batches of rescoreBatch.
 	rescoreBatch = 24
 
 	defaultEF      = 10
 	defaultEpsilon = 0.01
 )
 
-// prober scans the codes of the most promising partitions, and rescores the best by their copies.
+// prober scans the codes of the partitions that its router selects, and rescores by their copies
+// all vectors that the codes' margins of error do not rule out. Only copies tighten the distance
+// limit: the best of many estimates from codes is too optimistic.
 type prober struct {
 	*search
-	scanner   *vector.Scanner
-	segments  []probedSegment
-	codes     *candidates
-	rescored  map[ref]struct{}
-	maxMisses int  // in one round of rescoring
-	abandoned bool // a round has reached maxMisses
+	k          int
+	router     router
+	deviations float64
+	scanners   map[*vector.Query]*vector.Scanner
+
+	hits     []codeHit        // not yet rescored
+	rescored []roaring.Bitmap // by part
+	readers  []*blockReader   // by part; nil until needed
+	results  []scanResult     // of the current batch
 	// Copies take eight times the space of codes, so they may be cold while the codes are cached.
 	scanning, rescoring prefetcher
-
-	previews []preview // of the current batch
-
-	scanned int // partitions
-	passed  int // an estimate of the allowed vectors in them
-	lastHit int // the value of scanned when a code last looked like a neighbor
 }
 
-type probedSegment struct {
-	part      int
-	reader    *Reader
-	dense     bool // nearly all vectors are allowed
-	unscanned heap // partitions by the distance of their centroids
+// codeHit is a vector whose code puts it at a distance of about estimate, and probably beyond lo.
+type codeHit struct {
+	ref          ref
+	lo, estimate float64
 }
 
-// target is a partition to be scanned.
-type target struct {
-	seg       *probedSegment
-	partition int
-}
-
-func (s *probedSegment) pop() target { return target{s, int(s.unscanned.pop().ref)} }
-
-// probe adds candidates from the given parts to s.copies. It reports whether it considered all of
-// their vectors.
-func (s *search) probe(parts []int, k int) (exhaustive bool, err error) {
-	deviations := knnDeviations
-	if s.Range {
-		deviations = rangeDeviations
-	}
+// probe adds candidates for the k nearest documents of the given parts to s.copies.
+func (s *search) probe(parts []int, k int) error {
 	effort := s.effort()
-	deviations += min(math.Log2(effort)/2, 2)
 	p := &prober{
-		search: s, scanner: vector.NewScanner(s.query, deviations), rescored: map[ref]struct{}{},
-		codes:     newCandidates(k, s.copies.limit),
-		maxMisses: int(min(missesPerNeighbor*float64(max(k, 10))*effort, math.MaxInt32)),
+		search: s, scanners: map[*vector.Query]*vector.Scanner{},
+		router: router{model: odds.New(k, effort)}, k: k,
+		deviations: deviations + min(math.Log2(effort)/4, 2),
+		rescored:   make([]roaring.Bitmap, len(s.parts)), readers: make([]*blockReader, len(s.parts)),
 	}
-	for _, part := range parts {
-		if err := p.addSegment(part); err != nil {
-			return false, err
+	required, err := p.listPartitions(parts)
+	if err != nil {
+		return err
+	}
+	for batch := p.router.next(nil, p.limit()); len(batch)+len(required) > 0; batch = p.router.next(batch[:0], p.limit()) {
+		if len(batch) == 0 || p.copies.limit < infinity {
+			batch, required = append(batch, required...), nil
+		}
+		if err := p.scanAll(batch); err != nil {
+			return err
+		}
+		if err := p.rescoreBest(); err != nil {
+			return err
 		}
 	}
-	if err := p.scanNearest(k, effort); err != nil {
-		return false, err
-	}
-	if err := p.rescore(); err != nil {
-		return false, err
-	}
-	return p.next() == nil && !p.abandoned && min(p.codes.limit, p.codes.omitted) == infinity, nil
+	return p.rescoreAll()
 }
 
-// effort returns the factor, at least 1, by which the request's options extend the search. Clients
-// pass small values that suit a graph index, so no value shortens the search.
+// effort returns the factor, at least 1, by which the request's options exceed their defaults.
+// Clients pass small values that suit a graph index, so no value shortens the search.
 func (s *search) effort() float64 {
 	ratio := float64(s.EF) / defaultEF
 	if s.Range {
 		ratio = s.Epsilon / defaultEpsilon
 	}
 	if ratio > 1 {
-		return math.Sqrt(min(ratio, 1e12))
+		return min(ratio, 1e12)
 	}
 	return 1
 }
 
-// addSegment ranks the partitions of a part, or scans them all if it is not clustered.
-func (p *prober) addSegment(part int) error {
-	r := p.parts[part].Source.(*Reader)
-	seg := probedSegment{part: part, reader: r, dense: p.parts[part].size() > r.n/4*3}
-	if r.n <= maxUnclustered {
-		for i := range r.centroids.partitions() {
-			if _, err := p.scan(target{&seg, i}); err != nil {
-				return err
-			}
-		}
-	} else {
-		// A long vector can have a large inner product even if its centroid does not.
-		var credit float64
-		if p.config.Metric == vector.IP {
-			credit = vector.Norm(p.Vector) / 4
-		}
-		seg.unscanned = make(heap, r.centroids.partitions())
-		for i := range seg.unscanned {
-			distance := p.query.Estimate(r.centroids.centroid(i))
-			seg.unscanned[i] = scored{distance - credit*r.centroids.excess(i), ref(i)}
-		}
-		seg.unscanned.init()
+// limit returns the distance beyond which a vector cannot become a candidate.
+func (p *prober) limit() float64 { return float64(math.Nextafter32(p.copies.limit, infinity)) }
+
+func (p *prober) reader(part int) *Reader { return p.parts[part].Source.(*Reader) }
+
+// listPartitions passes the partitions of the parts to the router, except for those that it
+// returns, which every search scans.
+func (p *prober) listPartitions(parts []int) (required []target, err error) {
+	n := 0
+	for _, part := range parts {
+		n += p.reader(part).centroids.count
 	}
-	p.segments = append(p.segments, seg)
-	return p.ctx.Err()
+	all := make([]target, 0, n)
+	for _, part := range parts {
+		r, first := p.reader(part), len(all)
+		for i := range r.centroids.count {
+			row, err := r.partition(i)
+			if err != nil {
+				return nil, err
+			}
+			shell := p.queries[part][row.frame].Shell(row.centroid, row.radii, row.drift)
+			all = append(all, target{int32(part), int32(i), shell})
+		}
+		if !r.clustered() {
+			required, all = append(required, all[first:]...), all[:first]
+		}
+	}
+	p.router.unscanned = all
+	return required, p.ctx.Err()
 }
 
-// scanNearest scans partitions in order of distance, until it has seen enough of them and enough
-// allowed vectors.
-func (p *prober) scanNearest(k int, effort float64) error {
-	var partitions, roots, vectors, allowed float64
-	for _, seg := range p.segments {
-		if n := float64(len(seg.unscanned)); n > 0 {
-			partitions, roots = partitions+n, roots+math.Sqrt(n)
-			vectors, allowed = vectors+float64(seg.reader.n), allowed+float64(p.parts[seg.part].size())
+// rescoreBest reads the copies of the hits that look like neighbors, best first, to tighten the
+// limit. It leaves the others to rescoreAll once that no longer pays.
+func (p *prober) rescoreBest() error {
+	var queue heap
+	for i, hit := range p.hits {
+		if hit.estimate < p.limit() && !p.Range {
+			queue = append(queue, scored{hit.estimate, ref(i)})
 		}
 	}
-	if partitions == 0 {
-		return nil
-	}
-	// With a filter, finding k allowed vectors requires as deep a search as finding many more than
-	// k vectors without a filter.
-	depth := max(float64(max(k, 1))*vectors/allowed/10, 1)
-	if p.Range {
-		depth = 1
-	}
-	factor := probeFactor * effort * math.Pow(depth, 0.25)
-	// Many small segments need more probes than a large one, but fewer than each would alone.
-	probes := factor * math.Sqrt(roots*math.Sqrt(partitions))
-	enough := max(probes*allowed/partitions/2, 8*float64(k))
-
-	var batch []target
-	for p.next() != nil {
-		wanted := max(probes, float64(hitFactor*p.lastHit))
-		if !p.Range {
-			wanted = min(wanted, maxExtension*probes)
+	queue.init()
+	var best []codeHit
+	warm := func(i int) { p.reader(best[i].ref.part()).warmCopies(best[i].ref.doc()) }
+	for before := float32(math.NaN()); len(queue) > 0 && (p.copies.limit != before || before == infinity); {
+		before, best = p.copies.limit, best[:0]
+		for len(queue) > 0 && len(best) < max(p.k, rescoreBatch) && queue[0].score < p.limit() {
+			best = append(best, p.hits[queue.pop().ref])
 		}
-		if float64(p.scanned) >= wanted && float64(p.passed) >= enough {
-			break
-		}
-		// Batches start small, because each one applies the limit that the previous ones found.
-		size := min(max(int(wanted)-p.scanned, minBatch), maxBatch, max(8*p.scanned, 4*minBatch))
-		for seg := p.next(); seg != nil && len(batch) < size; seg = p.next() {
-			batch = append(batch, seg.pop())
-		}
-		if err := p.scanAll(batch); err != nil {
+		err := p.rescoring.inBatches(len(best), rescoreBatch, warm, func(i int) (bool, error) {
+			if best[i].estimate >= p.limit() {
+				return false, nil
+			}
+			return true, p.rescore(best[i].ref)
+		})
+		if err != nil {
 			return err
 		}
-		batch = batch[:0]
 	}
-	// The centroids of a small segment are coarser than those of a large one, and may rank after
-	// all of the large one's. Each segment therefore gets a minimum share of the probes.
-	for i := range p.segments {
-		seg := &p.segments[i]
-		n := seg.reader.centroids.partitions()
-		share := probes / 2 * math.Sqrt(float64(n)) / roots
-		for len(seg.unscanned) > 0 && float64(n-len(seg.unscanned)) < share {
-			batch = append(batch, seg.pop())
-		}
-	}
-	return p.scanAll(batch)
+	limit := p.limit()
+	p.hits = slices.DeleteFunc(p.hits, func(hit codeHit) bool { return hit.lo > limit })
+	return nil
 }
 
-// next returns the segment that has the nearest unscanned partition, or nil.
-func (p *prober) next() *probedSegment {
-	var best *probedSegment
-	for i := range p.segments {
-		seg := &p.segments[i]
-		if len(seg.unscanned) > 0 && (best == nil || seg.unscanned[0].score < best.unscanned[0].score) {
-			best = seg
-		}
+func (p *prober) rescore(id ref) error {
+	part := id.part()
+	if !p.rescored[part].CheckedAdd(id.doc()) {
+		return nil
 	}
-	return best
+	if p.readers[part] == nil {
+		p.readers[part] = p.reader(part).newBlockReader(p.cursor(part), func(r record) { p.addCopy(part, r) })
+	}
+	if err := p.readers[part].read([]uint32{id.doc()}); err != nil {
+		return err
+	}
+	return p.step()
 }
 
-// rescore reads the copies of the candidates, until the others are unlikely to change the result.
-func (p *prober) rescore() error {
-	var part, misses int
-	var hit bool
-	readers := map[int]*blockReader{}
-	doc := make([]uint32, 1)
-	list := p.codes.take()
-	source := func(part int) *Reader { return p.parts[part].Source.(*Reader) }
-	warm := func(i int) {
-		if c := list[i]; float32(c.lo) <= p.copies.limit {
-			source(c.ref.part()).warmCopies(c.ref.doc())
+// rescoreAll reads the copies of all remaining hits, in the order in which they are stored.
+func (p *prober) rescoreAll() error {
+	p.closeCursors()
+	docs, limit := make([]roaring.Bitmap, len(p.parts)), p.limit()
+	for _, hit := range p.hits {
+		if part, doc := hit.ref.part(), hit.ref.doc(); hit.lo <= limit && p.rescored[part].CheckedAdd(doc) {
+			docs[part].Add(doc)
 		}
 	}
-	return p.rescoring.inBatches(len(list), rescoreBatch, warm, func(i int) (bool, error) {
-		c := list[i]
-		if float32(c.lo) > p.copies.limit {
-			return false, nil
+	p.hits = p.hits[:0]
+	for part := range docs {
+		if docs[part].IsEmpty() {
+			continue
 		}
-		if misses == p.maxMisses {
-			p.abandoned = true
-			return false, nil
+		if err := p.scanCopies(part, &docs[part]); err != nil {
+			return err
 		}
-		if _, ok := p.rescored[c.ref]; ok {
-			return true, nil
-		}
-		p.rescored[c.ref] = struct{}{}
-		part, doc[0], hit = c.ref.part(), c.ref.doc(), false
-		if readers[part] == nil {
-			readers[part] = source(part).newBlockReader(p.cursor(part), func(r record) { hit = p.addCopy(part, r) || hit })
-		}
-		if err := readers[part].read(doc); err != nil {
-			return false, err
-		}
-		if !hit && !p.Range {
-			misses++
-		}
-		return true, p.step()
-	})
+	}
+	return nil
 }

@@ -2,131 +2,115 @@ package ann
 
 import (
 	"math"
+	"slices"
 
 	"github.com/cairndb/cairn/engine/search/vector"
 )
 
 const (
-	// previewTask is the number of consecutive partitions that one goroutine previews.
-	previewTask = 8
-	// maxPreviewHits bounds the memory of a preview. A partition with more hits is scanned again.
-	maxPreviewHits = 64
+	// scanBatch is the number of partitions that are scanned with the same limit.
+	scanBatch = 128
+	// scanTask is the number of consecutive partitions that one goroutine scans.
+	scanTask = 16
 )
 
-// preview is the result of scanning a partition's cached codes in advance, with a distance limit
-// that may since have become tighter. Applying it has the same effect as a scan.
-type preview struct {
-	valid  bool
-	hits   []codeHit
-	passed int
+// scanResult is the outcome of scanning one partition.
+type scanResult struct {
+	done bool
+	hits []codeHit
+	best codeHit // the allowed code with the lowest bound
 }
 
-type codeHit struct {
-	doc              uint32
-	estimate, margin float64
-}
-
-// scanAll scans partitions in order. The result does not depend on which of them are cached.
+// scanAll scans partitions. The result does not depend on which of them are cached.
 func (p *prober) scanAll(targets []target) error {
-	if n := len(targets) - len(p.previews); n > 0 {
-		p.previews = append(p.previews, make([]preview, n)...)
-	}
-	previews := p.previews[:len(targets)]
-	inParallel((len(targets)+previewTask-1)/previewTask, func(task int) {
-		for i := task * previewTask; i < min((task+1)*previewTask, len(targets)); i++ {
-			p.preview(targets[i], &previews[i])
+	for batch := range slices.Chunk(targets, scanBatch) {
+		if err := p.scanBatch(batch); err != nil {
+			return err
 		}
-	})
-	warm := func(i int) { targets[i].seg.reader.warmCodes(targets[i].partition) }
-	return p.scanning.inBatches(len(targets), prefetchBatch, warm, func(i int) (bool, error) {
-		p.scanned++
-		if v := &previews[i]; v.valid {
-			for _, hit := range v.hits {
-				p.addCode(targets[i].seg, hit)
+		for i := range batch {
+			p.hits = append(p.hits, p.results[i].hits...)
+			if p.reader(int(batch[i].part)).clustered() {
+				p.router.observe(&batch[i], p.results[i].best.estimate)
 			}
-			p.passed += v.passed
-			return true, p.afterScan()
 		}
-		passed, err := p.scan(targets[i])
-		p.passed += passed
-		return true, err
+		if err := p.trimHits(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// trimHits keeps the list of hits short.
+func (p *prober) trimHits() error {
+	most := maxCandidates + 16*p.K
+	if len(p.hits) < most {
+		return p.ctx.Err()
+	}
+	if err := p.rescoreBest(); err != nil || len(p.hits) < most/2 {
+		return err
+	}
+	return p.rescoreAll()
+}
+
+// scanBatch fills p.results. It scans cached partitions concurrently, and then reads the others.
+func (p *prober) scanBatch(targets []target) error {
+	if n := len(targets) - len(p.results); n > 0 {
+		p.results = append(p.results, make([]scanResult, n)...)
+	}
+	var rows [scanBatch]partition
+	var scanners [scanBatch]*vector.Scanner
+	for i, t := range targets {
+		var err error
+		if rows[i], err = p.reader(int(t.part)).partition(int(t.partition)); err != nil {
+			return err
+		}
+		q := p.queries[t.part][rows[i].frame]
+		if p.scanners[q] == nil {
+			p.scanners[q] = vector.NewScanner(q, p.deviations)
+		}
+		scanners[i] = p.scanners[q]
+		p.results[i] = scanResult{hits: p.results[i].hits[:0], best: codeHit{lo: math.Inf(1), estimate: math.Inf(1)}}
+	}
+	inParallel((len(targets)+scanTask-1)/scanTask, func(task int) {
+		for i := task * scanTask; i < min((task+1)*scanTask, len(targets)); i++ {
+			part := int(targets[i].part)
+			if codes := p.reader(part).cachedCodes(int(targets[i].partition)); codes != nil && p.reader(part).centroids.complete() {
+				p.scanCodes(&p.results[i], part, scanners[i], rows[i], codes, rows[i].vectors)
+			}
+		}
+	})
+	warm := func(i int) { p.reader(int(targets[i].part)).warmCodes(int(targets[i].partition)) }
+	return p.scanning.inBatches(len(targets), prefetchBatch, warm, func(i int) (bool, error) {
+		if p.results[i].done {
+			return true, nil
+		}
+		part, index := int(targets[i].part), int(targets[i].partition)
+		row, err := p.reader(part).partition(index) // the centroid in rows may have been replaced
+		if err == nil {
+			err = p.reader(part).readCodes(p.cursor(part), index, row.vectors, func(codes []byte, n int) {
+				p.scanCodes(&p.results[i], part, scanners[i], row, codes, n)
+			})
+		}
+		if err != nil {
+			return false, err
+		}
+		return true, p.ctx.Err()
 	})
 }
 
-// preview scans a partition's cached codes into v. It does not modify p.
-func (p *prober) preview(t target, v *preview) {
-	v.valid, v.hits = false, v.hits[:0]
-	r, limit := t.seg.reader, p.scanLimit()
-	codes := r.cachedCodes(t.partition)
-	if codes == nil || !r.centroids.complete() || p.codes.limit == infinity {
-		return
-	}
-	v.valid = true
-	v.passed = p.scanCodes(t, codes, r.centroids.vectors(t.partition), func(hit codeHit) float64 {
-		if v.valid = len(v.hits) < maxPreviewHits; !v.valid {
-			return math.Inf(-1)
+// scanCodes adds n codes of a partition to result. It does not modify p.
+func (p *prober) scanCodes(result *scanResult, part int, scanner *vector.Scanner, row partition, codes []byte, n int) {
+	allowed, limit := p.parts[part].Allowed, p.limit()
+	scanner.ScanMoved(row.centroid, row.drift, codes, n, max(limit, result.best.lo), func(doc uint32, estimate, margin float64) float64 {
+		if hit := (codeHit{makeRef(part, doc), estimate - margin, estimate}); allowed.Contains(doc) && !p.isResolved(hit.ref) {
+			if hit.lo <= limit {
+				result.hits = append(result.hits, hit)
+			}
+			if hit.lo < result.best.lo {
+				result.best = hit
+			}
 		}
-		v.hits = append(v.hits, hit)
-		return limit
+		return max(limit, result.best.lo)
 	})
-}
-
-// scan scans a partition, and returns an estimate of the number of allowed vectors in it.
-func (p *prober) scan(t target) (passed int, err error) {
-	err = t.seg.reader.readCodes(p.cursor(t.seg.part), t.partition, func(codes []byte, n int) {
-		passed += p.scanCodes(t, codes, n, func(hit codeHit) float64 {
-			p.addCode(t.seg, hit)
-			return p.scanLimit()
-		})
-	})
-	if err != nil {
-		return 0, err
-	}
-	return passed, p.afterScan()
-}
-
-// scanLimit returns the distance beyond which a code cannot become a candidate.
-func (p *prober) scanLimit() float64 { return float64(math.Nextafter32(p.codes.limit, infinity)) }
-
-// scanCodes calls fn for the allowed codes within the limit, which fn may tighten. It returns an
-// estimate of the number of allowed codes.
-func (p *prober) scanCodes(t target, codes []byte, n int, fn func(codeHit) (limit float64)) (passed int) {
-	allowed, limit := p.parts[t.seg.part].Allowed, p.scanLimit()
-	centroid := t.seg.reader.centroids.centroid(t.partition)
-	p.scanner.Scan(centroid, codes, n, limit, func(doc uint32, estimate, margin float64) float64 {
-		if allowed.Contains(doc) && !p.isResolved(makeRef(t.seg.part, doc)) {
-			limit = fn(codeHit{doc, estimate, margin})
-		}
-		return limit
-	})
-	// Even in a mostly live segment, the documents near the query may all be dead.
-	stride := 8
-	if t.seg.dense {
-		stride = 64
-	}
-	for i := 0; i < n; i += stride {
-		if allowed.Contains(vector.CodeID(p.config.Dim, codes, i)) {
-			passed += min(stride, n-i)
-		}
-	}
-	return passed
-}
-
-func (p *prober) addCode(seg *probedSegment, hit codeHit) {
-	id, hi := makeRef(seg.part, hit.doc), hit.estimate+hit.margin/2
-	if p.isResolved(id) {
-		return
-	}
-	if float32(hi) < p.codes.limit || p.Range && float32(hit.estimate) <= p.Radius {
-		p.lastHit = p.scanned
-	}
-	p.codes.add(id, hit.estimate-hit.margin, hi)
-}
-
-// afterScan keeps the list of candidates short.
-func (p *prober) afterScan() error {
-	if len(p.codes.list) >= maxCandidates+16*p.K {
-		return p.rescore()
-	}
-	return p.ctx.Err()
+	result.done = true
 }

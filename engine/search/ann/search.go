@@ -23,8 +23,9 @@ type search struct {
 	ctx    context.Context
 	config Config
 	parts  []Part
-	query  *vector.Query
 	exact  bool
+
+	queries [][]*vector.Query // by part and frame
 
 	resolved map[ref]struct{} // the documents that Exact was called for
 	results  []Neighbor
@@ -64,10 +65,10 @@ func Search(ctx context.Context, c Config, parts []Part, r Request) ([]Neighbor,
 	}
 	s := &search{
 		Request: r, ctx: ctx, config: c, parts: parts, exact: c.Flat || r.wantsExact(allowed),
-		query:    vector.NewQuantizer(c.Dim, c.Seed).Query(c.Metric, r.Vector),
 		resolved: map[ref]struct{}{}, best: newCutoff(r.K, limit),
 		cursors: make([]Cursor, len(parts)),
 	}
+	s.prepareQueries()
 	defer s.closeCursors()
 	// A pass rules out documents because others are nearer, but Exact may then find that those were
 	// deleted or changed. The next pass skips them, and keeps more candidates in reserve.
@@ -78,6 +79,22 @@ func Search(ctx context.Context, c Config, parts []Part, r Request) ([]Neighbor,
 		}
 		if complete {
 			return s.finish(), nil
+		}
+	}
+}
+
+// prepareQueries quantizes the query for each frame.
+func (s *search) prepareQueries() {
+	z := vector.NewQuantizer(s.config.Dim, s.config.Seed)
+	plain := z.Query(s.config.Metric, s.Vector)
+	s.queries = make([][]*vector.Query, len(s.parts))
+	for i, p := range s.parts {
+		if p.size() == 0 {
+			continue
+		}
+		s.queries[i] = append(s.queries[i], plain)
+		for _, f := range p.Source.frames()[1:] {
+			s.queries[i] = append(s.queries[i], z.QueryAround(s.config.Metric, s.Vector, f.origin))
 		}
 	}
 }
@@ -108,30 +125,25 @@ func (s *search) pass(k int) (complete bool, err error) {
 		}
 		if !s.exact && s.usesCodes(p) {
 			coded = append(coded, i)
-		} else if err := s.scanCopies(i); err != nil {
+		} else if err := s.scanCopies(i, p.Allowed); err != nil {
 			return false, err
 		}
 	}
-	exhaustive := true
 	if len(coded) > 0 {
-		if exhaustive, err = s.probe(coded, k); err != nil {
+		if err := s.probe(coded, k); err != nil {
 			return false, err
 		}
 	}
 	if err := s.resolve(); err != nil {
 		return false, err
 	}
-	covered := min(s.copies.limit, s.copies.omitted)
-	if s.exact || s.Range {
-		return s.best.limit <= covered, nil
-	}
-	return len(s.results) >= s.K || exhaustive && covered == infinity, nil
+	return s.best.limit <= min(s.copies.limit, s.copies.omitted), nil
 }
 
 // usesCodes reports whether scanning the part's codes is cheaper than reading its allowed copies.
 func (s *search) usesCodes(p Part) bool {
 	r, ok := p.Source.(*Reader)
-	return ok && r.centroids.partitions() > 0 && (p.size() >= minCoded/8 || s.Filtered && s.Policy == Batches)
+	return ok && r.centroids.count > 0 && (p.size() >= minCoded/8 || s.Filtered && s.Policy == Batches)
 }
 
 func (s *search) isResolved(r ref) bool {

@@ -105,7 +105,7 @@ func TestRecall(t *testing.T) {
 		x := newIndex(c, nil, segments...)
 		large.kv.reads[codesPrefix].Store(0)
 		check("no filter", x, 0.95, Request{K: 10, EF: 10})
-		partitions := large.source.(*Reader).centroids.partitions()
+		partitions := large.source.(*Reader).centroids.count
 		if reads := int(large.kv.reads[codesPrefix].Load()) / 12; reads > partitions*3/4 || x.exactCalls/12 > 20 {
 			t.Errorf("%v: a search reads %d of %d partitions, and %d documents", m, reads, partitions, x.exactCalls/12)
 		}

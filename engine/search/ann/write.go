@@ -30,7 +30,12 @@ type writer struct {
 	buffer     []byte // records with their new document numbers
 	key, value []byte
 	written    uint32 // vectors
-	centroids  centroidTable
+	rows       []byte // the partitions
+	partitions int
+
+	frames     []frame
+	placements [][]placement // by input and by its frame
+	frame      int           // whose partitions are being written
 }
 
 // Write merges the vectors of the inputs into the entries of a new segment, and passes them to put
@@ -45,7 +50,7 @@ func Write(c Config, in []Input, memory int, pause func() error, put func(key, v
 		pause = func() error { return nil }
 	}
 	w := &writer{
-		config: c, pause: pause, put: put, centroids: c.centroidTable(),
+		config: c, pause: pause, put: put,
 		rng:      rand.New(rand.NewPCG(c.Seed, 0)),
 		capacity: max(max(memory, minMemory)/(c.recordSize()+pointOverhead), minCapacity),
 	}
@@ -57,6 +62,7 @@ func Write(c Config, in []Input, memory int, pause func() error, put func(key, v
 		}
 	}
 	w.buffer = make([]byte, 0, min(w.capacity, vectors)*c.recordSize())
+	w.chooseFrames(vectors)
 	all, err := w.writeCopies()
 	if err != nil || all.size == 0 {
 		return err
@@ -66,7 +72,7 @@ func Write(c Config, in []Input, memory int, pause func() error, put func(key, v
 			return err
 		}
 	}
-	return w.writeCentroids()
+	return w.writeSummary()
 }
 
 // selection is a set of vectors in the inputs.
@@ -102,8 +108,15 @@ func (w *writer) visit(s *selection, fn func(input int, r record)) error {
 }
 
 func (w *writer) bufferRecord(input int, r record) {
+	start, to, drift := len(w.buffer), w.placements[input][r.frame()], 0.0
 	w.buffer = appendRecordHeader(w.buffer, w.inputs[input].Remap[r.doc()], r.ordinal())
-	w.buffer = append(w.buffer, r.copy()...)
+	if to.move == nil {
+		w.buffer = append(w.buffer, r.copy()...)
+	} else {
+		w.buffer, drift = to.move.Append(w.buffer, r.copy())
+	}
+	record(w.buffer[start:]).setFrame(to.frame)
+	record(w.buffer[start:]).setDrift(r.drift() + drift)
 }
 
 var errBufferFull = errors.New("buffer is full")
@@ -119,7 +132,7 @@ func (w *writer) writeCopies() (*selection, error) {
 			}
 		}
 	}
-	all, blockDocs := w.newSelection(), uint64(w.config.blockDocs())
+	all, blockDocs := w.newSelection(), uint64(blockDocs(w.config.recordSize()))
 	blocks := max(uint64(w.capacity)/blockDocs, 1)
 	for from := uint64(0); from < end; {
 		to := min(from+blocks*blockDocs, end)
@@ -178,7 +191,7 @@ func (w *writer) loadWindow(from, to uint32, limited bool) (*selection, error) {
 }
 
 func (w *writer) writeWindow() error {
-	size, blockDocs := w.config.recordSize(), w.config.blockDocs()
+	size, blockDocs := w.config.recordSize(), blockDocs(w.config.recordSize())
 	order := make([]uint64, len(w.buffer)/size) // document, then position in the buffer
 	for i := range order {
 		order[i] = uint64(record(w.buffer[i*size:]).doc())<<32 | uint64(i)
@@ -189,7 +202,9 @@ func (w *writer) writeWindow() error {
 		w.value = w.value[:0]
 		for ; len(order) > 0 && uint32(order[0]>>32)/blockDocs == block; order = order[1:] {
 			r := record(w.buffer[int(uint32(order[0]))*size:][:size])
-			w.value = append(appendRecordHeader(w.value, r.doc(), w.written), r.copy()...)
+			r.setOrdinal(w.written)
+			w.value = append(w.value, r...)
+			w.frames[r.frame()].count(r.copy())
 			w.written++
 		}
 		err := w.emit(w.value, copiesPrefix, block)
@@ -203,16 +218,21 @@ func (w *writer) writeWindow() error {
 	return nil
 }
 
-func (w *writer) writeCentroids() error {
+func (w *writer) writeSummary() error {
 	w.value = w.value[:0]
-	for _, n := range []int{w.config.Dim, int(w.written), w.centroids.partitions()} {
+	for _, n := range []int{w.config.Dim, int(w.written), w.partitions, len(w.frames) - 1} {
 		w.value = binary.LittleEndian.AppendUint32(w.value, uint32(n))
 	}
 	if err := w.emit(w.value, summaryPrefix); err != nil {
 		return err
 	}
+	for i := 1; i < len(w.frames); i++ {
+		if err := w.emit(appendFrame(w.value[:0], w.frames[i]), framesPrefix, uint32(i)); err != nil {
+			return err
+		}
+	}
 	var chunk uint32
-	for value := range slices.Chunk(w.centroids.data, chunkBytes) {
+	for value := range slices.Chunk(w.rows, chunkBytes) {
 		if err := cmp.Or(w.emit(value, centroidsPrefix, chunk), w.pause()); err != nil {
 			return err
 		}

@@ -44,6 +44,7 @@ type index struct {
 	// The following are private to the follower.
 	pass                         *pass // the verification in progress
 	successor                    *index
+	origins                      segment.Origins
 	scheduled, verifying, closed bool
 }
 

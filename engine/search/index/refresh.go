@@ -254,6 +254,7 @@ func (f *follower) apply(ix *index, d *difference) {
 		p, before := ix.growing(), 0
 		if p == nil {
 			p = newMemoryPart(ix.schema)
+			p.memory.ShareOrigins(&ix.origins)
 			ix.parts = append(ix.parts, p)
 		} else {
 			before = p.memory.Bytes()

@@ -68,6 +68,22 @@ func NewMemory(s *schema.Schema) *Memory {
 	return m
 }
 
+// Origins holds the ann.Origins of an index's vector fields. Its zero value is ready for use.
+type Origins []ann.Origins
+
+// ShareOrigins makes m continue with the origins of the index's previous memory segment, to which
+// nothing may be added afterwards. It must be called before Add.
+func (m *Memory) ShareOrigins(o *Origins) {
+	for i := range m.fields {
+		if vectors := m.fields[i].vectors; vectors != nil {
+			if *o == nil {
+				*o = make(Origins, len(m.fields))
+			}
+			vectors.ShareOrigins(&(*o)[i])
+		}
+	}
+}
+
 // Bytes returns the approximate size of the segment in memory.
 func (m *Memory) Bytes() int { return int(m.bytes.Load()) }
 

@@ -139,7 +139,14 @@ func NewScanner(q *Query, deviations float64) *Scanner {
 func (s *Scanner) Scan(centroid Copy, codes []byte, n int, limit float64,
 	fn func(id uint32, estimate, margin float64) (limit float64),
 ) {
-	t, size := s.terms(centroid), groupSize(len(s.query.elements))
+	s.ScanMoved(centroid, 0, codes, n, limit, fn)
+}
+
+// ScanMoved is like Scan, for codes of copies that have a drift. See Move.
+func (s *Scanner) ScanMoved(centroid Copy, drift float64, codes []byte, n int, limit float64,
+	fn func(id uint32, estimate, margin float64) (limit float64),
+) {
+	t, size := s.terms(centroid, drift), groupSize(len(s.query.elements))
 	lowBase, lowBias := t.base-t.baseMargin, t.bias-t.margin
 	var sums [lanes]int32
 	for ; n > 0; n, codes = n-lanes, codes[size:] {
@@ -172,14 +179,14 @@ func (s *Scanner) sum(sums *[lanes]int32, codes []byte) {
 // and its margin of error as baseMargin + f margin.
 type terms struct{ base, offset, step, bias, baseMargin, margin float64 }
 
-func (s *Scanner) terms(centroid Copy) terms {
+func (s *Scanner) terms(centroid Copy, drift float64) terms {
 	q, length, unit := s.query, centroid.length(), codeUnit(centroid)
 	cosine := q.cosine(centroid)
 	var t terms
 	var weight, y, span float64
 	if q.metric == L2 {
 		t.base, t.offset = q.distance(length, cosine), unit*unit
-		weight, y, span = 2, math.Sqrt(max(t.base, 0)), length
+		weight, y, span = 2, math.Sqrt(max(t.base, 0)), length+drift/copyDeviation
 	} else {
 		t.base, t.offset = 1-q.length*length*cosine, -q.length*cosine*unit
 		weight, y, span = 1, q.length*math.Sqrt(max(1-cosine*cosine, 0)), q.length
@@ -188,6 +195,18 @@ func (s *Scanner) terms(centroid Copy) terms {
 	t.margin = s.deviations * weight * unit * math.Hypot(codeDeviation*y, s.noise)
 	// The codes are made from copies, whose own error dominates in a very tight partition.
 	spread := s.deviations * y / math.Sqrt(float64(len(q.elements)))
-	t.baseMargin = weight * copyDeviation * length * (spread + copyDeviation*span)
-	return t
+	t.baseMargin = weight * (copyDeviation*length + drift) * (spread + copyDeviation*span)
+	f := q.factor
+	return terms{q.shift + f*t.base, f * t.offset, f * t.step, f * t.bias, f*t.baseMargin + q.rounding, f * t.margin}
+}
+
+// CodeRadius estimates the mean distance from their centroid of the vectors that n codes were made
+// from.
+func CodeRadius(centroid Copy, codes []byte, n int) float64 {
+	padded, sum := len(centroid.elements()), 0.0
+	for i := range n {
+		sum += float64(float32At(codes[i/lanes*groupSize(padded)+groupFactors+i%lanes*4:]))
+	}
+	// After the rotation, <b,r> is close to |r| sqrt(2/π padded).
+	return sum / float64(n) * codeUnit(centroid) * math.Sqrt(2/math.Pi*float64(padded))
 }

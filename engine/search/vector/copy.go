@@ -89,7 +89,7 @@ func (z *Quantizer) AppendCopy(dst []byte, v []float32) []byte {
 
 // Query prepares v, which must be finite, for comparisons with copies.
 func (z *Quantizer) Query(m Metric, v []float32) *Query {
-	q := &Query{metric: m}
+	q := &Query{metric: m, factor: 1}
 	q.set(z.unit, z.load(v))
 	return q
 }
@@ -135,6 +135,9 @@ type Query struct {
 	metric               Metric
 	elements             []int16
 	length, scale, angle float64 // as in a Copy
+	// A distance in metric becomes the caller's distance d as shift + factor*d, give or take
+	// rounding. These differ from 0, 1 and 0 only for a query that is relative to an origin.
+	shift, factor, rounding float64
 }
 
 func (q *Query) set(unit []float32, length float64) {
@@ -166,32 +169,47 @@ func (q *Query) distance(length, cosine float64) float64 {
 }
 
 // Estimate returns the approximate Distance to the vector that c was made from.
-func (q *Query) Estimate(c Copy) float64 { return q.distance(c.length(), q.cosine(c)) }
+func (q *Query) Estimate(c Copy) float64 {
+	return q.shift + q.factor*q.distance(c.length(), q.cosine(c))
+}
 
 // Bounds returns an interval that, once rounded to float32, always contains the Distance to the
 // vector that c was made from.
-func (q *Query) Bounds(c Copy) (lo, hi float64) { return q.bounds(c, 1) }
+func (q *Query) Bounds(c Copy) (lo, hi float64) { return q.Interval(c, 0, true) }
 
 // LikelyBounds is like Bounds, but its interval is narrower, and fails to contain the distance in
 // about one case of 15,000. Bounds allows for a rounding error that points straight at the query,
 // whereas after the rotation its direction is random.
-func (q *Query) LikelyBounds(c Copy) (lo, hi float64) {
-	const deviations = 4
-	return q.bounds(c, deviations/math.Sqrt(float64(len(q.elements))))
-}
+func (q *Query) LikelyBounds(c Copy) (lo, hi float64) { return q.Interval(c, 0, false) }
 
-func (q *Query) bounds(c Copy, share float64) (lo, hi float64) {
+// Interval is like Bounds if certain is set, and otherwise like LikelyBounds, for a copy that was
+// made from a vector up to drift away from the true one. See Move.
+func (q *Query) Interval(c Copy, drift float64, certain bool) (lo, hi float64) {
+	const deviations = 4
+	share := 1.0
+	if !certain {
+		share = deviations / math.Sqrt(float64(len(q.elements)))
+	}
 	cosine, length := q.cosine(c), c.length()
 	var margin float64
 	if length > 0 && q.length > 0 {
 		// |cos(a+e) - cos(a)| <= e sin(a) + e²/2. The constants cover the rounding of the scale.
-		e, sine := q.angle+c.angle(), math.Sqrt(math.Abs(1-cosine*cosine)+1e-6)
-		margin = share*e*sine + e*e/2 + 2e-7
+		e := q.angle + c.angle()
+		if q.metric == Cosine {
+			e += 2 * drift // the true vector has length 1
+		}
+		margin = share*e*math.Sqrt(math.Abs(1-cosine*cosine)+1e-6) + e*e/2 + 2e-7
 	}
 	lo, hi = q.distance(length, cosine+margin), q.distance(length, cosine-margin)
-	if q.metric == L2 {
-		rounding := 1e-10 * (q.length*q.length + length*length)
-		return lo - rounding, hi + rounding
+	var extra float64
+	switch q.metric {
+	case L2:
+		extra = 1e-10 * (q.length*q.length + length*length)
+		if drift > 0 {
+			extra += drift * (2*share*math.Sqrt(max(hi, 0)+extra) + drift)
+		}
+	case IP:
+		extra = share * drift * q.length
 	}
-	return lo, hi
+	return q.shift + q.factor*(lo-extra) - q.rounding, q.shift + q.factor*(hi+extra) + q.rounding
 }

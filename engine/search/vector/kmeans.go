@@ -184,17 +184,22 @@ func (a *mean) compute(m Metric, points []Copy, maxLength float64) float64 {
 		p := points[i*len(points)/n]
 		p.addTo(a.sum, min(p.lengthIn(m), maxLength))
 	}
+	return normalize(a.unit, a.sum) / float64(n)
+}
+
+// normalize sets unit to the direction of v, and returns the length of v.
+func normalize(unit []float32, v []float64) float64 {
 	var squares float64
-	for _, x := range a.sum {
+	for _, x := range v {
 		squares += x * x
 	}
 	if squares == 0 {
-		clear(a.unit)
+		clear(unit)
 		return 0
 	}
 	length := math.Sqrt(squares)
-	for i, x := range a.sum {
-		a.unit[i] = float32(x / length)
+	for i, x := range v {
+		unit[i] = float32(x / length)
 	}
-	return length / float64(n)
+	return length
 }

@@ -4,26 +4,20 @@ import (
 	"cmp"
 	"math"
 
+	"github.com/cairndb/cairn/engine/internal/odds"
 	"github.com/cairndb/cairn/engine/search/vector"
 )
 
-// DefaultEF is the Query.EF for which the following values are tuned.
+// DefaultEF is the Query.EF at which a search aims to miss 2% of the matches.
 const DefaultEF = 100
 
 const (
-	// A search for 10 matches scans at least leafFactor * sqrt(n) leaves, where n is the number of
-	// elements.
+	// leafFactor * sqrt(n) leaves is the typical extent of a search for 10 of n elements.
 	leafFactor = 0.12
-	// The search continues until it has scanned hitFactor times as many leaves as when it last found
-	// a match, up to maxExtension times the minimum.
-	hitFactor    = 3
-	maxExtension = 6
-	// A round ends once missesPerMatch candidates per match have turned out to be too far away.
-	missesPerMatch = 8
 	// lengthSteps is the error allowed in the length of an Int8 vector, in quantization steps.
 	lengthSteps = 1
 
-	// A round scans at most roundLeaves leaves, and stops early at roundBytes of candidates' names.
+	// A round usually scans roundLeaves leaves, and stops early at roundBytes of candidates' names.
 	roundLeaves = 8
 	roundBytes  = 1 << 20
 	// readCost is roughly how many elements a scan reads in the time that it takes to look one up.
@@ -43,9 +37,9 @@ type approximation struct {
 	*probe
 	best *collector
 
-	minLeaves, maxMisses int
-	budget               int64 // the elements that may still be read
-	scanned, lastHit     int   // counts of leaves
+	model  *odds.Model
+	shells []vector.Shell // of the scanned leaves
+	budget int64          // the elements that may still be read
 
 	// Codes estimate cosines, but Int8 distances are computed from vectors whose lengths are only
 	// approximately 1.
@@ -58,7 +52,6 @@ type approximation struct {
 
 type candidate struct {
 	from, to int // in names
-	leaf     int // the value of scanned when the candidate was found
 	lowest   float64
 }
 
@@ -67,14 +60,13 @@ type candidate struct {
 func (s *Set) searchIndex(best *collector) (ok bool, err error) {
 	elements, count := float64(s.header.Count), float64(max(best.Count, 10))
 	effort := float64(cmp.Or(best.EF, DefaultEF)) / DefaultEF
-	minLeaves := math.Ceil(leafFactor * math.Sqrt(elements*count/10) * effort)
-	if count*readsPerMatch*readCost > elements || minLeaves*maxEntries/2 > elements {
+	typicalLeaves := math.Ceil(leafFactor * math.Sqrt(elements*count/10) * effort)
+	if count*readsPerMatch*readCost > elements || typicalLeaves*maxEntries/2 > elements {
 		return false, nil
 	}
 	v := s.direction(best.Target)
 	a := &approximation{
-		probe: s.newProbe(v, effort), best: best,
-		minLeaves: int(minLeaves), maxMisses: int(missesPerMatch * count * max(effort, 1)),
+		probe: s.newProbe(v, effort), best: best, model: odds.New(int(best.Count), effort),
 		budget: int64(max(elements/readCost, candidatesPerMatch*count) * max(effort, 1)),
 	}
 	if a.targetLength = 1; s.Quantization == Int8 && best.Target.Range > 0 {
@@ -86,9 +78,17 @@ func (s *Set) searchIndex(best *collector) (ok bool, err error) {
 		a.budget = best.FilterEF * readsPerAttempt
 	}
 	leaves, err := a.leaves()
-	for more := true; more && err == nil && a.budget > 0 && a.remainingLeaves() > 0 && !best.overflows(); {
-		if more, err = a.scanLeaves(leaves); err == nil {
+	for err == nil && a.budget > 0 && !best.overflows() {
+		n := a.nextRound()
+		if n == 0 {
+			break
+		}
+		var more bool
+		if more, err = a.scanLeaves(leaves, n); err == nil {
 			err = a.readCandidates()
+		}
+		if !more {
+			break
 		}
 	}
 	return a.budget > 0 || limited, err
@@ -99,30 +99,53 @@ func (a *approximation) limit() float64 {
 	return 1 - (1-a.best.limit())/a.targetLength + a.lengthError
 }
 
-// remainingLeaves returns the current estimate of how many more leaves the search must scan.
-func (a *approximation) remainingLeaves() int {
-	leaves := hitFactor * a.lastHit
-	if a.best.full() && a.best.Accept == nil {
-		leaves = min(leaves, maxExtension*a.minLeaves)
+// nextRound returns the number of leaves to scan next, which is 0 once the search is complete.
+//
+// The tree does not reveal the remaining leaves. It yields leaves in order of distance, so the
+// remaining ones are assumed to hold no more matches than expected in the last half of the scanned
+// ones.
+func (a *approximation) nextRound() int {
+	// The first rounds are short, because there is no useful distance limit yet.
+	scanned, limit := len(a.shells), a.limit()
+	size := min(2+scanned, max(roundLeaves, scanned/4))
+	if missing := a.model.Missing(); missing > 0 {
+		return min(size, missing)
 	}
-	return max(leaves, a.minLeaves) - a.scanned
+	fit := a.model.Fit(limit)
+	for _, shell := range a.shells[scanned/2:] {
+		if needed := shell.Alignment(limit); needed <= 1 {
+			fit.Budget -= odds.Probability(fit.Step(needed))
+		}
+	}
+	if fit.Budget < 0 {
+		return size
+	}
+	return min(size, max(fit.Pending, 0))
 }
 
-// scanLeaves queues the candidates of a round, and reports whether more leaves may follow.
-func (a *approximation) scanLeaves(leaves *level) (more bool, err error) {
+// scanLeaves queues the candidates of up to n leaves, and reports whether more leaves may follow.
+func (a *approximation) scanLeaves(leaves *level, n int) (more bool, err error) {
 	a.queue, a.candidates, a.names = a.queue[:0], a.candidates[:0], a.names[:0]
-	// The first rounds are short, because there is no useful distance limit yet.
-	for range min(a.remainingLeaves(), roundLeaves, 2+a.scanned) {
+	for range n {
 		leaf, err := leaves.next()
 		if leaf == nil {
 			return false, err
 		}
-		a.scanned++
-		err = a.scanNode(leaf, a.limit(), func(name []byte, estimate, margin float64) {
-			a.queue.push(ranked{estimate, uint64(len(a.candidates))})
-			a.candidates = append(a.candidates, candidate{len(a.names), len(a.names) + len(name), a.scanned, estimate - margin})
-			a.names = append(a.names, name...)
+		limit, lowest, nearest := a.limit(), math.Inf(1), math.Inf(1)
+		err = a.scanNode(leaf, func(name []byte, estimate, margin float64) float64 {
+			if estimate-margin < lowest {
+				lowest, nearest = estimate-margin, estimate
+			}
+			if estimate-margin <= limit {
+				a.queue.push(ranked{estimate, uint64(len(a.candidates))})
+				a.candidates = append(a.candidates, candidate{len(a.names), len(a.names) + len(name), estimate - margin})
+				a.names = append(a.names, name...)
+			}
+			return max(limit, lowest)
 		})
+		shell := a.query.Shell(leaf.centroid, vector.UnitRadii(leaf.centroid), 0)
+		a.shells = append(a.shells, shell)
+		a.model.Observe(nearest, shell.Alignment(nearest))
 		if err != nil || len(a.names) >= roundBytes {
 			return true, err
 		}
@@ -130,8 +153,9 @@ func (a *approximation) scanLeaves(leaves *level) (more bool, err error) {
 	return true, nil
 }
 
+// readCandidates reads all queued elements that their codes do not rule out.
 func (a *approximation) readCandidates() error {
-	for misses := 0; len(a.queue) > 0 && misses < a.maxMisses && a.budget > 0 && !a.best.overflows(); {
+	for len(a.queue) > 0 && a.budget > 0 && !a.best.overflows() {
 		c := a.candidates[a.queue.pop().ref]
 		if c.lowest > a.limit() {
 			continue
@@ -142,12 +166,7 @@ func (a *approximation) readCandidates() error {
 			return err
 		}
 		a.budget--
-		switch near, accepted := a.best.offer(name, e); {
-		case !near:
-			misses++
-		case accepted || !a.best.full(): // so a selective filter cannot end the search
-			a.lastHit = max(a.lastHit, c.leaf)
-		}
+		a.best.offer(name, e)
 	}
 	return nil
 }

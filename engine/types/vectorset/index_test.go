@@ -27,7 +27,9 @@ type model struct {
 	key     engine.Key
 	config  Config
 	topics  [][]float32
+	source  func() []float32 // replaces the topics if it is set
 	vectors map[string]Element
+	queries int // for each recall; 0 means a few
 }
 
 func newModel(t *testing.T, q Quantization, dim int) *model {
@@ -47,6 +49,9 @@ func (m *model) newTopics() {
 }
 
 func (m *model) vector() []float32 {
+	if m.source != nil {
+		return m.source()
+	}
 	v := randomVector(m.rng, m.config.Dim)
 	for i, x := range m.topics[m.rng.IntN(len(m.topics))] {
 		v[i] = x + v[i]/2
@@ -115,7 +120,7 @@ func (m *model) recall(q Query) float64 {
 	m.t.Helper()
 	q.Count, q.Epsilon = cmp.Or(q.Count, 10), cmp.Or(q.Epsilon, 1)
 	found, wanted := 0, 0
-	for i := 0; i < 10 || wanted < 100 && i < 150; i++ { // a small sample would depend on the seed
+	for i := 0; i < cmp.Or(m.queries, 10) || wanted < 100 && i < 150; i++ { // a small sample would depend on the seed
 		q.Target, _ = m.config.Quantize(m.vector())
 		distance, want := m.config.distanceTo(q.Target), []float32(nil)
 		for _, e := range m.vectors {

@@ -35,9 +35,10 @@ func (s *Set) newProbe(v []float32, effort float64) *probe {
 	return &probe{s, query, vector.NewScanner(query, deviations+min(math.Log2(max(effort, 1))/2, 2)), s.newGroup()}
 }
 
-// scanNode calls fn for the entries of a node whose distance may be at most limit, with the
-// estimated distance and its margin of error. The name is valid during the call.
-func (p *probe) scanNode(n *node, limit float64, fn func(name []byte, estimate, margin float64)) error {
+// scanNode calls fn for the entries of a node, with the estimated distance and its margin of error.
+// It skips those that are beyond the limit that fn last returned. The name is valid only in fn.
+func (p *probe) scanNode(n *node, fn func(name []byte, estimate, margin float64) (limit float64)) error {
+	limit := math.Inf(1)
 	for i := range n.pages {
 		pg, err := p.peekPage(n, i)
 		if err != nil {
@@ -45,7 +46,7 @@ func (p *probe) scanNode(n *node, limit float64, fn func(name []byte, estimate, 
 		}
 		pg.expand(p.group)
 		p.scanner.Scan(n.centroid, p.group, pg.n, limit, func(i uint32, estimate, margin float64) float64 {
-			fn(pg.name(int(i)), estimate, margin)
+			limit = fn(pg.name(int(i)), estimate, margin)
 			return limit
 		})
 	}
@@ -111,9 +112,10 @@ func (l *level) openParent() error {
 		return err
 	}
 	l.opened++
-	return l.scanNode(parent, math.Inf(1), func(name []byte, estimate, margin float64) {
+	return l.scanNode(parent, func(name []byte, estimate, margin float64) float64 {
 		id, _ := decodeID(name) // no node has the id 0, so reading it reports the corruption
 		l.coarse.push(ranked{estimate - margin, id})
+		return math.Inf(1)
 	})
 }
 

@@ -132,15 +132,14 @@ func (c *collector) limit() float64 {
 	return 2 * c.Epsilon
 }
 
-// offer considers an element as a match. It reports whether the element is near enough, and whether
-// it also passed the filter and was added.
-func (c *collector) offer(name []byte, e Element) (near, accepted bool) {
+// offer considers an element as a match.
+func (c *collector) offer(name []byte, e Element) {
 	m, full := Match{Name: name, distance: c.distance(e)}, c.full()
 	if float64(m.distance) > c.limit() || full && compareMatches(m, c.matches[0]) > 0 {
-		return false, false
+		return
 	}
 	if c.Accept != nil && !c.Accept(name, e.Attributes) {
-		return true, false
+		return
 	}
 	if m.Name = bytes.Clone(name); c.WithAttributes {
 		m.Attributes = bytes.Clone(e.Attributes)
@@ -155,7 +154,6 @@ func (c *collector) offer(name []byte, e Element) (near, accepted bool) {
 	if c.size > c.charged {
 		c.err, c.charged = c.txn.Charge(c.size-c.charged), c.size
 	}
-	return true, true
 }
 
 // distanceTo returns a function that computes the cosine distance of an element from the target.

@@ -1,0 +1,170 @@
+package ann
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/RoaringBitmap/roaring/v2"
+
+	"github.com/cairndb/cairn/engine/search/vector"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
+	"github.com/cairndb/cairn/tools/vectortest"
+)
+
+// corpus is a list of vectors, and queries with their distances to each of them.
+type corpus struct {
+	config    Config
+	vectors   [][]float32
+	queries   [][]float32
+	distances [][]float32 // by query
+}
+
+func newCorpus(c Config, vectors, queries [][]float32) *corpus {
+	d := &corpus{config: c, vectors: vectors, queries: queries}
+	for _, q := range queries {
+		distances := make([]float32, len(vectors))
+		for i, v := range vectors {
+			distances[i] = vector.Distance(c.Metric, q, v)
+		}
+		d.distances = append(d.distances, distances)
+	}
+	return d
+}
+
+// run is a source whose documents are consecutive vectors of a corpus.
+type run struct {
+	source   Source
+	first, n int
+}
+
+// memories adds the vectors to memory segments, each of which gets a share of them. Like a restart,
+// every third one starts without the previous origins.
+func (d *corpus) memories(shares ...float64) (runs []run) {
+	var origins *Origins
+	first := 0
+	for i, share := range shares {
+		if i%3 == 0 {
+			origins = new(Origins)
+		}
+		m, n := NewMemory(d.config), int(share*float64(len(d.vectors)))
+		m.ShareOrigins(origins)
+		for doc, v := range d.vectors[first : first+n] {
+			m.Add(uint32(doc), v)
+		}
+		runs, first = append(runs, run{m.Snapshot(), first, n}), first+n
+	}
+	return runs
+}
+
+// write merges consecutive runs into a disk segment.
+func (d *corpus) write(t testing.TB, runs ...run) run {
+	t.Helper()
+	out := run{first: runs[0].first}
+	var inputs []Input
+	for _, r := range runs {
+		remap := make([]uint32, r.n)
+		for i := range remap {
+			remap[i] = uint32(out.n + i)
+		}
+		inputs, out.n = append(inputs, Input{r.source, remap}), out.n+r.n
+	}
+	out.source, _ = write(t, d.config, inputs, 16<<20)
+	return out
+}
+
+// grown returns a large segment that has been merged twice, two small ones, and a memory segment.
+func (d *corpus) grown(t testing.TB) []run {
+	t.Helper()
+	m := d.memories(0.2, 0.2, 0.2, 0.15, 0.14, 0.1, 0.01)
+	large := d.write(t, d.write(t, m[0], m[1]), d.write(t, m[2], m[3]))
+	return []run{large, d.write(t, m[4]), d.write(t, m[5]), m[6]}
+}
+
+// recall returns the share of the 10 nearest allowed vectors that the queries find by partitions,
+// and the mean number of documents that they read.
+func (d *corpus) recall(t testing.TB, runs []run, allowed func(i int) bool) (recall float64, reads int) {
+	t.Helper()
+	const k = 10
+	parts := make([]Part, len(runs))
+	var members []int
+	for i, r := range runs {
+		parts[i] = Part{r.source, roaring.New()}
+		for doc := range r.n {
+			if allowed(r.first + doc) {
+				parts[i].Allowed.Add(uint32(doc))
+				members = append(members, r.first+doc)
+			}
+		}
+	}
+	found := 0
+	for q, distances := range d.distances {
+		truth := newCutoff(k, infinity)
+		for _, i := range members {
+			truth.add(ref(i), distances[i])
+		}
+		got, err := Search(t.Context(), d.config, parts, Request{
+			Vector: d.queries[q], K: k, Filtered: true, Policy: Batches,
+			Exact: func(part int, doc uint32) (float32, bool, error) {
+				reads++
+				return distances[runs[part].first+int(doc)], true, nil
+			},
+		})
+		if err != nil || len(got) < k {
+			t.Fatalf("got %d results and the error %v", len(got), err)
+		}
+		found += len(slices.DeleteFunc(got[:k], func(n Neighbor) bool { return n.Distance > truth.limit }))
+	}
+	return float64(found) / float64(k*len(d.queries)), reads / len(d.queries)
+}
+
+// liveness selects the allowed vectors. To this package, a dead document is like a filtered one.
+type liveness struct {
+	name    string
+	allowed func(i int) bool
+}
+
+func (d *corpus) livenesses(rng *rand.Rand) []liveness {
+	var firsts []float32
+	for _, v := range d.vectors {
+		firsts = append(firsts, v[0])
+	}
+	slices.Sort(firsts)
+	return []liveness{
+		{"all", func(int) bool { return true }},
+		{"updated", func(i int) bool { return i > len(d.vectors)/2 || rng.IntN(4) == 0 }},
+		{"mostly deleted", func(int) bool { return rng.IntN(10) == 0 }},
+		{"correlated filter", func(i int) bool { return d.vectors[i][0] >= firsts[len(firsts)*4/5] }},
+	}
+}
+
+// TestRecallMatrix checks the default recall on data that the search was not designed around.
+func TestRecallMatrix(t *testing.T) {
+	seeds.SkipSequential(t)
+	lowest, cell := 1.0, 0
+	for _, dim := range soak.Size([]int{2, 24}, []int{2, 3, 8, 48, 128, 768, 1536}) {
+		for _, kind := range vectortest.Kinds {
+			cell++
+			for _, m := range soak.Size(metrics[cell%3:][:1], metrics) {
+				t.Run(fmt.Sprintf("%d/%s/%v", dim, kind.Name, m), func(t *testing.T) {
+					rng := newRand(t)
+					n := soak.Size(10_000, min(60_000, int(400_000/math.Sqrt(float64(dim)))))
+					vectors, queries := kind.Generate(rng, dim, n, soak.Size(30, 60))
+					d := newCorpus(Config{Dim: dim, Metric: m, Seed: rng.Uint64()}, vectors, queries)
+					for state, runs := range [][]run{{d.write(t, d.memories(1)...)}, d.grown(t)} {
+						for _, l := range d.livenesses(rng) {
+							recall, _ := d.recall(t, runs, l.allowed)
+							if lowest = min(lowest, recall); recall < 0.95 {
+								t.Errorf("%s, %s: recall is %.3f", []string{"fresh", "grown"}[state], l.name, recall)
+							}
+						}
+					}
+				})
+			}
+		}
+	}
+	t.Logf("the lowest recall is %.3f", lowest)
+}
