@@ -81,7 +81,9 @@ func (m *Model) Fit(limit float64) Fit {
 	for _, a := range upper {
 		squares += (a - upper[0]) * (a - upper[0])
 	}
-	deviation := max(math.Sqrt(squares/float64(len(upper)-1)), 1e-3)
+	// As in Student's distribution, an estimate from few observations needs a wider tail.
+	degrees := float64(len(upper) - 1)
+	deviation := max(math.Sqrt(squares/degrees)*(1+2/degrees), 1e-3)
 	return Fit{
 		median: upper[0], perStep: deviation / stepsPerDeviation,
 		// Neighbors come in groups, so an omitted partition may hold as many as a scanned one.

@@ -12,8 +12,8 @@ import (
 
 const (
 	// deviations is the margin of error allowed for the estimate of a code, in standard deviations.
-	// It rules out a neighbor with a probability of at most 0.6%.
-	deviations = 2.5
+	// It rules out a neighbor with a probability of at most 0.14%.
+	deviations = 3
 	// Copies are prefetched in batches of rescoreBatch.
 	rescoreBatch = 24
 

@@ -154,14 +154,17 @@ func TestRecallMatrix(t *testing.T) {
 					n := soak.Size(10_000, min(60_000, int(400_000/math.Sqrt(float64(dim)))))
 					vectors, queries := kind.Generate(rng, dim, n, soak.Size(30, 60))
 					d := newCorpus(Config{Dim: dim, Metric: m, Seed: rng.Uint64()}, vectors, queries)
+					least := 1.0
 					for state, runs := range [][]run{{d.write(t, d.memories(1)...)}, d.grown(t)} {
 						for _, l := range d.livenesses(rng) {
 							recall, _ := d.recall(t, runs, l.allowed)
-							if lowest = min(lowest, recall); recall < 0.95 {
+							if least = min(least, recall); recall < 0.95 {
 								t.Errorf("%s, %s: recall is %.3f", []string{"fresh", "grown"}[state], l.name, recall)
 							}
 						}
 					}
+					t.Logf("the lowest recall is %.3f", least)
+					lowest = min(lowest, least)
 				})
 			}
 		}

@@ -68,12 +68,12 @@ func TestCentroidsAndMasksAreEvictable(t *testing.T) {
 		n.must(err)
 		return candidates
 	}
-	want, loaded := query(), n.m.cache.Stats()
+	want, loaded, misses := query(), n.m.cache.Stats(), n.m.Stats().CodeMisses
 	if query(); len(want) == 0 || loaded.Bytes == 0 || n.m.Stats().CacheMisses != loaded.Misses {
 		t.Fatalf("got %v, and %+v after %+v", want, n.m.cache.Stats(), loaded)
 	}
-	if s := n.m.Stats(); s.CodeBytes == 0 || s.CodeMisses != 1 {
-		t.Errorf("two queries of one partition left %d bytes of codes after %d misses", s.CodeBytes, s.CodeMisses)
+	if s := n.m.Stats(); s.CodeBytes == 0 || misses == 0 || s.CodeMisses != misses {
+		t.Errorf("two equal queries left %d bytes of codes after %d and %d misses", s.CodeBytes, misses, s.CodeMisses)
 	}
 	n.m.memory.Store(64)
 	poll.Within(t, "eviction", testTimeout, func() bool { return n.m.cache.Stats().Bytes == 0 })

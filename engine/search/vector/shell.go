@@ -46,7 +46,7 @@ func (q *Query) Shell(centroid Copy, r Radii, drift float64) Shell {
 	length, cosine := centroid.length(), q.cosine(centroid)
 	blur := copyDeviation*length + drift
 	if q.metric == IP {
-		return Shell{q.shift + q.distance(length, cosine), q.length, Radii{Inner: -1, Outer: r.Outer + blur}}
+		return Shell{q.shift + q.distance(length, cosine), q.length, Radii{-1, r.Median, r.Outer + blur}}
 	}
 	factor := q.factor
 	if q.metric == Cosine {
@@ -58,12 +58,16 @@ func (q *Query) Shell(centroid Copy, r Radii, drift float64) Shell {
 }
 
 // Alignment returns how precisely a typical vector must point at the query, as seen from the
-// centroid, to be within the given distance of it. The result is the cosine of that angle. It
-// exceeds 1 only if no vector at all can be that near. It is never NaN.
+// centroid, to be within the given distance of it. The result rises with the cosine of that angle.
+// It exceeds 1 only if no vector at all can be that near. It is never NaN.
 func (s *Shell) Alignment(distance float64) float64 {
 	gap := s.Center - distance
 	if s.radii.Inner < 0 {
-		return gap / (s.reach*s.radii.Outer + tiny)
+		// The best vector is rarely the outermost one, but usually beyond the median.
+		if gap > s.reach*s.radii.Outer {
+			return math.Inf(1)
+		}
+		return gap / (s.reach*(s.radii.Median+s.radii.Outer) + tiny)
 	}
 	// The median predicts better than the inner radius, which depends on a single vector.
 	if cosine := s.leastCosine(gap, s.radii.Median); cosine <= 1 {
