@@ -28,7 +28,7 @@ const (
 	cachedLengths
 	cachedLiveLength
 	cachedClasses
-	cachedTerms // a *termArray, or the cost so far of not having one
+	cachedTerms // a *termArray, uncopied, or the cost so far of having no array
 )
 
 type cacheKey struct {

@@ -10,11 +10,18 @@ import (
 // A pattern without a prefix visits all parts of a dictionary, which is several times faster in an
 // array than in the segment's tables. Copying the terms costs about as much as a few such queries.
 // They are therefore copied only once the queries since the last eviction have cost that much, so
-// that a cache that is too small at most doubles the work.
+// that a cache that is too small increases the work only by a small factor.
 const (
-	seekCost        = 10 // in terms that are read in order
-	cachedTermBytes = 16 // estimates the memory of a term
+	seekCost        = 16 // in terms that are read in order
+	cachedTermBytes = 14 // estimates the memory of a term
 )
+
+// fieldTerms estimates the number of terms that a pattern visits in a field of p. The statistics
+// include stems and all other fields.
+func (p *part) fieldTerms() uint64 { return p.Reader.Stats().Terms / 2 }
+
+// uncopied is the cache entry of a field whose terms are too large for the cache.
+type uncopied struct{}
 
 // termArray holds the terms of a field from some term onward. It is immutable.
 type termArray struct {
@@ -32,26 +39,33 @@ func (m *Matches) fullDictionary(p *part, field int, from string, stored segment
 		return stored
 	}
 	key := cacheKey{kind: cachedTerms, number: field}
-	entry := m.c.Cache.get(p, key)
-	spent, _ := entry.(uint64)
-	if spent > p.Reader.Stats().Terms && m.termsFitCache() {
-		if a := m.copyTerms(p, field, from); a != nil {
-			m.c.Cache.put(p, key, a, int64(len(a.text)+4*len(a.starts)))
-			entry = a
-		}
-		spent = 0
+	var spent uint64
+	switch entry := m.c.Cache.get(p, key).(type) {
+	case *termArray:
+		return &arrayDictionary{Dictionary: stored, terms: entry}
+	case uncopied:
+		return stored
+	case uint64:
+		spent = entry
 	}
-	if a, ok := entry.(*termArray); ok {
+	if spent <= p.fieldTerms() || !m.termsFitCache() {
+		return &meteredDictionary{stored, spent, func(spent uint64) { m.c.Cache.put(p, key, spent, 0) }}
+	}
+	if a := m.copyTerms(p, field, from); a != nil {
+		m.c.Cache.put(p, key, a, int64(len(a.text)+4*len(a.starts)))
 		return &arrayDictionary{Dictionary: stored, terms: a}
 	}
-	return &meteredDictionary{stored, spent, func(spent uint64) { m.c.Cache.put(p, key, spent, 0) }}
+	if m.err == nil {
+		m.c.Cache.put(p, key, uncopied{}, 0)
+	}
+	return stored
 }
 
 // termsFitCache reports whether the terms of all segments would fill at most half of the cache.
 func (m *Matches) termsFitCache() bool {
 	var terms uint64
 	for _, p := range m.parts {
-		terms += p.Reader.Stats().Terms
+		terms += p.fieldTerms()
 	}
 	return int64(terms)*cachedTermBytes <= m.c.Cache.limit()/2
 }

@@ -102,3 +102,19 @@ func TestFrequentPatternsUseCachedTerms(t *testing.T) {
 		t.Errorf("the cache holds %d bytes, which is less than the terms", f.cache.Bytes())
 	}
 }
+
+func TestTermsTooLargeForCache(t *testing.T) {
+	t.Parallel()
+	f := declare(t, "SCHEMA g TAG")
+	f.cache = plan.NewCache(func() int64 { return 8 << 10 })
+	for i := range 50 {
+		f.write("HSET", "k"+strconv.Itoa(i), "g", strings.Repeat("x", 100)+strconv.Itoa(i))
+	}
+	f.flush()
+	for range 4 {
+		f.check(top10("@g:{*x7}"))
+	}
+	if f.cache.Bytes() > 1<<10 {
+		t.Errorf("the cache holds %d bytes", f.cache.Bytes())
+	}
+}
