@@ -100,7 +100,7 @@ func (m *Matches) chunkClasses(p *part, all, matches *roaring.Bitmap, fields []i
 	for _, p := range m.parts {
 		docs += int64(p.Reader.Docs())
 	}
-	// If the cache can't hold the classes of all chunks, each query would compute all of them again.
+	// If the cache can't hold the classes of all chunks, each query would compute them again.
 	if !p.cacheable() || minCachedShare*matches.GetCardinality() < all.GetCardinality() || 4*docs > m.c.Cache.limit() {
 		return m.classify(p, matches, fields)
 	}

@@ -39,8 +39,8 @@ func (b *Built) Discard() {
 // live. If a key is live more than once, the last version of the last part wins.
 //
 // Build needs 10 bytes of memory for each document, a few MiB of buffers, and up to memory bytes
-// for sorting values or clustering vectors. It calls pause, which may be nil, between steps of about
-// a millisecond, and fails with its error.
+// for sorting values or clustering vectors. It calls pause, which may be nil, between steps of
+// about a millisecond, and fails with its error.
 func (db *DB) Build(id uint64, s *schema.Schema, parts []Part, memory int, pause func() error) (*Built, error) {
 	if err := db.enterToWrite(); err != nil {
 		return nil, err
