@@ -19,11 +19,11 @@ var searchDirectives = []*Directive{
 	number("search-default-dialect", "1", 1, 4, Hot).
 		doc(topicSearch, "The default `DIALECT` of a query"),
 	number("search-max-search-results", "1000000", -1, maxLong, Hot).
-		doc(topicSearch, "The maximum number of results of `FT.SEARCH`, including those that `LIMIT` skips. 0 or -1 means unlimited"),
+		doc(topicSearch, "The maximum rank of a result of `FT.SEARCH`. 0 or -1 means unlimited"),
 	number("search-max-aggregate-results", "2147483648", -1, maxLong, Hot).
 		doc(topicSearch, "The maximum number of rows of `FT.AGGREGATE`. 0 or -1 means unlimited"),
 	number("search-max-prefix-expansions", "200", 1, maxLong, Hot).
-		doc(topicSearch, "The number of words that a prefix, wildcard or fuzzy term scores separately. More words score as one"),
+		doc(topicSearch, "The number of words that a prefix, wildcard or fuzzy term scores separately"),
 	number("search-min-prefix", "2", 1, maxLong, Hot).
 		doc(topicSearch, "The minimum number of bytes in a prefix, suffix or infix term"),
 }
