@@ -278,7 +278,7 @@ func (s *Service) putChange(a *attachment, t *engine.Txn, ch *change) ([]index.E
 }
 
 // maxDefinitionBytes limits an index's schema and synonyms. Every node holds them in memory, and
-// each change distributes all of them.
+// each change writes and distributes all of them.
 const maxDefinitionBytes = 16 << 20
 
 var errDefinitionTooLarge = fmt.Errorf("ERR the schema and synonyms of the index exceed %d bytes", maxDefinitionBytes)
