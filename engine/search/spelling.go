@@ -196,7 +196,7 @@ func (x *run) similarTerms(ctx context.Context, fields []int, f text.Fuzzy) (map
 
 // eachSimilar calls fn for the words of a field that f matches, until it fails. skipper may be nil.
 func eachSimilar(ctx context.Context, r segment.Reader, field int, f text.Fuzzy, skipper *text.Skipper, fn func(term string) error) error {
-	terms, err := r.Dictionary(field)
+	terms, err := segment.OpenDictionary(r, field)
 	if err != nil {
 		return err
 	}

@@ -72,7 +72,7 @@ func (m *Matches) termsFitCache() bool {
 
 // copyTerms returns nil if the terms are too large for the cache, or after an error.
 func (m *Matches) copyTerms(p *part, field int, from string) *termArray {
-	terms, err := p.Reader.Dictionary(field)
+	terms, err := segment.OpenDictionary(p.Reader, field)
 	if err != nil {
 		m.fail(err)
 		return nil

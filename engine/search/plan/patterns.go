@@ -71,7 +71,7 @@ func (m *Matches) eachTerm(p *part, q *query.Pattern, field int, fn func(term st
 	if from == "" && m.isText(q.Fields) {
 		from = string(schema.StemPrefix[0] + 1)
 	}
-	terms, err := p.Reader.Dictionary(field)
+	terms, err := segment.OpenDictionary(p.Reader, field)
 	if err != nil {
 		m.fail(err)
 		return

@@ -2,6 +2,7 @@ package segment
 
 import (
 	"cmp"
+	"strings"
 	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -24,8 +25,45 @@ type Dictionary interface {
 	Close() error
 }
 
-// Dictionary implements Reader.
-func (d *Disk) Dictionary(field int) (Dictionary, error) {
+// OpenDictionary returns a new cursor over the terms of a field. Unlike Reader.Terms, it can skip
+// terms, and reads their postings without a lookup.
+func OpenDictionary(r Reader, field int) (Dictionary, error) {
+	if r, ok := r.(interface{ dictionary(int) (Dictionary, error) }); ok {
+		return r.dictionary(field)
+	}
+	return &lookupDictionary{reader: r, field: field}, nil
+}
+
+// lookupDictionary serves a Reader of another package, with a lookup for each step.
+type lookupDictionary struct {
+	reader Reader
+	field  int
+	term   string
+	err    error
+}
+
+func (d *lookupDictionary) Seek(from []byte) (found bool) {
+	if d.err == nil {
+		d.err = d.reader.Terms(d.field, string(from), func(term string, _ int) bool {
+			d.term, found = strings.Clone(term), true
+			return false
+		})
+	}
+	return found && d.err == nil
+}
+
+func (d *lookupDictionary) Next() bool   { return d.Seek([]byte(d.term + "\x00")) }
+func (d *lookupDictionary) Term() string { return d.term }
+func (d *lookupDictionary) Close() error { return d.err }
+
+func (d *lookupDictionary) Postings() (p Postings) {
+	if d.err == nil {
+		p, d.err = d.reader.Postings(d.field, d.term)
+	}
+	return p
+}
+
+func (d *Disk) dictionary(field int) (Dictionary, error) {
 	prefix := fieldKey(d.id, termKind, field, "")
 	it, err := d.db.newIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: fieldKey(d.id, termKind, field+1, "")})
 	if err != nil {
@@ -75,7 +113,7 @@ func (c *diskDictionary) Close() error {
 	return c.err
 }
 
-func (s *snapshot) Dictionary(field int) (Dictionary, error) {
+func (s *snapshot) dictionary(field int) (Dictionary, error) {
 	c := &memoryDictionary{s: s}
 	c.old, c.recent = s.sortedTerms(field)
 	return c, nil

@@ -252,7 +252,11 @@ func (m model) checkTerms(t *testing.T, r *rand.Rand, field int, stats *Stats) {
 }
 
 func (m model) checkDictionary(t *testing.T, r *rand.Rand, field int, lists map[string][]uint32) {
-	terms, c := slices.Sorted(maps.Keys(lists)), must(m.Dictionary(field))
+	reader := m.Reader
+	if r.IntN(4) == 0 {
+		reader = m // like a Reader of another package
+	}
+	terms, c := slices.Sorted(maps.Keys(lists)), must(OpenDictionary(reader, field))
 	for ok := c.Seek(nil); ok || len(terms) > 0; {
 		if !ok || len(terms) == 0 || c.Term() != terms[0] {
 			t.Fatalf("Dictionary: found a term: %t; the remaining terms are %q", ok, terms)

@@ -79,9 +79,6 @@ type Reader interface {
 	// Terms calls fn for the terms that are not less than from, in ascending order, until it
 	// returns false. fn may use the Reader.
 	Terms(field int, from string, fn func(term string, docs int) bool) error
-	// Dictionary returns a new cursor over the terms of a field. Unlike Terms, it can skip terms,
-	// and reads their postings without a lookup.
-	Dictionary(field int) (Dictionary, error)
 	// Postings returns an iterator over the documents that have a term, or nil if there are none.
 	Postings(field int, term string) (Postings, error)
 	// Range returns the documents with any value from lo to hi, inclusive.
