@@ -98,6 +98,9 @@ func (m *Manager) capture(t *engine.Txn, l *lag) (*View, *wal.Hold) {
 		return m.newView(l.d, nil), nil
 	}
 	l.slots, l.backfill, l.expiry = ix.stale.Clone(), ix.unverified.Clone(), ix.expiry
+	if ix.previous != nil && !m.mayUsePrevious(ix) { // the index was complete before FT.ALTER
+		l.slots = ix.unverified.Clone()
+	}
 	for _, key := range ix.queue.first(maxLockedKeys + 1) {
 		l.names[key] = struct{}{}
 	}

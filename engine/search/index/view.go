@@ -2,6 +2,7 @@ package index
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -144,9 +145,10 @@ func (r *request) ready() bool {
 
 // mayUsePrevious reports whether the generation before FT.ALTER may serve queries. If the new one
 // is stale, it may already have been reported as built. The old one then shows an earlier state,
-// which only a replica may return. The caller must hold mu.
+// which only a replica may return. After an upgrade, both can have the same definition, and the old
+// one is then as good. The caller must hold mu.
 func (m *Manager) mayUsePrevious(ix *index) bool {
-	return ix.previous != nil && (ix.stale.IsEmpty() || m.store.Following())
+	return ix.previous != nil && (ix.stale.IsEmpty() || m.store.Following() || slices.Equal(ix.args, ix.previous.args))
 }
 
 // Backfilling reports whether an index has unverified slots, or has not been opened yet.

@@ -353,7 +353,8 @@ func (s *Service) modifiedIndex(catalog *index.Manager, ch *change, old Definiti
 		if err != nil {
 			return nil, err
 		}
-		next.Args, next.Synonyms = sc.Args(), old.Entry.Synonyms
+		// Earlier releases recognize an extension only if the stored arguments are its prefix.
+		next.Args, next.Synonyms = slices.Concat(old.Entry.Args, sc.Args()[len(old.Schema.Args()):]), old.Entry.Synonyms
 	case updateSynonyms:
 		next.Args, next.Synonyms = old.Entry.Args, map[string][]string{}
 		maps.Copy(next.Synonyms, old.Entry.Synonyms)
