@@ -19,7 +19,7 @@ const (
 	// minSamples is the number of observations that a fit needs by default.
 	minSamples = 12
 
-	// The probabilities are tabulated in Steps steps, stepsPerDeviation for each standard deviation.
+	// Steps is the number of tabulated probabilities, which cover eight standard deviations.
 	Steps             = 8*stepsPerDeviation + 1
 	stepsPerDeviation = 8
 )

@@ -71,9 +71,6 @@ func (l *LeftOut) fail(description, key string) {
 	}
 }
 
-// remark adds a line about an omission that is not a failure.
-func (l *LeftOut) remark(text string) { l.addRemark(text, false) }
-
 // failWith counts a failure that has its own line.
 func (l *LeftOut) failWith(text string) {
 	l.Failed++
