@@ -26,7 +26,7 @@ check test test-binary test-packages chart lint lint-go lint-source race soak ex
 .PHONY: help build run cluster check test test-binary test-packages soak lint lint-source lint-go lint-js generate notices packages chart race race-all bench bench-cold bench-scale bench-cache bench-cluster crash torture explore fuzz demo-data clean FORCE
 
 help: ## list the targets
-	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 12
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-15s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: bin/cairn ## build bin/cairn
 
@@ -101,6 +101,8 @@ ACTIONLINT_VERSION = 1.7.12
 ACTIONLINT_DIR = $(CACHE)/actionlint-$(ACTIONLINT_VERSION)
 GOVULNCHECK_VERSION = 1.11.0
 ESLINT_DIR := $(CACHE)/eslint-$(firstword $(shell cksum < tools/lint/package-lock.json))
+# $(call escape,PATH) makes a single target of a path that contains spaces.
+escape = $(subst $() ,\ ,$(1))
 MODULES = . $(dir $(wildcard tools/*/go.mod))
 
 lint: lint-go lint-js lint-actions ## run lint-go, lint-js and lint-actions
@@ -109,44 +111,44 @@ lint: lint-go lint-js lint-actions ## run lint-go, lint-js and lint-actions
 # would look for the nolint directives in the other checkout. LINT_DIR can name a copy of this one.
 LINT_DIR = $(CURDIR)
 lint-go: export GOLANGCI_LINT_CACHE = $(LINT_DIR)/bin/.lint-cache
-lint-go: lint-source $(GOLANGCI_DIR)/bin/golangci-lint ## run gofmt, the architecture checks and golangci-lint
-	@status=0; for m in $(MODULES); do echo "golangci-lint $$m"; (cd '$(LINT_DIR)'/$$m && $(GOLANGCI_DIR)/bin/golangci-lint run ./...) || status=1; done; exit $$status
+lint-go: lint-source $(call escape,$(GOLANGCI_DIR))/bin/golangci-lint ## run gofmt, the architecture checks and golangci-lint
+	@status=0; for m in $(MODULES); do echo "golangci-lint $$m"; (cd '$(LINT_DIR)'/$$m && '$(GOLANGCI_DIR)'/bin/golangci-lint run ./...) || status=1; done; exit $$status
 
 lint-source:
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "gofmt needed: $$unformatted"; exit 1; }
 	@$(TESTRUN) -- $(TEST_FLAGS) ./tools/archtest
 
-lint-js: $(ESLINT_DIR)/node_modules/.bin/eslint ## run ESLint on the console and the Node.js tests (needs Node.js 20.19 or later)
-	NODE_PATH=$(ESLINT_DIR)/node_modules $< --config tools/lint/eslint.config.cjs --max-warnings 0 cmd tools
+lint-js: $(call escape,$(ESLINT_DIR))/node_modules/.bin/eslint ## run ESLint on the console and the Node.js tests (needs Node.js 20.19 or later)
+	NODE_PATH='$(ESLINT_DIR)/node_modules' '$<' --config tools/lint/eslint.config.cjs --max-warnings 0 cmd tools
 
 .PHONY: lint-actions vulncheck
 # The optional checkers are off, so that the result does not depend on which ones are installed.
-lint-actions: $(ACTIONLINT_DIR)/bin/actionlint ## run actionlint on the GitHub Actions workflows
-	$< -shellcheck= -pyflakes= .github/workflows/*.yml
+lint-actions: $(call escape,$(ACTIONLINT_DIR))/bin/actionlint ## run actionlint on the GitHub Actions workflows
+	'$<' -shellcheck= -pyflakes= .github/workflows/*.yml
 
 vulncheck: ## check the program and the library against the Go vulnerability database (needs network access)
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v$(GOVULNCHECK_VERSION) ./cmd/cairn ./engine/...
 
-$(ACTIONLINT_DIR)/bin/actionlint:
+$(call escape,$(ACTIONLINT_DIR))/bin/actionlint:
 ifneq ($(shell command -v micromamba),)
-	micromamba create -y -q -p $(ACTIONLINT_DIR) -c conda-forge actionlint=$(ACTIONLINT_VERSION)
+	micromamba create -y -q -p '$(ACTIONLINT_DIR)' -c conda-forge actionlint=$(ACTIONLINT_VERSION)
 else
-	GOBIN=$(@D) $(GO) install github.com/rhysd/actionlint/cmd/actionlint@v$(ACTIONLINT_VERSION)
+	GOBIN='$(ACTIONLINT_DIR)/bin' $(GO) install github.com/rhysd/actionlint/cmd/actionlint@v$(ACTIONLINT_VERSION)
 endif
 
 # conda-forge's build saves several minutes of compilation.
-$(GOLANGCI_DIR)/bin/golangci-lint:
+$(call escape,$(GOLANGCI_DIR))/bin/golangci-lint:
 ifneq ($(shell command -v micromamba),)
-	micromamba create -y -q -p $(GOLANGCI_DIR) -c conda-forge golangci-lint=$(GOLANGCI_VERSION)
+	micromamba create -y -q -p '$(GOLANGCI_DIR)' -c conda-forge golangci-lint=$(GOLANGCI_VERSION)
 else
-	GOBIN=$(@D) $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
+	GOBIN='$(GOLANGCI_DIR)/bin' $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
 endif
 
-$(ESLINT_DIR)/node_modules/.bin/eslint:
+$(call escape,$(ESLINT_DIR))/node_modules/.bin/eslint:
 	@command -v npm >/dev/null || { echo 'ESLint needs Node.js and npm. Install them, or run only "make lint-go".'; exit 1; }
-	mkdir -p $(ESLINT_DIR)
-	cp tools/lint/package.json tools/lint/package-lock.json $(ESLINT_DIR)
-	cd $(ESLINT_DIR) && npm ci --no-audit --no-fund --loglevel error
+	mkdir -p '$(ESLINT_DIR)'
+	cp tools/lint/package.json tools/lint/package-lock.json '$(ESLINT_DIR)'
+	cd '$(ESLINT_DIR)' && npm ci --no-audit --no-fund --loglevel error
 
 generate: notices ## regenerate the reference pages and THIRD-PARTY-NOTICES.txt
 	$(GO) run ./tools/gendocs
@@ -172,7 +174,7 @@ race: export GORACE = atexit_sleep_ms=0
 race: test-binary ## run the race detector on the concurrent packages and the program (needs a C compiler)
 	@export CGO_ENABLED=1; status=0; \
 	$(RACE_RUN) $(RACE_PACKAGES) || status=1; \
-	$(GO) build $(RACE_FLAGS) -o $(RACE_BINARY) ./cmd/cairn && CAIRN_BINARY=$(RACE_BINARY) GORACE='$(GORACE) halt_on_error=1' \
+	$(GO) build $(RACE_FLAGS) -o '$(RACE_BINARY)' ./cmd/cairn && CAIRN_BINARY='$(RACE_BINARY)' GORACE='$(GORACE) halt_on_error=1' \
 		$(RACE_RUN) '-run=^Test($(RACE_PROGRAM_TESTS)|$(RACE_SIMULATIONS)|CutIsExact|OptimisticLocking)$$' \
 		./cmd/cairn/internal/sim ./cmd/cairn ./server/handlers || status=1; \
 	exit $$status
