@@ -129,7 +129,8 @@ func (r *release) manage(kind string, info *nfpm.Info) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	name := packager.ConventionalFileName(info)
+	// GitHub would replace the tilde of a pre-release, and the name would not match SHA256SUMS.
+	name := strings.ReplaceAll(packager.ConventionalFileName(info), "~", ".")
 	f, err := os.Create(filepath.Join(r.out, name))
 	if err != nil {
 		return "", err

@@ -16,7 +16,11 @@ image=cairn_${number}_image.tar
 notes=$(awk -v number="$number" '$1 == "##" { found = $2 == number; next } found' ../CHANGELOG.md)
 [[ $notes ]] || fail "CHANGELOG.md has no section for $number"
 grep -qF "  $image" SHA256SUMS || fail "dist does not hold $VERSION; run \"make packages\""
-sha256sum --check --quiet SHA256SUMS
+if command -v shasum >/dev/null; then # macOS may lack sha256sum
+	shasum -a 256 --check --quiet SHA256SUMS
+else
+	sha256sum --check --quiet SHA256SUMS
+fi
 
 # dist can also hold the files of earlier builds.
 files=(SHA256SUMS)
@@ -31,4 +35,6 @@ if [[ ${IMAGE:-} ]]; then
 	fi
 	skopeo copy --all "oci-archive:$image" "docker://$IMAGE:$number"
 fi
-gh release create "$VERSION" --draft --verify-tag --title "Cairn $number" --notes-file - "${files[@]}" <<<"$notes"
+flags=(--draft --verify-tag)
+[[ $number != *-* ]] || flags+=(--prerelease)
+gh release create "$VERSION" "${flags[@]}" --title "Cairn $number" --notes-file - "${files[@]}" <<<"$notes"

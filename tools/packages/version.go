@@ -53,7 +53,7 @@ func identify(root, name string) (version, time.Time, error) {
 		return version{}, time.Time{}, fmt.Errorf("SOURCE_DATE_EPOCH: %w", err)
 	}
 	if name == "" {
-		if name, err = git(root, "describe", "--tags", "--always", "--dirty"); err != nil {
+		if name, err = git(root, "describe", "--tags", "--match", "v[0-9]*", "--always", "--dirty"); err != nil {
 			return version{}, time.Time{}, fmt.Errorf("failed to get the version from git; pass -version: %w", err)
 		}
 	}
@@ -61,9 +61,10 @@ func identify(root, name string) (version, time.Time, error) {
 	return newVersion(name, at), at, nil
 }
 
-// git runs git in the repository, which may belong to another user.
+// git runs git in the repository, which may belong to another user. With --git-dir, an unpacked
+// source archive does not use an enclosing repository.
 func git(root string, args ...string) (string, error) {
-	cmd := exec.Command("git", append([]string{"-c", "safe.directory=*"}, args...)...)
+	cmd := exec.Command("git", append([]string{"-c", "safe.directory=*", "--git-dir=.git"}, args...)...)
 	cmd.Dir = root
 	out, err := cmd.Output()
 	return strings.TrimSpace(string(out)), err
