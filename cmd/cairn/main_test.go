@@ -10,6 +10,7 @@ import (
 
 func TestMain(m *testing.M) {
 	buckettest.Credentials()
+	defer testnode.IsolateCache()()
 	// The tools that run in this process allocate gigabytes but retain little. The ballast, whose
 	// pages are never touched, makes garbage collections less frequent.
 	ballast := make([]byte, 64<<20)

@@ -3,6 +3,7 @@ package testnode
 import (
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -20,6 +21,25 @@ func init() {
 			os.Unsetenv(name)
 		}
 	}
+}
+
+// userCache is the user's cache directory before IsolateCache, or "" if HOME is not set.
+var userCache, _ = os.UserCacheDir()
+
+// IsolateCache gives this process and its children a temporary cache directory, so that cluster
+// commands neither read nor change the user's journals. Call it from TestMain. It has no effect on
+// macOS, where the directory depends only on HOME.
+func IsolateCache() (remove func()) {
+	dir, err := os.MkdirTemp("", "cairn-cache")
+	if err != nil {
+		panic(err)
+	}
+	// The default location of the build cache would move too.
+	if out, err := exec.Command("go", "env", "GOCACHE").Output(); err == nil {
+		os.Setenv("GOCACHE", strings.TrimSpace(string(out)))
+	}
+	os.Setenv("XDG_CACHE_HOME", dir)
+	return func() { os.RemoveAll(dir) }
 }
 
 // SocketPath returns an unused path for a Unix socket. The limit is 103 bytes on macOS and 107 on

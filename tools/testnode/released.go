@@ -123,8 +123,8 @@ func untar(r io.Reader, dir string) error {
 // build keeps the binary in the user's cache directory, because a release never changes and all
 // checkouts can share it.
 func (r Release) build() (string, error) {
-	cache, err := os.UserCacheDir()
-	if err != nil { // HOME is not set
+	cache := userCache
+	if cache == "" || os.MkdirAll(filepath.Join(cache, "cairn-ci"), 0o755) != nil { // no usable HOME
 		cache = filepath.Join(os.TempDir(), fmt.Sprintf("cache-%d", os.Getuid()))
 	}
 	path := filepath.Join(cache, "cairn-ci", "releases", string(r)+"-"+runtime.GOOS+"-"+runtime.GOARCH, "cairn")

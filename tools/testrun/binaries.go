@@ -18,6 +18,10 @@ func (r *runner) keepBinaries(dir string) (release func(), err error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
+	const writable = 2 // W_OK
+	if err := syscall.Access(dir, writable); err != nil {
+		return nil, &os.PathError{Op: "access", Path: dir, Err: err}
+	}
 	lock, err := os.Open(dir)
 	if err != nil {
 		return nil, err

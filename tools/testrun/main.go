@@ -84,11 +84,11 @@ func runTests(args []string, out io.Writer) (passed bool, err error) {
 		}
 	}
 	if *binaries != "" {
-		release, err := r.keepBinaries(*binaries)
-		if err != nil {
-			return false, err
+		if release, err := r.keepBinaries(*binaries); err != nil {
+			fmt.Fprintln(out, "testrun: failed to open the cache of test binaries; linking all of them:", err)
+		} else {
+			defer release()
 		}
-		defer release()
 	}
 	res, err := r.testInTurn(packages, strings.Fields(*alone))
 	if err != nil {

@@ -60,6 +60,7 @@ func TestRuns(t *testing.T) {
 			"alone", "-alone ./panics -- -run=TestPasses|TestPanics .", 1, map[string]int{"TestPasses": 1},
 			[]string{"FAILED sample/panics.TestPanics", "\n1 passed, 2 failed, 0 skipped\n"},
 		},
+		{"unusable cache", "-binaries /dev/null/tests -- -run=TestPasses .", 0, nil, []string{"linking all", "\n1 passed"}},
 		{"bad flag of go test", "-- -count=x .", 2, nil, []string{"testrun: go test: exit status 2"}},
 		{"bad retries", "-retries 2 -- .", 2, nil, []string{"must be 0 or 1"}},
 	} {
