@@ -48,8 +48,9 @@ func (s *Set) Del(slot uint16) { s[slot/64] &^= 1 << (slot % 64) }
 
 // AddRange adds the slots of r to the set.
 func (s *Set) AddRange(r Range) {
-	for slot := int(r.First); slot <= int(r.Last); slot++ {
-		s.Add(uint16(slot))
+	for slot := int(r.First); slot <= int(r.Last); slot = slot&^63 + 64 {
+		n := min(int(r.Last)-slot+1, 64)
+		s[slot/64] |= (1<<n - 1) << (slot % 64)
 	}
 }
 
@@ -65,21 +66,22 @@ func (s *Set) Len() int {
 // Ranges returns the set as the minimal list of ascending ranges.
 func (s *Set) Ranges() []Range {
 	var out []Range
-	for slot := 0; slot < Slots; slot++ {
-		if s[slot/64]>>(slot%64) == 0 { // nothing more in this word
-			slot |= 63
-			continue
-		}
-		if !s.Has(uint16(slot)) {
-			continue
-		}
-		first := slot
-		for slot+1 < Slots && s.Has(uint16(slot+1)) {
-			slot++
-		}
-		out = append(out, Range{uint16(first), uint16(slot)})
+	for first := s.skip(0, 0); first < Slots; {
+		end := s.skip(first, ^uint64(0))
+		out = append(out, Range{uint16(first), uint16(end - 1)})
+		first = s.skip(end, 0)
 	}
 	return out
+}
+
+// skip returns the first slot at or after the given one whose bit differs from fill's, or Slots.
+func (s *Set) skip(slot int, fill uint64) int {
+	for ; slot < Slots; slot = slot&^63 + 64 {
+		if w := (s[slot/64] ^ fill) >> (slot % 64); w != 0 {
+			return slot + bits.TrailingZeros64(w)
+		}
+	}
+	return Slots
 }
 
 // SetOf returns the union of the ranges.

@@ -11,7 +11,10 @@
 // the smaller ID takes a new, greater epoch (Redis clusterHandleConfigEpochCollision).
 package slotmap
 
-import "slices"
+import (
+	"iter"
+	"slices"
+)
 
 // Slots is the number of hash slots (Redis Cluster spec, "Key distribution model").
 const Slots = 16384
@@ -29,7 +32,7 @@ type Map struct {
 	claims []Claim
 	// owner holds 1 + the index in claims of each slot's winning claim, or 0 if it is unassigned.
 	owner    [Slots]uint16
-	won      []bool // whether a claim has won any slot, indexed by the values of owner
+	runs     []Range // the longest ranges that one claim has won, in ascending order
 	assigned int
 }
 
@@ -41,11 +44,13 @@ func Fold(claims ...Claim) *Map {
 			m.award(r, i)
 		}
 	}
-	m.won = make([]bool, len(m.claims)+1)
-	for _, o := range m.owner {
-		if o != 0 {
-			m.assigned++
-			m.won[o] = true
+	for first, end := 0, 0; first < Slots; first = end {
+		for end < Slots && m.owner[end] == m.owner[first] {
+			end++
+		}
+		if m.owner[first] != 0 {
+			m.assigned += end - first
+			m.runs = append(m.runs, Range{uint16(first), uint16(end - 1)})
 		}
 	}
 	return m
@@ -84,16 +89,24 @@ func (m *Map) Epoch(slot uint16) uint64 {
 // Assigned returns the number of slots that have an owner.
 func (m *Map) Assigned() int { return m.assigned }
 
+// All yields the assigned ranges and their owners in ascending order. Adjacent ranges may have the
+// same owner.
+func (m *Map) All() iter.Seq2[Range, NodeID] {
+	return func(yield func(Range, NodeID) bool) {
+		for _, r := range m.runs {
+			if !yield(r, m.Owner(r.First)) {
+				return
+			}
+		}
+	}
+}
+
 // SlotsOf returns the slots that a node owns.
 func (m *Map) SlotsOf(id NodeID) *Set {
-	its := make([]bool, len(m.claims)+1)
-	for i := range m.claims {
-		its[i+1] = m.claims[i].Node == id
-	}
 	s := new(Set)
-	for slot, o := range m.owner {
-		if its[o] {
-			s.Add(uint16(slot))
+	for r, owner := range m.All() {
+		if owner == id {
+			s.AddRange(r)
 		}
 	}
 	return s
@@ -102,10 +115,8 @@ func (m *Map) SlotsOf(id NodeID) *Set {
 // Owners returns the nodes that own at least one slot.
 func (m *Map) Owners() map[NodeID]bool {
 	owners := make(map[NodeID]bool, len(m.claims))
-	for i := range m.claims {
-		if m.won[i+1] {
-			owners[m.claims[i].Node] = true
-		}
+	for _, id := range m.All() {
+		owners[id] = true
 	}
 	return owners
 }
@@ -113,19 +124,11 @@ func (m *Map) Owners() map[NodeID]bool {
 // Sets returns the slots of each node that owns at least one slot.
 func (m *Map) Sets() map[NodeID]*Set {
 	sets := make(map[NodeID]*Set)
-	won := make([]*Set, len(m.claims))
-	for slot, o := range m.owner {
-		if o == 0 {
-			continue
+	for r, id := range m.All() {
+		if sets[id] == nil {
+			sets[id] = new(Set)
 		}
-		if won[o-1] == nil {
-			id := m.claims[o-1].Node
-			if sets[id] == nil {
-				sets[id] = new(Set)
-			}
-			won[o-1] = sets[id]
-		}
-		won[o-1].Add(uint16(slot))
+		sets[id].AddRange(r)
 	}
 	return sets
 }

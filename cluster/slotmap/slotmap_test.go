@@ -153,3 +153,38 @@ func FuzzDecodeClaim(f *testing.F) {
 		Fold(c)
 	})
 }
+
+// The methods that work on ranges must agree with those that work on single slots.
+func TestRangesMatchSlots(t *testing.T) {
+	rng := rand.New(rand.NewPCG(3, 4))
+	bound := func() uint16 { return uint16(min(max(64*rng.IntN(257)+rng.IntN(5)-2, 0), Slots-1)) }
+	for range 100 {
+		var claims []Claim
+		for range rng.IntN(8) {
+			a, b := bound(), bound()
+			if rng.IntN(3) == 0 {
+				b = a ^ uint16(rng.IntN(64))
+			}
+			claims = append(claims, Claim{id(string("abc"[rng.IntN(3)])), rng.Uint64N(3), []Range{{min(a, b), max(a, b)}}})
+		}
+		m, want, assigned := Fold(claims...), map[NodeID]*Set{}, 0
+		for slot := range uint16(Slots) {
+			if owner := m.Owner(slot); owner != "" {
+				if want[owner] == nil {
+					want[owner] = new(Set)
+				}
+				want[owner].Add(slot)
+				assigned++
+			}
+		}
+		sets, owners := m.Sets(), m.Owners()
+		if len(sets) != len(want) || len(owners) != len(want) || m.Assigned() != assigned {
+			t.Fatalf("%v: got %d sets, %d owners and %d slots", claims, len(sets), len(owners), m.Assigned())
+		}
+		for owner, s := range want {
+			if !owners[owner] || *sets[owner] != *s || *m.SlotsOf(owner) != *s || *SetOf(s.Ranges()) != *s {
+				t.Fatalf("%v: the slots of %s are wrong", claims, owner)
+			}
+		}
+	}
+}

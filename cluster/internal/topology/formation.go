@@ -44,8 +44,8 @@ func (p *peer) unreachable() bool { return p.connRefused || p.suspected }
 // one side of a partition could form a majority that the other side knows nothing about.
 func (t *Table) electorate() epoch.Electorate {
 	var e epoch.Electorate
-	for slot := 0; slot < slots && len(e.Nodes) < min(epoch.MaxVoters, len(t.peers)); slot++ {
-		if id := t.owners.Owner(uint16(slot)); id != "" && !slices.Contains(e.Nodes, id) && t.peers[id] != nil {
+	for _, id := range t.owners.All() {
+		if len(e.Nodes) < epoch.MaxVoters && !slices.Contains(e.Nodes, id) && t.peers[id] != nil {
 			e.Nodes = append(e.Nodes, id)
 		}
 	}

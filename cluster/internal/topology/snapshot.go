@@ -15,12 +15,10 @@ func (t *Table) View() *View {
 	}
 	v.selfIndex = index[t.self]
 	v.self = v.nodes[v.selfIndex-1]
-	last, at := slotmap.NodeID(""), uint16(0) // adjacent slots usually have the same owner
-	for slot := range v.owner {
-		if owner := t.owners.Owner(uint16(slot)); owner != last {
-			last, at = owner, index[owner]
+	for r, owner := range t.owners.All() {
+		for slot, at := r.First, index[owner]; slot <= r.Last; slot++ {
+			v.owner[slot] = at
 		}
-		v.owner[slot] = at
 	}
 	v.mark(t)
 	return v
