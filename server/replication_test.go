@@ -28,6 +28,7 @@ func replicated(t testing.TB, s setup, args ...string) *testServer {
 	adjust := s.store
 	s.store = func(o *engine.Options) {
 		o.FS, o.SyncPolicy = vfs.Default, 0
+		o.LogSegmentBytes = 4 << 20 // this policy fills each segment with zeros first
 		if adjust != nil {
 			adjust(o)
 		}

@@ -98,7 +98,7 @@ func targetDB(args []string) (db int, ok bool) {
 	for i, a := range args {
 		request[i] = []byte(a)
 	}
-	cmd, _ := commands.Lookup(request[:1])
+	cmd, _ := CommandTable().Lookup(request[:1])
 	if cmd == nil || cmd.TargetDB == nil || len(args) < 3 {
 		return 0, false
 	}

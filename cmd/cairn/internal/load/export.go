@@ -25,10 +25,10 @@ type exportFile struct {
 	after  [][]string // the commands that follow the last part
 }
 
-func isCommand(word string) bool { return commands.Find([]byte(word)) != nil }
+func isCommand(word string) bool { return CommandTable().Find([]byte(word)) != nil }
 
 func isWrite(word string) bool {
-	cmd := commands.Find([]byte(word))
+	cmd := CommandTable().Find([]byte(word))
 	return cmd != nil && (cmd.Flags&(command.Write|command.RunsCommands) != 0 || cmd.Name == "select")
 }
 

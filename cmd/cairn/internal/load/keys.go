@@ -2,6 +2,7 @@ package load
 
 import (
 	"strings"
+	"sync"
 
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/command"
@@ -10,23 +11,24 @@ import (
 
 func slotOf(key string) int { return int(keys.Slot([]byte(key))) }
 
-// commands locates the keys of requests.
-var commands = handlers.NewTable()
+// CommandTable returns the server's commands. Building the table takes milliseconds, which every
+// start of the program would otherwise pay.
+var CommandTable = sync.OnceValue(handlers.NewTable)
 
-// firstKeys holds the names of the commands whose first argument is their only key.
-var firstKeys = map[string]bool{loadValue: true}
-
-func init() {
-	commands.Each(func(c *command.Command) {
+// firstKeys returns the names of the commands whose first argument is their only key.
+var firstKeys = sync.OnceValue(func() map[string]bool {
+	names := map[string]bool{loadValue: true}
+	CommandTable().Each(func(c *command.Command) {
 		if c.GetKeys == nil && len(c.Sub) == 0 && len(c.Keys) == 1 {
 			if k := c.Keys[0]; k.BeginIndex == 1 && k.LastKey == 0 && !k.ByKeyNum && k.BeginKeyword == "" {
-				firstKeys[c.Name], firstKeys[strings.ToUpper(c.Name)] = true, true
+				names[c.Name], names[strings.ToUpper(c.Name)] = true, true
 			}
 		}
 	})
-}
+	return names
+})
 
-func firstKeyOnly(name string) bool { return firstKeys[name] }
+func firstKeyOnly(name string) bool { return firstKeys()[name] }
 
 // maxWordLen exceeds the length of the names, options and counts that determine key positions.
 const maxWordLen = 64
@@ -40,7 +42,7 @@ func keysOf(args []string) []int {
 	for i, a := range args {
 		request[i] = []byte(a[:min(len(a), maxWordLen)])
 	}
-	cmd, _ := commands.Lookup(request)
+	cmd, _ := CommandTable().Lookup(request)
 	if cmd == nil {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -35,11 +36,14 @@ var forms = compile(
 	`(?P<dateonly>`+numericDate+`)`,
 )
 
-func compile(patterns ...string) (all []*regexp.Regexp) {
-	for _, p := range patterns {
-		all = append(all, regexp.MustCompile(`(?i)^`+p+`$`))
-	}
-	return all
+// compile defers the work to the first use, because it would slow down every start of the program.
+func compile(patterns ...string) func() []*regexp.Regexp {
+	return sync.OnceValue(func() (all []*regexp.Regexp) {
+		for _, p := range patterns {
+			all = append(all, regexp.MustCompile(`(?i)^`+p+`$`))
+		}
+		return all
+	})
 }
 
 // fields holds the non-empty named groups of the form that matched.
@@ -47,7 +51,7 @@ type fields map[string]string
 
 // match returns nil if text has none of the forms.
 func match(text string) fields {
-	for _, form := range forms {
+	for _, form := range forms() {
 		if m := form.FindStringSubmatch(text); m != nil {
 			f := fields{}
 			for i, name := range form.SubexpNames() {

@@ -107,12 +107,12 @@ func (r *router) command(db int, args []string) error {
 		return r.reject(args, resp.ErrTooLarge)
 	}
 	r.encode(db, args)
-	cmd, container := r.recent.Lookup(commands, r.args)
+	cmd, container := r.recent.Lookup(load.CommandTable(), r.args)
 	switch {
 	case (cmd == nil || container != nil) && load.FlushesSlots(args):
 		return r.unsupported(args[0], "it deletes entire slots")
 	case cmd == nil:
-		return r.reject(args, commands.UnknownCommand(r.args, container))
+		return r.reject(args, load.CommandTable().UnknownCommand(r.args, container))
 	case !cmd.ArityOK(len(args)), cmd.Name == "mset" && len(args)%2 == 0:
 		return r.reject(args, "ERR wrong number of arguments for '"+cmd.Name+"' command")
 	case cmd.Flags&(command.ReadOnly|command.CachesResult) == command.ReadOnly:

@@ -18,7 +18,6 @@ import (
 	"github.com/cairndb/cairn/server/auth"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/config"
-	"github.com/cairndb/cairn/server/handlers"
 	"github.com/cairndb/cairn/server/node"
 	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/wire"
@@ -46,9 +45,6 @@ type scratch struct {
 	buffers command.Scratch
 }
 
-// commands routes and executes the commands of the input.
-var commands = handlers.NewTable()
-
 // A transaction is committed when it reaches one of these limits.
 const (
 	txnCommands = 1000
@@ -62,6 +58,7 @@ func (s *scratch) open() error {
 	if err != nil {
 		return err
 	}
+	commands := load.CommandTable()
 	users, err := auth.LoadUsers(vfs.Default, conf, commands.ACL())
 	if err != nil {
 		return err
@@ -109,7 +106,7 @@ func (s *scratch) execute(r record, report bool) error {
 	}
 	s.args = r.args(s.args)
 	s.session.DB = int(r.db())
-	cmd, _ := s.recent.Lookup(commands, s.args)
+	cmd, _ := s.recent.Lookup(load.CommandTable(), s.args)
 	isPart := cmd.Name == "cairn.replace"
 	if isPart && s.abandoned && string(s.args[2]) != "0" {
 		return nil

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/load"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
@@ -87,7 +88,7 @@ func (s *sorter) add(r record) (err error) {
 		return nil
 	}
 	s.commands = true
-	cmd, _ := s.recent.Lookup(commands, s.args)
+	cmd, _ := s.recent.Lookup(load.CommandTable(), s.args)
 	s.keys, err = cmd.KeysOf(s.keys[:0], s.args)
 	for _, i := range s.keys {
 		word, mask := s.sharedBit(keys.Hash(s.args[i]))
