@@ -121,6 +121,20 @@ func (d *corpus) recall(t testing.TB, runs []run, allowed func(i int) bool) (rec
 	return float64(found) / float64(k*len(d.queries)), reads / len(d.queries)
 }
 
+// meanRecall draws a random selection of vectors anew for each fifth of the queries. On some data
+// all queries share their neighbors, so one selection would be a sample of only 10.
+func (d *corpus) meanRecall(t testing.TB, runs []run, allowed func(i int) bool) (mean float64) {
+	t.Helper()
+	const draws = 5
+	for i := range draws {
+		first, end := i*len(d.queries)/draws, (i+1)*len(d.queries)/draws
+		part := corpus{d.config, d.vectors, d.queries[first:end], d.distances[first:end]}
+		recall, _ := part.recall(t, runs, allowed)
+		mean += recall / draws
+	}
+	return mean
+}
+
 // liveness selects the allowed vectors. To this package, a dead document is like a filtered one.
 type liveness struct {
 	name    string
@@ -144,12 +158,13 @@ func (d *corpus) livenesses(rng *rand.Rand) []liveness {
 // TestRecallMatrix checks the default recall on data that the search was not designed around.
 func TestRecallMatrix(t *testing.T) {
 	seeds.SkipSequential(t)
-	lowest, cell := 1.0, 0
+	cell := 0
 	for _, dim := range soak.Size([]int{2, 24}, []int{2, 3, 8, 48, 128, 768, 1536}) {
 		for _, kind := range vectortest.Kinds {
 			cell++
 			for _, m := range soak.Size(metrics[cell%3:][:1], metrics) {
 				t.Run(fmt.Sprintf("%d/%s/%v", dim, kind.Name, m), func(t *testing.T) {
+					t.Parallel()
 					rng := newRand(t)
 					n := soak.Size(10_000, min(60_000, int(400_000/math.Sqrt(float64(dim)))))
 					vectors, queries := kind.Generate(rng, dim, n, soak.Size(30, 60))
@@ -157,19 +172,17 @@ func TestRecallMatrix(t *testing.T) {
 					least := 1.0
 					for state, runs := range [][]run{{d.write(t, d.memories(1)...)}, d.grown(t)} {
 						for _, l := range d.livenesses(rng) {
-							recall, _ := d.recall(t, runs, l.allowed)
+							recall := d.meanRecall(t, runs, l.allowed)
 							if least = min(least, recall); recall < 0.95 {
 								t.Errorf("%s, %s: recall is %.3f", []string{"fresh", "grown"}[state], l.name, recall)
 							}
 						}
 					}
 					t.Logf("the lowest recall is %.3f", least)
-					lowest = min(lowest, least)
 				})
 			}
 		}
 	}
-	t.Logf("the lowest recall is %.3f", lowest)
 }
 
 // With IP, all queries on offset data share their neighbors, so a miss affects every one of them.

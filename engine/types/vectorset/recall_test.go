@@ -44,7 +44,7 @@ func crowds(name string, count int, width float32, crowded func(i, n int) bool) 
 // quantizations take turns, so that a soak run combines each with every kind and every dimension.
 func TestRecallMatrix(t *testing.T) {
 	seeds.SkipSequential(t)
-	lowest, quantizations := 1.0, soak.Size([]Quantization{Int8, Float32}, []Quantization{Int8, Float32, Binary})
+	quantizations := soak.Size([]Quantization{Int8, Float32}, []Quantization{Int8, Float32, Binary})
 	for _, part := range []struct {
 		dims  []int
 		kinds []vectortest.Kind
@@ -56,16 +56,16 @@ func TestRecallMatrix(t *testing.T) {
 			for j, kind := range part.kinds {
 				q := quantizations[(i+j)%len(quantizations)]
 				t.Run(fmt.Sprintf("%d/%s/%v", dim, kind.Name, q), func(t *testing.T) {
-					lowest = min(lowest, checkRecall(t, kind, dim, q))
+					t.Parallel()
+					checkRecall(t, kind, dim, q)
 				})
 			}
 		}
 	}
-	t.Logf("the lowest recall is %.3f", lowest)
 }
 
-// checkRecall checks a set in several states, and returns the lowest recall.
-func checkRecall(t *testing.T, kind vectortest.Kind, dim int, q Quantization) float64 {
+// checkRecall checks a set in several states, and logs the lowest recall.
+func checkRecall(t *testing.T, kind vectortest.Kind, dim int, q Quantization) {
 	m, n, lowest := newModel(t, q, dim), soak.Size(6000, 12_000), 1.0
 	m.source, m.queries = kind.Source(m.rng, dim, n), soak.Size(30, 60)
 	check := func(state string, q Query) {
@@ -84,5 +84,4 @@ func checkRecall(t *testing.T, kind vectortest.Kind, dim int, q Quantization) fl
 		check("mostly deleted", Query{})
 	}
 	t.Logf("the lowest recall is %.3f", lowest)
-	return lowest
 }
