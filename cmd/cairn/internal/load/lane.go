@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/rdb"
+	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -19,6 +21,10 @@ const (
 	batchCommands = 512
 	batchBytes    = 64 << 10
 	retryTimeout  = 30 * time.Second // for a command that the cluster cannot serve yet
+
+	// drainTimeout is how long a canceled load still waits for the commands in flight. A node runs
+	// them even if their connection closes, possibly after discard has deleted their staging keys.
+	drainTimeout = 2 * time.Second
 
 	// maxAwaitedSelects limits the round trips that a connection spends on SELECT. Only a log that
 	// interleaves databases exceeds it, and it would otherwise wait for almost every command.
@@ -52,6 +58,7 @@ type batch struct {
 	commands []sentCommand
 	bytes    int
 	weight   int64  // amount acquired from Loader.budget
+	unsent   error  // the reason if none of the commands was sent
 	answered func() // if set, called once this and all earlier batches are answered
 }
 
@@ -60,6 +67,7 @@ type batch struct {
 // temporarily, the command is retried before any further batch is sent.
 type lane struct {
 	l       *Loader
+	ctx     context.Context // closes the connections; see drainTimeout
 	addr    string
 	current *batch // the batch being filled
 	queue   chan *batch
@@ -119,7 +127,7 @@ func mergeCount(commands []sentCommand) int {
 
 func newLane(l *Loader, addr string) *lane {
 	n := &lane{
-		l: l, addr: addr, current: &batch{}, queue: make(chan *batch, 4), sent: make(chan *batch, 16),
+		l: l, ctx: l.ctx, addr: addr, current: &batch{}, queue: make(chan *batch, 4), sent: make(chan *batch, 16),
 		conns: map[string]*laneConn{}, movedSlots: map[int]string{},
 	}
 	n.resume.L = &n.mu
@@ -129,6 +137,13 @@ func newLane(l *Loader, addr string) *lane {
 // start starts the goroutines that send queued batches and read the replies. They exit when the
 // queue is closed.
 func (n *lane) start() {
+	ctx, abort := context.WithCancel(context.WithoutCancel(n.l.ctx))
+	n.ctx = ctx
+	n.l.wg.Go(func() {
+		<-n.l.ctx.Done()
+		_ = wake.Sleep(ctx, drainTimeout) // ends early if the reader has exited
+		abort()
+	})
 	n.l.wg.Go(func() {
 		defer close(n.sent)
 		for b := range n.queue {
@@ -136,17 +151,19 @@ func (n *lane) start() {
 		}
 	})
 	n.l.wg.Go(func() {
+		defer abort()
 		defer n.close()
 		for b := range n.sent {
-			err := context.Cause(n.l.ctx)
+			err := cmp.Or(ctx.Err(), b.unsent)
 			if err == nil {
 				err = n.read(b)
 			}
 			if err != nil {
 				n.fail(err)
+				abort()
 				n.pause(false)
 			}
-			if b.answered != nil && err == nil {
+			if b.answered != nil && n.l.ctx.Err() == nil {
 				b.answered()
 			}
 			n.l.budget.Release(b.weight)
@@ -205,11 +222,12 @@ func (n *lane) write(b *batch) {
 	if err == nil {
 		err = n.assignConns(b)
 	}
+	b.unsent = err
 	n.writing.Lock()
 	defer n.writing.Unlock()
 	n.sent <- b // before writing, because large replies could block the node
 	if err == nil {
-		err = writeBatch(n.l.ctx, b)
+		err = writeBatch(n.ctx, b)
 	}
 	if err != nil {
 		n.fail(err)
@@ -301,9 +319,6 @@ func (n *lane) read(b *batch) error {
 	done := int64(0)
 	for i, merged := 0, 0; i < len(b.commands); i += merged {
 		c := &b.commands[i]
-		if c.conn == nil {
-			return errors.New("the connection was lost") // the writer has reported the cause
-		}
 		if merged = mergeCount(b.commands[i:]); merged > 1 || i%64 == 0 {
 			_ = c.conn.SetReadDeadline(time.Now().Add(timeoutFor(b.bytes)))
 		}
@@ -448,7 +463,7 @@ func (n *lane) conn(addr string) (*laneConn, error) {
 	if c := n.conns[addr]; c != nil {
 		return c, nil
 	}
-	c, err := remote.Open(n.l.ctx, n.l.endpoint.Dial, addr)
+	c, err := remote.Open(n.ctx, n.l.endpoint.Dial, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -278,9 +278,7 @@ func (l *Loader) awaitAll() error { return cmp.Or(l.renameStaged(), l.awaitRepli
 
 // awaitReplies waits until all commands sent so far are answered.
 func (l *Loader) awaitReplies() error {
-	if err := l.flush(); err != nil {
-		return err
-	}
+	_ = l.flush() // fails only if l is canceled, and earlier batches may still be in flight then
 	for _, n := range l.lanes {
 		if n != nil {
 			n.pending.Wait()
