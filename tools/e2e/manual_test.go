@@ -83,7 +83,8 @@ func TestManualTour(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sh := &tourShell{t: t, dir: t.TempDir(), port: port, env: []string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME")}}
+	env := []string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME"), "XDG_CACHE_HOME=" + t.TempDir()}
+	sh := &tourShell{t: t, dir: t.TempDir(), port: port, env: env}
 	if err := os.Mkdir(filepath.Join(sh.dir, "bin"), 0o755); err != nil {
 		t.Fatal(err)
 	}
