@@ -24,6 +24,7 @@ const (
 
 	// drainTimeout is how long a canceled load still waits for the commands in flight. A node runs
 	// them even if their connection closes, possibly after discard has deleted their staging keys.
+	// That remains possible on a lane that has lost a connection.
 	drainTimeout = 2 * time.Second
 
 	// maxAwaitedSelects limits the round trips that a connection spends on SELECT. Only a log that
@@ -220,7 +221,7 @@ func (n *lane) write(b *batch) {
 	n.mu.Unlock()
 	err := context.Cause(n.l.ctx)
 	if err == nil {
-		err = n.assignConns(b)
+		err = cmp.Or(n.assignConns(b), context.Cause(n.l.ctx)) // dialing can outlast the load
 	}
 	b.unsent = err
 	n.writing.Lock()
@@ -346,8 +347,8 @@ func (n *lane) read(b *batch) error {
 			}
 			n.finish(c, v)
 		}
-		if len(n.rejected) > 0 && n.overtakes(c) {
-			return errOvertaken
+		if len(n.rejected) > 0 && n.l.ctx.Err() == nil && n.overtakes(c) {
+			n.fail(errOvertaken) // the remaining replies are still awaited
 		}
 	}
 	n.l.loaded.Add(done)
@@ -433,7 +434,7 @@ func (n *lane) retry(slot int, send func(to wire.Hop) (wire.Value, error)) (wire
 
 func (n *lane) roundTrip(to wire.Hop, c *sentCommand) (wire.Value, error) {
 	conn, err := n.conn(to.Addr)
-	if err != nil {
+	if err = cmp.Or(context.Cause(n.l.ctx), err); err != nil {
 		return wire.Value{}, err
 	}
 	_ = conn.SetDeadline(time.Now().Add(timeoutFor(c.bytes())))
