@@ -25,7 +25,7 @@ import (
 
 var transferCommands = []*command.Command{{
 	Name: "cairn.transfer", Arity: 3, Flags: command.Unlocked | command.AfterCommit | command.NoScript | command.NoMulti, Run: transfer,
-	Group: "server", Since: "0.3.0", Complexity: "O(1)",
+	Group: "server", Since: "0.5.0", Complexity: "O(1)",
 	Categories: []string{"keyspace", "dangerous"},
 	Summary:    "Begins a batch of migrated keys, or waits until the shard has synced it. Used internally by MIGRATE.",
 	Args: []arg.Doc{
