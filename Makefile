@@ -87,12 +87,14 @@ test-packages: test-binary ## test the release artifacts and their installation 
 chart: ## test the Helm chart (needs helm)
 	@$(TESTRUN) -C tools/helm -- $(TEST_FLAGS) ./...
 
-# One package runs at a time, because some of these tests measure latency.
-SOAK_PACKAGES ?= ./...
+# Only two packages run at a time, because some of these tests have time bounds. The memory test of
+# ./tools/e2e takes about as long as all other packages.
+SOAK_PACKAGES ?=
 soak: RETRIES = 0
 soak: test-binary ## run all tests at full size with a new seed, and the long and load-sensitive tests
 	@export CAIRN_SEED=$${CAIRN_SEED:-$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')}; echo "CAIRN_SEED=$$CAIRN_SEED"; \
-	$(TESTRUN) -- $(TEST_FLAGS) -timeout=2h -tags=soak -p=1 $(SOAK_PACKAGES)
+	$(TESTRUN) $(if $(SOAK_PACKAGES),,-alone ./tools/torture) -- $(TEST_FLAGS) -timeout=3h -tags=soak -p=2 \
+		$(or $(SOAK_PACKAGES),$(TEST_PACKAGES) ./tools/archtest ./tools/installtest)
 
 # The linters are pinned, and installed into CACHE on first use.
 GOLANGCI_VERSION = 2.12.2

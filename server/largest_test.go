@@ -55,7 +55,7 @@ var argValues = map[string]string{
 	"bitop operation": "OR", "pfdebug subcommand": "encoding", "restore key": "made", "restore-asking key": "made", "xgroup|create groupname": "new",
 	"incr key": "new", "incrby key": "new", "incrbyfloat key": "new", "decr key": "new", "decrby key": "new", "increx key": "new",
 	"zrange start": "0", "zrange stop": "-1", "zrangestore min": "0", "zrangestore max": "-1", "xautoclaim start": "0",
-	"xreadgroup id": "0", "xread id": "0",
+	"xreadgroup id": "0", "xread id": "0", "cairn.unstage id": "1",
 	"ts.create key": "made", "from-timestamp": "-", "to-timestamp": "+", "ts.del key": "kept-series", "cairn.tslink links": "",
 	"ts.createrule destination": "kept-series", "ts.deleterule destination": "kept-series", "aggregator": "avg", "bucket-duration": "1",
 	"bf.reserve key": "made", "error_rate": "0.01", "bf.reserve capacity": "1000000000", "cf.reserve key": "made", "cf.reserve capacity": "1000000000",

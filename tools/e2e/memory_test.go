@@ -23,26 +23,35 @@ import (
 func TestMemoryBudget(t *testing.T) {
 	testnode.NeedUsage(t)
 	testnode.Parallel(t)
-	sizes := []int{256}
-	if soak.Enabled {
-		sizes = append(sizes, 1024)
-	}
-	for _, mib := range sizes {
-		for _, file := range []string{"commands", "functions", "migrate", "search"} {
-			workloads := readMemoryWorkloads(t, file)
-			if len(workloads) == 0 {
-				continue
-			}
-			t.Run(fmt.Sprintf("%dMiB/%s", mib, file), func(t *testing.T) {
-				m := startLimitedNode(t, mib<<20)
-				for _, w := range workloads {
-					m.run(w)
-				}
-				if file == "commands" {
-					m.stallClients()
-				}
-			})
+	for _, mib := range soak.Size([]int{256}, []int{256, 1024}) {
+		// The parent owns the groups, because they must be removed in order.
+		group, err := cgroup.New(int64(mib << 20))
+		if err != nil {
+			t.Log(err)
 		}
+		t.Cleanup(group.Remove)
+		t.Run(fmt.Sprint(mib, "MiB"), func(t *testing.T) {
+			testnode.Parallel(t)
+			testMemoryBudget(t, group, mib<<20)
+		})
+	}
+}
+
+func testMemoryBudget(t *testing.T, group *cgroup.Group, memory int) {
+	for _, file := range []string{"commands", "functions", "migrate", "search"} {
+		workloads := readMemoryWorkloads(t, file)
+		if len(workloads) == 0 {
+			continue
+		}
+		t.Run(file, func(t *testing.T) {
+			m := startLimitedNode(t, group, memory)
+			for _, w := range workloads {
+				m.run(w)
+			}
+			if file == "commands" {
+				m.stallClients()
+			}
+		})
 	}
 }
 
@@ -55,13 +64,8 @@ type limitedNode struct {
 
 // startLimitedNode starts a node in a memory cgroup. If the test lacks the privileges to create a
 // cgroup, the check method still detects that the node has exceeded the limit.
-func startLimitedNode(t *testing.T, memory int) *limitedNode {
+func startLimitedNode(t *testing.T, group *cgroup.Group, memory int) *limitedNode {
 	o := testnode.CairnOptions(testnode.Binary(t), filepath.Join(t.TempDir(), "node"), "--total-memory", strconv.Itoa(memory))
-	group, err := cgroup.New(int64(memory))
-	if err != nil {
-		t.Log(err)
-	}
-	t.Cleanup(group.Remove)
 	o.Command = append(group.Wrap(), o.Command...)
 	return &limitedNode{testnode.Start(t, o), t, newMemoryData(memory)}
 }
@@ -69,7 +73,7 @@ func startLimitedNode(t *testing.T, memory int) *limitedNode {
 func (m *limitedNode) dial() *wire.Conn {
 	nc, err := net.Dial("tcp", m.Addr())
 	if err == nil {
-		err = nc.SetDeadline(time.Now().Add(10 * time.Minute))
+		err = nc.SetDeadline(time.Now().Add(30 * time.Minute))
 	}
 	if err != nil {
 		m.t.Fatal(err)
