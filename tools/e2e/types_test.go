@@ -113,7 +113,9 @@ func wantTypes(t *testing.T, when string, nodes []*testnode.Node, want map[strin
 // them between nodes with both protocols.
 func TestEveryTypeMoves(t *testing.T) {
 	testnode.Parallel(t)
-	source, nodes := testnode.StartRedis(t), testnode.StartCluster(t, 2, "--enable-debug-command", "yes")
+	source := testnode.StartRedis(t)
+	// In a soak run the first node gives up all of its slots, and would then become a replica.
+	nodes := testnode.StartCluster(t, 2, "--enable-debug-command", "yes", "--cluster-allow-replica-migration", "no")
 	want := everyType(t, source)
 	manage(t, "import", nodes[0].Addr(), "--cluster-from", source.Addr())
 	wantTypes(t, "after the import", nodes, want)
