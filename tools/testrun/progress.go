@@ -39,5 +39,11 @@ func (r *results) printProgress() {
 	if names := slices.Sorted(maps.Keys(r.running)); len(names) > 0 {
 		activity = "running " + strings.ReplaceAll(strings.Join(names, ", "), module, "")
 	}
+	// A failure's output waits for the end of its package, which can take an hour in a soak run.
+	for _, pkg := range slices.Sorted(maps.Keys(r.running)) {
+		for _, f := range r.running[pkg].failures {
+			activity += "; " + f.test + " has failed"
+		}
+	}
 	fmt.Fprintf(r.out, "... \t%v: %d of %d packages done; %s\n", time.Since(r.began).Round(time.Second), r.finished, r.packages, activity)
 }

@@ -41,6 +41,7 @@ func openStore(t testing.TB, recordCacheBytes int64) *store {
 		if err := cmp.Or(err, s.Close()); err != nil {
 			t.Error(err)
 		}
+		s.Store, s.fs = nil, nil // package testing retains the cleanup functions of parallel tests
 	})
 	return s
 }

@@ -1,0 +1,17 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestProgressNamesFailures(t *testing.T) {
+	var out strings.Builder
+	r := newResults(&out, strings.NewReplacer())
+	r.handle(event{Action: "run", Package: "p", Test: "TestA/case"})
+	r.handle(event{Action: "fail", Package: "p", Test: "TestA/case"})
+	r.printProgress()
+	if want := "running p; TestA has failed\n"; !strings.HasSuffix(out.String(), want) {
+		t.Errorf("got %q, want the suffix %q", &out, want)
+	}
+}
