@@ -74,6 +74,23 @@ func TestCairnAgainstOracles(t *testing.T) {
 	})
 }
 
+// TestEventsOfPastExpiries compares the notifications of writes whose key is never stored.
+func TestEventsOfPastExpiries(t *testing.T) {
+	testnode.Parallel(t)
+	cairn := testnode.StartCairn(t)
+	check := func(o oracle.Oracle, redis *testnode.Node, lines ...string) {
+		c := &comparison{redis: &server{node: redis}, cairn: &server{node: cairn}, oracle: o, subscribers: &subscribers{}}
+		for _, line := range lines {
+			if d, err := c.runCase([]step{command(strings.Fields(line)...), command("EXISTS", "k")}); err != nil || d != nil {
+				t.Errorf("%s: got the difference %+v (%v), want none", line, d, err)
+			}
+		}
+	}
+	check(oracle.Redis7, testnode.StartRedis(t), "SET k v PXAT 1") // Redis 8.8 publishes nothing
+	check(oracle.Redis8, startOracle(t, testnode.Redis8(t)), "MSETEX 1 k v PXAT 1", "INCREX k PXAT 1",
+		"HSETEX k EX 0 FIELDS 1 f v", "HSETEX k FNX PXAT 1 FIELDS 2 f v g v", "HSETEX k FXX EX 0 FIELDS 1 f v")
+}
+
 // TestIntendedAbortIsNotReported uses a SETBIT that changes no bit, which aborts a watching
 // transaction only in Cairn. Neither the abort nor the write that only Redis executed may be
 // reported.

@@ -202,6 +202,11 @@ var fromRedis8 = []Difference{
 		Note:     "Released entries have no consumer.",
 	},
 	{
+		Name:  "SET with a past expiry",
+		Cairn: "For a missing key, `SET` publishes `new`, `set`, `expire` and `expired`, as in Redis 7.0.",
+		Note:  "It publishes nothing.",
+	},
+	{
 		Name:     "Valkey's options",
 		Cairn:    "`HSETEX … NX` or `XX`, `HEXPIRE … XX` with `GT` or `LT`, and the other commands and options of Valkey are accepted, as is `INCREX … NX` or `XX`.",
 		Note:     "They are errors.",

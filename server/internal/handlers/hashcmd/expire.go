@@ -132,7 +132,8 @@ func hsetex(c *command.Ctx) {
 	if !ok {
 		return
 	}
-	if o.nx && h.Exists() || o.xx && !h.Exists() {
+	existed := h.Exists()
+	if o.nx && existed || o.xx && !existed {
 		c.Out.Int(0)
 		return
 	}
@@ -169,6 +170,9 @@ func hsetex(c *command.Ctx) {
 		}
 	}
 	if saveHash(c, h) {
+		if !existed && !h.Exists() { // Redis creates the key before it expires the fields
+			c.Emit(engine.EventNew, "new", 1)
+		}
 		pairsEvent(c, o.pairs)
 		done.Emit(c, h)
 		c.Out.Int(1)
