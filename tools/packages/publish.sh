@@ -11,6 +11,9 @@ fail() {
 	exit 1
 }
 
+[[ $(git describe --tags --always --dirty --match "$VERSION") == "$VERSION" ]] ||
+	fail "the checkout differs from the tag $VERSION; check it out and run \"make packages\""
+
 number=${VERSION#v}
 image=cairn_${number}_image.tar
 notes=$(awk -v number="$number" '$1 == "##" { found = $2 == number; next } found' ../CHANGELOG.md)

@@ -22,19 +22,26 @@ func tree(t *testing.T, files fstest.MapFS) string {
 
 // TestPublish runs publish.sh with a stand-in for gh that prints its arguments and input.
 func TestPublish(t *testing.T) {
+	const tag = `git init -q; git config user.name test; git config user.email test@example.com
+git add CHANGELOG.md; git commit -qm release; git tag "$VERSION"
+`
 	script, err := os.ReadFile("publish.sh")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		name, version, built, content, want string
-		published                           bool
+		name, version, built, change, want string
+		published                          bool
 	}{
 		{"release", "1.2.3", "1.2.3", "", "- SHA256SUMS cairn_1.2.3_image.tar\nFinal.\n", true},
 		{"candidate", "1.2.3-rc.1", "1.2.3-rc.1", "", "--prerelease", true},
 		{"no notes", "1.2.4", "1.2.4", "", "has no section", false},
 		{"stale checksums", "1.2.3", "1.2.2", "", "dist does not hold", false},
-		{"changed file", "1.2.3", "1.2.3", "changed", "FAILED", false},
+		{"changed file", "1.2.3", "1.2.3", "echo >dist/cairn_1.2.3_image.tar", "FAILED", false},
+		{"uncommitted change", "1.2.3", "1.2.3", "echo >>CHANGELOG.md", "differs from the tag", false},
+		{"later commit", "1.2.3", "1.2.3", "git commit --allow-empty -m later", "differs from the tag", false},
+		{"no tag", "1.2.3", "1.2.3", "git tag -d v1.2.3", "differs from the tag", false},
+		{"second tag", "1.2.3", "1.2.3", "git tag -m candidate v1.2.3-rc.1", "Final.", true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			const emptySum = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
@@ -44,10 +51,11 @@ func TestPublish(t *testing.T) {
 				"gh":                         {Data: []byte("#!/bin/sh\necho \"$@\"; cat\n"), Mode: 0o755},
 				"CHANGELOG.md":               {Data: []byte("## 1.2.3\nFinal.\n## 1.2.3-rc.1\nCandidate.\n")},
 				"dist/SHA256SUMS":            {Data: []byte(emptySum + "  " + image + "\n")},
-				"dist/" + image:              {Data: []byte(c.content)},
+				"dist/" + image:              {},
 				"dist/cairn_1.0.0_image.tar": {},
 			})
-			cmd := exec.CommandContext(t.Context(), "bash", filepath.Join(dir, "tools", "packages", "publish.sh"))
+			cmd := exec.CommandContext(t.Context(), "bash", "-ec", tag+c.change+"\nbash tools/packages/publish.sh")
+			cmd.Dir = dir
 			cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "VERSION=v" + c.version}
 			out, err := cmd.CombinedOutput()
 			if (err == nil) != c.published || !strings.Contains(string(out), c.want) {
