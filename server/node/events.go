@@ -24,7 +24,7 @@ type Events struct {
 	MaxBytes atomic.Int64
 
 	node    *Node
-	waiting atomic.Bool // the queue may be non-empty
+	waiting atomic.Bool // events may be queued or being published
 
 	mu                sync.Mutex
 	store             *engine.Store // the store that the offsets refer to
@@ -177,6 +177,10 @@ func (e *Events) Release() {
 		n.Logger.Warn("keyspace notifications dropped: too many were waiting for the log or for replicas", "events", lost)
 		n.Tracking.Flush()
 	}
+	// If waiting were cleared earlier, a concurrent caller's reply could precede its events.
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.waiting.Store(len(e.queue) > 0 || e.lost > 0)
 }
 
 // takeFinal dequeues the events that may be published. lost is the number of dropped events that
@@ -203,7 +207,6 @@ func (e *Events) takeFinal() (batch []eventBatch, lost int) {
 	}
 	batch = e.queue
 	e.queue, e.spare = e.spare[:0], batch
-	e.waiting.Store(e.lost > 0)
 	return batch, lost
 }
 
