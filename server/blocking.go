@@ -265,6 +265,7 @@ func (x *executor) leaveGroup(c *conn) {
 	}
 	c.finalize()
 	c.barrier = 0
+	x.orphanedEvents = x.orphanedEvents || x.txn.EventCount() > 0
 }
 
 // reserved returns a channel to wait on if earlier waiters are currently being served from the

@@ -168,6 +168,9 @@ func (x *executor) unblocked(c *conn, cmd *command.Command, args [][]byte) bool 
 	if !x.ctx.Unblocked() {
 		return false
 	}
+	if cmd.Name == "xreadgroup" { // it may have created its consumer before it blocked
+		c.barrier = x.store.End()
+	}
 	c.endAsking()
 	return true
 }

@@ -112,6 +112,7 @@ type executor struct {
 	toServe        []*clients.WaitQueue // wait queues of keys that the current request wrote
 	waking         bool                 // serveWaiters is running
 	unblockedConns []unblockedConn      // blocked connections served as part of the group
+	orphanedEvents bool                 // the group may have events of a request that has blocked
 }
 
 func (s *Server) newExecutor(blocking bool) *executor {
@@ -480,6 +481,9 @@ func (x *executor) commitGroup() {
 		}
 		c.committed()
 	}
+	if x.orphanedEvents && err == nil { // no reply would flush the log and release them
+		x.node.PublishWhenFinal(x.store, x.txn.Barrier())
+	}
 	x.reset()
 	x.returnUnblocked()
 }
@@ -516,5 +520,5 @@ func (x *executor) reset() {
 	x.wrote = x.wrote[:0]
 	clear(x.members)
 	x.members = x.members[:0]
-	x.commands, x.busy = 0, 0
+	x.commands, x.busy, x.orphanedEvents = 0, 0, false
 }

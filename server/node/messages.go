@@ -24,8 +24,8 @@ type deferredNotice struct {
 }
 
 // PublishWhenFinal publishes notices once the store's log up to offset can no longer be undone. It
-// is used for background work and for connections that have closed. Notices are published in call
-// order.
+// is used for background work and for connections that have closed or blocked. Notices are
+// published in call order.
 func (n *Node) PublishWhenFinal(store *engine.Store, offset engine.Offset, notices ...pubsub.Notice) {
 	l := &n.deferred
 	l.mu.Lock()

@@ -81,13 +81,6 @@ func (s *server) runBlock(st step) (replies []string, err error) {
 		}
 		replies = append(replies, w.reply.String())
 	}
-	// Cairn publishes the notifications of a command that is still blocked only when the log is
-	// next flushed. An acknowledged write forces that flush.
-	for _, args := range [][]string{{"SET", "barrier", ""}, {"DEL", "barrier"}} {
-		if _, err := writer.Must(args...); err != nil {
-			return nil, err
-		}
-	}
 	return append(replies, written...), nil
 }
 
