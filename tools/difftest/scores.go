@@ -43,10 +43,11 @@ func holdsDistances(args []string) bool {
 }
 
 // sameDistance tolerates differences in the last digits, because the C library's sine depends on
-// the CPU.
+// the CPU. The center of a polygon is computed too, so it can be some nanometres away.
 func sameDistance(redis string, cairn float64) bool {
+	const centerError = 2e-8
 	f, err := strconv.ParseFloat(redis, 64)
-	return err == nil && math.Abs(f-cairn) <= 1e-15*math.Abs(cairn)
+	return err == nil && math.Abs(f-cairn) <= 1e-15*math.Abs(cairn)+centerError
 }
 
 // sameZScan compares ZSCAN replies after normalizing the format of scores.

@@ -13,6 +13,7 @@ func TestJudge(t *testing.T) {
 	t.Parallel()
 	fail := func(text string) wire.Value { return wire.Value{Kind: '-', Text: text} }
 	one := wire.Value{Kind: ':', Text: "1"}
+	none, some := wire.Value{Kind: '*'}, wire.Value{Kind: '*', Elems: []wire.Value{one}}
 	otherDB := fail("ERR Copying to another database is not allowed in cluster mode")
 	for _, c := range []struct {
 		request          string
@@ -26,6 +27,9 @@ func TestJudge(t *testing.T) {
 		{"COPY a b DB 2 DB x", fail("ERR value is not an integer or out of range"), otherDB, Diverged, Intended, Intended},
 		{"COPY a b DB 2 DB 0", one, otherDB, Diverged, Unlisted, Unlisted},
 		{"COPY a b DB 2", one, otherDB, Unlisted, Unlisted, Unlisted},
+		{"GEOSEARCH g BYPOLYGON 3 -100 0 100 0 0 50", none, some, Unlisted, Unlisted, Intended},
+		{"GEOSEARCH g BYPOLYGON 3 -100 0 100 0 0 50", some, none, Unlisted, Unlisted, Unlisted},
+		{"GEOSEARCH g BYPOLYGON 3 -100 0 10 0 0 85", none, some, Unlisted, Unlisted, Unlisted},
 		{"EVAL s 0", fail("WRONGTYPE a"), fail("ERR a"), Unlisted, Unlisted, Unlisted},
 	} {
 		for o, want := range map[oracle.Oracle]Verdict{oracle.Redis7: c.r7, oracle.Redis8: c.r8, oracle.Valkey: c.ofValkey} {

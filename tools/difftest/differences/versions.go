@@ -118,6 +118,14 @@ var fromBoth = []Difference{
 			return x.bothFail() && x.is("sort", "sort_ro", "move", "copy") && fails(x.Cairn, "denied in Cluster mode", "not allowed in cluster mode")
 		},
 	},
+	{
+		Name:  "set-max-listpack-value",
+		Cairn: "The value may have a unit, like that of `hash-max-listpack-value`.",
+		Note:  "It must be an integer, and the errors differ.",
+		match: func(x Exchange) bool {
+			return Is(x.Args, "config", "set") && fails(x.Oracle, "'set-max-listpack-value'") && fails(x.Cairn, "'set-max-listpack-value'")
+		},
+	},
 }
 
 var fromRedis8 = []Difference{
@@ -300,14 +308,6 @@ var fromRedis8 = []Difference{
 		Commands: "client|kill",
 		match:    hasSeveralClientIDs,
 	},
-	{
-		Name:  "set-max-listpack-value",
-		Cairn: "The value may have a unit, like that of `hash-max-listpack-value`.",
-		Note:  "It must be an integer, and the errors differ.",
-		match: func(x Exchange) bool {
-			return Is(x.Args, "config", "set") && fails(x.Oracle, "'set-max-listpack-value'") && fails(x.Cairn, "'set-max-listpack-value'")
-		},
-	},
 }
 
 var fromValkey = []Difference{
@@ -458,6 +458,30 @@ var fromValkey = []Difference{
 		diverges: true,
 		match: func(x Exchange) bool {
 			return x.is("restore") && fails(x.Oracle, "payload version") && !x.Cairn.IsError() && strings.HasSuffix(x.Args[1], "crossed")
+		},
+	},
+	{
+		Name:  "unknown types in SCAN",
+		Cairn: "An unknown `TYPE` matches no key.",
+		Note:  "It is an error.",
+		match: func(x Exchange) bool {
+			return x.is("scan") && fails(x.Oracle, "unknown type name")
+		},
+	},
+	{
+		Name:  "keys of PFMERGE",
+		Cairn: "`COMMAND GETKEYS` returns the destination of a `PFMERGE` that has no sources.",
+		Note:  "It is an error.",
+		match: func(x Exchange) bool {
+			return Is(x.Args, "command", "getkeys", "getkeysandflags") && len(x.Args) == 4 && Has(x.Args[:3], "pfmerge") && x.Oracle.IsError()
+		},
+	},
+	{
+		Name:  "wide polygons",
+		Cairn: "`BYPOLYGON` finds every member inside the polygon.",
+		Note:  "It can miss members if the corners span more than 180 degrees of longitude.",
+		match: func(x Exchange) bool {
+			return x.is("geosearch") && !x.Oracle.IsError() && len(x.Oracle.Elems) < len(x.Cairn.Elems) && polygonWidth(x.Args) > 180
 		},
 	},
 	{
@@ -696,4 +720,19 @@ func sameErrorCodes(a, b wire.Value) bool {
 		return codeA == codeB
 	}
 	return a.Kind == b.Kind && a.Null == b.Null && a.Text == b.Text && slices.EqualFunc(a.Elems, b.Elems, sameErrorCodes)
+}
+
+// polygonWidth returns the degrees of longitude that the corners after BYPOLYGON span, or a
+// negative number if there are none.
+func polygonWidth(args []string) float64 {
+	west, east := 180.0, -180.0
+	at := slices.IndexFunc(args, func(a string) bool { return strings.EqualFold(a, "bypolygon") })
+	for i := at + 2; at > 0 && i < len(args); i += 2 {
+		lon, err := strconv.ParseFloat(args[i], 64)
+		if err != nil {
+			break
+		}
+		west, east = min(west, lon), max(east, lon)
+	}
+	return east - west
 }

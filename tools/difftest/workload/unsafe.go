@@ -72,6 +72,8 @@ func unsafeCommand(args []string) bool {
 // can no longer be compared.
 func hitsBug(o oracle.Oracle, args []string) bool {
 	switch name := strings.ToLower(args[0]); {
+	case differences.Is(args, "function", "list"): // an unknown argument is echoed with its CRLF
+		return strings.Contains(strings.Join(args, ""), "\r\n")
 	case o == oracle.Redis7:
 		// The arities differ, and an arity error aborts a transaction.
 		return (name == "zrank" || name == "zrevrank") && len(args) > 3 || differences.Is(args, "command", "getkeys", "getkeysandflags") && len(args) == 3
