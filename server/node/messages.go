@@ -30,6 +30,11 @@ func (n *Node) PublishWhenFinal(store *engine.Store, offset engine.Offset, notic
 	l := &n.deferred
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	// Each entry can wait for replication-acks-timeout, so those without notices are merged.
+	if i := len(l.queue) - 1; i >= 0 && l.queue[i].store == store && len(l.queue[i].notices)+len(notices) == 0 {
+		l.queue[i].offset = max(l.queue[i].offset, offset)
+		return
+	}
 	l.queue = append(l.queue, deferredNotice{store, offset, notices})
 	if !l.running {
 		l.running = true
