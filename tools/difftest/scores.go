@@ -43,9 +43,9 @@ func holdsDistances(args []string) bool {
 }
 
 // sameDistance tolerates differences in the last digits, because the C library's sine depends on
-// the CPU. The center of a polygon is computed too, so it can be some nanometres away.
+// the CPU. The center of a polygon is computed too, which adds a small absolute error.
 func sameDistance(redis string, cairn float64) bool {
-	const centerError = 2e-8
+	centerError := min(2e-8, 1e-10*math.Abs(cairn))
 	f, err := strconv.ParseFloat(redis, 64)
 	return err == nil && math.Abs(f-cairn) <= 1e-15*math.Abs(cairn)+centerError
 }

@@ -465,7 +465,8 @@ var fromValkey = []Difference{
 		Cairn: "An unknown `TYPE` matches no key.",
 		Note:  "It is an error.",
 		match: func(x Exchange) bool {
-			return x.is("scan") && fails(x.Oracle, "unknown type name")
+			return x.is("scan") && fails(x.Oracle, "unknown type name") &&
+				(fails(x.Cairn, "syntax error", "not an integer") || len(x.Cairn.Elems) == 2 && len(x.Cairn.Elems[1].Elems) == 0)
 		},
 	},
 	{
@@ -473,7 +474,8 @@ var fromValkey = []Difference{
 		Cairn: "`COMMAND GETKEYS` returns the destination of a `PFMERGE` that has no sources.",
 		Note:  "It is an error.",
 		match: func(x Exchange) bool {
-			return Is(x.Args, "command", "getkeys", "getkeysandflags") && len(x.Args) == 4 && Has(x.Args[:3], "pfmerge") && x.Oracle.IsError()
+			return Is(x.Args, "command", "getkeys", "getkeysandflags") && len(x.Args) == 4 && Has(x.Args[:3], "pfmerge") &&
+				x.Oracle.IsError() && len(x.Cairn.Elems) == 1
 		},
 	},
 	{
@@ -481,7 +483,9 @@ var fromValkey = []Difference{
 		Cairn: "`BYPOLYGON` finds every member inside the polygon.",
 		Note:  "It can miss members if the corners span more than 180 degrees of longitude.",
 		match: func(x Exchange) bool {
-			return x.is("geosearch") && !x.Oracle.IsError() && len(x.Oracle.Elems) < len(x.Cairn.Elems) && polygonWidth(x.Args) > 180
+			missing := func(v wire.Value) bool { return !slices.ContainsFunc(x.Cairn.Elems, v.Equal) }
+			return x.is("geosearch") && !x.Oracle.IsError() && len(x.Oracle.Elems) < len(x.Cairn.Elems) && polygonWidth(x.Args) > 180 &&
+				(Has(x.Args, "count") || !slices.ContainsFunc(x.Oracle.Elems, missing))
 		},
 	},
 	{
