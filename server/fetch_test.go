@@ -36,6 +36,15 @@ func (d *slowDisk) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	return slowDiskFile{f, d}, nil
 }
 
+// Remove keeps the inputs of compactions. Otherwise, until the table reader has loaded the outputs,
+// reads would fall back to Pebble and run one at a time.
+func (d *slowDisk) Remove(name string) error {
+	if strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".blob") {
+		return nil
+	}
+	return d.FS.Remove(name)
+}
+
 func (f slowDiskFile) ReadAt(p []byte, off int64) (int, error) {
 	f.disk.reading.Add(1)
 	defer f.disk.reading.Add(-1)
