@@ -1,7 +1,7 @@
 // BullMQ: two workers run jobs of every kind, and queue events report their completion.
 const assert = require('node:assert');
 const { FlowProducer, Queue, QueueEvents, Worker } = require('bullmq');
-const { connect, retry, Rounds, run } = require('./application.cjs');
+const { connect, mode, retry, Rounds, run } = require('./application.cjs');
 
 const kinds = [
   {},
@@ -64,7 +64,9 @@ run(async () => {
         assert.strictEqual((await queue.getJobCounts()).completed, jobs);
         assert.ok(again() <= stalled, 'a job ran twice although it had not stalled');
       });
-      await Promise.all(workers.map((w) => w.close()));
+      // A worker closes by disconnecting and then awaiting its BZPOPMIN, without a timeout. A
+      // cluster client may be redirecting that command, because the slot has just moved.
+      if (mode !== 'cluster') await Promise.all(workers.map((w) => w.close()));
     },
   };
 });
