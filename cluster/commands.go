@@ -121,21 +121,33 @@ func (c *Cluster) Forget(node string) error {
 	return c.table.Change(func(t *topology.Table, now int64) error { return t.Forget(id, now) })
 }
 
-// Reset leaves the cluster. A hard reset also assigns a new ID and sets the epoch to 0.
+// Reset is like Leave, for a node that has no data to delete.
 func (c *Cluster) Reset(hard bool) error {
+	_, err := c.Leave(hard)
+	return err
+}
+
+// Leave leaves the cluster. If hard is set, it also assigns a new ID and sets the epoch to 0. It
+// reports whether the node left as a replica: the role can change while it waits for other nodes.
+func (c *Cluster) Leave(hard bool) (replica bool, err error) {
+	replica = c.table.View().Self().Primary != ""
 	if err := c.group.giveUpVote(hard); err != nil {
-		return err
+		return false, err
 	}
+	replica = replica || c.table.View().Self().Primary != ""
 	c.group.leaveShard()
+	if self := c.table.View().Self(); replica && self.Primary == "" && len(self.Slots) > 0 {
+		return false, topology.Reject("The node was not reset, because it has just been promoted to master")
+	}
 	c.resetMu.Lock()
 	defer c.resetMu.Unlock()
 	if c.tasks.Context().Err() != nil {
-		return epoch.ErrClosed
+		return false, epoch.ErrClosed
 	}
 	c.peers.StopGossip()
-	err := c.group.reset()
-	if err == nil {
+	if err = c.group.reset(); err == nil {
 		err = c.table.Change(func(t *topology.Table, now int64) error {
+			replica = replica || t.PrimaryOf(t.Self()) != ""
 			t.Reset(hard, now)
 			c.views.ReleaseAll()
 			c.pending.finishAll()
@@ -143,7 +155,7 @@ func (c *Cluster) Reset(hard bool) error {
 			return nil
 		})
 	}
-	return errors.Join(err, c.group.open(), c.peers.StartGossip())
+	return replica, errors.Join(err, c.group.open(), c.peers.StartGossip())
 }
 
 // Save writes nodes.conf.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication"
 )
 
@@ -78,13 +79,9 @@ const emptyTimeout = 10 * time.Second
 func (n *Node) Empty() error {
 	ctx, cancel := context.WithTimeout(n.ctx, emptyTimeout)
 	defer cancel()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
 	for n.CurrentStore().Following() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wake.Sleep(ctx, 5*time.Millisecond); err != nil {
+			return err
 		}
 	}
 	n.PinStore()

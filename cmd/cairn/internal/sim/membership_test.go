@@ -115,3 +115,48 @@ func TestResetOfANewReplica(t *testing.T) {
 		}
 	})
 }
+
+// resetDuring returns the reply to a reset of n, during which change runs. The reset has to wait,
+// because another of the three voters is down.
+func resetDuring(t *testing.T, n, voter *Node, change func()) string {
+	t.Helper()
+	voter.Kill()
+	reply := make(chan string, 1)
+	go func() {
+		v, _ := n.Do("CLUSTER", "RESET", "HARD") // the caller rejects an empty reply
+		reply <- v.Text
+	}()
+	time.Sleep(10 * latency)
+	change()
+	voter.Start()
+	return <-reply
+}
+
+// TestPromotionDuringReset checks that a reset does not erase a replica that has become a primary.
+func TestPromotionDuringReset(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 3, 0)
+		reply := resetDuring(t, nodes[2], nodes[1], func() {
+			do(t, nodes[2], "CLUSTER", "FAILOVER")
+			eventually(t, nodes[2], "SET", "k", "v")
+		})
+		if got := do(t, nodes[2], "DBSIZE"); !strings.Contains(reply, "promoted") || got != "1" {
+			t.Errorf("got reply %q and %s keys, want a rejection and 1", reply, got)
+		}
+	})
+}
+
+// TestDemotionDuringReset checks that a reset erases a primary that has become a replica.
+func TestDemotionDuringReset(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 3, 0)
+		reply := resetDuring(t, nodes[0], nodes[1], func() {
+			do(t, nodes[2], "CLUSTER", "FAILOVER")
+			eventually(t, nodes[2], "SET", "k", "v")
+			poll.Until(t, "the key is replicated", func() bool { return do(t, nodes[0], "DBSIZE") == "1" })
+		})
+		if got := do(t, nodes[0], "DBSIZE"); reply != "OK" || got != "0" {
+			t.Errorf("got reply %q and %s keys, want OK and 0", reply, got)
+		}
+	})
+}

@@ -79,38 +79,36 @@ func clusterForget(c *command.Ctx) {
 }
 
 func clusterReset(c *command.Ctx) {
-	hard := false
+	hard := len(c.Args) == 3 && c.ArgIs(2, "hard")
 	switch {
 	case len(c.Args) > 3:
 		unknownSubcommand(c)
 		return
-	case len(c.Args) == 3 && c.ArgIs(2, "hard"):
-		hard = true
-	case len(c.Args) == 3 && !c.ArgIs(2, "soft"):
+	case len(c.Args) == 3 && !hard && !c.ArgIs(2, "soft"):
 		c.SyntaxError()
 		return
-	}
-	if !hard && rejectLastCopy(c, "") {
+	case !hard && rejectLastCopy(c, ""):
 		return
 	}
 	cl, node := c.Node.Cluster, c.Node
-	leave := func() error {
-		if err := cl.Reset(hard); err != nil {
+	var replica bool
+	leave := func() (err error) {
+		if replica, err = cl.Leave(hard); err != nil {
 			return err
 		}
 		return node.UserStore.Unshare()
 	}
-	if replica := node.View().Self().Primary != ""; replica || cl.Formed() && !c.Node.HasKeys() {
-		awaitChange(c, func() error {
-			err := leave()
-			if err == nil && replica {
-				err = node.Empty()
-			}
-			if err == nil {
-				err = node.Search.ForgetTemporaries()
-			}
+	cleanUp := func(err error) error {
+		if err == nil && replica {
+			err = node.Empty()
+		}
+		if err != nil {
 			return err
-		})
+		}
+		return node.Search.ForgetTemporaries()
+	}
+	if node.View().Self().Primary != "" || cl.Formed() && !node.HasKeys() {
+		awaitChange(c, func() error { return cleanUp(leave()) })
 		return
 	}
 	var hasKeys bool
@@ -124,10 +122,7 @@ func clusterReset(c *command.Ctx) {
 		c.Out.Error("ERR CLUSTER RESET can't be called with master nodes containing keys")
 		return
 	}
-	if err == nil {
-		err = node.Search.ForgetTemporaries()
-	}
-	replyChange(c, err)
+	awaitChange(c, func() error { return cleanUp(err) })
 }
 
 func clusterSaveConfig(c *command.Ctx) { replyChange(c, c.Node.Cluster.Save()) }
