@@ -123,20 +123,22 @@ func (c *Cluster) Forget(node string) error {
 
 // Reset is like Leave, for a node that has no data to delete.
 func (c *Cluster) Reset(hard bool) error {
-	_, err := c.Leave(hard)
+	_, err := c.Leave(hard, func() error { return nil })
 	return err
 }
 
-// Leave leaves the cluster. If hard is set, it also assigns a new ID and sets the epoch to 0. It
-// reports whether the node left as a replica: the role can change while it waits for other nodes.
-func (c *Cluster) Leave(hard bool) (replica bool, err error) {
-	replica = c.table.View().Self().Primary != ""
+// Leave leaves the cluster. If hard is set, it also assigns a new ID and sets the epoch to 0. The
+// node's role and data can change while it waits for the voters, so check may cancel the reset
+// after that wait, and replica reports the role in which the node left.
+func (c *Cluster) Leave(hard bool, check func() error) (replica bool, err error) {
 	if err := c.group.giveUpVote(hard); err != nil {
 		return false, err
 	}
-	replica = replica || c.table.View().Self().Primary != ""
-	c.group.leaveShard()
-	if self := c.table.View().Self(); replica && self.Primary == "" && len(self.Slots) > 0 {
+	replica = c.table.View().Self().Primary != ""
+	if err := check(); err != nil {
+		return false, err
+	}
+	if needed := c.group.leaveShard(); needed && replica {
 		return false, topology.Reject("The node was not reset, because it has just been promoted to master")
 	}
 	c.resetMu.Lock()

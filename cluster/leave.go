@@ -86,15 +86,18 @@ func (c *groupClient) forgetGrants(id slotmap.NodeID) error {
 }
 
 // leaveShard asks the Raft group to remove this node from its shard before a reset, on a
-// best-effort basis. A primary with slots is not removed.
-func (c *groupClient) leaveShard() {
-	t, v := c.table.Grants(), c.table.View()
-	if t == nil || t.ShardOf(v.Self().ID) == nil || v.Self().Primary == "" && len(v.Self().Slots) > 0 {
-		return
+// best-effort basis. A primary that the shard still needs is not removed.
+func (c *groupClient) leaveShard() (needed bool) {
+	t, self := c.table.Grants(), c.table.View().Self()
+	if needed = self.Primary == "" && len(self.Slots) > 0; needed || t == nil || t.ShardOf(self.ID) == nil {
+		return needed
 	}
 	ctx, cancel := context.WithTimeout(c.tasks.Context(), leaveTimeout)
 	defer cancel()
-	if _, err := c.Propose(ctx, epoch.Request{Op: epoch.OpForget, Node: v.Self().ID}); err != nil {
+	_, err := c.Propose(ctx, epoch.Request{Op: epoch.OpForget, Node: self.ID})
+	if err != nil {
 		c.log.Warn("cluster: failed to leave the shard before reset", "err", err)
 	}
+	rejected, ok := errors.AsType[*epoch.RejectedError](err)
+	return ok && rejected.Outcome == epoch.Owned
 }

@@ -132,18 +132,25 @@ func resetDuring(t *testing.T, n, voter *Node, change func()) string {
 	return <-reply
 }
 
-// TestPromotionDuringReset checks that a reset does not erase a replica that has become a primary.
-func TestPromotionDuringReset(t *testing.T) {
-	Run(t, func(t *testing.T, s *Sim) {
-		nodes := oneShard(t, s, 3, 0)
-		reply := resetDuring(t, nodes[2], nodes[1], func() {
-			do(t, nodes[2], "CLUSTER", "FAILOVER")
-			eventually(t, nodes[2], "SET", "k", "v")
+// TestWriteDuringReset checks that a node stays if it acknowledges a write while its reset waits.
+func TestWriteDuringReset(t *testing.T) {
+	t.Parallel()
+	for name, i := range map[string]int{"empty primary": 0, "promoted replica": 2} {
+		t.Run(name, func(t *testing.T) {
+			Run(t, func(t *testing.T, s *Sim) {
+				nodes := oneShard(t, s, 3, 0)
+				reply := resetDuring(t, nodes[i], nodes[1], func() {
+					if i > 0 {
+						do(t, nodes[i], "CLUSTER", "FAILOVER")
+					}
+					eventually(t, nodes[i], "SET", "k", "v")
+				})
+				if got := do(t, nodes[i], "DBSIZE"); !strings.Contains(reply, "containing keys") || got != "1" {
+					t.Errorf("got reply %q and %s keys, want a rejection and 1", reply, got)
+				}
+			})
 		})
-		if got := do(t, nodes[2], "DBSIZE"); !strings.Contains(reply, "promoted") || got != "1" {
-			t.Errorf("got reply %q and %s keys, want a rejection and 1", reply, got)
-		}
-	})
+	}
 }
 
 // TestDemotionDuringReset checks that a reset erases a primary that has become a replica.

@@ -10,6 +10,7 @@ import (
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/replication"
 	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/node"
 )
 
 // This file implements the CLUSTER subcommands for membership and roles: MEET, FORGET, RESET,
@@ -87,42 +88,51 @@ func clusterReset(c *command.Ctx) {
 	case len(c.Args) == 3 && !hard && !c.ArgIs(2, "soft"):
 		c.SyntaxError()
 		return
-	case !hard && rejectLastCopy(c, ""):
-		return
 	}
-	cl, node := c.Node.Cluster, c.Node
-	var replica bool
-	leave := func() (err error) {
-		if replica, err = cl.Leave(hard); err != nil {
-			return err
-		}
-		return node.UserStore.Unshare()
+	n := c.Node
+	err := checkReset(n, hard)
+	switch {
+	case err != nil:
+		replyChange(c, err)
+	case n.View().Self().Primary != "" || n.Cluster.Formed():
+		awaitChange(c, func() error {
+			replica, err := n.Cluster.Leave(hard, func() error {
+				n.PinStore()
+				defer n.UnpinStore()
+				return checkReset(n, hard)
+			})
+			return finishReset(n, replica, err)
+		})
+	default: // a primary, so only its keys need another check
+		var replica bool
+		withWorldLock(c, func() { replica, err = n.Cluster.Leave(hard, func() error { return checkReset(n, true) }) })
+		awaitChange(c, func() error { return finishReset(n, replica, err) })
 	}
-	cleanUp := func(err error) error {
-		if err == nil && replica {
-			err = node.Empty()
-		}
-		if err != nil {
-			return err
-		}
-		return node.Search.ForgetTemporaries()
+}
+
+// checkReset returns an error if a reset could lose keys. The store must be pinned.
+func checkReset(n *node.Node, hard bool) (err error) {
+	if !hard {
+		err = checkLastCopy(n, "")
 	}
-	if node.View().Self().Primary != "" || cl.Formed() && !node.HasKeys() {
-		awaitChange(c, func() error { return cleanUp(leave()) })
-		return
+	if err == nil && n.View().Self().Primary == "" && n.HasKeys() {
+		err = errors.New("CLUSTER RESET can't be called with master nodes containing keys")
 	}
-	var hasKeys bool
-	var err error
-	withWorldLock(c, func() {
-		if hasKeys = node.HasKeys(); !hasKeys {
-			err = leave()
-		}
-	})
-	if hasKeys {
-		c.Out.Error("ERR CLUSTER RESET can't be called with master nodes containing keys")
-		return
+	return err
+}
+
+// finishReset deletes what the node had from its cluster, given the results of Cluster.Leave.
+func finishReset(n *node.Node, replica bool, err error) error {
+	if err == nil {
+		err = n.UserStore.Unshare()
 	}
-	awaitChange(c, func() error { return cleanUp(err) })
+	if err == nil && replica {
+		err = n.Empty()
+	}
+	if err != nil {
+		return err
+	}
+	return n.Search.ForgetTemporaries()
 }
 
 func clusterSaveConfig(c *command.Ctx) { replyChange(c, c.Node.Cluster.Save()) }
@@ -140,18 +150,18 @@ func clusterReplicate(c *command.Ctx) {
 	n := findNode(c, 2)
 	switch {
 	case n == nil:
-		return
 	case n.Myself:
 		c.Out.Error("ERR Can't replicate myself")
-		return
 	case c.Node.View().Self().Primary == "" && c.Node.HasKeys():
 		c.Out.Error("ERR To set a master the node must be empty and without assigned slots.")
-		return
-	case rejectLastCopy(c, string(n.ID)):
-		return
+	default:
+		if err := checkLastCopy(c.Node, string(n.ID)); err != nil {
+			replyChange(c, err)
+			return
+		}
+		cl := c.Node.Cluster
+		awaitChange(c, func() error { return cl.Replicate(string(n.ID)) })
 	}
-	cl := c.Node.Cluster
-	awaitChange(c, func() error { return cl.Replicate(string(n.ID)) })
 }
 
 func clusterFailover(c *command.Ctx) {
@@ -181,18 +191,15 @@ func clusterRecover(c *command.Ctx) {
 	awaitChange(c, cl.Recover)
 }
 
-// rejectLastCopy replies with an error if this replica has keys that may exist nowhere else, and
-// reports whether it did. See cluster.Cluster.MayDiscardData.
-func rejectLastCopy(c *command.Ctx, primary string) bool {
-	if link := c.Node.Replication.Status().Link; link != nil && !link.Up && errors.Is(link.Err, replication.ErrPrimaryLostData) {
-		c.Out.Error("ERR Nothing was changed: this replica has data that its master has lost. " +
+// checkLastCopy returns an error if this replica has keys that may exist nowhere else. See
+// cluster.Cluster.MayDiscardData.
+func checkLastCopy(n *node.Node, primary string) error {
+	if link := n.Replication.Status().Link; link != nil && !link.Up && errors.Is(link.Err, replication.ErrPrimaryLostData) {
+		return errors.New("Nothing was changed: this replica has data that its master has lost. " + //nolint:staticcheck // a reply
 			"Promote it with CLUSTER FAILOVER FORCE, or discard the data with CLUSTER RESET HARD")
-		return true
 	}
-	err := c.Node.Cluster.MayDiscardData(primary)
-	if err == nil || !c.Node.HasKeys() {
-		return false
+	if !n.HasKeys() {
+		return nil
 	}
-	replyChange(c, err)
-	return true
+	return n.Cluster.MayDiscardData(primary)
 }
