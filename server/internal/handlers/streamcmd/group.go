@@ -36,26 +36,27 @@ func parseGroup(c *command.Ctx, create bool) (o groupArgs, ok bool) {
 	return o, true
 }
 
-// groupStream opens the stream of an XGROUP subcommand. The stream must exist unless absent is
-// true.
-func groupStream(c *command.Ctx, absent bool) (s *types.Stream, ok bool) {
-	if s, ok = openStream(c, 2); !ok || s.Exists() || absent {
-		return s, ok
+const errGroupNeedsKey = "ERR The XGROUP subcommand requires the key to exist. " +
+	"Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically."
+
+// existingStream opens the stream args[2] of a subcommand. missing is the error for a missing key.
+func existingStream(c *command.Ctx, missing string) (s *types.Stream, ok bool) {
+	if s, ok = openStream(c, 2); ok && !s.Exists() {
+		c.Out.Error(missing)
+		return s, false
 	}
-	c.Out.Error("ERR The XGROUP subcommand requires the key to exist. " +
-		"Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.")
-	return s, false
+	return s, ok
 }
 
 // existingGroup opens the consumer group args[3] of the stream args[2].
-func existingGroup(c *command.Ctx, s *types.Stream) (g *types.Group, ok bool) {
-	if g, ok = streamGroup(c, s, c.Args[3]); !ok {
-		return nil, false
+func existingGroup(c *command.Ctx, missing string) (s *types.Stream, g *types.Group, ok bool) {
+	if s, ok = existingStream(c, missing); !ok {
+		return nil, nil, false
 	}
-	if g == nil {
+	if g, ok = streamGroup(c, s, c.Args[3]); ok && g == nil {
 		c.Out.Error("NOGROUP No such consumer group '" + string(resp.CString(c.Args[3])) + "' for key name '" + string(resp.CString(c.Args[2])) + "'")
 	}
-	return g, g != nil
+	return s, g, ok && g != nil
 }
 
 func xgroupCreate(c *command.Ctx) {
@@ -63,8 +64,12 @@ func xgroupCreate(c *command.Ctx) {
 	if !ok {
 		return
 	}
-	s, ok := groupStream(c, o.mkStream)
+	s, ok := openStream(c, 2)
 	if !ok {
+		return
+	}
+	if !s.Exists() && !o.mkStream {
+		c.Out.Error(errGroupNeedsKey)
 		return
 	}
 	const maxArgs = 8
@@ -99,11 +104,7 @@ func xgroupSetid(c *command.Ctx) {
 	if !ok {
 		return
 	}
-	s, ok := groupStream(c, false)
-	if !ok {
-		return
-	}
-	g, ok := existingGroup(c, s)
+	s, g, ok := existingGroup(c, errGroupNeedsKey)
 	if !ok {
 		return
 	}
@@ -127,7 +128,7 @@ func xgroupSetid(c *command.Ctx) {
 }
 
 func xgroupDestroy(c *command.Ctx) {
-	s, ok := groupStream(c, false)
+	s, ok := existingStream(c, errGroupNeedsKey)
 	if !ok {
 		return
 	}
@@ -150,11 +151,7 @@ func xgroupDestroy(c *command.Ctx) {
 }
 
 func xgroupCreateconsumer(c *command.Ctx) {
-	s, ok := groupStream(c, false)
-	if !ok {
-		return
-	}
-	g, ok := existingGroup(c, s)
+	_, g, ok := existingGroup(c, errGroupNeedsKey)
 	if !ok {
 		return
 	}
@@ -173,11 +170,7 @@ func xgroupCreateconsumer(c *command.Ctx) {
 }
 
 func xgroupDelconsumer(c *command.Ctx) {
-	s, ok := groupStream(c, false)
-	if !ok {
-		return
-	}
-	g, ok := existingGroup(c, s)
+	_, g, ok := existingGroup(c, errGroupNeedsKey)
 	if !ok {
 		return
 	}

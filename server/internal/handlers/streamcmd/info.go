@@ -6,15 +6,6 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 )
 
-// infoStream opens the stream args[2] of an XINFO subcommand, which must exist.
-func infoStream(c *command.Ctx) (s *types.Stream, ok bool) {
-	if s, ok = openStream(c, 2); ok && !s.Exists() {
-		c.Out.Error(resp.ErrNoKey)
-		return s, false
-	}
-	return s, ok
-}
-
 func infoInt(c *command.Ctx, name string, n int64) {
 	c.Out.BulkString(name)
 	c.Out.Int(n)
@@ -36,7 +27,7 @@ func infoMaybe(c *command.Ctx, name string, n int64, known bool) {
 }
 
 func xinfoStream(c *command.Ctx) {
-	s, ok := infoStream(c)
+	s, ok := existingStream(c, resp.ErrNoKey)
 	if !ok {
 		return
 	}
@@ -227,7 +218,7 @@ func infoPending(c *command.Ctx, g *types.Group, only *types.Consumer, count uin
 }
 
 func xinfoGroups(c *command.Ctx) {
-	s, ok := infoStream(c)
+	s, ok := existingStream(c, resp.ErrNoKey)
 	if !ok {
 		return
 	}
@@ -256,11 +247,7 @@ func xinfoGroups(c *command.Ctx) {
 }
 
 func xinfoConsumers(c *command.Ctx) {
-	s, ok := infoStream(c)
-	if !ok {
-		return
-	}
-	g, ok := existingGroup(c, s)
+	_, g, ok := existingGroup(c, resp.ErrNoKey)
 	if !ok {
 		return
 	}
