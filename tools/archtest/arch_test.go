@@ -225,7 +225,8 @@ func rankOf(name string) (int, bool) {
 // packages returns the module's packages and their imports, excluding tests.
 func packages(t *testing.T) []pkg {
 	t.Helper()
-	out, err := exec.Command("go", "list", "-json=ImportPath,Name,Dir,GoFiles,Imports", module+"...").Output()
+	// With a profile, the imports of cmd/cairn would be listed as variants with other names.
+	out, err := exec.Command("go", "list", "-pgo=off", "-json=ImportPath,Name,Dir,GoFiles,Imports", module+"...").Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}

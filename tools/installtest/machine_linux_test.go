@@ -65,6 +65,8 @@ func newMachine(t *testing.T) *machine {
 func (m *machine) command(args ...string) *exec.Cmd {
 	args = append(append([]string{}, m.prefix...), args...)
 	cmd := exec.Command(args[0], args[1:]...)
+	// The caller's PATH may name only directories that the overlay does not have.
+	cmd.Env = append(cmd.Environ(), "PATH=/usr/sbin:/usr/bin:/sbin:/bin")
 	testnode.DieWithParent(cmd)
 	return cmd
 }
