@@ -47,7 +47,7 @@ func (m *machine) launch(port int, env ...string) *service {
 	user, command := directive(m.t, unit, "User"), directive(m.t, unit, "ExecStart")
 	s := &service{t: m.t, addr: fmt.Sprintf("127.0.0.1:%d", port)}
 	s.cmd = m.command(append([]string{"setpriv", "--reuid", user, "--regid", user, "--init-groups", "--no-new-privs", "--"}, strings.Fields(command)...)...)
-	s.cmd.Env = append(os.Environ(), env...)
+	s.cmd.Env = append(s.cmd.Env, env...)
 	s.cmd.Stdout, s.cmd.Stderr = os.Stderr, os.Stderr
 	if err := s.cmd.Start(); err != nil {
 		m.t.Fatal(err)
