@@ -25,8 +25,8 @@ type Evaluator struct {
 
 	root     json.Value
 	at       json.Location
-	absolute map[*operand]json.Value // the results of static subqueries that start at "$"
-	patterns map[string]pattern
+	absolute map[*operand]json.Value // the results of operands that do not depend on "@"
+	patterns map[patternKey]pattern
 }
 
 // visitor receives a match, and returns false to stop the evaluation.
@@ -119,6 +119,8 @@ func (e *Evaluator) apply(s *selector, rest []segment, v json.Value, visit visit
 	case s.kind == byName:
 		return e.seek(v, v.Len()) && e.Spend(len(s.name)/bytesPerStep) &&
 			e.enter(json.Step{Name: s.name}, rest, v.Member(s.name), visit)
+	case s.kind == bySlice && s.step < 0:
+		return e.reverseSlice(s, rest, v, visit)
 	case s.kind == bySlice:
 		return e.slice(s, rest, v, visit)
 	}
@@ -161,7 +163,7 @@ func (e *Evaluator) children(filter *condition, rest []segment, v json.Value, vi
 
 func (e *Evaluator) slice(s *selector, rest []segment, v json.Value, visit visitor) bool {
 	next, end := max(fromStart(s.start, v.Len()), 0), min(fromStart(s.end, v.Len()), v.Len())
-	if next >= end {
+	if next >= end || s.step == 0 {
 		return true
 	}
 	for c := v.Cursor(next); next < end && e.seek(v, next); c = v.Cursor(next) {
@@ -178,4 +180,31 @@ func (e *Evaluator) slice(s *selector, rest []segment, v json.Value, visit visit
 		}
 	}
 	return e.Budget >= 0
+}
+
+// reverseSlice applies a slice with a negative step. A cursor only moves forward, so the elements
+// are collected in blocks, each of which costs one seek.
+func (e *Evaluator) reverseSlice(s *selector, rest []segment, v json.Value, visit visitor) bool {
+	next, lowest := min(fromStart(s.start, v.Len()), v.Len()-1), max(fromStart(s.end, v.Len())+1, 0)
+	var block []json.Value
+	for stride := -s.step; next >= lowest; block = block[:0] {
+		first := next - min(next-lowest, seekCost)/stride*stride
+		if !e.seek(v, first) {
+			return false
+		}
+		for c := v.Cursor(first); c.Index < next; {
+			if !c.Next() || !e.Spend(1) {
+				return false
+			}
+			if (c.Index-first)%stride == 0 {
+				block = append(block, c.Value)
+			}
+		}
+		for i := len(block) - 1; i >= 0; i, next = i-1, next-stride {
+			if !e.enter(json.Step{Index: next}, rest, block[i], visit) {
+				return false
+			}
+		}
+	}
+	return true
 }

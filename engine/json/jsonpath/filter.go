@@ -24,6 +24,15 @@ func (e *Evaluator) holds(c *condition, current json.Value) bool {
 		return !decisive
 	case opNot:
 		return !e.holds(c.terms[0], current)
+	case opCall:
+		return e.value(&c.left, current).Bool()
+	}
+	if c.hasCall() { // as in RFC 9535, and unlike between two paths, missing values are equal
+		a, b := e.value(&c.left, current), e.value(&c.right, current)
+		if !a.Exists() && !b.Exists() {
+			return c.op == opEqual || c.op == opLessOrEqual
+		}
+		return e.compare(c.op, a, b)
 	}
 	return e.some(&c.left, current, func(a json.Value) bool {
 		return c.op == opExists || e.some(&c.right, current, func(b json.Value) bool { return e.compare(c.op, a, b) })
@@ -36,41 +45,54 @@ func (e *Evaluator) some(o *operand, current json.Value, test func(json.Value) b
 	case o.literal.Exists():
 		return test(o.literal)
 	case o.absolute && o.query.Static():
-		v := e.resolve(o)
+		v := e.value(o, current)
 		return v.Exists() && test(v)
-	case o.absolute:
-		current = e.root
 	}
-	e.walk(o.query.segments, current, func(_ json.Location, v json.Value) bool {
+	e.subquery(o, current, func(_ json.Location, v json.Value) bool {
 		found = test(v)
 		return !found
 	})
 	return found
 }
 
-// resolve returns the match of a static subquery that starts at "$". It is the same for every
-// candidate of the filter.
-func (e *Evaluator) resolve(o *operand) json.Value {
-	match, ok := e.absolute[o]
-	if ok {
-		return match
+func (e *Evaluator) subquery(o *operand, current json.Value, visit visitor) {
+	if o.absolute {
+		current = e.root
 	}
-	e.walk(o.query.segments, e.root, func(_ json.Location, v json.Value) bool {
-		match = v
-		return false
-	})
-	if e.absolute == nil {
-		e.absolute = map[*operand]json.Value{}
+	e.walk(o.query.segments, current, visit)
+}
+
+// value returns the result of a literal, a call or a static subquery. An absolute operand is
+// evaluated only once, because it is the same for every candidate of the filter.
+func (e *Evaluator) value(o *operand, current json.Value) json.Value {
+	result, cached := e.absolute[o]
+	switch {
+	case cached:
+		return result
+	case o.literal.Exists():
+		return o.literal
+	case o.function == nil:
+		e.subquery(o, current, func(_ json.Location, v json.Value) bool {
+			result = v
+			return false
+		})
+	case e.Spend(1):
+		result = o.function.eval(e, o.args, current)
 	}
-	e.absolute[o] = match
-	return match
+	if o.absolute {
+		if e.absolute == nil {
+			e.absolute = map[*operand]json.Value{}
+		}
+		e.absolute[o] = result
+	}
+	return result
 }
 
 func (e *Evaluator) compare(op operator, a, b json.Value) bool {
 	var order int
 	switch texts := a.Kind() == json.String && b.Kind() == json.String; {
 	case op == opMatch:
-		return texts && e.matches(a, b)
+		return e.matches(a, b, goRegexp)
 	case a.Kind().IsNumber() && b.Kind().IsNumber():
 		order = compareNumbers(a, b)
 	case texts && op != opEqual:

@@ -2,6 +2,8 @@ package jsonpath
 
 import (
 	"errors"
+	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -53,6 +55,15 @@ var matchCases = map[string]string{
 	`$.l[?(@.t==$.l[1].t)].s`: `"Bc"`, `$.l[?(@.t[*]==2)].s`: `"b7"`, `$.l[?(@.t[?(@>1)])].s`: `"b7"`,
 	`$.l[?(@.s=~"(?i)^b")].s`: `"Bc" "b7"`, `$.l[?(@.s=~$.re)].s`: `"b7"`, `$.l[?(@.s=~'\d')].s`: `"b7"`,
 	`$.l[?(@.s=~"(")]`: ``, `$.l[?(@.n=~"1")]`: ``,
+
+	`$.a[::-1]`: `4 3 2 1 0`, `$.a[3:0:-2]`: `3 1`, `$.a[9:-9:-3]`: `4 1`, `$.a[1:3:-1]`: ``, `$.a[-9::-1]`: ``,
+	`$.a[::0]`: ``, `$.a[::-99999999999999999999]`: `4`, `$.o[::-1]`: ``,
+
+	`$.l[?length(@.t)==2].s`: `"b7"`, `$.l[?length(@)<3].s`: `"ab"`, `$.a[?@==length('é😀')]`: `2`,
+	`$.l[?length(@.n)>=0]`: ``, `$.l[?length(@.t)==@.x].s`: `"ab"`, `$.l[?length(@.t)!=1].s`: `"ab" "b7"`,
+	`$.l[?count(@..*)==4].s`: `"Bc"`, `$.a[?@==count($.l[0,0,7])]`: `2`, `$.l[?value(@.t.*)==1].s`: `"Bc"`,
+	`$.l[?search(@.s,'b') && !match(@.s,'b')].s`: `"ab" "b7"`, `$.l[?search(@.s, value($..re))].s`: `"b7"`,
+	`$.l[?match(@.n,'1')]`: ``, `$.l[?match(@.s,1)]`: ``, `$.l[?@.length]`: ``,
 }
 
 func TestMatches(t *testing.T) {
@@ -82,12 +93,58 @@ func TestSliceWithLongSteps(t *testing.T) {
 	}
 }
 
+func TestReverseSliceAcrossBlocks(t *testing.T) {
+	t.Parallel()
+	var all []string
+	for i := range 3 * seekCost {
+		all = append(all, strconv.Itoa(i))
+	}
+	root := value(t, "["+strings.Join(all, ",")+"]")
+	for _, stride := range []int{1, 7, seekCost, seekCost + 1} {
+		var want []string
+		for i := len(all) - 2; i > 3; i -= stride {
+			want = append(want, all[i])
+		}
+		p, _ := Parse(fmt.Appendf(nil, "$[-2:3:-%d]", stride))
+		if got, err := matchesOf(t, p, root); got != strings.Join(want, " ") || err != nil {
+			t.Errorf("step -%d: got %s, %v", stride, got, err)
+		}
+	}
+}
+
+func TestIRegexp(t *testing.T) {
+	t.Parallel()
+	for want, cases := range map[bool][][2]string{
+		true: {
+			{``, ""}, {`a|ab`, "ab"}, {`(ab){02,}c?`, "abab"}, {`.`, "😀"}, {`[^a]`, "\n"}, {`\t\-\{`, "\t-{"},
+			{`[-a-c.^-]+`, "b-.^"}, {`[-]`, "-"}, {`[\p{Lu}\]]\P{L}`, "É1"}, {`\p{Cn}`, "\u0378"}, {`^a$`, "a"},
+		},
+		false: {
+			{`a|b`, "ab"}, {`a`, "a\n"}, {`.`, "\r"}, {`.`, "\n"},
+			// These are malformed.
+			{`\d`, "1"}, {`(?i)a`, "a"}, {`a+?`, "a"}, {`a)(b`, "ab"}, {`(a`, "a"}, {`a{`, "a{"}, {`a{2,1}`, "a"},
+			{`[[:alpha:]]`, "a"}, {`[]a]`, "a"}, {`[b-a]`, "a"}, {`[a-c-e]`, "a"}, {`[a`, "a"}, {`\p{Greek}`, "α"}, {`\`, `\`},
+		},
+	} {
+		for _, c := range cases {
+			e := Evaluator{Budget: 1 << 18}
+			got := e.matches(json.StringValue([]byte(c[1])), json.StringValue([]byte(c[0])), entireIRegexp)
+			if got != want || e.Budget < 0 {
+				t.Errorf("%s on %q: got %t, with a budget of %d", c[0], c[1], got, e.Budget)
+			}
+		}
+	}
+}
+
 func TestMalformedPaths(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{
 		"", "$.", "$..", "$...a", "$[", "$[]", "$[0", "$[a]", "$[-]", "$[0,]", "$['a", `$['a\`, `$["\u12"]`, "$.a b",
-		"$.\xff", "$['\xff']", "$[::0]", "$[::-1]", "$[?]", "$[?(@]", "$[?(1)]", "$[?(@==)]", "$[?(@=1)]", "$[?(@&&)]",
+		"$.\xff", "$['\xff']", "$[?]", "$[?(@]", "$[?(1)]", "$[?(@==)]", "$[?(@=1)]", "$[?(@&&)]",
 		"$[?" + strings.Repeat("(", 1e5), "$[?" + strings.Repeat("!", 1e5) + "@]", "$" + strings.Repeat("[?@", 1e5),
+		"$[?length(@)]", "$[?length(@.*)<3]", "$[?length()==1]", "$[?length(@,@)==1]", "$[?length (@)==1]",
+		"$[?count(1)==1]", "$[?count(value(@))==1]", "$[?value(@..a)]", "$[?size(@)==1]", "$[?count(@)==@.*]",
+		"$[?match(@)]", "$[?match(@,'a')==true]", "$[?length(search(@,'a'))==1]", "$[?" + strings.Repeat("length(", 1e5),
 		"$" + strings.Repeat(".a", maxTerms+1),
 	} {
 		var syntax *SyntaxError
@@ -102,6 +159,7 @@ func TestBudget(t *testing.T) {
 	root := value(t, strings.Repeat("[", 100)+`"`+strings.Repeat("a", 4000)+`"`+strings.Repeat("]", 100))
 	for _, text := range []string{
 		"$..*..*..*..*..*.x", "$" + strings.Repeat("[0,0]", 60) + ".x", "$..[?($..[?($..[?($..x)])])]",
+		`$..[?match(@,"a{4000}")]`, "$..[?count(@..*..*..*..*)>0]",
 		`$..[?(@=~"(a?){1000}b")]`, `$..[?(@=~"` + strings.Repeat(".{1000}", 100) + `")]`,
 		`$..[?(@=~"` + strings.Repeat("a", maxPatternBytes+1) + `")]`,
 		`$..[?(@=~"(?i)` + strings.Repeat(`[A-\x{1e900}]`, 100) + `")]`,

@@ -13,7 +13,7 @@ import (
 const (
 	// maxTerms limits the selectors and conditions of a path, and thereby the memory for it.
 	maxTerms = 4096
-	// maxNesting limits nested filters, parentheses and negations, and thereby the stack.
+	// maxNesting limits nested filters, calls, parentheses and negations, and thereby the stack.
 	maxNesting = 64
 	// maxIndex exceeds the length of every array. Larger integers saturate, so sums cannot overflow.
 	maxIndex = math.MaxInt / 16
@@ -67,9 +67,11 @@ type parser struct {
 	err          error
 }
 
-func (p *parser) fail(expected string) {
+func (p *parser) fail(expected string) { p.failAt(p.pos, expected) }
+
+func (p *parser) failAt(pos int, expected string) {
 	if p.err == nil {
-		p.err = &SyntaxError{Position: p.pos + 1, Expected: expected}
+		p.err = &SyntaxError{Position: pos + 1, Expected: expected}
 	}
 	p.pos = len(p.text)
 }
@@ -143,8 +145,7 @@ func (p *parser) afterDot() segment {
 	}
 	name := p.text[start:p.pos]
 	if len(name) == 0 || !utf8.Valid(name) {
-		p.pos = start
-		p.fail("a member name, '*' or '['")
+		p.failAt(start, "a member name, '*' or '['")
 	}
 	return segment{selector: selector{name: name}}
 }
@@ -186,13 +187,16 @@ func (p *parser) selector() selector {
 		}
 		return selector{kind: byIndex, start: start}
 	}
-	s := selector{kind: bySlice, start: start, step: 1}
-	if s.end, _ = p.integer(maxIndex); p.accept(":") {
-		before := p.pos
-		if s.step, _ = p.integer(1); s.step <= 0 {
-			p.pos = before
-			p.fail("a positive step")
-		}
+	end, hasEnd := p.integer(maxIndex)
+	s := selector{kind: bySlice, start: start, end: end, step: 1}
+	if p.accept(":") {
+		s.step, _ = p.integer(1)
+	}
+	if s.step < 0 && !found {
+		s.start = maxIndex
+	}
+	if s.step < 0 && !hasEnd {
+		s.end = -maxIndex
 	}
 	return s
 }
@@ -228,8 +232,7 @@ func (p *parser) quoted() []byte {
 	}
 	s, ok := unescape(p.text[start+1 : p.pos])
 	if p.pos++; !ok {
-		p.pos = start
-		p.fail("a valid string")
+		p.failAt(start, "a valid string")
 	}
 	return s
 }
@@ -276,11 +279,16 @@ func (p *parser) chain(op operator, token string, term func(*parser) *condition)
 
 func not(c *condition) *condition { return &condition{op: opNot, terms: []*condition{c}} }
 
-func (p *parser) term() *condition {
+// nest starts a nested term. The caller decrements depth at its end.
+func (p *parser) nest() {
 	p.countTerm()
 	if p.depth++; p.depth > maxNesting {
 		p.fail(fmt.Sprintf("at most %d levels of nesting", maxNesting))
 	}
+}
+
+func (p *parser) term() *condition {
+	p.nest()
 	defer func() { p.depth-- }()
 	switch {
 	case p.accept("!"):
@@ -314,7 +322,11 @@ func (p *parser) comparison() *condition {
 		if !p.accept(o.token) {
 			continue
 		}
-		if c.op, c.right = o.op, p.operand(); o.swap {
+		if c.op, c.right = o.op, p.operand(); c.hasCall() {
+			p.requireValue(&c.left)
+			p.requireValue(&c.right)
+		}
+		if o.swap {
 			c.left, c.right = c.right, c.left
 		}
 		if o.negate {
@@ -322,29 +334,34 @@ func (p *parser) comparison() *condition {
 		}
 		return c
 	}
-	if c.left.literal.Exists() {
+	if c.left.logical() {
+		c.op = opCall
+	} else if c.left.literal.Exists() || c.hasCall() {
 		p.fail("a comparison operator")
 	}
 	return c
 }
 
 func (p *parser) operand() operand {
+	p.skipSpace()
+	start := p.pos
 	switch {
 	case p.accept("@"):
-		return operand{query: Path{segments: p.segments(nil)}}
+		return operand{query: Path{segments: p.segments(nil)}, position: start}
 	case p.accept("$"):
-		return operand{query: Path{segments: p.segments(nil)}, absolute: true}
+		return operand{query: Path{segments: p.segments(nil)}, absolute: true, position: start}
 	case p.has(`"`) || p.has("'"):
-		return operand{literal: json.StringValue(p.quoted())}
+		return operand{literal: json.StringValue(p.quoted()), position: start}
 	}
-	start := p.pos
 	for p.inName(p.peek()) || p.peek() == '.' {
 		p.pos++
 	}
+	if p.pos > start && p.has("(") {
+		return p.call(start)
+	}
 	v, err := json.Parse(p.text[start:p.pos])
 	if err != nil || v.Kind() == json.Object {
-		p.pos = start
-		p.fail("'@', '$', a string, a number, true, false or null")
+		p.failAt(start, "'@', '$', a string, a number, true, false or null")
 	}
-	return operand{literal: v}
+	return operand{literal: v, position: start}
 }

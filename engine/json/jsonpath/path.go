@@ -46,6 +46,7 @@ const (
 	opAnd
 	opNot
 	opExists
+	opCall // of a function that is a condition
 	opEqual
 	opLess
 	opLessOrEqual
@@ -59,11 +60,16 @@ type condition struct {
 	left, right operand
 }
 
-// operand is a literal, or else a subquery.
+func (c *condition) hasCall() bool { return c.left.function != nil || c.right.function != nil }
+
+// operand is a literal, a function call, or else a subquery.
 type operand struct {
 	literal  json.Value
+	function *function
+	args     []operand
 	query    Path
-	absolute bool // the query starts at "$" instead of "@"
+	absolute bool // the query or call does not depend on "@"
+	position int  // offset in the path's text
 }
 
 // Legacy reports whether p has the legacy syntax.

@@ -2,6 +2,7 @@ package jsonpath
 
 import (
 	"bufio"
+	"errors"
 	"io"
 	"regexp"
 	"regexp/syntax"
@@ -31,26 +32,43 @@ const (
 	instructionsPerStep = 8
 )
 
+// dialect is the syntax of a regular expression, and how much of a string it must match.
+type dialect uint8
+
+const (
+	goRegexp       dialect = iota // =~
+	partialIRegexp                // search()
+	entireIRegexp                 // match()
+)
+
+type patternKey struct {
+	expr    string
+	dialect dialect
+}
+
 type pattern struct {
 	re           *regexp.Regexp // nil if the pattern is malformed
 	instructions int
 }
 
-// matches reports whether the regular expression expr matches a part of the string s. As in Redis,
-// a malformed expression matches nothing.
-func (e *Evaluator) matches(s, expr json.Value) bool {
+// matches reports whether s is a string that the regular expression expr matches. As in Redis and
+// RFC 9535, a malformed expression matches nothing.
+func (e *Evaluator) matches(s, expr json.Value, d dialect) bool {
+	if s.Kind() != json.String || expr.Kind() != json.String {
+		return false
+	}
 	if expr.Len() > maxPatternBytes {
 		e.Budget = -1
 		return false
 	}
 	text := expr.Bytes()
-	p, ok := e.patterns[string(text)]
+	p, ok := e.patterns[patternKey{string(text), d}]
 	if !ok {
 		if e.patterns == nil || len(e.patterns) == maxPatterns {
-			e.patterns = map[string]pattern{}
+			e.patterns = map[patternKey]pattern{}
 		}
-		p = e.compile(string(text))
-		e.patterns[string(text)] = p
+		p = e.compile(string(text), d)
+		e.patterns[patternKey{string(text), d}] = p
 	}
 	switch {
 	case !e.Spend(len(text)/bytesPerStep+(s.Len()+1)*p.instructions/instructionsPerStep) || p.re == nil:
@@ -61,7 +79,7 @@ func (e *Evaluator) matches(s, expr json.Value) bool {
 	return p.re.Match(s.Bytes())
 }
 
-func (e *Evaluator) compile(expr string) pattern {
+func (e *Evaluator) compile(expr string, d dialect) pattern {
 	cost := compileCost
 	if mayFoldRanges(expr) {
 		cost = foldCost
@@ -70,8 +88,22 @@ func (e *Evaluator) compile(expr string) pattern {
 	if !e.Spend(cost*(len(expr)+1) + classCost*classes) {
 		return pattern{}
 	}
+	if d != goRegexp {
+		var valid bool
+		if expr, valid = translateIRegexp(expr); !valid {
+			return pattern{}
+		}
+	}
+	if d == entireIRegexp {
+		expr = "^(?:" + expr + ")$"
+	}
 	tree, err := syntax.Parse(expr, syntax.Perl)
 	if err != nil {
+		// Apart from a reversed range, Go rejects a translated expression only for its size.
+		var cause *syntax.Error
+		if d != goRegexp && errors.As(err, &cause) && cause.Code != syntax.ErrInvalidCharRange {
+			e.Budget = -1
+		}
 		return pattern{}
 	}
 	n := instructions(tree)
