@@ -22,7 +22,8 @@ const (
 const (
 	// prefixLen is the length of a prefix and a page number.
 	prefixLen = 1 + 8
-	// cachedPages limits the clean pages that a Document caches and, separately, the dirty pages.
+	// cachedPages limits the clean pages that a Document caches and, separately, the dirty pages
+	// of a new collection.
 	cachedPages = 256
 	// pointReads is the number of pages that a Document reads with GetSub before it switches to
 	// WalkSub. GetSub is faster than WalkSub, but its results count towards the transaction's
@@ -43,6 +44,10 @@ type pageCache struct {
 	freed        []freedPage
 	reads        int
 	indexDeletes int // see maxIndexDeletes
+
+	entries  map[string]uint64 // changed index entries, by sub-key: an ordinal, or deletedEntry
+	buffered int               // bytes in dirty and in the keys of entries
+	charged  int               // memory for dirty and entries that is charged to the transaction
 }
 
 type freedPage struct {
@@ -125,7 +130,9 @@ func (d *Document) write(old *page, stored []byte, ordinal uint64) child {
 	if d.dirty == nil {
 		d.dirty = make(map[uint64]*page)
 	}
-	if d.dirty[p.number] = p; len(d.dirty) >= cachedPages {
+	d.discardDirty(p.number)
+	d.buffer(len(stored))
+	if d.dirty[p.number] = p; len(d.dirty) >= cachedPages && !d.buffering() {
 		d.flushPages()
 	}
 	return child{count: p.count, page: p.number, ordinal: ordinal}
@@ -137,15 +144,22 @@ func (d *Document) flushPages() {
 		if delete(d.clean, number); d.err == nil {
 			d.err = d.txn.PutSub(d.key.Slot, d.header.ID, subKey(pagePrefix, number), d.dirty[number].stored)
 		}
+		d.discardDirty(number)
 	}
-	clear(d.dirty)
+}
+
+func (d *Document) discardDirty(number uint64) {
+	if p := d.dirty[number]; p != nil {
+		d.buffered -= len(p.stored)
+		delete(d.dirty, number)
+	}
 }
 
 // free deletes a page. If index is set, it also deletes any index entries of the object whose root
 // is that page.
 func (d *Document) free(p *page, index bool) {
 	d.count(-1, subKey(pagePrefix, p.number), p.stored)
-	delete(d.dirty, p.number)
+	d.discardDirty(p.number)
 	if d.freed = append(d.freed, freedPage{p.number, index}); len(d.freed) >= maxFreed {
 		d.flushFreed()
 	}

@@ -59,9 +59,11 @@ type limits struct {
 	// requires such records to be short enough to stay out of blob files.
 	root   int
 	fanout int // maximum number of children of an inner page
+	// inPlace is the memory for a commit below which an edit never copies the document.
+	inPlace int
 }
 
-var defaultLimits = limits{inline: 16 << 10, page: 4 << 10, child: 1 << 10, root: 256, fanout: 128}
+var defaultLimits = limits{inline: 16 << 10, page: 4 << 10, child: 1 << 10, root: 256, fanout: 128, inPlace: 8 << 20}
 
 // Document is a handle for the value at one key. It is valid until the command ends. Edits take
 // effect when Save is called.
@@ -148,9 +150,7 @@ func (d *Document) Save() error {
 		return d.err
 	}
 	if d.Paged() {
-		d.flushPages()
-		d.flushFreed()
-		if d.err != nil {
+		if d.flush(); d.err != nil {
 			return d.err
 		}
 		if d.header.Count == 0 {
@@ -175,6 +175,7 @@ func (d *Document) Save() error {
 // meta record is replaced.
 func (d *Document) dropPages() {
 	d.header = keys.Header{Type: Code, ExpireAt: d.header.ExpireAt}
+	d.refund()
 	d.pageCache = pageCache{}
 }
 
