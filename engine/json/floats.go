@@ -92,8 +92,8 @@ func unpackHalf(tag byte, bits uint16) float64 {
 	return math.Float64frombits(n | uint64(bits&halfSign)<<48)
 }
 
-// shortest returns the decimal with the fewest digits that rounds to bits.
-func (h halfFormat) shortest(bits uint16) float64 {
+// exact returns the value of bits, or NaN if it is not finite.
+func (h halfFormat) exact(bits uint16) float64 {
 	n := int(bits &^ halfSign)
 	if n >= h.infinity() {
 		return math.NaN()
@@ -102,6 +102,15 @@ func (h halfFormat) shortest(bits uint16) float64 {
 	f := math.Ldexp(float64(n-(field-1)<<h.fractionBits), field-h.bias-h.fractionBits)
 	if bits&halfSign != 0 {
 		f = -f
+	}
+	return f
+}
+
+// shortest returns the decimal with the fewest digits that rounds to bits.
+func (h halfFormat) shortest(bits uint16) float64 {
+	f := h.exact(bits)
+	if math.IsNaN(f) {
+		return f
 	}
 	for digits := 0; ; digits++ {
 		short := reparse(f, digits, 64)

@@ -18,12 +18,8 @@ const (
 	rdbTree        = 0 // tagged nodes; see appendNode
 	rdbIndexedText = 2 // the text, a number, and if that is not 0, two strings about a search index
 	rdbText        = 3
-	rdbBinary      = 4 // not supported
+	rdbCBOR        = 4 // one string; see json.NewCBORReader
 )
-
-// errBinary does not wrap ErrRDBFormat, because RESTORE would then replace this message with a
-// generic one.
-var errBinary = errors.New("JSON encoding 4 is not supported; copy the document with JSON.GET and JSON.SET")
 
 func encode(w types.RDBWriter, t *engine.Txn, k engine.Key) error {
 	d, err := Open(t, k)
@@ -71,11 +67,11 @@ func decode(r types.RDBReader, t *engine.Txn, k engine.Key) error {
 }
 
 func (d *Document) restoreShort(text io.Reader, size uint64) error {
-	buf := make([]byte, size)
-	if _, err := io.ReadFull(text, buf); err != nil {
+	buf := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+	if _, err := buf.ReadFrom(text); err != nil {
 		return err
 	}
-	v, err := json.Parse(buf)
+	v, err := json.Parse(buf.Bytes())
 	if err != nil {
 		return types.ErrRDBFormat
 	}
@@ -83,27 +79,31 @@ func (d *Document) restoreShort(text io.Reader, size uint64) error {
 }
 
 // readText starts to read the text of a value. The caller must read all of the text before it calls
-// skipTrailer.
+// skipTrailer. For rdbCBOR, size is that of the binary data, and the text can be ten times as long.
 func readText(r types.RDBReader) (size uint64, text io.Reader, err error) {
-	if err := checkVersion(r); err != nil {
-		return 0, nil, err
-	}
-	if r.Version() != rdbTree {
+	switch r.Version() {
+	case rdbTree:
+		converted, err := appendNode(nil, r, 0)
+		return uint64(len(converted)), bytes.NewReader(converted), err
+	case rdbIndexedText, rdbText:
 		size, text = r.Stream()
 		return size, text, r.Err()
+	case rdbCBOR:
+		size, data := r.Stream()
+		return size, cborText{json.NewCBORReader(data)}, r.Err()
 	}
-	converted, err := appendNode(nil, r, 0)
-	return uint64(len(converted)), bytes.NewReader(converted), err
+	return 0, nil, fmt.Errorf("%w: unknown JSON encoding %d", types.ErrRDBFormat, r.Version())
 }
 
-func checkVersion(r types.RDBReader) error {
-	switch r.Version() {
-	case rdbTree, rdbIndexedText, rdbText:
-		return nil
-	case rdbBinary:
-		return errBinary
+// cborText reports malformed CBOR as ErrRDBFormat.
+type cborText struct{ text io.Reader }
+
+func (c cborText) Read(p []byte) (int, error) {
+	n, err := c.text.Read(p)
+	if errors.Is(err, json.ErrCBOR) {
+		err = fmt.Errorf("%w: %w", types.ErrRDBFormat, err)
 	}
-	return fmt.Errorf("%w: unknown JSON encoding %d", types.ErrRDBFormat, r.Version())
+	return n, err
 }
 
 // skipTrailer reads the fields that follow the text.

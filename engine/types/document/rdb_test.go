@@ -67,7 +67,9 @@ func TestDecodeVersions(t *testing.T) {
 		{0, []any{0x40, math.MaxInt, 1}, malformed},
 		{0, append(slices.Repeat([]any{0x40, 1}, 129), 1), malformed},
 		{3, []any{`[1`}, malformed},
-		{4, nil, errBinary.Error()},
+		{4, []any{"\xa2\x61b\xf9\x3c\x00\x61a\xd8\x48\x42\xff\x07"}, `{"b":1.0,"a":[-1,7]}`},
+		{4, []any{"\x7a\x00\x03\x00\x00" + strings.Repeat("€", 1<<16)}, `"` + strings.Repeat("€", 1<<16) + `"`},
+		{4, []any{"\x82\x01"}, malformed + ": invalid CBOR document: unexpected end of the data"},
 		{5, nil, malformed + ": unknown JSON encoding 5"},
 	} {
 		r := &fields{version: c.version, rest: c.fields}
