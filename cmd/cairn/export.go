@@ -18,6 +18,7 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
 	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 
@@ -253,7 +254,7 @@ func (c *exportCmd) showProgress(out *output, o *export.Options) (end func()) {
 
 func (c *exportCmd) print(out *output, r *exportReport) error {
 	for _, key := range r.Changed {
-		fmt.Fprintf(out.stderr, "warning: the large key %s changed while it was read\n", record.Quote(string(key)))
+		fmt.Fprintf(out.stderr, "warning: the large key %s changed while it was read\n", textfile.Quote(string(key)))
 	}
 	if len(r.Indexes) > 0 && !c.JSON {
 		fmt.Fprintf(out.stderr, "note: the export has only keys; --indexes FILE also writes the search indexes %s\n", indexdef.Names(r.Definitions))
@@ -280,7 +281,7 @@ func (c *exportCmd) print(out *output, r *exportReport) error {
 		text += fmt.Sprintf(", and %s to %s", human.Count(len(r.Definitions), "search index", "search indexes"), c.Indexes)
 	}
 	if r.Keys == 0 && r.Incomplete() == nil {
-		text += fmt.Sprintf(": no key matches %s", record.Quote(c.Match))
+		text += fmt.Sprintf(": no key matches %s", textfile.Quote(c.Match))
 		if len(c.DB) > 0 {
 			text += " in the databases of --db"
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
 	"github.com/cairndb/cairn/cmd/cairn/internal/keytool"
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/engine/types"
@@ -171,7 +172,7 @@ func (r *liveReader) key(ctx context.Context, db int, k keytool.Key) (err error)
 		err = r.fetch(ctx, head, k.Bytes)
 	}
 	if err != nil {
-		return fmt.Errorf("key %s: %w", record.Quote(k.Name), err)
+		return fmt.Errorf("key %s: %w", textfile.Quote(k.Name), err)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
 	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
+	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/rdb"
@@ -111,7 +112,7 @@ func storedKey(s *engine.Store, db int, name string, partSize int, emit func(*re
 		return b.End()
 	}, k)
 	if err != nil {
-		err = fmt.Errorf("key %s: %w", record.Quote(name), err)
+		err = fmt.Errorf("key %s: %w", textfile.Quote(name), err)
 	}
 	return found, err
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 	"github.com/cairndb/cairn/server/resp"
 )
 
@@ -38,7 +39,7 @@ func (s Syntax) mayBeData(lines []string) bool {
 	unknown, capitalized, upper := 0, false, true
 	for _, line := range lines {
 		if word := firstWord(line); !s.startsWithCommand(line) {
-			if unknown++; strings.ContainsAny(word, separators) { // a row below a title, not a typing error
+			if unknown++; strings.ContainsAny(word, textfile.Separators) { // a row below a title, not a typing error
 				return true
 			}
 		} else if word != strings.ToUpper(word) {
@@ -115,7 +116,7 @@ var quotedText = regexp.MustCompile(`"(\\.|[^"\\])*"|\s'[^']*'`)
 
 // commonSeparator returns a separator that every line has outside of quotes.
 func commonSeparator(lines []string) (separator rune, ok bool) {
-	for _, separator := range separators {
+	for _, separator := range textfile.Separators {
 		if !slices.ContainsFunc(lines, func(line string) bool {
 			return !strings.ContainsRune(quotedText.ReplaceAllString(strings.TrimSpace(line), ""), separator)
 		}) {

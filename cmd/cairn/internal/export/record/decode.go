@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 	"github.com/cairndb/cairn/engine/types"
 )
 
@@ -39,9 +40,9 @@ func canonicalName(name string) string {
 func checkUnknown(name string) error {
 	switch canonical := canonicalName(name); {
 	case strings.Contains(canonical, "ttl"), strings.Contains(canonical, "expir"):
-		return fmt.Errorf(`%s is not a known name: use "ttl" for seconds to live, or "expires_at" for a time`, Quote(name))
+		return fmt.Errorf(`%s is not a known name: use "ttl" for seconds to live, or "expires_at" for a time`, textfile.Quote(name))
 	case canonical == "field", canonical == "member", canonical == "score", canonical == "encoding":
-		return fmt.Errorf(`%s is not supported: put all elements of a key into its "value" as JSON, as cairn export does`, Quote(name))
+		return fmt.Errorf(`%s is not supported: put all elements of a key into its "value" as JSON, as cairn export does`, textfile.Quote(name))
 	}
 	return nil
 }
@@ -61,7 +62,7 @@ func (d *decoder) fail(format string, args ...any) {
 }
 
 func (d *decoder) expected(n *node, what string) {
-	d.fail("%s: expected %s, found %s", Quote(n.name), what, n.describe())
+	d.fail("%s: expected %s, found %s", textfile.Quote(n.name), what, n.describe())
 }
 
 // object is a JSON object whose members have canonical names.
@@ -98,7 +99,7 @@ func (d *decoder) object(n *node, names ...string) object {
 			d.err = cmp.Or(d.err, checkUnknown(written))
 			d.ignored(written)
 		case slices.ContainsFunc(o, func(other node) bool { return other.name == item.name }):
-			d.fail("%s appears twice: remove one", Quote(written))
+			d.fail("%s appears twice: remove one", textfile.Quote(written))
 		default:
 			o = append(o, item)
 		}

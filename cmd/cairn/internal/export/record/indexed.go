@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 	"github.com/cairndb/cairn/engine/types/series"
 	"github.com/cairndb/cairn/engine/types/series/chunk"
 )
@@ -122,7 +123,7 @@ func (s *Series) Commands(key string) (create []string, after [][]string) {
 func (d *decoder) index(text string, high uint64) string {
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || n > high {
-		d.fail("expected a whole number from 0 to %d, found %s", high, Quote(text))
+		d.fail("expected a whole number from 0 to %d, found %s", high, textfile.Quote(text))
 	}
 	return strconv.FormatUint(n, 10)
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 )
 
 // kind is the type of a JSON value.
@@ -42,7 +44,7 @@ func (n *node) describe() string {
 	case kindObject:
 		return "an object"
 	}
-	return Quote(n.text)
+	return textfile.Quote(n.text)
 }
 
 // errUnfinished means that a JSON text ends in the middle of a value.
@@ -55,7 +57,7 @@ func parseJSON(text []byte) (node, error) {
 		// offset beyond its end.
 		err := json.Unmarshal(append(text[:len(text):len(text)], '\n'), new(json.RawMessage))
 		if errors.As(err, &syntax) && syntax.Offset <= int64(len(text)) {
-			return node{}, fmt.Errorf("invalid JSON at %s: %w", Quote(string(text[max(syntax.Offset-1, 0):])), err)
+			return node{}, fmt.Errorf("invalid JSON at %s: %w", textfile.Quote(string(text[max(syntax.Offset-1, 0):])), err)
 		}
 		return node{}, errUnfinished
 	}

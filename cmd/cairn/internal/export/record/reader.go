@@ -1,19 +1,18 @@
 package record
 
 import (
-	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"time"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 )
 
 // maxLine bounds a line or row. It holds the largest element, 512 MiB, in base64.
 const maxLine = 1 << 30
-
-var errLongLine = errors.New("the record is longer than 1 GiB")
 
 // ErrIncomplete means that JSON Lines has the first line of an export but not the last. All of its
 // records have been read.
@@ -29,7 +28,7 @@ type Reader struct {
 		// next returns the next record as a JSON object, or io.EOF.
 		next() (node, error)
 	}
-	lines    lineReader
+	lines    textfile.Lines
 	start    int // the line on which the last record starts
 	notes    []string
 	previous *Record // the last record, if more parts must follow
@@ -59,7 +58,7 @@ func (r *Reader) Next() (*Record, error) {
 		}
 		return rec, nil
 	case r.previous != nil:
-		return nil, fmt.Errorf("the export is truncated after part %d of %s", r.previous.Part, Quote(r.previous.Key))
+		return nil, fmt.Errorf("the export is truncated after part %d of %s", r.previous.Part, textfile.Quote(r.previous.Key))
 	case r.open > 0:
 		return nil, ErrIncomplete
 	}
@@ -71,7 +70,7 @@ func (r *Reader) next() (*Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := decoder{now: r.Now(), ignored: func(name string) { r.note("ignored: the unknown member " + Quote(name)) }}
+	d := decoder{now: r.Now(), ignored: func(name string) { r.note("ignored: the unknown member " + textfile.Quote(name)) }}
 	o := d.object(&n, members...)
 	switch o.get("export").text {
 	case "first":
@@ -86,59 +85,15 @@ func (r *Reader) next() (*Record, error) {
 	case d.err != nil:
 		return nil, d.err
 	case p != nil && (rec.Part != p.Part+1 || rec.Key != p.Key || rec.DB != p.DB || rec.Type != p.Type || (rec.Dump == "") != (p.Dump == "")):
-		return nil, fmt.Errorf("expected part %d of %s: keep the parts of a value together and in order", p.Part+1, Quote(p.Key))
+		return nil, fmt.Errorf("expected part %d of %s: keep the parts of a value together and in order", p.Part+1, textfile.Quote(p.Key))
 	case p == nil && rec.Part > 1:
-		return nil, fmt.Errorf("part %d of %s lacks the parts before it: keep them together and in order", rec.Part, Quote(rec.Key))
+		return nil, fmt.Errorf("part %d of %s lacks the parts before it: keep them together and in order", rec.Part, textfile.Quote(rec.Key))
 	}
 	if r.previous = nil; rec.More {
 		r.previous = rec
 	}
 	return rec, nil
 }
-
-// lineReader reads lines that end in LF, CRLF or CR.
-type lineReader struct {
-	in     *bufio.Reader
-	number int // of the last line
-	buf    []byte
-}
-
-// next returns a line, which is valid until the next call, and its end, which is empty if the file
-// ends without one.
-func (l *lineReader) next() (line []byte, end string, err error) {
-	l.buf = l.buf[:0]
-	for end == "" {
-		if _, err := l.in.Peek(1); err != nil {
-			if len(l.buf) == 0 || !errors.Is(err, io.EOF) {
-				return nil, "", err
-			}
-			break
-		}
-		p, _ := l.in.Peek(l.in.Buffered())
-		n := len(p)
-		if at := bytes.IndexAny(p, "\r\n"); at >= 0 {
-			n, p, end = at+1, p[:at], string(p[at:at+1])
-		}
-		if len(l.buf)+len(p) > maxLine {
-			return nil, "", errLongLine
-		}
-		l.buf = append(l.buf, p...)
-		_, _ = l.in.Discard(n)
-	}
-	if end == "\r" {
-		if p, _ := l.in.Peek(1); string(p) == "\n" {
-			end = "\r\n"
-			_, _ = l.in.Discard(1)
-		}
-	}
-	l.number++
-	return l.buf, end, nil
-}
-
-const (
-	byteOrderMark = "\uFEFF"
-	endOfText     = "\x1a" // the Ctrl-Z that some Windows programs append
-)
 
 // jsonSource reads JSON Lines. An object may also span lines, as in the default output of jq.
 type jsonSource struct{ *Reader }
@@ -147,19 +102,19 @@ func (s jsonSource) next() (node, error) {
 	var text []byte
 	for {
 		if len(text) == 0 {
-			s.start = s.lines.number + 1
+			s.start = s.lines.Number + 1
 		}
-		line, _, err := s.lines.next()
+		line, _, err := s.lines.Next()
 		switch {
 		case errors.Is(err, io.EOF) && len(text) > 0:
 			return node{}, fmt.Errorf("the file is truncated: %w", errUnfinished)
 		case err != nil:
 			return node{}, err
 		case len(text)+len(line) > maxLine:
-			return node{}, errLongLine
+			return node{}, textfile.TooLong(maxLine)
 		}
 		if len(text) == 0 {
-			line = bytes.Trim(line, " \t"+byteOrderMark+endOfText)
+			line = bytes.Trim(line, " \t"+textfile.ByteOrderMark+textfile.EndOfText)
 			if len(line) == 0 || isComment(line) {
 				continue
 			}

@@ -126,15 +126,6 @@ func ParseID(text string) (id types.StreamID, ok bool) {
 	return id, err == nil
 }
 
-// Quote formats user text for a message.
-func Quote(text string) string {
-	const maxLen = 80 // bytes
-	if len(text) > maxLen {
-		return strconv.Quote(text[:maxLen]) + "…"
-	}
-	return strconv.Quote(text)
-}
-
 // VisitStream passes the contents of a stream's record to a visitor.
 func (r *Record) VisitStream(to rdb.StreamVisitor) (err error) {
 	if s := r.Stream; s != nil {

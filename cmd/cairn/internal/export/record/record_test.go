@@ -281,7 +281,7 @@ func TestRejectedInput(t *testing.T) {
 		"key,value\né,1\n\xe9,2\n":                           `line 3: "\xe9" is not UTF-8`,
 		"key,value\na,\xcf\xf0\xe8\xe2\xe5\xf2\n":            "neither UTF-8 nor likely to be Windows-1252",
 		"key,type,value\na,list,x\n":                         "line 2: the value of a list must be JSON",
-		`[{"key":"a"}]`:                                      "jq -c",
+		`[{"key":"a"}]`:                                      "expected one object",
 		`{"key":"a"}`:                                        `"value": expected a string`,
 		`{"key":"a","value":"\ud800"}`:                       "half of a character",
 		`{"key":"a","key":"b","value":""}`:                   "appears twice",

@@ -1,0 +1,157 @@
+package textfile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+)
+
+// Separators are the characters that commonly separate cells.
+const Separators = ",;\t|"
+
+// MaxCells is the maximum number of cells in a row.
+const MaxCells = 1 << 16
+
+// Rows splits CSV into cells. Package encoding/csv does not accept CR as a line end, changes the
+// line ends inside cells, and does not bound the memory after a stray quote.
+type Rows struct {
+	Lines     *Lines
+	Separator byte
+	// Padded is set if separators are followed by spaces that are not part of the cells.
+	Padded bool
+	// LiteralQuotes accepts a cell such as `"Big" Ben` as written, as most writers of TSV expect.
+	LiteralQuotes bool
+
+	cells []string
+	rest  string // the unread part of the current line
+	end   string // that line's end
+	size  int    // of the current row, in bytes
+}
+
+// Next returns the cells of a row. The slice is valid until the next call.
+func (r *Rows) Next() ([]string, error) {
+	r.cells, r.size = r.cells[:0], 0
+	if err := r.nextLine(); err != nil {
+		return nil, err
+	}
+	for {
+		cell, err := r.cell()
+		if err != nil {
+			return nil, err
+		}
+		if r.cells = append(r.cells, cell); r.rest == "" {
+			return r.cells, nil
+		}
+		if len(r.cells) == MaxCells {
+			return nil, fmt.Errorf("the row has more than %d cells", MaxCells)
+		}
+		r.rest = r.rest[1:]
+	}
+}
+
+// Terminated reports whether the last row has a line end.
+func (r *Rows) Terminated() bool { return r.end != "" }
+
+func (r *Rows) nextLine() error {
+	line, end, err := r.Lines.Next()
+	r.rest, r.end, r.size = string(line), end, r.size+len(line)+len(end)
+	if end == "" {
+		r.rest = strings.TrimSuffix(r.rest, EndOfText)
+	}
+	return err
+}
+
+// cell reads up to the next separator or line end that is not in quotes.
+func (r *Rows) cell() (string, error) {
+	if r.Padded {
+		r.rest = strings.TrimLeft(r.rest, " ")
+	}
+	if r.rest == "" || r.rest[0] != '"' {
+		return r.plain(), nil
+	}
+	written, line := r.rest, r.Lines.Number
+	cell, err := r.quoted()
+	if err != nil {
+		return "", err
+	}
+	after := r.plain()
+	switch {
+	case IsBlank(after):
+		return cell, nil
+	case r.LiteralQuotes && line == r.Lines.Number:
+		r.rest = written
+		return r.plain(), nil
+	}
+	return "", fmt.Errorf(`%s follows the closing quote of %s: write a quote inside a quoted cell as ""`, Quote(after), Quote(cell))
+}
+
+func (r *Rows) plain() (cell string) {
+	at := strings.IndexByte(r.rest, r.Separator)
+	if at < 0 {
+		at = len(r.rest)
+	}
+	if cell, r.rest = r.rest[:at], r.rest[at:]; r.Padded {
+		return strings.TrimRight(cell, " ")
+	}
+	return cell
+}
+
+// quoted reads from an opening quote through the closing one.
+func (r *Rows) quoted() (string, error) {
+	var cell strings.Builder
+	for r.rest = r.rest[1:]; ; {
+		text, after, found := strings.Cut(r.rest, `"`)
+		if found && !strings.HasPrefix(after, `"`) {
+			r.rest = after
+			return cell.String() + text, nil
+		}
+		if cell.WriteString(text); found {
+			cell.WriteByte('"')
+			r.rest = after[1:]
+			continue
+		}
+		cell.WriteString(r.end)
+		switch err := r.nextLine(); {
+		case errors.Is(err, io.EOF):
+			return "", fmt.Errorf("the quote before %s is never closed: the file is truncated, or the quote must be removed", Quote(cell.String()))
+		case err != nil:
+			return "", err
+		case r.size > r.Lines.Limit:
+			return "", fmt.Errorf("%w, or the quote before %s is never closed", TooLong(r.Lines.Limit), Quote(cell.String()))
+		}
+	}
+}
+
+// IsBlank reports whether a cell or line has only white space.
+func IsBlank(text string) bool { return strings.TrimSpace(text) == "" }
+
+// HasText reports whether any cell is not blank.
+func HasText(cells []string) bool {
+	return slices.ContainsFunc(cells, func(cell string) bool { return !IsBlank(cell) })
+}
+
+// SeparatorLine parses the line "sep=;", with which a file declares its separator to Excel.
+func SeparatorLine(line string) (separator byte, ok bool) {
+	line = strings.TrimPrefix(line, `"`)
+	if len(line) < 5 || !strings.EqualFold(line[:4], "sep=") || line[4] == '"' {
+		return 0, false
+	}
+	return line[4], strings.Trim(line[5:], `" `+Separators) == ""
+}
+
+// SkipTitle reads the lines above a table's header, and calls note for those that have text.
+func (l *Lines) SkipTitle(header int, note func(text string)) error {
+	for l.Number < header-1 {
+		p, _, err := l.Next()
+		if err != nil {
+			return err
+		}
+		line := string(p)
+		if _, isSep := SeparatorLine(line); !isSep && strings.Trim(line, ` "`+Separators) != "" {
+			note(fmt.Sprintf("ignored: line %d above the header: %s", l.Number, Quote(line)))
+		}
+	}
+	return nil
+}
