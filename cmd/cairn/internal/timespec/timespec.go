@@ -104,3 +104,10 @@ func parseAgo(duration string, t time.Time) (time.Time, error) {
 		}
 	}
 }
+
+// ParseDuration parses a duration such as "2h30m" or "7 days". A day has 24 hours.
+func ParseDuration(text string) (time.Duration, error) {
+	end := time.Unix(0, 0).UTC()
+	start, err := parseAgo(text, end)
+	return end.Sub(start), err
+}

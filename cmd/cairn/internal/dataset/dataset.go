@@ -1,0 +1,122 @@
+// Package dataset reads the records of ordinary data files: CSV and TSV, JSON Lines, JSON arrays
+// and Parquet. It detects the format, and holds one record in memory at a time. Package mapping
+// converts the records to keys.
+package dataset
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/htmlindex"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
+	"github.com/cairndb/cairn/engine/rdb"
+)
+
+// MaxRecord is the maximum size of a record, in bytes.
+const MaxRecord = 16 << 20
+
+// bufferSize is also the size of the text from which a format is detected.
+const bufferSize = 1 << 20
+
+// NoHeader is the value of Options.Header for a table whose first row is data.
+const NoHeader = -1
+
+// Options override what Read detects. The zero value detects everything.
+type Options struct {
+	Separator byte   // between the cells of a table
+	Header    int    // the line on which a table's header starts, or NoHeader
+	Encoding  string // a name such as windows-1251; a byte-order mark takes precedence
+	Records   string // the path to the array of records inside a JSON object, such as data.items
+
+	// Expected lists names that the user has referred to. They help to find a table's header.
+	Expected []string
+	// Note, if set, receives remarks on how the file was interpreted.
+	Note func(text string)
+}
+
+// Validate reports an invalid option.
+func (o Options) Validate() error {
+	if _, err := htmlindex.Get(cmp.Or(o.Encoding, "utf-8")); err != nil {
+		return fmt.Errorf("--encoding %s is unknown: use a name such as windows-1251, macintosh, shift_jis or gbk", textfile.Quote(o.Encoding))
+	}
+	if o.Separator >= utf8.RuneSelf || strings.IndexByte("\"\r\n", o.Separator) >= 0 {
+		return fmt.Errorf("--separator cannot be %q", o.Separator)
+	}
+	return nil
+}
+
+// Read calls fn for each record of a file, which may be compressed. name is used only for its
+// extension. The record and its Fields are reused, but strings remain valid. An error about a
+// record starts with its position, and an error of fn is returned unchanged.
+func Read(name string, source io.Reader, o Options, fn func(*Record) error) error {
+	if o.Note == nil {
+		o.Note = func(string) {}
+	}
+	in, _, err := Decompress(bufio.NewReaderSize(source, bufferSize))
+	if err != nil {
+		return err
+	}
+	in, isUnicode := textfile.DecodeUnicode(in)
+	if !isUnicode && o.Encoding != "" {
+		e, err := htmlindex.Get(o.Encoding)
+		if err != nil {
+			return err
+		}
+		// The decoder for UTF-8 would replace invalid bytes, instead of reporting them.
+		if canonical, _ := htmlindex.Name(e); canonical != "utf-8" {
+			in = bufio.NewReaderSize(e.NewDecoder().Reader(in), bufferSize)
+		}
+		isUnicode = true
+	}
+	charset := &textfile.Charset{Unicode: isUnicode, Fix: "save the file as UTF-8, or pass --encoding", Note: o.Note}
+	head, err := textfile.Head(in, headRows, bufferSize)
+	switch {
+	case err != nil && !errors.Is(err, io.EOF):
+		return err
+	case textfile.IsBlank(string(head)) && err != nil:
+		return errors.New("the file is empty")
+	case rdb.IsFile(head):
+		return errors.New("an RDB file names its own keys: load it without --key")
+	case startOfMarkup.Match(head):
+		return errors.New("the file is XML or HTML: convert it to CSV or JSON")
+	case o.Separator == 0 && o.Header == 0 && startOfJSON.Match(head):
+		return readJSON(in, charset, o, fn)
+	case o.Records != "":
+		return errors.New("--records applies only to JSON, but the file does not start with an object")
+	}
+	layout, err := findLayout(string(head), err != nil, Ext(name), o)
+	if err != nil {
+		return err
+	}
+	return readTable(in, layout, charset, o.Note, fn)
+}
+
+var (
+	startOfMarkup = regexp.MustCompile(`^\s*<(\?xml|!|\w+[^<>\n]*>\s*<)`)
+	// startOfJSON does not match a header such as "[id],[name]".
+	startOfJSON = regexp.MustCompile("^([\\s\x1e]|(#|//|```)[^\r\n]*[\r\n])*" + `(\{\s*(["'}/]|\w+\s*:|$)|\[\s*([\[\]{"/]|(-?[\d.]+|null)\s*,|$))`)
+)
+
+// TempFile creates a temporary file whose space is freed when it is closed, or the process ends.
+func TempFile() (*os.File, error) {
+	f, err := os.CreateTemp("", "cairn-load-*")
+	if err != nil {
+		return nil, fmt.Errorf("failed to create a temporary file (TMPDIR selects the directory): %w", err)
+	}
+	_ = os.Remove(f.Name())
+	return f, nil
+}
+
+// IsParquet reports whether a file that starts with head is in the Parquet format. Unlike in a
+// table whose first column is named PAR1, a field header of Thrift follows the magic.
+func IsParquet(head []byte) bool {
+	return len(head) > 4 && string(head[:4]) == "PAR1" && head[4] == 0x15
+}

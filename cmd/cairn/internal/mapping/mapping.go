@@ -1,0 +1,171 @@
+// Package mapping converts the records of a data file to keys.
+//
+// The type of a column depends on all of its values, so a Mapper sees the records twice: Examine
+// collects the evidence, Prepare chooses the types and derives a search index, and Map returns the
+// write for each record.
+package mapping
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
+	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
+)
+
+// The types of keys.
+const (
+	AsHash   = "hash"
+	AsJSON   = "json"
+	AsString = "string" // the text of the JSON document
+)
+
+// SampleRecords is the number of records that Examine must see unless NeedsAll.
+const SampleRecords = 1000
+
+// Options describe a mapping. Errors refer to them by the flags of cairn load.
+type Options struct {
+	Key   string   // a template such as product:#{id}
+	As    string   // by default AsHash for tables and AsJSON for documents
+	Types []string // items such as price=number
+	Index string   // the name of the search index to derive, if any
+}
+
+// Mapper converts records to keys.
+type Mapper struct {
+	template template
+	as       string
+	index    string
+	profile  profile
+
+	examined, mapped int64
+	create           []string
+	notes            []string
+	buf              []byte
+}
+
+// New validates the options.
+func New(o Options) (m *Mapper, err error) {
+	m = &Mapper{as: strings.ToLower(o.As), index: o.Index}
+	switch {
+	case !slices.Contains([]string{"", AsHash, AsJSON, AsString}, m.as):
+		return nil, fmt.Errorf("--as %s: expected hash, json or string", textfile.Quote(o.As))
+	case m.as == AsString && o.Index != "":
+		return nil, errors.New("--index requires --as hash or --as json, because strings cannot be indexed")
+	}
+	if m.template, err = parseTemplate(o.Key); err != nil {
+		return nil, fmt.Errorf("--key %s: %w", textfile.Quote(o.Key), err)
+	}
+	m.profile.overrides, err = parseOverrides(o.Types)
+	return m, err
+}
+
+// KeyFields returns the fields that the key's template refers to.
+func (m *Mapper) KeyFields() []string { return m.template.fields() }
+
+// As returns the type of the keys. It is known after the first call of Examine.
+func (m *Mapper) As() string { return m.as }
+
+// NeedsAll reports whether Examine must see more than SampleRecords records.
+func (m *Mapper) NeedsAll() bool {
+	return m.needsTypes() || !m.profile.hasCells && m.template.unknownField() != ""
+}
+
+func (m *Mapper) needsTypes() bool {
+	return m.index != "" || len(m.profile.overrides) > 0 || m.profile.hasCells && m.as != AsHash
+}
+
+// Examine checks a record, and adds it to the evidence.
+func (m *Mapper) Examine(r *dataset.Record) error {
+	if m.as == "" {
+		m.as = defaultAs(r)
+	}
+	if r.NotData != "" {
+		return nil
+	}
+	m.examined++
+	m.profile.hasCells = m.profile.hasCells || len(r.Fields) > 0 && r.Fields[0].Kind == dataset.Cell
+	key, complete, err := m.template.expand(m.buf[:0], r, m.examined)
+	m.buf = key
+	switch {
+	case err != nil, m.examined > SampleRecords && !m.needsTypes():
+		return err
+	case !complete: // the record will be left out, so its values are no evidence
+		m.profile.addNames(r)
+		return nil
+	}
+	return m.profile.add(r)
+}
+
+func defaultAs(r *dataset.Record) string {
+	if r.Table {
+		return AsHash
+	}
+	return AsJSON
+}
+
+// ErrNoRecords means that a file has at most a header.
+var ErrNoRecords = errors.New("the file has no records")
+
+// Prepare ends the examination. It fails if the options do not fit the records.
+func (m *Mapper) Prepare() error {
+	if m.examined == 0 {
+		return ErrNoRecords
+	}
+	if name := m.template.unknownField(); name != "" {
+		return m.profile.unknown("--key", name)
+	}
+	if err := m.profile.resolve(); err != nil {
+		return err
+	}
+	if m.index != "" {
+		if err := m.deriveIndex(); err != nil {
+			return err
+		}
+	}
+	for _, c := range m.profile.columns {
+		if c.kinds.has(dataset.Cell) && c.typ == typeNumber && m.as != AsHash {
+			c.convert()
+		}
+		if text := c.remark(m.as); text != "" && (m.as != AsHash || m.needsTypes()) {
+			m.note("%s", text)
+		}
+	}
+	return nil
+}
+
+func (m *Mapper) note(format string, args ...any) {
+	m.notes = append(m.notes, "note: "+fmt.Sprintf(format, args...))
+}
+
+// Notes returns remarks on the choices of Prepare.
+func (m *Mapper) Notes() []string { return m.notes }
+
+// Index returns the FT.CREATE command that Prepare has derived, or nil.
+func (m *Mapper) Index() []string { return m.create }
+
+// Map returns the HSET, JSON.SET or SET command that stores a record in a new key. If the record
+// cannot be stored, it instead returns a description of such records, in the plural.
+func (m *Mapper) Map(r *dataset.Record) (write []string, skipped string, err error) {
+	if r.NotData != "" {
+		return nil, r.NotData, nil
+	}
+	m.mapped++
+	var complete bool
+	if m.buf, complete, err = m.template.expand(m.buf[:0], r, m.mapped); !complete {
+		return nil, "records with an empty key", err
+	}
+	key := string(m.buf)
+	if m.as == AsHash {
+		if write, err = m.hash(key, r); len(write) == 2 {
+			return nil, "records without values", nil
+		}
+		return write, "", err
+	}
+	if m.buf, err = appendDocument(m.buf[:0], &m.profile.root, r.Fields); m.as == AsString {
+		return []string{"SET", key, string(m.buf)}, "", err
+	}
+	return []string{"JSON.SET", key, "$", string(m.buf)}, "", err
+}

@@ -1,0 +1,180 @@
+package mapping
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
+	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
+	"github.com/cairndb/cairn/server/config"
+)
+
+// Limits of a profile, for documents that use data as the names of members. Values beyond them are
+// stored unchanged, and are not indexed.
+const (
+	maxColumns  = 1 << 14
+	maxLabelLen = 256 // bytes
+)
+
+// profile is the set of a file's columns. In documents, each path to a value is a column.
+type profile struct {
+	root      column
+	columns   []*column // in the order of their first appearance
+	overrides []override
+	hasCells  bool
+}
+
+// override is an item of --type.
+type override struct {
+	label string
+	typ   valueType
+	mark  byte // the decimal mark, if it is stated
+	used  bool
+}
+
+func parseOverrides(items []string) (all []override, err error) {
+	for _, item := range items {
+		at := strings.LastIndexByte(item, '=')
+		o := override{label: strings.TrimSpace(item[:max(at, 0)]), typ: valueType(strings.ToLower(strings.TrimSpace(item[at+1:])))}
+		o.mark = map[valueType]byte{"decimal-point": '.', "decimal-comma": ','}[o.typ]
+		o.typ = cmp.Or(typeSynonyms[o.typ], o.typ)
+		if o.label == "" || !slices.Contains(Types, string(o.typ)) {
+			return nil, fmt.Errorf("--type %s: expected COLUMN=TYPE, with one of the types %s", textfile.Quote(item), strings.Join(Types, ", "))
+		}
+		if slices.ContainsFunc(all, func(other override) bool { return other.label == o.label }) {
+			return nil, fmt.Errorf("--type names %s twice", textfile.Quote(o.label))
+		}
+		all = append(all, o)
+	}
+	return all, nil
+}
+
+// member returns the column for a member of an object, or nil if it would exceed the limits.
+func (p *profile) member(parent *column, name string) *column {
+	if c := parent.members[name]; c != nil || len(p.columns) >= maxColumns || len(parent.label)+len(name) > maxLabelLen {
+		return c
+	}
+	name = strings.Clone(name)
+	c := &column{parent: parent, name: name, label: name}
+	if parent != &p.root {
+		c.label = parent.label + "." + name
+	}
+	for i := range p.overrides {
+		if o := &p.overrides[i]; o.label == c.label || !c.explicit && !o.used && strings.EqualFold(o.label, c.label) {
+			c.typ, c.mark, c.explicit, o.used = o.typ, o.mark, true, true
+			c.convert()
+		}
+	}
+	if parent.members == nil {
+		parent.members = map[string]*column{}
+	}
+	parent.members[name], p.columns = c, append(p.columns, c)
+	return c
+}
+
+// elements returns the column for the elements of an array, or nil if it would exceed the limits.
+func (p *profile) elements(array *column) *column {
+	if array.elements == nil && len(p.columns) < maxColumns {
+		array.elements = &column{parent: array, name: array.name, label: array.label}
+		p.columns = append(p.columns, array.elements)
+		if array.typ == typeText || array.typ == typeTag {
+			array.elements.typ, array.elements.explicit = array.typ, true
+			array.elements.convert()
+		}
+	}
+	return array.elements
+}
+
+// addNames adds the columns of a record, but not its values.
+func (p *profile) addNames(r *dataset.Record) {
+	var add func(parent *column, fields iter.Seq[dataset.Field])
+	add = func(parent *column, fields iter.Seq[dataset.Field]) {
+		for f := range fields {
+			if c := p.member(parent, f.Name); c != nil && f.Kind == dataset.Object {
+				add(c, f.Children)
+			}
+		}
+	}
+	add(&p.root, slices.Values(r.Fields))
+}
+
+// add adds the values of a record. It fails if one of them contradicts an override.
+func (p *profile) add(r *dataset.Record) error {
+	for _, f := range r.Fields {
+		if err := p.addValue(p.member(&p.root, f.Name), f, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *profile) addValue(c *column, f dataset.Field, r *dataset.Record) error {
+	if c == nil {
+		return nil
+	}
+	f, err := c.observe(f, r)
+	if err != nil || f.Kind != dataset.Object && f.Kind != dataset.Array || c.typ == typeVector {
+		return err
+	}
+	return p.addChildren(c, f, r)
+}
+
+func (p *profile) addChildren(c *column, f dataset.Field, r *dataset.Record) (err error) {
+	for child := range f.Children {
+		if f.Kind == dataset.Object {
+			err = p.addValue(p.member(c, child.Name), child, r)
+		} else {
+			err = p.addValue(p.elements(c), child, r)
+		}
+		if err != nil {
+			break
+		}
+	}
+	return err
+}
+
+// resolve chooses the type of each column.
+func (p *profile) resolve() error {
+	for _, o := range p.overrides {
+		if !o.used {
+			return p.unknown("--type", o.label)
+		}
+	}
+	for _, c := range p.columns {
+		if !c.explicit {
+			c.typ = c.infer()
+		} else if c.typ == typeNumber && c.mark == 0 {
+			var err error
+			if c.mark, err = c.marks.resolve(); err != nil {
+				return fmt.Errorf("%w: pass --type with %s or %s", err, c.flag("decimal-point"), c.flag("decimal-comma"))
+			}
+		}
+	}
+	return nil
+}
+
+// visible returns the columns that a user can refer to in a key.
+func (p *profile) visible() []*column {
+	return slices.DeleteFunc(slices.Clone(p.columns), func(c *column) bool { return c.members != nil || c.inArray() })
+}
+
+// unknown returns the error for a flag that refers to a column that does not exist.
+func (p *profile) unknown(flag, name string) error {
+	const maxListed = 100
+	var labels, listed []string
+	for _, c := range p.visible() {
+		labels, listed = append(labels, c.label), append(listed, human.Word(c.label))
+	}
+	if len(listed) > maxListed {
+		listed = append(listed[:maxListed], "…")
+	}
+	text := fmt.Sprintf("%s: there is no column %s", flag, textfile.Quote(name))
+	if near := config.Closest(name, labels); near != "" {
+		text += fmt.Sprintf(" (did you mean %s?)", textfile.Quote(near))
+	}
+	return fmt.Errorf("%s; the columns are: %s", text, strings.Join(listed, ", "))
+}
