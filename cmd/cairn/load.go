@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
+	"sync/atomic"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/demo"
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
@@ -17,31 +17,36 @@ import (
 )
 
 type loadCmd struct {
-	File         []string `arg:"" optional:"" help:"The input: an RDB file (dump.rdb), an append-only file or appendonlydir, JSON Lines or CSV (see cairn export), or a file with one command per line (SET key value). Omit it or use - for standard input. The target's address may precede it. --dir accepts several files."`
+	File         []string `arg:"" optional:"" help:"The input: CSV, TSV, JSON, JSON Lines or Parquet (see --key), the output of cairn export, an RDB file (dump.rdb), an append-only file or appendonlydir, or a file with one command per line (SET key value). It may be compressed with gzip or zstd. Omit it or use - for standard input. The target's address may precede it. --key and --dir accept several files."`
 	Demo         string   `placeholder:"SET" help:"Load a demo data set instead: packages (Debian's package index), gosource (the Go standard library's sources), or auto."`
 	Follow       string   `placeholder:"URL" env:"CAIRN_FOLLOW" help:"Copy a running Redis or Valkey (redis://user:password@host:port, rediss:// for TLS) and replicate its changes until Ctrl-C."`
 	Scan         bool     `help:"With --follow: copy the keys once with SCAN and DUMP, for a source that rejects replication."`
 	Replace      bool     `help:"With --follow: first delete all keys and functions of the target."`
 	Verify       bool     `help:"With --follow: compare all keys before reporting success, instead of a sample."`
-	Partial      bool     `help:"Accept a JSON Lines export without its last line, such as one that was filtered, or load a corrupt or truncated RDB file over existing keys."`
+	Partial      bool     `help:"Accept records with an empty or repeated --key, or a JSON Lines export without its last line. Load a corrupt or truncated RDB or compressed file as far as it can be read."`
 	Commands     bool     `help:"Run the lines of a text as commands, even if they look like a table."`
 	Limit        int      `help:"Load at most this many records of the demo data set; 0 for all."`
 	Addr         string   `help:"The standalone node or any node of the cluster: a port, host:port or URL (default: 127.0.0.1:7000, or :6379 if nothing listens there)."`
-	DryRun       bool     `help:"Connect and read the input, but change nothing."`
+	DryRun       bool     `help:"Connect and read the input, but change nothing. With --key, show the first keys."`
 	jsonFlag     `embed:""`
 	passwordFlag `embed:""`
 
+	datasetFlags `embed:""`
 	offlineFlags `embed:""`
 }
 
 // Help is shown by "cairn load --help".
 func (loadCmd) Help() string {
-	return `Commands are pipelined to the nodes that own their keys, in order for each key. The format is detected from the content. The keys of an RDB, JSON Lines or CSV file replace existing ones, each whole or not at all. A CSV file needs a header with the columns key and value. The target expires nothing during the load. Any failed command, and any skipped data, makes the exit code 1.
+	return `Commands are pipelined to the nodes that own their keys, in order for each key. The format is detected from the content. The keys of a data file replace existing ones, each whole or not at all. Except with --key, the target expires nothing during the load. Any failed command, and any skipped data, makes the exit code 1.
+
+A table or a file of JSON documents needs --key, unless it has the columns key and value, as an export does. Without --key, the command lists the file's columns and suggests a key.
 
 To migrate from a running Redis or Valkey, start with --follow, wait for "live", stop the application and press Ctrl-C. The command waits for the last writes of every primary and compares the two sides; exit code 0 means that the application can start on the target. A second Ctrl-C aborts. For a rediss:// source, --cacert adds a CA, and --cert with --cert-key is the client certificate.
 
 With --dir, no server is involved: the command sorts the files and builds a new data directory, which is much faster. For a cluster, run it once per node with --node, and then the commands that it prints. Scripts, and most commands with keys in several slots, need an online load. To resume an interrupted load, run the same command on the same input. A server does not start on an incomplete directory.
 
+  cairn load 7000 products.csv --key 'product:#{id}' --index products
+  cairn load 7000 orders.jsonl.gz --key 'order:#{customer.id}:#{number}'
   cairn load --demo auto
   cairn load /var/lib/redis/dump.rdb
   cairn load 7000 users.jsonl
@@ -55,18 +60,29 @@ With --dir, no server is involved: the command sorts the files and builds a new 
 }
 
 func (c *loadCmd) Run(out *output, access *accessFlags) error {
+	err := c.run(out, access)
+	if e, ok := errors.AsType[*load.NoKeyError](err); ok {
+		c.printAdvice(out.stderr, e)
+		return e
+	}
+	return err
+}
+
+func (c *loadCmd) run(out *output, access *accessFlags) error {
 	if err := c.takeAddress(); err != nil {
 		return err
 	}
 	switch {
 	case (c.DryRun || c.JSON) && (c.Dir != "" || c.Follow != ""):
 		return usageError("--dry-run and --json exclude --dir and --follow")
+	case c.wantsDataset() && (c.Follow != "" || c.Demo != "" || c.Commands || c.Limit != 0):
+		return usageError("--key and its options exclude --commands, --demo, --limit and --follow (or CAIRN_FOLLOW)")
 	case c.Dir != "":
 		return c.build(out)
 	case c.Node != "" || c.Memory != "" || c.Config != "":
 		return usageError("--node, --memory and --config require --dir")
-	case len(c.File) > 1:
-		return usageError("several files require --dir; load them into a running node one at a time")
+	case len(c.File) > 1 && !c.wantsDataset():
+		return usageError("several files require --dir or --key; otherwise load them into a running node one at a time")
 	}
 	if c.Follow != "" && (len(c.File) > 0 || c.Demo != "") {
 		return usageError("specify only one of a file, --demo and --follow (or CAIRN_FOLLOW)")
@@ -86,15 +102,21 @@ func (c *loadCmd) Run(out *output, access *accessFlags) error {
 	}
 	ctx, stop := interruptible()
 	defer stop()
-	addr, err := c.target(settings)
-	if err != nil {
-		return err
+	connect := func() (*load.Loader, error) {
+		addr, err := c.target(settings)
+		if err != nil {
+			return nil, err
+		}
+		return load.New(ctx, settings.Endpoint(addr))
+	}
+	if c.wantsDataset() {
+		return c.loadDataset(ctx, out, connect)
 	}
 	in, err := c.source()
 	if err != nil {
 		return err
 	}
-	l, err := load.New(ctx, settings.Endpoint(addr))
+	l, err := connect()
 	if err != nil {
 		return err
 	}
@@ -118,8 +140,13 @@ type loadReport struct {
 	DryRun   bool   `json:"dry_run"`
 	Commands int64  `json:"commands"`
 	Failed   int64  `json:"failed"`
-	Keys     *int64 `json:"keys,omitempty"` // known only for JSON Lines and CSV
+	Keys     *int64 `json:"keys,omitempty"` // known only for exports, and with --key
 	Complete bool   `json:"complete"`
+
+	// These fields require --key.
+	Skipped int64      `json:"skipped,omitempty"` // records that did not become keys
+	Index   []string   `json:"index,omitempty"`
+	Preview [][]string `json:"preview,omitempty"`
 }
 
 // load sends the input to the target, and reports the result.
@@ -131,11 +158,14 @@ func (c *loadCmd) load(out *output, l *load.Loader, in *input) error {
 	in.left.AllowPartial, in.left.Chunks = c.Partial, l.ReplacesKeys()
 	bar := progress.NewBar(out.stderr, in.label, "records", in.size)
 	l.OnProblem = func(text string) { bar.Println("  " + text) }
-	loaded, failed, err := run(in.each, bar.Set)
+	loaded, failed, err := run(in.each, func(done int64) {
+		if in.sent != nil {
+			done = in.sent.Load()
+		}
+		bar.Set(done)
+	})
 	bar.End()
-	for _, line := range in.left.Lines() {
-		fmt.Fprintln(out.stderr, "  "+line)
-	}
+	printIndented(out.stderr, in.left.Lines())
 	failed += in.left.Failed
 	switch {
 	case err != nil && !c.DryRun:
@@ -143,13 +173,21 @@ func (c *loadCmd) load(out *output, l *load.Loader, in *input) error {
 	case err == nil && failed > 0:
 		err = fmt.Errorf("%d of %d commands failed", failed, loaded+failed)
 	}
-	switch {
-	case c.JSON:
-		report := loadReport{DryRun: c.DryRun, Commands: loaded, Failed: failed, Complete: err == nil}
+	if c.JSON {
+		err = cmp.Or(err, c.checkSkipped(&in.left))
+		report := loadReport{
+			DryRun: c.DryRun, Commands: loaded, Failed: failed, Complete: err == nil,
+			Skipped: in.left.Skipped, Index: in.index, Preview: in.preview,
+		}
 		if in.left.Export {
 			report.Keys = &in.left.Keys
 		}
 		return cmp.Or(err, printJSON(out, report))
+	}
+	for _, write := range in.preview {
+		fmt.Fprintln(out.stdout, strings.ToValidUTF8(human.Shorten(inlineCommand(write), 500), ""))
+	}
+	switch {
 	case err != nil:
 		return err
 	case in.left.Export:
@@ -157,19 +195,27 @@ func (c *loadCmd) load(out *output, l *load.Loader, in *input) error {
 	default:
 		fmt.Fprintf(out.stdout, "%d records %s into %s\n%s", loaded, verb, l, in.hint)
 	}
-	return nil
+	return c.checkSkipped(&in.left)
+}
+
+// checkSkipped returns an error if records did not become keys, unless the user accepts that.
+func (c *loadCmd) checkSkipped(left *load.LeftOut) error {
+	if left.Skipped == 0 || c.Partial {
+		return nil
+	}
+	return fmt.Errorf("%s left out; if that is intended, pass --partial", human.Count(left.Skipped, "record is", "records are"))
 }
 
 // addressForm matches a port, host:port or URL.
 var addressForm = regexp.MustCompile(`^(([^/]*:)?\d{1,5}|(redis|valkey)s?://.*)$`)
 
-// takeAddress moves a leading address from File to Addr. The name of an existing file is never an
-// address.
+// takeAddress moves a leading address from File to Addr. Data directories are often named after
+// ports, so an existing path takes precedence only where it can be the input.
 func (c *loadCmd) takeAddress() error {
 	if len(c.File) == 0 || !addressForm.MatchString(c.File[0]) {
 		return nil
 	}
-	if _, err := os.Stat(c.File[0]); err == nil {
+	if (len(c.File) == 1 || c.Dir != "" || c.Addr != "") && load.IsInput(c.File[0]) {
 		return nil
 	}
 	switch {
@@ -204,6 +250,19 @@ type input struct {
 	label, hint string
 	size        int64 // 0 if unknown
 	left        load.LeftOut
+
+	// These fields are set with --key.
+	sent    *atomic.Int64 // the records so far, each of which takes several commands
+	index   []string      // the FT.CREATE command
+	preview [][]string    // the first writes of a dry run
+}
+
+// paths returns the inputs, in which "-" is standard input.
+func (c *loadCmd) paths() []string {
+	if len(c.File) == 0 {
+		return []string{"-"}
+	}
+	return c.File
 }
 
 // source opens the file, or standard input.
@@ -212,7 +271,7 @@ func (c *loadCmd) source() (*input, error) {
 	if c.Demo != "" {
 		return in, nil
 	}
-	if len(c.File) == 0 || c.File[0] == "-" {
+	if c.paths()[0] == "-" {
 		in.each = load.StandardInput(&in.left)
 		return in, nil
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -41,16 +42,8 @@ func (c *loadCmd) build(out *output) error {
 	if err != nil {
 		return exitError{exitUsage, err}
 	}
-	if len(c.File) == 0 {
-		c.File = []string{"-"}
-	}
-	for _, path := range c.File {
-		in, err := load.OpenInput(path, c.Commands)
-		if err != nil {
-			return err
-		}
-		in.Left.AllowPartial = c.Partial
-		o.Inputs = append(o.Inputs, in)
+	if o.Inputs, err = c.offlineInputs(out); err != nil {
+		return err
 	}
 	if os.Getenv("GOMEMLIMIT") == "" {
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(o.Memory))
@@ -60,9 +53,7 @@ func (c *loadCmd) build(out *output) error {
 		return explainLoadError(c.Dir, err)
 	}
 	for _, in := range o.Inputs {
-		for _, line := range in.Left.Lines() {
-			fmt.Fprintln(out.stderr, "  "+line)
-		}
+		printIndented(out.stderr, in.Left.Lines())
 		result.Failed += in.Left.Failed
 	}
 	fmt.Fprintf(out.stdout, "%d keys loaded\n", result.Keys)
@@ -77,7 +68,28 @@ func (c *loadCmd) build(out *output) error {
 	if result.Failed > 0 {
 		return fmt.Errorf("%d commands or values failed; %s holds the result of all others", result.Failed, c.Dir)
 	}
-	return nil
+	return c.checkSkipped(o.Inputs[0].Left)
+}
+
+// offlineInputs opens the files. With --key, they form a single input.
+func (c *loadCmd) offlineInputs(out *output) (inputs []*load.Input, err error) {
+	if c.wantsDataset() {
+		left := new(load.LeftOut)
+		d, err := c.openDataset(context.Background(), left) // its files stay open until the process exits
+		if err != nil {
+			return nil, err
+		}
+		return []*load.Input{d.Input()}, c.examine(out, d, left)
+	}
+	for _, path := range c.paths() {
+		in, err := load.OpenInput(path, c.Commands)
+		if err != nil {
+			return nil, err
+		}
+		in.Left.AllowPartial = c.Partial
+		inputs = append(inputs, in)
+	}
+	return inputs, nil
 }
 
 // bulkOptions parses the flags, and also returns the configuration of the future node.

@@ -14,8 +14,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
 	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
-	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/resp"
 )
 
@@ -36,31 +36,6 @@ type commandReader struct {
 	line    int   // number of the last line, while all commands are inline
 	sawRESP bool  // a RESP command has been read
 	left    *LeftOut
-}
-
-// openRecords detects the format of a file from its first bytes. It rejects compressed files.
-func openRecords(name string, in io.Reader, left *LeftOut) (Records, error) {
-	b := bufio.NewReaderSize(in, 1<<16)
-	head, _ := b.Peek(8) // a short file yields fewer bytes
-	if rdb.IsFile(head) {
-		return openSnapshot(name, in, b, left)
-	}
-	for _, f := range formats {
-		if bytes.HasPrefix(head, []byte(f.magic)) {
-			return nil, fmt.Errorf("%s %s", name, f.description)
-		}
-	}
-	table := hasOption([]string{".csv", ".tsv", ".tab", ".psv"}, filepath.Ext(name))
-	records, text, err := record.Open(b, record.Syntax{IsCommand: isCommand, IsWrite: isWrite, Table: table, Commands: left != nil && left.Commands})
-	switch {
-	case errors.Is(err, record.ErrNoHeader), errors.Is(err, record.ErrAmbiguous):
-		return nil, fmt.Errorf("%s, %w; to run the lines as commands, pass --commands", name, err)
-	case err != nil:
-		return nil, fmt.Errorf("%s, %w", name, err)
-	case records != nil:
-		return (&exportFile{name: name, in: records, left: left}).each, nil
-	}
-	return (&commandReader{name: name, in: text, left: left}).each, nil
 }
 
 // each implements Records for the file's commands. Read errors include the position.
@@ -88,17 +63,6 @@ func (r *commandReader) each(yield func([]string) error) error {
 			return err
 		}
 	}
-}
-
-const compressed = "is compressed (%s): %s FILE | cairn load -"
-
-var formats = []struct{ magic, description string }{
-	{"\x1f\x8b", fmt.Sprintf(compressed, "gzip", "gunzip -c")},
-	{"\x28\xb5\x2f\xfd", fmt.Sprintf(compressed, "zstd", "zstd -dc")},
-	{"\xfd7zXZ", fmt.Sprintf(compressed, "xz", "xz -dc")},
-	{"BZh", fmt.Sprintf(compressed, "bzip2", "bunzip2 -c")},
-	{"PK\x03\x04", fmt.Sprintf(compressed, "zip", "unzip -p") + "; save a spreadsheet as CSV"},
-	{"\xd0\xcf\x11\xe0", "is an Excel workbook: save it as CSV"},
 }
 
 // location returns the position of the last command: a line number if the file has only inline
@@ -277,7 +241,7 @@ func OpenFile(path string, left *LeftOut) (Records, error) {
 			return nil, err
 		}
 		each, err := openRecords(name, f, left)
-		if errors.Is(err, record.ErrNoHeader) && strings.EqualFold(filepath.Ext(name), ".rdb") {
+		if errors.Is(err, record.ErrNoHeader) && dataset.Ext(name) == ".rdb" {
 			err = notRDBError(name, info.Size())
 		}
 		if err != nil {
@@ -285,11 +249,11 @@ func OpenFile(path string, left *LeftOut) (Records, error) {
 		}
 		files = append(files, each)
 	}
-	if strings.EqualFold(filepath.Ext(path), ".rdb") && !left.Snapshot {
+	if dataset.Ext(path) == ".rdb" && !left.Snapshot {
 		return nil, notRDBError(path, info.Size())
 	}
 	multiPart := strings.HasSuffix(path, ".manifest")
-	left.replay = multiPart || strings.EqualFold(filepath.Ext(path), ".aof")
+	left.replay = multiPart || dataset.Ext(path) == ".aof"
 	return func(yield func([]string) error) error {
 		for i, each := range files {
 			left.mayBeTruncated = multiPart && i == len(files)-1
@@ -306,6 +270,15 @@ func OpenFile(path string, left *LeftOut) (Records, error) {
 	}, nil
 }
 
+// IsInput reports whether a path is a file, or a directory with an append-only manifest.
+func IsInput(path string) bool {
+	info, err := os.Stat(path)
+	if err == nil && info.IsDir() {
+		_, err = findManifest(path)
+	}
+	return err == nil
+}
+
 // notRDBError returns the error for a .rdb file without an RDB header. Such a file is rejected
 // because its values would be parsed as commands.
 func notRDBError(path string, size int64) error {
@@ -315,11 +288,14 @@ func notRDBError(path string, size int64) error {
 	return fmt.Errorf("%s has no RDB header, so it is corrupt", path)
 }
 
+// StandardInputName stands for standard input in messages.
+const StandardInputName = "the input"
+
 // StandardInput returns the records of standard input. Nothing is read until they are iterated.
 func StandardInput(left *LeftOut) Records {
 	return func(yield func([]string) error) error {
 		enlargePipe(os.Stdin)
-		each, err := openRecords("the input", os.Stdin, left)
+		each, err := openRecords(StandardInputName, os.Stdin, left)
 		if err != nil {
 			return err
 		}

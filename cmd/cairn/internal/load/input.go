@@ -11,19 +11,19 @@ import (
 
 // Input is a file, or standard input, that is loaded without a server.
 type Input struct {
-	Left    LeftOut
+	Left    *LeftOut
 	records Records
 }
 
 // OpenInput opens any path that OpenFile accepts, or standard input for "-". isCommands is as
 // LeftOut.Commands.
 func OpenInput(path string, isCommands bool) (in *Input, err error) {
-	in = &Input{Left: LeftOut{Chunks: true, Commands: isCommands}}
+	in = &Input{Left: &LeftOut{Chunks: true, Commands: isCommands}}
 	if path == "-" {
-		in.records = StandardInput(&in.Left)
+		in.records = StandardInput(in.Left)
 		return in, nil
 	}
-	in.records, err = OpenFile(path, &in.Left)
+	in.records, err = OpenFile(path, in.Left)
 	return in, err
 }
 

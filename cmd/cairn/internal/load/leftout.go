@@ -13,9 +13,10 @@ type LeftOut struct {
 	Snapshot       bool  // the file has an RDB snapshot
 	mayBeTruncated bool  // the current file may end in a partly written command
 	Failed         int64 // items that are lost, as opposed to expired
+	Skipped        int64 // records of a Dataset that did not become keys
 	kinds          []*leftOutKind
 
-	Export       bool     // the file is JSON Lines or CSV
+	Export       bool     // the file is an export or a Dataset
 	Keys         int64    // the keys of such a file that were sent
 	AllowPartial bool     // an export may lack its last line
 	remarks      []string // how the file was interpreted, and lines about search indexes
@@ -40,11 +41,13 @@ type leftOutKind struct {
 }
 
 // hasExpired reports whether an expiry time, in unix milliseconds, has passed.
-func (l *LeftOut) hasExpired(at int64) bool {
+func (l *LeftOut) hasExpired(at int64) bool { return at <= l.clock().UnixMilli() }
+
+func (l *LeftOut) clock() time.Time {
 	if l.now.IsZero() {
-		return at <= time.Now().UnixMilli()
+		return time.Now()
 	}
-	return at <= l.now.UnixMilli()
+	return l.now
 }
 
 // note counts an item whose omission is not a failure.
@@ -68,6 +71,14 @@ func (l *LeftOut) fail(description, key string) {
 	}
 	if k := l.note(description); key != "" && len(k.keys) < maxSamples {
 		k.keys = append(k.keys, quoted(key))
+	}
+}
+
+// skip counts a record of a Dataset that did not become a key.
+func (l *LeftOut) skip(description, sample string) {
+	l.Skipped++
+	if k := l.note(description); len(k.keys) < maxSamples {
+		k.keys = append(k.keys, sample)
 	}
 }
 

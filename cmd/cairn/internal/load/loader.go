@@ -6,6 +6,8 @@
 // Migration copies a running server, by replication (follow.go, cutover.go) or by SCAN (scan.go).
 // Input (input.go) translates a file for the offline load of package bulk.
 //
+// Dataset (dataset.go) is the source for ordinary files, such as CSV.
+//
 // A key is replaced whole or not at all (replace.go).
 //
 // Success means that nothing was left out. The package prints nothing.
@@ -25,6 +27,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -106,16 +109,7 @@ func (l *Loader) primary(slot int) string { return l.topology.Shards[l.owners[sl
 // String describes the target for messages.
 func (l *Loader) String() string {
 	if l.topology.Cluster {
-		n := 0
-		for _, lane := range l.lanes {
-			if lane != nil {
-				n++
-			}
-		}
-		if n == 1 {
-			return "one node of the cluster at " + l.endpoint.Addr
-		}
-		return fmt.Sprintf("the cluster at %s (%d nodes)", l.endpoint.Addr, n)
+		return fmt.Sprintf("the cluster at %s (%s)", l.endpoint.Addr, human.Count(len(l.topology.Shards), "node", "nodes"))
 	}
 	return "the node at " + l.endpoint.Addr
 }
@@ -136,20 +130,6 @@ func (l *Loader) Load(source Records, show func(loaded int64)) (loaded, failed i
 	err = l.Close(err)
 	stopProgress()
 	return l.loaded.Load(), l.failed.Load(), err
-}
-
-// DryRun is like Load, but only reads the source and counts its commands. The target may still
-// reject some of them in a real load.
-func (l *Loader) DryRun(source Records, show func(read int64)) (read, failed int64, err error) {
-	stopProgress := l.startProgress(show)
-	err = l.Close(source(func(args []string) error {
-		if args[0] != awaitRecord && args[0] != checkSizeRecord && !isBoundary(args) {
-			l.loaded.Add(1)
-		}
-		return context.Cause(l.ctx)
-	}))
-	stopProgress()
-	return l.loaded.Load(), 0, err
 }
 
 // Close flushes buffered commands, waits for all replies and closes the connections. It does so

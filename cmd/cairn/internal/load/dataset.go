@@ -1,0 +1,283 @@
+package load
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
+	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
+	"github.com/cairndb/cairn/cmd/cairn/internal/mapping"
+	"github.com/cairndb/cairn/cmd/cairn/internal/timespec"
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// DatasetOptions describe how the records of ordinary files become keys.
+type DatasetOptions struct {
+	Format  dataset.Options
+	Mapping mapping.Options
+	TTL     time.Duration // 0 for none
+}
+
+// Dataset loads the records of ordinary files, such as CSV, as keys. Call Add for each file, then
+// Examine and Loader.PrepareDataset, and then pass Records to Loader.Load.
+type Dataset struct {
+	// OnKey, if set, is called with the command that fills each key.
+	OnKey func(write []string)
+
+	ctx     context.Context
+	options DatasetOptions
+	mapper  *mapping.Mapper
+	left    *LeftOut
+	files   []*datasetFile
+	size    int64
+}
+
+// datasetFile is an input that can be read twice.
+type datasetFile struct {
+	name    string
+	in      io.Reader
+	regular *io.SectionReader // nil for a pipe
+	saved   *spool            // the part of a pipe that Examine has read
+	unit    string            // of the positions of its records
+}
+
+// NewDataset validates the options. The dataset reports to left, and must be closed.
+func NewDataset(ctx context.Context, o DatasetOptions, left *LeftOut) (*Dataset, error) {
+	mapper, err := mapping.New(o.Mapping)
+	if err = cmp.Or(err, o.Format.Validate()); err != nil {
+		return nil, err
+	}
+	o.Format.Expected, left.Export = mapper.KeyFields(), true
+	return &Dataset{ctx: ctx, options: o, mapper: mapper, left: left}, nil
+}
+
+// Add appends a file. Its records are numbered after those of the previous one.
+func (d *Dataset) Add(name string, in io.Reader) {
+	d.files = append(d.files, &datasetFile{name: name, in: in, regular: restOfFile(in), saved: newSpool()})
+}
+
+// Close frees the temporary files.
+func (d *Dataset) Close() {
+	for _, f := range d.files {
+		f.saved.end(io.EOF)
+	}
+}
+
+// Size returns the number of records, or 0 if Examine has not read all of them.
+func (d *Dataset) Size() int64 { return d.size }
+
+// Index returns the FT.CREATE command that Examine has derived, or nil.
+func (d *Dataset) Index() []string { return d.mapper.Index() }
+
+var errSampled = errors.New("enough records were examined")
+
+// Examine checks the input and determines the types of its columns, before anything is written. A
+// pipe must be saved for the second pass, so it is read only as far as the mapping requires.
+func (d *Dataset) Examine(show func(records int64)) error {
+	const sampleBytes = spoolMemory / 2
+	records, complete := int64(0), true
+	for _, f := range d.files {
+		copied := &countingWriter{to: f.saved}
+		err := d.read(f, io.TeeReader(f.in, copied), func(r *dataset.Record) error {
+			if records++; records%4096 == 0 {
+				show(records)
+			}
+			if err := d.mapper.Examine(r); err != nil {
+				return fmt.Errorf("%s: %w", r.Position, err)
+			}
+			if f.regular == nil && (records >= mapping.SampleRecords || copied.n > sampleBytes && r.NotData == "") && !d.mapper.NeedsAll() {
+				complete = false
+				return errSampled
+			}
+			return nil
+		})
+		if err := cmp.Or(copied.err, ignoreErr(err, errSampled)); err != nil {
+			return err
+		}
+		if saved := io.LimitReader(f.saved, copied.n); err == nil {
+			f.in = saved // a terminal would wait for more input after its end
+		} else {
+			f.in = io.MultiReader(saved, f.in)
+		}
+	}
+	if show(records); complete {
+		d.size = records
+	}
+	err := d.mapper.Prepare()
+	for _, text := range d.mapper.Notes() {
+		d.left.addRemark(text, false)
+	}
+	return err
+}
+
+// read calls fn for each record of a file, which it reads from pipe unless it is a regular file.
+func (d *Dataset) read(f *datasetFile, pipe io.Reader, fn func(*dataset.Record) error) error {
+	const maxNotes = 40
+	if f.regular != nil {
+		pipe = io.NewSectionReader(f.regular, 0, f.regular.Size())
+	}
+	format, notes := d.options.Format, 0
+	format.Note = func(text string) {
+		if notes++; notes <= maxNotes {
+			d.left.addRemark(d.inFile(f, text), false)
+		}
+	}
+	err := dataset.Read(f.name, pipe, format, func(r *dataset.Record) error {
+		if d.ctx.Err() != nil {
+			return context.Cause(d.ctx)
+		}
+		return fn(r)
+	})
+	return nameFile(f.name, err)
+}
+
+// inFile adds the name of a file to a text if there are several.
+func (d *Dataset) inFile(f *datasetFile, text string) string {
+	if len(d.files) > 1 {
+		return f.name + ", " + text
+	}
+	return text
+}
+
+// A position in a dataset is the index of a file, shifted by fileShift, plus a line or row number.
+const fileShift = 40
+
+func (d *Dataset) describe(position uint64) string {
+	f := d.files[position>>fileShift]
+	return d.inFile(f, dataset.Position{Unit: f.unit, Number: int(position & (1<<fileShift - 1))}.String())
+}
+
+// Records yields the commands that replace the keys. Of the records with the same key, the last one
+// remains.
+func (d *Dataset) Records(yield func([]string) error) error {
+	repeats := mapping.NewRepeats()
+	defer repeats.Close()
+	var position uint64
+	d.left.position = func() string { return d.describe(position) }
+	for i, f := range d.files {
+		var failed error // not caused by the file
+		err := d.read(f, f.in, func(r *dataset.Record) error {
+			f.unit, position = r.Unit, uint64(i)<<fileShift|uint64(r.Number)
+			switch write, skipped, err := d.mapper.Map(r); {
+			case err != nil:
+				return fmt.Errorf("%s: %w", r.Position, err)
+			case write == nil:
+				d.left.skip(skipped, d.describe(position))
+			default:
+				failed = cmp.Or(d.store(write, yield), repeats.Add(write[1], position))
+			}
+			return failed
+		})
+		if err != nil {
+			return cmp.Or(failed, err)
+		}
+	}
+	return d.reportRepeats(repeats)
+}
+
+func (d *Dataset) store(write []string, yield func([]string) error) error {
+	if d.left.Keys++; d.OnKey != nil {
+		d.OnKey(write)
+	}
+	key, expireAt := write[1], ""
+	if ttl := d.options.TTL; ttl > 0 {
+		expireAt = strconv.FormatInt(d.left.clock().Add(ttl).UnixMilli(), 10)
+	}
+	switch {
+	case write[0] == "SET" && expireAt != "":
+		return yield(append(write, "PXAT", expireAt))
+	case write[0] == "SET":
+		return yield(write)
+	}
+	return replaceKey(key, yield, func() error {
+		if err := yield([]string{"DEL", key}); err != nil {
+			return err
+		}
+		if err := yield(write); err != nil || expireAt == "" {
+			return err
+		}
+		return yield([]string{"PEXPIREAT", key, expireAt})
+	})
+}
+
+// reportRepeats counts the records that a later one has replaced, and names the earliest cases.
+func (d *Dataset) reportRepeats(repeats *mapping.Repeats) error {
+	type repeat struct {
+		key          string
+		first, again uint64
+	}
+	var earliest []repeat
+	count := int64(0)
+	err := repeats.Each(d.ctx, func(key string, first, again uint64) {
+		count++
+		earliest = append(earliest, repeat{key, first, again})
+		slices.SortFunc(earliest, func(a, b repeat) int { return cmp.Compare(a.again, b.again) })
+		earliest = earliest[:min(len(earliest), maxSamples)]
+	})
+	for i := range count {
+		sample := ""
+		if i < maxSamples {
+			r := earliest[i]
+			sample = fmt.Sprintf("%s in %s and %s", quoted(r.key), d.describe(r.first), d.describe(r.again))
+		}
+		d.left.skip("records with a repeated key, which a later record replaced", sample)
+	}
+	d.left.Keys -= count
+	return err
+}
+
+// PrepareDataset checks that the target is up, and unless dryRun is set creates the dataset's index.
+// Queries therefore see every key as soon as the load ends. An existing index is never replaced.
+func (l *Loader) PrepareDataset(d *Dataset, dryRun bool) error {
+	create := d.Index()
+	if err := l.checkUp(l.ctx); err != nil || create == nil {
+		return err
+	}
+	old := &indexdef.Definition{Name: create[1]}
+	call := func(args ...string) (wire.Value, error) { return l.call(0, slotOf(old.Name), args...) }
+	switch _, err := old.Fetch(call); {
+	case err != nil:
+		return err
+	case old.Err == nil && !old.Matches(create[2:]):
+		return fmt.Errorf("the index %s exists with another definition: omit --index to keep it, choose another name, or drop it with FT.DROPINDEX", quoted(old.Name))
+	case old.Err == nil, dryRun:
+		return nil
+	}
+	v, err := call(create...)
+	if err = cmp.Or(err, v.Err()); err != nil {
+		return fmt.Errorf("failed to create the index %s: %w", quoted(old.Name), err)
+	}
+	return nil
+}
+
+// Input returns the examined dataset, with its index, for a load without a server.
+func (d *Dataset) Input() *Input {
+	return &Input{Left: d.left, records: func(yield func([]string) error) error {
+		d.left.position = func() string { return "--index" }
+		if create := d.Index(); create != nil {
+			if err := yield(create); err != nil {
+				return err
+			}
+		}
+		return d.Records(yield)
+	}}
+}
+
+// ParseTTL parses a number of seconds, or a duration such as 90m or 7d.
+func ParseTTL(text string) (time.Duration, error) {
+	if strings.Trim(text, "0123456789.") == "" {
+		text += "s"
+	}
+	ttl, err := timespec.ParseDuration(text)
+	if err != nil || ttl < time.Millisecond {
+		return 0, errors.New("expected a positive number of seconds, or a duration such as 90m, 12h or 7d")
+	}
+	return ttl, nil
+}

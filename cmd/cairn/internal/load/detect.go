@@ -1,0 +1,150 @@
+package load
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
+	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
+	"github.com/cairndb/cairn/cmd/cairn/internal/mapping"
+	"github.com/cairndb/cairn/engine/rdb"
+)
+
+// NoKeyError reports a file whose records do not name their keys. It can be loaded as a Dataset.
+type NoKeyError struct {
+	Name   string
+	Advice *mapping.Advice
+	Notes  []string // on how the file was interpreted
+	// MayBeCommands is set if the lines could also be meant as commands.
+	MayBeCommands bool
+}
+
+func (e *NoKeyError) Error() string {
+	text := e.Name + " needs --key, which names the key of each record; nothing was loaded"
+	if e.MayBeCommands {
+		text += " (to run its lines as commands, pass --commands)"
+	}
+	return text
+}
+
+// Advise returns a *NoKeyError for an ordinary file, or the reason why it cannot be read.
+func Advise(name string, in io.Reader, format dataset.Options) error {
+	e := &NoKeyError{Name: name}
+	format.Note = func(text string) {
+		if len(e.Notes) < maxProblems {
+			e.Notes = append(e.Notes, text)
+		}
+	}
+	if whole := restOfFile(in); whole != nil {
+		in = whole
+	}
+	var err error
+	if e.Advice, err = mapping.Advise(name, in, format); err != nil {
+		return nameFile(name, err)
+	}
+	return e
+}
+
+// nameFile prefixes an error, which may start with a position, with the name of its file.
+func nameFile(name string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case strings.HasPrefix(err.Error(), "line "), strings.HasPrefix(err.Error(), "row "):
+		return fmt.Errorf("%s, %w", name, err)
+	}
+	return fmt.Errorf("%s: %w", name, err)
+}
+
+// restOfFile returns an independent reader of the unread part of a regular file, or nil for any
+// other input.
+func restOfFile(in io.Reader) *io.SectionReader {
+	f, ok := in.(*os.File)
+	if !ok {
+		return nil
+	}
+	info, statErr := f.Stat()
+	at, seekErr := f.Seek(0, io.SeekCurrent)
+	if statErr != nil || seekErr != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	return io.NewSectionReader(f, at, info.Size()-at)
+}
+
+// openRecords detects the compression and the format of a file from its first bytes.
+func openRecords(name string, in io.Reader, left *LeftOut) (Records, error) {
+	whole := restOfFile(in)
+	b, compressed, err := dataset.Decompress(bufio.NewReaderSize(in, 1<<16))
+	if err != nil {
+		return nil, nameFile(name, err)
+	}
+	if compressed {
+		in = b
+	}
+	switch head, _ := b.Peek(8); { // a short file yields fewer bytes
+	case rdb.IsFile(head):
+		return openSnapshot(name, in, b, left)
+	case dataset.IsParquet(head) && whole != nil:
+		return nil, Advise(name, whole, dataset.Options{})
+	case dataset.IsParquet(head):
+		return nil, Advise(name, b, dataset.Options{})
+	}
+	each, err := openText(name, b, left)
+	if err != nil || !compressed || whole == nil {
+		return each, err
+	}
+	return func(yield func([]string) error) error {
+		if err := verifyCompressed(whole, left); err != nil {
+			return fmt.Errorf("%s: %w (--partial loads as much as can be read)", name, err)
+		}
+		return each(yield)
+	}, nil
+}
+
+// verifyCompressed reads a file to its end. The checksum is there, so a load would detect corrupt
+// data only after it had stored it.
+func verifyCompressed(file io.Reader, left *LeftOut) error {
+	if left.verifier == nil {
+		return nil
+	}
+	content, _, err := dataset.Decompress(bufio.NewReaderSize(file, 1<<16))
+	for err == nil {
+		_, err = content.Discard(1 << 20)
+		err = cmp.Or(err, context.Cause(left.verifier.ctx))
+	}
+	return ignoreErr(err, io.EOF)
+}
+
+// openText distinguishes exports, ordinary files and commands.
+func openText(name string, in *bufio.Reader, left *LeftOut) (Records, error) {
+	table := slices.Contains([]string{".csv", ".tsv", ".tab", ".psv"}, dataset.Ext(name))
+	records, text, err := record.Open(in, record.Syntax{IsCommand: isCommand, IsWrite: isWrite, Table: table, Commands: left.Commands})
+	switch {
+	case records != nil:
+		return (&exportFile{name: name, in: records, left: left}).each, nil
+	case err == nil:
+		return (&commandReader{name: name, in: text, left: left}).each, nil
+	case text == nil, dataset.Ext(name) == ".rdb":
+		return nil, nameFile(name, err)
+	}
+	advice := Advise(name, text, dataset.Options{})
+	switch e, _ := errors.AsType[*NoKeyError](advice); {
+	case errors.Is(err, record.ErrPlainJSON):
+		return nil, advice
+	case e != nil && (table || len(e.Advice.Columns) > 1):
+		e.MayBeCommands = !table || errors.Is(err, record.ErrAmbiguous)
+		return nil, e
+	case e == nil && (table || errors.Is(err, record.ErrNoHeader)) && !errors.Is(advice, mapping.ErrNoRecords):
+		err = advice
+	default:
+		err = nameFile(name, err)
+	}
+	return nil, fmt.Errorf("%w; to run the lines as commands, pass --commands", err)
+}

@@ -1,0 +1,192 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"text/tabwriter"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
+	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/load"
+	"github.com/cairndb/cairn/cmd/cairn/internal/mapping"
+	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/shell"
+)
+
+// datasetFlags are the flags of a load of ordinary files.
+type datasetFlags struct {
+	Key       string   `placeholder:"TEMPLATE" help:"Store each record of a CSV, JSON or Parquet file under this key, such as 'product:#{id}'. #{a.b} is a nested field, and #{#} the record's number."`
+	As        string   `placeholder:"TYPE" help:"With --key: hash, json or string (default: hash for tables, json for documents)."`
+	TTL       string   `placeholder:"DURATION" help:"With --key: expire the keys after this time, such as 3600, 90m or 7d."`
+	Type      []string `placeholder:"COLUMN=TYPE" help:"With --key: convert a column to text, tag, number, decimal-point, decimal-comma, boolean, json or vector, or skip it."`
+	Index     string   `placeholder:"NAME" help:"With --key: derive a search index from the columns, and create it."`
+	Separator string   `placeholder:"CHAR" help:"With --key: the separator of a table, such as ';' or tab (default: detected)."`
+	Header    string   `placeholder:"LINE" help:"With --key: the line number of a table's header, or none (default: detected)."`
+	Encoding  string   `placeholder:"NAME" help:"With --key: the encoding, such as windows-1251 or shift_jis (default: Unicode or windows-1252)."`
+	Records   string   `placeholder:"PATH" help:"With --key: the member of a JSON object that has the array of records, such as data.items."`
+}
+
+// wantsDataset reports whether any of the flags is set.
+func (f *datasetFlags) wantsDataset() bool {
+	return cmp.Or(f.Key, f.As, f.TTL, f.Index, f.Separator, f.Header, f.Encoding, f.Records) != "" || len(f.Type) > 0
+}
+
+func (f *datasetFlags) datasetOptions() (o load.DatasetOptions, err error) {
+	o.Mapping = mapping.Options{Key: f.Key, As: f.As, Types: f.Type, Index: f.Index}
+	o.Format = dataset.Options{Encoding: f.Encoding, Records: f.Records}
+	if f.TTL != "" {
+		if o.TTL, err = load.ParseTTL(f.TTL); err != nil {
+			return o, fmt.Errorf("--ttl %q: %w", f.TTL, err)
+		}
+	}
+	switch {
+	case f.Separator == "tab", f.Separator == `\t`:
+		o.Format.Separator = '\t'
+	case len(f.Separator) == 1:
+		o.Format.Separator = f.Separator[0]
+	case f.Separator != "":
+		return o, fmt.Errorf("--separator %q: expected one ASCII character, or tab", f.Separator)
+	}
+	switch line, err := strconv.Atoi(f.Header); {
+	case f.Header == "none":
+		o.Format.Header = dataset.NoHeader
+	case err == nil && line > 0:
+		o.Format.Header = line
+	case f.Header != "":
+		return o, fmt.Errorf("--header %q: expected a line number from 1, or none", f.Header)
+	}
+	return o, o.Format.Validate()
+}
+
+// openData opens a file, which stays open until the process exits, or standard input for "-".
+func openData(path string) (name string, f *os.File, err error) {
+	if path == "-" {
+		return load.StandardInputName, os.Stdin, nil
+	}
+	f, err = os.Open(path)
+	return path, f, err
+}
+
+// openDataset checks the flags and opens the files. Without --key, it fails with advice.
+func (c *loadCmd) openDataset(ctx context.Context, left *load.LeftOut) (d *load.Dataset, err error) {
+	o, err := c.datasetOptions()
+	if err == nil && c.Key != "" {
+		d, err = load.NewDataset(ctx, o, left)
+	}
+	if err != nil {
+		return nil, exitError{exitUsage, err}
+	}
+	for _, path := range c.paths() {
+		name, f, err := openData(path)
+		if err != nil {
+			return nil, err
+		}
+		if d == nil {
+			return nil, load.Advise(name, f, o.Format)
+		}
+		d.Add(name, f)
+	}
+	return d, nil
+}
+
+// examine makes the first pass over a dataset, and prints its index.
+func (c *loadCmd) examine(out *output, d *load.Dataset, left *load.LeftOut) error {
+	const minShown = 100_000 // records; fewer take no noticeable time
+	var bar *progress.Bar
+	err := d.Examine(func(records int64) {
+		if records < minShown {
+			return
+		}
+		if bar == nil {
+			bar = progress.NewBar(out.stderr, "Checking", "records", 0)
+		}
+		bar.Set(records)
+	})
+	if bar != nil {
+		bar.End()
+	}
+	if err != nil {
+		printIndented(out.stderr, left.Lines())
+		return fmt.Errorf("%w; nothing was loaded", err)
+	}
+	if d.Index() != nil && !c.JSON {
+		fmt.Fprintln(out.stdout, inlineCommand(d.Index()))
+	}
+	return nil
+}
+
+// loadDataset loads ordinary files into a running node or cluster.
+func (c *loadCmd) loadDataset(ctx context.Context, out *output, connect func() (*load.Loader, error)) error {
+	const shownKeys = 5
+	in := &input{label: "Loading"}
+	d, err := c.openDataset(ctx, &in.left)
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	l, err := connect()
+	if err != nil {
+		return err
+	}
+	if err := c.examine(out, d, &in.left); err != nil {
+		return l.Close(err)
+	}
+	if err := l.PrepareDataset(d, c.DryRun); err != nil {
+		return l.Close(fmt.Errorf("%w; nothing was loaded", err))
+	}
+	in.each, in.size, in.index, in.sent = d.Records, d.Size(), d.Index(), new(atomic.Int64)
+	d.OnKey = func(write []string) {
+		if in.sent.Add(1) <= shownKeys && c.DryRun {
+			in.preview = append(in.preview, write)
+		}
+	}
+	return c.load(out, l, in)
+}
+
+// inlineCommand formats a command for the prompt of redis-cli.
+func inlineCommand(args []string) string {
+	words := make([]string, len(args))
+	for i, arg := range args {
+		words[i] = human.Word(arg)
+		if strings.Contains(arg, `"`) && words[i] == `"`+strings.ReplaceAll(arg, `"`, `\"`)+`"` && !strings.Contains(arg, "'") {
+			words[i] = "'" + arg + "'"
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+func printIndented(w io.Writer, lines []string) {
+	for _, line := range lines {
+		fmt.Fprintln(w, "  "+line)
+	}
+}
+
+// printAdvice lists the columns of a file, and completes the command line.
+func (c *loadCmd) printAdvice(w io.Writer, e *load.NoKeyError) {
+	const maxListed = 100
+	a := e.Advice
+	printIndented(w, e.Notes)
+	fmt.Fprintf(w, "%s has %s:\n", e.Name, human.Count(len(a.Columns), "column", "columns"))
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	for _, column := range a.Columns[:min(len(a.Columns), maxListed)] {
+		fmt.Fprintf(table, "  %s\t%s\t%s\n", human.Word(column.Name), column.Type, inlineCommand([]string{column.Example}))
+	}
+	_ = table.Flush()
+	flags := []string{"--key", a.Key}
+	if a.Records != "" {
+		flags = append(flags, "--records", a.Records)
+	}
+	end := slices.Index(append(slices.Clone(os.Args), "--"), "--")
+	fmt.Fprintf(w, "\nTo store each record in its own key, run:\n  %s\n", shell.Command(slices.Concat(os.Args[:end], flags, os.Args[end:])))
+	if c.Index == "" {
+		fmt.Fprintf(w, "To search the records with FT.SEARCH, add --index %s.\n", shell.Quote(a.Index))
+	}
+	fmt.Fprintln(w)
+}
