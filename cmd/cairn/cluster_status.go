@@ -82,14 +82,15 @@ func (c *clusterStatusCmd) watch(ctx context.Context, out *output, client *admin
 	if f, ok := out.stdout.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		separator = "\x1b[H\x1b[2J" // clears the screen
 	}
+	var before *admin.Report
 	for known := seeds; ; {
-		report, err := client.Status(ctx, known)
+		report, err := client.Refresh(ctx, known, before)
 		if ctx.Err() != nil {
 			return nil
 		}
 		var frame any = report
 		if err == nil {
-			known = slices.Clone(seeds)
+			known, before = slices.Clone(seeds), report
 			for _, m := range report.Members() {
 				if m.Address != "" && !slices.Contains(known, m.Address) {
 					known = append(known, m.Address)

@@ -11,11 +11,21 @@ import (
 // Status queries a cluster through the first seed that responds, and assesses its health. If nodes
 // disagree, which happens briefly after every change, it retries for a short time.
 func (a *Client) Status(ctx context.Context, seeds []string) (*Report, error) {
+	return a.status(ctx, func() ([]NodeState, error) { return a.Cluster(ctx, seeds) })
+}
+
+// Refresh is like Status, but skips seeds that have left the cluster. before is the previous
+// report, or nil.
+func (a *Client) Refresh(ctx context.Context, seeds []string, before *Report) (*Report, error) {
+	return a.status(ctx, func() ([]NodeState, error) { return a.follow(ctx, seeds, before) })
+}
+
+func (a *Client) status(ctx context.Context, query func() ([]NodeState, error)) (*Report, error) {
 	const (
 		again = 3
 		pause = 300 * time.Millisecond
 	)
-	answers, err := a.Cluster(ctx, seeds)
+	answers, err := query()
 	if err != nil {
 		return nil, err
 	}
@@ -25,7 +35,7 @@ func (a *Client) Status(ctx context.Context, seeds []string) (*Report, error) {
 		if wake.Sleep(ctx, pause) != nil {
 			return nil, context.Cause(ctx)
 		}
-		if answers, err = a.Cluster(ctx, seeds); err != nil {
+		if answers, err = query(); err != nil {
 			return nil, err
 		}
 		a.findStrayKeys(ctx, answers)
@@ -41,7 +51,7 @@ func (a *Client) Status(ctx context.Context, seeds []string) (*Report, error) {
 
 // Poll queries a cluster once, for a caller that polls. before is the previous report, or nil.
 func (a *Client) Poll(ctx context.Context, seeds []string, before *Report) (*Report, []NodeState, error) {
-	answers, err := a.Cluster(ctx, seeds)
+	answers, err := a.follow(ctx, seeds, before)
 	if err != nil {
 		return nil, nil, err
 	}

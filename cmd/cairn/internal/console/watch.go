@@ -132,7 +132,7 @@ func (c *Console) poll(ctx context.Context, w *watcher) error {
 	if w.newest.Lost != "" && w.report != nil {
 		w.events.add(now, eventGood, "nodes are responding again")
 	}
-	c.rememberAddresses(answers)
+	c.rememberAddresses(report, answers)
 	w.events.compare(now, w.report, report)
 	w.report = report
 	w.update(now, report, answers)
@@ -187,16 +187,27 @@ func (c *Console) addresses() []string {
 // maxKnown limits the number of addresses that are tried if no node responds.
 const maxKnown = 20
 
-func (c *Console) rememberAddresses(answers []admin.NodeState) {
-	var known []string
+// rememberAddresses records the members that have responded. Nodes with slots come first, because
+// the others can be removed at any time.
+func (c *Console) rememberAddresses(report *admin.Report, answers []admin.NodeState) {
+	members := map[string]bool{}
+	for _, m := range report.Members() {
+		members[m.ID] = true
+	}
+	var known, others []string
 	for i := range answers {
-		if answers[i].Err == nil && len(known) < maxKnown {
+		switch self := answers[i].Self(); {
+		case answers[i].Err != nil || !members[self.ID]:
+		case len(self.Slots) > 0:
 			known = append(known, answers[i].Addr)
+		default:
+			others = append(others, answers[i].Addr)
 		}
 	}
+	known = append(known, others...)
 	c.knownMu.Lock()
 	defer c.knownMu.Unlock()
-	c.known = known
+	c.known = known[:min(len(known), maxKnown)]
 }
 
 // checkAddress rejects an address that is not a node's, because the account's password would be

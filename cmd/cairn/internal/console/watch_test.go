@@ -71,6 +71,23 @@ func TestEvents(t *testing.T) {
 	}
 }
 
+// TestSeedLeavesCluster checks that polling stays with a cluster if its first address is a node
+// that is alone, or in another cluster.
+func TestSeedLeavesCluster(t *testing.T) {
+	testnode.Parallel(t)
+	member, foreign := startCluster(t, 1)[0], startCluster(t, 1)[0]
+	removed := testnode.StartCairn(t, "--cluster-enabled", "yes")
+	client := admin.Client{Timeout: time.Minute}
+	var before *admin.Report
+	for _, first := range []string{removed.Addr(), foreign.Addr(), removed.Addr()} {
+		report, _, err := client.Poll(t.Context(), []string{first, member.Addr()}, before)
+		if err != nil || report.SeenBy != member.Addr() {
+			t.Fatalf("starting at %s: got %v, %v", first, report, err)
+		}
+		before = report
+	}
+}
+
 func TestMetrics(t *testing.T) {
 	testnode.Parallel(t)
 	at := func(second int, run string, gets, slow int64) *reading {
