@@ -200,6 +200,21 @@ func (p *Page) Press(key string, code int) {
 	}
 }
 
+// Drag drags the mouse across the element that matches selector. from and to are fractions of the
+// element's width.
+func (p *Page) Drag(selector string, from, to float64) {
+	p.t.Helper()
+	var box struct{ X, Y, Width, Height float64 }
+	text := p.Eval(fmt.Sprintf(`{ const e = document.querySelector(%q); e.scrollIntoView({ block: 'center' }); JSON.stringify(e.getBoundingClientRect()) }`, selector))
+	if err := json.Unmarshal([]byte(text), &box); err != nil {
+		p.t.Fatalf("%s: %s", selector, text)
+	}
+	for i, kind := range []string{"mousePressed", "mouseMoved", "mouseReleased"} {
+		x := box.X + box.Width*[]float64{from, to, to}[i]
+		p.do("Input.dispatchMouseEvent", map[string]any{"type": kind, "x": x, "y": box.Y + box.Height/2, "button": "left"}, nil)
+	}
+}
+
 // Resize sets the viewport size. If phone is true, it emulates a mobile device.
 func (p *Page) Resize(width, height int, phone bool) {
 	p.t.Helper()

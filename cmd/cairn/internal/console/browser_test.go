@@ -3,7 +3,6 @@ package console
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/server/wire"
@@ -25,16 +24,8 @@ func TestBrowser(t *testing.T) {
 	}
 	v := openConsole(t, Options{Access: wire.Access{User: "ada"}}, node.Addr())
 	page.Go(v.server.URL)
-	shows := func(want string) {
-		t.Helper()
-		var text string
-		poll.Succeeds(t, 30*time.Second, func() error {
-			if text = page.Eval(`document.body.innerText`); !strings.Contains(text, want) {
-				return &missing{want, text}
-			}
-			return nil
-		})
-	}
+	b := tab{page, v}
+	shows, click := b.shows, b.click
 	shows("Log in")
 	page.Eval(`document.querySelector('input[type=password]').focus()`)
 	page.Type("secret")
@@ -51,9 +42,6 @@ func TestBrowser(t *testing.T) {
 	const document = `{"id":12345678901234567891,"2":1.0,"1":"a, \"b\": [","none":{}}`
 	v.token = mustPost[sessionInfo](v, "login", Account{"ada", "secret"}).Token
 	v.expect("SET user:doc:1 "+human.Quote(document), "OK")
-	click := func(text string) {
-		page.Eval(`[...document.querySelectorAll('button')].findLast((b) => b.textContent === '` + text + `').click()`)
-	}
 	page.Eval(`document.querySelector('[name=pattern]').value = 'doc'`)
 	click("Search")
 	shows("Delete matches")
@@ -66,7 +54,7 @@ func TestBrowser(t *testing.T) {
 	shows(`"edited": {}`)
 	v.expect("GETDEL user:doc:1", human.Quote(strings.Replace(document, "none", "edited", 1)))
 
-	v.expect("FT.CREATE <i>notes</i> PREFIX 1 note: SCHEMA body TEXT", "OK")
+	v.expect("FT.CREATE <i>notes</i> PREFIX 1 note: SCHEMA body TEXT "+strings.Repeat("long", 20)+" TAG", "OK")
 	v.expect("HSET note:1 body <u>lamp</u>", "(integer) 1")
 	page.Eval(`location.hash = 'search'`)
 	shows("body text")
@@ -75,6 +63,16 @@ func TestBrowser(t *testing.T) {
 	click("Run query")
 	shows("<u>lamp</u>")
 	v.expect("DEL note:1", "(integer) 1")
+
+	page.Resize(375, 700, false)
+	for view := range strings.FieldsSeq(page.Eval(`[...document.querySelectorAll('nav a')].map((a) => a.hash.slice(1)).join(' ')`)) {
+		b.visit(view)
+		b.fits()
+	}
+	b.editDocument()
+	b.removeShiftedRow()
+	b.selectRange()
+	b.receiveMessage()
 
 	page.Eval(`location.hash = 'commands'`)
 	poll.Until(t, "the command line has the focus", func() bool { return page.Eval(`document.activeElement.getAttribute('role')`) == "combobox" })
@@ -97,8 +95,3 @@ func TestBrowser(t *testing.T) {
 		t.Errorf("secrets are readable from the page: %s", url)
 	}
 }
-
-// missing is a text that the page does not show.
-type missing struct{ want, text string }
-
-func (m *missing) Error() string { return "the page does not show " + m.want + " but " + m.text }

@@ -23,7 +23,7 @@ var movedRouter = wire.Router{MaxAttempts: 5}
 // statefulCommands either take a connection out of request-reply mode or affect only that
 // connection. They are rejected, because the console uses a new connection for each command.
 var statefulCommands = []string{
-	"subscribe", "psubscribe", "ssubscribe", "monitor", "sync", "psync", "replconf", "cairn.sync", "multi", "exec", "discard", "watch", "unwatch",
+	"monitor", "sync", "psync", "replconf", "cairn.sync", "multi", "exec", "discard", "watch", "unwatch",
 	"auth", "hello", "quit", "reset", "select", "readonly", "readwrite", "asking",
 }
 
@@ -57,6 +57,9 @@ func (c *Console) command(s *session, r *http.Request) (any, error) {
 	request := make([]string, len(words))
 	for i, w := range words {
 		request[i] = string(w)
+	}
+	if slices.Contains([]string{"subscribe", "psubscribe", "ssubscribe"}, strings.ToLower(request[0])) {
+		return nil, httpError{http.StatusBadRequest, strings.ToUpper(request[0]) + " needs a persistent connection: use the Pub/sub tab, or redis-cli"}
 	}
 	if slices.Contains(statefulCommands, strings.ToLower(request[0])) {
 		return nil, httpError{http.StatusBadRequest, strings.ToUpper(request[0]) + " needs a persistent connection: use redis-cli. (To select a database, use the menu next to the command line.)"}

@@ -19,6 +19,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
@@ -62,7 +63,8 @@ type Console struct {
 	sessions sessions
 	jobs     jobs
 	// backupSem is held while the backup storage is read.
-	backupSem chan struct{}
+	backupSem     chan struct{}
+	subscriptions atomic.Int32 // open pub/sub streams
 
 	end        context.CancelFunc
 	background sync.WaitGroup
@@ -92,33 +94,46 @@ func New(o Options) *Console {
 	mux.HandleFunc("GET /api/session", c.session)
 	mux.HandleFunc("POST /api/login", c.login)
 	mux.HandleFunc("GET /api/download/{job}", c.download)
-	for pattern, answer := range map[string]apiHandler{
-		"POST /api/logout":   c.logout,
-		"POST /api/state":    c.state,
-		"POST /api/history":  c.history,
-		"POST /api/slots":    c.slots,
-		"POST /api/node":     c.node,
-		"POST /api/keys":     c.keys,
-		"POST /api/largest":  c.largest,
-		"POST /api/value":    c.value,
-		"POST /api/element":  c.element,
-		"POST /api/edit":     c.edit,
-		"POST /api/usage":    c.usage,
-		"POST /api/indexes":  c.indexes,
-		"POST /api/search":   c.search,
-		"POST /api/backups":  c.backups,
-		"POST /api/past":     c.past,
-		"POST /api/settings": c.settings,
-		"POST /api/docs":     c.docs,
-		"POST /api/command":  c.command,
-		"POST /api/plan":     c.plan,
-		"POST /api/start":    c.begin,
-		"POST /api/stop":     c.cancel,
-	} {
-		mux.Handle(pattern, c.forSession(answer))
+	for name, answer := range c.endpoints() {
+		mux.Handle("POST /api/"+name, c.forSession(answer))
 	}
 	c.http = c.guarded(mux)
 	return c
+}
+
+// endpoints returns the part of the API that requires a session.
+func (c *Console) endpoints() map[string]apiHandler {
+	return map[string]apiHandler{
+		"logout":        c.logout,
+		"state":         c.state,
+		"history":       c.history,
+		"slots":         c.slots,
+		"node":          c.node,
+		"keys":          c.keys,
+		"largest":       c.largest,
+		"value":         c.value,
+		"element":       c.element,
+		"edit":          c.edit,
+		"create":        c.create,
+		"rename":        c.rename,
+		"json/children": c.jsonChildren,
+		"json/element":  c.jsonElement,
+		"json/edit":     c.editJSON,
+		"chart":         c.chart,
+		"subscribe":     c.subscribe,
+		"publish":       c.publish,
+		"usage":         c.usage,
+		"indexes":       c.indexes,
+		"search":        c.search,
+		"backups":       c.backups,
+		"past":          c.past,
+		"settings":      c.settings,
+		"docs":          c.docs,
+		"command":       c.command,
+		"plan":          c.plan,
+		"start":         c.begin,
+		"stop":          c.cancel,
+	}
 }
 
 // Close ends all sessions and stops their jobs.
@@ -144,6 +159,9 @@ func (c *Console) Serve(ctx context.Context, l net.Listener) error {
 // apiHandler handles an API request and returns the value to encode as JSON.
 type apiHandler func(s *session, r *http.Request) (any, error)
 
+// streamedReply is a result of an apiHandler that writes the response itself.
+type streamedReply func(http.ResponseWriter)
+
 // httpError is an error with an HTTP status code, which the page acts on.
 type httpError struct {
 	status int
@@ -153,6 +171,10 @@ type httpError struct {
 func (r httpError) Error() string { return r.text }
 
 func reply(w http.ResponseWriter, v any, err error) {
+	if stream, ok := v.(streamedReply); ok {
+		stream(w)
+		return
+	}
 	status := http.StatusOK
 	if err != nil {
 		status = http.StatusBadGateway // an error from the cluster or a node

@@ -56,14 +56,10 @@ func (v *testClient) fetchSession() (w sessionInfo) {
 	return w
 }
 
-// send sends a request as the page does, with the given headers overridden.
-func (v *testClient) send(method, path string, headers map[string]string, body, answer any) int {
+// request sends a request as the page does, with the given headers overridden.
+func (v *testClient) request(method, path string, headers map[string]string, body io.Reader) *http.Response {
 	v.t.Helper()
-	content, err := json.Marshal(body)
-	if err != nil {
-		v.t.Fatal(err)
-	}
-	r, err := http.NewRequestWithContext(v.t.Context(), method, v.server.URL+"/api/"+path, bytes.NewReader(content))
+	r, err := http.NewRequestWithContext(v.t.Context(), method, v.server.URL+"/api/"+path, body)
 	if err != nil {
 		v.t.Fatal(err)
 	}
@@ -80,6 +76,17 @@ func (v *testClient) send(method, path string, headers map[string]string, body, 
 	if err != nil {
 		v.t.Fatal(err)
 	}
+	return response
+}
+
+// send is like request, but encodes the body and decodes the response.
+func (v *testClient) send(method, path string, headers map[string]string, body, answer any) int {
+	v.t.Helper()
+	content, err := json.Marshal(body)
+	if err != nil {
+		v.t.Fatal(err)
+	}
+	response := v.request(method, path, headers, bytes.NewReader(content))
 	defer response.Body.Close()
 	all, err := io.ReadAll(response.Body)
 	if err != nil {
@@ -144,6 +151,13 @@ func TestGuards(t *testing.T) {
 			t.Errorf("%s: got status %d, want %d", name, got, c.want)
 		}
 	}
+	for name := range new(Console).endpoints() {
+		for header, want := range map[string]int{tokenHeader: http.StatusUnauthorized, "Origin": http.StatusForbidden} {
+			if got := v.send(http.MethodPost, name, map[string]string{header: ""}, m{}, nil); got != want {
+				t.Errorf("%s without %s: got status %d, want %d", name, header, got, want)
+			}
+		}
+	}
 	anonymous := *v
 	anonymous.client = &http.Client{}
 	if got := anonymous.send(http.MethodPost, "state", nil, m{}, nil); got != http.StatusUnauthorized {
@@ -173,6 +187,27 @@ func TestGuards(t *testing.T) {
 	}
 	if csp := response.Header.Get("Content-Security-Policy"); !strings.Contains(csp, "default-src 'none'") || strings.Contains(csp, "unsafe") {
 		t.Errorf("policy: %s", csp)
+	}
+}
+
+// TestDataPermissions checks that the user's ACL applies to the endpoints that work with data.
+func TestDataPermissions(t *testing.T) {
+	testnode.Parallel(t)
+	v := openConsole(t, Options{Open: true}, testnode.StartCairn(t).Addr())
+	v.expect("JSON.SET k $ []", "OK")
+	v.expect("ACL SETUSER reader on >secret %R~k +@all", "OK")
+	v.token = mustPost[sessionInfo](v, "login", Account{"reader", "secret"}).Token
+	for path, body := range map[string]m{
+		"create":        {"name": "k", "type": "string", "rows": []newElement{{}}},
+		"rename":        {"key": []byte("k"), "type": jsonType, "to": "other"},
+		"json/edit":     {"key": []byte("k"), "op": "add", "text": "1"},
+		"json/children": {"key": []byte("other")},
+		"json/element":  {"key": []byte("other")},
+		"chart":         {"key": []byte("other")},
+		"subscribe":     {"kind": "pattern", "names": "*"},
+		"publish":       {"channel": "c"},
+	} {
+		v.rejects(path, body, "NOPERM")
 	}
 }
 

@@ -19,15 +19,17 @@ import (
 // the element still has that version, and it keeps the TTLs of the key and of a hash field.
 
 const (
-	maxEditable = 1 << 20         // bytes of a string or an element
-	maxEditBody = 6 * maxEditable // an escaped byte takes up to five bytes of JSON
-	maxTTL      = 1 << 40         // seconds; far from overflowing a time in ms
+	maxEditable  = 1 << 20         // bytes of a string or an element
+	maxEditBody  = 6 * maxEditable // an escaped byte takes up to five bytes of JSON
+	maxTTL       = 1 << 40         // seconds; far from overflowing a time in ms
+	maxListShift = 4096            // see sequence.maxShift
 )
 
 var (
-	errKeyGone = httpError{http.StatusNotFound, "the key no longer exists"}
-	errChanged = httpError{http.StatusConflict, "another client changed the key after it was loaded, so nothing was written: reload it and try again"}
-	errTooLong = httpError{http.StatusRequestEntityTooLarge, "the console edits values of up to " + human.Bytes(maxEditable)}
+	errKeyGone  = httpError{http.StatusNotFound, "the key no longer exists"}
+	errChanged  = httpError{http.StatusConflict, "another client changed the key after it was loaded, so nothing was written: reload it and try again"}
+	errTTLRange = httpError{http.StatusBadRequest, "the TTL is out of range: it must be at least one second"}
+	errTooLong  = httpError{http.StatusRequestEntityTooLarge, "the console edits values of up to " + human.Bytes(maxEditable)}
 )
 
 // elementRef identifies a string, or an element of a collection.
@@ -36,6 +38,8 @@ type elementRef struct {
 	DB   int
 	Type string
 	Name []byte // a field, a member, a list index or a stream ID; see value.Names
+	// Anchor, if set, finds a list element whose index has changed.
+	Anchor *anchor
 }
 
 // element is the complete content of an elementRef. For a sorted set, it is the score.
@@ -84,8 +88,44 @@ func (ref *elementRef) checkType(kind wire.Value) error {
 	return errChanged
 }
 
+// locate updates the index of a list element from its anchor.
+func (ref *elementRef) locate(conn *wire.Conn) error {
+	key := string(ref.Key)
+	length, err := do(conn, "LLEN", key)
+	if err != nil {
+		return err
+	}
+	list := sequence{length.Int(), maxListShift, func(first, end int64) ([]string, error) {
+		v, err := do(conn, "LRANGE", key, strconv.FormatInt(first, 10), strconv.FormatInt(end-1, 10))
+		return versionsOf(v.Strings()), err
+	}}
+	index, _ := strconv.ParseInt(string(ref.Name), 10, 64)
+	index, err = list.locate(*ref.Anchor, index)
+	ref.Name = strconv.AppendInt(nil, index, 10)
+	return err
+}
+
 // load reads the element. It returns errChanged if the element no longer exists.
 func (ref *elementRef) load(conn *wire.Conn) (string, error) {
+	if ref.Type == suggestionsType { // no command looks up one suggestion
+		return string(ref.Name), nil
+	}
+	if ref.Anchor == nil {
+		return ref.loadByName(conn)
+	}
+	for range maxAttempts { // the list can shift again between the two steps
+		if err := ref.locate(conn); err != nil {
+			return "", err
+		}
+		text, err := ref.loadByName(conn)
+		if !errors.Is(err, errChanged) && (err != nil || versionOf(text) == ref.Anchor.Version) {
+			return text, err
+		}
+	}
+	return "", errContended
+}
+
+func (ref *elementRef) loadByName(conn *wire.Conn) (string, error) {
 	key, name := string(ref.Key), string(ref.Name)
 	request, known := map[string][]string{
 		"string": {"GETRANGE", key, "0", strconv.Itoa(maxEditable)}, // one byte above the limit
@@ -152,7 +192,12 @@ func (c *Console) edit(s *session, r *http.Request) (any, error) {
 		case req.Op == "set" && req.Type == "string":
 			return req.setString(conn)
 		}
-		return req.transact(conn)
+		return transact(conn, key, func(kind wire.Value) ([][]string, error) {
+			if err := req.checkType(kind); err != nil {
+				return nil, err
+			}
+			return req.commands(conn)
+		})
 	})
 }
 
@@ -178,48 +223,8 @@ func (req *editRequest) setString(conn *wire.Conn) error {
 	return err
 }
 
-// transact checks the request against the watched key, and applies it in a transaction.
-func (req *editRequest) transact(conn *wire.Conn) error {
-	key := string(req.Key)
-	if _, err := do(conn, "WATCH", key); wire.IsReply(err, "NOPERM") {
-		return fmt.Errorf("%w (the console needs +@transaction to detect concurrent changes)", err)
-	} else if err != nil {
-		return err
-	}
-	kind, err := do(conn, "TYPE", key)
-	if err != nil {
-		return err
-	}
-	if err := req.checkType(kind); err != nil {
-		return err
-	}
-	commands, err := req.commands(conn)
-	if err != nil {
-		return err
-	}
-	for _, request := range append([][]string{{"MULTI"}}, commands...) {
-		if _, err := do(conn, request...); err != nil {
-			return err // closing the connection discards the transaction
-		}
-	}
-	v, err := do(conn, "EXEC")
-	if err != nil {
-		return err
-	}
-	if v.Null {
-		return errChanged
-	}
-	for _, result := range v.Elems {
-		if result.IsError() {
-			return result.Err()
-		}
-	}
-	return nil
-}
-
 // commands checks the request's preconditions, and returns the commands that apply it.
 func (req *editRequest) commands(conn *wire.Conn) ([][]string, error) {
-	key, name := string(req.Key), string(req.Name)
 	switch req.Op {
 	case "expire":
 		return req.expiry(conn)
@@ -232,6 +237,7 @@ func (req *editRequest) commands(conn *wire.Conn) ([][]string, error) {
 			return nil, err
 		}
 	}
+	key, name := string(req.Key), string(req.Name)
 	switch req.Op + " " + req.Type {
 	case "set hash":
 		// HSET would remove the field's TTL.
@@ -256,6 +262,12 @@ func (req *editRequest) commands(conn *wire.Conn) ([][]string, error) {
 		return [][]string{{"SADD", key, name}}, nil
 	case "remove set":
 		return [][]string{{"SREM", key, name}}, nil
+	case "remove " + suggestionsType:
+		return [][]string{{"FT.SUGDEL", key, name}}, nil
+	case "add " + seriesType:
+		return [][]string{addSample(key, name, req.Text)}, nil
+	case "add stream":
+		return [][]string{{"XADD", key, "*", name, req.Text}}, nil
 	case "remove stream":
 		return [][]string{{"XDEL", key, name}}, nil
 	}
@@ -272,7 +284,7 @@ func (req *editRequest) checkAbsent(conn *wire.Conn) error {
 	case errors.Is(err, errChanged):
 		return nil
 	case err == nil, errors.Is(err, errTooLong):
-		return httpError{http.StatusConflict, human.Word(string(req.Name)) + " already exists"}
+		return alreadyExists(string(req.Name))
 	}
 	return err
 }
@@ -281,7 +293,7 @@ func (req *editRequest) expiry(conn *wire.Conn) ([][]string, error) {
 	key := string(req.Key)
 	// EXPIRE with a TTL of 0 or less would delete the key without a confirmation.
 	if req.Seconds != -1 && (req.Seconds < 1 || req.Seconds > maxTTL) {
-		return nil, httpError{http.StatusBadRequest, "the TTL is out of range: it must be at least one second"}
+		return nil, errTTLRange
 	}
 	v, err := do(conn, "PEXPIRETIME", key)
 	switch {

@@ -218,7 +218,8 @@ func (c *Console) forSession(answer apiHandler) http.Handler {
 			return
 		}
 		v, err := answer(s, r)
-		if err != nil && isAuthError(err) {
+		// The console's own errors can quote user data, such as a key named NOAUTH.
+		if isAuthError(err) && !errors.As(err, new(httpError)) {
 			c.sessions.end(s)
 			err = httpError{http.StatusUnauthorized, "the cluster no longer accepts this user: " + err.Error()}
 		}

@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"net/http"
 	"strconv"
 	"strings"
 	"unicode"
@@ -19,6 +20,22 @@ func unquoted(s string) (text string, ok bool) {
 	s = strings.TrimSpace(s)
 	text, err := strconv.Unquote(s)
 	return text, err == nil && s[0] == '"'
+}
+
+// typedName returns the key or channel that the user has typed: literally, or in the quoted form
+// in which the page shows it.
+func typedName(text string) (string, error) {
+	if text == "" {
+		return "", httpError{http.StatusBadRequest, "the name is empty"}
+	}
+	if text[0] != '"' {
+		return text, nil
+	}
+	name, ok := unquoted(text)
+	if !ok {
+		return "", httpError{http.StatusBadRequest, `a name that starts with a double quote must end with one, and use escapes such as \", \\ and \xff`}
+	}
+	return name, nil
 }
 
 // cell is a part of a value. It is quoted unless it is printable text.

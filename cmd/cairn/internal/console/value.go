@@ -30,14 +30,14 @@ type value struct {
 	ExpireAt int64 `json:"expireAt,string"`
 	// Names identifies each row for editing. An entry is nil if the name is too long.
 	Names [][]byte `json:"names"`
+	// Anchors has an entry for each row of a list.
+	Anchors []anchor `json:"anchors,omitempty"`
 	// Columns holds the column names for Rows.
 	Columns []string `json:"columns"`
 	Rows    [][]cell `json:"rows"`
 	Next    string   `json:"next"` // cursor of the next page; empty at the end
 	// Facts lists the properties of a value besides its rows.
 	Facts []fact `json:"facts"`
-	// Path is the JSONPath of the part of a document that is shown.
-	Path string `json:"path,omitempty"`
 	// Command reads the value, or its first elements if they are ordered.
 	Command string `json:"command"`
 }
@@ -48,14 +48,13 @@ func (c *Console) value(s *session, r *http.Request) (any, error) {
 		Key  []byte
 		DB   int
 		From string
-		Path string
 	}
 	if err := read(r, &req); err != nil {
 		return nil, err
 	}
 	key := string(req.Key)
 	for rows := rowsPageSize; ; rows /= 7 { // retry with fewer elements if they are large
-		out := &value{Word: human.Word(key), Path: req.Path}
+		out := &value{Word: human.Word(key)}
 		err := c.withKey(r.Context(), s, req.DB, []string{"TYPE", key}, key, func(conn *wire.Conn, kind wire.Value) error {
 			out.Type = kind.Text
 			return out.read(conn, key, req.From, rows)
@@ -69,15 +68,15 @@ func (c *Console) value(s *session, r *http.Request) (any, error) {
 
 // views has the types whose pages readRows cannot derive from datatype.ByName.
 var views = map[string]func(out *value, conn *wire.Conn, key, from string, rows int) error{
-	"string":    (*value).readString,
-	"stream":    (*value).readStream,
-	"array":     (*value).readArray,
-	"ReJSON-RL": (*value).readJSON,
-	"TSDB-TYPE": (*value).readSeries,
-	"TopK-TYPE": (*value).readTopK,
-	"TDIS-TYPE": (*value).readQuantiles,
-	"vectorset": (*value).readVectorSet,
-	"trietype0": (*value).readSuggestions,
+	"string":        (*value).readString,
+	"stream":        (*value).readStream,
+	"array":         (*value).readArray,
+	jsonType:        (*value).readJSON,
+	seriesType:      (*value).readSeries,
+	"TopK-TYPE":     (*value).readTopK,
+	"TDIS-TYPE":     (*value).readQuantiles,
+	"vectorset":     (*value).readVectorSet,
+	suggestionsType: (*value).readSuggestions,
 }
 
 func (out *value) read(conn *wire.Conn, key, from string, rows int) error {
@@ -179,6 +178,9 @@ func (out *value) readRows(conn *wire.Conn, t *datatype.Type, key, from string, 
 			name = strconv.FormatInt(first+int64(len(out.Rows)), 10)
 		}
 		out.add(name, row)
+	}
+	if out.Type == "list" {
+		out.Anchors = anchorsOf(versionsOf(v.Strings()), first, out.Length)
 	}
 	if t.Range != nil && first+int64(len(out.Rows)) < out.Length && len(out.Rows) > 0 {
 		out.Next = strconv.FormatInt(first+int64(len(out.Rows)), 10)

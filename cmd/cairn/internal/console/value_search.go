@@ -9,6 +9,8 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
+const suggestionsType = "trietype0"
+
 // shownComponents is the number of a vector's components that a row shows.
 const shownComponents = 8
 
@@ -58,7 +60,7 @@ func (out *value) readSuggestions(conn *wire.Conn, key, from string, rows int) e
 	v, err := do(conn, "FT.SUGGET", key, "", "WITHSCORES", "WITHPAYLOADS", "MAX", strconv.Itoa(first+rows))
 	all := slices.Collect(slices.Chunk(v.Strings(), len(out.Columns)))
 	for _, row := range all[min(first, len(all)):] {
-		out.add("", row)
+		out.add(row[0], row)
 	}
 	if len(out.Rows) > 0 && int64(len(all)) < out.Length {
 		out.Next = strconv.Itoa(len(all))

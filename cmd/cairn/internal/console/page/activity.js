@@ -36,7 +36,7 @@ let at = null; // the step under the pointer
 export function open(section) {
   asked = 0;
   if (parts) return;
-  parts = { charts: el('div', { class: 'charts' }), commands: el('div'), details: el('div', { class: 'card details', hidden: true }) };
+  parts = { charts: el('div', { class: 'charts' }), commands: el('div', { class: 'wide' }), details: el('div', { class: 'card details', hidden: true }) };
   parts.node = el('select', { 'aria-label': 'Node', onchange: (e) => { node = e.currentTarget.value; asked = 0; refresh(); } });
   section.replaceChildren(el('div', { class: 'row' }, el('h1', null, 'The last hour'), parts.node), parts.charts,
     el('div', { class: 'card' }, el('div', { class: 'head' }, el('h2', null, 'Top commands'), el('span', { class: 'soft small' }, 'all nodes, the last ten seconds')), parts.commands), parts.details);
@@ -45,6 +45,7 @@ export function open(section) {
 export function update(section, state) {
   if (!state.report) return;
   show(parts.node, el('option', { value: '' }, 'All nodes'), nodesOf(state.report).filter((n) => n.address).map((n) => el('option', { value: n.address }, n.address)));
+  if (node && !nodesOf(state.report).some((n) => n.address === node)) [node, asked] = ['', 0]; // it was removed
   parts.node.value = node;
   commands(state.commands ?? []);
   refresh();

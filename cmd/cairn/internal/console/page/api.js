@@ -6,26 +6,40 @@ let token = localStorage.getItem(tokenKey) ?? '';
 
 export class Unauthorized extends Error {}
 
-async function send(path, options) {
+// request returns a successful response, and throws the error of any other.
+async function request(path, options) {
   let response;
   try {
     response = await fetch(path, { ...options, credentials: 'same-origin', cache: 'no-store' });
   } catch {
     throw new Error('The console is not responding: is "cairn console" still running?');
   }
+  if (response.ok) return response;
   const type = response.headers.get('Content-Type') ?? '';
   const body = type.startsWith('application/json') ? await response.json() : { error: (await response.text()).trim() };
   if (response.status === 401) throw new Unauthorized(body.error);
-  if (!response.ok) throw Object.assign(new Error(body.error), { status: response.status });
-  return body;
+  throw Object.assign(new Error(body.error), { status: response.status });
 }
 
-const post = (path, body) => send(path, {
-  method: 'POST', headers: { 'Content-Type': 'application/json', 'X-Cairn-Token': token }, body: JSON.stringify(body ?? {}),
-});
+const send = async (path, options) => (await request(path, options)).json();
+const posting = (body) => ({ method: 'POST', headers: { 'Content-Type': 'application/json', 'X-Cairn-Token': token }, body: JSON.stringify(body ?? {}) });
+const post = (path, body) => send(path, posting(body));
 
 // api calls an API endpoint as the logged-in user.
 export const api = (name, body) => post('api/' + name, body);
+
+// stream calls an endpoint that responds in JSON Lines, and yields each value as it arrives.
+export async function* stream(name, body, signal) {
+  const response = await request('api/' + name, { ...posting(body), signal });
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = '';
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    const lines = part.value.split('\n');
+    lines[0] = rest + lines[0];
+    rest = lines.pop();
+    for (const line of lines) yield JSON.parse(line);
+  }
+}
 
 let known;
 

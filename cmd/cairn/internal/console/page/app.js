@@ -9,10 +9,11 @@ import * as backups from './backups.js';
 import * as cluster from './cluster.js';
 import * as commands from './commands.js';
 import * as keys from './keys.js';
+import * as pubsub from './pubsub.js';
 import * as search from './search.js';
 import * as settings from './settings.js';
 
-const views = { cluster, activity, keys, search, backups, settings, commands };
+const views = { cluster, activity, keys, search, pubsub, backups, settings, commands };
 const every = 1000;
 
 const $ = (id) => document.getElementById(id);
@@ -23,9 +24,16 @@ let timer;
 
 const current = () => (location.hash.slice(1).split('/')[0] in views ? location.hash.slice(1).split('/')[0] : 'cluster');
 
+function showOnly(shown) {
+  for (const [name, view] of Object.entries(views)) {
+    part(name).hidden = name !== shown;
+    if (name !== shown) view.close?.();
+  }
+}
+
 function navigate() {
   if ($('nav').hidden) return;
-  for (const name of Object.keys(views)) part(name).hidden = name !== current();
+  showOnly(current());
   for (const link of $('nav').children) {
     if (link.hash.slice(1) === current()) link.setAttribute('aria-current', 'page');
     else link.removeAttribute('aria-current');
@@ -102,7 +110,7 @@ function showLogin(user) {
   clearTimeout(timer);
   closeDialog();
   $('nav').hidden = $('wait').hidden = true;
-  for (const name of Object.keys(views)) part(name).hidden = true;
+  showOnly(null);
   show($('health'));
   $('outage').hidden = true;
   document.body.classList.remove('outage');

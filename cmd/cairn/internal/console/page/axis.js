@@ -17,7 +17,7 @@ export function timeTicks(from, to, max) {
   for (let at = Math.ceil((from - offset) / interval) * interval + offset; at < to; at += interval) {
     const date = new Date(at);
     const text = (at - offset) % day === 0 && to - from > day / 4
-      ? date.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })
+      ? date.toLocaleDateString('en-GB', interval >= 90 * day ? { month: 'short', year: 'numeric' } : { day: 'numeric', month: 'short' })
       : date.toLocaleTimeString('en-GB').slice(0, interval < minute ? 8 : 5);
     ticks.push({ text, left: (at - from) / (to - from) });
   }

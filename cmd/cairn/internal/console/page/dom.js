@@ -21,6 +21,9 @@ function fill(node, props, children) {
 export const el = (tag, props, ...children) => fill(document.createElement(tag), props, children);
 export const svg = (tag, props, ...children) => fill(document.createElementNS(SVG, tag), props, children);
 
+// plain holds the props of a field for data, which the browser must not correct.
+export const plain = { spellcheck: 'false', autocapitalize: 'none', autocomplete: 'off' };
+
 const handlers = ['onclick', 'onkeydown', 'onpointermove', 'onpointerleave', 'onchange'];
 
 // show updates an element to contain children. It reuses unchanged nodes, which preserves focus,
@@ -71,6 +74,12 @@ export function ask(title, body, buttons) {
       el('div', { class: 'body' }, body),
       el('div', { class: 'buttons' }, buttons.map((b) => el('button', { class: b.main && (b.danger ? 'main danger' : 'main'), onclick: press(b) }, b.text))),
     );
+    // Enter in a one-line field presses the main button, as does Ctrl+Enter in a text area.
+    dialog.onkeydown = (event) => {
+      if (event.key !== 'Enter' || event.isComposing || !event.target.matches(event.ctrlKey || event.metaKey ? 'input, textarea' : 'input')) return;
+      event.preventDefault();
+      dialog.querySelector('.buttons .main:not(.danger)')?.click();
+    };
     dialog.onclose = () => resolve(answer);
     if (!dialog.open) dialog.showModal();
   });

@@ -1,14 +1,13 @@
-// Dialogs that change one key. Each resolves to true if it has made a change. A ref is a key with
-// its database and type and, for a collection, the name of an element.
+// Dialogs that change one key. Each resolves to true if the value must be reloaded. A ref is a key
+// with its database and type and, for a collection, the name of an element.
 
 import { api } from './api.js';
-import { el, report, submit } from './dom.js';
+import { el, plain, report, submit } from './dom.js';
 import { seconds } from './format.js';
 import { compact, indented, isJSON } from './json.js';
 
-const plain = { spellcheck: 'false', autocapitalize: 'none', autocomplete: 'off' };
-const elementNames = { hash: 'field', list: 'element', set: 'member', zset: 'member', stream: 'entry' };
-const subject = (...words) => el('p', { class: 'subject' }, words.filter(Boolean).join(' › '));
+const elementNames = { hash: 'field', list: 'element', set: 'member', zset: 'member', stream: 'entry', 'TSDB-TYPE': 'sample', trietype0: 'suggestion' };
+export const subject = (...words) => el('p', { class: 'subject' }, words.filter(Boolean).join(' › '));
 const base64 = (text) => btoa([...new TextEncoder().encode(text)].map((byte) => String.fromCharCode(byte)).join(''));
 
 async function load(ref) {
@@ -22,7 +21,7 @@ async function load(ref) {
 
 export async function editElement(ref, word, label) {
   const old = await load(ref);
-  if (!old) return false;
+  if (!old) return true;
   const json = !old.escaped && isJSON(old.text);
   const wasCompact = json && compact(old.text) === old.text;
   const input = ref.type === 'zset' ? el('input', plain) : el('textarea', { ...plain, rows: 14 });
@@ -39,22 +38,52 @@ export async function editElement(ref, word, label) {
   });
 }
 
+// fieldLabels holds, by type, the labels of an element's name and of its value.
+const fieldLabels = {
+  string: [null, 'Value'], list: [null, 'Value'], hash: ['Field', 'Value'], stream: ['Field', 'Value'], set: ['Member', null], zset: ['Member', 'Score'],
+  'ReJSON-RL': [null, 'Document'], 'TSDB-TYPE': ['Timestamp in ms', 'Value'],
+};
+
+// elementFields returns the fields for a new element, and a function that reads them.
+export function elementFields(type, rows) {
+  const name = el('input', { ...plain, placeholder: type === 'TSDB-TYPE' && 'now' });
+  const text = type === 'zset' || type === 'TSDB-TYPE' ? el('input', { ...plain, value: 0 }) : el('textarea', { ...plain, rows }, type === 'ReJSON-RL' && '{}');
+  return {
+    labels: fieldLabels[type].map((label, i) => label && el('label', null, label, [name, text][i])),
+    read: () => ({ name: name.value, text: text.value }),
+  };
+}
+
 export function addElement(ref, word) {
-  const name = ref.type !== 'list' && el('input', plain);
-  const value = ref.type !== 'set' && (ref.type === 'zset' ? el('input', { ...plain, value: 0 }) : el('textarea', { ...plain, rows: 5 }));
-  return submit(ref.type === 'list' ? 'Append element' : 'Add ' + elementNames[ref.type], [
-    subject(word), name && el('label', null, ref.type === 'hash' ? 'Field' : 'Member', name), value && el('label', null, ref.type === 'zset' ? 'Score' : 'Value', value),
-  ], { text: 'Add' }, () => api('edit', { ...ref, op: 'add', name: name ? base64(name.value) : '', text: value ? value.value : '' }));
+  const fields = elementFields(ref.type, 5);
+  return submit(ref.type === 'list' ? 'Append element' : 'Add ' + elementNames[ref.type], [subject(word), fields.labels], { text: 'Add' }, () => {
+    const { name, text } = fields.read();
+    return api('edit', { ...ref, op: 'add', name: base64(name), text });
+  });
 }
 
 export async function removeElement(ref, word, label) {
   const old = await load(ref);
-  return old && submit(`Remove this ${elementNames[ref.type]}?`, [
+  return !old || submit(`Remove this ${elementNames[ref.type]}?`, [
     subject(word, label), (ref.type === 'hash' || ref.type === 'list') && el('pre', null, old.text.slice(0, 2000)), el('p', null, 'This cannot be undone.'),
   ], { text: 'Remove', danger: true }, () => api('edit', { ...ref, op: 'remove', version: old.version }));
 }
 
 const units = { seconds: 1, minutes: 60, hours: 3600, days: 86400 };
+
+// optionalTTL returns the fields for the TTL of new keys. seconds returns 0 if they are empty.
+export function optionalTTL() {
+  const amount = el('input', { type: 'number', name: 'ttl', min: 0, step: 'any', placeholder: 'never' });
+  const unit = el('select', { 'aria-label': 'Unit' }, Object.keys(units).map((name) => el('option', null, name)));
+  return {
+    node: el('label', null, 'Expire in', el('span', { class: 'row' }, amount, unit)),
+    seconds() {
+      const ttl = Math.round(Number(amount.value) * units[unit.value]);
+      if (amount.validity.badInput || (amount.value !== '' && !(ttl >= 1))) throw new Error('The TTL must be at least one second.');
+      return ttl;
+    },
+  };
+}
 
 export function editTTL(ref, value) {
   const amount = el('input', { type: 'number', min: 1, step: 'any', value: value.ttl < 0 ? 1 : Math.ceil(value.ttl / 1000), 'aria-label': 'TTL' });
@@ -70,5 +99,5 @@ export function editTTL(ref, value) {
   });
 }
 
-export const deleteKey = (ref, word) => submit('Delete this key?', [subject(word), el('p', null, `The ${ref.type} is deleted from database ${ref.db}. This cannot be undone.`)],
+export const deleteKey = (ref, word) => submit('Delete this key?', [subject(word), el('p', null, `The key is deleted from database ${ref.db}. This cannot be undone.`)],
   { text: 'Delete', danger: true }, () => api('edit', { ...ref, op: 'delete' }));

@@ -1,7 +1,8 @@
 // The key browser. It scans incrementally, and stops once it has found a page of keys.
 
 import { api, docs } from './api.js';
-import { el, show } from './dom.js';
+import { createKey } from './create.js';
+import { el, plain, show } from './dom.js';
 import { bytes, count, many, seconds } from './format.js';
 import { jobList, planDelete, planExport } from './jobs.js';
 import { Tree } from './tree.js';
@@ -21,10 +22,11 @@ export function open(section) {
   if (parts) return;
   parts = { tree: el('div', { class: 'card' }), jobs: el('div', { class: 'column', hidden: true }), found: el('div', { class: 'card' }), value: el('div', { class: 'card value' }) };
   parts.form = el('form', { class: 'card find' },
-    el('label', { class: 'grow' }, 'Key name', el('input', { name: 'pattern', class: 'mono', placeholder: 'Any part of a name, or user:*', spellcheck: 'false', autocapitalize: 'none', autocomplete: 'off' })),
+    el('label', { class: 'grow' }, 'Key name', el('input', { name: 'pattern', class: 'mono', placeholder: 'Any part of a name, or user:*', ...plain })),
     el('label', null, 'Type', el('select', { name: 'type' }, el('option', { value: '' }, 'any'), [...types.keys()].map((t) => el('option', { value: t }, typeLabel(t))))),
     el('label', null, 'Database', el('input', { name: 'db', type: 'number', min: 0, max: 127, value: 0 })),
-    el('button', { class: 'main' }, 'Search'), parts.largest = el('button', { type: 'button', hidden: true, onclick: largest }, 'Largest keys'));
+    el('button', { class: 'main' }, 'Search'), parts.largest = el('button', { type: 'button', hidden: true, onclick: largest }, 'Largest keys'),
+    el('button', { type: 'button', onclick: create }, 'New key'));
   parts.form.onsubmit = (event) => { event.preventDefault(); begin(); };
   tree = new Tree(parts.tree, (pattern) => {
     parts.form.elements.pattern.value = pattern;
@@ -55,6 +57,16 @@ function begin() {
   search = { run: search.run + 1, pattern: pattern.value, type: type.value, db: Number(db.value), keys: [], scanned: 0, next: null, busy: false, failure: '' };
   if (search.db !== tree.db) tree.load(search.db);
   more();
+}
+
+// create lists a new key first, even if it does not match the search, and opens it.
+async function create() {
+  if (Number(parts.form.elements.db.value) !== search.db) begin();
+  const key = await createKey(search.db);
+  if (!key) return;
+  search.keys = [key, ...search.keys.filter((other) => other.key !== key.key)];
+  tree.load(search.db);
+  await choose(key);
 }
 
 // largest shows the largest keys of all primaries.
@@ -127,5 +139,5 @@ async function choose(key) {
     else now.keys = now.keys.filter((other) => other !== key);
     draw();
   });
-  if (parts.value.getBoundingClientRect().top > innerHeight - 120) parts.value.scrollIntoView({ behavior: 'smooth' });
+  if (parts.value.getBoundingClientRect().top > innerHeight - 120) parts.value.scrollIntoView();
 }

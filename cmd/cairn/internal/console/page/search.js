@@ -1,7 +1,7 @@
 // The search view: the indexes of a database, and the results of a query on one of them.
 
 import { api } from './api.js';
-import { el, show } from './dom.js';
+import { el, plain, show } from './dom.js';
 import { count, many, micros } from './format.js';
 import { cell } from './value.js';
 
@@ -19,7 +19,7 @@ export function open(section) {
   parts = { indexes: el('div', { class: 'card' }), results: el('div', { class: 'card', hidden: true }) };
   parts.form = el('form', { class: 'card find' },
     el('label', null, 'Index', el('select', { name: 'index' })),
-    el('label', { class: 'grow' }, 'Query', el('input', { name: 'query', class: 'mono', placeholder: 'words @tag:{a|b} @number:[1 10], or * for all', spellcheck: 'false', autocapitalize: 'none', autocomplete: 'off' })),
+    el('label', { class: 'grow' }, 'Query', el('input', { name: 'query', class: 'mono', placeholder: 'words @tag:{a|b} @number:[1 10], or * for all', ...plain })),
     el('label', null, 'Database', el('input', { name: 'db', type: 'number', min: 0, max: 127, value: 0, onchange: list })),
     el('button', { class: 'main' }, 'Run query'));
   parts.form.onsubmit = (event) => {
@@ -51,15 +51,15 @@ async function list() {
 }
 
 function indexTable(indexes) {
-  return el('table', null,
+  return el('table', { class: 'indexes stacked' },
     el('thead', null, el('tr', null, ['Index', 'Keys', 'Fields'].map((h) => el('th', null, h)), ['Documents', 'Failures'].map((h) => el('th', { class: 'n' }, h)))),
     el('tbody', null, indexes.map((x) => el('tr', null,
       el('td', null, el('code', null, x.label), ' ', x.indexing && el('span', { class: 'type' }, 'indexing')),
       x.error ? el('td', { colspan: 4, class: 'error' }, x.error) : [
         el('td', null, el('span', { class: 'type' }, x.on), ' ', el('code', null, x.prefixes.join(' '))),
         el('td', null, x.fields.join(', ')),
-        el('td', { class: 'n' }, count(x.documents)),
-        el('td', { class: 'n' }, count(x.failures)),
+        el('td', { class: 'n', 'data-label': 'Documents' }, count(x.documents)),
+        el('td', { class: 'n', 'data-label': 'Failures' }, count(x.failures)),
       ]))));
 }
 
@@ -79,11 +79,11 @@ function results(request, page) {
       el('h2', null, many(page.total, 'match', 'matches')), el('span', { class: 'soft' }, micros(page.took)),
       request.offset > 0 && el('button', { class: 'tiny', onclick: () => run({ ...request, offset: 0 }) }, 'First page'),
       page.next && el('button', { class: 'tiny', onclick: () => run({ ...request, offset: page.next }) }, 'Next page')),
-    page.hits.length > 0 && el('table', { class: 'hits' },
+    page.hits.length > 0 && el('table', { class: 'hits stacked' },
       el('thead', null, el('tr', null, el('th', null, 'Key'), el('th', { class: 'n' }, 'Score'), el('th', null, 'Content'))),
       el('tbody', null, page.hits.map((hit) => el('tr', null,
         el('td', null, el('code', null, hit.key)),
-        el('td', { class: 'n' }, Number(hit.score).toPrecision(3)),
+        el('td', { class: 'n', 'data-label': 'Score' }, Number(hit.score).toPrecision(3)),
         el('td', null, hit.fields.map(([name, value]) => el('div', null, el('span', { class: 'soft' }, name.text), ' ', cell(value)))))))),
   ];
 }

@@ -2,13 +2,17 @@
 
 import { api } from './api.js';
 import { suggest } from './commands.js';
+import { renameKey } from './create.js';
+import { DocumentTree } from './document.js';
 import { el, show } from './dom.js';
 import { addElement, deleteKey, editElement, editTTL, removeElement } from './edit.js';
 import { bytes, many, seconds } from './format.js';
 import { isJSON, pieces } from './json.js';
+import { SeriesChart } from './series.js';
 import { typeLabel } from './types.js';
 
 const maxFormatted = 256 << 10; // bytes of JSON; larger values are shown page by page
+const widgets = { 'ReJSON-RL': DocumentTree, 'TSDB-TYPE': SeriesChart }; // by type
 let current = null; // the key in the panel
 let raw = false;
 
@@ -29,8 +33,9 @@ function content(pages, actions) {
     return el('div', { class: 'text', tabindex: 0 }, complete ? cell(rows[0][0]) : rows.map((r) => r[0].text).join(''));
   }
   const names = pages.flatMap((p) => p.names ?? []);
+  const anchors = pages.flatMap((p) => p.anchors ?? []);
   return el('div', { class: 'rows' }, el('table', null, el('thead', null, el('tr', null, columns.map((c) => el('th', null, c)), el('th'))),
-    el('tbody', null, rows.map((r, i) => el('tr', null, r.map((c) => el('td', null, cell(c))), el('td', { class: 'actions' }, names[i] !== null && actions(names[i], r)))))));
+    el('tbody', null, rows.map((r, i) => el('tr', null, r.map((c) => el('td', null, cell(c))), el('td', { class: 'actions' }, names[i] !== null && actions({ name: names[i], anchor: anchors[i] }, r)))))));
 }
 
 function properties(facts) {
@@ -40,28 +45,38 @@ function properties(facts) {
 
 export function closeValue(panel) {
   current = null;
-  show(panel, el('p', { class: 'soft' }, 'Choose a key to see its value.'));
+  panel.replaceChildren(el('p', { class: 'soft' }, 'Choose a key to see its value.'));
 }
 
 // openValue shows a key in the panel. It calls changed with the key's first page whenever it has
 // loaded one, and with null if the key has been deleted.
 export async function openValue(panel, key, db, changed) {
-  const view = current = { panel, key, db, changed, pages: [], paths: [] }; // paths: the opened parts of a document
+  const view = current = { panel, key, db, changed, pages: [], head: el('div'), slot: el('div'), body: el('div') };
   await load(view, '');
 }
 
 async function load(view, from) {
   const { key, db, panel } = view;
   try {
-    const page = await api('value', { key: key.key, db, from, path: view.paths.at(-1) });
+    const page = await api('value', { key: key.key, db, from });
     if (!from) await completeJSON(page, { key: key.key, db, type: page.type });
+    if (!from) await loadWidget(view, page.type);
     view.pages = from ? [...view.pages, page] : [page];
     if (!from) view.changed(page);
     if (view === current) draw(view);
   } catch (error) {
     if (error.status === 404) view.changed(null);
-    if (view === current) show(panel, el('h2', null, key.word), el('p', { class: 'error' }, error.message));
+    if (view === current) panel.replaceChildren(el('h2', null, key.word), el('p', { class: 'error' }, error.message));
   }
+}
+
+// loadWidget loads the tree or the chart. It keeps its state, such as the range, across reloads.
+async function loadWidget(view, type) {
+  if (view.widget?.constructor !== widgets[type]) {
+    view.widget = widgets[type] && new widgets[type](view.key, view.db, () => load(view, ''));
+    view.slot.replaceChildren(view.widget?.node ?? '');
+  }
+  await view.widget?.load();
 }
 
 // completeJSON replaces the first page of a JSON string with the complete value, since a part of it
@@ -79,34 +94,41 @@ function draw(view) {
   const next = pages.at(-1).next;
   const ref = { key: key.key, db, type };
   const action = (text, change, kind = 'tiny') => el('button', { class: kind, onclick: async () => { if (await change()) await load(view, ''); } }, text);
-  const open = (path) => view.paths.push(new TextDecoder().decode(Uint8Array.from(atob(path), (c) => c.charCodeAt(0))));
-  const rowActions = (name, row) => {
-    if (first.path) return action('Open', () => open(name), 'plain');
-    if (first.facts) return null; // the elements of these types are changed with commands
-    const label = type === 'list' ? 'index ' + atob(name) : row[0].text;
-    return [['hash', 'list', 'zset'].includes(type) && action('Edit', () => editElement({ ...ref, name }, word, label), 'plain'),
-      action('Remove', () => removeElement({ ...ref, name }, word, label), 'plain')];
+  const rowActions = (element, row) => {
+    if (!['hash', 'list', 'set', 'zset', 'stream', 'trietype0'].includes(type)) return null;
+    const label = type === 'list' ? 'index ' + atob(element.name) : row[0].text;
+    const change = (dialog) => () => dialog({ ...ref, ...element }, word, label);
+    return [['hash', 'list', 'zset'].includes(type) && action('Edit', change(editElement), 'plain'), action('Remove', change(removeElement), 'plain')];
+  };
+  const rename = async () => {
+    const renamed = await renameKey(ref, word);
+    return renamed && Object.assign(key, renamed);
   };
   const remove = async () => {
     if (!await deleteKey(ref, word)) return;
     closeValue(panel);
     view.changed(null);
   };
-  const hasJSON = pages.some((p) => p.rows.some((row) => row.some((c) => isJSON(c.text))));
-  show(panel,
+  const documentText = type === 'ReJSON-RL' && first.rows.length > 0;
+  const asTree = type === 'ReJSON-RL' && !(documentText && view.asText);
+  const hasJSON = !asTree && pages.some((p) => p.rows.some((row) => row.some((c) => isJSON(c.text))));
+  if (!view.head.isConnected) panel.replaceChildren(view.head, view.slot, view.body);
+  view.slot.hidden = documentText && !asTree;
+  show(view.head,
     el('h2', null, word),
-    el('div', { class: 'facts soft small' }, el('span', { title: type }, typeLabel(type)), view.paths.length > 0 && el('span', { class: 'mono' }, first.path),
+    el('div', { class: 'facts soft small' }, el('span', { title: type }, typeLabel(type)),
       first.length >= 0 && el('span', null, type === 'string' ? bytes(first.length) : many(first.length, 'element', 'elements')),
       first.size >= 0 && el('span', null, bytes(first.size) + ' stored'), el('span', null, first.ttl < 0 ? 'never expires' : 'expires in ' + seconds(first.ttl / 1000)),
       first.command && el('button', { class: 'plain', onclick: () => suggest(first.command, db) }, 'Use in a command')),
     el('div', { class: 'tools' },
       type === 'string' && action('Edit', () => editElement(ref, word)),
-      ['hash', 'list', 'set', 'zset'].includes(type) && action('Add', () => addElement(ref, word)),
-      view.paths.length > 0 && action('Back', () => view.paths.pop()),
-      action('TTL', () => editTTL(ref, first)), action('Reload', () => true),
+      ['hash', 'list', 'set', 'zset', 'stream', 'TSDB-TYPE'].includes(type) && action('Add', () => addElement(ref, word)),
+      action('Rename', rename), action('TTL', () => editTTL(ref, first)), action('Reload', () => true),
+      documentText && el('button', { class: 'tiny', onclick: () => { view.asText = asTree; draw(view); } }, asTree ? 'Show text' : 'Show tree'),
       hasJSON && el('button', { class: 'tiny', onclick: () => { raw = !raw; draw(view); } }, raw ? 'Format JSON' : 'Show raw'),
-      el('button', { class: 'tiny danger push', onclick: remove }, 'Delete')),
+      el('button', { class: 'tiny danger push', onclick: remove }, 'Delete')));
+  show(view.body,
     first.facts && properties(first.facts),
-    content(pages, rowActions),
+    !asTree && content(pages, rowActions),
     next && el('p', { class: 'more' }, el('button', { onclick: () => load(view, next) }, 'Show more')));
 }
