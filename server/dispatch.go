@@ -230,7 +230,7 @@ func (x *executor) unknown(c *conn, args [][]byte, container *command.Command) v
 		x.srv.log.Warn("possible cross-protocol attack: client sent POST or Host:; closing the connection", "client", c.Addr)
 		return c.abort()
 	}
-	return x.reject(c, nil, x.table.UnknownCommand(args, container))
+	return x.reject(c, nil, x.table.UnknownCommandIn(x.srv.node.Config.RedisVersion(), args, container))
 }
 
 // isHTTP detects requests that a browser can be tricked into sending (Redis:

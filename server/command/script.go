@@ -11,6 +11,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/notice"
 	"github.com/cairndb/cairn/server/acl"
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/internal/lua"
 	"github.com/cairndb/cairn/server/internal/script"
 	"github.com/cairndb/cairn/server/resp"
@@ -221,14 +222,20 @@ func (h *scriptHost) admit(cmd *Command, args [][]byte) string {
 func (h *scriptHost) SetProto3(on bool) { h.proto3 = on }
 
 // Permitted implements script.Host. Unlike a denied call, it adds nothing to ACL LOG.
-func (h *scriptHost) Permitted(args [][]byte) (known, permitted bool) {
+func (h *scriptHost) Permitted(args [][]byte) (permitted bool, invalid string) {
 	cmd, _ := h.c.table.Lookup(args)
 	if cmd == nil {
-		return false, false
+		return false, "ERR Invalid command passed to redis.acl_check_cmd()"
+	}
+	if !cmd.ArityOK(len(args)) && h.c.Follows(config.Redis8) {
+		return false, "ERR Wrong number of args for redis.acl_check_cmd()"
 	}
 	reason, _ := h.c.DryRun(h.c.user, cmd, args)
-	return true, reason == acl.Allowed
+	return reason == acl.Allowed, ""
 }
+
+// RedisVersion implements script.Host.
+func (h *scriptHost) RedisVersion() config.Version { return h.c.Node.Config.RedisVersion() }
 
 // Log implements script.Host.
 func (h *scriptHost) Log(level int, text string) {

@@ -39,6 +39,8 @@ type Session struct {
 	ReplConf ReplConf
 	// Fieldsets holds the field names that HIMPORT PREPARE has declared.
 	Fieldsets Fieldsets
+	// Replay is set by CAIRN.REPLAY.
+	Replay Replay
 	// Transfer is set between CAIRN.TRANSFER BEGIN and SYNC.
 	Transfer *keymigrate.Transfer
 
@@ -149,6 +151,7 @@ func (s *Session) Reset(n *node.Node) {
 	s.Fieldsets, s.Redirects = Fieldsets{}, false
 	s.askedSentinel, s.usedDatabase = false, false
 	s.SetImportSource(n, false)
+	s.Replay = Replay{}
 	s.Out.Proto3 = false
 	s.user = n.Users.Default()
 	s.Authed = n.Users.Open()

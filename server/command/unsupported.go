@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/resp"
 )
 
@@ -126,4 +127,13 @@ func (t *Table) UnknownCommand(args [][]byte, container *Command) string {
 		fmt.Fprintf(&quoted, "'%s' ", a[:min(len(a), maxQuoted-quoted.Len())])
 	}
 	return fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", name[:min(len(name), maxQuoted)], quoted.String())
+}
+
+// UnknownCommandIn is like UnknownCommand, with the text of the given Redis version.
+func (t *Table) UnknownCommandIn(v config.Version, args [][]byte, container *Command) string {
+	text := t.UnknownCommand(args, container)
+	if v >= config.Redis8 {
+		return strings.TrimSuffix(text, ", with args beginning with: ")
+	}
+	return text
 }

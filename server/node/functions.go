@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/cairndb/cairn/engine/rdb"
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/internal/budget"
 	"github.com/cairndb/cairn/server/internal/script"
 )
@@ -100,8 +101,15 @@ func (n *Node) Compile(code []byte, memory *budget.Account) (*script.Library, er
 
 // InspectLibrary returns the name and the functions of a stored library. It has to run the
 // library's code to find them. The functions must not be called.
-func InspectLibrary(code []byte) (*script.Library, error) {
-	return script.NewInterpreters(nil).Recompile(code, noFunctions)
+func InspectLibrary(code []byte) (l *script.Library, err error) {
+	// The library may have been loaded with another redis-version, and require it.
+	for _, version := range []config.Version{config.Default().RedisVersion(), config.Redis88} {
+		pool := script.NewInterpreters(nil, func() config.Version { return version })
+		if l, err = pool.Recompile(code, noFunctions); err == nil {
+			break
+		}
+	}
+	return l, err
 }
 
 // CacheFunctions caches a set that has just been stored, so that Functions need not compile it

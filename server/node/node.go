@@ -200,7 +200,7 @@ func New(o Options) *Node {
 	n.Tracking = pubsub.NewTracking(n.Hub)
 	n.Tracking.Memory = n.ClientMemory
 	n.Scripts = newScripts(n.ClientMemory)
-	n.functions.interpreters = script.NewInterpreters(func() int64 { return n.ClientMemory.Limit() / 4 })
+	n.functions.interpreters = script.NewInterpreters(func() int64 { return n.ClientMemory.Limit() / 4 }, n.Config.RedisVersion)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.Saves = newSaves(n.ctx, n.Started)
 	if cl == nil {

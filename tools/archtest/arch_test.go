@@ -74,7 +74,7 @@ var ranks = map[string]int{
 	"engine/internal/tablebuild":    24,
 	"server/config":                 30,
 	"server/acl":                    30,
-	"server/internal/script":        30,
+	"server/internal/script":        31,
 	"server/internal/pubsub":        30,
 	"server/internal/pubsub/relay":  40,
 	"engine":                        30,

@@ -110,7 +110,7 @@ func (c *Client) dispatch(args [][]byte) {
 	cmd, container := c.Session.Table().Lookup(args)
 	switch {
 	case cmd == nil:
-		c.Session.Reject(c.Node, nil, c.Session.Table().UnknownCommand(args, container))
+		c.Session.Reject(c.Node, nil, c.Session.Table().UnknownCommandIn(c.Node.Config.RedisVersion(), args, container))
 	case !cmd.ArityOK(len(args)):
 		c.Session.Reject(c.Node, cmd, "ERR wrong number of arguments for '"+cmd.Name+"' command")
 	case cmd.Flags&command.NoAuth == 0 && !c.Session.Authenticated(c.Node):

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/internal/lua"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -15,8 +16,11 @@ type Host interface {
 	Call(args [][]byte) (reply []byte)
 	// SetProto3 selects RESP3 or RESP2, the default, for the replies of Call.
 	SetProto3(on bool)
-	// Permitted reports whether args name a command, and whether the script's user may run it.
-	Permitted(args [][]byte) (known, permitted bool)
+	// Permitted reports whether the script's user may run a command. If args are not a valid
+	// command, invalid is the error reply.
+	Permitted(args [][]byte) (permitted bool, invalid string)
+	// RedisVersion returns the version that the server reports.
+	RedisVersion() config.Version
 	// Log writes a line to the server's log.
 	Log(level int, text string)
 }
@@ -58,6 +62,9 @@ func (s *Script) Run(ctx context.Context, host Host, keys, args [][]byte, out *r
 		return nil
 	}
 	st.run.host = host
+	if version := host.RedisVersion(); version != st.version {
+		st.setVersion(version)
+	}
 	st.json = defaultJSONSettings()
 	results, err := s.call(ctx, st, keys, args, out.Meter)
 	if err == nil {

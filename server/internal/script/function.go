@@ -11,6 +11,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/internal/lua"
 )
 
@@ -34,9 +35,12 @@ type Library struct {
 	// Bytes is the size of the code, plus that of the functions' names and descriptions.
 	Bytes int
 
-	proto *lua.Proto
-	pool  *Interpreters
-	idle  []*state // idle interpreters that have run the code, most recently used last
+	// version is the Redis version while the code registers its functions. It is fixed, because
+	// every interpreter must register the same ones.
+	version config.Version
+	proto   *lua.Proto
+	pool    *Interpreters
+	idle    []*state // idle interpreters that have run the code, most recently used last
 }
 
 // Function is a function of a library.
@@ -99,7 +103,7 @@ func (p *Interpreters) Recompile(code []byte, known *Set) (*Library, error) {
 
 // compile implements Compile with the given time limit; 0 is unlimited. meter may be nil.
 func (p *Interpreters) compile(code []byte, limit time.Duration, meter lua.Meter) (l *Library, err error) {
-	l = &Library{Code: bytes.Clone(code), Bytes: len(code), pool: p}
+	l = &Library{Code: bytes.Clone(code), Bytes: len(code), pool: p, version: p.version()}
 	rest, err := l.metadata(l.Code)
 	if err != nil {
 		return l, err
@@ -163,7 +167,7 @@ func (l *Library) register(list *[]*Function, limit time.Duration, meter lua.Met
 	st.library, st.functions = l, map[string]*lua.Function{}
 	loading := true
 	runAPI := st.vm.Globals().GetString("redis")
-	loadAPI := apiTable(st.vm, functions{
+	loadAPI := apiTable(st.vm, l.version, functions{
 		"register_function": func(t *lua.Thread) int {
 			if !loading { // the library has saved a reference to this function
 				return fail(t, "ERR redis.register_function can only be called on FUNCTION LOAD command")
@@ -220,10 +224,11 @@ func (s *state) setAPI(api lua.Value) {
 // loadHost is the Host of a library that is registering its functions. Only Log can be called.
 type loadHost struct{}
 
-func (loadHost) Call([][]byte) []byte                       { return nil }
-func (loadHost) SetProto3(bool)                             {}
-func (loadHost) Permitted([][]byte) (known, permitted bool) { return false, false }
-func (loadHost) Log(int, string)                            {}
+func (loadHost) Call([][]byte) []byte              { return nil }
+func (loadHost) SetProto3(bool)                    {}
+func (loadHost) Permitted([][]byte) (bool, string) { return false, "" }
+func (loadHost) RedisVersion() config.Version      { return config.Redis72 }
+func (loadHost) Log(int, string)                   {}
 
 // parseRegistration parses the arguments of register_function: a name and a function, or one table.
 func (l *Library) parseRegistration(t *lua.Thread) (f *Function, call *lua.Function) {

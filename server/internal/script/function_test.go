@@ -20,7 +20,7 @@ func TestLibraryDeclarations(t *testing.T) {
 		"#!lua name=a\nredis.register_function('v' .. redis.REDIS_VERSION:sub(1, 1), function() end)":            "a v7 []",
 		"#!lua name=a\nredis.register_function{Function_Name='f', CALLBACK=function() end, Flags={'No-Writes'}}": "a f [no-writes]",
 	} {
-		l, err := NewInterpreters(nil).compile([]byte(code), 0, nil)
+		l, err := NewInterpreters(nil, loadHost{}.RedisVersion).compile([]byte(code), 0, nil)
 		got := fmt.Sprint(err)
 		if err == nil {
 			got = fmt.Sprintf("%s %s %v", l.Name, l.Functions[0].Name(), l.Functions[0].Flags.Names())

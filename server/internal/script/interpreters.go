@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/internal/lua"
 )
 
@@ -20,6 +21,7 @@ const (
 // libraries' local variables, is bounded by discarding the least recently used ones.
 type Interpreters struct {
 	maxBytes func() int64
+	version  func() config.Version
 
 	mu     sync.Mutex // also guards Library.idle
 	bytes  int64
@@ -37,9 +39,10 @@ type libraryState struct {
 	bytes, validUntil int64
 }
 
-// NewInterpreters returns an empty pool. It calls maxBytes whenever an interpreter becomes idle.
-func NewInterpreters(maxBytes func() int64) *Interpreters {
-	return &Interpreters{maxBytes: maxBytes}
+// NewInterpreters returns an empty pool. It calls maxBytes whenever an interpreter becomes idle,
+// and version whenever it compiles a library.
+func NewInterpreters(maxBytes func() int64, version func() config.Version) *Interpreters {
+	return &Interpreters{maxBytes: maxBytes, version: version}
 }
 
 // Bytes returns an upper bound of the memory of the idle interpreters.

@@ -12,7 +12,7 @@ import (
 // recently used interpreter is discarded first.
 func TestInterpreters(t *testing.T) {
 	t.Parallel()
-	pool := NewInterpreters(func() int64 { return 3 << 20 })
+	pool := NewInterpreters(func() int64 { return 3 << 20 }, loadHost{}.RedisVersion)
 	functions := map[string]*Function{}
 	for _, name := range []string{"a", "b", "c"} {
 		l, err := pool.compile(fmt.Appendf(nil, `#!lua name=%s

@@ -83,7 +83,7 @@ func runScript(ctx context.Context, s *Script, args ...string) (string, error) {
 		argv = append(argv, []byte(arg))
 	}
 	var out resp.Writer
-	if err := s.Run(ctx, nil, nil, argv, &out); err != nil {
+	if err := s.Run(ctx, loadHost{}, nil, argv, &out); err != nil {
 		return "", err
 	}
 	v, err := wire.ReadValue(bufio.NewReader(bytes.NewReader(out.Buf)))

@@ -5,12 +5,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/internal/lua"
 	"github.com/cairndb/cairn/server/resp"
 )
-
-// redisVersion is the Redis version whose scripting API is implemented (redis.REDIS_VERSION).
-const redisVersion, redisVersionNumber = "7.2.4", 7<<16 | 2<<8 | 4
 
 // valkeyVersion is the Valkey version whose scripting API is implemented (server.VALKEY_VERSION).
 const valkeyVersion, valkeyVersionNumber = "9.1.0", 9<<16 | 1<<8
@@ -28,7 +26,7 @@ const (
 
 // redisLibrary returns the redis library, which is a script's interface to the server.
 func (s *state) redisLibrary() *lua.Table {
-	t := apiTable(s.vm, functions{
+	t := apiTable(s.vm, s.version, functions{
 		"call":    func(t *lua.Thread) int { return s.command(t, true) },
 		"pcall":   func(t *lua.Thread) int { return s.command(t, false) },
 		"log":     s.log,
@@ -45,13 +43,23 @@ func (s *state) redisLibrary() *lua.Table {
 
 // apiTable returns a table of functions with the constants that are also available while a library
 // loads. SERVER_NAME exists only in Valkey, so the scripts that read it expect that name.
-func apiTable(vm *lua.VM, fns functions) *lua.Table {
-	t := library(vm, fns, map[string]string{"REDIS_VERSION": redisVersion, "VALKEY_VERSION": valkeyVersion, "SERVER_NAME": "valkey"})
+func apiTable(vm *lua.VM, version config.Version, fns functions) *lua.Table {
+	t := library(vm, fns, map[string]string{"REDIS_VERSION": version.String(), "VALKEY_VERSION": valkeyVersion, "SERVER_NAME": "valkey"})
 	setNumbers(t, []constant{
 		{"LOG_DEBUG", LogDebug}, {"LOG_VERBOSE", LogVerbose}, {"LOG_NOTICE", LogNotice}, {"LOG_WARNING", LogWarning},
-		{"REDIS_VERSION_NUM", redisVersionNumber}, {"VALKEY_VERSION_NUM", valkeyVersionNumber},
+		{"REDIS_VERSION_NUM", float64(version)}, {"VALKEY_VERSION_NUM", valkeyVersionNumber},
 	})
 	return t
+}
+
+// setVersion changes the Redis version in the server API.
+func (s *state) setVersion(version config.Version) {
+	s.version = version
+	api := s.vm.Globals().GetString("redis").Table()
+	api.SetReadOnly(false)
+	api.SetString("REDIS_VERSION", lua.String(version.String()))
+	api.SetString("REDIS_VERSION_NUM", lua.Number(float64(version)))
+	api.SetReadOnly(true)
 }
 
 type constant struct {
@@ -217,9 +225,9 @@ func (s *state) checkCommand(t *lua.Thread) int {
 	if text != "" {
 		return fail(t, text)
 	}
-	known, permitted := s.run.host.Permitted(args)
-	if !known {
-		return fail(t, "ERR Invalid command passed to redis.acl_check_cmd()")
+	permitted, invalid := s.run.host.Permitted(args)
+	if invalid != "" {
+		return fail(t, invalid)
 	}
 	return t.Return(lua.Bool(permitted))
 }

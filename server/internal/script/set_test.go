@@ -12,7 +12,7 @@ func newLibrary(t *testing.T, name string, functions ...string) *Library {
 	for _, f := range functions {
 		code += fmt.Sprintf("server.register_function(%q, function() return server.LOG_WARNING end)\n", f)
 	}
-	l, err := NewInterpreters(nil).compile([]byte(code), 0, nil)
+	l, err := NewInterpreters(nil, loadHost{}.RedisVersion).compile([]byte(code), 0, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func TestSetChanges(t *testing.T) {
 			t.Errorf("got %q, want %q", c[0], c[1])
 		}
 	}
-	if l, _ := NewInterpreters(nil).Recompile(base.Libraries[1].Code, base); l != base.Libraries[1] {
+	if l, _ := NewInterpreters(nil, loadHost{}.RedisVersion).Recompile(base.Libraries[1].Code, base); l != base.Libraries[1] {
 		t.Error("a known library was compiled again")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/internal/lua"
 )
 
@@ -14,12 +15,13 @@ const maxMemory = 1 << 30
 // state is an interpreter with Redis's libraries. It runs one script at a time. No data leaks to
 // the next script, because everything that scripts share is read-only.
 type state struct {
-	vm     *lua.VM
-	keys   *lua.Table // KEYS; nil in the interpreter of a library
-	args   *lua.Table // ARGV
-	random lrand48
-	json   jsonSettings // settings of the shared cjson library
-	run    run
+	vm      *lua.VM
+	keys    *lua.Table // KEYS; nil in the interpreter of a library
+	args    *lua.Table // ARGV
+	random  lrand48
+	json    jsonSettings // settings of the shared cjson library
+	run     run
+	version config.Version // the value of redis.REDIS_VERSION
 	libraryState
 }
 

@@ -387,7 +387,7 @@ var introspection = []Difference{
 		Name:     "version",
 		Commands: "command command|count command|list hello info",
 		Cairn:    "`INFO` and `HELLO` report Redis 7.2.4 and the built-in modules `ReJSON`, `bf`, `search`, `timeseries` and `vectorset`; `INFO` adds `cairn_version`. `COMMAND LIST` lists only the supported commands.",
-		Note:     "Clients select commands by version.",
+		Note:     "Clients select commands by version. `redis-version` changes it.",
 	},
 	{
 		Name:     "help texts",

@@ -13,6 +13,7 @@ const intro = `# Differences from Redis and Valkey
 Cairn reports itself as Redis 7.2 and also supports the commands and options that Redis 8.8 and Valkey 9.1 have added,
 except the [unsupported commands](commands.md#unsupported-commands). Where Redis and Valkey disagree, Cairn accepts
 both syntaxes and replies like Redis 8.8, unless that would change a reply that programs written for Cairn rely on.
+This page describes the default; [~redis-version~](configuration.md#redis-version) removes several differences from Redis 8.
 
 The differential tester (~tools/difftest~) sends the same random commands to Cairn and to Redis 7.0, Redis 8.8 or
 Valkey 9.1, and compares replies, data and keyspace notifications. It accepts only the differences on this page, which

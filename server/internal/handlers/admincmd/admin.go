@@ -168,7 +168,7 @@ func lolwut(c *command.Ctx) {
 			return
 		}
 	}
-	c.Out.Verbatim("txt", fmt.Sprintf("%s\nCairn ver. %s (Redis ver. %s)\n", cairn(rand.IntN), c.Node.Version, command.RedisVersion))
+	c.Out.Verbatim("txt", fmt.Sprintf("%s\nCairn ver. %s (Redis ver. %s)\n", cairn(rand.IntN), c.Node.Version, c.Node.Config.RedisVersion()))
 }
 
 // cairn draws a pile of stones, each slightly narrower than the one below it and slightly off

@@ -4,10 +4,13 @@
 package collection
 
 import (
+	"bytes"
 	"math"
 	"strconv"
 
+	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/glob"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -37,7 +40,7 @@ type Scan struct {
 // StartScan parses args[2] as a cursor, or replies with an error.
 func StartScan(c *command.Ctx) (s Scan, ok bool) {
 	s = Scan{c: c, Count: 10, found: resp.Writer{Meter: c.Txn}}
-	if s.Cursor, ok = ParseCursor(c.Args[2]); !ok {
+	if s.Cursor, ok = ParseCursor(c, c.Args[2]); !ok {
 		c.Out.Error(resp.ErrCursor)
 	}
 	return s, ok
@@ -116,11 +119,18 @@ func (s *Scan) Reply(next uint64, err error) {
 const cursorBits = 31
 
 // ParseCursor parses a cursor as Redis does with strtoul: a sign is allowed, and an empty string is
-// 0.
-func ParseCursor(b []byte) (uint64, bool) {
+// 0. Redis 8 rejects an empty string and a negative integer, but skips leading spaces.
+func ParseCursor(c *command.Ctx, b []byte) (uint64, bool) {
+	redis8 := c.Follows(config.Redis8)
+	if redis8 {
+		if n, ok := types.ParseInt(b); ok && n < 0 {
+			return 0, false
+		}
+		b = bytes.TrimLeft(b, " \t\n\v\f\r")
+	}
 	b = resp.CString(b)
 	if len(b) == 0 {
-		return 0, true
+		return 0, !redis8
 	}
 	negative := b[0] == '-'
 	if negative || b[0] == '+' {

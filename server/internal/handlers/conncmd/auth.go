@@ -121,7 +121,7 @@ func writeHello(c *command.Ctx) {
 		w.BulkString(value)
 	}
 	pair("server", "redis")
-	pair("version", command.RedisVersion)
+	pair("version", c.Node.Config.RedisVersion().String())
 	w.BulkString("proto")
 	w.Int(int64(protocolVersion(c.Session)))
 	w.BulkString("id")
@@ -133,7 +133,7 @@ func writeHello(c *command.Ctx) {
 	}
 	pair("role", role)
 	w.BulkString("modules")
-	modules.WriteList(w)
+	modules.WriteList(w, c.Node.Config.RedisVersion())
 	if zone != "" {
 		pair("availability_zone", zone)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/internal/handlers/zsetcmd"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -72,9 +73,14 @@ func distance(c *command.Ctx, d float64) {
 	c.Out.BulkString(strconv.FormatFloat(d, 'f', 4, 64))
 }
 
-// writeCoordinates writes a location as Redis does, with up to 17 decimals.
+// writeCoordinates writes a location with up to 17 decimals, or in Redis 8's shortest form.
 func writeCoordinates(c *command.Ctx, p types.Location) {
 	c.Out.Array(2)
+	if c.Follows(config.Redis8) {
+		c.Out.Double(p.Lon)
+		c.Out.Double(p.Lat)
+		return
+	}
 	for _, f := range [...]float64{p.Lon, p.Lat} {
 		text := strconv.AppendFloat(nil, f, 'f', 17, 64)
 		text = bytes.TrimSuffix(bytes.TrimRight(text, "0"), []byte("."))

@@ -17,7 +17,7 @@ func infoServer(n *node.Node, w *infoWriter) {
 	up := now.Sub(n.Started)
 	revision, dirty := buildRevision()
 	executable, _ := os.Executable()
-	w.field("redis_version", command.RedisVersion)
+	w.field("redis_version", n.Config.RedisVersion().String())
 	w.field("cairn_version", n.Version)
 	w.field("redis_git_sha1", revision)
 	w.flag("redis_git_dirty", dirty)

@@ -20,7 +20,7 @@ var moduleCommands = []*command.Command{{
 	},
 }}
 
-func moduleList(c *command.Ctx) { modules.WriteList(&c.Out) }
+func moduleList(c *command.Ctx) { modules.WriteList(&c.Out, c.Node.Config.RedisVersion()) }
 
 func moduleHelp(c *command.Ctx) {
 	c.ReplyHelp("MODULE",
@@ -28,8 +28,8 @@ func moduleHelp(c *command.Ctx) {
 		"    Return the modules of Redis whose commands are built in.")
 }
 
-func infoModules(_ *node.Node, w *infoWriter) {
+func infoModules(n *node.Node, w *infoWriter) {
 	for _, m := range modules.All {
-		w.field("module", fmt.Sprintf("name=%s,ver=%d,api=1,filters=0,usedby=[],using=[],options=[%s]", m.Name, m.Version, m.Options))
+		w.field("module", fmt.Sprintf("name=%s,ver=%d,api=1,filters=0,usedby=[],using=[],options=[%s]", m.Name, m.VersionIn(n.Config.RedisVersion()), m.Options))
 	}
 }

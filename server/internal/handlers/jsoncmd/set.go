@@ -5,6 +5,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/json"
 	"github.com/cairndb/cairn/engine/json/jsonpath"
+	"github.com/cairndb/cairn/server/config"
 )
 
 // assignment is one write of JSON.SET, JSON.MSET or JSON.MERGE.
@@ -52,21 +53,6 @@ func merge(r *request) error {
 		return errSyntax
 	}
 	return r.replyApplied(assignment{merge: true}.run(r, 1))
-}
-
-// mset applies its assignments in order. If one of them cannot be applied, none takes effect.
-func mset(r *request) error {
-	if len(r.Args)%3 != 1 {
-		return r.arityError()
-	}
-	for i := 1; i < len(r.Args); i += 3 {
-		if applied, err := (assignment{}).run(r, i); err != nil || !applied {
-			r.Txn.Rollback(r.mark)
-			return r.nullUnless(err)
-		}
-	}
-	r.Out.OK()
-	return nil
 }
 
 func (r *request) replyApplied(applied bool, err error) error {
@@ -145,16 +131,22 @@ func mergeFreesPages(old, patch json.Value) bool {
 	return false
 }
 
-// addMember adds the last name of p to the object that the rest of p matches, if there is one.
-func addMember(r *request, p jsonpath.Path, v json.Value) (added bool, err error) {
+// collectParent collects the matches of p without its last name, and returns that name.
+func (r *request) collectParent(p jsonpath.Path) (name []byte, err error) {
 	if !p.Static() {
-		return false, errNotStatic
+		return nil, errNotStatic
 	}
 	parent, name, ok := p.CutMember()
 	if !ok {
-		return false, errNoElement
+		return nil, errNoElement
 	}
-	if err := r.collect(parent); err != nil || len(r.matches) == 0 {
+	return name, r.collect(parent)
+}
+
+// addMember adds the last name of p to the object that the rest of p matches, if there is one.
+func addMember(r *request, p jsonpath.Path, v json.Value) (added bool, err error) {
+	name, err := r.collectParent(p)
+	if err != nil || len(r.matches) == 0 {
 		return false, err
 	}
 	at := r.matches[0].at
@@ -187,6 +179,9 @@ func del(r *request) error {
 		return nil
 	}
 	n, err := r.doc.DeleteAll(locations)
+	if root := r.doc.Root(); err == nil && root.Kind() >= json.Array && root.Len() == 0 && r.Follows(config.Redis8) {
+		err = r.doc.Delete(nil)
+	}
 	if err != nil {
 		return err
 	}

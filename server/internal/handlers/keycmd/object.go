@@ -4,6 +4,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/config"
 )
 
 // object looks up the key of an OBJECT subcommand. If ok is false, it has replied.
@@ -21,10 +22,19 @@ func object(c *command.Ctx) (rec engine.Record, ok bool) {
 	return rec, found
 }
 
+// maxEmbedded is the length of a key and its string that Redis 8.2 stores in one cache line.
+const maxEmbedded = 41
+
 func objectEncoding(c *command.Ctx) {
-	if rec, ok := object(c); ok {
-		c.Out.BulkString(types.ObjectEncodingWithLimits(rec, c.Txn.Packing()))
+	rec, ok := object(c)
+	if !ok {
+		return
 	}
+	encoding := types.ObjectEncodingWithLimits(rec, c.Txn.Packing())
+	if encoding == "embstr" && len(c.Args[2])+len(rec.Value) > maxEmbedded && c.Follows(config.Redis82) {
+		encoding = "raw"
+	}
+	c.Out.BulkString(encoding)
 }
 
 func objectRefcount(c *command.Ctx) {
@@ -33,7 +43,7 @@ func objectRefcount(c *command.Ctx) {
 		return
 	}
 	n, isInt := types.ParseInt(rec.Value)
-	if isInt && n >= 0 && n < sharedIntegers && types.ObjectEncoding(rec) == "int" {
+	if isInt && n >= 0 && n < sharedIntegers && types.ObjectEncoding(rec) == "int" && !c.Follows(config.Redis82) {
 		c.Out.Int(sharedCount)
 		return
 	}

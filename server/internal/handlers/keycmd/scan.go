@@ -95,7 +95,7 @@ func (o *ScanOptions) Selects(name []byte, rec engine.Record) bool {
 }
 
 func scan(c *command.Ctx) {
-	cursor, ok := collection.ParseCursor(c.Args[1])
+	cursor, ok := collection.ParseCursor(c, c.Args[1])
 	if !ok {
 		c.Out.Error(resp.ErrCursor)
 		return

@@ -9,6 +9,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/resp"
 )
 
@@ -34,11 +35,16 @@ type sortItem struct {
 
 const sortItemBytes = 64
 
-const (
-	errSortBy    = "ERR BY option of SORT denied in Cluster mode."
-	errSortGet   = "ERR GET option of SORT denied in Cluster mode."
-	errSortScore = "ERR One or more scores can't be converted into double"
-)
+const errSortScore = "ERR One or more scores can't be converted into double"
+
+// denyPattern rejects an option whose pattern can name keys of other slots.
+func denyPattern(c *command.Ctx, option string) {
+	text := "ERR " + option + " option of SORT denied in Cluster mode"
+	if c.Follows(config.Redis8) {
+		text += " when keys formed by the pattern may be in different slots"
+	}
+	c.Out.Error(text + ".")
+}
 
 // sortKeys finds the keys of a SORT (Redis: sortGetKeys). The last STORE applies.
 func sortKeys(args [][]byte) ([]int, error) {
@@ -171,7 +177,7 @@ func parseSort(c *command.Ctx, mayStore bool) (s sortRequest, ok bool) {
 			if !isPattern(s.by) {
 				s.unsorted = true
 			} else if !patternIsLocal(c, s.by) {
-				c.Out.Error(errSortBy)
+				denyPattern(c, "BY")
 				return s, false
 			} else if !c.MayUseAllKeys() {
 				c.Out.Error("ERR BY option of SORT denied due to insufficient ACL permissions.")
@@ -180,7 +186,7 @@ func parseSort(c *command.Ctx, mayStore bool) (s sortRequest, ok bool) {
 		case c.ArgIs(i, "get") && more >= 1:
 			i++
 			if !patternIsLocal(c, c.Args[i]) {
-				c.Out.Error(errSortGet)
+				denyPattern(c, "GET")
 				return s, false
 			}
 			if !c.MayUseAllKeys() {
@@ -289,6 +295,7 @@ func sortElements(c *command.Ctx, s *sortRequest) (elements []sortItem, typ keys
 // loadSortKeys sets the sort key of each element. sortable is false if a key is not a valid number.
 func loadSortKeys(c *command.Ctx, s *sortRequest, elements []sortItem) (sortable bool, err error) {
 	sortable = true
+	emptyIsZero := !c.Follows(config.Redis8)
 	for i := range elements {
 		e := &elements[i]
 		e.at = i
@@ -310,7 +317,7 @@ func loadSortKeys(c *command.Ctx, s *sortRequest, elements []sortItem) (sortable
 		default:
 			var ok bool
 			e.score, ok = types.ParseWeight(text)
-			sortable = sortable && ok
+			sortable = sortable && ok && (emptyIsZero || len(text) > 0 && text[0] != 0)
 		}
 	}
 	return sortable, nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/resp"
 )
 
@@ -31,6 +32,16 @@ var All = []Module{
 	{"vectorset", 1, "handle-io-errors", strings.Fields("vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim")},
 }
 
+// VersionIn returns the module's version on a node that reports the given Redis version. Since
+// Redis 8, all modules except vectorset have the version of the server.
+func (m Module) VersionIn(redis config.Version) int {
+	if redis < config.Redis8 || m.Version != redis82 {
+		return m.Version
+	}
+	major, minor, patch := redis.Parts()
+	return major*10000 + min(minor, 99)*100 + min(patch, 99)
+}
+
 // Provides reports whether the named module has a command, whose name is in lower case.
 func Provides(module, command string) bool {
 	family, _, _ := strings.Cut(command, ".")
@@ -41,14 +52,14 @@ func Provides(module, command string) bool {
 
 // WriteList writes the reply of MODULE LIST, which is also a field of HELLO. The paths are empty,
 // because no library is loaded.
-func WriteList(w *resp.Writer) {
+func WriteList(w *resp.Writer, redis config.Version) {
 	w.Array(len(All))
 	for _, m := range All {
 		w.Map(4)
 		w.BulkString("name")
 		w.BulkString(m.Name)
 		w.BulkString("ver")
-		w.Int(int64(m.Version))
+		w.Int(int64(m.VersionIn(redis)))
 		w.BulkString("path")
 		w.BulkString("")
 		w.BulkString("args")

@@ -3,6 +3,7 @@ package streamcmd
 import (
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/resp"
 )
 
@@ -35,12 +36,13 @@ func xinfoStream(c *command.Ctx) {
 	if !ok {
 		return
 	}
-	// A stream without idempotency keys is described as in Redis 7.2, which does not have them.
+	// By default, a stream without idempotency keys is described as in Redis 7.2, which lacks them.
 	idmp, idempotent, err := s.OpenIdempotency()
 	if err != nil {
 		c.Fail(err)
 		return
 	}
+	idempotent = idempotent || c.Follows(config.Redis86)
 	at, pairs := len(c.Out.Buf), 10
 	if full {
 		pairs--
@@ -138,12 +140,13 @@ func infoEntriesAndGroups(c *command.Ctx, s *types.Stream, count uint64) error {
 }
 
 func infoGroupFull(c *command.Ctx, g *types.Group, count uint64) error {
-	// Only groups on which XNACK has been used report nacked-count, because parsers written for
-	// Redis 7 reject unknown fields.
+	// By default, only groups on which XNACK has been used report nacked-count, because parsers
+	// written for Redis 7 reject unknown fields.
 	released, nacked, err := g.ReleasedCount()
 	if err != nil {
 		return err
 	}
+	nacked = nacked || c.Follows(config.Redis88)
 	pairs := 7
 	if nacked {
 		pairs++

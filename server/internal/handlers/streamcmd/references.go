@@ -1,11 +1,14 @@
 package streamcmd
 
 import (
+	"cmp"
 	"math"
+	"slices"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/config"
 )
 
 // parseReferences parses args[i] as KEEPREF, DELREF or ACKED, which specify how deleting an entry
@@ -81,7 +84,47 @@ func parseDeletion(c *command.Ctx, from int) (b idBlock, references types.Refere
 	return b, references, true
 }
 
-func xdelex(c *command.Ctx) { deleteEntries(c, 2, nil, (*types.Stream).DeleteReferenced) }
+func xdelex(c *command.Ctx) {
+	if c.Follows(config.Redis8) {
+		deleteEntries(c, 2, nil, deleteAsRedis8)
+	} else {
+		deleteEntries(c, 2, nil, (*types.Stream).DeleteReferenced)
+	}
+}
+
+// deleteAsRedis8 is like DeleteReferenced, but ACKED also reports a missing entry as referenced if
+// a group has not acknowledged its ID.
+func deleteAsRedis8(s *types.Stream, ids []types.StreamID, references types.References, fn func(types.Outcome)) error {
+	outcomes := make([]types.Outcome, 0, len(ids))
+	err := s.DeleteReferenced(ids, references, func(o types.Outcome) { outcomes = append(outcomes, o) })
+	var groupErr error
+	if err == nil && references == types.OnlyAcknowledged && slices.Contains(outcomes, types.Missing) {
+		err = s.EachGroup(func(g *types.Group) bool {
+			groupErr = markUnacknowledged(g, ids, outcomes)
+			return groupErr == nil
+		})
+	}
+	for _, o := range outcomes {
+		fn(o)
+	}
+	return cmp.Or(err, groupErr)
+}
+
+func markUnacknowledged(g *types.Group, ids []types.StreamID, outcomes []types.Outcome) (err error) {
+	for i := 0; i < len(ids) && err == nil; i++ {
+		switch {
+		case outcomes[i] != types.Missing:
+		case ids[i].Compare(g.LastID) > 0:
+			outcomes[i] = types.Referenced
+		default:
+			err = g.EachPending(nil, ids[i], ids[i], false, func(types.PendingEntry, *types.Consumer) bool {
+				outcomes[i] = types.Referenced
+				return false
+			})
+		}
+	}
+	return err
+}
 
 func xackdel(c *command.Ctx) {
 	group := c.Args[2]

@@ -12,6 +12,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/internal/handlers/expiry"
 )
 
@@ -35,6 +36,11 @@ func parseCondition(c *command.Ctx, i int) (cond condition, ok bool) {
 		}
 	}
 	return condition{}, false
+}
+
+// mayFollow reports whether cond is the first condition, or of the same kind as the previous one.
+func (cond condition) mayFollow(previous condition) bool {
+	return previous.arg == 0 || cond.digest == previous.digest && cond.negative == previous.negative
 }
 
 const digestLen = 16
@@ -195,8 +201,12 @@ func setOne(c *command.Ctx, key int, expireAt int64, o setOptions) error {
 	if err := setUntil(c, key, key+1, expireAt); err != nil {
 		return err
 	}
+	expireFirst := o.expire != 0 && c.Follows(config.Redis8)
+	if expireFirst {
+		c.Emit(engine.EventGeneric, "expire", key)
+	}
 	c.Emit(engine.EventString, "set", key)
-	if o.expire != 0 {
+	if o.expire != 0 && !expireFirst {
 		c.Emit(engine.EventGeneric, "expire", key)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/internal/handlers/expiry"
 )
 
@@ -62,7 +63,7 @@ func parseSetOptions(c *command.Ctx, from int, getex bool) (o setOptions, ok boo
 	for i := from; i < len(c.Args); i++ {
 		// Redis 8 accepts NX, XX or a repeated condition after a condition, and replicates the
 		// command unchanged, so an import must accept them too.
-		open := o.cond.arg == 0 || c.ImportSource()
+		open := o.cond.arg == 0 || c.ImportSource() || c.Follows(config.Redis8)
 		switch {
 		case !getex && c.ArgIs(i, "nx") && !o.xx && open:
 			o.nx = true
@@ -75,7 +76,7 @@ func parseSetOptions(c *command.Ctx, from int, getex bool) (o setOptions, ok boo
 		case getex && c.ArgIs(i, "persist") && o.expire == 0:
 			o.persist = true
 		default:
-			if cond, ok := parseCondition(c, i); ok && !getex && !o.nx && !o.xx && open {
+			if cond, ok := parseCondition(c, i); ok && !getex && !o.nx && !o.xx && open && (cond.mayFollow(o.cond) || c.ImportSource()) {
 				o.cond = cond
 				i++
 				continue
@@ -144,20 +145,34 @@ func setString(c *command.Ctx, key, value int, o setOptions) {
 			expireAt = rec.ExpireAt
 		}
 	}
-	if err := setUntil(c, key, value, expireAt); err != nil {
+	if err := setAndEmit(c, key, value, expireAt, o.expire != 0); err != nil {
 		c.Fail(err)
-		return
-	}
-	c.Emit(engine.EventString, "set", key)
-	if o.expire != 0 {
-		c.Emit(engine.EventGeneric, "expire", key)
-		if expireAt <= c.Txn.ExpiryNow() {
-			c.Emit(engine.EventExpired, "expired", key)
-		}
-	}
-	if !o.get {
+	} else if !o.get {
 		c.Out.OK()
 	}
+}
+
+// setAndEmit is setUntil with the events of SET. newExpiry is false for KEEPTTL.
+func setAndEmit(c *command.Ctx, key, value int, expireAt int64, newExpiry bool) error {
+	expired := newExpiry && expireAt <= c.Txn.ExpiryNow()
+	if expired && c.Follows(config.Redis8) {
+		existed, err := c.Txn.Delete(c.Key(key))
+		if existed {
+			c.Emit(engine.EventGeneric, "del", key)
+		}
+		return err
+	}
+	if err := setUntil(c, key, value, expireAt); err != nil {
+		return err
+	}
+	c.Emit(engine.EventString, "set", key)
+	if newExpiry {
+		c.Emit(engine.EventGeneric, "expire", key)
+	}
+	if expired {
+		c.Emit(engine.EventExpired, "expired", key)
+	}
+	return nil
 }
 
 // setUntil sets the key args[key] to args[value]. An expiry time in the past deletes the key
