@@ -114,6 +114,7 @@ func (c *offlineFlags) bulkOptions() (o bulk.Options, conf *config.Config, err e
 		o.Slots = slotshare.All().Slots()
 	}
 	o.Store = daemon.StoreOptions(conf, daemon.Env{SetHeapLimit: tuning.SetHeapLimit})
+	o.RedisVersion = conf.RedisVersion().String()
 	return o, conf, nil
 }
 

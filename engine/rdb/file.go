@@ -29,6 +29,9 @@ type File struct {
 	// first returns.
 	StreamDB int
 	AOFBase  bool
+	// RedisVersion and ValkeyVersion name the release that wrote the file, if it has such a field.
+	// They are set at the same time.
+	RedisVersion, ValkeyVersion string
 	// Chunks may be set before Next if the receiver of Commands supports CAIRN.LOADCHUNK. Large
 	// vector sets and sketches are then read in parts too.
 	Chunks bool
@@ -271,6 +274,12 @@ func (f *File) aux() error {
 		}
 		f.StreamDB = max(f.StreamDB, 0)
 		return nil
+	case "redis-ver":
+		f.RedisVersion, err = f.text()
+		return err
+	case "valkey-ver":
+		f.ValkeyVersion, err = f.text()
+		return err
 	case "aof-base", "aof-preamble":
 		value, err := f.text()
 		f.AOFBase = value == "1"

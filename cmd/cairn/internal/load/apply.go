@@ -14,7 +14,8 @@ import (
 // Records that are instructions to the loader, not commands.
 const (
 	// awaitRecord waits for the replies to all earlier commands. Values are sent in batches and
-	// resent one by one if a node rejects a batch, so later commands must not overtake them.
+	// resent one by one if a node rejects a batch, so later commands must not overtake them. An
+	// optional argument is the Dialect of the later commands.
 	awaitRecord = "CAIRN.AWAIT"
 	// checkSizeRecord, with a key and a length in bytes, announces a string that follows in parts.
 	// If the record's result is errValueSkipped, the parts are not sent.
@@ -58,7 +59,7 @@ var nonDataCommands = []string{"PING", "PUBLISH", "SPUBLISH", "REPLCONF"}
 func (a *applier) apply(args []string) error {
 	switch args[0] {
 	case awaitRecord:
-		if err := a.endPart(); err != nil {
+		if err := a.endPart(args); err != nil {
 			return err
 		}
 		return a.l.awaitAll()
@@ -208,6 +209,11 @@ func (a *applier) write(name string, args []string) error {
 
 // translate is the part of write that follows its checks.
 func (a *applier) translate(name string, args []string) error {
+	if DependsOnDialect(name) {
+		if err := a.l.useDialect(a.dialect); err != nil {
+			return err
+		}
+	}
 	args, idmpRecord := a.normalize(name, args, a.live)
 	switch {
 	case args == nil:

@@ -15,7 +15,7 @@ import (
 // A cluster rejects commands whose keys are in several slots, which a standalone source executes.
 
 // argsPerKey maps each command that treats its keys independently to its arguments per key.
-var argsPerKey = map[string]int{"DEL": 1, "UNLINK": 1, "TOUCH": 1, "MSET": 2, "JSON.MSET": 3, "TS.MADD": 3}
+var argsPerKey = map[string]int{"DEL": 1, "UNLINK": 1, "TOUCH": 1, "MSET": 2, "TS.MADD": 3}
 
 // executeCrossSlot executes a command whose keys are in several slots. It copies the keys into the
 // slot of the first one, executes the command on the copies, and then copies them back.
@@ -25,6 +25,14 @@ func (a *applier) executeCrossSlot(args []string, idx []int) error {
 	}
 	if strings.EqualFold(args[0], "TS.CREATERULE") { // the rule would name the temporary copy
 		a.l.fail(args, "the source and the destination of a rule must share a hash slot in a cluster")
+		return nil
+	}
+	if strings.EqualFold(args[0], "JSON.MSET") {
+		for _, part := range SplitJSONMSet(args) {
+			if err := a.l.send(a.db, slotOf(part[1]), part); err != nil {
+				return err
+			}
+		}
 		return nil
 	}
 	if n := argsPerKey[strings.ToUpper(args[0])]; n > 0 {

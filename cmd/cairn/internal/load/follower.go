@@ -185,6 +185,7 @@ func (f *follower) load(l *Loader, c *sourceCopy) error {
 			return err
 		}
 	}
+	a.dialect = dialectOf(file)
 	// A replica passes on its primary's stream, which does not start with a SELECT.
 	if err := a.selectDatabase(fmt.Sprint(file.StreamDB)); err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 // Input is a file, or standard input, that is loaded without a server.
 type Input struct {
 	Left    *LeftOut
+	Dialect Dialect // of the command that was read last
 	records Records
 }
 
@@ -74,7 +75,9 @@ func (in *Input) Commands(now time.Time, yield func(db int, args []string) error
 		case r.endsReplacement(args):
 			return replaceKey(r.queue[0][1], w.boundary, func() error { return r.unwrap(args, execute) })
 		case args[0] == awaitRecord:
-			return r.endPart()
+			err := r.endPart(args)
+			in.Dialect = r.dialect
+			return err
 		case args[0] == checkSizeRecord && len(args) == 3:
 			if size, _ := strconv.Atoi(args[2]); size > MaxArgument {
 				in.Left.fail(tooLongValues, args[1])

@@ -92,6 +92,9 @@ type laneConn struct {
 	*remote.Conn
 	loads   bool // the node supports loadValue
 	selects int  // the number of pipelined SELECT commands
+
+	dialect   *Dialect   // the value of Loader.dialect that is in effect
+	emulation *emulation // set if the node cannot select that dialect
 }
 
 // selectDB records db as the connection's database and returns the SELECT command to send.
@@ -300,6 +303,9 @@ func (c *laneConn) translate(args []string) []string {
 	if args[0] == loadValue && !c.loads {
 		return asRestore(args)
 	}
+	if c.emulation != nil {
+		return c.emulation.translate(args)
+	}
 	return args
 }
 
@@ -459,11 +465,24 @@ func timeoutFor(size int) time.Duration {
 	return replyTimeout + time.Duration(size/minThroughput)*time.Second
 }
 
-// conn returns the lane's connection to a node.
-func (n *lane) conn(addr string) (*laneConn, error) {
-	if c := n.conns[addr]; c != nil {
-		return c, nil
+// conn returns the lane's connection to a node, with the loader's dialect.
+func (n *lane) conn(addr string) (c *laneConn, err error) {
+	if c = n.conns[addr]; c == nil {
+		if c, err = n.dial(addr); err != nil {
+			return nil, err
+		}
 	}
+	if d := n.l.dialect.Load(); d != c.dialect {
+		if err := c.setDialect(d); err != nil {
+			_ = c.Close()
+			delete(n.conns, addr)
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+func (n *lane) dial(addr string) (*laneConn, error) {
 	c, err := remote.Open(n.ctx, n.l.endpoint.Dial, addr)
 	if err != nil {
 		return nil, err

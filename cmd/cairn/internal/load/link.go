@@ -20,9 +20,10 @@ import (
 // link is a replica without a database. It receives a snapshot and then the command stream, and
 // resumes after a broken connection, also from a replica that has been promoted.
 type link struct {
-	source wire.Endpoint
-	log    func(format string, args ...any)
-	broken int // consecutive incomplete snapshots
+	source  wire.Endpoint
+	log     func(format string, args ...any)
+	broken  int     // consecutive incomplete snapshots
+	dialect Dialect // of the node that was last connected
 
 	head         atomic.Int64 // the source's offset, as last seen
 	online       atomic.Bool
@@ -228,6 +229,12 @@ func (l *link) subscribe(ctx context.Context, c *wire.Conn, copies chan<- *sourc
 		}
 	}
 	from, received := position{"?", -1}, l.state().received
+	// The stream is replayed in the dialect of its snapshot, so an upgrade needs a new one.
+	info, _ := c.Info("server") // it may be denied
+	dialect := cmp.Or(Dialect(info["redis_version"]), l.dialect)
+	if l.dialect != "" && dialect.deletesEmptyDocuments() != l.dialect.deletesEmptyDocuments() {
+		received = position{}
+	}
 	if received.id != "" {
 		from = position{received.id, received.offset + 1}
 	}
@@ -245,7 +252,7 @@ func (l *link) subscribe(ctx context.Context, c *wire.Conn, copies chan<- *sourc
 		}
 		return err
 	}
-	l.broken = 0
+	l.broken, l.dialect = 0, dialect
 	l.head.Store(received.offset)
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -56,7 +56,8 @@ type Loader struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	target
-	imports *importMode // nil unless Import was called
+	imports *importMode             // nil unless Import was called
+	dialect atomic.Pointer[Dialect] // nil until a command depends on it
 
 	owners   [keys.Slots]uint16 // indexes into topology.Shards
 	lanes    []*lane            // one per primary, or valueLanes for a standalone node

@@ -237,6 +237,9 @@ func (r *Snapshot) commands(yield func([]string) error) error {
 	in := bufio.NewReaderSize(r.File.Rest(), 1<<16)
 	switch first, err := in.Peek(1); {
 	case errors.Is(err, io.EOF) && r.Left.replay: // Redis starts the next file in database 0
+		if dialectOf(r.File) != "" {
+			return r.startReplay(yield)
+		}
 		return r.selectDB(0, yield)
 	case errors.Is(err, io.EOF), isEndMark(in):
 		return nil
@@ -244,13 +247,21 @@ func (r *Snapshot) commands(yield func([]string) error) error {
 		return fmt.Errorf("%s, byte %d: all keys were read, but the data after them is not a command", r.Name, at)
 	}
 	r.beforeCommands()
-	// Yield awaitRecord even after a snapshot without keys, because it also shows that a server
-	// wrote the commands.
-	if err := yield([]string{awaitRecord}); err != nil {
-		return err
-	}
-	if err := r.selectDB(0, yield); err != nil { // Redis starts the replay in database 0
+	if err := r.startReplay(yield); err != nil {
 		return err
 	}
 	return (&commandReader{name: r.Name, in: in, offset: at, sawRESP: true, left: r.Left}).each(yield)
+}
+
+// startReplay yields awaitRecord even after a snapshot without keys, because it also shows that a
+// server wrote the commands, and which one.
+func (r *Snapshot) startReplay(yield func([]string) error) error {
+	record := []string{awaitRecord}
+	if d := dialectOf(r.File); d != "" {
+		record = append(record, string(d))
+	}
+	if err := yield(record); err != nil {
+		return err
+	}
+	return r.selectDB(0, yield) // Redis starts the replay in database 0
 }

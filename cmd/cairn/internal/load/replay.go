@@ -12,18 +12,22 @@ type replay struct {
 	// logged is set once the input is known to have been written by a server: it has a snapshot,
 	// several parts, or a record of an idempotency ID. In such input, one of these signs always
 	// precedes a duplicate XADD.
-	logged bool
+	logged  bool
+	dialect Dialect
 
 	multi bool       // a transaction is open
 	queue [][]string // its commands
 }
 
-// endPart is called after a snapshot, and between the files of an append-only directory.
-func (r *replay) endPart() error {
+// endPart handles an awaitRecord, which follows a snapshot or a file of an append-only directory.
+func (r *replay) endPart(record []string) error {
 	if r.multi { // the next part would join the transaction
 		return errors.New("the file ends in the middle of a transaction, and is not the last one")
 	}
 	r.logged = true
+	if len(record) > 1 {
+		r.dialect = Dialect(record[1])
+	}
 	return nil
 }
 
@@ -52,8 +56,9 @@ func (r *replay) unwrap(args []string, execute func(name string, args []string) 
 }
 
 // endsReplacement reports whether a command is the EXEC of a transaction that rebuilds one key.
+// The parts of a replacement are not sent as commands of their own, so they have no dialect.
 func (r *replay) endsReplacement(args []string) bool {
-	return r.multi && strings.EqualFold(args[0], "EXEC") && rebuildsKey(r.queue)
+	return r.multi && strings.EqualFold(args[0], "EXEC") && rebuildsKey(r.queue) && !anyDependsOnDialect(r.queue)
 }
 
 // normalize returns a write in a form that clients may send, or nil if it must be skipped. record,

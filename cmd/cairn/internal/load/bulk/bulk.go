@@ -39,6 +39,8 @@ type Options struct {
 	Slots  *slotmap.Set  // the slots to load; nil for all
 	// Store has the options of the node that will serve the directory.
 	Store engine.Options
+	// RedisVersion is that node's redis-version, or "". It applies to input from an unknown source.
+	RedisVersion string
 	// Memory is the budget for buffers and caches, in bytes.
 	Memory int64
 	// Progress reports the commands that a phase has processed; total is 0 if it is unknown.

@@ -328,3 +328,22 @@ func TestSkipInitialScanIsKept(t *testing.T) {
 		t.Errorf("the definitions are %v, %v", all, err)
 	}
 }
+
+func TestEachInputHasItsDialect(t *testing.T) {
+	t.Parallel()
+	const (
+		preamble = "REDIS0011\xfa\x09redis-ver\x05%s\xff\x00\x00\x00\x00\x00\x00\x00\x00"
+		log      = "*7\r\n$9\r\nJSON.MSET\r\n$4\r\n{a}K\r\n$1\r\n$\r\n$3\r\n[1]\r\n$1\r\nb\r\n$1\r\n$\r\n$1\r\n1\r\n" +
+			"*3\r\n$8\r\njson.del\r\n$4\r\n{a}K\r\n$4\r\n$[0]\r\n"
+	)
+	for version, want := range map[string]int{"7.2.4": 3, "8.8.0": 2} {
+		o := testOptions(t, vfs.NewMem(), fmt.Sprintf(preamble, "7.4.0")+log)
+		o.RedisVersion = version
+		for i, head := range []string{fmt.Sprintf(preamble, "8.0.0"), ""} {
+			o.Inputs = append(o.Inputs, testOptions(t, o.Store.FS, head+strings.ReplaceAll(log, "K", fmt.Sprint(i))).Inputs...)
+		}
+		if got := complete(t, o); int(got.Keys) != want || got.Failed != 0 {
+			t.Errorf("redis-version %s: got %+v, want %d keys", version, got, want)
+		}
+	}
+}

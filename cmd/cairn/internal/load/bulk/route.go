@@ -113,7 +113,7 @@ func (r *router) command(db int, args []string) error {
 		return r.unsupported(args[0], "it deletes entire slots")
 	case cmd == nil:
 		return r.reject(args, load.CommandTable().UnknownCommand(r.args, container))
-	case !cmd.ArityOK(len(args)), cmd.Name == "mset" && len(args)%2 == 0:
+	case !cmd.ArityOK(len(args)), cmd.Name == "mset" && len(args)%2 == 0, cmd.Name == "json.mset" && len(args)%3 != 1:
 		return r.reject(args, "ERR wrong number of arguments for '"+cmd.Name+"' command")
 	case cmd.Flags&(command.ReadOnly|command.CachesResult) == command.ReadOnly:
 		return nil
@@ -221,7 +221,14 @@ func (r *router) routeByKeys(cmd *command.Command, db int, args []string) (err e
 	slot := keys.Slot(r.args[r.keys[0]])
 	switch {
 	case !slices.ContainsFunc(r.keys[1:], func(i int) bool { return keys.Slot(r.args[i]) != slot }):
-		return r.emitInSlot(slot)
+		return r.emitWithDialect(slot, db, args)
+	case cmd.Name == "json.mset":
+		for _, part := range load.SplitJSONMSet(args) {
+			if err := r.command(db, part); err != nil {
+				return err
+			}
+		}
+		return nil
 	case cmd.Name == "del" || cmd.Name == "unlink":
 		return r.routeEach(db, "DEL", args[1:], 1)
 	case cmd.Flags&command.Write == 0: // PFCOUNT caches only the result for a single key
@@ -240,6 +247,19 @@ func (r *router) routeEach(db int, name string, args []string, width int) error 
 		}
 	}
 	return nil
+}
+
+// emitWithDialect emits the current command, after its dialect if that matters. The dialect is
+// repeated each time, because slots of different inputs share a scratch store in any order.
+func (r *router) emitWithDialect(slot uint16, db int, args []string) error {
+	if load.DependsOnDialect(args[0]) {
+		r.encode(db, r.input.Dialect.Command())
+		if err := r.emitInSlot(slot); err != nil {
+			return err
+		}
+		r.encode(db, args)
+	}
+	return r.emitInSlot(slot)
 }
 
 func (r *router) emitInSlot(slot uint16) error {

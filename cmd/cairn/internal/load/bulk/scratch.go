@@ -3,6 +3,7 @@ package bulk
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ type scratch struct {
 	ctx     context.Context
 	dir     string
 	options engine.Options
+	version string // see Options.RedisVersion
 	failed  failures
 	// abandoned is set after a part of a value has failed, until the next value starts.
 	abandoned bool
@@ -54,7 +56,9 @@ const (
 func (s *scratch) open() error {
 	o := s.options
 	o.SyncPolicy, o.LogSegmentBytes, o.Compression = wal.No, 16<<20, "fastest"
-	conf, _, err := config.Load("", []string{"--databases", fmt.Sprint(o.Databases), "--import-mode", "yes"})
+	conf, _, err := config.Load("", []string{
+		"--databases", fmt.Sprint(o.Databases), "--import-mode", "yes", "--redis-version", cmp.Or(s.version, config.DefaultRedisVersion),
+	})
 	if err != nil {
 		return err
 	}

@@ -121,7 +121,7 @@ func (w *worker) run(task span) error {
 	prefix := w.workPath(strconv.Itoa(task.first))
 	w.tables = w.builder.NewTableWriter(prefix)
 	defer w.tables.Abort()
-	w.scratch = &scratch{ctx: w.ctx, dir: prefix + ".scratch", options: w.storeOptions(w.memory)}
+	w.scratch = &scratch{version: w.RedisVersion, ctx: w.ctx, dir: prefix + ".scratch", options: w.storeOptions(w.memory)}
 	var err error
 	for p := task.first; p < task.end && err == nil; p++ {
 		err = w.writePartition(p)
