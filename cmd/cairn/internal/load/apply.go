@@ -214,7 +214,7 @@ func (a *applier) translate(name string, args []string) error {
 			return err
 		}
 	}
-	args, idmpRecord := a.normalize(name, args, a.live)
+	args, idmpRecord := a.normalize(name, withTextJSON(name, args), a.live)
 	switch {
 	case args == nil:
 		return nil

@@ -19,6 +19,16 @@ func TestCrossSlotJSONMSet(t *testing.T) {
 	}
 }
 
+func TestLoadsCBOR(t *testing.T) {
+	testnode.Parallel(t)
+	target := testnode.StartCairn(t)
+	const fields = "\x81\x45\xe2\x52\x38\xdf\x91\x2c\x04\x05\x05\xd8\x48\x42\xff\x07\x00"
+	if err := loadFile(t, target, "dump.rdb", "REDIS0012\x07\x03doc"+fields+"\xff"+strings.Repeat("\x00", 8)); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, target, "JSON.GET doc", `$"[-1,7]"`)
+}
+
 func TestScanReadsBinaryJSONAsText(t *testing.T) {
 	testnode.Parallel(t)
 	conn, err := wire.Dial(startJSONSource(t, map[string]string{"doc": `{"n":2}`, "expiring": "null", "secret": "1"}, ""))

@@ -13,14 +13,14 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// Cairn cannot decode the binary encoding of newer JSON modules, so it requests such documents from
-// the running source as text. The reply can include writes that the replication stream has yet to
-// deliver, and these must not be applied twice. Every later command for such a key is therefore
-// replaced by a new request for all of its keys. The last request follows the last write, so the
-// copy is exact at the cutover.
+// Cairn cannot decode the JSON encodings after 4, in which documents can share strings, so it
+// requests such documents from the running source as text. The reply can include writes that the
+// replication stream has yet to deliver, and these must not be applied twice. Every later command
+// for such a key is therefore replaced by a new request for all of its keys. The last request
+// follows the last write, so the copy is exact at the cutover.
 
 // isBinaryJSON reports whether a module's value is a JSON document that Cairn cannot decode.
-func isBinaryJSON(module string, encoding int) bool { return module == "ReJSON-RL" && encoding > 3 }
+func isBinaryJSON(module string, encoding int) bool { return module == "ReJSON-RL" && encoding > 4 }
 
 // readDocument returns the commands that replace a key with the source's JSON document.
 func readDocument(conn *wire.Conn, key string, expireAt int64) ([][]string, error) {

@@ -11,10 +11,10 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// binaryJSON is the start of a value of the module type ReJSON-RL in encoding 4, and its fields.
-const binaryJSON, binaryFields = "\x07", "\x81\x45\xe2\x52\x38\xdf\x91\x2c\x04\x05\x03abc\x00"
+// binaryJSON is the start of a value of the module type ReJSON-RL in encoding 5, and its fields.
+const binaryJSON, binaryFields = "\x07", "\x81\x45\xe2\x52\x38\xdf\x91\x2c\x05\x05\x03abc\x00"
 
-// startJSONSource starts a server that has only the documents, in encoding 4, and a string "text".
+// startJSONSource starts a server that has only the documents, in encoding 5, and a string "text".
 func startJSONSource(t *testing.T, documents map[string]string, textPayload string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -61,7 +61,7 @@ func TestBinaryJSON(t *testing.T) {
 	testnode.Parallel(t)
 	target := testnode.StartCairn(t)
 	file := "REDIS0012" + binaryJSON + "\x03doc" + binaryFields + "\x00\x01k\x01v\xff" + strings.Repeat("\x00", 8)
-	wantError(t, loadFile(t, target, "dump.rdb", file), `JSON documents in encoding 4 (copy them from the running server with --follow): 1 ("doc")`)
+	wantError(t, loadFile(t, target, "dump.rdb", file), `JSON documents in encoding 5 (copy them from the running server with --follow): 1 ("doc")`)
 	expect(t, target, "GET k", `$"v"`)
 
 	// The source has already executed all of the stream.
