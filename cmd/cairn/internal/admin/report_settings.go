@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/cairndb/cairn/server/config"
 )
 
 // sharedSetting is a directive that should have one value on all nodes.
@@ -23,6 +25,7 @@ var sharedSettings = []sharedSetting{
 	{directive: "cluster-node-timeout", risk: "leases exclude a second primary only if it is equal on all nodes"},
 	{directive: "cluster-require-full-coverage", risk: "nodes disagree on whether the cluster is down"},
 	{directive: "min-replicas-to-write", risk: "a failover changes when writes are rejected"},
+	{directive: "redis-version", risk: "a failover or slot migration changes how commands behave"},
 	{directive: "appendfsync", benign: true},
 	{directive: "cluster-allow-reads-when-down", benign: true},
 	{directive: "cluster-preferred-endpoint-type", benign: true},
@@ -37,6 +40,7 @@ func (answer *NodeState) settings() map[string]string {
 	values := map[string]string{
 		"cluster-databases":        cmp.Or(answer.fields["cluster_databases"], "1"),
 		"cluster-allow-cross-slot": cmp.Or(answer.fields["cluster_allow_cross_slot"], "no"),
+		"redis-version":            config.DefaultRedisVersion,
 	}
 	for pair := range strings.SplitSeq(answer.fields["cluster_settings"], ",") {
 		if name, value, ok := strings.Cut(pair, "="); ok {

@@ -7,11 +7,12 @@ import (
 
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/node"
 )
 
 // directiveInfo reports the directives that should be identical on all nodes, so that cairn cluster
-// status can compare them. The first two fields are omitted at their defaults.
+// status can compare them. The first two fields and redis-version are omitted at their defaults.
 func directiveInfo(n *node.Node, field func(name string, value any)) {
 	if databases := n.Store.Databases(); databases > 1 {
 		field("cluster_databases", databases)
@@ -22,6 +23,9 @@ func directiveInfo(n *node.Node, field func(name string, value any)) {
 	var settings []string
 	for _, pair := range n.Config.Get(sharedDirectives) {
 		settings = append(settings, pair[0]+"="+pair[1])
+	}
+	if version := n.Config.RedisVersion().String(); version != config.DefaultRedisVersion {
+		settings = append(settings, "redis-version="+version)
 	}
 	field("cluster_settings", strings.Join(settings, ","))
 }
