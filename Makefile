@@ -221,6 +221,7 @@ bench: bin/cairn ## benchmark all data types and search (needs redis-server, red
 ifeq ($(BENCH),)
 	$(GO) run ./bench/compare
 	$(GO) run ./bench/compare -mode collections
+	$(GO) run ./bench/compare -mode import -rounds 3
 	$(GO) run ./bench/compare -mode documents -against '$(DOCUMENT_RIVALS)'
 	$(GO) run ./bench/compare -mode search -against '$(REDIS8)'
 else

@@ -29,6 +29,7 @@
 //	catchup      partial sync of 1 GB of missed writes
 //	backup       backups of 5 GB to a directory and to S3, restores, and the cost of log archiving
 //	snapshots    client latency during backup snapshots
+//	import       loading 10 million rows of CSV, against the same data as commands
 //	profile      writes cmd/cairn/default.pgo for profile-guided optimization
 //
 // Tables are written to standard output, and progress to standard error.
@@ -64,7 +65,7 @@ func main() {
 	var mode, binary string
 	var limit time.Duration
 	var maxDiskMiB int64
-	flag.StringVar(&mode, "mode", "compare", "compare, collections, size, popping, churn, packing, documents, search, queries, messages, tls, expiry, cold, scale, cache, compression, migrate, replica, fullsync, catchup, backup, snapshots or profile")
+	flag.StringVar(&mode, "mode", "compare", "compare, collections, size, popping, churn, packing, documents, search, queries, messages, tls, expiry, cold, scale, cache, compression, migrate, replica, fullsync, catchup, backup, snapshots, import or profile")
 	flag.StringVar(&binary, "binary", "", "cairn program to measure (default: a release build of this checkout)")
 	flag.StringVar(&o.Dir, "dir", "", "parent of the temporary data directory (default: the system's temporary directory)")
 	flag.StringVar(&o.ReplicaDir, "replica-dir", "", "parent of the replica's temporary data directory, for example on another disk (default: -dir)")
@@ -75,9 +76,9 @@ func main() {
 	flag.IntVar(&o.Keys, "keys", 1_000_000, "number of random keys")
 	flag.BoolVar(&o.Always, "always", false, "compare SET with appendfsync always on all servers")
 	flag.StringVar(&o.Against, "against", "", "server to compare with in the compare, collections, churn, messages, tls, expiry, cache, replica and snapshots modes: valkey-server or another build of cairn (default redis-server); compare and collections accept a comma-separated list; in documents mode: kvrocks and Redis 8.8, comma-separated; in search mode: Redis 8.8; in queries mode: the postgres program of an installation with pgvector; in cold mode: kvrocks (the default), another build of cairn, or none")
-	flag.StringVar(&o.Tests, "tests", "", "comma-separated redis-benchmark tests (default set,get,incr,mset; set,get for replica); for messages, some of 1,50,1000,cluster,events,idle; for expiry, cairn or the other server; for backup, some of dir,s3,archive,dump; for cold, some of fio,strings,writes,ttl,small-hashes,hashes,zsets,lists,streams; for scale, some of "+strings.Join(scale.StepNames(), ",")+"; for cache, some of "+strings.Join(cache.TestNames(), ",")+"; for documents, some of "+strings.Join(documents.TestNames(), ",")+"; for search, some of "+strings.Join(searchbench.TestNames(), ",")+"; for queries, some of "+strings.Join(searchbench.QueryTestNames(), ",")+"; for compression, values of that directive")
+	flag.StringVar(&o.Tests, "tests", "", "comma-separated redis-benchmark tests (default set,get,incr,mset; set,get for replica); for messages, some of 1,50,1000,cluster,events,idle; for expiry, cairn or the other server; for backup, some of dir,s3,archive,dump; for import, hash or json; for cold, some of fio,strings,writes,ttl,small-hashes,hashes,zsets,lists,streams; for scale, some of "+strings.Join(scale.StepNames(), ",")+"; for cache, some of "+strings.Join(cache.TestNames(), ",")+"; for documents, some of "+strings.Join(documents.TestNames(), ",")+"; for search, some of "+strings.Join(searchbench.TestNames(), ",")+"; for queries, some of "+strings.Join(searchbench.QueryTestNames(), ",")+"; for compression, values of that directive")
 	flag.StringVar(&o.Pipelines, "pipelines", "1,16", "comma-separated pipeline depths")
-	flag.IntVar(&o.Records, "records", 0, "records to load (default 21 million for cold, 10 million for documents, 1 million for search, whose memory test loads five times as many, 200,000 passages and a fifth as many images for queries, one per package for compression, 5 million for fullsync and backup, 1 million for catchup, popping and packing, 1000 and then 100,000 for churn)")
+	flag.IntVar(&o.Records, "records", 0, "records to load (default 21 million for cold, 10 million for documents and import, 1 million for search, whose memory test loads five times as many, 200,000 passages and a fifth as many images for queries, one per package for compression, 5 million for fullsync and backup, 1 million for catchup, popping and packing, 1000 and then 100,000 for churn)")
 	flag.IntVar(&o.RecordSize, "record-size", 1024, "record size in random bytes")
 	flag.StringVar(&o.BlockCache, "block-cache", "0", "Cairn's block-cache-size in the modes that load records")
 	flag.Int64Var(&o.MemoryLimit, "memory-limit", 1<<30, "cgroup memory limit in bytes, including the page cache; 0 for no cgroup")
@@ -201,6 +202,8 @@ func run(ctx context.Context, mode, binary string, o harness.Options) (err error
 		return transfer.Backup(ctx, o, binary)
 	case "snapshots":
 		return transfer.Snapshots(ctx, o, binary)
+	case "import":
+		return transfer.Import(ctx, o, binary)
 	case "profile":
 		return inmemory.Profile(ctx, o, binary, documents.ProfileCommands())
 	}

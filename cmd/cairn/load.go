@@ -203,7 +203,8 @@ func (c *loadCmd) checkSkipped(left *load.LeftOut) error {
 	if left.Skipped == 0 || c.Partial {
 		return nil
 	}
-	return fmt.Errorf("%s left out; if that is intended, pass --partial", human.Count(left.Skipped, "record is", "records are"))
+	return fmt.Errorf("%s left out (%s); if that is intended, pass --partial",
+		human.Count(left.Skipped, "record is", "records are"), strings.Join(left.Causes(), "; "))
 }
 
 // addressForm matches a port, host:port or URL.

@@ -98,19 +98,6 @@ func (b *backupBench) loadDump(ctx context.Context, file string, keys int) (took
 		return 0, 0, err
 	}
 	harness.Progress("loading the file into cairn")
-	cmd := exec.CommandContext(ctx, b.binary, "load", file, "--addr", n.Addr())
-	began := time.Now()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return 0, 0, fmt.Errorf("cairn load: %w\n%s", err, out)
-	}
-	took = time.Since(began)
-	v, err := n.Do("DBSIZE")
-	if err == nil && v.Text != fmt.Sprint(keys) {
-		err = fmt.Errorf("loaded %s of %d keys", v.Text, keys)
-	}
-	if err != nil {
-		return 0, 0, err
-	}
-	u, err := n.Usage()
-	return took, u.CPU() + cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), err
+	run, err := timeLoad(ctx, b.binary, n, keys, file)
+	return run.took, run.loaderCPU + run.nodeCPU, err
 }

@@ -97,6 +97,14 @@ func (l *LeftOut) addRemark(text string, failed bool) {
 	}
 }
 
+// Causes returns the description of each kind of item.
+func (l *LeftOut) Causes() (all []string) {
+	for _, k := range l.kinds {
+		all = append(all, k.description)
+	}
+	return all
+}
+
 // Lines returns a line for each kind of item.
 func (l *LeftOut) Lines() []string {
 	lines := slices.Clone(l.remarks)

@@ -100,6 +100,8 @@ func needsWorker(args [][]byte) bool {
 	switch string(args[0]) {
 	case "HSET", "RPUSH", "SADD", "ZADD", "PEXPIREAT":
 		return false
+	case "JSON.SET":
+		return len(args) < 3 || string(args[2]) != "$"
 	}
 	return true
 }
