@@ -22,7 +22,7 @@ func (l *Loader) DryRun(source Records, show func(read int64)) (read, failed int
 func (a *applier) check(args []string) error {
 	switch {
 	case args[0] == awaitRecord:
-		return a.endPart()
+		return a.endPart(args)
 	case args[0] == checkSizeRecord && len(args) == 3:
 		return a.checkSize(args)
 	case isBoundary(args):
