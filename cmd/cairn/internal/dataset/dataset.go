@@ -60,9 +60,15 @@ func Read(name string, source io.Reader, o Options, fn func(*Record) error) erro
 	if o.Note == nil {
 		o.Note = func(string) {}
 	}
-	in, _, err := Decompress(bufio.NewReaderSize(source, bufferSize))
+	in, compressed, err := Decompress(bufio.NewReaderSize(source, bufferSize))
 	if err != nil {
 		return err
+	}
+	if head, _ := in.Peek(8); IsParquet(head) {
+		if file, ok := source.(*io.SectionReader); ok && !compressed {
+			return readParquet(file, parquetMemory, o, fn)
+		}
+		return readParquetStream(in, o, fn)
 	}
 	in, isUnicode := textfile.DecodeUnicode(in)
 	if !isUnicode && o.Encoding != "" {
@@ -113,10 +119,4 @@ func TempFile() (*os.File, error) {
 	}
 	_ = os.Remove(f.Name())
 	return f, nil
-}
-
-// IsParquet reports whether a file that starts with head is in the Parquet format. Unlike in a
-// table whose first column is named PAR1, a field header of Thrift follows the magic.
-func IsParquet(head []byte) bool {
-	return len(head) > 4 && string(head[:4]) == "PAR1" && head[4] == 0x15
 }

@@ -86,7 +86,7 @@ func (m *Mapper) Examine(r *dataset.Record) error {
 		return nil
 	}
 	m.examined++
-	m.profile.hasCells = m.profile.hasCells || len(r.Fields) > 0 && r.Fields[0].Kind == dataset.Cell
+	m.profile.hasCells = m.profile.hasCells || slices.ContainsFunc(r.Fields, func(f dataset.Field) bool { return f.Kind == dataset.Cell })
 	key, complete, err := m.template.expand(m.buf[:0], r, m.examined)
 	m.buf = key
 	switch {

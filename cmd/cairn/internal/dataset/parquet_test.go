@@ -1,0 +1,238 @@
+package dataset
+
+import (
+	"bytes"
+	"encoding/binary"
+	stdjson "encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/cockroachdb/datadriven"
+	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/s2"
+	"github.com/parquet-go/parquet-go/deprecated"
+	"github.com/parquet-go/parquet-go/encoding/thrift"
+	"github.com/parquet-go/parquet-go/format"
+	"github.com/pierrec/lz4/v4"
+
+	"github.com/cairndb/cairn/engine/json"
+)
+
+func parquetFixture(t *testing.T, name string) []byte {
+	t.Helper()
+	p, err := os.ReadFile("testdata/parquet/" + name + ".parquet")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func sectionOf(p []byte) *io.SectionReader {
+	return io.NewSectionReader(bytes.NewReader(p), 0, int64(len(p)))
+}
+
+// parquetRows returns the texts of each row, and checks the invariants of Field.
+func parquetRows(t *testing.T, file []byte, memory int) (rows []string, err error) {
+	err = readParquet(sectionOf(file), memory, Options{Note: func(string) {}}, func(r *Record) error {
+		var texts []string
+		for _, f := range r.Fields {
+			if f.Kind == Null && f.Text != "" || f.Kind != Binary && !utf8.ValidString(f.Text) || f.Kind >= Bool && !stdjson.Valid([]byte(f.Text)) {
+				t.Fatalf("%s: invalid field %+v", r.Position, f)
+			}
+			texts = append(texts, f.Text)
+		}
+		rows = append(rows, strings.Join(texts, "|"))
+		return nil
+	})
+	return rows, err
+}
+
+func TestParquetValues(t *testing.T) {
+	kinds := []string{"null", "cell", "string", "binary", "bool", "number", "array", "object"}
+	describe := func(in io.Reader) string {
+		var b strings.Builder
+		err := Read("", in, Options{Note: func(text string) { fmt.Fprintln(&b, "note:", text) }}, func(r *Record) error {
+			fmt.Fprintln(&b, r.Position)
+			for _, f := range r.Fields {
+				fmt.Fprintf(&b, "  %s: %s %#q\n", f.Name, kinds[f.Kind], f.Text)
+			}
+			return nil
+		})
+		if err != nil {
+			fmt.Fprintln(&b, "error:", err)
+		}
+		return b.String()
+	}
+	datadriven.RunTest(t, "testdata/parquet/values", func(t *testing.T, d *datadriven.TestData) string {
+		file := parquetFixture(t, d.CmdArgs[0].Key)
+		var packed bytes.Buffer
+		w := gzip.NewWriter(&packed)
+		_, _ = w.Write(file)
+		w.Close()
+		want := describe(sectionOf(file))
+		for name, in := range map[string]io.Reader{"pipe": bytes.NewBuffer(file), "gzip": sectionOf(packed.Bytes())} {
+			if got := describe(in); got != want {
+				t.Errorf("%s: got\n%s", name, got)
+			}
+		}
+		return want
+	})
+}
+
+// Without memory, all pages and dictionaries spill.
+func TestParquetEncodings(t *testing.T) {
+	var want []string
+	for i := range int64(300) {
+		n := ""
+		if i%7 != 0 {
+			n = strconv.FormatInt(i*i*i*i*i*i*i*(i%2*2-1), 10)
+		}
+		list := strings.Repeat(fmt.Sprintf(`,"%d"`, i%5), int(i%3))
+		want = append(want, fmt.Sprintf("%s%t|[%s]", strings.Repeat(n+"|", 4), i%3 == 0, strings.TrimPrefix(list, ",")))
+	}
+	for _, memory := range []int{parquetMemory, 0} {
+		if got, err := parquetRows(t, parquetFixture(t, "encodings"), memory); err != nil || !slices.Equal(got, want) {
+			t.Errorf("memory %d: got %q, %v", memory, got, err)
+		}
+	}
+}
+
+// A page without a checksum can yield other values, but never another number of rows.
+func TestParquetBitFlips(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for name, rows := range map[string]int{"pyarrow": 3, "duckdb": 1, "encodings": 300} {
+		intact := parquetFixture(t, name)
+		for range 200 {
+			file, bit := slices.Clone(intact), random.IntN(8*len(intact))
+			file[bit/8] ^= 1 << (bit % 8)
+			if got, err := parquetRows(t, file, parquetMemory); err == nil && len(got) != rows {
+				t.Errorf("%s, bit %d: got %d rows, want %d", name, bit, len(got), rows)
+			}
+		}
+	}
+}
+
+func withFooter(pages, footer []byte) []byte {
+	size := binary.LittleEndian.AppendUint32(nil, uint32(len(footer)))
+	return slices.Concat([]byte(parquetMagic), pages, footer, size, []byte(parquetMagic))
+}
+
+func marshalThrift(t *testing.T, v any) []byte {
+	t.Helper()
+	p, err := thrift.Marshal(new(thrift.CompactProtocol), v)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func TestParquetErrors(t *testing.T) {
+	file := parquetFixture(t, "encodings")
+	end := len(file) - 8
+	start := end - int(binary.LittleEndian.Uint32(file[end:]))
+	edit := func(change func(*parquetFooter)) []byte {
+		f := readFooter(sectionOf(file))
+		change(f)
+		return withFooter(file[4:start], marshalThrift(t, f))
+	}
+	for i, test := range []struct {
+		want string
+		file []byte
+	}{
+		{"truncated", file[:5]},
+		{"truncated", file[:len(file)-1]},
+		{"checksum", slices.Concat(file[:100], []byte{^file[100]}, file[101:])},
+		{"encrypted", []byte("PARE\x30\x00\x00\x00....PARE")},
+		{"encrypted", edit(func(f *parquetFooter) { f.Encryption.Value = &format.AesGcmV1{} })},
+		{"footer is invalid", withFooter(nil, []byte("\x15\x02\x19\xfc\xff\xff\xff\xff\x07"))},
+		{"corrupt", withFooter(nil, bytes.Repeat([]byte{0x1c}, 2*maxOpenStructs))},
+		{"do not add up", edit(func(f *parquetFooter) { f.RowGroups = f.RowGroups[:1] })},
+		{"more rows", edit(func(f *parquetFooter) { f.NumRows--; f.RowGroups[0].NumRows-- })},
+		{"LZO is not supported", edit(func(f *parquetFooter) { f.RowGroups[0].Columns[2].Meta.Codec = format.LZO })},
+		{"two columns", edit(func(f *parquetFooter) { f.Schema[2].Name = f.Schema[1].Name })},
+		{"nested deeper", edit(func(f *parquetFooter) {
+			group := []format.SchemaElement{{Name: "a", NumChildren: thrift.New[int32](1)}}
+			f.Schema = slices.Insert(f.Schema, 1, slices.Repeat(group, json.MaxDepth)...)
+		})},
+	} {
+		err := Read("", sectionOf(test.file), Options{}, func(*Record) error { return nil })
+		if err == nil || !strings.Contains(err.Error(), test.want) {
+			t.Errorf("case %d: got %v, want %q", i, err, test.want)
+		}
+	}
+	if err := Read("", sectionOf(file), Options{}, func(*Record) error { return io.EOF }); !errors.Is(err, io.EOF) {
+		t.Errorf("got %v, want the callback's error", err)
+	}
+	for _, text := range []string{"PAR1", "PAR1\tb\r\n", "PARENT,id"} {
+		if IsParquet([]byte(text)) {
+			t.Errorf("%q was detected as Parquet", text)
+		}
+	}
+}
+
+// All of these schemas give their column the same levels.
+func TestParquetLegacyLists(t *testing.T) {
+	one, repeated := thrift.New[int32](1), thrift.New(format.Repeated)
+	list := format.SchemaElement{Name: "a", NumChildren: one, ConvertedType: thrift.New(deprecated.List)}
+	leaf := format.SchemaElement{Name: "n", Type: thrift.New(format.Int32)}
+	leaves := format.SchemaElement{Name: "n", Type: leaf.Type, RepetitionType: repeated}
+	group := func(name string) format.SchemaElement {
+		return format.SchemaElement{Name: name, NumChildren: one, RepetitionType: repeated}
+	}
+	const rep, def, values = "\x02\x00\x00\x00\x03\x02", "\x02\x00\x00\x00\x03\x03", "\x01\x00\x00\x00\x02\x00\x00\x00"
+	const size = int32(len(rep + def + values))
+	header := format.DataPageHeader{NumValues: 3, RepetitionLevelEncoding: format.RLE, DefinitionLevelEncoding: format.RLE}
+	page := marshalThrift(t, &format.PageHeader{UncompressedPageSize: size, CompressedPageSize: size, DataPageHeader: thrift.New(header)})
+	page = append(page, rep+def+values...)
+	chunk := format.ColumnMetaData{Type: format.Int32, NumValues: 3, TotalCompressedSize: int64(len(page)), DataPageOffset: 4}
+	for want, schemas := range map[string][][]format.SchemaElement{
+		`[1,2]`:             {{leaves}, {list, leaves}, {list, group("bag"), leaf}},
+		`[{"n":1},{"n":2}]`: {{group("a"), leaf}, {list, group("array"), leaf}, {list, group("a_tuple"), leaf}},
+	} {
+		for i, schema := range schemas {
+			footer := marshalThrift(t, &format.FileMetaData{
+				Schema:    append([]format.SchemaElement{{Name: "root", NumChildren: one}}, schema...),
+				RowGroups: []format.RowGroup{{NumRows: 2, Columns: []format.ColumnChunk{{MetaData: chunk}}}},
+			})
+			if got, err := parquetRows(t, withFooter(page, footer), 0); err != nil || !slices.Equal(got, []string{want, "[]"}) {
+				t.Errorf("schema %d of %s: got %q, %v", i, want, got, err)
+			}
+		}
+	}
+}
+
+// The content has literals, overlapping copies, and copies from beyond the buffer of streamSnappy.
+func TestParquetLargePage(t *testing.T) {
+	noise := make([]byte, 4096)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+	want := slices.Concat(noise, bytes.Repeat([]byte("abc"), maxMemoryPage/3), noise, noise[100:108])
+	block := make([]byte, lz4.CompressBlockBound(len(want)))
+	n, err := lz4.CompressBlock(want, block, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	frame := binary.BigEndian.AppendUint64(nil, uint64(len(want))<<32|uint64(n))
+	store := &pageStore{free: parquetMemory}
+	defer store.close()
+	for codec, stored := range map[format.CompressionCodec][]byte{
+		format.Snappy: s2.EncodeSnappy(nil, want), format.Lz4Raw: block[:n], format.Lz4: append(frame, block[:n]...),
+	} {
+		page := store.load(&pageBuffer{}, sectionOf(stored), codec, len(want))
+		for part := range slices.Chunk(want, 1000) {
+			if !bytes.Equal(page.take(len(part)), part) {
+				t.Fatalf("%v: wrong content %d bytes before the end", codec, page.size())
+			}
+		}
+	}
+	if store.free != parquetMemory {
+		t.Error("a large page was kept in memory")
+	}
+}
