@@ -142,3 +142,25 @@ func (b tab) receiveMessage() {
 	b.visit("cluster")
 	poll.Until(b.t, "the subscription ends", func() bool { return b.run("PUBSUB NUMPAT") == "(integer) 0\n" })
 }
+
+func (b tab) dropFile(name, content string) {
+	b.visit("import")
+	b.Eval(fmt.Sprintf(`{
+		const dataTransfer = new DataTransfer();
+		dataTransfer.items.add(new File([%q], %q));
+		document.querySelector('.drop').dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true }));
+	}`, content, name))
+}
+
+func (b tab) importFile() {
+	b.dropFile("products.csv", "id,name,price\n007,<s>lamp</s>,3\n")
+	b.shows("product:007")
+	b.fill("[aria-label='Type of price']", "skip")
+	b.shows("name: <s>lamp</s>")
+	b.fits()
+	b.click("Import …")
+	b.confirm("Import")
+	b.shows("Imported 1 key.")
+	b.expect("HLEN product:007", "(integer) 2")
+	b.run("DEL product:007")
+}

@@ -73,6 +73,7 @@ func TestBrowser(t *testing.T) {
 	b.removeShiftedRow()
 	b.selectRange()
 	b.receiveMessage()
+	b.importFile()
 
 	page.Eval(`location.hash = 'commands'`)
 	poll.Until(t, "the command line has the focus", func() bool { return page.Eval(`document.activeElement.getAttribute('role')`) == "combobox" })

@@ -62,6 +62,9 @@ type Console struct {
 	http     http.Handler
 	sessions sessions
 	jobs     jobs
+	uploads  uploads
+	// previewSem limits the concurrent previews of imports, and thus their memory.
+	previewSem chan struct{}
 	// backupSem is held while the backup storage is read.
 	backupSem     chan struct{}
 	subscriptions atomic.Int32 // open pub/sub streams
@@ -78,8 +81,13 @@ var files embed.FS
 
 // New creates a console. Call Close to stop its background work.
 func New(o Options) *Console {
-	c := &Console{Options: o, backupSem: make(chan struct{}, 1)}
-	c.sessions.start, c.sessions.busy, c.sessions.onEnd = c.watch, c.jobs.busy, c.jobs.endSession
+	c := &Console{Options: o, backupSem: make(chan struct{}, 1), previewSem: make(chan struct{}, 2)}
+	c.uploads.bySession = map[*session]*upload{}
+	c.sessions.start, c.sessions.busy = c.watch, c.jobs.busy
+	c.sessions.onEnd = func(s *session) {
+		c.jobs.endSession(s)
+		c.uploads.discard(s, "")
+	}
 	ctx, end := context.WithCancel(context.Background())
 	c.end = end
 	if c.Open {
@@ -104,35 +112,38 @@ func New(o Options) *Console {
 // endpoints returns the part of the API that requires a session.
 func (c *Console) endpoints() map[string]apiHandler {
 	return map[string]apiHandler{
-		"logout":        c.logout,
-		"state":         c.state,
-		"history":       c.history,
-		"slots":         c.slots,
-		"node":          c.node,
-		"keys":          c.keys,
-		"largest":       c.largest,
-		"value":         c.value,
-		"element":       c.element,
-		"edit":          c.edit,
-		"create":        c.create,
-		"rename":        c.rename,
-		"json/children": c.jsonChildren,
-		"json/element":  c.jsonElement,
-		"json/edit":     c.editJSON,
-		"chart":         c.chart,
-		"subscribe":     c.subscribe,
-		"publish":       c.publish,
-		"usage":         c.usage,
-		"indexes":       c.indexes,
-		"search":        c.search,
-		"backups":       c.backups,
-		"past":          c.past,
-		"settings":      c.settings,
-		"docs":          c.docs,
-		"command":       c.command,
-		"plan":          c.plan,
-		"start":         c.begin,
-		"stop":          c.cancel,
+		"logout":         c.logout,
+		"state":          c.state,
+		"history":        c.history,
+		"slots":          c.slots,
+		"node":           c.node,
+		"keys":           c.keys,
+		"largest":        c.largest,
+		"value":          c.value,
+		"element":        c.element,
+		"edit":           c.edit,
+		"create":         c.create,
+		"rename":         c.rename,
+		"json/children":  c.jsonChildren,
+		"json/element":   c.jsonElement,
+		"json/edit":      c.editJSON,
+		"chart":          c.chart,
+		"subscribe":      c.subscribe,
+		"publish":        c.publish,
+		"import/upload":  c.receiveUpload,
+		"import/discard": c.discardUpload,
+		"import/preview": c.previewImport,
+		"usage":          c.usage,
+		"indexes":        c.indexes,
+		"search":         c.search,
+		"backups":        c.backups,
+		"past":           c.past,
+		"settings":       c.settings,
+		"docs":           c.docs,
+		"command":        c.command,
+		"plan":           c.plan,
+		"start":          c.begin,
+		"stop":           c.cancel,
 	}
 }
 
@@ -142,6 +153,7 @@ func (c *Console) Close() {
 	c.background.Wait()
 	c.jobs.close()
 	c.sessions.close()
+	c.uploads.close()
 }
 
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) { c.http.ServeHTTP(w, r) }

@@ -41,6 +41,8 @@ type jobState struct {
 	Total int64    `json:"total"`
 	// Warning describes the data that the job destroys.
 	Warning string `json:"warning,omitempty"`
+	// Skipped counts the records of an import that did not become keys.
+	Skipped int64 `json:"skipped,omitempty"`
 	// File is the name of the file that the page must download once the job has started.
 	File string `json:"file,omitempty"`
 }
@@ -60,7 +62,9 @@ type job struct {
 }
 
 // onKeys reports whether the job affects only keys, and not the cluster.
-func (j *job) onKeys() bool { return j.Kind == "delete" || j.Kind == "export" || j.Kind == "restore" }
+func (j *job) onKeys() bool {
+	return slices.Contains([]string{"delete", "export", "import", "restore"}, j.Kind)
+}
 
 // jobs holds the most recent jobs. It runs at most one cluster job at a time, plus one job on keys
 // per user, so that a slow download cannot delay a failover.
@@ -221,7 +225,7 @@ func (c *Console) cancel(s *session, r *http.Request) (any, error) {
 
 // jobRequest is the page's request to plan a job.
 type jobRequest struct {
-	Kind string // rebalance, drain, failover, backup, delete, export or restore
+	Kind string // rebalance, drain, failover, backup, delete, export, import or restore
 	By   string // rebalance: keys, bytes, slots or load
 	Node string // drain, failover: its address
 	Name string // backup
@@ -231,6 +235,8 @@ type jobRequest struct {
 	Format  string // export: jsonl or csv
 	Key, At string // restore; see pastKey
 	Prefix  string // restore: prepended to the key's name
+
+	Import importRequest
 }
 
 // plan plans a job and returns its description.
@@ -252,6 +258,8 @@ func (c *Console) plan(s *session, r *http.Request) (any, error) {
 		j, err = c.planDelete(r.Context(), s, want)
 	case "export":
 		j, err = c.planExport(r.Context(), s, want)
+	case "import":
+		j, err = c.planImport(r.Context(), s, want.Import)
 	case "restore":
 		j, err = c.planRestore(r.Context(), s, want)
 	default:

@@ -30,6 +30,8 @@ type DatasetOptions struct {
 type Dataset struct {
 	// OnKey, if set, is called with the command that fills each key.
 	OnKey func(write []string)
+	// Preview limits both passes to the start of each file. Truncated is then set if there is more.
+	Preview, Truncated bool
 
 	ctx     context.Context
 	options DatasetOptions
@@ -129,13 +131,18 @@ func (d *Dataset) read(f *datasetFile, pipe io.Reader, fn func(*dataset.Record) 
 			d.left.addRemark(d.inFile(f, text), false)
 		}
 	}
+	var seen preview
 	err := dataset.Read(f.name, pipe, format, func(r *dataset.Record) error {
 		if d.ctx.Err() != nil {
 			return context.Cause(d.ctx)
 		}
+		if d.Preview && !seen.admit(r) {
+			d.Truncated = true
+			return errPreviewEnd
+		}
 		return fn(r)
 	})
-	return nameFile(f.name, err)
+	return nameFile(f.name, ignoreErr(err, errPreviewEnd))
 }
 
 // inFile adds the name of a file to a text if there are several.

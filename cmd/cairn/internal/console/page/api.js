@@ -23,10 +23,25 @@ async function request(path, options) {
 
 const send = async (path, options) => (await request(path, options)).json();
 const posting = (body) => ({ method: 'POST', headers: { 'Content-Type': 'application/json', 'X-Cairn-Token': token }, body: JSON.stringify(body ?? {}) });
-const post = (path, body) => send(path, posting(body));
 
 // api calls an API endpoint as the logged-in user.
-export const api = (name, body) => post('api/' + name, body);
+export const api = (name, body, signal) => send('api/' + name, { ...posting(body), signal });
+
+// beacon is like api, but outlives the page and ignores the result.
+export const beacon = (name, body) => fetch('api/' + name, { ...posting(body), keepalive: true }).catch(() => {});
+
+// upload sends a file, and calls progress with the bytes sent, which fetch cannot report.
+export const upload = (file, signal, progress) => new Promise((resolve, reject) => {
+  const xhr = new XMLHttpRequest();
+  xhr.open('POST', 'api/import/upload?name=' + encodeURIComponent(file.name));
+  xhr.setRequestHeader('X-Cairn-Token', token);
+  xhr.responseType = 'json';
+  xhr.upload.onprogress = (event) => progress(event.loaded);
+  xhr.onloadend = () => (xhr.status === 200 ? resolve(xhr.response)
+    : reject(new Error(xhr.response?.error ?? 'The upload failed: the file is unreadable or too large, or the console is not responding.')));
+  signal.onabort = () => xhr.abort();
+  xhr.send(file);
+});
 
 // stream calls an endpoint that responds in JSON Lines, and yields each value as it arrives.
 export async function* stream(name, body, signal) {
@@ -59,5 +74,5 @@ export async function session() {
   token = localStorage.getItem(tokenKey) ?? ''; // another tab may have logged in
   return entered(await send('api/session', { headers: { 'X-Cairn-Token': token } }));
 }
-export const login = async (user, password) => entered(await post('api/login', { user, password }));
+export const login = async (user, password) => entered(await api('login', { user, password }));
 export const logout = async () => { await api('logout'); entered({}); };

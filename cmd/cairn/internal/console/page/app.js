@@ -8,12 +8,13 @@ import * as activity from './activity.js';
 import * as backups from './backups.js';
 import * as cluster from './cluster.js';
 import * as commands from './commands.js';
+import * as importer from './import.js';
 import * as keys from './keys.js';
 import * as pubsub from './pubsub.js';
 import * as search from './search.js';
 import * as settings from './settings.js';
 
-const views = { cluster, activity, keys, search, pubsub, backups, settings, commands };
+const views = { cluster, activity, keys, import: importer, search, pubsub, backups, settings, commands };
 const every = 1000;
 
 const $ = (id) => document.getElementById(id);

@@ -2,9 +2,10 @@
 
 import { api } from './api.js';
 import { ask, el, show, submit } from './dom.js';
+import { count, many } from './format.js';
 
 const states = { running: 'Running', done: 'Done', failed: 'Failed', stopped: 'Stopped' };
-const verbs = { delete: 'Delete keys', export: 'Download', restore: 'Restore' };
+const verbs = { delete: 'Delete keys', export: 'Download', import: 'Import', restore: 'Restore' };
 const started = new Set(); // IDs of the jobs that this page has started
 const dismissed = new Set();
 
@@ -56,6 +57,7 @@ export async function planExport(pattern, db) {
 }
 
 export const planDelete = (pattern, db) => propose({ kind: 'delete', pattern, db }, 'Counting the matching keys. Nothing changes yet.');
+export const planImport = (request) => propose({ kind: 'import', import: request }, 'Checking the options. Nothing changes yet.');
 export const planRestore = (request) => propose({ kind: 'restore', ...request }, 'Reading the key from the backup. Nothing changes yet.');
 export const planDrain = (node) => propose({ kind: 'drain', by: 'keys', node });
 export const planFailover = (node) => propose({ kind: 'failover', node });
@@ -74,11 +76,13 @@ export function jobList(into, kinds, ended) {
 
 function jobCard(job) {
   return el('div', { class: 'card job' },
-    el('div', { class: 'row' }, el('span', { class: 'dot ' + ({ running: 'warn', failed: 'bad', stopped: 'off' }[job.state] ?? '') }),
+    el('div', { class: 'row' }, el('span', { class: 'dot ' + ({ running: 'warn', failed: 'bad', stopped: 'off' }[job.state] ?? (job.skipped ? 'warn' : '')) }),
       el('strong', null, job.title), el('span', { class: 'soft' }, states[job.state]),
       job.state === 'running'
         ? el('button', { class: 'tiny push', onclick: () => api('stop', { id: job.id }) }, 'Stop')
         : el('button', { class: 'tiny push', onclick: (event) => { dismissed.add(job.id); event.currentTarget.closest('.job').hidden = true; } }, 'Dismiss')),
     job.total > 0 && job.state !== 'done' && el('progress', { value: job.done, max: job.total, 'aria-label': 'Progress' }),
+    job.kind === 'import' && job.state === 'running' && el('p', { class: 'soft small' }, count(job.done), job.total ? ` of ${count(job.total)} records sent` : ' records checked'),
+    job.skipped > 0 && el('p', { class: 'pending' }, `${many(job.skipped, 'record was', 'records were')} left out.`),
     job.lines.length > 0 && el('pre', null, job.lines.join('\n')));
 }

@@ -34,8 +34,8 @@ export function open(section) {
     parts.form.elements.db.value = tree.db;
     begin();
   });
-  showJobs = jobList(parts.jobs, ['delete', 'export'], (job) => {
-    if (job.kind !== 'delete') return;
+  showJobs = jobList(parts.jobs, ['delete', 'export', 'import'], (job) => {
+    if (job.kind === 'export') return;
     closeValue(parts.value);
     tree.load(tree.db);
     begin();

@@ -1,0 +1,210 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
+	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/load"
+	"github.com/cairndb/cairn/cmd/cairn/internal/mapping"
+)
+
+// An import is "cairn load --key" on an uploaded file. The file reaches the loader only through
+// load.Dataset, so its content is always data and never runs as commands.
+
+// Limits of a preview.
+const (
+	previewKeys    = 5
+	previewColumns = 200
+)
+
+// importRequest holds the options of an import, named after the flags of cairn load.
+type importRequest struct {
+	File string // the upload's ID
+	mapping.Options
+	TTL               string
+	Separator         byte
+	Header            int
+	Encoding, Records string
+}
+
+func (req *importRequest) format() dataset.Options {
+	return dataset.Options{Separator: req.Separator, Header: max(req.Header, dataset.NoHeader), Encoding: req.Encoding, Records: req.Records}
+}
+
+// open returns the dataset of an upload, which the caller must close.
+func (req *importRequest) open(ctx context.Context, u *upload, left *load.LeftOut) (d *load.Dataset, err error) {
+	o := load.DatasetOptions{Format: req.format(), Mapping: req.Options}
+	if req.TTL != "" {
+		if o.TTL, err = load.ParseTTL(req.TTL); err != nil {
+			return nil, fmt.Errorf("--ttl %q: %w", req.TTL, err)
+		}
+	}
+	if d, err = load.NewDataset(ctx, o, left); err == nil {
+		d.Add(u.name, u.file)
+	}
+	return d, err
+}
+
+// importPreview shows what an import would write, judging by the start of the file.
+type importPreview struct {
+	Advice *mapping.Advice `json:"advice"` // nil if the file has no readable record
+	Types  []string        `json:"types"`  // to which a column can be converted
+	// Error is a problem with the file or the options. The advice helps the user to correct it.
+	Error   string       `json:"error,omitempty"`
+	First   []previewKey `json:"first"`
+	Index   string       `json:"index"` // the FT.CREATE command
+	Keys    int64        `json:"keys"`
+	Skipped int64        `json:"skipped"`
+	Partial bool         `json:"partial"` // the file has more records than were examined
+	Notes   []string     `json:"notes"`
+}
+
+type previewKey struct {
+	Word string `json:"word"`
+	// Cells holds a hash's alternating fields and values, or else the only value.
+	Cells []cell `json:"cells"`
+}
+
+// previewImport maps the first records of an upload without writing them. Without a key template,
+// it uses the suggested one.
+func (c *Console) previewImport(s *session, r *http.Request) (any, error) {
+	var req importRequest
+	if err := read(r, &req); err != nil {
+		return nil, err
+	}
+	select {
+	case c.previewSem <- struct{}{}:
+		defer func() { <-c.previewSem }()
+	case <-r.Context().Done():
+		return nil, r.Context().Err()
+	}
+	out := &importPreview{Types: mapping.Types}
+	return out, c.uploads.use(s, req.File, func(u *upload) error {
+		if err := out.read(r.Context(), u, req); err != nil {
+			out.Error = err.Error()
+		}
+		return nil
+	})
+}
+
+func (out *importPreview) read(ctx context.Context, u *upload, req importRequest) error {
+	format := req.format()
+	err := format.Validate()
+	if err != nil {
+		return err
+	}
+	if mapper, err := mapping.New(req.Options); err == nil { // open reports the error
+		format.Expected = mapper.KeyFields()
+	}
+	if out.Advice, err = mapping.Advise(u.name, io.NewSectionReader(u.file, 0, u.size), format); out.Advice == nil {
+		return err
+	}
+	out.Advice.Columns = out.Advice.Columns[:min(len(out.Advice.Columns), previewColumns)]
+	if req.Key == "" {
+		req.Key, req.Records = out.Advice.Key, cmp.Or(req.Records, out.Advice.Records)
+	}
+	var left load.LeftOut
+	d, err := req.open(ctx, u, &left)
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	d.Preview, d.OnKey = true, out.addKey
+	if err = d.Examine(func(int64) {}); err == nil {
+		err = d.Records(func([]string) error { return nil })
+	}
+	out.Keys, out.Skipped, out.Notes = left.Keys, left.Skipped, left.Lines()
+	out.Index, out.Partial = commandLine(d.Index()), d.Truncated
+	return err
+}
+
+func (out *importPreview) addKey(write []string) {
+	if len(out.First) == previewKeys {
+		return
+	}
+	key, texts := previewKey{Word: human.Word(human.Shorten(write[1], maxCell))}, write[len(write)-1:]
+	if write[0] == "HSET" {
+		texts = write[2:min(len(write), 2+2*previewColumns)]
+	}
+	for _, text := range texts {
+		key.Cells = append(key.Cells, cellOf(text, maxCell))
+	}
+	out.First = append(out.First, key)
+}
+
+func commandLine(args []string) string {
+	words := make([]string, len(args))
+	for i, arg := range args {
+		words[i] = human.Word(arg)
+	}
+	return strings.Join(words, " ")
+}
+
+func (c *Console) planImport(ctx context.Context, s *session, req importRequest) (*job, error) {
+	j := &job{run: func(ctx context.Context, j *job) error {
+		return c.uploads.use(s, req.File, func(u *upload) error { return c.runImport(ctx, j, u, req) })
+	}}
+	return j, c.uploads.use(s, req.File, func(u *upload) error {
+		d, err := req.open(ctx, u, new(load.LeftOut))
+		if err != nil {
+			return httpError{http.StatusBadRequest, err.Error()}
+		}
+		d.Close()
+		j.Title, j.Warning = "Import "+u.name, "Existing keys with the same names are replaced. This cannot be undone."
+		j.Plan = fmt.Sprintf("Size      %s\nDatabase  0\nKeys      %s\nTTL       %s\nIndex     %s",
+			human.Bytes(u.size), req.Key, cmp.Or(req.TTL, "none"), cmp.Or(req.Index, "none"))
+		return nil
+	})
+}
+
+func (c *Console) runImport(ctx context.Context, j *job, u *upload, req importRequest) error {
+	var left load.LeftOut
+	d, err := req.open(ctx, u, &left)
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	l, err := c.prepareImport(ctx, j, d)
+	if err != nil {
+		return fmt.Errorf("%w; nothing was imported", err)
+	}
+	var sent atomic.Int64
+	d.OnKey = func([]string) { sent.Add(1) }
+	left.Chunks, l.OnProblem = l.ReplacesKeys(), j.log
+	_, rejected, err := l.Load(d.Records, func(int64) { j.progress(sent.Load(), d.Size()) })
+	j.log(strings.Join(left.Lines(), "\n"))
+	switch rejected += left.Failed; {
+	case err != nil:
+		return fmt.Errorf("%w; the keys that were already imported remain", err)
+	case rejected > 0:
+		return fmt.Errorf("the import is incomplete: %s failed", human.Count(rejected, "command", "commands"))
+	}
+	j.logf("Imported %s.", human.Count(left.Keys, "key", "keys"))
+	j.all.mu.Lock()
+	defer j.all.mu.Unlock()
+	j.Skipped = left.Skipped
+	return nil
+}
+
+// prepareImport checks the whole file, connects, and creates the index.
+func (c *Console) prepareImport(ctx context.Context, j *job, d *load.Dataset) (*load.Loader, error) {
+	if err := d.Examine(func(records int64) { j.progress(records, 0) }); err != nil {
+		return nil, err
+	}
+	l, err := load.New(ctx, c.endpoint(j.session))
+	if err != nil {
+		return nil, err
+	}
+	if err := l.PrepareDataset(d, false); err != nil {
+		return nil, l.Close(err)
+	}
+	j.log(commandLine(d.Index()))
+	return l, nil
+}

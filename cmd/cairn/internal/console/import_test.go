@@ -1,0 +1,102 @@
+package console
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/testnode"
+)
+
+func (v *testClient) upload(name, content string) importRequest {
+	v.t.Helper()
+	response := v.request(http.MethodPost, "import/upload?name="+name, nil, strings.NewReader(content))
+	defer response.Body.Close()
+	var out struct{ ID, Error string }
+	if err := json.NewDecoder(response.Body).Decode(&out); err != nil || out.Error != "" {
+		v.t.Fatal(err, out.Error)
+	}
+	return importRequest{File: out.ID}
+}
+
+// imports runs an import, and checks the job's final state and output.
+func (v *testClient) imports(req importRequest, key, state, want string) (j jobState) {
+	v.t.Helper()
+	req.Key = key
+	mustPost[m](v, "start", m{"id": mustPost[jobState](v, "plan", jobRequest{Kind: "import", Import: req}).ID})
+	poll.Until(v.t, "the import ends", func() bool {
+		j = mustPost[clusterView](v, "state", m{}).Jobs[0]
+		return j.State != running
+	})
+	if j.State != state || !strings.Contains(strings.Join(j.Lines, "\n"), want) {
+		v.t.Errorf("got %s: %q; want %s: %s", j.State, j.Lines, state, want)
+	}
+	return j
+}
+
+func TestImport(t *testing.T) {
+	testnode.Parallel(t)
+	v := openConsole(t, Options{Open: true}, testnode.StartCairn(t).Addr())
+	preview := func(req importRequest) importPreview { return mustPost[importPreview](v, "import/preview", req) }
+
+	table := v.upload("products.csv", "id;name;price\n007;lamp;3\n8;old;4\n8;desk;5\n;none;6\n")
+	table.Key, table.Index, table.TTL = "p:#{di}", "products", "1h"
+	if p := preview(table); !strings.Contains(p.Error, "no column") || len(p.Advice.Columns) != 3 {
+		t.Errorf("unknown column: got %+v", p)
+	}
+	table.Key = "p:#{id}"
+	if p := preview(table); p.Keys != 2 || p.Skipped != 2 || p.Partial || p.First[0].Word != "p:007" || !strings.HasPrefix(p.Index, "FT.CREATE products") {
+		t.Errorf("got %+v", p)
+	}
+	v.expect("DBSIZE", "(integer) 0")
+	if j := v.imports(table, table.Key, done, "line 5"); j.Skipped != 2 {
+		t.Errorf("got %d skipped records", j.Skipped)
+	}
+	v.expect("FT.SEARCH products desk NOCONTENT", "1) (integer) 1\n2) \"p:8\"")
+	v.expect("PERSIST p:8", "(integer) 1")
+
+	// The preview ends before the error, but the import finds it before its first write.
+	long := v.upload("long.jsonl", strings.Repeat("{\"a\":1}\n", 100_001)+"{\"a\":}\n")
+	if p := preview(long); !p.Partial || p.Error != "" || len(p.First) != previewKeys {
+		t.Errorf("long file: got %+v", p)
+	}
+	v.imports(long, "l:#{#}", failed, "line 100002")
+	v.rejects("import/preview", table, "choose it again")
+
+	commands := v.upload("commands.txt", "FLUSHALL\nFLUSHDB\n")
+	v.rejects("plan", jobRequest{Kind: "import", Import: commands}, "--key")
+	v.imports(commands, "c:#{#}", done, "Imported 1 key")
+	v.expect("DBSIZE", "(integer) 3")
+
+	v.expect("ACL SETUSER reader on >secret %R~* +@all", "OK")
+	v.token = mustPost[sessionInfo](v, "login", Account{"reader", "secret"}).Token
+	v.rejects("import/preview", commands, "choose it again")
+	v.imports(v.upload("a.json", `[{"a":1}]`), "a:#{a}", failed, "NOPERM")
+	v.expect("DBSIZE", "(integer) 3")
+}
+
+// TestUploadSpace checks that a discarded file stays readable, and counts toward the limit, for as
+// long as it is in use.
+func TestUploadSpace(t *testing.T) {
+	testnode.Parallel(t)
+	all, s := uploads{bySession: map[*session]*upload{}}, new(session)
+	defer all.close()
+	id, err := all.add(s, "", maxUploaded)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = all.use(s, id, func(u *upload) error {
+		all.discard(s, id)
+		if _, err := all.add(new(session), "", 1); err == nil {
+			t.Error("the limit was exceeded")
+		}
+		_, err := io.ReadAll(u.file)
+		return err
+	})
+	if err != nil || all.size != 0 {
+		t.Errorf("got %v, with %d bytes still reserved", err, all.size)
+	}
+}
