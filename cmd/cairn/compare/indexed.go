@@ -9,11 +9,6 @@ import (
 
 // Time series and arrays map integers to values, so both are read in pages of ascending integers.
 
-func (p *probe) compareSeries([2]int64) *finding {
-	p.resize(0, pageElements)
-	return p.compareIndexed("sample", math.MaxInt64, sameScore)
-}
-
 func (p *probe) compareArray(length [2]int64) *finding {
 	if length[src] != length[dst] {
 		return differ(Value, "length", length[src], length[dst])
@@ -21,12 +16,12 @@ func (p *probe) compareArray(length [2]int64) *finding {
 	if _, f := p.sameReply("next index", command{"ARNEXT", p.key}); f != nil {
 		return f
 	}
-	same := func(a, b string) bool { return a == b }
+	same := func(_, a, b string) bool { return a == b }
 	return p.compareIndexed("element", math.MaxUint64-1, same)
 }
 
 // compareIndexed compares pairs of an integer from 0 to last and a value.
-func (p *probe) compareIndexed(unit string, last uint64, same func(a, b string) bool) *finding {
+func (p *probe) compareIndexed(unit string, last uint64, same func(index, a, b string) bool) *finding {
 	for n, from := 0, uint64(0); from <= last && p.wantsPage(n); n++ {
 		a, b, count, f := p.readBoth(func(count int) command {
 			return p.typ.RangeRequest(p.key, from, last, strconv.Itoa(count))
@@ -40,7 +35,7 @@ func (p *probe) compareIndexed(unit string, last uint64, same func(a, b string) 
 			if at != other {
 				return differ(Value, "next "+unit+" from "+strconv.FormatUint(from, 10), escape(at), escape(other))
 			}
-			if !same(x, y) {
+			if !same(at, x, y) {
 				return differ(Value, unit+" "+escape(at), excerpt(x), excerpt(y))
 			}
 			index, err := strconv.ParseUint(at, 10, 64)

@@ -10,22 +10,49 @@ import (
 // Compaction rules keep no running aggregate. The bucket of the newest sample is open, and all
 // earlier ones are closed. A bucket is computed from the source when it closes, and again whenever
 // it changes. Retention therefore keeps the samples of open buckets, although reads no longer
-// return them.
+// return them. See carry for the open bucket of a series that was loaded without those samples.
 
-// bucketAt returns the rule's bucket that contains the time at. It ignores samples before floor.
-func (s *Series) bucketAt(r *Rule, at, floor int64) (b chunk.Bucket, err error) {
+// bucketAt returns the rule's bucket that contains the time at. It adds the samples from floor on
+// to earlier. If exact is set, a sum is added up sample by sample instead of chunk by chunk, so
+// that it is rounded as in Redis and does not depend on the division into chunks.
+func (s *Series) bucketAt(r *Rule, at, floor int64, earlier chunk.Summary, exact bool) (b chunk.Bucket, err error) {
 	first, last := r.Span(at)
-	b.From, b.To, b.Before, b.After = first, chunk.Later(last, 1), chunk.None, chunk.None
-	if b.Summary, err = s.summarize(max(first, floor), last); err == nil && r.Aggregator == chunk.TWA {
+	b = chunk.Bucket{Summary: earlier, From: first, To: chunk.Later(last, 1), Before: chunk.None, After: chunk.None}
+	if exact && (r.Aggregator == chunk.Sum || r.Aggregator == chunk.Avg) {
+		err = s.samples(max(first, floor), last, false, func(x Sample) bool {
+			b.Add(x)
+			return true
+		})
+		return b, err
+	}
+	sum, err := s.summarize(max(first, floor), last)
+	if b.Merge(&sum); err == nil && r.Aggregator == chunk.TWA {
 		b.Before, b.After, err = s.neighbors(floor, first, last)
 	}
 	return b, err
 }
 
-// aggregateAt returns the sample that the rule produces for the bucket that contains the time at,
-// or None if the bucket has no input for the aggregator.
-func (s *Series) aggregateAt(r *Rule, at, floor int64) (Sample, error) {
-	b, err := s.bucketAt(r, at, floor)
+// openBucket is like bucketAt for a bucket that is open, or that an append has just closed.
+func (s *Series) openBucket(r *Rule, at int64, exact bool) (chunk.Bucket, error) {
+	if r.carries(at) {
+		return s.bucketAt(r, at, chunk.Later(r.carry.through, 1), r.carry.Summary, exact)
+	}
+	b, err := s.bucketAt(r, at, r.since, chunk.Summary{}, exact)
+	if err != nil || !b.Before.Exists() {
+		return b, err
+	}
+	// As in Redis, a rule does not interpolate across a bucket that has only NaN samples.
+	_, end := r.Span(b.Before.Time)
+	between, err := s.summarize(end+1, b.From-1)
+	if between.NaNs > 0 {
+		b.Before = chunk.None
+	}
+	return b, err
+}
+
+// aggregate returns the sample that the rule produces for a result of bucketAt or openBucket, or
+// None if the bucket has no input for the aggregator.
+func (r Rule) aggregate(b chunk.Bucket, err error) (Sample, error) {
 	if err != nil || !r.Aggregator.HasInput(&b.Summary) {
 		return chunk.None, err
 	}
@@ -51,14 +78,19 @@ func (s *Series) closeBuckets(previous Sample, at int64) error {
 	if len(s.links) == 0 || !previous.Exists() {
 		return nil
 	}
-	for _, r := range s.decodedLinks().Rules {
+	l := s.decodedLinks()
+	for i, r := range l.Rules {
 		if r.Start(at) == r.Start(previous.Time) {
 			continue
+		}
+		if r.carry != nil {
+			l.Rules[i].carry = nil
+			s.links = l.encode()
 		}
 		d, err := s.dest(&r)
 		x := chunk.None
 		if d != nil {
-			x, err = s.aggregateAt(&r, previous.Time, r.since)
+			x, err = r.aggregate(s.openBucket(&r, previous.Time, true))
 		}
 		if x.Exists() {
 			if err = d.store(x); err == nil {
@@ -87,6 +119,9 @@ func (s *Series) recompute(from, to, newest int64) error {
 			// As in Redis, a change makes the open bucket include samples that predate the rule.
 			open, _ = r.Span(max(s.Last().Time, 0))
 			r.since = min(r.since, open)
+			if err := s.recomputeCarry(r); err != nil {
+				return err
+			}
 		}
 		d, err := s.dest(r)
 		if d != nil {
@@ -141,7 +176,7 @@ func (s *Series) recomputeInto(d *Series, r *Rule, from, to, newest int64) error
 		if first >= open {
 			break
 		}
-		x, err := s.aggregateAt(r, first, floor)
+		x, err := r.aggregate(s.bucketAt(r, first, floor, chunk.Summary{}, true))
 		if x.Exists() {
 			err = d.store(x)
 		} else if err == nil {
@@ -195,7 +230,7 @@ func (s *Series) Latest() (Sample, error) {
 	if source == nil || !source.Last().Exists() {
 		return chunk.None, err
 	}
-	x, err := source.aggregateAt(r, source.Last().Time, r.since)
+	x, err := r.aggregate(source.openBucket(r, source.Last().Time, false))
 	if x.Time <= s.Last().Time {
 		return chunk.None, err
 	}

@@ -37,6 +37,9 @@ func (r Rule) WithSince(at int64) Rule {
 // Stored returns the encoded links, in the form that RestoreLinks accepts.
 func (l *Links) Stored() []byte { return l.encode() }
 
+// ParseLinks is the inverse of Stored. ok is false if stored is malformed.
+func ParseLinks(stored []byte) (l Links, ok bool) { return decodeLinks(stored) }
+
 // firstExported returns the earliest time that an Exporter receives.
 func (d *Definition) firstExported(newest int64) int64 {
 	if d.Options.Retention == 0 || len(d.Links.Rules) > 0 {

@@ -33,6 +33,7 @@ type Rule struct {
 	chunk.Grid
 	// since excludes the samples that predate the rule from its open bucket.
 	since int64
+	carry *carry // or nil
 }
 
 // Links holds a series' references to other series: its source and its compaction rules.
@@ -52,12 +53,20 @@ func (l *Links) encode() (stored []byte) {
 		stored = chunk.AppendBytes(nil, nil)
 	}
 	for _, r := range l.Rules {
-		stored = chunk.AppendBytes(stored, r.Dest)
-		for _, n := range [...]int64{int64(r.Aggregator), r.Duration, r.Align, r.since} {
-			stored = chunk.AppendInt(stored, n)
+		if stored = r.encode(stored); r.carry != nil {
+			r.Dest = append([]byte(carryPrefix), r.Carry()...)
+			stored = r.encode(stored)
 		}
 	}
 	return stored
+}
+
+func (r Rule) encode(dst []byte) []byte {
+	dst = chunk.AppendBytes(dst, r.Dest)
+	for _, n := range [...]int64{int64(r.Aggregator), r.Duration, r.Align, r.since} {
+		dst = chunk.AppendInt(dst, n)
+	}
+	return dst
 }
 
 // decodeLinks decodes stored links. The key names in l alias stored. If ok is false, l is empty.
@@ -71,11 +80,13 @@ func decodeLinks(stored []byte) (l Links, ok bool) {
 	}
 	for len(f.Rest) > 0 {
 		dest, aggregator := f.Bytes(), f.Int()
-		r := Rule{dest, chunk.Aggregator(aggregator), chunk.Grid{Duration: f.Int(), Align: f.Int()}, f.Int()}
+		r := Rule{dest, chunk.Aggregator(aggregator), chunk.Grid{Duration: f.Int(), Align: f.Int()}, f.Int(), nil}
 		if aggregator < int64(chunk.Min) || aggregator > int64(chunk.CountAll) || r.Duration == 0 {
 			return Links{}, false
 		}
-		l.Rules = append(l.Rules, r)
+		if !l.attachCarry(&r) {
+			l.Rules = append(l.Rules, r)
+		}
 	}
 	if f.Err != nil {
 		return Links{}, false
@@ -201,7 +212,7 @@ func (s *Series) CreateRule(dest *Series, a chunk.Aggregator, g chunk.Grid) erro
 	case len(other.Rules) > 0:
 		return ErrDestHasRules
 	}
-	own.Rules = append(own.Rules, Rule{dest.key.Name, a, g, chunk.Later(s.Last().Time, 1)})
+	own.Rules = append(own.Rules, Rule{dest.key.Name, a, g, chunk.Later(s.Last().Time, 1), nil})
 	if err := s.saveLinks(own); err != nil {
 		return err
 	}

@@ -145,6 +145,12 @@ type aggregation struct {
 	current chunk.Summary
 	// behind is the nearest non-NaN sample behind the current bucket.
 	behind Sample
+	// next is the nearest non-NaN sample ahead of the samples added so far, if nextKnown is set.
+	// A bucket that starts with NaN samples needs it if looksAhead is set. If it is unknown, the
+	// scan stops, with stalled set and resumeAt the start of that bucket.
+	next                           Sample
+	nextKnown, looksAhead, stalled bool
+	resumeAt                       int64
 	// leading is set if the empty buckets before the first selected sample are reported.
 	leading     bool
 	emptyValues int
@@ -157,7 +163,8 @@ func (s *Series) aggregate(a *aggregation) (err error) {
 		return nil
 	}
 	before, after := chunk.None, chunk.None
-	if a.Empty || slices.Contains(a.Aggregators, chunk.TWA) {
+	a.looksAhead = slices.Contains(a.Aggregators, chunk.TWA) || a.Reverse && slices.Contains(a.Aggregators, chunk.Last)
+	if a.Empty || a.looksAhead || len(a.Aggregators) > 1 && slices.Contains(a.Aggregators, chunk.Last) {
 		if before, after, err = s.neighbors(s.cutoff(), a.From, a.To); err != nil {
 			return err
 		}
@@ -170,12 +177,7 @@ func (s *Series) aggregate(a *aggregation) (err error) {
 		a.behind, ahead, near, far = after, before, far, near
 	}
 	a.start, a.leading = a.Start(near), a.behind.Exists()
-	err = s.selected(a.Query, func(c *chunk.Chunk) (used, more bool) {
-		if start := a.Start(c.First.Time); start == a.Start(c.Last.Time) {
-			return true, a.add(start, &c.Summary)
-		}
-		return false, true
-	}, a.addSamples)
+	err = s.feed(a, ahead)
 	if err == nil && !a.done {
 		if a.started {
 			a.finish(ahead)
@@ -185,6 +187,42 @@ func (s *Series) aggregate(a *aggregation) (err error) {
 		}
 	}
 	return cmp.Or(err, a.err)
+}
+
+// feed adds the selected samples to a. beyond is the nearest non-NaN sample ahead of the range.
+func (s *Series) feed(a *aggregation, beyond Sample) error {
+	for rest := *a.Query; ; {
+		err := s.selected(&rest, func(c *chunk.Chunk) (used, more bool) {
+			if start := a.Start(c.First.Time); start == a.Start(c.Last.Time) {
+				return true, a.add(start, &c.Summary)
+			}
+			return false, true
+		}, a.addSamples)
+		if err != nil || !a.stalled {
+			return err
+		}
+		if a.Reverse {
+			rest.To = min(rest.To, chunk.Later(a.resumeAt, a.Duration-1))
+		} else {
+			rest.From = max(rest.From, a.resumeAt)
+		}
+		a.next = beyond
+		skipNaNs := func(c *chunk.Chunk) (used, more bool) { return c.Summary.Values == 0, true }
+		if err := s.selected(&rest, skipNaNs, a.seekNext); err != nil {
+			return err
+		}
+		a.nextKnown, a.stalled = true, false
+	}
+}
+
+// seekNext sets a.next to the first non-NaN sample of part. It returns true if there is none.
+func (a *aggregation) seekNext(part []Sample) (more bool) {
+	return inOrder(part, a.Reverse, func(x Sample) bool {
+		if !math.IsNaN(x.Value) {
+			a.next, a.nextKnown = x, true
+		}
+		return !a.nextKnown
+	})
 }
 
 // addSamples divides ascending samples among their buckets.
@@ -210,6 +248,9 @@ func (a *aggregation) addSamples(part []Sample) bool {
 		for _, x := range run {
 			sum.Add(x)
 		}
+		if sum.Values == 0 && a.looksAhead && !a.nextKnown && a.covers(&sum) {
+			a.seekNext(part)
+		}
 		if !a.add(a.Start(run[0].Time), &sum) {
 			return false
 		}
@@ -217,15 +258,26 @@ func (a *aggregation) addSamples(part []Sample) bool {
 	return true
 }
 
+// covers reports whether the samples of a summary give their bucket a row.
+func (a *aggregation) covers(sum *chunk.Summary) bool {
+	return a.Empty || slices.ContainsFunc(a.Aggregators, func(g chunk.Aggregator) bool { return g.HasInput(sum) })
+}
+
 // add adds the summary of the next samples, which all belong to the bucket that begins at start.
 func (a *aggregation) add(start int64, sum *chunk.Summary) bool {
-	if !slices.ContainsFunc(a.Aggregators, func(g chunk.Aggregator) bool { return g.HasInput(sum) }) {
+	a.nextKnown = a.nextKnown && sum.Values == 0
+	if !a.covers(sum) {
 		return true
 	}
 	if !a.started || start != a.start {
-		// A summary of only NaN samples gets here if an aggregator counts NaNs. It ends the
-		// interpolation, because ahead is then None.
 		ahead, _ := a.ends(sum)
+		if !ahead.Exists() && a.looksAhead {
+			if !a.nextKnown {
+				a.stalled, a.resumeAt = true, start
+				return false
+			}
+			ahead = a.next
+		}
 		if a.started {
 			a.finish(ahead)
 		}

@@ -24,8 +24,9 @@ type loader struct {
 	options Options
 	labels  [][]byte
 	links   Links
+	states  []ruleState // of links.Rules
 	newest  int64
-	// integers and text are fields that skipState has read ahead.
+	// integers and text are fields that readState has read ahead.
 	integers []uint64
 	text     []byte
 }
@@ -98,21 +99,25 @@ func (l *loader) readRules() error {
 			r.Align = l.Int()
 		}
 		r.Aggregator = chunk.Aggregator(min(l.Uint(), math.MaxUint8))
-		if l.Version() >= rdbChunks && l.Int() == -1 {
-			r.since = math.MaxInt64 // no sample has arrived since the rule was created
+		state := ruleState{start: -1}
+		if l.Version() >= rdbChunks {
+			if state.start = l.Int(); state.start == -1 {
+				r.since = math.MaxInt64 // no sample has arrived since the rule was created
+			}
 		}
-		if size += len(r.Dest) + 1; size > maxLinkBytes || !l.skipState(n == 1) {
+		if size += len(r.Dest) + 1; size > maxLinkBytes || !l.readState(&state, n == 1) {
 			return types.ErrRDBFormat
 		}
-		l.links.Rules = append(l.links.Rules, r)
+		state.integers = state.integers[:max(len(state.integers)-len(l.integers), 0)]
+		l.links.Rules, l.states = append(l.links.Rules, r), append(l.states, state)
 	}
 	return l.Err()
 }
 
-// skipState skips the state of an aggregator, which is recomputed from the samples. Its fields vary
-// with the aggregator and the version, so skipState detects the end by the fields that follow: the
-// destination and duration of another rule, or the count, header and data of the chunks.
-func (l *loader) skipState(last bool) bool {
+// readState reads the state of an aggregator. Its fields vary with the aggregator and the version,
+// so readState detects the end by the fields that follow: the destination and duration of another
+// rule, or the count, header and data of the chunks.
+func (l *loader) readState(state *ruleState, last bool) bool {
 	const maxFields = 32
 	follow := 1 + compressedFields
 	if l.options.Uncompressed {
@@ -123,13 +128,13 @@ func (l *loader) skipState(last bool) bool {
 		switch l.Peek() {
 		case types.RDBInteger:
 			integers = append(integers, l.Uint())
+			state.addInteger(integers[len(integers)-1])
 		case types.RDBFloat64:
 			if last && l.Version() < rdbChunks && len(integers) >= 2 { // the first sample's value
 				l.integers = integers[len(integers)-2:]
 				return true
 			}
-			l.Float64()
-			integers = nil
+			state.floats, integers = append(state.floats, l.Float64()), nil
 		case types.RDBString:
 			text := l.str()
 			if !last && l.Peek() == types.RDBInteger {
@@ -158,6 +163,9 @@ func (l *loader) readSamples(fn func(Sample) error) (links []byte, err error) {
 		} else {
 			l.newest, err = x.Time, fn(x)
 		}
+		for i := range l.states {
+			l.states[i].addSample(x)
+		}
 		return err == nil
 	}
 	for n := l.integer(); n > 0 && err == nil && l.Err() == nil; n-- {
@@ -170,7 +178,7 @@ func (l *loader) readSamples(fn func(Sample) error) (links []byte, err error) {
 	}
 	for i := range l.links.Rules {
 		r := &l.links.Rules[i]
-		r.since = min(r.since, chunk.Later(l.newest, 1))
+		r.since, r.carry = min(r.since, chunk.Later(l.newest, 1)), l.states[i].carryFor(r, l.newest)
 	}
 	links = l.links.encode()
 	if _, ok := decodeLinks(links); !ok || len(links) > maxLinkBytes {
@@ -245,7 +253,8 @@ func decode(r types.RDBReader, t *engine.Txn, k engine.Key) error {
 }
 
 // commands emits the commands that recreate a serialized series. It sets the duplicate policy and
-// the links last, so that no sample is dropped by IGNORE or aggregated a second time.
+// the links last, so that no sample is dropped by IGNORE or aggregated a second time. The
+// retention follows the links, because open buckets may need expired samples.
 func commands(r types.RDBReader, key string, emit func(args ...string) error) error {
 	const batchArgs = 3000
 	l := loader{RDBReader: r}
@@ -256,7 +265,7 @@ func commands(r types.RDBReader, key string, emit func(args ...string) error) er
 	integer := func(n int64) string { return strconv.FormatInt(n, 10) }
 	float := func(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
 	args := []string{
-		"TS.CREATE", key, "RETENTION", integer(o.Retention), "CHUNK_SIZE", integer(o.ChunkSize), "ENCODING", o.Encoding(),
+		"TS.CREATE", key, "RETENTION", "0", "CHUNK_SIZE", integer(o.ChunkSize), "ENCODING", o.Encoding(),
 		"DUPLICATE_POLICY", Block.String(), "IGNORE", integer(o.IgnoreTime), float(o.IgnoreValue), "LABELS",
 	}
 	for _, p := range l.labels {
@@ -287,5 +296,5 @@ func commands(r types.RDBReader, key string, emit func(args ...string) error) er
 	if err != nil {
 		return err
 	}
-	return emit("TS.ALTER", key, "DUPLICATE_POLICY", o.Policy.String())
+	return emit("TS.ALTER", key, "DUPLICATE_POLICY", o.Policy.String(), "RETENTION", integer(o.Retention))
 }

@@ -15,7 +15,7 @@ import (
 //	              [3] duplicate policy, [2] has source, source if so, [8] ignored time and value,
 //	              labels {name, value}, rules {rule}, chunks {chunk}
 //	rule          destination, duration, [6] align, aggregator, start of the open bucket or -1,
-//	              the aggregator's state
+//	              [9] whether the bucket has input, the aggregator's state
 //	compressed    size, count, bits, first value, first time, last time, interval, last value,
 //	              leading, trailing, stream
 //	uncompressed  first time, count, size, {time(8) value(8)}, little endian
@@ -100,7 +100,7 @@ func (s *Series) writeRule(w types.RDBWriter, r *Rule) (err error) {
 	var b chunk.Bucket
 	start := int64(-1)
 	if last := s.Last(); last.Time >= r.since {
-		if b, err = s.bucketAt(r, last.Time, r.since); err != nil {
+		if b, err = s.openBucket(r, last.Time, true); err != nil {
 			return err
 		}
 		start = b.From
@@ -118,9 +118,13 @@ func (s *Series) writeRule(w types.RDBWriter, r *Rule) (err error) {
 		w.Float64(b.Max)
 		w.Float64(b.Min)
 	case chunk.Avg:
+		overflowed := math.IsInf(b.Sum, 0)
+		if overflowed {
+			b.Sum = chunk.Avg.Of(&b)
+		}
 		w.Float64(b.Sum)
 		w.Float64(float64(b.Values))
-		writeBool(w, false) // the sum has not overflowed
+		writeBool(w, overflowed)
 	case chunk.First:
 		w.Float64(b.First.Value)
 		writeBool(w, b.Values == 0)

@@ -9,7 +9,7 @@
 //	                 [fingerprint of the labels(8)] chunks(n) links(s) tail
 //	flags            bits 0-2: duplicate policy; 8: uncompressed; 16: has IGNORE; 32: has labels
 //	links            empty, or source(s) {destination(s) aggregator(n) duration(n) align(n)
-//	                 since(n)}; source is empty, or a zero byte and the name
+//	                 since(n)}; source is empty, or a zero byte and the name; see also carry
 //	c first time(8)  a chunk
 //	l                {name(s) value(s)}
 //

@@ -75,7 +75,7 @@ func TestConformance(t *testing.T) {
 
 func TestStoredForm(t *testing.T) {
 	t.Parallel()
-	l := Links{Rules: []Rule{{[]byte("d"), chunk.Avg, chunk.Grid{Duration: 10, Align: 3}, 7}}}
+	l := Links{Rules: []Rule{{[]byte("d"), chunk.Avg, chunk.Grid{Duration: 10, Align: 3}, 7, nil}}}
 	s := state{options: Options{5, 48, true, KeepSum, 2, 1}, labeled: true, fingerprint: fingerprintOf(nil), chunks: 1, links: l.encode()}
 	s.tail.Append(Sample{Time: 9, Value: 2})
 	const want = "3e0530" + "023ff0000000000000" + "cbf29ce484222325" + "01" + "07000164040a0307" +

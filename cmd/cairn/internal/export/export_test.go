@@ -286,7 +286,8 @@ func TestLargeSeries(t *testing.T) {
 	samples := soak.Size(5, 25) * pageElements
 	node := testnode.StartCairn(t)
 	var in strings.Builder
-	in.WriteString("TS.CREATE k:s LABELS a b\nTS.CREATE k:sums\nTS.CREATERULE k:s k:sums AGGREGATION sum 7\nTS.MADD")
+	// The first samples of the open bucket have expired.
+	fmt.Fprintf(&in, "TS.CREATE k:s RETENTION %d LABELS a b\nTS.CREATE k:sums\nTS.CREATERULE k:s k:sums AGGREGATION count %d\nTS.MADD", 3*samples-30, 3*samples)
 	for i := range samples {
 		fmt.Fprintf(&in, " k:s %d %d.1", 3*i, i)
 	}

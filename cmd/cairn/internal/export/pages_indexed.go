@@ -30,7 +30,7 @@ func (v *liveValue) array(ctx context.Context) error {
 // series reads the samples up to the one that was last when the read started, so that clients may
 // append to it.
 func (v *liveValue) series(ctx context.Context) error {
-	info, err := v.do(ctx, v.typ.Info, v.key)
+	info, err := v.do(ctx, v.typ.Info, v.key, "CAIRN.LINKS")
 	if err != nil {
 		return err
 	}
@@ -70,6 +70,12 @@ func seriesSettings(info wire.Value) (s *record.Series, err error) {
 	}
 	if source := info.Field("sourceKey"); !source.Null {
 		s.Links.Source = append([]byte{}, source.Text...)
+	}
+	if stored := info.Field("links").Text; stored != "" { // absent in earlier releases
+		ok := false
+		if s.Links, ok = series.ParseLinks([]byte(stored)); !ok {
+			return nil, errReply
+		}
 	}
 	s.IgnoreValue, err = strconv.ParseFloat(info.Field("ignoreMaxValDiff").Text, 64)
 	return s, err

@@ -33,12 +33,12 @@ const (
 
 // renameState is the part of a replacement that is needed only without replaceCommand.
 type renameState struct {
-	staged  string   // the name of the staging key
-	started bool     // a part has been sent
-	node    string   // the node that has answered the commands so far
-	expire  []string // the command for step 2
-	final   []string // the command for step 4
-	expired bool     // the value's own expiry has deleted the staging key
+	staged  string     // the name of the staging key
+	started bool       // a part has been sent
+	node    string     // the node that has answered the commands so far
+	expire  []string   // the command for step 2
+	final   [][]string // the commands for step 4
+	expired bool       // the value's own expiry has deleted the staging key
 
 	inPlace     bool // the target denies staging
 	overwritten bool // writes to the key itself have been sent
@@ -98,14 +98,18 @@ func (l *Loader) fill(r *replacement) {
 		l.step(r, "PEXPIRE", r.staged, ttl)
 	}
 	for _, args := range r.part {
-		switch name := strings.ToUpper(args[0]); name {
+		name := strings.ToUpper(args[0])
+		// Without the rules, a retention would delete the samples that their open buckets need.
+		if name == "CAIRN.TSLINK" || name == "TS.ALTER" && r.final != nil {
+			r.final = append(r.final, args)
+			continue
+		}
+		switch name {
 		case "EXPIRE", "PEXPIRE", "EXPIREAT", "PEXPIREAT":
 			r.expire = append([]string{name, r.staged}, args[2:]...)
-		case "CAIRN.TSLINK":
-			r.final = args
 		case "HPEXPIREAT", "SPEXPIREAT":
 			if r.final == nil && expiryOf(name, args) < time.Now().Add(time.Minute).UnixMilli() {
-				r.final = args
+				r.final = [][]string{args}
 				continue
 			}
 			fallthrough
@@ -194,7 +198,9 @@ func (l *Loader) rename(r *replacement) {
 func (l *Loader) afterRename(r *replacement) {
 	if r.expired {
 		l.step(r, "DEL", r.key)
-	} else if r.final != nil {
-		l.step(r, r.final...)
+		return
+	}
+	for _, args := range r.final {
+		l.step(r, args...)
 	}
 }

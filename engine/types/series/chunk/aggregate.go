@@ -131,6 +131,14 @@ func (b *Bucket) timeWeighted() float64 {
 	return (trapezoid(start, b.First) + b.area + trapezoid(b.Last, end)) / float64(end.Time-start.Time)
 }
 
+// Extended returns a summary that has the bucket's time-weighted average without needing Before.
+func (b *Bucket) Extended() Summary {
+	if b.Values == 0 || !b.Before.Exists() {
+		return b.Summary
+	}
+	return SummaryOfArea(b.Values, b.From, b.Last, trapezoid(interpolate(b.Before, b.First, b.From), b.First)+b.area)
+}
+
 func interpolate(a, b Sample, at int64) Sample {
 	return Sample{at, a.Value + (b.Value-a.Value)*float64(at-a.Time)/float64(b.Time-a.Time)}
 }

@@ -28,20 +28,12 @@ func (c *Chunk) Full() bool { return len(c.Data) >= maxBytes || c.Count >= maxSa
 //
 //	values(n) first time(n) first value(8) last time(n) last value(8)
 //	min(8) max(8) sum(8) deviations(8) squares(8) area(8) run
-func (c *Chunk) Encode(dst []byte) []byte {
-	s := &c.Summary
-	dst = appendSample(appendSample(AppendInt(dst, s.Values), s.First), s.Last)
-	for _, v := range [...]float64{s.Min, s.Max, s.Sum, s.deviations, s.squares, s.area} {
-		dst = AppendFloat(dst, v)
-	}
-	return c.Run.Encode(dst)
-}
+func (c *Chunk) Encode(dst []byte) []byte { return c.Run.Encode(c.Summary.Encode(dst)) }
 
 // Decode reads the stored form. c.Data aliases stored. The stream is not checked.
 func (c *Chunk) Decode(stored []byte) error {
 	f, s := Fields{Rest: stored}, &c.Summary
-	s.Values, s.First, s.Last = f.Int(), f.sample(), f.sample()
-	s.Min, s.Max, s.Sum, s.deviations, s.squares, s.area = f.Float(), f.Float(), f.Float(), f.Float(), f.Float(), f.Float()
+	s.Decode(&f)
 	err := c.Run.Decode(&f)
 	if s.NaNs = int64(c.Count) - s.Values; err != nil || c.Count == 0 || s.NaNs < 0 {
 		return ErrMalformed
@@ -60,6 +52,34 @@ type Summary struct {
 	deviations, squares float64
 	// area is the integral of the linear interpolation from First to Last.
 	area float64
+}
+
+// SummaryOfSums returns a summary for the average and the variance of n values, given their sum and
+// the sum of their squares.
+func SummaryOfSums(n int64, sum, squares float64) Summary {
+	mean := sum / float64(n)
+	return Summary{Values: n, First: Sample{Value: mean}, Sum: sum, squares: max(squares-sum*mean, 0)}
+}
+
+// SummaryOfArea returns a summary for the time-weighted average of n values, given their integral
+// from a time to the last sample.
+func SummaryOfArea(n, from int64, last Sample, area float64) Summary {
+	return Summary{Values: n, First: Sample{Time: from}, Last: last, area: area}
+}
+
+// Encode appends all fields except NaNs; see Chunk.Encode.
+func (s *Summary) Encode(dst []byte) []byte {
+	dst = appendSample(appendSample(AppendInt(dst, s.Values), s.First), s.Last)
+	for _, v := range [...]float64{s.Min, s.Max, s.Sum, s.deviations, s.squares, s.area} {
+		dst = AppendFloat(dst, v)
+	}
+	return dst
+}
+
+// Decode reads the fields that Encode writes.
+func (s *Summary) Decode(f *Fields) {
+	s.Values, s.First, s.Last = f.Int(), f.sample(), f.sample()
+	s.Min, s.Max, s.Sum, s.deviations, s.squares, s.area = f.Float(), f.Float(), f.Float(), f.Float(), f.Float(), f.Float()
 }
 
 // Add adds a later sample.

@@ -34,7 +34,17 @@ func info(c *command.Ctx) {
 	if debug {
 		fields += 2
 	}
-	w.Map(fields)
+	// An export needs the open buckets as of lastTimestamp. Earlier releases ignore the option.
+	if len(c.Args) == 3 && c.ArgIs(2, "cairn.links") {
+		stored, err := s.PortableLinks()
+		if failed(c, err) {
+			return
+		}
+		w.Map(fields + 1)
+		field(w, "links").Bulk(stored)
+	} else {
+		w.Map(fields)
+	}
 	field(w, "totalSamples").Int(stats.Samples)
 	field(w, "memoryUsage").Int(stats.Bytes)
 	field(w, "firstTimestamp").Int(stats.FirstTime)

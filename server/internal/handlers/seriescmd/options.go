@@ -45,39 +45,76 @@ func defaults(c *command.Ctx) series.Options {
 }
 
 // parseOptions applies the options in w to base.
-func parseOptions(w words, base series.Options) (r request, err error) {
+//
+// Client libraries also send options after LABELS. As in Redis, these take effect and are stored as
+// labels too. An option before LABELS takes precedence, so that any labels can be copied.
+func parseOptions(c *command.Ctx, w words, base series.Options) (r request, err error) {
 	r.Options = base
-	for len(w) > 0 && err == nil {
-		ok := false
-		switch w.keyword() {
-		case "retention":
-			if r.Retention, ok = parseNatural(w.next()); !ok {
-				err = errRetention
-			}
-		case "chunk_size":
-			if r.ChunkSize, ok = types.ParseInt(w.next()); !ok {
-				err = errChunkSize
-			} else if !series.ValidChunkSize(r.ChunkSize) {
-				err = errChunkRange
-			}
-		case "encoding":
-			name := w.keyword()
-			if r.Uncompressed = name == "uncompressed"; name != r.Encoding() {
-				err = errEncoding
-			}
-		case "uncompressed":
-			r.Uncompressed = true
-		case "compressed":
-			r.Uncompressed = false
-		case "duplicate_policy":
-			r.Policy, err = parsePolicy(&w)
-		case "ignore":
-			err = r.parseIgnore(&w)
-		case "labels":
-			err = r.parseLabels(&w)
+	options, labels, hasLabels := w.cutLabels()
+	for i := len(labels) - 1; i >= 0; i-- { // the first occurrence takes precedence
+		if with, rest := r, labels[i:]; isLateOption(labels[i]) && with.parseOption(&rest) == nil {
+			r = with
 		}
 	}
+	for len(options) > 0 && err == nil {
+		err = r.parseOption(&options)
+	}
+	if hasLabels && err == nil {
+		err = r.parseLabels(labels, c.ImportSource())
+	}
 	return r, err
+}
+
+// cutLabels returns the words before and after LABELS.
+func (w *words) cutLabels() (before, after words, found bool) {
+	for i, p := range *w {
+		if command.EqualFold(p, "labels") {
+			return (*w)[:i], (*w)[i+1:], true
+		}
+	}
+	return *w, nil, false
+}
+
+// isLateOption reports whether a word after LABELS names an option. Names that are also plausible
+// labels must be in upper case, so that the label "retention 30" does not discard samples.
+func isLateOption(p []byte) bool {
+	switch string(p) {
+	case "RETENTION", "ENCODING", "UNCOMPRESSED", "TIMESTAMP":
+		return true
+	}
+	return command.EqualFold(p, "ignore") || command.EqualFold(p, "on_duplicate") ||
+		command.EqualFold(p, "duplicate_policy") || command.EqualFold(p, "chunk_size")
+}
+
+// parseOption consumes one option or unknown word.
+func (r *request) parseOption(w *words) (err error) {
+	ok := false
+	switch w.keyword() {
+	case "retention":
+		if r.Retention, ok = parseNatural(w.next()); !ok {
+			err = errRetention
+		}
+	case "chunk_size":
+		if r.ChunkSize, ok = types.ParseInt(w.next()); !ok {
+			err = errChunkSize
+		} else if !series.ValidChunkSize(r.ChunkSize) {
+			err = errChunkRange
+		}
+	case "encoding":
+		name := w.keyword()
+		if r.Uncompressed = name == "uncompressed"; name != r.Encoding() {
+			err = errEncoding
+		}
+	case "uncompressed":
+		r.Uncompressed = true
+	case "compressed":
+		r.Uncompressed = false
+	case "duplicate_policy":
+		r.Policy, err = parsePolicy(w)
+	case "ignore":
+		err = r.parseIgnore(w)
+	}
+	return err
 }
 
 func parsePolicy(w *words) (series.Policy, error) {
@@ -103,14 +140,17 @@ func (r *request) parseIgnore(w *words) error {
 	return nil
 }
 
-// parseLabels consumes the remaining words as label-value pairs, except for a final IGNORE option,
-// which several client libraries send after the labels.
-func (r *request) parseLabels(w *words) error {
+// parseLabels parses label-value pairs. A final IGNORE option is stored as a label only in an
+// import, whose result must equal that of Redis.
+func (r *request) parseLabels(all words, importing bool) error {
 	const ignoreWords = 3
-	all, n := *w, len(*w)/2*2
-	*w = nil
-	if at := len(all) - ignoreWords; at >= 0 && at%2 == 0 && command.EqualFold(all[at], "ignore") {
-		n, *w = at, all[at:]
+	n := len(all) / 2 * 2
+	if at := len(all) - ignoreWords; !importing && at >= 0 && at%2 == 0 && command.EqualFold(all[at], "ignore") {
+		limits := all[at+1:]
+		if err := r.parseIgnore(&limits); err != nil {
+			return err
+		}
+		n = at
 	}
 	r.labels, r.hasLabels = all[:n], true
 	for i := 0; i < n; i += 2 {
@@ -121,15 +161,25 @@ func (r *request) parseLabels(w *words) error {
 	return nil
 }
 
-// find returns the words after keyword. It searches only the words before LABELS.
-func find(w words, keyword string) (rest words, found bool) {
+// find returns the words after an option that has one argument. After LABELS, it is an option only
+// if that argument is valid.
+func find(w words, keyword string, valid func([]byte) bool) (rest words, found bool) {
+	late := false
 	for i, p := range w {
-		if command.EqualFold(p, "labels") {
-			break
-		}
-		if command.EqualFold(p, keyword) {
+		if command.EqualFold(p, keyword) && (!late || isLateOption(p) && i+1 < len(w) && valid(w[i+1])) {
 			return w[i+1:], true
 		}
+		late = late || command.EqualFold(p, "labels")
 	}
 	return nil, false
+}
+
+func isPolicy(p []byte) bool {
+	_, err := parsePolicy(&words{p})
+	return err == nil
+}
+
+func isTime(p []byte) bool {
+	_, err := parseTime(p, 0)
+	return err == nil
 }

@@ -4,6 +4,7 @@ package seriescmd
 import (
 	"errors"
 	"math"
+	"strconv"
 
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/engine/types/series"
@@ -156,9 +157,18 @@ func writeRow(w *resp.Writer, at int64, values ...float64) {
 			w.Simple("NaN")
 		default:
 			var text [32]byte
-			w.Simple(string(resp.AppendDouble(text[:0], v)))
+			w.Simple(string(appendValue(text[:0], v)))
 		}
 	}
+}
+
+// appendValue appends the RESP2 text of a value. Unlike a score, a large value with many decimal
+// places has no exponent.
+func appendValue(dst []byte, v float64) []byte {
+	if math.Abs(v) > 1 && v != math.Trunc(v) {
+		return strconv.AppendFloat(dst, v, 'f', -1, 64)
+	}
+	return resp.AppendDouble(dst, v)
 }
 
 // failReply replaces the reply that starts at Buf[begin] with an error, unless part of it has been

@@ -13,7 +13,7 @@ import (
 
 // newSeries returns an unsaved series for args[1], with the options in w.
 func newSeries(c *command.Ctx, w words) (*series.Series, error) {
-	r, err := parseOptions(w, defaults(c))
+	r, err := parseOptions(c, w, defaults(c))
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func alter(c *command.Ctx) {
 	if failed(c, err) {
 		return
 	}
-	r, err := parseOptions(c.Args[2:], s.Options())
+	r, err := parseOptions(c, c.Args[2:], s.Options())
 	if r.Uncompressed = s.Options().Uncompressed; err == nil {
 		err = s.SetOptions(r.Options)
 	}
@@ -118,7 +118,7 @@ func replyTime(c *command.Ctx, at int64, err error) {
 func add(c *command.Ctx) {
 	x, err := parseSample(c, 1)
 	var policy series.Policy
-	if w, found := find(c.Args[4:], "on_duplicate"); found && err == nil {
+	if w, found := find(c.Args[4:], "on_duplicate", isPolicy); found && err == nil {
 		policy, err = parsePolicy(&w)
 	}
 	var s *series.Series
@@ -161,7 +161,7 @@ func madd(c *command.Ctx) {
 }
 
 func incrementTime(args [][]byte, now int64) (int64, error) {
-	if w, found := find(args[3:], "timestamp"); found {
+	if w, found := find(args[3:], "timestamp", isTime); found {
 		return parseTime(w.next(), now)
 	}
 	return now, nil

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"encoding/hex"
 	"fmt"
 	"math"
 	"strconv"
@@ -86,6 +87,9 @@ func (s *Series) appendJSON(dst []byte) []byte {
 func appendRule(dst []byte, r series.Rule) []byte {
 	dst = appendBytes(append(dst, `{"destination":`...), string(r.Dest))
 	dst = appendString(append(dst, `,"aggregator":`...), strings.ToLower(r.Aggregator.String()))
+	if carry := r.Carry(); carry != nil {
+		dst = fmt.Appendf(dst, `,"open_bucket":"%x"`, carry)
+	}
 	return fmt.Appendf(dst, `,"bucket":%d,"alignment":%d,"since":%d}`, r.Duration, r.Align, r.Since())
 }
 
@@ -97,7 +101,11 @@ func (s *Series) String() string { return string(s.appendJSON(nil)) }
 // that were stored before it was set, and the rules would aggregate the samples again.
 func (s *Series) Commands(key string) (create []string, after [][]string) {
 	itoa := func(n int64) string { return strconv.FormatInt(n, 10) }
-	create = []string{"TS.CREATE", key, "RETENTION", itoa(s.Retention), "IGNORE", "0", "0"}
+	retention := s.Retention
+	if len(s.Links.Rules) > 0 { // open buckets may need expired samples
+		retention = 0
+	}
+	create = []string{"TS.CREATE", key, "RETENTION", itoa(retention), "IGNORE", "0", "0"}
 	if s.ChunkSize != 0 {
 		create = append(create, "CHUNK_SIZE", itoa(s.ChunkSize))
 	}
@@ -115,6 +123,9 @@ func (s *Series) Commands(key string) (create []string, after [][]string) {
 	}
 	if links := s.Links.Stored(); len(links) > 0 {
 		after = append(after, []string{"CAIRN.TSLINK", key, string(links)})
+	}
+	if retention != s.Retention {
+		after = append(after, []string{"TS.ALTER", key, "RETENTION", itoa(s.Retention)})
 	}
 	return create, after
 }
@@ -194,13 +205,17 @@ func (d *decoder) settings(s *Series, n *node) {
 		s.Links.Source = append([]byte{}, d.bytes(o.get("source"))...)
 	}
 	for _, item := range d.optional(o.get("rules")) {
-		r := d.object(&item, "destination", "aggregator", "bucket", "alignment", "since")
+		r := d.object(&item, "destination", "aggregator", "bucket", "alignment", "since", "open_bucket")
 		aggregator, ok := chunk.ParseAggregator(r.get("aggregator").text)
 		if !ok {
 			d.expected(r.get("aggregator"), `an aggregator such as "avg"`)
 		}
 		rule := series.Rule{Dest: []byte(d.bytes(r.get("destination"))), Aggregator: aggregator}
 		rule.Duration, rule.Align = number(r, "bucket"), number(r, "alignment")
+		carry, err := hex.DecodeString(r.get("open_bucket").text)
+		if rule, ok = rule.WithCarry(carry); !ok || err != nil {
+			d.expected(r.get("open_bucket"), "the text that the export wrote")
+		}
 		s.Links.Rules = append(s.Links.Rules, rule.WithSince(number(r, "since")))
 	}
 }
