@@ -45,6 +45,8 @@ type applier struct {
 	shard *wire.Shard
 	// refetcher is set for a running source.
 	refetcher *refetcher
+	// series is set for a running source.
+	series *seriesReader
 
 	replay
 	value   *replacement // the key that is being replaced, or nil
@@ -195,6 +197,9 @@ func (a *applier) write(name string, args []string) error {
 	}
 	if a.shard != nil && len(args) > 1 && firstKeyOnly(name) && !a.shard.Has(slotOf(args[1])) {
 		return errSlotsMoved
+	}
+	if args = a.series.filter(a.db, name, args); args == nil {
+		return nil
 	}
 	if a.refetcher != nil && a.value == nil {
 		if names := a.refetcher.affected(name, args); names != nil {

@@ -59,6 +59,9 @@ func (r *commandReader) each(yield func([]string) error) error {
 		if r.left != nil && r.left.replay && strings.EqualFold(args[0], "FUNCTION") {
 			args = idempotentFunction(args)
 		}
+		if r.sawRESP && usesClock(args) {
+			r.left.addRemark(clockWarning, false)
+		}
 		if err := yield(args); err != nil {
 			return err
 		}

@@ -210,8 +210,13 @@ var backgroundCommands = []string{"PING", "ping", "PUBLISH", "SELECT", "MULTI", 
 // stream applies the commands after a snapshot.
 func (f *follower) stream(a *applier, c *sourceCopy, in *bufio.Reader) error {
 	commands := &commandReader{name: "the source", in: in, sawRESP: true}
+	a.series = newSeriesReader(f.session.Source, func() string { return f.link.state().addr })
+	defer a.series.pool.Close()
 	for sinceUpdate := offsetUpdateInterval; ; sinceUpdate++ {
-		if (in.Buffered() == 0 || sinceUpdate >= offsetUpdateInterval) && !a.multi {
+		if (in.Buffered() == 0 || sinceUpdate >= offsetUpdateInterval && !a.series.postpones()) && !a.multi {
+			if err := a.series.refresh(a); err != nil {
+				return err
+			}
 			at := c.from + commands.offset
 			if err := a.l.afterReplies(func() { f.link.reached(c, at) }); err != nil {
 				return err

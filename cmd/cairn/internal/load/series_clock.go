@@ -1,0 +1,229 @@
+package load
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/engine/wake"
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// Redis releases from before July 2026 replicate TS.INCRBY and TS.DECRBY without the time that they
+// took from their clock, and early time series modules do the same for TS.ADD and TS.MADD. Such a
+// command cannot be replayed, so a live migration rereads the series from the source, together with
+// the series that its rules link it to.
+//
+// The value that is read may include writes that the stream has yet to deliver. Later commands for
+// the key are therefore not executed either, and only mark it as stale. The applied offset does not
+// advance while a key is stale, so the copy is exact at the cutover.
+
+const (
+	// After a round of reads, the next one waits rereadPauseFactor times as long as the round took,
+	// up to maxRereadPause. This limits the load on the source.
+	rereadPauseFactor = 4
+	maxRereadPause    = 2 * time.Second
+
+	clockWarning = "warning: the file has time series commands without a timestamp; as in Redis, their samples get the time " +
+		"of the load. To keep the original times, load a snapshot or use --follow"
+)
+
+// usesClock reports whether a command adds a sample at the time of the server that executes it.
+func usesClock(args []string) bool {
+	if len(args) < 3 || len(args[0]) < 3 || args[0][2] != '.' {
+		return false
+	}
+	switch strings.ToUpper(args[0]) {
+	case "TS.ADD":
+		return args[2] == "*"
+	case "TS.MADD":
+		for i := 2; i < len(args); i += 3 {
+			if args[i] == "*" {
+				return true
+			}
+		}
+	case "TS.INCRBY", "TS.DECRBY":
+		// Whether TIMESTAMP is an option after LABELS depends on the release.
+		for i := 3; i+1 < len(args) && !strings.EqualFold(args[i], "LABELS"); i++ {
+			if strings.EqualFold(args[i], "TIMESTAMP") {
+				return args[i+1] == "*"
+			}
+		}
+		return true
+	}
+	return false
+}
+
+type staleKey struct {
+	db   int
+	name string
+}
+
+// seriesReader rereads keys from the node whose stream is being applied.
+type seriesReader struct {
+	source wire.Endpoint
+	addr   func() string
+	pool   remote.Pool
+
+	ahead  map[string]bool // the names whose copies may be newer than the stream, in any database
+	stale  []staleKey
+	queued map[staleKey]bool // the elements of stale
+	due    time.Time         // of the next round
+}
+
+func newSeriesReader(source wire.Endpoint, addr func() string) *seriesReader {
+	return &seriesReader{source: source, addr: addr, ahead: map[string]bool{}, queued: map[staleKey]bool{}}
+}
+
+func (r *seriesReader) mark(db int, name string) {
+	if !r.queued[staleKey{db, name}] {
+		k := staleKey{db, strings.Clone(name)}
+		r.stale, r.queued[k], r.ahead[k.name] = append(r.stale, k), true, true
+	}
+}
+
+// filter marks the keys of a command that must be reread, and returns the part of the command that
+// can be executed, or nil.
+func (r *seriesReader) filter(db int, name string, args []string) []string {
+	if r == nil || len(r.ahead) == 0 && !usesClock(args) {
+		return args
+	}
+	switch name {
+	case "TS.MADD":
+		return r.filterItems(db, args, 3)
+	case "DEL", "UNLINK":
+		return r.filterItems(db, args, 1)
+	case "SWAPDB":
+		for _, index := range args[1:] {
+			swapped, _ := strconv.Atoi(index) // the source has accepted it
+			for key := range r.ahead {
+				r.mark(swapped, key)
+			}
+		}
+	}
+	idx := keysOf(args)
+	if !usesClock(args) && !slices.ContainsFunc(idx, func(i int) bool { return r.ahead[args[i]] }) {
+		return args
+	}
+	for _, i := range idx {
+		r.mark(db, args[i])
+	}
+	if other, ok := targetDB(args); ok {
+		r.mark(other, args[idx[len(idx)-1]])
+	}
+	return nil
+}
+
+// filterItems is filter for a command that consists of independent items, each led by its key.
+func (r *seriesReader) filterItems(db int, args []string, width int) []string {
+	rest := []string{args[0]}
+	for item := range slices.Chunk(args[1:], width) {
+		if r.ahead[item[0]] || len(item) > 1 && item[1] == "*" {
+			r.mark(db, item[0])
+		} else {
+			rest = append(rest, item...)
+		}
+	}
+	if len(rest) == 1 {
+		return nil
+	}
+	return rest
+}
+
+// postpones reports whether stale keys are waiting for the next round.
+func (r *seriesReader) postpones() bool { return len(r.stale) > 0 && time.Now().Before(r.due) }
+
+// refresh waits for the next round, and copies the stale keys.
+func (r *seriesReader) refresh(a *applier) error {
+	if len(r.stale) == 0 {
+		return nil
+	}
+	if err := wake.Sleep(a.l.ctx, time.Until(r.due)); err != nil {
+		return err
+	}
+	start, selected := time.Now(), a.db
+	defer func() { a.db = selected }()
+	for i := 0; i < len(r.stale); i++ { // copyKey appends the linked keys
+		a.db = r.stale[i].db
+		if err := r.copyKey(a, r.stale[i]); err != nil {
+			return err
+		}
+	}
+	clear(r.queued)
+	r.stale, r.due = nil, time.Now().Add(min(rereadPauseFactor*time.Since(start), maxRereadPause))
+	return nil
+}
+
+func (r *seriesReader) copyKey(a *applier, k staleKey) error {
+	if err := a.l.checkDatabase(a.l.ctx, k.db); err != nil {
+		return err
+	}
+	// A skipped command may have written through a rule that the source no longer has.
+	info, err := a.l.call(k.db, slotOf(k.name), "TS.INFO", k.name)
+	if err != nil {
+		return err
+	}
+	r.markLinks(k.db, info)
+	for deadline := time.Now().Add(cutoverTimeout); ; {
+		switch write, err := r.read(a, k); {
+		case err == nil:
+			return a.translate(write[0], write)
+		case wire.IsReply(err, "NOPERM") || wire.IsReply(err, "ERR"):
+			a.l.leftOut(fmt.Sprintf("samples without a timestamp, which need TS.INFO, DUMP and PEXPIRETIME on the source (%v)", err), k.name)
+			return nil
+		case time.Now().After(deadline):
+			return fmt.Errorf("%w: failed to reread %s: %w", errSource, quoted(k.name), err)
+		}
+		if err := wake.Sleep(a.l.ctx, retryInterval); err != nil {
+			return err
+		}
+	}
+}
+
+// markLinks marks the source and the destinations in a reply to TS.INFO.
+func (r *seriesReader) markLinks(db int, info wire.Value) {
+	if source := info.Field("sourceKey"); source.Text != "" {
+		r.mark(db, source.Text)
+	}
+	for _, rule := range info.Field("rules").Elems {
+		if len(rule.Elems) > 0 {
+			r.mark(db, rule.Elems[0].Text)
+		}
+	}
+}
+
+// read returns the command that gives a key its value on the source.
+func (r *seriesReader) read(a *applier, k staleKey) (_ []string, err error) {
+	conn, err := r.pool.Get(a.l.ctx, r.source.Dial, r.addr())
+	if err != nil {
+		return nil, err
+	}
+	defer func() { r.pool.Put(conn, err == nil) }()
+	conn.Timeout = linkTimeout
+	if _, err := conn.Select(k.db); err != nil {
+		return nil, err
+	}
+	info, err := conn.Must("TS.INFO", k.name)
+	if err != nil && !wire.IsReply(err, "ERR") && !wire.IsReply(err, "WRONGTYPE") { // not a series
+		return nil, err
+	}
+	r.markLinks(k.db, info)
+	at, err := conn.Must("PEXPIRETIME", k.name)
+	expireAt := max(at.Int(), 0)
+	if wire.IsReply(err, "ERR unknown") { // before Redis 7.0
+		if at, err = conn.Must("PTTL", k.name); at.Int() >= 0 {
+			expireAt = time.Now().UnixMilli() + at.Int()
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	payload, err := conn.Must("DUMP", k.name)
+	if payload.Null {
+		return []string{"DEL", k.name}, err
+	}
+	return restoreCommand(k.name, payload.Text, expireAt), err
+}

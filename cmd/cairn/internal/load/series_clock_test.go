@@ -1,0 +1,63 @@
+package load
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/testnode"
+)
+
+func TestSeriesWithoutTimestampsAreReread(t *testing.T) {
+	testnode.Parallel(t)
+	source, target := testnode.StartCairn(t), testnode.StartCairn(t)
+	// After "|" come the arguments that stand for the source's clock.
+	stream := []string{
+		"TS.CREATE hits", "TS.CREATE sums", "TS.CREATERULE hits sums AGGREGATION sum 10", "TS.CREATE plain",
+		"TS.INCRBY hits 1 | TIMESTAMP 1", "TS.INCRBY hits 2 TIMESTAMP 2", "TS.MADD hits 11 5 plain 1 1",
+		"TS.DECRBY hits 1 | TIMESTAMP 21", "RENAME hits renamed", "PEXPIREAT renamed 4102444800000",
+		"TS.CREATE gone", "TS.CREATE left", "TS.CREATERULE gone left AGGREGATION max 10", "SET text v",
+		"TS.INCRBY gone 1 | TIMESTAMP 1", "TS.INCRBY gone 1 | TIMESTAMP 11", "DEL gone text",
+	}
+	for _, line := range stream { // the source is ahead by the entire stream
+		run(t, source, strings.Replace(line, "| ", "", 1))
+	}
+	for _, interval := range []int{1, len(stream)} {
+		run(t, target, "FLUSHALL")
+		l, err := New(t.Context(), wire.Endpoint{Addr: target.Addr()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		a := &applier{l: l, live: true, series: newSeriesReader(wire.Endpoint{}, source.Addr)}
+		for i := 0; i < len(stream) && err == nil; i++ {
+			replicated, _, _ := strings.Cut(stream[i], "|")
+			if err = a.apply(strings.Fields(replicated)); err == nil && (i+1)%interval == 0 {
+				a.series.due = time.Time{}
+				err = a.series.refresh(a)
+			}
+		}
+		a.series.pool.Close()
+		if err := l.Close(err); err != nil || len(l.Samples()) > 0 || a.series.ahead["plain"] {
+			t.Fatalf("got %v and the problems %q after rereading %v", err, l.Samples(), a.series.ahead)
+		}
+		for _, read := range []string{
+			"DBSIZE", "TS.RANGE renamed - +", "TS.RANGE sums - + LATEST", "TS.RANGE plain - +", "TS.RANGE left - +", "PEXPIRETIME renamed",
+		} {
+			expect(t, target, read, run(t, source, read).String())
+		}
+	}
+}
+
+func TestUsesClock(t *testing.T) {
+	testnode.Parallel(t)
+	for line, want := range map[string]bool{
+		"ts.incrby timestamp 1": true, "TS.DECRBY k 1 TIMESTAMP *": true, "TS.INCRBY k 1 LABELS timestamp 5": true,
+		"TS.ADD k * 1": true, "TS.MADD k 1 1 k * 1": true,
+		"TS.INCRBY k 1 RETENTION 5 timestamp 5": false, "TS.MADD * 1 1": false, "SET k *": false,
+	} {
+		if got := usesClock(strings.Fields(line)); got != want {
+			t.Errorf("%s: got %t", line, got)
+		}
+	}
+}
