@@ -157,7 +157,16 @@ func (x *executor) resumeAwaiting(c *conn, cmd *command.Command, args [][]byte) 
 		c.wait = c.Awaiting()
 		return delayed
 	}
+	if c.Spool.Size() > 0 {
+		if v := x.beforeSlow(c); v != proceed {
+			return v
+		}
+		x.commitGroup()
+	}
 	x.ctx = command.Ctx{Session: &c.Session, Node: x.node, Cmd: cmd, Args: args}
+	if c.Spool != nil {
+		return x.finishSpooled(c)
+	}
 	x.ctx.Finish()
 	return ran
 }

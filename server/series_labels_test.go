@@ -235,7 +235,7 @@ func TestLabelQueriesAcrossShards(t *testing.T) {
 func TestLabelQueryLimits(t *testing.T) {
 	seeds.SkipSequential(t)
 	t.Parallel()
-	c := start(t, setup{args: []string{"--search-memory", "16mb"}}).dial()
+	c := start(t, setup{args: []string{"--search-memory", "16mb", "--maxmemory-clients", "16mb"}}).dial()
 	for _, key := range []string{"a", "b", "c"} {
 		expect(t, c, "TS.ADD "+key+" 0 1 LABELS k v", ":0")
 		expect(t, c, "TS.ADD "+key+" 900000 1", ":900000")
@@ -251,6 +251,34 @@ func TestLabelQueryLimits(t *testing.T) {
 		}
 	}
 	expect(t, c, "TS.QUERYINDEX k=v", `*[$"a" $"b" $"c"]`)
+}
+
+// A small client budget divides a result into pages and moves it to a file, but does not change it.
+func TestLabelQueriesInPages(t *testing.T) {
+	seeds.SkipSequential(t)
+	t.Parallel()
+	_, pair := shardPair(t)
+	portable := start(t, setup{portable: true}).dial()
+	for _, conns := range [][2]*wire.Conn{pair, {portable, portable}} {
+		c, padding := conns[0], strings.Repeat("x", 8<<10)
+		for i := range 120 {
+			key := fmt.Sprint(i, padding)
+			line := fmt.Sprintf("TS.ADD %s %d %d LABELS k v group %d%s", key, i%3, i, i%50, padding)
+			expect(t, conns[keys.Slot([]byte(key))/8192], line, fmt.Sprint(":", i%3))
+		}
+		for i, line := range []string{
+			"TS.QUERYINDEX k=v", "TS.MGET WITHLABELS FILTER k=v", "TS.MREVRANGE 1 + WITHLABELS EXCLUDEEMPTY FILTER k=v",
+			"TS.MRANGE - + FILTER k=v GROUPBY group REDUCE sum",
+		} {
+			do(t, c, fmt.Sprint("HELLO ", 2+i%2))
+			expect(t, c, "CONFIG SET maxmemory-clients 256mb", "+OK")
+			want := do(t, c, line)
+			expect(t, c, "CONFIG SET maxmemory-clients 3mb", "+OK")
+			if got := do(t, c, line); got != want || len(got) < 50*len(padding) {
+				t.Errorf("%s: got %d bytes, want %d: %.100s", line, len(got), len(want), got)
+			}
+		}
+	}
 }
 
 func TestLabelQueriesInRESP3(t *testing.T) {

@@ -37,11 +37,11 @@ const (
 type replyStream struct {
 	x       *executor
 	c       *conn
-	txn     *engine.Txn
-	begin   int  // offset of the reply in c.Out.Buf
-	began   bool // the locks are released and the preceding replies have been sent
-	aborted bool // the connection must be closed
-	done    bool // the handler has returned
+	txn     *engine.Txn // nil if the reply comes from a spool
+	begin   int         // offset of the reply in c.Out.Buf
+	began   bool        // the locks are released and the preceding replies have been sent
+	aborted bool        // the connection must be closed
+	done    bool        // the handler has returned
 }
 
 // newReplyStream returns a replyStream if a request running on a worker should be streamed, and nil
@@ -189,7 +189,9 @@ func (p *replyStream) send() bool {
 		if !waiting {
 			waiting = true
 			c.setAwaitsClient(true)
-			p.txn.Pause()
+			if p.txn != nil {
+				p.txn.Pause()
+			}
 			s.slow.add(c)
 			p.x.setWaitingForClient(true)
 			c.publishBuffers()

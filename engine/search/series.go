@@ -47,29 +47,38 @@ type SeriesOptions struct {
 	// Separate returns a group for each series, so that MergeSeries can drop those that another
 	// node has also returned.
 	Separate bool
+	// Page selects the part of the result that SeriesPage returns.
+	Page SeriesPage
 }
 
 // Series returns this shard's part of a label query for MergeSeries, and the log offset on which it
 // depends. The result is never partial: unless o.Scan is set, the error is index.ErrNoIndex or
 // ErrLabelsIndexing until LabelIndex is complete.
 func (s *Shard) Series(ctx context.Context, t *engine.Txn, r *SeriesRequest, o SeriesOptions) ([]SeriesRows, engine.Offset, error) {
+	o.Page = SeriesPage{}
+	part, barrier, err := s.SeriesPage(ctx, t, r, o)
+	return part.Rows, barrier, err
+}
+
+// SeriesPage is like Series, but returns this shard's part of o.Page for MergeSeriesPage.
+func (s *Shard) SeriesPage(ctx context.Context, t *engine.Txn, r *SeriesRequest, o SeriesOptions) (SeriesPart, engine.Offset, error) {
 	x := &seriesRun{run: s.newRun(ctx, t, &Query{DB: o.DB, Index: LabelIndex, Slots: o.Slots}), r: r, o: o, groups: groups{}}
 	defer x.close()
+	if limit := x.limits.MaxBytes; limit > 0 {
+		x.o.Page.Bytes = min(o.Page.Bytes, limit/pageShare)
+	}
 	find := x.lookUp
 	if o.Scan {
 		find = x.scan
 	}
 	err := find(ctx)
-	slices.SortFunc(x.names, bytes.Compare) // so that rounding does not depend on the segments
-	for i := 0; i < len(x.names) && err == nil; i++ {
-		if err = ctx.Err(); err == nil {
-			err = x.visit(ctx, x.names[i])
-		}
+	if err == nil {
+		err = x.visitCandidates(ctx)
 	}
 	if err != nil {
-		return nil, 0, MapTimeout(err)
+		return SeriesPart{}, 0, MapTimeout(err)
 	}
-	return append(x.found, x.groups.rows(r.Range)...), x.barrier, nil
+	return SeriesPart{append(x.found, x.groups.rows(r.Range)...), x.next}, x.barrier, nil
 }
 
 // seriesRun is the state of one label query on a shard.
@@ -81,14 +90,58 @@ type seriesRun struct {
 	names  [][]byte // a superset of the matches; visit checks their current labels
 	found  []SeriesRows
 	groups groups
+
+	nameBytes, resultBytes int64  // the sizes of names, and of found and groups
+	next                   string // see SeriesPart
 }
 
+// addCandidate adds a key unless it is outside the page. With groups, only its labels show that.
 func (x *seriesRun) addCandidate(name []byte) error {
-	if !x.inRequestedSlots(name) || !x.o.Readable(name) {
+	byKey := x.r.Reducer == 0
+	if byKey && !inPage(name, x.o.Page.From, x.next) || !x.inRequestedSlots(name) || !x.o.Readable(name) {
 		return nil
 	}
 	x.names = append(x.names, bytes.Clone(name))
-	return x.memory.Charge(int64(labelBytes + len(name)))
+	x.nameBytes += candidateBytes(name)
+	err := x.memory.Charge(candidateBytes(name))
+	if byKey && len(x.names) > 1 && x.exceedsPage(x.nameBytes) {
+		x.dropCandidates()
+	}
+	return err
+}
+
+// visitCandidates reads the candidates until the page is full.
+func (x *seriesRun) visitCandidates(ctx context.Context) error {
+	slices.SortFunc(x.names, bytes.Compare) // also keeps rounding independent of the segments
+	for _, name := range x.names {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		before := len(x.found)
+		err := x.visit(ctx, name)
+		if x.overflows(before) {
+			x.found, x.next = slices.Delete(x.found, before, len(x.found)), string(name)
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		for len(x.groups) > 1 && x.exceedsPage(x.resultBytes) {
+			x.dropGroups()
+		}
+	}
+	return nil
+}
+
+// overflows reports whether the series that follows n others must be left to the next page.
+func (x *seriesRun) overflows(n int) bool {
+	return x.r.Reducer == 0 && n > 0 && x.exceedsPage(x.resultBytes)
+}
+
+// chargeResult accounts for a part of the result.
+func (x *seriesRun) chargeResult(size int64) error {
+	x.resultBytes += size
+	return x.memory.Charge(size)
 }
 
 // selection returns the query for the filters that select values. The other filters cannot use the
@@ -216,7 +269,7 @@ func (x *seriesRun) readSeries(ctx context.Context, name string, s *series.Serie
 	out := SeriesRows{Name: name, Labels: x.returnedLabels(labels)}
 	if x.r.Reducer != 0 {
 		value, ok := series.Label(labels, x.r.GroupBy)
-		if !ok {
+		if !ok || !inPage(value, x.o.Page.From, x.next) {
 			return nil
 		}
 		out = SeriesRows{Name: string(value), Sources: []string{name}}
@@ -239,7 +292,13 @@ func (x *seriesRun) readSeries(ctx context.Context, name string, s *series.Serie
 	for _, label := range x.r.Labels { // the reply also names those that are absent
 		size += int64(labelBytes + len(label))
 	}
-	if err := x.memory.Charge(size); err != nil {
+	if x.r.Reducer != 0 && !x.o.Separate {
+		x.resultBytes += candidateBytes(name) // its memory is already charged
+		if size = 0; x.groups[out.Name] == nil {
+			size = groupBytes(out.Name)
+		}
+	}
+	if err := x.chargeResult(size); err != nil {
 		return err
 	}
 	if x.r.Range == nil {
@@ -272,16 +331,16 @@ func (x *seriesRun) readRange(s *series.Series, q *series.Query, out SeriesRows)
 		switch {
 		case g != nil:
 			if g.add(at, series.ReductionOf(values[0])) {
-				full = x.memory.Charge(valueBytes + reductionBytes)
+				full = x.chargeResult(valueBytes + reductionBytes)
 			}
 		case x.r.Reducer != 0:
 			out.Times, out.Reductions = append(out.Times, at), append(out.Reductions, series.ReductionOf(values[0]))
-			full = x.memory.Charge(valueBytes + reductionBytes)
+			full = x.chargeResult(valueBytes + reductionBytes)
 		default:
 			out.Times, out.Values = append(out.Times, at), append(out.Values, values...)
-			full = x.memory.Charge(int64(valueBytes * (1 + len(values))))
+			full = x.chargeResult(int64(valueBytes * (1 + len(values))))
 		}
-		return full == nil
+		return full == nil && !x.overflows(len(x.found))
 	})
 	if g == nil {
 		x.found = append(x.found, out)

@@ -95,6 +95,16 @@ func (c *Ctx) RunSearch(work SearchWork) {
 	}
 }
 
+// NewSpool returns a spool for the work of the following RunSearch, or nil in EXEC or a script. If
+// the work succeeds, the contents of the spool are sent after its output.
+func (c *Ctx) NewSpool() *searchnet.Spool {
+	if c.nested {
+		return nil
+	}
+	c.Spool = c.Node.Search.NewSpool()
+	return c.Spool
+}
+
 // AwaitsQuery reports whether the connection is waiting for a query that AbandonQuery can end.
 func (s *Session) AwaitsQuery() bool { return s.task != nil && s.querying }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/internal/clients"
 	"github.com/cairndb/cairn/server/internal/keymigrate"
+	"github.com/cairndb/cairn/server/internal/searchnet"
 	"github.com/cairndb/cairn/server/node"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -54,12 +55,16 @@ type Session struct {
 	monitorLines  monitorLines      // MONITOR output of the current request
 	pendingLog    []pendingLogEntry // command log entries of the current script
 
-	task         *clients.Task
-	taskReply    func(*Ctx) // called when the background task finishes
-	querying     bool       // see AwaitsQuery
-	outcome      Outcome    // of the command that just ran
-	neededBytes  int64      // see NeededBytes
-	frozenMicros int64      // see Ctx.UnixMicro; 0 until the script or EXEC asks for it
+	task      *clients.Task
+	taskReply func(*Ctx) // called when the background task finishes
+
+	// Spool holds the rest of the background task's reply, or is nil; see Ctx.NewSpool.
+	Spool *searchnet.Spool
+
+	querying     bool    // see AwaitsQuery
+	outcome      Outcome // of the command that just ran
+	neededBytes  int64   // see NeededBytes
+	frozenMicros int64   // see Ctx.UnixMicro; 0 until the script or EXEC asks for it
 
 	watched     map[clients.WatchKey]*clients.Watch
 	queueBytes  int // memory used by Queue
@@ -110,6 +115,7 @@ func (s *Session) Disconnect(n *node.Node) {
 	if s.task != nil {
 		s.task.Cancel()
 		s.task = nil
+		s.Spool.Close()
 	}
 	s.discard(n)
 	s.SetImportSource(n, false)

@@ -103,6 +103,8 @@ type response struct {
 	Values []string
 	Info   *index.Info
 	Series []search.SeriesRows
+	// NextSeries is the name at which the next page of a label query starts, or "".
+	NextSeries string
 
 	Spelling *search.Spelling
 

@@ -10,7 +10,6 @@ import (
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/search"
 	"github.com/cairndb/cairn/engine/search/index"
-	"github.com/cairndb/cairn/engine/search/plan"
 	"github.com/cairndb/cairn/engine/search/schema"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/glob"
@@ -29,6 +28,7 @@ type seriesQuery struct {
 	// Readable holds the glob patterns of the keys that the user may read. The shards must apply
 	// them, because each shard aggregates its series into groups before it responds.
 	Readable []string
+	Page     search.SeriesPage
 }
 
 func (q *seriesQuery) valid() bool {
@@ -36,38 +36,63 @@ func (q *seriesQuery) valid() bool {
 }
 
 // Series answers a label query on the time series whose keys match one of the glob patterns in
-// readable. It never returns a partial result.
-func (s *Service) Series(ctx context.Context, c Caller, r *search.SeriesRequest, readable []string) ([]search.SeriesRows, error) {
+// readable. It passes the result to yield in pages, in order of name, and never omits a shard. In
+// a transaction there is only one page.
+func (s *Service) Series(ctx context.Context, c Caller, r *search.SeriesRequest, readable []string, yield func(search.SeriesPart) error) error {
 	// A node that is down matters only if it owns slots, which scatter reports.
 	if err := s.view().CheckConnectedNodesRead(catalogFormat); err != nil {
-		return nil, fmt.Errorf("ERR label queries require a newer release on all nodes: %w", err)
+		return fmt.Errorf("ERR label queries require a newer release on all nodes: %w", err)
 	}
 	s.queries.Add(1)
+	q := seriesQuery{Request: r, Readable: readable}
+	if c.Txn == nil {
+		q.Page.Bytes = s.seriesPageBytes()
+	}
+	for {
+		page, charged, err := s.seriesPage(ctx, c, q)
+		if err == nil {
+			err = yield(page)
+		}
+		if err != nil || page.Next == "" {
+			return err
+		}
+		budget.TaskOf(ctx).Refund(charged)
+		q.Page.From = page.Next
+	}
+}
+
+// seriesPageBytes returns the size of each shard's part of a page.
+func (s *Service) seriesPageBytes() int64 {
+	shards := 1
+	if s.o.Cluster != nil {
+		shards = max(len(s.currentLayout().shards), 1)
+	}
+	return int64(max(s.MaxReplyBytes()/2/shards, 1))
+}
+
+// seriesPage returns one page, and the memory that it has charged to the request.
+func (s *Service) seriesPage(ctx context.Context, c Caller, q seriesQuery) (page search.SeriesPart, charged int, err error) {
 	var g *gathered
-	err := budget.TaskOf(ctx).Repeat(func() (err error) {
+	err = budget.TaskOf(ctx).Repeat(func() (err error) {
 		ctx, cancel := s.WithTimeout(ctx, 0)
 		defer cancel()
 		g, err = s.scatter(ctx, c, Definition{Schema: &schema.Schema{}}, &request{
-			Op: opSeries, Search: &search.Request{Query: search.Query{DB: c.DB}}, Series: &seriesQuery{r, readable},
+			Op: opSeries, Search: &search.Request{Query: search.Query{DB: c.DB}}, Series: &q,
 		})
 		return err
 	})
 	if err != nil {
-		return nil, s.countTimeout(err)
+		return page, 0, s.countTimeout(err)
 	}
 	if g.partial {
-		return nil, errClusterDown
+		return page, 0, errClusterDown
 	}
-	parts, memory := make([][]search.SeriesRows, len(g.parts)), plan.Account{Limit: s.limits().MaxBytes}
+	parts := make([]search.SeriesPart, len(g.parts))
 	for i, p := range g.parts {
-		parts[i] = p.Series
-		for j := range p.Series {
-			if err := memory.Charge(p.Series[j].Bytes()); err != nil {
-				return nil, err
-			}
-		}
+		parts[i] = search.SeriesPart{Rows: p.Series, Next: p.NextSeries}
+		charged += p.bytes()
 	}
-	return search.MergeSeries(r, parts), nil
+	return search.MergeSeriesPage(q.Request, q.Page.From, parts), charged, nil
 }
 
 // series answers opSeries. A primary creates the label index if it is missing, and waits for its
@@ -86,8 +111,10 @@ func (j *shardJob) series(ctx context.Context) (*response, error) {
 	}
 	o := j.seriesOptions()
 	for {
-		err := j.repeatable(ctx, true, func() (barrier engine.Offset, err error) {
-			if res.Series, barrier, err = j.a.shard.Series(ctx, j.t, j.request.Series.Request, o); err == nil {
+		err := j.repeatable(ctx, true, func() (engine.Offset, error) {
+			part, barrier, err := j.a.shard.SeriesPage(ctx, j.t, j.request.Series.Request, o)
+			if err == nil {
+				res.Series, res.NextSeries = part.Rows, part.Next
 				err = res.charge(ctx)
 			}
 			return barrier, err
@@ -121,6 +148,7 @@ func (j *shardJob) seriesOptions() search.SeriesOptions {
 	all := slices.Contains(j.request.Series.Readable, "*") // as a glob, it would reject the empty key
 	return search.SeriesOptions{
 		DB: j.search.DB, Slots: (*index.SlotSet)(j.claim.slots), Cluster: j.s.o.Cluster != nil, Separate: j.request.Importing,
+		Page: j.request.Series.Page,
 		Readable: func(key []byte) bool {
 			return all || slices.ContainsFunc(patterns, func(p glob.Pattern) bool { return p.Match(key) })
 		},

@@ -14,36 +14,62 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 )
 
-// run executes a label query on all shards, off the event loop.
-func (r *labelRequest) run(c *command.Ctx, reply func(*resp.Writer, []search.SeriesRows)) {
-	service, readable := c.Node.Search, c.ReadablePatterns()
+// bufferShare is the part of a query's memory limit, as a divisor, above which its reply is moved
+// to a temporary file.
+const bufferShare = 4
+
+// run executes a label query on all shards, off the event loop. header starts a reply of n entries.
+func (r *labelRequest) run(c *command.Ctx, header func(w *resp.Writer, n int), entry func(*resp.Writer, *search.SeriesRows)) {
+	service, readable, spool := c.Node.Search, c.ReadablePatterns(), c.NewSpool()
 	c.RunSearch(func(ctx context.Context, caller searchnet.Caller, out *resp.Writer) error {
-		found, err := service.Series(ctx, caller, &r.SeriesRequest, readable)
-		switch {
-		case errors.Is(err, series.ErrTooManyEmpty):
-			return typeErrors[series.ErrTooManyEmpty]
-		case errors.Is(err, plan.ErrMemory):
-			return errResultSize
-		case errors.Is(err, search.ErrTimeout):
-			return errTimeout
-		case err == nil:
-			reply(out, found)
+		entries := 0
+		err := service.Series(ctx, caller, &r.SeriesRequest, readable, func(page search.SeriesPart) error {
+			for i := range page.Rows {
+				if s := &page.Rows[i]; !r.excludeEmpty || len(s.Times) > 0 {
+					entry(out, s)
+					entries++
+				}
+			}
+			if out.Incomplete() {
+				return out.Meter.Err()
+			}
+			if spool.Size() == 0 && (page.Next == "" || len(out.Buf) < service.MaxReplyBytes()/bufferShare) {
+				return nil
+			}
+			body := out.Buf
+			out.Buf = body[:0]
+			return spool.Append(body)
+		})
+		if err != nil {
+			return explainQueryError(err)
 		}
-		return err
+		head := resp.Writer{Proto3: out.Proto3}
+		if header(&head, entries); spool.Size() > 0 {
+			out.Buf = head.Buf
+		} else if out.Ensure(len(head.Buf)) {
+			out.Buf = slices.Insert(out.Buf, 0, head.Buf...)
+		}
+		return nil
 	})
+}
+
+func explainQueryError(err error) error {
+	switch {
+	case errors.Is(err, series.ErrTooManyEmpty):
+		return typeErrors[series.ErrTooManyEmpty]
+	case errors.Is(err, plan.ErrMemory):
+		return errResultSize
+	case errors.Is(err, search.ErrTimeout):
+		return errTimeout
+	}
+	return err
 }
 
 func queryIndex(c *command.Ctx) {
 	r := &labelRequest{}
-	if failed(c, r.parseFilters(c.Args[1:])) {
-		return
+	if !failed(c, r.parseFilters(c.Args[1:])) {
+		r.run(c, (*resp.Writer).Set, func(w *resp.Writer, s *search.SeriesRows) { w.BulkString(s.Name) })
 	}
-	r.run(c, func(w *resp.Writer, found []search.SeriesRows) {
-		w.Set(len(found))
-		for i := range found {
-			w.BulkString(found[i].Name)
-		}
-	})
 }
 
 func mget(c *command.Ctx) {
@@ -51,50 +77,41 @@ func mget(c *command.Ctx) {
 	if _, err := r.parseLabelOptions(c.Args[1:], mgetKeywords); failed(c, err) {
 		return
 	}
-	r.run(c, func(w *resp.Writer, found []search.SeriesRows) {
-		beginEntries(w, len(found))
-		for i := range found {
-			s := &found[i]
-			r.beginEntry(w, s.Name, s.Labels, 0)
-			if len(s.Times) == 0 {
-				w.Array(0)
-			} else {
-				writeRow(w, s.Times[0], s.Values...)
-			}
+	r.run(c, beginEntries, func(w *resp.Writer, s *search.SeriesRows) {
+		r.beginEntry(w, s.Name, s.Labels, 0)
+		if len(s.Times) == 0 {
+			w.Array(0)
+		} else {
+			writeRow(w, s.Times[0], s.Values...)
 		}
 	})
 }
 
 func mrange(reverse bool) func(*command.Ctx) {
 	return func(c *command.Ctx) {
-		if r, err := parseMRange(c.Args, reverse); !failed(c, err) {
-			r.run(c, r.writeRanges)
+		r, err := parseMRange(c.Args, reverse)
+		if failed(c, err) {
+			return
 		}
+		var aggregators []string
+		for _, a := range r.Range.Aggregators {
+			aggregators = append(aggregators, strings.ToLower(a.String()))
+		}
+		r.run(c, beginEntries, func(w *resp.Writer, s *search.SeriesRows) { r.writeRange(w, s, aggregators) })
 	}
 }
 
-func (r *labelRequest) writeRanges(w *resp.Writer, found []search.SeriesRows) {
-	if r.excludeEmpty {
-		found = slices.DeleteFunc(found, func(s search.SeriesRows) bool { return len(s.Times) == 0 })
+func (r *labelRequest) writeRange(w *resp.Writer, s *search.SeriesRows, aggregators []string) {
+	if r.Reducer != 0 {
+		r.beginGroup(w, s)
+	} else {
+		r.beginEntry(w, s.Name, s.Labels, 1)
+		writeMetadata(w, "aggregators", aggregators...)
 	}
-	var aggregators []string
-	for _, a := range r.Range.Aggregators {
-		aggregators = append(aggregators, strings.ToLower(a.String()))
-	}
-	beginEntries(w, len(found))
-	for i := range found {
-		s := &found[i]
-		if r.Reducer != 0 {
-			r.beginGroup(w, s)
-		} else {
-			r.beginEntry(w, s.Name, s.Labels, 1)
-			writeMetadata(w, "aggregators", aggregators...)
-		}
-		w.Array(len(s.Times))
-		width := max(len(aggregators), 1)
-		for j, at := range s.Times {
-			writeRow(w, at, s.Values[j*width:][:width]...)
-		}
+	w.Array(len(s.Times))
+	width := max(len(aggregators), 1)
+	for j, at := range s.Times {
+		writeRow(w, at, s.Values[j*width:][:width]...)
 	}
 }
 
