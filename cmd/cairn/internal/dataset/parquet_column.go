@@ -34,6 +34,7 @@ type parquetColumn struct {
 	decode   valueDecoder
 
 	dictionary span
+	unused     span // the end of a spilled dictionary, from its first entry that has not occurred
 	entries    int
 	offsets    []uint32 // of the entries and of their end, if their width varies
 
@@ -135,7 +136,7 @@ func (c *parquetColumn) setValues(data span, encoding format.Encoding, count int
 func (c *parquetColumn) setDictionary(data span, entries int) {
 	size := data.size()
 	corruptIf(entries < 0 || entries > size/max(c.width, 1), "a dictionary has more entries than its page")
-	if c.dictionary, c.entries = data, entries; c.width > 0 {
+	if c.dictionary, c.unused, c.entries = data, data, entries; c.width > 0 {
 		return
 	}
 	if c.store.dictionaryStrings += entries + 1; c.store.dictionaryStrings > maxDictionaryStrings {
@@ -154,14 +155,21 @@ func (c *parquetColumn) dictionaryDecoder(data span) valueDecoder {
 	return func() []byte {
 		i := indexes.next()
 		corruptIf(i >= uint64(c.entries), "a value is not in the dictionary")
-		at, n := int(i)*c.width, c.width
-		if n == 0 {
-			at = int(c.offsets[i]) + lengthSize
-			n = int(c.offsets[i+1]) - at
+		if c.width > 0 {
+			return c.dictionaryBytes(int(i)*c.width, c.width)
 		}
-		if checkRecordSize(n); c.dictionary.file == nil {
-			return c.dictionary.buf[at : at+n]
-		}
-		return readAt(c.dictionary.file, c.store.scratch(n), c.dictionary.at+int64(at))
+		return c.dictionaryBytes(int(c.offsets[i]), int(c.offsets[i+1]-c.offsets[i]))[lengthSize:]
 	}
+}
+
+func (c *parquetColumn) dictionaryBytes(at, n int) []byte {
+	switch {
+	case c.dictionary.file == nil:
+		return c.dictionary.buf[at : at+n]
+	case at == c.dictionary.size()-c.unused.size():
+		// Writers order the entries by first occurrence, so distinct values are read sequentially.
+		return c.unused.take(n)
+	}
+	checkRecordSize(n)
+	return readAt(c.dictionary.file, c.store.scratch(n), c.dictionary.at+int64(at))
 }

@@ -17,9 +17,9 @@ import (
 
 // Sizes in bytes.
 const (
-	parquetMemory = 32 << 20  // for the current pages and dictionaries of all columns
-	maxMemoryPage = 4 << 20   // a larger page is decompressed as a stream
-	maxLZ4Page    = 128 << 20 // LZ4 pages are always decompressed in memory
+	parquetMemory = 32 << 20 // for the current pages and dictionaries of all columns
+	maxMemoryPage = 4 << 20  // a larger page is decompressed as a stream
+	maxLZ4Page    = 32 << 20 // of the deprecated codec, which is always decompressed in memory
 	copySize      = 256 << 10
 )
 
@@ -79,17 +79,16 @@ func (s *pageStore) load(b *pageBuffer, in *io.SectionReader, codec format.Compr
 	s.reserve(b, int64(size))
 	out := io.NewOffsetWriter(s.spill, b.at)
 	switch {
-	case small, codec == format.Lz4, codec == format.Lz4Raw:
-		const maxLZ4Ratio = 255
-		corruptIf(!small && int64(size) > maxLZ4Ratio*in.Size(), invalidCompression)
+	case small, codec == format.Lz4:
 		if max(int64(size), in.Size()) > maxLZ4Page {
 			abortf("an LZ4 page is larger than %d MiB: write the file with zstd or Snappy", maxLZ4Page>>20)
 		}
 		s.output = slices.Grow(s.output[:0], size)
 		_, err := out.Write(s.decompress(s.output[:size:size], in, codec))
 		abortIf(err)
-	case codec == format.Snappy:
-		s.streamSnappy(span{file: in, end: in.Size()}, b.at, size)
+	case codec == format.Snappy, codec == format.Lz4Raw:
+		e := blockExpander{file: s.spill, at: b.at, size: size, recent: s.scratch(blockBuffer)[:0]}
+		e.expand(span{file: in, end: in.Size()}, codec)
 	default:
 		content := s.stream(in, codec)
 		_, err := io.CopyN(out, content, int64(size))
@@ -189,61 +188,4 @@ func decodeHadoopLZ4(dst, src []byte) bool {
 		dst, src, inFrame = dst[n:], src[size:], inFrame-int64(n)
 	}
 	return len(dst)+len(src) == 0
-}
-
-// streamSnappy decompresses a block to an offset in the temporary file. Package s2 would need all
-// of the block and its content in memory.
-func (s *pageStore) streamSnappy(in span, at int64, size int) {
-	corruptIf(in.uvarint() != uint64(size), invalidCompression)
-	tags := bitReader{in: in}
-	out, flushed := s.scratch(5 * copySize)[:0], 0
-	flush := func(n int) {
-		_, err := s.spill.WriteAt(out[:n], at+int64(flushed))
-		abortIf(err)
-		out, flushed = append(out[:0], out[n:]...), flushed+n
-	}
-	for tags.in.size() > 0 {
-		length, distance := readSnappyTag(&tags)
-		corruptIf(length > int64(size-flushed-len(out)) || distance > int64(flushed+len(out)), invalidCompression)
-		for left, back := int(length), int(distance); left > 0; {
-			n, end := min(left, spanWindow), len(out)
-			switch {
-			case back == 0:
-				out = append(out, tags.in.take(n)...)
-			case back <= end:
-				n = min(n, back)
-				out = append(out, out[end-back:][:n]...)
-			default:
-				n = min(n, back-end)
-				out = out[:end+n]
-				readAt(s.spill, out[end:], at+int64(flushed+end-back))
-			}
-			if left -= n; len(out) >= 4*copySize {
-				flush(3 * copySize)
-			}
-		}
-	}
-	flush(len(out))
-	corruptIf(flushed != size, invalidCompression)
-}
-
-// readSnappyTag returns the length of an element, and the distance of a copy or 0 for a literal.
-func readSnappyTag(r *bitReader) (length, distance int64) {
-	const maxShortLiteral = 60
-	tag := int64(r.read(8))
-	switch length = tag>>2 + 1; tag & 3 {
-	case 0:
-		if length > maxShortLiteral {
-			length = int64(r.read(8*int(length-maxShortLiteral))) + 1
-		}
-		return length, 0
-	case 1:
-		length, distance = tag>>2&7+4, tag>>5<<8|int64(r.read(8))
-	case 2:
-		distance = int64(r.read(16))
-	case 3:
-		distance = int64(r.read(32))
-	}
-	corruptIf(distance == 0, invalidCompression)
-	return length, distance
 }

@@ -209,7 +209,7 @@ func TestParquetLegacyLists(t *testing.T) {
 	}
 }
 
-// The content has literals, overlapping copies, and copies from beyond the buffer of streamSnappy.
+// The content has literals, overlapping copies, and copies from beyond blockHistory.
 func TestParquetLargePage(t *testing.T) {
 	noise := make([]byte, 4096)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
