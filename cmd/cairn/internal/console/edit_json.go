@@ -48,9 +48,11 @@ func (n jsonNode) element() (element, error) {
 	return element{Text: text, Version: versionOf(text)}, err
 }
 
-// resolve follows steps from n. It finds each array element on the way by its anchor.
+// resolve follows steps from n. It finds each array element on the way by its anchor, and updates
+// the index of its step, so that a further attempt starts its search there.
 func (n jsonNode) resolve(steps []jsonStep) (jsonNode, error) {
-	for _, step := range steps {
+	for i := range steps {
+		step := &steps[i]
 		if step.Member == nil {
 			length, err := n.ask("JSON.ARRLEN")
 			if err != nil {
@@ -61,7 +63,7 @@ func (n jsonNode) resolve(steps []jsonStep) (jsonNode, error) {
 				return n, err
 			}
 		}
-		n = n.child(step)
+		n = n.child(*step)
 	}
 	return n, nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -122,7 +123,15 @@ func (out *importPreview) read(ctx context.Context, u *upload, req importRequest
 	}
 	out.Keys, out.Skipped, out.Notes = left.Keys, left.Skipped, left.Lines()
 	out.Index, out.Partial = commandLine(d.Index()), d.Truncated
+	if resemblesExport(out.Advice.Columns) {
+		out.Notes = append(out.Notes, "This looks like an export. To restore its keys with their types and TTLs, use cairn load without --key instead.")
+	}
 	return err
+}
+
+// resemblesExport reports whether a file starts with the same columns as an export.
+func resemblesExport(columns []mapping.Column) bool {
+	return slices.EqualFunc(columns[:min(len(columns), 2)], []string{"key", "type"}, func(c mapping.Column, name string) bool { return c.Name == name })
 }
 
 func (out *importPreview) addKey(write []string) {

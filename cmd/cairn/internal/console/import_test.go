@@ -66,6 +66,9 @@ func TestImport(t *testing.T) {
 	v.imports(long, "l:#{#}", failed, "line 100002")
 	v.rejects("import/preview", table, "choose it again")
 
+	if p := preview(v.upload("export.csv", "key,type,value\na,string,1\n")); !strings.Contains(strings.Join(p.Notes, ""), "an export") {
+		t.Errorf("export: got %+v", p)
+	}
 	commands := v.upload("commands.txt", "FLUSHALL\nFLUSHDB\n")
 	v.rejects("plan", jobRequest{Kind: "import", Import: commands}, "--key")
 	v.imports(commands, "c:#{#}", done, "Imported 1 key")

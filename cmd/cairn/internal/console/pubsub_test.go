@@ -16,6 +16,7 @@ import (
 func (v *testClient) subscribe(kind, names string) (next func() batch, body io.Closer) {
 	v.t.Helper()
 	response := v.request(http.MethodPost, "subscribe", nil, strings.NewReader(fmt.Sprintf(`{"kind":%q,"names":%q}`, kind, names)))
+	v.t.Cleanup(func() { _ = response.Body.Close() })
 	decoder := json.NewDecoder(response.Body)
 	return func() (b batch) {
 		for len(b.Messages) == 0 && b.Error == "" {
@@ -43,8 +44,7 @@ func TestPubSub(t *testing.T) {
 			return mustPost[map[string]int](v, "publish", m{"channel": "a", "shard": kind == "shard"})["receivers"] == 0
 		})
 	}
-	next, body := v.subscribe("channel", "c")
-	defer body.Close()
+	next, _ := v.subscribe("channel", "c")
 	mustPost[m](v, "logout", m{})
 	if b := next(); b.Error != "the session has ended" {
 		t.Errorf("after the logout: got %+v", b)

@@ -9,7 +9,7 @@ import (
 )
 
 // maxAttempts limits how often a transaction is prepared while other clients write to its key.
-const maxAttempts = 10
+const maxAttempts = 30
 
 var errContended = httpError{http.StatusConflict, "other clients keep changing the key, so nothing was written: try again"}
 

@@ -197,28 +197,37 @@ func (n jsonNode) row() (jsonRow, error) {
 	return rows[0], nil
 }
 
-// describe completes rows that have a path, in two round trips. It omits the values that no longer
+// describe completes rows that have a path, in a few round trips. It omits values that no longer
 // exist.
 func (n jsonNode) describe(rows []jsonRow) ([]jsonRow, error) {
 	p, sizes := pipeline{conn: n.conn}, make([]int64, len(rows))
 	match := func(v wire.Value) wire.Value { return append(v.Elems, wire.Value{})[0] }
-	for i, row := range rows {
-		p.send(func(v wire.Value) { rows[i].Kind = match(v).Text }, "JSON.TYPE", n.key, row.Path)
-		p.send(func(v wire.Value) { sizes[i] = match(v).Int() }, "JSON.DEBUG", "MEMORY", n.key, row.Path)
+	sendType := func(i int) {
+		p.send(func(v wire.Value) { rows[i].Kind = match(v).Text }, "JSON.TYPE", n.key, rows[i].Path)
 	}
-	if err := p.wait(); err != nil {
-		return nil, err
-	}
-	for i, row := range rows {
-		if command := jsonLengths[row.Kind]; command != "" {
-			p.send(func(v wire.Value) { rows[i].Length = match(v).Int() }, command, n.key, row.Path)
+	sendLength := func(i int) {
+		if command := jsonLengths[rows[i].Kind]; command != "" {
+			p.send(func(v wire.Value) { rows[i].Length = match(v).Int() }, command, n.key, rows[i].Path)
 		}
+	}
+	sendSize := func(i int) {
+		// The node reads a value to measure it. The length is a lower bound that costs nothing.
+		if sizes[i] = rows[i].Length; sizes[i] <= maxDocument {
+			p.send(func(v wire.Value) { sizes[i] = match(v).Int() }, "JSON.DEBUG", "MEMORY", n.key, rows[i].Path)
+		}
+	}
+	sendText := func(i int) {
 		if sizes[i] <= maxDocument {
-			p.send(func(v wire.Value) { rows[i].Preview = matchText(v) }, "JSON.GET", n.key, row.Path)
+			p.send(func(v wire.Value) { rows[i].Preview = matchText(v) }, "JSON.GET", n.key, rows[i].Path)
 		}
 	}
-	if err := p.wait(); err != nil {
-		return nil, err
+	for _, send := range []func(int){sendType, sendLength, sendSize, sendText} {
+		for i := range rows {
+			send(i)
+		}
+		if err := p.wait(); err != nil {
+			return nil, err
+		}
 	}
 	for i, row := range rows {
 		rows[i].Version = versionOf(cmp.Or(row.Preview, fmt.Sprint(row.Kind, row.Length, sizes[i])))

@@ -22,7 +22,7 @@ export function open(section) {
   const picker = el('input', { type: 'file', hidden: true, onchange: () => { choose(picker.files[0]); picker.value = ''; } });
   parts = {
     file: el('div', { role: 'status' }), jobs: el('div', { class: 'column', hidden: true }), columns: el('div', { class: 'card' }), preview: el('div', { class: 'card value preview' }),
-    start: el('button', { class: 'main' }, 'Import …'),
+    start: el('button', { class: 'main' }, 'Import …'), failure: el('p', { class: 'error', role: 'alert' }),
   };
   parts.form = optionsForm();
   parts.mapping = el('div', { class: 'column', hidden: true }, parts.form, el('div', { class: 'browse' }, parts.columns, parts.preview));
@@ -56,7 +56,7 @@ function optionsForm() {
   return el('form', { class: 'card find options', onsubmit, oninput: () => refresh(typingPause) },
     field('Key', input('key'), 'grow'), field('Type', menu('as', { automatic: '', hash: 'hash', JSON: 'json', string: 'string' })),
     field('TTL', input('ttl', 'none, or such as 7d'), 'short'), field('Search index', input('index', 'none'), 'short'), parts.start,
-    el('p', { class: 'soft small' }, "Each record becomes one key. #{name} is the value of a column, and #{#} is the record's number."), parts.format);
+    el('p', { class: 'soft small' }, "Each record becomes one key. #{name} is the value of a column, and #{#} is the record's number."), parts.format, parts.failure);
 }
 
 async function choose(chosen) {
@@ -77,6 +77,8 @@ async function choose(chosen) {
   parts.form.reset();
   types.clear();
   parts.columns.hidden = true;
+  parts.format.open = false;
+  parts.failure.textContent = '';
   show(parts.preview, el('p', { class: 'soft' }, 'Reading the file …'));
   parts.mapping.hidden = false;
   await refresh(0);
@@ -114,10 +116,11 @@ async function refresh(delay) {
   if (!advice || records.value) parts.format.open = true;
   parts.start.disabled = !!error || !key.value || preview.keys === 0;
   parts.preview.ariaBusy = 'false';
+  parts.failure.textContent = error ?? '';
   parts.columns.hidden = !advice;
   if (advice) drawColumns(advice.columns ?? [], preview.types);
   show(parts.preview, el('div', { class: 'head' }, el('h2', null, 'Preview'), !error && el('span', { class: 'soft small' }, totals(preview))),
-    error && el('p', { class: 'error', role: 'alert' }, error),
+    error && el('p', { class: 'soft' }, 'Correct the error above to see the first keys.'),
     preview.notes?.length > 0 && el('ul', { class: 'problems small' }, preview.notes.map((note) => el('li', null, note))),
     !error && [preview.index && el('div', { class: 'text' }, preview.index), preview.first?.map(previewKey)]);
 }

@@ -13,7 +13,7 @@ const maxDate = Date.UTC(9999, 0); // larger timestamps are shown as numbers
 const maxDots = 60; // up to this many samples are marked individually
 
 const localTime = (ms) => (ms > maxDate ? '' : new Date(ms - new Date(ms).getTimezoneOffset() * units.min).toISOString().slice(0, 23));
-const timeText = (ms) => localTime(ms).replace('T', ' ').replace('.000', '') || String(ms);
+const timeText = ({ at, timestamp }) => localTime(at).replace('T', ' ').replace('.000', '') || timestamp;
 const rounded = (n, digits) => Number(n.toPrecision(digits));
 
 function duration(ms) {
@@ -54,7 +54,7 @@ export class SeriesChart {
     this.data = data;
     this.cursor = null;
     this.points = data.points.map(([at, value, low = value, high = value]) => (
-      { at: Number(at), text: value, value: Number(value), low: Number(low), high: Number(high), finite: [value, low, high].map(Number).every(Number.isFinite) }));
+      { at: Number(at), timestamp: at, text: value, value: Number(value), low: Number(low), high: Number(high), finite: [value, low, high].map(Number).every(Number.isFinite) }));
     if (!this.points.some((p) => p.finite)) return show(this.plot, el('p', { class: 'soft' }, this.points.length ? 'This range has no finite values.' : 'This range has no samples.'));
     this.from.value = localTime(data.from).slice(0, 19);
     this.to.value = localTime(data.to).slice(0, 19);
@@ -80,7 +80,7 @@ export class SeriesChart {
     const dots = finite.length <= maxDots ? finite : [shown].filter((p) => p.finite);
     const ticks = to > maxDate || to === from ? [] : timeTicks(from, to, innerWidth < 640 ? 4 : 6);
     show(this.plot,
-      el('div', { class: 'reading', role: 'status' }, el('b', null, bucket ? String(rounded(shown.value, 7)) : shown.text), el('time', { class: 'soft small' }, timeText(shown.at)),
+      el('div', { class: 'reading', role: 'status' }, el('b', null, bucket ? String(rounded(shown.value, 7)) : shown.text), el('time', { class: 'soft small' }, timeText(shown)),
         bucket > 0 && el('span', { class: 'soft small' }, `min ${rounded(shown.low, 7)}, max ${rounded(shown.high, 7)}`)),
       el('div', { class: 'plot' },
         el('div', { class: 'y-axis' }, grid.map((level) => el('span', null, Math.abs(level) >= 1e9 ? level.toExponential() : String(level)))),
