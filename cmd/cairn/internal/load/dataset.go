@@ -202,6 +202,12 @@ func (d *Dataset) store(write []string, yield func([]string) error) error {
 		return yield(append(write, "PXAT", expireAt))
 	case write[0] == "SET":
 		return yield(write)
+	case d.left.Chunks: // the request that an applier would build, at a fraction of the cost
+		parts := valueParts{key: key, part: [][]string{write}, args: len(write)}
+		if expireAt != "" {
+			parts.part, parts.args = [][]string{write, {"PEXPIREAT", key, expireAt}}, len(write)+3
+		}
+		return yield(parts.request(0))
 	}
 	return replaceKey(key, yield, func() error {
 		if err := yield([]string{"DEL", key}); err != nil {
@@ -244,6 +250,7 @@ func (d *Dataset) reportRepeats(repeats *mapping.Repeats) error {
 // Queries therefore see every key as soon as the load ends. An existing index is never replaced.
 func (l *Loader) PrepareDataset(d *Dataset, dryRun bool) error {
 	create := d.Index()
+	d.left.Chunks = l.ReplacesKeys()
 	if err := l.checkUp(l.ctx); err != nil || create == nil {
 		return err
 	}
@@ -266,6 +273,7 @@ func (l *Loader) PrepareDataset(d *Dataset, dryRun bool) error {
 
 // Input returns the examined dataset, with its index, for a load without a server.
 func (d *Dataset) Input() *Input {
+	d.left.Chunks = true
 	return &Input{Left: d.left, records: func(yield func([]string) error) error {
 		d.left.position = func() string { return "--index" }
 		if create := d.Index(); create != nil {

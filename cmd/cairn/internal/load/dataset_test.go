@@ -1,6 +1,8 @@
 package load
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/csv"
 	"encoding/json"
@@ -217,4 +219,23 @@ func FuzzDataset(f *testing.F) {
 			}
 		}
 	})
+}
+
+func BenchmarkDataset(b *testing.B) {
+	for _, as := range []string{"hash", "json"} {
+		b.Run(as, func(b *testing.B) {
+			content := []byte("id,name,category,price,stock,zip\n")
+			for i := range b.N {
+				content = fmt.Appendf(content, "%d,\"Table, model %x\",group-%d,%d.95,%d,%05d\n", i, i*7919, i%40, i%500, i%1000, i%99999)
+			}
+			b.ReportAllocs()
+			b.ResetTimer()
+			d, _ := NewDataset(b.Context(), withKey("product:#{id}", as), &LeftOut{Chunks: true})
+			defer d.Close()
+			d.Add("f", bytes.NewReader(content))
+			if err := cmp.Or(d.Examine(func(int64) {}), d.Records(func([]string) error { return nil })); err != nil {
+				b.Fatal(err)
+			}
+		})
+	}
 }

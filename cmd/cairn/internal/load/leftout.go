@@ -21,7 +21,7 @@ type LeftOut struct {
 	AllowPartial bool     // an export may lack its last line
 	remarks      []string // how the file was interpreted, and lines about search indexes
 
-	Chunks   bool    // the target accepts the commands of rdb.File.Chunks
+	Chunks   bool    // the target accepts replaceCommand, and the commands of rdb.File.Chunks
 	Commands bool    // the user has stated that a text consists of commands
 	verifier *Loader // see VerifySnapshots
 
