@@ -31,8 +31,8 @@ var skippedCommands = strings.Fields(`subscribe psubscribe ssubscribe unsubscrib
 // loopCommands may run on the event loop even if their value is large. Before adding a command,
 // check that it passes TestLoopTimeOfLargestRequests, which needs the build tag soak.
 var loopCommands = strings.Fields(`
-	arcount arget arinfo arlen arnext arseek bf.add bf.card bf.exists bf.info bf.reserve blmove
-	blmovem brpoplpush cairn.tslink cf.add cf.addnx cf.count cf.del cf.exists cf.info cf.reserve
+	arcount arget arinfo arlen arnext arseek bf.add bf.card bf.debug bf.exists bf.info bf.reserve blmove
+	blmovem brpoplpush cairn.tslink cf.add cf.addnx cf.count cf.debug cf.del cf.exists cf.info cf.reserve
 	cms.info cms.initbydim cms.initbyprob decr decrby delex expire expireat expiretime ft.del
 	ft.sugadd ft.sugdel ft.suglen geodist getbit hexists hget hincrby hincrbyfloat hlen hsetnx
 	hstrlen incr incrby incrbyfloat increx json.arrindex json.arrlen json.arrpop json.arrtrim

@@ -73,9 +73,9 @@ var entries = map[comparison]string{
 		bzmove zmove zmovemember
 		ts.add ts.alter ts.create ts.createrule ts.decrby ts.del ts.deleterule ts.get ts.incrby
 		ts.info ts.madd ts.mget ts.mrange ts.mrevrange ts.queryindex ts.range ts.revrange
-		bf.add bf.card bf.exists bf.info bf.insert bf.loadchunk bf.madd bf.mexists bf.reserve
-		bf.scandump
-		cf.add cf.addnx cf.compact cf.count cf.del cf.exists cf.info cf.insert cf.insertnx
+		bf.add bf.card bf.debug bf.exists bf.info bf.insert bf.loadchunk bf.madd bf.mexists
+		bf.reserve bf.scandump
+		cf.add cf.addnx cf.compact cf.count cf.debug cf.del cf.exists cf.info cf.insert cf.insertnx
 		cf.loadchunk cf.mexists cf.reserve cf.scandump
 		json.arrappend json.arrindex json.arrinsert json.arrlen json.arrpop json.arrtrim
 		json.clear json.debug|help json.debug|memory json.del json.forget json.get json.merge

@@ -123,6 +123,30 @@ func (f *Filter) Info() Info {
 	return info
 }
 
+// LayerInfo describes a sub-filter.
+type LayerInfo struct {
+	Capacity, Items, Bytes, Bits, Hashes uint64
+	// HashBits is the width of the hash function: 64, or 32 in filters from early versions of Redis.
+	HashBits  int
+	ErrorRate float64
+}
+
+// Layers describes the sub-filters, starting with the oldest.
+func (f *Filter) Layers() []LayerInfo {
+	hashBits := 64
+	if f.options&optionHash64 == 0 {
+		hashBits = 32
+	}
+	all := make([]LayerInfo, len(f.layers))
+	for i, l := range f.layers {
+		all[i] = LayerInfo{
+			Capacity: l.capacity, Items: l.items, Bytes: l.bytes, Bits: l.bits, Hashes: l.hashes,
+			HashBits: hashBits, ErrorRate: l.errorRate,
+		}
+	}
+	return all
+}
+
 // hash determines the bits of an item in every layer; see layer.bit.
 type hash struct{ a, b uint64 }
 

@@ -2,6 +2,7 @@ package filtercmd
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/cairndb/cairn/engine"
@@ -241,6 +242,20 @@ func bloomInfo(c *command.Ctx) {
 		} else {
 			c.Out.Int(f.value)
 		}
+	}
+}
+
+func bloomDebug(c *command.Ctx) {
+	f, ok := openBloom(c, true)
+	if !ok {
+		return
+	}
+	layers := f.Layers()
+	c.Out.Array(1 + len(layers))
+	c.Out.Bulk(fmt.Appendf(nil, "size:%d", f.Info().Items))
+	for _, l := range layers {
+		c.Out.Bulk(fmt.Appendf(nil, "bytes:%d bits:%d hashes:%d hashwidth:%d capacity:%d size:%d ratio:%.6g",
+			l.Bytes, l.Bits, l.Hashes, l.HashBits, l.Capacity, l.Items, l.ErrorRate))
 	}
 }
 

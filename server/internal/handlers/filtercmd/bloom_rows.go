@@ -79,6 +79,13 @@ var bloomRows = []*command.Command{
 		},
 	},
 	{
+		Name: "bf.debug", Arity: 2, Flags: command.ReadOnly | command.Fast, Run: bloomDebug, Probe: command.RecordOnly,
+		Group: "bf", Since: "1.0.0", Complexity: "O(L) for L sub-filters",
+		Categories: bloomCategory, Keys: readsKey,
+		Summary: "Describes each sub-filter of a Bloom filter as a line of text.",
+		Args:    []arg.Doc{arg.Key("key", 0)},
+	},
+	{
 		Name: "bf.scandump", Arity: 3, Flags: command.ReadOnly, Run: bloomScanDump,
 		Group: "bf", Since: "1.0.0", Complexity: "O(N) for a chunk of N bytes",
 		Categories: bloomCategory, Keys: readsKey,

@@ -225,6 +225,14 @@ func cuckooInfo(c *command.Ctx) {
 	}
 }
 
+func cuckooDebug(c *command.Ctx) {
+	if f, ok := openCuckoo(c, errNotFound); ok {
+		info := f.Info()
+		c.Out.Bulk(fmt.Appendf(nil, "bktsize:%d buckets:%d items:%d deletes:%d filters:%d max_iterations:%d expansion:%d",
+			info.BucketSize, info.Buckets, info.Items, info.Deletions, info.Layers, info.MaxIterations, info.Expansion))
+	}
+}
+
 func cuckooScanDump(c *command.Ctx) {
 	iterator, ok := boundedArg(c, 2, 0, math.MaxInt64, errBadPosition, errBadPosition)
 	if !ok {

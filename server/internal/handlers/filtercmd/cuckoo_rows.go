@@ -99,6 +99,13 @@ var cuckooRows = []*command.Command{
 		Args:    []arg.Doc{arg.Key("key", 0)},
 	},
 	{
+		Name: "cf.debug", Arity: 2, Flags: command.ReadOnly | command.Fast, Run: cuckooDebug, Probe: command.RecordOnly,
+		Group: "cf", Since: "1.0.0", Complexity: "O(1)",
+		Categories: cuckooCategory, Keys: readsKey,
+		Summary: "Describes a cuckoo filter as a line of text.",
+		Args:    []arg.Doc{arg.Key("key", 0)},
+	},
+	{
 		Name: "cf.scandump", Arity: 3, Flags: command.ReadOnly, Run: cuckooScanDump,
 		Group: "cf", Since: "1.0.0", Complexity: "O(N) for a chunk of N bytes",
 		Categories: cuckooCategory, Keys: readsKey,
