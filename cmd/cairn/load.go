@@ -157,6 +157,7 @@ func (c *loadCmd) load(out *output, l *load.Loader, in *input) error {
 	}
 	in.left.AllowPartial, in.left.Chunks = c.Partial, l.ReplacesKeys()
 	bar := progress.NewBar(out.stderr, in.label, "records", in.size)
+	l.Input = &in.left
 	l.OnProblem = func(text string) { bar.Println("  " + text) }
 	loaded, failed, err := run(in.each, func(done int64) {
 		if in.sent != nil {

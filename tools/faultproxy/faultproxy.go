@@ -33,8 +33,9 @@ type Proxy struct {
 
 	ports map[string]string // the proxy's port for that of each node
 
-	mu     sync.Mutex
-	decide func(args []string) Fault
+	mu      sync.Mutex
+	decide  func(args []string) Fault
+	rewrite func(args []string, reply *wire.Value)
 }
 
 // Start runs a proxy for the node at addr until the test ends. For a cluster on 127.0.0.1, pass the
@@ -96,6 +97,13 @@ func (p *Proxy) Intercept(decide func(args []string) Fault) {
 	p.decide = decide
 }
 
+// Rewrite sets a function that may change each reply, so that a node can stand for another server.
+func (p *Proxy) Rewrite(rewrite func(args []string, reply *wire.Value)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.rewrite = rewrite
+}
+
 // FailNth calls run, during which the nth command, counted from 1, suffers a fault. It returns that
 // command, or nil if there were fewer. A command for which alwaysReject is true is not counted.
 func (p *Proxy) FailNth(n int, fault Fault, alwaysReject func([]string) bool, run func()) (failed []string) {
@@ -138,6 +146,9 @@ func (p *Proxy) execute(server *wire.Conn, args []string) (reply wire.Value, ok 
 		reply, err := server.Do(args...)
 		if reply.IsError() || strings.EqualFold(args[0], "CLUSTER") {
 			p.translatePorts(&reply)
+		}
+		if p.rewrite != nil && err == nil {
+			p.rewrite(args, &reply)
 		}
 		return reply, err == nil && fault == None
 	}

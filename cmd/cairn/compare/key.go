@@ -57,8 +57,8 @@ var comparers = map[string]func(p *probe, length [2]int64) *finding{
 	"array":     (*probe).compareArray,
 	"ReJSON-RL": (*probe).compareJSON,
 	"TSDB-TYPE": (*probe).compareSeries,
-	"MBbloom--": (*probe).compareChunks,
-	"MBbloomCF": (*probe).compareChunks,
+	"MBbloom--": (*probe).compareBloom,
+	"MBbloomCF": (*probe).compareCuckoo,
 	"CMSk-TYPE": (*probe).compareCountMin,
 	"TopK-TYPE": (*probe).compareTopK,
 	"TDIS-TYPE": (*probe).compareDigest,
@@ -115,7 +115,7 @@ func (p *probe) compareValue(typeName string) *finding {
 	}
 	length, f := p.measure(typeName)
 	if f == nil && p.typ.Stable != nil {
-		f = p.compareInfo(p.typ.Info, p.typ.Stable)
+		f = p.compareProperties()
 	}
 	if f != nil {
 		return f
@@ -227,6 +227,8 @@ func optional(command string, reply wire.Value) bool {
 		return true
 	case "PEXPIRETIME", "HPEXPIRETIME", "SPEXPIRETIME": // older servers lack the feature
 		return isUnknownCommand(reply)
+	case "TS.GET": // older servers lack LATEST
+		return wire.IsReply(reply.Err(), "ERR wrong number of arguments")
 	}
 	return false
 }

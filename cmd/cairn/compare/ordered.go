@@ -3,6 +3,7 @@ package compare
 import (
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -64,7 +65,8 @@ func (p *probe) compareSortedSet(length [2]int64) *finding {
 
 // sameScore compares numerically, because servers print the same number with different digits.
 func sameScore(a, b string) bool {
-	if a == b {
+	isNaN := func(s string) bool { return strings.EqualFold(strings.TrimPrefix(s, "-"), "nan") }
+	if a == b || isNaN(a) && isNaN(b) {
 		return true
 	}
 	x, errA := strconv.ParseFloat(a, 64)

@@ -9,11 +9,39 @@ import (
 
 func (p *probe) compareSeries([2]int64) *finding {
 	p.resize(0, pageElements)
-	return p.compareIndexed("sample", math.MaxInt64, func(at, a, b string) bool {
+	f := p.compareIndexed("sample", math.MaxInt64, func(at, a, b string) bool {
 		x, errA := strconv.ParseFloat(a, 64)
 		y, errB := strconv.ParseFloat(b, 64)
-		return a == b || errA == nil && errB == nil && (x == y || math.IsNaN(x) && math.IsNaN(y) || p.sameAggregate(at, x, y))
+		return sameScore(a, b) || errA == nil && errB == nil && p.sameAggregate(at, x, y)
 	})
+	if f != nil {
+		return f
+	}
+	return p.compareOpenBucket()
+}
+
+// compareOpenBucket compares the aggregate that a compaction rule has yet to write to the key.
+func (p *probe) compareOpenBucket() *finding {
+	const tolerance = 1e-9 // an open bucket is not added up in the order of its samples
+	replies, f := p.both(command{"TS.GET", p.key, "LATEST"})
+	if f != nil || replies[src][0].IsError() || replies[dst][0].IsError() {
+		return f
+	}
+	at, a := pairAt(replies[src], 0)
+	other, b := pairAt(replies[dst], 0)
+	x, _ := strconv.ParseFloat(a, 64)
+	y, _ := strconv.ParseFloat(b, 64)
+	// Servers differ in whether they return a bucket that has only NaN samples.
+	if sameScore(a, "nan") || sameScore(b, "nan") || at == other && (x == y || p.sameAggregate(at, x, y)) {
+		return nil
+	}
+	if start, err := strconv.ParseInt(at, 10, 64); err == nil && at == other {
+		_, scale := p.measureSamples(p.compactionRule().source, start, math.MaxInt64)
+		if math.Abs(x-y) < tolerance*max(scale, math.Abs(x)) {
+			return nil
+		}
+	}
+	return differ(Value, "open bucket", escape(at+" "+a), escape(other+" "+b))
 }
 
 // sameAggregate reports whether the key is the destination of a compaction rule, and two values of

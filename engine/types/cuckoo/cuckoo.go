@@ -241,12 +241,19 @@ const (
 	Added   Outcome = 1
 )
 
+// All items of a command share one budget of evictions. Otherwise each item could cause up to
+// MaxIterations evictions in a full filter, and a small request would take seconds.
+const evictionsPerItem = 64
+
+// WithinEvictionBudget reports whether Add can evict maxIterations times for each of n items, and
+// therefore places them exactly as Redis does.
+func WithinEvictionBudget(n int, maxIterations uint64) bool {
+	return uint64(n)*maxIterations <= MaxIterations+uint64(n)*evictionsPerItem
+}
+
 // Add adds items in order, and calls reply with the outcome of each. If unique is set, it skips
 // those that are probably present. The filter grows to at most layerLimit layers.
 func (f *Filter) Add(items [][]byte, unique bool, layerLimit int, reply func(Outcome)) error {
-	// All items of a command share one budget of evictions. Otherwise each item could cause up to
-	// MaxIterations evictions in a full filter, and a small request would take seconds.
-	const evictionsPerItem = 64
 	allowance, first := uint64(MaxIterations), f.array.Layers()-1
 	if unique {
 		first = 0

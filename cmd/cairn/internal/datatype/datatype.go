@@ -20,6 +20,9 @@ type Type struct {
 	Chunks  string   // reads the serialized value in parts, like BF.SCANDUMP
 	Whole   string   // returns, as one string, a large value that cannot be exported in parts
 	Example string   // is suggested to users; %s is the key
+
+	// Optional is like Stable, for the properties that some versions omit or leave null.
+	Optional []string
 }
 
 // ByName has each type, by its name in the reply to TYPE.
@@ -37,16 +40,17 @@ var ByName = map[string]*Type{
 	"ReJSON-RL": {Example: "JSON.GET %s", Whole: "JSON.GET"},
 	// The number of samples is not stable: it includes those that only await deletion.
 	"TSDB-TYPE": {Example: "TS.REVRANGE %s - + COUNT 100", Info: "TS.INFO", Count: "totalSamples",
-		Range: []string{"TS.RANGE", "COUNT"}, Stable: []string{"retentionTime", "labels", "sourceKey", "rules"}},
+		Range: []string{"TS.RANGE", "COUNT"}, Stable: []string{"retentionTime", "labels", "sourceKey", "rules"},
+		Optional: []string{"duplicatePolicy", "ignoreMaxTimeDiff", "ignoreMaxValDiff"}},
 	"MBbloom--": {Example: "BF.INFO %s", Info: "BF.INFO", Chunks: "BF.SCANDUMP",
 		Stable: []string{"Capacity", "Number of filters", "Number of items inserted", "Expansion rate"}},
-	"MBbloomCF": {Example: "CF.INFO %s", Info: "CF.INFO", Chunks: "CF.SCANDUMP",
+	"MBbloomCF": {Example: "CF.INFO %s", Info: "CF.INFO", Chunks: "CF.SCANDUMP", Optional: []string{"Max iterations"},
 		Stable: []string{"Number of buckets", "Number of filters", "Number of items inserted", "Bucket size", "Expansion rate"}},
 	"CMSk-TYPE": {Example: "CMS.INFO %s", Info: "CMS.INFO", Whole: "DUMP", Stable: []string{"width", "depth", "count"}},
-	"TopK-TYPE": {Example: "TOPK.LIST %s WITHCOUNT", Info: "TOPK.INFO", Whole: "DUMP", Stable: []string{"k", "width", "depth"}},
+	"TopK-TYPE": {Example: "TOPK.LIST %s WITHCOUNT", Info: "TOPK.INFO", Whole: "DUMP", Stable: []string{"k", "width", "depth", "decay"}},
 	"TDIS-TYPE": {Example: "TDIGEST.QUANTILE %s 0.5 0.99", Info: "TDIGEST.INFO", Stable: []string{"Compression", "Observations"}},
 	"vectorset": {Example: "VRANGE %s - + 100", Length: "VCARD", Info: "VINFO", Count: "size", Whole: "DUMP",
-		Stable: []string{"size", "quant-type", "vector-dim", "projection-input-dim", "hnsw-m"}},
+		Stable: []string{"size", "quant-type", "vector-dim"}, Optional: []string{"projection-input-dim", "hnsw-m"}},
 	"trietype0": {Example: `FT.SUGGET %s "" MAX 100`, Length: "FT.SUGLEN", Whole: "DUMP"},
 }
 

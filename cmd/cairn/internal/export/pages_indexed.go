@@ -5,9 +5,9 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/datatype"
 	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
 	"github.com/cairndb/cairn/engine/types/series"
-	"github.com/cairndb/cairn/engine/types/series/chunk"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -57,19 +57,8 @@ func seriesSettings(info wire.Value) (s *record.Series, err error) {
 	for _, label := range info.Field("labels").Elems {
 		s.Labels = append(s.Labels, label.Strings()...)
 	}
-	for _, rule := range info.Field("rules").Elems {
-		if len(rule.Elems) != 4 {
-			return nil, errReply
-		}
-		aggregator, ok := chunk.ParseAggregator(rule.Elems[2].Text)
-		if !ok {
-			return nil, errReply
-		}
-		grid := chunk.Grid{Duration: rule.Elems[1].Int(), Align: rule.Elems[3].Int()}
-		s.Links.Rules = append(s.Links.Rules, series.Rule{Dest: []byte(rule.Elems[0].Text), Aggregator: aggregator, Grid: grid})
-	}
-	if source := info.Field("sourceKey"); !source.Null {
-		s.Links.Source = append([]byte{}, source.Text...)
+	if s.Links, err = datatype.SeriesLinks(info); err != nil {
+		return nil, err
 	}
 	if stored := info.Field("links").Text; stored != "" { // absent in earlier releases
 		ok := false

@@ -45,7 +45,7 @@ func (d *Definition) Commands() [][]string {
 }
 
 // Script returns the commands that create indexes, one per line, for cairn load or redis-cli. It
-// skips the indexes that could not be read.
+// skips the indexes that could not be read. The commands fail for an index or alias that exists.
 func Script(all []Definition) string {
 	var text strings.Builder
 	selected := 0
@@ -61,6 +61,9 @@ func Script(all []Definition) string {
 		commands := d.Commands()
 		commands[0][0] = "FT.CREATE"
 		for _, args := range commands {
+			if args[0] == "FT.ALIASUPDATE" {
+				args[0] = "FT.ALIASADD"
+			}
 			for j := range args {
 				args[j] = human.Word(args[j])
 			}

@@ -52,6 +52,8 @@ type applier struct {
 	value   *replacement // the key that is being replaced, or nil
 	db      int
 	missing error // why the target cannot select db
+
+	observer Observer
 }
 
 // nonDataCommands are the commands of a replication stream that change no data.
@@ -178,6 +180,7 @@ func (a *applier) broadcast(args []string) error {
 
 // flush empties a database, or all of them. A primary of a source cluster flushes only its slots.
 func (a *applier) flush(db int, args []string) error {
+	a.observe(args)
 	switch {
 	case a.shard != nil:
 		return a.l.wipe(a.shard, db)
@@ -260,8 +263,11 @@ func (a *applier) convert(args []string, payload string, expireAt int64) error {
 
 // route sends a command to the owner of its keys.
 func (a *applier) route(args []string) error {
-	if a.value != nil {
+	if a.observe(args); a.value != nil {
 		return a.l.extend(a.value, args)
+	}
+	if (a.live || a.l.Input.IsLog()) && a.observer.RejectsLikeSource(a.db, args) {
+		return a.l.sendRejectable(a.db, args)
 	}
 	if !a.l.topology.Cluster {
 		return a.l.send(a.db, -1, args)

@@ -24,7 +24,7 @@ func (a *applier) executeCrossSlot(args []string, idx []int) error {
 		return a.copyCrossSlot(args, db)
 	}
 	if strings.EqualFold(args[0], "TS.CREATERULE") { // the rule would name the temporary copy
-		a.l.fail(args, "the source and the destination of a rule must share a hash slot in a cluster")
+		a.l.fail(args, splitRuleReason)
 		return nil
 	}
 	if strings.EqualFold(args[0], "JSON.MSET") {
@@ -34,6 +34,11 @@ func (a *applier) executeCrossSlot(args []string, idx []int) error {
 			}
 		}
 		return nil
+	}
+	if hasOption([]string{"RENAME", "RENAMENX"}, args[0]) {
+		if err := a.checkRenamedRules(args[1], args[2]); err != nil {
+			return err
+		}
 	}
 	if n := argsPerKey[strings.ToUpper(args[0])]; n > 0 {
 		name := args[0]

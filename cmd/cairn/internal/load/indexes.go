@@ -81,17 +81,30 @@ func dropDefinition(name string) []string { return []string{"FT.DROP", name, "KE
 func (l *Loader) changeIndex(db int, args []string, repeated string) error {
 	d := &indexdef.Definition{DB: db, Name: args[1]}
 	call := func(args ...string) (wire.Value, error) { return l.call(db, slotOf(d.Name), args...) }
+	if l.indexes.extendsKept(db, args) {
+		l.remark(fmt.Sprintf("the synonyms and aliases of the %s are left out, because the target's index is kept", l.indexes.kept), true)
+		return nil
+	}
+	moved, err := l.indexes.describeAliasMove(db, args, call)
+	if err != nil {
+		return err
+	}
 	v, err := call(args...)
 	if repeated != "" && v.IsError() && hasPrefixFold(v.Text, repeated) {
 		if v = (wire.Value{}); args[0] == createIndex {
 			v, err = l.replaceIndex(d, args, call)
 		}
 	}
+	if l.indexes.kept = nil; v.IsError() && hasPrefixFold(v.Text, replyIndexExists) {
+		l.indexes.kept = d
+	}
 	switch {
 	case err != nil:
 		return err
 	case !v.IsError():
-		l.loaded.Add(1)
+		if l.loaded.Add(1); moved != "" {
+			l.report(moved)
+		}
 	default:
 		if text := DescribeFailure(args, v.Text); text != "" {
 			l.failed.Add(1)

@@ -51,6 +51,8 @@ type Records func(yield func(args []string) error) error
 type Loader struct {
 	// OnProblem, if set before the first command, is called for each of the Samples as it occurs.
 	OnProblem func(text string)
+	// Input, if set before Load, describes the file that the records come from.
+	Input *LeftOut
 
 	caller context.Context // ends with an interrupt, but unlike ctx not with a failure
 	ctx    context.Context
@@ -58,6 +60,7 @@ type Loader struct {
 	target
 	imports *importMode             // nil unless Import was called
 	dialect atomic.Pointer[Dialect] // nil until a command depends on it
+	indexes existingIndexes
 
 	owners   [keys.Slots]uint16 // indexes into topology.Shards
 	lanes    []*lane            // one per primary, or valueLanes for a standalone node
@@ -123,6 +126,9 @@ func (l *Loader) Load(source Records, show func(loaded int64)) (loaded, failed i
 	err = source(a.apply)
 	a.end(err)
 	if err == nil {
+		err = a.checkAwaitedRules()
+	}
+	if err == nil {
 		err = l.awaitAll()
 	}
 	if err == nil {
@@ -156,6 +162,11 @@ func (l *Loader) Close(err error) error {
 
 // send queues a command for the owner of slot, which is -1 for a command without keys.
 func (l *Loader) send(db, slot int, args []string) error {
+	return l.submit(sentCommand{args: args, db: db, slot: slot})
+}
+
+func (l *Loader) submit(c sentCommand) error {
+	args := c.args
 	if l.exceedsBulkLen(args) {
 		l.tooLong(args)
 		return nil
@@ -169,7 +180,7 @@ func (l *Loader) send(db, slot int, args []string) error {
 			return err
 		}
 	}
-	return l.enqueue(sentCommand{args: args, db: db, slot: slot})
+	return l.enqueue(c)
 }
 
 func (l *Loader) exceedsBulkLen(args []string) bool {

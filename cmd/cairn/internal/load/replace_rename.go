@@ -100,7 +100,7 @@ func (l *Loader) fill(r *replacement) {
 	for _, args := range r.part {
 		name := strings.ToUpper(args[0])
 		// Without the rules, a retention would delete the samples that their open buckets need.
-		if name == "CAIRN.TSLINK" || name == "TS.ALTER" && r.final != nil {
+		if name == linkCommand || name == "TS.ALTER" && r.final != nil {
 			r.final = append(r.final, args)
 			continue
 		}

@@ -20,7 +20,7 @@ func Rejection(args []string, reply wire.Value) (part []string, why string) {
 	for i, item := range reply.Elems {
 		text := errorIn(item)
 		if item.Kind == ':' && item.Text == "-1" && isCuckooInsert(args[0]) {
-			text = "ERR Filter is full"
+			text = errCuckooFull
 		}
 		if text == "" {
 			continue

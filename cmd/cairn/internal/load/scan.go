@@ -198,6 +198,7 @@ func (s *scanner) values(conn *wire.Conn, db int, names []string, expiry string)
 		sent <- conn.Flush()
 	}()
 	documents := map[string]int64{} // expiry times of the keys that need JSON.GET
+	var unlinked []string
 	for _, name := range names {
 		payload, err := receive(conn, name)
 		if err != nil {
@@ -215,6 +216,9 @@ func (s *scanner) values(conn *wire.Conn, db int, names []string, expiry string)
 			at = 0
 		case expiry == "PTTL":
 			at += time.Now().UnixMilli()
+		}
+		if isUnlinkedSeries(payload.Text) {
+			unlinked = append(unlinked, name)
 		}
 		if db != s.db {
 			s.db = db
@@ -243,7 +247,7 @@ func (s *scanner) values(conn *wire.Conn, db int, names []string, expiry string)
 			return err
 		}
 	}
-	return nil
+	return s.links(conn, unlinked)
 }
 
 // maxWholePayload is the size above which a value is sent in parts, like the large values of a

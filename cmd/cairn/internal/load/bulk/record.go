@@ -15,6 +15,8 @@ const (
 	recordHeader = 7
 	// noSlot is the slot of a command without keys.
 	noSlot = keys.Slots
+	// rejectableFlag is set in the slot of a command whose items the source may have rejected too.
+	rejectableFlag = 1 << 15
 )
 
 func appendRecord(dst []byte, slot uint16, db uint8, args []string) record {
@@ -30,7 +32,9 @@ func appendRecord(dst []byte, slot uint16, db uint8, args []string) record {
 // firstRecord returns the record at the start of b.
 func firstRecord(b []byte) record { return b[:binary.LittleEndian.Uint32(b)] }
 
-func (r record) slot() uint16 { return binary.LittleEndian.Uint16(r[4:]) }
+func (r record) slot() uint16 { return binary.LittleEndian.Uint16(r[4:]) &^ rejectableFlag }
+
+func (r record) rejectable() bool { return binary.LittleEndian.Uint16(r[4:])&rejectableFlag != 0 }
 
 func (r record) setSlot(slot uint16) { binary.LittleEndian.PutUint16(r[4:], slot) }
 

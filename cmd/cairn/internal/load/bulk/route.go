@@ -43,6 +43,9 @@ type router struct {
 	commands int64      // in the current phase
 	rejected failures
 
+	observer   load.Observer
+	rejectable bool // of the current command; see rejectableFlag
+
 	recent  command.LookupCache
 	encoded record
 	args    [][]byte // of encoded
@@ -126,10 +129,30 @@ func (r *router) command(db int, args []string) error {
 	if why := r.unsupportedReason(cmd); why != "" {
 		return r.unsupported(cmd.Name, why)
 	}
+	if err := r.observe(db, args); err != nil {
+		return err
+	}
 	if cmd.Flags&command.World != 0 {
 		return r.routeKeyless(cmd)
 	}
 	return r.routeByKeys(cmd, db, args)
+}
+
+// observe handles the compaction rules between slots. A cluster does not apply them, and a scratch
+// store cannot, because it may lack the other series.
+func (r *router) observe(db int, args []string) error {
+	split := r.observer.Observe(db, args)
+	r.rejectable = r.input.Left.IsLog() && r.observer.RejectsLikeSource(db, args)
+	if r.Slots != nil {
+		for _, rule := range split {
+			if r.rejected.Count++; r.rejected.sample(rule.Loss()) {
+				r.OnProblem(rule.Loss())
+			}
+		}
+	} else if r.observer.UsesSplitRule(args) {
+		return r.unsupported(args[0], "a compaction rule links its series to another slot")
+	}
+	return nil
 }
 
 // changesIndex reports whether a command changes the definition of a search index.
@@ -266,7 +289,9 @@ func (r *router) emitInSlot(slot uint16) error {
 	if r.Slots != nil && !r.Slots.Has(slot) {
 		return nil
 	}
-	r.encoded.setSlot(slot)
+	if r.encoded.setSlot(slot); r.rejectable {
+		r.encoded.setSlot(slot | rejectableFlag)
+	}
 	r.stats.slots[slot].add(volume{1, int64(len(r.encoded))})
 	return r.emit(int(slot) / r.slotsPerPartition())
 }

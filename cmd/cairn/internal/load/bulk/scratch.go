@@ -130,7 +130,7 @@ func (s *scratch) execute(r record, report bool) error {
 	case isPart:
 		return s.endPart(reply != "")
 	case report:
-		return s.countFailure()
+		return s.countFailure(r.rejectable())
 	}
 	return nil
 }
@@ -141,14 +141,14 @@ func (s *scratch) endPart(failed bool) error {
 		return nil
 	}
 	key, from := string(s.args[1]), string(s.args[2])
-	if err := s.countFailure(); err != nil || from == "0" {
+	if err := s.countFailure(false); err != nil || from == "0" {
 		return err
 	}
 	return s.execute(appendRecord(nil, noSlot, uint8(s.session.DB), []string{"CAIRN.UNSTAGE", key, from}), true)
 }
 
 // countFailure counts the last command if its reply rejects it or a part of it.
-func (s *scratch) countFailure() error {
+func (s *scratch) countFailure(rejectable bool) error {
 	out := s.session.Out.Buf
 	// Errors and negative counts both have a minus sign; other replies need no decoding.
 	if len(out) == 0 || out[0] != '-' && (out[0] != '*' || bytes.IndexByte(out, '-') < 0) {
@@ -162,7 +162,7 @@ func (s *scratch) countFailure() error {
 	for i, arg := range s.args {
 		args[i] = string(arg)
 	}
-	if part, why := load.Rejection(args, reply); why != "" {
+	if part, why := load.Rejection(args, reply); why != "" && !(rejectable && load.IsLoggedRejection(args[0], why)) {
 		s.failed.add(part, why)
 	}
 	return nil
