@@ -11,6 +11,7 @@ import (
 // mset replies with null if an assignment cannot be applied. By default, none takes effect then.
 // Redis and Valkey apply the others and log the entire command, so a replay must apply them too.
 func mset(r *request) error {
+	r.batch.enabled = true
 	switch {
 	case len(r.Args)%3 != 1:
 		return r.arityError()
@@ -26,7 +27,7 @@ func mset(r *request) error {
 		}
 		all = all && applied
 	}
-	return r.replyApplied(all, nil)
+	return r.replyApplied(all, r.saveBatch())
 }
 
 // plannedWrite is an assignment whose path has been resolved.
@@ -54,7 +55,7 @@ func msetPlanned(r *request) (all bool, err error) {
 		}
 		all = all && applied
 	}
-	return all, nil
+	return all, r.saveBatch()
 }
 
 // resolve finds the locations for the key and path that start at args[i].

@@ -6,6 +6,7 @@
 package jsoncmd
 
 import (
+	"bytes"
 	"errors"
 	"sync"
 
@@ -37,6 +38,15 @@ type request struct {
 	order   []int32
 	// matchCharge is the memory of matches that has been charged to the transaction.
 	matchCharge int
+	batch       batch
+}
+
+// batch lets consecutive assignments of JSON.MSET to one key share a document, so that each of its
+// pages is written once.
+type batch struct {
+	enabled bool
+	key     int // the argument that names the current document, or 0
+	unsaved int // the number of assignments since it was opened
 }
 
 var requests = sync.Pool{New: func() any { return new(request) }}
@@ -47,7 +57,7 @@ func handler(run func(*request) error) func(*command.Ctx) {
 	return func(c *command.Ctx) {
 		r := requests.Get().(*request)
 		r.Ctx, r.begin, r.mark = c, len(c.Out.Buf), c.Txn.Mark()
-		r.matchCharge = 0
+		r.matchCharge, r.batch = 0, batch{}
 		r.resetLimits()
 		err := run(r)
 		if r.doc != nil && r.doc.Err() != nil { // an unreadable page looks like a missing value
@@ -86,6 +96,16 @@ func (r *request) release() {
 
 // open makes the key args[i] the current document. The key need not exist.
 func (r *request) open(i int) error {
+	if r.batch.key > 0 && bytes.Equal(r.Args[r.batch.key], r.Args[i]) {
+		r.use(r.doc)
+		return nil
+	}
+	if r.batch.enabled {
+		if err := r.saveBatch(); err != nil {
+			return err
+		}
+		r.batch.key = i
+	}
 	d, err := document.Open(r.Txn, r.Key(i))
 	if err == nil {
 		r.use(d)
@@ -176,11 +196,27 @@ func (r *request) arityError() error {
 	return replyError("ERR wrong number of arguments for '" + r.Cmd.Name + "' command")
 }
 
-// save stores the current document, which is the key args[i], and emits the event.
+// save stores the current document, which is the key args[i], and emits the event. In a batch,
+// both are left to saveBatch.
 func (r *request) save(i int, event string) error {
+	if r.batch.enabled {
+		r.batch.unsaved++
+		return r.doc.Err()
+	}
 	if err := r.doc.Save(); err != nil {
 		return err
 	}
 	r.Emit(engine.EventModule, event, i)
 	return nil
+}
+
+func (r *request) saveBatch() error {
+	if r.batch.unsaved == 0 {
+		return nil
+	}
+	err := r.doc.Save()
+	for ; err == nil && r.batch.unsaved > 0; r.batch.unsaved-- {
+		r.Emit(engine.EventModule, r.Cmd.Name, r.batch.key)
+	}
+	return err
 }
