@@ -133,6 +133,17 @@ func TestScanResumesRules(t *testing.T) {
 	if err := migration(t, proxy.Addr, target).scan(t); err != nil {
 		t.Fatal(err)
 	}
+	// A live migration rereads series with DUMP too.
+	l, err := New(t.Context(), wire.Endpoint{Addr: target.Addr()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	reader := newSeriesReader(wire.Endpoint{}, func() string { return proxy.Addr })
+	defer reader.pool.Close()
+	reader.mark(0, "short")
+	if err := l.Close(reader.refresh(&applier{l: l, live: true})); err != nil || l.failed.Load() != 0 {
+		t.Fatal(err, l.Samples())
+	}
 	for _, n := range []*testnode.Node{source, target} {
 		run(t, n, "TS.MADD raw 150 3 raw 250 1 short 150 3 short 250 1")
 	}

@@ -72,10 +72,12 @@ type seriesReader struct {
 	stale  []staleKey
 	queued map[staleKey]bool // the elements of stale
 	due    time.Time         // of the next round
+
+	unknown map[staleKey]int64 // the number of open buckets that count as failures; see relink
 }
 
 func newSeriesReader(source wire.Endpoint, addr func() string) *seriesReader {
-	return &seriesReader{source: source, addr: addr, ahead: map[string]bool{}, queued: map[staleKey]bool{}}
+	return &seriesReader{source: source, addr: addr, ahead: map[string]bool{}, queued: map[staleKey]bool{}, unknown: map[staleKey]int64{}}
 }
 
 func (r *seriesReader) mark(db int, name string) {
@@ -168,9 +170,12 @@ func (r *seriesReader) copyKey(a *applier, k staleKey) error {
 	}
 	r.markLinks(k.db, info)
 	for deadline := time.Now().Add(cutoverTimeout); ; {
-		switch write, err := r.read(a, k); {
+		switch write, link, err := r.read(a, k); {
 		case err == nil:
-			return a.translate(write[0], write)
+			if err = a.translate(write[0], write); err == nil && link != nil {
+				err = a.route(link)
+			}
+			return err
 		case wire.IsReply(err, "NOPERM") || wire.IsReply(err, "ERR"):
 			a.l.leftOut(fmt.Sprintf("samples without a timestamp, which need TS.INFO, DUMP and PEXPIRETIME on the source (%v)", err), k.name)
 			return nil
@@ -195,20 +200,20 @@ func (r *seriesReader) markLinks(db int, info wire.Value) {
 	}
 }
 
-// read returns the command that gives a key its value on the source.
-func (r *seriesReader) read(a *applier, k staleKey) (_ []string, err error) {
+// read returns the command that gives a key its value on the source, and the result of relink.
+func (r *seriesReader) read(a *applier, k staleKey) (write, link []string, err error) {
 	conn, err := r.pool.Get(a.l.ctx, r.source.Dial, r.addr())
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer func() { r.pool.Put(conn, err == nil) }()
 	conn.Timeout = linkTimeout
 	if _, err := conn.Select(k.db); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	info, err := conn.Must("TS.INFO", k.name)
 	if err != nil && !wire.IsReply(err, "ERR") && !wire.IsReply(err, "WRONGTYPE") { // not a series
-		return nil, err
+		return nil, nil, err
 	}
 	r.markLinks(k.db, info)
 	at, err := conn.Must("PEXPIRETIME", k.name)
@@ -219,11 +224,14 @@ func (r *seriesReader) read(a *applier, k staleKey) (_ []string, err error) {
 		}
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	payload, err := conn.Must("DUMP", k.name)
-	if payload.Null {
-		return []string{"DEL", k.name}, err
+	if err == nil {
+		link, err = r.relink(a.l, conn.Conn, k, info, payload.Text)
 	}
-	return restoreCommand(k.name, payload.Text, expireAt), err
+	if payload.Null {
+		return []string{"DEL", k.name}, nil, err
+	}
+	return restoreCommand(k.name, payload.Text, expireAt), link, err
 }

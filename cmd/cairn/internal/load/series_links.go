@@ -14,8 +14,8 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// Redis omits compaction rules from DUMP. A scan reads them with TS.INFO, and derives their open
-// buckets from the samples and from the aggregates that TS.GET … LATEST returns.
+// Redis omits compaction rules from DUMP. They are read with TS.INFO, and their open buckets are
+// derived from the samples and from the aggregates that TS.GET … LATEST returns.
 
 // isUnlinkedSeries reports whether a payload is a series with neither rules nor a source.
 func isUnlinkedSeries(payload string) bool {
@@ -67,15 +67,52 @@ func (s *scanner) resumeRules(conn *wire.Conn, key string, rules []series.Rule) 
 		return nil
 	}
 	payload, err := conn.Must("DUMP", key)
-	open := moduleFields(payload.Text, seriesType)
-	if open == nil { // if the key has changed, the scan ends with a comparison of all keys
+	if err != nil {
 		return err
+	}
+	problems, err := readOpenBuckets(conn, s.db, key, payload.Text, rules)
+	for _, text := range problems {
+		s.l.remark(text, true)
+	}
+	return err
+}
+
+// relink returns the command that restores the links which the payload of a reread series lacks, or
+// nil. An unknown open bucket counts as a failure until the series is read again.
+func (r *seriesReader) relink(l *Loader, conn *wire.Conn, k staleKey, info wire.Value, payload string) ([]string, error) {
+	l.failed.Add(-r.unknown[k])
+	delete(r.unknown, k)
+	links, err := datatype.SeriesLinks(info)
+	if err != nil || len(links.Stored()) == 0 || !isUnlinkedSeries(payload) {
+		return nil, err
+	}
+	problems, err := readOpenBuckets(conn, k.db, k.name, payload, links.Rules)
+	if len(problems) > 0 {
+		// A write between the requests also explains a mismatch, and causes another read.
+		var again wire.Value
+		if again, err = conn.Must("DUMP", k.name); again.Text != payload {
+			problems = nil
+		}
+	}
+	for _, text := range problems {
+		r.unknown[k]++
+		l.remark(text, true)
+	}
+	return []string{linkCommand, k.name, string(links.Stored())}, err
+}
+
+// readOpenBuckets sets the open buckets of the rules of the series in payload, and describes those
+// that it cannot derive.
+func readOpenBuckets(conn *wire.Conn, db int, key, payload string, rules []series.Rule) (problems []string, _ error) {
+	open := moduleFields(payload, seriesType)
+	if open == nil { // the key has changed, which a scan detects at its end
+		return nil, nil
 	}
 	for i := range rules {
 		r := &rules[i]
 		reply, err := conn.Do("TS.GET", string(r.Dest), "LATEST")
 		if err != nil {
-			return err
+			return nil, err
 		}
 		latest, err := parseSample(reply)
 		if err == nil {
@@ -85,10 +122,10 @@ func (s *scanner) resumeRules(conn *wire.Conn, key string, rules []series.Rule) 
 			err = errors.New("the remaining samples do not determine it; copy the series from an RDB file")
 		}
 		if err != nil {
-			s.l.remark(fmt.Sprintf("the open bucket of %s may differ: %v", Rule{s.db, key, string(r.Dest)}, err), true)
+			problems = append(problems, fmt.Sprintf("the open bucket of %s may differ: %v", Rule{db, key, string(r.Dest)}, err))
 		}
 	}
-	return nil
+	return problems, nil
 }
 
 // parseSample decodes the reply to TS.GET.
