@@ -246,8 +246,8 @@ func (d *Dataset) reportRepeats(repeats *mapping.Repeats) error {
 	return err
 }
 
-// PrepareDataset checks that the target is up, and unless dryRun is set creates the dataset's index.
-// Queries therefore see every key as soon as the load ends. An existing index is never replaced.
+// PrepareDataset checks that the target is up, and creates the index unless dryRun is set. Queries
+// therefore see every key as soon as the load ends. An existing index is never replaced.
 func (l *Loader) PrepareDataset(d *Dataset, dryRun bool) error {
 	create := d.Index()
 	d.left.Chunks = l.ReplacesKeys()

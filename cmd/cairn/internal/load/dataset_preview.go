@@ -4,22 +4,18 @@ import (
 	"errors"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
-)
-
-// A preview is as long as the sample of mapping.Advise, so that it has every column of the advice.
-const (
-	previewRecords = 100_000
-	previewBytes   = 32 << 20
+	"github.com/cairndb/cairn/cmd/cairn/internal/mapping"
 )
 
 var errPreviewEnd = errors.New("the preview is complete")
 
-// preview measures the part of a file that one pass has read.
+// preview measures the part of a file that one pass has read. It is as long as the sample of
+// mapping.Advise, so that it has every column of the advice.
 type preview struct{ records, bytes int }
 
 // admit reports whether the next record is still part of the preview.
 func (p *preview) admit(r *dataset.Record) bool {
-	if p.records == previewRecords || p.bytes > previewBytes {
+	if p.records == mapping.AdviceRecords || p.bytes > mapping.AdviceBytes {
 		return false
 	}
 	p.records++

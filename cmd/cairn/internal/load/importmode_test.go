@@ -146,7 +146,7 @@ func TestFileFailures(t *testing.T) {
 func TestCommandOfMillionsOfArguments(t *testing.T) {
 	testnode.Parallel(t)
 	const n = 1<<20 + 1
-	records, err := openRecords("log", strings.NewReader(fmt.Sprintf("*%d\r\n", n)+strings.Repeat("$1\r\nx\r\n", n)), nil)
+	records, err := openRecords("log", strings.NewReader(fmt.Sprintf("*%d\r\n", n)+strings.Repeat("$1\r\nx\r\n", n)), new(LeftOut))
 	got := 0
 	if err == nil {
 		err = records(func(args []string) error { got = len(args); return nil })

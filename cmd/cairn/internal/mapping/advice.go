@@ -15,8 +15,8 @@ import (
 
 // Limits of the sample on which advice is based.
 const (
-	adviceRecords = 100_000
-	adviceBytes   = 32 << 20
+	AdviceRecords = 100_000
+	AdviceBytes   = 32 << 20
 	maxCandidates = 8
 )
 
@@ -100,7 +100,7 @@ func (a *advisor) add(r *dataset.Record) error {
 	for _, f := range r.Fields {
 		a.bytes += len(f.Text)
 	}
-	if a.records == adviceRecords || a.bytes > adviceBytes {
+	if a.records == AdviceRecords || a.bytes > AdviceBytes {
 		return errEnough
 	}
 	return nil
