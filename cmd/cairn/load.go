@@ -112,7 +112,7 @@ func (c *loadCmd) run(out *output, access *accessFlags) error {
 	if c.wantsDataset() {
 		return c.loadDataset(ctx, out, connect)
 	}
-	in, err := c.source()
+	in, err := c.source(ctx)
 	if err != nil {
 		return err
 	}
@@ -204,7 +204,7 @@ func (c *loadCmd) checkSkipped(left *load.LeftOut) error {
 	if left.Skipped == 0 || c.Partial {
 		return nil
 	}
-	return fmt.Errorf("%s left out (%s); if that is intended, pass --partial",
+	return fmt.Errorf("%s left out (%s), which does not affect the others; --partial makes this a warning",
 		human.Count(left.Skipped, "record is", "records are"), strings.Join(left.Causes(), "; "))
 }
 
@@ -268,13 +268,13 @@ func (c *loadCmd) paths() []string {
 }
 
 // source opens the file, or standard input.
-func (c *loadCmd) source() (*input, error) {
+func (c *loadCmd) source(ctx context.Context) (*input, error) {
 	in := &input{label: "Loading", left: load.LeftOut{Commands: c.Commands}}
 	if c.Demo != "" {
 		return in, nil
 	}
 	if c.paths()[0] == "-" {
-		in.each = load.StandardInput(&in.left)
+		in.each = load.StandardInput(ctx, &in.left)
 		return in, nil
 	}
 	var err error

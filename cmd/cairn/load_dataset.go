@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -18,6 +19,7 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/mapping"
 	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
 	"github.com/cairndb/cairn/cmd/cairn/internal/shell"
+	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 )
 
 // datasetFlags are the flags of a load of ordinary files.
@@ -29,18 +31,19 @@ type datasetFlags struct {
 	Index     string   `placeholder:"NAME" help:"With --key: derive a search index from the columns, and create it."`
 	Separator string   `placeholder:"CHAR" help:"With --key: the separator of a table, such as ';' or tab (default: detected)."`
 	Header    string   `placeholder:"LINE" help:"With --key: the line number of a table's header, or none (default: detected)."`
+	Quote     string   `placeholder:"STYLE" help:"With --key: how a table escapes quotes in quoted cells: double (the default), backslash, or none if it does not quote cells."`
 	Encoding  string   `placeholder:"NAME" help:"With --key: the encoding, such as windows-1251 or shift_jis (default: Unicode or windows-1252)."`
 	Records   string   `placeholder:"PATH" help:"With --key: the member of a JSON object that has the array of records, such as data.items."`
 }
 
 // wantsDataset reports whether any of the flags is set.
 func (f *datasetFlags) wantsDataset() bool {
-	return cmp.Or(f.Key, f.As, f.TTL, f.Index, f.Separator, f.Header, f.Encoding, f.Records) != "" || len(f.Type) > 0
+	return cmp.Or(f.Key, f.As, f.TTL, f.Index, f.Separator, f.Header, f.Quote, f.Encoding, f.Records) != "" || len(f.Type) > 0
 }
 
 func (f *datasetFlags) datasetOptions() (o load.DatasetOptions, err error) {
 	o.Mapping = mapping.Options{Key: f.Key, As: f.As, Types: f.Type, Index: f.Index}
-	o.Format = dataset.Options{Encoding: f.Encoding, Records: f.Records}
+	o.Format = dataset.Options{Encoding: f.Encoding, Quoting: textfile.Quoting(f.Quote), Records: f.Records}
 	if f.TTL != "" {
 		if o.TTL, err = load.ParseTTL(f.TTL); err != nil {
 			return o, fmt.Errorf("--ttl %q: %w", f.TTL, err)
@@ -89,7 +92,11 @@ func (c *loadCmd) openDataset(ctx context.Context, left *load.LeftOut) (d *load.
 			return nil, err
 		}
 		if d == nil {
-			return nil, load.Advise(name, f, o.Format)
+			err := load.Advise(name, load.Interruptible(ctx, f), o.Format)
+			if e, ok := errors.AsType[*load.NoKeyError](err); ok && len(e.Advice.Columns) == 1 && strings.Contains(e.Advice.Columns[0].Name, " ") {
+				err = usageError("options such as --ttl and --index require --key, and do not apply to files of commands")
+			}
+			return nil, err
 		}
 		d.Add(name, f)
 	}

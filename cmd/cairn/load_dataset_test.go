@@ -55,6 +55,11 @@ func TestLoadAndSearchTable(t *testing.T) {
 		}
 	}
 	load(exitFailure, "exists with another definition", path, "--key", "p:#{id}", "--index", "json")
+	load(exitOK, "empty cells are omitted", path, "--key", "p:#{id}")
+	if got := mustReply(t, node, "FT.SEARCH", "hash", "oak").Elems[0].Int(); got != 2 {
+		t.Errorf("got %d results after a load without --index, want 2", got)
+	}
+	load(exitFailure, `c.csv, --key: there is no column "id"`, path, saveData(t, "c.csv", "sku,n\na,1\n"), "--key", "p:#{id}")
 	load(exitFailure, "records with a repeated key", path, path, "--key", "p:#{id}")
 	load(exitOK, "3 keys loaded", path, path, "--key", "p:#{id}", "--partial")
 }

@@ -67,7 +67,7 @@ func explainParseError(root *kong.Node, args []string, err error) error {
 			return usageError("unknown command %q; did you mean %q?", word, node.FullPath()+" --help")
 		}
 		if near := similarCommand(root, node, word, names); near != nil {
-			return usageError("unknown command %q; did you mean %q?", word, near.FullPath())
+			return usageError("unknown command %q; did you mean %q?", word, commandPath(near))
 		}
 		switch {
 		case node.DefaultCmd != nil:
@@ -78,7 +78,15 @@ func explainParseError(root *kong.Node, args []string, err error) error {
 			return usageError("unknown command %q; %s has: %s", word, node.FullPath(), strings.Join(names, ", "))
 		}
 	}
-	return usageError("%w (see %s --help)", err, node.FullPath())
+	return usageError("%w (see %s --help)", err, commandPath(node))
+}
+
+// commandPath returns the words that select a command. Unlike FullPath, it omits aliases.
+func commandPath(node *kong.Node) string {
+	if node.Parent == nil {
+		return node.Name
+	}
+	return commandPath(node.Parent) + " " + node.Name
 }
 
 // synonyms maps the names that redis-cli --cluster and shells use to those of Cairn's commands.

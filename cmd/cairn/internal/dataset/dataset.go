@@ -5,12 +5,14 @@ package dataset
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -34,6 +36,7 @@ type Options struct {
 	Separator byte   // between the cells of a table
 	Header    int    // the line on which a table's header starts, or NoHeader
 	Encoding  string // a name such as windows-1251; a byte-order mark takes precedence
+	Quoting   textfile.Quoting
 	Records   string // the path to the array of records inside a JSON object, such as data.items
 
 	// Expected lists names that the user has referred to. They help to find a table's header.
@@ -46,6 +49,9 @@ type Options struct {
 func (o Options) Validate() error {
 	if _, err := htmlindex.Get(cmp.Or(o.Encoding, "utf-8")); err != nil {
 		return fmt.Errorf("--encoding %s is unknown: use a name such as windows-1251, macintosh, shift_jis or gbk", textfile.Quote(o.Encoding))
+	}
+	if !slices.Contains([]textfile.Quoting{"", textfile.DoubledQuotes, textfile.BackslashQuotes, textfile.NoQuotes}, o.Quoting) {
+		return fmt.Errorf("--quote %s: expected double, backslash or none", textfile.Quote(string(o.Quoting)))
 	}
 	if o.Separator >= utf8.RuneSelf || strings.IndexByte("\"\r\n", o.Separator) >= 0 {
 		return fmt.Errorf("--separator cannot be %q", o.Separator)
@@ -89,7 +95,7 @@ func Read(name string, source io.Reader, o Options, fn func(*Record) error) erro
 		return err
 	case textfile.IsBlank(string(head)) && err != nil:
 		return errors.New("the file is empty")
-	case rdb.IsFile(head):
+	case rdb.IsFile(head) && bytes.IndexByte(head, 0) >= 0: // not a header such as REDIS_KEY
 		return errors.New("an RDB file names its own keys: load it without --key")
 	case startOfMarkup.Match(head):
 		return errors.New("the file is XML or HTML: convert it to CSV or JSON")

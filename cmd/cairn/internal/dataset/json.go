@@ -102,7 +102,7 @@ func (r *jsonReader) expect(want byte, what string) error {
 }
 
 func (r *jsonReader) consume(want byte) error {
-	err := r.expect(want, string(want))
+	err := r.expect(want, `"`+string(want)+`"`)
 	_, _ = r.in.Discard(1)
 	return err
 }

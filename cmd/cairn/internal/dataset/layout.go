@@ -8,8 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 )
@@ -24,14 +22,8 @@ type layout struct {
 	separator byte
 	header    int // the line on which it starts, or NoHeader
 	padded    bool
-}
-
-// sampleRow is a row from the start of a file that is not empty.
-type sampleRow struct {
-	line       int
-	cells      []string // without surrounding white space
-	filled     int      // the cells that are not empty
-	afterEmpty bool     // the previous row is empty
+	quoting   textfile.Quoting
+	declared  bool // the first line declares the separator
 }
 
 // reading is the interpretation of a file's first rows with one separator.
@@ -40,6 +32,7 @@ type reading struct {
 	rows      []sampleRow // starting with the header
 	expected  bool        // the header has a name that the user has referred to
 	regular   int         // the rows that are as wide as the header, if it has several cells
+	rival     int         // the line of another row that may be the header, or 0
 	err       error       // for the first row, if it is malformed
 }
 
@@ -49,7 +42,8 @@ func findLayout(head string, complete bool, ext string, o Options) (layout, erro
 		head = head[:end]
 	}
 	separators := textfile.Separators
-	if declared, ok := textfile.SeparatorLine(lineAt(head, 1)); ok || o.Separator != 0 {
+	declared, ok := textfile.SeparatorLine(lineAt(head, 1))
+	if ok || o.Separator != 0 {
 		separators = string(cmp.Or(o.Separator, declared))
 	}
 	usual := map[string]byte{".tsv": '\t', ".tab": '\t', ".psv": '|'}[ext]
@@ -74,14 +68,20 @@ func findLayout(head string, complete bool, ext string, o Options) (layout, erro
 	case len(readings) > 1 && best.regular > 0 && compare(best, readings[1]) == 0:
 		return layout{}, fmt.Errorf("line %d: the separator may be %q or %q: pass --separator", header.line, best.separator, readings[1].separator)
 	case o.Header == NoHeader:
-		return layout{separator: best.separator, header: NoHeader}, nil
-	case o.Header == 0 && !best.expected && slices.ContainsFunc(header.cells, isValue):
+		return layout{separator: best.separator, header: NoHeader, quoting: o.Quoting, declared: ok}, nil
+	case best.rival != 0:
+		a, b := min(header.line, best.rival), max(header.line, best.rival)
+		return layout{}, fmt.Errorf("line %d: the header may be %s, or %s in line %d: pass --header with its line number",
+			a, textfile.Quote(lineAt(head, a)), textfile.Quote(lineAt(head, b)), b)
+	case len(header.cells) == 1 && o.Separator == 0 && !best.expected && strings.Contains(header.cells[0], "  "):
+		return layout{}, fmt.Errorf("line %d: columns of fixed width are not supported: save the file as CSV", header.line)
+	case o.Header == 0 && !best.expected && startsWithData(best.rows):
 		return layout{}, fmt.Errorf("line %d: %s looks like data rather than a header: pass --header none, or --header with the header's line number",
 			header.line, textfile.Quote(text))
 	}
 	outsideQuotes := quotedCell.ReplaceAllString(text, "x")
 	padded := header.filled > 1 && strings.Count(outsideQuotes, string(best.separator)+" ") >= header.filled-1
-	return layout{best.separator, header.line, padded}, nil
+	return layout{separator: best.separator, header: header.line, padded: padded, quoting: o.Quoting}, nil
 }
 
 // rank returns the evidence for a reading, with the strongest first.
@@ -101,45 +101,27 @@ func lineAt(text string, number int) string {
 	}
 }
 
-var (
-	quotedCell = regexp.MustCompile(`"[^"]*"`)
-	number     = regexp.MustCompile(`^[-+]?\d[\d.,]*$`)
-	year       = regexp.MustCompile(`^(19|20)\d\d$`)
-	email      = regexp.MustCompile(`^\S+@\S+\.\pL+$`)
-)
+var quotedCell = regexp.MustCompile(`"[^"]*"`)
 
-// isValue reports whether a cell is unlikely to be the name of a column.
-func isValue(cell string) bool {
-	return number.MatchString(cell) && !year.MatchString(cell) || email.MatchString(cell)
-}
-
-// isName reports whether a cell is likely to be the name of a column.
-func isName(cell string) bool {
-	first, _ := utf8.DecodeRuneInString(cell)
-	return !unicode.IsDigit(first) && first != '#' && !strings.HasSuffix(cell, ":") && !isValue(cell)
-}
-
-func (r sampleRow) hasOnlyNames() bool {
-	return !slices.ContainsFunc(r.cells, func(cell string) bool { return !isName(cell) })
-}
-
-func (r sampleRow) hasAny(names []string) bool {
-	return slices.ContainsFunc(r.cells, func(cell string) bool {
-		return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, cell) })
-	})
+func isComment(r sampleRow) bool {
+	return strings.HasPrefix(r.cells[0], "# ") || strings.HasPrefix(r.cells[0], "##") || r.cells[0] == "#" && r.filled == 1
 }
 
 func readWith(separator byte, head string, o Options) reading {
 	r := reading{separator: separator}
-	if r.rows, r.err = sampleRows(separator, head, o.Header); len(r.rows) == 0 {
+	if r.rows, r.err = sampleRows(separator, head, o); len(r.rows) == 0 {
 		return r
 	}
 	if o.Header == 0 {
-		r.rows = r.rows[findHeader(r.rows, o.Expected):]
+		header, rival := findHeader(r.rows, o.Expected)
+		if rival >= 0 {
+			r.rival = r.rows[rival].line
+		}
+		r.rows = r.rows[header:]
 	}
 	r.expected = r.rows[0].hasAny(o.Expected)
 	for _, row := range r.rows {
-		if len(row.cells) > 1 && len(row.cells) == len(r.rows[0].cells) {
+		if n := len(r.rows[0].cells); n > 1 && len(row.cells) >= n && !textfile.HasText(row.cells[n:]) {
 			r.regular++
 		}
 	}
@@ -148,8 +130,9 @@ func readWith(separator byte, head string, o Options) reading {
 
 // sampleRows returns the first rows from a line on. It omits malformed rows, which readTable will
 // report. The first row is an exception, because it would be taken for a title.
-func sampleRows(separator byte, head string, from int) (rows []sampleRow, first error) {
-	in := textfile.Rows{Lines: textfile.LinesOf(head), Separator: separator, Padded: separator != ' ', LiteralQuotes: true}
+func sampleRows(separator byte, head string, o Options) (rows []sampleRow, first error) {
+	in := textfile.Rows{Lines: textfile.LinesOf(head), Separator: separator, Padded: separator != ' ', Quoting: cmp.Or(o.Quoting, textfile.LenientQuotes)}
+	from := o.Header
 	if _, declared := textfile.SeparatorLine(lineAt(head, 1)); declared {
 		from = max(from, 2)
 	}
@@ -171,55 +154,11 @@ func sampleRows(separator byte, head string, from int) (rows []sampleRow, first 
 				row.filled++
 			}
 		}
+		// Of a block of comments at the start, only the last line can be the header.
+		if o.Header == 0 && len(rows) == 1 && isComment(rows[0]) && isComment(row) {
+			rows = rows[:0]
+		}
 		rows = append(rows, row)
 	}
 	return rows, first
-}
-
-// findHeader returns the index of the header. The rows above it are a title, details of the export
-// or the names of groups of columns, which all fill fewer columns than the table does.
-func findHeader(rows []sampleRow, expected []string) int {
-	width := tableWidth(rows)
-	rows = rows[:min(len(rows), maxTitleRows)]
-	isWide := func(r sampleRow) bool {
-		return 2*r.filled > width || r.filled == 1 && width == 2 && r.cells[0] == "" // pandas
-	}
-	first := max(slices.IndexFunc(rows, isWide), 0)
-	if next := slices.IndexFunc(rows[first+1:], func(r sampleRow) bool { return r.filled >= width && r.hasOnlyNames() }); next >= 0 {
-		next += first + 1
-		title, header := rows[first], rows[next]
-		isDetails := header.afterEmpty && (title.filled < width && title.cells[0] != "" || !title.hasOnlyNames())
-		isGroups := next == first+1 && title.filled < width-1
-		isComment := strings.HasPrefix(title.cells[0], "# ") && len(title.cells) != len(header.cells)
-		if isDetails && header.hasAny(expected) || (isDetails || isGroups || isComment) && !title.hasAny(expected) {
-			first = next
-		}
-	}
-	if !rows[first].hasAny(expected) {
-		// A value that happens to equal an expected name must not turn its row into the header.
-		for i, row := range rows {
-			if row.hasAny(expected) && (i < first || (row.afterEmpty || row.filled > rows[first].filled) && row.hasOnlyNames()) {
-				return i
-			}
-		}
-	}
-	return first
-}
-
-// tableWidth returns the number of columns in use. It considers only rows of the length that
-// accounts for the most cells, so that a malformed row does not count.
-func tableWidth(rows []sampleRow) (width int) {
-	count, usual := map[int]int{}, len(rows[0].cells)
-	for _, row := range rows {
-		n := len(row.cells)
-		if count[n]++; count[n] > 1 && n*count[n] > usual*count[usual] {
-			usual = n
-		}
-	}
-	for _, row := range rows {
-		if len(row.cells) == usual {
-			width = max(width, row.filled)
-		}
-	}
-	return width
 }

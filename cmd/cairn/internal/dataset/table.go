@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 )
@@ -23,34 +22,45 @@ type tableReader struct {
 	line   int      // on which the current row starts
 	header []string // empty for a column without a name
 	names  []string // the header, with generated names for those columns
-	named  int      // the number of columns up to the last one with a name
+	isName map[string]bool
+	named  int // the number of columns up to the last one with a name
 
 	// sawExact is set once a row was as wide as the header. A further, empty cell is then a sign of
 	// shifted columns, rather than of a program that ends each row with a separator.
-	sawExact   bool
-	notedShort bool
-	sawTotal   bool // a row has started with one of totalLabels
+	sawExact     bool
+	notedShort   bool
+	notedUnnamed bool
+	totalLabel   string // of the last row that may have had totals
 }
 
 func readTable(in *bufio.Reader, l layout, charset *textfile.Charset, note func(string), fn func(*Record) error) error {
 	t := &tableReader{charset: charset, note: note, rows: textfile.Rows{
-		Lines: &textfile.Lines{In: in, Limit: MaxRecord}, Separator: l.separator, Padded: l.padded, LiteralQuotes: l.separator == '\t',
+		Lines: &textfile.Lines{In: in, Limit: MaxRecord}, Separator: l.separator, Padded: l.padded, Quoting: l.quoting,
 	}}
-	err := t.readHeader(l.header)
+	if l.separator == '\t' { // most writers of TSV do not escape quotes
+		t.rows.Quoting = cmp.Or(l.quoting, textfile.LenientQuotes)
+	}
+	err := t.readHeader(l)
 	// Only the last row can have the totals, so the reader stays one row ahead.
 	previous, current, next := new(Record), new(Record), new(Record)
 	if err == nil {
 		err = t.read(current)
 	}
 	for ; err == nil; previous, current, next = current, next, previous {
-		err = t.read(next)
-		t.checkTotals(previous, current, errors.Is(err, io.EOF) || next.NotData != "")
+		if err = t.read(next); err == nil {
+			t.classify(previous, current, next)
+		} else {
+			t.classify(previous, current, nil)
+		}
 		if err := fn(current); err != nil {
 			return err
 		}
 	}
 	if errors.Is(err, io.EOF) {
 		return nil
+	}
+	if errors.As(err, new(textfile.QuoteError)) {
+		err = fmt.Errorf("%w (--quote none and --quote backslash read other conventions)", err)
 	}
 	return fmt.Errorf("line %d: %w", t.line, err)
 }
@@ -67,25 +77,28 @@ func (t *tableReader) nextRow() (cells []string, err error) {
 	return cells, err
 }
 
-func (t *tableReader) readHeader(line int) error {
-	if line == NoHeader {
+func (t *tableReader) readHeader(l layout) error {
+	switch {
+	case l.header == NoHeader && l.declared:
+		return t.rows.Lines.SkipTitle(2, t.note)
+	case l.header == NoHeader:
 		return nil
 	}
-	if err := t.rows.Lines.SkipTitle(line, t.note); err != nil {
+	if err := t.rows.Lines.SkipTitle(l.header, t.note); err != nil {
 		return err
 	}
 	cells, err := t.nextRow()
 	if err != nil {
 		return err
 	}
-	seen := map[string]bool{}
+	t.isName = map[string]bool{}
 	for i, cell := range cells {
 		written := strings.TrimSpace(cell)
 		name := cmp.Or(written, generatedName(i))
-		if seen[name] {
+		if t.isName[name] {
 			return fmt.Errorf("the column %s appears twice: rename one, or pass --header if this is not the header", textfile.Quote(name))
 		}
-		if seen[name] = true; written != "" {
+		if t.isName[name] = true; written != "" {
 			t.named = i + 1
 		}
 		t.header, t.names = append(t.header, written), append(t.names, name)
@@ -129,6 +142,11 @@ func (t *tableReader) read(r *Record) error {
 			r.Fields = append(r.Fields, f)
 		}
 	}
+	if t.named > 1 && len(cells) == len(t.header) && !slices.ContainsFunc(cells, func(cell string) bool { return !t.isName[cell] }) &&
+		slices.Equal(slices.Sorted(slices.Values(cells)), slices.Sorted(slices.Values(t.header))) {
+		return errors.New("the row repeats the header in another order: load the two parts as separate files")
+	}
+	t.checkLineBreaks(cells)
 	return t.checkWidth(r, cells)
 }
 
@@ -136,9 +154,14 @@ func (t *tableReader) read(r *Record) error {
 func (t *tableReader) checkWidth(r *Record, cells []string) error {
 	switch n := len(cells); {
 	case n > len(t.names) && textfile.HasText(cells[t.named:]), n > len(t.names) && t.sawExact:
-		return fmt.Errorf("the row has %d cells, but the header has %d: put quotes around a cell that contains %q", n, len(t.names), t.rows.Separator)
+		return fmt.Errorf("the row has %d cells, but the header has %d: put quotes around a cell that contains %q, or pass --header",
+			n, len(t.names), t.rows.Separator)
 	case n >= t.named:
 		t.sawExact = t.sawExact || n == len(t.names)
+		if !t.notedUnnamed && textfile.HasText(cells[t.named:]) {
+			t.notedUnnamed = true
+			t.note(fmt.Sprintf("warning: line %d has text after the last named column; check that its cells are not shifted", t.line))
+		}
 	case n == 1:
 		r.NotData = "lines without a separator"
 	case !t.rows.Terminated() && !t.notedShort:
@@ -150,31 +173,18 @@ func (t *tableReader) checkWidth(r *Record, cells []string) error {
 	return nil
 }
 
-var totalLabels = []string{"total", "totals", "grand total", "sum", "summe", "gesamt", "totale", "totaal", "итого", "合计", "合計"}
-
-// checkTotals marks a last row that has the totals of the others. Its label alone is not enough,
-// because "Total" is also a name, and a category in statistics.
-func (t *tableReader) checkTotals(previous, r *Record, last bool) {
-	at := slices.IndexFunc(r.Fields, func(f Field) bool { return !f.IsEmpty() })
-	if t.sawTotal || at < 0 || r.Fields[at].Text[0] < 'A' {
+// checkLineBreaks detects two stray quotes that have joined rows: the result has as many separators
+// as its lines would have as rows.
+func (t *tableReader) checkLineBreaks(cells []string) {
+	breaks := t.rows.Lines.Number - t.line
+	if breaks == 0 || t.named < 2 || t.rows.Quoting == textfile.DoubledQuotes {
 		return
 	}
-	label := strings.TrimRight(r.Fields[at].Text, ": ")
-	t.sawTotal = slices.ContainsFunc(totalLabels, func(l string) bool { return len(l) == len(label) && strings.EqualFold(l, label) })
-	if !t.sawTotal || !last {
-		return
-	}
-	differs := false
-	for i, f := range r.Fields {
-		if i > at && strings.ContainsFunc(f.Text, unicode.IsLetter) && !strings.ContainsFunc(f.Text, unicode.IsDigit) {
+	separator := string(t.rows.Separator)
+	for line := range strings.Lines(strings.Join(cells, separator)) {
+		if strings.Count(line, separator) != len(t.names)-1 {
 			return
 		}
-		above, _ := previous.Lookup(f.Name)
-		differs = differs || f.IsEmpty() && !above.IsEmpty() || i == at && strings.ContainsFunc(above.Text, unicode.IsDigit)
 	}
-	if differs {
-		r.NotData = "rows of totals"
-	} else {
-		t.note(fmt.Sprintf("warning: %s starts with %s, but is read as a record", r.Position, textfile.Quote(label)))
-	}
+	t.note(fmt.Sprintf("warning: quotes join lines %d to %d into one row; if they are separate rows, pass --quote none", t.line, t.line+breaks))
 }

@@ -12,10 +12,8 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
-	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
 	"github.com/cairndb/cairn/cmd/cairn/internal/mapping"
 	"github.com/cairndb/cairn/cmd/cairn/internal/timespec"
-	"github.com/cairndb/cairn/server/wire"
 )
 
 // DatasetOptions describe how the records of ordinary files become keys.
@@ -62,7 +60,7 @@ func NewDataset(ctx context.Context, o DatasetOptions, left *LeftOut) (*Dataset,
 
 // Add appends a file. Its records are numbered after those of the previous one.
 func (d *Dataset) Add(name string, in io.Reader) {
-	d.files = append(d.files, &datasetFile{name: name, in: in, regular: restOfFile(in), saved: newSpool()})
+	d.files = append(d.files, &datasetFile{name: name, in: Interruptible(d.ctx, in), regular: restOfFile(in), saved: newSpool()})
 }
 
 // Close frees the temporary files.
@@ -103,6 +101,9 @@ func (d *Dataset) Examine(show func(records int64)) error {
 		if err := cmp.Or(copied.err, ignoreErr(err, errSampled)); err != nil {
 			return err
 		}
+		if err := d.mapper.EndFile(); err != nil {
+			return errors.New(d.inFile(f, err.Error()))
+		}
 		if saved := io.LimitReader(f.saved, copied.n); err == nil {
 			f.in = saved // a terminal would wait for more input after its end
 		} else {
@@ -112,11 +113,14 @@ func (d *Dataset) Examine(show func(records int64)) error {
 	if show(records); complete {
 		d.size = records
 	}
-	err := d.mapper.Prepare()
+	defer d.addNotes()
+	return d.mapper.Prepare()
+}
+
+func (d *Dataset) addNotes() {
 	for _, text := range d.mapper.Notes() {
 		d.left.addRemark(text, false)
 	}
-	return err
 }
 
 // read calls fn for each record of a file, which it reads from pipe unless it is a regular file.
@@ -166,6 +170,7 @@ func (d *Dataset) describe(position uint64) string {
 func (d *Dataset) Records(yield func([]string) error) error {
 	repeats := mapping.NewRepeats()
 	defer repeats.Close()
+	defer d.addNotes()
 	var position uint64
 	d.left.position = func() string { return d.describe(position) }
 	for i, f := range d.files {
@@ -244,31 +249,6 @@ func (d *Dataset) reportRepeats(repeats *mapping.Repeats) error {
 	}
 	d.left.Keys -= count
 	return err
-}
-
-// PrepareDataset checks that the target is up, and creates the index unless dryRun is set. Queries
-// therefore see every key as soon as the load ends. An existing index is never replaced.
-func (l *Loader) PrepareDataset(d *Dataset, dryRun bool) error {
-	create := d.Index()
-	d.left.Chunks = l.ReplacesKeys()
-	if err := l.checkUp(l.ctx); err != nil || create == nil {
-		return err
-	}
-	old := &indexdef.Definition{Name: create[1]}
-	call := func(args ...string) (wire.Value, error) { return l.call(0, slotOf(old.Name), args...) }
-	switch _, err := old.Fetch(call); {
-	case err != nil:
-		return err
-	case old.Err == nil && !old.Matches(create[2:]):
-		return fmt.Errorf("the index %s exists with another definition: omit --index to keep it, choose another name, or drop it with FT.DROPINDEX", quoted(old.Name))
-	case old.Err == nil, dryRun:
-		return nil
-	}
-	v, err := call(create...)
-	if err = cmp.Or(err, v.Err()); err != nil {
-		return fmt.Errorf("failed to create the index %s: %w", quoted(old.Name), err)
-	}
-	return nil
 }
 
 // Input returns the examined dataset, with its index, for a load without a server.

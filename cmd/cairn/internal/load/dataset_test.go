@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -74,6 +75,7 @@ func TestDataset(t *testing.T) {
 		d.MaybeScanArgs(t, "index", &o.Mapping.Index)
 		d.MaybeScanArgs(t, "header", &o.Format.Header)
 		d.MaybeScanArgs(t, "records", &o.Format.Records)
+		d.MaybeScanArgs(t, "quote", (*string)(&o.Format.Quoting))
 		commands, report, err := mapFile(o, content)
 		var lines []string
 		for _, args := range commands {
@@ -116,6 +118,7 @@ func TestTableAsPeopleSaveIt(t *testing.T) {
 		replace("\n", "\r\n"), replace("\n", "\r"), replace("\n", ",,\n"), replace("\n", "\n,,\n \n"), strings.TrimSpace(clean),
 		"Prices\n" + clean, "Prices, spring\n\n" + clean, "Prices,,\n,,\n" + clean, "Prices, spring\n" + replace(",", ";"),
 		"Exported,2030-01-31,\nBy,Ada,\n,,\n" + clean, "Item,,\n" + clean, "# a comment, with a comma\n" + clean,
+		"Exported,2030-01-31,\n" + clean, "Report,Sales,\n" + clean, strings.Repeat("# c\n", 40) + clean,
 		"\uFEFF" + replace("\n2", "\n\uFEFFid,name,price\n2"),
 		must(charmap.Windows1252.NewEncoder().String(clean)),
 		must(utf16.UTF16(utf16.LittleEndian, utf16.UseBOM).NewEncoder().String(clean)),
@@ -138,6 +141,19 @@ func TestTableAsPeopleSaveIt(t *testing.T) {
 	if got, _, err := mapFile(o, cyrillic); err != nil || got[0][1] != "Москва" {
 		t.Errorf("got %q, %v", got, err)
 	}
+}
+
+func TestInterruptIdlePipe(t *testing.T) {
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	defer w.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	in := Interruptible(ctx, r)
+	cancel()
+	wantError(t, Advise("f", in, dataset.Options{}), "canceled")
 }
 
 func TestTruncatedCompression(t *testing.T) {

@@ -136,10 +136,10 @@ func openText(name string, in *bufio.Reader, left *LeftOut) (Records, error) {
 	}
 	advice := Advise(name, text, dataset.Options{})
 	switch e, _ := errors.AsType[*NoKeyError](advice); {
-	case errors.Is(err, record.ErrPlainJSON):
+	case errors.Is(err, record.ErrPlainJSON), table && errors.Is(err, record.ErrNoHeader):
 		return nil, advice
 	case e != nil && (table || len(e.Advice.Columns) > 1):
-		e.MayBeCommands = !table || errors.Is(err, record.ErrAmbiguous)
+		e.MayBeCommands = true
 		return nil, e
 	case e == nil && (table || errors.Is(err, record.ErrNoHeader)) && !errors.Is(advice, mapping.ErrNoRecords):
 		err = advice

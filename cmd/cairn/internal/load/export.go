@@ -47,6 +47,8 @@ func (f *exportFile) each(yield func([]string) error) error {
 			return nil
 		case errors.Is(err, record.ErrIncomplete):
 			return fmt.Errorf("%s: %w; if lines were removed on purpose, pass --partial", f.name, err)
+		case err != nil && f.left.Keys == 0:
+			return fmt.Errorf("%s, %w; if the file is not an export, pass --key", f.name, err)
 		case err != nil:
 			return fmt.Errorf("%s, %w", f.name, err)
 		}

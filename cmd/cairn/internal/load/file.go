@@ -3,6 +3,7 @@ package load
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -295,10 +296,9 @@ func notRDBError(path string, size int64) error {
 const StandardInputName = "the input"
 
 // StandardInput returns the records of standard input. Nothing is read until they are iterated.
-func StandardInput(left *LeftOut) Records {
+func StandardInput(ctx context.Context, left *LeftOut) Records {
 	return func(yield func([]string) error) error {
-		enlargePipe(os.Stdin)
-		each, err := openRecords(StandardInputName, os.Stdin, left)
+		each, err := openRecords(StandardInputName, Interruptible(ctx, os.Stdin), left)
 		if err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -21,7 +22,7 @@ type Input struct {
 func OpenInput(path string, isCommands bool) (in *Input, err error) {
 	in = &Input{Left: &LeftOut{Chunks: true, Commands: isCommands}}
 	if path == "-" {
-		in.records = StandardInput(in.Left)
+		in.records = StandardInput(context.Background(), in.Left)
 		return in, nil
 	}
 	in.records, err = OpenFile(path, in.Left)

@@ -135,15 +135,10 @@ func (a *advisor) unwrap() (inner *advisor, path string) {
 	if _, hasID := a.first.Lookup("id"); hasID || a.first.Table {
 		return nil, ""
 	}
-	longest := int64(0)
-	for _, c := range a.profile.visible() {
-		if e := c.elements; e != nil && e.kinds.is(dataset.Object) && e.values > longest {
-			longest, path = e.values, c.label
-		}
-	}
+	path = a.profile.longestArray()
 	array, _ := a.first.Lookup(path)
 	inner = new(advisor)
-	if err := dataset.Read("", strings.NewReader(array.Text), dataset.Options{}, inner.add); longest == 0 || err != nil && !errors.Is(err, errEnough) {
+	if err := dataset.Read("", strings.NewReader(array.Text), dataset.Options{}, inner.add); path == "" || err != nil && !errors.Is(err, errEnough) {
 		return nil, ""
 	}
 	return inner, path

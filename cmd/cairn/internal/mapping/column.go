@@ -77,12 +77,14 @@ type column struct {
 	kinds         kindSet
 	values, empty int64
 	first         string
-	inexact       example // the first value that would change as a number
+	inexact       example // the first value that would change as a double
+	rounded       example // the first number that a document cannot store exactly
 	missing       example // the first placeholder for a missing number
 	marks         decimalMarks
 	numeric       int64    // the values that --type could convert to numbers
 	codes         int64    // the values that are not words
 	distinct      []string // up to maxCategories values
+	commas        bool     // one of the first values has a comma
 	varied        bool     // there are more values, or long ones
 	dimension     int      // the length of all vectors, or -1 if some value is not such a vector
 }
@@ -131,12 +133,13 @@ func (c *column) observe(f dataset.Field, r *dataset.Record) (_ dataset.Field, e
 	switch f.Kind {
 	case dataset.Number:
 		if isRounded(f.Text) {
+			c.rounded.offer(f.Text, r.Position)
+		}
+		if n, rest := skipDigits(f.Text); n > maxDigits && rest == "" {
 			c.inexact.offer(f.Text, r.Position)
 		}
-	case dataset.Cell:
+	case dataset.Cell, dataset.String:
 		c.observeCell(f.Text, r)
-		fallthrough
-	case dataset.String:
 		c.observeText(f.Text)
 	}
 	if c.dimension >= 0 {
@@ -181,6 +184,7 @@ func (c *column) observeCell(text string, r *dataset.Record) {
 }
 
 func (c *column) observeText(text string) {
+	c.commas = c.commas || c.values <= SampleRecords && strings.Contains(text, ",")
 	if c.values <= SampleRecords && (timestamp.MatchString(text) || !strings.Contains(text, " ") && strings.ContainsAny(text, "0123456789@/")) {
 		c.codes++
 	}
@@ -196,10 +200,12 @@ var (
 	wordStart = regexp.MustCompile(`(\p{Ll})(\p{Lu})`)
 
 	// These expressions match the result of column.words.
-	codeName   = regexp.MustCompile(`\b(zip|postal|post ?code|postleitzahl|plz|(tele)?phone|fax|isbn|ean|upc|gtin|version) ?(code|number|no)?$`)
-	idName     = regexp.MustCompile(`\b(id|uuid|guid|sku|code|key|isbn|number|no|nr|e ?mail|slug)$`)
-	proseName  = regexp.MustCompile(`\b(name|title|description|text|summary|comment|note|product|item)s?$`)
-	vectorName = regexp.MustCompile(`\b(emb|embedding|vec|vector)s?\b`)
+	codeName     = regexp.MustCompile(`\b(zip|postal|post ?code|postleitzahl|plz|(tele)?phone|fax|isbn|ean|upc|gtin|version) ?(code|number|no)?$`)
+	idName       = regexp.MustCompile(`\b(id|uuid|guid|sku|code|key|isbn|number|no|nr|e ?mail|slug)$`)
+	proseName    = regexp.MustCompile(`\b(name|title|description|text|summary|comment|note|product|item)s?$`)
+	categoryName = regexp.MustCompile(`\b(category|categories|type|kind|status|brand|colou?r|country|genres?|tags?|labels)$`)
+	listName     = regexp.MustCompile(`\b(categories|genres|tags|labels|keywords)$`)
+	vectorName   = regexp.MustCompile(`\b(emb|embedding|vec|vector)s?\b`)
 )
 
 // words returns the words of the column's name in lower case, such as "zip code" for zipCode.
@@ -232,10 +238,20 @@ func (c *column) infer() valueType {
 		return typeNumber
 	case proseName.MatchString(name):
 		return typeText
-	case idName.MatchString(name), c.isMost(c.codes), c.isElement() && !c.varied, !c.varied && c.values >= 4*int64(len(c.distinct)):
+	case idName.MatchString(name), c.isMost(c.codes), c.hasOnlyBooleans(), c.isCategory():
 		return typeTag
 	}
 	return typeText
+}
+
+func (c *column) hasOnlyBooleans() bool {
+	return !slices.ContainsFunc(c.distinct, func(text string) bool { return booleans[strings.ToLower(text)] == "" }) && !c.varied
+}
+
+// isCategory reports whether the values are labels that many records share.
+func (c *column) isCategory() bool {
+	const minRepeats = 4
+	return categoryName.MatchString(c.words()) || !c.varied && (c.isElement() || c.values >= minRepeats*int64(len(c.distinct)))
 }
 
 // isMost reports whether a count covers most of the column's first values.
@@ -250,11 +266,11 @@ func (c *column) obstacle() example {
 }
 
 // remark explains a result that may surprise the user, or returns "".
-func (c *column) remark(as string) string {
+func (c *column) remark(as string, indexed bool) string {
 	name := textfile.Quote(c.label)
 	switch {
-	case c.kinds.has(dataset.Number) && c.inexact.text != "" && as == AsJSON:
-		return fmt.Sprintf("%s has numbers that a document rounds, such as %s; --type %s keeps all digits", name, c.inexact, c.flag(typeText))
+	case c.rounded.text != "" && as == AsJSON:
+		return fmt.Sprintf("%s has numbers that a document rounds, such as %s; --type %s keeps all digits", name, c.rounded, c.flag(typeText))
 	case c.missing.text != "":
 		return fmt.Sprintf("%s has placeholders that are read as empty, such as %s", name, c.missing)
 	case c.explicit:
@@ -262,7 +278,14 @@ func (c *column) remark(as string) string {
 		return fmt.Sprintf("%s is stored as binary FLOAT32 vectors, as the index requires; --type %s prevents that", name, c.flag(typeJSON))
 	case as == AsHash && c.converted && c.empty > 0:
 		return fmt.Sprintf("the empty cells of %s are not stored, because they would exclude their keys from the index", name)
-	case c.obstacle().text != "" && c.isMost(c.numeric) && !codeName.MatchString(c.words()) && !idName.MatchString(c.words()):
+	case indexed && c.typ == typeNumber && c.inexact.text != "":
+		return fmt.Sprintf("the index rounds numbers of %s such as %s; --type %s keeps them distinct", name, c.inexact, c.flag(typeTag))
+	case indexed && c.typ == typeJSON && vectorName.MatchString(c.words()) && !c.isElement():
+		return fmt.Sprintf("%s is not indexed as a vector; --type %s shows the cause", name, c.flag(typeVector))
+	case !c.isMost(c.numeric), codeName.MatchString(c.words()), idName.MatchString(c.words()):
+	case indexed && c.kinds.is(dataset.String):
+		return fmt.Sprintf("%s has numbers in strings; for range queries, pass --type %s", name, c.flag(typeNumber))
+	case c.kinds.is(dataset.Cell) && c.obstacle().text != "":
 		return fmt.Sprintf("%s stays text because of %s; --type %s converts it", name, c.obstacle(), c.flag(typeNumber))
 	}
 	return ""

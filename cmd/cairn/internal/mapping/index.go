@@ -24,36 +24,38 @@ var fieldOptions = []string{
 // deriveIndex builds the FT.CREATE command. An invalid value excludes its key from an index, so a
 // column is included only if all of its values are valid, or are converted.
 func (m *Mapper) deriveIndex() error {
-	var fields [][]string
+	var words [][2]string // categories are also indexed as text, which a query without fields searches
 	var omitted []string
-	aliases := map[string]bool{}
+	s, included := fieldList{aliases: map[string]bool{}}, 0
 	for _, c := range m.profile.columns {
 		if !m.isIndexable(c) {
 			continue
 		}
 		definition := c.definition()
-		if definition == nil || len(fields) >= maxIndexed && !c.explicit {
+		if definition == nil || included >= maxIndexed && !c.explicit {
 			omitted = append(omitted, fmt.Sprintf("%s (%s)", human.Word(c.label), c.typ))
 			continue
 		}
 		if c.typ == typeVector || c.typ == typeNumber && c.empty > 0 {
 			c.convert()
 		}
-		field := []string{c.name}
+		identifier := c.name
 		if m.as == AsJSON {
-			field[0] = c.path()
+			identifier = c.path()
+		} else if c.typ == typeTag && !c.explicit && c.commas && !listName.MatchString(c.words()) {
+			definition = append(definition, "SEPARATOR", "|")
 		}
-		if alias := uniqueAlias(c.label, aliases); alias != field[0] {
-			field = append(field, "AS", alias)
+		included++
+		s.add(identifier, c.label, definition...)
+		if c.typ == typeTag && !c.explicit && c.isCategory() && !c.isMost(c.codes) && !c.hasOnlyBooleans() {
+			words = append(words, [2]string{identifier, c.label + "_text"})
 		}
-		at := len(fields)
-		if slices.Contains(fieldOptions, strings.ToUpper(field[0])) {
-			at = 0
-		}
-		fields = slices.Insert(fields, at, append(field, definition...))
 	}
-	if len(fields) == 0 {
-		return errors.New("--index: no column can be indexed; choose types with --type")
+	for _, w := range words {
+		s.add(w[0], w[1], "TEXT")
+	}
+	if included == 0 {
+		return errors.New("--index: no column can be indexed; choose types with --type, or pass --as json for nested values")
 	}
 	if len(omitted) > 0 {
 		m.note("the index omits %s; --type includes a column", human.Shorten(strings.Join(omitted, ", "), 500))
@@ -64,8 +66,25 @@ func (m *Mapper) deriveIndex() error {
 	} else {
 		m.create = append(m.create, "PREFIX", "1", m.template.prefix)
 	}
-	m.create = append(append(m.create, "SCHEMA"), slices.Concat(fields...)...)
+	m.create = append(append(m.create, "SCHEMA"), slices.Concat(s.fields...)...)
 	return nil
+}
+
+// fieldList is the schema of an index.
+type fieldList struct {
+	fields  [][]string
+	aliases map[string]bool
+}
+
+func (s *fieldList) add(identifier, label string, definition ...string) {
+	field, at := []string{identifier}, len(s.fields)
+	if alias := uniqueAlias(label, s.aliases); alias != identifier {
+		field = append(field, "AS", alias)
+	}
+	if slices.Contains(fieldOptions, strings.ToUpper(identifier)) {
+		at = 0
+	}
+	s.fields = slices.Insert(s.fields, at, append(field, definition...))
 }
 
 // isIndexable reports whether a column is stored as values that an index can refer to.

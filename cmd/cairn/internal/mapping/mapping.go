@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
+	"github.com/cairndb/cairn/cmd/cairn/internal/shell"
 	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 )
 
@@ -39,6 +40,8 @@ type Mapper struct {
 	as       string
 	index    string
 	profile  profile
+	indexed  map[string]*indexedField // see Conform
+	inFile   bool                     // the current file has had records
 
 	examined, mapped int64
 	create           []string
@@ -48,7 +51,7 @@ type Mapper struct {
 
 // New validates the options.
 func New(o Options) (m *Mapper, err error) {
-	m = &Mapper{as: strings.ToLower(o.As), index: o.Index}
+	m = &Mapper{as: strings.ToLower(o.As), index: o.Index, indexed: map[string]*indexedField{}}
 	switch {
 	case !slices.Contains([]string{"", AsHash, AsJSON, AsString}, m.as):
 		return nil, fmt.Errorf("--as %s: expected hash, json or string", textfile.Quote(o.As))
@@ -86,13 +89,15 @@ func (m *Mapper) Examine(r *dataset.Record) error {
 		return nil
 	}
 	m.examined++
+	m.inFile = true
 	m.profile.hasCells = m.profile.hasCells || slices.ContainsFunc(r.Fields, func(f dataset.Field) bool { return f.Kind == dataset.Cell })
 	key, complete, err := m.template.expand(m.buf[:0], r, m.examined)
 	m.buf = key
 	switch {
 	case err != nil, m.examined > SampleRecords && !m.needsTypes():
 		return err
-	case !complete: // the record will be left out, so its values are no evidence
+	// A record that is left out is no evidence, except that a first document may enclose the records.
+	case !complete && (r.Table || m.examined > 1):
 		m.profile.addNames(r)
 		return nil
 	}
@@ -109,13 +114,27 @@ func defaultAs(r *dataset.Record) string {
 // ErrNoRecords means that a file has at most a header.
 var ErrNoRecords = errors.New("the file has no records")
 
+// EndFile is called after Examine has seen a file. It fails if that file lacks a field of the key.
+func (m *Mapper) EndFile() error {
+	if name := m.template.unknownField(); m.inFile && name != "" {
+		err := m.profile.unknown("--key", name)
+		if path := m.profile.longestArray(); m.examined == 1 && path != "" {
+			err = fmt.Errorf("%w (to load the elements of the array, pass --records %s)", err, shell.Quote(path))
+		}
+		return err
+	}
+	m.inFile = false
+	m.template.forget()
+	return nil
+}
+
 // Prepare ends the examination. It fails if the options do not fit the records.
 func (m *Mapper) Prepare() error {
 	if m.examined == 0 {
 		return ErrNoRecords
 	}
-	if name := m.template.unknownField(); name != "" {
-		return m.profile.unknown("--key", name)
+	if path := m.profile.longestArray(); m.examined == 1 && path != "" {
+		m.note("the file is one record; to load the elements of its array, pass --records %s", shell.Quote(path))
 	}
 	if err := m.profile.resolve(); err != nil {
 		return err
@@ -129,7 +148,7 @@ func (m *Mapper) Prepare() error {
 		if c.kinds.has(dataset.Cell) && c.typ == typeNumber && m.as != AsHash {
 			c.convert()
 		}
-		if text := c.remark(m.as); text != "" && (m.as != AsHash || m.needsTypes()) {
+		if text := c.remark(m.as, m.index != ""); text != "" && (m.as != AsHash || m.needsTypes()) {
 			m.note("%s", text)
 		}
 	}
@@ -140,7 +159,7 @@ func (m *Mapper) note(format string, args ...any) {
 	m.notes = append(m.notes, "note: "+fmt.Sprintf(format, args...))
 }
 
-// Notes returns remarks on the choices of Prepare.
+// Notes returns remarks on the choices of Prepare and Map.
 func (m *Mapper) Notes() []string { return m.notes }
 
 // Index returns the FT.CREATE command that Prepare has derived, or nil.

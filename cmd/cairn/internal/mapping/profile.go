@@ -64,7 +64,7 @@ func (p *profile) member(parent *column, name string) *column {
 		c.label = parent.label + "." + name
 	}
 	for i := range p.overrides {
-		if o := &p.overrides[i]; o.label == c.label || !c.explicit && !o.used && strings.EqualFold(o.label, c.label) {
+		if o := &p.overrides[i]; o.label == c.label {
 			c.typ, c.mark, c.explicit, o.used = o.typ, o.mark, true, true
 			c.convert()
 		}
@@ -162,6 +162,17 @@ func (p *profile) visible() []*column {
 	return slices.DeleteFunc(slices.Clone(p.columns), func(c *column) bool { return c.members != nil || c.inArray() })
 }
 
+// longestArray returns the label of the array that has the most objects, or "".
+func (p *profile) longestArray() (label string) {
+	longest := int64(0)
+	for _, c := range p.visible() {
+		if e := c.elements; e != nil && e.kinds.is(dataset.Object) && e.values > longest {
+			longest, label = e.values, c.label
+		}
+	}
+	return label
+}
+
 // unknown returns the error for a flag that refers to a column that does not exist.
 func (p *profile) unknown(flag, name string) error {
 	const maxListed = 100
@@ -173,7 +184,11 @@ func (p *profile) unknown(flag, name string) error {
 		listed = append(listed[:maxListed], "…")
 	}
 	text := fmt.Sprintf("%s: there is no column %s", flag, textfile.Quote(name))
-	if near := config.Closest(name, labels); near != "" {
+	near := config.Closest(name, labels)
+	if i := slices.IndexFunc(labels, func(label string) bool { return strings.EqualFold(label, name) }); i >= 0 {
+		near = labels[i]
+	}
+	if near != "" && near != name {
 		text += fmt.Sprintf(" (did you mean %s?)", textfile.Quote(near))
 	}
 	return fmt.Errorf("%s; the columns are: %s", text, strings.Join(listed, ", "))

@@ -60,6 +60,13 @@ func (t *template) unknownField() string {
 	return ""
 }
 
+// forget starts the search for unknown fields again.
+func (t *template) forget() {
+	for i, p := range t.parts {
+		t.parts[i].found = p.field == recordNumber
+	}
+}
+
 // expand appends the key of a record. It is not complete if any of its fields is missing or empty.
 func (t *template) expand(dst []byte, r *dataset.Record, number int64) (key []byte, complete bool, err error) {
 	dst, complete = append(dst, t.prefix...), true

@@ -29,7 +29,7 @@ func (c *column) apply(f dataset.Field) (_ dataset.Field, err error) {
 	switch {
 	case f.Kind == dataset.Null, c.typ == typeSkip:
 	case c.typ == typeText || c.typ == typeTag:
-		if result.Kind, result.Text = dataset.String, f.Text; f.Kind == dataset.Array {
+		if result.Kind, result.Text = dataset.String, f.Text; f.Kind == dataset.Array && !c.isElement() {
 			return f, nil // the type applies to the elements
 		}
 		if !utf8.ValidString(f.Text) {
@@ -102,16 +102,32 @@ func (m *Mapper) hash(key string, r *dataset.Record) (write []string, err error)
 			if f, err = c.rewrite(f); err != nil {
 				return nil, err
 			}
-			if c.typ == typeVector && f.Kind == dataset.Array {
+			switch {
+			case f.Kind != dataset.Array:
+			case c.typ == typeVector:
 				m.buf = appendVector(m.buf[:0], f)
-				f.Text = string(m.buf)
+				f.Kind, f.Text = dataset.Binary, string(m.buf)
+			case c.typ == typeTag:
+				f.Text = joinTags(f)
 			}
+		}
+		if field := m.indexed[f.Name]; field != nil {
+			f = m.conform(field, f, r.Position)
 		}
 		if f.Kind != dataset.Null {
 			write = append(write, f.Name, f.Text)
 		}
 	}
 	return write, nil
+}
+
+// joinTags returns the elements of an array in the form that an index of hashes reads.
+func joinTags(array dataset.Field) string {
+	var tags []string
+	for element := range array.Children {
+		tags = append(tags, element.Text)
+	}
+	return strings.Join(tags, ",")
 }
 
 // rewrittenChild returns the column of a member or an element, or nil if it is stored unchanged.

@@ -50,6 +50,7 @@ type Charset struct {
 
 	// The numbers of lines with non-ASCII text in UTF-8 and in Windows-1252, or 0 if there is none.
 	utf8Line, legacyLine int
+	replaced             bool // a replacement character has been reported
 }
 
 func isASCII(text string) bool {
@@ -73,6 +74,10 @@ func (c *Charset) Decode(cell string, line int) (string, error) {
 		return "", fmt.Errorf("%s is UTF-8, but line %d is not: %s", Quote(cell), c.legacyLine, c.Fix)
 	case valid:
 		c.utf8Line = line
+		if c.Unicode && !c.replaced && strings.Contains(cell, "\uFFFD") {
+			c.replaced = true
+			c.Note(fmt.Sprintf("warning: line %d has a character that could not be decoded: %s", line, Quote(cell)))
+		}
 		return cell, nil
 	case c.utf8Line > 0 || c.Unicode:
 		return "", fmt.Errorf("%s is not UTF-8, but the file starts in UTF-8: %s", Quote(cell), c.Fix)
@@ -82,7 +87,7 @@ func (c *Charset) Decode(cell string, line int) (string, error) {
 	var text strings.Builder
 	for i, run := 0, 0; i < len(cell); i++ {
 		r := charmap.Windows1252.DecodeByte(cell[i])
-		if run++; r < utf8.RuneSelf {
+		if run++; r < utf8.RuneSelf || r == '\u00A0' {
 			run = 0
 		}
 		if r == utf8.RuneError || run > 0 && r < 0xA0 || run > maxRun && !strings.ContainsRune(westernLetters, r) {

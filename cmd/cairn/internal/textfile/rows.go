@@ -14,15 +14,28 @@ const Separators = ",;\t|"
 // MaxCells is the maximum number of cells in a row.
 const MaxCells = 1 << 16
 
+// Quoting is a convention for quotes in cells. The zero value is equivalent to DoubledQuotes.
+type Quoting string
+
+// The conventions for quotes.
+const (
+	DoubledQuotes   Quoting = "double"    // RFC 4180
+	BackslashQuotes Quoting = "backslash" // a backslash also escapes a quote or a backslash
+	NoQuotes        Quoting = "none"      // a quote is an ordinary character
+	LenientQuotes   Quoting = "lenient"   // also accepts a cell such as `"Big" Ben` as written
+)
+
+// QuoteError reports quotes that violate a convention.
+type QuoteError struct{ error }
+
 // Rows splits CSV into cells. Package encoding/csv does not accept CR as a line end, changes the
 // line ends inside cells, and does not bound the memory after a stray quote.
 type Rows struct {
 	Lines     *Lines
 	Separator byte
 	// Padded is set if separators are followed by spaces that are not part of the cells.
-	Padded bool
-	// LiteralQuotes accepts a cell such as `"Big" Ben` as written, as most writers of TSV expect.
-	LiteralQuotes bool
+	Padded  bool
+	Quoting Quoting
 
 	cells []string
 	rest  string // the unread part of the current line
@@ -68,7 +81,7 @@ func (r *Rows) cell() (string, error) {
 	if r.Padded {
 		r.rest = strings.TrimLeft(r.rest, " ")
 	}
-	if r.rest == "" || r.rest[0] != '"' {
+	if r.rest == "" || r.rest[0] != '"' || r.Quoting == NoQuotes {
 		return r.plain(), nil
 	}
 	written, line := r.rest, r.Lines.Number
@@ -80,11 +93,11 @@ func (r *Rows) cell() (string, error) {
 	switch {
 	case IsBlank(after):
 		return cell, nil
-	case r.LiteralQuotes && line == r.Lines.Number:
+	case r.Quoting == LenientQuotes && line == r.Lines.Number:
 		r.rest = written
 		return r.plain(), nil
 	}
-	return "", fmt.Errorf(`%s follows the closing quote of %s: write a quote inside a quoted cell as ""`, Quote(after), Quote(cell))
+	return "", QuoteError{fmt.Errorf(`%s follows the closing quote of %s: write a quote inside a quoted cell as ""`, Quote(after), Quote(cell))}
 }
 
 func (r *Rows) plain() (cell string) {
@@ -102,6 +115,9 @@ func (r *Rows) plain() (cell string) {
 func (r *Rows) quoted() (string, error) {
 	var cell strings.Builder
 	for r.rest = r.rest[1:]; ; {
+		if r.Quoting == BackslashQuotes {
+			r.unescape(&cell)
+		}
 		text, after, found := strings.Cut(r.rest, `"`)
 		if found && !strings.HasPrefix(after, `"`) {
 			r.rest = after
@@ -115,12 +131,29 @@ func (r *Rows) quoted() (string, error) {
 		cell.WriteString(r.end)
 		switch err := r.nextLine(); {
 		case errors.Is(err, io.EOF):
-			return "", fmt.Errorf("the quote before %s is never closed: the file is truncated, or the quote must be removed", Quote(cell.String()))
+			return "", QuoteError{fmt.Errorf("the quote before %s is never closed: the file is truncated, or the quote must be removed", Quote(cell.String()))}
 		case err != nil:
 			return "", err
 		case r.size > r.Lines.Limit:
 			return "", fmt.Errorf("%w, or the quote before %s is never closed", TooLong(r.Lines.Limit), Quote(cell.String()))
 		}
+	}
+}
+
+// unescape moves the text through the last escape before the next plain quote to cell.
+func (r *Rows) unescape(cell *strings.Builder) {
+	for {
+		at := strings.IndexAny(r.rest, `\"`)
+		if at < 0 || r.rest[at] == '"' || at+1 == len(r.rest) {
+			return
+		}
+		if c := r.rest[at+1]; c == '"' || c == '\\' {
+			cell.WriteString(r.rest[:at])
+			cell.WriteByte(c)
+		} else {
+			cell.WriteString(r.rest[:at+2])
+		}
+		r.rest = r.rest[at+2:]
 	}
 }
 

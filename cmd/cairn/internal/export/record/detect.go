@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// The header of a table must be within the first headSize bytes and maxTitleLines lines.
+	// The header of a table must be within the first headSize bytes and maxTitleLines lines, not
+	// counting comments.
 	headSize      = 16 << 10
 	maxTitleLines = 30
 )
@@ -108,12 +109,14 @@ var endsInlineText = regexp.MustCompile(`\x00|^\*-?\d*$`)
 
 func headLines(head []byte) (lines []string) {
 	l := textfile.LinesOf(string(head))
-	for len(lines) < maxTitleLines {
+	for counted := 0; counted < maxTitleLines; {
 		line, _, err := l.Next()
 		if err != nil {
 			break
 		}
-		lines = append(lines, string(line))
+		if lines = append(lines, string(line)); len(line) == 0 || !isComment(line) {
+			counted++
+		}
 	}
 	return lines
 }
