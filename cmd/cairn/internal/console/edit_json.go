@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/big"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/cairndb/cairn/server/wire"
@@ -54,23 +55,34 @@ func (n jsonNode) resolve(steps []jsonStep) (jsonNode, error) {
 	for i := range steps {
 		step := &steps[i]
 		if step.Member == nil {
-			length, err := n.ask("JSON.ARRLEN")
+			index, err := n.locate(*step)
 			if err != nil {
 				return n, err
 			}
-			array := sequence{length.Int(), maxArrayShift, n.elementVersions}
-			if step.Index, err = array.locate(step.Anchor, step.Index); err != nil {
-				return n, err
-			}
+			step.Index = index
 		}
 		n = n.child(*step)
 	}
 	return n, nil
 }
 
-func (n jsonNode) elementVersions(first, end int64) (versions []string, err error) {
-	_, versions, err = n.children(first, end, nil)
-	return versions, err
+// locate returns the current index of an element of the array n.
+func (n jsonNode) locate(step jsonStep) (int64, error) {
+	length, err := n.ask("JSON.ARRLEN")
+	if err != nil {
+		return 0, err
+	}
+	a, repeated := step.Anchor, step.Anchor.Repeated
+	index, err := sequence{length.Int(), maxArrayShift, func(first, end int64) ([]string, error) {
+		_, versions, err := n.children(first, end, nil)
+		repeated = repeated || slices.Contains(versions[slices.Index(versions, a.Version)+1:], a.Version)
+		return versions, err
+	}}.locate(a, step.Index)
+	if repeated && strings.HasPrefix(a.Version, sizeOnly) {
+		return 0, httpError{http.StatusConflict, "the array has several large elements of this size, so the console cannot confirm which one was shown: " +
+			"go to the path " + n.child(step).path + " to change the element that is there now"}
+	}
+	return index, err
 }
 
 // editJSON changes one value of a document.
@@ -139,14 +151,25 @@ func (req *jsonEdit) remove(n jsonNode) ([]string, error) {
 		return nil, errRowGone
 	}
 	// With the behavior of Redis 8, JSON.DEL of the root's last child would delete the key.
-	root, err := jsonNode{n.conn, n.key, "$"}.row()
-	if err == nil && root.Length == 1 {
-		var only jsonRow
-		if only, err = (jsonNode{n.conn, n.key, "$.*"}).row(); only.Version == row.Version {
-			return []string{"JSON.CLEAR", n.key, root.Path}, err
-		}
+	if only, err := n.isOnlyChildOfRoot(); only || err != nil {
+		return []string{"JSON.CLEAR", n.key, "$"}, err
 	}
-	return []string{"JSON.DEL", n.key, n.path}, err
+	return []string{"JSON.DEL", n.key, n.path}, nil
+}
+
+// isOnlyChildOfRoot compares stored sizes, since a typed path such as $..a does not show its depth.
+// A value is always larger than its descendants.
+func (n jsonNode) isOnlyChildOfRoot() (bool, error) {
+	root, err := jsonNode{n.conn, n.key, "$"}.row()
+	if err != nil || root.Length != 1 {
+		return false, err
+	}
+	childSize, err := jsonNode{n.conn, n.key, "$.*"}.ask("JSON.DEBUG", "MEMORY")
+	if err != nil {
+		return false, err
+	}
+	size, err := n.ask("JSON.DEBUG", "MEMORY")
+	return size.Int() == childSize.Int(), err
 }
 
 // checkJSON rejects invalid JSON, and integers that a document would round.

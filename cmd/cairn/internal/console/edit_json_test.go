@@ -58,6 +58,25 @@ func TestEditJSON(t *testing.T) {
 	stored(`[{"id":2,"n":9},4,5]`)
 	v.rejects("json/children", m{"key": []byte("d"), "base": "$[*]"}, "matches 3")
 
+	large := `,"` + strings.Repeat("x", maxDocument) + `"]`
+	store(`[[1` + large + `,[2` + large + `,[3` + large + `,[4` + large + `]`)
+	remove = at("remove", "", 1)
+	v.run("JSON.ARRPOP d $ 0")
+	v.rejects("json/edit", remove, "go to the path $[1]")
+	remove.Base, remove.Steps = "$[0]", nil
+	apply(remove)
+	v.expect("JSON.GET d $[*][0]", `"[3,4]"`)
+
+	// The removed array has the same length as its parent, the root's only child.
+	for _, rest := range []string{"]", large, strings.Repeat(",0", maxDocument) + "]"} {
+		store(`{"a":[[0` + rest + rest + `}`)
+		apply(at("remove", "", 0, 0))
+		v.expect("JSON.OBJKEYS d", `1) "a"`)
+	}
+	store(`[[[0` + large + `]]`)
+	apply(at("remove", "", 0, 0))
+	stored(`[[]]`)
+
 	store(`{"a":[` + strings.Repeat(`"`+strings.Repeat("x", 1000)+`",`, 120) + `7]}`)
 	apply(at("remove", "", 0, 3))
 	page := mustPost[jsonPage](v, "json/children", m{"key": []byte("d"), "base": "a", "from": 100})

@@ -24,6 +24,9 @@ const (
 	maxMembers  = 100_000  // of an object that is listed; no command returns names in pages
 )
 
+// sizeOnly is the prefix of a version that different values of the same size share.
+const sizeOnly = "~"
+
 var errNoMatch = httpError{http.StatusConflict, "the document has no value at this path"}
 
 // jsonRef identifies a value in a document.
@@ -48,7 +51,7 @@ type jsonRow struct {
 	Kind    string   `json:"kind"`   // as JSON.TYPE returns it
 	Length  int64    `json:"length"` // of a container or a string
 	Preview string   `json:"preview"`
-	// Version is a hash of the text or, above maxDocument, of the kind, length and stored size.
+	// Version is a hash of the text or, above maxDocument, sizeOnly with the kind and size.
 	Version string `json:"version"`
 }
 
@@ -230,7 +233,10 @@ func (n jsonNode) describe(rows []jsonRow) ([]jsonRow, error) {
 		}
 	}
 	for i, row := range rows {
-		rows[i].Version = versionOf(cmp.Or(row.Preview, fmt.Sprint(row.Kind, row.Length, sizes[i])))
+		rows[i].Version = versionOf(row.Preview)
+		if row.Preview == "" {
+			rows[i].Version = fmt.Sprint(sizeOnly, row.Kind, row.Length, sizes[i])
+		}
 		if len(row.Preview) > maxPreview {
 			rows[i].Preview = wholeRunes(row.Preview[:maxPreview]) + "…"
 		}
