@@ -58,11 +58,7 @@ func (req *createRequest) apply(conn *wire.Conn, key string, write []string) err
 		if req.Seconds > 0 {
 			write = append(write, "EX", ttl)
 		}
-		v, err := do(conn, write...)
-		if err == nil && v.Null {
-			return alreadyExists(key)
-		}
-		return err
+		return writeOr(conn, alreadyExists(key), write...)
 	}
 	return transact(conn, key, func(kind wire.Value) ([][]string, error) {
 		switch {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -88,21 +89,31 @@ func (ref *elementRef) checkType(kind wire.Value) error {
 	return errChanged
 }
 
-// locate updates the index of a list element from its anchor.
-func (ref *elementRef) locate(conn *wire.Conn) error {
+// loadByAnchor reads a list element and updates its index. The text comes from the reply in which
+// the element was found, because the list can shift again before a further request.
+func (ref *elementRef) loadByAnchor(conn *wire.Conn) (text string, err error) {
 	key := string(ref.Key)
 	length, err := do(conn, "LLEN", key)
 	if err != nil {
-		return err
+		return "", err
 	}
 	list := sequence{length.Int(), maxListShift, func(first, end int64) ([]string, error) {
 		v, err := do(conn, "LRANGE", key, strconv.FormatInt(first, 10), strconv.FormatInt(end-1, 10))
-		return versionsOf(v.Strings()), err
+		versions := versionsOf(v.Strings())
+		if i := slices.Index(versions, ref.Anchor.Version); i >= 0 {
+			text = v.Elems[i].Text
+		}
+		return versions, err
 	}}
 	index, _ := strconv.ParseInt(string(ref.Name), 10, 64)
-	index, err = list.locate(*ref.Anchor, index)
+	if index, err = list.locate(*ref.Anchor, index); err != nil {
+		return "", err
+	}
+	if len(text) > maxEditable {
+		return "", errTooLong
+	}
 	ref.Name = strconv.AppendInt(nil, index, 10)
-	return err
+	return text, nil
 }
 
 // load reads the element. It returns errChanged if the element no longer exists.
@@ -110,22 +121,9 @@ func (ref *elementRef) load(conn *wire.Conn) (string, error) {
 	if ref.Type == suggestionsType { // no command looks up one suggestion
 		return string(ref.Name), nil
 	}
-	if ref.Anchor == nil {
-		return ref.loadByName(conn)
+	if ref.Anchor != nil {
+		return ref.loadByAnchor(conn)
 	}
-	for range maxAttempts { // the list can shift again between the two steps
-		if err := ref.locate(conn); err != nil {
-			return "", err
-		}
-		text, err := ref.loadByName(conn)
-		if !errors.Is(err, errChanged) && (err != nil || versionOf(text) == ref.Anchor.Version) {
-			return text, err
-		}
-	}
-	return "", errContended
-}
-
-func (ref *elementRef) loadByName(conn *wire.Conn) (string, error) {
 	key, name := string(ref.Key), string(ref.Name)
 	request, known := map[string][]string{
 		"string": {"GETRANGE", key, "0", strconv.Itoa(maxEditable)}, // one byte above the limit
@@ -192,12 +190,16 @@ func (c *Console) edit(s *session, r *http.Request) (any, error) {
 		case req.Op == "set" && req.Type == "string":
 			return req.setString(conn)
 		}
-		return transact(conn, key, func(kind wire.Value) ([][]string, error) {
+		err := transact(conn, key, func(kind wire.Value) ([][]string, error) {
 			if err := req.checkType(kind); err != nil {
 				return nil, err
 			}
 			return req.commands(conn)
 		})
+		if errors.Is(err, errContended) {
+			return req.applyContended(conn)
+		}
+		return err
 	})
 }
 
@@ -216,11 +218,7 @@ func (req *editRequest) setString(conn *wire.Conn) error {
 	if err != nil {
 		return err
 	}
-	v, err := do(conn, "SET", string(req.Key), req.Text, "IFEQ", old, "KEEPTTL")
-	if err == nil && v.Null {
-		return errChanged
-	}
-	return err
+	return writeOr(conn, errChanged, "SET", string(req.Key), req.Text, "IFEQ", old, "KEEPTTL")
 }
 
 // commands checks the request's preconditions, and returns the commands that apply it.

@@ -1,11 +1,13 @@
 package console
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/faultproxy"
 	"github.com/cairndb/cairn/tools/testnode"
 )
@@ -107,6 +109,46 @@ func TestEdit(t *testing.T) {
 	v.expect("TTL h", "(integer) -1")
 	mustPost[m](v, "edit", editRequest{elementRef: hash, Op: "delete"})
 	v.rejects("edit", editRequest{elementRef: hash, Op: "add"}, "no longer exists")
+}
+
+// TestContendedEdit checks that the edits without WATCH still check their conditions.
+func TestContendedEdit(t *testing.T) {
+	testnode.Parallel(t)
+	node := testnode.StartCairn(t)
+	v := openConsole(t, Options{Open: true}, node.Addr())
+	conn, err := new(wire.Access).Dial(t.Context(), node.Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	for _, line := range []string{"RPUSH list a b a", "HSET hash a 1", "ZADD zset 1 a", "SADD set a"} {
+		v.run(line)
+	}
+	for _, c := range []struct {
+		op, kind, name, text string
+		want                 error
+	}{
+		{"remove", "list", "2", "a", errContended},
+		{"remove", "list", "1", "b", nil},
+		{"remove", "list", "1", "b", errChanged},
+		{"add", "list", "", "c", nil},
+		{"add", "stream", "a", "2", errKeyGone},
+		{"add", "hash", "a", "2", alreadyExists("a")},
+		{"set", "hash", "a", "2", errContended},
+		{"add", "zset", "a", "2", alreadyExists("a")},
+		{"add", "set", "b", "", nil},
+		{"remove", "set", "b", "", nil},
+		{"remove", "set", "b", "", errRowGone},
+	} {
+		ref := elementRef{Key: []byte(c.kind), Type: c.kind, Name: []byte(c.name)}
+		req := editRequest{elementRef: ref, Op: c.op, Text: c.text, Version: versionOf(c.text)}
+		if err := req.applyContended(conn); !errors.Is(err, c.want) {
+			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+	v.expect("LRANGE list 0 -1", "1) \"a\"\n2) \"a\"\n3) \"c\"")
+	v.expect("HGET hash a", `"1"`)
+	v.expect("ZSCORE zset a", `"1"`)
 }
 
 func TestSearchPattern(t *testing.T) {
