@@ -107,8 +107,15 @@ func (b tab) editDocument() {
 }
 
 func (b tab) removeShiftedRow() {
-	b.run("RPUSH queue a b")
-	b.openKey("queue")
+	b.click("New key")
+	b.fill("[name=type]", "list")
+	b.fill("[name=key]", "queue")
+	for _, text := range []string{"a", "b"} {
+		b.fill("textarea", text)
+		b.click("Add element") // the last row stays blank, and must not be stored
+	}
+	b.confirm("Create")
+	b.showsKey("queue")
 	b.run("RPUSH queue c")
 	b.run("LPOP queue")
 	b.click("Remove")

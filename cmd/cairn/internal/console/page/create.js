@@ -37,7 +37,9 @@ export async function createKey(db) {
   await submit(`New key in database ${db}`, [
     el('div', { class: 'fields' }, el('label', null, 'Name', name), el('label', { class: 'fit' }, 'Type', type)), list, more, ttl.node, nameHint(),
   ], { text: 'Create' }, async () => {
-    created = await api('create', { name: name.value, db, type: type.value, seconds: ttl.seconds(), rows: [...rows].map((row) => row.read()) });
+    const filled = [...rows];
+    while (type.value in rowNames && filled.at(-1)?.blank()) filled.pop();
+    created = await api('create', { name: name.value, db, type: type.value, seconds: ttl.seconds(), rows: filled.map((row) => row.read()) });
   });
   return created;
 }

@@ -64,13 +64,14 @@ const dialog = document.getElementById('dialog');
 export function ask(title, body, buttons) {
   return new Promise((resolve) => {
     let answer;
+    const heading = el('h1', { id: 'dialog-title' }, title);
     const press = (b) => async () => {
       if (b.check && !(await b.check())) return;
       answer = b.value;
-      dialog.close();
+      if (heading.isConnected) dialog.close(); // a slow check can outlast its dialog
     };
     dialog.replaceChildren(
-      el('h1', { id: 'dialog-title' }, title),
+      heading,
       el('div', { class: 'body' }, body),
       el('div', { class: 'buttons' }, buttons.map((b) => el('button', { class: b.main && (b.danger ? 'main danger' : 'main'), onclick: press(b) }, b.text))),
     );

@@ -44,12 +44,13 @@ const fieldLabels = {
   'ReJSON-RL': [null, 'Document'], 'TSDB-TYPE': ['Timestamp in ms', 'Value'],
 };
 
-// elementFields returns the fields for a new element, and a function that reads them.
+// elementFields returns the fields for a new element, and functions that read them.
 export function elementFields(type, rows) {
   const name = el('input', { ...plain, placeholder: type === 'TSDB-TYPE' && 'now' });
   const text = type === 'zset' || type === 'TSDB-TYPE' ? el('input', { ...plain, value: 0 }) : el('textarea', { ...plain, rows }, type === 'ReJSON-RL' && '{}');
   return {
     labels: fieldLabels[type].map((label, i) => label && el('label', null, label, [name, text][i])),
+    blank: () => name.value === '' && text.value === text.defaultValue,
     read: () => ({ name: name.value, text: text.value }),
   };
 }

@@ -63,14 +63,14 @@ export const planDrain = (node) => propose({ kind: 'drain', by: 'keys', node });
 export const planFailover = (node) => propose({ kind: 'failover', node });
 
 // jobList returns a function that shows the latest job of the given kinds for each cluster state.
-// It calls ended once for each such job that this page has started, when the job has ended.
-export function jobList(into, kinds, ended) {
+// It calls ended once for each job of the watched kinds that this page has started, when it ends.
+export function jobList(into, kinds, ended, watched = kinds) {
   return (state) => {
     const jobs = state.jobs.filter((job) => kinds.includes(job.kind));
     const shown = jobs.filter((job, i) => job.state === 'running' || (i === 0 && !dismissed.has(job.id)));
     show(into, shown.map(jobCard));
     into.hidden = shown.length === 0;
-    if (ended) for (const job of jobs) if (job.state !== 'running' && started.delete(job.id)) ended(job);
+    if (ended) for (const job of state.jobs) if (watched.includes(job.kind) && job.state !== 'running' && started.delete(job.id)) ended(job);
   };
 }
 

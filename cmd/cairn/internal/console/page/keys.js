@@ -34,12 +34,11 @@ export function open(section) {
     parts.form.elements.db.value = tree.db;
     begin();
   });
-  showJobs = jobList(parts.jobs, ['delete', 'export', 'import'], (job) => {
-    if (job.kind === 'export') return;
+  showJobs = jobList(parts.jobs, ['delete', 'export'], () => {
     closeValue(parts.value);
     tree.load(tree.db);
     begin();
-  });
+  }, ['delete', 'import']);
   section.replaceChildren(parts.tree, parts.form, parts.jobs, el('div', { class: 'browse' }, parts.found, parts.value));
   closeValue(parts.value);
   docs().then((all) => { parts.largest.hidden = !all.some((d) => d.name === 'MEMORY BIGKEYS'); }).catch(() => {}); // the command line view reports the error

@@ -128,9 +128,10 @@ function row({ at, note, channel, payload }) {
     note ? el('span', { class: 'pending' }, note) : [el('code', null, text(channel)), el('pre', null, text(payload))]);
 }
 
+// applyFilter never hides the note about a gap, since the missing messages may match.
 function applyFilter(item) {
   const wanted = parts.filter.value.toLowerCase();
-  item.hidden = wanted !== '' && ![...item.children].slice(1).some((part) => part.textContent.toLowerCase().includes(wanted));
+  item.hidden = wanted !== '' && !item.querySelector('.pending') && ![...item.children].slice(1).some((part) => part.textContent.toLowerCase().includes(wanted));
   return item;
 }
 

@@ -109,6 +109,7 @@ function draw(view) {
     closeValue(panel);
     view.changed(null);
   };
+  const unit = type === 'TSDB-TYPE' ? 'sample' : 'element';
   const documentText = type === 'ReJSON-RL' && first.rows.length > 0;
   const asTree = type === 'ReJSON-RL' && !(documentText && view.asText);
   const hasJSON = !asTree && pages.some((p) => p.rows.some((row) => row.some((c) => isJSON(c.text))));
@@ -117,7 +118,7 @@ function draw(view) {
   show(view.head,
     el('h2', null, word),
     el('div', { class: 'facts soft small' }, el('span', { title: type }, typeLabel(type)),
-      first.length >= 0 && el('span', null, type === 'string' ? bytes(first.length) : many(first.length, 'element', 'elements')),
+      first.length >= 0 && el('span', null, type === 'string' ? bytes(first.length) : many(first.length, unit, unit + 's')),
       first.size >= 0 && el('span', null, bytes(first.size) + ' stored'), el('span', null, first.ttl < 0 ? 'never expires' : 'expires in ' + seconds(first.ttl / 1000)),
       first.command && el('button', { class: 'plain', onclick: () => suggest(first.command, db) }, 'Use in a command')),
     el('div', { class: 'tools' },
