@@ -10,11 +10,13 @@ import (
 // for its open bucket: some have expired, or predate the rule. Such a rule carries the aggregate
 // until the bucket closes.
 //
-// A carry is stored as a second rule that follows its own and differs only in the destination:
+// A carry is stored as a second rule that follows its own, with the destination
 //
 //	carryPrefix through(n) NaNs(n) summary
 //
-// Releases without carries see a rule whose destination does not exist, and ignore it.
+// Releases without carries see a rule whose destination does not exist, and ignore it. When they
+// change the open bucket other than by an append, they lower the since of every rule to the start
+// of the bucket. The second rule is stored with the greatest since, so that this invalidates it.
 const carryPrefix = "\x00carry\x00"
 
 // carry stands for the samples of a bucket up to and including the time through. Only the fields
@@ -43,7 +45,8 @@ func (r Rule) WithCarry(encoded []byte) (_ Rule, ok bool) {
 	return r, f.Err == nil && len(f.Rest) == 0
 }
 
-// attachCarry reports whether a stored rule is the carry of the last rule, and if so attaches it.
+// attachCarry reports whether a stored rule is the carry of the last rule, and if so attaches it
+// unless it has been invalidated.
 func (l *Links) attachCarry(stored *Rule) bool {
 	encoded, ok := bytes.CutPrefix(stored.Dest, []byte(carryPrefix))
 	if !ok || len(encoded) == 0 || len(l.Rules) == 0 {
@@ -51,7 +54,7 @@ func (l *Links) attachCarry(stored *Rule) bool {
 	}
 	last := &l.Rules[len(l.Rules)-1]
 	r, ok := last.WithCarry(encoded)
-	if ok = ok && r.Aggregator == stored.Aggregator && r.Grid == stored.Grid; ok {
+	if ok = ok && r.Aggregator == stored.Aggregator && r.Grid == stored.Grid; ok && stored.since >= chunk.Later(r.carry.through, 1) {
 		*last = r
 	}
 	return ok

@@ -1,6 +1,7 @@
 package series
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"math"
@@ -89,6 +90,22 @@ func TestOpenBucketSurvivesWithoutItsSamples(t *testing.T) {
 					t.Errorf("%s, %s, created at %d: got %v, want %v", name, a, created, got, want)
 				}
 			}
+		}
+	}
+}
+
+func TestEarlierReleaseInvalidatesCarry(t *testing.T) {
+	t.Parallel()
+	l := Links{Rules: []Rule{{Dest: []byte("d"), Aggregator: chunk.Sum, Grid: chunk.Grid{Duration: 100}, carry: &carry{through: 100}}}}
+	head := bytes.TrimSuffix(l.encode(), chunk.AppendInt(nil, math.MaxInt64))
+	for since, valid := range map[int64]bool{
+		math.MaxInt64: true,  // after appends
+		101:           true,  // after DUMP and RESTORE
+		100:           false, // after a late sample, a duplicate or a deletion
+	} {
+		got, ok := decodeLinks(chunk.AppendInt(head, since))
+		if !ok || len(got.Rules) != 1 || got.Rules[0].carries(100) != valid {
+			t.Errorf("since %d: got %+v, %t", since, got, ok)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package series
 import (
 	"bytes"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/cairndb/cairn/engine"
@@ -54,7 +55,7 @@ func (l *Links) encode() (stored []byte) {
 	}
 	for _, r := range l.Rules {
 		if stored = r.encode(stored); r.carry != nil {
-			r.Dest = append([]byte(carryPrefix), r.Carry()...)
+			r.Dest, r.since = append([]byte(carryPrefix), r.Carry()...), math.MaxInt64
 			stored = r.encode(stored)
 		}
 	}
