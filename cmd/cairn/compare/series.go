@@ -22,7 +22,10 @@ func (p *probe) compareSeries([2]int64) *finding {
 
 // compareOpenBucket compares the aggregate that a compaction rule has yet to write to the key.
 func (p *probe) compareOpenBucket() *finding {
-	const tolerance = 1e-9 // an open bucket is not added up in the order of its samples
+	const (
+		tolerance = 1e-9    // an open bucket is not added up in the order of its samples
+		maxExact  = 1 << 44 // below this, rounding does not turn one integer into another
+	)
 	replies, f := p.both(command{"TS.GET", p.key, "LATEST"})
 	if f != nil || replies[src][0].IsError() || replies[dst][0].IsError() {
 		return f
@@ -37,7 +40,9 @@ func (p *probe) compareOpenBucket() *finding {
 	}
 	if start, err := strconv.ParseInt(at, 10, 64); err == nil && at == other {
 		_, scale := p.measureSamples(p.compactionRule().source, start, math.MaxInt64)
-		if math.Abs(x-y) < tolerance*max(scale, math.Abs(x)) {
+		scale = max(scale, math.Abs(x))
+		exact := x == math.Trunc(x) && y == math.Trunc(y) && scale < maxExact
+		if !exact && math.Abs(x-y) < tolerance*scale {
 			return nil
 		}
 	}

@@ -31,3 +31,12 @@ func TestRoundingOfCompactionRules(t *testing.T) {
 	}
 	wantKeys(t, mustRun(t, server(source), server(target), Options{Settle: quick}), want...)
 }
+
+func TestOpenBucketOfLargeCounter(t *testing.T) {
+	testnode.Parallel(t)
+	source, target := testnode.StartCairn(t), testnode.StartCairn(t)
+	const create = "TS.CREATE sum; TS.CREATE s RETENTION 1; TS.CREATERULE s sum AGGREGATION sum 100;"
+	exec(t, source, create+"TS.MADD s 1 100 s 9 500000000000")
+	exec(t, target, create+"TS.MADD s 9 500000000000")
+	wantKeys(t, mustRun(t, server(source), server(target), Options{Settle: quick}), string(Value)+" sum")
+}
