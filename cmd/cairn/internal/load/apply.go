@@ -45,8 +45,8 @@ type applier struct {
 	shard *wire.Shard
 	// refetcher is set for a running source.
 	refetcher *refetcher
-	// series is set for a running source.
-	series *seriesReader
+	// rereader is set for a running source.
+	rereader *rereader
 
 	replay
 	value   *replacement // the key that is being replaced, or nil
@@ -201,7 +201,7 @@ func (a *applier) write(name string, args []string) error {
 	if a.shard != nil && len(args) > 1 && firstKeyOnly(name) && !a.shard.Has(slotOf(args[1])) {
 		return errSlotsMoved
 	}
-	if args = a.series.filter(a.db, name, args); args == nil {
+	if args = a.rereader.filter(a.db, name, args); args == nil {
 		return nil
 	}
 	if a.refetcher != nil && a.value == nil {

@@ -210,14 +210,18 @@ var backgroundCommands = []string{"PING", "ping", "PUBLISH", "SELECT", "MULTI", 
 // stream applies the commands after a snapshot.
 func (f *follower) stream(a *applier, c *sourceCopy, in *bufio.Reader) error {
 	commands := &commandReader{name: "the source", in: in, sawRESP: true}
-	a.series = newSeriesReader(f.session.Source, func() string { return f.link.state().addr })
-	defer a.series.pool.Close()
+	a.rereader = newRereader(f.session.Source, func() string { return f.link.state().addr })
+	defer a.rereader.pool.Close()
 	for sinceUpdate := offsetUpdateInterval; ; sinceUpdate++ {
-		if (in.Buffered() == 0 || sinceUpdate >= offsetUpdateInterval && !a.series.postpones()) && !a.multi {
-			if err := a.series.refresh(a); err != nil {
+		at := c.from + commands.offset
+		update := (in.Buffered() == 0 || sinceUpdate >= offsetUpdateInterval) && !a.multi
+		if update && a.rereader.postpones() { // wait for the next round only if there is no backlog
+			update = in.Buffered() == 0 && at >= f.link.state().received.offset
+		}
+		if update {
+			if err := a.rereader.refresh(a); err != nil {
 				return err
 			}
-			at := c.from + commands.offset
 			if err := a.l.afterReplies(func() { f.link.reached(c, at) }); err != nil {
 				return err
 			}

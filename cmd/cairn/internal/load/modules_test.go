@@ -74,6 +74,22 @@ func TestLoggedRejections(t *testing.T) {
 	}
 }
 
+func TestLoggedRetentionAfterLabels(t *testing.T) {
+	testnode.Parallel(t)
+	target := testnode.StartCairn(t)
+	for script, want := range map[string]int64{
+		"TS.ADD k 1 1 LABELS a b retention 30":        30,
+		"TS.CREATE k; ts.alter k labels Retention 30": 30,
+		"TS.CREATE k RETENTION 5 LABELS retention 30": 5,
+		"TS.CREATE k LABELS retention long":           0,
+	} {
+		problems := replayLive(t, target, splitCommands("DEL k;"+script)...)
+		if got := run(t, target, "TS.INFO k").Field("retentionTime").Int(); got != want || problems != "" {
+			t.Errorf("%s: got %d and the problems %q, want %d", script, got, problems, want)
+		}
+	}
+}
+
 func TestRulesBetweenSlots(t *testing.T) {
 	testnode.Parallel(t)
 	target := testnode.StartCluster(t, 1)[0]
@@ -138,7 +154,7 @@ func TestScanResumesRules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reader := newSeriesReader(wire.Endpoint{}, func() string { return proxy.Addr })
+	reader := newRereader(wire.Endpoint{}, func() string { return proxy.Addr })
 	defer reader.pool.Close()
 	reader.mark(0, "short")
 	if err := l.Close(reader.refresh(&applier{l: l, live: true})); err != nil || l.failed.Load() != 0 {

@@ -72,6 +72,8 @@ func (r *replay) normalize(name string, args []string, live bool) (command, reco
 	case name == "XADD" || name == "XTRIM":
 		args, record = rewriteStream(args)
 		r.logged = r.logged || record != nil
+	case strings.HasPrefix(name, "TS.") && (live || r.logged):
+		args = retentionBeforeLabels(args)
 	case name == "EXPIRE" || name == "PEXPIRE":
 		args = expireAsDelete(name, args)
 	case name == "HEXPIRE" || name == "HPEXPIRE":

@@ -197,3 +197,22 @@ func restoreExpiry(args []string) int64 {
 func hasOption(args []string, option string) bool {
 	return slices.ContainsFunc(args, func(arg string) bool { return strings.EqualFold(arg, option) })
 }
+
+// retentionBeforeLabels repeats a label such as "retention 30" as an option. Redis applies it in
+// any letter case, whereas Cairn takes it for a mere label unless it is in upper case.
+func retentionBeforeLabels(args []string) []string {
+	if !hasOption([]string{"TS.CREATE", "TS.ALTER", "TS.ADD", "TS.INCRBY", "TS.DECRBY"}, args[0]) {
+		return args
+	}
+	for i, labels := 2, 0; i+1 < len(args); i++ {
+		if labels == 0 && strings.EqualFold(args[i], "LABELS") {
+			labels = i
+		} else if strings.EqualFold(args[i], "RETENTION") {
+			if _, err := strconv.ParseUint(args[i+1], 10, 63); err != nil || labels == 0 {
+				break
+			}
+			return slices.Concat(args[:labels], args[i:i+2], args[labels:])
+		}
+	}
+	return args
+}

@@ -78,10 +78,19 @@ func (s *scanner) resumeRules(conn *wire.Conn, key string, rules []series.Rule) 
 }
 
 // relink returns the command that restores the links which the payload of a reread series lacks, or
-// nil. An unknown open bucket counts as a failure until the series is read again.
-func (r *seriesReader) relink(l *Loader, conn *wire.Conn, k staleKey, info wire.Value, payload string) ([]string, error) {
+// nil, and marks the linked series. An unknown open bucket counts as a failure until the series is
+// read again.
+func (r *rereader) relink(l *Loader, conn *wire.Conn, k staleKey, payload string) ([]string, error) {
 	l.failed.Add(-r.unknown[k])
 	delete(r.unknown, k)
+	if moduleFields(payload, seriesType) == nil {
+		return nil, nil
+	}
+	info, err := conn.Must("TS.INFO", k.name)
+	if err != nil && !wire.IsReply(err, "ERR") && !wire.IsReply(err, "WRONGTYPE") { // no longer a series
+		return nil, err
+	}
+	r.markLinks(k.db, info)
 	links, err := datatype.SeriesLinks(info)
 	if err != nil || len(links.Stored()) == 0 || !isUnlinkedSeries(payload) {
 		return nil, err

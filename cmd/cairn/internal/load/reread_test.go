@@ -9,16 +9,17 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-func TestSeriesWithoutTimestampsAreReread(t *testing.T) {
+func TestNondeterministicWritesAreReread(t *testing.T) {
 	testnode.Parallel(t)
 	source, target := testnode.StartCairn(t), testnode.StartCairn(t)
-	// After "|" come the arguments that stand for the source's clock.
+	// After "|" come the arguments that stand for the source's clock and random numbers.
 	stream := []string{
 		"TS.CREATE hits", "TS.CREATE sums", "TS.CREATERULE hits sums AGGREGATION sum 10", "TS.CREATE plain",
 		"TS.INCRBY hits 1 | TIMESTAMP 1", "TS.INCRBY hits 2 TIMESTAMP 2", "TS.MADD hits 11 5 plain 1 1",
 		"TS.DECRBY hits 1 | TIMESTAMP 21", "RENAME hits renamed", "PEXPIREAT renamed 4102444800000",
 		"TS.CREATE gone", "TS.CREATE left", "TS.CREATERULE gone left AGGREGATION max 10", "SET text v",
 		"TS.INCRBY gone 1 | TIMESTAMP 1", "TS.INCRBY gone 1 | TIMESTAMP 11", "DEL gone text",
+		"TOPK.RESERVE added 2", "topk.add added a | b", "TOPK.RESERVE raised 2", "TOPK.INCRBY raised a 1 | b 5",
 	}
 	for _, line := range stream { // the source is ahead by the entire stream
 		run(t, source, strings.Replace(line, "| ", "", 1))
@@ -29,20 +30,21 @@ func TestSeriesWithoutTimestampsAreReread(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a := &applier{l: l, live: true, series: newSeriesReader(wire.Endpoint{}, source.Addr)}
+		a := &applier{l: l, live: true, rereader: newRereader(wire.Endpoint{}, source.Addr)}
 		for i := 0; i < len(stream) && err == nil; i++ {
 			replicated, _, _ := strings.Cut(stream[i], "|")
 			if err = a.apply(strings.Fields(replicated)); err == nil && (i+1)%interval == 0 {
-				a.series.due = time.Time{}
-				err = a.series.refresh(a)
+				a.rereader.due = time.Time{}
+				err = a.rereader.refresh(a)
 			}
 		}
-		a.series.pool.Close()
-		if err := l.Close(err); err != nil || len(l.Samples()) > 0 || a.series.ahead["plain"] {
-			t.Fatalf("got %v and the problems %q after rereading %v", err, l.Samples(), a.series.ahead)
+		a.rereader.pool.Close()
+		if err := l.Close(err); err != nil || len(l.Samples()) > 0 || a.rereader.ahead["plain"] {
+			t.Fatalf("got %v and the problems %q after rereading %v", err, l.Samples(), a.rereader.ahead)
 		}
 		for _, read := range []string{
 			"DBSIZE", "TS.RANGE renamed - +", "TS.RANGE sums - + LATEST", "TS.RANGE plain - +", "TS.RANGE left - +", "PEXPIRETIME renamed",
+			"TOPK.LIST added WITHCOUNT", "TOPK.LIST raised WITHCOUNT",
 		} {
 			expect(t, target, read, run(t, source, read).String())
 		}

@@ -15,7 +15,8 @@ import (
 // Redis releases from before July 2026 replicate TS.INCRBY and TS.DECRBY without the time that they
 // took from their clock, and early time series modules do the same for TS.ADD and TS.MADD. Such a
 // command cannot be replayed, so a live migration rereads the series from the source, together with
-// the series that its rules link it to.
+// the series that its rules link it to. The same applies to top-k sketches, whose counters decay at
+// random.
 //
 // The value that is read may include writes that the stream has yet to deliver. Later commands for
 // the key are therefore not executed either, and only mark it as stale. The applied offset does not
@@ -57,13 +58,18 @@ func usesClock(args []string) bool {
 	return false
 }
 
+// isNondeterministic reports whether a command can store other data when it is replayed.
+func isNondeterministic(name string, args []string) bool {
+	return name == "TOPK.ADD" || name == "TOPK.INCRBY" || usesClock(args)
+}
+
 type staleKey struct {
 	db   int
 	name string
 }
 
-// seriesReader rereads keys from the node whose stream is being applied.
-type seriesReader struct {
+// rereader rereads keys from the node whose stream is being applied.
+type rereader struct {
 	source wire.Endpoint
 	addr   func() string
 	pool   remote.Pool
@@ -76,11 +82,11 @@ type seriesReader struct {
 	unknown map[staleKey]int64 // the number of open buckets that count as failures; see relink
 }
 
-func newSeriesReader(source wire.Endpoint, addr func() string) *seriesReader {
-	return &seriesReader{source: source, addr: addr, ahead: map[string]bool{}, queued: map[staleKey]bool{}, unknown: map[staleKey]int64{}}
+func newRereader(source wire.Endpoint, addr func() string) *rereader {
+	return &rereader{source: source, addr: addr, ahead: map[string]bool{}, queued: map[staleKey]bool{}, unknown: map[staleKey]int64{}}
 }
 
-func (r *seriesReader) mark(db int, name string) {
+func (r *rereader) mark(db int, name string) {
 	if !r.queued[staleKey{db, name}] {
 		k := staleKey{db, strings.Clone(name)}
 		r.stale, r.queued[k], r.ahead[k.name] = append(r.stale, k), true, true
@@ -89,8 +95,8 @@ func (r *seriesReader) mark(db int, name string) {
 
 // filter marks the keys of a command that must be reread, and returns the part of the command that
 // can be executed, or nil.
-func (r *seriesReader) filter(db int, name string, args []string) []string {
-	if r == nil || len(r.ahead) == 0 && !usesClock(args) {
+func (r *rereader) filter(db int, name string, args []string) []string {
+	if r == nil || len(r.ahead) == 0 && !isNondeterministic(name, args) {
 		return args
 	}
 	switch name {
@@ -107,7 +113,7 @@ func (r *seriesReader) filter(db int, name string, args []string) []string {
 		}
 	}
 	idx := keysOf(args)
-	if !usesClock(args) && !slices.ContainsFunc(idx, func(i int) bool { return r.ahead[args[i]] }) {
+	if !isNondeterministic(name, args) && !slices.ContainsFunc(idx, func(i int) bool { return r.ahead[args[i]] }) {
 		return args
 	}
 	for _, i := range idx {
@@ -120,7 +126,7 @@ func (r *seriesReader) filter(db int, name string, args []string) []string {
 }
 
 // filterItems is filter for a command that consists of independent items, each led by its key.
-func (r *seriesReader) filterItems(db int, args []string, width int) []string {
+func (r *rereader) filterItems(db int, args []string, width int) []string {
 	rest := []string{args[0]}
 	for item := range slices.Chunk(args[1:], width) {
 		if r.ahead[item[0]] || len(item) > 1 && item[1] == "*" {
@@ -136,10 +142,10 @@ func (r *seriesReader) filterItems(db int, args []string, width int) []string {
 }
 
 // postpones reports whether stale keys are waiting for the next round.
-func (r *seriesReader) postpones() bool { return len(r.stale) > 0 && time.Now().Before(r.due) }
+func (r *rereader) postpones() bool { return len(r.stale) > 0 && time.Now().Before(r.due) }
 
 // refresh waits for the next round, and copies the stale keys.
-func (r *seriesReader) refresh(a *applier) error {
+func (r *rereader) refresh(a *applier) error {
 	if len(r.stale) == 0 {
 		return nil
 	}
@@ -159,7 +165,7 @@ func (r *seriesReader) refresh(a *applier) error {
 	return nil
 }
 
-func (r *seriesReader) copyKey(a *applier, k staleKey) error {
+func (r *rereader) copyKey(a *applier, k staleKey) error {
 	if err := a.l.checkDatabase(a.l.ctx, k.db); err != nil {
 		return err
 	}
@@ -177,7 +183,7 @@ func (r *seriesReader) copyKey(a *applier, k staleKey) error {
 			}
 			return err
 		case wire.IsReply(err, "NOPERM") || wire.IsReply(err, "ERR"):
-			a.l.leftOut(fmt.Sprintf("samples without a timestamp, which need TS.INFO, DUMP and PEXPIRETIME on the source (%v)", err), k.name)
+			a.l.leftOut(fmt.Sprintf("writes that cannot be replayed, and whose keys could not be read from the source (%v)", err), k.name)
 			return nil
 		case time.Now().After(deadline):
 			return fmt.Errorf("%w: failed to reread %s: %w", errSource, quoted(k.name), err)
@@ -189,7 +195,7 @@ func (r *seriesReader) copyKey(a *applier, k staleKey) error {
 }
 
 // markLinks marks the source and the destinations in a reply to TS.INFO.
-func (r *seriesReader) markLinks(db int, info wire.Value) {
+func (r *rereader) markLinks(db int, info wire.Value) {
 	if source := info.Field("sourceKey"); source.Text != "" {
 		r.mark(db, source.Text)
 	}
@@ -201,7 +207,7 @@ func (r *seriesReader) markLinks(db int, info wire.Value) {
 }
 
 // read returns the command that gives a key its value on the source, and the result of relink.
-func (r *seriesReader) read(a *applier, k staleKey) (write, link []string, err error) {
+func (r *rereader) read(a *applier, k staleKey) (write, link []string, err error) {
 	conn, err := r.pool.Get(a.l.ctx, r.source.Dial, r.addr())
 	if err != nil {
 		return nil, nil, err
@@ -211,11 +217,6 @@ func (r *seriesReader) read(a *applier, k staleKey) (write, link []string, err e
 	if _, err := conn.Select(k.db); err != nil {
 		return nil, nil, err
 	}
-	info, err := conn.Must("TS.INFO", k.name)
-	if err != nil && !wire.IsReply(err, "ERR") && !wire.IsReply(err, "WRONGTYPE") { // not a series
-		return nil, nil, err
-	}
-	r.markLinks(k.db, info)
 	at, err := conn.Must("PEXPIRETIME", k.name)
 	expireAt := max(at.Int(), 0)
 	if wire.IsReply(err, "ERR unknown") { // before Redis 7.0
@@ -228,7 +229,7 @@ func (r *seriesReader) read(a *applier, k staleKey) (write, link []string, err e
 	}
 	payload, err := conn.Must("DUMP", k.name)
 	if err == nil {
-		link, err = r.relink(a.l, conn.Conn, k, info, payload.Text)
+		link, err = r.relink(a.l, conn.Conn, k, payload.Text)
 	}
 	if payload.Null {
 		return []string{"DEL", k.name}, nil, err
