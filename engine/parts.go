@@ -41,6 +41,13 @@ type pendingValue struct {
 // a command.
 func (t *Txn) WriteInParts(bytes int) { t.partBytes = bytes }
 
+// HasDiskSpace reports whether a value of this size fits in the log and in the store without using
+// the free space reserve. Parts never use the reserve, even if the transaction deletes data.
+func (t *Txn) HasDiskSpace(bytes uint64) bool {
+	free, reserve := t.s.DiskSpace()
+	return !t.s.admission.space.Low() && free > reserve && (free-reserve)/2 > bytes
+}
+
 // beginValue records that a value is about to be written under a new id.
 func (t *Txn) beginValue(slot uint16, id uint64) {
 	t.pending = pendingValue{ValueID: subtree.ValueID{Slot: slot, ID: id}, from: t.set.Len()}

@@ -63,11 +63,11 @@ func (d *Document) flush() {
 }
 
 // shouldCopy reports whether an edit is large, and either costs more than a copy or may exceed the
-// available memory.
+// available memory. A nearly full disk rejects a copy, but still accepts a deletion in place.
 func (d *Document) shouldCopy() bool {
 	const headroom = 2 // for the reply, and for the writes of search indexes
 	switch inPlace := commitMemory(len(d.dirty)+len(d.entries), d.buffered); {
-	case inPlace < d.limits.inPlace || d.Size() > maxCopyRatio*inPlace:
+	case inPlace < d.limits.inPlace || d.Size() > maxCopyRatio*inPlace || !d.txn.HasDiskSpace(d.header.Bytes):
 		return false
 	case inPlace < commitMemory(int(d.header.Count), int(d.header.Bytes)) && d.txn.TryCharge(headroom*inPlace):
 		d.txn.Refund(headroom * inPlace)

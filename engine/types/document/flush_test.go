@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/json"
 	"github.com/cairndb/cairn/tools/seeds"
@@ -83,5 +85,21 @@ func TestDeleteManyMembers(t *testing.T) {
 			t.Errorf("%d members remain", got)
 		}
 		f.check()
+	}
+}
+
+func TestDeleteWithLowDiskSpace(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, &tinyLimits)
+	f.set("[" + repeated("%d", 1000) + "]")
+	f.update(func(d *Document) error {
+		f.fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 900 << 20, TotalBytes: 2 << 30})
+		f.SetFreeSpaceReserve(1 << 30)
+		d.txn.StartMeter(scarceMemory{})
+		defer d.txn.StopMeter()
+		return errors.Join(d.Delete(at(500)), d.Delete(at(0)), d.Save())
+	})
+	if got := parse(t, f.text()).Len(); got != 998 {
+		t.Errorf("%d elements remain", got)
 	}
 }

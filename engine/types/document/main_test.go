@@ -20,16 +20,18 @@ var tinyLimits = limits{inline: 128, page: 64, child: 24, root: 16, fanout: 4}
 type fixture struct {
 	*engine.Store
 	t      testing.TB
+	fs     *vfs.MemFS
 	key    engine.Key
 	limits *limits
 }
 
 func newFixture(t testing.TB, l *limits) *fixture {
+	fs := vfs.NewMem()
 	s, err := engine.Open("data", engine.Options{
-		FS: vfs.NewMem(), CacheBytes: 4 << 20, MemTableBytes: 4 << 20, FreeSpaceReserve: 1, Verify: types.Verify,
+		FS: fs, CacheBytes: 4 << 20, MemTableBytes: 4 << 20, FreeSpaceReserve: 1, Verify: types.Verify,
 	})
 	must(t, err)
-	f := &fixture{Store: s, t: t, key: s.Key("doc"), limits: l}
+	f := &fixture{Store: s, t: t, fs: fs, key: s.Key("doc"), limits: l}
 	t.Cleanup(func() { must(t, s.Close()) })
 	return f
 }
