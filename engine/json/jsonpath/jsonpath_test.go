@@ -3,6 +3,7 @@ package jsonpath
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -132,6 +133,25 @@ func TestIRegexp(t *testing.T) {
 			if got != want || e.Budget < 0 {
 				t.Errorf("%s on %q: got %t, with a budget of %d", c[0], c[1], got, e.Budget)
 			}
+		}
+	}
+}
+
+// TestRepeatedClassMemory is not parallel, because it counts the allocations of the process.
+func TestRepeatedClassMemory(t *testing.T) {
+	expr := json.StringValue([]byte(`^\p{L}{900}$`))
+	for _, d := range []dialect{goRegexp, partialIRegexp, entireIRegexp} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		e := Evaluator{Budget: 1 << 22}
+		for _, n := range []int{899, 900, 901} {
+			if got := e.matches(json.StringValue([]byte(strings.Repeat("é", n))), expr, d); got != (n == 900) {
+				t.Errorf("dialect %d, %d letters: got %t", d, n, got)
+			}
+		}
+		runtime.ReadMemStats(&after)
+		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 2<<20 {
+			t.Errorf("dialect %d allocated %d bytes", d, allocated)
 		}
 	}
 }

@@ -27,6 +27,10 @@ const (
 	// classCost is the number of steps for each Unicode class, such as \pL, which has hundreds of
 	// ranges.
 	classCost = 8 << 10
+	// classRanges is an upper bound for the ranges of a Unicode class, and maxCopiedRanges limits
+	// the ranges in a one-pass matcher.
+	classRanges     = 1 << 10
+	maxCopiedRanges = 16 << 10
 	// instructionsPerStep is the number of instructions that one step runs on one byte. Few of a
 	// pattern's instructions are usually active at a time.
 	instructionsPerStep = 8
@@ -112,6 +116,11 @@ func (e *Evaluator) compile(expr string, d dialect) pattern {
 	}
 	if !e.Spend(compileCost * n) {
 		return pattern{}
+	}
+	// If a program starts with "^", Go builds a one-pass matcher, which copies character classes
+	// for each instruction: ^\pL{990}$ takes about 10 MB. A leading group prevents that.
+	if n*(len(expr)+classRanges*classes) > maxCopiedRanges {
+		expr = "()" + expr
 	}
 	re, _ := regexp.Compile(expr) // nil if it is malformed
 	return pattern{re, n}
