@@ -38,6 +38,9 @@ type plannedWrite struct {
 	member  []byte
 }
 
+// emptyName is the Index that distinguishes the step to the member "" from the step to element 0.
+const emptyName = -1
+
 // msetPlanned resolves all paths before the first write, as Redis does, so that a path never
 // matches a value that the same command adds.
 func msetPlanned(r *request) (all bool, err error) {
@@ -83,8 +86,11 @@ func (w *plannedWrite) resolve(r *request, i int) error {
 	memory := 0
 	for _, m := range w.matches {
 		memory += matchBytes + len(m.at)*stepBytes
-		for _, step := range m.at {
+		for depth, step := range m.at {
 			memory += len(step.Name)
+			if len(step.Name) == 0 && step.Index == 0 && r.doc.Root().At(m.at[:depth]).Kind() == json.Object {
+				m.at[depth].Index = emptyName
+			}
 		}
 	}
 	return cmp.Or(r.doc.Err(), r.Txn.Charge(memory))
@@ -110,7 +116,7 @@ func (w *plannedWrite) apply(r *request, i int) (all bool, err error) {
 	written := 0
 	_, err = r.editAll(func(at json.Location, old json.Value) (json.Value, error) {
 		switch {
-		case !old.Exists(), namesElement(r.doc.Root(), at), w.adds && (old.Kind() != json.Object || old.Member(w.member).Exists()):
+		case !old.Exists(), containerChanged(r.doc.Root(), at), w.adds && (old.Kind() != json.Object || old.Member(w.member).Exists()):
 			return json.Value{}, nil
 		case w.adds:
 			at = append(at, json.Step{Name: w.member})
@@ -128,11 +134,11 @@ func (w *plannedWrite) apply(r *request, i int) (all bool, err error) {
 	return written == len(w.matches), r.save(i, r.Cmd.Name)
 }
 
-// namesElement reports whether an object on the way to a location has become an array, in which the
-// member's step would select an element.
-func namesElement(v json.Value, at json.Location) bool {
+// containerChanged reports whether an object on the way to a location has become an array, or the
+// reverse. The step would then select an unrelated child.
+func containerChanged(v json.Value, at json.Location) bool {
 	for _, step := range at {
-		if len(step.Name) > 0 && v.Kind() == json.Array {
+		if member := len(step.Name) > 0 || step.Index == emptyName; member != (v.Kind() == json.Object) {
 			return true
 		}
 		v = v.Child(step)
