@@ -132,7 +132,7 @@ func (t *Table) UnknownCommand(args [][]byte, container *Command) string {
 // UnknownCommandIn is like UnknownCommand, with the text of the given Redis version.
 func (t *Table) UnknownCommandIn(v config.Version, args [][]byte, container *Command) string {
 	text := t.UnknownCommand(args, container)
-	if v >= config.Redis8 {
+	if v >= config.Redis86 {
 		return strings.TrimSuffix(text, ", with args beginning with: ")
 	}
 	return text

@@ -54,7 +54,7 @@ func TestLogIsReplayedInItsDialect(t *testing.T) {
 	expect(t, native, "JSON.GET c a", `$"{}"`)
 }
 
-// TestStreamIsReplayedInItsDialect uses a SORT that Redis 8 rejects.
+// TestStreamIsReplayedInItsDialect uses a SORT that Redis 8.8 rejects.
 func TestStreamIsReplayedInItsDialect(t *testing.T) {
 	testnode.Parallel(t)
 	source, target := startRedis(t), testnode.StartCairn(t, "--redis-version", "8.8.0")

@@ -295,7 +295,7 @@ func sortElements(c *command.Ctx, s *sortRequest) (elements []sortItem, typ keys
 // loadSortKeys sets the sort key of each element. sortable is false if a key is not a valid number.
 func loadSortKeys(c *command.Ctx, s *sortRequest, elements []sortItem) (sortable bool, err error) {
 	sortable = true
-	emptyIsZero := !c.Follows(config.Redis8)
+	emptyIsZero := !c.Follows(config.Redis88)
 	for i := range elements {
 		e := &elements[i]
 		e.at = i

@@ -155,7 +155,7 @@ func setString(c *command.Ctx, key, value int, o setOptions) {
 // setAndEmit is setUntil with the events of SET. newExpiry is false for KEEPTTL.
 func setAndEmit(c *command.Ctx, key, value int, expireAt int64, newExpiry bool) error {
 	expired := newExpiry && expireAt <= c.Txn.ExpiryNow()
-	if expired && c.Follows(config.Redis8) {
+	if expired && c.Follows(config.Redis88) {
 		existed, err := c.Txn.Delete(c.Key(key))
 		if existed {
 			c.Emit(engine.EventGeneric, "del", key)
