@@ -102,7 +102,7 @@ func (t *translator) category() bool {
 func (t *translator) character(reserved string) bool {
 	c, size := utf8.DecodeRuneInString(t.rest)
 	if c == '\\' {
-		return len(t.rest) > 1 && strings.Contains(`()*+-.?[\]^nrt{|}`, t.rest[1:2]) && t.pass(t.rest[:2])
+		return len(t.rest) > 1 && strings.ContainsAny(t.rest[1:2], `()*+-.?[\]^nrt{|}`) && t.pass(t.rest[:2])
 	}
 	return size > 0 && !strings.ContainsRune(reserved, c) && t.replace(t.rest[:size], regexp.QuoteMeta(t.rest[:size]))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/load"
 	"github.com/cairndb/cairn/cmd/cairn/internal/mapping"
+	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 )
 
 // An import is "cairn load --key" on an uploaded file. The file reaches the loader only through
@@ -32,11 +33,14 @@ type importRequest struct {
 	TTL               string
 	Separator         byte
 	Header            int
+	Quote             textfile.Quoting
 	Encoding, Records string
 }
 
 func (req *importRequest) format() dataset.Options {
-	return dataset.Options{Separator: req.Separator, Header: max(req.Header, dataset.NoHeader), Encoding: req.Encoding, Records: req.Records}
+	return dataset.Options{
+		Separator: req.Separator, Header: max(req.Header, dataset.NoHeader), Quoting: req.Quote, Encoding: req.Encoding, Records: req.Records,
+	}
 }
 
 // open returns the dataset of an upload, which the caller must close.

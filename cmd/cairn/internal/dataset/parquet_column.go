@@ -124,7 +124,7 @@ func (c *parquetColumn) setValues(data span, encoding format.Encoding, count int
 	c.inPage, c.inChunk = count, c.inChunk-int64(count)
 	// The decoder is created on demand, because a page of nulls may lack the encoding's header.
 	c.decode = func() []byte {
-		if encoding == format.RLEDictionary || encoding == format.PlainDictionary {
+		if encoding == format.RLEDictionary || encoding == format.PlainDictionary { //nolint:staticcheck // writers still use it
 			c.decode = c.dictionaryDecoder(data)
 		} else {
 			c.decode = newValueDecoder(data, encoding, &c.parquetType)

@@ -16,8 +16,14 @@ var totalLabel = regexp.MustCompile(`(?i)^((grand |sub)?totals?|sum(me)?|gesamt(
 
 // isTotalLabel is a faster equivalent of totalLabel.MatchString.
 func isTotalLabel(text string) bool {
-	return len(text) > 2 && (text[0] >= utf8.RuneSelf || strings.Contains("gr ge su to", string([]byte{text[0] | ' ', text[1] | ' '}))) &&
-		totalLabel.MatchString(text)
+	if len(text) < 3 {
+		return false
+	}
+	switch string([]byte{text[0] | ' ', text[1] | ' '}) { // in lower case
+	case "gr", "ge", "su", "to":
+		return totalLabel.MatchString(text)
+	}
+	return text[0] >= utf8.RuneSelf && totalLabel.MatchString(text)
 }
 
 // isRemark reports whether a row of several columns has only a phrase, in its first cell.

@@ -51,6 +51,7 @@ function optionsForm() {
   };
   parts.format = el('details', null, el('summary', { class: 'small' }, 'File format'), el('div', { class: 'find' },
     field('Separator', menu('separator', { detect: '', comma: ',', semicolon: ';', tab: '\t', 'vertical bar': '|', colon: ':', space: ' ' })),
+    field('Quotes', menu('quote', { double: '', backslash: 'backslash', none: 'none' })),
     field('Header line', input('header', 'a number, or none'), 'short'), field('Encoding', input('encoding', 'such as windows-1251'), 'short'),
     field('JSON array', input('records', 'such as data.items'), 'short')));
   return el('form', { class: 'card find options', onsubmit, oninput: () => refresh(typingPause) },

@@ -54,7 +54,7 @@ func Open(in *bufio.Reader, syntax Syntax) (*Reader, *bufio.Reader, error) {
 	}
 	first := strings.TrimSpace(content[0])
 	if first[0] == '{' {
-		if isPlainObject(head[bytes.Index(head, []byte(first)):]) {
+		if isPlainObject(head[max(0, bytes.Index(head, []byte(first))):]) {
 			return nil, in, ErrPlainJSON
 		}
 		r.source = jsonSource{r}
