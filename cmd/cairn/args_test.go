@@ -105,7 +105,8 @@ func TestEveryValueIsStrict(t *testing.T) {
 	}
 	for _, v := range values {
 		t.Run(strings.Join(append(slices.Clone(v.words), v.Name), " "), func(t *testing.T) {
-			allowed := slices.Contains(mayBeEmpty, v.Name) || strings.HasSuffix(v.Name, "password")
+			isTemplate := v.Flag != nil && v.Flag.PlaceHolder == "TEMPLATE" // load --key
+			allowed := slices.Contains(mayBeEmpty, v.Name) && !isTemplate || strings.HasSuffix(v.Name, "password")
 			if _, err := v.decode(t, ""); (err == nil) != allowed || err != nil && !strings.Contains(err.Error(), v.Name) {
 				t.Errorf("empty value: %v; want it accepted: %v", err, allowed)
 			}

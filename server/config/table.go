@@ -215,7 +215,7 @@ var clients = []*Directive{
 	memory("maxmemory-clients", "0", -100, maxLong, Hot|Percent).
 		doc(topicClients, "The memory for all clients, in bytes or as a % of `total-memory`. 0 means 25%"),
 	list("redis-version", DefaultRedisVersion, parseRedisVersion, Hot|CairnOnly|Unsplit).
-		doc(topicClients, "The [Redis version](#redis-version) that the node reports. From 8.0.0, it also selects Redis 8's behavior"),
+		doc(topicClients, "The [Redis version](#redis-version) that the node reports and follows"),
 	boolean("import-mode", "no", Hot).
 		doc(topicClients, "Keep expired data on disk, for import tools written for Valkey"),
 	number("tracking-table-max-keys", "1000000", 0, maxLong, Hot).
