@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
 	"github.com/cairndb/cairn/tools/soak"
 )
@@ -139,11 +140,16 @@ func TestLookupsMatchPebble(t *testing.T) {
 		p.round(step % flushPoints)
 		p.compare()
 	}
+	// Background flushes and compactions determine which reads fall back to Pebble, so only a
+	// settled database is certain to have some that do not.
 	p.writeAndFlush()
-	p.round(never)
-	if p.compare(); p.answered == 0 || p.scans == 0 {
-		t.Errorf("only %d lookups and %d scans were served without Pebble", p.answered, p.scans)
-	}
+	p.must(p.db.Compact(t.Context(), []byte{0}, []byte{0xff}, false))
+	poll.Until(t, "lookups and scans are served without Pebble", func() bool {
+		p.answered, p.scans = 0, 0
+		p.round(never)
+		p.compare()
+		return p.answered > 0 && p.scans > 0
+	})
 	if got := p.set.Stats().Errors; got != [causes]uint64{} {
 		t.Errorf("got errors %v, want none", got)
 	}
