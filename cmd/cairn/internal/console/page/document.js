@@ -136,7 +136,7 @@ function editor(text, rows) {
     try {
       JSON.parse(input.value);
     } catch (error) {
-      throw new Error(`${error.message}. Text needs double quotes.`);
+      throw new Error(`${error.message}. Text needs double quotes.`, { cause: error });
     }
     return compact(input.value);
   };
