@@ -16,6 +16,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/datadir"
 	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/derived"
+	"github.com/cairndb/cairn/engine/internal/diskwatch"
 	"github.com/cairndb/cairn/engine/internal/fieldkeys"
 	"github.com/cairndb/cairn/engine/internal/idle"
 	"github.com/cairndb/cairn/engine/internal/lsm"
@@ -32,6 +33,7 @@ import (
 type Store struct {
 	o    Options
 	dir  datadir.Dir
+	disk *diskwatch.FS // the same as o.FS
 	lock io.Closer
 	log  *wal.Log
 	db   *lsm.DB
@@ -127,8 +129,11 @@ func Open(dir string, o Options) (*Store, error) {
 }
 
 func newStore(dir string, o Options) *Store {
+	disk := diskwatch.New(o.FS)
+	o.FS = disk
 	s := &Store{
 		o:       o,
+		disk:    disk,
 		dir:     datadir.Dir{FS: o.FS, Path: dir},
 		slots:   new([keys.Slots]slotState),
 		stop:    make(chan struct{}),
@@ -164,7 +169,7 @@ func (s *Store) open() (err error) {
 		FS:          s.o.FS,
 		SegmentSize: s.o.LogSegmentBytes,
 		Policy:      s.o.SyncPolicy,
-		Prewrite:    s.o.FS == vfs.Default,
+		Prewrite:    s.disk.Unwrap() == vfs.Default,
 		ReadOnly:    s.o.ReadOnly,
 		Foreign:     s.o.Follow,
 		Logger:      s.o.Logger,
@@ -286,6 +291,7 @@ func (s *Store) close(persist func() error) error {
 		err = persist()
 	}
 	s.fetchers.close()
+	s.disk.StopProbing()
 	dbErr := s.db.Close()
 	if errors.Is(err, storefs.ErrUnwritable) {
 		dbErr = nil // it has the same cause

@@ -38,6 +38,7 @@ var ranks = map[string]int{
 	"server/internal/lua":           10,
 	"server/wire":                   10,
 	"engine/internal/diskio":        10,
+	"engine/internal/diskwatch":     5,
 	"engine/internal/tables":        20,
 	"engine/internal/storeerr":      10,
 	"engine/internal/timeslice":     10,

@@ -4,6 +4,7 @@
 //	CAIRN         one line with the format version; written first
 //	LOCK          locked while a process has the directory open
 //	ballast       reserves space for Pebble's MANIFEST when the disk is full; optional
+//	disk-probe    exists briefly while the disk is being tested
 //	log/          log segments
 //	store/        Pebble
 //	search/       search indexes; see search.go
@@ -33,6 +34,7 @@ import (
 const (
 	VersionFile   = "CAIRN"
 	BallastFile   = "ballast"
+	ProbeFile     = "disk-probe"
 	LogDir        = "log"
 	StoreDir      = "store"
 	CheckpointDir = "checkpoints"

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/cairndb/cairn/engine/internal/diskwatch"
 )
 
 // File is a file that is open for random reads.
@@ -23,7 +25,7 @@ func Open(fs vfs.FS, name string, opts ...vfs.OpenOption) (*File, error) {
 		return nil, err
 	}
 	file := &File{file: f, fd: -1, alignment: 1}
-	if fs == vfs.Default {
+	if diskwatch.Unwatched(fs) == vfs.Default {
 		file.useDescriptor()
 	}
 	return file, nil
