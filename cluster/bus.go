@@ -9,7 +9,7 @@ import (
 )
 
 // Stream kinds for Raft group traffic, requests within a shard, slot migration, pub/sub messages,
-// ACL users, search, SETSLOT marks and key-by-key migration.
+// ACL users, search, SETSLOT marks, key-by-key migration and storage reports.
 const (
 	kindGroup = gossip.FirstKind + iota
 	kindShard
@@ -19,6 +19,7 @@ const (
 	kindSearch
 	kindMarks
 	kindKeys
+	kindStorage
 )
 
 // BusPort returns the port of the cluster bus.

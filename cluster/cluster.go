@@ -38,6 +38,7 @@ type Cluster struct {
 	pending    *pendingGrants
 	failover   *failover
 	marks      *markReplicator
+	storage    *storageReporter
 
 	keyCalls   *peers.Calls
 	keyHandler atomic.Pointer[func(slotmap.NodeID, []byte) ([]byte, error)]
@@ -122,7 +123,10 @@ func (c *Cluster) assemble(formerAddr string) {
 	c.membership = &membership{env: e, group: c.group, role: c.role}
 	c.pending = newPendingGrants(e, c.group)
 	c.slotCommands = &slotCommands{env: e, group: c.group, pending: c.pending}
-	c.failover = &failover{env: e, marks: c.marks, group: c.group, founder: c.founder, role: c.role, channel: c.peers.Channel(kindShard)}
+	c.storage = &storageReporter{env: e, role: c.role, calls: c.peers.Calls(kindStorage, kindShard), changed: make(chan struct{}, 1)}
+	c.failover = &failover{
+		env: e, storage: c.storage, marks: c.marks, group: c.group, founder: c.founder, role: c.role, channel: c.peers.Channel(kindShard),
+	}
 	c.keyCalls = c.peers.Calls(kindKeys, kindShard)
 
 	c.group.learned = c.pending.finishArrived
@@ -149,6 +153,7 @@ func (c *Cluster) start(primary bool) error {
 	}
 	c.peers.Start()
 	c.marks.calls.Handle(c.marks.serve) // before kindShard; see peers.Manager.Calls
+	c.storage.calls.Handle(c.storage.serve)
 	c.keyCalls.Handle(c.serveKeyMigration)
 	c.failover.channel.Handle(c.failover.serveHandOver)
 	if err := c.group.open(); err != nil {
@@ -161,6 +166,7 @@ func (c *Cluster) start(primary bool) error {
 	c.role.Start(c.tasks, primary)
 	c.tasks.Go(c.run)
 	c.tasks.Go(c.marks.run)
+	c.tasks.Go(c.storage.run)
 	return nil
 }
 

@@ -20,14 +20,15 @@ func (c *Cluster) Failover(mode FailoverMode) error { return c.failover.promote(
 // verifies that the group cannot commit.
 func (c *Cluster) Recover() error { return c.failover.recoverQuorum() }
 
-// HandOver performs a planned failover to the most up-to-date replica before this node shuts down.
+// HandOver performs a planned failover to the best replica before this node shuts down.
 // It does nothing if the node is not a primary or has no replica.
 func (c *Cluster) HandOver() error { return c.failover.handOverToSuccessor() }
 
-// failover performs the failovers that an operator requests. The Raft group's leader performs
+// failover performs the planned and the forced failovers. The Raft group's leader performs
 // automatic failovers, for which role.Keeper supplies this node's offers.
 type failover struct {
 	env
+	storage *storageReporter
 	marks   *markReplicator
 	group   *groupClient
 	founder *founder
@@ -101,6 +102,9 @@ func (f *failover) rebuildGroup(ctx context.Context) error {
 	return g.Recover(ctx)
 }
 
+// noOp returns a request that changes nothing.
+func noOp() epoch.Request { return epoch.Request{Op: epoch.OpForget, Node: slotmap.NewNodeID()} }
+
 // recoverQuorum implements Cluster.Recover.
 func (f *failover) recoverQuorum() error {
 	if forced, err := f.founder.force(); forced {
@@ -111,8 +115,7 @@ func (f *failover) recoverQuorum() error {
 	}
 	ctx, cancel := context.WithTimeout(f.tasks.Context(), proposeTimeout)
 	defer cancel()
-	// This request is a no-op.
-	_, err := f.group.Propose(ctx, epoch.Request{Op: epoch.OpForget, Node: slotmap.NewNodeID()})
+	_, err := f.group.Propose(ctx, noOp())
 	switch {
 	case err == nil:
 		return topology.Reject("The Raft group has a quorum: there is nothing to recover")

@@ -102,7 +102,7 @@ func (f *failover) serveHandOver(from slotmap.NodeID, conn net.Conn) {
 		return
 	}
 	answer := ""
-	if err := f.handOver(from, true); err != nil {
+	if _, err := f.handOver(f.tasks.Context(), from, true); err != nil {
 		answer = err.Error()
 		f.log.Warn("cluster: planned failover failed", "to", from, "err", err)
 	}
@@ -119,28 +119,51 @@ var (
 // handOver performs a planned failover to a replica without losing writes: writes are paused, the
 // replica catches up, this node releases its lease, and the Raft group grants the role. A lagging
 // replica must catch up before clients are paused. If rejoin is set, this node then joins the new
-// primary's in-sync set.
-func (f *failover) handOver(to slotmap.NodeID, rejoin bool) error {
+// primary's in-sync set. paused reports whether clients were paused; ctx applies only until then.
+func (f *failover) handOver(ctx context.Context, to slotmap.NodeID, rejoin bool) (paused bool, _ error) {
 	f.handOverMu.Lock()
 	defer f.handOverMu.Unlock()
 	t, rep, self, g := f.table.Grants(), f.role.Replicator(), f.table.View().Self().ID, f.lease.Group()
 	if t == nil || rep == nil || g == nil {
-		return errNotPrimary
+		return false, errNotPrimary
 	}
 	s := t.ShardOf(self)
-	if s == nil || s.Primary != self || !s.Has(to) || to == self || !f.lease.Serving() {
-		return errNotPrimary
+	if s == nil || s.Primary != self || !s.Has(to) || to == self {
+		return false, errNotPrimary
 	}
-	if err := f.awaitRenewal(g); err != nil {
-		return err
+	// Such a node may hold the lease without serving, because it could not start its term.
+	if disk, ok := rep.(diskReplicator); ok && f.lease.Held() && (f.storage.own() == StorageUnwritable || disk.RejectsWrites()) {
+		return f.handOverUnwritable(ctx, disk, g, s, to)
 	}
-	if err := f.awaitCaughtUp(rep, s.ID, to); err != nil {
-		return err
+	if !f.lease.Serving() {
+		return false, errNoLease
 	}
-	if err := f.marks.sendOpenSlots(to); err != nil {
-		return err
+	if err := f.prepare(ctx, rep, g, s.ID, to, rep.End); err != nil {
+		return false, err
 	}
 	rep.AwaitScripts()
+	return true, f.pauseAndStepDown(rep, s, to, rejoin)
+}
+
+// prepare waits, without pausing clients, until a replica has reached the current end of the log
+// and could serve as the primary.
+func (f *failover) prepare(ctx context.Context, rep Replicator, g *epoch.Group, shard epoch.ShardID, to slotmap.NodeID, end func() uint64) error {
+	if err := f.awaitRenewal(ctx, g); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	defer cancel()
+	if err := f.awaitOffset(ctx, rep, to, end()); err != nil {
+		return err
+	}
+	if err := f.awaitInSync(ctx, shard, to); err != nil {
+		return err
+	}
+	return f.marks.sendOpenSlots(to)
+}
+
+// pauseAndStepDown is the part of handOver during which clients wait.
+func (f *failover) pauseAndStepDown(rep Replicator, s *epoch.Shard, to slotmap.NodeID, rejoin bool) error {
 	ctx, cancel := context.WithTimeout(f.tasks.Context(), handOverTimeout)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
@@ -160,22 +183,27 @@ func (f *failover) handOver(to slotmap.NodeID, rejoin bool) error {
 		f.role.RestartTerm()
 		return err
 	}
-	f.log.Info("cluster: planned failover completed", "to", to, "paused", time.Since(began).Round(time.Millisecond))
+	f.logHandOver(to, began)
 	return nil
 }
 
-// awaitCaughtUp waits until a replica has reached the current end of the log and is eligible for
-// promotion.
-func (f *failover) awaitCaughtUp(rep Replicator, shard epoch.ShardID, to slotmap.NodeID) error {
-	ctx, cancel := context.WithTimeout(f.tasks.Context(), handOverTimeout)
+func (f *failover) logHandOver(to slotmap.NodeID, pausedAt time.Time) {
+	f.log.Info("cluster: planned failover completed", "to", to, "paused", time.Since(pausedAt).Round(time.Millisecond))
+}
+
+// awaitServing gives this node time to resume its role after a failed handover.
+func (f *failover) awaitServing(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, successorTimeout)
 	defer cancel()
-	return errors.Join(f.awaitOffset(ctx, rep, to, rep.End()), f.awaitInSync(ctx, shard, to))
+	for !f.lease.Serving() && ctx.Err() == nil {
+		wake.Sleep(ctx, handOverPoll)
+	}
 }
 
 // awaitRenewal waits until the voters are able to grant the replica a lease. Clients are not paused
 // during this wait.
-func (f *failover) awaitRenewal(g *epoch.Group) error {
-	ctx, cancel := context.WithTimeout(f.tasks.Context(), handOverTimeout)
+func (f *failover) awaitRenewal(ctx context.Context, g *epoch.Group) error {
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	if g.Renewed(ctx) != nil {
 		return errNoLeaseQuorum
@@ -198,8 +226,15 @@ func (f *failover) stepDown(ctx context.Context, rep Replicator, s *epoch.Shard,
 	if err := f.awaitOffset(ctx, rep, to, rep.End()); err != nil {
 		return err
 	}
+	return f.grant(ctx, g, s, to, rejoin)
+}
+
+// grant releases the lease of this node, which has stopped serving, and asks the Raft group to
+// promote a replica.
+func (f *failover) grant(ctx context.Context, g *epoch.Group, s *epoch.Shard, to slotmap.NodeID, rejoin bool) error {
 	g.ReleaseLease(ctx)
-	res, err := f.group.Propose(ctx, epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: to, Expect: s.Epoch, Released: rejoin})
+	r := epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: to, Expect: s.Epoch, Released: rejoin}
+	res, err := f.group.Propose(ctx, r)
 	switch {
 	case err == nil:
 		// Wait for the new primary to learn of its grant. Clients are redirected to it next, and a
@@ -211,6 +246,9 @@ func (f *failover) stepDown(ctx context.Context, rep Replicator, s *epoch.Shard,
 	case errors.Is(err, epoch.ErrUnknown):
 		// The grant may still be committed, and any writes accepted until then would be lost. This
 		// node therefore halts, and resumes only under a newer grant.
+		if f.storage.own() == StorageUnwritable {
+			f.tasks.Go(func() { f.repeatGrant(r) })
+		}
 		return errors.Join(err, f.role.Promise(s.ID, s.Epoch))
 	}
 	g.ResumeLease()
@@ -237,7 +275,7 @@ func (f *failover) awaitInSync(ctx context.Context, shard epoch.ShardID, to slot
 func (f *failover) awaitOffset(ctx context.Context, rep Replicator, to slotmap.NodeID, end uint64) error {
 	done, err := rep.Push()
 	defer done()
-	if err != nil {
+	if disk, ok := rep.(diskReplicator); err != nil && (!ok || disk.Written() < end) {
 		return err
 	}
 	tick := time.NewTicker(handOverPoll)
@@ -254,19 +292,26 @@ func (f *failover) awaitOffset(ctx context.Context, rep Replicator, to slotmap.N
 	}
 }
 
+// ownShard returns this node's shard if the node is a primary with slots, and nil otherwise.
+func (f *failover) ownShard() *epoch.Shard {
+	if t, self := f.table.Grants(), f.table.View().Self().ID; t != nil {
+		if s := t.ShardOf(self); s != nil && s.Primary == self && t.SlotsOf(s.ID).Len() > 0 {
+			return s
+		}
+	}
+	return nil
+}
+
 // handOverToSuccessor implements Cluster.HandOver.
 func (f *failover) handOverToSuccessor() error {
-	t, rep := f.table.Grants(), f.role.Replicator()
-	if t == nil || rep == nil || !f.lease.Serving() {
-		return nil
-	}
-	s := t.ShardOf(f.table.View().Self().ID)
-	if s == nil || t.SlotsOf(s.ID).Len() == 0 {
+	s, rep := f.ownShard(), f.role.Replicator()
+	if s == nil || rep == nil || !f.lease.Serving() {
 		return nil
 	}
 	to := topology.Successor(s, f.table.View(), rep.Status())
 	if to == "" {
 		return nil
 	}
-	return f.handOver(to, false)
+	_, err := f.handOver(f.tasks.Context(), to, false)
+	return err
 }

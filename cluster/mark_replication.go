@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"net"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -181,9 +179,8 @@ func markError(replica *Node, err error) error {
 	if err == nil || errors.Is(err, errNotServing) {
 		return err
 	}
-	addr := net.JoinHostPort(replica.IP, strconv.Itoa(cmp.Or(replica.Port, replica.TLSPort)))
 	return fmt.Errorf("replica %s (%s) has not saved the slot states (%w); start it, or continue without it after "+
-		"\"cairn cluster remove\" or CLUSTER FORGET", addr, replica.ID, err)
+		"\"cairn cluster remove\" or CLUSTER FORGET", clientAddr(replica), replica.ID, err)
 }
 
 // outdated returns the replicas that are not known to have the marks. See replicate for only.

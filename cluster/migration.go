@@ -100,7 +100,7 @@ func (m *migrations) MayImport(set *slotmap.Set, from slotmap.NodeID) error {
 	if slotmap.Intersect(t.ImportingSlots(), set).Len() > 0 {
 		return fmt.Errorf("%w: slots are being manually imported", migrate.ErrUnavailable)
 	}
-	return nil
+	return t.Own().Storage.CheckImport()
 }
 
 // SaveLeaving durably records the slots that this node may migrate away.

@@ -17,6 +17,8 @@ type (
 	EndpointType = topology.EndpointType
 	// FailoverMode is the option of CLUSTER FAILOVER.
 	FailoverMode = topology.FailoverMode
+	// Storage is the health of a node's disk and files.
+	Storage = topology.Storage
 	// Rejection is an error that rejects a command. Its text is the error reply, without "ERR ".
 	Rejection = topology.Rejection
 	// TryAgain is a transient error. Its text is the error reply, without "TRYAGAIN ".
@@ -37,6 +39,14 @@ const (
 	FailoverManual   = topology.FailoverManual
 	FailoverForce    = topology.FailoverForce
 	FailoverTakeover = topology.FailoverTakeover
+)
+
+// The values of Storage. A degraded node has corrupt files, but all its keys are intact.
+const (
+	StorageOK         = topology.StorageOK
+	StorageDegraded   = topology.StorageDegraded
+	StorageCorrupt    = topology.StorageCorrupt
+	StorageUnwritable = topology.StorageUnwritable
 )
 
 // Standalone returns the View of a node that is not in cluster mode.

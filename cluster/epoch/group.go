@@ -510,6 +510,13 @@ func (g *Group) Status() Status {
 	return s
 }
 
+// CanVote reports whether this node has a Raft log that is not known to reject entries. If probe is
+// set, it also tests the disk.
+func (g *Group) CanVote(ctx context.Context, probe bool) bool {
+	m := g.activeMember()
+	return m != nil && !m.log.failing() && (!probe || m.log.probe(ctx))
+}
+
 // Reset deletes this node's Raft group state, for CLUSTER RESET. A voter must call Leave first.
 func (g *Group) Reset() error {
 	g.memberMu.Lock()

@@ -183,6 +183,9 @@ func (m *member) leader() slotmap.NodeID {
 
 // isFollowing reports whether the table is currently being updated through Raft's log.
 func (m *member) isFollowing(within time.Duration) bool {
+	if m.log.failing() { // heartbeats still arrive, but entries do not
+		return false
+	}
 	return m.isLeader() || m.leader() != "" && time.Since(m.raft.LastContact()) < within
 }
 

@@ -1,6 +1,7 @@
 package epoch
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -39,6 +40,7 @@ type storage struct {
 	Store
 	// failingSince is the Unix time in nanoseconds at which appends started to fail, or 0.
 	failingSince atomic.Int64
+	probing      atomic.Bool   // see probe
 	stopping     chan struct{} // closed when Raft is shutting down
 	end          func()        // lets Raft shut down even if the disk is failing
 }
@@ -114,6 +116,29 @@ func (s *storage) SetUint64(key []byte, value uint64) error {
 			return nil
 		case <-time.After(termRetryInterval):
 		}
+	}
+}
+
+// failing reports whether the last append has failed.
+func (s *storage) failing() bool { return s.failingSince.Load() != 0 }
+
+// probe is like HasFreeSpace, but gives up when ctx is done. A hung disk blocks at most one
+// goroutine, which nothing waits for.
+func (s *storage) probe(ctx context.Context) bool {
+	if !s.probing.CompareAndSwap(false, true) {
+		return false
+	}
+	result := make(chan bool, 1)
+	go func() {
+		ok := s.HasFreeSpace()
+		s.probing.Store(false)
+		result <- ok
+	}()
+	select {
+	case ok := <-result:
+		return ok
+	case <-ctx.Done():
+		return false
 	}
 }
 

@@ -160,6 +160,10 @@ func (r *importRun) reject(cause error, retryable bool) error {
 func (r *importRun) accept(o *beginPayload) error {
 	m := r.m
 	if err := m.o.Cluster.MayImport(o.group, r.from); err != nil {
+		if !errors.Is(err, ErrUnavailable) && m.hasImport(o.name) {
+			// A migration that is under way continues once this node has recovered or handed over.
+			return fmt.Errorf("%w: %w", ErrUnavailable, err)
+		}
 		return err
 	}
 	if r.term.Err() != nil {
@@ -181,6 +185,13 @@ func (r *importRun) accept(o *beginPayload) error {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	return nil
+}
+
+// hasImport reports whether this node has accepted or requested a job before.
+func (m *Manager) hasImport(name slotmap.NodeID) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(m.mu.jobs, func(j *job) bool { return !j.exporting && j.name == name })
 }
 
 // register registers the import, unless another migration involves the same slots.

@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/cairndb/cairn/cluster"
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication"
@@ -70,6 +72,32 @@ func (r clusterRole) Quiesce(until time.Time) (end uint64, pauseAll, resume func
 	pauses := &r.node.Clients.Pauses
 	pauses.PauseForFailover(until, true)
 	return r.node.endOfWrites(), func() { pauses.PauseForFailover(until, false) }, pauses.EndFailoverPause
+}
+
+// PauseClients and the following methods let the cluster replace a primary whose disk is failing.
+func (r clusterRole) PauseClients(until time.Time) (resume func()) {
+	pauses := &r.node.Clients.Pauses
+	pauses.PauseForFailover(until, false)
+	return pauses.EndFailoverPause
+}
+
+func (r clusterRole) Written() uint64 { return r.node.CurrentStore().Log().Written() }
+
+func (r clusterRole) RejectsWrites() bool {
+	_, err := r.node.CurrentStore().TryAdmitWrite()
+	return errors.Is(err, engine.ErrReadOnly)
+}
+
+func (r clusterRole) CanReplicate() bool {
+	_, err := r.node.CurrentStore().TryAdmitDelete()
+	return !errors.Is(err, engine.ErrReadOnly)
+}
+
+func (r clusterRole) ApplyBlocked() bool {
+	r.node.PinStore()
+	defer r.node.UnpinStore()
+	paused, _ := r.node.Clients.Pauses.Paused()
+	return paused || r.node.Loading() || r.node.Store.Stats().Stalled
 }
 
 // emptyTimeout bounds how long a replica that was reset may take to become a primary.

@@ -25,6 +25,9 @@ const (
 
 // ImportSlots asks source to migrate slots to this node, and returns the name of the job.
 func (n *Node) ImportSlots(ctx context.Context, slots *slotmap.Set, source *cluster.Node) (name slotmap.NodeID, err error) {
+	if err := n.View().Self().Storage.CheckImport(); err != nil {
+		return "", err
+	}
 	ctx, cancel := context.WithTimeout(ctx, importTimeout)
 	defer cancel()
 	p, err := n.dialOwner(ctx, source)

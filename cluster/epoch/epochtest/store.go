@@ -158,8 +158,10 @@ func (s *store) Get(key []byte) ([]byte, error)       { return s.load().Values[s
 func (s *store) GetUint64(key []byte) (uint64, error) { return s.load().Numbers[string(key)], nil }
 func (s *store) Snapshots() raft.SnapshotStore        { return snapshots{s} }
 func (s *store) IsMonotonic() bool                    { return true }
-func (s *store) HasFreeSpace() bool                   { return true }
 func (s *store) Close() error                         { return nil }
+
+// HasFreeSpace rewrites the file.
+func (s *store) HasFreeSpace() bool { return s.update(func(*state) error { return nil }) == nil }
 
 // snapshots retains only the newest snapshot.
 type snapshots struct{ store *store }

@@ -93,6 +93,16 @@ func (c *Calls) Call(ctx context.Context, to slotmap.NodeID, request []byte) ([]
 	return c.exchange(ctx, to, conn, request)
 }
 
+// CallDirect is like Call, but does not take the table's lock. It does not distinguish a release
+// without this channel from a failed connection.
+func (c *Calls) CallDirect(ctx context.Context, to slotmap.NodeID, request []byte) ([]byte, error) {
+	conn, err := c.channel.Dial(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	return c.exchange(ctx, to, conn, request)
+}
+
 func (c *Calls) exchange(ctx context.Context, to slotmap.NodeID, conn net.Conn, request []byte) ([]byte, error) {
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	var response []byte

@@ -37,7 +37,9 @@ const maxQueuedUpdates = topology.MaxNodes
 func (q *updateQueue) add(r topology.RelayedRecord) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if last, ok := q.records[r.ID]; ok && last.Version >= r.Version || !ok && len(q.records) >= maxQueuedUpdates {
+	last, ok := q.records[r.ID]
+	newer := r.Version > last.Version || r.Version == last.Version && r.StorageChanges > last.StorageChanges
+	if ok && !newer || !ok && len(q.records) >= maxQueuedUpdates {
 		return
 	}
 	q.records[r.ID] = r

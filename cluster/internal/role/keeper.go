@@ -63,9 +63,10 @@ type Keeper struct {
 	restartTerm atomic.Bool
 
 	// mu is held for the whole duration of a role change. It is acquired before the table's lock.
-	mu      wake.Mutex
-	state   state
-	failing error // result of the last step
+	mu        wake.Mutex
+	state     state
+	failing   error // result of the last step
+	suspended bool  // see Suspend
 }
 
 // NewKeeper returns a Keeper that does nothing until Start.
@@ -120,10 +121,18 @@ func (k *Keeper) run(ctx context.Context) {
 			timer.Reset(stepInterval)
 		}
 		// A failed save of the table publishes a view, which wakes this loop again at once.
-		if k.failing != nil && wake.Sleep(ctx, stepInterval) != nil {
+		if k.failing != nil && wake.Sleep(ctx, k.retryDelay()) != nil {
 			return
 		}
 	}
+}
+
+// retryDelay returns the time to wait after a failed step. A disk may stay full for days.
+func (k *Keeper) retryDelay() time.Duration {
+	if k.o.Table.View().Self().Storage == topology.StorageUnwritable {
+		return idleInterval
+	}
+	return stepInterval
 }
 
 // step takes one step toward the desired role. It returns true if there is nothing to do until the
@@ -138,6 +147,9 @@ func (k *Keeper) step() (done bool) {
 	}
 	in := k.inputs(rep)
 	next := k.state.next(in)
+	if k.suspended && next.act == startLeading {
+		return false
+	}
 	if in.want.Halted || in.want.Primary != "" {
 		k.o.Lease.leading.Store(false)
 	}
@@ -205,8 +217,12 @@ func (k *Keeper) apply(rep Replicator, act action, want topology.Role) error {
 				return err
 			}
 		}
+		if err := rep.ReplicaOf(want.Host, want.Port); err != nil {
+			// The store must reject local writes even if it cannot record its new role.
+			k.state.leads = false
+			return errors.Join(err, rep.Freeze())
+		}
 		k.o.Logger.Info("cluster: replicating a primary", "primary", want.Primary, "host", want.Host, "port", want.Port, "epoch", want.Epoch)
-		return rep.ReplicaOf(want.Host, want.Port)
 	case haltNow:
 		return rep.Halt()
 	case requestGrant:
@@ -354,6 +370,24 @@ func (k *Keeper) Freeze() error {
 	defer k.mu.Unlock()
 	k.o.Lease.leading.Store(false)
 	return k.Replicator().Freeze()
+}
+
+// Suspend stops this primary from serving and from sending pending replies. Unlike Freeze, it does
+// not involve the store. resume continues the term, unless the node's role has changed.
+func (k *Keeper) Suspend() (resume func()) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.suspended = true
+	led := k.o.Lease.leading.Swap(false)
+	k.o.Lease.AllowReplies(0)
+	return func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.suspended = false
+		want := shared.Locked(k.o.Table, (*topology.Table).DesiredRole)
+		k.o.Lease.leading.Store(led && k.state.leads && k.state.role == want)
+		k.Wake()
+	}
 }
 
 // RestartTerm makes a primary start its term again after a failed handover.

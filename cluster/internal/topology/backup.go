@@ -17,14 +17,21 @@ const farBehind = 1 << 30
 
 // SnapshotNode returns the member that takes the shard's snapshots. The choice is stable, because
 // each node has different files. It prefers a replica so that clients are not affected, but skips
-// one that is still in its initial sync.
+// one that is still in its initial sync, or is less healthy than another member.
 func (t *Table) SnapshotNode(s *epoch.Shard) slotmap.NodeID {
 	primary := t.peers[s.Primary]
+	var best *peer
 	for _, id := range s.Members {
 		p := t.peers[id]
-		if id != s.Primary && s.Eligible(id) && p != nil && !p.failed && !p.suspected && (primary == nil || p.Offset+farBehind > primary.Offset) {
-			return id
+		if id == s.Primary || !s.Eligible(id) || p == nil || p.failed || p.suspected || primary != nil && p.Offset+farBehind <= primary.Offset {
+			continue
+		}
+		if best == nil || p.Storage < best.Storage {
+			best = p
 		}
 	}
-	return s.Primary
+	if best == nil || primary != nil && primary.Storage < best.Storage {
+		return s.Primary
+	}
+	return best.ID
 }

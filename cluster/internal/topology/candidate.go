@@ -1,6 +1,10 @@
 package topology
 
 import (
+	"cmp"
+	"errors"
+	"slices"
+
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/replication"
@@ -30,6 +34,17 @@ func (t *Table) Willing(shard epoch.ShardID, link *replication.LinkStatus) bool 
 		return link.Down <= t.validity() || t.allCopiesCompete(s)
 	}
 	return true
+}
+
+// Electable reports whether this replica could be elected if its primary exited now.
+func (t *Table) Electable(link replication.LinkStatus, now int64) bool {
+	s := t.ShardOf(t.self)
+	if s == nil || s.Primary == t.self || !s.Eligible(t.self) || s.Strict && t.Unclean() {
+		return false
+	}
+	// The election starts when the primary's lease has expired.
+	link.Up, link.Down = false, link.Down+t.set.NodeTimeout
+	return t.Willing(s.ID, &link) && !t.Outdated(&link, now+t.set.NodeTimeout.Milliseconds())
 }
 
 // Promise records that this node accepts nothing more from the shard's primary of epoch at or
@@ -97,20 +112,50 @@ func (t *Table) MayFailover(mode FailoverMode, unclean bool) error {
 // ErrNotInSync rejects the promotion of a replica that is not in the in-sync set.
 const ErrNotInSync = Rejection("This replica may be missing acknowledged writes (replication-acks). CLUSTER FAILOVER TAKEOVER promotes it anyway and loses them")
 
-// Successor returns the most up-to-date replica that is eligible for a handover, or "" if there is
-// none.
-func Successor(s *epoch.Shard, view *View, st replication.Status) (to slotmap.NodeID) {
-	var furthest uint64
-	for _, id := range s.Members {
-		n := view.Node(id)
-		if n == nil || n.Fail || n.Suspected || n.NoFailover || !s.Eligible(id) {
-			continue
-		}
-		if r := ReplicaStatus(st, n); r != nil && (to == "" || r.Written > furthest) {
-			to, furthest = id, r.Written
+// Successor returns the best replica that is eligible for a handover at shutdown, or "" if there is
+// none. It may be unhealthy, which is still better than no primary.
+func Successor(s *epoch.Shard, view *View, st replication.Status) slotmap.NodeID {
+	for _, n := range RankReplicas(s, view, st) {
+		if CheckSuccessor(s, n, st) == nil {
+			return n.ID
 		}
 	}
-	return to
+	return ""
+}
+
+// RankReplicas returns a shard's replicas: the healthiest first, and then the most up-to-date.
+func RankReplicas(s *epoch.Shard, view *View, st replication.Status) (replicas []*Node) {
+	written := make(map[*Node]uint64)
+	for _, id := range s.Members {
+		if n := view.Node(id); n != nil && id != s.Primary {
+			replicas = append(replicas, n)
+			if r := ReplicaStatus(st, n); r != nil {
+				written[n] = r.Written
+			}
+		}
+	}
+	slices.SortStableFunc(replicas, func(a, b *Node) int {
+		return cmp.Or(cmp.Compare(a.Storage, b.Storage), cmp.Compare(written[b], written[a]))
+	})
+	return replicas
+}
+
+// ErrNoFailover is the reason why a replica with NoFailover does not take over.
+var ErrNoFailover = errors.New("it is configured not to be promoted (cluster-replica-no-failover)")
+
+// CheckSuccessor returns the reason why a primary must not choose a replica for a handover.
+func CheckSuccessor(s *epoch.Shard, n *Node, st replication.Status) error {
+	switch {
+	case n.Fail || n.Suspected:
+		return errors.New("it is unreachable")
+	case n.NoFailover:
+		return ErrNoFailover
+	case ReplicaStatus(st, n) == nil:
+		return errors.New("it is disconnected or still syncing")
+	case !s.Eligible(n.ID):
+		return errors.New("it is not in the in-sync set")
+	}
+	return nil
 }
 
 // Role is the role that a node should have.

@@ -128,6 +128,10 @@ func (t *Table) Import(slot uint16, from slotmap.NodeID) error {
 	if t.retiring {
 		return errRetiring
 	}
+	// A slot that is already open may have keys here, so its migration must be able to finish.
+	if err := t.me().Storage.CheckImport(); err != nil && t.importing[slot] == "" {
+		return err
+	}
 	t.importing[slot] = from
 	t.sourceReplaced.Del(slot)
 	return nil

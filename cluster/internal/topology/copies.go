@@ -19,10 +19,25 @@ func (t *Table) hasData(s *epoch.Shard, id slotmap.NodeID) bool {
 	return t.alive(id) && !p.Lost && (id == s.Primary || p.Primary == s.Primary && !p.Unsynced)
 }
 
-// linkedReplicas returns the replicas that have a shard's data and receive its writes, in ascending
-// order.
+// hasHealthyData is like hasData, but also requires healthy storage, as the source of a full sync
+// needs.
+func (t *Table) hasHealthyData(s *epoch.Shard, id slotmap.NodeID) bool {
+	return t.hasData(s, id) && t.peers[id].Storage == StorageOK
+}
+
+// linkedReplicas returns the healthy replicas that have a shard's data and receive its writes, in
+// ascending order.
 func (t *Table) linkedReplicas(s *epoch.Shard) []slotmap.NodeID {
-	return slices.DeleteFunc(t.liveReplicas(s), func(id slotmap.NodeID) bool { return !t.hasData(s, id) || t.peers[id].Unlinked })
+	return slices.DeleteFunc(t.liveReplicas(s), func(id slotmap.NodeID) bool { return !t.hasHealthyData(s, id) || t.peers[id].Unlinked })
+}
+
+// mayLeaveUnhealthy is MayDiscardData for a replica whose primary is alive but unhealthy.
+func (t *Table) mayLeaveUnhealthy(primary Storage) error {
+	if primary.Usable() && t.me().Storage != StorageOK {
+		return nil // the primary has all keys, and could not be repaired from this replica
+	}
+	return Reject("Nothing was changed: this replica may have the only intact copy of its shard's data, because its "+
+		"master's storage is %s. Promote it with CLUSTER FAILOVER, or discard the data with CLUSTER RESET HARD", primary)
 }
 
 // MayDiscardData implements Cluster.MayDiscardData. Only the primary counts as another copy. Without
@@ -35,8 +50,11 @@ func (t *Table) MayDiscardData(primary slotmap.NodeID) error {
 		return nil
 	}
 	s := t.grants.Shard(t.me().Shard)
-	if s == nil || s.Has(primary) || t.grants.SlotsOf(s.ID).Len() == 0 || t.hasData(s, s.Primary) {
+	if s == nil || s.Has(primary) || t.grants.SlotsOf(s.ID).Len() == 0 || t.hasHealthyData(s, s.Primary) {
 		return nil
+	}
+	if t.hasData(s, s.Primary) && !t.dropped {
+		return t.mayLeaveUnhealthy(t.peers[s.Primary].Storage)
 	}
 	if p := t.peers[s.Primary]; t.dropped && (p == nil || !p.connRefused && !p.Lost) {
 		return nil // a node that has forgotten this one is silent, but has not failed

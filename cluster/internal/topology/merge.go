@@ -83,12 +83,14 @@ func (t *Table) accept(r *Record, now int64) bool {
 		p = &peer{created: now, liveness: newLiveness(now)}
 		t.peers[r.ID] = p
 	} else if p.Version >= r.Version {
-		return p.Version == r.Version && p.complete(r)
+		completed := p.Version == r.Version && p.complete(r)
+		return p.mergeStorage(r) || completed
 	}
 	was := p.Record
 	p.Record = *r
 	if was.Nonce == r.Nonce && was.Version != 0 { // same process, so same release
 		p.Ballots, p.MaxFormat = r.Ballots || was.Ballots, max(r.MaxFormat, was.MaxFormat)
+		p.mergeStorage(&was)
 	}
 	t.recordReports(p, now)
 	return true

@@ -26,7 +26,7 @@ func (t *Table) orphaned(now int64) *epoch.Shard {
 	since := make(map[epoch.ShardID]int64)
 	owners := t.slotOwners()
 	for _, s := range t.grants.Shards {
-		if !t.hasData(s, s.Primary) || len(t.liveReplicas(s)) > 0 || !owners[s.Primary] {
+		if !t.hasHealthyData(s, s.Primary) || len(t.liveReplicas(s)) > 0 || !owners[s.Primary] {
 			continue
 		}
 		at, ok := t.orphans[s.ID]
@@ -66,7 +66,7 @@ func (t *Table) Adopt(now int64) *Adoption {
 func (t *Table) donor() (donor slotmap.NodeID) {
 	maxReplicas := 0
 	for _, s := range t.grants.Shards {
-		if !t.hasData(s, s.Primary) {
+		if !t.hasHealthyData(s, s.Primary) {
 			continue
 		}
 		live := t.linkedReplicas(s)

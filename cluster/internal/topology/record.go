@@ -64,6 +64,11 @@ type Record struct {
 	// MaxFormat is the newest data format that the node reads. It is 0 for a release that reads only
 	// format 1, and for a record that comes from nodes.conf or that such a release has forwarded.
 	MaxFormat uint8
+	// Storage is the health of the node's storage, and StorageChanges counts its changes in this
+	// process. An older release drops both when it forwards the record, so the count, not Version,
+	// determines which health is the latest.
+	Storage        Storage
+	StorageChanges uint64
 }
 
 // BusAddr returns the node's bus address.
@@ -116,7 +121,7 @@ const (
 //	record: claim (slotmap.AppendClaim) version(uvarint) shard(20) ip(string) hostname(string)
 //	        port(uvarint) busport(uvarint) n(uvarint) n × suspect(20) nonce(8, big endian)
 //	        primary(20) offset(uvarint) group(20) generation(uvarint) flags(1) tlsport(uvarint)
-//	        joined(uvarint) zone(string) maxformat(1)
+//	        joined(uvarint) zone(string) maxformat(1) storage(1) storagechanges(uvarint)
 //	string: length(uvarint) bytes
 func AppendState(b []byte, s *State) []byte {
 	b = append(b, stateFormat)
@@ -179,7 +184,8 @@ func AppendRecord(b []byte, r *Record) []byte {
 	b = binary.AppendUvarint(b, uint64(r.TLSPort))
 	b = binary.AppendUvarint(b, r.Joined)
 	b = appendString(b, r.Zone)
-	return append(b, r.MaxFormat)
+	b = append(b, r.MaxFormat, byte(r.Storage))
+	return binary.AppendUvarint(b, r.StorageChanges)
 }
 
 func appendString(b []byte, s string) []byte {
@@ -284,6 +290,9 @@ func (d *decoder) record() (r Record) {
 	}
 	if d.Len() > 0 {
 		r.MaxFormat = d.Byte()
+	}
+	if d.Len() > 0 {
+		r.Storage, r.StorageChanges = Storage(d.Byte()), d.Uvarint()
 	}
 	return r
 }

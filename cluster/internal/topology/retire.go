@@ -73,7 +73,7 @@ func (t *Table) MayRetire() bool {
 		return false
 	}
 	s, to := t.ShardOf(t.self), t.grants.Shard(t.successorShard)
-	if s == nil || to == nil || s == to || s.PendingDrop != nil || !t.hasData(to, to.Primary) {
+	if s == nil || to == nil || s == to || s.PendingDrop != nil || !t.hasHealthyData(to, to.Primary) {
 		return false
 	}
 	return !slices.ContainsFunc(t.liveReplicas(s), func(id slotmap.NodeID) bool { return t.hasData(s, id) && t.peers[id].Unlinked })

@@ -56,6 +56,8 @@ type Node struct {
 	Created int64
 	// MaxFormat is the newest data format that the node is known to read.
 	MaxFormat int
+	// Storage is the last reported health of the node's storage.
+	Storage Storage
 
 	endpoint, secureEndpoint string
 }

@@ -1,0 +1,195 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/cairndb/cairn/cluster/internal/peers"
+	"github.com/cairndb/cairn/cluster/internal/role"
+	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/engine/wake"
+)
+
+const (
+	// storageCheckTimeout limits the work for one report, and storageCallTimeout the wait for it.
+	storageCheckTimeout = 2 * time.Second
+	storageCallTimeout  = storageCheckTimeout + time.Second
+	// reportCatchUpTimeout is how long a report waits for records that are in flight.
+	reportCatchUpTimeout = 250 * time.Millisecond
+	// starvedAfter is the silence after which a connected primary is considered unable to send its
+	// log. It normally pings twice a second.
+	starvedAfter = 5 * time.Second
+)
+
+// SetStorage publishes the health of this node's storage. It does not block or need the disk, so
+// the View reflects it slightly later.
+func (c *Cluster) SetStorage(s Storage) {
+	if c.storage.state.Swap(uint32(s)) != uint32(s) {
+		wake.Notify(c.storage.changed)
+	}
+}
+
+// AttachStorageCheck sets the function that probes the disk when another node is about to rely on
+// this one. check must return when ctx is done.
+func (c *Cluster) AttachStorageCheck(check func(ctx context.Context) (s Storage, nearlyFull bool)) {
+	c.storage.check.Store(&check)
+}
+
+// storageReporter reports the health of this node's storage by gossip and, because gossip can be
+// stale, on request.
+type storageReporter struct {
+	env
+	role  *role.Keeper
+	calls *peers.Calls
+
+	state   atomic.Uint32 // a Storage
+	changed chan struct{}
+	check   atomic.Pointer[func(context.Context) (Storage, bool)]
+}
+
+// storageQuery is the request, in JSON, for a storageReport.
+type storageQuery struct {
+	// Offset is the end of the sender's log, which a replica briefly waits for.
+	Offset uint64
+}
+
+// storageReport is a node's state just after it has probed its disk.
+type storageReport struct {
+	Storage    Storage
+	NearlyFull bool
+	NoFailover bool
+	// CanVote is set if the node can append to its Raft log.
+	CanVote bool
+	// Voters is from the node's table. A sender with a hung disk may have an outdated one.
+	Voters []slotmap.NodeID
+	// Electable is set if the node would be a candidate after the sender's exit. Current is set if
+	// it has all acknowledged writes, or all that the sender is able to send.
+	Electable, Current bool
+}
+
+func (r *storageReporter) own() Storage { return Storage(r.state.Load()) }
+
+// run copies the health into this node's record. Cluster.run cannot, because it waits for the disk.
+func (r *storageReporter) run() {
+	for {
+		select {
+		case <-r.changed:
+		case <-r.tasks.Context().Done():
+			return
+		}
+		if t := r.table.Lock(); t.SetStorage(r.own()) {
+			r.table.PublishDeferred()
+		}
+		r.table.Unlock()
+	}
+}
+
+// serve answers a storageQuery.
+func (r *storageReporter) serve(from slotmap.NodeID, request []byte) ([]byte, error) {
+	var q storageQuery
+	if err := json.Unmarshal(request, &q); err != nil {
+		return nil, err
+	}
+	rep, g := r.role.Replicator(), r.lease.Group()
+	if rep == nil || g == nil {
+		return nil, errors.New("the node is starting")
+	}
+	ctx, cancel := context.WithTimeout(r.tasks.Context(), storageCheckTimeout)
+	defer cancel()
+	report := storageReport{Storage: r.own(), NoFailover: r.table.View().Self().NoFailover, Voters: g.Table().Voters}
+	if check := r.check.Load(); check != nil {
+		report.Storage, report.NearlyFull = (*check)(ctx)
+	}
+	if ctx.Err() != nil {
+		return json.Marshal(storageReport{Storage: StorageUnwritable})
+	}
+	report.CanVote = g.CanVote(ctx, report.Storage == StorageUnwritable)
+	if report.Storage.Usable() && r.table.View().Self().Primary == from {
+		report.Electable, report.Current = r.candidacy(ctx, rep, q.Offset)
+	}
+	return json.Marshal(report)
+}
+
+// candidacy returns storageReport's Electable and Current. end is the end of the primary's log.
+func (r *storageReporter) candidacy(ctx context.Context, rep Replicator, end uint64) (electable, current bool) {
+	ctx, cancel := context.WithTimeout(ctx, reportCatchUpTimeout)
+	defer cancel()
+	st := rep.Status()
+	for st.Offset < end && wake.Sleep(ctx, reportCatchUpTimeout/10) == nil {
+		st = rep.Status()
+	}
+	link := st.Link
+	if link == nil {
+		return false, false
+	}
+	disk, ok := rep.(diskReplicator)
+	starved := ok && link.Up && link.LastIO >= starvedAfter &&
+		link.Staleness >= 0 && link.Staleness < link.LastIO+starvedAfter && !disk.ApplyBlocked()
+
+	t := r.table.Lock()
+	defer r.table.Unlock()
+	if !t.Electable(*link, r.table.Now()) {
+		return false, false
+	}
+	s := t.ShardOf(t.Self())
+	// The offsets of a log that continues an earlier primary's are not comparable.
+	caughtUp := st.Offset >= end && (link.Up || t.LogEpoch() >= s.Epoch)
+	return true, caughtUp || starved || s.Strict && t.Settings().ReplicationAcks > 0
+}
+
+// storageAnswer is the outcome of a storageQuery.
+type storageAnswer struct {
+	storageReport
+	from slotmap.NodeID
+	err  error
+}
+
+// callFunc is peers.Calls.Call or CallDirect.
+type callFunc func(ctx context.Context, to slotmap.NodeID, request []byte) ([]byte, error)
+
+// ask requests a node's report.
+func (q storageQuery) ask(ctx context.Context, call callFunc, id slotmap.NodeID) storageAnswer {
+	ctx, cancel := context.WithTimeout(ctx, storageCallTimeout)
+	defer cancel()
+	a := storageAnswer{from: id}
+	request, _ := json.Marshal(q) // cannot fail
+	var response []byte
+	if response, a.err = call(ctx, id, request); a.err == nil {
+		a.err = json.Unmarshal(response, &a.storageReport)
+	}
+	return a
+}
+
+// askUntil queries nodes in parallel, and reports whether enough returned true for an answer.
+func (r *storageReporter) askUntil(ctx context.Context, call callFunc, ids []slotmap.NodeID, q storageQuery, enough func(storageAnswer) bool) bool {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	answers := make(chan storageAnswer, len(ids))
+	for _, id := range ids {
+		r.tasks.Go(func() { answers <- q.ask(ctx, call, id) })
+	}
+	for range ids {
+		select {
+		case a := <-answers:
+			if enough(a) {
+				return true
+			}
+		case <-ctx.Done():
+			return false
+		case <-r.tasks.Context().Done():
+			return false
+		}
+	}
+	return false
+}
+
+// clientAddr returns the address by which operators know a node.
+func clientAddr(n *Node) string {
+	return net.JoinHostPort(n.IP, strconv.Itoa(cmp.Or(n.Port, n.TLSPort)))
+}
