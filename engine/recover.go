@@ -13,6 +13,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/logrecord"
+	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -88,7 +89,7 @@ func (l *loader) replay(applied Offset) error {
 	defer cur.Close()
 	end := s.log.End()
 	s.o.progress("replaying the log", 0, end-applied)
-	r := replayer{s: s}
+	r := replayer{db: s.db, batchBytes: s.drainer.batchBytes()}
 	last := time.Now()
 	for {
 		rec, err := cur.Next()
@@ -109,6 +110,7 @@ func (l *loader) replay(applied Offset) error {
 	if err := r.apply(); err != nil {
 		return fmt.Errorf("engine: replaying the log: %w", err)
 	}
+	s.recovery.Records = r.records
 	s.o.progress("replaying the log", end-applied, end-applied)
 	return s.failure.Err()
 }
@@ -116,7 +118,10 @@ func (l *loader) replay(applied Offset) error {
 // replayer combines the operations of log records into batches. They are as large as the drainer's,
 // so that they also bypass Pebble's skiplist.
 type replayer struct {
-	s     *Store
+	db         *lsm.DB
+	batchBytes int
+	records    uint64 // in all batches
+
 	repr  []byte
 	count uint64
 	end   Offset
@@ -134,13 +139,13 @@ func (r *replayer) add(rec *wal.Record) error {
 		r.repr = make([]byte, logrecord.BatchHeader, max(replayInitialBytes, logrecord.BatchHeader+len(ops)+64))
 	}
 	if need := len(r.repr) + len(ops) + 64; need > cap(r.repr) { // the log is long, so grow to full size at once
-		r.repr = append(make([]byte, 0, max(need, r.s.drainer.batchBytes()+replayInitialBytes)), r.repr...)
+		r.repr = append(make([]byte, 0, max(need, r.batchBytes+replayInitialBytes)), r.repr...)
 	}
 	r.repr = append(r.repr, ops...)
 	r.count += count
 	r.end = rec.End
-	r.s.recovery.Records++
-	if len(r.repr) < r.s.drainer.batchBytes() {
+	r.records++
+	if len(r.repr) < r.batchBytes {
 		return nil
 	}
 	return r.apply()
@@ -150,14 +155,14 @@ func (r *replayer) apply() error {
 	if r.end == 0 {
 		return nil
 	}
-	b := r.s.db.NewBatch()
+	b := r.db.NewBatch()
 	defer func() { _ = b.Close() }()
 	binary.LittleEndian.PutUint32(r.repr[8:], uint32(r.count))
 	if err := b.SetRepr(r.repr); err != nil {
 		return storeerr.Wrap(err)
 	}
-	err := r.s.db.ApplyAt(b, keys.AppliedKey, r.end)
-	*r = replayer{s: r.s} // Pebble may retain the buffer
+	err := r.db.ApplyAt(b, keys.AppliedKey, r.end)
+	r.repr, r.count, r.end = nil, 0, 0 // Pebble may retain the buffer
 	return err
 }
 

@@ -42,13 +42,19 @@ func (s *Store) snapshotSlot(slot uint16, locked func() error) (*slotSnapshot, e
 	if err := locked(); err != nil {
 		return nil, err
 	}
+	n := s.snapshotLocked(new(arena.Arena), slot)
+	return &n, nil
+}
+
+// snapshotLocked is snapshotSlot for a caller that holds the slot's lock in an open store.
+func (s *Store) snapshotLocked(a *arena.Arena, slot uint16) slotSnapshot {
 	s.closeMu.RLock()
-	n := &slotSnapshot{s: s, slot: slot, at: s.log.End()}
+	n := slotSnapshot{s: s, slot: slot, at: s.log.End()}
 	// Collect the unsaved writes before taking the snapshot, so that a write that is drained in
 	// between appears in both rather than in neither.
-	n.unsaved = s.records.UnsavedWrites(new(arena.Arena), slot)
+	n.unsaved = s.records.UnsavedWrites(a, slot)
 	n.snap = s.db.NewSnapshot()
-	return n, nil
+	return n
 }
 
 func (n *slotSnapshot) close() error {

@@ -17,9 +17,9 @@
 //
 //	version       the newest version that the replica supports: 4
 //	node-id       the replica's name, up to 64 printable characters
-//	port          the port that it listens on
+//	port          the port that it listens on, or "copy" on the second connection of a repair
 //	address       the address at which clients reach it; if empty, the connection's source
-//	capabilities  comma-separated names: s2, messages, functions, format=N
+//	capabilities  comma-separated names: s2, messages, functions, digest, format=N, shard=ID
 //	end, link     the end offset of its log, and the checksum of the record that ends there
 //	full          1 if it requires a full sync
 //	terms         its term history, newest last: up to 256 comma-separated id:start pairs
@@ -55,6 +55,11 @@
 //	                                      all files have been sent; the log from offset to until
 //	                                      makes them consistent
 //	  M messages  n×[length(4) bytes]     may be split anywhere; requires the messages capability
+//	  K marks     round(8) rate(8) attempt(1) n×[slot(2) offset(8)]
+//	                                      hash each slot at its offset, at rate bytes per second
+//	                                      (digest.go); K and V require the digest capability
+//	  V verdict   round(8) equal(2048) different(2048)
+//	                                      bitmaps of slots; answered by a G without results
 //	  X error     text
 //
 //	from the replica
@@ -66,6 +71,9 @@
 //	                                      the prefix of each file that the replica already has
 //	  R repair    slots(2048)             a bitmap of the slots that the replica needs because it
 //	                                      cannot simply truncate its log
+//	  G digests   round(8) n×[slot(2) status(1) length(1) bytes]
+//	                                      status 0: a digest; 1: why the slot is busy; 2: why it
+//	                                      is unreadable; also sent without results while hashing
 //
 // # Data formats
 //
@@ -82,6 +90,13 @@
 // checkpoint. The primary then sends the log from the checkpoint's offset. The replica keeps using
 // its old data until the new data is complete, and then replaces its store and reconnects.
 // Both sides verify the checksums within each file and log record.
+//
+// # Store repair
+//
+// Manager.Repair requests a full sync on a second connection, which the primary does not count as a
+// replica. After the checkpoint's log, the primary keeps sending L. The written offset in A only
+// releases its hold on the log. An older primary rejects the port "copy"; the replica then suspends
+// its link and requests an ordinary full sync.
 //
 // # Slot repair
 //

@@ -41,6 +41,9 @@ const (
 	frameAck      frameKind = 'A'
 	frameHave     frameKind = 'H'
 	frameRepair   frameKind = 'R'
+	frameMarks    frameKind = 'K'
+	frameDigests  frameKind = 'G'
+	frameVerdict  frameKind = 'V'
 )
 
 const (
@@ -190,6 +193,7 @@ func (p *fields) take(n int) []byte {
 }
 
 func (p *fields) u8() byte    { return p.take(1)[0] }
+func (p *fields) u16() uint16 { return binary.LittleEndian.Uint16(p.take(2)) }
 func (p *fields) u32() uint32 { return binary.LittleEndian.Uint32(p.take(4)) }
 func (p *fields) u64() uint64 { return binary.LittleEndian.Uint64(p.take(8)) }
 

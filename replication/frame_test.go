@@ -57,6 +57,9 @@ func FuzzFrame(f *testing.F) {
 	f.Add([]byte("payload"), byte('L'), false)
 	f.Add(bytes.Repeat([]byte{0}, 1000), byte('C'), true)
 	f.Add(appendFrame(nil, frameLog, flagS2, false, []byte{0xff, 0xff, 0xff, 0x7f, 0}), byte(0), false)
+	f.Add((&digestRequest{round: 1, rate: 2, marks: []digestMark{{3, 4}}}).encode(), byte(frameMarks), false)
+	f.Add(digestResult{3, digestBusy, "reason"}.appendTo(u64(1)), byte(frameDigests), false)
+	f.Add(engine.AppendSlotSet(engine.AppendSlotSet(u64(1), []uint16{2}), nil), byte(frameVerdict), false)
 	f.Fuzz(func(t *testing.T, b []byte, kind byte, compress bool) {
 		in := readerOf(b)
 		for {
@@ -67,6 +70,7 @@ func FuzzFrame(f *testing.F) {
 			_, _, _ = parseFiles(&fr)
 			_, _, _ = parsePrefixes(&fr)
 		}
+		checkDigestFrames(t, &frame{payload: b})
 		if cap(in.buf) > maxPayload || cap(in.plain) > maxPayload {
 			t.Fatalf("oversized buffers of %d and %d bytes", cap(in.buf), cap(in.plain))
 		}
@@ -82,10 +86,31 @@ func FuzzFrame(f *testing.F) {
 	})
 }
 
+// checkDigestFrames checks that each parser of digest.go either rejects or round-trips a payload.
+func checkDigestFrames(t *testing.T, f *frame) {
+	t.Helper()
+	check := func(b []byte, err error) {
+		if err == nil && !bytes.Equal(b, f.payload) {
+			t.Fatalf("%x round-trips as %x", f.payload, b)
+		}
+	}
+	request, err := parseDigestRequest(f)
+	check(request.encode(), err)
+	round, equal, different, err := parseVerdict(f)
+	check(engine.AppendSlotSet(engine.AppendSlotSet(u64(round), equal), different), err)
+	round, results, err := parseDigestResults(f)
+	b := u64(round)
+	for _, r := range results {
+		b = r.appendTo(b)
+	}
+	check(b, err)
+}
+
 // FuzzHello checks that arbitrary arguments are either rejected or round-trip.
 func FuzzHello(f *testing.F) {
 	id := strings.Repeat("a", idLen)
 	f.Add("4 node 6379  s2 100 7 0 " + id + ":5," + id + ":9")
+	f.Add("4 node copy  digest 0 0 0 ")
 	f.Add("5 node 6379 10.0.0.1  0 0 1 ")
 	f.Add("4 node 6379  format=2,format=x 0 0 1 ")
 	f.Fuzz(func(t *testing.T, line string) {
@@ -100,7 +125,8 @@ func FuzzHello(f *testing.F) {
 			b = append(b, []byte(a))
 		}
 		h2, err := parseHello(b)
-		if err != nil || h2.end != h.end || h2.link != h.link || h2.nodeID != h.nodeID || h2.full != h.full || h2.maxFormat != h.maxFormat || !slices.Equal(h2.terms, h.terms) {
+		if err != nil || h2.end != h.end || h2.link != h.link || h2.nodeID != h.nodeID || h2.full != h.full ||
+			h2.copyOnly != h.copyOnly || h2.digest != h.digest || h2.maxFormat != h.maxFormat || !slices.Equal(h2.terms, h.terms) {
 			t.Fatalf("%+v round-trips as %+v, %v", h, h2, err)
 		}
 	})

@@ -142,8 +142,8 @@ func (s *session) sendFile(ctx context.Context, t *throttle.Throttle, c *engine.
 	return s.w.write(frameEnd, 0, u32(uint32(i)), u32(crc))
 }
 
-// sendLogTail sends the part of the log that belongs to a checkpoint or to slot copies, and then
-// waits for the replica to disconnect and install them.
+// sendLogTail sends the part of the log that belongs to a checkpoint or to slot copies, and moves
+// the hold to its end. Unless more log follows, it waits for the replica to disconnect.
 func (s *session) sendLogTail(ctx context.Context, t *throttle.Throttle, start wal.Start, until engine.Offset) error {
 	if err := s.hello.checkReads(s.store); err != nil { // the format may have been raised meanwhile
 		return err
@@ -159,7 +159,7 @@ func (s *session) sendLogTail(ctx context.Context, t *throttle.Throttle, start w
 	defer in.Close()
 	for in.Offset() < until {
 		at := in.Offset()
-		if _, err := s.sendLog(in); err != nil {
+		if _, err := s.sendLog(in, min(chunkSize, until-at)); err != nil {
 			return err
 		}
 		if err := t.Wait(ctx, int(in.Offset()-at)); err != nil {
@@ -167,7 +167,9 @@ func (s *session) sendLogTail(ctx context.Context, t *throttle.Throttle, start w
 		}
 	}
 	s.hold.Move(until)
-	<-ctx.Done()
+	if !s.hello.copyOnly {
+		<-ctx.Done()
+	}
 	return nil
 }
 
@@ -243,6 +245,8 @@ type fetch struct {
 	begin         wal.Start
 	until         engine.Offset
 	onNext        func() // called after each frame
+	checkSpace    func(need uint64) error
+	pending       []byte // an incomplete log record
 	lastCompleted int
 	// indexErr is set if a file of the search indexes is corrupt.
 	indexErr error
@@ -329,16 +333,15 @@ func (f *fetch) checkFreeSpace() error {
 	for i, file := range f.files {
 		need += file.Size - f.prefixes[i].size
 	}
-	u, err := f.fs.GetDiskUsage(f.dir)
-	if err == nil && need > 0 && uint64(need) > u.AvailBytes {
-		return fmt.Errorf("replication: not enough disk space for a full sync: %d MiB free, %d MiB needed", u.AvailBytes>>20, need>>20)
-	}
-	return nil // proceed if the file system cannot report its usage
+	return f.checkSpace(uint64(max(need, 0)))
 }
 
 // prune removes files of an earlier attempt that are not in the list.
 func (f *fetch) prune() error {
 	if err := f.fs.MkdirAll(f.dir, 0o755); err != nil {
+		return err
+	}
+	if err := fsutil.SyncDir(f.fs, f.fs.PathDir(f.dir)); err != nil { // to resume after a power loss
 		return err
 	}
 	wanted := make(map[string]bool, len(f.files))
@@ -544,24 +547,28 @@ func (f *fetch) fetchLog() error {
 }
 
 func (f *fetch) fillLog(log *wal.Log) error {
-	var pending []byte
 	for log.End() < f.until {
-		fr, err := f.next()
-		if err != nil {
-			return err
-		}
-		p := fr.parse()
-		at := p.u64()
-		if fr.kind != frameLog || !p.ok || at != log.End()+uint64(len(pending)) {
-			return errFrame
-		}
-		f.progress.done.Add(int64(len(p.b)))
-		pending = append(pending, p.b...)
-		if pending, err = log.AppendRaw(pending); err != nil {
+		if err := f.appendLog(log); err != nil {
 			return err
 		}
 	}
 	return log.Sync()
+}
+
+// appendLog receives one frame of the log.
+func (f *fetch) appendLog(log *wal.Log) error {
+	fr, err := f.next()
+	if err != nil {
+		return err
+	}
+	p := fr.parse()
+	at := p.u64()
+	if fr.kind != frameLog || !p.ok || at != log.End()+uint64(len(f.pending)) {
+		return errFrame
+	}
+	f.progress.done.Add(int64(len(p.b)))
+	f.pending, err = log.AppendRaw(append(f.pending, p.b...))
+	return err
 }
 
 func remoteError(f *frame) error {

@@ -36,6 +36,11 @@ const (
 	capFormat = "format="
 	// capShard precedes the ID of the shard whose data the replica expects.
 	capShard = "shard="
+	// capDigest indicates that the replica answers marks with slot digests.
+	capDigest = "digest"
+	// copyPort replaces the port on the second connection of a repair. Earlier releases reject it.
+	// They would ignore a capability, and drop the replica's link in favor of this connection.
+	copyPort = "copy"
 )
 
 var errHello = errors.New("malformed " + Command)
@@ -62,6 +67,9 @@ type hello struct {
 	// maxFormat is the newest data format that the replica reads.
 	maxFormat int
 	full      bool
+	digest    bool
+	// copyOnly indicates that the connection only fetches a copy for a repair. It implies full.
+	copyOnly bool
 	position
 }
 
@@ -79,14 +87,21 @@ func (h *hello) args() []string {
 	if h.messages {
 		caps = append(caps, capMessages)
 	}
+	if h.digest {
+		caps = append(caps, capDigest)
+	}
 	if h.maxFormat > 1 {
 		caps = append(caps, capFormat+strconv.Itoa(h.maxFormat))
 	}
 	if h.shard != "" {
 		caps = append(caps, capShard+h.shard)
 	}
+	port := strconv.Itoa(h.port)
+	if h.copyOnly {
+		port = copyPort
+	}
 	return []string{
-		Command, strconv.Itoa(protocolVersion), h.nodeID, strconv.Itoa(h.port), h.addr, strings.Join(caps, ","),
+		Command, strconv.Itoa(protocolVersion), h.nodeID, port, h.addr, strings.Join(caps, ","),
 		strconv.FormatUint(h.end, 10), strconv.FormatUint(uint64(h.link), 10), full, formatTerms(h.terms),
 	}
 }
@@ -106,14 +121,14 @@ func parseHello(args [][]byte) (hello, error) {
 		return h, errHello
 	}
 	port, err := strconv.ParseUint(string(args[2]), 10, 16)
-	if err != nil {
+	if h.copyOnly = string(args[2]) == copyPort; err != nil && !h.copyOnly {
 		return h, errHello
 	}
 	h.port = int(port)
 	// Unknown capabilities are ignored.
 	caps := strings.Split(string(args[4]), ",")
 	h.s2, h.messages, h.functions = slices.Contains(caps, capS2), slices.Contains(caps, capMessages), slices.Contains(caps, capFunctions)
-	h.maxFormat, h.shard = parseMaxFormat(caps), parseShard(caps)
+	h.maxFormat, h.shard, h.digest = parseMaxFormat(caps), parseShard(caps), slices.Contains(caps, capDigest)
 	if h.end, err = strconv.ParseUint(string(args[5]), 10, 64); err != nil {
 		return h, errHello
 	}
@@ -122,7 +137,7 @@ func parseHello(args [][]byte) (hello, error) {
 		return h, errHello
 	}
 	h.link = uint32(link)
-	h.full = string(args[7]) == "1"
+	h.full = string(args[7]) == "1" || h.copyOnly
 	if h.terms, err = parseTerms(args[8]); err != nil {
 		return h, errHello
 	}
@@ -202,6 +217,8 @@ type decision struct {
 func decide(primary position, h *hello, linkAt func(engine.Offset) (uint32, error)) decision {
 	common := wal.CommonPoint(primary.terms, primary.end, h.terms, h.end)
 	switch {
+	case h.copyOnly:
+		return decision{modeFull, 0, "the replica is repairing its store"}
 	case h.full:
 		return decision{modeFull, 0, "requested by the replica"}
 	case common < primary.start:

@@ -52,6 +52,9 @@ type Options struct {
 	// and must not block.
 	AckNote   func() []byte
 	OnAckNote func(note []byte)
+	// OnCompared receives, on a replica, the verdicts of each call of Compare on its primary. It may
+	// be nil, and must not block.
+	OnCompared func(equal, different []uint16)
 	// SamePrimary reports whether this replica's data came from its current primary, with no
 	// failover since. If nil, the primary is identified by its address, which is saved in Dir.
 	SamePrimary func() bool
@@ -95,11 +98,12 @@ func DefaultSettings() Settings {
 // Lock order: roleMu, mu, acks.mu. roleMu is held during role changes, which can take arbitrarily
 // long.
 type Manager struct {
-	o        Options
-	settings atomic.Pointer[Settings]
-	acks     Acks
-	outboxes outboxes
-	pause    pause
+	o         Options
+	settings  atomic.Pointer[Settings]
+	acks      Acks
+	outboxes  outboxes
+	pause     pause
+	comparing chan struct{} // holds a token during Compare
 
 	roleMu sync.Mutex
 
@@ -107,6 +111,7 @@ type Manager struct {
 	sessionsChanged time.Time // when a replica last connected or disconnected
 	store           *engine.Store
 	sessions        map[*session]context.CancelFunc
+	copies          map[*session]context.CancelFunc // sessions of repairs, which are not replicas
 	retained        map[string]*retained
 	link            *link
 	replacing       bool
@@ -148,6 +153,7 @@ func NewManager(store *engine.Store, o Options, s Settings) *Manager {
 		}
 	}
 	m := &Manager{o: o, store: store, sessions: map[*session]context.CancelFunc{}, retained: map[string]*retained{}, smallRepair: smallRepair}
+	m.copies, m.comparing = map[*session]context.CancelFunc{}, make(chan struct{}, 1)
 	m.beginPrimaryTerm()
 	m.SetSettings(s)
 	if !store.Following() {
@@ -365,6 +371,9 @@ func (m *Manager) endSessions() {
 	for _, cancel := range m.sessions {
 		cancel()
 	}
+	for _, cancel := range m.copies {
+		cancel()
+	}
 	m.mu.Unlock()
 	m.active.Wait()
 }
@@ -378,21 +387,26 @@ func (m *Manager) register(s *session) (ctx context.Context, done func(), err er
 	if m.closed || m.replacing {
 		return nil, nil, ErrClosed
 	}
-	for old, cancel := range m.sessions {
+	sessions, changed := m.sessions, func() { m.sessionsChanged = time.Now() }
+	if s.hello.copyOnly {
+		sessions, changed = m.copies, func() {}
+	}
+	for old, cancel := range sessions {
 		if old.hello.nodeID == s.hello.nodeID {
 			cancel()
 			m.acks.leave(old)
 		}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s.store = m.store
-	m.sessions[s], m.sessionsChanged = cancel, time.Now()
+	s.ctx, s.store, s.since = ctx, m.store, time.Now()
+	sessions[s] = cancel
+	changed()
 	m.active.Add(1)
 	return ctx, func() {
 		cancel()
 		m.mu.Lock()
-		delete(m.sessions, s)
-		m.sessionsChanged = time.Now()
+		delete(sessions, s)
+		changed()
 		m.retain(s)
 		m.mu.Unlock()
 		m.active.Done()
@@ -406,6 +420,9 @@ func (m *Manager) retain(s *session) {
 		return
 	}
 	id := s.hello.nodeID
+	if s.hello.copyOnly { // the link needs its own hold if the repair has failed
+		id += " " + copyPort
+	}
 	if old := m.retained[id]; old != nil {
 		m.release(id, old)
 	}

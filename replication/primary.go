@@ -38,6 +38,8 @@ const heartbeat = 500 * time.Millisecond
 // read acknowledgements and send pings.
 type session struct {
 	m            *Manager
+	ctx          context.Context // done once the session has ended or was replaced
+	since        time.Time
 	store        *engine.Store
 	conn         net.Conn
 	hello        hello
@@ -49,6 +51,7 @@ type session struct {
 	stamp   atomic.Uint64 // timestamp of the last ack, by the replica's clock
 	sentEnd atomic.Uint64
 	settled atomic.Uint64 // the last result of Manager.settle
+	copied  atomic.Uint64 // the end of the copy's log, if hello.copyOnly is set
 	// prefixes receives the parts of a checkpoint's files that the replica already has.
 	prefixes chan []filePrefix
 	// repairs receives the slots that the replica requests when it cannot simply truncate its log.
@@ -58,6 +61,7 @@ type session struct {
 	buf     []byte
 
 	progress progress
+	digests  digestExchange
 }
 
 // HandleSync serves a replica that has sent Command with the given arguments (excluding the name),
@@ -87,6 +91,7 @@ func (m *Manager) HandleSync(conn net.Conn, args [][]byte) error {
 		ackRequested: make(chan struct{}, 1), prefixes: make(chan []filePrefix, 1), repairs: make(chan []uint16, 1), buf: make([]byte, chunkSize),
 		w: &frameWriter{conn: conn, timeout: m.timeout, compress: h.s2 && m.compressFor(conn)},
 	}
+	s.digests.ready, s.digests.replied = make(chan struct{}, 1), make(chan struct{}, 1)
 	if h.messages {
 		s.outbox = &outbox{ready: make(chan struct{}, 1)}
 	}
@@ -97,7 +102,11 @@ func (m *Manager) HandleSync(conn net.Conn, args [][]byte) error {
 	}
 	defer done()
 	err = s.run(ctx)
-	m.notice("replication: replica disconnected", "replica", h.nodeID, "err", err)
+	event := "replication: replica disconnected"
+	if h.copyOnly {
+		event = "replication: stopped sending a copy for a repair"
+	}
+	m.notice(event, "replica", h.nodeID, "err", err)
 	return err
 }
 
@@ -194,7 +203,7 @@ func (s *session) decide() (decision, error) {
 		s.m.partialOK.Add(1)
 	case modeFull:
 		s.m.fullSyncs.Add(1)
-		if len(s.hello.terms) > 0 {
+		if len(s.hello.terms) > 0 && !s.hello.copyOnly {
 			s.m.partialErr.Add(1)
 		}
 	}
@@ -206,7 +215,10 @@ func (s *session) serve(ctx context.Context, d decision) error {
 	case modePartial:
 		return s.stream(ctx, d.offset)
 	case modeFull:
-		return s.sendFull(ctx)
+		if err := s.sendFull(ctx); err != nil || !s.hello.copyOnly {
+			return err
+		}
+		return s.followCopy(ctx, s.hold.Offset())
 	}
 	select {
 	case <-ctx.Done(): // the replica disconnects, truncates its log and reconnects
@@ -238,7 +250,7 @@ func (s *session) stream(ctx context.Context, from engine.Offset) error {
 		if err := s.sendMessages(in.Offset()); err != nil {
 			return err
 		}
-		more, err := s.sendLog(in)
+		more, err := s.sendLog(in, chunkSize)
 		if err != nil {
 			return err
 		}
@@ -260,6 +272,10 @@ func (s *session) stream(ctx context.Context, from engine.Offset) error {
 				if err := s.sendMessages(in.Offset()); err != nil {
 					return err
 				}
+			case <-s.digests.ready:
+				if err := s.digests.send(s.w); err != nil {
+					return err
+				}
 			case <-s.ackRequested:
 				if err := s.sendPing(s.m.acks.wanted()); err != nil {
 					return err
@@ -269,10 +285,10 @@ func (s *session) stream(ctx context.Context, from engine.Offset) error {
 	}
 }
 
-// sendLog sends up to one chunk of the log. It returns false at the end of the log.
-func (s *session) sendLog(in *wal.RawReader) (more bool, err error) {
+// sendLog sends up to limit bytes of the log. It returns false at the end of the log.
+func (s *session) sendLog(in *wal.RawReader, limit uint64) (more bool, err error) {
 	at := in.Offset()
-	n, err := in.Read(s.buf)
+	n, err := in.Read(s.buf[:limit])
 	if errors.Is(err, io.EOF) {
 		return false, nil
 	}
@@ -280,6 +296,9 @@ func (s *session) sendLog(in *wal.RawReader) (more bool, err error) {
 		return false, err
 	}
 	if err := s.hello.checkReads(s.store); err != nil {
+		return false, err
+	}
+	if err := s.digests.send(s.w); err != nil { // must follow the read; see digest.go
 		return false, err
 	}
 	s.sentEnd.Store(at + uint64(n)) // the acknowledgement may arrive before write returns
@@ -352,23 +371,12 @@ func (s *session) receive(ctx context.Context) error {
 		s.lastAck.Store(time.Now().UnixNano())
 		switch f.kind {
 		case frameAck:
-			p := f.parse()
-			state := ackState{p.u64(), p.u64(), p.u64()}
-			stamp := p.u64()
-			if !p.ok {
-				return errFrame
+			if err := s.handleAck(&f); err != nil {
+				return err
 			}
-			if len(p.b) > 0 && s.m.o.OnAckNote != nil {
-				s.m.o.OnAckNote(p.b)
-			}
-			if s.stamp.Swap(stamp) == 0 {
-				s.requestAck() // the ping gives the replica its first staleness estimate
-			}
-			if end := s.sentEnd.Load(); s.online() {
-				for l := range state {
-					state[l] = min(state[l], max(end, s.hello.end))
-				}
-				s.m.acks.update(s, state)
+		case frameDigests:
+			if err := s.digests.receive(&f); err != nil {
+				return err
 			}
 		case frameHave:
 			more, last, err := parsePrefixes(&f)
@@ -396,4 +404,30 @@ func (s *session) receive(ctx context.Context) error {
 			return errFrame
 		}
 	}
+}
+
+func (s *session) handleAck(f *frame) error {
+	p := f.parse()
+	state := ackState{p.u64(), p.u64(), p.u64()}
+	stamp := p.u64()
+	if !p.ok {
+		return errFrame
+	}
+	if s.hello.copyOnly {
+		s.copied.Store(state[Written])
+		return nil
+	}
+	if len(p.b) > 0 && s.m.o.OnAckNote != nil {
+		s.m.o.OnAckNote(p.b)
+	}
+	if s.stamp.Swap(stamp) == 0 {
+		s.requestAck() // the ping gives the replica its first staleness estimate
+	}
+	if end := s.sentEnd.Load(); s.online() {
+		for l := range state {
+			state[l] = min(state[l], max(end, s.hello.end))
+		}
+		s.m.acks.update(s, state)
+	}
+	return nil
 }

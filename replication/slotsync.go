@@ -104,7 +104,7 @@ func (c *linkConn) fetchSlots(ctx context.Context, fork engine.Offset) error {
 	}
 	c.store.PlanTruncation(fork)
 	began := time.Now()
-	f := c.newFetch(ctx)
+	f := c.beginSync(ctx)
 	err = f.runSlots(c.l.m.o.Dir, fork, slots)
 	c.l.m.fetched.Add(uint64(f.progress.done.Load()))
 	if errors.Is(err, errRepairTooLarge) {

@@ -47,6 +47,7 @@ type ReplicaStatus struct {
 	SyncDone  int64         // full sync bytes: sent, reused and total
 	SyncReuse int64
 	SyncTotal int64
+	Since     time.Time // when the session began
 }
 
 // LinkStatus describes a replica's link to its primary.
@@ -117,7 +118,7 @@ func (s *session) status() ReplicaStatus {
 	return ReplicaStatus{
 		NodeID: s.hello.nodeID, Address: addr, Port: s.hello.port, State: sessionState(s.state.Load()).String(),
 		Written: acked[Written], Stable: acked[Stable], Synced: acked[Synced],
-		Lag:      s.lag(),
+		Lag: s.lag(), Since: s.since,
 		SyncDone: s.progress.done.Load(), SyncReuse: s.progress.reused.Load(), SyncTotal: s.progress.total.Load(),
 	}
 }

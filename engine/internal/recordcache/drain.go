@@ -47,6 +47,20 @@ func (c *Cache) TakeAll() []uint16 {
 // commit mutex must be held.
 func (c *Cache) HasHot() bool { return len(c.hot) > 0 }
 
+// MarkHotAbove returns the size of a slot's unsaved writes, and lists the slot for TakeHot if it
+// exceeds limit. It takes the commit mutex.
+func (c *Cache) MarkHotAbove(slot uint16, limit int64) (unsaved int64) {
+	c.commitMu.Lock()
+	defer c.commitMu.Unlock()
+	sr := &c.slots[slot]
+	unsaved = sr.size + sr.takenSize + sr.subSize + sr.subTakenSize
+	if unsaved > limit && !sr.hot && (len(sr.next) > 0 || len(sr.subs) > 0) {
+		sr.hot = true
+		c.hot = append(c.hot, slot)
+	}
+	return unsaved
+}
+
 // TakeHot is like TakeAll, for the slots that HasHot refers to.
 func (c *Cache) TakeHot() []uint16 {
 	slots := slices.Clone(c.hot)

@@ -1,0 +1,94 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/engine/internal/lsm"
+	"github.com/cairndb/cairn/engine/internal/storeerr"
+	wal "github.com/cairndb/cairn/engine/log"
+)
+
+// ReplayIncoming applies log, which is the open log of Incoming, to the staged store, so that
+// little is left to replay after Install. It returns the offset that it has reached. The log may
+// grow meanwhile. s only provides the options, and is not modified. For the server.
+func (s *Store) ReplayIncoming(ctx context.Context, log *wal.Log) (applied Offset, err error) {
+	end := log.End()
+	if err := log.Sync(); err != nil { // Pebble must not get ahead of the log
+		return 0, err
+	}
+	failure := storeerr.NewFailure(func(error) {})
+	o := s.o.lsmOptions(s.dir, failure)
+	o.Dir, o.Logger = s.dir.Join(datadir.NewStoreDir), slog.New(slog.DiscardHandler)
+	o.CacheBytes, o.MaxOpenFiles, o.DisableTables = 1<<20, min(o.MaxOpenFiles, 64), true
+	db, err := lsm.Open(o)
+	if err != nil {
+		return 0, err
+	}
+	// The failure aborts running compactions, for which Close would wait.
+	stop := context.AfterFunc(ctx, func() { failure.Set(context.Cause(ctx)) })
+	defer stop()
+	r := incomingReplayer{replayer{db: db, batchBytes: s.drainer.batchBytes()}, failure, max(s.o.L0Sublevels/2, 1)}
+	return end, cmp.Or(r.run(log, end), db.Close(), failure.Err())
+}
+
+// incomingReplayer replays one batch at a time. It never enters one of Pebble's write stalls, which
+// cannot be cancelled.
+type incomingReplayer struct {
+	replayer
+	failure  *storeerr.Failure
+	maxDepth int // of level 0; a deeper one would soon stall the installed store
+}
+
+func (r *incomingReplayer) run(log *wal.Log, end Offset) error {
+	from, err := r.db.AppliedOffset(false)
+	if err != nil {
+		return err
+	}
+	cur, err := log.Read(from)
+	if err != nil {
+		return err
+	}
+	defer cur.Close()
+	for cur.Offset() < end {
+		rec, err := cur.Next()
+		if err == nil {
+			err = r.add(&rec)
+		}
+		if err == nil && r.repr == nil {
+			err = r.flush()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := r.apply(); err != nil {
+		return err
+	}
+	return r.flush()
+}
+
+// flush waits until the applied batches are in files, and compactions have caught up.
+func (r *incomingReplayer) flush() error {
+	flushed, err := r.db.AsyncFlush()
+	if err != nil {
+		return storeerr.Wrap(err)
+	}
+	for {
+		select {
+		case <-flushed:
+			flushed = nil
+		case <-time.After(drainPoll):
+		}
+		m := r.db.Metrics()
+		if err := cmp.Or(r.failure.Err(), r.db.FS().Unwritable(), r.db.CompactionError(m)); err != nil {
+			return err
+		}
+		if flushed == nil && (int(m.Levels[0].Sublevels) <= r.maxDepth || m.Compact.NumInProgress == 0) {
+			return nil
+		}
+	}
+}
