@@ -110,8 +110,7 @@ func (a *admission) try(hasSpace bool) (ok bool, err error) {
 		return false, err
 	}
 	if !hasSpace || s.db.FS().Full() {
-		return false, fmt.Errorf("%w: %w: %d MiB available, %d MiB are kept in reserve (free-space-reserve)",
-			ErrReadOnly, ErrDiskFull, a.space.Available()>>20, a.space.Reserve()>>20)
+		return false, fmt.Errorf("%w: %w", ErrReadOnly, a.diskFullError())
 	}
 	if err := s.log.Err(); err != nil {
 		return false, fmt.Errorf("%w: %w", ErrReadOnly, err)
@@ -126,6 +125,11 @@ func (a *admission) try(hasSpace bool) (ok bool, err error) {
 		return false, fmt.Errorf("%w: %w", ErrReadOnly, *err)
 	}
 	return false, nil
+}
+
+func (a *admission) diskFullError() error {
+	return fmt.Errorf("%w: %d MiB available, %d MiB are kept in reserve (free-space-reserve)",
+		ErrDiskFull, a.space.Available()>>20, a.space.Reserve()>>20)
 }
 
 // AdmitDelete is like AdmitWrite, for a write that frees space. Such a write is admitted even while

@@ -85,8 +85,8 @@ func (s *Store) checkpoint(ctx context.Context, x Indexer, floor Offset) (_ *Che
 	}
 	name := strconv.FormatUint(s.checkpoints.Add(1), 10)
 	c.Dir = s.o.FS.PathJoin(s.dir.Join(datadir.CheckpointDir), name)
-	if err := s.db.Checkpoint(ctx, c.Dir); err != nil {
-		return nil, err
+	if err := s.db.Checkpoint(c.Dir); err != nil {
+		return nil, s.explainCheckpointError(ctx, err)
 	}
 	// Add the indexes before Until is determined, because Until must cover every log record that
 	// they have read.
@@ -116,7 +116,7 @@ func (c *Checkpoint) addIndexes(x Indexer, from, floor Offset) (_ Offset, err er
 			from = min(from, at)
 		}
 	}
-	if !ok || slices.ContainsFunc(c.s.db.CorruptFiles(), c.s.inSearchDir) {
+	if !ok || slices.ContainsFunc(c.s.damage.Damage(), inSearchDir) {
 		return from, nil
 	}
 	names, err := fs.List(dir)

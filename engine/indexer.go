@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine/internal/damage"
 	"github.com/cairndb/cairn/engine/internal/datadir"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -44,6 +45,8 @@ func (s *Store) SetIndexer(x Indexer) error {
 	s.world.Lock()
 	defer s.world.Unlock()
 	s.hooks.indexer = nil
+	files, _ := x.(damage.Indexes)
+	s.damage.SetIndexes(files)
 	if x == nil {
 		return nil
 	}

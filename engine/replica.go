@@ -40,14 +40,16 @@ func (s *Store) Freeze() (was bool) {
 	return s.following.Swap(true)
 }
 
-// Follow freezes the store and makes it a follower, which only ApplyReplicated modifies.
-// For the server.
+// Follow freezes the store and makes it a follower, which only ApplyReplicated modifies. It
+// succeeds even on a full disk, so that a primary can step down. For the server.
 func (s *Store) Follow() error {
 	was := s.Freeze()
 	if s.log.Foreign() {
 		return nil
 	}
-	if err := s.log.SetForeign(true); err != nil {
+	if err := s.log.SetForeign(true); errors.Is(err, wal.ErrNoSpace) || errors.Is(err, wal.ErrStalled) {
+		s.followPending.Store(true)
+	} else if err != nil {
 		s.following.Store(was)
 		return fmt.Errorf("engine: following another node: %w", err)
 	}
@@ -102,6 +104,12 @@ func (s *Store) ApplyReplicated(ctx context.Context, raw []byte) (n, need int, e
 		}
 		if err := s.admission.wait(ctx, s.admission.tryDelete); err != nil {
 			return n, 0, err
+		}
+		if s.followPending.Load() {
+			if err := s.log.SetForeign(true); err != nil {
+				return n, 0, logError(err)
+			}
+			s.followPending.Store(false)
 		}
 		applied, err := a.apply()
 		n += applied

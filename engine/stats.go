@@ -66,7 +66,7 @@ type Stats struct {
 	StallTime          time.Duration
 	Limit              LimitStats
 	TableReader        TableReaderStats
-	// Health is "corrupt" while a file that was found to be corrupt is in use, "unwritable" while
+	// Health is "corrupt" while a file with confirmed damage is in use, "unwritable" while
 	// the disk is full or failing, and otherwise "ok".
 	Health string
 	// CorruptFiles lists up to 8 such files, separated by commas, relative to the data directory.

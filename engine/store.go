@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/internal/counters"
+	"github.com/cairndb/cairn/engine/internal/damage"
 	"github.com/cairndb/cairn/engine/internal/datadir"
 	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/derived"
@@ -67,6 +68,8 @@ type Store struct {
 	truncation  atomic.Pointer[Offset] // see PlanTruncation
 	// awaitsIndexer is set while the directory has search indexes that no Indexer has taken over.
 	awaitsIndexer atomic.Bool
+	// followPending is set while the log lacks the disk space to start a segment of foreign records.
+	followPending atomic.Bool
 	// logRepaired is set until a repaired log is continued.
 	logRepaired atomic.Bool
 
@@ -99,6 +102,10 @@ type Store struct {
 	workers sync.WaitGroup
 
 	commits, expired, expiredFields, corruptRecords atomic.Uint64
+
+	damage *damage.Tracker
+	// lostCounters is set if a slot had lost its counters when the store was opened.
+	lostCounters bool
 
 	recovery Recovery
 }
@@ -140,6 +147,7 @@ func newStore(dir string, o Options) *Store {
 		failure: o.newFailure(),
 	}
 	s.records = recordcache.New(o.RecordCacheBytes, &s.commitMu)
+	s.damage = damage.New(s.dir)
 	s.counters.Init()
 	s.idle.Init(&s.published, s.stop)
 	s.format.set(1)
@@ -175,6 +183,7 @@ func (s *Store) open() (err error) {
 		Logger:      s.o.Logger,
 		OnFailure:   s.failure.Set,
 		Now:         s.o.Now,
+		OnReadError: s.damage.Suspect,
 	})
 	if err != nil {
 		return err
@@ -185,6 +194,10 @@ func (s *Store) open() (err error) {
 	if err := (&loader{s: s}).recover(); err != nil {
 		return err
 	}
+	s.lostCounters = s.counters.LossesLocked() > 0
+	s.damage.Open(damage.Options{
+		DB: s.db, Log: s.log, Logger: s.o.Logger, ReadOnly: s.o.ReadOnly, RetireSegment: s.retireSegment,
+	})
 	if s.o.ReadOnly {
 		return nil
 	}
@@ -216,7 +229,7 @@ func (s *Store) openLSM() (err error) {
 	a := &s.admission
 	o := s.o.lsmOptions(s.dir, s.failure)
 	o.Lagging, o.LowSpace, o.Load = &a.lagging, a.space.LowFlag(), a.compactionLoad
-	o.OnIndexBytes = s.limiter.setIndexBytes
+	o.OnIndexBytes, o.OnReadError = s.limiter.setIndexBytes, s.damage.Suspect
 	if !s.o.ReadOnly {
 		o.Log = s.log
 	}
@@ -263,6 +276,7 @@ func (s *Store) startWorkers() {
 	s.workers.Go(s.reclaimer.run)
 	s.workers.Go(s.runRecounter)
 	s.workers.Go(s.runEvictor)
+	s.workers.Go(s.damage.Run)
 	s.workers.Go(func() { s.bound.Run(s.stop) })
 	s.workers.Go(func() { s.sweeper.Run(s.stop) })
 	s.workers.Go(func() { s.db.RunTableLoader(s.stop) })
@@ -281,6 +295,7 @@ func (s *Store) close(persist func() error) error {
 		return nil
 	}
 	close(s.stop)
+	s.workers.Go(s.damage.Close)
 	s.awaitWorkers()
 	s.world.Lock()
 	defer s.world.Unlock()

@@ -3,13 +3,15 @@ package engine
 import (
 	"context"
 	"errors"
-	"slices"
+	"path"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine/internal/damage"
 	"github.com/cairndb/cairn/engine/internal/datadir"
 	"github.com/cairndb/cairn/engine/internal/lsm"
+	"github.com/cairndb/cairn/engine/internal/storeerr"
 )
 
 // VerifyFile verifies every checksum in a file of a Checkpoint, or in a copy that has the same base
@@ -23,54 +25,80 @@ func VerifyFile(ctx context.Context, fs vfs.FS, path string) error {
 // installed without any such file rebuilds its indexes. For the server.
 func IsIndexFile(name string) bool { return strings.HasPrefix(name, datadir.SearchPrefix) }
 
-// Verify is VerifyFile for one of c.Files. Corruption is also reported in the store's Stats. While
-// a file of the search indexes is corrupt, later checkpoints omit the indexes.
+// Verify is VerifyFile for one of c.Files. If the store's own file is damaged, Health reports it.
+// While a file of the search indexes is damaged, later checkpoints omit the indexes.
 func (c *Checkpoint) Verify(ctx context.Context, name string) error {
-	s, fs := c.s, c.s.o.FS
-	original := fs.PathJoin(s.dir.Join(datadir.StoreDir), name)
-	if base, ok := strings.CutPrefix(name, datadir.SearchPrefix); ok {
-		original = fs.PathJoin(s.dir.Join(datadir.SearchDir), base)
+	err := VerifyFile(ctx, c.s.o.FS, c.s.o.FS.PathJoin(c.Dir, name))
+	if err == nil {
+		return nil
 	}
-	return s.db.Verify(ctx, fs.PathJoin(c.Dir, name), original)
+	original := path.Join(datadir.StoreDir, name)
+	if base, ok := strings.CutPrefix(name, datadir.SearchPrefix); ok {
+		original = path.Join(datadir.SearchDir, base)
+	}
+	switch cause := c.s.damage.Confirm(ctx, original); {
+	case errors.Is(cause, ErrCorrupt) && !errors.Is(err, ErrCorrupt):
+		return cause // a bad sector
+	case cause != nil && errors.Is(err, ErrCorrupt):
+		c.s.damage.Suspect(original) // in case the confirmation was interrupted
+	}
+	return err
 }
 
-// ConfirmCorruption verifies again those of Pebble's files that were found to be corrupt, and
-// returns ErrCorrupt if one still is. It is meant for the server, which need not start a full sync
+// explainCheckpointError returns ErrCorrupt if a damaged file has made a checkpoint fail, and
+// otherwise err. Pebble parses the MANIFEST and OPTIONS files to copy them, and links the other
+// files, but does not report their damage as such.
+func (s *Store) explainCheckpointError(ctx context.Context, err error) error {
+	files, _ := s.db.Files().List()
+	for _, f := range files {
+		if path.Ext(f.Name) == "" || strings.Contains(err.Error(), f.Name) {
+			if cause := s.damage.Confirm(ctx, path.Join(datadir.StoreDir, f.Name)); errors.Is(cause, ErrCorrupt) {
+				return cause
+			}
+		}
+	}
+	return storeerr.Wrap(err)
+}
+
+// ConfirmCorruption verifies again the damaged files that a checkpoint would include, and returns
+// ErrCorrupt if one of the store's own is still damaged. The server then need not start a full sync
 // that is certain to fail. For the server.
 func (s *Store) ConfirmCorruption(ctx context.Context) error {
-	for _, path := range slices.DeleteFunc(s.db.CorruptFiles(), s.inSearchDir) {
-		if err := s.db.Verify(ctx, path, path); errors.Is(err, ErrCorrupt) {
+	for _, d := range s.damage.Damage() {
+		if path.Dir(d.File) == datadir.LogDir {
+			continue
+		}
+		if err := s.damage.Confirm(ctx, d.File); errors.Is(err, ErrCorrupt) && !inSearchDir(d) {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Store) inSearchDir(path string) bool {
-	return s.o.FS.PathDir(path) == s.dir.Join(datadir.SearchDir)
+func inSearchDir(d damage.Damage) bool { return path.Dir(d.File) == datadir.SearchDir }
+
+// ScrubFile is a file that Scrub can verify. For the server.
+type ScrubFile struct {
+	Name string // as in Damage.File
+	Size int64
 }
 
-// maxListedFiles limits Stats.CorruptFiles.
-const maxListedFiles = 8
+// ScrubFiles returns the live files that follow after, ordered by directory and then by number.
+// That file need not exist any more; "" selects all files. For the server.
+func (s *Store) ScrubFiles(after string) (files []ScrubFile, err error) {
+	live, err := s.damage.List(after)
+	for _, f := range live {
+		files = append(files, ScrubFile{Name: f.Name, Size: f.Size})
+	}
+	return files, err
+}
 
-// healthStats sets st.Health and st.CorruptFiles. st.ReadOnlyReason must be set.
-func (s *Store) healthStats(st *Stats) {
-	fs, paths := s.o.FS, s.db.CorruptFiles()
-	slices.Reverse(paths) // store/ matters more than search/
-	if c := s.log.Corruption(); c != nil {
-		paths = append(paths, c.File)
-	}
-	paths = paths[:min(len(paths), maxListedFiles)]
-	for i, path := range paths {
-		paths[i] = fs.PathBase(fs.PathDir(path)) + "/" + fs.PathBase(path)
-	}
-	st.CorruptFiles = strings.Join(paths, ",")
-	switch {
-	case len(paths) > 0:
-		st.Health = "corrupt"
-	case st.ReadOnlyReason != "" && !s.closed.Load() || s.db.FS().Unwritable() != nil:
-		st.Health = "unwritable"
-	default:
-		st.Health = "ok"
-	}
+// Scrub verifies one file on the disk, bypassing the caches. It returns nil if the file is intact
+// or obsolete, and ErrCorrupt once its damage is in Health. After any other error, the file's
+// condition is unknown.
+//
+// pace, which may be nil, is called after each read of up to 1 MiB, except while damage is being
+// confirmed. Close cancels its context, and Scrub then returns ErrClosed. For the server.
+func (s *Store) Scrub(ctx context.Context, name string, pace func(ctx context.Context, bytes int) error) error {
+	return s.damage.Scrub(ctx, name, pace)
 }

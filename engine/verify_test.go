@@ -35,6 +35,15 @@ func flipInPlace(t *testing.T, fs vfs.FS, path string, at int64) {
 	noError(t, errors.Join(err, f.Close()))
 }
 
+// awaitDamage waits until the file at path, in the directory d, is the only damaged one.
+func awaitDamage(t *testing.T, s *Store, path string) {
+	t.Helper()
+	poll.Until(t, path+" is reported", func() bool {
+		st := s.Stats()
+		return st.Health == "corrupt" && "d/"+st.CorruptFiles == path
+	})
+}
+
 // TestVerifyFile flips a bit in every byte of every checksummed file of a checkpoint.
 func TestVerifyFile(t *testing.T) {
 	seeds.SkipSequential(t)
@@ -112,9 +121,9 @@ func TestVerifiedLogReader(t *testing.T) {
 		}
 		flipInPlace(t, fs, segment, header+int64(at))
 	}
-	if st := s.Stats(); st.Health != "corrupt" || "d/"+st.CorruptFiles != segment {
-		t.Errorf("got %s (%s), want the corrupt file %s", st.Health, st.CorruptFiles, segment)
-	}
+	flipInPlace(t, fs, segment, header+int64(from))
+	_, _ = read(4096)
+	awaitDamage(t, s, segment)
 }
 
 // TestCorruptTableBlocksNothing fills level 0 above a table that cannot be compacted.
@@ -146,9 +155,7 @@ func TestCorruptTableBlocksNothing(t *testing.T) {
 	if !errors.Is(err, ErrReadOnly) || !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), fs.PathBase(table)) {
 		t.Fatalf("got %v, want a rejection that names %s", err, table)
 	}
-	if st := s.Stats(); st.Health != "corrupt" || "d/"+st.CorruptFiles != table {
-		t.Errorf("got %s (%s), want the corrupt file %s", st.Health, st.CorruptFiles, table)
-	}
+	awaitDamage(t, s, table)
 	noError(t, s.Close())
 	s = openTest(t, "d", o)
 	for _, name := range written {
@@ -160,6 +167,14 @@ func TestCorruptTableBlocksNothing(t *testing.T) {
 		_, err := s.TryAdmitWrite()
 		return errors.Is(err, ErrCorrupt)
 	})
+	if h := s.Health(); h.Unwritable != nil {
+		t.Errorf("got %v, but the disk is writable", h.Unwritable)
+	}
+	noError(t, errors.Join(s.Follow(), s.Promote(), s.Follow(), s.CloseUnflushed()))
+	o.Follow = true
+	s = openTest(t, "d", o)
+	awaitDamage(t, s, table)
+	noError(t, errors.Join(s.Promote(), s.CloseUnflushed()))
 }
 
 // TestCorruptSlotIsNotExported checks that neither a slot migration nor a slot repair takes an
@@ -178,9 +193,10 @@ func TestCorruptSlotIsNotExported(t *testing.T) {
 		slot := key("a").Slot
 		_, exportErr := s.ExportSlot(t.Context(), slot, func(SlotBatch) error { return nil })
 		_, copyErr := s.CopySlots(t.Context(), []uint16{slot}, io.Discard)
-		if !errors.Is(exportErr, ErrCorrupt) || !errors.Is(copyErr, ErrCorrupt) || s.Stats().Health != "corrupt" {
-			t.Errorf("%s: got %v, %v and %s, want corruption", pattern, exportErr, copyErr, s.Stats().Health)
+		if !errors.Is(exportErr, ErrCorrupt) || !errors.Is(copyErr, ErrCorrupt) {
+			t.Errorf("%s: got %v and %v, want corruption", pattern, exportErr, copyErr)
 		}
+		awaitDamage(t, s, largestFile(t, fs, "d/store", pattern))
 	}
 }
 

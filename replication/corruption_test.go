@@ -146,9 +146,10 @@ func TestCorruptLogCausesFullSync(t *testing.T) {
 	defer a.flip(segment, 8000)
 	b.follow(a)
 	converge(t, a, b)
-	if health, syncs := a.m.Store().Stats().Health, a.m.Status().FullSyncs; health != "corrupt" || syncs == 0 {
-		t.Errorf("got %s and %d full syncs, want corrupt and a full sync", health, syncs)
+	if a.m.Status().FullSyncs == 0 {
+		t.Error("there was no full sync")
 	}
+	poll.Until(t, "the corruption is confirmed", func() bool { return a.m.Store().Stats().Health == "corrupt" })
 }
 
 // oneTableIndexer stands for search indexes that consist of one table.

@@ -47,8 +47,11 @@ func (c *Cursor) checkBoundary() error {
 		return err
 	}
 	_, _, err = c.in.at(c.in.pos)
+	if err == nil {
+		return nil
+	}
 	if !isInvalidRecord(err) {
-		return err
+		return c.readError(c.off, err)
 	}
 	// Either the offset is wrong or the data is corrupt. Scan the preceding records to find out.
 	from := c.off
@@ -103,6 +106,7 @@ func (c *Cursor) ready() (bool, error) {
 			return false, fmt.Errorf("%w: %d, it starts at %d", ErrDropped, c.off, c.l.Start())
 		}
 		if err != nil {
+			c.l.o.OnReadError(c.l.segmentPath(start))
 			return false, fmt.Errorf("log: %w", err)
 		}
 		c.in = newReader(file, start, c.off, 0)
@@ -137,6 +141,7 @@ func (c *Cursor) readError(off uint64, err error) error {
 	}
 	name := c.l.segmentPath(c.in.seg.start)
 	if !isInvalidRecord(err) {
+		c.l.o.OnReadError(name)
 		return fmt.Errorf("log: reading %s: %w", name, err)
 	}
 	return c.l.noteCorruption(c.in.seg.start, off, err)

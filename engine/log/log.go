@@ -116,6 +116,9 @@ type Options struct {
 	OnFailure func(error)
 	// Now is the clock for Record.WallMillis; time.Now if nil.
 	Now func() time.Time
+	// OnReadError is called with the path of a segment that a reader has failed to open or read, or
+	// has found to be corrupt. It must not block.
+	OnReadError func(path string)
 }
 
 func (o *Options) setDefaults() {
@@ -130,6 +133,9 @@ func (o *Options) setDefaults() {
 		o.SyncInterval = 500 * time.Millisecond
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	if o.OnReadError == nil {
+		o.OnReadError = func(string) {}
+	}
 	if o.Now == nil {
 		o.Now = time.Now
 	}

@@ -62,6 +62,7 @@ func (r *RawReader) read(p []byte) (n int, err error) {
 			if errors.Is(err, io.EOF) { // a truncated segment is not the end of the log
 				err = io.ErrUnexpectedEOF
 			}
+			r.l.o.OnReadError(r.l.segmentPath(r.start))
 			return n, fmt.Errorf("log: reading %s: %w", r.l.segmentPath(r.start), err)
 		}
 	}
@@ -85,6 +86,7 @@ func (r *RawReader) ready() (bool, error) {
 			return false, err
 		}
 		if r.file, err = r.l.fs.Open(r.l.segmentPath(start), vfs.SequentialReadsOption); err != nil {
+			r.l.o.OnReadError(r.l.segmentPath(start))
 			return false, fileError(err)
 		}
 	}

@@ -193,11 +193,16 @@ func writeFirstSegment(dir string, at Start, o *Options) error {
 // this one. The synced offset in a foreign record refers to the other node's disk, so a change
 // starts a new segment whose header records the setting.
 func (l *Log) SetForeign(on bool) error {
+	return l.roll(func() (foreign, needed bool) { return on, l.foreign != on })
+}
+
+// roll syncs the log, and starts a new segment if decide, which runs under mu, says so.
+func (l *Log) roll(decide func() (foreign, needed bool)) error {
 	for {
 		if err := l.Sync(); err != nil {
 			return err
 		}
-		if done, err := l.trySetForeign(on); done || err != nil {
+		if done, err := l.tryRoll(decide); done || err != nil {
 			return err
 		}
 	}
@@ -223,8 +228,8 @@ func (l *Log) WroteTail() bool {
 	return false
 }
 
-// trySetForeign returns false if records have been appended since the last sync.
-func (l *Log) trySetForeign(on bool) (bool, error) {
+// tryRoll returns false if records have been appended since the last sync.
+func (l *Log) tryRoll(decide func() (foreign, needed bool)) (bool, error) {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
 	l.mu.Lock()
@@ -232,18 +237,19 @@ func (l *Log) trySetForeign(on bool) (bool, error) {
 	for l.writing || l.preparing {
 		l.cond.Wait()
 	}
+	foreign, needed := decide()
 	switch err := l.appendErr(); {
-	case l.foreign == on:
+	case !needed:
 		return true, nil
 	case err != nil:
 		return false, err
 	case l.synced.Load() != l.end.Load() || len(l.unsealed()) > 1:
 		return false, nil
 	}
-	l.foreign = on
-	old := l.active()
+	old, was := l.active(), l.foreign
+	l.foreign = foreign
 	if err := l.beginSegment(0); err != nil {
-		l.foreign = !on
+		l.foreign = was
 		return false, err
 	}
 	l.seal(old)

@@ -79,6 +79,11 @@ func (r *RawReader) readVerified(p []byte) (int, error) {
 // noteCorruption records and returns the error for the invalid record at off, in the segment that
 // begins at start.
 func (l *Log) noteCorruption(start, off uint64, reason error) error {
+	defer l.o.OnReadError(l.segmentPath(start))
+	return l.recordCorruption(start, off, reason)
+}
+
+func (l *Log) recordCorruption(start, off uint64, reason error) error {
 	e := &CorruptionError{
 		File:   l.segmentPath(start),
 		Offset: off,

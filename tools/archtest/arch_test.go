@@ -63,6 +63,8 @@ var ranks = map[string]int{
 	"engine/internal/subtree":       24,
 	"engine/internal/recordcache":   26,
 	"engine/internal/evict":         10,
+	"engine/internal/blocksum":      10,
+	"engine/internal/damage":        24,
 	"engine/internal/sweep":         24,
 	"engine/internal/dbtable":       20,
 	"engine/internal/logrecord":     23,

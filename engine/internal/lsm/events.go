@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/cairndb/cairn/engine/internal/diskio"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/storefs"
 	"github.com/cairndb/cairn/engine/internal/tables"
@@ -91,6 +92,8 @@ func (d *DB) onRewriteEnd(i pebble.BlobFileRewriteInfo) {
 	}
 	if errors.Is(i.Err, storeerr.ErrCorrupt) {
 		d.rewriteAfter.Store(time.Now().Add(rewritePause).UnixNano())
+	} else if diskio.IsMediaError(i.Err) && d.fs.Unwritable() == nil { // storefs delays write errors
+		d.rewriteAfter.Store(time.Now().Add(compactionPause).UnixNano())
 	}
 }
 
@@ -138,6 +141,7 @@ func (d *DB) noteTableError(path string, cause tables.Cause, err error) {
 		d.noteCorrupt(d.o.FS.PathJoin(d.o.Dir, d.o.FS.PathBase(path)), err)
 		return
 	case tables.Unreadable:
+		d.readFailed(path)
 		message = "store: the table reader failed to read a file; falling back to Pebble"
 	case tables.Undecodable:
 		message = "store: the table reader failed to decode a file; falling back to Pebble"

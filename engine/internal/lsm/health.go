@@ -1,81 +1,35 @@
 package lsm
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	iofs "io/fs"
-	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/record"
 
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 )
 
-// noteCorrupt logs a corrupt file, and counts it the first time.
+// noteCorrupt logs, counts and reports a file in which a read has found corruption.
 func (d *DB) noteCorrupt(path string, err error) {
-	if _, known := d.corruptFiles.Swap(path, d.fileVersion(path)); !known {
-		d.corruptions.Add(1)
-	}
+	d.CountCorrupt(path)
+	d.readFailed(path)
 	if d.ShouldLog(path) {
 		d.o.Logger.Error("store: corrupt file", "path", path, "err", err)
 	}
 }
 
-// fileVersion distinguishes files that have had the same path. The store never reuses a name, but
-// rebuilt search indexes do.
-func (d *DB) fileVersion(path string) int64 {
-	if d.o.FS.PathDir(path) != d.o.Dir {
-		if info, err := d.o.FS.Stat(path); err == nil {
-			return info.ModTime().UnixNano()
-		}
+// CountCorrupt adds a file to Stats.Corruptions, unless it has been counted before.
+func (d *DB) CountCorrupt(path string) {
+	if _, known := d.corruptFiles.Swap(path, true); !known {
+		d.corruptions.Add(1)
 	}
-	return 0
 }
 
-// CorruptFiles returns the sorted paths of the files that were found to be corrupt and still exist.
-func (d *DB) CorruptFiles() (paths []string) {
-	for key, version := range d.corruptFiles.Range {
-		path, _ := key.(string)
-		if _, err := d.o.FS.Stat(path); !errors.Is(err, iofs.ErrNotExist) && version == d.fileVersion(path) {
-			paths = append(paths, path)
-		}
+func (d *DB) readFailed(path string) {
+	if d.o.OnReadError != nil {
+		d.o.OnReadError(path)
 	}
-	slices.Sort(paths)
-	return paths
-}
-
-// Verify verifies the file at path, which is the file at original, a link to it or a copy of it.
-// The result determines whether CorruptFiles lists original.
-func (d *DB) Verify(ctx context.Context, path, original string) error {
-	err := VerifyFile(ctx, d.o.FS, path)
-	if err == nil {
-		d.corruptFiles.Delete(original)
-	} else if errors.Is(err, storeerr.ErrCorrupt) {
-		d.noteCorrupt(original, err)
-	}
-	return err
-}
-
-// Checkpoint creates a checkpoint in dir. Pebble parses the MANIFEST and OPTIONS files to copy
-// them, but does not report their corruption as such.
-func (d *DB) Checkpoint(ctx context.Context, dir string) error {
-	err := d.DB.Checkpoint(dir)
-	if err == nil {
-		return nil
-	}
-	if found, peekErr := pebble.Peek(d.o.Dir, d.o.FS); peekErr == nil {
-		suspect := found.OptionsFilename
-		if record.IsInvalidRecord(err) {
-			suspect = found.ManifestFilename
-		}
-		if cause := d.Verify(ctx, suspect, suspect); errors.Is(cause, storeerr.ErrCorrupt) {
-			return cause
-		}
-	}
-	return storeerr.Wrap(err)
 }
 
 // compactionPause is the delay after a compaction has failed to read its input. Pebble would retry

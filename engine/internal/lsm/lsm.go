@@ -33,6 +33,9 @@ type Options struct {
 	Logger *slog.Logger
 	// Failure is set by a fatal error of Pebble. Once it is set, no file is modified.
 	Failure *storeerr.Failure
+	// OnReadError is called with a file that a read has found to be corrupt or unreadable. It may
+	// be nil, and must not block.
+	OnReadError func(path string)
 
 	// Log, Ballast and Lagging are optional. See storefs.Options.
 	Log     *wal.Log
@@ -63,6 +66,7 @@ type DB struct {
 	comparer *pebble.Comparer
 	cache    *pebble.Cache
 	tables   *tables.Set
+	files    *Files
 	flushed  chan struct{}
 
 	pacingSuspended    atomic.Bool
@@ -71,7 +75,7 @@ type DB struct {
 	// rewriteAfter is the earliest time for the next blob file rewrite, in unix nanoseconds.
 	rewriteAfter      atomic.Int64
 	logLimiter        logLimiter
-	corruptFiles      sync.Map // path to fileVersion
+	corruptFiles      sync.Map // the paths that corruptions counts
 	compactionFailure atomic.Pointer[compactionFailure]
 
 	changes, metricsCalls, backgroundErrors, corruptions atomic.Uint64
@@ -80,8 +84,12 @@ type DB struct {
 // Close closes Pebble without flushing it.
 func (d *DB) Close() error {
 	d.fs.StopWaiting()
+	d.files.Close()
 	return d.DB.Close()
 }
+
+// Files returns the live files.
+func (d *DB) Files() *Files { return d.files }
 
 // Cache returns the block cache. It is valid until Close.
 func (d *DB) Cache() *pebble.Cache { return d.cache }
@@ -95,7 +103,7 @@ func (d *DB) LimitedFS() vfs.FS { return d.limitedFS }
 
 // VerifyTables verifies every block of every table. It returns the errors by file name.
 func (d *DB) VerifyTables(ctx context.Context, progress func(done, total int64)) (map[string]error, error) {
-	v := tables.Verifier{DB: d.DB, FS: d.fs, Dir: d.o.Dir, Reader: d.readerOptions(), Progress: progress}
+	v := tables.Verifier{DB: d.DB, FS: d.fs.Unwrap(), Dir: d.o.Dir, Reader: d.readerOptions(), Progress: progress}
 	return v.Run(ctx, nil, nil)
 }
 

@@ -31,6 +31,7 @@ func Open(o Options) (*DB, error) {
 	}
 	d.fs = storefs.New(disk, storefs.Options{
 		Log: o.Log, Ballast: o.Ballast, Lagging: o.Lagging, Failure: o.Failure, OnCorrupt: d.noteCorrupt,
+		Dir: o.Dir, OnReadError: o.OnReadError,
 	})
 	err := d.inspect()
 	if err == nil {
@@ -52,6 +53,7 @@ func Open(o Options) (*DB, error) {
 		}
 		return nil, fmt.Errorf("opening %s: %w", o.Dir, err)
 	}
+	d.files = NewFiles(d.DB, d.fs, o.Dir)
 	return d, nil
 }
 

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	iofs "io/fs"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/cairndb/cairn/engine/internal/diskio"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -44,18 +46,51 @@ func (d *DB) Lookup(key []byte) (value []byte, closer io.Closer, err error) {
 
 // RetryLookup retries a lookup in which an iterator has failed with cause. Get opens no file that
 // is older than the key's newest version, so a value that was written after a file was corrupted
-// stays readable.
+// stays readable. A bounded iterator reads no Bloom filter, and no file that cannot have the key.
 func (d *DB) RetryLookup(key []byte, cause error) ([]byte, error) {
-	if pebble.IsCorruptionError(cause) {
-		if value, err := d.GetCopy(key); err == nil {
+	if pebble.IsCorruptionError(cause) || diskio.IsMediaError(cause) || errors.Is(cause, io.EOF) || errors.Is(cause, iofs.ErrNotExist) {
+		if value, err := d.getCopy(key); err == nil {
+			return value, nil
+		}
+		if value, err := d.seekCopy(key, false); err == nil {
 			return value, nil
 		}
 	}
 	return nil, storeerr.Wrap(cause)
 }
 
+// seekCopy is like GetCopy, but uses a bounded iterator. If durable is set, it considers only
+// flushed data.
+func (d *DB) seekCopy(key []byte, durable bool) ([]byte, error) {
+	it, err := d.NewIter(&pebble.IterOptions{
+		LowerBound:                key,
+		UpperBound:                append(slices.Clone(key), 0),
+		OnlyReadGuaranteedDurable: durable,
+	})
+	if err != nil {
+		return nil, storeerr.Wrap(err)
+	}
+	defer it.Close()
+	if !it.First() {
+		return nil, storeerr.Wrap(it.Error())
+	}
+	v, err := it.ValueAndErr()
+	if err != nil {
+		return nil, storeerr.Wrap(err)
+	}
+	return append([]byte{}, v...), nil
+}
+
 // GetCopy returns a copy of a key's value, or nil if the key is absent.
 func (d *DB) GetCopy(key []byte) ([]byte, error) {
+	value, err := d.getCopy(key)
+	if pebble.IsCorruptionError(err) { // possibly only in a filter
+		return d.seekCopy(key, false)
+	}
+	return value, err
+}
+
+func (d *DB) getCopy(key []byte) ([]byte, error) {
 	v, closer, err := d.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
@@ -81,7 +116,11 @@ func (d *DB) ValueLen(key []byte) (n int, err error) {
 		v := it.LazyValue()
 		n = v.Len()
 	}
-	return n, storeerr.Wrap(it.Close())
+	if err := it.Close(); err != nil {
+		value, err := d.RetryLookup(key, err)
+		return len(value), err
+	}
+	return n, nil
 }
 
 // AppliedOffset returns the offset up to which Pebble contains all of the log. If durable is set,
@@ -105,21 +144,9 @@ func (d *DB) Reach(applied uint64) (uint64, error) {
 
 // storedOffset reads a log offset from a node-local key. It returns 0 if the key is absent.
 func (d *DB) storedOffset(key []byte, durable bool) (uint64, error) {
-	it, err := d.NewIter(&pebble.IterOptions{
-		LowerBound:                key,
-		UpperBound:                append(slices.Clone(key), 0),
-		OnlyReadGuaranteedDurable: durable,
-	})
-	if err != nil {
-		return 0, storeerr.Wrap(err)
-	}
-	defer it.Close()
-	if !it.First() {
-		return 0, storeerr.Wrap(it.Error())
-	}
-	v, err := it.ValueAndErr()
-	if err != nil {
-		return 0, storeerr.Wrap(err)
+	v, err := d.seekCopy(key, durable)
+	if v == nil {
+		return 0, err
 	}
 	if len(v) != 8 {
 		return 0, fmt.Errorf("%w: an offset of %d bytes", storeerr.ErrCorrupt, len(v))

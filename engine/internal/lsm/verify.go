@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine/internal/diskio"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/storefs"
 	"github.com/cairndb/cairn/engine/internal/tables"
@@ -39,30 +40,41 @@ var anyTable = sync.OnceValue(func() sstable.ReaderOptions {
 
 // VerifyFile implements engine.VerifyFile.
 func VerifyFile(ctx context.Context, fs vfs.FS, path string) error {
-	file, err := fs.Open(path, vfs.SequentialReadsOption)
+	f, err := diskio.OpenSequential(ctx, fs, path, diskio.SequentialOptions{})
 	if err != nil {
 		return err
 	}
-	defer file.Close()
-	name, f := fs.PathBase(path), &watchedFile{File: file, ctx: ctx}
+	defer f.Close()
+	name := fs.PathBase(path)
+	if _, err = VerifyContents(fs, name, f); f.Err() != nil {
+		return fmt.Errorf("engine: verifying %s: %w", name, f.Err())
+	}
+	return CorruptFileError(name, err)
+}
+
+// VerifyContents verifies f, whose name determines its kind. With an error, it returns the keys
+// whose reads may fail.
+func VerifyContents(fs vfs.FS, name string, f vfs.File) (lost []tables.KeyRange, err error) {
 	switch {
 	case strings.HasSuffix(name, storefs.TableSuffix):
-		err = tables.VerifyTable(f, anyTable())
+		return tables.VerifyTable(f, anyTable())
 	case strings.HasSuffix(name, storefs.BlobSuffix):
-		err = storefs.VerifyBlob(fs, path, f)
+		return []tables.KeyRange{tables.AllKeys}, storefs.VerifyBlob(fs, name, f)
 	case strings.Contains(name, "marker."): // empty, but its name may include a MANIFEST's
-	case strings.Contains(name, "MANIFEST-"):
-		err = verifyManifest(f)
+	case strings.Contains(name, storefs.ManifestPrefix):
+		_, err = verifyManifest(f)
 	case strings.Contains(name, "OPTIONS-"):
 		err = verifyOptions(f)
 	}
-	switch {
-	case f.err != nil:
-		return fmt.Errorf("engine: verifying %s: %w", name, f.err)
-	case err == nil || errors.Is(err, storeerr.ErrCorrupt):
-		return err
+	return nil, err
+}
+
+// CorruptFileError returns an ErrCorrupt that names a file, or nil if cause is nil.
+func CorruptFileError(name string, cause error) error {
+	if cause == nil || errors.Is(cause, storeerr.ErrCorrupt) {
+		return cause
 	}
-	return fmt.Errorf("%w: file %s: %w", storeerr.ErrCorrupt, name, err)
+	return fmt.Errorf("%w: file %s: %w", storeerr.ErrCorrupt, name, cause)
 }
 
 // VerifyManifest verifies the current MANIFEST of the store in dir, if there is one.
@@ -77,47 +89,22 @@ func VerifyManifest(fs vfs.FS, dir string) error {
 	return VerifyFile(context.Background(), fs, found.ManifestFilename)
 }
 
-// watchedFile records I/O errors and cancellation, which Pebble's decoders do not reliably
-// distinguish from corruption.
-type watchedFile struct {
-	vfs.File
-	ctx context.Context
-	err error
-}
-
-func (f *watchedFile) ReadAt(p []byte, off int64) (n int, err error) {
-	if err = f.ctx.Err(); err == nil {
-		n, err = f.File.ReadAt(p, off)
-	}
-	if err != nil && !errors.Is(err, io.EOF) {
-		f.err = err
-	}
-	return n, err
-}
-
-func (f *watchedFile) Stat() (vfs.FileInfo, error) {
-	info, err := f.File.Stat()
-	if err != nil {
-		f.err = err
-	}
-	return info, err
-}
-
 // verifyManifest reads every record. Opening the store is no substitute, because Pebble takes the
-// first invalid record for the end of the file.
-func verifyManifest(f io.ReaderAt) error {
+// first invalid record for the end of the file. valid is the end of the last valid record.
+func verifyManifest(f io.ReaderAt) (valid int64, _ error) {
 	records := record.NewReader(io.NewSectionReader(f, 0, math.MaxInt64), 0)
 	for n := 0; ; n++ {
 		r, err := records.Next()
 		if errors.Is(err, io.EOF) && n > 0 {
-			return nil
+			return valid, nil
 		}
 		if err == nil {
 			_, err = io.Copy(io.Discard, r)
 		}
 		if err != nil {
-			return fmt.Errorf("record %d is invalid (%s)", n, err.Error())
+			return valid, fmt.Errorf("record %d is invalid (%s)", n, err.Error())
 		}
+		valid = records.Offset()
 	}
 }
 

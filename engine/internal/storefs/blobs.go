@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"io"
 	iofs "io/fs"
-	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine/internal/blocksum"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 )
 
@@ -39,15 +39,14 @@ type blobFile struct {
 	name string
 	size int64
 
-	checksum block.ChecksumType
-	format   byte
-	index    block.Handle
+	format byte
+	index  block.Handle
 }
 
 // openBlob opens a blob file. If the file is missing or corrupt, it returns a descriptive
 // ErrCorrupt.
 func (fs *FS) openBlob(name string, opts []vfs.OpenOption) (*blobFile, error) {
-	f, err := fs.FS.Open(name, opts...)
+	f, err := fs.openInput(name, opts)
 	if errors.Is(err, iofs.ErrNotExist) {
 		return nil, fs.corruptionError(name, "the file is missing")
 	}
@@ -80,11 +79,11 @@ func (b *blobFile) readFooter() error {
 	}
 	// Move the checksum to the end, as in a block trailer.
 	sum := append(footer[4:], footer[:4]...)
-	if err := checkBlock(block.ChecksumTypeCRC32c, sum, b.size-blobFooter); err != nil {
+	if err := blocksum.Check(sum, b.size-blobFooter); err != nil {
 		return b.fs.corruptionError(b.name, "%v", err)
 	}
 	b.index = block.Handle{Offset: binary.LittleEndian.Uint64(footer[4:]), Length: binary.LittleEndian.Uint64(footer[12:])}
-	b.checksum, b.format = block.ChecksumType(footer[20]), footer[21]
+	b.format = footer[21]
 	return nil
 }
 
@@ -97,18 +96,10 @@ func (b *blobFile) ReadAt(p []byte, off int64) (int, error) {
 	case err != nil || off+int64(len(p)) == b.size:
 		return n, err
 	}
-	if err := checkBlock(b.checksum, p, off); err != nil {
+	if err := blocksum.Check(p, off); err != nil {
 		return n, b.fs.corruptionError(b.name, "%v", err)
 	}
 	return n, nil
-}
-
-// checkBlock verifies the checksum in a block's trailer.
-func checkBlock(kind block.ChecksumType, p []byte, off int64) error {
-	if len(p) < block.TrailerLen {
-		return fmt.Errorf("short block of %d bytes at offset %d", len(p), off)
-	}
-	return block.ValidateChecksum(kind, p, block.Handle{Offset: uint64(off), Length: uint64(len(p) - block.TrailerLen)})
 }
 
 // corruptionError reports a corrupt file to the operator and returns an ErrCorrupt. The format must
@@ -148,14 +139,16 @@ func (b *blobFile) readBlocks() error {
 	columns.Init(index[:b.index.Length], 4)
 	n := columns.Rows() + 1
 	starts := colblk.DecodeColumn(&columns, 1, n, colblk.DataTypeUint, colblk.DecodeUnsafeUints)
-	var buf []byte
+	blocks := &blocksum.Reader{File: b.File}
 	for i := 1; i < n; i++ {
 		from, to := starts.At(i-1), starts.At(i)
-		if from > to || to > b.index.Offset {
+		if from+block.TrailerLen > to || to > b.index.Offset {
 			return b.fs.corruptionError(b.name, "invalid block range %d to %d", from, to)
 		}
-		buf = slices.Grow(buf[:0], int(to-from))[:to-from]
-		if _, err := b.ReadAt(buf, int64(from)); err != nil {
+		err := blocks.Check(block.Handle{Offset: from, Length: to - from - block.TrailerLen})
+		if errors.Is(err, blocksum.ErrMismatch) || errors.Is(err, io.EOF) {
+			return b.fs.corruptionError(b.name, "%v", err)
+		} else if err != nil {
 			return err
 		}
 	}

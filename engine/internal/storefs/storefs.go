@@ -35,6 +35,8 @@ import (
 
 // Options configure an FS.
 type Options struct {
+	// Dir is the directory of Pebble's files.
+	Dir string
 	// Log is synced before each write to a MANIFEST. It is nil if Pebble cannot get ahead of it.
 	Log *wal.Log
 	// Ballast is the path of the file that is deleted if the disk is too full for the MANIFEST.
@@ -45,6 +47,8 @@ type Options struct {
 	Failure *storeerr.Failure
 	// OnCorrupt is called for a corrupt blob file. It may be nil.
 	OnCorrupt func(path string, err error)
+	// OnReadError is called if a file cannot be opened or read. It may be nil.
+	OnReadError func(path string)
 }
 
 // FS is a vfs.FS with the guarantees that the package comment lists.
@@ -57,6 +61,8 @@ type FS struct {
 	// writeErr is the first write error since Pebble's last successful job. Pebble retries
 	// indefinitely.
 	writeErr atomic.Pointer[error]
+	failedAt atomic.Pointer[time.Time] // of the last write error
+	manifest atomic.Pointer[Manifest]
 	// stop cancels the wait for the log.
 	stop      chan struct{}
 	stopOnce  sync.Once
@@ -101,6 +107,7 @@ func (fs *FS) check(err error) error {
 	if isDiskFull(err) {
 		fs.full.Store(true)
 	}
+	fs.failedAt.Store(new(time.Now()))
 	fs.writeErr.CompareAndSwap(nil, &err)
 	time.Sleep(ErrorPause)
 	return err
@@ -112,6 +119,13 @@ func (fs *FS) Unwritable() error {
 		return fmt.Errorf("%w: %w", ErrUnwritable, *p)
 	}
 	return nil
+}
+
+// FailedRecently reports whether a write has failed in the last few seconds. Unwritable outlasts
+// the fault if the job is not retried, as with a checkpoint of an idle store.
+func (fs *FS) FailedRecently() bool {
+	at := fs.failedAt.Load()
+	return at != nil && time.Since(*at) < 5*time.Second
 }
 
 // Succeeded records that a background job of Pebble has succeeded, which resets Unwritable.
@@ -151,7 +165,7 @@ func (fs *FS) wrap(name string, f vfs.File, c vfs.DiskWriteCategory, err error) 
 		return nil, fs.check(err)
 	}
 	if fs.isManifest(name) {
-		return &manifestFile{File: f, fs: fs}, nil
+		return &manifestFile{File: f, fs: fs, path: name}, nil
 	}
 	if strings.HasPrefix(fs.PathBase(name), markerPrefix) {
 		return &markerFile{File: f, fs: fs, dir: fs.PathDir(name)}, nil
@@ -197,11 +211,14 @@ func (fs *FS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 		}
 		return f, nil
 	}
+	if strings.HasSuffix(name, TableSuffix) {
+		return fs.openInput(name, opts)
+	}
 	return fs.FS.Open(name, opts...)
 }
 
 func (fs *FS) isManifest(name string) bool {
-	return strings.HasPrefix(fs.PathBase(name), "MANIFEST-")
+	return strings.HasPrefix(fs.PathBase(name), ManifestPrefix)
 }
 
 // OpenReadWrite implements vfs.FS.
@@ -252,19 +269,43 @@ func (f *guardedFile) Write(p []byte) (int, error) {
 
 func (f *guardedFile) Sync() error { return f.fs.check(f.File.Sync()) }
 
-type manifestFile struct {
-	vfs.File
-	fs *FS
+// ManifestPrefix starts the name of a MANIFEST.
+const ManifestPrefix = "MANIFEST-"
+
+// Manifest describes a MANIFEST that Pebble appends to.
+type Manifest struct {
+	Name   string
+	Synced int64 // always the end of a record
 }
 
-func (f *manifestFile) Write(p []byte) (int, error) {
+// Manifest returns the MANIFEST in Options.Dir that was synced last, or nil if none was.
+func (fs *FS) Manifest() *Manifest { return fs.manifest.Load() }
+
+type manifestFile struct {
+	vfs.File
+	fs      *FS
+	path    string
+	written int64
+}
+
+func (f *manifestFile) Sync() error {
+	err := f.File.Sync()
+	// Compare the path, because a checkpoint has a MANIFEST too.
+	if name := f.fs.PathBase(f.path); err == nil && f.path == f.fs.PathJoin(f.fs.o.Dir, name) {
+		f.fs.manifest.Store(&Manifest{Name: name, Synced: f.written})
+	}
+	return err
+}
+
+func (f *manifestFile) Write(p []byte) (n int, err error) {
+	defer func() { f.written += int64(n) }()
 	if err := f.fs.checkFailed(); err != nil {
 		return 0, err
 	}
 	if err := f.fs.syncLog(); err != nil {
 		return 0, err
 	}
-	n, err := f.File.Write(p)
+	n, err = f.File.Write(p)
 	if err == nil || !isDiskFull(err) {
 		return n, err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/cairndb/cairn/engine/internal/blocksum"
 	"github.com/cairndb/cairn/engine/internal/diskio"
 )
 
@@ -26,7 +27,7 @@ const (
 )
 
 var (
-	errChecksum = errors.New("checksum mismatch")
+	errChecksum = blocksum.ErrMismatch
 	errFormat   = errors.New("unexpected format")
 	errNoValue  = fmt.Errorf("%w: a separated value is not in its blob file", errFormat)
 	// errUsePebble means that a read falls back to Pebble by design. It is not reported.

@@ -2,6 +2,7 @@ package tables
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 
@@ -9,6 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/cairndb/cairn/engine/internal/blocksum"
 )
 
 // Verifier verifies the checksum of every block of a database's tables. A scan of the keys does
@@ -53,46 +56,90 @@ func (v Verifier) Run(ctx context.Context, from, to []byte) (failed map[string]e
 	return failed, nil
 }
 
-func (v Verifier) verify(f vfs.File) error { return VerifyTable(f, v.Reader) }
+func (v Verifier) verify(f vfs.File) error {
+	_, err := VerifyTable(f, v.Reader)
+	return err
+}
+
+// KeyRange is an inclusive range of keys.
+type KeyRange struct{ First, Last []byte }
+
+// AllKeys includes every key of a store.
+var AllKeys = KeyRange{Last: []byte{0xff, 0xff}}
+
+// maxBadBlocks is the number of bad blocks after which a whole table counts as unreadable. A disk
+// may take seconds to give up on each bad sector.
+const maxBadBlocks = 16
 
 // VerifyTable verifies the checksums of a table's footer and blocks. Unlike Pebble's
-// ValidateBlockChecksums, it includes value blocks, and does not decompress data.
-func VerifyTable(f vfs.File, o sstable.ReaderOptions) (err error) {
+// ValidateBlockChecksums, it includes value blocks, and does not decompress data. With an error, it
+// returns the keys whose reads may fail.
+func VerifyTable(f vfs.File, o sstable.ReaderOptions) (lost []KeyRange, err error) {
+	all := []KeyRange{AllKeys}
 	defer func() {
 		if p := recover(); p != nil {
-			err = panicError(p)
+			lost, err = all, panicError(p)
 		}
 	}()
 	r, err := newTableReader(noCloseFile{f}, o)
 	if err != nil {
-		return err
+		return all, err
 	}
 	defer r.Close()
 	l, err := r.Layout() // verifies the index blocks
 	if err != nil {
-		return err
+		return all, err
 	}
-	var blocks []block.Handle
-	for i := range l.Data {
-		blocks = append(blocks, l.Data[i].Handle)
-	}
-	for _, filter := range l.Filter {
-		blocks = append(blocks, filter.Handle)
-	}
-	blocks = append(append(blocks, l.ValueBlock...), l.RangeDel, l.RangeKey, l.BlobReferenceIndex)
-	var buf []byte
-	for _, h := range blocks {
+	blocks := &blocksum.Reader{File: f}
+	isBad := func(h block.Handle) bool {
 		if h.Length == 0 {
-			continue
+			return false
 		}
-		n := int(h.Length) + block.TrailerLen
-		buf = slices.Grow(buf[:0], n)[:n]
-		if _, err := f.ReadAt(buf, int64(h.Offset)); err != nil {
-			return err
-		}
-		if err := block.ValidateChecksum(block.ChecksumTypeCRC32c, buf, h); err != nil {
-			return err
+		cause := blocks.Check(h)
+		err = cmp.Or(err, cause)
+		return cause != nil
+	}
+	var bad []uint64
+	for i := range l.Data {
+		if isBad(l.Data[i].Handle) {
+			if bad = append(bad, l.Data[i].Offset); len(bad) == maxBadBlocks {
+				return all, err
+			}
 		}
 	}
-	return nil
+	// Reads can do without the filters and the index of blob references.
+	for _, filter := range l.Filter {
+		isBad(filter.Handle)
+	}
+	if slices.ContainsFunc(append(l.ValueBlock, l.RangeDel, l.RangeKey), isBad) {
+		return all, err
+	}
+	if isBad(l.BlobReferenceIndex); len(bad) == 0 {
+		return nil, err
+	}
+	var t table
+	if !l.Format.BlockColumnar() || t.loadIndex(f, l.Index, r.Comparer, new(Decoder)) != nil {
+		return all, err
+	}
+	return t.index.keyRanges(bad), err
+}
+
+// keyRanges returns the keys for which a seek may read the blocks at the given offsets.
+func (x *blockIndex) keyRanges(offsets []uint64) (ranges []KeyRange) {
+	var first, separator []byte
+	for g := range x.groups {
+		for p, offset := x.group(g), x.groups[g].offset; len(p) > 0; {
+			shared, unshared, length, rest := decodeEntry(p)
+			if separator = append(separator[:shared], unshared...); slices.Contains(offsets, offset) {
+				ranges = append(ranges, KeyRange{bytes.Clone(first), bytes.Clone(separator)})
+			}
+			// A seek past this block's last key reads the next block. The separator is that key, or
+			// a prefix of it whose last byte was incremented.
+			if first = append(first[:0], separator...); len(first) > 0 && first[len(first)-1] > 0 {
+				first[len(first)-1]--
+			}
+			p, offset = rest, offset+length+block.TrailerLen
+		}
+	}
+	return ranges
 }

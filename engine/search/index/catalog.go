@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/internal/damage"
+	"github.com/cairndb/cairn/engine/internal/lsm"
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/engine/search/schema"
 	"github.com/cairndb/cairn/engine/wake"
@@ -310,6 +312,20 @@ func (h hooks) Checkpoint(dir string) (hold *wal.Hold, ok bool) {
 		m.o.Logger.Warn("search: failed to add the indexes to a checkpoint; its receiver will rebuild them", "err", err)
 	}
 	return hold, err == nil
+}
+
+var _ damage.Indexes = hooks{}
+
+// Files implements damage.Indexes.
+func (h hooks) Files() (files *lsm.Files, discard func(error)) {
+	m := h.m
+	m.mu.Lock()
+	db := m.db
+	m.mu.Unlock()
+	if db == nil || m.o.FS != m.resources.FS {
+		return nil, nil
+	}
+	return db.Files()
 }
 
 // Entries returns the catalog, including deletion markers, in order of database and name.

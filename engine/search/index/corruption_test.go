@@ -178,3 +178,27 @@ func TestCheckReadsAllBlocks(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 }
+
+func TestScrubFindsCorruption(t *testing.T) {
+	t.Parallel()
+	n := nodeWithManyTerms(t, Options{})
+	n.corruptTerms()
+	n.start()
+	n.view(0, "i").Release()
+	store, found := n.m.store, 0
+	poll.Until(t, "the index is rebuilt", func() bool {
+		files, err := store.ScrubFiles("")
+		n.must(err)
+		for _, f := range files {
+			if err := store.Scrub(t.Context(), f.Name, nil); errors.Is(err, engine.ErrCorrupt) {
+				found++
+			} else {
+				n.must(err)
+			}
+		}
+		return found > 0 && len(store.Health().Damage) == 0
+	})
+	if n.wantAnalyzed(50); n.m.Stats().Rebuilds != 1 {
+		t.Errorf("got %+v", n.m.Stats())
+	}
+}

@@ -19,6 +19,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/fsutil"
+	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/storefs"
 	"github.com/cairndb/cairn/engine/internal/tables"
@@ -54,6 +55,7 @@ type DB struct {
 	tempDir      string // holds tables until they are ingested
 	tableOptions sstable.WriterOptions
 	verifier     tables.Verifier // a template; verify sets the DB on a copy
+	files        *lsm.Files
 	tempFiles    atomic.Uint64
 	failure      *storeerr.Failure
 	corrupted    atomic.Bool
@@ -105,10 +107,10 @@ func (db *DB) open(dir string) error {
 	} else if err := db.prepareDir(dir); err != nil {
 		return err
 	}
-	fs := storefs.New(db.o.FS, storefs.Options{Failure: db.failure})
+	fs := storefs.New(db.o.FS, storefs.Options{Dir: dir, Failure: db.failure})
 	po := db.pebbleOptions(frozenFS{fs, db.failure})
 	db.tableOptions = po.MakeWriterOptions(len(po.Levels)-1, po.FormatMajorVersion.MaxTableFormat())
-	db.verifier = tables.Verifier{FS: fs, Dir: dir, Reader: po.MakeReaderOptions()}
+	db.verifier = tables.Verifier{FS: db.o.FS, Dir: dir, Reader: po.MakeReaderOptions()}
 	opened := make(chan error, 1)
 	go func() {
 		var err error
@@ -125,6 +127,7 @@ func (db *DB) open(dir string) error {
 		fs.Abandon() // Pebble retries the first write to its MANIFEST indefinitely
 	}
 	if err = cmp.Or(db.Failed(), err); err == nil {
+		db.files = lsm.NewFiles(db.pebble, fs, dir)
 		return nil
 	}
 	// Pebble does not mark all corruption, for example that of its OPTIONS file. Any error that
@@ -206,6 +209,9 @@ func (db *DB) result(err error) error { return cmp.Or(db.Failed(), storeerr.Wrap
 // Corrupted reports whether a read has found a corrupt, missing or unreadable file.
 func (db *DB) Corrupted() bool { return db.corrupted.Load() }
 
+// Files returns the live files, and a function that makes Corrupted true.
+func (db *DB) Files() (files *lsm.Files, discard func(error)) { return db.files, db.setCorrupted }
+
 func (db *DB) setCorrupted(err error) {
 	if db.corrupted.Swap(true) {
 		return
@@ -267,6 +273,7 @@ func (db *DB) Close() error {
 		for db.users.Load() > 0 {
 			<-db.idle
 		}
+		db.files.Close()
 		db.closeErr = storeerr.Wrap(db.pebble.Close())
 	})
 	return db.closeErr

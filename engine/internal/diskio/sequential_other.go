@@ -1,0 +1,15 @@
+//go:build !linux
+
+package diskio
+
+import (
+	"syscall"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+var mediaErrors = []syscall.Errno{syscall.EIO, syscall.EBADMSG}
+
+func setDirect(vfs.File, bool) bool { return false }
+
+func evict(vfs.File, int64, int64) {}
