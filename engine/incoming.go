@@ -3,14 +3,51 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
+	iofs "io/fs"
 	"log/slog"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/internal/datadir"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	wal "github.com/cairndb/cairn/engine/log"
 )
+
+// LinkOutgoing creates hard links to the store's files, so that Install does not wait while the
+// file system frees their space. A file that it fails to link only makes Install slower. The
+// caller must call RemoveOutgoing later. For the server.
+func (s *Store) LinkOutgoing() {
+	fs, from, to := s.o.FS, s.dir.Join(datadir.StoreDir), s.dir.Join(datadir.OldStoreDir)
+	names, err := fs.List(from)
+	if err != nil || fs.MkdirAll(to, 0o755) != nil {
+		return
+	}
+	for _, name := range names {
+		_ = fs.Link(fs.PathJoin(from, name), fs.PathJoin(to, name))
+	}
+}
+
+// RemoveOutgoing removes the links of LinkOutgoing from dir until stop is closed. DiscardIncoming
+// removes them too. For the server.
+func RemoveOutgoing(dir string, fs vfs.FS, stop <-chan struct{}) error {
+	dir = fs.PathJoin(dir, datadir.OldStoreDir)
+	names, err := fs.List(dir)
+	if errors.Is(err, iofs.ErrNotExist) {
+		return nil
+	}
+	for _, name := range names {
+		select {
+		case <-stop:
+			return nil
+		default:
+			_ = fs.Remove(fs.PathJoin(dir, name)) // RemoveAll reports a failure
+		}
+	}
+	return fs.RemoveAll(dir)
+}
 
 // ReplayIncoming applies log, which is the open log of Incoming, to the staged store, so that
 // little is left to replay after Install. It returns the offset that it has reached. The log may

@@ -124,6 +124,7 @@ func (l *link) start() {
 	l.downAt.Store(time.Now().UnixNano())
 	go func() {
 		defer close(l.done)
+		l.m.removeOutgoing(ctx.Done()) // left by a repair that was interrupted
 		l.run(ctx)
 	}()
 }

@@ -221,9 +221,9 @@ func (m *Manager) ReplicaOf(host string, port int) error {
 	}
 	l := &link{m: m, host: host, port: port}
 	m.mu.Lock()
+	defer m.mu.Unlock()
 	m.link = l
-	m.mu.Unlock()
-	l.start()
+	l.start() // under mu, so that Repair finds a started link
 	return nil
 }
 

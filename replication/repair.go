@@ -65,6 +65,7 @@ func (m *Manager) Repair(ctx context.Context, report func(done, total int64)) er
 	}
 	defer l.expireStaged()
 	defer release()
+	defer m.removeOutgoing(l.done)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	r := &storeRepair{l: l, store: m.Store(), report: report, fail: cancel, grown: make(chan struct{}, 1)}
@@ -251,6 +252,7 @@ func (r *storeRepair) catchUp(ctx context.Context, log *wal.Log) error {
 		}
 		previous = left
 	}
+	r.store.LinkOutgoing()
 	if err := log.Sync(); err != nil { // shortens the final sync
 		return err
 	}

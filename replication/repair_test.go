@@ -58,7 +58,8 @@ func (fs *repairFS) afterFiles(fn func()) {
 
 func (n *node) hasStaged() bool {
 	_, err := n.o.FS.Stat(path.Join(n.dir, "store.new"))
-	return err == nil
+	_, errOld := n.o.FS.Stat(path.Join(n.dir, "store.old"))
+	return err == nil || errOld == nil
 }
 
 // putAcked writes keys, and returns the offset that the replica has synced.

@@ -111,6 +111,12 @@ func (m *Manager) discardStaged() {
 	}
 }
 
+func (m *Manager) removeOutgoing(stop <-chan struct{}) {
+	if err := engine.RemoveOutgoing(m.o.Dir, m.o.FS, stop); err != nil {
+		m.o.Logger.Warn("replication: failed to remove the files of a replaced store", "err", err)
+	}
+}
+
 // checkRepairSpace fails if writing this many bytes would bring the store close to its free space
 // reserve. The margin covers the writes between two checks, and a new segment for each log.
 func (m *Manager) checkRepairSpace(bytes uint64) error {

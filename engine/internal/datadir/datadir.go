@@ -10,6 +10,7 @@
 //	search/       search indexes; see search.go
 //	checkpoints/  checkpoints that are being sent
 //	store.new/, log.new/, INSTALL   see install.go
+//	store.old/                      hard links to the files of a replaced store, being deleted
 //	slots.new, REPAIR               see engine/internal/offline/slotrepair.go
 //	LOG-REPAIRED                    see logrepair.go
 //
@@ -40,6 +41,7 @@ const (
 	CheckpointDir = "checkpoints"
 	NewStoreDir   = StoreDir + newSuffix
 	NewLogDir     = LogDir + newSuffix
+	OldStoreDir   = StoreDir + ".old"
 	NewSlotsFile  = "slots" + newSuffix
 	RepairFile    = "REPAIR"
 )

@@ -44,7 +44,8 @@ func (d Dir) DiscardStaged() error {
 	if d.beingReplaced() {
 		return nil
 	}
-	return errors.Join(d.FS.RemoveAll(d.Join(NewStoreDir)), d.FS.RemoveAll(d.Join(NewLogDir)), d.FS.RemoveAll(d.Join(NewSlotsFile)))
+	return errors.Join(d.FS.RemoveAll(d.Join(NewStoreDir)), d.FS.RemoveAll(d.Join(NewLogDir)), d.FS.RemoveAll(d.Join(NewSlotsFile)),
+		d.FS.RemoveAll(d.Join(OldStoreDir)))
 }
 
 func (d Dir) beingReplaced() bool { return d.has(installFile) || d.has(RepairFile) }
