@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"sync/atomic"
@@ -63,6 +64,19 @@ func soleOwnerRole(t *topology.Table, serving bool) backup.Role {
 // AttachBackup makes a primary that has lost its last slot archive the rest of its log before it
 // joins another shard, which replaces that log.
 func (c *Cluster) AttachBackup(m *backup.Manager) { c.membership.finalArchive.backup.Store(m) }
+
+// handoverArchiveTimeout limits how long the backup storage delays the recovery from a disk fault.
+const handoverArchiveTimeout = time.Second
+
+// archiveBeforeHandover tries to archive the log up to its end. The successor may just have been
+// repaired, and then lacks the log before its full sync.
+func (c *Cluster) archiveBeforeHandover(ctx context.Context) {
+	if m := c.membership.finalArchive.backup.Load(); m != nil {
+		ctx, cancel := context.WithTimeout(ctx, handoverArchiveTimeout)
+		defer cancel()
+		_ = m.Flush(ctx) // if the successor lacks any log, it reports a hole
+	}
+}
 
 // finalArchiveTimeout limits how long unreachable backup storage keeps a drained shard in existence.
 const finalArchiveTimeout = 30 * time.Second

@@ -59,6 +59,7 @@ func (c *Cluster) HandOverForStorage(ctx context.Context) (to *Node, err error) 
 	for _, n := range topology.RankReplicas(s, view, rep.Status()) {
 		err := f.checkSuccessor(ctx, rep, s, n)
 		if err == nil {
+			c.archiveBeforeHandover(ctx)
 			var paused bool
 			if paused, err = f.handOver(ctx, n.ID, true); err == nil {
 				return n, nil

@@ -29,6 +29,8 @@ const (
 	followInterval = time.Minute
 	firstRetry     = time.Second
 	maxRetry       = time.Minute
+	// handoverWait is how long a corrupt record blocks the archiver of a cluster node.
+	handoverWait = 10 * time.Second
 )
 
 // archiver uploads a line's log to the bucket. Fields not guarded by mu are owned by its goroutine.
@@ -55,6 +57,8 @@ type archiver struct {
 	holes        []repo.Hole
 	deleteDenied bool // the storage rejects deletions
 	owners       owners
+	// corruptSince is when a corrupt record began to block the archiver, or zero.
+	corruptSince time.Time
 	// lastFollow is when a member that does not archive last checked the archive's progress.
 	// followRequested indicates that a caller is waiting for the next check.
 	lastFollow      time.Time
@@ -251,6 +255,9 @@ func (a *archiver) put(ctx context.Context, role *Role, end uint64, wall int64) 
 	p, err := a.pack(ctx, a.at, end, a.m.o.piece)
 	if corrupt := (*wal.CorruptionError)(nil); errors.As(err, &corrupt) {
 		if corrupt.Offset <= a.at {
+			if a.awaitsHandover(role) {
+				return err
+			}
 			// No restore can replay past this record. The hole triggers a snapshot that follows it.
 			a.addHole(end, corrupt.Error())
 			return nil
@@ -260,6 +267,7 @@ func (a *archiver) put(ctx context.Context, role *Role, end uint64, wall int64) 
 	if err != nil {
 		return err
 	}
+	a.corruptSince = time.Time{}
 	if p.To() < end {
 		wall = p.Wall()
 	}
@@ -292,6 +300,15 @@ func (a *archiver) put(ctx context.Context, role *Role, end uint64, wall int64) 
 		}
 	}
 	return a.moveHold()
+}
+
+// awaitsHandover reports whether it is too early to skip the corrupt record at the end of the
+// archive. In a cluster, a successor can archive its own copy of the record, which avoids a hole.
+func (a *archiver) awaitsHandover(role *Role) bool {
+	if a.corruptSince.IsZero() {
+		a.corruptSince = a.m.o.Now()
+	}
+	return !role.LeaseEnd.IsZero() && a.m.o.Now().Sub(a.corruptSince) < handoverWait
 }
 
 // pack reads the log for a piece that starts at from and ends at the first record boundary after
@@ -405,6 +422,11 @@ const (
 // WaitArchived blocks until the current store's log is archived up to offset to.
 func (m *Manager) WaitArchived(ctx context.Context, to engine.Offset) error {
 	return m.waitArchive(ctx, func(s *archived) bool { return s.at >= to })
+}
+
+// Flush blocks until the log is archived up to its current end.
+func (m *Manager) Flush(ctx context.Context) error {
+	return m.WaitArchived(ctx, m.o.Store().Log().End())
 }
 
 // requireLogSince returns an error if the archive has a hole after an offset. WaitArchived does not

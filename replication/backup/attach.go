@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/cairndb/cairn/engine"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -16,6 +17,7 @@ import (
 // It must be called for each store before anything can drop its log. Otherwise records that were
 // still unarchived when the previous process exited would be lost to the archive.
 func (m *Manager) Adopt(store *engine.Store) {
+	m.snapshots.abortIfReplaced(store)
 	a := &m.archive
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -46,6 +48,7 @@ func (a *archiver) attach(ctx context.Context, store *engine.Store, role *Role) 
 	fresh := archived{source: store, at: at}
 	a.store, a.line, a.archiving = store, role.Line, true
 	a.found, a.headTerm, a.holes, a.small = head, "", nil, nil
+	a.corruptSince = time.Time{}
 	if head == nil {
 		fresh.at = log.Start()
 		fresh.since = fresh.at
@@ -85,6 +88,9 @@ func (a *archiver) followHead(ctx context.Context, store *engine.Store, role *Ro
 	defer a.mu.Unlock()
 	if a.holding == store && a.hold != nil {
 		a.hold.Move(at)
+		return nil
+	}
+	if store != a.m.o.Store() { // replaced during find; keep the hold that Adopt has taken
 		return nil
 	}
 	a.release()

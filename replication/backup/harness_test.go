@@ -35,6 +35,7 @@ type node struct {
 	b      bucket.Bucket
 	set    atomic.Pointer[Settings]
 	piece  uint64 // Options.piece
+	leased bool   // the node acts as a primary in a cluster
 	rng    *rand.Rand
 	store  *engine.Store
 	m      *Manager
@@ -84,9 +85,13 @@ func (n *node) start() {
 	if n.store, err = engine.Open("data", n.o); err != nil {
 		n.t.Fatal(err)
 	}
-	line, err := NewStandalone(n.o.FS, "data", n.following)
+	var line Line
+	line, err = NewStandalone(n.o.FS, "data", n.following)
 	if err != nil {
 		n.t.Fatal(err)
+	}
+	if n.leased {
+		line = leased{line}
 	}
 	store := n.store
 	n.m, err = New(Options{

@@ -173,7 +173,7 @@ func (m *Manager) runJob(begin context.Context, j *Job) error {
 	}
 	m.waitTime(ctx, cut.Wall-state.skew)
 	if m.o.Store() != store {
-		return errors.New("the node's store was replaced during the backup")
+		return errReplaced
 	}
 	cut.Bytes = run.Total.Load()
 	if err := repo.Put(ctx, m.b, cut); err != nil {

@@ -175,6 +175,7 @@ type SnapshotRun struct {
 	Files, Sent        atomic.Int64
 	Reused, New, Total atomic.Int64
 
+	store  *engine.Store
 	cancel context.CancelCauseFunc
 
 	checkpointed chan struct{} // closed once the checkpoint exists
@@ -206,7 +207,7 @@ func (s *snapshotter) begin(ctx context.Context) (*SnapshotRun, error) {
 	r := s.running
 	if r == nil {
 		ctx, cancel := context.WithCancelCause(s.m.work)
-		r = &SnapshotRun{cancel: cancel, checkpointed: make(chan struct{}), done: make(chan struct{})}
+		r = &SnapshotRun{store: s.m.o.Store(), cancel: cancel, checkpointed: make(chan struct{}), done: make(chan struct{})}
 		s.running = r
 		s.m.wg.Go(func() {
 			defer cancel(nil)
@@ -215,7 +216,7 @@ func (s *snapshotter) begin(ctx context.Context) (*SnapshotRun, error) {
 				err = cause
 			}
 			s.mu.Lock()
-			s.running = nil
+			s.running, r.store = nil, nil // a job retains r, but must not retain a replaced store
 			s.mu.Unlock()
 			r.err = err
 			close(r.done)
@@ -246,6 +247,18 @@ func (s *snapshotter) abortIfLowSpace() {
 	}
 }
 
+var errReplaced = errors.New("the node's store was replaced during the backup")
+
+// abortIfReplaced aborts a running snapshot of any other store than current. Its checkpoint has
+// been removed, and the archive's progress no longer refers to its log.
+func (s *snapshotter) abortIfReplaced(current *engine.Store) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.running != nil && s.running.store != current {
+		s.running.cancel(errReplaced)
+	}
+}
+
 func errLowSpace(free uint64) error {
 	return fmt.Errorf("the disk has only %d MiB free, and a snapshot keeps files that compactions have replaced", free>>20)
 }
@@ -253,7 +266,7 @@ func errLowSpace(free uint64) error {
 // take creates a checkpoint and uploads it as a snapshot.
 func (s *snapshotter) take(ctx context.Context, r *SnapshotRun) (err error) {
 	m := s.m
-	role, store := m.o.Line.BackupRole(), m.o.Store()
+	role, store := m.o.Line.BackupRole(), r.store
 	if err := m.identify(ctx, &role); err != nil {
 		return err
 	}
