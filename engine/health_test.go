@@ -171,6 +171,60 @@ var readFaults = map[string]error{
 	"bad sector": syscall.EIO, "truncated": io.EOF, "missing": syscall.ENOENT, "transient": syscall.EIO, "no descriptors": syscall.EMFILE,
 }
 
+// TestStartWithDamage loads the counters from a table that has one bad block.
+func TestStartWithDamage(t *testing.T) {
+	t.Parallel()
+	intact := filledStore(t)
+	for _, fault := range []string{"flipped bit", "bad sector"} {
+		o := cloned(t, intact)
+		mem, table := o.FS, largestFile(t, o.FS, "d/store", "*.sst")
+		bad := &faults{err: syscall.EIO, hits: func(op errorfs.Op) bool {
+			return op.Path == table && op.Kind == errorfs.OpFileReadAt && op.Offset == 0
+		}}
+		o.FS = errorfs.Wrap(mem, bad)
+		s := openTest(t, "d", o)
+		if fault == "flipped bit" {
+			flipInPlace(t, mem, table, 10_000)
+		} else {
+			bad.on.Store(true)
+			_ = scrubAll(t.Context(), s)
+		}
+		noError(t, errors.Join(s.Flush(t.Context()), s.CloseUnflushed())) // outdates the summary
+		s = openTest(t, "d", o)
+		awaitDamage(t, s, table)
+		slots, lost := unreadableSlots(t, s), s.slotsWithoutCounters()
+		for _, r := range lost {
+			slots = append(slots, r.First, r.Last)
+		}
+		if n := wantCovered(t, s.Health().Damage[0], slots); n > keys.Slots/4 || len(lost) == 0 {
+			t.Errorf("%s: got %d damaged slots, and lost the counters of %v", fault, n, lost)
+		}
+	}
+}
+
+// TestScrubOfLargeFile has a block that spans several reads.
+func TestScrubOfLargeFile(t *testing.T) {
+	t.Parallel()
+	o, dir := testOptions(vfs.Default), t.TempDir()
+	o.Compression = "none"
+	s := openTest(t, dir, o)
+	mustSet(t, s, "a", strings.Repeat("x", 3<<20))
+	noError(t, s.Flush(t.Context()))
+	file := largestFile(t, o.FS, dir+"/store", "*.blob")
+	name, reads, total := "store/"+path.Base(file), 0, 0
+	noError(t, s.Scrub(t.Context(), name, func(_ context.Context, n int) error {
+		reads, total = reads+1, total+n
+		return nil
+	}))
+	if size := len(readAll(t, o.FS, file)); reads > 4 || total != size {
+		t.Errorf("got %d reads of %d bytes in total, want at most 4 and %d", reads, total, size)
+	}
+	flipInPlace(t, o.FS, file, 1<<20)
+	if err := s.Scrub(t.Context(), name, nil); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("got %v, want ErrCorrupt", err)
+	}
+}
+
 func TestDamageLifetime(t *testing.T) {
 	t.Parallel()
 	intact := filledStore(t)

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/cairndb/cairn/engine/internal/diskio"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
@@ -56,7 +57,7 @@ func (l *loader) loadRange(first, end int) error {
 	for slot := l.nextWantedSlot(first); slot < end && err == nil; slot = l.nextWantedSlot(slot + 1) {
 		it.SeekGE(keys.AppendKind(nil, uint16(slot), keys.KindImport))
 		l.mu.Lock()
-		if slot, err = l.loadNext(it, slot); errors.Is(err, ErrCorrupt) {
+		if slot, err = l.loadNext(it, slot); l.isDamage(err) {
 			err = l.loadByPointRead(uint16(slot))
 		}
 		l.mu.Unlock()
@@ -225,6 +226,12 @@ func errLost(slot uint16) error {
 		"restore this node's data from a replica or a backup, or remove all keys with FLUSHALL", ErrCorrupt, slot)
 }
 
+// isDamage reports whether a read has failed permanently. An I/O error counts only in a store that
+// is known to have damaged files.
+func (l *loader) isDamage(err error) bool {
+	return errors.Is(err, ErrCorrupt) || diskio.IsMediaError(err) && len(l.s.damage.Damage()) > 0
+}
+
 // loadByPointRead loads a slot's counters after an iterator has hit corruption. The counters may
 // still be intact, in a newer file or next to the corrupt block.
 func (l *loader) loadByPointRead(slot uint16) error {
@@ -239,7 +246,7 @@ func (l *loader) loadByPointRead(slot uint16) error {
 	switch err = errors.Join(err, importErr); {
 	case importing:
 		l.s.setImport(slot, &slotImport{counters: c, earliest: 1})
-	case errors.Is(err, ErrCorrupt):
+	case l.isDamage(err):
 		l.markCountersLost(slot)
 	default: // if err is nil, the slot is empty
 		return err

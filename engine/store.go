@@ -191,13 +191,13 @@ func (s *Store) open() (err error) {
 	if err := s.openLSM(); err != nil {
 		return err
 	}
+	s.damage.Open(damage.Options{
+		DB: s.db, Log: s.log, Logger: s.o.Logger, ReadOnly: s.o.ReadOnly, RetireSegment: s.retireSegment,
+	})
 	if err := (&loader{s: s}).recover(); err != nil {
 		return err
 	}
 	s.lostCounters = s.counters.LossesLocked() > 0
-	s.damage.Open(damage.Options{
-		DB: s.db, Log: s.log, Logger: s.o.Logger, ReadOnly: s.o.ReadOnly, RetireSegment: s.retireSegment,
-	})
 	if s.o.ReadOnly {
 		return nil
 	}

@@ -14,6 +14,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cairndb/cairn/engine/internal/datadir"
@@ -28,9 +29,10 @@ const (
 	// pollInterval is the minimum time between two reads of a suspect, and how often damaged files
 	// are checked for having gone out of use. Without either, nothing is polled.
 	pollInterval = time.Second
-	// recheckInterval is the minimum time between two reads of a damaged file. Further failed reads
-	// cause them, because the damage may have spread.
-	recheckInterval = 10 * time.Second
+	// Further failed reads make a damaged file a suspect again, because the damage may have spread.
+	// The time between two reads grows with the age of the damage, within these limits.
+	minRecheckInterval = 10 * time.Second
+	maxRecheckInterval = 5 * time.Minute
 )
 
 // Damage describes a damaged file. See engine.Damage.
@@ -50,11 +52,15 @@ type Options struct {
 	RetireSegment func(ctx context.Context, s wal.SegmentInfo, badHeader bool) error
 }
 
-// entry is a damaged file. It is immutable, except for retired, which only retireSegments uses.
+// entry is a damaged file. It is immutable, except for retired.
 type entry struct {
 	finding
 	since, readAt time.Time
-	retired       bool
+	retired       atomic.Bool // Options.RetireSegment has succeeded
+}
+
+func (e *entry) recheckDue() bool {
+	return time.Since(e.readAt) >= min(max(e.readAt.Sub(e.since), minRecheckInterval), maxRecheckInterval)
 }
 
 // Tracker holds the suspected and the damaged files. It is safe for concurrent use.
@@ -161,6 +167,7 @@ func (t *Tracker) record(found finding) {
 	known := old != nil && old.cause != nil
 	if known {
 		e.since = old.since
+		e.retired.Store(old.retired.Load() && old.pos == e.pos)
 	}
 	t.mu.Lock()
 	t.damaged[name] = e
@@ -222,7 +229,7 @@ func (t *Tracker) nextSuspect(recent map[string]time.Time) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for name := range t.suspects {
-		if e := t.damaged[name]; recent[name].IsZero() && (e == nil || time.Since(e.readAt) >= recheckInterval) {
+		if e := t.damaged[name]; recent[name].IsZero() && (e == nil || e.recheckDue()) {
 			delete(t.suspects, name)
 			t.checking = true
 			return name
@@ -239,8 +246,8 @@ func (t *Tracker) check(ctx context.Context, name string) {
 	}
 }
 
-// maintain forgets obsolete files. It also rereads files with I/O errors at doubling intervals,
-// because a device may recover.
+// maintain forgets obsolete files. It also rereads files with I/O errors, because a device may
+// recover.
 func (t *Tracker) maintain() {
 	if t.acquire(t.ctx) != nil {
 		return
@@ -252,7 +259,7 @@ func (t *Tracker) maintain() {
 		}
 		if obsolete, _ := t.obsolete(&e.file); obsolete {
 			t.forget(e.name())
-		} else if diskio.IsMediaError(e.cause) && time.Since(e.readAt) >= e.readAt.Sub(e.since) {
+		} else if diskio.IsMediaError(e.cause) {
 			t.Suspect(e.name())
 		}
 	}
@@ -261,11 +268,12 @@ func (t *Tracker) maintain() {
 
 func (t *Tracker) retireSegments() (again bool) {
 	for _, e := range t.entries() {
-		if e.dir != datadir.LogDir || e.cause == nil || e.retired {
+		if e.dir != datadir.LogDir || e.cause == nil || e.retired.Load() {
 			continue
 		}
 		err := t.o.RetireSegment(t.ctx, e.segment, e.pos == 0)
-		e.retired, again = err == nil, again || err != nil
+		e.retired.Store(err == nil)
+		again = again || err != nil
 		if err != nil && t.ctx.Err() == nil && t.o.DB.ShouldLog(e.name()) {
 			t.o.Logger.Warn("store: a restart still depends on a damaged log segment; retrying", "file", e.name(), "err", err)
 		}
