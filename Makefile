@@ -195,7 +195,7 @@ RACE_PACKAGES = ./server ./engine ./replication ./cluster ./tools/bubble \
 	$(addprefix ./cluster/,epoch gossip migrate internal/role internal/shared internal/topology) \
 	$(addprefix ./engine/,log search search/ann search/index search/segment internal/diskio internal/tables wake) \
 	$(addprefix ./server/,command config node wire) \
-	$(addprefix ./server/internal/,budget clients keymigrate pubsub pubsub/relay searchnet) \
+	$(addprefix ./server/internal/,budget clients heal keymigrate pubsub pubsub/relay searchnet) \
 	$(addprefix ./cmd/cairn/,compare internal/console internal/keytool internal/load internal/load/bulk)
 
 race-all: RACE_PACKAGES = $(filter-out ./cmd/cairn,$(call tested,./cmd/... ./server/... ./engine/... ./replication/... ./cluster/...))

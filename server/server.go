@@ -192,6 +192,7 @@ func New(o Options) (_ *Server, err error) {
 	if o.Cluster != nil {
 		o.Cluster.Attach(s.node.ClusterRole())
 	}
+	s.node.StartHealer()
 	return s, nil
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/cairndb/cairn/server/internal/audit"
 	"github.com/cairndb/cairn/server/internal/budget"
 	"github.com/cairndb/cairn/server/internal/clients"
+	"github.com/cairndb/cairn/server/internal/heal"
 	"github.com/cairndb/cairn/server/internal/hotkeys"
 	"github.com/cairndb/cairn/server/internal/keymigrate"
 	"github.com/cairndb/cairn/server/internal/pubsub"
@@ -91,6 +92,8 @@ type Node struct {
 	// Replication is the node's part in replication; never nil.
 	Replication *Replication
 	Failover    Failover
+	// Healer scrubs the store and responds to disk faults, once StartHealer has been called.
+	Healer *heal.Healer
 	// Backup archives the store's history. It is nil unless backup-url is set.
 	Backup *backup.Manager
 	// StoreOptions returns the options for reopening the store when it is replaced; it is nil if
@@ -215,6 +218,7 @@ func New(o Options) *Node {
 	})
 	n.newSearch(o.SearchMemory, o.SearchDocumentMemory) // before replication, which reports to it
 	n.Replication = newReplication(n)
+	n.Healer = n.newHealer()
 	n.Events = &Events{node: n}
 	n.Events.MaxBytes.Store(defaultMaxEventBytes)
 	n.followImportMode() // before adopt, which would otherwise resume expiry for a moment

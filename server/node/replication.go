@@ -51,6 +51,7 @@ func newReplication(n *Node) *Replication {
 		NodeID: n.RunID, CurrentID: id, Shard: n.shardData, FS: n.fs, Dir: n.Config.Dir(), LogSegmentBytes: n.Config.LogSegmentSize(),
 		Replace: n.replaceStore, Logger: n.Logger, OnMessage: n.primaryMessageHandler(), Dial: n.dialPrimary,
 		SamePrimary: samePrimary, Members: members, AckNote: n.Search.ReportUses, OnAckNote: n.Search.UsesReported,
+		OnCompared: func(equal, different []uint16) { n.Healer.Compared(equal, different) },
 	}, r.settings())
 	if n.Cluster == nil {
 		n.Hub.Forward = r.forward
@@ -66,18 +67,21 @@ func newReplication(n *Node) *Replication {
 	return r
 }
 
-// shardMembers implements replication.Options.Members. It includes a member that has just been
-// promoted, although this node has yet to step down.
+// shardMembers implements replication.Options.Members.
 func (r *Replication) shardMembers() []string {
-	view := r.node.Cluster.View()
+	return linkIDs(otherMembers(r.node.Cluster.View()), r.Status().Replicas)
+}
+
+// otherMembers returns the other members of this node's shard. It includes a member that has just
+// been promoted, although this node has yet to step down.
+func otherMembers(view *cluster.View) (members []*cluster.Node) {
 	self := view.Self()
-	var members []*cluster.Node
 	for _, n := range view.Nodes() {
 		if n.ID != self.ID && (n.Primary == self.ID || n.ShardID == self.ShardID) {
 			members = append(members, n)
 		}
 	}
-	return linkIDs(members, r.Status().Replicas)
+	return members
 }
 
 func (r *Replication) settings() replication.Settings {

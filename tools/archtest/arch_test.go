@@ -119,6 +119,7 @@ var ranks = map[string]int{
 	"server/internal/stats":               40,
 	"server/internal/audit":               40,
 	"server/internal/clients":             85,
+	"server/internal/heal":                85,
 	"server/internal/keymigrate":          85,
 	"server/auth":                         85,
 	"server/internal/searchnet":           86,

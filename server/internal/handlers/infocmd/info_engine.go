@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -56,13 +57,15 @@ func stat[T any](of func(s *engine.Stats) T) func(*node.Node, *engine.Stats) any
 	return func(_ *node.Node, s *engine.Stats) any { return of(s) }
 }
 
-var engineFields = []EngineField{
+var engineFields = slices.Concat(storeFields, healingFields)
+
+var storeFields = []EngineField{
 	{"engine_failed", "cairn_engine_failed", 0, "whether the store has failed permanently and accepts no more writes", "0", "1: the disk is failing. Replace the node",
 		stat(func(s *engine.Stats) bool { return s.Failed })},
 	{"engine_writes_refused", "", 0, "the reason why writes are rejected (`cairn_engine_writes_refused` is then 1)", "empty", "any text",
 		stat(func(s *engine.Stats) string { return s.ReadOnlyReason })},
-	{"engine_health", "", 0, "`ok`; `corrupt` while a file that was found to be corrupt is in use; or `unwritable` while the disk is full or failing", "`ok`", "any other value: `cairn cluster status` shows the remedy",
-		stat(func(s *engine.Stats) string { return s.Health })},
+	{"engine_health", "", 0, "`ok`; `corrupt` while a file that was found to be corrupt is in use; or `unwritable` while the disk is full, failing or hung", "`ok`", "any other value: `cairn cluster status` shows the remedy",
+		engineHealth},
 	{"engine_corrupt_files", "", 0, "up to 8 of the corrupt files that are in use", "empty", "any text",
 		stat(func(s *engine.Stats) string { return s.CorruptFiles })},
 	{"engine_data_format", "cairn_engine_data_format", 0, "the store's data format; it rises when data that needs a newer format is first written", "1 to 3", "",

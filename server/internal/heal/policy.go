@@ -1,0 +1,99 @@
+package heal
+
+import (
+	"slices"
+	"time"
+
+	"github.com/cairndb/cairn/cluster"
+)
+
+const (
+	// unwritableGrace gives compactions and deletes time to free space before a handover.
+	unwritableGrace = 10 * time.Second
+	// handoverWindow is the minimum time between a node's handovers, so that roles cannot flap.
+	handoverWindow = 10 * time.Minute
+	// A disk that needs more than maxRepairs in repairWindow is failing, and further copies would only
+	// load the primary.
+	maxRepairs   = 2
+	repairWindow = 24 * time.Hour
+)
+
+// situation holds everything that the response to a fault depends on.
+type situation struct {
+	condition
+	unwritableSince time.Time
+	autoRepair      bool
+	// self is nil on a standalone node. others are the other members of its shard.
+	self   *cluster.Node
+	others []*cluster.Node
+	// differs is set if the node's data is known to differ from another member's.
+	differs bool
+	// handedOver is the time of the last handover, and repaired that of the oldest repair that counts
+	// toward maxRepairs.
+	handedOver, repaired time.Time
+}
+
+// decide returns what the node should be doing, and the reason if it cannot act.
+func (s *situation) decide() (State, string) {
+	switch {
+	case s.storage() == cluster.StorageOK:
+		return StateNone, ""
+	case s.storage() == cluster.StorageDegraded && s.onlyIndexes():
+		return StateWaiting, "the search indexes are about to be rebuilt"
+	case s.self == nil:
+		return StateManual, "a standalone node does not repair itself"
+	case !s.autoRepair:
+		return StateManual, "auto-repair is off"
+	case s.hung || s.slow: // the daemon's watchdog responds to a hang
+		return StateWaiting, "the disk does not respond"
+	case s.self.Primary == "":
+		return s.decideAsPrimary()
+	}
+	return s.decideAsReplica()
+}
+
+func (s *situation) decideAsPrimary() (State, string) {
+	switch {
+	case len(s.others) == 0:
+		return StateManual, "the shard has no replica"
+	case !slices.ContainsFunc(s.others, hasIntactKeys):
+		return StateManual, "all replicas are corrupt"
+	case len(s.files) == 0 && recent(s.unwritableSince, unwritableGrace):
+		return StateWaiting, "the disk has been unwritable for less than 10 seconds"
+	case recent(s.handedOver, handoverWindow):
+		return StateWaiting, "this node has already handed over in the last 10 minutes"
+	}
+	return StateHandingOver, ""
+}
+
+func (s *situation) decideAsReplica() (State, string) {
+	i := slices.IndexFunc(s.others, func(n *cluster.Node) bool { return n.ID == s.self.Primary })
+	switch {
+	case s.unwritable != nil:
+		return StateManual, "the disk is full or failing"
+	case s.differs: // this copy may be the correct one
+		return StateManual, "this node's data differs from another member's"
+	case recent(s.repaired, repairWindow):
+		return StateManual, "this node has been repaired twice in 24 hours; replace its disk"
+	case i < 0 || s.others[i].Fail || s.others[i].Suspected:
+		return StateWaiting, "the primary is unreachable"
+	case !slices.ContainsFunc(s.others, hasIntactKeys):
+		return StateManual, "all members of the shard are corrupt"
+	case !hasIntactKeys(s.others[i]):
+		return StateWaiting, "the primary is corrupt too, and must hand over first"
+	}
+	return StateFetching, ""
+}
+
+func hasIntactKeys(n *cluster.Node) bool { return n.Storage != cluster.StorageCorrupt }
+
+// retryDelay returns the delay after a failed action, which follows the given number of other
+// failures.
+func retryDelay(e *Event, failures int) time.Duration {
+	failures = min(failures, 10)
+	if e.Action == Handover { // each attempt pauses the clients
+		return min(5*time.Second<<failures, handoverWindow)
+	}
+	// The second term limits the load of copies that fail late.
+	return min(time.Second<<failures, 30*time.Second) + e.Duration*time.Duration(failures)
+}
