@@ -62,6 +62,10 @@ func (f *failover) handOverUnwritable(ctx context.Context, rep diskReplicator, g
 	if err := f.grant(ctx, g, s, to, false); err != nil {
 		return true, err
 	}
+	// Writes without keys are not redirected, so the pause lasts until the store rejects them.
+	for rep.Status().Primary && ctx.Err() == nil {
+		wake.Sleep(ctx, handOverPoll)
+	}
 	f.logHandOver(to, began)
 	return true, nil
 }

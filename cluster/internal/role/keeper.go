@@ -210,6 +210,12 @@ func (k *Keeper) apply(rep Replicator, act action, want topology.Role) error {
 	case startLeading:
 		return k.lead(rep, want)
 	case startFollowing:
+		if k.state.leads { // the store must reject local writes even if it cannot record its new role
+			k.state.leads = false
+			if err := rep.Freeze(); err != nil {
+				return err
+			}
+		}
 		// The first sync discards the data of the node's previous shard. After a crash, the node
 		// must not pass for a copy of that shard.
 		if !k.o.Table.View().Synced() {
@@ -218,9 +224,7 @@ func (k *Keeper) apply(rep Replicator, act action, want topology.Role) error {
 			}
 		}
 		if err := rep.ReplicaOf(want.Host, want.Port); err != nil {
-			// The store must reject local writes even if it cannot record its new role.
-			k.state.leads = false
-			return errors.Join(err, rep.Freeze())
+			return err
 		}
 		k.o.Logger.Info("cluster: replicating a primary", "primary", want.Primary, "host", want.Host, "port", want.Port, "epoch", want.Epoch)
 	case haltNow:

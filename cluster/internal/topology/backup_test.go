@@ -68,6 +68,13 @@ func TestSnapshotNode(t *testing.T) {
 		}
 	}
 	expect(a)
+	tab.peers[a].Storage = StorageCorrupt
+	expect(c)
+	tab.peers[c].Storage = StorageDegraded
+	expect(b)
+	tab.SetStorage(StorageCorrupt)
+	expect(c)
+	tab.peers[a].Storage = StorageOK
 	tab.peers[a].Offset = 80
 	expect(c)
 	tab.peers[c].failed = true

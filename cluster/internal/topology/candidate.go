@@ -141,7 +141,7 @@ func RankReplicas(s *epoch.Shard, view *View, st replication.Status) (replicas [
 }
 
 // ErrNoFailover is the reason why a replica with NoFailover does not take over.
-var ErrNoFailover = errors.New("it is configured not to be promoted (cluster-replica-no-failover)")
+var ErrNoFailover = errors.New("cluster-replica-no-failover or replica-priority 0 prevents its promotion")
 
 // CheckSuccessor returns the reason why a primary must not choose a replica for a handover.
 func CheckSuccessor(s *epoch.Shard, n *Node, st replication.Status) error {

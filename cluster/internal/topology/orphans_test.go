@@ -16,6 +16,7 @@ import (
 //
 //	cluster a=(1,2) b=(3) c= …   primaries and their replicas; resets all but the orphan timers
 //	silent 3 b                   toggle these nodes between failed and responsive
+//	corrupt 3 b                  set the nodes whose storage is corrupt
 //	barrier 2 | acks 2 | forbid  settings for all nodes
 //	tick 5000
 func TestAdoption(t *testing.T) {
@@ -31,6 +32,7 @@ type adoptionScript struct {
 	founders []epoch.Founder
 	nodes    []slotmap.NodeID
 	silent   []slotmap.NodeID
+	corrupt  []slotmap.NodeID
 	orphans  map[slotmap.NodeID]map[epoch.ShardID]int64
 }
 
@@ -42,6 +44,11 @@ func (w *adoptionScript) run(t *testing.T, d *datadriven.TestData) string {
 		w.silent = nil
 		for _, arg := range d.CmdArgs {
 			w.silent = append(w.silent, digitID(arg.Key))
+		}
+	case "corrupt":
+		w.corrupt = nil
+		for _, arg := range d.CmdArgs {
+			w.corrupt = append(w.corrupt, digitID(arg.Key))
 		}
 	case "barrier":
 		w.set.MigrationBarrier = number(t, d.CmdArgs[0].Key)
@@ -95,6 +102,9 @@ func (w *adoptionScript) tick(t *testing.T, now int64) string {
 				tab.answered(id, 0)
 				tab.peers[id].failed = slices.Contains(w.silent, id)
 			}
+		}
+		for _, id := range w.corrupt {
+			tab.peers[id].Storage = StorageCorrupt
 		}
 		tab.Learn(g, now)
 		tab.SetLink(false, false)

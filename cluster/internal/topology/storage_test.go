@@ -1,0 +1,75 @@
+package topology
+
+import (
+	"testing"
+
+	"github.com/cairndb/cairn/cluster/epoch"
+	"github.com/cairndb/cairn/replication"
+)
+
+// TestStorageSurvivesOldRelays covers an older release, which forwards records without the health.
+func TestStorageSurvivesOldRelays(t *testing.T) {
+	t.Parallel()
+	tab := New(Record{ID: digitID("a"), Shard: digitID("1")}, Settings{NodeTimeout: short}, 0)
+	for _, step := range []struct {
+		name                    string
+		version, nonce, changes uint64
+		sent, want              Storage
+	}{
+		{"relayed first", 1, 1, 0, 0, StorageOK},
+		{"then received directly", 1, 1, 1, StorageUnwritable, StorageUnwritable},
+		{"a later version is relayed", 3, 1, 0, 0, StorageUnwritable},
+		{"the recovery arrives late", 2, 1, 2, StorageOK, StorageOK},
+		{"a peer has retained the old health", 4, 1, 1, StorageUnwritable, StorageOK},
+		{"a value of a later release", 5, 1, 3, 200, StorageCorrupt},
+		{"restarted", 6, 2, 0, 0, StorageOK},
+		{"a record of the previous process", 5, 1, 3, 200, StorageOK},
+	} {
+		r := Record{ID: digitID("b"), BusPort: 1, Version: step.version, Nonce: step.nonce, Storage: step.sent, StorageChanges: step.changes}
+		b := AppendRecord(nil, &r)
+		if step.changes == 0 {
+			b = b[:len(b)-2]
+		}
+		r, err := DecodeRecord(b)
+		tab.mergeRecords([]Record{r}, 0)
+		if got := tab.View().Node(digitID("b")).Storage; err != nil || got != step.want {
+			t.Errorf("%s: got %v, %v", step.name, got, err)
+		}
+	}
+}
+
+func TestSuccessorPrefersHealth(t *testing.T) {
+	t.Parallel()
+	tab, b, c := newCandidate(t).tab, digitID("b"), digitID("c")
+	s := &epoch.Shard{Primary: digitID("a"), Members: digitIDs([]string{"a", "b", "c"})}
+	st := replication.Status{Replicas: []replication.ReplicaStatus{
+		{NodeID: string(b), Written: 7, State: replication.Online}, {NodeID: string(c), Written: 5, State: replication.Online},
+	}}
+	tab.peers[b].Storage = StorageCorrupt
+	if got := Successor(s, tab.View(), st); got != c {
+		t.Errorf("got %q, want the healthy replica", got)
+	}
+	tab.peers[c].failed = true
+	if got := Successor(s, tab.View(), st); got != b {
+		t.Errorf("got %q, want the remaining replica", got)
+	}
+}
+
+func TestLastIntactCopyStays(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		primary, replica Storage
+		leaves           bool
+	}{
+		{StorageOK, StorageOK, true}, {StorageOK, StorageCorrupt, true}, {StorageDegraded, StorageCorrupt, true},
+		{StorageDegraded, StorageOK, false}, {StorageCorrupt, StorageCorrupt, false}, {StorageUnwritable, StorageOK, false},
+	} {
+		tab := newCandidate(t).tab
+		tab.Learn(ownShard(t, digitID("b"), 1, 1), 0)
+		tab.logEpoch, tab.peers[digitID("b")].Storage = 1, tc.primary
+		tab.SetStorage(tc.replica)
+		if err := tab.MayDiscardData(digitID("d")); (err == nil) != tc.leaves {
+			t.Errorf("%v primary, %v replica: got %v", tc.primary, tc.replica, err)
+		}
+	}
+}
