@@ -70,7 +70,12 @@ func (s *Store) AdmitWrite(ctx context.Context) error {
 	if err := s.limiter.wait(ctx); err != nil {
 		return err
 	}
-	return s.admission.wait(ctx, s.admission.tryWrite)
+	return s.admission.wait(ctx, func() (bool, error) {
+		if s.following.Load() { // the stall may outlast a failover
+			return false, ErrReplica
+		}
+		return s.admission.tryWrite()
+	})
 }
 
 // wait calls try until it admits or rejects the write, or ctx is done.

@@ -180,7 +180,7 @@ func (s *session) awaitDecision(ctx context.Context) (decision, error) {
 func (s *session) decide() (decision, error) {
 	// The role is read first: a position from before a promotion lacks the term that shows its cause.
 	log, following, relays := s.store.Log(), s.store.Following(), s.m.relays()
-	if _, err := log.Flush(); err != nil {
+	if _, err := log.Flush(); err != nil && !errors.Is(err, wal.ErrStalled) {
 		return decision{}, err
 	}
 	own := position{start: log.Start(), end: log.Written(), terms: log.Terms()}

@@ -109,6 +109,9 @@ func (l *Log) LinkAt(off uint64) (uint32, error) {
 	}
 	if off >= l.Written() {
 		if _, err := l.Flush(); err != nil {
+			if link, ok := l.unwrittenLink(off); ok {
+				return link, nil
+			}
 			return 0, err
 		}
 	}
@@ -128,6 +131,18 @@ func (l *Log) LinkAt(off uint64) (uint32, error) {
 		return 0, fmt.Errorf("%w: %d: %w", ErrNotBoundary, off, err)
 	}
 	return h.link, nil
+}
+
+// unwrittenLink is LinkAt for the first record of a failed write. A replica that has everything
+// before it must be able to reconnect, so that it can take over.
+func (l *Log) unwrittenLink(off uint64) (link uint32, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if off != l.Written() || len(l.unwritten) < recordHeaderSize {
+		return 0, false
+	}
+	h, err := decodeRecordHeader(l.unwritten[:recordHeaderSize], off, MaxRecordSize)
+	return h.link, err == nil
 }
 
 // Start is the starting point of a log that continues another node's log.

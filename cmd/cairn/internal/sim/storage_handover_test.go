@@ -48,8 +48,8 @@ func wantErrorReply(t *testing.T, n *Node, want string, args ...string) {
 	}
 }
 
-// writeErrorShard starts a shard of three nodes. The writes of the node in failing return EIO, except
-// for Pebble's, whose retries would stop the clock.
+// writeErrorShard starts a shard of three nodes. The writes of the node in failing return EIO,
+// except for Pebble's, whose retries would stop the clock.
 func writeErrorShard(t *testing.T, s *Sim, failing *atomic.Pointer[Node], args ...string) (nodes []*Node) {
 	t.Helper()
 	for range 3 {
@@ -103,6 +103,9 @@ func TestUnwritablePrimaryHandsOver(t *testing.T) {
 					old.FillDisk()
 				default:
 					failing.Store(old)
+					awaitUnwritable(t, nodes, old)
+					do(t, old, "CLIENT", "KILL", "TYPE", "replica") // they reconnect although the log is stalled
+					time.Sleep(3 * time.Second)
 				}
 				if err := handOverUnwritable(t, nodes, old); err != nil {
 					t.Fatal(err)
@@ -185,10 +188,6 @@ func TestUnwritablePrimaryDuringMigration(t *testing.T) {
 			Run(t, func(t *testing.T, s *Sim) {
 				nodes := formShards(t, s.StartNodes(4, "--auto-repair", "no"), 2)
 				m := move{nodes[0], nodes[1], 0, 9}
-				const open = 20
-				source, target, slot := idOf(t, m.source), idOf(t, m.target), strconv.Itoa(open)
-				do(t, m.target, "CLUSTER", "SETSLOT", slot, "IMPORTING", source)
-				do(t, m.source, "CLUSTER", "SETSLOT", slot, "MIGRATING", target)
 				w := startSlowWriter(t, nodes, tagIn(0))
 				w.progress(20)
 				b := m.source.BreakAt("export:suspend")
@@ -202,9 +201,6 @@ func TestUnwritablePrimaryDuringMigration(t *testing.T) {
 				}
 				b.Release()
 				w.progress(50)
-				if table := do(t, next, "CLUSTER", "NODES"); !strings.Contains(table, "["+slot+"-") {
-					t.Errorf("the successor has not inherited the open slot:\n%s", table)
-				}
 				s.Heal()
 				if side == "source" {
 					awaitState(t, full, "failed")
@@ -219,6 +215,21 @@ func TestUnwritablePrimaryDuringMigration(t *testing.T) {
 	}
 }
 
+func TestUnwritablePrimaryPassesOnOpenSlots(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := formShards(t, s.StartNodes(3, "--auto-repair", "no"), 2)
+		do(t, nodes[1], "CLUSTER", "SETSLOT", "0", "IMPORTING", idOf(t, nodes[0]))
+		do(t, nodes[0], "CLUSTER", "SETSLOT", "0", "MIGRATING", idOf(t, nodes[1]))
+		nodes[0].FillDisk()
+		if err := handOverUnwritable(t, nodes, nodes[0]); err != nil {
+			t.Fatal(err)
+		}
+		wantErrorReply(t, nodes[2], "ASK", "GET", tagIn(0))
+		s.Heal()
+	})
+}
+
 func TestUnwritableNodeRejectsImports(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
@@ -230,6 +241,7 @@ func TestUnwritableNodeRejectsImports(t *testing.T) {
 		const reason = "storage is unwritable"
 		do(t, m.target, "CLUSTER", "SETSLOT", "20", "IMPORTING", source)
 		wantErrorReply(t, m.target, reason, "CLUSTER", "SETSLOT", "21", "IMPORTING", source)
+		do(t, m.target, "CLUSTER", "SETSLOT", "20", "STABLE")
 		wantErrorReply(t, m.target, reason, "CLUSTER", "MIGRATION", "IMPORT", "0", "9")
 		m.start(t)
 		awaitState(t, m.source, "failed")
