@@ -16,6 +16,7 @@ import (
 
 	_ "github.com/lib/pq" // registers the driver
 
+	"github.com/cairndb/cairn/bench/internal/harness"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
 )
@@ -64,17 +65,11 @@ func startPostgres(ctx context.Context, program, parent string) (*postgres, erro
 	return p, nil
 }
 
-const nobody = 65534
-
-// command prepares one of PostgreSQL's programs. They do not run as root, so root runs them as the
-// user nobody.
+// command prepares one of PostgreSQL's programs.
 func (p *postgres) command(program string, args ...string) *exec.Cmd {
 	cmd := exec.Command(program, append(args, "-D", "data")...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = p.dir, &p.log, &p.log, &syscall.SysProcAttr{}
-	testnode.DieWithParent(cmd)
-	if os.Geteuid() == 0 {
-		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: nobody, Gid: nobody}
-	}
+	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, &p.log, &p.log
+	harness.RunUnprivileged(cmd)
 	return cmd
 }
 
@@ -82,9 +77,7 @@ func (p *postgres) start(ctx context.Context, program string) error {
 	password := rand.Text()
 	port, err := testnode.FreePort()
 	err = errors.Join(err, os.WriteFile(filepath.Join(p.dir, "password"), []byte(password), 0o600))
-	if os.Geteuid() == 0 {
-		err = errors.Join(err, os.Chown(filepath.Join(p.dir, "password"), nobody, nobody), os.Chown(p.dir, nobody, nobody))
-	}
+	err = errors.Join(err, harness.ChownUnprivileged(filepath.Join(p.dir, "password")), harness.ChownUnprivileged(p.dir))
 	if err != nil {
 		return err
 	}
