@@ -46,7 +46,8 @@ type Daemon struct {
 	commands *command.Table
 	users    *acl.Users
 	stop     *stopper
-	fatal    chan struct{}
+	fatal    context.Context // canceled by abort
+	abort    context.CancelCauseFunc
 	done     chan struct{}
 
 	indexBytes atomic.Int64 // size of the store's filters and indexes
@@ -81,9 +82,10 @@ func New(conf *config.Config, env Env) (*Daemon, error) {
 	}
 	warnAboutMemory(conf, machineMemory(), env.Logger)
 	StoreOptions(conf, env).OnIndexBytes(0) // sets the initial heap limit
+	fatal, abort := context.WithCancelCause(context.Background())
 	return &Daemon{
 		conf: conf, env: env, log: env.Logger, commands: commands, users: users,
-		stop: newStopper(), stopGuard: func() {}, fatal: make(chan struct{}), done: make(chan struct{}),
+		stop: newStopper(), stopGuard: func() {}, fatal: fatal, abort: abort, done: make(chan struct{}),
 	}, nil
 }
 
@@ -152,10 +154,13 @@ func (d *Daemon) Wait() error {
 // LeftStoreOpen reports, after Done, whether the store was left for the process's exit to release.
 func (d *Daemon) LeftStoreOpen() bool { return d.inUse }
 
-// Fatal returns a channel that is closed if the data directory has been replaced by another one.
-// The process must then exit immediately, because even a graceful shutdown would write into the
-// other directory. The log already contains every acknowledged write.
-func (d *Daemon) Fatal() <-chan struct{} { return d.fatal }
+// Fatal returns a channel that is closed if the process must exit immediately, because a graceful
+// shutdown would write into a directory that has replaced the data directory, or wait for a hung
+// disk. The log already contains every acknowledged write.
+func (d *Daemon) Fatal() <-chan struct{} { return d.fatal.Done() }
+
+// FatalErr returns the reason why Fatal is closed, or nil.
+func (d *Daemon) FatalErr() error { return context.Cause(d.fatal) }
 
 // Node returns the state of a started node.
 func (d *Daemon) Node() *node.Node { return d.srv.Node() }

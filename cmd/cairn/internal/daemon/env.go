@@ -26,7 +26,7 @@ type Env struct {
 	BootID string
 	// OnMigrationStep, if set, is called at each step of a slot migration; see migrate.Options.
 	OnMigrationStep func(step string)
-	// Logger receives the node's log.
+	// Logger receives the node's log. It must not block if the disk hangs.
 	Logger *slog.Logger
 	// Version is the INFO field cairn_version.
 	Version string

@@ -145,6 +145,7 @@ func (d *Daemon) startBackground() error {
 	n := d.srv.Node()
 	followSettings(d.conf, func() *engine.Store { return n.Store })
 	d.guardDir()
+	d.watchDisk()
 	if host, port, ok := d.conf.ReplicaOf(); ok {
 		if err := n.Replication.ReplicaOf(host, port); err != nil {
 			return err
@@ -164,7 +165,7 @@ func (d *Daemon) guardDir() {
 	go func() {
 		if d.guard.Watch(ctx, d.srv.Store) {
 			d.log.Error("the data directory was replaced by another directory; exiting to avoid corrupting it. No data is lost: restart the node on the directory's new path", "dir", d.conf.Dir())
-			close(d.fatal)
+			d.abort(fmt.Errorf("%s: the data directory was replaced", d.conf.Dir()))
 		}
 	}()
 }

@@ -22,8 +22,9 @@ type Log struct {
 	syslog *syslogWriter // nil unless enabled
 }
 
-// Open opens the configured log, and tracks changes to loglevel.
-func Open(conf *config.Config, stdout io.Writer) (*Log, error) {
+// Open opens the configured log, and tracks changes to loglevel. Lines reach the log file or stdout
+// through the writer that wrap returns for it.
+func Open(conf *config.Config, stdout io.Writer, wrap func(io.Writer) io.Writer) (*Log, error) {
 	l := &Log{}
 	w := stdout
 	if path := conf.LogFile(); path != "" {
@@ -33,6 +34,7 @@ func Open(conf *config.Config, stdout io.Writer) (*Log, error) {
 		}
 		w = l.file
 	}
+	w = wrap(w)
 	var syslogErr error
 	if ident, facility, enabled := conf.Syslog(); enabled {
 		l.syslog, syslogErr = newSyslogWriter("", ident, facility)

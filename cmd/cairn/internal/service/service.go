@@ -53,13 +53,17 @@ func Run(o Options) error {
 	if err := os.MkdirAll(conf.Dir(), 0o755); err != nil { // first, because the log file may be in it
 		return fmt.Errorf("data directory: %w", err)
 	}
-	log, err := logging.Open(conf, o.Stdout)
+	var queue *queuedWriter
+	log, err := logging.Open(conf, o.Stdout, func(w io.Writer) io.Writer {
+		queue = newQueuedWriter(w)
+		return queue
+	})
 	if err != nil {
 		return err
 	}
 	logStart(o, parent != nil, log.Logger)
 	err = runNode(o, parent, log)
-	if !errors.Is(err, ErrAborted) { // closing the log may block
+	if !errors.Is(err, ErrAborted) && queue.flush(logFlushTimeout) { // closing the log may block
 		log.Close()
 	}
 	return err
@@ -105,8 +109,10 @@ func runNode(o Options, parent *parent, log *logging.Log) error {
 	go func() { _ = d.Start() }() // Wait returns the error too
 	select {
 	case <-forced:
+		shutDownSockets()
 		return ErrAborted
 	case <-d.Fatal():
+		prepareAbort(o.Config, d.FatalErr())
 		return ErrAborted
 	case <-d.Done():
 	}
