@@ -35,6 +35,13 @@ func (c *Cluster) SetStorage(s Storage) {
 	}
 }
 
+// SetDiskHung makes this node give up the leadership of the Raft group while hung is set.
+func (c *Cluster) SetDiskHung(hung bool) {
+	if g := c.lease.Group(); g != nil {
+		g.SetDiskHung(hung)
+	}
+}
+
 // AttachStorageCheck sets the function that probes the disk when another node is about to rely on
 // this one. check must return when ctx is done.
 func (c *Cluster) AttachStorageCheck(check func(ctx context.Context) (s Storage, nearlyFull bool)) {

@@ -1,7 +1,9 @@
 package epoch
 
 import (
+	"errors"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -26,6 +28,8 @@ type commitNotifier struct {
 	done   chan struct{}
 	loop   sync.WaitGroup
 	sent   sync.WaitGroup
+
+	diskHung atomic.Bool // see Group.SetDiskHung
 
 	mu       sync.Mutex
 	progress map[raft.ServerID]*followerProgress
@@ -102,6 +106,9 @@ func (h *commitNotifier) send(id raft.ServerID, t *followerProgress, r *raft.App
 
 // AppendEntries implements raft.Transport. It records the follower's progress.
 func (h *commitNotifier) AppendEntries(id raft.ServerID, target raft.ServerAddress, r *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse) error {
+	if h.diskHung.Load() {
+		return errors.New("this node's disk does not respond")
+	}
 	err := h.NetworkTransport.AppendEntries(id, target, r, answer)
 	if err != nil || !answer.Success || r.PrevLogEntry == 0 && len(r.Entries) == 0 {
 		return err // heartbeats specify no entry

@@ -517,6 +517,15 @@ func (g *Group) CanVote(ctx context.Context, probe bool) bool {
 	return m != nil && !m.log.failing() && (!probe || m.log.probe(ctx))
 }
 
+// SetDiskHung stops or resumes this node's heartbeats. They do not use the disk, so a leader that
+// cannot commit would otherwise remain the leader and block the failovers of all shards. A
+// leadership transfer needs Raft's main goroutine, which may be stuck in an append.
+func (g *Group) SetDiskHung(hung bool) {
+	if m := g.member(); m != nil {
+		m.net.diskHung.Store(hung)
+	}
+}
+
 // Reset deletes this node's Raft group state, for CLUSTER RESET. A voter must call Leave first.
 func (g *Group) Reset() error {
 	g.memberMu.Lock()

@@ -109,7 +109,7 @@ func TestHungPrimaryFailsOver(t *testing.T) {
 						ended <- err
 						return
 					}
-					acked = max(acked, v.Int)
+					acked = max(acked, v.Int())
 				}
 			}()
 			time.Sleep(time.Second)
@@ -127,10 +127,10 @@ func TestHungPrimaryFailsOver(t *testing.T) {
 			poll.Within(t, "a replica accepts writes", time.Minute, func() bool {
 				return slices.ContainsFunc(nodes[1:], func(n *testnode.Node) bool {
 					v, _ := n.Do("INCR", "n")
-					if v.Int > 0 && v.Int <= acked {
-						t.Errorf("INCR returned %d after %d", v.Int, acked)
+					if v.Int() > 0 && v.Int() <= acked {
+						t.Errorf("INCR returned %d after %d", v.Int(), acked)
 					}
-					return v.Int > 0
+					return v.Int() > 0
 				})
 			})
 			thaw()

@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/cairndb/cairn/engine/notice"
 	"github.com/cairndb/cairn/engine/wake"
-	"github.com/cairndb/cairn/replication"
 )
 
 const (
@@ -18,6 +16,8 @@ const (
 	// probesPerTimeout is how often a cluster node probes its disk within disk-stall-timeout.
 	probesPerTimeout     = 3
 	failoverCheckTimeout = 10 * time.Second
+	// exitGrace lets running writes finish and reach the replicas.
+	exitGrace = time.Second
 	// stallLogInterval is the time after which a node repeats that its disk hangs.
 	stallLogInterval = time.Minute
 )
@@ -50,7 +50,11 @@ func (d *Daemon) watchDisk() {
 
 func (w *stallWatchdog) run(ctx context.Context) {
 	for wake.Sleep(ctx, stallPollInterval) == nil {
-		if !w.hung() {
+		hung := w.hung()
+		if w.cluster != nil {
+			w.cluster.SetDiskHung(hung && w.conf.AutoRepair())
+		}
+		if !hung {
 			w.logRecovery()
 			w.probe(ctx)
 			continue
@@ -100,9 +104,10 @@ func (w *stallWatchdog) prepareExit(ctx context.Context) error {
 		return err
 	}
 	// Writes may still be acknowledged, for example if only syncs hang and appendfsync is no.
-	clients, until := w.Node().Clients, time.Now().Add(w.conf.ShutdownTimeout())
-	clients.PauseForStop(until)
-	w.awaitReplicated(ctx, until)
+	// Pause them, and check again that the replica has them all.
+	clients := w.Node().Clients
+	clients.PauseForStop(time.Now().Add(exitGrace))
+	wake.Sleep(ctx, exitGrace)
 	err := w.checkExit(ctx)
 	if err != nil && w.stop.current() == nil { // a shutdown ends the pause itself
 		clients.EndStopPause()
@@ -128,23 +133,4 @@ func (w *stallWatchdog) checkExit(ctx context.Context) error {
 		return errDiskResponds
 	}
 	return nil
-}
-
-// awaitReplicated waits until the replicas have the written part of the log, which includes every
-// acknowledged write. It first gives running commands time to finish.
-func (w *stallWatchdog) awaitReplicated(ctx context.Context, until time.Time) {
-	ctx, cancel := context.WithDeadline(ctx, until)
-	defer cancel()
-	behind := func(r replication.ReplicaStatus) bool {
-		return r.State == "online" && r.Written < w.Store().Log().Written()
-	}
-	go func() { // Status can block on the log's mutex
-		defer cancel()
-		for wake.Sleep(ctx, stallPollInterval) == nil {
-			if !w.hung() || !slices.ContainsFunc(w.Node().Replication.Status().Replicas, behind) {
-				return
-			}
-		}
-	}()
-	<-ctx.Done()
 }

@@ -95,3 +95,16 @@ func TestHungShardKeepsItsRoles(t *testing.T) {
 		do(t, nodes[0], "SET", "k", "w")
 	})
 }
+
+func TestHungRaftLeaderIsReplaced(t *testing.T) {
+	runWithHangingDisks(t, 3, func(t *testing.T, nodes []*Node, hang func(bool, ...*Node)) {
+		for _, n := range nodes { // the leader may be the primary, which would exit
+			do(t, n, "CONFIG", "SET", "cluster-replica-no-failover", "yes")
+		}
+		leader := raftLeader(t, nodes)
+		hang(true, leader)
+		raftLeader(t, without(nodes, leader))
+		wantNoAbort(t, "without a successor", nodes)
+		do(t, nodes[0], "SET", "k", "v")
+	})
+}
