@@ -124,7 +124,9 @@ func (l *link) start() {
 	l.downAt.Store(time.Now().UnixNano())
 	go func() {
 		defer close(l.done)
-		l.m.removeOutgoing(ctx.Done()) // left by a repair that was interrupted
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() { l.m.removeOutgoing(ctx.Done()) }) // left by a repair that was interrupted
 		l.run(ctx)
 	}()
 }

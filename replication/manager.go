@@ -105,7 +105,8 @@ type Manager struct {
 	pause     pause
 	comparing chan struct{} // holds a token during Compare
 
-	roleMu sync.Mutex
+	roleMu         sync.Mutex
+	stopDiscarding func() // see discardInBackground; guarded by roleMu
 
 	mu              sync.Mutex
 	sessionsChanged time.Time // when a replica last connected or disconnected
@@ -154,6 +155,7 @@ func NewManager(store *engine.Store, o Options, s Settings) *Manager {
 	}
 	m := &Manager{o: o, store: store, sessions: map[*session]context.CancelFunc{}, retained: map[string]*retained{}, smallRepair: smallRepair}
 	m.copies, m.comparing = map[*session]context.CancelFunc{}, make(chan struct{}, 1)
+	m.stopDiscarding = func() {}
 	m.beginPrimaryTerm()
 	m.SetSettings(s)
 	if !store.Following() {
@@ -219,6 +221,7 @@ func (m *Manager) ReplicaOf(host string, port int) error {
 	if err := m.follow(); err != nil {
 		return err
 	}
+	m.stopDiscarding()
 	l := &link{m: m, host: host, port: port}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -240,7 +243,8 @@ func (m *Manager) Promote() error {
 	m.beginPrimaryTerm()
 	m.filling.Store(false)
 	m.forgetSource()
-	return engine.DiscardIncoming(m.o.Dir, m.o.FS)
+	m.discardInBackground()
+	return nil
 }
 
 // Halt stops the node from accepting writes from clients or a primary: the store remains or becomes
@@ -316,6 +320,7 @@ func (m *Manager) Close() error {
 	m.closed = true
 	m.mu.Unlock()
 	_ = m.stopLink()
+	m.stopDiscarding()
 	m.endSessions()
 	m.mu.Lock()
 	for id, r := range m.retained {
@@ -398,7 +403,7 @@ func (m *Manager) register(s *session) (ctx context.Context, done func(), err er
 		}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s.ctx, s.store, s.since = ctx, m.store, time.Now()
+	s.ctx, s.store, s.since, s.initialEnd = ctx, m.store, time.Now(), m.store.End()
 	sessions[s] = cancel
 	changed()
 	m.active.Add(1)
@@ -426,7 +431,7 @@ func (m *Manager) retain(s *session) {
 	if old := m.retained[id]; old != nil {
 		m.release(id, old)
 	}
-	if m.closed || m.replacing {
+	if m.closed || m.replacing || s.copyFillsDisk() {
 		s.hold.Release()
 		return
 	}

@@ -40,6 +40,7 @@ type session struct {
 	m            *Manager
 	ctx          context.Context // done once the session has ended or was replaced
 	since        time.Time
+	initialEnd   engine.Offset // of the log, when the session began
 	store        *engine.Store
 	conn         net.Conn
 	hello        hello
@@ -327,6 +328,10 @@ func (s *session) ping(ctx context.Context) error {
 		// Records without a waiter are not flushed immediately, so flush them periodically.
 		if _, err := s.store.Log().Flush(); err != nil && !errors.Is(err, wal.ErrStalled) {
 			return err
+		}
+		if s.copyFillsDisk() {
+			_ = s.w.write(frameError, 0, []byte(errPrimaryFull.Error()))
+			return errPrimaryFull
 		}
 		s.settled.Store(s.m.settle(s.store))
 		if err := s.sendPing(0); err != nil {

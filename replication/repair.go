@@ -33,6 +33,7 @@ var (
 	errNotReplica   = errors.New("replication: this node does not replicate from a primary")
 	errOtherHistory = errors.New("replication: the primary lacks records that this replica has; keeping the current data")
 	errCopyLags     = errors.New("replication: the copy did not catch up with this replica's log")
+	errPrimaryFull  = errors.New("the primary's disk is too full to retain its log until the copy is complete")
 )
 
 const (
@@ -66,11 +67,11 @@ func (m *Manager) Repair(ctx context.Context, report func(done, total int64)) er
 	defer l.expireStaged()
 	defer release()
 	defer m.removeOutgoing(l.done)
-	ctx, cancel := context.WithCancelCause(ctx)
+	running, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	r := &storeRepair{l: l, store: m.Store(), report: report, fail: cancel, grown: make(chan struct{}, 1)}
-	if err = r.run(ctx); errors.Is(err, errNoSpace) {
-		m.discardStaged()
+	if err = r.run(running); errors.Is(err, errNoSpace) {
+		m.discardStaged(ctx)
 	}
 	return err
 }
@@ -293,6 +294,12 @@ func checkContains(fetched, own *wal.Log) error {
 		return errOtherHistory
 	}
 	return nil
+}
+
+// copyFillsDisk reports whether a repair must end before its checkpoint and its log hold make this
+// node reject writes. MaxHeld does not apply, because a large copy could then never complete.
+func (s *session) copyFillsDisk() bool {
+	return s.hello.copyOnly && s.store.End() > s.initialEnd && s.store.Health().NearlyFull
 }
 
 // followCopy is the primary's side of storeRepair.follow. It is not throttled, because the copy

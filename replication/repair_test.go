@@ -217,6 +217,96 @@ func TestRepairSparesTheReserve(t *testing.T) {
 	converge(t, a, b)
 }
 
+func TestRepairSparesThePrimarysReserve(t *testing.T) {
+	t.Parallel()
+	var fs repairFS
+	a, b := newNode(t, "a", backlog, fs.attach), newNode(t, "b")
+	b.follow(a)
+	a.putAcked(10, 10)
+	a.m.SetSettings(Settings{SyncRate: 1, PingPeriod: ackPeriod})
+	result := make(chan error, 1)
+	go func() { result <- b.m.Repair(t.Context(), nil) }()
+	poll.Until(t, "the repair starts", b.hasStaged)
+	fs.free.Store(9 << 20)
+	a.putAcked(1, 1)
+	if err := <-result; err == nil || !strings.Contains(err.Error(), errPrimaryFull.Error()) {
+		t.Errorf("got %v, want %v", err, errPrimaryFull)
+	}
+	converge(t, a, b)
+}
+
+func TestPromotionDoesNotWaitForRemoval(t *testing.T) {
+	t.Parallel()
+	var fs repairFS
+	_, b := newPair(t, 10, fs.attach)
+	ctx, cancel := context.WithCancel(t.Context())
+	fs.afterFiles(cancel)
+	if err := b.m.Repair(ctx, nil); !b.hasStaged() {
+		t.Fatalf("got %v, want a partial copy", err)
+	}
+	promoting, promoted := context.WithTimeout(t.Context(), testTimeout)
+	defer promoted()
+	fs.setHook(func(path string) {
+		if strings.Contains(path, "store.new") {
+			<-promoting.Done()
+		}
+	})
+	b.must(errors.Join(b.m.Promote(), promoting.Err()))
+	promoted()
+	poll.Until(t, "the partial copy is removed", func() bool { return !b.hasStaged() })
+}
+
+// TestDivergedStoreRejoins checks that a store with a damaged MANIFEST is replaced rather than
+// reopened, and that neither that nor a slot repair causes a false difference.
+func TestDivergedStoreRejoins(t *testing.T) {
+	t.Parallel()
+	for _, damaged := range []bool{false, true} {
+		a, b := newNode(t, "a", backlog), newNode(t, "b", backlog)
+		diverge(t, a, b, func() {
+			a.put(0, 60, 10)
+			a.put(5000, 5020, 10)
+		})
+		if damaged {
+			files, err := a.m.Store().ScrubFiles("")
+			a.must(err)
+			for _, f := range files {
+				if strings.Contains(f.Name, "MANIFEST") {
+					a.flip(path.Join(a.dir, f.Name), 10)
+					_ = a.m.Store().Scrub(t.Context(), f.Name, nil)
+				}
+			}
+		}
+		a.follow(b)
+		converge(t, b, a)
+		if st := b.m.Status(); (st.FullSyncs > 0) != damaged || (st.SlotSyncs > 0) == damaged {
+			t.Errorf("damaged %v: got %+v", damaged, st)
+		}
+		if r := b.compare(CompareOptions{Slots: allSlots()}); len(r.Different) > 0 || r.Err != nil {
+			t.Errorf("damaged %v: got the different slots %v and %v", damaged, r.Different, r.Err)
+		}
+	}
+}
+
+func TestTruncatedTablePreventsRewind(t *testing.T) {
+	t.Parallel()
+	a := newNode(t, "a")
+	defer a.kill()
+	a.put(0, 500, 100)
+	store := a.m.Store()
+	a.must(store.Flush(t.Context()))
+	file := a.largest("store/*.sst")
+	a.flip(file, 0)
+	if err := store.Scrub(t.Context(), "store/"+path.Base(file), nil); err == nil || a.m.mayFailToReopen(store) {
+		t.Errorf("got %v, want a corrupt block that allows a rewind", err)
+	}
+	f, err := a.o.FS.Create(file, vfs.WriteCategoryUnspecified)
+	a.must(err)
+	a.must(f.Close())
+	if !a.m.mayFailToReopen(store) {
+		t.Error("a truncated table allows a rewind")
+	}
+}
+
 // TestRepairIsCancelledInReplay also checks that the next repair copes with the modified files.
 func TestRepairIsCancelledInReplay(t *testing.T) {
 	t.Parallel()

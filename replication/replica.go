@@ -160,6 +160,11 @@ func (c *linkConn) follow(ctx context.Context) error {
 	}
 	c.l.clearRefusal()
 	c.l.m.notice("replication: connected to the primary", "primary", c.l.address(), "mode", mode.String(), "offset", off)
+	if mode == modeRewind && c.l.m.mayFailToReopen(c.store) {
+		c.l.m.notice("replication: the log has diverged, and the damaged store might not reopen; requesting a full sync")
+		c.l.full = true
+		return errRetry
+	}
 	if mode == modeRewind && !c.l.ahead {
 		_ = c.conn.Close()
 		return c.l.m.pause.run(ctx, nil, func() error { return c.rewind(ctx, off) })

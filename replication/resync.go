@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
 )
 
@@ -41,6 +44,33 @@ func (c *linkConn) rewind(ctx context.Context, to engine.Offset) error {
 		return errRetry
 	}
 	return err
+}
+
+// mayFailToReopen reports whether a running store has damage that Open might not tolerate. Open
+// checks the size of every table, and reads the MANIFEST and the node-local keys, which follow the
+// last slot.
+func (m *Manager) mayFailToReopen(s *engine.Store) bool {
+	damaged := map[string]bool{}
+	for _, d := range s.Health().Damage {
+		if !strings.HasPrefix(d.File, "store/") {
+			continue
+		}
+		if len(d.Slots) == 0 || d.Slots[len(d.Slots)-1].Last == keys.Slots-1 {
+			return true
+		}
+		damaged[d.File] = true
+	}
+	if len(damaged) == 0 {
+		return false
+	}
+	files, err := s.ScrubFiles("")
+	return err != nil || slices.ContainsFunc(files, func(f engine.ScrubFile) bool {
+		if !damaged[f.Name] {
+			return false
+		}
+		info, err := m.o.FS.Stat(m.o.FS.PathJoin(m.o.Dir, f.Name))
+		return err != nil || info.Size() != f.Size
+	})
 }
 
 // fetchAll performs a full sync.

@@ -98,14 +98,44 @@ func (l *link) expireStaged() {
 		defer release()
 		for began := time.Now(); wake.Sleep(ctx, stagedPoll) == nil; {
 			if time.Since(began) >= stagedLifetime || m.checkRepairSpace(0) != nil {
-				m.discardStaged()
+				m.discardStaged(ctx)
 				return
 			}
 		}
 	}()
 }
 
-func (m *Manager) discardStaged() {
+// discardInBackground removes the staged files until stopDiscarding is called. Freeing a large copy
+// takes minutes, which a failover must not wait for. The caller holds roleMu, and there is no link.
+func (m *Manager) discardInBackground() {
+	m.stopDiscarding()
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() { m.discardStaged(ctx) })
+	m.stopDiscarding = func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+// discardStaged removes the staged files one at a time, until ctx is done.
+func (m *Manager) discardStaged(ctx context.Context) {
+	m.mu.Lock()
+	replacing := m.replacing
+	m.mu.Unlock()
+	if replacing { // the store failed to reopen, so the next start may have to install these files
+		return
+	}
+	store, log := engine.Incoming(m.o.Dir, m.o.FS)
+	for _, dir := range []string{log, store} {
+		names, _ := m.o.FS.List(dir) // DiscardIncoming reports failures
+		for i := 0; i < len(names) && ctx.Err() == nil; i++ {
+			_ = m.o.FS.Remove(m.o.FS.PathJoin(dir, names[i]))
+		}
+	}
+	if m.removeOutgoing(ctx.Done()); ctx.Err() != nil {
+		return
+	}
 	if err := engine.DiscardIncoming(m.o.Dir, m.o.FS); err != nil {
 		m.o.Logger.Warn("replication: failed to remove a partial copy of the primary's store", "err", err)
 	}
