@@ -42,11 +42,53 @@ groups:
           summary: "{{ $labels.instance }} has data that its primary has lost"
           description: "This replica may have the last copy. Run cairn cluster status on it for the remedy."
       - alert: CairnDamage
-        expr: cairn_engine_health{state="corrupt"} == 1 or ignoring(state) cairn_engine_corruptions_total > 0 or cairn_engine_corrupt_records_total > 0
+        # The counters outlive a corrupt file, so only their growth counts on a node that scrubs.
+        expr: >-
+          cairn_engine_health{state="corrupt"} == 1
+          or ignoring(state) increase(cairn_engine_corrupt_records_total[1h]) > 0
+          or ignoring(state) (cairn_engine_corruptions_total + cairn_engine_corrupt_records_total > 0 unless cairn_scrub_age_seconds)
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has detected data corruption"
-          description: "cairn cluster status HOST:PORT names the files and the remedy."
+          description: "cairn cluster status HOST:PORT names the files, and shows the automatic repair or the remedy."
+      - alert: CairnRepairBlocked
+        expr: cairn_engine_repair_blocked == 1
+        for: 15m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} cannot recover from a disk fault automatically"
+          description: "cairn cluster status HOST:PORT reports the reason and the remedy."
+      - alert: CairnRepairFailing
+        expr: increase(cairn_engine_repair_failures_total[1h]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has failed to fetch a new copy of its data"
+          description: "It keeps its old store. cairn cluster status HOST:PORT shows the error."
+      - alert: CairnRepaired
+        expr: increase(cairn_engine_repairs_total[1h]) > 0 or increase(cairn_engine_handovers_total[1h]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} was repaired, or failed over because of its disk"
+          description: "cairn cluster status HOST:PORT shows the cause. Check the disk, and replace it if this recurs."
+      - alert: CairnReplicasDiffer
+        expr: cairn_scrub_different_slots > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} differs from another member of its shard in {{ $value }} slots"
+          description: "This is not repaired automatically. cairn cluster status HOST:PORT shows how to keep either copy."
+      - alert: CairnScrubOverdue
+        expr: cairn_scrub_age_seconds > 2 * (cairn_scrub_interval_seconds > 0)
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has completed no scrub for {{ $value | humanizeDuration }}"
+          description: "Run cairn cluster scrub HOST:PORT, or raise scrub-max-bandwidth."
+      - alert: CairnDiskStalled
+        expr: max_over_time(cairn_engine_disk_stall_seconds[10m]) >= 5
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has waited {{ $value | humanizeDuration }} for a disk operation"
+          description: "Check the device. At disk-stall-timeout, a cluster primary with a healthy replica exits."
       - alert: CairnDiskFillsUp
         expr: cairn_disk_available_bytes < 0.2 * cairn_disk_total_bytes
         for: 10m

@@ -32,3 +32,22 @@ tests:
           - {labels: '{instance="due", severity="ticket"}', value: 1}
           - {labels: '{instance="urgent", severity="ticket"}', value: 1}
           - {labels: '{instance="urgent", severity="page"}', value: 1}
+  - name: Disk faults page only if the node cannot recover automatically
+    interval: 1m
+    input_series:
+      - {series: 'cairn_engine_repair_blocked{instance="healed"}', values: 0x50 1x10 0x10}
+      - {series: 'cairn_engine_repairs_total{instance="healed"}', values: 0x65 1x5}
+      - {series: 'cairn_engine_corruptions_total{instance="healed"}', values: 0x50 1x20}
+      - {series: 'cairn_engine_corrupt_records_total{instance="healed"}', values: 0x70}
+      - {series: 'cairn_scrub_age_seconds{instance="healed"}', values: 9000x70}
+      - {series: 'cairn_scrub_interval_seconds{instance="healed"}', values: 0x70}
+      - {series: 'cairn_engine_repair_blocked{instance="stuck"}', values: 1x70}
+      - {series: 'cairn_scrub_age_seconds{instance="late"}', values: 9000x70}
+      - {series: 'cairn_scrub_interval_seconds{instance="late"}', values: 3600x70}
+    promql_expr_test:
+      - expr: count by (instance, alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{instance="healed", alertname="CairnRepaired", severity="ticket"}', value: 1}
+          - {labels: '{instance="stuck", alertname="CairnRepairBlocked", severity="page"}', value: 1}
+          - {labels: '{instance="late", alertname="CairnScrubOverdue", severity="ticket"}', value: 1}
