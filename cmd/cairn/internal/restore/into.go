@@ -10,6 +10,8 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
@@ -33,6 +35,8 @@ type IntoOptions struct {
 	// Replace states that the keys overwrite the current ones. Exact also deletes the selected keys
 	// that are not in the backup.
 	Replace, Exact bool
+	// Flush empties the selected shards before the keys are written. It excludes the filters above.
+	Flush bool
 	// Confirm, if set, is called before a restore that can overwrite or delete keys other than
 	// those in Keys. plan is a table for the user. An error cancels the restore.
 	Confirm func(ctx context.Context, plan string) error
@@ -46,9 +50,15 @@ type intoJob struct {
 
 // IntoCluster restores keys into a running node or cluster. It fetches the backup, checks and
 // confirms the plan, writes the keys, and only then deletes: an input error changes nothing, and a
-// failed write deletes nothing. Temporary files go into scratch, or the system's directory for
-// them if scratch is empty.
+// failed write deletes nothing unless o.Flush is set. Temporary files go into scratch, or the
+// system's directory for them if scratch is empty.
 func (j *Job) IntoCluster(ctx context.Context, scratch string, o IntoOptions) error {
+	if o.Flush && j.req.At == "" {
+		// The latest archived state can lack acknowledged writes, which the flush would destroy.
+		// Times are in whole milliseconds, so the next one is the first to include them all.
+		time.Sleep(time.Millisecond)
+		j.req.At = repo.FormatTime(time.Now())
+	}
 	if err := j.loadListing(ctx); err != nil {
 		return err
 	}
@@ -74,10 +84,16 @@ func (j *intoJob) run(ctx context.Context, scratch string) (err error) {
 		if plan, err = planInto(ctx, view, target, j.replacesDefinitions(view.selection)); err != nil {
 			return unchanged(err)
 		}
+		if j.to.Flush {
+			return j.confirmFlush(ctx, plan, view.selection, target)
+		}
 		return j.confirm(ctx, plan, view, target)
 	})
 	if err != nil {
 		return err
+	}
+	if j.to.Flush {
+		return j.flushAndApply(ctx, plan, view)
 	}
 	return j.apply(ctx, plan, view)
 }
@@ -95,11 +111,19 @@ func (j *intoJob) withTarget(ctx context.Context, fn func(liveTarget) error) err
 func (j *intoJob) apply(ctx context.Context, plan *intoPlan, view *backupView) error {
 	s := view.selection
 	l, err := load.New(ctx, j.to.Target)
-	if err != nil {
+	var written int64
+	if err == nil {
+		written, err = j.writeKeys(ctx, l, view)
+	} else if !j.to.Flush {
 		return unchanged(err)
 	}
-	written, err := j.writeKeys(ctx, l, view)
-	if err != nil {
+	switch {
+	case err == nil:
+	case j.to.Flush:
+		return fmt.Errorf("the restore is incomplete: %w", err)
+	case slices.ContainsFunc(l.Samples(), func(reply string) bool { return strings.Contains(reply, "engine: corrupt") }):
+		return fmt.Errorf("the restore is incomplete: %w. Keys in corrupt blocks cannot be overwritten: restore their shard with --flush", err)
+	default:
 		return fmt.Errorf("the restore is incomplete: %w. Other keys may have been written; none were deleted", err)
 	}
 	restoresIndexes := len(plan.indexes) > 0 && j.replacesDefinitions(s)

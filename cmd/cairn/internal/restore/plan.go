@@ -22,6 +22,7 @@ type intoPlan struct {
 	indexes      []indexdef.Definition // permanent search indexes in the backup
 	// temporary indexes are never restored, because their expiry would delete the target's own keys.
 	temporary []indexdef.Definition
+	flushed   []string // the primaries that are emptied first
 
 	// Counting these takes a scan of the target, so they are set only for the confirmation.
 	overwritten, deleted int
@@ -104,7 +105,11 @@ func (j *intoJob) formatPlan(p *intoPlan, s *selection) string {
 	if j.to.Prefix != "" {
 		fmt.Fprintf(w, " with the prefix %q", j.to.Prefix)
 	}
-	fmt.Fprintf(w, "\noverwrite\t%s\n", human.Count(p.overwritten, "current key", "current keys"))
+	if j.to.Flush {
+		fmt.Fprintf(w, "\nflush\tALL current keys of %s, including writes after that time\n", strings.Join(p.flushed, " "))
+	} else {
+		fmt.Fprintf(w, "\noverwrite\t%s\n", human.Count(p.overwritten, "current key", "current keys"))
+	}
 	if j.to.Exact {
 		fmt.Fprintf(w, "delete\t%s not in the backup\n", human.Count(p.deleted, "current key", "current keys"))
 	}
