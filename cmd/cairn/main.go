@@ -26,7 +26,7 @@ const (
 	exitOK      = 0
 	exitFailure = 1 // the command ran and failed
 	exitUsage   = 2 // invalid command line or configuration
-	exitCorrupt = 3 // check, backup verify, restore or repair-log found corruption
+	exitCorrupt = 3 // check, cluster scrub, backup verify, restore or repair-log found corruption
 )
 
 // exitError is an error that carries an exit code.

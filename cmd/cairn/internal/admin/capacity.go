@@ -37,6 +37,7 @@ type Capacity struct {
 	// The size of the volume (0 if it is unknown), its free space, and free-space-reserve.
 	total, free, reserve int64
 	corrupt              bool
+	advice               string // if it is corrupt
 }
 
 // Capacity queries a node's capacity.
@@ -55,7 +56,7 @@ func parseCapacity(addr, info string) Capacity {
 	size := func(field string) int64 { return max(0, n.number(field)) }
 	c := Capacity{
 		addr: addr, limit: size("maxdisk"), policy: cmp.Or(n.fields["maxmemory_policy"], noEviction), corrupt: n.ReportsCorruption(),
-		total: size("engine_disk_total"), free: size("engine_disk_available"), reserve: size("engine_disk_reserve"),
+		total: size("engine_disk_total"), free: size("engine_disk_available"), reserve: size("engine_disk_reserve"), advice: n.CorruptionAdvice(),
 	}
 	if d := n.Disk(); d != nil {
 		c.used.disk = d.Data + d.Log // recent writes are only in the log

@@ -1,7 +1,7 @@
 // Package admin implements the cluster management commands as an ordinary client of the nodes. It
 // reports a cluster's health, creates clusters, rebalances shards, compares and changes settings
-// and ACL users, restarts nodes in turn, runs readiness probes, and rebuilds the Raft group after a
-// loss of quorum. The package prints nothing.
+// and ACL users, restarts nodes in turn, runs scrubs and readiness probes, and rebuilds the Raft
+// group after a loss of quorum. The package prints nothing.
 package admin
 
 import (
@@ -38,6 +38,10 @@ type NodeState struct {
 	// moves are the node's running slot exports.
 	moves      []map[string]string
 	standalone bool // the node is not in cluster mode
+	// Client.queryStorage sets the replies to CAIRN.SCRUB STATUS and CONFIG GET, and the settings
+	// that it connected with.
+	scrub, backupConfig wire.Value
+	access              wire.Access
 	// Extra holds the replies to Client.Extra, in order.
 	Extra []wire.Value
 }

@@ -77,7 +77,7 @@ func (p *Plan) checkTargets(sizes *[keys.Slots]int64, force bool) {
 		}
 		for i, member := range s.members {
 			if member.corrupt {
-				p.unavailable = append(p.unavailable, fmt.Sprintf("slots cannot move to the shard of %s, which reports corruption: first replace it with cairn cluster replace", member.addr))
+				p.unavailable = append(p.unavailable, fmt.Sprintf("slots cannot move to the shard of %s, which reports corruption: %s", member.addr, member.advice))
 			}
 			for _, short := range p.memberShortages(s, i, sizes) {
 				if short.Severe && !force {

@@ -57,6 +57,8 @@ type Report struct {
 	compared int               // the number of nodes that Differences covers
 	remedies map[string]Remedy // by warning
 	applied  int64             // the last applied Raft index in the view shown; -1 if unknown
+	// storageWarnings are the warnings about disk faults and differing replicas.
+	storageWarnings []string
 	// tentative holds, by subject, warnings that may only be caused by querying the nodes at
 	// slightly different times.
 	tentative map[string]tentativeWarning
@@ -78,15 +80,25 @@ type groupReport struct {
 }
 
 type shardReport struct {
-	Slots    string       `json:"slots"`
-	Count    int          `json:"slot_count"`
-	Keys     *int64       `json:"keys,omitempty"`
-	Primary  nodeReport   `json:"primary"`
-	Replicas []nodeReport `json:"replicas"`
-	Open     []openSlot   `json:"open_slots"`
-	Moves    []moveReport `json:"migrations,omitempty"`
+	Slots    string        `json:"slots"`
+	Count    int           `json:"slot_count"`
+	Keys     *int64        `json:"keys,omitempty"`
+	Primary  nodeReport    `json:"primary"`
+	Replicas []nodeReport  `json:"replicas"`
+	Open     []openSlot    `json:"open_slots"`
+	Moves    []moveReport  `json:"migrations,omitempty"`
+	Damage   *damageReport `json:"damage,omitempty"`
 
 	first int
+}
+
+func (s *shardReport) members() []nodeReport { return append([]nodeReport{s.Primary}, s.Replicas...) }
+
+func (r *Report) allNodes() (all []nodeReport) {
+	for _, s := range r.Shards {
+		all = append(all, s.members()...)
+	}
+	return append(all, r.Others...)
 }
 
 // moveReport describes a running slot migration.
@@ -121,7 +133,8 @@ type nodeReport struct {
 	Version    string      `json:"version,omitempty"`
 	Disk       *DiskUsage  `json:"disk,omitempty"`
 	// Storage is the node's engine_health, unless that is "ok".
-	Storage string `json:"engine_health,omitempty"`
+	Storage string         `json:"engine_health,omitempty"`
+	Details *storageReport `json:"storage,omitempty"`
 	// DownSeconds is how long the other nodes have had no response from an unreachable node.
 	DownSeconds *int64 `json:"down_seconds,omitempty"`
 }
@@ -232,7 +245,8 @@ func (a *assessment) warn(format string, args ...any) {
 // the problem. Both are empty if the problem resolves itself.
 type Remedy struct {
 	Advice, Command string
-	Urgent          bool // clients are affected until it is fixed
+	Afterward       string // further steps after the command
+	Urgent          bool   // clients are affected until it is fixed
 }
 
 // suggest attaches a remedy to the most recent warning.
@@ -500,7 +514,7 @@ func (a *assessment) unreachableReason(n NodeEntry) string {
 // addOwnState fills in the fields that the node reports about itself.
 func (n *nodeReport) addOwnState(answer *NodeState) {
 	n.Version, n.Disk = answer.fields["cairn_version"], answer.Disk()
-	n.Storage = answer.storageProblem()
+	n.Storage, n.Details = answer.storageProblem(), answer.storage()
 	if why := answer.fields[writeRejectionField]; why != "" {
 		n.Health, n.Refusal = "refuses writes", trimRejectionReason(why)
 	} else if answer.number("maxdisk_rejecting") > 0 {
@@ -631,7 +645,7 @@ func (r *Report) Members() (all []Member) {
 		return nil
 	}
 	for _, s := range r.Shards {
-		for _, n := range append([]nodeReport{s.Primary}, s.Replicas...) {
+		for _, n := range s.members() {
 			all = append(all, Member{ID: n.ID, Address: n.Address, Role: n.Role, Health: n.Health, Primary: s.Primary.ID})
 		}
 		all[len(all)-1-len(s.Replicas)].Slots = s.Slots

@@ -2,54 +2,51 @@ package admin
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 )
-
-// corrupt is the engine_health of a node that uses a corrupt file.
-const corrupt = "corrupt"
-
-// storageProblem returns the node's engine_health, or "" if it is "ok". Earlier releases report
-// only the number of corrupt files.
-func (answer *NodeState) storageProblem() string {
-	switch health := answer.fields["engine_health"]; {
-	case health == "" && answer.number("engine_corruptions") > 0:
-		return corrupt
-	case health == "ok":
-		return ""
-	default:
-		return health
-	}
-}
 
 // keepsLostData reports whether the node is a replica with data that its primary has lost.
 func (answer *NodeState) keepsLostData() bool {
 	return answer.number("replication_primary_lost_data") > 0
 }
 
-// checkStorage warns about corrupt and unwritable stores, and about primaries that have lost data.
+// checkStorage warns about corrupt and unwritable stores, differing replicas, overdue scrubs, and
+// primaries that have lost data.
 func (a *assessment) checkStorage() {
+	first := len(a.Warnings)
 	for i := range a.Shards {
 		s := &a.Shards[i]
-		for _, n := range append([]nodeReport{s.Primary}, s.Replicas...) {
+		a.checkDamage(s)
+		for _, n := range s.members() {
 			a.checkStorageOf(n, s)
 		}
+		a.checkDifferences(s)
 	}
 	for _, n := range a.Others {
 		a.checkStorageOf(n, nil)
 	}
+	a.storageWarnings = slices.Clone(a.Warnings[first:])
+	a.checkScrubAge()
 }
 
 // checkStorageOf checks a member of shard s, which is nil for a node without slots.
 func (a *assessment) checkStorageOf(n nodeReport, s *shardReport) {
 	answer := a.byID[n.ID]
-	switch {
+	switch repair := n.Details.repairText(); {
 	case answer == nil:
 		return
 	case n.Storage == corrupt:
-		a.warnAboutCorruption(n, s, answer.fields["engine_corrupt_files"])
-	case n.Storage != "" && n.Refusal == "": // rejected writes have their own warning
-		a.warn("%s: its store is %s. Free disk space, or replace the node if its disk is failing.", n.Address, n.Storage)
+		a.warnAboutCorruption(n, s, answer)
+	case n.Storage != "" && n.Refusal == "":
+		a.warn("%s: its store is %s.%s Free disk space, or replace the node if its disk is failing.", n.Address, n.Storage, repair)
+	case n.Storage != "" && repair != "": // the warning about rejected writes has the remedy
+		a.warn("%s: its store is %s.%s", n.Address, n.Storage, repair)
+	case n.Details != nil && n.Details.RepairState == repairFetching:
+		a.warn("%s: a repair is running.%s", n.Address, repair)
 	}
 	if !answer.keepsLostData() {
 		return
@@ -62,43 +59,118 @@ func (a *assessment) checkStorageOf(n nodeReport, s *shardReport) {
 		n.Address, promote, discard)
 }
 
-func (a *assessment) warnAboutCorruption(n nodeReport, s *shardReport, files string) {
-	warn := func(advice string) {
-		a.warn("%s: corrupt files (%s)%s", n.Address, cmp.Or(files, "see its log"), advice)
+// repairText returns a sentence, with a leading space, on the node's own response to a fault.
+func (s *storageReport) repairText() string {
+	if s == nil {
+		return ""
 	}
-	inStore := files == "" || strings.Contains(files, "store/")
-	switch {
+	reason := cmp.Or(s.RepairReason, "see CAIRN.SCRUB STATUS")
+	switch s.RepairState {
+	case repairHandingOver:
+		return " It is failing over to a healthy replica."
+	case repairFetching:
+		return " It is fetching a verified copy from its primary."
+	case repairWaiting:
+		return " Automatic recovery is waiting: " + reason + "."
+	case repairManual:
+		return " No automatic recovery: " + reason + "."
+	}
+	return ""
+}
+
+func (a *assessment) warnAboutCorruption(n nodeReport, s *shardReport, answer *NodeState) {
+	files, d := answer.fields["engine_corrupt_files"], n.Details
+	text := fmt.Sprintf("%s: corrupt files (%s)", n.Address, cmp.Or(files, "see its log"))
+	if !answer.hasDamagedKeys() {
+		text += ", but its keys are intact"
+	} else if d != nil {
+		text += " affect slots " + BriefSlots(d.DamagedSlots)
+	}
+	warn := func(advice string) { a.warn("%s.%s%s", text, d.repairText(), advice) }
+	isPrimary := s != nil && s.Primary.ID == n.ID
+	switch inStore := answer.ReportsCorruption(); {
+	case d != nil && (d.RepairState == repairFetching || d.RepairState == repairHandingOver):
+		warn(" No action is needed.")
 	case !inStore && strings.Contains(files, "log/"):
-		warn(". Its keys are intact: run SAVE on it before it restarts, and check its disk.")
+		warn(" Run SAVE on it before it restarts, and check its disk.")
+	case s != nil && s.Damage != nil && isPrimary, d != nil && d.RepairState != repairManual:
+		warn("")
 	case !inStore:
-		warn(". Its keys are intact: stop it, delete search/ in its data directory, and start it.")
-	case s != nil && s.Primary.ID == n.ID:
-		i := slices.IndexFunc(s.Replicas, isIntact)
+		warn(" Stop it, delete search/ in its data directory, and start it.")
+	case isPrimary:
+		i := slices.IndexFunc(s.Replicas, a.hasAllKeys)
 		if i < 0 {
-			warn(", and no intact replica is connected. Restore a backup, or force a failover to a replica with older data.")
+			warn(" Snapshots and full syncs can fail until a compaction replaces the files.")
 			return
 		}
 		warn("")
-		a.suggest("Promote an intact replica, then replace this node:", "cairn cluster failover %s", s.Replicas[i].Address)
-	case s != nil && !isIntact(s.Primary):
-		warn(". Keep its data until the shard has an intact primary, then replace it.")
+		a.suggest("Promote an intact replica, then repair or replace this node:", "cairn cluster failover %s", s.Replicas[i].Address)
+	case s != nil && !a.hasAllKeys(s.Primary):
+		warn(" Keep its data until the shard has an intact primary.")
+	case answer.Differs(): // checkDifferences has the remedy
+		warn("")
+	case s != nil && d != nil:
+		warn(" To repair it now, run CAIRN.SCRUB REPAIR on it.")
 	case a.Standalone:
-		warn(". Restart it with an empty data directory, so that it syncs from its primary.")
+		warn(" Restart it with an empty data directory, so that it syncs from its primary.")
 	default:
 		warn("")
 		a.suggest("Start an empty node, and replace it:", "cairn cluster replace %s %s NEW:PORT", a.SeenBy, n.Address)
 	}
 }
 
-// isIntact reports whether the node is up to date and has found no corruption.
-func isIntact(n nodeReport) bool {
-	return (n.Health == "ok" || n.Health == "refuses writes") && n.Storage != corrupt
+// checkDifferences warns about replicas whose data differs from their primary's. Either side may
+// be the only one that knows.
+func (a *assessment) checkDifferences(s *shardReport) {
+	primary, named := cmp.Or(s.Primary.Details, new(storageReport)), false
+	for _, n := range s.Replicas {
+		own := cmp.Or(n.Details, new(storageReport))
+		where := human.Count(own.DifferentCount, "slot", "slots")
+		if slots := cmp.Or(primary.differentReplicas[n.ID], own.DifferentSlots); slots != "" {
+			where = "slots " + BriefSlots(slots)
+		} else if own.DifferentCount == 0 {
+			continue
+		}
+		if named = true; own.RepairState == repairFetching {
+			continue
+		}
+		a.warn("%s: differs from its primary %s in %s. You must choose the copy to keep. To keep the primary's, run CAIRN.SCRUB REPAIR on %[1]s.",
+			n.Address, s.Primary.Address, where)
+		a.suggest("To keep the replica's, run CAIRN.SCRUB REPAIR on "+s.Primary.Address+" after:", "cairn cluster failover %s", n.Address)
+	}
+	if !named && primary.DifferentCount > 0 {
+		a.warn("%s: a replica differed from it in %s", s.Primary.Address, human.Count(primary.DifferentCount, "slot", "slots"))
+		a.suggest("To compare them again:", "cairn cluster scrub %s", a.SeenBy)
+	}
+}
+
+// checkScrubAge warns about nodes that have completed no pass for two intervals. The second
+// interval allows for the duration of a pass.
+func (a *assessment) checkScrubAge() {
+	for _, n := range a.allNodes() {
+		d := n.Details
+		if d == nil {
+			continue
+		}
+		if interval := a.byID[n.ID].number("scrub_interval_seconds"); interval <= 0 || d.ScrubAge <= 2*interval {
+			continue
+		}
+		a.warn("%s: its scrub is overdue: none has completed for %s", n.Address, scrubAge(d.ScrubAge))
+		if d.ScrubState == scrubIdle {
+			a.suggest("Run one now:", "cairn cluster scrub %s", a.SeenBy)
+		} else {
+			a.suggest("One is running. To speed it up:", "cairn cluster config set %s scrub-max-bandwidth SIZE", a.SeenBy)
+		}
+	}
 }
 
 // healthText returns the node's entry in the health column.
 func healthText(n nodeReport) string {
-	if n.Health == "ok" {
-		return cmp.Or(n.Storage, n.Health)
+	switch {
+	case n.Health != "ok":
+		return n.Health
+	case n.Storage == "" && n.Role == "replica" && n.Details != nil && n.Details.DifferentCount > 0:
+		return "differs"
 	}
-	return n.Health
+	return cmp.Or(n.Storage, n.Health)
 }

@@ -23,17 +23,32 @@ master_link_status:up
 		ok    = "engine_health:ok"
 		files = "engine_health:corrupt\nengine_corrupt_files:"
 		table = files + "store/000007.sst"
+
+		healing = "scrub_state:idle\n"
+		damaged = healing + table + "\nengine_damaged_slots:5-9\nengine_repair_state:"
+		late    = healing + "scrub_age_seconds:1300000\nscrub_interval_seconds:"
 	)
 	for _, c := range []struct{ primary, replica, health, text string }{
 		{ok + "\nengine_corruptions:1", ok, Healthy, Healthy}, // the file is gone
 		{table, ok, Degraded, "cairn cluster failover h:2"},
 		{"engine_corruptions:1", ok, Degraded, "h:1: corrupt files (see its log)"},
-		{table, "master_link_status:down", Degraded, "Restore a backup"},
+		{table, "master_link_status:down", Degraded, "First try to reconnect h:2"},
 		{ok, table, Degraded, "cairn cluster replace h:1 h:2 NEW:PORT"},
 		{table, table, Degraded, "Keep its data"},
-		{files + "log/0.log", ok, Degraded, "run SAVE"},
+		{files + "log/0.log", ok, Degraded, "Run SAVE"},
 		{ok, files + "search/000007.sst", Degraded, "delete search/"},
 		{"engine_health:unwritable", ok, Degraded, "h:1: its store is unwritable"},
+		{damaged + "handing-over", ok, Degraded, "affect slots 5-9. It is failing over to a healthy replica. No action is needed."},
+		{damaged + "manual", ok, Degraded, "cairn cluster failover h:2"},
+		{ok, damaged + "fetching", Degraded, "fetching a verified copy"},
+		{ok, damaged + "manual", Degraded, "run CAIRN.SCRUB REPAIR on it"},
+		{damaged + "waiting", damaged + "waiting", Degraded, "cairn restore BACKUP-URL --into h:1 --slots 0-16383 --replace --flush"},
+		{damaged + "waiting\nbackup_state:off", damaged + "waiting", Degraded, "There is no backup"},
+		{damaged + "waiting", damaged + "waiting\nengine_damaged_slots:1,8-20", Degraded, "h:2 is damaged in different slots, and can still read slots 5-7"},
+		{healing + table, ok, Degraded, "its keys are intact"},
+		{ok, healing + "scrub_different_slots:2", Degraded, "h:2: differs from its primary h:1 in 2 slots"},
+		{late + "604800", ok, Degraded, "overdue: none has completed for 15 days"},
+		{late + "0", ok, Healthy, "no scrub for 15 days"},
 		{ok, "replication_primary_lost_data:1", Degraded, "CLUSTER FAILOVER FORCE"},
 	} {
 		r := assess(parseNodeStates(t, fmt.Sprintf(shard, c.primary, c.replica)))

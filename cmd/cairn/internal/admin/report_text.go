@@ -57,7 +57,8 @@ func (r *Report) String() string {
 		b.WriteString("\nSettings that differ\n")
 		writeSettings(&b, "  ", r.Differences, r.compared)
 	}
-	writeList(&b, "Warnings", r.warningLines())
+	r.writeRepairs(&b)
+	writeList(&b, "Warnings", r.warningLines(r.Warnings))
 	writeList(&b, "Notes", r.Notes)
 	return b.String()
 }
@@ -91,14 +92,17 @@ func (r *Report) writeOverview(b *strings.Builder) {
 
 // warningLines returns the warnings other than the outage, which the overview shows. If a cairn
 // command fixes a warning, the command follows the warning.
-func (r *Report) warningLines() (lines []string) {
-	for _, warning := range r.Warnings {
+func (r *Report) warningLines(warnings []string) (lines []string) {
+	for _, warning := range warnings {
 		if r.Unserved != nil && warning == r.Unserved.Summary {
 			continue
 		}
 		lines = append(lines, warning)
 		if remedy := r.Remedy(warning); strings.HasPrefix(remedy.Command, "cairn ") {
 			lines = append(lines, "  "+remedy.Advice+" "+remedy.Command)
+			if remedy.Afterward != "" {
+				lines = append(lines, "  "+remedy.Afterward)
+			}
 		}
 	}
 	return lines
@@ -169,8 +173,8 @@ func (l layout) node(b *strings.Builder, n nodeReport) {
 	fmt.Fprintln(b, strings.TrimRight(line, " "))
 }
 
-// metrics formats a node's lease, full sync progress and lag. To fit the line in a terminal, it
-// shows the log offset only if none of these is known.
+// metrics formats a node's lease, full sync progress, lag and scrub. To fit the line in a terminal,
+// it shows the log offset only if none of the first three is known.
 func (n nodeReport) metrics() string {
 	var parts, lag []string
 	if n.LeaseMS != nil {
@@ -179,7 +183,7 @@ func (n nodeReport) metrics() string {
 	if n.DownSeconds != nil {
 		parts = append(parts, "down for "+ageOf(*n.DownSeconds*1000))
 	}
-	if n.Sync != nil {
+	if n.Sync != nil && (n.Details == nil || n.Details.Repair == nil) {
 		parts = append(parts, n.Sync.String())
 	}
 	if n.LagBytes != nil {
@@ -193,6 +197,9 @@ func (n nodeReport) metrics() string {
 	}
 	if n.Offset != nil && len(parts) == 0 {
 		parts = append(parts, fmt.Sprintf("offset %d", *n.Offset))
+	}
+	if n.Details != nil {
+		parts = append(parts, n.Details.activity())
 	}
 	return strings.Join(parts, "  ")
 }

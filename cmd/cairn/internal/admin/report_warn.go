@@ -38,7 +38,7 @@ func (a *assessment) warnAboutShards() {
 		if lease := s.Primary.LeaseMS; a.Group != nil && lease != nil && *lease == 0 {
 			a.warn("%s: the primary has no lease and is not serving requests", s.Primary.Address)
 		}
-		for _, n := range append([]nodeReport{s.Primary}, s.Replicas...) {
+		for _, n := range s.members() {
 			a.warnAboutNode(n)
 		}
 		for _, o := range s.Open {
@@ -72,6 +72,7 @@ func (a *assessment) warnAboutNode(n nodeReport) {
 	}
 	switch {
 	case n.Health == "ok", n.Health == "refuses writes":
+	case n.Health == "full sync" && n.Details != nil && n.Details.RepairState == repairFetching: // see checkStorage
 	case n.Sync != nil:
 		a.warn("%s: full sync in progress, %s", n.Address, n.Sync)
 	case n.Health == "full sync":

@@ -312,6 +312,8 @@ func (v *clusterView) unsettled(p *RestartPlan) error {
 	for _, m := range r.Members() {
 		n := v.nodes[m.ID]
 		switch {
+		case n != nil && n.Repairing():
+			return fmt.Errorf("%s is being repaired", m.Name())
 		case n == nil || m.Health != "ok" && m.Health != "refuses writes":
 			return fmt.Errorf("%s: %s", m.Name(), m.Health)
 		case n.fields["cluster_state"] != "ok":

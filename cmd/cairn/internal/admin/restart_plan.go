@@ -55,9 +55,12 @@ func (r *Restart) Plan(ctx context.Context) (*RestartPlan, error) {
 		if step := plan.step(m.ID); view.nodes[m.ID] == nil && (!step.Begun || step.Done) {
 			return nil, fmt.Errorf("%s is unreachable, so stopping another node is not safe: start it, or replace or remove it (see cairn cluster status)", m.Name())
 		}
-		// A node forgets its corruption when it restarts, and could then be promoted.
+		// Restarting a shard promotes its replicas, and earlier releases forget their corruption.
 		if n := view.nodes[m.ID]; n != nil && !n.standalone && n.ReportsCorruption() && (m.Role != "primary" || len(view.replicasOf(m.ID)) > 0) {
-			return nil, fmt.Errorf("%s reports corruption, and could be promoted after its restart: replace it first (see cairn cluster status)", m.Name())
+			return nil, fmt.Errorf("%s reports corruption, and could be promoted after its restart: %s", m.Name(), n.CorruptionAdvice())
+		}
+		if n := view.nodes[m.ID]; n != nil && m.Role == "replica" && n.Differs() && !n.Repairing() {
+			return nil, fmt.Errorf("%s differs from its primary, and could be promoted during the restart: first choose the copy to keep (see cairn cluster status)", m.Name())
 		}
 	}
 	for _, s := range plan.Steps {

@@ -30,6 +30,7 @@ func (a *Client) status(ctx context.Context, query func() ([]NodeState, error)) 
 		return nil, err
 	}
 	a.findStrayKeys(ctx, answers)
+	a.queryStorage(ctx, answers)
 	report := assess(answers)
 	for i := 0; i < again && len(report.tentative) > 0; i++ {
 		if wake.Sleep(ctx, pause) != nil {
@@ -39,6 +40,7 @@ func (a *Client) status(ctx context.Context, query func() ([]NodeState, error)) 
 			return nil, err
 		}
 		a.findStrayKeys(ctx, answers)
+		a.queryStorage(ctx, answers)
 		next := assess(answers)
 		next.confirm(report)
 		report = next
@@ -55,6 +57,7 @@ func (a *Client) Poll(ctx context.Context, seeds []string, before *Report) (*Rep
 	if err != nil {
 		return nil, nil, err
 	}
+	a.queryStorage(ctx, answers)
 	report := assess(answers)
 	tentative := maps.Clone(report.tentative)
 	if before == nil {

@@ -20,6 +20,8 @@ func TestAlarms(t *testing.T) {
 		{"file system reports no sizes", reserve, ""},
 		{"maxdisk reached, as the report shows", "maxdisk:1048576 maxdisk_rejecting:1", ""},
 		{"failing disk", "log_failed:1", "writes to its disk are failing"},
+		{"hung disk", "engine_disk_stall_seconds:7.2", "pending for 7 s"},
+		{"corrupt file no longer in use", "engine_health:ok engine_corruptions:1", ""},
 		{"damage", "engine_corruptions:2 engine_corrupt_records:1", "3 corruption errors"},
 	} {
 		info := map[string]string{}

@@ -32,6 +32,10 @@ func TestBrowser(t *testing.T) {
 	page.Press("Enter", 13)
 	shows("No problems.")
 	shows(node.Addr())
+	click("Scrub …")
+	shows("Scrub all nodes")
+	click("Start")
+	shows("All data is intact")
 
 	page.Eval(`location.hash = 'keys'`)
 	shows("<img src=x onerror=alert(1)>")

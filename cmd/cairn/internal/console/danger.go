@@ -69,6 +69,9 @@ var dangers = map[string]string{
 	"hotkeys reset":                "Discards the hot key results.",
 	"cairn.cut":                    "Pauses writes. It is an internal step of a backup.",
 	"cairn.backup start":           "Starts a backup of this node.",
+	"cairn.scrub start":            "Starts verifying all of this node's data, or restarts a running pass.",
+	"cairn.scrub stop":             "Stops this node's scrub.",
+	"cairn.scrub repair":           "Replaces this replica's data with a copy from its primary.",
 	"cluster set-config-epoch":     "Changes the node's epoch, which only a new node may do.",
 }
 
@@ -78,6 +81,7 @@ var readOnlySubcommands = map[string][]string{
 	"acl":          {"cat", "dryrun", "genpass", "getuser", "list", "log", "users", "whoami"},
 	"cairn.acl":    {},
 	"cairn.backup": {"status"},
+	"cairn.scrub":  {"status"},
 	"client": {
 		"caching", "capa", "getname", "getredir", "id", "info", "list", "no-evict", "no-touch", "reply", "setinfo", "setname", "tracking", "trackinginfo",
 	},

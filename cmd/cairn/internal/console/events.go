@@ -73,6 +73,13 @@ func (all *events) compare(now time.Time, before, after *admin.Report) {
 		}
 	}
 	all.moves(now, before, after)
+	for _, r := range after.RepairsSince(before) {
+		kind := eventGood
+		if r.Error != "" {
+			kind = eventBad
+		}
+		all.add(now, kind, "%s: %s", r.Address, r.RepairRecord)
+	}
 }
 
 func (all *events) node(now time.Time, was, is admin.Member) {

@@ -66,8 +66,17 @@ func (j *job) onKeys() bool {
 	return slices.Contains([]string{"delete", "export", "import", "restore"}, j.Kind)
 }
 
-// jobs holds the most recent jobs. It runs at most one cluster job at a time, plus one job on keys
-// per user, so that a slow download cannot delay a failover.
+// excludes reports whether two jobs cannot run at the same time.
+func (j *job) excludes(other *job) bool {
+	if j.Kind == "scrub" || other.Kind == "scrub" {
+		return j.Kind == other.Kind
+	}
+	// The title of a job on keys contains their names, so other users must not see it.
+	return other.onKeys() == j.onKeys() && (!j.onKeys() || other.user == j.user)
+}
+
+// jobs holds the most recent jobs. It runs at most one cluster job at a time, plus one scrub and
+// one job on keys per user, so that neither can delay a failover.
 type jobs struct {
 	mu   sync.Mutex
 	list []*job
@@ -178,8 +187,7 @@ func (all *jobs) begin(s *session, id string) error {
 	}
 	j := all.list[i]
 	for _, other := range all.list {
-		// The title of a job on keys contains their names, so other users must not see it.
-		if other.State == running && other.onKeys() == j.onKeys() && (!j.onKeys() || other.user == j.user) {
+		if other.State == running && j.excludes(other) {
 			return httpError{http.StatusConflict, "another job is running: " + other.Title}
 		}
 	}
@@ -225,7 +233,7 @@ func (c *Console) cancel(s *session, r *http.Request) (any, error) {
 
 // jobRequest is the page's request to plan a job.
 type jobRequest struct {
-	Kind string // rebalance, drain, failover, backup, delete, export, import or restore
+	Kind string // rebalance, drain, failover, backup, scrub, delete, export, import or restore
 	By   string // rebalance: keys, bytes, slots or load
 	Node string // drain, failover: its address
 	Name string // backup
@@ -254,6 +262,8 @@ func (c *Console) plan(s *session, r *http.Request) (any, error) {
 		j, err = c.planFailover(s, want.Node)
 	case "backup":
 		j = c.planBackup(s, want.Name)
+	case "scrub":
+		j = c.planScrub(s)
 	case "delete":
 		j, err = c.planDelete(r.Context(), s, want)
 	case "export":

@@ -144,6 +144,9 @@ func (w *watcher) update(now time.Time, report *admin.Report, answers []admin.No
 	p := clusterView{At: now.UnixMilli(), Report: report, Problems: []problem{}, Nodes: map[string]metrics{}}
 	for _, warning := range report.Warnings {
 		remedy := report.Remedy(warning)
+		if remedy.Afterward != "" {
+			warning += " " + remedy.Afterward
+		}
 		p.Problems = append(p.Problems, problem{warning, remedy.Advice, remedy.Command, remedy.Urgent || report.Health == admin.Unusable})
 	}
 	readings := map[string]*reading{}

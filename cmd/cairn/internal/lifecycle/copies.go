@@ -70,7 +70,7 @@ func (o *Operator) checkCopies(p *Plan, v *view, n *node, leaving []*node) {
 		case m == primary:
 			o.rejectUnlessForced(p, "the primary %s reports corruption, so it may lack keys that %s has: %s", m, n, corruptPrimaryAdvice)
 		case intact:
-			o.rejectUnlessForced(p, "%s reports corruption, but would stay while the intact %s is erased: first replace or remove %[1]s", m, n)
+			o.rejectUnlessForced(p, "%s reports corruption, but would stay while the intact %s is erased: first repair, replace or remove %[1]s", m, n)
 		}
 	}
 }

@@ -79,8 +79,13 @@ func (o *Operator) Failover(ctx context.Context, f Failover) (*Plan, error) {
 
 // checkFailover records the consequences of a planned failover.
 func (o *Operator) checkFailover(ctx context.Context, p *Plan, next, primary *admin.NodeState) {
-	if next.ReportsCorruption() && !primary.ReportsCorruption() {
-		p.reject("%s reports corruption: promote another replica, or replace this one", next.Addr)
+	switch {
+	case next.Repairing():
+		p.reject("%s is being repaired: promote another replica, or wait until the repair has finished", next.Addr)
+	case next.ReportsCorruption() && !primary.ReportsCorruption():
+		p.reject("%s reports corruption: promote another replica, or repair or replace this one", next.Addr)
+	case next.Differs():
+		p.warn("%s differs from its primary, so clients will see its data instead. To keep that data, then run CAIRN.SCRUB REPAIR on %s.", next.Addr, primary.Addr)
 	}
 	for _, s := range o.promotionShortages(ctx, next, primary) {
 		p.warn("%s.", s.Text)

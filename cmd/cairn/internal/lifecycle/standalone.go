@@ -303,7 +303,8 @@ func (o *Operator) planSwap(ctx context.Context, p *Plan, primary, replica *prof
 	followers := o.followers(ctx, p, primary)
 	offset := func(n *profile) int64 { return admin.Number(n.state.Fields()["slave_repl_offset"]) }
 	for _, r := range followers {
-		chosen := replica != nil && r.same(replica) || replica == nil && (next == nil || offset(r) > offset(next)) && !r.state.ReportsCorruption() && o.promotable(ctx, r.Addr)
+		chosen := replica != nil && r.same(replica) || replica == nil && (next == nil || offset(r) > offset(next)) &&
+			!r.state.ReportsCorruption() && !r.state.Repairing() && !r.state.Differs() && o.promotable(ctx, r.Addr)
 		if chosen && linkUp(r.state.Fields()) {
 			next = r
 		}

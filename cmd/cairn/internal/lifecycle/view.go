@@ -249,7 +249,7 @@ func (o *Operator) successor(ctx context.Context, v *view, primary *node, except
 	var best *node
 	offset := func(n *node) int64 { return admin.Number(n.fields["slave_repl_offset"]) }
 	for _, n := range v.replicas(primary) {
-		if n.inSync() && !n.corrupt() && n.number("slave_priority") != 0 && !slices.Contains(except, n) && (best == nil || offset(n) > offset(best)) && o.promotable(ctx, n.state.Addr) {
+		if n.inSync() && !n.corrupt() && !n.state.Repairing() && !n.state.Differs() && n.number("slave_priority") != 0 && !slices.Contains(except, n) && (best == nil || offset(n) > offset(best)) && o.promotable(ctx, n.state.Addr) {
 			best = n
 		}
 	}

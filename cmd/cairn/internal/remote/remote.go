@@ -41,6 +41,7 @@ type Conn struct {
 	Reused bool // it has been idle in a Pool, so the node may have closed it
 	addr   string
 	detach func() bool
+	denied map[string]wire.Value // the NOPERM replies to DoOptional, by command
 }
 
 // Open connects to a node.
@@ -74,6 +75,22 @@ func (c *Conn) Select(db int) (v wire.Value, err error) {
 		if v, err = c.Must("SELECT", strconv.Itoa(db)); err == nil {
 			c.DB = db
 		}
+	}
+	return v, err
+}
+
+// DoOptional is like Do, but does not send a command again that was denied on this connection, so
+// that polling does not flood the node's ACL log.
+func (c *Conn) DoOptional(args ...string) (wire.Value, error) {
+	if v, ok := c.denied[args[0]]; ok {
+		return v, nil
+	}
+	v, err := c.Do(args...)
+	if wire.IsReply(v.Err(), "NOPERM") {
+		if c.denied == nil {
+			c.denied = map[string]wire.Value{}
+		}
+		c.denied[args[0]] = v
 	}
 	return v, err
 }

@@ -4,9 +4,10 @@ import { api } from './api.js';
 import { copier, el, show } from './dom.js';
 import { bytes, clock, count, many, micros, seconds, short } from './format.js';
 import { openNode } from './node.js';
-import { planBackup, planRebalance, jobList } from './jobs.js';
+import { planBackup, planRebalance, planScrub, jobList } from './jobs.js';
 import { Ring } from './ring.js';
 import { unhealthy, colourOf, dotOf, slotsText } from './shards.js';
+import { activityOf, healthOf, lastScrubOf } from './storage.js';
 
 // Up to fewShards shards, the table has a row per node; above that, a row per shard.
 const fewShards = 16;
@@ -27,7 +28,7 @@ export function open(section) {
   if (parts) return;
   parts = {};
   for (const name of ['problems', 'figures', 'jobs', 'nodes', 'events']) parts[name] = el('div');
-  showJobs = jobList(parts.jobs, ['rebalance', 'drain', 'failover', 'backup']);
+  showJobs = jobList(parts.jobs, ['rebalance', 'drain', 'failover', 'backup', 'scrub']);
   parts.figures.className = 'card figures';
   const canvas = el('canvas', { role: 'img', 'aria-label': 'The slots of the cluster by shard; the adjacent table has the same information' });
   const hint = el('p', { class: 'soft small hint' });
@@ -37,7 +38,8 @@ export function open(section) {
   parts.filter = el('input', { type: 'search', placeholder: 'Find a node', 'aria-label': 'Find a node', hidden: true });
   parts.filter.oninput = () => { query = parts.filter.value.trim().toLowerCase(); if (newest) shards(newest); };
   parts.actions = el('span', { class: 'push row' },
-    el('button', { onclick: () => planRebalance(newest) }, 'Rebalance …'), el('button', { onclick: () => planBackup() }, 'Back up …'));
+    el('button', { onclick: () => planRebalance(newest) }, 'Rebalance …'), el('button', { onclick: () => planBackup() }, 'Back up …'),
+    el('button', { onclick: () => planScrub() }, 'Scrub …'));
   parts.ring = el('div', { class: 'card ring' }, el('div', { class: 'head' }, el('h2', null, 'Slots'), el('span', { class: 'push' }, parts.by)), canvas, hint);
   parts.heading = el('h2', null, 'Shards');
   parts.eventsCard = el('div', { class: 'card' }, el('div', { class: 'head' }, el('h2', null, 'Events')), parts.events);
@@ -129,7 +131,8 @@ const lag = (node) => {
 const conditions = { fail: 'failed', 'fail?': 'suspected' };
 
 const condition = (node) => {
-  if (node.health !== 'ok') return el('span', { class: 'lost' }, conditions[node.health] ?? node.health);
+  const health = healthOf(node);
+  if (health !== 'ok') return el('span', { class: 'lost' }, conditions[health] ?? health);
   return node.role === 'replica' ? lag(node) : 'primary';
 };
 
@@ -145,7 +148,7 @@ function shards(state) {
   parts.left.parentNode.className = state.alone ? '' : 'both';
   const column = report.nodes > maxNodesBesideEvents ? parts.left : parts.right;
   if (parts.eventsCard.parentNode !== column) column.append(parts.eventsCard);
-  const fits = (shard) => !query || [shard.primary, ...shard.replicas].some((n) => `${n.address} ${n.id} ${n.health}`.toLowerCase().includes(query));
+  const fits = (shard) => !query || [shard.primary, ...shard.replicas].some((n) => `${n.address} ${n.id} ${healthOf(n)}`.toLowerCase().includes(query));
   const chosen = few ? report.shards : report.shards.filter(fits).sort((a, b) => unhealthy(b) - unhealthy(a)); // unhealthy shards first
   const others = report.nodes_without_slots;
   show(parts.nodes, el('div', { class: 'wide' }, el('table', { class: few ? 'nodes' : 'nodes many' },
@@ -167,7 +170,8 @@ function fullShard(state, shard) {
 function nodeRow(nodes, node) {
   const f = nodes[node.address];
   return el('tr', null, el('td', null, nodeButton(node)),
-    el('td', null, (node.role === 'replica' || node.health !== 'ok') && el('span', { class: 'soft role' }, node.role + ', '), condition(node)),
+    el('td', null, (node.role === 'replica' || healthOf(node) !== 'ok') && el('span', { class: 'soft role' }, node.role + ', '), condition(node),
+      node.storage && el('div', { class: 'soft small scrub' }, activityOf(node) || lastScrubOf(node))),
     el('td', { class: 'n' }, f ? short(Math.round(f.ops)) : '–'), el('td', { class: 'n extra' }, micros(f?.p99)),
     el('td', { class: 'n extra' }, bytes(f?.memory)), el('td', { class: 'n extra' }, bytes(stored(node.disk) ?? f?.disk)));
 }
@@ -176,7 +180,7 @@ function shortShard(nodes, shard) {
   const f = nodes[shard.primary.address];
   return el('tr', null,
     el('td', null, el('span', { class: 'tag', colour: colourOf(shard) }), nodeButton(shard.primary)),
-    el('td', null, shard.replicas.map((n) => [el('button', { class: 'plain', onclick: () => openNode(newest, n.id), 'aria-label': n.address, title: `${n.address}: ${n.health}` },
+    el('td', null, shard.replicas.map((n) => [el('button', { class: 'plain', onclick: () => openNode(newest, n.id), 'aria-label': n.address, title: `${n.address}: ${healthOf(n)}` },
       el('span', { class: 'dot ' + dotOf(n) })), ' ']), shard.replicas.length === 1 ? el('span', { class: 'soft' }, condition(shard.replicas[0])) : ''),
     el('td', { class: 'n' }, f ? short(Math.round(f.ops)) : '–'), el('td', { class: 'n extra' }, micros(f?.p99)),
     el('td', { class: 'n extra' }, short(shard.keys)), el('td', { class: 'n extra' }, bytes(stored(shard.primary.disk) ?? f?.disk)));
@@ -186,5 +190,5 @@ function events(state) {
   const kinds = { bad: 'bad', good: '', change: 'off' };
   show(parts.events, state.events.length
     ? el('ul', { class: 'events' }, state.events.map((e) => el('li', null, el('time', null, clock(e.at)), el('span', { class: 'dot ' + kinds[e.kind] }), el('span', null, e.text))))
-    : el('p', { class: 'soft' }, 'No events since the console started. Failovers, slot migrations and membership changes appear here.'));
+    : el('p', { class: 'soft' }, 'No events since the console started. Failovers, repairs, slot migrations and membership changes appear here.'));
 }

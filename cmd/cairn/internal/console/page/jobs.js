@@ -59,6 +59,7 @@ export async function planExport(pattern, db) {
 export const planDelete = (pattern, db) => propose({ kind: 'delete', pattern, db }, 'Counting the matching keys. Nothing changes yet.');
 export const planImport = (request) => propose({ kind: 'import', import: request }, 'Checking the options. Nothing changes yet.');
 export const planRestore = (request) => propose({ kind: 'restore', ...request }, 'Reading the key from the backup. Nothing changes yet.');
+export const planScrub = () => propose({ kind: 'scrub' });
 export const planDrain = (node) => propose({ kind: 'drain', by: 'keys', node });
 export const planFailover = (node) => propose({ kind: 'failover', node });
 

@@ -5,6 +5,7 @@ import { ask, el, show } from './dom.js';
 import { bytes, clock, count, micros, seconds, short } from './format.js';
 import { planDrain, planFailover } from './jobs.js';
 import { nodesOf } from './shards.js';
+import { activityOf, healthOf, lastScrubOf, repairRows } from './storage.js';
 
 const fact = (name, value) => el('div', null, el('dt', null, name), el('dd', null, value));
 
@@ -15,15 +16,18 @@ export async function openNode(state, id) {
   const body = el('div', { class: 'body' });
   const details = el('div', { class: 'details' }, el('p', { class: 'soft' }, 'Loading …'));
   body.append(el('dl', { class: 'facts-list' },
-    fact('Role', node.role), fact('State', node.health), node.id !== node.address && fact('ID', el('code', null, node.id.slice(0, 12))),
+    fact('Role', node.role), fact('State', healthOf(node)), node.id !== node.address && fact('ID', el('code', null, node.id.slice(0, 12))),
     f && [
       fact('Version', f.version || '–'), fact('Uptime', seconds(f.up)), fact('Commands', short(Math.round(f.ops)) + '/s'), fact('CPU', (100 * f.cpu).toFixed(0) + ' %'),
       fact('Memory', bytes(f.memory)), fact('Clients', count(f.clients)), fact('Free disk space', bytes(f.diskFree)),
       node.disk && [fact('Data', bytes(node.disk.data_bytes)), fact('Log', bytes(node.disk.log_bytes)), fact('Reserved', bytes(node.disk.reserved_bytes))],
       f.maxDisk > 0 && [fact('maxdisk', `${bytes(f.maxDiskUsed)} of ${bytes(f.maxDisk)}`), fact('Evictions', short(Math.round(f.evictions)) + '/s')],
     ],
+    node.storage && [fact('Storage', [node.storage.health, activityOf(node)].filter(Boolean).join(', ')), fact('Last scrub', lastScrubOf(node))],
     node.down_seconds !== undefined && fact('Down for', seconds(node.down_seconds)),
     node.lease_ms !== undefined && fact('Lease', (node.lease_ms / 1000).toFixed(1) + ' s')), details);
+  const repairs = repairRows(node);
+  if (repairs.length) details.before(part('Repairs and handovers', '', table(['Time', 'Action', 'Peer', 'Cause', 'Result'], repairs)));
   if (node.error) show(details, el('p', { class: 'error' }, node.error));
   else showDetails(details, node.address);
   const buttons = [{ text: 'Close', main: true }];

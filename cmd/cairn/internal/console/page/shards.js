@@ -1,5 +1,7 @@
 // Shard helpers shared by the views: colours, slot ranges and health.
 
+import { healthOf } from './storage.js';
+
 // A shard keeps its colour as long as any of its nodes remains.
 const colours = new Map();
 let next = 0;
@@ -39,9 +41,9 @@ export const nodesOf = (report) => [
 ];
 
 // unhealthy reports whether any node of the shard needs attention.
-export const unhealthy = (shard) => [shard.primary, ...shard.replicas].some((n) => n.health !== 'ok');
+export const unhealthy = (shard) => [shard.primary, ...shard.replicas].some((n) => healthOf(n) !== 'ok');
 
 export const dotOf = (node) => {
-  if (node.health === 'ok') return '';
+  if (healthOf(node) === 'ok') return '';
   return node.health === 'full sync' || node.health === 'fail?' ? 'warn' : 'bad';
 };
