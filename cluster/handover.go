@@ -246,7 +246,7 @@ func (f *failover) grant(ctx context.Context, g *epoch.Group, s *epoch.Shard, to
 	case errors.Is(err, epoch.ErrUnknown):
 		// The grant may still be committed, and any writes accepted until then would be lost. This
 		// node therefore halts, and resumes only under a newer grant.
-		if f.storage.own() == StorageUnwritable {
+		if !f.storage.own().Usable() { // a corrupt store may also be unwritable
 			f.tasks.Go(func() { f.repeatGrant(r) })
 		}
 		return errors.Join(err, f.role.Promise(s.ID, s.Epoch))

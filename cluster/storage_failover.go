@@ -43,7 +43,8 @@ func (e *replicaErrors) err() error {
 
 // HandOverForStorage performs a planned failover to the best connected replica that confirms that
 // its storage is healthier than the last argument of SetStorage. It loses no acknowledged write.
-// The error wraps ErrNoSuccessor if clients were never paused.
+// The error wraps ErrNoSuccessor if clients were never paused. A node that is returned with an
+// error may still be promoted, because the outcome of its grant is unknown.
 func (c *Cluster) HandOverForStorage(ctx context.Context) (to *Node, err error) {
 	f, view := c.failover, c.View()
 	s, rep := f.ownShard(), f.role.Replicator()
@@ -63,6 +64,9 @@ func (c *Cluster) HandOverForStorage(ctx context.Context) (to *Node, err error) 
 			var paused bool
 			if paused, err = f.handOver(ctx, n.ID, true); err == nil {
 				return n, nil
+			}
+			if paused && errors.Is(err, epoch.ErrUnknown) {
+				return n, fmt.Errorf("replica %s: %w", clientAddr(n), err)
 			}
 			disturbed = disturbed || paused
 		}

@@ -34,6 +34,8 @@ var (
 	errOtherHistory = errors.New("replication: the primary lacks records that this replica has; keeping the current data")
 	errCopyLags     = errors.New("replication: the copy did not catch up with this replica's log")
 	errPrimaryFull  = errors.New("the primary's disk is too full to retain its log until the copy is complete")
+	errMustStream   = errors.New("replication: a repair from a primary before release 0.5 would suspend the acknowledgements " +
+		"that replication-acks requires; upgrade the primary, or accept that with CAIRN.SCRUB REPAIR")
 )
 
 const (
@@ -51,6 +53,16 @@ const (
 //
 // The replica keeps streaming meanwhile, unless its primary runs a release before 0.5.
 func (m *Manager) Repair(ctx context.Context, report func(done, total int64)) error {
+	return m.repairStore(ctx, report, false)
+}
+
+// RepairWhileStreaming is like Repair, but fails rather than suspend a working link for the entire
+// fetch. It is for a replica whose acknowledgements the primary needs.
+func (m *Manager) RepairWhileStreaming(ctx context.Context, report func(done, total int64)) error {
+	return m.repairStore(ctx, report, true)
+}
+
+func (m *Manager) repairStore(ctx context.Context, report func(done, total int64), mustStream bool) error {
 	m.mu.Lock()
 	l := m.link
 	m.mu.Unlock()
@@ -70,7 +82,7 @@ func (m *Manager) Repair(ctx context.Context, report func(done, total int64)) er
 	running, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	r := &storeRepair{l: l, store: m.Store(), report: report, fail: cancel, grown: make(chan struct{}, 1)}
-	if err = r.run(running); errors.Is(err, errNoSpace) {
+	if err = r.run(running, mustStream); errors.Is(err, errNoSpace) {
 		m.discardStaged(ctx)
 	}
 	return err
@@ -88,7 +100,7 @@ type storeRepair struct {
 	grown    chan struct{} // signalled when the copy's log grows
 }
 
-func (r *storeRepair) run(ctx context.Context) error {
+func (r *storeRepair) run(ctx context.Context, mustStream bool) error {
 	defer func() {
 		if r.resume != nil {
 			r.resume()
@@ -97,6 +109,9 @@ func (r *storeRepair) run(ctx context.Context) error {
 	m, began := r.l.m, time.Now()
 	err := r.fetch(ctx)
 	if errors.Is(err, errHello) {
+		if mustStream && r.l.status().Up {
+			return errMustStream
+		}
 		m.notice("replication: the primary's release cannot send a copy alongside the stream; repairing with a full sync")
 		if err = r.suspendLink(ctx); err == nil {
 			err = r.fetch(ctx)

@@ -374,3 +374,13 @@ func TestRepairKeepsAcknowledgedWrites(t *testing.T) {
 		c.stop()
 	}
 }
+
+func TestRepairWhileStreamingRejectsOldPrimary(t *testing.T) {
+	t.Parallel()
+	a, b := newPair(t, 10, func(n *node) { n.wrap = func(c net.Conn) net.Conn { return oldPrimaryConn{c} } })
+	a.putAcked(1, 1)
+	if err := b.m.RepairWhileStreaming(t.Context(), nil); !errors.Is(err, errMustStream) {
+		t.Fatalf("got %v, want %v", err, errMustStream)
+	}
+	a.putAcked(1, 1)
+}

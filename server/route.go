@@ -113,8 +113,8 @@ func (x *executor) fence(c *conn, cmd *command.Command, view *cluster.View, n *f
 	if !member {
 		return "", proceed
 	}
-	// Checking the role under the slot locks is safe, because a primary that steps down takes all
-	// of them before its successor starts (Store.Freeze).
+	// Before its successor starts, a primary either waits for the slot locks that this command holds
+	// (Store.Freeze) or, if it cannot write, withholds the replies of leased commands (mayReply).
 	if !x.serving || !x.node.Cluster.Leads() {
 		return x.waitAtGate(c)
 	}

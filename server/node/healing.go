@@ -36,8 +36,8 @@ func (s healerShard) Members() (self *cluster.Node, others []*cluster.Node) {
 
 func (s healerShard) Owns(slot uint16) bool {
 	view := s.View()
-	owner := view.Owner(slot)
-	return owner != nil && (owner.Myself || owner.ID == view.Self().Primary)
+	owner, self := view.Owner(slot), view.Self()
+	return owner != nil && (owner.ShardID == self.ShardID || owner.ID == self.Primary)
 }
 
 func (s healerShard) Moving(slot uint16) bool {

@@ -72,6 +72,13 @@ func (h *Healer) Compared(equal, different []uint16) {
 		ds.remove(slotsOf(equal), func(string) bool { return true })
 		ds.add(Difference{ID: primaryID, Slots: slotsOf(different)})
 	})
+	h.locked(func() { // the new primary completes the pass that a failover has interrupted
+		if r := &h.record; h.pass == nil && r.Error == errDemoted.Error() {
+			if r.Uncompared = r.Uncompared.without(slotsOf(equal)).without(slotsOf(different)); r.Uncompared.empty() {
+				r.Error = ""
+			}
+		}
+	})
 }
 
 // A replica is a node that should have the same data as this one.
@@ -127,7 +134,7 @@ func (h *Healer) promptComparer() comparer {
 	return comparer{h: h, rate: h.o.Config.ScrubMaxBandwidth, retries: 4, retryDelay: 500 * time.Millisecond}
 }
 
-var errDemoted = errors.New("this node became a replica before it had compared all slots")
+var errDemoted = errors.New("this node became a replica before it had compared all slots; scrub the new primary to compare them")
 
 // compare returns the slots that could not be compared with every replica, and the reason.
 func (c *comparer) compare(ctx context.Context, slots Slots, progress func(bytes int64)) (uncompared Slots, err error) {
@@ -191,16 +198,27 @@ func (c *comparer) compareOnce(ctx context.Context, slots Slots, progress func(b
 type rechecker struct {
 	h       *Healer
 	checked map[string]replica
+	// pending holds the slots that have not been compared since the change. They are tried again at
+	// retryAt, after a delay that doubles.
+	pending Slots
+	retryAt time.Time
+	delay   time.Duration
 }
 
 func (r *rechecker) run(ctx context.Context, different Slots) {
 	h := r.h
-	owned, c := h.owned(different), h.promptComparer()
+	c := h.promptComparer()
 	c.expected = h.replicas()
 	// A standalone primary does not know whether a replica will return.
-	if r.checked != nil && maps.Equal(c.expected, r.checked) || h.o.Shard == nil && len(c.expected) == 0 {
+	if h.o.Shard == nil && len(c.expected) == 0 {
 		return
 	}
-	r.checked = c.expected
-	_, _ = c.compare(ctx, owned, func(int64) {}) // uncompared slots remain different
+	if r.checked == nil || !maps.Equal(c.expected, r.checked) {
+		r.checked, r.pending, r.delay = c.expected, different, recheckPeriod
+	} else if r.pending.empty() || time.Now().Before(r.retryAt) {
+		return
+	}
+	r.pending, _ = c.compare(ctx, h.owned(r.pending), func(int64) {}) // uncompared slots remain different
+	r.delay = min(2*r.delay, incompleteInterval)
+	r.retryAt = time.Now().Add(r.delay)
 }

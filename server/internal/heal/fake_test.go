@@ -2,6 +2,7 @@ package heal
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/cluster"
+	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication"
@@ -42,6 +44,7 @@ type fakeNode struct {
 	linked                 time.Time // zero if "b" is not connected
 	different              []uint16
 	handoverErr, repairErr error
+	compareErr             error
 	verified, attempts     int
 }
 
@@ -133,10 +136,19 @@ func (f *fakeNode) Scrub(ctx context.Context, name string, pace func(context.Con
 	return err
 }
 
+func (f *fakeNode) Following() (replica bool) {
+	f.with(func() { replica = f.replica })
+	return replica
+}
+
+func primaryNode() *cluster.Node {
+	return &cluster.Node{ID: "a", Slots: []slotmap.Range{{Last: fakeSlots - 1}}}
+}
+
 func (f *fakeNode) Members() (*cluster.Node, []*cluster.Node) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	a, b := &cluster.Node{ID: "a"}, &cluster.Node{ID: "b", IP: "b", Port: 1, Storage: f.peer}
+	a, b := primaryNode(), &cluster.Node{ID: "b", IP: "b", Port: 1, Storage: f.peer}
 	if f.replica {
 		a.Primary = b.ID
 	}
@@ -177,12 +189,20 @@ func (r fakeReplication) Repair(ctx context.Context, progress func(done, total i
 	return err
 }
 
+func (fakeReplication) RepairWhileStreaming(context.Context, func(done, total int64)) error {
+	return errors.New("old primary")
+}
+
 func (r fakeReplication) Compare(_ context.Context, o replication.CompareOptions) ([]replication.Comparison, error) {
 	if len(r.Status().Replicas) == 0 {
 		return nil, nil
 	}
 	c := replication.Comparison{NodeID: "b", Address: "b:1"}
 	r.f.with(func() {
+		if c.Err = r.f.compareErr; c.Err != nil {
+			c.Uncompared = o.Slots
+			return
+		}
 		c.Different = slices.DeleteFunc(o.Slots, func(slot uint16) bool { return !slices.Contains(r.f.different, slot) })
 	})
 	return []replication.Comparison{c}, nil

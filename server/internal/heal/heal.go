@@ -27,6 +27,7 @@ import (
 // methods must be safe after Close.
 type Store interface {
 	Health() engine.Health
+	Following() bool
 	DiskStall() time.Duration
 	ProbeDisk(ctx context.Context) error
 	ScrubFiles(after string) ([]engine.ScrubFile, error)
@@ -38,6 +39,7 @@ type Store interface {
 type Replication interface {
 	Status() replication.Status
 	Repair(ctx context.Context, progress func(done, total int64)) error
+	RepairWhileStreaming(ctx context.Context, progress func(done, total int64)) error
 	Compare(ctx context.Context, o replication.CompareOptions) ([]replication.Comparison, error)
 }
 

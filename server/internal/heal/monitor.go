@@ -47,7 +47,7 @@ func (h *Healer) RequestRepair() error {
 
 func (h *Healer) isReplica() bool {
 	if h.o.Shard == nil {
-		return !h.o.Replication.Status().Primary
+		return h.o.Store().Following() // Replication.Status would take the log's lock
 	}
 	self, _ := h.o.Shard.Members()
 	return self.Primary != ""
@@ -64,6 +64,8 @@ type monitor struct {
 	failed   *attempt
 	failures int
 	retryAt  time.Time
+	// undecided is a failed handover whose grant may still be committed.
+	undecided *Event
 }
 
 // An attempt is one run of an action. Its goroutine owns Event and err until done is closed.
@@ -100,6 +102,7 @@ func (m *monitor) step(ctx context.Context) {
 		}
 	}
 	s, replica := m.observe(), h.isReplica()
+	m.resolveHandover(s)
 	state, reason := s.decide()
 
 	h.mu.Lock()
@@ -110,7 +113,7 @@ func (m *monitor) step(ctx context.Context) {
 	e := Event{Action: Repair, Automatic: true, Cause: s.cause()}
 	switch {
 	case m.running != nil:
-		if h.requested == 0 && !s.autoRepair {
+		if h.requested == 0 && (!s.autoRepair || s.differs && m.running.Action == Repair) {
 			m.running.cancel()
 		}
 		return
@@ -140,10 +143,23 @@ func (m *monitor) step(ctx context.Context) {
 	}
 }
 
+// resolveHandover records the undecided handover as a success if its replica has become the primary.
+func (m *monitor) resolveHandover(s *situation) {
+	if m.undecided == nil || m.running != nil || s.primary() == nil {
+		return
+	}
+	e := *m.undecided
+	m.undecided = nil
+	if address(s.primary()) == e.Peer && recent(e.Time, handoverWindow) {
+		e.Time, e.Duration, e.Error = time.Now(), e.Duration+time.Since(e.Time), ""
+		m.h.recordEvent(e)
+	}
+}
+
 // observe returns the current situation, and publishes the node's health.
 func (m *monitor) observe() *situation {
 	h := m.h
-	s := &situation{condition: h.condition(), autoRepair: h.o.Config.AutoRepair()}
+	s := &situation{condition: h.condition(), autoRepair: h.o.Config.AutoRepair(), acks: h.o.Config.ReplicationAcks()}
 	if s.unwritable != nil {
 		if !recent(m.unwritableAt, writableAfter) {
 			m.unwritableSince = time.Now()
@@ -175,7 +191,7 @@ func (m *monitor) start(ctx context.Context, e Event) {
 		defer close(a.done)
 		defer cancel()
 		began := time.Now()
-		a.Peer, a.err = act(ctx, e.Cause)
+		a.Peer, a.err = act(ctx, e)
 		a.Time, a.Duration = time.Now(), time.Since(began)
 		if a.err == nil {
 			return
@@ -188,7 +204,7 @@ func (m *monitor) start(ctx context.Context, e Event) {
 
 // finish records the result of the running attempt.
 func (m *monitor) finish() {
-	h, a := m.h, m.running
+	a := m.running
 	m.running, m.failed = nil, nil
 	if a.postponed() {
 		m.failed, m.retryAt = a, time.Now().Add(monitorPeriod)
@@ -198,44 +214,60 @@ func (m *monitor) finish() {
 		m.failed, m.retryAt = a, time.Now().Add(retryDelay(&a.Event, m.failures))
 		m.failures++
 	}
+	if a.err == nil {
+		m.undecided = nil
+	} else if a.Action == Handover && a.Peer != "" {
+		m.undecided = &a.Event
+	}
+	m.h.recordEvent(a.Event)
+}
+
+// recordEvent updates the history, the counters and the rate limits.
+func (h *Healer) recordEvent(e Event) {
 	h.update(func(r *record) {
-		r.add(a.Event)
+		r.add(e)
 		switch {
-		case a.Action == Handover && a.err == nil:
+		case e.Action == Handover && e.Error == "":
 			h.counters.Handovers++
-			r.HandedOver = a.Time
-		case a.Action == Repair && a.err != nil:
+			r.HandedOver = e.Time
+		case e.Action == Repair && e.Error != "":
 			h.counters.FailedRepairs++
 			h.requested = max(0, h.requested-1)
-		case a.Action == Repair:
+		case e.Action == Repair:
 			h.counters.Repairs++
 			h.requested, r.Differences = 0, nil
-			if a.Automatic {
-				r.Repaired = [maxRepairs]time.Time(append(r.Repaired[1:], a.Time))
+			if e.Automatic {
+				r.Repaired = [maxRepairs]time.Time(append(r.Repaired[1:], e.Time))
 			}
 		}
 	})
 }
 
-func (h *Healer) handOver(ctx context.Context, cause string) (peer string, err error) {
+func (h *Healer) handOver(ctx context.Context, e Event) (peer string, err error) {
 	to, err := h.o.Shard.HandOverForStorage(ctx)
 	if to != nil {
 		peer = address(to)
 	}
 	if err == nil {
-		h.o.Logger.Warn("repair: handed over to a replica because of a disk fault", "to", peer, "cause", cause)
+		h.o.Logger.Warn("repair: handed over to a replica because of a disk fault", "to", peer, "cause", e.Cause)
 	}
 	return peer, err
 }
 
-func (h *Healer) repair(ctx context.Context, cause string) (peer string, err error) {
+func (h *Healer) repair(ctx context.Context, e Event) (peer string, err error) {
 	link := h.o.Replication.Status().Link
 	if link == nil {
 		return "", errNoLink
 	}
 	peer = net.JoinHostPort(link.Host, strconv.Itoa(link.Port))
-	started := sync.OnceFunc(func() { notice.Log(h.o.Logger, "repair: fetching a new copy", "primary", peer, "cause", cause) })
-	err = h.o.Replication.Repair(ctx, func(done, total int64) {
+	started := sync.OnceFunc(func() { notice.Log(h.o.Logger, "repair: fetching a new copy", "primary", peer, "cause", e.Cause) })
+	repair := h.o.Replication.Repair
+	if e.Automatic {
+		if _, others := h.o.Shard.Members(); !canAcknowledge(others, h.o.Config.ReplicationAcks()) {
+			repair = h.o.Replication.RepairWhileStreaming
+		}
+	}
+	err = repair(ctx, func(done, total int64) {
 		started()
 		h.locked(func() { h.recovery = Recovery{State: StateFetching, Progress: Progress{done, total}} })
 	})

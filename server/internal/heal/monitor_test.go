@@ -38,6 +38,12 @@ func TestPolicy(t *testing.T) {
 		{"no replica", StateManual, []change{corrupt, func(s *situation) { s.others = nil }}},
 		{"primary of a corrupt replica", StateManual, []change{corrupt, peerCorrupt}},
 		{"one intact replica", StateHandingOver, []change{corrupt, peerCorrupt, third}},
+		{"no slots", StateManual, []change{badLog, func(s *situation) { s.self.Slots = nil }}},
+		{"stepping down", StateWaiting, []change{corrupt, func(s *situation) { s.self.Slots, s.others[0].Slots = nil, s.self.Slots }}},
+		{"intact keys that differ", StateManual, []change{badLog, func(s *situation) { s.differs = true }}},
+		{"corrupt and full", StateHandingOver, []change{corrupt, full}},
+		{"too few acks", StateManual, []change{corrupt, full, func(s *situation) { s.acks = 1 }}},
+		{"enough acks", StateHandingOver, []change{corrupt, full, third, func(s *situation) { s.acks = 1 }}},
 		{"wrong clock", StateHandingOver, []change{corrupt, func(s *situation) { s.handedOver = time.Now().AddDate(1, 0, 0) }}},
 		{"corrupt replica", StateFetching, []change{corrupt, replica}},
 		{"full replica", StateManual, []change{corrupt, full, replica}},
@@ -46,7 +52,7 @@ func TestPolicy(t *testing.T) {
 		{"primary is down", StateWaiting, []change{corrupt, replica, func(s *situation) { s.others[0].Fail = true }}},
 		{"replica differs", StateManual, []change{corrupt, replica, func(s *situation) { s.differs = true }}},
 	} {
-		s := &situation{autoRepair: true, self: &cluster.Node{ID: "a"}, others: []*cluster.Node{{ID: "b"}}}
+		s := &situation{autoRepair: true, self: primaryNode(), others: []*cluster.Node{{ID: "b"}}}
 		for _, change := range tc.changes {
 			change(s)
 		}
@@ -144,5 +150,40 @@ func TestCheckStorage(t *testing.T) {
 		expect(t, "probe times out", check(expired), cluster.StorageUnwritable)
 		f.with(func() { f.stall = slowDisk })
 		expect(t, "slow", check(t.Context()), cluster.StorageUnwritable)
+	})
+}
+
+func TestLateGrantCountsAsHandover(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := startFake(t)
+		f.with(func() { f.handoverErr = errors.New("unknown outcome") })
+		f.corrupt()
+		expect(t, "before the grant", f.after(time.Second).Handovers, 0)
+		f.with(func() { f.replica, f.handoverErr = true, nil })
+		expect(t, "after the grant", f.after(time.Minute).Handovers, 1)
+		f.with(func() { f.replica = false })
+		f.corrupt()
+		expect(t, "within the window", f.after(time.Minute).Handovers, 1)
+	})
+}
+
+func TestDifferenceCancelsAutomaticRepair(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := startFake(t)
+		f.corrupt()
+		expect(t, "before", f.after(time.Second).Recovery.State, StateFetching)
+		f.Compared(nil, []uint16{5})
+		expect(t, "after", f.after(time.Minute).Recovery.State, StateManual)
+	})
+}
+
+func TestOnlyRequestedRepairSuspendsNeededAcks(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := startFake(t)
+		f.configure("replication-acks", "1")
+		f.corrupt()
+		expect(t, "reason", f.after(time.Minute).Recovery.Reason, "old primary")
+		expect(t, "request", f.RequestRepair(), nil)
+		expect(t, "repairs", f.after(time.Minute).Repairs, 1)
 	})
 }

@@ -23,6 +23,7 @@ type situation struct {
 	condition
 	unwritableSince time.Time
 	autoRepair      bool
+	acks            int // replication-acks
 	// self is nil on a standalone node. others are the other members of its shard.
 	self   *cluster.Node
 	others []*cluster.Node
@@ -54,11 +55,20 @@ func (s *situation) decide() (State, string) {
 
 func (s *situation) decideAsPrimary() (State, string) {
 	switch {
+	case slices.ContainsFunc(s.others, func(n *cluster.Node) bool { return n.Primary == "" && len(n.Slots) > 0 }):
+		return StateWaiting, "this node is about to become a replica"
+	case len(s.self.Slots) == 0:
+		return StateManual, "a primary without slots does not hand over; replace the node, or make it a replica"
 	case len(s.others) == 0:
 		return StateManual, "the shard has no replica"
 	case !slices.ContainsFunc(s.others, hasIntactKeys):
 		return StateManual, "all replicas are corrupt"
-	case len(s.files) == 0 && recent(s.unwritableSince, unwritableGrace):
+	case s.differs && s.storage() == cluster.StorageDegraded: // clients would see other data, and gain nothing
+		return StateManual, "this node's data differs from another member's"
+	case s.unwritable != nil && !s.damaged.empty() && !canAcknowledge(s.others, s.acks):
+		// The cluster checks this only for StorageUnwritable, which corruption hides.
+		return StateManual, "the disk is full or failing, so a new primary would have fewer replicas than replication-acks requires"
+	case s.onlyIndexes() && recent(s.unwritableSince, unwritableGrace):
 		return StateWaiting, "the disk has been unwritable for less than 10 seconds"
 	case recent(s.handedOver, handoverWindow):
 		return StateWaiting, "this node has already handed over in the last 10 minutes"
@@ -67,7 +77,7 @@ func (s *situation) decideAsPrimary() (State, string) {
 }
 
 func (s *situation) decideAsReplica() (State, string) {
-	i := slices.IndexFunc(s.others, func(n *cluster.Node) bool { return n.ID == s.self.Primary })
+	primary := s.primary()
 	switch {
 	case s.unwritable != nil:
 		return StateManual, "the disk is full or failing"
@@ -75,14 +85,33 @@ func (s *situation) decideAsReplica() (State, string) {
 		return StateManual, "this node's data differs from another member's"
 	case recent(s.repaired, repairWindow):
 		return StateManual, "this node has been repaired twice in 24 hours; replace its disk"
-	case i < 0 || s.others[i].Fail || s.others[i].Suspected:
+	case primary == nil || primary.Fail || primary.Suspected:
 		return StateWaiting, "the primary is unreachable"
 	case !slices.ContainsFunc(s.others, hasIntactKeys):
 		return StateManual, "all members of the shard are corrupt"
-	case !hasIntactKeys(s.others[i]):
+	case !hasIntactKeys(primary):
 		return StateWaiting, "the primary is corrupt too, and must hand over first"
 	}
 	return StateFetching, ""
+}
+
+// primary returns the primary of this cluster node, or nil.
+func (s *situation) primary() *cluster.Node {
+	if i := slices.IndexFunc(s.others, func(n *cluster.Node) bool { return n.ID == s.self.Primary }); i >= 0 {
+		return s.others[i]
+	}
+	return nil
+}
+
+// canAcknowledge reports whether the members, one of which is the primary, satisfy replication-acks.
+func canAcknowledge(members []*cluster.Node, acks int) bool {
+	usable := 0
+	for _, n := range members {
+		if !n.Fail && !n.Suspected && n.Storage.Usable() {
+			usable++
+		}
+	}
+	return acks == 0 || usable > acks
 }
 
 func hasIntactKeys(n *cluster.Node) bool { return n.Storage != cluster.StorageCorrupt }

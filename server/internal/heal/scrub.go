@@ -219,7 +219,9 @@ func (p *pass) compareReplicas(ctx context.Context) {
 		}
 		p.note(func(r *record) {
 			r.Position.Slot, r.Uncompared = step[len(step)-1]+1, r.Uncompared.with(uncompared)
-			if err != nil {
+			if errors.Is(err, errDemoted) && !r.Position.Skipped { // earlier errors were likely its symptoms
+				r.Error = err.Error()
+			} else if err != nil {
 				r.Error = cmp.Or(r.Error, err.Error())
 			}
 		})

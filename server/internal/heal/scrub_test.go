@@ -139,3 +139,29 @@ func TestInvalidRecordIsReplaced(t *testing.T) {
 		})
 	}
 }
+
+func TestFailedRecheckIsRepeated(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := startFake(t)
+		f.with(func() { f.different = []uint16{5} })
+		f.StartScrub(0)
+		f.after(time.Minute)
+		f.with(func() { f.linked, f.different, f.compareErr = time.Now(), nil, engine.ErrSlotBusy })
+		expect(t, "while the slot is busy", f.after(time.Minute).Different.String(), "5")
+		f.with(func() { f.compareErr = nil })
+		expect(t, "afterwards", f.after(2*time.Minute).Different.String(), "")
+	})
+}
+
+func TestNewPrimaryCompletesComparison(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := startFake(t)
+		f.StartScrub(DefaultBandwidth)
+		f.after(time.Second)
+		f.corrupt()
+		expect(t, "error after the handover", f.after(time.Minute).Error, errDemoted.Error())
+		f.Compared(slotRange(0, fakeSlots-1).list(), nil)
+		expect(t, "error", f.Status().Error, "")
+		expect(t, "uncompared", f.Status().Uncompared, 0)
+	})
+}
