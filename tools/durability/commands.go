@@ -124,7 +124,7 @@ func (r *round) rebalance() (*Command, []int) { return &Command{Name: "rebalance
 // manual forbids a recovery while the missing voters run out of reach, so the other faults end
 // first, and the voters return before the next fault.
 func (r *round) loseQuorum(ctx context.Context) error {
-	if r.destroyed != none || r.command != nil {
+	if r.destroyed != none || len(r.flips) > 0 || r.command != nil {
 		return errSkipped
 	}
 	if err := r.endFaults(); err != nil {

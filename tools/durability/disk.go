@@ -1,19 +1,20 @@
 package durability
 
 import (
+	"context"
 	"errors"
-	"path"
+	iofs "io/fs"
 	"slices"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
+	"time"
 
 	"github.com/cairndb/cairn/engine/fsutil"
+	"github.com/cairndb/cairn/engine/wake"
 )
 
 // claimDisk makes a machine's disk the one that the round destroys, if the cluster can do without
 // it.
 func (r *round) claimDisk(m int) bool {
-	if r.destroyed != none || r.recovered || slices.Contains(r.reserved, m) || r.resharding && !r.isReplicated(m) {
+	if r.destroyed != none || len(r.flips) > 0 || r.recovered || slices.Contains(r.reserved, m) || r.resharding && !r.isReplicated(m) {
 		return false
 	}
 	id, err := r.Cluster.Query(r.addr(m), "CLUSTER", "MYID")
@@ -68,46 +69,115 @@ func (r *round) flush(m int) {
 	}
 }
 
-// flip restarts a node with one flipped bit in each SSTable, or in each blob file. A single bit
-// would often hit obsolete data.
+// flip corrupts a node's store, either while it runs or during a restart.
 func (r *round) flip(m int) error {
 	if !r.claimDisk(m) {
 		return errSkipped
 	}
 	r.flush(m)
 	r.corrupt = true
-	r.halt(m)
-	fs, dir := r.Testbed.DataDir(m)
-	dir = fs.PathJoin(dir, "store")
-	names, err := fs.List(dir)
-	slices.Sort(names)
-	kind, position := pick(r.rng, []string{".sst", ".blob"}), r.rng.Float64()
-	for _, name := range names {
-		if path.Ext(name) == kind {
-			r.Logf("flipping a bit at %.0f%% of %s on node%d", 100*position, name, m)
-			err = errors.Join(err, flipBit(fs, fs.PathJoin(dir, name), position))
-		}
+	if r.scripted || r.rng.IntN(2) == 0 {
+		r.halt(m)
 	}
+	_, err := r.flipFiles(m)
 	return errors.Join(err, r.start(m))
 }
 
-// flipBit flips the bit at a fraction of a file's length.
-func flipBit(fs vfs.FS, name string, position float64) error {
-	f, err := fs.OpenReadWrite(name, vfs.WriteCategoryUnspecified)
-	if err != nil {
+// flipFiles flips one bit in each of a node's SSTables, or in each blob file. A single bit would
+// often hit obsolete data.
+func (r *round) flipFiles(m int) (flips []Flip, err error) {
+	fs, dir := r.Testbed.DataDir(m)
+	files, err := listFiles(fs, dir, pick(r.rng, []Part{Data, Blob}))
+	if err != nil && !errors.Is(err, iofs.ErrNotExist) { // a full sync may be replacing the store
+		return nil, err
+	}
+	position := r.rng.Float64()
+	for _, file := range files {
+		f, err := flipIn(fs, dir, file, func(content []byte) (uint64, error) { return uint64(position * float64(8*len(content))), nil })
+		if errors.Is(err, iofs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		r.Logf("flipped %v on node%d", f, m)
+		flips = append(flips, f)
+	}
+	return flips, nil
+}
+
+// flipAll corrupts every member of a shard until the faults end. The bits are then restored, so a
+// key is lost only if a node has discarded a damaged copy without an intact replacement.
+func (r *round) flipAll(context.Context) (err error) {
+	if r.destroyed != none || len(r.flips) > 0 {
+		return errSkipped
+	}
+	s := r.anyShard()
+	for _, m := range r.running(s) {
+		r.flush(m)
+	}
+	for _, m := range s {
+		if r.flips[m], err = r.flipFiles(m); err != nil {
+			return err
+		}
+	}
+	r.requestScrub(pick(r.rng, s))
+	return nil
+}
+
+// undoFlips ends flipAll. The nodes restart, because they may have cached the damage.
+func (r *round) undoFlips() (err error) {
+	for m, flips := range r.flips {
+		r.halt(m)
+		r.Logf("restoring the flipped bits on node%d", m)
+		for _, f := range flips {
+			err = errors.Join(err, f.undo(r.Testbed.DataDir(m)))
+		}
+	}
+	clear(r.flips)
+	return err
+}
+
+func (r *round) requestScrub(m int) {
+	r.Logf("CAIRN.SCRUB START on node%d: %v", m, startScrub(r.Cluster, r.addr(m)))
+}
+
+// breakRepair ends a member of a shard during a repair. The repair is automatic if the round may
+// corrupt a disk, and requested otherwise.
+func (r *round) breakRepair(ctx context.Context) error {
+	s := r.anyShard()
+	// The stores are small, so only a throttled repair lasts long enough.
+	r.limitSyncs(s, "32kb")
+	r.throttled = append(r.throttled, s...)
+	switch err := r.onOneOf(s, (*round).flip); {
+	case err == nil:
+		r.requestScrub(r.destroyed)
+	case errors.Is(err, errSkipped):
+		for _, m := range s {
+			_, err := r.Cluster.Query(r.addr(m), "CAIRN.SCRUB", "REPAIR") // the primary rejects it
+			r.Logf("CAIRN.SCRUB REPAIR on node%d: %v", m, err)
+		}
+	default:
 		return err
 	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil || info.Size() == 0 {
-		return err
+	isFetching := func(m int) bool {
+		status, _ := ReadScrubStatus(r.Cluster, r.addr(m)) // empty if the node is down
+		return status.RepairState() == "fetching"
 	}
-	bit := int64(position * float64(8*info.Size()))
-	var b [1]byte
-	if _, err := f.ReadAt(b[:], bit/8); err != nil {
-		return err
+	for began := time.Now(); time.Since(began) < failoverTime && wake.Sleep(ctx, r.delay()/5) == nil; {
+		if slices.ContainsFunc(s, isFetching) {
+			r.outcomes["interrupted"]++
+			break
+		}
 	}
-	b[0] ^= 1 << (bit % 8)
-	_, err = f.WriteAt(b[:], bit/8)
-	return errors.Join(err, f.Sync())
+	return r.onOneOf(s, pick(r.rng, []func(*round, int) error{(*round).kill, (*round).powerOff}))
+}
+
+// limitSyncs sets the bandwidth of full syncs on those machines that accept the change.
+func (r *round) limitSyncs(machines []int, bandwidth string) {
+	for _, m := range r.running(machines) {
+		if _, err := r.Cluster.Query(r.addr(m), "CONFIG", "SET", "replication-sync-bandwidth", bandwidth); err != nil {
+			r.Logf("CONFIG SET on node%d: %v", m, err)
+		}
+	}
 }

@@ -7,12 +7,14 @@
 // least two members, and injects overlapping faults while clients write. It then ends the faults,
 // repairs the cluster as the manual tells an operator to, and reads every key from every member of
 // its shard. A round destroys at most one disk, so the faults alone never destroy every copy.
+// A corrupt node must repair itself, and scrubs must never report a difference between members.
 //
 // The machines are behind the Testbed interface, which both the simulation
 // (cmd/cairn/internal/sim) and real processes (tools/torture) implement.
 package durability
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +55,7 @@ type Testbed interface {
 	Kill(machine int)
 	// PowerOff is like Kill, but also discards unsynced writes if the testbed can.
 	PowerOff(machine int)
-	// DataDir returns the data directory of a stopped node.
+	// DataDir returns the data directory of a node. The result is valid until the node stops.
 	DataDir(machine int) (fs vfs.FS, dir string)
 
 	// Lag makes a running node respond late by about the given time.
@@ -88,11 +90,14 @@ type Run struct {
 	enabled  []fault
 	shards   []shard // as of the end of the last round
 	injected map[string]int
+	scrubber *Scrubber
+	outcomes map[string]int // of repairs
 }
 
 // Start writes the initial keys to a healthy cluster.
 func Start(ctx context.Context, o Options) (r *Run, err error) {
 	r = &Run{Options: o, rng: rand.New(rand.NewPCG(o.Seed, 0)), enabled: faults, injected: make(map[string]int)}
+	r.scrubber, r.outcomes = &Scrubber{Cluster: o.Cluster, Interval: failoverTime}, make(map[string]int)
 	if len(o.Faults) > 0 {
 		if r.enabled, err = faultsNamed(o.Faults); err != nil {
 			return nil, err
@@ -107,11 +112,15 @@ func Start(ctx context.Context, o Options) (r *Run, err error) {
 
 // String summarizes the rounds so far.
 func (r *Run) String() string {
-	var counts []string
-	for _, name := range slices.Sorted(maps.Keys(r.injected)) {
-		counts = append(counts, fmt.Sprint(name, " ", r.injected[name]))
+	return fmt.Sprintf("%v; %v; faults: %s; repairs: %s", r.ledger, r.scrubber, tally(r.injected), tally(r.outcomes))
+}
+
+func tally(counts map[string]int) string {
+	var texts []string
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		texts = append(texts, fmt.Sprint(name, " ", counts[name]))
 	}
-	return fmt.Sprintf("%v; faults: %s", r.ledger, strings.Join(counts, ", "))
+	return cmp.Or(strings.Join(texts, ", "), "none")
 }
 
 // RandomRound runs a round of three to six random faults.
@@ -156,6 +165,10 @@ type round struct {
 	destroyed   int
 	destroyedID string // its node ID at that time
 	corrupt     bool
+	// flips holds the damage of flipAll, by machine.
+	flips map[int][]Flip
+	// throttled lists the machines whose full syncs are slow.
+	throttled []int
 	// command is the round's operator command, if any. It may discard the copies on the reserved
 	// machines, or depend on them, so their disks are not destroyed.
 	command  *Command
@@ -171,16 +184,20 @@ type round struct {
 func (r *Run) newRound(scripted bool) *round {
 	return &round{
 		Run: r, scripted: scripted, focus: pick(r.rng, r.shards), inUse: members(r.shards),
-		stopped: make(map[int]bool), full: make(map[int]bool), destroyed: none,
+		stopped: make(map[int]bool), full: make(map[int]bool), flips: make(map[int][]Flip), destroyed: none,
 	}
 }
 
 func (r *round) run(ctx context.Context, planned []fault) error {
 	r.Logf("new round; the shards are %v, primaries first", r.shards)
 	stop := r.ledger.StartClients(ctx)
+	stopScrubs := r.scrubber.Start(ctx, r.rng.Uint64())
 	err := r.inject(ctx, planned)
 	if err == nil {
 		err = r.repair(ctx)
+	}
+	if stopScrubs(); err == nil {
+		err = r.scrubber.Finish(ctx, r.addrs(members(r.shards)...))
 	}
 	if err = errors.Join(stop(), err); err != nil {
 		return err

@@ -36,6 +36,8 @@ var faults = []fault{
 	{"start", 2, (*round).startOne},
 	{"full-disk", 2, onMember((*round).fillDisk)},
 	{"flip", 3, onMember((*round).flip)},
+	{"flip-all", 2, (*round).flipAll},
+	{"break-repair", 3, (*round).breakRepair},
 	{"wipe", 1, onMember((*round).wipe)},
 	{"wipe-data", 1, onMember((*round).wipeData)},
 	{"move", 4, (*round).move},
@@ -104,7 +106,9 @@ func (r *round) onOneOf(machines []int, inject func(*round, int) error) error {
 }
 
 // diskIsFaulty reports whether a node has a reason to fail.
-func (r *round) diskIsFaulty(m int) bool { return r.full[m] || r.corrupt && m == r.destroyed }
+func (r *round) diskIsFaulty(m int) bool { return r.full[m] || r.isCorrupt(m) }
+
+func (r *round) isCorrupt(m int) bool { return r.corrupt && m == r.destroyed || len(r.flips[m]) > 0 }
 
 func (r *round) stop(m int) error {
 	r.stopped[m] = true
@@ -303,17 +307,18 @@ func (r *round) interruptible(ctx context.Context, name string, run func(context
 	})
 }
 
-// endFaults heals the network and the full disks, and starts the stopped nodes in random order.
+// endFaults heals the network and the disks, and starts the stopped nodes in random order.
 func (r *round) endFaults() error {
 	for _, m := range without(r.inUse, r.running(r.inUse)...) {
-		if !r.stopped[m] && (!r.corrupt || m != r.destroyed) {
+		if !r.stopped[m] && !r.isCorrupt(m) {
 			return fmt.Errorf("node%d exited unexpectedly", m)
 		}
 	}
-	if err := r.Testbed.Heal(); err != nil {
+	if err := errors.Join(r.Testbed.Heal(), r.undoFlips()); err != nil {
 		return err
 	}
 	clear(r.full)
 	r.rng.Shuffle(len(r.inUse), func(i, j int) { r.inUse[i], r.inUse[j] = r.inUse[j], r.inUse[i] })
+	defer r.limitSyncs(r.throttled, "0")
 	return r.start(r.inUse...)
 }

@@ -29,7 +29,7 @@ const (
 // repeats them until all succeed.
 func (r *round) repair(ctx context.Context) error {
 	if r.corrupt {
-		if err := r.retireCorrupt(ctx); err != nil {
+		if err := r.awaitSelfRepair(ctx); err != nil {
 			return err
 		}
 	}
@@ -70,12 +70,37 @@ func (r *round) lostQuorum(err error) bool {
 	return removes && r.destroyed != none && err != nil && strings.Contains(err.Error(), "only 1 of 2 voters")
 }
 
-// retireCorrupt erases the corrupt node, after a planned failover if it is a primary with connected
-// replicas. The corruption first gets time to spread.
-func (r *round) retireCorrupt(ctx context.Context) error {
-	if err := wake.Sleep(ctx, failoverTime); err != nil {
-		return err
+// awaitSelfRepair waits until the corrupt node has repaired itself. The operator steps in only if
+// the node cannot start, or reports that it needs one.
+func (r *round) awaitSelfRepair(ctx context.Context) error {
+	m := r.destroyed
+	if !r.Testbed.Running(m) {
+		r.halt(m)
+		if err := r.start(m); err != nil {
+			return err
+		}
 	}
+	if r.stopped[m] {
+		r.outcomes["cannot start"]++
+		return errors.Join(wake.Sleep(ctx, failoverTime), r.retireCorrupt(ctx))
+	}
+	switch err := AwaitRepair(ctx, r.Cluster, r.addr(m)); {
+	case errors.Is(err, ErrNeedsOperator):
+		r.Logf("node%d: %v", m, err)
+		r.outcomes["left to the operator"]++
+		return r.retireCorrupt(ctx)
+	case err != nil:
+		r.logTables()
+		return fmt.Errorf("violation: %w", err)
+	}
+	r.outcomes["automatic"]++
+	r.corrupt, r.destroyed = false, none
+	return nil
+}
+
+// retireCorrupt erases the corrupt node, after a planned failover if it is a primary with connected
+// replicas.
+func (r *round) retireCorrupt(ctx context.Context) error {
 	if replicas, err := connectedMembers(r.ledger.senderTo(r.addr(r.destroyed))); err == nil {
 		// If this fails, replaceDestroyed forces a failover.
 		r.Logf("the planned failover ended: %v", r.operate(ctx, r.destroyed, Command{Name: "failover", Nodes: replicas[:1]}))

@@ -18,6 +18,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/wake"
+	"github.com/cairndb/cairn/tools/durability"
 	"github.com/cairndb/cairn/tools/lincheck"
 	"github.com/cairndb/cairn/tools/poll"
 )
@@ -47,6 +48,8 @@ type campaign struct {
 	search       *searchRun
 	mover        *lincheck.Mover
 	purges       purges
+	scrubber     *durability.Scrubber
+	storage      storageStats
 	checked      int
 	compared     int // keys compared with their replicas
 	inconclusive int // objects whose linearizability check timed out or does not apply
@@ -112,6 +115,8 @@ func (c *campaign) run(ctx context.Context) (err error) {
 	}
 	stop := c.load(ctx)
 	defer stop()
+	c.scrubber = &durability.Scrubber{Cluster: c.cluster.Cluster, Interval: scrubInterval}
+	defer c.scrubber.Start(ctx, c.seed)()
 	return c.rounds(ctx)
 }
 
@@ -169,6 +174,9 @@ func (c *campaign) rounds(ctx context.Context) error {
 			plan = namedRound(c.firstRounds[round-1], usable)
 		}
 		if err := c.round(ctx, n, plan); err != nil {
+			return err
+		}
+		if err := c.damageStorage(ctx, n, round); err != nil {
 			return err
 		}
 		if err := c.cold.violation(); err != nil {
@@ -401,6 +409,9 @@ func (c *campaign) finalCheck(ctx context.Context) error {
 	if err := c.compareReplicas(ctx); err != nil {
 		return err
 	}
+	if err := c.scrubber.Finish(ctx, c.cluster.addrs()); err != nil && ctx.Err() == nil {
+		return violation{err.Error()}
+	}
 	survivors, err := c.compareSurvivors(ctx)
 	if err != nil && ctx.Err() == nil {
 		return err
@@ -418,6 +429,7 @@ func (c *campaign) progress() {
 	c.logf("%d operations, %d with unknown outcome, %d rejected; %d histories checked, %d inconclusive; no violations", operations, unknown, rejected, c.checked, c.inconclusive)
 	c.logf("%d deletes by pattern checked, %d of them run again after a failure; %d keys evicted", c.purges.verified, c.purges.repeated, c.churn.evicted())
 	c.logf("%v", c.search)
+	c.logf("%v; %v", c.scrubber, c.storage)
 	if c.cold != nil {
 		// The error is ignored, because the minimum share applies only to the complete run.
 		text, _ := c.coldShare()
@@ -441,6 +453,9 @@ func (c *campaign) report(err error) {
 		for _, text := range slices.Sorted(maps.Keys(counts)) {
 			fmt.Fprintf(c.out, "%7d  %s\n", counts[text], text)
 		}
+	}
+	if c.scrubber != nil {
+		fmt.Fprintf(c.out, "\n%v\n%v\n", c.scrubber, c.storage)
 	}
 	if err != nil {
 		fmt.Fprintf(c.out, "\n%v\nLogs and histories are kept in %s; seed %d\n", err, c.fleet.dir, c.seed)

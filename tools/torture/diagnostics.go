@@ -15,7 +15,7 @@ func (f *fleet) saveDiagnostics() {
 	var b strings.Builder
 	for i, n := range f.nodes {
 		fmt.Fprintf(&b, "==== node%d %s, process %d\n", i, n.Addr(), n.PID())
-		for _, command := range [][]string{{"CLUSTER", "INFO"}, {"CLUSTER", "NODES"}, {"INFO", "replication"}} {
+		for _, command := range [][]string{{"CLUSTER", "INFO"}, {"CLUSTER", "NODES"}, {"INFO", "replication"}, {"INFO", "engine"}} {
 			v, err := f.QueryWithin(n.Addr(), time.Second, command...)
 			fmt.Fprintf(&b, "== %s: %v\n%s\n", strings.Join(command, " "), err, strings.ReplaceAll(v.Text, "\r", ""))
 		}

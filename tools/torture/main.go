@@ -18,6 +18,9 @@
 // Random search indexes must agree with their keys after every round and in the restored backup.
 // During faults, a query on documents that never change may fail, but must not be wrong.
 //
+// Scrubs run throughout, and must report no difference between a primary and its replicas, except
+// for those that are planted between rounds. A node with a flipped bit must repair itself.
+//
 // In durability mode, nodes have default settings, and the faults and the check are those of
 // package durability, which also destroys disks and runs operator commands.
 //

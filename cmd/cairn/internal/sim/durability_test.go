@@ -55,7 +55,9 @@ func TestRandomDurability(t *testing.T) {
 func TestDurabilityScenarios(t *testing.T) {
 	skipVariant(t)
 	t.Parallel()
-	for _, script := range []string{"stop-replica,move,swap", "stop-replica,reshard,swap", "outrun-replica,flip", "stop-replica,wipe"} {
+	for _, script := range []string{
+		"stop-replica,move,swap", "stop-replica,reshard,swap", "outrun-replica,flip", "stop-replica,wipe", "flip-all,break-repair",
+	} {
 		t.Run(script, func(t *testing.T) {
 			Run(t, func(t *testing.T, s *Sim) {
 				if err := startDurability(t, s, 3).ScriptedRound(t.Context(), strings.Split(script, ",")...); err != nil {

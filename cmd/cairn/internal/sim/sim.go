@@ -53,6 +53,9 @@ type Sim struct {
 	nodes   []*Node
 	log     journal
 	closing sync.WaitGroup // killed daemons
+
+	ticks     *atomic.Int64
+	stopTicks context.CancelFunc
 }
 
 // Run runs a test in a new simulation, in parallel with other tests. It kills the remaining nodes
@@ -64,12 +67,26 @@ func Run(t *testing.T, test func(t *testing.T, s *Sim)) {
 	var ticks atomic.Int64
 	defer watch(t.Name(), &ticks)()
 	bubble.Test(t, func(t *testing.T) {
-		s := &Sim{Net: simnet.New(latency), t: t, log: journal{start: time.Now()}}
+		s := &Sim{Net: simnet.New(latency), t: t, ticks: &ticks, log: journal{start: time.Now()}}
 		s.clients = s.Net.Attach(netip.MustParseAddr("192.0.2.254"))
-		go tick(t.Context(), t.Name(), &ticks)
+		s.startTicks()
 		t.Cleanup(s.close)
 		test(t, s)
 	})
+}
+
+func (s *Sim) startTicks() {
+	ctx, cancel := context.WithCancel(s.t.Context())
+	s.stopTicks = cancel
+	go tick(ctx, s.t.Name(), s.ticks)
+}
+
+// Skip lets a long time pass, which does not count toward the test's time limit. It is cheap only
+// if no node or client is running.
+func (s *Sim) Skip(d time.Duration) {
+	s.stopTicks()
+	time.Sleep(d)
+	s.startTicks()
 }
 
 // tick counts virtual seconds until ctx is done.
