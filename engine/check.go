@@ -1,12 +1,14 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/cairndb/cairn/engine/internal/integrity"
+	"github.com/cairndb/cairn/engine/internal/lsm"
 )
 
 // Report is the result of Check.
@@ -58,36 +60,37 @@ func Check(ctx context.Context, dir string, o Options) (*Report, error) {
 //   - the size of each collection's sub-keys matches its record; and
 //   - Options.Verify reports no error.
 func (s *Store) Check(ctx context.Context) (*Report, error) {
-	view, err := s.snapshotForCheck()
+	view, snap, err := s.snapshotForCheck()
 	if err != nil {
 		return nil, err
 	}
 	defer s.closeMu.RUnlock()
-	defer view.Snapshot.Close()
+	defer snap.Close()
 	r, err := integrity.Check(ctx, view)
-	return (*Report)(r), err
+	return (*Report)(r), cmp.Or(snap.Err(), err)
 }
 
 // snapshotForCheck takes a snapshot of Pebble and of the in-memory counters. On success, s.closeMu
 // is held.
-func (s *Store) snapshotForCheck() (*integrity.Store, error) {
+func (s *Store) snapshotForCheck() (*integrity.Store, *lsm.Snapshot, error) {
 	view := &integrity.Store{DB: s.db, Log: s.log, Records: s.records, ReadOnly: s.o.ReadOnly, Progress: s.o.progress}
 	if verify := s.o.Verify; verify != nil {
 		view.Verify = func(r integrity.Record) (integrity.Verifier, error) { return verify(Record(r)) }
 	}
 	if err := s.drainer.drain(); err != nil { // do most of the draining before locking
-		return nil, err
+		return nil, nil, err
 	}
 	s.world.Lock()
 	defer s.world.Unlock()
 	if s.closed.Load() {
-		return nil, ErrClosed
+		return nil, nil, ErrClosed
 	}
 	if err := s.drainer.drain(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	s.closeMu.RLock()
-	view.Snapshot, view.Databases, view.Importing = s.db.NewSnapshot(), s.dbs.Load(), s.Importing()
+	snap := s.db.NewSnapshot()
+	view.Snapshot, view.Databases, view.Importing = snap.Snapshot, s.dbs.Load(), s.Importing()
 	view.LogEnd, view.LogStart = s.log.End(), s.log.Start()
 	for slot := range view.Counters {
 		s.counters.StoredLocked(&view.Counters[slot], uint16(slot), s.slots[slot].nextID, nil, false)
@@ -95,7 +98,7 @@ func (s *Store) snapshotForCheck() (*integrity.Store, error) {
 	commits := s.commits.Load()
 	view.Unchanged = func() bool { return s.commits.Load() == commits }
 	view.ExpiresLate = func(slot uint16, at int64) (int64, bool) { return s.expiresLate(slot, at, commits) }
-	return view, nil
+	return view, snap, nil
 }
 
 // expiresLate reports whether the slot's cached earliest expiry time is wrong, that is, missing or
@@ -134,7 +137,8 @@ func (s *Store) Digest(ctx context.Context) (sum string, at Offset, err error) {
 	s.world.Unlock()
 	defer s.closeMu.RUnlock()
 	defer snap.Close()
-	if sum, err = integrity.Digest(ctx, snap); err != nil {
+	sum, err = integrity.Digest(ctx, snap.Snapshot)
+	if err := cmp.Or(snap.Err(), err); err != nil {
 		return "", 0, err
 	}
 	return sum, at, nil

@@ -111,6 +111,9 @@ func (t *Txn) apply(kind wal.Kind, slots []uint16) (Offset, error) {
 		return 0, logError(err)
 	}
 	if t.direct != nil {
+		if kind == wal.KindFlushAll {
+			s.damage.ExciseDropped(t.direct, end)
+		}
 		if err := s.db.ApplyAt(t.direct, keys.ReachedDirectKey, end); err != nil {
 			err = fmt.Errorf("%w: %w", ErrUncertain, err)
 			s.failure.Set(err)
@@ -197,10 +200,14 @@ func (t *Txn) encodeFlushAll() error {
 	s.commitMu.Lock()
 	defer s.commitMu.Unlock()
 	var stored keys.Counters
+	// A bad block also spans empty slots, here and on replicas, and is excised only if the record
+	// drops all of them.
+	damaged := s.damage.AffectsData()
 	for slot := range keys.Slots {
 		ts := t.touched.Peek(uint16(slot))
 		// Even if a slot has no keys, Pebble may still hold keys whose deletion is unsaved.
 		full := !s.counters.EmptyLocked(uint16(slot)) || s.reclaimer.has(uint16(slot)) || s.records.HasUnsaved(uint16(slot))
+		full = full || damaged && s.slots[slot].importing == nil
 		if ts == nil && !full {
 			continue
 		}

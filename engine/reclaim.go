@@ -147,10 +147,10 @@ func (r *reclaimer) findGarbage() {
 		if r.s.stopping() {
 			return
 		}
-		if it.SeekGE(keys.AppendKind(nil, slot, keys.KindGarbage)) {
-			if p, ok := keys.Parse(it.Key()); ok && p.Slot == slot && p.Kind == keys.KindGarbage {
-				r.add(slot)
-			}
+		// Without bounds, each seek would cross all the deleted slots that follow.
+		it.SetBounds(keys.AppendKind(nil, slot, keys.KindGarbage), keys.AppendKindEnd(nil, slot, keys.KindGarbage))
+		if it.First() {
+			r.add(slot)
 		}
 	}
 }

@@ -54,13 +54,44 @@ func (l *loader) loadRange(first, end int) error {
 		return storeerr.Wrap(err)
 	}
 	defer it.Close()
+	damaged := false
 	for slot := l.nextWantedSlot(first); slot < end && err == nil; slot = l.nextWantedSlot(slot + 1) {
+		if damaged {
+			err = l.loadAfterDamage(it, slot)
+			continue
+		}
 		it.SeekGE(keys.AppendKind(nil, uint16(slot), keys.KindImport))
 		l.mu.Lock()
 		if slot, err = l.loadNext(it, slot); l.isDamage(err) {
-			err = l.loadByPointRead(uint16(slot))
+			damaged, err = true, l.loadByPointRead(uint16(slot))
 		}
 		l.mu.Unlock()
+	}
+	return err
+}
+
+// loadAfterDamage loads one slot after a seek has hit a bad block. An unbounded seek from each
+// deleted slot would cross all later ones and read that block again, and Pebble spends milliseconds
+// on each checksum mismatch. Get stops at a range deletion, so it reads no block of a deleted slot.
+func (l *loader) loadAfterDamage(it *pebble.Iterator, slot int) error {
+	absent := func(key []byte) bool {
+		_, closer, err := l.s.db.Get(key)
+		if err == nil {
+			_ = closer.Close()
+		}
+		return errors.Is(err, pebble.ErrNotFound)
+	}
+	empty := absent(keys.AppendCounters(nil, uint16(slot))) && absent(keys.AppendImport(nil, uint16(slot)))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if empty {
+		l.s.records.Trees().MarkIndexed(uint16(slot)) // as in loadNext
+		return nil
+	}
+	it.SetBounds(keys.AppendSlot(nil, slot), keys.AppendSlot(nil, slot+1))
+	_, err := l.loadNext(it, slot)
+	if l.isDamage(err) {
+		return l.loadByPointRead(uint16(slot))
 	}
 	return err
 }

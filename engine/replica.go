@@ -274,6 +274,9 @@ func (a *applier) applyDirect(records []logrecord.Record) error {
 	if b.Empty() {
 		return nil
 	}
+	if r := &records[0]; r.Kind == wal.KindFlushAll || len(r.Drops) > 0 { // it is alone in its batch
+		a.s.damage.ExciseDropped(b, r.End)
+	}
 	return a.s.db.ApplyAt(b, keys.ReachedDirectKey, records[len(records)-1].End)
 }
 

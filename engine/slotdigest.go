@@ -13,6 +13,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/arena"
 	"github.com/cairndb/cairn/engine/internal/dbtable"
+	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/wake"
@@ -38,7 +39,7 @@ var (
 const (
 	// MinDigestCost is the minimum number of bytes that SlotDigest.Sum charges for an entry. The CPU
 	// time for a small entry does not depend on its size. For the server.
-	MinDigestCost = 128
+	MinDigestCost = 512
 	// digestStep is the cost after which SlotDigest.Sum calls its pace function.
 	digestStep = 64 << 10
 	// maxDigestMemory is the size of the copied writes at which a DigestBatch accepts no more.
@@ -182,7 +183,7 @@ func (d *SlotDigest) Sum(ctx context.Context, pace func(ctx context.Context, byt
 
 // slotHasher hashes the entries of a slot in key order.
 type slotHasher struct {
-	snap   *pebble.Snapshot
+	snap   *lsm.Snapshot
 	hash   xxh3.Hasher
 	buf    []byte
 	stored keys.Counters

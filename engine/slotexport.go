@@ -13,6 +13,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/arena"
 	"github.com/cairndb/cairn/engine/internal/dbtable"
+	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/slotbatch"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/writeset"
@@ -25,7 +26,7 @@ type slotSnapshot struct {
 	s       *Store
 	slot    uint16
 	at      Offset
-	snap    *pebble.Snapshot
+	snap    *lsm.Snapshot
 	unsaved []*writeset.Op
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/arena"
 	"github.com/cairndb/cairn/engine/internal/counters"
+	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
@@ -53,9 +54,9 @@ type Txn struct {
 
 	detached, aborted bool // see Detach
 	onStep            func()
-	snap              *pebble.Snapshot // set while detached
-	frozen            []frozenID       // set while detached
-	paused            bool             // see Pause
+	snap              *lsm.Snapshot // set while detached
+	frozen            []frozenID    // set while detached
+	paused            bool          // see Pause
 
 	// State for values that are written in parts; see parts.go.
 	partBytes  int

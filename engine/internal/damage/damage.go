@@ -74,6 +74,8 @@ type Tracker struct {
 	// turn serializes confirmations and all changes to damaged. It guards unsaved.
 	turn    chan struct{}
 	unsaved bool
+	// rewriteAfter is the earliest time for rewriteRemainders, in unix nanoseconds.
+	rewriteAfter atomic.Int64
 
 	mu       sync.Mutex // never held during I/O
 	damaged  map[string]*entry
@@ -196,7 +198,12 @@ func (t *Tracker) forget(name string) {
 func (t *Tracker) Run() {
 	var retirer sync.WaitGroup // a flush can take long, and must not delay confirmations
 	defer retirer.Wait()
-	retirer.Go(func() { t.repeat(t.wakeRetirer, t.retireSegments) })
+	retirer.Go(func() {
+		t.repeat(t.wakeRetirer, func() bool {
+			again := t.retireSegments()
+			return t.rewriteRemainders() || again
+		})
+	})
 	recent := map[string]time.Time{}
 	t.repeat(t.wake, func() (again bool) {
 		maps.DeleteFunc(recent, func(_ string, at time.Time) bool { return time.Since(at) >= pollInterval })

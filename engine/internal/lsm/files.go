@@ -1,6 +1,7 @@
 package lsm
 
 import (
+	"encoding/binary"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +22,8 @@ type File struct {
 	// Keys are the bounds of the tables that are stored in the file or refer to it. Only Lookup
 	// sets them.
 	Keys []tables.KeyRange
+	// Excised is set by Lookup if a part of one of those tables has been excised.
+	Excised bool
 }
 
 // Files tracks the live files of a Pebble instance. Unlike a directory listing, it includes files
@@ -112,12 +115,15 @@ func (s *Files) find(wanted func(number uint64) bool, withKeys bool) (files []Fi
 				continue
 			}
 			bounds := tables.KeyRange{First: m.Smallest().UserKey, Last: m.Largest().UserKey}
+			if last := bounds.Last; m.Largest().IsExclusiveSentinel() && len(last) == 2 { // the start of the next slot
+				bounds.Last = append(binary.BigEndian.AppendUint16(nil, binary.BigEndian.Uint16(last)-1), 0xff)
+			}
 			if i, ok := backings[uint64(number)]; ok {
-				files[i].Keys = append(files[i].Keys, bounds)
+				files[i].Keys, files[i].Excised = append(files[i].Keys, bounds), files[i].Excised || m.Virtual
 			}
 			for _, ref := range m.BlobReferences {
 				if i, ok := blobs[uint64(ref.FileID)]; ok {
-					files[i].Keys = append(files[i].Keys, bounds)
+					files[i].Keys, files[i].Excised = append(files[i].Keys, bounds), files[i].Excised || m.Virtual
 				}
 			}
 		}

@@ -69,6 +69,9 @@ type DB struct {
 	files    *Files
 	flushed  chan struct{}
 
+	applyMu   sync.RWMutex  // held exclusively by touch, and shared by all other writes
+	excisions atomic.Uint64 // see Snapshot
+
 	pacingSuspended    atomic.Bool
 	bounded, nearLimit atomic.Bool           // see SetBounded and SetNearLimit
 	partitionEnds      atomic.Pointer[[]int] // see Repartition
@@ -130,6 +133,12 @@ func (d *DB) ApplyAt(b *pebble.Batch, stamp []byte, off uint64) error {
 	if err := op.Finish(); err != nil {
 		return storeerr.Wrap(err)
 	}
+	d.applyMu.RLock()
+	defer d.applyMu.RUnlock()
+	return d.apply(b)
+}
+
+func (d *DB) apply(b *pebble.Batch) error {
 	if d.tables != nil {
 		return storeerr.Wrap(d.tables.Apply(d.DB, b))
 	}

@@ -93,6 +93,8 @@ func (d *DB) pebbleOptions() *pebble.Options {
 	po.Experimental.CompactionScheduler = compaction.NewScheduler(d.o.Compactions, d.CompactionLoad)
 	po.Experimental.ValueSeparationPolicy = d.valueSeparationPolicy
 	po.Experimental.SpanPolicyFunc = d.spanPolicy
+	// A queued excision that hits a bad block would make every later flush fail.
+	po.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	return po
 }
 

@@ -5,6 +5,8 @@ package storeerr
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -32,12 +34,29 @@ func wrap(err error) error {
 	case errors.Is(err, ErrCorrupt):
 		return err
 	case pebble.IsCorruptionError(err):
+		if info := pebble.ExtractDataCorruptionInfo(err); info != nil {
+			err = &fileError{cause: err, info: info}
+		}
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	case errors.Is(err, pebble.ErrClosed):
 		return ErrClosed
 	}
 	return fmt.Errorf("engine: %w", err)
 }
+
+// fileError replaces the message of a corruption error from Pebble, which has several lines and
+// ends with a placeholder.
+type fileError struct {
+	cause error
+	info  *pebble.DataCorruptionInfo
+}
+
+func (e *fileError) Error() string {
+	details, _, _ := strings.Cut(e.info.Details.Error(), "\n")
+	return "file " + filepath.Base(e.info.Path) + ": " + details
+}
+
+func (e *fileError) Unwrap() error { return e.cause }
 
 // Failure holds the error with which a store has permanently failed. The log, Pebble and the commit
 // path share one, so that a failure of any of them stops the writes of all.
