@@ -46,7 +46,7 @@ func TestDeletingDamagedSlotsHeals(t *testing.T) {
 	mustSet(t, s, "large", string(value))
 	noError(t, errors.Join(s.Flush(t.Context()), s.db.Compact(t.Context(), []byte{0}, keys.NodePrefix, false), s.Close()))
 	for name, intact := range map[string]Options{
-		"drop L0.sst": small, "drop L6.sst": large, "drop.blob": large,
+		"drop L0.sst": small, "drop L6.sst": large, "drop.blob": large, "singly.sst": large,
 		"flush.sst": small, "flush.blob": large, "flush summary.blob": small,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -56,10 +56,16 @@ func TestDeletingDamagedSlotsHeals(t *testing.T) {
 			follower.Follow = true
 			replica, _ := openDamaged(t, follower, "*"+path.Ext(name))
 			slots, snap := slotsIn(s.Health().Damage[0].Slots...), s.db.NewSnapshot()
-			if strings.HasPrefix(name, "flush") {
+			switch {
+			case strings.HasPrefix(name, "flush"):
 				slots = slotsIn(SlotRange{0, keys.Slots - 1})
 				flushAllForShrink(t, s)
-			} else {
+			case strings.HasPrefix(name, "singly"):
+				for _, slot := range slots {
+					_, err := s.DropSlots([]uint16{slot})
+					noError(t, err)
+				}
+			default:
 				_, err := s.DropSlots(slots)
 				noError(t, err)
 			}
@@ -84,6 +90,22 @@ func TestDeletingDamagedSlotsHeals(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDropKeepsRewrittenDamagedSlots(t *testing.T) {
+	t.Parallel()
+	s, _ := openDamaged(t, filledStore(t), "*.sst")
+	slots, name := slotsIn(s.Health().Damage[0].Slots...), ""
+	for i := 0; name == "" || key(name).Slot != slots[0]; i++ {
+		name = fmt.Sprint("new", i)
+	}
+	_, err := s.DropSlots(slots[:1])
+	noError(t, err)
+	mustSet(t, s, name, "v")
+	noError(t, s.Flush(t.Context()))
+	snap := s.db.NewSnapshot()
+	_, err = s.DropSlots(slots[1:])
+	noError(t, errors.Join(err, snap.Err(), snap.Close())) // nothing was excised
 }
 
 func TestCorruptionErrorNamesFile(t *testing.T) {

@@ -69,6 +69,16 @@ func (s *Store) slotsWithoutCounters() (lost []damage.SlotRange) {
 	return damage.Merge(lost)
 }
 
+// vacant implements damage.Options.Vacant. The commit mutex must be held.
+func (s *Store) vacant(slot uint16) bool {
+	if !s.counters.EmptyLocked(slot) || s.records.HasUnsaved(slot) || s.slots[slot].importing != nil {
+		return false
+	}
+	var c keys.Counters
+	s.counters.Logged(&c, slot)
+	return c.NextID <= 1 // without ids, it has no dead or unfinished values either
+}
+
 // unwritable returns Health.Unwritable.
 func (s *Store) unwritable() error {
 	a, fs := &s.admission, s.db.FS()

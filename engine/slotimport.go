@@ -114,8 +114,8 @@ func (s *Store) EndImport(slots []uint16) (Offset, error) {
 }
 
 // DropSlots removes all data of the slots, whether or not they are being imported. Its cost is
-// independent of the amount of data. A range of Damage.Slots ceases to be damaged if one call drops
-// all of its slots, including the empty ones.
+// independent of the amount of data. A range of Damage.Slots ceases to be damaged once all of its
+// slots have been dropped, in any number of calls, with no write to them in between.
 func (s *Store) DropSlots(slots []uint16) (Offset, error) {
 	return s.changeSlots(slots, func(r *logrecord.Record, slot uint16) error {
 		r.Drop(slot)

@@ -192,7 +192,7 @@ func (s *Store) open() (err error) {
 		return err
 	}
 	s.damage.Open(damage.Options{
-		DB: s.db, Log: s.log, Logger: s.o.Logger, ReadOnly: s.o.ReadOnly, RetireSegment: s.retireSegment,
+		DB: s.db, Log: s.log, Logger: s.o.Logger, ReadOnly: s.o.ReadOnly, RetireSegment: s.retireSegment, Vacant: s.vacant,
 	})
 	if err := (&loader{s: s}).recover(); err != nil {
 		return err

@@ -50,6 +50,8 @@ type Options struct {
 	// RetireSegment makes the next start independent of a damaged log segment. It is retried until
 	// it succeeds.
 	RetireSegment func(ctx context.Context, s wal.SegmentInfo, badHeader bool) error
+	// Vacant reports whether a slot is certain to hold nothing. Only ExciseDropped calls it.
+	Vacant func(slot uint16) bool
 }
 
 // entry is a damaged file. It is immutable, except for retired.

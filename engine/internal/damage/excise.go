@@ -30,16 +30,16 @@ func (e *entry) holdsData() bool {
 // AffectsData reports whether a table or a blob file of the store is damaged.
 func (t *Tracker) AffectsData() bool { return slices.ContainsFunc(t.entries(), (*entry).holdsData) }
 
-// ExciseDropped excises the ranges of damaged slots that b drops entirely. b belongs to the log
-// record that ends at end, and must be applied next, with no access to its slots in between. After
-// a failure the damage remains, but b still deletes the keys.
+// ExciseDropped excises the ranges of damaged slots that b leaves vacant. b belongs to the log
+// record that ends at end, and must be applied next, with no commit, drain or read of its slots in
+// between. After a failure the damage remains, but b still deletes the keys.
 func (t *Tracker) ExciseDropped(b *pebble.Batch, end uint64) {
 	if !t.AffectsData() {
 		return
 	}
 	var spans []pebble.KeyRange
 	damaged := t.entries()
-	for _, run := range droppedSlots(b) {
+	for _, run := range t.withVacant(droppedSlots(b), damaged) {
 		within := func(r SlotRange) bool { return run.First <= r.First && r.Last <= run.Last }
 		all := within(SlotRange{0, keys.Slots - 1})
 		if all { // the shutdown summary is out of date, and may be all that a damaged file holds
@@ -60,6 +60,32 @@ func (t *Tracker) ExciseDropped(b *pebble.Batch, end uint64) {
 	}
 	t.rewriteAfter.Store(0)
 	wake.Notify(t.wakeRetirer)
+}
+
+// withVacant adds to dropped the damaged ranges that overlap it and are otherwise vacant, so that
+// slots can be dropped one at a time. A part of a bad block cannot be excised.
+func (t *Tracker) withVacant(dropped []SlotRange, damaged []*entry) []SlotRange {
+	var isDropped [keys.Slots]bool
+	for _, r := range dropped {
+		for slot := r.First; slot <= r.Last; slot++ {
+			isDropped[slot] = true
+		}
+	}
+	var ranges []SlotRange
+	for _, e := range damaged {
+		ranges = append(ranges, e.slots...)
+	}
+	for _, r := range Merge(ranges) {
+		vacant := slices.Contains(isDropped[r.First:r.Last+1], true)
+		// Slots are usually dropped in ascending order, so this loop ends early.
+		for slot := int(r.Last); vacant && slot >= int(r.First); slot-- {
+			vacant = isDropped[slot] || t.o.Vacant(uint16(slot))
+		}
+		if vacant {
+			dropped = append(dropped, r)
+		}
+	}
+	return Merge(dropped)
 }
 
 // droppedSlots returns the slots that b deletes entirely.
