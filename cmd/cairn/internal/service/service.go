@@ -63,7 +63,9 @@ func Run(o Options) error {
 	}
 	logStart(o, parent != nil, log.Logger)
 	err = runNode(o, parent, log)
-	if !errors.Is(err, ErrAborted) && queue.flush(logFlushTimeout) { // closing the log may block
+	if errors.Is(err, ErrAborted) {
+		queue.flush(logWriteTimeout) // the last line has the reason
+	} else if queue.flush(logFlushTimeout) { // closing the log may block
 		log.Close()
 	}
 	return err

@@ -17,6 +17,13 @@ func scrubRow(name string, arity int, run func(*command.Ctx), complexity, summar
 	}
 }
 
+// unaudited keeps a subcommand that tools poll out of the audit log, with the same permissions.
+func unaudited(c *command.Command) *command.Command {
+	c.Flags &^= command.Admin
+	c.Categories = []string{"admin", "dangerous"}
+	return c
+}
+
 const inBackground = "O(N) in the background, where N is the size of the node's data"
 
 var scrubCommands = []*command.Command{{
@@ -26,9 +33,9 @@ var scrubCommands = []*command.Command{{
 		scrubRow("start", -2, scrubStart, inBackground, "Starts to verify the node's files and to compare its replicas with it.",
 			arg.Integer("bytes-per-second").After("BANDWIDTH").Opt()),
 		scrubRow("stop", 2, scrubStop, "O(1)", "Stops the running scrub."),
-		scrubRow("status", 2, scrubStatus, "O(1)", "Returns the progress and results of scrubs and repairs."),
+		unaudited(scrubRow("status", 2, scrubStatus, "O(1)", "Returns the progress and results of scrubs and repairs.")),
 		scrubRow("repair", 2, scrubRepair, inBackground, "Starts to replace a replica's data with a verified copy of its primary's."),
-		scrubRow("help", 2, scrubHelp, "O(1)", "Returns help about the subcommands."),
+		unaudited(scrubRow("help", 2, scrubHelp, "O(1)", "Returns help about the subcommands.")),
 	},
 }}
 
