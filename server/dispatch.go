@@ -184,8 +184,8 @@ func (x *executor) unblocked(c *conn, cmd *command.Command, args [][]byte) bool 
 	return true
 }
 
-// ownLocks runs MIGRATE, which takes its own locks, blocks other requests on its keys and commits
-// on its own. The commit group is empty because the command is Slow.
+// ownLocks runs MIGRATE or CLUSTER FLUSHSLOT, which takes its own locks, blocks other requests on
+// its keys and commits on its own. The commit group is empty because the command is Slow.
 func (x *executor) ownLocks(c *conn, cmd *command.Command, args [][]byte) verdict {
 	n := x.footprint(c, cmd, args)
 	// MIGRATE may move the keys of a slot that is marked MIGRATING or IMPORTING, regardless of

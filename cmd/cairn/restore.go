@@ -70,7 +70,7 @@ type intoFlags struct {
 	Prefix       string   `help:"Prepend this text to the names of the restored keys." xor:"where" placeholder:"TEXT" group:"Into a running cluster"`
 	Replace      bool     `help:"Overwrite the current keys." xor:"where" group:"Into a running cluster"`
 	Exact        bool     `help:"With --replace, also delete selected keys that are not in the backup." group:"Into a running cluster"`
-	Flush        bool     `help:"With --replace, first empty the selected shards, which corrupt ones require. The default for --at is then the current time." group:"Into a running cluster"`
+	Flush        bool     `help:"With --replace, first empty the selected slots, which corrupt ones require. The default for --at is then the current time." group:"Into a running cluster"`
 	Yes          bool     `short:"y" help:"Do not ask for confirmation at a terminal." group:"Into a running cluster"`
 	passwordFlag `embed:"" set:"password_help=The password for --into." group:"Into a running cluster"`
 }
@@ -90,7 +90,7 @@ func (o *intoFlags) check() error {
 	case o.Into != "" && o.Prefix == "" && !o.Replace:
 		return errors.New("--into needs --prefix, to restore keys under new names, or --replace, to overwrite the current keys")
 	case o.Flush && (!o.Replace || o.Exact || len(o.Key)+len(o.Match)+len(o.DB) > 0):
-		return errors.New("--flush restores entire shards: it needs --into and --replace, and excludes --key, --match, --db and --exact")
+		return errors.New("--flush restores entire slots: it needs --into and --replace, and excludes --key, --match, --db and --exact")
 	case o.Exact && !o.Replace:
 		return errors.New("--exact needs --replace")
 	}

@@ -16,7 +16,7 @@ func (c *Command) addACLDatabases(q *acl.Request, current, count int) {
 		}
 	}
 	switch c.Name {
-	case "flushall", "cluster|migrateslots", "cluster|cancelslotmigrations", "cluster|migration":
+	case "flushall", "cluster|flushslot", "cluster|migrateslots", "cluster|cancelslotmigrations", "cluster|migration":
 		q.AllDatabases = true
 	case "select":
 		named(1)

@@ -37,7 +37,7 @@ zunion zunionstore`
 // added. Source: their release notes.
 const laterCommands = `
 ft._aliasaddifnx ft._aliasdelifx ft._alterifnx ft._createifnx ft._dropifx ft._dropindexifx ft.synadd
-bless cluster:flushslot,syncslots trimslots ts.nrange ts.nrevrange ts.querylabels ts.read
+bless cluster:syncslots trimslots ts.nrange ts.nrevrange ts.querylabels ts.read
 phget phmget phmset phpathscan phprefixes phset`
 
 // alternatives gives an alternative to each unsupported command, or the reason why it is
@@ -48,7 +48,7 @@ var alternatives = []struct{ names, instead string }{
 	{"ft._aliasaddifnx ft._aliasdelifx ft._alterifnx ft._createifnx ft._dropifx ft._dropindexifx", "these are internal commands of Redis; use the public ones"},
 	{"ts.nrange ts.nrevrange ts.querylabels ts.read", "use `TS.RANGE` or `TS.MRANGE` for samples, and `TS.MGET WITHLABELS` for labels"},
 	{"script", "there is no script debugger"},
-	{"cluster|flushslot cluster|syncslots trimslots", "slots move with `CLUSTER MIGRATESLOTS`, which deletes their keys from the source; `CLUSTER TRIMSLOTS` deletes stray keys"},
+	{"cluster|syncslots trimslots", "slots move with `CLUSTER MIGRATESLOTS`, which deletes their keys from the source; `CLUSTER TRIMSLOTS` deletes stray keys"},
 	{"bless", "single keys cannot be exempted from eviction"},
 	{"phget phmget phmset phpathscan phprefixes phset", "there is no path hash type"},
 }

@@ -98,7 +98,7 @@ var entries = map[comparison]string{
 		latency|graph latency|histogram memory|doctor memory|malloc-stats module|help module|list
 		psync replconf restore-asking sync
 		cluster|cancelslotmigrations cluster|getslotmigrations cluster|help cluster|migrateslots
-		cluster|migration cluster|myshardid cluster|slot-stats clusterscan
+		cluster|flushslot cluster|migration cluster|myshardid cluster|slot-stats clusterscan
 		pubsub|help
 		function|help
 		sentinel|ckquorum sentinel|get-master-addr-by-name sentinel|get-primary-addr-by-name

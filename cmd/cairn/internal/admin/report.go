@@ -334,7 +334,7 @@ func (a *assessment) checkGroup() {
 	}
 	slices.Sort(g.Answering)
 	if leader == "" {
-		a.warn("the Raft group has no leader: leases are not renewed, and failover is not possible")
+		a.warn("the Raft group has no leader: failover and slot migration are not possible")
 	} else {
 		g.Leader = a.name(leader)
 	}

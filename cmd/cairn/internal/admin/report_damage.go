@@ -92,20 +92,20 @@ func (a *assessment) checkDamage(s *shardReport) {
 		if primary.number("backup_lag_ms") < 0 {
 			text += " The node reports no complete backup; check with cairn backup list."
 		}
-		remedy = primary.restoreRemedy(s)
+		remedy = primary.restoreRemedy(s.Damage.Slots)
 		s.Damage.Restore = remedy.Command
 	}
 	a.warn("%s", text)
 	a.remedies[text] = remedy
 }
 
-// restoreRemedy returns the restore for the shard s of a damaged primary. It covers the entire
-// shard: a key in a corrupt block cannot be overwritten, and only FLUSHALL deletes it unread.
-func (answer *NodeState) restoreRemedy(s *shardReport) Remedy {
+// restoreRemedy returns the restore of a primary's damaged slots. It needs --flush, because a key
+// in a corrupt block cannot be overwritten.
+func (answer *NodeState) restoreRemedy(slots string) Remedy {
 	setting := func(name string) string { return answer.backupConfig.Field(name).Text }
 	args := []string{"cairn", "restore", cmp.Or(setting("backup-url"), "BACKUP-URL")}
-	advice := "Stop the writers, then empty the shard and restore it:"
-	afterward := fmt.Sprintf("This warning can outlast the restore. If it stays, move the slots to other shards: cairn cluster rebalance %s --drain %[1]s", answer.Addr)
+	advice := "Stop the writers, then empty these slots and restore them:"
+	afterward := fmt.Sprintf("If the node stays corrupt afterward, move its slots to other shards: cairn cluster rebalance %s --drain %[1]s", answer.Addr)
 	if answer.standalone {
 		advice = "Stop the node, then start it on the directory that this creates:"
 		afterward = ""
@@ -115,7 +115,7 @@ func (answer *NodeState) restoreRemedy(s *shardReport) Remedy {
 		if access.TLS != nil {
 			into = "rediss://" + into
 		}
-		args = append(args, "--into", into, "--slots", strings.ReplaceAll(s.Slots, " ", ","), "--replace", "--flush")
+		args = append(args, "--into", into, "--slots", strings.ReplaceAll(slots, " ", ","), "--replace", "--flush")
 		for _, flag := range [][]string{{"--user", access.User}, {"--cacert", access.CACert}, {"--cert", access.Cert}, {"--cert-key", access.Key}} {
 			if flag[1] != "" {
 				args = append(args, flag...)

@@ -41,6 +41,9 @@ func (a *assessment) checkStorageOf(n nodeReport, s *shardReport) {
 		return
 	case n.Storage == corrupt:
 		a.warnAboutCorruption(n, s, answer)
+	case n.Storage != "" && answer.number("engine_disk_stall_seconds") > 0:
+		a.warn("%s: its store is %s: its disk has not responded for %d s.%s Check the device or the storage service.",
+			n.Address, n.Storage, answer.number("engine_disk_stall_seconds"), repair)
 	case n.Storage != "" && n.Refusal == "":
 		a.warn("%s: its store is %s.%s Free disk space, or replace the node if its disk is failing.", n.Address, n.Storage, repair)
 	case n.Storage != "" && repair != "": // the warning about rejected writes has the remedy

@@ -38,11 +38,12 @@ master_link_status:up
 		{files + "log/0.log", ok, Degraded, "Run SAVE"},
 		{ok, files + "search/000007.sst", Degraded, "delete search/"},
 		{"engine_health:unwritable", ok, Degraded, "h:1: its store is unwritable"},
+		{"engine_health:unwritable\nengine_disk_stall_seconds:70", ok, Degraded, "its disk has not responded for 70 s. Check"},
 		{damaged + "handing-over", ok, Degraded, "affect slots 5-9. It is failing over to a healthy replica. No action is needed."},
 		{damaged + "manual", ok, Degraded, "cairn cluster failover h:2"},
 		{ok, damaged + "fetching", Degraded, "fetching a verified copy"},
 		{ok, damaged + "manual", Degraded, "run CAIRN.SCRUB REPAIR on it"},
-		{damaged + "waiting", damaged + "waiting", Degraded, "cairn restore BACKUP-URL --into h:1 --slots 0-16383 --replace --flush"},
+		{damaged + "waiting", damaged + "waiting", Degraded, "cairn restore BACKUP-URL --into h:1 --slots 5-9 --replace --flush"},
 		{damaged + "waiting\nbackup_state:off", damaged + "waiting", Degraded, "There is no backup"},
 		{damaged + "waiting", damaged + "waiting\nengine_damaged_slots:1,8-20", Degraded, "h:2 is damaged in different slots, and can still read slots 5-7"},
 		{healing + table, ok, Degraded, "its keys are intact"},
@@ -55,5 +56,19 @@ master_link_status:up
 		if r.Health != c.health || !strings.Contains(r.String(), c.text) {
 			t.Errorf("%q and %q: got\n%s\nwant %s and %q", c.primary, c.replica, r, c.health, c.text)
 		}
+	}
+}
+
+func TestUnwritableReplicaIsNoSuccessor(t *testing.T) {
+	t.Parallel()
+	r := assess(parseNodeStates(t, `@ h:2
+a h:1@11 master,fail - 0 0 1 connected 0-16383
+b h:2@12 myself,slave a 0 0 1 connected
+cluster_state:fail
+engine_health:unwritable
+@ h:1
+! i/o timeout`)).String()
+	if strings.Contains(r, "promoted automatically") || !strings.Contains(r, "replica's disk accepts writes") {
+		t.Errorf("got\n%s", r)
 	}
 }

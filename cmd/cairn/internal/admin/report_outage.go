@@ -108,6 +108,8 @@ func (a *assessment) describeRecovery(stranded []string) string {
 		return "service resumes when a majority of the voters is running again"
 	case len(stranded) > 0 && a.base.standalone:
 		return "service resumes when " + stranded[0] + " is restarted"
+	case slices.ContainsFunc(a.Shards, func(s shardReport) bool { return !a.serves(s.Primary) && s.replicasUnwritable() }):
+		return "service resumes when the primary recovers, or a replica's disk accepts writes again"
 	case len(stranded) == 1:
 		return "no replica can take over, so service resumes when " + stranded[0] + " is restarted"
 	case len(stranded) > 1:

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -27,7 +28,9 @@ func (a *assessment) warnAboutShards() {
 		}
 		if s.Primary.Health == "fail" {
 			a.warn("shard %s: unavailable, the primary has failed", BriefSlots(s.Slots))
-			if r := s.liveReplica(); r != "" {
+			if r := s.liveReplica(); s.replicasUnwritable() {
+				a.suggest("Its replicas cannot write to their disks. Check the storage of all its members.", "")
+			} else if r != "" {
 				a.suggest("A replica is promoted automatically. If none is:", "cairn cluster failover %s --force", r)
 			} else if s.Primary.isReplacementDue() {
 				a.suggest("Restart it. Only if it and all its replicas are permanently lost:", "redis-cli --cluster fix %s", a.SeenBy)
@@ -114,10 +117,15 @@ func (a *assessment) suggestForLostNode(n nodeReport) {
 	}
 }
 
-// liveReplica returns the address of a replica that responds, or "".
+// replicasUnwritable reports whether replicas respond, but none of them can write to its disk.
+func (s *shardReport) replicasUnwritable() bool {
+	return s.liveReplica() == "" && slices.ContainsFunc(s.Replicas, func(n nodeReport) bool { return n.Storage == unwritable })
+}
+
+// liveReplica returns the address of a replica that responds and can write to its disk, or "".
 func (s *shardReport) liveReplica() string {
 	for _, n := range s.Replicas {
-		if n.Error == "" && n.Health != "fail" {
+		if n.Error == "" && n.Health != "fail" && n.Storage != unwritable {
 			return n.Address
 		}
 	}

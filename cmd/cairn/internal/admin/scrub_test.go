@@ -64,7 +64,7 @@ func TestRestoreRemedy(t *testing.T) {
 	for standalone, flags := range map[bool]string{false: "--into h:1 --slots 1-5,9 --replace --flush --user ada", true: "'/my data-restored'"} {
 		n.standalone = standalone
 		want := "cairn restore 's3://b/p?region=r&endpoint=e' " + flags + " --identity KEY-FILE"
-		if got := n.restoreRemedy(&shardReport{Slots: "1-5 9"}).Command; got != want {
+		if got := n.restoreRemedy("1-5 9").Command; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}

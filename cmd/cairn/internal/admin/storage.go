@@ -16,6 +16,8 @@ const (
 	scrubIdle    = "idle"
 	// corrupt is the engine_health of a node that uses a corrupt file.
 	corrupt = "corrupt"
+	// unwritable is the engine_health of a node whose disk is full, failing or hung.
+	unwritable = "unwritable"
 )
 
 // Values of storageReport.RepairState, other than "none".

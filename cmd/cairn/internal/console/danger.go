@@ -51,6 +51,7 @@ var dangers = map[string]string{
 	"cluster addslotsrange":        "Assigns slots to this node.",
 	"cluster delslots":             "Unassigns slots from this node: their keys become unavailable.",
 	"cluster delslotsrange":        "Unassigns slots from this node: their keys become unavailable.",
+	"cluster flushslot":            "Deletes all keys in this slot, in all databases.",
 	"cluster flushslots":           "Unassigns all slots from this node: their keys become unavailable.",
 	"cluster trimslots":            "Deletes this node's keys in slots of other shards, which may exist nowhere else.",
 	"cluster setslot":              "Changes a slot's owner or migration state.",

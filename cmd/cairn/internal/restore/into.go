@@ -35,7 +35,7 @@ type IntoOptions struct {
 	// Replace states that the keys overwrite the current ones. Exact also deletes the selected keys
 	// that are not in the backup.
 	Replace, Exact bool
-	// Flush empties the selected shards before the keys are written. It excludes the filters above.
+	// Flush empties the selected slots before the keys are written. It excludes the filters above.
 	Flush bool
 	// Confirm, if set, is called before a restore that can overwrite or delete keys other than
 	// those in Keys. plan is a table for the user. An error cancels the restore.
@@ -53,16 +53,18 @@ type intoJob struct {
 // failed write deletes nothing unless o.Flush is set. Temporary files go into scratch, or the
 // system's directory for them if scratch is empty.
 func (j *Job) IntoCluster(ctx context.Context, scratch string, o IntoOptions) error {
+	into := &intoJob{j, o}
 	if o.Flush && j.req.At == "" {
 		// The latest archived state can lack acknowledged writes, which the flush would destroy.
-		// Times are in whole milliseconds, so the next one is the first to include them all.
-		time.Sleep(time.Millisecond)
+		if err := into.withTarget(ctx, func(t liveTarget) error { return t.awaitClocks(ctx) }); err != nil {
+			return err
+		}
 		j.req.At = repo.FormatTime(time.Now())
 	}
 	if err := j.loadListing(ctx); err != nil {
 		return err
 	}
-	return (&intoJob{j, o}).run(ctx, scratch)
+	return into.run(ctx, scratch)
 }
 
 func (j *intoJob) run(ctx context.Context, scratch string) (err error) {
@@ -122,7 +124,7 @@ func (j *intoJob) apply(ctx context.Context, plan *intoPlan, view *backupView) e
 	case j.to.Flush:
 		return fmt.Errorf("the restore is incomplete: %w", err)
 	case slices.ContainsFunc(l.Samples(), func(reply string) bool { return strings.Contains(reply, "engine: corrupt") }):
-		return fmt.Errorf("the restore is incomplete: %w. Keys in corrupt blocks cannot be overwritten: restore their shard with --flush", err)
+		return fmt.Errorf("the restore is incomplete: %w. Keys in corrupt blocks cannot be overwritten: restore their slots with --flush", err)
 	default:
 		return fmt.Errorf("the restore is incomplete: %w. Other keys may have been written; none were deleted", err)
 	}

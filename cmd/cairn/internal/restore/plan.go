@@ -22,7 +22,7 @@ type intoPlan struct {
 	indexes      []indexdef.Definition // permanent search indexes in the backup
 	// temporary indexes are never restored, because their expiry would delete the target's own keys.
 	temporary []indexdef.Definition
-	flushed   []string // the primaries that are emptied first
+	flushed   []shardFlush // the slots that are emptied first
 
 	// Counting these takes a scan of the target, so they are set only for the confirmation.
 	overwritten, deleted int
@@ -106,7 +106,7 @@ func (j *intoJob) formatPlan(p *intoPlan, s *selection) string {
 		fmt.Fprintf(w, " with the prefix %q", j.to.Prefix)
 	}
 	if j.to.Flush {
-		fmt.Fprintf(w, "\nflush\tALL current keys of %s, including writes after that time\n", strings.Join(p.flushed, " "))
+		fmt.Fprintf(w, "\nflush\tALL current keys in %s; writes to them after that time are lost\n", describeFlush(p.flushed))
 	} else {
 		fmt.Fprintf(w, "\noverwrite\t%s\n", human.Count(p.overwritten, "current key", "current keys"))
 	}

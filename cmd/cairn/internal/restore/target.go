@@ -13,7 +13,7 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// liveTarget inspects the running node or cluster that a restore writes to. It changes nothing.
+// liveTarget inspects the running node or cluster that a restore writes to.
 type liveTarget struct {
 	*load.Loader
 	addr string
@@ -113,7 +113,7 @@ func (t liveTarget) checkOwners(before wire.Topology) error {
 	after, err := t.topology()
 	same := func(a, b wire.Shard) bool { return a.Primary == b.Primary && slices.Equal(a.Ranges, b.Ranges) }
 	if err == nil && !slices.EqualFunc(before.Shards, after.Shards, same) {
-		return errors.New("slots changed owners during the scan; run the command again")
+		return errors.New("slots changed owners during the restore; run the command again")
 	}
 	return err
 }

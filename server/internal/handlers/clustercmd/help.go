@@ -23,6 +23,8 @@ func clusterHelp(c *command.Ctx) {
 		"FAILOVER [FORCE|TAKEOVER]",
 		"    Promote this replica. Without an option, no data is lost. FORCE does not contact the primary,",
 		"    and TAKEOVER needs no quorum; both can lose writes.",
+		"FLUSHSLOT <slot> [ASYNC|SYNC]",
+		"    Delete this node's keys in <slot>, in all databases.",
 		"FLUSHSLOTS",
 		"    Unassign all of this node's slots.",
 		"FORGET <node-id>",

@@ -29,6 +29,7 @@ var clusterCommands = []*command.Command{{
 		clusterChangeRow("failover", -2, "3.0.0", clusterFailover, "Starts a manual failover that promotes this replica to primary.", "O(1)",
 			arg.Doc{Name: "options", Type: "oneof", Optional: true, Args: []arg.Doc{
 				{Name: "force", Type: "pure-token", Token: "FORCE"}, {Name: "takeover", Type: "pure-token", Token: "TAKEOVER"}}}),
+		flushSlotRow(),
 		clusterChangeRow("flushslots", 2, "3.0.0", clusterFlushSlots, "Unassigns all of this node's slots.", "O(1)"),
 		clusterChangeRow("forget", 3, "3.0.0", clusterForget, "Removes a node from this node's view of the cluster, and prevents gossip from adding it back for at least a minute.", "O(1)", nodeArg),
 		nondeterministic(clusterRow("getkeysinslot", 4, "3.0.0", command.Stale|command.Slow, clusterGetKeys, "Lists up to a given number of this node's keys in a slot.",
