@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -72,7 +73,14 @@ func (t liveTarget) checkFlush(f shardFlush) error {
 	if err != nil {
 		return err
 	}
-	if strings.Contains(nodes.Text, "-<-") || strings.Contains(nodes.Text, "->-") {
+	jobs, err := conn.Do("CLUSTER", "GETSLOTMIGRATIONS") // Redis replies with an error
+	if err != nil {
+		return err
+	}
+	running := slices.ContainsFunc(jobs.Elems, func(job wire.Value) bool {
+		return !slices.Contains([]string{"success", "failed", "cancelled"}, job.Field("state").Text)
+	})
+	if running || strings.Contains(nodes.Text, "-<-") || strings.Contains(nodes.Text, "->-") {
 		return fmt.Errorf("%s is migrating a slot: finish or cancel the migration first", f.primary)
 	}
 	if f.entire {
