@@ -133,6 +133,9 @@ func (a *admission) try(hasSpace bool) (ok bool, err error) {
 }
 
 func (a *admission) diskFullError() error {
+	if !a.space.Low() {
+		return fmt.Errorf("%w: a write failed although %d MiB are available; check inodes and quotas", ErrDiskFull, a.space.Available()>>20)
+	}
 	return fmt.Errorf("%w: %d MiB available, %d MiB are kept in reserve (free-space-reserve)",
 		ErrDiskFull, a.space.Available()>>20, a.space.Reserve()>>20)
 }

@@ -41,6 +41,8 @@ var ErrFormatVetoed = errors.New("the write needs a newer data format")
 // formatState is the data format of a store.
 type formatState struct {
 	mu sync.Mutex // serializes raises; see locks.go
+	// fileMu keeps RewriteVersion from undoing a raise. No other lock is taken under it.
+	fileMu sync.Mutex
 	// logged is the value of keys.FormatKey. announced is raised before the record is appended, so
 	// it covers everything that a reader of the log can have seen.
 	logged, announced atomic.Int32
@@ -145,11 +147,26 @@ func (s *Store) announceFormat(format int) error {
 	if format <= s.Format() {
 		return nil
 	}
+	s.format.fileMu.Lock()
+	defer s.format.fileMu.Unlock()
 	if err := s.dir.WriteVersion(format); err != nil {
 		return fmt.Errorf("%w: %w", ErrReadOnly, err)
 	}
 	s.format.announced.Store(int32(format))
 	return nil
+}
+
+// RewriteVersion replaces the directory's version file, whose damage would otherwise show only at
+// the next start. For the server.
+func (s *Store) RewriteVersion() error {
+	s.closeMu.RLock()
+	defer s.closeMu.RUnlock()
+	if err := s.writable(); err != nil {
+		return err
+	}
+	s.format.fileMu.Lock()
+	defer s.format.fileMu.Unlock()
+	return s.dir.WriteVersion(s.Format())
 }
 
 // publishFormat applies the log record that raises the format.

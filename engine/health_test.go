@@ -353,6 +353,19 @@ func TestScrubDuringWrites(t *testing.T) {
 	}
 }
 
+func TestRewriteVersion(t *testing.T) {
+	t.Parallel()
+	o := filledStore(t)
+	s := openTest(t, "d", o)
+	noError(t, o.FS.Remove("d/CAIRN"))
+	noError(t, s.RewriteVersion())
+	noError(t, s.Close())
+	if err := s.RewriteVersion(); !errors.Is(err, ErrClosed) {
+		t.Errorf("got %v after Close, want ErrClosed", err)
+	}
+	openTest(t, "d", o)
+}
+
 func TestFollowOnFullDisk(t *testing.T) {
 	t.Parallel()
 	o := filledStore(t)

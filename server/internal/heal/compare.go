@@ -172,7 +172,7 @@ func (c *comparer) compareOnce(ctx context.Context, slots Slots, progress func(b
 	for _, r := range results {
 		delete(missing, h.replicaKey(r.NodeID, r.Address))
 		if len(r.Uncompared) > 0 {
-			uncompared, err = uncompared.with(slotsOf(r.Uncompared)), fmt.Errorf("replica %s: %w", r.Address, r.Err)
+			uncompared, err = uncompared.with(slotsOf(r.Uncompared)), fmt.Errorf("comparing with %s: %w", r.Address, r.Err)
 		}
 		if len(r.Different) > 0 {
 			h.o.Logger.Error("scrub: a replica's data differs from this node's", "replica", r.Address, "slots", slotsOf(r.Different))

@@ -112,6 +112,8 @@ func (f *fakeNode) DiskStall() (d time.Duration) {
 func (f *fakeNode) ProbeDisk(ctx context.Context) error { return ctx.Err() }
 func (f *fakeNode) CopySize([]uint16) (int64, int64)    { return 0, 0 }
 func (f *fakeNode) Owns(slot uint16) bool               { return slot < fakeSlots }
+func (f *fakeNode) RewriteVersion() error               { return nil }
+func (f *fakeNode) Save() error                         { return nil }
 func (f *fakeNode) Moving(uint16) bool                  { return false }
 func (f *fakeNode) SetStorage(s cluster.Storage)        { f.with(func() { f.published = s }) }
 

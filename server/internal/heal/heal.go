@@ -32,6 +32,7 @@ type Store interface {
 	ProbeDisk(ctx context.Context) error
 	ScrubFiles(after string) ([]engine.ScrubFile, error)
 	Scrub(ctx context.Context, name string, pace func(ctx context.Context, bytes int) error) error
+	RewriteVersion() error
 	CopySize(slots []uint16) (bytes, total int64)
 }
 
@@ -47,6 +48,8 @@ type Replication interface {
 type Shard interface {
 	SetStorage(s cluster.Storage)
 	HandOverForStorage(ctx context.Context) (to *cluster.Node, err error)
+	// Save rewrites nodes.conf.
+	Save() error
 	// Members returns this node and the other members, including those that are down.
 	Members() (self *cluster.Node, others []*cluster.Node)
 	// Owns reports whether a slot belongs to the shard.

@@ -119,6 +119,7 @@ func (p *pass) run(ctx context.Context) {
 	h, began := p.h, time.Now()
 	notice.Log(h.o.Logger, "scrub: started")
 	p.expected = h.replicas()
+	h.rewriteSmallFiles()
 	for errors.Is(p.verifyFiles(ctx, h.o.Store()), engine.ErrClosed) && wake.Sleep(ctx, reopenPoll) == nil {
 		p.note(func(r *record) { r.Position.File = "" }) // the new store numbers its files differently
 	}
@@ -135,6 +136,17 @@ func (p *pass) run(ctx context.Context) {
 	st := h.Status()
 	notice.Log(h.o.Logger, "scrub: ended", "bytes", st.Done, "took", time.Since(began).Round(time.Millisecond),
 		"corrupt_files", len(st.FoundFiles), "different_slots", st.Different.Len(), "uncompared_slots", st.Uncompared)
+}
+
+// rewriteSmallFiles replaces the files that a start needs, but that have no checksum to verify.
+func (h *Healer) rewriteSmallFiles() {
+	err := h.o.Store().RewriteVersion()
+	if h.o.Shard != nil {
+		err = errors.Join(err, h.o.Shard.Save())
+	}
+	if err != nil && !errors.Is(err, engine.ErrClosed) {
+		h.o.Logger.Warn("scrub: failed to rewrite the version file or nodes.conf", "err", err)
+	}
 }
 
 // remaining returns the file after which the pass continues, and the slots that it has yet to
