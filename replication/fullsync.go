@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -41,6 +42,7 @@ type progress struct{ done, reused, total atomic.Int64 }
 // them consistent.
 func (s *session) sendFull(ctx context.Context) error {
 	if err := s.store.ConfirmCorruption(ctx); err != nil {
+		s.m.syncRejectedAt.Store(time.Now().UnixNano())
 		return err
 	}
 	c, err := s.store.CheckpointWithIndexes(ctx, 0)

@@ -127,6 +127,8 @@ type Manager struct {
 	settled       settledOffset
 	// discarded is set once this node has agreed to discard records that its primary lacks.
 	discarded atomic.Bool
+	// syncRejectedAt is when corruption last prevented a full sync, in Unix nanoseconds.
+	syncRejectedAt atomic.Int64
 
 	filling     atomic.Bool
 	smallRepair int64 // defaults to the constant; tests change it under mu

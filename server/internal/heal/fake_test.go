@@ -167,6 +167,8 @@ func (f *fakeNode) HandOverForStorage(context.Context) (to *cluster.Node, err er
 
 type fakeReplication struct{ f *fakeNode }
 
+func (fakeReplication) ReplicasStranded() bool { return false }
+
 func (r fakeReplication) Status() (st replication.Status) {
 	r.f.with(func() {
 		if st.Primary = !r.f.replica; r.f.replica {

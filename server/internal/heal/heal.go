@@ -39,6 +39,7 @@ type Store interface {
 // Replication is the part of replication.Manager that a Healer uses.
 type Replication interface {
 	Status() replication.Status
+	ReplicasStranded() bool
 	Repair(ctx context.Context, progress func(done, total int64)) error
 	RepairWhileStreaming(ctx context.Context, progress func(done, total int64)) error
 	Compare(ctx context.Context, o replication.CompareOptions) ([]replication.Comparison, error)

@@ -171,6 +171,7 @@ func (m *monitor) observe() *situation {
 	}
 	h.o.Shard.SetStorage(s.storage())
 	s.self, s.others = h.o.Shard.Members()
+	s.stranded = len(s.files) > 0 && h.o.Replication.ReplicasStranded()
 	h.locked(func() {
 		r := &h.record
 		s.differs, s.handedOver, s.repaired = !h.owned(r.Differences.slots()).empty(), r.HandedOver, r.Repaired[0]

@@ -37,6 +37,7 @@ func TestPolicy(t *testing.T) {
 		{"auto-repair no", StateManual, []change{corrupt, func(s *situation) { s.autoRepair = false }}},
 		{"no replica", StateManual, []change{corrupt, func(s *situation) { s.others = nil }}},
 		{"primary of a corrupt replica", StateManual, []change{corrupt, peerCorrupt}},
+		{"replica needs a full sync", StateManual, []change{corrupt, func(s *situation) { s.stranded = true }}},
 		{"one intact replica", StateHandingOver, []change{corrupt, peerCorrupt, third}},
 		{"no slots", StateManual, []change{badLog, func(s *situation) { s.self.Slots = nil }}},
 		{"stepping down", StateWaiting, []change{corrupt, func(s *situation) { s.self.Slots, s.others[0].Slots = nil, s.self.Slots }}},

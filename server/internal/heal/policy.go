@@ -29,6 +29,8 @@ type situation struct {
 	others []*cluster.Node
 	// differs is set if the node's data is known to differ from another member's.
 	differs bool
+	// stranded is set if the replicas need a full sync, which the corruption prevents.
+	stranded bool
 	// handedOver is the time of the last handover, and repaired that of the oldest repair that counts
 	// toward maxRepairs.
 	handedOver, repaired time.Time
@@ -63,6 +65,8 @@ func (s *situation) decideAsPrimary() (State, string) {
 		return StateManual, "the shard has no replica"
 	case !slices.ContainsFunc(s.others, hasIntactKeys):
 		return StateManual, "all replicas are corrupt"
+	case s.stranded:
+		return StateManual, "no replica is up to date, and the corruption prevents a full sync"
 	case s.differs && s.storage() == cluster.StorageDegraded: // clients would see other data, and gain nothing
 		return StateManual, "this node's data differs from another member's"
 	case s.unwritable != nil && !s.damaged.empty() && !canAcknowledge(s.others, s.acks):
