@@ -39,7 +39,7 @@ var (
 const (
 	// MinDigestCost is the minimum number of bytes that SlotDigest.Sum charges for an entry. The CPU
 	// time for a small entry does not depend on its size. For the server.
-	MinDigestCost = 512
+	MinDigestCost = 1024
 	// digestStep is the cost after which SlotDigest.Sum calls its pace function.
 	digestStep = 64 << 10
 	// maxDigestMemory is the size of the copied writes at which a DigestBatch accepts no more.
