@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/cairndb/cairn/bench/internal/checked"
@@ -61,8 +62,11 @@ func (b *bench) readsDuring(ctx context.Context, n *testnode.Node, phase string)
 	var elapsed time.Duration
 	rates, ratios, err := paired(b.Rounds*pairsPerRound, func(side int) (float64, error) {
 		state := []string{phase, "idle"}[side]
-		if err := enter(ctx, n, state); err != nil {
-			return 0, err
+		// Both sides enter the phase, so that the burst of reads on the way affects them equally.
+		for _, step := range slices.Compact([]string{phase, state}) {
+			if err := enter(ctx, n, step); err != nil {
+				return 0, err
+			}
 		}
 		// Exclude the effects of the transition, such as the throttle's initial burst.
 		if _, err := get(window / 4); err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
@@ -25,6 +26,9 @@ const (
 	reopenPoll = 100 * time.Millisecond
 	// slotsPerStep is the number of slots that are compared between two saved positions.
 	slotsPerStep = 1024
+	// unthrottledFiles is the number of files that an unthrottled pass reads at once. Direct I/O has
+	// no readahead, so one reader cannot keep a disk busy.
+	unthrottledFiles = 4
 )
 
 // DefaultBandwidth makes StartScrub use scrub-max-bandwidth.
@@ -167,26 +171,44 @@ func (p *pass) verifyFiles(ctx context.Context, store Store) error {
 	if err != nil {
 		return p.noteFile(ctx, after, err)
 	}
-	var done, total int64
+	var total int64
 	if len(p.expected) > 0 {
 		total, _ = store.CopySize(slots)
 	}
 	for _, f := range files {
 		total += f.Size
 	}
+	p.note(func(*record) { p.h.scrubbed = Progress{Total: total} })
+
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	limit := throttle.New(p.rate)
-	pace := func(ctx context.Context, bytes int) error {
-		p.advance(int64(bytes))
-		return waitInSteps(ctx, limit, p.rate, bytes)
-	}
-	for _, f := range files {
-		p.note(func(*record) { p.h.scrubbed = Progress{done, total} })
-		if err := p.noteFile(ctx, f.Name, store.Scrub(ctx, f.Name, pace)); err != nil {
+	var results []chan error // of the first files, in order, so that the position skips none
+	for ; len(files) > 0; files, results = files[1:], results[1:] {
+		for len(results) == 0 || p.rate() == 0 && len(results) < min(len(files), unthrottledFiles) {
+			f, result := files[len(results)], make(chan error, 1)
+			results = append(results, result)
+			readers.Go(func() { result <- p.verifyFile(ctx, store, f, limit) })
+		}
+		if err := p.noteFile(ctx, files[0].Name, <-results[0]); err != nil {
 			return err
 		}
-		done += f.Size
 	}
 	return nil
+}
+
+func (p *pass) verifyFile(ctx context.Context, store Store, f engine.ScrubFile, limit *throttle.Throttle) error {
+	left := f.Size
+	err := store.Scrub(ctx, f.Name, func(ctx context.Context, bytes int) error {
+		n := min(int64(bytes), left)
+		left -= n
+		p.advance(n)
+		return waitInSteps(ctx, limit, p.rate, bytes)
+	})
+	p.note(func(*record) { p.h.scrubbed.Done += left }) // an obsolete file is not read
+	return err
 }
 
 // waitInSteps waits for at most a second at a time, so that a higher rate takes effect promptly.

@@ -73,8 +73,8 @@ func TestFileErrors(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			f := startFake(t)
 			f.with(func() { f.fileErrs = map[string]error{"store/3": tc.err} })
-			f.StartScrub(0)
-			st := f.after(time.Second)
+			f.StartScrub(DefaultBandwidth)
+			st := f.after(time.Minute)
 			f.expectVerified("after "+tc.err.Error(), tc.verified)
 			expect(t, "found", fmt.Sprint(st.FoundFiles), tc.found)
 			expect(t, "complete", !st.Completed.IsZero(), tc.complete)
