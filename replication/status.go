@@ -171,8 +171,8 @@ func (m *Manager) Link() (up bool, staleness time.Duration) {
 	return st.Up, st.Staleness
 }
 
-// ReplicasStranded reports whether no replica is streaming, and one keeps requesting a full sync that
-// this node's corruption prevents.
+// ReplicasStranded reports whether no replica is streaming, and one keeps requesting a full sync
+// that this node's corruption prevents.
 func (m *Manager) ReplicasStranded() bool {
 	return time.Since(time.Unix(0, m.syncRejectedAt.Load())) < 4*maxBackoff && m.GoodReplicas(m.timeout()) == 0
 }

@@ -461,6 +461,8 @@ func (x *executor) checkWritable(c *conn, cmd *command.Command, n *footprint) ve
 	switch {
 	case errors.Is(err, engine.ErrReplica):
 		return x.rerouteWrite(c, cmd, n)
+	case errors.Is(err, engine.ErrCorrupt) && (cmd.Name == "flushall" || cmd.Name == "cluster|flushslot"):
+		return proceed // only these commands can remove the file that stalls the store
 	case err != nil:
 		return x.reject(c, cmd, command.ErrorText(err))
 	case !ok:

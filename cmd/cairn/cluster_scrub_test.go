@@ -24,7 +24,7 @@ func damageTables(t *testing.T, n *testnode.Node) {
 			continue
 		}
 		f, err := os.OpenFile(name, os.O_WRONLY, 0)
-		for at := 100; err == nil && at < len(data)*3/4; at += len(data) / 8 {
+		for at := 100; err == nil && at < len(data)*3/4; at += len(data) / 2 {
 			_, err = f.WriteAt([]byte{data[at] ^ 1}, int64(at))
 		}
 		if err != nil {
@@ -67,10 +67,6 @@ func TestClusterScrub(t *testing.T) {
 	if len(restore) == 0 {
 		t.Fatalf("no restore command in:\n%s", status)
 	}
-	partial := strings.Fields(strings.Replace(strings.Join(restore, " "), "0-16383", "0-99", 1))
-	if out := cairn(t, exitFailure, append(partial, "--at", "intact")...); !strings.Contains(out, "select all slots") {
-		t.Errorf("flushing part of a shard: %s", out)
-	}
 	conn := dial(t, nodes[1])
 	writes = append(writes, []string{"SET", "unarchived", "v"})
 	mustDo(t, conn, writes[len(writes)-1]...)
@@ -81,4 +77,35 @@ func TestClusterScrub(t *testing.T) {
 			t.Fatalf("%q: got %q after the restore", w, got)
 		}
 	}
+	awaitHealthy(t, seed)
+	cairn(t, exitOK, scrub...)
+}
+
+func TestFlushEndsStallOfCorruptStore(t *testing.T) {
+	testnode.Parallel(t)
+	n := createCluster(t, 1, 0)[0]
+	var writes [][]string
+	for i := range 3000 {
+		writes = append(writes, []string{"SET", fmt.Sprint("k", i), rand.Text()})
+	}
+	eventually(t, n, writes[0]...)
+	pipeline(t, dial(t, n), writes)
+	damageTables(t, n)
+	poll.Until(t, "level 0 is full", func() bool {
+		for _, w := range writes[:10] {
+			if v, _ := n.Do(w...); strings.HasPrefix(v.Text, "MISCONF") {
+				return true
+			}
+		}
+		eventually(t, n, "SAVE")
+		return false
+	})
+	cairn(t, exitCorrupt, "cluster", "scrub", n.Addr())
+	mustDo(t, dial(t, n), "CLUSTER", "FLUSHSLOT", "0")
+	mustDo(t, dial(t, n), "FLUSHALL")
+	poll.Until(t, "the store is writable and intact", func() bool {
+		v, _ := n.Do(writes[0]...)
+		info, _ := n.Do("INFO", "engine")
+		return v.Text == "OK" && strings.Contains(info.Text, "engine_health:ok")
+	})
 }

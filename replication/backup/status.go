@@ -24,6 +24,8 @@ type Status struct {
 	// Conflict describes a conflict between histories of the line that this node archives, and is
 	// empty if there is none. See repo.Conflict.
 	Conflict string
+	// ClockSkew is how far the storage's clock is ahead of this node's, or 0 if they nearly agree.
+	ClockSkew time.Duration
 }
 
 // lagTolerance is how far the archive may lag beyond the log interval, to allow for storage
@@ -37,7 +39,7 @@ func (m *Manager) Status() Status {
 	a.mu.Lock()
 	s, hold, holding, releaseReason := a.archived, a.hold, a.holding, a.releaseReason
 	a.mu.Unlock()
-	st := Status{State: StateOff, Lag: -1}
+	st := Status{State: StateOff, Lag: -1, ClockSkew: time.Duration(a.skew.Load()) * time.Millisecond}
 	if err := m.errs.last(); err != nil {
 		st.LastError = err.Error()
 	}

@@ -197,7 +197,7 @@ func (m *monitor) start(ctx context.Context, e Event) {
 		if a.err == nil {
 			return
 		}
-		if a.Error = a.err.Error(); previous == nil || previous.Error != a.Error {
+		if a.Error = a.err.Error(); !errors.Is(a.err, errNoLink) && (previous == nil || previous.Error != a.Error) {
 			m.h.o.Logger.Warn("repair: the attempt failed; keeping the current data", "action", e.Action, "cause", e.Cause, "err", a.err)
 		}
 	}()

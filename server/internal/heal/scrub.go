@@ -40,7 +40,7 @@ type pass struct {
 	phase Phase // guarded by h.mu
 }
 
-// scheduledPass returns a pass that nobody waits for. It outlasts the restart of a replica.
+// scheduledPass returns an unattended pass, which outlasts the restart of a replica.
 func (h *Healer) scheduledPass() *pass {
 	return &pass{comparer{h: h, rate: h.o.Config.ScrubMaxBandwidth, retries: 30, retryDelay: 10 * time.Second}, PhaseFiles}
 }

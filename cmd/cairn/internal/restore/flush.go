@@ -26,7 +26,7 @@ const maxClockLead = 5 * time.Second
 type shardFlush struct {
 	primary string
 	slots   *slotmap.Set
-	entire  bool // the shard has no other slots
+	entire  bool // all slots are restored, including any that arrive meanwhile
 }
 
 func describeFlush(shards []shardFlush) string {
@@ -45,7 +45,7 @@ func (t liveTarget) planFlush(topology wire.Topology, selected *slotmap.Set) (sh
 			owned.AddRange(slotmap.Range{First: uint16(r[0]), Last: uint16(r[1])})
 		}
 		slots := slotmap.Intersect(owned, cmp.Or(selected, owned))
-		f := shardFlush{primary: s.Primary, slots: slots, entire: *slots == *owned}
+		f := shardFlush{primary: s.Primary, slots: slots, entire: selected == nil}
 		switch {
 		case s.ID == "" && selected != nil: // FLUSHALL also drops its search indexes
 			return nil, errors.New("--flush empties a standalone node entirely, so it cannot be limited to slots")
@@ -121,8 +121,15 @@ func (t liveTarget) awaitClocks(ctx context.Context) error {
 		if err != nil || len(v.Elems) != 2 {
 			return cmp.Or(err, errors.New("TIME: unexpected reply"))
 		}
-		if lead = max(lead, time.Until(time.Unix(v.Elems[0].Int(), v.Elems[1].Int()*1000))); lead > maxClockLead {
-			return fmt.Errorf("its clock is %v ahead of this machine's, so its latest writes would be lost: synchronize the clocks", lead.Round(time.Second))
+		ahead := time.Until(time.Unix(v.Elems[0].Int(), v.Elems[1].Int()*1000))
+		info, err := conn.Info("backup")
+		if err != nil {
+			return err
+		}
+		// The backup dates writes by its storage's clock. Earlier releases do not report the skew.
+		skew, _ := strconv.Atoi(info["backup_clock_skew_ms"])
+		if lead = max(lead, ahead+time.Duration(max(skew, 0))*time.Millisecond); lead > maxClockLead {
+			return fmt.Errorf("its clock or its backup storage's is %v ahead of this machine's, so its latest writes would be lost: synchronize the clocks", lead.Round(time.Second))
 		}
 		return nil
 	})

@@ -113,7 +113,7 @@ func (t liveTarget) checkOwners(before wire.Topology) error {
 	after, err := t.topology()
 	same := func(a, b wire.Shard) bool { return a.Primary == b.Primary && slices.Equal(a.Ranges, b.Ranges) }
 	if err == nil && !slices.EqualFunc(before.Shards, after.Shards, same) {
-		return errors.New("slots changed owners during the restore; run the command again")
+		return errors.New("slots changed owners during the restore, so it must be repeated")
 	}
 	return err
 }

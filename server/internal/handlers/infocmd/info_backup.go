@@ -30,4 +30,5 @@ func infoBackup(n *node.Node, w *infoWriter) {
 	w.flag("backup_snapshot_in_progress", s.Snapshotting)
 	w.field("backup_last_error", command.OneLine(s.LastError))
 	w.field("backup_conflict", command.OneLine(s.Conflict))
+	w.field("backup_clock_skew_ms", s.ClockSkew.Milliseconds())
 }
