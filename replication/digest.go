@@ -131,20 +131,30 @@ func newDigestBatch(attempt byte, lockTimeout time.Duration) *engine.DigestBatch
 	return b
 }
 
-// newDigestPacer returns a pace function for engine.SlotDigest.Sum. It sleeps in short steps and
-// calls step before each, so that even a large value delays neither frames nor a change of rate.
+// digestStepsPerSecond is how often a throttled comparison wakes up. On a busy machine, frequent
+// wakeups cost clients more than the hashing does.
+const digestStepsPerSecond = 10
+
+// newDigestPacer returns a pace function for engine.SlotDigest.Sum. It sleeps in equal steps and
+// calls step around each, so that even a large value delays neither frames nor a change of rate.
 func newDigestPacer(rate func() int64, step func()) func(context.Context, int) error {
-	t := throttle.New(rate)
-	return func(ctx context.Context, bytes int) (err error) {
-		for bytes > 0 && err == nil {
+	t, owed := throttle.New(rate), int64(0)
+	return func(ctx context.Context, bytes int) error {
+		for owed += int64(bytes); ; {
 			step()
-			n := bytes
-			if r := rate(); r > 0 {
-				n = int(min(int64(n), r/10+1))
+			r := rate()
+			if r <= 0 {
+				owed = 0
 			}
-			bytes, err = bytes-n, t.Wait(ctx, n)
+			n := max(r/digestStepsPerSecond, 1)
+			if owed < n {
+				return context.Cause(ctx)
+			}
+			if err := t.Wait(ctx, int(n)); err != nil {
+				return err
+			}
+			owed -= n
 		}
-		return err
 	}
 }
 
