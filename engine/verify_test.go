@@ -89,6 +89,9 @@ func TestVerifiedLogReader(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewMem()
 	s := openTest(t, "d", testOptions(fs))
+	hold, err := s.log.Hold(0) // the store drops a segment once it has confirmed the damage
+	noError(t, err)
+	defer hold.Release()
 	from := s.End()
 	mustSet(t, s, "victim", "value")
 	to := s.End()
