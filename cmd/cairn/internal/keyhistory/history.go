@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -218,10 +217,7 @@ func read(ctx context.Context, src *restore.Source, q *Query, trace *repo.Trace)
 			}
 		}
 		f := &backup.Fetcher{Bucket: src.Bucket, Opener: src.Opener, Done: &done}
-		t := &tracker{name: []byte(q.Key), slot: keys.Slot([]byte(q.Key)), db: q.DB, emit: emit, ownedUntil: math.MaxInt64}
-		if i < len(trace.Segments)-1 {
-			t.ownedUntil = seg.To.Add(-migrationMargin).UnixMilli()
-		}
+		t := &tracker{name: []byte(q.Key), slot: keys.Slot([]byte(q.Key)), db: q.DB, emit: emit}
 		if err := loadStart(ctx, f, seg, t, q.Scratch); err != nil {
 			return nil, err
 		}
@@ -236,9 +232,6 @@ func read(ctx context.Context, src *restore.Source, q *Query, trace *repo.Trace)
 	h.Changes = h.keepNewest(h.Changes, q.Limit)
 	return h, nil
 }
-
-// migrationMargin allows for a change of owner that is dated later than the source's deletion.
-const migrationMargin = time.Minute
 
 // minProgressBytes is the amount of log below which no progress is shown.
 const minProgressBytes = 16 << 20

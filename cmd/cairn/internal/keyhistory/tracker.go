@@ -49,8 +49,6 @@ type tracker struct {
 	slot uint16
 	db   int // logical
 	emit func(Change)
-	// ownedUntil is the time before which the slot has certainly not left the shard.
-	ownedUntil int64
 
 	physical  uint8
 	versions  map[uint8]*version
@@ -121,9 +119,6 @@ func (t *tracker) apply(r *wal.Record, wall int64) error {
 		t.physical = e.table[t.db]
 	}
 	after := t.versions[t.physical]
-	if e.migrated && wall < t.ownedUntil { // CLUSTER FLUSHSLOT logs the same record
-		e.migrated, e.flushed = false, true
-	}
 	if importing || t.importing || e.migrated {
 		for _, v := range t.versions { // the source shard reports an expiry during the import
 			v.expired, v.arrived = v.ExpireAt != 0 && v.ExpireAt < r.WallMillis, wall
@@ -205,8 +200,8 @@ func receiver(v *version, key, record []byte) *keys.Parsed {
 	return nil
 }
 
-// deleteRange applies a range deletion. Apart from FLUSHALL, only slot migration and CLUSTER
-// FLUSHSLOT delete all of a slot.
+// deleteRange applies a range deletion. A dropped slot counts as migrated: CLUSTER FLUSHSLOT logs
+// the same record, and is not reported.
 func (t *tracker) deleteRange(from, to []byte, kind wal.Kind, e *effects) {
 	if kind == wal.KindFlushAll {
 		return
