@@ -43,10 +43,21 @@ type Reader struct {
 	buf  [maxRead]byte
 }
 
+// buffered is implemented by files that can return bytes without copying them.
+type buffered interface {
+	// Buffered returns the range [from, to), or nil if it has to be read.
+	Buffered(from, to int64) []byte
+}
+
 // Check reads and verifies a block.
 func (r *Reader) Check(h block.Handle) error {
 	var crc uint32
 	at, end := int64(h.Offset), int64(h.Offset+h.Length+block.TrailerLen)
+	if f, ok := r.File.(buffered); ok {
+		if p := f.Buffered(at, end); p != nil {
+			return Check(p, at)
+		}
+	}
 	for p := r.buf[:maxRead-sumLen]; end-at > maxRead; at += int64(len(p)) {
 		if _, err := r.File.ReadAt(p, at); err != nil {
 			return err

@@ -33,7 +33,18 @@ const (
 	cachedWindow = 128 << 10
 )
 
-var windows = sync.Pool{New: func() any { return &window{buf: NewBuffer(diskWindow)} }}
+var windowPairs = sync.Pool{New: func() any { return (*[2 * diskWindow]byte)(NewBuffer(2 * diskWindow)) }}
+
+// allocWindows returns the memory of two windows.
+func allocWindows(contiguous bool) (buf []byte, release func()) {
+	if contiguous {
+		if buf, release = mapHugePage(); buf != nil {
+			return buf, release
+		}
+	}
+	pair, _ := windowPairs.Get().(*[2 * diskWindow]byte)
+	return pair[:], func() { windowPairs.Put(pair) }
+}
 
 // extent is a range of a file. Its end is exclusive.
 type extent struct{ from, to int64 }
@@ -70,6 +81,7 @@ type Sequential struct {
 	direct bool
 	// The end of a file is usually needed first and last, so it has a window of its own.
 	body, tail            *window
+	release               func()
 	step, tailStart, size int64
 	err                   error
 }
@@ -90,8 +102,8 @@ func OpenSequential(ctx context.Context, fs vfs.FS, path string, o SequentialOpt
 	}
 	s.size = min(info.Size(), cmp.Or(o.Limit, info.Size()))
 	s.tailStart = alignUp(max(s.size-s.step, 0))
-	s.body, _ = windows.Get().(*window)
-	s.tail, _ = windows.Get().(*window)
+	buf, release := allocWindows(s.direct && s.size > diskWindow)
+	s.body, s.tail, s.release = &window{buf: buf[:diskWindow]}, &window{buf: buf[diskWindow:]}, release
 	return s, nil
 }
 
@@ -133,6 +145,17 @@ func (s *Sequential) ReadAt(p []byte, offset int64) (n int, err error) {
 	return n, nil
 }
 
+// Buffered returns the range [from, to) if it needs no read, and otherwise nil. The result is valid
+// until the next read.
+func (s *Sequential) Buffered(from, to int64) []byte {
+	for _, w := range [...]*window{s.body, s.tail} {
+		if w.contains(from) && from < to && to <= w.to {
+			return w.buf[from-w.from : to-w.from]
+		}
+	}
+	return nil
+}
+
 // load fills w with bounds or, if that is unreadable, with the needed part of it.
 func (s *Sequential) load(w *window, bounds, needed extent) error {
 	if w.failed != bounds {
@@ -172,9 +195,7 @@ func (s *Sequential) read(w *window, e extent) error {
 
 // Close closes the file. It must be called only once.
 func (s *Sequential) Close() error {
-	for _, w := range []*window{s.body, s.tail} {
-		*w = window{buf: w.buf}
-		windows.Put(w)
-	}
+	s.body, s.tail = nil, nil
+	s.release()
 	return s.File.Close()
 }
