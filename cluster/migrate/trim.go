@@ -58,7 +58,7 @@ func (m *Manager) FlushSlot(store *engine.Store, slot uint16, check func() error
 		if m.o.Busy() {
 			return Rejection("A MIGRATE command is running")
 		}
-		_, err := store.DropSlots([]uint16{slot})
+		_, err := store.FlushSlot(slot)
 		return err
 	})
 }

@@ -51,6 +51,10 @@ func TestRestoreFlushesOnlySelectedSlots(t *testing.T) {
 		"FT.SEARCH ix * LIMIT 0 0 -> 2", "SELECT 1", "DBSIZE -> 0",
 		"CLUSTER FLUSHSLOT 3300 now -> syntax error", "CLUSTER FLUSHSLOT 3300 ASYNC -> OK",
 		"CONFIG SET min-replicas-to-write 2", "CLUSTER FLUSHSLOT 5061 -> NOREPLICAS")
+	poll.Until(t, "the key's history shows the flush", func() bool {
+		_, out, _ := runCommand("keys", "history", url, "{b}new")
+		return strings.Contains(out, "flushed")
+	})
 	poll.Until(t, "the replica drops the slot", func() bool { v, _ := replica.Do("DBSIZE"); return v.Int() == 1 })
 	if v, err := replica.Do("CLUSTER", "FLUSHSLOT", "5061"); !strings.HasPrefix(v.Text, "READONLY") {
 		t.Errorf("on the replica: got %v, %v", v, err)

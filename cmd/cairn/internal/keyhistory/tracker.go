@@ -200,15 +200,18 @@ func receiver(v *version, key, record []byte) *keys.Parsed {
 	return nil
 }
 
-// deleteRange applies a range deletion. A dropped slot counts as migrated: CLUSTER FLUSHSLOT logs
-// the same record, and is not reported.
+// deleteRange applies a range deletion. A dropped slot counts as migrated, unless the record has
+// deleted its meta records first; see engine.Store.FlushSlot.
 func (t *tracker) deleteRange(from, to []byte, kind wal.Kind, e *effects) {
 	if kind == wal.KindFlushAll {
 		return
 	}
 	covers := func(key []byte) bool { return bytes.Compare(from, key) <= 0 && bytes.Compare(key, to) < 0 }
-	if len(from) == 2 && covers(keys.AppendImport(nil, t.slot)) {
-		t.importing, e.migrated = false, true
+	switch {
+	case bytes.Equal(from, keys.AppendKind(nil, t.slot, keys.KindMeta)) && bytes.Equal(to, keys.AppendKindEnd(nil, t.slot, keys.KindMeta)):
+		e.flushed = true
+	case len(from) == 2 && covers(keys.AppendImport(nil, t.slot)):
+		t.importing, e.migrated = false, !e.flushed
 		clear(t.versions)
 	}
 }
