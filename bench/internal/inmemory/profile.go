@@ -2,12 +2,9 @@ package inmemory
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -75,33 +72,13 @@ func Profile(ctx context.Context, o harness.Options, binary string, extra [][]st
 }
 
 // profileTest profiles the node while redis-benchmark runs a test that outlasts the profile.
-func profileTest(ctx context.Context, o harness.Options, n *testnode.Node, address, test string, args []string) (*profile.Profile, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	ended := make(chan error, 1)
-	go func() {
-		_, err := harness.RedisBenchmark(ctx, o, n, harness.Workload{Test: test, Pipeline: 16}, 1e9, args...)
-		ended <- err
-	}()
-	time.Sleep(time.Second / 2) // let the clients connect
-	p, err := profileOf(address)
-	if len(ended) > 0 { // the test should still be running
-		err = cmp.Or(<-ended, errors.New("redis-benchmark exited early"))
-		cancel()
-		return nil, err
-	}
-	cancel()
-	<-ended
+func profileTest(ctx context.Context, o harness.Options, n *testnode.Node, address, test string, args []string) (p *profile.Profile, err error) {
+	err = harness.UnderLoad(ctx, o, n, harness.Workload{Test: test, Pipeline: 16}, args, func(ctx context.Context) (err error) {
+		time.Sleep(time.Second / 2) // let the clients connect
+		p, err = harness.CPUProfile(ctx, address, profileSeconds*time.Second)
+		return err
+	})
 	return p, err
-}
-
-// profileOf fetches a CPU profile of the next profileSeconds.
-func profileOf(address string) (*profile.Profile, error) {
-	r, err := http.Get(fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", address, profileSeconds))
-	if err != nil {
-		return nil, err
-	}
-	defer r.Body.Close()
-	return profile.Parse(r.Body)
 }
 
 // writeProfile writes the profile, stripped of machine-specific data that the compiler does not

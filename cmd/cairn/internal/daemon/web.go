@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/pprof"
+	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -52,5 +54,27 @@ func profiles() http.Handler {
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	mux.HandleFunc("/debug/pprof/mutex", mutexProfile)
 	return mux
+}
+
+// mutexSampling is held while contention is sampled, because the rate is global to the process.
+var mutexSampling sync.Mutex
+
+// mutexProfile samples lock contention only for the duration of the request, so that it costs
+// nothing otherwise. The default duration is that of a CPU profile.
+func mutexProfile(w http.ResponseWriter, r *http.Request) {
+	if !mutexSampling.TryLock() {
+		http.Error(w, "a mutex profile is already in progress", http.StatusConflict)
+		return
+	}
+	defer mutexSampling.Unlock()
+	if r.FormValue("seconds") == "" {
+		r.Form.Set("seconds", "30")
+	}
+	r.Form.Del("debug") // the index page sets it, but a profile of an interval has no text format
+	const oneIn = 10
+	previous := runtime.SetMutexProfileFraction(oneIn)
+	defer runtime.SetMutexProfileFraction(previous)
+	pprof.Handler("mutex").ServeHTTP(w, r)
 }
