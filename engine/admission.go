@@ -13,6 +13,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/compaction"
 	"github.com/cairndb/cairn/engine/internal/diskspace"
 	wal "github.com/cairndb/cairn/engine/log"
+	"github.com/cairndb/cairn/engine/wake"
 )
 
 // ErrDiskFull is the cause of an ErrReadOnly if free disk space is below the reserve.
@@ -22,7 +23,7 @@ var ErrDiskFull = errors.New("engine: the disk is full or nearly full")
 // background worker measures the load that the decision is based on.
 type admission struct {
 	s       *Store
-	stalled writeStall // blocks writes while unsaved records, memtables or L0 exceed their limit
+	stalled writeStall // blocks writes at the limit of unsaved records, unflushed log, memtables or L0
 	// pressure is active when memtables or L0 reach half of their limit. It delays slot imports, so
 	// that the remaining capacity is left to clients.
 	pressure writeStall
@@ -33,6 +34,10 @@ type admission struct {
 	space   diskspace.Monitor
 	// stuck is the error that keeps level 0 too full for a stall to end, or nil.
 	stuck atomic.Pointer[error]
+
+	// flushed is an offset up to which the log is known to be in Pebble's files.
+	flushed  atomic.Uint64
+	flushing atomic.Bool // set while flushForReplay has a flush running
 
 	stalls    atomic.Uint64
 	stallTime atomic.Int64 // total duration of finished stalls, in nanoseconds
@@ -216,6 +221,9 @@ func (a *admission) run() {
 		if busy || p.Changed || a.stalled.active.Load() {
 			was := is
 			is, busy = a.pollStall()
+			if is && a.replayLoad() >= stallEndLoad {
+				a.flushForReplay()
+			}
 			a.s.records.YieldToTrees()
 			if is && !was {
 				stalledAt = now
@@ -231,6 +239,7 @@ func (a *admission) run() {
 				a.flushForSpace(&flusher, now)
 			}
 			a.s.limiter.poll()
+			wake.Notify(a.s.dropper.wake)
 		}
 		if errors.Is(a.s.log.Err(), wal.ErrStalled) {
 			_ = a.s.log.Recover()
@@ -239,13 +248,47 @@ func (a *admission) run() {
 	}
 }
 
-// stallIfFull starts a stall immediately if unsaved records have almost filled the record cache.
-// Waiting for the next poll would be too late, because large writes can add several times the
-// cache's size in one poll interval.
+// stallIfFull starts a stall immediately if unsaved records have almost filled the record cache,
+// or the unflushed log has reached its limit. Waiting for the next poll would be too late, because
+// large writes can add several times the cache's size in one poll interval.
 func (a *admission) stallIfFull() {
-	if r := a.s.records; r.UnsavedBytes() >= r.Limit()/6*5 && !a.stalled.active.Load() {
+	if r := a.s.records; (r.UnsavedBytes() >= r.Limit()/6*5 || a.replayLoad() >= 1) && !a.stalled.active.Load() {
 		a.stalled.set(true)
 	}
+}
+
+// replayBytes returns the amount of log that recovery would replay after a crash.
+func (a *admission) replayBytes() uint64 {
+	flushed := a.flushed.Load() // read first, so that it cannot exceed the end
+	return a.s.log.End() - flushed
+}
+
+// replayLoad returns replayBytes as a share of its limit.
+func (a *admission) replayLoad() float64 {
+	return float64(a.replayBytes()) / float64(a.s.o.maxReplay())
+}
+
+// noteFlushed advances flushed.
+func (a *admission) noteFlushed(off Offset) {
+	off = min(off, a.s.log.End())
+	for was := a.flushed.Load(); was < off && !a.flushed.CompareAndSwap(was, off); {
+		was = a.flushed.Load()
+	}
+}
+
+// flushForReplay ends a stall that the unflushed log has caused. Nothing else is certain to: only
+// commits wake the drainer, and the records that recovery has replayed count as drained.
+func (a *admission) flushForReplay() {
+	if !a.flushing.CompareAndSwap(false, true) {
+		return
+	}
+	a.s.workers.Go(func() {
+		defer a.flushing.Store(false)
+		// After a failure, try reports the cause to the writers, and the next poll retries.
+		if end := a.s.published.Load(); a.s.Flush(context.Background()) == nil {
+			a.noteFlushed(end)
+		}
+	})
 }
 
 // pollStall updates the write stalls. busy reports that their state may change even without further
@@ -260,7 +303,7 @@ func (a *admission) pollStall() (stalled, busy bool) {
 	load := max(levelZero, float64(m.MemTable.Size)/float64(s.o.MemTables)/float64(s.o.MemTableBytes))
 	a.pressure.set(load >= 0.5)
 	// Imports create no unsaved records, so unsaved records do not count as pressure.
-	load = max(load, float64(s.records.UnsavedBytes())/float64(s.records.Limit()*2/3))
+	load = max(load, float64(s.records.UnsavedBytes())/float64(s.records.Limit()*2/3), a.replayLoad())
 	replayTooLong := s.log.End()-s.drainer.drained.Load() >= s.o.replayLimit()*3/2
 	a.lagging.Store(a.pressure.active.Load() || load >= 0.75 || replayTooLong)
 	if err := s.db.CompactionError(m); err != nil && levelZero >= stallEndLoad {

@@ -121,13 +121,14 @@ func (s *Store) BorrowMemory(bytes int64) (granted int64) {
 }
 
 // DiskSpace returns the free disk space, or the maximum value if it is unknown, and the reserve
-// below which writes are rejected. Both are in bytes.
+// below which writes are rejected. Both are in bytes. Log that only LogRetention keeps counts as
+// free.
 func (s *Store) DiskSpace() (free, reserve uint64) {
 	a := &s.admission
 	if a.space.Total() == 0 {
 		return math.MaxUint64, a.space.Reserve()
 	}
-	return a.space.Available(), a.space.Reserve()
+	return a.space.Usable(), a.space.Reserve()
 }
 
 // SearchUsage is the disk space of the search indexes, in bytes. For the server.

@@ -76,6 +76,8 @@ type Options struct {
 	// LogBacklogBytes is the amount of log retained beyond that needed for recovery. See
 	// Store.SetLogBacklog.
 	LogBacklogBytes uint64
+	// LogRetention retains log by its age, in addition to the backlog. See Store.SetLogRetention.
+	LogRetention LogRetention
 	// FreeSpaceReserve is the free disk space below which writes are rejected. See
 	// Store.SetFreeSpaceReserve.
 	FreeSpaceReserve uint64
@@ -202,8 +204,12 @@ func (o *Options) ensureDefaults() error {
 	return nil
 }
 
-// replayLimit returns the approximate maximum number of log bytes that recovery has to replay.
+// replayLimit returns the number of undrained log bytes at which a drain starts.
 func (o *Options) replayLimit() uint64 { return 2 * uint64(o.MemTables) * uint64(o.MemTableBytes) }
+
+// maxReplay returns the number of unflushed log bytes at which writes stall, which bounds the log
+// that recovery replays. It leaves room for the writes that arrive during a drain and its flush.
+func (o *Options) maxReplay() uint64 { return 4 * o.replayLimit() }
 
 // tuning returns the parameters from which Pebble's options are derived.
 func (o *Options) tuning() lsm.Tuning {

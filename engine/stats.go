@@ -25,6 +25,7 @@ type Stats struct {
 	MemoryBudget       int64
 	OutsideHeap        int64 // the part of MemoryBudget that is not on the Go heap
 	Log                wal.Stats
+	Retention          RetentionStats
 	DiskAvailable      uint64
 	DiskTotal          uint64
 	DiskReserve        uint64 // writes are rejected if less is available
@@ -130,7 +131,7 @@ func (s *Store) Stats() Stats {
 	if s.closed.Load() {
 		return st
 	}
-	st.Log = s.log.Stats()
+	st.Log, st.Retention = s.log.Stats(), s.dropper.stats()
 	cache := s.records.Stats()
 	st.RecordCacheRecords, st.RecordCacheMax = uint64(cache.Records), uint64(s.records.Limit())
 	st.RecordCacheHits, st.RecordCacheMisses = cache.Hits, cache.Misses

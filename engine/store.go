@@ -91,7 +91,7 @@ type Store struct {
 	idle      idle.Waiters
 	hooks     hooks
 	admission admission
-	backlog   atomic.Uint64
+	dropper   logDropper
 
 	// closeMu is held shared by reads that hold no slot lock, so that Close waits for them.
 	closeMu sync.RWMutex
@@ -157,7 +157,7 @@ func newStore(dir string, o Options) *Store {
 	s.fieldKeys.Init()
 	s.limiter.s, s.limiter.wake = s, make(chan struct{}, 1)
 	s.reads.waited = make(chan struct{}, 1)
-	s.backlog.Store(o.LogBacklogBytes)
+	s.dropper.init(s)
 	s.admission.space.Init(s.dir, o.Logger, o.FreeSpaceReserve)
 	s.packing.Store(&o.Packing)
 	s.derived.SetLimit(s.records.Limit() / derivedShare)
@@ -173,7 +173,7 @@ func (s *Store) open() (err error) {
 	if s.lock, err = openDataDir(s.dir, &s.o); err != nil {
 		return err
 	}
-	s.log, err = wal.Open(s.dir.Join(datadir.LogDir), wal.Options{
+	s.log, err = s.dropper.openLog(wal.Options{
 		FS:          s.o.FS,
 		SegmentSize: s.o.LogSegmentBytes,
 		Policy:      s.o.SyncPolicy,
@@ -201,10 +201,11 @@ func (s *Store) open() (err error) {
 	if s.o.ReadOnly {
 		return nil
 	}
-	s.admission.pollSpace()
 	s.recovery.LogRepaired = s.dir.LogRepaired()
 	s.logRepaired.Store(s.recovery.LogRepaired)
 	s.awaitsIndexer.Store(s.dir.HasSearch())
+	s.dropper.recovered()
+	s.admission.pollSpace()
 	if s.o.Follow {
 		s.following.Store(true)
 		return nil
@@ -270,7 +271,7 @@ func (s *Store) startWorkers() {
 		return
 	}
 	s.workers.Go(s.admission.run)
-	s.workers.Go(s.runLogDropper)
+	s.workers.Go(s.dropper.run)
 	s.workers.Go(s.drainer.run)
 	s.workers.Go(s.newExpirer().run)
 	s.workers.Go(s.reclaimer.run)
@@ -367,7 +368,7 @@ func (s *Store) finalFlush() error {
 	for {
 		select {
 		case <-flushed:
-			s.dropLog()
+			s.dropper.afterFlush()
 			return nil
 		case <-s.failure.Done():
 			return s.failure.Err()
@@ -425,9 +426,6 @@ func (s *Store) Log() *wal.Log { return s.log }
 // SetSyncPolicy changes appendfsync.
 func (s *Store) SetSyncPolicy(p wal.Policy) { s.log.SetPolicy(p) }
 
-// SetLogBacklog sets how many bytes of log are retained beyond those needed for recovery.
-func (s *Store) SetLogBacklog(bytes uint64) { s.backlog.Store(bytes) }
-
 // SetFreeSpaceReserve sets the free disk space below which writes are rejected.
 func (s *Store) SetFreeSpaceReserve(bytes uint64) {
 	s.admission.space.SetReserve(bytes)
@@ -458,36 +456,6 @@ func (s *Store) Flush(ctx context.Context) error {
 		return ctx.Err()
 	case <-s.stop:
 		return ErrClosed
-	}
-}
-
-// runLogDropper drops, after each flush, the log segments that are not needed for recovery or the
-// backlog.
-func (s *Store) runLogDropper() {
-	for {
-		select {
-		case <-s.stop:
-			return
-		case <-s.db.Flushed():
-			s.dropLog()
-		}
-	}
-}
-
-func (s *Store) dropLog() {
-	durable, err := s.db.AppliedOffset(true)
-	if err != nil {
-		s.o.Logger.Warn("store: failed to read the durable offset", "err", err)
-		return
-	}
-	keep := s.backlog.Load()
-	if s.awaitsIndexer.Load() && !s.admission.space.Low() {
-		keep = max(keep, indexerBacklog)
-	}
-	if durable > keep {
-		if err := s.log.Drop(durable - keep); err != nil {
-			s.o.Logger.Warn("store: failed to drop log segments", "err", err)
-		}
 	}
 }
 

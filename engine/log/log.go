@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -114,7 +115,7 @@ type Options struct {
 	// OnFailure is called once, on one of the log's goroutines, when a sync has failed and the log
 	// accepts no more records. It must not call Close.
 	OnFailure func(error)
-	// Now is the clock for Record.WallMillis; time.Now if nil.
+	// Now is the clock for Record.WallMillis and the age of segments; time.Now if nil.
 	Now func() time.Time
 	// OnReadError is called with the path of a segment that a reader has failed to open or read, or
 	// has found to be corrupt. It must not block.
@@ -263,13 +264,19 @@ func createDir(fs vfs.FS, dir string) error {
 
 // adopt initializes the log from the results of recovery.
 func (l *Log) adopt(r *recovery) {
+	now, age := l.o.Now(), time.Duration(math.MaxInt64)
 	for i := range r.segs[:r.last+1] {
 		f := &r.segs[i]
 		used := int64(r.end - f.start)
 		if i < r.last {
 			used = int64(r.segs[i+1].start - f.start)
 		}
-		l.segs = append(l.segs, &segment{start: f.start, reserved: used, nameSynced: true, sealed: true, foreign: f.header.foreign})
+		// If the clock was set back, a header may be older than its predecessor, or in the future.
+		age = max(min(age, now.Sub(time.UnixMilli(f.header.wall))), 0)
+		l.segs = append(l.segs, &segment{
+			start: f.start, name: segmentName(f.start), began: now.Add(-age),
+			reserved: used, nameSynced: true, sealed: true, foreign: f.header.foreign,
+		})
 	}
 	l.link, l.terms, l.savedNewest = r.link, r.terms, r.state.newest
 	l.savedSynced.Store(r.state.synced)
@@ -467,39 +474,6 @@ func (l *Log) term() Term {
 	return l.terms[len(l.terms)-1]
 }
 
-// Drop deletes the segments that end at or before both the given offset and every Hold. It never
-// deletes the last segment.
-func (l *Log) Drop(before uint64) error {
-	if l.o.ReadOnly {
-		return ErrReadOnly
-	}
-	l.syncMu.Lock()
-	defer l.syncMu.Unlock()
-	for {
-		l.mu.Lock()
-		if l.filesClosed || !l.canDropFirst(l.held(before)) {
-			l.mu.Unlock()
-			return nil
-		}
-		name := l.segmentPath(l.segs[0].start)
-		l.segs = slices.Delete(l.segs, 0, 1)
-		l.start.Store(l.segs[0].start)
-		l.mu.Unlock()
-		if err := removeIfExists(l.fs, name); err != nil {
-			return fileError(err)
-		}
-		if err := fsutil.SyncDir(l.fs, l.dir); err != nil {
-			return fileError(err)
-		}
-	}
-}
-
-// canDropFirst reports whether the first segment can be deleted. The remaining segments must form a
-// valid log after a crash; see segment.sealed. The caller holds mu.
-func (l *Log) canDropFirst(before uint64) bool {
-	return len(l.segs) > 1 && l.segs[0].sealed && l.segs[1].start <= before
-}
-
 func (l *Log) segmentPath(start uint64) string { return l.fs.PathJoin(l.dir, segmentName(start)) }
 
 // Close writes and syncs all records and stops the log's goroutines. It is idempotent.
@@ -579,10 +553,10 @@ func (l *Log) Stats() Stats {
 	s.Delayed = l.delayed.Load()
 	s.Segments = len(l.segs)
 	for _, seg := range l.segs {
-		s.DiskBytes += segmentHeaderSize + seg.reserved
+		s.DiskBytes += seg.diskBytes()
 	}
 	if l.next != nil {
-		s.DiskBytes += segmentHeaderSize + l.next.reserved
+		s.DiskBytes += l.next.diskBytes()
 	}
 	s.Buffered = int(s.End - s.Written)
 	err := l.Err()

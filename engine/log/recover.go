@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -94,14 +95,15 @@ func (r *recovery) list() error {
 		if name == nextName || name == stateTmpName || name == repairTmpName {
 			r.leftovers = append(r.leftovers, path)
 		}
-		start, ok := parseSegmentName(name)
-		if !ok {
-			continue
+		if start, ok := parseSegmentName(name); ok {
+			r.segs = append(r.segs, segmentFile{start: start, name: path})
 		}
-		f := segmentFile{start: start, name: path}
-		if err := f.readHeader(r.fs); err != nil {
-			return fmt.Errorf("log: reading %s: %w", path, err)
-		}
+	}
+	if err := r.readHeaders(); err != nil {
+		return err
+	}
+	for i := range r.segs {
+		f := &r.segs[i]
 		if f.bad == nil {
 			r.synced = max(r.synced, f.header.synced)
 			r.syncedLocally = max(r.syncedLocally, f.header.synced)
@@ -109,9 +111,29 @@ func (r *recovery) list() error {
 				r.terms = mergeTerms(r.terms, f.header.term)
 			}
 		}
-		r.segs = append(r.segs, f)
 	}
 	return nil
+}
+
+// readHeaders reads the header of every segment. Each costs a disk read, so those of a long log are
+// read concurrently.
+func (r *recovery) readHeaders() error {
+	const maxReaders, minPerReader = 16, 128
+	errs := make([]error, min(1+len(r.segs)/minPerReader, maxReaders))
+	read := func(reader int) {
+		for i := reader; i < len(r.segs) && errs[reader] == nil; i += len(errs) {
+			if err := r.segs[i].readHeader(r.fs); err != nil {
+				errs[reader] = fmt.Errorf("log: reading %s: %w", r.segs[i].name, err)
+			}
+		}
+	}
+	var wg sync.WaitGroup
+	for reader := 1; reader < len(errs); reader++ {
+		wg.Go(func() { read(reader) })
+	}
+	read(0)
+	wg.Wait()
+	return cmp.Or(errs...)
 }
 
 // readHeader reads the segment header. It returns an error if the file is unreadable or has an

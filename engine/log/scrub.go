@@ -21,7 +21,7 @@ func (l *Log) Segments() []SegmentInfo {
 	all, end := make([]SegmentInfo, len(l.segs)), l.written.Load()
 	for i := len(all) - 1; i >= 0; i-- {
 		start := l.segs[i].start
-		all[i], end = SegmentInfo{Name: segmentName(start), Start: start, End: end}, start
+		all[i], end = SegmentInfo{Name: l.segs[i].name, Start: start, End: end}, start
 	}
 	return all
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -101,14 +102,18 @@ func parseSegmentName(name string) (start uint64, ok bool) {
 // sealed segment no longer change.
 type segment struct {
 	start      uint64
-	file       vfs.File // for writing and syncing; nil once sealed
-	reserved   int64    // bytes reserved on disk for records
-	nameSynced bool     // its directory entry is synced
-	foreign    bool     // see segmentHeader
+	name       string    // of the file
+	began      time.Time // has a monotonic reading, so setting the clock does not change its age
+	file       vfs.File  // for writing and syncing; nil once sealed
+	reserved   int64     // bytes reserved on disk for records
+	nameSynced bool      // its directory entry is synced
+	foreign    bool      // see segmentHeader
 	// sealed indicates that the segment is complete and fully synced. The next segment's header is
 	// synced too, so that segment can become the oldest.
 	sealed bool
 }
+
+func (s *segment) diskBytes() int64 { return segmentHeaderSize + s.reserved }
 
 // position converts a log offset to a position in the file.
 func (s *segment) position(off uint64) int64 { return segmentHeaderSize + int64(off-s.start) }

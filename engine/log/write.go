@@ -141,11 +141,12 @@ func (l *Log) beginSegment(n int64) error {
 	if err != nil {
 		return err
 	}
+	now := l.o.Now()
 	h := segmentHeader{
 		start:    l.end.Load(),
 		previous: noSegment,
 		synced:   l.synced.Load(),
-		wall:     l.o.Now().UnixMilli(),
+		wall:     now.UnixMilli(),
 		link:     l.link,
 		term:     l.term(),
 		foreign:  l.foreign,
@@ -161,7 +162,7 @@ func (l *Log) beginSegment(n int64) error {
 	if err := l.fs.Rename(l.fs.PathJoin(l.dir, nextName), l.segmentPath(h.start)); err != nil {
 		return fileError(err)
 	}
-	next.start, next.foreign = h.start, h.foreign
+	next.start, next.name, next.began, next.foreign = h.start, segmentName(h.start), now, h.foreign
 	l.next = nil
 	l.segs = append(l.segs, next)
 	wake.Notify(l.wakeSyncer) // the previous segment is complete

@@ -20,6 +20,7 @@ type Monitor struct {
 	mu                    sync.Mutex
 	low                   atomic.Bool
 	reserve, avail, total atomic.Uint64
+	reclaimable, usable   atomic.Uint64
 }
 
 // Init prepares m. Until the first Poll, the usage is unknown and space is not low.
@@ -36,6 +37,16 @@ func (m *Monitor) Reserve() uint64 { return m.reserve.Load() }
 
 // Available returns the free space in bytes, or 0 if it is unknown.
 func (m *Monitor) Available() uint64 { return m.avail.Load() }
+
+// SetReclaimable sets the size of the files that are deleted as soon as space runs short. From the
+// next Poll they count as free, so that they never cause a write to be rejected.
+func (m *Monitor) SetReclaimable(bytes uint64) { m.reclaimable.Store(bytes) }
+
+// Reclaimable returns the last argument of SetReclaimable.
+func (m *Monitor) Reclaimable() uint64 { return m.reclaimable.Load() }
+
+// Usable returns the sum of the free and the reclaimable space, or 0 if it is unknown.
+func (m *Monitor) Usable() uint64 { return m.usable.Load() }
 
 // Total returns the size of the volume in bytes, or 0 if it is unknown.
 func (m *Monitor) Total() uint64 { return m.total.Load() }
@@ -58,18 +69,20 @@ func (m *Monitor) CanDelete() bool {
 func (m *Monitor) Poll(allowRetry func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	reclaimable := m.reclaimable.Load() // read first, so that a file being deleted is not missed
 	u, err := m.dir.FS.GetDiskUsage(m.dir.Path)
 	if err != nil {
 		allowRetry() // usage is unavailable, so only a write can find out
 		return
 	}
 	m.avail.Store(u.AvailBytes)
+	m.usable.Store(u.AvailBytes + reclaimable)
 	m.total.Store(u.TotalBytes)
 	need := m.reserve.Load()
 	if m.low.Load() {
 		need += need / 16
 	}
-	low := u.AvailBytes < need
+	low := m.usable.Load() < need
 	if low != m.low.Swap(low) {
 		if low {
 			m.logger.Error("store: the disk is nearly full; rejecting writes", "available", u.AvailBytes, "reserve", m.reserve.Load())

@@ -1,0 +1,261 @@
+package engine
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cairndb/cairn/engine/fsutil"
+	"github.com/cairndb/cairn/engine/internal/datadir"
+	wal "github.com/cairndb/cairn/engine/log"
+	"github.com/cairndb/cairn/engine/wake"
+)
+
+// LogRetention keeps log that recovery no longer needs, so that a replica can resume from it. It
+// never grows the log beyond a tenth of the disk, and yields to every other use of the disk. It has
+// no effect on a file system that does not report its size.
+type LogRetention struct {
+	// Period is how long records are kept. 0 disables retention.
+	Period time.Duration
+	// IfReplicated limits retention to the Period after each call of Store.NoteReplication. If the
+	// store is closed within that time, the next Open counts as a call.
+	IfReplicated bool
+}
+
+// RetentionStats describes how much log the store keeps, and why.
+type RetentionStats struct {
+	Period      time.Duration // the retention period in effect, or 0
+	Bytes       uint64        // disk space of the segments that only LogRetention keeps
+	Age         time.Duration // of the oldest segment
+	ReplayBytes uint64        // the log that recovery would replay after a crash
+}
+
+const (
+	// retentionShare limits a retained log to 1/retentionShare of the disk.
+	retentionShare = 10
+	// spareSegments is the free space, in segments, that retention leaves for the log to grow.
+	spareSegments = 4
+	// maxHoldMargin is the most free space that LogFillsDisk demands for the writes that arrive
+	// before a released hold has freed any.
+	maxHoldMargin = 2 << 30
+	// replicatedFile exists in the data directory while LogRetention.IfReplicated is satisfied.
+	replicatedFile = "REPLICATED"
+)
+
+// logDropper drops the log segments that are not needed for recovery, the backlog, a hold or
+// retention. It runs after each flush, and whenever free space has been measured.
+type logDropper struct {
+	s            *Store
+	wake         chan struct{}
+	backlog      atomic.Uint64
+	retention    atomic.Pointer[LogRetention]
+	replicatedAt atomic.Pointer[time.Time] // nil if the store has not replicated
+	durable      atomic.Uint64             // the applied offset in Pebble's files
+	marked       atomic.Bool               // whether replicatedFile exists
+
+	mu sync.Mutex // serializes drops
+}
+
+// SetLogBacklog sets how many bytes of log are retained beyond those needed for recovery.
+func (s *Store) SetLogBacklog(bytes uint64) { s.dropper.backlog.Store(bytes) }
+
+// SetLogRetention changes the retention of the log. It takes effect within about a second.
+func (s *Store) SetLogRetention(r LogRetention) { s.dropper.retention.Store(&r) }
+
+// NoteReplication records that the store has a replica or a primary now. It does not block. For the
+// server.
+func (s *Store) NoteReplication() {
+	now := s.o.Now()
+	if s.dropper.replicatedAt.Swap(&now) == nil {
+		wake.Notify(s.dropper.wake)
+	}
+}
+
+// RetainedLogBytes returns RetentionStats.Bytes. For the server.
+func (s *Store) RetainedLogBytes() uint64 { return s.admission.space.Reclaimable() }
+
+// InRetainedLog reports whether retention is in effect, and neither recovery nor the backlog would
+// keep the log at off. For the server.
+func (s *Store) InRetainedLog(off Offset) bool {
+	return s.dropper.period() > 0 && off+uint64(s.o.LogSegmentBytes) <= s.dropper.needed()
+}
+
+// ReleaseRetainedLog shortens the retained log as if this many bytes had been written to the disk.
+// For the server.
+func (s *Store) ReleaseRetainedLog(bytes uint64) {
+	s.closeMu.RLock()
+	defer s.closeMu.RUnlock()
+	if s.writable() == nil {
+		s.dropper.drop(bytes)
+	}
+}
+
+// LogFillsDisk reports whether a hold at from keeps segments on a disk that is about to reject
+// writes. For the server.
+func (s *Store) LogFillsDisk(from Offset) bool {
+	needed := s.dropper.needed()
+	held := needed - min(from, needed)
+	free, reserve := s.DiskSpace()
+	return held >= uint64(s.o.LogSegmentBytes) && free < reserve+max(reserve/4, min(held/2, maxHoldMargin))
+}
+
+func (d *logDropper) init(s *Store) {
+	d.s, d.wake = s, make(chan struct{}, 1)
+	s.SetLogBacklog(s.o.LogBacklogBytes)
+	s.SetLogRetention(s.o.LogRetention)
+}
+
+// openLog opens the log. Damage in a segment that was merely retained does not prevent that.
+func (d *logDropper) openLog(o wal.Options) (*wal.Log, error) {
+	s, dir := d.s, d.s.dir.Join(datadir.LogDir)
+	if _, err := s.o.FS.Stat(s.dir.Join(replicatedFile)); err == nil {
+		now := s.o.Now()
+		d.replicatedAt.Store(&now)
+		d.marked.Store(true)
+	}
+	for {
+		log, err := wal.Open(dir, o)
+		var corrupt *wal.CorruptionError
+		if !errors.As(err, &corrupt) || s.o.ReadOnly || d.period() == 0 || !d.dropCorrupt(dir, corrupt) {
+			return log, err
+		}
+		s.o.Logger.Warn("store: dropped the log up to a damaged segment that recovery does not need", "err", err)
+	}
+}
+
+// dropCorrupt reports whether it has removed the damage. Otherwise the damage is the error to
+// report, whatever else has failed.
+func (d *logDropper) dropCorrupt(dir string, corrupt *wal.CorruptionError) bool {
+	o := d.s.o
+	o.OnFailure = nil
+	db, err := o.offline(d.s.dir).OpenLSM(true)
+	if err != nil {
+		return false
+	}
+	applied, err := db.AppliedOffset(true)
+	if errors.Join(err, db.Close()) != nil {
+		return false
+	}
+	dropped, err := wal.DropCorrupt(o.FS, dir, corrupt, applied)
+	return dropped && err == nil
+}
+
+// recovered initializes the offsets, before free space is first measured.
+func (d *logDropper) recovered() {
+	s := d.s
+	d.durable.Store(s.recovery.From)
+	s.admission.noteFlushed(s.recovery.From)
+	if d.period() > 0 {
+		s.admission.space.SetReclaimable(uint64(s.log.DroppableBytes(d.needed())))
+	}
+}
+
+func (d *logDropper) run() {
+	for {
+		select {
+		case <-d.s.stop:
+			return
+		case <-d.s.db.Flushed():
+			d.afterFlush()
+		case <-d.wake:
+			d.drop(0)
+		}
+	}
+}
+
+func (d *logDropper) afterFlush() {
+	durable, err := d.s.db.AppliedOffset(true)
+	if err != nil {
+		d.s.o.Logger.Warn("store: failed to read the durable offset", "err", err)
+		return
+	}
+	d.durable.Store(durable)
+	d.s.admission.noteFlushed(durable)
+	d.drop(0)
+}
+
+// needed returns the offset from which the log is kept regardless of holds and retention.
+func (d *logDropper) needed() Offset {
+	durable, keep := d.durable.Load(), d.backlog.Load()
+	if d.s.awaitsIndexer.Load() && !d.s.admission.space.Low() {
+		keep = max(keep, indexerBacklog)
+	}
+	return durable - min(keep, durable)
+}
+
+// replicates reports whether the store has replicated within the retention period. A replica that
+// has been away for longer could not resume.
+func (d *logDropper) replicates() bool {
+	at, period := d.replicatedAt.Load(), d.retention.Load().Period
+	return at != nil && period > 0 && d.s.o.Now().Sub(*at) < period
+}
+
+// period returns the retention period in effect, or 0.
+func (d *logDropper) period() time.Duration {
+	if r := d.retention.Load(); !r.IfReplicated || d.replicates() {
+		return r.Period
+	}
+	return 0
+}
+
+// drop drops segments. incoming is disk space that counts as used already.
+func (d *logDropper) drop(incoming uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s, needed := d.s, d.needed()
+	d.saveReplicates()
+	droppable := s.log.DroppableBytes(needed)
+	if droppable == 0 {
+		s.admission.space.SetReclaimable(0)
+		return
+	}
+	before := needed
+	if period := d.period(); period > 0 {
+		before = min(before, s.log.RetentionStart(period, d.maxLogBytes(uint64(droppable), incoming)))
+	}
+	if before > s.log.Start() {
+		if err := s.log.Drop(before); err != nil {
+			s.o.Logger.Warn("store: failed to drop log segments", "err", err)
+		}
+	}
+	var retained int64
+	if before < needed {
+		retained = s.log.DroppableBytes(needed)
+	}
+	s.admission.space.SetReclaimable(uint64(retained))
+}
+
+// maxLogBytes returns the disk space up to which retention may grow the log. Retention takes only
+// half of the spare space. It therefore shrinks gradually as the disk fills, and leaves room for
+// bursts and for other nodes on the same disk.
+func (d *logDropper) maxLogBytes(droppable, incoming uint64) int64 {
+	s, space := d.s, &d.s.admission.space
+	spare, total := space.Usable(), space.Total()
+	if u, err := s.o.FS.GetDiskUsage(s.dir.Path); err == nil {
+		spare, total = u.AvailBytes+droppable, u.TotalBytes
+	}
+	spare -= min(spare, 2*space.Reserve()) // backups stop at twice the reserve
+	spare -= min(spare, incoming+spareSegments*uint64(s.o.LogSegmentBytes))
+	return min(int64(total/retentionShare), s.log.Stats().DiskBytes-int64(droppable)+int64(spare/2))
+}
+
+// saveReplicates creates or removes replicatedFile. After a failure, the next drop retries.
+func (d *logDropper) saveReplicates() {
+	dir, replicates := d.s.dir, d.replicates()
+	switch {
+	case replicates == d.marked.Load():
+	case replicates:
+		d.marked.Store(fsutil.WriteFile(dir.FS, dir.Join(replicatedFile), nil) == nil && dir.Sync() == nil)
+	default:
+		d.marked.Store(dir.FS.RemoveAll(dir.Join(replicatedFile)) != nil)
+	}
+}
+
+func (d *logDropper) stats() RetentionStats {
+	st := RetentionStats{Period: d.period(), Bytes: d.s.RetainedLogBytes(), Age: d.s.log.Age()}
+	if !d.s.o.ReadOnly {
+		st.ReplayBytes = d.s.admission.replayBytes()
+	}
+	return st
+}
