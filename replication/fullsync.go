@@ -20,7 +20,7 @@ import (
 
 const (
 	// maxFiles limits the number of files in a checkpoint.
-	maxFiles = 1 << 20
+	maxFiles = 1 << 22
 	// maxFileName limits the length of a file name.
 	maxFileName = 200
 	// filesPerFrame is the number of files listed in one frame.
@@ -63,8 +63,10 @@ func (s *session) sendFull(ctx context.Context) error {
 		return err
 	}
 	var prefixes []filePrefix
+	s.awaitsPrefixes.Store(true)
 	select {
 	case prefixes = <-s.prefixes:
+		s.awaitsPrefixes.Store(false)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -77,6 +79,8 @@ func (s *session) sendFull(ctx context.Context) error {
 		if err := s.sendFile(ctx, t, c, i, prefixes[i]); err != nil {
 			return err
 		}
+		// The link keeps the file on disk even after a compaction. Close reports failures.
+		_ = c.Drop(c.Files[i].Name)
 	}
 	return s.sendLogTail(ctx, t, c.Start, c.Until)
 }
@@ -169,6 +173,7 @@ func (s *session) sendLogTail(ctx context.Context, t *throttle.Throttle, start w
 		}
 	}
 	s.hold.Move(until)
+	s.sentAll = true
 	if !s.hello.copyOnly {
 		<-ctx.Done()
 	}

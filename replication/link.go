@@ -230,6 +230,7 @@ func (l *link) address() string { return net.JoinHostPort(l.host, strconv.Itoa(l
 // connect dials the primary and runs one connection until it ends.
 func (l *link) connect(ctx context.Context) error {
 	l.state.Store(int32(linkConnecting))
+	l.m.Store().NoteReplication()
 	c, err := l.dial(ctx)
 	if err != nil {
 		return err

@@ -13,7 +13,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine"
-	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/engine/notice"
 	"github.com/cairndb/cairn/engine/wake"
 )
@@ -83,8 +82,8 @@ type Settings struct {
 	Timeout     time.Duration // repl-timeout
 	SyncRate    int64         // full sync bytes per second; 0 is unlimited
 	Compression Compression
-	// MaxHeld limits the log bytes retained beyond the backlog for a connected replica that lags; 0
-	// is unlimited.
+	// MaxHeld is how many bytes a connected replica's lag may grow before the log is no longer held
+	// for it. With 0, the log is held even if it fills the disk.
 	MaxHeld uint64
 }
 
@@ -137,12 +136,6 @@ type Manager struct {
 	rewinds, slotRepairs                        atomic.Uint64 // as a replica
 	// Bytes of full syncs and slot repairs, as a replica.
 	fetched, reused atomic.Uint64
-}
-
-// retained holds the log for a replica that is temporarily disconnected.
-type retained struct {
-	hold  *wal.Hold
-	timer *time.Timer
 }
 
 // NewManager returns a manager for an open store. If the store is a follower, the caller must call
@@ -418,43 +411,6 @@ func (m *Manager) register(s *session) (ctx context.Context, done func(), err er
 		m.mu.Unlock()
 		m.active.Done()
 	}, nil
-}
-
-// retain keeps a session's log hold until its replica reconnects or repl-timeout expires. The
-// caller holds mu.
-func (m *Manager) retain(s *session) {
-	if s.hold == nil {
-		return
-	}
-	id := s.hello.nodeID
-	if s.hello.copyOnly { // the link needs its own hold if the repair has failed
-		id += " " + copyPort
-	}
-	if old := m.retained[id]; old != nil {
-		m.release(id, old)
-	}
-	if m.closed || m.replacing || s.copyFillsDisk() {
-		s.hold.Release()
-		return
-	}
-	r := &retained{hold: s.hold}
-	m.retained[id] = r
-	r.timer = time.AfterFunc(m.timeout(), func() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if m.retained[id] == r {
-			m.release(id, r)
-		}
-	})
-}
-
-// release undoes retain. The caller holds mu.
-func (m *Manager) release(id string, r *retained) {
-	if r.timer != nil {
-		r.timer.Stop()
-	}
-	r.hold.Release()
-	delete(m.retained, id)
 }
 
 // replace disconnects all replicas, which reconnect later, and replaces the store.

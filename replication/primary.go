@@ -34,8 +34,8 @@ func (s sessionState) String() string {
 // heartbeat is the maximum interval between pings, which replicas need to estimate their staleness.
 const heartbeat = 500 * time.Millisecond
 
-// session is the primary side of a replica's connection. It has three goroutines, which send data,
-// read acknowledgements and send pings.
+// session is the primary side of a replica's connection. It has four goroutines, which send data,
+// read acknowledgements, send pings and limit the held log.
 type session struct {
 	m            *Manager
 	ctx          context.Context // done once the session has ended or was replaced
@@ -60,6 +60,12 @@ type session struct {
 	hold    *wal.Hold
 	outbox  *outbox // nil if the replica does not accept messages
 	buf     []byte
+
+	// awaitsPrefixes suspends pings while the replica checksums the files of an earlier attempt. It
+	// does not read meanwhile, so pings would eventually fill the socket's buffers and time out.
+	awaitsPrefixes atomic.Bool
+	sentAll        bool // a full sync or a slot repair has been sent completely
+	released       bool // moveHold has released the hold
 
 	progress progress
 	digests  digestExchange
@@ -128,6 +134,7 @@ func (s *session) run(ctx context.Context) (err error) {
 	if err := s.greet(); err != nil {
 		return err
 	}
+	s.store.NoteReplication()
 	d, err := s.awaitDecision(ctx)
 	if err != nil {
 		_ = s.w.write(frameError, 0, []byte(err.Error()))
@@ -139,7 +146,7 @@ func (s *session) run(ctx context.Context) (err error) {
 	s.m.notice("replication: replica connected", "replica", s.hello.nodeID, "address", s.conn.RemoteAddr().String(),
 		"mode", d.mode.String(), "offset", d.offset, "reason", d.reason)
 	s.lastAck.Store(time.Now().UnixNano())
-	for _, fn := range []func(context.Context) error{s.receive, s.ping} {
+	for _, fn := range []func(context.Context) error{s.receive, s.ping, s.watchHold} {
 		wg.Go(func() {
 			if err := fn(ctx); err != nil {
 				cancel(err)
@@ -193,6 +200,9 @@ func (s *session) decide() (decision, error) {
 	if c := log.Corruption(); c != nil && d.mode != modeFull && d.offset <= c.Offset {
 		d = decision{modeFull, 0, fmt.Sprintf("the log is corrupt at %d", c.Offset)}
 	}
+	if d.mode == modePartial && d.offset == 0 && s.store.InRetainedLog(0) {
+		d = decision{modeFull, 0, "the replica is empty, and copying files is faster than replaying the retained log"}
+	}
 	if d.mode != modeFull { // a replica that rewinds reconnects for the rest of the log
 		var err error
 		if s.hold, err = log.Hold(d.offset); err != nil {
@@ -202,6 +212,7 @@ func (s *session) decide() (decision, error) {
 	switch d.mode {
 	case modePartial:
 		s.m.partialOK.Add(1)
+		s.m.resumed(s.hello.nodeID)
 	case modeFull:
 		s.m.fullSyncs.Add(1)
 		if len(s.hello.terms) > 0 && !s.hello.copyOnly {
@@ -309,16 +320,6 @@ func (s *session) sendLog(in *wal.RawReader, limit uint64) (more bool, err error
 	return true, nil
 }
 
-// moveHold advances the hold to the acknowledged offset, and releases it if the replica lags by
-// more than MaxHeld.
-func (s *session) moveHold() {
-	acked := s.m.acks.of(s)[Written]
-	s.hold.Move(acked)
-	if limit := s.m.settings.Load().MaxHeld; limit > 0 && s.store.Log().Written()-s.hold.Offset() > limit {
-		s.hold.Release()
-	}
-}
-
 // ping periodically sends the written offset to the replica.
 func (s *session) ping(ctx context.Context) error {
 	for {
@@ -329,16 +330,12 @@ func (s *session) ping(ctx context.Context) error {
 		if _, err := s.store.Log().Flush(); err != nil && !errors.Is(err, wal.ErrStalled) {
 			return err
 		}
-		if s.copyFillsDisk() {
-			_ = s.w.write(frameError, 0, []byte(errPrimaryFull.Error()))
-			return errPrimaryFull
+		if s.awaitsPrefixes.Load() {
+			continue
 		}
 		s.settled.Store(s.m.settle(s.store))
 		if err := s.sendPing(0); err != nil {
 			return err
-		}
-		if s.online() {
-			s.moveHold()
 		}
 	}
 }

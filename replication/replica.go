@@ -269,6 +269,7 @@ func (c *linkConn) handlePing(f *frame) error {
 	if synced := p.u64(); synced > 0 && synced <= c.store.End() {
 		c.l.m.primarySynced.Store(synced)
 	}
+	c.store.NoteReplication()
 	c.l.m.saveSettled(c.store, p.u64())
 	if !c.pinged {
 		c.pinged, c.catchUpOffset = true, end

@@ -154,10 +154,17 @@ func (m *Manager) checkRepairSpace(bytes uint64) error {
 	return m.checkSpace("a repair", bytes+reserve+reserve/4+2*uint64(m.o.LogSegmentBytes))
 }
 
-// checkSpace fails if less than need bytes are free. It succeeds if the file system cannot report
-// its usage.
+// checkSpace fails if less than need bytes are free, even without the retained log. It succeeds if
+// the file system cannot report its usage.
 func (m *Manager) checkSpace(purpose string, need uint64) error {
-	if u, err := m.o.FS.GetDiskUsage(m.o.Dir); err == nil && need > u.AvailBytes {
+	store := m.Store()
+	retained := store.RetainedLogBytes()
+	u, err := m.o.FS.GetDiskUsage(m.o.Dir)
+	if err == nil && need > u.AvailBytes && need <= u.AvailBytes+retained {
+		store.ReleaseRetainedLog(need)
+		u, err = m.o.FS.GetDiskUsage(m.o.Dir)
+	}
+	if err == nil && need > u.AvailBytes {
 		return fmt.Errorf("%w for %s: %d MiB free, %d MiB needed", errNoSpace, purpose, u.AvailBytes>>20, need>>20)
 	}
 	return nil

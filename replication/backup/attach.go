@@ -50,7 +50,7 @@ func (a *archiver) attach(ctx context.Context, store *engine.Store, role *Role) 
 	a.found, a.headTerm, a.holes, a.small = head, "", nil, nil
 	a.corruptSince = time.Time{}
 	if head == nil {
-		fresh.at = log.Start()
+		fresh.at = archiveStart(store)
 		fresh.since = fresh.at
 	} else {
 		a.headTerm, a.holes = head.Terms.Last(), head.Holes
@@ -62,6 +62,22 @@ func (a *archiver) attach(ctx context.Context, store *engine.Store, role *Role) 
 	a.progress(func(p *archived) { *p = fresh })
 	a.m.snapshots.wake()
 	return nil
+}
+
+// maxLeadIn limits the flushed log with which a new archive starts. The first snapshot needs some
+// for its search indexes, but should not wait for the upload of hours of retained log.
+const maxLeadIn = 1 << 30
+
+// archiveStart returns the offset at which a new archive starts.
+func archiveStart(store *engine.Store) uint64 {
+	start, end := store.Log().Start(), store.End()
+	leadIn := store.Stats().Retention.ReplayBytes + maxLeadIn
+	for _, s := range store.Log().Segments() {
+		if s.Start+leadIn <= end {
+			start = s.Start
+		}
+	}
+	return start
 }
 
 // followHead makes a member that does not archive retain its log as far back as the archive needs.

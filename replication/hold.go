@@ -1,0 +1,143 @@
+package replication
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/cairndb/cairn/engine"
+	wal "github.com/cairndb/cairn/engine/log"
+	"github.com/cairndb/cairn/engine/wake"
+)
+
+// A primary holds the log that a replica has yet to receive. The log that accumulates during a full
+// sync is limited only by disk space, because with any fixed limit a large enough store could never
+// be synced. For the same reason, Settings.MaxHeld applies to the growth of a replica's lag.
+
+const (
+	// syncGrace multiplies repl-timeout for a replica that disconnects to install a sync, or before
+	// it has caught up.
+	syncGrace = 10
+	// farBehind is the least amount of old log for which a replica counts as catching up.
+	farBehind = 64 << 20
+)
+
+// watchHold advances the session's hold, and gives it up at the limits. It is separate from ping,
+// which blocks if the replica does not read.
+func (s *session) watchHold(ctx context.Context) error {
+	minLag := uint64(math.MaxUint64)
+	for wake.Sleep(ctx, min(heartbeat, s.m.settings.Load().PingPeriod)) == nil {
+		s.store.NoteReplication()
+		switch {
+		case s.online():
+			minLag = s.moveHold(minLag)
+		case s.copyFillsDisk() || !s.hello.copyOnly && s.holdFillsDisk(s.initialEnd):
+			unblock := time.AfterFunc(heartbeat, func() { _ = s.conn.Close() })
+			_ = s.w.write(frameError, 0, []byte(errPrimaryFull.Error()))
+			unblock.Stop()
+			return errPrimaryFull
+		}
+	}
+	return nil
+}
+
+// moveHold advances the hold to the acknowledged offset, and releases it at the limits. It takes
+// and returns the smallest lag of the session so far.
+func (s *session) moveHold(minLag uint64) uint64 {
+	s.hold.Move(s.m.acks.of(s)[Written])
+	at := s.hold.Offset()
+	lag := s.store.Log().Written() - at
+	minLag = min(minLag, lag)
+	if limit := s.m.settings.Load().MaxHeld; limit > 0 && lag-minLag > limit || s.holdFillsDisk(at) {
+		s.hold.Release()
+		s.released = true
+	} else if s.released { // the replica has recovered before its log was dropped
+		if hold, err := s.store.Log().Hold(at); err == nil {
+			s.hold, s.released = hold, false
+		}
+	}
+	return minLag
+}
+
+// holdFillsDisk reports whether the log from an offset on must yield to the clients' writes.
+func (s *session) holdFillsDisk(from engine.Offset) bool {
+	return s.m.settings.Load().MaxHeld > 0 && s.store.LogFillsDisk(from)
+}
+
+// gracePeriod returns how long the hold outlives the session. The time to install a store grows
+// with its size, as does the time to send it.
+func (s *session) gracePeriod() time.Duration {
+	timeout := s.m.timeout()
+	if !s.hello.copyOnly && (s.sentAll || s.online() && s.hold.Offset()+farBehind < s.initialEnd) {
+		return max(timeout, syncGrace*min(timeout, time.Hour), time.Since(s.since))
+	}
+	return timeout
+}
+
+// retained holds the log for a replica that is temporarily disconnected.
+type retained struct {
+	hold  *wal.Hold
+	timer *time.Timer
+}
+
+// retain keeps a session's hold until its replica resumes, the grace period ends or disk space runs
+// short. The caller holds mu.
+func (m *Manager) retain(s *session) {
+	if s.hold == nil {
+		return
+	}
+	id := s.hello.nodeID
+	if s.hello.copyOnly { // the link needs its own hold if the repair has failed
+		id += " " + copyPort
+	}
+	if old := m.retained[id]; old != nil {
+		m.release(id, old)
+	}
+	deadline := time.Now().Add(s.gracePeriod())
+	expired := func() bool {
+		return !time.Now().Before(deadline) || m.streamsTo(id) || s.holdFillsDisk(s.hold.Offset())
+	}
+	if m.closed || m.replacing || s.copyFillsDisk() || expired() {
+		s.hold.Release()
+		return
+	}
+	r := &retained{hold: s.hold}
+	m.retained[id] = r
+	r.timer = time.AfterFunc(heartbeat, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		switch {
+		case m.retained[id] != r:
+		case expired():
+			m.release(id, r)
+		default:
+			r.timer.Reset(heartbeat)
+		}
+	})
+}
+
+// streamsTo reports whether a replica is online, and thus has a hold. The caller holds mu.
+func (m *Manager) streamsTo(id string) bool {
+	for s := range m.sessions {
+		if s.hello.nodeID == id && s.online() && s.ctx.Err() == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// resumed releases the hold of a replica's previous session.
+func (m *Manager) resumed(id string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if r := m.retained[id]; r != nil {
+		m.release(id, r)
+	}
+}
+
+// release undoes retain. The caller holds mu.
+func (m *Manager) release(id string, r *retained) {
+	r.timer.Stop()
+	r.hold.Release()
+	delete(m.retained, id)
+}
