@@ -69,6 +69,7 @@ func newConfig() *Config {
 		if err != nil {
 			panic(fmt.Sprintf("config: default of %s: %v", d.Name, err))
 		}
+		v.automatic = d.Flags&Automatic != 0
 		c.values[i].Store(&v)
 	}
 	return c
@@ -212,11 +213,12 @@ func (c *Config) swap(changes []change) {
 	slices.Reverse(changes)
 }
 
-// notify calls the watchers of the directives whose value changed or that are Volatile.
+// notify calls the watchers of the directives whose value changed, or that are Volatile or
+// Automatic.
 func (c *Config) notify(changes []change) error {
 	changed := func(d *Directive) bool {
 		return slices.ContainsFunc(changes, func(ch change) bool {
-			return ch.d == d && (ch.v.text != c.value(d).text || d.Flags&Volatile != 0)
+			return ch.d == d && (ch.v.text != c.value(d).text || d.Flags&(Volatile|Automatic) != 0)
 		})
 	}
 	for _, w := range c.watchers {

@@ -46,6 +46,9 @@ const (
 	Cumulative
 	// Hidden directives appear in CONFIG GET only when requested by name, not for a pattern.
 	Hidden
+	// Automatic directives have a default that adapts to the node. Setting one to any value, even
+	// the current one, ends that.
+	Automatic
 )
 
 // The values of Directive.Topic.
@@ -91,6 +94,8 @@ type Directive struct {
 	fallback string
 	// perCores, if set, raises the default of an Int on a machine with many cores.
 	perCores func(cores int64) int64
+	// perUsage, if set, returns the size up to which Config.Derive doubles the default.
+	perUsage func(u Usage, current int64) int64
 }
 
 // scaled makes the default grow with the number of cores. Default stays the minimum.
@@ -114,6 +119,8 @@ type value struct {
 	text string
 	num  int64
 	data any
+	// automatic marks the default of an Automatic directive.
+	automatic bool
 }
 
 const (

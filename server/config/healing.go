@@ -6,7 +6,7 @@ import "time"
 var healingDirectives = []*Directive{
 	number("scrub-interval", "168", 0, 24*365*10, Hot|CairnOnly).
 		doc(topicStorage, "Hours between [scrubs](../guides/corruption.md). 0 disables scheduled scrubs"),
-	memory("scrub-max-bandwidth", "16mb", 0, maxLong, Hot|CairnOnly).
+	memory("scrub-max-bandwidth", "16mb", 0, maxLong, Hot|CairnOnly).derived(scrubBandwidthFor).
 		doc(topicStorage, "Bytes per second that a scrub reads. 0 means unlimited"),
 	boolean("auto-repair", "yes", Hot|CairnOnly).
 		doc(topicStorage, "Whether a cluster node with a disk fault hands over and repairs itself"),

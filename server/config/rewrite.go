@@ -62,7 +62,7 @@ func (c *Config) rewritten(old string) string {
 	}
 	defaults := newConfig()
 	for _, d := range all {
-		if done[d] || c.nextValue(d).text == defaults.value(d).text {
+		if v := c.nextValue(d); done[d] || v.automatic || d.Flags&Automatic == 0 && v.text == defaults.value(d).text {
 			continue
 		}
 		if !signed {
@@ -108,10 +108,12 @@ func directiveOf(line string) *Directive {
 	return find(words[0])
 }
 
-// lines formats a value of the directive as one or more lines.
+// lines formats a value of the directive as lines. An automatic default has none.
 func (d *Directive) lines(v *value) []string {
 	words := strings.Fields(v.text)
 	switch {
+	case v.automatic:
+		return nil
 	case d.Name == "client-output-buffer-limit":
 		return grouped(d.Name, words, 4)
 	case d.Name == "save" && len(words) > 0:

@@ -161,7 +161,7 @@ var engineDirectives = []*Directive{
 		doc(topicStorage, "The block compression. `balanced` and `good` use zstd"),
 	memory("log-segment-size", "64mb", 1<<20, 4<<30, CairnOnly).
 		doc(topicStorage, "The size of a segment of the write-ahead log"),
-	memory("free-space-reserve", "256mb", 1, maxLong, Hot|CairnOnly).
+	memory("free-space-reserve", "256mb", 1, maxLong, Hot|CairnOnly).derived(reserveFor).
 		doc(topicStorage, "Writes are rejected while free disk space is below this size"),
 	memory("maxdisk", "0", -100, maxLong, Hot|CairnOnly|Percent).
 		doc(topicStorage, "The [data size limit](../guides/cache.md), as in `1tb` or `60%`. 0 disables it"),
@@ -309,6 +309,8 @@ var replication = []*Directive{
 		doc(topicReplication, "`min-replicas-to-write` counts replicas that responded within this many seconds"),
 	memory("repl-backlog-size", "1mb", 1, maxLong, Hot).
 		doc(topicReplication, "The amount of log to keep so that a replica can resume"),
+	number("log-retention", "10800", 0, maxInt, Hot|CairnOnly|Automatic).
+		doc(topicReplication, "Seconds of log to keep so that a replica can resume. 0 disables it"),
 	number("repl-backlog-ttl", "3600", 0, maxLong, Hot|Ignored),
 	number("repl-timeout", "60", 1, maxInt, Hot).
 		doc(topicReplication, "Close a replication link that has received nothing for this many seconds"),
@@ -333,7 +335,7 @@ var replication = []*Directive{
 		doc(topicReplication, "The format of the RDB file that `redis-cli --rdb` downloads"),
 	choice("replication-compression", "auto", "auto yes no", Hot|CairnOnly).
 		doc(topicReplication, "Compress the replication stream. `auto`: only for replicas on other machines"),
-	memory("replication-max-held", "16gb", 0, maxLong, Hot|CairnOnly).
+	memory("replication-max-held", "16gb", 0, maxLong, Hot|CairnOnly).derived(heldLogFor).
 		doc(topicReplication, "The maximum amount of log to retain for a lagging replica. 0 means unlimited"),
 	choice("propagation-error-behavior", "ignore", "ignore panic panic-on-replicas", Hot|Ignored),
 }

@@ -58,8 +58,10 @@ func parseCapacity(addr, info string) Capacity {
 		addr: addr, limit: size("maxdisk"), policy: cmp.Or(n.fields["maxmemory_policy"], noEviction), corrupt: n.ReportsCorruption(),
 		total: size("engine_disk_total"), free: size("engine_disk_available"), reserve: size("engine_disk_reserve"), advice: n.CorruptionAdvice(),
 	}
+	retained := size("log_retained_bytes") // released on demand
+	c.free += retained
 	if d := n.Disk(); d != nil {
-		c.used.disk = d.Data + d.Log // recent writes are only in the log
+		c.used.disk = d.Data + max(d.Log-retained, 0) // recent writes are only in the log
 	}
 	if c.used.data = n.number("maxdisk_used"); c.used.data < 0 {
 		c.used.data = c.used.disk

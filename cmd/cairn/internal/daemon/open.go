@@ -144,6 +144,7 @@ func (d *Daemon) openServer() (err error) {
 func (d *Daemon) startBackground() error {
 	n := d.srv.Node()
 	followSettings(d.conf, func() *engine.Store { return n.Store })
+	d.followUsage()
 	d.guardDir()
 	d.watchDisk()
 	if host, port, ok := d.conf.ReplicaOf(); ok {

@@ -27,6 +27,7 @@ func StoreOptions(conf *config.Config, env Env) engine.Options {
 		// Retain everything until the archive's position is known; see retainLogForBackup.
 		o.LogBacklogBytes = math.MaxUint64
 	}
+	o.LogRetention = logRetention(conf)
 	o.FreeSpaceReserve = uint64(conf.FreeSpaceReserve())
 	o.Packing = packing(conf)
 	o.ExpireFields = types.ExpireFields
@@ -44,6 +45,7 @@ func StoreOptions(conf *config.Config, env Env) engine.Options {
 func applySettings(conf *config.Config, store *engine.Store) {
 	store.SetSyncPolicy(syncPolicy(conf))
 	store.SetLogBacklog(uint64(conf.ReplBacklogSize()))
+	store.SetLogRetention(logRetention(conf))
 	store.SetFreeSpaceReserve(uint64(conf.FreeSpaceReserve()))
 	store.SetPacking(packing(conf))
 }
@@ -51,11 +53,16 @@ func applySettings(conf *config.Config, store *engine.Store) {
 // followSettings applies CONFIG SET changes to the current store. CONFIG SET runs between
 // Node.PinStore and Node.UnpinStore, so the store cannot be replaced meanwhile.
 func followSettings(conf *config.Config, store func() *engine.Store) {
-	names := append([]string{"appendfsync", "repl-backlog-size", "free-space-reserve"}, config.PackingDirectives...)
+	names := append([]string{"appendfsync", "repl-backlog-size", "log-retention", "maxdisk", "free-space-reserve"}, config.PackingDirectives...)
 	conf.OnChange(names, func() error {
 		applySettings(conf, store())
 		return nil
 	})
+}
+
+func logRetention(conf *config.Config) (r engine.LogRetention) {
+	r.Period, r.IfReplicated = conf.LogRetention()
+	return r
 }
 
 func packing(conf *config.Config) engine.Packing {

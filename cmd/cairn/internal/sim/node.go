@@ -40,7 +40,8 @@ const (
 // sync.
 var defaults = strings.Fields(`--protected-mode no --cluster-enabled yes --cluster-bus-secret sim
 	--cluster-node-timeout 1000 --total-memory 256mb --block-cache-size 8mb --record-cache-size 1mb
-	--memtable-size 1mb --log-segment-size 1mb --repl-backlog-size 512kb --free-space-reserve 1`)
+	--memtable-size 1mb --log-segment-size 1mb --repl-backlog-size 512kb --log-retention 0
+	--free-space-reserve 1`)
 
 // Node is a machine that runs at most one daemon at a time. It keeps its address and its disk
 // across restarts.
