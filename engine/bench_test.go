@@ -99,7 +99,7 @@ func BenchmarkGet(b *testing.B) {
 			load(b, s, ks, make([]byte, 128))
 			must(b, s.Flush(b.Context()))
 			if !cached {
-				s.records = recordcache.New(0, &s.commitMu)
+				s.records = recordcache.New(0, &s.publishMu)
 			}
 			t := s.NewTxn()
 			reportCPU(b)
@@ -228,7 +228,7 @@ func (c *benchCollection) groups(b *testing.B, n int, write bool, fn func()) {
 
 // clearCache empties the record cache, as after a restart.
 func (c *benchCollection) clearCache() {
-	c.s.records = recordcache.New(c.s.o.RecordCacheBytes, &c.s.commitMu)
+	c.s.records = recordcache.New(c.s.o.RecordCacheBytes, &c.s.publishMu)
 }
 
 func (c *benchCollection) get(b *testing.B, n uint64, want bool) {

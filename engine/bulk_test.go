@@ -69,12 +69,12 @@ func TestBulkDuringDrain(t *testing.T) {
 	var taken []uint16
 	for i := range elements {
 		if i == elements/2 {
-			s.commitMu.Lock()
+			s.publishMu.Lock()
 			limit := s.records.Trees().Limit()
 			s.records.Trees().SetLimit(0)
 			taken = s.records.TakeAll()
 			s.records.Trees().SetLimit(limit)
-			s.commitMu.Unlock()
+			s.publishMu.Unlock()
 		}
 		err = cmp.Or(err, b.Put(numbered(i), nil))
 	}

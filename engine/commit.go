@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -24,24 +25,29 @@ import (
 // If the error is ErrReadOnly, nothing was applied. If it is ErrUncertain, the writes may have been
 // applied.
 func (t *Txn) Commit() error {
-	var err error
+	err := t.commitLocked()
+	t.finish()
+	return err
+}
+
+// commitLocked is like Commit, but keeps the locks until finish.
+func (t *Txn) commitLocked() (err error) {
 	if t.set.Len() > 0 || t.count > 0 {
 		if err = t.commit(); err != nil {
 			t.Rollback(0)
 		}
 	}
 	t.deliverEvents(0) // events emitted by reads
-	t.finish()
 	return err
 }
 
 // commit turns the writes into one log record:
 //
-//	lock the commit mutex
-//	  append the record to the log's buffer (this reserves disk space; on error nothing is applied)
-//	  apply meta records to the record cache, sub-keys to their trees, the rest to Pebble's memtable
-//	  publish counters, slot offsets, expiry times and dead ids
-//	unlock
+//	sequence  append the record to the log's buffer (this reserves disk space; on error nothing is
+//	          applied), and apply dead ids and range deletions to Pebble's memtable
+//	publish   apply meta records to the record cache and sub-keys to their trees, and update the
+//	          counters, slot offsets and expiry times; concurrently with commits to other slots
+//	finish    deliver the events and advance the published offset, in log order
 //
 // The slots' write locks are held throughout, so readers never see a partial commit.
 func (t *Txn) commit() error {
@@ -69,8 +75,7 @@ func (t *Txn) commit() error {
 	for i := range t.touched.Slots() {
 		slots = append(slots, t.touched.Slots()[i].Slot)
 	}
-	slices.Sort(slots)
-	t.slotBuf = slots
+	t.slotBuf = sortSlots(slots)
 	if err := t.encode(slots); err != nil {
 		return err
 	}
@@ -98,14 +103,32 @@ func (t *Txn) dropBuffers() {
 // apply appends a record with the payload to the log, and applies it.
 func (t *Txn) apply(kind wal.Kind, slots []uint16) (Offset, error) {
 	s := t.s
-	var count [binary.MaxVarintLen64]byte
-	n := binary.PutUvarint(count[:], t.count)
 	if kind == wal.KindFlushAll {
 		s.drainer.batch.Lock()
 		defer s.drainer.batch.Unlock()
+		s.publishMu.Lock()
+		defer s.publishMu.Unlock()
+	} else {
+		s.publishMu.RLock()
+		defer s.publishMu.RUnlock()
 	}
-	s.commitMu.Lock()
-	defer s.commitMu.Unlock()
+	end, err := t.sequence(kind, slots)
+	if err != nil {
+		return 0, err
+	}
+	defer s.noteWrites()
+	defer s.queue.finish(t) // even after a panic, because all later commits wait for this one
+	t.publish(end, slots)
+	return end, nil
+}
+
+// sequence does the part of a commit that needs the commit mutex.
+func (t *Txn) sequence(kind wal.Kind, slots []uint16) (Offset, error) {
+	s, q := t.s, &t.s.queue
+	var count [binary.MaxVarintLen64]byte
+	n := binary.PutUvarint(count[:], t.count)
+	q.commitMu.Lock()
+	defer q.unlockCommit(time.Since(processStart))
 	end, err := s.log.Append(kind, slots, count[:n], t.payload)
 	if err != nil {
 		return 0, logError(err)
@@ -121,10 +144,7 @@ func (t *Txn) apply(kind wal.Kind, slots []uint16) (Offset, error) {
 		}
 	}
 	s.commits.Add(1)
-	t.publish(end)
-	t.deliverEvents(end)
-	s.published.Store(end)
-	s.noteWrites()
+	q.push(t, end)
 	return end, nil
 }
 
@@ -197,8 +217,8 @@ func (t *Txn) encodeCounters(slot uint16, c *keys.Counters) {
 // the counters, because ids must not be reused.
 func (t *Txn) encodeFlushAll() error {
 	s := t.s
-	s.commitMu.Lock()
-	defer s.commitMu.Unlock()
+	s.publishMu.Lock()
+	defer s.publishMu.Unlock()
 	var stored keys.Counters
 	// A bad block also spans empty slots, here and on replicas, and is excised only if the record
 	// drops all of them.
@@ -229,8 +249,8 @@ func (t *Txn) encodeFlushAll() error {
 	return nil
 }
 
-// publish applies a commit to all in-memory state. The commit mutex must be held.
-func (t *Txn) publish(end Offset) {
+// publish applies a commit to all in-memory state. The publish lock must be held, in either mode.
+func (t *Txn) publish(end Offset, slots []uint16) {
 	s := t.s
 	if t.set.Flushed() {
 		s.resetMemoryState()
@@ -239,7 +259,8 @@ func (t *Txn) publish(end Offset) {
 		s.worldOffset = end
 		s.noteMapping(end)
 	}
-	subs := s.records.NewSubWriter()
+	w := s.records.NewSharedWriter(slots)
+	defer w.End()
 	ops := t.set.Effective()
 	t.prefetcher.Begin(s.records.Trees(), ops)
 	for i := range ops {
@@ -247,31 +268,30 @@ func (t *Txn) publish(end Offset) {
 		switch {
 		case o.Superseded:
 		case o.Meta && o.Kind == writeset.OpSet:
-			s.records.Put(o.Slot, o.Hash, o.Key, o.Val)
+			w.Put(o.Slot, o.Hash, o.Key, o.Val)
 		case o.Meta:
-			s.records.Put(o.Slot, o.Hash, o.Key, nil)
+			w.Put(o.Slot, o.Hash, o.Key, nil)
 		case o.Kind == writeset.OpDeleteRange:
-			s.deleteSubRange(&subs, o.Key, o.Val)
+			s.deleteSubRange(&w, o.Key, o.Val)
 		case o.InTrees:
 			t.prefetcher.Step()
 			v := subtree.OwnerOf(o)
-			subs.Write(v, t.allocated(v), o.Hint, o.Key, o.Val, o.Kind == writeset.OpSet)
+			w.Write(v, t.allocated(v), o.Hint, o.Key, o.Val, o.Kind == writeset.OpSet)
 		case o.Kind == writeset.OpSet && o.IsPoint(keys.KindGarbage):
 			s.reclaimer.add(o.Slot)
 		}
 	}
 	t.prefetcher.End()
 	if p := &t.bulkPart; p.tree != nil {
-		subs.Join(p.ValueID, t.allocated(p.ValueID), p.tree)
+		w.Join(p.ValueID, t.allocated(p.ValueID), p.tree)
 	} else if p.ID != 0 {
-		subs.Bypass(p.ValueID)
+		w.Bypass(p.ValueID)
 	}
-	subs.End()
-	t.publishSlots(end)
+	t.publishSlots(&w, end)
 }
 
 // resetMemoryState clears the in-memory state for a FLUSHALL, except for the counters. The world
-// lock, the drainer's batch mutex and the commit mutex must be held.
+// lock, the drainer's batch mutex and the publish lock must be held.
 func (s *Store) resetMemoryState() {
 	s.drainer.flushes++
 	s.records.Reset()
@@ -281,8 +301,9 @@ func (s *Store) resetMemoryState() {
 }
 
 // publishSlots updates the offset, the earliest expiry time and the counters of each written slot.
-func (t *Txn) publishSlots(end Offset) {
+func (t *Txn) publishSlots(w *recordcache.Writer, end Offset) {
 	s, flushed, changes := t.s, t.set.Flushed(), t.touched.Slots()
+	counted := false
 	for i := range changes {
 		ts := &changes[i]
 		st := &s.slots[ts.Slot]
@@ -291,7 +312,8 @@ func (t *Txn) publishSlots(end Offset) {
 			s.expiries.lower(ts.Slot, ts.Earliest)
 		}
 		if flushed || ts.Changed() {
-			s.records.CountersChanged(ts.Slot)
+			w.CountersChanged(ts.Slot)
+			counted = true
 		}
 		for _, d := range ts.Deltas {
 			if d.FieldKeys != 0 {
@@ -299,19 +321,20 @@ func (t *Txn) publishSlots(end Offset) {
 			}
 		}
 	}
-	s.counters.Apply(&t.touched, flushed)
+	if counted {
+		s.counters.Apply(&t.touched, flushed)
+	}
 }
 
 // deleteSubRange applies a range deletion to the trees. If it covers all sub-keys of an id, the
 // sweeper frees their disk space later.
-func (s *Store) deleteSubRange(w *recordcache.SubWriter, lower, upper []byte) {
+func (s *Store) deleteSubRange(w *recordcache.Writer, lower, upper []byte) {
 	if v, all := w.DeleteRange(lower, upper); all {
 		s.sweeper.AddDeadID(v.Slot, v.ID)
 	}
 }
 
-// noteWrites wakes idle workers, and wakes the drainer if it has enough work. The commit mutex must
-// be held.
+// noteWrites wakes idle workers, and wakes the drainer if it has enough work.
 func (s *Store) noteWrites() {
 	s.idle.Wake()
 	if s.limiter.active.Load() != nil {

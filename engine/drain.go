@@ -6,13 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
-	"github.com/cairndb/cairn/engine/internal/arena"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
-	"github.com/cairndb/cairn/engine/internal/subtree"
-	"github.com/cairndb/cairn/engine/internal/timeslice"
-	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -38,18 +32,12 @@ type drainer struct {
 	flushes   uint64       // number of FLUSHALLs; guarded by batch
 	err       error        // error that interrupted the last drain; guarded by mu
 
-	left    int // estimated bytes left to write in this drain, or 0 if unknown
-	ops     []writeset.Op
-	arena   arena.Arena
-	subs    subtree.Drain // position in the current slot's sub-keys
-	midSlot bool          // the current slot is partly drained
-	counted keys.Counters
-	key     []byte
-	val     []byte
+	left int // estimated bytes left to write in this drain, or 0 if unknown
+	// own encodes directly into the batch, and can stop within a slot. parts encode entire slots
+	// concurrently.
+	own   drainPart
+	parts []*drainPart
 }
-
-// maxRetainedDrainOps is the maximum capacity in ops that the drainer retains between slots.
-const maxRetainedDrainOps = 4096
 
 // drainPoll is how often the drainer checks whether Pebble has caught up.
 const drainPoll = 5 * time.Millisecond
@@ -102,12 +90,12 @@ func (d *drainer) drain() error {
 		return err
 	}
 	start, at := time.Now(), s.nowMillis()
-	s.commitMu.Lock()
+	s.publishMu.Lock()
 	off := s.log.End()
 	bytes := s.records.UnsavedBytes()
 	slots := s.records.TakeAll()
 	flushes := d.flushes
-	s.commitMu.Unlock()
+	s.publishMu.Unlock()
 	if off == d.drained.Load() {
 		return nil
 	}
@@ -139,10 +127,10 @@ func (d *drainer) drainHot() error {
 	if err := cmp.Or(s.failure.Err(), d.err); err != nil {
 		return err // records taken by a failed drain must stay visible to readers
 	}
-	s.commitMu.Lock()
+	s.publishMu.Lock()
 	slots := s.records.TakeHot()
 	flushes := d.flushes
-	s.commitMu.Unlock()
+	s.publishMu.Unlock()
 	return d.writeSlots(slots, 0, flushes)
 }
 
@@ -156,8 +144,8 @@ func (d *drainer) writeSlots(slots []uint16, size int64, flushes uint64) error {
 	if flushEach {
 		large = min(large, max(int(bound/32), 512<<10))
 	}
-	d.midSlot = false
-	defer d.subs.Begin(nil) // do not pin the last slot's trees
+	d.own.midSlot = false
+	defer d.releaseParts()
 	for len(slots) > 0 {
 		if err := d.waitForPebble(); err != nil {
 			d.err = err
@@ -218,57 +206,19 @@ func (d *drainer) writeBatch(slots []uint16, limit int, flushes uint64) (n, size
 	// limit.
 	b := s.db.NewBatchWithSize(min(d.left, limit+limit/16))
 	defer func() { _ = b.Close() }()
-	slice := timeslice.New(&s.admission.lagging)
-	for ; n < len(slots) && b.Len() < limit; n++ {
-		slice.Step()
-		if !d.midSlot {
-			if err := d.encodeUnsaved(b, slots[n]); err != nil {
-				return 0, 0, storeerr.Wrap(err)
-			}
-			d.subs.Begin(s.records.TakenTrees(slots[n]))
-		}
-		done, err := d.subs.Encode(b, limit, &slice)
-		if err != nil {
-			return 0, 0, storeerr.Wrap(err)
-		}
-		if d.midSlot = !done; d.midSlot {
-			break
-		}
+	if n, err = d.encode(b, slots, limit); err != nil {
+		return 0, 0, storeerr.Wrap(err)
 	}
 	size = b.Len()
 	if err := s.db.ApplyAt(b, keys.ReachedDrainKey, s.log.End()); err != nil {
 		return 0, 0, err
 	}
-	s.commitMu.Lock()
-	d.subs.Applied()
+	s.publishMu.Lock()
+	d.own.subs.Applied()
 	s.records.Saved(slots[:n])
-	s.commitMu.Unlock()
+	s.publishMu.Unlock()
 	s.records.TrimTrees()
 	return n, size, nil
-}
-
-// encodeUnsaved adds a slot's taken records and its counters to b. The counters may already reflect
-// writes after the offset being drained; replaying those log records rewrites them.
-func (d *drainer) encodeUnsaved(b *pebble.Batch, slot uint16) error {
-	d.arena.Reset()
-	d.ops = d.s.records.AppendTaken(d.ops[:0], &d.arena, slot)
-	if d.s.records.CountersTaken(slot) { // 'c' sorts before 'm'
-		d.s.counters.Logged(&d.counted, slot)
-		d.key = keys.AppendCounters(d.key[:0], slot)
-		d.val = d.counted.Append(d.val[:0])
-		if err := b.Set(d.key, d.val, nil); err != nil {
-			return err
-		}
-	}
-	for i := range d.ops {
-		if err := writeset.EncodeOp(b, &d.ops[i]); err != nil {
-			return err
-		}
-	}
-	if cap(d.ops) > maxRetainedDrainOps {
-		d.ops = nil
-	}
-	return nil
 }
 
 // waitForPebble blocks while Pebble has a large flush or compaction backlog. While the store is
@@ -308,10 +258,9 @@ func (d *drainer) drainSlots(slots ...uint16) error {
 	if err := cmp.Or(s.failure.Err(), d.err); err != nil {
 		return err
 	}
-	s.commitMu.Lock()
-
+	s.publishMu.Lock()
 	s.records.TakeSome(slots)
 	flushes := d.flushes
-	s.commitMu.Unlock()
+	s.publishMu.Unlock()
 	return d.writeSlots(slots, 0, flushes)
 }

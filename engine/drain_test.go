@@ -30,9 +30,9 @@ func TestDrainInterrupted(t *testing.T) {
 			s.drainer.mu.Lock()
 			release := sync.OnceFunc(s.drainer.mu.Unlock)
 			t.Cleanup(release) // before Close, which drains
-			s.commitMu.Lock()
+			s.publishMu.Lock()
 			off, slots, flushes := s.log.End(), s.records.TakeAll(), s.drainer.flushes
-			s.commitMu.Unlock()
+			s.publishMu.Unlock()
 			n, _, err := s.drainer.writeBatch(slots, 4<<10, flushes)
 			if err != nil || n == 0 || n >= len(slots) {
 				t.Fatalf("drained %d of %d slots, want a partial drain: %v", n, len(slots), err)

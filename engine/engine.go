@@ -21,7 +21,8 @@
 // # Invariants
 //
 // First, every change to the store is a log record. A record is appended to the log's buffer and
-// applied under one mutex, so the log order and the apply order are the same.
+// applied under the locks of its slots, so each slot's writes are applied in log order. Different
+// slots are written concurrently, but commits return in log order.
 //
 // Second, meta records are applied to the record cache, elements and the expiry index to in-memory
 // trees, and the rest (dead ids) to Pebble's memtable. The drainer writes the cache and the trees
@@ -42,7 +43,7 @@
 // (lookup.go) and sub-keys (sub.go), and commits its writes as one log record (commit.go). Large
 // values are written in parts (parts.go, bulk.go). A point read checks memory first and then the
 // disk (reads.go, fetch.go); an iteration merges both (scan.go, subiter.go). Records from another
-// node are applied by replica.go, and slots are transferred by slot*.go. format.go raises the data
+// node are applied by replica*.go, and slots are transferred by slot*.go. format.go raises the data
 // format when a key needs it. metadata.go stores the function libraries and the search catalog, and
 // indexer.go serves the search indexes. offline.go and build.go work on a store that is not open.
 //

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
 	"time"
 
@@ -68,7 +67,18 @@ const (
 	errorBackoff = time.Minute
 )
 
-// run deletes expired keys and fields, a bounded batch of one slot at a time.
+// startExpirers divides the slots among the expirers. One keeps up with about four event loops.
+func (s *Store) startExpirers() {
+	const coresPerExpirer, maxExpirers = 4, 16
+	n := uint16(floorPowerOfTwo(min(s.o.cores/coresPerExpirer, maxExpirers)))
+	for i := range n {
+		e := s.newExpirer()
+		e.slots = slotPart{i, n - 1}
+		s.workers.Go(e.run)
+	}
+}
+
+// run deletes expired keys and fields, in bounded batches.
 func (e *expirer) run() {
 	s := e.s
 	p := s.idle.Poller(expirePoll)
@@ -88,8 +98,9 @@ func (e *expirer) run() {
 
 // expirer deletes expired keys and fields, slot by slot.
 type expirer struct {
-	s *Store
-	t *Txn
+	s     *Store
+	t     *Txn
+	slots slotPart
 	// exact marks the slots whose index has no live entry before the earliest time in expiries.
 	// That range holds only the tombstones of entries that this process has deleted. There may be
 	// many, so the expirer seeks past them.
@@ -101,11 +112,19 @@ type expirer struct {
 	resumeSlot uint16
 
 	// State of the current batch.
-	due   []keys.Parsed
-	after int64 // expiry time of the next entry, or 0
-	iter  expiryIter
-	arena arena.Arena
-	key   []byte
+	due      []keys.Parsed
+	after    int64 // expiry time of the next entry, or 0
+	iter     expiryIter
+	arena    arena.Arena
+	key      []byte
+	group    []groupedSlot
+	finished []slotExpiry // slots without expired entries after the commit
+}
+
+// slotExpiry is the earliest expiry time of a slot, or 0.
+type slotExpiry struct {
+	slot uint16
+	at   int64
 }
 
 func (s *Store) newExpirer() *expirer {
@@ -117,17 +136,26 @@ func (s *Store) newExpirer() *expirer {
 // expireAll deletes expired keys and fields, and returns the next expiry time, or 0 if there is
 // none. The time is in the past if deletion is currently disabled.
 func (e *expirer) expireAll() (first int64) {
-	now := e.s.nowMillis() // reading the clock per slot would cost a third of the total work
-	for slot := range uint16(keys.Slots) {
-		at := e.s.expiries.earliest[slot].Load()
-		if at != 0 && at < now {
-			if err := e.expire(slot); err != nil {
-				e.s.o.Logger.Warn("store: failed to delete expired keys", "slot", slot, "err", err)
-			}
-			now, at = e.s.nowMillis(), e.s.expiries.earliest[slot].Load()
-		}
-		if at != 0 && (first == 0 || at < first) {
+	earliest := &e.s.expiries.earliest
+	note := func(slot uint16) {
+		if at := earliest[slot].Load(); at != 0 && (first == 0 || at < first) {
 			first = at
+		}
+	}
+	due := make([]uint16, 0, expireGroup)
+	for slot := uint16(0); slot < keys.Slots; due = due[:0] {
+		for now := e.s.nowMillis(); slot < keys.Slots && len(due) < expireGroup; slot++ {
+			if !e.slots.has(slot) {
+				slot += partSlots - 1
+			} else if at := earliest[slot].Load(); at != 0 && at < now {
+				due = append(due, slot)
+			} else {
+				note(slot)
+			}
+		}
+		e.expireSlots(due)
+		for _, slot := range due {
+			note(slot)
 		}
 	}
 	return first
@@ -140,10 +168,7 @@ func (e *expirer) expire(slot uint16) error {
 	if !e.mayExpire(slot) {
 		return nil
 	}
-	first := keys.AppendKind(nil, slot, keys.KindExpiry)
-	if e.exact[slot] {
-		first = keys.AppendExpirySeek(nil, slot, e.s.expiries.earliest[slot].Load())
-	}
+	first := e.appendFirst(nil, slot)
 	from, fromStart := first, true
 	if e.resume != nil && e.resumeSlot == slot {
 		from, fromStart, e.resume = e.resume, false, nil
@@ -165,6 +190,14 @@ func (e *expirer) expire(slot uint16) error {
 		e.resume, e.resumeSlot = from, slot
 	}
 	return nil
+}
+
+// appendFirst appends the index key at which a pass over a slot starts.
+func (e *expirer) appendFirst(dst []byte, slot uint16) []byte {
+	if e.exact[slot] {
+		return keys.AppendExpirySeek(dst, slot, e.s.expiries.earliest[slot].Load())
+	}
+	return keys.AppendKind(dst, slot, keys.KindExpiry)
 }
 
 func (e *expirer) mayExpire(slot uint16) bool {
@@ -200,7 +233,7 @@ func (e *expirer) batch(slot uint16, from []byte, fromStart bool) (next []byte, 
 			e.t.Discard()
 			return nil, err
 		}
-		if warm || !e.cold() {
+		if warm || !e.cold(e.due) {
 			return e.commitBatch(slot, fromStart)
 		}
 		e.t.Discard()
@@ -211,7 +244,7 @@ func (e *expirer) batch(slot uint16, from []byte, fromStart bool) (next []byte, 
 // find collects up to one batch of expired index entries, and the expiry time of the entry after
 // them. The slot must be locked.
 func (e *expirer) find(slot uint16, from []byte, fromStart bool) error {
-	e.due, e.after = e.due[:0], 0
+	e.due = e.due[:0]
 	e.arena.Reset()
 	// The earliest expiry time may have decreased before the lock was taken.
 	if at := e.s.expiries.earliest[slot].Load(); fromStart && at != 0 {
@@ -219,6 +252,12 @@ func (e *expirer) find(slot uint16, from []byte, fromStart bool) error {
 			from = seek
 		}
 	}
+	return e.findMore(slot, from, expireBatch)
+}
+
+// findMore is like find, but appends entries until there are limit of them.
+func (e *expirer) findMore(slot uint16, from []byte, limit int) error {
+	e.after = 0
 	w := &e.iter
 	if err := w.open(e.t, slot, from); err != nil {
 		return err
@@ -228,7 +267,7 @@ func (e *expirer) find(slot uint16, from []byte, fromStart bool) error {
 		if !ok {
 			continue
 		}
-		if p.ExpireAt >= e.t.Now() || len(e.due) == expireBatch {
+		if p.ExpireAt >= e.t.Now() || len(e.due) == limit {
 			e.after = p.ExpireAt
 			break
 		}
@@ -252,34 +291,49 @@ func (e *expirer) backOff(slot uint16) {
 // commitBatch deletes the entries that find collected, under the same lock. If a pass from the
 // start of the index leaves no expired entry, it updates the slot's earliest expiry time.
 func (e *expirer) commitBatch(slot uint16, fromStart bool) (next []byte, err error) {
-	s, t := e.s, e.t
-	before, now := s.expiries.earliest[slot].Load(), t.Now()
-	n := 0
-	for _, p := range e.due {
-		done, entryErr := t.expireEntry(p)
-		if entryErr != nil {
-			err = s.noteSkipped(entryErr)
-		}
-		if n += done; n >= expireBatch { // the entry's hash may have more expired fields
-			next = keys.AppendExpiry(nil, slot, p.ExpireAt, p.Expiry, p.DB, p.Name)
-			break
-		}
+	next, err = e.deleteEntries(slot, e.due)
+	if err == nil && next == nil && fromStart {
+		e.finished = append(e.finished, slotExpiry{slot, e.after})
 	}
-	switch {
-	case err != nil:
-		e.backOff(slot)
-	case next == nil && fromStart:
-		s.expiries.deleting.Store(int32(slot) + 1)
-		defer s.expiries.deleting.Store(0)
-		s.expiries.set(slot, e.after)
-		e.exact[slot] = true
-	}
-	if commitErr := t.Commit(); commitErr != nil {
-		s.expiries.lower(slot, cmp.Or(before, now-1)) // nothing was deleted
-		e.exact[slot] = false
-		return nil, commitErr
+	if err := e.commit(); err != nil {
+		return nil, err
 	}
 	return next, err
+}
+
+// deleteEntries returns the key to resume at if it stops after one batch of deletions.
+func (e *expirer) deleteEntries(slot uint16, due []keys.Parsed) (next []byte, err error) {
+	n := 0
+	for _, p := range due {
+		done, entryErr := e.t.expireEntry(p)
+		if entryErr != nil {
+			err = e.s.noteSkipped(entryErr)
+			e.backOff(slot)
+		}
+		if n += done; n >= expireBatch { // the entry's hash may have more expired fields
+			return keys.AppendExpiry(nil, slot, p.ExpireAt, p.Expiry, p.DB, p.Name), err
+		}
+	}
+	return nil, err
+}
+
+// commit commits the deletions. It advances the earliest expiry times only afterwards, but under
+// the same locks, because search queries rely on them to find expired keys.
+func (e *expirer) commit() error {
+	t, finished := e.t, e.finished
+	e.finished = finished[:0]
+	defer t.finish()
+	if err := t.commitLocked(); err != nil {
+		return err
+	}
+	for _, f := range finished {
+		if ts := t.touched.Peek(f.slot); ts != nil && ts.Earliest != 0 && (f.at == 0 || ts.Earliest < f.at) {
+			f.at = ts.Earliest // the next field of a hash
+		}
+		e.s.expiries.set(f.slot, f.at)
+		e.exact[f.slot] = true
+	}
+	return nil
 }
 
 // expireEntry deletes the key of an index entry, or a batch of its fields, if the key still has
@@ -337,8 +391,8 @@ func (t *Txn) expireFields(k Key, r Record) (n int, err error) {
 }
 
 // cold reports whether any expired record must be read from Pebble.
-func (e *expirer) cold() bool {
-	return slices.ContainsFunc(e.due, func(p keys.Parsed) bool { return !e.inMemory(p) })
+func (e *expirer) cold(due []keys.Parsed) bool {
+	return slices.ContainsFunc(due, func(p keys.Parsed) bool { return !e.inMemory(p) })
 }
 
 func (e *expirer) inMemory(p keys.Parsed) bool {

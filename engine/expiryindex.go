@@ -21,11 +21,8 @@ import (
 // expirer scans all slots in a few microseconds, so no priority queue is needed. A slot's entry
 // changes only under the slot's write lock.
 type expiries struct {
-	earliest [keys.Slots]atomic.Int64
-	bounds   [keys.Slots / boundSlots]atomic.Pointer[expiryBound] // see dueSlots
-	// deleting is 1 + the number of the slot whose earliest expiry time the expirer has already
-	// advanced, although it has not yet committed the deletions. It is 0 if there is no such slot.
-	deleting  atomic.Int32
+	earliest  [keys.Slots]atomic.Int64
+	bounds    [keys.Slots / boundSlots]atomic.Pointer[expiryBound] // see dueSlots
 	off       atomic.Bool
 	suspended atomic.Bool  // see SuspendExpiry
 	paused    atomic.Int64 // deletion is paused until this time, in unix milliseconds
@@ -76,11 +73,6 @@ func (e *expiries) dueSlots(now int64) (due []uint16) {
 			}
 		}
 		b.scanned.Store(first)
-	}
-	// Until the expirer's deletions are published, the slot still has expired keys, although its
-	// earliest expiry time has already been advanced.
-	if n := e.deleting.Load(); n != 0 && !slices.Contains(due, uint16(n-1)) {
-		due = append(due, uint16(n-1))
 	}
 	return due
 }

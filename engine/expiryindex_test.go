@@ -207,7 +207,4 @@ func TestDueSlots(t *testing.T) {
 	if bound := e.bounds[0].Load(); e.dueSlots(2000) != nil || e.bounds[0].Load() != bound {
 		t.Error("the slots were scanned although nothing is due")
 	}
-	if e.deleting.Store(9 + 1); !slices.Equal(e.dueSlots(2000), []uint16{9}) {
-		t.Error("a slot with uncommitted deletions is not due")
-	}
 }

@@ -69,7 +69,7 @@ func (s *Store) slotsWithoutCounters() (lost []damage.SlotRange) {
 	return damage.Merge(lost)
 }
 
-// vacant implements damage.Options.Vacant. The commit mutex must be held.
+// vacant implements damage.Options.Vacant. The publish lock must be held.
 func (s *Store) vacant(slot uint16) bool {
 	if !s.counters.EmptyLocked(slot) || s.records.HasUnsaved(slot) || s.slots[slot].importing != nil {
 		return false
@@ -121,9 +121,9 @@ func (s *Store) healthStats(st *Stats) {
 // retireSegment implements damage.Options.RetireSegment. A start reads the active segment, the
 // records that have not been flushed, and the header of every segment.
 func (s *Store) retireSegment(ctx context.Context, segment wal.SegmentInfo, badHeader bool) error {
-	s.commitMu.Lock()
+	s.publishMu.Lock()
 	err := s.log.Seal(segment)
-	s.commitMu.Unlock()
+	s.publishMu.Unlock()
 	if err := errors.Join(err, s.Flush(ctx)); err != nil || !badHeader {
 		return err
 	}

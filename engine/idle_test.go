@@ -37,8 +37,8 @@ func TestWorkersMissNoCommit(t *testing.T) {
 	p := s.idle.Poller(1)
 	for p.Wait(false, 1); p.Changed; p.Wait(false, 1) {
 	}
-	s.commitMu.Lock()
-	defer s.commitMu.Unlock()
+	s.publishMu.Lock()
+	defer s.publishMu.Unlock()
 	end, err := s.log.Append(wal.KindBatch, nil, []byte{0})
 	if err != nil {
 		t.Fatal(err)

@@ -167,7 +167,7 @@ type limiter struct {
 	setMu     sync.Mutex // serializes changes of the limit; ordered before mu
 	requested Limit
 
-	mu sync.Mutex // ordered after the commit mutex
+	mu sync.Mutex // ordered after the publish lock
 	// excess is how far the data may exceed the limit before writes stall; see tolerateExcess.
 	excess    int64
 	overSince time.Time // zero while the data is within the limit

@@ -2,9 +2,11 @@ package engine
 
 import (
 	"fmt"
+	"math/bits"
 	"slices"
 	"sync"
 
+	"github.com/cairndb/cairn/engine/internal/btree"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -15,7 +17,8 @@ import (
 //	format.mu
 //	closeMu  (shared by reads that hold no slot lock; exclusive for Close)
 //	drainer.mu, then drainer.batch (FLUSHALL also takes the latter)
-//	commit mutex
+//	publish lock (shared by commits and scans; exclusive for the drainer and replicated records)
+//	commit mutex, or the record cache's lists of slots
 //	the trees of an id (package subtree)
 //	leaf locks: reclaimer.mu, writeStall.mu, and the mutexes of the counters, of the sweeper, and of
 //	the shards of the record cache and of the trees
@@ -105,16 +108,41 @@ func (t *Txn) unlockRead(slot uint16) {
 	t.memo.ok = false
 }
 
+// sortSlots sorts and deduplicates slots in place.
+func sortSlots(slots []uint16) []uint16 {
+	const few = 32 // below this, comparisons cost less than a pass over a bitmap
+	if len(slots) < few {
+		slices.Sort(slots)
+		return slices.Compact(slots)
+	}
+	var set [keys.Slots / 64]uint64
+	for _, slot := range slots {
+		set[slot/64] |= 1 << (slot % 64)
+	}
+	slots = slots[:0]
+	for i := range set {
+		for word := set[i]; word != 0; word &= word - 1 {
+			slots = append(slots, uint16(64*i+bits.TrailingZeros64(word)))
+		}
+	}
+	return slots
+}
+
+// lockAhead is how many slots in advance Lock prefetches.
+const lockAhead = 8
+
 // Lock locks the slots in ascending order, blocking as needed. The transaction must hold no locks.
 // slots is sorted and deduplicated in place.
 func (t *Txn) Lock(slots []uint16, write bool) {
-	slices.Sort(slots)
-	slots = slices.Compact(slots)
+	slots = sortSlots(slots)
 	l := &t.locks
 	t.s.world.RLock()
 	l.shared = true
 	t.dependOn(t.s.worldOffset)
-	for _, slot := range slots {
+	for i, slot := range slots {
+		if i+lockAhead < len(slots) {
+			btree.Prefetch(&t.s.slots[slots[i+lockAhead]], 1)
+		}
 		st := &t.s.slots[slot]
 		if write {
 			st.mu.Lock()

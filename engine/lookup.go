@@ -139,7 +139,12 @@ func (t *Txn) Prefetch(db uint8, names [][]byte) {
 		if i > 0 && bytes.Equal(name, names[i-1]) {
 			continue // a pipeline on one collection
 		}
-		t.keyBuf = keys.AppendMeta(t.keyBuf[:0], keys.Slot(name), db, name)
+		slot := keys.Slot(name)
+		btree.Prefetch(&t.s.slots[slot], 1)
+		if t.set.Len() > 0 { // more writes are likely
+			t.s.records.PrefetchSlot(slot)
+		}
+		t.keyBuf = keys.AppendMeta(t.keyBuf[:0], slot, db, name)
 		hashes[n] = writeset.Hash(t.keyBuf)
 		n++
 	}

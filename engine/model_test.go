@@ -328,13 +328,13 @@ func (mt *modelTest) drain() {
 		mt.fatal(mt.s.drainer.drain())
 	case 1:
 		var slots []uint16
-		mt.s.commitMu.Lock()
+		mt.s.publishMu.Lock()
 		for slot := range uint16(keys.Slots) {
 			if mt.s.records.HasUnsaved(slot) && mt.rng.IntN(2) == 0 {
 				slots = append(slots, slot)
 			}
 		}
-		mt.s.commitMu.Unlock()
+		mt.s.publishMu.Unlock()
 		mt.fatal(errors.Join(mt.s.drainer.drainSlots(slots...), mt.s.drainer.drainHot()))
 	}
 }

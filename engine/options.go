@@ -65,6 +65,9 @@ type Options struct {
 	rewriteAge time.Duration
 	// settleTime is how long the data must have stopped shrinking before level 0 is compacted.
 	settleTime time.Duration
+	// cores is the number of cores among which work is divided, and minPartBytes the least amount of
+	// data that is worth waking another core for.
+	cores, minPartBytes int
 	// Compactions is the maximum number of concurrent compactions.
 	Compactions int
 	// MaxOpenFiles limits the file descriptors of Pebble's files, including those of the search
@@ -140,6 +143,8 @@ func DefaultOptions() Options {
 		Compression:      "fastest",
 		SeparateBytes:    512,
 		settleTime:       5 * time.Second,
+		cores:            runtime.GOMAXPROCS(0),
+		minPartBytes:     32 << 10,
 		rewriteAge:       5 * time.Second,
 		Compactions:      max(2, runtime.NumCPU()/2),
 		MaxOpenFiles:     1000,
@@ -177,6 +182,8 @@ func (o *Options) ensureDefaults() error {
 	orDefault(&o.SeparateBytes, d.SeparateBytes)
 	orDefault(&o.rewriteAge, d.rewriteAge)
 	orDefault(&o.settleTime, d.settleTime)
+	orDefault(&o.cores, d.cores)
+	orDefault(&o.minPartBytes, d.minPartBytes)
 	orDefault(&o.Compactions, d.Compactions)
 	orDefault(&o.MaxOpenFiles, d.MaxOpenFiles)
 	orDefault(&o.LogSegmentBytes, d.LogSegmentBytes)

@@ -17,18 +17,20 @@ import (
 // TestPrefetch checks that prefetching has no visible effect, whatever the cache holds.
 func TestPrefetch(t *testing.T) {
 	t.Parallel()
-	table := recordcache.New(0, new(sync.Mutex))
+	table := recordcache.New(0, new(sync.RWMutex))
 	var names [][]byte
 	for i := range 2 * PrefetchKeys {
 		name := fmt.Appendf(nil, "key%d", i)
 		names = append(names, name)
 		slot := keys.Slot(name)
 		if key := keys.AppendMeta(nil, slot, 0, name); i%2 == 0 {
-			table.Put(slot, writeset.Hash(key), key, []byte("a record"))
+			w := table.NewWriter()
+			w.Put(slot, writeset.Hash(key), key, []byte("a record"))
+			w.End()
 		}
 	}
 	before := table.Stats()
-	txn := &Txn{s: &Store{records: table}}
+	txn := &Txn{s: &Store{records: table, slots: new([keys.Slots]slotState)}}
 	txn.Prefetch(0, nil)
 	txn.Prefetch(0, names)
 	txn.elements = true // the records have no id

@@ -9,13 +9,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/cairndb/cairn/engine/internal/btree"
-	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/offline"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
-	"github.com/cairndb/cairn/engine/internal/subtree"
-	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
 )
@@ -80,9 +76,11 @@ func (s *Store) Promote() error {
 const (
 	// applyGroup is the approximate number of bytes of records that are applied as one batch, under
 	// the locks of all their slots.
-	applyGroup = 256 << 10
-	// applySlots limits the slots locked by one batch, to keep readers' waits short.
-	applySlots = 1024
+	applyGroup = 1 << 20
+	// applySlots limits the slots that a batch locks per core, to keep readers' waits short.
+	applySlots = 512
+	// maxApplyParts is the number of cores beyond which the serial part of a batch dominates.
+	maxApplyParts = 16
 )
 
 // ApplyReplicated appends the complete log records at the start of raw to the log verbatim, and
@@ -94,119 +92,173 @@ const (
 // not continue this log. ApplyReplicated must not be called concurrently.
 func (s *Store) ApplyReplicated(ctx context.Context, raw []byte) (n, need int, err error) {
 	a := &s.applier
+	defer a.reset()
 	for n < len(raw) {
 		if !s.following.Load() {
 			return n, 0, fmt.Errorf("%w: it is a primary", ErrDiverged)
 		}
-		gathered, need, err := a.gather(raw[n:])
-		if err != nil || gathered == 0 {
-			return n, need, err
-		}
-		if err := s.admission.wait(ctx, s.admission.tryDelete); err != nil {
-			return n, 0, err
-		}
-		if s.followPending.Load() {
-			if err := s.log.SetForeign(true); err != nil {
-				return n, 0, logError(err)
+		records, need, invalid := a.gather(raw[n:])
+		for len(records) > 0 {
+			done, err := a.apply(ctx, nextBatch(records))
+			if n += sizeOf(records[:done]); err != nil {
+				return n, 0, err
 			}
-			s.followPending.Store(false)
+			records = records[done:]
 		}
-		applied, err := a.apply()
-		n += applied
-		if err != nil {
-			return n, 0, err
+		if invalid != nil || len(a.records) == 0 {
+			return n, need, invalid
 		}
-		s.clearLogRepaired()
 	}
 	return n, 0, nil
 }
 
 // applier commits log records that were not made by a transaction: those of another node, and those
-// of a slot import (slotimport.go).
+// of a slot import (slotimport.go). The caller of ApplyReplicated locks and logs each batch. Decoding
+// is divided among cores by record, and publishing by slot (replica_publish.go).
 type applier struct {
 	s *Store
 
-	// The current batch of ApplyReplicated.
+	// The buffers of ApplyReplicated.
 	t       *Txn // used only for locking
 	records []logrecord.Record
-	slots   []uint16
-	world   bool
-	drops   bool
+	listed  []uint16                       // holds the records' Slots
+	refs    [maxApplyParts][]logrecord.Ref // holds the records' Index
+	locked  []uint16
+
+	parts [maxApplyParts]applyPart // guarded by the publish lock
 }
 
-// gather decodes the next batch of records. A record that affects the entire store or an entire
-// slot forms a separate batch.
-func (a *applier) gather(raw []byte) (n, need int, err error) {
-	a.records, a.slots, a.world, a.drops = a.records[:0], a.slots[:0], false, false
-	at := a.s.log.End()
-	for n < applyGroup && len(a.slots) < applySlots {
-		v, size, ok, err := wal.DecodeRecord(raw[n:], at, nil)
+// reset releases the references to the caller's data, and unusually large buffers.
+func (a *applier) reset() {
+	clear(a.records)
+	a.records, a.listed = a.records[:0], a.listed[:0]
+	for i := range a.refs {
+		if cap(a.refs[i]) > applyGroup/16 {
+			a.refs[i] = nil
+		}
+	}
+}
+
+// sizeOf returns the number of bytes in consecutive records.
+func sizeOf(records []logrecord.Record) int {
+	if len(records) == 0 {
+		return 0
+	}
+	return int(records[len(records)-1].End - records[0].Start)
+}
+
+// partsFor returns the number of cores that work on records.
+func (a *applier) partsFor(records []logrecord.Record) int {
+	return floorPowerOfTwo(min(sizeOf(records)/a.s.o.minPartBytes, a.s.o.cores, maxApplyParts))
+}
+
+// gather decodes the next records. With an error, it returns those before the invalid one.
+func (a *applier) gather(raw []byte) (records []logrecord.Record, need int, invalid error) {
+	a.reset()
+	start := a.s.log.End()
+	for n := 0; n < applyGroup && len(a.listed) < applySlots*min(a.s.o.cores, maxApplyParts); {
+		v, size, ok, err := wal.DecodeRecord(raw[n:], start+uint64(n), a.listed)
 		if err != nil {
-			return 0, 0, fmt.Errorf("%w: %w", ErrDiverged, err)
+			invalid = fmt.Errorf("%w: %w", ErrDiverged, err)
+			break
 		}
 		if !ok {
 			need = size
 			break
 		}
-		r := logrecord.Record{Verbatim: v, Size: size}
-		if err := r.Decode(); err != nil {
-			return 0, 0, err
-		}
-		if r.Barrier && len(a.records) > 0 {
-			break
-		}
-		a.records = append(a.records, r)
-		a.slots = append(a.slots, v.Slots...)
+		a.listed, v.Slots = v.Slots, v.Slots[len(a.listed):]
+		a.records = append(a.records, logrecord.Record{Verbatim: v})
 		n += size
-		at += uint64(size)
-		if r.Barrier {
-			a.world, a.drops = r.World, len(r.Drops) > 0
-			break
-		}
 	}
-	return n, need, nil
+	if len(a.records) == 0 {
+		return nil, need, invalid
+	}
+	parts := min(a.partsFor(a.records), len(a.records))
+	if err := inParallel(parts, func(i int) error { return a.decodePart(i, parts) }); err != nil {
+		bad := slices.IndexFunc(a.records, func(r logrecord.Record) bool { return r.Index == nil && r.Kind != wal.KindTerm })
+		return a.records[:bad], 0, err
+	}
+	return a.records, need, invalid
 }
 
-// apply commits the gathered records under the locks of their slots, like Txn.commit. It returns
-// the number of bytes applied.
-func (a *applier) apply() (n int, err error) {
-	s := a.s
-	// A record that raises the format is alone in its batch.
-	if err := s.announceFormat(a.records[0].Format); err != nil {
+// decodePart decodes one of several runs of the gathered records.
+func (a *applier) decodePart(part, parts int) (err error) {
+	records := a.records[len(a.records)*part/parts : len(a.records)*(part+1)/parts]
+	refs := slices.Grow(a.refs[part][:0], 1) // the index of a valid record is never nil
+	for i := 0; i < len(records) && err == nil; i++ {
+		err = records[i].DecodeIndexed(&refs)
+	}
+	a.refs[part] = refs
+	return err
+}
+
+// nextBatch returns the first records that can be applied together. A record that affects the entire
+// store or an entire slot forms a separate batch.
+func nextBatch(records []logrecord.Record) []logrecord.Record {
+	for i := range records {
+		if records[i].Barrier {
+			return records[:max(i, 1)]
+		}
+	}
+	return records
+}
+
+// apply commits a batch under the locks of its slots, like Txn.commit. It returns the number of
+// records applied.
+func (a *applier) apply(ctx context.Context, batch []logrecord.Record) (done int, err error) {
+	s, first := a.s, &batch[0]
+	if err := s.admission.wait(ctx, s.admission.tryDelete); err != nil {
 		return 0, err
 	}
+	if s.followPending.Load() {
+		if err := s.log.SetForeign(true); err != nil {
+			return 0, logError(err)
+		}
+		s.followPending.Store(false)
+	}
+	// A record that raises the format is alone in its batch.
+	if err := s.announceFormat(first.Format); err != nil {
+		return 0, err
+	}
+	a.lock(batch)
+	done, err = a.commit(batch)
+	if a.t.finish(); err == nil {
+		s.clearLogRepaired()
+	}
+	return done, err
+}
+
+func (a *applier) lock(batch []logrecord.Record) {
 	if a.t == nil {
-		a.t = s.NewTxn()
+		a.t = a.s.NewTxn()
 	}
-	if a.world {
+	if batch[0].World {
 		a.t.LockWorld()
-	} else {
-		a.t.Lock(a.slots, true)
+		return
 	}
-	defer a.t.finish()
-	if a.world || a.drops {
-		// Deleting entire slots must not interleave with a drain batch.
-		s.drainer.batch.Lock()
-		defer s.drainer.batch.Unlock()
+	a.locked = a.locked[:0]
+	for i := range batch {
+		a.locked = append(a.locked, batch[i].Slots...)
 	}
-	done, err := a.commit()
-	for i := range a.records[:done] {
-		n += a.records[i].Size
-	}
-	return n, err
+	a.t.Lock(a.locked, true)
 }
 
 // commit appends the records to the log, applies them, and returns their number. If the log rejects
 // a record, the preceding ones are still applied.
-func (a *applier) commit() (done int, err error) {
+func (a *applier) commit(batch []logrecord.Record) (done int, err error) {
 	s := a.s
-	s.commitMu.Lock()
-	defer s.commitMu.Unlock()
+	if batch[0].World || len(batch[0].Drops) > 0 {
+		// Deleting entire slots must not interleave with a drain batch.
+		s.drainer.batch.Lock()
+		defer s.drainer.batch.Unlock()
+	}
+	s.publishMu.Lock()
+	defer s.publishMu.Unlock()
 	if err := s.failure.Err(); err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrReadOnly, err)
 	}
-	for i := range a.records {
-		if _, err = s.log.AppendVerbatim(&a.records[i].Verbatim); err != nil {
+	for i := range batch {
+		if _, err = s.log.AppendVerbatim(&batch[i].Verbatim); err != nil {
 			if errors.Is(err, wal.ErrNotRecord) {
 				err = fmt.Errorf("%w: %w", ErrDiverged, err)
 			} else {
@@ -216,16 +268,17 @@ func (a *applier) commit() (done int, err error) {
 		}
 		done++
 	}
-	if applyErr := a.applyDirect(a.records[:done]); applyErr != nil {
+	if done == 0 {
+		return 0, err
+	}
+	if applyErr := a.applyDirect(batch[:done]); applyErr != nil {
 		applyErr = fmt.Errorf("%w: %w", ErrUncertain, applyErr)
 		s.failure.Set(applyErr)
 		return done, applyErr
 	}
-	for i := range a.records[:done] {
-		if pubErr := a.publish(&a.records[i]); pubErr != nil {
-			s.failure.Set(pubErr)
-			return done, pubErr
-		}
+	if pubErr := a.publish(batch[:done]); pubErr != nil {
+		s.failure.Set(pubErr)
+		return done, pubErr
 	}
 	s.commits.Add(uint64(done))
 	s.noteWrites()
@@ -247,7 +300,7 @@ func (a *applier) applyDirect(records []logrecord.Record) error {
 	defer func() { _ = b.Close() }()
 	for i := range records {
 		r := &records[i]
-		if r.Kind == wal.KindTerm {
+		if r.Kind == wal.KindTerm || r.WriteBack && !a.s.imports.any() {
 			continue
 		}
 		flush := r.Kind == wal.KindFlushAll
@@ -296,7 +349,7 @@ func (a *applier) isWriteBack(key []byte, flush bool) bool {
 }
 
 // deleteUnsavedSlots deletes the keys, sub-keys and expiry index of every slot with unsaved writes,
-// because those writes may be deletions of records that Pebble still has. The commit mutex must be
+// because those writes may be deletions of records that Pebble still has. The publish lock must be
 // held.
 func (a *applier) deleteUnsavedSlots(b *pebble.Batch) error {
 	for slot := range uint16(keys.Slots) {
@@ -306,122 +359,6 @@ func (a *applier) deleteUnsavedSlots(b *pebble.Batch) error {
 		from, to := keys.AppendKind(nil, slot, keys.KindExpiry), keys.AppendKindEnd(nil, slot, keys.KindSub)
 		if err := b.DeleteRange(from, to, nil); err != nil {
 			return storeerr.Wrap(err)
-		}
-	}
-	return nil
-}
-
-// publish applies a log record to all in-memory state. The record's slot locks and the commit mutex
-// must be held.
-func (a *applier) publish(r *logrecord.Record) error {
-	s := a.s
-	if r.Kind == wal.KindTerm {
-		return nil
-	}
-	if r.Kind == wal.KindFlushAll {
-		s.resetMemoryState()
-		for db := range s.o.Databases {
-			s.hooks.modified(s.DB(db), nil)
-		}
-	}
-	if len(r.Drops) > 0 {
-		a.resetSlotState(r.Drops)
-		s.hooks.slotsChanged(r.Drops...)
-	}
-	for _, slot := range r.Slots {
-		s.slots[slot].offset = r.End
-		s.derived.Drop(slot)
-	}
-	subs := s.records.NewSubWriter()
-	err := r.Each(func(kind pebble.InternalKeyKind, key, value []byte) error {
-		if kind == pebble.InternalKeyKindRangeDelete {
-			s.deleteSubRange(&subs, key, value)
-			return nil
-		}
-		if string(key) == string(keys.DatabasesKey) {
-			return a.replaceTable(value)
-		}
-		if string(key) == string(keys.LibrariesKey) {
-			text := slices.Clone(value)
-			s.libraries.Store(&text)
-			return nil
-		}
-		if string(key) == string(keys.FormatKey) {
-			return s.publishFormat(value)
-		}
-		if logrecord.IsCatalogKey(key) {
-			s.catalogChanged(key, slices.Clone(value))
-			return nil
-		}
-		p, _ := keys.Parse(key)
-		if p.Kind == keys.KindImport || s.slots[p.Slot].importing != nil {
-			return a.publishImport(&p, kind, value)
-		}
-		set := kind == pebble.InternalKeyKindSet
-		if v, ok := subtree.OwnerOfKey(key); ok {
-			subs.Write(v, v.ID >= s.slots[v.Slot].nextID, btree.Hint{}, key, value, set)
-		}
-		return a.publishOp(&p, set, key, value)
-	})
-	subs.End()
-	if r.World {
-		s.worldOffset = r.End
-		s.noteMapping(r.End)
-	}
-	if err == nil {
-		err = a.notifyReplicated(r)
-	}
-	s.published.Store(r.End)
-	return err
-}
-
-func (a *applier) publishOp(p *keys.Parsed, set bool, key, value []byte) error {
-	s := a.s
-	switch p.Kind {
-	case keys.KindMeta:
-		if !set {
-			value = nil
-		}
-		s.records.Put(p.Slot, writeset.Hash(key), key, value)
-		s.hooks.modified(p.DB, p.Name)
-	case keys.KindExpiry:
-		if set {
-			s.expiries.lower(p.Slot, p.ExpireAt)
-		}
-		if p.Expiry == keys.ExpireField {
-			s.fieldKeys.MarkStale(p.Slot)
-		}
-	case keys.KindGarbage:
-		if set {
-			s.reclaimer.add(p.Slot)
-		}
-	case keys.KindCounters:
-		var c keys.Counters
-		if _, err := c.Decode(value); err != nil {
-			return fmt.Errorf("%w: slot %d: %w", ErrCorrupt, p.Slot, err)
-		}
-		if s.counters.LostLocked(p.Slot) { // the slot has not been checked for expiring keys or dead ids
-			s.expiries.lower(p.Slot, 1)
-			s.fieldKeys.MarkStale(p.Slot)
-			s.reclaimer.add(p.Slot)
-		}
-		s.slots[p.Slot].nextID = c.NextID
-		s.counters.Load(p.Slot, &c)
-		s.records.CountersChanged(p.Slot)
-	}
-	return nil
-}
-
-// replaceTable installs a database table from the primary (FLUSHDB, SWAPDB).
-func (a *applier) replaceTable(value []byte) error {
-	next, err := dbtable.Decode(value)
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrCorrupt, err)
-	}
-	old := a.s.dbs.Swap(next)
-	for db := range a.s.o.Databases {
-		if old.Physical[db] != next.Physical[db] {
-			a.s.hooks.modified(next.Physical[db], nil)
 		}
 	}
 	return nil

@@ -229,16 +229,17 @@ func (a *applier) commitRecord(r *logrecord.Record) (Offset, error) {
 	}
 	var count [binary.MaxVarintLen64]byte
 	n := binary.PutUvarint(count[:], r.Count)
-	s.commitMu.Lock()
-	defer s.commitMu.Unlock()
+	s.publishMu.Lock()
+	defer s.publishMu.Unlock()
 	end, err := s.log.Append(wal.KindBatch, r.Slots, count[:n], r.Ops)
 	if err != nil {
 		return 0, logError(err)
 	}
 	r.Kind, r.End = wal.KindBatch, end
-	err = a.applyDirect([]logrecord.Record{*r})
+	batch := []logrecord.Record{*r}
+	err = a.applyDirect(batch)
 	if err == nil {
-		err = a.publish(r)
+		err = a.publish(batch)
 	}
 	if err != nil {
 		err = fmt.Errorf("%w: %w", ErrUncertain, err)
@@ -250,8 +251,8 @@ func (a *applier) commitRecord(r *logrecord.Record) (Offset, error) {
 	return end, nil
 }
 
-// resetSlotState clears the in-memory state of slots that were emptied. Their locks and the commit
-// mutex must be held, and no drain batch may be in progress.
+// resetSlotState clears the in-memory state of slots that were emptied. Their locks and the publish
+// lock must be held, and no drain batch may be in progress.
 func (a *applier) resetSlotState(slots []uint16) {
 	s := a.s
 	s.records.ResetSlots(slots)
@@ -266,7 +267,7 @@ func (a *applier) resetSlotState(slots []uint16) {
 }
 
 // publishImport applies an operation to the in-memory state of a slot whose import is starting or
-// in progress. The slot's lock and the commit mutex must be held.
+// in progress. The slot's lock and the publish lock must be held.
 func (a *applier) publishImport(p *keys.Parsed, kind pebble.InternalKeyKind, value []byte) error {
 	s := a.s
 	imp := s.slots[p.Slot].importing

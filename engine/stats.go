@@ -12,6 +12,7 @@ import (
 // Stats is a snapshot of the store's statistics, for INFO. Sizes are in bytes.
 type Stats struct {
 	Commits            uint64
+	CommitTime         time.Duration // total time under the commit mutex
 	ExpiredKeys        uint64
 	ExpiredFields      uint64 // hash fields and set members
 	ReclaimedIDs       uint64 // dead ids whose sub-keys were removed
@@ -96,6 +97,7 @@ func (s *Store) Stats() Stats {
 	a := &s.admission
 	st := Stats{
 		Commits:          s.commits.Load(),
+		CommitTime:       time.Duration(s.queue.heldFor.Load()),
 		ExpiredKeys:      s.expired.Load(),
 		ExpiredFields:    s.expiredFields.Load(),
 		ReclaimedIDs:     s.reclaimer.reclaimed.Load(),

@@ -57,8 +57,11 @@ type Store struct {
 	mappedAt Offset
 	// slots is a separate allocation, which is page-aligned, so that each slotState occupies
 	// exactly one cache line.
-	slots    *[keys.Slots]slotState
-	commitMu sync.Mutex
+	slots *[keys.Slots]slotState
+	// publishMu is the publish lock. A transaction shares it from its append to the log until its
+	// writes are in memory, so an exclusive holder sees exactly the state at the end of the log.
+	publishMu sync.RWMutex
+	queue     commitQueue
 	// published is the offset up to which all commits are visible in Pebble or the record cache.
 	published atomic.Uint64
 	// following is set while another node's log is the only source of changes.
@@ -146,14 +149,14 @@ func newStore(dir string, o Options) *Store {
 		stop:    make(chan struct{}),
 		failure: o.newFailure(),
 	}
-	s.records = recordcache.New(o.RecordCacheBytes, &s.commitMu)
+	s.records = recordcache.New(o.RecordCacheBytes, &s.publishMu)
 	s.damage = damage.New(s.dir)
 	s.counters.Init()
 	s.idle.Init(&s.published, s.stop)
 	s.format.set(1)
 	s.SuspendExpiry(o.SuspendExpiry)
-	s.admission.s, s.applier.s, s.reclaimer.s = s, s, s
-	s.drainer = drainer{s: s, wake: make(chan struct{}, 1)}
+	s.admission.s, s.applier.s, s.reclaimer.s, s.queue.s = s, s, s, s
+	s.drainer = drainer{s: s, own: drainPart{s: s}, wake: make(chan struct{}, 1)}
 	s.fieldKeys.Init()
 	s.limiter.s, s.limiter.wake = s, make(chan struct{}, 1)
 	s.reads.waited = make(chan struct{}, 1)
@@ -273,7 +276,7 @@ func (s *Store) startWorkers() {
 	s.workers.Go(s.admission.run)
 	s.workers.Go(s.dropper.run)
 	s.workers.Go(s.drainer.run)
-	s.workers.Go(s.newExpirer().run)
+	s.startExpirers()
 	s.workers.Go(s.reclaimer.run)
 	s.workers.Go(s.runRecounter)
 	s.workers.Go(s.runEvictor)

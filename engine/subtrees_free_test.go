@@ -38,9 +38,9 @@ func TestDrainedTreeIsFreed(t *testing.T) {
 	reader.Discard()
 
 	disableResidency(s)
-	s.commitMu.Lock()
+	s.publishMu.Lock()
 	slots, flushes := s.records.TakeAll(), s.drainer.flushes
-	s.commitMu.Unlock()
+	s.publishMu.Unlock()
 	inTxn(t, s, k.Slot, func(tx *Txn) error { return tx.PutSub(k.Slot, id, numbered(0), numbered(1)) })
 	if err := s.drainer.writeSlots(slots, 0, flushes); err != nil {
 		t.Fatal(err)
@@ -77,9 +77,9 @@ func testRangeDeletion(t *testing.T, resident bool, batches, kept int) {
 	if !resident {
 		disableResidency(s)
 	}
-	s.commitMu.Lock()
+	s.publishMu.Lock()
 	slots := s.records.TakeAll()
-	s.commitMu.Unlock()
+	s.publishMu.Unlock()
 
 	var d subtree.Drain
 	d.Begin(s.records.TakenTrees(k.Slot))
@@ -122,9 +122,9 @@ func testRangeDeletion(t *testing.T, resident bool, batches, kept int) {
 	if left := countSubs(t, s, k.Slot, id); left != 2*kept {
 		t.Errorf("a reader found an unexpected %d sub-keys", left)
 	}
-	s.commitMu.Lock()
+	s.publishMu.Lock()
 	s.records.Saved(slots)
-	s.commitMu.Unlock()
+	s.publishMu.Unlock()
 	s.drainer.mu.Unlock()
 	if err := s.drainer.drain(); err != nil {
 		t.Fatal(err)

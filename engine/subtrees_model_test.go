@@ -35,10 +35,10 @@ type stepsTest struct {
 func (st *stepsTest) step() {
 	s := st.d
 	if !st.busy {
-		s.commitMu.Lock()
-		defer s.commitMu.Unlock()
+		s.publishMu.Lock()
+		defer s.publishMu.Unlock()
 		st.flushes, st.off, st.busy = s.drainer.flushes, 0, true
-		if s.drainer.midSlot = false; st.rng.IntN(2) == 0 {
+		if s.drainer.own.midSlot = false; st.rng.IntN(2) == 0 {
 			st.off, st.taken = s.log.End(), s.records.TakeAll()
 			return
 		}
@@ -63,8 +63,8 @@ func (st *stepsTest) step() {
 
 // changeBudget changes the trees' memory budget.
 func (st *stepsTest) changeBudget() {
-	st.d.commitMu.Lock()
-	defer st.d.commitMu.Unlock()
+	st.d.publishMu.Lock()
+	defer st.d.publishMu.Unlock()
 	st.d.records.Trees().SetLimit([]int64{0, 60 << 10, 1 << 20, 8 << 20}[st.rng.IntN(4)])
 }
 

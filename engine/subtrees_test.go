@@ -53,8 +53,8 @@ func disableResidency(s *Store) { limitTrees(s, 0) }
 
 // limitTrees sets the memory budget of the trees.
 func limitTrees(s *Store, bytes int64) {
-	s.commitMu.Lock()
-	defer s.commitMu.Unlock()
+	s.publishMu.Lock()
+	defer s.publishMu.Unlock()
 	s.records.Trees().SetLimit(bytes)
 }
 
@@ -112,9 +112,9 @@ func TestEmptiedWhileDrained(t *testing.T) {
 	drain := func(concurrently func()) {
 		s.drainer.mu.Lock()
 		defer s.drainer.mu.Unlock()
-		s.commitMu.Lock()
+		s.publishMu.Lock()
 		slots, flushes := s.records.TakeAll(), s.drainer.flushes
-		s.commitMu.Unlock()
+		s.publishMu.Unlock()
 		concurrently()
 		if err := s.drainer.writeSlots(slots, 0, flushes); err != nil {
 			t.Error(err)
@@ -132,8 +132,8 @@ func TestEmptiedWhileDrained(t *testing.T) {
 	if n := countSubs(t, s, k.Slot, id); n != 1 {
 		t.Errorf("got %d sub-keys, want 1", n)
 	}
-	s.commitMu.Lock()
-	defer s.commitMu.Unlock()
+	s.publishMu.Lock()
+	defer s.publishMu.Unlock()
 	if n := s.records.Trees().Bytes(); n < 0 || s.records.Trees().Len() == 0 && n != 0 {
 		t.Errorf("%d bytes in %d trees", n, s.records.Trees().Len())
 	}
@@ -323,9 +323,9 @@ func TestWritesTakeBoundedMemory(t *testing.T) {
 		func() {
 			s.drainer.mu.Lock()
 			defer s.drainer.mu.Unlock()
-			s.commitMu.Lock()
+			s.publishMu.Lock()
 			slots := s.records.TakeAll()
-			s.commitMu.Unlock()
+			s.publishMu.Unlock()
 			write() // during the drain
 			if err := s.drainer.writeSlots(slots, 0, 0); err != nil {
 				t.Fatal(err)

@@ -74,6 +74,7 @@ type Txn struct {
 	count      uint64        // number of operations in payload
 	direct     *pebble.Batch // operations applied directly to Pebble, or nil
 	bulkPart   bulkPart      // sub-keys from a Bulk, if the id is not 0
+	queued     queuedCommit
 	prefetcher subtree.CommitPrefetcher
 	slotBuf    []uint16
 	dbBuf      []keys.DBCounters

@@ -1,7 +1,7 @@
 #include "textflag.h"
 
-// func prefetchLines(p unsafe.Pointer, n int)
-TEXT ·prefetchLines(SB), NOSPLIT, $0-16
+// func PrefetchAddress(p uintptr, n int)
+TEXT ·PrefetchAddress(SB), NOSPLIT, $0-16
 	MOVQ p+0(FP), AX
 	MOVQ n+8(FP), CX
 next:

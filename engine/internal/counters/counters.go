@@ -139,6 +139,27 @@ func (c *Table) clear(slot uint16) {
 func (c *Table) Load(slot uint16, stored *keys.Counters) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.load(slot, stored)
+}
+
+// Stored is the stored form of a slot's counters.
+type Stored struct {
+	Slot uint16
+	keys.Counters
+}
+
+// LoadAll is like Load for every element, but atomic, so that no reader sees part of a commit.
+func (c *Table) LoadAll(lists [][]Stored) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, list := range lists {
+		for i := range list {
+			c.load(list[i].Slot, &list[i].Counters)
+		}
+	}
+}
+
+func (c *Table) load(slot uint16, stored *keys.Counters) {
 	c.slots[slot].loggedID = stored.NextID
 	c.clear(slot)
 	for _, d := range stored.DBs {

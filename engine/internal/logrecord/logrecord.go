@@ -5,7 +5,6 @@ package logrecord
 import (
 	"encoding/binary"
 	"fmt"
-	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/batchrepr"
@@ -30,7 +29,6 @@ type Record struct {
 	wal.Verbatim
 	Ops    []byte // a Pebble batch without its header
 	Count  uint64
-	Size   int
 	Repr   []byte // Ops as a Pebble batch if they all go directly to Pebble, or nil
 	World  bool   // needs the world lock
 	Format int    // the data format that it raises the store to, or 0
@@ -38,40 +36,91 @@ type Record struct {
 	// starts or ends a slot import or drops slots.
 	Barrier bool
 	Drops   []uint16 // slots that it empties, ascending; not set for FLUSHALL
+	// WriteBack is set if the record has only point operations of the kinds that the drainer writes.
+	WriteBack bool
+	Index     []Ref // see DecodeIndexed
 }
 
+// Ref locates an operation.
+type Ref struct {
+	Offset uint32 // in Record.Ops
+	Slot   uint16 // not less than keys.Slots for store-wide data
+}
+
+// Op returns an operation of a verified record.
+func (r *Record) Op(ref Ref) (kind pebble.InternalKeyKind, key, value []byte) {
+	reader := batchrepr.Reader(r.Ops[ref.Offset:])
+	kind, key, value, _, _ = reader.Next()
+	return kind, key, value
+}
+
+type slotSet [keys.Slots / 64]uint64
+
 // Decode verifies a record's operations and determines which locks they need.
-func (r *Record) Decode() (err error) {
+func (r *Record) Decode() error { return r.DecodeIndexed(nil) }
+
+// DecodeIndexed is like Decode. Unless refs is nil, it appends a Ref for each operation to it, and
+// sets r.Index to these.
+func (r *Record) DecodeIndexed(refs *[]Ref) (err error) {
 	if r.Kind == wal.KindTerm {
 		return nil
 	}
 	if r.Count, r.Ops, err = Ops(&r.Record); err != nil {
 		return err
 	}
-	r.World = r.Kind == wal.KindFlushAll
-	n := uint64(0)
-	err = r.Each(func(kind pebble.InternalKeyKind, key, value []byte) error {
-		n++
-		return r.decodeOp(kind, key, value)
-	})
-	if err == nil && n != r.Count {
-		err = fmt.Errorf("%w: record at %d: %d operations instead of %d", storeerr.ErrCorrupt, r.Start, n, r.Count)
+	r.World, r.WriteBack = r.Kind == wal.KindFlushAll, true
+	var listed slotSet
+	for _, slot := range r.Slots {
+		if slot >= keys.Slots {
+			return fmt.Errorf("%w: record at %d: lists slot %d", storeerr.ErrCorrupt, r.Start, slot)
+		}
+		listed[slot/64] |= 1 << (slot % 64)
+	}
+	n := 0
+	for reader := batchrepr.Reader(r.Ops); len(reader) > 0; n++ {
+		offset := len(r.Ops) - len(reader)
+		kind, key, value, _, err := reader.Next()
+		if err != nil {
+			return fmt.Errorf("%w: record at %d: %w", storeerr.ErrCorrupt, r.Start, err)
+		}
+		if len(key) < 2 {
+			return r.errKey()
+		}
+		if err := r.decodeOp(&listed, kind, key, value); err != nil {
+			return err
+		}
+		if refs != nil {
+			*refs = append(*refs, Ref{uint32(offset), binary.BigEndian.Uint16(key)})
+		}
+	}
+	if uint64(n) != r.Count {
+		return fmt.Errorf("%w: record at %d: %d operations instead of %d", storeerr.ErrCorrupt, r.Start, n, r.Count)
+	}
+	if refs != nil {
+		r.Index = (*refs)[len(*refs)-n:]
 	}
 	r.Barrier = r.Barrier || r.World
-	return err
+	r.WriteBack = r.WriteBack && !r.Barrier
+	return nil
 }
 
-func (r *Record) decodeOp(kind pebble.InternalKeyKind, key, value []byte) (err error) {
+func (r *Record) errKey() error {
+	return fmt.Errorf("%w: record at %d: a key that does not parse", storeerr.ErrCorrupt, r.Start)
+}
+
+func (r *Record) decodeOp(listed *slotSet, kind pebble.InternalKeyKind, key, value []byte) (err error) {
 	switch kind {
 	case pebble.InternalKeyKindSet, pebble.InternalKeyKindDelete, pebble.InternalKeyKindRangeDelete:
 	default:
 		return fmt.Errorf("%w: record at %d: operation of kind %d", storeerr.ErrCorrupt, r.Start, kind)
 	}
-	if string(key) == string(keys.DatabasesKey) || string(key) == string(keys.LibrariesKey) || IsCatalogKey(key) {
+	slot := binary.BigEndian.Uint16(key)
+	switch {
+	case slot < keys.Slots:
+	case string(key) == string(keys.DatabasesKey) || string(key) == string(keys.LibrariesKey) || IsCatalogKey(key):
 		r.World = true
 		return nil
-	}
-	if string(key) == string(keys.FormatKey) {
+	case string(key) == string(keys.FormatKey):
 		r.World = true
 		r.Format, err = DecodeFormat(value)
 		return err
@@ -81,11 +130,10 @@ func (r *Record) decodeOp(kind pebble.InternalKeyKind, key, value []byte) (err e
 		return nil
 	}
 	p, ok := keys.Parse(key)
-	if !ok && !ranged || len(key) < 2 || key[0] >= keys.Slots>>8 {
-		return fmt.Errorf("%w: record at %d: a key that does not parse", storeerr.ErrCorrupt, r.Start)
+	if !ok && !ranged || slot >= keys.Slots {
+		return r.errKey()
 	}
-	slot := binary.BigEndian.Uint16(key)
-	if _, named := slices.BinarySearch(r.Slots, slot); !named {
+	if listed[slot/64]&(1<<(slot%64)) == 0 {
 		return fmt.Errorf("%w: record at %d: writes slot %d without listing it", storeerr.ErrCorrupt, r.Start, slot)
 	}
 	if DropsSlot(kind, key, value) {
@@ -93,6 +141,8 @@ func (r *Record) decodeOp(kind pebble.InternalKeyKind, key, value []byte) (err e
 		r.Barrier = true
 	}
 	r.Barrier = r.Barrier || p.Kind == keys.KindImport
+	drained := p.Kind == keys.KindMeta || p.Kind == keys.KindSub || p.Kind == keys.KindExpiry || p.Kind == keys.KindCounters
+	r.WriteBack = r.WriteBack && drained && !ranged
 	return nil
 }
 

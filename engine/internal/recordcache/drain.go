@@ -11,17 +11,9 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// without removes the elements of slots, which must be sorted, from list.
-func without(list, slots []uint16) []uint16 {
-	return slices.DeleteFunc(list, func(slot uint16) bool {
-		_, found := slices.BinarySearch(slots, slot)
-		return found
-	})
-}
-
-// take starts a new round for the slots, and passes their unsaved writes to the drainer. The commit
-// mutex must be held.
-func (c *Cache) take(slots []uint16) {
+// TakeSome starts a new round for the slots, and passes their unsaved writes to the drainer. The
+// publish lock must be held.
+func (c *Cache) TakeSome(slots []uint16) {
 	excess := c.residentExcess(slots)
 	for _, slot := range slots {
 		sr := &c.slots[slot]
@@ -33,53 +25,57 @@ func (c *Cache) take(slots []uint16) {
 	}
 }
 
-// TakeAll starts a new round for all dirty slots, passes their unsaved writes to the drainer, and
-// returns the slots in ascending order. The commit mutex must be held.
+// TakeAll is TakeSome for all dirty slots, which it returns in ascending order.
 func (c *Cache) TakeAll() []uint16 {
-	slots := slices.Clone(c.dirty)
-	slices.Sort(slots)
-	c.dirty, c.hot = c.dirty[:0], c.hot[:0]
-	c.take(slots)
-	return slots
-}
-
-// HasHot reports whether any slot has more unsaved records than a scan should have to sort. The
-// commit mutex must be held.
-func (c *Cache) HasHot() bool { return len(c.hot) > 0 }
-
-// MarkHotAbove returns the size of a slot's unsaved writes, and lists the slot for TakeHot if it
-// exceeds limit. It takes the commit mutex.
-func (c *Cache) MarkHotAbove(slot uint16, limit int64) (unsaved int64) {
-	c.commitMu.Lock()
-	defer c.commitMu.Unlock()
-	sr := &c.slots[slot]
-	unsaved = sr.size + sr.takenSize + sr.subSize + sr.subTakenSize
-	if unsaved > limit && !sr.hot && (len(sr.next) > 0 || len(sr.subs) > 0) {
-		sr.hot = true
-		c.hot = append(c.hot, slot)
-	}
-	return unsaved
+	return c.takeWhere(func(sr *slotRecords) bool { return len(sr.next) > 0 || len(sr.subs) > 0 || sr.countersDirty })
 }
 
 // TakeHot is like TakeAll, for the slots that HasHot refers to.
 func (c *Cache) TakeHot() []uint16 {
-	slots := slices.Clone(c.hot)
-	slices.Sort(slots)
+	if !c.HasHot() {
+		return nil
+	}
+	return c.takeWhere(func(sr *slotRecords) bool { return sr.hot })
+}
+
+// takeWhere takes the selected slots, which must include the hot ones. Visiting all slots once per
+// drain is cheaper than a list that concurrent commits append to.
+func (c *Cache) takeWhere(selected func(*slotRecords) bool) (slots []uint16) {
+	for slot := range uint16(keys.Slots) {
+		if selected(&c.slots[slot]) {
+			slots = append(slots, slot)
+		}
+	}
+	c.anyHot.Store(false)
 	c.TakeSome(slots)
 	return slots
 }
 
-// TakeSome is like TakeAll, for the given slots, which must be sorted.
-func (c *Cache) TakeSome(slots []uint16) {
-	c.hot = without(c.hot, slots)
-	c.dirty = without(c.dirty, slots)
-	c.take(slots)
+// HasHot reports whether a slot may have more unsaved records than a scan should have to sort.
+func (c *Cache) HasHot() bool { return c.anyHot.Load() }
+
+// MarkHotAbove returns the size of a slot's unsaved writes, and marks the slot for TakeHot if it
+// exceeds limit. It shares the publish lock.
+func (c *Cache) MarkHotAbove(slot uint16, limit int64) (unsaved int64) {
+	sr := c.lockSlot(slot)
+	defer c.unlockSlot(sr)
+	unsaved = sr.size + sr.takenSize + sr.subSize + sr.subTakenSize
+	if unsaved > limit && (len(sr.next) > 0 || len(sr.subs) > 0) {
+		sr.hot = true
+		c.anyHot.Store(true)
+	}
+	return unsaved
 }
 
-// AppendTaken appends the records taken from a slot to dst, in key order. Like TakenTrees and
-// CountersTaken, it may be called only by the drainer, between taking the slot and Saved.
+// AppendTaken appends the records taken from a slot to dst, in key order. Like the next three
+// methods, it may be called only by the drainer, between taking the slot and Saved.
 func (c *Cache) AppendTaken(dst []writeset.Op, a *arena.Arena, slot uint16) []writeset.Op {
 	return c.unsavedOps(dst, a, slot, c.slots[slot].taken)
+}
+
+// TakenBytes returns the approximate size of the writes taken from a slot.
+func (c *Cache) TakenBytes(slot uint16) int64 {
+	return c.slots[slot].takenSize + c.slots[slot].subTakenSize
 }
 
 // TakenTrees returns the trees taken from a slot.
@@ -88,15 +84,15 @@ func (c *Cache) TakenTrees(slot uint16) []*subtree.Trees { return c.slots[slot].
 // CountersTaken reports whether the slot's counters had changed when it was taken.
 func (c *Cache) CountersTaken(slot uint16) bool { return c.slots[slot].countersTaken }
 
-// CountersUnsaved reports whether a slot's counters in Pebble may be out of date. It takes the
-// commit mutex.
+// CountersUnsaved reports whether a slot's counters in Pebble may be out of date. It shares the
+// publish lock.
 func (c *Cache) CountersUnsaved(slot uint16) bool {
-	c.commitMu.Lock()
-	defer c.commitMu.Unlock()
-	return c.slots[slot].countersDirty || c.slots[slot].countersTaken
+	sr := c.lockSlot(slot)
+	defer c.unlockSlot(sr)
+	return sr.countersDirty || sr.countersTaken
 }
 
-// Saved marks the writes taken from the slots as clean, once they are in Pebble. The commit mutex
+// Saved marks the writes taken from the slots as clean, once they are in Pebble. The publish lock
 // must be held.
 func (c *Cache) Saved(slots []uint16) {
 	c.saves.Add(1)
@@ -134,10 +130,9 @@ func (c *Cache) unsavedOps(dst []writeset.Op, a *arena.Arena, slot uint16, hashe
 // unsavedRecords returns a slot's unsaved records in key order, reusing buf. It also returns the
 // record cache's save count: an iterator opened at a lower count may be missing other records.
 func (c *Cache) unsavedRecords(buf []writeset.Op, a *arena.Arena, slot uint16) (ops []writeset.Op, saves uint64) {
-	c.commitMu.Lock()
-	sr := &c.slots[slot]
+	sr := c.lockSlot(slot)
 	hashes := slices.Concat(sr.taken, sr.next)
-	c.commitMu.Unlock()
+	c.unlockSlot(sr)
 	ops = c.unsavedOps(slices.Grow(buf[:0], len(hashes)), a, slot, hashes)
 	return ops, c.saves.Load()
 }

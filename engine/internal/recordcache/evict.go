@@ -55,7 +55,7 @@ func (sh *shard) hasSpace(q *pageQueue, size int) bool {
 // probation queue. A hit on such an entry does not indicate reuse, because the request that caused
 // the fill reads the entry right afterwards.
 func (sh *shard) justFilled(pos int) bool {
-	return uint32(sh.index[pos])>>16 == sh.queues[probationQueue].current
+	return uint32(sh.index[pos])>>offsetBits == sh.queues[probationQueue].current
 }
 
 // ghost returns the cell of the ghost table for a hash, and the tag that the cell holds if the
@@ -80,7 +80,7 @@ func (sh *shard) alloc(q *pageQueue, size int) uint32 {
 		n := sh.newPage(size)
 		sh.pages[n].used = size
 		sh.push(q, n)
-		return n << 16
+		return locate(n, 0)
 	}
 	if !sh.hasSpace(q, size) {
 		n := sh.newPage(sh.page) // may change the main queue's current page
@@ -90,7 +90,7 @@ func (sh *shard) alloc(q *pageQueue, size int) uint32 {
 	p := &sh.pages[q.current]
 	at := p.used
 	p.used += size
-	return q.current<<16 | uint32(at>>3)
+	return locate(q.current, at)
 }
 
 // newPage returns an empty page. It first evicts until the page fits into the shard's quota.
@@ -169,7 +169,7 @@ func (sh *shard) sweep(n uint32, force, remember bool) (free bool) {
 	}
 	for from := 0; from < len(buf); {
 		e := entry(buf[from:])
-		size, location := e.size(), n<<16|uint32(from>>3)
+		size, location := e.size(), locate(n, from)
 		from += size
 		if e.valLen() == entryDead {
 			continue
@@ -199,7 +199,7 @@ func (sh *shard) sweep(n uint32, force, remember bool) (free bool) {
 		}
 		to := &sh.pages[main.current]
 		copy(to.buf[to.used:], e[:size])
-		sh.index[pos] = sh.index[pos]>>32<<32 | uint64(main.current<<16|uint32(to.used>>3))
+		sh.index[pos] = sh.index[pos]>>32<<32 | uint64(locate(main.current, to.used))
 		to.used += size
 	}
 	return sh.pages[n].used == 0
@@ -214,7 +214,9 @@ func (sh *shard) addPage(size int) uint32 {
 		sh.pages[n] = p
 		return n
 	}
-	sh.pages = append(sh.pages, p)
+	if sh.pages = append(sh.pages, p); len(sh.pages) > len(sh.view.Load().pages) {
+		sh.updateView()
+	}
 	return uint32(len(sh.pages) - 1)
 }
 

@@ -18,7 +18,7 @@ func TestHotRecordsSurviveColdTraffic(t *testing.T) {
 	seeds.SkipSequential(t)
 	t.Parallel()
 	const size, hot = 16 << 20, 10_000
-	table, value := New(size, new(sync.Mutex)), make([]byte, 200)
+	table, value := New(size, new(sync.RWMutex)), make([]byte, 200)
 	for i := range table.shards {
 		table.shards[i].page = minRecordPage // as many pages as a cache of the default size has
 	}

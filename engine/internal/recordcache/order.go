@@ -63,7 +63,7 @@ const (
 
 // orderedIndex is an index of a slot's records in key order.
 type orderedIndex struct {
-	mu           sync.Mutex // guards all fields; ordered after the commit mutex
+	mu           sync.Mutex // guards all fields; ordered after Cache.orderedMu
 	records      btree.Tree
 	to           []byte // the ordered index is complete up to this key (exclusive)
 	ready        bool   // the initially unsaved records have been added
@@ -149,10 +149,12 @@ func (o *orderedIndex) bytes() int64 {
 // orderBudget returns the memory budget for all ordered indexes, in bytes.
 func (c *Cache) orderBudget() int64 { return max(minOrderBytes, c.Limit()/orderShare) }
 
-// orderBytes returns the memory used by all ordered indexes. The commit mutex must be held.
+// orderBytes returns the memory used by all ordered indexes.
 func (c *Cache) orderBytes() (size int64) {
+	c.orderedMu.Lock()
+	defer c.orderedMu.Unlock()
 	for _, slot := range c.ordered {
-		size += c.slots[slot].order.bytes()
+		size += c.slots[slot].order.Load().bytes()
 	}
 	return size
 }
@@ -160,23 +162,25 @@ func (c *Cache) orderBytes() (size int64) {
 // acquireOrderedIndex returns the slot's ordered index, or nil if it has none. Without an ordered
 // index, the slot's unsaved records count as wasted steps. fill is the number of records that the
 // caller may read to fill the ordered index, in proportion to the wasted steps, or 0. If the
-// ordered index is new, hashes lists the unsaved records. The commit mutex must be held.
+// ordered index is new, hashes lists the unsaved records.
 func (c *Cache) acquireOrderedIndex(slot uint16) (o *orderedIndex, hashes []uint64, fill int) {
-	sr := &c.slots[slot]
+	sr := c.lockSlot(slot)
+	defer c.unlockSlot(sr)
 	threshold, unsaved := minOrderSteps, len(sr.taken)+len(sr.next)
-	if sr.order == nil {
+	if o = sr.order.Load(); o == nil {
 		sr.wastedSteps += unsaved
 		threshold += unsaved
 	}
 	if sr.wastedSteps < threshold {
-		return sr.order, nil, 0
+		return o, nil, 0
 	}
-	if sr.order == nil {
-		sr.order = &orderedIndex{to: keys.AppendKind(nil, slot, keys.KindMeta)}
+	if o == nil {
+		o, hashes = &orderedIndex{to: keys.AppendKind(nil, slot, keys.KindMeta)}, slices.Concat(sr.taken, sr.next)
+		c.orderedMu.Lock()
+		sr.order.Store(o)
 		c.ordered = append(c.ordered, slot)
-		hashes = slices.Concat(sr.taken, sr.next)
+		c.orderedMu.Unlock()
 	}
-	o = sr.order
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.filling {
@@ -204,8 +208,6 @@ func (c *Cache) fillOrderedIndex(db *pebble.DB, o *orderedIndex, slot uint16, ha
 	o.mu.Lock()
 	o.filling = false
 	o.mu.Unlock()
-	c.commitMu.Lock()
-	defer c.commitMu.Unlock()
 	c.trimOrderedIndexes()
 }
 
@@ -251,14 +253,15 @@ func (c *Cache) completeOrderedIndex(db *pebble.DB, o *orderedIndex, slot uint16
 }
 
 // trimOrderedIndexes discards ordered indexes, oldest first, until the rest are within the limits.
-// The commit mutex must be held.
 func (c *Cache) trimOrderedIndexes() {
+	c.orderedMu.Lock()
+	defer c.orderedMu.Unlock()
 	size := int64(0)
 	for i := len(c.ordered) - 1; i >= 0; i-- {
-		size += c.slots[c.ordered[i]].order.bytes()
+		size += c.slots[c.ordered[i]].order.Load().bytes()
 		if size > c.orderBudget() || len(c.ordered)-i > orderedSlots {
 			for _, slot := range c.ordered[:i+1] {
-				c.slots[slot].order = nil
+				c.slots[slot].order.Store(nil)
 			}
 			c.ordered = slices.Delete(c.ordered, 0, i+1)
 			return
@@ -267,20 +270,28 @@ func (c *Cache) trimOrderedIndexes() {
 }
 
 // dropOrderedIndexes discards the ordered indexes of slots whose records change without passing
-// through the cache. The commit mutex must be held.
+// through the cache.
 func (c *Cache) dropOrderedIndexes(slots ...uint16) {
+	c.orderedMu.Lock()
+	defer c.orderedMu.Unlock()
 	for _, slot := range slots {
-		if c.slots[slot].order != nil {
-			c.slots[slot].order = nil
+		if c.slots[slot].order.Swap(nil) != nil {
 			c.ordered = slices.DeleteFunc(c.ordered, func(s uint16) bool { return s == slot })
 		}
 	}
 }
 
-// notePut updates a slot's ordered index after a record was written to the cache. The commit mutex
-// must be held.
-func (c *Cache) notePut(slot uint16, key, rec []byte) {
-	o := c.slots[slot].order
+func (c *Cache) dropAllOrderedIndexes() {
+	c.orderedMu.Lock()
+	defer c.orderedMu.Unlock()
+	for _, slot := range c.ordered {
+		c.slots[slot].order.Store(nil)
+	}
+	c.ordered = c.ordered[:0]
+}
+
+// notePut updates a slot's ordered index after a record was written to the cache.
+func (c *Cache) notePut(o *orderedIndex, slot uint16, key, rec []byte) {
 	o.mu.Lock()
 	before := o.records.Bytes()
 	o.put(key, rec)
@@ -296,12 +307,10 @@ func (c *Cache) notePut(slot uint16, key, rec []byte) {
 }
 
 // UnsavedFrom returns a slot's unsaved records from a key onwards. If the slot has an ordered
-// index, it returns only the first n entries. It may read db to build the ordered index, and takes
-// the commit mutex.
+// index, it returns only the first n entries. It may read db to build the ordered index, and shares
+// the publish lock.
 func (c *Cache) UnsavedFrom(db *pebble.DB, buf []writeset.Op, a *arena.Arena, slot uint16, from []byte, n int) (v View) {
-	c.commitMu.Lock()
 	o, hashes, fill := c.acquireOrderedIndex(slot)
-	c.commitMu.Unlock()
 	if fill > 0 {
 		c.fillOrderedIndex(db, o, slot, hashes, fill)
 	}
@@ -321,19 +330,15 @@ func (c *Cache) Unsaved(buf []writeset.Op, a *arena.Arena, slot uint16) (ops []w
 	return c.unsavedRecords(buf, a, slot)
 }
 
-// NoteWastedSteps records that a scan of a slot has wasted n steps. It takes the commit mutex.
+// NoteWastedSteps records that a scan of a slot has wasted n steps. It shares the publish lock.
 func (c *Cache) NoteWastedSteps(slot uint16, n int) {
-	c.commitMu.Lock()
-	defer c.commitMu.Unlock()
-	c.slots[slot].wastedSteps += n
+	sr := c.lockSlot(slot)
+	defer c.unlockSlot(sr)
+	sr.wastedSteps += n
 }
 
-// IsOrdered reports whether a slot has an ordered index. It takes the commit mutex.
-func (c *Cache) IsOrdered(slot uint16) bool {
-	c.commitMu.Lock()
-	defer c.commitMu.Unlock()
-	return c.slots[slot].order != nil
-}
+// IsOrdered reports whether a slot has an ordered index.
+func (c *Cache) IsOrdered(slot uint16) bool { return c.slots[slot].order.Load() != nil }
 
 // View holds a slot's unsaved records, or all of its records, from some key onwards.
 type View struct {

@@ -93,7 +93,7 @@ func TestFillWithConcurrentWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	cache := New(0, new(sync.Mutex))
+	cache := New(0, new(sync.RWMutex))
 	m := &orderModel{t: t, rng: rand.New(rand.NewPCG(seeds.Next(t), 0)), cache: cache, db: db, records: map[string]string{}}
 	for range seeds.Cases(soak.Size(12, 30)) {
 		m.change()

@@ -1,6 +1,8 @@
 package recordcache
 
 import (
+	"unsafe"
+
 	"github.com/cairndb/cairn/engine/internal/btree"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/keys"
@@ -20,37 +22,47 @@ func (c *Cache) PrefetchTrees(hashes []uint64) {
 	c.trees.Prefetch(ids[:n])
 }
 
-// Prefetch loads the records with these hashes into the CPU cache. It works in two steps, so that
-// the cache misses of each overlap.
+// PrefetchSlot loads into the CPU cache the state of a slot that a write updates.
+func (c *Cache) PrefetchSlot(slot uint16) { btree.Prefetch(&c.slots[slot], 1) }
+
+// shardView holds the arrays of a shard for Prefetch, which takes no lock.
+type shardView struct {
+	index []uint64
+	pages []page
+}
+
+// updateView must be called after the index or the list of pages is reallocated.
+func (sh *shard) updateView() { sh.view.Store(&shardView{sh.index, sh.pages[:cap(sh.pages)]}) }
+
+// Prefetch loads the records with these hashes into the CPU cache. It loads first the index cells
+// and then the entries, so that the cache misses of each step overlap.
 func (c *Cache) Prefetch(hashes []uint64) {
 	for _, hash := range hashes {
-		c.prefetchIndex(hash)
+		index := c.shard(hash).view.Load().index
+		btree.Prefetch(&index[int(uint32(hash))&(len(index)-1)], 1)
 	}
 	for _, hash := range hashes {
-		c.prefetchEntry(hash)
+		c.shard(hash).view.Load().prefetchEntry(uint32(hash))
 	}
 }
 
-// prefetchIndex is the first step: it prefetches the index cell.
-func (c *Cache) prefetchIndex(hash uint64) {
-	sh := c.shard(hash)
-	if !sh.mu.TryLock() {
-		return
+// prefetchEntry races with writers, because a lock would move a cache line between cores for every
+// key. It uses what it reads only to compute an address that is never dereferenced.
+//
+//go:norace
+func (v *shardView) prefetchEntry(tag uint32) {
+	const maxProbes, lines = 8, 3
+	for i := range maxProbes {
+		cell := v.index[(int(tag)+i)&(len(v.index)-1)]
+		if cell == 0 {
+			return
+		}
+		if n := int(uint32(cell) >> offsetBits); uint32(cell>>32) == tag && n < len(v.pages) {
+			page := uintptr(unsafe.Pointer(unsafe.SliceData(v.pages[n].buf)))
+			btree.PrefetchAddress(page+uintptr(offsetOf(uint32(cell))), lines)
+			return
+		}
 	}
-	btree.Prefetch(&sh.index[int(uint32(hash))&(len(sh.index)-1)], 1)
-	sh.mu.Unlock()
-}
-
-// prefetchEntry is the second step: it prefetches the entry that the index cell points to.
-func (c *Cache) prefetchEntry(hash uint64) {
-	sh := c.shard(hash)
-	if !sh.mu.TryLock() {
-		return
-	}
-	if e := sh.findByTag(hash); e != nil {
-		btree.Prefetch(&e[0], 1)
-	}
-	sh.mu.Unlock()
 }
 
 // findByTag returns the first entry whose tag matches the hash, without reading the entry.

@@ -4,9 +4,10 @@
 // writes durable, and the drainer later writes them to Pebble in large sorted batches (drain.go),
 // so repeated writes of a record reach Pebble only once.
 //
-// A record is filled or modified under its slot's lock, so the cache is never stale. Writes also
-// hold the store's commit mutex, which guards the lists of unsaved records. The methods that need
-// that mutex state whether the caller holds it or they take it.
+// A record is filled or modified under its slot's lock, so the cache is never stale. The store's
+// publish lock guards the lists of unsaved records. Commits (writer.go) and scans share it, and
+// lock the lists of their own slots. Unless a method states otherwise, holding or taking the
+// publish lock means doing so exclusively.
 //
 // Records are stored in pointer-free pages, which the garbage collector need not scan. evict.go
 // implements eviction. Unsaved records are never evicted: admission control keeps their share
@@ -14,12 +15,13 @@
 // index for scans (order.go).
 //
 // The sub-key trees (package subtree) share the cache's memory and its drain rounds (trees.go). The
-// cache also holds clean copies of recently read sub-keys of large collections (subkeys.go).
+// cache also holds clean copies of recently read sub-keys of large collections.
 package recordcache
 
 import (
 	"encoding/binary"
 	"math/bits"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -30,63 +32,81 @@ import (
 
 // Cache holds a store's recently read and unsaved records, and its sub-key trees.
 type Cache struct {
-	shards  [shardCount]shard
-	slots   [keys.Slots]slotRecords
-	dirty   []uint16      // slots with unsaved writes in the current round
-	hot     []uint16      // dirty slots with enough unsaved writes to slow down a scan
-	unsaved atomic.Int64  // see UnsavedBytes
-	saves   atomic.Uint64 // see SaveCount
+	slots      [keys.Slots]slotRecords // first, so that they are aligned to cache lines
+	shards     []shard
+	shardShift uint
 	// dropped is set before any slot gets a floor. Until then, lookups avoid the CPU cache miss of
 	// reading the slot's floor.
-	dropped  atomic.Bool
-	size     int64
-	limit    atomic.Int64 // size, less the part that is lent
-	quota    atomic.Int64 // per shard; the trees also count against limit
-	trees    subtree.Set
-	commitMu *sync.Mutex
-	ordered  []uint16 // slots with an orderedIndex, newest last; guarded by the commit mutex
+	dropped   atomic.Bool
+	size      int64
+	limit     atomic.Int64 // size, less the part that is lent
+	quota     atomic.Int64 // per shard; the trees also count against limit
+	trees     subtree.Set
+	publishMu *sync.RWMutex
+	anyHot    atomic.Bool   // see HasHot
+	saves     atomic.Uint64 // see SaveCount
+
+	orderedMu sync.Mutex // guards ordered and changes of slotRecords.order
+	ordered   []uint16   // slots with an orderedIndex, newest last
+
+	unsaved atomic.Int64 // see UnsavedBytes
 }
 
 // slotRecords tracks the unsaved records of a slot. Writes are grouped into rounds: a drain closes
-// the current round and takes the writes up to it.
+// the current round and takes the writes up to it. The first cache line has what Put needs.
 type slotRecords struct {
-	round     uint32        // current round; guarded by the commit mutex
+	// mu guards the fields that are not atomic, while the publish lock is shared.
+	mu        sync.Mutex
+	round     uint32        // current round
 	savedUpTo atomic.Uint32 // writes of this and earlier rounds are in Pebble
-	// Entries from rounds before floor are stale, because the slot has been dropped since. floor
-	// never exceeds savedUpTo.
-	floor         atomic.Uint32
-	countersDirty bool     // the counters have changed; the commit mutex guards this and the following
-	countersTaken bool     // the counters are part of the running drain
-	hot           bool     // listed in hot
-	next          []uint64 // hashes of the keys written in the current round
-	taken         []uint64 // hashes of the keys in the running drain
-	size          int64    // size of the writes in next
-	takenSize     int64    // size of the writes in taken
-	// The equivalent for sub-keys: the trees of the modified ids, and the size of the writes.
-	subs, subsTaken       []*subtree.Trees
-	subSize, subTakenSize int64
-	// See order.go. Both are guarded by the commit mutex.
-	order       *orderedIndex // nil until scans have wasted enough steps to justify it
-	wastedSteps int           // steps wasted by scans since the ordered index was last filled
 	// population holds two counts: the slot's cached records that exist (low 32 bits), and those
 	// ever evicted (high 32 bits). If two reads return the same value, no record was added or
 	// removed in between. It changes under a shard's mutex.
 	population atomic.Uint64
+	order      atomic.Pointer[orderedIndex] // nil until scans have wasted enough steps to justify it
+	next       []uint64                     // hashes of the keys written in the current round
+	size       int64                        // size of the writes in next
+
+	// Entries from rounds before floor are stale, because the slot has been dropped since. floor
+	// never exceeds savedUpTo.
+	floor         atomic.Uint32
+	countersDirty bool // the counters have changed
+	countersTaken bool // the counters are part of the running drain
+	hot           bool // it has enough unsaved writes to slow down a scan
+	// The equivalent for sub-keys: the trees of the modified ids, and the size of the writes.
+	subSize, subTakenSize int64
+	subs, subsTaken       []*subtree.Trees
+	taken                 []uint64 // hashes of the keys in the running drain
+	takenSize             int64    // size of the writes in taken
+	wastedSteps           int      // steps wasted by scans since the ordered index was last filled
+	_                     [16]byte // fills the cache line
+}
+
+// lockSlot locks the lists of a slot, without blocking commits to other slots.
+func (c *Cache) lockSlot(slot uint16) *slotRecords {
+	c.publishMu.RLock()
+	sr := &c.slots[slot]
+	sr.mu.Lock()
+	return sr
+}
+
+func (c *Cache) unlockSlot(sr *slotRecords) {
+	sr.mu.Unlock()
+	c.publishMu.RUnlock()
 }
 
 // evictedOne is added to a slot's population when a record is evicted. It increments the high half
 // and decrements the low half.
 const evictedOne = 1<<32 - 1
 
-// HasUnsaved reports whether a slot has records or sub-keys that are not in Pebble. The commit
-// mutex must be held.
+// HasUnsaved reports whether a slot has records or sub-keys that are not in Pebble. The publish
+// lock must be held.
 func (c *Cache) HasUnsaved(slot uint16) bool {
 	sr := &c.slots[slot]
 	return len(sr.next) > 0 || len(sr.taken) > 0 || len(sr.subs) > 0 || len(sr.subsTaken) > 0
 }
 
 const (
-	shardCount = 64
 	// MinBytes is the smallest size of a cache, in bytes. It gives each shard a few pages.
 	MinBytes      = 1 << 20
 	minRecordPage = 4 << 10
@@ -102,22 +122,25 @@ const (
 
 // shard is the part of the cache for the keys whose hashes share their top bits.
 type shard struct {
-	mu sync.Mutex
+	// The fields in the first cache line rarely change, so all cores can keep a copy of it.
 	// index is an open-addressing hash table. Each cell is tag(32) location(32), or 0 if it is
 	// free.
 	index   []uint64
-	used    int
-	pages   []page   // indexed by page number; 0 means no page
-	free    []uint32 // unused page numbers
-	queues  [pageQueues]pageQueue
-	ghosts  []uint16 // tags of the records that were recently evicted from probation
-	bytes   int64    // size of the pages and the index
-	quota   *atomic.Int64
-	page    int // page size in bytes
-	slots   *[keys.Slots]slotRecords
+	pages   []page // indexed by page number; 0 means no page
 	dropped *atomic.Bool
+	view    atomic.Pointer[shardView]
 
+	mu           sync.Mutex
 	hits, misses uint64
+	used         int
+	queues       [pageQueues]pageQueue
+	free         []uint32 // unused page numbers
+	ghosts       []uint16 // tags of the records that were recently evicted from probation
+	bytes        int64    // size of the pages and the index
+	quota        *atomic.Int64
+	page         int // page size in bytes
+	slots        *[keys.Slots]slotRecords
+	_            [24]byte // fills the cache line
 }
 
 type page struct {
@@ -125,10 +148,12 @@ type page struct {
 	used int
 }
 
-// New returns a cache of limit bytes, or MinBytes if that is more. commitMu is the mutex that
-// orders the store's commits.
-func New(limit int64, commitMu *sync.Mutex) *Cache {
-	c := &Cache{size: max(limit, MinBytes), commitMu: commitMu}
+// New returns a cache of limit bytes, or MinBytes if that is more. publishMu is the store's
+// publish lock.
+func New(limit int64, publishMu *sync.RWMutex) *Cache {
+	c := &Cache{size: max(limit, MinBytes), publishMu: publishMu}
+	n := shardBits(c.size, runtime.GOMAXPROCS(0))
+	c.shards, c.shardShift = make([]shard, 1<<n), uint(64-n)
 	c.setLimit(c.size)
 	for i := range c.shards {
 		sh := &c.shards[i]
@@ -142,6 +167,14 @@ func New(limit int64, commitMu *sync.Mutex) *Cache {
 	return c
 }
 
+// shardBits returns the base-2 logarithm of the number of shards. There are enough that cores rarely
+// collide, that growing an index is brief, and that page numbers cannot overflow.
+func shardBits(size int64, cores int) int {
+	const minShards, perCore, minShardBytes, maxShardBytes = 64, 16, 8 << 20, 256 << 20
+	n := max(minShards, min(int64(perCore*cores), size/minShardBytes), size/maxShardBytes)
+	return bits.Len64(uint64(n - 1))
+}
+
 // Limit returns the cache's current size in bytes.
 func (c *Cache) Limit() int64 { return c.limit.Load() }
 
@@ -152,12 +185,12 @@ func (c *Cache) setLimit(limit int64) {
 }
 
 // Lend makes the cache smaller than its original size by up to bytes, and returns by how much. It
-// takes the commit mutex.
+// takes the publish lock.
 func (c *Cache) Lend(bytes int64) int64 {
 	limit := max(c.size-bytes, MinBytes)
-	c.commitMu.Lock()
+	c.publishMu.Lock()
 	c.setLimit(limit)
-	c.commitMu.Unlock()
+	c.publishMu.Unlock()
 	c.TrimTrees()
 	for i := range c.shards {
 		c.shards[i].shrink()
@@ -177,7 +210,7 @@ func (c *Cache) SaveCount() uint64 { return c.saves.Load() }
 // with an outdated iterator.
 func (c *Cache) SavedRound(slot uint16) uint32 { return c.slots[slot].savedUpTo.Load() }
 
-func (c *Cache) shard(hash uint64) *shard { return &c.shards[hash>>58] }
+func (c *Cache) shard(hash uint64) *shard { return &c.shards[hash>>(c.shardShift&63)] }
 
 // Get returns the cached record, which is nil if the key is known to be absent. ok is false on a
 // miss.
@@ -260,79 +293,15 @@ func (c *Cache) Absent(slot uint16, n int64, hash uint64, key []byte) bool {
 	return all && !c.Has(hash, key) && c.slots[slot].population.Load() == population
 }
 
-// Put writes a record, or deletes it if rec is nil. The slot's write lock and the commit mutex must
-// be held.
-func (c *Cache) Put(slot uint16, hash uint64, key, rec []byte) {
-	sr := &c.slots[slot]
-	size := int64(entrySize(len(key), len(rec)))
-	sh := c.shard(hash)
-	sh.mu.Lock()
-	pos, e := sh.find(hash, key)
-	listed := e != nil && e.round() == sr.round
-	if e != nil && reusable(e, int(size)) && !sh.justFilled(pos) {
-		size = int64(e.size()) // the whole entry is pinned until the record is saved
-		sr.count(e.present() && !sh.stale(e), rec != nil)
-		e.setValue(rec)
-		e.setRound(sr.round)
-		e.markUsed()
-	} else {
-		if listed { // its old size is already counted
-			sr.size += size - int64(e.size())
-			c.unsaved.Add(size - int64(e.size()))
-		}
-		queue := writtenQueue
-		if e != nil && e.wasUsed() {
-			queue = mainQueue
-		}
-		sh.insert(hash, key, rec, sr.round, queue)
-	}
-	sh.mu.Unlock()
-	if sr.order != nil {
-		c.notePut(slot, key, rec)
-	}
-	if listed {
-		return
-	}
-	c.markDirty(slot, sr)
-	sr.next = append(sr.next, hash)
-	sr.size += size
-	c.unsaved.Add(size)
-	if !sr.hot && (len(sr.next) >= hotSlotRecords || sr.size >= hotSlotBytes) {
-		sr.hot = true
-		c.hot = append(c.hot, slot)
-	}
-}
-
-// reusable reports whether an entry of the given size should overwrite e. A much smaller one, such
-// as a deletion, would keep e's memory from being evicted.
-func reusable(e entry, size int) bool {
-	const small = 256
-	return size <= e.size() && e.size() <= max(2*size, small)
-}
-
-// CountersChanged marks the slot's counters as unsaved. The commit mutex must be held.
-func (c *Cache) CountersChanged(slot uint16) {
-	sr := &c.slots[slot]
-	c.markDirty(slot, sr)
-	sr.countersDirty = true
-}
-
 // NoteBypassed records that records of a slot were written directly to Pebble, where open iterators
-// may not see them. The commit mutex must be held.
+// may not see them. The publish lock must be held.
 func (c *Cache) NoteBypassed(slot uint16) {
 	c.dropOrderedIndexes(slot)
 	c.saves.Add(1)
 }
 
-// markDirty adds a slot to the dirty list, if it had no unsaved writes.
-func (c *Cache) markDirty(slot uint16, sr *slotRecords) {
-	if len(sr.next) == 0 && !sr.countersDirty && len(sr.subs) == 0 {
-		c.dirty = append(c.dirty, slot)
-	}
-}
-
-// Reset discards all records, including unsaved ones, for FLUSHALL. The world lock and the commit
-// mutex must be held, and no drain batch may be in progress.
+// Reset discards all records, including unsaved ones, for FLUSHALL. The world lock and the publish
+// lock must be held, and no drain batch may be in progress.
 func (c *Cache) Reset() {
 	c.saves.Add(1) // see SavedRound
 	for i := range c.shards {
@@ -341,20 +310,17 @@ func (c *Cache) Reset() {
 		sh.clear()
 		sh.mu.Unlock()
 	}
-	c.dirty, c.hot, c.ordered = c.dirty[:0], c.hot[:0], c.ordered[:0]
 	for i := range c.slots {
 		sr := &c.slots[i]
 		sr.clearPopulation()
 		sr.next, sr.taken, sr.size, sr.takenSize, sr.hot = sr.next[:0], sr.taken[:0], 0, 0, false
-		sr.order = nil
 		sr.subs, sr.subsTaken, sr.subSize, sr.subTakenSize = nil, nil, 0, 0
 		sr.savedUpTo.Store(sr.round)
 		sr.round++
 		// The counters must still be written, so that ids are not reused.
-		if sr.countersDirty, sr.countersTaken = sr.countersDirty || sr.countersTaken, false; sr.countersDirty {
-			c.dirty = append(c.dirty, uint16(i))
-		}
+		sr.countersDirty, sr.countersTaken = sr.countersDirty || sr.countersTaken, false
 	}
+	c.dropAllOrderedIndexes()
 	c.trees.Clear()
 	c.updateQuota()
 	c.unsaved.Store(0)
@@ -362,7 +328,7 @@ func (c *Cache) Reset() {
 }
 
 // ResetSlots discards all records of the slots, including unsaved records and counter changes. The
-// slots' write locks and the commit mutex must be held, and no drain batch may be in progress.
+// slots' write locks and the publish lock must be held, and no drain batch may be in progress.
 func (c *Cache) ResetSlots(slots []uint16) {
 	// Lock all shards, so that no concurrent eviction changes the population of these slots.
 	for i := range c.shards {
@@ -383,8 +349,6 @@ func (c *Cache) ResetSlots(slots []uint16) {
 		sr.floor.Store(sr.round + 1)
 		sr.round += 2
 	}
-	c.dirty = without(c.dirty, slots)
-	c.hot = without(c.hot, slots)
 	c.dropOrderedIndexes(slots...)
 	c.trees.DropSlots(slots)
 	c.saves.Add(1)

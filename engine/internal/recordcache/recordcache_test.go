@@ -89,7 +89,7 @@ func TestRecordCache(t *testing.T) {
 		seed := seeds.Next(t)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			m := &cacheModel{t: t, rng: rand.New(rand.NewPCG(seed, 0)), table: New(0, new(sync.Mutex)),
+			m := &cacheModel{t: t, rng: rand.New(rand.NewPCG(seed, 0)), table: New(0, new(sync.RWMutex)),
 				records: map[string][]byte{}, unsaved: map[string]bool{}}
 			for i := range seeds.Cases(soak.Size(30_000, 60_000)) {
 				m.put()
@@ -130,7 +130,7 @@ func populations(table *Cache) map[uint16]uint32 {
 func TestPopulation(t *testing.T) {
 	t.Parallel()
 	const slots = 20
-	table, rng := New(0, new(sync.Mutex)), rand.New(rand.NewPCG(seeds.Next(t), 0))
+	table, rng := New(0, new(sync.RWMutex)), rand.New(rand.NewPCG(seeds.Next(t), 0))
 	check := func(when string) {
 		t.Helper()
 		want := populations(table)
@@ -176,7 +176,7 @@ func TestPopulation(t *testing.T) {
 // TestRecordCacheBound checks that clean records are evicted to keep the cache within its limit.
 func TestRecordCacheBound(t *testing.T) {
 	t.Parallel()
-	table := New(4<<20, new(sync.Mutex))
+	table := New(4<<20, new(sync.RWMutex))
 	for n := range 200_000 {
 		key := fmt.Appendf(keys.AppendMetaSeek(nil, uint16(n%keys.Slots), uint32(n)), "key%d", n)
 		table.Fill(writeset.Hash(key), key, make([]byte, 100))
@@ -190,7 +190,7 @@ func TestRecordCacheBound(t *testing.T) {
 // else is written.
 func TestRecordCacheLargeBound(t *testing.T) {
 	t.Parallel()
-	table := New(4<<20, new(sync.Mutex))
+	table := New(4<<20, new(sync.RWMutex))
 	for n := range 5_000 {
 		slot := uint16(n % keys.Slots)
 		key := fmt.Appendf(keys.AppendMetaSeek(nil, slot, uint32(n)), "key%d", n)
@@ -207,7 +207,7 @@ func TestRecordCacheLargeBound(t *testing.T) {
 // TestRecordCacheGrowing checks that an unsaved record that grows is accounted at its new size.
 func TestRecordCacheGrowing(t *testing.T) {
 	t.Parallel()
-	table := New(0, new(sync.Mutex))
+	table := New(0, new(sync.RWMutex))
 	key := fmt.Append(keys.AppendMetaSeek(nil, 7, 1), "key")
 	for n := range 1000 {
 		table.Put(7, writeset.Hash(key), key, make([]byte, 10*n))
@@ -226,18 +226,18 @@ func TestRecordCacheGrowing(t *testing.T) {
 func TestRecordCacheHot(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{8, 10_000} {
-		table := New(64<<20, new(sync.Mutex))
+		table := New(64<<20, new(sync.RWMutex))
 		for n := range 2 * hotSlotRecords {
 			key := fmt.Appendf(keys.AppendMetaSeek(nil, 7, uint32(n)), "key%d", n)
 			table.Put(7, writeset.Hash(key), key, make([]byte, size))
-			if len(table.hot) == 0 && (n >= hotSlotRecords || table.slots[7].size > hotSlotBytes+int64(2*size)) {
+			if !table.HasHot() && (n >= hotSlotRecords || table.slots[7].size > hotSlotBytes+int64(2*size)) {
 				t.Fatalf("%d bytes per record: slot is not hot after %d records", size, n)
 			}
 			if size > 8 && n == 2*hotSlotBytes/size {
 				break
 			}
 		}
-		if slots := table.TakeHot(); len(slots) != 1 || len(table.dirty) != 0 || len(table.hot) != 0 {
+		if slots := table.TakeHot(); len(slots) != 1 || table.HasHot() || len(table.TakeAll()) != 0 {
 			t.Errorf("%d bytes per record: unexpected hot slots %v", size, slots)
 		}
 		if table.Saved([]uint16{7}); table.unsaved.Load() != 0 {
@@ -249,7 +249,7 @@ func TestRecordCacheHot(t *testing.T) {
 // TestPrefetchSkipsLockedShards checks that prefetching neither blocks nor counts as a lookup.
 func TestPrefetchSkipsLockedShards(t *testing.T) {
 	t.Parallel()
-	table := New(0, new(sync.Mutex))
+	table := New(0, new(sync.RWMutex))
 	key := keys.AppendMeta(nil, 7, 0, []byte("key"))
 	hashes := []uint64{writeset.Hash(key)}
 	table.Put(7, hashes[0], key, []byte("a record"))
@@ -266,7 +266,7 @@ func TestPrefetchSkipsLockedShards(t *testing.T) {
 // Unsaved deletions do not keep the memory of the records that they replace.
 func TestDeletionsStayWithinLimit(t *testing.T) {
 	const limit, lag = 4 << 20, 500
-	c, value := New(limit, new(sync.Mutex)), make([]byte, 1000)
+	c, value := New(limit, new(sync.RWMutex)), make([]byte, 1000)
 	key := func(n int) []byte { return fmt.Appendf(keys.AppendMetaSeek(nil, 0, uint32(n)), "key%d", n) }
 	for n := range 20_000 {
 		c.Fill(writeset.Hash(key(n+lag)), key(n+lag), value)
@@ -274,5 +274,34 @@ func TestDeletionsStayWithinLimit(t *testing.T) {
 	}
 	if got := c.Stats().bytes; got > limit+limit/4 {
 		t.Errorf("got %d bytes, want about %d", got, limit)
+	}
+}
+
+// Put commits one record.
+func (c *Cache) Put(slot uint16, hash uint64, key, rec []byte) {
+	w := c.NewSharedWriter([]uint16{slot})
+	w.Put(slot, hash, key, rec)
+	w.End()
+}
+
+// TestLargeCache checks that records stay distinct in a shard that has far more pages than its share
+// of the cache. The pages are allocated lazily, so the cache takes little memory.
+func TestLargeCache(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int64{16 << 30, 300 << 30, 4 << 40} {
+		c := New(size, new(sync.RWMutex))
+		sh := c.shard(0)
+		sh.pages = make([]page, 32*size/int64(len(c.shards)*sh.page))
+		key := func(i uint64) []byte { return keys.AppendMeta(nil, 7, 0, fmt.Append(nil, i)) }
+		const records = 10_000
+		for i := range uint64(records) {
+			c.Put(7, i, key(i), key(i))
+		}
+		var a arena.Arena
+		for i := range uint64(records) {
+			if got, _ := c.Get(&a, i, key(i)); string(got) != string(key(i)) {
+				t.Fatalf("cache of %d bytes, record %d: got %q", size, i, got)
+			}
+		}
 	}
 }

@@ -16,11 +16,19 @@ func (sh *shard) clear() {
 	sh.pages = make([]page, 1, 8)
 	sh.free, sh.queues, sh.ghosts = nil, [pageQueues]pageQueue{}, nil
 	sh.bytes = 8 * minRecordIndex
+	sh.updateView()
 }
 
+// A location is a page number, followed by offsetBits bits for the offset in units of 8 bytes. A
+// shard can therefore address 32 GiB in pages of maxRecordPage.
+const offsetBits = 13
+
+func locate(page uint32, offset int) uint32 { return page<<offsetBits | uint32(offset>>3) }
+
+func offsetOf(location uint32) int { return int(location&(1<<offsetBits-1)) << 3 }
+
 func (sh *shard) at(location uint32) entry {
-	p := &sh.pages[location>>16]
-	return p.buf[int(location&0xffff)<<3:]
+	return sh.pages[location>>offsetBits].buf[offsetOf(location):]
 }
 
 // find returns the entry of a key and its position in the index. If there is none, it returns nil
@@ -80,6 +88,7 @@ func (sh *shard) growIndex() {
 		}
 		sh.index[pos] = v
 	}
+	sh.updateView()
 }
 
 // forget clears a position of the index, and shifts the following cells back to close the gap.

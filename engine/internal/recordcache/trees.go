@@ -14,24 +14,22 @@ import (
 const treeShare = 2
 
 // Trees returns the sub-key trees, which share the cache's memory and its drain rounds. Write to
-// them only through a SubWriter.
+// them only through a Writer.
 func (c *Cache) Trees() *subtree.Set { return &c.trees }
 
 // updateQuota divides the memory that the trees and ordered indexes do not use among the record
-// cache's shards. The commit mutex must be held.
+// cache's shards. The publish lock must be held.
 func (c *Cache) updateQuota() {
 	const minShare = 4 // the shards always get at least 1/minShare of the limit
 	limit := c.Limit()
-	c.quota.Store(max(limit-c.trees.Bytes()-c.orderBytes(), limit/minShare) / shardCount)
+	c.quota.Store(max(limit-c.trees.Bytes()-c.orderBytes(), limit/minShare) / int64(len(c.shards)))
 }
 
 // YieldToTrees evicts records from the shards if the trees have grown large. A shard otherwise
 // shrinks to its quota only when records are added to it, and writes to collections add none.
 func (c *Cache) YieldToTrees() {
 	const slack = 8
-	c.commitMu.Lock()
 	large := c.trees.Bytes() > c.Limit()/slack
-	c.commitMu.Unlock()
 	for i := 0; large && i < len(c.shards); i++ {
 		sh := &c.shards[i]
 		sh.mu.Lock()
@@ -43,12 +41,12 @@ func (c *Cache) YieldToTrees() {
 	}
 }
 
-// TrimTrees evicts trees until they are within their budget, if possible. It releases the commit
-// mutex between steps.
+// TrimTrees evicts trees until they are within their budget, if possible. It releases the publish
+// lock between steps.
 func (c *Cache) TrimTrees() {
 	const step = 1024
 	for left, started := 0, false; left > 0 || !started; left -= step {
-		c.commitMu.Lock()
+		c.publishMu.Lock()
 		if !started {
 			left, started = 2*c.trees.Len(), true
 		}
@@ -57,18 +55,18 @@ func (c *Cache) TrimTrees() {
 			left = 0
 		}
 		c.updateQuota()
-		c.commitMu.Unlock()
+		c.publishMu.Unlock()
 	}
 }
 
-// clean reports whether an id's trees have no unsaved writes. The commit mutex must be held.
+// clean reports whether an id's trees have no unsaved writes. The publish lock must be held.
 func (c *Cache) clean(x *subtree.Trees) bool {
 	return x.LastRound() <= c.slots[x.Slot].savedUpTo.Load()
 }
 
 // residentExcess returns the number of bytes by which the slots' dirty resident ids alone exceed
 // the trees' budget. An id that is written continuously is never clean when TrimTrees runs, so only
-// takeSubs can evict it. The commit mutex must be held.
+// takeSubs can evict it. The publish lock must be held.
 func (c *Cache) residentExcess(slots []uint16) int64 {
 	excess := -c.trees.Limit()
 	for _, slot := range slots {
@@ -80,7 +78,7 @@ func (c *Cache) residentExcess(slots []uint16) int64 {
 }
 
 // takeSubs passes a slot's unsaved sub-keys to the drainer, and returns the remainder of
-// residentExcess. The commit mutex must be held.
+// residentExcess. The publish lock must be held.
 func (c *Cache) takeSubs(sr *slotRecords, excess int64) int64 {
 	sr.subs, sr.subsTaken = sr.subsTaken[:0], sr.subs
 	sr.subSize, sr.subTakenSize = 0, sr.subSize
@@ -90,7 +88,7 @@ func (c *Cache) takeSubs(sr *slotRecords, excess int64) int64 {
 	return excess
 }
 
-// subsSaved records that the taken sub-keys are in Pebble. The commit mutex must be held.
+// subsSaved records that the taken sub-keys are in Pebble. The publish lock must be held.
 func (c *Cache) subsSaved(sr *slotRecords) {
 	for _, x := range sr.subsTaken {
 		c.trees.Saved(x, c.clean(x))
@@ -105,10 +103,9 @@ func (c *Cache) subsSaved(sr *slotRecords) {
 // unsavedSubs returns the unsaved writes to a slot's sub-keys, in key order. The slot's lock must
 // be held.
 func (c *Cache) unsavedSubs(a *arena.Arena, slot uint16) (ops []writeset.Op) {
-	c.commitMu.Lock()
-	sr := &c.slots[slot]
+	sr := c.lockSlot(slot)
 	ids, savedUpTo := slices.Concat(sr.subsTaken, sr.subs), sr.savedUpTo.Load()
-	c.commitMu.Unlock()
+	c.unlockSlot(sr)
 	slices.SortFunc(ids, func(a, b *subtree.Trees) int { return cmp.Compare(a.ID, b.ID) })
 	for _, x := range slices.Compact(ids) {
 		ops = x.AppendUnsaved(ops, a, savedUpTo)
@@ -117,18 +114,18 @@ func (c *Cache) unsavedSubs(a *arena.Arena, slot uint16) (ops []writeset.Op) {
 }
 
 // NoteGaps records the gaps that an iteration has found. The slot's lock must have been held since
-// the iteration started. It takes the commit mutex.
+// the iteration started. It takes the publish lock.
 func (c *Cache) NoteGaps(it *subtree.Iter) {
-	c.commitMu.Lock()
-	defer c.commitMu.Unlock()
+	c.publishMu.Lock()
+	defer c.publishMu.Unlock()
 	c.trees.AddGaps(it, c.clean)
 }
 
 // MakeResident installs a tree with all sub-keys of an id. The slot's lock must be held. It takes
-// the commit mutex.
+// the publish lock.
 func (c *Cache) MakeResident(v subtree.ValueID, tree *btree.Tree) {
-	c.commitMu.Lock()
+	c.publishMu.Lock()
 	c.trees.MakeResident(v, tree)
-	c.commitMu.Unlock()
+	c.publishMu.Unlock()
 	c.TrimTrees() // the next drain may be far off
 }

@@ -31,7 +31,7 @@ const (
 	HeaderLen = 5
 	// baseFormat is the format byte of batches that do not depend on the data format.
 	baseFormat = 1
-	// targetBytes is the size at which a batch is emitted. Applying one holds the commit mutex
+	// targetBytes is the size at which a batch is emitted. Applying one holds the publish lock
 	// for about a millisecond.
 	targetBytes = 256 << 10
 	// MaxBytes is the maximum size of a batch.

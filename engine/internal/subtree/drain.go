@@ -14,7 +14,7 @@ import (
 )
 
 // ResidentBytes returns the memory used by the trees if the id is resident, and 0 otherwise. The
-// commit mutex must be held.
+// publish lock must be held.
 func (x *Trees) ResidentBytes() int64 {
 	if !x.resident {
 		return 0
@@ -24,7 +24,7 @@ func (x *Trees) ResidentBytes() int64 {
 
 // Take passes the writes of the rounds in (savedUpTo, round] to the drainer. A resident id stays
 // resident, unless the trees are over budget. excess is the number of bytes by which the dirty
-// resident ids alone exceed the budget, and Take returns the remainder. The commit mutex must be
+// resident ids alone exceed the budget, and Take returns the remainder. The publish lock must be
 // held.
 func (t *Set) Take(x *Trees, savedUpTo, round uint32, excess int64) int64 {
 	const idShare = 4 // when over budget, one id may use 1/idShare of the budget
@@ -44,7 +44,7 @@ func (t *Set) Take(x *Trees, savedUpTo, round uint32, excess int64) int64 {
 }
 
 // Saved records that the taken sub-keys are in Pebble. clean specifies that there was no write
-// since Take. The commit mutex must be held.
+// since Take. The publish lock must be held.
 func (t *Set) Saved(x *Trees, clean bool) {
 	x.mu.Lock()
 	x.closeGaps()
@@ -86,7 +86,7 @@ func (d *Drain) Begin(taken []*Trees) {
 	d.chunk, d.sets, d.from = 0, false, nil
 }
 
-// Applied records that the batch was applied to Pebble. The commit mutex must be held.
+// Applied records that the batch was applied to Pebble. The publish lock must be held.
 func (d *Drain) Applied() {
 	if len(d.ids) > 0 { // the other ids' in-flight ranges are cleared when the slot is saved
 		d.ids[0].inFlight = inFlightRange{}

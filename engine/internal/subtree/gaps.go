@@ -79,7 +79,7 @@ func gapsBytes(gaps []gap) (n int64) {
 }
 
 // AddGaps records the gaps that an iteration has found. The slot's lock must have been held since
-// the iteration started, and the commit mutex must be held. See Trim for clean.
+// the iteration started, and the publish lock must be held. See Trim for clean.
 func (t *Set) AddGaps(w *Iter, clean func(*Trees) bool) {
 	v, walked := w.ValueID, &w.skipper.Layers
 	x := t.of(v)

@@ -3,6 +3,7 @@ package subtree
 import (
 	"github.com/cairndb/cairn/engine/internal/btree"
 	"github.com/cairndb/cairn/engine/internal/writeset"
+	"github.com/cairndb/cairn/engine/keys"
 )
 
 // A lookup in a large tree is dominated by CPU cache misses, first for the leaf and then for the
@@ -85,7 +86,7 @@ func (p *Hints) Of(sub []byte) btree.Hint {
 }
 
 // CommitPrefetcher prefetches tree nodes for the writes of a commit. Each write is so fast that it
-// must prefetch further ahead than Hints. The commit mutex must be held.
+// must prefetch further ahead than Hints. The publish lock must be held.
 type CommitPrefetcher struct {
 	trees   *Set
 	ops     []*writeset.Op // ops that go to trees
@@ -110,6 +111,9 @@ func (c *CommitPrefetcher) Begin(trees *Set, ops []writeset.Op) {
 
 // Step is called before each of the writes.
 func (c *CommitPrefetcher) Step() {
+	if c.next%btree.MaxLocated == 0 {
+		c.prefetchIndexes()
+	}
 	if far := c.next + commitLeafAhead; far < len(c.ops) {
 		for c.located <= far {
 			c.locate()
@@ -122,6 +126,22 @@ func (c *CommitPrefetcher) Step() {
 		c.ops[near].Hint.Fetch()
 	}
 	c.next++
+}
+
+// prefetchIndexes prefetches the expiry indexes that the next steps locate writes in. Unlike a
+// collection, an index is not read before it is written.
+func (c *CommitPrefetcher) prefetchIndexes() {
+	var ids [btree.MaxLocated]ValueID
+	n, ahead := 0, c.ops[min(c.next+commitLeafAhead, len(c.ops)):]
+	for _, o := range ahead[:min(len(ahead), len(ids))] {
+		if o.IsPoint(keys.KindExpiry) && (n == 0 || ids[n-1].Slot != o.Slot) {
+			ids[n] = ExpiryIndex(o.Slot)
+			n++
+		}
+	}
+	if n > 1 {
+		c.trees.Prefetch(ids[:n])
+	}
 }
 
 // locate finds the missing positions of the next writes to one id.
@@ -162,7 +182,7 @@ func (t *Set) Prefetch(ids []ValueID) {
 	n := 0
 	for _, v := range ids {
 		if x := t.of(v); x != nil {
-			btree.Prefetch(x, 2)
+			btree.Prefetch(x, 4)
 			trees[n] = x
 			n++
 		}

@@ -78,7 +78,7 @@ func (w *Iter) Collect(maxSubs int, maxBytes int64) (tree *btree.Tree, complete 
 	return tree, !ok
 }
 
-// MakeResident installs a tree with all sub-keys of an id. The slot's lock and the commit mutex
+// MakeResident installs a tree with all sub-keys of an id. The slot's lock and the publish lock
 // must be held.
 func (t *Set) MakeResident(v ValueID, live *btree.Tree) {
 	x := t.of(v)

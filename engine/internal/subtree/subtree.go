@@ -21,9 +21,10 @@
 // whether that write created it. An entry that is created and deleted in the current round needs no
 // tombstone.
 //
-// Modifying the trees requires the slot's write lock, the commit mutex and the trees' own mutex,
+// Modifying the trees requires the slot's write lock, the publish lock and the trees' own mutex,
 // which the drainer also takes. A reader that holds the slot's lock may therefore keep using the
-// layers that it has obtained.
+// layers that it has obtained. Edit and CommitPrefetcher may share the publish lock with commits to
+// other slots. Everything else that needs it holds it exclusively.
 //
 // Set holds the trees of all ids, Iter merges the layers (iter.go), and Drain encodes them for
 // Pebble (drain.go). Package recordcache assigns the rounds and lists the modified trees.
@@ -45,9 +46,10 @@ type Set struct {
 	limit     int64
 	iterCosts iterCosts
 
-	// The commit mutex guards these fields, except that bytes may be read without it.
+	// The publish lock guards these fields, except that bytes may be read without it.
 	bytes atomic.Int64
 	lru   treeLRU
+	addMu sync.Mutex // orders additions to lru under the shared publish lock
 	// indexed records, for each slot whose expiry index has no trees, whether Pebble may have index
 	// entries.
 	indexed [keys.Slots]bool
@@ -69,7 +71,7 @@ const (
 )
 
 // SetLimit sets the memory budget in bytes. The trees exceed it while they wait for the drainer.
-// The commit mutex must be held.
+// The publish lock must be held.
 func (t *Set) SetLimit(bytes int64) { t.limit = bytes }
 
 // Limit returns the memory budget in bytes.
@@ -81,7 +83,7 @@ func (t *Set) Bytes() int64 { return t.bytes.Load() }
 // OverBudget reports whether the trees use more memory than their budget.
 func (t *Set) OverBudget() bool { return t.bytes.Load() > t.limit }
 
-// Len returns the number of ids that have trees. The commit mutex must be held.
+// Len returns the number of ids that have trees. The publish lock must be held.
 func (t *Set) Len() int { return t.lru.n }
 
 // Has reports whether an id has trees.
@@ -104,7 +106,7 @@ func (t *Set) of(v ValueID) *Trees {
 	return sh.ids[v]
 }
 
-// live returns the tree that receives an id's writes, or nil. The commit mutex must be held.
+// live returns the tree that receives an id's writes, or nil. The publish lock must be held.
 func (t *Set) live(v ValueID) *btree.Tree {
 	if x := t.of(v); x != nil {
 		return x.live
@@ -184,7 +186,7 @@ func (t *Set) Sample(v ValueID, from []byte, n int, fn func(key []byte)) (reside
 
 // Edit locks the trees of an id for writing, until EndEdit. It creates them if necessary. isNew
 // specifies that the id has no sub-keys yet; it is ignored for an expiry index. The slot's write
-// lock and the commit mutex must be held.
+// lock and the publish lock must be held.
 func (t *Set) Edit(v ValueID, isNew bool) *Trees {
 	x := t.of(v)
 	if x == nil {
@@ -199,15 +201,19 @@ func (t *Set) Edit(v ValueID, isNew bool) *Trees {
 
 // EndEdit accounts for the memory of edited trees, and unlocks them.
 func (t *Set) EndEdit(x *Trees) {
-	t.bytes.Add(x.resize())
+	if grown := x.resize(); grown != 0 {
+		t.bytes.Add(grown)
+	}
 	x.mu.Unlock()
 }
 
-// add creates the trees of an id. The commit mutex must be held.
+// add creates the trees of an id. The publish lock must be held.
 func (t *Set) add(v ValueID, resident bool) *Trees {
 	x := &Trees{ValueID: v, Layers: Layers{resident: resident, live: &btree.Tree{}}, copied: !resident, bytes: idTreesBytes}
 	x.used.Store(true)
+	t.addMu.Lock()
 	t.lru.add(x)
+	t.addMu.Unlock()
 	t.bytes.Add(x.bytes)
 	if v.isExpiryIndex() {
 		t.indexes[v.Slot].Store(x)
@@ -223,7 +229,7 @@ func (t *Set) add(v ValueID, resident bool) *Trees {
 	return x
 }
 
-// drop removes the trees of an id, whose contents must be saved or obsolete. The commit mutex must
+// drop removes the trees of an id, whose contents must be saved or obsolete. The publish lock must
 // be held.
 func (t *Set) drop(x *Trees) {
 	t.lru.remove(x)
@@ -239,7 +245,7 @@ func (t *Set) drop(x *Trees) {
 	delete(sh.ids, x.ValueID)
 }
 
-// Clear removes all trees, even if they are unsaved, because the store is empty. The commit mutex
+// Clear removes all trees, even if they are unsaved, because the store is empty. The publish lock
 // must be held.
 func (t *Set) Clear() {
 	t.dropWhere(func(uint16) bool { return true })
@@ -258,7 +264,7 @@ func (t *Set) DropSlots(slots []uint16) {
 }
 
 // dropWhere removes the trees of the slots that shouldDrop selects, even if they are unsaved.
-// The commit mutex must be held.
+// The publish lock must be held.
 func (t *Set) dropWhere(shouldDrop func(slot uint16) bool) {
 	for x := t.lru.front; x != nil; {
 		next := x.next
@@ -272,7 +278,7 @@ func (t *Set) dropWhere(shouldDrop func(slot uint16) bool) {
 
 // Trim examines up to n ids, and evicts clean ones until the trees are within their budget. Ids
 // that were accessed since the last pass get a second chance. clean reports whether all writes to
-// the trees are in Pebble. The commit mutex must be held.
+// the trees are in Pebble. The publish lock must be held.
 func (t *Set) Trim(n int, clean func(*Trees) bool) {
 	for ; n > 0 && t.lru.n > 0 && t.OverBudget(); n-- {
 		x := t.lru.back
@@ -285,8 +291,8 @@ func (t *Set) Trim(n int, clean func(*Trees) bool) {
 	}
 }
 
-// treeLRU lists the trees, with the next eviction candidate at the back. Guarded by the commit
-// mutex.
+// treeLRU lists the trees, with the next eviction candidate at the back. Guarded by the publish
+// lock.
 type treeLRU struct {
 	front, back *Trees
 	n           int

@@ -39,7 +39,7 @@ type Trees struct {
 	mu sync.Mutex
 	Layers
 	used  atomic.Bool // accessed since the last eviction pass
-	round uint32      // last round with a write; guarded by the commit mutex
+	round uint32      // last round with a write; guarded by the publish lock
 	taken *btree.Tree // the tree being drained
 	// The drainer writes the entries of taken whose rounds are in (savedUpTo, takenRound].
 	savedUpTo, takenRound uint32
@@ -48,9 +48,9 @@ type Trees struct {
 	// deleted and oldDeleted replace tombstones and oldTombstones for deletions made
 	// while the id is resident.
 	deleted, oldDeleted *subList
-	bytes               int64  // guarded by the commit mutex
+	bytes               int64  // guarded by the publish lock
 	copied              bool   // the record cache may have copies of sub-keys
-	dropped             bool   // the slot was dropped; guarded by the commit mutex
+	dropped             bool   // the slot was dropped; guarded by the publish lock
 	prev, next          *Trees // links in treeLRU
 }
 
@@ -71,7 +71,7 @@ func (x *Trees) writable() *btree.Tree {
 	return x.live
 }
 
-// LastRound returns the last round with a write, or 0. The commit mutex must be held.
+// LastRound returns the last round with a write, or 0. The publish lock must be held.
 func (x *Trees) LastRound() uint32 { return x.round }
 
 // Touch records a write in a round. If it is the round's first, the caller must list the trees for
@@ -144,7 +144,7 @@ func (x *Trees) addTombstone(sub []byte, round uint32) int64 {
 }
 
 // RemoveRange deletes the sub-keys in [from, to); a nil to means no upper bound. The range may hold
-// millions of sub-keys and all writers are blocked on the commit mutex, so entire leaves are
+// millions of sub-keys and later commits wait for this one, so entire leaves are
 // unlinked immediately. The range deletion itself goes directly to Pebble.
 func (x *Trees) RemoveRange(from, to []byte, round uint32) (size int64) {
 	size = x.tombstoneInFlight(from, to, round)

@@ -74,6 +74,8 @@ var storeFields = []EngineField{
 		stat(func(*engine.Stats) int { return engine.MaxFormat })},
 	{"engine_commits", "cairn_engine_commits_total", 0, "commits; each is one log record for a batch of requests that arrived together", "grows with writes", "",
 		stat(func(s *engine.Stats) uint64 { return s.Commits })},
+	{"engine_commit_mutex_msec", "cairn_engine_commit_mutex_seconds_total", millis, "total time under the mutex that orders commits", "a small share of the elapsed time", "near the elapsed time: the log limits writes, and more cores will not help",
+		stat(func(s *engine.Stats) int64 { return s.CommitTime.Milliseconds() })},
 	{"engine_memory_budget", "cairn_engine_memory_budget_bytes", 0, "memory budget of the store", "grows with `index_cache_bytes`", "",
 		stat(func(s *engine.Stats) int64 { return s.MemoryBudget })},
 	{"engine_memory_limit", "cairn_memory_limit_bytes", 0, "memory limit of the whole process", "grows with `index_cache_bytes`", "above the memory available to the node",
