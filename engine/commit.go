@@ -264,6 +264,9 @@ func (t *Txn) publish(end Offset, slots []uint16) {
 	ops := t.set.Effective()
 	t.prefetcher.Begin(s.records.Trees(), ops)
 	for i := range ops {
+		if i%PrefetchKeys == 0 && len(ops) > cachedOps {
+			t.prefetchRecords(ops[i:min(i+PrefetchKeys, len(ops))])
+		}
 		o := &ops[i]
 		switch {
 		case o.Superseded:
@@ -288,6 +291,20 @@ func (t *Txn) publish(end Offset, slots []uint16) {
 		w.Bypass(p.ValueID)
 	}
 	t.publishSlots(&w, end)
+}
+
+// cachedOps is the size of a commit up to which its records are still in the CPU's cache and TLB
+// from their lookups.
+const cachedOps = 128
+
+func (t *Txn) prefetchRecords(ops []writeset.Op) {
+	hashes := make([]uint64, 0, PrefetchKeys)
+	for i := range ops {
+		if o := &ops[i]; o.Meta && !o.Superseded {
+			hashes = append(hashes, o.Hash)
+		}
+	}
+	t.s.records.Prefetch(hashes)
 }
 
 // resetMemoryState clears the in-memory state for a FLUSHALL, except for the counters. The world

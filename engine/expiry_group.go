@@ -54,6 +54,9 @@ func (e *expirer) findGroup(slots []uint16) {
 	var ids [expireGroup]subtree.ValueID
 	for i, slot := range slots {
 		ids[i] = subtree.ExpiryIndex(slot)
+		btree.Prefetch(&s.slots[slot], 1)
+		s.records.PrefetchSlot(slot)
+		s.counters.Prefetch(slot)
 	}
 	trees.Prefetch(ids[:len(slots)])
 	for i, slot := range slots {

@@ -123,6 +123,7 @@ func (t *Txn) lookup(slot uint16, hash uint64, key []byte) ([]byte, error) {
 	if rec, ok := t.s.records.Get(&t.arena, hash, key); ok {
 		return rec, nil
 	}
+	t.uncached = true
 	if t.s.slots[slot].importing != nil || t.s.records.Absent(slot, t.s.counters.KeysLocked(slot), hash, key) {
 		return nil, nil
 	}
@@ -141,13 +142,17 @@ func (t *Txn) Prefetch(db uint8, names [][]byte) {
 		}
 		slot := keys.Slot(name)
 		btree.Prefetch(&t.s.slots[slot], 1)
-		if t.set.Len() > 0 { // more writes are likely
+		if t.uncached || t.set.Len() > 0 { // the next commands probably resemble the last ones
 			t.s.records.PrefetchSlot(slot)
+		}
+		if t.uncached {
+			t.s.counters.Prefetch(slot)
 		}
 		t.keyBuf = keys.AppendMeta(t.keyBuf[:0], slot, db, name)
 		hashes[n] = writeset.Hash(t.keyBuf)
 		n++
 	}
+	t.uncached = false
 	t.s.records.Prefetch(hashes[:n])
 	if t.elements {
 		t.elements = false

@@ -49,6 +49,7 @@ type Txn struct {
 	latestOK bool
 	hints    subtree.Hints
 	elements bool              // a sub-key was looked up since the last Prefetch
+	uncached bool              // a record was not in the cache since the last Prefetch
 	accessed []subtree.ValueID // ids accessed by the current command
 	derived  derivedEntry      // most recently accessed; see cacheDerived
 

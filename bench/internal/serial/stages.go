@@ -36,16 +36,20 @@ type stage struct {
 }
 
 const (
-	applyPart = "engine.(*applyPart).run"
-	drainPart = "engine.(*drainPart).run"
+	applyPart  = "engine.(*applyPart).run"
+	decodePart = "engine.(*applier).decodePart"
+	apply      = "engine.(*Store).ApplyReplicated"
+	drainPart  = "engine.(*drainPart).run"
 )
 
 // stages lists the rows. Shares are relative to the first.
 var stages = []stage{
 	{name: "Event loops", include: []string{"server.(*loop).run"}},
 	{name: "Commit mutex", include: []string{"engine.(*Txn).sequence", "engine.(*commitQueue).finish"}, earlier: []string{"engine.(*Txn).apply"}},
-	{name: "Replica, serial", node: replica, include: []string{"replication.(*link).run", "engine.(*Store).ApplyReplicated"}, exclude: []string{applyPart}},
-	{name: "Replica, parallel", node: replica, include: []string{applyPart}, parallel: true},
+	{name: "Counters' mutex", include: []string{"counters.(*Table).Apply"}, expiring: true},
+	{name: "Replica, serial", node: replica, include: []string{apply}, exclude: []string{decodePart, applyPart}},
+	{name: "Replica, parallel", node: replica, include: []string{decodePart, applyPart}, parallel: true},
+	{name: "Replica, socket and log", node: replica, include: []string{"replication.(*link).run"}, exclude: []string{apply}},
 	{name: "Drainer, serial", include: []string{"engine.(*drainer).run"}, exclude: []string{drainPart}},
 	{name: "Drainer, parallel", include: []string{drainPart}, parallel: true},
 	{name: "Expirers", include: []string{"engine.(*expirer).run"}, expiring: true},

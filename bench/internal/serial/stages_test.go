@@ -26,11 +26,11 @@ func TestTable(t *testing.T) {
 	t.Parallel()
 	earlier := &column{name: "earlier", lacks: map[string]bool{"Replica, parallel": true}, nodes: [2]usage{
 		usageOf(map[string]int64{"server.(*loop).run": 8, "server.(*loop).run engine.(*Txn).apply": 2}),
-		usageOf(map[string]int64{"replication.(*link).run": 4}),
+		usageOf(map[string]int64{apply: 4}),
 	}}
 	current := &column{name: "current", expiring: true, nodes: [2]usage{
 		usageOf(map[string]int64{"server.(*loop).run engine.(*Txn).apply": 19, "server.(*loop).run engine.(*Txn).apply engine.(*Txn).sequence": 1}),
-		usageOf(map[string]int64{"replication.(*link).run": 1, "replication.(*link).run " + applyPart: 2, applyPart: 3}),
+		usageOf(map[string]int64{apply: 1, apply + " " + applyPart: 2, applyPart: 3}),
 	}}
 	var table strings.Builder
 	err := writeTable(&table, []*column{earlier, current})

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/cairndb/cairn/engine/internal/btree"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -34,15 +35,15 @@ type slotCounts struct {
 	// loggedID is the last next id that was written to the log. The slot's own counter is ahead of
 	// it after a rollback.
 	loggedID uint64
+	first    [1]dbCounts // the initial array of dbs, so that most slots need only one cache line
 }
 
 // Table holds the counts of all slots and databases. A slot's counts change under both its write
 // lock and the table's mutex, so either is sufficient for reading them. The methods whose names end
 // in Locked rely on the slot's lock; the others take the mutex.
 type Table struct {
-	mu    sync.Mutex
-	slots [keys.Slots]slotCounts
-	dbs   [256]Counts
+	mu  sync.Mutex
+	dbs [256]Counts
 	// bytes is the sum over dbs; see sizes.
 	bytes, peakBytes int64
 	// keysIn counts each database's keys per block of slots, so that searches can skip empty
@@ -51,16 +52,22 @@ type Table struct {
 	// lost marks the slots whose counters could not be read, and losses counts them.
 	lost   [keys.Slots]bool
 	losses int
+	slots  *[keys.Slots]slotCounts // a separate allocation, which is aligned to cache lines
 }
 
 const slotBlock = 128
 
 // Init prepares an empty table. It must be called first.
 func (c *Table) Init() {
+	c.slots = new([keys.Slots]slotCounts)
 	for slot := range c.slots {
-		c.slots[slot].loggedID = 1
+		sc := &c.slots[slot]
+		sc.loggedID, sc.dbs = 1, sc.first[:0]
 	}
 }
+
+// Prefetch loads a slot's counts into the CPU cache.
+func (c *Table) Prefetch(slot uint16) { btree.Prefetch(&c.slots[slot], 1) }
 
 // of returns the counts of a database in a slot.
 func (c *Table) of(slot uint16, db uint8) Counts {
@@ -150,10 +157,12 @@ type Stored struct {
 
 // LoadAll is like Load for every element, but atomic, so that no reader sees part of a commit.
 func (c *Table) LoadAll(lists [][]Stored) {
+	const ahead = 8
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, list := range lists {
 		for i := range list {
+			c.Prefetch(list[min(i+ahead, len(list)-1)].Slot)
 			c.load(list[i].Slot, &list[i].Counters)
 		}
 	}

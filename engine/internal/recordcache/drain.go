@@ -2,6 +2,7 @@ package recordcache
 
 import (
 	"bytes"
+	"encoding/binary"
 	"slices"
 
 	"github.com/cairndb/cairn/engine/internal/arena"
@@ -122,9 +123,39 @@ func (c *Cache) unsavedOps(dst []writeset.Op, a *arena.Arena, slot uint16, hashe
 		}
 	}
 	added := dst[from:]
-	slices.SortFunc(added, func(a, b writeset.Op) int { return bytes.Compare(a.Key, b.Key) })
-	added = slices.CompactFunc(added, func(a, b writeset.Op) bool { return bytes.Equal(a.Key, b.Key) })
+	if collided := sortRecords(added); collided {
+		slices.SortFunc(added, func(a, b writeset.Op) int { return bytes.Compare(a.Key, b.Key) })
+		added = slices.CompactFunc(added, func(a, b writeset.Op) bool { return bytes.Equal(a.Key, b.Key) })
+	}
 	return dst[:from+len(added)]
+}
+
+// sortRecords sorts a slot's records by the hash in their keys, and reports whether two have the
+// same. It sorts integers and then moves each op once, because ops are large.
+func sortRecords(ops []writeset.Op) (collided bool) {
+	const hashAt, typical = 3, 256
+	if len(ops) < 2 {
+		return false
+	}
+	order := make([]uint64, 0, typical) // hash(32) index(32)
+	for i := range ops {
+		order = append(order, uint64(binary.BigEndian.Uint32(ops[i].Key[hashAt:]))<<32|uint64(i))
+	}
+	slices.Sort(order)
+	for i := range order[1:] {
+		collided = collided || order[i]>>32 == order[i+1]>>32
+	}
+	for start := range uint32(len(order)) {
+		if uint32(order[start]) == start {
+			continue
+		}
+		first, to := ops[start], start
+		for from := uint32(order[to]); from != start; to, from = from, uint32(order[from]) {
+			ops[to], order[to] = ops[from], uint64(to)
+		}
+		ops[to], order[to] = first, uint64(to)
+	}
+	return collided
 }
 
 // unsavedRecords returns a slot's unsaved records in key order, reusing buf. It also returns the

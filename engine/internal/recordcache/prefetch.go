@@ -23,7 +23,7 @@ func (c *Cache) PrefetchTrees(hashes []uint64) {
 }
 
 // PrefetchSlot loads into the CPU cache the state of a slot that a write updates.
-func (c *Cache) PrefetchSlot(slot uint16) { btree.Prefetch(&c.slots[slot], 1) }
+func (c *Cache) PrefetchSlot(slot uint16) { btree.Prefetch(&c.slots[slot], 2) }
 
 // shardView holds the arrays of a shard for Prefetch, which takes no lock.
 type shardView struct {
