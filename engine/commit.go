@@ -75,7 +75,8 @@ func (t *Txn) commit() error {
 	for i := range t.touched.Slots() {
 		slots = append(slots, t.touched.Slots()[i].Slot)
 	}
-	t.slotBuf = sortSlots(slots)
+	slots = sortSlots(slots)
+	t.slotBuf = slots
 	if err := t.encode(slots); err != nil {
 		return err
 	}

@@ -59,17 +59,22 @@ func (q *commitQueue) finish(t *Txn) {
 		return
 	}
 	defer q.mu.Unlock()
-	for q.pop(); q.head != nil && q.head.queued.waiting; {
-		q.pop().queued.finished.Done()
-	}
+	q.finishHead()
 }
 
-func (q *commitQueue) pop() *Txn {
+// finishHead removes the oldest commit and those that wait for it, even if the events hook panics.
+func (q *commitQueue) finishHead() {
 	t := q.head
 	if q.head, t.queued.next = t.queued.next, nil; q.head == nil {
 		q.tail = nil
 	}
+	defer func() {
+		if q.s.published.Store(t.queued.end); t.queued.waiting {
+			t.queued.finished.Done()
+		}
+		if q.head != nil && q.head.queued.waiting {
+			q.finishHead()
+		}
+	}()
 	t.deliverEvents(t.queued.end)
-	q.s.published.Store(t.queued.end)
-	return t
 }

@@ -45,11 +45,12 @@ func (d *drainer) encode(b *pebble.Batch, slots []uint16, limit int) (n int, err
 // divide splits the first slots into up to n ranges that together fit into space bytes.
 func (d *drainer) divide(slots []uint16, n, space int) (ranges [][]uint16) {
 	const counterBytes = 32
+	target := drainPartScale * d.s.o.minPartBytes
 	for len(ranges) < n {
 		count := 0
-		for size := 0; count < len(slots) && size < drainPartScale*d.s.o.minPartBytes; count++ {
+		for size := 0; count < len(slots) && size < target; count++ {
 			next := d.s.records.TakenBytes(slots[count]) + counterBytes
-			if next > int64(space) {
+			if next > int64(min(space, 2*target)) { // a large slot is not worth copying twice
 				break
 			}
 			size, space = size+int(next), space-int(next)

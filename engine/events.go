@@ -129,7 +129,7 @@ func (s *Store) SetEventClasses(classes EventClass) { s.hooks.eventClasses.Store
 // OnEvents registers fn to be called with the events of each commit, in log order. end is the
 // offset that the events depend on, or 0 for a read-only transaction. own is true if the store
 // itself made the commit, in the background. fn must neither block nor use the store. Call OnEvents
-// once, before serving traffic.
+// once, before serving traffic. fn may run on the goroutine of another transaction.
 func (s *Store) OnEvents(fn func(end Offset, e *Events, own bool)) { s.hooks.onEvents = fn }
 
 // WantsEvents reports whether any of the classes is enabled.

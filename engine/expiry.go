@@ -96,7 +96,7 @@ func (e *expirer) run() {
 	}
 }
 
-// expirer deletes expired keys and fields, slot by slot.
+// expirer deletes the expired keys and fields of its slots.
 type expirer struct {
 	s     *Store
 	t     *Txn

@@ -10,8 +10,8 @@ import (
 )
 
 // Most slots have only one or two expired keys per poll, so the expirer deletes those of several
-// slots in one commit. It never waits while it holds their locks: a slot that is locked, needs the
-// disk or has much to delete is handled separately afterwards.
+// slots in one commit. To release their locks quickly, a slot that is locked, is not in memory
+// or has much to delete is handled separately afterwards.
 
 const (
 	// expireGroup is the maximum number of slots in one commit.

@@ -18,7 +18,7 @@ import (
 // drained, and most indexes are resident, so entries with a short TTL never reach Pebble.
 
 // expiries holds a lower bound on the earliest expiry time of each slot, or 0 if it has none. The
-// expirer scans all slots in a few microseconds, so no priority queue is needed. A slot's entry
+// expirers scan all slots in a few microseconds, so no priority queue is needed. A slot's entry
 // changes only under the slot's write lock.
 type expiries struct {
 	earliest  [keys.Slots]atomic.Int64

@@ -3,7 +3,7 @@ package engine
 import "sync/atomic"
 
 // hooks holds the callbacks through which the store reports changes. They are set before the store
-// serves traffic, so no lock guards them.
+// serves traffic, so no lock guards them. Calls for different slots are concurrent.
 type hooks struct {
 	onModify      func(db uint8, name []byte)
 	onExpire      func(name []byte)

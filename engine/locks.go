@@ -17,8 +17,9 @@ import (
 //	format.mu
 //	closeMu  (shared by reads that hold no slot lock; exclusive for Close)
 //	drainer.mu, then drainer.batch (FLUSHALL also takes the latter)
-//	publish lock (shared by commits and scans; exclusive for the drainer and replicated records)
-//	commit mutex, or the record cache's lists of slots
+//	publish lock (shared by ordinary commits and by scans; otherwise exclusive)
+//	commit mutex, then commitQueue.mu (under which events are delivered)
+//	the record cache's lists of a slot, then its list of ordered indexes, then an ordered index
 //	the trees of an id (package subtree)
 //	leaf locks: reclaimer.mu, writeStall.mu, and the mutexes of the counters, of the sweeper, and of
 //	the shards of the record cache and of the trees

@@ -76,11 +76,11 @@ func (s *Store) Promote() error {
 const (
 	// applyGroup is the approximate number of bytes of records that are applied as one batch, under
 	// the locks of all their slots.
-	applyGroup = 1 << 20
+	applyGroup = 256 << 10
 	// applySlots limits the slots that a batch locks per core, to keep readers' waits short.
 	applySlots = 512
 	// maxApplyParts is the number of cores beyond which the serial part of a batch dominates.
-	maxApplyParts = 16
+	maxApplyParts = 8
 )
 
 // ApplyReplicated appends the complete log records at the start of raw to the log verbatim, and
@@ -113,8 +113,8 @@ func (s *Store) ApplyReplicated(ctx context.Context, raw []byte) (n, need int, e
 }
 
 // applier commits log records that were not made by a transaction: those of another node, and those
-// of a slot import (slotimport.go). The caller of ApplyReplicated locks and logs each batch. Decoding
-// is divided among cores by record, and publishing by slot (replica_publish.go).
+// of a slot import (slotimport.go). The caller of ApplyReplicated locks and logs each batch.
+// Decoding is divided among cores by record, and publishing by slot (replica_publish.go).
 type applier struct {
 	s *Store
 
@@ -133,7 +133,7 @@ func (a *applier) reset() {
 	clear(a.records)
 	a.records, a.listed = a.records[:0], a.listed[:0]
 	for i := range a.refs {
-		if cap(a.refs[i]) > applyGroup/16 {
+		if cap(a.refs[i]) > applyGroup/4 {
 			a.refs[i] = nil
 		}
 	}
@@ -192,8 +192,8 @@ func (a *applier) decodePart(part, parts int) (err error) {
 	return err
 }
 
-// nextBatch returns the first records that can be applied together. A record that affects the entire
-// store or an entire slot forms a separate batch.
+// nextBatch returns the first records that can be applied together. A record that affects the
+// entire store or an entire slot forms a separate batch.
 func nextBatch(records []logrecord.Record) []logrecord.Record {
 	for i := range records {
 		if records[i].Barrier {

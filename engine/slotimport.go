@@ -124,7 +124,7 @@ func (s *Store) DropSlots(slots []uint16) (Offset, error) {
 }
 
 // FlushSlot is like DropSlots, for keys that are being deleted rather than moved. Its record also
-// deletes the range of the meta records, so that readers of the log can tell the two apart.
+// deletes the range of the meta records, so that readers of the log can distinguish them.
 func (s *Store) FlushSlot(slot uint16) (Offset, error) {
 	return s.changeSlots([]uint16{slot}, func(r *logrecord.Record, slot uint16) error {
 		r.Add(writeset.OpDeleteRange, keys.AppendKind(nil, slot, keys.KindMeta), keys.AppendKindEnd(nil, slot, keys.KindMeta))

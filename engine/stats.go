@@ -12,7 +12,7 @@ import (
 // Stats is a snapshot of the store's statistics, for INFO. Sizes are in bytes.
 type Stats struct {
 	Commits            uint64
-	CommitTime         time.Duration // total time under the commit mutex
+	CommitTime         time.Duration // total time under the commit mutex; constant on a replica
 	ExpiredKeys        uint64
 	ExpiredFields      uint64 // hash fields and set members
 	ReclaimedIDs       uint64 // dead ids whose sub-keys were removed

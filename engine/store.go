@@ -58,8 +58,8 @@ type Store struct {
 	// slots is a separate allocation, which is page-aligned, so that each slotState occupies
 	// exactly one cache line.
 	slots *[keys.Slots]slotState
-	// publishMu is the publish lock. A transaction shares it from its append to the log until its
-	// writes are in memory, so an exclusive holder sees exactly the state at the end of the log.
+	// publishMu is the publish lock. A transaction shares it from its append to the log until it
+	// leaves the queue, so an exclusive holder sees exactly the state at the end of the log.
 	publishMu sync.RWMutex
 	queue     commitQueue
 	// published is the offset up to which all commits are visible in Pebble or the record cache.

@@ -167,8 +167,8 @@ func New(limit int64, publishMu *sync.RWMutex) *Cache {
 	return c
 }
 
-// shardBits returns the base-2 logarithm of the number of shards. There are enough that cores rarely
-// collide, that growing an index is brief, and that page numbers cannot overflow.
+// shardBits returns the base-2 logarithm of the number of shards. There are enough that cores
+// rarely collide, that growing an index is brief, and that page numbers cannot overflow.
 func shardBits(size int64, cores int) int {
 	const minShards, perCore, minShardBytes, maxShardBytes = 64, 16, 8 << 20, 256 << 20
 	n := max(minShards, min(int64(perCore*cores), size/minShardBytes), size/maxShardBytes)

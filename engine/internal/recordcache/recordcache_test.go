@@ -284,8 +284,8 @@ func (c *Cache) Put(slot uint16, hash uint64, key, rec []byte) {
 	w.End()
 }
 
-// TestLargeCache checks that records stay distinct in a shard that has far more pages than its share
-// of the cache. The pages are allocated lazily, so the cache takes little memory.
+// TestLargeCache checks that records stay distinct in a shard that has far more pages than its
+// share of the cache. The pages are allocated lazily, so the cache takes little memory.
 func TestLargeCache(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int64{16 << 30, 300 << 30, 4 << 40} {

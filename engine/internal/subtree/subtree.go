@@ -23,8 +23,8 @@
 //
 // Modifying the trees requires the slot's write lock, the publish lock and the trees' own mutex,
 // which the drainer also takes. A reader that holds the slot's lock may therefore keep using the
-// layers that it has obtained. Edit and CommitPrefetcher may share the publish lock with commits to
-// other slots. Everything else that needs it holds it exclusively.
+// layers that it has obtained. Edit, CommitPrefetcher and their callees may share the publish lock
+// with commits to other slots. Everything else that needs it holds it exclusively.
 //
 // Set holds the trees of all ids, Iter merges the layers (iter.go), and Drain encodes them for
 // Pebble (drain.go). Package recordcache assigns the rounds and lists the modified trees.
