@@ -2,6 +2,7 @@ package diskio
 
 import (
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -11,28 +12,40 @@ import (
 
 // File is a file that is open for random reads.
 type File struct {
-	file      vfs.File
-	fd        int // -1 unless reads may bypass the vfs.File
-	alignment int // required for offsets, lengths and buffers; a power of two
+	file      vfs.File // nil after openDescriptor
+	fd        int      // -1 unless reads may bypass the vfs.File
+	alignment int      // required for offsets, lengths and buffers; a power of two
 	direct    atomic.Bool
 }
 
-// Open opens a file. System calls are used directly only for vfs.Default, because any other file
-// system may wrap its reads.
+// Open opens a file.
 func Open(fs vfs.FS, name string, opts ...vfs.OpenOption) (*File, error) {
-	f, err := fs.Open(name, opts...)
-	if err != nil {
+	f := new(File)
+	if err := f.open(fs, name, opts); err != nil {
 		return nil, err
 	}
-	file := &File{file: f, fd: -1, alignment: 1}
-	if diskwatch.Unwatched(fs) == vfs.Default {
-		file.useDescriptor()
+	return f, nil
+}
+
+// isDisk reports whether system calls may be used directly. Any file system other than vfs.Default
+// may wrap its reads.
+func isDisk(fs vfs.FS) bool { return diskwatch.Unwatched(fs) == vfs.Default }
+
+func (f *File) open(fs vfs.FS, name string, opts []vfs.OpenOption) (err error) {
+	f.fd, f.alignment = -1, 1
+	if f.file, err = fs.Open(name, opts...); err == nil && isDisk(fs) {
+		f.useDescriptor()
 	}
-	return file, nil
+	return err
 }
 
 // Close closes the file. No read may be in flight.
-func (f *File) Close() error { return f.file.Close() }
+func (f *File) Close() error {
+	if f.file == nil {
+		return syscall.Close(f.fd)
+	}
+	return f.file.Close()
+}
 
 // Unwrap returns the underlying file. It accepts unaligned reads unless direct I/O is on.
 func (f *File) Unwrap() vfs.File { return f.file }

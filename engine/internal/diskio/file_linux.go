@@ -1,21 +1,56 @@
 package diskio
 
 import (
+	"cmp"
 	"slices"
 
 	"golang.org/x/sys/unix"
 )
 
 func (f *File) useDescriptor() {
-	f.fd, f.alignment = int(f.file.Fd()), maxAlignment
-	var st unix.Statx_t
-	if unix.Statx(f.fd, "", unix.AT_EMPTY_PATH, unix.STATX_DIOALIGN, &st) != nil || st.Mask&unix.STATX_DIOALIGN == 0 {
-		return // Linux before 6.1 does not report it
+	fd := int(f.file.Fd())
+	if a := directAlignment(fd); a <= maxAlignment {
+		f.fd, f.alignment = fd, a
 	}
-	if a := int(max(st.Dio_offset_align, st.Dio_mem_align)); a > 0 && a < maxAlignment {
-		f.alignment = a
-	} else if a > maxAlignment {
-		f.fd = -1
+}
+
+// directAlignment returns the alignment that direct I/O needs.
+func directAlignment(fd int) int {
+	var st unix.Statx_t
+	if unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_DIOALIGN, &st) != nil || st.Mask&unix.STATX_DIOALIGN == 0 {
+		return maxAlignment // Linux before 6.1 does not report it
+	}
+	return cmp.Or(int(max(st.Dio_offset_align, st.Dio_mem_align)), maxAlignment)
+}
+
+// openDescriptor opens a file for random reads without a vfs.File, which takes about ten system
+// calls to set up. alignment is 0 if it is unknown. After a failure, the caller must use open,
+// which returns the error or does without direct I/O.
+func (f *File) openDescriptor(name string, alignment int, direct bool) bool {
+	flags := unix.O_RDONLY | unix.O_CLOEXEC
+	if direct {
+		flags |= unix.O_DIRECT
+	}
+	fd, err := unix.Open(name, flags, 0)
+	if err != nil {
+		return false
+	}
+	if alignment == 0 {
+		alignment = directAlignment(fd)
+	}
+	if alignment > maxAlignment {
+		_ = unix.Close(fd)
+		return false
+	}
+	f.fd, f.alignment = fd, alignment
+	f.noteDirect(direct)
+	return true
+}
+
+// noteDirect records the mode of the descriptor. Only buffered reads need readahead turned off.
+func (f *File) noteDirect(on bool) {
+	if f.direct.Store(on); !on && f.file == nil {
+		_ = unix.Fadvise(f.fd, 0, 0, unix.FADV_RANDOM)
 	}
 }
 
@@ -29,7 +64,7 @@ func (f *File) SetDirect(on bool) {
 		flags = unix.O_DIRECT
 	}
 	if _, err := unix.FcntlInt(uintptr(f.fd), unix.F_SETFL, flags); err == nil {
-		f.direct.Store(on)
+		f.noteDirect(on)
 	}
 }
 

@@ -3,11 +3,12 @@ package diskio
 import (
 	"errors"
 	"io/fs"
-	"slices"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sys/cpu"
 )
 
 // ErrBusy means that every descriptor of a Limiter is in use by a read.
@@ -16,48 +17,70 @@ var ErrBusy = errors.New("all file descriptors for the store's files are in use"
 // A Limiter bounds the descriptors of any number of immutable files. The limit is strict: a file
 // counts from before it is opened until after it is closed, and only a file without a read in
 // flight is closed to make room. Keys are scattered by hash, so files are read about equally often
-// and closing the oldest one is as good as any other choice.
+// and closing the oldest one of a random shard is as good as any other choice.
+//
+// A read of an open file takes no lock. Reopening a file locks that file and one shard, but not
+// while it opens or closes a descriptor. The lock order is LazyFile.mu, waitMu, shard.mu.
 type Limiter struct {
-	limit   int
-	waiters atomic.Int32 // number of calls that are acquiring a descriptor
+	limit  int64
+	shards []shard
+	used   atomic.Int64
 
-	mu       sync.Mutex
+	waiters  atomic.Int32 // calls that have found every descriptor busy
+	waitMu   sync.Mutex
 	released sync.Cond // a descriptor may have become available
-	used     int
-	list     []*LazyFile // open files, oldest first
 }
+
+// shard is a list of open files. It holds one reference to each of its handles.
+type shard struct {
+	mu   sync.Mutex
+	root Handle // of a circular list, oldest first
+	_    cpu.CacheLinePad
+}
+
+const (
+	maxShards     = 64
+	minShardFiles = 32
+)
 
 // NewLimiter returns a Limiter that keeps at most limit files open, and at least one.
 func NewLimiter(limit int) *Limiter {
-	l := &Limiter{limit: max(limit, 1)}
-	l.released.L = &l.mu
+	l := &Limiter{limit: int64(max(limit, 1)), shards: make([]shard, min(max(limit/minShardFiles, 1), maxShards))}
+	l.released.L = &l.waitMu
+	for i := range l.shards {
+		root := &l.shards[i].root
+		root.prev, root.next = root, root
+	}
 	return l
 }
 
 // Used returns the number of descriptors that are in use.
-func (l *Limiter) Used() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.used
-}
+func (l *Limiter) Used() int { return int(l.used.Load()) }
 
 // LazyFile is a file that is opened on demand. Its exported fields must not change after first use.
 type LazyFile struct {
-	Limiter *Limiter
-	FS      vfs.FS
-	Name    string
-	Options []vfs.OpenOption
-
-	direct atomic.Bool
 	handle atomic.Pointer[Handle] // nil while it has no descriptor
-	closed bool                   // guarded by Limiter.mu
+	// mu serializes the installation of a handle with changes of direct and closed.
+	mu             sync.Mutex
+	direct, closed atomic.Bool
+	alignment      atomic.Int32 // 0 until the file has been opened
+
+	// RequestsOnly declares that the file is read at random, and never through File.Unwrap. It can
+	// then be reopened with one system call.
+	RequestsOnly bool
+	Limiter      *Limiter
+	FS           vfs.FS
+	Name         string
+	Options      []vfs.OpenOption
 }
 
-// Handle is an open LazyFile. It closes when neither its file nor a read refers to it.
+// Handle is an open LazyFile. It closes when neither its shard nor a read refers to it.
 type Handle struct {
-	*File
-	limiter *Limiter
-	refs    atomic.Int32
+	File
+	refs       atomic.Int32
+	owner      *LazyFile
+	shard      *shard
+	prev, next *Handle // guarded by shard.mu; nil if the handle is not in the list
 }
 
 func (h *Handle) tryRef() bool {
@@ -71,15 +94,12 @@ func (h *Handle) tryRef() bool {
 
 // Release ends the use of a handle that Acquire has returned.
 func (h *Handle) Release() {
-	l := h.limiter
-	switch refs := h.refs.Add(-1); {
-	case refs == 0:
+	switch h.refs.Add(-1) {
+	case 0:
 		_ = h.Close()
-		l.unreserve()
-	case refs == 1 && l.waiters.Load() > 0:
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.released.Broadcast()
+		h.owner.Limiter.unreserve()
+	case 1:
+		h.owner.Limiter.wakeWaiters()
 	}
 }
 
@@ -90,99 +110,150 @@ func (f *LazyFile) Acquire(wait bool) (*Handle, error) {
 	if h := f.handle.Load(); h != nil && h.tryRef() {
 		return h, nil
 	}
-	victim, err := f.reserve(wait)
-	if err != nil {
-		return nil, err
+	if f.closed.Load() {
+		return nil, fs.ErrClosed
+	}
+	s, victim := f.Limiter.tryReserve()
+	if s == nil {
+		if !wait {
+			return nil, ErrBusy
+		}
+		s, victim = f.Limiter.reserve()
 	}
 	if victim != nil {
 		_ = victim.Close()
 	}
-	opened, err := Open(f.FS, f.Name, f.Options...)
-	if err != nil {
+	h := &Handle{owner: f, shard: s}
+	if err := f.open(&h.File); err != nil {
 		f.Limiter.unreserve()
 		return nil, err
 	}
-	return f.install(opened), nil
+	f.install(h)
+	return h, nil
 }
 
-// reserve takes a free descriptor from the limit. If there is none, it takes over the descriptor of
-// an idle handle, and returns that handle for the caller to close.
-func (f *LazyFile) reserve(wait bool) (victim *Handle, err error) {
-	l := f.Limiter
+func (f *LazyFile) open(file *File) error {
+	if f.RequestsOnly && isDisk(f.FS) && file.openDescriptor(f.Name, int(f.alignment.Load()), f.direct.Load()) {
+		f.alignment.Store(int32(file.alignment))
+		return nil
+	}
+	return file.open(f.FS, f.Name, f.Options)
+}
+
+// tryReserve takes a free descriptor from the limit, and returns the shard for its handle. If there
+// is none, it takes over the descriptor of an idle handle, which the caller must close. The shard
+// is nil if all descriptors are busy.
+func (l *Limiter) tryReserve() (_ *shard, victim *Handle) {
+	first := rand.IntN(len(l.shards))
+	for n := l.used.Load(); n < l.limit; n = l.used.Load() {
+		if l.used.CompareAndSwap(n, n+1) {
+			return &l.shards[first], nil
+		}
+	}
+	for i := range l.shards {
+		s := &l.shards[(first+i)%len(l.shards)]
+		if h := s.evict(); h != nil {
+			return s, h
+		}
+	}
+	return nil, nil
+}
+
+// reserve repeats tryReserve until it succeeds.
+func (l *Limiter) reserve() (s *shard, victim *Handle) {
 	// Register as a waiter before searching, so that releasing a handle that the search has skipped
 	// wakes this call.
 	l.waiters.Add(1)
 	defer l.waiters.Add(-1)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for ; !f.closed; l.released.Wait() {
-		if l.used < l.limit {
-			l.used++
-			return nil, nil
-		}
-		for i, other := range l.list {
-			if h := other.handle.Load(); h.refs.CompareAndSwap(1, 0) {
-				other.handle.Store(nil)
-				copy(l.list[1:], l.list[:i])
-				l.list[0], l.list = nil, l.list[1:]
-				return h, nil
-			}
-		}
-		if !wait {
-			return nil, ErrBusy
+	l.waitMu.Lock()
+	defer l.waitMu.Unlock()
+	for ; ; l.released.Wait() {
+		if s, victim = l.tryReserve(); s != nil {
+			return s, victim
 		}
 	}
-	return nil, fs.ErrClosed
 }
 
 func (l *Limiter) unreserve() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.used--
-	l.released.Broadcast()
+	l.used.Add(-1)
+	l.wakeWaiters()
 }
 
-// install returns a handle for a newly opened descriptor. The file keeps it for later reads, unless
-// it was closed or opened by another call meanwhile.
-func (f *LazyFile) install(opened *File) *Handle {
-	l := f.Limiter
-	h := &Handle{File: opened, limiter: l}
-	h.refs.Store(1)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	opened.SetDirect(f.direct.Load())
-	if !f.closed && f.handle.Load() == nil {
-		h.refs.Add(1)
-		f.handle.Store(h)
-		l.list = append(l.list, f)
+func (l *Limiter) wakeWaiters() {
+	if l.waiters.Load() > 0 {
+		l.waitMu.Lock()
+		defer l.waitMu.Unlock()
+		l.released.Broadcast()
 	}
-	return h
+}
+
+// evict takes the oldest idle handle from its file and returns it, or nil.
+func (s *shard) evict() *Handle {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for h := s.root.next; h != &s.root; h = h.next {
+		if h.refs.CompareAndSwap(1, 0) {
+			h.owner.handle.CompareAndSwap(h, nil)
+			h.unlink()
+			return h
+		}
+	}
+	return nil
+}
+
+// unlink removes a handle from its shard, which must be locked, and reports whether it was there.
+func (h *Handle) unlink() bool {
+	if h.next == nil {
+		return false
+	}
+	h.prev.next, h.next.prev = h.next, h.prev
+	h.prev, h.next = nil, nil
+	return true
+}
+
+// install gives the caller a reference to a new handle. The file keeps the handle for later reads,
+// unless it was closed or opened by another call meanwhile.
+func (f *LazyFile) install(h *Handle) {
+	h.refs.Store(1)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	h.SetDirect(f.direct.Load())
+	if f.closed.Load() || f.handle.Load() != nil {
+		return
+	}
+	h.refs.Add(1)
+	f.handle.Store(h)
+	s := h.shard
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h.prev, h.next = s.root.prev, &s.root
+	h.prev.next, s.root.prev = h, h
 }
 
 // SetDirect chooses whether the file is read with direct I/O.
 func (f *LazyFile) SetDirect(on bool) {
-	if f.direct.Load() == on {
-		return
-	}
-	f.Limiter.mu.Lock()
-	defer f.Limiter.mu.Unlock()
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.direct.Store(on)
-	if h := f.handle.Load(); h != nil {
+	if h := f.handle.Load(); h != nil && h.tryRef() {
 		h.SetDirect(on)
+		h.Release()
 	}
 }
 
 // Close closes the file permanently, as soon as the reads in flight have finished.
 func (f *LazyFile) Close() {
-	l := f.Limiter
-	l.mu.Lock()
-	f.closed = true
+	f.mu.Lock()
+	f.closed.Store(true)
 	h := f.handle.Swap(nil)
-	if h != nil {
-		l.list = slices.DeleteFunc(l.list, func(other *LazyFile) bool { return other == f })
+	f.mu.Unlock()
+	if h == nil {
+		return
 	}
-	l.mu.Unlock()
-	if h != nil {
+	h.shard.mu.Lock()
+	listed := h.unlink()
+	h.shard.mu.Unlock()
+	if listed {
 		h.Release() // closing a deleted file can take milliseconds
 	}
 }

@@ -16,3 +16,5 @@ func (r *Request) readCached() bool { return false }
 func newRing() (Queue, error) { return nil, errors.ErrUnsupported }
 
 func newAIO() (Queue, error) { return nil, errors.ErrUnsupported }
+
+func (f *File) openDescriptor(string, int, bool) bool { return false }

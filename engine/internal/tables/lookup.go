@@ -82,23 +82,29 @@ func (l *Lookup) Reset() { *l = Lookup{Request: diskio.Request{Owner: l.Request.
 func (l *Lookup) search() Status {
 	hash, prefix := filterHash(l.key), abbreviate(l.key)
 	var spans [16]*span
+	var metadata [len(spans)]*tableMetadata
 	for l.run < len(l.view.runs) {
 		runs := l.view.runs[l.run:min(l.run+len(spans), len(l.view.runs))]
 		for i, run := range runs {
-			if spans[i] = findSpan(run, l.key, prefix); spans[i] != nil && spans[i].filter.count > 0 {
-				btree.Prefetch(spans[i].filter.line(hash), 1)
+			if spans[i] = findSpan(run, l.key, prefix); spans[i] == nil {
+				continue
+			}
+			m := spans[i].table.metadata.Load()
+			if metadata[i] = m; m != nil && m.filter.count > 0 {
+				btree.Prefetch(m.filter.line(hash), 1)
 			}
 		}
-		for _, s := range spans[:len(runs)] {
+		for i, s := range spans[:len(runs)] {
 			if l.run++; s == nil {
 				continue
 			}
-			if s.table == nil {
+			m := metadata[i]
+			if m == nil {
 				return Unknown
 			}
-			l.span, l.dead = s, s.table.deletion(l.key)
-			if s.filter.mayContain(hash) {
-				if h, ok := s.table.index.find(l.key); ok {
+			l.span, l.dead = s, m.deletion(l.key)
+			if m.filter.mayContain(hash) {
+				if h, ok := m.index.find(l.key); ok {
 					return l.need(&s.table.file, h, -1)
 				}
 			}
@@ -111,7 +117,7 @@ func (l *Lookup) search() Status {
 }
 
 // findSpan returns the span of a run that contains a key, or nil.
-func findSpan(run []span, key []byte, prefix uint64) *span {
+func findSpan(run []runEntry, key []byte, prefix uint64) *span {
 	i := sort.Search(len(run), func(i int) bool {
 		if s := &run[i]; s.high != prefix {
 			return s.high > prefix
@@ -121,7 +127,7 @@ func findSpan(run []span, key []byte, prefix uint64) *span {
 	if i == len(run) || run[i].low >= prefix && bytes.Compare(run[i].smallest, key) > 0 {
 		return nil
 	}
-	return &run[i]
+	return run[i].span
 }
 
 func (l *Lookup) need(f *file, h block.Handle, blobRow int) Status {
@@ -145,7 +151,7 @@ func (l *Lookup) Prepare(buf []byte) bool {
 		return false
 	}
 	l.handle = h
-	l.Request.Prepare(h.File, buf, int64(l.block.Offset), l.ReadLen())
+	l.Request.Prepare(&h.File, buf, int64(l.block.Offset), l.ReadLen())
 	l.set.blockReads.Add(1)
 	return true
 }
@@ -218,11 +224,11 @@ func (l *Lookup) searchBlock(data []byte) Status {
 
 // followHandle continues in the blob file that holds the value.
 func (l *Lookup) followHandle(encoded []byte) Status {
-	b, h, row, err := l.view.locateBlob(l.span, encoded)
+	at, err := l.view.locateBlob(l.span, encoded)
 	if err != nil {
 		return l.fail(err)
 	}
-	return l.need(&b.file, h, row)
+	return l.need(at.file, at.block, at.row)
 }
 
 // Wait finishes a lookup that needs a read, performing the read in the calling goroutine. It

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"sort"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
@@ -26,19 +27,22 @@ type file = diskio.LazyFile
 var randomReads = []vfs.OpenOption{vfs.RandomReadsOption}
 
 func (s *Set) newFile(name string) file {
-	return file{Limiter: s.files, FS: s.o.FS, Name: name, Options: randomReads}
+	return file{Limiter: s.files, FS: s.o.FS, Name: name, Options: randomReads, RequestsOnly: true}
 }
 
-// table is a table file and the metadata that lookups need.
+// table is a table file.
 type table struct {
+	metadata atomic.Pointer[tableMetadata] // nil if it is not loaded
 	file
-	index      blockIndex
-	tombstones []tombstone // sorted, not overlapping
-	bytes      int64       // memory used, excluding the filter
+}
 
-	// Only the loader uses these. Lookups find the filter in their view.
-	filterBlock block.Handle
+// tableMetadata is the part of a table that lookups need in memory. It is immutable once published.
+type tableMetadata struct {
 	filter      filter
+	tombstones  []tombstone // sorted, not overlapping
+	index       blockIndex
+	bytes       int64 // memory used, excluding the filter
+	filterBlock block.Handle
 }
 
 // tombstone is a range deletion. Its end is exclusive.
@@ -48,7 +52,7 @@ type tombstone struct {
 }
 
 // deletion returns the range deletion that covers a key, or nil.
-func (t *table) deletion(key []byte) *tombstone {
+func (t *tableMetadata) deletion(key []byte) *tombstone {
 	i := t.firstTombstone(key)
 	if i == len(t.tombstones) || bytes.Compare(t.tombstones[i].start, key) > 0 {
 		return nil
@@ -57,19 +61,23 @@ func (t *table) deletion(key []byte) *tombstone {
 }
 
 // deletesIn reports whether a range deletion overlaps [from, to).
-func (t *table) deletesIn(from, to []byte) bool {
+func (t *tableMetadata) deletesIn(from, to []byte) bool {
 	i := t.firstTombstone(from)
 	return i < len(t.tombstones) && bytes.Compare(t.tombstones[i].start, to) < 0
 }
 
 // firstTombstone returns the index of the first range deletion that ends after key.
-func (t *table) firstTombstone(key []byte) int {
+func (t *tableMetadata) firstTombstone(key []byte) int {
 	return sort.Search(len(t.tombstones), func(i int) bool { return bytes.Compare(t.tombstones[i].end, key) > 0 })
 }
 
 // blobFile is a blob file with its index.
 type blobFile struct {
+	metadata atomic.Pointer[blobMetadata] // nil if it is not loaded
 	file
+}
+
+type blobMetadata struct {
 	index blobIndex
 	bytes int64 // memory used
 }
@@ -103,7 +111,7 @@ func newTableReader(f vfs.File, o sstable.ReaderOptions) (*sstable.Reader, error
 }
 
 // load reads the index and the range deletions.
-func (t *table) load(f vfs.File, o sstable.ReaderOptions, d *Decoder) error {
+func (t *tableMetadata) load(f vfs.File, o sstable.ReaderOptions, d *Decoder) error {
 	r, err := newTableReader(f, o)
 	if err != nil {
 		return err
@@ -133,7 +141,7 @@ func (t *table) load(f vfs.File, o sstable.ReaderOptions, d *Decoder) error {
 	return t.loadTombstones(r)
 }
 
-func (t *table) loadIndex(f io.ReaderAt, blocks []block.Handle, comparer *pebble.Comparer, d *Decoder) error {
+func (t *tableMetadata) loadIndex(f io.ReaderAt, blocks []block.Handle, comparer *pebble.Comparer, d *Decoder) error {
 	var b indexBuilder
 	var it colblk.IndexIter
 	for _, h := range blocks {
@@ -156,7 +164,7 @@ func (t *table) loadIndex(f io.ReaderAt, blocks []block.Handle, comparer *pebble
 	return nil
 }
 
-func (t *table) loadTombstones(r *sstable.Reader) error {
+func (t *tableMetadata) loadTombstones(r *sstable.Reader) error {
 	it, err := r.NewRawRangeDelIter(context.Background(), sstable.FragmentIterTransforms{}, sstable.ReadEnv{})
 	if it == nil || err != nil {
 		return err
@@ -172,7 +180,7 @@ func (t *table) loadTombstones(r *sstable.Reader) error {
 	return err
 }
 
-func (t *table) loadFilter(f vfs.File, d *Decoder) error {
+func (t *tableMetadata) loadFilter(f vfs.File, d *Decoder) error {
 	data, err := d.readBlock(f, t.filterBlock)
 	if err != nil {
 		return err
@@ -183,7 +191,7 @@ func (t *table) loadFilter(f vfs.File, d *Decoder) error {
 	return nil
 }
 
-func (b *blobFile) load(f vfs.File, d *Decoder) error {
+func (b *blobMetadata) load(f vfs.File, d *Decoder) error {
 	readable, err := sstable.NewSimpleReadable(f)
 	if err != nil {
 		return err

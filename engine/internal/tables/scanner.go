@@ -128,15 +128,15 @@ func (sc *Scanner) value(c *runCursor) (value []byte, live bool, err error) {
 	case !e.external:
 		return e.value, true, nil
 	}
-	b, h, row, err := sc.view.locateBlob(&c.spans[0], e.value)
+	at, err := sc.view.locateBlob(c.spans[0].span, e.value)
 	if err != nil {
 		return nil, false, err
 	}
-	data, err := sc.readBlock(&b.file, -1, h, b.index.end())
+	data, err := sc.readBlock(at.file, -1, at.block, at.index.end())
 	if err != nil {
 		return nil, false, err
 	}
-	value, found := blobValue(data, row)
+	value, found := blobValue(data, at.row)
 	if !found {
 		return nil, false, errNoValue
 	}
@@ -145,12 +145,13 @@ func (sc *Scanner) value(c *runCursor) (value []byte, live bool, err error) {
 
 // runCursor is a position in one run.
 type runCursor struct {
-	run    int
-	spans  []span // spans[0] is the current one; empty if the run is exhausted
-	block  block.Handle
-	row    int
-	key    colblk.PrefixBytesIter
-	prefix uint64 // abbreviation of the key; see abbreviate
+	run      int
+	spans    []runEntry     // spans[0] is the current one; empty if the run is exhausted
+	metadata *tableMetadata // of the current span
+	block    block.Handle
+	row      int
+	key      colblk.PrefixBytesIter
+	prefix   uint64 // abbreviation of the key; see abbreviate
 	dataBlock
 }
 
@@ -173,10 +174,10 @@ func (sc *Scanner) enterSpan(c *runCursor, from []byte) error {
 		if bytes.Compare(from, s.smallest) < 0 {
 			from = s.smallest
 		}
-		if s.table == nil || s.table.deletesIn(from, sc.to) {
+		if c.metadata = s.table.metadata.Load(); c.metadata == nil || c.metadata.deletesIn(from, sc.to) {
 			return errUsePebble
 		}
-		for h, ok := s.table.index.find(from); ok; h, ok = s.table.index.next(h) {
+		for h, ok := c.metadata.index.find(from); ok; h, ok = c.metadata.index.next(h) {
 			if err := sc.loadBlock(c, h); err != nil {
 				return err
 			}
@@ -199,7 +200,7 @@ func (sc *Scanner) next(c *runCursor) error {
 	more := true
 	if c.row++; c.row < c.keys.Rows() {
 		c.keys.SetNext(&c.key)
-	} else if h, ok := s.table.index.next(c.block); !ok {
+	} else if h, ok := c.metadata.index.next(c.block); !ok {
 		more = false
 	} else if err := sc.loadBlock(c, h); err != nil {
 		return err
@@ -215,8 +216,7 @@ func (sc *Scanner) next(c *runCursor) error {
 
 // loadBlock moves a cursor to the first row of a block of its current span.
 func (sc *Scanner) loadBlock(c *runCursor, h block.Handle) error {
-	t := c.spans[0].table
-	data, err := sc.readBlock(&t.file, c.run, h, t.index.end)
+	data, err := sc.readBlock(&c.spans[0].table.file, c.run, h, c.metadata.index.end)
 	if err != nil {
 		return err
 	}

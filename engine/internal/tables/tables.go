@@ -18,6 +18,7 @@ package tables
 
 import (
 	"bytes"
+	"sort"
 	"sync"
 	"sync/atomic"
 
@@ -26,6 +27,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/blob"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sys/cpu"
 
 	"github.com/cairndb/cairn/engine/internal/diskio"
 	"github.com/cairndb/cairn/engine/wake"
@@ -61,6 +63,7 @@ type Set struct {
 	changed chan struct{}
 	// flushed is the largest sequence number in a finished flush.
 	flushed atomic.Uint64
+	_       cpu.CacheLinePad // every lookup reads view
 	// blockReads counts the blocks that lookups have read.
 	blockReads atomic.Uint64
 	errors     [causes]atomic.Uint64
@@ -71,7 +74,8 @@ type Set struct {
 	published uint64
 }
 
-// view is immutable, except that keys are added to its generations.
+// view is immutable, except that keys are added to its generations, and that the metadata of its
+// files may be loaded or dropped.
 type view struct {
 	*layout     // nil until Run has built one
 	generations []*generation
@@ -81,20 +85,29 @@ type view struct {
 type layout struct {
 	// runs are the sublevels of level 0 and the other levels, newest first. The tables of a run are
 	// sorted and do not overlap.
-	runs  [][]span
-	blobs map[uint64]*blobFile // by the stable ID that tables refer to
+	runs  [][]runEntry
+	blobs []blobEntry // sorted by ID
 	stats Stats
+}
+
+// runEntry is small, so that a search of a long run touches few cache lines.
+type runEntry struct {
+	high uint64 // the abbreviation of largest, which decides most comparisons
+	*span
+}
+
+type blobEntry struct {
+	id uint64 // tables refer to this ID, which outlasts a rewrite of the file
+	*blobFile
 }
 
 // span is the part of a table that a version uses.
 type span struct {
+	table             *table
+	low               uint64 // the abbreviation of smallest
 	smallest, largest []byte
 	excludesLargest   bool
-	table             *table // nil if it is not loaded
-	filter            filter
-	// The abbreviations of smallest and largest decide most comparisons.
-	low, high uint64
-	blobIDs   []uint64
+	blobIDs           []uint64
 }
 
 // endsBefore reports whether all keys of the span are less than key.
@@ -103,21 +116,34 @@ func (s *span) endsBefore(key []byte) bool {
 	return c < 0 || c == 0 && s.excludesLargest
 }
 
+// blobLocation is the position of a separated value.
+type blobLocation struct {
+	file  *file
+	index *blobIndex
+	block block.Handle
+	row   int
+}
+
 // locateBlob decodes the handle of a separated value that a span refers to.
-func (l *layout) locateBlob(s *span, handle []byte) (b *blobFile, h block.Handle, row int, err error) {
+func (l *layout) locateBlob(s *span, handle []byte) (blobLocation, error) {
 	if !block.ValuePrefix(handle[0]).IsBlobValueHandle() {
-		return nil, h, 0, errUsePebble // the value is in a value block of the table
+		return blobLocation{}, errUsePebble // the value is in a value block of the table
 	}
 	preface, rest := blob.DecodeInlineHandlePreface(handle[1:])
-	suffix := blob.DecodeHandleSuffix(rest)
-	if b = l.blobs[s.blobIDs[preface.ReferenceID]]; b == nil {
-		return nil, h, 0, errUsePebble
+	suffix, id := blob.DecodeHandleSuffix(rest), s.blobIDs[preface.ReferenceID]
+	i := sort.Search(len(l.blobs), func(i int) bool { return l.blobs[i].id >= id })
+	if i == len(l.blobs) || l.blobs[i].id != id {
+		return blobLocation{}, errUsePebble
 	}
-	h, row, found := b.index.find(int(suffix.BlockID), int(suffix.ValueID))
+	m := l.blobs[i].metadata.Load()
+	if m == nil {
+		return blobLocation{}, errUsePebble
+	}
+	h, row, found := m.index.find(int(suffix.BlockID), int(suffix.ValueID))
 	if !found {
-		return nil, h, 0, errNoValue
+		return blobLocation{}, errNoValue
 	}
-	return b, h, row, nil
+	return blobLocation{&l.blobs[i].file, &m.index, h, row}, nil
 }
 
 // Stats describe a Set. Sizes are in bytes.

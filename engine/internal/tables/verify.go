@@ -36,9 +36,12 @@ func (v Verifier) Run(ctx context.Context, from, to []byte) (failed map[string]e
 	var files []versionFile
 	var done, total int64
 	seen := map[string]bool{} // virtual tables share a file
-	for _, t := range slices.Concat(current.runs...) {
-		if !seen[t.name] && !t.span.endsBefore(from) && (to == nil || bytes.Compare(t.span.smallest, to) < 0) {
-			seen[t.name], files, total = true, append(files, t.versionFile), total+t.size
+	for _, level := range current.levels {
+		for _, describe := range level.all {
+			t := describe()
+			if !seen[t.name] && !t.span.endsBefore(from) && (to == nil || bytes.Compare(t.span.smallest, to) < 0) {
+				seen[t.name], files, total = true, append(files, t.versionFile), total+t.size
+			}
 		}
 	}
 	failed = map[string]error{}
@@ -117,7 +120,7 @@ func VerifyTable(f vfs.File, o sstable.ReaderOptions) (lost []KeyRange, err erro
 	if isBad(l.BlobReferenceIndex); len(bad) == 0 {
 		return nil, err
 	}
-	var t table
+	var t tableMetadata
 	if !l.Format.BlockColumnar() || t.loadIndex(f, l.Index, r.Comparer, new(Decoder)) != nil {
 		return all, err
 	}

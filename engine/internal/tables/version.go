@@ -2,18 +2,30 @@ package tables
 
 import (
 	"io"
+	"iter"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 )
 
+const lastLevel = len(pebble.Options{}.Levels) - 1
+
 // version lists the files of a Pebble version. They stay on the disk until pin is closed.
 type version struct {
-	// runs are the sublevels of level 0 and the other levels, newest first. The last one is the
-	// last level, even if that is empty.
-	runs  [][]versionTable
-	blobs []versionBlob
-	pin   io.Closer
+	levels    [lastLevel + 1]fileList[versionTable]
+	sublevels [][]fileID            // of level 0, newest first
+	blobs     fileList[versionBlob] // by ID
+	pin       io.Closer
+}
+
+// fileID is the pointer to Pebble's metadata of a table or blob file, which versions share.
+type fileID any
+
+// fileList is an ordered list of files.
+type fileList[F any] struct {
+	count int
+	// all yields each file with a function that describes it until the next one is yielded.
+	all iter.Seq2[fileID, func() F]
 }
 
 type versionFile struct {
@@ -23,7 +35,8 @@ type versionFile struct {
 
 type versionTable struct {
 	versionFile
-	span span // without a table or a filter
+	level int
+	span  *span // without a table
 }
 
 type versionBlob struct {
@@ -49,29 +62,49 @@ func currentVersion(db *pebble.DB) (*version, error) {
 	if err != nil {
 		return nil, err
 	}
-	levels := slices.Clone(current.L0SublevelFiles)
-	slices.Reverse(levels)
-	for i := 1; i < len(current.Levels); i++ {
-		levels = append(levels, current.Levels[i].Slice())
-	}
 	v := &version{pin: pin}
-	for _, level := range levels {
-		run := make([]versionTable, 0, level.Len())
-		for m := range level.All() {
-			largest := m.Largest()
-			s := span{smallest: m.Smallest().UserKey, largest: largest.UserKey, excludesLargest: largest.IsExclusiveSentinel()}
-			s.low, s.high = abbreviate(s.smallest), abbreviate(s.largest)
-			for _, ref := range m.BlobReferences {
-				s.blobIDs = append(s.blobIDs, uint64(ref.FileID))
-			}
-			f := versionFile{m.TableBacking.DiskFileNum.String() + ".sst", int64(m.TableBacking.Size)}
-			run = append(run, versionTable{f, s})
+	for _, sublevel := range slices.Backward(current.L0SublevelFiles) {
+		ids := make([]fileID, 0, sublevel.Len())
+		for m := range sublevel.All() {
+			ids = append(ids, m)
 		}
-		v.runs = append(v.runs, run)
+		v.sublevels = append(v.sublevels, ids)
 	}
-	for m := range current.BlobFiles.All() {
-		f := versionFile{m.Physical.FileNum.String() + ".blob", int64(m.Physical.Size)}
-		v.blobs = append(v.blobs, versionBlob{f, uint64(m.FileID)})
+	for level := range v.levels {
+		v.levels[level].count = current.Levels[level].Len()
+		v.levels[level].all = func(yield func(fileID, func() versionTable) bool) {
+			it := current.Levels[level].Iter()
+			m := it.First()
+			describe := func() versionTable {
+				largest := m.Largest()
+				s := &span{smallest: m.Smallest().UserKey, largest: largest.UserKey, excludesLargest: largest.IsExclusiveSentinel()}
+				s.low = abbreviate(s.smallest)
+				for _, ref := range m.BlobReferences {
+					s.blobIDs = append(s.blobIDs, uint64(ref.FileID))
+				}
+				f := versionFile{m.TableBacking.DiskFileNum.String() + ".sst", int64(m.TableBacking.Size)}
+				return versionTable{f, level, s}
+			}
+			for m != nil && yield(m, describe) {
+				m = it.Next()
+			}
+		}
+	}
+	v.blobs.count = current.BlobFiles.Count()
+	v.blobs.all = func(yield func(fileID, func() versionBlob) bool) {
+		m := zeroOf(current.BlobFiles.All())
+		describe := func() versionBlob {
+			f := versionFile{m.Physical.FileNum.String() + ".blob", int64(m.Physical.Size)}
+			return versionBlob{f, uint64(m.FileID)}
+		}
+		for m = range current.BlobFiles.All() {
+			if !yield(m.Physical, describe) {
+				return
+			}
+		}
 	}
 	return v, nil
 }
+
+// zeroOf helps to declare a variable of a type that Pebble does not export.
+func zeroOf[T any](iter.Seq[T]) (zero T) { return zero }

@@ -90,7 +90,7 @@ func (w *window) fill(f *file, offset uint64, size int) error {
 		w.buffer = diskio.NewBuffer(diskio.BufferSize(size))
 	}
 	var r diskio.Request
-	r.Prepare(h.File, w.buffer, int64(offset), size)
+	r.Prepare(&h.File, w.buffer, int64(offset), size)
 	r.Read()
 	w.stored, w.offset = r.Data, offset
 	return r.Err
