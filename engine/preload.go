@@ -1,9 +1,11 @@
 package engine
 
 import (
-	"sync"
+	"runtime"
+	"sync/atomic"
 
 	"github.com/cairndb/cairn/engine/internal/btree"
+	"github.com/cairndb/cairn/engine/internal/diskio"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
@@ -64,65 +66,81 @@ func (t *Txn) PreloadSubs(slot uint16, id uint64, n int, sub func(i int) []byte)
 // withFetcher calls start with a pooled Fetcher, and waits for the fetches that it starts. It does
 // nothing if no Fetcher is available.
 func (s *Store) withFetcher(start func(*Fetcher, *FetchGroup)) {
-	f := s.fetchers.get(s.o.DiskReads, int(min(1+s.o.RecordCacheBytes/cachePerFetcher, maxFetchers)))
+	f := s.fetchers.get(s.o.DiskReads, s.o.fetcherLimit(startupProcs))
 	if f == nil {
 		return
 	}
 	defer s.fetchers.put(f)
 	defer f.Wait()
-	start(f, &FetchGroup{})
-}
-
-// fetcherPool holds the Fetchers for callers that block until their fetches finish. Each Fetcher
-// owns buffers, and either a file descriptor or threads.
-type fetcherPool struct {
-	mu     sync.Mutex
-	idle   []*Fetcher
-	total  int
-	closed bool
+	start(f.Fetcher, &FetchGroup{})
 }
 
 const (
-	// maxFetchers is enough to saturate a disk. Further callers read one key at a time.
-	maxFetchers = 8
+	// A store has a Fetcher per core, within these limits. Further callers read one key at a time.
+	minFetchers = 8
+	maxFetchers = 64
 	// A Fetcher retains about 5 MB, so a store may have only one Fetcher per cachePerFetcher bytes
 	// of record cache.
 	cachePerFetcher = 32 << 20
 )
 
-func (p *fetcherPool) get(method string, limit int) *Fetcher {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if last := len(p.idle) - 1; last >= 0 {
-		f := p.idle[last]
-		p.idle = p.idle[:last]
-		return f
-	}
-	if p.closed || p.total >= max(limit, 1) {
-		return nil
-	}
-	f, _ := NewFetcher(method, nil)
-	if f != nil {
-		p.total++
-	}
-	return f
+// startupProcs is the number of usable cores. The server raises GOMAXPROCS above it later.
+var startupProcs = runtime.GOMAXPROCS(0)
+
+// fetcherLimit returns the size of the fetcherPool. Each read in flight may need a descriptor.
+func (o *Options) fetcherLimit(cores int) int {
+	n := max(min(cores, o.MaxOpenFiles/diskio.Depth, maxFetchers), minFetchers)
+	return int(min(int64(n), 1+max(o.RecordCacheBytes, 0)/cachePerFetcher))
 }
 
-func (p *fetcherPool) put(f *Fetcher) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.closed {
+// fetcherPool holds the Fetchers for callers that block until their fetches finish. Each Fetcher
+// owns buffers, and either a file descriptor or threads.
+type fetcherPool struct {
+	all    [maxFetchers]pooledFetcher
+	closed atomic.Bool
+}
+
+type pooledFetcher struct {
+	*Fetcher // nil until first use
+	taken    atomic.Bool
+}
+
+func (f *pooledFetcher) take() bool { return !f.taken.Load() && f.taken.CompareAndSwap(false, true) }
+
+// retire closes the Fetcher permanently, unless it is in use.
+func (f *pooledFetcher) retire() {
+	if f.take() && f.Fetcher != nil {
 		f.Close()
-	} else {
-		p.idle = append(p.idle, f)
+		f.Fetcher = nil
+	}
+}
+
+func (p *fetcherPool) get(method string, limit int) *pooledFetcher {
+	for i := range limit {
+		f := &p.all[i]
+		if !f.take() {
+			continue
+		}
+		if f.Fetcher == nil {
+			if f.Fetcher, _ = NewFetcher(method, nil); f.Fetcher == nil {
+				p.put(f)
+				return nil
+			}
+		}
+		return f
+	}
+	return nil
+}
+
+func (p *fetcherPool) put(f *pooledFetcher) {
+	if f.taken.Store(false); p.closed.Load() {
+		f.retire()
 	}
 }
 
 func (p *fetcherPool) close() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, f := range p.idle {
-		f.Close()
+	p.closed.Store(true)
+	for i := range p.all {
+		p.all[i].retire()
 	}
-	p.idle, p.closed = nil, true
 }

@@ -249,3 +249,29 @@ func TestOpenFilesStayWithinLimit(t *testing.T) {
 		t.Errorf("got %d open files, want at most %d", peak, limit)
 	}
 }
+
+func TestFetchersFollowCores(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ cores, files, cacheMiB, want int }{
+		{2, 100_000, 4096, 8},
+		{32, 100_000, 4096, 32},
+		{256, 100_000, 4096, 64},
+		{32, 256, 4096, 8},
+		{32, 100_000, 32, 2},
+	} {
+		o := Options{MaxOpenFiles: c.files, RecordCacheBytes: int64(c.cacheMiB) << 20}
+		if got := o.fetcherLimit(c.cores); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+	var p fetcherPool
+	idle, busy := p.get("threads", 2), p.get("threads", 2)
+	if p.get("threads", 2) != nil {
+		t.Error("the pool exceeds its limit")
+	}
+	p.put(idle)
+	p.close()
+	if p.put(busy); idle.Fetcher != nil || busy.Fetcher != nil || p.get("threads", 3) != nil {
+		t.Error("a closed pool still has a Fetcher")
+	}
+}

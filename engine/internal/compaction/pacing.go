@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"golang.org/x/sys/cpu"
 
 	"github.com/cairndb/cairn/engine/internal/timeslice"
 	"github.com/cairndb/cairn/engine/wake"
@@ -69,9 +70,13 @@ func (l Load) Share(speed float64, limit int) float64 {
 	return min(max(workSeconds/secondsLeft*fill*fill, floor), float64(limit))
 }
 
-// Activity detects requests, at the cost of one atomic load each. The zero value is ready for use.
+// Activity detects requests. Only the first request after a call of Count writes to it. All others
+// load a flag that has its own cache line, and so stays in the cache of every core. The zero value
+// is ready for use.
 type Activity struct {
+	_     cpu.CacheLinePad
 	seen  atomic.Bool
+	_     cpu.CacheLinePad
 	count atomic.Uint64
 }
 

@@ -1,6 +1,7 @@
 package lsm
 
 import (
+	"bytes"
 	"encoding/binary"
 	"slices"
 	"strconv"
@@ -35,12 +36,32 @@ type Files struct {
 
 	mu sync.RWMutex
 	db *pebble.DB // nil after Close
+
+	extentsMu sync.Mutex
+	// extents has the files of the last List, and those that Lookup has found since, by name.
+	extents map[string]*extent
+}
+
+// extent spares Lookup a search of all tables. Files are immutable, so each table that will ever
+// read a file overlaps the tables that have used it at any earlier time.
+type extent struct {
+	tables.KeyRange
+	blob pebble.BlobFileInfo // only its ID is set, for a blob file
+}
+
+func (e *extent) include(r tables.KeyRange) {
+	if e.Last == nil || bytes.Compare(r.First, e.First) < 0 {
+		e.First = r.First
+	}
+	if bytes.Compare(r.Last, e.Last) > 0 {
+		e.Last = r.Last
+	}
 }
 
 // NewFiles returns the Files of db, which has just been opened in dir. It omits a MANIFEST or an
 // OPTIONS file that it cannot inspect.
 func NewFiles(db *pebble.DB, fs *storefs.FS, dir string) *Files {
-	s := &Files{db: db, fs: fs}
+	s := &Files{db: db, fs: fs, extents: map[string]*extent{}}
 	found, err := pebble.Peek(dir, fs)
 	if err != nil {
 		return s
@@ -73,64 +94,140 @@ func FileNumber(name string) uint64 {
 }
 
 // List returns the live files in no particular order.
-func (s *Files) List() ([]File, error) { return s.find(func(uint64) bool { return true }, false) }
-
-// Lookup returns a file and whether it is live.
-func (s *Files) Lookup(name string) (f File, live bool, err error) {
-	number := FileNumber(name)
-	files, err := s.find(func(n uint64) bool { return n == number }, true)
-	if i := slices.IndexFunc(files, func(f File) bool { return f.Name == name }); i >= 0 {
-		return files[i], true, err
+func (s *Files) List() ([]File, error) {
+	files, extents, err := s.list()
+	if err == nil {
+		s.extentsMu.Lock()
+		defer s.extentsMu.Unlock()
+		s.extents = extents
 	}
-	return File{}, false, err
+	return files, err
 }
 
-// find returns the MANIFEST, the OPTIONS file, and the tables and blob files with a wanted number.
-func (s *Files) find(wanted func(number uint64) bool, withKeys bool) (files []File, err error) {
+func (s *Files) list() (files []File, extents map[string]*extent, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.db == nil {
-		return nil, storeerr.ErrClosed
+		return nil, nil, storeerr.ErrClosed
 	}
 	version, pin, err := tables.Pin(s.db, s.db.DebugCurrentVersion)
 	if err != nil {
-		return nil, storeerr.Wrap(err)
+		return nil, nil, storeerr.Wrap(err)
 	}
 	defer pin.Close()
-	blobs, backings := map[uint64]int{}, map[uint64]int{} // indexes of files
-	for m := range version.BlobFiles.All() {
-		if wanted(uint64(m.Physical.FileNum)) {
-			blobs[uint64(m.FileID)] = len(files)
-			files = append(files, File{Name: m.Physical.FileNum.String() + storefs.BlobSuffix, Size: int64(m.Physical.Size)})
+	extents = map[string]*extent{}
+	add := func(name string, size uint64) *extent {
+		if extents[name] == nil { // virtual tables share a file
+			extents[name], files = new(extent), append(files, File{Name: name, Size: int64(size)})
 		}
+		return extents[name]
+	}
+	blobs := map[uint64]*extent{}
+	for m := range version.BlobFiles.All() {
+		e := add(m.Physical.FileNum.String()+storefs.BlobSuffix, m.Physical.Size)
+		e.blob.BlobFileID, blobs[uint64(m.FileID)] = m.FileID, e
 	}
 	for level := range version.Levels {
 		for m := range version.Levels[level].All() {
-			number := m.TableBacking.DiskFileNum
-			if _, seen := backings[uint64(number)]; !seen && wanted(uint64(number)) { // virtual tables share a file
-				backings[uint64(number)] = len(files)
-				files = append(files, File{Name: number.String() + storefs.TableSuffix, Size: int64(m.TableBacking.Size)})
+			bounds := tables.KeyRange{First: m.Smallest().UserKey, Last: m.Largest().UserKey}
+			add(m.TableBacking.DiskFileNum.String()+storefs.TableSuffix, m.TableBacking.Size).include(bounds)
+			for _, ref := range m.BlobReferences {
+				blobs[uint64(ref.FileID)].include(bounds)
 			}
-			if !withKeys {
+		}
+	}
+	return append(files, s.metadataFiles()...), extents, nil
+}
+
+// metadataFiles returns the MANIFEST and the OPTIONS file.
+func (s *Files) metadataFiles() []File {
+	manifest := s.manifest
+	if m := s.fs.Manifest(); m != nil {
+		manifest = File{Name: m.Name, Size: m.Synced}
+	}
+	return slices.DeleteFunc([]File{manifest, s.options}, func(f File) bool { return f.Size == 0 })
+}
+
+// Lookup returns a file and whether it is live. For a file that the last List has returned, it
+// visits only the tables that overlap the file.
+func (s *Files) Lookup(name string) (f File, live bool, err error) {
+	e, err := s.extentOf(name)
+	if err != nil {
+		return File{}, false, err
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.db == nil {
+		return File{}, false, storeerr.ErrClosed
+	}
+	if e != nil {
+		return s.lookupIn(e, name)
+	}
+	for _, f := range s.metadataFiles() {
+		if f.Name == name {
+			return f, true, nil
+		}
+	}
+	return File{}, false, nil
+}
+
+// extentOf returns the extent of a table or blob file. It may return nil if the file is not live.
+func (s *Files) extentOf(name string) (*extent, error) {
+	s.extentsMu.Lock()
+	defer s.extentsMu.Unlock()
+	if e := s.extents[name]; e != nil || !isDataFile(name) {
+		return e, nil
+	}
+	// Keep the other extents, because a scrub has yet to look up files that are obsolete by now.
+	_, all, err := s.list()
+	if e := all[name]; e != nil {
+		s.extents[name] = e
+	}
+	return all[name], err
+}
+
+func isDataFile(name string) bool {
+	return strings.HasSuffix(name, storefs.TableSuffix) || strings.HasSuffix(name, storefs.BlobSuffix)
+}
+
+// lookupIn is Lookup for a table or blob file with a known extent. The caller holds mu.
+func (s *Files) lookupIn(e *extent, name string) (f File, live bool, err error) {
+	version, pin, err := tables.Pin(s.db, s.db.DebugCurrentVersion)
+	if err != nil {
+		return File{}, false, storeerr.Wrap(err)
+	}
+	defer pin.Close()
+	number, isBlob := FileNumber(name), strings.HasSuffix(name, storefs.BlobSuffix)
+	if isBlob {
+		physical, ok := version.BlobFiles.LookupPhysical(e.blob.BlobFileID)
+		if !ok || uint64(physical.FileNum) != number {
+			return File{}, false, nil
+		}
+		f.Name, f.Size = name, int64(physical.Size)
+	}
+	span := pebble.KeyRange{Start: e.First, End: append(slices.Clip(e.Last), 0)}
+	for level := range version.Levels {
+		candidates := version.Overlaps(level, span.UserKeyBounds())
+		if isBlob && version.Levels[level].NumVirtual > 0 {
+			// The parts of an excised table also refer to files that have none of their values.
+			candidates = version.Levels[level].Slice()
+		}
+		for m := range candidates.All() {
+			uses := uint64(m.TableBacking.DiskFileNum) == number
+			if isBlob {
+				_, uses = m.BlobReferences.IDByBlobFileID(e.blob.BlobFileID)
+			} else if uses {
+				f.Name, f.Size = name, int64(m.TableBacking.Size)
+			}
+			if !uses {
 				continue
 			}
 			bounds := tables.KeyRange{First: m.Smallest().UserKey, Last: m.Largest().UserKey}
 			if last := bounds.Last; m.Largest().IsExclusiveSentinel() && len(last) == 2 { // the start of the next slot
 				bounds.Last = append(binary.BigEndian.AppendUint16(nil, binary.BigEndian.Uint16(last)-1), 0xff)
 			}
-			if i, ok := backings[uint64(number)]; ok {
-				files[i].Keys, files[i].Excised = append(files[i].Keys, bounds), files[i].Excised || m.Virtual
-			}
-			for _, ref := range m.BlobReferences {
-				if i, ok := blobs[uint64(ref.FileID)]; ok {
-					files[i].Keys, files[i].Excised = append(files[i].Keys, bounds), files[i].Excised || m.Virtual
-				}
-			}
+			f.Keys, f.Excised = append(f.Keys, bounds), f.Excised || m.Virtual
 		}
 	}
-	manifest := s.manifest
-	if m := s.fs.Manifest(); m != nil {
-		manifest = File{Name: m.Name, Size: m.Synced}
-	}
-	return slices.DeleteFunc(append(files, manifest, s.options), func(f File) bool { return f.Size == 0 }), nil
+	return f, f.Name != "", nil
 }

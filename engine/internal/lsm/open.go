@@ -39,6 +39,7 @@ func Open(o Options) (*DB, error) {
 		po := d.pebbleOptions()
 		d.cache = pebble.NewCache(po.CacheSize)
 		po.Cache = d.cache
+		po.DisableConsistencyCheck = true // inspect has checked the size of every file
 		if d.DB, err = d.openPebble(po); err == nil {
 			// Pebble has its own reference. Keep ours after an error, because an abandoned attempt
 			// to open Pebble may still use the cache.
@@ -125,10 +126,7 @@ func (d *DB) inspect() error {
 // empty store there, and delete them.
 func (d *DB) checkUnused() error {
 	names, err := d.fs.List(d.o.Dir)
-	isData := func(name string) bool {
-		return strings.HasSuffix(name, storefs.TableSuffix) || strings.HasSuffix(name, storefs.BlobSuffix)
-	}
-	if err != nil || !slices.ContainsFunc(names, isData) {
+	if err != nil || !slices.ContainsFunc(names, isDataFile) {
 		return err
 	}
 	return fmt.Errorf("%w: the store has SSTables, but its file marker.manifest.* is missing. If only that file was lost, "+

@@ -29,13 +29,21 @@ type Tuning struct {
 	DrainBytes int64
 }
 
-// LastLevel returns the options and the target size of the tables that a compaction writes into the
-// last level.
+// targetFileSizes are the sizes of the tables in level 0, the base level, and each level below it.
+// They include the separated values. A store gains a level whenever it grows tenfold, so the sizes
+// follow the data without a restart: 128 MiB applies from 100 times LBaseMaxBytes, which is 25 GB
+// or more by default. Beyond 256 MiB, the 32-bit hashes of a filter would collide too often.
+var targetFileSizes = [...]int64{32 << 20, 8 << 20, 16 << 20, 32 << 20, 128 << 20, 256 << 20, 256 << 20}
+
+// builtTableBytes is the size of the tables that are built offline, for a store of unknown size.
+const builtTableBytes = 64 << 20
+
+// LastLevel returns the options and the target size of tables that are built for the last level.
 func (t Tuning) LastLevel() (sstable.WriterOptions, int64) {
 	po := t.pebbleOptions(comparer)
 	po.EnsureDefaults()
 	last := len(po.Levels) - 1
-	return po.MakeWriterOptions(last, po.FormatMajorVersion.MaxTableFormat()), po.TargetFileSizes[last]
+	return po.MakeWriterOptions(last, po.FormatMajorVersion.MaxTableFormat()), builtTableBytes
 }
 
 const (
@@ -99,6 +107,9 @@ func (t Tuning) pebbleOptions(comparer *pebble.Comparer) *pebble.Options {
 		BytesPerSync:               1 << 20,
 		FlushDelayDeleteRange:      10 * time.Second,
 		CompactionConcurrencyRange: func() (int, int) { return 1, t.Compactions },
+		// A start replays the MANIFEST. Pebble exceeds this size as long as the list of live files
+		// is longer than the edits.
+		MaxManifestFileSize: 8 << 20,
 	}
 	tables.SetFormat(po)
 	if !UsesC {
@@ -107,8 +118,12 @@ func (t Tuning) pebbleOptions(comparer *pebble.Comparer) *pebble.Options {
 	compression := compressions[t.Compression]
 	po.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return compression.settings })
 	po.Experimental.SpanPolicyFunc = spanPolicy
-	// These sizes include the separated values.
-	po.TargetFileSizes = [...]int64{32 << 20, 8 << 20, 16 << 20, 32 << 20, 64 << 20, 64 << 20, 64 << 20}
+	po.TargetFileSizes = targetFileSizes
+	// Pebble adds a compaction for each multiple of these. With its defaults of 10 sublevels and
+	// 1 GiB, writes on a large machine would stall while most of the compactions are unused.
+	compactions := max(t.Compactions, 2)
+	po.Experimental.L0CompactionConcurrency = min(max(32/compactions, 1), 10)
+	po.Experimental.CompactionDebtConcurrency = max(2<<30/uint64(compactions), 256<<20)
 	for i := range po.Levels {
 		po.Levels[i].BlockSize = 8 << 10
 		// A new key is looked up in every sublevel and level, and each false positive is a disk

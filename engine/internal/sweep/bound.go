@@ -30,7 +30,8 @@ const (
 	waitAbove    = 1.17
 	// minBound is the smallest size that is enforced. Below it, fixed costs dominate.
 	minBound = 16 << 20
-	// maxRangeBytes limits the data of one compaction in a large store.
+	// maxRangeBytes limits the data of one compaction in a large store. It grows with the limit up
+	// to fourfold, as tables do, because those at both ends of a range are rewritten entirely.
 	maxRangeBytes = 512 << 20
 	// maxRangeCost is the maximum number of bytes in a range per byte above the last level.
 	maxRangeCost = 16
@@ -144,8 +145,8 @@ func (b *Bound) awaitDeletion(ctx context.Context) {
 // dirtiest returns the range of slots with the most bytes above the last level. In a full store,
 // each of these bytes has replaced or evicted about one byte below it.
 func (b *Bound) dirtiest() (from, to int, ok bool) {
-	ranges := lsm.Partitions
-	for ranges < keys.Slots && b.limit()/int64(ranges) > maxRangeBytes {
+	ranges, rangeBytes := lsm.Partitions, min(max(b.limit()/64, maxRangeBytes), 4*maxRangeBytes)
+	for ranges < keys.Slots && b.limit()/int64(ranges) > rangeBytes {
 		ranges *= 2
 	}
 	width := keys.Slots / ranges

@@ -44,6 +44,9 @@ const (
 	flushAfter = 10 * time.Second
 	// errorBackoff is the pause after a failed step.
 	errorBackoff = time.Minute
+	// tablesPerPoll limits the average work of searches that find nothing to sweep. A store with
+	// more tables skips polls.
+	tablesPerPoll = 2048
 )
 
 // Options connect a Sweeper to the store. The functions are called from the goroutine of Run.
@@ -71,6 +74,8 @@ type Sweeper struct {
 	db         *lsm.DB
 	o          Options
 	deadRanges deadRanges
+	// skipPolls is the number of polls until the next search of the tables. Only Run uses it.
+	skipPolls int
 }
 
 // New returns a Sweeper that does nothing until Run is called.
@@ -111,7 +116,9 @@ func (s *Sweeper) Run(stop <-chan struct{}) {
 		size, peak := s.o.Sizes()
 		overwritten.observe(size, peak)
 		err := errors.Join(shrink.step(ctx, s, size, peak), dead.step(ctx, s))
-		if changes := s.db.Stats().Changes; err == nil && (!clean || changes != lastChanges) {
+		if s.skipPolls > 0 && !s.o.LowSpace() {
+			s.skipPolls--
+		} else if changes := s.db.Stats().Changes; err == nil && (!clean || changes != lastChanges) {
 			lastChanges = changes
 			clean, err = s.sweep(ctx)
 		}
@@ -157,12 +164,21 @@ func (f *reclaimFlush) poll(s *Sweeper, now time.Time) {
 func (s *Sweeper) sweep(ctx context.Context) (clean bool, err error) {
 	start, known := s.sweepable()
 	if start == nil {
+		s.skipPolls = s.tableCount() / tablesPerPoll
 		return known, nil
 	}
 	if !s.request() {
 		return false, nil
 	}
 	return false, s.compactTableAt(ctx, start)
+}
+
+func (s *Sweeper) tableCount() (n int) {
+	v := s.db.DebugCurrentVersion()
+	for level := range v.Levels {
+		n += v.Levels[level].Len()
+	}
+	return n
 }
 
 // compactTableAt compacts the tables that contain a key, and no others, level by level.
@@ -199,11 +215,11 @@ func (s *Sweeper) sweepable() (first []byte, known bool) {
 	v := s.db.DebugCurrentVersion()
 	var total, all, bestGain uint64
 	for level := range v.Levels {
+		total += v.Levels[level].AggregateSize()
+		if level == len(v.Levels)-1 { // Pebble elides tombstones in the last level itself
+			break
+		}
 		for f := range v.Levels[level].All() {
-			total += f.Size + f.EstimatedReferenceSize()
-			if level == len(v.Levels)-1 { // Pebble elides tombstones in the last level itself
-				continue
-			}
 			if !f.StatsValid() {
 				known = false
 				continue
