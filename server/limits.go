@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/resp"
@@ -28,7 +27,9 @@ const (
 
 // StoreFiles returns how many files the store may keep open: store-open-files, capped at a quarter
 // of the process's limit.
-func StoreFiles(conf *config.Config) int { return storeFiles(conf.StoreOpenFiles(), openFiles()) }
+func StoreFiles(conf *config.Config) int {
+	return storeFiles(conf.StoreOpenFiles(), config.OpenFileLimit())
+}
 
 func storeFiles(wanted, limit int) int { return min(wanted, max(limit/4, minStoreFiles)) }
 
@@ -37,20 +38,10 @@ func clientLimit(storeOpenFiles, limit int) int {
 	return max(limit-otherFiles-storeFiles(storeOpenFiles, limit), 1)
 }
 
-// openFiles returns the process's open file limit. The Go runtime has already raised it to the hard
-// limit.
-func openFiles() int {
-	var limit syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		return 1024
-	}
-	return int(min(limit.Cur, 1<<30))
-}
-
 // limitClients lowers maxclients to fit the open file limit, and prevents CONFIG SET from raising
 // it further.
 func (s *Server) limitClients() error {
-	limit := openFiles()
+	limit := config.OpenFileLimit()
 	allowed := clientLimit(s.conf.StoreOpenFiles(), limit)
 	if wanted := s.conf.MaxClients(); wanted > allowed {
 		s.log.Warn("maxclients lowered to fit the open file limit (ulimit -n)", "maxclients", allowed, "wanted", wanted,

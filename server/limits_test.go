@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/cairndb/cairn/server/config"
 )
 
 func TestFileLimitBudget(t *testing.T) {
@@ -30,7 +32,7 @@ func TestFileLimitBudget(t *testing.T) {
 func TestMaxClientsFitsFileLimit(t *testing.T) {
 	srv := start(t, setup{args: []string{"--maxclients", "2000000000"}})
 	maxClients := srv.conf.MaxClients()
-	if maxClients != clientLimit(srv.conf.StoreOpenFiles(), openFiles()) {
+	if maxClients != clientLimit(srv.conf.StoreOpenFiles(), config.OpenFileLimit()) {
 		t.Errorf("%d clients", maxClients)
 	}
 	c := srv.dial()

@@ -57,7 +57,7 @@ func TestSampleFile(t *testing.T) {
 	// The file shows these with an example instead, or on several lines.
 	examples := setOf("unixsocket unixsocketperm replicaof masteruser masterauth client-output-buffer-limit")
 	for _, d := range all {
-		if v, def := c.value(d), Default().value(d); v.text != def.text {
+		if v, def := c.value(d), Default().value(d); v.text != def.text && !v.automatic {
 			t.Errorf("cairn.conf sets %s to %q; the default is %q", d.Name, v.text, def.text)
 		}
 		values := documented[d.Name]

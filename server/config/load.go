@@ -76,6 +76,7 @@ func load(path string, stdin io.Reader, overrides []string, withSaved bool) (*Co
 	for _, w := range l.warnings {
 		l.c.warnings = append(l.c.warnings, w.err)
 	}
+	l.deriveStoreOpenFiles(OpenFileLimit())
 	l.c.digest = hex.EncodeToString(l.digest.Sum(nil))
 	slices.Sort(l.ignored)
 	return l.c, l.ignored, nil

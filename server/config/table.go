@@ -155,8 +155,8 @@ var engineDirectives = []*Directive{
 		doc(topicMemory, "The soft limit of the Go heap. It also caps the default of `total-memory`"),
 	number("compaction-threads", "2", 1, 64, CairnOnly).scaled(func(cores int64) int64 { return min(cores/2, 16) }).
 		doc(topicThreads, "The maximum number of concurrent compactions"),
-	number("store-open-files", "1000", 64, maxInt, CairnOnly).
-		doc(topicStorage, "The number of store files to keep open"),
+	number("store-open-files", "1000", 64, maxInt, CairnOnly|Automatic).
+		doc(topicStorage, "The number of store files to keep open. The default grows with `ulimit -n`"),
 	choice("compression", "fastest", "none fastest balanced good", CairnOnly).
 		doc(topicStorage, "The block compression. `balanced` and `good` use zstd"),
 	memory("log-segment-size", "64mb", 1<<20, 4<<30, CairnOnly).
