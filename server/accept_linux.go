@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/cairndb/cairn/engine"
 )
 
 type listener struct {
@@ -86,11 +84,12 @@ func (l *loop) openConn(ln *listener, fd int, sa unix.Sockaddr) {
 func (l *loop) newConn(fd int) *conn {
 	c := &conn{epollConn: epollConn{fd: fd}}
 	c.FD = fd
-	c.loop, c.driver, c.Conn = l, l, c
+	c.driver, c.Conn = l.driver, c
+	c.loop.Store(l)
 	c.Kill = func() {
 		if c.killed.CompareAndSwap(false, true) {
 			c.detached.kill()
-			l.post(message{c: c, kind: msgKill})
+			c.loop.Load().post(message{c: c, kind: msgKill})
 		}
 	}
 	return c
@@ -112,26 +111,12 @@ func (l *loop) register(ln *listener, c *conn, remote net.Addr) bool {
 	return true
 }
 
-// pick chooses the loop for the next connection. Requests for cached keys are cheapest on few
-// loops, where more clients share each log write. A cold read takes twice the CPU time, so a store
-// that exceeds its cache uses all loops. Connections never move between loops.
-func (d *epollDriver) pick(store *engine.Store) *loop {
-	active := d.srv.conf.IOThreads()
-	if store.ExceedsCache() {
-		active = len(d.loops)
-	}
-	if d.next = (d.next + 1) % active; d.next > 0 {
-		d.spread.Store(true)
-	}
-	return d.loops[d.next]
-}
-
 // adopt registers a connection with this loop.
 func (l *loop) adopt(c *conn) {
 	for c.fd >= len(l.conns) {
 		l.conns = append(l.conns, make([]*conn, max(64, len(l.conns)))...)
 	}
-	l.gen++
+	l.gen = max(l.gen+1, 1) // 0 means that no loop has adopted the connection
 	c.gen = l.gen
 	l.conns[c.fd] = c
 	l.open++
@@ -144,6 +129,9 @@ func (l *loop) adopt(c *conn) {
 	if c.killed.Load() {
 		l.close(c)
 		return
+	}
+	if c.Mailbox.Load() != nil { // messages may have arrived while it moved
+		l.mail = append(l.mail, c)
 	}
 	if c.secure != nil { // the first requests may have arrived with the end of the handshake
 		l.read(c)

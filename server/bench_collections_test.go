@@ -46,6 +46,11 @@ func BenchmarkPipelined(b *testing.B) {
 		{"HSET small", nil, func(n string) []string { return []string{"HSET", "h:" + n, "field", value} }},
 		{"SET", nil, set},
 		{"GET", set, func(n string) []string { return []string{"GET", "key:" + n} }},
+		{"GET hot", func(n string) []string { return set(n[10:]) }, func(n string) []string { return []string{"GET", "key:" + n[10:]} }},
+		{"INCR", nil, func(n string) []string { return []string{"INCR", "counter:" + n} }},
+		{"MSET", nil, func(n string) []string {
+			return []string{"MSET", "a:" + n, value, "b:" + n, value, "c:" + n, value, "d:" + n, value, "e:" + n, value}
+		}},
 		{"EVAL limiter", nil, func(n string) []string { return []string{"EVAL", scripts["EVAL limiter"], "1", "calls:" + n} }},
 	} {
 		b.Run(t.name, func(b *testing.B) {

@@ -20,7 +20,7 @@ func (l *loop) block(c *conn) {
 // Undelivered messages are handled in the next iteration.
 func (l *loop) releaseBlocked(c *conn) {
 	if c.HasMail() {
-		l.notifyMail(c)
+		l.driver.notifyMail(c)
 	}
 	if l.srv.node.Waiters.Release(&c.Client) {
 		c.Blocked.Store(true)
@@ -55,9 +55,10 @@ func (l *loop) closeBlocked(c *conn) {
 }
 
 // resume and served implement connDriver.
-func (l *loop) resume(c *conn) { l.post(message{c: c, kind: msgRetry}) }
+func (*epollDriver) resume(c *conn) { c.loop.Load().post(message{c: c, kind: msgRetry}) }
 
-func (l *loop) served(x *executor, c *conn, v verdict) {
+func (*epollDriver) served(x *executor, c *conn, v verdict) {
+	l := c.loop.Load()
 	if x == l.x {
 		l.reclaim(c, v)
 		return

@@ -10,6 +10,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/internal/keymigrate"
+	"github.com/cairndb/cairn/server/internal/stats"
 	"github.com/cairndb/cairn/server/node"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -57,14 +58,15 @@ type conn struct {
 
 	// leased is set if the rendered replies depend on the lease: they are valid only if the node
 	// still holds the lease, or has just released it for a handover; see mayReply.
-	leased    bool
-	wait      <-chan struct{}     // after the verdict delayed, blocks the next request
-	asked     keymigrate.Redirect // see awaitRedirect
-	killed    atomic.Bool
-	more      bool              // the reader may hold requests even if the socket has no new data
-	softSince time.Time         // when the soft output limit was first exceeded
-	fetches   engine.FetchGroup // see the verdict cold
-	fetched   diskRead          // the last read that was fetched for the next request
+	leased     bool
+	wait       <-chan struct{}     // after the verdict delayed, blocks the next request
+	asked      keymigrate.Redirect // see awaitRedirect
+	killed     atomic.Bool
+	more       bool              // the reader may hold requests even if the socket has no new data
+	softSince  time.Time         // when the soft output limit was first exceeded
+	fetches    engine.FetchGroup // see the verdict cold
+	fetched    diskRead          // the last read that was fetched for the next request
+	collisions int               // of the next request; see maxCollisions
 	// awaitsClient is set while the connection cannot progress without its client; see evict.go.
 	awaitsClient atomic.Bool
 
@@ -225,10 +227,10 @@ func (c *conn) setAwaitsClient(awaits bool) {
 
 // recordWrite accounts for a socket write of n bytes. Like a request, a write resets the client's
 // idle time.
-func (s *Server) recordWrite(c *conn, n int, now time.Time) {
+func (c *conn) recordWrite(shard *stats.Shard, n int, now time.Time) {
 	c.LastActive.Store(now.UnixMilli())
-	s.node.Stats.NetOutput.Add(uint64(n))
-	s.node.Stats.Writes.Add(1)
+	shard.Add(stats.NetOutput, uint64(n))
+	shard.Add(stats.Writes, 1)
 }
 
 // mayContinue reports whether c may run more requests, given its unsent replies.

@@ -163,7 +163,7 @@ func (x *executor) resumeAwaiting(c *conn, cmd *command.Command, args [][]byte) 
 		}
 		x.commitGroup()
 	}
-	x.ctx = command.Ctx{Session: &c.Session, Node: x.node, Cmd: cmd, Args: args}
+	x.ctx = command.Ctx{Session: &c.Session, Node: x.node, Cmd: cmd, Args: args, Stats: x.stats, Pin: x.pin}
 	if c.Spool != nil {
 		return x.finishSpooled(c)
 	}
@@ -173,7 +173,7 @@ func (x *executor) resumeAwaiting(c *conn, cmd *command.Command, args [][]byte) 
 
 // unblocked replies to a request whose wait for keys has ended, and reports whether it did.
 func (x *executor) unblocked(c *conn, cmd *command.Command, args [][]byte) bool {
-	x.ctx = command.Ctx{Session: &c.Session, Node: x.node, Cmd: cmd, Args: args}
+	x.ctx = command.Ctx{Session: &c.Session, Node: x.node, Cmd: cmd, Args: args, Stats: x.stats, Pin: x.pin}
 	if !x.ctx.Unblocked() {
 		return false
 	}
@@ -282,6 +282,7 @@ func (x *executor) locked(c *conn, cmd *command.Command, args [][]byte) verdict 
 // wait. It returns proceed if the request must be retried with all slots locked.
 func (x *executor) underLocks(c *conn, cmd *command.Command, args [][]byte, n *footprint) verdict {
 	if !x.lockAll(n) {
+		x.collided = true
 		return wouldBlock
 	}
 	defer x.txn.EndCommand()

@@ -4,6 +4,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/server/internal/stats"
 )
 
 func (l *loop) event(ev *unix.EpollEvent) {
@@ -133,9 +134,8 @@ func (l *loop) read(c *conn) {
 		}
 		return
 	}
-	st := l.srv.node.Stats
-	st.NetInput.Add(uint64(n))
-	st.Reads.Add(1)
+	l.x.stats.Add(stats.NetInput, uint64(n))
+	l.x.stats.Add(stats.Reads, 1)
 	c.LastActive.Store(l.now.UnixMilli())
 	c.eof = c.eof || c.secure != nil && c.secure.ended
 	l.process(c)
@@ -149,6 +149,13 @@ func (l *loop) process(c *conn) {
 	c.setLimits(l.x.node)
 	c.v = l.x.run(c)
 	c.reader.Reclaim()
+	if c.v == contended {
+		if !c.dirty && c.pending() < c.burst() {
+			l.postpone(c)
+			return
+		}
+		c.v = full
+	}
 	if c.v == delayed { // before this iteration reads hundreds of further connections
 		c.account()
 	}

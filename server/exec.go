@@ -5,6 +5,7 @@ import (
 	"errors"
 	"runtime/debug"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/cairndb/cairn/engine"
@@ -13,6 +14,7 @@ import (
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/internal/clients"
 	"github.com/cairndb/cairn/server/internal/lua"
+	"github.com/cairndb/cairn/server/internal/stats"
 	"github.com/cairndb/cairn/server/node"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -31,6 +33,9 @@ const (
 	wouldBlock
 	// cold: the next request is retried once conn.fetches has read its records from disk.
 	cold
+	// contended: the next request found a slot locked, and is retried shortly. The commit group has
+	// been committed.
+	contended
 	// delayed: the next request waits until conn.wait is closed.
 	delayed
 	// blocked: the request is blocked on its keys; see clients.Waiters.
@@ -72,6 +77,9 @@ type executor struct {
 	txn      *engine.Txn
 	blocking bool
 	pool     *workers // the pool that owns the executor, or nil
+	stats    *stats.Shard
+	pin      sync.Locker // an event loop's own store pin, or nil
+	contention
 	// fetcher reads records for an event loop's requests. If nil, such requests go to workers.
 	fetcher *engine.Fetcher
 	// missing is the disk read that the current request needs next. If that is elementRead, element
@@ -116,7 +124,7 @@ type executor struct {
 }
 
 func (s *Server) newExecutor(blocking bool) *executor {
-	x := &executor{srv: s, node: s.node, table: s.o.Commands, blocking: blocking}
+	x := &executor{srv: s, node: s.node, table: s.o.Commands, blocking: blocking, stats: s.node.Stats.Shared}
 	x.admitScriptFn = x.admitScriptCommand
 	if !blocking {
 		x.timeLimit = command.NewTimeLimit()
@@ -127,7 +135,11 @@ func (s *Server) newExecutor(blocking bool) *executor {
 // pinStore and unpinStore bracket every use of the executor. pinStore reports whether the store has
 // been replaced since the last call.
 func (x *executor) pinStore() (replaced bool) {
-	x.node.PinStore()
+	if x.pin != nil {
+		x.pin.Lock()
+	} else {
+		x.node.PinStore()
+	}
 	if x.store == x.node.Store {
 		return false
 	}
@@ -145,7 +157,13 @@ func (x *executor) newTxn() {
 	}
 }
 
-func (x *executor) unpinStore() { x.node.UnpinStore() }
+func (x *executor) unpinStore() {
+	if x.pin != nil {
+		x.pin.Unlock()
+	} else {
+		x.node.UnpinStore()
+	}
+}
 
 // replacedText is the error for replies that depend on writes to a store that has been replaced.
 const replacedText = resp.ErrWriteUncertain + "this node became a replica, and its data was replaced by the primary's"
@@ -204,23 +222,16 @@ func (x *executor) run(c *conn) verdict {
 			}
 			continue
 		}
-		x.missing = noRead
+		if x.holdsLocksTooLong() {
+			x.releaseLocks()
+		}
+		x.missing, x.collided = noRead, false
 		v := x.runOne(c, args)
-		fetched := c.fetched
-		c.fetched = noRead
+		if v.again() {
+			return x.putBack(c, v)
+		}
+		c.fetched, c.collisions = noRead, 0
 		switch {
-		case v.again():
-			c.reader.Unread()
-			c.more = true
-			// Each read is tried once. If the data is still not in memory, the request goes to a
-			// worker.
-			if x.missing == probedRead {
-				x.missing = min(max(probedRead, fetched+1), lastProbedRead)
-			}
-			if v == wouldBlock && x.missing > fetched && x.fetch(c) {
-				return cold
-			}
-			return v
 		case v != ran:
 			return v
 		case c.CloseAfterReply:
@@ -230,6 +241,25 @@ func (x *executor) run(c *conn) verdict {
 			c.setLimits(x.node)
 		}
 	}
+}
+
+// putBack returns a request that has not run to the reader, and returns the verdict for the driver.
+func (x *executor) putBack(c *conn, v verdict) verdict {
+	c.reader.Unread()
+	c.more = true
+	if x.collided {
+		return x.afterCollision(c)
+	}
+	fetched := c.fetched
+	c.fetched = noRead
+	// Each read is tried once. If the data is still not in memory, the request goes to a worker.
+	if x.missing == probedRead {
+		x.missing = min(max(probedRead, fetched+1), lastProbedRead)
+	}
+	if v == wouldBlock && x.missing > fetched && x.fetch(c) {
+		return cold
+	}
+	return v
 }
 
 // mustYield reports whether c, having run n requests in a row, must stop so that they are committed
@@ -375,6 +405,7 @@ func (x *executor) callWith(c *conn, cmd *command.Command, args [][]byte, txn *e
 	*ctx = command.Ctx{} // a full composite literal would be built in a temporary and copied
 	ctx.Session, ctx.Node, ctx.Cmd, ctx.Args, ctx.Txn = &c.Session, x.node, cmd, args, txn
 	ctx.Scratch, ctx.StartStreaming, ctx.AdmitNested, ctx.TimeLimit, ctx.Clock = &x.scratch, startStreaming, x.admitScriptFn, x.timeLimit, x.now
+	ctx.Stats, ctx.Pin = x.stats, x.pin
 	if len(named) > 0 {
 		ctx.Routed, ctx.Slot = named[0].name, named[0].slot
 	}
@@ -520,5 +551,5 @@ func (x *executor) reset() {
 	x.wrote = x.wrote[:0]
 	clear(x.members)
 	x.members = x.members[:0]
-	x.commands, x.busy, x.orphanedEvents = 0, 0, false
+	x.commands, x.releasedAt, x.busy, x.orphanedEvents = 0, 0, 0, false
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/server/internal/clients"
+	"github.com/cairndb/cairn/server/internal/stats"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
 )
@@ -211,7 +212,7 @@ func TestShutdownDrains(t *testing.T) {
 		if err := errors.Join(slow.Flush(), c.Flush()); err != nil {
 			t.Fatal(err)
 		}
-		poll.Until(t, "the slow command arrives", func() bool { return srv.node.Stats.Reads.Load() >= 3 })
+		poll.Until(t, "the slow command arrives", func() bool { return srv.node.Stats.Sum(stats.Reads) >= 3 })
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
 		if err := srv.Shutdown(ctx); err != nil {

@@ -12,7 +12,7 @@ type message struct {
 type messageKind uint8
 
 const (
-	msgAdopt    messageKind = iota // another loop accepted the connection
+	msgAdopt    messageKind = iota // another loop accepted the connection, or gave it up
 	msgReturn                      // a worker returned it, with a verdict
 	msgRetry                       // it must check its keys again
 	msgWaitOver                    // a channel that delayed connections wait on was closed
@@ -37,6 +37,10 @@ func (l *loop) receive() {
 	l.inbox = nil
 	l.mu.Unlock()
 	for _, m := range inbox {
+		if m.c != nil && m.c.loop.Load() != l { // the connection has moved
+			m.c.loop.Load().post(m)
+			continue
+		}
 		switch m.kind {
 		case msgAdopt:
 			l.adopt(m.c)
@@ -53,7 +57,9 @@ func (l *loop) receive() {
 			l.x.bindStore(m.c)
 			l.reclaim(m.c, m.v)
 		case msgMail:
-			l.mail = append(l.mail, m.c)
+			if m.c.gen != 0 { // otherwise adopt delivers the messages
+				l.mail = append(l.mail, m.c)
+			}
 		case msgPing:
 			close(m.answer)
 		case msgKill:
@@ -84,7 +90,7 @@ func (l *loop) returned(c *conn) {
 	l.proceed(c)
 }
 
-// retry runs a delayed request again.
+// retry runs a delayed or postponed request again.
 func (l *loop) retry(c *conn) {
 	c.Blocked.Store(false)
 	if !c.removed {

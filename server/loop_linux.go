@@ -59,10 +59,11 @@ type loop struct {
 	buffers   [][]byte
 	spare     int // total capacity of buffers
 
-	dirty  []*conn // ran in this iteration
-	again  []*conn // have requests left to run
-	mail   []*conn // have new messages in their mailboxes
-	parked []*conn // wait until the log is stable
+	dirty     []*conn // ran in this iteration
+	again     []*conn // have requests left to run
+	mail      []*conn // have new messages in their mailboxes
+	parked    []*conn // wait until the log is stable
+	contended []*conn // found a slot locked
 
 	delayed    map[<-chan struct{}][]*conn // delayed connections, by the channel they wait on
 	watches    sync.WaitGroup
@@ -71,6 +72,7 @@ type loop struct {
 
 	draining, stopped bool
 
+	load          atomic.Int64 // active connections; see balance
 	notified      atomic.Bool
 	awake         atomic.Bool // the loop is running and will check notified before it sleeps
 	stopRequested atomic.Bool
@@ -88,7 +90,7 @@ type phase uint8
 const (
 	serving phase = iota // the loop, which may read from it
 	working              // a worker
-	waiting              // the loop; replies are waiting for the log
+	waiting              // the loop; replies are waiting for the log, or the next request for a slot
 	// pausing: the loop; the next request is delayed by CLIENT PAUSE or another condition.
 	pausing
 	blocking // whichever goroutine serves the waiter; the next request is blocked on keys
@@ -96,7 +98,7 @@ const (
 
 // epollConn is the event loop's per-connection state.
 type epollConn struct {
-	loop           *loop
+	loop           atomic.Pointer[loop] // changed only by that loop; see move
 	fd             int
 	gen            int32 // detects stale events for an earlier connection with the same descriptor
 	events         uint32
@@ -123,6 +125,8 @@ func newLoop(s *Server) (*loop, error) {
 		return nil, os.NewSyscallError("eventfd", err)
 	}
 	l := &loop{srv: s, x: s.newExecutor(false), epfd: epfd, wake: wake, input: make([]byte, inputBuffer), delayed: make(map[<-chan struct{}][]*conn)}
+	l.x.stats, l.x.pin = s.node.Stats.NewShard(), s.node.NewStorePin()
+	l.x.setLoops(s.conf.IOThreads())
 	// Edge-triggered, so that each notification wakes the loop once and the counter need not be
 	// read.
 	if err := l.ctl(unix.EPOLL_CTL_ADD, wake, 0, unix.EPOLLIN|unix.EPOLLET); err != nil {
@@ -196,6 +200,7 @@ func (l *loop) turn(events []unix.EpollEvent) {
 		l.receive()
 	}
 	l.runAgain()
+	l.retryContended()
 	l.submitFetches() // overlap disk reads with sending replies
 	l.commitAndReply()
 	l.deliverAll()
@@ -205,6 +210,7 @@ func (l *loop) turn(events []unix.EpollEvent) {
 	}
 	if since >= cronEvery {
 		l.lastCron = l.now
+		l.balance()
 		l.traffic.endRound(since)
 		l.idle = !l.cron() && n == 0
 	}
@@ -231,14 +237,18 @@ func (l *loop) wait(events []unix.EpollEvent) int {
 		l.yielded = l.now
 		runtime.Gosched() // let workers start before this thread sleeps while holding its processor
 	}
-	if l.traffic.batchDelay > 0 && timeout > 0 {
+	delay := l.traffic.batchDelay
+	if len(l.contended) > 0 {
+		delay = contentionDelay
+	}
+	if delay > 0 && timeout > 0 {
 		if n, _ := unix.EpollWait(l.epfd, events, 0); n > 0 {
 			return n
 		}
-		l.traffic.sleep()
+		sleepBriefly(delay)
 	}
 	l.awake.Store(false)
-	if l.notified.Load() {
+	if l.notified.Load() || len(l.contended) > 0 {
 		timeout = 0
 	}
 	n, err := unix.EpollWait(l.epfd, events, timeout)

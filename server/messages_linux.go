@@ -1,7 +1,7 @@
 package server
 
 // notifyMail implements connDriver.
-func (l *loop) notifyMail(c *conn) { l.post(message{c: c, kind: msgMail}) }
+func (*epollDriver) notifyMail(c *conn) { c.loop.Load().post(message{c: c, kind: msgMail}) }
 
 // deliverAll delivers mailbox messages. It runs after replies are sent, so that publishers can
 // continue while subscribers receive their messages.

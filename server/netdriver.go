@@ -11,6 +11,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/config"
+	"github.com/cairndb/cairn/server/internal/stats"
 )
 
 // netDriver is the portable driver for systems without epoll. It serves each connection with its
@@ -183,8 +184,8 @@ func (d *netDriver) handle(c *conn) {
 		woken := d.endRead(c)
 		c.reader.Filled(n)
 		if n > 0 {
-			d.srv.node.Stats.NetInput.Add(uint64(n))
-			d.srv.node.Stats.Reads.Add(1)
+			d.srv.node.Stats.Shared.Add(stats.NetInput, uint64(n))
+			d.srv.node.Stats.Shared.Add(stats.Reads, 1)
 			c.LastActive.Store(time.Now().UnixMilli())
 			if !d.process(c) {
 				return
@@ -318,7 +319,7 @@ func (d *netDriver) send(c *conn) bool {
 	_ = c.nc.SetWriteDeadline(deadline)
 	for c.pending() > 0 { // in pieces, each of which shows that the client is still reading
 		n, err := c.nc.Write(c.Out.Buf[c.sent:min(c.sent+outputBurst, len(c.Out.Buf))])
-		d.srv.recordWrite(c, n, time.Now())
+		c.recordWrite(d.srv.node.Stats.Shared, n, time.Now())
 		if c.sent += n; err != nil {
 			if isTimeout(err) && !deadline.IsZero() {
 				d.overLimit(c)

@@ -21,7 +21,7 @@ func rawWrite(fd int, b []byte) (int, unix.Errno) {
 }
 
 // push implements connDriver.
-func (l *loop) push(c *conn, wait time.Duration) (int, error) {
+func (*epollDriver) push(c *conn, wait time.Duration) (int, error) {
 	n, errno := c.sendTo(c.Out.Buf[c.sent:])
 	switch errno {
 	case 0:

@@ -2,6 +2,8 @@ package server
 
 import (
 	"golang.org/x/sys/unix"
+
+	"github.com/cairndb/cairn/server/internal/stats"
 )
 
 // commitAndReply commits the commit group. For each connection that ran, it then sends the replies,
@@ -152,6 +154,7 @@ func (l *loop) handOver(c *conn) {
 	c.phase = working
 	c.setAwaitsClient(false)
 	l.handedOver = true
+	l.x.stats.Add(stats.Handovers, 1)
 	l.srv.workers.submit(job{c, l.returnToLoop})
 }
 
@@ -173,7 +176,7 @@ func (l *loop) write(c *conn, end int) bool {
 			return false
 		}
 		c.sent += n
-		l.srv.recordWrite(c, n, l.now)
+		c.recordWrite(l.x.stats, n, l.now)
 	}
 	c.account()
 	c.setAwaitsClient(c.pending() > 0 || c.v == ran)
@@ -193,7 +196,7 @@ func (l *loop) send(c *conn) {
 	l.recycle(c)
 	c.publishBuffers()
 	if c.HasMail() { // let other connections go first
-		l.notifyMail(c)
+		l.driver.notifyMail(c)
 	}
 	if c.finish || c.eof && !c.more {
 		l.close(c)
@@ -247,8 +250,8 @@ func (l *loop) buffer() []byte {
 	return make([]byte, 0, initialOutput)
 }
 
-// The total capacity of a loop's pooled reply buffers is limited to maxSpareOutput and to
-// 1/spareOutputShare of the memory budget. Buffers that have never grown are pooled regardless.
+// The total capacity of a loop's pooled reply buffers is limited to maxSpareOutput and to its part
+// of 1/spareOutputShare of the memory budget. Buffers that have never grown are pooled regardless.
 const (
 	maxSpareOutput   = 16 << 20
 	spareOutputShare = 16
@@ -266,7 +269,7 @@ func (l *loop) recycle(c *conn) {
 }
 
 func (l *loop) spareOutput() int64 {
-	return min(maxSpareOutput, l.srv.node.ClientMemory.Limit()/spareOutputShare)
+	return min(maxSpareOutput, l.srv.node.ClientMemory.Limit()/spareOutputShare/int64(l.srv.conf.IOThreads()))
 }
 
 func (l *loop) closeOverLimit(c *conn) {

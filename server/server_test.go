@@ -81,6 +81,9 @@ type setup struct {
 
 func start(t testing.TB, s setup) *testServer {
 	t.Helper()
+	if s.noServe { // the test turns the first loop itself
+		s.args = append([]string{"--io-threads", "1", "--cold-io-threads", "1"}, s.args...)
+	}
 	conf, _, err := config.Load("", append([]string{"--dir", t.TempDir(), "--enable-debug-command", "yes"}, s.args...))
 	if err != nil {
 		t.Fatal(err)

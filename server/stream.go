@@ -182,7 +182,7 @@ func (p *replyStream) send() bool {
 		if written += n; written >= outputBurst {
 			began, written = time.Now(), 0
 		}
-		s.recordWrite(c, n, time.Now())
+		c.recordWrite(s.node.Stats.Shared, n, time.Now())
 		if c.pending() == 0 {
 			break
 		}

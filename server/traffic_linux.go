@@ -35,6 +35,7 @@ type traffic struct {
 
 	round        uint32
 	requests     int // reads in this round
+	clients      int // connections that they came from
 	maxPerClient int // largest number of them from one client
 }
 
@@ -46,13 +47,17 @@ type requestCounter struct {
 
 // count records a read from a client.
 func (t *traffic) count(c *requestCounter) {
-	if c.round != t.round {
+	if !t.counted(c) {
+		t.clients++
 		*c = requestCounter{round: t.round}
 	}
 	c.requests++
 	t.requests++
 	t.maxPerClient = max(t.maxPerClient, c.requests)
 }
+
+// counted reports whether the client has been read in this round.
+func (t *traffic) counted(c *requestCounter) bool { return c.round == t.round && c.requests > 0 }
 
 // endRound derives the wait strategy from a round's counts and duration, and starts the next round.
 func (t *traffic) endRound(took time.Duration) {
@@ -65,11 +70,11 @@ func (t *traffic) endRound(took time.Duration) {
 	*t = next
 }
 
-// sleep sleeps for the batch delay. Without the prctl call, timer slack would add up to 50 µs. The
+// sleepBriefly blocks the thread. Without the prctl call, timer slack would add up to 50 µs. The
 // call is repeated because the setting is per thread and the loop's goroutine moves between
 // threads.
-func (t *traffic) sleep() {
+func sleepBriefly(d time.Duration) {
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0)
-	delay := unix.NsecToTimespec(int64(t.batchDelay))
+	delay := unix.NsecToTimespec(int64(d))
 	_ = unix.ClockNanosleep(unix.CLOCK_MONOTONIC, 0, &delay, nil)
 }

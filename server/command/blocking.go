@@ -76,7 +76,7 @@ func (c *Ctx) Unblocked() bool {
 		c.Out.Error(how.Text)
 		stats.CountError([]byte(how.Text))
 	}
-	stats.Of(c.Cmd.index).Record(0, how.Text != "", c.Node.Config.LatencyTracking())
+	c.shard().Of(c.Cmd.index).Record(0, how.Text != "", c.Node.Config.LatencyTracking())
 	if how.Close {
 		c.RequestClose()
 	}

@@ -81,7 +81,7 @@ func (c *Ctx) Call() (took time.Duration) {
 		failed = true
 		c.tally.error(n, []byte(ErrorText(c.PartialReplyErr)))
 	}
-	c.tally.call(n, c.Cmd, took, failed)
+	c.tally.call(c, c.Cmd, took, failed)
 	// A script's time is attributed to the script's own keys.
 	if hot, each := n.HotKeys.Pick(took); hot != nil && !c.inScript {
 		c.recordHotKeys(hot, each, took, reply)
@@ -99,7 +99,7 @@ func runRead(c *Ctx) {
 	}
 	c.Cmd.Run(c)
 	if h, m := c.Txn.Lookups(); c.Memory.Err() == nil && c.outcome != Rerun {
-		c.tally.lookups(c.Node, h-hits, m-misses)
+		c.tally.lookups(c, h-hits, m-misses)
 	}
 }
 
@@ -112,9 +112,9 @@ func (c *Ctx) CountKeyLookup(name []byte, found bool) {
 	switch {
 	case c.Cmd.Flags&ReadOnly != 0:
 	case found:
-		c.tally.lookups(c.Node, 1, 0)
+		c.tally.lookups(c, 1, 0)
 	default:
-		c.tally.lookups(c.Node, 0, 1)
+		c.tally.lookups(c, 0, 1)
 		c.Txn.Notify(engine.EventMissed, "keymiss", c.DB, name)
 	}
 }

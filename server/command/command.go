@@ -149,5 +149,5 @@ func (c *Command) WithPrepare(prepare func(n *node.Node, args [][]byte)) *Comman
 	return c
 }
 
-// Calls returns the counters of the command on n.
-func (c *Command) Calls(n *node.Node) *stats.Calls { return n.Stats.Of(c.index) }
+// Calls returns a snapshot of the counters of the command on n.
+func (c *Command) Calls(n *node.Node) *stats.Calls { return n.Stats.SumCalls(c.index) }

@@ -12,7 +12,7 @@ import (
 // failed. If EXEC itself is redirected, the transaction is discarded and the reply is the
 // redirection, as in Redis.
 func (s *Session) Redirect(n *node.Node, cmd *Command, text string) {
-	n.Stats.Of(cmd.index).Rejected.Add(1)
+	n.Stats.Shared.Of(cmd.index).Rejected.Add(1)
 	if cmd.Name == "exec" {
 		s.discard(n)
 	} else {
@@ -28,7 +28,7 @@ func (s *Session) Redirect(n *node.Node, cmd *Command, text string) {
 func (s *Session) Reject(n *node.Node, cmd *Command, text string) {
 	s.flagMulti()
 	if cmd != nil {
-		n.Stats.Of(cmd.index).Rejected.Add(1)
+		n.Stats.Shared.Of(cmd.index).Rejected.Add(1)
 		if cmd.Name == "exec" {
 			s.discard(n)
 			text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")

@@ -44,7 +44,7 @@ func (c *Ctx) RunScript(s *script.Script, keys, args [][]byte) {
 	h.declares = s.Declares
 	db, pooled := c.DB, cap(h.buf)
 	err := h.run(s, keys, args)
-	h.tally.end(c.Node, errors.Is(err, errRerun) || c.Memory.Err() != nil)
+	h.tally.end(c, errors.Is(err, errRerun) || c.Memory.Err() != nil)
 	c.Memory.Refund(cap(h.buf) - pooled)
 	c.Out, c.DB = h.out, db
 	c.errorCounted = len(h.failure) > 0 && bytes.HasPrefix(c.Out.Buf[begin:], h.failure)

@@ -90,7 +90,7 @@ func (c *Ctx) RunSearch(work SearchWork) {
 		if failed {
 			c.tally.error(n, c.Out.Buf[reply+1:])
 		}
-		c.tally.call(n, c.Cmd, took, failed)
+		c.tally.call(c, c.Cmd, took, failed)
 		observe(c, took, reply)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cairndb/cairn/server/internal/stats"
 	"github.com/cairndb/cairn/server/node"
 )
 
@@ -25,16 +26,16 @@ type talliedCall struct {
 const maxRetainedCalls = 1024
 
 // end records the buffered statistics, unless the script will run again, and resets the tally.
-func (t *tally) end(n *node.Node, again bool) {
+func (t *tally) end(c *Ctx, again bool) {
 	if !again {
 		var now *tally
-		for _, c := range t.calls {
-			now.call(n, c.cmd, c.took, c.failed)
+		for _, call := range t.calls {
+			now.call(c, call.cmd, call.took, call.failed)
 		}
 		for _, text := range t.errors {
-			now.error(n, text)
+			now.error(c.Node, text)
 		}
-		now.lookups(n, t.hits, t.misses)
+		now.lookups(c, t.hits, t.misses)
 	}
 	*t = tally{calls: t.calls[:0]}
 	if cap(t.calls) > maxRetainedCalls {
@@ -42,11 +43,18 @@ func (t *tally) end(n *node.Node, again bool) {
 	}
 }
 
+func (c *Ctx) shard() *stats.Shard {
+	if c.Stats != nil {
+		return c.Stats
+	}
+	return c.Node.Stats.Shared
+}
+
 // The methods below record immediately if the tally is nil.
 
-func (t *tally) call(n *node.Node, cmd *Command, took time.Duration, failed bool) {
+func (t *tally) call(c *Ctx, cmd *Command, took time.Duration, failed bool) {
 	if t == nil {
-		n.Stats.Of(cmd.index).Record(took, failed, n.Config.LatencyTracking())
+		c.shard().Of(cmd.index).Record(took, failed, c.Node.Config.LatencyTracking())
 		return
 	}
 	t.calls = append(t.calls, talliedCall{cmd, took, failed})
@@ -62,16 +70,16 @@ func (t *tally) error(n *node.Node, text []byte) {
 }
 
 // lookups counts keyspace hits and misses.
-func (t *tally) lookups(n *node.Node, hits, misses uint64) {
+func (t *tally) lookups(c *Ctx, hits, misses uint64) {
 	if t != nil {
 		t.hits += hits
 		t.misses += misses
 		return
 	}
 	if hits != 0 {
-		n.Stats.Hits.Add(hits)
+		c.shard().Add(stats.Hits, hits)
 	}
 	if misses != 0 {
-		n.Stats.Misses.Add(misses)
+		c.shard().Add(stats.Misses, misses)
 	}
 }

@@ -332,7 +332,7 @@ func runQueue(c *Ctx, queue []Queued) {
 	for i := range queue {
 		q.Cmd, q.Args = queue[i].Cmd, queue[i].Args
 		if text := c.aclErrorInExec(c.Node, q.Cmd, q.Args); text != "" {
-			c.Node.Stats.Of(q.Cmd.index).Rejected.Add(1)
+			c.shard().Of(q.Cmd.index).Rejected.Add(1)
 			c.Node.Stats.CountError([]byte(text))
 			q.Out.Error(text)
 			continue

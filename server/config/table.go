@@ -28,10 +28,10 @@ var network = []*Directive{
 	number("tcp-keepalive", "300", 0, maxInt, Hot).
 		doc(topicNetwork, "The interval between keep-alive probes, in seconds. 0 disables them"),
 	number("socket-mark-id", "0", 0, 1<<32-1, Ignored),
-	number("io-threads", "1", 1, 256, 0).scaled(func(cores int64) int64 { return min(cores/8, 8) }).
+	number("io-threads", "1", 1, 256, 0).scaled(func(cores int64) int64 { return min((cores-1)*4/5, 16) }).
 		doc(topicThreads, "The number of event loops. Unlike Redis's I/O threads, they execute commands"),
 	number("cold-io-threads", "1", 1, 256, CairnOnly).scaled(func(cores int64) int64 { return min(max(cores/2, 2), cores, 16) }).
-		doc(topicThreads, "The number of event loops for new connections if data exceeds the record cache"),
+		doc(topicThreads, "The number of event loops if data exceeds the record cache"),
 	boolean("io-threads-do-reads", "no", Ignored),
 	number("worker-threads", "16", 1, 1024, CairnOnly).scaled(func(cores int64) int64 { return min(4*cores, 256) }).
 		doc(topicThreads, "The maximum number of concurrent commands that are slow or wait for locks or I/O"),

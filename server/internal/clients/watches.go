@@ -12,12 +12,13 @@ import (
 
 // Watches is the registry of watched keys. It is notified of every written key (engine.OnModify)
 // and marks the connections that watch it. While no keys are watched, that costs one atomic load
-// per key.
+// per key. Otherwise only writes to the slots of watched keys take the mutex.
 //
 // Keys are indexed by name only, and the database is compared on each write. So SWAPDB and FLUSHDB,
 // which remap logical databases, need no reindexing.
 type Watches struct {
-	active atomic.Int64 // watches in byName
+	active  atomic.Int64             // watches in byName
+	perSlot [keys.Slots]atomic.Int32 // the same, by slot
 
 	mu       sync.Mutex
 	physical func(logical int) uint8 // engine.Store.DB
@@ -74,6 +75,7 @@ func (w *Watches) Add(k *Watch) {
 		w.byName = make(map[string][]*Watch)
 	}
 	w.byName[k.Name] = append(w.byName[k.Name], k)
+	w.perSlot[keys.Slot([]byte(k.Name))].Add(1)
 	w.active.Add(1)
 }
 
@@ -87,13 +89,14 @@ func (w *Watches) Remove(k *Watch) {
 	} else {
 		w.byName[k.Name] = rest
 	}
+	w.perSlot[keys.Slot([]byte(k.Name))].Add(-1)
 	w.active.Add(-1)
 }
 
 // KeyModified is the engine.OnModify callback. It runs with the key's slot locked, or with all
 // slots locked if name is nil.
 func (w *Watches) KeyModified(db uint8, name []byte) {
-	if w.active.Load() == 0 {
+	if w.active.Load() == 0 || name != nil && w.perSlot[keys.Slot(name)].Load() == 0 {
 		return
 	}
 	w.mu.Lock()

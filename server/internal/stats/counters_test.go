@@ -18,7 +18,7 @@ func TestHistogramBuckets(t *testing.T) {
 		}
 	}
 	for _, ns := range []uint64{1 << 30, 1 << 40, 1 << 63} {
-		if i := histogramBucket(ns); i != len(Histogram{}.buckets)-1 {
+		if i := histogramBucket(ns); i != histogramOctaves<<histogramShift-1 {
 			t.Errorf("%d ns is in bucket %d, not in the last", ns, i)
 		}
 	}

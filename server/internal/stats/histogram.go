@@ -10,7 +10,8 @@ import (
 // the HDR histogram with two significant digits that Redis uses. Values outside the range fall into
 // the first or last bucket.
 type Histogram struct {
-	buckets [histogramOctaves << histogramShift]atomic.Uint64
+	// Octaves are allocated on first use, because each event loop has a histogram per command.
+	octaves [histogramOctaves]atomic.Pointer[[1 << histogramShift]atomic.Uint64]
 }
 
 const (
@@ -20,7 +21,30 @@ const (
 )
 
 func (h *Histogram) add(d time.Duration) {
-	h.buckets[histogramBucket(uint64(d))].Add(1)
+	h.bucket(histogramBucket(uint64(d))).Add(1)
+}
+
+func (h *Histogram) bucket(i int) *atomic.Uint64 {
+	return &loadOrCreate(&h.octaves[i>>histogramShift])[i&(1<<histogramShift-1)]
+}
+
+// each calls fn for the buckets that are not empty.
+func (h *Histogram) each(fn func(bucket int, count uint64)) {
+	for i := range h.octaves {
+		octave := h.octaves[i].Load()
+		if octave == nil {
+			continue
+		}
+		for j := range octave {
+			if n := octave[j].Load(); n > 0 {
+				fn(i<<histogramShift+j, n)
+			}
+		}
+	}
+}
+
+func (h *Histogram) merge(other *Histogram) {
+	other.each(func(i int, n uint64) { h.bucket(i).Add(n) })
 }
 
 func histogramBucket(ns uint64) int {
@@ -44,10 +68,7 @@ func BucketEnd(i int) uint64 {
 
 // Counts returns a copy of the buckets and their sum.
 func (h *Histogram) Counts() (buckets [histogramOctaves << histogramShift]uint64, total uint64) {
-	for i := range h.buckets {
-		buckets[i] = h.buckets[i].Load()
-		total += buckets[i]
-	}
+	h.each(func(i int, n uint64) { buckets[i], total = n, total+n })
 	return buckets, total
 }
 

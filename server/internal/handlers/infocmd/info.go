@@ -148,7 +148,7 @@ func (s *infoSection) wanted(names [][]byte) bool {
 
 func infoStats(n *node.Node, w *infoWriter) {
 	s := n.Stats
-	in, out := s.NetInput.Load(), s.NetOutput.Load()
+	in, out := s.Sum(stats.NetInput), s.Sum(stats.NetOutput)
 	w.field("total_connections_received", s.Connections.Load())
 	w.field("total_commands_processed", s.TotalCalls())
 	w.field("instantaneous_ops_per_sec", int64(s.Ops.PerSecond()))
@@ -173,8 +173,8 @@ func infoStats(n *node.Node, w *infoWriter) {
 	w.field("evicted_clients", s.EvictedClients.Load())
 	w.field("total_eviction_exceeded_time", w.store.Limit.OverTime.Milliseconds())
 	w.field("current_eviction_exceeded_time", w.store.Limit.OverNow.Milliseconds())
-	w.field("keyspace_hits", s.Hits.Load())
-	w.field("keyspace_misses", s.Misses.Load())
+	w.field("keyspace_hits", s.Sum(stats.Hits))
+	w.field("keyspace_misses", s.Sum(stats.Misses))
 	w.field("pubsub_channels", n.Hub.Len(pubsub.Channel))
 	w.field("pubsub_patterns", n.Hub.Len(pubsub.Pattern))
 	w.field("pubsubshard_channels", n.Hub.Len(pubsub.Shard))
@@ -189,8 +189,8 @@ func infoStats(n *node.Node, w *infoWriter) {
 	w.zero("unexpected_error_replies")
 	w.field("total_error_replies", s.ErrorReplies.Load())
 	w.zero("dump_payload_sanitizations")
-	w.field("total_reads_processed", s.Reads.Load())
-	w.field("total_writes_processed", s.Writes.Load())
+	w.field("total_reads_processed", s.Sum(stats.Reads))
+	w.field("total_writes_processed", s.Sum(stats.Writes))
 	w.zero("io_threaded_reads_processed", "io_threaded_writes_processed", "reply_buffer_shrinks", "reply_buffer_expands")
 	w.field("acl_access_denied_auth", s.Denied[acl.DeniedAuth].Load())
 	w.field("acl_access_denied_cmd", s.Denied[acl.DeniedCommand].Load())
@@ -198,6 +198,9 @@ func infoStats(n *node.Node, w *infoWriter) {
 	w.field("acl_access_denied_channel", s.Denied[acl.DeniedChannel].Load())
 	w.field("acl_access_denied_db", s.Denied[acl.DeniedDatabase].Load())
 	w.field("slowed_logins", s.SlowLogins.Load())
+	w.field("eventloop_worker_handovers", s.Sum(stats.Handovers))
+	w.field("eventloop_lock_collisions", s.Sum(stats.Collisions))
+	w.field("eventloop_connection_moves", s.Sum(stats.Moves))
 }
 
 func infoCommandStats(n *node.Node, w *infoWriter) {

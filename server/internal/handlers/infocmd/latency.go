@@ -195,10 +195,14 @@ func latencyReport(threshold time.Duration, events map[string]stats.LatencyEvent
 }
 
 func latencyHistogram(c *command.Ctx) {
-	var rows []*command.Command
+	type row struct {
+		name    string
+		latency *stats.Histogram
+	}
+	var rows []row
 	add := func(cmd *command.Command) {
-		if cmd.Calls(c.Node).Latency.Load() != nil {
-			rows = append(rows, cmd)
+		if h := cmd.Calls(c.Node).Latency.Load(); h != nil {
+			rows = append(rows, row{cmd.Name, h})
 		}
 	}
 	if len(c.Args) == 2 {
@@ -221,8 +225,8 @@ func latencyHistogram(c *command.Ctx) {
 		}
 	}
 	c.Out.Map(len(rows))
-	for _, cmd := range rows {
-		writeHistogram(c, cmd.Name, cmd.Calls(c.Node).Latency.Load())
+	for _, r := range rows {
+		writeHistogram(c, r.name, r.latency)
 	}
 }
 

@@ -68,7 +68,7 @@ func awaitRole(c *command.Ctx, change func() error) {
 	}
 	var err error
 	if c.InExec() {
-		c.Node.WithoutStore(func() { err = change() })
+		c.WithoutStore(func() { err = change() })
 		answer(c, err)
 		return
 	}
