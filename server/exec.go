@@ -215,7 +215,7 @@ func (x *executor) run(c *conn) verdict {
 		if n%engine.PrefetchKeys == 0 {
 			x.lookAhead(c)
 		}
-		args, ok, err := c.reader.Next()
+		args, ok, err := c.reader.NextAhead(&x.ahead)
 		if !ok {
 			if v := x.incomplete(c, err); v != proceed {
 				return v

@@ -7,11 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// rawRead and rawWrite are read(2) and write(2) on non-blocking sockets. They never block, so they
-// bypass the Go scheduler, which halves their overhead.
+// rawRead and rawWrite are recv(2) and send(2) on non-blocking sockets. They never block, so they
+// bypass the Go scheduler, which halves their overhead. Unlike read(2) and write(2), they also skip
+// the permission checks of the file layer.
 
 func rawRead(fd int, b []byte) (int, unix.Errno) {
-	n, _, errno := unix.RawSyscall(unix.SYS_READ, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)))
+	n, _, errno := unix.RawSyscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), 0, 0, 0)
 	return int(n), errno
 }
 

@@ -35,9 +35,10 @@ type String struct {
 }
 
 // OpenString returns the string at k, or ErrWrongType if k holds another type.
-func OpenString(t *engine.Txn, k engine.Key) (String, error) {
-	rec, found, err := ReadRecord(t, k, keys.TypeString)
-	return String{txn: t, key: k, rec: rec, found: found}, err
+func OpenString(t *engine.Txn, k engine.Key) (s String, err error) {
+	s.txn, s.key = t, k
+	s.found, err = readInto(t, k, keys.TypeString, &s.rec)
+	return s, err
 }
 
 // Exists reports whether the key exists. A missing string reads as empty.
@@ -222,14 +223,15 @@ func (s *String) writeChunk(index, start int64, p []byte, old int64) error {
 // IncrBy adds n to the integer at k and returns the sum. A missing key counts as 0. The expiry is
 // preserved.
 func IncrBy(t *engine.Txn, k engine.Key, n int64) (int64, error) {
-	s, err := OpenString(t, k)
+	var rec engine.Record
+	found, err := readInto(t, k, keys.TypeString, &rec)
 	if err != nil {
 		return 0, err
 	}
 	var old int64
-	if s.found {
+	if found {
 		var ok bool
-		if old, ok = ParseInt(s.rec.Value); !ok {
+		if old, ok = ParseInt(rec.Value); !ok {
 			return 0, ErrNotInteger
 		}
 	}
@@ -238,7 +240,7 @@ func IncrBy(t *engine.Txn, k engine.Key, n int64) (int64, error) {
 		return 0, ErrOverflow
 	}
 	var buf [20]byte
-	h := keys.Header{Type: keys.TypeString, ExpireAt: s.rec.ExpireAt}
+	h := keys.Header{Type: keys.TypeString, ExpireAt: rec.ExpireAt}
 	return sum, t.Put(k, h, appendInt(&buf, sum))
 }
 

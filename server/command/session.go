@@ -106,7 +106,9 @@ func (s *Session) Table() *Table { return s.table }
 
 // Dispatching records that cmd is the connection's current command.
 func (s *Session) Dispatching(cmd *Command) {
-	s.LastCmd.Store(&cmd.Name)
+	if s.LastCmd.Load() != &cmd.Name { // an atomic store is a memory barrier
+		s.LastCmd.Store(&cmd.Name)
+	}
 	s.usedDatabase = s.usedDatabase || cmd.Flags&Sentinel == 0
 }
 

@@ -252,16 +252,21 @@ func TestNoAllocations(t *testing.T) {
 	}
 }
 
-// sameAhead checks that Ahead agrees with the subsequent results of Next.
+// sameAhead checks that Ahead and NextAhead agree with the results of Next.
 func sameAhead(t *testing.T, in []byte) (ahead int) {
 	r := &Reader{Limits: defaultLimits}
 	r.Filled(copy(r.Space(len(in)), in))
 	var g Lookahead
-	r.Ahead(&g, 5)
+	cached := &Reader{Limits: defaultLimits}
+	cached.Filled(copy(cached.Space(len(in)), in))
+	cached.Ahead(&g, 5)
 	for i := range g.Keys {
 		args, ok, err := r.Next()
 		if err != nil || !ok || len(args) < 2 {
 			t.Fatalf("request %d is %q, %v, %v", i, args, ok, err)
+		}
+		if got, _, _ := cached.NextAhead(&g); !reflect.DeepEqual(got, args) || cached.Size() != r.Size() {
+			t.Errorf("request %d: Next returned %q, but NextAhead returned %q", i, args, got)
 		}
 		if args = args[1:]; len(args) > 2 && runsScript(r.args[0]) {
 			args = args[2:]

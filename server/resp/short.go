@@ -46,25 +46,31 @@ func shortHeader(b []byte) (n, size int) {
 	return 0, 0
 }
 
+func (r *Reader) acceptsShort() bool { return r.scanned == 0 && r.Limits.MaxBulk >= maxShortBulk }
+
 // short returns the next request if it is short.
 func (r *Reader) short() (args [][]byte, ok bool) {
-	if r.scanned != 0 || r.Limits.MaxBulk < maxShortBulk {
+	if !r.acceptsShort() {
 		return nil, false
 	}
 	var spans shortArgs
-	b := r.buf[r.pos:r.end]
-	n, size := spans.split(b)
+	n, size := spans.split(r.buf[r.pos:r.end])
 	if n == 0 {
 		return nil, false
 	}
-	if cap(r.args) < n {
-		r.args = make([][]byte, n)
+	return r.consume(spans[:n], size), true
+}
+
+// consume advances past a short request and returns its arguments.
+func (r *Reader) consume(spans []span, size int) [][]byte {
+	if cap(r.args) < len(spans) {
+		r.args = make([][]byte, len(spans))
 	}
-	args = r.args[:n]
-	for i, s := range spans[:n] {
+	args, b := r.args[:len(spans)], r.buf[r.pos:r.end]
+	for i, s := range spans {
 		args[i] = s.of(b)
 	}
 	r.pos += size
 	r.last, r.start = r.start, r.pos
-	return args, true
+	return args
 }

@@ -172,8 +172,13 @@ func (w *Writer) header(prefix byte, n int64) {
 
 // appendHeader appends "<prefix><n>\r\n", with a fast path for the common case of one digit.
 func appendHeader(dst []byte, prefix byte, n int64) []byte {
-	if n >= 0 && n <= 9 {
-		return append(dst, prefix, byte('0'+n), '\r', '\n')
+	switch u := uint64(n); {
+	case u < 10:
+		return append(dst, prefix, byte('0'+u), '\r', '\n')
+	case u < 100:
+		return append(dst, prefix, byte('0'+u/10), byte('0'+u%10), '\r', '\n')
+	case u < 1000:
+		return append(dst, prefix, byte('0'+u/100), byte('0'+u/10%10), byte('0'+u%10), '\r', '\n')
 	}
 	return append(strconv.AppendInt(append(dst, prefix), n, 10), '\r', '\n')
 }

@@ -2,6 +2,7 @@ package resp
 
 import (
 	"math"
+	"strconv"
 	"testing"
 )
 
@@ -72,6 +73,16 @@ func TestPayloadCannotInjectLineBreaks(t *testing.T) {
 		w := Writer{Proto3: true}
 		if write(&w); string(w.Buf) != want {
 			t.Errorf("got %q, want %q", w.Buf, want)
+		}
+	}
+}
+
+func TestSmallIntegers(t *testing.T) {
+	t.Parallel()
+	for n := -10; n <= 1010; n++ {
+		var w Writer
+		if w.Int(int64(n)); string(w.Buf) != ":"+strconv.Itoa(n)+"\r\n" {
+			t.Fatalf("%d was written as %q", n, w.Buf)
 		}
 	}
 }
