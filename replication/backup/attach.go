@@ -50,7 +50,7 @@ func (a *archiver) attach(ctx context.Context, store *engine.Store, role *Role) 
 	a.found, a.headTerm, a.holes, a.small = head, "", nil, nil
 	a.corruptSince = time.Time{}
 	if head == nil {
-		fresh.at = archiveStart(store)
+		fresh.at = archiveStart(store, maxLeadIn)
 		fresh.since = fresh.at
 	} else {
 		a.headTerm, a.holes = head.Terms.Last(), head.Holes
@@ -68,10 +68,11 @@ func (a *archiver) attach(ctx context.Context, store *engine.Store, role *Role) 
 // for its search indexes, but should not wait for the upload of hours of retained log.
 const maxLeadIn = 1 << 30
 
-// archiveStart returns the offset at which a new archive starts.
-func archiveStart(store *engine.Store) uint64 {
+// archiveStart returns the offset at which a new archive starts: the last segment boundary that
+// leaves it leadIn bytes of flushed log, or else the start of the log.
+func archiveStart(store *engine.Store, leadIn uint64) uint64 {
 	start, end := store.Log().Start(), store.End()
-	leadIn := store.Stats().Retention.ReplayBytes + maxLeadIn
+	leadIn += store.Stats().Retention.ReplayBytes
 	for _, s := range store.Log().Segments() {
 		if s.Start+leadIn <= end {
 			start = s.Start
