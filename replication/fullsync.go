@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -154,6 +155,7 @@ func (s *session) sendLogTail(ctx context.Context, t *throttle.Throttle, start w
 	if err := s.hello.checkReads(s.store); err != nil { // the format may have been raised meanwhile
 		return err
 	}
+	s.syncLag.Store(math.MaxUint64)
 	err := s.w.write(frameBegin, 0, u64(start.Offset), u32(start.Link), u64(until), []byte(formatTerms(start.Terms)))
 	if err != nil {
 		return err

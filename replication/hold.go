@@ -2,7 +2,6 @@ package replication
 
 import (
 	"context"
-	"math"
 	"time"
 
 	"github.com/cairndb/cairn/engine"
@@ -12,7 +11,7 @@ import (
 
 // A primary holds the log that a replica has yet to receive. The log that accumulates during a full
 // sync is limited only by disk space, because with any fixed limit a large enough store could never
-// be synced. For the same reason, Settings.MaxHeld applies to the growth of a replica's lag.
+// be synced. For the same reason, Settings.MaxHeld does not count the lag that a sync has caused.
 
 const (
 	// syncGrace multiplies repl-timeout for a replica that disconnects to install a sync, or before
@@ -25,12 +24,11 @@ const (
 // watchHold advances the session's hold, and gives it up at the limits. It is separate from ping,
 // which blocks if the replica does not read.
 func (s *session) watchHold(ctx context.Context) error {
-	minLag := uint64(math.MaxUint64)
 	for wake.Sleep(ctx, min(heartbeat, s.m.settings.Load().PingPeriod)) == nil {
 		s.store.NoteReplication()
 		switch {
 		case s.online():
-			minLag = s.moveHold(minLag)
+			s.moveHold()
 		case s.copyFillsDisk() || !s.hello.copyOnly && s.holdFillsDisk(s.initialEnd):
 			unblock := time.AfterFunc(heartbeat, func() { _ = s.conn.Close() })
 			_ = s.w.write(frameError, 0, []byte(errPrimaryFull.Error()))
@@ -41,14 +39,12 @@ func (s *session) watchHold(ctx context.Context) error {
 	return nil
 }
 
-// moveHold advances the hold to the acknowledged offset, and releases it at the limits. It takes
-// and returns the smallest lag of the session so far.
-func (s *session) moveHold(minLag uint64) uint64 {
+// moveHold advances the hold to the acknowledged offset, and releases it at the limits.
+func (s *session) moveHold() {
 	s.hold.Move(s.m.acks.of(s)[Written])
 	at := s.hold.Offset()
-	lag := s.store.Log().Written() - at
-	minLag = min(minLag, lag)
-	if limit := s.m.settings.Load().MaxHeld; limit > 0 && lag-minLag > limit || s.holdFillsDisk(at) {
+	s.syncLag.Store(min(s.syncLag.Load(), s.store.Log().Written()-at))
+	if s.exceedsMaxHeld() || s.holdFillsDisk(at) {
 		s.hold.Release()
 		s.released = true
 	} else if s.released { // the replica has recovered before its log was dropped
@@ -56,7 +52,11 @@ func (s *session) moveHold(minLag uint64) uint64 {
 			s.hold, s.released = hold, false
 		}
 	}
-	return minLag
+}
+
+func (s *session) exceedsMaxHeld() bool {
+	limit, lag := s.m.settings.Load().MaxHeld, s.store.Log().Written()-s.hold.Offset()
+	return limit > 0 && lag-min(lag, s.syncLag.Load()) > limit
 }
 
 // holdFillsDisk reports whether the log from an offset on must yield to the clients' writes.
@@ -76,12 +76,13 @@ func (s *session) gracePeriod() time.Duration {
 
 // retained holds the log for a replica that is temporarily disconnected.
 type retained struct {
-	hold  *wal.Hold
-	timer *time.Timer
+	hold    *wal.Hold
+	timer   *time.Timer
+	syncLag uint64 // for the replica's next session
 }
 
 // retain keeps a session's hold until its replica resumes, the grace period ends or disk space runs
-// short. The caller holds mu.
+// short. After repl-timeout, MaxHeld applies too. The caller holds mu.
 func (m *Manager) retain(s *session) {
 	if s.hold == nil {
 		return
@@ -93,15 +94,16 @@ func (m *Manager) retain(s *session) {
 	if old := m.retained[id]; old != nil {
 		m.release(id, old)
 	}
-	deadline := time.Now().Add(s.gracePeriod())
+	ended, grace := time.Now(), s.gracePeriod()
 	expired := func() bool {
-		return !time.Now().Before(deadline) || m.streamsTo(id) || s.holdFillsDisk(s.hold.Offset())
+		away := time.Since(ended)
+		return away >= grace || away >= m.timeout() && s.exceedsMaxHeld() || m.streamsTo(id) || s.holdFillsDisk(s.hold.Offset())
 	}
 	if m.closed || m.replacing || s.copyFillsDisk() || expired() {
 		s.hold.Release()
 		return
 	}
-	r := &retained{hold: s.hold}
+	r := &retained{hold: s.hold, syncLag: s.syncLag.Load()}
 	m.retained[id] = r
 	r.timer = time.AfterFunc(heartbeat, func() {
 		m.mu.Lock()

@@ -1,8 +1,13 @@
 package replication
 
 import (
+	"context"
+	"errors"
+	"io"
 	"math"
+	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -64,21 +69,71 @@ func TestResumeFromRetainedLog(t *testing.T) {
 	}
 }
 
-func TestMaxHeldLimitsGrowthOfLag(t *testing.T) {
-	t.Parallel()
-	a := newNode(t, "a", func(n *node) { n.set.MaxHeld = 1 << 20 })
-	log := a.store.Log()
-	hold, err := log.Hold(0)
+// holdingSession registers a session that holds the entire log, and has no connection.
+func (n *node) holdingSession() (s *session, end func()) {
+	n.t.Helper()
+	hold, err := n.store.Log().Hold(0)
 	if err != nil {
-		t.Fatal(err)
+		n.t.Fatal(err)
 	}
-	s, minLag := &session{m: a.m, store: a.store, hold: hold}, uint64(math.MaxUint64)
-	for _, wantHeld := range []bool{true, false} {
-		a.putFlushed()
-		minLag = s.moveHold(minLag)
-		if err := log.Drop(log.End()); err != nil || (log.Start() == 0) != wantHeld {
-			t.Errorf("the log starts at %d, error %v; want it held: %v", log.Start(), err, wantHeld)
-		}
+	s = &session{m: n.m, hello: hello{nodeID: "replica"}, hold: hold}
+	if _, end, err = n.m.register(s); err != nil {
+		n.t.Fatal(err)
+	}
+	n.m.resumed(s.hello.nodeID)
+	end = sync.OnceFunc(end)
+	n.t.Cleanup(end)
+	return s, end
+}
+
+func TestMaxHeld(t *testing.T) {
+	t.Parallel()
+	a := newNode(t, "a", func(n *node) { n.set.MaxHeld, n.o.LogBacklogBytes = 1<<20, 1<<30 })
+	s, end := a.holdingSession()
+	check := func(when string, want bool) {
+		t.Helper()
+		s.moveHold()
+		poll.Until(t, when, func() bool { return a.store.Log().DroppableBytes(math.MaxUint64) == 0 == want })
+	}
+	a.putFlushed()
+	check("the lag with which a replica connects counts", false)
+
+	s.syncLag.Store(math.MaxUint64)
+	end()
+	s, end = a.holdingSession()
+	check("the lag after a sync does not count", true)
+
+	endLingering := end
+	s, end = a.holdingSession()
+	endLingering()
+	a.m.resumed(s.hello.nodeID)
+	check("a session inherits from one that lingers", true)
+
+	a.putFlushed()
+	end()
+	s, _ = a.holdingSession()
+	check("further lag counts, even across connections", false)
+
+	a.m.SetSettings(Settings{MaxHeld: 1 << 30})
+	check("the hold is restored within the limit", true)
+}
+
+func TestPingsPauseForPrefixes(t *testing.T) {
+	t.Parallel()
+	a := newNode(t, "a", func(n *node) { n.set.PingPeriod = time.Millisecond })
+	conn, peer := net.Pipe()
+	defer conn.Close()
+	_ = peer.Close() // every ping fails
+	s := &session{m: a.m, store: a.store, w: &frameWriter{conn: conn, timeout: a.m.timeout}}
+	s.awaitsPrefixes.Store(true)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	if err := s.ping(ctx); err != nil {
+		t.Errorf("a ping was sent during the pause: %v", err)
+	}
+	s.awaitsPrefixes.Store(false)
+	if err := s.ping(t.Context()); !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("got %v after the pause", err)
 	}
 }
 

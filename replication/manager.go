@@ -82,8 +82,8 @@ type Settings struct {
 	Timeout     time.Duration // repl-timeout
 	SyncRate    int64         // full sync bytes per second; 0 is unlimited
 	Compression Compression
-	// MaxHeld is how many bytes a connected replica's lag may grow before the log is no longer held
-	// for it. With 0, the log is held even if it fills the disk.
+	// MaxHeld limits the log bytes held for a replica that lags, apart from those that accumulated
+	// during its full sync. With 0, the log is held even if it fills the disk.
 	MaxHeld uint64
 }
 
@@ -391,8 +391,12 @@ func (m *Manager) register(s *session) (ctx context.Context, done func(), err er
 	if s.hello.copyOnly {
 		sessions, changed = m.copies, func() {}
 	}
+	if r := m.retained[s.hello.nodeID]; r != nil {
+		s.syncLag.Store(r.syncLag)
+	}
 	for old, cancel := range sessions {
 		if old.hello.nodeID == s.hello.nodeID {
+			s.syncLag.Store(old.syncLag.Load())
 			cancel()
 			m.acks.leave(old)
 		}

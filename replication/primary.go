@@ -66,6 +66,9 @@ type session struct {
 	awaitsPrefixes atomic.Bool
 	sentAll        bool // a full sync or a slot repair has been sent completely
 	released       bool // moveHold has released the hold
+	// syncLag is the part of the replica's lag that MaxHeld does not count: its smallest lag since a
+	// full sync or a slot repair, or 0 without one. The replica's next session inherits it.
+	syncLag atomic.Uint64
 
 	progress progress
 	digests  digestExchange
