@@ -84,7 +84,8 @@ func TestLedgerDetectsLoss(t *testing.T) {
 	})
 }
 
-// startDurability forms a cluster of two shards, or of three for every third seed.
+// startDurability forms a cluster of two shards, or of three for every third seed. Odd seeds
+// disable log retention, so that replicas need full syncs.
 func startDurability(t *testing.T, s *Sim, seed uint64) *durability.Run {
 	t.Helper()
 	shards := 2
@@ -92,7 +93,9 @@ func startDurability(t *testing.T, s *Sim, seed uint64) *durability.Run {
 		shards = 3
 	}
 	for m := range durability.Machines {
-		if n := s.AddNode("--availability-zone", durability.Zone(m), "--replication-max-held", "1mb"); m < 2*shards {
+		n := s.AddNode("--availability-zone", durability.Zone(m), "--replication-max-held", "1mb")
+		n.RetainLog = seed%2 == 0
+		if m < 2*shards {
 			n.Start()
 		}
 	}

@@ -40,8 +40,7 @@ const (
 // sync.
 var defaults = strings.Fields(`--protected-mode no --cluster-enabled yes --cluster-bus-secret sim
 	--cluster-node-timeout 1000 --total-memory 256mb --block-cache-size 8mb --record-cache-size 1mb
-	--memtable-size 1mb --log-segment-size 1mb --repl-backlog-size 512kb --log-retention 0
-	--free-space-reserve 1`)
+	--memtable-size 1mb --log-segment-size 1mb --repl-backlog-size 512kb --free-space-reserve 1`)
 
 // Node is a machine that runs at most one daemon at a time. It keeps its address and its disk
 // across restarts.
@@ -52,6 +51,8 @@ type Node struct {
 	Disk *vfs.MemFS
 	// Faults, if set before Start, can fail or block the operations on Disk.
 	Faults errorfs.Injector
+	// RetainLog, if set before Start, leaves log-retention at its default instead of disabling it.
+	RetainLog bool
 
 	sim   *Sim
 	name  string
@@ -124,8 +125,11 @@ func (n *Node) TryStart() error {
 		t.Fatalf("%v was neither stopped nor killed", n)
 	}
 	n.sim.Logf("starting %v", n)
-	where := []string{"--bind", n.IP.String(), "--port", strconv.Itoa(Port), "--dir", DataDir}
-	conf, _, err := config.LoadFrom("", nil, slices.Concat(where, defaults, n.args))
+	args := []string{"--bind", n.IP.String(), "--port", strconv.Itoa(Port), "--dir", DataDir}
+	if !n.RetainLog {
+		args = append(args, "--log-retention", "0")
+	}
+	conf, _, err := config.LoadFrom("", nil, slices.Concat(args, defaults, n.args))
 	if err != nil {
 		t.Fatal(err)
 	}
