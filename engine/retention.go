@@ -114,6 +114,9 @@ func (d *logDropper) openLog(o wal.Options) (*wal.Log, error) {
 		d.replicatedAt.Store(&now)
 		d.marked.Store(true)
 	}
+	if !s.o.ReadOnly && d.period() > 0 {
+		d.freeSpaceToOpen(dir)
+	}
 	for {
 		log, err := wal.Open(dir, o)
 		var corrupt *wal.CorruptionError
@@ -127,18 +130,40 @@ func (d *logDropper) openLog(o wal.Options) (*wal.Log, error) {
 // dropCorrupt reports whether it has removed the damage. Otherwise the damage is the error to
 // report, whatever else has failed.
 func (d *logDropper) dropCorrupt(dir string, corrupt *wal.CorruptionError) bool {
+	applied, err := d.appliedBeforeOpen()
+	if err != nil {
+		return false
+	}
+	dropped, err := wal.DropCorrupt(d.s.o.FS, dir, corrupt, applied)
+	return dropped && err == nil
+}
+
+// freeSpaceToOpen releases retained log if the disk has filled up while the store was closed.
+func (d *logDropper) freeSpaceToOpen(dir string) {
+	o := &d.s.o
+	u, err := o.FS.GetDiskUsage(dir)
+	if err != nil || u.AvailBytes >= o.FreeSpaceReserve {
+		return
+	}
+	applied, err := d.appliedBeforeOpen()
+	if err == nil {
+		err = wal.DropOldest(o.FS, dir, o.FreeSpaceReserve+o.maxReplay(), applied-min(applied, o.LogBacklogBytes))
+	}
+	if err != nil {
+		o.Logger.Warn("store: failed to release retained log on a full disk", "err", err)
+	}
+}
+
+// appliedBeforeOpen reads the applied offset without writing to the disk.
+func (d *logDropper) appliedBeforeOpen() (Offset, error) {
 	o := d.s.o
 	o.OnFailure = nil
 	db, err := o.offline(d.s.dir).OpenLSM(true)
 	if err != nil {
-		return false
+		return 0, err
 	}
 	applied, err := db.AppliedOffset(true)
-	if errors.Join(err, db.Close()) != nil {
-		return false
-	}
-	dropped, err := wal.DropCorrupt(o.FS, dir, corrupt, applied)
-	return dropped && err == nil
+	return applied, errors.Join(err, db.Close())
 }
 
 // recovered initializes the offsets, before free space is first measured.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -25,11 +26,21 @@ type retentionTest struct {
 	elapsed atomic.Int64
 	// total is the size of the disk, and forLog the part that other files leave to the log.
 	total, forLog atomic.Uint64
+	enforced      atomic.Bool // no file can be created on a full disk
 }
 
 func (r *retentionTest) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	space := r.forLog.Load()
 	return vfs.DiskUsage{TotalBytes: r.total.Load(), AvailBytes: space - min(space, smallDisk{FS: r.FS}.used("d/log"))}, nil
+}
+
+func (r *retentionTest) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if r.enforced.Load() {
+		if u, _ := r.GetDiskUsage(name); u.AvailBytes == 0 {
+			return nil, syscall.ENOSPC
+		}
+	}
+	return r.FS.Create(name, category)
 }
 
 func newRetentionTest(t *testing.T, ifReplicated bool) *retentionTest {
@@ -140,6 +151,18 @@ func TestRetentionYieldsDiskSpace(t *testing.T) {
 	}
 }
 
+func TestRetentionYieldsToOpen(t *testing.T) {
+	r := newRetentionTest(t, false)
+	r.write(50)
+	mustSet(t, r.s, "unflushed", "v")
+	r.must(r.s.CloseUnflushed())
+	r.forLog.Store(40 * retentionSegment)
+	r.enforced.Store(true)
+	if v, _ := get(t, openTest(t, "d", r.o), "unflushed"); v != "v" {
+		t.Errorf("got %q", v)
+	}
+}
+
 func TestRetentionOfDamagedSegments(t *testing.T) {
 	r := newRetentionTest(t, false)
 	r.write(10)
@@ -177,7 +200,7 @@ func TestReplayIsBounded(t *testing.T) {
 	for s.End() < o.maxReplay() {
 		mustSet(t, s, "k", value)
 	}
-	s.admission.pollStall()
+	s.admission.stallIfFull()
 	stalled := func() bool { // replicas are admitted like deletes
 		ok, err := s.admission.tryDelete()
 		return !ok && err == nil

@@ -111,3 +111,14 @@ func DropCorrupt(fs vfs.FS, dir string, c *CorruptionError, needed uint64) (drop
 	}
 	return true, nil
 }
+
+// DropOldest deletes about the given number of bytes from the start of a closed log, but no record
+// at or after needed, and neither of the last two segments. For the server.
+func DropOldest(fs vfs.FS, dir string, bytes, needed uint64) error {
+	r := &recovery{fs: fs, dir: dir}
+	err := r.list()
+	for i := 0; err == nil && i+2 < len(r.segs) && r.segs[i+1].start <= needed && r.segs[i].start-r.segs[0].start < bytes; i++ {
+		err = removeSegment(fs, dir, segmentName(r.segs[i].start))
+	}
+	return err
+}

@@ -36,6 +36,9 @@ func (a *archiver) limitHeld() {
 	if a.hold == nil {
 		return
 	}
+	if s.MaxHeld > 0 && a.source != a.holding {
+		a.skipRetained(s.MaxHeld)
+	}
 	held := a.holding.Log().End() - a.hold.Offset()
 	if s.MaxHeld > 0 && held > s.MaxHeld {
 		why = fmt.Sprintf("more than backup-max-held (%d MiB) of the log waited for the storage", s.MaxHeld>>20)
@@ -50,6 +53,19 @@ func (a *archiver) limitHeld() {
 		a.release()
 		a.releaseReason = why
 		a.m.log.Warn("backup: stopped retaining unarchived log; the archive will have a hole once it is dropped", "why", why)
+	}
+}
+
+// skipRetained shortens the hold that Adopt has taken to below limit. Most retained log was
+// archived before the restart, so it must not cause the release of the rest. mu must be held.
+func (a *archiver) skipRetained(limit uint64) {
+	end := a.holding.End()
+	for _, s := range a.holding.Log().Segments() {
+		// Leave a margin, so that concurrent writes do not exceed the limit at once.
+		if end-min(s.Start, end) <= limit-limit/8 || !a.holding.InRetainedLog(s.Start) {
+			return
+		}
+		a.hold.Move(s.End)
 	}
 }
 

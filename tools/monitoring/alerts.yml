@@ -90,7 +90,7 @@ groups:
           summary: "{{ $labels.instance }} has waited {{ $value | humanizeDuration }} for a disk operation"
           description: "Check the device. At disk-stall-timeout, a cluster primary with a healthy replica exits."
       - alert: CairnDiskFillsUp
-        expr: cairn_disk_available_bytes < 0.2 * cairn_disk_total_bytes
+        expr: (cairn_disk_available_bytes + cairn_log_retained_bytes or cairn_disk_available_bytes) < 0.2 * cairn_disk_total_bytes
         for: 10m
         labels: {severity: ticket}
         annotations:
