@@ -24,16 +24,18 @@ var errBlobUnfinished = errors.New("engine: failed to finish a blob file")
 
 // output wraps a new sstable or blob file that Pebble is about to write.
 func (fs *FS) output(name string, f vfs.File, c vfs.DiskWriteCategory) vfs.File {
-	g := guardedFile{File: f, fs: fs, timeSlice: timeslice.New(fs.o.Lagging)}
+	guarded := func() guardedFile {
+		return guardedFile{File: newBufferedFile(f), fs: fs, timeSlice: timeslice.New(fs.o.Lagging)}
+	}
 	switch {
 	case strings.HasSuffix(name, BlobSuffix):
 		if c == rewriteCategory {
 			ends := make(chan struct{})
 			fs.rewritten.Store(&ends)
 		}
-		return &blobOutput{guardedFile: g, rewrite: c == rewriteCategory}
+		return &blobOutput{guardedFile: guarded(), rewrite: c == rewriteCategory}
 	case strings.HasSuffix(name, TableSuffix):
-		return &tableOutput{guardedFile: g, before: fs.blobsFailed.Load()}
+		return &tableOutput{guardedFile: guarded(), before: fs.blobsFailed.Load()}
 	}
 	return &guardedFile{File: f, fs: fs}
 }

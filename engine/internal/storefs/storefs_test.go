@@ -151,3 +151,25 @@ func TestScratchLeavesDiskUnchanged(t *testing.T) {
 		}
 	}
 }
+
+func TestOutputsAreWrittenInLargePieces(t *testing.T) {
+	t.Parallel()
+	const size, piece = 2*outputBuffer + 4096, 4096
+	for _, name := range []string{"000001.sst", "000002.blob"} {
+		mem, writes := vfs.NewMem(), 0
+		f, err := faultyFS(t, mem, func(string) bool { writes++; return false }).Create(name, vfs.WriteCategoryUnspecified)
+		for i := 0; i < size && err == nil; i += piece {
+			_, err = f.Write(make([]byte, piece))
+		}
+		if err := errors.Join(err, f.SyncData()); err != nil {
+			t.Fatal(err)
+		}
+		info, err := mem.Stat(name)
+		if err := errors.Join(err, f.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if info.Size() != size || writes != 3 {
+			t.Errorf("%s: got %d bytes in %d writes, want %d in 3", name, info.Size(), writes, size)
+		}
+	}
+}
