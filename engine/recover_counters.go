@@ -25,7 +25,8 @@ func (l *loader) loadCounters(applied Offset) error {
 			return err
 		}
 	}
-	readers := int(min(lsm.DiskUsage(l.s.db.Metrics())/bytesPerReader+1, maxCounterReaders))
+	m := l.s.db.Metrics()
+	readers := int(min(max(lsm.DiskUsage(m)/bytesPerReader, uint64(m.Total().TablesCount)/tablesPerReader)+1, maxCounterReaders))
 	var group errgroup.Group
 
 	for i := range readers {
@@ -42,6 +43,7 @@ func (l *loader) loadCounters(applied Offset) error {
 // goroutines.
 const (
 	bytesPerReader    = 32 << 20
+	tablesPerReader   = 64
 	maxCounterReaders = 32
 )
 

@@ -135,8 +135,8 @@ func (b *bench) measure(ctx context.Context, s harness.CgroupServer) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(b.out, "\n%s, %d keys, %s\n\n| | %d files | %d files | ratio | target |\n|---|---|---|---|---|\n",
-		s.Name, b.Records, setting.String(), fewFiles, manyFiles)
+	fmt.Fprintf(b.out, "\n%s, %d keys, store-open-files %s\n\n| | %d files | %d files | ratio | target |\n|---|---|---|---|---|\n",
+		s.Name, b.Records, setting.Field("store-open-files").Text, fewFiles, manyFiles)
 	get := func(rng *rand.Rand) checked.Request { return checked.Get(rng.IntN(b.Records)) }
 	info := func(*rand.Rand) checked.Request {
 		return checked.Request{Args: []string{"INFO", "everything"}, Check: func(wire.Value) (int, bool) { return 1, true }}
