@@ -47,10 +47,10 @@ func (l *loop) balance() {
 	loops := l.driver.loopsInUse(l.x.store)
 	l.x.setLoops(len(loops))
 	l.load.Store(int64(l.traffic.clients))
-	if l.traffic.requests < minBalancedReads || l.stopRequested.Load() {
+	inUse := slices.Contains(loops, l)
+	if inUse && l.traffic.requests < minBalancedReads || l.stopRequested.Load() {
 		return
 	}
-	inUse := slices.Contains(loops, l)
 	for _, c := range l.conns {
 		if c == nil || !l.traffic.counted(&c.requestCounter) || !c.movable() {
 			continue

@@ -163,7 +163,7 @@ func (x *executor) resumeAwaiting(c *conn, cmd *command.Command, args [][]byte) 
 		}
 		x.commitGroup()
 	}
-	x.ctx = command.Ctx{Session: &c.Session, Node: x.node, Cmd: cmd, Args: args, Stats: x.stats, Pin: x.pin}
+	x.ctx = command.Ctx{Session: &c.Session, Node: x.node, Cmd: cmd, Args: args, Stats: x.stats}
 	if c.Spool != nil {
 		return x.finishSpooled(c)
 	}
@@ -173,7 +173,7 @@ func (x *executor) resumeAwaiting(c *conn, cmd *command.Command, args [][]byte) 
 
 // unblocked replies to a request whose wait for keys has ended, and reports whether it did.
 func (x *executor) unblocked(c *conn, cmd *command.Command, args [][]byte) bool {
-	x.ctx = command.Ctx{Session: &c.Session, Node: x.node, Cmd: cmd, Args: args, Stats: x.stats, Pin: x.pin}
+	x.ctx = command.Ctx{Session: &c.Session, Node: x.node, Cmd: cmd, Args: args, Stats: x.stats}
 	if !x.ctx.Unblocked() {
 		return false
 	}

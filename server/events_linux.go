@@ -34,6 +34,8 @@ func (l *loop) event(ev *unix.EpollEvent) {
 	case c.phase == blocking:
 		l.blockedEvent(c, ev.Events)
 		return
+	case c.phase == waiting && c.v == contended && broken: // its requests still run
+		return
 	case c.phase != serving && broken:
 		l.close(c)
 		return

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"runtime/debug"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/cairndb/cairn/engine"
@@ -78,7 +77,6 @@ type executor struct {
 	blocking bool
 	pool     *workers // the pool that owns the executor, or nil
 	stats    *stats.Shard
-	pin      sync.Locker // an event loop's own store pin, or nil
 	contention
 	// fetcher reads records for an event loop's requests. If nil, such requests go to workers.
 	fetcher *engine.Fetcher
@@ -135,11 +133,7 @@ func (s *Server) newExecutor(blocking bool) *executor {
 // pinStore and unpinStore bracket every use of the executor. pinStore reports whether the store has
 // been replaced since the last call.
 func (x *executor) pinStore() (replaced bool) {
-	if x.pin != nil {
-		x.pin.Lock()
-	} else {
-		x.node.PinStore()
-	}
+	x.node.PinStore()
 	if x.store == x.node.Store {
 		return false
 	}
@@ -157,13 +151,7 @@ func (x *executor) newTxn() {
 	}
 }
 
-func (x *executor) unpinStore() {
-	if x.pin != nil {
-		x.pin.Unlock()
-	} else {
-		x.node.UnpinStore()
-	}
-}
+func (x *executor) unpinStore() { x.node.UnpinStore() }
 
 // replacedText is the error for replies that depend on writes to a store that has been replaced.
 const replacedText = resp.ErrWriteUncertain + "this node became a replica, and its data was replaced by the primary's"
@@ -405,7 +393,7 @@ func (x *executor) callWith(c *conn, cmd *command.Command, args [][]byte, txn *e
 	*ctx = command.Ctx{} // a full composite literal would be built in a temporary and copied
 	ctx.Session, ctx.Node, ctx.Cmd, ctx.Args, ctx.Txn = &c.Session, x.node, cmd, args, txn
 	ctx.Scratch, ctx.StartStreaming, ctx.AdmitNested, ctx.TimeLimit, ctx.Clock = &x.scratch, startStreaming, x.admitScriptFn, x.timeLimit, x.now
-	ctx.Stats, ctx.Pin = x.stats, x.pin
+	ctx.Stats = x.stats
 	if len(named) > 0 {
 		ctx.Routed, ctx.Slot = named[0].name, named[0].slot
 	}

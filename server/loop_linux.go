@@ -125,7 +125,7 @@ func newLoop(s *Server) (*loop, error) {
 		return nil, os.NewSyscallError("eventfd", err)
 	}
 	l := &loop{srv: s, x: s.newExecutor(false), epfd: epfd, wake: wake, input: make([]byte, inputBuffer), delayed: make(map[<-chan struct{}][]*conn)}
-	l.x.stats, l.x.pin = s.node.Stats.NewShard(), s.node.NewStorePin()
+	l.x.stats = s.node.Stats.NewShard()
 	l.x.setLoops(s.conf.IOThreads())
 	// Edge-triggered, so that each notification wakes the loop once and the counter need not be
 	// read.

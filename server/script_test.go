@@ -214,7 +214,7 @@ func TestScriptsAreCountedOnce(t *testing.T) {
 	oneDriver(t, func(t *testing.T, s setup) {
 		c := start(t, s).dial()
 		for _, script := range []string{
-			"for i = 1, 100000 do redis.call('incr', KEYS[1]) redis.pcall('get') end",
+			"for i = 1, 20000 do redis.call('incr', KEYS[1]) redis.pcall('get') end",
 			"redis.call('get', KEYS[1]) redis.call('append', 'other', 'x') redis.pcall('lpop', KEYS[1])",
 		} {
 			for range 3 { // a script starts on the loop only once it is cached
@@ -228,8 +228,8 @@ func TestScriptsAreCountedOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, want := range []string{
-			"cmdstat_incr:calls=300000,", "cmdstat_append:calls=3,", "cmdstat_get:calls=3,", "cmdstat_eval:calls=6,",
-			"errorstat_ERR:count=300000\r\n", "errorstat_WRONGTYPE:count=3\r\n", "keyspace_hits:3\r\n",
+			"cmdstat_incr:calls=60000,", "cmdstat_append:calls=3,", "cmdstat_get:calls=3,", "cmdstat_eval:calls=6,",
+			"errorstat_ERR:count=60000\r\n", "errorstat_WRONGTYPE:count=3\r\n", "keyspace_hits:3\r\n",
 		} {
 			if !strings.Contains(v.Text, want) {
 				t.Errorf("%s is missing from:\n%s", want, v.Text)

@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/cairndb/cairn/engine"
@@ -39,8 +38,6 @@ type Ctx struct {
 	Scratch *Scratch
 	// Stats receives the command's statistics. If it is nil, the node's shared shard does.
 	Stats *stats.Shard
-	// Pin is the store pin that the caller holds; see node.Node.WithoutPin.
-	Pin sync.Locker
 
 	nested       bool // inside EXEC or a script, where commands do not block
 	inScript     bool
@@ -74,9 +71,6 @@ type Ctx struct {
 
 // InExec reports whether an Unlocked command runs inside EXEC.
 func (c *Ctx) InExec() bool { return c.Txn != nil }
-
-// WithoutStore unpins the store while fn waits; see node.Node.WithoutStore.
-func (c *Ctx) WithoutStore(fn func()) (same bool) { return c.Node.WithoutPin(c.Pin, fn) }
 
 // Key returns the engine key for args[i] in the session's database.
 func (c *Ctx) Key(i int) engine.Key { return c.KeyNamed(c.Args[i]) }

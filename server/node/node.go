@@ -127,8 +127,6 @@ type Node struct {
 	logins      auth.Logins
 	sentinel    atomic.Pointer[shardState] // written only by watchPrimary
 
-	pinsMu  sync.Mutex
-	pins    []*storePin // see NewStorePin
 	storeMu sync.RWMutex
 	current atomic.Pointer[engine.Store] // copy of Store for CurrentStore
 	// opening is closed once the store has been reopened, and is nil while the store is open. It is

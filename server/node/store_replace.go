@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
-
-	"golang.org/x/sys/cpu"
 
 	"github.com/cairndb/cairn/engine"
 )
@@ -24,54 +21,13 @@ func (n *Node) PinStore() { n.storeMu.RLock() }
 // UnpinStore undoes PinStore.
 func (n *Node) UnpinStore() { n.storeMu.RUnlock() }
 
-// storePin is one event loop's part of the lock that guards Store.
-type storePin struct {
-	_ cpu.CacheLinePad
-	sync.RWMutex
-	_ cpu.CacheLinePad
-}
-
-// NewStorePin returns a lock that acts like PinStore and UnpinStore, but writes to no memory that
-// other pins use. It lives as long as the node.
-func (n *Node) NewStorePin() sync.Locker {
-	pin := new(storePin)
-	n.pinsMu.Lock()
-	defer n.pinsMu.Unlock()
-	n.pins = append(n.pins, pin)
-	return pin.RLocker()
-}
-
-// lockStore waits until the store is not pinned, and blocks new pins until unlockStore.
-func (n *Node) lockStore() {
-	n.pinsMu.Lock()
-	for _, pin := range n.pins {
-		pin.Lock()
-	}
-	n.storeMu.Lock()
-}
-
-func (n *Node) unlockStore() {
-	n.storeMu.Unlock()
-	for _, pin := range n.pins {
-		pin.Unlock()
-	}
-	n.pinsMu.Unlock()
-}
-
 // WithoutStore unpins the store while fn waits for another node. The caller must have pinned the
 // store and hold none of its resources. same reports whether the store is still in use afterwards.
-func (n *Node) WithoutStore(fn func()) (same bool) { return n.WithoutPin(nil, fn) }
-
-// WithoutPin is like WithoutStore, for a caller that holds a pin from NewStorePin. A nil pin stands
-// for PinStore.
-func (n *Node) WithoutPin(pin sync.Locker, fn func()) (same bool) {
-	if pin == nil {
-		pin = n.storeMu.RLocker()
-	}
+func (n *Node) WithoutStore(fn func()) (same bool) {
 	store := n.Store
 	func() {
-		pin.Unlock()
-		defer pin.Lock()
+		n.UnpinStore()
+		defer n.PinStore()
 		fn()
 	}()
 	return n.Store == store && !n.Loading()
@@ -94,9 +50,9 @@ func (n *Node) replaceStore(_ context.Context, swap func(dir string, o engine.Op
 		return nil, errCannotReplaceStore
 	}
 	done := n.killSlowScripts()
-	n.lockStore()
+	n.storeMu.Lock()
 	n.opening = make(chan struct{})
-	n.unlockStore()
+	n.storeMu.Unlock()
 	done()
 	old := n.Store // only replaceStore changes it, and calls do not overlap
 	n.Search.Detach()
@@ -110,7 +66,7 @@ func (n *Node) replaceStore(_ context.Context, swap func(dir string, o engine.Op
 		n.StoreLost(err)
 		return nil, errors.Join(swapErr, err, closeErr)
 	}
-	n.lockStore()
+	n.storeMu.Lock()
 	n.adopt(store)
 	n.Store = store
 	n.current.Store(store)
@@ -118,7 +74,7 @@ func (n *Node) replaceStore(_ context.Context, swap func(dir string, o engine.Op
 	close(n.opening)
 	n.opening = nil
 	n.Replication.mark.reset()
-	n.unlockStore()
+	n.storeMu.Unlock()
 	return store, swapErr
 }
 

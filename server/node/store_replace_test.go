@@ -36,29 +36,3 @@ func TestCurrentStoreDuringStoreSwap(t *testing.T) {
 	n.UnpinStore()
 	<-swapped
 }
-
-func TestStoreSwapWaitsForLoopPins(t *testing.T) {
-	t.Parallel()
-	n := new(Node)
-	n.NewStorePin() // an idle loop
-	pin := n.NewStorePin()
-	pin.Lock()
-	defer pin.Unlock()
-	swapped := make(chan struct{})
-	go func() {
-		n.lockStore()
-		defer n.unlockStore()
-		n.Store = new(engine.Store)
-		close(swapped)
-	}()
-	poll.Until(t, "the store swap blocks", func() bool {
-		free := n.pins[1].TryRLock()
-		if free {
-			n.pins[1].RUnlock()
-		}
-		return !free
-	})
-	if n.WithoutPin(pin, func() { <-swapped }) {
-		t.Error("the store was replaced while it was pinned")
-	}
-}

@@ -170,7 +170,7 @@ func (w *Writer) header(prefix byte, n int64) {
 	}
 }
 
-// appendHeader appends "<prefix><n>\r\n", with a fast path for the common case of one digit.
+// appendHeader appends "<prefix><n>\r\n", with a fast path for up to three digits.
 func appendHeader(dst []byte, prefix byte, n int64) []byte {
 	switch u := uint64(n); {
 	case u < 10:

@@ -29,6 +29,9 @@ type Counters struct {
 	// SlotTimes is nil when cluster-enabled is no.
 	SlotTimes *SlotTimes
 
+	// Programs can reach these through node.Node.Stats, so they must stay.
+	NetInput, NetOutput, Reads, Writes, Hits, Misses Total
+
 	// Shared is the shard of all goroutines that have none of their own.
 	Shared   *Shard
 	commands int
@@ -49,6 +52,8 @@ type Counters struct {
 func New(commands int) *Counters {
 	s := &Counters{commands: commands, StartupMemory: goMemory().Used}
 	s.Shared = s.NewShard()
+	s.NetInput, s.NetOutput = Total{s, NetInput}, Total{s, NetOutput}
+	s.Reads, s.Writes, s.Hits, s.Misses = Total{s, Reads}, Total{s, Writes}, Total{s, Hits}, Total{s, Misses}
 	return s
 }
 
@@ -108,7 +113,7 @@ func (s *Counters) Reset() {
 // often while idle.
 func (s *Counters) Sample(now time.Time) {
 	s.Ops.sample(now, s.TotalCalls())
-	s.Input.sample(now, s.Sum(NetInput))
-	s.Output.sample(now, s.Sum(NetOutput))
+	s.Input.sample(now, s.NetInput.Load())
+	s.Output.sample(now, s.NetOutput.Load())
 	s.notePeak(goMemory().Used)
 }

@@ -72,6 +72,15 @@ func (s *Counters) Sum(c Counter) (sum uint64) {
 	return sum
 }
 
+// Total is one counter of all shards.
+type Total struct {
+	s *Counters
+	c Counter
+}
+
+// Load returns the sum.
+func (t Total) Load() uint64 { return t.s.Sum(t.c) }
+
 // SumCalls returns a snapshot of a command's counters, summed over all shards.
 func (s *Counters) SumCalls(command int) *Calls {
 	sum := new(Calls)

@@ -76,8 +76,8 @@ type procsTuner struct {
 }
 
 // reserveFor keeps one P free of event loops. A loop that sleeps in epoll_wait holds its P until
-// the runtime's monitor retakes it, which can take 10 ms. Connections stay on their loops, so the
-// reservation is permanent.
+// the runtime's monitor retakes it, which can take 10 ms. Idle connections stay on their loops, so
+// the reservation is permanent.
 func (p *procsTuner) reserveFor(loops int) {
 	if loops > 1 {
 		p.base = max(p.base, loops+1)

@@ -88,7 +88,7 @@ func groupState(s epoch.Status) string {
 func awaitChange(c *command.Ctx, change func() error) {
 	var err error
 	if c.Txn != nil {
-		c.WithoutStore(func() { err = change() })
+		c.Node.WithoutStore(func() { err = change() })
 		replyChange(c, err)
 		return
 	}
@@ -112,7 +112,7 @@ func runAfterGrants(c *command.Ctx, run func(*command.Ctx)) {
 		run(c)
 	case c.Cmd.Flags&command.Slow != 0 || c.InExec():
 		// The command runs on a worker and may start another wait.
-		c.WithoutStore(func() { wait(c.Node.Context()) })
+		c.Node.WithoutStore(func() { wait(c.Node.Context()) })
 		run(c)
 	default:
 		c.Await(wait, run)

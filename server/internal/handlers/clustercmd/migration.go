@@ -76,7 +76,7 @@ func awaitReply(c *command.Ctx, work func(context.Context) error, answer func(*c
 		answer(c)
 	}
 	if c.InExec() {
-		c.WithoutStore(func() { err = work(c.Node.Context()) })
+		c.Node.WithoutStore(func() { err = work(c.Node.Context()) })
 		finish(c)
 		return
 	}

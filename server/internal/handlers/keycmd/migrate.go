@@ -229,7 +229,7 @@ var errDemoted = errors.New("this node was demoted during MIGRATE: keys in fligh
 
 // withoutStore calls wait with the store unpinned, so that it blocks nothing on this node.
 func (s *migrator) withoutStore(wait func() error) (err error) {
-	if !s.c.WithoutStore(func() { err = wait() }) || s.primaryTerm.Err() != nil {
+	if !s.c.Node.WithoutStore(func() { err = wait() }) || s.primaryTerm.Err() != nil {
 		return errDemoted
 	}
 	return err

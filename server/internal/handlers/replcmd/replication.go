@@ -68,7 +68,7 @@ func awaitRole(c *command.Ctx, change func() error) {
 	}
 	var err error
 	if c.InExec() {
-		c.WithoutStore(func() { err = change() })
+		c.Node.WithoutStore(func() { err = change() })
 		answer(c, err)
 		return
 	}
