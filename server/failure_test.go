@@ -372,3 +372,14 @@ func TestWorkerHandoffHoldsUnsyncedReplies(t *testing.T) {
 		return early
 	})
 }
+
+func TestShutdownBeforeServe(t *testing.T) {
+	t.Parallel()
+	srv := start(t, setup{noServe: true})
+	if err := srv.Shutdown(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := srv.Serve(); !errors.Is(err, ErrClosed) || srv.started.Load() {
+		t.Errorf("got %v, started %v", err, srv.started.Load())
+	}
+}

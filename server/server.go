@@ -93,6 +93,7 @@ type Server struct {
 	slow       slowConns
 	evicting   sync.Mutex     // held by evictClients
 	serving    sync.WaitGroup // goroutines started by serveLater
+	startMu    sync.Mutex     // keeps started from changing once stopped is closed
 	started    atomic.Bool
 	stop       sync.Once
 	stopped    chan struct{} // closed when Shutdown begins
@@ -220,8 +221,8 @@ func (s *Server) Ping(ctx context.Context) error { return s.driver.ping(ctx) }
 
 // Serve accepts and serves clients until Shutdown is called, and then returns ErrClosed.
 func (s *Server) Serve() error {
-	if !s.started.CompareAndSwap(false, true) {
-		return errors.New("server: Serve called twice")
+	if err := s.start(); err != nil {
+		return err
 	}
 	defer close(s.done)
 	if err := s.driver.serve(); err != nil {
@@ -230,13 +231,30 @@ func (s *Server) Serve() error {
 	return ErrClosed
 }
 
+func (s *Server) start() error {
+	s.startMu.Lock()
+	defer s.startMu.Unlock()
+	if s.started.Load() {
+		return errors.New("server: Serve called twice")
+	}
+	select {
+	case <-s.stopped: // the driver's descriptors are closed, and may have been reused
+		return ErrClosed
+	default:
+		s.started.Store(true)
+		return nil
+	}
+}
+
 // Shutdown stops accepting, executes the requests already received, sends their replies and closes
 // the connections. If ctx expires first, it closes them immediately and cancels running commands.
 // It then returns ctx's error, or ErrBusy if a command is still running after cancelGracePeriod.
 // Shutdown is idempotent.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stop.Do(func() {
+		s.startMu.Lock()
 		close(s.stopped)
+		s.startMu.Unlock()
 		closeAll(s.listeners)
 		go s.drain(ctx)
 	})
