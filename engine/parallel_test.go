@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -140,9 +141,7 @@ func TestParallelCommitsAreAtomic(t *testing.T) {
 				if _, err := s.Scan(nil, 0, 0, 10, -1, func([]byte, Record) {}); err != nil {
 					t.Error(err)
 				}
-				if n%groups == 0 {
-					time.Sleep(time.Millisecond)
-				}
+				runtime.Gosched()
 			}
 		})
 	}
