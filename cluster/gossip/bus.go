@@ -73,14 +73,15 @@ type BusOptions struct {
 
 // Bus is a node's endpoint of the cluster bus.
 type Bus struct {
-	o       BusOptions
-	secret  []byte
-	sockets *sockets
-	former  atomic.Pointer[sockets] // see ListenOnFormerPort
-	local   string                  // source address for dialing
-	links   *links                  // nil without TLS
-	ctx     context.Context
-	cancel  context.CancelFunc
+	o         BusOptions
+	secret    []byte
+	sockets   *sockets
+	former    atomic.Pointer[sockets] // see ListenOnFormerPort
+	releasing sync.Mutex
+	local     string // source address for dialing
+	links     *links // nil without TLS
+	ctx       context.Context
+	cancel    context.CancelFunc
 
 	handlers [256]atomic.Pointer[func(net.Conn)]
 	packets  atomic.Pointer[func(b []byte, from net.Addr)]
@@ -122,7 +123,8 @@ func Listen(o BusOptions) (*Bus, error) {
 	b.mu.conns = make(map[net.Conn]struct{})
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	socks, err := bind(o.Network, o.Bind, o.Port, o.TLS == nil)
-	if errors.Is(err, syscall.EADDRINUSE) && b.askToYield() {
+	if errors.Is(err, syscall.EADDRINUSE) {
+		b.askToYield() // no answer may mean that the port has just been released
 		socks, err = bind(o.Network, o.Bind, o.Port, o.TLS == nil)
 	}
 	if err != nil {
@@ -163,8 +165,8 @@ func (b *Bus) ListenOnFormerPort(port int) error {
 }
 
 // askToYield asks the process that is listening on the bus port to release it, in case that process
-// is a node that is using it as its former port. It reports whether a node responded.
-func (b *Bus) askToYield() (answered bool) {
+// is a node that is using it as its former port.
+func (b *Bus) askToYield() {
 	for _, addr := range b.o.Bind {
 		host := ListenHost(addr)
 		if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
@@ -177,13 +179,13 @@ func (b *Bus) askToYield() (answered bool) {
 		_ = conn.SetReadDeadline(time.Now().Add(handshakeTimeout))
 		_, _ = conn.Read(make([]byte, 1)) // the peer closes the connection once the port is free
 		_ = conn.Close()
-		answered = true
 	}
-	return answered
 }
 
 // ReleaseFormerPort undoes ListenOnFormerPort and reports whether the port was in use.
 func (b *Bus) ReleaseFormerPort() bool {
+	b.releasing.Lock() // every caller returns only once the port is free
+	defer b.releasing.Unlock()
 	socks := b.former.Swap(nil)
 	if socks != nil {
 		_ = socks.close()

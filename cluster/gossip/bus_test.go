@@ -9,10 +9,13 @@ import (
 	"net"
 	"reflect"
 	"strings"
+	"syscall"
 	"testing"
 
+	"github.com/cairndb/cairn/cluster/network"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 func listen(t *testing.T, secret string) *Bus {
@@ -231,4 +234,32 @@ func FuzzUpdate(f *testing.F) {
 			t.Fatalf("%x", b)
 		}
 	})
+}
+
+// busyOnce is a network on which the first Listen finds its port in use.
+type busyOnce struct {
+	network.System
+	tried bool
+}
+
+func (n *busyOnce) Listen(addr string) (net.Listener, error) {
+	if !n.tried {
+		n.tried = true
+		return nil, syscall.EADDRINUSE
+	}
+	return n.System.Listen(addr)
+}
+
+// Another node may release its former port before it is asked to.
+func TestPortReleasedUnasked(t *testing.T) {
+	t.Parallel()
+	port, err := testnode.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, err := Listen(BusOptions{Network: new(busyOnce), Bind: []string{"127.0.0.1"}, Port: port})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = b.Close()
 }
