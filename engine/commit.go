@@ -129,7 +129,8 @@ func (t *Txn) sequence(kind wal.Kind, slots []uint16) (Offset, error) {
 	var count [binary.MaxVarintLen64]byte
 	n := binary.PutUvarint(count[:], t.count)
 	q.commitMu.Lock()
-	defer q.unlockCommit(time.Since(processStart))
+	lockedAt := time.Since(processStart)
+	defer q.unlockCommit(lockedAt)
 	end, err := s.log.Append(kind, slots, count[:n], t.payload)
 	if err != nil {
 		return 0, logError(err)
