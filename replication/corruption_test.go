@@ -141,6 +141,9 @@ func TestCorruptLogCausesFullSync(t *testing.T) {
 	t.Parallel()
 	a, b := newNode(t, "a"), newNode(t, "b")
 	a.put(0, 100, 100)
+	hold, err := a.m.Store().Log().Hold(0) // otherwise the store drops the corrupt segment
+	a.must(err)
+	defer hold.Release()
 	segment := a.largest("log/00*")
 	a.flip(segment, 8000)
 	defer a.flip(segment, 8000)

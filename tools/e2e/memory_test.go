@@ -148,7 +148,8 @@ func (m *limitedNode) run(w memoryWorkload) {
 func (m *limitedNode) stallClients() {
 	start, small := time.Now(), m.data.value[:100<<10]
 	if _, err := m.Do("SET", "small", small); err != nil {
-		m.t.Fatal(err)
+		info, _ := m.Do("INFO", "clients", "memory", "engine")
+		m.t.Fatalf("%v\n%s", err, info.Text)
 	}
 	for i := range memoryClients {
 		subscriber, reader := m.dial(), m.dial()
