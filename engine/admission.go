@@ -221,8 +221,8 @@ func (a *admission) run() {
 		if busy || p.Changed || a.stalled.active.Load() {
 			was := is
 			is, busy = a.pollStall()
-			if is && a.replayLoad() >= stallEndLoad {
-				a.flushForReplay()
+			if is {
+				a.relieveStall()
 			}
 			a.s.records.YieldToTrees()
 			if is && !was {
@@ -276,8 +276,19 @@ func (a *admission) noteFlushed(off Offset) {
 	}
 }
 
-// flushForReplay ends a stall that the unflushed log has caused. Nothing else is certain to: only
-// commits wake the drainer, and the records that recovery has replayed count as drained.
+// relieveStall starts the work that ends a stall. Commits normally do that, but a stall can also
+// begin without one, for example when the record cache shrinks.
+func (a *admission) relieveStall() {
+	if d := &a.s.drainer; d.due() {
+		wake.Notify(d.wake)
+	}
+	if a.replayLoad() >= stallEndLoad {
+		a.flushForReplay()
+	}
+}
+
+// flushForReplay ends a stall that the unflushed log has caused. A drain is not enough, because the
+// records that recovery has replayed count as drained.
 func (a *admission) flushForReplay() {
 	if !a.flushing.CompareAndSwap(false, true) {
 		return

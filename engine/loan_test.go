@@ -8,8 +8,24 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
 )
+
+func TestStallAfterLoanEnds(t *testing.T) {
+	t.Parallel()
+	o := testOptions(vfs.NewMem())
+	o.MemTableBytes, o.RecordCacheBytes, o.RecordCacheLoanBytes = 4<<20, 4<<20, 3<<20
+	s := openTest(t, "d", o)
+	// This is too little for a drain, but fills the cache that is left after the loan.
+	mustSet(t, s, "k", strings.Repeat("v", 1<<20))
+	s.BorrowMemory(1 << 40)
+	s.admission.stallIfFull()
+	poll.Until(t, "writes are admitted", func() bool {
+		ok, _ := s.TryAdmitWrite()
+		return ok && s.records.UnsavedBytes() == 0
+	})
+}
 
 func TestBorrowMemory(t *testing.T) {
 	seeds.SkipSequential(t)
