@@ -83,11 +83,13 @@ func (l *loader) addTable(v versionTable) runEntry {
 	return runEntry{abbreviate(v.span.largest), v.span}
 }
 
-// requestFilter claims memory for a table's filter, if its index is loaded. The filter has a higher
-// rank, so it is always revoked before the index.
+// requestFilter claims memory for a table's filter, once its index has been loaded. The filter has
+// a higher rank, so it is always revoked before the index.
 func (l *loader) requestFilter(live *liveFile) {
-	if m := live.table.metadata.Load(); m != nil && m.filterBlock.Length > 0 {
+	if m := live.table.metadata.Load(); m != nil {
 		live.filter.size = int64(m.filterBlock.Length)
+	}
+	if live.filter.size > 0 {
 		l.memory.request(&live.filter, filterRank(live.level))
 	}
 }
