@@ -96,6 +96,26 @@ func TestFetchDoesNotCacheStaleRecords(t *testing.T) {
 	}
 }
 
+// During a load, filters answer nearly all lookups. The few direct reads must not block a loop.
+func TestRareDirectReadIsNotReady(t *testing.T) {
+	t.Parallel()
+	o := testOptions(vfs.NewMem())
+	o.BufferedBytes = 1
+	s := openTest(t, "db", o)
+	mustSet(t, s, "k", "v")
+	makeCold(t, s, "k")
+	s.reads.score.Store(0)
+	tx := s.NewTxn()
+	defer tx.Discard()
+	tx.Lock([]uint16{key("k").Slot, key("absent").Slot}, false)
+	if tx.Ready(key("k")) {
+		t.Error("a record that needs a direct read is ready")
+	}
+	if !tx.Ready(key("absent")) {
+		t.Error("an absent record is not ready")
+	}
+}
+
 // TestLargeGroupsDoNotStarve keeps more single fetches waiting than the queue can take, as happens
 // when many clients saturate the disk.
 func TestLargeGroupsDoNotStarve(t *testing.T) {

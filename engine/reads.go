@@ -41,6 +41,10 @@ func (s *Store) exceedsBlockCache() bool {
 	return s.tables != nil && expansion*s.tables.FileBytes() > s.o.CacheBytes
 }
 
+// exceedsPageCache reports whether some files are read with direct I/O. Such a read blocks even if
+// it is too rare for readMonitor to notice, like the false positives of filters during a load.
+func (s *Store) exceedsPageCache() bool { return s.tables != nil && s.tables.DirectBytes() > 0 }
+
 var decoders = sync.Pool{New: func() any { return new(tables.Decoder) }}
 
 // read returns a copy of the stored value of a record or sub-key, or nil if it is absent, and
@@ -99,6 +103,7 @@ func (t *Txn) readTables(l tables.Lookup) (status tables.Status, value []byte) {
 // readyUncached is Ready for the record in keyBuf, which the record cache lacks.
 func (t *Txn) readyUncached(slot uint16) bool {
 	s, hash := t.s, writeset.Hash(t.keyBuf)
+	t.uncached = true
 	status := tables.Unknown
 	if s.slots[slot].importing != nil || s.records.Absent(slot, s.counters.KeysLocked(slot), hash, t.keyBuf) {
 		status = tables.Absent

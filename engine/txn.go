@@ -180,10 +180,11 @@ func (t *Txn) second() uint32 {
 func (t *Txn) SetNow(ms int64) { t.now = ms }
 
 // Ready reports whether Get(k), and one or two lookups of its sub-keys, are unlikely to block on
-// the disk. That is the case if recent reads have not blocked, or if the record is cached or known
-// to be absent.
+// the disk. That is the case if the record is cached or known to be absent, or if recent reads have
+// not blocked and the page cache can hold all files.
 func (t *Txn) Ready(k Key) bool {
-	if !t.s.reads.slow() || t.set.Flushed() {
+	slow := t.s.reads.slow()
+	if !slow && !t.s.exceedsPageCache() || t.set.Flushed() {
 		return true
 	}
 	if t.lockForRead(k.Slot) != nil {
@@ -193,7 +194,7 @@ func (t *Txn) Ready(k Key) bool {
 		return t.readyUncached(k.Slot)
 	}
 	r, _ := t.memo.record() // a later read returns the error
-	return r == nil || r.ID == 0
+	return r == nil || r.ID == 0 || !slow
 }
 
 // largeValue is the size in bytes above which a value counts as large. Commands on such a value run

@@ -32,19 +32,22 @@ func (f *filter) line(hash uint32) *[filterLine]byte {
 	return (*[filterLine]byte)(f.lines[int(hash%f.count)*filterLine:])
 }
 
-func (f *filter) mayContain(hash uint32) bool {
-	line := f.line(hash)
+// probe reports whether the table may contain the key with this hash and line.
+func (f *filter) probe(line *[filterLine]byte, hash uint32) bool {
 	if line == nil {
 		return true
 	}
 	step := hash>>17 | hash<<15
-	for range f.probes {
-		if line[hash/8%filterLine]&(1<<(hash%8)) == 0 {
-			return false
+	// Half of the bits are set, so a branch on each one would often be mispredicted.
+	const probesPerBranch = 6
+	all := byte(1)
+	for left := int(f.probes); left > 0 && all != 0; left -= probesPerBranch {
+		for range min(left, probesPerBranch) {
+			all &= line[hash/8%filterLine] >> (hash % 8)
+			hash += step
 		}
-		hash += step
 	}
-	return true
+	return all != 0
 }
 
 // filterHash is the hash function that the format prescribes, a relative of MurmurHash2.

@@ -3,6 +3,7 @@ package tables
 import (
 	"bytes"
 	"errors"
+	"math/bits"
 	"sort"
 
 	"github.com/cockroachdb/pebble/v2/sstable/block"
@@ -77,35 +78,28 @@ func (l *Lookup) restart() Status {
 // Reset drops the lookup's references to its view, so that the view's memory can be freed.
 func (l *Lookup) Reset() { *l = Lookup{Request: diskio.Request{Owner: l.Request.Owner}} }
 
-// search advances to the next table that may hold the key. It prefetches the filter lines of
-// several runs before it probes them, because each is a cache miss.
+// search advances to the next table that may hold the key.
 func (l *Lookup) search() Status {
 	hash, prefix := filterHash(l.key), abbreviate(l.key)
-	var spans [16]*span
-	var metadata [len(spans)]*tableMetadata
+	var buf [24]candidate
 	for l.run < len(l.view.runs) {
-		runs := l.view.runs[l.run:min(l.run+len(spans), len(l.view.runs))]
-		for i, run := range runs {
-			if spans[i] = findSpan(run, l.key, prefix); spans[i] == nil {
-				continue
-			}
-			m := spans[i].table.metadata.Load()
-			if metadata[i] = m; m != nil && m.filter.count > 0 {
-				btree.Prefetch(m.filter.line(hash), 1)
-			}
+		candidates := buf[:min(len(buf), len(l.view.runs)-l.run)]
+		for i := range candidates {
+			candidates[i] = candidate{span: seekSpan(l.view.runs[l.run+i], l.key, prefix)}
 		}
-		for i, s := range spans[:len(runs)] {
-			if l.run++; s == nil {
+		resolve(candidates, l.key, prefix, hash)
+		for _, c := range candidates {
+			if l.run++; c.table == nil {
 				continue
 			}
-			m := metadata[i]
+			m := c.metadata
 			if m == nil {
 				return Unknown
 			}
-			l.span, l.dead = s, m.deletion(l.key)
-			if m.filter.mayContain(hash) {
+			l.span, l.dead = c.span, m.deletion(l.key)
+			if m.filter.probe(c.line, hash) {
 				if h, ok := m.index.find(l.key); ok {
-					return l.need(&s.table.file, h, -1)
+					return l.need(&c.table.file, h, -1)
 				}
 			}
 			if l.dead != nil {
@@ -116,15 +110,51 @@ func (l *Lookup) search() Status {
 	return Absent
 }
 
-// findSpan returns the span of a run that contains a key, or nil.
-func findSpan(run []runEntry, key []byte, prefix uint64) *span {
-	i := sort.Search(len(run), func(i int) bool {
-		if s := &run[i]; s.high != prefix {
-			return s.high > prefix
+// candidate is the path from a run to the filter line of a key.
+type candidate struct {
+	span     *span
+	table    *table // nil if no span of the run contains the key
+	metadata *tableMetadata
+	line     *[filterLine]byte
+}
+
+// resolve completes candidates from their spans. Every step is a cache miss that depends on the
+// previous one, so each has a short loop of its own, in which the misses of all runs overlap.
+func resolve(candidates []candidate, key []byte, prefix uint64, hash uint32) {
+	for i := range candidates {
+		if s := candidates[i].span; s != nil && (s.low < prefix || bytes.Compare(s.smallest, key) <= 0) {
+			candidates[i].table = s.table
 		}
-		return !run[i].endsBefore(key)
-	})
-	if i == len(run) || run[i].low >= prefix && bytes.Compare(run[i].smallest, key) > 0 {
+	}
+	for i := range candidates {
+		if c := &candidates[i]; c.table != nil {
+			c.metadata = c.table.metadata.Load()
+		}
+	}
+	for i := range candidates {
+		if c := &candidates[i]; c.metadata != nil {
+			c.line = c.metadata.filter.line(hash)
+		}
+	}
+	for i := range candidates {
+		if line := candidates[i].line; line != nil {
+			btree.Prefetch(line, 1)
+		}
+	}
+}
+
+// seekSpan returns the first span of a run that does not end before a key, or nil.
+func seekSpan(run []runEntry, key []byte, prefix uint64) *span {
+	// Search without branches, which would be mispredicted because keys are hashed.
+	i := 0
+	for n := len(run); n > 0; n /= 2 {
+		_, less := bits.Sub64(run[i+n/2].high, prefix, 0)
+		i += (n - n/2) & -int(less)
+	}
+	if rest := run[i:]; len(rest) > 0 && rest[0].high == prefix {
+		i += sort.Search(len(rest), func(i int) bool { return rest[i].high > prefix || !rest[i].endsBefore(key) })
+	}
+	if i == len(run) {
 		return nil
 	}
 	return run[i].span

@@ -184,6 +184,14 @@ func (s *Set) FileBytes() int64 {
 	return 0
 }
 
+// DirectBytes returns Stats().DirectBytes.
+func (s *Set) DirectBytes() int64 {
+	if v := s.view.Load(); v.layout != nil {
+		return v.stats.DirectBytes
+	}
+	return 0
+}
+
 // Changed must be called after Pebble has compacted tables or rewritten a blob file.
 func (s *Set) Changed() {
 	wake.Notify(s.changed)

@@ -317,7 +317,7 @@ func TestFilterMatchesPebble(t *testing.T) {
 	data := w.Finish(nil)
 	f := parseFilter(data)
 	for _, key := range all {
-		if want := policy.MayContain(pebble.TableFilter, data, key); f.mayContain(filterHash(key)) != want {
+		if want := policy.MayContain(pebble.TableFilter, data, key); f.probe(f.line(filterHash(key)), filterHash(key)) != want {
 			t.Fatalf("%x: Pebble reports %t", key, want)
 		}
 	}
