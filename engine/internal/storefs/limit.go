@@ -3,6 +3,7 @@ package storefs
 import (
 	"errors"
 	"strings"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -40,9 +41,14 @@ func (fs *limitedFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error)
 
 // limitedFile is a read-only vfs.File that needs a descriptor only during a call.
 type limitedFile struct {
-	lazy   diskio.LazyFile
-	offset int64 // of the next Read
+	lazy    diskio.LazyFile
+	offset  int64 // of the next Read
+	wasRead atomic.Bool
 }
+
+// tailBytes usually covers a table's metaindex, properties and top-level index. Pebble reads the
+// footer first and then these blocks, each of which would wait for the disk.
+const tailBytes = 16 << 10
 
 func (f *limitedFile) ReadAt(p []byte, offset int64) (int, error) {
 	h, err := f.lazy.Acquire(true)
@@ -50,6 +56,11 @@ func (f *limitedFile) ReadAt(p []byte, offset int64) (int, error) {
 		return 0, err
 	}
 	defer h.Release()
+	if !f.wasRead.Load() {
+		f.wasRead.Store(true)
+		before := min(offset, tailBytes)
+		_ = h.Unwrap().Prefetch(offset-before, before+int64(len(p)))
+	}
 	return h.Unwrap().ReadAt(p, offset)
 }
 
