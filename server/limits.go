@@ -18,6 +18,9 @@ const (
 	// otherFiles is the number of file descriptors reserved for everything except clients and the
 	// store's tables: the log, listeners, the cluster bus, replication and MIGRATE.
 	otherFiles = 128
+	// otherFiles covers reservedLoops event loops. Each further one adds loopFiles: for epoll, for
+	// wakeups, and for the disk reads of the loop and of a worker.
+	reservedLoops, loopFiles = 8, 4
 	// minStoreFiles is the minimum number of file descriptors available to the store.
 	minStoreFiles = 64
 	// threadShare limits threads: 1/threadShare of them may wait for the disk, and the same number
@@ -34,15 +37,16 @@ func StoreFiles(conf *config.Config) int {
 func storeFiles(wanted, limit int) int { return min(wanted, max(limit/4, minStoreFiles)) }
 
 // clientLimit returns how many clients a process with the given open file limit can serve.
-func clientLimit(storeOpenFiles, limit int) int {
-	return max(limit-otherFiles-storeFiles(storeOpenFiles, limit), 1)
+func clientLimit(storeOpenFiles, loops, limit int) int {
+	reserved := otherFiles + loopFiles*max(loops-reservedLoops, 0)
+	return max(limit-reserved-storeFiles(storeOpenFiles, limit), 1)
 }
 
 // limitClients lowers maxclients to fit the open file limit, and prevents CONFIG SET from raising
 // it further.
 func (s *Server) limitClients() error {
 	limit := config.OpenFileLimit()
-	allowed := clientLimit(s.conf.StoreOpenFiles(), limit)
+	allowed := clientLimit(s.conf.StoreOpenFiles(), s.conf.ColdIOThreads(), limit)
 	if wanted := s.conf.MaxClients(); wanted > allowed {
 		s.log.Warn("maxclients lowered to fit the open file limit (ulimit -n)", "maxclients", allowed, "wanted", wanted,
 			"open_files", limit, "kept_for_store", limit-allowed)

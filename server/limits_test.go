@@ -19,9 +19,12 @@ func TestFileLimitBudget(t *testing.T) {
 		if n := storeFiles(c.storeWanted, c.limit); n != c.store {
 			t.Errorf("file limit %d: got %d for the store, want %d", c.limit, n, c.store)
 		}
-		if n := clientLimit(c.storeWanted, c.limit); n != c.clients {
+		if n := clientLimit(c.storeWanted, 2, c.limit); n != c.clients {
 			t.Errorf("file limit %d: got %d clients, want %d", c.limit, n, c.clients)
 		}
+	}
+	if n := clientLimit(1000, 64, 1024); n != 416 {
+		t.Errorf("64 loops: got %d clients, want 416", n)
 	}
 	if n := waitingThreads(256, 100); n != 25 {
 		t.Errorf("thread limit 100: got %d waiting threads, want 25", n)
@@ -32,7 +35,7 @@ func TestFileLimitBudget(t *testing.T) {
 func TestMaxClientsFitsFileLimit(t *testing.T) {
 	srv := start(t, setup{args: []string{"--maxclients", "2000000000"}})
 	maxClients := srv.conf.MaxClients()
-	if maxClients != clientLimit(srv.conf.StoreOpenFiles(), config.OpenFileLimit()) {
+	if maxClients != clientLimit(srv.conf.StoreOpenFiles(), srv.conf.ColdIOThreads(), config.OpenFileLimit()) {
 		t.Errorf("%d clients", maxClients)
 	}
 	c := srv.dial()
