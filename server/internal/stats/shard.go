@@ -81,6 +81,17 @@ type Total struct {
 // Load returns the sum.
 func (t Total) Load() uint64 { return t.s.Sum(t.c) }
 
+// Add adds n, and returns the new sum.
+func (t Total) Add(n uint64) uint64 {
+	t.s.Shared.Add(t.c, n)
+	return t.Load()
+}
+
+// Of is SumCalls. Programs can reach it through node.Node.Stats.
+//
+// Deprecated: Use SumCalls.
+func (s *Counters) Of(command int) *Calls { return s.SumCalls(command) }
+
 // SumCalls returns a snapshot of a command's counters, summed over all shards.
 func (s *Counters) SumCalls(command int) *Calls {
 	sum := new(Calls)
