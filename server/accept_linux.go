@@ -133,7 +133,8 @@ func (l *loop) adopt(c *conn) {
 	if c.Mailbox.Load() != nil { // messages may have arrived while it moved
 		l.mail = append(l.mail, c)
 	}
-	if c.secure != nil { // the first requests may have arrived with the end of the handshake
+	// Requests may have arrived with the end of the handshake, or before the shutdown began.
+	if c.secure != nil || l.draining {
 		l.read(c)
 	}
 }

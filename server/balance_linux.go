@@ -73,7 +73,11 @@ func (c *conn) movable() bool {
 // move passes a movable connection to another loop. Messages about it that still reach l are
 // forwarded; see receive.
 func (l *loop) move(c *conn, target *loop) {
-	if l.ctl(unix.EPOLL_CTL_DEL, c.fd, 0, 0) != nil {
+	// Either the target sees this count before it stops, or l sees that it is stopping.
+	target.arriving.Add(1)
+	if target.stopRequested.Load() || l.ctl(unix.EPOLL_CTL_DEL, c.fd, 0, 0) != nil {
+		target.arriving.Add(-1)
+		target.notify()
 		return
 	}
 	l.conns[c.fd] = nil
@@ -84,5 +88,5 @@ func (l *loop) move(c *conn, target *loop) {
 	l.x.stats.Add(stats.Moves, 1)
 	c.gen, c.requestCounter = 0, requestCounter{}
 	c.loop.Store(target) // l must not access c from here on
-	target.post(message{c: c, kind: msgAdopt})
+	target.post(message{c: c, kind: msgMoved})
 }

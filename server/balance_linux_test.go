@@ -62,30 +62,65 @@ func startMoving(t *testing.T) *testServer {
 	srv := start(t, setup{noServe: true, args: []string{"--io-threads", "3", "--appendfsync", "always"}})
 	loops := srv.driver.(*epollDriver).loops
 	var running sync.WaitGroup
-	var stopping sync.RWMutex // keeps connections from moving to a loop that has stopped
 	for i, l := range loops {
 		running.Go(func() {
 			for events := make([]unix.EpollEvent, maxEvents); !l.stopped; l.turn(events) {
-				stopping.RLock()
 				for _, c := range l.conns {
 					if c != nil && c.movable() && rand.IntN(2) == 0 && !l.stopRequested.Load() {
 						l.move(c, loops[(i+1)%len(loops)])
 					}
 				}
-				stopping.RUnlock()
 			}
 		})
 	}
 	t.Cleanup(func() {
-		stopping.Lock()
 		for _, l := range loops {
 			l.stopRequested.Store(true)
 			l.notify()
 		}
-		stopping.Unlock()
 		running.Wait()
 	})
 	return srv
+}
+
+func TestShutdownAnswersMovingConnection(t *testing.T) {
+	t.Parallel()
+	srv := start(t, setup{noServe: true, args: []string{"--io-threads", "1", "--cold-io-threads", "2"}})
+	loops, events := srv.driver.(*epollDriver).loops, make([]unix.EpollEvent, maxEvents)
+	source, target := loops[0], loops[1]
+	c := srv.dial()
+	ping := func() {
+		if _, err := c.Write([]byte("PING\r\n")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ping()
+	var moving *conn
+	poll.Until(t, "the first request is answered", func() bool {
+		source.turn(events)
+		if i := slices.IndexFunc(source.conns, func(c *conn) bool { return c != nil && c.movable() }); i >= 0 {
+			moving = source.conns[i]
+		}
+		return moving != nil
+	})
+	ping()
+	poll.Until(t, "the second request has arrived", func() bool {
+		n, _ := unix.IoctlGetInt(moving.fd, unix.SIOCINQ)
+		return n > 0
+	})
+	source.move(moving, target)
+	target.stopRequested.Store(true)
+	target.x.pinStore()
+	target.shutdownStep() // before it has seen its inbox
+	target.x.unpinStore()
+	for !target.stopped {
+		target.turn(events)
+	}
+	for range 2 {
+		if v, err := c.Receive(); err != nil || v.Text != "PONG" {
+			t.Fatalf("got %v, %v; want PONG", v, err)
+		}
+	}
 }
 
 func TestMovingConnections(t *testing.T) {

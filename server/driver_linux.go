@@ -121,5 +121,5 @@ func (l *loop) shutdownStep() {
 			c.finish = true
 		}
 	}
-	l.stopped = l.open == 0
+	l.stopped = l.open == 0 && l.arriving.Load() == 0
 }

@@ -12,7 +12,8 @@ type message struct {
 type messageKind uint8
 
 const (
-	msgAdopt    messageKind = iota // another loop accepted the connection, or gave it up
+	msgAdopt    messageKind = iota // another loop accepted the connection
+	msgMoved                       // another loop gave it up
 	msgReturn                      // a worker returned it, with a verdict
 	msgRetry                       // it must check its keys again
 	msgWaitOver                    // a channel that delayed connections wait on was closed
@@ -43,6 +44,9 @@ func (l *loop) receive() {
 		}
 		switch m.kind {
 		case msgAdopt:
+			l.adopt(m.c)
+		case msgMoved:
+			l.arriving.Add(-1)
 			l.adopt(m.c)
 		case msgReturn:
 			m.c.v = m.v

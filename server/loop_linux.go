@@ -73,6 +73,7 @@ type loop struct {
 	draining, stopped bool
 
 	load          atomic.Int64 // active connections; see balance
+	arriving      atomic.Int64 // connections that are moving to this loop
 	notified      atomic.Bool
 	awake         atomic.Bool // the loop is running and will check notified before it sleeps
 	stopRequested atomic.Bool
