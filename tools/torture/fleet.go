@@ -109,11 +109,12 @@ func (f *fleet) directives(i int, o fleetOptions) []string {
 		// The retained log is so short that some returning replicas need a full sync.
 		"--log-segment-size", "1mb", "--repl-backlog-size", "512kb", "--replication-max-held", "1mb",
 	}
-	retention := "0"
-	if i%2 == 1 && !o.defaults && o.maxDisk == 0 {
-		retention = "30"
+	switch {
+	case i%2 == 0 || o.maxDisk > 0:
+		args = append(args, "--log-retention", "0")
+	case !o.defaults:
+		args = append(args, "--log-retention", "30")
 	}
-	args = append(args, "--log-retention", retention)
 	if o.defaults {
 		return append(args, "--availability-zone", durability.Zone(i))
 	}
