@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"net"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/fsutil"
@@ -116,6 +118,29 @@ func TestChainWaitsForEmptyReplica(t *testing.T) {
 	c.expectKept(a.digest(), errBehind.Error())
 	b.follow(a)
 	converge(t, a, b, c)
+}
+
+// TestChainReconnectsAtOnce connects the last node of a chain as soon as a full sync has replaced
+// its source's store, before the source's link has taken another step.
+func TestChainReconnectsAtOnce(t *testing.T) {
+	t.Parallel()
+	resume := make(chan struct{})
+	defer close(resume)
+	a, c := newNode(t, "a"), newNode(t, "c")
+	b := newNode(t, "b", func(n *node) {
+		n.o.FS = errorfs.Wrap(n.o.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpCreate && strings.Contains(op.Path, sourceFile) {
+				<-resume
+			}
+			return nil
+		}))
+	})
+	a.put(0, 100, 100)
+	b.put(100, 200, 100)
+	c.follow(b)
+	converge(t, b, c)
+	b.follow(a)
+	converge(t, a, c)
 }
 
 // TestChainKeepsTheLastCopy wipes all nodes of a chain but the last.

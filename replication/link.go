@@ -70,7 +70,7 @@ type link struct {
 	repairs int
 	// refusal is the last result of checkDecision.
 	refusal error
-	// accepted is set once the log has continued the primary's.
+	// accepted is set once the log is known to be a prefix of the primary's.
 	accepted atomic.Bool
 
 	mu      sync.Mutex

@@ -21,7 +21,7 @@ func (c *linkConn) rewind(ctx context.Context, to engine.Offset) error {
 		return errRetry
 	}
 	c.store.PlanTruncation(to)
-	err := c.l.m.replace(ctx, func(dir string, o engine.Options) error {
+	err := c.l.replace(ctx, func(dir string, o engine.Options) error {
 		err := engine.Rewind(dir, to, o)
 		if err == nil && to == 0 {
 			c.l.m.filling.Store(true) // set before the store is used again
@@ -44,6 +44,18 @@ func (c *linkConn) rewind(ctx context.Context, to engine.Offset) error {
 		return errRetry
 	}
 	return err
+}
+
+// replace swaps the store for one with the primary's history. Chained replicas can reconnect as soon
+// as that store is open, and would take the change for data loss unless accepted is already set.
+func (l *link) replace(ctx context.Context, swap func(dir string, o engine.Options) error) error {
+	return l.m.replace(ctx, func(dir string, o engine.Options) error {
+		err := swap(dir, o)
+		if err == nil {
+			l.accepted.Store(true)
+		}
+		return err
+	})
 }
 
 // mayFailToReopen reports whether a running store has damage that Open might not tolerate. Open
@@ -141,7 +153,7 @@ func (m *Manager) verifyIncoming() error {
 
 // install replaces the store with the fetched one.
 func (l *link) install(ctx context.Context) error {
-	if err := l.m.replace(ctx, engine.Install); err != nil {
+	if err := l.replace(ctx, engine.Install); err != nil {
 		return err
 	}
 	l.full, l.diverged = false, 0

@@ -125,7 +125,7 @@ func (l *link) giveUpRepair(err error) error {
 
 // repair replaces the slots with the fetched copies, and the log after the fork with the primary's.
 func (c *linkConn) repair(ctx context.Context) error {
-	err := c.l.m.replace(ctx, engine.Repair)
+	err := c.l.replace(ctx, engine.Repair)
 	if errors.Is(err, engine.ErrNoRepair) {
 		return c.l.giveUpRepair(err)
 	}
