@@ -1,16 +1,21 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"net"
 	"os"
 	"runtime"
+	"sync"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/devcluster"
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/proxy"
 	"github.com/cairndb/cairn/cmd/cairn/internal/shell"
 )
 
@@ -20,6 +25,9 @@ type clusterUpCmd struct {
 	Port     int    `default:"7000" help:"The first node's port. The other nodes use the following ports, and the cluster bus uses port + 10000."`
 	Dir      string `default:"./data/cluster" type:"path" help:"The directory for all nodes' data."`
 	Backup   bool   `default:"true" negatable:"" help:"Back up continuously to a directory next to --dir."`
+
+	Proxy     bool `help:"Also run a proxy, for clients that are not cluster-aware."`
+	ProxyPort int  `placeholder:"6379" help:"The proxy's port. It implies --proxy."`
 }
 
 const (
@@ -51,12 +59,21 @@ func (c *clusterUpCmd) validate() error {
 		return usageError("--replicas %d: must be 0 or more, with at most %d nodes in total", c.Replicas, maxNodes)
 	case c.Port < 1 || c.Port+total-1 > maxPort:
 		return usageError("--port %d: must be from 1 to %d, so that all client and bus ports are valid", c.Port, maxPort-total+1)
+	case c.ProxyPort < 0 || c.ProxyPort > 65535 || c.ProxyPort >= c.Port && c.ProxyPort < c.Port+total:
+		return usageError("--proxy-port %d: must be from 1 to 65535, and not a node's port", c.ProxyPort)
 	}
 	return nil
 }
 
 // run runs the cluster until ctx is done or all nodes have exited.
 func (c *clusterUpCmd) run(ctx context.Context, out io.Writer) (err error) {
+	var proxyListener net.Listener
+	if c.Proxy || c.ProxyPort != 0 {
+		if proxyListener, err = net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", cmp.Or(c.ProxyPort, 6379))); err != nil {
+			return fmt.Errorf("%w: choose another port with --proxy-port", err)
+		}
+		defer proxyListener.Close()
+	}
 	local, err := devcluster.Open(c.config())
 	if err != nil {
 		return err
@@ -74,12 +91,36 @@ func (c *clusterUpCmd) run(ctx context.Context, out io.Writer) (err error) {
 		return err
 	}
 	conf.Port = local.EntryPort()
+	if proxyListener != nil {
+		stop, err := startLocalProxy(ctx, proxyListener, conf.Port, out)
+		if err != nil {
+			return err
+		}
+		defer stop()
+	}
 	fmt.Fprintf(out, "cluster_state:ok after %v\n%s", time.Since(began).Round(10*time.Millisecond), clusterAdvice(conf, local.BackupURL()))
 	if err := local.Watch(ctx, notify); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "\nStopping the nodes")
 	return nil
+}
+
+// startLocalProxy runs a proxy in this process until stop is called.
+func startLocalProxy(ctx context.Context, l net.Listener, seedPort int, out io.Writer) (stop func(), err error) {
+	p, err := proxy.New(ctx, proxy.Options{
+		Seeds:    []string{fmt.Sprintf("127.0.0.1:%d", seedPort)},
+		RetryFor: proxy.DefaultRetryFor, MaxClients: proxy.DefaultMaxClients, Memory: proxy.DefaultMemory,
+		Logger: slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn})),
+	})
+	if err != nil {
+		return nil, fmt.Errorf("proxy: %w", err)
+	}
+	fmt.Fprintf(out, "Proxy for clients that are not cluster-aware: redis-cli -p %d\n", l.Addr().(*net.TCPAddr).Port)
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() { p.Serve(ctx, l) })
+	return func() { cancel(); wg.Wait() }, nil
 }
 
 // clusterAdvice suggests commands to try on a local cluster.

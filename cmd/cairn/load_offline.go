@@ -124,10 +124,14 @@ func (c *offlineFlags) memory() (int64, error) {
 	if c.Memory == "" {
 		return max(cmp.Or(tuning.AvailableMemory(), 1<<30)/2, minLoadMemory), nil
 	}
-	// Parse the flag as the memory-limit directive, so that it accepts the same units.
-	conf, _, err := config.Load("", []string{"--memory-limit", c.Memory})
-	if err != nil || conf.MemoryLimit() < minLoadMemory {
-		return 0, fmt.Errorf("--memory %s: expected a size of at least %dmb, such as 512mb or 2gb", c.Memory, minLoadMemory>>20)
+	return parseMemoryFlag(c.Memory, minLoadMemory)
+}
+
+// parseMemoryFlag parses --memory as the memory-limit directive, so that it accepts the same units.
+func parseMemoryFlag(text string, minimum int64) (int64, error) {
+	conf, _, err := config.Load("", []string{"--memory-limit", text})
+	if err != nil || conf.MemoryLimit() < minimum {
+		return 0, fmt.Errorf("--memory %s: expected a size of at least %dmb, such as 512mb or 2gb", text, minimum>>20)
 	}
 	return conf.MemoryLimit(), nil
 }

@@ -49,6 +49,7 @@ type commandLine struct {
 	Server    serverCmd    `cmd:"" help:"Run a node: cairn server [redis.conf] [--directive value ...]"`
 	Cluster   clusterCmd   `cmd:"" help:"Manage a cluster: its status, nodes, slots, settings and users."`
 	Console   consoleCmd   `cmd:"" help:"Serve the web console for a cluster or a node."`
+	Proxy     proxyCmd     `cmd:"" help:"Serve a whole cluster at one address, for clients that are not cluster-aware."`
 	Ping      pingCmd      `cmd:"" help:"Check whether a node responds, for liveness and readiness probes."`
 	Keys      keysCmd      `cmd:"" help:"Show which prefixes use the disk, delete keys by pattern, or show earlier values of a key."`
 	Export    exportCmd    `cmd:"" help:"Export keys as JSON Lines or CSV, from a node, a cluster or a backup."`

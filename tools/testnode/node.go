@@ -37,6 +37,8 @@ type Options struct {
 	Password string
 	// ReadyTimeout limits the wait in Start; 30 s by default.
 	ReadyTimeout time.Duration
+
+	proxy bool // see ProxyOptions
 }
 
 // Node is a server that may or may not be running. It keeps its data directory, port and log file
@@ -127,7 +129,11 @@ func (n *Node) Launch() error {
 	}
 	defer log.Close()
 	args := append([]string{}, n.opts.Command[1:]...)
-	args = append(args, "--port", strconv.Itoa(n.Port), "--bind", n.opts.Host, "--dir", n.Dir)
+	if n.opts.proxy {
+		args = append(args, "--listen", n.Addr())
+	} else {
+		args = append(args, "--port", strconv.Itoa(n.Port), "--bind", n.opts.Host, "--dir", n.Dir)
+	}
 	cmd := exec.Command(n.opts.Command[0], append(args, n.opts.Args...)...)
 	cmd.Dir = n.Dir
 	cmd.Stdout, cmd.Stderr = log, log

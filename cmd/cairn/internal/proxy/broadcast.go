@@ -1,0 +1,289 @@
+package proxy
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// withConfirmedView calls fn with a view on which all primaries agree, for as long as it returns a
+// retryError.
+func (s *session) withConfirmedView(fn func(*view) error) error {
+	if err := s.requireLogin(); err != nil {
+		return err
+	}
+	var b backoff
+	for before := s.scratch.size; ; s.scratch.resize(before) {
+		v := s.cluster.view.Load()
+		err := s.confirm(v)
+		if err == nil {
+			err = fn(v)
+		}
+		if !errors.As(err, new(retryError)) {
+			return err
+		}
+		if err := s.pause(&b, err); err != nil {
+			return err
+		}
+	}
+}
+
+func (s *session) confirm(v *view) error {
+	if err := s.cluster.confirm(s.ctx, v); err != nil {
+		return retryError{cause: err}
+	}
+	return nil
+}
+
+// scatter sends a request to each node once. Each op then has an error, or a reply on its link.
+func (s *session) scatter(addrs []string, args [][]byte, e effect) []op {
+	ops := make([]op, len(addrs))
+	for i, addr := range addrs {
+		ops[i] = op{args: args, effect: e}
+		ops[i].err = s.aim(&ops[i], wire.Hop{Addr: addr})
+	}
+	for i := range ops {
+		if ops[i].err == nil {
+			ops[i].link.send(args)
+		}
+	}
+	for i := range ops {
+		if ops[i].err == nil {
+			ops[i].err = s.receive(&ops[i])
+		}
+	}
+	return ops
+}
+
+// gather buffers the replies to a repeatable request. It returns those that are not errors, and the
+// first failure.
+func (s *session) gather(ops []op) (replies []value, failure error) {
+	for i := range ops {
+		o := &ops[i]
+		if o.err == nil {
+			if _, o.err = s.take(o); o.err != nil && !isReplyError(o.err) {
+				o.err = retryError{cause: o.err}
+			}
+		}
+		if o.err = cmp.Or(o.err, o.reply.err()); o.err == nil {
+			replies = append(replies, o.reply)
+		}
+		failure = cmp.Or(failure, o.err)
+	}
+	return replies, failure
+}
+
+// askAll returns each shard's reply to a repeatable request, during which no slot changed owner.
+func (s *session) askAll(args [][]byte) (replies []value, err error) {
+	err = s.withConfirmedView(func(v *view) (err error) {
+		if replies, err = s.gather(s.scatter(v.primaries(), args, 0)); err != nil {
+			return err
+		}
+		return s.confirm(v)
+	})
+	return replies, err
+}
+
+// askResponsive is like gather for those of the nodes that are not known to be down.
+func (s *session) askResponsive(addrs []string, args [][]byte) ([]value, error) {
+	return s.gather(s.scatter(slices.DeleteFunc(addrs, s.cluster.isSilent), args, 0))
+}
+
+func (s *session) dbsize(_ *route, args [][]byte) error {
+	replies, err := s.askAll(args)
+	if err != nil {
+		return err
+	}
+	var sum int64
+	for _, v := range replies {
+		sum += v.int()
+	}
+	writeHeader(s.out, ':', sum)
+	return nil
+}
+
+func (s *session) randomKey(_ *route, args [][]byte) error {
+	replies, err := s.askAll(args)
+	if err != nil {
+		return err
+	}
+	reply := replies[0]
+	if found := slices.DeleteFunc(replies, func(v value) bool { return len(firstLine(v)) == len(v) }); len(found) > 0 {
+		reply = found[rand.N(len(found))]
+	}
+	s.out.Write(reply)
+	return nil
+}
+
+// listKeys serves KEYS. A node has found all its keys when it sends the array's header, so the
+// elements can be streamed after the ownership has been checked.
+func (s *session) listKeys(_ *route, args [][]byte) error {
+	return s.withConfirmedView(func(v *view) error {
+		ops := s.scatter(v.primaries(), args, 0)
+		counts, total := make([]int, len(ops)), 0
+		var failure error
+		for i := range ops {
+			if o := &ops[i]; o.err == nil {
+				text, _ := o.link.peekError()
+				if _, counts[i], o.err = copyLine(io.Discard, o.link.in); o.err != nil {
+					return o.err
+				}
+				if text != "" {
+					o.err = replyError(text)
+				}
+			}
+			failure, total = cmp.Or(failure, ops[i].err), total+counts[i]
+		}
+		out := io.Discard
+		if failure = cmp.Or(failure, s.confirm(v)); failure == nil {
+			out = s.out
+			writeHeader(s.out, '*', int64(total))
+		}
+		for i, n := range counts {
+			if n > 0 {
+				if err := copyValues(out, ops[i].link.in, n); err != nil {
+					return err
+				}
+			}
+		}
+		return failure
+	})
+}
+
+// writeAll runs a write once on each shard of the returned view. It continues after an error reply,
+// so that repeating a partly applied request completes it.
+func (s *session) writeAll(args [][]byte) (v *view, reply value, failure error) {
+	if err := s.withConfirmedView(func(confirmed *view) error { v = confirmed; return nil }); err != nil {
+		return nil, nil, err
+	}
+	for _, shard := range v.Shards {
+		o := &op{args: args, effect: once | writes}
+		members := append([]string{shard.Primary}, shard.Replicas...)
+		var b backoff
+		err := s.attemptOnShard(o, members)
+		for errors.As(err, new(retryError)) {
+			s.cluster.requestRefresh("")
+			if err = s.pause(&b, err); err == nil {
+				err = s.attemptOnShard(o, members)
+			}
+		}
+		if err == nil {
+			reply, err = s.take(o)
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		failure = cmp.Or(failure, reply.err())
+	}
+	return v, reply, failure
+}
+
+// attemptOnShard is like attempt, on whichever member of a shard is its primary now.
+func (s *session) attemptOnShard(o *op, members []string) error {
+	for _, addr := range s.cluster.view.Load().primaries() {
+		if slices.Contains(members, addr) {
+			if err := s.aim(o, wire.Hop{Addr: addr}); err != nil {
+				return err
+			}
+			return s.attempt(o)
+		}
+	}
+	return errOwnersChanged
+}
+
+// flush fails if a slot may have moved to a shard that had already been flushed.
+func (s *session) flush(_ *route, args [][]byte) error {
+	before, reply, err := s.writeAll(args)
+	if err != nil {
+		return err
+	}
+	return s.withConfirmedView(func(after *view) error {
+		if after.owners != before.owners {
+			return errOwnersChanged
+		}
+		s.out.Write(reply)
+		return nil
+	})
+}
+
+func (s *session) changeFunctions(_ *route, args [][]byte) error {
+	_, reply, err := s.writeAll(args)
+	if err == nil {
+		s.out.Write(reply)
+	}
+	return err
+}
+
+// changeScripts includes the replicas if it can, because the script cache is not replicated.
+func (s *session) changeScripts(_ *route, args [][]byte) error {
+	replies, err := s.askAll(args)
+	if err != nil {
+		return err
+	}
+	before := slices.Clone(s.links)
+	_, _ = s.askResponsive(s.cluster.view.Load().replicas(), args)
+	s.denied = nil // the client does not depend on replicas
+	for _, l := range slices.Clone(s.links) {
+		if !slices.Contains(before, l) {
+			s.drop(l)
+		}
+	}
+	s.out.Write(replies[0])
+	return nil
+}
+
+func (s *session) scriptExists(_ *route, args [][]byte) error {
+	replies, err := s.askAll(args)
+	if err == nil {
+		s.writeMinimum(replies)
+	}
+	return err
+}
+
+// firstSuccess runs a request on all shards, of which only some may have the script.
+func (s *session) firstSuccess(_ *route, args [][]byte) error {
+	return s.withConfirmedView(func(v *view) error {
+		replies, err := s.gather(s.scatter(v.primaries(), args, 0))
+		if len(replies) == 0 {
+			return err
+		}
+		s.out.Write(replies[0])
+		return nil
+	})
+}
+
+// searchCursor serves FT.CURSOR, which a pooled client may send on any connection. A cursor's ID
+// hashes to a slot of its node, unless that slot has changed owner since.
+func (s *session) searchCursor(r *route, args [][]byte) error {
+	if len(args) < 4 {
+		return s.forward(&op{args: args, slot: anyNode})
+	}
+	o := &op{args: args, slot: int(keys.Slot(args[3])), effect: r.effect}
+	reply, err := s.fetch(o)
+	if err != nil {
+		return err
+	}
+	first := o.link.addr
+	for _, addr := range s.cluster.view.Load().members() {
+		if !reply.isError() || !bytes.Contains(reply, []byte("Cursor not found")) && !bytes.Contains(reply, []byte("Cursor does not exist")) {
+			break
+		}
+		if addr == first || s.cluster.isSilent(addr) || s.aim(o, wire.Hop{Addr: addr}) != nil {
+			continue
+		}
+		if err = s.attempt(o); err == nil {
+			reply, err = s.take(o)
+		}
+		if err != nil && !errors.As(err, new(retryError)) {
+			return err
+		}
+	}
+	s.out.Write(reply)
+	return nil
+}

@@ -1,0 +1,117 @@
+package proxy
+
+import (
+	"crypto/tls"
+	"runtime"
+	"sync/atomic"
+)
+
+// Estimates of memory that is not charged as it is allocated.
+const (
+	programBytes = 20 << 20 // the resident part of the executable
+	runtimeBytes = 8 << 20  // the heap of an idle proxy
+	sessionBytes = outputBuffer + 10<<10
+	linkBytes    = linkBuffer + 1<<10
+	tlsBytes     = 24 << 10
+	opBytes      = 192
+	argBytes     = 24
+)
+
+const (
+	// granule is the unit in which accounts use the budget, so that most charges touch no shared
+	// memory.
+	granule = 4 << 10
+	// smallAccount is the size up to which an account may use the budget's reserve.
+	smallAccount = 128 << 10
+)
+
+// HeapLimit returns the Go runtime's memory limit for the given Options.Memory.
+func HeapLimit(memory int64) int64 { return memory - programBytes }
+
+// bufferLimit leaves a quarter of the heap for garbage.
+func bufferLimit(memory int64) int64 { return (HeapLimit(memory) - runtimeBytes) / 4 * 3 }
+
+func connBytes(plain int64, conf *tls.Config) int64 {
+	if conf != nil {
+		return plain + tlsBytes
+	}
+	return plain
+}
+
+// budget limits the memory of all sessions. An eighth is reserved for connections and small
+// requests, so that large requests cannot lock other clients out.
+type budget struct {
+	limit int64
+	used  atomic.Int64
+}
+
+func (b *budget) unreserved() int64 { return b.limit - b.limit/8 }
+
+func (b *budget) take(n int64, small bool) bool {
+	limit := b.limit
+	if !small {
+		limit = b.unreserved()
+	}
+	for {
+		used := b.used.Load()
+		if used+n > limit {
+			return false
+		}
+		if b.used.CompareAndSwap(used, used+n) {
+			return true
+		}
+	}
+}
+
+// give returns memory that is no longer referenced.
+func (b *budget) give(n int64) {
+	if n > b.limit/16 {
+		runtime.GC() // otherwise the next large allocation could precede the collection
+	}
+	b.used.Add(-n)
+}
+
+// account is one use of the budget. It is not safe for concurrent use.
+type account struct {
+	budget     *budget
+	size, held int64 // held is size, rounded up to granules
+}
+
+// resize reports false, and changes nothing, if the budget lacks the memory.
+func (a *account) resize(size int64) bool {
+	held := (size + granule - 1) &^ (granule - 1)
+	if held > a.held && !a.budget.take(held-a.held, held <= smallAccount) {
+		return false
+	}
+	if held < a.held {
+		a.budget.give(a.held - held)
+	}
+	a.size, a.held = size, held
+	return true
+}
+
+func (a *account) add(n int) bool { return a.resize(a.size + int64(n)) }
+
+// spool is a buffer that is charged to an account. If the budget is exhausted, it discards all data
+// instead of failing, so that the rest of a reply is still consumed.
+type spool struct {
+	account  *account
+	buf      []byte
+	overflow bool
+}
+
+func (s *spool) Write(b []byte) (int, error) {
+	if need := len(s.buf) + len(b); need > cap(s.buf) && !s.overflow {
+		old := cap(s.buf)
+		if size := max(need, old+old/2); s.account.add(size) {
+			s.buf = append(make([]byte, 0, size), s.buf...)
+		} else {
+			s.buf, s.overflow = nil, true
+		}
+		s.account.add(-old)
+	}
+	if !s.overflow {
+		s.buf = append(s.buf, b...)
+	}
+	return len(b), nil
+}

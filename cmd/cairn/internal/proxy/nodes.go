@@ -1,0 +1,201 @@
+package proxy
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cairndb/cairn/engine/wake"
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// controlTimeout bounds a connection attempt, and a request that a node answers from memory.
+const controlTimeout = 2 * time.Second
+
+// node tracks the health of one address. Links have no timeouts, because any request may be slow.
+// Instead, they are closed if their node stops responding on the control connection.
+type node struct {
+	addr string
+	// silentSince and demotedAt are clock values, or 0.
+	silentSince, demotedAt atomic.Int64
+	checking               atomic.Bool
+
+	// These are guarded by cluster.mu.
+	links   map[*link]struct{}
+	callers int
+
+	turn    chan struct{} // guards control
+	control *wire.Conn
+}
+
+// nodeLocked returns the node at addr. The caller must hold c.mu.
+func (c *cluster) nodeLocked(addr string) *node {
+	n := c.nodes[addr]
+	if n == nil {
+		n = &node{addr: addr, links: map[*link]struct{}{}, turn: make(chan struct{}, 1)}
+		c.nodes[addr] = n
+	}
+	return n
+}
+
+func (c *cluster) register(l *link) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l.node = c.nodeLocked(l.addr)
+	l.node.links[l] = struct{}{}
+	c.stats.links.Add(1)
+}
+
+func (c *cluster) unregister(l *link) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(l.node.links, l)
+	c.stats.links.Add(-1)
+}
+
+func (c *cluster) isSilent(addr string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.nodes[addr] != nil && c.nodes[addr].silentSince.Load() != 0
+}
+
+func (c *cluster) noteDemotions(old, v *view) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	primaries := v.primaries()
+	for _, addr := range old.primaries() {
+		if !slices.Contains(primaries, addr) {
+			c.nodeLocked(addr).demotedAt.Store(int64(clock()))
+			c.o.Logger.Info("a node is no longer a primary", "node", addr)
+		}
+	}
+}
+
+func (c *cluster) addCaller(addr string, delta int) *node {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n := c.nodeLocked(addr)
+	n.callers += delta
+	return n
+}
+
+// control calls fn with the connection to addr that uses the proxy's own account.
+func (c *cluster) control(ctx context.Context, addr string, fn func(*wire.Conn) error) error {
+	n := c.addCaller(addr, 1)
+	defer c.addCaller(addr, -1)
+	select {
+	case n.turn <- struct{}{}:
+		defer func() { <-n.turn }()
+	case <-time.After(controlTimeout):
+		return fmt.Errorf("%s does not respond", addr)
+	}
+	began := clock()
+	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
+	defer cancel()
+	responded, err := n.call(ctx, c.o.Access, fn)
+	if responded {
+		n.silentSince.Store(0)
+	} else if n.silentSince.CompareAndSwap(0, int64(began)); ctx.Err() != nil {
+		err = fmt.Errorf("%s does not respond", addr)
+	}
+	return err
+}
+
+func (n *node) call(ctx context.Context, access wire.Access, fn func(*wire.Conn) error) (responded bool, err error) {
+	fresh := n.control == nil
+	if fresh {
+		if n.control, err = access.Dial(ctx, n.addr); err != nil {
+			return false, err
+		}
+	}
+	stop := n.control.CloseOnDone(ctx)
+	if fresh {
+		// A node delays logins after failures, which must not look like a hang.
+		if _, err = n.control.Do("HELLO"); err == nil {
+			responded, err = true, n.control.Login(access.User, access.Password)
+		}
+	}
+	if err == nil {
+		err = fn(n.control)
+	}
+	if !stop() || err != nil {
+		n.closeControl()
+	}
+	if err != nil && !fresh && ctx.Err() == nil { // the node may have closed an idle connection
+		return n.call(ctx, access, fn)
+	}
+	return responded || err == nil, err
+}
+
+func (n *node) closeControl() {
+	if n.control != nil {
+		_ = socketOf(n.control.Conn).Close()
+		n.control = nil
+	}
+}
+
+func (c *cluster) readTopology(ctx context.Context, addr string) (t wire.Topology, err error) {
+	err = c.control(ctx, addr, func(conn *wire.Conn) (err error) {
+		t, err = conn.Topology(addr)
+		return err
+	})
+	return t, err
+}
+
+// watchNodes checks the nodes that are in use or silent, and forgets those that have left.
+func (c *cluster) watchNodes(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for wake.Sleep(ctx, refreshInterval/2) == nil {
+		v := c.view.Load()
+		primaries, members := v.primaries(), v.members()
+		c.mu.Lock()
+		for addr, n := range c.nodes {
+			if len(n.links) == 0 && n.callers == 0 && !slices.Contains(members, addr) {
+				n.closeControl()
+				delete(c.nodes, addr)
+				continue
+			}
+			c.abandonIfHung(n, slices.Contains(primaries, addr))
+			if (len(n.links) > 0 || n.silentSince.Load() != 0) && n.checking.CompareAndSwap(false, true) {
+				wg.Go(func() { c.check(ctx, n) })
+			}
+		}
+		c.mu.Unlock()
+	}
+}
+
+func (c *cluster) check(ctx context.Context, n *node) {
+	defer n.checking.Store(false)
+	_ = c.control(ctx, n.addr, func(conn *wire.Conn) error {
+		_, err := conn.Do("HELLO") // ACLs cannot deny it
+		return err
+	})
+}
+
+// abandonIfHung closes the links to a silent node. A primary gets more time, because its requests
+// have nowhere else to go. The caller must hold c.mu.
+func (c *cluster) abandonIfHung(n *node, primary bool) {
+	limit := controlTimeout
+	if primary {
+		limit = max(limit, c.o.RetryFor)
+	}
+	if since := time.Duration(n.silentSince.Load()); since != 0 && clock()-since >= limit {
+		for l := range n.links {
+			if clock()-l.opened >= controlTimeout { // otherwise the node may just have returned
+				l.abort()
+			}
+		}
+	}
+}
+
+func (c *cluster) close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, n := range c.nodes {
+		n.closeControl()
+	}
+}

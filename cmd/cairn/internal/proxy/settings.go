@@ -1,0 +1,233 @@
+package proxy
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/resp"
+)
+
+// maxSetting limits a request that a session has to remember.
+const maxSetting = 64 << 10
+
+// loginState is whether the nodes accept a session's commands.
+type loginState uint8
+
+const (
+	loginUnknown loginState = iota
+	loginRequired
+	loggedIn
+)
+
+// settings is the connection state that all links of a session share, as the requests that
+// establish it.
+type settings struct {
+	login    loginState
+	resp3    bool
+	auth, db [][]byte
+	options  map[string][][]byte // names and other options that do not affect results
+	// plainScan is set if CAIRN.KEYS SCAN shows the user less than SCAN does.
+	plainScan bool
+}
+
+// handshake gives a new link the session's settings. If the node refuses, it returns a replyError,
+// and the session ends after its running requests.
+func (s *session) handshake(l *link) error {
+	open, refusal, err := s.greet(l)
+	switch {
+	case err != nil:
+		return err
+	case refusal != "":
+		s.denied = replyError(refusal)
+	case open && s.protected:
+		s.denied = errProtected
+	case !open && s.auth == nil && s.login == loggedIn: // a password was set since
+		s.denied = replyError(resp.ErrNoAuth)
+	case !open && s.auth == nil:
+		s.login = loginRequired
+		return nil
+	default:
+		return s.replaySettings(l)
+	}
+	s.stats.rejectedClients.Add(1)
+	return s.denied
+}
+
+// greet reports whether the node's default user needs no password.
+func (s *session) greet(l *link) (open bool, refusal string, err error) {
+	requests := [][][]byte{words("HELLO")}
+	if s.o.Access.TLS != nil { // the proxy's certificate may have logged the link in
+		requests = slices.Insert(requests, 0, words("RESET"))
+	}
+	_ = l.conn.SetReadDeadline(time.Now().Add(controlTimeout))
+	defer func() { _ = l.conn.SetReadDeadline(time.Time{}) }()
+	l.send(requests...)
+	for i := range requests {
+		refusal, err = l.status()
+		if i == len(requests)-1 && errorCode(refusal) == "NOAUTH" {
+			return false, "", err
+		}
+		if refusal != "" || err != nil {
+			return false, refusal, err
+		}
+	}
+	return true, "", nil
+}
+
+func (s *session) replaySettings(l *link) error {
+	requests := slices.DeleteFunc([][][]byte{s.auth, s.db}, func(args [][]byte) bool { return args == nil })
+	if s.resp3 {
+		requests = append(requests, words("HELLO", "3"))
+	}
+	required := len(requests)
+	for _, args := range s.options {
+		requests = append(requests, args)
+	}
+	if s.mayActAsSentinel() {
+		requests = append(requests, words("READWRITE"))
+	}
+	l.send(requests...)
+	for i := range requests {
+		text, err := l.status()
+		if err != nil {
+			return err
+		}
+		if text != "" && i < required {
+			s.denied = replyError(fmt.Sprintf("%s (on node %s)", text, l.addr))
+			return s.denied
+		}
+	}
+	s.login = loggedIn
+	return nil
+}
+
+// mayActAsSentinel reports whether cluster-sentinel-name may be in effect. A link must then declare
+// itself cluster-aware, or a replica would serve its reads and a failover would close it.
+func (s *session) mayActAsSentinel() bool {
+	v := s.cluster.view.Load()
+	return v.Cluster && len(v.Shards) == 1
+}
+
+// requireLogin guards the replies that the proxy makes up itself.
+func (s *session) requireLogin() error {
+	if s.login != loggedIn {
+		s.dropLinks() // a new link shows whether a password is still required
+		if _, err := s.fetch(&op{args: words("HELLO"), slot: anyNode}); err != nil {
+			return err
+		}
+	}
+	if s.login != loggedIn {
+		return replyError(resp.ErrNoAuth)
+	}
+	return nil
+}
+
+// changeSetting lets one node check a request, and then repeats it on the other links.
+func (s *session) changeSetting(r *route, args [][]byte) error {
+	if err := s.reserveSetting(args); err != nil {
+		return err
+	}
+	o := &op{args: args, slot: anyNode}
+	v, err := s.fetchOK(o)
+	if err != nil {
+		return err
+	}
+	if err := s.adopt(r, args, o.link); err != nil {
+		return err
+	}
+	if r.Name == "hello" {
+		s.writeHello(v)
+	} else {
+		s.out.Write(v)
+	}
+	return nil
+}
+
+func (s *session) reserveSetting(args [][]byte) error {
+	if sizeOf(args) > maxSetting {
+		return replyError("ERR cairn proxy limits names and credentials to 64 KiB")
+	}
+	size := sizeOf(args) + sizeOf(s.auth)
+	for _, option := range s.options {
+		size += sizeOf(option)
+	}
+	if !s.settingsMemory.resize(int64(max(0, size-1<<10))) { // sessionBytes covers the usual size
+		return errMemory
+	}
+	return nil
+}
+
+// adopt records a setting that has succeeded on one link, and applies it to the others.
+func (s *session) adopt(r *route, args [][]byte, applied *link) error {
+	s.record(r.Name, command.CopyArgs(args))
+	for _, l := range slices.Clone(s.links) {
+		if l != applied && (l.node.silentSince.Load() != 0 || !l.succeeds(args)) {
+			s.drop(l)
+		} else if (r.Name == "auth" || r.Name == "hello") && s.mayActAsSentinel() {
+			l.succeeds(words("READWRITE"))
+		}
+	}
+	if s.subscription == nil {
+		return nil
+	}
+	s.subscription.link.send(args)
+	if v, err := s.subscriptionReply(); err != nil || v.isError() {
+		return errSubscriptionLost
+	}
+	return nil
+}
+
+func (s *settings) record(name string, args [][]byte) {
+	s.login = loggedIn
+	switch name {
+	case "auth":
+		s.auth, s.plainScan = args, false
+	case "select":
+		if s.db = args; string(args[1]) == "0" {
+			s.db = nil
+		}
+	case "hello":
+		s.recordHello(args)
+	case "client|setinfo":
+		name += strings.ToLower(string(args[2]))
+		fallthrough
+	default:
+		if s.options == nil {
+			s.options = map[string][][]byte{}
+		}
+		s.options[name] = args
+	}
+}
+
+func (s *settings) recordHello(args [][]byte) {
+	if len(args) > 1 {
+		s.resp3 = string(args[1]) == "3"
+	}
+	for i := 2; i+1 < len(args); i += 2 {
+		if command.EqualFold(args[i], "auth") {
+			s.record("auth", append(words("AUTH"), args[i+1:i+3]...))
+			i++
+		} else {
+			s.record("client|setname", append(words("CLIENT", "SETNAME"), args[i+1]))
+		}
+	}
+}
+
+func (s *session) writeHello(v value) {
+	s.writeWithFields(v, map[string]string{
+		"id":   ":" + strconv.FormatInt(s.id, 10) + "\r\n",
+		"mode": "$10\r\nstandalone\r\n",
+		"role": "$6\r\nmaster\r\n",
+	})
+}
+
+func (s *session) reset(*route, [][]byte) error {
+	s.dropState()
+	s.out.WriteString("+RESET\r\n")
+	s.connect()
+	return nil
+}

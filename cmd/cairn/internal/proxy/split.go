@@ -1,0 +1,121 @@
+package proxy
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/cairndb/cairn/engine/keys"
+)
+
+// merge is how the replies to the parts of a split request are combined.
+type merge uint8
+
+const (
+	mergeValues merge = iota + 1 // one element per key, in argument order
+	mergeSum
+	mergeOK
+)
+
+// splitRequest describes a request that has become one op per slot.
+type splitRequest struct {
+	merge merge
+	parts int
+	keys  []splitKey // in the order of the parts
+}
+
+type splitKey struct{ slot, position int32 }
+
+// split adds a request for several slots to the round. s.keys must hold the indexes of its keys.
+func (s *session) split(r *route, args [][]byte) error {
+	n, stride := len(s.keys), s.keys[1]-s.keys[0]
+	if 1+n*stride > len(args) {
+		return s.refuse(replyError("ERR wrong number of arguments for '" + r.Name + "' command"))
+	}
+	maxParts := min(n, keys.Slots)
+	args, last, err := s.join(0, args, maxParts*opBytes+3*len(args)*argBytes)
+	if err != nil {
+		return err
+	}
+	request := &splitRequest{merge: r.merge, keys: make([]splitKey, n)}
+	for i, at := range s.keys {
+		request.keys[i] = splitKey{int32(keys.Slot(args[at])), int32(i)}
+	}
+	slices.SortFunc(request.keys, func(a, b splitKey) int { return int(cmp.Or(a.slot-b.slot, a.position-b.position)) })
+
+	options := args[1+n*stride:]
+	all := make([][]byte, 0, n*stride+maxParts*(1+len(options)))
+	for rest := request.keys; len(rest) > 0; request.parts++ {
+		start, slot := len(all), rest[0].slot
+		all = append(all, args[0])
+		for ; len(rest) > 0 && rest[0].slot == slot; rest = rest[1:] {
+			all = append(all, args[s.keys[rest[0].position]:][:stride]...)
+		}
+		all = append(all, options...)
+		s.round.ops = append(s.round.ops, op{args: all[start:], slot: int(slot), effect: r.effect, split: request})
+	}
+	if last {
+		return s.runRound()
+	}
+	return nil
+}
+
+// mergeParts answers the split request that starts at op first. It buffers the parts' replies,
+// because any of them may be an error.
+func (s *session) mergeParts(r *round, first int) error {
+	request := r.ops[first].split
+	parts := r.ops[first:][:request.parts]
+	defer func() {
+		for i := range parts {
+			size := cap(parts[i].reply)
+			parts[i].reply = nil
+			s.scratch.add(-size)
+		}
+	}()
+	var failure error
+	for i := range parts {
+		err := s.await(r, first+i)
+		if err == nil {
+			_, err = s.take(&parts[i])
+		}
+		if err != nil && !isReplyError(err) {
+			return err
+		}
+		failure = cmp.Or(failure, err, parts[i].reply.err())
+	}
+	if failure != nil {
+		return failure
+	}
+	switch request.merge {
+	case mergeOK:
+		s.out.Write(parts[0].reply)
+	case mergeSum:
+		var sum int64
+		for i := range parts {
+			sum += parts[i].reply.int()
+		}
+		writeHeader(s.out, ':', sum)
+	case mergeValues:
+		return s.writeValues(request.keys, parts)
+	}
+	return nil
+}
+
+func (s *session) writeValues(order []splitKey, parts []op) error {
+	values := make([]value, len(order))
+	for i := range parts {
+		for _, v := range parts[i].reply.elements() {
+			if len(order) == 0 {
+				return errMalformedReply
+			}
+			values[order[0].position], order = v, order[1:]
+		}
+	}
+	if len(order) > 0 {
+		return errMalformedReply
+	}
+	writeHeader(s.out, '*', int64(len(values)))
+	for _, v := range values {
+		s.out.Write(v)
+	}
+	return nil
+}

@@ -1,0 +1,260 @@
+package proxy
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+
+	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/resp"
+)
+
+const abortPrefix = "EXECABORT Transaction discarded because of: "
+
+func abortedBy(text string) replyError {
+	return replyError(abortPrefix + strings.TrimPrefix(text, "ERR "))
+}
+
+// transaction buffers the commands after MULTI, so that they can be sent to another node if the
+// slot moves.
+type transaction struct {
+	routes   []*route
+	requests [][][]byte
+	slot     int // hubNode until a command needs a primary, and anyNode until one has keys
+	effect   effect
+	// needsOneShard is set if a command would have to run on all shards.
+	needsOneShard bool
+	failed        bool
+	memory        account
+}
+
+// watch is the state of WATCH, which exists on only one link.
+type watch struct {
+	slot int
+	link *link
+	ask  bool
+	lost bool // some key is not being watched on link
+}
+
+func (s *session) multi(*route, [][]byte) error {
+	if s.transaction != nil {
+		return replyError("ERR MULTI calls can not be nested")
+	}
+	if err := s.requireLogin(); err != nil {
+		return err
+	}
+	s.transaction = &transaction{slot: hubNode, memory: account{budget: &s.budget}}
+	if s.watch != nil {
+		s.transaction.slot = s.watch.slot
+	}
+	s.out.WriteString("+OK\r\n")
+	return nil
+}
+
+// rejectRequest returns err. Unless that is nil, it makes an open transaction fail.
+func (s *session) rejectRequest(err error) error {
+	if t := s.transaction; t != nil && err != nil {
+		t.failed = true
+		t.release()
+	}
+	return err
+}
+
+func (t *transaction) release() {
+	t.routes, t.requests = nil, nil
+	t.memory.resize(0)
+}
+
+func (s *session) enqueue(r *route, args [][]byte) error {
+	t := s.transaction
+	slot, several := s.slotOf(r, args)
+	switch {
+	case r.class == special || r.class == everywhere && len(s.cluster.view.Load().Shards) > 1:
+		return notAvailable(r.Name, "in a transaction ")
+	case (several || slot != t.slot && max(slot, t.slot) < keys.Slots) && !s.mayCrossSlots():
+		return errCrossSlot
+	case r.class == setting:
+		if err := s.reserveSetting(args); err != nil {
+			return err
+		}
+	}
+	if !t.failed {
+		if !t.memory.add(sizeOf(args) + opBytes) {
+			return errMemory
+		}
+		t.routes, t.requests = append(t.routes, r), append(t.requests, command.CopyArgs(args))
+	}
+	t.slot = min(t.slot, slot)
+	t.effect |= r.effect & (once | writes)
+	t.needsOneShard = t.needsOneShard || r.class == everywhere
+	s.out.WriteString("+QUEUED\r\n")
+	return nil
+}
+
+func (s *session) discardTransaction(*route, [][]byte) error {
+	if s.transaction == nil {
+		return s.refuse("ERR DISCARD without MULTI")
+	}
+	s.endTransaction()
+	s.out.WriteString("+OK\r\n")
+	return nil
+}
+
+// endTransaction drops the queue and the watches.
+func (s *session) endTransaction() {
+	if s.transaction != nil {
+		s.transaction.release()
+	}
+	if s.watch != nil {
+		s.unwatchOn(s.watch.link)
+	}
+	s.transaction, s.watch = nil, nil
+}
+
+func (s *session) unwatchOn(l *link) {
+	if !l.closed && !l.succeeds(words("UNWATCH")) {
+		s.drop(l)
+	}
+}
+
+func (s *session) exec(*route, [][]byte) error {
+	t, w := s.transaction, s.watch
+	if t == nil {
+		return s.refuse("ERR EXEC without MULTI")
+	}
+	defer s.endTransaction()
+	o := &op{slot: t.slot, effect: t.effect}
+	var err error
+	switch {
+	case t.failed:
+		return replyError("EXECABORT Transaction discarded because of previous errors.")
+	case t.needsOneShard && len(s.cluster.view.Load().Shards) > 1:
+		return abortedBy(resp.ErrCrossSlot)
+	case w == nil:
+		err = s.retry(o, func() error { return s.attemptTransaction(o, t) })
+	case w.lost || w.link.closed:
+		err = retryError{}
+	default:
+		o.link, o.ask, w.link.used = w.link, w.ask, clock()
+		err = s.attemptTransaction(o, t)
+	}
+	if errors.As(err, new(retryError)) { // no other node knows whether the watched keys have changed
+		s.reply((*resp.Writer).NullArray)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	s.watch = nil
+	return s.relayResults(o.link, t)
+}
+
+// attemptTransaction is like attempt. It waits for the reply to MULTI, because the commands would
+// run individually if the user may not start a transaction.
+func (s *session) attemptTransaction(o *op, t *transaction) error {
+	if err := s.sendAsking(o); err != nil {
+		return err
+	}
+	l := o.link
+	l.send(words("MULTI"))
+	refusal, err := l.status()
+	if err != nil {
+		s.drop(l)
+		return retryError{cause: err}
+	}
+	if refusal != "" {
+		return abortedBy(refusal)
+	}
+	l.send(append(t.requests, words("EXEC"))...)
+	for i := 0; i < len(t.requests) && err == nil; i++ {
+		var text string
+		text, err = l.status()
+		refusal = cmp.Or(refusal, text)
+	}
+	if err != nil {
+		s.drop(l)
+	}
+	if refusal == "" {
+		text, _ := l.peekError()
+		var aborted bool
+		if refusal, aborted = strings.CutPrefix(text, abortPrefix); !aborted {
+			return s.receive(o)
+		}
+	}
+	if _, err := l.status(); err != nil {
+		s.drop(l)
+	}
+	if s.isRejection(o, refusal) {
+		return retryError{rejection: refusal}
+	}
+	return abortedBy(refusal)
+}
+
+// relayResults streams the reply to EXEC, and adopts the settings that the transaction has changed.
+func (s *session) relayResults(l *link, t *transaction) error {
+	_, n, err := copyLine(s.out, l.in)
+	if err != nil || n == 0 {
+		return err
+	}
+	if n != len(t.routes) {
+		return errMalformedReply
+	}
+	var changed []int
+	for i, r := range t.routes {
+		text, err := l.peekError()
+		if err != nil {
+			return err
+		}
+		if r.class == setting && text == "" {
+			changed = append(changed, i)
+		}
+		if code := errorCode(text); code == "MOVED" || code == "ASK" { // from a script; see finishScript
+			s.out.Write(errorReply("ERR " + text))
+			_, err = l.status()
+		} else {
+			err = copyValues(s.out, l.in, 1)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, i := range changed {
+		if err := s.adopt(t.routes[i], t.requests[i], l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *session) watchKeys(r *route, args [][]byte) error {
+	if s.transaction != nil {
+		return replyError("ERR WATCH inside MULTI is not allowed")
+	}
+	slot, several := s.slotOf(r, args)
+	if (several || s.watch != nil && s.watch.slot != slot) && !s.mayCrossSlots() {
+		return s.refuse(errCrossSlot)
+	}
+	o := &op{args: args, slot: slot}
+	v, err := s.fetchOK(o)
+	if err != nil {
+		return err
+	}
+	if s.watch == nil {
+		s.watch = &watch{slot: slot, link: o.link, ask: o.ask}
+	} else if s.watch.link != o.link {
+		s.watch.lost = true
+		s.unwatchOn(o.link)
+	}
+	s.out.Write(v)
+	return nil
+}
+
+func (s *session) unwatch(_ *route, args [][]byte) error {
+	v, err := s.fetchOK(&op{args: args, slot: anyNode})
+	if err == nil {
+		s.endTransaction()
+		s.out.Write(v)
+	}
+	return err
+}
