@@ -26,6 +26,7 @@
 //	compression  bytes per key and CPU per cold GET for each compression, on Debian's package index
 //	migrate      migration of 100 slots, idle and under load, against redis-cli --cluster reshard
 //	replica      the cost of a replica, against a redis-server with a replica
+//	proxy        cairn proxy over three shards, against twemproxy (needs nutcracker)
 //	serial       CPU time of the serial stages of a write, which limit scaling with cores
 //	fullsync     full sync of 5 GB: throughput relative to the disk, and client latency
 //	catchup      partial sync of 1 GB of missed writes
@@ -71,18 +72,18 @@ func main() {
 	var mode, binary string
 	var limit time.Duration
 	var maxDiskMiB int64
-	flag.StringVar(&mode, "mode", "compare", "compare, collections, size, popping, churn, packing, documents, search, queries, messages, tls, expiry, cold, scale, files, cache, compression, migrate, replica, serial, fullsync, catchup, backup, snapshots, scrub, import or profile")
+	flag.StringVar(&mode, "mode", "compare", "compare, collections, size, popping, churn, packing, documents, search, queries, messages, tls, expiry, cold, scale, files, cache, compression, migrate, replica, proxy, serial, fullsync, catchup, backup, snapshots, scrub, import or profile")
 	flag.StringVar(&binary, "binary", "", "cairn program to measure (default: a release build of this checkout)")
 	flag.StringVar(&o.Dir, "dir", "", "parent of the temporary data directory (default: the system's temporary directory)")
 	flag.StringVar(&o.ReplicaDir, "replica-dir", "", "parent of the replica's temporary data directory, for example on another disk (default: -dir)")
 	flag.IntVar(&o.Rounds, "rounds", 5, "number of rounds; medians are reported")
-	flag.IntVar(&o.Requests, "requests", 200_000, "requests per run at pipeline depth 1; four times as many when pipelined")
+	flag.IntVar(&o.Requests, "requests", 200_000, "requests per run at pipeline depth 1; four times as many when pipelined; halved in proxy mode")
 	flag.IntVar(&o.Clients, "clients", 50, "client connections")
 	flag.IntVar(&o.ValueSize, "d", 128, "value size in bytes")
 	flag.IntVar(&o.Keys, "keys", 1_000_000, "number of random keys")
 	flag.BoolVar(&o.Always, "always", false, "compare SET with appendfsync always on all servers")
 	flag.StringVar(&o.Against, "against", "", "server to compare with in the compare, collections, churn, messages, tls, expiry, cache, replica and snapshots modes: valkey-server or another build of cairn (default redis-server); compare and collections accept a comma-separated list; in documents mode: kvrocks and Redis 8.8, comma-separated; in search mode: Redis 8.8; in queries mode: the postgres program of an installation with pgvector; in scrub mode: kvrocks, pg_checksums and another build of cairn, comma-separated; in serial mode: other builds of cairn; in files mode: other builds of cairn; in cold mode: kvrocks (the default), another build of cairn, or none")
-	flag.StringVar(&o.Tests, "tests", "", "comma-separated redis-benchmark tests (default set,get,incr,mset; set,get for replica); for messages, some of 1,50,1000,cluster,events,idle; for expiry, cairn or the other server; for backup, some of dir,s3,archive,dump; for serial, set or ttl; for import, hash or json; for cold, some of fio,strings,writes,ttl,small-hashes,hashes,zsets,lists,streams; for scale, some of "+strings.Join(scale.StepNames(), ",")+"; for cache, some of "+strings.Join(cache.TestNames(), ",")+"; for documents, some of "+strings.Join(documents.TestNames(), ",")+"; for search, some of "+strings.Join(searchbench.TestNames(), ",")+"; for queries, some of "+strings.Join(searchbench.QueryTestNames(), ",")+"; for scrub, some of "+strings.Join(scrub.TestNames(), ",")+"; for compression, values of that directive")
+	flag.StringVar(&o.Tests, "tests", "", "comma-separated redis-benchmark tests (default set,get,incr,mset; set,get for replica and proxy); for messages, some of 1,50,1000,cluster,events,idle; for expiry, cairn or the other server; for backup, some of dir,s3,archive,dump; for serial, set or ttl; for import, hash or json; for cold, some of fio,strings,writes,ttl,small-hashes,hashes,zsets,lists,streams; for scale, some of "+strings.Join(scale.StepNames(), ",")+"; for cache, some of "+strings.Join(cache.TestNames(), ",")+"; for documents, some of "+strings.Join(documents.TestNames(), ",")+"; for search, some of "+strings.Join(searchbench.TestNames(), ",")+"; for queries, some of "+strings.Join(searchbench.QueryTestNames(), ",")+"; for scrub, some of "+strings.Join(scrub.TestNames(), ",")+"; for compression, values of that directive")
 	flag.StringVar(&o.Pipelines, "pipelines", "1,16", "comma-separated pipeline depths")
 	flag.IntVar(&o.Records, "records", 0, "records to load (default 21 million for cold and scrub, 2.4 million for files, 10 million for documents and import, 1 million for search, whose memory test loads five times as many, 200,000 passages and a fifth as many images for queries, one per package for compression, 5 million for fullsync and backup, 1 million for catchup, popping and packing, 1000 and then 100,000 for churn)")
 	flag.IntVar(&o.RecordSize, "record-size", 1024, "record size in random bytes")
@@ -202,6 +203,8 @@ func run(ctx context.Context, mode, binary string, o harness.Options) (err error
 		return transfer.Migrate(ctx, o, binary)
 	case "replica":
 		return inmemory.Replica(ctx, o, binary)
+	case "proxy":
+		return inmemory.Proxy(ctx, o, binary)
 	case "serial":
 		return serial.Run(ctx, o, binary, os.Stdout)
 	case "fullsync":

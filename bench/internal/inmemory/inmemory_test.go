@@ -56,3 +56,23 @@ func TestReplicaTable(t *testing.T) {
 		t.Errorf("a ratio below its threshold gave %s", got)
 	}
 }
+
+func TestProxyTables(t *testing.T) {
+	t.Parallel()
+	w := harness.Workload{Test: "get", Pipeline: 16}
+	of := func(name string, rate, cpu, latency float64) *proxySide {
+		s := newProxySide(name)
+		s.results[w], s.nodeCPU[w] = []harness.Measurement{{Rate: rate, P50: 1, P99: 2, CPU: cpu}}, []float64{2 * cpu}
+		s.direct, s.proxied = []float64{30}, []float64{latency}
+		return s
+	}
+	got := proxyTables(harness.Options{}, []harness.Workload{w}, of("twemproxy", 1000, 1, 60), of("cairn proxy", 790, 3, 100))
+	for _, want := range []string{
+		"| GET | 16 | 1000 | 790 | 0.79 (≥ 0.80) | 1.00 / 1.00 | 2.00 / 2.00 | 1.0 / 3.0 | 2.0 / 6.0 | below |",
+		"| cairn proxy | 30 | 100 | 70 (< 150) | ok |",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %s\nwant %s", got, want)
+		}
+	}
+}

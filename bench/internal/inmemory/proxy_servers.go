@@ -1,0 +1,84 @@
+package inmemory
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/cairndb/cairn/bench/internal/harness"
+	"github.com/cairndb/cairn/tools/testnode"
+)
+
+const proxyShards = 3
+
+// twemproxyConfig is followed by the servers. With ketama, their shares would be less even.
+const twemproxyConfig = `bench:
+  listen: %s
+  redis: true
+  hash: murmur
+  distribution: modula
+  servers:
+`
+
+func (s *proxySide) startNodes(o harness.Options, binary, dirPrefix string, args ...string) error {
+	for i := range proxyShards {
+		n, err := o.NewCairn(binary, fmt.Sprint(dirPrefix, i), append(args, "--appendfsync", o.Fsync())...)
+		if err != nil {
+			return err
+		}
+		s.nodes = append(s.nodes, n)
+		if err := n.Start(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *proxySide) startCairnProxy(ctx context.Context, o harness.Options, binary string) (err error) {
+	if err := s.startNodes(o, binary, "shard", "--cluster-enabled", "yes"); err != nil {
+		return err
+	}
+	if err := testnode.FormCluster(s.nodes, time.Minute); err != nil {
+		return err
+	}
+	if err := harness.AwaitRaftGroup(ctx, s.nodes[0]); err != nil {
+		return err
+	}
+	if s.proxy, err = testnode.New(testnode.ProxyOptions(binary, filepath.Join(o.Dir, "proxy"), s.nodes[0].Addr())); err != nil {
+		return err
+	}
+	return s.proxy.Start()
+}
+
+func (s *proxySide) startTwemproxy(o harness.Options, binary string) error {
+	if err := s.startNodes(o, binary, "standalone"); err != nil {
+		return err
+	}
+	statsPort, err := testnode.FreePort()
+	if err != nil {
+		return err
+	}
+	// The shell discards the server directives that testnode appends.
+	script := fmt.Sprint("exec nutcracker -c config.yml -p pid -o /dev/stderr -a 127.0.0.1 -s ", statsPort)
+	s.proxy, err = testnode.New(testnode.Options{Command: []string{"sh", "-c", script, "sh"}, Dir: filepath.Join(o.Dir, "twemproxy")})
+	if err != nil {
+		return err
+	}
+	config := fmt.Appendf(nil, twemproxyConfig, s.proxy.Addr())
+	for _, n := range s.nodes {
+		config = fmt.Appendf(config, "    - %s:1\n", n.Addr())
+	}
+	if err := os.WriteFile(filepath.Join(s.proxy.Dir, "config.yml"), config, 0o644); err != nil {
+		return err
+	}
+	return s.proxy.Start()
+}
+
+func (s *proxySide) kill() {
+	if s.proxy != nil {
+		s.proxy.Kill()
+	}
+	harness.Kill(s.nodes)
+}
