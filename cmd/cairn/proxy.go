@@ -20,6 +20,7 @@ type proxyCmd struct {
 	RetryFor       time.Duration `default:"20s" help:"How long a request waits for an unavailable shard. Set it above cluster-node-timeout."`
 	MaxClients     int           `default:"2000" help:"The maximum number of clients. Each may use a connection to every primary."`
 	Memory         string        `default:"256mb" help:"The memory limit of the process. It also limits the size of a request."`
+	Batching       bool          `default:"true" negatable:"" help:"Under load, send the small requests of clients with the same credentials together."`
 	MetricsAddress string        `placeholder:"HOST:PORT" help:"Serve Prometheus metrics at /metrics on this address."`
 	ProtectedMode  string        `default:"yes" enum:"yes,no" help:"Reject remote clients while the default user has no password: yes or no."`
 	TLSCertFile    string        `name:"tls-cert-file" type:"path" placeholder:"FILE" help:"Require TLS of clients, and present this certificate."`
@@ -71,7 +72,10 @@ func (c *proxyCmd) Run(out *output, access *accessFlags) error {
 }
 
 func (c *proxyCmd) options(access *accessFlags, log *slog.Logger) (o proxy.Options, err error) {
-	o = proxy.Options{RetryFor: c.RetryFor, MaxClients: c.MaxClients, Unprotected: c.ProtectedMode == "no", Logger: log}
+	o = proxy.Options{
+		RetryFor: c.RetryFor, MaxClients: c.MaxClients, Logger: log,
+		Unprotected: c.ProtectedMode == "no", NoBatching: !c.Batching,
+	}
 	if o.Seeds, o.Access, err = access.resolveAll(splitSeeds(c.Seeds), c.Password); err != nil {
 		return o, err
 	}

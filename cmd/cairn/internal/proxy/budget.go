@@ -90,7 +90,7 @@ func (a *account) resize(size int64) bool {
 	return true
 }
 
-func (a *account) add(n int) bool { return a.resize(a.size + int64(n)) }
+func (a *account) add(n int) bool { return a.resize(max(0, a.size+int64(n))) }
 
 // spool is a buffer that is charged to an account. If the budget is exhausted, it discards all data
 // instead of failing, so that the rest of a reply is still consumed.

@@ -34,8 +34,9 @@ type client struct {
 	draining context.Context
 	onStall  func()
 
-	writes  atomic.Uint64 // odd during a write
-	blocked atomic.Bool   // a blocking command is running
+	smallWrites int64         // since the last write that may have been part of a large reply
+	writes      atomic.Uint64 // odd during a write
+	blocked     atomic.Bool   // a blocking command is running
 
 	mu          sync.Mutex
 	busy, armed bool
@@ -60,6 +61,9 @@ func newClient(draining context.Context, conn net.Conn, b *budget, onStall func(
 func (c *client) interrupt() { _ = c.conn.SetReadDeadline(time.Unix(1, 0)) }
 
 func (c *client) Write(b []byte) (int, error) {
+	if c.smallWrites++; len(b) >= outputBuffer {
+		c.smallWrites = 0
+	}
 	c.writes.Add(1)
 	n, err := c.conn.Write(b)
 	c.writes.Add(1)

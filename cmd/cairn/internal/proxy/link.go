@@ -15,12 +15,12 @@ import (
 
 const (
 	linkBuffer = 8 << 10
-	// maxDirectSend is the size up to which requests fit into the sockets' buffers. Larger batches
+	// maxDirectSend is the size up to which requests fit into the sockets' buffers. Larger ones
 	// are sent concurrently, because a node may stop reading until its replies are read.
 	maxDirectSend = 48 << 10
-	// idleCheckAfter is the idle time after which a link is checked before use. A write to a link
-	// that the node has closed would have an unknown outcome.
-	idleCheckAfter = 20 * time.Millisecond
+	// checkInterval is how often a link is checked before use. A write to a link that the node has
+	// closed would have an unknown outcome.
+	checkInterval = 20 * time.Millisecond
 	// maxErrorPeek exceeds the length of any error that the proxy acts on.
 	maxErrorPeek = 512
 )
@@ -33,10 +33,11 @@ type link struct {
 	in     *bufio.Reader
 	detach func() bool
 
-	opened, used time.Duration // clock values
-	sending      sync.WaitGroup
-	halfClosed   bool
-	closed       bool
+	opened, used, checked time.Duration // clock values
+	sending               sync.WaitGroup
+	loggedIn              bool
+	halfClosed            bool
+	closed                bool
 
 	// wrote is set once a write has used the link. unconfirmedSince is the clock value of the first
 	// write that no WAIT has confirmed, or 0.
@@ -58,16 +59,25 @@ func (l *link) send(requests ...[][]byte) {
 		l.write(requests)
 		return
 	}
-	batch := slices.Clone(requests)
-	l.sending.Go(func() { l.write(batch) })
+	kept := slices.Clone(requests)
+	l.sending.Go(func() { l.write(kept) })
 }
 
 func (l *link) write(requests [][][]byte) {
-	w := requestWriters.Get().(*bufio.Writer)
-	w.Reset(l.conn)
+	w := l.beginWrite()
 	for _, args := range requests {
 		writeRequest(w, args)
 	}
+	l.endWrite(w)
+}
+
+func (l *link) beginWrite() *bufio.Writer {
+	w := requestWriters.Get().(*bufio.Writer)
+	w.Reset(l.conn)
+	return w
+}
+
+func (l *link) endWrite(w *bufio.Writer) {
 	if w.Flush() != nil {
 		closeWrite(socketOf(l.conn)) // replies that have arrived stay readable
 	}
@@ -108,6 +118,14 @@ func (l *link) succeeds(args [][]byte) bool {
 	return text == "" && err == nil
 }
 
+func (l *link) isUsable(now time.Duration) bool {
+	if l.halfClosed || l.checked != 0 && now-l.checked < checkInterval {
+		return !l.halfClosed
+	}
+	l.checked = now
+	return l.isQuiet()
+}
+
 // isQuiet reports whether an idle link is open and has nothing to read.
 func (l *link) isQuiet() bool {
 	conn, ok := socketOf(l.conn).(syscall.Conn)
@@ -139,7 +157,7 @@ func (s *session) linkTo(addr string, now time.Duration) (*link, error) {
 		if l.addr != addr {
 			continue
 		}
-		if !l.halfClosed && (now-l.used < idleCheckAfter || l.isQuiet()) {
+		if l.isUsable(now) {
 			l.used = now
 			return l, nil
 		}
@@ -149,7 +167,7 @@ func (s *session) linkTo(addr string, now time.Duration) (*link, error) {
 	s.dropClosedLinks()
 	l, err := s.dial(addr)
 	if err == nil {
-		l.used = now
+		l.used, l.checked = now, now
 		s.links = append(s.links, l)
 	}
 	return l, err

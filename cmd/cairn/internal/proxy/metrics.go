@@ -15,7 +15,7 @@ import (
 type stats struct {
 	clients, links                                                 atomic.Int64
 	connections, rejectedClients, droppedClients, failedHandshakes atomic.Int64
-	requests, redirections, retries                                atomic.Int64
+	requests, batched, redirections, retries                       atomic.Int64
 	unavailable, overtaken, crossSlot, outOfMemory                 atomic.Int64
 	refreshed                                                      atomic.Int64 // a clock value
 }
@@ -58,6 +58,7 @@ func (p *Proxy) Metrics() http.Handler {
 	counter("dropped_connections", "Clients disconnected for a reason that the log shows.", &s.droppedClients)
 	counter("failed_handshakes", "Client connections that did not complete the TLS handshake.", &s.failedHandshakes)
 	counter("requests", "Requests from clients.", &s.requests)
+	counter("batched_requests", "Requests sent to a node together with those of other clients.", &s.batched)
 	counter("redirections", "Redirections followed.", &s.redirections)
 	counter("retries", "Attempts repeated after a pause.", &s.retries)
 	counter("unavailable_errors", "Waits for a shard that reached --retry-for.", &s.unavailable)

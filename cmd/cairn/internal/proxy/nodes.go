@@ -22,6 +22,7 @@ type node struct {
 	// silentSince and demotedAt are clock values, or 0.
 	silentSince, demotedAt atomic.Int64
 	checking               atomic.Bool
+	batches                openBatches
 
 	// These are guarded by cluster.mu.
 	links   map[*link]struct{}
@@ -36,6 +37,7 @@ func (c *cluster) nodeLocked(addr string) *node {
 	n := c.nodes[addr]
 	if n == nil {
 		n = &node{addr: addr, links: map[*link]struct{}{}, turn: make(chan struct{}, 1)}
+		n.batches.all = map[batchKey]*batch{}
 		c.nodes[addr] = n
 	}
 	return n

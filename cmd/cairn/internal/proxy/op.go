@@ -17,6 +17,8 @@ const (
 	runsScript
 	// coordinates marks a request that can fail with another node's error after it has partly run.
 	coordinates
+	// brief marks a request that may join a batch.
+	brief
 )
 
 type opState uint8

@@ -57,7 +57,9 @@ type Options struct {
 	Memory int64
 	// Unprotected admits remote clients even if the default user has no password.
 	Unprotected bool
-	Logger      *slog.Logger
+	// NoBatching sends each request on its own client's link; see batch.go.
+	NoBatching bool
+	Logger     *slog.Logger
 }
 
 // Proxy serves the clients of one cluster.

@@ -24,14 +24,15 @@ const (
 // which ops may be repeated, and runs those one at a time.
 type round struct {
 	ops       []op
+	shares    []share
+	batched   sync.WaitGroup
 	recovered bool
 	// unavailable holds the error for each node that an op has waited for in vain.
 	unavailable map[string]error
 
-	data  []byte
-	args  [][]byte
-	links []*link
-	batch [][][]byte
+	data     []byte
+	args     [][]byte
+	requests [][][]byte
 }
 
 var rounds = sync.Pool{New: func() any { return new(round) }}
@@ -110,9 +111,13 @@ func (s *session) runRound() error {
 func (r *round) recycle() {
 	clear(r.ops)
 	clear(r.args)
-	clear(r.links)
+	for i := range r.shares {
+		sh := &r.shares[i]
+		*sh = share{ops: sh.ops[:0], replies: sh.replies[:0]}
+	}
 	if len(r.ops) <= 2*maxRound && len(r.data) <= maxIdleInput {
-		*r = round{ops: r.ops[:0], data: r.data[:0], args: r.args[:0], links: r.links[:0], batch: r.batch}
+		r.ops, r.shares, r.data, r.args = r.ops[:0], r.shares[:0], r.data[:0], r.args[:0]
+		r.recovered, r.unavailable = false, nil
 		rounds.Put(r)
 	}
 }
@@ -136,20 +141,23 @@ func (s *session) sendRound(r *round) {
 			unreachable = append(unreachable, addr)
 			continue
 		}
-		if o.link, o.state = l, sent; !slices.Contains(r.links, l) {
-			r.links = append(r.links, l)
+		o.link, o.state = l, sent
+		sh := r.shareOf(l)
+		sh.ops = append(sh.ops, o)
+	}
+	s.sendShares(r)
+}
+
+func (r *round) shareOf(l *link) *share {
+	for i := range r.shares {
+		if r.shares[i].link == l {
+			return &r.shares[i]
 		}
 	}
-	for _, l := range r.links {
-		for i := range r.ops {
-			if r.ops[i].link == l {
-				r.batch = append(r.batch, r.ops[i].args)
-			}
-		}
-		l.send(r.batch...)
-		clear(r.batch)
-		r.batch = r.batch[:0]
-	}
+	n := len(r.shares)
+	r.shares = slices.Grow(r.shares, 1)[:n+1] // keeps the buffers of an earlier round
+	r.shares[n].link = l
+	return &r.shares[n]
 }
 
 // await returns once op i has its final reply, either in memory or next on its link.
@@ -161,7 +169,7 @@ func (s *session) await(r *round, i int) error {
 			return nil
 		}
 	}
-	if !r.recovered {
+	if o.state != done && !r.recovered {
 		r.recovered, r.unavailable = true, map[string]error{}
 		s.collect(r.ops[i:])
 		keepOrder(r.ops[i:])
@@ -193,22 +201,28 @@ func (s *session) collect(ops []op) {
 		if err != nil && !errors.Is(err, errMemory) {
 			s.drop(o.link)
 		}
-		switch {
-		case s.isRejection(o, text) && (err == nil || o.effect&runsScript == 0):
-			o.state, o.rejection = pending, text
-		case err == nil:
-			o.state = done
-			o.accept()
-		case o.effect&once != 0:
-			o.state, o.err = done, o.lost(err)
-		default:
-			o.state = pending
-		}
+		s.settle(o, text, err)
 	}
 	for i := range ops { // this needs idle links
 		if o := &ops[i]; o.rejection != "" && o.effect&runsScript != 0 && !s.confirmRejection(o) {
 			o.finishScript()
 		}
+	}
+}
+
+// settle sets the state of an op whose reply has been buffered, unless err is set. text is that of an
+// error reply.
+func (s *session) settle(o *op, text string, err error) {
+	switch {
+	case s.isRejection(o, text) && (err == nil || o.effect&runsScript == 0):
+		o.state, o.rejection = pending, text
+	case err == nil:
+		o.state = done
+		o.accept()
+	case o.effect&once != 0:
+		o.state, o.err = done, o.lost(err)
+	default:
+		o.state = pending
 	}
 }
 

@@ -135,6 +135,9 @@ func newRoute(cmd *command.Command, rules map[string]rule) *route {
 }
 
 func effectOf(cmd *command.Command) (e effect) {
+	if isBrief(cmd) {
+		e |= brief
+	}
 	script := cmd.Flags&command.RunsCommands != 0
 	if script {
 		e |= runsScript

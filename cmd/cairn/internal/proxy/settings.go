@@ -1,11 +1,13 @@
 package proxy
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unique"
 
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/resp"
@@ -32,6 +34,17 @@ type settings struct {
 	options  map[string][][]byte // names and other options that do not affect results
 	// plainScan is set if CAIRN.KEYS SCAN shows the user less than SCAN does.
 	plainScan bool
+	// cachedIdentity is the result of identity, or zero.
+	cachedIdentity unique.Handle[string]
+}
+
+// identity is equal for sessions whose links a node treats alike.
+func (s *settings) identity() unique.Handle[string] {
+	if s.cachedIdentity == (unique.Handle[string]{}) {
+		sum := sha256.Sum256(fmt.Appendf(nil, "%t %q %q %q", s.resp3, s.auth, s.db, s.options))
+		s.cachedIdentity = unique.Make(string(sum[:]))
+	}
+	return s.cachedIdentity
 }
 
 // handshake gives a new link the session's settings. If the node refuses, it returns a replyError,
@@ -101,7 +114,7 @@ func (s *session) replaySettings(l *link) error {
 			return s.denied
 		}
 	}
-	s.login = loggedIn
+	s.login, l.loggedIn = loggedIn, true
 	return nil
 }
 
@@ -167,7 +180,9 @@ func (s *session) adopt(r *route, args [][]byte, applied *link) error {
 	for _, l := range slices.Clone(s.links) {
 		if l != applied && (l.node.silentSince.Load() != 0 || !l.succeeds(args)) {
 			s.drop(l)
-		} else if (r.Name == "auth" || r.Name == "hello") && s.mayActAsSentinel() {
+			continue
+		}
+		if l.loggedIn = true; (r.Name == "auth" || r.Name == "hello") && s.mayActAsSentinel() {
 			l.succeeds(words("READWRITE"))
 		}
 	}
@@ -182,7 +197,7 @@ func (s *session) adopt(r *route, args [][]byte, applied *link) error {
 }
 
 func (s *settings) record(name string, args [][]byte) {
-	s.login = loggedIn
+	s.login, s.cachedIdentity = loggedIn, unique.Handle[string]{}
 	switch name {
 	case "auth":
 		s.auth, s.plainScan = args, false
