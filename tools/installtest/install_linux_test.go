@@ -89,12 +89,7 @@ func TestDebianPackage(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.run(fmt.Sprintf("echo port %d >> /etc/cairn/cairn.conf", port))
-	t.Run("unit", func(t *testing.T) {
-		testnode.Peer(t, "systemd-analyze")
-		if out, err := m.try("systemd-analyze verify cairn.service"); err != nil || strings.Contains(out, "cairn.service:") {
-			t.Errorf("systemd-analyze: %v\n%s", err, out)
-		}
-	})
+	t.Run("unit", func(t *testing.T) { m.verify(t, "cairn.service") })
 	s := m.launch(port)
 	poll.Succeeds(t, time.Minute, s.ready)
 	s.do("SET", "user:1", "Ada")

@@ -11,9 +11,10 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// service is a node that runs with the systemd unit's user and command.
+// service is a node or proxy that runs with its systemd unit's user and command.
 type service struct {
 	t    *testing.T
 	cmd  *exec.Cmd
@@ -44,9 +45,20 @@ func (m *machine) start(port int) *service {
 func (m *machine) launch(port int, env ...string) *service {
 	m.t.Helper()
 	unit := m.run("cat /usr/lib/systemd/system/cairn.service")
-	user, command := directive(m.t, unit, "User"), directive(m.t, unit, "ExecStart")
-	s := &service{t: m.t, addr: fmt.Sprintf("127.0.0.1:%d", port)}
-	s.cmd = m.command(append([]string{"setpriv", "--reuid", user, "--regid", user, "--init-groups", "--no-new-privs", "--"}, strings.Fields(command)...)...)
+	return m.spawn(port, "exec "+commandLine(m.t, unit), env...)
+}
+
+// commandLine returns a shell command that runs the unit's command as the unit's user.
+func commandLine(t *testing.T, unit string) string {
+	t.Helper()
+	return fmt.Sprintf("setpriv --reuid %s --regid %s --init-groups --no-new-privs -- %s",
+		directive(t, unit, "User"), directive(t, unit, "Group"), directive(t, unit, "ExecStart"))
+}
+
+// spawn starts a shell command that serves the port.
+func (m *machine) spawn(port int, line string, env ...string) *service {
+	m.t.Helper()
+	s := &service{t: m.t, addr: fmt.Sprintf("127.0.0.1:%d", port), cmd: m.command("sh", "-c", line)}
 	s.cmd.Env = append(s.cmd.Env, env...)
 	s.cmd.Stdout, s.cmd.Stderr = os.Stderr, os.Stderr
 	if err := s.cmd.Start(); err != nil {
@@ -54,6 +66,15 @@ func (m *machine) launch(port int, env ...string) *service {
 	}
 	m.t.Cleanup(func() { _ = s.cmd.Process.Kill() }) // it may have exited
 	return s
+}
+
+// verify checks that systemd accepts an installed unit without warnings.
+func (m *machine) verify(t *testing.T, name string) {
+	t.Helper()
+	testnode.Peer(t, "systemd-analyze")
+	if out, err := m.try("systemd-analyze verify " + name); err != nil || strings.Contains(out, name+":") {
+		t.Errorf("systemd-analyze: %v\n%s", err, out)
+	}
 }
 
 func directive(t *testing.T, unit, name string) string {

@@ -22,11 +22,13 @@ func (r *release) archive(b built, program []byte) (string, error) {
 	}
 	files = append(files, manual...)
 	if b.os == "linux" {
-		unit, err := onLinux.ReadFile("linux/cairn.service")
-		if err != nil {
-			return "", err
+		for _, name := range []string{"cairn.service", "cairn-proxy.service", "proxy.env"} {
+			text, err := onLinux.ReadFile("linux/" + name)
+			if err != nil {
+				return "", err
+			}
+			files = append(files, file{path: dir + "/" + name, mode: 0o644, content: text})
 		}
-		files = append(files, file{path: dir + "/cairn.service", mode: 0o644, content: unit})
 	}
 	name := dir + ".tar.gz"
 	return name, r.writeTarGz(name, files)

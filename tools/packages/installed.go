@@ -48,11 +48,21 @@ func (r *release) installed(program []byte) ([]file, error) {
 		}
 		all = append(all, file{path: "/usr/share/man/man" + name[len(name)-1:] + "/" + name + ".gz", mode: 0o644, content: page})
 	}
-	unit, err1 := onLinux.ReadFile("linux/cairn.service")
-	rotation, err2 := onLinux.ReadFile("linux/cairn.logrotate")
-	return append(all,
-		file{path: "/usr/lib/systemd/system/cairn.service", mode: 0o644, content: unit},
-		file{path: "/etc/logrotate.d/cairn", mode: 0o644, config: true, content: rotation}), errors.Join(err1, err2)
+	for _, f := range []struct {
+		source string
+		file
+	}{
+		{"cairn.service", file{path: "/usr/lib/systemd/system/cairn.service", mode: 0o644}},
+		{"cairn-proxy.service", file{path: "/usr/lib/systemd/system/cairn-proxy.service", mode: 0o644}},
+		{"proxy.env", file{path: "/etc/cairn/proxy.env", mode: 0o600, config: true}}, // systemd reads it as root
+		{"cairn.logrotate", file{path: "/etc/logrotate.d/cairn", mode: 0o644, config: true}},
+	} {
+		if f.content, err = onLinux.ReadFile("linux/" + f.source); err != nil {
+			return nil, err
+		}
+		all = append(all, f.file)
+	}
+	return all, nil
 }
 
 func (r *release) deb(b built, program []byte) (string, error) { return r.install("deb", b, program) }

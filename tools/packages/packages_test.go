@@ -45,6 +45,21 @@ func TestReproducibleBuild(t *testing.T) {
 	}
 	checkChartAndImage(t, first["cairn_1.2.3_chart.tgz"], first["cairn_1.2.3_image.tar"])
 	checkManual(t, first["cairn_1.2.3_linux_arm64.tar.gz"], first["cairn-1.2.3-1.aarch64.rpm"])
+	checkUnits(t, first["cairn_1.2.3_linux_arm64.tar.gz"], first["cairn-1.2.3-1.aarch64.rpm"])
+}
+
+// checkUnits looks for the names of the systemd files, which both formats terminate with NUL.
+func checkUnits(t *testing.T, archive, rpm []byte) {
+	z, err := gzip.NewReader(bytes.NewReader(archive))
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := io.ReadAll(z)
+	for _, file := range []string{"cairn.service", "cairn-proxy.service", "proxy.env"} {
+		if entry := []byte(file + "\x00"); err != nil || !bytes.Contains(text, entry) || !bytes.Contains(rpm, entry) {
+			t.Errorf("the archive or the rpm lacks %s: %v", file, err)
+		}
+	}
 }
 
 // checkChartAndImage reads the archive in Docker's format, under the tags that charts default to.

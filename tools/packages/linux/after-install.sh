@@ -12,4 +12,7 @@ if [ "$1" = 1 ] || { [ "$1" = configure ] && [ -z "$2" ]; }; then
 	echo "cairn: review /etc/cairn/cairn.conf, then start the node: systemctl enable --now cairn"
 else
 	echo "cairn: a running node keeps using the old version. When it is safe to restart it, run: systemctl restart cairn"
+	if [ -d /run/systemd/system ] && systemctl --quiet is-active cairn-proxy.service; then
+		echo "cairn: the proxy keeps using the old version. After upgrading all nodes, run: systemctl restart cairn-proxy"
+	fi
 fi

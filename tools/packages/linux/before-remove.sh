@@ -4,6 +4,8 @@ set -e
 case "$1" in
 remove | 0)
 	if [ -d /run/systemd/system ]; then
+		# The proxy stops first, so that its running requests can finish.
+		systemctl disable --now cairn-proxy.service
 		systemctl disable --now cairn.service
 	fi
 	;;
