@@ -66,7 +66,7 @@ func decode(t *testing.T, values map[string]any) (objects, error) {
 		}
 		object := map[string]any{
 			"Secret": &core.Secret{}, "Service": &core.Service{}, "StatefulSet": &apps.StatefulSet{},
-			"Job": &batch.Job{}, "PodDisruptionBudget": &policy.PodDisruptionBudget{},
+			"Job": &batch.Job{}, "PodDisruptionBudget": &policy.PodDisruptionBudget{}, "Deployment": &apps.Deployment{},
 		}[head.Kind]
 		if err := yaml.UnmarshalStrict([]byte(part), object); err != nil {
 			t.Fatalf("%v\n%s", err, part)

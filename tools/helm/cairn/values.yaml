@@ -68,6 +68,14 @@ metrics:
   enabled: false
   port: 9121
 
+# The Deployment and Service RELEASE-proxy, for clients that are not cluster-aware. Proxies share the
+# nodes' image, password, tls, metrics, service account, security contexts, nodeSelector and tolerations.
+proxy:
+  enabled: false
+  replicas: 2
+  flags: [] # for "cairn proxy", such as --memory=1gb, --max-clients=5000 or --retry-for=30s
+  resources: {} # a memory limit must exceed --memory, which defaults to 256mb
+
 # The time allowed for log replay at startup before the startup probe fails.
 startSeconds: 3600
 

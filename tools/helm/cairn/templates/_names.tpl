@@ -33,7 +33,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 {{- end }}
 
-{{- /* The settings that the nodes' pods and the Job's pod share. */ -}}
+{{- /* The settings that all pods share. */ -}}
 {{- define "cairn.pod" -}}
 securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 {{- with .Values.serviceAccountName }}
@@ -57,4 +57,37 @@ imagePullSecrets:
 image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext: {{- toYaml .Values.securityContext | nindent 2 }}
+{{- end }}
+
+{{- define "cairn.scrape" -}}
+prometheus.io/scrape: "true"
+prometheus.io/port: {{ .Values.metrics.port | quote }}
+prometheus.io/path: /metrics
+{{- end }}
+
+{{- /* The name differs from that of the nodes, whose selectors must not match a proxy. */ -}}
+{{- define "cairn.proxyLabels" -}}
+app.kubernetes.io/name: cairn-proxy
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
+{{- define "cairn.proxyContainer" -}}
+{{ include "cairn.container" . }}
+env: {{- include "cairn.access" . | nindent 2 }}
+{{- with .Values.proxy.resources }}
+resources: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- if .Values.tls.secretName }}
+volumeMounts: {{- include "cairn.mounts" . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- /* The metrics would count a TCP probe as a connection, and with TLS as a failed handshake. */ -}}
+{{- define "cairn.proxyProbe" -}}
+timeoutSeconds: 5
+{{- if .Values.metrics.enabled }}
+httpGet: {path: /metrics, port: metrics}
+{{- else }}
+tcpSocket: {port: redis}
+{{- end }}
 {{- end }}

@@ -18,10 +18,7 @@ spec:
     metadata:
       labels: {{- include "cairn.labels" . | nindent 8 }}
       {{- if .Values.metrics.enabled }}
-      annotations:
-        prometheus.io/scrape: "true"
-        prometheus.io/port: {{ .Values.metrics.port | quote }}
-        prometheus.io/path: /metrics
+      annotations: {{- include "cairn.scrape" . | nindent 8 }}
       {{- end }}
     spec:
       # The preStop hook's wait, then two minutes for a planned failover and a flush.
