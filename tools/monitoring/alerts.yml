@@ -5,16 +5,17 @@ groups:
     rules:
       - alert: CairnDown
         # Pods found by annotation share a job with other applications, so any target that has exported Cairn's
-        # metrics in the last day counts too, as does the Helm chart's label.
+        # metrics in the last day counts too, as do the Helm chart's labels.
         expr: >-
           up{job=~".*cairn.*"} == 0
-          or up{app_kubernetes_io_name="cairn"} == 0
+          or up{app_kubernetes_io_name=~"cairn|cairn-proxy"} == 0
           or (up == 0 and on (job, instance) last_over_time(cairn_engine_writes_refused[1d]))
+          or (up == 0 and on (job, instance) last_over_time(cairn_proxy_clients[1d]))
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} is down"
-          description: "In a cluster, a failed primary's replica is promoted. Check the remaining nodes with cairn cluster status HOST:PORT."
+          description: "In a cluster, a failed primary's replica is promoted. Check the remaining nodes with cairn cluster status HOST:PORT. The clients of a failed proxy need another proxy."
       - alert: CairnWritesRefused
         expr: cairn_engine_writes_refused == 1
         for: 1m
@@ -164,3 +165,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot load its TLS certificate files"
           description: "It uses the previous certificates, but would not start. See tls_reload_error in INFO tls."
+      - alert: CairnProxyShardUnavailable
+        expr: increase(cairn_proxy_unavailable_errors_total[2m]) > 0
+        for: 3m
+        labels: {severity: page}
+        annotations:
+          summary: "Proxy {{ $labels.instance }} is failing requests because a shard is unavailable"
+          description: "Requests have waited for --retry-for. Run cairn cluster status NODE:PORT from the proxy's host."
+      - alert: CairnProxyTopologyStale
+        expr: cairn_proxy_topology_age_seconds > 60
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "Proxy {{ $labels.instance }} has not read the topology for {{ $value | humanizeDuration }}"
+          description: "No node responds, or the nodes reject the proxy's account. Its log reports the cause."
+      - alert: CairnProxyRejecting
+        expr: increase(cairn_proxy_rejected_connections_total[5m]) > 0 or increase(cairn_proxy_memory_errors_total[5m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Proxy {{ $labels.instance }} is rejecting connections or requests"
+          description: "Check its --max-clients, --memory and --protected-mode, and maxclients on the nodes."

@@ -51,3 +51,26 @@ tests:
           - {labels: '{instance="healed", alertname="CairnRepaired", severity="ticket"}', value: 1}
           - {labels: '{instance="stuck", alertname="CairnRepairBlocked", severity="page"}', value: 1}
           - {labels: '{instance="late", alertname="CairnScrubOverdue", severity="ticket"}', value: 1}
+  - name: Proxies page for lasting failures, and not for one slow failover
+    interval: 30s
+    input_series:
+      - {series: 'cairn_proxy_unavailable_errors_total{instance="failover"}', values: 0x17 50x2}
+      - {series: 'cairn_proxy_topology_age_seconds{instance="failover"}', values: 0x19 30}
+      - {series: 'cairn_proxy_rejected_connections_total{instance="failover"}', values: 7x20}
+      - {series: 'cairn_proxy_unavailable_errors_total{instance="outage"}', values: 0+5x20}
+      - {series: 'cairn_proxy_topology_age_seconds{instance="isolated"}', values: 0+30x20}
+      - {series: 'cairn_proxy_rejected_connections_total{instance="clients"}', values: 0x17 1x2}
+      - {series: 'cairn_proxy_memory_errors_total{instance="memory"}', values: 0x17 1x2}
+      - {series: 'up{job="kubernetes-pods", instance="chart", app_kubernetes_io_name="cairn-proxy"}', values: 0x20}
+      - {series: 'up{job="kubernetes-pods", instance="annotated"}', values: 1 1 0x18}
+      - {series: 'cairn_proxy_clients{job="kubernetes-pods", instance="annotated"}', values: 0 0 stale}
+    promql_expr_test:
+      - expr: count by (instance, alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{instance="outage", alertname="CairnProxyShardUnavailable"}', value: 1}
+          - {labels: '{instance="isolated", alertname="CairnProxyTopologyStale"}', value: 1}
+          - {labels: '{instance="clients", alertname="CairnProxyRejecting"}', value: 1}
+          - {labels: '{instance="memory", alertname="CairnProxyRejecting"}', value: 1}
+          - {labels: '{instance="chart", alertname="CairnDown"}', value: 1}
+          - {labels: '{instance="annotated", alertname="CairnDown"}', value: 1}

@@ -26,8 +26,8 @@ const (
 	dashboard = "dashboard.json"
 )
 
-// TestMetricsExist checks that a primary or its replica exports every metric that the dashboard and
-// the rules use, and that Prometheus accepts both files.
+// TestMetricsExist checks that a primary, its replica or a proxy exports every metric that the
+// dashboard and the rules use, and that Prometheus accepts both files.
 func TestMetricsExist(t *testing.T) {
 	testnode.Parallel(t)
 	targets := startShard(t)
@@ -67,8 +67,8 @@ func TestMetricsExist(t *testing.T) {
 	t.Run("prometheus", func(t *testing.T) { scrape(t, targets) })
 }
 
-// startShard starts a primary and its replica with backups enabled, and returns their metrics
-// addresses.
+// startShard starts a primary and its replica with backups enabled, and a proxy. It returns their
+// metrics addresses in that order.
 func startShard(t *testing.T) (targets []string) {
 	t.Helper()
 	dir, storage := t.TempDir(), t.TempDir()
@@ -102,7 +102,13 @@ func startShard(t *testing.T) (targets []string) {
 		return err == nil && !v.IsError()
 	})
 	_, _ = nodes[0].Do("NO-SUCH-COMMAND")
-	return targets
+	port, err := testnode.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	proxy := fmt.Sprintf("127.0.0.1:%d", port)
+	testnode.StartProxy(t, nodes[0], "--metrics-address", proxy)
+	return append(targets, proxy)
 }
 
 func do(t *testing.T, n *testnode.Node, args ...string) string {
@@ -168,7 +174,9 @@ func scrape(t *testing.T, targets []string) {
 		_ = cmd.Wait()
 	}()
 	api := "http://" + address + "/api/v1/"
-	queries := expressions(t)
+	// A rate needs two scrapes, so the rules have been evaluated for the proxy once it has data.
+	queries := append(expressions(t), "rate(cairn_proxy_requests_total[1m])")
+	proxy := targets[len(targets)-1]
 	defer func() {
 		if len(queries) > 0 {
 			t.Errorf("no data for %q", queries)
@@ -200,7 +208,7 @@ func scrape(t *testing.T, targets []string) {
 			t.Fatal(err)
 		}
 		for _, a := range alerts.Data.Alerts {
-			if a.Labels["severity"] == "page" {
+			if a.Labels["severity"] == "page" || a.Labels["instance"] == proxy {
 				return fmt.Errorf("a healthy shard has the alert %v", a.Labels)
 			}
 		}
