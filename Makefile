@@ -196,7 +196,7 @@ RACE_PACKAGES = ./server ./engine ./replication ./cluster ./tools/bubble \
 	$(addprefix ./engine/,log search search/ann search/index search/segment internal/diskio internal/tables wake) \
 	$(addprefix ./server/,command config node wire) \
 	$(addprefix ./server/internal/,budget clients heal keymigrate pubsub pubsub/relay searchnet) \
-	$(addprefix ./cmd/cairn/,compare internal/console internal/keytool internal/load internal/load/bulk)
+	$(addprefix ./cmd/cairn/,compare internal/console internal/keytool internal/load internal/load/bulk internal/proxy)
 
 race-all: RACE_PACKAGES = $(filter-out ./cmd/cairn,$(call tested,./cmd/... ./server/... ./engine/... ./replication/... ./cluster/...))
 race-all: race ## run the race detector on all packages of the product

@@ -117,12 +117,12 @@ func TestLoadKeepsOrder(t *testing.T) {
 func TestClusterUp(t *testing.T) {
 	testnode.Parallel(t)
 	dir := filepath.Join(t.TempDir(), "cluster")
-	port := freeRange(t, 6)
+	port := freeRange(t, 7)
 	args := []string{"cluster", "up", "--port", fmt.Sprint(port), "--dir", dir}
 
-	up := startUp(t, args...)
-	if v := do(t, port, "SET", "foo", "bar"); v.Kind != '+' && !strings.HasPrefix(v.Text, "MOVED") {
-		t.Fatalf("SET: %v", v)
+	up := startUp(t, append(args, "--proxy-port", fmt.Sprint(port+6))...)
+	if v := do(t, port+6, "MSET", "a", "1", "b", "2"); v.Text != "OK" {
+		t.Fatalf("MSET through the proxy: %v", v)
 	}
 	client := clusterClient(t, loopback(port))
 	if err := client.Set(t.Context(), "greeting", "hello", 0).Err(); err != nil {

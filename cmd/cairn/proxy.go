@@ -44,7 +44,6 @@ func (c *proxyCmd) Run(out *output, access *accessFlags) error {
 	if err != nil {
 		return err
 	}
-	tuning.SetHeapLimit(proxy.HeapLimit(o.Memory))
 	ctx, stop := interruptible()
 	defer stop()
 	p, err := proxy.New(ctx, o)
@@ -65,6 +64,7 @@ func (c *proxyCmd) Run(out *output, access *accessFlags) error {
 	if err != nil {
 		return fmt.Errorf("%w: choose another address with --listen", err)
 	}
+	tuning.SetHeapLimit(proxy.HeapLimit(o.Memory))
 	log.Info("ready to accept connections", "address", l.Addr().String(), "tls", o.TLS != nil, "version", programVersion())
 	p.Serve(ctx, l)
 	log.Info("stopped")

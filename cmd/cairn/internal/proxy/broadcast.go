@@ -221,11 +221,12 @@ func (s *session) changeFunctions(_ *route, args [][]byte) error {
 }
 
 // changeScripts includes the replicas if it can, because the script cache is not replicated.
-func (s *session) changeScripts(_ *route, args [][]byte) error {
+func (s *session) changeScripts(r *route, args [][]byte) error {
 	replies, err := s.askAll(args)
 	if err != nil {
 		return err
 	}
+	s.scripts.observe(r, args)
 	before := slices.Clone(s.links)
 	_, _ = s.askResponsive(s.cluster.view.Load().replicas(), args)
 	s.denied = nil // the client does not depend on replicas
@@ -239,6 +240,13 @@ func (s *session) changeScripts(_ *route, args [][]byte) error {
 }
 
 func (s *session) scriptExists(_ *route, args [][]byte) error {
+	for _, addr := range s.cluster.view.Load().primaries() {
+		if l, err := s.linkTo(addr, clock()); err == nil {
+			for _, sha := range args[2:] {
+				l.load(s.scripts.find(sha))
+			}
+		}
+	}
 	replies, err := s.askAll(args)
 	if err == nil {
 		s.writeMinimum(replies)

@@ -9,7 +9,7 @@ import (
 // Estimates of memory that is not charged as it is allocated.
 const (
 	programBytes = 20 << 20 // the resident part of the executable
-	runtimeBytes = 8 << 20  // the heap of an idle proxy
+	runtimeBytes = 8 << 20  // the heap of an idle proxy, including the script cache
 	sessionBytes = outputBuffer + 10<<10
 	linkBytes    = linkBuffer + 1<<10
 	tlsBytes     = 24 << 10

@@ -26,6 +26,10 @@ func (s *session) dispatch(args [][]byte) error {
 	}
 	slot, several := s.slotOf(r, args)
 	o := op{args: args, slot: slot, effect: r.effect}
+	if r.effect&runsScript != 0 && s.login != loginRequired {
+		s.scripts.observe(r, args)
+		o.script = s.scripts.neededBy(r, args)
+	}
 	if r.Flags&command.Blocking != 0 {
 		o.timeout = findTimeout(r.Name, args)
 	}

@@ -36,6 +36,7 @@ type link struct {
 	opened, used, checked time.Duration // clock values
 	sending               sync.WaitGroup
 	loggedIn              bool
+	scripts               []uint32 // the IDs of those that load has sent
 	halfClosed            bool
 	closed                bool
 

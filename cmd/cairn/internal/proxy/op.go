@@ -35,6 +35,7 @@ type op struct {
 	slot    int // or anyNode or hubNode
 	effect  effect
 	timeout *timeout      // of a blocking command
+	script  *script       // that EVALSHA needs, if it is known
 	split   *splitRequest // of which the op is a part
 
 	state opState

@@ -68,6 +68,7 @@ type Proxy struct {
 	commands *commands
 	cluster  *cluster
 	budget   budget
+	scripts  scriptCache
 	stats    stats
 }
 

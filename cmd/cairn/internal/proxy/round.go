@@ -141,6 +141,7 @@ func (s *session) sendRound(r *round) {
 			unreachable = append(unreachable, addr)
 			continue
 		}
+		l.load(o.script)
 		o.link, o.state = l, sent
 		sh := r.shareOf(l)
 		sh.ops = append(sh.ops, o)

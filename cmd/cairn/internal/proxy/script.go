@@ -33,6 +33,7 @@ func (s *session) probe(o *op) error {
 // attemptScript is like attempt. While the slot is unsettled, it probes first, because a rejection
 // cannot be confirmed once the node has started to serve the slot.
 func (s *session) attemptScript(o *op) error {
+	o.link.load(o.script)
 	if o.rejection != "" || s.cluster.isUnsettled(o.slot, clock()) {
 		if err := s.probe(o); err != nil {
 			return err

@@ -153,6 +153,9 @@ func (s *session) exec(*route, [][]byte) error {
 // attemptTransaction is like attempt. It waits for the reply to MULTI, because the commands would
 // run individually if the user may not start a transaction.
 func (s *session) attemptTransaction(o *op, t *transaction) error {
+	for i, r := range t.routes {
+		o.link.load(s.scripts.neededBy(r, t.requests[i]))
+	}
 	if err := s.sendAsking(o); err != nil {
 		return err
 	}
@@ -205,6 +208,9 @@ func (s *session) relayResults(l *link, t *transaction) error {
 		text, err := l.peekError()
 		if err != nil {
 			return err
+		}
+		if text == "" || r.effect&runsScript != 0 {
+			s.scripts.observe(r, t.requests[i])
 		}
 		if r.class == setting && text == "" {
 			changed = append(changed, i)

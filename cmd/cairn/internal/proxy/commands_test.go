@@ -1,0 +1,221 @@
+package proxy
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/testnode"
+)
+
+// fixture is a cluster of three shards, which own the keys b, c and a, in that order.
+type fixture struct {
+	nodes []*testnode.Node
+	*testProxy
+}
+
+func (f fixture) onNodes(t *testing.T, script string) {
+	t.Helper()
+	for _, n := range f.nodes {
+		connect(t, n.Addr()).play(script)
+	}
+}
+
+func (f fixture) awaitBlocked(t *testing.T, n int) {
+	t.Helper()
+	c := connect(t, f.addr)
+	poll.Until(t, fmt.Sprint(n, " clients are blocked"), func() bool {
+		return strings.Contains(c.do("INFO clients"), fmt.Sprintf("\nblocked_clients:%d\r", n))
+	})
+}
+
+// TestCluster runs the tests that can share a cluster.
+func TestCluster(t *testing.T) {
+	testnode.Parallel(t)
+	nodes := testnode.StartCluster(t, 3, "--cluster-databases", "4")
+	for name, test := range map[string]func(*testing.T, fixture){
+		"commands": testCommands, "transactions": testTransactions, "scan": testScan, "pubsub": testPubSub,
+		"blocking": testBlocking, "search": testSearch, "malformed": testMalformed, "users": testUsers,
+		"batches": testBatches, "memory": testMemory, "long pipeline": testLongPipeline, "shutdown": testShutdown,
+		"max clients": testMaxClients,
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := fixture{nodes, startProxy(t, nodes[0].Addr(), smallMemory)}
+			connect(t, f.addr).play("FLUSHALL => OK")
+			test(t, f)
+		})
+	}
+}
+
+func testCommands(t *testing.T, f fixture) {
+	const sha = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db" // of "return 1"
+	for _, protocol := range []string{"2", "3"} {
+		connect(t, f.addr).play(`HELLO ` + protocol + ` SETNAME me => ...mode standalone role master...
+			MSET a 0 b 2 c 3 {a}2 4 a 1 => OK; MGET c {a}2 x b a c => [3 4 nil 2 1 3]
+			MSET a 1 b => -ERR wrong number of arguments for 'mset' command
+			EXISTS a a b x => 3; TOUCH a b => 2; DBSIZE => 4; KEYS ? => [b c a]
+			INFO => ...redis_mode:standalone...role:master...cluster_enabled:0...db0:keys=4,...
+			RENAME a b => -CROSSSLOT ...; MSETNX a 1 x 2 => -CROSSSLOT ...
+			SELECT 1 => OK; MGET a b c => [nil nil nil]; RANDOMKEY => nil; SET c 5 => OK; RANDOMKEY => c
+			SELECT 9 => -ERR DB index...; CLIENT INFO => ...laddr=` + f.addr + `...name=me...db=1...
+			WAIT 0 0 => 0; WAITAOF 1 0 0 => [1 0]; WAIT x 0 => -ERR value...
+			FLUSHDB => OK; RESET => RESET; CLIENT GETNAME => nil; DEL a b b x => 2; UNLINK c {a}2 => 2
+			JSON.SET a $ 1 => OK; JSON.SET b $ 2 => OK; JSON.MGET a c b . => [1 nil 2]; DEL a b => 2
+			EVAL return~~1 1 a => 1; EVALSHA ` + sha + ` 1 b => 1; MULTI => OK; EVALSHA ` + sha + ` 1 c => QUEUED; EXEC => [1]
+			SCRIPT FLUSH => OK; EVALSHA ` + sha + ` 1 b => -NOSCRIPT ...
+			SCRIPT LOAD return~~1 => ` + sha + `
+			SCRIPT EXISTS ` + sha + ` x => [1 0]; SCRIPT KILL => -NOTBUSY ...
+			EVAL redis.call('incr','a')return{err=ARGV[1]} 1 a CLUSTERDOWN~~The~~cluster~~is~~down => -CLUSTERDOWN ...
+			EVAL redis.call('incr','a')return{err=ARGV[1]} 1 a MOVED~~15495~~` + f.nodes[0].Addr() + ` => -ERR MOVED...
+			GETDEL a => 2
+			ROLE => [master 0 []]; CONFIG GET cluster-enabled => [cluster-enabled no]; CLIENT CAPA redirect => OK
+			CLUSTER SLOTS => -ERR This instance has cluster support disabled
+			SHUTDOWN => -ERR 'shutdown' is not available...; NOPE => -ERR unknown command...
+			QUIT => OK; PING => ` + closed)
+	}
+	c := connect(t, f.addr)
+	_, err := c.Must("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function(k) return k[1] end)")
+	check(t, err)
+	c.play("FCALL f 1 a => a; FCALL f 1 b => b; FUNCTION DELETE l => OK; FCALL f 1 c => -ERR Function not found")
+}
+
+func testTransactions(t *testing.T, f fixture) {
+	c, other := connect(t, f.addr), connect(t, f.addr)
+	c.play(`MULTI => OK; EXEC => []; EXEC => -ERR EXEC without MULTI
+		MULTI => OK; PING => QUEUED; INCR a => QUEUED; LPOP a => QUEUED; EXEC => [PONG 1 -WRONGTYPE ...]
+		MULTI => OK; INCR a => QUEUED; INCR b => -CROSSSLOT ...; EXEC => -EXECABORT ...
+		MULTI => OK; INCR a => QUEUED; FLUSHALL => -ERR 'flushall' is not available in...; EXEC => -EXECABORT ...
+		MULTI => OK; INCR a => QUEUED; DISCARD => OK; SET b 1 => OK; MGET a b => [1 1]
+		MULTI => OK; SELECT 1 => QUEUED; GET a => QUEUED; EXEC => [OK nil]; GET b => nil; SELECT 0 => OK
+		WATCH a => OK; WATCH b => -CROSSSLOT ...`)
+	other.play("INCR a => 2")
+	c.play("MULTI => OK; INCR a => QUEUED; EXEC => nil; WATCH a => OK; UNWATCH => OK")
+	other.play("INCR a => 3")
+	c.play("WATCH {a}2 => OK; MULTI => OK; INCR a => QUEUED; EXEC => [4]")
+}
+
+func fill(c testClient, prefix string, n int) {
+	c.t.Helper()
+	var b strings.Builder
+	for i := range n {
+		fmt.Fprintf(&b, " %s%d %[2]d", prefix, i)
+	}
+	c.play("MSET" + b.String() + " => OK")
+}
+
+func testScan(t *testing.T, f fixture) {
+	f.onNodes(t, "ACL SETUSER scanner on nopass ~k1* +scan => OK")
+	c := connect(t, f.addr)
+	c.play("RPUSH list x => 1; SCAN 0 => [0 [list]]; SCAN x => -ERR invalid cursor; SCAN 0 COUNT 0 => -ERR syntax error")
+	fill(c, "k", 500)
+	for _, user := range []string{"default", "scanner"} {
+		c.play("AUTH " + user + " x => OK")
+		for options, want := range map[string]int{"": 501, "COUNT 99999": 501, "MATCH k4? COUNT 70": 10, "TYPE LIST COUNT 70": 1} {
+			if got := len(c.scanAll(strings.Fields(options)...)); got != want {
+				t.Errorf("SCAN %s as %s found %d keys, want %d", options, user, got, want)
+			}
+		}
+	}
+}
+
+func testPubSub(t *testing.T, f fixture) {
+	two, three, publisher := connect(t, f.addr), connect(t, f.addr), connect(t, f.addr)
+	two.send("SUBSCRIBE x y")
+	two.expect("[subscribe x 1]", "[subscribe y 2]")
+	two.play("PSUBSCRIBE z* => [psubscribe z* 3]; PING => [pong ]; GET a => -ERR Can't execute 'get'...")
+	three.play("HELLO 3 => ...; SUBSCRIBE x => [subscribe x 1]; SELECT 0 => OK; MGET a b => [nil nil]")
+	three.send("BLPOP a 0")
+	f.awaitBlocked(t, 1)
+	large := strings.Repeat("m", 100_000)
+	publisher.play("PUBLISH x 1 => 2; PUBLISH zz " + large + " => 1; PUBSUB NUMSUB x => [x 2]")
+	two.expect("[message x 1]", "[pmessage z* zz "+large+"]")
+	three.expect("[message x 1]")
+	publisher.play("RPUSH a e => 1")
+	three.expect("[a e]")
+	two.send("UNSUBSCRIBE")
+	two.expect("[unsubscribe ... 2]", "[unsubscribe ... 1]")
+	two.play(`UNSUBSCRIBE => [unsubscribe nil 1]; PUNSUBSCRIBE => [punsubscribe z* 0]; GET a => nil
+		SUBSCRIBE x => [subscribe x 1]; RESET => RESET; PING => PONG`)
+	f.onNodes(t, "CLIENT KILL TYPE pubsub => ...")
+	three.expect(closed)
+}
+
+func testBlocking(t *testing.T, f fixture) {
+	c, other := connect(t, f.addr), connect(t, f.addr)
+	c.play("BLPOP a 0.01 => nil; BLPOP a b 0 => -CROSSSLOT ...; XADD s 1-1 f v => 1-1")
+	for _, n := range []string{"2", "3"} {
+		c.send("HELLO "+n, "XREAD BLOCK 0 STREAMS s $")
+		c.expect("...")
+		f.awaitBlocked(t, 1)
+		other.play("XADD s 1-" + n + " f v => ...")
+		c.expect("...[s [[1-" + n + " [f v]]]]...")
+	}
+	c.send("BLPOP a 0")
+	f.awaitBlocked(t, 1)
+	c.send("ECHO " + strings.Repeat("x", 50_000))
+	c.Close()
+	f.awaitBlocked(t, 0)
+	other.play("RPUSH a e => 1; LLEN a => 1")
+}
+
+func testSearch(t *testing.T, f fixture) {
+	c := connect(t, f.addr)
+	c.play("FT.CREATE i SCHEMA n NUMERIC => OK; HSET a n 1 => 1; HSET b n 2 => 1; HSET c n 3 => 1")
+	poll.Until(t, "the index is built", func() bool { return c.do("FT.SEARCH i * NOCONTENT SORTBY n") == "[3 a b c]" })
+	v, err := c.Must(strings.Fields("FT.AGGREGATE i * SORTBY 1 @n WITHCURSOR COUNT 1")...)
+	check(t, err)
+	for _, n := range []string{"2", "3"} {
+		connect(t, f.addr).play("FT.CURSOR READ i " + v.Elems[1].Text + " => ...[n " + n + "]...")
+	}
+	c.play("FT.CURSOR READ i 12345 => -...Cursor not found...; FT.DROPINDEX i => OK")
+}
+
+func testMalformed(t *testing.T, f fixture) {
+	for input, want := range map[string]string{
+		"SET a \"x y\"\r\nSET b z\r\nMGET a b\r\n": "+OK\r\n+OK\r\n*2\r\n$3\r\nx y\r\n$1\r\nz\r\n",
+		"PING\r\n*1\r\n:1\r\nPING\r\n":             "+PONG\r\n-ERR Protocol error: expected '$', got ':'\r\n",
+		"*1\r\n$99999999999\r\n":                   "-ERR Protocol error: invalid bulk length\r\n",
+		"*2000000000\r\n$3\r\nGET":                 "",
+		"*1\r\n$4\r\na\r\nb\r\n":                   "-ERR unknown command 'a  b', with args beginning with: \r\n",
+		"POST / HTTP/1.1\r\n\r\nPING\r\n":          "",
+	} {
+		c := connect(t, f.addr)
+		_, err := c.Write([]byte(input))
+		check(t, err)
+		closeWrite(c.Conn.Conn)
+		if got, _ := io.ReadAll(c); string(got) != want {
+			t.Errorf("%q: got %q, want %q", input, got, want)
+		}
+	}
+}
+
+func testShutdown(t *testing.T, f fixture) {
+	idle, blocked, running := connect(t, f.addr), connect(t, f.addr), connect(t, f.addr)
+	idle.play("SUBSCRIBE x => ...")
+	blocked.send("BLPOP a 0")
+	f.awaitBlocked(t, 1)
+	node := connect(t, f.nodes[0].Addr())
+	node.play("CLIENT PAUSE 60000 WRITE => OK")
+	running.send("INCRBY b 7")
+	poll.Until(t, "the write has reached its node", func() bool { return strings.Contains(node.do("CLIENT LIST"), "cmd=incrby") })
+	f.stop()
+	idle.expect(closed)
+	blocked.expect(closed)
+	node.play("CLIENT UNPAUSE => OK")
+	running.expect("7", closed)
+}
+
+func TestOneShard(t *testing.T) {
+	testnode.Parallel(t)
+	const spanning = `MSET a 1 b 2 => OK; RENAME a c => OK; WATCH a b => OK
+		MULTI => OK; INCR b => QUEUED; INCR c => QUEUED; DBSIZE => QUEUED; EXEC => [3 2 2]; SCAN 0 => [0 [b c]]`
+	for node, script := range map[*testnode.Node]string{
+		testnode.StartCairn(t): spanning,
+		testnode.StartCluster(t, 1, "--cluster-allow-cross-slot", "yes")[0]: spanning,
+		testnode.StartCluster(t, 1)[0]:                                      "RENAME a b => -CROSSSLOT ...; MSET a 1 b 2 => OK; MGET a b => [1 2]",
+	} {
+		connect(t, startProxy(t, node.Addr()).addr).play(script)
+	}
+}

@@ -1,0 +1,92 @@
+package proxy
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cairndb/cairn/tools/poll"
+)
+
+func testMemory(t *testing.T, f fixture) {
+	c := connect(t, f.addr)
+	large := strings.Repeat("v", 5<<20)
+	for _, key := range []string{"a", "b"} {
+		_, err := c.Must("SET", key, large)
+		check(t, err)
+	}
+	var readers []testClient
+	for range 8 { // their replies exceed the budget
+		reader := connect(t, f.addr)
+		reader.send("GET a")
+		readers = append(readers, reader)
+	}
+	c.Send("SET", "c", strings.Repeat(large, 6))
+	c.send("MGET a b a b a b", "MULTI")
+	c.expect("-OOM ...--memory", "-OOM ...--memory", "OK")
+	for reply := "QUEUED"; !strings.HasPrefix(reply, "-OOM"); reply = c.receive() {
+		if reply != "QUEUED" {
+			t.Fatal(reply)
+		}
+		c.Send("SET", "c", large[:100_000])
+		c.Flush()
+	}
+	c.play("EXEC => -EXECABORT ...; GET c => nil")
+	for _, reader := range readers {
+		reader.expect(large)
+	}
+	poll.Until(t, "idle clients hold little memory", func() bool { return f.budget.used.Load() < 2<<20 })
+}
+
+// testLongPipeline sends more than the sockets can buffer before it reads a reply.
+func testLongPipeline(t *testing.T, f fixture) {
+	c, text := connect(t, startProxy(t, f.nodes[0].Addr()).addr), strings.Repeat("x", 20_000)
+	const requests = 1500
+	for range requests {
+		c.Send("ECHO", text)
+	}
+	check(t, c.Flush())
+	c.expect(slices.Repeat([]string{text}, requests)...)
+}
+
+func testMaxClients(t *testing.T, f fixture) {
+	p := startProxy(t, f.nodes[0].Addr(), func(o *Options) { o.MaxClients = 1 })
+	first := connect(t, p.addr)
+	first.play("PING => PONG")
+	connect(t, p.addr).expect("-ERR max number of clients reached", closed)
+	first.Close()
+	poll.Until(t, "the client has left", func() bool { return p.stats.clients.Load() == 0 })
+	connect(t, p.addr).play("PING => PONG")
+}
+
+// testBatches checks that concurrent clients get their own replies, databases and permissions.
+func testBatches(t *testing.T, f fixture) {
+	f.onNodes(t, "ACL SETUSER limited on nopass ~own* +@all => OK")
+	large := strings.Repeat("v", 3*maxShareReplies)
+	connect(t, f.addr).play("MSET secret db0 own " + large + " => OK; SELECT 1 => OK; MSET secret db1 own x => OK")
+	deadline := time.Now().Add(time.Minute)
+	var wg sync.WaitGroup
+	for id := range 24 {
+		c := connect(t, f.addr)
+		c.play([]string{"PING", "SELECT 1", "AUTH limited x"}[id%3] + " => ...")
+		secret, own := []string{"db0", "db1", "-NOPERM ..."}[id%3], []string{large, "x", large}[id%3]
+		wg.Go(func() {
+			for i := 1; (i < 60 || f.stats.batched.Load() < 200) && !t.Failed(); i++ {
+				key, n := fmt.Sprint("own", id), strconv.Itoa(i)
+				c.play("INCR " + key + " => " + n)
+				c.play("GET secret => " + secret + "; MGET own- " + key + " => [nil " + n + "]")
+				if (i+id)%20 == 0 {
+					c.play("GET own => " + own + "; GET " + key + " => " + n)
+				}
+				if time.Now().After(deadline) {
+					t.Error("too few requests were batched")
+				}
+			}
+		})
+	}
+	wg.Wait()
+}

@@ -1,0 +1,96 @@
+package proxy
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cairndb/cairn/tools/poll"
+)
+
+// TestRetries checks exactly which requests reach a node after each kind of failure.
+func TestRetries(t *testing.T) {
+	t.Parallel()
+	const moved, ask, down = "-MOVED 15495 SELF", "-ASK 15495 SELF", "-CLUSTERDOWN The cluster is down"
+	for name, test := range map[string]struct{ client, replies, node string }{
+		"rejected writes keep their order": {
+			"INCR a => 1; EXPIRE a 5 => 1", moved + ";" + moved + ";" + down + ";:1;:1",
+			"INCR a; EXPIRE a 5; INCR a; INCR a; EXPIRE a 5"},
+		"a write has overtaken": {
+			"INCR a => -TRYAGAIN ...overtaken it; EXPIRE a 5 => 0", down + ";:0", "INCR a; EXPIRE a 5"},
+		"a read has overtaken": {
+			"INCR a => 1; GET a => 1", down + ";$-1;:1;+1", "INCR a; GET a; INCR a; GET a"},
+		"another slot has overtaken": {
+			"INCR a => 1; INCR b => 2", down + ";:2;:1", "INCR a; INCR b; INCR a"},
+		"ASK":          {"GET a => v", ask + ";" + ask + ";+OK;+v", "GET a; GET a; ASKING; GET a"},
+		"a lost read":  {"GET a => v", disconnect + ";+v", "GET a; GET a"},
+		"a lost write": {"GET b => v; INCR a => " + closed, "+v;" + disconnect, "GET b; INCR a"},
+		"a write lost in a retry": {
+			"INCR a => " + closed, moved + ";" + disconnect, "INCR a; INCR a"},
+		"a lost script":      {"EVAL s 1 a => " + closed, disconnect, "EVAL s 1 a"},
+		"a lost message":     {"PUBLISH c m => " + closed, disconnect, "PUBLISH c m"},
+		"a lost pop":         {"BLPOP a 0 => " + closed, disconnect, "BLPOP a 0"},
+		"a malformed reply":  {"GET a => " + closed, "?x", "GET a"},
+		"an uncertain write": {"INCR a => -NOREPLICAS x", "-NOREPLICAS x", "INCR a"},
+		"a partly created index": {
+			"FT.CREATE i SCHEMA f TAG => -TRYAGAIN x", "-TRYAGAIN x", "FT.CREATE i SCHEMA f TAG"},
+		"a rejected script": {
+			"EVAL s 1 a x => 1", down + ";" + down + ";$-1;:1", "EVAL s 1 a x; EVAL 1 a; EVAL 1 a; EVAL s 1 a x"},
+		"a script's own error": {"EVAL s 1 a => " + down, down + ";$-1", "EVAL s 1 a; EVAL 1 a"},
+		"a rejected transaction": {
+			"MULTI => OK; INCR a => QUEUED; EXEC => [1]",
+			"+OK;" + moved + ";-EXECABORT x;+OK;+QUEUED;" + moved + ";+OK;+QUEUED;*1\r\n:1",
+			"MULTI; INCR a; EXEC; MULTI; INCR a; EXEC; MULTI; INCR a; EXEC"},
+		"a lost transaction": {
+			"MULTI => OK; INCR a => QUEUED; EXEC => " + closed, "+OK;+QUEUED;" + disconnect, "MULTI; INCR a; EXEC"},
+		"a moved watch": {
+			"WATCH a => OK; MULTI => OK; INCR a => QUEUED; EXEC => nil", "+OK;+OK;+QUEUED;" + moved,
+			"WATCH a; MULTI; INCR a; EXEC"},
+		"a lost watch": {
+			"WATCH a => OK; GET a => v; MULTI => OK; INCR a => QUEUED; EXEC => nil", "+OK;" + disconnect + ";+v",
+			"WATCH a; GET a; GET a"},
+		"WAIT after a lost connection": {
+			"INCR a => 1; GET a => 1; WAIT 1 0 => -ERR a primary...", ":1;" + disconnect + ";+1", "INCR a; GET a; GET a"},
+		"the remaining timeout": {
+			"BLPOP a 1000 => nil", down + ";*-1", "BLPOP a 1000; BLPOP a 9..."},
+		"XREAD resumes after the same entry": {
+			"XREAD BLOCK 0 STREAMS a $ => nil", "*1\r\n*2\r\n+a\r\n*1\r\n*2\r\n+5-1\r\n*0;" + moved + ";*-1",
+			"XREAD STREAMS a +; XREAD BLOCK 0 STREAMS a 5-1; XREAD BLOCK 0 STREAMS a 5-1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := startFakeNode(t, strings.Split(test.replies, ";")...)
+			c := connect(t, startProxy(t, n.addr).addr)
+			defer c.Close()
+			if c.play(test.client); !matches(n.received(), test.node) {
+				t.Errorf("the node received %q, want %q", n.received(), test.node)
+			}
+		})
+	}
+}
+
+func TestRetriesEnd(t *testing.T) {
+	t.Parallel()
+	for reply, want := range map[string]string{
+		"-MOVED 15495 SELF":   "-CLUSTERDOWN ...keep redirecting it",
+		"-CLUSTERDOWN reason": "-CLUSTERDOWN reason",
+		disconnect:            "-CLUSTERDOWN ...",
+		hang:                  "-CLUSTERDOWN ...",
+	} {
+		t.Run(reply, func(t *testing.T) {
+			t.Parallel()
+			p := startProxy(t, startFakeNode(t, reply).addr, func(o *Options) { o.RetryFor = 50 * time.Millisecond })
+			connect(t, p.addr).play("GET a => " + want + "; GET b => " + want)
+		})
+	}
+}
+
+func TestNoRetryForDepartedClient(t *testing.T) {
+	t.Parallel()
+	p := startProxy(t, startFakeNode(t, "-CLUSTERDOWN x").addr, func(o *Options) { o.RetryFor = time.Hour })
+	c := connect(t, p.addr)
+	c.send("SET a 1")
+	poll.Until(t, "the write is retried", func() bool { return p.stats.retries.Load() > 0 })
+	c.Close()
+	poll.Until(t, "the session ends", func() bool { return p.stats.clients.Load() == 0 })
+}

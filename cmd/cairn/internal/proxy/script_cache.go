@@ -1,0 +1,113 @@
+package proxy
+
+import (
+	"bytes"
+	"crypto/sha1"
+	"encoding/hex"
+	"slices"
+	"sync"
+)
+
+const (
+	maxCachedScript  = 1 << 20 // the nodes' limit
+	maxScriptCache   = 4 << 20
+	maxLoadedScripts = 64
+)
+
+// scriptCache holds recently seen scripts. Libraries send EVAL once and then EVALSHA, also in
+// pipelines and transactions, where they cannot recover from NOSCRIPT. But the next request may go
+// to another shard, or to a new primary.
+type scriptCache struct {
+	mu     sync.RWMutex
+	bySHA  map[[sha1.Size]byte]*script
+	bytes  int
+	lastID uint32
+}
+
+type script struct {
+	id   uint32 // differs after SCRIPT FLUSH
+	body []byte
+}
+
+// add evicts random scripts if the cache is full.
+func (c *scriptCache) add(body []byte) {
+	sum := sha1.Sum(body)
+	if len(body) > maxCachedScript || c.get(sum) != nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bySHA == nil {
+		c.bySHA = map[[sha1.Size]byte]*script{}
+	} else if c.bySHA[sum] != nil {
+		return
+	}
+	c.bytes += len(body) + opBytes
+	for other, sc := range c.bySHA {
+		if c.bytes <= maxScriptCache {
+			break
+		}
+		c.bytes -= len(sc.body) + opBytes
+		delete(c.bySHA, other)
+	}
+	c.lastID++
+	c.bySHA[sum] = &script{c.lastID, bytes.Clone(body)}
+}
+
+func (c *scriptCache) get(sum [sha1.Size]byte) *script {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.bySHA[sum]
+}
+
+// find returns the script with a hexadecimal SHA-1, or nil.
+func (c *scriptCache) find(sha []byte) *script {
+	var sum [sha1.Size]byte
+	if len(sha) != 2*len(sum) {
+		return nil
+	}
+	if _, err := hex.Decode(sum[:], sha); err != nil {
+		return nil
+	}
+	return c.get(sum)
+}
+
+// observe does to the cache what a request does to a node's.
+func (c *scriptCache) observe(r *route, args [][]byte) {
+	switch r.Name {
+	case "eval", "eval_ro":
+		if _, err := r.KeysOf(nil, args); err == nil {
+			c.add(args[1])
+		}
+	case "script|load":
+		c.add(args[2])
+	case "script|flush":
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.bySHA, c.bytes = nil, 0
+	}
+}
+
+// neededBy returns the script that a request names, or nil.
+func (c *scriptCache) neededBy(r *route, args [][]byte) *script {
+	if r.Name == "evalsha" || r.Name == "evalsha_ro" {
+		return c.find(args[1])
+	}
+	return nil
+}
+
+// load sends a script on an idle link, once. If the user may not load it, NOSCRIPT may follow.
+func (l *link) load(sc *script) {
+	if sc == nil || slices.Contains(l.scripts, sc.id) {
+		return
+	}
+	if len(l.scripts) == maxLoadedScripts {
+		l.scripts = slices.Delete(l.scripts, 0, 1)
+	}
+	l.send(append(words("SCRIPT", "LOAD"), sc.body))
+	if text, err := l.status(); err != nil {
+		l.abort()
+	} else if text == "" || errorCode(text) == "NOPERM" {
+		l.scripts = append(l.scripts, sc.id)
+	}
+}
