@@ -1,12 +1,17 @@
 """Usage: search_redisvl.py STANDALONE_PORT CLUSTER_PORT
+       search_redisvl.py proxy PORT
 
-Uses RedisVL's indexes, queries, semantic cache and semantic router.
+Uses RedisVL's indexes, queries, semantic cache and semantic router. With a proxy, it repeats until
+standard input is closed.
 """
 import re
+import select
 import sys
 
 import numpy
 import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 from redisvl.extensions.cache.llm import SemanticCache
 from redisvl.extensions.router import Route, SemanticRouter
 from redisvl.index import SearchIndex
@@ -104,13 +109,23 @@ def semantic_router(db):
     router.delete()
 
 
+def workload(db):
+    indexes(db, "hash", "flat")
+    indexes(db, "json", "hnsw")
+    semantic_cache(db)
+    semantic_router(db)
+
+
 def main():
-    standalone, cluster = map(int, sys.argv[1:])
-    for db in (redis.Redis("127.0.0.1", standalone), redis.RedisCluster("127.0.0.1", cluster)):
-        indexes(db, "hash", "flat")
-        indexes(db, "json", "hnsw")
-        semantic_cache(db)
-        semantic_router(db)
+    if sys.argv[1] == "proxy":
+        db = redis.Redis("127.0.0.1", int(sys.argv[2]), retry=Retry(NoBackoff(), 0))
+        while not select.select([sys.stdin], [], [], 0)[0]:
+            workload(db)
+            db.incr("rounds:redisvl")
+    else:
+        standalone, cluster = map(int, sys.argv[1:])
+        workload(redis.Redis("127.0.0.1", standalone))
+        workload(redis.RedisCluster("127.0.0.1", cluster))
     print("ok")
 
 

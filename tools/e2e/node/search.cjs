@@ -1,7 +1,8 @@
 // Usage: node search.cjs STANDALONE_PORT CLUSTER_PORT
+//        node search.cjs proxy PORT
 //
 // Searches with redis-om, with the vector stores of LangChain, and with the checkpointer and the
-// store of LangGraph.
+// store of LangGraph. With a proxy, it repeats the LangGraph part until standard input is closed.
 const assert = require('node:assert/strict');
 const { Repository, Schema } = require('redis-om');
 const { RedisVectorStore, FluentRedisVectorStore, Num, Tag } = require('@langchain/redis');
@@ -12,7 +13,6 @@ const { emptyCheckpoint } = require('@langchain/langgraph-checkpoint');
 // These libraries depend on an earlier release of node-redis.
 const redis = require(require.resolve('redis', { paths: [require.resolve('@langchain/redis')] }));
 
-const [standalonePort, clusterPort] = process.argv.slice(2);
 const same = assert.deepEqual;
 
 // LangGraph only logs the errors of FT.CREATE.
@@ -133,7 +133,13 @@ async function memories(store) {
   await store.close();
 }
 
-async function main() {
+async function langGraph(url, clustered) {
+  await checkpoints(await (clustered ? RedisSaver.fromCluster([{ url }]) : RedisSaver.fromUrl(url)), clustered);
+  const options = { index: { dims: topics.length, embed: embeddings } };
+  await memories(await (clustered ? RedisStore.fromCluster([{ url }], options) : RedisStore.fromConnString(url, options)));
+}
+
+async function direct(standalonePort, clusterPort) {
   for (const port of [standalonePort, clusterPort]) {
     const clustered = port === clusterPort;
     const url = `redis://127.0.0.1:${port}`;
@@ -142,10 +148,23 @@ async function main() {
     for (const dataStructure of ['JSON', 'HASH']) await objects(db, dataStructure);
     await vectorStores(db);
     await db.quit();
-    await checkpoints(await (clustered ? RedisSaver.fromCluster([{ url }]) : RedisSaver.fromUrl(url)), clustered);
-    const options = { index: { dims: topics.length, embed: embeddings } };
-    await memories(await (clustered ? RedisStore.fromCluster([{ url }], options) : RedisStore.fromConnString(url, options)));
+    await langGraph(url, clustered);
   }
+}
+
+async function throughProxy(port) {
+  const url = `redis://127.0.0.1:${port}`;
+  const db = await redis.createClient({ url }).connect();
+  process.stdin.resume();
+  while (!process.stdin.readableEnded) {
+    await langGraph(url, false);
+    await db.incr('rounds:langgraph');
+  }
+  await db.quit();
+}
+
+async function main(args) {
+  await (args[0] === 'proxy' ? throughProxy(args[1]) : direct(...args));
   console.log('ok');
 }
-main().catch((e) => { console.warn(e); process.exit(1); });
+main(process.argv.slice(2)).catch((e) => { console.warn(e); process.exit(1); });
