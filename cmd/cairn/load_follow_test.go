@@ -23,8 +23,8 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// proxy forwards connections until they are cut.
-type proxy struct {
+// tcpProxy forwards connections until they are cut.
+type tcpProxy struct {
 	net.Listener
 	to string
 
@@ -32,13 +32,13 @@ type proxy struct {
 	conns []net.Conn
 }
 
-func newProxy(t *testing.T, to string) *proxy {
+func newProxy(t *testing.T, to string) *tcpProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &proxy{Listener: l, to: to}
+	p := &tcpProxy{Listener: l, to: to}
 	t.Cleanup(func() { _ = l.Close(); p.cut() })
 	go func() {
 		for {
@@ -65,7 +65,7 @@ func newProxy(t *testing.T, to string) *proxy {
 	return p
 }
 
-func (p *proxy) cut() {
+func (p *tcpProxy) cut() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.conns {

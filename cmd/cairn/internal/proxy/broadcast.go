@@ -95,6 +95,19 @@ func (s *session) askResponsive(addrs []string, args [][]byte) ([]value, error) 
 	return s.gather(s.scatter(slices.DeleteFunc(addrs, s.cluster.isSilent), args, 0))
 }
 
+// askAvailable is like askAll, but needs a reply from only one shard.
+func (s *session) askAvailable(args [][]byte) ([]value, error) {
+	replies, err := s.askResponsive(s.cluster.view.Load().primaries(), args)
+	switch {
+	case isReplyError(err):
+		return nil, err
+	case len(replies) > 0:
+		return replies, nil
+	}
+	v, err := s.fetchOK(&op{args: args, slot: anyNode})
+	return []value{v}, err
+}
+
 func (s *session) dbsize(_ *route, args [][]byte) error {
 	replies, err := s.askAll(args)
 	if err != nil {
@@ -222,7 +235,11 @@ func (s *session) changeFunctions(_ *route, args [][]byte) error {
 
 // changeScripts includes the replicas if it can, because the script cache is not replicated.
 func (s *session) changeScripts(r *route, args [][]byte) error {
-	replies, err := s.askAll(args)
+	ask := s.askAll
+	if r.Name == "script|load" { // see scriptCache
+		ask = s.askAvailable
+	}
+	replies, err := ask(args)
 	if err != nil {
 		return err
 	}
@@ -240,14 +257,14 @@ func (s *session) changeScripts(r *route, args [][]byte) error {
 }
 
 func (s *session) scriptExists(_ *route, args [][]byte) error {
-	for _, addr := range s.cluster.view.Load().primaries() {
+	for _, addr := range slices.DeleteFunc(s.cluster.view.Load().primaries(), s.cluster.isSilent) {
 		if l, err := s.linkTo(addr, clock()); err == nil {
 			for _, sha := range args[2:] {
 				l.load(s.scripts.find(sha))
 			}
 		}
 	}
-	replies, err := s.askAll(args)
+	replies, err := s.askAvailable(args)
 	if err == nil {
 		s.writeMinimum(replies)
 	}

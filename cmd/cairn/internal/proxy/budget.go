@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"crypto/tls"
+	"math"
 	"runtime"
 	"sync/atomic"
 )
@@ -23,6 +24,8 @@ const (
 	granule = 4 << 10
 	// smallAccount is the size up to which an account may use the budget's reserve.
 	smallAccount = 128 << 10
+	// tinyReply covers a status or an integer, which is buffered even if the budget is exhausted.
+	tinyReply = 24
 )
 
 // HeapLimit returns the Go runtime's memory limit for the given Options.Memory.
@@ -47,11 +50,11 @@ type budget struct {
 
 func (b *budget) unreserved() int64 { return b.limit - b.limit/8 }
 
-func (b *budget) take(n int64, small bool) bool {
-	limit := b.limit
-	if !small {
-		limit = b.unreserved()
-	}
+// forAdmission leaves half of the reserve to the clients that are already connected.
+func (b *budget) forAdmission() int64 { return b.limit - b.limit/16 }
+
+// take fails if the total would exceed limit.
+func (b *budget) take(n, limit int64) bool {
 	for {
 		used := b.used.Load()
 		if used+n > limit {
@@ -71,21 +74,37 @@ func (b *budget) give(n int64) {
 	b.used.Add(-n)
 }
 
+// usage is the part of the budget that one session's accounts hold.
+type usage struct {
+	budget *budget
+	total  atomic.Int64
+}
+
 // account is one use of the budget. It is not safe for concurrent use.
 type account struct {
-	budget     *budget
+	*usage
 	size, held int64 // held is size, rounded up to granules
 }
 
-// resize reports false, and changes nothing, if the budget lacks the memory.
+// resize reports false, and changes nothing, if the budget lacks the memory. The first granule is
+// always granted, so that a session can make progress.
 func (a *account) resize(size int64) bool {
-	held := (size + granule - 1) &^ (granule - 1)
-	if held > a.held && !a.budget.take(held-a.held, held <= smallAccount) {
-		return false
+	held, limit := (size+granule-1)&^(granule-1), a.budget.limit
+	switch {
+	case held == a.held:
+		a.size = size
+		return true
+	case held == granule:
+		limit = math.MaxInt64
+	case held > smallAccount:
+		limit = a.budget.unreserved()
 	}
 	if held < a.held {
 		a.budget.give(a.held - held)
+	} else if !a.budget.take(held-a.held, limit) {
+		return false
 	}
+	a.total.Add(held - a.held)
 	a.size, a.held = size, held
 	return true
 }
@@ -103,7 +122,7 @@ type spool struct {
 func (s *spool) Write(b []byte) (int, error) {
 	if need := len(s.buf) + len(b); need > cap(s.buf) && !s.overflow {
 		old := cap(s.buf)
-		if size := max(need, old+old/2); s.account.add(size) {
+		if size := max(need, old+old/2); s.account.add(size) || size <= tinyReply {
 			s.buf = append(make([]byte, 0, size), s.buf...)
 		} else {
 			s.buf, s.overflow = nil, true

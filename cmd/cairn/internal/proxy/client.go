@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,7 +19,7 @@ const (
 	// firstChunk suffices to notice a disconnection. Later chunks are only for stalled sessions.
 	firstChunk, laterChunk = 512, 32 << 10
 	// stallTimeout is how long a client may hold much memory without making progress.
-	stallTimeout = 20 * time.Second
+	stallTimeout = 15 * time.Second
 	// lingerTimeout is how long a closing connection waits for the client to close its side.
 	lingerTimeout = 250 * time.Millisecond
 )
@@ -32,15 +33,16 @@ type client struct {
 	gone     context.Context
 	leave    context.CancelFunc
 	draining context.Context
-	onStall  func()
 
-	smallWrites int64         // since the last write that may have been part of a large reply
-	writes      atomic.Uint64 // odd during a write
-	blocked     atomic.Bool   // a blocking command is running
+	smallWrites   int64         // since the last write that may have been part of a large reply
+	reads, writes atomic.Uint64 // odd during a call
+	loggedIn      atomic.Bool
+	blocked       atomic.Bool // a blocking command is running
 
 	mu          sync.Mutex
 	busy, armed bool
-	timer       *time.Timer
+	timer       *time.Timer // starts readAhead
+	watchdog    *time.Timer
 	stop, done  chan struct{} // nil unless readAhead is running
 
 	// These belong to readAhead while it runs.
@@ -50,8 +52,8 @@ type client struct {
 	readErr error
 }
 
-func newClient(draining context.Context, conn net.Conn, b *budget, onStall func()) *client {
-	c := &client{conn: conn, draining: draining, memory: account{budget: b}, onStall: onStall}
+func newClient(draining context.Context, conn net.Conn, u *usage) *client {
+	c := &client{conn: conn, draining: draining, memory: account{usage: u}}
 	c.gone, c.leave = context.WithCancel(draining)
 	context.AfterFunc(c.gone, c.interrupt)
 	c.timer = time.AfterFunc(readAheadDelay, c.readAhead)
@@ -64,13 +66,41 @@ func (c *client) Write(b []byte) (int, error) {
 	if c.smallWrites++; len(b) >= outputBuffer {
 		c.smallWrites = 0
 	}
-	c.writes.Add(1)
-	n, err := c.conn.Write(b)
-	c.writes.Add(1)
-	if err != nil {
-		err = errClientGone
+	for chunk := range slices.Chunk(b, 4*outputBuffer) { // so that progress is visible
+		c.writes.Add(1)
+		_, err := c.conn.Write(chunk)
+		if c.writes.Add(1); err != nil {
+			return 0, errClientGone
+		}
 	}
-	return n, err
+	return len(b), nil
+}
+
+// watchStalls calls onStall if the session waits for the client for an entire period, while it
+// holds memory that others may need.
+func (c *client) watchStalls(ctx context.Context, period time.Duration, onStall func()) {
+	reads, writes := c.reads.Load(), c.writes.Load()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if ctx.Err() != nil {
+		return
+	}
+	c.watchdog = time.AfterFunc(period, func() {
+		stalled := reads%2 == 1 && reads == c.reads.Load() || writes%2 == 1 && writes == c.writes.Load()
+		if b := c.memory.budget; stalled && c.memory.total.Load() > 2*smallAccount && b.used.Load() > b.limit/4 {
+			onStall()
+		}
+		c.watchStalls(ctx, period, onStall)
+	})
+}
+
+// stopWatching must be called once the context of watchStalls is done.
+func (c *client) stopWatching() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.watchdog != nil {
+		c.watchdog.Stop()
+	}
 }
 
 func (c *client) Read(b []byte) (int, error) {
@@ -92,7 +122,9 @@ func (c *client) Read(b []byte) (int, error) {
 	}
 	n := 0
 	if c.readErr == nil {
+		c.reads.Add(1)
 		n, c.readErr = c.conn.Read(b)
+		c.reads.Add(1)
 	}
 	if n == 0 && c.readErr != nil {
 		return 0, errClientGone
@@ -144,10 +176,10 @@ func (c *client) readAhead() {
 	defer close(done)
 
 	var stalledWrite uint64 // the value of c.writes before the last wait
-	for waited := time.Duration(0); c.readErr == nil; {
+	for c.readErr == nil {
 		writes := c.writes.Load()
 		stalled := writes%2 == 1 && writes == stalledWrite
-		if c.makeSpace(stalled || c.blocked.Load()) {
+		if c.makeSpace(c.loggedIn.Load() && (stalled || c.blocked.Load())) {
 			last := &c.backlog[len(c.backlog)-1]
 			n, err := c.conn.Read((*last)[len(*last):cap(*last)])
 			if *last = (*last)[:len(*last)+n]; errors.Is(err, os.ErrDeadlineExceeded) {
@@ -156,12 +188,7 @@ func (c *client) readAhead() {
 			c.readErr = err
 			continue
 		}
-		if waited += readAheadDelay; !stalled {
-			waited, stalledWrite = 0, writes
-		} else if waited > stallTimeout {
-			c.onStall()
-			return
-		}
+		stalledWrite = writes
 		select {
 		case <-stop:
 			return

@@ -39,7 +39,7 @@ func TestCluster(t *testing.T) {
 		"commands": testCommands, "transactions": testTransactions, "scan": testScan, "pubsub": testPubSub,
 		"blocking": testBlocking, "search": testSearch, "malformed": testMalformed, "users": testUsers,
 		"batches": testBatches, "memory": testMemory, "long pipeline": testLongPipeline, "shutdown": testShutdown,
-		"max clients": testMaxClients,
+		"max clients": testMaxClients, "stalls": testStalls,
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := fixture{nodes, startProxy(t, nodes[0].Addr(), smallMemory)}

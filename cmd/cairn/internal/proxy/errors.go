@@ -32,6 +32,7 @@ var (
 	errSubscriptionLost = errors.New("the connection to the node that had the client's subscriptions was lost")
 	errMalformedReply   = errors.New("a node sent a malformed reply")
 	errHTTP             = errors.New("possible cross-protocol attack: the client sent POST or Host")
+	errStalled          = errors.New("the client holds scarce memory, and has stopped reading its replies or sending its request")
 	errClientGone       = errors.New("the client has disconnected")
 )
 

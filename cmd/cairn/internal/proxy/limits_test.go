@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -51,6 +52,24 @@ func testLongPipeline(t *testing.T, f fixture) {
 	}
 	check(t, c.Flush())
 	c.expect(slices.Repeat([]string{text}, requests)...)
+}
+
+func testStalls(t *testing.T, f fixture) {
+	large := strings.Repeat("v", 4<<20)
+	_, err := connect(t, f.addr).Must("MSET", "a", large, "b", large, "c", large)
+	check(t, err)
+	p := startProxy(t, f.nodes[0].Addr(), smallMemory, func(o *Options) { o.stallTimeout = 100 * time.Millisecond })
+	idle := connect(t, p.addr)
+	for i, input := range []string{"MGET a b c\r\n", "*2\r\n$4\r\nECHO\r\n$10000000\r\nx"} {
+		c := connect(t, p.addr)
+		check(t, c.Conn.Conn.(*net.TCPConn).SetReadBuffer(64<<10))
+		_, err := c.Write([]byte(input))
+		check(t, err)
+		poll.Until(t, "the stalled client is disconnected", func() bool {
+			return p.stats.droppedClients.Load() > int64(i) && p.stats.clients.Load() == 1
+		})
+	}
+	idle.play("PING => PONG")
 }
 
 func testMaxClients(t *testing.T, f fixture) {

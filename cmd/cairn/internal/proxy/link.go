@@ -40,10 +40,7 @@ type link struct {
 	halfClosed            bool
 	closed                bool
 
-	// wrote is set once a write has used the link. unconfirmedSince is the clock value of the first
-	// write that no WAIT has confirmed, or 0.
-	wrote            bool
-	unconfirmedSince time.Duration
+	writes writeState
 }
 
 var requestWriters = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, 16<<10) }}
@@ -146,12 +143,6 @@ func (l *link) isQuiet() bool {
 // abort interrupts all I/O. Any goroutine may call it.
 func (l *link) abort() { _ = socketOf(l.conn).Close() }
 
-func (l *link) noteWrite() {
-	if l.wrote = true; l.unconfirmedSince == 0 {
-		l.unconfirmedSince = l.used
-	}
-}
-
 // linkTo returns the session's link to addr, which must have no unread replies, or opens one.
 func (s *session) linkTo(addr string, now time.Duration) (*link, error) {
 	for _, l := range s.links {
@@ -190,7 +181,7 @@ func (s *session) dial(addr string) (*link, error) {
 		return nil, s.denied
 	}
 	size := connBytes(linkBytes, s.o.Access.TLS)
-	if !s.budget.take(size, true) {
+	if !s.budget.take(size, s.budget.limit) {
 		return nil, errMemory
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, controlTimeout)
@@ -219,7 +210,7 @@ func (s *session) drop(l *link) {
 	l.detach()
 	l.abort()
 	l.sending.Wait()
-	s.lostWrites = s.lostWrites || l.unconfirmedSince != 0
+	s.orphan(l.writes)
 	s.links = slices.DeleteFunc(s.links, func(other *link) bool { return other == l })
 	s.cluster.unregister(l)
 	s.budget.give(connBytes(linkBytes, s.o.Access.TLS))

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -28,8 +29,10 @@ type node struct {
 	links   map[*link]struct{}
 	callers int
 
-	turn    chan struct{} // guards control
-	control *wire.Conn
+	turn      chan struct{} // guards the following fields
+	control   *wire.Conn
+	loginErr  error
+	lastLogin time.Duration
 }
 
 // nodeLocked returns the node at addr. The caller must hold c.mu.
@@ -98,6 +101,9 @@ func (c *cluster) control(ctx context.Context, addr string, fn func(*wire.Conn) 
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	responded, err := n.call(ctx, c.o.Access, fn)
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return ctx.Err()
+	}
 	if responded {
 		n.silentSince.Store(0)
 	} else if n.silentSince.CompareAndSwap(0, int64(began)); ctx.Err() != nil {
@@ -117,7 +123,7 @@ func (n *node) call(ctx context.Context, access wire.Access, fn func(*wire.Conn)
 	if fresh {
 		// A node delays logins after failures, which must not look like a hang.
 		if _, err = n.control.Do("HELLO"); err == nil {
-			responded, err = true, n.control.Login(access.User, access.Password)
+			responded, err = true, n.login(access)
 		}
 	}
 	if err == nil {
@@ -130,6 +136,15 @@ func (n *node) call(ctx context.Context, access wire.Access, fn func(*wire.Conn)
 		return n.call(ctx, access, fn)
 	}
 	return responded || err == nil, err
+}
+
+// login repeats a failed login rarely, because the node would also throttle the clients' logins.
+func (n *node) login(access wire.Access) error {
+	const retryInterval = 10 * time.Second
+	if !wire.IsReply(n.loginErr, "WRONGPASS") || clock()-n.lastLogin > retryInterval {
+		n.loginErr, n.lastLogin = n.control.Login(access.User, access.Password), clock()
+	}
+	return n.loginErr
 }
 
 func (n *node) closeControl() {
@@ -163,16 +178,19 @@ func (c *cluster) watchNodes(ctx context.Context) {
 			}
 			c.abandonIfHung(n, slices.Contains(primaries, addr))
 			if (len(n.links) > 0 || n.silentSince.Load() != 0) && n.checking.CompareAndSwap(false, true) {
-				wg.Go(func() { c.check(ctx, n) })
+				wg.Go(func() {
+					c.ping(ctx, addr)
+					n.checking.Store(false)
+				})
 			}
 		}
 		c.mu.Unlock()
 	}
 }
 
-func (c *cluster) check(ctx context.Context, n *node) {
-	defer n.checking.Store(false)
-	_ = c.control(ctx, n.addr, func(conn *wire.Conn) error {
+// ping updates the result of isSilent.
+func (c *cluster) ping(ctx context.Context, addr string) {
+	_ = c.control(ctx, addr, func(conn *wire.Conn) error {
 		_, err := conn.Do("HELLO") // ACLs cannot deny it
 		return err
 	})

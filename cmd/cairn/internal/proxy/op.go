@@ -50,7 +50,7 @@ type op struct {
 // accept records that the node has executed the op.
 func (o *op) accept() {
 	if o.effect&writes != 0 {
-		o.link.noteWrite()
+		o.link.writes.add(o.link.used)
 	}
 }
 

@@ -13,6 +13,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -60,6 +61,8 @@ type Options struct {
 	// NoBatching sends each request on its own client's link; see batch.go.
 	NoBatching bool
 	Logger     *slog.Logger
+
+	stallTimeout time.Duration // for tests
 }
 
 // Proxy serves the clients of one cluster.
@@ -75,6 +78,7 @@ type Proxy struct {
 // New reads the topology from a seed. The caller must call Serve or Close.
 func New(ctx context.Context, o Options) (*Proxy, error) {
 	p := &Proxy{o: o, commands: newCommands()}
+	p.o.stallTimeout = cmp.Or(o.stallTimeout, stallTimeout)
 	p.budget.limit = bufferLimit(o.Memory)
 	p.cluster = newCluster(&p.o, &p.stats)
 	if err := p.cluster.refresh(ctx, ""); err != nil {
@@ -141,7 +145,7 @@ func (p *Proxy) admit(running, draining context.Context, conn net.Conn) (*sessio
 	if p.stats.clients.Load() >= int64(p.o.MaxClients) {
 		return nil, replyError(resp.ErrMaxClients)
 	}
-	if !p.budget.take(connBytes(sessionBytes, p.o.TLS), true) {
+	if !p.budget.take(connBytes(sessionBytes, p.o.TLS), p.budget.forAdmission()) {
 		return nil, errMemory
 	}
 	p.stats.clients.Add(1)

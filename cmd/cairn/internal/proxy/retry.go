@@ -118,6 +118,11 @@ func (s *session) retry(o *op, attempt func() error) error {
 // would probably have an unknown outcome.
 func (s *session) aim(o *op, to wire.Hop) error {
 	o.state, o.reply = pending, nil
+	for _, l := range s.links {
+		if l.addr == to.Addr && o.effect&once != 0 {
+			l.checked = 0 // a node that has handed over its slots may be shutting down
+		}
+	}
 	began := clock()
 	l, err := s.linkTo(to.Addr, began)
 	if err == nil && l.opened < began && l.node.silentSince.Load() != 0 {
@@ -144,7 +149,9 @@ func (s *session) noteFailure(slot int, addr string, failure retryError, next wi
 	case slot == anyNode:
 		s.home++
 	case failure.cause != nil && h.addr == addr:
-		s.cluster.replaceHub(h)
+		if s.cluster.ping(s.ctx, addr); s.cluster.isSilent(addr) {
+			s.cluster.replaceHub(h)
+		}
 	}
 }
 

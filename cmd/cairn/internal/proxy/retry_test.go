@@ -51,6 +51,15 @@ func TestRetries(t *testing.T) {
 			"WATCH a; GET a; GET a"},
 		"WAIT after a lost connection": {
 			"INCR a => 1; GET a => 1; WAIT 1 0 => -ERR a primary...", ":1;" + disconnect + ";+1", "INCR a; GET a; GET a"},
+		"WAIT fails until the next write": {
+			"INCR a => 1; WAIT 1 0 => -ERR a primary...; WAIT 1 0 => -ERR a primary...; INCR a => 2; WAIT 1 0 => 1",
+			":1;" + disconnect + ";:2;:1", "INCR a; WAIT 1 0; INCR a; WAIT 1 0"},
+		"WAIT confirms no more than it has seen": {
+			"INCR a => 1; WAIT 1 0 => 1; WAITAOF 1 1 0 => -ERR a primary...; WAIT 1 0 => 1",
+			":1;:1;" + disconnect + ";:1", "INCR a; WAIT 1 0; WAITAOF 1 1 0; WAIT 1 0"},
+		"an uncertain SELECT": {
+			"MULTI => OK; SELECT 1 => QUEUED; EXEC => -NOREPLICAS x; DEL a => " + closed, "+OK;+QUEUED;-NOREPLICAS x",
+			"MULTI; SELECT 1; EXEC"},
 		"the remaining timeout": {
 			"BLPOP a 1000 => nil", down + ";*-1", "BLPOP a 1000; BLPOP a 9..."},
 		"XREAD resumes after the same entry": {
@@ -81,6 +90,9 @@ func TestRetriesEnd(t *testing.T) {
 			t.Parallel()
 			p := startProxy(t, startFakeNode(t, reply).addr, func(o *Options) { o.RetryFor = 50 * time.Millisecond })
 			connect(t, p.addr).play("GET a => " + want + "; GET b => " + want)
+			if reply != hang {
+				connect(t, p.addr).play("SELECT 1 => " + want + "; FLUSHDB => " + closed)
+			}
 		})
 	}
 }

@@ -53,10 +53,10 @@ func rules() []rule {
 			module|list ft.config|get function|list function|dump function|stats`},
 		{anywhere, (*session).configGet, "config|get"},
 		{anywhere, (*session).searchCursor, "ft.cursor"},
-		{anywhere, (*session).wait, "wait waitaof"},
 		{anywhere, (*session).unwatch, "unwatch"},
 		{onHub, nil, "publish pubsub"},
 
+		{everywhere, (*session).wait, "wait waitaof"},
 		{everywhere, (*session).dbsize, "dbsize"},
 		{everywhere, (*session).listKeys, "keys"},
 		{everywhere, (*session).scan, "scan"},

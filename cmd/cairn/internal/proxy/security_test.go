@@ -12,7 +12,7 @@ import (
 
 func testUsers(t *testing.T, f fixture) {
 	f.onNodes(t, `ACL SETUSER reader on >r ~a ~b +@read +@transaction -@dangerous => OK
-		ACL SETUSER writer on >w ~* +incr +exec => OK`)
+		ACL SETUSER writer on >w ~* +incr +exec +cairn.keys => OK`)
 	c := connect(t, f.addr)
 	c.play(`MSET a 1 b 2 c 3 => OK; AUTH reader wrong => -WRONGPASS ...; GET c => 3
 		AUTH reader r => OK; MGET a b => [1 2]; MGET a c => -NOPERM ...; DEL a b => -NOPERM ...

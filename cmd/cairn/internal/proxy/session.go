@@ -48,16 +48,16 @@ type session struct {
 	settings
 	links []*link
 	home  int // selects the primary for anyNode
-	// denied is the replyError with which a node has refused the session.
-	denied error
-	// lostWrites is set once a link with unconfirmed writes has been dropped.
-	lostWrites bool
+	// denied is a replyError after which no further request may start.
+	denied  error
+	orphans *orphanedWrites
 
 	round        *round // nil if no requests are waiting to be sent
 	transaction  *transaction
 	watch        *watch
 	subscription *subscription
 
+	usage                       usage
 	inputMemory, settingsMemory account
 	scratch                     account // released after each round or other request
 	spool                       spool
@@ -70,21 +70,20 @@ func newSession(running, draining context.Context, p *Proxy, conn net.Conn) *ses
 	s := &session{Proxy: p, id: p.stats.connections.Add(1)}
 	s.home = int(s.id % math.MaxInt32)
 	s.ctx, s.abort = context.WithCancelCause(running)
-	s.client = newClient(draining, conn, &p.budget, s.abortStalled)
+	s.usage.budget = &p.budget
+	s.client = newClient(draining, conn, &s.usage)
+	s.client.watchStalls(s.ctx, p.o.stallTimeout, func() { s.abort(errStalled) })
 	context.AfterFunc(s.ctx, func() {
 		_ = socketOf(conn).Close()
 		s.client.leave()
+		s.client.stopWatching()
 	})
 	s.out = bufio.NewWriterSize(s.client, outputBuffer)
 	s.in.Limits.MaxBulk = maxBulk
-	s.inputMemory.budget, s.settingsMemory.budget, s.scratch.budget = &p.budget, &p.budget, &p.budget
+	s.inputMemory.usage, s.settingsMemory.usage, s.scratch.usage = &s.usage, &s.usage, &s.usage
 	remote, ok := conn.RemoteAddr().(*net.TCPAddr)
 	s.protected = !p.o.Unprotected && ok && !remote.IP.IsLoopback()
 	return s
-}
-
-func (s *session) abortStalled() {
-	s.abort(fmt.Errorf("the client has held memory for %v without reading replies or completing its request", stallTimeout))
 }
 
 func (s *session) run() {
@@ -113,7 +112,7 @@ func (s *session) dropState() {
 	s.endSubscription()
 	s.dropLinks()
 	s.endTransaction()
-	s.settings, s.lostWrites = settings{}, false
+	s.settings, s.orphans = settings{}, nil
 	s.settingsMemory.resize(0)
 }
 
@@ -169,17 +168,13 @@ func (s *session) read() error {
 	if s.in.Cap() > maxIdleInput {
 		s.in.Shrink()
 	}
-	if !s.reserveInput() {
+	// A short request overdraws the budget instead, because later ones may depend on it, as on SELECT.
+	if !s.reserveInput() && s.in.Announced() > minRead {
 		if s.in.Skip() {
 			return nil
 		}
-		if s.in.Cap() > smallAccount { // only a small buffer may overdraw the budget
-			_ = s.fail(errMemory)
-			return errMemory
-		}
-	}
-	if s.inputMemory.size > smallAccount && s.in.Buffered() > 0 {
-		defer time.AfterFunc(stallTimeout, s.abortStalled).Stop()
+		_ = s.fail(errMemory)
+		return errMemory
 	}
 	s.outMu.Unlock()
 	defer s.outMu.Lock()
@@ -210,7 +205,10 @@ func (s *session) serveBuffered() error {
 	var count int64
 	defer func() { s.stats.requests.Add(count) }()
 	for ; s.denied == nil; count++ {
-		s.in.Limits.Authenticated = s.login != loginRequired
+		if trusted := s.login != loginRequired; trusted != s.in.Limits.Authenticated {
+			s.in.Limits.Authenticated = trusted
+			s.client.loggedIn.Store(trusted)
+		}
 		args, ok, err := s.in.Next()
 		switch {
 		case ok:

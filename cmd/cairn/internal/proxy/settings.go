@@ -47,13 +47,15 @@ func (s *settings) identity() unique.Handle[string] {
 	return s.cachedIdentity
 }
 
-// handshake gives a new link the session's settings. If the node refuses, it returns a replyError,
-// and the session ends after its running requests.
+// handshake gives a new link the session's settings. If the node refuses them, it returns a
+// replyError, and the session ends after its running requests.
 func (s *session) handshake(l *link) error {
 	open, refusal, err := s.greet(l)
 	switch {
 	case err != nil:
 		return err
+	case refusal == resp.ErrMaxClients:
+		return replyError(refusal + " on node " + l.addr)
 	case refusal != "":
 		s.denied = replyError(refusal)
 	case open && s.protected:
@@ -130,7 +132,7 @@ func (s *session) requireLogin() error {
 	if s.login != loggedIn {
 		s.dropLinks() // a new link shows whether a password is still required
 		if _, err := s.fetch(&op{args: words("HELLO"), slot: anyNode}); err != nil {
-			return err
+			return s.deny(err)
 		}
 	}
 	if s.login != loggedIn {
@@ -142,12 +144,15 @@ func (s *session) requireLogin() error {
 // changeSetting lets one node check a request, and then repeats it on the other links.
 func (s *session) changeSetting(r *route, args [][]byte) error {
 	if err := s.reserveSetting(args); err != nil {
-		return err
+		return s.deny(err)
 	}
 	o := &op{args: args, slot: anyNode}
-	v, err := s.fetchOK(o)
+	v, err := s.fetch(o)
 	if err != nil {
-		return err
+		return s.deny(err)
+	}
+	if v.isError() {
+		return v.err()
 	}
 	if err := s.adopt(r, args, o.link); err != nil {
 		return err
@@ -158,6 +163,13 @@ func (s *session) changeSetting(r *route, args [][]byte) error {
 		s.out.Write(v)
 	}
 	return nil
+}
+
+// deny ends the session after the reply err. A client does not expect SELECT or MULTI to fail
+// temporarily, so its next requests would run in the wrong state.
+func (s *session) deny(err error) error {
+	s.denied = err
+	return err
 }
 
 func (s *session) reserveSetting(args [][]byte) error {

@@ -70,13 +70,9 @@ func (s *session) writeWithFields(v value, replacements map[string]string) {
 
 // info leaves out shards that are down, because some libraries need INFO to connect.
 func (s *session) info(_ *route, args [][]byte) error {
-	replies, _ := s.askResponsive(s.cluster.view.Load().primaries(), args)
-	if len(replies) == 0 {
-		v, err := s.fetchOK(&op{args: args, slot: anyNode})
-		if err != nil {
-			return err
-		}
-		replies = []value{v}
+	replies, err := s.askAvailable(args)
+	if err != nil {
+		return err
 	}
 	texts := make([]string, len(replies))
 	for i, v := range replies {

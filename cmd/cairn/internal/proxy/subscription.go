@@ -66,7 +66,7 @@ func (s *session) startSubscription() error {
 	o := &op{slot: hubNode}
 	return s.retry(o, func() (err error) {
 		h, l := s.cluster.hub.Load(), o.link
-		if l.addr == h.addr && !l.wrote && s.watch == nil { // the link has no state to preserve
+		if l.addr == h.addr && l.writes.last == 0 && s.watch == nil { // the link has no state to preserve
 			s.links = slices.DeleteFunc(s.links, func(other *link) bool { return other == l })
 		} else if l, err = s.dial(h.addr); isReplyError(err) {
 			return err

@@ -218,9 +218,12 @@ func (c *cluster) install(t wire.Topology, source string) {
 	}
 }
 
-// replaceHub chooses the owner of the first slot, so that all proxies of a cluster tend to agree.
+// replaceHub chooses the first responsive primary, so that the proxies of a cluster tend to agree.
 func (c *cluster) replaceHub(old *hub) {
 	h := &hub{addr: c.view.Load().owner(0)}
+	if up := slices.DeleteFunc(c.view.Load().primaries(), c.isSilent); len(up) > 0 {
+		h.addr = up[0]
+	}
 	if old != nil && old.addr == h.addr {
 		return
 	}

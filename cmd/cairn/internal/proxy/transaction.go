@@ -3,6 +3,7 @@ package proxy
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/cairndb/cairn/engine/keys"
@@ -44,7 +45,7 @@ func (s *session) multi(*route, [][]byte) error {
 	if err := s.requireLogin(); err != nil {
 		return err
 	}
-	s.transaction = &transaction{slot: hubNode, memory: account{budget: &s.budget}}
+	s.transaction = &transaction{slot: hubNode, memory: account{usage: &s.usage}}
 	if s.watch != nil {
 		s.transaction.slot = s.watch.slot
 	}
@@ -196,6 +197,10 @@ func (s *session) attemptTransaction(o *op, t *transaction) error {
 
 // relayResults streams the reply to EXEC, and adopts the settings that the transaction has changed.
 func (s *session) relayResults(l *link, t *transaction) error {
+	changesSetting := slices.ContainsFunc(t.routes, func(r *route) bool { return r.class == setting })
+	if text, _ := l.peekError(); text != "" && changesSetting { // it may have run, as before NOREPLICAS
+		s.denied = replyError(text)
+	}
 	_, n, err := copyLine(s.out, l.in)
 	if err != nil || n == 0 {
 		return err
@@ -242,9 +247,12 @@ func (s *session) watchKeys(r *route, args [][]byte) error {
 		return s.refuse(errCrossSlot)
 	}
 	o := &op{args: args, slot: slot}
-	v, err := s.fetchOK(o)
+	v, err := s.fetch(o)
 	if err != nil {
-		return err
+		return s.deny(err)
+	}
+	if v.isError() {
+		return v.err()
 	}
 	if s.watch == nil {
 		s.watch = &watch{slot: slot, link: o.link, ask: o.ask}

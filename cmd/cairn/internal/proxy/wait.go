@@ -4,32 +4,102 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/cairndb/cairn/server/resp"
 )
 
-// wait serves WAIT and WAITAOF with the minimum over the nodes that the client has written to. A
-// write that can no longer be confirmed fails one such request.
+// acks holds the result of WAIT, followed by the two results of WAITAOF.
+type acks [3]int64
+
+// toAcks converts the numbers in a request or a reply.
+func toAcks(counts []int64) acks {
+	if len(counts) == 1 {
+		return acks{counts[0]}
+	}
+	return acks{counts[1], counts[0], counts[1]}
+}
+
+func (a acks) covers(want acks) bool {
+	return a != acks{} && a[0] >= want[0] && a[1] >= want[1] && a[2] >= want[2]
+}
+
+// writeState describes a session's writes to one node.
+type writeState struct {
+	// These are clock values, or 0: of the last write, and of the first without a replica's ack.
+	last, unconfirmed time.Duration
+	confirmed         acks // for all writes
+}
+
+func (w *writeState) add(now time.Duration) {
+	*w = writeState{last: now, unconfirmed: cmp.Or(w.unconfirmed, now)}
+}
+
+func (w *writeState) confirm(got acks) {
+	for i, n := range got {
+		w.confirmed[i] = max(w.confirmed[i], n)
+	}
+	if got[0] > 0 {
+		w.unconfirmed = 0
+	}
+}
+
+// orphanedWrites describes writes whose link is gone. Their node may have lost them, so they can
+// get no further acknowledgements.
+type orphanedWrites struct {
+	confirmed acks
+	reported  time.Duration // the clock value at which a request last failed because of them, or 0
+}
+
+func (s *session) orphan(w writeState) {
+	if w.last == 0 {
+		return
+	}
+	if s.orphans != nil {
+		for i, n := range s.orphans.confirmed {
+			w.confirmed[i] = min(w.confirmed[i], n)
+		}
+	}
+	s.orphans = &orphanedWrites{confirmed: w.confirmed}
+}
+
+// checkOrphans fails a request that asks for more acknowledgements than the orphaned writes have.
+func (s *session) checkOrphans(args [][]byte) error {
+	want := make([]int64, len(args)-2)
+	for i := range want {
+		want[i], _ = resp.ParseInt(args[1+i])
+	}
+	if s.orphans == nil || s.orphans.confirmed.covers(toAcks(want)) {
+		return nil
+	}
+	s.orphans.reported = clock()
+	return errPrimaryChanged
+}
+
+// wait serves WAIT and WAITAOF with the minimum over the nodes that the client has written to. Once
+// it has reported orphaned writes, it keeps failing until the client writes again.
 func (s *session) wait(_ *route, args [][]byte) error {
 	var links []*link
 	for _, l := range slices.Clone(s.links) {
-		if l.unconfirmedSince != 0 && l.node.demotedAt.Load() > int64(l.unconfirmedSince) {
+		if o := s.orphans; o != nil && o.reported != 0 && l.writes.last > o.reported {
+			s.orphans = nil
+		}
+		if since := l.writes.unconfirmed; since != 0 && l.node.demotedAt.Load() > int64(since) {
 			s.drop(l)
-		} else if l.wrote {
+		} else if l.writes.last != 0 {
 			links = append(links, l)
 		}
 	}
-	var replies []value
-	var err error
-	if !s.lostWrites {
-		replies, err = s.waitOn(links, args)
+	if err := s.checkOrphans(args); err != nil {
+		return err
+	}
+	replies, err := s.waitOn(links, args)
+	if err == nil {
+		err = s.checkOrphans(args)
 	}
 	switch {
 	case err != nil:
 		return err
-	case s.lostWrites:
-		s.lostWrites = false
-		return errPrimaryChanged
 	case len(replies) == 0:
 		return s.waitWithoutWrites(args)
 	}
@@ -49,9 +119,8 @@ func (s *session) waitOn(links []*link, args [][]byte) (replies []value, failure
 		case v.isError():
 			failure = cmp.Or(failure, v.err())
 		default:
-			if replies = append(replies, v); satisfies(v, args) {
-				l.unconfirmedSince = 0
-			}
+			replies = append(replies, v)
+			l.writes.confirm(toAcks(integers(v)))
 		}
 	}
 	return replies, failure
@@ -72,18 +141,6 @@ func (s *session) waitWithoutWrites(args [][]byte) error {
 // isDemotion reports whether a reply to WAIT or WAITAOF shows that the node is now a replica.
 func isDemotion(v value) bool {
 	return v.isError() && (bytes.Contains(v, []byte("with replica instances")) || string(v.text()) == resp.ErrRoleChanged)
-}
-
-// satisfies reports whether a reply has all the acknowledgements that the request asked for,
-// including a replica's.
-func satisfies(v value, args [][]byte) bool {
-	counts := integers(v)
-	for i, n := range counts {
-		if want, _ := resp.ParseInt(args[1+i]); n < want {
-			return false
-		}
-	}
-	return counts[len(counts)-1] > 0
 }
 
 // integers returns an integer, or the elements of an array of them.
