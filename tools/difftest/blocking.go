@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/server/wire"
-	"github.com/cairndb/cairn/tools/difftest/workload"
 )
 
 // runBlock runs a blocking scenario on both servers and compares the final reply to each command.
@@ -34,9 +33,6 @@ func (s *server) runBlock(st step) (replies []string, err error) {
 		return nil, err
 	}
 	defer writer.Close()
-	if _, err := writer.Must(append([]string{"DEL"}, workload.BlockingKeys...)...); err != nil {
-		return nil, err
-	}
 	for _, args := range st.Begin {
 		if _, err := writer.Must(args...); err != nil {
 			return nil, err
@@ -72,7 +68,7 @@ func (s *server) runBlock(st step) (replies []string, err error) {
 	}
 	for _, w := range waiting {
 		if w.reply == nil {
-			if _, err := writer.Must("CLIENT", "UNBLOCK", w.id); err != nil {
+			if err := s.unblock(w.id); err != nil {
 				return nil, err
 			}
 			if err := w.receive(); err != nil {

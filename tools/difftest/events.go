@@ -35,7 +35,7 @@ func (c *comparison) subscribe() error {
 			return err
 		}
 		*side.sub = sub
-		if _, err := sub.Must("CONFIG", "SET", "notify-keyspace-events", c.eventClasses()); err != nil {
+		if err := side.administer("CONFIG", "SET", "notify-keyspace-events", c.eventClasses()); err != nil {
 			return err
 		}
 		if _, err := sub.Must("PSUBSCRIBE", "__key*@*__:*"); err != nil {

@@ -3,6 +3,7 @@
 //
 //	go run ./tools/difftest -commands 200000
 //	go run ./tools/difftest -redis "$VALKEY" -events
+//	go run ./tools/difftest -proxy 3
 //
 // A difference is printed with its seed, the shortest sequence found that reproduces it, and both
 // replies. Intended differences are listed in docs/reference/differences.md.
@@ -42,6 +43,7 @@ type options struct {
 	shrinkFor  time.Duration
 	replyStats bool // print the reply statistics at the end
 	events     bool // also compare keyspace notifications
+	proxy      int  // shards behind "cairn proxy"; 0 for no proxy
 	out        io.Writer
 }
 
@@ -60,6 +62,7 @@ func main() {
 	flag.StringVar(&both, "both", "", "additional arguments for both servers, such as \"--set-max-intset-entries 4\"")
 	flag.StringVar(&cairn, "cairn", "", "additional arguments for Cairn, such as \"--packed-max-bytes 64\"")
 	flag.IntVar(&nodes, "cluster", 0, "run this many Cairn nodes and migrate the keys' slots between them; Redis runs as a single-node cluster")
+	flag.IntVar(&o.proxy, "proxy", 0, "run \"cairn proxy\" in front of this many shards; a single shard accepts cross-slot requests")
 	flag.IntVar(&o.restarts, "restarts", 0, "restart once every this many cases (default: twice in the middle of the run)")
 	flag.BoolVar(&o.small, "small", false, "start each case with low packing limits, so that most collections are unpacked")
 	flag.BoolVar(&o.replyStats, "census", false, "report how often each command and option was sent, was rejected and returned an empty reply")
@@ -86,6 +89,12 @@ func run(o options, redis string, selfPlay bool, nodes int, both, cairn []string
 			return fmt.Errorf("unknown family %q; valid families: %s", name, strings.Join(workload.Families(), ", "))
 		}
 	}
+	switch {
+	case o.proxy > 0 && (nodes > 0 || selfPlay):
+		return errors.New("-proxy cannot be combined with -cluster or -self-play")
+	case o.proxy > 1 && o.events:
+		return errors.New("-events needs a single shard, because the notifications of several have no common order")
+	}
 	dir, err := os.MkdirTemp("", "difftest")
 	if err != nil {
 		return err
@@ -108,10 +117,15 @@ func run(o options, redis string, selfPlay bool, nodes int, both, cairn []string
 		return err
 	}
 	defer c.redis.node.Kill()
-	if c.cairn, err = startServer(other); err != nil {
+	if o.proxy > 0 {
+		c.cairn, err = startProxy(other.Command[0], dir, o.proxy, slices.Concat(both, cairn)...)
+	} else {
+		c.cairn, err = startServer(other)
+	}
+	if err != nil {
 		return err
 	}
-	defer c.cairn.node.Kill()
+	defer c.cairn.kill()
 	if nodes > 0 {
 		end, err := c.startCluster(other, nodes, o.seed)
 		if err != nil {
@@ -189,6 +203,10 @@ func (c *comparison) campaign(o options) (int, error) {
 		return 0, fmt.Errorf("%v has no commands of the families %q", c.oracle, o.families)
 	}
 	c.small = o.small
+	if c.cairn.proxied() {
+		c.redis.restrictions = newRestrictions(len(c.cairn.shards))
+		defer fmt.Fprintln(o.out, c.redis.restrictions)
+	}
 	if o.replyStats {
 		c.replyStats = newReplyStats()
 		defer func() { c.replyStats.print(o.out) }()
@@ -203,7 +221,7 @@ func (c *comparison) campaign(o options) (int, error) {
 	for i := range cases {
 		seed := o.seed + uint64(i)
 		restart := o.restart(i, cases)
-		draw := workload.Options{Seed: seed, Oracle: c.oracle, Families: o.families}
+		draw := workload.Options{Seed: seed, Oracle: c.oracle, Families: o.families, Proxy: c.cairn.proxied(), Tags: proxyTags(seed, len(c.cairn.shards))}
 		if cl := c.cairn.cluster; cl != nil {
 			draw.Tags = caseTags(seed)
 			cl.mover.use(slotsOf(draw.Tags))

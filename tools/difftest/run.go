@@ -48,9 +48,12 @@ var silent = wire.Value{Kind: '?', Text: "(no reply)"}
 
 // server is one side of the comparison.
 type server struct {
-	node    *testnode.Node // the first node, for a cluster
-	cluster *cluster       // nil for a standalone server
+	node    *testnode.Node   // the proxy if there is one, or the first node of a cluster
+	cluster *cluster         // nil unless clients are cluster-aware
+	shards  []*testnode.Node // the nodes behind a proxy
 	conns   [workload.Connections]conn
+	// restrictions is set on an oracle that is compared with a proxy.
+	restrictions *restrictions
 }
 
 // conn is a connection to a standalone server or to all nodes of a cluster.
@@ -85,6 +88,9 @@ func (s *server) dial(i int) error {
 	if err == nil {
 		c.Timeout = 30 * time.Second
 		s.conns[i] = single{c}
+		if s.restrictions != nil {
+			s.conns[i] = &restrictedConn{conn: single{c}, restrictions: s.restrictions}
+		}
 	}
 	return err
 }
@@ -153,17 +159,20 @@ func (c *comparison) prepare() error {
 		if err := s.dialAll(); err != nil {
 			return err
 		}
-		// hz determines how often Redis checks for timeouts.
-		for _, args := range [][]string{{"FLUSHALL"}, {"FUNCTION", "FLUSH"}, {"SCRIPT", "FLUSH"}, {"CONFIG", "RESETSTAT"}, {"CONFIG", "SET", "hz", "100"}, c.packing()} {
+		for _, args := range [][]string{{"FLUSHALL"}, {"FUNCTION", "FLUSH"}, {"SCRIPT", "FLUSH"}} {
 			if _, err := s.conns[0].Must(args...); err != nil {
+				return err
+			}
+		}
+		// hz determines how often Redis checks for timeouts.
+		for _, args := range [][]string{{"CONFIG", "RESETSTAT"}, {"CONFIG", "SET", "hz", "100"}, c.packing()} {
+			if err := s.administer(args...); err != nil {
 				return err
 			}
 		}
 		// Not every server has these directives.
 		for pair := range slices.Chunk(c.setPacking(), 2) {
-			if _, err := s.conns[0].Do("CONFIG", "SET", pair[0], pair[1]); err != nil {
-				return err
-			}
+			_ = s.administer("CONFIG", "SET", pair[0], pair[1])
 		}
 	}
 	return c.subscribe()
@@ -497,12 +506,15 @@ func (s *server) scan(st step) ([]string, error) {
 	return nil, errors.New("SCAN did not terminate")
 }
 
-// restart restarts both servers with their data, or just one node of a cluster. Redis is never
-// killed, because it holds acknowledged writes in memory for up to two seconds while a sync is in
-// progress.
+// restart restarts both servers with their data, or just a proxy or one node of a cluster. Redis is
+// never killed, because it holds acknowledged writes in memory for up to two seconds while a sync
+// is in progress.
 func (c *comparison) restart(kill bool) error {
-	c.restarted = true
 	clear(c.sessions[:])
+	if c.cairn.proxied() {
+		return errors.Join(c.cairn.node.Restart(kill), c.redis.dialAll(), c.cairn.dialAll(), c.subscribe())
+	}
+	c.restarted = true
 	if c.cairn.cluster != nil {
 		return errors.Join(c.cairn.cluster.restart(kill), c.redis.dialAll(), c.cairn.dialAll())
 	}

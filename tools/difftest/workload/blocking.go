@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// BlockingKeys are the keys of Block steps. No other step uses them.
-var BlockingKeys = []string{"w0", "w1", "{t}w"}
+// blockingKeys are the keys of Block steps. No other step uses them.
+var blockingKeys = []string{"w0", "w1", "{t}w"}
 
 // blockScenario holds blocking commands for one data type, and writes that make their keys ready.
 // All use dedicated keys (the pool "awaited") so that no key changes type while a client is
@@ -90,7 +90,7 @@ func (g *Generator) blocked() []Step {
 		return nil
 	}
 	scenario := blockScenarios[g.pick(g.scenarios)]
-	s := Step{Kind: Block, Args: []string{"block"}}
+	s := Step{Kind: Block, Args: []string{"block"}, Begin: [][]string{append([]string{"DEL"}, blockingKeys...)}}
 	for range 1 + g.rng.IntN(3) {
 		s.Wait = append(s.Wait, g.expand(scenario.wait))
 	}
@@ -105,12 +105,12 @@ func (g *Generator) blocked() []Step {
 	if g.rng.IntN(3) == 0 && !slices.ContainsFunc(s.Wait, severalAwaited) {
 		s.Write = slices.Concat([][]string{{"MULTI"}}, s.Write, [][]string{{"EXEC"}})
 	}
-	for _, key := range BlockingKeys {
+	for _, key := range blockingKeys {
 		if scenario.begin != "" {
 			s.Begin = append(s.Begin, strings.Fields(strings.ReplaceAll(scenario.begin, "<awaited>", key)))
 		}
 	}
-	return []Step{s}
+	return []Step{g.inOneSlot(s)}
 }
 
 // wakesAnotherKey reports whether serving a command makes another key ready.
@@ -122,7 +122,7 @@ func wakesAnotherKey(args []string) bool {
 func severalAwaited(args []string) bool {
 	keys := make(map[string]bool)
 	for _, a := range args[1:] {
-		if slices.Contains(BlockingKeys, a) {
+		if slices.Contains(blockingKeys, a) {
 			keys[a] = true
 		}
 	}

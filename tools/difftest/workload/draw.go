@@ -91,6 +91,8 @@ func (g *Generator) draw(name string) string {
 		return g.letterCase(g.pick(commandNames))
 	case "digest":
 		return g.mixed(8, badDigests, func() string { return g.letterCase(fmt.Sprintf("%016x", xxh3.HashString(g.draw("token")))) })
+	case "glob":
+		return g.glob()
 	case "dump":
 		return g.dump()
 	}

@@ -13,7 +13,7 @@ import (
 // the middle.
 func (g *Generator) Steps(n int, restart string) []Step {
 	steps := []Step{{Conn: 1, Args: []string{"HELLO", "3"}}}
-	if g.restarts = restart != "" && !g.clustered(); g.restarts {
+	if g.restarts = restart != "" && !g.clustered() && !g.proxy; g.restarts {
 		steps = append(steps, Step{Args: slices.Concat([]string{"CONFIG", "SET"}, startSizes)})
 	}
 	for len(steps) < n {
@@ -24,18 +24,20 @@ func (g *Generator) Steps(n int, restart string) []Step {
 		switch p := g.rng.IntN(1000); {
 		case p < 20:
 			steps = append(steps, g.transaction()...)
-		case p < 24 && !g.clustered():
+		case p < 24 && !g.direct():
 			steps = append(steps, Step{Kind: Raw, Args: []string{g.pick(rawRequests)}})
-		case p < 27 && !g.clustered():
+		case p < 27 && !g.clustered() && !g.proxy: // a proxy rejects CLIENT REPLY
 			steps = append(steps, Step{Kind: Silent, Conn: Connections - 1, Args: []string{g.pick(silentBursts)}})
 		case p < 37:
 			steps = append(steps, g.cross())
-		case p < 41 && !g.clustered():
+		case p < 41 && !g.direct():
 			steps = append(steps, Step{Kind: Scan, Conn: Connections - 1, Args: g.scanOptions()})
-		case p < 46 && !g.clustered():
+		case p < 46 && !g.direct():
 			steps = append(steps, g.blocked()...)
 		case g.sets && p < 61:
 			steps = append(steps, g.popped()...)
+		case g.proxy && p >= 950:
+			steps = append(steps, g.fanOut()...)
 		default:
 			steps = g.burst(steps, g.rng.IntN(Connections), 1+g.rng.IntN(8))
 		}
@@ -140,7 +142,7 @@ func (g *Generator) scanOptions() []string {
 		options = append(options, "COUNT", strconv.Itoa(1+g.rng.IntN(20)))
 	}
 	if g.rng.IntN(3) == 0 {
-		options = append(options, "MATCH", g.pick(globs))
+		options = append(options, "MATCH", g.glob())
 	}
 	if g.rng.IntN(4) == 0 {
 		options = append(options, "TYPE", "string")
@@ -155,6 +157,7 @@ func (g *Generator) command() []string {
 		g.changeTag()
 	}
 	args := g.family().pick(g.rng).expand(g, nil)
+	g.distribute(args)
 	switch p := g.rng.IntN(100); {
 	case g.noMutation:
 	case p < 2:
@@ -167,7 +170,8 @@ func (g *Generator) command() []string {
 		i, j := 1+g.rng.IntN(len(args)-1), 1+g.rng.IntN(len(args)-1)
 		args[i], args[j] = args[j], args[i]
 	}
-	if unsafeCommand(args) || hitsBug(g.oracle, args) || g.clustered() && isNodeLocal(args) || g.noMutation && differences.Is(args, "config") || differences.Is(args, "config", "set") && (g.restarts && setsSize(args) || strings.Contains(strings.Join(args, ""), "\x00")) {
+	if unsafeCommand(args) || hitsBug(g.oracle, args) || g.direct() && isNodeLocal(args) || g.proxy && g.needsStandalone(args) ||
+		g.noMutation && differences.Is(args, "config") || differences.Is(args, "config", "set") && (g.restarts && setsSize(args) || strings.Contains(strings.Join(args, ""), "\x00")) {
 		return []string{"PING"}
 	}
 	return args

@@ -43,7 +43,7 @@ var pools = map[string][]string{
 	"briefly": {"0.001", "0.001", "0.002", "0.001", "-1", "abc", "", "inf", "nan", "1e400"},
 	"sortby":  {"k*", "s*", "h*->f0", "c*", "#", "nope*x", "*", "k*", "s*", "h*->f0", "h*->f1"},
 	"sortget": {"#", "k*", "h*->f0", "s*", "h*->", "nope", "*->f1"},
-	"awaited": BlockingKeys,
+	"awaited": blockingKeys,
 	"counter": {"c0", "c1", "c2", "{t}c", "k0"},
 	"short":   {"s0", "s1", "s2"},
 	// Conditional writes use so few keys and values that their conditions often hold.
@@ -74,7 +74,6 @@ var pools = map[string][]string{
 	"bigid": {"99999999", "123456789012", "9223372036854775807"},
 	// No cursor exceeds 64 bits, because that leaves errno set in Redis and fails its next SORT.
 	"cursor": {"0", "abc", "-1", "", "0x0", " 0"},
-	"glob":   globs,
 	"hll":    hllKeys,
 	"array":  {"a0", "a1", "a2", "{t}r", "r0"},
 	"ring":   {"r0", "r1"},

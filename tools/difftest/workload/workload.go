@@ -23,6 +23,9 @@ type Options struct {
 	// Tags are hash tags for a cluster. If there are any, each key gets one of them, the keys of a
 	// command share a slot, and writes stay in database 0.
 	Tags []string
+	// Proxy generates steps for "cairn proxy". Despite Tags, they include blocking scenarios and
+	// commands for the entire keyspace, and the commands of [IsSplit] span slots.
+	Proxy bool
 	// MaxTTL, if positive, makes about half of all expiries at most this long. Replies then depend
 	// on timing. The other expiries are more than a day ahead, in the past, or invalid.
 	MaxTTL time.Duration
@@ -40,6 +43,7 @@ type Generator struct {
 	sets      bool     // families includes "sets"
 	scenarios []string // keys of blockScenarios
 	tags      []string
+	proxy     bool
 	maxTTL    time.Duration
 	now       time.Time
 
@@ -55,7 +59,7 @@ type Generator struct {
 
 // New returns a generator. It panics if a family does not exist, or if [Supports] is false.
 func New(o Options) *Generator {
-	g := &Generator{rng: rand.New(rand.NewPCG(o.Seed, 0)), oracle: o.Oracle, tags: o.Tags, maxTTL: o.MaxTTL, now: time.Now().Truncate(time.Hour)}
+	g := &Generator{rng: rand.New(rand.NewPCG(o.Seed, 0)), oracle: o.Oracle, tags: o.Tags, proxy: o.Proxy, maxTTL: o.MaxTTL, now: time.Now().Truncate(time.Hour)}
 	if len(o.Families) == 0 {
 		o.Families = Families()
 	}
@@ -72,8 +76,8 @@ func New(o Options) *Generator {
 		if !slices.Contains(keyless, name) {
 			data = append(data, family)
 		}
-		// The keys of a scenario span several slots.
-		if _, blocks := blockScenarios[name]; blocks && !g.clustered() {
+		// A scenario needs one address for all of its connections.
+		if _, blocks := blockScenarios[name]; blocks && !g.direct() {
 			g.scenarios = append(g.scenarios, name)
 		}
 		g.sets = g.sets || name == "sets"
