@@ -206,8 +206,8 @@ crash: ## run the long crash tests, with at least 10,000 crash points
 	CAIRN_CRASH_POINTS=10000 $(GO) test -tags soak -count=1 -timeout 2h -run Crash -v ./engine/...
 	$(GO) run ./tools/crash -kills 300 $(CRASH)
 
-# TORTURE passes extra flags, such as "-cold", "-seed 7" or "-acks 0", to the first campaign. The second one has default
-# settings. TORTURE_TIME is the duration of each.
+# TORTURE passes extra flags, such as "-cold", "-proxy", "-seed 7" or "-acks 0", to the first campaign. The second one has
+# default settings. TORTURE_TIME is the duration of each.
 TORTURE_TIME ?= 30m
 torture: ## inject faults into a real cluster and check its guarantees (partitions and full disks need root)
 	$(GO) run ./tools/torture -duration $(TORTURE_TIME) $(TORTURE)

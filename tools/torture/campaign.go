@@ -31,6 +31,7 @@ type campaign struct {
 	workers    int
 	interval   time.Duration
 	faultNames string // comma-separated fault names; "" for all
+	useProxy   bool
 	// firstRounds lists the faults of the first rounds, by name. They run regardless of duration.
 	firstRounds [][]string
 	fleet       fleetOptions
@@ -43,8 +44,9 @@ type campaign struct {
 	router       *lincheck.Router
 	probes       []*probe
 	tracker      *lincheck.OwnerTracker
-	cold         *coldRun // nil without -cold
-	churn        *churn   // nil without maxdisk
+	cold         *coldRun  // nil without -cold
+	churn        *churn    // nil without maxdisk
+	proxy        *proxyRun // nil without -proxy
 	search       *searchRun
 	mover        *lincheck.Mover
 	purges       purges
@@ -113,6 +115,12 @@ func (c *campaign) run(ctx context.Context) (err error) {
 		}
 		defer c.churn.stop()
 	}
+	if c.useProxy {
+		if c.proxy, err = c.startProxy(); err != nil {
+			return err
+		}
+		defer c.proxy.node.Kill()
+	}
 	stop := c.load(ctx)
 	defer stop()
 	c.scrubber = &durability.Scrubber{Cluster: c.cluster.Cluster, Interval: scrubInterval}
@@ -125,18 +133,22 @@ func (c *campaign) load(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	for i := range c.workers {
-		wg.Go(func() { c.store.RunWorker(ctx, i, c.router, c.interval) })
+		wg.Go(func() { c.store.RunWorker(ctx, i, c.workloadRouter(), c.interval) })
 	}
 	for i := range 2 * c.fleet.shards {
-		p := newProbe(c.router, probeKey(i, 2*c.fleet.shards), c.seed+uint64(i))
+		p := newProbe(c.workloadRouter(), probeKey(i, 2*c.fleet.shards), c.seed+uint64(i))
 		c.probes = append(c.probes, p)
 		wg.Go(func() { p.run(ctx) })
 	}
 	for i := range c.fleet.shards {
-		wg.Go(func() { newFiller(c.router, c.seed+uint64(100+i)).run(ctx) })
+		wg.Go(func() { newFiller(c.workloadRouter(), c.seed+uint64(100+i)).run(ctx) })
 	}
 	if c.fleet.acks == 0 {
 		wg.Go(func() { c.tracker.Run(ctx) })
+	}
+	if c.proxy != nil {
+		c.proxy.finishAppends = c.startAppenders(ctx)
+		wg.Go(func() { <-ctx.Done(); c.proxy.finishAppends() })
 	}
 	return func() { cancel(); wg.Wait() }
 }
@@ -273,7 +285,7 @@ func (c *campaign) round(ctx context.Context, n *nemesis, plan roundPlan) error 
 	if err := c.checkPurge(ctx, purge); err != nil && ctx.Err() == nil {
 		return err
 	}
-	if err := errors.Join(c.checkChurn(), c.checkSearch(ctx)); err != nil {
+	if err := errors.Join(c.checkChurn(), c.checkSearch(ctx), c.checkProxy(ctx)); err != nil {
 		return err
 	}
 	return c.checkObjects(ctx, c.store.TakeRetired())
@@ -301,7 +313,7 @@ const readTimeout = time.Minute
 
 // checkObjects does a final read of each object and checks its history.
 func (c *campaign) checkObjects(ctx context.Context, objects []*lincheck.Object) error {
-	cl := lincheck.NewClient(c.router, c.seed)
+	cl := lincheck.NewClient(c.workloadRouter(), c.seed)
 	defer cl.Close()
 	for _, o := range objects {
 		text, err := c.readAll(ctx, cl, o)
@@ -366,7 +378,7 @@ func (c *campaign) recheckSettled(ctx context.Context) error {
 	if c.fleet.acks == 0 {
 		return nil
 	}
-	cl := lincheck.NewClient(c.router, c.seed)
+	cl := lincheck.NewClient(c.workloadRouter(), c.seed)
 	defer cl.Close()
 	for _, s := range c.store.AllSettled() {
 		text, err := c.readAll(ctx, cl, s.Object)
@@ -397,7 +409,10 @@ func (c *campaign) finalCheck(ctx context.Context) error {
 		return err
 	}
 	c.search.stop()
-	if err := c.checkSearch(ctx); err != nil {
+	if c.proxy != nil {
+		c.proxy.finishAppends()
+	}
+	if err := errors.Join(c.checkSearch(ctx), c.checkProxy(ctx)); err != nil {
 		return err
 	}
 	if err := c.finishCold(ctx); err != nil {
@@ -430,6 +445,9 @@ func (c *campaign) progress() {
 	c.logf("%d deletes by pattern checked, %d of them run again after a failure; %d keys evicted", c.purges.verified, c.purges.repeated, c.churn.evicted())
 	c.logf("%v", c.search)
 	c.logf("%v; %v", c.scrubber, c.storage)
+	if c.proxy != nil {
+		c.logf("%v", c.proxy)
+	}
 	if c.cold != nil {
 		// The error is ignored, because the minimum share applies only to the complete run.
 		text, _ := c.coldShare()
@@ -449,7 +467,7 @@ func (c *campaign) report(err error) {
 	}
 	if c.router != nil {
 		fmt.Fprintln(c.out, "\nError replies other than redirects")
-		counts := c.router.ErrorCounts()
+		counts := c.errorCounts()
 		for _, text := range slices.Sorted(maps.Keys(counts)) {
 			fmt.Fprintf(c.out, "%7d  %s\n", counts[text], text)
 		}

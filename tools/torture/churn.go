@@ -157,7 +157,7 @@ func (c *campaign) checkChurn() error {
 		return nil
 	}
 	c.churn.count(c.cluster)
-	for text, n := range c.router.ErrorCounts() {
+	for text, n := range c.errorCounts() {
 		if strings.HasPrefix(text, "OOM ") {
 			return violation{fmt.Sprintf("%d writes were rejected with %q although keys with TTLs can be evicted", n, text)}
 		}

@@ -9,6 +9,7 @@
 //
 //	go run ./tools/torture -duration 1h
 //	go run ./tools/torture -duration 1h -cold    most reads go to table files; see package coldreads
+//	go run ./tools/torture -duration 1h -proxy
 //	go run ./tools/torture -mode durability -duration 30m
 //	go run ./tools/torture -mode failover -trials 20
 //	go run ./tools/torture -mode crowd -shards 50 -duration 5m
@@ -20,6 +21,10 @@
 //
 // Scrubs run throughout, and must report no difference between a primary and its replicas, except
 // for those that are planted between rounds. A node with a flipped bit must repair itself.
+//
+// With -proxy, the workers know only the address of a "cairn proxy", and must never receive MOVED
+// or ASK. Additional clients pipeline appends, which must run in order and at most once. The checks
+// of eviction, search, deletes by pattern and cold reads still connect to the nodes.
 //
 // In durability mode, nodes have default settings, and the faults and the check are those of
 // package durability, which also destroys disks and runs operator commands.
@@ -58,6 +63,7 @@ func main() {
 	trials := flag.Int("trials", 20, "trials per scenario in failover mode")
 	dir := flag.String("dir", "", "empty directory for data and logs (default: a temporary directory)")
 	cold := flag.Bool("cold", false, "in torture mode, use tiny caches and add a checked workload that exceeds them")
+	proxy := flag.Bool("proxy", false, "in torture mode, send the workload through \"cairn proxy\" and add pipelined appends")
 	maxDisk := flag.Int("maxdisk", -1, fmt.Sprintf("in torture mode, each node's maxdisk in MiB; 0 disables eviction, and -1 selects %d, or %d with -cold", defaultMaxDisk, coldMaxDisk))
 	flag.Parse()
 	switch {
@@ -75,7 +81,7 @@ func main() {
 		}
 	}
 	if err := start(*mode, *dir, *trials, &campaign{
-		seed: *seed, duration: *duration, workers: *workers, interval: *pace, faultNames: *faults, out: os.Stdout,
+		seed: *seed, duration: *duration, workers: *workers, interval: *pace, faultNames: *faults, useProxy: *proxy, out: os.Stdout,
 		fleet: fleetOptions{shards: *shards, replicas: *replicas, acks: *acks, timeout: time.Second, networked: true, limits: true, cold: *cold, maxDisk: *maxDisk, seed: *seed, args: flag.Args()},
 	}); err != nil {
 		fmt.Fprintln(os.Stderr, "torture:", err)
@@ -84,8 +90,8 @@ func main() {
 }
 
 func start(mode, dir string, trials int, c *campaign) (err error) {
-	if c.fleet.cold && (mode != "torture" || c.fleet.acks == 0) {
-		return errors.New("-cold requires torture mode and -acks of at least 1")
+	if (c.fleet.cold || c.useProxy) && (mode != "torture" || c.fleet.acks == 0) {
+		return errors.New("-cold and -proxy require torture mode and -acks of at least 1")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()

@@ -1,0 +1,79 @@
+//go:build soak
+
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/lincheck"
+	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/testnode"
+)
+
+func TestProxyTorture(t *testing.T) {
+	var out bytes.Buffer
+	c := &campaign{
+		seed: seeds.Next(t), duration: time.Minute, workers: 8, interval: 20 * time.Millisecond, out: &out, useProxy: true,
+		firstRounds: [][]string{{"move", "failover"}, {"move", "kill-primary"}, {"isolate"}, {"pause"}},
+		fleet:       fleetOptions{binary: testnode.Binary(t), dir: dirKeptOnFailure(t), shards: 3, replicas: 1, acks: 1, timeout: time.Second, networked: true, limits: true},
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), c.duration+10*time.Minute)
+	defer cancel()
+	err := c.run(ctx)
+	t.Log(&out)
+	if err != nil || c.interrupted {
+		t.Fatalf("error %v, interrupted %v", err, c.interrupted)
+	}
+	if c.checked < lincheck.LiveObjects || c.proxy.acknowledged.Load() == 0 {
+		t.Errorf("too little was checked: %d histories; %v", c.checked, c.proxy)
+	}
+}
+
+func TestCheckAppends(t *testing.T) {
+	history := []*appendOp{
+		{1, wire.Value{Kind: ':', Text: "6"}}, {1, wire.Value{Kind: '-', Text: "TRYAGAIN later"}},
+		{conn: 1}, {conn: 1}, {conn: 2},
+	}
+	for value, want := range map[string]string{
+		"00000;":             "<nil>",
+		"00000;00004;00002;": "<nil>",
+		"00000;00002;00002;": "ran twice",
+		"00000;00003;00002;": "ran after",
+		"00000;00001;":       "ran despite",
+		"00000;00005;":       "never appended",
+		"00004;00000;":       "ends at 12",
+		"":                   "is lost",
+	} {
+		if err := checkAppends(history, value); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%q: got %v, want %s", value, err, want)
+		}
+	}
+}
+
+func TestRedirectDetector(t *testing.T) {
+	for reply, want := range map[string]bool{
+		"-MOVED 16383 127.0.0.1:7000\r\n":        true,
+		"*2\r\n+OK\r\n-ASK 1 127.0.0.1:7000\r\n": true,
+		"-CLUSTERDOWN The cluster is down\r\n":   false,
+	} {
+		client, server := net.Pipe()
+		go func() {
+			defer server.Close()
+			_, _ = io.WriteString(server, reply)
+		}()
+		p := &proxyRun{}
+		_, err := io.ReadAll(iotest.OneByteReader(&redirectDetector{Conn: client, run: p}))
+		if got := p.failure.Load() != nil; err != nil || got != want {
+			t.Errorf("%q: detected %v, error %v", reply, got, err)
+		}
+	}
+}
