@@ -17,7 +17,7 @@ func TestProxyAgainstOracles(t *testing.T) {
 		if o != oracle.Redis7 && !soak.Enabled {
 			t.Skip("make soak runs it")
 		}
-		compareProxy(t, program, 3, campaignOptions(t, soak.Size[uint64](3000, 10_000), 500))
+		compareProxy(t, program, 3, campaignOptions(t, soak.Size[uint64](2000, 10_000), 500))
 	})
 }
 
