@@ -9,7 +9,7 @@ import (
 
 // Estimates of memory that is not charged as it is allocated.
 const (
-	programBytes = 20 << 20 // the resident part of the executable
+	programBytes = 40 << 20 // the resident part of the executable
 	runtimeBytes = 8 << 20  // the heap of an idle proxy, including the script cache
 	sessionBytes = outputBuffer + 10<<10
 	linkBytes    = linkBuffer + 1<<10
@@ -44,8 +44,10 @@ func connBytes(plain int64, conf *tls.Config) int64 {
 // budget limits the memory of all sessions. An eighth is reserved for connections and small
 // requests, so that large requests cannot lock other clients out.
 type budget struct {
-	limit int64
-	used  atomic.Int64
+	limit    int64
+	garbage  atomic.Int64 // from large buffers, since the last forced collection
+	used     atomic.Int64
+	backlogs atomic.Int64 // the part of used that holds unparsed pipelines
 }
 
 func (b *budget) unreserved() int64 { return b.limit - b.limit/8 }
@@ -68,8 +70,9 @@ func (b *budget) take(n, limit int64) bool {
 
 // give returns memory that is no longer referenced.
 func (b *budget) give(n int64) {
-	if n > b.limit/16 {
-		runtime.GC() // otherwise the next large allocation could precede the collection
+	if n > smallAccount && b.garbage.Add(n) > b.limit/8 {
+		runtime.GC() // large allocations would outpace a concurrent collection
+		b.garbage.Store(0)
 	}
 	b.used.Add(-n)
 }
@@ -119,17 +122,22 @@ type spool struct {
 	overflow bool
 }
 
-func (s *spool) Write(b []byte) (int, error) {
-	if need := len(s.buf) + len(b); need > cap(s.buf) && !s.overflow {
-		old := cap(s.buf)
-		if size := max(need, old+old/2); s.account.add(size) || size <= tinyReply {
-			s.buf = append(make([]byte, 0, size), s.buf...)
-		} else {
-			s.buf, s.overflow = nil, true
-		}
-		s.account.add(-old)
+// grow makes space for n more bytes.
+func (s *spool) grow(n int) {
+	need, old := len(s.buf)+n, cap(s.buf)
+	if need <= old || s.overflow {
+		return
 	}
-	if !s.overflow {
+	if size := max(need, old+old/2); s.account.add(size) || size <= tinyReply {
+		s.buf = append(make([]byte, 0, size), s.buf...)
+	} else {
+		s.buf, s.overflow = nil, true
+	}
+	s.account.add(-old)
+}
+
+func (s *spool) Write(b []byte) (int, error) {
+	if s.grow(len(b)); !s.overflow {
 		s.buf = append(s.buf, b...)
 	}
 	return len(b), nil

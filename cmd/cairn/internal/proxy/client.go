@@ -114,7 +114,7 @@ func (c *client) Read(b []byte) (int, error) {
 		n := copy(b, chunk[c.offset:])
 		if c.offset += n; c.offset == len(chunk) {
 			c.backlog[0], c.backlog, c.offset = nil, c.backlog[1:], 0
-			c.memory.add(-cap(chunk))
+			c.charge(-cap(chunk))
 		}
 		if n > 0 {
 			return n, nil
@@ -198,31 +198,39 @@ func (c *client) readAhead() {
 	c.leave()
 }
 
-// makeSpace reports whether the backlog's last chunk has space. A backlog never takes more than it
-// leaves for other clients.
+// makeSpace reports whether the backlog's last chunk has space. All backlogs together never take
+// more than they leave.
 func (c *client) makeSpace(mayGrow bool) bool {
 	size := firstChunk
 	if n := len(c.backlog); n > 0 {
 		if last := c.backlog[n-1]; len(last) < cap(last) {
 			return true
 		}
-		if b := c.memory.budget; !mayGrow || c.memory.size > b.limit-b.used.Load() {
+		if b := c.memory.budget; !mayGrow || b.backlogs.Load() > b.limit-b.used.Load() {
 			return false
 		}
 		size = laterChunk
 	}
-	if !c.memory.add(size) {
+	if !c.charge(size) {
 		return false
 	}
 	c.backlog = append(c.backlog, make([]byte, 0, size))
 	return true
 }
 
+func (c *client) charge(n int) bool {
+	ok := c.memory.add(n)
+	if ok {
+		c.memory.budget.backlogs.Add(int64(n))
+	}
+	return ok
+}
+
 func (c *client) close() {
 	c.setIdle()
 	c.timer.Stop()
 	c.backlog = nil
-	c.memory.resize(0)
+	c.charge(-int(c.memory.size))
 	closeGracefully(c.conn)
 	c.leave()
 }

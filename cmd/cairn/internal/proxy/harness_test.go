@@ -61,7 +61,8 @@ func startProxyOn(t *testing.T, l net.Listener, seed string, changes ...func(*Op
 	return &testProxy{p, l.Addr().String(), cancel}
 }
 
-func smallMemory(o *Options) { o.Memory = MinMemory }
+// smallMemory leaves 27 MiB for buffers.
+func smallMemory(o *Options) { o.Memory = programBytes + runtimeBytes + 36<<20 }
 
 func check(t *testing.T, err error) {
 	t.Helper()

@@ -8,6 +8,7 @@
 //     its outcome is unknown, the session ends (retry.go).
 //   - A request is not sent again after a later write for its slot may have executed (round.go).
 //   - Replies are streamed. Everything that has to be buffered is charged to a budget (budget.go).
+//   - A link carries another session's requests only if both have the same settings (batch.go).
 //
 // A function that returns an error ends the session, unless the error is a replyError.
 package proxy

@@ -94,6 +94,9 @@ func copyLine(w io.Writer, r *bufio.Reader) (payload, nested int, err error) {
 }
 
 func copyBytes(w io.Writer, r *bufio.Reader, n int) error {
+	if s, ok := w.(*spool); ok {
+		s.grow(n)
+	}
 	for n > 0 {
 		if _, err := r.Peek(1); err != nil {
 			return err

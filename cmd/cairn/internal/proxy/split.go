@@ -64,23 +64,29 @@ func (s *session) split(r *route, args [][]byte) error {
 func (s *session) mergeParts(r *round, first int) error {
 	request := r.ops[first].split
 	parts := r.ops[first:][:request.parts]
-	defer func() {
-		for i := range parts {
-			size := cap(parts[i].reply)
-			parts[i].reply = nil
+	released := 0
+	release := func(end int) {
+		for ; released < end; released++ {
+			size := cap(parts[released].reply)
+			parts[released].reply = nil
 			s.scratch.add(-size)
 		}
-	}()
+	}
+	defer release(len(parts))
 	var failure error
 	for i := range parts {
 		err := s.await(r, first+i)
-		if err == nil {
+		if err == nil && failure != nil && parts[i].state == sent {
+			_, err = parts[i].link.status()
+		} else if err == nil {
 			_, err = s.take(&parts[i])
 		}
 		if err != nil && !isReplyError(err) {
 			return err
 		}
-		failure = cmp.Or(failure, err, parts[i].reply.err())
+		if failure = cmp.Or(failure, err, parts[i].reply.err()); failure != nil {
+			release(i + 1) // other requests may be waiting for the memory
+		}
 	}
 	if failure != nil {
 		return failure
