@@ -46,6 +46,20 @@ func TestProxyStartupErrors(t *testing.T) {
 	}
 }
 
+func TestToolsRejectAProxy(t *testing.T) {
+	testnode.Parallel(t)
+	addr := testnode.StartProxy(t, testnode.StartCluster(t, 1)[0]).Addr()
+	for _, args := range [][]string{
+		{"cluster", "status", addr}, {"ping", addr, "--safe-to-stop"},
+		{"load", addr, writeInput(t, "commands", "SET a 1\n")},
+	} {
+		if code, out := runTool(t, args); code == exitOK || !strings.Contains(out, "use the address of a node") {
+			t.Errorf("%v: exit code %d: %s", args, code, out)
+		}
+	}
+	cairn(t, exitOK, "ping", addr)
+}
+
 // TestProxyTLS also checks that clients do not inherit the user of the proxy's certificate.
 func TestProxyTLS(t *testing.T) {
 	testnode.Parallel(t)

@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -21,6 +22,9 @@ func withoutCluster(v wire.Value) bool {
 // readStandalone parses the replies of a standalone node.
 func (answer *NodeState) readStandalone(replies []wire.Value) error {
 	if err := replies[2].Err(); err != nil { // INFO replication
+		return err
+	}
+	if err := remote.RequireNode(wire.Fields(replies[2].Text)); err != nil {
 		return err
 	}
 	answer.standalone = true

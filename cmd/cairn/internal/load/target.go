@@ -40,6 +40,12 @@ func inspectTarget(ctx context.Context, e wire.Endpoint) (target, error) {
 	case len(t.topology.Shards) == 0:
 		return t, fmt.Errorf("%s: %w", e.Addr, t.topology.Covered())
 	}
+	if !t.topology.Cluster {
+		info, _ := conn.Info("replication") // may be denied
+		if err := remote.RequireNode(info); err != nil {
+			return t, fmt.Errorf("%s: %w", e.Addr, err)
+		}
+	}
 	if t.maxBulkLen = directive(conn, "proto-max-bulk-len"); t.maxBulkLen == 0 {
 		t.maxBulkLen = MaxArgument
 	}

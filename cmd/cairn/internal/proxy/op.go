@@ -37,6 +37,8 @@ type op struct {
 	timeout *timeout      // of a blocking command
 	script  *script       // that EVALSHA needs, if it is known
 	split   *splitRequest // of which the op is a part
+	// expired is set if an earlier op of the round has already waited for Options.RetryFor.
+	expired bool
 
 	state opState
 	// link, ask and rejection describe the last attempt.

@@ -84,7 +84,9 @@ func (s *session) pause(b *backoff, failure error) error {
 func (s *session) retry(o *op, attempt func() error) error {
 	var b backoff
 	to := wire.Hop{Addr: s.target(s.cluster.view.Load(), o.slot)}
-	if o.link != nil && o.link.closed { // the time spent waiting for a hung node counts
+	if o.expired {
+		b.since = clock() - s.o.RetryFor
+	} else if o.link != nil && o.link.closed { // the time spent waiting for a hung node counts
 		b.since = time.Duration(o.link.node.silentSince.Load())
 	}
 	for hops := 0; ; {

@@ -181,6 +181,7 @@ func (s *session) await(r *round, i int) error {
 	if err := r.unavailable[s.target(s.cluster.view.Load(), o.slot)]; err != nil {
 		return err
 	}
+	o.expired = len(r.unavailable) > 0
 	err := s.execute(o)
 	if isReplyError(err) && errorCode(err.Error()) == "CLUSTERDOWN" {
 		r.unavailable[s.target(s.cluster.view.Load(), o.slot)] = err
@@ -211,8 +212,8 @@ func (s *session) collect(ops []op) {
 	}
 }
 
-// settle sets the state of an op whose reply has been buffered, unless err is set. text is that of an
-// error reply.
+// settle sets the state of an op whose reply has been buffered, unless err is set. text is that
+// of an error reply.
 func (s *session) settle(o *op, text string, err error) {
 	switch {
 	case s.isRejection(o, text) && (err == nil || o.effect&runsScript == 0):

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/server/resp"
 )
 
@@ -106,7 +107,7 @@ func mergeInfo(texts []string, own map[string]any) string {
 	}
 	sections := map[string]string{
 		"# Cluster\r\n":     "cluster_enabled:0\r\n",
-		"# Replication\r\n": "role:master\r\nconnected_slaves:0\r\nmaster_repl_offset:0\r\n",
+		"# Replication\r\n": "role:master\r\nconnected_slaves:0\r\nmaster_repl_offset:0\r\n" + remote.ProxyField + ":1\r\n",
 		"# Keyspace\r\n":    mergeKeyspace(texts),
 	}
 	var b strings.Builder

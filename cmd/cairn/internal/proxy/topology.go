@@ -113,6 +113,7 @@ func (c *cluster) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { c.watchNodes(ctx) })
+	wg.Go(func() { c.watchAccount(ctx) })
 	for failing := false; wake.Sleep(ctx, minRefreshInterval) == nil; {
 		var from string
 		select {
@@ -130,6 +131,30 @@ func (c *cluster) run(ctx context.Context) {
 			c.o.Logger.Warn("failed to read the topology; using the last one", "err", err)
 		}
 		failing = err != nil
+		c.checkHub(ctx)
+	}
+}
+
+// checkHub replaces a hub that has left the cluster, and therefore gets no messages.
+func (c *cluster) checkHub(ctx context.Context) {
+	if h := c.hub.Load(); !slices.Contains(c.view.Load().members(), h.addr) && !c.isSilent(h.addr) {
+		if t, err := c.readTopology(ctx, h.addr); err == nil && len(t.Shards) == 0 {
+			c.replaceHub(h)
+		}
+	}
+}
+
+// watchAccount warns if the proxy's password has become invalid. Open connections stay logged in,
+// so this would otherwise show only in the next failover.
+func (c *cluster) watchAccount(ctx context.Context) {
+	for a := c.o.Access; a.Password != "" && wake.Sleep(ctx, time.Minute) == nil; {
+		addr := c.view.Load().owner(0)
+		conn, err := a.Endpoint(addr).Dial(ctx, addr)
+		if err == nil {
+			_ = conn.Close()
+		} else if wire.IsReply(err, "WRONGPASS") {
+			c.o.Logger.Warn("the proxy's password is invalid; restart the proxy with the new one, or it may miss a failover", "err", err)
+		}
 	}
 }
 
