@@ -57,8 +57,8 @@ func TestProxyService(t *testing.T) {
 	s.stop()
 
 	node.Kill()
-	for flags, wantRestart := range map[string]bool{"": true, " --max-clients=0": false} {
-		cmd := m.command("sh", "-c", line+flags)
+	for flags, wantRestart := range map[string]bool{"": true, "--max-clients=0": false} {
+		cmd := m.command("sh", "-c", line+" "+flags)
 		out, err := cmd.CombinedOutput()
 		restart := strconv.Itoa(cmd.ProcessState.ExitCode()) != directive(t, unit, "RestartPreventExitStatus")
 		if err == nil || restart != wantRestart {

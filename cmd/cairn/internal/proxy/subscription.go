@@ -3,7 +3,6 @@ package proxy
 import (
 	"context"
 	"slices"
-	"strings"
 )
 
 // subscription is a dedicated link to the hub, which exists while the client is subscribed. A
@@ -151,7 +150,7 @@ func (s *session) relayMessages(sub *subscription) {
 func (sub *subscription) nextIsMessage() (bool, error) {
 	const message, patternMessage = "3\r\n$7\r\nmessage\r", "4\r\n$8\r\npmessage"
 	b, err := sub.link.in.Peek(2)
-	if err != nil || !strings.Contains("*>", string(b[:1])) || b[1] != '3' && b[1] != '4' {
+	if err != nil || b[0] != '*' && b[0] != '>' || b[1] != '3' && b[1] != '4' {
 		return false, err
 	}
 	b, err = sub.link.in.Peek(1 + len(message))
