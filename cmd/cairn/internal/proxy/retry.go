@@ -142,6 +142,7 @@ func (s *session) aim(o *op, to wire.Hop) error {
 func (s *session) noteFailure(slot int, addr string, failure retryError, next wire.Hop) {
 	if next.Ask || failure.rejection == resp.ErrTryAgain {
 		s.cluster.unsettle(slot, migrationTime)
+		s.cluster.reshardingUntil.Store(int64(clock() + migrationTime))
 		return
 	}
 	s.cluster.requestRefresh(next.Addr)

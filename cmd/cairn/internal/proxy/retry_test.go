@@ -22,7 +22,10 @@ func TestRetries(t *testing.T) {
 			"INCR a => 1; GET a => 1", down + ";$-1;:1;+1", "INCR a; GET a; INCR a; GET a"},
 		"another slot has overtaken": {
 			"INCR a => 1; INCR b => 2", down + ";:2;:1", "INCR a; INCR b; INCR a"},
-		"ASK":          {"GET a => v", ask + ";" + ask + ";+OK;+v", "GET a; GET a; ASKING; GET a"},
+		"ASK": {"GET a => v", ask + ";" + ask + ";+OK;+v", "GET a; GET a; ASKING; GET a"},
+		"a reshard reaches the next slot": {
+			"GET a => v; PING => PONG; INCR b => 1; INCR {b}2 => 2", ask + ";" + ask + ";+OK;+v;+PONG;" + ask + ";:1;:2",
+			"GET a; GET a; ASKING; GET a; PING; INCR b; INCR b; INCR {b}2"},
 		"a lost read":  {"GET a => v", disconnect + ";+v", "GET a; GET a"},
 		"a lost write": {"GET b => v; INCR a => " + closed, "+v;" + disconnect, "GET b; INCR a"},
 		"a write lost in a retry": {

@@ -128,13 +128,20 @@ func (s *session) sendRound(r *round) {
 	v, now := s.cluster.view.Load(), clock()
 	var unreachable []string
 	var addr string
+	var seen map[int]bool // during a reshard, each slot has only one op in flight
+	if len(r.ops) > 1 && r.ops[0].slot < keys.Slots && int64(now) < s.cluster.reshardingUntil.Load() {
+		seen = make(map[int]bool, len(r.ops))
+	}
 	for i := range r.ops {
 		o := &r.ops[i]
 		if i == 0 || o.slot < keys.Slots {
 			addr = s.target(v, o.slot)
 		}
-		if s.cluster.isUnsettled(o.slot, now) || slices.Contains(unreachable, addr) {
+		if s.cluster.isUnsettled(o.slot, now) || slices.Contains(unreachable, addr) || seen[o.slot] {
 			continue
+		}
+		if seen != nil {
+			seen[o.slot] = true
 		}
 		l, err := s.linkTo(addr, now)
 		if err != nil || l.node.silentSince.Load() != 0 {

@@ -83,6 +83,8 @@ type cluster struct {
 	// unsettledUntil holds a clock value for each slot. Requests for an unsettled slot are not
 	// pipelined, because a node might reject one and execute the next.
 	unsettledUntil [keys.Slots]atomic.Int64
+	// reshardingUntil is the clock value until which any slot may start to migrate key by key.
+	reshardingUntil atomic.Int64
 	// splitUntil is the clock value until which a sole shard is known to reject cross-slot requests.
 	splitUntil atomic.Int64
 	// hub is the node for pub/sub. A node counts only its own subscribers, so all clients use the
