@@ -157,6 +157,9 @@ func (c *linkConn) follow(ctx context.Context) error {
 			return err
 		}
 		defer release()
+		if err := c.beforeDiscard(ctx, mode, common); err != nil {
+			return err
+		}
 	}
 	c.l.clearRefusal()
 	c.l.m.notice("replication: connected to the primary", "primary", c.l.address(), "mode", mode.String(), "offset", off)
