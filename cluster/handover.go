@@ -301,17 +301,3 @@ func (f *failover) ownShard() *epoch.Shard {
 	}
 	return nil
 }
-
-// handOverToSuccessor implements Cluster.HandOver.
-func (f *failover) handOverToSuccessor() error {
-	s, rep := f.ownShard(), f.role.Replicator()
-	if s == nil || rep == nil || !f.lease.Serving() {
-		return nil
-	}
-	to := topology.Successor(s, f.table.View(), rep.Status())
-	if to == "" {
-		return nil
-	}
-	_, err := f.handOver(f.tasks.Context(), to, false)
-	return err
-}

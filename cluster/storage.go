@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/internal/peers"
+	"github.com/cairndb/cairn/cluster/internal/policy"
 	"github.com/cairndb/cairn/cluster/internal/role"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/wake"
@@ -48,6 +49,12 @@ func (c *Cluster) AttachStorageCheck(check func(ctx context.Context) (s Storage,
 	c.storage.check.Store(&check)
 }
 
+// AttachCopyState sets the function that reports whether this node's data is known to differ from
+// another member's, and whether it is being repaired. It must not wait for the disk.
+func (c *Cluster) AttachCopyState(state func() (differs, repairing bool)) {
+	c.storage.copyState.Store(&state)
+}
+
 // storageReporter reports the health of this node's storage by gossip and, because gossip can be
 // stale, on request.
 type storageReporter struct {
@@ -55,9 +62,10 @@ type storageReporter struct {
 	role  *role.Keeper
 	calls *peers.Calls
 
-	state   atomic.Uint32 // a Storage
-	changed chan struct{}
-	check   atomic.Pointer[func(context.Context) (Storage, bool)]
+	state     atomic.Uint32 // a Storage
+	changed   chan struct{}
+	check     atomic.Pointer[func(context.Context) (Storage, bool)]
+	copyState atomic.Pointer[func() (differs, repairing bool)]
 }
 
 // storageQuery is the request, in JSON, for a storageReport.
@@ -78,6 +86,31 @@ type storageReport struct {
 	// Electable is set if the node would be a candidate after the sender's exit. Current is set if
 	// it has all acknowledged writes, or all that the sender is able to send.
 	Electable, Current bool
+	// Copy is nil in the report of an older release.
+	Copy *copyReport `json:",omitempty"`
+}
+
+// copyReport holds the fields of policy.Member that gossip lacks or may report too late.
+type copyReport struct {
+	Term, Offset, Priority uint64
+	Differs, Repairing     bool
+}
+
+// describeCopy returns the state of this node's data.
+func (r *storageReporter) describeCopy(rep Replicator) *copyReport {
+	t := r.table.Lock()
+	c := &copyReport{Term: t.LogEpoch(), Priority: t.Settings().ReplicaPriority}
+	r.table.Unlock()
+	c.Offset = rep.End()
+	if state := r.copyState.Load(); state != nil {
+		c.Differs, c.Repairing = (*state)()
+	}
+	return c
+}
+
+func (c *copyReport) update(m *policy.Member) {
+	m.Term, m.Offset, m.Priority, m.Differs, m.Repairing = c.Term, c.Offset, c.Priority, c.Differs, c.Repairing
+	m.NoData = c.Term == 0
 }
 
 func (r *storageReporter) own() Storage { return Storage(r.state.Load()) }
@@ -120,6 +153,9 @@ func (r *storageReporter) serve(from slotmap.NodeID, request []byte) ([]byte, er
 	if report.Storage.Usable() && r.table.View().Self().Primary == from {
 		report.Electable, report.Current = r.candidacy(ctx, rep, q.Offset)
 	}
+	if report.Storage != StorageUnwritable { // a hung disk may hold the locks
+		report.Copy = r.describeCopy(rep)
+	}
 	return json.Marshal(report)
 }
 
@@ -155,6 +191,18 @@ type storageAnswer struct {
 	storageReport
 	from slotmap.NodeID
 	err  error
+}
+
+// update adds the answer to the description of its sender. A release without reports counts as
+// healthy.
+func (a *storageAnswer) update(m *policy.Member) {
+	if m.Silent = a.err != nil && !errors.Is(a.err, errors.ErrUnsupported); a.err != nil {
+		return
+	}
+	m.Storage, m.NearlyFull, m.NoFailover = policy.Storage(a.Storage).Known(), a.NearlyFull, a.NoFailover
+	if a.Copy != nil {
+		a.Copy.update(m)
+	}
 }
 
 // callFunc is peers.Calls.Call or CallDirect.

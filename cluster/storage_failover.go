@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/cluster/epoch"
+	"github.com/cairndb/cairn/cluster/internal/policy"
 	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
-	"github.com/cairndb/cairn/replication"
 )
 
 // ErrNoSuccessor means that no replica can take over, and that clients were not disturbed.
@@ -46,7 +46,7 @@ func (e *replicaErrors) err() error {
 // The error wraps ErrNoSuccessor if clients were never paused. A node that is returned with an
 // error may still be promoted, because the outcome of its grant is unknown.
 func (c *Cluster) HandOverForStorage(ctx context.Context) (to *Node, err error) {
-	f, view := c.failover, c.View()
+	f := c.failover
 	s, rep := f.ownShard(), f.role.Replicator()
 	if s == nil || rep == nil {
 		return nil, noSuccessor(errNoSlots)
@@ -55,10 +55,10 @@ func (c *Cluster) HandOverForStorage(ctx context.Context) (to *Node, err error) 
 	defer cancel()
 	defer context.AfterFunc(c.tasks.WaitContext(), cancel)()
 
-	var failures replicaErrors
+	ranked, failures := f.successors(ctx, rep, s, policy.DiskFault)
 	disturbed := false
-	for _, n := range topology.RankReplicas(s, view, rep.Status()) {
-		err := f.checkSuccessor(ctx, rep, s, n)
+	for _, n := range ranked {
+		err := f.checkAcks(rep, n)
 		if err == nil {
 			c.archiveBeforeHandover(ctx)
 			var paused bool
@@ -84,31 +84,13 @@ func (c *Cluster) HandOverForStorage(ctx context.Context) (to *Node, err error) 
 	return nil, noSuccessor(failures.err())
 }
 
-// checkSuccessor returns the reason why a replica should not take over from this unhealthy primary.
-func (f *failover) checkSuccessor(ctx context.Context, rep Replicator, s *epoch.Shard, n *Node) error {
-	st, own := rep.Status(), f.storage.own()
-	if err := topology.CheckSuccessor(s, n, st); err != nil {
-		return err
-	}
-	switch a := (storageQuery{}).ask(ctx, f.storage.calls.Call, n.ID); {
-	case a.err != nil && !errors.Is(a.err, errors.ErrUnsupported): // an older release counts as ok
-		return fmt.Errorf("it did not report its health: %w", a.err)
-	case a.NoFailover:
-		return topology.ErrNoFailover
-	case !a.Storage.Healthier(own):
-		return fmt.Errorf("its storage is %s, and this node's is %s", a.Storage, own)
-	case own != StorageUnwritable:
-		return nil
-	case a.NearlyFull:
-		return errors.New("its disk is nearly full")
-	}
-	return f.checkAcks(rep, st, n)
-}
-
 // checkAcks returns an error if a successor could not satisfy replication-acks. It would then
 // reply neither to writes nor to reads, whereas this node still serves reads.
-func (f *failover) checkAcks(rep Replicator, st replication.Status, to *Node) error {
-	view, replicas := f.table.View(), 0
+func (f *failover) checkAcks(rep Replicator, to *Node) error {
+	if f.storage.own() != StorageUnwritable {
+		return nil
+	}
+	view, st, replicas := f.table.View(), rep.Status(), 0
 	if disk, ok := rep.(diskReplicator); !ok || disk.CanReplicate() {
 		replicas++
 	}
@@ -164,7 +146,7 @@ func checkCandidate(a storageAnswer) error {
 	case !a.Storage.Usable():
 		return fmt.Errorf("its storage is %s", a.Storage)
 	case a.NoFailover:
-		return topology.ErrNoFailover
+		return policy.NoFailover
 	case !a.Electable:
 		return errors.New("it is not in sync, or has been disconnected for too long")
 	case !a.Current:

@@ -2,9 +2,9 @@ package epoch
 
 import (
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/cluster/internal/policy"
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
@@ -25,52 +25,17 @@ type Offer struct {
 }
 
 // best returns the member to promote among those that responded, or "" if there is none.
-//
-// In a strict shard, every eligible node received every acknowledged write. A node that restarted
-// uncleanly may since have lost some, so other nodes are preferred regardless of log length. If all
-// respondents restarted uncleanly, the best one is known only after every eligible member has
-// responded.
 func best(s *Shard, offers map[slotmap.NodeID]Offer) slotmap.NodeID {
-	var clean, unclean []Offer
-	missing := 0
-	for _, m := range s.Members {
-		o, ok := offers[m]
-		switch {
-		case !s.Eligible(m):
-		case !ok || !o.Willing:
-			missing++
-		case s.Strict && o.Unclean:
-			unclean = append(unclean, o)
-		default:
-			clean = append(clean, o)
+	members := make([]policy.Member, len(s.Members))
+	for i, id := range s.Members {
+		o, offered := offers[id]
+		members[i] = policy.Member{
+			ID: string(id), Primary: id == s.Primary, Down: !offered, Behind: !s.Eligible(id), Unwilling: !o.Willing,
+			Unclean: s.Strict && o.Unclean, Term: o.Term, Offset: o.Offset, Priority: o.Priority,
 		}
 	}
-	switch {
-	case len(clean) > 0:
-		return slices.MinFunc(clean, better).Node
-	case len(unclean) > 0 && missing == 0:
-		return slices.MinFunc(unclean, better).Node
-	}
-	return ""
-}
-
-func better(a, b Offer) int {
-	switch {
-	case a.Term != b.Term:
-		return descending(a.Term, b.Term)
-	case a.Offset != b.Offset:
-		return descending(a.Offset, b.Offset)
-	case a.Priority != b.Priority:
-		return descending(b.Priority, a.Priority)
-	}
-	return strings.Compare(string(a.Node), string(b.Node))
-}
-
-func descending(a, b uint64) int {
-	if a > b {
-		return -1
-	}
-	return 1
+	id, _ := policy.Successor(members, policy.Election)
+	return slotmap.NodeID(id)
 }
 
 // Step is an action requested by a Failover. Exactly one field is set.

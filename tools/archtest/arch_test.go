@@ -104,6 +104,7 @@ var ranks = map[string]int{
 	"replication/backup/repo":   30,
 	"replication/backup":        60,
 
+	"cluster/internal/policy":             10,
 	"cluster/epoch":                       60,
 	"cluster/gossip":                      60,
 	"cluster/epoch/epochtest":             70,
@@ -155,7 +156,7 @@ var forbiddenImports = map[string][]string{
 }
 
 // stdlibOnly lists the packages that may import only the standard library.
-var stdlibOnly = []string{"engine/keys", "cluster/slotmap", "server/glob", "server/internal/lua"}
+var stdlibOnly = []string{"engine/keys", "cluster/slotmap", "cluster/internal/policy", "server/glob", "server/internal/lua"}
 
 type pkg struct {
 	ImportPath string

@@ -1,10 +1,6 @@
 package topology
 
 import (
-	"cmp"
-	"errors"
-	"slices"
-
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/replication"
@@ -111,52 +107,6 @@ func (t *Table) MayFailover(mode FailoverMode, unclean bool) error {
 
 // ErrNotInSync rejects the promotion of a replica that is not in the in-sync set.
 const ErrNotInSync = Rejection("This replica may be missing acknowledged writes (replication-acks). CLUSTER FAILOVER TAKEOVER promotes it anyway and loses them")
-
-// Successor returns the best replica that is eligible for a handover at shutdown, or "" if there is
-// none. It may be unhealthy, which is still better than no primary.
-func Successor(s *epoch.Shard, view *View, st replication.Status) slotmap.NodeID {
-	for _, n := range RankReplicas(s, view, st) {
-		if CheckSuccessor(s, n, st) == nil {
-			return n.ID
-		}
-	}
-	return ""
-}
-
-// RankReplicas returns a shard's replicas: the healthiest first, and then the most up-to-date.
-func RankReplicas(s *epoch.Shard, view *View, st replication.Status) (replicas []*Node) {
-	written := make(map[*Node]uint64)
-	for _, id := range s.Members {
-		if n := view.Node(id); n != nil && id != s.Primary {
-			replicas = append(replicas, n)
-			if r := ReplicaStatus(st, n); r != nil {
-				written[n] = r.Written
-			}
-		}
-	}
-	slices.SortStableFunc(replicas, func(a, b *Node) int {
-		return cmp.Or(cmp.Compare(a.Storage, b.Storage), cmp.Compare(written[b], written[a]))
-	})
-	return replicas
-}
-
-// ErrNoFailover is the reason why a replica with NoFailover does not take over.
-var ErrNoFailover = errors.New("cluster-replica-no-failover or replica-priority 0 prevents its promotion")
-
-// CheckSuccessor returns the reason why a primary must not choose a replica for a handover.
-func CheckSuccessor(s *epoch.Shard, n *Node, st replication.Status) error {
-	switch {
-	case n.Fail || n.Suspected:
-		return errors.New("it is unreachable")
-	case n.NoFailover:
-		return ErrNoFailover
-	case ReplicaStatus(st, n) == nil:
-		return errors.New("it is disconnected or still syncing")
-	case !s.Eligible(n.ID):
-		return errors.New("it is not in the in-sync set")
-	}
-	return nil
-}
 
 // Role is the role that a node should have.
 type Role struct {

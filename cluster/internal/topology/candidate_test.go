@@ -171,39 +171,3 @@ func (w *candidate) role() string {
 	}
 	return fmt.Sprintf("follow %s at %s:%d, epoch %d", digits([]slotmap.NodeID{p.Primary}), p.Host, p.Port, p.Epoch)
 }
-
-// TestSuccessor checks that a stopping primary hands over to the most up-to-date replica that is
-// reachable and eligible.
-func TestSuccessor(t *testing.T) {
-	t.Parallel()
-	a, b, c := digitID("a"), digitID("b"), digitID("c")
-	at := func(id slotmap.NodeID, written uint64, state string) replication.ReplicaStatus {
-		return replication.ReplicaStatus{NodeID: string(id), Address: "elsewhere", Written: written, State: state}
-	}
-	for _, tc := range []struct {
-		name     string
-		shard    epoch.Shard
-		silent   slotmap.NodeID
-		replicas []replication.ReplicaStatus
-		want     slotmap.NodeID
-	}{
-		{"no replica is connected", epoch.Shard{}, "", nil, ""},
-		{"most up-to-date replica", epoch.Shard{}, "", []replication.ReplicaStatus{at(b, 5, replication.Online), at(c, 7, replication.Online)}, c},
-		{"skips a replica in its initial sync", epoch.Shard{}, "", []replication.ReplicaStatus{at(b, 5, replication.Online), at(c, 7, "send_bulk")}, b},
-		{"skips an unresponsive replica", epoch.Shard{}, c, []replication.ReplicaStatus{at(b, 5, replication.Online), at(c, 7, replication.Online)}, b},
-		{"skips a replica that may lack writes", epoch.Shard{Strict: true, InSync: []slotmap.NodeID{b}}, "", []replication.ReplicaStatus{at(b, 5, replication.Online), at(c, 7, replication.Online)}, b},
-		{"skips a replica that must not be promoted", epoch.Shard{}, "", []replication.ReplicaStatus{at(b, 5, replication.Online), at(digitID("e"), 7, replication.Online)}, b},
-		{"skips a replica of another shard", epoch.Shard{}, "", []replication.ReplicaStatus{at(digitID("d"), 9, replication.Online)}, ""},
-	} {
-		w := newCandidate(t)
-		if p := w.tab.peers[tc.silent]; p != nil {
-			p.suspected = true
-		}
-		s := tc.shard
-		s.Primary, s.Members = a, []slotmap.NodeID{a, b, c, digitID("e")}
-		w.tab.accept(&Record{ID: digitID("e"), Version: 1, BusPort: 1, NoFailover: true}, 0)
-		if got := Successor(&s, w.tab.View(), replication.Status{Replicas: tc.replicas}); got != tc.want {
-			t.Errorf("%s: %q", tc.name, got)
-		}
-	}
-}

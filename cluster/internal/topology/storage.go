@@ -1,39 +1,28 @@
 package topology
 
-// Storage is the health of a node's disk and files. Its values are sent on the wire and must not
-// change.
-type Storage uint8
+import "github.com/cairndb/cairn/cluster/internal/policy"
 
+// Storage is a policy.Storage as a node announces it.
+type Storage policy.Storage
+
+// The values of Storage.
 const (
-	// StorageOK is also assumed for a release that does not report its health.
-	StorageOK Storage = iota
-	// StorageDegraded means that some files are corrupt, but all keys are intact.
-	StorageDegraded
-	// StorageCorrupt means that some keys may be unreadable.
-	StorageCorrupt
-	// StorageUnwritable means that the disk is full, failing or hung.
-	StorageUnwritable
+	StorageOK         = Storage(policy.StorageOK)
+	StorageDegraded   = Storage(policy.StorageDegraded)
+	StorageCorrupt    = Storage(policy.StorageCorrupt)
+	StorageUnwritable = Storage(policy.StorageUnwritable)
 )
 
-// known maps the values of later releases to StorageCorrupt, so that nothing relies on such a node.
-func (s Storage) known() Storage {
-	if s > StorageUnwritable {
-		return StorageCorrupt
-	}
-	return s
-}
+func (s Storage) known() Storage { return Storage(policy.Storage(s).Known()) }
 
-func (s Storage) String() string {
-	return [...]string{"ok", "degraded", "corrupt", "unwritable"}[s.known()]
-}
+func (s Storage) String() string { return policy.Storage(s).String() }
 
 // Usable reports whether a node can read all its keys and accept writes.
-func (s Storage) Usable() bool { return s <= StorageDegraded }
+func (s Storage) Usable() bool { return policy.Storage(s).Usable() }
 
-// Healthier reports whether a replica in state s should take over from its primary. The relation
-// is a strict order, so a role never moves back and forth.
+// Healthier reports whether a replica in state s should take over from its primary.
 func (s Storage) Healthier(primary Storage) bool {
-	return s == StorageOK && primary != StorageOK || s == StorageDegraded && primary == StorageCorrupt
+	return policy.Storage(s).Healthier(policy.Storage(primary))
 }
 
 // CheckImport returns a Rejection unless a node in this state may start to import slots.

@@ -2,9 +2,6 @@ package topology
 
 import (
 	"testing"
-
-	"github.com/cairndb/cairn/cluster/epoch"
-	"github.com/cairndb/cairn/replication"
 )
 
 // TestStorageSurvivesOldRelays covers an older release, which forwards records without the health.
@@ -35,23 +32,6 @@ func TestStorageSurvivesOldRelays(t *testing.T) {
 		if got := tab.View().Node(digitID("b")).Storage; err != nil || got != step.want {
 			t.Errorf("%s: got %v, %v", step.name, got, err)
 		}
-	}
-}
-
-func TestSuccessorPrefersHealth(t *testing.T) {
-	t.Parallel()
-	tab, b, c := newCandidate(t).tab, digitID("b"), digitID("c")
-	s := &epoch.Shard{Primary: digitID("a"), Members: digitIDs([]string{"a", "b", "c"})}
-	st := replication.Status{Replicas: []replication.ReplicaStatus{
-		{NodeID: string(b), Written: 7, State: replication.Online}, {NodeID: string(c), Written: 5, State: replication.Online},
-	}}
-	tab.peers[b].Storage = StorageCorrupt
-	if got := Successor(s, tab.View(), st); got != c {
-		t.Errorf("got %q, want the healthy replica", got)
-	}
-	tab.peers[c].failed = true
-	if got := Successor(s, tab.View(), st); got != b {
-		t.Errorf("got %q, want the remaining replica", got)
 	}
 }
 
