@@ -33,6 +33,8 @@ type queue struct {
 	inFlight []packet
 	arrived  []packet
 	bytes    int // in both lists
+	// drained is the time at which a throttled link has sent all packets.
+	drained  time.Time
 	closed   bool
 	deadline time.Time
 	changed  signal
@@ -49,10 +51,32 @@ func (q *queue) send(p packet) {
 	if q.closed {
 		return
 	}
-	p.due = time.Now().Add(q.net.transit(path{p.from.Addr(), q.to}))
+	link, sent := path{p.from.Addr(), q.to}, time.Now()
+	if rate := q.net.rate[link]; rate > 0 && q.stream {
+		sent = sent.Add(max(0, q.drained.Sub(sent)) + sendTime(len(p.data), rate))
+		q.drained = sent
+	}
+	p.due = sent.Add(q.net.transit(link))
 	q.inFlight = append(q.inFlight, p)
 	q.bytes += len(p.data)
 	q.changed.notify()
+}
+
+func sendTime(bytes, rate int) time.Duration {
+	return time.Duration(bytes) * time.Second / time.Duration(rate)
+}
+
+// capacity returns the size of the next packet that a stream accepts. If only the link's rate
+// prevents one, it also returns when to try again.
+func (q *queue) capacity(from netip.Addr) (bytes int, retry time.Time) {
+	rate := q.net.rate[path{from, q.to}]
+	if rate == 0 {
+		return window - q.bytes, time.Time{}
+	}
+	if retry = q.drained.Add(-sendTime(sendBuffer, rate)); retry.After(time.Now()) {
+		return 0, retry
+	}
+	return min(window-q.bytes, throttledPacket), time.Time{}
 }
 
 // deliver moves the packets that have arrived, and returns when the next one is due. The time is

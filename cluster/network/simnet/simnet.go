@@ -1,5 +1,5 @@
-// Package simnet is an in-memory IP network for tests, with latency, partitions, pauses and
-// crashes. It is not a stable API.
+// Package simnet is an in-memory IP network for tests, with latency, slow links, partitions,
+// pauses and crashes. It is not a stable API.
 //
 // All waits are on channels and timers, so the network runs in the virtual time of
 // testing/synctest as well as in real time. Faults follow TCP and UDP as an application sees them:
@@ -22,6 +22,7 @@ type Net struct {
 	mu     sync.Mutex
 	hosts  map[netip.Addr]*Host
 	cut    map[path]bool
+	rate   map[path]int // bytes per second
 	paused map[netip.Addr]bool
 	delay  map[netip.Addr]time.Duration
 	queues map[*queue]struct{} // all queues that have a reader
@@ -38,6 +39,7 @@ func New(latency time.Duration) *Net {
 		latency: latency,
 		hosts:   make(map[netip.Addr]*Host),
 		cut:     make(map[path]bool),
+		rate:    make(map[path]int),
 		paused:  make(map[netip.Addr]bool),
 		delay:   make(map[netip.Addr]time.Duration),
 		queues:  make(map[*queue]struct{}),
@@ -60,7 +62,13 @@ func (n *Net) Partition(left, right []netip.Addr) {
 	})
 }
 
-// Heal undoes every Cut and Partition.
+// Throttle limits each stream from one host to another to a number of bytes per second. As with
+// fair queuing, a busy stream delays neither other streams nor datagrams.
+func (n *Net) Throttle(from, to netip.Addr, rate int) {
+	n.change(func() { n.rate[path{from, to}] = rate })
+}
+
+// Heal undoes every Cut, Partition and Throttle. Data in a send buffer still leaves at the old rate.
 func (n *Net) Heal() {
 	n.change(func() {
 		now := time.Now()
@@ -68,6 +76,7 @@ func (n *Net) Heal() {
 			q.retransmit(now)
 		}
 		clear(n.cut)
+		clear(n.rate)
 	})
 }
 

@@ -213,3 +213,20 @@ func TestCrash(t *testing.T) {
 		p.wantDial("192.0.2.2:7000", nil)
 	})
 }
+
+func TestThrottle(t *testing.T) {
+	withPair(t, func(p *pair) {
+		const rate = 16 << 10
+		p.net.Throttle(ipA, ipB, rate)
+		start := time.Now()
+		time.AfterFunc(3*time.Second+latency, p.a.Crash)
+		go func() { _, _ = p.client.Write(make([]byte, window)) }()
+		must(p.server.Write([]byte("back")))
+		p.wantRead(p.client, "back", nil, latency)
+		got, _ := io.ReadAll(p.server)
+		const want = 3*rate + sendBuffer + throttledPacket
+		if took := time.Since(start); len(got) != want || took != sendTime(want, rate)+latency {
+			p.Errorf("received %d bytes in %v, want %d at %d per second", len(got), took, want, rate)
+		}
+	})
+}

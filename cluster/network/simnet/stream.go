@@ -10,8 +10,14 @@ import (
 	"time"
 )
 
-// window is the number of unread bytes at which a write blocks.
-const window = 4 << 20
+const (
+	// window is the number of unread bytes at which a write blocks.
+	window = 4 << 20
+	// sendBuffer is the number of unsent bytes at which a write to a throttled link blocks. They
+	// are sent even if the writer crashes.
+	sendBuffer      = 8 << 10
+	throttledPacket = 2 << 10
+)
 
 // listener implements net.Listener.
 type listener struct {
@@ -105,8 +111,9 @@ func (c *conn) Write(b []byte) (int, error) {
 			return written, opError("write", "tcp", err)
 		}
 		size := len(b) - written
+		capacity, retry := out.capacity(c.host.ip)
 		if !out.closed {
-			size = min(size, window-out.bytes)
+			size = min(size, capacity)
 		}
 		if size > 0 {
 			out.send(packet{from: c.local, data: bytes.Clone(b[written : written+size])})
@@ -114,7 +121,9 @@ func (c *conn) Write(b []byte) (int, error) {
 		if written += size; written == len(b) {
 			return written, nil
 		}
-		n.wait(&out.changed, c.writeDeadline, nil)
+		if size == 0 {
+			n.wait(&out.changed, earliest(retry, c.writeDeadline), nil)
+		}
 	}
 }
 
@@ -176,7 +185,7 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
 	c.writeDeadline = t
-	if c.peer.in.bytes >= window {
+	if c.peer.in.bytes >= window || c.peer.in.drained.After(time.Now()) {
 		c.peer.in.changed.notify()
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net/netip"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -61,7 +60,8 @@ type Node struct {
 	boots int
 
 	syncDelay  atomic.Int64 // a time.Duration
-	diskFull   atomic.Bool
+	space      diskSpace
+	volume     *volume // of the latest process
 	breakpoint atomic.Pointer[Breakpoint]
 	process    *process // nil if the node has been killed or stopped
 }
@@ -135,7 +135,8 @@ func (n *Node) TryStart() error {
 	}
 	alive, end := context.WithCancel(context.Background())
 	p := &process{host: n.sim.Net.Attach(n.IP), end: end}
-	disk := n.fillableDisk(alive)
+	n.volume = mount(alive, n.Disk, &n.space, n.volume)
+	var disk vfs.FS = n.volume
 	if n.Faults != nil {
 		disk = errorfs.Wrap(disk, n.Faults)
 	}
@@ -224,26 +225,6 @@ func (n *Node) abandon(disk *vfs.MemFS) {
 			}
 		})
 	}
-}
-
-// CopyDisk returns a snapshot of the node's disk, including writes that were not synced.
-func (n *Node) CopyDisk() *vfs.MemFS {
-	synctest.Wait() // no goroutine runs until this one blocks
-	disk := vfs.NewCrashableMem()
-	_, err := vfs.Clone(n.Disk, disk, DataDir, DataDir, vfs.CloneSync)
-	if err = errors.Join(err, syncParents(disk)); err != nil {
-		n.sim.t.Errorf("copying the disk of %v: %v", n, err)
-	}
-	return disk
-}
-
-// syncParents makes the path to the data directory durable.
-func syncParents(disk vfs.FS) (err error) {
-	for dir := DataDir; dir != "/"; {
-		dir = path.Dir(dir)
-		err = errors.Join(err, disk.MkdirAll(dir, 0o755), fsutil.SyncDir(disk, dir))
-	}
-	return err
 }
 
 // Pause holds all of the node's traffic until Resume, so that others see a stopped process. Unlike

@@ -166,7 +166,15 @@ func (s *Sim) Cut(from, to *Node) {
 	s.Net.Cut(from.IP, to.IP)
 }
 
-// Heal ends all partitions and pauses, and restores the speed and the disk space of all nodes.
+// Throttle limits each connection from one node to another to a number of bytes per second, until
+// Heal. A replica behind such a link stays connected, but lags by as much as the test writes.
+func (s *Sim) Throttle(from, to *Node, rate int) {
+	s.Logf("limiting the link from %v to %v to %d bytes per second", from, to, rate)
+	s.Net.Throttle(from.IP, to.IP, rate)
+}
+
+// Heal ends all partitions and pauses, restores the speed of all nodes and links, and undoes
+// FillDisk.
 func (s *Sim) Heal() {
 	s.Logf("healing")
 	s.Net.Heal()
@@ -174,6 +182,6 @@ func (s *Sim) Heal() {
 		s.Net.Resume(n.IP)
 		s.Net.Delay(n.IP, 0)
 		n.syncDelay.Store(0)
-		n.diskFull.Store(false)
+		n.space.full.Store(false)
 	}
 }
