@@ -29,6 +29,7 @@ import (
 	"github.com/cairndb/cairn/server/internal/keymigrate"
 	"github.com/cairndb/cairn/server/internal/pubsub"
 	"github.com/cairndb/cairn/server/internal/pubsub/relay"
+	"github.com/cairndb/cairn/server/internal/rollback"
 	"github.com/cairndb/cairn/server/internal/script"
 	"github.com/cairndb/cairn/server/internal/searchnet"
 	"github.com/cairndb/cairn/server/internal/stats"
@@ -92,6 +93,8 @@ type Node struct {
 	// Replication is the node's part in replication; never nil.
 	Replication *Replication
 	Failover    Failover
+	// Rollbacks saves the writes that replication discards.
+	Rollbacks *rollback.Manager
 	// Healer scrubs the store and responds to disk faults, once StartHealer has been called.
 	Healer *heal.Healer
 	// Backup archives the store's history. It is nil unless backup-url is set.
@@ -217,6 +220,7 @@ func New(o Options) *Node {
 		OnChange: func(changes []acl.Change, by uint64) { n.UsersChanged(changes, by) },
 	})
 	n.newSearch(o.SearchMemory, o.SearchDocumentMemory) // before replication, which reports to it
+	n.Rollbacks = rollback.Open(rollback.Options{FS: n.fs, Dir: o.Config.Dir(), Limits: o.Config.RollbackLimits, Logger: o.Logger})
 	n.Replication = newReplication(n)
 	n.Healer = n.newHealer()
 	n.Events = &Events{node: n}
@@ -227,6 +231,7 @@ func New(o Options) *Node {
 	n.limitTracking()
 	n.followLimit()
 	n.Go(func() { n.Clients.AgePeaks(n.ctx) })
+	n.Go(func() { n.Rollbacks.Run(n.ctx) })
 	if cl != nil {
 		n.startMoves(o.OnMigrationStep)
 		n.Migrations.Start()

@@ -51,7 +51,7 @@ func newReplication(n *Node) *Replication {
 		NodeID: n.RunID, CurrentID: id, Shard: n.shardData, FS: n.fs, Dir: n.Config.Dir(), LogSegmentBytes: n.Config.LogSegmentSize(),
 		Replace: n.replaceStore, Logger: n.Logger, OnMessage: n.primaryMessageHandler(), Dial: n.dialPrimary,
 		SamePrimary: samePrimary, Members: members, AckNote: n.Search.ReportUses, OnAckNote: n.Search.UsesReported,
-		OnCompared: func(equal, different []uint16) { n.Healer.Compared(equal, different) },
+		OnCompared: func(equal, different []uint16) { n.Healer.Compared(equal, different) }, BeforeDiscard: n.Rollbacks.Save,
 	}, r.settings())
 	if n.Cluster == nil {
 		n.Hub.Forward = r.forward

@@ -96,6 +96,7 @@ func (n *Node) adopt(store *engine.Store) {
 	store.OnExpire(n.Waiters.KeyExpired)
 	n.Events.adopt(store)
 	n.Import.adopt(store)
+	n.Rollbacks.Adopt(store)
 	if err := n.applyLimit(store); err != nil {
 		n.Logger.Error("failed to apply maxdisk; the data is not bounded", "err", err)
 	}

@@ -122,6 +122,7 @@ var ranks = map[string]int{
 	"server/internal/clients":             85,
 	"server/internal/heal":                85,
 	"server/internal/keymigrate":          85,
+	"server/internal/rollback":            85,
 	"server/auth":                         85,
 	"server/internal/searchnet":           86,
 	"server/node":                         90,

@@ -42,6 +42,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has data that its primary has lost"
           description: "This replica may have the last copy. Run cairn cluster status on it for the remedy."
+      - alert: CairnRollback
+        expr: cairn_rollback_discarded_keys and cairn_rollbacks > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has discarded writes to {{ $value }} keys after a failover"
+          description: "cairn cluster status shows how many were saved, and how to load them. Delete the files to clear this alert."
       - alert: CairnDamage
         # The counters outlive a corrupt file, so only their growth counts on a node that scrubs.
         expr: >-

@@ -52,6 +52,8 @@ type Report struct {
 	Others      []nodeReport  `json:"nodes_without_slots"`
 	Warnings    []string      `json:"warnings"`
 	Notes       []string      `json:"notes"` // informational; possibly intended
+	// Rollbacks lists the nodes that have discarded writes.
+	Rollbacks []rollbackReport `json:"rollbacks,omitempty"`
 
 	served   bool              // at least one primary serves its slots
 	compared int               // the number of nodes that Differences covers
@@ -214,6 +216,7 @@ func assess(answers []NodeState) *Report {
 	a.checkStorage()
 	a.checkStrayKeys()
 	a.checkQuarantine()
+	a.checkRollbacks()
 	a.checkBackups()
 	a.checkCertificates()
 	a.checkViews()

@@ -58,6 +58,7 @@ func (r *Report) String() string {
 		writeSettings(&b, "  ", r.Differences, r.compared)
 	}
 	r.writeRepairs(&b)
+	writeList(&b, "Rollbacks", r.rollbackLines())
 	writeList(&b, "Warnings", r.warningLines(r.Warnings))
 	writeList(&b, "Notes", r.Notes)
 	return b.String()
