@@ -78,7 +78,7 @@ func (g *Group) vote(p proposal) (vote, error) {
 	if err := g.promise(p); err != nil {
 		return vote{}, err
 	}
-	return vote{g.acceptor, g.view.Load().Electorate.Abstain}, nil
+	return vote{g.acceptor, g.view.Load().Electorate.Abstain || g.ballotLost}, nil
 }
 
 // promise records a request unless its ballot is outdated. g.memberMu is held.
@@ -207,14 +207,14 @@ func (d *decoder) ballot() ballot     { return ballot{d.Uvarint(), d.id()} }
 func (d *decoder) proposal() proposal { return proposal{d.ballot(), d.id(), d.ids()} }
 func (d *decoder) acceptor() acceptor { return acceptor{d.ballot(), d.proposal()} }
 
-// loadAcceptor restores the Paxos state. A corrupt file is set aside like a corrupt log, because
-// the state matters only until the group has a table, and must not keep the node from starting
-// afterwards.
+// loadAcceptor restores the Paxos state. If it is lost, the node abstains, because it may have
+// voted. That matters only until the group has a table.
 func (g *Group) loadAcceptor() error {
-	body, err := g.dir.read(ballotFile)
+	g.ballotLost = g.dir.exists(corruptBallotFile)
+	body, err := g.readCorrected(ballotFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
-	} else if err != nil && !errors.Is(err, errUnreadable) {
+	} else if err != nil && !errors.Is(err, ErrCorrupt) {
 		return err
 	}
 	d := newDecoder(body)
@@ -222,5 +222,7 @@ func (g *Group) loadAcceptor() error {
 		g.acceptor = a
 		return nil
 	}
-	return g.setAside(g.dir.join(ballotFile), g.dir.corrupt(ballotFile))
+	g.ballotLost = true
+	g.o.Logger.Error("the ballot is corrupt and was moved aside; this node will abstain from forming a Raft group", "to", g.dir.join(corruptBallotFile))
+	return g.o.FS.Rename(g.dir.join(ballotFile), g.dir.join(corruptBallotFile))
 }

@@ -18,6 +18,7 @@ const (
 	answerUnknown      = 3 // the outcome is unknown
 	answerRefused      = 4
 	answerNoNewerTable = 5
+	answerDigest       = 6 // see askDigest
 	followTimeout      = time.Second
 )
 
@@ -99,11 +100,14 @@ func (g *Group) answerFollow(ctx context.Context, d *decoder) []byte {
 	if d.Failed() {
 		return nil
 	}
+	if d.Len() > 0 {
+		return g.answerDigest(d)
+	}
 	timer := time.NewTimer(followTimeout)
 	defer timer.Stop()
 	for {
 		t, changed := g.changed()
-		if t.Formed() && supersedes(t, theirs) {
+		if t.Formed() && supersedes(t, theirs) && !g.diverged.Load() {
 			return appendTable([]byte{answerDone}, t, false)
 		}
 		select {
@@ -149,13 +153,13 @@ func appendRenewal(b []byte, r Renewal) []byte {
 		b = binary.AppendUvarint(b, v)
 	}
 	b = r.Shard.Append(b)
-	return r.Node.Append(b)
+	return r.table.append(r.Node.Append(b))
 }
 
 func (d *decoder) renewal() Renewal {
 	return Renewal{
 		Cluster: d.id(), Generation: d.Uvarint(), Session: d.Uvarint(), Round: d.Uvarint(), Epoch: d.Uvarint(),
-		Lease: d.duration(), Shard: d.id(), Node: d.id(),
+		Lease: d.duration(), Shard: d.id(), Node: d.id(), table: d.stamp(),
 	}
 }
 
@@ -184,7 +188,7 @@ func (g *Group) answerRenew(d *decoder) []byte {
 // renew handles a renewal as a voter, including this node's own renewals.
 func (g *Group) renew(r Renewal) Promise {
 	m := g.memberOf(r.Cluster, r.Generation)
-	if m == nil {
+	if m == nil || r.Generation < g.latestGeneration(r.Cluster) || g.disputes(m, r.table) {
 		return Promise{}
 	}
 	return m.renew(g.o.Clock.Now(), r)

@@ -45,7 +45,13 @@
 // granted anything yields to one that has, or to one with a smaller ID, by committing an entry to
 // its own log. Recover and Force start a new generation from the state of a single node. Both are
 // risky: decisions known only to the lost voters are lost, and if a majority of those voters
-// returns, two groups exist until those voters learn of the new generation.
+// returns, two groups exist until those voters learn of the new generation (superseded.go).
+//
+// # Corruption
+//
+// A member verifies all its files when it opens them, and then reads only from memory (verified.go,
+// watermark.go). If they are corrupt, the node sets them aside and rejoins as a new voter
+// (resume.go). Nodes also compare digests of their tables (audit.go).
 //
 // # Leases
 //

@@ -1,7 +1,6 @@
 package epoch
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -17,16 +16,18 @@ import (
 	"github.com/cairndb/cairn/engine/fsutil"
 )
 
-// Three small files, each ending in its CRC-32C, are stored next to the member's directory: the
-// identity, the Paxos state (ballot.go), and the latest table that this node received
-// (saved_table.go).
+// Small files, each ending in its CRC-32C, are stored next to the member's directory: the
+// identity, the Paxos state (ballot.go), the latest table that this node received
+// (saved_table.go), and the generation that has superseded it (superseded.go).
 
 const (
-	identityFile = "identity"
-	tableFile    = "table"
-	ballotFile   = "ballot"
-	memberPrefix = "raft-"
-	corruptDir   = "damaged" // holds a member's unreadable log
+	identityFile      = "identity"
+	tableFile         = "table"
+	ballotFile        = "ballot"
+	corruptBallotFile = ballotFile + ".damaged"
+	supersededFile    = "superseded"
+	memberPrefix      = "raft-"
+	corruptDir        = "damaged" // holds a member's unreadable log
 
 	dirMode  = 0o750
 	fileMode = 0o640
@@ -84,16 +85,18 @@ func makeDir(files vfs.FS, dir string) error {
 	return fsutil.SyncDir(files, files.PathDir(dir))
 }
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // write atomically replaces a file with body and its checksum.
 func (d stateDir) write(name string, body []byte) error {
-	sealed := binary.LittleEndian.AppendUint32(body, crc32.Checksum(body, castagnoli))
-	return fsutil.ReplaceFile(d.fs, d.join(name), sealed)
+	return fsutil.ReplaceFile(d.fs, d.join(name), appendChecksum(body))
 }
 
-// read returns the body that write stored. The error wraps errUnreadable if the file is corrupt.
+// read returns the body that write stored. The error wraps ErrCorrupt if the file is corrupt.
 func (d stateDir) read(name string) ([]byte, error) {
+	return d.readOrRepair(name, func([]byte) bool { return false })
+}
+
+// readOrRepair is like read, but lets repair try to restore corrupt content in place.
+func (d stateDir) readOrRepair(name string, repair func(sealed []byte) bool) ([]byte, error) {
 	f, err := d.fs.Open(d.join(name))
 	if err != nil {
 		return nil, err
@@ -103,15 +106,34 @@ func (d stateDir) read(name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := len(b) - crc32.Size
-	if n < 0 || crc32.Checksum(b[:n], castagnoli) != binary.LittleEndian.Uint32(b[n:]) {
+	if len(b) < crc32.Size || syndrome(b) != 0 && !repair(b) {
 		return nil, d.corrupt(name)
 	}
-	return b[:n], nil
+	return b[:len(b)-crc32.Size], nil
+}
+
+// readCorrected reads a file whose content other nodes cannot supply, and so corrects a flipped bit
+// instead of discarding the file.
+func (g *Group) readCorrected(name string) ([]byte, error) {
+	corrected := false
+	body, err := g.dir.readOrRepair(name, func(sealed []byte) bool {
+		corrected = correctBit(sealed)
+		return corrected
+	})
+	if corrected {
+		g.o.Logger.Error("corrected a flipped bit in a corrupt file; check this node's disk", "file", g.dir.join(name))
+		_ = g.dir.write(name, body) // otherwise the next start corrects it again
+	}
+	return body, err
+}
+
+func (d stateDir) exists(name string) bool {
+	_, err := d.fs.Stat(d.join(name))
+	return err == nil
 }
 
 func (d stateDir) corrupt(name string) error {
-	return fmt.Errorf("%w: %s is corrupt", errUnreadable, d.join(name))
+	return fmt.Errorf("%w: %s does not match its checksum", ErrCorrupt, d.join(name))
 }
 
 // remove deletes a file if it exists.
@@ -133,20 +155,6 @@ func (d stateDir) removeOthers(keep identity) error {
 		}
 	}
 	return nil
-}
-
-// loadTable reads the table saved by the previous run. If there is none, it returns an empty table,
-// and the node finds the Raft group through gossip.
-func (d stateDir) loadTable() *Table {
-	body, err := d.read(tableFile)
-	if err != nil {
-		return empty()
-	}
-	t, err := decodeTable(body)
-	if err != nil {
-		return empty()
-	}
-	return t
 }
 
 func (d stateDir) storeTable(t *Table) error { return d.write(tableFile, appendTable(nil, t, false)) }

@@ -80,11 +80,7 @@ func (g *Group) followFrom(id slotmap.NodeID, t *Table) bool {
 // pullTable requests a table newer than base from another node, which may wait for one, and
 // publishes it. t is this node's current table.
 func (g *Group) pullTable(ctx context.Context, id slotmap.NodeID, base, t *Table) bool {
-	body := base.Cluster.Append(nil)
-	body = binary.AppendUvarint(body, base.Generation)
-	body = binary.AppendUvarint(body, base.Version)
-	body = append(body, bit(base.Granted, 1))
-	b, err := g.peers.call(ctx, id, callFollow, body)
+	b, err := g.peers.call(ctx, id, callFollow, followRequest(base))
 	if err != nil || len(b) == 0 {
 		return false
 	}
@@ -95,11 +91,20 @@ func (g *Group) pullTable(ctx context.Context, id slotmap.NodeID, base, t *Table
 	if err != nil {
 		return false
 	}
+	if _, outvoted := g.outvoted.Load(id); outvoted && !g.Confirmed(ctx, newer) {
+		return false
+	}
 	if t.Formed() && !g.Table().Formed() {
 		return false // this node was reset during the call
 	}
 	g.publish(newer)
 	return true
+}
+
+func followRequest(base *Table) []byte { return append(appendVersion(nil, base), bit(base.Granted, 1)) }
+
+func appendVersion(b []byte, t *Table) []byte {
+	return binary.AppendUvarint(binary.AppendUvarint(t.Cluster.Append(b), t.Generation), t.Version)
 }
 
 // AwaitAt waits until another node's table reaches version, which this node's table has already

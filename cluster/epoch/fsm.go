@@ -23,6 +23,7 @@ type fsm struct {
 	// adopted is the Raft group's first table and the time it was applied, if this member applied
 	// it.
 	adopted atomic.Pointer[adopted]
+	digests digestHistory
 	changeTimes
 }
 
@@ -87,6 +88,7 @@ func (f *fsm) StoreConfiguration(index uint64, c raft.Configuration) {
 }
 
 func (f *fsm) set(t *Table) {
+	f.digests.add(stampOf(t))
 	f.table.Store(t)
 	f.onApply()
 	f.publish(t)

@@ -40,6 +40,9 @@ type Options struct {
 	// promise to accept nothing more from a primary of that epoch or an earlier one. If Offer is
 	// nil, this node is never a candidate.
 	Offer func(ctx context.Context, shard ShardID, epoch uint64) Offer
+	// Survey asks the other nodes, including those that have forgotten this one, for the latest
+	// generation of a cluster's Raft group. It may be nil.
+	Survey func(ctx context.Context, cluster slotmap.NodeID) uint64
 	// OnLease, if not nil, is called when this node acquires its lease. It must not block.
 	OnLease func()
 	// UncleanEpoch is nonzero if this node may have lost the tail of its log. See
@@ -66,6 +69,9 @@ func (o *Options) defaults() error {
 	o.DeadVoterTimeout = cmp.Or(o.DeadVoterTimeout, 30*time.Second)
 	if o.Seen == nil {
 		o.Seen = func() uint64 { return 0 }
+	}
+	if o.Survey == nil {
+		o.Survey = func(context.Context, slotmap.NodeID) uint64 { return 0 }
 	}
 	if o.OnLease == nil {
 		o.OnLease = func() {}
@@ -98,15 +104,22 @@ type Group struct {
 	openFailed atomic.Bool   // see resume
 	wakeRepair chan struct{} // wakes repair
 
-	// saveMu guards the table's file and saved, its content. It is acquired after memberMu.
-	saveMu wake.Mutex
-	saved  *Table
+	tableLost bool                     // the saved table was unreadable at startup
+	diverged  atomic.Bool              // see audit
+	outvoted  sync.Map                 // IDs of the voters whose tables were refuted
+	successor atomic.Pointer[identity] // see superseded.go
+
+	// saveMu guards two files and their contents. It is acquired after memberMu.
+	saveMu         wake.Mutex
+	saved          *Table
+	savedSuccessor *identity
 
 	// memberMu is held while the member is replaced, which involves disk I/O. mu is never held
 	// while blocking.
-	memberMu wake.Mutex
-	acceptor acceptor // guarded by memberMu
-	mu       struct {
+	memberMu   wake.Mutex
+	acceptor   acceptor // guarded by memberMu
+	ballotLost bool     // guarded by memberMu
+	mu         struct {
 		sync.Mutex
 		closed   bool
 		member   *member
@@ -131,8 +144,8 @@ func Open(o Options) (*Group, error) {
 	g := &Group{o: o, dir: newStateDir(o.FS, o.Dir), wakeLead: make(chan struct{}, 1), wakeRepair: make(chan struct{}, 1)}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	g.peers = newPeers(g.ctx, o.Dialer)
-	g.saved = g.dir.loadTable()
-	g.table.Store(g.saved)
+	g.loadTable()
+	g.loadSuccessor()
 	g.view.Store(&View{})
 	g.mu.changed = make(chan struct{})
 	g.mu.replaced = make(map[ShardID]time.Duration)
@@ -150,7 +163,9 @@ func Open(o Options) (*Group, error) {
 	g.wg.Go(g.saveTables)
 	g.wg.Go(g.lead)
 	g.wg.Go(g.repair)
+	g.wg.Go(g.audit)
 	g.wg.Go(g.lease.run)
+	g.wg.Go(g.lease.runSurveys)
 	return g, nil
 }
 
@@ -295,6 +310,9 @@ func (g *Group) enter(id identity) error {
 	if left != nil && statErr == nil {
 		m.voter = left
 	}
+	if g.tableLost {
+		m.skipReplay()
+	}
 	if err := m.start(&g.o, g.wake); err != nil {
 		return errors.Join(err, m.close())
 	}
@@ -327,6 +345,9 @@ func (g *Group) join(cluster slotmap.NodeID, generation uint64) (uint64, error) 
 	g.memberMu.Lock()
 	defer g.memberMu.Unlock()
 	if t := g.Table(); t.Formed() && (t.Cluster != cluster && t.Granted || t.Cluster == cluster && t.Generation > generation) {
+		return 0, errOtherGroup
+	}
+	if generation < g.latestGeneration(cluster) {
 		return 0, errOtherGroup
 	}
 	if m := g.member(); m != nil {
@@ -405,6 +426,9 @@ func yields(a slotmap.NodeID, aGranted bool, b slotmap.NodeID, bGranted bool) bo
 	return a != b && !aGranted && (bGranted || b < a)
 }
 
+// Diverged reports whether this node's table is known to differ from the majority's.
+func (g *Group) Diverged() bool { return g.diverged.Load() }
+
 // Table returns the newest table known to this node.
 func (g *Group) Table() *Table { return g.table.Load() }
 
@@ -464,6 +488,9 @@ func (g *Group) OnChange(fn func(*Table)) {
 // Reconcile supplies the latest gossip state, which the leader uses to repair the voter set and
 // replace failed primaries.
 func (g *Group) Reconcile(v *View) {
+	for _, n := range v.Nodes {
+		g.observeGeneration(n.Cluster, n.Generation)
+	}
 	if !slices.EqualFunc(g.view.Load().Nodes, v.Nodes, samePlacement) {
 		g.placedAt.Store(int64(g.o.Clock.Now()))
 	}
@@ -491,6 +518,8 @@ type Status struct {
 	Cluster    slotmap.NodeID
 	Generation uint64
 	Epoch      uint64
+	// Digest is the digest of the table at version Applied.
+	Digest uint64
 	// QuietLeft is the rest of this voter's quiet period, in which it promises no leases.
 	QuietLeft time.Duration
 }
@@ -500,7 +529,7 @@ func (g *Group) Status() Status {
 	t := g.Table()
 	s := Status{State: "none", Voters: t.Voters, Applied: t.Version, Cluster: t.Cluster, Generation: t.Generation, Epoch: t.Epoch}
 	if t.Formed() {
-		s.State = "learner"
+		s.State, s.Digest = "learner", t.Digest()
 	}
 	if m := g.member(); m != nil && (m.id.cluster == t.Cluster || !t.Formed()) && (has(t.Voters, g.o.Self) || m.leader() != "") {
 		s.State = m.raft.State().String()
@@ -538,10 +567,11 @@ func (g *Group) Reset() error {
 	}
 	g.saveMu.Lock()
 	defer g.saveMu.Unlock()
-	if err := errors.Join(g.dir.remove(tableFile), g.dir.remove(ballotFile)); err != nil {
+	if err := errors.Join(g.dir.remove(tableFile), g.dir.remove(ballotFile), g.dir.remove(corruptBallotFile), g.dir.remove(supersededFile)); err != nil {
 		return err
 	}
-	g.acceptor = acceptor{}
+	g.acceptor, g.ballotLost = acceptor{}, false
+	g.successor.Store(nil)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.view.Store(&View{})

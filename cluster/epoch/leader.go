@@ -82,8 +82,10 @@ func (g *Group) repair() {
 	pause := max(tick, min(idleInterval, g.o.Lease/5))
 	g.runLoop(g.wakeRepair, func() time.Duration {
 		m := g.member()
+		g.saveSuccessor()
 		g.reopenIfFailed(m)
 		if m == nil {
+			g.replaceSoleVoter()
 			return pause
 		}
 		g.leaveObsoleteGroup(m)
@@ -106,7 +108,7 @@ func (g *Group) repair() {
 // formed.
 func (g *Group) leaveObsoleteGroup(m *member) {
 	into, t := m.fsm.table.Load().YieldedTo, g.Table()
-	outdated := t.Cluster == m.id.cluster && t.Generation > m.id.generation
+	outdated := t.Cluster == m.id.cluster && t.Generation > m.id.generation || g.latestGeneration(m.id.cluster) > m.id.generation
 	abandoned := t.Formed() && t.Cluster != m.id.cluster && g.o.Clock.Now()-m.openedAt > g.o.Lease && m.abandoned()
 	if !outdated && !abandoned && (into == "" || t.Cluster != into) {
 		return

@@ -21,6 +21,8 @@ type Renewal struct {
 	Epoch uint64
 	// Lease is the node's configured lease duration.
 	Lease time.Duration
+
+	table stamp // of the node's table
 }
 
 // Promise is a voter's response to a Renewal.

@@ -13,16 +13,25 @@ import (
 
 // leaseKeeper renews this node's lease while the table lists it as a primary.
 type leaseKeeper struct {
-	g        *Group
-	until    atomic.Int64
-	renewNow chan struct{}
+	g                   *Group
+	until               atomic.Int64
+	renewNow, surveyNow chan struct{}
 
 	mu     sync.Mutex
 	holder *Holder
+	// heldEpoch is the grant under which this node last held a lease. Until returningUntil, the node
+	// counts as just restarted. The last survey is valid until surveyedUntil. See mustSurvey.
+	heldEpoch                     uint64
+	returningUntil, surveyedUntil time.Duration
+	surveying                     bool
 }
 
 func newLeaseKeeper(g *Group) *leaseKeeper {
 	k := &leaseKeeper{g: g, renewNow: make(chan struct{}, 1), holder: NewHolder(g.o.Self, g.o.Lease, rand.Uint64())}
+	k.surveyNow = make(chan struct{}, 1)
+	if s := g.Table().ShardOf(g.o.Self); s != nil {
+		k.heldEpoch, k.returningUntil = s.Epoch, g.o.Clock.Now()+g.o.Lease
+	}
 	k.holder.SetUncleanEpoch(g.o.UncleanEpoch)
 	k.holder.SetDataLost(g.o.Lost)
 	return k
@@ -73,6 +82,7 @@ func (g *Group) ReleaseLease(ctx context.Context) {
 	k.mu.Lock()
 	r, ok := k.holder.Release()
 	voters := k.holder.table.Voters
+	k.heldEpoch = 0 // the node is not away, so it needs no survey to resume
 	k.publish()
 	k.mu.Unlock()
 	if !ok {
@@ -139,6 +149,29 @@ func (k *leaseKeeper) change(fn func(*Holder)) {
 	k.renew()
 }
 
+// refresh applies a change in the conditions that usableUntil checks.
+func (k *leaseKeeper) refresh() { k.change(func(*Holder) {}) }
+
+// usableUntil returns the time until which this node may use its lease. The caller must hold k.mu.
+func (k *leaseKeeper) usableUntil() time.Duration {
+	const expired = 1 // unlike 0, it keeps Leased true
+	until, now, t := k.holder.Until(), k.g.o.Clock.Now(), k.holder.table
+	switch {
+	case until <= now:
+		return until
+	case k.g.diverged.Load() || t.Generation < k.g.latestGeneration(t.Cluster):
+		return expired
+	case k.until.Load() <= int64(now) && (k.surveying || k.mustSurvey(now)):
+		if !k.surveying {
+			k.surveying = true
+			wake.Notify(k.surveyNow)
+		}
+		return expired
+	}
+	k.heldEpoch = k.holder.shard.Epoch
+	return until
+}
+
 // renew triggers an immediate renewal.
 func (k *leaseKeeper) renew() {
 	wake.Notify(k.renewNow)
@@ -146,7 +179,7 @@ func (k *leaseKeeper) renew() {
 
 // publish makes the holder's lease expiry visible to Serving. The caller must hold k.mu.
 func (k *leaseKeeper) publish() {
-	until := int64(k.holder.Until())
+	until := int64(k.usableUntil())
 	before := k.until.Swap(until)
 	// Read the clock after the swap, so that OnLease fires whenever a caller may have seen the
 	// lease as expired.
@@ -186,6 +219,7 @@ func (k *leaseKeeper) run() {
 		k.publish()
 		k.mu.Unlock()
 		if begin {
+			r.table = stampOf(t)
 			k.send(&wg, t.Voters, r)
 		}
 		timer.Reset(max(due-now, time.Millisecond))

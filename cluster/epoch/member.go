@@ -50,9 +50,6 @@ type member struct {
 const (
 	snapshotEvery = 1000 // entries
 	trailingLogs  = 512
-	// cachedLogs is the number of recent entries to cache. The leader refers to them in every
-	// request.
-	cachedLogs = 8
 )
 
 // openMember opens or creates a member's directory.
@@ -65,10 +62,11 @@ func openMember(o *Options, dir string, id identity, publish func(*Table)) (*mem
 	if err != nil {
 		return nil, err
 	}
-	m.log, m.snaps = newStorage(store), store.Snapshots()
-	if err := checkNoGap(m.snaps, m.log); err != nil {
-		return nil, errors.Join(err, m.log.Close())
+	verified, err := verifyStore(store, stateDir{o.FS, dir})
+	if err != nil {
+		return nil, errors.Join(err, store.Close())
 	}
+	m.log, m.snaps = newStorage(verified), verified.Snapshots()
 	m.config = raftConfig(o)
 	m.config.Logger = raftLogger(o.Logger)
 	return m, nil
@@ -90,12 +88,8 @@ func (m *member) start(o *Options, changed func()) (err error) {
 			changed()
 		}
 	})
-	logs, err := raft.NewLogCache(cachedLogs, m.log)
-	if err != nil {
-		return err
-	}
 	m.fsm.onApply = m.net.wake
-	m.raft, err = raft.NewRaft(m.config, m.fsm, logs, m.log, m.snaps, m.net)
+	m.raft, err = raft.NewRaft(m.config, m.fsm, m.log, m.log, m.snaps, m.net)
 	if err != nil {
 		return err
 	}

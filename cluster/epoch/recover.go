@@ -19,9 +19,14 @@ const recoverMargin = 1000
 
 // Recover rebuilds the Raft group from this node's state after a permanent loss of quorum. This
 // node becomes the only voter, and other nodes rejoin automatically. Decisions known only to the
-// lost voters are lost. Those voters must not return with their old state, because they could make
-// conflicting grants until they learn of the new generation.
-func (g *Group) Recover(ctx context.Context) error { return g.recoverFrom(ctx, empty()) }
+// lost voters are lost. Those voters must not return where they reach no survivor, because they
+// could make conflicting grants until they learn of the new generation (superseded.go).
+func (g *Group) Recover(ctx context.Context) error {
+	if g.SupersededBy() != 0 && g.survey(ctx) {
+		return ErrSuperseded
+	}
+	return g.recoverFrom(ctx, empty())
+}
 
 // recoverFrom is Recover with a table to use if this node has none.
 func (g *Group) recoverFrom(ctx context.Context, fallback *Table) error {
@@ -37,6 +42,9 @@ func (g *Group) recoverFrom(ctx context.Context, fallback *Table) error {
 			return err
 		}
 		folded, err := g.foldLog(id)
+		if errors.Is(err, ErrCorrupt) {
+			folded, err = m.fsm.table.Load(), g.setAside(g.dir.memberDir(id), err)
+		}
 		if err != nil {
 			return err
 		}
@@ -51,7 +59,7 @@ func (g *Group) recoverFrom(ctx context.Context, fallback *Table) error {
 		return rejection(NotFormed)
 	}
 	seed := *t
-	seed.Generation++
+	seed.Generation = max(seed.Generation, g.latestGeneration(seed.Cluster)) + 1
 	seed.Granted = true
 	seed.Epoch = max(seed.Epoch, g.o.Seen()) + recoverMargin
 	id := identity{cluster: seed.Cluster, generation: seed.Generation, incarnation: rand.Uint64()}

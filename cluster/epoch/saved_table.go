@@ -1,6 +1,10 @@
 package epoch
 
-import "time"
+import (
+	"errors"
+	"io/fs"
+	"time"
+)
 
 // Every node saves its latest table. A voter cannot rely on its log instead: Raft replays the log
 // only once there is a quorum, and then passes through all earlier tables, in which the node may
@@ -8,6 +12,33 @@ import "time"
 
 // saveInterval is the minimum time between two background saves of the table.
 const saveInterval = time.Second
+
+// loadTable restores the table of the previous run. Without one, the node finds the Raft group
+// through its log or through gossip.
+func (g *Group) loadTable() {
+	body, err := g.readCorrected(tableFile)
+	if err == nil {
+		g.saved, err = decodeTable(body)
+	}
+	if err != nil {
+		g.saved, g.tableLost = empty(), !errors.Is(err, fs.ErrNotExist)
+	}
+	if g.tableLost {
+		g.o.Logger.Error("failed to read the saved slot table; waiting for the current one", "err", err)
+	}
+	g.table.Store(g.saved)
+}
+
+// skipReplay keeps a member that has not started from publishing the earlier tables in its log.
+func (m *member) skipReplay() {
+	publish := m.fsm.publish
+	end, _ := m.log.LastIndex() // reads cannot fail
+	m.fsm.publish = func(t *Table) {
+		if last, _ := m.log.LastIndex(); t.Version >= min(end, last) { // the leader may truncate it
+			publish(t)
+		}
+	}
+}
 
 // SaveTable makes the current table durable, so that the node does not return to an earlier role
 // after a restart.

@@ -3,7 +3,6 @@ package epoch
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"sync"
@@ -28,21 +27,22 @@ type Store interface {
 }
 
 // StoreOpener opens or creates the Store in a member's directory, which exists. Deleting the
-// directory must delete the Store.
+// directory must delete the Store. The error wraps ErrCorrupt if the files are corrupt.
 type StoreOpener func(files vfs.FS, dir string, log *slog.Logger) (Store, error)
 
 // storage adapts a Store to a disk that can fail.
 //
 // A full or failing disk must neither crash the node, whose data may be intact, nor make a voter
 // forget its promises. Corrupt state is therefore never partially used: opening it fails with
-// errUnreadable, and the node rejoins the Raft group as a new voter.
+// ErrCorrupt, and the node rejoins the Raft group as a new voter.
 type storage struct {
 	Store
 	// failingSince is the Unix time in nanoseconds at which appends started to fail, or 0.
 	failingSince atomic.Int64
-	probing      atomic.Bool   // see probe
-	stopping     chan struct{} // closed when Raft is shutting down
-	end          func()        // lets Raft shut down even if the disk is failing
+	corruption   atomic.Pointer[error] // set if a write has found the store corrupt
+	probing      atomic.Bool           // see probe
+	stopping     chan struct{}         // closed when Raft is shutting down
+	end          func()                // lets Raft shut down even if the disk is failing
 }
 
 func newStorage(store Store) *storage {
@@ -56,37 +56,14 @@ const (
 	reopenAfter = time.Second
 	// termRetryInterval is the time between attempts to write the term.
 	termRetryInterval = 200 * time.Millisecond
-	// currentTerm is the key under which Raft stores the term.
-	currentTerm = "CurrentTerm"
 )
-
-// errUnreadable means that the member's state is corrupt. Raft would panic on it or continue with
-// part of it missing.
-var errUnreadable = errors.New("epoch: the Raft log is unreadable")
-
-// checkNoGap returns an error if entries are missing between the newest snapshot and the log.
-func checkNoGap(snaps raft.SnapshotStore, s *storage) error {
-	known, err1 := snaps.List()
-	first, err2 := s.FirstIndex()
-	if err := errors.Join(err1, err2); err != nil {
-		return err
-	}
-	decided := uint64(0)
-	if len(known) > 0 {
-		decided = known[0].Index
-	}
-	if first > decided+1 {
-		return fmt.Errorf("%w: entries %d to %d are missing", errUnreadable, decided+1, first-1)
-	}
-	return nil
-}
 
 // StoreLog implements raft.LogStore.
 func (s *storage) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
 // StoreLogs implements raft.LogStore. It records when appends started to fail.
 func (s *storage) StoreLogs(logs []*raft.Log) error {
-	err := s.Store.StoreLogs(logs)
+	err := s.check(s.Store.StoreLogs(logs))
 	if err == nil {
 		s.failingSince.Store(0)
 	} else {
@@ -104,11 +81,11 @@ func (s *storage) StoreLogs(logs []*raft.Log) error {
 // startup or shutdown, and its failure loses nothing.
 func (s *storage) SetUint64(key []byte, value uint64) error {
 	if string(key) != currentTerm {
-		return s.Store.SetUint64(key, value)
+		return s.check(s.Store.SetUint64(key, value))
 	}
 	stored, _ := s.GetUint64(key) // 0 if there is none
 	for {
-		if s.Store.SetUint64(key, value) == nil || value == stored {
+		if s.check(s.Store.SetUint64(key, value)) == nil || value == stored {
 			return nil
 		}
 		select {
@@ -117,6 +94,19 @@ func (s *storage) SetUint64(key []byte, value uint64) error {
 		case <-time.After(termRetryInterval):
 		}
 	}
+}
+
+// DeleteRange implements raft.LogStore.
+func (s *storage) DeleteRange(first, last uint64) error {
+	return s.check(s.Store.DeleteRange(first, last))
+}
+
+// check returns the result of a write, and records it if the store is corrupt.
+func (s *storage) check(err error) error {
+	if errors.Is(err, ErrCorrupt) {
+		s.corruption.Store(&err)
+	}
+	return err
 }
 
 // failing reports whether the last append has failed.

@@ -196,7 +196,7 @@ func TestVoterStartsAndStopsOnFullDisk(t *testing.T) {
 func TestTermWriteIsRetried(t *testing.T) {
 	t.Parallel()
 	m := openLogged(t, t.TempDir())
-	if err := m.log.Store.(*walStore).meta.Close(); err != nil { // like a full disk: every write fails
+	if err := m.log.Store.(*verifiedStore).Store.(*walStore).meta.Close(); err != nil { // like a full disk: every write fails
 		t.Fatal(err)
 	}
 	written := make(chan error, 1)

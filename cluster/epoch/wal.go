@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"strings"
 	"syscall"
 
@@ -27,14 +26,15 @@ const walSegment = 1 << 20
 type walStore struct {
 	*wal.WAL
 	dir   string
-	meta  *metadb.BoltMetaDB // the WAL's metadata, which the WAL does not close
+	meta  *walMeta // the WAL's metadata, which the WAL does not close
 	snaps raft.SnapshotStore
 }
 
-// openWAL is a StoreOpener. The error wraps errUnreadable if the state is corrupt.
+// openWAL is a StoreOpener. The error wraps ErrCorrupt if the state is corrupt.
 func openWAL(_ vfs.FS, dir string, log *slog.Logger) (Store, error) {
 	logger := raftLogger(log)
-	s := &walStore{dir: filepath.Join(dir, "log"), meta: &metadb.BoltMetaDB{}}
+	s := &walStore{dir: filepath.Join(dir, "log")}
+	s.meta = &walMeta{path: filepath.Join(s.dir, metadb.FileName)}
 	err := s.openLog(logger)
 	if err == nil {
 		s.snaps, err = openSnapshots(dir, logger)
@@ -45,30 +45,24 @@ func openWAL(_ vfs.FS, dir string, log *slog.Logger) (Store, error) {
 	return s, nil
 }
 
-func (s *walStore) openLog(logger hclog.Logger) (err error) {
+func (s *walStore) openLog(logger hclog.Logger) error {
 	if err := os.MkdirAll(s.dir, dirMode); err != nil {
 		return err
 	}
-	// bbolt memory-maps its file, so reading a truncated one causes a fault that would crash the
-	// process.
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if r := recover(); r != nil { // raft-wal does not validate its files
-			err = fmt.Errorf("%w: %v", errUnreadable, r)
+	return unreadable(catchCorruption(func() (err error) {
+		s.WAL, err = wal.Open(s.dir, wal.WithSegmentSize(walSegment), wal.WithLogger(logger), wal.WithMetaStore(s.meta))
+		if err != nil {
+			return err
 		}
-	}()
-	s.WAL, err = wal.Open(s.dir, wal.WithSegmentSize(walSegment), wal.WithLogger(logger), wal.WithMetaStore(s.meta))
-	if err != nil {
-		return unreadable(err)
-	}
-	return s.readAll()
+		return s.verifySegments()
+	}))
 }
 
-// stable lists the keys that Raft stores in addition to its entries.
-var stable = []string{currentTerm, "LastVoteTerm", "LastVoteCand"}
-
-// unreadable wraps err in errUnreadable unless it is a system error that may be transient.
+// unreadable wraps err in ErrCorrupt unless it is a system error that may be transient.
 func unreadable(err error) error {
+	if err == nil || errors.Is(err, ErrCorrupt) {
+		return err
+	}
 	for _, transient := range []error{
 		syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,
 	} {
@@ -76,31 +70,10 @@ func unreadable(err error) error {
 			return fmt.Errorf("epoch: open the Raft log: %w", err)
 		}
 	}
-	return fmt.Errorf("%w: %w", errUnreadable, err)
+	return fmt.Errorf("%w: %w", ErrCorrupt, err)
 }
 
-// readAll verifies the log, which is short, by reading all of it.
-func (s *walStore) readAll() error {
-	for _, name := range stable {
-		if _, err := s.Get([]byte(name)); err != nil {
-			return fmt.Errorf("%w: %s: %w", errUnreadable, name, err)
-		}
-	}
-	first, err1 := s.FirstIndex()
-	last, err2 := s.LastIndex()
-	if err := errors.Join(err1, err2); err != nil {
-		return fmt.Errorf("%w: %w", errUnreadable, err)
-	}
-	var entry raft.Log
-	for i := first; i <= last && last > 0; i++ {
-		if err := s.GetLog(i, &entry); err != nil {
-			return fmt.Errorf("%w: entry %d: %w", errUnreadable, i, err)
-		}
-	}
-	return nil
-}
-
-// openSnapshots opens the snapshots in a member's directory and verifies the newest. Raft would
+// openSnapshots opens the snapshots in a member's directory and checks for the newest. Raft would
 // skip a corrupt snapshot and continue from an older one or none, silently losing the entries in
 // between.
 func openSnapshots(dir string, logger hclog.Logger) (raft.SnapshotStore, error) {
@@ -113,14 +86,10 @@ func openSnapshots(dir string, logger hclog.Logger) (raft.SnapshotStore, error) 
 		return snaps, err
 	}
 	known, err := snaps.List()
-	if err != nil || len(known) == 0 || known[0].ID != newest {
-		return nil, fmt.Errorf("%w: snapshot %s is corrupt (%v)", errUnreadable, newest, err)
+	if err != nil || len(known) == 0 || known[0].ID != newest || !strings.HasPrefix(newest, fmt.Sprintf("%d-%d-", known[0].Term, known[0].Index)) {
+		return nil, fmt.Errorf("%w: snapshot %s is corrupt (%v)", ErrCorrupt, newest, err)
 	}
-	_, content, err := snaps.Open(newest) // verifies the checksum
-	if err != nil {
-		return nil, fmt.Errorf("%w: snapshot %s: %w", errUnreadable, newest, err)
-	}
-	return snaps, content.Close()
+	return snaps, nil
 }
 
 // newestSnapshot returns the name ("term-index-time") of the newest complete snapshot.

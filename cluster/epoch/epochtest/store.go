@@ -2,9 +2,11 @@ package epochtest
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/gob"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"log/slog"
@@ -32,7 +34,14 @@ func OpenStore(files vfs.FS, dir string, _ *slog.Logger) (epoch.Store, error) {
 		return nil, err
 	}
 	defer f.Close()
-	if err := gob.NewDecoder(f).Decode(&s.state); err != nil {
+	b, err := io.ReadAll(f)
+	if err != nil {
+		return nil, err
+	}
+	if n := len(b) - crc32.Size; n < 0 || crc32.ChecksumIEEE(b[:n]) != binary.LittleEndian.Uint32(b[n:]) {
+		return nil, fmt.Errorf("%w: %s", epoch.ErrCorrupt, s.path)
+	}
+	if err := gob.NewDecoder(bytes.NewReader(b)).Decode(&s.state); err != nil {
 		return nil, fmt.Errorf("read %s: %w", s.path, err)
 	}
 	return s, nil
@@ -75,7 +84,8 @@ func (s *store) update(change func(*state) error) error {
 	if err := gob.NewEncoder(&b).Encode(next); err != nil {
 		return err
 	}
-	if err := fsutil.ReplaceFile(s.fs, s.path, b.Bytes()); err != nil {
+	sealed := binary.LittleEndian.AppendUint32(b.Bytes(), crc32.ChecksumIEEE(b.Bytes()))
+	if err := fsutil.ReplaceFile(s.fs, s.path, sealed); err != nil {
 		return err
 	}
 	s.mu.Lock()
