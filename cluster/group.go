@@ -42,6 +42,9 @@ type groupClient struct {
 	// learned is called after a newer table has been published.
 	learned func(*topology.Table)
 
+	// loggedExclusion is guarded by the table's lock.
+	loggedExclusion topology.Exclusion
+
 	// proposing is set while one of this node's background proposals is in flight.
 	proposing atomic.Bool
 	// formationGate blocks changes to claims while the Raft group is forming.
@@ -80,6 +83,8 @@ func (c *groupClient) open() error {
 	}
 	c.lease.SwapGroup(g)
 	c.learn(g.Table()) // apply the known table before the node serves
+	c.updateExclusion(c.table.Lock(), g)
+	c.table.Unlock()
 	g.OnChange(c.learn)
 	c.channel.Handle(func(_ slotmap.NodeID, conn net.Conn) { g.Serve(conn) })
 	return nil

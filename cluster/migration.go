@@ -12,6 +12,7 @@ import (
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/migrate"
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/engine/wake"
 )
 
 // Migrations returns the operations that atomic slot migration needs from the cluster.
@@ -165,6 +166,21 @@ func (m *migrations) PendingDrop() *slotmap.Set {
 		return t.PendingDrop()
 	}
 	return new(slotmap.Set)
+}
+
+// ConfirmedDrop returns the result of PendingDrop for a table that a quorum of voters has confirmed.
+func (m *migrations) ConfirmedDrop(ctx context.Context) (*slotmap.Set, error) {
+	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
+	defer cancel()
+	for pause := dropPollInterval; ; pause = min(2*pause, resolveRetryInterval) {
+		g, t, set := m.lease.Group(), m.table.Grants(), m.PendingDrop()
+		if set.Len() == 0 || g != nil && t != nil && t == m.table.Grants() && g.Confirmed(ctx, t) {
+			return set, nil
+		}
+		if wake.Sleep(ctx, pause) != nil {
+			return nil, errors.New("no quorum of voters has the same slot table as this node")
+		}
+	}
 }
 
 // Dropped reports to the Raft group that this node has dropped its data for the slots.

@@ -46,7 +46,7 @@ func TestClearedMarksAreDurable(t *testing.T) {
 	}
 	b, err := os.ReadFile(m.o.ConfigFile)
 	for slot, mark := range map[uint16]string{7: "[7-<-", 200: "[200->-"} {
-		if err != nil || strings.LastIndex(string(b), mark) > strings.LastIndex(string(b), topology.StableLine(slot)) {
+		if err != nil || strings.LastIndex(string(b), mark) > strings.LastIndex(string(b), strings.TrimSpace(topology.StableLine(slot))) {
 			t.Errorf("slot %d is still marked: %v\n%s", slot, err, b)
 		}
 	}

@@ -91,6 +91,9 @@ func (g *Group) pullTable(ctx context.Context, id slotmap.NodeID, base, t *Table
 	if err != nil {
 		return false
 	}
+	if m := g.memberOf(newer.Cluster, newer.Generation); m != nil && m.mayHavePassed(newer) {
+		return false
+	}
 	if _, outvoted := g.outvoted.Load(id); outvoted && !g.Confirmed(ctx, newer) {
 		return false
 	}

@@ -26,6 +26,7 @@ type member struct {
 	config   *raft.Config
 	snaps    raft.SnapshotStore
 
+	replayEnd  uint64        // see skipReplay
 	leadership chan bool     // Raft's leadership change notifications
 	opened     atomic.Uint64 // last term that this member opened as leader
 	pacer      changePacer

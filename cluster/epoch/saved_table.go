@@ -32,12 +32,18 @@ func (g *Group) loadTable() {
 // skipReplay keeps a member that has not started from publishing the earlier tables in its log.
 func (m *member) skipReplay() {
 	publish := m.fsm.publish
-	end, _ := m.log.LastIndex() // reads cannot fail
+	m.replayEnd, _ = m.log.LastIndex() // reads cannot fail
 	m.fsm.publish = func(t *Table) {
-		if last, _ := m.log.LastIndex(); t.Version >= min(end, last) { // the leader may truncate it
+		if !m.mayHavePassed(t) {
 			publish(t)
 		}
 	}
+}
+
+// mayHavePassed reports whether t may be older than the table that this node has lost.
+func (m *member) mayHavePassed(t *Table) bool {
+	last, _ := m.log.LastIndex() // the leader may truncate the log
+	return t.Version < min(m.replayEnd, last)
 }
 
 // SaveTable makes the current table durable, so that the node does not return to an earlier role

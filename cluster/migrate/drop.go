@@ -38,6 +38,14 @@ func (m *Manager) drop(set *slotmap.Set) {
 // the drop, or when this node's term as primary has ended. In the latter case, its successor
 // repeats the drop.
 func (m *Manager) dropNow(term context.Context, set *slotmap.Set) {
+	confirmed, err := m.o.Cluster.ConfirmedDrop(term)
+	if err != nil {
+		if term.Err() == nil { // sweep retries
+			m.log.Warn("slot migration: failed to confirm that slots were migrated; keeping their data", "slots", rangesText(set), "err", err)
+		}
+		return
+	}
+	set = slotmap.Intersect(set, confirmed)
 	// All groups are dropped before any is reported, because a report waits for the replicas.
 	all, last := new(slotmap.Set), engine.Offset(0)
 	for _, group := range split(set, groupSlots) {

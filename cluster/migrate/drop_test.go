@@ -32,6 +32,7 @@ type fakeShard struct {
 	clearAt          int // PendingDrop is empty from this call on; 0 for never
 	held             engine.Offset
 	reported         []string
+	disputed         bool // the voters have another table
 	removed          bool // reports fail, because the node has left the cluster
 }
 
@@ -55,6 +56,16 @@ func (s *fakeShard) PendingDrop() *slotmap.Set {
 	}
 	left := s.pendingDrop
 	return &left
+}
+
+func (s *fakeShard) ConfirmedDrop(context.Context) (*slotmap.Set, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.disputed {
+		return nil, errors.New("no quorum has this table")
+	}
+	left := s.pendingDrop
+	return &left, nil
 }
 
 func (s *fakeShard) Dropped(_ context.Context, set *slotmap.Set) error {
@@ -133,6 +144,19 @@ func (s *fakeShard) has(name string) bool { return s.store.SlotCounts(slotOf(nam
 func idle(m *Manager) (isIdle bool) {
 	m.update(func() { isIdle = m.mu.dropping.Len() == 0 })
 	return isIdle
+}
+
+func TestNoDropByAnUnconfirmedTable(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		s, m := startFakeShard(t)
+		s.is(func() bool { s.serving, s.disputed = true, true; return true })
+		if m.dropNow(t.Context(), s.PendingDrop()); !s.has("a") {
+			t.Fatal("the slot was dropped")
+		}
+		s.is(func() bool { s.disputed = false; return true })
+		poll.Until(t, "the slot is dropped once it is confirmed", func() bool { return !s.has("a") })
+	})
 }
 
 // A primary drops exactly the slots that its shard has migrated away, once it is serving.

@@ -50,6 +50,8 @@ type Cluster interface {
 	// node, as its primary, has yet to drop. The Raft group tracks them (epoch.Shard.PendingDrop),
 	// which proves that the data is obsolete.
 	PendingDrop() *slotmap.Set
+	// ConfirmedDrop is like PendingDrop, but waits until a quorum of voters has the same table.
+	ConfirmedDrop(ctx context.Context) (*slotmap.Set, error)
 	// Dropped reports to the Raft group that this node and its replicas have dropped their data for
 	// the slots.
 	Dropped(ctx context.Context, set *slotmap.Set) error

@@ -1,4 +1,5 @@
-// Package nodesconf stores nodes.conf. Package topology defines its format.
+// Package nodesconf stores nodes.conf. Package topology defines its format, and seal.go adds
+// checksums to it.
 //
 // The file is replaced atomically, so a crash leaves either the old or the new version.
 //
@@ -10,6 +11,7 @@ package nodesconf
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -26,9 +28,10 @@ import (
 // callers of Flush and FlushMarks write them. Writes are serialized and each includes everything
 // queued so far, so one further write satisfies any number of waiters.
 type Store struct {
-	fs   vfs.FS
-	path string
-	lock io.Closer
+	fs      vfs.FS
+	path    string
+	lock    io.Closer
+	damaged string
 
 	mu    sync.Mutex // never held during disk I/O
 	last  uint64     // sequence number of the latest table or mark
@@ -64,16 +67,35 @@ func Open(files vfs.FS, path string) (*Store, *topology.Saved, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s is in use by another node: %w", path, err)
 	}
-	was, err := Read(files, path)
-	if err != nil {
+	s := &Store{fs: files, path: path, lock: lock}
+	file, readErr := readFile(files, path)
+	was, repaired, err := parse(file)
+	if err = cmp.Or(readErr, err); err != nil {
 		_ = lock.Close()
 		return nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return &Store{fs: files, path: path, lock: lock}, was, nil
+	if repaired {
+		s.damaged = path + ".damaged"
+		_ = fsutil.WriteFile(files, s.damaged, file) // it is only for inspection
+	}
+	return s, was, nil
 }
+
+// Damaged returns the path at which Open has kept a corrupt file that it could repair, or "".
+func (s *Store) Damaged() string { return s.damaged }
 
 // Read parses nodes.conf without locking it. It returns nil if the file is missing or empty.
 func Read(files vfs.FS, path string) (*topology.Saved, error) {
+	file, err := readFile(files, path)
+	if err != nil {
+		return nil, err
+	}
+	was, _, err := parse(file)
+	return was, err
+}
+
+// readFile treats a missing file as empty.
+func readFile(files vfs.FS, path string) ([]byte, error) {
 	f, err := files.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -82,11 +104,18 @@ func Read(files vfs.FS, path string) (*topology.Saved, error) {
 		return nil, err
 	}
 	defer f.Close()
-	was, err := topology.ParseConf(f)
-	if err != nil || was.Empty() {
-		return nil, err
+	return io.ReadAll(io.LimitReader(f, 4*maxTableSize))
+}
+
+func parse(file []byte) (was *topology.Saved, repaired bool, err error) {
+	text, repaired, err := unseal(file)
+	if err != nil {
+		return nil, false, err
 	}
-	return was, nil
+	if was, err = topology.ParseConf(bytes.NewReader(text)); err != nil || was.Empty() {
+		return nil, false, err
+	}
+	return was, repaired, nil
 }
 
 // Stage queues new contents for the file, which must include all earlier marks. It returns the
@@ -112,16 +141,17 @@ func (s *Store) Flush(seq uint64) error {
 	defer s.disk.Unlock()
 	s.mu.Lock()
 	next, force, marks := s.next, s.force, len(s.marks)
-	content := bytes.Clone(next.text)
+	var appended []byte
 	for _, m := range s.marks {
 		if m.seq > next.seq {
-			content = append(content, m.line...)
+			appended = append(appended, m.line...)
 		}
 	}
 	s.mu.Unlock()
 	if s.seq >= seq && !force {
 		return nil
 	}
+	content := append(sealTable(next.text), appended...)
 	if force || !bytes.Equal(next.text, s.saved) || s.size != int64(len(content)) {
 		if err := s.replace(content); err != nil {
 			return err
@@ -162,7 +192,7 @@ func (s *Store) AddMark(line string) {
 	defer s.mu.Unlock()
 	s.last++
 	s.lastMark = s.last
-	s.marks = append(s.marks, mark{seq: s.last, line: line})
+	s.marks = append(s.marks, mark{seq: s.last, line: sealMark(line)})
 }
 
 // FlushMarks appends the queued marks that are not yet in the file.

@@ -46,7 +46,7 @@ type discovery struct {
 }
 
 // lookup resolves a host:port to addresses, excluding this node's own.
-func (d *discovery) lookup(hostPort string) ([]string, error) {
+func (d *discovery) lookup(ctx context.Context, hostPort string) ([]string, error) {
 	name, port, err := net.SplitHostPort(hostPort)
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func (d *discovery) lookup(hostPort string) ([]string, error) {
 	t := d.table.Lock()
 	server, self := t.Settings().DNSServer, t.Own()
 	d.table.Unlock()
-	ctx, cancel := context.WithTimeout(d.ctx, lookupTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	ips, err := d.network.Lookup(ctx, server, name)
 	if err != nil {
@@ -92,7 +92,7 @@ func tryAll(addrs []string, try func(addr string) error) error {
 // discover exchanges states with a node at the addresses of its host name, skipping the address
 // that already failed.
 func (d *discovery) discover(id slotmap.NodeID, name, failed string) error {
-	addrs, err := d.lookup(name)
+	addrs, err := d.lookup(d.ctx, name)
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (d *discovery) contactSeeds(seeds []string) error {
 	var addrs []string
 	var errs []error
 	for _, s := range seeds {
-		found, err := d.lookup(s)
+		found, err := d.lookup(d.ctx, s)
 		addrs, errs = append(addrs, found...), append(errs, err)
 	}
 	slices.Sort(addrs)

@@ -26,6 +26,9 @@ import (
 // forgotten it, responds with only its own record. No particular node is expected for CLUSTER MEET
 // (flagMeet), or when any node that knows the caller is acceptable (flagMember). A node of the
 // first release responds to flagMember as an unrelated node would.
+//
+// After a recovery, a node sends its own record to every unknown caller, so that a superseded node
+// learns of the recovery even if the survivors' addresses have changed.
 const (
 	exchangeFormat  = 1
 	flagMeet        = 1
@@ -66,11 +69,21 @@ func (e *exchanger) exchangeWith(ctx context.Context, addr string, flags byte, e
 	if e.table.View().Withdrawn() {
 		return errWithdrawn
 	}
+	answer, err := e.roundTrip(ctx, addr, flags, expect, e.gossiper.encodeState)
+	if err != nil {
+		return err
+	}
+	return e.mergeResponse(answer, flags == flagMeet)
+}
+
+// roundTrip sends a request and returns the response, which is not empty. It calls state once this
+// node knows its own address.
+func (e *exchanger) roundTrip(ctx context.Context, addr string, flags byte, expect slotmap.NodeID, state func() []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	conn, err := e.bus.Dial(ctx, addr, gossip.KindState)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
@@ -78,14 +91,14 @@ func (e *exchanger) exchangeWith(ctx context.Context, addr string, flags byte, e
 	e.learnIP(conn.LocalAddr())
 
 	request := expect.Append([]byte{exchangeFormat, flags})
-	if err := WriteFrame(conn, append(request, e.gossiper.encodeState()...)); err != nil {
-		return err
+	if err := WriteFrame(conn, append(request, state()...)); err != nil {
+		return nil, err
 	}
 	answer, err := ReadFrame(conn)
-	if err != nil {
-		return err
+	if err == nil && len(answer) == 0 {
+		err = topology.ErrMalformed
 	}
-	return e.mergeResponse(answer, flags == flagMeet)
+	return answer, err
 }
 
 // mergeResponse merges the state in a response.
@@ -94,6 +107,9 @@ func (e *exchanger) mergeResponse(answer []byte, met bool) error {
 		return topology.ErrMalformed
 	}
 	if answer[0] == statusOther {
+		if s, err := topology.DecodeState(answer[1:]); err == nil && s.Sender != e.table.View().Self().ID {
+			e.gossiper.merge(s, false) // has no effect unless this node knows the sender
+		}
 		return errOther
 	}
 	s, err := topology.DecodeState(answer[1:])
@@ -101,6 +117,9 @@ func (e *exchanger) mergeResponse(answer []byte, met bool) error {
 		return err
 	}
 	e.gossiper.merge(s, met)
+	t := e.table.Lock()
+	t.SetKnownTo(s.Sender, answer[0] != statusUnknownCaller)
+	e.table.Unlock()
 	switch {
 	case answer[0] == statusUnknownCaller:
 		return errUnknownToPeer
@@ -139,7 +158,12 @@ func (e *exchanger) answer(request []byte, local net.Addr) ([]byte, error) {
 	view := e.table.View()
 	known := view.Node(s.Sender) != nil && s.Sender != view.Self().ID
 	switch {
-	case view.Withdrawn(), anyMember && !known, !meet && !anyMember && expected != view.Self().ID:
+	case view.Withdrawn():
+		return []byte{statusOther}, nil
+	case anyMember && !known, !meet && !anyMember && expected != view.Self().ID:
+		if own := shared.Locked(e.table, (*topology.Table).OwnState); !known && own.Records[0].Generation > 0 {
+			return topology.AppendState([]byte{statusOther}, own), nil
+		}
 		return []byte{statusOther}, nil
 	case !meet && view.Node(s.Sender) == nil:
 		return topology.AppendState([]byte{statusUnknownCaller}, shared.Locked(e.table, (*topology.Table).OwnState)), nil
@@ -154,6 +178,7 @@ func (e *exchanger) answer(request []byte, local net.Addr) ([]byte, error) {
 func (e *exchanger) mergeAndRespond(s *topology.State, met bool) *topology.State {
 	t := e.table.Lock()
 	before, _ := t.Record(s.Sender)
+	t.SetKnownTo(s.Sender, true)
 	e.table.Unlock()
 	e.gossiper.merge(s, met)
 	mine := shared.Locked(e.table, (*topology.Table).State)

@@ -8,6 +8,7 @@
 //	contact.go         schedules exchanges with unresponsive nodes, and implements CLUSTER MEET
 //	discovery.go       finds nodes by host name and through the seeds
 //	anti_entropy.go    repairs lost updates
+//	survey.go          asks the peers whether the Raft group was recovered
 //	watch.go           detects the exit of a peer's process
 //	duplicate_node.go  detects another process with this node's ID
 //	channel.go         carries the streams of other subsystems

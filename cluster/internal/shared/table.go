@@ -41,6 +41,9 @@ type Hooks struct {
 
 // NewTable takes ownership of t and store. There is no view until Start.
 func NewTable(t *topology.Table, store *nodesconf.Store, clock Clock, log *slog.Logger) *Table {
+	if kept := store.Damaged(); kept != "" {
+		log.Error("cluster: nodes.conf was corrupt or edited, and was restored from the copy in it", "kept", kept)
+	}
 	return &Table{Clock: clock, store: store, views: topology.NewPublisher(), log: log, table: t}
 }
 

@@ -22,6 +22,8 @@ import (
 
 // liveness is this node's view of a peer's health.
 type liveness struct {
+	// disowns is set if the node has responded that it does not know this one.
+	disowns bool
 	// gossipAlive is set if gossip reaches the peer. Otherwise silentSince is when it last did.
 	gossipAlive bool
 	silentSince int64

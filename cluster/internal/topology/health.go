@@ -9,6 +9,7 @@ type health struct {
 	minority int64
 	// reported is when this node last published its suspects.
 	reported int64
+	standing
 }
 
 // A node that starts, or rejoins from a minority partition without a Raft group, waits before it
@@ -23,7 +24,7 @@ const (
 // UpdateHealth computes cluster_state and reports whether it changed. The state is ok if every slot
 // is owned by a node that has not failed (or full coverage is not required), this node reaches a
 // majority of the slot owners, and it has not yielded to another process with the same ID
-// (duplicate.go).
+// (duplicate.go) and is not excluded (exclusion.go).
 func (t *Table) UpdateHealth(now int64) (changed bool) {
 	ok := t.covered()
 	if !t.majority() {
@@ -32,7 +33,7 @@ func (t *Table) UpdateHealth(now int64) (changed bool) {
 			t.up.minority = now
 		}
 	}
-	ok = ok && !t.duplicates.lost
+	ok = ok && !t.duplicates.lost && t.Exclusion() == ""
 	if ok && !t.up.ok && t.mustWait(now) {
 		ok = false
 	}

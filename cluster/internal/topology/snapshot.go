@@ -8,6 +8,9 @@ func (t *Table) View() *View {
 		enabled: true, up: t.up.ok, readsWhenDown: t.set.AllowReadsWhenDown && !t.duplicates.lost, crossSlot: t.set.AllowCrossSlot,
 		assigned: t.owners.Assigned(), currentEpoch: t.currentEpoch, synced: t.logEpoch != 0, withdrawn: t.duplicates.lost,
 	}
+	if v.exclusion = t.Exclusion(); v.exclusion != "" {
+		v.up, v.readsWhenDown = false, false
+	}
 	v.nodes = t.Nodes()
 	index := make(map[slotmap.NodeID]uint16, len(v.nodes))
 	for i, n := range v.nodes {

@@ -119,6 +119,7 @@ type View struct {
 	crossSlot     bool
 	synced        bool // this node has, or had, its shard's data
 	withdrawn     bool
+	exclusion     Exclusion
 	self          *Node
 	selfIndex     uint16
 	nodes         []*Node // sorted by ID
