@@ -74,6 +74,7 @@
 //     written. A failed sync is never retried.
 //  5. Segments are deleted oldest first, and each deletion is synced before the next, so the
 //     remaining log never has a gap.
+//  6. A complete segment is truncated after its last record if that frees a significant part of it.
 //
 // # Recovery
 //

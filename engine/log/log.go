@@ -144,9 +144,10 @@ func (o *Options) setDefaults() {
 
 // Log is an open log. Its methods are safe for concurrent use.
 type Log struct {
-	o   Options
-	fs  vfs.FS
-	dir string
+	o    Options
+	fs   vfs.FS
+	dir  string
+	torn bool // see TornTail
 
 	// Invariant: start <= synced <= written <= end. Written under mu; read without it.
 	start, synced, written, end atomic.Uint64
@@ -198,6 +199,7 @@ type Log struct {
 	wakeSyncer, wakePreallocator, wakeNotifier chan struct{}
 	quit                                       chan struct{}
 	goroutines                                 sync.WaitGroup
+	trimmers                                   sync.WaitGroup // see closeSealed
 	closeOnce                                  sync.Once
 	closeErr                                   error
 }
@@ -280,6 +282,7 @@ func (l *Log) adopt(r *recovery) {
 	}
 	l.link, l.terms, l.savedNewest = r.link, r.terms, r.state.newest
 	l.savedSynced.Store(r.state.synced)
+	l.torn = r.torn
 	l.foreign = r.last >= 0 && r.segs[r.last].header.foreign
 	if len(r.segs) > 0 {
 		l.start.Store(r.segs[0].start)
@@ -298,6 +301,7 @@ func (l *Log) makeWritable(r *recovery) error {
 	if r.last < 0 {
 		return l.beginFirstSegment()
 	}
+	l.trimRecovered(r)
 	for i := r.first; i <= r.last; i++ {
 		file, err := l.fs.OpenReadWrite(r.segs[i].name, vfs.WriteCategoryUnspecified)
 		if err != nil {
@@ -357,6 +361,11 @@ func (l *Log) prewriteActive(from uint64) error {
 }
 
 func (l *Log) active() *segment { return l.segs[len(l.segs)-1] }
+
+// TornTail reports whether Open found data after the last valid record. That is normally a write
+// that a power failure interrupted, but it may be a corrupt record whose sync was not yet recorded.
+// For the server.
+func (l *Log) TornTail() bool { return l.torn }
 
 // Start returns the offset of the oldest retained record.
 func (l *Log) Start() uint64 { return l.start.Load() }
@@ -510,6 +519,7 @@ func (l *Log) closeFiles() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.filesClosed = true
+	l.trimmers.Wait()
 	var errs []error
 	for _, s := range l.segs {
 		if s.file != nil {

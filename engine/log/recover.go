@@ -15,11 +15,12 @@ import (
 
 // segmentFile is a segment file found during recovery.
 type segmentFile struct {
-	start  uint64
-	name   string // path
-	size   int64
-	header segmentHeader
-	bad    error // why the header is invalid
+	start     uint64
+	name      string // path
+	size      int64
+	allocated int64 // disk space, or 0 if it is unknown
+	header    segmentHeader
+	bad       error // why the header is invalid
 }
 
 // recovery finds the end of a log. Scanning only reads; repair then makes the necessary changes.
@@ -148,7 +149,7 @@ func (f *segmentFile) readHeader(fs vfs.FS) error {
 	if err != nil {
 		return err
 	}
-	f.size = info.Size()
+	f.size, f.allocated = info.Size(), allocatedBytes(info)
 	b := make([]byte, segmentHeaderSize)
 	if _, err := file.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
 		return err

@@ -82,9 +82,7 @@ func (l *Log) syncTo(target uint64) error {
 	l.counters.MaxSync = max(l.counters.MaxSync, took)
 	for i, s := range unsealed {
 		if i < len(unsealed)-1 {
-			s.sealed = true
-			err = errors.Join(err, s.file.Close())
-			s.file = nil
+			err = errors.Join(err, l.closeSealed(s, unsealed[i+1].start))
 		}
 	}
 	return err

@@ -281,9 +281,7 @@ func (l *Log) seal(old *segment) {
 	if old.start == l.active().start {
 		l.segs = slices.DeleteFunc(l.segs, func(s *segment) bool { return s == old })
 	}
-	old.sealed = true
-	_ = old.file.Close() // already synced, so no data can be lost
-	old.file = nil
+	_ = l.closeSealed(old, l.active().start) // already synced, so no data can be lost
 }
 
 // foreignFlag is the bit for segmentHeader.foreign in the header's flags.
