@@ -32,7 +32,7 @@ type Checkpoint struct {
 	Format int
 
 	s    *Store
-	hold *wal.Hold
+	hold *LogHold
 }
 
 // CheckpointFile is a file in Checkpoint.Dir.
@@ -42,7 +42,8 @@ type CheckpointFile struct {
 }
 
 // Checkpoint creates a checkpoint without blocking commits. It flushes first, to keep the log range
-// short. The log is retained from Start until Close or ReleaseLog is called.
+// short. The log is retained from Start until Close or ReleaseLog is called, unless it would fill
+// the disk.
 func (s *Store) Checkpoint(ctx context.Context) (*Checkpoint, error) {
 	return s.checkpoint(ctx, nil, 0)
 }
@@ -76,9 +77,13 @@ func (s *Store) checkpoint(ctx context.Context, x Indexer, floor Offset) (_ *Che
 	if s.closed.Load() {
 		return nil, ErrClosed
 	}
-	if c.hold, err = s.log.Hold(s.log.Start()); err != nil {
+	// The start of the range is not known yet. A revocable hold on the entire log could be lost
+	// because of records that the checkpoint does not need.
+	all, err := s.log.Hold(s.log.Start())
+	if err != nil {
 		return nil, err
 	}
+	defer all.Release()
 	from, err := s.db.AppliedOffset(true)
 	if err != nil {
 		return nil, err
@@ -91,11 +96,14 @@ func (s *Store) checkpoint(ctx context.Context, x Indexer, floor Offset) (_ *Che
 	// Add the indexes before Until is determined, because Until must cover every log record that
 	// they have read.
 	if x != nil {
-		if from, err = c.addIndexes(x, from, floor); err != nil {
+		if from, err = c.addIndexes(x, from, max(floor, all.Offset())); err != nil {
 			return nil, fmt.Errorf("engine: checkpoint: %w", err)
 		}
 	}
-	c.hold.Move(from)
+	if c.hold, err = s.HoldLog(from, ForCheckpoint, nil); err != nil {
+		return nil, err
+	}
+	all.Release()
 	if err := c.end(ctx); err != nil {
 		return nil, err
 	}
@@ -112,7 +120,7 @@ func (c *Checkpoint) addIndexes(x Indexer, from, floor Offset) (_ Offset, err er
 	hold, ok := x.Checkpoint(dir)
 	if hold != nil {
 		defer hold.Release()
-		if at := hold.Offset(); at >= max(floor, c.hold.Offset()) {
+		if at := hold.Offset(); at >= floor {
 			from = min(from, at)
 		}
 	}

@@ -120,3 +120,14 @@ func (s *Store) ReadsWaited() <-chan struct{} { return s.DiskWaits() }
 //
 // Deprecated: use ReleaseLog.
 func (c *Checkpoint) LetLogGo() { c.ReleaseLog() }
+
+// LogFillsDisk reports whether a hold at from keeps segments on a disk that is about to reject
+// writes.
+//
+// Deprecated: use HoldLog, whose holds the store revokes.
+func (s *Store) LogFillsDisk(from Offset) bool {
+	needed := s.dropper.needed()
+	held := needed - min(from, needed)
+	free, reserve := s.DiskSpace()
+	return held >= uint64(s.o.LogSegmentBytes) && nearlyFull(free, reserve, held)
+}

@@ -42,7 +42,7 @@ type Health struct {
 // For the server.
 func (s *Store) Health() Health {
 	free, reserve := s.DiskSpace()
-	h := Health{Unwritable: s.unwritable(), NearlyFull: free < reserve || free-reserve < reserve/4}
+	h := Health{Unwritable: s.unwritable(), NearlyFull: nearlyFull(free, reserve, 0)}
 	unexplained := s.lostCounters && s.damage.Settled()
 	all := s.damage.Damage()
 	if unexplained && !slices.ContainsFunc(all, func(d damage.Damage) bool { return len(d.Slots) > 0 }) {

@@ -29,6 +29,10 @@ type RetentionStats struct {
 	Bytes       uint64        // disk space of the segments that only LogRetention keeps
 	Age         time.Duration // of the oldest segment
 	ReplayBytes uint64        // the log that recovery would replay after a crash
+	// HeldBytes is the log that recovery and the backlog do not need, but a LogHold keeps, by
+	// HoldPurpose. The ranges overlap.
+	HeldBytes    [holdPurposes]uint64
+	RevokedHolds uint64 // since Open
 }
 
 const (
@@ -36,9 +40,6 @@ const (
 	retentionShare = 10
 	// spareSegments is the free space, in segments, that retention leaves for the log to grow.
 	spareSegments = 4
-	// maxHoldMargin is the most free space that LogFillsDisk demands for the writes that arrive
-	// before a released hold has freed any.
-	maxHoldMargin = 2 << 30
 	// replicatedFile exists in the data directory while LogRetention.IfReplicated is satisfied.
 	replicatedFile = "REPLICATED"
 )
@@ -53,6 +54,7 @@ type logDropper struct {
 	replicatedAt atomic.Pointer[time.Time] // nil if the store has not replicated
 	durable      atomic.Uint64             // the applied offset in Pebble's files
 	marked       atomic.Bool               // whether replicatedFile exists
+	holds        holdSet
 
 	mu sync.Mutex // serializes drops
 }
@@ -89,15 +91,6 @@ func (s *Store) ReleaseRetainedLog(bytes uint64) {
 	if s.writable() == nil {
 		s.dropper.drop(bytes)
 	}
-}
-
-// LogFillsDisk reports whether a hold at from keeps segments on a disk that is about to reject
-// writes. For the server.
-func (s *Store) LogFillsDisk(from Offset) bool {
-	needed := s.dropper.needed()
-	held := needed - min(from, needed)
-	free, reserve := s.DiskSpace()
-	return held >= uint64(s.o.LogSegmentBytes) && free < reserve+max(reserve/4, min(held/2, maxHoldMargin))
 }
 
 func (d *logDropper) init(s *Store) {
@@ -230,6 +223,12 @@ func (d *logDropper) drop(incoming uint64) {
 	defer d.mu.Unlock()
 	s, needed := d.s, d.needed()
 	d.saveReplicates()
+	var revoked Offset
+	if u, err := s.o.FS.GetDiskUsage(s.dir.Path); err == nil {
+		revoked = d.revokeHolds(needed, u.AvailBytes)
+	}
+	held, _ := d.oldestHold(needed)
+	defer s.admission.space.SetRevocable(held) // revoked log counts until it has been deleted
 	droppable := s.log.DroppableBytes(needed)
 	if droppable == 0 {
 		s.admission.space.SetReclaimable(0)
@@ -237,7 +236,7 @@ func (d *logDropper) drop(incoming uint64) {
 	}
 	before := needed
 	if period := d.period(); period > 0 {
-		before = min(before, s.log.RetentionStart(period, d.maxLogBytes(uint64(droppable), incoming)))
+		before = min(before, max(revoked, s.log.RetentionStart(period, d.maxLogBytes(uint64(droppable), incoming))))
 	}
 	if before > s.log.Start() {
 		if err := s.log.Drop(before); err != nil {
@@ -281,6 +280,7 @@ func (d *logDropper) stats() RetentionStats {
 	st := RetentionStats{Period: d.period(), Bytes: d.s.RetainedLogBytes(), Age: d.s.log.Age()}
 	if !d.s.o.ReadOnly {
 		st.ReplayBytes = d.s.admission.replayBytes()
+		st.HeldBytes, st.RevokedHolds = d.holds.heldBytes(d.needed()), d.holds.revocations.Load()
 	}
 	return st
 }

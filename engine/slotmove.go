@@ -22,7 +22,7 @@ import (
 // Live migration of slots to another store:
 //
 //	source                                        target
-//	hold := Log().Hold(End())                     BeginImport(slots)
+//	hold := HoldLog(End(), ForMigration, abort)   BeginImport(slots)
 //	for each slot: ExportSlot ── batches ──▶      Import(batch)      each becomes a record in
 //	                                                                 the target's log
 //	SlotTail from the lowest offset ─ batches ─▶  Import(batch)      repeated, with hold.Move

@@ -57,9 +57,10 @@ func (s *session) sendFull(ctx context.Context) error {
 	}()
 	// Hold the log from the checkpoint's start, because the replica reconnects after the full sync
 	// and streams the rest.
-	if s.hold, err = s.store.Log().Hold(c.Start.Offset); err != nil {
+	if err := s.holdLog(c.Start.Offset); err != nil {
 		return err
 	}
+	c.ReleaseLog()
 	if err := s.sendList(c.Files); err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/engine"
-	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/engine/wake"
 )
 
@@ -21,15 +20,32 @@ const (
 	farBehind = 64 << 20
 )
 
-// watchHold advances the session's hold, and gives it up at the limits. It is separate from ping,
-// which blocks if the replica does not read.
+// holdLog replaces the session's hold with one at from.
+func (s *session) holdLog(from engine.Offset) error {
+	purpose := engine.ForReplica
+	if s.hello.copyOnly {
+		purpose = engine.ForRepair
+	}
+	hold, err := s.store.HoldLog(from, purpose, func() { s.revoked.Store(true) })
+	if err != nil {
+		return err
+	}
+	if s.hold != nil {
+		s.hold.Release()
+	}
+	s.hold = hold
+	return nil
+}
+
+// watchHold advances the session's hold, and ends a sync whose hold has been revoked. It is
+// separate from ping, which blocks if the replica does not read.
 func (s *session) watchHold(ctx context.Context) error {
 	for wake.Sleep(ctx, min(heartbeat, s.m.settings.Load().PingPeriod)) == nil {
 		s.store.NoteReplication()
 		switch {
 		case s.online():
 			s.moveHold()
-		case s.copyFillsDisk() || !s.hello.copyOnly && s.holdFillsDisk(s.initialEnd):
+		case s.revoked.Load():
 			unblock := time.AfterFunc(heartbeat, func() { _ = s.conn.Close() })
 			_ = s.w.write(frameError, 0, []byte(errPrimaryFull.Error()))
 			unblock.Stop()
@@ -39,29 +55,22 @@ func (s *session) watchHold(ctx context.Context) error {
 	return nil
 }
 
-// moveHold advances the hold to the acknowledged offset, and releases it at the limits.
+// moveHold advances the hold to the acknowledged offset, and releases it at MaxHeld.
 func (s *session) moveHold() {
 	s.hold.Move(s.m.acks.of(s)[Written])
 	at := s.hold.Offset()
 	s.syncLag.Store(min(s.syncLag.Load(), s.store.Log().Written()-at))
-	if s.exceedsMaxHeld() || s.holdFillsDisk(at) {
+	if s.exceedsMaxHeld() {
 		s.hold.Release()
 		s.released = true
-	} else if s.released { // the replica has recovered before its log was dropped
-		if hold, err := s.store.Log().Hold(at); err == nil {
-			s.hold, s.released = hold, false
-		}
+	} else if s.released || s.hold.Err() != nil {
+		s.released = s.holdLog(at) != nil // the replica may have recovered before its log was dropped
 	}
 }
 
 func (s *session) exceedsMaxHeld() bool {
 	limit, lag := s.m.settings.Load().MaxHeld, s.store.Log().Written()-s.hold.Offset()
 	return limit > 0 && lag-min(lag, s.syncLag.Load()) > limit
-}
-
-// holdFillsDisk reports whether the log from an offset on must yield to the clients' writes.
-func (s *session) holdFillsDisk(from engine.Offset) bool {
-	return s.m.settings.Load().MaxHeld > 0 && s.store.LogFillsDisk(from)
 }
 
 // gracePeriod returns how long the hold outlives the session. The time to install a store grows
@@ -76,7 +85,7 @@ func (s *session) gracePeriod() time.Duration {
 
 // retained holds the log for a replica that is temporarily disconnected.
 type retained struct {
-	hold    *wal.Hold
+	hold    *engine.LogHold
 	timer   *time.Timer
 	syncLag uint64 // for the replica's next session
 }
@@ -97,9 +106,9 @@ func (m *Manager) retain(s *session) {
 	ended, grace := time.Now(), s.gracePeriod()
 	expired := func() bool {
 		away := time.Since(ended)
-		return away >= grace || away >= m.timeout() && s.exceedsMaxHeld() || m.streamsTo(id) || s.holdFillsDisk(s.hold.Offset())
+		return away >= grace || away >= m.timeout() && s.exceedsMaxHeld() || m.streamsTo(id)
 	}
-	if m.closed || m.replacing || s.copyFillsDisk() || expired() {
+	if m.closed || m.replacing || s.hold.Err() != nil || expired() {
 		s.hold.Release()
 		return
 	}

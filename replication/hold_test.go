@@ -72,7 +72,7 @@ func TestResumeFromRetainedLog(t *testing.T) {
 // holdingSession registers a session that holds the entire log, and has no connection.
 func (n *node) holdingSession() (s *session, end func()) {
 	n.t.Helper()
-	hold, err := n.store.Log().Hold(0)
+	hold, err := n.store.HoldLog(0, engine.ForReplica, nil)
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -154,7 +154,7 @@ func TestFullSyncYieldsToWrites(t *testing.T) {
 	a, b := newNode(t, "a", fs.attach), newNode(t, "b")
 	a.putFlushed()
 	poll.Until(t, "the log is trimmed", func() bool { return a.store.Log().Start() > 0 })
-	a.m.SetSettings(Settings{SyncRate: 1, PingPeriod: ackPeriod, MaxHeld: 1})
+	a.m.SetSettings(Settings{SyncRate: 1, PingPeriod: ackPeriod})
 	b.follow(a)
 	poll.Until(t, "the sync starts", b.hasStaged)
 	from := a.store.End()

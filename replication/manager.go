@@ -87,7 +87,7 @@ type Settings struct {
 	SyncRate    int64         // full sync bytes per second; 0 is unlimited
 	Compression Compression
 	// MaxHeld limits the log bytes held for a replica that lags, apart from those that accumulated
-	// during its full sync. With 0, the log is held even if it fills the disk.
+	// during its full sync. With 0, only disk space limits them.
 	MaxHeld uint64
 }
 

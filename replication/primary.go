@@ -57,15 +57,16 @@ type session struct {
 	prefixes chan []filePrefix
 	// repairs receives the slots that the replica requests when it cannot simply truncate its log.
 	repairs chan []uint16
-	hold    *wal.Hold
+	hold    *engine.LogHold
 	outbox  *outbox // nil if the replica does not accept messages
 	buf     []byte
 
 	// awaitsPrefixes suspends pings while the replica checksums the files of an earlier attempt. It
 	// does not read meanwhile, so pings would eventually fill the socket's buffers and time out.
 	awaitsPrefixes atomic.Bool
-	sentAll        bool // a full sync or a slot repair has been sent completely
-	released       bool // moveHold has released the hold
+	sentAll        bool        // a full sync or a slot repair has been sent completely
+	released       bool        // moveHold has released the hold
+	revoked        atomic.Bool // the store has revoked a hold
 	// syncLag is the part of the replica's lag that MaxHeld does not count: its smallest lag since a
 	// full sync or a slot repair, or 0 without one. The replica's next session inherits it.
 	syncLag atomic.Uint64
@@ -207,8 +208,7 @@ func (s *session) decide() (decision, error) {
 		d = decision{modeFull, 0, "the replica is empty, and copying files is faster than replaying the retained log"}
 	}
 	if d.mode != modeFull { // a replica that rewinds reconnects for the rest of the log
-		var err error
-		if s.hold, err = log.Hold(d.offset); err != nil {
+		if err := s.holdLog(d.offset); err != nil {
 			d = decision{modeFull, 0, err.Error()}
 		}
 	}

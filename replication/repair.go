@@ -311,12 +311,6 @@ func checkContains(fetched, own *wal.Log) error {
 	return nil
 }
 
-// copyFillsDisk reports whether a repair must end before its checkpoint and its log hold make this
-// node reject writes. MaxHeld does not apply, because a large copy could then never complete.
-func (s *session) copyFillsDisk() bool {
-	return s.hello.copyOnly && s.store.End() > s.initialEnd && s.store.Health().NearlyFull
-}
-
 // followCopy is the primary's side of storeRepair.follow. It is not throttled, because the copy
 // might otherwise never catch up.
 func (s *session) followCopy(ctx context.Context, from engine.Offset) error {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
-	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/engine/wake"
 )
 
@@ -103,7 +102,7 @@ type exportRun struct {
 	store *engine.Store
 	link  *sourceLink
 	peer  slotmap.NodeID // the other end of link
-	hold  *wal.Hold
+	hold  *engine.LogHold
 	at    engine.Offset // offset from which tail continues
 	marks uint64
 	// databases is the number of databases that the target serves.
@@ -197,6 +196,8 @@ func (r *exportRun) event(err error) event {
 	}
 	if cause := context.Cause(r.ctx); cause != nil {
 		err = cause
+	} else if r.hold != nil && r.hold.Err() != nil {
+		err = r.hold.Err()
 	}
 	r.cause = err
 	if errors.As(err, &f) {
@@ -332,8 +333,8 @@ func (r *exportRun) checkDatabases() error {
 }
 
 func (r *exportRun) copy() error {
-	log := r.store.Log()
-	hold, err := log.Hold(log.End())
+	// A revocation ends the attempt like a lost connection, which is safe at every step.
+	hold, err := r.store.HoldLog(r.store.End(), engine.ForMigration, r.link.stop)
 	if err != nil {
 		return err
 	}

@@ -70,10 +70,10 @@ type archiver struct {
 
 	mu sync.Mutex
 	archived
-	changed       chan struct{} // closed when archived changes
-	holding       *engine.Store // the store whose log is held
-	hold          *wal.Hold     // nil if the log is not held
-	releaseReason string        // why the hold was released
+	changed       chan struct{}   // closed when archived changes
+	holding       *engine.Store   // the store whose log is held
+	hold          *engine.LogHold // nil if the log is not held
+	releaseReason string          // why the hold was released
 }
 
 // archived describes how much of a store's log the bucket has.

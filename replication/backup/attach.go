@@ -21,18 +21,8 @@ func (m *Manager) Adopt(store *engine.Store) {
 	a := &m.archive
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.release()
-	if hold, err := store.Log().Hold(store.Log().Start()); err == nil {
-		a.holding, a.hold = store, hold
+	for a.holdLog(store, store.Log().Start()) != nil { // the start has just advanced
 	}
-}
-
-// release releases the hold. The caller holds mu.
-func (a *archiver) release() {
-	if a.hold != nil {
-		a.hold.Release()
-	}
-	a.holding, a.hold, a.releaseReason = nil, nil, ""
 }
 
 // attach determines how much of a store's log history the bucket has.
@@ -110,13 +100,7 @@ func (a *archiver) followHead(ctx context.Context, store *engine.Store, role *Ro
 	if store != a.m.o.Store() { // replaced during find; keep the hold that Adopt has taken
 		return nil
 	}
-	a.release()
-	hold, err := log.Hold(max(at, log.Start()))
-	if err != nil {
-		return err
-	}
-	a.holding, a.hold = store, hold
-	return nil
+	return a.holdLog(store, max(at, log.Start()))
 }
 
 // find returns the newest head of a log's history, and the offset up to which that history is
@@ -184,18 +168,12 @@ func (a *archiver) ensureHold() error {
 		if held || why != "" {
 			return nil
 		}
-		hold, err := log.Hold(a.at)
-		if errors.Is(err, wal.ErrDropped) {
-			continue
-		}
-		if err != nil {
+		a.mu.Lock()
+		err := a.holdLog(a.store, a.at)
+		a.mu.Unlock()
+		if !errors.Is(err, wal.ErrDropped) {
 			return err
 		}
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.release()
-		a.holding, a.hold = a.store, hold
-		return nil
 	}
 }
 

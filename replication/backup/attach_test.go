@@ -2,8 +2,11 @@ package backup
 
 import (
 	"log/slog"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/tools/poll"
@@ -54,5 +57,57 @@ func TestRetainedLogKeepsTheHold(t *testing.T) {
 	}
 	if held := store.End() - m.archive.hold.Offset(); held < limit/2 || held > limit {
 		t.Errorf("%d bytes are held, want almost %d", held, limit)
+	}
+}
+
+// crowdedDisk reports an adjustable amount of free space, plus that of the dropped log.
+type crowdedDisk struct {
+	vfs.FS
+	free  atomic.Uint64
+	store atomic.Pointer[engine.Store]
+}
+
+func (d *crowdedDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	u := vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: d.free.Load()}
+	if s := d.store.Load(); s != nil {
+		u.AvailBytes += s.Log().Start()
+	}
+	return u, nil
+}
+
+func TestFullDiskCostsArchivedLogFirst(t *testing.T) {
+	t.Parallel()
+	const size = 256 << 10
+	for _, archive := range []string{"unknown", "almost complete", "empty"} {
+		n := prepareNode(t, nil)
+		disk := &crowdedDisk{FS: n.fs}
+		disk.free.Store(1 << 40)
+		n.o.FS, n.o.LogSegmentBytes, n.o.FreeSpaceReserve = disk, 8<<10, size/4
+		store, err := engine.Open("data", n.o)
+		n.fatal(err)
+		defer store.Close()
+		disk.store.Store(store)
+		m := &Manager{log: slog.New(slog.DiscardHandler)}
+		m.archive.init(m)
+		m.Adopt(store)
+		var recent uint64
+		for n.store = store; store.End() < size; n.write(1) {
+			if store.End() < size*3/4 {
+				recent = store.End()
+			}
+		}
+		n.fatal(store.Flush(t.Context()))
+		poll.Until(t, "the flush is noticed", func() bool { return store.Stats().Retention.ReplayBytes == 0 })
+		if at, ok := map[string]uint64{"almost complete": recent, "empty": 0}[archive]; ok {
+			m.archive.progress(func(p *archived) { p.source, p.at = store, at })
+		}
+		disk.free.Store(size / 4)
+		store.ReleaseRetainedLog(0)
+		m.archive.mu.Lock()
+		start, why := store.Log().Start(), m.archive.releaseReason
+		m.archive.mu.Unlock()
+		if lost := archive == "empty"; start == 0 || start > recent != lost || why != "" != lost {
+			t.Errorf("%s archive: the log starts at %d of %d; reason %q", archive, start, store.End(), why)
+		}
 	}
 }

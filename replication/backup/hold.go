@@ -6,20 +6,62 @@ import (
 	"os"
 	"time"
 
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication/backup/bucket"
 )
 
-const (
-	watchInterval = time.Second
-	// minHeld is the minimum amount of held log that is worth releasing to free disk space: one or
-	// two segments.
-	minHeld = 128 << 20
-)
+const watchInterval = time.Second
 
-// watch releases the log hold when it uses too much disk space, and wakes the archiver when a full
-// piece is pending. It runs on its own goroutine because the archiver may be blocked on the
-// storage.
+// holdLog replaces the hold with one at from. The caller holds mu.
+func (a *archiver) holdLog(store *engine.Store, from engine.Offset) error {
+	hold, err := store.HoldLog(from, engine.ForBackup, a.revoked)
+	if err == nil {
+		a.release()
+		a.holding, a.hold = store, hold
+	}
+	return err
+}
+
+// release releases the hold. The caller holds mu.
+func (a *archiver) release() {
+	if a.hold != nil {
+		a.hold.Release()
+	}
+	a.holding, a.hold, a.releaseReason = nil, nil, ""
+}
+
+// revoked is called when the store has revoked a hold.
+func (a *archiver) revoked() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.hold == nil || a.hold.Err() == nil { // already replaced
+		return
+	}
+	// Until the end of the archive is known, the oldest segments are likely to be in it.
+	if a.source != a.holding {
+		for _, s := range a.holding.Log().Segments() {
+			if s.Start > a.hold.Offset() && a.holdLog(a.holding, s.Start) == nil {
+				return
+			}
+		}
+	}
+	a.shortenHold("the disk was nearly full while the log waited for the storage")
+}
+
+// shortenHold gives up the archived log that is held for a merge or, if there is none, the
+// unarchived log. The caller holds mu.
+func (a *archiver) shortenHold(why string) {
+	if a.source == a.holding && a.hold.Offset() < a.at && a.holdLog(a.holding, a.at) == nil {
+		return
+	}
+	a.release()
+	a.releaseReason = why
+	a.m.log.Warn("backup: stopped retaining unarchived log; the archive will have a hole once it is dropped", "why", why)
+}
+
+// watch applies Settings.MaxHeld, and wakes the archiver when a full piece is pending. It runs on
+// its own goroutine because the archiver may be blocked on the storage.
 func (a *archiver) watch() {
 	for wake.Sleep(a.m.work, watchInterval) == nil {
 		a.limitHeld()
@@ -29,30 +71,17 @@ func (a *archiver) watch() {
 }
 
 func (a *archiver) limitHeld() {
-	s := a.m.o.Settings()
-	why := ""
+	limit := a.m.o.Settings().MaxHeld
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.hold == nil {
+	if a.hold == nil || limit == 0 {
 		return
 	}
-	if s.MaxHeld > 0 && a.source != a.holding {
-		a.skipRetained(s.MaxHeld)
+	if a.source != a.holding {
+		a.skipRetained(limit)
 	}
-	held := a.holding.Log().End() - a.hold.Offset()
-	if s.MaxHeld > 0 && held > s.MaxHeld {
-		why = fmt.Sprintf("more than backup-max-held (%d MiB) of the log waited for the storage", s.MaxHeld>>20)
-	} else if free, ok := a.m.stateDir.free(); ok && held > minHeld && free < 2*s.Reserve {
-		why = fmt.Sprintf("the disk had only %d MiB free while the log waited for the storage", free>>20)
-	}
-	switch {
-	case why == "":
-	case a.source == a.holding && a.hold.Offset() < a.at: // archived log that is held only for a merge
-		a.hold.Move(a.at)
-	default:
-		a.release()
-		a.releaseReason = why
-		a.m.log.Warn("backup: stopped retaining unarchived log; the archive will have a hole once it is dropped", "why", why)
+	if a.holding.End()-a.hold.Offset() > limit {
+		a.shortenHold(fmt.Sprintf("more than backup-max-held (%d MiB) of the log waited for the storage", limit>>20))
 	}
 }
 

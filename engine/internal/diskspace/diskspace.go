@@ -21,6 +21,7 @@ type Monitor struct {
 	low                   atomic.Bool
 	reserve, avail, total atomic.Uint64
 	reclaimable, usable   atomic.Uint64
+	revocable             atomic.Uint64
 }
 
 // Init prepares m. Until the first Poll, the usage is unknown and space is not low.
@@ -41,6 +42,10 @@ func (m *Monitor) Available() uint64 { return m.avail.Load() }
 // SetReclaimable sets the size of the files that are deleted as soon as space runs short. From the
 // next Poll they count as free, so that they never cause a write to be rejected.
 func (m *Monitor) SetReclaimable(bytes uint64) { m.reclaimable.Store(bytes) }
+
+// SetRevocable sets the size of the files that are in use, but are deleted before space becomes
+// low. They count as free for Low only.
+func (m *Monitor) SetRevocable(bytes uint64) { m.revocable.Store(bytes) }
 
 // Reclaimable returns the last argument of SetReclaimable.
 func (m *Monitor) Reclaimable() uint64 { return m.reclaimable.Load() }
@@ -69,7 +74,8 @@ func (m *Monitor) CanDelete() bool {
 func (m *Monitor) Poll(allowRetry func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	reclaimable := m.reclaimable.Load() // read first, so that a file being deleted is not missed
+	// Read these first, so that a file being deleted is not missed.
+	revocable, reclaimable := m.revocable.Load(), m.reclaimable.Load()
 	u, err := m.dir.FS.GetDiskUsage(m.dir.Path)
 	if err != nil {
 		allowRetry() // usage is unavailable, so only a write can find out
@@ -82,7 +88,7 @@ func (m *Monitor) Poll(allowRetry func()) {
 	if m.low.Load() {
 		need += need / 16
 	}
-	low := m.usable.Load() < need
+	low := m.usable.Load()+revocable < need
 	if low != m.low.Swap(low) {
 		if low {
 			m.logger.Error("store: the disk is nearly full; rejecting writes", "available", u.AvailBytes, "reserve", m.reserve.Load())

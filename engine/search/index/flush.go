@@ -298,10 +298,9 @@ func (m *Manager) openDB(readOnly bool) (*segment.DB, error) {
 func (f *follower) finishFlush(j *flush) error {
 	f.flusher.running, f.flusher.last, f.db = nil, time.Now(), cmp.Or(f.db, j.db)
 	if j.err != nil {
-		// Release the log rather than let it fill the disk. If the records are no longer in the log
+		// Do not hold the log for as long as flushes fail. If the records are no longer in the log
 		// at the next start, the indexes are verified against the keys instead.
-		free, reserve := f.store.DiskSpace()
-		if free < reserve || f.position-min(f.position, f.hold.Offset()) > 2*flushLogBytes {
+		if f.position-min(f.position, f.hold.Offset()) > 2*flushLogBytes {
 			f.hold.Move(f.position)
 		}
 		return f.flusher.fail(j)

@@ -61,7 +61,7 @@ type follower struct {
 	following bool
 
 	// State of log.go and imports.go.
-	hold        *wal.Hold
+	hold        *engine.LogHold
 	cursor      *wal.Cursor
 	position    engine.Offset
 	emptied     *roaring.Bitmap // slots that the current record has emptied
@@ -90,7 +90,7 @@ func newFollower(m *Manager) *follower {
 // run follows the log until the manager is closed, the last index is dropped, or an error occurs.
 // It takes over the log hold of the previous follower, if any. If recovering is set, an index that
 // is not in the manifest may have been complete, so queries wait until it has been rebuilt.
-func (f *follower) run(previous *wal.Hold, recovering bool) error {
+func (f *follower) run(previous *engine.LogHold, recovering bool) error {
 	defer f.close()
 	defer f.m.setOpened()
 	f.hold = previous

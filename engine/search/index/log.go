@@ -18,12 +18,13 @@ const readBytes = 1 << 20
 // records.
 func (f *follower) readLog() (bool, error) {
 	from, end := f.position, f.store.Published()
+	if f.hold.Err() != nil { // the records that have not been read may still be there
+		if err := f.seek(from); err != nil {
+			return true, f.skipUnreadable(err)
+		}
+	}
 	if from >= end {
 		return false, nil
-	}
-	if free, reserve := f.store.DiskSpace(); free < reserve && end-from > flushLogBytes {
-		f.m.o.Logger.Warn("search: the disk is nearly full; releasing the log, and verifying the indexes instead")
-		return true, f.skipLog(end)
 	}
 	if log := f.store.Log(); log.Written() < end {
 		if _, err := log.Flush(); err != nil {
@@ -32,12 +33,8 @@ func (f *follower) readLog() (bool, error) {
 	}
 	for f.position < min(end, from+readBytes) {
 		rec, err := f.cursor.Next()
-		if errors.Is(err, wal.ErrCorrupt) {
-			f.m.o.Logger.Error("search: failed to read the log; verifying the indexes instead", "err", err)
-			return true, f.skipLog(end)
-		}
 		if err != nil {
-			return false, fmt.Errorf("reading the log: %w", err)
+			return true, f.skipUnreadable(err)
 		}
 		if err := f.handle(&rec); err != nil {
 			return false, err
@@ -59,12 +56,11 @@ func (f *follower) queuesFull() bool { return f.queued >= f.m.share(queueShare) 
 // seek positions the follower in the log, and prevents the log from being discarded from that
 // offset on.
 func (f *follower) seek(to engine.Offset) error {
-	log := f.store.Log()
-	hold, err := log.Hold(to)
+	hold, err := f.store.HoldLog(to, engine.ForSearch, nil)
 	if err != nil {
 		return err
 	}
-	cursor, err := log.Read(to)
+	cursor, err := f.store.Log().Read(to)
 	if err != nil {
 		hold.Release()
 		return err
@@ -79,8 +75,14 @@ func (f *follower) seek(to engine.Offset) error {
 	return nil
 }
 
-// skipLog continues at a later offset, and verifies all slots to make up for the skipped records.
-func (f *follower) skipLog(to engine.Offset) error {
+// skipUnreadable handles a failed read of the log. If the records are lost, it continues at the end
+// of the log, and verifies all slots to make up for them.
+func (f *follower) skipUnreadable(err error) error {
+	if !errors.Is(err, wal.ErrCorrupt) && !errors.Is(err, wal.ErrDropped) {
+		return fmt.Errorf("reading the log: %w", err)
+	}
+	f.m.o.Logger.Error("search: failed to read the log; verifying the indexes instead", "err", err)
+	to := f.store.Published()
 	for _, ix := range f.indexes {
 		f.markStale(ix, allSlots())
 		f.lock()

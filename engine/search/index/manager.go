@@ -42,7 +42,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine"
-	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/engine/search/guard"
 	"github.com/cairndb/cairn/engine/search/resident"
 	"github.com/cairndb/cairn/engine/search/segment"
@@ -154,9 +153,9 @@ type counters struct{ indexed, flushes, merges, rebuilds uint64 }
 // runs no goroutine and has no files.
 func Open(store *engine.Store, o Options) (*Manager, error) {
 	m := newManager(store, o)
-	var hold *wal.Hold // until the follower has read the manifest
-	for hold == nil {
-		hold, _ = store.Log().Hold(store.Log().Start()) // fails if the start has just advanced
+	var hold *engine.LogHold // until the follower has read the manifest
+	for hold == nil {        // the start may advance
+		hold, _ = store.HoldLog(store.Log().Start(), engine.ForSearch, nil)
 	}
 	if err := store.SetIndexer(hooks{m}); err != nil {
 		hold.Release()
@@ -246,7 +245,7 @@ const (
 func (m *Manager) share(divisor int) int { return int(m.memory.Load() / int64(divisor)) }
 
 // startLocked starts the follower unless it is running. catalog.mu must be held.
-func (m *Manager) startLocked(hold *wal.Hold, recovering bool) {
+func (m *Manager) startLocked(hold *engine.LogHold, recovering bool) {
 	if c := &m.catalog; c.open && !c.following {
 		c.following = true
 		m.wg.Go(func() { m.follow(hold, recovering) })
@@ -261,7 +260,7 @@ const (
 )
 
 // follow runs one follower after another, until the manager is closed or has no more indexes.
-func (m *Manager) follow(hold *wal.Hold, recovering bool) {
+func (m *Manager) follow(hold *engine.LogHold, recovering bool) {
 	for retry, reopenDelay := minRetry, time.Duration(0); ; {
 		f, began := newFollower(m), time.Now()
 		f.flusher.reopenAfter = began.Add(reopenDelay)
@@ -271,7 +270,7 @@ func (m *Manager) follow(hold *wal.Hold, recovering bool) {
 				err = errors.Join(errUnusable, err)
 			}
 		}
-		if free, reserve := m.store.DiskSpace(); f.hold != nil && (err == nil || free < reserve) && m.ctx.Err() == nil {
+		if f.hold != nil && err == nil && m.ctx.Err() == nil {
 			f.hold.Release()
 		}
 		hold, m.restarted = f.hold, true

@@ -57,6 +57,13 @@ func stat[T any](of func(s *engine.Stats) T) func(*node.Node, *engine.Stats) any
 	return func(_ *node.Node, s *engine.Stats) any { return of(s) }
 }
 
+// heldLog returns the field for the log that is held for one purpose.
+func heldLog(p engine.HoldPurpose, holder string) EngineField {
+	name := "log_held_" + p.String() + "_bytes"
+	return EngineField{name, "cairn_" + name, 0, "log that recovery does not need, but that is held for " + holder, "up to a few segments", "",
+		stat(func(s *engine.Stats) uint64 { return s.Retention.HeldBytes[p] })}
+}
+
 var engineFields = slices.Concat(storeFields, healingFields)
 
 var storeFields = []EngineField{
@@ -130,10 +137,18 @@ var storeFields = []EngineField{
 		stat(func(s *engine.Stats) any { return s.Log.Synced })},
 	{"log_segments", "cairn_log_segments", 0, "number of log segment files", "a few, or thousands with `log-retention`", "",
 		stat(func(s *engine.Stats) int { return s.Log.Segments })},
-	{"log_disk_bytes", "cairn_log_disk_bytes", 0, "disk space used by the log", "`log_retained_bytes` plus twice `memtable-size` × `memtable-count`", "far above normal for hours: a lagging replica or backup prevents log truncation",
+	{"log_disk_bytes", "cairn_log_disk_bytes", 0, "disk space used by the log", "`log_retained_bytes` plus twice `memtable-size` × `memtable-count`", "far above normal for hours: the `log_held_*` fields show the cause",
 		stat(func(s *engine.Stats) any { return s.Log.DiskBytes })},
 	{"log_retained_bytes", "cairn_log_retained_bytes", 0, "the part of `log_disk_bytes` that only `log-retention` keeps; it is released if space runs short", "up to a tenth of the disk", "",
 		stat(func(s *engine.Stats) uint64 { return s.Retention.Bytes })},
+	heldLog(engine.ForReplica, "replicas that lag, sync or have just disconnected"),
+	heldLog(engine.ForRepair, "replicas that repair their stores"),
+	heldLog(engine.ForMigration, "slot migrations"),
+	heldLog(engine.ForBackup, "the backup"),
+	heldLog(engine.ForSearch, "the search indexes"),
+	heldLog(engine.ForCheckpoint, "snapshots that are being prepared"),
+	{"log_holds_revoked", "cairn_log_holds_revoked_total", 0, "times that held log was released because the disk was nearly full", "0", "growing: syncs and migrations start again, or the backup has gaps. Free disk space",
+		stat(func(s *engine.Stats) uint64 { return s.Retention.RevokedHolds })},
 	{"log_retention_seconds", "cairn_log_retention_seconds", 0, "`log-retention`, or 0 if it does not apply to this node", "constant", "",
 		stat(func(s *engine.Stats) int64 { return int64(s.Retention.Period.Seconds()) })},
 	{"log_age_seconds", "cairn_log_age_seconds", 0, "age of the oldest log segment: how long a replica can have been away and still resume", "at least `log_retention_seconds`, if the disk has space", "",
