@@ -173,6 +173,9 @@ func (x *executor) resumeAwaiting(c *conn, cmd *command.Command, args [][]byte) 
 
 // unblocked replies to a request whose wait for keys has ended, and reports whether it did.
 func (x *executor) unblocked(c *conn, cmd *command.Command, args [][]byte) bool {
+	if x.srv.dismissal.active.Load() {
+		return x.dismiss(c, args) == ran
+	}
 	x.ctx = command.Ctx{Session: &c.Session, Node: x.node, Cmd: cmd, Args: args, Stats: x.stats}
 	if !x.ctx.Unblocked() {
 		return false

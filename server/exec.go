@@ -379,7 +379,10 @@ func (x *executor) dispatchWithRecover(c *conn, args [][]byte) (v verdict) {
 			v = ended
 		}
 	}()
-	return x.dispatch(c, args)
+	if v = x.dispatch(c, args); v == delayed && x.srv.dismissal.active.Load() && c.Awaiting() == nil {
+		return x.dismiss(c, args)
+	}
+	return v
 }
 
 // call runs the handler under the locks that the transaction holds, and returns how long it took.

@@ -114,6 +114,7 @@ func (l *loop) delay(c *conn) {
 	l.watches.Go(func() {
 		select {
 		case <-wait:
+		case <-l.srv.dismissal.retried():
 		case <-l.srv.stopped:
 		}
 		l.post(message{kind: msgWaitOver, wait: wait})

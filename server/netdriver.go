@@ -269,6 +269,8 @@ func (d *netDriver) pause(c *conn) bool {
 	}
 	for {
 		select {
+		case <-d.srv.dismissal.retried():
+			return !d.draining.Load()
 		case <-c.wait:
 			return !d.draining.Load()
 		case <-d.srv.stopped:

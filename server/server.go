@@ -96,6 +96,7 @@ type Server struct {
 	startMu    sync.Mutex     // keeps started from changing once stopped is closed
 	started    atomic.Bool
 	stop       sync.Once
+	dismissal  dismissal
 	stopped    chan struct{} // closed when Shutdown begins
 	done       chan struct{} // closed when the driver has stopped
 	ended      chan struct{} // closed when shutdown is complete
@@ -154,6 +155,7 @@ func New(o Options) (_ *Server, err error) {
 		done:    make(chan struct{}),
 		ended:   make(chan struct{}),
 	}
+	s.dismissal.retryDelayed() // creates the channel
 	defer func() {
 		if err != nil { // the caller closes the store next
 			s.node.Search.Close()

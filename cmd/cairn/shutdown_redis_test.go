@@ -236,7 +236,7 @@ func (s *shutdownScenario) timeOut() {
 	if took := time.Since(began); took < timeout*time.Second-100*time.Millisecond {
 		s.t.Errorf("exited after only %v", took)
 	}
-	if v, err := write.Receive(); err == nil {
+	if v, err := write.Receive(); err == nil && !v.IsError() { // Redis closes the connection
 		s.t.Errorf("a blocked write got the reply %s", v)
 	}
 	s.expectReply("", "GET", "late")

@@ -48,6 +48,7 @@ const (
 	ErrNoReplicas   = "NOREPLICAS Not enough good replicas to write."
 	ErrMasterDown   = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
 	ErrStale        = "MASTERDOWN The data may be older than replica-max-staleness allows."
+	ErrStopping     = "LOADING The server is shutting down; the request was not executed"
 	ErrLoading      = "LOADING Redis is loading the dataset in memory"
 	ErrTimeoutRange = "ERR timeout is out of range"
 	// ErrRoleChanged unblocks waiting clients when the node becomes a replica.
@@ -69,6 +70,7 @@ const (
 	ErrSlotMoving     = "TRYAGAIN The slot is being migrated to another node"
 	ErrMixedExec      = "ERR commands that change the cluster's slots or nodes, or this node's role, may wait for other nodes and cannot share a transaction with key commands"
 	ErrTryAgain       = "TRYAGAIN Multiple keys request during rehashing of slot"
+	ErrNodeStopping   = "CLUSTERDOWN This node is shutting down; the request was not executed"
 	ErrSlotUnserved   = "CLUSTERDOWN Hash slot not served"
 	ErrReadsOnly      = "CLUSTERDOWN The cluster is down and only accepts read commands"
 	ErrMaxClients     = "ERR max number of clients reached"

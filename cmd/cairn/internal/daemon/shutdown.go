@@ -35,6 +35,7 @@ func (d *Daemon) prepareStop(cause *stopCause) bool {
 	}
 	d.env.Supervisor.WaitingForReplicas(cause.reason, d.conf.ShutdownTimeout())
 	if d.failOverIfPrimary(cause) && d.catchUpReplicas(cause) {
+		d.srv.Dismiss()
 		return true
 	}
 	notice.Log(d.log, "Shutdown canceled by SHUTDOWN ABORT")
@@ -66,18 +67,17 @@ func (d *Daemon) catchUpReplicas(cause *stopCause) bool {
 	if !d.stop.advance(cause, stopWaiting) {
 		return false
 	}
-	caughtUp := d.awaitReplicas(cause)
+	d.awaitReplicas(cause)
 	committed := d.stop.advance(cause, stopCommitted)
-	// Let paused writes complete if there is time to replicate them too.
-	if !committed || caughtUp && !cause.NoSave {
+	if !committed {
 		d.srv.Node().Clients.EndStopPause()
 	}
 	return committed
 }
 
-// awaitReplicas pauses writes, but not reads, until the replicas have the complete log. It returns
-// false if they do not catch up in time.
-func (d *Daemon) awaitReplicas(cause *stopCause) bool {
+// awaitReplicas pauses writes, but not reads, until the replicas have the complete log or
+// shutdown-timeout has passed.
+func (d *Daemon) awaitReplicas(cause *stopCause) {
 	n, began := d.srv.Node(), time.Now()
 	until := began.Add(d.conf.ShutdownTimeout())
 	ctx, cancel := context.WithDeadline(cause.ctx, until)
@@ -88,7 +88,6 @@ func (d *Daemon) awaitReplicas(cause *stopCause) bool {
 	if err != nil && cause.ctx.Err() == nil {
 		d.log.Warn("shutting down although replicas lack the latest writes", "err", err)
 	}
-	return err == nil
 }
 
 // stopServing shuts down the server.
