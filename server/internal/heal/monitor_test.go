@@ -19,6 +19,7 @@ func TestPolicy(t *testing.T) {
 		full        change = func(s *situation) { s.unwritable = engine.ErrDiskFull }
 		replica     change = func(s *situation) { s.self.Primary = "b" }
 		peerCorrupt change = func(s *situation) { s.others[0].Storage = cluster.StorageCorrupt }
+		again       change = func(s *situation) { s.handedOver = time.Now() }
 		third       change = func(s *situation) { s.others = append(s.others, &cluster.Node{ID: "c"}) }
 	)
 	for _, tc := range []struct {
@@ -45,7 +46,10 @@ func TestPolicy(t *testing.T) {
 		{"corrupt and full", StateHandingOver, []change{corrupt, full}},
 		{"too few acks", StateManual, []change{corrupt, full, func(s *situation) { s.acks = 1 }}},
 		{"enough acks", StateHandingOver, []change{corrupt, full, third, func(s *situation) { s.acks = 1 }}},
-		{"wrong clock", StateHandingOver, []change{corrupt, func(s *situation) { s.handedOver = time.Now().AddDate(1, 0, 0) }}},
+		{"wrong clock", StateHandingOver, []change{badLog, func(s *situation) { s.handedOver = time.Now().AddDate(1, 0, 0) }}},
+		{"corrupt log again", StateWaiting, []change{badLog, again}},
+		{"corrupt again", StateHandingOver, []change{corrupt, again}},
+		{"full again", StateHandingOver, []change{full, again}},
 		{"corrupt replica", StateFetching, []change{corrupt, replica}},
 		{"full replica", StateManual, []change{corrupt, full, replica}},
 		{"replica of a corrupt primary", StateManual, []change{corrupt, replica, peerCorrupt}},
@@ -75,8 +79,7 @@ func TestLimitsSurviveRestarts(t *testing.T) {
 		f.with(func() { expect(t, "published", f.published, cluster.StorageOK) })
 
 		f.restart()
-		f.with(func() { f.replica = false })
-		f.corrupt()
+		f.with(func() { f.replica, f.health.Damage = false, []engine.Damage{{File: "log/1"}} })
 		expect(t, "second handover", f.after(9*time.Minute).Recovery.State, StateWaiting)
 		expect(t, "events", len(f.after(2*time.Minute).History), 4)
 
@@ -162,8 +165,7 @@ func TestLateGrantCountsAsHandover(t *testing.T) {
 		expect(t, "before the grant", f.after(time.Second).Handovers, 0)
 		f.with(func() { f.replica, f.handoverErr = true, nil })
 		expect(t, "after the grant", f.after(time.Minute).Handovers, 1)
-		f.with(func() { f.replica = false })
-		f.corrupt()
+		f.with(func() { f.replica, f.health.Damage = false, []engine.Damage{{File: "log/1"}} })
 		expect(t, "within the window", f.after(time.Minute).Handovers, 1)
 	})
 }

@@ -10,7 +10,8 @@ import (
 const (
 	// unwritableGrace gives compactions and deletes time to free space before a handover.
 	unwritableGrace = 10 * time.Second
-	// handoverWindow is the minimum time between a node's handovers, so that roles cannot flap.
+	// handoverWindow is the minimum time between the handovers of a node that can still serve all
+	// requests. Any other node hands over whenever there is a strictly healthier replica.
 	handoverWindow = 10 * time.Minute
 	// A disk that needs more than maxRepairs in repairWindow is failing, and further copies would only
 	// load the primary.
@@ -74,7 +75,7 @@ func (s *situation) decideAsPrimary() (State, string) {
 		return StateManual, "the disk is full or failing, so a new primary would have fewer replicas than replication-acks requires"
 	case s.onlyIndexes() && recent(s.unwritableSince, unwritableGrace):
 		return StateWaiting, "the disk has been unwritable for less than 10 seconds"
-	case recent(s.handedOver, handoverWindow):
+	case s.storage().Usable() && recent(s.handedOver, handoverWindow):
 		return StateWaiting, "this node has already handed over in the last 10 minutes"
 	}
 	return StateHandingOver, ""

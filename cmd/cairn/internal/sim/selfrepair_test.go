@@ -240,8 +240,8 @@ func TestRepairLimit(t *testing.T) {
 	})
 }
 
-// TestHandoverLimit checks that a node hands over at most once in ten minutes.
-func TestHandoverLimit(t *testing.T) {
+// TestRepeatedHandover checks that a recent handover does not keep the role on a corrupt node.
+func TestRepeatedHandover(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		h := startStoredShard(t, s)
@@ -250,12 +250,7 @@ func TestHandoverLimit(t *testing.T) {
 		h.awaitRepairs(n, 1)
 		awaitHealthy(t, h.nodes, 1)
 		h.promote(n)
-		f := h.damage(n)
-		h.await(n, "blocked", durability.ScrubStatus.NeedsOperator)
-		h.skip(9*time.Minute + 30*time.Second)
-		time.Sleep(5 * time.Second)
-		awaitRole(t, n, "master", 0)
-		h.checkOnlyReports(n, f)
+		h.damage(n)
 		h.awaitRepairs(n, 2)
 		h.checkHealed()
 	})
