@@ -120,10 +120,10 @@ func (c *Cluster) assemble(formerAddr string) {
 		HasMarks: c.marks.hasOpenSlots,
 	})
 	c.founder = &founder{env: e, group: c.group, role: c.role}
-	c.membership = &membership{env: e, group: c.group, role: c.role}
 	c.pending = newPendingGrants(e, c.group)
 	c.slotCommands = &slotCommands{env: e, group: c.group, pending: c.pending}
 	c.storage = &storageReporter{env: e, role: c.role, calls: c.peers.Calls(kindStorage, kindShard), changed: make(chan struct{}, 1)}
+	c.membership = &membership{env: e, group: c.group, role: c.role, storage: c.storage}
 	c.failover = &failover{
 		env: e, storage: c.storage, marks: c.marks, group: c.group, founder: c.founder, role: c.role, channel: c.peers.Channel(kindShard),
 	}

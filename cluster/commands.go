@@ -2,9 +2,11 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"errors"
 
 	"github.com/cairndb/cairn/cluster/epoch"
+	"github.com/cairndb/cairn/cluster/internal/policy"
 	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
@@ -20,9 +22,17 @@ func (c *Cluster) Meet(ip string, port, busPort int) {
 	c.peers.Meet(ip, cmp.Or(busPort, port+topology.BusPortOffset))
 }
 
-// Replicate makes this node a replica of another one (CLUSTER REPLICATE).
+// Replicate makes this node a replica of another one (CLUSTER REPLICATE), unless MayDiscardData
+// fails.
 func (c *Cluster) Replicate(node string) error {
 	id := slotmap.NodeID(node)
+	ctx, cancel := c.group.proposeContext()
+	defer cancel()
+	return c.membership.depart(ctx, id, func(from *epoch.Shard) error { return c.replicate(ctx, id, from) })
+}
+
+// replicate is one attempt of Replicate. See moveRequest for from.
+func (c *Cluster) replicate(ctx context.Context, id slotmap.NodeID, from *epoch.Shard) error {
 	t := c.table.Lock()
 	err := t.MayReplicate(id)
 	s, self := t.ShardOf(id), t.Self()
@@ -30,12 +40,12 @@ func (c *Cluster) Replicate(node string) error {
 	switch {
 	case err != nil:
 		return err
+	case s == nil && from != nil: // a deferred request would outlive the confirmation
+		return &epoch.RejectedError{Outcome: epoch.Stale}
 	case s == nil:
 		return c.replicateUngrouped(id)
 	}
-	ctx, cancel := c.group.proposeContext()
-	defer cancel()
-	if _, err := c.group.Propose(ctx, epoch.Request{Op: epoch.OpMember, Shard: s.ID, Node: self}); err != nil {
+	if _, err := c.group.Propose(ctx, moveRequest(self, from, s)); err != nil {
 		return err
 	}
 	// A new node may have just requested its own shard. If the Raft group applies that request
@@ -76,9 +86,11 @@ func (c *Cluster) replicateUngrouped(id slotmap.NodeID) error {
 }
 
 // MayDiscardData returns an error if this replica may have the only copy of its shard's data.
-// primary is the node that it is about to replicate, or empty if it is about to be reset.
+// primary is the node that it is about to replicate, or empty if it is about to be reset. It
+// waits for an answer from the current primary.
 func (c *Cluster) MayDiscardData(primary string) error {
-	return shared.Locked(c.table, func(t *topology.Table) error { return t.MayDiscardData(slotmap.NodeID(primary)) })
+	_, err := c.membership.confirmErasure(c.tasks.WaitContext(), slotmap.NodeID(primary), policy.Departure)
+	return err
 }
 
 // Bump gives this node the greatest config epoch. changed is false if the node's epoch was already
@@ -129,14 +141,25 @@ func (c *Cluster) Reset(hard bool) error {
 
 // Leave leaves the cluster. If hard is set, it also assigns a new ID and sets the epoch to 0. The
 // node's role and data can change while it waits for the voters, so check may cancel the reset
-// after that wait, and replica reports the role in which the node left.
+// after that wait, and replica reports the role in which the node left. A soft reset fails if
+// MayDiscardData does.
 func (c *Cluster) Leave(hard bool, check func() error) (replica bool, err error) {
+	if !hard {
+		if err := c.MayDiscardData(""); err != nil {
+			return false, err
+		}
+	}
 	if err := c.group.giveUpVote(hard); err != nil {
 		return false, err
 	}
 	replica = c.table.View().Self().Primary != ""
 	if err := check(); err != nil {
 		return false, err
+	}
+	if !hard {
+		if err := c.membership.commitToReset(); err != nil {
+			return false, err
+		}
 	}
 	if needed := c.group.leaveShard(); needed && replica {
 		return false, topology.Reject("The node was not reset, because it has just been promoted to master")

@@ -3,8 +3,11 @@ package cluster
 import (
 	"context"
 	"errors"
+	"sync/atomic"
+	"time"
 
 	"github.com/cairndb/cairn/cluster/epoch"
+	"github.com/cairndb/cairn/cluster/internal/policy"
 	"github.com/cairndb/cairn/cluster/internal/role"
 	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
@@ -16,11 +19,16 @@ import (
 // lost its last slot (topology/retire.go).
 type membership struct {
 	env
-	group *groupClient
-	role  *role.Keeper
+	group   *groupClient
+	role    *role.Keeper
+	storage *storageReporter
 
 	finalArchive finalArchive
+	adoptAfter   atomic.Int64 // in the table's time
 }
+
+// adoptRetry is the delay after a migration that could not be confirmed.
+const adoptRetry = 10 * time.Second
 
 // tick starts the request that is due, if any. The Raft group must be formed.
 func (m *membership) tick(t *topology.Table, now int64) {
@@ -29,7 +37,7 @@ func (m *membership) tick(t *topology.Table, now int64) {
 	}
 	if r := t.JoinRequest(); r != nil {
 		m.group.ProposeInBackground(*r)
-	} else if a := t.Adopt(now); a != nil {
+	} else if a := t.Adopt(now); a != nil && now >= m.adoptAfter.Load() {
 		self := t.Self()
 		m.group.inBackground(proposeTimeout, func(ctx context.Context) error { return m.adopt(ctx, self, a) })
 	} else if t.MayRetire() {
@@ -41,9 +49,12 @@ func (m *membership) tick(t *topology.Table, now int64) {
 
 // adopt moves this replica to an orphaned primary.
 func (m *membership) adopt(ctx context.Context, self slotmap.NodeID, a *topology.Adoption) error {
-	_, err := m.group.Propose(ctx, epoch.Request{
-		Op: epoch.OpMember, Shard: a.To.ID, Node: self, Released: true, Revision: a.To.Revision, Expect: a.From.Revision,
-	})
+	if _, err := m.confirmErasure(ctx, a.To.Primary, policy.Migration); err != nil {
+		m.adoptAfter.Store(m.table.Now() + adoptRetry.Milliseconds())
+		m.log.Info("cluster: not migrating this replica to an orphaned primary", "err", err)
+		return nil
+	}
+	_, err := m.group.Propose(ctx, moveRequest(self, a.From, a.To))
 	if stale(err) {
 		return nil // another replica was first, or the shard is no longer orphaned
 	}

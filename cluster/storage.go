@@ -72,6 +72,8 @@ type storageReporter struct {
 type storageQuery struct {
 	// Offset is the end of the sender's log, which a replica briefly waits for.
 	Offset uint64
+	// Sync asks the node to sync its log, because the sender is about to erase its own.
+	Sync bool `json:",omitempty"`
 }
 
 // storageReport is a node's state just after it has probed its disk.
@@ -148,6 +150,9 @@ func (r *storageReporter) serve(from slotmap.NodeID, request []byte) ([]byte, er
 	}
 	if ctx.Err() != nil {
 		return json.Marshal(storageReport{Storage: StorageUnwritable})
+	}
+	if log, ok := rep.(interface{ SyncLog() error }); ok && q.Sync && report.Storage.Usable() && log.SyncLog() != nil {
+		report.Storage = StorageUnwritable
 	}
 	report.CanVote = g.CanVote(ctx, report.Storage == StorageUnwritable)
 	if report.Storage.Usable() && r.table.View().Self().Primary == from {

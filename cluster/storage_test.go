@@ -20,6 +20,7 @@ type fakeStore struct {
 	end     atomic.Uint64
 	link    atomic.Pointer[replication.LinkStatus]
 	blocked atomic.Bool
+	hasKeys atomic.Bool
 	onPause func()
 }
 
@@ -51,7 +52,7 @@ func (f *fakeStore) Freeze() error                         { return f.Halt() }
 func (f *fakeStore) End() uint64                           { return f.end.Load() }
 func (f *fakeStore) Written() uint64                       { return f.End() }
 func (f *fakeStore) ApplyBlocked() bool                    { return f.blocked.Load() }
-func (*fakeStore) HasKeys() bool                           { return false }
+func (f *fakeStore) HasKeys() bool                         { return f.hasKeys.Load() }
 func (*fakeStore) RejectsWrites() bool                     { return false }
 func (*fakeStore) CanReplicate() bool                      { return true }
 func (*fakeStore) Push() (func(), error)                   { return func() {}, nil }

@@ -126,6 +126,15 @@ func (c *Calls) exchange(ctx context.Context, to slotmap.NodeID, conn net.Conn, 
 	return response[1:], nil
 }
 
+// Reach returns nil if a node of any release accepts a stream now.
+func (c *Calls) Reach(ctx context.Context, to slotmap.NodeID) error {
+	conn, err := c.baseline.Dial(ctx, to)
+	if err == nil {
+		_ = conn.Close()
+	}
+	return err
+}
+
 // dial opens a stream. A node rejects an unknown kind by disconnecting, but so does a node that is
 // starting or stopping. The kind is unknown only if it is rejected between two accepted streams.
 func (c *Calls) dial(ctx context.Context, to slotmap.NodeID) (net.Conn, error) {
@@ -141,10 +150,9 @@ func (c *Calls) dial(ctx context.Context, to slotmap.NodeID) (net.Conn, error) {
 		if !errors.Is(err, gossip.ErrHandshake) || !errors.Is(err, io.EOF) {
 			return conn, err
 		}
-		if conn, err = c.baseline.Dial(ctx, to); err != nil {
+		if err := c.Reach(ctx, to); err != nil {
 			return nil, err
 		}
-		_ = conn.Close()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -2,6 +2,7 @@ package topology
 
 import (
 	"github.com/cairndb/cairn/cluster/epoch"
+	"github.com/cairndb/cairn/cluster/internal/policy"
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
@@ -60,21 +61,19 @@ func (t *Table) Adopt(now int64) *Adoption {
 	return &Adoption{from, to}
 }
 
-// donor returns the replica that should migrate: the one with the smallest ID in the shards with
-// the most linked replicas. A replica that is still syncing is no substitute for the one that
-// leaves.
+// donor returns the replica that should migrate: of those that their shards can spare, the one with
+// the smallest ID in the shards with the most linked replicas.
 func (t *Table) donor() (donor slotmap.NodeID) {
 	maxReplicas := 0
 	for _, s := range t.grants.Shards {
-		if !t.hasHealthyData(s, s.Primary) {
-			continue
-		}
-		live := t.linkedReplicas(s)
-		if len(live) > maxReplicas {
-			maxReplicas, donor = len(live), ""
-		}
-		if len(live) == maxReplicas && maxReplicas > 0 && (donor == "" || live[0] < donor) {
-			donor = live[0]
+		linked, members := t.linkedReplicas(s), t.Members(s)
+		for _, id := range linked {
+			if len(linked) < maxReplicas || len(linked) == maxReplicas && id > donor {
+				break
+			}
+			if ok, _ := policy.MayErase(members, string(id), policy.Migration); ok {
+				maxReplicas, donor = len(linked), id
+			}
 		}
 	}
 	return donor

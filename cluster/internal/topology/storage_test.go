@@ -34,22 +34,3 @@ func TestStorageSurvivesOldRelays(t *testing.T) {
 		}
 	}
 }
-
-func TestLastIntactCopyStays(t *testing.T) {
-	t.Parallel()
-	for _, tc := range []struct {
-		primary, replica Storage
-		leaves           bool
-	}{
-		{StorageOK, StorageOK, true}, {StorageOK, StorageCorrupt, true}, {StorageDegraded, StorageCorrupt, true},
-		{StorageDegraded, StorageOK, false}, {StorageCorrupt, StorageCorrupt, false}, {StorageUnwritable, StorageOK, false},
-	} {
-		tab := newCandidate(t).tab
-		tab.Learn(ownShard(t, digitID("b"), 1, 1), 0)
-		tab.logEpoch, tab.peers[digitID("b")].Storage = 1, tc.primary
-		tab.SetStorage(tc.replica)
-		if err := tab.MayDiscardData(digitID("d")); (err == nil) != tc.leaves {
-			t.Errorf("%v primary, %v replica: got %v", tc.primary, tc.replica, err)
-		}
-	}
-}

@@ -8,7 +8,6 @@ import (
 	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/types"
-	"github.com/cairndb/cairn/replication"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/node"
 )
@@ -90,7 +89,7 @@ func clusterReset(c *command.Ctx) {
 		return
 	}
 	n := c.Node
-	err := checkReset(n, hard)
+	err := checkReset(n)
 	switch {
 	case err != nil:
 		replyChange(c, err)
@@ -99,26 +98,23 @@ func clusterReset(c *command.Ctx) {
 			replica, err := n.Cluster.Leave(hard, func() error {
 				n.PinStore()
 				defer n.UnpinStore()
-				return checkReset(n, hard)
+				return checkReset(n)
 			})
 			return finishReset(n, replica, err)
 		})
 	default: // a primary, so only its keys need another check
 		var replica bool
-		withWorldLock(c, func() { replica, err = n.Cluster.Leave(hard, func() error { return checkReset(n, true) }) })
+		withWorldLock(c, func() { replica, err = n.Cluster.Leave(hard, func() error { return checkReset(n) }) })
 		awaitChange(c, func() error { return finishReset(n, replica, err) })
 	}
 }
 
-// checkReset returns an error if a reset could lose keys. The store must be pinned.
-func checkReset(n *node.Node, hard bool) (err error) {
-	if !hard {
-		err = checkLastCopy(n, "")
+// checkReset returns an error if this node is a primary with keys. The store must be pinned.
+func checkReset(n *node.Node) error {
+	if n.View().Self().Primary == "" && n.HasKeys() {
+		return errors.New("CLUSTER RESET can't be called with master nodes containing keys")
 	}
-	if err == nil && n.View().Self().Primary == "" && n.HasKeys() {
-		err = errors.New("CLUSTER RESET can't be called with master nodes containing keys")
-	}
-	return err
+	return nil
 }
 
 // finishReset deletes what the node had from its cluster, given the results of Cluster.Leave.
@@ -155,10 +151,6 @@ func clusterReplicate(c *command.Ctx) {
 	case c.Node.View().Self().Primary == "" && c.Node.HasKeys():
 		c.Out.Error("ERR To set a master the node must be empty and without assigned slots.")
 	default:
-		if err := checkLastCopy(c.Node, string(n.ID)); err != nil {
-			replyChange(c, err)
-			return
-		}
 		cl := c.Node.Cluster
 		awaitChange(c, func() error { return cl.Replicate(string(n.ID)) })
 	}
@@ -189,17 +181,4 @@ func clusterFailover(c *command.Ctx) {
 func clusterRecover(c *command.Ctx) {
 	cl := c.Node.Cluster
 	awaitChange(c, cl.Recover)
-}
-
-// checkLastCopy returns an error if this replica has keys that may exist nowhere else. See
-// cluster.Cluster.MayDiscardData.
-func checkLastCopy(n *node.Node, primary string) error {
-	if link := n.Replication.Status().Link; link != nil && !link.Up && errors.Is(link.Err, replication.ErrPrimaryLostData) {
-		return errors.New("Nothing was changed: this replica has data that its master has lost. " + //nolint:staticcheck // a reply
-			"Promote it with CLUSTER FAILOVER FORCE, or discard the data with CLUSTER RESET HARD")
-	}
-	if !n.HasKeys() {
-		return nil
-	}
-	return n.Cluster.MayDiscardData(primary)
 }

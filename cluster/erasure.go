@@ -1,0 +1,142 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/cairndb/cairn/cluster/epoch"
+	"github.com/cairndb/cairn/cluster/internal/peers"
+	"github.com/cairndb/cairn/cluster/internal/policy"
+	"github.com/cairndb/cairn/cluster/internal/topology"
+	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/replication"
+)
+
+// A replica that leaves its shard erases its copy of the data. It first asks its primary, because
+// gossip shows a machine that has lost power as alive for a node timeout. It then leaves by a Raft
+// request that fails if the shard has changed since the question, as it does in a failover.
+
+// confirmErasure returns an error if this node must keep its data instead of replicating the node
+// to or, if that is empty, being reset. Otherwise it returns the state of the shard for which the
+// decision holds, or nil if it holds for any.
+func (m *membership) confirmErasure(ctx context.Context, to slotmap.NodeID, e policy.Erasure) (*epoch.Shard, error) {
+	rep, self := m.role.Replicator(), m.table.View().Self()
+	if rep == nil || self.Primary == "" {
+		return nil, nil
+	}
+	link := rep.Status().Link
+	ahead := link != nil && !link.Up && errors.Is(link.Err, replication.ErrPrimaryLostData)
+	hasKeys := rep.HasKeys()
+	t := m.table.Lock()
+	s, members := t.ShardAtStake(to)
+	quarantined := t.Quarantined()
+	m.table.Unlock()
+	switch {
+	case ahead:
+		return nil, erasureRejection(policy.Ahead)
+	case !hasKeys:
+		return nil, nil
+	case quarantined && to == "": // no primary has its slots
+		return nil, erasureRejection(policy.NoData)
+	case s == nil:
+		return nil, nil
+	}
+	own, primary, forgotten := memberByID(members, self.ID), memberByID(members, s.Primary), !s.Has(self.ID)
+	own.Storage = policy.Storage(m.storage.own())
+	m.storage.describeCopy(rep).update(own)
+	// A primary that has forgotten this node rejects it, as a new node at its address would. This
+	// node may not have learned of its removal, but then it still receives the log.
+	streaming := link != nil && link.Up && link.LastIO < starvedAfter
+	if err := m.askPrimary(ctx, primary, own); errors.Is(err, peers.ErrOtherNode) && (forgotten || streaming) {
+		primary.Down, forgotten = false, true
+	}
+	if ok, refusals := policy.MayErase(members, own.ID, e); !ok {
+		return nil, erasureRejection(refusals[0].Reason)
+	}
+	if forgotten {
+		return nil, nil
+	}
+	return s, nil
+}
+
+// askPrimary has the primary sync its log, and compares that log with this replica's. It returns an
+// error if the primary accepts no stream, which is all that an older release can be asked.
+func (m *membership) askPrimary(ctx context.Context, primary, own *policy.Member) error {
+	ctx, cancel := context.WithTimeout(ctx, storageCallTimeout)
+	defer cancel()
+	id := slotmap.NodeID(primary.ID)
+	err := m.storage.calls.Reach(ctx, id)
+	if primary.Down = err != nil; primary.Down {
+		return err
+	}
+	a := storageQuery{Sync: true}.ask(ctx, m.storage.calls.Call, id)
+	if a.update(primary); a.Copy != nil {
+		own.Ahead = own.Term > primary.Term || own.Term == primary.Term && own.Offset > primary.Offset
+	}
+	return nil
+}
+
+// erasureRejection returns the reply to a command that would erase this replica's data.
+func erasureRejection(reason policy.Reason) error {
+	text := "may have the only copy of its shard's data. Start its master, promote it with CLUSTER FAILOVER FORCE"
+	switch reason {
+	case policy.Ahead:
+		text = "has data that its master has lost. Promote it with CLUSTER FAILOVER FORCE"
+	case policy.Differs:
+		text = "differs from its master, and may have the correct data. Promote it with CLUSTER FAILOVER, repair it with CAIRN.SCRUB REPAIR"
+	case policy.Corrupt, policy.Unwritable:
+		text = "may have the only intact copy of its shard's data, because its master's storage is unhealthy: " +
+			string(reason) + ". Promote this replica with CLUSTER FAILOVER"
+	case policy.LastReplica, policy.LastZone:
+		return reason
+	}
+	return topology.Reject("Nothing was changed: this replica %s, or discard the data with CLUSTER RESET HARD", text)
+}
+
+// depart confirms the erasure, and passes the confirmed shard, which may be nil, to propose. It
+// starts over if the Raft group rejects the proposal as stale.
+func (m *membership) depart(ctx context.Context, to slotmap.NodeID, propose func(from *epoch.Shard) error) error {
+	for {
+		grants := m.table.Grants()
+		from, err := m.confirmErasure(ctx, to, policy.Departure)
+		if err == nil {
+			err = propose(from)
+		}
+		if !stale(err) || grants == nil {
+			return err
+		}
+		if err := m.group.catchUp(ctx, grants); err != nil {
+			return err
+		}
+	}
+}
+
+// moveRequest returns the request that makes a node a replica in the shard to. Unless from is nil,
+// it is granted only if neither shard has changed.
+func moveRequest(id slotmap.NodeID, from, to *epoch.Shard) epoch.Request {
+	r := epoch.Request{Op: epoch.OpMember, Shard: to.ID, Node: id}
+	if from != nil {
+		r.Released, r.Expect, r.Revision = true, from.Revision, to.Revision
+	}
+	return r
+}
+
+// commitToReset returns nil once this node's data may be erased by a soft reset. Released voters
+// apply OpForget unconditionally, so the condition is carried by the request before it, with which
+// the replica leaves the in-sync set.
+func (m *membership) commitToReset() error {
+	ctx, cancel := m.group.proposeContext()
+	defer cancel()
+	self := m.table.View().Self().ID
+	return m.depart(ctx, "", func(s *epoch.Shard) error {
+		if s == nil {
+			return nil
+		}
+		others := slices.DeleteFunc(slices.Clone(s.InSync), func(id slotmap.NodeID) bool { return id == self })
+		_, err := m.group.Propose(ctx, epoch.Request{
+			Op: epoch.OpInSync, Shard: s.ID, Expect: s.Epoch, Revision: s.Revision, Strict: s.Strict, InSync: others,
+		})
+		return err
+	})
+}

@@ -1,0 +1,101 @@
+package policy
+
+import "slices"
+
+// Erasure is the occasion for erasing a member's copy of its shard's data.
+type Erasure int
+
+const (
+	// Departure is CLUSTER RESET SOFT or CLUSTER REPLICATE on a replica.
+	Departure Erasure = iota
+	// Removal is the removal of a member by a tool, which first replaces a primary that is Leaving,
+	// and then waits until the remaining members have synced their logs.
+	Removal
+	// Migration is a replica's automatic move to another shard. No operator has asked for it, so the
+	// shard must still survive the loss of its primary, or of a zone.
+	Migration
+)
+
+// The reasons against an erasure, besides Down, NoData, Corrupt, Unwritable and Differs.
+const (
+	Ahead       Reason = "it has data that its primary has lost"
+	IsPrimary   Reason = "it is the primary"
+	LastReplica Reason = "no other replica could be promoted"
+	LastZone    Reason = "the other copies are all in one availability zone"
+)
+
+// MayErase reports whether the copy of the member with an ID, which must exist, may be erased. Each
+// refusal describes either that member or one that stays.
+//
+// Only the primary counts as a substitute. Without it, the other replicas may be far behind, or be
+// leaving at the same time.
+func MayErase(members []Member, id string, e Erasure) (ok bool, refusals []Refusal) {
+	m := &members[slices.IndexFunc(members, func(m Member) bool { return m.ID == id })]
+	refuse := func(of *Member, reason Reason) {
+		if reason != "" {
+			refusals = append(refusals, Refusal{of.ID, reason})
+		}
+	}
+	switch {
+	case m.Primary && (e != Removal || !m.Leaving):
+		refuse(m, IsPrimary)
+	case m.Ahead:
+		refuse(m, Ahead)
+	case m.NoData:
+		return true, nil
+	case m.Differs:
+		refuse(m, Differs)
+	}
+	if primary := primaryOf(members); e != Removal || !primary.Leaving {
+		refuse(primary, e.substituteRefusal(primary, m))
+	}
+	staying := slices.DeleteFunc(slices.Clone(members), func(o Member) bool { return o.ID == id || o.Leaving || o.Down })
+	switch e {
+	case Removal:
+		for _, o := range staying {
+			if !o.Primary && o.Storage.damaged() && m.intact() {
+				refuse(&o, Corrupt)
+			}
+		}
+	case Migration:
+		refuse(m, migrationRefusal(staying, m))
+	}
+	return len(refusals) == 0, refusals
+}
+
+func (m *Member) intact() bool { return !m.Down && !m.Storage.damaged() }
+
+// substituteRefusal returns the reason why the primary's copy is no substitute for m's, or "".
+func (e Erasure) substituteRefusal(primary, m *Member) Reason {
+	switch {
+	case primary.Down || primary.Silent:
+		return Down
+	case primary.NoData:
+		return NoData
+	case primary.Storage == StorageCorrupt:
+		return Corrupt
+	case primary.Storage == StorageDegraded && m.intact(): // the primary is to be repaired from m
+		return Corrupt
+	case primary.Storage == StorageUnwritable && e != Removal: // its log may not be on disk
+		return Unwritable
+	}
+	return ""
+}
+
+// migrationRefusal returns the reason why the staying members need m, or "".
+func migrationRefusal(staying []Member, m *Member) Reason {
+	current := slices.DeleteFunc(staying, func(o Member) bool {
+		return !o.Primary && (o.NoData || o.Unlinked || o.Behind || healthRefusal(&o) != "")
+	})
+	if !slices.ContainsFunc(current, func(o Member) bool { return !o.Primary && (!o.NoFailover || m.NoFailover) }) {
+		return LastReplica
+	}
+	zones := map[string]bool{}
+	for _, o := range current {
+		zones[o.Zone] = true
+	}
+	if delete(zones, ""); m.Zone != "" && !zones[m.Zone] && len(zones) < 2 {
+		return LastZone
+	}
+	return ""
+}
