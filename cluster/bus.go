@@ -9,7 +9,7 @@ import (
 )
 
 // Stream kinds for Raft group traffic, requests within a shard, slot migration, pub/sub messages,
-// ACL users, search, SETSLOT marks, key-by-key migration and storage reports.
+// ACL users, search, SETSLOT marks, key-by-key migration, storage reports and log reports.
 const (
 	kindGroup = gossip.FirstKind + iota
 	kindShard
@@ -20,6 +20,7 @@ const (
 	kindMarks
 	kindKeys
 	kindStorage
+	kindLogs
 )
 
 // BusPort returns the port of the cluster bus.

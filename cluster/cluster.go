@@ -40,6 +40,7 @@ type Cluster struct {
 	marks      *markReplicator
 	storage    *storageReporter
 
+	logCalls   *peers.Calls
 	keyCalls   *peers.Calls
 	keyHandler atomic.Pointer[func(slotmap.NodeID, []byte) ([]byte, error)]
 
@@ -72,10 +73,10 @@ func Start(o Options) (*Cluster, error) {
 // restore builds the table from nodes.conf, and returns this node's previous bus address.
 func (c *Cluster) restore(store *nodesconf.Store, was *topology.Saved) (formerAddr string) {
 	clock := shared.NewClock()
-	process := topology.Process{Nonce: rand.Uint64() | 1, Grouped: c.o.GroupDir != "", Boot: c.o.Boot, Fresh: c.o.Fresh}
+	process := topology.Process{Nonce: rand.Uint64() | 1, Grouped: c.o.GroupDir != "", Boot: c.o.Boot, Fresh: c.o.Fresh, TornTail: c.o.TornTail}
 	t, last := topology.Restore(was, process, c.o.Settings, clock.Now())
 	t.Configure(c.o.Settings, c.listeners())
-	if t.Unclean() {
+	if t.Rebooted() {
 		c.log.Warn("cluster: the machine rebooted without a clean shutdown of this node; writes from the last second may be lost")
 	}
 	if t.DataLost() {
@@ -115,9 +116,10 @@ func (c *Cluster) assemble(formerAddr string) {
 	e := env{table: c.table, tasks: c.tasks, lease: c.lease, log: c.log}
 	c.group = &groupClient{env: e, channel: c.peers.Channel(kindGroup)}
 	c.marks = newMarkReplicator(e, c.peers.Calls(kindMarks, kindShard), c.AwaitedReplicas)
+	c.logCalls = c.peers.Calls(kindLogs, kindShard)
 	c.role = role.NewKeeper(role.Options{
 		Table: c.table, Lease: c.lease, Group: c.group, Grouped: o.GroupDir != "", LeaseDuration: leaseDuration, Logger: c.log,
-		HasMarks: c.marks.hasOpenSlots,
+		HasMarks: c.marks.hasOpenSlots, AskLog: c.logCalls.Call, Flush: c.peers.Flush,
 	})
 	c.founder = &founder{env: e, group: c.group, role: c.role}
 	c.pending = newPendingGrants(e, c.group)
@@ -154,6 +156,7 @@ func (c *Cluster) start(primary bool) error {
 	c.peers.Start()
 	c.marks.calls.Handle(c.marks.serve) // before kindShard; see peers.Manager.Calls
 	c.storage.calls.Handle(c.storage.serve)
+	c.logCalls.Handle(c.role.ServeLogReport)
 	c.keyCalls.Handle(c.serveKeyMigration)
 	c.failover.channel.Handle(c.failover.serveHandOver)
 	if err := c.group.open(); err != nil {
@@ -213,6 +216,10 @@ func (c *Cluster) StopWaiting() { c.tasks.StopWaiting() }
 
 // WaitContext returns a context that is canceled when commands must stop waiting.
 func (c *Cluster) WaitContext() context.Context { return c.tasks.WaitContext() }
+
+// Finish prevents the election of a replica that lacks writes of this node, or of this node if it
+// misses writes. Call it in a graceful shutdown, after the last reply to a client.
+func (c *Cluster) Finish() { c.role.Finish(c.tasks.Context()) }
 
 // MarkCleanShutdown records that the whole log is durable and that nothing more will be written.
 func (c *Cluster) MarkCleanShutdown() error {

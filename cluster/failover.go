@@ -51,6 +51,7 @@ func (f *failover) promote(mode FailoverMode) error {
 	t := f.table.Lock()
 	err := t.MayFailover(mode, t.Unclean())
 	s, primary, self := t.ShardOf(t.Self()), t.PrimaryOf(t.Self()), t.Self()
+	lossy := mode == FailoverTakeover || t.ExcludesOnlyForLag()
 	f.table.Unlock()
 	if err != nil {
 		return err
@@ -65,7 +66,7 @@ func (f *failover) promote(mode FailoverMode) error {
 	}
 	ctx, cancel := context.WithTimeout(f.tasks.WaitContext(), proposeTimeout)
 	defer cancel()
-	r := epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: self, Expect: s.Epoch, Strict: true, Lossy: mode == FailoverTakeover}
+	r := epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: self, Expect: s.Epoch, Strict: true, Lossy: lossy}
 	if g := f.lease.Group(); g != nil && mode == FailoverTakeover {
 		g.SetUncleanEpoch(0)
 		g.SetDataLost(false)

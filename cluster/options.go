@@ -50,6 +50,8 @@ type Options struct {
 	// Fresh is set if the node's store was created during this startup. If nodes.conf shows that
 	// the node had data, that data has been lost.
 	Fresh bool
+	// TornTail is set if this startup discarded an invalid record at the end of the log.
+	TornTail bool
 	// Boot identifies the machine's current boot. If empty, the operating system's boot ID is used.
 	Boot string
 	// Network is used by the bus and by discovery. If nil, the operating system's is used.

@@ -67,6 +67,23 @@ func (c *Cluster) LogEpoch() uint64 { return shared.Locked(c.table, (*topology.T
 // group does not know of.
 func (c *Cluster) Quarantined() bool { return shared.Locked(c.table, (*topology.Table).Quarantined) }
 
+// PromotionBlocked returns "behind" or "unconfirmed" if this replica lacks, or may lack, writes that
+// an election must not lose, and otherwise "". override is the option of CLUSTER FAILOVER that
+// accepts the loss.
+func (c *Cluster) PromotionBlocked() (reason, override string) {
+	rep := c.role.Replicator()
+	if rep == nil {
+		return "", ""
+	}
+	st := rep.Status()
+	t := c.table.Lock()
+	defer c.table.Unlock()
+	if override = "force"; t.MayFailover(FailoverForce, t.Unclean()) != nil {
+		override = "takeover"
+	}
+	return string(t.Currency(st, c.table.Now())), override
+}
+
 // SamePrimary implements replication.Options.SamePrimary.
 func (c *Cluster) SamePrimary() bool { return shared.Locked(c.table, (*topology.Table).SamePrimary) }
 

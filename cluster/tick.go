@@ -87,6 +87,7 @@ func (c *Cluster) recordOffset(rep Replicator) {
 	t := c.table.Lock()
 	defer c.table.Unlock()
 	t.SetOffset(end)
+	t.SetMinOffset(c.role.MinOffset())
 }
 
 // recordLink records whether this node is a replica without a link, so that every node can answer

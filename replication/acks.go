@@ -46,6 +46,7 @@ type Acks struct {
 	// replicas holds the streaming replicas by node ID, so a replica that reconnects before its old
 	// connection has ended counts once.
 	replicas map[string]*acked
+	departed map[string]engine.Offset // see Manager.LastWritten
 	rule     Rule
 	waiters  []*ackWaiter
 	waiting  [levels]int // number of waiters per level
@@ -307,7 +308,8 @@ func (a *Acks) find(s *session) *acked {
 func (a *Acks) leave(s *session) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.find(s) != nil {
+	if r := a.find(s); r != nil {
+		a.depart(s.hello.nodeID, r.state[Written])
 		delete(a.replicas, s.hello.nodeID)
 	}
 }

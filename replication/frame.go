@@ -8,12 +8,12 @@ import (
 	"hash/crc32"
 	"io"
 	"net"
-	"sync"
 	"time"
 
 	"github.com/klauspost/compress/s2"
 
 	"github.com/cairndb/cairn/engine/codec"
+	"github.com/cairndb/cairn/engine/wake"
 )
 
 const (
@@ -158,7 +158,7 @@ type frameWriter struct {
 	timeout  func() time.Duration
 	compress bool
 
-	mu   sync.Mutex
+	mu   wake.Mutex // held while a slow link blocks a write
 	buf  []byte
 	sent uint64
 }

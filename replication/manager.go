@@ -130,6 +130,8 @@ type Manager struct {
 	settled       settledOffset
 	// discarded is set once this node has agreed to discard records that its primary lacks.
 	discarded atomic.Bool
+	// awaited is the offset of the last call of AwaitReplicas, or 0.
+	awaited atomic.Uint64
 	// syncRejectedAt is when corruption last prevented a full sync, in Unix nanoseconds.
 	syncRejectedAt atomic.Int64
 
@@ -221,6 +223,7 @@ func (m *Manager) ReplicaOf(host string, port int) error {
 		return err
 	}
 	m.stopDiscarding()
+	m.acks.forgetDeparted()
 	l := &link{m: m, host: host, port: port}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -339,6 +342,7 @@ const awaitPollInterval = 2 * time.Millisecond
 // written.
 func (m *Manager) AwaitReplicas(ctx context.Context) error {
 	store := m.Store()
+	m.awaited.Store(0)
 	if store.Following() {
 		return nil
 	}
@@ -347,7 +351,9 @@ func (m *Manager) AwaitReplicas(ctx context.Context) error {
 		return err
 	}
 	defer m.acks.Request(Written)()
-	for end := log.Written(); m.anyBehind(end); {
+	end := log.Written()
+	m.awaited.Store(end)
+	for m.anyBehind(end) {
 		if err := wake.Sleep(ctx, awaitPollInterval); err != nil {
 			return err
 		}
@@ -433,6 +439,7 @@ func (m *Manager) replace(ctx context.Context, swap func(dir string, o engine.Op
 	}
 	m.mu.Unlock()
 	m.primarySynced.Store(0)
+	m.acks.forgetDeparted()
 	store, err := m.o.Replace(ctx, swap)
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -6,9 +6,9 @@
 // # The table
 //
 // A Table is the result of applying all grants in order. It records each slot's owning shard and
-// each shard's primary, both with the epoch of their grant, and each shard's replicas. If writes
-// wait for replicas, it also records the in-sync set: the replicas that hold every acknowledged
-// write. A grant is a compare-and-set on the epochs of the affected slots and shard. Each grant
+// each shard's primary, both with the epoch of their grant, and each shard's replicas. It also
+// records the in-sync set: the replicas whose data the primary considers recent enough for a
+// failover. A grant is a compare-and-set on the epochs of the affected slots and shard. Each grant
 // gets a new epoch, greater than the Raft group's previous epoch and than every claim that the
 // proposer has seen. apply is a pure function. Propose may be called on any node, and a request
 // that is retried with the same ID is granted only once.
@@ -115,8 +115,8 @@
 // The leader replaces a primary that gossip reports as failed. First, a quorum of voters must
 // agree. Each voter agrees once its promise to the old primary has expired, and then makes no new
 // promise to it for L. Next, the shard's members report their log positions and promise to reject
-// the old primary. The member with the best log is granted the role. If writes are acknowledged by
-// replicas, only an in-sync member is eligible, unless an operator overrides this.
+// the old primary. The member with the best log is granted the role. If the shard has an
+// in-sync set, only an in-sync member is eligible, unless an operator overrides this.
 //
 // A node that may have lost the tail of its log in a power failure reports an unclean restart. Such
 // a node is promoted only if all members have responded and none of the eligible ones is certain to

@@ -114,7 +114,7 @@ func (f *Failover) Steps(now time.Duration) []Step {
 	var steps []Step
 	switch {
 	case f.phase == agreeing && now < f.deadline:
-		for _, v := range f.due(now, f.voters, func(v slotmap.NodeID) bool { return f.agreed[v] }) {
+		for _, v := range f.due(now, f.voters) {
 			steps = append(steps, Step{Agree: v})
 		}
 	case f.phase == offering && f.decided(now):
@@ -124,7 +124,7 @@ func (f *Failover) Steps(now time.Duration) []Step {
 		}
 		return []Step{{GiveUp: true}}
 	case f.phase == offering:
-		for _, m := range f.due(now, f.shard.Members, func(m slotmap.NodeID) bool { _, ok := f.offers[m]; return ok }) {
+		for _, m := range f.due(now, f.shard.Members) {
 			steps = append(steps, Step{Offer: m})
 		}
 	case f.phase == agreeing:
@@ -134,11 +134,20 @@ func (f *Failover) Steps(now time.Duration) []Step {
 	return steps
 }
 
+// answered reports whether a node need not be asked again in this phase. An unwilling member may
+// yet learn that its copy is recent enough.
+func (f *Failover) answered(id slotmap.NodeID) bool {
+	if f.phase == agreeing {
+		return f.agreed[id]
+	}
+	return f.offers[id].Willing
+}
+
 // due returns the nodes that have not responded and are due to be asked or asked again.
-func (f *Failover) due(now time.Duration, ids []slotmap.NodeID, answered func(slotmap.NodeID) bool) []slotmap.NodeID {
+func (f *Failover) due(now time.Duration, ids []slotmap.NodeID) []slotmap.NodeID {
 	var out []slotmap.NodeID
 	for _, id := range ids {
-		if at, asked := f.askAt[id]; !answered(id) && (!asked || now >= at) {
+		if at, asked := f.askAt[id]; !f.answered(id) && (!asked || now >= at) {
 			f.askAt[id] = now + f.grace
 			out = append(out, id)
 		}
@@ -170,7 +179,7 @@ func (f *Failover) decided(now time.Duration) bool {
 func (f *Failover) Wake(now time.Duration) time.Duration {
 	at := f.deadline
 	for id, t := range f.askAt {
-		if _, ok := f.offers[id]; !ok && !f.agreed[id] {
+		if !f.answered(id) {
 			at = min(at, t)
 		}
 	}

@@ -19,7 +19,7 @@ type Shard struct {
 	// Members lists the primary and its replicas in ascending order.
 	Members []slotmap.NodeID
 	// Strict is set if only a node in InSync, or the primary itself, may be made primary, because
-	// acknowledged writes or a key-by-key migration depend on data that the others may lack.
+	// the others may lack writes that a failover must not lose.
 	Strict bool
 	// InSync lists the in-sync replicas in ascending order.
 	InSync []slotmap.NodeID

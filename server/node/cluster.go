@@ -8,6 +8,7 @@ import (
 	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
+	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication"
 )
@@ -48,6 +49,8 @@ func (r clusterRole) Push() (done func(), err error) {
 	_, err = r.node.CurrentStore().Log().Flush()
 	return r.Acks().Request(replication.Written), err
 }
+
+func (r clusterRole) Terms() []wal.Term { return r.Store().Log().Terms() }
 
 func (r clusterRole) SyncLog() error { return r.node.CurrentStore().Log().Sync() }
 

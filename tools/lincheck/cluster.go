@@ -61,6 +61,8 @@ func (c Cluster) Healthy(shards int, allVoters bool) error {
 		switch {
 		case info["cluster_state"] != "ok":
 			return fmt.Errorf("%s: cluster_state:%s", address, info["cluster_state"])
+		case info["cluster_promotion_blocked"] != "":
+			return fmt.Errorf("%s: the replica is %s", address, info["cluster_promotion_blocked"])
 		// A learner does not know the leader.
 		case info["cluster_group_leader"] == "" && info["cluster_group_state"] != "learner":
 			return fmt.Errorf("%s: the Raft group has no leader", address)

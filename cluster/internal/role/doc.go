@@ -8,8 +8,11 @@
 //	state.go        computes the next step toward the desired role, and when a log term starts
 //	keeper.go       executes those steps, and makes failover offers
 //	insync.go       computes which replicas a primary's writes wait for
-//	exclusion.go    computes which replicas a key-by-key migration may skip
+//	lag.go          measures the age of the writes that each replica lacks
+//	exclusion.go    computes the in-sync set if writes wait for no replica
 //	insync_loop.go  applies those rules and requests changes to the in-sync set
+//	shutdown.go     records which replicas have a stopping primary's last write
+//	resume.go       compares a restarted primary's log with those of its replicas
 //
 // Every role change (by the keeper's loop, an offer or a handover) holds Keeper's lock and uses the
 // same order: the node starts leading after the store accepts local writes, and stops before the

@@ -7,9 +7,15 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
-// Without replication-acks, a shard has an in-sync set only while a replica is excluded from
-// promotion. A key-by-key migration requests that before it continues without a replica, whose
-// promotion would bring back the keys that have moved since. Ordinary writes wait for no replica.
+// Without replication-acks, writes wait for no replica, and the table lists an in-sync set only
+// while a replica is excluded from elections. That happens in these cases:
+//
+//   - It lacks writes that are too old to lose (lag.go).
+//   - It lacks any write of a primary that shuts down (shutdown.go).
+//   - A key-by-key migration continues without it. Its promotion would bring back the keys that have
+//     moved since.
+//   - It is down while the shard changes and has a set. A replica that has shut down takes a newer
+//     set that contains it for its primary's final one (policy.Evidence.Recorded).
 //
 // The rules of inSync apply, with the migration's waits in the place of writes: they skip a replica
 // only while no grant can make it eligible, and resume before it catches up and rejoins. The set is
@@ -20,8 +26,11 @@ type returning struct {
 	// target covers everything that was synced without the replica. It is sampled in the step after
 	// the waiting resumed.
 	target uint64
-	begun  bool
+	steps  int
 }
+
+// promptSteps is the number of steps for which a returning replica is polled at a short interval.
+const promptSteps = 20
 
 // exclude requests the next set while replication-acks is 0. at holds the synced offsets of the
 // connected replicas.
@@ -30,23 +39,28 @@ func (m *inSync) exclude(g inSyncGoals, end uint64, at map[slotmap.NodeID]uint64
 		_, linked := at[id]
 		return !linked || m.shard.Eligible(id) || slices.Contains(g.absent, id)
 	})
-	// An election trusts the members of a set whatever the age of their data, and may wait for all
-	// of them. Once one replica is excluded, so is every other one that fails.
-	excluding := g.exclude || len(m.ineligible()) > 0
 	var next []slotmap.NodeID
 	for _, id := range m.shard.Members {
 		synced, linked := at[id]
+		down := !linked && slices.Contains(g.down, id)
+		if !down {
+			m.upAt[id] = m.shard.Revision
+		}
 		switch r := m.returning[id]; {
-		case id == m.shard.Primary, excluding && slices.Contains(g.absent, id):
+		case id == m.shard.Primary, g.exclude && slices.Contains(g.absent, id):
 		case m.shard.Eligible(id):
-			next = append(next, id)
+			if g.lags[id] != lagExcessive && (!m.shard.Strict || m.upAt[id] == m.shard.Revision) {
+				next = append(next, id)
+			}
 		case !linked:
 		case r == nil:
 			m.returning[id] = new(returning)
-		case !r.begun:
-			r.begun, r.target = true, end
-		case synced >= r.target:
+		case r.steps == 0:
+			r.steps, r.target = 1, end
+		case synced >= r.target && g.lags[id] == lagSmall:
 			next = append(next, id)
+		default:
+			r.steps++
 		}
 	}
 	switch {

@@ -35,7 +35,9 @@ type inSync struct {
 	joining   map[slotmap.NodeID]*joining
 	returning map[slotmap.NodeID]*returning
 	progress  map[slotmap.NodeID]*progress
-	lastEnd   uint64
+	// upAt holds the shard's revision when each replica was last seen running.
+	upAt    map[slotmap.NodeID]uint64
+	lastEnd uint64
 }
 
 // inSyncGrant is a request for a new in-sync set, conditional on the shard's epoch and revision.
@@ -77,6 +79,10 @@ type inSyncGoals struct {
 	// exclude requests the removal of the absent replicas although want is 0. See exclusion.go.
 	exclude bool
 	absent  []slotmap.NodeID
+	// lags classifies each replica's lag, and down lists those that are not running. Both are empty
+	// if cluster-replica-validity-factor is 0.
+	lags map[slotmap.NodeID]lag
+	down []slotmap.NodeID
 }
 
 // inSyncRule lists the replicas that writes wait for. If bound is false, every replica counts.
@@ -95,7 +101,7 @@ func (m *inSync) learn(s *epoch.Shard) {
 		return
 	case m.shard == nil || m.shard.ID != s.ID || m.shard.Epoch != s.Epoch:
 		*m = inSync{joining: make(map[slotmap.NodeID]*joining), progress: make(map[slotmap.NodeID]*progress)}
-		m.returning = make(map[slotmap.NodeID]*returning)
+		m.returning, m.upAt = make(map[slotmap.NodeID]*returning), make(map[slotmap.NodeID]uint64)
 	case m.requested != nil && s.Revision != m.requested.revision:
 		m.requested, m.knowsAllGrants = nil, true
 	}
@@ -214,7 +220,14 @@ func (m *inSync) rule() inSyncRule {
 }
 
 // busy reports whether a change to the set is in progress and should be completed promptly.
-func (m *inSync) busy() bool { return m.requested != nil || len(m.joining) > 0 }
+func (m *inSync) busy() bool {
+	for _, r := range m.returning {
+		if r.steps < promptSteps {
+			return true
+		}
+	}
+	return m.requested != nil || len(m.joining) > 0
+}
 
 func union(a, b []slotmap.NodeID) []slotmap.NodeID {
 	all := slices.Concat(a, b)

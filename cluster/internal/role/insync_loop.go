@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/epoch"
+	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/wake"
@@ -21,7 +22,8 @@ const (
 	// replica is joining or leaving.
 	inSyncInterval     = 50 * time.Millisecond
 	inSyncBusyInterval = 5 * time.Millisecond
-	// inSyncIdleInterval applies while the shard needs no in-sync set.
+	// inSyncIdleInterval applies while the shard needs no in-sync set, unless the validity
+	// period is short.
 	inSyncIdleInterval = time.Second
 	// disconnectGrace is how long a replica may be disconnected before it leaves the set. A
 	// connected replica may lag for half of replication-acks-timeout.
@@ -36,9 +38,13 @@ type inSyncKeeper struct {
 	rule       *ackRule
 	exclusion  *exclusion
 	state      inSync
+	term       *atomic.Pointer[term]
+	lag        *lagTracker
+	// measuredAt is the uptime of the last step, and validity is Settings.Validity at that time.
+	measuredAt, validity time.Duration
 }
 
-// exclusion connects the loop with the waits of key-by-key migration.
+// exclusion connects the loop with the waits of key-by-key migration, and with gossip.
 type exclusion struct {
 	wanted  atomic.Bool
 	current atomic.Pointer[excludedReplicas]
@@ -46,8 +52,17 @@ type exclusion struct {
 
 // excludedReplicas is the result of inSync.excluded for one revision of the shard.
 type excludedReplicas struct {
-	shard *epoch.Shard
-	ids   []slotmap.NodeID
+	shard     *epoch.Shard
+	ids       []slotmap.NodeID
+	minOffset uint64
+}
+
+// MinOffset returns this primary's topology.Tracking.MinOffset, and the epoch to which it applies.
+func (k *Keeper) MinOffset() (at, off uint64) {
+	if e := k.exclusion.current.Load(); e != nil {
+		return e.shard.Epoch, e.minOffset
+	}
+	return 0, 0
 }
 
 // ExcludeAbsent requests that the absent replicas be excluded from promotion. It does not block.
@@ -85,6 +100,8 @@ func (k *inSyncKeeper) run(ctx context.Context, wakeup <-chan struct{}) {
 			timer.Reset(inSyncBusyInterval)
 		case needed:
 			timer.Reset(inSyncInterval)
+		case k.lag != nil && k.validity > 0:
+			timer.Reset(min(inSyncIdleInterval, max(inSyncInterval, k.validity/lagResolution)))
 		default:
 			timer.Reset(inSyncIdleInterval)
 		}
@@ -101,11 +118,15 @@ func (k *inSyncKeeper) step(ctx context.Context) (needed bool) {
 	k.state.learn(shard)
 	switch {
 	case shard == nil:
+		k.lag = nil
 		if k.o.Table.Grants() == nil {
 			k.rule.clear(rep)
 		}
 		return false
 	case !k.o.Lease.Leads():
+		if shared.Locked(k.o.Table, (*topology.Table).MayAdmitAll) && !rep.HasKeys() {
+			k.request(ctx, &inSyncGrant{shard: shard.ID, epoch: shard.Epoch, revision: shard.Revision})
+		}
 		return false // Keeper.lead sets the rule for a new term before it starts
 	}
 	end, st, view := rep.End(), rep.Status(), k.o.Table.View()
@@ -128,6 +149,7 @@ func (k *inSyncKeeper) step(ctx context.Context) (needed bool) {
 			replicas = append(replicas, replicaAt{id, k.syncedOffset(ctx, rep, id, r)})
 		}
 	}
+	minOffset := k.measureLag(rep, shard, end, names, &goals)
 	if goals.want > 0 && k.state.busy() || len(k.state.returning) > 0 {
 		rep.AskStable()
 	}
@@ -137,11 +159,44 @@ func (k *inSyncKeeper) step(ctx context.Context) (needed bool) {
 		r.Wait = append(r.Wait, cmp.Or(names[id], string(id)))
 	}
 	k.rule.set(rep, shard.Epoch, r)
-	k.exclusion.current.Store(&excludedReplicas{shard, k.state.excluded()})
+	k.exclusion.current.Store(&excludedReplicas{shard, k.state.excluded(), minOffset})
 	if grant != nil {
 		k.request(ctx, grant)
 	}
 	return goals.want > 0 || shard.Strict
+}
+
+// measureLag fills in the goals' lags and down, and returns the offset that a candidate needs.
+// names holds the IDs under which the connected replicas acknowledge offsets.
+func (k *inSyncKeeper) measureLag(rep Replicator, s *epoch.Shard, end uint64, names map[slotmap.NodeID]string, g *inSyncGoals) (minOffset uint64) {
+	led, now := k.term.Load(), k.o.Table.Uptime()
+	log, ok := rep.(logHistory)
+	if !ok || led == nil || led.epoch != s.Epoch {
+		return 0
+	}
+	if k.lag == nil || k.lag.epoch != s.Epoch {
+		k.lag, k.measuredAt = newLagTracker(*led, s.Members), now
+	}
+	if !k.o.Lease.Serving() {
+		k.measuredAt = now
+	}
+	validity := k.validity.Milliseconds()
+	k.lag.advance(now.Milliseconds()-k.measuredAt.Milliseconds(), validity, end, s.Members)
+	if k.measuredAt = now; validity == 0 {
+		return 0
+	}
+	t := k.o.Table.Lock()
+	defer k.o.Table.Unlock()
+	g.lags = make(map[slotmap.NodeID]lag, len(s.Members))
+	for _, id := range s.Members {
+		record, _ := t.Record(id)
+		p := position{acked: log.LastWritten(cmp.Or(names[id], string(id))), gossiped: record.Offset}
+		if p.down = names[id] == "" && !t.InContact(id); p.down {
+			g.down = append(g.down, id)
+		}
+		g.lags[id] = k.lag.lagOf(id, p, validity)
+	}
+	return k.lag.minOffset
 }
 
 // syncedOffset returns how much of the log a replica has synced. It asks a returning replica that
@@ -149,7 +204,7 @@ func (k *inSyncKeeper) step(ctx context.Context) (needed bool) {
 func (k *inSyncKeeper) syncedOffset(ctx context.Context, rep Replicator, id slotmap.NodeID, link *replication.ReplicaStatus) uint64 {
 	r := k.state.returning[id]
 	s, ok := rep.(logSyncer)
-	if !ok || r == nil || !r.begun || link.Written < r.target {
+	if !ok || r == nil || r.steps == 0 || link.Written < r.target {
 		return link.Synced
 	}
 	ctx, cancel := context.WithTimeout(ctx, inSyncInterval)
@@ -166,6 +221,7 @@ func (k *inSyncKeeper) goals() (*epoch.Shard, inSyncGoals) {
 	defer k.o.Table.Unlock()
 	set := t.Settings()
 	g := inSyncGoals{want: set.ReplicationAcks, maxLag: max(set.AcksTimeout/2, minLagLimit).Milliseconds(), disconnected: disconnectGrace.Milliseconds()}
+	k.validity = set.Validity()
 	g.exclude = k.exclusion.wanted.Swap(false)
 	if s := t.ShardOf(t.Self()); s != nil && s.Primary == t.Self() {
 		return s, g

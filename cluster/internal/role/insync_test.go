@@ -29,6 +29,15 @@ func TestInSync(t *testing.T) {
 			case "absent":
 				goals.absent = digitIDs(strings.Fields(d.Input))
 				return ""
+			case "down":
+				goals.down = digitIDs(strings.Fields(d.Input))
+				return ""
+			case "lag":
+				goals.lags = make(map[slotmap.NodeID]lag)
+				for _, arg := range d.CmdArgs {
+					goals.lags[fixture.ID(arg.Key)] = map[string]lag{"large": lagLarge, "excessive": lagExcessive}[arg.Vals[0]]
+				}
+				return ""
 			case "excluded":
 				return "[" + digits(m.excluded()) + "]"
 			case "shard":

@@ -43,6 +43,10 @@ type Options struct {
 	Group Proposer
 	// HasMarks reports whether a replica has this primary's open slots on disk. It must not block.
 	HasMarks func(slotmap.NodeID) bool
+	// AskLog calls ServeLogReport on another node.
+	AskLog func(ctx context.Context, to slotmap.NodeID, request []byte) ([]byte, error)
+	// Flush sends this node's record to the running nodes.
+	Flush func(context.Context)
 	// Grouped is set if the node is configured to take part in a Raft group.
 	Grouped bool
 	// LeaseDuration is the value of cluster-node-timeout at startup.
@@ -61,12 +65,24 @@ type Keeper struct {
 	wakeRole, wakeInSync chan struct{}
 	// restartTerm is set if a handover failed and the term must be started again.
 	restartTerm atomic.Bool
+	// term is the last term that this process has started, or nil.
+	term atomic.Pointer[term]
 
 	// mu is held for the whole duration of a role change. It is acquired before the table's lock.
 	mu        wake.Mutex
 	state     state
 	failing   error // result of the last step
 	suspended bool  // see Suspend
+	finished  bool  // see Finish
+	// resumed is set once this process has led or streamed. Until then, yield is the grant that
+	// resume.go has requested, or nil.
+	resumed bool
+	yield   *epoch.Request
+	// source is the primary whose log this node last streamed, or empty if it has led since.
+	source slotmap.NodeID
+	// handedOver is the end of the log at a handover, until this node has caught up with its
+	// successor.
+	handedOver uint64
 }
 
 // NewKeeper returns a Keeper that does nothing until Start.
@@ -77,7 +93,7 @@ func NewKeeper(o Options) *Keeper {
 // Start starts the Keeper's goroutines. primary is set unless the node last ran as a replica.
 func (k *Keeper) Start(tasks *shared.Tasks, primary bool) {
 	k.o.Lease.leading.Store(primary && !k.o.Lease.Fenced())
-	inSync := &inSyncKeeper{o: k.o, replicator: k.Replicator, rule: &k.rule, exclusion: &k.exclusion}
+	inSync := &inSyncKeeper{o: k.o, replicator: k.Replicator, rule: &k.rule, exclusion: &k.exclusion, term: &k.term}
 	tasks.Go(func() { k.run(tasks.Context()) })
 	tasks.Go(func() { inSync.run(tasks.Context(), k.wakeInSync) })
 }
@@ -115,7 +131,7 @@ func (k *Keeper) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if k.step() {
+		if k.step(ctx) {
 			timer.Reset(idleInterval)
 		} else {
 			timer.Reset(stepInterval)
@@ -137,7 +153,7 @@ func (k *Keeper) retryDelay() time.Duration {
 
 // step takes one step toward the desired role. It returns true if there is nothing to do until the
 // next event.
-func (k *Keeper) step() (done bool) {
+func (k *Keeper) step(ctx context.Context) (done bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	rep := k.Replicator()
@@ -145,6 +161,10 @@ func (k *Keeper) step() (done bool) {
 		k.o.Lease.leading.Store(!k.o.Grouped) // either no role is needed, or one will be applied soon
 		return false
 	}
+	if k.finished {
+		return true
+	}
+	k.save((*topology.Table).UpdateTracked)
 	in := k.inputs(rep)
 	next := k.state.next(in)
 	if k.suspended && next.act == startLeading {
@@ -163,13 +183,16 @@ func (k *Keeper) step() (done bool) {
 	if in.linked || in.want.Primary == "" && in.leased {
 		k.recordCurrent()
 	}
-	err := k.apply(rep, next.act, in.want)
-	if err == nil {
+	if next.continues && in.linked {
+		k.resumed, k.source = true, in.want.Primary
+	}
+	applied, err := k.apply(ctx, rep, next.act, in.want)
+	if applied {
 		k.state.applied(next.act, in.want)
 		if next.upToDate {
-			k.clearUnclean()
+			k.markUpToDate()
 		}
-	} else if !errors.Is(err, replication.ErrClosed) && (k.failing == nil || k.failing.Error() != err.Error()) {
+	} else if err != nil && !errors.Is(err, replication.ErrClosed) && (k.failing == nil || k.failing.Error() != err.Error()) {
 		k.o.Logger.Error("cluster: failed to apply the role; retrying", "primary", in.want.Primary, "epoch", in.want.Epoch, "err", err)
 	}
 	k.failing = err
@@ -205,34 +228,43 @@ func (k *Keeper) inputs(rep Replicator) inputs {
 	return in
 }
 
-func (k *Keeper) apply(rep Replicator, act action, want topology.Role) error {
+func (k *Keeper) apply(ctx context.Context, rep Replicator, act action, want topology.Role) (applied bool, err error) {
 	switch act {
 	case startLeading:
-		return k.lead(rep, want)
+		if yields, err := k.yieldToLongerLog(ctx, rep, want); yields {
+			return false, err
+		}
+		err = k.lead(rep, want)
 	case startFollowing:
-		if k.state.leads { // the store must reject local writes even if it cannot record its new role
-			k.state.leads = false
-			if err := rep.Freeze(); err != nil {
-				return err
-			}
-		}
-		// The first sync discards the data of the node's previous shard. After a crash, the node
-		// must not pass for a copy of that shard.
-		if !k.o.Table.View().Synced() {
-			if err := k.o.Table.Save(); err != nil {
-				return err
-			}
-		}
-		if err := rep.ReplicaOf(want.Host, want.Port); err != nil {
-			return err
-		}
-		k.o.Logger.Info("cluster: replicating a primary", "primary", want.Primary, "host", want.Host, "port", want.Port, "epoch", want.Epoch)
+		err = k.follow(rep, want)
 	case haltNow:
-		return rep.Halt()
+		err = rep.Halt()
 	case requestGrant:
 		k.regrant(want)
 	case stay:
 	}
+	return err == nil, err
+}
+
+// follow starts replicating a primary.
+func (k *Keeper) follow(rep Replicator, want topology.Role) error {
+	if k.state.leads { // the store must reject local writes even if it cannot record its new role
+		k.state.leads = false
+		if err := rep.Freeze(); err != nil {
+			return err
+		}
+	}
+	// The first sync discards the data of the node's previous shard. After a crash, the node must
+	// not pass for a copy of that shard.
+	if !k.o.Table.View().Synced() {
+		if err := k.o.Table.Save(); err != nil {
+			return err
+		}
+	}
+	if err := rep.ReplicaOf(want.Host, want.Port); err != nil {
+		return err
+	}
+	k.o.Logger.Info("cluster: replicating a primary", "primary", want.Primary, "host", want.Host, "port", want.Port, "epoch", want.Epoch)
 	return nil
 }
 
@@ -242,9 +274,20 @@ func (k *Keeper) lead(rep Replicator, want topology.Role) error {
 		// Nothing is acknowledged before the in-sync set is known.
 		k.rule.set(rep, want.Epoch, replication.Rule{Bound: true})
 	}
+	next := term{epoch: want.Epoch, base: rep.Status().Offset, predecessor: k.source}
+	if log, ok := rep.(logHistory); ok {
+		if terms := log.Terms(); len(terms) > 0 {
+			next.previous = terms[len(terms)-1].Start
+		}
+	}
 	if err := rep.Promote(); err != nil {
 		return err
 	}
+	if next.start = next.base; !k.o.Lease.Leads() { // otherwise clients are writing meanwhile
+		next.start = rep.Status().Offset
+	}
+	k.term.Store(&next)
+	k.resumed, k.source = true, ""
 	k.o.Lease.leading.Store(true)
 	wake.Notify(k.wakeInSync)
 	if k.state.configured && !k.state.leads {
@@ -299,18 +342,21 @@ func (k *Keeper) recordLogEpoch(rep Replicator, r topology.Role) {
 	_ = k.o.Table.Publish() // logged, and retried by the next save
 }
 
-// clearUnclean records that this node has all writes, even if it restarted uncleanly.
-func (k *Keeper) clearUnclean() {
+// save applies a change to the table, and saves it if change returns true.
+func (k *Keeper) save(change func(*topology.Table) bool) (changed bool) {
 	t := k.o.Table.Lock()
-	cleared := t.ClearUnclean()
-	if cleared {
+	defer k.o.Table.Unlock()
+	if changed = change(t); changed {
 		_ = k.o.Table.Publish() // logged, and retried by the next save
 	}
-	k.o.Table.Unlock()
-	if !cleared {
-		return
-	}
-	if g := k.o.Lease.Group(); g != nil {
+	return changed
+}
+
+// markUpToDate records that this node has all writes, however it last stopped.
+func (k *Keeper) markUpToDate() {
+	k.handedOver = 0
+	k.save((*topology.Table).ClearStopped)
+	if g := k.o.Lease.Group(); k.save((*topology.Table).ClearUnclean) && g != nil {
 		g.SetUncleanEpoch(0)
 	}
 }
@@ -334,11 +380,11 @@ func (k *Keeper) Offer(_ context.Context, shard epoch.ShardID, at uint64) epoch.
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	link := rep.Status().Link
+	st := rep.Status()
 	willing := shared.Locked(k.o.Table, func(t *topology.Table) bool {
-		return t.Willing(shard, link) && !t.Outdated(link, k.o.Table.Now())
+		return t.Willing(shard, st, k.o.Table.Now())
 	})
-	if !willing || k.Promise(shard, at) != nil {
+	if !willing || k.finished || k.Promise(shard, at) != nil {
 		return epoch.Offer{}
 	}
 	k.o.Lease.leading.Store(false)
@@ -348,7 +394,8 @@ func (k *Keeper) Offer(_ context.Context, shard epoch.ShardID, at uint64) epoch.
 	}
 	k.Wake()
 	offer := shared.Locked(k.o.Table, func(t *topology.Table) epoch.Offer {
-		return epoch.Offer{Willing: true, Unclean: t.Unclean(), Term: t.LogEpoch(), Priority: t.Settings().ReplicaPriority}
+		// A sync may have removed the data while replication was stopping.
+		return epoch.Offer{Willing: t.LogEpoch() != 0, Unclean: t.Unclean(), Term: t.LogEpoch(), Priority: t.Settings().ReplicaPriority}
 	})
 	if g := k.o.Lease.Group(); offer.Unclean && g != nil {
 		g.SetUncleanEpoch(at) // a later grant comes from a leader that knows of the unclean restart
@@ -373,7 +420,9 @@ func (k *Keeper) Freeze() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.o.Lease.leading.Store(false)
-	return k.Replicator().Freeze()
+	err := k.Replicator().Freeze()
+	k.handedOver = k.Replicator().Status().Offset
+	return err
 }
 
 // Suspend stops this primary from serving and from sending pending replies. Unlike Freeze, it does

@@ -81,7 +81,7 @@ func TestOfferWhileTermStarts(t *testing.T) {
 	k := idleKeeper(t, vfs.NewMem(), rep)
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { k.step() })
+	wg.Go(func() { k.step(t.Context()) })
 	<-rep.begins
 	offered := make(chan epoch.Offer, 1)
 	wg.Go(func() { offered <- k.Offer(context.Background(), fixture.ID("1"), 5) })
@@ -100,7 +100,7 @@ func TestOfferWhileTermStarts(t *testing.T) {
 		t.Errorf("after the offer: follows = %v, leads = %v; want true, false", rep.follows(), k.o.Lease.Leads())
 	}
 	rep.begins = nil
-	if k.step(); !rep.follows() || k.o.Lease.Leads() {
+	if k.step(t.Context()); !rep.follows() || k.o.Lease.Leads() {
 		t.Errorf("after the promise: follows = %v, leads = %v; want true, false", rep.follows(), k.o.Lease.Leads())
 	}
 }
@@ -123,18 +123,18 @@ func TestGate(t *testing.T) {
 		}
 	}
 	wait := k.Wait()
-	k.step()
-	k.step()
+	k.step(t.Context())
+	k.step(t.Context())
 	if k.o.Lease.Leads() || closed(wait) {
 		t.Fatal("commands waiting for a halted primary were woken although nothing changed")
 	}
 	fixture.Grant(t, k.o.Table, "b", 6)
-	if k.step(); !closed(wait) {
+	if k.step(t.Context()); !closed(wait) {
 		t.Error("commands still wait although there is a new primary")
 	}
 	fixture.Grant(t, k.o.Table, "a", 7)
 	wait = k.Wait()
-	if k.step(); !closed(wait) || !k.o.Lease.Serving() {
+	if k.step(t.Context()); !closed(wait) || !k.o.Lease.Serving() {
 		t.Error("commands still wait although the node serves")
 	}
 	if opened, _ := k.gate.Wait(time.Nanosecond); opened != nil {

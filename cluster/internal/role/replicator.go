@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/replication"
 )
 
@@ -48,4 +49,12 @@ type logSyncer interface {
 	SyncLog() error
 	// SyncReplica waits until a connected replica has synced the log up to off.
 	SyncReplica(ctx context.Context, id string, off uint64) error
+}
+
+// logHistory is a Replicator that can compare its log with those of other members.
+type logHistory interface {
+	Terms() []wal.Term
+	// LastWritten and FinalOffset are the methods of replication.Manager.
+	LastWritten(nodeID string) uint64
+	FinalOffset() uint64
 }

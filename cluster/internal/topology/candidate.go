@@ -2,6 +2,7 @@ package topology
 
 import (
 	"github.com/cairndb/cairn/cluster/epoch"
+	"github.com/cairndb/cairn/cluster/internal/policy"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/replication"
 )
@@ -9,38 +10,34 @@ import (
 // The functions in this file decide which member may be a shard's primary. They depend only on the
 // table and their arguments.
 
-// Willing reports whether this node may be promoted: its data is recent enough
-// (cluster-replica-validity-factor), and it is not configured to stay a replica. link is its
-// replication link, or nil.
-func (t *Table) Willing(shard epoch.ShardID, link *replication.LinkStatus) bool {
+// MayLead reports whether this node has a copy of a shard's data, of any age, and is not configured
+// to stay a replica. link is its replication link, or nil.
+func (t *Table) MayLead(shard epoch.ShardID, link *replication.LinkStatus) bool {
 	s := t.ShardOf(t.self)
 	switch {
 	case s == nil || s.ID != shard || t.logEpoch == 0 || t.duplicates.lost:
 		return false
 	case s.Primary == t.self:
 		return true // this primary has restarted or was partitioned
-	case t.set.ReplicaNoFailover || t.Quarantined() || link != nil && link.Syncing:
-		return false
-	case s.Strict && t.peers[s.Primary] != nil && t.peers[s.Primary].Unclean:
-		// A primary that restarted uncleanly rejects replicas until this failover has completed, so
-		// the link cannot recover. The in-sync set, not the link's age, shows which replicas have
-		// all writes.
-		return true
-	case t.set.ValidityFactor > 0 && link != nil && !link.Up:
-		return link.Down <= t.validity() || t.allCopiesCompete(s)
 	}
-	return true
+	return !t.set.ReplicaNoFailover && !t.Quarantined() && (link == nil || !link.Syncing)
+}
+
+// Willing reports whether this node is a candidate in an election.
+func (t *Table) Willing(shard epoch.ShardID, st replication.Status, now int64) bool {
+	return t.MayLead(shard, st.Link) && t.Currency(st, now) == policy.Current
 }
 
 // Electable reports whether this replica could be elected if its primary exited now.
-func (t *Table) Electable(link replication.LinkStatus, now int64) bool {
+func (t *Table) Electable(st replication.Status, now int64) bool {
 	s := t.ShardOf(t.self)
-	if s == nil || s.Primary == t.self || !s.Eligible(t.self) || s.Strict && t.Unclean() {
+	if s == nil || s.Primary == t.self || st.Link == nil || s.Strict && t.Unclean() {
 		return false
 	}
 	// The election starts when the primary's lease has expired.
-	link.Up, link.Down = false, link.Down+t.set.NodeTimeout
-	return t.Willing(s.ID, &link) && !t.Outdated(&link, now+t.set.NodeTimeout.Milliseconds())
+	link := *st.Link
+	link.Up, link.Down, st.Link = false, link.Down+t.set.NodeTimeout, &link
+	return t.Willing(s.ID, st, now+t.set.NodeTimeout.Milliseconds())
 }
 
 // Promise records that this node accepts nothing more from the shard's primary of epoch at or
@@ -97,7 +94,7 @@ func (t *Table) MayFailover(mode FailoverMode, unclean bool) error {
 		return Reject("The cluster has not formed its Raft group yet")
 	case t.logEpoch == 0 && mode != FailoverManual:
 		return Reject("This replica has not completed its first sync with its master")
-	case mode == FailoverForce && (!s.Eligible(t.self) || s.Strict && unclean):
+	case mode == FailoverForce && (!s.Eligible(t.self) && !t.ExcludesOnlyForLag() || s.Strict && unclean):
 		return ErrNotInSync
 	case mode == FailoverManual && (peer.failed || peer.connRefused):
 		return Reject("Master is down or failed, please use CLUSTER FAILOVER FORCE")

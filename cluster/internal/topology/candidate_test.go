@@ -95,7 +95,7 @@ func (w *candidate) run(t *testing.T, d *datadriven.TestData) string {
 		w.tab.set.ValidityFactor = number(t, d.CmdArgs[0].Key)
 	case "offer":
 		switch {
-		case !w.tab.Willing(shard(), w.link):
+		case !w.tab.Willing(shard(), replication.Status{Link: w.link}, 0):
 			return "unwilling"
 		case w.tab.Promise(shard(), at("epoch")) != nil:
 			return "too late"

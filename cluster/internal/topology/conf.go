@@ -21,13 +21,15 @@ import (
 //	    connected <slots>
 //	vars currentEpoch <n> lastVoteEpoch <n> [logEpoch <n>] [leaving <ranges>] [dropped 1] [lost 1]
 //	    [currentAt <Unix ms>] [quarantined 1] [boot <id>] [marksEpoch <n>] [peerFormat <n>]
+//	    [tracked 1] [awaitedRevision <n>]
 //
 // lastVoteEpoch is the epoch of the last primary that this node has promised to reject. logEpoch is
 // the epoch of the primary whose log this node's log continues. leaving lists the slots that this
 // node may have migrated away (see cluster/migrate). dropped means that the Raft group has removed
-// this node (CLUSTER FORGET). See data_loss.go for lost, validity.go for currentAt, quarantine.go
+// this node (CLUSTER FORGET). See data_loss.go for lost, untracked.go for currentAt, quarantine.go
 // for quarantined, and unclean_restart.go for boot. peerFormat is the newest data format that all
 // other nodes are known to read, which a node that is down cannot report again after a restart.
+// See currency.go for tracked and awaitedRevision.
 //
 // Later SETSLOT marks may be appended after the vars line, one per line, each optionally followed
 // by a new marksEpoch (see marks.go):
@@ -80,6 +82,12 @@ func (t *Table) Conf() []byte {
 	if t.currentAt != 0 {
 		fmt.Fprintf(&b, " currentAt %d", t.currentAt)
 	}
+	if t.tracked {
+		b.WriteString(" tracked 1")
+	}
+	if t.awaitedRevision != 0 {
+		fmt.Fprintf(&b, " awaitedRevision %d", t.awaitedRevision)
+	}
 	if t.quarantined {
 		b.WriteString(" quarantined 1")
 	}
@@ -128,6 +136,8 @@ type Saved struct {
 	currentEpoch         uint64
 	promised, logEpoch   uint64
 	currentAt            uint64
+	tracked              bool
+	awaitedRevision      uint64
 	quarantined          bool
 	leaving              slotmap.Set
 	boot                 string
@@ -242,6 +252,11 @@ func (s *Saved) vars(words []string) (err error) {
 			at = &s.logEpoch
 		case "currentAt":
 			at = &s.currentAt
+		case "awaitedRevision":
+			at = &s.awaitedRevision
+		case "tracked":
+			s.tracked = words[i+1] == "1"
+			continue
 		case "quarantined":
 			s.quarantined = words[i+1] == "1"
 			continue

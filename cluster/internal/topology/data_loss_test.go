@@ -41,11 +41,11 @@ func TestLostReplica(t *testing.T) {
 	tab.Learn(ownShard(t, digitID("b"), 2, 5), 0)
 	tab.logEpoch = 5
 	tab.detectDataLoss(&Saved{records: []Record{{ID: digitID("a")}, {ID: digitID("b")}}, logEpoch: 5}, true)
-	if tab.Willing(digitID("1"), nil) || tab.View().Synced() {
+	if tab.MayLead(digitID("1"), nil) || tab.View().Synced() {
 		t.Error("a replica without data is a candidate")
 	}
 	tab.SetLogEpoch(Role{Primary: digitID("b"), Epoch: 5})
-	if !tab.Willing(digitID("1"), nil) || tab.DataLost() {
+	if !tab.MayLead(digitID("1"), nil) || tab.DataLost() {
 		t.Error("a replica that has regained its data is not a candidate")
 	}
 	var noNode slotmap.NodeID

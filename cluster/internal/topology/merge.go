@@ -91,6 +91,9 @@ func (t *Table) accept(r *Record, now int64) bool {
 	if was.Nonce == r.Nonce && was.Version != 0 { // same process, so same release
 		p.Ballots, p.MaxFormat = r.Ballots || was.Ballots, max(r.MaxFormat, was.MaxFormat)
 		p.mergeStorage(&was)
+		if !r.Reported {
+			p.Tracks = was.Tracks
+		}
 	}
 	t.recordReports(p, now)
 	return true
@@ -106,6 +109,9 @@ func (p *peer) complete(r *Record) bool {
 	}
 	if p.Nonce == r.Nonce && p.MaxFormat < r.MaxFormat {
 		p.MaxFormat, missing = r.MaxFormat, true
+	}
+	if p.Nonce == r.Nonce && !p.Reported && r.Reported {
+		p.Tracking, missing = r.Tracking, true
 	}
 	return missing
 }

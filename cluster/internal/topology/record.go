@@ -69,6 +69,7 @@ type Record struct {
 	// determines which health is the latest.
 	Storage        Storage
 	StorageChanges uint64
+	Tracking
 }
 
 // BusAddr returns the node's bus address.
@@ -114,6 +115,13 @@ const (
 	flagBallots
 )
 
+// Tracking flags, which must not change either.
+const (
+	flagReported byte = 1 << iota
+	flagTracks
+	flagFinal
+)
+
 // AppendState appends the encoding that DecodeState reads. Nodes of different
 // releases must interoperate, so fields may only be added, at the end of a record:
 //
@@ -122,6 +130,7 @@ const (
 //	        port(uvarint) busport(uvarint) n(uvarint) n × suspect(20) nonce(8, big endian)
 //	        primary(20) offset(uvarint) group(20) generation(uvarint) flags(1) tlsport(uvarint)
 //	        joined(uvarint) zone(string) maxformat(1) storage(1) storagechanges(uvarint)
+//	        tracking(1) minoffset(uvarint)
 //	string: length(uvarint) bytes
 func AppendState(b []byte, s *State) []byte {
 	b = append(b, stateFormat)
@@ -185,7 +194,22 @@ func AppendRecord(b []byte, r *Record) []byte {
 	b = binary.AppendUvarint(b, r.Joined)
 	b = appendString(b, r.Zone)
 	b = append(b, r.MaxFormat, byte(r.Storage))
-	return binary.AppendUvarint(b, r.StorageChanges)
+	b = binary.AppendUvarint(b, r.StorageChanges)
+	return appendTracking(b, r.Tracking)
+}
+
+func appendTracking(b []byte, t Tracking) []byte {
+	flags := byte(0)
+	if t.Reported {
+		flags |= flagReported
+	}
+	if t.Tracks {
+		flags |= flagTracks
+	}
+	if t.Final {
+		flags |= flagFinal
+	}
+	return binary.AppendUvarint(append(b, flags), t.MinOffset)
 }
 
 func appendString(b []byte, s string) []byte {
@@ -293,6 +317,10 @@ func (d *decoder) record() (r Record) {
 	}
 	if d.Len() > 0 {
 		r.Storage, r.StorageChanges = Storage(d.Byte()), d.Uvarint()
+	}
+	if d.Len() > 0 {
+		flags := d.Byte()
+		r.Tracking = Tracking{Reported: flags&flagReported != 0, Tracks: flags&flagTracks != 0, Final: flags&flagFinal != 0, MinOffset: d.Uvarint()}
 	}
 	return r
 }

@@ -19,6 +19,8 @@ type Process struct {
 	Boot string
 	// Fresh is set if the node's store was created during this startup.
 	Fresh bool
+	// TornTail is set if this startup discarded an invalid record at the end of the log.
+	TornTail bool
 }
 
 // Restore builds the table from nodes.conf, or for a new single node if was is nil. last is this
@@ -42,6 +44,7 @@ func Restore(was *Saved, p Process, set Settings, now int64) (t *Table, last Rec
 		t.migrating, t.importing, t.marksEpoch = was.migrating, was.importing, was.marksEpoch
 		t.promised, t.logEpoch, t.leaving = was.promised, was.logEpoch, was.leaving
 		t.dropped, t.currentAt, t.quarantined = was.dropped, was.currentAt, was.quarantined
+		t.tracked, t.awaitedRevision = was.tracked && set.ReplicationAcks == 0, was.awaitedRevision
 		for _, r := range was.records {
 			if r.ID != was.self {
 				r.MaxFormat = uint8(min(was.peerFormat, engine.MaxFormat))
@@ -50,7 +53,7 @@ func Restore(was *Saved, p Process, set Settings, now int64) (t *Table, last Rec
 		}
 	}
 	t.suspectDuplicate(&last)
-	t.detectUncleanRestart(was)
+	t.detectUncleanRestart(was, p.TornTail)
 	t.detectDataLoss(was, p.Fresh)
 	return t, last
 }
@@ -77,11 +80,14 @@ func (t *Table) Configure(set Settings, l Listeners) {
 		me.IP = ""
 	}
 	me.Hostname, me.NoFailover = set.AnnounceHostname, set.ReplicaNoFailover
+	if tracks := set.ReplicationAcks == 0; !me.Reported || tracks != me.Tracks {
+		me.Tracking = Tracking{Reported: true, Tracks: tracks}
+	}
 	if me.Zone = set.Zone; len(me.Zone) > maxName || !printable([]byte(me.Zone)) {
 		me.Zone = "" // peers would reject the whole record
 	}
 	if me.IP != before.IP || me.Hostname != before.Hostname || me.Port != before.Port || me.BusPort != before.BusPort ||
-		me.TLSPort != before.TLSPort || me.NoFailover != before.NoFailover || me.Zone != before.Zone {
+		me.TLSPort != before.TLSPort || me.NoFailover != before.NoFailover || me.Zone != before.Zone || me.Tracking != before.Tracking {
 		t.touch()
 	}
 }

@@ -42,8 +42,13 @@ type Table struct {
 	// reject. logEpoch is the epoch of the primary whose log this node's log continues, or 0 if it
 	// has none of its shard's data yet.
 	promised, logEpoch uint64
-	// currentAt is when this node's data was last known to be up to date, or 0. See validity.go.
+	// currentAt is when this node's data was last known to be up to date, or 0. See untracked.go.
 	currentAt uint64
+	// tracked is set if all members of this node's shard track the lag of their replicas. If this
+	// replica has shut down before its primary, awaitedRevision is the shard's next revision at
+	// that time, and otherwise 0. See currency.go.
+	tracked         bool
+	awaitedRevision uint64
 	// quarantined is set if this node must not sync from its primary. See quarantine.go.
 	quarantined bool
 	// leaving holds the slots that this node may have migrated away (cluster/migrate), or whose
@@ -361,6 +366,7 @@ func (t *Table) Reset(hard bool, now int64) {
 	t.grants, t.promised, t.logEpoch, t.desiredPrimary, t.dropped, me.Lost = nil, 0, 0, "", false, false
 	t.leaving, t.successorShard = slotmap.Set{}, ""
 	t.currentAt, t.quarantined = 0, false
+	t.tracked, t.awaitedRevision, me.MinOffset = false, 0, 0
 	if hard {
 		me.ID, me.Shard = slotmap.NewNodeID(), slotmap.NewNodeID()
 		me.Epoch, t.currentEpoch = 0, 0

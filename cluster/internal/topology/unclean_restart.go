@@ -10,6 +10,10 @@ import "strings"
 // writes or, if all restarted uncleanly, to the best one (epoch.Offer.Unclean). The flag is cleared
 // when the node is granted the role or has caught up with its primary.
 //
+// A primary's restart is also unclean if its log ends in an invalid record, which may be a corrupt
+// acknowledged write rather than a torn one ("boot torn"). The flag is not set in a shard that is
+// known to replicate asynchronously, where an election need not find every write.
+//
 // nodes.conf records the boot in which the node last ran: "boot <id>", "boot <id>/always" under
 // appendfsync always, which loses nothing, or "boot kept" after a clean shutdown. While the flag is
 // set, nodes.conf keeps the boot that ended in the power failure, so another restart is unclean
@@ -18,12 +22,13 @@ import "strings"
 const (
 	bootAlways = "/always"
 	bootClean  = "kept"
+	bootTorn   = "torn"
 )
 
 // mayHaveLost reports whether a node that last ran in boot before may have lost writes by boot now.
 // An empty ID means unknown.
 func mayHaveLost(before, now string) bool {
-	return before != "" && now != "" && before != now && before != bootClean && !strings.HasSuffix(before, bootAlways)
+	return before == bootTorn || before != "" && now != "" && before != now && before != bootClean && !strings.HasSuffix(before, bootAlways)
 }
 
 // bootMarker returns the boot marker of a running node.
@@ -45,12 +50,23 @@ func (t *Table) savedBoot() string {
 }
 
 // detectUncleanRestart checks at startup whether the previous run may have lost writes.
-func (t *Table) detectUncleanRestart(was *Saved) {
-	if was != nil && mayHaveLost(was.boot, t.bootID) {
-		t.me().Unclean, t.failedBoot = true, was.boot
-		t.touch()
+func (t *Table) detectUncleanRestart(was *Saved, tornTail bool) {
+	switch {
+	case was == nil:
+		return
+	case mayHaveLost(was.boot, t.bootID):
+		t.failedBoot = was.boot
+	case tornTail && !was.Replica() && t.set.ReplicationAcks > 0:
+		t.failedBoot = bootTorn
+	default:
+		return
 	}
+	t.me().Unclean = !t.tracked
+	t.touch()
 }
+
+// Rebooted reports whether the machine has rebooted without a clean shutdown of this node.
+func (t *Table) Rebooted() bool { return t.failedBoot != "" && t.failedBoot != bootTorn }
 
 // Unclean reports whether this node may have lost the tail of its log.
 func (t *Table) Unclean() bool { return t.me().Unclean }

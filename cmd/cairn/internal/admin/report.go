@@ -91,7 +91,8 @@ type shardReport struct {
 	Moves    []moveReport  `json:"migrations,omitempty"`
 	Damage   *damageReport `json:"damage,omitempty"`
 
-	first int
+	first   int
+	Waiting *waitReport `json:"waiting,omitempty"`
 }
 
 func (s *shardReport) members() []nodeReport { return append([]nodeReport{s.Primary}, s.Replicas...) }
@@ -139,6 +140,8 @@ type nodeReport struct {
 	Details *storageReport `json:"storage,omitempty"`
 	// DownSeconds is how long the other nodes have had no response from an unreachable node.
 	DownSeconds *int64 `json:"down_seconds,omitempty"`
+	// PromotionBlocked is a replica's cluster_promotion_blocked.
+	PromotionBlocked string `json:"promotion_blocked,omitempty"`
 }
 
 type syncReport struct {
@@ -532,6 +535,7 @@ func (n *nodeReport) addOwnState(answer *NodeState) {
 		}
 		return
 	}
+	n.PromotionBlocked = answer.fields["cluster_promotion_blocked"]
 	if answer.fields["master_link_status"] != "up" {
 		n.Health = "link down"
 		if down := answer.number("master_link_down_since_seconds"); down >= 0 {

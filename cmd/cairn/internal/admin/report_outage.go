@@ -110,6 +110,8 @@ func (a *assessment) describeRecovery(stranded []string) string {
 		return "service resumes when " + stranded[0] + " is restarted"
 	case slices.ContainsFunc(a.Shards, func(s shardReport) bool { return !a.serves(s.Primary) && s.replicasUnwritable() }):
 		return "service resumes when the primary recovers, or a replica's disk accepts writes again"
+	case slices.ContainsFunc(a.Shards, func(s shardReport) bool { return s.Waiting != nil }):
+		return "service resumes when a member with the latest writes returns, or when you accept their loss"
 	case len(stranded) == 1:
 		return "no replica can take over, so service resumes when " + stranded[0] + " is restarted"
 	case len(stranded) > 1:

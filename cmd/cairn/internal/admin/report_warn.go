@@ -21,23 +21,12 @@ func (a *assessment) warnAboutShards() {
 	if replicas == 0 && len(a.Shards) > 0 && !a.base.standalone {
 		a.Notes = append(a.Notes, "no shard has a replica: if a node fails, its slots are unavailable until it returns")
 	}
-	for _, s := range a.Shards {
+	for i, s := range a.Shards {
 		if replicas > 0 && len(s.Replicas) == 0 {
 			a.warn("shard %s: no replica", BriefSlots(s.Slots))
 			a.suggest("Start an empty node, and add it:", "cairn cluster add %s NEW:PORT --replica-of %s", a.SeenBy, s.Primary.displayName())
 		}
-		if s.Primary.Health == "fail" {
-			a.warn("shard %s: unavailable, the primary has failed", BriefSlots(s.Slots))
-			if r := s.liveReplica(); s.replicasUnwritable() {
-				a.suggest("Its replicas cannot write to their disks. Check the storage of all its members.", "")
-			} else if r != "" {
-				a.suggest("A replica is promoted automatically. If none is:", "cairn cluster failover %s --force", r)
-			} else if s.Primary.isReplacementDue() {
-				a.suggest("Restart it. Only if it and all its replicas are permanently lost:", "redis-cli --cluster fix %s", a.SeenBy)
-			} else {
-				a.suggest("Restart it.", "")
-			}
-		}
+		a.warnAboutPrimary(&a.Shards[i])
 		if lease := s.Primary.LeaseMS; a.Group != nil && lease != nil && *lease == 0 {
 			a.warn("%s: the primary has no lease and is not serving requests", s.Primary.Address)
 		}
@@ -74,6 +63,9 @@ func (a *assessment) warnAboutNode(n nodeReport) {
 		a.warnWritesRejected(n)
 	}
 	switch {
+	case n.Health == "ok" && n.PromotionBlocked != "" && n.LagBytes != nil && *n.LagBytes > 0:
+		a.warn("%s: too far behind to be promoted if its primary fails", n.Address)
+		a.suggest(detailsAdvice, "redis-cli -u redis://%s info replication", n.Address)
 	case n.Health == "ok", n.Health == "refuses writes":
 	case n.Health == "full sync" && n.Details != nil && n.Details.RepairState == repairFetching: // see checkStorage
 	case n.Sync != nil:

@@ -93,7 +93,8 @@ func (a *assessment) shardSurvives(s *shardReport, zone string) bool {
 	}
 	return slices.ContainsFunc(left, func(n *NodeState) bool {
 		self, needed := n.Self(), max(n.sharedNumber("replication-acks"), n.sharedNumber("min-replicas-to-write"))
-		return (self.Primary == "" || !self.is("nofailover")) && int64(len(left)) > needed
+		promotable := !self.is("nofailover") && n.fields["cluster_promotion_blocked"] == ""
+		return (self.Primary == "" || promotable) && int64(len(left)) > needed
 	})
 }
 

@@ -29,6 +29,7 @@ func (d *Daemon) openCluster() error {
 		Plain:    conf.ClusterBusPlaintext(),
 		GroupDir: groupDir(conf),
 		Fresh:    d.fresh,
+		TornTail: d.store.Log().TornTail(),
 		Settings: clusterSettings(conf),
 		Logger:   d.log,
 

@@ -99,6 +99,9 @@ func (d *Daemon) stopServing(cause *stopCause) error {
 	d.env.Supervisor.Stopping(cause.reason, timeout)
 	idle := shutdown(d.srv, timeout, d.log)
 	d.inUse = !idle || cause.NoSave
+	if d.cluster != nil && d.stop.failure(cause) == nil && !cause.immediate() {
+		d.cluster.Finish()
+	}
 	killed := errors.Is(d.stop.failure(cause), ErrKilled)
 	if !d.inUse && !killed && d.cluster != nil && d.srv.Store().Log().Sync() == nil {
 		return errors.Join(d.stop.failure(cause), d.cluster.MarkCleanShutdown())

@@ -118,7 +118,7 @@ func TestReplicasWithFailoverDisabled(t *testing.T) {
 	})
 }
 
-// TestValidityFactor checks that replicas disconnected for longer than
+// TestValidityFactor checks that replicas that lack an older write than
 // cluster-replica-validity-factor allows are not promoted automatically, but can be promoted by an
 // operator.
 func TestValidityFactor(t *testing.T) {
@@ -133,6 +133,7 @@ func TestValidityFactor(t *testing.T) {
 		reader.await("GET k", `$"v"`, "$null")
 		admin.await("CONFIG SET requirepass other", "+OK") // the primary is up, but its replicas cannot connect
 		admin.await("CLIENT KILL TYPE replica", ":2")
+		admin.await("SET missing v", "+OK")
 		for _, n := range []*Node{b, c} {
 			poll.Until(t, "the link is down for three seconds", func() bool {
 				return info(t, n, "replication", "master_link_down_since_seconds") >= "3"

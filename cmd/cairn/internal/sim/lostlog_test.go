@@ -42,16 +42,12 @@ func TestPrimaryLosesSyncedLog(t *testing.T) {
 		startAll(nodes)
 		expect(b, "in a corrupt record")
 
-		// A primary cannot know that its disk was rolled back, but its replica does.
+		// A primary cannot know that its disk was rolled back, but it asks its replica.
 		snapshot := b.CopyDisk()
 		write(b, "after the snapshot")
 		killAll(nodes)
 		b.Disk = snapshot
 		startAll(nodes)
-		poll.Until(t, "the replica keeps its data", func() bool {
-			return info(t, a, "engine", "replication_primary_lost_data") == "1"
-		})
-		eventually(t, a, "CLUSTER", "FAILOVER", "FORCE")
 		expect(a, "after the snapshot")
 	})
 }
@@ -90,7 +86,9 @@ func TestLostDataSurvivesOperations(t *testing.T) {
 				storeOldKey(t, primary, 1) // this record shows that the first one was synced
 				killAll(nodes)
 				primary.Disk = snapshot
-				startAll(nodes)
+				startAll(without(nodes, replica))
+				eventually(t, primary, "GET", "key")
+				replica.Start()
 				poll.Until(t, "the replica keeps its data", func() bool {
 					return info(t, replica, "engine", "replication_primary_lost_data") == "1"
 				})
@@ -123,7 +121,7 @@ func TestPromotedReplicaHasLostData(t *testing.T) {
 		damaged.Disk = snapshot
 		damaged.Start()
 		eventually(t, damaged, "CLUSTER", "FAILOVER", "TAKEOVER")
-		awaitRole(t, damaged, "master", time.Minute)
+		eventually(t, damaged, "GET", "earlier")
 		for _, n := range []*Node{primary, intact} {
 			n.Start()
 			poll.Until(t, "the member keeps its data", func() bool {
@@ -137,9 +135,9 @@ func TestPromotedReplicaHasLostData(t *testing.T) {
 	})
 }
 
-// corruptAndRepairLog corrupts the first record that contains text in the oldest log segment of a
-// stopped node, and repairs the log.
-func corruptAndRepairLog(n *Node, text string) error {
+// corruptLogRecord corrupts the first record that contains text in the oldest log segment of a
+// stopped node.
+func corruptLogRecord(n *Node, text string) error {
 	names, err := n.Disk.List(path.Join(DataDir, "log"))
 	if err != nil {
 		return err
@@ -151,7 +149,11 @@ func corruptAndRepairLog(n *Node, text string) error {
 	}
 	content, err := io.ReadAll(f)
 	content = bytes.Replace(content, []byte(text), make([]byte, len(text)), 1)
-	if err := errors.Join(err, f.Close(), fsutil.WriteFile(n.Disk, segment, content)); err != nil {
+	return errors.Join(err, f.Close(), fsutil.WriteFile(n.Disk, segment, content))
+}
+
+func corruptAndRepairLog(n *Node, text string) error {
+	if err := corruptLogRecord(n, text); err != nil {
 		return err
 	}
 	plan, err := engine.PlanLogRepair(DataDir, engine.Options{FS: n.Disk})

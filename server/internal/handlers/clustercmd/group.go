@@ -63,6 +63,13 @@ func GroupInfo(n *node.Node, field func(name string, value any)) {
 	field("cluster_group_silence_ms", s.QuietLeft.Milliseconds())
 	field("cluster_lease_ms", lease.Milliseconds())
 	field("cluster_log_epoch", n.Cluster.LogEpoch())
+	if reason, override := n.Cluster.PromotionBlocked(); reason != "" {
+		field("cluster_promotion_blocked", reason)
+		field("cluster_promotion_override", override)
+	}
+	if n.Cluster.DataLost() {
+		field("cluster_data_lost", 1)
+	}
 	if n.Cluster.Quarantined() {
 		field("cluster_quarantined", 1)
 	}

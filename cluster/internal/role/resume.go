@@ -1,0 +1,127 @@
+package role
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cairndb/cairn/cluster/epoch"
+	"github.com/cairndb/cairn/cluster/internal/policy"
+	"github.com/cairndb/cairn/cluster/internal/shared"
+	"github.com/cairndb/cairn/cluster/internal/topology"
+	"github.com/cairndb/cairn/cluster/slotmap"
+	wal "github.com/cairndb/cairn/engine/log"
+	"github.com/cairndb/cairn/engine/wake"
+)
+
+// A primary cannot detect that it has restarted from a disk snapshot, or without the tail of its
+// log. Before it resumes, it therefore compares its log with those of its reachable replicas. If
+// one of them continues that log, the primary hands over to it, which loses nothing. A new term
+// would fork the history instead, and one branch would have to be discarded.
+
+// compareTimeout is how long a restarted primary waits for a replica that seems to be running.
+const compareTimeout = 2 * time.Second
+
+// logReport is a replica's answer, in JSON, to its restarted primary.
+type logReport struct {
+	Terms           []wal.Term
+	End             uint64
+	Epoch, Priority uint64
+	MayLead         bool
+}
+
+// ServeLogReport answers the Options.AskLog of another node. It does not take the Keeper's lock,
+// which two nodes may hold while they ask each other.
+func (k *Keeper) ServeLogReport(_ slotmap.NodeID, shard []byte) ([]byte, error) {
+	rep := k.Replicator()
+	log, ok := rep.(logHistory)
+	if !ok {
+		return nil, errors.New("the node is starting")
+	}
+	st, terms := rep.Status(), log.Terms()
+	return json.Marshal(shared.Locked(k.o.Table, func(t *topology.Table) logReport {
+		return logReport{
+			Terms: terms, End: st.Offset, Epoch: t.LogEpoch(), Priority: t.Settings().ReplicaPriority,
+			MayLead: t.MayLead(epoch.ShardID(shard), st.Link),
+		}
+	}))
+}
+
+// yieldToLongerLog reports whether this restarted primary must not start a term, because a replica
+// takes over. The node must hold its lease.
+func (k *Keeper) yieldToLongerLog(ctx context.Context, rep Replicator, want topology.Role) (yields bool, _ error) {
+	g := k.o.Lease.Group()
+	if k.resumed || g == nil || !k.o.Lease.Fenced() {
+		return false, nil
+	}
+	if k.yield == nil || k.yield.Expect != want.Epoch {
+		if k.yield = k.compareLogs(ctx, rep); k.yield == nil {
+			return false, nil
+		}
+		k.o.Logger.Warn("cluster: a replica has writes that this primary has lost; handing over to it", "replica", k.yield.Node)
+	}
+	ctx, cancel := context.WithTimeout(ctx, k.o.LeaseDuration)
+	defer cancel()
+	g.ReleaseLease(ctx)
+	_, err := k.o.Group.Propose(ctx, *k.yield)
+	if err == nil {
+		return true, nil
+	}
+	// A grant with an unknown outcome may still be committed, so it is repeated until it is decided.
+	if rejected := (*epoch.RejectedError)(nil); errors.As(err, &rejected) && rejected.Outcome != epoch.Stale {
+		k.yield = nil
+	}
+	g.ResumeLease()
+	return true, fmt.Errorf("hand over to the replica with the longest log: %w", err)
+}
+
+// compareLogs returns the grant for the best replica whose log continues this node's, or nil.
+func (k *Keeper) compareLogs(ctx context.Context, rep Replicator) *epoch.Request {
+	t := k.o.Table.Lock()
+	s, self, lossy := t.ShardOf(t.Self()), t.Self(), t.ExcludesOnlyForLag()
+	k.o.Table.Unlock()
+	log, ok := rep.(logHistory)
+	if !ok || s == nil || s.Primary != self {
+		return nil
+	}
+	terms, end := log.Terms(), rep.End()
+	replicas := slices.DeleteFunc(slices.Clone(s.Members), func(id slotmap.NodeID) bool { return id == self })
+	members := make([]policy.Member, len(replicas))
+	var asking sync.WaitGroup
+	for i, id := range replicas {
+		asking.Go(func() {
+			r, err := k.askLog(ctx, id, s.ID)
+			longer := r.End > end && wal.CommonPoint(terms, end, r.Terms, r.End) == end
+			members[i] = policy.Member{
+				ID: string(id), Down: err != nil, Unwilling: !r.MayLead, Behind: !longer || !s.Eligible(id) && !lossy,
+				Term: r.Epoch, Offset: r.End, Priority: r.Priority,
+			}
+		})
+	}
+	asking.Wait()
+	best, _ := policy.Successor(members, policy.Election)
+	if best == "" {
+		return nil
+	}
+	return &epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: slotmap.NodeID(best), Expect: s.Epoch, Lossy: lossy}
+}
+
+func (k *Keeper) askLog(ctx context.Context, id slotmap.NodeID, shard epoch.ShardID) (r logReport, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
+	defer cancel()
+	for {
+		response, err := k.o.AskLog(ctx, id, []byte(shard))
+		if err == nil {
+			err = json.Unmarshal(response, &r)
+			return r, err
+		}
+		running := shared.Locked(k.o.Table, func(t *topology.Table) bool { return t.InContact(id) })
+		if !running || errors.Is(err, errors.ErrUnsupported) || wake.Sleep(ctx, stepInterval) != nil {
+			return r, err
+		}
+	}
+}

@@ -1,0 +1,111 @@
+package role
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/cairndb/cairn/cluster/epoch"
+	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/engine/wake"
+)
+
+// finalGrantTimeout limits the wait for a Raft group that seems to have a quorum.
+const finalGrantTimeout = 5 * time.Second
+
+var errNoQuorum = errors.New("a majority of the voters is down")
+
+// Finish ends this node's role in a graceful shutdown, after its last reply to a client. It ensures
+// that no election loses a write while the node is down; see policy.Currency.
+func (k *Keeper) Finish(ctx context.Context) {
+	rep := k.Replicator()
+	log, ok := rep.(logHistory)
+	if !ok {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.finished = true
+	k.o.Lease.leading.Store(false)
+	st, end, led := rep.Status(), log.FinalOffset(), k.term.Load()
+
+	t := k.o.Table.Lock()
+	t.MarkStopped(st, k.o.Table.Now())
+	s := t.ShardOf(t.Self())
+	primary := s != nil && s.Primary == t.Self()
+	wrote := s != nil && len(s.Members) > 1 && t.Own().Tracks && !t.DataLost() && (primary || k.handedOver > 0)
+	if wrote {
+		if !primary {
+			end = min(end, k.handedOver)
+		}
+		if led != nil && (!primary || led.epoch == s.Epoch) {
+			end = led.writesEnd(end)
+		}
+		t.SetFinalOffset(end)
+	}
+	_ = k.o.Table.Publish() // logged, and retried by the next save
+	k.o.Table.Unlock()
+	if !wrote {
+		return
+	}
+	k.o.Flush(ctx)
+	if led == nil {
+		return
+	}
+	if err := k.recordFinalSet(ctx, log, led, end); err != nil {
+		k.o.Logger.Info("cluster: the final in-sync set was not recorded; replicas that may lack writes will wait for this node", "err", err)
+	}
+}
+
+// recordFinalSet reduces the in-sync set to the replicas that have the log up to end. It also
+// records a complete set, which shows a stopped replica that it has missed nothing.
+func (k *Keeper) recordFinalSet(ctx context.Context, log logHistory, led *term, end uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, finalGrantTimeout)
+	defer cancel()
+	for {
+		r, behind, err := k.finalSet(log, led, end)
+		if r == nil {
+			return err
+		}
+		// Short attempts notice when the other voters shut down too.
+		attempt, cancel := context.WithTimeout(ctx, time.Second)
+		_, err = k.o.Group.Propose(attempt, *r)
+		cancel()
+		if err == nil && len(behind) > 0 {
+			k.o.Logger.Warn("cluster: replicas lack the last writes of this node, and will not be elected until it returns", "replicas", behind)
+		}
+		if err == nil || wake.Sleep(ctx, stepInterval) != nil {
+			return err
+		}
+	}
+}
+
+// finalSet returns the request of recordFinalSet, or nil if it cannot be granted.
+func (k *Keeper) finalSet(log logHistory, led *term, end uint64) (r *epoch.Request, behind []slotmap.NodeID, _ error) {
+	t := k.o.Table.Lock()
+	defer k.o.Table.Unlock()
+	s := t.ShardOf(t.Self())
+	if s == nil || s.Primary != t.Self() || s.Epoch != led.epoch {
+		return nil, nil, nil
+	}
+	voters := t.Grants().Voters
+	if down := slices.DeleteFunc(slices.Clone(voters), t.InContact); 2*len(down) >= len(voters) {
+		return nil, nil, errNoQuorum
+	}
+	r = &epoch.Request{Op: epoch.OpInSync, Shard: s.ID, Expect: s.Epoch, Revision: s.Revision, Strict: true}
+	for _, id := range s.Members {
+		off := log.LastWritten(string(id))
+		if off == 0 && id == led.predecessor {
+			off = led.base
+		}
+		switch {
+		case id == s.Primary:
+		case off >= end && (s.Eligible(id) || t.ExcludesOnlyForLag()):
+			r.InSync = append(r.InSync, id)
+		default:
+			behind = append(behind, id)
+		}
+	}
+	return r, behind, nil
+}

@@ -1,0 +1,72 @@
+package admin
+
+import (
+	"cmp"
+	"slices"
+)
+
+// waitReport describes a shard that serves nothing, because its reachable copies may lack writes.
+type waitReport struct {
+	Reason string `json:"reason"`
+	// AcceptLoss is the command that continues with the longest reachable log.
+	AcceptLoss string `json:"accept_loss"`
+}
+
+// waitOf returns nil unless a shard waits for a better copy than the reachable ones.
+func (a *assessment) waitOf(s *shardReport) *waitReport {
+	primary := a.byID[s.Primary.ID]
+	lost := primary != nil && primary.number("cluster_data_lost") > 0
+	if a.serves(s.Primary) || primary != nil && !lost {
+		return nil
+	}
+	var copies []*NodeState
+	for _, r := range s.Replicas {
+		switch n := a.byID[r.ID]; {
+		case n == nil || n.number("cluster_log_epoch") == 0:
+		case r.PromotionBlocked != "":
+			copies = append(copies, n)
+		case !n.Self().is("nofailover"):
+			return nil
+		}
+	}
+	reason := "its reachable replicas may lack writes that " + s.Primary.displayName() + " has acknowledged"
+	if lost && len(s.Replicas) > 0 {
+		copies, reason = append(copies, primary), "its primary has lost data, and no reachable replica is known to have it"
+	}
+	if len(copies) == 0 {
+		return nil
+	}
+	best := slices.MaxFunc(copies, func(x, y *NodeState) int {
+		return cmp.Compare(x.number("master_repl_offset"), y.number("master_repl_offset"))
+	})
+	switch {
+	case best == primary:
+		return &waitReport{reason, "redis-cli -u redis://" + best.Addr + " cluster failover takeover"}
+	case best.fields["cluster_promotion_override"] == "takeover":
+		return &waitReport{reason, "cairn cluster failover " + best.Addr + " --takeover"}
+	}
+	return &waitReport{reason, "cairn cluster failover " + best.Addr + " --force"}
+}
+
+// warnAboutPrimary warns if a shard's primary has failed or has lost its data.
+func (a *assessment) warnAboutPrimary(s *shardReport) {
+	if s.Waiting = a.waitOf(s); s.Waiting != nil {
+		a.warn("shard %s: unavailable, waiting for a better copy: %s", BriefSlots(s.Slots), s.Waiting.Reason)
+		a.suggest("Start the members that are down. To continue without the missing writes:", "%s", s.Waiting.AcceptLoss)
+		return
+	}
+	if s.Primary.Health != "fail" {
+		return
+	}
+	a.warn("shard %s: unavailable, the primary has failed", BriefSlots(s.Slots))
+	switch r := s.liveReplica(); {
+	case s.replicasUnwritable():
+		a.suggest("Its replicas cannot write to their disks. Check the storage of all its members.", "")
+	case r != "":
+		a.suggest("A replica is promoted automatically. If none is:", "cairn cluster failover %s --force", r)
+	case s.Primary.isReplacementDue():
+		a.suggest("Restart it. Only if it and all its replicas are permanently lost:", "redis-cli --cluster fix %s", a.SeenBy)
+	default:
+		a.suggest("Restart it.", "")
+	}
+}

@@ -1,0 +1,251 @@
+package sim
+
+import (
+	"crypto/rand"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cairndb/cairn/tools/poll"
+)
+
+// These tests check that elections go by the writes that a replica lacks.
+
+const (
+	// electionTime suffices for an election, even after all nodes have restarted.
+	electionTime = 8 * time.Second
+	// beyondValidity exceeds briefValidity, and the allowance of earlier releases for a stopped node.
+	beyondValidity = 14 * time.Second
+)
+
+// runShard runs a subtest on a primary, its replica, and a voter without data.
+func runShard(t *testing.T, name string, args []string, test func(t *testing.T, s *Sim, primary, replica, voter *Node)) {
+	t.Run(name, func(t *testing.T) {
+		Run(t, func(t *testing.T, s *Sim) {
+			nodes := oneShard(t, s, 2, 1, args...)
+			time.Sleep(2 * time.Second)
+			test(t, s, nodes[0], nodes[1], nodes[2])
+		})
+	})
+}
+
+// outrun writes more than a replica's link can carry in a minute, and then the old key.
+func outrun(t *testing.T, s *Sim, primary, replica *Node) {
+	t.Helper()
+	s.Throttle(primary, replica, 100_000)
+	var value strings.Builder
+	for value.Len() < 100_000 {
+		value.WriteString(rand.Text())
+	}
+	for range 80 {
+		do(t, primary, "SET", "filler", value.String())
+	}
+	storeOldKey(t, primary, 0)
+}
+
+// expectWait checks that a replica is not elected, and that the old key returns with the primary.
+func expectWait(t *testing.T, s *Sim, primary, replica *Node, reason string) {
+	t.Helper()
+	time.Sleep(electionTime)
+	awaitRole(t, replica, "slave", 0)
+	if got := info(t, replica, "cluster", "cluster_promotion_blocked"); got == "" || reason != "" && got != reason {
+		t.Errorf("cluster_promotion_blocked is %q, want %q", got, reason)
+	}
+	s.Heal()
+	primary.Start()
+	checkOldKey(t, []*Node{primary, replica})
+	poll.Until(t, "the replica is a candidate again", func() bool { return info(t, replica, "cluster", "cluster_promotion_blocked") == "" })
+}
+
+// TestGracefulStopsLoseNothing stops a primary whose replica lacks a write.
+func TestGracefulStopsLoseNothing(t *testing.T) {
+	skipVariant(t)
+	t.Parallel()
+	patient := []string{"--cluster-replica-validity-factor", "1000", "--shutdown-timeout", "1"}
+	runShard(t, "lagging replica", patient, func(t *testing.T, s *Sim, primary, replica, voter *Node) {
+		outrun(t, s, primary, replica)
+		primary.Stop()
+		killAll([]*Node{replica, voter}) // only the Raft group remembers
+		startAll([]*Node{replica, voter})
+		expectWait(t, s, primary, replica, "behind")
+	})
+	runShard(t, "stopped replica", patient, func(t *testing.T, s *Sim, primary, replica, voter *Node) {
+		replica.Stop()
+		storeOldKey(t, primary, 0)
+		primary.Stop()
+		voter.Stop()
+		startAll([]*Node{replica, voter})
+		expectWait(t, s, primary, replica, "behind")
+	})
+	// The primary serves on the rest of its lease.
+	longLease := slices.Concat(patient, []string{"--cluster-node-timeout", "3000"})
+	runShard(t, "no quorum", longLease, func(t *testing.T, s *Sim, primary, replica, voter *Node) {
+		voter.Stop()
+		replica.Stop()
+		storeOldKey(t, primary, 0)
+		primary.Stop()
+		startAll([]*Node{replica, voter})
+		time.Sleep(time.Second)
+		replica.Stop()
+		replica.Start()
+		expectWait(t, s, primary, replica, "unconfirmed")
+	})
+	t.Run("no quorum, but a witness", func(t *testing.T) {
+		Run(t, func(t *testing.T, s *Sim) {
+			nodes := oneShard(t, s, 2, 2, longLease...)
+			nodes[2].Stop()
+			nodes[1].Stop()
+			storeOldKey(t, nodes[0], 0)
+			nodes[0].Stop()
+			startAll(nodes[1:3])
+			expectWait(t, s, nodes[0], nodes[1], "behind")
+		})
+	})
+}
+
+// TestElectionsLoseOnlyRecentWrites kills a primary whose replica lacks an old write.
+func TestElectionsLoseOnlyRecentWrites(t *testing.T) {
+	skipVariant(t)
+	t.Parallel()
+	runShard(t, "slow link", briefValidity, func(t *testing.T, s *Sim, primary, replica, voter *Node) {
+		outrun(t, s, primary, replica)
+		time.Sleep(2 * time.Second)
+		killAll([]*Node{primary, replica, voter})
+		startAll([]*Node{replica, voter})
+		expectWait(t, s, primary, replica, "behind")
+	})
+	runShard(t, "short terms", nil, func(t *testing.T, s *Sim, primary, replica, _ *Node) {
+		replica.Kill()
+		for range 6 {
+			storeOldKey(t, primary, 0)
+			time.Sleep(3 * time.Second)
+			primary.Kill()
+			primary.Start()
+		}
+		primary.Kill()
+		replica.Start()
+		expectWait(t, s, primary, replica, "behind")
+	})
+	runShard(t, "restored replica", briefValidity, func(t *testing.T, s *Sim, primary, replica, _ *Node) {
+		snapshot := replica.CopyDisk()
+		storeOldKey(t, primary, 1)
+		time.Sleep(9 * time.Second)
+		primary.Kill()
+		replica.RestoreDisk(snapshot)
+		replica.Start()
+		expectWait(t, s, primary, replica, "behind")
+	})
+	runShard(t, "repaired log", briefValidity, func(t *testing.T, _ *Sim, primary, replica, _ *Node) {
+		replica.Stop()
+		storeOldKey(t, primary, 0)
+		for _, value := range []string{"in a corrupt record", "later"} {
+			eventually(t, primary, "SET", "key", value)
+			time.Sleep(2 * time.Second)
+		}
+		primary.Kill()
+		if err := corruptAndRepairLog(primary, "in a corrupt record"); err != nil {
+			t.Fatal(err)
+		}
+		startAll([]*Node{primary, replica})
+		time.Sleep(electionTime)
+		awaitRole(t, replica, "slave", 0)
+		eventually(t, primary, "CLUSTER", "FAILOVER", "TAKEOVER")
+		checkOldKey(t, []*Node{primary, replica})
+	})
+}
+
+// TestCurrentReplicaIsElected removes a primary for good. Its replica has every write.
+func TestCurrentReplicaIsElected(t *testing.T) {
+	skipVariant(t)
+	t.Parallel()
+	for name, outage := range map[string]func(primary, replica, voter *Node){
+		"long power failure": func(primary, replica, voter *Node) {
+			for _, n := range []*Node{primary, replica, voter} {
+				n.PowerOff()
+			}
+			time.Sleep(beyondValidity)
+			startAll([]*Node{replica, voter})
+		},
+		"idle shard": func(primary, replica, _ *Node) {
+			replica.Stop()
+			time.Sleep(beyondValidity)
+			primary.Kill()
+			replica.Start()
+		},
+		"graceful stops": func(primary, replica, voter *Node) {
+			for _, n := range []*Node{replica, primary, voter} {
+				n.Stop()
+			}
+			time.Sleep(beyondValidity)
+			startAll([]*Node{replica, voter})
+		},
+	} {
+		runShard(t, name, briefValidity, func(t *testing.T, _ *Sim, primary, replica, voter *Node) {
+			storeOldKey(t, primary, 1)
+			time.Sleep(4 * time.Second)
+			outage(primary, replica, voter)
+			awaitRole(t, replica, "master", 2*electionTime)
+			checkOldKey(t, []*Node{replica})
+		})
+	}
+}
+
+// TestLaggingReplicaIsElected covers the cases in which availability outweighs a missing write.
+func TestLaggingReplicaIsElected(t *testing.T) {
+	skipVariant(t)
+	t.Parallel()
+	miss := func(t *testing.T, primary, replica *Node, age time.Duration) {
+		replica.Stop()
+		storeOldKey(t, primary, 0)
+		time.Sleep(age)
+		primary.Kill()
+		replica.Start()
+	}
+	runShard(t, "recent write", nil, func(t *testing.T, _ *Sim, primary, replica, _ *Node) {
+		miss(t, primary, replica, 8*time.Second)
+		awaitRole(t, replica, "master", 2*electionTime)
+	})
+	unlimited := []string{"--cluster-replica-validity-factor", "0", "--repl-ping-replica-period", "1"}
+	runShard(t, "factor 0", unlimited, func(t *testing.T, _ *Sim, primary, replica, _ *Node) {
+		miss(t, primary, replica, beyondValidity)
+		awaitRole(t, replica, "master", 2*electionTime)
+	})
+	runShard(t, "last copy", briefValidity, func(t *testing.T, _ *Sim, primary, replica, _ *Node) {
+		miss(t, primary, replica, 8*time.Second)
+		names, err := primary.Disk.List(DataDir)
+		for _, name := range names {
+			if err == nil && !strings.HasPrefix(name, "nodes.conf") {
+				err = primary.Disk.RemoveAll(DataDir + "/" + name)
+			}
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		primary.Start()
+		awaitRole(t, replica, "master", 2*electionTime)
+	})
+}
+
+// TestCorruptTailKeepsAcknowledgedWrite corrupts a primary's last record, which then looks torn. The
+// replica that has acknowledged it starts late.
+func TestCorruptTailKeepsAcknowledgedWrite(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 2, 1, slices.Concat(withAcks, []string{"--appendfsync", "always"})...)
+		eventually(t, nodes[0], "SET", "key", "the last record")
+		killAll(nodes[:2])
+		if err := corruptLogRecord(nodes[0], "the last record"); err != nil {
+			t.Fatal(err)
+		}
+		nodes[0].Start()
+		nodes[0].Stop() // the next start finds an intact log
+		nodes[0].Start()
+		time.Sleep(electionTime)
+		nodes[1].Start()
+		awaitHealthy(t, nodes, 1)
+		if got := do(t, owner(t, nodes, "key"), "GET", "key"); got != "the last record" {
+			t.Fatalf("the acknowledged write is lost: got %q", got)
+		}
+	})
+}
