@@ -3,7 +3,9 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
 )
@@ -58,5 +60,39 @@ func TestRestoreFlushesOnlySelectedSlots(t *testing.T) {
 	poll.Until(t, "the replica drops the slot", func() bool { v, _ := replica.Do("DBSIZE"); return v.Int() == 1 })
 	if v, err := replica.Do("CLUSTER", "FLUSHSLOT", "5061"); !strings.HasPrefix(v.Text, "READONLY") {
 		t.Errorf("on the replica: got %v, %v", v, err)
+	}
+}
+
+func TestRestoreFlushNeedsAnIntactBackup(t *testing.T) {
+	testnode.Parallel(t)
+	bucket, url := goldenBucket(t, "plain")
+	n := testnode.StartCairn(t)
+	do(t, n.Port, "SET", "current", "v")
+	args := []string{"restore", url, "--into", n.Addr(), "--replace", "--flush"}
+	if err := flip(logObject(t, bucket, "21412")); err != nil {
+		t.Fatal(err)
+	}
+	at := repo.FormatTime(time.UnixMilli(1797786941842)) // the time in that object's name
+	if out := cairn(t, exitFailure, append(args, "--at", at)...); !strings.Contains(out, "the object is corrupt") {
+		t.Errorf("got %s", out)
+	}
+	if do(t, n.Port, "GET", "current").Text != "v" {
+		t.Error("the target was flushed")
+	}
+}
+
+func TestRestoreFlushWaitsForTheLatestWrites(t *testing.T) {
+	testnode.Parallel(t)
+	url := "file://" + t.TempDir()
+	n := testnode.StartCairn(t, "--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "2")
+	do(t, n.Port, "SET", "k", "archived")
+	poll.Until(t, "the backup succeeds", func() bool {
+		code, _, _ := runCommand("backup", n.Addr(), "--name", "first")
+		return code == exitOK
+	})
+	do(t, n.Port, "SET", "k", "latest")
+	cairn(t, exitOK, "restore", url, "--into", n.Addr(), "--replace", "--flush")
+	if got := do(t, n.Port, "GET", "k").Text; got != "latest" {
+		t.Errorf("got %q, want latest", got)
 	}
 }
