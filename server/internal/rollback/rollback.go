@@ -109,6 +109,7 @@ func (m *Manager) Save(ctx context.Context, s *engine.Store, from engine.Offset)
 
 // write writes the data files. If the disk rejects them, it retries with less data, down to none.
 func (m *Manager) write(ctx context.Context, s *engine.Store, id tailID) (*report, error) {
+	// The log does not grow meanwhile, so this hold cannot fill the disk, and is not revocable.
 	if hold, err := s.Log().Hold(max(id.from, s.Log().Start())); err == nil {
 		defer hold.Release()
 	}

@@ -11,8 +11,6 @@ func rollbacks[T any](of func(s *rollback.Status) T) func(*node.Node, *engine.St
 	return func(n *node.Node, _ *engine.Stats) any { return of(n.Rollbacks.Status()) }
 }
 
-func init() { engineFields = append(engineFields, rollbackFields...) }
-
 // rollbackFields are the fields of INFO engine about discarded writes.
 var rollbackFields = []EngineField{
 	{"rollbacks", "cairn_rollbacks", 0, "times this node discarded writes that its primary lacked; each counts until its files expire or are deleted", "0", "above 0: `cairn cluster status` shows how to load the saved keys",
