@@ -118,13 +118,13 @@ func (s *Store) healthStats(st *Stats) {
 	}
 }
 
-// retireSegment implements damage.Options.RetireSegment. A start reads the active segment, the
-// records that have not been flushed, and the header of every segment.
-func (s *Store) retireSegment(ctx context.Context, segment wal.SegmentInfo, badHeader bool) error {
+// retireSegment implements damage.Options.RetireSegment. Once the store has flushed the segment's
+// records, a start skips its damage, and dropping it is the whole repair.
+func (s *Store) retireSegment(ctx context.Context, segment wal.SegmentInfo) error {
 	s.publishMu.Lock()
 	err := s.log.Seal(segment)
 	s.publishMu.Unlock()
-	if err := errors.Join(err, s.Flush(ctx)); err != nil || !badHeader {
+	if err := errors.Join(err, s.Flush(ctx)); err != nil {
 		return err
 	}
 	all := s.log.Segments()
@@ -133,12 +133,6 @@ func (s *Store) retireSegment(ctx context.Context, segment wal.SegmentInfo, badH
 		s.damage.Suspect(s.o.FS.PathJoin(datadir.LogDir, segment.Name))
 		return nil
 	}
-	durable, err := s.db.AppliedOffset(true)
-	if err == nil {
-		err = s.log.Drop(min(durable, all[next].Start))
-	}
-	if err == nil && s.log.Start() <= segment.Start {
-		err = errors.New("a replica, a backup or a search index still needs it")
-	}
-	return err
+	s.dropper.retire(all[next].Start)
+	return nil
 }

@@ -3,7 +3,6 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -110,73 +109,6 @@ func Rewind(dir string, to Offset, o Options) error {
 	}
 	return errors.Join(o.offline(d).Rewind(to), lock.Close())
 }
-
-// LogRepair is a plan to recover a store by discarding part of its log. See PlanLogRepair.
-type LogRepair struct {
-	// Damage is the error that would prevent a start, or that makes part of the log unreadable. It
-	// is nil if the log is intact and needs no repair.
-	Damage error
-	// Applied is the store's applied offset. The store needs every record from this offset onwards,
-	// and none before it.
-	Applied Offset
-	// Reach is the offset up to which the store may contain partially applied writes. If the
-	// repaired log ends before it, the store may be inconsistent; run Check to find out.
-	Reach Offset
-	// Log describes the repaired log, which starts at Applied. It is nil if the log is intact.
-	Log *wal.Repair
-
-	store *offline.Store
-	lock  io.Closer
-}
-
-// PlanLogRepair determines how much of the log of a store that is not open can be preserved. It
-// modifies nothing, and holds the directory's lock until Close.
-func PlanLogRepair(dir string, o Options) (p *LogRepair, err error) {
-	o.ReadOnly = true
-	if err := o.ensureDefaults(); err != nil {
-		return nil, err
-	}
-	p = &LogRepair{store: o.offline(datadir.Dir{FS: o.FS, Path: dir})}
-	if p.lock, err = p.store.Dir.OpenReadOnly(); err != nil {
-		return nil, err
-	}
-	if err := p.plan(); err != nil {
-		return nil, errors.Join(err, p.Close())
-	}
-	return p, nil
-}
-
-func (p *LogRepair) plan() (err error) {
-	if p.Applied, p.Reach, err = p.store.Offsets(); err != nil {
-		return err
-	}
-	p.Damage = p.store.CheckLog(p.Applied)
-	if p.Damage == nil {
-		return nil
-	}
-	if errors.Is(p.Damage, wal.ErrDropped) {
-		// The store is older than the log. If a corrupt MANIFEST is the cause, the repair would
-		// discard an intact log, and the next start the tables that the MANIFEST hides.
-		if err := lsm.VerifyManifest(p.store.Dir.FS, p.store.Dir.Join(datadir.StoreDir)); err != nil {
-			return err
-		}
-	}
-	p.Log, err = wal.PlanRepair(p.store.Dir.FS, p.store.Dir.Join(datadir.LogDir), p.Applied)
-	return err
-}
-
-// Apply replaces the log with the repaired one. It returns the directory in which the old files are
-// preserved.
-func (p *LogRepair) Apply() (kept string, err error) {
-	if err := p.store.Dir.MarkLogRepaired(); err != nil {
-		return "", err
-	}
-	kept = p.store.Dir.Join("log-damaged-" + p.store.Now().UTC().Format("20060102T150405"))
-	return kept, p.Log.Apply(kept)
-}
-
-// Close unlocks the data directory.
-func (p *LogRepair) Close() error { return p.lock.Close() }
 
 // SlotSetBytes is the length of an encoded set of slots, which has one bit per slot.
 const SlotSetBytes = offline.SlotSetBytes

@@ -108,6 +108,9 @@ type Options struct {
 	// OnFailure is called once if the store fails permanently and must be reopened. Writes that
 	// were acknowledged under the sync policy are safe. OnFailure must not call Close itself.
 	OnFailure func(error)
+	// OnRecovered is called by Open before the store drops any log, so that it can take a hold. For
+	// the server.
+	OnRecovered func(*Store)
 	// ExpireFields deletes up to limit expired fields of the hash at k, whose live record is r, and
 	// returns how many it deleted. This package does not interpret fields; it only tracks the
 	// earliest field expiry of each hash.

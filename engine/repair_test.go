@@ -3,7 +3,9 @@ package engine
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 
@@ -179,5 +181,43 @@ func TestRepairLogBehindStore(t *testing.T) {
 	noError(t, s.Close()) // stops the workers, which may log
 	if !strings.Contains(logged.String(), "the tail of the log is missing") {
 		t.Errorf("Open logged:\n%s", &logged)
+	}
+}
+
+func TestUnattendedLogRepairsAreBounded(t *testing.T) {
+	t.Parallel()
+	mem := corruptStore(t, false, 1)
+	for _, old := range []string{"auto-8", "auto-9", "auto-10", "20260101T000000"} {
+		noError(t, mem.MkdirAll("d/log-damaged-"+old, 0o755))
+	}
+	if _, err := Open("d", testOptions(mem)); !NeedsLogRepair(err) {
+		t.Fatalf("got %v", err)
+	}
+	lost := files(t, mem, "d/log", "*.log")[1:]
+	p, err := PlanLogRepair("d", testOptions(mem))
+	noError(t, err)
+	kept, err := p.ApplyUnattended()
+	noError(t, errors.Join(err, p.Close()))
+	if got := files(t, mem, kept, "*.log"); len(got) != len(lost) || mem.PathBase(got[0]) != mem.PathBase(lost[0]) {
+		t.Errorf("kept %v, want %v", got, lost)
+	}
+	if got := files(t, mem, "d", "log-damaged-*"); len(got) != 4 || slices.Contains(got, "d/log-damaged-auto-8") {
+		t.Errorf("got %v", got)
+	}
+	if !openTest(t, "d", testOptions(mem)).Stats().Recovery.LogRepaired {
+		t.Error("the store does not report the repair")
+	}
+}
+
+// A truncated MANIFEST looks the same, and the start after a repair would delete its tables.
+func TestNoUnattendedRepairOfStoreBeforeLog(t *testing.T) {
+	t.Parallel()
+	mem := corruptStore(t, false, 1)
+	noError(t, mem.Remove(files(t, mem, "d/log", "*.log")[0]))
+	p, err := PlanLogRepair("d", testOptions(mem))
+	noError(t, err)
+	defer p.Close()
+	if _, err := p.ApplyUnattended(); err == nil {
+		t.Error("the log was replaced")
 	}
 }

@@ -40,6 +40,9 @@ const (
 	retentionShare = 10
 	// spareSegments is the free space, in segments, that retention leaves for the log to grow.
 	spareSegments = 4
+	// retiredGrace is how long a damaged segment stays in the backlog. After a restart, replicas need
+	// that time to reconnect and hold its intact records.
+	retiredGrace = 15 * time.Second
 	// replicatedFile exists in the data directory while LogRetention.IfReplicated is satisfied.
 	replicatedFile = "REPLICATED"
 )
@@ -55,8 +58,15 @@ type logDropper struct {
 	durable      atomic.Uint64             // the applied offset in Pebble's files
 	marked       atomic.Bool               // whether replicatedFile exists
 	holds        holdSet
+	retired      atomic.Pointer[retiredLog]
 
 	mu sync.Mutex // serializes drops
+}
+
+// retiredLog is the last call of logDropper.retire.
+type retiredLog struct {
+	end Offset
+	at  time.Time
 }
 
 // SetLogBacklog sets how many bytes of log are retained beyond those needed for recovery.
@@ -99,7 +109,7 @@ func (d *logDropper) init(s *Store) {
 	s.SetLogRetention(s.o.LogRetention)
 }
 
-// openLog opens the log. Damage in a segment that was merely retained does not prevent that.
+// openLog opens the log. Damage that affects no record that recovery needs does not prevent that.
 func (d *logDropper) openLog(o wal.Options) (*wal.Log, error) {
 	s, dir := d.s, d.s.dir.Join(datadir.LogDir)
 	if _, err := s.o.FS.Stat(s.dir.Join(replicatedFile)); err == nil {
@@ -110,25 +120,10 @@ func (d *logDropper) openLog(o wal.Options) (*wal.Log, error) {
 	if !s.o.ReadOnly && d.period() > 0 {
 		d.freeSpaceToOpen(dir)
 	}
-	for {
-		log, err := wal.Open(dir, o)
-		var corrupt *wal.CorruptionError
-		if !errors.As(err, &corrupt) || s.o.ReadOnly || d.period() == 0 || !d.dropCorrupt(dir, corrupt) {
-			return log, err
-		}
-		s.o.Logger.Warn("store: dropped the log up to a damaged segment that recovery does not need", "err", err)
+	if !s.o.ReadOnly { // Check must report all damage
+		o.Applied = d.appliedBeforeOpen
 	}
-}
-
-// dropCorrupt reports whether it has removed the damage. Otherwise the damage is the error to
-// report, whatever else has failed.
-func (d *logDropper) dropCorrupt(dir string, corrupt *wal.CorruptionError) bool {
-	applied, err := d.appliedBeforeOpen()
-	if err != nil {
-		return false
-	}
-	dropped, err := wal.DropCorrupt(d.s.o.FS, dir, corrupt, applied)
-	return dropped && err == nil
+	return wal.Open(dir, o)
 }
 
 // freeSpaceToOpen releases retained log if the disk has filled up while the store was closed.
@@ -199,7 +194,18 @@ func (d *logDropper) needed() Offset {
 	if d.s.awaitsIndexer.Load() && !d.s.admission.space.Low() {
 		keep = max(keep, indexerBacklog)
 	}
-	return durable - min(keep, durable)
+	needed := durable - min(keep, durable)
+	if r := d.retired.Load(); r != nil && d.s.o.Now().Sub(r.at) >= retiredGrace {
+		needed = max(needed, min(durable, r.end))
+	}
+	return needed
+}
+
+// retire takes the log up to end, which is the end of a damaged segment, out of the backlog.
+func (d *logDropper) retire(end Offset) {
+	if r := d.retired.Load(); r == nil || r.end < end {
+		d.retired.Store(&retiredLog{end: end, at: d.s.o.Now()})
+	}
 }
 
 // replicates reports whether the store has replicated within the retention period. A replica that

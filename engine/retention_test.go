@@ -173,8 +173,16 @@ func TestRetentionOfDamagedSegments(t *testing.T) {
 
 	r.must(r.Remove("d/log/" + all[3].Name))
 	r.must(fsutil.WriteFile(r, "d/log/"+all[5].Name, []byte("garbage")))
+	var backup *LogHold
+	r.o.OnRecovered = func(s *Store) { backup, _ = s.HoldLog(all[2].Start, ForBackup, nil) }
 	r.reopen()
+	poll.Until(t, "the damage is confirmed", func() bool { return len(r.s.Health().Damage) == 2 })
+	r.after(time.Minute, all[2].Start, true)
+	backup.Release()
+	r.after(0, all[5].Start, false)
 	r.after(0, all[6].Start, true)
+	r.must(r.s.Close()) // no retirement may flush the following writes
+	r.reopen()
 
 	for range 5 {
 		mustSet(t, r.s, "unflushed", strings.Repeat("v", retentionSegment))
@@ -187,6 +195,39 @@ func TestRetentionOfDamagedSegments(t *testing.T) {
 	}
 	_, err := r.Stat("d/log/" + all[0].Name)
 	r.must(err)
+}
+
+// writeUnflushed fills segments that only recovery can restore, and returns a check of that.
+func (r *retentionTest) writeUnflushed() (check func()) {
+	for _, name := range strings.Fields("a b c d e f") {
+		mustSet(r.t, r.s, name, strings.Repeat("v", retentionSegment-300))
+	}
+	r.must(r.s.log.Sync())
+	return func() {
+		if _, ok := get(r.t, r.s, "a"); !ok {
+			r.t.Error("an unflushed write is lost")
+		}
+	}
+}
+
+func TestTruncationKeepsUnflushedLog(t *testing.T) {
+	r := newRetentionTest(t, false)
+	from := r.write(5)
+	check := r.writeUnflushed()
+	r.s.dropper.retire(r.s.End())
+	r.after(2*time.Hour, from, false)
+	r.reopen()
+	check()
+}
+
+func TestFullDiskAtStartKeepsUnflushedLog(t *testing.T) {
+	r := newRetentionTest(t, false)
+	r.write(20)
+	check := r.writeUnflushed()
+	r.must(r.s.CloseUnflushed())
+	r.leaveFree(0)
+	r.reopen()
+	check()
 }
 
 // TestReplayIsBounded overwrites one key, which never fills the record cache, while no drain can

@@ -134,6 +134,9 @@ func Open(dir string, o Options) (*Store, error) {
 		s.abandon()
 		return nil, err
 	}
+	if o.OnRecovered != nil {
+		o.OnRecovered(s)
+	}
 	s.startWorkers()
 	return s, nil
 }

@@ -242,6 +242,9 @@ func (l *link) connect(ctx context.Context) error {
 	if _, err := c.store.Log().Flush(); err != nil {
 		return err
 	}
+	if c.store.AheadOfLog() {
+		l.full = true
+	}
 	h := c.newHello()
 	h.full = l.full
 	if err := c.greet(&h); err != nil {

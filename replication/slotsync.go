@@ -111,9 +111,19 @@ func (c *linkConn) fetchSlots(ctx context.Context, fork engine.Offset) error {
 		return c.l.giveUpRepair(err)
 	}
 	if err == nil {
+		c.freeSpaceForRepair(fork, 2*uint64(f.progress.done.Load())+f.until-fork)
 		c.l.m.notice("replication: fetched slots for repair", "slots", len(slots), "bytes", f.progress.done.Load(), "took", time.Since(began))
 	}
 	return err
+}
+
+// freeSpaceForRepair releases retained log before the fork. The repair runs on the closed store,
+// where retained log cannot be distinguished from held log.
+func (c *linkConn) freeSpaceForRepair(fork engine.Offset, bytes uint64) {
+	if hold, err := c.store.HoldLog(fork, engine.ForReplica, nil); err == nil {
+		defer hold.Release()
+		c.store.ReleaseRetainedLog(bytes)
+	}
 }
 
 // giveUpRepair makes the link request a full sync.

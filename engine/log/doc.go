@@ -86,7 +86,8 @@
 // However, if any record found after that point has a synced offset beyond the end, the disk has
 // lost durable data. Open then returns a CorruptionError and modifies nothing, as it also does if
 // the segment recorded in the state file is missing. Records from another node are not evidence of
-// such a loss, because their synced offsets refer to that node's disk.
+// such a loss, because their synced offsets refer to that node's disk. With Options.Applied, damage
+// is an error only if it affects a record that the caller needs (skip.go).
 //
 // After a failed sync, the kernel may mark pages clean that are not on disk. Open therefore
 // rewrites the records after the synced offset before it syncs them.

@@ -93,25 +93,6 @@ func (l *Log) Age() time.Duration {
 	return max(now.Sub(l.segs[0].began), 0)
 }
 
-// DropCorrupt deletes the segments of a closed log up to and including the one for which Open has
-// returned c. It does nothing if that would delete records at or after needed. For the server.
-func DropCorrupt(fs vfs.FS, dir string, c *CorruptionError, needed uint64) (dropped bool, err error) {
-	r := &recovery{fs: fs, dir: dir}
-	if err := r.list(); err != nil {
-		return false, err
-	}
-	first := slices.IndexFunc(r.segs, func(f segmentFile) bool { return f.start > c.Offset && f.bad == nil })
-	if first <= 0 || r.segs[first].start > needed {
-		return false, nil
-	}
-	for _, f := range r.segs[:first] {
-		if err := removeSegment(fs, dir, segmentName(f.start)); err != nil {
-			return false, err
-		}
-	}
-	return true, nil
-}
-
 // DropOldest deletes about the given number of bytes from the start of a closed log, but no record
 // at or after needed, and neither of the last two segments. For the server.
 func DropOldest(fs vfs.FS, dir string, bytes, needed uint64) error {

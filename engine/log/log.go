@@ -120,6 +120,10 @@ type Options struct {
 	// OnReadError is called with the path of a segment that a reader has failed to open or read, or
 	// has found to be corrupt. It must not block.
 	OnReadError func(path string)
+	// Applied returns the offset before which the caller needs no record, all of which have been
+	// synced. If it is set, Open calls it after finding damage, and skips damage that affects no
+	// later record. It reports the skipped files to OnReadError.
+	Applied func() (uint64, error)
 }
 
 func (o *Options) setDefaults() {
@@ -225,8 +229,8 @@ func Open(dir string, o Options) (*Log, error) {
 			return nil, fileError(err)
 		}
 	}
-	r := &recovery{fs: l.fs, dir: dir, readOnly: o.ReadOnly}
-	if err := r.scan(); err != nil {
+	r, err := scanLog(dir, &o)
+	if err != nil {
 		return nil, err
 	}
 	if r.torn {
@@ -282,7 +286,7 @@ func (l *Log) adopt(r *recovery) {
 	}
 	l.link, l.terms, l.savedNewest = r.link, r.terms, r.state.newest
 	l.savedSynced.Store(r.state.synced)
-	l.torn = r.torn
+	l.torn, l.stateDirty = r.torn, len(r.skipped) > 0
 	l.foreign = r.last >= 0 && r.segs[r.last].header.foreign
 	if len(r.segs) > 0 {
 		l.start.Store(r.segs[0].start)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -21,6 +22,9 @@ type segmentFile struct {
 	allocated int64 // disk space, or 0 if it is unknown
 	header    segmentHeader
 	bad       error // why the header is invalid
+	// recognizable is set if the file starts with the remains of a header. headerless is set if the
+	// segment is used although its header is invalid.
+	recognizable, headerless bool
 }
 
 // recovery finds the end of a log. Scanning only reads; repair then makes the necessary changes.
@@ -28,6 +32,8 @@ type recovery struct {
 	fs       vfs.FS
 	dir      string
 	readOnly bool
+	applied  uint64   // see skip.go
+	skipped  []string // paths of the damaged files
 
 	state state
 	segs  []segmentFile
@@ -39,8 +45,9 @@ type recovery struct {
 	first         int    // segment in which reading started
 	last          int    // segment in which the log ends; -1 if none remains
 	end           uint64
-	link          uint32 // crc of the last record
-	torn          bool   // there is data after the end that must be removed
+	link          uint32           // crc of the last record
+	torn          bool             // there is data after the end that must be removed
+	cause         *CorruptionError // why the log ends there
 	terms         []Term
 }
 
@@ -78,11 +85,8 @@ func (r *recovery) scan() (err error) {
 	if err := r.checkSyncedSegments(); err != nil {
 		return err
 	}
-	if err := r.findEnd(); err != nil {
-		return err
-	}
-	r.terms = slices.DeleteFunc(mergeTerms(r.state.terms, r.terms...), func(t Term) bool { return t.Start >= r.end })
-	return nil
+	r.end, r.link = r.segs[r.first].start, r.segs[r.first].header.link
+	return r.findEnd()
 }
 
 func (r *recovery) list() error {
@@ -123,7 +127,9 @@ func (r *recovery) readHeaders() error {
 	errs := make([]error, min(1+len(r.segs)/minPerReader, maxReaders))
 	read := func(reader int) {
 		for i := reader; i < len(r.segs) && errs[reader] == nil; i += len(errs) {
-			if err := r.segs[i].readHeader(r.fs); err != nil {
+			if err := r.segs[i].readHeader(r.fs); errors.Is(err, syscall.EIO) && r.segs[i].start < r.applied && r.segs[i].size > 0 {
+				r.segs[i].bad = err
+			} else if err != nil {
 				errs[reader] = fmt.Errorf("log: reading %s: %w", r.segs[i].name, err)
 			}
 		}
@@ -157,6 +163,10 @@ func (f *segmentFile) readHeader(fs vfs.FS) error {
 	f.header, f.bad = decodeSegmentHeader(b)
 	if f.bad == nil && f.header.start != f.start {
 		f.bad = errHeaderStart
+	}
+	if f.bad != nil {
+		f.header = segmentHeader{previous: noSegment, foreign: decodeFlags(b[104:])}
+		f.recognizable = string(b[:8]) == segmentMagic || b[12] == segmentVersion
 	}
 	if errors.Is(f.bad, ErrVersion) {
 		return f.bad
@@ -208,13 +218,35 @@ func (r *recovery) checkSyncedSegments() error {
 	return nil
 }
 
-// findEnd reads records, starting at segment r.first, until it reaches invalid data.
+// at returns the index of the segment that contains, or would contain, the record at off, or -1 if
+// there is none.
+func (r *recovery) at(off uint64) int {
+	i, found := slices.BinarySearchFunc(r.segs, off, func(f segmentFile, off uint64) int { return cmp.Compare(f.start, off) })
+	if !found {
+		i--
+	}
+	return i
+}
+
+// noteTerm adds the term that rec starts, if any.
+func (r *recovery) noteTerm(rec *Record) {
+	if rec.Kind == KindTerm && validID(string(rec.Payload)) {
+		r.terms = mergeTerms(r.terms, Term{ID: string(rec.Payload), Start: rec.Start})
+	}
+}
+
+// findEnd determines the end of the log and its terms.
 func (r *recovery) findEnd() error {
-	r.end = r.segs[r.first].start
-	r.link = r.segs[r.first].header.link
+	err := r.readRecords()
+	r.terms = slices.DeleteFunc(mergeTerms(r.state.terms, r.terms...), func(t Term) bool { return t.Start >= r.end })
+	return err
+}
+
+// readRecords reads from r.end, which is in segment r.first, until it reaches invalid data.
+func (r *recovery) readRecords() error {
 	for i := r.first; i < len(r.segs); i++ {
 		f := &r.segs[i]
-		if f.bad == nil && f.header.link != r.link {
+		if i > r.first && f.bad == nil && !f.headerless && f.header.link != r.link {
 			f.bad = errLink
 		}
 		if f.bad != nil {
@@ -228,7 +260,7 @@ func (r *recovery) findEnd() error {
 	return nil
 }
 
-// readSegment reads segment i from its start. It reports whether the segment is complete, that is,
+// readSegment reads segment i from r.end. It reports whether the segment is complete, that is,
 // whether its records end where the next segment starts. Otherwise the log ends in it.
 func (r *recovery) readSegment(i int) (complete bool, err error) {
 	f := &r.segs[i]
@@ -237,7 +269,7 @@ func (r *recovery) readSegment(i int) (complete bool, err error) {
 		return false, fileError(err)
 	}
 	defer file.Close()
-	in := newReader(file, f.start, f.start, f.size)
+	in := newReader(file, f.start, r.end, f.size)
 	for i+1 == len(r.segs) || r.end != r.segs[i+1].start {
 		rec, h, err := in.next()
 		if err == nil && h.link != r.link {
@@ -256,9 +288,7 @@ func (r *recovery) readSegment(i int) (complete bool, err error) {
 		if !f.header.foreign {
 			r.syncedLocally = max(r.syncedLocally, h.synced)
 		}
-		if h.kind == KindTerm && validID(string(rec.Payload)) {
-			r.terms = mergeTerms(r.terms, Term{ID: string(rec.Payload), Start: h.offset})
-		}
+		r.noteTerm(&rec)
 	}
 	return true, nil
 }
@@ -274,7 +304,7 @@ func (r *recovery) endOfSegment(i int, pos int64, reason error) *CorruptionError
 // tail ends the log at r.end in segment last, or before the first segment if last is -1. It
 // classifies the remaining bytes as empty, a torn tail, or the remainder of a corrupt log.
 func (r *recovery) tail(last int, corruption *CorruptionError) error {
-	r.last = last
+	r.last, r.cause = last, corruption
 	r.torn = last+1 < len(r.segs)
 	for i := max(last, 0); i < len(r.segs); i++ {
 		f := &r.segs[i]

@@ -1,7 +1,6 @@
 package log
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -60,6 +59,7 @@ func PlanRepair(fs vfs.FS, dir string, from uint64) (*Repair, error) {
 		return nil, err
 	}
 	p.header = segmentHeader{start: from, previous: noSegment, synced: from}
+	p.header.link, _ = p.r.linkAt(from) // without it, replication needs a full sync
 	if err := p.readRun(); err != nil {
 		return nil, err
 	}
@@ -75,21 +75,14 @@ func PlanRepair(fs vfs.FS, dir string, from uint64) (*Repair, error) {
 	return p, nil
 }
 
-// at returns the index of the segment that contains, or would contain, the record at off, or -1 if
-// there is none.
-func (p *Repair) at(off uint64) int {
-	i, found := slices.BinarySearchFunc(p.r.segs, off, func(f segmentFile, off uint64) int { return cmp.Compare(f.start, off) })
-	if !found {
-		i--
-	}
-	return i
-}
+// Continues reports whether the old log had begun by From. For the server.
+func (p *Repair) Continues() bool { return p.r.at(p.From) >= 0 || len(p.r.segs) == 0 }
 
 // readRun reads consecutive records starting at p.From. It does not need segment headers. It reads
 // each segment to its end before moving to the next, because after an interrupted repair a segment
 // may overlap older ones.
 func (p *Repair) readRun() error {
-	for last, i := -1, p.at(p.From); i > last; last, i = i, p.at(p.End) {
+	for last, i := -1, p.r.at(p.From); i > last; last, i = i, p.r.at(p.End) {
 		f := &p.r.segs[i]
 		if last >= 0 && f.start != p.End {
 			break
@@ -121,9 +114,7 @@ func (p *Repair) readRunIn(f *segmentFile) error {
 		if p.Records == 0 {
 			p.header.link = h.link
 		}
-		if h.kind == KindTerm && validID(string(rec.Payload)) {
-			p.r.terms = mergeTerms(p.r.terms, Term{ID: string(rec.Payload), Start: h.offset})
-		}
+		p.r.noteTerm(&rec)
 		p.End, p.r.link, p.LastWall = h.end(), h.crc, h.wall
 		p.Records++
 	}
@@ -137,7 +128,7 @@ func (p *Repair) readRunIn(f *segmentFile) error {
 func (p *Repair) readLost() error {
 	p.Lost.End = max(p.End, p.r.synced)
 	slots := make(map[uint16]bool)
-	for i := max(p.at(p.End), 0); i < len(p.r.segs); i++ {
+	for i := max(p.r.at(p.End), 0); i < len(p.r.segs); i++ {
 		f := &p.r.segs[i]
 		err := f.salvage(p.r.fs, max(p.End, f.start), func(rec *Record) {
 			if p.Lost.Records == 0 {
@@ -166,29 +157,22 @@ func (f *segmentFile) salvage(fs vfs.FS, from uint64, fn func(*Record)) error {
 		return err
 	}
 	defer file.Close()
-	in := newReader(file, f.start, from, f.size)
-	for {
-		rec, _, err := in.next()
-		switch {
-		case err == nil:
-			fn(&rec)
-		case err == io.EOF:
-			return nil
-		case !isInvalidRecord(err):
-			return err
-		default:
-			if in.pos, err = in.search(in.pos + 1); err != nil {
-				return err
-			}
-		}
-	}
+	return newReader(file, f.start, from, f.size).salvage(func(rec *Record, _ *recordHeader) { fn(rec) })
 }
 
 // Apply writes the new log. The original files are preserved in the directory keep, which must not
 // exist. If Apply is interrupted, the log either fails to open or opens with the retained records,
 // and the repair can be planned and applied again.
-func (p *Repair) Apply(keep string) error {
-	if err := p.keepFiles(keep); err != nil {
+func (p *Repair) Apply(keep string) error { return p.apply(keep, p.r.segs) }
+
+// ApplyKeepingLost is like Apply, but preserves only the segments with data after End. For the
+// server.
+func (p *Repair) ApplyKeepingLost(keep string) error {
+	return p.apply(keep, p.r.segs[max(p.r.at(p.End), 0):])
+}
+
+func (p *Repair) apply(keep string, segs []segmentFile) error {
+	if err := p.keepFiles(keep, segs); err != nil {
 		return fmt.Errorf("log: preserving the original files in %s: %w", keep, err)
 	}
 	fs, dir := p.r.fs, p.r.dir
@@ -216,7 +200,7 @@ func (p *Repair) Apply(keep string) error {
 }
 
 // keepFiles links or copies the segments and the state file into a new directory.
-func (p *Repair) keepFiles(keep string) error {
+func (p *Repair) keepFiles(keep string, segs []segmentFile) error {
 	fs := p.r.fs
 	if _, err := fs.Stat(keep); !isNotExist(err) {
 		return errors.Join(errors.New("directory already exists"), err)
@@ -225,8 +209,9 @@ func (p *Repair) keepFiles(keep string) error {
 		return err
 	}
 	names := []string{fs.PathJoin(p.r.dir, stateName)}
-	for _, f := range p.r.segs {
+	for _, f := range segs {
 		names = append(names, f.name)
+		_ = trimFile(fs, f.name, f.size) // a link would keep the reservation
 	}
 	for _, name := range names {
 		if err := vfs.LinkOrCopy(fs, name, fs.PathJoin(keep, fs.PathBase(name))); err != nil && !isNotExist(err) {

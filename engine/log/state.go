@@ -74,11 +74,13 @@ func decodeState(b []byte) (state, error) {
 	if _, err := fmt.Sscanf(string(b), "cairn-log-state %d\n", &version); err != nil {
 		return s, errState
 	}
-	if version < 1 || version > stateVersion {
+	// A later version may have another kind of checksum, but not a wrong one of this kind.
+	at := bytes.LastIndex(b, []byte("\ncrc32c ")) + 1
+	intact := at > 0 && string(b[at:]) == fmt.Sprintf("crc32c %08x\n", crc32.Checksum(b[:at], castagnoli))
+	if (intact || at == 0) && (version < 1 || version > stateVersion) {
 		return s, fmt.Errorf("%w %d; this version supports %d", ErrVersion, version, stateVersion)
 	}
-	at := bytes.LastIndex(b, []byte("\ncrc32c ")) + 1
-	if at == 0 || string(b[at:]) != fmt.Sprintf("crc32c %08x\n", crc32.Checksum(b[:at], castagnoli)) {
+	if !intact {
 		return s, errors.New("checksum mismatch")
 	}
 	for i, line := range strings.Split(string(b[:at-1]), "\n") {

@@ -30,15 +30,18 @@ func (l *Log) closeSealed(s *segment, end uint64) error {
 func (l *Log) trimRecovered(r *recovery) {
 	for i, f := range r.segs[:r.last] {
 		size := min(f.size, l.segs[i].diskBytes())
-		if !l.worthTrimming(f.allocated - size) {
-			continue
+		if l.worthTrimming(f.allocated - size) {
+			l.warnUntrimmed(l.segs[i], trimFile(l.fs, f.name, size))
 		}
-		file, err := l.fs.OpenReadWrite(f.name, vfs.WriteCategoryUnspecified)
-		if err == nil {
-			err = trimAndClose(file, size)
-		}
-		l.warnUntrimmed(l.segs[i], err)
 	}
+}
+
+func trimFile(fs vfs.FS, name string, size int64) error {
+	file, err := fs.OpenReadWrite(name, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	return trimAndClose(file, size)
 }
 
 func trimAndClose(file vfs.File, size int64) error {

@@ -57,8 +57,8 @@ type archiver struct {
 	holes        []repo.Hole
 	deleteDenied bool // the storage rejects deletions
 	owners       owners
-	// corruptSince is when a corrupt record began to block the archiver, or zero.
-	corruptSince time.Time
+	// corruptSince is when a corrupt record began to block the archiver, or nil.
+	corruptSince atomic.Pointer[time.Time]
 	// lastFollow is when a member that does not archive last checked the archive's progress.
 	// followRequested indicates that a caller is waiting for the next check.
 	lastFollow      time.Time
@@ -260,6 +260,7 @@ func (a *archiver) put(ctx context.Context, role *Role, end uint64, wall int64) 
 			}
 			// No restore can replay past this record. The hole triggers a snapshot that follows it.
 			a.addHole(end, corrupt.Error())
+			a.corruptSince.Store(nil)
 			return nil
 		}
 		p, err = a.pack(ctx, a.at, corrupt.Offset, a.m.o.piece)
@@ -267,7 +268,7 @@ func (a *archiver) put(ctx context.Context, role *Role, end uint64, wall int64) 
 	if err != nil {
 		return err
 	}
-	a.corruptSince = time.Time{}
+	a.corruptSince.Store(nil)
 	if p.To() < end {
 		wall = p.Wall()
 	}
@@ -305,11 +306,12 @@ func (a *archiver) put(ctx context.Context, role *Role, end uint64, wall int64) 
 // awaitsHandover reports whether it is too early to skip the corrupt record at the end of the
 // archive. In a cluster, a successor can archive its own copy of the record, which avoids a hole.
 func (a *archiver) awaitsHandover(role *Role) bool {
-	if a.corruptSince.IsZero() {
-		a.corruptSince = a.m.o.Now()
-	}
-	return !role.LeaseEnd.IsZero() && a.m.o.Now().Sub(a.corruptSince) < handoverWait
+	a.corruptSince.CompareAndSwap(nil, new(a.m.o.Now()))
+	return !role.LeaseEnd.IsZero() && a.m.o.Now().Sub(*a.corruptSince.Load()) < handoverWait
 }
+
+// BlockedByCorruption reports whether the next record to be archived is corrupt.
+func (m *Manager) BlockedByCorruption() bool { return m.archive.corruptSince.Load() != nil }
 
 // pack reads the log for a piece that starts at from and ends at the first record boundary after
 // limit bytes.

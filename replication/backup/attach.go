@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/cairndb/cairn/engine"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -38,7 +37,7 @@ func (a *archiver) attach(ctx context.Context, store *engine.Store, role *Role) 
 	fresh := archived{source: store, at: at}
 	a.store, a.line, a.archiving = store, role.Line, true
 	a.found, a.headTerm, a.holes, a.small = head, "", nil, nil
-	a.corruptSince = time.Time{}
+	a.corruptSince.Store(nil)
 	if head == nil {
 		fresh.at = archiveStart(store, maxLeadIn)
 		fresh.since = fresh.at
@@ -79,6 +78,7 @@ func (a *archiver) followHead(ctx context.Context, store *engine.Store, role *Ro
 		return err
 	}
 	a.store, a.line = store, role.Line
+	a.corruptSince.Store(nil)
 	fresh := archived{source: store, at: at}
 	if head == nil {
 		fresh.source = nil

@@ -48,6 +48,9 @@ func TestCorruptRecordInACluster(t *testing.T) {
 				n.flipBit("data/log/"+n.newestFile("data/log", ".log"), int64(n.store.Log().End()/2))
 			}()
 			poll.Until(t, "the archiver reports the segment", func() bool { return strings.Contains(n.m.Status().LastError, "data/log/") })
+			if !n.m.BlockedByCorruption() {
+				t.Error("the archiver does not ask for a handover")
+			}
 			if handover {
 				n.fatal(n.store.Follow())
 				n.stop()

@@ -23,6 +23,7 @@ func (n *Node) StartBackup() error {
 		return err
 	}
 	n.Backup.Adopt(n.Store)
+	n.Healer.AttachBackup(n.Backup.BlockedByCorruption)
 	if n.Cluster != nil {
 		n.Cluster.AttachBackup(n.Backup)
 	}

@@ -49,7 +49,7 @@ type Options struct {
 	ReadOnly bool
 	// RetireSegment makes the next start independent of a damaged log segment. It is retried until
 	// it succeeds.
-	RetireSegment func(ctx context.Context, s wal.SegmentInfo, badHeader bool) error
+	RetireSegment func(ctx context.Context, s wal.SegmentInfo) error
 	// Vacant reports whether a slot is certain to hold nothing. Only ExciseDropped calls it.
 	Vacant func(slot uint16) bool
 }
@@ -280,7 +280,7 @@ func (t *Tracker) retireSegments() (again bool) {
 		if e.dir != datadir.LogDir || e.cause == nil || e.retired.Load() {
 			continue
 		}
-		err := t.o.RetireSegment(t.ctx, e.segment, e.pos == 0)
+		err := t.o.RetireSegment(t.ctx, e.segment)
 		e.retired.Store(err == nil)
 		again = again || err != nil
 		if err != nil && t.ctx.Err() == nil && t.o.DB.ShouldLog(e.name()) {

@@ -1,6 +1,12 @@
 package datadir
 
-import "github.com/cairndb/cairn/engine/fsutil"
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/cairndb/cairn/engine/fsutil"
+)
 
 // logRepairedFile exists from the start of a log repair until the log is continued. During that
 // time, other nodes may have synced records that this node has lost.
@@ -23,4 +29,41 @@ func (d Dir) ClearLogRepaired() error {
 		return err
 	}
 	return d.Sync()
+}
+
+const (
+	// cutLogPrefix and a number name the directory with the segments that an automatic repair has
+	// cut off.
+	cutLogPrefix = "log-damaged-auto-"
+	maxCutLogs   = 3
+)
+
+func (d Dir) cutLogDir(n int) string { return d.Join(cutLogPrefix + strconv.Itoa(n)) }
+
+// cutLogs returns the numbers of those directories in ascending order.
+func (d Dir) cutLogs() (numbers []int, err error) {
+	names, err := d.FS.List(d.Path)
+	for _, name := range names {
+		digits, ok := strings.CutPrefix(name, cutLogPrefix)
+		if n, err := strconv.Atoi(digits); ok && err == nil {
+			numbers = append(numbers, n)
+		}
+	}
+	slices.Sort(numbers)
+	return numbers, err
+}
+
+// NextCutLogDir returns an unused path for the segments that an automatic repair cuts off.
+func (d Dir) NextCutLogDir() (string, error) {
+	numbers, err := d.cutLogs()
+	return d.cutLogDir(slices.Max(append(numbers, 0)) + 1), err
+}
+
+// PruneCutLogDirs deletes all but the newest few of those directories.
+func (d Dir) PruneCutLogDirs() error {
+	numbers, err := d.cutLogs()
+	for ; err == nil && len(numbers) > maxCutLogs; numbers = numbers[1:] {
+		err = d.FS.RemoveAll(d.cutLogDir(numbers[0]))
+	}
+	return err
 }

@@ -39,6 +39,12 @@ func (s *Store) Offsets() (applied, reach uint64, err error) {
 	return applied, reach, errors.Join(err, errReach, db.Close())
 }
 
+// applied implements wal.Options.Applied.
+func (s *Store) applied() (uint64, error) {
+	applied, _, err := s.Offsets()
+	return applied, err
+}
+
 // Rewind truncates the log at an offset, unless Pebble contains data from after it.
 func (s *Store) Rewind(to uint64) error {
 	_, reach, err := s.Offsets()
@@ -48,7 +54,7 @@ func (s *Store) Rewind(to uint64) error {
 	if reach > to {
 		return fmt.Errorf("%w: it has %d, the offset is %d", ErrAhead, reach, to)
 	}
-	return wal.Rewind(s.Dir.Join(datadir.LogDir), to, wal.Options{FS: s.Dir.FS, SegmentSize: s.LogSegmentBytes, Logger: s.Logger})
+	return wal.Rewind(s.Dir.Join(datadir.LogDir), to, wal.Options{FS: s.Dir.FS, SegmentSize: s.LogSegmentBytes, Logger: s.Logger, Applied: s.applied})
 }
 
 func (s *Store) openRead(subdir string) (*wal.Log, error) {

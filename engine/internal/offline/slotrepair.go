@@ -124,7 +124,7 @@ func (s *Store) validateRepair(fresh string) error {
 	if err := errors.Join(r.each(func([]byte) error { return nil }), r.close()); err != nil {
 		return err
 	}
-	own, err := s.openRead(datadir.LogDir)
+	own, err := wal.Open(s.Dir.Join(datadir.LogDir), wal.Options{FS: s.Dir.FS, ReadOnly: true, Logger: s.Logger, Applied: s.applied})
 	if err != nil {
 		return err
 	}
@@ -266,7 +266,7 @@ func EmptySlots(db *lsm.DB, slots []uint16) error {
 // replaceLogTail replaces the log after the fork with the fetched log.
 func (s *Store) replaceLogTail(from uint64, fetched *wal.Log) error {
 	subdir := s.Dir.Join(datadir.LogDir)
-	wo := wal.Options{FS: s.Dir.FS, SegmentSize: s.LogSegmentBytes, Policy: wal.No, Foreign: true, Logger: s.Logger, Now: s.Now}
+	wo := wal.Options{FS: s.Dir.FS, SegmentSize: s.LogSegmentBytes, Policy: wal.No, Foreign: true, Logger: s.Logger, Now: s.Now, Applied: s.applied}
 	log, err := wal.Open(subdir, wo) // completes a truncation that a crash interrupted
 	if err != nil {
 		return err

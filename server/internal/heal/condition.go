@@ -17,7 +17,8 @@ const slowDisk = 3 * time.Second
 
 // condition is the state of the node's storage at one moment.
 type condition struct {
-	files      []string // corrupt files
+	files      []string // corrupt files that call for a handover or a repair
+	segments   []string // corrupt log segments, which the engine drops
 	damaged    Slots
 	unwritable error
 	slow, hung bool
@@ -28,8 +29,12 @@ func (h *Healer) condition() condition {
 	health := store.Health()
 	c := condition{unwritable: health.Unwritable, slow: store.DiskStall() >= slowDisk, hung: h.Hung()}
 	for _, d := range health.Damage {
-		if len(c.files) < maxFiles {
-			c.files = append(c.files, d.File)
+		list := &c.files
+		if strings.HasPrefix(d.File, "log/") && !h.backupNeedsHandover() {
+			list = &c.segments
+		}
+		if len(*list) < maxFiles {
+			*list = append(*list, d.File)
 		}
 		for _, r := range d.Slots {
 			c.damaged.AddRange(slotmap.Range(r))
@@ -37,6 +42,16 @@ func (h *Healer) condition() condition {
 	}
 	c.damaged = h.owned(c.damaged)
 	return c
+}
+
+// AttachBackup registers a function that reports whether the archiver has reached a corrupt record.
+func (h *Healer) AttachBackup(blocked func() bool) { h.backupBlocked.Store(&blocked) }
+
+// backupNeedsHandover reports whether a corrupt record will leave a gap in the backup, unless a
+// successor archives its own copy.
+func (h *Healer) backupNeedsHandover() bool {
+	blocked := h.backupBlocked.Load()
+	return blocked != nil && (*blocked)() && !h.isReplica()
 }
 
 // Hung reports whether a disk operation has exceeded disk-stall-timeout.

@@ -13,6 +13,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -74,7 +75,8 @@ type Options struct {
 
 // A Healer scrubs a node's data, and responds to the faults of its disk.
 type Healer struct {
-	o Options
+	o             Options
+	backupBlocked atomic.Pointer[func() bool] // see AttachBackup
 
 	wakeMonitor, wakeScrubber, wakeSaver chan struct{}
 

@@ -79,7 +79,7 @@ func TestLimitsSurviveRestarts(t *testing.T) {
 		f.with(func() { expect(t, "published", f.published, cluster.StorageOK) })
 
 		f.restart()
-		f.with(func() { f.replica, f.health.Damage = false, []engine.Damage{{File: "log/1"}} })
+		f.with(func() { f.replica, f.health.Damage = false, []engine.Damage{{File: "store/MANIFEST-1"}} })
 		expect(t, "second handover", f.after(9*time.Minute).Recovery.State, StateWaiting)
 		expect(t, "events", len(f.after(2*time.Minute).History), 4)
 
@@ -165,7 +165,7 @@ func TestLateGrantCountsAsHandover(t *testing.T) {
 		expect(t, "before the grant", f.after(time.Second).Handovers, 0)
 		f.with(func() { f.replica, f.handoverErr = true, nil })
 		expect(t, "after the grant", f.after(time.Minute).Handovers, 1)
-		f.with(func() { f.replica, f.health.Damage = false, []engine.Damage{{File: "log/1"}} })
+		f.with(func() { f.replica, f.health.Damage = false, []engine.Damage{{File: "store/MANIFEST-1"}} })
 		expect(t, "within the window", f.after(time.Minute).Handovers, 1)
 	})
 }
@@ -188,5 +188,19 @@ func TestOnlyRequestedRepairSuspendsNeededAcks(t *testing.T) {
 		expect(t, "reason", f.after(time.Minute).Recovery.Reason, "old primary")
 		expect(t, "request", f.RequestRepair(), nil)
 		expect(t, "repairs", f.after(time.Minute).Repairs, 1)
+	})
+}
+
+func TestCorruptLogMattersOnlyToTheBackup(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := startFake(t)
+		f.with(func() { f.health.Damage = []engine.Damage{{File: "log/1"}} })
+		st := f.after(time.Minute)
+		expect(t, "reported files", len(st.CorruptFiles), 1)
+		expect(t, "handovers", st.Handovers, 0)
+		f.AttachBackup(func() bool { return true })
+		st = f.after(time.Minute)
+		expect(t, "handovers for the backup", st.Handovers, 1)
+		expect(t, "repairs", st.Repairs, 0)
 	})
 }

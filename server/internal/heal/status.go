@@ -84,7 +84,7 @@ func (h *Healer) Status() *Status {
 	st := &Status{
 		Phase: PhaseIdle, Progress: h.scrubbed, FoundFiles: slices.Clone(r.Found), Uncompared: r.Uncompared.Len(), Error: r.Error,
 		Completed: r.Completed, Age: max(0, time.Since(cmp.Or(r.Completed, r.Created))),
-		CorruptFiles: c.files, Damaged: c.damaged, Different: h.owned(r.Differences.slots()),
+		CorruptFiles: slices.Concat(c.files, c.segments), Damaged: c.damaged, Different: h.owned(r.Differences.slots()),
 		Recovery: h.recovery, History: slices.Clone(r.History), Counters: h.counters,
 	}
 	if h.pass != nil {

@@ -95,7 +95,7 @@ func (a *assessment) warnAboutCorruption(n nodeReport, s *shardReport, answer *N
 	case d != nil && (d.RepairState == repairFetching || d.RepairState == repairHandingOver):
 		warn(" No action is needed.")
 	case !inStore && strings.Contains(files, "log/"):
-		warn(" Run SAVE on it before it restarts, and check its disk.")
+		warn(" It drops the segment once no replica or backup needs it. Check its disk.")
 	case s != nil && s.Damage != nil && isPrimary, d != nil && d.RepairState != repairManual:
 		warn("")
 	case !inStore:

@@ -35,7 +35,7 @@ master_link_status:up
 		{table, "master_link_status:down", Degraded, "First try to reconnect h:2"},
 		{ok, table, Degraded, "cairn cluster replace h:1 h:2 NEW:PORT"},
 		{table, table, Degraded, "Keep its data"},
-		{files + "log/0.log", ok, Degraded, "Run SAVE"},
+		{files + "log/0.log", ok, Degraded, "drops the segment"},
 		{ok, files + "search/000007.sst", Degraded, "delete search/"},
 		{"engine_health:unwritable", ok, Degraded, "h:1: its store is unwritable"},
 		{"engine_health:unwritable\nengine_disk_stall_seconds:70", ok, Degraded, "its disk has not responded for 70 s. Check"},

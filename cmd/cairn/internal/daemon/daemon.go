@@ -64,6 +64,8 @@ type Daemon struct {
 	srv       *server.Server
 	cleanups  []func() // in the order of opening
 
+	releaseLog func() // see retainLogForBackup
+
 	inUse bool  // a command still uses the store, so it cannot be closed
 	err   error // the result of Wait; final once done is closed
 }

@@ -58,10 +58,11 @@ func (d *Daemon) openStore() error {
 	d.started = time.Now()
 	d.fresh = datadir.IsFresh(d.env.FS, d.conf.Dir())
 	o := d.storeOptions()
+	o.OnRecovered = func(s *engine.Store) { d.releaseLog = retainLogForBackup(d.conf, s) }
 	o.Progress = d.recoveryProgress()
 	_, _, o.Follow = d.conf.ReplicaOf()
 	o.Follow = o.Follow || d.conf.ClusterEnabled() && cluster.HasGroup(d.env.FS, groupDir(d.conf))
-	store, err := engine.Open(d.conf.Dir(), o)
+	store, err := d.openOrRepair(o)
 	if err != nil {
 		return datadir.OpenError(d.conf.Dir(), err)
 	}
@@ -114,7 +115,6 @@ func (d *Daemon) closeStore() error {
 
 // openServer creates the server and starts the backup. Clients are not accepted yet.
 func (d *Daemon) openServer() (err error) {
-	releaseLog := retainLogForBackup(d.conf, d.store)
 	m := machineMemory()
 	d.srv, err = server.New(server.Options{
 		Config: d.conf, Commands: d.commands, Users: d.users, Store: d.store, Cluster: d.cluster, RunID: newRunID(), Version: d.env.Version, Logger: d.log,
@@ -131,7 +131,7 @@ func (d *Daemon) openServer() (err error) {
 	}
 	warnAboutDatabases(d.conf, d.srv.Node(), d.log)
 	err = d.srv.Node().StartBackup()
-	releaseLog()
+	d.releaseLog()
 	if err != nil {
 		return ConfigError{err}
 	}

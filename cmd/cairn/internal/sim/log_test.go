@@ -1,0 +1,119 @@
+package sim
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/cairndb/cairn/tools/poll"
+)
+
+// flipInLog flips a bit in the newest log file that contains text.
+func flipInLog(t *testing.T, n *Node, text string) {
+	t.Helper()
+	names, err := n.Disk.List(path.Join(DataDir, "log"))
+	slices.Sort(names)
+	for _, name := range slices.Backward(names) {
+		f, err := n.Disk.OpenReadWrite(path.Join(DataDir, "log", name), vfs.WriteCategoryUnspecified)
+		if err != nil {
+			t.Fatal(err)
+		}
+		content, err := io.ReadAll(f)
+		at := bytes.Index(content, []byte(text))
+		if at >= 0 {
+			_, err = f.WriteAt([]byte{content[at] ^ 1}, int64(at))
+		}
+		if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if at >= 0 {
+			return
+		}
+	}
+	t.Fatalf("the log of %v lacks %q: %v", n, text, err)
+}
+
+// writeMarks writes two records that flipInLog can find, and waits until their sync is recorded.
+func writeMarks(t *testing.T, primary *Node) {
+	t.Helper()
+	eventually(t, primary, "SET", "first", "first mark")
+	eventually(t, primary, "SET", "last", "last mark")
+	time.Sleep(2 * time.Second)
+}
+
+// wantRejoined checks that both members have the marks, and that neither has copied a store.
+func wantRejoined(t *testing.T, nodes []*Node) {
+	t.Helper()
+	awaitHealthy(t, nodes, 1)
+	for _, n := range nodes[:2] {
+		poll.Within(t, "the member is intact", time.Minute, func() bool {
+			return info(t, n, "engine", "engine_health") == "ok" && do(t, n, "DBSIZE") == "2"
+		})
+		if strings.Contains(n.Log(), "mode=full") {
+			t.Errorf("%v has sent a copy of its store", n)
+		}
+	}
+}
+
+func TestUnneededLogCorruptionCostsNothing(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 2, 1)
+		primary, replica := nodes[0], nodes[1]
+		for _, text := range []string{"first mark", "last mark", "CAIRNLOG", "cairn-log-state"} {
+			writeMarks(t, primary)
+			replica.Stop()
+			flipInLog(t, replica, text)
+			replica.Start()
+			flipInLog(t, primary, text)
+			do(t, primary, "CAIRN.SCRUB", "START")
+			time.Sleep(time.Second)
+			wantRejoined(t, nodes)
+			if info(t, primary, "replication", "role") != "master" || strings.Contains(replica.Log(), "was cut") {
+				t.Fatalf("%s: there was a failover or a repair", text)
+			}
+		}
+	})
+}
+
+func TestNeededLogCorruptionIsRepaired(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 2, 1)
+		for _, victim := range []*Node{nodes[1], nodes[0]} {
+			writeMarks(t, nodes[0])
+			victim.Kill()
+			flipInLog(t, victim, "first mark")
+			victim.Start()
+			wantRejoined(t, nodes)
+			if _, err := victim.Disk.Stat(path.Join(DataDir, "log-damaged-auto-1")); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}
+
+func TestLogRepairNeedsAnotherCopy(t *testing.T) {
+	skipVariant(t)
+	t.Parallel()
+	for autoRepair, members := range map[string]int{"yes": 1, "no": 2} {
+		t.Run("auto-repair="+autoRepair, func(t *testing.T) {
+			Run(t, func(t *testing.T, s *Sim) {
+				n := oneShard(t, s, members, 1, "--auto-repair", autoRepair)[0]
+				writeMarks(t, n)
+				n.Kill()
+				flipInLog(t, n, "first mark")
+				if err := n.TryStart(); err == nil || !strings.Contains(err.Error(), "cairn repair-log") {
+					t.Fatalf("got %v", err)
+				}
+			})
+		})
+	}
+}
