@@ -133,7 +133,7 @@ func (c *Cluster) assemble(formerAddr string) {
 
 	c.group.learned = c.pending.finishArrived
 	c.group.options = epoch.Options{
-		Dir: o.GroupDir, Lease: leaseDuration, Offer: c.role.Offer, OnLease: c.role.Wake,
+		Dir: o.GroupDir, Lease: leaseDuration, Offer: c.role.Offer, OnLease: c.role.Wake, Survey: c.peers.Survey,
 		Clock: o.Clock, FS: o.FS, OpenStore: o.OpenRaftStore, Logger: c.log,
 	}
 }

@@ -70,6 +70,7 @@ func (c *Cluster) tick() (idle bool) {
 	g := c.lease.Group()
 	if g != nil {
 		g.Reconcile(t.GroupView(now))
+		c.group.updateExclusion(t, g)
 		if t.Formed() {
 			c.membership.tick(t, now)
 		} else {

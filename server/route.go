@@ -183,6 +183,8 @@ func (x *executor) routeView(view *cluster.View, c *conn, n *footprint) (redirec
 	}
 	if !view.Up() {
 		switch {
+		case view.Exclusion() == cluster.Superseded:
+			return resp.ErrSuperseded
 		case !view.ReadsWhenDown():
 			return resp.ErrClusterDown
 		case n.flags&command.Write != 0:

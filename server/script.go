@@ -101,7 +101,7 @@ func (x *executor) scriptChecks(view *cluster.View, named []keyAt, n *footprint)
 // notLocal converts a redirect, which only clients can follow, to the error returned to a script.
 func notLocal(redirect string) string {
 	switch redirect {
-	case resp.ErrClusterDown, resp.ErrSlotUnserved:
+	case resp.ErrClusterDown, resp.ErrSlotUnserved, resp.ErrSuperseded:
 		return errScriptDown
 	case resp.ErrSlotMoving:
 		return redirect

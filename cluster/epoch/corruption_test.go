@@ -91,7 +91,7 @@ func TestFlippedBitsInAMember(t *testing.T) {
 		return err
 	}))
 	for name, f := range files {
-		for bit := 0; bit < 8*len(f.Data); bit += soak.Size(151, 3) {
+		for bit := 0; bit < 8*len(f.Data); bit += soak.Size(151, 1) {
 			if near := f.Data[max(0, bit/8-8) : bit/8+1]; len(bytes.Trim(near, "\x00")) == 0 {
 				continue // unused space
 			}
@@ -334,4 +334,31 @@ func TestReturningPrimaryAsksFirst(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestTruncatedLogsAreIntact checks that sealed and truncated segments do not pass for corrupt.
+func TestTruncatedLogsAreIntact(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s, err := openVerified(dir)
+	noError(t, err)
+	writeTerm(t, s, 1)
+	reopen := func(errs ...error) {
+		t.Helper()
+		want := s.watermark()
+		noError(t, append(errs, s.Close())...)
+		if s, err = openVerified(dir); err != nil || s.watermark() != want {
+			t.Fatalf("did not reopen at %+v: %v", want, err)
+		}
+	}
+	for i := uint64(4); i <= 12; i++ {
+		noError(t, s.StoreLog(&raft.Log{Index: i, Term: 1, Data: make([]byte, walSegment/4+i)}))
+	}
+	reopen()
+	reopen(s.DeleteRange(1, 1))
+	reopen(s.DeleteRange(6, 12))
+	reopen(s.StoreLog(&raft.Log{Index: 6, Term: 2}))
+	reopen(s.DeleteRange(2, 6))
+	reopen(s.StoreLog(&raft.Log{Index: 2, Term: 3}))
+	noError(t, s.Close())
 }

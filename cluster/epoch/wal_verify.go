@@ -89,13 +89,20 @@ func (m *walMeta) write(commit func() error) error {
 	if err == nil {
 		err = catchCorruption(commit)
 	}
-	if errors.Is(err, syscall.EFBIG) || errors.Is(err, syscall.EINVAL) { // a page number is wrong
+	if isBadOffset(err) {
 		err = unreadable(err)
 	}
 	if errors.Is(err, ErrCorrupt) {
 		m.corruption.Store(&err)
 	}
 	return err
+}
+
+// isBadOffset reports whether a write has failed because of a corrupt page number. Package os
+// rejects a negative offset itself, as the operation "writeat".
+func isBadOffset(err error) bool {
+	failed, ok := errors.AsType[*os.PathError](err)
+	return ok && (failed.Op == "writeat" || errors.Is(err, syscall.EFBIG) || errors.Is(err, syscall.EINVAL))
 }
 
 // checkPages returns an error if a page extends beyond the file. bbolt would try to add billions of

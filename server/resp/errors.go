@@ -72,6 +72,7 @@ const (
 	ErrTryAgain       = "TRYAGAIN Multiple keys request during rehashing of slot"
 	ErrNodeStopping   = "CLUSTERDOWN This node is shutting down; the request was not executed"
 	ErrSlotUnserved   = "CLUSTERDOWN Hash slot not served"
+	ErrSuperseded     = "CLUSTERDOWN This node is superseded: the cluster was recovered without it. Connect to another node"
 	ErrReadsOnly      = "CLUSTERDOWN The cluster is down and only accepts read commands"
 	ErrMaxClients     = "ERR max number of clients reached"
 	// TooManyClients is the format of the error for CONFIG SET maxclients. Its argument is the

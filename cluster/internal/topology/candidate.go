@@ -54,7 +54,7 @@ func (t *Table) Promise(shard epoch.ShardID, at uint64) error {
 // has promised to reject it, or nil if none is needed. at is the epoch of the promise.
 func (t *Table) Regrant(at uint64) *epoch.Request {
 	s := t.ShardOf(t.self)
-	if s == nil || s.Epoch != at || t.Quarantined() {
+	if s == nil || s.Epoch != at || t.Quarantined() || t.Superseded() {
 		return nil
 	}
 	// The Raft leader replaces the primary in exactly these cases.
@@ -119,7 +119,7 @@ type Role struct {
 // DesiredRole returns the role that this node should have.
 func (t *Table) DesiredRole() Role {
 	p := Role{Epoch: t.epochOf(t.me()), Primary: t.PrimaryOf(t.self)}
-	p.Halted = t.promised > 0 && p.Epoch <= t.promised || t.Quarantined()
+	p.Halted = t.promised > 0 && p.Epoch <= t.promised || t.Quarantined() || p.Primary != "" && t.Superseded()
 	if peer := t.peers[p.Primary]; peer != nil {
 		p.Host, p.Port = peer.IP, peer.Port
 		if t.set.TLSReplication && peer.TLSPort != 0 {

@@ -36,6 +36,8 @@ type Report struct {
 	Keys   int64        `json:"keys"`
 	Epoch  int64        `json:"current_epoch"`
 	Group  *groupReport `json:"group,omitempty"`
+	// ID identifies the cluster once it has a Raft group.
+	ID string `json:"cluster_id,omitempty"`
 	// Zones is set if a node that responds has an availability-zone.
 	Zones []zoneReport `json:"zones,omitempty"`
 	// BackupLagMS is the largest backup lag of any shard. Lost shards are not included, so only a
@@ -211,6 +213,8 @@ func assess(answers []NodeState) *Report {
 	a.SeenBy, a.State, a.Epoch = a.base.Addr, a.base.fields["cluster_state"], a.base.number("cluster_current_epoch")
 	a.applied = a.base.number("cluster_group_applied")
 	a.Nodes, a.Standalone = len(a.base.nodes), a.base.standalone
+	a.ID = a.base.fields["cluster_id"]
+	a.checkExcluded()
 	a.checkState()
 	a.checkGroup()
 	a.checkSlots()
@@ -230,8 +234,8 @@ func assess(answers []NodeState) *Report {
 }
 
 // moreAuthoritative reports whether x has a more authoritative view than y. It prefers
-// cluster_state:ok, which requires a majority, then the higher applied Raft index, then the higher
-// epoch.
+// the later generation, then cluster_state:ok, which requires a majority, then the higher applied
+// Raft index, then the higher epoch.
 func moreAuthoritative(x, y *NodeState) bool {
 	state := func(n *NodeState) int {
 		if n.fields["cluster_state"] == "ok" {
@@ -239,7 +243,9 @@ func moreAuthoritative(x, y *NodeState) bool {
 		}
 		return 0
 	}
-	return cmp.Or(cmp.Compare(state(x), state(y)), cmp.Compare(x.number("cluster_group_applied"), y.number("cluster_group_applied")),
+	generation := func(n *NodeState) int64 { return max(0, n.number("cluster_group_generation")) }
+	return cmp.Or(cmp.Compare(generation(x), generation(y)), cmp.Compare(state(x), state(y)),
+		cmp.Compare(x.number("cluster_group_applied"), y.number("cluster_group_applied")),
 		cmp.Compare(x.number("cluster_current_epoch"), y.number("cluster_current_epoch"))) > 0
 }
 
@@ -312,7 +318,7 @@ func (a *assessment) checkState() {
 // slots are assigned, or in a Redis cluster.
 func (a *assessment) checkGroup() {
 	voters := a.base.number("cluster_group_voters")
-	if voters < 0 {
+	if voters < 0 || a.base.fields["cluster_excluded"] == "superseded" { // must not suggest a recovery
 		return
 	}
 	g := &groupReport{Voters: voters, Epoch: a.base.number("cluster_group_epoch"), Term: a.base.number("cluster_group_term"), Answering: []string{}}

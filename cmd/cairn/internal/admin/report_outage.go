@@ -104,6 +104,8 @@ func (a *assessment) hasQuorum() bool {
 // describeRecovery describes how an outage can end.
 func (a *assessment) describeRecovery(stranded []string) string {
 	switch {
+	case a.base.fields["cluster_excluded"] == "superseded":
+		return "these nodes are superseded; connect to a node of the recovered cluster"
 	case !a.hasQuorum():
 		return "service resumes when a majority of the voters is running again"
 	case len(stranded) > 0 && a.base.standalone:

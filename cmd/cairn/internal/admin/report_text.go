@@ -27,6 +27,9 @@ func (s *syncReport) String() string {
 func (r *Report) String() string {
 	var b strings.Builder
 	r.writeOverview(&b)
+	if r.ID != "" {
+		fmt.Fprintf(&b, "ID        %s\n", r.ID)
+	}
 	if g := r.Group; g != nil {
 		leader := g.Leader
 		if leader == "" {

@@ -47,7 +47,7 @@ func (s *session) isRejection(o *op, text string) bool {
 	case "READONLY":
 		return s.cluster.view.Load().Cluster
 	case "TRYAGAIN", "CLUSTERDOWN", "LOADING":
-		return o.effect&coordinates == 0 || text == resp.ErrClusterDown || text == resp.ErrLoading
+		return o.effect&coordinates == 0 || text == resp.ErrClusterDown || text == resp.ErrSuperseded || text == resp.ErrLoading
 	}
 	return false
 }

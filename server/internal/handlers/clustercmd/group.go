@@ -46,6 +46,10 @@ func GroupInfo(n *node.Node, field func(name string, value any)) {
 	if !ok || s.Cluster == "" {
 		return
 	}
+	field("cluster_id", s.Cluster)
+	if why := n.View().Exclusion(); why != "" {
+		field("cluster_excluded", string(why))
+	}
 	field("cluster_group_state", groupState(s))
 	field("cluster_group_id", s.Cluster)
 	field("cluster_group_generation", s.Generation)
@@ -59,6 +63,7 @@ func GroupInfo(n *node.Node, field func(name string, value any)) {
 	field("cluster_group_voter_ids", strings.Join(ids, ","))
 	field("cluster_group_epoch", s.Epoch)
 	field("cluster_group_applied", s.Applied)
+	field("cluster_group_digest", fmt.Sprintf("%016x", s.Digest))
 	field("cluster_group_last", s.Last)
 	field("cluster_group_silence_ms", s.QuietLeft.Milliseconds())
 	field("cluster_lease_ms", lease.Milliseconds())
