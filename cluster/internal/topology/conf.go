@@ -21,7 +21,7 @@ import (
 //	    connected <slots>
 //	vars currentEpoch <n> lastVoteEpoch <n> [logEpoch <n>] [leaving <ranges>] [dropped 1] [lost 1]
 //	    [currentAt <Unix ms>] [quarantined 1] [boot <id>] [marksEpoch <n>] [peerFormat <n>]
-//	    [tracked 1] [awaitedRevision <n>]
+//	    [tracked 1] [awaitedRevision <n>] [minOffset <n> minOffsetEpoch <n>]
 //
 // lastVoteEpoch is the epoch of the last primary that this node has promised to reject. logEpoch is
 // the epoch of the primary whose log this node's log continues. leaving lists the slots that this
@@ -29,7 +29,7 @@ import (
 // this node (CLUSTER FORGET). See data_loss.go for lost, untracked.go for currentAt, quarantine.go
 // for quarantined, and unclean_restart.go for boot. peerFormat is the newest data format that all
 // other nodes are known to read, which a node that is down cannot report again after a restart.
-// See currency.go for tracked and awaitedRevision.
+// See currency.go for the variables from tracked on.
 //
 // Later SETSLOT marks may be appended after the vars line, one per line, each optionally followed
 // by a new marksEpoch (see marks.go):
@@ -88,6 +88,9 @@ func (t *Table) Conf() []byte {
 	if t.awaitedRevision != 0 {
 		fmt.Fprintf(&b, " awaitedRevision %d", t.awaitedRevision)
 	}
+	if m := t.minOffset; m.offset != 0 {
+		fmt.Fprintf(&b, " minOffset %d minOffsetEpoch %d", m.offset, m.epoch)
+	}
 	if t.quarantined {
 		b.WriteString(" quarantined 1")
 	}
@@ -138,6 +141,7 @@ type Saved struct {
 	currentAt            uint64
 	tracked              bool
 	awaitedRevision      uint64
+	minOffset            minOffset
 	quarantined          bool
 	leaving              slotmap.Set
 	boot                 string
@@ -254,6 +258,10 @@ func (s *Saved) vars(words []string) (err error) {
 			at = &s.currentAt
 		case "awaitedRevision":
 			at = &s.awaitedRevision
+		case "minOffset":
+			at = &s.minOffset.offset
+		case "minOffsetEpoch":
+			at = &s.minOffset.epoch
 		case "tracked":
 			s.tracked = words[i+1] == "1"
 			continue

@@ -59,18 +59,37 @@ func (t *Table) hasGossip(id slotmap.NodeID) bool {
 // InContact reports whether a node is alive, and has been heard from since this node started.
 func (t *Table) InContact(id slotmap.NodeID) bool { return t.alive(id) && t.hasGossip(id) }
 
-// SetMinOffset sets Tracking.MinOffset, unless the shard has left the epoch to which it applies.
+// minOffset is the Tracking.MinOffset of one epoch. A later primary may have another history.
+// nodes.conf keeps it, because a restarted primary's record replaces its final one, possibly while
+// an election is waiting for a candidate.
+type minOffset struct{ epoch, offset uint64 }
+
+// SetMinOffset raises the Tracking.MinOffset of an epoch in which this node is the primary. It never
+// exceeds the argument of SetOffset.
 func (t *Table) SetMinOffset(at, off uint64) {
-	if me := t.me(); me.Tracks && !me.Final && me.Epoch == at && me.MinOffset != off {
-		me.MinOffset = off
-		t.touch()
+	if me := t.me(); !me.Final && me.Epoch == at {
+		t.minOffset = minOffset{at, min(max(off, me.MinOffset), me.Offset)}
+		t.syncMinOffset()
 	}
 }
 
 // SetFinalOffset records the offset that covers all writes of this node, which is shutting down.
 func (t *Table) SetFinalOffset(off uint64) {
-	t.me().MinOffset, t.me().Final = off, true
+	me := t.me()
+	t.minOffset, me.MinOffset, me.Final = minOffset{me.Epoch, off}, off, true
 	t.touch()
+}
+
+// syncMinOffset updates this node's record.
+func (t *Table) syncMinOffset() {
+	me, off := t.me(), uint64(0)
+	if me.Tracks && !me.Lost && (me.Final || me.Epoch == t.minOffset.epoch) {
+		off = t.minOffset.offset
+	}
+	if off != me.MinOffset {
+		me.MinOffset = off
+		t.touch()
+	}
 }
 
 // Currency reports whether this node's copy is recent enough for an election.
@@ -79,26 +98,25 @@ func (t *Table) Currency(st replication.Status, now int64) policy.Currency {
 	if s == nil || s.Primary == t.self {
 		return policy.Current
 	}
-	bounded := t.set.ValidityFactor > 0
 	e := policy.Evidence{
 		Excluded: !s.Eligible(t.self), Offset: st.Offset, Expired: t.expired(s, st.Link, now),
-		StoppedFirst: t.awaitedRevision != 0 && bounded,
+		StoppedFirst: t.awaitedRevision != 0 && t.set.ValidityFactor > 0,
 		Witnessed:    t.hasGossip(s.Primary), Recorded: s.Strict && s.Revision >= t.awaitedRevision,
 	}
 	// The final offset of a former primary counts too, in case its successor never served.
 	for _, id := range s.Members {
-		if p := t.peers[id]; p != nil && p.Shard == s.ID && p.Epoch == s.Epoch && (bounded || p.Final) {
+		if p := t.peers[id]; p != nil && p.Shard == s.ID && p.Epoch == s.Epoch {
 			e.MinOffset = max(e.MinOffset, p.MinOffset)
 		}
 	}
 	return e.Currency()
 }
 
-// MarkStopped records whether this replica, which is shutting down, may miss writes that its
-// primary will be unable to report.
+// MarkStopped records whether this node, which is shutting down, may miss writes that its primary
+// or its successor will be unable to report.
 func (t *Table) MarkStopped(st replication.Status, now int64) {
 	s := t.ShardOf(t.self)
-	if s == nil || s.Primary == t.self || !t.tracked {
+	if s == nil || !t.tracked {
 		return
 	}
 	// A primary that restarts with a recorded in-sync set removes the replicas that are down.

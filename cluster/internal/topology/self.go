@@ -45,6 +45,7 @@ func Restore(was *Saved, p Process, set Settings, now int64) (t *Table, last Rec
 		t.promised, t.logEpoch, t.leaving = was.promised, was.logEpoch, was.leaving
 		t.dropped, t.currentAt, t.quarantined = was.dropped, was.currentAt, was.quarantined
 		t.tracked, t.awaitedRevision = was.tracked && set.ReplicationAcks == 0, was.awaitedRevision
+		t.minOffset = was.minOffset
 		for _, r := range was.records {
 			if r.ID != was.self {
 				r.MaxFormat = uint8(min(was.peerFormat, engine.MaxFormat))
@@ -82,6 +83,7 @@ func (t *Table) Configure(set Settings, l Listeners) {
 	me.Hostname, me.NoFailover = set.AnnounceHostname, set.ReplicaNoFailover
 	if tracks := set.ReplicationAcks == 0; !me.Reported || tracks != me.Tracks {
 		me.Tracking = Tracking{Reported: true, Tracks: tracks}
+		t.syncMinOffset()
 	}
 	if me.Zone = set.Zone; len(me.Zone) > maxName || !printable([]byte(me.Zone)) {
 		me.Zone = "" // peers would reject the whole record

@@ -108,9 +108,7 @@ func (t *Table) syncRecord() {
 	}
 	if me.Shard != s.ID || me.Primary != primary || me.Epoch != s.Epoch {
 		me.Shard, me.Primary, me.Epoch = s.ID, primary, s.Epoch
-		if !me.Final {
-			me.MinOffset = 0 // the history may have changed
-		}
+		t.syncMinOffset()
 		t.touch()
 	}
 }

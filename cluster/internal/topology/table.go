@@ -49,6 +49,7 @@ type Table struct {
 	// that time, and otherwise 0. See currency.go.
 	tracked         bool
 	awaitedRevision uint64
+	minOffset       minOffset
 	// quarantined is set if this node must not sync from its primary. See quarantine.go.
 	quarantined bool
 	// leaving holds the slots that this node may have migrated away (cluster/migrate), or whose
@@ -366,7 +367,7 @@ func (t *Table) Reset(hard bool, now int64) {
 	t.grants, t.promised, t.logEpoch, t.desiredPrimary, t.dropped, me.Lost = nil, 0, 0, "", false, false
 	t.leaving, t.successorShard = slotmap.Set{}, ""
 	t.currentAt, t.quarantined = 0, false
-	t.tracked, t.awaitedRevision, me.MinOffset = false, 0, 0
+	t.tracked, t.awaitedRevision, t.minOffset, me.MinOffset = false, 0, minOffset{}, 0
 	if hard {
 		me.ID, me.Shard = slotmap.NewNodeID(), slotmap.NewNodeID()
 		me.Epoch, t.currentEpoch = 0, 0

@@ -16,7 +16,7 @@ type waitReport struct {
 func (a *assessment) waitOf(s *shardReport) *waitReport {
 	primary := a.byID[s.Primary.ID]
 	lost := primary != nil && primary.number("cluster_data_lost") > 0
-	if a.serves(s.Primary) || primary != nil && !lost {
+	if !lost && (primary != nil || a.serves(s.Primary)) {
 		return nil
 	}
 	var copies []*NodeState
