@@ -9,9 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
+	"github.com/cairndb/cairn/cmd/cairn/internal/lifecycle"
 	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
-	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 )
 
 type clusterRestartCmd struct {
@@ -49,9 +48,9 @@ func (c *clusterRestartCmd) Run(out *output, access *accessFlags) error {
 	}
 	ctx, stop := interruptible()
 	defer stop()
-	client.AllowStandalone, client.Pool = true, new(remote.Pool)
-	defer client.Pool.Close()
-	r := &admin.Restart{Client: client, Seed: addrs[0], Wait: c.Wait, FailBack: c.Failback, StateFile: c.stateFile(addrs[0]), FromStart: c.FromStart}
+	o := &lifecycle.Operator{Seed: addrs[0], Access: client.Access, Timeout: client.Timeout, Wait: c.Wait}
+	defer o.Close()
+	r := &lifecycle.Restart{Operator: o, FailBack: c.Failback, StateFile: c.stateFile(addrs[0]), FromStart: c.FromStart}
 	plan, err := r.Plan(ctx)
 	if err != nil {
 		return err
@@ -70,7 +69,7 @@ func (c *clusterRestartCmd) Run(out *output, access *accessFlags) error {
 	return c.finish(out, plan, err)
 }
 
-func (c *clusterRestartCmd) execute(ctx context.Context, out *output, r *admin.Restart, plan *admin.RestartPlan) error {
+func (c *clusterRestartCmd) execute(ctx context.Context, out *output, r *lifecycle.Restart, plan *lifecycle.RestartPlan) error {
 	screen, total, done := progress.NewStatus(c.text(out)), len(plan.Steps), 0
 	show := func(text string) {
 		const width = 12
@@ -87,9 +86,9 @@ func (c *clusterRestartCmd) execute(ctx context.Context, out *output, r *admin.R
 			show("; " + reason)
 		}
 	}
-	r.Progress = func(n int64) { done = int(n); show("") }
+	r.Restarted = func(n int64) { done = int(n); show("") }
 	if c.Exec != "" {
-		r.Exec = admin.ShellRestart(c.Exec, out.stderr)
+		r.Exec = lifecycle.ShellRestart(c.Exec, out.stderr)
 	}
 	err := r.Execute(ctx, plan)
 	screen.End()

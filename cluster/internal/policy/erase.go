@@ -41,8 +41,6 @@ func MayErase(members []Member, id string, e Erasure) (ok bool, refusals []Refus
 		refuse(m, IsPrimary)
 	case m.Ahead:
 		refuse(m, Ahead)
-	case m.NoData:
-		return true, nil
 	case m.Differs:
 		refuse(m, Differs)
 	}
@@ -53,7 +51,7 @@ func MayErase(members []Member, id string, e Erasure) (ok bool, refusals []Refus
 	switch e {
 	case Removal:
 		for _, o := range staying {
-			if !o.Primary && o.Storage.damaged() && m.intact() {
+			if !o.Primary && o.Storage == StorageCorrupt && !m.Down && m.Storage != StorageCorrupt {
 				refuse(&o, Corrupt)
 			}
 		}
@@ -62,8 +60,6 @@ func MayErase(members []Member, id string, e Erasure) (ok bool, refusals []Refus
 	}
 	return len(refusals) == 0, refusals
 }
-
-func (m *Member) intact() bool { return !m.Down && !m.Storage.damaged() }
 
 // substituteRefusal returns the reason why the primary's copy is no substitute for m's, or "".
 func (e Erasure) substituteRefusal(primary, m *Member) Reason {
@@ -74,9 +70,10 @@ func (e Erasure) substituteRefusal(primary, m *Member) Reason {
 		return NoData
 	case primary.Storage == StorageCorrupt:
 		return Corrupt
-	case primary.Storage == StorageDegraded && m.intact(): // the primary is to be repaired from m
+	case e == Removal: // the tool verifies that the primary's log is on disk
+	case primary.Storage == StorageDegraded && m.Storage == StorageOK: // the primary is to be repaired from m
 		return Corrupt
-	case primary.Storage == StorageUnwritable && e != Removal: // its log may not be on disk
+	case primary.Storage == StorageUnwritable:
 		return Unwritable
 	}
 	return ""
@@ -85,7 +82,7 @@ func (e Erasure) substituteRefusal(primary, m *Member) Reason {
 // migrationRefusal returns the reason why the staying members need m, or "".
 func migrationRefusal(staying []Member, m *Member) Reason {
 	current := slices.DeleteFunc(staying, func(o Member) bool {
-		return !o.Primary && (o.NoData || o.Unlinked || o.Behind || healthRefusal(&o) != "")
+		return !o.Primary && (o.Silent || o.NoData || o.Unlinked || o.Behind || healthRefusal(&o) != "")
 	})
 	if !slices.ContainsFunc(current, func(o Member) bool { return !o.Primary && (!o.NoFailover || m.NoFailover) }) {
 		return LastReplica

@@ -35,6 +35,3 @@ func (s Storage) Usable() bool { return s <= StorageDegraded }
 func (s Storage) Healthier(primary Storage) bool {
 	return s == StorageOK && primary != StorageOK || s == StorageDegraded && primary == StorageCorrupt
 }
-
-// damaged reports whether a node has corrupt files.
-func (s Storage) damaged() bool { return s == StorageDegraded || s == StorageCorrupt }

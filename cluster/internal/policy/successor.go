@@ -110,12 +110,12 @@ func (p Purpose) refusal(members []Member, primary, m *Member) Reason {
 	return healthRefusal(m)
 }
 
-// healthRefusal returns the reason why m's copy is not flawless, or "".
+// healthRefusal returns the reason why m could not serve its shard's data, or "".
 func healthRefusal(m *Member) Reason {
 	switch {
 	case m.Repairing:
 		return Repairing
-	case m.Storage.damaged():
+	case m.Storage == StorageCorrupt:
 		return Corrupt
 	case m.Storage == StorageUnwritable:
 		return Unwritable
@@ -129,7 +129,7 @@ func requestedRefusal(primary, m *Member) Reason {
 	switch {
 	case m.Repairing:
 		return Repairing
-	case m.Storage.damaged() && !primary.Storage.damaged():
+	case m.Storage == StorageCorrupt && primary.Storage != StorageCorrupt:
 		return Corrupt
 	}
 	return ""

@@ -1,7 +1,7 @@
 // Package admin implements the cluster management commands as an ordinary client of the nodes. It
 // reports a cluster's health, creates clusters, rebalances shards, compares and changes settings
-// and ACL users, restarts nodes in turn, runs scrubs and readiness probes, and rebuilds the Raft
-// group after a loss of quorum. The package prints nothing.
+// and ACL users, runs scrubs and readiness probes, and rebuilds the Raft group after a loss of
+// quorum. The package prints nothing.
 package admin
 
 import (

@@ -48,6 +48,18 @@ func (answer *NodeState) ReportsCorruption() bool {
 // RejectsLogin reports whether the node is reachable but rejects the user or password.
 func (answer *NodeState) RejectsLogin() bool { return answer.authFailed() }
 
+// Exporting reports whether the node is migrating slots to another shard.
+func (answer *NodeState) Exporting() bool { return len(answer.moves) > 0 }
+
+// NeedsRestart reports whether a saved directive takes effect only at the node's next start.
+func (answer *NodeState) NeedsRestart() bool { return len(answer.pendingRestart()) > 0 }
+
+// SharedSetting returns the value of one of SharedDirectives, or "" if it is unknown.
+func (answer *NodeState) SharedSetting(directive string) string { return answer.settings()[directive] }
+
+// SlotsText describes the node's slots briefly.
+func (answer *NodeState) SlotsText() string { return BriefSlots(rangesText(answer.Self().Slots)) }
+
 // Supersedes reports whether the node has a more authoritative view of the cluster than other.
 func (answer *NodeState) Supersedes(other *NodeState) bool { return moreAuthoritative(answer, other) }
 

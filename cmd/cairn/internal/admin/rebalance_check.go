@@ -59,7 +59,7 @@ func (c *Rebalance) inspect(ctx context.Context, p *Plan) (*Plan, error) {
 			}
 			return err
 		})
-		if err := s.librariesErr; err != nil && !isForbidden(err) {
+		if err := s.librariesErr; err != nil && !IsForbidden(err) {
 			return nil, fmt.Errorf("failed to list the functions of %s: %w", s.addr, err)
 		}
 	}

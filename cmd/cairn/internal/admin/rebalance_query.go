@@ -149,7 +149,7 @@ func (c *Rebalance) loads(ctx context.Context, shards []*shardLoad) (*[keys.Slot
 		for i := range load {
 			load[i] = 1
 		}
-		if err := c.readAll(ctx, shards, nil); err != nil && !isForbidden(err) {
+		if err := c.readAll(ctx, shards, nil); err != nil && !IsForbidden(err) {
 			return nil, err
 		}
 		return load, nil
@@ -219,9 +219,9 @@ func readLoads(load *[keys.Slots]int64, stats wire.Value, metric string) error {
 	return nil
 }
 
-// isForbidden reports whether a command has failed because of the ACL or rename-command, so that a
+// IsForbidden reports whether a command has failed because of the ACL or rename-command, so that a
 // retry cannot succeed.
-func isForbidden(err error) bool {
+func IsForbidden(err error) bool {
 	return isAuthError(err.Error()) || strings.Contains(err.Error(), "ERR unknown")
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/wake"
 )
@@ -46,40 +47,35 @@ func planPromotions(base *NodeState, answers []NodeState) (promotions []promotio
 		}
 		m := promotion{primary: n, wiped: primary != nil}
 		for _, r := range base.nodes {
-			if a := alive[r.ID]; r.Primary == n.ID && a != nil && a.logEpoch() != 0 {
+			if a := alive[r.ID]; r.Primary == n.ID && a != nil {
 				m.candidates = append(m.candidates, a)
 			}
 		}
-		if len(m.candidates) == 0 {
+		if m.candidates = survivors(m.candidates); len(m.candidates) == 0 {
 			orphans = append(orphans, n.Slots...)
 			continue
 		}
-		rankCandidates(m.candidates)
 		promotions = append(promotions, m)
 	}
 	return promotions, orphans
 }
 
-// rankCandidates sorts replicas by their logs, as an election does. Among equal logs, corrupt
-// replicas come last, after those with failover disabled.
-func rankCandidates(candidates []*NodeState) {
-	byEpoch := !slices.ContainsFunc(candidates, func(a *NodeState) bool { return a.logEpoch() < 0 })
-	rank := func(a *NodeState) []int64 {
-		var epoch, intact, willing int64
-		if !a.ReportsCorruption() {
-			intact = 1
+// survivors returns the replicas that have their shard's data, best first.
+func survivors(replicas []*NodeState) (ranked []*NodeState) {
+	// Terms are comparable only if all releases report them.
+	byTerm := !slices.ContainsFunc(replicas, func(a *NodeState) bool { return a.logEpoch() < 0 })
+	members, byAddr := make([]cluster.Member, len(replicas)), map[string]*NodeState{}
+	for i, a := range replicas {
+		members[i], byAddr[a.Addr] = a.Member(), a
+		if members[i].Primary = false; !byTerm {
+			members[i].Term = 0
 		}
-		if byEpoch {
-			epoch = a.logEpoch()
-		}
-		if !a.Self().is("nofailover") {
-			willing = 1
-		}
-		return []int64{epoch, a.number("master_repl_offset"), intact, willing, -a.number("slave_priority")}
 	}
-	slices.SortFunc(candidates, func(a, b *NodeState) int {
-		return cmp.Or(slices.Compare(rank(b), rank(a)), strings.Compare(a.Addr, b.Addr))
-	})
+	addrs, _ := cluster.Successors(members, cluster.PurposeRecovery)
+	for _, addr := range addrs {
+		ranked = append(ranked, byAddr[addr])
+	}
+	return ranked
 }
 
 // promote promotes the best eligible candidate, and returns why the shard is not served yet. Unless
@@ -102,12 +98,12 @@ func (m *promotion) promote(ctx context.Context, client *Client) (permanent bool
 			return true, fmt.Errorf("%s: %w", c.Addr, err)
 		case strings.Contains(err.Error(), "missing acknowledged writes"):
 			reason = cmp.Or(reason, fmt.Errorf("%s may lack acknowledged writes; to accept their loss, run cairn cluster failover %[1]s --takeover", c.Addr))
-		case !strings.Contains(err.Error(), "first sync"):
+		default:
 			// A transient error is no reason to promote a worse candidate.
 			return false, fmt.Errorf("failed to promote %s: %w", c.Addr, err)
 		}
 	}
-	return true, cmp.Or(reason, errNoCopy)
+	return true, reason
 }
 
 var errNoCopy = errors.New("no reachable node has their data")

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/engine/wake"
@@ -23,6 +24,9 @@ func (n *node) corrupt() bool { return n.live() && n.state.ReportsCorruption() }
 
 func (n *node) number(field string) int64 { return admin.Number(n.fields[field]) }
 
+// offset returns the end of the node's log, or -1 if it is unknown.
+func (n *node) offset() int64 { return n.number("master_repl_offset") }
+
 // among reports whether the node is one of nodes, which may belong to another view.
 func (n *node) among(nodes []*node) bool {
 	return slices.ContainsFunc(nodes, func(m *node) bool { return m.ID == n.ID })
@@ -30,7 +34,7 @@ func (n *node) among(nodes []*node) bool {
 
 // containsLog reports whether the log of another node is a prefix of this node's log.
 func (n *node) containsLog(other *node) bool {
-	id, end := other.fields["master_replid"], other.number("master_repl_offset")
+	id, end := other.fields["master_replid"], other.offset()
 	return id != "" && (id == n.fields["master_replid"] || id == n.fields["master_replid2"] && end <= n.number("second_repl_offset"))
 }
 
@@ -58,19 +62,29 @@ func (o *Operator) checkCopies(p *Plan, v *view, n *node, leaving []*node) {
 		}
 		return
 	}
-	if n.number("replication_primary_lost_data") > 0 {
-		o.rejectUnlessForced(p, "%s has data that its primary %s has lost: to keep that data, run cairn cluster failover %[1]s --force", n, primary)
-	}
-	intact := n.live() && !n.corrupt()
+	own, holder := n.describe(primary, []*node{n}), primary.describe(primary, leaving)
+	members := []cluster.Member{own}
 	for _, m := range append(v.replicas(primary), primary) {
+		if m.ID != n.ID {
+			members = append(members, m.describe(primary, leaving))
+		}
+	}
+	_, refusals := cluster.MayRemove(members, own.ID)
+	for _, r := range refusals {
 		switch {
-		case !m.corrupt() || m.among(leaving):
-		case m == primary && intact:
-			p.reject("the primary %s reports corruption, so %s may have the last intact copy: %s", m, n, corruptPrimaryAdvice)
-		case m == primary:
-			o.rejectUnlessForced(p, "the primary %s reports corruption, so it may lack keys that %s has: %s", m, n, corruptPrimaryAdvice)
-		case intact:
-			o.rejectUnlessForced(p, "%s reports corruption, but would stay while the intact %s is erased: first repair, replace or remove %[1]s", m, n)
+		case r.Reason == cluster.ReasonDown: // syncBarrier waits for a primary
+		case r.Reason == cluster.ReasonAhead:
+			o.rejectUnlessForced(p, "%s has data that its primary %s has lost: to keep that data, run cairn cluster failover %[1]s --force", n, primary)
+		case r.Reason == cluster.ReasonDiffers:
+			o.rejectUnlessForced(p, "%s differs from another member, and may have the correct data: first choose the copy to keep (see cairn cluster status)", n)
+		case r.Reason != cluster.ReasonCorrupt:
+			o.rejectUnlessForced(p, "%s cannot replace the copy on %s: %s", r.ID, n, r.Reason)
+		case r.ID != holder.ID:
+			o.rejectUnlessForced(p, "%s reports corruption, but would stay while the intact %s is erased: first repair, replace or remove %[1]s", r.ID, n)
+		case n.live() && !n.corrupt():
+			p.reject("the primary %s reports corruption, so %s may have the last intact copy: %s", primary, n, corruptPrimaryAdvice)
+		default:
+			o.rejectUnlessForced(p, "the primary %s reports corruption, so it may lack keys that %s has: %s", primary, n, corruptPrimaryAdvice)
 		}
 	}
 }
@@ -179,7 +193,7 @@ func (v *view) checkForcedPromotion(p *Plan, next, primary *node) {
 		return n.fields["master_sync_in_progress"] == "1" || !n.inSync() && n.state.KeyCount() == 0
 	}
 	for _, m := range append(v.replicas(primary), primary) {
-		switch ahead := m.number("master_repl_offset") - next.number("master_repl_offset"); {
+		switch ahead := m.offset() - next.offset(); {
 		case !m.live() || ahead <= 0 || incomplete(m):
 		case incomplete(next) && !m.corrupt():
 			p.reject("%s has not completed its sync, so promoting it would erase the data of %s: wait for the sync, or make that node the primary", next, m)

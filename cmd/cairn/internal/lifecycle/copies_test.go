@@ -71,9 +71,7 @@ func TestRemovalWaitsForTheOtherCopies(t *testing.T) {
 		corrupt = f.reporting(staying.Addr(), "engine_health:corrupt")
 		corrupt.rejects(remove(leaving), "reports corruption", "--force")
 		corrupt.rejects(remove(primary, leaving), "no in-sync replica")
-		if _, err := (&admin.Restart{Client: corrupt.client(), Seed: primary.Addr()}).Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "corruption") {
-			t.Errorf("restart: got %v, want a rejection", err)
-		}
+		corrupt.rejects(restart(nodes, nil), "corruption")
 		corrupt.rejects(failover(staying, Failover{}), "reports corruption")
 		f.reporting(staying.Addr(), "master_sync_in_progress:1", "master_repl_offset:0").
 			rejects(failover(staying, Failover{Mode: "TAKEOVER"}), "has not completed its sync")

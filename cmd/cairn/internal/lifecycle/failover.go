@@ -2,8 +2,11 @@ package lifecycle
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math"
 
+	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -42,8 +45,8 @@ func (o *Operator) Failover(ctx context.Context, f Failover) (*Plan, error) {
 		if next = primary; named == primary && !primary.live() {
 			return nil, v.errPrimaryDown(primary)
 		} else if named == primary {
-			if next = o.successor(ctx, v, primary, nil); next == nil {
-				return nil, errNoSuccessor(primary)
+			if next, err = o.successor(ctx, v, primary, nil); err != nil {
+				return nil, err
 			}
 		}
 	}
@@ -79,21 +82,19 @@ func (o *Operator) Failover(ctx context.Context, f Failover) (*Plan, error) {
 
 // checkFailover records the consequences of a planned failover.
 func (o *Operator) checkFailover(ctx context.Context, p *Plan, next, primary *admin.NodeState) {
-	switch {
-	case next.Repairing():
+	switch reason := refusal(next.Member(), primary.Member(), cluster.PurposeRequested); {
+	case errors.Is(reason, cluster.ReasonRepairing):
 		p.reject("%s is being repaired: promote another replica, or wait until the repair has finished", next.Addr)
-	case next.ReportsCorruption() && !primary.ReportsCorruption():
+	case errors.Is(reason, cluster.ReasonCorrupt):
 		p.reject("%s reports corruption: promote another replica, or repair or replace this one", next.Addr)
+	case reason != nil:
+		p.reject("%s cannot be promoted: %w", next.Addr, reason)
 	case next.Differs():
 		p.warn("%s differs from its primary, so clients will see its data instead. To keep that data, then run CAIRN.SCRUB REPAIR on %s.", next.Addr, primary.Addr)
 	}
 	for _, s := range o.promotionShortages(ctx, next, primary) {
 		p.warn("%s.", s.Text)
 	}
-}
-
-func errNoSuccessor(primary fmt.Stringer) error {
-	return fmt.Errorf("%s has no in-sync replica that may be promoted: add one with cairn cluster add %[1]s NEW --replica-of %[1]s", primary)
 }
 
 // planPromotion plans a failover that loses no writes.
@@ -115,8 +116,11 @@ func (o *Operator) planAutomaticFailover(p *Plan, lost *node) {
 	})
 }
 
+// promote makes a replica the primary. A planned failover is repeated until the replica has caught
+// up and has joined the in-sync set.
 func (o *Operator) promote(ctx context.Context, id, mode string) error {
 	var request resender
+	leastLag := int64(math.MaxInt64)
 	return o.awaitView(ctx, func(v *view) error {
 		n, err := v.reachableMember(id)
 		switch {
@@ -134,7 +138,16 @@ func (o *Operator) promote(ctx context.Context, id, mode string) error {
 			return fmt.Errorf("%s is not in sync with its primary", n)
 		default:
 			if err := request.try(func() error { return o.send(ctx, n.state.Addr, "CLUSTER", "FAILOVER") }); err != nil {
+				if admin.IsForbidden(err) {
+					return permanentError{err}
+				}
 				return err
+			}
+			if primary, err := v.primaryOf(id); err == nil {
+				if lag := primary.offset() - n.offset(); lag > 0 && lag < leastLag {
+					leastLag = lag
+					return errProgress
+				}
 			}
 		}
 		return fmt.Errorf("%s has not been promoted: see its log", n)

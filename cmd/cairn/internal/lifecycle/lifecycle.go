@@ -1,5 +1,5 @@
-// Package lifecycle adds, removes and replaces the nodes of a cluster and fails its shards over, as
-// an ordinary client that names nodes by address. It prints nothing.
+// Package lifecycle adds, removes, replaces and restarts the nodes of a cluster and fails its shards
+// over, as an ordinary client that names nodes by address. It prints nothing.
 //
 // An operation compares the cluster with the requested end state, and returns the missing steps as
 // a Plan. Plans depend only on the state of the nodes, so an interrupted operation is resumed by
@@ -38,6 +38,8 @@ type Operator struct {
 	// Logf reports each step as it starts. Progress starts a progress display.
 	Logf     func(format string, args ...any)
 	Progress func(label, unit string, total int64) (set func(done int64), end func())
+	// Waiting, if set, reports the condition being waited for.
+	Waiting func(reason string)
 
 	seeds []string // the nodes through which to inspect the cluster; Seed if empty
 	pool  remote.Pool
@@ -189,6 +191,8 @@ func (o *Operator) await(ctx context.Context, condition func() error) error {
 			deadline = time.Now().Add(o.Wait)
 		case time.Now().After(deadline):
 			return fmt.Errorf("after %v (--wait): %w", o.Wait, err)
+		case o.Waiting != nil:
+			o.Waiting(err.Error())
 		}
 		if err := wake.Sleep(ctx, pollInterval); err != nil {
 			return err

@@ -176,7 +176,7 @@ func (f *fixture) check(nodes, shards int) {
 // follows checks that n is a connected replica of primary.
 func (f *fixture) follows(n, primary *sim.Node) {
 	f.Helper()
-	if info := wire.Fields(f.do(n, "INFO", "replication").Text); info["master_host"] != primary.IP.String() || !linkUp(info) {
+	if info := wire.Fields(f.do(n, "INFO", "replication").Text); info["master_host"] != primary.IP.String() || info["master_link_status"] != "up" {
 		f.Fatalf("%v does not follow %v: %v", n, primary, info)
 	}
 }
@@ -295,7 +295,7 @@ func TestReplaceResumesAfterFailover(t *testing.T) {
 		f.do(nodes[1], "CLUSTER", "FORGET", f.do(old, "CLUSTER", "MYID").Text)
 		f.do(spare, "CLUSTER", "FAILOVER")
 		poll.Until(t, "the primary has become a replica", func() bool {
-			return linkUp(wire.Fields(f.do(primary, "INFO", "replication").Text))
+			return strings.Contains(f.do(primary, "INFO", "replication").Text, "master_link_status:up")
 		})
 		f.complete(f.replace(old, spare))
 		f.check(4, 1)

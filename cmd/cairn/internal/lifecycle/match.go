@@ -54,6 +54,7 @@ var backupTuning = []string{"backup-log-interval", "backup-snapshot-interval", "
 func profileCommands() [][]string {
 	get := []string{
 		"CONFIG", "GET", "backup-url", "backup-recipients", "masterauth", "cluster-bus-secret", "cluster-sentinel-name", "databases",
+		"cluster-replica-no-failover",
 		"maxdisk", "maxmemory-policy", "min-replicas-max-lag",
 	}
 	return [][]string{{"INFO", "server"}, slices.Concat(get, backupTuning, admin.SharedDirectives()), {"FUNCTION", "LIST", "WITHCODE"}, {"ACL", "LIST"}}

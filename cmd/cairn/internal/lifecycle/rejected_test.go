@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
 	"github.com/cairndb/cairn/cmd/cairn/internal/sim"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/soak"
@@ -154,9 +153,8 @@ func restartScenario(t *testing.T, s *sim.Sim) (*fixture, operation, func()) {
 	f, state, restarts := create(t, s, nodes, 2), filepath.Join(t.TempDir(), "state"), map[string]int{}
 	f.complete(f.add(Addition{AsReplicas: true}, nodes[1])) // waits for the voters
 	op := func(ctx context.Context, o *Operator) (*Plan, error) {
-		r := &admin.Restart{
-			Client: o.client(o.Access), Seed: o.Seed, Wait: o.Wait, StateFile: state,
-			Logf: o.Logf, Waiting: func(string) {}, Progress: func(int64) {},
+		r := &Restart{
+			Operator: o, StateFile: state,
 			Exec: func(_ context.Context, addr, _ string) error {
 				n := nodes[slices.IndexFunc(nodes, func(n *sim.Node) bool { return n.Addr() == addr })]
 				if role := f.do(n, "ROLE").Elems[0].Text; role != "slave" {

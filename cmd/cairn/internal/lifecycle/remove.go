@@ -155,9 +155,9 @@ func (o *Operator) planHandover(ctx context.Context, p *Plan, v *view, leaving [
 			p.reject("the shard of %s cannot be kept, because no running replica would remain to promote: start or add one, "+
 				"or omit --keep-shards to move its slots to the other shards", primary)
 		case len(staying) > 0 && (r.KeepShards || len(owners) == 1):
-			next := o.successor(ctx, v, primary, leaving)
-			if next == nil {
-				p.reject("%w", errNoSuccessor(primary))
+			next, err := o.successor(ctx, v, primary, leaving)
+			if err != nil {
+				p.reject("%w", err)
 				continue
 			}
 			o.checkRemainingReplicas(ctx, p, v, primary, len(staying)-1)

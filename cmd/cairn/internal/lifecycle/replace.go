@@ -75,7 +75,7 @@ func (o *Operator) planSuccession(ctx context.Context, p *Plan, v *view, old *no
 		return n.errHasRole(v)
 	}
 	if primary == old && old.corrupt() { // the new node needs an intact source
-		if next := o.successor(ctx, v, old, nil); next != nil {
+		if next, err := o.successor(ctx, v, old, nil); err == nil {
 			o.planPromotion(p, next.ID, next, old)
 			primary = next
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
 )
 
@@ -83,7 +84,7 @@ func (o *Operator) addStandalone(ctx context.Context, a Addition) (*Plan, error)
 		case err != nil:
 			p.reject("%w", err)
 		case follows:
-			if !linkUp(n.state.Fields()) {
+			if !n.state.LinkUp() {
 				o.planFollow(p, n, primary.Addr)
 			}
 		case len(n.state.Peers()) > 1:
@@ -121,6 +122,12 @@ func (o *Operator) call(ctx context.Context, n *profile, command ...string) erro
 
 func (o *Operator) planFollow(p *Plan, n *profile, primary string) {
 	p.step("replicate", n.Addr, fmt.Sprintf("Make %s a replica of %s, and wait until it is in sync", n, primary), func(ctx context.Context) error {
+		// Clients may have written to the node since the plan was made.
+		if now, err := o.describe(ctx, n.NewNode); err != nil {
+			return err
+		} else if now.upstream() == "" && now.state.KeyCount() != 0 {
+			return now.errNotEmpty()
+		}
 		host, port, _ := net.SplitHostPort(primary)
 		if err := o.call(ctx, n, "REPLICAOF", host, port); err != nil {
 			return err
@@ -148,7 +155,7 @@ func (o *Operator) awaitFollowing(ctx context.Context, primary *profile, nodes .
 				return err
 			case !follows:
 				return fmt.Errorf("%s is not a replica of %s", n, primary)
-			case !linkUp(n.state.Fields()):
+			case !n.state.LinkUp():
 				return transfer.observe(n.Addr, n.state.Fields())
 			}
 		}
@@ -294,26 +301,16 @@ func (o *Operator) planStandalonePromotion(ctx context.Context, p *Plan, n *prof
 	return nil
 }
 
-// planSwap plans a FAILOVER to a replica, or if it is nil, to the one with the longest log. It
-// returns the new primary.
+// planSwap plans a FAILOVER to a replica, or if it is nil, to the best one. It returns the new
+// primary.
 func (o *Operator) planSwap(ctx context.Context, p *Plan, primary, replica *profile) (next *profile, err error) {
 	if primary.upstream() != "" {
 		return nil, fmt.Errorf("%s replicates %s, which is itself a replica: only a direct replica of the primary can be promoted", replica, primary)
 	}
 	followers := o.followers(ctx, p, primary)
-	offset := func(n *profile) int64 { return admin.Number(n.state.Fields()["slave_repl_offset"]) }
-	for _, r := range followers {
-		chosen := replica != nil && r.same(replica) || replica == nil && (next == nil || offset(r) > offset(next)) &&
-			!r.state.ReportsCorruption() && !r.state.Repairing() && !r.state.Differs() && o.promotable(ctx, r.Addr)
-		if chosen && linkUp(r.state.Fields()) {
-			next = r
-		}
-	}
-	switch {
-	case next == nil && replica != nil:
-		return nil, fmt.Errorf("%s is not in sync with its primary %s", replica, primary)
-	case next == nil:
-		return nil, errNoSuccessor(primary)
+	switch next, err = o.standaloneSuccessor(ctx, primary, followers, replica); {
+	case err != nil:
+		return nil, err
 	case next.needsPassword() && primary.setting("masterauth") == "":
 		return nil, fmt.Errorf("%s has no masterauth, so it cannot log in to its new primary: set masterauth on it", primary)
 	}
@@ -329,12 +326,35 @@ func (o *Operator) planSwap(ctx context.Context, p *Plan, primary, replica *prof
 		}
 		return o.awaitFollowing(ctx, next, primary)
 	})
+	// Until these two roles are saved, restarts revert them, and discard the new primary's writes.
+	// That must not wait for the other replicas.
+	o.planPersist(p, []*profile{next, primary})
 	for _, r := range followers {
 		if r != next {
 			o.planFollow(p, r, next.Addr)
+			o.planPersist(p, []*profile{r})
 		}
 	}
-	o.planPersist(p, append(followers, primary))
 	p.note("Clients must then connect to %s to write.", next)
 	return next, nil
+}
+
+// standaloneSuccessor returns the follower that is named or, if that is nil, the best one.
+func (o *Operator) standaloneSuccessor(ctx context.Context, primary *profile, followers []*profile, named *profile) (*profile, error) {
+	if named != nil {
+		if i := slices.IndexFunc(followers, named.same); i >= 0 && followers[i].state.LinkUp() {
+			return followers[i], nil
+		}
+		return nil, fmt.Errorf("%s is not in sync with its primary %s", named, primary)
+	}
+	members := make([]cluster.Member, len(followers))
+	for i, r := range followers {
+		members[i] = r.state.Member()
+		members[i].NoFailover = members[i].NoFailover || r.setting("cluster-replica-no-failover") == "yes"
+	}
+	i, err := o.choose(ctx, primary.state.Member(), members)
+	if err != nil {
+		return nil, err
+	}
+	return followers[i], nil
 }

@@ -28,6 +28,8 @@ func (n *node) String() string { return cmp.Or(n.Addr, n.ID) }
 
 func (n *node) live() bool { return n.state != nil }
 
+func (n *node) leadsGroup() bool { return n.fields["cluster_group_state"] == "leader" }
+
 // lost reports whether the node is down, as opposed to unreachable from this machine.
 func (n *node) lost() bool { return !n.live() && (n.Failing || errors.Is(n.err, errSuperseded)) }
 
@@ -38,11 +40,7 @@ func (n *node) lists(id string) bool {
 
 // inSync reports whether the node is a replica that streams its primary's log.
 func (n *node) inSync() bool {
-	return n.live() && n.Primary != "" && n.state.Self().Primary == n.Primary && linkUp(n.fields)
-}
-
-func linkUp(fields map[string]string) bool {
-	return fields["master_link_status"] == "up" && fields["master_sync_in_progress"] != "1"
+	return n.live() && n.Primary != "" && n.state.Self().Primary == n.Primary && n.state.LinkUp()
 }
 
 // errSuperseded means that a member no longer exists at its address: the node there has another ID,
@@ -53,7 +51,7 @@ var errSuperseded = errors.New("a new node responds at its address")
 type view struct {
 	nodes      []*node // sorted by address
 	base       *node   // the node with the most authoritative table
-	standalone bool    // the seed is not in cluster mode; nodes is then empty
+	standalone bool    // the seed is not in cluster mode; IDs are then addresses
 }
 
 // failedNodeTimeout is how long an inspection waits for a node that the cluster reports as failed.
@@ -79,7 +77,7 @@ func (o *Operator) inspectWithin(ctx context.Context, timeout time.Duration) (*v
 		return nil, err
 	}
 	if answers[0].Standalone() {
-		return &view{standalone: true}, nil
+		return newStandaloneView(answers), nil
 	}
 	v := newView(answers)
 	for _, n := range v.nodes {
@@ -137,6 +135,23 @@ func newView(answers []admin.NodeState) *view {
 	}
 	v.base = byID[members[0].Self().ID]
 	slices.SortFunc(v.nodes, func(a, b *node) int { return cmp.Or(cmp.Compare(a.Addr, b.Addr), cmp.Compare(a.ID, b.ID)) })
+	return v
+}
+
+// newStandaloneView lists a standalone primary and its connected replicas.
+func newStandaloneView(answers []admin.NodeState) *view {
+	v := &view{standalone: true}
+	for _, p := range answers[0].Peers() {
+		n := &node{Peer: p}
+		if i := slices.IndexFunc(answers, func(a admin.NodeState) bool { return a.Addr == p.Addr }); i >= 0 {
+			if n.err = answers[i].Err; n.err == nil {
+				n.state, n.fields = &answers[i], answers[i].Fields()
+			}
+		}
+		v.nodes = append(v.nodes, n)
+	}
+	v.base = v.nodes[0]
+	slices.SortFunc(v.nodes, func(a, b *node) int { return cmp.Compare(a.Addr, b.Addr) })
 	return v
 }
 
@@ -244,24 +259,6 @@ func (v *view) leastReplicatedPrimary(planned map[string]int, except []*node) *n
 	return slices.MinFunc(owners, func(a, b *node) int { return count(a) - count(b) })
 }
 
-// successor returns the intact, in-sync replica with the longest log that may be promoted, or nil.
-func (o *Operator) successor(ctx context.Context, v *view, primary *node, except []*node) *node {
-	var best *node
-	offset := func(n *node) int64 { return admin.Number(n.fields["slave_repl_offset"]) }
-	for _, n := range v.replicas(primary) {
-		if n.inSync() && !n.corrupt() && !n.state.Repairing() && !n.state.Differs() && n.number("slave_priority") != 0 && !slices.Contains(except, n) && (best == nil || offset(n) > offset(best)) && o.promotable(ctx, n.state.Addr) {
-			best = n
-		}
-	}
-	return best
-}
-
-// promotable reports whether a replica's configuration allows it to be chosen for promotion.
-func (o *Operator) promotable(ctx context.Context, addr string) bool {
-	s, _ := o.client(o.Access).Call(ctx, addr, "CONFIG", "GET", "replica-priority", "cluster-replica-no-failover")
-	return s.Field("replica-priority").Text != "0" && s.Field("cluster-replica-no-failover").Text != "yes"
-}
-
 func (v *view) ids() (ids []string) {
 	for _, n := range v.nodes {
 		ids = append(ids, n.ID)
@@ -297,7 +294,7 @@ func (v *view) checkGroupSettled() error {
 	case voters == 0 || len(v.filter((*node).live)) < len(v.nodes):
 	case voters%2 == 0:
 		return fmt.Errorf("the Raft group has %d voters, and has yet to add or remove one", voters)
-	case !slices.ContainsFunc(v.nodes, func(n *node) bool { return n.fields["cluster_group_state"] == "leader" }):
+	case !slices.ContainsFunc(v.nodes, (*node).leadsGroup):
 		return errors.New("the Raft group has no leader")
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
+	"github.com/cairndb/cairn/cmd/cairn/internal/lifecycle"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -22,10 +22,10 @@ func TestClusterRestartCommand(t *testing.T) {
 		w.progress(10)
 		w.resetGap()
 		var order []*Node
-		r := &admin.Restart{
-			Client: &admin.Client{Access: wire.Access{Dialer: s.Dial}, Timeout: time.Second},
-			Seed:   nodes[0].Addr(), Wait: time.Minute, FailBack: true, StateFile: filepath.Join(t.TempDir(), "state"),
-			Logf: s.Logf, Waiting: func(string) {}, Progress: func(int64) {},
+		o := &lifecycle.Operator{Seed: nodes[0].Addr(), Access: wire.Access{Dialer: s.Dial}, Timeout: time.Second, Wait: time.Minute, Logf: s.Logf}
+		defer o.Close()
+		r := &lifecycle.Restart{
+			Operator: o, FailBack: true, StateFile: filepath.Join(t.TempDir(), "state"),
 			Exec: func(_ context.Context, addr, _ string) error {
 				n := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n.Addr() == addr })]
 				if n.Running() {

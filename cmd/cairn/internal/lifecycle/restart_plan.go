@@ -1,4 +1,4 @@
-package admin
+package lifecycle
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/server/config"
 )
@@ -42,47 +43,45 @@ type RestartStep struct {
 // Plan returns the rest of an interrupted restart, or else a new plan: replicas first, then
 // primaries, and among each the leader of the Raft group last.
 func (r *Restart) Plan(ctx context.Context) (*RestartPlan, error) {
-	saved := r.loadPlan()
-	view, err := r.observe(ctx, saved)
+	plan := r.loadPlan()
+	if plan != nil {
+		r.seedFrom(plan)
+	}
+	v, err := r.inspect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	plan := saved
-	if plan == nil || !plan.covers(view) {
-		plan = newRestartPlan(view)
+	if plan == nil || !plan.covers(v) {
+		plan = newRestartPlan(v)
 	}
-	for _, m := range view.report.Members() {
-		if step := plan.step(m.ID); view.nodes[m.ID] == nil && (!step.Begun || step.Done) {
-			return nil, fmt.Errorf("%s is unreachable, so stopping another node is not safe: start it, or replace or remove it (see cairn cluster status)", m.Name())
-		}
-		// Restarting a shard promotes its replicas, and earlier releases forget their corruption.
-		if n := view.nodes[m.ID]; n != nil && !n.standalone && n.ReportsCorruption() && (m.Role != "primary" || len(view.replicasOf(m.ID)) > 0) {
-			return nil, fmt.Errorf("%s reports corruption, and could be promoted after its restart: %s", m.Name(), n.CorruptionAdvice())
-		}
-		if n := view.nodes[m.ID]; n != nil && m.Role == "replica" && n.Differs() && !n.Repairing() {
-			return nil, fmt.Errorf("%s differs from its primary, and could be promoted during the restart: first choose the copy to keep (see cairn cluster status)", m.Name())
-		}
-	}
-	for _, s := range plan.Steps {
-		// Restart a node again if a directive was saved after its restart, but only if all nodes
-		// are up. A node that is down must be handled first.
-		if n := view.nodes[s.ID]; s.Done && n != nil && len(view.nodes) == len(plan.Steps) && len(n.pendingRestart()) > 0 {
-			s.RunID, s.Begun, s.Done = n.fields["run_id"], false, false
+	for _, n := range v.nodes {
+		switch s := plan.step(n.ID); {
+		case !n.live() && (!s.Begun || s.Done):
+			return nil, fmt.Errorf("%s is unreachable, so stopping another node is not safe: start it, or replace or remove it (see cairn cluster status)", n)
+		case !n.live():
+		case !v.standalone && n.corrupt() && (n.Primary != "" || len(v.liveReplicas(n)) > 0):
+			// Earlier releases forget their corruption when they restart.
+			return nil, fmt.Errorf("%s reports corruption, and could be promoted after its restart: %s", n, n.state.CorruptionAdvice())
+		case n.Primary != "" && n.state.Differs() && !n.state.Repairing():
+			return nil, fmt.Errorf("%s differs from its primary, and could be promoted during the restart: first choose the copy to keep (see cairn cluster status)", n)
+		case s.Done && n.state.NeedsRestart() && len(v.filter((*node).live)) == len(plan.Steps):
+			// A directive was saved after its restart. A node that is down must be handled first.
+			s.RunID, s.Begun, s.Done = n.runID(), false, false
 		}
 	}
 	if i := slices.IndexFunc(plan.Steps, func(s *RestartStep) bool { return s.RunID == "" }); i >= 0 {
 		return nil, fmt.Errorf("%s does not report its run_id, so a restart cannot be detected: this user needs INFO", plan.Steps[i].Address)
 	}
-	plan.Warnings = restartWarnings(view)
+	plan.Warnings = r.outages(ctx, v)
 	return plan, nil
 }
 
-func newRestartPlan(view *clusterView) *RestartPlan {
-	p := &RestartPlan{Standalone: view.report.Standalone}
-	for _, m := range view.report.Members() {
-		step := &RestartStep{ID: m.ID, Address: m.Address, Role: m.Role}
-		if n := view.nodes[m.ID]; n != nil {
-			step.RunID = n.fields["run_id"]
+func newRestartPlan(v *view) *RestartPlan {
+	p := &RestartPlan{Standalone: v.standalone}
+	for _, n := range v.nodes {
+		step := &RestartStep{ID: n.ID, Address: n.Addr, Role: "primary", RunID: n.runID()}
+		if n.Primary != "" {
+			step.Role = "replica"
 		}
 		p.Steps = append(p.Steps, step)
 	}
@@ -90,7 +89,7 @@ func newRestartPlan(view *clusterView) *RestartPlan {
 		if s.Role == "primary" {
 			rank = 2
 		}
-		if g := view.report.Group; g != nil && g.Leader == s.Address {
+		if v.byID(s.ID).leadsGroup() {
 			rank++
 		}
 		return rank
@@ -108,35 +107,31 @@ func (p *RestartPlan) step(id string) *RestartStep {
 
 // covers reports whether the plan was made for these nodes. A standalone primary does not list a
 // replica that is down.
-func (p *RestartPlan) covers(view *clusterView) bool {
-	members := view.report.Members()
-	return (p.Standalone || len(members) == len(p.Steps)) && !slices.ContainsFunc(members, func(m Member) bool { return p.step(m.ID) == nil })
+func (p *RestartPlan) covers(v *view) bool {
+	return (p.Standalone || len(v.nodes) == len(p.Steps)) && !slices.ContainsFunc(v.nodes, func(n *node) bool { return p.step(n.ID) == nil })
 }
 
-// restartWarnings describes the outages that no order can avoid.
-func restartWarnings(view *clusterView) []string {
-	warnings, r := []string{}, view.report
-	if g := r.Group; g != nil && g.Voters < 3 {
-		warnings = append(warnings, fmt.Sprintf("the Raft group has only %s, so the cluster is unavailable while a voter restarts", human.Count(g.Voters, "voter", "voters")))
+// outages describes the outages that no order can avoid.
+func (r *Restart) outages(ctx context.Context, v *view) []string {
+	p := newPlan()
+	if voters := v.base.number("cluster_group_voters"); voters > 0 && voters < minVoters {
+		p.warn("the Raft group has only %s, so the cluster is unavailable while a voter restarts", human.Count(voters, "voter", "voters"))
 	}
-	for _, s := range r.Shards {
-		primary := view.nodes[s.Primary.ID]
-		if primary == nil {
-			continue
-		}
-		settings := primary.settings()
-		needed := max(Number(settings["replication-acks"]), Number(settings["min-replicas-to-write"]))
-		switch {
-		case r.Standalone:
-			warnings = append(warnings, s.Primary.Address+" is a standalone primary: it is unavailable while it restarts")
-		case len(s.Replicas) == 0 || view.successor(s.Primary.ID) == nil && len(view.replicasOf(s.Primary.ID)) == len(s.Replicas):
-			warnings = append(warnings, fmt.Sprintf("%s has no replica to promote: slots %s are unavailable while it restarts", s.Primary.Address, BriefSlots(s.Slots)))
-		case needed >= int64(len(s.Replicas)):
-			warnings = append(warnings, fmt.Sprintf("shard %s needs %s to accept writes: they fail while one of its nodes restarts",
-				BriefSlots(s.Slots), human.Count(needed, "replica", "replicas")))
+	for _, primary := range v.filter(func(n *node) bool { return n.Slots > 0 && n.live() }) {
+		replicas, slots := v.replicas(primary), primary.state.SlotsText()
+		needed, _ := admin.RequiredReplicas(primary.state.SharedSetting)
+		// The restart waits for a replica that is down or syncing, which may then be promoted.
+		awaited := slices.ContainsFunc(replicas, func(n *node) bool { return !n.inSync() })
+		switch _, err := r.successor(ctx, v, primary, nil); {
+		case v.standalone:
+			p.warn("%s is a standalone primary: it is unavailable while it restarts", primary)
+		case err != nil && !awaited:
+			p.warn("%s has no replica to promote: slots %s are unavailable while it restarts", primary, slots)
+		case needed >= len(replicas):
+			p.warn("shard %s needs %s to accept writes: they fail while one of its nodes restarts", slots, human.Count(needed, "replica", "replicas"))
 		}
 	}
-	return warnings
+	return p.Warnings
 }
 
 // Remaining returns the number of nodes that are not done.

@@ -1,0 +1,52 @@
+package admin
+
+import "github.com/cairndb/cairn/cluster"
+
+// Member describes a node for the rules on promotion and erasure. Its ID is the node's address.
+func (answer *NodeState) Member() cluster.Member {
+	self, f := answer.Self(), answer.fields
+	count := func(field string) uint64 { return uint64(max(0, answer.number(field))) }
+	reserve := count("engine_disk_reserve")
+	m := cluster.Member{
+		ID: answer.Addr, Primary: self.Primary == "", Down: answer.Err != nil,
+		Term: count("cluster_log_epoch"), Offset: count("master_repl_offset"),
+		NoData:     answer.logEpoch() == 0,
+		Unlinked:   self.Primary != "" && !answer.LinkUp(),
+		Behind:     f["cluster_promotion_blocked"] != "",
+		Ahead:      answer.keepsLostData(),
+		Storage:    cluster.MemberStorage(answer.health()),
+		NearlyFull: count("engine_disk_available") < reserve+reserve/4,
+		Repairing:  answer.Repairing(),
+		Differs:    answer.Differs(),
+		Priority:   cluster.DefaultPriority,
+	}
+	if f["slave_priority"] != "" {
+		m.Priority = count("slave_priority")
+	}
+	m.NoFailover = self.is("nofailover") || m.Priority == 0
+	if m.Unlinked && answer.logEpoch() < 0 { // a standalone node, or an older release
+		m.NoData = answer.keys == 0 && (f["master_repl_offset"] == "0" || f["master_sync_in_progress"] == "1")
+	}
+	return m
+}
+
+// LinkUp reports whether the node is a replica that streams its primary's log.
+func (answer *NodeState) LinkUp() bool {
+	return answer.fields["master_link_status"] == "up" && answer.fields["master_sync_in_progress"] != "1"
+}
+
+// RejectsWrites reports whether the node's store accepts no writes.
+func (answer *NodeState) RejectsWrites() bool { return answer.fields[writeRejectionField] != "" }
+
+// health returns the most serious fault of the node's storage.
+func (answer *NodeState) health() cluster.Storage {
+	switch problem := answer.storageProblem(); {
+	case answer.ReportsCorruption():
+		return cluster.StorageCorrupt
+	case problem == unwritable || answer.RejectsWrites():
+		return cluster.StorageUnwritable
+	case problem != "":
+		return cluster.StorageDegraded
+	}
+	return cluster.StorageOK
+}
