@@ -81,6 +81,7 @@ func TestShutdownSuccessor(t *testing.T) {
 	t.Parallel()
 	for name, handicap := range map[string]func(p, a, b *fakeStore){
 		"full":         func(_, a, _ *fakeStore) { a.reports(StorageUnwritable, true) },
+		"stopping":     func(_, a, _ *fakeStore) { a.stopping.Store(true) },
 		"silent":       func(_, a, _ *fakeStore) { a.hang() },
 		"differs":      func(_, a, _ *fakeStore) { a.AttachCopyState(func() (bool, bool) { return true, false }) },
 		"falls behind": func(p, _, b *fakeStore) { p.onPause = func() { b.end.Store(p.end.Add(1)) } },

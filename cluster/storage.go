@@ -96,6 +96,8 @@ type storageReport struct {
 type copyReport struct {
 	Term, Offset, Priority uint64
 	Differs, Repairing     bool
+	// Stopping is set if the node is shutting down, and so would not keep a role.
+	Stopping bool
 }
 
 // describeCopy returns the state of this node's data.
@@ -104,6 +106,9 @@ func (r *storageReporter) describeCopy(rep Replicator) *copyReport {
 	c := &copyReport{Term: t.LogEpoch(), Priority: t.Settings().ReplicaPriority}
 	r.table.Unlock()
 	c.Offset = rep.End()
+	if node, ok := rep.(interface{ Stopping() bool }); ok {
+		c.Stopping = node.Stopping()
+	}
 	if state := r.copyState.Load(); state != nil {
 		c.Differs, c.Repairing = (*state)()
 	}
@@ -112,7 +117,7 @@ func (r *storageReporter) describeCopy(rep Replicator) *copyReport {
 
 func (c *copyReport) update(m *policy.Member) {
 	m.Term, m.Offset, m.Priority, m.Differs, m.Repairing = c.Term, c.Offset, c.Priority, c.Differs, c.Repairing
-	m.NoData = c.Term == 0
+	m.NoData, m.Leaving = c.Term == 0, c.Stopping
 }
 
 func (r *storageReporter) own() Storage { return Storage(r.state.Load()) }

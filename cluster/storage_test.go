@@ -16,12 +16,13 @@ import (
 // fakeStore is a member with a diskReplicator that only has an offset.
 type fakeStore struct {
 	*member
-	shard   []*fakeStore
-	end     atomic.Uint64
-	link    atomic.Pointer[replication.LinkStatus]
-	blocked atomic.Bool
-	hasKeys atomic.Bool
-	onPause func()
+	shard    []*fakeStore
+	end      atomic.Uint64
+	link     atomic.Pointer[replication.LinkStatus]
+	blocked  atomic.Bool
+	hasKeys  atomic.Bool
+	stopping atomic.Bool
+	onPause  func()
 }
 
 func (f *fakeStore) Status() replication.Status {
@@ -52,6 +53,7 @@ func (f *fakeStore) Freeze() error                         { return f.Halt() }
 func (f *fakeStore) End() uint64                           { return f.end.Load() }
 func (f *fakeStore) Written() uint64                       { return f.End() }
 func (f *fakeStore) ApplyBlocked() bool                    { return f.blocked.Load() }
+func (f *fakeStore) Stopping() bool                        { return f.stopping.Load() }
 func (f *fakeStore) HasKeys() bool                         { return f.hasKeys.Load() }
 func (*fakeStore) RejectsWrites() bool                     { return false }
 func (*fakeStore) CanReplicate() bool                      { return true }

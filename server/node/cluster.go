@@ -77,6 +77,11 @@ func (r clusterRole) Quiesce(until time.Time) (end uint64, pauseAll, resume func
 	return r.node.endOfWrites(), func() { pauses.PauseForFailover(until, false) }, pauses.EndFailoverPause
 }
 
+func (r clusterRole) Stopping() bool {
+	_, stops := r.node.Clients.StopsIn()
+	return stops
+}
+
 // PauseClients and the following methods let the cluster replace a primary whose disk is failing.
 func (r clusterRole) PauseClients(until time.Time) (resume func()) {
 	pauses := &r.node.Clients.Pauses

@@ -16,7 +16,7 @@ type Member struct {
 	// Down is set if the member is unreachable. Silent is set if it seems to be reachable, but has
 	// not answered a request for its health.
 	Down, Silent bool
-	// Leaving is set if the member is about to be removed.
+	// Leaving is set if the member is about to be removed, or is shutting down.
 	Leaving bool
 
 	// NoData is set if the member has lost its data, or has not completed its first sync.

@@ -29,7 +29,7 @@ const (
 const (
 	Down       Reason = "it is unreachable"
 	Silent     Reason = "it did not report its health"
-	Leaving    Reason = "it is to be removed"
+	Leaving    Reason = "it is to be removed or stopped"
 	NoData     Reason = "it does not have its shard's data"
 	Unlinked   Reason = "it is disconnected or still syncing"
 	Behind     Reason = "it is not in the in-sync set"
