@@ -59,6 +59,8 @@ func TestDepartureIsConditional(t *testing.T) {
 					t.Error(err)
 				}
 			}
+			b.table.Lock().DesirePrimary("") // or it would return to its shard
+			b.table.Unlock()
 			propose(epoch.Request{Op: epoch.OpMember, Shard: slotmap.NewNodeID(), Node: b.id()})
 			poll.Until(t, "there is a second shard", func() bool { return a.View().Node(b.id()).Primary == "" })
 			a.hasKeys.Store(true)
