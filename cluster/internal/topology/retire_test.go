@@ -53,6 +53,9 @@ func TestRetire(t *testing.T) {
 	if r := tab.NextRetirement(); r == nil || r.Node != c || r.Shard != digitID("2") || !r.Released {
 		t.Errorf("got %+v, want the replica to retire first", r)
 	}
+	if tab.peers[c].Primary, tab.peers[c].Unlinked = a, true; tab.MayRetire() {
+		t.Error("the shard may retire although a live replica is disconnected")
+	}
 	tab.Learn(form(3, "", true), 0)
 	if r := tab.NextRetirement(); r == nil || r.Node != a || r.Shard != digitID("2") {
 		t.Errorf("got %+v, want the primary to retire last", r)

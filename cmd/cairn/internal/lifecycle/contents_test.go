@@ -43,6 +43,7 @@ func TestNewNodeWithoutVisibleKeys(t *testing.T) {
 		for n, want := range map[*sim.Node]string{
 			hidden: "beyond its cluster-databases", indexed: `search index "idx"`,
 			startWith(t, s, nil, "FUNCTION|LOAD|"+library): `function library "lib"`,
+			startWith(t, s, nil, "SET|visible|1"):          "is not empty",
 		} {
 			f.rejects(f.add(Addition{}, n), want)
 			f.rejects(f.add(Addition{AsReplicas: true}, n), want)
