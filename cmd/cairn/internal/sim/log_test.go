@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"math/rand/v2"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -116,4 +118,31 @@ func TestLogRepairNeedsAnotherCopy(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSlowMigrationYieldsItsLog(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := formShards(t, s.StartNodes(2, "--free-space-reserve", "8mb", "--slot-migration-max-bandwidth", "10kb"), 2)
+		m, value := move{nodes[0], nodes[1], 0, 0}, strings.Repeat("v", 256<<10)
+		random, incompressible := rand.NewChaCha8([32]byte{}), make([]byte, 2500)
+		for i := range 100 {
+			_, _ = random.Read(incompressible) // never fails
+			eventually(t, m.source, "SET", nameIn(0, strconv.Itoa(i)), string(incompressible))
+		}
+		m.source.SetDiskSize(32 << 20)
+		m.start(t)
+		for i := range 128 {
+			if do(t, m.source, "SET", tagIn(1), value); i%8 == 0 {
+				do(t, m.source, "SAVE")
+				time.Sleep(time.Second)
+			}
+		}
+		do(t, m.source, "CONFIG", "SET", "slot-migration-max-bandwidth", "0")
+		awaitLog(t, "held log was released", m.source)
+		awaitState(t, m.source, "success")
+		if got := do(t, m.target, "DBSIZE"); got != "100" {
+			t.Errorf("the target has %s keys", got)
+		}
+	})
 }
