@@ -10,6 +10,12 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
+// TestUpgradeFromFormat2 is TestUpgradeFromTheLastRelease for the last release without format 3.
+func TestUpgradeFromFormat2(t *testing.T) {
+	testnode.Parallel(t)
+	testRollingUpgrade(t, testnode.Format2Release.Binary(t), 2)
+}
+
 // TestAllReleasesInOneCluster runs a shard on each release and on this build, each with a replica
 // of the next version. While clients write, slots migrate in both directions between all versions,
 // and every shard fails over.

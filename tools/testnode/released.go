@@ -24,6 +24,7 @@ var Releases = []Release{
 	"4c2ce1580511764ad086a950612a33ec473307ef",
 	"8419347df7b0262f12125c2ad0dacca8fbf36224",
 	"009feef1dbc102048dbc86869f1dbc181a3e50e6",
+	"900e4e4d05e9f9f3ae12d01b250158cba7821f39",
 }
 
 // format1Releases are the releases that do not read data format 2.
@@ -151,7 +152,7 @@ func (r Release) build() (string, error) {
 var releaseBuilds sync.Map
 
 // Binary builds the release from the Git history and returns the path of the binary. Outside of a
-// soak run, tests use only the oldest and the newest release.
+// soak run, tests use only the oldest release, the newest one and Format2Release.
 func (r Release) Binary(t testing.TB) string {
 	t.Helper()
 	build, _ := releaseBuilds.LoadOrStore(r, sync.OnceValues(r.build))
