@@ -165,7 +165,7 @@ func logRecords(segment []byte) (records []block.Handle) {
 // flipIn flips the chosen bit of a file. An empty file counts as one that does not exist.
 func flipIn(fs vfs.FS, dir, file string, choose func(content []byte) (bit uint64, err error)) (f Flip, err error) {
 	f.File = file
-	if f.damaged, err = f.read(fs, dir); err != nil {
+	if f.damaged, err = readFile(fs, dir, f.File); err != nil {
 		return f, err
 	}
 	if len(f.damaged) == 0 {
@@ -180,20 +180,20 @@ func flipIn(fs vfs.FS, dir, file string, choose func(content []byte) (bit uint64
 
 // Persists reports whether the damaged file is still in the data directory.
 func (f Flip) Persists(fs vfs.FS, dir string) bool {
-	content, _ := f.read(fs, dir) // empty if the file is gone
+	content, _ := readFile(fs, dir, f.File) // empty if the file is gone
 	return bytes.HasPrefix(content, f.damaged[:f.bit/8+1])
 }
 
 // undo restores the bit, unless the file is gone.
 func (f Flip) undo(fs vfs.FS, dir string) error {
-	if content, _ := f.read(fs, dir); !bytes.HasPrefix(content, f.damaged) {
+	if content, _ := readFile(fs, dir, f.File); !bytes.HasPrefix(content, f.damaged) {
 		return nil
 	}
 	return f.write(fs, dir, f.damaged[f.bit/8]^1<<(f.bit%8))
 }
 
-func (f Flip) read(fs vfs.FS, dir string) ([]byte, error) {
-	file, err := fs.Open(fs.PathJoin(dir, f.File))
+func readFile(fs vfs.FS, elems ...string) ([]byte, error) {
+	file, err := fs.Open(fs.PathJoin(elems...))
 	if err != nil {
 		return nil, err
 	}

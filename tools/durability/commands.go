@@ -2,13 +2,11 @@ package durability
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/cairndb/cairn/engine/wake"
-	"github.com/cairndb/cairn/server/wire"
 )
 
 // CommandWait is the value of --wait for a Command. A command that gives up is run again.
@@ -17,13 +15,15 @@ const CommandWait = 5 * time.Second
 // Command is a subcommand of "cairn cluster". The commands remove and replace must be run with
 // --ignore-missing.
 type Command struct {
-	// Name is add, remove, replace, failover, rebalance or recover.
+	// Name is add, remove, replace, failover, rebalance, restart or recover.
 	Name string
 	// Nodes are the addresses that follow the seed on the command line.
 	Nodes []string
 	// Flag is empty, or --as-replicas for add, --keep-shards for remove, or --force or --takeover
 	// for failover.
 	Flag string
+	// Restart is the --exec of restart. It must be called before Operate returns.
+	Restart func(addr string) error
 }
 
 // String returns the command line without the seed.
@@ -33,7 +33,7 @@ func (c Command) String() string {
 
 // operation starts the command that plan returns, if any, and reserves its machines. A round has
 // one command, and no command leaves a shard with fewer than two members.
-func operation(plan func(*round) (c *Command, reserved []int)) func(*round, context.Context) error {
+func operation(plan func(*round) (c *Command, reserved []int)) injector {
 	return func(r *round, ctx context.Context) error {
 		if r.command != nil {
 			return errSkipped
@@ -65,7 +65,7 @@ func (r *round) operate(ctx context.Context, seed int, c Command) error {
 
 // spares returns n unused machines, or nil if there are fewer.
 func (r *round) spares(n int) (found []int) {
-	for m := range Machines {
+	for _, m := range r.machines() {
 		if !slices.Contains(r.inUse, m) {
 			if found = append(found, m); len(found) == n {
 				return found
@@ -88,14 +88,17 @@ func (r *round) add(nodes int, flag string) (*Command, []int) {
 	if added == nil {
 		return nil, nil
 	}
-	return &Command{"add", r.addrs(added...), flag}, added
+	return &Command{Name: "add", Nodes: r.addrs(added...), Flag: flag}, added
 }
 
 // remove removes a shard's third member, or else a third shard.
 func (r *round) remove() (*Command, []int) {
+	if !r.elastic {
+		return nil, nil
+	}
 	for _, s := range r.shards {
 		if len(s) > 2 {
-			return &Command{"remove", r.addrs(pick(r.rng, s)), "--keep-shards"}, s
+			return &Command{Name: "remove", Nodes: r.addrs(pick(r.rng, s)), Flag: "--keep-shards"}, s
 		}
 	}
 	if len(r.shards) < 3 {
@@ -114,39 +117,58 @@ func (r *round) replace() (*Command, []int) {
 	return &Command{Name: "replace", Nodes: r.addrs(pair...)}, pair
 }
 
-func (r *round) failover() (*Command, []int) {
-	return &Command{"failover", r.addrs(pick(r.rng, r.anyShard().replicas())), pick(r.rng, []string{"", "--force"})}, nil
+func failover(flag string) func(*round) (*Command, []int) {
+	return func(r *round) (*Command, []int) {
+		replicas := r.anyShard().replicas()
+		if len(replicas) == 0 {
+			return nil, nil
+		}
+		if flag != "" {
+			r.noteForced()
+		}
+		return &Command{Name: "failover", Nodes: r.addrs(pick(r.rng, replicas)), Flag: flag}, nil
+	}
 }
 
 func (r *round) rebalance() (*Command, []int) { return &Command{Name: "rebalance"}, nil }
 
-// loseQuorum cuts the power of one voter per shard, and rebuilds the Raft group without them. The
-// manual forbids a recovery while the missing voters run out of reach, so the other faults end
-// first, and the voters return before the next fault.
-func (r *round) loseQuorum(ctx context.Context) error {
-	if r.destroyed != none || len(r.flips) > 0 || r.command != nil {
+// rollingRestart runs "cairn cluster restart", which the other faults may prevent.
+func (r *round) rollingRestart(ctx context.Context) error {
+	if r.command != nil {
 		return errSkipped
 	}
-	if err := r.endFaults(); err != nil {
-		return err
+	return r.onOneOf(without(members(r.shards), r.destroyed), func(r *round, seed int) (failed error) {
+		err := r.operate(ctx, seed, Command{Name: "restart", Restart: func(addr string) error {
+			m := slices.Index(r.Cluster.Addrs(), addr)
+			if r.Testbed.Running(m) {
+				failed = r.stop(m)
+			}
+			failed = errors.Join(failed, r.start(m))
+			return failed
+		}})
+		r.Logf("cluster restart ended: %v", err)
+		if r.scripted && len(r.report.Faults) == 0 {
+			return err
+		}
+		return failed
+	})
+}
+
+func (r *round) requestFailover(m int) error {
+	r.request(m, "CLUSTER", "FAILOVER")
+	return nil
+}
+
+func (r *round) forceFailover(m int) error {
+	r.noteForced()
+	r.request(m, "CLUSTER", "FAILOVER", "FORCE")
+	return nil
+}
+
+// noteForced records a forced failover, after which the other members may need a sync.
+func (r *round) noteForced() {
+	r.acceptLoss(false)
+	for _, m := range r.inUse {
+		r.behind[m] = true
 	}
-	for _, s := range r.shards {
-		voters := slices.DeleteFunc(slices.Clone(s), func(m int) bool {
-			v, _ := r.Cluster.Query(r.addr(m), "CLUSTER", "INFO")
-			return wire.Fields(v.Text)["cluster_group_state"] == "learner"
-		})
-		_ = r.onOneOf(voters, (*round).powerOff) // a shard may have no voter
-	}
-	r.recovered = true
-	seed := pick(r.rng, r.running(r.inUse))
-	for _, limit := range []time.Duration{r.delay(), 4 * CommandWait} {
-		limited, cancel := context.WithTimeout(ctx, limit)
-		// The command fails if a quorum is left.
-		r.Logf("cluster recover ended: %v", r.operate(limited, seed, Command{Name: "recover"}))
-		cancel()
-	}
-	if err := r.endFaults(); err != nil {
-		return err
-	}
-	return wake.Sleep(ctx, failoverTime)
 }

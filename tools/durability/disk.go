@@ -1,25 +1,61 @@
 package durability
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	iofs "io/fs"
+	"maps"
+	"path"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/wake"
 )
 
+// diskIsFaulty reports whether a node has a reason to fail.
+func (r *round) diskIsFaulty(m int) bool { return r.full[m] || r.isCorrupt(m) }
+
+func (r *round) isCorrupt(m int) bool { return r.corrupt && m == r.destroyed || len(r.flips[m]) > 0 }
+
+// fillDisk fills a machine's disk or, if the testbed cannot, that of another one.
+func (r *round) fillDisk(preferred int) (err error) {
+	for _, m := range append([]int{preferred}, r.shuffled(r.inUse)...) {
+		if err = r.noteFull(m, r.Testbed.FillDisk(m)); !errors.Is(err, errors.ErrUnsupported) {
+			break
+		}
+	}
+	return err
+}
+
+func (r *round) shrinkDisk(m int) error {
+	return r.noteFull(m, r.Testbed.ShrinkDisk(m, pick(r.rng, []float64{0.5, 0.8, 0.95})))
+}
+
+// noteFull records that a disk may run out of space unless err is set, and returns err.
+func (r *round) noteFull(m int, err error) error {
+	if err == nil {
+		r.full[m], r.behind[m], r.report.impaired[m] = true, true, true
+	}
+	return err
+}
+
 // claimDisk makes a machine's disk the one that the round destroys, if the cluster can do without
 // it.
 func (r *round) claimDisk(m int) bool {
-	if r.destroyed != none || len(r.flips) > 0 || r.recovered || slices.Contains(r.reserved, m) || r.resharding && !r.isReplicated(m) {
+	if r.destroyed != none || len(r.flips) > 0 || r.recovered || slices.Contains(r.reserved, m) ||
+		r.needsUnsyncedCopies() || len(r.focus) < 2 || r.resharding && !r.isReplicated(m) {
 		return false
 	}
 	id, err := r.Cluster.Query(r.addr(m), "CLUSTER", "MYID")
 	if err == nil {
 		r.destroyed, r.destroyedID = m, id.Text
+		r.behind[m], r.report.impaired[m] = true, true
 	}
 	return err == nil
 }
@@ -27,8 +63,7 @@ func (r *round) claimDisk(m int) bool {
 // isReplicated reports whether a node is a replica, or a primary whose replicas have all of its log.
 // During a key-by-key migration, any other primary has the only record of which keys have moved.
 func (r *round) isReplicated(m int) bool {
-	self, _ := r.ownedTags(m)
-	return self.Primary != "" || confirm(r.ledger.senderTo(r.addr(m))) == nil
+	return r.self(m).Primary != "" || confirm(senderTo(r.Cluster, r.addr(m))) == nil
 }
 
 // wipe empties a node's data directory. The node returns with a new ID.
@@ -48,8 +83,12 @@ func (r *round) wipeData(m int) error {
 }
 
 // erase kills a node and deletes its files.
-func (r *round) erase(m int, except ...string) error {
+func (r *round) erase(m int, except ...string) error { return r.eraseSince(time.Time{}, m, except...) }
+
+// eraseSince is erase for a caller that then restores the files as they were at some time.
+func (r *round) eraseSince(since time.Time, m int, except ...string) error {
 	r.halt(m)
+	r.noteErased(m, since)
 	r.Logf("erasing the files of node%d, except %v", m, except)
 	fs, dir := r.Testbed.DataDir(m)
 	names, err := fs.List(dir)
@@ -63,11 +102,7 @@ func (r *round) erase(m int, except ...string) error {
 
 // flush makes a node write its data to the store's files and drop old log, unless a fault prevents
 // that.
-func (r *round) flush(m int) {
-	if _, err := r.Cluster.Query(r.addr(m), "SAVE"); err != nil {
-		r.Logf("SAVE on node%d: %v", m, err)
-	}
-}
+func (r *round) flush(m int) { r.request(m, "SAVE") }
 
 // flip corrupts a node's store, either while it runs or during a restart.
 func (r *round) flip(m int) error {
@@ -81,6 +116,61 @@ func (r *round) flip(m int) error {
 	}
 	_, err := r.flipFiles(m)
 	return errors.Join(err, r.start(m))
+}
+
+// flipUnder restarts a node with a flipped bit in a file whose path has a prefix. Each kind of file
+// in the data directory is equally likely, so new kinds are covered without being listed.
+func flipUnder(prefix string) func(*round, int) error {
+	return func(r *round, m int) error {
+		if !r.claimDisk(m) {
+			return errSkipped
+		}
+		r.corrupt = true
+		if err := pick(r.rng, []func(int) error{r.stop, r.kill})(m); err != nil {
+			return err
+		}
+		fs, dir := r.Testbed.DataDir(m)
+		kinds, err := filesByKind(fs, dir, prefix)
+		if err != nil || len(kinds) == 0 {
+			return errors.Join(err, r.start(m))
+		}
+		f, err := flipIn(fs, dir, pick(r.rng, pick(r.rng, kinds)), func(content []byte) (uint64, error) {
+			written := max(1, len(bytes.TrimRight(content, "\x00"))) // logs are preallocated
+			return r.rng.Uint64N(8 * uint64(written)), nil
+		})
+		r.Logf("flipped %v on node%d", f, m)
+		if sub := path.Dir(f.File); sub == "log" || sub == rollbackDir {
+			r.noteErased(m, time.Time{})
+		}
+		return errors.Join(err, r.start(m))
+	}
+}
+
+// serialNumbers matches the parts of a path that differ between files of one kind.
+var serialNumbers = regexp.MustCompile(`[0-9a-f]*[0-9][0-9a-f]*`)
+
+// filesByKind groups the files that are not empty, and whose path relative to dir has a prefix.
+func filesByKind(fs vfs.FS, dir, prefix string) ([][]string, error) {
+	kinds := make(map[string][]string)
+	for pending := []string{""}; len(pending) > 0; pending = pending[1:] {
+		name := pending[0]
+		switch info, err := fs.Stat(fs.PathJoin(dir, name)); {
+		case err != nil:
+			return nil, err
+		case info.IsDir():
+			children, err := fs.List(fs.PathJoin(dir, name))
+			if err != nil {
+				return nil, err
+			}
+			for _, child := range slices.Sorted(slices.Values(children)) {
+				pending = append(pending, path.Join(name, child))
+			}
+		case info.Size() > 0 && strings.HasPrefix(name, prefix) && name != "ballast":
+			kind := serialNumbers.ReplaceAllString(name, "")
+			kinds[kind] = append(kinds[kind], name)
+		}
+	}
+	return slices.SortedFunc(maps.Values(kinds), slices.Compare), nil
 }
 
 // flipFiles flips one bit in each of a node's SSTables, or in each blob file. A single bit would
@@ -117,6 +207,7 @@ func (r *round) flipAll(context.Context) (err error) {
 		r.flush(m)
 	}
 	for _, m := range s {
+		r.report.impaired[m] = true
 		if r.flips[m], err = r.flipFiles(m); err != nil {
 			return err
 		}
@@ -147,15 +238,16 @@ func (r *round) requestScrub(m int) {
 func (r *round) breakRepair(ctx context.Context) error {
 	s := r.anyShard()
 	// The stores are small, so only a throttled repair lasts long enough.
-	r.limitSyncs(s, "32kb")
-	r.throttled = append(r.throttled, s...)
+	for _, m := range s {
+		r.configure(m, "replication-sync-bandwidth", "32kb")
+		r.behind[m] = true
+	}
 	switch err := r.onOneOf(s, (*round).flip); {
 	case err == nil:
 		r.requestScrub(r.destroyed)
 	case errors.Is(err, errSkipped):
 		for _, m := range s {
-			_, err := r.Cluster.Query(r.addr(m), "CAIRN.SCRUB", "REPAIR") // the primary rejects it
-			r.Logf("CAIRN.SCRUB REPAIR on node%d: %v", m, err)
+			r.request(m, "CAIRN.SCRUB", "REPAIR") // the primary rejects it
 		}
 	default:
 		return err
@@ -171,13 +263,4 @@ func (r *round) breakRepair(ctx context.Context) error {
 		}
 	}
 	return r.onOneOf(s, pick(r.rng, []func(*round, int) error{(*round).kill, (*round).powerOff}))
-}
-
-// limitSyncs sets the bandwidth of full syncs on those machines that accept the change.
-func (r *round) limitSyncs(machines []int, bandwidth string) {
-	for _, m := range r.running(machines) {
-		if _, err := r.Cluster.Query(r.addr(m), "CONFIG", "SET", "replication-sync-bandwidth", bandwidth); err != nil {
-			r.Logf("CONFIG SET on node%d: %v", m, err)
-		}
-	}
 }

@@ -1,27 +1,21 @@
 package durability
 
 import (
+	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/lincheck"
 	"github.com/cairndb/cairn/tools/poll"
 )
-
-// ErrLost reports a violation of the invariant.
-var ErrLost = errors.New("a confirmed write is lost")
 
 const (
 	// ledgerSlots is small, so that most migrations move keys that clients are using.
@@ -36,133 +30,86 @@ const (
 	verifyTimeout = 30 * time.Second
 )
 
-// Ledger writes keys, and records which of the writes WAITAOF has confirmed. Its methods must not
-// be called while its clients run, except for Tags.
+// Ledger is a Check that writes keys of all core types. It records when each write was
+// acknowledged, and whether WAITAOF has confirmed it on all members of its shard. After a round, it
+// reads every key from every member, and judges the lost writes. Every shard needs a replica.
 type Ledger struct {
 	cluster lincheck.Cluster
 	router  *lincheck.Router
-	tags    []string
+	evicts  bool // keys with a TTL could be evicted, so there are none
 
-	mu                     sync.Mutex
-	rng                    *rand.Rand
-	entries                []*entry // those that no client is using
-	created                int
-	confirmed, unconfirmed int // writes
-	verified               int // copies of keys
+	mu      sync.Mutex
+	rng     *rand.Rand
+	entries []*entry // those that no client is using
+	acks    []*ack   // of the current round, in order
+	serial  int
+
+	acknowledged, confirmed, lost, saved int // writes
+	verified                             int // copies of keys
 }
 
-// entry is a key and the versions that it may have. A write that was not confirmed can take effect
-// or be undone at any time, so it is the last write of its key.
-type entry struct {
-	key                string
-	shape              shape
-	confirmed, written int // versions
-}
-
-// absent is the version of a key that does not exist.
-const absent = 0
-
-// shape is a string, or a hash if it has fields. size is the length of each value.
-type shape struct {
-	fields []string
-	size   int
-}
-
-// shapes covers the ways to store a value: in an SSTable, in a blob file, and as sub-keys.
-var shapes = []shape{{size: 100}, {size: 600}, {[]string{"a", "b", "c"}, 100}}
-
-// value returns the incompressible content of a version.
-func (e *entry) value(version int) string {
-	if version == absent {
-		return ""
-	}
-	value := make([]byte, e.shape.size*max(1, len(e.shape.fields)))
-	_, _ = rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, e.key, "@", version))).Read(value) // never fails
-	copy(value, fmt.Sprintf("version %-4d", version))
-	return string(value)
-}
-
-func (e *entry) writeCommand() []string {
-	value := e.value(e.written)
-	switch {
-	case e.written == absent:
-		return []string{"DEL", e.key}
-	case e.shape.fields == nil:
-		return []string{"SET", e.key, value}
-	}
-	command := []string{"HSET", e.key}
-	for i, field := range e.shape.fields {
-		command = append(command, field, value[i*e.shape.size:][:e.shape.size])
-	}
-	return command
-}
-
-func (e *entry) readCommand() []string {
-	if e.shape.fields == nil {
-		return []string{"GET", e.key}
-	}
-	return append([]string{"HMGET", e.key}, e.shape.fields...)
-}
-
-// check checks a node's successful reply to readCommand.
-func (e *entry) check(addr string, reply wire.Value) error {
-	got := reply.Text
-	if e.shape.fields != nil {
-		got = strings.Join(reply.Strings(), "")
-	}
-	if got == e.value(e.confirmed) || got == e.value(e.written) {
-		return nil
-	}
-	return fmt.Errorf("%w: %s (slot %d) on %s: got %.12q, want %.12q", ErrLost, e.key, slotOf(e.key), addr, got, e.value(e.confirmed))
-}
-
-func slotOf(key string) uint16 { return keys.Slot([]byte(key)) }
-
-// NewLedger returns an empty ledger.
-func NewLedger(c lincheck.Cluster, seed uint64) *Ledger {
-	l := &Ledger{cluster: c, router: lincheck.NewRouter(c), rng: rand.New(rand.NewPCG(seed, 1))}
+// ledgerTags returns the hash tags of a ledger's keys.
+func ledgerTags() (tags []string) {
 	for i := range ledgerSlots {
-		l.tags = append(l.tags, fmt.Sprintf("{ledger%d}", i))
+		tags = append(tags, fmt.Sprintf("{ledger%d}", i))
 	}
-	return l
+	return tags
 }
 
-// Tags returns the hash tags of the ledger's keys.
-func (l *Ledger) Tags() []string { return l.tags }
-
-// String summarizes the writes and checks so far.
-func (l *Ledger) String() string {
-	return fmt.Sprintf("%d writes confirmed, %d not confirmed, %d copies verified", l.confirmed, l.unconfirmed, l.verified)
-}
-
-func (l *Ledger) newEntry(tag string) *entry {
-	l.created++
-	return &entry{key: fmt.Sprint(tag, l.created), shape: pick(l.rng, shapes)}
-}
-
-// Load writes the initial keys to a healthy cluster.
-func (l *Ledger) Load(ctx context.Context) error {
+// NewLedger writes the initial keys to a healthy cluster.
+func NewLedger(ctx context.Context, c lincheck.Cluster, seed uint64) (*Ledger, error) {
+	s, err := readSettings(c)
+	if err != nil {
+		return nil, err
+	}
+	l := &Ledger{cluster: c, router: lincheck.NewRouter(c), evicts: s.evicts, rng: rand.New(rand.NewPCG(seed, 1))}
 	cl := lincheck.NewClient(l.router, 0)
 	defer cl.Close()
-	for _, tag := range l.tags {
+	for _, tag := range ledgerTags() {
 		if err := poll.Retry(ctx, verifyTimeout, func() error {
 			batch := make([]*entry, initialKeys)
 			for i := range batch {
 				batch[i] = l.newEntry(tag)
-				batch[i].written++
+				batch[i].written = l.nextVersion(batch[i])
 			}
 			l.entries = append(l.entries, batch...)
-			return l.write(ctx, cl, batch...)
+			return l.write(ctx, cl, true, batch...)
 		}); err != nil {
-			return fmt.Errorf("writing the initial keys: %w", err)
+			return nil, fmt.Errorf("writing the initial keys: %w", err)
 		}
 	}
-	return nil
+	return l, nil
 }
 
-// StartClients starts to create, read, overwrite and delete keys. stop returns an error if a read
-// has violated the invariant.
-func (l *Ledger) StartClients(ctx context.Context) (stop func() error) {
+// String summarizes the writes and checks so far.
+func (l *Ledger) String() string {
+	return fmt.Sprintf("%d writes acknowledged, %d confirmed, %d lost, %d found in rollback files, %d copies verified",
+		l.acknowledged, l.confirmed, l.lost, l.saved, l.verified)
+}
+
+func (l *Ledger) newEntry(tag string) *entry {
+	l.serial++
+	absent := version{shape: pick(l.rng, shapes)}
+	return &entry{key: fmt.Sprint(tag, l.serial), confirmed: absent, written: absent}
+}
+
+func (l *Ledger) nextVersion(e *entry) version {
+	l.serial++
+	v := version{serial: l.serial, shape: e.written.shape}
+	switch n := l.rng.IntN(12); {
+	case n < 3 && e.written.exists():
+		v.serial = 0
+	case n < 7 || l.evicts:
+	case n < 11 || !e.written.exists():
+		v.expireAt = farFuture + int64(v.serial)
+	default:
+		v.expireAt = time.Now().Add(upTo(l.rng, 2*failoverTime)).UnixMilli()
+	}
+	return v
+}
+
+// Begin starts to create, read, overwrite and delete keys.
+func (l *Ledger) Begin(ctx context.Context, _ bool) (stop func() error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	errs := make([]error, ledgerClients)
@@ -182,141 +129,108 @@ func (l *Ledger) StartClients(ctx context.Context) (stop func() error) {
 	}
 }
 
-// step reads a random key, and then writes it if its state is known.
+// step reads a random key, and then writes it. It writes a new key instead if the state of that one
+// is undecided.
 func (l *Ledger) step(ctx context.Context, cl *lincheck.Client) error {
-	e, next := l.acquire()
-	defer l.release(e)
+	read, written, next, wait := l.acquire()
+	defer l.release(read, written)
 	limited, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	r := cl.Do(limited, e.readCommand())
+	r := cl.Do(limited, read.written.readCommands(read.key)...)
 	if r.Outcome != lincheck.Acknowledged {
 		return nil
 	}
-	if err := e.check(r.By, r.Replies[0]); err != nil {
-		return fmt.Errorf("%w, in a read at %s", err, time.Now().UTC().Format("15:04:05.000"))
+	o := read.written.shape.observe(r.Replies)
+	if err := read.check(r.By, o); err != nil {
+		return fmt.Errorf("%w, in a read at %s", err, clock(time.Now()))
 	}
-	if e.confirmed == e.written {
-		e.written = next
-		_ = l.write(ctx, cl, e) // the entry records the outcome
+	if read.ack != nil && !read.written.matches(o) {
+		read.ack.missed = true
 	}
+	written.written = next
+	_ = l.write(ctx, cl, wait, written) // the entry records the outcome
 	return nil
 }
 
-// acquire takes a random or new entry out of the ledger, and chooses its next version.
-func (l *Ledger) acquire() (e *entry, next int) {
+// acquire takes the entries for a step out of the ledger. Only half of the writes wait for their
+// confirmation, because WAITAOF hastens syncs and slows the client down.
+func (l *Ledger) acquire() (read, written *entry, next version, wait bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.rng.IntN(4) == 0 {
-		return l.newEntry(pick(l.rng, l.tags)), 1
-	}
 	i := l.rng.IntN(len(l.entries))
-	e = l.entries[i]
+	read, written = l.entries[i], l.entries[i]
 	l.entries = slices.Delete(l.entries, i, i+1)
-	if e.written != absent && l.rng.IntN(4) == 0 {
-		return e, absent
+	if read.confirmed != read.written || l.rng.IntN(4) == 0 {
+		written = l.newEntry(pick(l.rng, ledgerTags()))
 	}
-	return e, e.written + 1
+	return read, written, l.nextVersion(written), l.rng.IntN(2) == 0
 }
 
-func (l *Ledger) release(e *entry) {
+func (l *Ledger) release(read, written *entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.entries = append(l.entries, e)
+	if l.entries = append(l.entries, read); written != read && written.written.exists() {
+		l.entries = append(l.entries, written)
+	}
 }
 
-// write writes entries of one slot, and returns nil if the write is confirmed.
-func (l *Ledger) write(ctx context.Context, cl *lincheck.Client, batch ...*entry) error {
+// write writes entries of one slot. It returns nil if the write is acknowledged and, if wait is
+// set, confirmed.
+func (l *Ledger) write(ctx context.Context, cl *lincheck.Client, wait bool, batch ...*entry) error {
 	var commands [][]string
 	for _, e := range batch {
-		commands = append(commands, e.writeCommand())
+		commands = append(commands, e.written.writeCommands(e.key)...)
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	err := errors.New("the write was not acknowledged")
-	if r := cl.Do(ctx, commands...); r.Outcome == lincheck.Acknowledged {
-		err = confirm(func(args ...string) (wire.Value, error) { return cl.Continue(r.By, args...) })
+	r := cl.Do(ctx, commands...)
+	if r.Outcome != lincheck.Acknowledged {
+		return errors.New("the write was not acknowledged")
+	}
+	if l.recordAcks(r.By, batch); !wait {
+		return nil
+	}
+	if err := confirm(func(args ...string) (wire.Value, error) { return cl.Continue(r.By, args...) }); err != nil {
+		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err != nil {
-		l.unconfirmed += len(batch)
-		return err
-	}
 	l.confirmed += len(batch)
 	for _, e := range batch {
-		e.confirmed = e.written
+		e.ack.fate = survived
+		e.confirmed, e.ack = e.written, nil
 	}
 	return nil
 }
 
-// sender sends a command to one node, and returns an error reply as an error.
-type sender func(args ...string) (wire.Value, error)
-
-func (l *Ledger) senderTo(addr string) sender {
-	return func(args ...string) (wire.Value, error) { return l.cluster.Query(addr, args...) }
+func (l *Ledger) recordAcks(addr string, batch []*entry) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.acknowledged += len(batch)
+	for _, e := range batch {
+		e.ack = &ack{key: e.key, version: e.written, at: time.Now(), by: slices.Index(l.cluster.Addrs(), addr)}
+		l.acks = append(l.acks, e.ack)
+	}
 }
 
-// confirm returns nil if all members of a primary's shard have synced its writes so far. WAITAOF
-// only counts replicas, so the connected replicas must be the members before and after it.
-func confirm(send sender) error {
-	before, err := connectedMembers(send)
-	if err != nil {
-		return err
-	}
-	v, err := send("WAITAOF", "1", strconv.Itoa(len(before)), fmt.Sprint(requestTimeout.Milliseconds()))
-	if err != nil {
-		return err
-	}
-	after, err := connectedMembers(send)
-	if err != nil {
-		return err
-	}
-	if v.Elems[0].Int() != 1 || int(v.Elems[1].Int()) != len(before) || !slices.Equal(before, after) {
-		return fmt.Errorf("WAITAOF returned %v for the replicas %v", v, after)
-	}
-	return nil
-}
-
-// connectedMembers returns a primary's replicas, or an error unless it has some and all of them are
-// connected.
-func connectedMembers(send sender) ([]string, error) {
-	nodes, err := send("CLUSTER", "NODES")
-	if err != nil {
-		return nil, err
-	}
-	info, err := send("INFO", "replication")
-	if err != nil {
-		return nil, err
-	}
-	var connected []string
-	for _, value := range wire.Fields(info.Text) {
-		var ip, port string
-		if _, err := fmt.Sscanf(strings.ReplaceAll(value, ",", " "), "ip=%s port=%s", &ip, &port); err == nil {
-			connected = append(connected, net.JoinHostPort(ip, port))
-		}
-	}
-	slices.Sort(connected)
-	table := lincheck.ParseNodes(nodes.Text)
-	replicas := replicasOf(table, lincheck.Myself(table).ID)
-	if len(replicas) == 0 || !slices.Equal(replicas, connected) {
-		return nil, fmt.Errorf("the replicas are %v, but %v are connected", replicas, connected)
-	}
-	return replicas, nil
-}
-
-// Verify reads every key from every member of its shard, in the healthy cluster of the node at
-// seed. It retries after a failed request, but never after a wrong value.
-func (l *Ledger) Verify(ctx context.Context, seed string) (lost error) {
+// Verify reads every key from every member of its shard, and checks that the round has lost no more
+// than it may. It retries after a failed request, but never after a wrong value.
+func (l *Ledger) Verify(ctx context.Context, round *Report) (wrong error) {
 	if err := poll.Retry(ctx, verifyTimeout, func() error {
-		err := l.verifyShards(ctx, seed)
+		err := l.verifyShards(ctx, round.Members[0])
 		if errors.Is(err, ErrLost) {
-			lost, err = err, nil
+			wrong, err = err, nil
 		}
 		return err
 	}); err != nil {
 		return fmt.Errorf("%w or unreadable: %w", ErrLost, err)
 	}
-	return lost
+	if wrong != nil {
+		return wrong
+	}
+	acks := l.acks
+	l.acks = nil
+	return errors.Join(checkLossless(acks, round), checkBounded(acks, round.maxLoss), l.checkSaved(ctx, acks, round))
 }
 
 func (l *Ledger) verifyShards(ctx context.Context, seed string) error {
@@ -338,7 +252,7 @@ func (l *Ledger) verifyShards(ctx context.Context, seed string) error {
 			continue
 		}
 		// A member that has just joined may still be catching up.
-		if err := confirm(l.senderTo(n.Address)); err != nil {
+		if err := confirm(senderTo(l.cluster, n.Address)); err != nil {
 			return fmt.Errorf("%s: %w", n.Address, err)
 		}
 		for _, addr := range append([]string{n.Address}, replicasOf(table, n.ID)...) {
@@ -362,24 +276,45 @@ func (l *Ledger) verifyNode(ctx context.Context, addr string, entries []*entry) 
 	for batch := range slices.Chunk(entries, 200) {
 		commands := [][]string{{"READONLY"}}
 		for _, e := range batch {
-			commands = append(commands, e.readCommand())
+			commands = append(commands, e.written.readCommands(e.key)...)
 		}
+		sent := time.Now()
 		replies, err := lincheck.Exchange(conn, commands, false)
 		if err != nil {
 			return err
 		}
-		for i, reply := range replies[1:] {
-			if reply.IsError() && strings.Contains(reply.Text, "corrupt") {
-				return fmt.Errorf("%w: %s on %s: %w", ErrLost, batch[i].key, addr, reply.Err())
-			}
-			if reply.IsError() {
-				return fmt.Errorf("%s on %s: %w", batch[i].key, addr, reply.Err())
-			}
-			if err := batch[i].check(addr, reply); err != nil {
+		for i, e := range batch {
+			if err := e.verify(addr, replies[1+2*i:][:2], sent); err != nil {
 				return err
 			}
 		}
 	}
 	l.verified += len(entries)
+	return nil
+}
+
+// verify checks the replies of a member that has synced all writes. The first such member decides
+// the fate of an acknowledged write, and the others must agree.
+func (e *entry) verify(addr string, replies []wire.Value, sent time.Time) error {
+	switch err := cmp.Or(replies[0].Err(), replies[1].Err()); {
+	case err != nil && strings.Contains(err.Error(), "corrupt"):
+		return fmt.Errorf("%w: %s on %s: %w", ErrLost, e.key, addr, err)
+	case err != nil:
+		return fmt.Errorf("%s on %s: %w", e.key, addr, err)
+	}
+	o := e.written.shape.observe(replies)
+	if o.expireAt > 0 && o.expireAt < sent.Add(-time.Second).UnixMilli() {
+		return fmt.Errorf("%w: %s on %s has outlived its TTL: %v", ErrLost, e.key, addr, o)
+	}
+	if err := e.check(addr, o); err != nil || e.ack == nil {
+		return err
+	}
+	switch {
+	case !e.written.matches(o):
+		e.ack.fate, e.written = lost, e.confirmed
+	case !e.confirmed.matches(o):
+		e.ack.fate = survived
+	}
+	e.confirmed, e.ack = e.written, nil
 	return nil
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/engine/wake"
-	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/lincheck"
 )
 
@@ -44,6 +43,7 @@ func (r *round) repair(ctx context.Context) error {
 		}
 		if time.Since(began) > forceAfter && r.lostQuorum(err) {
 			r.recovered = true
+			r.acceptLoss(false)
 			err = errors.Join(err, r.operate(limited, seed, Command{Name: "recover"}))
 		}
 		if err == nil {
@@ -57,8 +57,7 @@ func (r *round) repair(ctx context.Context) error {
 			r.Logf("repairing: %v", err)
 		}
 		if time.Since(began) > repairTimeout || wake.Sleep(ctx, repairInterval) != nil {
-			r.logTables()
-			return fmt.Errorf("violation: the cluster is not repaired %v after the faults ended: %w", repairTimeout, err)
+			return fmt.Errorf("%w: the cluster is not repaired %v after the faults ended: %w", ErrOutage, repairTimeout, err)
 		}
 	}
 }
@@ -90,8 +89,7 @@ func (r *round) awaitSelfRepair(ctx context.Context) error {
 		r.outcomes["left to the operator"]++
 		return r.retireCorrupt(ctx)
 	case err != nil:
-		r.logTables()
-		return fmt.Errorf("violation: %w", err)
+		return err
 	}
 	r.outcomes["automatic"]++
 	r.corrupt, r.destroyed = false, none
@@ -101,7 +99,7 @@ func (r *round) awaitSelfRepair(ctx context.Context) error {
 // retireCorrupt erases the corrupt node, after a planned failover if it is a primary with connected
 // replicas.
 func (r *round) retireCorrupt(ctx context.Context) error {
-	if replicas, err := connectedMembers(r.ledger.senderTo(r.addr(r.destroyed))); err == nil {
+	if replicas, err := connectedMembers(senderTo(r.Cluster, r.addr(r.destroyed))); err == nil {
 		// If this fails, replaceDestroyed forces a failover.
 		r.Logf("the planned failover ended: %v", r.operate(ctx, r.destroyed, Command{Name: "failover", Nodes: replicas[:1]}))
 	}
@@ -133,7 +131,7 @@ func (r *round) replaceDestroyed(ctx context.Context, seed int, force bool) erro
 		if r.servesAgain(n) {
 			break
 		}
-		if replicas := replicasOf(table, n.ID); force && len(replicas) > 0 {
+		if replicas := replicasOf(table, n.ID); force && len(replicas) > 0 && !r.mustFailOver() {
 			err = r.promote(ctx, seed, replicas)
 		}
 		return errors.Join(fmt.Errorf("node%d has lost its data, but is still a primary", r.destroyed), err)
@@ -148,22 +146,29 @@ func (r *round) replaceDestroyed(ctx context.Context, seed int, force bool) erro
 	return nil
 }
 
-// promote forces a failover to one of a destroyed primary's replicas. It resorts to a takeover if a
-// key-by-key migration has excluded all of them from promotion.
+// mustFailOver reports whether the destroyed node's shard must recover without the operator.
+func (r *round) mustFailOver() bool {
+	return slices.ContainsFunc(r.shards, func(s shard) bool { return slices.Contains(s, r.destroyed) && r.hasCurrentCopy(s) })
+}
+
+// promote forces a failover to one of a destroyed primary's replicas. It resorts to a takeover if
+// replication-acks or a key-by-key migration has excluded all of them from promotion.
 func (r *round) promote(ctx context.Context, seed int, replicas []string) error {
+	r.acceptLoss(false)
 	for _, i := range r.rng.Perm(len(replicas)) {
-		err := r.operate(ctx, seed, Command{"failover", replicas[i : i+1], "--force"})
-		if err == nil || !r.resharding || !strings.Contains(err.Error(), "may be missing acknowledged writes") {
+		err := r.operate(ctx, seed, Command{Name: "failover", Nodes: replicas[i : i+1], Flag: "--force"})
+		if err == nil || !r.resharding && r.acks == 0 || !strings.Contains(err.Error(), "may be missing acknowledged writes") {
 			return err
 		}
 	}
-	return r.operate(ctx, seed, Command{"failover", replicas[:1], "--takeover"})
+	r.acceptLoss(true)
+	return r.operate(ctx, seed, Command{Name: "failover", Nodes: replicas[:1], Flag: "--takeover"})
 }
 
 // servesAgain reports whether a primary that has lost its data but not its ID has replicas again.
 // It may have synced and been promoted since.
 func (r *round) servesAgain(n lincheck.NodeInfo) bool {
-	_, err := connectedMembers(r.ledger.senderTo(n.Address))
+	_, err := connectedMembers(senderTo(r.Cluster, n.Address))
 	return err == nil
 }
 
@@ -174,12 +179,12 @@ func (r *round) tidySlots(ctx context.Context, seed int) (err error) {
 		return err
 	}
 	for _, m := range r.running(r.inUse) {
-		self, owned := r.ownedTags(m)
-		for _, tag := range r.ledger.Tags() {
-			if self.ID == "" || self.Primary != "" || slices.Contains(owned, tag) {
+		self := r.self(m)
+		for _, busy := range append(r.busySlots(), r.moved...) {
+			if self.ID == "" || self.Primary != "" || self.Owns(busy) {
 				continue
 			}
-			slot := strconv.Itoa(int(slotOf(tag)))
+			slot := strconv.Itoa(int(busy))
 			if count, _ := r.Cluster.Query(r.addr(m), "CLUSTER", "COUNTKEYSINSLOT", slot); count.Int() > 0 {
 				_, trimErr := r.Cluster.Query(r.addr(m), "CLUSTER", "TRIMSLOTS", slot, slot)
 				r.Logf("trimming slot %s on node%d: %v", slot, m, trimErr)
@@ -280,7 +285,7 @@ func (r *round) settle(ctx context.Context, seed int) error {
 		}
 	}
 	r.inUse = members(shards)
-	if slices.ContainsFunc(shards, func(s shard) bool { return len(s) < 2 }) {
+	if r.elastic && slices.ContainsFunc(shards, func(s shard) bool { return len(s) < 2 }) {
 		// Without a spare, another shard has a replica that migrates automatically.
 		if c, added := r.addReplica(); c != nil {
 			r.command = c
@@ -298,16 +303,8 @@ func (r *round) checkSettled(m int, want []shard) error {
 	if got, err := r.readShards(m); err != nil || !slices.EqualFunc(got, want, slices.Equal) {
 		return errors.Join(fmt.Errorf("node%d lists the shards %v instead of %v", m, got, want), err)
 	}
-	v, err := r.Cluster.Query(r.addr(m), "CLUSTER", "INFO")
-	if voters, _ := strconv.Atoi(wire.Fields(v.Text)["cluster_group_voters"]); voters < 3 {
-		return errors.Join(fmt.Errorf("node%d counts %d voters", m, voters), err)
+	if _, voters := r.voters([]int{m}); voters < 3 && len(members(want)) >= 3 {
+		return fmt.Errorf("node%d counts %d voters", m, voters)
 	}
-	v, err = r.Cluster.Query(r.addr(m), "CLUSTER", "GETSLOTMIGRATIONS")
-	for _, job := range v.Elems {
-		fields := job.Strings()
-		if state := fields[slices.Index(fields, "state")+1]; !slices.Contains([]string{"success", "failed", "cancelled"}, state) {
-			return fmt.Errorf("node%d has a slot migration in the state %s", m, state)
-		}
-	}
-	return err
+	return r.checkNoMigration(m)
 }

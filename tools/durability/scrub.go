@@ -1,6 +1,7 @@
 package durability
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -126,7 +127,7 @@ const selfRepairTimeout = 3 * time.Minute
 // a primary and its replicas. Its methods are safe for concurrent use.
 type Scrubber struct {
 	Cluster lincheck.Cluster
-	// Interval is the mean time between two requests to a node.
+	// Interval is the mean time between two requests to a node. The default is a few seconds.
 	Interval time.Duration
 
 	passes, comparisons, falseReports atomic.Int64
@@ -136,19 +137,19 @@ type Scrubber struct {
 	err     error
 }
 
-// Start scrubs every node until stop is called.
-func (s *Scrubber) Start(ctx context.Context, seed uint64) (stop func()) {
+// Begin scrubs every node until stop is called.
+func (s *Scrubber) Begin(ctx context.Context, _ bool) (stop func() error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	for m := range s.Cluster.Addrs() {
-		wg.Go(func() { s.run(ctx, m, rand.New(rand.NewPCG(seed, uint64(m)))) })
+		wg.Go(func() { s.run(ctx, m) })
 	}
-	return func() { cancel(); wg.Wait() }
+	return func() error { cancel(); wg.Wait(); return s.Err() }
 }
 
-func (s *Scrubber) run(ctx context.Context, m int, rng *rand.Rand) {
+func (s *Scrubber) run(ctx context.Context, m int) {
 	var comparing time.Time // the start of the last pass, if the node had replicas then
-	for wake.Sleep(ctx, time.Duration(rng.Int64N(int64(2*s.Interval)))) == nil {
+	for wake.Sleep(ctx, rand.N(2*cmp.Or(s.Interval, failoverTime))) == nil {
 		addr := s.Cluster.Addrs()[m]
 		status, err := s.Inspect(addr)
 		if err != nil || !status.Idle() {
@@ -201,10 +202,10 @@ func (s *Scrubber) Err() error {
 	return s.err
 }
 
-// Finish runs a clean pass on each of the given nodes of a healthy cluster. It repeats a pass that
+// Verify runs a clean pass on each of the members of a healthy cluster. It repeats a pass that
 // is incomplete, but a repetition cannot hide a false difference.
-func (s *Scrubber) Finish(ctx context.Context, addrs []string) error {
-	for _, addr := range addrs {
+func (s *Scrubber) Verify(ctx context.Context, round *Report) error {
+	for _, addr := range round.Members {
 		err := poll.Retry(ctx, repairTimeout, func() error {
 			if _, err := s.Inspect(addr); err != nil || s.Err() != nil {
 				return err
@@ -218,7 +219,7 @@ func (s *Scrubber) Finish(ctx context.Context, addrs []string) error {
 	return nil
 }
 
-// String summarizes the scrubs that Start has requested.
+// String summarizes the scrubs that Begin has requested.
 func (s *Scrubber) String() string {
 	return fmt.Sprintf("%d scrubs started, %d comparisons of a whole shard completed, %d false differences",
 		s.passes.Load(), s.comparisons.Load(), s.falseReports.Load())

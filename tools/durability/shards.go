@@ -19,6 +19,20 @@ func without(machines []int, some ...int) []int {
 	return slices.DeleteFunc(slices.Clone(machines), func(m int) bool { return slices.Contains(some, m) })
 }
 
+// machines returns all machines, including the spares.
+func (r *Run) machines() (all []int) {
+	for m := range r.Cluster.Addrs() {
+		all = append(all, m)
+	}
+	return all
+}
+
+// self returns a node's own line of CLUSTER NODES, which is empty if the node does not respond.
+func (r *Run) self(machine int) lincheck.NodeInfo {
+	table, _ := r.Cluster.Table(r.addr(machine))
+	return lincheck.Myself(table)
+}
+
 func (r *Run) addr(machine int) string { return r.Cluster.Addrs()[machine] }
 
 func (r *Run) addrs(machines ...int) (addrs []string) {

@@ -4,8 +4,8 @@
 //
 // A Workload is a set of Objects, each of which is a key, or a group of keys, of one data type.
 // Workers apply random operations to them through cluster-aware Clients, and record the calls and
-// their results. Porcupine then checks each history against a sequential model of the data type. A
-// Mover migrates the slots that are in use. Injecting faults is up to the caller.
+// their results. Porcupine then checks each history against a sequential model of the data type.
+// Package durability injects the faults.
 package lincheck
 
 import (

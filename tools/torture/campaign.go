@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,10 +31,10 @@ type campaign struct {
 	duration   time.Duration
 	workers    int
 	interval   time.Duration
-	faultNames string // comma-separated fault names; "" for all
+	faultNames string // comma-separated fault names; "" for the default
 	useProxy   bool
-	// firstRounds lists the faults of the first rounds, by name. They run regardless of duration.
-	firstRounds [][]string
+	// firstRounds has the scripts of the first rounds. They run regardless of duration.
+	firstRounds []string
 	fleet       fleetOptions
 	out         io.Writer
 
@@ -48,7 +49,8 @@ type campaign struct {
 	churn        *churn    // nil without maxdisk
 	proxy        *proxyRun // nil without -proxy
 	search       *searchRun
-	mover        *lincheck.Mover
+	faults       *durability.Run
+	indexedKeys  []string // a sample, whose slots migrate
 	purges       purges
 	scrubber     *durability.Scrubber
 	storage      storageStats
@@ -69,6 +71,9 @@ type faultStats struct {
 // random returns an independent random stream derived from the run's seed.
 func (c *campaign) random(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(c.seed, stream)) }
 
+// choose returns a random element of from.
+func choose[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
+
 // violation reports a broken guarantee.
 type violation struct{ text string }
 
@@ -88,8 +93,9 @@ func (c *campaign) run(ctx context.Context) (err error) {
 	if c.cluster, err = newFleet(ctx, c.fleet); err != nil {
 		return err
 	}
+	bed := c.newTestbed()
 	defer func() {
-		if err != nil {
+		if err = errors.Join(err, bed.Heal()); err != nil {
 			c.cluster.saveDiagnostics()
 		}
 		c.cluster.close(err != nil)
@@ -97,7 +103,9 @@ func (c *campaign) run(ctx context.Context) (err error) {
 	}()
 	c.logf("cluster formed")
 	c.store, c.router, c.tracker = lincheck.NewWorkload(c.seed, c.began), lincheck.NewRouter(c.cluster.Cluster), &lincheck.OwnerTracker{Cluster: c.cluster.Cluster}
-	c.mover = &lincheck.Mover{Cluster: c.cluster.Cluster, Workload: c.store}
+	if err := c.prepareFaults(ctx, bed); err != nil {
+		return err
+	}
 	if c.search, err = c.startSearch(ctx); err != nil {
 		return err
 	}
@@ -124,8 +132,8 @@ func (c *campaign) run(ctx context.Context) (err error) {
 	stop := c.load(ctx)
 	defer stop()
 	c.scrubber = &durability.Scrubber{Cluster: c.cluster.Cluster, Interval: scrubInterval}
-	defer c.scrubber.Start(ctx, c.seed)()
-	return c.rounds(ctx)
+	stopScrubs := c.scrubber.Begin(ctx, false)
+	return cmp.Or(c.rounds(ctx), stopScrubs())
 }
 
 // load starts workers and probes.
@@ -171,24 +179,13 @@ const (
 )
 
 func (c *campaign) rounds(ctx context.Context) error {
-	n := &nemesis{
-		fleet: c.cluster, rng: c.random(1), ports: c.fleet.acks > 0, logf: c.logf, paused: make(map[int]bool), stopped: make(map[int]bool),
-		mover: c.mover,
-	}
-	usable, err := n.usable(c.faultNames)
-	if err != nil {
-		return err
-	}
+	rng := c.random(1)
 	_ = wake.Sleep(ctx, time.Second)
 	for round := 1; ctx.Err() == nil && (round <= max(1, len(c.firstRounds)) || time.Since(c.began) < c.duration); round++ {
-		plan := randomRound(n.rng, usable)
-		if round <= len(c.firstRounds) {
-			plan = namedRound(c.firstRounds[round-1], usable)
-		}
-		if err := c.round(ctx, n, plan); err != nil {
+		if err := c.round(ctx, round); err != nil {
 			return err
 		}
-		if err := c.damageStorage(ctx, n, round); err != nil {
+		if err := c.damageStorage(ctx, rng, round); err != nil {
 			return err
 		}
 		if err := c.cold.violation(); err != nil {
@@ -204,83 +201,51 @@ func (c *campaign) rounds(ctx context.Context) error {
 	return c.finalCheck(ctx)
 }
 
-// roundPlan is the faults of a round, and the time for which they all persist.
-type roundPlan struct {
-	faults []fault
-	hold   time.Duration
-}
-
-// randomRound plans one or two faults. A migration is always followed by another fault.
-func randomRound(rng *rand.Rand, usable []fault) roundPlan {
-	planned := []fault{choose(rng, usable)}
-	if planned[0].name == "move" || rng.IntN(2) == 0 {
-		planned = append(planned, choose(rng, usable))
+// prepareFaults sets up the rounds. A ledger runs beside the campaign's own workloads.
+func (c *campaign) prepareFaults(ctx context.Context, bed *testbed) (err error) {
+	o := durability.Options{
+		Testbed: bed, Cluster: c.cluster.Cluster, Seed: c.seed, Logf: c.logf, Faults: cmp.Or(c.faultNames, defaultFaults),
+		Keys: func() []string { return append(c.store.KeysInUse(), c.indexedKeys...) },
 	}
-	longest := 4 * time.Second
-	if rng.IntN(8) == 0 {
-		longest = 20 * time.Second // long enough for full syncs and long timeouts
-	}
-	return roundPlan{planned, time.Duration(rng.Int64N(int64(longest)))}
-}
-
-// namedRound plans those of the named faults that are usable.
-func namedRound(names []string, usable []fault) roundPlan {
-	plan := roundPlan{hold: 2 * time.Second}
-	for _, name := range names {
-		if i := slices.IndexFunc(usable, func(f fault) bool { return f.name == name }); i >= 0 {
-			plan.faults = append(plan.faults, usable[i])
+	if c.fleet.replicas > 0 && c.fleet.acks > 0 { // the log is too short for complete rollback files
+		ledger, err := durability.NewLedger(ctx, o.Cluster, c.seed)
+		if err != nil {
+			return err
 		}
+		o.Checks = append(o.Checks, ledger)
 	}
-	return plan
+	c.faults, err = durability.Start(o)
+	return err
 }
 
-// round injects the planned faults, heals them, waits for the cluster to recover, and checks the
-// operations that ran in the meantime.
-func (c *campaign) round(ctx context.Context, n *nemesis, plan roundPlan) error {
+// defaultFaults omits the destructive faults, which can leave gaps in the backup and make cold reads
+// fail. The campaign damages files between rounds instead.
+const defaultFaults = "graceful,transient"
+
+func (c *campaign) injectFaults(ctx context.Context, round int) (*durability.Report, error) {
+	if round <= len(c.firstRounds) {
+		return c.faults.ScriptedRound(ctx, c.firstRounds[round-1])
+	}
+	return c.faults.RandomRound(ctx)
+}
+
+// round injects faults, waits for the cluster to recover, and checks the operations that ran in the
+// meantime.
+func (c *campaign) round(ctx context.Context, round int) error {
 	purge, err := c.startPurge(ctx)
 	if err != nil {
 		return err
 	}
 	defer purge.stop()
 	from := time.Now()
-	var names []string
-	for _, f := range plan.faults {
-		s, err := c.cluster.topology()
-		if err != nil || len(s.primaries) == 0 {
-			break // no node is reachable, so inject no more faults
-		}
-		event, err := f.do(n, ctx, s)
-		if err != nil {
-			return fmt.Errorf("%s: %w", f.name, err)
-		}
-		if event != "" {
-			c.logf("%s: %s", f.name, event)
-			names = append(names, f.name)
-		}
-		wait := 2 * time.Second
-		if f.name == "move" { // inject the next fault during the migration
-			wait = 300 * time.Millisecond
-		}
-		_ = wake.Sleep(ctx, time.Duration(n.rng.Int64N(int64(wait))))
+	report, err := c.injectFaults(ctx, round)
+	if ctx.Err() != nil {
+		return nil
 	}
-	_ = wake.Sleep(ctx, plan.hold)
-	if err := n.checkExits(); err != nil {
-		return err
-	}
-	did, err := n.heal()
 	if err != nil {
 		return violation{err.Error()}
 	}
-	c.logf("healed: %s", did)
-	healed := time.Now()
-	if err := poll.Retry(ctx, recoveryTimeout, func() error { return c.cluster.healthy(false) }); err != nil && ctx.Err() == nil {
-		return violation{fmt.Sprintf("cluster still unhealthy %v after all faults were healed: %v", recoveryTimeout, err)}
-	}
-	recovered := time.Now()
-	if err := n.mover.Finish(ctx); err != nil && ctx.Err() == nil {
-		return violation{err.Error()}
-	}
-	c.recordDowntime(strings.Join(names, "+"), from, recovered, recovered.Sub(healed))
+	c.recordDowntime(from, report)
 	_ = wake.Sleep(ctx, settleTime)
 	if err := c.checkPurge(ctx, purge); err != nil && ctx.Err() == nil {
 		return err
@@ -291,21 +256,17 @@ func (c *campaign) round(ctx context.Context, n *nemesis, plan roundPlan) error 
 	return c.checkObjects(ctx, c.store.TakeRetired())
 }
 
-// recordDowntime records how long slots were unavailable for writes.
-func (c *campaign) recordDowntime(names string, from, recovered time.Time, healing time.Duration) {
-	t := c.injected[names]
-	if t == nil {
-		t = &faultStats{}
-		c.injected[names] = t
-	}
-	t.times++
-	var texts []string
+// recordDowntime records how long slots were unavailable for writes, under each fault of the round.
+func (c *campaign) recordDowntime(from time.Time, round *durability.Report) {
+	var gaps []time.Duration
 	for _, p := range c.probes {
-		d := p.longest(from, recovered.Add(time.Second))
-		t.gaps = append(t.gaps, d)
-		texts = append(texts, fmt.Sprintf("%.2f", d.Seconds()))
+		gaps = append(gaps, p.longest(from, round.Recovered.Add(time.Second)).Round(10*time.Millisecond))
 	}
-	c.logf("healthy after %.2f s; longest write outage per slot range: %s s", healing.Seconds(), strings.Join(texts, " "))
+	for _, name := range round.Faults {
+		t := cmp.Or(c.injected[name], new(faultStats))
+		c.injected[name] = &faultStats{t.times + 1, append(t.gaps, gaps...)}
+	}
+	c.logf("healthy after %.2f s; longest write outage per slot range: %v", round.Recovered.Sub(round.Healed).Seconds(), gaps)
 }
 
 // readTimeout limits the final read of an object on a healthy cluster.
@@ -424,7 +385,7 @@ func (c *campaign) finalCheck(ctx context.Context) error {
 	if err := c.compareReplicas(ctx); err != nil {
 		return err
 	}
-	if err := c.scrubber.Finish(ctx, c.cluster.addrs()); err != nil && ctx.Err() == nil {
+	if err := c.scrubber.Verify(ctx, &durability.Report{Members: c.cluster.addrs()}); err != nil && ctx.Err() == nil {
 		return violation{err.Error()}
 	}
 	survivors, err := c.compareSurvivors(ctx)
@@ -443,6 +404,7 @@ func (c *campaign) progress() {
 	operations, unknown, rejected := c.store.Counts()
 	c.logf("%d operations, %d with unknown outcome, %d rejected; %d histories checked, %d inconclusive; no violations", operations, unknown, rejected, c.checked, c.inconclusive)
 	c.logf("%d deletes by pattern checked, %d of them run again after a failure; %d keys evicted", c.purges.verified, c.purges.repeated, c.churn.evicted())
+	c.logf("%v", c.faults)
 	c.logf("%v", c.search)
 	c.logf("%v; %v", c.scrubber, c.storage)
 	if c.proxy != nil {
@@ -459,7 +421,7 @@ func (c *campaign) progress() {
 func (c *campaign) report(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	fmt.Fprintf(c.out, "\nWrite outage per slot range, in seconds\n%-28s %6s %8s %8s\n", "injected", "times", "median", "worst")
+	fmt.Fprintf(c.out, "\nWrite outage per slot range, in seconds\n%-28s %6s %8s %8s\n", "rounds with", "times", "median", "worst")
 	for _, name := range slices.Sorted(maps.Keys(c.injected)) {
 		t := c.injected[name]
 		slices.Sort(t.gaps)

@@ -8,12 +8,21 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // disk is a small tmpfs that holds one node's data directory and can be filled up.
-type disk struct{ dir string }
+type disk struct {
+	dir    string
+	shrunk bool
+}
 
-const diskSize = "size=768m"
+const (
+	diskSize = "size=768m"
+	// reserve is the free-space-reserve of all nodes.
+	reserve = 64 << 20
+)
 
 func newDisk(dir string) (*disk, error) {
 	if os.Getuid() != 0 {
@@ -44,7 +53,26 @@ func (d *disk) fill() error {
 	return nil
 }
 
+// shrink resizes the file system so that its files take up a share of it, besides the reserve.
+func (d *disk) shrink(share float64) error {
+	usage, err := vfs.Default.GetDiskUsage(d.dir)
+	if err != nil {
+		return err
+	}
+	d.shrunk = true
+	return d.resize(fmt.Sprint("size=", min(usage.TotalBytes, uint64(float64(usage.UsedBytes)/share)+reserve)))
+}
+
+func (d *disk) resize(size string) error { return runTool("mount", "", "-o", "remount,"+size, d.dir) }
+
+// empty undoes fill and shrink.
 func (d *disk) empty() error {
+	if d.shrunk {
+		if err := d.resize(diskSize); err != nil {
+			return err
+		}
+		d.shrunk = false
+	}
 	if err := os.Remove(d.ballast()); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -123,8 +124,7 @@ func (c *campaign) runTrial(ctx context.Context, t trial, number int) (time.Dura
 	}
 	_ = wake.Sleep(ctx, 300*time.Millisecond)
 	stop()
-	n := &nemesis{fleet: c.cluster, rng: c.random(uint64(number)), logf: c.logf, paused: make(map[int]bool), stopped: make(map[int]bool), cut: c.cluster.network != nil}
-	if _, err := n.heal(); err != nil {
+	if err := errors.Join(c.newTestbed().Heal(), c.cluster.startStopped()); err != nil {
 		return 0, err
 	}
 	if err := poll.Retry(ctx, recoveryTimeout, func() error { return c.cluster.healthy(false) }); err != nil {
@@ -287,8 +287,7 @@ func (c *campaign) ensureLeaderIsPrimary(ctx context.Context, s topology) (topol
 func cut(out, in bool) func(*campaign, context.Context, topology) ([]int, time.Time, func() error, error) {
 	return func(c *campaign, _ context.Context, s topology) ([]int, time.Time, func() error, error) {
 		victim := choose(c.random(uint64(time.Now().UnixNano())), s.primaries)
-		n := &nemesis{fleet: c.cluster}
-		return []int{victim}, time.Now(), nil, n.partition([]int{victim}, out, in)
+		return []int{victim}, time.Now(), nil, c.cluster.network.isolate(victim, out, in)
 	}
 }
 

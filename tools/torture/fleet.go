@@ -21,7 +21,7 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// fleet is a cluster of real processes. Only the nemesis starts and stops nodes; any goroutine may
+// fleet is a cluster of real processes. Only one goroutine starts and stops nodes; any goroutine may
 // read the addresses.
 type fleet struct {
 	lincheck.Cluster
@@ -105,18 +105,17 @@ func (f *fleet) directives(i int, o fleetOptions) []string {
 	args := []string{
 		"--cluster-enabled", "yes", "--cluster-node-timeout", strconv.FormatInt(o.timeout.Milliseconds(), 10), "--loglevel", "verbose",
 		"--cluster-bus-secret", "torture", "--protected-mode", "no",
-		"--free-space-reserve", "64mb", "--block-cache-size", "16mb", "--record-cache-size", "4mb", "--memtable-size", "1mb", "--search-memory", "8mb",
+		"--free-space-reserve", strconv.Itoa(reserve), "--block-cache-size", "16mb", "--record-cache-size", "4mb", "--memtable-size", "1mb", "--search-memory", "8mb",
 		// The retained log is so short that some returning replicas need a full sync.
 		"--log-segment-size", "1mb", "--repl-backlog-size", "512kb", "--replication-max-held", "1mb",
 	}
 	switch {
+	case o.defaults:
+		return append(args, "--availability-zone", durability.Zone(i))
 	case i%2 == 0 || o.maxDisk > 0:
 		args = append(args, "--log-retention", "0")
-	case !o.defaults:
+	default:
 		args = append(args, "--log-retention", "30")
-	}
-	if o.defaults {
-		return append(args, "--availability-zone", durability.Zone(i))
 	}
 	args = append(args, "--replication-acks", strconv.Itoa(o.acks),
 		// Only collections of very few elements are packed, so both encodings occur.
@@ -279,6 +278,16 @@ func (f *fleet) addrs() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.addresses
+}
+
+// startStopped starts the nodes that do not run.
+func (f *fleet) startStopped() (err error) {
+	for _, n := range f.nodes {
+		if !n.Running() {
+			err = errors.Join(err, n.Start())
+		}
+	}
+	return err
 }
 
 // changePort assigns a new port to a stopped node.

@@ -1,7 +1,7 @@
 // Command torture injects faults into a cluster of cairn processes and checks its guarantees.
 // Workers use every data type, write unique values, increment, append and run transactions.
-// Meanwhile a nemesis kills, pauses, partitions and restarts nodes, triggers failovers, migrates
-// slots and fills disks.
+// Meanwhile package durability kills, pauses, partitions and restarts nodes, triggers failovers,
+// migrates slots and fills disks.
 //
 // If replicas acknowledge writes (-acks 1), the history of each key must be linearizable, as
 // checked by porcupine. Otherwise it must be linearizable between any two failovers. Backups run
@@ -26,8 +26,8 @@
 // or ASK. Additional clients pipeline appends, which must run in order and at most once. The checks
 // of eviction, search, deletes by pattern and cold reads still connect to the nodes.
 //
-// In durability mode, nodes have default settings, and the faults and the check are those of
-// package durability, which also destroys disks and runs operator commands.
+// In durability mode, nodes have default settings, and package durability checks the four promises.
+// It then also destroys disks, and adds and removes nodes.
 //
 // When run as root on Linux, each node gets a network namespace, so that any link can be cut in
 // either direction, and some nodes get a small file system. Otherwise the command reports that it
@@ -51,7 +51,7 @@ import (
 )
 
 func main() {
-	mode := flag.String("mode", "torture", "torture (inject faults and check histories), durability (check that default settings lose no confirmed write), failover (measure slot downtime) or crowd (measure the cost of many idle nodes)")
+	mode := flag.String("mode", "torture", "torture (inject faults and check histories), durability (check the four promises with default settings), failover (measure slot downtime) or crowd (measure the cost of many idle nodes)")
 	duration := flag.Duration("duration", 10*time.Minute, "how long to inject faults")
 	seed := flag.Uint64("seed", rand.Uint64N(1e9), "random seed for operations, faults and timing")
 	shards := flag.Int("shards", 3, "number of shards")
@@ -59,7 +59,7 @@ func main() {
 	acks := flag.Int("acks", -1, "value of replication-acks; -1 selects 1, or 0 in failover mode, where a shard's last node must serve alone")
 	workers := flag.Int("workers", 12, "number of clients that read and write")
 	pace := flag.Duration("pace", 20*time.Millisecond, "mean pause between a worker's operations")
-	faults := flag.String("faults", "", "comma-separated faults to inject, by default all: "+faultNames()+"; in durability mode: "+strings.Join(durability.FaultNames(), ","))
+	faults := flag.String("faults", "", "comma-separated faults or classes of faults (default: "+defaultFaults+", or all in durability mode): "+strings.Join(durability.FaultNames(), ","))
 	trials := flag.Int("trials", 20, "trials per scenario in failover mode")
 	dir := flag.String("dir", "", "empty directory for data and logs (default: a temporary directory)")
 	cold := flag.Bool("cold", false, "in torture mode, use tiny caches and add a checked workload that exceeds them")
@@ -120,14 +120,4 @@ func start(mode, dir string, trials int, c *campaign) (err error) {
 		_ = os.RemoveAll(dir)
 	}
 	return err
-}
-
-func faultNames() (names string) {
-	for i, f := range faults {
-		if i > 0 {
-			names += ","
-		}
-		names += f.name
-	}
-	return names
 }

@@ -18,9 +18,10 @@ import (
 // packets are sent but never accepted. The sender sees no error, the opposite direction is
 // unaffected, and no packet filter is needed.
 type network struct {
-	prefix string // name prefix of namespaces and links; includes the PID
-	subnet string // the first three bytes of the addresses
-	nodes  int
+	prefix    string // name prefix of namespaces and links; includes the PID
+	subnet    string // the first three bytes of the addresses
+	nodes     int
+	throttled map[int]bool // nodes with a queuing discipline
 }
 
 // namespacePrefix, followed by the PID, starts the names of all namespaces and file systems that
@@ -34,6 +35,7 @@ func newNetwork(nodes int) (_ *network, err error) {
 	}
 	removeStale()
 	n := &network{prefix: fmt.Sprint(namespacePrefix, os.Getpid(), "-"), subnet: fmt.Sprintf("10.%d.%d", 64+rand.IntN(128), rand.IntN(256)), nodes: nodes}
+	n.throttled = make(map[int]bool)
 	defer func() {
 		if err != nil {
 			n.close()
@@ -91,8 +93,44 @@ func (n *network) join(i int) error {
 // cut drops the traffic from one node to another.
 func (n *network) cut(from, to int) error { return n.route(from, map[int]string{to: blackholeMAC}) }
 
+// isolate drops the traffic from a node to all others, from them to the node, or both.
+func (n *network) isolate(node int, out, in bool) (err error) {
+	for other := range n.nodes {
+		if out && other != node {
+			err = errors.Join(err, n.cut(node, other))
+		}
+		if in && other != node {
+			err = errors.Join(err, n.cut(other, node))
+		}
+	}
+	return err
+}
+
+// throttle limits the traffic from a node's port to another node, in bytes per second. It requires
+// tc(8), and a kernel with HTB and u32.
+func (n *network) throttle(from, port, to, rate int) error {
+	if !n.throttled[from] {
+		if err := n.tc(from, "qdisc add dev eth0 root handle 1: htb"); err != nil {
+			return errors.Join(errors.ErrUnsupported, err)
+		}
+		n.throttled[from] = true
+	}
+	return n.tc(from, fmt.Sprintf("class replace dev eth0 parent 1: classid 1:%d htb rate %dbps", to+1, rate),
+		fmt.Sprintf("filter add dev eth0 parent 1: protocol ip u32 match ip dst %s match ip sport %d 0xffff flowid 1:%d", n.host(to), port, to+1))
+}
+
+func (n *network) tc(node int, commands ...string) error {
+	return runTool("tc", strings.Join(commands, "\n")+"\n", "-n", n.namespace(node), "-batch", "-")
+}
+
 // heal restores all outgoing traffic of a node.
 func (n *network) heal(from int) error {
+	if n.throttled[from] {
+		if err := n.tc(from, "qdisc del dev eth0 root"); err != nil {
+			return err
+		}
+		delete(n.throttled, from)
+	}
 	hardware := make(map[int]string)
 	for to := range n.nodes {
 		if to != from {
@@ -108,7 +146,7 @@ func (n *network) route(from int, hardware map[int]string) error {
 	for to, address := range hardware {
 		fmt.Fprintln(&lines, "neigh replace", n.host(to), "lladdr", address, "dev eth0 nud permanent")
 	}
-	return ipAll(lines.String(), "-n", n.namespace(from), "-batch", "-")
+	return runTool("ip", lines.String(), "-n", n.namespace(from), "-batch", "-")
 }
 
 func (n *network) close() {
@@ -148,15 +186,15 @@ func processOf(name string) string {
 	return pid
 }
 
-func ip(args ...string) error { return ipAll("", args...) }
+func ip(args ...string) error { return runTool("ip", "", args...) }
 
-// ipAll runs ip(8) with lines as its standard input.
-func ipAll(lines string, args ...string) error {
-	cmd := exec.Command("ip", args...)
+// runTool runs a program with lines as its standard input.
+func runTool(name, lines string, args ...string) error {
+	cmd := exec.Command(name, args...)
 	cmd.Stdin = strings.NewReader(lines)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("ip %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(string(out)))
+		return fmt.Errorf("%s %s: %w: %s", name, strings.Join(args, " "), err, strings.TrimSpace(string(out)))
 	}
 	return nil
 }

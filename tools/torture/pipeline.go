@@ -102,7 +102,7 @@ func (c *campaign) startAppenders(ctx context.Context) (finish func()) {
 	return func() { stop(); wg.Wait() }
 }
 
-// chooseKeys picks new keys in slots that the nemesis migrates. Each slot gets two, which may be on
+// chooseKeys picks new keys in slots that the faults migrate. Each slot gets two, which may be on
 // different nodes during a migration.
 func (a *appender) chooseKeys(suffix string) {
 	a.keys, a.histories = nil, make(map[string][]*appendOp)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"time"
@@ -131,13 +132,13 @@ func plant(dir string, names []string) (err error) {
 
 // plantDifferences plants each kind of difference in a slot of one replica. A scrub must report
 // exactly these slots, and a repair must clear them.
-func (c *campaign) plantDifferences(ctx context.Context, n *nemesis) error {
-	shard, err := c.awaitShard(ctx, n.rng.IntN(len(c.cluster.nodes)))
+func (c *campaign) plantDifferences(ctx context.Context, rng *rand.Rand) error {
+	shard, err := c.awaitShard(ctx, rng.IntN(len(c.cluster.nodes)))
 	if err != nil {
 		return err
 	}
-	intact, victim := shard[0], choose(n.rng, shard[1:])
-	names, slots, err := c.createTargets(ctx, n, intact, victim)
+	intact, victim := shard[0], choose(rng, shard[1:])
+	names, slots, err := c.createTargets(ctx, rng, intact, victim)
 	if err != nil {
 		return err
 	}
@@ -171,7 +172,7 @@ func (c *campaign) plantDifferences(ctx context.Context, n *nemesis) error {
 
 // createTargets creates a key for each difference, in distinct slots of a shard, and waits until
 // both nodes have them.
-func (c *campaign) createTargets(ctx context.Context, n *nemesis, primary, replica int) (names []string, slots []uint16, err error) {
+func (c *campaign) createTargets(ctx context.Context, rng *rand.Rand, primary, replica int) (names []string, slots []uint16, err error) {
 	var owned []uint16
 	if err := poll.Retry(ctx, recoveryTimeout, func() error {
 		shard, err := c.awaitShard(ctx, primary)
@@ -189,7 +190,7 @@ func (c *campaign) createTargets(ctx context.Context, n *nemesis, primary, repli
 	cl := lincheck.NewClient(c.router, c.seed)
 	defer cl.Close()
 	for len(names) < len(differences) {
-		name := fmt.Sprintf("planted:{%d}", n.rng.Uint64())
+		name := fmt.Sprintf("planted:{%d}", rng.Uint64())
 		if !slices.Contains(owned, slotOf(name)) || slices.Contains(slots, slotOf(name)) {
 			continue
 		}

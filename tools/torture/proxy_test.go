@@ -23,7 +23,7 @@ func TestProxyTorture(t *testing.T) {
 	var out bytes.Buffer
 	c := &campaign{
 		seed: seeds.Next(t), duration: time.Minute, workers: 8, interval: 20 * time.Millisecond, out: &out, useProxy: true,
-		firstRounds: [][]string{{"move", "failover"}, {"move", "kill-primary"}, {"isolate"}, {"pause"}},
+		firstRounds: []string{"reshard+promote", "move+kill", "isolate", "pause"},
 		fleet:       fleetOptions{binary: testnode.Binary(t), dir: dirKeptOnFailure(t), shards: 3, replicas: 1, acks: 1, timeout: time.Second, networked: true, limits: true},
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), c.duration+10*time.Minute)

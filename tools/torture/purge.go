@@ -43,7 +43,7 @@ type purge struct {
 // purgeGroup holds the keys of a purge in one slot. The names of the spared keys almost match.
 type purgeGroup struct{ matching, spared []string }
 
-// startPurge writes keys to the slots that the nemesis migrates, and starts to delete those that
+// startPurge writes keys to the slots that the faults migrate, and starts to delete those that
 // match a pattern. The cluster must be healthy.
 func (c *campaign) startPurge(ctx context.Context) (*purge, error) {
 	prefix := fmt.Sprint(purgePrefix, c.purges.verified)

@@ -84,7 +84,7 @@ func (c *campaign) startSearch(ctx context.Context) (*searchRun, error) {
 		if err := retry(func() error { return x.Backfilled(first) }); err != nil {
 			return nil, err
 		}
-		c.mover.MoreKeys = append(c.mover.MoreKeys, x.Keys()...)
+		c.indexedKeys = append(c.indexedKeys, x.Keys()[:len(x.Keys())/4]...)
 	}
 	if err := retry(func() error { _, err := r.fixed.Read(do); return err }); err != nil {
 		return nil, err
@@ -128,7 +128,7 @@ func (c *campaign) writeDocuments(ctx context.Context, r *searchRun) {
 func (c *campaign) queryDuringFaults(ctx context.Context, r *searchRun, rng *rand.Rand) {
 	for wake.Sleep(ctx, 2*c.interval) == nil {
 		address := choose(rng, c.cluster.addrs())
-		before, migrating := c.mover.KeyByKey()
+		before, migrating := c.faults.KeyByKey()
 		r.fixedMu.Lock()
 		s := r.fixed.Everything()
 		if rng.IntN(2) == 0 {
@@ -136,7 +136,7 @@ func (c *campaign) queryDuringFaults(ctx context.Context, r *searchRun, rng *ran
 		}
 		err := r.fixed.CheckQuery(c.cluster.coordinatedBy(address), s, true)
 		r.fixedMu.Unlock()
-		after, _ := c.mover.KeyByKey()
+		after, _ := c.faults.KeyByKey()
 		switch {
 		case err == nil:
 			r.answered.Add(1)

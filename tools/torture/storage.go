@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -31,13 +32,13 @@ func (s storageStats) String() string {
 
 // damageStorage plants differences or flips a bit after some rounds, and waits until the damage is
 // repaired. The workload continues, but no other fault is active, so the outcome is predictable.
-func (c *campaign) damageStorage(ctx context.Context, n *nemesis, round int) (err error) {
+func (c *campaign) damageStorage(ctx context.Context, rng *rand.Rand, round int) (err error) {
 	switch {
 	case c.fleet.replicas == 0 || round <= len(c.firstRounds):
 	case round%4 == 1:
-		err = c.plantDifferences(ctx, n)
+		err = c.plantDifferences(ctx, rng)
 	case round%4 == 3:
-		err = c.flipBit(ctx, n)
+		err = c.flipBit(ctx, rng)
 	}
 	if err = errors.Join(err, c.scrubber.Err()); err != nil && ctx.Err() == nil {
 		return violation{err.Error()}
@@ -63,8 +64,8 @@ func (c *campaign) awaitShard(ctx context.Context, node int) (shard []int, err e
 }
 
 // flipBit flips a bit in the store of a running node, which must then repair itself.
-func (c *campaign) flipBit(ctx context.Context, n *nemesis) error {
-	i := n.rng.IntN(len(c.cluster.nodes))
+func (c *campaign) flipBit(ctx context.Context, rng *rand.Rand) error {
+	i := rng.IntN(len(c.cluster.nodes))
 	shard, err := c.awaitShard(ctx, i)
 	if err != nil {
 		return err
@@ -76,8 +77,8 @@ func (c *campaign) flipBit(ctx context.Context, n *nemesis) error {
 	var flip durability.Flip
 	var part durability.Part
 	if err := poll.Retry(ctx, readTimeout, func() (err error) {
-		part = choose(n.rng, []durability.Part{durability.Data, durability.Index, durability.Filter, durability.Footer, durability.Blob, durability.Manifest})
-		flip, err = durability.FlipBit(vfs.Default, node.Dir, part, n.rng)
+		part = choose(rng, []durability.Part{durability.Data, durability.Index, durability.Filter, durability.Footer, durability.Blob, durability.Manifest})
+		flip, err = durability.FlipBit(vfs.Default, node.Dir, part, rng)
 		return err
 	}); err != nil {
 		return err

@@ -45,7 +45,7 @@ func TestTorture(t *testing.T) {
 	var out bytes.Buffer
 	c := &campaign{
 		seed: seeds.Next(t), duration: soak.Size(0, 2*time.Minute), workers: 8, interval: 20 * time.Millisecond, out: &out,
-		firstRounds: [][]string{{"move", "kill-primary"}, {"isolate", "disk"}, {"pause"}},
+		firstRounds: []string{"move+reshard+kill", "isolate+full-disk", "pause"},
 		fleet:       fleetOptions{binary: testnode.Binary(t), dir: dirKeptOnFailure(t), shards: 3, replicas: 1, acks: 1, timeout: time.Second, networked: true, limits: true, maxDisk: 8},
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), c.duration+5*time.Minute)
@@ -55,7 +55,7 @@ func TestTorture(t *testing.T) {
 	if err != nil {
 		t.Errorf("%v", err)
 	}
-	if c.injected["move+kill-primary"] == nil || c.injected["pause"] == nil { // the others need root
+	if c.injected["kill"] == nil || c.injected["pause"] == nil { // the others need root
 		t.Errorf("planned faults were not injected: %v", slices.Collect(maps.Keys(c.injected)))
 	}
 	if c.checked < lincheck.LiveObjects {

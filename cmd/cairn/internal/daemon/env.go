@@ -20,8 +20,10 @@ type Env struct {
 	// OpenRaftStore opens the Raft group's storage. It must be set unless FS is the operating
 	// system's.
 	OpenRaftStore epoch.StoreOpener
-	// Clock times leases. Everything else uses package time.
+	// Clock times leases.
 	Clock epoch.Clock
+	// Now is the wall clock of the store and its log. Everything else uses package time.
+	Now func() time.Time
 	// BootID identifies the machine's current boot.
 	BootID string
 	// OnMigrationStep, if set, is called at each step of a slot migration; see migrate.Options.
@@ -40,6 +42,9 @@ type Env struct {
 func (e Env) withDefaults() Env {
 	if e.FS == nil {
 		e.FS = vfs.Default
+	}
+	if e.Now == nil {
+		e.Now = time.Now
 	}
 	if e.Network == nil {
 		e.Network = network.System{}

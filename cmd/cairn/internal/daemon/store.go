@@ -14,7 +14,7 @@ import (
 func StoreOptions(conf *config.Config, env Env) engine.Options {
 	env = env.withDefaults()
 	o := engine.DefaultOptions()
-	o.FS = env.FS
+	o.FS, o.Now = env.FS, env.Now
 	o.MemTableBytes = conf.MemtableSize()
 	o.MemTables = conf.MemtableCount()
 	o.Compression = conf.Compression()

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -11,37 +10,34 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
-	"github.com/cairndb/cairn/cmd/cairn/internal/lifecycle"
-	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/durability"
 	"github.com/cairndb/cairn/tools/seeds"
 	"github.com/cairndb/cairn/tools/soak"
 )
 
 var (
-	seedRange  = flag.String("seeds", "", "the seeds of TestRandomDurability, as FIRST-LAST")
-	onlyFaults = flag.String("faults", "", "limit TestRandomDurability to some of "+strings.Join(durability.FaultNames(), ","))
+	seedRange  = flag.String("seeds", "", "the seeds of TestRandomDurability and TestRandomFaults, as FIRST-LAST")
+	onlyFaults = flag.String("faults", "", "limit those tests to some of "+strings.Join(durability.FaultNames(), ","))
+	oneScript  = flag.String("script", "", "the only script of TestDurabilityScenarios, such as move+kill,start")
 )
 
-// TestRandomDurability checks that with default settings, no sequence of faults and operator
-// commands loses a write that WAITAOF has confirmed on all members of its shard.
-func TestRandomDurability(t *testing.T) {
-	skipVariant(t)
+// runSeeds runs two random rounds for each seed. The seed also selects the cluster's layout.
+func runSeeds(t *testing.T, count uint64, args func(seed uint64) []string) {
 	t.Parallel()
 	first := seeds.Next(t) % 1e9
-	last := first + soak.Size[uint64](1, 20)
+	last := first + count - 1
 	if *seedRange != "" {
 		if _, err := fmt.Sscanf(*seedRange, "%d-%d", &first, &last); err != nil || last < first {
 			t.Fatalf("-seeds %s: want FIRST-LAST", *seedRange)
 		}
 	}
+	layouts := []layout{{3, 2}, {2, 2}, {2, 3}}
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			Run(t, func(t *testing.T, s *Sim) {
-				run := startDurability(t, s, seed)
+				run := startRun(t, s, layouts[seed%3], seed, *onlyFaults, args(seed)...)
 				for range 2 {
-					if err := run.RandomRound(t.Context()); err != nil {
+					if _, err := run.RandomRound(t.Context()); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -51,18 +47,47 @@ func TestRandomDurability(t *testing.T) {
 	}
 }
 
-// TestDurabilityScenarios checks the same for sequences of faults that leave one good copy.
+// TestRandomDurability checks the four promises with default settings, and that no sequence of
+// faults and operator commands loses a write that WAITAOF has confirmed on all members of its shard.
+func TestRandomDurability(t *testing.T) {
+	skipVariant(t)
+	runSeeds(t, soak.Size[uint64](2, 30), func(uint64) []string { return nil })
+}
+
+// TestRandomFaults checks that with replication-acks, the same faults lose no acknowledged write,
+// and the history of every key is linearizable.
+func TestRandomFaults(t *testing.T) {
+	runSeeds(t, soak.Size[uint64](1, 12), func(seed uint64) []string {
+		return []string{"--replication-acks", "1", "--appendfsync", []string{"everysec", "always"}[seed%2]}
+	})
+}
+
+// TestDurabilityScenarios runs sequences of faults that leave one good copy, with default settings.
 func TestDurabilityScenarios(t *testing.T) {
 	skipVariant(t)
 	t.Parallel()
-	for _, script := range []string{
+	scripts := []string{
 		"stop-replica,move,swap", "stop-replica,reshard,swap", "outrun-replica,flip", "stop-replica,wipe", "flip-all,break-repair",
-	} {
+		"stop-replica,swap-gracefully", "slow-link,kill",
+	}
+	if soak.Enabled {
+		scripts = append(scripts, "slow-link,stop", "slow-link,restart-all", "restart", "swap-stale", "blackout", "restore", "forget-quorum", "tight-resync")
+	}
+	if *oneScript != "" {
+		scripts = []string{*oneScript}
+	}
+	for _, script := range scripts {
 		t.Run(script, func(t *testing.T) {
 			Run(t, func(t *testing.T, s *Sim) {
-				if err := startDurability(t, s, 3).ScriptedRound(t.Context(), strings.Split(script, ",")...); err != nil {
+				shards := 3 // so that the quorum outlasts a shard
+				if script == "forget-quorum" {
+					shards = 2 // which leaves enough spares
+				}
+				run := startRun(t, s, layout{shards, 2}, 3, "")
+				if _, err := run.ScriptedRound(t.Context(), script); err != nil {
 					t.Fatal(err)
 				}
+				t.Logf("%v in %v", run, time.Since(s.log.start).Round(time.Second))
 			})
 		})
 	}
@@ -73,111 +98,70 @@ func TestLedgerDetectsLoss(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := oneShard(t, s, 2, 0)
-		ledger := durability.NewLedger(target(nodes), 1)
-		if err := errors.Join(ledger.Load(t.Context()), ledger.Verify(t.Context(), nodes[0].Addr())); err != nil {
+		ledger, err := durability.NewLedger(t.Context(), target(nodes), 1)
+		if err != nil {
 			t.Fatal(err)
 		}
-		do(t, nodes[0], "DEL", do(t, nodes[0], "RANDOMKEY"))
-		if err := ledger.Verify(t.Context(), nodes[0].Addr()); !errors.Is(err, durability.ErrLost) {
-			t.Errorf("got %v, want %v", err, durability.ErrLost)
+		verify := func(want error) {
+			t.Helper()
+			if err := ledger.Verify(t.Context(), &durability.Report{Members: []string{nodes[0].Addr()}}); !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
 		}
+		verify(nil)
+		key := do(t, nodes[0], "RANDOMKEY")
+		do(t, nodes[0], "EXPIRE", key, "1000")
+		verify(durability.ErrLost)
+		do(t, nodes[0], "DEL", key)
+		verify(durability.ErrLost)
 	})
 }
 
-// startDurability forms a cluster of two shards, or of three for every third seed. Odd seeds
-// disable log retention, so that replicas need full syncs.
-func startDurability(t *testing.T, s *Sim, seed uint64) *durability.Run {
-	t.Helper()
-	shards := 2
-	if seed%3 == 0 {
-		shards = 3
+// misbehavingBed kills a node that should shut down, and hides rollback files.
+type misbehavingBed struct{ testbed }
+
+func (b misbehavingBed) Stop(m int) error           { b.Kill(m); return nil }
+func (misbehavingBed) DataDir(int) (vfs.FS, string) { return vfs.NewMem(), DataDir }
+
+// TestViolationsAreDetected checks that the checks of the promises can fail.
+func TestViolationsAreDetected(t *testing.T) {
+	skipVariant(t)
+	t.Parallel()
+	for _, c := range []struct {
+		script string
+		args   []string
+		want   error
+	}{
+		{"slow-link,stop,start", nil, durability.ErrNeedlessLoss},
+		{"slow-link,kill,start", nil, durability.ErrSilentLoss},
+		{"kill", []string{"--cluster-replica-no-failover", "yes"}, durability.ErrOutage},
+	} {
+		t.Run(c.script, func(t *testing.T) {
+			Run(t, func(t *testing.T, s *Sim) {
+				run := startRun(t, s, layout{2, 2}, 1, "", c.args...)
+				run.Testbed = misbehavingBed{testbed{s}}
+				if _, err := run.ScriptedRound(t.Context(), c.script); !errors.Is(err, c.want) {
+					t.Errorf("got %v, want %v", err, c.want)
+				}
+			})
+		})
 	}
-	for m := range durability.Machines {
-		n := s.AddNode("--availability-zone", durability.Zone(m), "--replication-max-held", "1mb")
-		n.RetainLog = seed%2 == 0
-		if m < 2*shards {
-			n.Start()
+}
+
+// TestLostWritesAreDetected checks that the workload can fail. Without replication-acks, an
+// isolated primary acknowledges writes until its lease ends, and the failover loses them.
+func TestLostWritesAreDetected(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 3, 0)
+		load := startWorkload(t, nodes, seeds.Next(t), 4)
+		time.Sleep(time.Second)
+		s.Isolate(nodes[0])
+		time.Sleep(5 * time.Second)
+		s.Heal()
+		awaitHealthy(t, nodes, 2)
+		if len(load.violations()) == 0 {
+			t.Error("all histories are linearizable")
 		}
-	}
-	formShards(t, s.nodes[:2*shards], shards)
-	run, err := durability.Start(t.Context(), durability.Options{
-		Testbed: testbed{s}, Cluster: target(s.nodes), Seed: seed, Logf: s.Logf,
-		Faults: strings.FieldsFunc(*onlyFaults, func(r rune) bool { return r == ',' }),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return run
-}
-
-// testbed implements durability.Testbed.
-type testbed struct{ *Sim }
-
-func (b testbed) Start(m int) error              { return b.nodes[m].TryStart() }
-func (b testbed) Running(m int) bool             { return b.nodes[m].Running() }
-func (b testbed) Stop(m int) error               { return b.nodes[m].TryStop() }
-func (b testbed) Kill(m int)                     { b.nodes[m].Kill() }
-func (b testbed) PowerOff(m int)                 { b.nodes[m].PowerOff() }
-func (b testbed) DataDir(m int) (vfs.FS, string) { return b.nodes[m].Disk, DataDir }
-
-func (b testbed) Lag(m int, by time.Duration) error { b.nodes[m].SlowDown(by, 0); return nil }
-func (b testbed) Isolate(m int) error               { b.Sim.Isolate(b.nodes[m]); return nil }
-func (b testbed) FillDisk(m int) error              { b.nodes[m].FillDisk(); return nil }
-func (b testbed) Heal() error                       { b.Sim.Heal(); return nil }
-
-// Operate calls the code behind a command, as package main does.
-func (b testbed) Operate(ctx context.Context, seed string, c durability.Command) (err error) {
-	o := &lifecycle.Operator{
-		Seed: seed, Access: wire.Access{Dialer: b.Dial}, Timeout: 10 * time.Second, Wait: durability.CommandWait, IgnoreMissing: true, Logf: b.Logf,
-		Progress: func(string, string, int64) (func(int64), func()) { return func(int64) {}, func() {} },
-	}
-	defer o.Close()
-	var nodes []lifecycle.NewNode
-	for _, addr := range c.Nodes {
-		nodes = append(nodes, lifecycle.NewNode{Addr: addr, Access: o.Access})
-	}
-	var plan *lifecycle.Plan
-	switch c.Name {
-	case "add":
-		plan, err = o.Add(ctx, lifecycle.Addition{Nodes: nodes, Replicas: -1, AsReplicas: c.Flag != "", By: "keys"})
-	case "remove":
-		plan, err = o.Remove(ctx, lifecycle.Removal{Nodes: c.Nodes, KeepShards: c.Flag != ""})
-	case "replace":
-		plan, err = o.Replace(ctx, c.Nodes[0], nodes[1])
-	case "failover":
-		plan, err = o.Failover(ctx, lifecycle.Failover{Node: c.Nodes[0], Mode: strings.ToUpper(strings.TrimPrefix(c.Flag, "--"))})
-	case "rebalance":
-		return b.rebalance(ctx, o)
-	case "recover":
-		return b.recoverQuorum(ctx, o)
-	}
-	if err != nil {
-		return err
-	}
-	return o.Execute(ctx, plan)
-}
-
-func (testbed) rebalance(ctx context.Context, o *lifecycle.Operator) error {
-	r := &admin.Rebalance{
-		Seeds: []string{o.Seed}, By: "keys", Tolerance: 2, Access: o.Access, Timeout: o.Timeout, Wait: o.Wait, Logf: o.Logf,
-		Moving: func(int) (func(int64), func()) { return o.Progress("", "", 0) },
-	}
-	plan, err := r.Plan(ctx)
-	if err != nil {
-		return err
-	}
-	return r.Execute(ctx, plan)
-}
-
-func (testbed) recoverQuorum(ctx context.Context, o *lifecycle.Operator) error {
-	client := &admin.Client{Access: o.Access, Timeout: o.Timeout}
-	states, err := client.Cluster(ctx, []string{o.Seed})
-	if err != nil {
-		return err
-	}
-	plan, err := admin.PlanRecovery(states)
-	if err != nil {
-		return err
-	}
-	return plan.Recover(ctx, client)
 }

@@ -60,6 +60,7 @@ type Node struct {
 	boots int
 
 	syncDelay  atomic.Int64 // a time.Duration
+	clockStep  atomic.Int64 // a time.Duration
 	space      diskSpace
 	volume     *volume // of the latest process
 	breakpoint atomic.Pointer[Breakpoint]
@@ -146,6 +147,7 @@ func (n *Node) TryStart() error {
 			return epochtest.OpenStore(n.slowDisk(alive, fs), dir, log)
 		},
 		Clock: n.clock, BootID: fmt.Sprint("boot-", n.boots), Logger: n.sim.log.logger(alive, n.name),
+		Now:             func() time.Time { return time.Now().Add(time.Duration(n.clockStep.Load())) },
 		OnMigrationStep: func(step string) { n.pauseAtBreakpoint(alive, step) },
 	})
 	if err == nil {
@@ -247,6 +249,13 @@ func (n *Node) SlowDown(link, sync time.Duration) {
 	n.sim.Logf("%v delays packets by %v and syncs by up to %v", n, link, sync)
 	n.sim.Net.Delay(n.IP, link)
 	n.syncDelay.Store(int64(sync))
+}
+
+// StepClock sets the offset of the clock by which the node expires keys and dates its log records,
+// until Sim.Heal.
+func (n *Node) StepClock(offset time.Duration) {
+	n.sim.Logf("the clock of %v is off by %v", n, offset)
+	n.clockStep.Store(int64(offset))
 }
 
 // slowDisk applies the node's current delay to the syncs of files.

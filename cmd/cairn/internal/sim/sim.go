@@ -174,7 +174,7 @@ func (s *Sim) Throttle(from, to *Node, rate int) {
 }
 
 // Heal ends all partitions and pauses, restores the speed of all nodes and links, and undoes
-// FillDisk.
+// FillDisk and StepClock.
 func (s *Sim) Heal() {
 	s.Logf("healing")
 	s.Net.Heal()
@@ -182,6 +182,7 @@ func (s *Sim) Heal() {
 		s.Net.Resume(n.IP)
 		s.Net.Delay(n.IP, 0)
 		n.syncDelay.Store(0)
+		n.clockStep.Store(0)
 		n.space.full.Store(false)
 	}
 }

@@ -1,0 +1,86 @@
+package durability
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// The violations that a Ledger reports. The last three are those of the first three promises.
+var (
+	ErrLost          = errors.New("a confirmed write is lost")
+	ErrNeedlessLoss  = errors.New("an acknowledged write is lost, although no fault allows that")
+	ErrUnboundedLoss = errors.New("an automatic failover has lost old writes")
+	ErrSilentLoss    = errors.New("a discarded write was not saved")
+)
+
+// ack is an acknowledged write.
+type ack struct {
+	key     string
+	version version
+	at      time.Time
+	by      int // the machine
+	fate    fate
+	// missed is set if a later read has returned the previous version.
+	missed bool
+}
+
+type fate int
+
+const (
+	// undecided remains if the key has expired, and so looks the same with and without the write.
+	undecided fate = iota
+	survived
+	lost
+)
+
+func (a *ack) String() string {
+	return fmt.Sprintf("%s (slot %d) = %v, acknowledged by node%d at %s", a.key, slotOf(a.key), a.version, a.by, clock(a.at))
+}
+
+func clock(t time.Time) string { return t.UTC().Format("15:04:05.000") }
+
+// checkLossless checks the first promise.
+func checkLossless(acks []*ack, round *Report) error {
+	missing := slices.DeleteFunc(slices.Clone(acks), func(a *ack) bool { return a.fate != lost && !a.missed })
+	if round.Lossless && len(missing) > 0 {
+		return fmt.Errorf("%w: %v, and %d more", ErrNeedlessLoss, missing[0], len(missing)-1)
+	}
+	return nil
+}
+
+// idleGap is the pause between two writes from which a shard counts as having accepted none.
+const idleGap = 2 * time.Second
+
+// checkBounded checks the second promise. A failover loses the tail of a primary's writes, so the
+// time from the first to the last of them is a lower bound for the age of the missing data.
+func checkBounded(acks []*ack, limit time.Duration) error {
+	type tail struct {
+		first, last *ack
+		age         time.Duration
+	}
+	tails := make(map[int]*tail)
+	owners := make(map[uint16]int)
+	for _, a := range acks {
+		if owner, ok := owners[slotOf(a.key)]; ok && owner != a.by {
+			delete(tails, owner) // whatever it loses next belongs to another failover
+		}
+		owners[slotOf(a.key)] = a.by
+		switch t := tails[a.by]; {
+		case a.fate == undecided:
+		case a.fate == survived:
+			delete(tails, a.by)
+		case t == nil:
+			tails[a.by] = &tail{first: a, last: a}
+		default:
+			if gap := a.at.Sub(t.last.at); gap < idleGap {
+				t.age += gap
+			}
+			if t.last = a; limit > 0 && t.age > limit {
+				return fmt.Errorf("%w: more than %v, from %v to %v", ErrUnboundedLoss, limit, t.first, a)
+			}
+		}
+	}
+	return nil
+}
