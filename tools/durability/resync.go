@@ -56,7 +56,10 @@ func (r *round) pipeline(ctx context.Context, m int, commands [][]string) error 
 // writeLog makes a primary's log grow without adding data, unless a fault prevents that.
 func (r *round) writeLog(ctx context.Context, m, bytes int) {
 	for _, key := range r.ownedKeys(m, 1) {
-		commands := slices.Repeat([][]string{{"SET", key, noise(key, fillerSize)}}, bytes/fillerSize)
+		var commands [][]string
+		for i := range bytes / fillerSize { // replication would compress a repeated value
+			commands = append(commands, []string{"SET", key, noise(fmt.Sprint(i), fillerSize)})
+		}
 		r.Logf("writing %d bytes of log on node%d: %v", bytes, m, r.pipeline(ctx, m, append(commands, []string{"DEL", key})))
 	}
 }

@@ -152,7 +152,7 @@ func (r Release) build() (string, error) {
 var releaseBuilds sync.Map
 
 // Binary builds the release from the Git history and returns the path of the binary. Outside of a
-// soak run, tests use only the oldest release, the newest one and Format2Release.
+// soak run, tests use only the oldest and the newest release.
 func (r Release) Binary(t testing.TB) string {
 	t.Helper()
 	build, _ := releaseBuilds.LoadOrStore(r, sync.OnceValues(r.build))

@@ -37,12 +37,12 @@ type volume struct {
 }
 
 type inode struct {
-	allocated, preallocated int64
-	refs                    int // names and open files
+	allocated int64
+	refs      int // names and open files
 }
 
-// mount returns a volume for a new process. A vfs.MemFS reveals neither hard links nor preallocated
-// space, so they are taken from the previous volume, if there is one.
+// mount returns a volume for a new process. A vfs.MemFS does not reveal hard links, so they are
+// taken from the previous volume, if there is one.
 func mount(alive context.Context, disk vfs.FS, space *diskSpace, previous *volume) *volume {
 	v := &volume{FS: disk, alive: alive, space: space, names: make(map[string]*inode)}
 	var before map[string]*inode
@@ -64,7 +64,7 @@ func mount(alive context.Context, disk vfs.FS, space *diskSpace, previous *volum
 		default:
 			old := cmp.Or(before[name], new(inode))
 			if carried[old] == nil {
-				carried[old] = &inode{allocated: max(info.Size(), old.preallocated), preallocated: old.preallocated}
+				carried[old] = &inode{allocated: info.Size()}
 				v.used.Add(carried[old].allocated)
 			}
 			v.link(name, carried[old])
@@ -186,9 +186,10 @@ func (v *volume) opened(name string, f vfs.File, err error) (vfs.File, error) {
 
 type volumeFile struct {
 	vfs.File
-	volume   *volume
-	inode    *inode
-	position int64
+	volume       *volume
+	inode        *inode
+	position     int64
+	preallocated bool
 	// exempt files grow even on a full disk. For the MANIFEST, a real node deletes its ballast.
 	// Pebble writes OPTIONS under its mutex, so the pause after an error would stop the clock.
 	exempt bool
@@ -224,9 +225,18 @@ func (f *volumeFile) WriteAt(b []byte, offset int64) (int, error) {
 }
 
 func (f *volumeFile) Preallocate(offset, length int64) error {
-	return f.volume.account(f.grow(offset+length), func() { f.inode.preallocated = f.inode.allocated })
+	return f.volume.account(f.grow(offset+length), func() { f.preallocated = true })
 }
 
+// Close releases unused preallocated space. On a real disk, the log does that with ftruncate, which
+// a vfs.MemFS lacks.
 func (f *volumeFile) Close() error {
-	return f.volume.account(f.File.Close(), func() { f.volume.release(f.inode) })
+	info, err := f.Stat()
+	return f.volume.account(cmp.Or(err, f.File.Close()), func() {
+		if f.preallocated {
+			f.volume.used.Add(info.Size() - f.inode.allocated)
+			f.inode.allocated = info.Size()
+		}
+		f.volume.release(f.inode)
+	})
 }

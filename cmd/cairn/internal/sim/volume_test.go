@@ -29,10 +29,11 @@ func TestVolumeAccountsForSpace(t *testing.T) {
 		t.Errorf("a write beyond the size returned %v", err)
 	}
 	_, err = f.Write(make([]byte, 500))
-	want("use preallocated space", 100, err, f.Close())
+	want("use preallocated space", 100, err)
+	want("release the rest", 200, f.Close())
 	v = mount(t.Context(), v.FS, &space, v)
-	want("restart", 100)
+	want("restart", 200)
 	f, err = v.Open(link)
-	want("delete an open file", 100, err, v.RemoveAll(moved), v.Remove(link))
-	want("close it", 400, f.Close())
+	want("delete an open file", 200, err, v.RemoveAll(moved), v.Remove(link))
+	want("close it", 500, f.Close())
 }
