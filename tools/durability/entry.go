@@ -1,7 +1,6 @@
 package durability
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"math/rand/v2"
@@ -29,8 +28,13 @@ type version struct {
 	expireAt int64 // Unix milliseconds, or 0
 }
 
-// farFuture is an expiry time that no test reaches: the year 2100.
-const farFuture = 4102444800000
+const (
+	// farFuture is an expiry time that no test reaches: the year 2100.
+	farFuture = 4102444800000
+	// maxDrift is how far an expiry time may move, in milliseconds. MIGRATE sends a relative TTL, so
+	// it adds the time in transit and the difference between two clocks.
+	maxDrift = 12 * 3600 * 1000
+)
 
 // shape is a data type and an encoding. Its commands omit the key.
 type shape struct {
@@ -149,7 +153,8 @@ func (v version) matches(o observation) bool {
 	if !o.exists() {
 		return !v.exists() && len(o.elements) == 0 || v.fleeting()
 	}
-	return v.exists() && o.expireAt == cmp.Or(v.expireAt, -1) && slices.Equal(o.elements, v.elements())
+	drift := o.expireAt - v.expireAt
+	return v.exists() && max(drift, -drift) < maxDrift && slices.Equal(o.elements, v.elements())
 }
 
 // check returns an error unless a node has one of the two versions of the key.

@@ -101,7 +101,7 @@ func (l *Ledger) nextVersion(e *entry) version {
 		v.serial = 0
 	case n < 7 || l.evicts:
 	case n < 11 || !e.written.exists():
-		v.expireAt = farFuture + int64(v.serial)
+		v.expireAt = farFuture + 2*maxDrift*int64(v.serial%1000)
 	default:
 		v.expireAt = time.Now().Add(upTo(l.rng, 2*failoverTime)).UnixMilli()
 	}

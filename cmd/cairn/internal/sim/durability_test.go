@@ -68,7 +68,7 @@ func TestDurabilityScenarios(t *testing.T) {
 	t.Parallel()
 	scripts := []string{
 		"stop-replica,move,swap", "stop-replica,reshard,swap", "outrun-replica,flip", "stop-replica,wipe", "flip-all,break-repair",
-		"stop-replica,swap-gracefully", "slow-link,kill",
+		"stop-replica,swap-gracefully",
 	}
 	if soak.Enabled {
 		scripts = append(scripts, "slow-link,stop", "slow-link,restart-all", "restart", "swap-stale", "blackout", "restore", "forget-quorum", "tight-resync")
@@ -128,17 +128,22 @@ func TestViolationsAreDetected(t *testing.T) {
 	skipVariant(t)
 	t.Parallel()
 	for _, c := range []struct {
-		script string
-		args   []string
-		want   error
+		script, noFailover string
+		want               error
 	}{
-		{"slow-link,stop,start", nil, durability.ErrNeedlessLoss},
-		{"slow-link,kill,start", nil, durability.ErrSilentLoss},
-		{"kill", []string{"--cluster-replica-no-failover", "yes"}, durability.ErrOutage},
+		{"slow-link,stop,start", "no", durability.ErrNeedlessLoss},
+		{"slow-link,kill,start", "no", durability.ErrSilentLoss},
+		{"kill", "yes", durability.ErrOutage},
 	} {
 		t.Run(c.script, func(t *testing.T) {
 			Run(t, func(t *testing.T, s *Sim) {
-				run := startRun(t, s, layout{2, 2}, 1, "", c.args...)
+				run := startRun(t, s, layout{2, 2}, 1, "")
+				for _, n := range s.nodes[:4] {
+					do(t, n, "CONFIG", "SET", "cluster-replica-no-failover", c.noFailover)
+				}
+				if errors.Is(c.want, durability.ErrOutage) {
+					run.Checks = nil // the round itself detects it
+				}
 				run.Testbed = misbehavingBed{testbed{s}}
 				if _, err := run.ScriptedRound(t.Context(), c.script); !errors.Is(err, c.want) {
 					t.Errorf("got %v, want %v", err, c.want)

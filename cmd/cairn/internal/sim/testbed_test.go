@@ -118,9 +118,8 @@ func (testbed) recoverQuorum(ctx context.Context, o *lifecycle.Operator) error {
 }
 
 func (testbed) restart(ctx context.Context, o *lifecycle.Operator, exec func(addr string) error) error {
-	r := &admin.Restart{
-		Client: &admin.Client{Access: o.Access, Timeout: o.Timeout}, Seed: o.Seed, Wait: o.Wait, FailBack: true,
-		Logf: o.Logf, Waiting: func(string) {}, Progress: func(int64) {},
+	r := &lifecycle.Restart{
+		Operator: o, FailBack: true,
 		Exec: func(_ context.Context, addr, _ string) error { return exec(addr) },
 	}
 	plan, err := r.Plan(ctx)
