@@ -148,7 +148,7 @@ func checkCandidate(a storageAnswer) error {
 	case a.NoFailover:
 		return policy.NoFailover
 	case !a.Electable:
-		return errors.New("it is not in sync, or has been disconnected for too long")
+		return errors.New("it is not in sync, or its data is too old")
 	case !a.Current:
 		return errors.New("it lacks acknowledged writes")
 	}

@@ -115,11 +115,16 @@ func (s *shardReport) replicasUnwritable() bool {
 }
 
 // liveReplica returns the address of a replica that responds and can write to its disk, or "".
-func (s *shardReport) liveReplica() string {
+// It prefers a candidate in elections.
+func (s *shardReport) liveReplica() (address string) {
 	for _, n := range s.Replicas {
-		if n.Error == "" && n.Health != "fail" && n.Storage != unwritable {
+		switch {
+		case n.Error != "" || n.Health == "fail" || n.Storage == unwritable:
+		case n.PromotionBlocked == "":
 			return n.Address
+		default:
+			address = n.Address
 		}
 	}
-	return ""
+	return address
 }

@@ -96,6 +96,7 @@ func TestGracefulStopsLoseNothing(t *testing.T) {
 			nodes := oneShard(t, s, 2, 2, longLease...)
 			nodes[2].Stop()
 			nodes[1].Stop()
+			time.Sleep(time.Second) // a proposal could be committed after the restart
 			storeOldKey(t, nodes[0], 0)
 			nodes[0].Stop()
 			startAll(nodes[1:3])
