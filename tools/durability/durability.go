@@ -128,10 +128,10 @@ func tally(counts map[string]int) string {
 	return cmp.Or(strings.Join(texts, ", "), "none")
 }
 
-// RandomRound runs a round of three to six random faults. In every third round on average, all of
-// them are graceful.
+// RandomRound runs a round of three to six random faults. Without replication-acks, all of them are
+// graceful in a third of the rounds.
 func (r *Run) RandomRound(ctx context.Context) (*Report, error) {
-	onlyGraceful := r.plans.IntN(3) == 0 && slices.ContainsFunc(r.enabled, func(f fault) bool { return f.class == graceful })
+	onlyGraceful := r.plans.IntN(3) == 0 && r.acks == 0 && slices.ContainsFunc(r.enabled, func(f fault) bool { return f.class == graceful })
 	var weighted []fault
 	for _, f := range r.enabled {
 		if f.class == graceful || !onlyGraceful {

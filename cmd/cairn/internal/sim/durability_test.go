@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -21,12 +22,20 @@ var (
 	oneScript  = flag.String("script", "", "the only script of TestDurabilityScenarios, such as move+kill,start")
 )
 
+// briefFaults are the faults of a run without the soak tag and -seeds. Their rounds take seconds of
+// virtual time, where others can take minutes.
+const briefFaults = "kill,kill-all,stop,swap,power,vanish,pause,isolate,split,mute,deafen,link,slow-raft,promote,force-promote,move,reshard,replace"
+
 // runSeeds runs two random rounds for each seed. The seed also selects the cluster's layout.
 func runSeeds(t *testing.T, count uint64, args func(seed uint64) []string) {
 	t.Parallel()
 	first := seeds.Next(t) % 1e9
-	last := first + count - 1
+	last, faults := first+count-1, soak.Size(briefFaults, "")
+	if testing.Short() {
+		last = first
+	}
 	if *seedRange != "" {
+		faults = ""
 		if _, err := fmt.Sscanf(*seedRange, "%d-%d", &first, &last); err != nil || last < first {
 			t.Fatalf("-seeds %s: want FIRST-LAST", *seedRange)
 		}
@@ -35,7 +44,7 @@ func runSeeds(t *testing.T, count uint64, args func(seed uint64) []string) {
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			Run(t, func(t *testing.T, s *Sim) {
-				run := startRun(t, s, layouts[seed%3], seed, *onlyFaults, args(seed)...)
+				run := startRun(t, s, layouts[seed%3], seed, cmp.Or(*onlyFaults, faults), args(seed)...)
 				for range 2 {
 					if _, err := run.RandomRound(t.Context()); err != nil {
 						t.Fatal(err)
@@ -51,13 +60,13 @@ func runSeeds(t *testing.T, count uint64, args func(seed uint64) []string) {
 // faults and operator commands loses a write that WAITAOF has confirmed on all members of its shard.
 func TestRandomDurability(t *testing.T) {
 	skipVariant(t)
-	runSeeds(t, soak.Size[uint64](2, 30), func(uint64) []string { return nil })
+	runSeeds(t, soak.Size[uint64](1, 30), func(uint64) []string { return nil })
 }
 
 // TestRandomFaults checks that with replication-acks, the same faults lose no acknowledged write,
 // and the history of every key is linearizable.
 func TestRandomFaults(t *testing.T) {
-	runSeeds(t, soak.Size[uint64](1, 12), func(seed uint64) []string {
+	runSeeds(t, soak.Size[uint64](2, 12), func(seed uint64) []string {
 		return []string{"--replication-acks", "1", "--appendfsync", []string{"everysec", "always"}[seed%2]}
 	})
 }
