@@ -64,11 +64,8 @@ func (r *round) mustServe() bool {
 	return len(r.reserved) == 0 && 2*len(voters) > total
 }
 
-// checkAvailable checks that every shard accepts writes while the faults persist, if it must.
+// checkAvailable checks that every shard accepts writes while the faults persist.
 func (r *round) checkAvailable(ctx context.Context) error {
-	if !r.mustServe() {
-		return nil
-	}
 	r.served++
 	for _, s := range r.shards {
 		if err := poll.Retry(ctx, outageTimeout, func() (errs error) {

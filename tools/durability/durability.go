@@ -90,7 +90,7 @@ type Run struct {
 	elastic    bool    // the run started with spares
 	injected   map[string]int
 	outcomes   map[string]int // of repairs
-	served     int            // rounds in which the shards had to serve during the faults
+	served     int            // checks that the shards serve during faults
 
 	reshards  atomic.Int64
 	slotsOpen atomic.Bool
@@ -140,7 +140,7 @@ func (r *Run) RandomRound(ctx context.Context) (*Report, error) {
 	}
 	plan := make([]step, 3+r.plans.IntN(4))
 	for i := range plan {
-		plan[i] = step{pick(r.plans, weighted), randomDelay(r.plans)}
+		plan[i] = step{pick(r.plans, weighted), randomDelay(r.plans), r.plans.IntN(5) < 2}
 	}
 	if r.plans.IntN(2) == 0 {
 		plan[len(plan)-1].hold = failoverTime
@@ -158,10 +158,11 @@ func (r *Run) ScriptedRound(ctx context.Context, script string) (*Report, error)
 			return nil, err
 		}
 		for _, f := range faults {
-			plan = append(plan, step{f, upTo(r.plans, requestTimeout)})
+			plan = append(plan, step{fault: f, hold: upTo(r.plans, requestTimeout)})
 		}
 		plan[len(plan)-1].hold = failoverTime
 	}
+	plan[len(plan)-1].probed = true
 	return r.newRound(true).run(ctx, plan)
 }
 

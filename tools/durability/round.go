@@ -23,6 +23,8 @@ const (
 type step struct {
 	fault
 	hold time.Duration
+	// probed is set if the shards must then serve, unless the faults so far excuse them.
+	probed bool
 }
 
 // round is the state of one round.
@@ -113,7 +115,6 @@ func (r *round) inject(ctx context.Context, plan []step) error {
 	ctx, interrupt := context.WithCancel(ctx)
 	defer r.background.Wait()
 	defer interrupt()
-	var held time.Duration
 	for _, s := range plan {
 		r.Logf("fault: %s", s.name)
 		err := s.inject(r, ctx)
@@ -127,12 +128,11 @@ func (r *round) inject(ctx context.Context, plan []step) error {
 		r.injected[s.name]++
 		r.report.Faults = append(r.report.Faults, s.name)
 		r.report.Lossless = r.report.Lossless && !r.mayLoseWrites(s)
-		if held = s.hold; wake.Sleep(ctx, held) != nil {
-			return ctx.Err()
+		if err = wake.Sleep(ctx, s.hold); err == nil && s.probed && r.mustServe() {
+			_ = wake.Sleep(ctx, failoverTime-s.hold) // a failed primary may still have its lease
+			err = r.checkAvailable(ctx)
 		}
-	}
-	if held >= failoverTime { // before that, a failed primary may still have its lease
-		if err := r.checkAvailable(ctx); err != nil {
+		if err != nil {
 			return err
 		}
 	}

@@ -77,10 +77,10 @@ func TestDurabilityScenarios(t *testing.T) {
 	t.Parallel()
 	scripts := []string{
 		"stop-replica,move,swap", "stop-replica,reshard,swap", "outrun-replica,flip", "stop-replica,wipe", "flip-all,break-repair",
-		"stop-replica,swap-gracefully",
 	}
 	if soak.Enabled {
-		scripts = append(scripts, "slow-link,stop", "slow-link,restart-all", "restart", "swap-stale", "blackout", "restore", "forget-quorum", "tight-resync")
+		scripts = append(scripts, "stop-replica,swap-gracefully", "slow-link,stop", "slow-link,restart-all", "restart",
+			"swap-stale", "blackout", "restore", "forget-quorum", "tight-resync")
 	}
 	if *oneScript != "" {
 		scripts = []string{*oneScript}
