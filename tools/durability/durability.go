@@ -1,10 +1,10 @@
 // Package durability injects faults into a cluster, and checks the four promises of
 // docs/reference/guarantees.md. It has the only catalog of faults.
 //
-// A Run consists of rounds. Each round starts with a healthy cluster, and injects overlapping faults
+// A Run consists of rounds. Each one starts with a healthy cluster, and injects overlapping faults
 // while the workloads of its Checks run. It then ends the faults, repairs the cluster as the manual
-// tells an operator to, and lets each Check verify the result. A round destroys at most one disk, so
-// the faults alone never destroy every copy.
+// tells an operator to, and lets each Check verify the result. A round destroys at most one disk,
+// so the faults alone never destroy every copy.
 //
 // The round itself checks that there is no needless outage. A Ledger checks the promises on lost
 // writes, and a Scrubber that the members of a shard never differ.
@@ -149,7 +149,7 @@ func (r *Run) RandomRound(ctx context.Context) (*Report, error) {
 }
 
 // ScriptedRound runs a round that injects faults into one shard. In a script such as
-// "move+kill,start", a comma gives the previous fault time to take effect, and a plus sign does not.
+// "move+kill,start", a comma gives the previous fault time to take effect, unlike a plus sign.
 func (r *Run) ScriptedRound(ctx context.Context, script string) (*Report, error) {
 	var plan []step
 	for group := range strings.SplitSeq(script, ",") {

@@ -183,11 +183,13 @@ func (l *Ledger) write(ctx context.Context, cl *lincheck.Client, wait bool, batc
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+	addrs := l.cluster.Addrs() // a node's port can change during the request
 	r := cl.Do(ctx, commands...)
 	if r.Outcome != lincheck.Acknowledged {
 		return errors.New("the write was not acknowledged")
 	}
-	if l.recordAcks(r.By, batch); !wait {
+	l.recordAcks(max(slices.Index(addrs, r.By), slices.Index(l.cluster.Addrs(), r.By)), batch)
+	if !wait {
 		return nil
 	}
 	if err := confirm(func(args ...string) (wire.Value, error) { return cl.Continue(r.By, args...) }); err != nil {
@@ -203,12 +205,12 @@ func (l *Ledger) write(ctx context.Context, cl *lincheck.Client, wait bool, batc
 	return nil
 }
 
-func (l *Ledger) recordAcks(addr string, batch []*entry) {
+func (l *Ledger) recordAcks(machine int, batch []*entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.acknowledged += len(batch)
 	for _, e := range batch {
-		e.ack = &ack{key: e.key, version: e.written, at: time.Now(), by: slices.Index(l.cluster.Addrs(), addr)}
+		e.ack = &ack{key: e.key, version: e.written, at: time.Now(), by: machine}
 		l.acks = append(l.acks, e.ack)
 	}
 }

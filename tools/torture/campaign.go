@@ -218,8 +218,8 @@ func (c *campaign) prepareFaults(ctx context.Context, bed *testbed) (err error) 
 	return err
 }
 
-// defaultFaults omits the destructive faults, which can leave gaps in the backup and make cold reads
-// fail. The campaign damages files between rounds instead.
+// defaultFaults omits the destructive faults, which can leave gaps in the backup and make cold
+// reads fail. The campaign damages files between rounds instead.
 const defaultFaults = "graceful,transient"
 
 func (c *campaign) injectFaults(ctx context.Context, round int) (*durability.Report, error) {

@@ -21,7 +21,7 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// fleet is a cluster of real processes. Only one goroutine starts and stops nodes; any goroutine may
+// fleet is a cluster of real processes. Only one goroutine starts and stops nodes; others may
 // read the addresses.
 type fleet struct {
 	lincheck.Cluster

@@ -68,7 +68,7 @@ func (n *Net) Throttle(from, to netip.Addr, rate int) {
 	n.change(func() { n.rate[path{from, to}] = rate })
 }
 
-// Heal undoes every Cut, Partition and Throttle. Data in a send buffer still leaves at the old rate.
+// Heal undoes every Cut, Partition and Throttle. Buffered data still leaves at the old rate.
 func (n *Net) Heal() {
 	n.change(func() {
 		now := time.Now()

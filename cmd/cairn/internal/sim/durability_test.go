@@ -57,7 +57,7 @@ func runSeeds(t *testing.T, count uint64, args func(seed uint64) []string) {
 }
 
 // TestRandomDurability checks the four promises with default settings, and that no sequence of
-// faults and operator commands loses a write that WAITAOF has confirmed on all members of its shard.
+// faults and operator commands loses a write that WAITAOF has confirmed on its whole shard.
 func TestRandomDurability(t *testing.T) {
 	skipVariant(t)
 	runSeeds(t, soak.Size[uint64](1, 30), func(uint64) []string { return nil })
