@@ -168,7 +168,8 @@ func (m *migrations) PendingDrop() *slotmap.Set {
 	return new(slotmap.Set)
 }
 
-// ConfirmedDrop returns the result of PendingDrop for a table that a quorum of voters has confirmed.
+// ConfirmedDrop returns the result of PendingDrop for a table that a quorum of voters has
+// confirmed.
 func (m *migrations) ConfirmedDrop(ctx context.Context) (*slotmap.Set, error) {
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()

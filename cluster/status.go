@@ -67,8 +67,8 @@ func (c *Cluster) LogEpoch() uint64 { return shared.Locked(c.table, (*topology.T
 // group does not know of.
 func (c *Cluster) Quarantined() bool { return shared.Locked(c.table, (*topology.Table).Quarantined) }
 
-// PromotionBlocked returns "behind" or "unconfirmed" if this replica lacks, or may lack, writes that
-// an election must not lose, and otherwise "". override is the option of CLUSTER FAILOVER that
+// PromotionBlocked returns "behind" or "unconfirmed" if this replica lacks, or may lack, writes
+// that an election must not lose, and otherwise "". override is the option of CLUSTER FAILOVER that
 // accepts the loss.
 func (c *Cluster) PromotionBlocked() (reason, override string) {
 	rep := c.role.Replicator()

@@ -6,7 +6,6 @@ import (
 	"errors"
 	iofs "io/fs"
 	"log/slog"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -68,17 +67,12 @@ func (s *Store) ReplayIncoming(ctx context.Context, log *wal.Log) (applied Offse
 	// The failure aborts running compactions, for which Close would wait.
 	stop := context.AfterFunc(ctx, func() { failure.Set(context.Cause(ctx)) })
 	defer stop()
-	r := incomingReplayer{replayer{db: db, batchBytes: s.drainer.batchBytes()}, failure, max(s.o.L0Sublevels/2, 1)}
+	r := incomingReplayer{replayer{db: db, batchBytes: s.drainer.batchBytes()}}
 	return end, cmp.Or(r.run(log, end), db.Close(), failure.Err())
 }
 
-// incomingReplayer replays one batch at a time. It never enters one of Pebble's write stalls, which
-// cannot be cancelled.
-type incomingReplayer struct {
-	replayer
-	failure  *storeerr.Failure
-	maxDepth int // of level 0; a deeper one would soon stall the installed store
-}
+// incomingReplayer replays and flushes one batch at a time.
+type incomingReplayer struct{ replayer }
 
 func (r *incomingReplayer) run(log *wal.Log, end Offset) error {
 	from, err := r.db.AppliedOffset(false)
@@ -108,24 +102,6 @@ func (r *incomingReplayer) run(log *wal.Log, end Offset) error {
 	return r.flush()
 }
 
-// flush waits until the applied batches are in files, and compactions have caught up.
 func (r *incomingReplayer) flush() error {
-	flushed, err := r.db.AsyncFlush()
-	if err != nil {
-		return storeerr.Wrap(err)
-	}
-	for {
-		select {
-		case <-flushed:
-			flushed = nil
-		case <-time.After(drainPoll):
-		}
-		m := r.db.Metrics()
-		if err := cmp.Or(r.failure.Err(), r.db.FS().Unwritable(), r.db.CompactionError(m)); err != nil {
-			return err
-		}
-		if flushed == nil && (int(m.Levels[0].Sublevels) <= r.maxDepth || m.Compact.NumInProgress == 0) {
-			return nil
-		}
-	}
+	return cmp.Or(r.db.FlushAndSettle(), r.db.CompactionError(r.db.Metrics()))
 }

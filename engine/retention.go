@@ -40,8 +40,8 @@ const (
 	retentionShare = 10
 	// spareSegments is the free space, in segments, that retention leaves for the log to grow.
 	spareSegments = 4
-	// retiredGrace is how long a damaged segment stays in the backlog. After a restart, replicas need
-	// that time to reconnect and hold its intact records.
+	// retiredGrace is how long a damaged segment stays in the backlog. After a restart, replicas
+	// need that time to reconnect and hold its intact records.
 	retiredGrace = 15 * time.Second
 	// replicatedFile exists in the data directory while LogRetention.IfReplicated is satisfied.
 	replicatedFile = "REPLICATED"

@@ -199,7 +199,7 @@ func TestRetentionOfDamagedSegments(t *testing.T) {
 
 // writeUnflushed fills segments that only recovery can restore, and returns a check of that.
 func (r *retentionTest) writeUnflushed() (check func()) {
-	for _, name := range strings.Fields("a b c d e f") {
+	for name := range strings.FieldsSeq("a b c d e f") {
 		mustSet(r.t, r.s, name, strings.Repeat("v", retentionSegment-300))
 	}
 	r.must(r.s.log.Sync())

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/arena"
 	"github.com/cairndb/cairn/engine/internal/dbtable"
+	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/slotbatch"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
@@ -204,13 +205,7 @@ func (e *exporter) entry(p keys.Parsed, key, value []byte) error {
 // portable (see package slotbatch), each prefixed with its length (4 bytes, little endian). Their
 // format byte is always 1, because the log that accompanies them carries the data format.
 func (s *Store) CopySlots(ctx context.Context, slots []uint16, w io.Writer) (at Offset, err error) {
-	out := s.newBatchWriter(ctx, func(b SlotBatch) error {
-		_, err := w.Write(binary.LittleEndian.AppendUint32(nil, uint32(len(b))))
-		if err == nil {
-			_, err = w.Write(b)
-		}
-		return err
-	})
+	out := s.newCopyWriter(ctx, w)
 	for _, slot := range slots {
 		if slot >= keys.Slots {
 			return at, fmt.Errorf("engine: no slot %d", slot)
@@ -227,10 +222,62 @@ func (s *Store) CopySlots(ctx context.Context, slots []uint16, w io.Writer) (at 
 	return at, nil
 }
 
+func (s *Store) newCopyWriter(ctx context.Context, w io.Writer) *slotbatch.Writer {
+	return s.newBatchWriter(ctx, func(b SlotBatch) error {
+		_, err := w.Write(binary.LittleEndian.AppendUint32(nil, uint32(len(b))))
+		if err == nil {
+			_, err = w.Write(b)
+		}
+		return err
+	})
+}
+
+// CopyRange is like CopySlots for a range, which may include StoreWide. The copy has all writes
+// that were Published before the call. For the server.
+func (s *Store) CopyRange(ctx context.Context, r SlotRange, w io.Writer) error {
+	var slots []uint16
+	for slot := r.First; slot <= min(r.Last, keys.Slots-1); slot++ {
+		slots = append(slots, slot)
+	}
+	if _, err := s.CopySlots(ctx, slots, w); err != nil || r.Last < StoreWide {
+		return err
+	}
+	return s.copyStoreWide(s.newCopyWriter(ctx, w))
+}
+
+// copyStoreWide writes the replicated data outside the slots, which commits apply directly to
+// Pebble.
+func (s *Store) copyStoreWide(w *slotbatch.Writer) error {
+	s.closeMu.RLock()
+	defer s.closeMu.RUnlock()
+	if err := s.closing(); err != nil {
+		return err
+	}
+	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: keys.NodePrefix})
+	if err != nil {
+		return storeerr.Wrap(err)
+	}
+	for ok := it.First(); ok && err == nil; ok = it.Next() {
+		if logrecord.IsStoreWideKey(it.Key()) {
+			value, readErr := it.ValueAndErr()
+			if err = storeerr.Wrap(readErr); err == nil {
+				err = w.Add(writeset.OpSet, it.Key(), value, 0)
+			}
+		}
+	}
+	if err := errors.Join(err, storeerr.Wrap(it.Close())); err != nil {
+		return err
+	}
+	return w.Flush()
+}
+
 // copySlot writes one slot verbatim, flushes w, and returns the offset of the copy.
 func (s *Store) copySlot(slot uint16, w *slotbatch.Writer) (at Offset, err error) {
 	var counters *writeset.Op // nil if Pebble's copy is current
 	n, err := s.snapshotSlot(slot, func() error {
+		if s.counters.LostLocked(slot) {
+			return errLost(slot)
+		}
 		if s.records.CountersUnsaved(slot) {
 			var logged keys.Counters
 			s.counters.Logged(&logged, slot)

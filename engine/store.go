@@ -109,6 +109,8 @@ type Store struct {
 	damage *damage.Tracker
 	// lostCounters is set if a slot had lost its counters when the store was opened.
 	lostCounters bool
+	// setAside is set if the directory had a store of SetAside at that time.
+	setAside bool
 
 	recovery Recovery
 }
@@ -192,6 +194,10 @@ func (s *Store) open() (err error) {
 		OnReadError: s.damage.Suspect,
 	})
 	if err != nil {
+		return err
+	}
+	s.setAside = s.dir.HasResync()
+	if err := s.Resyncing(); err != nil && !s.o.Follow {
 		return err
 	}
 	if err := s.openLSM(); err != nil {

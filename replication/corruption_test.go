@@ -119,6 +119,12 @@ func (f flippingFile) WriteAt(p []byte, at int64) (int, error) {
 	return f.File.WriteAt(p, at)
 }
 
+func (f flippingFile) Write(p []byte) (int, error) {
+	p = slices.Clone(p)
+	p[0] ^= 1
+	return f.File.Write(p)
+}
+
 func TestCorruptFileIsNotInstalled(t *testing.T) {
 	t.Parallel()
 	for _, part := range []string{".sst", ".blob", "MANIFEST"} {

@@ -19,7 +19,8 @@
 //	node-id       the replica's name, up to 64 printable characters
 //	port          the port that it listens on, or "copy" on the second connection of a repair
 //	address       the address at which clients reach it; if empty, the connection's source
-//	capabilities  comma-separated names: s2, messages, functions, digest, format=N, shard=ID
+//	capabilities  comma-separated names: s2, messages, functions, digest, ranges, format=N,
+//	              shard=ID
 //	end, link     the end offset of its log, and the checksum of the record that ends there
 //	full          1 if it requires a full sync
 //	terms         its term history, newest last: up to 256 comma-separated id:start pairs
@@ -60,6 +61,9 @@
 //	                                      (digest.go); K and V require the digest capability
 //	  V verdict   round(8) equal(2048) different(2048)
 //	                                      bitmaps of slots; answered by a G without results
+//	  Z sizes     files(8) 16384×size(8)  the store's disk space, and each slot's uncompressed size
+//	  S position  held(8) end(8) link(4) terms
+//	                                      the start of the held log, and the end of the synced one
 //	  X error     text
 //
 //	from the replica
@@ -71,6 +75,7 @@
 //	                                      the prefix of each file that the replica already has
 //	  R repair    slots(2048)             a bitmap of the slots that the replica needs because it
 //	                                      cannot simply truncate its log
+//	  Q request   op(1) from(8) to(8)     see "Slot ranges"
 //	  G digests   round(8) n×[slot(2) status(1) length(1) bytes]
 //	                                      status 0: a digest; 1: why the slot is busy; 2: why it
 //	                                      is unreadable; also sent without results while hashing
@@ -104,4 +109,15 @@
 // store's files, it sends R to request the slots that those records touch. The primary sends them
 // as a single file (C, E), followed by B and the log from the fork, as in a full sync. An older
 // primary closes the connection instead, and after a few attempts the replica requests a full sync.
+//
+// # Slot ranges
+//
+// A replica that cannot take a whole copy sends the capability ranges, which an older primary
+// ignores. After the decision with mode 4, it sends one Q at a time:
+//
+//	1 sizes    answered by Z
+//	2 verify   read all files of the store; answered by S
+//	3 hold     hold the log at from or, if that is 0 or gone, at its end; answered by S
+//	4 copy     the slots from..to, where 16384 is the store-wide data; answered by C, E and S
+//	5 log      the offsets from..to; answered by L
 package replication

@@ -44,6 +44,9 @@ const (
 	frameMarks    frameKind = 'K'
 	frameDigests  frameKind = 'G'
 	frameVerdict  frameKind = 'V'
+	frameRequest  frameKind = 'Q'
+	frameSizes    frameKind = 'Z'
+	framePosition frameKind = 'S'
 )
 
 const (

@@ -39,6 +39,11 @@ type filePrefix struct {
 // progress counts the bytes of a full sync.
 type progress struct{ done, reused, total atomic.Int64 }
 
+// add counts received bytes, which an estimated total may not include.
+func (p *progress) add(n int) {
+	p.total.Store(max(p.total.Load(), p.done.Add(int64(n))+p.reused.Load()))
+}
+
 // sendFull performs a full sync: it sends a checkpoint's files and the part of the log that makes
 // them consistent.
 func (s *session) sendFull(ctx context.Context) error {
@@ -65,10 +70,10 @@ func (s *session) sendFull(ctx context.Context) error {
 		return err
 	}
 	var prefixes []filePrefix
-	s.awaitsPrefixes.Store(true)
+	s.awaitsReplica.Store(true)
 	select {
 	case prefixes = <-s.prefixes:
-		s.awaitsPrefixes.Store(false)
+		s.awaitsReplica.Store(false)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -161,7 +166,19 @@ func (s *session) sendLogTail(ctx context.Context, t *throttle.Throttle, start w
 	if err != nil {
 		return err
 	}
-	in, err := s.store.Log().ReadVerified(start.Offset)
+	if err := s.sendLogRange(ctx, t, start.Offset, until); err != nil {
+		return err
+	}
+	s.hold.Move(until)
+	s.sentAll = true
+	if !s.hello.copyOnly {
+		<-ctx.Done()
+	}
+	return nil
+}
+
+func (s *session) sendLogRange(ctx context.Context, t *throttle.Throttle, from, until engine.Offset) error {
+	in, err := s.store.Log().ReadVerified(from)
 	if err != nil {
 		return err
 	}
@@ -174,11 +191,6 @@ func (s *session) sendLogTail(ctx context.Context, t *throttle.Throttle, start w
 		if err := t.Wait(ctx, int(in.Offset()-at)); err != nil {
 			return err
 		}
-	}
-	s.hold.Move(until)
-	s.sentAll = true
-	if !s.hello.copyOnly {
-		<-ctx.Done()
 	}
 	return nil
 }
@@ -581,7 +593,9 @@ func (f *fetch) appendLog(log *wal.Log) error {
 	return err
 }
 
+var errRemote = errors.New("replication: error from the primary")
+
 func remoteError(f *frame) error {
 	text := f.payload[:min(len(f.payload), 512)]
-	return fmt.Errorf("replication: error from the primary: %q", text)
+	return fmt.Errorf("%w: %q", errRemote, text)
 }

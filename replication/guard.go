@@ -81,6 +81,8 @@ func (m *Manager) relays() bool {
 func (c *linkConn) checkDecision(mode mode, f fork) error {
 	l, loss := c.l, ""
 	switch {
+	case c.resync != nil:
+		loss = c.describeResyncLoss(f)
 	case mode == modePartial || !hasData(c.store):
 	case c.lacksLostData(f) && (l.m.o.SamePrimary != nil || l.samePrimary()):
 		// In a cluster, a change of primary is not an operator's request to replace the data.

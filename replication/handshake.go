@@ -38,6 +38,8 @@ const (
 	capShard = "shard="
 	// capDigest indicates that the replica answers marks with slot digests.
 	capDigest = "digest"
+	// capRanges requests modeRanges. Earlier releases ignore it, and choose another mode.
+	capRanges = "ranges"
 	// copyPort replaces the port on the second connection of a repair. Earlier releases reject it.
 	// They would ignore a capability, and drop the replica's link in favor of this connection.
 	copyPort = "copy"
@@ -68,6 +70,7 @@ type hello struct {
 	maxFormat int
 	full      bool
 	digest    bool
+	ranges    bool
 	// copyOnly indicates that the connection only fetches a copy for a repair. It implies full.
 	copyOnly bool
 	position
@@ -89,6 +92,9 @@ func (h *hello) args() []string {
 	}
 	if h.digest {
 		caps = append(caps, capDigest)
+	}
+	if h.ranges {
+		caps = append(caps, capRanges)
 	}
 	if h.maxFormat > 1 {
 		caps = append(caps, capFormat+strconv.Itoa(h.maxFormat))
@@ -129,6 +135,7 @@ func parseHello(args [][]byte) (hello, error) {
 	caps := strings.Split(string(args[4]), ",")
 	h.s2, h.messages, h.functions = slices.Contains(caps, capS2), slices.Contains(caps, capMessages), slices.Contains(caps, capFunctions)
 	h.maxFormat, h.shard, h.digest = parseMaxFormat(caps), parseShard(caps), slices.Contains(caps, capDigest)
+	h.ranges = slices.Contains(caps, capRanges)
 	if h.end, err = strconv.ParseUint(string(args[5]), 10, 64); err != nil {
 		return h, errHello
 	}
@@ -199,10 +206,12 @@ const (
 	// offset, and must truncate them first.
 	modeRewind mode = 2
 	modeFull   mode = 3
+	// modeRanges means that the replica requests slot ranges and parts of the log one at a time.
+	modeRanges mode = 4
 )
 
 func (m mode) String() string {
-	return map[mode]string{modePartial: "partial", modeRewind: "rewind", modeFull: "full"}[m]
+	return map[mode]string{modePartial: "partial", modeRewind: "rewind", modeFull: "full", modeRanges: "ranges"}[m]
 }
 
 // decision is the primary's response to a hello, with its reason.
@@ -212,11 +221,16 @@ type decision struct {
 	reason string
 }
 
+// continuesLog reports whether the replica needs the log from d.offset.
+func (d decision) continuesLog() bool { return d.mode == modePartial || d.mode == modeRewind }
+
 // decide chooses a sync mode by comparing the primary's position with the replica's. linkAt returns
 // the checksum of the primary's record that ends at a retained offset.
 func decide(primary position, h *hello, linkAt func(engine.Offset) (uint32, error)) decision {
 	common := wal.CommonPoint(primary.terms, primary.end, h.terms, h.end)
 	switch {
+	case h.ranges:
+		return decision{modeRanges, 0, "the replica cannot take a whole copy"}
 	case h.copyOnly:
 		return decision{modeFull, 0, "the replica is repairing its store"}
 	case h.full:

@@ -125,13 +125,13 @@ func TestPingsPauseForPrefixes(t *testing.T) {
 	defer conn.Close()
 	_ = peer.Close() // every ping fails
 	s := &session{m: a.m, store: a.store, w: &frameWriter{conn: conn, timeout: a.m.timeout}}
-	s.awaitsPrefixes.Store(true)
+	s.awaitsReplica.Store(true)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	if err := s.ping(ctx); err != nil {
 		t.Errorf("a ping was sent during the pause: %v", err)
 	}
-	s.awaitsPrefixes.Store(false)
+	s.awaitsReplica.Store(false)
 	if err := s.ping(t.Context()); !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("got %v after the pause", err)
 	}

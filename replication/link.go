@@ -68,6 +68,7 @@ type link struct {
 	// repairs counts the slot repairs attempted since.
 	ahead   bool
 	repairs int
+	short   shortage
 	// refusal is the last result of checkDecision.
 	refusal error
 	// accepted is set once the log is known to be a prefix of the primary's.
@@ -246,7 +247,9 @@ func (l *link) connect(ctx context.Context) error {
 		l.full = true
 	}
 	h := c.newHello()
-	h.full = l.full
+	if err := c.requestSync(&h); err != nil {
+		return err
+	}
 	if err := c.greet(&h); err != nil {
 		return err
 	}

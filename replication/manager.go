@@ -61,6 +61,12 @@ type Options struct {
 	// which its primary lacks. s does not change during the call. Every attempt to sync calls it
 	// again, and an error fails the attempt. It may be nil.
 	BeforeDiscard func(ctx context.Context, s *engine.Store, from engine.Offset) error
+	// Differs reports whether this node's data is known to differ from another member's. It may be
+	// nil.
+	Differs func() bool
+	// OnSetAside is called when a resync in place has begun, and the node is no longer a copy of
+	// its shard. It may be nil.
+	OnSetAside func()
 	// Logger receives log output. If nil, the output is discarded.
 	Logger *slog.Logger
 }
@@ -159,6 +165,7 @@ func NewManager(store *engine.Store, o Options, s Settings) *Manager {
 	m.stopDiscarding = func() {}
 	m.beginPrimaryTerm()
 	m.SetSettings(s)
+	m.filling.Store(store.Resyncing() != nil)
 	if !store.Following() {
 		m.forgetSource()
 	}
@@ -236,7 +243,10 @@ func (m *Manager) ReplicaOf(host string, port int) error {
 func (m *Manager) Promote() error {
 	m.roleMu.Lock()
 	defer m.roleMu.Unlock()
-	if err := m.stopLink(); err != nil {
+	if err := m.checkPromotable(); err != nil {
+		return err
+	}
+	if err := cmp.Or(m.stopLink(), m.checkPromotable()); err != nil { // the link may just have begun a resync
 		return err
 	}
 	if err := m.Store().Promote(); err != nil {
@@ -394,7 +404,7 @@ func (m *Manager) endSessions() {
 func (m *Manager) register(s *session) (ctx context.Context, done func(), err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.closed || m.replacing {
+	if m.closed || m.replacing || m.store.Resyncing() != nil {
 		return nil, nil, ErrClosed
 	}
 	sessions, changed := m.sessions, func() { m.sessionsChanged = time.Now() }

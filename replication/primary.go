@@ -56,17 +56,18 @@ type session struct {
 	// prefixes receives the parts of a checkpoint's files that the replica already has.
 	prefixes chan []filePrefix
 	// repairs receives the slots that the replica requests when it cannot simply truncate its log.
-	repairs chan []uint16
-	hold    *engine.LogHold
-	outbox  *outbox // nil if the replica does not accept messages
-	buf     []byte
+	repairs  chan []uint16
+	requests chan rangeRequest
+	hold     *engine.LogHold
+	outbox   *outbox // nil if the replica does not accept messages
+	buf      []byte
 
-	// awaitsPrefixes suspends pings while the replica checksums the files of an earlier attempt. It
+	// awaitsReplica suspends pings while the replica works on its files before it replies. It
 	// does not read meanwhile, so pings would eventually fill the socket's buffers and time out.
-	awaitsPrefixes atomic.Bool
-	sentAll        bool        // a full sync or a slot repair has been sent completely
-	released       bool        // moveHold has released the hold
-	revoked        atomic.Bool // the store has revoked a hold
+	awaitsReplica atomic.Bool
+	sentAll       bool        // a full sync or a slot repair has been sent completely
+	released      bool        // moveHold has released the hold
+	revoked       atomic.Bool // the store has revoked a hold
 	// syncLag is the part of the replica's lag that MaxHeld does not count: its smallest lag since a
 	// full sync or a slot repair, or 0 without one. The replica's next session inherits it.
 	syncLag atomic.Uint64
@@ -98,7 +99,7 @@ func (m *Manager) HandleSync(conn net.Conn, args [][]byte) error {
 		return err
 	}
 	s := &session{
-		m: m, conn: conn, hello: h,
+		m: m, conn: conn, hello: h, requests: make(chan rangeRequest, 1),
 		ackRequested: make(chan struct{}, 1), prefixes: make(chan []filePrefix, 1), repairs: make(chan []uint16, 1), buf: make([]byte, chunkSize),
 		w: &frameWriter{conn: conn, timeout: m.timeout, compress: h.s2 && m.compressFor(conn)},
 	}
@@ -201,13 +202,13 @@ func (s *session) decide() (decision, error) {
 		return decision{}, errBehind
 	}
 	d := decide(own, &s.hello, log.LinkAt)
-	if c := log.Corruption(); c != nil && d.mode != modeFull && d.offset <= c.Offset {
+	if c := log.Corruption(); c != nil && d.continuesLog() && d.offset <= c.Offset {
 		d = decision{modeFull, 0, fmt.Sprintf("the log is corrupt at %d", c.Offset)}
 	}
 	if d.mode == modePartial && d.offset == 0 && s.store.InRetainedLog(0) {
 		d = decision{modeFull, 0, "the replica is empty, and copying files is faster than replaying the retained log"}
 	}
-	if d.mode != modeFull { // a replica that rewinds reconnects for the rest of the log
+	if d.continuesLog() { // a replica that rewinds reconnects for the rest of the log
 		if err := s.holdLog(d.offset); err != nil {
 			d = decision{modeFull, 0, err.Error()}
 		}
@@ -229,6 +230,8 @@ func (s *session) serve(ctx context.Context, d decision) error {
 	switch d.mode {
 	case modePartial:
 		return s.stream(ctx, d.offset)
+	case modeRanges:
+		return s.serveRanges(ctx)
 	case modeFull:
 		if err := s.sendFull(ctx); err != nil || !s.hello.copyOnly {
 			return err
@@ -333,7 +336,7 @@ func (s *session) ping(ctx context.Context) error {
 		if _, err := s.store.Log().Flush(); err != nil && !errors.Is(err, wal.ErrStalled) {
 			return err
 		}
-		if s.awaitsPrefixes.Load() {
+		if s.awaitsReplica.Load() {
 			continue
 		}
 		s.settled.Store(s.m.settle(s.store))
@@ -381,6 +384,10 @@ func (s *session) receive(ctx context.Context) error {
 			}
 		case frameDigests:
 			if err := s.digests.receive(&f); err != nil {
+				return err
+			}
+		case frameRequest:
+			if err := s.handleRangeRequest(&f); err != nil {
 				return err
 			}
 		case frameHave:

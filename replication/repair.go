@@ -51,7 +51,9 @@ const (
 // copy is installed. After an error the replica continues with its old store, and the next call
 // reuses the fetched files. report, which may be nil, receives the progress in bytes.
 //
-// The replica keeps streaming meanwhile, unless its primary runs a release before 0.5.
+// If a whole copy is impossible, Repair replaces only the damaged slots, or resyncs in place; the
+// link completes such a resync after an error. The replica keeps streaming, except in that case and
+// if its primary runs a release before 0.5.
 func (m *Manager) Repair(ctx context.Context, report func(done, total int64)) error {
 	return m.repairStore(ctx, report, false)
 }
@@ -82,8 +84,16 @@ func (m *Manager) repairStore(ctx context.Context, report func(done, total int64
 	running, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	r := &storeRepair{l: l, store: m.Store(), report: report, fail: cancel, grown: make(chan struct{}, 1)}
-	if err = r.run(running, mustStream); errors.Is(err, errNoSpace) {
+	if r.store.Resyncing() != nil {
+		return useSync.conflict()
+	}
+	if err = blameCorruption(r.run(running, mustStream)); isNoSpace(err) {
 		m.discardStaged(ctx)
+	} else if !errors.Is(err, ErrNoIntactCopy) {
+		return err
+	}
+	if err = r.runByRanges(ctx, err, mustStream); err != nil {
+		err = cmp.Or(context.Cause(ctx), err)
 	}
 	return err
 }
@@ -101,11 +111,7 @@ type storeRepair struct {
 }
 
 func (r *storeRepair) run(ctx context.Context, mustStream bool) error {
-	defer func() {
-		if r.resume != nil {
-			r.resume()
-		}
-	}()
+	defer r.resumeLink()
 	m, began := r.l.m, time.Now()
 	err := r.fetch(ctx)
 	if errors.Is(err, errHello) {
@@ -137,6 +143,13 @@ func (r *storeRepair) suspendLink(ctx context.Context) (err error) {
 	return err
 }
 
+func (r *storeRepair) resumeLink() {
+	if r.resume != nil {
+		r.resume()
+	}
+	r.resume = nil
+}
+
 // fetch stages a store that is ready to be installed, and leaves the link suspended. If the link is
 // suspended already, it requests an ordinary full sync.
 func (r *storeRepair) fetch(ctx context.Context) error {
@@ -151,7 +164,7 @@ func (r *storeRepair) fetch(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = c.conn.Close() })
-	if err := c.requestCopy(alongside); err != nil {
+	if err := c.requestCopy(alongside, modeFull); err != nil {
 		return err
 	}
 	wg.Go(func() { r.monitor(ctx, c) })
@@ -178,9 +191,9 @@ func (r *storeRepair) fetch(ctx context.Context) error {
 
 // requestCopy performs the handshake of a repair. Only the link may discard records (guard.go), so
 // any divergence is an error.
-func (c *linkConn) requestCopy(alongside bool) error {
+func (c *linkConn) requestCopy(alongside bool, want mode) error {
 	h := c.newHello()
-	h.full, h.copyOnly = true, alongside
+	h.full, h.copyOnly, h.ranges = true, alongside, want == modeRanges
 	if err := c.greet(&h); err != nil {
 		return err
 	}
@@ -188,7 +201,9 @@ func (c *linkConn) requestCopy(alongside bool) error {
 	switch {
 	case err != nil:
 		return err
-	case mode != modeFull:
+	case mode == modeFull && want == modeRanges:
+		return errNoRanges
+	case mode != want:
 		return errFrame
 	case common.cause != forkUnknown && common.at < h.end:
 		return errOtherHistory

@@ -296,13 +296,13 @@ func TestTruncatedTablePreventsRewind(t *testing.T) {
 	a.must(store.Flush(t.Context()))
 	file := a.largest("store/*.sst")
 	a.flip(file, 0)
-	if err := store.Scrub(t.Context(), "store/"+path.Base(file), nil); err == nil || a.m.mayFailToReopen(store) {
+	if err := store.Scrub(t.Context(), "store/"+path.Base(file), nil); err == nil || store.MayFailToReopen() {
 		t.Errorf("got %v, want a corrupt block that allows a rewind", err)
 	}
 	f, err := a.o.FS.Create(file, vfs.WriteCategoryUnspecified)
 	a.must(err)
 	a.must(f.Close())
-	if !a.m.mayFailToReopen(store) {
+	if !store.MayFailToReopen() {
 		t.Error("a truncated table allows a rewind")
 	}
 }

@@ -33,6 +33,7 @@ type linkConn struct {
 	began         time.Time // origin of acknowledgement timestamps
 	inbox         inbox
 	digester      digester
+	resync        *resyncState // set if a resync in place is incomplete
 }
 
 // greet authenticates and sends h.
@@ -143,7 +144,7 @@ func (c *linkConn) readDecision() (mode, engine.Offset, fork, error) {
 }
 
 // follow reads the primary's decision and carries it out.
-func (c *linkConn) follow(ctx context.Context) error {
+func (c *linkConn) follow(ctx context.Context) (err error) {
 	mode, off, common, err := c.readDecision()
 	if err == nil {
 		err = c.checkDecision(mode, common)
@@ -163,7 +164,12 @@ func (c *linkConn) follow(ctx context.Context) error {
 	}
 	c.l.clearRefusal()
 	c.l.m.notice("replication: connected to the primary", "primary", c.l.address(), "mode", mode.String(), "offset", off)
-	if mode == modeRewind && c.l.m.mayFailToReopen(c.store) {
+	c.l.m.discardResync()
+	defer func() { c.l.short.note(mode, c.store.End(), err) }()
+	if mode == modeRanges {
+		return c.resyncShortOfSpace(ctx, common)
+	}
+	if mode == modeRewind && c.store.MayFailToReopen() {
 		c.l.m.notice("replication: the log has diverged, and the damaged store might not reopen; requesting a full sync")
 		c.l.full = true
 		return errRetry

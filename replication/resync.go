@@ -1,15 +1,13 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/engine"
-	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
 )
 
@@ -58,33 +56,6 @@ func (l *link) replace(ctx context.Context, swap func(dir string, o engine.Optio
 	})
 }
 
-// mayFailToReopen reports whether a running store has damage that Open might not tolerate. Open
-// checks the size of every table, and reads the MANIFEST and the node-local keys, which follow the
-// last slot.
-func (m *Manager) mayFailToReopen(s *engine.Store) bool {
-	damaged := map[string]bool{}
-	for _, d := range s.Health().Damage {
-		if !strings.HasPrefix(d.File, "store/") {
-			continue
-		}
-		if len(d.Slots) == 0 || d.Slots[len(d.Slots)-1].Last == keys.Slots-1 {
-			return true
-		}
-		damaged[d.File] = true
-	}
-	if len(damaged) == 0 {
-		return false
-	}
-	files, err := s.ScrubFiles("")
-	return err != nil || slices.ContainsFunc(files, func(f engine.ScrubFile) bool {
-		if !damaged[f.Name] {
-			return false
-		}
-		info, err := m.o.FS.Stat(m.o.FS.PathJoin(m.o.Dir, f.Name))
-		return err != nil || info.Size() != f.Size
-	})
-}
-
 // fetchAll performs a full sync.
 func (c *linkConn) fetchAll(ctx context.Context) error {
 	m, began := c.l.m, time.Now()
@@ -112,11 +83,8 @@ func (c *linkConn) newFetch(ctx context.Context, p *progress) *fetch {
 // beginSync prepares a full sync or a slot repair.
 func (c *linkConn) beginSync(ctx context.Context) *fetch {
 	m := c.l.m
-	c.l.state.Store(int32(linkSync))
 	p := &progress{}
-	c.l.mu.Lock()
-	c.l.sync = p
-	c.l.mu.Unlock()
+	c.l.showSync(p)
 	f := c.newFetch(ctx, p)
 	f.checkSpace = func(need uint64) error { return m.checkSpace("a full sync", need) }
 	lastLogged := time.Now()
@@ -132,16 +100,28 @@ func (c *linkConn) beginSync(ctx context.Context) *fetch {
 
 const progressPeriod = 5 * time.Second
 
+// showSync reports a sync in the link's status, or its end if p is nil.
+func (l *link) showSync(p *progress) {
+	l.state.Store(int32(linkSync))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sync = p
+}
+
 // install completes a full sync.
 func (c *linkConn) install(ctx context.Context) error {
-	if err := c.l.m.verifyIncoming(); err != nil {
+	return cmp.Or(c.l.verifyAndInstall(ctx), errRetry)
+}
+
+func (l *link) verifyAndInstall(ctx context.Context) error {
+	if err := l.m.verifyIncoming(); err != nil {
 		return err
 	}
-	if err := c.l.install(ctx); err != nil {
+	if err := l.install(ctx); err != nil {
 		return err
 	}
-	c.l.resetFreshness()
-	return errRetry
+	l.resetFreshness()
+	return nil
 }
 
 func (m *Manager) verifyIncoming() error {
@@ -160,6 +140,7 @@ func (l *link) install(ctx context.Context) error {
 	l.saveSource()
 	l.markConverged()
 	l.m.filling.Store(false)
+	l.m.discardResync()
 	return nil
 }
 

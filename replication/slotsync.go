@@ -4,8 +4,8 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"fmt"
 	"hash/crc32"
+	"io"
 	"time"
 
 	"github.com/cairndb/cairn/engine"
@@ -43,17 +43,12 @@ func (s *session) sendSlots(ctx context.Context, fork engine.Offset, slots []uin
 	s.m.slotSyncs.Add(1)
 	s.m.notice("replication: sending slots for repair", "replica", s.hello.nodeID, "slots", len(slots), "bytes", bytes, "offset", fork)
 	s.progress.total.Store(cost)
-	s.state.Store(int32(stateSendFiles))
 	t := throttle.New(func() int64 { return s.m.settings.Load().SyncRate })
-	chunks := &chunkWriter{s: s, ctx: ctx, t: t}
-	out := bufio.NewWriterSize(chunks, chunkSize)
-	if _, err := s.store.CopySlots(ctx, slots, out); err != nil {
+	err := s.sendAsFile(ctx, t, func(w io.Writer) error {
+		_, err := s.store.CopySlots(ctx, slots, w)
 		return err
-	}
-	if err := out.Flush(); err != nil {
-		return err
-	}
-	if err := s.w.write(frameEnd, 0, u32(0), u32(chunks.crc)); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	if _, err := log.Flush(); err != nil { // the copies may include unflushed records
@@ -64,6 +59,20 @@ func (s *session) sendSlots(ctx context.Context, fork engine.Offset, slots []uin
 		return err
 	}
 	return s.sendLogTail(ctx, t, wal.Start{Offset: fork, Link: link, Terms: log.Terms()}, log.Written())
+}
+
+// sendAsFile sends the output of write as a single file.
+func (s *session) sendAsFile(ctx context.Context, t *throttle.Throttle, write func(io.Writer) error) error {
+	s.state.Store(int32(stateSendFiles))
+	chunks := &chunkWriter{s: s, ctx: ctx, t: t}
+	out := bufio.NewWriterSize(chunks, chunkSize)
+	if err := write(out); err != nil {
+		return err
+	}
+	if err := out.Flush(); err != nil {
+		return err
+	}
+	return s.w.write(frameEnd, 0, u32(0), u32(chunks.crc))
 }
 
 // chunkWriter sends the bytes written to it as the chunks of a single file.
@@ -83,7 +92,7 @@ func (c *chunkWriter) Write(p []byte) (n int, err error) {
 		}
 		c.crc = crc32.Update(c.crc, castagnoli, piece)
 		c.at += int64(len(piece))
-		c.s.progress.done.Add(int64(len(piece)))
+		c.s.progress.add(len(piece))
 		n += len(piece)
 		if err := c.t.Wait(c.ctx, len(piece)); err != nil {
 			return n, err
@@ -165,7 +174,8 @@ func (f *fetch) runSlots(dir string, fork engine.Offset, slots []uint16) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(f.receiveSlots(out), out.Close()); err != nil {
+	_, err = io.Copy(out, &chunkReader{f: f})
+	if err := errors.Join(err, out.Close()); err != nil {
 		return err
 	}
 	fr, err := f.next()
@@ -182,38 +192,4 @@ func (f *fetch) runSlots(dir string, fork engine.Offset, slots []uint16) error {
 		return errFrame
 	}
 	return f.fetchLog()
-}
-
-// receiveSlots writes the received slot copies to out.
-func (f *fetch) receiveSlots(out *engine.SlotRepair) error {
-	at, crc := uint64(0), uint32(0)
-	for {
-		fr, err := f.next()
-		if err != nil {
-			return err
-		}
-		p := fr.parse()
-		switch fr.kind {
-		case frameDecision:
-			return errRepairTooLarge
-		case frameEnd:
-			if p.u32() != 0 || p.u32() != crc || !p.ok {
-				return fmt.Errorf("%w: slots", errChecksum)
-			}
-			return nil
-		case frameChunk:
-			if p.u32() != 0 || p.u64() != at || !p.ok {
-				return errFrame
-			}
-		default:
-			return errFrame
-		}
-		if _, err := out.Write(p.b); err != nil {
-			return err
-		}
-		crc = crc32.Update(crc, castagnoli, p.b)
-		at += uint64(len(p.b))
-		f.progress.done.Add(int64(len(p.b)))
-		f.progress.total.Add(int64(len(p.b)))
-	}
 }

@@ -10,8 +10,8 @@ import (
 )
 
 // A client whose connection is closed cannot know whether its write has run. Before a node shuts
-// down, it therefore answers each request that would wait with a redirect, or with an error on which
-// clients retry. Writes are paused by then, so none of them runs.
+// down, it therefore answers each request that would wait with a redirect, or with an error on
+// which clients retry. Writes are paused by then, so none of them runs.
 
 const (
 	// dismissQuiet is how long the node waits for a further request, which may be in flight.

@@ -19,8 +19,8 @@ type leaseKeeper struct {
 
 	mu     sync.Mutex
 	holder *Holder
-	// heldEpoch is the grant under which this node last held a lease. Until returningUntil, the node
-	// counts as just restarted. The last survey is valid until surveyedUntil. See mustSurvey.
+	// heldEpoch is the grant under which this node last held a lease. Until returningUntil, the
+	// node counts as just restarted. The last survey is valid until surveyedUntil. See mustSurvey.
 	heldEpoch                     uint64
 	returningUntil, surveyedUntil time.Duration
 	surveying                     bool

@@ -83,8 +83,8 @@ func (r *recovery) scanFromApplied() (err error) {
 func (r *recovery) skipHeaders() {
 	for i := range r.segs {
 		f := &r.segs[i]
-		// A header that is gone entirely may have taken records with it that were synced, but are not
-		// known to be.
+		// A header that is gone entirely may have taken records with it that were synced, but are
+		// not known to be.
 		listed := r.state.newest != noSegment && f.start <= r.state.newest
 		switch {
 		case f.bad != nil && (f.start < r.synced || listed && f.recognizable):

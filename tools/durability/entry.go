@@ -31,8 +31,8 @@ type version struct {
 const (
 	// farFuture is an expiry time that no test reaches: the year 2100.
 	farFuture = 4102444800000
-	// maxDrift is how far an expiry time may move, in milliseconds. MIGRATE sends a relative TTL, so
-	// it adds the time in transit and the difference between two clocks.
+	// maxDrift is how far an expiry time may move, in milliseconds. MIGRATE sends a relative TTL,
+	// so it adds the time in transit and the difference between two clocks.
 	maxDrift = 12 * 3600 * 1000
 )
 

@@ -13,7 +13,8 @@ type settings struct {
 	acks       int
 	syncAlways bool
 	evicts     bool
-	// validity is the period whose writes an automatic failover may lose, or 0 if there is no bound.
+	// validity is the period whose writes an automatic failover may lose, or 0 if there is no
+	// bound.
 	validity time.Duration
 }
 

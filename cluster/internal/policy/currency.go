@@ -8,9 +8,9 @@ package policy
 //   - It gossips a minimum offset. That needs no quorum, but is forgotten once all nodes have
 //     stopped.
 //
-// Neither reaches a replica if the whole cluster shuts down, and the primary is among the last nodes
-// to do so. A replica that shuts down before its primary therefore assumes that it misses writes,
-// until one of the two sources shows otherwise.
+// Neither reaches a replica if the whole cluster shuts down, and the primary is among the last
+// nodes to do so. A replica that shuts down before its primary therefore assumes that it misses
+// writes, until one of the two sources shows otherwise.
 
 // Currency states whether a replica's copy is recent enough for an election. Its values appear in
 // CLUSTER INFO.

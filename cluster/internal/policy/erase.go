@@ -11,8 +11,8 @@ const (
 	// Removal is the removal of a member by a tool, which first replaces a primary that is Leaving,
 	// and then waits until the remaining members have synced their logs.
 	Removal
-	// Migration is a replica's automatic move to another shard. No operator has asked for it, so the
-	// shard must still survive the loss of its primary, or of a zone.
+	// Migration is a replica's automatic move to another shard. No operator has asked for it, so
+	// the shard must still survive the loss of its primary, or of a zone.
 	Migration
 )
 

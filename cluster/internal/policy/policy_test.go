@@ -183,7 +183,8 @@ func TestFlawsNeverHelp(t *testing.T) {
 					}
 					for _, add := range flaws {
 						shard := []Member{primary, rival, loser}
-						// Corrupt and unwritable storage are different faults, of which neither is worse.
+						// Corrupt and unwritable storage are different faults, of which neither is
+						// worse.
 						if add(&shard[2]); loser.Storage == StorageCorrupt {
 							shard[2].Storage = StorageCorrupt
 						}

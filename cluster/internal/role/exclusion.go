@@ -12,8 +12,8 @@ import (
 //
 //   - It lacks writes that are too old to lose (lag.go).
 //   - It lacks any write of a primary that shuts down (shutdown.go).
-//   - A key-by-key migration continues without it. Its promotion would bring back the keys that have
-//     moved since.
+//   - A key-by-key migration continues without it. Its promotion would bring back the keys that
+//     have moved since.
 //   - It is down while the shard changes and has a set. A replica that has shut down takes a newer
 //     set that contains it for its primary's final one (policy.Evidence.Recorded).
 //

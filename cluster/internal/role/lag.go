@@ -9,8 +9,8 @@ import (
 // term describes the start of this node's term as a primary.
 type term struct {
 	epoch uint64
-	// base is the end of the log that the term continues, and start the end of the record that opens
-	// it. previous is the base of the term before.
+	// base is the end of the log that the term continues, and start the end of the record that
+	// opens it. previous is the base of the term before.
 	previous, base, start uint64
 	// predecessor is the primary from which this node has its log, or empty after a restart.
 	predecessor slotmap.NodeID
@@ -119,8 +119,8 @@ func (l *lagTracker) lagOf(id slotmap.NodeID, p position, validity int64) lag {
 	return lagSmall
 }
 
-// inheritedLag is lagOf for a replica that may lack writes of earlier terms. A series of short terms
-// must not renew its allowance.
+// inheritedLag is lagOf for a replica that may lack writes of earlier terms. A series of short
+// terms must not renew its allowance.
 func (l *lagTracker) inheritedLag(p position, validity int64) lag {
 	switch {
 	case p.acked == 0 && l.end() == l.start: // nothing shows that it lacks a write

@@ -71,7 +71,8 @@ func (k *Keeper) yieldToLongerLog(ctx context.Context, rep Replicator, want topo
 	if err == nil {
 		return true, nil
 	}
-	// A grant with an unknown outcome may still be committed, so it is repeated until it is decided.
+	// A grant with an unknown outcome may still be committed, so it is repeated until it is
+	// decided.
 	if rejected := (*epoch.RejectedError)(nil); errors.As(err, &rejected) && rejected.Outcome != epoch.Stale {
 		k.yield = nil
 	}

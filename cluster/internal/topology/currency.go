@@ -17,8 +17,8 @@ import (
 type Tracking struct {
 	// Reported is unset if an older release has written or forwarded the record.
 	Reported bool
-	// Tracks is set if the node, as a primary, acknowledges writes without its replicas, and removes
-	// those that lack old writes from the in-sync set. The next fields are zero without it.
+	// Tracks is set if the node, as a primary, acknowledges writes without its replicas, and
+	// removes those that lack old writes from the in-sync set. The next fields are zero without it.
 	Tracks bool
 	// MinOffset is the offset that a replica needs to be elected after the record's Epoch.
 	MinOffset uint64
@@ -64,8 +64,8 @@ func (t *Table) InContact(id slotmap.NodeID) bool { return t.alive(id) && t.hasG
 // an election is waiting for a candidate.
 type minOffset struct{ epoch, offset uint64 }
 
-// SetMinOffset raises the Tracking.MinOffset of an epoch in which this node is the primary. It never
-// exceeds the argument of SetOffset.
+// SetMinOffset raises the Tracking.MinOffset of an epoch in which this node is the primary. It
+// never exceeds the argument of SetOffset.
 func (t *Table) SetMinOffset(at, off uint64) {
 	if me := t.me(); !me.Final && me.Epoch == at {
 		t.minOffset = minOffset{at, min(max(off, me.MinOffset), me.Offset)}

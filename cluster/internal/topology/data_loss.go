@@ -22,6 +22,11 @@ func (t *Table) detectDataLoss(was *Saved, fresh bool) {
 	if was == nil || len(was.records) < 2 || !was.lost && (!fresh || was.logEpoch == 0) {
 		return
 	}
+	t.SetDataLost()
+}
+
+// SetDataLost records that this node has none of its shard's data.
+func (t *Table) SetDataLost() {
 	t.logEpoch, t.me().Lost, t.quarantined = 0, true, false
 	t.touch()
 }

@@ -37,8 +37,8 @@ func (t *Table) SetKnownTo(id slotmap.NodeID, known bool) {
 	}
 }
 
-// forgotten reports whether most of the other voters are in the cluster, but have rejected this node
-// for a node timeout. A node that has just joined is unknown to them only briefly.
+// forgotten reports whether most of the other voters are in the cluster, but have rejected this
+// node for a node timeout. A node that has just joined is unknown to them only briefly.
 func (t *Table) forgotten() bool {
 	others, disowning := 0, 0
 	for _, id := range t.grants.Voters {

@@ -117,13 +117,13 @@ func (r *Record) decodeOp(listed *slotSet, kind pebble.InternalKeyKind, key, val
 	slot := binary.BigEndian.Uint16(key)
 	switch {
 	case slot < keys.Slots:
-	case string(key) == string(keys.DatabasesKey) || string(key) == string(keys.LibrariesKey) || IsCatalogKey(key):
-		r.World = true
-		return nil
 	case string(key) == string(keys.FormatKey):
 		r.World = true
 		r.Format, err = DecodeFormat(value)
 		return err
+	case IsStoreWideKey(key):
+		r.World = true
+		return nil
 	}
 	ranged := kind == pebble.InternalKeyKindRangeDelete
 	if r.World && ranged {
@@ -208,4 +208,13 @@ func DecodeFormat(value []byte) (int, error) {
 func IsCatalogKey(key []byte) bool {
 	_, _, ok := keys.ParseCatalog(key)
 	return ok
+}
+
+// IsStoreWideKey reports whether a stored key is replicated, but belongs to no slot.
+func IsStoreWideKey(key []byte) bool {
+	switch string(key) {
+	case string(keys.DatabasesKey), string(keys.LibrariesKey), string(keys.FormatKey):
+		return true
+	}
+	return IsCatalogKey(key)
 }

@@ -72,6 +72,7 @@ type DB struct {
 	applyMu   sync.RWMutex  // held exclusively by touch, and shared by all other writes
 	excisions atomic.Uint64 // see Snapshot
 
+	smallVolume        bool // see Partitions
 	pacingSuspended    atomic.Bool
 	bounded, nearLimit atomic.Bool           // see SetBounded and SetNearLimit
 	partitionEnds      atomic.Pointer[[]int] // see Repartition

@@ -20,7 +20,7 @@ import (
 
 // Open opens or creates the Pebble instance in o.Dir.
 func Open(o Options) (*DB, error) {
-	d := &DB{o: o, comparer: comparer, flushed: make(chan struct{}, 1)}
+	d := &DB{o: o, comparer: comparer, flushed: make(chan struct{}, 1), smallVolume: o.onSmallVolume()}
 	d.limitedFS = storefs.Limit(o.FS, o.pebbleFiles())
 	disk := d.limitedFS
 	if o.ReadOnly {

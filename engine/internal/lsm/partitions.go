@@ -21,9 +21,9 @@ import (
 // Pebble drop an older table without reading it.
 
 const (
-	// Partitions is the maximum number of partitions with keys. A store with a size limit also
-	// splits its tables at the boundaries of this many equal ranges of slots, because a compaction
-	// needs space for its output before it frees its input.
+	// Partitions is the maximum number of partitions with keys. A store with a size limit or on a
+	// small volume also splits its tables at the boundaries of this many equal ranges of slots,
+	// because a compaction needs space for its output before it frees its input.
 	Partitions = 16
 	// blobPartitions replaces Partitions once most files are blob files. Each table of a flush has
 	// a separate blob file, which compactions rarely merge with others.
@@ -31,7 +31,15 @@ const (
 	// minPartitionBytes is the minimum number of bytes that a drain should write to the tables of
 	// one partition.
 	minPartitionBytes = 4 << 20
+	// smallVolumeDrains is the size of a volume, in drains, below which level 0 may exceed the free
+	// space of a store that is sized as recommended.
+	smallVolumeDrains = 64
 )
+
+func (o *Options) onSmallVolume() bool {
+	u, err := o.FS.GetDiskUsage(o.FS.PathDir(o.Dir))
+	return err == nil && u.TotalBytes > 0 && u.TotalBytes < smallVolumeDrains*uint64(o.DrainBytes)
+}
 
 // Repartition adapts the partitions to the store, before a drain of size bytes. hasKeys marks the
 // slots that are in use, and is called only if there are several partitions.
@@ -98,7 +106,7 @@ func (d *DB) spanPolicy(start []byte) (policy pebble.SpanPolicy, end []byte, err
 			next = (*ends)[i]
 		}
 	}
-	if d.bounded.Load() {
+	if d.bounded.Load() || d.smallVolume {
 		const width = keys.Slots / Partitions
 		next = min(next, (slot/width+1)*width)
 	}

@@ -39,7 +39,12 @@ var targetFileSizes = [...]int64{32 << 20, 8 << 20, 16 << 20, 32 << 20, 128 << 2
 const builtTableBytes = 64 << 20
 
 // LastLevel returns the options and the target size of tables that are built for the last level.
-func (t Tuning) LastLevel() (sstable.WriterOptions, int64) {
+func (t Tuning) LastLevel() (sstable.WriterOptions, int64) { return t.lastLevel(comparer) }
+
+// LastLevel is like Tuning.LastLevel, for this store.
+func (d *DB) LastLevel() (sstable.WriterOptions, int64) { return d.o.lastLevel(d.comparer) }
+
+func (t Tuning) lastLevel(comparer *pebble.Comparer) (sstable.WriterOptions, int64) {
 	po := t.pebbleOptions(comparer)
 	po.EnsureDefaults()
 	last := len(po.Levels) - 1

@@ -1,7 +1,6 @@
 package offline
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -232,20 +231,7 @@ func replaceSlots(db *lsm.DB, r *repairReader, until uint64) error {
 	if err != nil {
 		return err
 	}
-	b := db.NewBatch()
-	defer func() { _ = b.Close() }()
-	for _, stamp := range []struct {
-		key []byte
-		off uint64
-	}{{keys.AppliedKey, min(applied, r.from)}, {keys.ReachedDirectKey, until}, {keys.ReachedDrainKey, until}} {
-		if err := b.Set(stamp.key, binary.BigEndian.AppendUint64(nil, stamp.off), nil); err != nil {
-			return storeerr.Wrap(err)
-		}
-	}
-	if err := db.Apply(b, pebble.NoSync); err != nil {
-		return storeerr.Wrap(err)
-	}
-	return storeerr.Wrap(db.Flush())
+	return setOffsets(db, min(applied, r.from), until)
 }
 
 // EmptySlots deletes all data of the slots, and the summary of the last clean shutdown.

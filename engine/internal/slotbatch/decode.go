@@ -166,6 +166,15 @@ func (d *Decoded) translate(key []byte) {
 // ReadCopied reads a length-prefixed batch of untranslated keys, verifies that it only sets keys of
 // the given slots, and returns it as a Pebble batch. It returns io.EOF if there are no more.
 func ReadCopied(in io.Reader, slots []uint16) (repr []byte, err error) {
+	return ReadVerbatim(in, func(key []byte) bool {
+		p, ok := keys.Parse(key)
+		_, wanted := slices.BinarySearch(slots, p.Slot)
+		return ok && wanted
+	})
+}
+
+// ReadVerbatim is like ReadCopied, for a batch that may write the keys that wanted accepts.
+func ReadVerbatim(in io.Reader, wanted func(key []byte) bool) (repr []byte, err error) {
 	var size [4]byte
 	if _, err := io.ReadFull(in, size[:]); err != nil {
 		return nil, err
@@ -193,8 +202,7 @@ func ReadCopied(in io.Reader, slots []uint16) (repr []byte, err error) {
 		if !ok {
 			break
 		}
-		p, ok := keys.Parse(key)
-		if _, wanted := slices.BinarySearch(slots, p.Slot); !ok || !wanted || kind != pebble.InternalKeyKindSet {
+		if !wanted(key) || kind != pebble.InternalKeyKindSet {
 			return nil, fmt.Errorf("%w: it contains an operation that is not part of the repair", ErrInvalid)
 		}
 		count++

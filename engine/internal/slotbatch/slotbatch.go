@@ -73,7 +73,7 @@ func NewWriter[B ~[]byte](emit func(B) error) *Writer {
 // Len returns the size of the batch that has not been emitted yet.
 func (w *Writer) Len() int { return len(w.buf) }
 
-// Add appends an operation. db replaces the database in the key.
+// Add appends an operation. db replaces the database in the key of a slot.
 func (w *Writer) Add(kind writeset.Kind, key, val []byte, db uint8) error {
 	if size := len(w.buf) + maxOpHeader + len(key) + len(val); size > targetBytes && len(w.buf) > HeaderLen {
 		if err := w.Flush(); err != nil {
@@ -88,7 +88,7 @@ func (w *Writer) Add(kind writeset.Kind, key, val []byte, db uint8) error {
 	}
 	at := len(w.buf) + 1 + keys.UvarintLen(uint64(len(key)))
 	w.buf = writeset.AppendOp(w.buf, kind, key, val)
-	if kind != writeset.OpDeleteRange {
+	if kind != writeset.OpDeleteRange && key[0] != keys.NodePrefix[0] {
 		keys.SetDB(w.buf[at:at+len(key)], db)
 	}
 	return nil

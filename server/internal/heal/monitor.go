@@ -172,11 +172,15 @@ func (m *monitor) observe() *situation {
 	h.o.Shard.SetStorage(s.storage())
 	s.self, s.others = h.o.Shard.Members()
 	s.stranded = len(s.files) > 0 && h.o.Replication.ReplicasStranded()
-	h.locked(func() {
-		r := &h.record
-		s.differs, s.handedOver, s.repaired = !h.owned(r.Differences.slots()).empty(), r.HandedOver, r.Repaired[0]
-	})
+	s.differs, s.noIntactCopy = h.Differs(), m.failed != nil && errors.Is(m.failed.err, replication.ErrNoIntactCopy)
+	h.locked(func() { s.handedOver, s.repaired = h.record.HandedOver, h.record.Repaired[0] })
 	return s
+}
+
+// Differs reports whether the node's data is known to differ from another member's.
+func (h *Healer) Differs() (differs bool) {
+	h.locked(func() { differs = !h.owned(h.record.Differences.slots()).empty() })
+	return differs
 }
 
 func (m *monitor) start(ctx context.Context, e Event) {

@@ -52,7 +52,7 @@ func TestPolicy(t *testing.T) {
 		{"full again", StateHandingOver, []change{full, again}},
 		{"corrupt replica", StateFetching, []change{corrupt, replica}},
 		{"full replica", StateManual, []change{corrupt, full, replica}},
-		{"replica of a corrupt primary", StateManual, []change{corrupt, replica, peerCorrupt}},
+		{"replica of a corrupt primary", StateFetching, []change{corrupt, replica, peerCorrupt}},
 		{"primary has a successor", StateWaiting, []change{corrupt, replica, peerCorrupt, third}},
 		{"primary is down", StateWaiting, []change{corrupt, replica, func(s *situation) { s.others[0].Fail = true }}},
 		{"replica differs", StateManual, []change{corrupt, replica, func(s *situation) { s.differs = true }}},

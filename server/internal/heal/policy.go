@@ -32,6 +32,8 @@ type situation struct {
 	differs bool
 	// stranded is set if the replicas need a full sync, which the corruption prevents.
 	stranded bool
+	// noIntactCopy is set if a recent repair has found the primary corrupt in the same slots.
+	noIntactCopy bool
 	// handedOver is the time of the last handover, and repaired that of the oldest repair that counts
 	// toward maxRepairs.
 	handedOver, repaired time.Time
@@ -93,7 +95,9 @@ func (s *situation) decideAsReplica() (State, string) {
 	case primary == nil || primary.Fail || primary.Suspected:
 		return StateWaiting, "the primary is unreachable"
 	case !slices.ContainsFunc(s.others, hasIntactKeys):
-		return StateManual, "all members of the shard are corrupt"
+		if s.damaged.empty() || s.noIntactCopy { // otherwise the primary may have these slots
+			return StateManual, "all members of the shard are corrupt"
+		}
 	case !hasIntactKeys(primary):
 		return StateWaiting, "the primary is corrupt too, and must hand over first"
 	}

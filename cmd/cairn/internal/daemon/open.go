@@ -61,7 +61,7 @@ func (d *Daemon) openStore() error {
 	o.OnRecovered = func(s *engine.Store) { d.releaseLog = retainLogForBackup(d.conf, s) }
 	o.Progress = d.recoveryProgress()
 	_, _, o.Follow = d.conf.ReplicaOf()
-	o.Follow = o.Follow || d.conf.ClusterEnabled() && cluster.HasGroup(d.env.FS, groupDir(d.conf))
+	o.Follow = o.Follow || d.conf.ClusterEnabled() && (cluster.HasGroup(d.env.FS, groupDir(d.conf)) || engine.HasResync(d.conf.Dir(), d.env.FS))
 	store, err := d.openOrRepair(o)
 	if err != nil {
 		return datadir.OpenError(d.conf.Dir(), err)

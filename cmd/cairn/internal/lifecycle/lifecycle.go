@@ -1,5 +1,5 @@
-// Package lifecycle adds, removes, replaces and restarts the nodes of a cluster and fails its shards
-// over, as an ordinary client that names nodes by address. It prints nothing.
+// Package lifecycle adds, removes, replaces and restarts the nodes of a cluster and fails its
+// shards over, as an ordinary client that names nodes by address. It prints nothing.
 //
 // An operation compares the cluster with the requested end state, and returns the missing steps as
 // a Plan. Plans depend only on the state of the nodes, so an interrupted operation is resumed by

@@ -46,8 +46,8 @@ func (r *Restart) seedFrom(p *RestartPlan) {
 	}
 }
 
-// runID identifies the process of a node, which may be nil. It is empty unless the node has answered
-// INFO, so that a missing offset is not mistaken for one that has been reached.
+// runID identifies the process of a node, which may be nil. It is empty unless the node has
+// answered INFO, so that a missing offset is not mistaken for one that has been reached.
 func (n *node) runID() string {
 	if n == nil || n.fields["role"] == "" {
 		return ""

@@ -15,7 +15,8 @@ import (
 const (
 	// electionTime suffices for an election, even after all nodes have restarted.
 	electionTime = 8 * time.Second
-	// beyondValidity exceeds briefValidity, and the allowance of earlier releases for a stopped node.
+	// beyondValidity exceeds briefValidity, and the allowance of earlier releases for a stopped
+	// node.
 	beyondValidity = 14 * time.Second
 )
 
@@ -228,8 +229,8 @@ func TestLaggingReplicaIsElected(t *testing.T) {
 	})
 }
 
-// TestCorruptTailKeepsAcknowledgedWrite corrupts a primary's last record, which then looks torn. The
-// replica that has acknowledged it starts late.
+// TestCorruptTailKeepsAcknowledgedWrite corrupts a primary's last record, which then looks torn.
+// The replica that has acknowledged it starts late.
 func TestCorruptTailKeepsAcknowledgedWrite(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {

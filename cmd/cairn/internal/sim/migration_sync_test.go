@@ -55,8 +55,8 @@ func TestDuplicateOutlivesUnsyncedOriginal(t *testing.T) {
 	})
 }
 
-// TestSlotIsNotReleasedEarly assigns a slot that has no keys left on its source, while a deleted key
-// could still reappear.
+// TestSlotIsNotReleasedEarly assigns a slot that has no keys left on its source, while a deleted
+// key could still reappear.
 func TestSlotIsNotReleasedEarly(t *testing.T) {
 	skipVariant(t)
 	for name, prepare := range map[string]func(*reshard) (wantErr string){

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,7 +41,7 @@ func (h *storedShard) checkOnlyReports(n *Node, f durability.Flip) {
 	}
 }
 
-// TestBothMembersDamaged flips a bit on both members. Damage that is latent is found only when the
+// TestBothMembersDamaged flips the same bit on both members. Latent damage is found only when the
 // other member's repair reads it.
 func TestBothMembersDamaged(t *testing.T) {
 	skipVariant(t)
@@ -53,7 +54,12 @@ func TestBothMembersDamaged(t *testing.T) {
 			Run(t, func(t *testing.T, s *Sim) {
 				h := startStoredShard(t, s)
 				h.skip(0) // empties the caches
-				flips := []durability.Flip{h.flip(h.nodes[0], durability.Blob), h.flip(h.nodes[1], durability.Blob)}
+				var flips []durability.Flip
+				seed := h.rng.Uint64()
+				for _, n := range h.nodes[:2] {
+					h.rng = rand.New(rand.NewPCG(seed, 0))
+					flips = append(flips, h.flip(n, durability.Blob))
+				}
 				w := newWriter(t, h.nodes, "stored1", time.Second, 200*time.Millisecond)
 				for _, i := range c.scrubbed {
 					do(t, h.nodes[i], "CAIRN.SCRUB", "START")
