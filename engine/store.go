@@ -234,7 +234,13 @@ func openDataDir(dir datadir.Dir, o *Options) (lock io.Closer, err error) {
 	if o.ReadOnly {
 		return dir.OpenReadOnly()
 	}
-	return dir.Open(o.offline(dir).FinishRepair)
+	if lock, err = dir.Open(o.offline(dir).FinishRepair); err != nil || !dir.IsSetAside() {
+		return lock, err
+	}
+	if err := o.offline(dir).ForgetLog(); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return lock, nil
 }
 
 // openLSM opens Pebble, and connects it to the log, admission control and the sweeper.

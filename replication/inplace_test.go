@@ -141,6 +141,33 @@ func checkAllSlotsRemain(t *testing.T, fs vfs.FS, dir string) {
 	n.stop()
 }
 
+func TestStoreOpensRightAfterItIsSetAside(t *testing.T) {
+	t.Parallel()
+	a := newNode(t, "a")
+	a.put(0, tightKeys, 10)
+	a.stop()
+	a.must(engine.SetAside(a.dir, a.o, nil))
+	checkAllSlotsRemain(t, a.o.FS, a.dir)
+}
+
+// TestResyncInPlaceCrossesCorruptBlocks damages a table whose blocks are wider than a range.
+func TestResyncInPlaceCrossesCorruptBlocks(t *testing.T) {
+	t.Parallel()
+	var fs repairFS
+	a, b := newNode(t, "a", backlog), newNode(t, "b", uncompressed, fs.attach)
+	b.follow(a)
+	a.putAcked(400, 200)
+	b.must(b.m.Store().Flush(t.Context()))
+	b.damage("store/*.sst", 0.5)
+	b.needFullSync(func() {
+		a.put(0, 10, 10)
+		b.m.link.short.forCopy = true
+	})
+	if converge(t, a, b); a.m.Status().FullSyncs > 0 || len(b.m.Store().Health().Damage) > 0 {
+		t.Error("the damaged store was not replaced in place")
+	}
+}
+
 func TestHalfReplacedStoreIsNoCopy(t *testing.T) {
 	t.Parallel()
 	p := newTightPair(t)

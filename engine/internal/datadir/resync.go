@@ -26,6 +26,9 @@ func (d Dir) Resync() Dir { return Dir{FS: d.FS, Path: d.Join(ResyncDir)} }
 // HasResync reports whether a store was set aside.
 func (d Dir) HasResync() bool { return d.Resync().has(ProgressFile) }
 
+// IsSetAside reports whether this is the resync/ of another directory, and has no log of its own.
+func (d Dir) IsSetAside() bool { return d.has(ProgressFile) && !d.has(LogDir) }
+
 // SetAside moves the store to resync/, and deletes the log and the search indexes. The directory
 // must be locked, and the store flushed and closed. The commit point is that of Install.
 func (d Dir) SetAside(progress []byte) error {

@@ -23,8 +23,7 @@ import (
 // old data. A wider range may succeed.
 var ErrDamagedEdge = errors.New("engine: the range ends in a corrupt block")
 
-// Mixed is a store that was set aside to be replaced in place. Its applied offset is 0, so that an
-// operator can open it without a log.
+// Mixed is a store that was set aside to be replaced in place.
 type Mixed struct {
 	dir        datadir.Dir
 	db         *lsm.DB
@@ -37,7 +36,7 @@ func NewMixed(dir datadir.Dir, db *lsm.DB, batchBytes int) (*Mixed, error) {
 	m := &Mixed{dir: dir, db: db, batch: db.NewBatch(), batchBytes: batchBytes}
 	db.SuspendRewrites()
 	db.SetBounded(true)
-	if err := errors.Join(dir.DiscardStaged(), setOffsets(db, 0, 0)); err != nil {
+	if err := dir.DiscardStaged(); err != nil {
 		return nil, errors.Join(err, m.Close())
 	}
 	return m, nil
@@ -110,3 +109,12 @@ func (m *Mixed) Complete(at uint64) error { return setOffsets(m.db, at, at) }
 
 // Close closes the store, and discards the records that have not been flushed.
 func (m *Mixed) Close() error { return errors.Join(m.batch.Close(), m.db.Close()) }
+
+// ForgetLog lets a store that was set aside open with a new log, so that an operator can salvage it.
+func (s *Store) ForgetLog() error {
+	db, err := s.OpenLSM(false)
+	if err != nil {
+		return err
+	}
+	return errors.Join(setOffsets(db, 0, 0), db.Close())
+}
