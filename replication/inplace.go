@@ -48,6 +48,12 @@ func (r *inPlace) freeWithoutLog(own engine.Footprint) int64 {
 	return r.free() + max(own.Log-2*r.l.m.o.LogSegmentBytes, 0)
 }
 
+// spare returns the free space that the new store needs.
+func (r *inPlace) spare() int64 {
+	_, reserve := r.l.m.Store().DiskSpace()
+	return max(int64(reserve+reserve/4), r.l.m.o.LogSegmentBytes)
+}
+
 // measure fetches the primary's size. Unless the resync has begun, it fails if that store would
 // leave the disk nearly full.
 func (r *inPlace) measure(ctx context.Context) (err error) {
@@ -57,8 +63,7 @@ func (r *inPlace) measure(ctx context.Context) (err error) {
 		return err
 	}
 	own, err := m.Store().Footprint()
-	_, reserve := m.Store().DiskSpace()
-	need, room := r.primary.compacted()+max(int64(reserve+reserve/4), m.o.LogSegmentBytes), r.freeWithoutLog(own)+own.Files
+	need, room := r.primary.compacted()+r.spare(), r.freeWithoutLog(own)+own.Files
 	if err == nil && need > room {
 		err = fmt.Errorf("%w for a full sync, even in place: %d MiB usable, %d MiB needed", errNoSpace, room>>20, need>>20+1)
 	}
@@ -143,10 +148,14 @@ func (r *inPlace) setAside(ctx context.Context) error {
 	r.adoptHistory()
 	r.l.saveSource()
 	r.l.resetFreshness()
+	old := m.Store()
 	filling := m.filling.Swap(true) // set before the empty store is used
 	err := m.replace(ctx, func(dir string, o engine.Options) error { return engine.SetAside(dir, o, r.state.encode()) })
 	if m.Store().Resyncing() == nil {
 		m.filling.Store(filling)
+		if m.Store() != old { // otherwise it has failed to reopen, and resync/ may be the only copy
+			m.discardResync()
+		}
 	} else if m.o.OnSetAside != nil {
 		m.o.OnSetAside()
 	}
@@ -169,11 +178,8 @@ func (r *inPlace) replaceAll(ctx context.Context) (err error) {
 		return err
 	}
 	defer r.store.Close() // Stage reports the error that matters
-	if err := r.source.call(opHold, r.state.Applied); err != nil {
+	if err := r.resume(ctx); err != nil {
 		return err
-	}
-	if r.source.at.start != r.state.Applied {
-		r.state.restart()
 	}
 	if err := r.replace(ctx, engine.SlotRange{First: engine.StoreWide, Last: engine.StoreWide}); err != nil {
 		return err
@@ -189,12 +195,38 @@ func (r *inPlace) replaceAll(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	if err := r.reclaim(ctx, r.spare()); err != nil {
+		return err
+	}
 	at := r.source.at
 	return r.store.Stage(wal.Start{Offset: at.end, Link: at.link, Terms: at.terms})
 }
 
+// resume holds the log that the replaced slots lack. If it is gone or would not fit, they are
+// replaced again instead.
+func (r *inPlace) resume(ctx context.Context) error {
+	if err := r.source.call(opHold, r.state.Applied); err != nil {
+		return err
+	}
+	if r.source.at.start == r.state.Applied {
+		if err := r.reclaim(ctx, r.logSpace()); err != nil || r.free() >= r.logSpace() {
+			return err
+		}
+	}
+	r.state.restart()
+	return r.source.call(opHold, 0)
+}
+
+// logSpace returns the disk space for applying and compacting the held log.
+func (r *inPlace) logSpace() int64 { return 2 * int64(r.source.at.end-r.source.at.start) }
+
+// reclaim tries to make this many bytes free.
+func (r *inPlace) reclaim(ctx context.Context, bytes int64) error {
+	return r.store.Reclaim(ctx, func() bool { return r.free() >= bytes })
+}
+
 func (r *inPlace) step(ctx context.Context, s rangeStep, headroom int64) error {
-	err := r.store.Reclaim(ctx, func() bool { return r.free() >= 2*s.takes+headroom })
+	err := r.reclaim(ctx, 2*s.takes+headroom)
 	if err := errors.Join(err, s.check(r.free(), 0)); err != nil {
 		return err
 	}
@@ -226,6 +258,9 @@ func (r *inPlace) replace(ctx context.Context, slots engine.SlotRange) error {
 	if slots.First != engine.StoreWide {
 		s.Done.AddRange(slotmap.Range(slots))
 		copy(s.Sizes[slots.First:], r.primary.slots[slots.First:slots.Last+1])
+	}
+	if err := r.reclaim(ctx, r.logSpace()); err != nil {
+		return err
 	}
 	if err := r.source.records(from, func(v *wal.Verbatim) error { return r.store.Apply(v, s.Done.Has) }); err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io/fs"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
@@ -40,6 +41,10 @@ func loadResyncState(store *engine.Store) (*resyncState, error) {
 	if store.Resyncing() == nil {
 		return nil, nil
 	}
+	return readResyncState(store)
+}
+
+func readResyncState(store *engine.Store) (*resyncState, error) {
 	saved, opened, err := store.ResyncProgress()
 	s, p := new(resyncState), fields{b: saved}
 	if crc := p.u32(); err == nil && (crc != crc32.Checksum(p.b, castagnoli) || json.Unmarshal(p.b, s) != nil || len(s.Sizes) != keys.Slots) {
@@ -80,5 +85,17 @@ func (m *Manager) checkPromotable() error {
 func (m *Manager) discardResync() {
 	if err := m.Store().DiscardResync(); err != nil {
 		m.o.Logger.Warn("replication: failed to remove the files of an earlier resync", "err", err)
+	}
+}
+
+// discardUnusedResync deletes the hard links that a crash has left beside a complete store, because
+// they keep compactions from freeing space. The files of another history may be its last copy.
+func (m *Manager) discardUnusedResync() {
+	if !hasData(m.Store()) {
+		return
+	}
+	s, err := readResyncState(m.Store())
+	if log := m.Store().Log(); errors.Is(err, fs.ErrNotExist) || err == nil && wal.CommonPoint(s.Terms, s.Reach, log.Terms(), log.End()) > 0 {
+		m.discardResync()
 	}
 }

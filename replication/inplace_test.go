@@ -205,6 +205,32 @@ func TestResyncInPlaceResumes(t *testing.T) {
 	converge(t, p.a, p.b)
 }
 
+func TestResyncInPlaceSkipsLogThatDoesNotFit(t *testing.T) {
+	t.Parallel()
+	p := newTightPair(t)
+	p.interrupt()
+	p.a.start()
+	p.a.put(0, tightKeys, 1000)
+	var restarted atomic.Bool
+	p.atRange(0, func() { restarted.Store(true) })
+	p.b.followByName(p.a)
+	if converge(t, p.a, p.b); !restarted.Load() {
+		t.Error("the replica applied more log than it has room for")
+	}
+}
+
+func TestOneReplicaResyncsInPlaceAtATime(t *testing.T) {
+	t.Parallel()
+	p, c := newTightPair(t), newNode(t, "c", new(repairFS).attach)
+	c.follow(p.a)
+	converge(t, p.a, c)
+	p.a.m.SetSettings(Settings{SyncRate: 1})
+	p.b.needFullSync(func() {})
+	poll.Within(t, "b resyncs in place", testTimeout, func() bool { return p.b.m.Store().Resyncing() != nil })
+	c.needFullSync(func() { c.m.link.short.forCopy, c.m.o.Dial = true, dialOnce(c.dial) })
+	c.expectKept(p.a.digest(), errOtherResync.Error())
+}
+
 func TestResyncInPlaceChecksTheNextPrimary(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"emptied", "rolled back", "promoted"} {
@@ -361,6 +387,8 @@ func TestResyncInPlaceLosesPower(t *testing.T) {
 			checkAllSlotsRemain(t, crashed.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{}), c.dir)
 		} else if got := c.digest(); got != old && got != resynced {
 			t.Fatalf("%s has neither the old nor the new data", c.name)
+		} else if engine.HasResync(c.dir, fs) {
+			t.Errorf("%s keeps a second link to its files", c.name)
 		}
 		c.followByName(p.a)
 		converge(t, p.a, c)

@@ -166,6 +166,7 @@ func NewManager(store *engine.Store, o Options, s Settings) *Manager {
 	m.beginPrimaryTerm()
 	m.SetSettings(s)
 	m.filling.Store(store.Resyncing() != nil)
+	m.discardUnusedResync()
 	if !store.Following() {
 		m.forgetSource()
 	}

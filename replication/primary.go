@@ -68,6 +68,7 @@ type session struct {
 	sentAll       bool        // a full sync or a slot repair has been sent completely
 	released      bool        // moveHold has released the hold
 	revoked       atomic.Bool // the store has revoked a hold
+	inPlace       bool        // the replica resyncs in place, or is about to; guarded by m.mu
 	// syncLag is the part of the replica's lag that MaxHeld does not count: its smallest lag since a
 	// full sync or a slot repair, or 0 without one. The replica's next session inherits it.
 	syncLag atomic.Uint64

@@ -31,6 +31,23 @@ type rangeRequest struct {
 
 var errUnhealthy = errors.New("this node cannot be the only complete copy")
 
+var errOtherResync = errors.New("another replica is resyncing in place, and must finish first")
+
+// markInPlace records that the replica gives up its copy. With alone, it fails if another one does.
+func (s *session) markInPlace(alone bool) bool {
+	s.m.mu.Lock()
+	defer s.m.mu.Unlock()
+	for _, sessions := range []map[*session]context.CancelFunc{s.m.sessions, s.m.copies} {
+		for other := range sessions {
+			if alone && other.inPlace && other.hello.nodeID != s.hello.nodeID {
+				return false
+			}
+		}
+	}
+	s.inPlace = true
+	return true
+}
+
 func (s *session) handleRangeRequest(f *frame) error {
 	p := f.parse()
 	q := rangeRequest{rangeOp(p.u8()), p.u64(), p.u64()}
@@ -102,6 +119,9 @@ func (s *session) verifyStore(ctx context.Context) error {
 	if up, _ := s.m.Link(); s.store.Following() && !up {
 		return fmt.Errorf("%w: it is neither a serving primary nor a connected replica", errUnhealthy)
 	}
+	if !s.markInPlace(true) {
+		return errOtherResync
+	}
 	files, err := s.store.ScrubFiles("")
 	err = errors.Join(err, s.store.Health().Unwritable, s.store.ConfirmCorruption(ctx))
 	for i := 0; i < len(files) && err == nil; i++ {
@@ -118,6 +138,7 @@ func (s *session) verifyStore(ctx context.Context) error {
 // holdForRanges holds the log from an offset or, if that is 0 or unavailable, from an offset that
 // all later copies include.
 func (s *session) holdForRanges(from engine.Offset) error {
+	s.markInPlace(false)
 	s.sentAll = true // the replica may install its store after any request
 	s.syncLag.Store(math.MaxUint64)
 	if c := s.store.Log().Corruption(); from > 0 && (c == nil || c.Offset < from) && s.holdLog(from) == nil {

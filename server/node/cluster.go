@@ -42,7 +42,7 @@ func (r clusterRole) End() uint64 {
 func (r clusterRole) HasKeys() bool {
 	r.node.PinStore()
 	defer r.node.UnpinStore()
-	return r.node.HasKeys() || len(r.node.Store.Importing()) > 0
+	return r.node.HasKeys() || len(r.node.Store.Importing()) > 0 || r.node.Store.Resyncing() != nil
 }
 
 func (r clusterRole) Push() (done func(), err error) {

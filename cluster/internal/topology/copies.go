@@ -33,7 +33,7 @@ func (t *Table) linkedReplicas(s *epoch.Shard) []slotmap.NodeID {
 // is empty, is reset. It returns nil if there is none. The members include this node, even if the
 // Raft group has forgotten it.
 func (t *Table) ShardAtStake(to slotmap.NodeID) (*epoch.Shard, []policy.Member) {
-	if !t.Formed() || !t.isReplica(t.self) || t.logEpoch == 0 {
+	if !t.Formed() || !t.isReplica(t.self) || t.logEpoch == 0 && !t.DataLost() {
 		return nil, nil
 	}
 	s := t.grants.Shard(t.me().Shard)

@@ -57,6 +57,11 @@ func (s *Store) Rewind(to uint64) error {
 	return wal.Rewind(s.Dir.Join(datadir.LogDir), to, wal.Options{FS: s.Dir.FS, SegmentSize: s.LogSegmentBytes, Logger: s.Logger, Applied: s.applied})
 }
 
+// openOwnLog opens the log for reading, and skips the same damage as a start does.
+func (s *Store) openOwnLog() (*wal.Log, error) {
+	return wal.Open(s.Dir.Join(datadir.LogDir), wal.Options{FS: s.Dir.FS, ReadOnly: true, Logger: s.Logger, Applied: s.applied})
+}
+
 func (s *Store) openRead(subdir string) (*wal.Log, error) {
 	return wal.Open(s.Dir.Join(subdir), wal.Options{FS: s.Dir.FS, ReadOnly: true, Logger: s.Logger, Now: s.Now})
 }

@@ -99,7 +99,7 @@ func (s *Store) Patch(copies []RangeCopy, from, until uint64) (err error) {
 
 // checkReplays returns an error unless the log is readable from an offset, and reaches until.
 func (s *Store) checkReplays(from, until uint64) error {
-	log, err := s.openRead(datadir.LogDir)
+	log, err := s.openOwnLog()
 	if err != nil {
 		return err
 	}

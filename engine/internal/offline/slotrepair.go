@@ -123,7 +123,7 @@ func (s *Store) validateRepair(fresh string) error {
 	if err := errors.Join(r.each(func([]byte) error { return nil }), r.close()); err != nil {
 		return err
 	}
-	own, err := wal.Open(s.Dir.Join(datadir.LogDir), wal.Options{FS: s.Dir.FS, ReadOnly: true, Logger: s.Logger, Applied: s.applied})
+	own, err := s.openOwnLog()
 	if err != nil {
 		return err
 	}

@@ -149,6 +149,7 @@ func TestHalfReplacedReplicaIsNotPromoted(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			awaitRole(t, h.replica, "slave", 0)
 			expectError(t, h.replica, "sync", "CLUSTER", "FAILOVER", "TAKEOVER")
+			expectError(t, h.replica, "only copy", "CLUSTER", "RESET", "SOFT")
 			h.replica.PowerOff()
 			h.replica.Start()
 		}
