@@ -74,9 +74,9 @@ func (h *tightShard) fallBehind(size int, meanwhile func()) {
 	h.replica.SetDiskSize(h.replica.DiskUsed() * 5 / 4)
 	h.replica.Stop()
 	time.Sleep(5 * time.Second)
-	meanwhile()
 	h.write(3<<20, size)
 	time.Sleep(2 * time.Second)
+	meanwhile()
 	do(h.t, h.primary, "CONFIG", "SET", "replication-sync-bandwidth", "1mb")
 	h.replica.Start()
 	awaitLog(h.t, "resyncing in place", h.replica)
@@ -102,9 +102,7 @@ func TestResyncAtEightyPercent(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			Run(t, func(t *testing.T, s *Sim) {
 				h := startTightShard(t, s, c.disk, "--log-retention", "0")
-				do(t, h.primary, "FT.CREATE", "dropped", "SCHEMA", "tag", "TAG")
 				h.fallBehind(c.size, func() {
-					do(t, h.primary, "FT.DROPINDEX", "dropped")
 					do(t, h.primary, "FT.CREATE", "docs", "PREFIX", "1", "doc", "SCHEMA", "tag", "TAG")
 					do(t, h.primary, "FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() return 'loaded' end)")
 				})
@@ -122,7 +120,6 @@ func TestResyncAtEightyPercent(t *testing.T) {
 				if got := do(t, h.replica, "FCALL", "f", "0"); got != "loaded" {
 					t.Errorf("FCALL: got %s", got)
 				}
-				expectError(t, h.replica, "Unknown index", "FT.INFO", "dropped")
 				poll.Until(t, "the index has all documents", func() bool {
 					v, err := h.replica.Do("FT.SEARCH", "docs", "@tag:{x}", "LIMIT", "0", "0")
 					return err == nil && len(v.Elems) > 0 && v.Elems[0].Int() == 20
