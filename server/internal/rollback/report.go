@@ -32,6 +32,7 @@ type report struct {
 
 	tail      tailID
 	bytes     int64 // size of the data files
+	limit     int64 // on their size in this process's last attempt
 	hasValues bool  // the RDB file exists
 	orphan    bool  // files were found without a readable report
 	dirty     bool  // the report has yet to be written

@@ -85,10 +85,15 @@ func (m *Manager) Save(ctx context.Context, s *engine.Store, from engine.Offset)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	id := tailOf(s.Log(), from)
+	// The log does not grow meanwhile, so this hold cannot fill the disk, and is not revocable.
+	if hold, err := s.Log().Hold(max(from, s.Log().Start())); err == nil {
+		defer hold.Release()
+	}
 	same := func(r *report) bool { return r.tail == id }
 	var r *report
 	if i := slices.IndexFunc(m.reports, same); i >= 0 && !m.reports[i].orphan {
-		r = m.reports[i]
+		r = m.extend(ctx, s, m.reports[i])
+		m.reports[i], r.Time = r, time.Now()
 	} else {
 		var err error
 		if r, err = m.write(ctx, s, id); err != nil || r.empty() {
@@ -109,13 +114,7 @@ func (m *Manager) Save(ctx context.Context, s *engine.Store, from engine.Offset)
 
 // write writes the data files. If the disk rejects them, it retries with less data, down to none.
 func (m *Manager) write(ctx context.Context, s *engine.Store, id tailID) (*report, error) {
-	// The log does not grow meanwhile, so this hold cannot fill the disk, and is not revocable.
-	if hold, err := s.Log().Hold(max(id.from, s.Log().Start())); err == nil {
-		defer hold.Release()
-	}
-	maxBytes, _ := m.o.Limits()
-	limit := min(maxBytes, spareBytes(s.DiskSpace()))
-	for {
+	for limit := m.limit(s); ; {
 		w := newSaver(ctx, s, m.dir, id, limit)
 		err := w.run()
 		if ctx.Err() != nil {
@@ -130,6 +129,28 @@ func (m *Manager) write(ctx context.Context, s *engine.Store, id tailID) (*repor
 		limit = min(limit, w.size()) / 4
 		m.o.Logger.Warn("rollback: failed to write the files; retrying with fewer keys", "limit_bytes", limit, "err", err)
 	}
+}
+
+// extend saves a tail again if keys were left out, and much more space is available now. If that
+// fails, it keeps the earlier files and returns r.
+func (m *Manager) extend(ctx context.Context, s *engine.Store, r *report) *report {
+	limit := m.limit(s)
+	inLog := r.tail.from == 0 || r.tail.from >= s.Log().Start()
+	if r.Saved == r.Discarded || !inLog || limit/2 <= max(r.limit, r.bytes) {
+		return r
+	}
+	r.limit = limit
+	w := newSaver(ctx, s, m.dir, r.tail, limit)
+	if err := w.run(); err != nil {
+		m.o.Logger.Warn("rollback: failed to save more keys; keeping the earlier files", "err", err)
+		return r
+	}
+	return w.report
+}
+
+func (m *Manager) limit(s *engine.Store) int64 {
+	maxBytes, _ := m.o.Limits()
+	return min(maxBytes, spareBytes(s.DiskSpace()))
 }
 
 // spareBytes returns the disk space that a rollback may take. It leaves space for the sync that

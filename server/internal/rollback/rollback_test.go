@@ -400,3 +400,24 @@ func TestDistinct(t *testing.T) {
 		t.Errorf("got %v after %d passes", all, passes)
 	}
 }
+
+// TestRetrySavesWhatFitsNow raises the limit between a failed sync and the next one.
+func TestRetrySavesWhatFitsNow(t *testing.T) {
+	f := newFixture(t)
+	f.set("a", 1000)
+	f.set("b", 1000)
+	f.maxBytes = 1500
+	f.save()
+	f.maxBytes = 1 << 20
+	f.discard()
+	f.expect(1, Counts{2, 2, 0}, "a", "b")
+}
+
+func TestRetryRenewsTheAge(t *testing.T) {
+	f := newFixture(t)
+	f.set("a", 10)
+	f.save()
+	f.maxAge, f.reports[0].Time = time.Hour, time.Now().Add(-2*time.Hour)
+	f.discard()
+	f.expect(1, Counts{1, 1, 0}, "a")
+}

@@ -32,7 +32,7 @@ type saver struct {
 
 func newSaver(ctx context.Context, s *engine.Store, dir directory, id tailID, limit int64) *saver {
 	w := &saver{
-		reader: newReader(ctx, s, &report{tail: id, Time: time.Now(), Pending: true, dirty: true}),
+		reader: newReader(ctx, s, &report{tail: id, limit: limit, Time: time.Now(), Pending: true, dirty: true}),
 		limit:  limit, txn: s.NewTxn(),
 		values:  output{dir: dir, path: dir.path(id, valuesSuffix)},
 		deleted: output{dir: dir, path: dir.path(id, deletedSuffix)},
