@@ -22,7 +22,10 @@ func (c *Cluster) Recover() error { return c.failover.recoverQuorum() }
 
 // HandOver performs a planned failover to the best replica before this node shuts down.
 // It does nothing if the node is not a primary or has no replica.
-func (c *Cluster) HandOver() error { return c.failover.handOverToSuccessor() }
+func (c *Cluster) HandOver() error {
+	c.role.PrepareStop()
+	return c.failover.handOverToSuccessor()
+}
 
 // failover performs the planned and the forced failovers. The Raft group's leader performs
 // automatic failovers, for which role.Keeper supplies this node's offers.

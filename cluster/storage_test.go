@@ -194,7 +194,7 @@ func TestCheckFailover(t *testing.T) {
 		passes()
 		a.link.Store(&replication.LinkStatus{Down: 10 * short})
 		passes()
-		p.table.Lock().SetFinalOffset(a.End() + 1)
+		p.table.Lock().SetFinalOffset(a.End()+1, 0)
 		p.table.Unlock()
 		p.peers.Flush(t.Context())
 		wantNoSuccessor(t, p.CheckFailover(t.Context()), "its data is too old")

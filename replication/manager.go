@@ -358,12 +358,12 @@ func (m *Manager) AwaitReplicas(ctx context.Context) error {
 		return nil
 	}
 	log := store.Log()
-	if _, err := log.Flush(); err != nil {
+	_, err := log.Flush()
+	end := log.Written() // no later record has been acknowledged
+	if m.awaited.Store(end); err != nil {
 		return err
 	}
 	defer m.acks.Request(Written)()
-	end := log.Written()
-	m.awaited.Store(end)
 	for m.anyBehind(end) {
 		if err := wake.Sleep(ctx, awaitPollInterval); err != nil {
 			return err

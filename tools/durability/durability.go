@@ -55,7 +55,8 @@ type Check interface {
 
 // Report describes a round, and what its faults entitle the cluster to lose.
 type Report struct {
-	// Faults lists the injected faults, which ended at Healed. The cluster was healthy at Recovered.
+	// Faults lists the injected faults, which ended at Healed. The cluster was healthy at
+	// Recovered.
 	Faults            []string
 	Healed, Recovered time.Time
 	// Members has the addresses of the cluster's nodes.

@@ -29,8 +29,8 @@ const (
 type Evidence struct {
 	// Excluded is set if the replica is outside the in-sync set.
 	Excluded bool
-	// Offset is the end of its log, and MinOffset the one that gossip requires.
-	Offset, MinOffset uint64
+	// LogEpoch and Offset are the end of its log. Gossip requires MinLogEpoch and MinOffset.
+	LogEpoch, Offset, MinLogEpoch, MinOffset uint64
 	// StoppedFirst is set if it shut down before its primary, and has not caught up since.
 	StoppedFirst bool
 	// Witnessed is set if a running node has the primary's last gossip. Recorded is set if the
@@ -44,7 +44,7 @@ type Evidence struct {
 // Currency evaluates the evidence.
 func (e Evidence) Currency() Currency {
 	switch {
-	case e.Excluded, e.Offset < e.MinOffset:
+	case e.Excluded, e.LogEpoch < e.MinLogEpoch, e.Offset < e.MinOffset:
 		return Outdated
 	case e.Expired, e.StoppedFirst && !e.Witnessed && !e.Recorded:
 		return Unconfirmed

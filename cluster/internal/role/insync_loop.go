@@ -47,6 +47,7 @@ type inSyncKeeper struct {
 // exclusion connects the loop with the waits of key-by-key migration, and with gossip.
 type exclusion struct {
 	wanted  atomic.Bool
+	stop    atomic.Pointer[stopTarget]
 	current atomic.Pointer[excludedReplicas]
 }
 
@@ -182,6 +183,9 @@ func (k *inSyncKeeper) measureLag(rep Replicator, s *epoch.Shard, end uint64, na
 	}
 	validity := k.validity.Milliseconds()
 	k.lag.advance(now.Milliseconds()-k.measuredAt.Milliseconds(), validity, end, s.Members)
+	if stop := k.exclusion.stop.Load(); stop != nil && stop.epoch == s.Epoch && now >= stop.due && stop.offset > k.lag.start {
+		k.lag.minOffset = max(k.lag.minOffset, stop.offset)
+	}
 	if k.measuredAt = now; validity == 0 {
 		return 0
 	}

@@ -16,6 +16,24 @@ const finalGrantTimeout = 5 * time.Second
 
 var errNoQuorum = errors.New("a majority of the voters is down")
 
+// stopGrace is how long a replica may lack the writes that precede a shutdown.
+const stopGrace = 2 * time.Second
+
+// PrepareStop excludes the replicas that do not soon reach the current end of the log. A shutdown
+// waits for them, and a supervisor may kill the process before it calls Finish.
+func (k *Keeper) PrepareStop() {
+	log, ok := k.Replicator().(interface{ Written() uint64 })
+	if led := k.term.Load(); ok && led != nil {
+		k.exclusion.stop.Store(&stopTarget{led.epoch, log.Written(), k.o.Table.Uptime() + stopGrace})
+	}
+}
+
+// stopTarget is the offset that the replicas of an epoch must have at an uptime.
+type stopTarget struct {
+	epoch, offset uint64
+	due           time.Duration
+}
+
 // Finish ends this node's role in a graceful shutdown, after its last reply to a client. It ensures
 // that no election loses a write while the node is down; see policy.Currency.
 func (k *Keeper) Finish(ctx context.Context) {
@@ -39,10 +57,13 @@ func (k *Keeper) Finish(ctx context.Context) {
 		if !primary {
 			end = min(end, k.handedOver)
 		}
+		wroteIn := uint64(0)
 		if led != nil && (!primary || led.epoch == s.Epoch) {
-			end = led.writesEnd(end)
+			if end = led.writesEnd(end); end > led.base {
+				wroteIn = led.epoch
+			}
 		}
-		t.SetFinalOffset(end)
+		t.SetFinalOffset(end, wroteIn)
 	}
 	_ = k.o.Table.Publish() // logged, and retried by the next save
 	k.o.Table.Unlock()

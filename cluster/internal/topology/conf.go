@@ -21,7 +21,7 @@ import (
 //	    connected <slots>
 //	vars currentEpoch <n> lastVoteEpoch <n> [logEpoch <n>] [leaving <ranges>] [dropped 1] [lost 1]
 //	    [currentAt <Unix ms>] [quarantined 1] [boot <id>] [marksEpoch <n>] [peerFormat <n>]
-//	    [tracked 1] [awaitedRevision <n>] [minOffset <n> minOffsetEpoch <n>]
+//	    [tracked 1] [awaitedRevision <n>] [minOffset <n> minOffsetEpoch <n> minLogEpoch <n>]
 //
 // lastVoteEpoch is the epoch of the last primary that this node has promised to reject. logEpoch is
 // the epoch of the primary whose log this node's log continues. leaving lists the slots that this
@@ -89,7 +89,7 @@ func (t *Table) Conf() []byte {
 		fmt.Fprintf(&b, " awaitedRevision %d", t.awaitedRevision)
 	}
 	if m := t.minOffset; m.offset != 0 {
-		fmt.Fprintf(&b, " minOffset %d minOffsetEpoch %d", m.offset, m.epoch)
+		fmt.Fprintf(&b, " minOffset %d minOffsetEpoch %d minLogEpoch %d", m.offset, m.epoch, m.logEpoch)
 	}
 	if t.quarantined {
 		b.WriteString(" quarantined 1")
@@ -262,6 +262,8 @@ func (s *Saved) vars(words []string) (err error) {
 			at = &s.minOffset.offset
 		case "minOffsetEpoch":
 			at = &s.minOffset.epoch
+		case "minLogEpoch":
+			at = &s.minOffset.logEpoch
 		case "tracked":
 			s.tracked = words[i+1] == "1"
 			continue

@@ -20,8 +20,10 @@ type Tracking struct {
 	// Tracks is set if the node, as a primary, acknowledges writes without its replicas, and
 	// removes those that lack old writes from the in-sync set. The next fields are zero without it.
 	Tracks bool
-	// MinOffset is the offset that a replica needs to be elected after the record's Epoch.
-	MinOffset uint64
+	// MinOffset is the offset that a replica needs to be elected after the record's Epoch. Its log
+	// must continue MinLogEpoch or a later one, because an earlier history may have other writes
+	// there.
+	MinOffset, MinLogEpoch uint64
 	// Final is set if the node has shut down, and MinOffset covers all writes that it acknowledged.
 	Final bool
 }
@@ -62,32 +64,37 @@ func (t *Table) InContact(id slotmap.NodeID) bool { return t.alive(id) && t.hasG
 // minOffset is the Tracking.MinOffset of one epoch. A later primary may have another history.
 // nodes.conf keeps it, because a restarted primary's record replaces its final one, possibly while
 // an election is waiting for a candidate.
-type minOffset struct{ epoch, offset uint64 }
+type minOffset struct{ epoch, offset, logEpoch uint64 }
 
 // SetMinOffset raises the Tracking.MinOffset of an epoch in which this node is the primary. It
 // never exceeds the argument of SetOffset.
 func (t *Table) SetMinOffset(at, off uint64) {
 	if me := t.me(); !me.Final && me.Epoch == at {
-		t.minOffset = minOffset{at, min(max(off, me.MinOffset), me.Offset)}
+		t.minOffset = minOffset{at, min(max(off, me.MinOffset), me.Offset), me.MinLogEpoch}
+		if off > 0 {
+			t.minOffset.logEpoch = at
+		}
 		t.syncMinOffset()
 	}
 }
 
 // SetFinalOffset records the offset that covers all writes of this node, which is shutting down.
-func (t *Table) SetFinalOffset(off uint64) {
+// wroteIn is the epoch of the last write that this process has accepted, or 0.
+func (t *Table) SetFinalOffset(off, wroteIn uint64) {
 	me := t.me()
-	t.minOffset, me.MinOffset, me.Final = minOffset{me.Epoch, off}, off, true
+	t.minOffset, me.Final = minOffset{me.Epoch, off, max(wroteIn, me.MinLogEpoch)}, true
+	t.syncMinOffset()
 	t.touch()
 }
 
 // syncMinOffset updates this node's record.
 func (t *Table) syncMinOffset() {
-	me, off := t.me(), uint64(0)
-	if me.Tracks && !me.Lost && (me.Final || me.Epoch == t.minOffset.epoch) {
-		off = t.minOffset.offset
+	me, m := t.me(), minOffset{}
+	if me.Tracks && !me.Lost && me.Epoch == t.minOffset.epoch {
+		m = t.minOffset
 	}
-	if off != me.MinOffset {
-		me.MinOffset = off
+	if m.offset != me.MinOffset || m.logEpoch != me.MinLogEpoch {
+		me.MinOffset, me.MinLogEpoch = m.offset, m.logEpoch
 		t.touch()
 	}
 }
@@ -99,14 +106,14 @@ func (t *Table) Currency(st replication.Status, now int64) policy.Currency {
 		return policy.Current
 	}
 	e := policy.Evidence{
-		Excluded: !s.Eligible(t.self), Offset: st.Offset, Expired: t.expired(s, st.Link, now),
+		Excluded: !s.Eligible(t.self), LogEpoch: t.logEpoch, Offset: st.Offset, Expired: t.expired(s, st.Link, now),
 		StoppedFirst: t.awaitedRevision != 0 && t.set.ValidityFactor > 0,
 		Witnessed:    t.hasGossip(s.Primary), Recorded: s.Strict && s.Revision >= t.awaitedRevision,
 	}
 	// The final offset of a former primary counts too, in case its successor never served.
 	for _, id := range s.Members {
 		if p := t.peers[id]; p != nil && p.Shard == s.ID && p.Epoch == s.Epoch {
-			e.MinOffset = max(e.MinOffset, p.MinOffset)
+			e.MinLogEpoch, e.MinOffset = max(e.MinLogEpoch, p.MinLogEpoch), max(e.MinOffset, p.MinOffset)
 		}
 	}
 	return e.Currency()
@@ -119,13 +126,15 @@ func (t *Table) MarkStopped(st replication.Status, now int64) {
 	if s == nil || !t.tracked {
 		return
 	}
-	// A primary that restarts with a recorded in-sync set removes the replicas that are down.
 	p := t.peers[s.Primary]
 	ended := p == nil || p.Final && s.Strict || !p.Final && !t.alive(s.Primary)
-	if ended && t.Currency(st, now) == policy.Current {
-		t.awaitedRevision = 0
-	} else {
+	switch {
+	case !ended || t.Currency(st, now) != policy.Current:
 		t.awaitedRevision = s.Revision + 1
+	case s.Strict: // the set is final until the primary restarts and changes it
+		t.awaitedRevision = s.Revision
+	default:
+		t.awaitedRevision = 0
 	}
 }
 
@@ -154,5 +163,5 @@ func (t *Table) allCopiesCompete(s *epoch.Shard) bool {
 // the writes that the excluded replicas lack exist nowhere else.
 func (t *Table) MayAdmitAll() bool {
 	s := t.ShardOf(t.self)
-	return s != nil && s.Primary == t.self && s.Strict && t.ExcludesOnlyForLag() && t.allCopiesCompete(s)
+	return s != nil && s.Primary == t.self && s.Strict && t.me().Tracks && len(t.Marks()) == 0 && t.allCopiesCompete(s)
 }

@@ -46,7 +46,10 @@ func TestFinalOffsetOutlivesTheProcess(t *testing.T) {
 			t.Errorf("%s, the minimum offset is %d, want %d", when, got, want)
 		}
 	}
-	w.tab.SetFinalOffset(500)
+	w.tab.SetFinalOffset(500, 2)
+	w.grant(t, "b", 3)
+	expect("after a failover during the shutdown", 0)
+	w.grant(t, "a", 2)
 	w.restart(t, Process{})
 	expect("after a restart", 500)
 	w.grant(t, "b", 1)
@@ -87,4 +90,51 @@ func TestOlderMemberRestoresTheLimitOnDowntime(t *testing.T) {
 	expect("after an older release has forwarded a record", policy.Current)
 	w.tab.accept(&Record{ID: digitID("c"), Version: 3, BusPort: 1, Nonce: 7}, 0)
 	expect("after a member's downgrade", policy.Unconfirmed)
+}
+
+func TestLongerLogOfAnotherHistoryIsBehind(t *testing.T) {
+	t.Parallel()
+	primary, w := trackedMember(t, "a"), trackedMember(t, "b")
+	primary.tab.SetFinalOffset(700, 2)
+	primary.restart(t, Process{})
+	own := primary.tab.Own()
+	sent, err := DecodeRecord(AppendRecord(nil, &own))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sent.ID = digitID("b")
+	w.tab.peers[sent.ID].Record = sent
+	for logEpoch, want := range map[uint64]policy.Currency{1: policy.Outdated, 2: policy.Current} {
+		w.tab.logEpoch = logEpoch
+		if got := w.tab.Currency(replication.Status{Offset: 1000}, 0); got != want {
+			t.Errorf("a log of epoch %d is %q, want %q", logEpoch, got, want)
+		}
+	}
+}
+
+// TestFinalSetEndsWithARestart stops a replica after its primary, which then returns without it.
+func TestFinalSetEndsWithARestart(t *testing.T) {
+	t.Parallel()
+	w := trackedMember(t, "b")
+	final, s := w.tab.grants, w.tab.ShardOf(w.tab.self)
+	s.Strict, s.InSync, s.Revision = true, digitIDs([]string{"a"}), 5
+	w.tab.peers[s.Primary].Final = true
+	w.tab.MarkStopped(replication.Status{}, 0)
+	w.restart(t, Process{})
+	w.tab.Learn(final, 0)
+	for _, want := range []policy.Currency{policy.Current, policy.Unconfirmed} {
+		if got := w.tab.Currency(replication.Status{}, 0); got != want {
+			t.Errorf("at revision %d, the replica is %q, want %q", s.Revision, got, want)
+		}
+		s.Strict, s.InSync, s.Revision = false, nil, 6
+	}
+}
+
+func TestEmptyPrimaryAdmitsOlderReplicas(t *testing.T) {
+	t.Parallel()
+	w := trackedMember(t, "a")
+	w.tab.tracked, w.tab.ShardOf(w.tab.self).Strict = false, true
+	if w.tab.SetDataLost(); !w.tab.MayAdmitAll() {
+		t.Error("the only copies stay excluded")
+	}
 }

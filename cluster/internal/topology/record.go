@@ -130,7 +130,7 @@ const (
 //	        port(uvarint) busport(uvarint) n(uvarint) n × suspect(20) nonce(8, big endian)
 //	        primary(20) offset(uvarint) group(20) generation(uvarint) flags(1) tlsport(uvarint)
 //	        joined(uvarint) zone(string) maxformat(1) storage(1) storagechanges(uvarint)
-//	        tracking(1) minoffset(uvarint)
+//	        tracking(1) minoffset(uvarint) minlogepoch(uvarint)
 //	string: length(uvarint) bytes
 func AppendState(b []byte, s *State) []byte {
 	b = append(b, stateFormat)
@@ -209,7 +209,8 @@ func appendTracking(b []byte, t Tracking) []byte {
 	if t.Final {
 		flags |= flagFinal
 	}
-	return binary.AppendUvarint(append(b, flags), t.MinOffset)
+	b = binary.AppendUvarint(append(b, flags), t.MinOffset)
+	return binary.AppendUvarint(b, t.MinLogEpoch)
 }
 
 func appendString(b []byte, s string) []byte {
@@ -320,7 +321,8 @@ func (d *decoder) record() (r Record) {
 	}
 	if d.Len() > 0 {
 		flags := d.Byte()
-		r.Tracking = Tracking{Reported: flags&flagReported != 0, Tracks: flags&flagTracks != 0, Final: flags&flagFinal != 0, MinOffset: d.Uvarint()}
+		r.Tracking = Tracking{Reported: flags&flagReported != 0, Tracks: flags&flagTracks != 0, Final: flags&flagFinal != 0}
+		r.MinOffset, r.MinLogEpoch = d.Uvarint(), d.Uvarint()
 	}
 	return r
 }

@@ -45,8 +45,8 @@ type Table struct {
 	// currentAt is when this node's data was last known to be up to date, or 0. See untracked.go.
 	currentAt uint64
 	// tracked is set if all members of this node's shard track the lag of their replicas. If this
-	// replica has shut down before its primary, awaitedRevision is the shard's next revision at
-	// that time, and otherwise 0. See currency.go.
+	// replica has shut down before its primary, awaitedRevision is the shard's first revision
+	// whose in-sync set can show that it has missed nothing, and otherwise 0. See currency.go.
 	tracked         bool
 	awaitedRevision uint64
 	minOffset       minOffset
@@ -367,7 +367,8 @@ func (t *Table) Reset(hard bool, now int64) {
 	t.grants, t.promised, t.logEpoch, t.desiredPrimary, t.dropped, me.Lost = nil, 0, 0, "", false, false
 	t.leaving, t.successorShard = slotmap.Set{}, ""
 	t.currentAt, t.quarantined = 0, false
-	t.tracked, t.awaitedRevision, t.minOffset, me.MinOffset = false, 0, minOffset{}, 0
+	t.tracked, t.awaitedRevision, t.minOffset = false, 0, minOffset{}
+	t.syncMinOffset()
 	if hard {
 		me.ID, me.Shard = slotmap.NewNodeID(), slotmap.NewNodeID()
 		me.Epoch, t.currentEpoch = 0, 0

@@ -110,7 +110,8 @@ func (m *Mixed) Complete(at uint64) error { return setOffsets(m.db, at, at) }
 // Close closes the store, and discards the records that have not been flushed.
 func (m *Mixed) Close() error { return errors.Join(m.batch.Close(), m.db.Close()) }
 
-// ForgetLog lets a store that was set aside open with a new log, so that an operator can salvage it.
+// ForgetLog lets a store that was set aside open with a new log, so that an operator can salvage
+// it.
 func (s *Store) ForgetLog() error {
 	db, err := s.OpenLSM(false)
 	if err != nil {

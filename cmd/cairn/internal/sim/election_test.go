@@ -71,6 +71,14 @@ func TestGracefulStopsLoseNothing(t *testing.T) {
 		startAll([]*Node{replica, voter})
 		expectWait(t, s, primary, replica, "behind")
 	})
+	runShard(t, "killed while stopping", patient, func(t *testing.T, s *Sim, primary, replica, _ *Node) {
+		outrun(t, s, primary, replica)
+		conn := dial(t, primary)
+		go func() { _, _ = conn.Must("SHUTDOWN") }() // gets no reply
+		time.Sleep(4 * time.Second)
+		primary.Kill()
+		expectWait(t, s, primary, replica, "behind")
+	})
 	runShard(t, "stopped replica", patient, func(t *testing.T, s *Sim, primary, replica, voter *Node) {
 		replica.Stop()
 		storeOldKey(t, primary, 0)
