@@ -282,3 +282,11 @@ func sameTail(a, b *engine.Store) bool {
 	bEnd, bLink := b.Log().Tail()
 	return aEnd == bEnd && aLink == bLink
 }
+
+// skipVariant skips a slow test that adds no concurrency to other tests, if -short is set.
+func skipVariant(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("other tests run this code under the race detector")
+	}
+}

@@ -195,6 +195,7 @@ func TestHalfReplacedStoreIsNoCopy(t *testing.T) {
 }
 
 func TestResyncInPlaceResumes(t *testing.T) {
+	skipVariant(t)
 	t.Parallel()
 	p := newTightPair(t)
 	p.interrupt()
@@ -232,6 +233,7 @@ func TestOneReplicaResyncsInPlaceAtATime(t *testing.T) {
 }
 
 func TestResyncInPlaceChecksTheNextPrimary(t *testing.T) {
+	skipVariant(t)
 	t.Parallel()
 	for _, name := range []string{"emptied", "rolled back", "promoted"} {
 		t.Run(name, func(t *testing.T) {
@@ -270,6 +272,7 @@ func (c withoutRanges) Write(p []byte) (int, error) {
 }
 
 func TestResyncInPlaceDoesNotStart(t *testing.T) {
+	skipVariant(t)
 	t.Parallel()
 	for text, prepare := range map[string]func(p *tightPair){
 		"MiB usable": func(p *tightPair) { p.a.put(0, 3*tightKeys, 1000) },
@@ -294,6 +297,7 @@ func TestResyncInPlaceDoesNotStart(t *testing.T) {
 }
 
 func TestResyncInPlaceNeedsRoomForEachSlot(t *testing.T) {
+	skipVariant(t)
 	t.Parallel()
 	p := newTightPair(t)
 	free := p.fs.free.Swap(1 << 30)
@@ -321,6 +325,7 @@ func dialOnce(dial func(context.Context, string) (net.Conn, error)) func(context
 }
 
 func TestOldPrimaryNeedsRoomForTwoStores(t *testing.T) {
+	skipVariant(t)
 	t.Parallel()
 	p := newTightPair(t)
 	old, dial := p.b.digest(), p.b.m.o.Dial
@@ -337,6 +342,7 @@ func TestOldPrimaryNeedsRoomForTwoStores(t *testing.T) {
 }
 
 func TestCorruptRangeIsNotInstalled(t *testing.T) {
+	skipVariant(t)
 	t.Parallel()
 	fs := &flippingFS{part: "slots-8192"}
 	p := newTightPair(t, func(n *node) { fs.FS, n.o.FS = n.o.FS, fs })
@@ -369,6 +375,7 @@ func crashesOf(t *testing.T, fs *repairFS, disk *vfs.MemFS, n int, during func()
 }
 
 func TestResyncInPlaceLosesPower(t *testing.T) {
+	skipVariant(t)
 	t.Parallel()
 	disk := vfs.NewCrashableMem()
 	p := newTightPair(t, func(n *node) { n.dir, n.o.FS = "/data", disk })

@@ -82,6 +82,7 @@ func TestMembersRepairEachOther(t *testing.T) {
 }
 
 func TestPatchNeedsAnIntactCopy(t *testing.T) {
+	skipVariant(t)
 	t.Parallel()
 	for name, share := range map[string]float64{"same block": 0.25, "known difference": 0.7} {
 		a, b := damagedPair(t, "*.sst", [2]float64{share, 0.25})
@@ -111,6 +112,7 @@ func TestPatchWaitsForTheLog(t *testing.T) {
 }
 
 func TestPatchLosesPower(t *testing.T) {
+	skipVariant(t)
 	t.Parallel()
 	var fs repairFS
 	disk := vfs.NewCrashableMem()
