@@ -283,10 +283,10 @@ func sameTail(a, b *engine.Store) bool {
 	return aEnd == bEnd && aLink == bLink
 }
 
-// skipVariant skips a slow test that adds no concurrency to other tests, if -short is set.
-func skipVariant(t *testing.T) {
+// skipRangeCopies skips a test that copies thousands of slots one by one, if -short is set.
+func skipRangeCopies(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("other tests run this code under the race detector")
+		t.Skip("copying all slots takes over a minute under the race detector")
 	}
 }

@@ -42,6 +42,7 @@ type tightPair struct {
 
 func newTightPair(t *testing.T, change ...func(*node)) *tightPair {
 	t.Helper()
+	skipRangeCopies(t)
 	p := &tightPair{a: newNode(t, "a", uncompressed, backlog, crashable)}
 	p.b = newNode(t, "b", append(change, uncompressed, p.fs.attach, func(n *node) { n.o.FS, n.o.FreeSpaceReserve = &p.fs, 1 })...)
 	p.b.followByName(p.a)
@@ -195,7 +196,6 @@ func TestHalfReplacedStoreIsNoCopy(t *testing.T) {
 }
 
 func TestResyncInPlaceResumes(t *testing.T) {
-	skipVariant(t)
 	t.Parallel()
 	p := newTightPair(t)
 	p.interrupt()
@@ -233,7 +233,6 @@ func TestOneReplicaResyncsInPlaceAtATime(t *testing.T) {
 }
 
 func TestResyncInPlaceChecksTheNextPrimary(t *testing.T) {
-	skipVariant(t)
 	t.Parallel()
 	for _, name := range []string{"emptied", "rolled back", "promoted"} {
 		t.Run(name, func(t *testing.T) {
@@ -272,7 +271,6 @@ func (c withoutRanges) Write(p []byte) (int, error) {
 }
 
 func TestResyncInPlaceDoesNotStart(t *testing.T) {
-	skipVariant(t)
 	t.Parallel()
 	for text, prepare := range map[string]func(p *tightPair){
 		"MiB usable": func(p *tightPair) { p.a.put(0, 3*tightKeys, 1000) },
@@ -297,7 +295,6 @@ func TestResyncInPlaceDoesNotStart(t *testing.T) {
 }
 
 func TestResyncInPlaceNeedsRoomForEachSlot(t *testing.T) {
-	skipVariant(t)
 	t.Parallel()
 	p := newTightPair(t)
 	free := p.fs.free.Swap(1 << 30)
@@ -325,7 +322,6 @@ func dialOnce(dial func(context.Context, string) (net.Conn, error)) func(context
 }
 
 func TestOldPrimaryNeedsRoomForTwoStores(t *testing.T) {
-	skipVariant(t)
 	t.Parallel()
 	p := newTightPair(t)
 	old, dial := p.b.digest(), p.b.m.o.Dial
@@ -342,7 +338,6 @@ func TestOldPrimaryNeedsRoomForTwoStores(t *testing.T) {
 }
 
 func TestCorruptRangeIsNotInstalled(t *testing.T) {
-	skipVariant(t)
 	t.Parallel()
 	fs := &flippingFS{part: "slots-8192"}
 	p := newTightPair(t, func(n *node) { fs.FS, n.o.FS = n.o.FS, fs })
@@ -375,7 +370,6 @@ func crashesOf(t *testing.T, fs *repairFS, disk *vfs.MemFS, n int, during func()
 }
 
 func TestResyncInPlaceLosesPower(t *testing.T) {
-	skipVariant(t)
 	t.Parallel()
 	disk := vfs.NewCrashableMem()
 	p := newTightPair(t, func(n *node) { n.dir, n.o.FS = "/data", disk })

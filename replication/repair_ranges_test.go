@@ -82,7 +82,6 @@ func TestMembersRepairEachOther(t *testing.T) {
 }
 
 func TestPatchNeedsAnIntactCopy(t *testing.T) {
-	skipVariant(t)
 	t.Parallel()
 	for name, share := range map[string]float64{"same block": 0.25, "known difference": 0.7} {
 		a, b := damagedPair(t, "*.sst", [2]float64{share, 0.25})
@@ -112,7 +111,7 @@ func TestPatchWaitsForTheLog(t *testing.T) {
 }
 
 func TestPatchLosesPower(t *testing.T) {
-	skipVariant(t)
+	skipRangeCopies(t)
 	t.Parallel()
 	var fs repairFS
 	disk := vfs.NewCrashableMem()
