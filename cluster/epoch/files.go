@@ -1,6 +1,7 @@
 package epoch
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -87,7 +88,8 @@ func makeDir(files vfs.FS, dir string) error {
 
 // write atomically replaces a file with body and its checksum.
 func (d stateDir) write(name string, body []byte) error {
-	return fsutil.ReplaceFile(d.fs, d.join(name), appendChecksum(body))
+	// vfs.File.Write may modify its argument, and callers keep using body.
+	return fsutil.ReplaceFile(d.fs, d.join(name), appendChecksum(bytes.Clone(body)))
 }
 
 // read returns the body that write stored. The error wraps ErrCorrupt if the file is corrupt.
