@@ -14,8 +14,8 @@ import (
 //   - It lacks any write of a primary that shuts down (shutdown.go).
 //   - A key-by-key migration continues without it. Its promotion would bring back the keys that
 //     have moved since.
-//   - It is down while the shard changes and has a set. A replica that has shut down takes a newer
-//     set that contains it for its primary's final one (policy.Evidence.Recorded).
+//   - It is down while the shard changes, and another replica is excluded. A replica that has shut
+//     down takes a newer set that contains it for the final one (policy.Evidence.Recorded).
 //
 // The rules of inSync apply, with the migration's waits in the place of writes: they skip a replica
 // only while no grant can make it eligible, and resume before it catches up and rejoins. The set is
@@ -49,7 +49,7 @@ func (m *inSync) exclude(g inSyncGoals, end uint64, at map[slotmap.NodeID]uint64
 		switch r := m.returning[id]; {
 		case id == m.shard.Primary, g.exclude && slices.Contains(g.absent, id):
 		case m.shard.Eligible(id):
-			if g.lags[id] != lagExcessive && (!m.shard.Strict || m.upAt[id] == m.shard.Revision) {
+			if g.lags[id] != lagExcessive {
 				next = append(next, id)
 			}
 		case !linked:
@@ -63,9 +63,13 @@ func (m *inSync) exclude(g inSyncGoals, end uint64, at map[slotmap.NodeID]uint64
 			r.steps++
 		}
 	}
+	complete := len(next) == len(m.shard.Members)-1
+	if m.shard.Strict {
+		next = slices.DeleteFunc(next, func(id slotmap.NodeID) bool { return m.upAt[id] != m.shard.Revision })
+	}
 	switch {
 	case m.requested != nil:
-	case len(next) == len(m.shard.Members)-1:
+	case complete:
 		if m.shard.Strict {
 			m.request(nil, false)
 		}

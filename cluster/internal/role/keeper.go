@@ -13,6 +13,7 @@ import (
 	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
+	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication"
 )
@@ -274,16 +275,15 @@ func (k *Keeper) lead(rep Replicator, want topology.Role) error {
 		// Nothing is acknowledged before the in-sync set is known.
 		k.rule.set(rep, want.Epoch, replication.Rule{Bound: true})
 	}
-	next := term{epoch: want.Epoch, base: rep.Status().Offset, predecessor: k.source}
+	var history []wal.Term
 	if log, ok := rep.(logHistory); ok {
-		if terms := log.Terms(); len(terms) > 0 {
-			next.previous = terms[len(terms)-1].Start
-		}
+		history = log.Terms()
 	}
+	next := newTerm(want.Epoch, history, rep.Status().Offset, k.source, shared.Locked(k.o.Table, (*topology.Table).FinalState))
 	if err := rep.Promote(); err != nil {
 		return err
 	}
-	if next.start = next.base; !k.o.Lease.Leads() { // otherwise clients are writing meanwhile
+	if !k.o.Lease.Leads() { // otherwise clients are writing meanwhile
 		next.start = rep.Status().Offset
 	}
 	k.term.Store(&next)

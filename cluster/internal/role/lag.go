@@ -6,24 +6,6 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
-// term describes the start of this node's term as a primary.
-type term struct {
-	epoch uint64
-	// base is the end of the log that the term continues, and start the end of the record that
-	// opens it. previous is the base of the term before.
-	previous, base, start uint64
-	// predecessor is the primary from which this node has its log, or empty after a restart.
-	predecessor slotmap.NodeID
-}
-
-// writesEnd returns the offset that covers all writes in a log that ends at end.
-func (t *term) writesEnd(end uint64) uint64 {
-	if end <= t.start {
-		return t.base
-	}
-	return end
-}
-
 // lagTracker measures, for one term, the age of the oldest write that each replica lacks. It reads
 // no clock and does no I/O. Times are in milliseconds, and count only while the primary serves.
 //
@@ -54,7 +36,9 @@ func newLagTracker(t term, members []slotmap.NodeID) *lagTracker {
 	for _, id := range members {
 		l.assumed[id] = 0
 	}
-	l.assumed[t.predecessor] = t.base
+	for _, id := range t.complete {
+		l.assumed[id] = t.base
+	}
 	return l
 }
 

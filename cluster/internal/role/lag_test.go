@@ -59,7 +59,7 @@ func TestInheritedLag(t *testing.T) {
 		{"predecessor lacks an old write", "former", 800, 220, position{down: true}, lagExcessive},
 		{"new member", "new", 10 * validity, 220, position{}, lagSmall},
 	} {
-		l := newLagTracker(term{previous: 100, base: 200, start: 210, predecessor: "former"}, []slotmap.NodeID{"a", "former"})
+		l := newLagTracker(term{previous: 100, base: 200, start: 210, complete: []slotmap.NodeID{"former"}}, []slotmap.NodeID{"a", "former"})
 		l.advance(tc.served, validity, tc.end, []slotmap.NodeID{"a", "former", "new"})
 		if got := l.lagOf(tc.id, tc.at, validity); got != tc.want {
 			t.Errorf("%s: lag %d, want %d", tc.name, got, tc.want)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/epoch"
+	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/wake"
 )
@@ -64,6 +65,9 @@ func (k *Keeper) Finish(ctx context.Context) {
 			}
 		}
 		t.SetFinalOffset(end, wroteIn)
+		if primary && led != nil && led.epoch == s.Epoch {
+			t.SetFinalState(finalState(log, led, s, end))
+		}
 	}
 	_ = k.o.Table.Publish() // logged, and retried by the next save
 	k.o.Table.Unlock()
@@ -77,6 +81,18 @@ func (k *Keeper) Finish(ctx context.Context) {
 	if err := k.recordFinalSet(ctx, log, led, end); err != nil {
 		k.o.Logger.Info("cluster: the final in-sync set was not recorded; replicas that may lack writes will wait for this node", "err", err)
 	}
+}
+
+// finalState describes the end of a term whose writes end at end.
+func finalState(log logHistory, led *term, s *epoch.Shard, end uint64) topology.FinalState {
+	f := topology.FinalState{Offset: end}
+	if history := log.Terms(); len(history) > 0 {
+		f.Term = history[len(history)-1].ID
+	}
+	f.Replicas = slices.DeleteFunc(slices.Clone(s.Members), func(id slotmap.NodeID) bool {
+		return id == s.Primary || !led.hasAll(id, log.LastWritten(string(id)), end)
+	})
+	return f
 }
 
 // recordFinalSet reduces the in-sync set to the replicas that have the log up to end. It also
@@ -116,13 +132,9 @@ func (k *Keeper) finalSet(log logHistory, led *term, end uint64) (r *epoch.Reque
 	}
 	r = &epoch.Request{Op: epoch.OpInSync, Shard: s.ID, Expect: s.Epoch, Revision: s.Revision, Strict: true}
 	for _, id := range s.Members {
-		off := log.LastWritten(string(id))
-		if off == 0 && id == led.predecessor {
-			off = led.base
-		}
 		switch {
 		case id == s.Primary:
-		case off >= end && (s.Eligible(id) || t.ExcludesOnlyForLag()):
+		case led.hasAll(id, log.LastWritten(string(id)), end) && (s.Eligible(id) || t.ExcludesOnlyForLag()):
 			r.InSync = append(r.InSync, id)
 		default:
 			behind = append(behind, id)

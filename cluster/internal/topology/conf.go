@@ -22,6 +22,7 @@ import (
 //	vars currentEpoch <n> lastVoteEpoch <n> [logEpoch <n>] [leaving <ranges>] [dropped 1] [lost 1]
 //	    [currentAt <Unix ms>] [quarantined 1] [boot <id>] [marksEpoch <n>] [peerFormat <n>]
 //	    [tracked 1] [awaitedRevision <n>] [minOffset <n> minOffsetEpoch <n> minLogEpoch <n>]
+//	    [finalTerm <replication ID> finalOffset <n> [finalReplica <id>]...]
 //
 // lastVoteEpoch is the epoch of the last primary that this node has promised to reject. logEpoch is
 // the epoch of the primary whose log this node's log continues. leaving lists the slots that this
@@ -91,6 +92,12 @@ func (t *Table) Conf() []byte {
 	if m := t.minOffset; m.offset != 0 {
 		fmt.Fprintf(&b, " minOffset %d minOffsetEpoch %d minLogEpoch %d", m.offset, m.epoch, m.logEpoch)
 	}
+	if f := t.final; f.Term != "" {
+		fmt.Fprintf(&b, " finalTerm %s finalOffset %d", f.Term, f.Offset)
+		for _, id := range f.Replicas {
+			b.WriteString(" finalReplica " + string(id))
+		}
+	}
 	if t.quarantined {
 		b.WriteString(" quarantined 1")
 	}
@@ -142,6 +149,7 @@ type Saved struct {
 	tracked              bool
 	awaitedRevision      uint64
 	minOffset            minOffset
+	final                FinalState
 	quarantined          bool
 	leaving              slotmap.Set
 	boot                 string
@@ -244,59 +252,36 @@ func (s *Saved) line(words []string) error {
 	return nil
 }
 
+// vars reads the vars line. It skips unknown names, which a later release may have written.
 func (s *Saved) vars(words []string) (err error) {
+	numbers := map[string]*uint64{
+		"currentEpoch": &s.currentEpoch, "lastVoteEpoch": &s.promised, "logEpoch": &s.logEpoch, "marksEpoch": &s.marksEpoch,
+		"minOffset": &s.minOffset.offset, "minOffsetEpoch": &s.minOffset.epoch, "minLogEpoch": &s.minOffset.logEpoch,
+		"currentAt": &s.currentAt, "awaitedRevision": &s.awaitedRevision, "finalOffset": &s.final.Offset, "peerFormat": &s.peerFormat,
+	}
+	flags := map[string]*bool{"tracked": &s.tracked, "quarantined": &s.quarantined, "dropped": &s.dropped, "lost": &s.lost}
 	for i := 0; i+1 < len(words); i += 2 {
-		var at *uint64
-		switch words[i] {
-		case "currentEpoch":
-			at = &s.currentEpoch
-		case "lastVoteEpoch":
-			at = &s.promised
-		case "logEpoch":
-			at = &s.logEpoch
-		case "currentAt":
-			at = &s.currentAt
-		case "awaitedRevision":
-			at = &s.awaitedRevision
-		case "minOffset":
-			at = &s.minOffset.offset
-		case "minOffsetEpoch":
-			at = &s.minOffset.epoch
-		case "minLogEpoch":
-			at = &s.minOffset.logEpoch
-		case "tracked":
-			s.tracked = words[i+1] == "1"
-			continue
-		case "quarantined":
-			s.quarantined = words[i+1] == "1"
-			continue
-		case "marksEpoch":
-			at = &s.marksEpoch
-		case "peerFormat":
-			at = &s.peerFormat
-		case "leaving":
-			for word := range strings.SplitSeq(words[i+1], ",") {
+		switch name, value := words[i], words[i+1]; {
+		case numbers[name] != nil:
+			if *numbers[name], err = strconv.ParseUint(value, 10, 64); err != nil {
+				return fmt.Errorf("invalid epoch %q", value)
+			}
+		case flags[name] != nil:
+			*flags[name] = value == "1"
+		case name == "boot":
+			s.boot = value
+		case name == "finalTerm":
+			s.final.Term = value
+		case name == "finalReplica":
+			s.final.Replicas = append(s.final.Replicas, slotmap.NodeID(value))
+		case name == "leaving":
+			for word := range strings.SplitSeq(value, ",") {
 				r, ok := slotmap.ParseRange(word)
 				if !ok {
 					return fmt.Errorf("invalid slot range %q", word)
 				}
 				s.leaving.AddRange(r)
 			}
-			continue
-		case "dropped":
-			s.dropped = words[i+1] == "1"
-			continue
-		case "lost":
-			s.lost = words[i+1] == "1"
-			continue
-		case "boot":
-			s.boot = words[i+1]
-			continue
-		default:
-			continue
-		}
-		if *at, err = strconv.ParseUint(words[i+1], 10, 64); err != nil {
-			return fmt.Errorf("invalid epoch %q", words[i+1])
 		}
 	}
 	return nil

@@ -87,6 +87,22 @@ func (t *Table) SetFinalOffset(off, wroteIn uint64) {
 	t.touch()
 }
 
+// FinalState describes the last term that this node has ended with a graceful shutdown. It shows
+// the next process which stopped replicas lack no write, if the log still ends in that term.
+type FinalState struct {
+	// Term is the replication ID, and Offset covers all writes up to the end of the term.
+	Term   string
+	Offset uint64
+	// Replicas have acknowledged Offset.
+	Replicas []slotmap.NodeID
+}
+
+// FinalState returns the argument of SetFinalState, which nodes.conf keeps.
+func (t *Table) FinalState() FinalState { return t.final }
+
+// SetFinalState records the end of this primary's term.
+func (t *Table) SetFinalState(f FinalState) { t.final = f }
+
 // syncMinOffset updates this node's record.
 func (t *Table) syncMinOffset() {
 	me, m := t.me(), minOffset{}

@@ -45,7 +45,7 @@ func Restore(was *Saved, p Process, set Settings, now int64) (t *Table, last Rec
 		t.promised, t.logEpoch, t.leaving = was.promised, was.logEpoch, was.leaving
 		t.dropped, t.currentAt, t.quarantined = was.dropped, was.currentAt, was.quarantined
 		t.tracked, t.awaitedRevision = was.tracked && set.ReplicationAcks == 0, was.awaitedRevision
-		t.minOffset = was.minOffset
+		t.minOffset, t.final = was.minOffset, was.final
 		for _, r := range was.records {
 			if r.ID != was.self {
 				r.MaxFormat = uint8(min(was.peerFormat, engine.MaxFormat))

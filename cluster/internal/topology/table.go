@@ -50,6 +50,7 @@ type Table struct {
 	tracked         bool
 	awaitedRevision uint64
 	minOffset       minOffset
+	final           FinalState
 	// quarantined is set if this node must not sync from its primary. See quarantine.go.
 	quarantined bool
 	// leaving holds the slots that this node may have migrated away (cluster/migrate), or whose
@@ -367,7 +368,7 @@ func (t *Table) Reset(hard bool, now int64) {
 	t.grants, t.promised, t.logEpoch, t.desiredPrimary, t.dropped, me.Lost = nil, 0, 0, "", false, false
 	t.leaving, t.successorShard = slotmap.Set{}, ""
 	t.currentAt, t.quarantined = 0, false
-	t.tracked, t.awaitedRevision, t.minOffset = false, 0, minOffset{}
+	t.tracked, t.awaitedRevision, t.minOffset, t.final = false, 0, minOffset{}, FinalState{}
 	t.syncMinOffset()
 	if hard {
 		me.ID, me.Shard = slotmap.NewNodeID(), slotmap.NewNodeID()

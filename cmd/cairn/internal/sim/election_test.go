@@ -87,6 +87,18 @@ func TestGracefulStopsLoseNothing(t *testing.T) {
 		startAll([]*Node{replica, voter})
 		expectWait(t, s, primary, replica, "behind")
 	})
+	runShard(t, "final state of an earlier term", patient, func(t *testing.T, s *Sim, primary, replica, _ *Node) {
+		replica.Stop()
+		primary.Stop()
+		primary.Start()
+		storeOldKey(t, primary, 0)
+		primary.Kill()
+		primary.Start()
+		time.Sleep(electionTime)
+		primary.Stop()
+		replica.Start()
+		expectWait(t, s, primary, replica, "behind")
+	})
 	// The primary serves on the rest of its lease.
 	longLease := slices.Concat(patient, []string{"--cluster-node-timeout", "3000"})
 	runShard(t, "no quorum", longLease, func(t *testing.T, s *Sim, primary, replica, voter *Node) {
@@ -98,6 +110,17 @@ func TestGracefulStopsLoseNothing(t *testing.T) {
 		time.Sleep(time.Second)
 		replica.Stop()
 		replica.Start()
+		expectWait(t, s, primary, replica, "unconfirmed")
+	})
+	runShard(t, "no quorum after a restart", longLease, func(t *testing.T, s *Sim, primary, replica, voter *Node) {
+		replica.Stop()
+		primary.Stop()
+		primary.Start()
+		time.Sleep(electionTime)
+		voter.Stop()
+		storeOldKey(t, primary, 0)
+		primary.Stop()
+		startAll([]*Node{replica, voter})
 		expectWait(t, s, primary, replica, "unconfirmed")
 	})
 	t.Run("no quorum, but a witness", func(t *testing.T) {
@@ -181,6 +204,24 @@ func TestCurrentReplicaIsElected(t *testing.T) {
 			replica.Stop()
 			time.Sleep(beyondValidity)
 			primary.Kill()
+			replica.Start()
+		},
+		"idle primary restarts and fails": func(primary, replica, _ *Node) {
+			replica.Stop()
+			primary.Stop()
+			primary.Start()
+			time.Sleep(electionTime)
+			primary.Kill()
+			replica.Start()
+		},
+		"idle primary restarts twice and stops": func(primary, replica, _ *Node) {
+			replica.Stop()
+			for range 2 {
+				primary.Stop()
+				primary.Start()
+				time.Sleep(electionTime)
+			}
+			primary.Stop()
 			replica.Start()
 		},
 		"graceful stops": func(primary, replica, voter *Node) {
