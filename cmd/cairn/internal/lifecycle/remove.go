@@ -70,13 +70,18 @@ func (o *Operator) Remove(ctx context.Context, r Removal) (*Plan, error) {
 	}
 	o.checkEvictions(ctx, p, v, leaving)
 	drained := o.planHandover(ctx, p, v, leaving, r)
-	// Lost nodes go first: they count against the quorum, and no slots can move to their shards.
-	lost := slices.DeleteFunc(slices.Clone(leaving), (*node).live)
-	running := slices.DeleteFunc(slices.Clone(leaving), func(n *node) bool { return !n.live() })
-	o.planEvictions(p, lost, leaving)
+	// Lost nodes go first: they count against the quorum, and no slots can move to their shards. A
+	// drained shard keeps its members until it is empty, because it needs them if the drain fails.
+	running := v.filter(func(n *node) bool { return n.among(leaving) && n.live() })
+	first := v.filter(func(n *node) bool {
+		return n.among(leaving) && !n.live() && !slices.Contains(drained, v.byID(n.Primary))
+	})
+	o.planEvictions(p, first, leaving)
 	if len(drained) > 0 {
-		o.planDrain(ctx, p, v, drained, lost)
+		v.checkNoOpenSlot(p)
+		o.planDrain(ctx, p, v, drained, first)
 	}
+	o.planEvictions(p, v.filter(func(n *node) bool { return n.among(leaving) && !n.live() && !n.among(first) }), leaving)
 	o.planEvictions(p, running, leaving)
 	p.Result = fmt.Sprintf("The cluster has %s, and all slots are served.", human.Count(len(v.nodes)-len(leaving), "node", "nodes"))
 	if len(running) > 0 {
@@ -209,10 +214,22 @@ func (v *view) errPrimaryDown(primary *node) error {
 		`follow "Recover from loss of a shard" in the manual`, primary, human.Count(primary.Slots, "slot", "slots"))
 }
 
+// checkNoOpenSlot rejects a plan that would stop halfway, because no slots can move during a
+// key-by-key migration.
+func (v *view) checkNoOpenSlot(p *Plan) {
+	for _, n := range v.filter((*node).live) {
+		if open := n.state.Self().Open; n.Primary == "" && len(open) > 0 {
+			p.reject("slot %d is %s on %s: first finish that migration with redis-cli --cluster fix. "+
+				"If a member of its source or target shard is down, start or replace it first", open[0].Slot, open[0].State, n)
+			return
+		}
+	}
+}
+
 // drainTolerance is so large that no slots move between the shards that stay.
 const drainTolerance = 1e5
 
-// planDrain plans to move all slots off some primaries, after the lost nodes have been removed.
+// planDrain plans to move all slots off some primaries, after some lost nodes have been removed.
 func (o *Operator) planDrain(ctx context.Context, p *Plan, before *view, drained, lost []*node) {
 	preview := o.rebalance(before, "keys", drainTolerance)
 	slots, total := 0, int64(0)
