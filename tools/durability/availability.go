@@ -1,6 +1,7 @@
 package durability
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,8 +9,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/lincheck"
 	"github.com/cairndb/cairn/tools/poll"
 )
 
@@ -28,13 +31,13 @@ func (r *round) hinder(machines ...int) {
 
 // sound returns those of the machines that run, and that no fault affects at present.
 func (r *round) sound(machines []int) []int {
-	return slices.DeleteFunc(r.running(machines), func(m int) bool { return r.hindered[m] || r.diskIsFaulty(m) || m == r.destroyed })
+	return slices.DeleteFunc(r.running(machines), func(m int) bool { return r.hindered[m] || r.diskIsFaulty(m) || m == r.destroyed && r.damage != mended })
 }
 
 // hasCurrentCopy reports whether a sound member is certain to have the shard's writes. It relies
 // only on the injected faults, not on the nodes' own opinion.
 func (r *round) hasCurrentCopy(s shard) bool {
-	sound := r.sound(s)
+	sound := without(r.sound(s), r.destroyed)
 	return len(sound) == len(s) || slices.ContainsFunc(sound, func(m int) bool { return !r.behind[m] })
 }
 
@@ -52,36 +55,76 @@ func (r *round) voters(machines []int) (voters []int, total int) {
 	return voters, total
 }
 
+// hasQuorum reports whether most voters are sound.
+func (r *round) hasQuorum() bool {
+	voters, total := r.voters(r.sound(without(r.inUse, r.forgotten...)))
+	return 2*len(voters) > total
+}
+
 // mustServe reports whether a quorum and a current copy of each shard are sound. All shards are
-// needed because of cluster-require-full-coverage. They are unknown while a command changes them.
+// needed because of cluster-require-full-coverage. A command may have made any of the machines that
+// it reserves the only current copy, so they must all be sound.
 func (r *round) mustServe() bool {
 	for _, s := range r.shards {
-		if !r.hasCurrentCopy(s) || len(r.sound(s)) <= r.acks {
+		if s = without(s, r.forgotten...); !r.hasCurrentCopy(s) || len(r.sound(s)) <= r.acks {
 			return false
 		}
 	}
-	voters, total := r.voters(r.sound(members(r.shards)))
-	return len(r.reserved) == 0 && 2*len(voters) > total
+	return len(r.sound(r.reserved)) == len(r.reserved) && r.hasQuorum()
 }
 
-// checkAvailable checks that every shard accepts writes while the faults persist.
+// checkAvailable checks that every shard accepts writes without an operator.
 func (r *round) checkAvailable(ctx context.Context) error {
 	r.served++
-	for _, s := range r.shards {
-		if err := poll.Retry(ctx, outageTimeout, func() (errs error) {
-			// A paused node takes long to fail the probe, so the sound ones come first.
-			for _, m := range append(r.sound(s), without(s, r.sound(s)...)...) {
-				err := r.probe(m)
-				if err == nil {
-					return nil
-				}
-				errs = errors.Join(errs, fmt.Errorf("node%d: %w", m, err))
-			}
+	err := poll.Retry(ctx, outageTimeout, func() error {
+		err := r.probeShards()
+		if err != nil {
 			_ = wake.Sleep(ctx, repairInterval)
-			return errs
-		}); err != nil && r.mustServe() {
-			return fmt.Errorf("%w: the shard %v has accepted no write for %v, although %v are sound: %w", ErrOutage, s, outageTimeout, r.sound(r.inUse), err)
 		}
+		return err
+	})
+	if err != nil && r.mustServe() {
+		return fmt.Errorf("%w: a shard has accepted no write for %v, although %v are sound: %w", ErrOutage, outageTimeout, r.sound(r.inUse), err)
+	}
+	return nil
+}
+
+// probeShards probes the owners of all slots, according to a sound node.
+func (r *round) probeShards() error {
+	table, err := r.Cluster.Table(r.addr(pick(r.rng, r.sound(r.inUse))))
+	served := 0
+	for _, n := range table {
+		m := slices.Index(r.Cluster.Addrs(), n.Address)
+		if len(n.Slots) == 0 || m == none {
+			continue
+		}
+		if err := r.probe(m); err != nil {
+			return fmt.Errorf("node%d: %w", m, err)
+		}
+		for range n.EachSlot {
+			served++
+		}
+	}
+	if served != slotmap.Slots {
+		return errors.Join(fmt.Errorf("only %d slots are served", served), err)
+	}
+	return nil
+}
+
+// awaitSync waits until all members of a node's shard have synced their primary's log.
+func (r *round) awaitSync(ctx context.Context, m int) error {
+	if err := poll.Retry(ctx, repairTimeout, func() error {
+		_ = wake.Sleep(ctx, repairInterval)
+		table, err := r.Cluster.Table(r.addr(m))
+		self := lincheck.Myself(table)
+		for _, n := range table {
+			if n.ID == cmp.Or(self.Primary, self.ID) {
+				return confirm(senderTo(r.Cluster, n.Address))
+			}
+		}
+		return errors.Join(errors.New("its primary is unknown"), err)
+	}); err != nil {
+		return fmt.Errorf("node%d has not rejoined its shard in %v: %w", m, repairTimeout, err)
 	}
 	return nil
 }

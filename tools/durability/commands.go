@@ -31,28 +31,36 @@ func (c Command) String() string {
 	return strings.TrimSpace(fmt.Sprint("cluster ", c.Name, " ", strings.Join(c.Nodes, " "), " ", c.Flag))
 }
 
-// operation starts the command that plan returns, if any, and reserves its machines. A round has
-// one command, and no command leaves a shard with fewer than two members.
-func operation(plan func(*round) (c *Command, reserved []int)) injector {
+// planner returns a command and the machines that it reserves, or nil if it is not possible.
+type planner func(*round) (c *Command, reserved []int)
+
+// operation runs a command in the background.
+func operation(plan planner) injector {
 	return func(r *round, ctx context.Context) error {
-		if r.command != nil {
-			return errSkipped
+		seed, err := r.prepareCommand(plan)
+		if c := r.command; err == nil {
+			r.interruptible(ctx, c.String(), func(ctx context.Context) error { return r.operate(ctx, seed, *c) })
 		}
-		c, reserved := plan(r)
-		seeds := r.running(without(without(members(r.shards), reserved...), r.destroyed))
-		if c == nil || slices.Contains(reserved, r.destroyed) || len(seeds) == 0 {
-			return errSkipped
-		}
-		r.command, r.reserved = c, reserved
-		for _, m := range without(reserved, r.inUse...) {
-			if err := r.startSpare(m); err != nil {
-				return err
-			}
-		}
-		seed := pick(r.rng, seeds)
-		r.interruptible(ctx, c.String(), func(ctx context.Context) error { return r.operate(ctx, seed, *c) })
-		return nil
+		return err
 	}
+}
+
+// prepareCommand sets the round's command, and reserves its machines. A round has one command, and
+// no command leaves a shard with fewer than two members.
+func (r *round) prepareCommand(plan planner) (seed int, err error) {
+	if r.command != nil {
+		return none, errSkipped
+	}
+	c, reserved := plan(r)
+	seeds := r.running(without(without(members(r.shards), reserved...), r.destroyed))
+	if c == nil || slices.Contains(reserved, r.destroyed) || len(seeds) == 0 {
+		return none, errSkipped
+	}
+	r.command, r.reserved = c, reserved
+	for _, m := range without(reserved, r.inUse...) {
+		err = errors.Join(err, r.startSpare(m))
+	}
+	return pick(r.rng, seeds), err
 }
 
 func (r *round) operate(ctx context.Context, seed int, c Command) error {
@@ -117,14 +125,14 @@ func (r *round) replace() (*Command, []int) {
 	return &Command{Name: "replace", Nodes: r.addrs(pair...)}, pair
 }
 
-func failover(flag string) func(*round) (*Command, []int) {
+func failover(flag string) planner {
 	return func(r *round) (*Command, []int) {
 		replicas := r.anyShard().replicas()
 		if len(replicas) == 0 {
 			return nil, nil
 		}
 		if flag != "" {
-			r.noteForced()
+			r.acceptLoss(r.shardOf(replicas[0]))
 		}
 		return &Command{Name: "failover", Nodes: r.addrs(pick(r.rng, replicas)), Flag: flag}, nil
 	}
@@ -160,15 +168,7 @@ func (r *round) requestFailover(m int) error {
 }
 
 func (r *round) forceFailover(m int) error {
-	r.noteForced()
+	r.acceptLoss(r.shardOf(m))
 	r.request(m, "CLUSTER", "FAILOVER", "FORCE")
 	return nil
-}
-
-// noteForced records a forced failover, after which the other members may need a sync.
-func (r *round) noteForced() {
-	r.acceptLoss(false)
-	for _, m := range r.inUse {
-		r.behind[m] = true
-	}
 }

@@ -18,10 +18,31 @@ import (
 	"github.com/cairndb/cairn/engine/wake"
 )
 
+// ballast is the file with which a testbed may fill a disk.
+const ballast = "ballast"
+
+// damage is the state of the copy that a round has destroyed.
+type damage int
+
+const (
+	// mended means that the node has recovered, or has been replaced.
+	mended damage = iota
+	wiped
+	corrupted
+	// unusable means that the node is corrupt, and has reported that it must be replaced.
+	unusable
+	// restored means that the node is down, and its disk has been rolled back.
+	restored
+	// squeezed means that the node needs a full sync on a disk that stays small until then.
+	squeezed
+)
+
+func (r *round) has(m int, d damage) bool { return m == r.destroyed && r.damage == d }
+
 // diskIsFaulty reports whether a node has a reason to fail.
 func (r *round) diskIsFaulty(m int) bool { return r.full[m] || r.isCorrupt(m) }
 
-func (r *round) isCorrupt(m int) bool { return r.corrupt && m == r.destroyed || len(r.flips[m]) > 0 }
+func (r *round) isCorrupt(m int) bool { return r.has(m, corrupted) || len(r.flips[m]) > 0 }
 
 // fillDisk fills a machine's disk or, if the testbed cannot, that of another one.
 func (r *round) fillDisk(preferred int) (err error) {
@@ -34,6 +55,9 @@ func (r *round) fillDisk(preferred int) (err error) {
 }
 
 func (r *round) shrinkDisk(m int) error {
+	if r.has(m, squeezed) { // its store may be incomplete
+		return errSkipped
+	}
 	return r.noteFull(m, r.Testbed.ShrinkDisk(m, pick(r.rng, []float64{0.5, 0.8, 0.95})))
 }
 
@@ -45,17 +69,20 @@ func (r *round) noteFull(m int, err error) error {
 	return err
 }
 
-// claimDisk makes a machine's disk the one that the round destroys, if the cluster can do without
-// it.
-func (r *round) claimDisk(m int) bool {
-	if r.destroyed != none || len(r.flips) > 0 || r.recovered || slices.Contains(r.reserved, m) ||
-		r.needsUnsyncedCopies() || len(r.focus) < 2 || r.resharding && !r.isReplicated(m) {
+// canSpare reports whether the cluster can do without a machine's disk.
+func (r *round) canSpare(m int) bool {
+	return r.destroyed == none && len(r.flips) == 0 && !r.recovered && !slices.Contains(r.reserved, m) &&
+		!r.needsUnsyncedCopies() && len(r.focus) > 1 && (!r.resharding || r.isReplicated(m))
+}
+
+// claimDisk makes a running machine's disk the one that the round destroys, if it can be spared.
+func (r *round) claimDisk(m int, d damage) bool {
+	if !r.canSpare(m) {
 		return false
 	}
 	id, err := r.Cluster.Query(r.addr(m), "CLUSTER", "MYID")
 	if err == nil {
-		r.destroyed, r.destroyedID = m, id.Text
-		r.behind[m], r.report.impaired[m] = true, true
+		r.destroyed, r.destroyedID, r.damage, r.behind[m] = m, id.Text, d, true
 	}
 	return err == nil
 }
@@ -68,7 +95,7 @@ func (r *round) isReplicated(m int) bool {
 
 // wipe empties a node's data directory. The node returns with a new ID.
 func (r *round) wipe(m int) error {
-	if !r.claimDisk(m) {
+	if !r.claimDisk(m, wiped) {
 		return errSkipped
 	}
 	return r.erase(m)
@@ -76,7 +103,7 @@ func (r *round) wipe(m int) error {
 
 // wipeData restarts a node with nothing but its identity.
 func (r *round) wipeData(m int) error {
-	if !r.claimDisk(m) {
+	if !r.claimDisk(m, wiped) {
 		return errSkipped
 	}
 	return errors.Join(r.erase(m, "nodes.conf"), r.start(m))
@@ -106,11 +133,10 @@ func (r *round) flush(m int) { r.request(m, "SAVE") }
 
 // flip corrupts a node's store, either while it runs or during a restart.
 func (r *round) flip(m int) error {
-	if !r.claimDisk(m) {
+	if !r.claimDisk(m, corrupted) {
 		return errSkipped
 	}
 	r.flush(m)
-	r.corrupt = true
 	if r.scripted || r.rng.IntN(2) == 0 {
 		r.halt(m)
 	}
@@ -122,10 +148,9 @@ func (r *round) flip(m int) error {
 // in the data directory is equally likely, so new kinds are covered without being listed.
 func flipUnder(prefix string) func(*round, int) error {
 	return func(r *round, m int) error {
-		if !r.claimDisk(m) {
+		if !r.claimDisk(m, corrupted) {
 			return errSkipped
 		}
-		r.corrupt = true
 		if err := pick(r.rng, []func(int) error{r.stop, r.kill})(m); err != nil {
 			return err
 		}
@@ -138,12 +163,36 @@ func flipUnder(prefix string) func(*round, int) error {
 			written := max(1, len(bytes.TrimRight(content, "\x00"))) // logs are preallocated
 			return r.rng.Uint64N(8 * uint64(written)), nil
 		})
-		r.Logf("flipped %v on node%d", f, m)
-		if sub := path.Dir(f.File); sub == "log" || sub == rollbackDir {
+		r.noteFlip(m, f)
+		switch path.Dir(f.File) {
+		case rollbackDir:
 			r.noteErased(m, time.Time{})
+		case "log": // a corrupt record that is not known to be synced looks like a torn one
+			r.noteErased(m, time.Now().Add(-unsyncedPeriod))
 		}
 		return errors.Join(err, r.start(m))
 	}
+}
+
+// noteFlip records a flipped bit. Only damage to the store or the log can keep a node from saving
+// the writes that it discards.
+func (r *round) noteFlip(m int, f Flip) {
+	r.Logf("flipped %v on node%d", f, m)
+	r.flipped = append(r.flipped, f)
+	if dir := path.Dir(f.File); dir == "store" || dir == "log" {
+		r.report.impaired[m] = true
+	}
+}
+
+// explainsFailure reports whether a node has failed to start for a reason that the manual lists, and
+// has named that reason: a full disk, or a corrupt file of its store.
+func (r *round) explainsFailure(m int, err error) bool {
+	if r.full[m] && strings.Contains(err.Error(), "space") {
+		return true
+	}
+	return r.isCorrupt(m) && slices.ContainsFunc(r.flipped, func(f Flip) bool {
+		return (path.Dir(f.File) == "store" || f.File == "CAIRN") && strings.Contains(err.Error(), path.Base(f.File))
+	})
 }
 
 // serialNumbers matches the parts of a path that differ between files of one kind.
@@ -165,7 +214,7 @@ func filesByKind(fs vfs.FS, dir, prefix string) ([][]string, error) {
 			for _, child := range slices.Sorted(slices.Values(children)) {
 				pending = append(pending, path.Join(name, child))
 			}
-		case info.Size() > 0 && strings.HasPrefix(name, prefix) && name != "ballast":
+		case info.Size() > 0 && strings.HasPrefix(name, prefix) && name != ballast:
 			kind := serialNumbers.ReplaceAllString(name, "")
 			kinds[kind] = append(kinds[kind], name)
 		}
@@ -190,7 +239,7 @@ func (r *round) flipFiles(m int) (flips []Flip, err error) {
 		if err != nil {
 			return nil, err
 		}
-		r.Logf("flipped %v on node%d", f, m)
+		r.noteFlip(m, f)
 		flips = append(flips, f)
 	}
 	return flips, nil
@@ -207,7 +256,6 @@ func (r *round) flipAll(context.Context) (err error) {
 		r.flush(m)
 	}
 	for _, m := range s {
-		r.report.impaired[m] = true
 		if r.flips[m], err = r.flipFiles(m); err != nil {
 			return err
 		}

@@ -89,10 +89,10 @@ var catalog = []fault{
 	{"wipe", destructive, 2, onMember((*round).wipe)},
 	{"wipe-data", destructive, 2, onMember((*round).wipeData)},
 	{"recover", destructive, 1, (*round).recoverQuorum},
-	{"restore", destructive, 2, alone((*round).restoreSnapshot)},
-	{"tight-resync", destructive, 1, alone((*round).resyncOnSmallDisk)},
-	{"forget", destructive, 1, alone((*round).forgetMember)},
-	{"forget-quorum", destructive, 2, alone((*round).forgetQuorum)},
+	{"restore", destructive, 2, (*round).restoreSnapshot},
+	{tightResync, destructive, 1, (*round).resyncOnSmallDisk},
+	{"forget", destructive, 1, (*round).forgetMember},
+	{"forget-quorum", destructive, 2, (*round).forgetQuorum},
 }
 
 // FaultNames returns the names of the classes of faults, and of all faults.
@@ -151,23 +151,6 @@ func (r *round) onOneOf(machines []int, inject func(*round, int) error) error {
 		return errSkipped
 	}
 	return inject(r, pick(r.rng, machines))
-}
-
-// alone injects a fault into a healthy cluster, and waits until it is healthy again. It is for
-// faults that a node can only detect or repair with the help of its peers.
-func alone(inject injector) injector {
-	return func(r *round, ctx context.Context) error {
-		if r.destroyed != none || len(r.flips) > 0 || r.command != nil || r.resharding || len(r.focus) < 2 {
-			return errSkipped
-		}
-		if err := r.recuperate(ctx); err != nil {
-			return err
-		}
-		if err := inject(r, ctx); err != nil {
-			return err
-		}
-		return r.recuperate(ctx)
-	}
 }
 
 // recuperate ends the faults so far, and continues the round with a healthy cluster.

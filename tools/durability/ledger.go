@@ -232,7 +232,7 @@ func (l *Ledger) Verify(ctx context.Context, round *Report) (wrong error) {
 	}
 	acks := l.acks
 	l.acks = nil
-	return errors.Join(checkLossless(acks, round), checkBounded(acks, round.maxLoss), l.checkSaved(ctx, acks, round))
+	return errors.Join(checkLossless(acks, round), checkBounded(acks, round), l.checkSaved(ctx, acks, round))
 }
 
 func (l *Ledger) verifyShards(ctx context.Context, seed string) error {

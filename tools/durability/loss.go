@@ -55,7 +55,7 @@ const idleGap = 2 * time.Second
 
 // checkBounded checks the second promise. A failover loses the tail of a primary's writes, so the
 // time from the first to the last of them is a lower bound for the age of the missing data.
-func checkBounded(acks []*ack, limit time.Duration) error {
+func checkBounded(acks []*ack, round *Report) error {
 	type tail struct {
 		first, last *ack
 		age         time.Duration
@@ -68,7 +68,7 @@ func checkBounded(acks []*ack, limit time.Duration) error {
 		}
 		owners[slotOf(a.key)] = a.by
 		switch t := tails[a.by]; {
-		case a.fate == undecided:
+		case a.fate == undecided || round.forced[a.by]:
 		case a.fate == survived:
 			delete(tails, a.by)
 		case t == nil:
@@ -77,8 +77,8 @@ func checkBounded(acks []*ack, limit time.Duration) error {
 			if gap := a.at.Sub(t.last.at); gap < idleGap {
 				t.age += gap
 			}
-			if t.last = a; limit > 0 && t.age > limit {
-				return fmt.Errorf("%w: more than %v, from %v to %v", ErrUnboundedLoss, limit, t.first, a)
+			if t.last = a; round.maxLoss > 0 && t.age > round.maxLoss {
+				return fmt.Errorf("%w: more than %v, from %v to %v", ErrUnboundedLoss, round.maxLoss, t.first, a)
 			}
 		}
 	}

@@ -26,10 +26,10 @@ func TestCheckBounded(t *testing.T) {
 				acks = append(acks, &a)
 			}
 		}
-		if err := checkBounded(acks, 3*time.Second); errors.Is(err, ErrUnboundedLoss) != violates {
+		if err := checkBounded(acks, &Report{maxLoss: 3 * time.Second, forced: map[int]bool{1: true}}); errors.Is(err, ErrUnboundedLoss) != violates {
 			t.Errorf("%q: got %v", history, err)
 		}
-		if err := checkBounded(acks, 0); err != nil {
+		if err := checkBounded(acks, new(Report)); err != nil {
 			t.Errorf("%q without a bound: got %v", history, err)
 		}
 	}

@@ -115,17 +115,17 @@ func (r *round) restartAll(ctx context.Context) (err error) {
 	return err
 }
 
-// start starts those of the machines that were stopped on purpose.
+// start starts those of the machines that were stopped on purpose, except for a restored one.
 func (r *round) start(machines ...int) error {
 	for _, m := range machines {
-		if !r.stopped[m] {
+		if !r.stopped[m] || r.has(m, restored) {
 			continue
 		}
 		switch err := r.Testbed.Start(m); {
 		case err == nil:
 			delete(r.stopped, m)
 			r.restarted = append(r.restarted, m)
-		case r.diskIsFaulty(m):
+		case r.explainsFailure(m, err):
 			r.Logf("node%d failed to start on its faulty disk: %v", m, err)
 		default:
 			return fmt.Errorf("starting node%d: %w", m, err)

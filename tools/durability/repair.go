@@ -24,26 +24,33 @@ const (
 )
 
 // repair acts as the operator once the faults have ended, following docs/guides/corruption.md and
-// docs/guides/recovery.md. Its steps depend on each other in ways that vary with the faults, so it
-// repeats them until all succeed.
+// docs/guides/recovery.md. It first checks that the shards serve without its help. Its steps depend
+// on each other in ways that vary with the faults, so it repeats them until all succeed.
 func (r *round) repair(ctx context.Context) error {
-	if r.corrupt {
-		if err := r.awaitSelfRepair(ctx); err != nil {
+	seed := without(without(members(r.shards), r.reserved...), r.destroyed)[0]
+	if r.mustServe() {
+		if err := r.checkAvailable(ctx); err != nil {
 			return err
 		}
 	}
-	seed := without(without(members(r.shards), r.reserved...), r.destroyed)[0]
+	if err := errors.Join(r.checkForgotten(), r.awaitRecovery(ctx, seed)); err != nil {
+		return err
+	}
 	limited, cancel := context.WithTimeout(ctx, repairTimeout+commandTimeout)
 	defer cancel()
 	for began, last := time.Now(), ""; ; {
 		pending := r.command
-		err := errors.Join(r.replaceDestroyed(limited, seed, time.Since(began) > forceAfter), r.tidySlots(limited, seed), r.resume(limited, seed))
+		var err error
+		if time.Since(began) > forceAfter {
+			err = r.endWait(limited, seed)
+		}
+		err = errors.Join(err, r.replaceDestroyed(limited, seed), r.tidySlots(limited, seed), r.resume(limited, seed))
 		if r.command != pending {
 			began = time.Now()
 		}
 		if time.Since(began) > forceAfter && r.lostQuorum(err) {
 			r.recovered = true
-			r.acceptLoss(false)
+			r.acceptLoss(r.shardOf(r.destroyed))
 			err = errors.Join(err, r.operate(limited, seed, Command{Name: "recover"}))
 		}
 		if err == nil {
@@ -69,107 +76,11 @@ func (r *round) lostQuorum(err error) bool {
 	return removes && r.destroyed != none && err != nil && strings.Contains(err.Error(), "only 1 of 2 voters")
 }
 
-// awaitSelfRepair waits until the corrupt node has repaired itself. The operator steps in only if
-// the node cannot start, or reports that it needs one.
-func (r *round) awaitSelfRepair(ctx context.Context) error {
-	m := r.destroyed
-	if !r.Testbed.Running(m) {
-		r.halt(m)
-		if err := r.start(m); err != nil {
-			return err
-		}
-	}
-	if r.stopped[m] {
-		r.outcomes["cannot start"]++
-		return errors.Join(wake.Sleep(ctx, failoverTime), r.retireCorrupt(ctx))
-	}
-	switch err := AwaitRepair(ctx, r.Cluster, r.addr(m)); {
-	case errors.Is(err, ErrNeedsOperator):
-		r.Logf("node%d: %v", m, err)
-		r.outcomes["left to the operator"]++
-		return r.retireCorrupt(ctx)
-	case err != nil:
-		return err
-	}
-	r.outcomes["automatic"]++
-	r.corrupt, r.destroyed = false, none
-	return nil
-}
-
-// retireCorrupt erases the corrupt node, after a planned failover if it is a primary with connected
-// replicas.
-func (r *round) retireCorrupt(ctx context.Context) error {
-	if replicas, err := connectedMembers(senderTo(r.Cluster, r.addr(r.destroyed))); err == nil {
-		// If this fails, replaceDestroyed forces a failover.
-		r.Logf("the planned failover ended: %v", r.operate(ctx, r.destroyed, Command{Name: "failover", Nodes: replicas[:1]}))
-	}
-	r.corrupt = false
-	return r.erase(r.destroyed)
-}
-
 func (r *round) logTables() {
 	for _, m := range r.inUse {
 		v, err := r.Cluster.Query(r.addr(m), "CLUSTER", "NODES")
 		r.Logf("CLUSTER NODES on node%d: %v\n%s", m, err, v.Text)
 	}
-}
-
-// replaceDestroyed replaces the node that has lost its disk with the new node at its address.
-func (r *round) replaceDestroyed(ctx context.Context, seed int, force bool) error {
-	if r.destroyed == none {
-		return nil
-	}
-	addr := r.addr(r.destroyed)
-	table, err := r.Cluster.Table(r.addr(seed))
-	if err != nil {
-		return err
-	}
-	for _, n := range table {
-		if n.ID != r.destroyedID || len(n.Slots) == 0 {
-			continue
-		}
-		if r.servesAgain(n) {
-			break
-		}
-		if replicas := replicasOf(table, n.ID); force && len(replicas) > 0 && !r.mustFailOver() {
-			err = r.promote(ctx, seed, replicas)
-		}
-		return errors.Join(fmt.Errorf("node%d has lost its data, but is still a primary", r.destroyed), err)
-	}
-	if err := r.start(r.destroyed); err != nil {
-		return err
-	}
-	if err := r.operate(ctx, seed, Command{Name: "replace", Nodes: []string{addr, addr}}); err != nil {
-		return err
-	}
-	r.destroyed = none
-	return nil
-}
-
-// mustFailOver reports whether the destroyed node's shard must recover without the operator.
-func (r *round) mustFailOver() bool {
-	return slices.ContainsFunc(r.shards, func(s shard) bool { return slices.Contains(s, r.destroyed) && r.hasCurrentCopy(s) })
-}
-
-// promote forces a failover to one of a destroyed primary's replicas. It resorts to a takeover if
-// replication-acks or a key-by-key migration has excluded all of them from promotion.
-func (r *round) promote(ctx context.Context, seed int, replicas []string) error {
-	r.acceptLoss(false)
-	for _, i := range r.rng.Perm(len(replicas)) {
-		err := r.operate(ctx, seed, Command{Name: "failover", Nodes: replicas[i : i+1], Flag: "--force"})
-		if err == nil || !r.resharding && r.acks == 0 || !strings.Contains(err.Error(), "may be missing acknowledged writes") {
-			return err
-		}
-	}
-	r.acceptLoss(true)
-	return r.operate(ctx, seed, Command{Name: "failover", Nodes: replicas[:1], Flag: "--takeover"})
-}
-
-// servesAgain reports whether a primary that has lost its data but not its ID has replicas again.
-// It may have synced and been promoted since.
-func (r *round) servesAgain(n lincheck.NodeInfo) bool {
-	_, err := connectedMembers(senderTo(r.Cluster, n.Address))
-	return err == nil
 }
 
 // tidySlots closes the open slots. After a recovery, it also deletes the data that a source shard

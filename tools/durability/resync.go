@@ -39,8 +39,8 @@ func (r *round) ownedKeys(m, n int) (keys []string) {
 }
 
 // pipeline sends commands to a node, and returns the first error.
-func (r *round) pipeline(ctx context.Context, m int, commands [][]string) error {
-	conn, err := r.Cluster.Dial(ctx, r.addr(m))
+func (r *round) pipeline(ctx context.Context, addr string, commands [][]string) error {
+	conn, err := r.Cluster.Dial(ctx, addr)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (r *round) writeLog(ctx context.Context, m, bytes int) {
 		for i := range bytes / fillerSize { // replication would compress a repeated value
 			commands = append(commands, []string{"SET", key, noise(fmt.Sprint(i), fillerSize)})
 		}
-		r.Logf("writing %d bytes of log on node%d: %v", bytes, m, r.pipeline(ctx, m, append(commands, []string{"DEL", key})))
+		r.Logf("writing %d bytes of log on node%d: %v", bytes, m, r.pipeline(ctx, r.addr(m), append(commands, []string{"DEL", key})))
 	}
 }
 
@@ -87,40 +87,66 @@ func (r *round) outrun(ctx context.Context, primary, replica int) error {
 	return nil
 }
 
-// resyncOnSmallDisk checks that a replica whose disk is 80% full completes a full sync.
-func (r *round) resyncOnSmallDisk(ctx context.Context) error {
-	primary, replica := r.focus.primary(), pick(r.rng, r.focus.replicas())
-	var sets, deletes [][]string
-	for _, key := range r.ownedKeys(primary, bulkBytes/fillerSize) {
-		sets, deletes = append(sets, []string{"SET", key, noise(key, fillerSize)}), append(deletes, []string{"DEL", key})
+// tightResync names the fault whose rounds start with loadBulk.
+const tightResync = "tight-resync"
+
+// loadBulk adds so much data to the round's shard that the store takes up most of each member's
+// files.
+func (r *round) loadBulk(ctx context.Context) error {
+	if len(r.focus) < 2 {
+		return nil
 	}
 	for _, m := range r.focus { // retained log would make room for a second store
 		r.configure(m, "log-retention", "0")
 	}
-	if err := r.replicate(ctx, sets); err != nil {
-		return err
-	}
-	r.flush(replica)
-	_ = wake.Sleep(ctx, failoverTime)
-	if err := r.Testbed.ShrinkDisk(replica, 0.8); err != nil {
-		return errors.Join(err, r.replicate(ctx, deletes))
-	}
-	r.report.impaired[replica] = true
-	if err := errors.Join(r.outrun(ctx, primary, replica), wake.Sleep(ctx, failoverTime), r.start(replica)); err != nil {
-		return err
-	}
-	if err := r.repair(ctx); err != nil {
-		return err
-	}
-	return r.replicate(ctx, deletes)
+	r.bulk = r.ownedKeys(r.focus.primary(), bulkBytes/fillerSize)
+	return r.replicate(ctx, r.bulk, func(key string) []string { return []string{"SET", key, noise(key, fillerSize)} })
 }
 
-// replicate runs commands on the round's shard, at a pace that its replicas can follow.
-func (r *round) replicate(ctx context.Context, commands [][]string) error {
-	for batch := range slices.Chunk(commands, 64) {
+func (r *round) deleteBulk(ctx context.Context) error {
+	return r.replicate(ctx, r.bulk, func(key string) []string { return []string{"DEL", key} })
+}
+
+// resyncOnSmallDisk starts a full sync of a replica whose disk is 80% full. The replica has no
+// complete copy meanwhile, so its disk counts as destroyed.
+func (r *round) resyncOnSmallDisk(ctx context.Context) error {
+	i := slices.IndexFunc(r.focus, func(m int) bool { return len(r.self(m).Slots) > 0 })
+	if i < 0 {
+		return errSkipped
+	}
+	primary := r.focus[i]
+	return r.onOneOf(without(r.focus, primary), func(r *round, replica int) error {
+		if !r.claimDisk(replica, squeezed) {
+			return errSkipped
+		}
+		r.flush(replica)
+		_ = wake.Sleep(ctx, failoverTime)
+		if err := r.noteFull(replica, r.Testbed.ShrinkDisk(replica, 0.8)); err != nil {
+			return err
+		}
+		err := r.outrun(ctx, primary, replica)
+		r.configure(primary, "replication-sync-bandwidth", "8mb") // so that later faults interrupt it
+		return errors.Join(err, wake.Sleep(ctx, failoverTime), r.start(replica))
+	})
+}
+
+// replicate runs a command for each key on a healthy cluster, at a pace that replicas can follow.
+func (r *round) replicate(ctx context.Context, keys []string, command func(key string) []string) error {
+	for batch := range slices.Chunk(keys, 64) {
 		if err := poll.Retry(ctx, verifyTimeout, func() error {
-			m := r.focus[max(0, slices.IndexFunc(r.focus, func(m int) bool { return len(r.self(m).Slots) > 0 }))]
-			return errors.Join(r.pipeline(ctx, m, batch), confirm(senderTo(r.Cluster, r.addr(m))))
+			table, err := r.Cluster.Table(r.addr(r.inUse[0]))
+			for _, n := range table {
+				var commands [][]string
+				for _, key := range batch {
+					if n.Owns(slotOf(key)) {
+						commands = append(commands, command(key))
+					}
+				}
+				if len(commands) > 0 {
+					err = errors.Join(err, r.pipeline(ctx, n.Address, commands), confirm(senderTo(r.Cluster, n.Address)))
+				}
+			}
+			return err
 		}); err != nil {
 			return err
 		}

@@ -38,7 +38,7 @@ func (r *round) loseQuorum(ctx context.Context) {
 		_ = r.onOneOf(voters, (*round).powerOff) // a shard may have no voter
 	}
 	r.recovered = true
-	r.noteForced()
+	r.acceptLoss(r.inUse)
 	seed := pick(r.rng, r.running(r.inUse))
 	for _, limit := range []time.Duration{r.delay(), 4 * CommandWait} {
 		limited, cancel := context.WithTimeout(ctx, limit)
@@ -48,25 +48,37 @@ func (r *round) loseQuorum(ctx context.Context) {
 	}
 }
 
+// forgetMember replaces a node while it is down, and then starts it again. If the other faults keep
+// the command from succeeding, the operator completes it later.
 func (r *round) forgetMember(ctx context.Context) error {
-	if r.spares(1) == nil {
-		return errSkipped
+	seed, err := r.prepareCommand((*round).replace)
+	if err != nil {
+		return err
 	}
-	r.halt(pick(r.rng, r.focus))
-	return r.replaceAndRevive(ctx)
+	lost := r.reserved[0]
+	r.halt(lost)
+	for range 2 {
+		_ = wake.Sleep(ctx, failoverTime)
+		limited, cancel := context.WithTimeout(ctx, 3*CommandWait)
+		err := r.operate(limited, seed, *r.command)
+		cancel()
+		if r.Logf("cluster replace ended: %v", err); err == nil {
+			return r.revive(ctx, lost)
+		}
+	}
+	return nil
 }
 
+// forgetQuorum replaces the voters that a recovery has left out, and then starts them again. The
+// manual forbids both steps during a partition, so the other faults end first.
 func (r *round) forgetQuorum(ctx context.Context) error {
-	if r.spares(len(r.shards)) == nil {
+	if r.destroyed != none || len(r.flips) > 0 || r.command != nil || r.resharding || len(r.focus) < 2 || r.spares(len(r.shards)) == nil {
 		return errSkipped
+	}
+	if err := r.recuperate(ctx); err != nil {
+		return err
 	}
 	r.loseQuorum(ctx)
-	return r.replaceAndRevive(ctx)
-}
-
-// replaceAndRevive replaces the stopped nodes with spares, and then starts them again. Although the
-// cluster has forgotten them, they must not accept writes.
-func (r *round) replaceAndRevive(ctx context.Context) (err error) {
 	seed := r.running(r.inUse)[0]
 	lost := without(r.inUse, r.running(r.inUse)...)
 	r.reserved = lost
@@ -82,43 +94,74 @@ func (r *round) replaceAndRevive(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err := r.start(lost...); err != nil {
+	if err := r.revive(ctx, lost...); err != nil {
 		return err
 	}
-	for began := time.Now(); time.Since(began) < 3*failoverTime && wake.Sleep(ctx, repairInterval) == nil; {
-		for _, m := range lost {
-			if r.probe(m) == nil {
-				return fmt.Errorf("split brain: node%d has been replaced, but acknowledges writes", m)
-			}
+	for _, m := range lost {
+		if err := r.erase(m); err != nil {
+			return err
 		}
 	}
-	for _, m := range lost {
-		err = errors.Join(err, r.erase(m))
+	r.inUse, r.forgotten = without(r.inUse, lost...), nil
+	return r.recuperate(ctx)
+}
+
+// revive starts nodes that the cluster has forgotten.
+func (r *round) revive(ctx context.Context, lost ...int) error {
+	r.forgotten = lost
+	err := r.start(lost...)
+	for began := time.Now(); err == nil && time.Since(began) < 3*failoverTime; {
+		err = errors.Join(r.checkForgotten(), wake.Sleep(ctx, repairInterval))
 	}
-	r.inUse = without(r.inUse, lost...)
 	return err
 }
 
+func (r *round) checkForgotten() error {
+	for _, m := range r.forgotten {
+		if r.probe(m) == nil {
+			return fmt.Errorf("split brain: node%d has been replaced, but acknowledges writes", m)
+		}
+	}
+	return nil
+}
+
 // restoreSnapshot rolls a node's disk back by a few seconds, alone or while the whole cluster
-// restarts. The node starts last, because only its peers know of the later writes.
+// restarts. Only its peers know of its later writes and votes, so the node stays down until the
+// faults end, unless its shard and a quorum are sound.
 func (r *round) restoreSnapshot(ctx context.Context) error {
 	m := r.focus.primary()
 	if !r.scripted && r.rng.IntN(3) == 0 {
-		m = pick(r.rng, r.focus.replicas())
+		m = pick(r.rng, r.focus)
+	}
+	if !r.canSpare(m) {
+		return errSkipped
 	}
 	r.halt(m)
 	snapshot, taken := vfs.NewMem(), time.Now()
 	fs, dir := r.Testbed.DataDir(m)
-	_, err := vfs.Clone(fs, snapshot, dir, "data")
-	if err = errors.Join(err, r.recuperate(ctx), wake.Sleep(ctx, 2*failoverTime)); err != nil {
+	_, err := vfs.Clone(fs, snapshot, dir, "data", vfs.CloneSkip(func(name string) bool { return name == fs.PathJoin(dir, ballast) }))
+	if err = errors.Join(err, r.start(m), wake.Sleep(ctx, 3*failoverTime)); err != nil || !r.claimDisk(m, restored) {
 		return err
 	}
+	others := r.running(without(r.inUse, m))
+	witnessed := len(r.sound(r.shardOf(m))) == len(r.shardOf(m))-1 && !r.hindered[m] && !r.full[m] && r.hasQuorum()
 	if r.scripted || r.rng.IntN(2) == 0 {
 		err = r.killAll(ctx)
 	}
-	err = errors.Join(err, r.eraseSince(taken, m))
+	err = errors.Join(err, r.eraseSince(taken, m), r.Testbed.GrowDisk(m))
 	r.Logf("restoring the snapshot of node%d", m)
 	fs, dir = r.Testbed.DataDir(m)
 	_, cloneErr := vfs.Clone(snapshot, fs, "data", dir, vfs.CloneSync)
-	return errors.Join(err, cloneErr, r.start(append(r.shuffled(without(r.inUse, m)), m)...))
+	if err = errors.Join(err, cloneErr, r.start(r.shuffled(others)...)); err != nil || !witnessed {
+		return err
+	}
+	return r.startRestored(ctx)
+}
+
+func (r *round) startRestored(ctx context.Context) error {
+	r.damage = mended
+	if err := r.start(r.destroyed); err != nil {
+		return err
+	}
+	return r.awaitSync(ctx, r.destroyed)
 }

@@ -40,10 +40,14 @@ type round struct {
 	full    map[int]bool // machines with a full or small disk
 	// restarted lists the machines that were down at some time.
 	restarted []int
-	// destroyed is the machine whose disk was wiped or corrupted, or none.
+	// destroyed is the machine whose copy the round has damaged, or none.
 	destroyed   int
 	destroyedID string // its node ID at that time
-	corrupt     bool
+	damage      damage
+	flipped     []Flip // on any machine
+	// forgotten lists the machines that were replaced while they were down.
+	forgotten []int
+	bulk      []string // the keys of loadBulk
 	// flips holds the damage of flipAll, by machine.
 	flips map[int][]Flip
 	// hindered holds the machines that a current fault may keep from voting or serving, although
@@ -67,7 +71,7 @@ type round struct {
 func (r *Run) newRound(scripted bool) *round {
 	return &round{
 		Run: r, scripted: scripted, focus: pick(r.rng, r.shards), inUse: members(r.shards),
-		report:  Report{Lossless: true, maxLoss: r.validity, impaired: make(map[int]bool), dataDir: r.Testbed.DataDir},
+		report:  Report{Lossless: true, maxLoss: r.validity, forced: make(map[int]bool), impaired: make(map[int]bool), dataDir: r.Testbed.DataDir},
 		stopped: make(map[int]bool), full: make(map[int]bool), flips: make(map[int][]Flip), destroyed: none,
 		hindered: make(map[int]bool), behind: make(map[int]bool),
 	}
@@ -75,6 +79,11 @@ func (r *Run) newRound(scripted bool) *round {
 
 func (r *round) run(ctx context.Context, plan []step) (*Report, error) {
 	r.Logf("new round; the shards are %v, primaries first", r.shards)
+	if slices.ContainsFunc(plan, func(s step) bool { return s.name == tightResync }) {
+		if err := r.loadBulk(ctx); err != nil {
+			return nil, err
+		}
+	}
 	var stops []func() error
 	for _, c := range r.Checks {
 		stops = append(stops, c.Begin(ctx, !slices.ContainsFunc(plan, r.mayLoseWrites)))
@@ -83,6 +92,9 @@ func (r *round) run(ctx context.Context, plan []step) (*Report, error) {
 	if err == nil {
 		r.report.Healed = time.Now()
 		err = r.repair(ctx)
+	}
+	if err == nil {
+		err = r.deleteBulk(ctx)
 	}
 	r.report.Recovered, r.report.Members = time.Now(), r.addrs(members(r.shards)...)
 	for _, stop := range stops {
@@ -103,11 +115,22 @@ func (r *round) run(ctx context.Context, plan []step) (*Report, error) {
 
 func (r *round) mayLoseWrites(s step) bool { return s.class != graceful && r.acks == 0 }
 
-// acceptLoss records that the operator has promoted a replica however far it is behind. Only a
-// takeover also overrides replication-acks.
-func (r *round) acceptLoss(takeover bool) {
-	r.report.maxLoss = 0
-	r.report.Lossless = r.report.Lossless && !takeover
+// acceptLoss records that the operator has promoted one of some machines, however far it is behind.
+// The others may then need a sync.
+func (r *round) acceptLoss(machines []int) {
+	for _, m := range machines {
+		r.report.forced[m], r.behind[m] = true, true
+	}
+}
+
+// shardOf returns the machines that share a machine's shard, or may have joined it in this round.
+func (r *round) shardOf(m int) shard {
+	for _, s := range r.shards {
+		if slices.Contains(s, m) {
+			return slices.Concat(s, without(r.inUse, members(r.shards)...))
+		}
+	}
+	return r.inUse
 }
 
 // inject injects the faults and then ends them.
@@ -132,7 +155,7 @@ func (r *round) inject(ctx context.Context, plan []step) error {
 			_ = wake.Sleep(ctx, failoverTime-s.hold) // a failed primary may still have its lease
 			err = r.checkAvailable(ctx)
 		}
-		if err != nil {
+		if err = errors.Join(err, r.checkForgotten()); err != nil {
 			return err
 		}
 	}
@@ -163,12 +186,20 @@ func (r *round) shuffled(machines []int) []int {
 // endFaults heals the network and the disks, and starts the stopped nodes in random order.
 func (r *round) endFaults() error {
 	for _, m := range without(r.inUse, r.running(r.inUse)...) {
-		if !r.stopped[m] && !r.isCorrupt(m) {
+		if !r.stopped[m] {
 			return fmt.Errorf("node%d exited unexpectedly", m)
 		}
 	}
 	if err := errors.Join(r.Testbed.Heal(), r.undoFlips()); err != nil {
 		return err
+	}
+	for m := range r.full {
+		if r.has(m, squeezed) {
+			continue
+		}
+		if err := r.Testbed.GrowDisk(m); err != nil {
+			return err
+		}
 	}
 	clear(r.full)
 	clear(r.hindered)

@@ -52,13 +52,17 @@ type Testbed interface {
 	// StepClock sets the offset of a machine's wall clock.
 	StepClock(machine int, offset time.Duration) error
 	FillDisk(machine int) error
+	// Heal undoes the faults from Pause to FillDisk on all machines.
+	Heal() error
 	// ShrinkDisk resizes a disk so that the node's files take up a share of it, not counting the
 	// node's free-space-reserve.
 	ShrinkDisk(machine int, share float64) error
-	// Heal undoes the faults from Pause to ShrinkDisk on all machines.
-	Heal() error
+	// GrowDisk undoes ShrinkDisk.
+	GrowDisk(machine int) error
 
 	// Operate runs a command against the cluster of the node at seed. It interrupts the command
 	// when ctx is done.
 	Operate(ctx context.Context, seed string, c Command) error
+	// Status returns the output of "cairn cluster status --json".
+	Status(ctx context.Context, seed string) ([]byte, error)
 }

@@ -58,8 +58,6 @@ type campaign struct {
 	compared     int // keys compared with their replicas
 	inconclusive int // objects whose linearizability check timed out or does not apply
 	injected     map[string]*faultStats
-
-	interrupted bool
 }
 
 // faultStats holds the statistics for one kind of fault.
@@ -78,6 +76,9 @@ func choose[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))
 type violation struct{ text string }
 
 func (v violation) Error() string { return "VIOLATION: " + v.text }
+
+// errInterrupted fails a run that has found no violation, but has not completed its checks.
+var errInterrupted = errors.New("interrupted before the last checks were complete")
 
 func (c *campaign) logf(format string, args ...any) {
 	c.mu.Lock()
@@ -356,8 +357,7 @@ func (c *campaign) recheckSettled(ctx context.Context) error {
 // finalCheck verifies all objects, the replicas and a restored backup.
 func (c *campaign) finalCheck(ctx context.Context) error {
 	if ctx.Err() != nil {
-		c.interrupted = true
-		return nil
+		return errInterrupted
 	}
 	c.store.RetireAll()
 	if err := poll.Retry(ctx, readTimeout, c.store.InUse); err != nil && ctx.Err() == nil {
@@ -395,6 +395,9 @@ func (c *campaign) finalCheck(ctx context.Context) error {
 	c.logf("%d keys match between primaries and replicas", c.compared+len(survivors))
 	if err := c.restore(ctx, survivors); err != nil {
 		return err
+	}
+	if ctx.Err() != nil { // the checks above then end early
+		return errInterrupted
 	}
 	c.progress()
 	return nil
@@ -439,10 +442,6 @@ func (c *campaign) report(err error) {
 	}
 	if err != nil {
 		fmt.Fprintf(c.out, "\n%v\nLogs and histories are kept in %s; seed %d\n", err, c.fleet.dir, c.seed)
-		return
-	}
-	if c.interrupted {
-		fmt.Fprintf(c.out, "\nInterrupted: the newest histories were not checked. No violations found up to that point.\n")
 		return
 	}
 	fmt.Fprintf(c.out, "\nNo violations found.\n")

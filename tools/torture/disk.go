@@ -13,10 +13,7 @@ import (
 )
 
 // disk is a small tmpfs that holds one node's data directory and can be filled up.
-type disk struct {
-	dir    string
-	shrunk bool
-}
+type disk struct{ dir string }
 
 const (
 	diskSize = "size=768m"
@@ -59,20 +56,13 @@ func (d *disk) shrink(share float64) error {
 	if err != nil {
 		return err
 	}
-	d.shrunk = true
 	return d.resize(fmt.Sprint("size=", min(usage.TotalBytes, uint64(float64(usage.UsedBytes)/share)+reserve)))
 }
 
 func (d *disk) resize(size string) error { return runTool("mount", "", "-o", "remount,"+size, d.dir) }
 
-// empty undoes fill and shrink.
+// empty undoes fill.
 func (d *disk) empty() error {
-	if d.shrunk {
-		if err := d.resize(diskSize); err != nil {
-			return err
-		}
-		d.shrunk = false
-	}
 	if err := os.Remove(d.ballast()); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

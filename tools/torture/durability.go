@@ -37,8 +37,7 @@ func (c *campaign) checkDurability(ctx context.Context) (err error) {
 	}
 	for round := 1; round == 1 || time.Since(c.began) < c.duration; round++ {
 		if _, err := run.RandomRound(ctx); ctx.Err() != nil {
-			c.logf("interrupted: round %d was not checked", round)
-			break
+			return errInterrupted
 		} else if err != nil {
 			return violation{err.Error()}
 		}

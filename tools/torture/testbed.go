@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -119,6 +120,13 @@ func (b *testbed) ShrinkDisk(m int, share float64) error {
 	return b.cluster.disks[m].shrink(share)
 }
 
+func (b *testbed) GrowDisk(m int) error {
+	if b.cluster.disks[m] == nil {
+		return nil
+	}
+	return b.cluster.disks[m].resize(diskSize)
+}
+
 func (b *testbed) FillDisk(m int) error {
 	if b.cluster.disks[m] == nil {
 		return errors.ErrUnsupported
@@ -158,6 +166,14 @@ func (b *testbed) Operate(ctx context.Context, seed string, c durability.Command
 	}
 	_, err := b.cairn(ctx, args...)
 	return err
+}
+
+func (b *testbed) Status(ctx context.Context, seed string) ([]byte, error) {
+	out, err := exec.CommandContext(ctx, b.fleet.binary, "cluster", "status", "--json", seed).Output()
+	if len(out) > 0 {
+		return out, nil // the exit code reports the cluster's health
+	}
+	return nil, err
 }
 
 // restart runs "cairn cluster restart". The nodes are children of this process, so --exec only

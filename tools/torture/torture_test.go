@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"maps"
 	"os"
 	"slices"
@@ -34,6 +35,14 @@ func dirKeptOnFailure(t *testing.T) string {
 		}
 	})
 	return dir
+}
+
+func TestInterruptedCampaignFails(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := new(campaign).rounds(ctx); !errors.Is(err, errInterrupted) {
+		t.Errorf("got %v, want %v", err, errInterrupted)
+	}
 }
 
 // TestTorture runs a short campaign. It needs the whole machine, so by default it runs only when

@@ -19,7 +19,7 @@ import (
 var (
 	seedRange  = flag.String("seeds", "", "the seeds of TestRandomDurability and TestRandomFaults, as FIRST-LAST")
 	onlyFaults = flag.String("faults", "", "limit those tests to some of "+strings.Join(durability.FaultNames(), ","))
-	oneScript  = flag.String("script", "", "the only script of TestDurabilityScenarios, such as move+kill,start")
+	oneScript  = flag.String("script", "", "space-separated scripts for TestDurabilityScenarios, such as move+kill,start")
 )
 
 // briefFaults are the faults of a run without the soak tag and -seeds. Their rounds take seconds of
@@ -80,10 +80,10 @@ func TestDurabilityScenarios(t *testing.T) {
 	}
 	if soak.Enabled {
 		scripts = append(scripts, "stop-replica,swap-gracefully", "slow-link,stop", "slow-link,restart-all", "restart",
-			"swap-stale", "blackout", "restore", "forget-quorum", "tight-resync")
+			"swap-stale", "blackout", "restore", "lag-replica,restore", "forget,kill", "forget-quorum", "tight-resync", "tight-resync+power")
 	}
 	if *oneScript != "" {
-		scripts = []string{*oneScript}
+		scripts = strings.Fields(*oneScript)
 	}
 	for _, script := range scripts {
 		t.Run(script, func(t *testing.T) {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -50,12 +51,16 @@ func (b testbed) ShrinkDisk(m int, share float64) error {
 	return nil
 }
 
-func (b testbed) Heal() error {
-	b.Sim.Heal()
-	for _, n := range b.nodes {
-		n.space.size.Store(0)
+func (b testbed) GrowDisk(m int) error { b.nodes[m].SetDiskSize(0); return nil }
+func (b testbed) Heal() error          { b.Sim.Heal(); return nil }
+
+func (b testbed) Status(ctx context.Context, seed string) ([]byte, error) {
+	client := &admin.Client{Access: wire.Access{Dialer: b.Dial}, Timeout: 10 * time.Second}
+	report, err := client.Status(ctx, []string{seed})
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	return json.Marshal(report)
 }
 
 // Operate calls the code behind a command, as package main does.
