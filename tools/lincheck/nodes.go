@@ -69,13 +69,7 @@ func Myself(table []NodeInfo) NodeInfo {
 // EachSlot iterates over the node's slots.
 func (o NodeInfo) EachSlot(yield func(uint16) bool) {
 	for _, span := range o.Slots {
-		first, last, pair := strings.Cut(span, "-")
-		if !pair {
-			last = first
-		}
-		a, _ := strconv.Atoi(first)
-		b, _ := strconv.Atoi(last)
-		for s := a; s <= b && s < slotmap.Slots; s++ {
+		for s, last := parseSpan(span); s <= last && s < slotmap.Slots; s++ {
 			if !yield(uint16(s)) {
 				return
 			}
@@ -83,10 +77,20 @@ func (o NodeInfo) EachSlot(yield func(uint16) bool) {
 	}
 }
 
+func parseSpan(span string) (first, last int) {
+	from, to, pair := strings.Cut(span, "-")
+	if !pair {
+		to = from
+	}
+	first, _ = strconv.Atoi(from)
+	last, _ = strconv.Atoi(to)
+	return first, last
+}
+
 // Owns reports whether the node owns a slot.
 func (o NodeInfo) Owns(slot uint16) bool {
-	for s := range o.EachSlot {
-		if s == slot {
+	for _, span := range o.Slots {
+		if first, last := parseSpan(span); first <= int(slot) && int(slot) <= last {
 			return true
 		}
 	}
