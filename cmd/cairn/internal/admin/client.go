@@ -288,6 +288,9 @@ func (answer *NodeState) votes(newest *NodeState) bool {
 	if answer.Err != nil || answer.fields["cluster_group_id"] != newest.fields["cluster_group_id"] {
 		return false
 	}
+	if answer.number("cluster_group_last") == 0 {
+		return false // older releases report a voter that has lost its log as a follower
+	}
 	switch answer.fields["cluster_group_state"] {
 	case "leader", "follower", "candidate":
 		ids, named := newest.fields["cluster_group_voter_ids"]

@@ -144,6 +144,8 @@ type nodeReport struct {
 	DownSeconds *int64 `json:"down_seconds,omitempty"`
 	// PromotionBlocked is a replica's cluster_promotion_blocked.
 	PromotionBlocked string `json:"promotion_blocked,omitempty"`
+
+	noData bool // the replica has no complete copy of its shard
 }
 
 type syncReport struct {
@@ -350,6 +352,12 @@ func (a *assessment) checkGroup() {
 	} else {
 		g.Leader = a.name(leader)
 	}
+	a.checkVoters()
+}
+
+// checkVoters warns if the Raft group tolerates fewer failures than it should.
+func (a *assessment) checkVoters() {
+	g, voters := a.Group, a.Group.Voters
 	refusing, silent := 0, 0
 	for i := range a.answers {
 		switch n := &a.answers[i]; {
@@ -372,6 +380,8 @@ func (a *assessment) checkGroup() {
 			return
 		}
 		a.warn("%d of %d voters of the Raft group lost: a quorum remains", lost, voters)
+	} else if voters == 2 && len(a.byID) > 2 {
+		a.warn("the Raft group has yet to add its third voter: wait before you stop a node")
 	}
 }
 
@@ -541,7 +551,7 @@ func (n *nodeReport) addOwnState(answer *NodeState) {
 		}
 		return
 	}
-	n.PromotionBlocked = answer.fields["cluster_promotion_blocked"]
+	n.PromotionBlocked, n.noData = answer.fields["cluster_promotion_blocked"], answer.Member().NoData
 	if answer.fields["master_link_status"] != "up" {
 		n.Health = "link down"
 		if down := answer.number("master_link_down_since_seconds"); down >= 0 {

@@ -72,3 +72,49 @@ engine_health:unwritable
 		t.Errorf("got\n%s", r)
 	}
 }
+
+func TestResyncingReplicaIsNoSuccessor(t *testing.T) {
+	t.Parallel()
+	r := assess(parseNodeStates(t, `@ h:2
+a h:1@11 master,fail - 0 0 1 connected 0-16383
+b h:2@12 myself,slave a 0 0 1 connected
+cluster_state:fail
+cluster_log_epoch:0
+@ h:1
+! i/o timeout`)).String()
+	if strings.Contains(r, "promoted automatically") || !strings.Contains(r, "when h:1 is restarted") {
+		t.Errorf("got\n%s", r)
+	}
+}
+
+// A cluster is not healthy until a voter that has lost its Raft log is added again.
+func TestVoterWithoutItsLog(t *testing.T) {
+	t.Parallel()
+	const nodes = "a h:1@11 master - 0 0 1 connected 0-16383\nb h:2@12 slave a 0 0 1 connected\nc h:3@13 slave a 0 0 1 connected\n"
+	for _, c := range []struct {
+		voters  string
+		last    [3]int
+		health  string
+		recover bool
+	}{
+		{"a,b,c", [3]int{9, 9, 9}, Healthy, false},
+		{"a,b,c", [3]int{9, 9, 0}, Degraded, false},
+		{"a,b", [3]int{9, 9, 0}, Degraded, false},
+		{"a,b,c", [3]int{9, 0, 0}, Degraded, true},
+	} {
+		var input strings.Builder
+		for i, last := range c.last {
+			bus := fmt.Sprintf("@1%d ", i+1)
+			fmt.Fprintf(&input, "@ h:%d\n%scluster_state:ok\nmaster_link_status:up\n", i+1, strings.Replace(nodes, bus, bus+"myself,", 1))
+			fmt.Fprintf(&input, "cluster_group_state:follower\ncluster_group_leader:a\ncluster_group_generation:0\ncluster_group_last:%d\n", last)
+			fmt.Fprintf(&input, "cluster_group_voter_ids:%s\ncluster_group_voters:%d\n", c.voters, strings.Count(c.voters, ",")+1)
+		}
+		answers := parseNodeStates(t, input.String())
+		if r := assess(answers); r.Health != c.health {
+			t.Errorf("%+v: got\n%s", c, r)
+		}
+		if _, err := PlanRecovery(answers); (err == nil) != c.recover {
+			t.Errorf("%+v: planning a recovery: %v", c, err)
+		}
+	}
+}

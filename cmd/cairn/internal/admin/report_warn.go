@@ -114,12 +114,12 @@ func (s *shardReport) replicasUnwritable() bool {
 	return s.liveReplica() == "" && slices.ContainsFunc(s.Replicas, func(n nodeReport) bool { return n.Storage == unwritable })
 }
 
-// liveReplica returns the address of a replica that responds and can write to its disk, or "".
-// It prefers a candidate in elections.
+// liveReplica returns the address of a replica that responds, has the shard's data and can write to
+// its disk, or "". It prefers a candidate in elections.
 func (s *shardReport) liveReplica() (address string) {
 	for _, n := range s.Replicas {
 		switch {
-		case n.Error != "" || n.Health == "fail" || n.Storage == unwritable:
+		case n.Error != "" || n.Health == "fail" || n.noData || n.Storage == unwritable:
 		case n.PromotionBlocked == "":
 			return n.Address
 		default:
