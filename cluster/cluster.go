@@ -76,6 +76,10 @@ func (c *Cluster) restore(store *nodesconf.Store, was *topology.Saved) (formerAd
 	process := topology.Process{Nonce: rand.Uint64() | 1, Grouped: c.o.GroupDir != "", Boot: c.o.Boot, Fresh: c.o.Fresh, TornTail: c.o.TornTail}
 	t, last := topology.Restore(was, process, c.o.Settings, clock.Now())
 	t.Configure(c.o.Settings, c.listeners())
+	if was == nil && !c.o.Fresh {
+		c.log.Warn("cluster: the store exists, but the cluster config file is missing or empty; starting with a new node ID. "+
+			"If this node was a cluster member, stop it and restore the file", "file", c.o.ConfigFile, "id", t.Self())
+	}
 	if t.Rebooted() {
 		c.log.Warn("cluster: the machine rebooted without a clean shutdown of this node; writes from the last second may be lost")
 	}

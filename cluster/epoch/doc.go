@@ -41,7 +41,8 @@
 // allows an initial primary to be replaced. A primary that never learns of the Raft group has
 // therefore stopped serving before its successor starts.
 //
-// Two Raft groups can still meet, for example when two clusters are joined. A group that has not
+// Gossip keeps separate clusters apart (topology/foreign.go), but the nodes of one cluster can
+// still form two Raft groups, for example if some run an older release. A group that has not
 // granted anything yields to one that has, or to one with a smaller ID, by committing an entry to
 // its own log. Recover and Force start a new generation from the state of a single node. Both are
 // risky: decisions known only to the lost voters are lost, and if a majority of those voters

@@ -229,7 +229,7 @@ func (m *Manager) Meet(ip string, busPort int) {
 			if err == nil || m.ctx.Err() != nil {
 				return
 			}
-			if time.Now().After(deadline) || errors.Is(err, gossip.ErrHandshake) {
+			if time.Now().After(deadline) || errors.Is(err, gossip.ErrHandshake) || errors.Is(err, topology.ErrForeign) {
 				m.log.Warn("cluster: CLUSTER MEET failed", "addr", addr, "err", err)
 				return
 			}

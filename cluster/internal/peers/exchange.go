@@ -27,6 +27,9 @@ import (
 // (flagMeet), or when any node that knows the caller is acceptable (flagMember). A node of the
 // first release responds to flagMember as an unrelated node would.
 //
+// A caller from another cluster gets statusOther, which no release takes for a successful MEET, and
+// this node's own record, which shows the reason.
+//
 // After a recovery, a node sends its own record to every unknown caller, so that a superseded node
 // learns of the recovery even if the survivors' addresses have changed.
 const (
@@ -108,7 +111,10 @@ func (e *exchanger) mergeResponse(answer []byte, met bool) error {
 	}
 	if answer[0] == statusOther {
 		if s, err := topology.DecodeState(answer[1:]); err == nil && s.Sender != e.table.View().Self().ID {
-			e.gossiper.merge(s, false) // has no effect unless this node knows the sender
+			// This has no effect unless this node knows the sender.
+			if err := e.gossiper.merge(s, false); err != nil {
+				return err
+			}
 		}
 		return errOther
 	}
@@ -116,7 +122,9 @@ func (e *exchanger) mergeResponse(answer []byte, met bool) error {
 	if err != nil {
 		return err
 	}
-	e.gossiper.merge(s, met)
+	if err := e.gossiper.merge(s, met); err != nil {
+		return err
+	}
 	t := e.table.Lock()
 	t.SetKnownTo(s.Sender, answer[0] != statusUnknownCaller)
 	e.table.Unlock()
@@ -169,25 +177,27 @@ func (e *exchanger) answer(request []byte, local net.Addr) ([]byte, error) {
 		return topology.AppendState([]byte{statusUnknownCaller}, shared.Locked(e.table, (*topology.Table).OwnState)), nil
 	}
 	e.learnIP(local)
-	return topology.AppendState([]byte{statusOK}, e.mergeAndRespond(s, meet)), nil
+	return e.mergeAndRespond(s, meet), nil
 }
 
-// mergeAndRespond merges a caller's state and returns this node's. If the caller's ID previously
+// mergeAndRespond merges a caller's state and returns the response. If the caller's ID previously
 // belonged to another process, the response contains that process's record, because it may still be
 // running (duplicate_node.go).
-func (e *exchanger) mergeAndRespond(s *topology.State, met bool) *topology.State {
+func (e *exchanger) mergeAndRespond(s *topology.State, met bool) []byte {
 	t := e.table.Lock()
 	before, _ := t.Record(s.Sender)
 	t.SetKnownTo(s.Sender, true)
 	e.table.Unlock()
-	e.gossiper.merge(s, met)
+	if e.gossiper.merge(s, met) != nil {
+		return topology.AppendState([]byte{statusOther}, shared.Locked(e.table, (*topology.Table).OwnState))
+	}
 	mine := shared.Locked(e.table, (*topology.Table).State)
 	for i, r := range mine.Records {
 		if r.ID == before.ID && r.Nonce != before.Nonce {
 			mine.Records[i] = before
 		}
 	}
-	return mine
+	return topology.AppendState([]byte{statusOK}, mine)
 }
 
 // WriteFrame writes b after its length, as in an exchange.

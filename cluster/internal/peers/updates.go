@@ -60,6 +60,8 @@ type gossiper struct {
 	updates *updateQueue
 	// announced is the last announced version of this node's record.
 	announced atomic.Uint64
+	// nextForeignLog is in the table's time, and is guarded by the table's lock.
+	nextForeignLog int64
 
 	lifecycleMu wake.Mutex // held while gossip is started or stopped
 	running     atomic.Pointer[gossip.Gossip]
@@ -149,12 +151,26 @@ func (g *gossiper) mergeEncoded(b []byte) {
 		g.log.Debug("cluster: received malformed gossip state", "err", err)
 		return
 	}
-	g.merge(s, false)
+	_ = g.merge(s, false) // logged
 }
 
-// merge merges a peer's state. met is set for CLUSTER MEET.
-func (g *gossiper) merge(s *topology.State, met bool) {
-	g.mergeAndRelay(func(t *topology.Table) ([]slotmap.NodeID, bool) { return t.MergeState(s, met, g.table.Now()) })
+// foreignLogInterval limits the warnings about other clusters, because exchanges are retried.
+const foreignLogInterval = time.Minute
+
+// merge merges a peer's state, unless it returns topology.ErrForeign. met is set for CLUSTER MEET.
+func (g *gossiper) merge(s *topology.State, met bool) (err error) {
+	g.mergeAndRelay(func(t *topology.Table) ([]slotmap.NodeID, bool) {
+		now := g.table.Now()
+		if err = t.CheckCluster(s); err == nil {
+			return t.MergeState(s, met, now)
+		}
+		if (met || t.Knows(s.Sender)) && now >= g.nextForeignLog {
+			g.nextForeignLog = now + foreignLogInterval.Milliseconds()
+			g.log.Warn("cluster: rejected a node; it can join only after CLUSTER RESET", "node", s.Sender, "err", err)
+		}
+		return nil, false
+	})
+	return err
 }
 
 // enoughPeers is the cluster size up to which new nodes are saved to disk before they are

@@ -8,6 +8,7 @@ import (
 
 // MergeState merges a peer's state and returns the IDs of the updated records. changed is also set
 // if the state only confirms the sender's record from nodes.conf. met is set for CLUSTER MEET.
+// The state must have passed CheckCluster.
 func (t *Table) MergeState(s *State, met bool, now int64) (updated []slotmap.NodeID, changed bool) {
 	sender := t.peers[s.Sender]
 	confirmed := sender != nil && sender.stored
