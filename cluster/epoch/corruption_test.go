@@ -72,9 +72,6 @@ func flipIn(text string) func([]byte) []byte {
 // TestFlippedBitsInAMember flips bits in all of a member's files. The store must be rejected, or
 // have the same content and survive a write.
 func TestFlippedBitsInAMember(t *testing.T) {
-	if testing.Short() {
-		t.Skip("bbolt follows corrupt offsets into unrelated memory, which the race detector reports")
-	}
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "member")
 	want, err := openVerified(dir)

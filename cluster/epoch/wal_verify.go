@@ -7,8 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"sync/atomic"
-	"syscall"
+	"sync"
 
 	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/segment"
@@ -65,63 +64,76 @@ func intactEntries(b []byte) (intact uint64) {
 }
 
 // walMeta is raft-wal's bbolt database, which holds the list of segments, the term and the vote.
-// bbolt reads its unverified pages again in every write, some of which run on raft-wal's goroutine.
+// bbolt reads its unverified pages again in every transaction, some of which run on raft-wal's
+// goroutine.
 type walMeta struct {
 	metadb.BoltMetaDB
-	path       string
-	corruption atomic.Pointer[error]
+	path string
+
+	mu         sync.Mutex // keeps the file unchanged during a check
+	loaded     bool
+	corruption error
+}
+
+// maxMetaBytes limits the size of the database, whose content takes a few pages.
+const maxMetaBytes = 16 << 20
+
+func (m *walMeta) Load(dir string) (state types.PersistentState, err error) {
+	err = m.transact(func() (err error) {
+		state, err = m.BoltMetaDB.Load(dir)
+		m.loaded = err == nil
+		return err
+	})
+	return state, err
+}
+
+func (m *walMeta) GetStable(key []byte) (value []byte, err error) {
+	err = m.transact(func() (err error) {
+		value, err = m.BoltMetaDB.GetStable(key)
+		return err
+	})
+	return value, err
 }
 
 func (m *walMeta) CommitState(state types.PersistentState) error {
-	return m.write(func() error { return m.BoltMetaDB.CommitState(state) })
+	return m.transact(func() error { return m.BoltMetaDB.CommitState(state) })
 }
 
 func (m *walMeta) SetStable(key, value []byte) error {
-	return m.write(func() error { return m.BoltMetaDB.SetStable(key, value) })
+	return m.transact(func() error { return m.BoltMetaDB.SetStable(key, value) })
 }
 
-// write runs a transaction. Once one has found corruption, all later ones fail.
-func (m *walMeta) write(commit func() error) error {
-	if err := m.corruption.Load(); err != nil {
-		return *err
+// transact checks the file and runs a transaction. After corruption, all later ones fail.
+func (m *walMeta) transact(run func() error) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.corruption != nil {
+		return m.corruption
 	}
-	err := m.checkPages()
+	err := m.check()
 	if err == nil {
-		err = catchCorruption(commit)
-	}
-	if isBadOffset(err) {
-		err = unreadable(err)
+		err = catchCorruption(run)
 	}
 	if errors.Is(err, ErrCorrupt) {
-		m.corruption.Store(&err)
+		m.corruption = err
 	}
 	return err
 }
 
-// isBadOffset reports whether a write has failed because of a corrupt page number. Package os
-// rejects a negative offset itself, as the operation "writeat".
-func isBadOffset(err error) bool {
-	failed, ok := errors.AsType[*os.PathError](err)
-	return ok && (failed.Op == "writeat" || errors.Is(err, syscall.EFBIG) || errors.Is(err, syscall.EINVAL))
-}
-
-// checkPages returns an error if a page extends beyond the file. bbolt would try to add billions of
-// pages to its free list, and run out of memory. A page starts with:
-//
-//	number(8) flags(2) count(2) overflow pages(4)
-func (m *walMeta) checkPages() error {
-	const maxSize = 16 << 20 // the content takes a few pages
-	if info, err := os.Stat(m.path); err == nil && info.Size() > maxSize {
+func (m *walMeta) check() error {
+	if info, err := os.Stat(m.path); err == nil && info.Size() > maxMetaBytes {
 		return fmt.Errorf("%w: %s has %d bytes", ErrCorrupt, m.path, info.Size())
 	}
-	b, _ := os.ReadFile(m.path) // the write must not fail for lack of a file descriptor
-	size := uint64(os.Getpagesize())
-	pages := uint64(len(b)) / size
-	for i := range pages {
-		page := b[i*size:]
-		if binary.NativeEndian.Uint64(page) == i && i+uint64(binary.NativeEndian.Uint32(page[12:])) >= pages {
-			return fmt.Errorf("%w: page %d of %s is too long", ErrCorrupt, i, m.path)
+	b, err := os.ReadFile(m.path)
+	if err != nil {
+		// A vote must not fail for lack of a file descriptor, and Load creates a missing file.
+		if m.loaded || errors.Is(err, os.ErrNotExist) {
+			return nil
 		}
+		return err
+	}
+	if err := checkBoltFile(b); err != nil {
+		return fmt.Errorf("%w: %s: %w", ErrCorrupt, m.path, err)
 	}
 	return nil
 }
