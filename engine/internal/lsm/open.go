@@ -31,7 +31,7 @@ func Open(o Options) (*DB, error) {
 	}
 	d.fs = storefs.New(disk, storefs.Options{
 		Log: o.Log, Ballast: o.Ballast, Lagging: o.Lagging, Failure: o.Failure, OnCorrupt: d.noteCorrupt,
-		Dir: o.Dir, OnReadError: o.OnReadError,
+		Dir: o.Dir, OnReadError: o.OnReadError, Unlogged: o.Log == nil && !o.ReadOnly,
 	})
 	err := d.inspect()
 	if err == nil {
@@ -110,6 +110,9 @@ func (d *DB) inspect() error {
 	case !found.Exists:
 		return d.checkUnused()
 	}
+	if err := d.checkWatermark(found.ManifestFilename); err != nil {
+		return err
+	}
 	if d.comparer, err = comparerOf(d.fs, found.OptionsFilename); err != nil {
 		return err
 	}
@@ -131,6 +134,23 @@ func (d *DB) checkUnused() error {
 	}
 	return fmt.Errorf("%w: the store has SSTables, but its file marker.manifest.* is missing. If only that file was lost, "+
 		"create an empty file marker.manifest.000001.MANIFEST-N, where MANIFEST-N is the store's newest MANIFEST", storeerr.ErrCorrupt)
+}
+
+// checkWatermark fails if the MANIFEST has lost a change that the log cannot repeat.
+func (d *DB) checkWatermark(path string) error {
+	was := d.fs.Watermark()
+	if was.Name != d.fs.PathBase(path) {
+		return nil
+	}
+	f, err := d.fs.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if valid, err := verifyManifest(f); valid < was.Synced {
+		return CorruptFileError(was.Name, cmp.Or(err, fmt.Errorf("it has %d bytes, but had at least %d", valid, was.Synced)))
+	}
+	return nil
 }
 
 // checkManifest fails unless the log continues the store that the MANIFEST describes. Pebble takes

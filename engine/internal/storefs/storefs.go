@@ -39,6 +39,8 @@ type Options struct {
 	Dir string
 	// Log is synced before each write to a MANIFEST. It is nil if Pebble cannot get ahead of it.
 	Log *wal.Log
+	// Unlogged is set if no log could repeat the changes to the store. See watermark.go.
+	Unlogged bool
 	// Ballast is the path of the file that is deleted if the disk is too full for the MANIFEST.
 	Ballast string
 	// Lagging is passed to timeslice.New for flushes and compactions.
@@ -292,7 +294,10 @@ func (f *manifestFile) Sync() error {
 	err := f.File.Sync()
 	// Compare the path, because a checkpoint has a MANIFEST too.
 	if name := f.fs.PathBase(f.path); err == nil && f.path == f.fs.PathJoin(f.fs.o.Dir, name) {
-		f.fs.manifest.Store(&Manifest{Name: name, Synced: f.written})
+		m := &Manifest{Name: name, Synced: f.written}
+		if f.fs.manifest.Store(m); f.fs.o.Unlogged {
+			f.fs.raiseWatermark(m)
+		}
 	}
 	return err
 }
