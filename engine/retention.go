@@ -2,6 +2,8 @@ package engine
 
 import (
 	"errors"
+	iofs "io/fs"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -117,29 +119,48 @@ func (d *logDropper) openLog(o wal.Options) (*wal.Log, error) {
 		d.replicatedAt.Store(&now)
 		d.marked.Store(true)
 	}
-	if !s.o.ReadOnly && d.period() > 0 {
-		d.freeSpaceToOpen(dir)
-	}
-	if !s.o.ReadOnly { // Check must report all damage
-		o.Applied = d.appliedBeforeOpen
+	if !s.o.ReadOnly {
+		o.Applied = d.appliedBeforeOpen // Check must report all damage
+		if err := d.freeSpaceToOpen(dir); err != nil && !errors.Is(err, iofs.ErrNotExist) {
+			s.o.Logger.Warn("store: failed to release log on a full disk", "err", err)
+		}
 	}
 	return wal.Open(dir, o)
 }
 
-// freeSpaceToOpen releases retained log if the disk has filled up while the store was closed.
-func (d *logDropper) freeSpaceToOpen(dir string) {
+// freeSpaceToOpen deletes the oldest log if the disk has filled up while the store was closed. No
+// reader has taken its hold yet, so it frees only the space that Open needs, and leaves the rest to
+// drop. Retained log is older than any hold, so this follows the order in loghold.go.
+func (d *logDropper) freeSpaceToOpen(dir string) error {
 	o := &d.s.o
-	u, err := o.FS.GetDiskUsage(dir)
-	if err != nil || u.AvailBytes >= o.FreeSpaceReserve {
-		return
+	avail := func() uint64 {
+		if u, err := o.FS.GetDiskUsage(dir); err == nil {
+			return u.AvailBytes
+		}
+		return math.MaxUint64
+	}
+	if avail() >= o.FreeSpaceReserve {
+		return nil
+	}
+	start, end, err := wal.Extent(o.FS, dir)
+	if err != nil || end-start <= o.LogBacklogBytes {
+		return err
 	}
 	applied, err := d.appliedBeforeOpen()
-	if err == nil {
-		err = wal.DropOldest(o.FS, dir, o.FreeSpaceReserve+o.maxReplay(), applied-min(applied, o.LogBacklogBytes))
+	// The replayed records are flushed, and then compacted.
+	want := spareSegments*uint64(o.LogSegmentBytes) + 2*(end-min(applied, end))
+	// One round is not enough if the disk is beyond its quota, or uses the blocks reserved for root.
+	for free := avail(); err == nil && free < want; free = avail() {
+		err = wal.DropOldest(o.FS, dir, want-free, applied-min(applied, o.LogBacklogBytes))
+		kept, _, listErr := wal.Extent(o.FS, dir)
+		if kept <= start {
+			return errors.Join(err, listErr)
+		}
+		o.Logger.Warn("store: the disk is too full to start; deleted the oldest log. "+
+			"A backup that lacks it will have a gap, and a replica will need a full sync", "from", start, "to", kept, "available", free)
+		start = kept
 	}
-	if err != nil {
-		o.Logger.Warn("store: failed to release retained log on a full disk", "err", err)
-	}
+	return err
 }
 
 // appliedBeforeOpen reads the applied offset without writing to the disk.

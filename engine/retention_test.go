@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -228,6 +229,34 @@ func TestFullDiskAtStartKeepsUnflushedLog(t *testing.T) {
 	r.leaveFree(0)
 	r.reopen()
 	check()
+}
+
+func TestFullDiskAtStartKeepsHeldLog(t *testing.T) {
+	r := newRetentionTest(t, false)
+	r.write(50)
+	unarchived := r.write(10)
+	r.must(r.s.Close())
+	r.leaveFree(0)
+	r.enforced.Store(true)
+	var logged strings.Builder
+	r.o.Logger = slog.New(slog.NewTextHandler(&logged, nil))
+	r.o.OnRecovered = func(s *Store) { _, _ = s.HoldLog(unarchived, ForBackup, nil) }
+	r.reopen()
+	r.after(0, unarchived, true)
+	r.must(r.s.Close()) // stops the workers, which may log
+	if !strings.Contains(logged.String(), "deleted the oldest log") {
+		t.Errorf("Open logged:\n%s", &logged)
+	}
+}
+
+func TestHeldLogYieldsToOpenWithoutRetention(t *testing.T) {
+	r := newRetentionTest(t, true)
+	r.hold(ForBackup, nil)
+	r.write(50)
+	r.must(r.s.Close())
+	r.leaveFree(0)
+	r.enforced.Store(true)
+	r.reopen()
 }
 
 // TestReplayIsBounded overwrites one key, which never fills the record cache, while no drain can
