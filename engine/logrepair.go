@@ -4,6 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	iofs "io/fs"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/internal/datadir"
 	"github.com/cairndb/cairn/engine/internal/lsm"
@@ -22,7 +26,7 @@ type LogRepair struct {
 	// Reach is the offset up to which the store may contain partially applied writes. If the
 	// repaired log ends before it, the store may be inconsistent; run Check to find out.
 	Reach Offset
-	// Log describes the repaired log, which starts at Applied. It is nil if the log is intact.
+	// Log describes the repaired log from Applied on. It is nil if the log is intact.
 	Log *wal.Repair
 
 	store *offline.Store
@@ -71,7 +75,7 @@ func (p *LogRepair) Apply() (kept string, err error) {
 	if err := p.store.Dir.MarkLogRepaired(); err != nil {
 		return "", err
 	}
-	kept = p.store.Dir.Join("log-damaged-" + p.store.Now().UTC().Format("20060102T150405"))
+	kept = p.store.Dir.Join(datadir.DamagedLogPrefix + p.store.Now().UTC().Format("20060102T150405"))
 	return kept, p.Log.Apply(kept)
 }
 
@@ -85,8 +89,9 @@ func NeedsLogRepair(err error) bool {
 	return errors.Is(err, wal.ErrCorrupt) || errors.Is(err, wal.ErrBeyondEnd)
 }
 
-// ApplyUnattended is like Apply, but bounds the disk space that it uses: it preserves only the
-// segments with lost records, and those only for the last few repairs. For the server.
+// ApplyUnattended is like Apply, but keeps the log before Applied. To bound its disk space, it
+// preserves only the segments with lost records, and those only for the last few repairs.
+// For the server.
 func (p *LogRepair) ApplyUnattended() (kept string, err error) {
 	if p.Log == nil || !p.Log.Continues() {
 		return "", fmt.Errorf("engine: the log does not contain the store's offset %d", p.Applied)
@@ -102,6 +107,23 @@ func (p *LogRepair) ApplyUnattended() (kept string, err error) {
 		return "", err
 	}
 	return kept, dir.PruneCutLogDirs()
+}
+
+// LogCuts returns the parts that repairs have removed from the log of the store in dir, unless they
+// have been forgotten. After an error, it returns the readable ones. For the server.
+func LogCuts(dir string, fs vfs.FS) (cuts []*wal.Cut, err error) {
+	names, err := fs.List(dir)
+	for _, name := range names {
+		if !strings.HasPrefix(name, datadir.DamagedLogPrefix) {
+			continue
+		}
+		if c, readErr := wal.ReadCut(fs, fs.PathJoin(dir, name)); readErr == nil {
+			cuts = append(cuts, c)
+		} else if !errors.Is(readErr, iofs.ErrNotExist) {
+			err = errors.Join(err, readErr)
+		}
+	}
+	return cuts, err
 }
 
 // AheadOfLog reports whether the store contains parts of writes that its log has lost. Nothing

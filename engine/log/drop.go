@@ -93,6 +93,17 @@ func (l *Log) Age() time.Duration {
 	return max(now.Sub(l.segs[0].began), 0)
 }
 
+// Extent returns the start of a closed log and an upper bound for its end, without reading records.
+// For the server.
+func Extent(fs vfs.FS, dir string) (start, end uint64, err error) {
+	r := &recovery{fs: fs, dir: dir}
+	if err := r.list(); err != nil || len(r.segs) == 0 {
+		return 0, 0, err
+	}
+	last := r.segs[len(r.segs)-1]
+	return r.segs[0].start, last.start + uint64(last.size), nil
+}
+
 // DropOldest deletes about the given number of bytes from the start of a closed log, but no record
 // at or after needed, and neither of the last two segments. For the server.
 func DropOldest(fs vfs.FS, dir string, bytes, needed uint64) error {

@@ -238,6 +238,9 @@ func (r *recovery) noteTerm(rec *Record) {
 // findEnd determines the end of the log and its terms.
 func (r *recovery) findEnd() error {
 	err := r.readRecords()
+	if err == nil {
+		err = r.recoverTerms(r.first)
+	}
 	r.terms = slices.DeleteFunc(mergeTerms(r.state.terms, r.terms...), func(t Term) bool { return t.Start >= r.end })
 	return err
 }

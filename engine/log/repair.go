@@ -15,10 +15,9 @@ import (
 const repairTmpName = "repair.tmp"
 
 // Repair is a plan for repairing a corrupt log whose records are needed from a given offset
-// onwards. The records from that offset up to the first invalid bytes become a new, single-segment
-// log. Everything else is discarded.
+// onwards. The repaired log ends at the first invalid bytes after that offset.
 type Repair struct {
-	From, End uint64 // start and end offsets of the new log
+	From, End uint64 // start and end offsets of the needed records that are retained
 	Records   uint64 // number of records retained
 	LastWall  int64  // time of the last one, in Unix milliseconds
 	Lost      Lost
@@ -60,19 +59,30 @@ func PlanRepair(fs vfs.FS, dir string, from uint64) (*Repair, error) {
 	}
 	p.header = segmentHeader{start: from, previous: noSegment, synced: from}
 	p.header.link, _ = p.r.linkAt(from) // without it, replication needs a full sync
+	p.r.link = p.header.link
 	if err := p.readRun(); err != nil {
 		return nil, err
 	}
 	if err := p.readLost(); err != nil {
 		return nil, err
 	}
-	p.r.terms = slices.DeleteFunc(mergeTerms(st.terms, p.r.terms...), func(t Term) bool { return t.Start >= p.End })
-	for _, t := range p.r.terms {
-		if t.Start <= from {
-			p.header.term = t
-		}
+	if err := p.r.recoverTerms(p.r.at(from)); err != nil {
+		return nil, err
 	}
+	p.r.terms = mergeTerms(st.terms, p.r.terms...)
+	p.header.term = p.lastTermBefore(min(from+1, p.End))
 	return p, nil
+}
+
+func (p *Repair) termsBefore(off uint64) []Term {
+	return slices.DeleteFunc(slices.Clone(p.r.terms), func(t Term) bool { return t.Start >= off })
+}
+
+func (p *Repair) lastTermBefore(off uint64) Term {
+	if terms := p.termsBefore(off); len(terms) > 0 {
+		return terms[len(terms)-1]
+	}
+	return Term{}
 }
 
 // Continues reports whether the old log had begun by From. For the server.
@@ -128,25 +138,30 @@ func (p *Repair) readRunIn(f *segmentFile) error {
 func (p *Repair) readLost() error {
 	p.Lost.End = max(p.End, p.r.synced)
 	slots := make(map[uint16]bool)
-	for i := max(p.r.at(p.End), 0); i < len(p.r.segs); i++ {
-		f := &p.r.segs[i]
-		err := f.salvage(p.r.fs, max(p.End, f.start), func(rec *Record) {
-			if p.Lost.Records == 0 {
-				p.Lost.FirstWall = rec.WallMillis
-			}
-			p.Lost.Records++
-			p.Lost.Bytes += rec.End - rec.Start
-			p.Lost.LastWall = rec.WallMillis
-			p.Lost.End = max(p.Lost.End, rec.End)
-			for _, slot := range rec.Slots {
-				slots[slot] = true
-			}
-		})
-		if err != nil {
+	err := p.r.salvage(p.End, func(rec *Record) {
+		if p.Lost.Records == 0 {
+			p.Lost.FirstWall = rec.WallMillis
+		}
+		p.Lost.Records++
+		p.Lost.Bytes += rec.End - rec.Start
+		p.Lost.LastWall = rec.WallMillis
+		p.Lost.End = max(p.Lost.End, rec.End)
+		p.r.noteTerm(rec)
+		for _, slot := range rec.Slots {
+			slots[slot] = true
+		}
+	})
+	p.Lost.Slots = len(slots)
+	return err
+}
+
+// salvage calls fn for every readable record at or after offset from, in any segment.
+func (r *recovery) salvage(from uint64, fn func(*Record)) error {
+	for _, f := range r.segs[max(r.at(from), 0):] {
+		if err := f.salvage(r.fs, max(from, f.start), fn); err != nil {
 			return fmt.Errorf("log: reading %s: %w", f.name, err)
 		}
 	}
-	p.Lost.Slots = len(slots)
 	return nil
 }
 
@@ -160,43 +175,81 @@ func (f *segmentFile) salvage(fs vfs.FS, from uint64, fn func(*Record)) error {
 	return newReader(file, f.start, from, f.size).salvage(func(rec *Record, _ *recordHeader) { fn(rec) })
 }
 
-// Apply writes the new log. The original files are preserved in the directory keep, which must not
-// exist. If Apply is interrupted, the log either fails to open or opens with the retained records,
-// and the repair can be planned and applied again.
-func (p *Repair) Apply(keep string) error { return p.apply(keep, p.r.segs) }
-
-// ApplyKeepingLost is like Apply, but preserves only the segments with data after End. For the
-// server.
-func (p *Repair) ApplyKeepingLost(keep string) error {
-	return p.apply(keep, p.r.segs[max(p.r.at(p.End), 0):])
+// Apply replaces the log with a single segment that starts at From, so that no damage remains. The
+// original files are preserved in the directory keep, which must not exist. If Apply is
+// interrupted, the log either fails to open or opens with the retained records, and the repair can
+// be planned and applied again.
+func (p *Repair) Apply(keep string) error {
+	if err := p.preserve(keep, p.r.segs); err != nil {
+		return err
+	}
+	// The new segment's header states that everything before it was synced, so Open reports
+	// corruption as long as an older segment ends before it.
+	return p.endWith(p.header, p.run, p.r.segs)
 }
 
-func (p *Repair) apply(keep string, segs []segmentFile) error {
-	if err := p.keepFiles(keep, segs); err != nil {
-		return fmt.Errorf("log: preserving the original files in %s: %w", keep, err)
+// ApplyKeepingLost is like Apply, but removes and preserves only the data after End. A backup or a
+// rollback may need the log before From, so it stays, with any damage that Options.Applied skips.
+// For the server.
+func (p *Repair) ApplyKeepingLost(keep string) error {
+	if err := p.preserve(keep, p.r.segs[max(p.r.at(p.End), 0):]); err != nil {
+		return err
 	}
+	h := segmentHeader{start: p.End, previous: noSegment, synced: p.End, link: p.r.link, term: p.lastTermBefore(p.End)}
+	last := p.lastRetained()
+	if last >= 0 {
+		f := &p.r.segs[last]
+		h.previous = f.start
+		// The preserved file is a hard link, so it cannot be truncated in place.
+		prefix := span{file: f.name, to: min(f.size, (&segment{start: f.start}).position(p.End))}
+		if err := p.replaceFile(f.name, nil, []span{prefix}); err != nil {
+			return err
+		}
+	}
+	return p.endWith(h, nil, p.r.segs[last+1:])
+}
+
+// lastRetained returns the index of the segment with the last record before End, or -1.
+func (p *Repair) lastRetained() int {
+	for i, f := range slices.Backward(p.r.segs) {
+		if f.start < p.End && (len(p.run) == 0 || f.name == p.run[len(p.run)-1].file) {
+			return i
+		}
+	}
+	return -1
+}
+
+// endWith writes the log's last segment, and then deletes the segments that it replaces.
+func (p *Repair) endWith(h segmentHeader, records []span, replaced []segmentFile) error {
 	fs, dir := p.r.fs, p.r.dir
 	if err := createDir(fs, dir); err != nil {
 		return fileError(err)
 	}
-	tmp, name := fs.PathJoin(dir, repairTmpName), fs.PathJoin(dir, segmentName(p.From))
-	if err := p.writeSegment(tmp); err != nil {
-		return errors.Join(fmt.Errorf("log: writing %s: %w", tmp, err), removeIfExists(fs, tmp))
+	h.wall = time.Now().UnixMilli()
+	if err := p.replaceFile(fs.PathJoin(dir, segmentName(h.start)), h.encode(), records); err != nil {
+		return err
 	}
-	// The new segment's header states that everything before it was synced, so Open reports
-	// corruption as long as an older segment ends before it.
-	if err := errors.Join(fs.Rename(tmp, name), fsutil.SyncDir(fs, dir)); err != nil {
-		return fileError(err)
-	}
-	for _, f := range slices.Backward(p.r.segs) {
-		if f.name == name {
+	for _, f := range slices.Backward(replaced) {
+		if f.start == h.start {
 			continue
 		}
-		if err := errors.Join(fs.Remove(f.name), fsutil.SyncDir(fs, dir)); err != nil {
-			return fileError(err)
+		if err := removeSegment(fs, dir, segmentName(f.start)); err != nil {
+			return err
 		}
 	}
-	return saveState(fs, dir, state{synced: p.End, newest: p.From, terms: p.r.terms})
+	return saveState(fs, dir, state{synced: p.End, newest: h.start, terms: p.termsBefore(p.End)})
+}
+
+// preserve saves segments, and the Cut if there is one, in a new directory.
+func (p *Repair) preserve(keep string, segs []segmentFile) error {
+	err := p.keepFiles(keep, segs)
+	if err == nil && p.Lost.End > p.End {
+		err = (&Cut{Dir: keep, From: p.End, End: p.Lost.End, Terms: p.termsBefore(p.Lost.End), fs: p.r.fs}).save()
+	}
+	if err != nil {
+		return fmt.Errorf("log: preserving the original files in %s: %w", keep, err)
+	}
+	return nil
 }
 
 // keepFiles links or copies the segments and the state file into a new directory.
@@ -221,20 +274,23 @@ func (p *Repair) keepFiles(keep string, segs []segmentFile) error {
 	return errors.Join(fsutil.SyncDir(fs, keep), fsutil.SyncDir(fs, fs.PathDir(keep)))
 }
 
-// writeSegment writes the retained records as one segment and syncs it.
-func (p *Repair) writeSegment(name string) error {
-	out, err := p.r.fs.Create(name, vfs.WriteCategoryUnspecified)
+// replaceFile atomically and durably replaces or creates a segment file.
+func (p *Repair) replaceFile(name string, header []byte, spans []span) error {
+	fs, tmp := p.r.fs, p.r.fs.PathJoin(p.r.dir, repairTmpName)
+	out, err := fs.Create(tmp, vfs.WriteCategoryUnspecified)
 	if err != nil {
-		return err
+		return fileError(err)
 	}
-	p.header.wall = time.Now().UnixMilli()
-	_, err = out.Write(p.header.encode())
-	for _, s := range p.run {
+	_, err = out.Write(header)
+	for _, s := range spans {
 		if err == nil {
-			err = s.copyTo(p.r.fs, out)
+			err = s.copyTo(fs, out)
 		}
 	}
-	return fsutil.SyncAndClose(out, err)
+	if err = fsutil.SyncAndClose(out, err); err != nil {
+		return errors.Join(fmt.Errorf("log: writing %s: %w", tmp, err), removeIfExists(fs, tmp))
+	}
+	return fileError(fsutil.Rename(fs, tmp, name))
 }
 
 func (s span) copyTo(fs vfs.FS, out io.Writer) error {

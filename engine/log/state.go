@@ -117,15 +117,11 @@ func (s *state) decodeLine(line string) bool {
 // loadState reads the state file. It returns an empty state if the file does not exist.
 func loadState(fs vfs.FS, dir string) (state, error) {
 	name := fs.PathJoin(dir, stateName)
-	f, err := fs.Open(name)
+	b, err := readStateFile(fs, name)
 	if isNotExist(err) {
 		return state{newest: noSegment}, nil
 	} else if err != nil {
-		return state{}, fileError(err)
-	}
-	b, err := io.ReadAll(io.LimitReader(f, maxStateSize))
-	if err = errors.Join(err, f.Close()); err != nil {
-		return state{}, fmt.Errorf("log: reading %s: %w", name, err)
+		return state{}, err
 	}
 	s, err := decodeState(b)
 	if errors.Is(err, ErrVersion) {
@@ -135,6 +131,18 @@ func loadState(fs vfs.FS, dir string) (state, error) {
 			"first segment, and replicas may need a full sync", ErrCorrupt, name, err)
 	}
 	return s, nil
+}
+
+func readStateFile(fs vfs.FS, name string) ([]byte, error) {
+	f, err := fs.Open(name)
+	if err != nil {
+		return nil, fileError(err)
+	}
+	b, err := io.ReadAll(io.LimitReader(f, maxStateSize))
+	if err = errors.Join(err, f.Close()); err != nil {
+		return nil, fmt.Errorf("log: reading %s: %w", name, err)
+	}
+	return b, nil
 }
 
 // saveState replaces the file atomically and durably.

@@ -32,9 +32,11 @@ func (d Dir) ClearLogRepaired() error {
 }
 
 const (
+	// DamagedLogPrefix starts the name of a directory with the files that a log repair preserves.
+	DamagedLogPrefix = "log-damaged-"
 	// cutLogPrefix and a number name the directory with the segments that an automatic repair has
 	// cut off.
-	cutLogPrefix = "log-damaged-auto-"
+	cutLogPrefix = DamagedLogPrefix + "auto-"
 	maxCutLogs   = 3
 )
 

@@ -50,9 +50,9 @@ type tailID struct {
 
 const tailFormat = "%d-%d-%s"
 
-func tailOf(log *wal.Log, from engine.Offset) tailID {
-	id := tailID{from, log.End(), "none"}
-	if terms := log.Terms(); len(terms) > 0 {
+func newTail(from, to engine.Offset, terms []wal.Term) tailID {
+	id := tailID{from, to, "none"}
+	if len(terms) > 0 {
 		id.term = terms[len(terms)-1].ID[:12]
 	}
 	return id

@@ -24,6 +24,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine"
+	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/engine/notice"
 	"github.com/cairndb/cairn/engine/wake"
 )
@@ -57,7 +58,9 @@ type Manager struct {
 	status atomic.Pointer[Status] // INFO must not wait for the disk
 
 	mu      wake.Mutex
-	reports []*report // oldest first
+	reports []*report     // oldest first
+	cuts    []*wal.Cut    // see cut.go
+	store   *engine.Store // the last one adopted
 }
 
 // Open reads the reports of earlier rollbacks. Call Adopt next.
@@ -72,6 +75,7 @@ func Open(o Options) *Manager {
 			m.warn("rollback: writes were discarded before this start", r)
 		}
 	}
+	m.loadCuts()
 	m.publish()
 	return m
 }
@@ -84,7 +88,7 @@ func (m *Manager) Status() *Status { return m.status.Load() }
 func (m *Manager) Save(ctx context.Context, s *engine.Store, from engine.Offset) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	id := tailOf(s.Log(), from)
+	id := newTail(from, s.Log().End(), s.Log().Terms())
 	// The log does not grow meanwhile, so this hold cannot fill the disk, and is not revocable.
 	if hold, err := s.Log().Hold(max(from, s.Log().Start())); err == nil {
 		defer hold.Release()
@@ -164,6 +168,7 @@ func spareBytes(free, reserve uint64) int64 {
 func (m *Manager) Adopt(s *engine.Store) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.store = s
 	for _, r := range m.reports {
 		if r.Pending && !r.tail.in(s.Log()) {
 			r.Pending, r.Time, r.dirty = false, time.Now(), true
@@ -173,17 +178,21 @@ func (m *Manager) Adopt(s *engine.Store) {
 	m.maintain()
 }
 
-func (m *Manager) warn(msg string, r *report) {
-	m.o.Logger.Warn(msg, "discarded_keys", r.Discarded, "saved_keys", r.Saved, "deleted_keys", r.Deleted,
+func (m *Manager) warn(msg string, r *report, attrs ...any) {
+	m.o.Logger.With(attrs...).Warn(msg, "discarded_keys", r.Discarded, "saved_keys", r.Saved, "deleted_keys", r.Deleted,
 		"store_wide_changes", r.StoreWide, "incomplete", r.Incomplete, "files", m.dir.path(r.tail, ".*"))
 }
 
 const maintenanceInterval = 10 * time.Second
 
-// Run applies the limits, and detects files that an operator has deleted, until ctx is done.
+// Run applies the limits, detects files that an operator has deleted, and reports the writes that a
+// log repair has lost, until ctx is done.
 func (m *Manager) Run(ctx context.Context) {
-	for wake.Sleep(ctx, maintenanceInterval) == nil {
+	for interval := cutInterval; wake.Sleep(ctx, interval) == nil; {
 		m.mu.Lock()
+		if m.settleCuts(ctx); len(m.cuts) == 0 {
+			interval = maintenanceInterval
+		}
 		m.maintain()
 		m.mu.Unlock()
 	}
