@@ -51,7 +51,7 @@ func (b testbed) ShrinkDisk(m int, share float64) error {
 	return nil
 }
 
-func (b testbed) GrowDisk(m int) error { b.nodes[m].SetDiskSize(0); return nil }
+func (b testbed) GrowDisk(m int) error { b.nodes[m].space.size.Store(0); return nil }
 func (b testbed) Heal() error          { b.Sim.Heal(); return nil }
 
 func (b testbed) Status(ctx context.Context, seed string) ([]byte, error) {
