@@ -74,22 +74,39 @@ func (f *failover) promote(mode FailoverMode) error {
 		g.SetUncleanEpoch(0)
 		g.SetDataLost(false)
 	}
+	generation := f.generation()
 	_, err = f.group.Propose(ctx, r)
 	if rejected := (*epoch.RejectedError)(nil); errors.As(err, &rejected) && rejected.Outcome == epoch.NotInSync {
 		err = topology.ErrNotInSync
 	}
 	if mode == FailoverTakeover && (errors.Is(err, epoch.ErrLeaderUnreachable) || errors.Is(err, epoch.ErrUnknown)) {
-		err = f.takeOver(r)
+		err = f.takeOver(r, generation)
+	}
+	if stale(err) && primary != "" { // an election may have promoted this node first
+		if f.group.refresh(); f.table.View().Self().Primary == "" {
+			return nil
+		}
 	}
 	return err
 }
 
-// takeOver rebuilds the Raft group from this node's state and then proposes r.
-func (f *failover) takeOver(r epoch.Request) error {
+// generation returns the generation of this node's Raft group.
+func (f *failover) generation() uint64 {
+	if g := f.lease.Group(); g != nil {
+		return g.Table().Generation
+	}
+	return 0
+}
+
+// takeOver rebuilds the Raft group of the given generation, unless another node does so first, and
+// then proposes r.
+func (f *failover) takeOver(r epoch.Request, generation uint64) error {
 	ctx, cancel := f.group.proposeContext()
 	defer cancel()
-	if err := f.rebuildGroup(ctx); err != nil {
-		return err
+	if f.generation() == generation {
+		if err := f.rebuildGroup(ctx); err != nil && f.generation() == generation {
+			return err
+		}
 	}
 	_, err := f.group.Propose(ctx, r)
 	return err

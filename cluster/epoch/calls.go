@@ -50,6 +50,8 @@ func (g *Group) answer(ctx context.Context, k kind, body []byte) []byte {
 		return g.answerLeave(d)
 	case callBallot:
 		return g.answerBallot(d)
+	case callClaim:
+		return g.answerClaim()
 	}
 	return nil
 }

@@ -109,6 +109,10 @@ type Group struct {
 	outvoted  sync.Map                 // IDs of the voters whose tables were refuted
 	successor atomic.Pointer[identity] // see superseded.go
 
+	// recoverMu serializes recoveries, and is acquired before memberMu. See recover_claim.go.
+	recoverMu  wake.Mutex
+	recovering atomic.Bool
+
 	// saveMu guards two files and their contents. It is acquired after memberMu.
 	saveMu         wake.Mutex
 	saved          *Table

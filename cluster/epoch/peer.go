@@ -43,6 +43,7 @@ const (
 	callOffer   kind = 7
 	callLeave   kind = 8
 	callBallot  kind = 9
+	callClaim   kind = 10
 )
 
 var (

@@ -30,6 +30,21 @@ func (g *Group) Recover(ctx context.Context) error {
 
 // recoverFrom is Recover with a table to use if this node has none.
 func (g *Group) recoverFrom(ctx context.Context, fallback *Table) error {
+	base := g.Table()
+	if !base.Formed() {
+		base = fallback
+	}
+	g.recoverMu.Lock()
+	defer g.recoverMu.Unlock()
+	defer g.recovering.Store(false)
+	if err := g.claimRecovery(ctx, base); err != nil {
+		return err
+	}
+	return g.startGeneration(ctx, fallback)
+}
+
+// startGeneration makes this node the only voter of the next generation.
+func (g *Group) startGeneration(ctx context.Context, fallback *Table) error {
 	g.memberMu.Lock()
 	defer g.memberMu.Unlock()
 	t := g.Table()

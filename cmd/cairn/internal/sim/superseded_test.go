@@ -1,11 +1,14 @@
 package sim
 
 import (
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/cairndb/cairn/server/resp"
+	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
 )
 
@@ -107,5 +110,41 @@ func TestForgottenReplicaReturns(t *testing.T) {
 			meet(t, gone, n)
 		}
 		awaitExclusion(t, gone, "")
+	})
+}
+
+// TestConcurrentTakeovers loses all primaries and the quorum, and promotes all replicas at once.
+func TestConcurrentTakeovers(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := sixNodes(t, s)
+		time.Sleep(5 * time.Second)
+		voters, _ := splitByVote(t, nodes)
+		var lost, survivors []*Node
+		for _, primary := range nodes[:3] {
+			replica := replicaOf(t, nodes, primary)
+			if !slices.Contains(voters, primary) {
+				do(t, replica, "CLUSTER", "FAILOVER")
+				awaitRole(t, primary, "slave", electionTime)
+				awaitHealthy(t, nodes, 1)
+				primary, replica = replica, primary
+			}
+			lost, survivors = append(lost, primary), append(survivors, replica)
+		}
+		killAll(lost)
+		var takeovers sync.WaitGroup
+		for _, n := range survivors {
+			takeovers.Go(func() {
+				if v, err := n.Do("CLUSTER", "FAILOVER", "TAKEOVER"); err != nil || v.IsError() {
+					t.Errorf("%v: got %q, %v", n, v.Text, err)
+				}
+			})
+		}
+		takeovers.Wait()
+		poll.Until(t, "the survivors serve all slots in one Raft group", func() bool {
+			field := func(n *Node, name string) string { return wire.Fields(do(t, n, "CLUSTER", "INFO"))["cluster_"+name] }
+			return !slices.ContainsFunc(survivors, func(n *Node) bool {
+				return field(n, "state") != "ok" || field(n, "raft_generation") != "1" || field(n, "raft_leader") != field(survivors[0], "raft_leader")
+			})
+		})
 	})
 }

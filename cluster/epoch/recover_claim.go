@@ -1,0 +1,72 @@
+package epoch
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cairndb/cairn/engine/wake"
+)
+
+// Concurrent recoveries would start Raft groups of the same generation, and neither would supersede
+// the other. Connected nodes therefore exclude each other with Lamport's one-bit algorithm: a node
+// sets its claim, proceeds once it sees no other, and withdraws while a lower node ID has one.
+
+// claimRecovery waits until no reachable node is recovering. It returns ErrSuperseded if one has a
+// later generation than base. The caller holds recoverMu, and clears recovering afterwards.
+func (g *Group) claimRecovery(ctx context.Context, base *Table) error {
+	for claim := true; ; {
+		g.recovering.Store(claim)
+		rivals := g.askRivals(ctx, base)
+		if rivals.finished.Load() || g.Table().Generation > base.Generation {
+			return ErrSuperseded
+		}
+		if claim && !rivals.lower.Load() && !rivals.higher.Load() {
+			return ctx.Err()
+		}
+		claim = !rivals.lower.Load()
+		if err := wake.Sleep(ctx, retryInterval); err != nil {
+			return fmt.Errorf("epoch: another node is rebuilding the Raft group: %w", err)
+		}
+	}
+}
+
+// rivalClaims records whether a node with a lower or higher ID has a claim, or any has finished.
+type rivalClaims struct{ lower, higher, finished atomic.Bool }
+
+// askRivals asks the nodes that are alive, and fetches the table of a later generation. Earlier
+// releases do not answer.
+func (g *Group) askRivals(ctx context.Context, base *Table) *rivalClaims {
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+	var rivals rivalClaims
+	var asking sync.WaitGroup
+	for _, n := range g.view.Load().Nodes {
+		if !n.Alive || n.ID == g.o.Self {
+			continue
+		}
+		asking.Go(func() {
+			b, err := g.peers.call(ctx, n.ID, callClaim, nil)
+			d := newDecoder(b)
+			switch code, claims, cluster, generation := d.Byte(), d.Byte() == 1, d.id(), d.Uvarint(); {
+			case err != nil || d.Failed() || code != answerDone:
+			case cluster == base.Cluster && generation > base.Generation:
+				rivals.finished.Store(true)
+				g.pullTable(ctx, n.ID, base, g.Table())
+			case claims && n.ID < g.o.Self:
+				rivals.lower.Store(true)
+			case claims:
+				rivals.higher.Store(true)
+			}
+		})
+	}
+	asking.Wait()
+	return &rivals
+}
+
+// answerClaim reads the claim first, because a recovery publishes its table before clearing it.
+func (g *Group) answerClaim() []byte {
+	b := []byte{answerDone, bit(g.recovering.Load(), 1)}
+	return appendVersion(b, g.Table())
+}
