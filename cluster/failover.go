@@ -74,6 +74,8 @@ func (f *failover) promote(mode FailoverMode) error {
 		g.SetUncleanEpoch(0)
 		g.SetDataLost(false)
 	}
+	f.role.SetForced(true)
+	defer func() { f.role.SetForced(err == nil) }()
 	generation := f.generation()
 	_, err = f.group.Propose(ctx, r)
 	if rejected := (*epoch.RejectedError)(nil); errors.As(err, &rejected) && rejected.Outcome == epoch.NotInSync {

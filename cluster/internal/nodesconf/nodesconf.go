@@ -46,7 +46,13 @@ type Store struct {
 	seq   uint64     // sequence number of saved
 	size  int64      // file size
 	file  vfs.File   // open while marks are being appended, otherwise nil
+	// failed is set if the last Flush has failed, and flagged while the file of unsavedSuffix exists.
+	failed, flagged bool
 }
+
+// unsavedSuffix names the file that records a failed save at shutdown. It is empty, so that it fits
+// on a full disk.
+const unsavedSuffix = ".unsaved"
 
 // draft is a serialized table and its sequence number.
 type draft struct {
@@ -77,6 +83,10 @@ func Open(files vfs.FS, path string) (*Store, *topology.Saved, error) {
 	if repaired {
 		s.damaged = path + ".damaged"
 		_ = fsutil.WriteFile(files, s.damaged, file) // it is only for inspection
+	}
+	if _, err := files.Stat(path + unsavedSuffix); err == nil {
+		s.flagged = true
+		was.MarkOutdated()
 	}
 	return s, was, nil
 }
@@ -154,9 +164,11 @@ func (s *Store) Flush(seq uint64) error {
 	content := append(sealTable(next.text), appended...)
 	if force || !bytes.Equal(next.text, s.saved) || s.size != int64(len(content)) {
 		if err := s.replace(content); err != nil {
+			s.failed = true
 			return err
 		}
 	}
+	s.failed, s.flagged = false, s.flagged && s.fs.Remove(s.path+unsavedSuffix) != nil
 	s.saved, s.seq = next.text, next.seq
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -289,5 +301,8 @@ func (s *Store) closeFile() error {
 func (s *Store) Close() error {
 	s.disk.Lock()
 	defer s.disk.Unlock()
+	if s.failed && fsutil.WriteFile(s.fs, s.path+unsavedSuffix, nil) == nil {
+		_ = fsutil.SyncDir(s.fs, s.fs.PathDir(s.path)) // Flush has reported the disk's error
+	}
 	return errors.Join(s.closeFile(), s.lock.Close())
 }

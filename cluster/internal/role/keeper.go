@@ -13,7 +13,6 @@ import (
 	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
-	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication"
 )
@@ -66,6 +65,7 @@ type Keeper struct {
 	wakeRole, wakeInSync chan struct{}
 	// restartTerm is set if a handover failed and the term must be started again.
 	restartTerm atomic.Bool
+	forced      atomic.Bool // see SetForced
 	// term is the last term that this process has started, or nil.
 	term atomic.Pointer[term]
 
@@ -235,7 +235,9 @@ func (k *Keeper) apply(ctx context.Context, rep Replicator, act action, want top
 		if yields, err := k.yieldToLongerLog(ctx, rep, want); yields {
 			return false, err
 		}
-		err = k.lead(rep, want)
+		if err = k.revokeFinalSet(ctx, want); err == nil {
+			err = k.lead(rep, want)
+		}
 	case startFollowing:
 		err = k.follow(rep, want)
 	case haltNow:
@@ -275,11 +277,11 @@ func (k *Keeper) lead(rep Replicator, want topology.Role) error {
 		// Nothing is acknowledged before the in-sync set is known.
 		k.rule.set(rep, want.Epoch, replication.Rule{Bound: true})
 	}
-	var history []wal.Term
+	end := rep.Status().Offset
+	next := term{epoch: want.Epoch, base: end, start: end, complete: []slotmap.NodeID{k.source}}
 	if log, ok := rep.(logHistory); ok {
-		history = log.Terms()
+		next.inherit(log.Terms(), shared.Locked(k.o.Table, (*topology.Table).FinalState))
 	}
-	next := newTerm(want.Epoch, history, rep.Status().Offset, k.source, shared.Locked(k.o.Table, (*topology.Table).FinalState))
 	if err := rep.Promote(); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package role
 
 import (
+	"slices"
 	"sort"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
@@ -90,6 +91,9 @@ const (
 
 func (l *lagTracker) lagOf(id slotmap.NodeID, p position, validity int64) lag {
 	off := max(p.acked, l.assumed[id])
+	if p.acked > 0 && slices.Contains(l.complete, id) { // it may have been restored from a snapshot
+		off = p.acked
+	}
 	switch {
 	case off < l.minOffset:
 		return lagExcessive

@@ -57,6 +57,7 @@ func TestInheritedLag(t *testing.T) {
 		{"predecessor in an idle term", "former", 10 * validity, 210, position{down: true}, lagSmall},
 		{"predecessor lacks a recent write", "former", 300, 220, position{down: true}, lagSmall},
 		{"predecessor lacks an old write", "former", 800, 220, position{down: true}, lagExcessive},
+		{"predecessor from an old snapshot", "former", 1, 210, position{acked: 50}, lagExcessive},
 		{"new member", "new", 10 * validity, 220, position{}, lagSmall},
 	} {
 		l := newLagTracker(term{previous: 100, base: 200, start: 210, complete: []slotmap.NodeID{"former"}}, []slotmap.NodeID{"a", "former"})

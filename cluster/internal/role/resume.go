@@ -51,11 +51,14 @@ func (k *Keeper) ServeLogReport(_ slotmap.NodeID, shard []byte) ([]byte, error) 
 	}))
 }
 
+// SetForced records whether an operator has chosen this node's log over any longer one.
+func (k *Keeper) SetForced(forced bool) { k.forced.Store(forced) }
+
 // yieldToLongerLog reports whether this restarted primary must not start a term, because a replica
 // takes over. The node must hold its lease.
 func (k *Keeper) yieldToLongerLog(ctx context.Context, rep Replicator, want topology.Role) (yields bool, _ error) {
 	g := k.o.Lease.Group()
-	if k.resumed || g == nil || !k.o.Lease.Fenced() {
+	if k.resumed || k.forced.Load() || g == nil || !k.o.Lease.Fenced() {
 		return false, nil
 	}
 	if k.yield == nil || k.yield.Expect != want.Epoch {

@@ -3,10 +3,12 @@ package role
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/cairndb/cairn/cluster/epoch"
+	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/wake"
@@ -141,4 +143,33 @@ func (k *Keeper) finalSet(log logHistory, led *term, end uint64) (r *epoch.Reque
 		}
 	}
 	return r, behind, nil
+}
+
+// revokeFinalSet must succeed before a term accepts writes. A stopped replica would otherwise take
+// the in-sync set for proof that it lacks none, if this node then outlived the quorum.
+func (k *Keeper) revokeFinalSet(ctx context.Context, want topology.Role) error {
+	r := shared.Locked(k.o.Table, func(t *topology.Table) *epoch.Request {
+		s := t.ShardOf(t.Self())
+		if s == nil || s.Epoch != want.Epoch || !s.Strict || !t.Own().Tracks {
+			return nil
+		}
+		r := &epoch.Request{Op: epoch.OpInSync, Shard: s.ID, Expect: s.Epoch, Revision: s.Revision}
+		running := slices.DeleteFunc(slices.Clone(s.InSync), func(id slotmap.NodeID) bool { return !t.InContact(id) })
+		switch {
+		case len(running) == len(s.InSync):
+			return nil
+		case len(s.InSync) < len(s.Members)-1:
+			r.InSync, r.Strict = running, true
+		}
+		return r
+	})
+	if r == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, finalGrantTimeout)
+	defer cancel()
+	if _, err := k.o.Group.Propose(ctx, *r); err != nil {
+		return fmt.Errorf("revoke the final in-sync set: %w", err)
+	}
+	return nil
 }

@@ -8,6 +8,9 @@ import (
 	wal "github.com/cairndb/cairn/engine/log"
 )
 
+// openingSize is the size of the log record that opens a term.
+const openingSize = 80
+
 // term describes the start of this node's term as a primary.
 type term struct {
 	epoch uint64
@@ -18,19 +21,23 @@ type term struct {
 	complete []slotmap.NodeID
 }
 
-// newTerm describes a term that continues a log with the given history and end. source is the
-// primary from which this node has that log, or empty after a restart.
-func newTerm(at uint64, history []wal.Term, end uint64, source slotmap.NodeID, final topology.FinalState) term {
-	t := term{epoch: at, base: end, start: end, complete: []slotmap.NodeID{source}}
-	if len(history) == 0 {
-		return t
+// inherit completes the description from the history of the log that the term continues.
+func (t *term) inherit(history []wal.Term, final topology.FinalState) {
+	if len(history) > 0 {
+		t.previous = history[len(history)-1].Start
 	}
-	last := history[len(history)-1]
-	t.previous = last.Start
-	if last.ID == final.Term && final.Offset <= end {
-		t.base, t.complete = final.Offset, final.Replicas
+	// The final state holds until a later term contains more than its opening record.
+	end := t.base
+	for _, earlier := range slices.Backward(history) {
+		if earlier.ID == final.Term && final.Offset <= end {
+			t.base, t.complete = final.Offset, final.Replicas
+			return
+		}
+		if earlier.Start+openingSize != end {
+			return
+		}
+		end = earlier.Start
 	}
-	return t
 }
 
 // writesEnd returns the offset that covers all writes in a log that ends at end.

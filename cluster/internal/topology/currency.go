@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -88,7 +89,7 @@ func (t *Table) SetFinalOffset(off, wroteIn uint64) {
 }
 
 // FinalState describes the last term that this node has ended with a graceful shutdown. It shows
-// the next process which stopped replicas lack no write, if the log still ends in that term.
+// the next process which stopped replicas lack no write, unless a later term has any.
 type FinalState struct {
 	// Term is the replication ID, and Offset covers all writes up to the end of the term.
 	Term   string
@@ -151,6 +152,14 @@ func (t *Table) MarkStopped(st replication.Status, now int64) {
 		t.awaitedRevision = s.Revision
 	default:
 		t.awaitedRevision = 0
+	}
+}
+
+// MarkOutdated records that the node has shut down without saving its latest table, which may have
+// included MarkStopped. The revision is unknown, so no in-sync set confirms its copy.
+func (s *Saved) MarkOutdated() {
+	if s != nil && s.tracked {
+		s.awaitedRevision = math.MaxUint64
 	}
 }
 

@@ -115,10 +115,24 @@ func TestGracefulStopsLoseNothing(t *testing.T) {
 	runShard(t, "no quorum after a restart", longLease, func(t *testing.T, s *Sim, primary, replica, voter *Node) {
 		replica.Stop()
 		primary.Stop()
-		primary.Start()
-		time.Sleep(electionTime)
+		time.Sleep(time.Second)
 		voter.Stop()
+		startAll([]*Node{primary, voter})
+		primary.SlowDown(0, time.Second)
+		voter.SlowDown(0, time.Second)
 		storeOldKey(t, primary, 0)
+		voter.Kill() // before it has logged any pending request
+		primary.Stop()
+		s.Heal()
+		startAll([]*Node{replica, voter})
+		expectWait(t, s, primary, replica, "")
+	})
+	runShard(t, "no quorum, and a full disk", longLease, func(t *testing.T, s *Sim, primary, replica, voter *Node) {
+		replica.FillDisk()
+		_ = replica.TryStop() // fails to save nodes.conf
+		s.Heal()
+		storeOldKey(t, primary, 0)
+		voter.Stop()
 		primary.Stop()
 		startAll([]*Node{replica, voter})
 		expectWait(t, s, primary, replica, "unconfirmed")
@@ -214,10 +228,10 @@ func TestCurrentReplicaIsElected(t *testing.T) {
 			primary.Kill()
 			replica.Start()
 		},
-		"idle primary restarts twice and stops": func(primary, replica, _ *Node) {
+		"idle primary restarts repeatedly and stops": func(primary, replica, _ *Node) {
 			replica.Stop()
-			for range 2 {
-				primary.Stop()
+			for _, stop := range []func(){primary.Stop, primary.Stop, primary.Kill} {
+				stop()
 				primary.Start()
 				time.Sleep(electionTime)
 			}
@@ -298,5 +312,27 @@ func TestCorruptTailKeepsAcknowledgedWrite(t *testing.T) {
 		if got := do(t, owner(t, nodes, "key"), "GET", "key"); got != "the last record" {
 			t.Fatalf("the acknowledged write is lost: got %q", got)
 		}
+	})
+}
+
+// TestForcedReplicaKeepsItsRole promotes a restarted replica beside one that has a longer log.
+func TestForcedReplicaKeepsItsRole(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 3, 0)
+		do(t, nodes[2], "CONFIG", "SET", "cluster-replica-no-failover", "yes")
+		nodes[1].Kill()
+		storeOldKey(t, nodes[0], 1)
+		nodes[0].Kill()
+		s.Isolate(nodes[1])
+		nodes[1].Start()
+		do(t, nodes[1], "CONFIG", "SET", "cluster-replica-no-failover", "yes")
+		s.Heal()
+		time.Sleep(electionTime)
+		nodes[1].SlowDown(10*time.Millisecond, 0) // the other replica is a candidate in time
+		eventually(t, nodes[1], "CLUSTER", "FAILOVER", "FORCE")
+		do(t, nodes[2], "CONFIG", "SET", "cluster-replica-no-failover", "no")
+		time.Sleep(electionTime)
+		awaitRole(t, nodes[1], "master", 0)
 	})
 }

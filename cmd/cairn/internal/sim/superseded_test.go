@@ -143,7 +143,7 @@ func TestConcurrentTakeovers(t *testing.T) {
 		poll.Until(t, "the survivors serve all slots in one Raft group", func() bool {
 			field := func(n *Node, name string) string { return wire.Fields(do(t, n, "CLUSTER", "INFO"))["cluster_"+name] }
 			return !slices.ContainsFunc(survivors, func(n *Node) bool {
-				return field(n, "state") != "ok" || field(n, "raft_generation") != "1" || field(n, "raft_leader") != field(survivors[0], "raft_leader")
+				return field(n, "state") != "ok" || field(n, "group_generation") != "1" || field(n, "group_leader") != field(survivors[0], "group_leader")
 			})
 		})
 	})
