@@ -112,6 +112,31 @@ func TestFlippedBitInOldTail(t *testing.T) {
 	}
 }
 
+// TestFlippedBitInRecoveredTail checks that records which survived one crash are not a possible torn
+// tail in the next one, however soon that follows.
+func TestFlippedBitInRecoveredTail(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		fs, o := newMem(t), Options{Policy: EverySec, Foreign: true, SegmentSize: 1 << 20}
+		l := openTest(t, fs, o)
+		for i := range 2 { // the first sync of a segment is always recorded
+			appendN(t, l, i, i+1)
+			if err := l.Sync(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		kill(l)
+		kill(openTest(t, fs, o))
+		file := segmentFiles(t, fs)[0]
+		content := readFile(t, fs, file)
+		content[segmentHeaderSize+l.End()-1] ^= 1
+		writeFile(t, fs, file, content)
+		if _, err := Open(testDir, Options{FS: fs, ReadOnly: true}); !errors.Is(err, ErrCorrupt) {
+			t.Fatalf("got %v, want ErrCorrupt", err)
+		}
+	})
+}
+
 // TestFlippedBitAfterCrash checks that recovery truncates only records not known to be synced.
 func TestFlippedBitAfterCrash(t *testing.T) {
 	t.Parallel()

@@ -251,6 +251,12 @@ func Open(dir string, o Options) (*Log, error) {
 		_ = l.closeFiles()
 		return nil, err
 	}
+	// The recovered records are synced now, so the next Open must not take them for a torn tail.
+	if r.end > r.state.synced {
+		if err := l.saveState(r.end); err != nil {
+			l.warnUnsaved(err)
+		}
+	}
 	for _, run := range []func(){l.runSyncer, l.runPreallocator, l.runNotifier} {
 		l.goroutines.Go(run)
 	}
