@@ -535,7 +535,7 @@ func (g *Group) Status() Status {
 	if t.Formed() {
 		s.State, s.Digest = "learner", t.Digest()
 	}
-	if m := g.member(); m != nil && (m.id.cluster == t.Cluster || !t.Formed()) && (has(t.Voters, g.o.Self) || m.leader() != "") {
+	if m := g.member(); m != nil && (m.id.cluster == t.Cluster || !t.Formed()) && (has(t.Voters, g.o.Self) && m.isVoter() || m.leader() != "") {
 		s.State = m.raft.State().String()
 		s.Leader, s.Term, s.Last = m.leader(), m.raft.CurrentTerm(), m.raft.LastIndex()
 		s.QuietLeft = m.quietLeft(g.o.Clock.Now())
@@ -543,11 +543,11 @@ func (g *Group) Status() Status {
 	return s
 }
 
-// CanVote reports whether this node has a Raft log that is not known to reject entries. If probe is
-// set, it also tests the disk.
+// CanVote reports whether this node is a voter whose Raft log is not known to reject entries. If
+// probe is set, it also tests the disk.
 func (g *Group) CanVote(ctx context.Context, probe bool) bool {
 	m := g.activeMember()
-	return m != nil && !m.log.failing() && (!probe || m.log.probe(ctx))
+	return m != nil && m.isVoter() && !m.log.failing() && (!probe || m.log.probe(ctx))
 }
 
 // SetDiskHung stops or resumes this node's heartbeats. They do not use the disk, so a leader that

@@ -2,6 +2,7 @@ package epoch
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -230,6 +231,14 @@ func (m *member) servers() ([]raft.Server, error) {
 		return nil, err
 	}
 	return f.Configuration().Servers, nil
+}
+
+// isVoter reports whether the latest Raft configuration includes this member. The table lists only
+// node IDs, which may refer to an incarnation whose log is lost.
+func (m *member) isVoter() bool {
+	servers, err := m.servers()
+	self := raftAddress(m.self, m.id.incarnation)
+	return err == nil && slices.ContainsFunc(servers, func(s raft.Server) bool { return s.Address == self })
 }
 
 // bootstrap initializes a Raft group with the given voters.
