@@ -10,6 +10,7 @@ import (
 	"github.com/cairndb/cairn/cluster/internal/policy"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
+	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/replication"
 )
 
@@ -44,12 +45,18 @@ func (m *membership) confirmErasure(ctx context.Context, to slotmap.NodeID, e po
 	}
 	own, primary, forgotten := memberByID(members, self.ID), memberByID(members, s.Primary), !s.Has(self.ID)
 	own.Storage = policy.Storage(m.storage.own())
-	m.storage.describeCopy(rep).update(own)
+	ownCopy := m.storage.describeCopy(rep)
+	ownCopy.update(own)
 	// A primary that has forgotten this node rejects it, as a new node at its address would. This
 	// node may not have learned of its removal, but then it still receives the log.
 	streaming := link != nil && link.Up && link.LastIO < starvedAfter
-	if err := m.askPrimary(ctx, primary, own); errors.Is(err, peers.ErrOtherNode) && (forgotten || streaming) {
+	switch primaryCopy, err := m.askPrimary(ctx, primary); {
+	case errors.Is(err, peers.ErrOtherNode) && (forgotten || streaming):
 		primary.Down, forgotten = false, true
+	case primaryCopy != nil:
+		own.Ahead, own.Diverged = ownCopy.compare(primaryCopy)
+	case err == nil: // without the primary's history, only a connection since the failover is proof
+		own.Diverged = !streaming && own.Term < s.Epoch
 	}
 	if ok, refusals := policy.MayErase(members, own.ID, e); !ok {
 		return nil, erasureRejection(refusals[0].Reason)
@@ -60,21 +67,26 @@ func (m *membership) confirmErasure(ctx context.Context, to slotmap.NodeID, e po
 	return s, nil
 }
 
-// askPrimary has the primary sync its log, and compares that log with this replica's. It returns an
-// error if the primary accepts no stream, which is all that an older release can be asked.
-func (m *membership) askPrimary(ctx context.Context, primary, own *policy.Member) error {
+// askPrimary has the primary sync its log, and returns the state of its data, if it reports that.
+// It fails if the primary accepts no stream, which is all that an older release can be asked.
+func (m *membership) askPrimary(ctx context.Context, primary *policy.Member) (*copyReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, storageCallTimeout)
 	defer cancel()
 	id := slotmap.NodeID(primary.ID)
 	err := m.storage.calls.Reach(ctx, id)
 	if primary.Down = err != nil; primary.Down {
-		return err
+		return nil, err
 	}
 	a := storageQuery{Sync: true}.ask(ctx, m.storage.calls.Call, id)
-	if a.update(primary); a.Copy != nil {
-		own.Ahead = own.Term > primary.Term || own.Term == primary.Term && own.Offset > primary.Offset
-	}
-	return nil
+	a.update(primary)
+	return a.Copy, nil
+}
+
+// compare returns policy.Member's Ahead and Diverged for a replica. The primary's report must be
+// the later one.
+func (c *copyReport) compare(primary *copyReport) (ahead, diverged bool) {
+	ahead = c.Term > primary.Term || c.Term == primary.Term && c.Offset > primary.Offset
+	return ahead, len(c.Terms) > 0 && wal.CommonPoint(c.Terms, c.Offset, primary.Terms, primary.Offset) < c.Offset
 }
 
 // erasureRejection returns the reply to a command that would erase this replica's data.
@@ -83,6 +95,8 @@ func erasureRejection(reason policy.Reason) error {
 	switch reason {
 	case policy.Ahead:
 		text = "has data that its master has lost. Promote it with CLUSTER FAILOVER FORCE"
+	case policy.Diverged:
+		text = "may have writes that its master lacks. Let it connect to its master, so that it saves them in a rollback file"
 	case policy.Differs:
 		text = "differs from its master, and may have the correct data. Promote it with CLUSTER FAILOVER, repair it with CAIRN.SCRUB REPAIR"
 	case policy.Corrupt, policy.Unwritable:

@@ -14,6 +14,7 @@ import (
 	"github.com/cairndb/cairn/cluster/internal/policy"
 	"github.com/cairndb/cairn/cluster/internal/role"
 	"github.com/cairndb/cairn/cluster/slotmap"
+	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/engine/wake"
 )
 
@@ -98,6 +99,8 @@ type copyReport struct {
 	Differs, Repairing     bool
 	// Stopping is set if the node is shutting down, and so would not keep a role.
 	Stopping bool
+	// Terms is the history of the log.
+	Terms []wal.Term `json:",omitempty"`
 }
 
 // describeCopy returns the state of this node's data.
@@ -106,6 +109,9 @@ func (r *storageReporter) describeCopy(rep Replicator) *copyReport {
 	c := &copyReport{Term: t.LogEpoch(), Priority: t.Settings().ReplicaPriority}
 	r.table.Unlock()
 	c.Offset = rep.End()
+	if log, ok := rep.(interface{ Terms() []wal.Term }); ok {
+		c.Terms = log.Terms()
+	}
 	if node, ok := rep.(interface{ Stopping() bool }); ok {
 		c.Stopping = node.Stopping()
 	}

@@ -140,19 +140,17 @@ func (c *Cluster) CheckFailover(ctx context.Context) error {
 
 // checkCandidate returns the reason why a primary must not count on a replica's election.
 func checkCandidate(a storageAnswer) error {
-	switch {
+	m := policy.Member{ID: string(a.from), Unwilling: !a.Electable, Lagging: !a.Current}
+	a.update(&m)
+	m.Silent = a.err != nil // even for an older release, because an exit cannot be undone
+	switch _, refusals := policy.Successor([]policy.Member{m}, policy.HungDisk); {
+	case len(refusals) == 0:
+		return nil
 	case a.err != nil:
-		return fmt.Errorf("it did not report its health: %w", a.err)
-	case !a.Storage.Usable():
-		return fmt.Errorf("its storage is %s", a.Storage)
-	case a.NoFailover:
-		return policy.NoFailover
-	case !a.Electable:
-		return errors.New("it is not in sync, or its data is too old")
-	case !a.Current:
-		return errors.New("it lacks acknowledged writes")
+		return fmt.Errorf("%w: %w", refusals[0].Reason, a.err)
+	default:
+		return refusals[0].Reason
 	}
-	return nil
 }
 
 // hasQuorum reports whether a quorum of voters can append to their Raft logs. This node counts only

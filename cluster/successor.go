@@ -26,17 +26,16 @@ func (f *failover) successors(ctx context.Context, rep Replicator, s *epoch.Shar
 	topology.ObserveLinks(members, view, st)
 
 	// Shutdown accepts any health, so it yields the replicas whose reports can matter.
-	if linked, _ := policy.Rank(members, policy.Shutdown); len(linked) > 1 || p != policy.Shutdown {
-		var ids []slotmap.NodeID
-		for _, id := range linked {
-			ids = append(ids, slotmap.NodeID(id))
-			memberByID(members, slotmap.NodeID(id)).Silent = true
-		}
-		f.storage.askUntil(ctx, f.storage.calls.Call, ids, storageQuery{Offset: st.Offset}, func(a storageAnswer) bool {
-			a.update(memberByID(members, a.from))
-			return false
-		})
+	linked, _ := policy.Rank(members, policy.Shutdown)
+	var asked []slotmap.NodeID
+	for _, id := range linked {
+		asked = append(asked, slotmap.NodeID(id))
+		memberByID(members, slotmap.NodeID(id)).Silent = true
 	}
+	f.storage.askUntil(ctx, f.storage.calls.Call, asked, storageQuery{Offset: st.Offset}, func(a storageAnswer) bool {
+		a.update(memberByID(members, a.from))
+		return false
+	})
 	ids, refusals := policy.Rank(members, p)
 	for _, id := range ids {
 		ranked = append(ranked, view.Node(slotmap.NodeID(id)))

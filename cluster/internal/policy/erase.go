@@ -14,11 +14,14 @@ const (
 	// Migration is a replica's automatic move to another shard. No operator has asked for it, so
 	// the shard must still survive the loss of its primary, or of a zone.
 	Migration
+	// Retirement is the automatic move of a whole shard, whose primary has no slots or keys left.
+	Retirement
 )
 
-// The reasons against an erasure, besides Down, NoData, Corrupt, Unwritable and Differs.
+// The reasons against an erasure, besides Down, NoData, Corrupt, Unwritable, Unlinked and Differs.
 const (
 	Ahead       Reason = "it has data that its primary has lost"
+	Diverged    Reason = "it may have writes that a failover has left behind"
 	IsPrimary   Reason = "it is the primary"
 	LastReplica Reason = "no other replica could be promoted"
 	LastZone    Reason = "the other copies are all in one availability zone"
@@ -37,12 +40,16 @@ func MayErase(members []Member, id string, e Erasure) (ok bool, refusals []Refus
 		}
 	}
 	switch {
-	case m.Primary && (e != Removal || !m.Leaving):
+	case m.Primary && e != Retirement && (e != Removal || !m.Leaving):
 		refuse(m, IsPrimary)
 	case m.Ahead:
 		refuse(m, Ahead)
+	case m.Diverged:
+		refuse(m, Diverged)
 	case m.Differs:
 		refuse(m, Differs)
+	case e == Retirement && m.Unlinked && !m.Down && !m.NoData: // it may turn out to be Ahead
+		refuse(m, Unlinked)
 	}
 	if primary := primaryOf(members); e != Removal || !primary.Leaving {
 		refuse(primary, e.substituteRefusal(primary, m))
@@ -68,6 +75,7 @@ func (e Erasure) substituteRefusal(primary, m *Member) Reason {
 		return Down
 	case primary.NoData:
 		return NoData
+	case e == Retirement: // the primary has no keys to read
 	case primary.Storage == StorageCorrupt:
 		return Corrupt
 	case e == Removal: // the tool verifies that the primary's log is on disk

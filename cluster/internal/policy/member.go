@@ -27,6 +27,11 @@ type Member struct {
 	Behind bool
 	// Ahead is set for a replica with writes that its primary has lost.
 	Ahead bool
+	// Diverged is set for a replica with writes of an earlier primary that the current one may lack.
+	// It saves them in a rollback file when it connects.
+	Diverged bool
+	// Lagging is set for a replica that lacks acknowledged writes which its primary can still send.
+	Lagging bool
 	// Unclean is set if a power failure may have removed acknowledged writes from the member's log.
 	Unclean bool
 	// Term and Offset are the end of the member's log.

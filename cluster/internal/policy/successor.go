@@ -23,24 +23,29 @@ const (
 	DiskFault
 	// Recovery replaces a primary that an operator has declared lost. Any copy qualifies.
 	Recovery
+	// HungDisk replaces a primary that cannot hand over. It exits if a replica would be elected and
+	// could serve, without waiting for that replica to catch up.
+	HungDisk
 )
 
 // The reasons why a member is not promoted.
 const (
-	Down       Reason = "it is unreachable"
-	Silent     Reason = "it did not report its health"
-	Leaving    Reason = "it is to be removed or stopped"
-	NoData     Reason = "it does not have its shard's data"
-	Unlinked   Reason = "it is disconnected or still syncing"
-	Behind     Reason = "it is not in the in-sync set"
-	Unclean    Reason = "it may have lost writes in a power failure"
-	NoFailover Reason = "cluster-replica-no-failover or replica-priority 0 prevents its promotion"
-	Unwilling  Reason = "it is not a candidate"
-	Corrupt    Reason = "it reports corruption"
-	Unwritable Reason = "its disk is full or failing"
-	NearlyFull Reason = "its disk is nearly full"
-	Repairing  Reason = "it is being repaired"
-	Differs    Reason = "its data differs from another member's"
+	Down        Reason = "it is unreachable"
+	Silent      Reason = "it did not report its health"
+	Leaving     Reason = "it is to be removed or stopped"
+	NoData      Reason = "it does not have its shard's data"
+	Unlinked    Reason = "it is disconnected or still syncing"
+	Behind      Reason = "it is not in the in-sync set"
+	Lagging     Reason = "it lacks acknowledged writes"
+	Unelectable Reason = "it is not in sync, or its data is too old"
+	Unclean     Reason = "it may have lost writes in a power failure"
+	NoFailover  Reason = "cluster-replica-no-failover or replica-priority 0 prevents its promotion"
+	Unwilling   Reason = "it is not a candidate"
+	Corrupt     Reason = "it reports corruption"
+	Unwritable  Reason = "its disk is full or failing"
+	NearlyFull  Reason = "its disk is nearly full"
+	Repairing   Reason = "it is being repaired"
+	Differs     Reason = "its data differs from another member's"
 )
 
 // Successor returns the ID of the best member to promote, or "" if there is none. See Rank.
@@ -98,6 +103,8 @@ func (p Purpose) refusal(members []Member, primary, m *Member) Reason {
 		return ""
 	case m.NoFailover:
 		return NoFailover
+	case p == HungDisk:
+		return hungDiskRefusal(members, m)
 	case m.Unlinked:
 		return Unlinked
 	case p == Shutdown:
@@ -145,6 +152,20 @@ func diskFaultRefusal(primary, m *Member) Reason {
 		return NearlyFull
 	case m.Differs && primary.Storage.Usable(): // clients would see other data, and gain nothing
 		return Differs
+	}
+	return ""
+}
+
+func hungDiskRefusal(members []Member, m *Member) Reason {
+	switch {
+	case m.Silent:
+		return Silent
+	case !m.Storage.Usable():
+		return Reason("its storage is " + m.Storage.String())
+	case electionRefusal(members, m) != "":
+		return Unelectable
+	case m.Lagging:
+		return Lagging
 	}
 	return ""
 }

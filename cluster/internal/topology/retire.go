@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/cairndb/cairn/cluster/epoch"
+	"github.com/cairndb/cairn/cluster/internal/policy"
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
@@ -69,14 +70,16 @@ func (t *Table) MayRetire() bool {
 	if t.successorShard == "" || !t.Formed() || !t.set.ReplicaMigration || len(t.importing) > 0 {
 		return false
 	}
-	if t.DataLost() { // its replicas may have keys that were left behind
-		return false
-	}
 	s, to := t.ShardOf(t.self), t.grants.Shard(t.successorShard)
 	if s == nil || to == nil || s == to || s.PendingDrop != nil || !t.hasHealthyData(to, to.Primary) {
 		return false
 	}
-	return !slices.ContainsFunc(t.liveReplicas(s), func(id slotmap.NodeID) bool { return t.hasData(s, id) && t.peers[id].Unlinked })
+	// Differences need no reports: a scrub tracks them only in slots that the shard owns.
+	members := t.Members(s)
+	return !slices.ContainsFunc(members, func(m policy.Member) bool {
+		ok, _ := policy.MayErase(members, m.ID, policy.Retirement)
+		return !ok
+	})
 }
 
 // NextRetirement returns the request that moves the next member of this node's shard, or nil if no

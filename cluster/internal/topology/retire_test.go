@@ -49,11 +49,14 @@ func TestRetire(t *testing.T) {
 	if tab.MayRetire() {
 		t.Error("a shard that owns slots may retire")
 	}
-	tab.Learn(form(2, "", true, c), 0)
+	if tab.Learn(form(2, "", true, c), 0); tab.MayRetire() {
+		t.Error("the shard may retire although a live member does not follow its primary yet")
+	}
+	tab.peers[c].Primary = a
 	if r := tab.NextRetirement(); r == nil || r.Node != c || r.Shard != digitID("2") || !r.Released {
 		t.Errorf("got %+v, want the replica to retire first", r)
 	}
-	if tab.peers[c].Primary, tab.peers[c].Unlinked = a, true; tab.MayRetire() {
+	if tab.peers[c].Unlinked = true; tab.MayRetire() {
 		t.Error("the shard may retire although a live replica is disconnected")
 	}
 	tab.Learn(form(3, "", true), 0)
@@ -81,7 +84,7 @@ func TestRetire(t *testing.T) {
 
 	for name, tab := range map[string]*Table{"not allowed": begin(Settings{NodeTimeout: short}), "slots released without a successor": begin(allowed)} {
 		tab.Learn(form(2, "", name == "not allowed", c), 0)
-		if tab.MayRetire() {
+		if tab.peers[c].Primary = a; tab.MayRetire() {
 			t.Error(name)
 		}
 	}

@@ -124,3 +124,29 @@ func TestReplicaMigrationKeepsTwoZones(t *testing.T) {
 		}
 	})
 }
+
+// TestDepartureKeepsDivergentWrites restarts a failed primary as a replica that cannot connect.
+func TestDepartureKeepsDivergentWrites(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 3, 2)
+		old, next, behind := nodes[0], nodes[1], nodes[2]
+		do(t, behind, "CONFIG", "SET", "replica-priority", "0")
+		storeOldKey(t, old, 2)
+		do(t, next, "ACL", "SETUSER", "default", "-cairn.sync")
+		s.Isolate(old)
+		do(t, old, "SET", "divergent", "v")
+		old.Kill()
+		awaitRole(t, next, "master", time.Minute)
+		eventually(t, next, "SET", "longer", strings.Repeat("v", 1000))
+		s.Heal()
+		old.Start()
+		awaitLog(t, "NOPERM", old)
+		expectError(t, old, "rollback file", "CLUSTER", "RESET")
+		expectError(t, old, "rollback file", "CLUSTER", "REPLICATE", idOf(t, nodes[3]))
+		eventually(t, behind, "CLUSTER", "REPLICATE", idOf(t, nodes[3]))
+		do(t, next, "ACL", "SETUSER", "default", "+cairn.sync")
+		awaitLog(t, "discarded_keys=1 saved_keys=1", old)
+		eventually(t, old, "CLUSTER", "RESET")
+	})
+}
