@@ -210,7 +210,11 @@ func (s *Store) CopySlots(ctx context.Context, slots []uint16, w io.Writer) (at 
 		if slot >= keys.Slots {
 			return at, fmt.Errorf("engine: no slot %d", slot)
 		}
-		if err := s.drainer.drainSlots(slot); err != nil {
+		// A drain only saves memory, and on a full disk it would wait indefinitely.
+		if err = s.failure.Err(); err == nil && s.unwritable() == nil {
+			err = s.drainer.drainSlots(slot)
+		}
+		if err != nil {
 			return at, err
 		}
 		end, err := s.copySlot(slot, out)

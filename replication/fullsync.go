@@ -51,7 +51,7 @@ func (s *session) sendFull(ctx context.Context) error {
 		s.m.syncRejectedAt.Store(time.Now().UnixNano())
 		return err
 	}
-	c, err := s.store.CheckpointWithIndexes(ctx, 0)
+	c, err := s.checkpoint(ctx)
 	if err != nil {
 		return err
 	}

@@ -230,7 +230,7 @@ func decide(primary position, h *hello, linkAt func(engine.Offset) (uint32, erro
 	common := wal.CommonPoint(primary.terms, primary.end, h.terms, h.end)
 	switch {
 	case h.ranges:
-		return decision{modeRanges, 0, "the replica cannot take a whole copy"}
+		return decision{modeRanges, 0, "requested by the replica"}
 	case h.copyOnly:
 		return decision{modeFull, 0, "the replica is repairing its store"}
 	case h.full:

@@ -120,6 +120,9 @@ func (r *inPlace) prepare(ctx context.Context) error {
 	if err := r.planner(own, r.freeWithoutLog(own)).check(); err != nil {
 		return err
 	}
+	if !hasData(store) { // no copy is given up
+		return nil
+	}
 	return r.source.call(opVerify, 0)
 }
 
@@ -144,7 +147,9 @@ func (r *inPlace) setAside(ctx context.Context) error {
 	if err := errors.Join(r.flush(ctx), r.source.call(opHold, 0), ctx.Err()); err != nil {
 		return err
 	}
-	m.o.Logger.Warn("replication: no room for a second store; resyncing in place, and this node is not a usable copy until that is complete")
+	if hasData(m.Store()) {
+		m.o.Logger.Warn("replication: no room for a second store; resyncing in place, and this node is not a usable copy until that is complete")
+	}
 	r.adoptHistory()
 	r.l.saveSource()
 	r.l.resetFreshness()

@@ -18,8 +18,10 @@ type shortage struct {
 	// forCopy is set after a full sync. forLog is set after a stream, once the log has been stuck
 	// at one offset for fullDiskGrace.
 	forCopy, forLog bool
-	stuckAt         engine.Offset
-	since           time.Time
+	// onPrimary is set if the primary had no room for a checkpoint.
+	onPrimary bool
+	stuckAt   engine.Offset
+	since     time.Time
 }
 
 func isNoSpace(err error) bool {
@@ -30,12 +32,13 @@ func isNoSpace(err error) bool {
 // note records the end of a connection, after which the log ends at end.
 func (s *shortage) note(mode mode, end engine.Offset, err error) {
 	if !isNoSpace(err) {
-		*s = shortage{}
+		*s = shortage{onPrimary: primaryCannotCheckpoint(err)}
 		return
 	}
 	if end != s.stuckAt || s.since.IsZero() {
 		s.stuckAt, s.since = end, time.Now()
 	}
+	s.onPrimary = false
 	s.forCopy, s.forLog = mode == modeFull, mode == modePartial && time.Since(s.since) >= fullDiskGrace
 }
 
@@ -44,6 +47,8 @@ func (c *linkConn) requestSync(h *hello) (err error) {
 	l := c.l
 	h.full = l.full
 	h.ranges = l.short.forCopy || l.short.forLog && c.store.Health().Unwritable != nil && !l.m.differs()
+	// A replica does not give up its data for a primary that cannot write.
+	h.ranges = h.ranges || l.short.onPrimary && !hasData(c.store)
 	if c.resync, err = loadResyncState(c.store); c.resync != nil {
 		h.full, h.ranges, h.end, h.terms = true, true, c.resync.Reach, c.resync.Terms
 	}
@@ -64,7 +69,7 @@ func (c *linkConn) resyncShortOfSpace(ctx context.Context, common fork) (err err
 	if err := r.measure(ctx); err != nil {
 		return err
 	}
-	if r.state == nil && !c.l.short.forCopy && r.primary.files < r.free() {
+	if r.state == nil && c.l.short.forLog && r.primary.files < r.free() {
 		c.l.m.notice("replication: the disk has no room for the log, but for the primary's store; requesting a full sync")
 		c.l.full = true
 		return errRetry

@@ -127,6 +127,7 @@ type Manager struct {
 	replacing       bool
 	closed          bool
 	active          sync.WaitGroup     // sessions
+	flushed         chan struct{}      // see flush
 	primaryTerm     context.Context    // see PrimaryTerm; changed under roleMu, too
 	endPrimaryTerm  context.CancelFunc // guarded by roleMu
 

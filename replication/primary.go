@@ -165,6 +165,7 @@ func (s *session) run(ctx context.Context) (err error) {
 	}
 	if err != nil && ctx.Err() == nil {
 		_ = s.w.write(frameError, 0, []byte(err.Error()))
+		_ = wake.Sleep(ctx, heartbeat) // closing before the replica does could discard the error
 	}
 	return err
 }
