@@ -4,9 +4,11 @@ import (
 	"context"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cairndb/cairn/cluster/epoch"
+	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/tools/poll"
 )
@@ -54,22 +56,14 @@ func TestDepartureIsConditional(t *testing.T) {
 		"reset":     func(a, _ *fakeStore) error { return a.membership.commitToReset() },
 	} {
 		runShard(t, name, func(t *testing.T, p, a, b *fakeStore) {
-			propose := func(r epoch.Request) {
-				if _, err := p.group.Propose(t.Context(), r); err != nil {
-					t.Error(err)
-				}
-			}
-			b.table.Lock().DesirePrimary("") // or it would return to its shard
-			b.table.Unlock()
-			propose(epoch.Request{Op: epoch.OpMember, Shard: slotmap.NewNodeID(), Node: b.id()})
-			poll.Until(t, "there is a second shard", func() bool { return a.View().Node(b.id()).Primary == "" })
+			splitOff(t, p, b)
 			a.hasKeys.Store(true)
 			var first sync.Once
 			p.AttachStorageCheck(func(context.Context) (Storage, bool) {
 				health := StorageCorrupt
 				first.Do(func() {
 					s := p.failover.ownShard()
-					propose(epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: p.id(), Expect: s.Epoch})
+					mustPropose(t, p, epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: p.id(), Expect: s.Epoch})
 					health = StorageOK
 				})
 				return health, false
@@ -95,4 +89,61 @@ func TestShutdownSuccessor(t *testing.T) {
 			}
 		})
 	}
+}
+
+func mustPropose(t *testing.T, p *fakeStore, r epoch.Request) {
+	t.Helper()
+	if _, err := p.group.Propose(t.Context(), r); err != nil {
+		t.Error(err)
+	}
+}
+
+// splitOff makes a replica of p the primary of a new shard.
+func splitOff(t *testing.T, p, replica *fakeStore) *epoch.Shard {
+	replica.table.Lock().DesirePrimary("") // or it would return to its shard
+	replica.table.Unlock()
+	mustPropose(t, p, epoch.Request{Op: epoch.OpMember, Shard: slotmap.NewNodeID(), Node: replica.id()})
+	for _, m := range p.shard {
+		poll.Until(t, "there is a second shard", func() bool { return m.View().Node(replica.id()).Primary == "" })
+	}
+	return p.table.Grants().ShardOf(replica.id())
+}
+
+// TestReplicaMigrationAsksThePrimary starts a migration that outdated gossip has allowed.
+func TestReplicaMigrationAsksThePrimary(t *testing.T) {
+	t.Parallel()
+	runShard(t, "corrupt", func(t *testing.T, p, a, b *fakeStore) {
+		to := splitOff(t, p, b)
+		a.hasKeys.Store(true)
+		var asked atomic.Bool
+		p.AttachStorageCheck(func(context.Context) (Storage, bool) {
+			asked.Store(true)
+			return StorageCorrupt, false
+		})
+		err := a.membership.adopt(t.Context(), a.id(), &topology.Adoption{From: p.failover.ownShard(), To: to})
+		if stays := a.table.Grants().ShardOf(a.id()).Primary == p.id(); err != nil || !asked.Load() || !stays {
+			t.Errorf("got %v; the replica asked: %v, and stayed: %v", err, asked.Load(), stays)
+		}
+	})
+}
+
+func TestDropNeedsAQuorum(t *testing.T) {
+	t.Parallel()
+	runShard(t, "voters stop", func(t *testing.T, p, a, b *fakeStore) {
+		to := splitOff(t, p, b)
+		mustPropose(t, p, epoch.Request{
+			Op: epoch.OpSlots, Shard: to.ID, Expect: to.Epoch, Node: p.id(), Revision: p.failover.ownShard().Epoch,
+			Released: true, Slots: []epoch.SlotsAt{{Epoch: p.table.Grants().SlotEpoch(0)}},
+		})
+		m := &migrations{env: p.group.env}
+		poll.Until(t, "the drop of slot 0 is confirmed", func() bool {
+			slots, err := m.ConfirmedDrop(t.Context())
+			return err == nil && slots.Has(0)
+		})
+		a.stop()
+		b.stop()
+		if _, err := m.ConfirmedDrop(t.Context()); err == nil {
+			t.Error("one of three voters has confirmed the drop")
+		}
+	})
 }

@@ -193,6 +193,19 @@ func TestSweepRechecks(t *testing.T) {
 	})
 }
 
+// A slot can return between the confirmation and the suspension of its commands.
+func TestDropRechecksAfterConfirmation(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		s, m := startFakeShard(t)
+		slots := s.PendingDrop()
+		s.is(func() bool { s.clearAt = s.pendingDropCalls + 1; return true })
+		if m.dropNow(t.Context(), slots); !s.has("a") {
+			t.Error("the slot was dropped")
+		}
+	})
+}
+
 // A node that is removed from the cluster before it has reported a drop stops retrying.
 func TestReportStopsAfterRemoval(t *testing.T) {
 	t.Parallel()

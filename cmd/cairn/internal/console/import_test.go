@@ -103,3 +103,13 @@ func TestUploadSpace(t *testing.T) {
 		t.Errorf("got %v, with %d bytes still reserved", err, all.size)
 	}
 }
+
+func TestFailedImportKeepsTheOldValue(t *testing.T) {
+	testnode.Parallel(t)
+	v := openConsole(t, Options{Open: true}, testnode.StartCairn(t).Addr())
+	v.expect("SET p:1 old", "OK")
+	v.expect("ACL SETUSER limited on >secret ~* +@all -hset", "OK")
+	v.token = mustPost[sessionInfo](v, "login", Account{"limited", "secret"}).Token
+	v.imports(v.upload("products.csv", "id,name\n1,lamp\n"), "p:#{id}", failed, "hset")
+	v.expect("GET p:1", `"old"`)
+}

@@ -10,14 +10,21 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/replication/backup"
 	"github.com/cairndb/cairn/replication/backup/repo"
+	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 func TestFlushNeedsABackupOfEverySlot(t *testing.T) {
-	t.Parallel()
+	testnode.Parallel(t)
+	to := IntoOptions{Target: wire.Endpoint{Addr: testnode.StartCluster(t, 1)[0].Addr()}}
 	listing := &repo.Listing{Cuts: []*repo.Cut{{Title: "partial", Lines: []repo.CutLine{{Line: "a", Slots: "0-99"}}}}}
-	j := &intoJob{Job: &Job{req: Request{At: "partial"}, listing: listing}}
+	j := &intoJob{Job: &Job{req: Request{At: "partial"}, listing: listing}, to: to}
 	slots := slotmap.SetOf([]slotmap.Range{{First: 100, Last: 101}})
-	if err := j.checkCoverage([]shardFlush{{slots: slots}}, slots); err == nil || !strings.Contains(err.Error(), "does not cover slots 100-101") {
+	err := j.withTarget(t.Context(), func(target liveTarget) error {
+		_, err := j.prepareFlush(new(intoPlan), &selection{slots: slots}, target)
+		return err
+	})
+	if err == nil || !strings.Contains(err.Error(), "does not cover slots 100-101") {
 		t.Errorf("got %v", err)
 	}
 }

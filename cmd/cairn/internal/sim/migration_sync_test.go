@@ -1,8 +1,11 @@
 package sim
 
 import (
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/cairndb/cairn/tools/poll"
 )
 
 // wantKeysOnDisks cuts the power of nodes, and counts the keys that each recovers on its own.
@@ -79,4 +82,19 @@ func TestSlotIsNotReleasedEarly(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A replica that the cluster has marked as failed can still return and be promoted.
+func TestMigrateWaitsForFailedTargetReplica(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		r := startReshard(t, s)
+		replica := replicaOf(t, r.nodes, r.target)
+		replica.Kill()
+		poll.Until(t, "the replica is marked as failed", func() bool {
+			return strings.Contains(do(t, r.target, "CLUSTER", "NODES"), "slave,fail ")
+		})
+		r.fails(r.source, replica.Addr(), r.migrate(r.key)...)
+		r.expect("old", "GET", r.key)
+	})
 }
