@@ -139,14 +139,26 @@ func TestGracefulStopsLoseNothing(t *testing.T) {
 	})
 	t.Run("no quorum, but a witness", func(t *testing.T) {
 		Run(t, func(t *testing.T, s *Sim) {
-			nodes := oneShard(t, s, 2, 2, longLease...)
-			nodes[2].Stop()
-			nodes[1].Stop()
+			nodes := oneShard(t, s, 2, 3, longLease...)
+			primary, replica, witness := nodes[0], nodes[1], nodes[2]
+			voters, _ := splitByVote(t, nodes)
+			for _, n := range nodes[2:] {
+				if !slices.Contains(voters, n) {
+					witness = n
+				}
+			}
+			if 2*len(without(voters, primary, witness)) < len(voters) {
+				t.Fatalf("the primary and the witness are a quorum of %v", voters)
+			}
+			stopped := append(without(nodes[2:], witness), replica)
+			for _, n := range stopped {
+				n.Stop()
+			}
 			time.Sleep(time.Second) // a proposal could be committed after the restart
-			storeOldKey(t, nodes[0], 0)
-			nodes[0].Stop()
-			startAll(nodes[1:3])
-			expectWait(t, s, nodes[0], nodes[1], "behind")
+			storeOldKey(t, primary, 0)
+			primary.Stop()
+			startAll(stopped)
+			expectWait(t, s, primary, replica, "behind")
 		})
 	})
 }
