@@ -32,6 +32,8 @@ var (
 	unlinked   = trait{"Unlinked", 2, func(m *Member, l int) { m.Unlinked = l > 0 }}
 	behind     = trait{"Behind", 2, func(m *Member, l int) { m.Behind = l > 0 }}
 	ahead      = trait{"Ahead", 2, func(m *Member, l int) { m.Ahead = l > 0 }}
+	diverged   = trait{"Diverged", 2, func(m *Member, l int) { m.Diverged = l > 0 }}
+	lagging    = trait{"Lagging", 2, func(m *Member, l int) { m.Lagging = l > 0 }}
 	unclean    = trait{"Unclean", 2, func(m *Member, l int) { m.Unclean = l > 0 }}
 	term       = trait{"Term", 3, func(m *Member, l int) { m.Term = uint64(3 - l) }}
 	offset     = trait{"Offset", 3, func(m *Member, l int) { m.Offset = uint64(3 - l) }}
@@ -45,7 +47,7 @@ var (
 	zone       = trait{"Zone", 4, func(m *Member, l int) { m.Zone = [...]string{"", "x", "y", "z"}[l] }}
 
 	allTraits = []trait{
-		down, silent, leaving, noData, unlinked, behind, ahead, unclean, term, offset,
+		down, silent, leaving, noData, unlinked, behind, ahead, diverged, lagging, unclean, term, offset,
 		storage, nearlyFull, repairing, differs, noFailover, unwilling, priority, zone,
 	}
 )

@@ -7,7 +7,7 @@ import (
 
 func TestMayEraseProperties(t *testing.T) {
 	t.Parallel()
-	departure := reads{"p": {down, silent, noData, storage}, "a": {ahead, differs, storage}}
+	departure := reads{"p": {down, silent, noData, storage}, "a": {ahead, diverged, differs, storage}}
 	stays := []trait{down, leaving, storage}
 	for name, c := range map[string]struct {
 		erasure          Erasure
@@ -15,10 +15,15 @@ func TestMayEraseProperties(t *testing.T) {
 	}{
 		"Departure": {Departure, departure, nil},
 		"Migration": {Migration, departure, nil},
+		"Retirement": {
+			Retirement,
+			reads{"p": {down, silent, noData}, "a": {ahead, diverged, differs, unlinked, down, noData}},
+			reads{"p": {down, silent, noData, ahead, diverged, differs, unlinked}},
+		},
 		"Removal": {
 			Removal,
-			reads{"p": {down, silent, noData, storage, leaving}, "a": {ahead, differs, storage, down}, "b": stays},
-			reads{"p": {ahead, differs, storage, down, leaving}, "a": stays, "b": stays},
+			reads{"p": {down, silent, noData, storage, leaving}, "a": {ahead, diverged, differs, storage, down}, "b": stays},
+			reads{"p": {ahead, diverged, differs, storage, down, leaving}, "a": stays, "b": stays},
 		},
 	} {
 		hasSubstitute := func(shard []Member, m *Member) (bool, string) {
@@ -45,20 +50,20 @@ func allFlawless(shard []Member) bool {
 func checkErasure(shard []Member, m *Member, e Erasure, erased bool) string {
 	primary := primaryOf(shard)
 	replaced := e == Removal && primary.Leaving
-	readable := !primary.Down && !primary.Silent && !primary.NoData && primary.Storage != StorageCorrupt
+	readable := !primary.Down && !primary.Silent && !primary.NoData && (primary.Storage != StorageCorrupt || e == Retirement)
 	staysCorrupt := func(o Member) bool { return o.Storage == StorageCorrupt && !o.Down && !o.Leaving }
 	departs, _ := MayErase(shard, m.ID, Departure)
 	switch {
 	case !erased && !m.Primary && readable && allFlawless(shard):
 		return "a spare copy is kept"
 	case !erased:
-	case m.Primary && !replaced:
+	case m.Primary && !replaced && e != Retirement:
 		return "a primary erases its data"
-	case m.Ahead || m.Differs:
+	case m.Ahead || m.Diverged || m.Differs:
 		return "data that no other member has is erased"
 	case !readable && !replaced:
 		return "no member is known to have all keys"
-	case e != Removal && m.Storage.Healthier(primary.Storage):
+	case (e == Departure || e == Migration) && m.Storage.Healthier(primary.Storage):
 		return "the replica that should take over leaves"
 	case e == Removal && !m.Down && m.Storage != StorageCorrupt && slices.ContainsFunc(shard, staysCorrupt):
 		return "a corrupt member stays instead of an intact one"

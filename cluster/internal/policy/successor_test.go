@@ -51,6 +51,11 @@ var purposes = map[string]struct {
 		reads{"p": {storage}, "a": {down, leaving, noData, noFailover, unlinked, silent, behind, storage, nearlyFull, differs}},
 		twoReplicas([]trait{storage, offset}, storage, differs, repairing, nearlyFull, offset),
 	},
+	"HungDisk": {
+		HungDisk,
+		reads{"p": offer, "a": {down, leaving, noData, noFailover, silent, storage, behind, unwilling, unclean, lagging}, "b": offer},
+		twoReplicas([]trait{offset}, storage, differs, repairing, nearlyFull, offset),
+	},
 	"Recovery": {
 		Recovery,
 		reads{"a": {down, leaving, noData}},
@@ -126,7 +131,7 @@ func checkCandidate(primary, m *Member, p Purpose) string {
 		return "an election can lose old writes"
 	case p != Election && (m.Primary || m.Leaving):
 		return "the role stays on a member that must give it up"
-	case p != Election && !operatorDecides && m.Unlinked:
+	case p != Election && p != HungDisk && !operatorDecides && m.Unlinked:
 		return "a handover waits for a replica that receives nothing"
 	case p == Planned && (!m.Storage.Usable() || m.Differs || m.Repairing):
 		return "an optional failover makes the service worse"
