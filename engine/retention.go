@@ -158,6 +158,9 @@ func (d *logDropper) freeSpaceToOpen(dir string) error {
 		}
 		o.Logger.Warn("store: the disk is too full to start; deleted the oldest log. "+
 			"A backup that lacks it will have a gap, and a replica will need a full sync", "from", start, "to", kept, "available", free)
+		if free > 0 { // some file systems report freed space late
+			break
+		}
 		start = kept
 	}
 	return err

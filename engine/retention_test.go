@@ -249,6 +249,25 @@ func TestFullDiskAtStartKeepsHeldLog(t *testing.T) {
 	}
 }
 
+// staleUsage never reports the space of deleted files.
+type staleUsage struct{ vfs.FS }
+
+func (staleUsage) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: 1}, nil
+}
+
+func TestStaleDiskUsageAtStartKeepsHeldLog(t *testing.T) {
+	r := newRetentionTest(t, false)
+	r.write(50)
+	unarchived := r.write(10)
+	r.must(r.s.Close())
+	r.s.o.FS = staleUsage{r.s.o.FS}
+	r.must(r.s.dropper.freeSpaceToOpen("d/log"))
+	if start, _, err := wal.Extent(r.o.FS, "d/log"); err != nil || start == 0 || start > unarchived {
+		t.Errorf("the log starts at %d, want 1 to %d (%v)", start, unarchived, err)
+	}
+}
+
 func TestHeldLogYieldsToOpenWithoutRetention(t *testing.T) {
 	r := newRetentionTest(t, true)
 	r.hold(ForBackup, nil)
