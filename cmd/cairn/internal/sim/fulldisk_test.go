@@ -72,6 +72,7 @@ func TestOutdatedReplicaOfFullPrimaryKeepsItsData(t *testing.T) {
 			t.Errorf("the replica has %s keys, want its old one", got)
 		}
 		s.Heal()
+		time.Sleep(5 * time.Second) // the scrub status shows the failed handover until the next check
 		h.checkEqual()
 	})
 }
