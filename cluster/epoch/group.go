@@ -317,7 +317,7 @@ func (g *Group) enter(id identity) error {
 	if g.tableLost {
 		m.skipReplay()
 	}
-	if err := m.start(&g.o, g.wake); err != nil {
+	if err := m.start(&g.o, g.wake, g.committedIn(id)); err != nil {
 		return errors.Join(err, m.close())
 	}
 	g.mu.Lock()

@@ -75,7 +75,7 @@ func openMember(o *Options, dir string, id identity, publish func(*Table)) (*mem
 }
 
 // start starts the Raft server. changed is called when the member gains or loses leadership.
-func (m *member) start(o *Options, changed func()) (err error) {
+func (m *member) start(o *Options, changed func(), committed committedFunc) (err error) {
 	m.streams = newStreams(o.Dialer, o.Self, m.id)
 	m.net = newCommitNotifier(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: m.streams, MaxPool: 2, Timeout: max(2*o.Election, time.Second), Logger: m.config.Logger,
@@ -83,15 +83,17 @@ func (m *member) start(o *Options, changed func()) (err error) {
 		// peer, and Shutdown, indefinitely (v1.8.0, pipelineSend).
 		MaxRPCsInFlight: 1,
 	}))
+	votes := newVoteFilter(m.net, committed)
 	m.leadership = make(chan bool, 1)
 	m.config.NotifyCh = m.leadership
 	m.wg.Go(func() {
 		for range m.leadership {
+			votes.led.Store(true)
 			changed()
 		}
 	})
 	m.fsm.onApply = m.net.wake
-	m.raft, err = raft.NewRaft(m.config, m.fsm, m.log, m.log, m.snaps, m.net)
+	m.raft, err = raft.NewRaft(m.config, m.fsm, m.log, m.log, m.snaps, votes)
 	if err != nil {
 		return err
 	}
