@@ -123,7 +123,10 @@ func (r *inPlace) prepare(ctx context.Context) error {
 	if !hasData(store) { // no copy is given up
 		return nil
 	}
-	return r.source.call(opVerify, 0)
+	if err := r.source.call(opVerify, 0); err != nil {
+		return err
+	}
+	return checkReopens(ctx, store)
 }
 
 func (r *inPlace) planner(own engine.Footprint, free int64) *rangePlanner {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"strings"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/replication/throttle"
@@ -122,12 +121,9 @@ func (s *session) verifyStore(ctx context.Context) error {
 	if !s.markInPlace(true) {
 		return errOtherResync
 	}
-	files, err := s.store.ScrubFiles("")
-	err = errors.Join(err, s.store.Health().Unwritable, s.store.ConfirmCorruption(ctx))
-	for i := 0; i < len(files) && err == nil; i++ {
-		if strings.HasPrefix(files[i].Name, "store/") {
-			err = s.store.Scrub(ctx, files[i].Name, nil)
-		}
+	err := errors.Join(s.store.Health().Unwritable, s.store.ConfirmCorruption(ctx))
+	if err == nil {
+		err = scrubStore(ctx, s.store, nil)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUnhealthy, err)

@@ -120,6 +120,9 @@ func (r *storeRepair) patch(ctx context.Context, source *rangeSource, damaged []
 			return err
 		}
 	}
+	if err := checkReopens(ctx, r.store); err != nil {
+		return err
+	}
 	if err := r.awaitPosition(ctx, source.at); err != nil {
 		return err
 	}

@@ -95,6 +95,24 @@ func TestPatchNeedsAnIntactCopy(t *testing.T) {
 	}
 }
 
+func TestPatchKeepsAStoreThatWouldNotReopen(t *testing.T) {
+	t.Parallel()
+	a, b := damagedPair(t, "*.blob", [2]float64{0.7, 0.25})
+	defer a.kill()
+	defer b.kill()
+	old := b.m.Store()
+	files, err := old.ScrubFiles("")
+	b.must(err)
+	for _, f := range files {
+		if strings.Contains(f.Name, "MANIFEST") {
+			b.flip(b.m.path(f.Name), 10)
+		}
+	}
+	if err := b.m.Repair(t.Context(), nil); !errors.Is(err, errMayNotReopen) || b.m.Store() != old {
+		t.Errorf("got %v, want %v and the old store", err, errMayNotReopen)
+	}
+}
+
 func TestPatchWaitsForTheLog(t *testing.T) {
 	t.Parallel()
 	a, b := damagedPair(t, "*.sst", [2]float64{0.7, 0.25})
