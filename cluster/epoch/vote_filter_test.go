@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/tools/bubble"
 )
@@ -54,4 +56,16 @@ func TestRestoredVoterElectsNoStaleLeader(t *testing.T) {
 			return restored.get().member().fsm.table.Load().ShardOf(nid(9)) != nil
 		})
 	})
+}
+
+func TestOnlyARestartedVoterAsksBeforeVoting(t *testing.T) {
+	t.Parallel()
+	f := &voteFilter{committed: func(ask bool) uint64 { return map[bool]uint64{false: 5, true: 6}[ask] }}
+	vote := &raft.RequestVoteRequest{LastLogIndex: 5}
+	if f.accepts(vote) {
+		t.Error("a restarted voter has relied on its own table")
+	}
+	if !f.accepts(new(raft.AppendEntriesRequest)) || !f.accepts(vote) {
+		t.Error("a voter that has had a leader delays the election")
+	}
 }

@@ -25,8 +25,8 @@ const ballast = "ballast"
 type damage int
 
 const (
-	// mended means that the node has recovered, or has been replaced.
-	mended damage = iota
+	// resolved means that the node has recovered, or has been replaced.
+	resolved damage = iota
 	wiped
 	corrupted
 	// unusable means that the node is corrupt, and has reported that it must be replaced.

@@ -21,7 +21,7 @@ func (r *round) awaitRecovery(ctx context.Context, seed int) error {
 	case r.damage == restored:
 		return r.startRestored(ctx)
 	case r.damage == squeezed:
-		r.damage = mended
+		r.damage = resolved
 		return errors.Join(r.awaitSync(ctx, m), r.Testbed.GrowDisk(m))
 	case r.damage == corrupted && r.stopped[m]: // start has checked the reason
 		r.outcomes["cannot start"]++
@@ -45,7 +45,7 @@ func (r *round) awaitSelfRepair(ctx context.Context, seed int) (err error) {
 		}
 	}
 	r.outcomes[outcome]++
-	r.damage = mended
+	r.damage = resolved
 	return err
 }
 
@@ -130,7 +130,7 @@ func (r *round) justifyLoss(takeover bool) error {
 // replaceDestroyed replaces a node that is wiped or cannot start with a new node at its address. It
 // erases nothing until the shard has another primary.
 func (r *round) replaceDestroyed(ctx context.Context, seed int) error {
-	if r.damage == mended {
+	if r.damage == resolved {
 		return nil
 	}
 	m, addr := r.destroyed, r.addr(r.destroyed)
@@ -150,7 +150,7 @@ func (r *round) replaceDestroyed(ctx context.Context, seed int) error {
 	if err := r.operate(ctx, seed, Command{Name: "replace", Nodes: []string{addr, addr}}); err != nil {
 		return err
 	}
-	r.damage = mended
+	r.damage = resolved
 	return nil
 }
 

@@ -159,7 +159,7 @@ func (r *round) restoreSnapshot(ctx context.Context) error {
 }
 
 func (r *round) startRestored(ctx context.Context) error {
-	r.damage = mended
+	r.damage = resolved
 	if err := r.start(r.destroyed); err != nil {
 		return err
 	}
