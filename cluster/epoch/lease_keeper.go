@@ -24,11 +24,13 @@ type leaseKeeper struct {
 	heldEpoch                     uint64
 	returningUntil, surveyedUntil time.Duration
 	surveying                     bool
+	// slow holds the renewal timeouts of the voters that need more than the default. See adapt.
+	slow map[slotmap.NodeID]time.Duration
 }
 
 func newLeaseKeeper(g *Group) *leaseKeeper {
 	k := &leaseKeeper{g: g, renewNow: make(chan struct{}, 1), holder: NewHolder(g.o.Self, g.o.Lease, rand.Uint64())}
-	k.surveyNow = make(chan struct{}, 1)
+	k.surveyNow, k.slow = make(chan struct{}, 1), make(map[slotmap.NodeID]time.Duration)
 	if s := g.Table().ShardOf(g.o.Self); s != nil {
 		k.heldEpoch, k.returningUntil = s.Epoch, g.o.Clock.Now()+g.o.Lease
 	}
@@ -268,10 +270,32 @@ func (k *leaseKeeper) send(wg *sync.WaitGroup, voters []slotmap.NodeID, r Renewa
 	}
 }
 
+// timeout returns how long to wait for a voter's promise before reconnecting.
+func (k *leaseKeeper) timeout(voter slotmap.NodeID) time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return max(k.g.o.Lease/3, k.slow[voter])
+}
+
+// adapt sets a voter's timeout from the duration of a call. With a fixed timeout, a primary behind
+// a slow link would never see a promise, and would not be replaced either, because it is alive.
+// The limit leaves time for the round trips of a new connection.
+func (k *leaseKeeper) adapt(voter slotmap.NodeID, took time.Duration) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if delete(k.slow, voter); 2*took > k.g.o.Lease/3 {
+		k.slow[voter] = min(2*took, 3*k.g.o.Lease)
+	}
+}
+
 func (k *leaseKeeper) ask(voter slotmap.NodeID, r Renewal) Promise {
-	ctx, cancel := context.WithTimeout(k.g.ctx, k.g.o.Lease/3)
+	ctx, cancel := context.WithTimeout(k.g.ctx, k.timeout(voter))
 	defer cancel()
+	began := k.g.o.Clock.Now()
 	b, err := k.g.peers.call(ctx, voter, callRenew, appendRenewal(nil, r))
+	if err == nil || ctx.Err() != nil {
+		k.adapt(voter, k.g.o.Clock.Now()-began)
+	}
 	if err != nil {
 		return Promise{}
 	}

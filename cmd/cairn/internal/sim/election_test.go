@@ -348,3 +348,21 @@ func TestForcedReplicaKeepsItsRole(t *testing.T) {
 		awaitRole(t, nodes[1], "master", 0)
 	})
 }
+
+// TestShardServesBehindASlowLink gives a primary round trips of a third to a half of its lease.
+func TestShardServesBehindASlowLink(t *testing.T) {
+	skipVariant(t)
+	t.Parallel()
+	for _, delay := range []time.Duration{175 * time.Millisecond, 260 * time.Millisecond} {
+		runShard(t, delay.String(), nil, func(t *testing.T, _ *Sim, primary, replica, _ *Node) {
+			primary.SlowDown(delay, 0)
+			time.Sleep(electionTime)
+			poll.Until(t, "the shard accepts a write", func() bool {
+				return slices.ContainsFunc([]*Node{primary, replica}, func(n *Node) bool {
+					v, err := n.Do("SET", "key", "value")
+					return err == nil && !v.IsError()
+				})
+			})
+		})
+	}
+}
