@@ -887,8 +887,8 @@ func TestDataDir(t *testing.T) {
 	if err := fsutil.WriteFile(mem, "d/"+datadir.VersionFile, []byte("cairn data folder, version 4\n")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open("d", testOptions(mem)); !errors.Is(err, ErrDataDir) {
-		t.Errorf("newer directory: got %v, want ErrDataDir", err)
+	if _, err := Open("d", testOptions(mem)); !errors.Is(err, ErrDataDir) || !strings.Contains(err.Error(), datadir.VersionFile) {
+		t.Errorf("newer directory: got %v, want ErrDataDir and the file's name", err)
 	}
 	_ = mem.MkdirAll("redis/appendonlydir", 0o755)
 	if _, err := Open("redis", testOptions(mem)); !errors.Is(err, ErrDataDir) {

@@ -310,5 +310,9 @@ func (r *round) breakRepair(ctx context.Context) error {
 			break
 		}
 	}
-	return r.onOneOf(s, pick(r.rng, []func(*round, int) error{(*round).kill, (*round).powerOff}))
+	err := r.onOneOf(s, pick(r.rng, []func(*round, int) error{(*round).kill, (*round).powerOff}))
+	if errors.Is(err, errSkipped) { // no member is left running, but the flip has taken place
+		return nil
+	}
+	return err
 }

@@ -67,8 +67,9 @@ func (d Dir) ReadVersion() (Version, error) {
 	case slices.Contains(draftVersions, line):
 		return Version{Format: 1, Draft: true}, nil
 	case strings.HasPrefix(line, versionPrefix):
-		return Version{}, fmt.Errorf("%w: %s has format %q, but this version supports up to %q: use the version that wrote it, or a newer one",
-			ErrInvalid, d.Path, strings.TrimSpace(line), strings.TrimSpace(Version{Format: MaxFormat}.line()))
+		return Version{}, fmt.Errorf("%w: %s has format %q, but this version supports up to %q: "+
+			"use the version that wrote it, or a newer one; if there is none, its file %s is corrupt",
+			ErrInvalid, d.Path, strings.TrimSpace(line), strings.TrimSpace(Version{Format: MaxFormat}.line()), VersionFile)
 	}
 	return Version{}, fmt.Errorf("%w: %s contains no valid version", ErrInvalid, d.Join(VersionFile))
 }
