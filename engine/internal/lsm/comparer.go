@@ -40,8 +40,13 @@ func comparerOf(fs vfs.FS, optionsFile string) (*pebble.Comparer, error) {
 	}
 	defer f.Close()
 	b, err := io.ReadAll(io.LimitReader(f, maxOptionsBytes))
-	if bytes.Contains(b, []byte("comparer="+legacyComparer.Name+"\n")) {
-		return legacyComparer, err
+	if err != nil {
+		return nil, err
 	}
-	return comparer, err
+	po := pebble.Options{Comparer: comparer, Merger: pebble.DefaultMerger}
+	if bytes.Contains(b, []byte("comparer="+legacyComparer.Name+"\n")) {
+		po.Comparer = legacyComparer
+	}
+	// Pebble repeats this check, but does not name the file.
+	return po.Comparer, CorruptFileError(fs.PathBase(optionsFile), po.CheckCompatibility(fs.PathDir(optionsFile), string(b)))
 }
