@@ -31,7 +31,9 @@ func (r *round) hinder(machines ...int) {
 
 // sound returns those of the machines that run, and that no fault affects at present.
 func (r *round) sound(machines []int) []int {
-	return slices.DeleteFunc(r.running(machines), func(m int) bool { return r.hindered[m] || r.diskIsFaulty(m) || m == r.destroyed && r.damage != resolved })
+	return slices.DeleteFunc(r.running(machines), func(m int) bool {
+		return r.hindered[m] || r.diskIsFaulty(m) || m == r.destroyed && r.damage != resolved
+	})
 }
 
 // hasCurrentCopy reports whether a sound member is certain to have the shard's writes. It relies

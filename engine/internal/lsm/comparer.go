@@ -40,13 +40,11 @@ func comparerOf(fs vfs.FS, optionsFile string) (*pebble.Comparer, error) {
 	}
 	defer f.Close()
 	b, err := io.ReadAll(io.LimitReader(f, maxOptionsBytes))
-	if err != nil {
-		return nil, err
+	if err == nil { // Pebble repeats this check, but does not name the file
+		err = CorruptFileError(fs.PathBase(optionsFile), verifyOptions(bytes.NewReader(b)))
 	}
-	po := pebble.Options{Comparer: comparer, Merger: pebble.DefaultMerger}
 	if bytes.Contains(b, []byte("comparer="+legacyComparer.Name+"\n")) {
-		po.Comparer = legacyComparer
+		return legacyComparer, err
 	}
-	// Pebble repeats this check, but does not name the file.
-	return po.Comparer, CorruptFileError(fs.PathBase(optionsFile), po.CheckCompatibility(fs.PathDir(optionsFile), string(b)))
+	return comparer, err
 }
