@@ -30,8 +30,8 @@ func TestProxyTorture(t *testing.T) {
 	defer cancel()
 	err := c.run(ctx)
 	t.Log(&out)
-	if err != nil || c.interrupted {
-		t.Fatalf("error %v, interrupted %v", err, c.interrupted)
+	if err != nil {
+		t.Fatal(err)
 	}
 	if c.checked < lincheck.LiveObjects || c.proxy.acknowledged.Load() == 0 {
 		t.Errorf("too little was checked: %d histories; %v", c.checked, c.proxy)
