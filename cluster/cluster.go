@@ -72,7 +72,7 @@ func Start(o Options) (*Cluster, error) {
 
 // restore builds the table from nodes.conf, and returns this node's previous bus address.
 func (c *Cluster) restore(store *nodesconf.Store, was *topology.Saved) (formerAddr string) {
-	clock := shared.NewClock()
+	clock := shared.NewClock(c.o.Now())
 	process := topology.Process{Nonce: rand.Uint64() | 1, Grouped: c.o.GroupDir != "", Boot: c.o.Boot, Fresh: c.o.Fresh, TornTail: c.o.TornTail}
 	t, last := topology.Restore(was, process, c.o.Settings, clock.Now())
 	t.Configure(c.o.Settings, c.listeners())

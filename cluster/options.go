@@ -28,8 +28,10 @@ type Options struct {
 	// OpenRaftStore opens the Raft log in GroupDir. The default bypasses FS, so a test that
 	// replaces FS sets this to epochtest.OpenStore.
 	OpenRaftStore epoch.StoreOpener
-	// Clock times leases. If nil, epoch.Boottime is used. Everything else uses package time.
+	// Clock times leases. If nil, epoch.Boottime is used.
 	Clock epoch.Clock
+	// Now is the wall clock, from which the times in the node table start. If nil, time.Now is used.
+	Now func() time.Time
 	// Port is the client port. BusPort is cluster-port: 0 for Port + 10000, or AnyPort for any free
 	// port.
 	Port, BusPort int
@@ -68,6 +70,9 @@ func withDefaults(o Options) Options {
 	o.FS = cmp.Or(o.FS, vfs.Default)
 	if o.Clock == nil {
 		o.Clock = epoch.Boottime{}
+	}
+	if o.Now == nil {
+		o.Now = time.Now
 	}
 	if o.Network == nil {
 		o.Network = network.System{}

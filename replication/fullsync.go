@@ -9,13 +9,13 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/fsutil"
 	wal "github.com/cairndb/cairn/engine/log"
+	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication/throttle"
 )
 
@@ -48,7 +48,7 @@ func (p *progress) add(n int) {
 // them consistent.
 func (s *session) sendFull(ctx context.Context) error {
 	if err := s.store.ConfirmCorruption(ctx); err != nil {
-		s.m.syncRejectedAt.Store(time.Now().UnixNano())
+		s.m.syncRejectedAt.Store(wake.Nanos())
 		return err
 	}
 	c, err := s.checkpoint(ctx)

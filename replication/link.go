@@ -57,7 +57,7 @@ type link struct {
 	port int
 
 	state    atomic.Int32
-	lastIO   atomic.Int64 // Unix nanoseconds
+	lastIO   atomic.Int64 // wake.Nanos
 	downAt   atomic.Int64
 	received atomic.Uint64
 	// full is set when a full sync is required. diverged counts the consecutive streams that did
@@ -122,7 +122,7 @@ func (f *freshness) applied(end engine.Offset) {
 func (l *link) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	l.cancel, l.done = cancel, make(chan struct{})
-	l.downAt.Store(time.Now().UnixNano())
+	l.downAt.Store(wake.Nanos())
 	go func() {
 		defer close(l.done)
 		var wg sync.WaitGroup
@@ -196,7 +196,7 @@ func (l *link) reconnect(ctx context.Context) {
 		began := time.Now()
 		err := l.connect(ctx)
 		if wasUp := linkState(l.state.Swap(int32(linkConnect))) == linkConnected; wasUp {
-			l.downAt.Store(time.Now().UnixNano())
+			l.downAt.Store(wake.Nanos())
 			failures = 0
 		}
 		if ctx.Err() != nil {

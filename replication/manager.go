@@ -139,7 +139,7 @@ type Manager struct {
 	discarded atomic.Bool
 	// awaited is the offset of the last call of AwaitReplicas, or 0.
 	awaited atomic.Uint64
-	// syncRejectedAt is when corruption last prevented a full sync, in Unix nanoseconds.
+	// syncRejectedAt is when corruption last prevented a full sync, by wake.Nanos.
 	syncRejectedAt atomic.Int64
 
 	filling     atomic.Bool

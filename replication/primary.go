@@ -48,7 +48,7 @@ type session struct {
 	ackRequested chan struct{} // signalled to request an acknowledgement
 
 	state   atomic.Int32
-	lastAck atomic.Int64  // Unix nanoseconds
+	lastAck atomic.Int64  // wake.Nanos
 	stamp   atomic.Uint64 // timestamp of the last ack, by the replica's clock
 	sentEnd atomic.Uint64
 	settled atomic.Uint64 // the last result of Manager.settle
@@ -151,7 +151,7 @@ func (s *session) run(ctx context.Context) (err error) {
 	defer stop()
 	s.m.notice("replication: replica connected", "replica", s.hello.nodeID, "address", s.conn.RemoteAddr().String(),
 		"mode", d.mode.String(), "offset", d.offset, "reason", d.reason)
-	s.lastAck.Store(time.Now().UnixNano())
+	s.lastAck.Store(wake.Nanos())
 	for _, fn := range []func(context.Context) error{s.receive, s.ping, s.watchHold} {
 		wg.Go(func() {
 			if err := fn(ctx); err != nil {
@@ -378,7 +378,7 @@ func (s *session) receive(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("replication: reading from the replica: %w", err)
 		}
-		s.lastAck.Store(time.Now().UnixNano())
+		s.lastAck.Store(wake.Nanos())
 		switch f.kind {
 		case frameAck:
 			if err := s.handleAck(&f); err != nil {

@@ -119,7 +119,7 @@ func readLine(in *bufio.Reader) (string, error) {
 	return "", errors.New("replication: the primary's reply is too long")
 }
 
-func (c *linkConn) touch() { c.l.lastIO.Store(time.Now().UnixNano()) }
+func (c *linkConn) touch() { c.l.lastIO.Store(wake.Nanos()) }
 
 // readDecision returns the primary's decision, and the end of the common history.
 func (c *linkConn) readDecision() (mode, engine.Offset, fork, error) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/wake"
 )
 
 // Status is a snapshot of the replication state, for INFO replication, ROLE and metrics.
@@ -128,7 +129,7 @@ func (s *session) lag() time.Duration {
 	if !s.online() {
 		return 0
 	}
-	return time.Since(time.Unix(0, s.lastAck.Load()))
+	return wake.Since(s.lastAck.Load())
 }
 
 func (l *link) status() LinkStatus {
@@ -140,10 +141,10 @@ func (l *link) status() LinkStatus {
 		LastIO: -1, Staleness: -1, Received: l.received.Load(), Err: l.lastErr,
 	}
 	if at := l.lastIO.Load(); at != 0 {
-		st.LastIO = time.Since(time.Unix(0, at))
+		st.LastIO = wake.Since(at)
 	}
 	if !st.Up {
-		st.Down = time.Since(time.Unix(0, l.downAt.Load()))
+		st.Down = wake.Since(l.downAt.Load())
 	}
 	if !l.fresh.freshAt.IsZero() {
 		st.Staleness = time.Since(l.fresh.freshAt)
@@ -174,7 +175,7 @@ func (m *Manager) Link() (up bool, staleness time.Duration) {
 // ReplicasStranded reports whether no replica is streaming, and one keeps requesting a full sync
 // that this node's corruption prevents.
 func (m *Manager) ReplicasStranded() bool {
-	return time.Since(time.Unix(0, m.syncRejectedAt.Load())) < 4*maxBackoff && m.GoodReplicas(m.timeout()) == 0
+	return wake.Since(m.syncRejectedAt.Load()) < 4*maxBackoff && m.GoodReplicas(m.timeout()) == 0
 }
 
 // ReplicaWithoutFunctions returns the node ID of a connected replica whose release does not support

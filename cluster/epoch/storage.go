@@ -11,6 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
+
+	"github.com/cairndb/cairn/engine/wake"
 )
 
 // Store persists a member's Raft entries, term, vote and snapshots. Every write is durable when it
@@ -37,7 +39,7 @@ type StoreOpener func(files vfs.FS, dir string, log *slog.Logger) (Store, error)
 // ErrCorrupt, and the node rejoins the Raft group as a new voter.
 type storage struct {
 	Store
-	// failingSince is the Unix time in nanoseconds at which appends started to fail, or 0.
+	// failingSince is the time (wake.Nanos) at which appends started to fail, or 0.
 	failingSince atomic.Int64
 	corruption   atomic.Pointer[error] // set if a write has found the store corrupt
 	probing      atomic.Bool           // see probe
@@ -67,7 +69,7 @@ func (s *storage) StoreLogs(logs []*raft.Log) error {
 	if err == nil {
 		s.failingSince.Store(0)
 	} else {
-		s.failingSince.CompareAndSwap(0, time.Now().UnixNano())
+		s.failingSince.CompareAndSwap(0, wake.Nanos())
 	}
 	return err
 }
@@ -136,5 +138,5 @@ func (s *storage) probe(ctx context.Context) bool {
 // create a segment (raft-wal, runRotate), the log accepts no entries until it is reopened.
 func (s *storage) stuck() bool {
 	since := s.failingSince.Load()
-	return since != 0 && time.Since(time.Unix(0, since)) >= reopenAfter && s.HasFreeSpace()
+	return since != 0 && wake.Since(since) >= reopenAfter && s.HasFreeSpace()
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/engine/wake"
 )
 
 // Status describes a job, as reported by CLUSTER GETSLOTMIGRATIONS.
@@ -49,7 +50,7 @@ type job struct {
 	ctx            context.Context // for an export, canceled by the operator
 	stop           context.CancelCauseFunc
 
-	acked           atomic.Int64 // unix milliseconds
+	acked           atomic.Int64 // wake.Nanos
 	sent, remaining atomic.Int64
 	moved           atomic.Int64
 	paused          atomic.Int64
@@ -75,7 +76,7 @@ func newJob(name slotmap.NodeID, exporting bool, slots *slotmap.Set, source, tar
 	return j
 }
 
-func (j *job) touch() { j.acked.Store(time.Now().UnixMilli()) }
+func (j *job) touch() { j.acked.Store(wake.Nanos()) }
 
 func (j *job) set(state State, message string) {
 	j.mu.Lock()
@@ -96,7 +97,7 @@ func (j *job) status() Status {
 	defer j.mu.Unlock()
 	return Status{
 		Name: j.name, Export: j.exporting, Slots: j.slots, Source: j.source, Target: j.target,
-		Created: j.created, Updated: j.mu.updated, Acked: time.UnixMilli(j.acked.Load()), State: j.mu.state, Message: j.mu.message,
+		Created: j.created, Updated: j.mu.updated, Acked: time.Unix(0, j.acked.Load()), State: j.mu.state, Message: j.mu.message,
 		Remaining: j.remaining.Load(), Sent: j.sent.Load(), Moved: int(j.moved.Load()),
 		Paused: time.Duration(j.paused.Load()),
 	}

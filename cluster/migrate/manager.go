@@ -449,7 +449,7 @@ func (m *Manager) cleanupLoop() {
 // because it has died or switched to another primary. The caller must hold mu.
 func (m *Manager) failStalledImports() {
 	for _, j := range m.mu.jobs {
-		if !j.exporting && !j.ended() && !overlap(&m.mu.importing, j.slots) && time.Now().UnixMilli()-j.acked.Load() > linkTimeout.Milliseconds() {
+		if !j.exporting && !j.ended() && !overlap(&m.mu.importing, j.slots) && wake.Since(j.acked.Load()) > linkTimeout {
 			j.set(Failed, "the source did not continue the migration")
 		}
 	}

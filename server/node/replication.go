@@ -12,6 +12,7 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/notice"
+	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication"
 	"github.com/cairndb/cairn/server/internal/clients"
 	"github.com/cairndb/cairn/server/resp"
@@ -201,7 +202,7 @@ type goodReplicas struct{ until, n atomic.Int64 }
 const goodReplicasTTL = 100 * time.Millisecond
 
 func (g *goodReplicas) count(m *replication.Manager, lag time.Duration) int {
-	if now := time.Now().UnixNano(); now > g.until.Load() {
+	if now := wake.Nanos(); now > g.until.Load() {
 		g.n.Store(int64(m.GoodReplicas(lag)))
 		g.until.Store(now + int64(goodReplicasTTL))
 	}

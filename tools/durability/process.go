@@ -210,8 +210,12 @@ func (r *round) slowRaft(m int) error {
 	return r.Testbed.SlowSyncs(m, upTo(r.rng, time.Second))
 }
 
-// stepClock sets a clock forward or back by up to two hours, which is less than log-retention.
+// stepClock sets a clock forward or back by up to two hours, which is less than log-retention. The
+// node table reads the clock only at startup, so the node may restart too.
 func (r *round) stepClock(m int) error {
 	limit := pick(r.rng, []time.Duration{time.Minute, 2 * time.Hour})
-	return r.Testbed.StepClock(m, upTo(r.rng, 2*limit)-limit)
+	if err := r.Testbed.StepClock(m, upTo(r.rng, 2*limit)-limit); err != nil || r.rng.IntN(2) == 0 {
+		return err
+	}
+	return errors.Join(r.stop(m), r.start(m))
 }

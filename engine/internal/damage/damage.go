@@ -76,7 +76,7 @@ type Tracker struct {
 	// turn serializes confirmations and all changes to damaged. It guards unsaved.
 	turn    chan struct{}
 	unsaved bool
-	// rewriteAfter is the earliest time for rewriteRemainders, in unix nanoseconds.
+	// rewriteAfter is the earliest time for rewriteRemainders, by wake.Nanos.
 	rewriteAfter atomic.Int64
 
 	mu       sync.Mutex // never held during I/O

@@ -104,7 +104,7 @@ func droppedSlots(b *pebble.Batch) (slots []SlotRange) {
 // rewriteRemainders takes the files out of use whose damaged slots have all been excised. It needs
 // no saved state to resume after a restart.
 func (t *Tracker) rewriteRemainders() (again bool) {
-	if time.Now().UnixNano() < t.rewriteAfter.Load() {
+	if wake.Nanos() < t.rewriteAfter.Load() {
 		return true
 	}
 	for _, e := range t.entries() {
@@ -121,7 +121,7 @@ func (t *Tracker) rewriteRemainders() (again bool) {
 		}
 		again = true
 		if err := t.o.DB.Rewrite(t.ctx, f); err != nil && t.ctx.Err() == nil {
-			t.rewriteAfter.Store(time.Now().Add(rewriteBackoff).UnixNano())
+			t.rewriteAfter.Store(wake.Nanos() + int64(rewriteBackoff))
 			if t.o.DB.ShouldLog(e.name()) {
 				t.o.Logger.Warn("store: failed to rewrite the intact part of a damaged file; retrying", "file", e.name(), "err", err)
 			}

@@ -91,14 +91,14 @@ func (d *DB) onRewriteEnd(i pebble.BlobFileRewriteInfo) {
 		d.fs.Succeeded()
 	}
 	if errors.Is(i.Err, storeerr.ErrCorrupt) {
-		d.rewriteAfter.Store(time.Now().Add(rewritePause).UnixNano())
+		d.rewriteAfter.Store(wake.Nanos() + int64(rewritePause))
 	} else if diskio.IsMediaError(i.Err) && d.fs.Unwritable() == nil { // storefs delays write errors
-		d.rewriteAfter.Store(time.Now().Add(compactionPause).UnixNano())
+		d.rewriteAfter.Store(wake.Nanos() + int64(compactionPause))
 	}
 }
 
 // RewritesPaused reports whether blob file rewrites are suspended because one has hit corruption.
-func (d *DB) RewritesPaused() bool { return time.Now().UnixNano() < d.rewriteAfter.Load() }
+func (d *DB) RewritesPaused() bool { return wake.Nanos() < d.rewriteAfter.Load() }
 
 func (d *DB) filesChanged() {
 	if d.tables != nil {

@@ -76,7 +76,7 @@ type DB struct {
 	pacingSuspended    atomic.Bool
 	bounded, nearLimit atomic.Bool           // see SetBounded and SetNearLimit
 	partitionEnds      atomic.Pointer[[]int] // see Repartition
-	// rewriteAfter is the earliest time for the next blob file rewrite, in unix nanoseconds.
+	// rewriteAfter is the earliest time for the next blob file rewrite, by wake.Nanos.
 	rewriteAfter      atomic.Int64
 	logLimiter        logLimiter
 	corruptFiles      sync.Map // the paths that corruptions counts

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/internal/lua"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -70,14 +71,14 @@ func (s *Script) RecordRun(tooLong bool) {
 			s.lastRunSlow.Store(false)
 		}
 	case s.lastRunSlow.Swap(true):
-		s.slowUntil.Store(time.Now().Add(slowFor).UnixNano())
+		s.slowUntil.Store(wake.Nanos() + int64(slowFor))
 	}
 }
 
 // Slow reports whether the script should run on a worker, where it does not block other clients.
 func (s *Script) Slow() bool {
 	until := s.slowUntil.Load()
-	return until != 0 && time.Now().UnixNano() < until
+	return until != 0 && wake.Nanos() < until
 }
 
 // SHALen is the length of every SHA.

@@ -33,7 +33,7 @@ func (d *Daemon) openCluster() error {
 		Settings: clusterSettings(conf),
 		Logger:   d.log,
 
-		FS: d.env.FS, Network: d.env.Network, OpenRaftStore: d.env.OpenRaftStore, Clock: d.env.Clock, Boot: d.env.BootID,
+		FS: d.env.FS, Network: d.env.Network, OpenRaftStore: d.env.OpenRaftStore, Clock: d.env.Clock, Now: d.env.Now, Boot: d.env.BootID,
 	})
 	if err != nil {
 		return listenError(fmt.Errorf("cluster: %w", err))

@@ -22,7 +22,7 @@ type Env struct {
 	OpenRaftStore epoch.StoreOpener
 	// Clock times leases.
 	Clock epoch.Clock
-	// Now is the wall clock of the store and its log. Everything else uses package time.
+	// Now is the wall clock of the store, its log and the node table.
 	Now func() time.Time
 	// BootID identifies the machine's current boot.
 	BootID string

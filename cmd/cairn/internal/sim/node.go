@@ -251,8 +251,7 @@ func (n *Node) SlowDown(link, sync time.Duration) {
 	n.syncDelay.Store(int64(sync))
 }
 
-// StepClock sets the offset of the clock by which the node expires keys and dates its log records,
-// until Sim.Heal.
+// StepClock sets the offset of the node's wall clock, until Sim.Heal.
 func (n *Node) StepClock(offset time.Duration) {
 	n.sim.Logf("the clock of %v is off by %v", n, offset)
 	n.clockStep.Store(int64(offset))
