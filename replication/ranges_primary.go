@@ -123,7 +123,7 @@ func (s *session) verifyStore(ctx context.Context) error {
 	}
 	err := errors.Join(s.store.Health().Unwritable, s.store.ConfirmCorruption(ctx))
 	if err == nil {
-		err = scrubStore(ctx, s.store, nil)
+		err = scrubStore(ctx, s.store, "", nil)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUnhealthy, err)

@@ -47,8 +47,8 @@ func blameCorruption(err error) error {
 // runByRanges repairs the store after a whole copy has failed with cause.
 func (r *storeRepair) runByRanges(ctx context.Context, cause error, mustStream bool) error {
 	err := cause
-	if damaged := r.store.DamagedRanges(); len(damaged) > 0 && !r.store.MayFailToReopen() && !r.l.m.differs() {
-		err = r.withRanges(ctx, func(s *rangeSource) error { return r.patch(ctx, s, damaged) })
+	if len(r.store.DamagedRanges()) > 0 && !r.store.MayFailToReopen() && !r.l.m.differs() {
+		err = r.withRanges(ctx, func(s *rangeSource) error { return r.patch(ctx, s) })
 		if r.l.m.discardStaged(ctx); err == nil {
 			r.awaitRetired(ctx)
 		}
@@ -99,8 +99,13 @@ func (r *storeRepair) resyncInPlace(ctx context.Context, source *rangeSource) er
 	})
 }
 
-func (r *storeRepair) patch(ctx context.Context, source *rangeSource, damaged []engine.SlotRange) error {
+func (r *storeRepair) patch(ctx context.Context, source *rangeSource) error {
 	m := r.l.m
+	// This reads the whole store, so no log is held yet. It may find more damage.
+	if err := checkReopens(ctx, r.store); err != nil {
+		return err
+	}
+	damaged := r.store.DamagedRanges()
 	if err := r.checkPatchSpace(ctx, damaged); err != nil {
 		return err
 	}
@@ -119,9 +124,6 @@ func (r *storeRepair) patch(ctx context.Context, source *rangeSource, damaged []
 		if err := r.stage(ctx, patch, source, slots, unreadable); err != nil {
 			return err
 		}
-	}
-	if err := checkReopens(ctx, r.store); err != nil {
-		return err
 	}
 	if err := r.awaitPosition(ctx, source.at); err != nil {
 		return err

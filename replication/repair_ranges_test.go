@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path"
@@ -95,19 +96,40 @@ func TestPatchNeedsAnIntactCopy(t *testing.T) {
 	}
 }
 
+func (n *node) flipManifest() {
+	files, err := n.m.Store().ScrubFiles("")
+	n.must(err)
+	for _, f := range files {
+		if strings.Contains(f.Name, "MANIFEST") {
+			n.flip(n.m.path(f.Name), 10)
+		}
+	}
+}
+
+func TestPatchIncludesLatentDamage(t *testing.T) {
+	t.Parallel()
+	a, b := damagedPair(t, "*.sst", [2]float64{0.7, 0.25})
+	defer a.kill()
+	defer b.kill()
+	file := b.largest("store/*.sst")
+	info, err := b.o.FS.Stat(file)
+	b.must(err)
+	b.flip(file, info.Size()/2)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+	defer cancel()
+	b.must(b.m.Repair(ctx, nil))
+	if damage := b.m.Store().Health().Damage; len(damage) > 0 {
+		t.Errorf("damage remains: %v", damage)
+	}
+}
+
 func TestPatchKeepsAStoreThatWouldNotReopen(t *testing.T) {
 	t.Parallel()
 	a, b := damagedPair(t, "*.blob", [2]float64{0.7, 0.25})
 	defer a.kill()
 	defer b.kill()
 	old := b.m.Store()
-	files, err := old.ScrubFiles("")
-	b.must(err)
-	for _, f := range files {
-		if strings.Contains(f.Name, "MANIFEST") {
-			b.flip(b.m.path(f.Name), 10)
-		}
-	}
+	b.flipManifest()
 	if err := b.m.Repair(t.Context(), nil); !errors.Is(err, errMayNotReopen) || b.m.Store() != old {
 		t.Errorf("got %v, want %v and the old store", err, errMayNotReopen)
 	}

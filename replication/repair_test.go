@@ -384,3 +384,26 @@ func TestRepairWhileStreamingRejectsOldPrimary(t *testing.T) {
 	}
 	a.putAcked(1, 1)
 }
+
+func TestLatentManifestDamagePreventsRewind(t *testing.T) {
+	t.Parallel()
+	a, b := newNode(t, "a"), newNode(t, "b")
+	b.follow(a)
+	a.put(0, 300, 100)
+	converge(t, a, b)
+	b.must(b.m.Promote())
+	a.put(0, 50, 10)
+	a.flipManifest()
+	a.m.o.Replace = func(ctx context.Context, swap func(string, engine.Options) error) (*engine.Store, error) {
+		store, err := a.replace(ctx, swap)
+		if store == nil {
+			t.Errorf("the node has lost its store: %v", err)
+		}
+		return store, err
+	}
+	a.follow(b)
+	converge(t, b, a)
+	if st := b.m.Status(); st.FullSyncs != 1 {
+		t.Errorf("got %d full syncs, want 1", st.FullSyncs)
+	}
+}

@@ -169,7 +169,7 @@ func (c *linkConn) follow(ctx context.Context) (err error) {
 	if mode == modeRanges {
 		return c.resyncShortOfSpace(ctx, common)
 	}
-	if mode == modeRewind && c.store.MayFailToReopen() {
+	if mode == modeRewind && mayFailToReopen(ctx, c.store) {
 		c.l.m.notice("replication: the log has diverged, and the damaged store might not reopen; requesting a full sync")
 		c.l.full = true
 		return errRetry
