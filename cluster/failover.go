@@ -103,25 +103,27 @@ func (f *failover) generation() uint64 {
 // takeOver rebuilds the Raft group of the given generation, unless another node does so first, and
 // then proposes r.
 func (f *failover) takeOver(r epoch.Request, generation uint64) error {
-	ctx, cancel := f.group.proposeContext()
-	defer cancel()
 	if f.generation() == generation {
-		if err := f.rebuildGroup(ctx); err != nil && f.generation() == generation {
+		if err := f.rebuildGroup(); err != nil && f.generation() == generation {
 			return err
 		}
 	}
+	ctx, cancel := f.group.proposeContext()
+	defer cancel()
 	_, err := f.group.Propose(ctx, r)
 	return err
 }
 
 // rebuildGroup rebuilds the Raft group from this node's state, with this node as its only voter.
 // Other nodes rejoin automatically.
-func (f *failover) rebuildGroup(ctx context.Context) error {
+func (f *failover) rebuildGroup() error {
 	f.log.Warn("cluster: no quorum of voters is reachable; rebuilding the Raft group from this node and discarding decisions known only to the lost voters")
 	g := f.lease.Group()
 	if g == nil {
 		return epoch.ErrClosed
 	}
+	ctx, cancel := f.group.proposeContext()
+	defer cancel()
 	return g.Recover(ctx)
 }
 
@@ -145,7 +147,5 @@ func (f *failover) recoverQuorum() error {
 	case !errors.Is(err, epoch.ErrLeaderUnreachable) && !errors.Is(err, epoch.ErrUnknown):
 		return err
 	}
-	ctx, cancel = f.group.proposeContext()
-	defer cancel()
-	return f.rebuildGroup(ctx)
+	return f.rebuildGroup()
 }

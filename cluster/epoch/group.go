@@ -308,8 +308,8 @@ func (g *Group) enter(id identity) error {
 	if err != nil {
 		return err
 	}
-	// A voter of a new generation is never fresh: it must wait out the leases promised by the
-	// previous generation.
+	// A voter of a new generation is never fresh: the leases promised by the previous generation
+	// must expire first. See also Voter.invited.
 	m.voter.Fresh = errors.Is(statErr, fs.ErrNotExist) && id.generation == 0
 	if left != nil && statErr == nil {
 		m.voter = left
@@ -372,7 +372,15 @@ func (g *Group) becomeMember(cluster slotmap.NodeID, generation uint64) (uint64,
 		return m.id.incarnation, nil
 	}
 	id := identity{cluster: cluster, generation: generation, incarnation: rand.Uint64()}
-	return id.incarnation, g.enter(id)
+	if err := g.enter(id); err != nil {
+		return 0, err
+	}
+	if m := g.member(); m != nil && generation > 0 {
+		m.voterMu.Lock()
+		m.voter.invited = true
+		m.voterMu.Unlock()
+	}
+	return id.incarnation, nil
 }
 
 var errOtherGroup = errors.New("epoch: this node belongs to another Raft group")

@@ -227,6 +227,10 @@ type Voter struct {
 	// primary, it waits at least foundingGrace, because the initial primaries serve before they
 	// hold a lease.
 	Fresh bool
+	// invited is set in the first run of a log that a new generation's leader has asked for. It
+	// needs no quiet period either: the leader adds no voter during its own. Without this, the
+	// second voter would interrupt all leases, because a quorum of two needs both.
+	invited bool
 	// adopted is the Raft group's first table and the time it was applied, if this voter applied
 	// it. For foundingGrace afterwards, only a shard's initial primary gets a promise, because it
 	// may be serving without a lease. The restriction ends once that primary has held a lease,
@@ -261,7 +265,7 @@ func (v *Voter) Renew(now time.Duration, t *Table, index uint64, r Renewal) Prom
 		return refused
 	case s == nil || s.Primary != r.Node || s.Epoch != r.Epoch:
 		return refused
-	case !v.Fresh && now < v.start+max(v.lease, r.Lease) || r.Lease > maxLease:
+	case !v.Fresh && !v.invited && now < v.start+max(v.lease, r.Lease) || r.Lease > maxLease:
 		return refused
 	}
 	h := v.held[r.Shard]
@@ -288,7 +292,7 @@ func (v *Voter) Renew(now time.Duration, t *Table, index uint64, r Renewal) Prom
 
 // QuietLeft returns the remaining duration of this voter's quiet period.
 func (v *Voter) QuietLeft(now time.Duration) time.Duration {
-	if v.Fresh {
+	if v.Fresh || v.invited {
 		return 0
 	}
 	return max(0, v.start+v.lease-now)
@@ -302,7 +306,7 @@ func (v *Voter) dependsOnFresh(now time.Duration) bool {
 }
 
 // retire stops this voter from making any further promises.
-func (v *Voter) retire() { v.Fresh, v.start = false, math.MaxInt64/2 }
+func (v *Voter) retire() { v.Fresh, v.invited, v.start = false, false, math.MaxInt64/2 }
 
 // founding reports whether the shard's initial primary is another node and may still be serving
 // without a lease.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cairndb/cairn/engine/wake"
 )
@@ -16,13 +17,16 @@ import (
 // claimRecovery waits until no reachable node is recovering. It returns ErrSuperseded if one has a
 // later generation than base. The caller holds recoverMu, and clears recovering afterwards.
 func (g *Group) claimRecovery(ctx context.Context, base *Table) error {
-	for claim := true; ; {
+	for claim, timeout, began := true, surveyTimeout, time.Now(); ; {
 		g.recovering.Store(claim)
-		rivals := g.askRivals(ctx, base)
+		rivals := g.askRivals(ctx, base, timeout)
 		if rivals.finished.Load() || g.Table().Generation > base.Generation {
 			return ErrSuperseded
 		}
-		if claim && !rivals.lower.Load() && !rivals.higher.Load() {
+		// A node that is only slow may have a claim. It counts as unreachable after a node timeout.
+		if left := g.o.Lease - time.Since(began); rivals.silent.Load() && left > 0 {
+			timeout = max(min(2*timeout, left), surveyTimeout)
+		} else if claim && !rivals.lower.Load() && !rivals.higher.Load() {
 			return ctx.Err()
 		}
 		claim = !rivals.lower.Load()
@@ -32,13 +36,14 @@ func (g *Group) claimRecovery(ctx context.Context, base *Table) error {
 	}
 }
 
-// rivalClaims records whether a node with a lower or higher ID has a claim, or any has finished.
-type rivalClaims struct{ lower, higher, finished atomic.Bool }
+// rivalClaims records whether a node with a lower or higher ID has a claim, and whether any has
+// finished, or has timed out.
+type rivalClaims struct{ lower, higher, finished, silent atomic.Bool }
 
 // askRivals asks the nodes that are alive, and fetches the table of a later generation. Earlier
-// releases do not answer.
-func (g *Group) askRivals(ctx context.Context, base *Table) *rivalClaims {
-	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+// releases disconnect.
+func (g *Group) askRivals(ctx context.Context, base *Table, timeout time.Duration) *rivalClaims {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var rivals rivalClaims
 	var asking sync.WaitGroup
@@ -47,9 +52,12 @@ func (g *Group) askRivals(ctx context.Context, base *Table) *rivalClaims {
 			continue
 		}
 		asking.Go(func() {
+			asked := time.Now()
 			b, err := g.peers.call(ctx, n.ID, callClaim, nil)
 			d := newDecoder(b)
 			switch code, claims, cluster, generation := d.Byte(), d.Byte() == 1, d.id(), d.Uvarint(); {
+			case err != nil && (ctx.Err() != nil || time.Since(asked) >= surveyTimeout): // a dial times out too
+				rivals.silent.Store(true)
 			case err != nil || d.Failed() || code != answerDone:
 			case cluster == base.Cluster && generation > base.Generation:
 				rivals.finished.Store(true)

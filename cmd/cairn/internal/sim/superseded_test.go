@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -115,8 +116,13 @@ func TestForgottenReplicaReturns(t *testing.T) {
 
 // TestConcurrentTakeovers loses all primaries and the quorum, and promotes all replicas at once.
 func TestConcurrentTakeovers(t *testing.T) {
+	t.Run("connected", func(t *testing.T) { testConcurrentTakeovers(t, 0) })
+	t.Run("stalled links", func(t *testing.T) { testConcurrentTakeovers(t, 7*time.Second, "--cluster-node-timeout", "15000") })
+}
+
+func testConcurrentTakeovers(t *testing.T, stall time.Duration, args ...string) {
 	Run(t, func(t *testing.T, s *Sim) {
-		nodes := sixNodes(t, s)
+		nodes := sixNodes(t, s, args...)
 		time.Sleep(5 * time.Second)
 		voters, _ := splitByVote(t, nodes)
 		var lost, survivors []*Node
@@ -139,12 +145,30 @@ func TestConcurrentTakeovers(t *testing.T) {
 				}
 			})
 		}
+		if stall > 0 {
+			for _, n := range survivors {
+				s.Isolate(n)
+			}
+			time.Sleep(stall)
+			s.Heal()
+		}
 		takeovers.Wait()
-		poll.Until(t, "the survivors serve all slots in one Raft group", func() bool {
-			field := func(n *Node, name string) string { return wire.Fields(do(t, n, "CLUSTER", "INFO"))["cluster_"+name] }
-			return !slices.ContainsFunc(survivors, func(n *Node) bool {
-				return field(n, "state") != "ok" || field(n, "group_generation") != "1" || field(n, "group_leader") != field(survivors[0], "group_leader")
-			})
+		serving := func() bool {
+			return !slices.ContainsFunc(survivors, func(n *Node) bool { return !strings.Contains(do(t, n, "CLUSTER", "INFO"), "cluster_state:ok") })
+		}
+		poll.Until(t, "the survivors serve", serving)
+		poll.Succeeds(t, time.Minute, func() error {
+			if !serving() {
+				t.Fatal("the addition of a voter has interrupted the leases")
+			}
+			leader := wire.Fields(do(t, survivors[0], "CLUSTER", "INFO"))["cluster_group_leader"]
+			for _, n := range survivors {
+				info := wire.Fields(do(t, n, "CLUSTER", "INFO"))
+				if info["cluster_group_generation"] != "1" || info["cluster_group_leader"] != leader {
+					return fmt.Errorf("%v is not in the Raft group of %s: %v", n, leader, info)
+				}
+			}
+			return nil
 		})
 	})
 }
