@@ -50,12 +50,13 @@ func (m *membership) confirmErasure(ctx context.Context, to slotmap.NodeID, e po
 	// A primary that has forgotten this node rejects it, as a new node at its address would. This
 	// node may not have learned of its removal, but then it still receives the log.
 	streaming := link != nil && link.Up && link.LastIO < starvedAfter
-	switch primaryCopy, err := m.askPrimary(ctx, primary); {
-	case errors.Is(err, peers.ErrOtherNode) && (forgotten || streaming):
-		primary.Down, forgotten = false, true
-	case primaryCopy != nil:
+	primaryCopy, err := m.askPrimary(ctx, primary)
+	if errors.Is(err, peers.ErrOtherNode) && (forgotten || streaming) {
+		primary.Down, forgotten, err = false, true, nil
+	}
+	if primaryCopy != nil {
 		own.Ahead, own.Diverged = ownCopy.compare(primaryCopy)
-	case err == nil: // without the primary's history, only a connection since the failover is proof
+	} else if err == nil { // without the primary's history, only a connection since the failover is proof
 		own.Diverged = !streaming && own.Term < s.Epoch
 	}
 	if ok, refusals := policy.MayErase(members, own.ID, e); !ok {
@@ -96,7 +97,8 @@ func erasureRejection(reason policy.Reason) error {
 	case policy.Ahead:
 		text = "has data that its master has lost. Promote it with CLUSTER FAILOVER FORCE"
 	case policy.Diverged:
-		text = "may have writes that its master lacks. Let it connect to its master, so that it saves them in a rollback file"
+		text = "may have writes that its master lacks. Let it connect to its master so that it saves them in a rollback file, " +
+			"copy its data directory"
 	case policy.Differs:
 		text = "differs from its master, and may have the correct data. Promote it with CLUSTER FAILOVER, repair it with CAIRN.SCRUB REPAIR"
 	case policy.Corrupt, policy.Unwritable:

@@ -28,6 +28,7 @@ const (
 	ReasonAhead     = policy.Ahead
 	ReasonCorrupt   = policy.Corrupt
 	ReasonDiffers   = policy.Differs
+	ReasonDiverged  = policy.Diverged
 	ReasonDown      = policy.Down
 	ReasonRepairing = policy.Repairing
 )

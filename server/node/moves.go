@@ -1,9 +1,12 @@
 package node
 
 import (
+	"fmt"
 	"slices"
 
+	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/cluster/migrate"
+	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -15,11 +18,36 @@ import (
 // previous process.
 func (n *Node) startMoves(onStep func(string)) {
 	n.Moves = migrate.New(migrate.Options{
-		Self: n.Cluster.View().Self().ID, Cluster: searchMoves{n.Cluster.Migrations(), n.Search}, Store: n.CurrentStore, PrimaryTerm: n.Replication.PrimaryTerm,
+		Self: n.Cluster.View().Self().ID, Cluster: searchMoves{checkedMoves{n.Cluster.Migrations(), n}, n.Search},
+		Store: n.CurrentStore, PrimaryTerm: n.Replication.PrimaryTerm,
 		WaitSafe: n.waitShardSynced, Busy: n.Migrations.InFlight.Any, Bandwidth: n.Config.SlotMigrationMaxBandwidth, Logger: n.Logger,
 		AwaitIndexes: n.Search.CatchUp, OnStep: onStep,
 	})
 	n.Cluster.HandleMoves(n.Moves.Serve)
+}
+
+// MayMigrate fails if a replica has another version of one of the slots. A migration would delete
+// that version, which may be the correct one.
+func (n *Node) MayMigrate(set *slotmap.Set) error {
+	different := n.Healer.DifferentSlots()
+	if ranges := slotmap.Intersect(&different.Set, set).Ranges(); len(ranges) > 0 {
+		return cluster.Rejection(fmt.Sprintf("Slot %d differs between this node and a replica. "+
+			"First choose the copy to keep, and run CAIRN.SCRUB REPAIR on the other node", ranges[0].First))
+	}
+	return nil
+}
+
+// checkedMoves applies MayMigrate at the start of a migration, and to each of its groups.
+type checkedMoves struct {
+	migrate.Cluster
+	node *Node
+}
+
+func (m checkedMoves) MoveTarget(set *slotmap.Set, to slotmap.NodeID) (slotmap.NodeID, error) {
+	if err := m.node.MayMigrate(set); err != nil {
+		return "", err
+	}
+	return m.Cluster.MoveTarget(set, to)
 }
 
 // Importing reports whether any of the slots is being imported. Imported data becomes visible only

@@ -178,9 +178,12 @@ func (m *monitor) observe() *situation {
 }
 
 // Differs reports whether the node's data is known to differ from another member's.
-func (h *Healer) Differs() (differs bool) {
-	h.locked(func() { differs = !h.owned(h.record.Differences.slots()).empty() })
-	return differs
+func (h *Healer) Differs() bool { return !h.DifferentSlots().empty() }
+
+// DifferentSlots returns the slots in which it differs.
+func (h *Healer) DifferentSlots() (slots Slots) {
+	h.locked(func() { slots = h.owned(h.record.Differences.slots()) })
+	return slots
 }
 
 func (m *monitor) start(ctx context.Context, e Event) {

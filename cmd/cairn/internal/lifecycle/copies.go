@@ -63,6 +63,9 @@ func (o *Operator) checkCopies(p *Plan, v *view, n *node, leaving []*node) {
 		return
 	}
 	own, holder := n.describe(primary, []*node{n}), primary.describe(primary, leaving)
+	// A replica saves its divergent writes before a sync starts.
+	own.Diverged = own.Unlinked && n.live() && primary.live() && n.state.KeyCount() != 0 &&
+		n.fields["master_sync_in_progress"] != "1" && !primary.containsLog(n)
 	members := []cluster.Member{own}
 	for _, m := range append(v.replicas(primary), primary) {
 		if m.ID != n.ID {
@@ -75,6 +78,8 @@ func (o *Operator) checkCopies(p *Plan, v *view, n *node, leaving []*node) {
 		case r.Reason == cluster.ReasonDown: // syncBarrier waits for a primary
 		case r.Reason == cluster.ReasonAhead:
 			o.rejectUnlessForced(p, "%s has data that its primary %s has lost: to keep that data, run cairn cluster failover %[1]s --force", n, primary)
+		case r.Reason == cluster.ReasonDiverged:
+			o.rejectUnlessForced(p, "%s may have writes that its primary %s lacks: first let it connect, so that it saves them in a rollback file", n, primary)
 		case r.Reason == cluster.ReasonDiffers:
 			o.rejectUnlessForced(p, "%s differs from another member, and may have the correct data: first choose the copy to keep (see cairn cluster status)", n)
 		case r.Reason != cluster.ReasonCorrupt:

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/engine/fsutil"
+	"github.com/cairndb/cairn/tools/durability"
 	"github.com/cairndb/cairn/tools/poll"
 )
 
@@ -144,9 +146,66 @@ func TestDepartureKeepsDivergentWrites(t *testing.T) {
 		awaitLog(t, "NOPERM", old)
 		expectError(t, old, "rollback file", "CLUSTER", "RESET")
 		expectError(t, old, "rollback file", "CLUSTER", "REPLICATE", idOf(t, nodes[3]))
+		remove := durability.Command{Name: "remove", Nodes: []string{old.Addr()}}
+		if err := (testbed{s}).Operate(t.Context(), next.Addr(), remove); err == nil || !strings.Contains(err.Error(), "rollback file") {
+			t.Fatalf("cluster remove: got %v, want a refusal", err)
+		}
 		eventually(t, behind, "CLUSTER", "REPLICATE", idOf(t, nodes[3]))
 		do(t, next, "ACL", "SETUSER", "default", "+cairn.sync")
 		awaitLog(t, "discarded_keys=1 saved_keys=1", old)
 		eventually(t, old, "CLUSTER", "RESET")
+	})
+}
+
+// A node that was forgotten before it could roll back has no primary to compare its log with.
+func TestForgottenNodeKeepsDivergentWrites(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 2, 2)
+		old, next := nodes[0], nodes[1]
+		storeOldKey(t, old, 1)
+		do(t, next, "ACL", "SETUSER", "default", "-cairn.sync")
+		s.Isolate(old)
+		do(t, old, "SET", "divergent", "v")
+		old.Kill()
+		awaitRole(t, next, "master", time.Minute)
+		s.Heal()
+		old.Start()
+		awaitLog(t, "NOPERM", old)
+		id := idOf(t, old)
+		for _, n := range []*Node{nodes[2], nodes[3], next} {
+			_, _ = n.Do("CLUSTER", "FORGET", id) // it may have learned of the removal already
+		}
+		time.Sleep(5 * time.Second)
+		if strings.Contains(do(t, next, "CLUSTER", "NODES"), id) {
+			t.Fatal("the node was not forgotten")
+		}
+		expectError(t, old, "RESET HARD", "CLUSTER", "RESET")
+		do(t, old, "CLUSTER", "RESET", "HARD")
+	})
+}
+
+// A migration copies the primary's version of a slot, and deletes the replicas' versions.
+func TestDifferingSlotDoesNotMigrate(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 2, 3)
+		primary, replica, target := nodes[0], nodes[1], idOf(t, nodes[2])
+		storeOldKey(t, primary, 1)
+		verdict := `{"created": "2000-01-01T00:00:00Z", "differences": [{"id": "` + idOf(t, replica) + `", "slots": "7"}]}`
+		replica.Stop()
+		primary.Stop()
+		if err := fsutil.ReplaceFile(primary.Disk, DataDir+"/scrub.json", []byte(verdict)); err != nil {
+			t.Fatal(err)
+		}
+		primary.Start()
+		eventually(t, primary, "SET", "k", "v")
+		migrate := []string{"CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "5", "9", "NODE", target}
+		expectError(t, primary, "differs", migrate...)
+		expectError(t, primary, "differs", "CLUSTER", "SETSLOT", "7", "MIGRATING", target)
+		do(t, primary, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "10", "11", "NODE", target)
+		replica.Start() // the next comparison finds the slot equal
+		time.Sleep(time.Minute)
+		eventually(t, primary, migrate...)
 	})
 }

@@ -60,7 +60,13 @@ func slotChange(c *command.Ctx, slot uint16, node string) func() error {
 		return func() error { return closeSlot(here, slot) }
 	case n == 5 && c.ArgIs(3, "migrating"):
 		return func() error {
-			if to := here.View().Migrating(slot); to != nil && string(to.ID) != node {
+			var set slotmap.Set
+			set.Add(slot)
+			to := here.View().Migrating(slot)
+			if err := here.MayMigrate(&set); err != nil && to == nil { // an open slot must be able to close
+				return err
+			}
+			if to != nil && string(to.ID) != node {
 				leaveTarget(here, slot)
 			}
 			// The mark redirects new keys at once, so a replica that is down must be noticed first.
