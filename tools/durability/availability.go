@@ -113,7 +113,8 @@ func (r *round) probeShards() error {
 	return nil
 }
 
-// awaitSync waits until all members of a node's shard have synced their primary's log.
+// awaitSync waits until all members of a node's shard have synced their primary's log. A node that
+// an interrupted command has erased may stay listed until repair runs the command again.
 func (r *round) awaitSync(ctx context.Context, m int) error {
 	if err := poll.Retry(ctx, repairTimeout, func() error {
 		_ = wake.Sleep(ctx, repairInterval)
@@ -121,7 +122,7 @@ func (r *round) awaitSync(ctx context.Context, m int) error {
 		self := lincheck.Myself(table)
 		for _, n := range table {
 			if n.ID == cmp.Or(self.Primary, self.ID) {
-				return confirm(senderTo(r.Cluster, n.Address))
+				return confirm(senderTo(r.Cluster, n.Address), r.addrs(without(r.reserved, m)...)...)
 			}
 		}
 		return errors.Join(errors.New("its primary is unknown"), err)

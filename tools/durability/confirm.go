@@ -19,9 +19,10 @@ func senderTo(c lincheck.Cluster, addr string) sender {
 }
 
 // confirm returns nil if all members of a primary's shard have synced its writes so far. WAITAOF
-// only counts replicas, so the connected replicas must be the members before and after it.
-func confirm(send sender) error {
-	before, err := connectedMembers(send)
+// only counts replicas, so the connected replicas must be the members before and after it. The
+// members at the addresses in leaving may be disconnected.
+func confirm(send sender, leaving ...string) error {
+	before, err := connectedMembers(send, leaving)
 	if err != nil {
 		return err
 	}
@@ -29,7 +30,7 @@ func confirm(send sender) error {
 	if err != nil {
 		return err
 	}
-	after, err := connectedMembers(send)
+	after, err := connectedMembers(send, leaving)
 	if err != nil {
 		return err
 	}
@@ -41,7 +42,7 @@ func confirm(send sender) error {
 
 // connectedMembers returns a primary's replicas, or an error unless it has some and all of them are
 // connected.
-func connectedMembers(send sender) ([]string, error) {
+func connectedMembers(send sender, leaving []string) ([]string, error) {
 	nodes, err := send("CLUSTER", "NODES")
 	if err != nil {
 		return nil, err
@@ -60,6 +61,7 @@ func connectedMembers(send sender) ([]string, error) {
 	slices.Sort(connected)
 	table := lincheck.ParseNodes(nodes.Text)
 	replicas := replicasOf(table, lincheck.Myself(table).ID)
+	replicas = slices.DeleteFunc(replicas, func(addr string) bool { return slices.Contains(leaving, addr) && !slices.Contains(connected, addr) })
 	if len(replicas) == 0 || !slices.Equal(replicas, connected) {
 		return nil, fmt.Errorf("the replicas are %v, but %v are connected", replicas, connected)
 	}

@@ -157,6 +157,6 @@ func (r *round) replaceDestroyed(ctx context.Context, seed int) error {
 // servesAgain reports whether a primary that has lost its data but not its ID has replicas again.
 // It may have synced and been promoted since.
 func (r *round) servesAgain(n lincheck.NodeInfo) bool {
-	_, err := connectedMembers(senderTo(r.Cluster, n.Address))
+	_, err := connectedMembers(senderTo(r.Cluster, n.Address), nil)
 	return err == nil
 }
