@@ -4,7 +4,7 @@ import "time"
 
 var started = time.Now()
 
-// Nanos returns the Unix time in nanoseconds as it would be had nobody set the clock since the
+// Nanos returns the Unix time in nanoseconds without any steps that the clock has made since the
 // process started. Use it for timeouts that are stored in an integer: time.Time.UnixNano drops the
 // monotonic reading, so a step of the clock would trigger or postpone them.
 func Nanos() int64 { return started.UnixNano() + int64(time.Since(started)) }
