@@ -15,3 +15,20 @@ func TestProgressNamesFailures(t *testing.T) {
 		t.Errorf("got %q, want the suffix %q", &out, want)
 	}
 }
+
+func TestPanicAfterAPassedTestIsPrinted(t *testing.T) {
+	var out strings.Builder
+	r := newResults(&out, strings.NewReplacer())
+	for _, e := range []event{
+		{"run", "p", "TestA", ""},
+		{"output", "p", "TestA", "--- PASS: TestA (0.00s)\n"},
+		{"output", "p", "TestA", "panic: another test hangs\n"},
+		{"pass", "p", "TestA", ""},
+		{"fail", "p", "", ""},
+	} {
+		r.handle(e)
+	}
+	if got := out.String(); got != "panic: another test hangs\n" {
+		t.Errorf("got %q, want the panic", got)
+	}
+}

@@ -106,6 +106,11 @@ func (r *results) endTest(p *packageRun, e event) {
 		return
 	}
 	delete(p.tests, e.Test)
+	// The go command attributes a crash to the test that has printed last, even if that has ended.
+	if _, result, ok := strings.Cut(text.String(), "--- "+strings.ToUpper(e.Action)+": "+e.Test+" "); ok && e.Action != "fail" {
+		_, later, _ := strings.Cut(result, "\n")
+		p.output.WriteString(later)
+	}
 	top, _, subtest := strings.Cut(e.Test, "/")
 	switch {
 	case e.Action == "fail":
