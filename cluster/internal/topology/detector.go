@@ -22,7 +22,8 @@ import (
 
 // liveness is this node's view of a peer's health.
 type liveness struct {
-	// disowns is set if the node has responded that it does not know this one.
+	// disowns is set if the node has responded that it does not know this one, and has answered no
+	// probe since.
 	disowns bool
 	// gossipAlive is set if gossip reaches the peer. Otherwise silentSince is when it last did.
 	gossipAlive bool
@@ -74,7 +75,7 @@ func (t *Table) Observe(alive map[slotmap.NodeID]bool, silentSince, now int64) (
 // ProbeAnswered records that a peer has responded to a probe.
 func (t *Table) ProbeAnswered(id slotmap.NodeID, now int64) {
 	if p := t.peers[id]; p != nil {
-		p.lastAnswer = now
+		p.lastAnswer, p.disowns = now, false
 	}
 }
 
