@@ -114,7 +114,7 @@ type Manager struct {
 	pause     pause
 	comparing chan struct{} // holds a token during Compare
 
-	roleMu         sync.Mutex
+	roleMu         wake.Mutex
 	stopDiscarding func() // see discardInBackground; guarded by roleMu
 
 	mu              sync.Mutex
