@@ -79,6 +79,7 @@ func TestDamagedManifestDoesNotUndoASlotRepair(t *testing.T) {
 	f := &fork{t: t, rng: rand.New(rand.NewPCG(1, 1)), o: testOptions(keepTables{vfs.NewMem()})}
 	o := testOptions(vfs.NewMem())
 	o.Follow = true
+	f.o.LogBacklogBytes, o.LogBacklogBytes = 1<<30, 1<<30 // a repair needs both logs from the fork
 	a, b := openTest(t, forkDir, f.o), openTest(t, "/b", o)
 	mustSet(t, a, "k", "common")
 	catchUp(t, f.rng, a, b)
