@@ -123,6 +123,7 @@ func TestDataDirContents(t *testing.T) {
 	}{
 		"usual":     {[]string{"redis.conf", "nodes.conf", "node.log", "node.log.1.gz", "redis.pid", "lost+found/", ".keep"}, "", ""},
 		"dump":      {[]string{"dump.rdb"}, "", "dump.rdb"},
+		"probe":     {[]string{"disk-probe"}, "", ""},
 		"documents": {[]string{"thesis.txt", "redis.conf", "a", "b", "c"}, "(a, b, c, …): choose an empty or new directory with --dir", ""},
 		"redis":     {[]string{"appendonlydir/", "dump.rdb"}, "appendonlydir", ""},
 		"lost":      {[]string{"log/", "store/"}, "no CAIRN file", ""},
