@@ -8,6 +8,7 @@ import (
 
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/internal/peers"
+	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/wake"
@@ -28,9 +29,11 @@ const (
 // requestPromotion takes over from the primary in a planned failover. Clients that the primary
 // redirects here wait until this node learns of its grant.
 func (f *failover) requestPromotion(primary slotmap.NodeID) error {
-	if err := f.awaitFirstSync(); err != nil {
-		return err
+	if !f.awaitState(func() bool { return f.table.View().Synced() }) {
+		return errReplicaLagging
 	}
+	// A node that is promoted before it has recovered from an unclean restart causes an election.
+	f.awaitState(func() bool { return !shared.Locked(f.table, (*topology.Table).Unclean) })
 	if rep := f.role.Replicator(); rep != nil {
 		rep.AwaitScripts() // running scripts block replication on this node
 		f.awaitIndexes(rep)
@@ -51,16 +54,16 @@ func (f *failover) requestPromotion(primary slotmap.NodeID) error {
 	return nil
 }
 
-// awaitFirstSync waits until this replica has its shard's data on disk.
-func (f *failover) awaitFirstSync() error {
+// awaitState reports whether this replica reaches a state within handOverTimeout.
+func (f *failover) awaitState(reached func() bool) bool {
 	ctx, cancel := context.WithTimeout(f.tasks.Context(), handOverTimeout)
 	defer cancel()
-	for !f.table.View().Synced() {
+	for !reached() {
 		if wake.Sleep(ctx, handOverPoll) != nil {
-			return errReplicaLagging
+			return false
 		}
 	}
-	return nil
+	return true
 }
 
 // awaitIndexes gives this replica's search indexes time to catch up. If they do not, the failover

@@ -24,10 +24,10 @@ type Node struct {
 	// long it has been down.
 	Alive bool
 	Dead  time.Duration
-	// Unclean is set if the node may have lost the tail of its log (see Offer.Unclean). It does not
-	// serve as the primary of a strict shard until it receives a new grant.
+	// Unclean is set if a primary may have lost the tail of its log (see Offer.Unclean). It does
+	// not serve a strict shard until it receives a new grant.
 	Unclean bool
-	// Lost is set if the node has lost its data. It then serves only a shard without other members.
+	// Lost is set if a primary has lost its data. It then serves only a shard without replicas.
 	Lost bool
 	// Cluster, Generation and Granted are copied from the node's table.
 	Cluster    slotmap.NodeID

@@ -258,7 +258,12 @@ func (t *Table) GroupView(now int64) *epoch.View {
 		dead := p.failed || p.connRefused || p.suspected && !agreed
 		n := epoch.Node{
 			ID: id, Zone: p.Zone, Host: p.IP, Shard: t.shardID(p), Primary: t.PrimaryOf(id) == "", Alive: !dead || id == t.self,
-			Unclean: p.Unclean, Lost: p.Lost, Cluster: p.Group, Generation: p.Generation, Granted: p.Granted,
+			Cluster: p.Group, Generation: p.Generation, Granted: p.Granted,
+		}
+		// These faults make the leader replace a primary. A grant travels faster than gossip, so a
+		// replica's record may show a fault from which it recovered before it was promoted.
+		if p.Primary == "" {
+			n.Unclean, n.Lost = p.Unclean, p.Lost
 		}
 		if !n.Alive {
 			n.Dead = millis(now - p.silentSince)

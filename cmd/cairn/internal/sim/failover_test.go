@@ -149,3 +149,35 @@ func TestValidityFactor(t *testing.T) {
 		awaitRole(t, c, "slave", 0)
 	})
 }
+
+// The Raft leader may learn of a replica's promotion before gossip reports that it has recovered.
+func TestFailoverToRecoveredReplicaLasts(t *testing.T) {
+	skipVariant(t)
+	t.Parallel()
+	for _, fault := range []string{"lost store", "power failure"} {
+		t.Run(fault, func(t *testing.T) {
+			Run(t, func(t *testing.T, s *Sim) {
+				nodes := oneShard(t, s, 2, 1, "--replication-acks", "1")
+				eventually(t, nodes[0], "SET", "key", "value")
+				primary, replica := nodes[0], nodes[1]
+				for range 4 {
+					replica.PowerOff()
+					if fault == "lost store" {
+						deleteStore(t, replica)
+					}
+					replica.args = append(replica.args, "--masterauth", "wrong") // until the fault is known
+					replica.Start()
+					time.Sleep(2 * time.Second)
+					do(t, replica, "CONFIG", "SET", "masterauth", "")
+					eventually(t, replica, "CLUSTER", "FAILOVER")
+					time.Sleep(10 * time.Second)
+					awaitRole(t, replica, "master", 0)
+					primary, replica = replica, primary
+				}
+				if strings.Contains(s.log.text(""), "failover granted") {
+					t.Error("an election followed a planned failover")
+				}
+			})
+		})
+	}
+}

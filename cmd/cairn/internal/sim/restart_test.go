@@ -125,11 +125,7 @@ func TestLostData(t *testing.T) {
 			})
 		}
 		killAll(nodes)
-		for _, name := range []string{"CAIRN", "LOCK", "ballast", "log", "store"} {
-			if err := old.Disk.RemoveAll(path.Join(DataDir, name)); err != nil {
-				t.Fatal(err)
-			}
-		}
+		deleteStore(t, old)
 		old.Start()
 		startAll(without(nodes, old))
 		awaitHealthy(t, nodes, 2)
@@ -138,6 +134,16 @@ func TestLostData(t *testing.T) {
 		}
 		w.checkNothingLost()
 	})
+}
+
+// deleteStore deletes the data of a stopped node, but not its identity.
+func deleteStore(t *testing.T, n *Node) {
+	t.Helper()
+	for _, name := range []string{"CAIRN", "LOCK", "ballast", "log", "store"} {
+		if err := n.Disk.RemoveAll(path.Join(DataDir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // TestFullSync restarts a replica after its primary has discarded the log that it lacks.
