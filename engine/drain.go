@@ -8,6 +8,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/engine/wake"
 )
 
 // drainer writes unsaved records to Pebble in key order. Its batches are large enough that Pebble
@@ -16,7 +17,7 @@ import (
 // records is harmless, because they hold absolute values.
 type drainer struct {
 	s  *Store
-	mu sync.Mutex // serializes drains
+	mu wake.Mutex // serializes drains; held while waiting for Pebble
 	// batch is held from the time records are copied out of the cache until they are in Pebble and
 	// marked as saved. FLUSHALL takes it too; otherwise the drainer could resurrect flushed
 	// records.

@@ -6,9 +6,27 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/cairndb/cairn/tools/bubble"
 )
+
+// A drain sleeps under its lock, so a waiter that stopped the clock would hang a simulation.
+func TestWaitingForDrainLetsVirtualTimePass(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var d drainer
+		began := time.Now()
+		d.mu.Lock()
+		time.AfterFunc(drainPoll, d.mu.Unlock)
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if got := time.Since(began); got != drainPoll {
+			t.Errorf("waited %v, want %v", got, drainPoll)
+		}
+	})
+}
 
 // TestDrainInterrupted interrupts a drain between two batches, either by a crash, which leaves
 // records in Pebble that are newer than the applied offset, or by a FLUSHALL, after which the
