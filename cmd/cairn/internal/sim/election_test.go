@@ -118,8 +118,9 @@ func TestGracefulStopsLoseNothing(t *testing.T) {
 		time.Sleep(time.Second)
 		voter.Stop()
 		startAll([]*Node{primary, voter})
-		primary.SlowDown(0, time.Second)
-		voter.SlowDown(0, time.Second)
+		// With slower syncs, a Raft election outlasts its timeout, and can fail repeatedly.
+		primary.SlowDown(0, 200*time.Millisecond)
+		voter.SlowDown(0, 200*time.Millisecond)
 		storeOldKey(t, primary, 0)
 		voter.Kill() // before it has logged any pending request
 		primary.Stop()
