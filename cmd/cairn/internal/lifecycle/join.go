@@ -19,8 +19,7 @@ type joiningNode struct {
 
 // unassigned reports whether the node has no role in a shard yet.
 func (n *joiningNode) unassigned(v *view) bool {
-	m := n.member
-	return m == nil || m.Primary == "" && m.Slots == 0 && len(v.replicas(m)) == 0
+	return n.member == nil || v.inNoShard(n.member)
 }
 
 // inspectNewNodes queries the nodes to add, and checks that each is empty or already a member.

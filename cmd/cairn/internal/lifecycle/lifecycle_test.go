@@ -302,6 +302,24 @@ func TestReplaceResumesAfterFailover(t *testing.T) {
 	})
 }
 
+// TestReplaceResumesWithOldNodeInNoShard covers an old node that has left its shard, but is still
+// listed as an empty primary.
+func TestReplaceResumesWithOldNodeInNoShard(t *testing.T) {
+	sim.Run(t, func(t *testing.T, s *sim.Sim) {
+		nodes := s.StartNodes(5)
+		f := create(t, s, nodes[:4], 3)
+		successor, old := nodes[3], nodes[4]
+		host, port, _ := strings.Cut(old.Addr(), ":")
+		f.do(nodes[0], "CLUSTER", "MEET", host, port)
+		id := f.do(old, "CLUSTER", "MYID").Text
+		for _, n := range nodes {
+			poll.Until(t, "the old node is listed", func() bool { return strings.Contains(f.do(n, "CLUSTER", "NODES").Text, id) })
+		}
+		f.complete(f.replace(old, successor))
+		f.check(4, 1)
+	})
+}
+
 func TestReplaceAndFailover(t *testing.T) {
 	sim.Run(t, func(t *testing.T, s *sim.Sim) {
 		nodes := s.StartNodes(4, "--replication-acks", "1")

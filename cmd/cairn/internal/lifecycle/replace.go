@@ -72,6 +72,10 @@ func (o *Operator) planSuccession(ctx context.Context, p *Plan, v *view, old *no
 			p.Result = fmt.Sprintf("The lost node is removed; %s keeps its role.", n)
 			return nil
 		}
+		if v.inNoShard(old) { // an interrupted removal has detached it
+			p.Result = fmt.Sprintf("%s keeps its role. You can now stop %s.", n, old)
+			return nil
+		}
 		return n.errHasRole(v)
 	}
 	if primary == old && old.corrupt() { // the new node needs an intact source

@@ -378,3 +378,8 @@ func list[T fmt.Stringer](nodes []T) string {
 	}
 	return strings.Join(names, ", ")
 }
+
+// inNoShard reports whether n has no primary, slots or replicas.
+func (v *view) inNoShard(n *node) bool {
+	return n.Primary == "" && n.Slots == 0 && len(v.replicas(n)) == 0
+}
