@@ -90,6 +90,7 @@ func TestSame(t *testing.T) {
 		{"CONFIG GET a b", list("a", "1", "b", "2"), list("b", "2", "a", "1"), true},
 		{"CONFIG GET a b", list("a", "1", "b", "2"), list("a", "1"), false},
 		{"ZRANGE g0 0 -1 WITHSCORES", list("p0", "1937.6386408404858"), list("p0", "1937.6386408404856"), true},
+		{"ZRANGE {t1}{t}g 0 -1 WITHSCORES", list("p0", "1937.6386408404858"), list("p0", "1937.6386408404856"), true},
 		{"ZRANGE z0 0 -1 WITHSCORES", list("m0", "1937.6386408404858"), list("m0", "1937.6386408404856"), false},
 	} {
 		if got := same(oracle.Redis7, strings.Fields(c.args), c.a, c.b); got != c.want {

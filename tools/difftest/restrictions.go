@@ -22,7 +22,7 @@ var (
 		pubsub|shardchannels pubsub|shardnumsub`)
 	notInTransaction = strings.Fields("auth hello role client|id client|info client|capa")
 	// allShards may be in a transaction only if there is a single shard.
-	allShards = strings.Fields(`dbsize keys scan randomkey flushall flushdb script
+	allShards = strings.Fields(`dbsize keys scan randomkey flushall flushdb script wait waitaof
 		function|load function|delete function|flush function|kill`)
 )
 

@@ -147,7 +147,10 @@ func (m *limitedNode) run(w memoryWorkload) {
 // stallClients starts subscribers and clients with pipelines, none of which ever reads.
 func (m *limitedNode) stallClients() {
 	start, small := time.Now(), m.data.value[:100<<10]
-	if _, err := m.Do("SET", "small", small); err != nil {
+	publisher := m.dial()
+	defer publisher.Close()
+	// This write waits until the label index has processed the preceding workloads.
+	if _, err := publisher.Must("SET", "small", small); err != nil {
 		info, _ := m.Do("INFO", "clients", "memory", "engine")
 		m.t.Fatalf("%v\n%s", err, info.Text)
 	}
@@ -165,8 +168,6 @@ func (m *limitedNode) stallClients() {
 			m.t.Fatal(err)
 		}
 	}
-	publisher := m.dial()
-	defer publisher.Close()
 	for i := range 2 * m.data.memory / budgetFree {
 		if _, err := publisher.Must("PUBLISH", "channel:"+strconv.Itoa(i%memoryClients), small[:budgetFree]); err != nil {
 			m.t.Fatal(err)

@@ -201,10 +201,10 @@ func (g *Generator) tagged(key string) string {
 	return "{" + g.tag + "}" + key
 }
 
-// Untagged returns a key without its leading hash tag.
+// Untagged returns a key without its leading hash tags.
 func Untagged(key string) string {
 	if _, rest, ok := strings.Cut(key, "}"); ok && strings.HasPrefix(key, "{") {
-		return rest
+		return Untagged(rest)
 	}
 	return key
 }
