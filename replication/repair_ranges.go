@@ -128,6 +128,9 @@ func (r *storeRepair) patch(ctx context.Context, source *rangeSource) error {
 	if err := r.awaitPosition(ctx, source.at); err != nil {
 		return err
 	}
+	if mayFailToReopen(ctx, r.store) { // the fetch may have taken long
+		return errMayNotReopen
+	}
 	until := r.store.End()
 	if err := r.suspendLink(ctx); err != nil {
 		return err

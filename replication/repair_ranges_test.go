@@ -135,6 +135,24 @@ func TestPatchKeepsAStoreThatWouldNotReopen(t *testing.T) {
 	}
 }
 
+func TestPatchNoticesManifestDamageDuringItsFetch(t *testing.T) {
+	t.Parallel()
+	var fs repairFS
+	a, b := damagedPair(t, "*.blob", [2]float64{0.7, 0.25}, fs.attach)
+	defer a.kill()
+	defer b.kill()
+	old := b.m.Store()
+	fs.setHook(func(file string) {
+		if strings.HasPrefix(path.Base(file), "slots-") && fs.hook.Swap(nil) != nil {
+			b.flipManifest()
+		}
+	})
+	err := b.m.Repair(t.Context(), nil)
+	if !errors.Is(err, errMayNotReopen) || b.m.Store() != old {
+		t.Errorf("got %v, want %v and the old store", err, errMayNotReopen)
+	}
+}
+
 func TestPatchWaitsForTheLog(t *testing.T) {
 	t.Parallel()
 	a, b := damagedPair(t, "*.sst", [2]float64{0.7, 0.25})
