@@ -8,7 +8,6 @@ import (
 
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/internal/peers"
-	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/wake"
@@ -19,6 +18,7 @@ const (
 	// CLUSTER_MF_TIMEOUT).
 	handOverTimeout = 5 * time.Second
 	handOverPoll    = time.Millisecond
+	recoveryPoll    = 50 * time.Millisecond
 	// handOverTotalTimeout is how long a replica waits for the primary's response. The primary may
 	// first have to wait for voters, for the replica and for scripts.
 	handOverTotalTimeout = 4 * handOverTimeout
@@ -29,11 +29,9 @@ const (
 // requestPromotion takes over from the primary in a planned failover. Clients that the primary
 // redirects here wait until this node learns of its grant.
 func (f *failover) requestPromotion(primary slotmap.NodeID) error {
-	if !f.awaitState(func() bool { return f.table.View().Synced() }) {
+	if !f.awaitState(func() bool { return f.table.View().Synced() }, handOverPoll) {
 		return errReplicaLagging
 	}
-	// A node that is promoted before it has recovered from an unclean restart causes an election.
-	f.awaitState(func() bool { return !shared.Locked(f.table, (*topology.Table).Unclean) })
 	if rep := f.role.Replicator(); rep != nil {
 		rep.AwaitScripts() // running scripts block replication on this node
 		f.awaitIndexes(rep)
@@ -54,12 +52,12 @@ func (f *failover) requestPromotion(primary slotmap.NodeID) error {
 	return nil
 }
 
-// awaitState reports whether this replica reaches a state within handOverTimeout.
-func (f *failover) awaitState(reached func() bool) bool {
+// awaitState reports whether a state is reached within handOverTimeout.
+func (f *failover) awaitState(reached func() bool, poll time.Duration) bool {
 	ctx, cancel := context.WithTimeout(f.tasks.Context(), handOverTimeout)
 	defer cancel()
 	for !reached() {
-		if wake.Sleep(ctx, handOverPoll) != nil {
+		if wake.Sleep(ctx, poll) != nil {
 			return false
 		}
 	}
@@ -144,8 +142,18 @@ func (f *failover) handOver(ctx context.Context, to slotmap.NodeID, rejoin bool)
 	if err := f.prepare(ctx, rep, g, s.ID, to, rep.End); err != nil {
 		return false, err
 	}
+	if !f.awaitState(func() bool { return !f.isUnclean(ctx, to) }, recoveryPoll) {
+		return false, errReplicaLagging
+	}
 	rep.AwaitScripts()
 	return true, f.pauseAndStepDown(rep, s, to, rejoin)
+}
+
+// isUnclean asks a replica whether it has yet to recover from an unclean restart. If it were
+// promoted in that state, it would get no lease, and the shard would need an election.
+func (f *failover) isUnclean(ctx context.Context, id slotmap.NodeID) bool {
+	a := storageQuery{}.ask(ctx, f.storage.calls.Call, id)
+	return a.Copy != nil && a.Copy.Unclean
 }
 
 // prepare waits, without pausing clients, until a replica has reached the current end of the log

@@ -99,6 +99,8 @@ type copyReport struct {
 	Differs, Repairing     bool
 	// Stopping is set if the node is shutting down, and so would not keep a role.
 	Stopping bool
+	// Unclean is set until the node has recovered from an unclean restart.
+	Unclean bool `json:",omitempty"`
 	// Terms is the history of the log.
 	Terms []wal.Term `json:",omitempty"`
 }
@@ -106,7 +108,7 @@ type copyReport struct {
 // describeCopy returns the state of this node's data.
 func (r *storageReporter) describeCopy(rep Replicator) *copyReport {
 	t := r.table.Lock()
-	c := &copyReport{Term: t.LogEpoch(), Priority: t.Settings().ReplicaPriority}
+	c := &copyReport{Term: t.LogEpoch(), Priority: t.Settings().ReplicaPriority, Unclean: t.Unclean()}
 	r.table.Unlock()
 	c.Offset = rep.End()
 	if log, ok := rep.(interface{ Terms() []wal.Term }); ok {

@@ -181,3 +181,33 @@ func TestFailoverToRecoveredReplicaLasts(t *testing.T) {
 		})
 	}
 }
+
+// A replica that is promoted before it has recovered from a power failure gets no lease.
+func TestShutdownWaitsForRecoveringReplica(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 2, 3, "--replication-acks", "1")
+		primary, replica := nodes[0], nodes[1]
+		for range 4 {
+			eventually(t, primary, "SET", "key", "value")
+			replica.PowerOff()
+			replica.args = append(replica.args, "--masterauth", "wrong") // until the fault is known
+			replica.Start()
+			time.Sleep(2 * time.Second)
+			do(t, replica, "CONFIG", "SET", "masterauth", "")
+			for !strings.Contains(do(t, primary, "INFO", "replication"), "state=online") {
+				time.Sleep(time.Millisecond)
+			}
+			primary.Stop()
+			time.Sleep(10 * time.Second)
+			awaitRole(t, replica, "master", 0)
+			primary.args = append(primary.args, "--masterauth", "")
+			primary.Start()
+			awaitHealthy(t, nodes, 1)
+			primary, replica = replica, primary
+		}
+		if strings.Contains(s.log.text(""), "failover granted") {
+			t.Error("an election followed a shutdown")
+		}
+	})
+}
