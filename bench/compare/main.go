@@ -20,6 +20,7 @@
 //	tls          strings over TLS, and the memory of idle connections
 //	expiry       delay of the notifications for a million expired keys
 //	cold         data far larger than memory, against Kvrocks and fio (needs a memory cgroup)
+//	applications 15 application workloads beyond memory, against Kvrocks (needs a memory cgroup)
 //	scale        20 and 200 million keys in 1 GiB: cost, latency, restart, backup (needs a cgroup)
 //	files        400 against 40,000 files: CPU time of reads and compactions, and time to start
 //	cache        eviction under maxdisk: hit rate against Redis, disk usage and write throughput
@@ -51,6 +52,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/cairndb/cairn/bench/internal/applications"
 	"github.com/cairndb/cairn/bench/internal/cache"
 	"github.com/cairndb/cairn/bench/internal/cold"
 	"github.com/cairndb/cairn/bench/internal/collections"
@@ -72,39 +74,46 @@ func main() {
 	var mode, binary string
 	var limit time.Duration
 	var maxDiskMiB int64
-	flag.StringVar(&mode, "mode", "compare", "compare, collections, size, popping, churn, packing, documents, search, queries, messages, tls, expiry, cold, scale, files, cache, compression, migrate, replica, proxy, serial, fullsync, catchup, backup, snapshots, scrub, import or profile")
+	flag.StringVar(&mode, "mode", "compare", "compare, collections, size, popping, churn, packing, documents, search, queries, messages, tls, expiry, cold, applications, scale, files, cache, compression, migrate, replica, proxy, serial, fullsync, catchup, backup, snapshots, scrub, import or profile")
 	flag.StringVar(&binary, "binary", "", "cairn program to measure (default: a release build of this checkout)")
 	flag.StringVar(&o.Dir, "dir", "", "parent of the temporary data directory (default: the system's temporary directory)")
 	flag.StringVar(&o.ReplicaDir, "replica-dir", "", "parent of the replica's temporary data directory, for example on another disk (default: -dir)")
-	flag.IntVar(&o.Rounds, "rounds", 5, "number of rounds; medians are reported")
+	flag.IntVar(&o.Rounds, "rounds", 5, "number of rounds; medians are reported (3 in applications mode)")
 	flag.IntVar(&o.Requests, "requests", 200_000, "requests per run at pipeline depth 1; four times as many when pipelined; halved in proxy mode")
 	flag.IntVar(&o.Clients, "clients", 50, "client connections")
 	flag.IntVar(&o.ValueSize, "d", 128, "value size in bytes")
 	flag.IntVar(&o.Keys, "keys", 1_000_000, "number of random keys")
 	flag.BoolVar(&o.Always, "always", false, "compare SET with appendfsync always on all servers")
-	flag.StringVar(&o.Against, "against", "", "server to compare with in the compare, collections, churn, messages, tls, expiry, cache, replica and snapshots modes: valkey-server or another build of cairn (default redis-server); compare and collections accept a comma-separated list; in documents mode: kvrocks and Redis 8.8, comma-separated; in search mode: Redis 8.8; in queries mode: the postgres program of an installation with pgvector; in scrub mode: kvrocks, pg_checksums and another build of cairn, comma-separated; in serial mode: other builds of cairn; in files mode: other builds of cairn; in cold mode: kvrocks (the default), another build of cairn, or none")
-	flag.StringVar(&o.Tests, "tests", "", "comma-separated redis-benchmark tests (default set,get,incr,mset; set,get for replica and proxy); for messages, some of 1,50,1000,cluster,events,idle; for expiry, cairn or the other server; for backup, some of dir,s3,archive,dump; for serial, set or ttl; for import, hash or json; for cold, some of fio,strings,writes,ttl,small-hashes,hashes,zsets,lists,streams; for scale, some of "+strings.Join(scale.StepNames(), ",")+"; for cache, some of "+strings.Join(cache.TestNames(), ",")+"; for documents, some of "+strings.Join(documents.TestNames(), ",")+"; for search, some of "+strings.Join(searchbench.TestNames(), ",")+"; for queries, some of "+strings.Join(searchbench.QueryTestNames(), ",")+"; for scrub, some of "+strings.Join(scrub.TestNames(), ",")+"; for compression, values of that directive")
+	flag.StringVar(&o.Against, "against", "", "server to compare with in the compare, collections, churn, messages, tls, expiry, cache, replica and snapshots modes: valkey-server or another build of cairn (default redis-server); compare and collections accept a comma-separated list; in documents mode: kvrocks and Redis 8.8, comma-separated; in search mode: Redis 8.8; in queries mode: the postgres program of an installation with pgvector; in scrub mode: kvrocks, pg_checksums and another build of cairn, comma-separated; in serial mode: other builds of cairn; in files mode: other builds of cairn; in cold mode: kvrocks (the default), another build of cairn, or none; in applications mode: the same, or a comma-separated list")
+	flag.StringVar(&o.Tests, "tests", "", "comma-separated redis-benchmark tests (default set,get,incr,mset; set,get for replica and proxy); for messages, some of 1,50,1000,cluster,events,idle; for expiry, cairn or the other server; for backup, some of dir,s3,archive,dump; for serial, set or ttl; for import, hash or json; for cold, some of fio,strings,writes,ttl,small-hashes,hashes,zsets,lists,streams; for applications, some of "+strings.Join(applications.TestNames(), ",")+"; for scale, some of "+strings.Join(scale.StepNames(), ",")+"; for cache, some of "+strings.Join(cache.TestNames(), ",")+"; for documents, some of "+strings.Join(documents.TestNames(), ",")+"; for search, some of "+strings.Join(searchbench.TestNames(), ",")+"; for queries, some of "+strings.Join(searchbench.QueryTestNames(), ",")+"; for scrub, some of "+strings.Join(scrub.TestNames(), ",")+"; for compression, values of that directive")
 	flag.StringVar(&o.Pipelines, "pipelines", "1,16", "comma-separated pipeline depths")
 	flag.IntVar(&o.Records, "records", 0, "records to load (default 21 million for cold and scrub, 2.4 million for files, 10 million for documents and import, 1 million for search, whose memory test loads five times as many, 200,000 passages and a fifth as many images for queries, one per package for compression, 5 million for fullsync and backup, 1 million for catchup, popping and packing, 1000 and then 100,000 for churn)")
 	flag.IntVar(&o.RecordSize, "record-size", 1024, "record size in random bytes")
 	flag.StringVar(&o.BlockCache, "block-cache", "0", "Cairn's block-cache-size in the modes that load records")
-	flag.Int64Var(&o.MemoryLimit, "memory-limit", 1<<30, "cgroup memory limit in bytes, including the page cache; 0 for no cgroup")
+	flag.Int64Var(&o.MemoryLimit, "memory-limit", 1<<30, "cgroup memory limit in bytes, including the page cache; 0 for no cgroup (256 MiB in applications mode)")
 	flag.IntVar(&o.Changes, "changes", 100_000, "changes per collection in churn mode")
-	flag.DurationVar(&o.RowTime, "row-time", 8*time.Second, "duration of a row in the cold, scale, queries and compression modes, where rows that write run up to 7.5 times as long, of a round in the cache and serial modes, and of 16 windows in the scrub and files modes")
+	flag.DurationVar(&o.RowTime, "row-time", 8*time.Second, "duration of a row in the cold, scale, queries and compression modes, where rows that write run up to 7.5 times as long, of a round in the cache, serial and applications modes (1m in the last), and of 16 windows in the scrub and files modes")
 	flag.StringVar(&o.Rows, "rows", "", "in cold mode and the hot step of scale mode, run only the rows whose names match this regular expression")
-	flag.StringVar(&o.Keep, "keep", "", "in the cold, scale, files, scrub and search modes, keep the data in this directory, and skip the load if it is already there; in serial mode, save the profiles there")
+	flag.StringVar(&o.Keep, "keep", "", "in the cold, applications, scale, files, scrub and search modes, keep the data in this directory, and skip the load if it is already there; in serial mode, save the profiles there")
 	flag.StringVar(&o.Sizes, "sizes", "20000000,200000000", "comma-separated key counts in scale mode")
 	flag.DurationVar(&o.MixedTime, "mixed-time", time.Hour, "duration of the mixed load at each size in scale mode; the sustained overwrites take a sixth of it")
 	flag.DurationVar(&o.SpaceWait, "space-wait", 30*time.Second, "in scale mode, stop waiting for disk space when the store has not changed for this long")
 	flag.IntVar(&o.ExpireRecords, "expire-records", 0, "in scale mode, skip the expire step, which loads a separate store, above this number of keys (default: no limit)")
 	flag.StringVar(&o.Packages, "packages", "", "in compression mode, an uncompressed Packages file (default: the output of apt-cache dumpavail)")
 	flag.StringVar(&o.Vectors, "vectors", "", "in search mode, an fvecs file of embeddings, or generated for synthetic ones (default: fastText embeddings of Debian's texts)")
+	flag.Float64Var(&o.Scale, "scale", 0, "in applications mode, the factor for the size of the data (default: -memory-limit divided by 256 MiB)")
+	flag.StringVar(&o.Profiles, "profiles", "", "in applications mode, save a CPU profile of each row's last round on -binary in this directory")
+	flag.StringVar(&o.KvrocksArgs, "kvrocks-args", "", "in applications mode, additional arguments for Kvrocks, separated by spaces")
 	flag.Int64Var(&maxDiskMiB, "maxdisk", 1024, "in cache mode, maxdisk in MiB")
 	flag.DurationVar(&o.WriteTime, "write-time", time.Hour, "in cache mode, duration of the writes during which disk usage is measured")
-	flag.DurationVar(&limit, "limit", 0, "time limit for the run (default 40m; 12h in the cold, scale, search and cache modes)")
+	flag.DurationVar(&limit, "limit", 0, "time limit for the run (default 40m; 12h in the cold, applications, scale, search and cache modes)")
 	flag.Parse()
+	if mode == "applications" {
+		o.Rounds, o.RowTime, o.MemoryLimit = 3, time.Minute, applications.BaseMemory
+		flag.Parse() // explicit flags override this mode's defaults
+	}
 	if limit == 0 {
-		if limit = 40 * time.Minute; mode == "cold" || mode == "scale" || mode == "search" || mode == "cache" {
+		if limit = 40 * time.Minute; mode == "cold" || mode == "applications" || mode == "scale" || mode == "search" || mode == "cache" {
 			limit = 12 * time.Hour
 		}
 	}
@@ -141,7 +150,7 @@ func run(ctx context.Context, mode, binary string, o harness.Options) (err error
 		if o.Against != "" {
 			o.Rivals, err = harness.FindRivals(o.Against)
 		}
-	case "snapshots", "cold", "queries": // these modes choose their own rival
+	case "snapshots", "cold", "applications", "queries": // these modes choose their own rival
 	default:
 		if o.Against != "" {
 			err = fmt.Errorf("%s mode does not support -against", mode)
@@ -191,6 +200,8 @@ func run(ctx context.Context, mode, binary string, o harness.Options) (err error
 		return inmemory.Expiry(ctx, o, binary)
 	case "cold":
 		return cold.Run(ctx, o, binary)
+	case "applications":
+		return applications.Run(ctx, o, binary, os.Stdout)
 	case "scale":
 		return scale.Run(ctx, o, binary, os.Stdout)
 	case "files":

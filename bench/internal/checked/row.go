@@ -24,6 +24,10 @@ type Request struct {
 // Source returns a client's next request. It returns false when the client is done.
 type Source func() (Request, bool)
 
+// Step sends requests and checks their replies. It returns the number of completed operations, or 0
+// when the client is done.
+type Step func() (units int, err error)
+
 // Row is one row of the table.
 type Row struct {
 	Name              string
@@ -36,6 +40,9 @@ type Row struct {
 	OnLatency func(time.Duration)
 	// Source is called once per client.
 	Source func(client int, rng *rand.Rand) Source
+	// Session replaces Source, Pipeline and Rate for clients that use their connection directly. It
+	// is called once per client. Latencies are then those of steps.
+	Session func(client int, rng *rand.Rand, conn *wire.Conn) Step
 }
 
 // Result has the server's costs per key or element.
@@ -78,7 +85,10 @@ func (r *Row) Run(ctx context.Context, addr string, seed uint64) (units int, lat
 	group, ctx := errgroup.WithContext(ctx)
 	start := time.Now()
 	for i := range clients {
-		clients[i] = client{row: r, number: i, next: r.Source(i, rand.New(rand.NewPCG(seed, uint64(i))))}
+		clients[i] = client{row: r, number: i, rng: rand.New(rand.NewPCG(seed, uint64(i)))}
+		if r.Session == nil {
+			clients[i].next = r.Source(i, clients[i].rng)
+		}
 		group.Go(func() error { return clients[i].run(ctx, addr, start) })
 	}
 	if err := group.Wait(); err != nil {
@@ -127,6 +137,7 @@ func (r *Row) Measure(ctx context.Context, n *testnode.Node, seed uint64) (Resul
 type client struct {
 	row       *Row
 	number    int
+	rng       *rand.Rand
 	next      Source
 	units     int
 	latencies Histogram
@@ -140,9 +151,40 @@ func (c *client) run(ctx context.Context, addr string, start time.Time) error {
 	defer conn.Close()
 	conn.Timeout = 5 * time.Minute // a write stall is a result, not a failure
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	if c.row.Session != nil {
+		return c.runSteps(c.row.Session(c.number, c.rng, conn), start)
+	}
+	return c.runPipelines(conn, start)
+}
+
+// continues reports whether a client starts another round. Each client completes at least one.
+func (r *Row) continues(round int, start time.Time) bool {
+	return round == 0 || r.Duration == 0 || time.Since(start) < r.Duration
+}
+
+func (c *client) record(latency time.Duration) {
+	if c.latencies.add(latency); c.row.OnLatency != nil {
+		c.row.OnLatency(latency)
+	}
+}
+
+func (c *client) runSteps(step Step, start time.Time) error {
+	for round := 0; c.row.continues(round, start); round++ {
+		sent := time.Now()
+		units, err := step()
+		if units == 0 || err != nil {
+			return err
+		}
+		c.units += units
+		c.record(time.Since(sent))
+	}
+	return nil
+}
+
+func (c *client) runPipelines(conn *wire.Conn, start time.Time) error {
 	r := c.row
 	var batch []Request
-	for round := 0; round == 0 || r.Duration == 0 || time.Since(start) < r.Duration; round++ {
+	for round := 0; r.continues(round, start); round++ {
 		for batch = batch[:0]; len(batch) < r.Pipeline; {
 			request, ok := c.next()
 			if !ok {
@@ -166,10 +208,7 @@ func (c *client) run(ctx context.Context, addr string, start time.Time) error {
 		if err := c.exchange(conn, batch); err != nil {
 			return err
 		}
-		latency := time.Since(sent)
-		if c.latencies.add(latency); r.OnLatency != nil {
-			r.OnLatency(latency)
-		}
+		c.record(time.Since(sent))
 	}
 	return nil
 }

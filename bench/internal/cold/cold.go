@@ -12,7 +12,6 @@ import (
 
 	"github.com/cairndb/cairn/bench/internal/checked"
 	"github.com/cairndb/cairn/bench/internal/harness"
-	"github.com/cairndb/cairn/tools/testnode"
 )
 
 const defaultRecords = 21_000_000
@@ -42,9 +41,7 @@ func findRival(o harness.Options) (harness.CgroupServer, error) {
 	case !strings.HasPrefix(r.Name, "Kvrocks"):
 		return harness.CgroupServer{}, fmt.Errorf("%s is neither Kvrocks nor Cairn", r.Name)
 	}
-	return harness.CgroupServer{Name: r.Name, Options: testnode.Options{Command: []string{r.Program}, Args: []string{
-		"--workers", "16", "--rocksdb.block_cache_size", "256", "--rocksdb.compression", "lz4",
-	}}, Store: "db", Flush: "FLUSHMEMTABLE"}, nil
+	return harness.KvrocksInCgroup(r, "--workers", "16", "--rocksdb.block_cache_size", "256", "--rocksdb.compression", "lz4"), nil
 }
 
 // Run measures each selected data set on Cairn and its rival in turn, and prints a table for each.

@@ -26,6 +26,11 @@ func CairnInCgroup(name, binary string, args []string) CgroupServer {
 	return CgroupServer{Name: name, Options: testnode.CairnOptions(binary, "", args...), Store: StoreDir, Flush: "SAVE"}
 }
 
+// KvrocksInCgroup describes Kvrocks with the given directives.
+func KvrocksInCgroup(r Rival, args ...string) CgroupServer {
+	return CgroupServer{Name: r.Name, Options: testnode.Options{Command: []string{r.Program}, Args: args}, Store: "db", Flush: "FLUSHMEMTABLE"}
+}
+
 // Start runs the server on a data directory, in a new cgroup. stop kills it and removes the cgroup.
 func (s CgroupServer) Start(o Options, dir string) (n *testnode.Node, stop func(), err error) {
 	// Cached pages stay charged to the cgroup that read them, and would add to the new one's
@@ -49,13 +54,17 @@ func (s CgroupServer) Start(o Options, dir string) (n *testnode.Node, stop func(
 	return n, func() { n.Kill(); group.Remove() }, nil
 }
 
-// Settle flushes the server, waits until it is idle, and returns the size of its tables and blob
-// files. Write-ahead logs do not count.
+// Settle flushes the server, waits until it is idle, and returns its TableBytes.
 func (s CgroupServer) Settle(ctx context.Context, n *testnode.Node) (bytes int64, err error) {
 	v, err := n.Do(s.Flush)
 	if err := errors.Join(err, v.Err(), AwaitIdle(ctx, n)); err != nil {
 		return 0, fmt.Errorf("%s: %w", s.Flush, err)
 	}
+	return s.TableBytes(n)
+}
+
+// TableBytes returns the size of the server's tables and blob files. Write-ahead logs do not count.
+func (s CgroupServer) TableBytes(n *testnode.Node) (bytes int64, err error) {
 	files, err := os.ReadDir(filepath.Join(n.Dir, s.Store))
 	for _, file := range files {
 		ext := filepath.Ext(file.Name())

@@ -41,6 +41,10 @@ type Options struct {
 	Packages      string
 	Vectors       string
 
+	Scale       float64
+	Profiles    string
+	KvrocksArgs string
+
 	MaxDisk   int64 // bytes
 	WriteTime time.Duration
 }

@@ -54,7 +54,7 @@ func Run(ctx context.Context, o harness.Options, binary string) error {
 		case r.IsCairn:
 			b.baseline = harness.CairnInCgroup("baseline", r.Program, o.Args)
 		case strings.HasPrefix(r.Name, "Kvrocks"):
-			b.kvrocks = harness.CgroupServer{Name: r.Name, Options: r.Options("", "", nil), Store: "db", Flush: "FLUSHMEMTABLE"}
+			b.kvrocks = harness.KvrocksInCgroup(r)
 		case r.Name == "pg_checksums":
 			b.pgChecksums = r.Program
 		default:
