@@ -19,8 +19,11 @@ type connDriver interface {
 	// served returns the connection to the driver after x has run its request and committed.
 	served(x *executor, c *conn, v verdict)
 	// push writes as much of c's replies as the socket accepts within wait. It is called by the
-	// worker that owns c.
+	// worker that owns c, and reads ahead if necessary.
 	push(c *conn, wait time.Duration) (sent int, err error)
+	// pull adds one read of the available input to c.input. It returns the number of bytes, and
+	// whether the input has ended. It is called by c's owner.
+	pull(c *conn, scratch []byte) (n int, ended bool)
 	// notifyMail signals that c's mailbox has new messages. It may be called from any goroutine
 	// with locks held, and must not block.
 	notifyMail(c *conn)

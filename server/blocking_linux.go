@@ -75,7 +75,7 @@ func (l *loop) reclaim(c *conn, v verdict) {
 	case c.killed.Load():
 		c.v = ended
 	case v == ran:
-		c.v, c.more = full, c.reader.Buffered() > 0
+		c.v, c.more = full, c.reader.Buffered() > 0 || !c.input.empty()
 	}
 	if !c.dirty {
 		c.dirty = true

@@ -13,7 +13,7 @@ func (d *netDriver) block(c *conn) verdict {
 		return c.abort()
 	}
 	c.woken = make(chan verdict, 1)
-	peer := watchPeer(c.nc)
+	peer := watchPeer(c)
 	defer peer.end(c)
 	b := d.srv.node.Waiters
 	if !b.Release(&c.Client) {
@@ -80,8 +80,9 @@ type peerWatch struct {
 	read         []byte
 }
 
-func watchPeer(nc net.Conn) *peerWatch {
-	w := &peerWatch{nc: nc, disconnected: make(chan struct{}), done: make(chan struct{})}
+func watchPeer(c *conn) *peerWatch {
+	w := &peerWatch{nc: c.nc, disconnected: make(chan struct{}), done: make(chan struct{})}
+	c.peer = w
 	go w.run()
 	return w
 }
@@ -102,12 +103,24 @@ func (w *peerWatch) run() {
 	}
 }
 
-// end stops the watch and moves the received bytes into c's reader.
+// end stops the watch and moves the received bytes to c's input.
 func (w *peerWatch) end(c *conn) {
 	w.ended.Store(true)
 	_ = w.nc.SetReadDeadline(time.Unix(1, 0))
 	<-w.done
-	if len(w.read) > 0 {
-		c.reader.Filled(copy(c.reader.Space(len(w.read)), w.read))
+	w.drain(c)
+	c.peer = nil
+}
+
+// drain reports whether the watch has stopped reading. If so, it moves the received bytes to c's
+// input.
+func (w *peerWatch) drain(c *conn) bool {
+	select {
+	case <-w.done:
+		c.input.add(w.read)
+		w.read = nil
+		return true
+	default:
+		return false
 	}
 }

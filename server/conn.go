@@ -27,7 +27,7 @@ const (
 	lowMemoryBurst = 16 << 10
 	// maxBacklog is the number of reply bytes buffered for a slow reader before its requests are
 	// paused, if the budget allows. It is generous because some clients send a long pipeline before
-	// they read the first reply.
+	// they read the first reply, and the replies to writes are smaller than the requests.
 	maxBacklog = 64 << 20
 	// inputBuffer is the size of a socket read.
 	inputBuffer = 64 << 10
@@ -42,7 +42,8 @@ const (
 type conn struct {
 	command.Session
 	reader resp.Reader
-	sent   int // bytes of Out.Buf written to the socket
+	input  inputQueue // follows the contents of reader
+	sent   int        // bytes of Out.Buf written to the socket
 
 	// group covers the replies starting at the first one that depends on the open commit group.
 	// They must not be sent if the commit fails. unstable covers the replies starting at the first
@@ -75,6 +76,8 @@ type conn struct {
 	woken       chan verdict  // portable driver only: result of blocking on keys
 	interrupted chan struct{} // portable driver only: notified when the client is killed
 	takingOver  bool          // portable driver only: pass the connection to Session.Takeover
+	peer        *peerWatch    // portable driver only: set while a request waits
+	writeWatch  writeWatch    // portable driver only
 	netMail
 	detached detachedConn
 	epollConn
@@ -215,7 +218,7 @@ func (c *conn) burst() int {
 // publishBuffers records the connection's buffer sizes for CLIENT LIST.
 func (c *conn) publishBuffers() {
 	used := c.reader.Buffered()
-	c.SetBuffers(int64(used), int64(c.reader.Cap()-used), int64(c.pending()))
+	c.SetBuffers(int64(used)+c.input.size(), int64(c.reader.Cap()-used), int64(c.pending()))
 }
 
 // setAwaitsClient sets awaitsClient. The flag is set only if the connection can hold memory.
@@ -225,10 +228,18 @@ func (c *conn) setAwaitsClient(awaits bool) {
 	}
 }
 
+// recordRead accounts for a socket read of n bytes.
+func (c *conn) recordRead(shard *stats.Shard, n int, now time.Time) {
+	c.LastActive.Store(now.UnixMilli())
+	shard.Add(stats.NetInput, uint64(n))
+	shard.Add(stats.Reads, 1)
+}
+
 // recordWrite accounts for a socket write of n bytes. Like a request, a write resets the client's
 // idle time.
 func (c *conn) recordWrite(shard *stats.Shard, n int, now time.Time) {
 	c.LastActive.Store(now.UnixMilli())
+	c.input.stalled = c.input.stalled && n == 0
 	shard.Add(stats.NetOutput, uint64(n))
 	shard.Add(stats.Writes, 1)
 }

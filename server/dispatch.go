@@ -264,28 +264,31 @@ func (x *executor) locked(c *conn, cmd *command.Command, args [][]byte) verdict 
 		cmd.Prepare(x.node, args)
 	}
 	v := x.underLocks(c, cmd, args, &need)
-	for v == proceed { // a script needed a locked slot that its request did not declare
+	if v != proceed {
+		return v
+	}
+	return x.rerun(func(world bool) verdict {
+		cmd := cmd
 		if row, _ := x.table.Lookup(args); row != nil {
 			cmd = row.ForRequest(x.node, args) // the function may have been replaced
 		}
-		need = x.footprint(c, cmd, args)
+		need := x.footprint(c, cmd, args)
 		if v := x.routeEarly(c, cmd, &need); v != proceed {
 			return v
 		}
 		if v := x.checkWritable(c, cmd, &need); v != proceed {
 			return v
 		}
-		need.world = true
-		v = x.underLocks(c, cmd, args, &need)
-	}
-	return v
+		need.world = need.world || world
+		return x.underLocks(c, cmd, args, &need)
+	})
 }
 
 // underLocks takes the locks, routes the request, and runs its handler unless the request has to
-// wait. It returns proceed if the request must be retried with all slots locked.
+// wait. It returns proceed if the request must be retried with more locks; see rerun.
 func (x *executor) underLocks(c *conn, cmd *command.Command, args [][]byte, n *footprint) verdict {
 	if !x.lockAll(n) {
-		x.collided = true
+		x.collided = !x.blocking
 		return wouldBlock
 	}
 	defer x.txn.EndCommand()
@@ -350,6 +353,7 @@ type footprint struct {
 	adds         bool // see command.Command.MayGrow
 	keyspace     bool // reads the keyspace without naming keys: SCAN, DBSIZE
 	undeclared   bool // reads keys of any slot: see command.Command.Undeclared
+	queuesScript bool // EXEC runs a script
 	inScript     bool // a script has called the command
 	flags        command.Flags
 }
@@ -534,16 +538,6 @@ func (x *executor) rerouteWrite(c *conn, cmd *command.Command, n *footprint) ver
 	return v
 }
 
-// lockAll takes the locks that n needs. It returns false if that would block the event loop.
-func (x *executor) lockAll(n *footprint) bool {
-	if n.world {
-		x.commitGroup()
-		x.txn.LockWorld()
-		return true
-	}
-	return x.lock(n.slots, n.write)
-}
-
 // ready reports whether the records of all keys can be read without disk I/O and the request is
 // cheap enough for the event loop; see command.MaxWeight.
 func (x *executor) ready(n *footprint) bool {
@@ -645,6 +639,14 @@ func (x *executor) enqueue(c *conn, cmd *command.Command, args [][]byte) verdict
 
 // exec runs a transaction under the locks of all queued commands.
 func (x *executor) exec(c *conn, cmd *command.Command, args [][]byte) verdict {
+	if v := x.tryExec(c, cmd, args, false); v != proceed {
+		return v
+	}
+	return x.rerun(func(world bool) verdict { return x.tryExec(c, cmd, args, world) })
+}
+
+// tryExec makes one attempt at a transaction; see underLocks. If world is set, it locks all slots.
+func (x *executor) tryExec(c *conn, cmd *command.Command, args [][]byte, world bool) verdict {
 	costly := func(q command.Queued) bool { return q.Cmd.Costly != nil && q.Cmd.Costly(q.Args) }
 	if !x.blocking && (c.QueueWeight() > command.MaxWeight || slices.ContainsFunc(c.Queue, costly)) {
 		return wouldBlock
@@ -672,7 +674,7 @@ func (x *executor) exec(c *conn, cmd *command.Command, args [][]byte) verdict {
 	n := x.queueFootprint(c, cmd, args)
 	// queued.Slots also includes the slots of the watched keys.
 	n.slots = queued.Slots
-	n.write, n.world = queued.Write, queued.World || n.world
+	n.write, n.world, n.queuesScript = queued.Write, queued.World || n.world || world, queued.Scripts
 	if n.flags&command.FollowsLinks != 0 && slices.ContainsFunc(c.Queue, importsLinks) {
 		if !x.blocking { // the linked values cannot be weighed
 			return wouldBlock

@@ -103,7 +103,7 @@ func (l *loop) shutdownStep() {
 		}
 		l.listeners = nil
 		for _, c := range l.conns {
-			if c != nil && c.phase == serving && !c.finish && !c.fetches.Pending() && l.srv.mayContinue(c) {
+			if c != nil && c.phase == serving && !c.finish && c.input.empty() && !c.fetches.Pending() && l.srv.mayContinue(c) {
 				l.read(c)
 			}
 		}

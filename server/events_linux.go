@@ -4,7 +4,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cairndb/cairn/engine"
-	"github.com/cairndb/cairn/server/internal/stats"
 )
 
 func (l *loop) event(ev *unix.EpollEvent) {
@@ -59,7 +58,7 @@ func (l *loop) event(ev *unix.EpollEvent) {
 	case broken:
 		l.close(c)
 	default:
-		l.arm(c, c.events&^unix.EPOLLIN)
+		l.deferInput(c)
 	}
 }
 
@@ -136,9 +135,7 @@ func (l *loop) read(c *conn) {
 		}
 		return
 	}
-	l.x.stats.Add(stats.NetInput, uint64(n))
-	l.x.stats.Add(stats.Reads, 1)
-	c.LastActive.Store(l.now.UnixMilli())
+	c.recordRead(l.x.stats, n, l.now)
 	c.eof = c.eof || c.secure != nil && c.secure.ended
 	l.process(c)
 }

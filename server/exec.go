@@ -28,7 +28,8 @@ const (
 	// ran: the request has been answered. When run returns it, all buffered requests have been
 	// answered.
 	ran
-	// wouldBlock: the next request has to wait, so it must run on a worker.
+	// wouldBlock: the next request has to wait, so it must run on a worker. On a worker, its
+	// job must be parked; see lockQueues.
 	wouldBlock
 	// cold: the next request is retried once conn.fetches has read its records from disk.
 	cold
@@ -76,6 +77,7 @@ type executor struct {
 	txn      *engine.Txn
 	blocking bool
 	pool     *workers // the pool that owns the executor, or nil
+	turn     lockTurn // of the pool's current job
 	stats    *stats.Shard
 	contention
 	// fetcher reads records for an event loop's requests. If nil, such requests go to workers.
@@ -92,6 +94,7 @@ type executor struct {
 	// writes is set if the current request holds its locks for writing.
 	writes    bool
 	timeLimit *lua.Watchdog // see command.Ctx; nil if blocking
+	scriptLocks
 	// scriptWeight is the total weight of the current script's commands; see command.MaxWeight.
 	scriptWeight  int
 	scratch       command.Scratch // see command.Ctx
@@ -256,7 +259,8 @@ func (x *executor) mustYield(c *conn, n int) bool {
 	if rendered := len(c.Out.Buf) - x.begin; rendered >= unauthenticatedBurst && rendered >= c.burst() {
 		return true
 	}
-	return x.groupIsLarge() || n >= groupCommands && !x.blocking || c.Messages.DeferredBytes() >= outputBurst || n > 0 && c.Memory.BlocksOthers()
+	return x.groupIsLarge() || n >= groupCommands && !x.blocking || c.Messages.DeferredBytes() >= outputBurst ||
+		n > 0 && c.Memory.BlocksOthers() && c.input.empty() // only running frees queued input
 }
 
 // incomplete handles the case that the reader has no complete request, including any parse error.
@@ -271,6 +275,10 @@ func (x *executor) incomplete(c *conn, err error) verdict {
 		return ended
 	}
 	v := x.admitInput(c)
+	if v == ran && !c.input.empty() {
+		c.refill()
+		v = full
+	}
 	c.more = v != ran
 	return v
 }
@@ -430,27 +438,12 @@ func (x *executor) join(c *conn) {
 	}
 }
 
-// lock locks the slots. A non-blocking executor returns false instead of waiting.
-func (x *executor) lock(slots []uint16, write bool) bool {
-	for _, slot := range slots {
-		if !x.txn.TryLock(slot, write) {
-			x.txn.EndCommand()
-			if !x.blocking {
-				return false
-			}
-			x.commitGroup()
-			x.txn.Lock(slots, write)
-			return true
-		}
-	}
-	return true
-}
-
 // touch records the slots that the commit group writes. It joins c to the group if its reply
 // depends on data that is not yet committed or stable.
 func (x *executor) touch(c *conn, n *footprint) {
 	x.commands++
-	depends := n.write || n.keyspace && len(x.wrote) > 0
+	// A queued script can add a dependency in the middle of the reply, which is too late to join.
+	depends := n.write || n.queuesScript || n.keyspace && len(x.wrote) > 0
 	for _, slot := range n.slots {
 		word, bit := slot/64, uint64(1)<<(slot%64)
 		if x.written[word]&bit != 0 {

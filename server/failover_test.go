@@ -59,20 +59,21 @@ func TestFailover(t *testing.T) {
 func sendWaiting(t *testing.T, srv *testServer, c *wire.Conn) (lock *engine.Txn) {
 	t.Helper()
 	lock = srv.Store().NewTxn()
-	lock.Lock([]uint16{keys.Slot([]byte("a"))}, true)
-	_ = c.Send("MSET", "a", "1", "b", "2") // b's slot is locked first and stays locked
+	lock.Lock([]uint16{keys.Slot([]byte("a"))}, false)
+	_ = c.Send("MSET", "a", "1", "b", "2")
 	if err := c.Flush(); err != nil {
 		lock.Discard()
 		t.Fatal(err)
 	}
-	poll.Until(t, "the write blocks", func() bool { return !isUnlocked(srv, "b") })
+	poll.Until(t, "the write blocks", func() bool { return hasWriter(srv, "a") })
 	return lock
 }
 
-func isUnlocked(srv *testServer, key string) bool {
+// hasWriter reports whether a writer holds or waits for the key's slot.
+func hasWriter(srv *testServer, key string) bool {
 	txn := srv.Store().NewTxn()
 	defer txn.Discard()
-	return txn.TryLock(keys.Slot([]byte(key)), true)
+	return !txn.TryLock(keys.Slot([]byte(key)), false)
 }
 
 // TestPauseDuringAWrite checks that a write is paused even if it passed the pause check earlier and
@@ -87,7 +88,7 @@ func TestPauseDuringAWrite(t *testing.T) {
 	if paused != "+OK" {
 		t.Fatal(paused)
 	}
-	poll.Until(t, "the write has released its locks", func() bool { return isUnlocked(srv, "b") })
+	poll.Until(t, "the write has released its locks", func() bool { return !hasWriter(srv, "a") })
 	expect(t, admin, "EXISTS a b", ":0")
 	expect(t, admin, "CLIENT UNPAUSE", "+OK")
 	if v, err := writer.Receive(); err != nil || v.String() != "+OK" {

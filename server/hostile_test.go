@@ -118,7 +118,8 @@ func TestQueryBufferLimit(t *testing.T) {
 // Input that arrives faster than it is processed stays in the kernel's buffers.
 func TestInputIsBounded(t *testing.T) {
 	t.Parallel()
-	srv := start(t, setup{})
+	// On a busy machine, the client may pause for longer than the default.
+	srv := start(t, setup{prepare: func(s *Server) { s.readAheadDelay = time.Minute }})
 	c, other := srv.dial(), srv.dial()
 	expect(t, other, "SET big "+strings.Repeat("x", 1<<20), "+OK")
 	request := bytes.Repeat([]byte("GET big\r\n"), 1000)

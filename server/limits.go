@@ -24,7 +24,7 @@ const (
 	// minStoreFiles is the minimum number of file descriptors available to the store.
 	minStoreFiles = 64
 	// threadShare limits threads: 1/threadShare of them may wait for the disk, and the same number
-	// may wait for slow readers.
+	// may wait for slow readers. Half as many may be needed by jobs that get their locks at once.
 	threadShare = 4
 )
 

@@ -12,8 +12,8 @@ import (
 // linked keys are known only once the value's own slot is locked. They are added to the footprint
 // before the handler runs, because a transaction cannot be restarted after its first command.
 
-// lockLinked extends the locks of a request with the flag FollowsLinks. It returns false if that
-// would block the event loop. It may release the locks meanwhile, so it must precede admission.
+// lockLinked extends the locks of a request with the flag FollowsLinks. It returns false if it
+// may not wait; see lock. It may release the locks meanwhile, so it must precede admission.
 func (x *executor) lockLinked(n *footprint) bool {
 	for !x.tryLockLinked(n, n.write) {
 		if !x.blocking {
@@ -21,10 +21,11 @@ func (x *executor) lockLinked(n *footprint) bool {
 		}
 		// Each round adds a slot, so the loop ends even if the links keep changing.
 		x.txn.EndCommand()
-		x.commitGroup()
 		slices.Sort(n.slots)
 		n.slots = slices.Compact(n.slots)
-		x.txn.Lock(n.slots, n.write)
+		if !x.lockAll(n) {
+			return false
+		}
 	}
 	return true
 }
@@ -81,8 +82,8 @@ func (x *executor) tryLockLinked(n *footprint, write bool) bool {
 	return ok
 }
 
-// importsLinks reports whether a queued command has arguments with links, which cannot be read
-// before the transaction starts.
+// importsLinks reports whether a queued command may create links that cannot be read before the
+// transaction starts: from its arguments, or in a script.
 func importsLinks(q command.Queued) bool {
-	return q.Cmd.ImportsLinks != nil && q.Cmd.ImportsLinks(q.Args)
+	return q.Cmd.Flags&command.RunsCommands != 0 || q.Cmd.ImportsLinks != nil && q.Cmd.ImportsLinks(q.Args)
 }

@@ -312,6 +312,8 @@ func (l *loop) cron() (hasPendingWork bool) {
 			l.closeOverLimit(c)
 		case l.srv.idleTooLong(c, l.now):
 			l.close(c)
+		case !c.dirty && l.awaitsReader(c):
+			l.checkReader(c)
 		case c.pending() > 0 && !c.dirty: // memory may have become available
 			l.handleBacklog(c)
 		}

@@ -37,7 +37,7 @@ const (
 
 // retained returns the memory that c holds between commands.
 func (c *conn) retained() int64 {
-	n := int64(c.reader.Cap()) + c.Retained() + c.NameBytes()
+	n := int64(c.reader.Cap()) + c.input.size() + c.Retained() + c.NameBytes()
 	if c.pending() > 0 { // otherwise the buffer is about to be recycled
 		n += int64(cap(c.Out.Buf))
 	}
@@ -56,8 +56,8 @@ func (c *conn) account() {
 	}
 	c.Memory.Hold(n)
 	// The remaining memory belongs to subscriptions or a blocked request, and may be held
-	// indefinitely.
-	if n > 0 && !c.Memory.Pinned() && !c.InMulti && c.pending() == 0 {
+	// indefinitely. Queued input is released soon, unless it follows a request that waits.
+	if n > 0 && !c.Memory.Pinned() && !c.InMulti && c.pending() == 0 && (c.input.empty() || c.Waits() || c.Awaiting() != nil) {
 		c.Memory.LeaveLane()
 	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/config"
-	"github.com/cairndb/cairn/server/internal/stats"
 )
 
 // netDriver is the portable driver for systems without epoll. It serves each connection with its
@@ -176,6 +175,11 @@ func (d *netDriver) handshake(c *conn, nc net.Conn) error {
 // handle serves a connection until it closes.
 func (d *netDriver) handle(c *conn) {
 	for {
+		for !c.input.empty() {
+			if !d.process(c) {
+				return
+			}
+		}
 		buf := c.reader.Space(0)
 		if !d.setReadDeadline(c) {
 			return
@@ -184,9 +188,7 @@ func (d *netDriver) handle(c *conn) {
 		woken := d.endRead(c)
 		c.reader.Filled(n)
 		if n > 0 {
-			d.srv.node.Stats.Shared.Add(stats.NetInput, uint64(n))
-			d.srv.node.Stats.Shared.Add(stats.Reads, 1)
-			c.LastActive.Store(time.Now().UnixMilli())
+			c.recordRead(d.srv.node.Stats.Shared, n, time.Now())
 			if !d.process(c) {
 				return
 			}
@@ -263,7 +265,7 @@ func (d *netDriver) pause(c *conn) bool {
 	defer c.Blocked.Store(false)
 	var disconnected <-chan struct{}
 	if (c.AwaitsTimed() || c.AwaitsQuery()) && d.clearReadDeadline(c) {
-		peer := watchPeer(c.nc)
+		peer := watchPeer(c)
 		defer peer.end(c)
 		disconnected = peer.disconnected
 	}
@@ -320,7 +322,7 @@ func (d *netDriver) send(c *conn) bool {
 	}
 	_ = c.nc.SetWriteDeadline(deadline)
 	for c.pending() > 0 { // in pieces, each of which shows that the client is still reading
-		n, err := c.nc.Write(c.Out.Buf[c.sent:min(c.sent+outputBurst, len(c.Out.Buf))])
+		n, err := d.write(c, c.Out.Buf[c.sent:min(c.sent+outputBurst, len(c.Out.Buf))])
 		c.recordWrite(d.srv.node.Stats.Shared, n, time.Now())
 		if c.sent += n; err != nil {
 			if isTimeout(err) && !deadline.IsZero() {
@@ -342,7 +344,7 @@ func (d *netDriver) push(c *conn, wait time.Duration) (int, error) {
 		wait = chunkTimeout // a TLS connection is unusable after a write times out
 	}
 	_ = c.nc.SetWriteDeadline(time.Now().Add(wait))
-	n, err := c.nc.Write(c.Out.Buf[c.sent:])
+	n, err := d.write(c, c.Out.Buf[c.sent:])
 	if isTimeout(err) {
 		err = nil
 	}

@@ -22,7 +22,7 @@ func rawWrite(fd int, b []byte) (int, unix.Errno) {
 }
 
 // push implements connDriver.
-func (*epollDriver) push(c *conn, wait time.Duration) (int, error) {
+func (d *epollDriver) push(c *conn, wait time.Duration) (int, error) {
 	n, errno := c.sendTo(c.Out.Buf[c.sent:])
 	switch errno {
 	case 0:
@@ -30,7 +30,11 @@ func (*epollDriver) push(c *conn, wait time.Duration) (int, error) {
 	case unix.EINTR:
 		return 0, nil
 	case unix.EAGAIN:
-		_, err := unix.Poll([]unix.PollFd{{Fd: int32(c.fd), Events: unix.POLLOUT}}, int(wait/time.Millisecond))
+		events := int16(unix.POLLOUT)
+		if d.srv.readAhead(c, time.Now()) {
+			events |= unix.POLLIN
+		}
+		_, err := unix.Poll([]unix.PollFd{{Fd: int32(c.fd), Events: events}}, int(wait/time.Millisecond))
 		if err == unix.EINTR {
 			err = nil
 		}

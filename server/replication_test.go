@@ -304,14 +304,14 @@ func TestStopWhileAReplicaConnects(t *testing.T) {
 	t.Parallel()
 	p := replicated(t, setup{portable: true})
 	lock := p.Store().NewTxn()
-	lock.Lock([]uint16{keys.Slot([]byte("a"))}, true)
+	lock.Lock([]uint16{keys.Slot([]byte("a"))}, false)
 	c := p.dial()
-	_ = c.Send("MSET", "a", "1", "b", "2") // b's slot is locked first, and stays locked while waiting for a's
+	_ = c.Send("MSET", "a", "1", "b", "2")
 	_ = c.Send(replication.Command, "1000", "replica", "1", "", "", "0", "0", "1", "")
 	if err := c.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	poll.Until(t, "the write blocks", func() bool { return !isUnlocked(p, "b") })
+	poll.Until(t, "the write blocks", func() bool { return hasWriter(p, "a") })
 	var stopping sync.WaitGroup
 	stopping.Go(func() { stopGracefully(t, p) })
 	poll.Until(t, "the server stops", func() bool {

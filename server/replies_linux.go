@@ -155,7 +155,7 @@ func (l *loop) handOver(c *conn) {
 	c.setAwaitsClient(false)
 	l.handedOver = true
 	l.x.stats.Add(stats.Handovers, 1)
-	l.srv.workers.submit(job{c, l.returnToLoop})
+	l.srv.workers.submit(job{c: c, done: l.returnToLoop})
 }
 
 func (l *loop) returnToLoop(c *conn, v verdict) { l.post(message{c: c, kind: msgReturn, v: v}) }

@@ -35,12 +35,10 @@ func (x *executor) admitScriptCommand(cmd *command.Command, args [][]byte) (reje
 	case n.world && !x.txn.HasWorld():
 		return "", false
 	}
-	for _, slot := range n.slots {
-		if !x.txn.TryLock(slot, x.writes) {
-			return "", false
+	if !x.tryLock(n.slots, x.writes) || !x.blocking && !x.isCheap(&n) || n.flags&command.FollowsLinks != 0 && !x.tryLockLinked(&n, x.writes) {
+		if x.blocking {
+			x.missedSlots = slices.Clone(n.slots)
 		}
-	}
-	if !x.blocking && !x.isCheap(&n) || n.flags&command.FollowsLinks != 0 && !x.tryLockLinked(&n, x.writes) {
 		return "", false
 	}
 	view := x.node.View()
@@ -55,6 +53,29 @@ func (x *executor) admitScriptCommand(cmd *command.Command, args [][]byte) (reje
 		x.noteWritten(&n)
 	}
 	return "", true
+}
+
+// scriptLocks is an executor's record of the slots that a script needs but has not declared.
+type scriptLocks struct {
+	missedSlots []uint16 // of the command that the last attempt failed to lock
+	rerunSlots  []uint16 // missed by any attempt; the next one locks them in advance
+}
+
+// maxSlotReruns limits the attempts with additional slots, because a script may choose different
+// keys each time.
+const maxSlotReruns = 3
+
+// rerun repeats a request whose script was rolled back for lack of a lock, until attempt returns a
+// verdict other than proceed. The world lock is the last resort, because it delays all clients.
+func (x *executor) rerun(attempt func(world bool) verdict) verdict {
+	defer func() { x.scriptLocks = scriptLocks{} }()
+	for n := 0; ; n++ {
+		world := len(x.missedSlots) == 0 || n >= maxSlotReruns
+		x.rerunSlots, x.missedSlots = append(x.rerunSlots, x.missedSlots...), nil
+		if v := attempt(world); v != proceed {
+			return v
+		}
+	}
 }
 
 // fewKeys is the capacity reserved for the keys of a typical script command.

@@ -88,6 +88,8 @@ type Server struct {
 	workers   *workers
 	replicas  sync.WaitGroup // connections that were taken over
 
+	readAheadDelay, deadlockTimeout time.Duration // the constants, except in tests
+
 	tls        *clientTLS   // nil without tls-port
 	handshakes atomic.Int64 // TLS handshakes in progress
 	slow       slowConns
@@ -144,7 +146,7 @@ func New(o Options) (_ *Server, err error) {
 		}
 	}
 	s := &Server{
-		o: o, conf: o.Config, log: o.Logger,
+		o: o, conf: o.Config, log: o.Logger, readAheadDelay: readAheadDelay, deadlockTimeout: deadlockTimeout,
 		node: node.New(node.Options{
 			Store: o.Store, Config: o.Config, Cluster: o.Cluster, Users: o.Users, RunID: o.RunID,
 			Commands: o.Commands.Rows(), Logger: o.Logger,
@@ -182,7 +184,7 @@ func New(o Options) (_ *Server, err error) {
 	s.followClientMemory()
 	s.warnIgnored()
 	threads := threadLimit()
-	s.workers = newWorkers(s, waitingThreads(o.Config.WorkerThreads(), threads))
+	s.workers = newWorkers(s, waitingThreads(o.Config.WorkerThreads(), threads), waitingThreads(maxTickets, threads/2))
 	s.slow.limit = waitingThreads(maxSlowReaders, threads)
 	if err = s.limitClients(); err != nil {
 		closeAll(s.listeners)

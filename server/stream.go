@@ -167,7 +167,7 @@ func (p *replyStream) send() bool {
 		if waiting {
 			c.setAwaitsClient(false)
 			s.slow.remove(c)
-			p.x.setWaitingForClient(false)
+			p.x.setWaiting(false)
 		}
 	}()
 	for c.pending() > 0 {
@@ -193,7 +193,7 @@ func (p *replyStream) send() bool {
 				p.txn.Pause()
 			}
 			s.slow.add(c)
-			p.x.setWaitingForClient(true)
+			p.x.setWaiting(true)
 			c.publishBuffers()
 		}
 		if time.Since(began) > limit {

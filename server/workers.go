@@ -8,29 +8,33 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 )
 
-// workers is a pool of goroutines that run connections whose requests block. Goroutines are started
-// on demand, up to max, and then kept.
+// workers is a pool of goroutines that run connections whose requests block. A job starts only
+// while fewer than max are active. A job that waits for a lock or for its client is not active.
+// Goroutines are started on demand, and up to max idle ones are kept.
 type workers struct {
-	srv *Server
-	max int
+	srv   *Server
+	max   int
+	locks lockQueues // its mutex precedes mu
 
-	mu      sync.Mutex
-	wake    sync.Cond
-	queue   []job // FIFO
-	running int
-	idle    int
-	closed  bool
-	wg      sync.WaitGroup
+	mu     sync.Mutex
+	wake   sync.Cond
+	queue  []job // FIFO
+	active int
+	idle   int // goroutines without a job, including those that have just been started or signaled
+	closed bool
+	wg     sync.WaitGroup
 }
 
-// job is a connection to run. The worker owns it until it calls done with the verdict.
+// job is a connection to run. The pool owns it until it calls done with the verdict.
 type job struct {
 	c    *conn
 	done func(c *conn, v verdict)
+	turn lockTurn
 }
 
-func newWorkers(s *Server, limit int) *workers {
+func newWorkers(s *Server, limit, tickets int) *workers {
 	w := &workers{srv: s, max: limit}
+	w.locks = lockQueues{limit: tickets, resume: w.submit, queues: make(map[lockID]*lockQueue)}
 	w.wake.L = &w.mu
 	return w
 }
@@ -39,14 +43,23 @@ func newWorkers(s *Server, limit int) *workers {
 func (w *workers) submit(j job) {
 	w.mu.Lock()
 	w.queue = append(w.queue, j)
-	// A signaled worker counts as idle until it runs, so each queued job needs its own idle worker.
-	if len(w.queue) > w.idle && w.running < w.max {
-		w.running++
-		w.wg.Add(1)
-		go w.work()
+	w.dispatchAndUnlock()
+}
+
+// startableLocked returns the number of queued jobs that may start now.
+func (w *workers) startableLocked() int { return max(min(len(w.queue), w.max-w.active), 0) }
+
+// dispatchAndUnlock finds a goroutine for a job that may have become startable.
+func (w *workers) dispatchAndUnlock() {
+	startable := w.startableLocked()
+	if startable > w.idle {
+		w.idle++
+		w.wg.Go(w.work)
 	}
 	w.mu.Unlock()
-	w.wake.Signal()
+	if startable > 0 {
+		w.wake.Signal()
+	}
 }
 
 // close stops the workers once the queue is empty and waits for them.
@@ -58,68 +71,72 @@ func (w *workers) close() {
 	w.wg.Wait()
 }
 
-func (w *workers) next() (j job, ok bool) {
+// next waits for a job. finished is set if the caller has just run one. If ok is false, the
+// goroutine must exit.
+func (w *workers) next(finished bool) (j job, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.idle++
-	for len(w.queue) == 0 && !w.closed && w.running <= w.max {
+	if finished {
+		w.active--
+		w.idle++
+	}
+	for w.startableLocked() == 0 && !w.closed && w.idle <= w.max {
 		w.wake.Wait()
 	}
 	w.idle--
-	if len(w.queue) == 0 {
-		w.running--
+	if w.startableLocked() == 0 {
 		return job{}, false
 	}
+	w.active++
 	j = w.queue[0]
 	w.queue[0] = job{}
 	w.queue = w.queue[1:]
 	return j, true
 }
 
-// releaseSlot lets another worker run while the caller waits for its client. The caller must call
-// reclaimSlot afterwards.
-func (w *workers) releaseSlot() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.running--
-	if len(w.queue) > w.idle {
-		w.running++
-		w.wg.Add(1)
-		go w.work()
+// setWaiting notifies the pool, if any, that the executor's job has started or stopped waiting for
+// a lock or for its client. The job continues even if the pool is full, because it may hold locks.
+func (x *executor) setWaiting(waits bool) {
+	w := x.pool
+	if w == nil {
+		return
 	}
-}
-
-func (w *workers) reclaimSlot() {
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.running++
-}
-
-// setWaitingForClient notifies the pool, if any, that the executor's worker has started or stopped
-// waiting for its client.
-func (x *executor) setWaitingForClient(waits bool) {
-	switch {
-	case x.pool == nil:
-	case waits:
-		x.pool.releaseSlot()
-	default:
-		x.pool.reclaimSlot()
+	if waits {
+		w.active--
+		w.dispatchAndUnlock()
+		return
 	}
+	w.active++
+	w.mu.Unlock()
 }
 
 func (w *workers) work() {
-	defer w.wg.Done()
 	x := w.srv.newExecutor(true)
 	x.pool = w
-	for {
-		j, ok := w.next()
-		if !ok {
-			return
-		}
+	for j, ok := w.next(false); ok; j, ok = w.next(true) {
+		w.run(x, j)
+	}
+}
+
+// run runs a job until it is done or parked.
+func (w *workers) run(x *executor, j job) {
+	x.turn = lockTurn{ticket: j.turn.ticket, parkedAt: j.turn.parkedAt, starting: true}
+	if j.turn.parkedAt.IsZero() {
 		x.preload(j.c)
-		v := x.runStable(w.srv.node.Context(), j.c)
-		x.trim(j.c, w.max)
+	}
+	buffered := j.c.reader.Buffered()
+	v := x.runStable(w.srv.node.Context(), j.c)
+	w.locks.leave(&x.turn) // the request may have ended before it needed its lock
+	x.trim(j.c, w.max)
+	switch {
+	case !x.turn.mustPark:
 		j.done(j.c, v)
+	case j.c.reader.Buffered() < buffered: // send the replies to the earlier requests first
+		j.done(j.c, full)
+	default:
+		j.turn = x.turn
+		w.locks.park(j)
 	}
 }
 

@@ -41,7 +41,7 @@ func (s *Session) QueueBytes() int { return s.queueBytes }
 // request with the outcome NeedsMemory.
 func (s *Session) NeededBytes() int64 { return s.neededBytes }
 
-// undoPoint is the state to which a request that runs out of memory returns.
+// undoPoint is the state to which a request returns if it runs out of memory or lacks a lock.
 type undoPoint struct {
 	reply, writes, events, db int
 	messages                  MessageMark
@@ -77,6 +77,17 @@ func (c *Ctx) endMetering(undo *undoPoint) {
 		c.PartialReplyErr = budget.ErrExhausted
 		return
 	}
+	c.rollBack(undo)
+	if mode == budget.Retryable {
+		c.outcome, c.neededBytes = NeedsMemory, neededBytes
+		return
+	}
+	c.errorCounted = false
+	c.Out.Error(MemoryError(c.Node, neededBytes))
+}
+
+// rollBack undoes a request's effects and its reply.
+func (c *Ctx) rollBack(undo *undoPoint) {
 	if c.Txn != nil {
 		c.Txn.Rollback(undo.writes)
 		c.Txn.TruncateEvents(undo.events)
@@ -87,10 +98,4 @@ func (c *Ctx) endMetering(undo *undoPoint) {
 	if c.Out.Buf = c.Out.Buf[:undo.reply]; cap(c.Out.Buf) > 2*undo.reply+budget.Small {
 		c.Out.Buf = bytes.Clone(c.Out.Buf)
 	}
-	if mode == budget.Retryable {
-		c.outcome, c.neededBytes = NeedsMemory, neededBytes
-		return
-	}
-	c.errorCounted = false
-	c.Out.Error(MemoryError(c.Node, neededBytes))
 }

@@ -212,10 +212,10 @@ func (h *scriptHost) admit(cmd *Command, args [][]byte) string {
 	case text != "":
 		h.stop(errors.New(text))
 		return text
-	case !h.c.nested:
+	case !h.c.nested || !h.c.Txn.HasWorld(): // see QueueNeeds
 		h.stop(errRerun)
 	}
-	return resp.ErrSlotMoving // seen only if the script is nested
+	return resp.ErrSlotMoving // seen only in a transaction that cannot run again
 }
 
 // SetProto3 implements script.Host.

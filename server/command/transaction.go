@@ -158,21 +158,30 @@ func (s *Session) queueWrites() bool {
 // (write-locked if any command writes), or the world lock. Slow is set if a queued command must not
 // run on the event loop, Claims if one changes slot ownership on a cluster node, and Waits if one
 // may wait for other nodes or for other clients' commands to finish.
+//
+// Scripts is set if a script is queued. If the script fails to lock a key that it has not declared,
+// the whole transaction is rolled back and runs again. A transaction for which that is impossible
+// takes the world lock.
 type QueueNeeds struct {
-	Slots                             []uint16
-	Write, World, Slow, Claims, Waits bool
+	Slots                                      []uint16
+	Write, World, Slow, Claims, Waits, Scripts bool
 }
 
 // Mixed reports whether the transaction would wait for other nodes while holding locks.
-func (q *QueueNeeds) Mixed() bool { return q.Waits && (q.World || len(q.Slots) > 0) }
+func (q *QueueNeeds) Mixed() bool { return q.Waits && (q.World || q.Scripts || len(q.Slots) > 0) }
 
 // QueueNeeds returns the locks that EXEC must hold, appending to slots. The slots of watched keys
 // are included, because EXEC checks those keys again.
 func (s *Session) QueueNeeds(n *node.Node, slots []uint16) (needs QueueNeeds) {
 	var buf [16]int
+	revocable := true
 	for _, q := range s.Queue {
+		if runsScript(q) {
+			needs.Scripts, needs.World = true, needs.World || !revocable
+		}
+		revocable = revocable && !irrevocable(q)
 		needs.Write = needs.Write || q.Cmd.Writes(n)
-		needs.World = needs.World || q.Cmd.Flags&(World|RunsCommands|UsesIndexes) != 0
+		needs.World = needs.World || q.Cmd.Flags&(World|UsesIndexes) != 0
 		waits := q.Cmd.WaitsForOthers(n.Cluster != nil)
 		needs.Waits = needs.Waits || waits
 		needs.Slow = needs.Slow || waits || q.Cmd.Flags&(Slow|RunsCommands|UsesIndexes) != 0
@@ -276,7 +285,9 @@ func exec(c *Ctx) {
 	}
 	changed, err := watchesChanged(c)
 	queue, bytes, weight := c.Queue, c.queueBytes, c.queueWeight
-	retryable := len(c.watched) == 0 && !slices.ContainsFunc(queue, irrevocable) // watches cannot be restored
+	watched, watchBytes := c.watched, c.watchBytes
+	undo := undoPoint{reply: len(c.Out.Buf), writes: c.Txn.Mark(), events: c.Txn.EventCount(), db: c.DB, messages: c.Messages.Mark()}
+	retryable := len(watched) == 0 && !slices.ContainsFunc(queue, irrevocable) // for lack of memory
 	if !retryable {
 		c.Memory.Begin(budget.Final)
 	}
@@ -289,11 +300,21 @@ func exec(c *Ctx) {
 	default:
 		runQueue(c, queue)
 	}
-	if retryable && c.Memory.Err() != nil {
+	if c.outcome == Rerun {
+		c.rollBack(&undo)
+		// The watched keys are still locked, so no other client has changed them since the check.
+		c.watched, c.watchBytes = watched, watchBytes
+		for _, w := range watched {
+			c.Node.Watches.Add(w)
+		}
+	}
+	if c.outcome == Rerun || retryable && c.Memory.Err() != nil {
 		c.InMulti, c.Queue, c.queueBytes, c.queueWeight = true, queue, bytes, weight
 		c.PublishState()
 	}
 }
+
+func runsScript(q Queued) bool { return q.Cmd.Flags&RunsCommands != 0 }
 
 // irrevocable reports whether a rollback may leave effects of a queued command.
 func irrevocable(q Queued) bool {
@@ -329,6 +350,10 @@ func runQueue(c *Ctx, queue []Queued) {
 	c.Out.Array(len(queue))
 	q := *c
 	q.nested, q.frozenMicros = true, 0
+	if slices.ContainsFunc(queue, runsScript) && !slices.ContainsFunc(queue, irrevocable) {
+		q.tally = new(tally) // so that a rerun does not count commands twice
+		defer func() { q.tally.end(c, c.outcome == Rerun) }()
+	}
 	for i := range queue {
 		q.Cmd, q.Args = queue[i].Cmd, queue[i].Args
 		if text := c.aclErrorInExec(c.Node, q.Cmd, q.Args); text != "" {
@@ -337,7 +362,7 @@ func runQueue(c *Ctx, queue []Queued) {
 			q.Out.Error(text)
 			continue
 		}
-		if q.Call(); c.Memory.Err() != nil {
+		if q.Call(); c.Memory.Err() != nil || c.outcome == Rerun {
 			return
 		}
 	}

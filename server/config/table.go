@@ -34,7 +34,7 @@ var network = []*Directive{
 		doc(topicThreads, "The number of event loops if data exceeds the record cache"),
 	boolean("io-threads-do-reads", "no", Ignored),
 	number("worker-threads", "16", 1, 1024, CairnOnly).scaled(func(cores int64) int64 { return min(4*cores, 256) }).
-		doc(topicThreads, "The maximum number of concurrent commands that are slow or wait for locks or I/O"),
+		doc(topicThreads, "The maximum number of concurrent commands that are slow or wait for I/O"),
 	text("pprof-address", "", CairnOnly).
 		doc(topicSecurity, "The HTTP address for Go profiles"),
 	text("metrics-address", "", CairnOnly).

@@ -124,6 +124,20 @@ func (a *Account) Hold(bytes int64) {
 	a.b.setLocked(a, max(bytes, min(a.pinned, a.Reserved())))
 }
 
+// TryRetain adds bytes to the memory that the connection retains, if they are available now. It may
+// be called while a command runs.
+func (a *Account) TryRetain(bytes int64) bool {
+	b := a.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	// The unused part of the reservation is left to the current request, as far as possible.
+	if !b.grantLocked(a, max(a.inUse+bytes, min(a.Reserved()+bytes, b.Largest()))) {
+		return false
+	}
+	a.inUse += bytes
+	return true
+}
+
 // LeaveLane moves the reservation to the pool, even if that overdraws it. It is for memory that the
 // connection may keep indefinitely, which would stall the queue.
 func (a *Account) LeaveLane() {

@@ -133,7 +133,7 @@ func (c *Client) run(cmd *command.Command, args [][]byte) {
 			needs.Slots = append(needs.Slots, keys.Slot(args[i]))
 		}
 	}
-	if needs.World {
+	if needs.World || needs.Scripts {
 		c.Txn.LockWorld()
 	} else {
 		c.Txn.Lock(needs.Slots, needs.Write)
