@@ -63,12 +63,16 @@ func (c *conn) account() {
 }
 
 // reserve reserves extra bytes in addition to those that c retains. The total is capped at the
-// maximum for one request.
+// maximum for one request, once the earlier replies have been sent.
 func (c *conn) reserve(extra int64) verdict {
 	if extra <= budget.Small {
 		return proceed
 	}
-	if wait := c.Memory.Reserve(c.retained() + extra); wait != nil {
+	total := c.retained() + extra
+	if total > c.Memory.Budget().Largest() && c.pending() > 0 {
+		return unsent
+	}
+	if wait := c.Memory.Reserve(total); wait != nil {
 		return c.delayUntil(wait)
 	}
 	return proceed
@@ -176,7 +180,7 @@ func requestMemory(c *conn, cmd *command.Command, args [][]byte) int64 {
 // command that cannot be undone must not fail for lack of it.
 func (c *conn) outputGrowth() int64 {
 	const shortReply = 1 << 10
-	if cap(c.Out.Buf)-len(c.Out.Buf) >= shortReply {
+	if cap(c.Out.Buf)-len(c.Out.Buf) >= shortReply+c.reader.Size() { // it may echo the request
 		return 0
 	}
 	return 2 * int64(cap(c.Out.Buf))

@@ -140,3 +140,19 @@ func TestSlowReaderGetsBackpressure(t *testing.T) {
 		t.Error("a client that does not read was not disconnected")
 	}
 }
+
+// A command that cannot be retried does not fail because unread replies fill the budget.
+func TestUnreadRepliesFailNoCommand(t *testing.T) {
+	t.Parallel()
+	c := newBenchConnTo(t, startLowMemory(t, setup{noServe: true}))
+	c.loop.pinStore()
+	defer c.loop.unpinStore()
+	for v := ran; v != unsent; c.account() {
+		c.feed("ECHO " + strings.Repeat("x", 10_000) + "\r\n")
+		start := len(c.Out.Buf)
+		if v = c.loop.run(c.conn); bytes.HasPrefix(c.Out.Buf[start:], []byte("-")) {
+			t.Fatalf("got %s", c.Out.Buf[start:])
+		}
+		c.loop.commitGroup()
+	}
+}
