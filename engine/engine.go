@@ -46,6 +46,7 @@
 // node are applied by replica*.go, and slots are transferred by slot*.go. format.go raises the data
 // format when a key needs it. metadata.go stores the function libraries and the search catalog, and
 // indexer.go serves the search indexes. offline.go and build.go work on a store that is not open.
+// meter.go, fold.go and removal.go bound the memory of a transaction.
 //
 // The background workers are:
 //

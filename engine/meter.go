@@ -15,6 +15,14 @@ type Meter interface {
 	Err() error
 }
 
+// LimitedMeter is a Meter that reports its limit, so that large removals can stay within it; see
+// Txn.DeletesFit.
+type LimitedMeter interface {
+	Meter
+	// Usage returns the bytes that are charged, and the most that a command can be granted.
+	Usage() (used, limit int)
+}
+
 const (
 	// commitCopies is the number of copies that a commit makes of each write: the log record, the
 	// log's buffer and the cache.
@@ -30,6 +38,8 @@ type metering struct {
 	covered int
 	// writes is the number of bytes charged for writes, and scratch the number charged by Charge.
 	writes, scratch int
+	// maxPartBytes, unless it is 0, reduces the size of parts; see ShouldRebuild.
+	maxPartBytes int
 }
 
 // StartMeter starts charging m for the memory of subsequent writes and for the bytes passed to
@@ -110,23 +120,33 @@ func (t *Txn) Err() error {
 // write.
 func (t *Txn) writeMemory() int {
 	ops, bytes := t.set.Len(), t.set.Bytes()
-	return min(t.arena.Used(), bytes+ops*arena.MaxChunk) + commitCopies*bytes + 2*ops*opBytes
+	_, superseded := t.set.Superseded()
+	n := min(t.arena.Used(), bytes+ops*arena.MaxChunk) + commitCopies*(bytes-superseded) + 2*ops*opBytes
+	if t.events != nil { // they outlive the writes that a fold removes
+		n += 2 * t.events.Size()
+	}
+	return n
 }
 
-// chargeWrite charges for the pending writes and for another one of n bytes.
+// uncharged returns the memory that another write of n bytes needs beyond the charges so far.
+func (t *Txn) uncharged(n int) int { return t.writeMemory() + (1+commitCopies)*n - t.covered }
+
+// chargeWrite charges for the pending writes and for another one of n bytes. It may fold the write
+// set.
 func (t *Txn) chargeWrite(n int) error {
-	if t.meter == nil {
+	if t.meter == nil || t.uncharged(n) <= 0 {
 		return nil
 	}
-	uncharged := t.writeMemory() + (1+commitCopies)*n - t.covered
-	if uncharged <= 0 {
-		return nil
+	t.foldInCommand(foldShare)
+	more := t.uncharged(n) + unmeteredWrites
+	if more > 0 && !t.meter.TryCharge(more) {
+		t.foldInCommand(urgentFoldShare)
+		more = t.uncharged(n) + unmeteredWrites
+		if err := t.meter.Charge(max(more, 0)); err != nil {
+			return err
+		}
 	}
-	uncharged += unmeteredWrites
-	if err := t.meter.Charge(uncharged); err != nil {
-		return err
-	}
-	t.covered += uncharged
-	t.writes += uncharged
+	t.covered += max(more, 0)
+	t.writes += max(more, 0)
 	return nil
 }

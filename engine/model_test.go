@@ -300,12 +300,15 @@ func (mt *modelTest) group() {
 			}
 			mt.one(k, k2)
 		}
+		if inScript {
+			mt.tx.foldWrites(nil)
+		}
 		if rollback {
 			mt.tx.Rollback(mark)
 			mt.m = saved
 		}
 		if inScript {
-			mt.tx.Fold(0)
+			mt.tx.foldNow(0)
 		}
 		if mt.rng.IntN(8) == 0 {
 			mt.compareCounts(false)

@@ -41,6 +41,9 @@ type pendingValue struct {
 // a command.
 func (t *Txn) WriteInParts(bytes int) { t.partBytes = bytes }
 
+// writesInParts reports whether parts may be committed. A pending FLUSHALL would delete them.
+func (t *Txn) writesInParts() bool { return t.partBytes > 0 && !t.set.Flushed() }
+
 // HasDiskSpace reports whether a value of this size fits in the log and in the store without using
 // the free space reserve. Parts never use the reserve, even if the transaction deletes data.
 func (t *Txn) HasDiskSpace(bytes uint64) bool {
@@ -57,10 +60,10 @@ func (t *Txn) beginValue(slot uint16, id uint64) {
 // full.
 func (t *Txn) noteSubWrite(slot uint16, id uint64, n int) error {
 	m := &t.pending
-	if t.partBytes == 0 || t.set.Flushed() || m.ValueID != (subtree.ValueID{Slot: slot, ID: id}) {
+	if !t.writesInParts() || m.ValueID != (subtree.ValueID{Slot: slot, ID: id}) {
 		return nil
 	}
-	if m.bytes += n + opBytes; m.bytes < t.partBytes {
+	if m.bytes += n + opBytes; m.bytes < t.partBytes && (t.maxPartBytes == 0 || m.bytes < t.maxPartBytes) {
 		return nil
 	}
 	return t.commitPart()

@@ -115,7 +115,7 @@ func (t *Txn) DeleteSub(slot uint16, id uint64, sub []byte) error {
 	}
 	key := keys.AppendSub(t.arena.Alloc(subtree.SubPrefixLen + len(sub))[:0], slot, id, sub)
 	t.write(writeset.OpDelete, slot, key, nil).Hint = t.hints.Of(sub)
-	return nil
+	return t.noteSubWrite(slot, id, len(key))
 }
 
 // DeleteSubRange deletes the sub-keys of an id in a range. It is a single write in the log

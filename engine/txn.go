@@ -68,6 +68,7 @@ type Txn struct {
 
 	keyBuf []byte
 	memo   memo
+	fold   foldState
 	metering
 
 	// State used by Commit.
@@ -93,12 +94,15 @@ func (t *Txn) ReleaseBuffers() {
 }
 
 // Mark returns a savepoint for Rollback.
-func (t *Txn) Mark() int { return t.set.Len() }
+func (t *Txn) Mark() int {
+	t.fold.savepoint = t.set.Len()
+	return t.fold.savepoint
+}
 
 // Rollback undoes the writes made since mark, for example by a command that failed partway.
 func (t *Txn) Rollback(mark int) {
 	recount := false
-	t.pending = pendingValue{}
+	t.pending, t.fold.savepoint = pendingValue{}, mark
 	for t.set.Len() > mark {
 		o := t.set.Pop()
 		switch {
@@ -117,22 +121,6 @@ func (t *Txn) Rollback(mark int) {
 	t.memo.ok = false
 	t.derived = derivedEntry{}
 	t.rollbackEvents(mark)
-}
-
-// Fold declares that no Rollback will target a savepoint between mark and now, which allows
-// repeated writes of a record to be coalesced. A script that writes a record a million times then
-// uses the memory of one write, unless it emits events. For the server.
-func (t *Txn) Fold(mark int) {
-	if t.EventCount() > 0 || t.pending.ID != 0 { // both refer to writes by index
-		return
-	}
-	for {
-		to, replaced := t.set.Fold(mark)
-		if to < 0 {
-			return
-		}
-		t.arena.Drop(replaced)
-	}
 }
 
 // recount recomputes the counter deltas from the writes that follow the last FLUSHALL.
@@ -319,6 +307,7 @@ func (t *Txn) retire(k Key, newID uint64, old *retired) error {
 		t.s.expired.Add(1)
 	}
 	if r.ID != 0 && r.ID != newID {
+		t.fold.deadIDs = true
 		count := r.Count
 		// A string's Count is in bytes, and a filter's includes pages that are not stored. With a
 		// count of 0, the reclaimer lists the sub-keys before it chooses how to delete them.
@@ -487,6 +476,7 @@ func (t *Txn) finish() {
 	t.hints.Reset()
 	t.releaseLocks()
 	t.arena.Reset()
+	t.fold = foldState{}
 	t.pending, t.partialIDs, t.part = pendingValue{}, t.partialIDs[:0], nil
 	t.TruncateEvents(0)
 	t.now, t.seconds, t.lastTouched, t.mayRaise = 0, 0, 0, false

@@ -384,59 +384,6 @@ func TestKeysInSlotAndAverages(t *testing.T) {
 	}
 }
 
-// TestFold checks that a transaction that repeatedly writes a few keys holds one write per key, and
-// that Rollback undoes exactly the writes after its Mark.
-func TestFold(t *testing.T) {
-	t.Parallel()
-	s := openTest(t, "d", testOptions(vfs.NewMem()))
-	tx := s.NewTxn()
-	put := func(name, value string) {
-		t.Helper()
-		if err := tx.Put(key(name), stringHeader, []byte(value)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	tx.Lock([]uint16{key("a").Slot, key("b").Slot, key("c").Slot}, true)
-	put("a", "before")
-	script := tx.Mark()
-	for i := range 1000 {
-		for _, name := range []string{"a", "b", "c"} {
-			put(name, strconv.Itoa(i))
-			tx.Fold(script)
-		}
-	}
-	if writes, _ := tx.Size(); writes != 4 {
-		t.Errorf("%d writes", writes)
-	}
-	_, before := tx.Size()
-	const large = 1 << 20 // enough for the arena to allocate the value separately
-	for range 10 {
-		put("c", strings.Repeat("x", large))
-		tx.Fold(script)
-	}
-	if _, bytes := tx.Size(); bytes > before+2*large {
-		t.Errorf("one value takes %d bytes", bytes-before)
-	}
-	command := tx.Mark()
-	put("b", "failed")
-	tx.Rollback(command)
-	if r, ok, err := tx.Get(key("b")); err != nil || !ok || string(r.Value) != "999" {
-		t.Errorf("b is %q %v %v", r.Value, ok, err)
-	}
-	tx.Rollback(script)
-	if err := tx.Commit(); err != nil {
-		t.Fatal(err)
-	}
-	tx.Lock([]uint16{key("a").Slot, key("b").Slot}, false)
-	defer tx.Discard()
-	if r, _, err := tx.Get(key("a")); err != nil || string(r.Value) != "before" {
-		t.Errorf("a is %q %v", r.Value, err)
-	}
-	if _, ok, err := tx.Get(key("b")); ok || err != nil {
-		t.Errorf("b exists or failed to read: %v", err)
-	}
-}
-
 func TestAverageTTLOfDistantExpiries(t *testing.T) {
 	t.Parallel()
 	s := openTest(t, "db", testOptions(vfs.NewMem()))

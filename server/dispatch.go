@@ -324,6 +324,9 @@ func (x *executor) underLocks(c *conn, cmd *command.Command, args [][]byte, n *f
 	case command.RetryAfterFlush:
 		return unsent
 	case command.NeedsMemory:
+		if !x.blocking && !c.Waits() && c.NeededBytes() > x.node.ClientMemory.Largest() {
+			return wouldBlock // a worker may need less, because it writes in parts
+		}
 		return x.awaitMemory(c, cmd)
 	case command.Rerun:
 		switch {

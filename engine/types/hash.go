@@ -593,7 +593,7 @@ func (h *Hash) Delete(field []byte) (bool, error) {
 
 // DeleteAll deletes fields and returns the number that existed.
 func (h *Hash) DeleteAll(fields [][]byte) (deleted int64, err error) {
-	if h.spread() && shouldRewrite(int64(len(fields)), int64(h.rec.Count)) {
+	if h.spread() && h.shouldRewrite(int64(len(fields)), fields) {
 		if done, deleted, err := h.deleteMany(fields); done || err != nil {
 			return deleted, err
 		}

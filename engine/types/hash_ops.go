@@ -195,7 +195,11 @@ func (h *Hash) expireSpread(limit int, expired func(field []byte)) (n int, err e
 	}
 	for _, d := range all {
 		expired(d.field)
-		f, found, err := h.find(d.field)
+		var f storedField
+		stored, found, err := h.txn.PeekSub(h.key.Slot, h.rec.ID, h.fieldKey(d.field))
+		if err == nil && found {
+			err = f.decode(stored)
+		}
 		if err == nil && (!found || f.expireAt != d.at) {
 			err = errFieldExpiry
 		}
@@ -351,6 +355,15 @@ func (h *Hash) Sample(n, live int64, fn func(field, value []byte)) error {
 	return err
 }
 
+// shouldRewrite reports whether to delete n of the fields by rewriting the hash.
+func (h *Hash) shouldRewrite(n int64, fields [][]byte) bool {
+	subs := n
+	if h.rec.FieldExpireAt != 0 {
+		subs *= 2
+	}
+	return shouldRewrite(h.txn, h.key.Slot, &h.rec, n, deletesOf(subs, expiryPrefix+meanLen(fields)))
+}
+
 // deleteMany implements DeleteAll for a large fraction of a spread hash by rewriting the remaining
 // fields under a new ID. If too few of the fields exist, it does nothing and done is false.
 func (h *Hash) deleteMany(fields [][]byte) (done bool, deleted int64, err error) {
@@ -372,7 +385,7 @@ func (h *Hash) deleteMany(fields [][]byte) (done bool, deleted int64, err error)
 		return true
 	})
 	switch err = cmp.Or(err, walked); {
-	case err != nil || !shouldRewrite(n, int64(h.rec.Count)):
+	case err != nil || !h.shouldRewrite(n, fields):
 		return false, 0, err
 	case n == int64(h.rec.Count):
 		h.changed, h.rec.Count = true, 0

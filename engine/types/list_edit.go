@@ -228,24 +228,34 @@ func (l *List) removePacked(reverse bool, limit int64, e []byte) (removed int64)
 // listRun is a run of consecutive removed elements.
 type listRun struct {
 	n           int64
-	at          []uint64 // positions of the first rangeDelete elements
+	at          []uint64 // positions of the elements, if there are fewer than rangeDelete
 	first, last uint64   // in scan order
 }
 
-func (r *listRun) add(at uint64) {
+// add extends the run, and returns the change in the number of deletions that it needs.
+func (r *listRun) add(at uint64) (deletes int64) {
 	if r.n == 0 {
 		r.first = at
 	}
-	if r.n++; r.n <= rangeDelete {
-		r.at = append(r.at, at)
-	}
 	r.last = at
+	switch r.n++; {
+	case r.n < rangeDelete:
+		r.at, deletes = append(r.at, at), 1
+	case r.n == rangeDelete:
+		r.at, deletes = nil, 1-int64(len(r.at))
+	}
+	return deletes
 }
 
 func (l *List) removeSpread(reverse bool, limit int64, e []byte) (removed int64, err error) {
 	var runs []listRun
 	var first, kept uint64 // first and most recently seen surviving elements
 	open, many := false, false
+	deletes := int64(0)
+	rewrite := func() bool {
+		d := deletesOf(deletes+int64(len(l.index.changes)), positionLen)
+		return shouldRewrite(l.txn, l.key.Slot, &l.rec, removed, d)
+	}
 	err = l.walk(l.head, l.tail, reverse, func(at uint64, v []byte) bool {
 		if removed == limit || !bytes.Equal(v, e) {
 			if first == 0 {
@@ -257,16 +267,20 @@ func (l *List) removeSpread(reverse bool, limit int64, e []byte) (removed int64,
 		if !open {
 			runs, open = append(runs, listRun{}), true
 		}
-		runs[len(runs)-1].add(at)
+		deletes += runs[len(runs)-1].add(at)
 		l.removed(at)
-		removed++
-		many = shouldRewrite(removed, l.Len())
-		return !many
+		if removed++; removed%BulkThreshold == 0 {
+			many = rewrite()
+		}
+		if len(runs)%BulkThreshold == 0 && runs[len(runs)-1].n == 1 {
+			_ = l.txn.Charge(BulkThreshold * ElementOverhead) // Err reports a failure
+		}
+		return !many && l.txn.Err() == nil
 	})
-	switch {
+	switch err = cmp.Or(err, l.txn.Err()); {
 	case err != nil || removed == 0:
 		return 0, err
-	case many:
+	case many || rewrite():
 		return l.rewriteWithout(reverse, limit, e)
 	case removed == l.Len():
 		l.rec.Count = 0

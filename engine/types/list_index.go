@@ -178,6 +178,9 @@ func (l *List) clearIndex(level uint8, from, last uint64) error {
 	if err != nil {
 		return err
 	}
+	if _, err := relocateFor(l.txn, l.key.Slot, &l.rec, deletesOf(int64(len(old)), 1+positionLen)); err != nil {
+		return err
+	}
 	for _, k := range old {
 		// Delete individually: writeIndex uses GetSub, which may not observe range deletions.
 		if err := l.txn.DeleteSub(l.key.Slot, l.rec.ID, k.append(nil)); err != nil {

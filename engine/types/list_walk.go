@@ -344,7 +344,7 @@ func (l *List) deleteFromEnd(end End, n int64) error {
 
 // deleteElements deletes the n elements in the positions [from, last].
 func (l *List) deleteElements(end End, from, last uint64, n int64) error {
-	if n >= rangeDelete {
+	if n >= rangeDelete || !l.txn.DeletesFit(deletesOf(n, positionLen)) {
 		return l.deleteRange(from, last)
 	}
 	positions := make([]uint64, 0, pointReads)

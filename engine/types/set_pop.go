@@ -56,7 +56,7 @@ func (s *Set) Pop(n int64, emit func(member []byte)) error {
 		return s.Store()
 	case rest <= n/popRewriteRatio:
 		return s.popAndRewrite(rest, emit)
-	case shouldRewrite(n, s.Len()):
+	case n > 1 && s.shouldRewrite(n, int(s.rec.Bytes/s.rec.Count)):
 		return s.rewrite(s.popAllBut(rest, emit))
 	}
 	if err := s.popSpread(n, emit); err != nil {

@@ -239,7 +239,7 @@ func (s *Set) Remove(members [][]byte) (removed int64, err error) {
 		}
 		return removed, s.Save()
 	}
-	if s.spread() && shouldRewrite(int64(len(members)), s.Len()) {
+	if s.spread() && s.shouldRewrite(int64(len(members)), meanLen(members)) {
 		if removed, err = s.removeMany(members); removed > 0 || err != nil {
 			return removed, err
 		}
@@ -260,6 +260,11 @@ func (s *Set) Remove(members [][]byte) (removed int64, err error) {
 	return removed, s.Store()
 }
 
+// shouldRewrite reports whether to remove n members of the given mean length by rewriting the set.
+func (s *Set) shouldRewrite(n int64, length int) bool {
+	return shouldRewrite(s.txn, s.key.Slot, &s.rec, n, deletesOf(n, setHashLen+length))
+}
+
 // removeMany implements Remove for a large fraction of the set. If too few of the members exist, it
 // does nothing and returns 0.
 func (s *Set) removeMany(members [][]byte) (removed int64, err error) {
@@ -271,7 +276,7 @@ func (s *Set) removeMany(members [][]byte) (removed int64, err error) {
 		return true
 	})
 	switch {
-	case err != nil || !shouldRewrite(removed, s.Len()):
+	case err != nil || !s.shouldRewrite(removed, meanLen(members)):
 		return 0, err
 	case removed == s.Len():
 		s.rec.Count = 0

@@ -386,6 +386,23 @@ func (s *Stream) drop(sub []byte, old int) error {
 	return s.txn.DeleteSub(s.key.Slot, s.rec.ID, sub)
 }
 
+// streamSubLen is the approximate length of the sub-key of an entry or a pending entry.
+const streamSubLen = 22
+
+// expectDrops prepares for n calls of drop; see relocateFor.
+func (s *Stream) expectDrops(n int64) error {
+	moved, err := relocateFor(s.txn, s.key.Slot, &s.rec, deletesOf(n, streamSubLen))
+	if moved {
+		s.cache = nil // it belongs to the old ID
+	}
+	return err
+}
+
+// prefersRange reports whether to delete n consecutive sub-keys with a range deletion.
+func (s *Stream) prefersRange(n uint64) bool {
+	return n >= minStreamRangeDelete || !s.txn.DeletesFit(deletesOf(int64(n), streamSubLen))
+}
+
 func (s *Stream) subtractSize(sub []byte, old int) {
 	if old != absent {
 		s.rec.Bytes -= keys.SubBytes(sub, nil) + uint64(old)

@@ -474,36 +474,52 @@ func (g *Group) SetTimes(c *Consumer, seen, active int64) {
 	g.markDirty(c)
 }
 
-// DeleteConsumer deletes a consumer and its pending entries.
-func (g *Group) DeleteConsumer(c *Consumer) error {
-	ids, err := g.ownedIDs(c, StreamID{}, MaxStreamID, 0)
-	if err != nil {
+// dropBacklog deletes the pending entries of a consumer. They are interleaved with those of other
+// consumers, so only the consumer's index of them can be deleted as a range.
+func (g *Group) dropBacklog(c *Consumer) error {
+	if err := g.s.expectDrops(int64(c.pending)); err != nil {
 		return err
 	}
-	byRange := len(ids) >= minStreamRangeDelete
-	for _, id := range ids {
-		sub := g.pendingKey(id)
-		value, ok, err := g.s.get(sub)
-		if err != nil || !ok {
-			return firstError(err, errStream)
-		}
-		if err := g.drop(sub, len(value)); err != nil {
+	byRange := g.s.prefersRange(c.pending)
+	for from, more := c.span.low, true; more; {
+		ids, err := g.ownedIDs(c, from, MaxStreamID, minStreamRangeDelete)
+		if err != nil {
 			return err
 		}
-		if owned := g.ownedKey(c.id, id); byRange {
-			g.countOwned(owned, -1)
-		} else if err := g.dropOwned(owned); err != nil {
-			return err
+		if len(ids) == 0 {
+			break
 		}
+		for _, id := range ids {
+			sub := g.pendingKey(id)
+			value, ok, err := g.s.get(sub)
+			if err != nil || !ok {
+				return firstError(err, errStream)
+			}
+			if err := g.drop(sub, len(value)); err != nil {
+				return err
+			}
+			if owned := g.ownedKey(c.id, id); byRange {
+				g.countOwned(owned, -1)
+			} else if err := g.dropOwned(owned); err != nil {
+				return err
+			}
+		}
+		g.pending -= uint64(len(ids))
+		g.span.removed += uint64(len(ids))
+		from, more = ids[len(ids)-1].Next()
 	}
-	if byRange {
-		r := spanRange(appendNumber(g.prefix(groupOwned), c.id), ids[0], ids[len(ids)-1])
-		if err := g.s.txn.DeleteSubRange(g.s.key.Slot, g.s.rec.ID, r); err != nil {
-			return err
-		}
+	if !byRange {
+		return nil
 	}
-	g.pending -= uint64(len(ids))
-	g.span.removed += uint64(len(ids))
+	r := spanRange(appendNumber(g.prefix(groupOwned), c.id), c.span.low, c.span.high)
+	return g.s.txn.DeleteSubRange(g.s.key.Slot, g.s.rec.ID, r)
+}
+
+// DeleteConsumer deletes a consumer and its pending entries.
+func (g *Group) DeleteConsumer(c *Consumer) error {
+	if err := g.dropBacklog(c); err != nil {
+		return err
+	}
 	g.consumers--
 	if delete(g.loaded, c.id); g.firstLoaded == c {
 		g.firstLoaded = nil

@@ -1,6 +1,9 @@
 package types
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // References specifies how deleting an entry affects the consumer groups in which it is pending.
 type References uint8
@@ -31,6 +34,7 @@ type referrers struct {
 	references References
 	groups     []*Group
 	changed    []*Group
+	trimmed    int // number of entries that trim has deleted
 }
 
 // referrers loads all groups if references requires them, and otherwise only the group with the
@@ -192,15 +196,15 @@ func (s *Stream) endDeletion(d *deletion, r *referrers) error {
 	return s.Save()
 }
 
-// trimReferenced implements Trim when consumer group references matter. It checks entries one by
-// one. With OnlyAcknowledged, it stops at the smallest last-delivered ID of all groups.
+// trimReferenced implements Trim when consumer group references matter. With OnlyAcknowledged, it
+// stops at the smallest last-delivered ID of all groups.
 func (s *Stream) trimReferenced(trim Trim) (removed uint64, err error) {
 	r, err := s.referrers(trim.References, nil)
 	if err != nil {
 		return 0, err
 	}
 	limit := s.rec.Count
-	from, to := s.first, s.top
+	to := s.top
 	if trim.ByID {
 		before, ok := trim.MinID.Prev()
 		if !ok {
@@ -215,7 +219,10 @@ func (s *Stream) trimReferenced(trim Trim) (removed uint64, err error) {
 			to = minID(to, g.LastID)
 		}
 	}
-	d, maxDeleted := deletion{s: s}, s.maxDeleted
+	if removed, err = s.trimUnreferenced(r.groups, to, min(limit, cmp.Or(trim.Limit, limit))); err != nil {
+		return 0, err
+	}
+	d, from, maxDeleted := deletion{s: s}, s.first, s.maxDeleted
 	for removed < limit && from.Compare(to) <= 0 {
 		end := to
 		if trim.Limit > 0 { // as in Redis, trim a node only if all of it fits in the limit
@@ -241,6 +248,38 @@ func (s *Stream) trimReferenced(trim Trim) (removed uint64, err error) {
 	return removed, s.endDeletion(&d, &r)
 }
 
+// trimUnreferenced deletes the nodes that precede both to and the first pending entry, without
+// reading their entries. It deletes at most limit entries, and leaves short trims to the caller.
+func (s *Stream) trimUnreferenced(groups []*Group, to StreamID, limit uint64) (removed uint64, err error) {
+	if limit < minStreamRangeDelete || s.nodes < 2 || s.head.last.Compare(to) >= 0 {
+		return 0, nil
+	}
+	for _, g := range groups {
+		err := g.eachPendingRaw(s.first, to, func(p PendingEntry) (bool, error) {
+			to = p.ID
+			return false, nil
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	return s.Trim(Trim{ByID: true, MinID: to, Approximate: true, Limit: limit})
+}
+
+// trimEntry deletes a released entry. The number of entries that will follow is not known, so it
+// prepares for a few at a time.
+func (r *referrers) trimEntry(d *deletion, id StreamID) error {
+	const step = 64
+	if r.trimmed++; r.trimmed%step == 0 {
+		// Each has a sub-key and a node, and up to two sub-keys in each group.
+		if err := d.s.expectDrops(step * int64(2+2*len(r.changed))); err != nil {
+			return err
+		}
+	}
+	_, err := d.delete(id)
+	return err
+}
+
 // trim deletes up to limit entries in [from, to], except those that a group still needs.
 func (r *referrers) trim(d *deletion, from, to StreamID, limit uint64) (removed uint64, err error) {
 	for {
@@ -251,7 +290,7 @@ func (r *referrers) trim(d *deletion, from, to StreamID, limit uint64) (removed 
 		for _, e := range batch {
 			free, err := r.release(e.id)
 			if free && err == nil {
-				_, err = d.delete(e.id)
+				err = r.trimEntry(d, e.id)
 				removed++
 			}
 			if err != nil || removed == limit || e.id == to {

@@ -19,13 +19,15 @@ type Trim struct {
 // trimmer plans a trim before anything is deleted.
 type trimmer struct {
 	Trim
-	left        uint64   // entries that remain after the planned deletions
-	nodes       uint64   // number of nodes to delete entirely
-	entries     uint64   // number of entries in those nodes
-	bytes       uint64   // total sub-key size of those entries
-	last        StreamID // last ID added to those nodes
-	records     []nodeRecord
-	partialNode bool // some entries of the next node are also deleted
+	left        uint64       // entries that remain after the planned deletions
+	nodes       uint64       // number of nodes to delete entirely
+	entries     uint64       // number of entries in those nodes
+	bytes       uint64       // total sub-key size of those entries
+	last        StreamID     // last ID added to those nodes
+	records     []nodeRecord // sub-keys of those nodes, up to minStreamRangeDelete
+	lastRecord  StreamID     // the last of all such sub-keys
+	recordBytes uint64       // their total size
+	partialNode bool         // some entries of the next node are also deleted
 	corrupt     bool
 }
 
@@ -33,6 +35,15 @@ type trimmer struct {
 type nodeRecord struct {
 	first  StreamID
 	length int
+}
+
+// addRecord adds the sub-key of a node to the plan.
+func (t *trimmer) addRecord(first StreamID, value []byte) {
+	if len(t.records) < minStreamRangeDelete {
+		t.records = append(t.records, nodeRecord{first, len(value)})
+	}
+	t.lastRecord = first
+	t.recordBytes += keys.SubBytes(streamKey(streamNodes, first), value)
 }
 
 // tryAddNode reports whether a node can be deleted entirely, and if so adds it to the plan.
@@ -107,7 +118,7 @@ func (s *Stream) findTrimmed(t *trimmer) (next streamNode, length int, err error
 					return false
 				}
 				if all = t.tryAddNode(&next); all {
-					t.records = append(t.records, nodeRecord{id, len(value)})
+					t.addRecord(id, value)
 				}
 				length = len(value)
 				return all
@@ -146,7 +157,7 @@ func firstError(err, other error) error {
 // dropEntries deletes the entries of the planned nodes.
 func (s *Stream) dropEntries(t *trimmer) error {
 	s.invalidateReadAheads(s.first, t.last)
-	if t.entries >= minStreamRangeDelete {
+	if s.prefersRange(t.entries) {
 		if err := s.deleteEntryRange(s.first, t.last, t.bytes); err != nil {
 			return err
 		}
@@ -196,25 +207,27 @@ func (s *Stream) frontEntries(from, to StreamID, limit int, retain func(StreamID
 	return batch, err
 }
 
-// dropEach deletes entries one by one and returns their total size.
+// dropEach deletes consecutive entries and returns their total size.
 func (s *Stream) dropEach(batch []frontEntry) (bytes uint64, err error) {
 	for _, e := range batch {
-		sub := streamKey(streamEntries, e.id)
-		if err := s.drop(sub, e.length); err != nil {
+		bytes += keys.SubBytes(streamKey(streamEntries, e.id), nil) + uint64(e.length)
+	}
+	if s.prefersRange(uint64(len(batch))) {
+		return bytes, s.deleteEntryRange(batch[0].id, batch[len(batch)-1].id, bytes)
+	}
+	for _, e := range batch {
+		if err := s.drop(streamKey(streamEntries, e.id), e.length); err != nil {
 			return bytes, err
 		}
-		bytes += keys.SubBytes(sub, nil) + uint64(e.length)
 	}
 	return bytes, nil
 }
 
 // dropNodes deletes the planned nodes. next is the first remaining node that has its own sub-key.
 func (s *Stream) dropNodes(t *trimmer, next *streamNode, length int) error {
-	if n := len(t.records); n >= minStreamRangeDelete {
-		for _, r := range t.records {
-			s.subtractSize(streamKey(streamNodes, r.first), r.length)
-		}
-		r := streamRange(streamNodes, t.records[0].first, t.records[n-1].first)
+	if s.prefersRange(uint64(len(t.records))) {
+		s.rec.Bytes -= t.recordBytes
+		r := streamRange(streamNodes, t.records[0].first, t.lastRecord)
 		if err := s.txn.DeleteSubRange(s.key.Slot, s.rec.ID, r); err != nil {
 			return err
 		}
@@ -237,7 +250,7 @@ func (s *Stream) dropNodes(t *trimmer, next *streamNode, length int) error {
 	return nil
 }
 
-// trimFront deletes entries of the first node one by one. foundFirst is true if it reached an entry
+// trimFront deletes entries of the first node in batches. foundFirst is true if it reached an entry
 // to keep, which it then records as the stream's first.
 func (s *Stream) trimFront(t *trimmer) (removed uint64, foundFirst bool, err error) {
 	n := &s.tail

@@ -301,7 +301,7 @@ func (z *ZSet) Remove(member []byte) (bool, error) {
 
 // RemoveAll removes elements, saves the set, and returns the number that existed.
 func (z *ZSet) RemoveAll(members [][]byte) (removed int64, err error) {
-	if z.spread() && shouldRewrite(int64(len(members)), z.Len()) {
+	if z.spread() && z.shouldRewriteNamed(int64(len(members)), members) {
 		if removed, err = z.removeMany(members); removed > 0 || err != nil {
 			return removed, err
 		}
@@ -322,6 +322,11 @@ func (z *ZSet) RemoveAll(members [][]byte) (removed int64, err error) {
 	return removed, z.Save()
 }
 
+// shouldRewriteNamed reports whether to remove n of the members by rewriting the set.
+func (z *ZSet) shouldRewriteNamed(n int64, members [][]byte) bool {
+	return shouldRewrite(z.txn, z.key.Slot, &z.rec, n, deletesOf(2*n, scoreLen+meanLen(members)))
+}
+
 // removeMany implements RemoveAll for a large fraction of the set. If too few of the members exist,
 // it does nothing and returns 0.
 func (z *ZSet) removeMany(members [][]byte) (removed int64, err error) {
@@ -333,7 +338,7 @@ func (z *ZSet) removeMany(members [][]byte) (removed int64, err error) {
 		return true
 	})
 	switch {
-	case err != nil || !shouldRewrite(removed, z.Len()):
+	case err != nil || !z.shouldRewriteNamed(removed, members):
 		return 0, err
 	case removed == z.Len():
 		return removed, z.clear()

@@ -32,7 +32,7 @@ func (a *ZAddAllResult) record(done ZAddResult) {
 // AddAll calls Add for each element in order and saves the set. elements must not be empty.
 func (z *ZSet) AddAll(elements []Scored, flags ZAddFlags) (done ZAddAllResult, err error) {
 	n := len(elements)
-	if n > z.txn.Packing().ZSetEntries && flags&ZIncrement == 0 && (z.spread() || !z.found) && shouldRewrite(int64(n), z.Len()) {
+	if n > z.txn.Packing().ZSetEntries && flags&ZIncrement == 0 && (z.spread() || !z.found) && isLargeFraction(int64(n), z.Len()) {
 		return z.addMany(elements, flags)
 	}
 	if !z.found && flags&ZIfPresent != 0 {
@@ -69,7 +69,7 @@ func (z *ZSet) addMany(elements []Scored, flags ZAddFlags) (done ZAddAllResult, 
 	if err != nil || len(all) == 0 {
 		return done, err
 	}
-	if shouldRewrite(int64(changes), z.Len()) {
+	if isLargeFraction(int64(changes), z.Len()) {
 		return done, z.rewriteAll(all)
 	}
 	if z.listpack() {

@@ -302,42 +302,76 @@ const minZSetRangeDelete = 1024
 // RemoveSpan removes up to limit elements of a span, after skipping the first skip. A negative
 // limit means no limit. It saves the set and returns the number removed.
 func (z *ZSet) RemoveSpan(s Span, skip, limit int64) (removed int64, err error) {
-	if z.spread() {
-		n, err := z.Count(s)
-		if n -= skip; limit >= 0 {
-			n = min(n, limit)
-		}
-		switch {
-		case err != nil || n <= 0:
+	if !z.spread() {
+		run, _, err := z.collect(s, skip, limit, math.MaxInt)
+		if err != nil {
 			return 0, err
-		case n == z.Len():
-			return n, z.clear()
-		case z.shouldRewrite(n):
-			first := int64(0)
-			if s.from != nil {
-				first, err = z.rankOf(s.from)
-			}
-			if err == nil {
-				err = z.rewriteWithout(first+skip, n)
-			}
-			return n, err
 		}
+		return int64(len(run)), z.removeRun(run)
 	}
-	var gone []Scored
-	err = z.Walk(s, false, skip, limit, func(e Scored) bool {
-		gone = append(gone, e.Clone())
-		return true
-	})
-	if err == nil {
-		err = z.removeRun(gone)
+	n, err := z.Count(s)
+	if n -= skip; limit >= 0 {
+		n = min(n, limit)
 	}
-	return int64(len(gone)), err
+	switch {
+	case err != nil || n <= 0:
+		return 0, err
+	case n == z.Len():
+		return n, z.clear()
+	case z.shouldRewrite(n, 0):
+		return n, z.rewriteWithoutSpan(s, skip, n)
+	}
+	// The members of the span may be much longer than the others, so they must be measured.
+	run, size, err := z.collect(s, skip, n, engine.PartBytes)
+	switch {
+	case err != nil:
+		return 0, err
+	case z.shouldRewrite(n, size):
+		return n, z.rewriteWithoutSpan(s, skip, n)
+	case int64(len(run)) < n:
+		memory := size + int(n)*ElementOverhead
+		if err := z.txn.Charge(memory); err != nil {
+			return 0, err
+		}
+		if run, _, err = z.collect(s, skip, n, memory); err != nil {
+			return 0, err
+		}
+		z.txn.Refund(memory) // the deletions are charged for copies that only the commit makes
+	}
+	return int64(len(run)), z.removeRun(run)
 }
 
-// shouldRewrite reports whether to remove n consecutive elements by rewriting the others. It
-// returns false if none would remain.
-func (z *ZSet) shouldRewrite(n int64) bool {
-	return z.spread() && n < z.Len() && shouldRewrite(n, z.Len())
+// collect returns the total length of the members that Walk visits, and copies of as many of the
+// elements as fit in the given memory.
+func (z *ZSet) collect(s Span, skip, limit int64, memory int) (run []Scored, size int, err error) {
+	err = z.Walk(s, false, skip, limit, func(e Scored) bool {
+		if size += len(e.Member); size+len(run)*ElementOverhead < memory {
+			run = append(run, e.Clone())
+		}
+		return true
+	})
+	return run, size, err
+}
+
+// rewriteWithoutSpan rewrites the set without the n elements that follow the first skip of a span.
+func (z *ZSet) rewriteWithoutSpan(s Span, skip, n int64) (err error) {
+	first := int64(0)
+	if s.from != nil {
+		if first, err = z.rankOf(s.from); err != nil {
+			return err
+		}
+	}
+	return z.rewriteWithout(first+skip, n)
+}
+
+// shouldRewrite reports whether to remove n consecutive elements, whose members have a total length
+// of size, by rewriting the others. It returns false if none would remain.
+func (z *ZSet) shouldRewrite(n int64, size int) bool {
+	d := engine.Deletes{Count: int(n), Bytes: size + int(n)*scoreLen}
+	if n < minZSetRangeDelete {
+		d.Count, d.Bytes = 2*d.Count, 2*d.Bytes
+	}
+	return z.spread() && n < z.Len() && shouldRewrite(z.txn, z.key.Slot, &z.rec, n, d)
 }
 
 // Pop removes up to n of the lowest or highest elements, saves the set, and returns them, outermost
@@ -365,7 +399,11 @@ func (z *ZSet) Pop(greatest bool, n int64) (popped []Scored, err error) {
 		}
 	}
 	z.popped = popped
-	if n = int64(len(popped)); z.shouldRewrite(n) {
+	size := 0
+	for _, e := range popped {
+		size += len(e.Member)
+	}
+	if n = int64(len(popped)); z.shouldRewrite(n, size) {
 		if greatest {
 			return popped, z.rewriteWithout(z.Len()-n, n)
 		}

@@ -354,6 +354,7 @@ func runQueue(c *Ctx, queue []Queued) {
 		q.tally = new(tally) // so that a rerun does not count commands twice
 		defer func() { q.tally.end(c, c.outcome == Rerun) }()
 	}
+	mark := c.Txn.Mark()
 	for i := range queue {
 		q.Cmd, q.Args = queue[i].Cmd, queue[i].Args
 		if text := c.aclErrorInExec(c.Node, q.Cmd, q.Args); text != "" {
@@ -365,5 +366,6 @@ func runQueue(c *Ctx, queue []Queued) {
 		if q.Call(); c.Memory.Err() != nil || c.outcome == Rerun {
 			return
 		}
+		c.Txn.Fold(mark)
 	}
 }

@@ -39,12 +39,14 @@ func (a *Arena) Copy(p []byte) []byte {
 	return c
 }
 
-// Drop records that p is no longer used. Only large allocations are freed; small ones share a
-// chunk.
-func (a *Arena) Drop(p []byte) {
-	if len(p) > MaxChunk/4 {
-		a.used -= len(p)
+// Move allocates p again, so that it no longer pins its chunk. A large allocation pins little
+// else, and is only counted. Move(nil) is nil.
+func (a *Arena) Move(p []byte) []byte {
+	if p == nil || len(p) > MaxChunk/4 {
+		a.used += len(p)
+		return p
 	}
+	return a.Copy(p)
 }
 
 // Release subtracts n bytes from Used, for allocations whose ownership the caller has transferred.

@@ -22,9 +22,13 @@ func TestAllocationsDoNotOverlap(t *testing.T) {
 			t.Errorf("allocation %d was overwritten", i)
 		}
 	}
-	a.Drop(all[1]) // shares a chunk
-	if a.Drop(all[5]); a.Used() != used-MaxChunk {
-		t.Errorf("%d bytes are used, want %d", a.Used(), used-MaxChunk)
+	a.Release(used)
+	small, large := a.Move(all[1]), a.Move(all[5])
+	if &small[0] == &all[1][0] || &large[0] != &all[5][0] || a.Move(nil) != nil {
+		t.Error("Move must copy small allocations only")
+	}
+	if a.Used() != 1+MaxChunk {
+		t.Errorf("%d bytes are used, want %d", a.Used(), 1+MaxChunk)
 	}
 }
 

@@ -42,20 +42,6 @@ func (w *ownWrites) reset() {
 	}
 }
 
-// moved records that the last op was moved to an earlier index.
-func (w *ownWrites) moved(ops []Op, from, to int) {
-	for i := range w.lists {
-		l := &w.lists[i]
-		if l.seen <= from {
-			continue
-		}
-		l.seen = from
-		if bytes.HasPrefix(ops[to].Key, l.prefix) {
-			l.list[slices.Index(l.list, int32(from))] = int32(to)
-		}
-	}
-}
-
 func (w *ownSubs) reset() { w.seen, w.list, w.prefix = 0, w.list[:0], w.prefix[:0] }
 
 // of returns the list for a prefix, recycling another list if there is none.
@@ -119,8 +105,8 @@ func (w *ownSubs) merge(ops []Op, known int) {
 
 // RangesIn returns the transaction's range deletions that overlap [lower, upper).
 func (w *Set) RangesIn(lower, upper []byte) (ranges []*Op) {
-	for i := w.flush; i < len(w.ops) && w.ranges > 0; i++ {
-		if o := &w.ops[i]; o.Kind == OpDeleteRange && bytes.Compare(o.Key, upper) < 0 && bytes.Compare(lower, o.Val) < 0 {
+	for _, i := range w.ranges {
+		if o := &w.ops[i]; int(i) >= w.flush && bytes.Compare(o.Key, upper) < 0 && bytes.Compare(lower, o.Val) < 0 {
 			ranges = append(ranges, o)
 		}
 	}

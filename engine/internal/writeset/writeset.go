@@ -16,12 +16,14 @@ type Set struct {
 	// table is an open-addressing hash table that maps a key to 1 + the index of its last op. 0
 	// marks a free cell, and -1 a rolled-back one.
 	table  []int32
-	used   int // entries of table that are not free
-	ranges int // number of OpDeleteRange ops
-	bytes  int // see Bytes
-	flush  int // 1 + the index of the last OpFlushAll, or 0
+	used   int     // entries of table that are not free
+	ranges []int32 // indexes of the OpDeleteRange ops
+	bytes  int     // see Bytes
+	flush  int     // 1 + the index of the last OpFlushAll, or 0
 	popped bool
 	own    ownWrites
+
+	supersededOps, supersededBytes int
 }
 
 // Len returns the number of ops, including superseded ones.
@@ -79,7 +81,7 @@ func (w *Set) Add(kind Kind, slot uint16, hash uint64, key, val []byte) *Op {
 	}
 	pos, prev := w.probe(hash, key)
 	if prev >= 0 {
-		w.ops[prev].Superseded = true
+		w.supersede(&w.ops[prev], 1)
 	} else {
 		w.used++
 	}
@@ -96,8 +98,22 @@ func (w *Set) Add(kind Kind, slot uint16, hash uint64, key, val []byte) *Op {
 	return o
 }
 
-// addCopy is like add, for an op that was removed from a write set.
+// supersede marks an op as superseded if sign is 1, and restores it if sign is -1.
+func (w *Set) supersede(o *Op, sign int) {
+	o.Superseded = sign > 0
+	w.supersededOps += sign
+	w.supersededBytes += sign * (len(o.Key) + len(o.Val))
+}
+
+// Superseded returns the number of superseded ops, and their share of Bytes.
+func (w *Set) Superseded() (ops, bytes int) { return w.supersededOps, w.supersededBytes }
+
+// addCopy appends an op that was removed from a write set.
 func (w *Set) addCopy(from *Op) {
+	if from.Kind > OpDelete {
+		w.AddUnindexed(*from)
+		return
+	}
 	o := w.Add(from.Kind, from.Slot, from.Hash, from.Key, from.Val)
 	o.Delta, o.Undo, o.Hint = from.Delta, from.Undo, from.Hint
 	o.Meta, o.InTrees = from.Meta, from.InTrees
@@ -111,7 +127,7 @@ func (w *Set) AddUnindexed(o Op) {
 		w.flush = len(w.ops) + 1
 	}
 	if o.Kind == OpDeleteRange {
-		w.ranges++
+		w.ranges = append(w.ranges, int32(len(w.ops)))
 	}
 	w.bytes += len(o.Key) + len(o.Val)
 	w.ops = append(w.ops, o)
@@ -131,7 +147,7 @@ func (w *Set) Bytes() int { return w.bytes }
 // Size returns the approximate size of the ops in a log record.
 func (w *Set) Size() int {
 	const frame = 8 // kind and lengths
-	return w.bytes + frame*len(w.ops)
+	return w.bytes - w.supersededBytes + frame*(len(w.ops)-w.supersededOps)
 }
 
 // grow rebuilds the table with capacity for n more entries.
@@ -164,12 +180,12 @@ func (w *Set) Pop() Op {
 	case OpFlushAll:
 		w.flush = int(o.prev) + 1
 	case OpDeleteRange:
-		w.ranges--
+		w.ranges = w.ranges[:len(w.ranges)-1]
 	default:
 		pos, _ := w.probe(o.Hash, o.Key)
 		w.table[pos] = o.prev + 1
 		if o.prev >= 0 {
-			w.ops[o.prev].Superseded = false
+			w.supersede(&w.ops[o.prev], -1)
 		} else {
 			w.table[pos] = -1
 		}
@@ -179,28 +195,23 @@ func (w *Set) Pop() Op {
 	return o
 }
 
-// Fold coalesces the last op into the op that it supersedes, if it writes a meta record and that
-// op's index is at least since. It returns that index, or -1, and the overwritten value.
-func (w *Set) Fold(since int) (to int, replaced []byte) {
-	last := len(w.ops) - 1
-	if last <= since || w.ranges > 0 || w.flush > 0 {
-		return -1, nil
+// Compact removes the ops at or after index from that are superseded, or for which obsolete returns
+// true. Savepoints up to from remain valid. from must not be less than Start, because counter
+// deltas do not carry across a FLUSHALL.
+func (w *Set) Compact(from int, obsolete func(*Op) bool) {
+	ops := w.ops
+	for i := from; i < len(ops); i++ {
+		if o := &ops[i]; int(o.prev) >= from {
+			o.Delta.Add(ops[o.prev].Delta)
+		}
 	}
-	o := &w.ops[last]
-	if to = int(o.prev); !o.Meta || to < since {
-		return -1, nil
+	w.truncate()
+	for i, o := range ops {
+		ops[i] = Op{}
+		if i < from || o.Undo != nil || !o.Superseded && !obsolete(&o) {
+			w.addCopy(&o)
+		}
 	}
-	before := &w.ops[to]
-	replaced = before.Val
-	w.bytes -= len(before.Key) + len(replaced)
-	pos, _ := w.probe(o.Hash, o.Key)
-	w.table[pos] = int32(to) + 1
-	o.Delta.Add(before.Delta)
-	o.prev = before.prev
-	*before, *o = *o, Op{}
-	w.ops = w.ops[:last]
-	w.own.moved(w.ops, last, to)
-	return to, replaced
 }
 
 // Reset removes all ops, and releases unusually large buffers.
@@ -208,14 +219,20 @@ func (w *Set) Reset() {
 	if len(w.ops) == 0 && cap(w.ops) <= MaxRetainedOps {
 		return
 	}
-	w.own.reset()
-	w.clearTable()
-	clear(w.ops)
-	w.ops = w.ops[:0]
+	ops := w.ops
+	w.truncate()
+	clear(ops)
 	if cap(w.ops) > MaxRetainedOps {
 		w.ops = nil
 	}
-	w.used, w.flush, w.ranges, w.bytes = 0, 0, 0, 0
+}
+
+// truncate empties the set. The caller must zero the ops.
+func (w *Set) truncate() {
+	w.own.reset()
+	w.clearTable()
+	w.ops, w.ranges = w.ops[:0], nil
+	w.used, w.flush, w.bytes, w.supersededOps, w.supersededBytes = 0, 0, 0, 0, 0
 }
 
 // clearTable empties the table. If the table is large and sparse, it clears only the probe

@@ -20,7 +20,7 @@ func set(w *Set, key, value string) *Op {
 }
 
 // TestSetMatchesModel compares lookups and ordered listings with a map, across writes, rollbacks
-// and folds.
+// and compactions.
 func TestSetMatchesModel(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
@@ -39,9 +39,8 @@ func TestSetMatchesModel(t *testing.T) {
 			next[key] = fmt.Sprint(i)
 			set(&w, key, next[key]).Meta = true
 			history = append(history, next)
-			if to, _ := w.Fold(max(w.Len()-2, 0)); to >= 0 {
-				history = append(history[:to+1], next)
-			}
+			w.Compact(max(w.Len()-2, 0), func(*Op) bool { return false })
+			history = append(history[:w.Len()], next)
 		}
 		got := map[string]string{}
 		list := w.WritesIn(0, []byte("k"), []byte("k"), []byte("l"))

@@ -1,13 +1,14 @@
 package array
 
 import (
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
 // A transaction holds its individual deletions in memory, whereas a range deletion needs no memory
 // but slows down later lookups. A handle therefore deletes up to maxPointDeletes elements
-// individually. After that, it uses a range deletion for every range of more than minRangeDelete
-// elements.
+// individually, if they fit in memory. After that, it uses a range deletion for every range of more
+// than minRangeDelete elements.
 const (
 	maxPointDeletes = 8192
 	minRangeDelete  = 16
@@ -55,7 +56,7 @@ func (a *Array) DeleteRange(r Range) (n uint64, err error) {
 	case err != nil || n == 0:
 		return 0, err
 	case n == a.count: // a.removed releases all sub-keys by dropping their ID
-	case n > uint64(limit):
+	case n > uint64(limit) || !a.txn.DeletesFit(engine.Deletes{Count: len(indexes), Bytes: len(indexes) * len(a.sub)}):
 		a.markStale(indexes[0], last)
 		err = a.txn.DeleteSubRange(a.key.Slot, a.header.ID, subRange(indexes[0], last))
 	default:

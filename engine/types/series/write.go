@@ -241,7 +241,8 @@ func (s *Series) remove(from, to int64) (int64, error) {
 	var edges []*storedChunk // the others, with the tail last
 	err := s.walk(from, to, false, func(c *storedChunk) bool {
 		if c.within(from, to) {
-			inner = append(inner, c.First.Time)
+			// A range deletion needs only the first and the last.
+			inner = append(inner[:min(len(inner), rangeDeletion)], c.First.Time)
 			s.forget(c)
 		} else {
 			edges = append(edges, c.clone())
@@ -264,7 +265,7 @@ func (s *Series) remove(from, to int64) (int64, error) {
 
 // deleteChunks deletes consecutive chunks by their first times.
 func (s *Series) deleteChunks(firsts []int64) error {
-	if len(firsts) >= rangeDeletion {
+	if n := len(firsts); n >= rangeDeletion || !s.txn.DeletesFit(engine.Deletes{Count: n, Bytes: n * len(chunkKey(0))}) {
 		r := engine.SubRange{From: chunkKey(uint64(firsts[0])), To: chunkKey(uint64(firsts[len(firsts)-1]) + 1)}
 		return s.txn.DeleteSubRange(s.key.Slot, s.header.ID, r)
 	}

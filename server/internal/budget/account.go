@@ -200,6 +200,9 @@ func (a *Account) Charge(bytes int) error {
 // Refund implements engine.Meter.
 func (a *Account) Refund(bytes int) { a.inUse = max(a.inUse-int64(bytes), 0) }
 
+// Usage implements engine.LimitedMeter.
+func (a *Account) Usage() (used, limit int) { return int(a.inUse), int(a.b.Largest()) }
+
 // Err implements engine.Meter.
 func (a *Account) Err() error {
 	if a.neededBytes > 0 {

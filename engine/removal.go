@@ -1,0 +1,80 @@
+package engine
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/cairndb/cairn/engine/internal/subtree"
+	"github.com/cairndb/cairn/engine/keys"
+)
+
+// A transaction holds its point deletions in memory until it commits. If those of a removal do not
+// fit, the data type uses a range deletion where its layout allows that. Otherwise it rebuilds the
+// value under a new id, which is written in parts (parts.go). The decision depends on the meter's
+// limit and not on the memory that is free, because waiting for memory is cheaper than a rebuild.
+
+const (
+	// smallDeletes is the memory up to which deletions always count as fitting.
+	smallDeletes = 16 << 10
+	// Deletions leave 1/spareShare of the limit to the rest of the request. A rebuild must fit in
+	// there, so it uses parts of at most 1/partShare of the limit.
+	spareShare = 4
+	partShare  = 64
+	// A rebuild must save 1/savingShare of the limit. The first one of a value in a transaction may
+	// instead save 1/maxRebuildRatio of the value's size.
+	savingShare     = 8
+	maxRebuildRatio = 256
+)
+
+// Deletes describes planned calls of DeleteSub: their number, and the total length of the sub-keys.
+type Deletes struct{ Count, Bytes int }
+
+// memory returns the amount by which the deletions increase writeMemory.
+func (d Deletes) memory() int {
+	return (1+commitCopies)*(d.Bytes+d.Count*subtree.SubPrefixLen) + 2*d.Count*opBytes
+}
+
+// DeletesFit reports whether the transaction has the memory for d. That is always the case without
+// a LimitedMeter.
+func (t *Txn) DeletesFit(d Deletes) bool {
+	if d.memory() <= smallDeletes {
+		return true
+	}
+	m, ok := t.meter.(LimitedMeter)
+	if !ok {
+		return true
+	}
+	used, limit := m.Usage()
+	return used+t.uncharged(0)+d.memory() <= limit-limit/spareShare
+}
+
+// ShouldRebuild reports whether to write size bytes under a new id, instead of making the deletions
+// d under id. That is the case if d does not fit in memory, the new value fits on the disk, and
+// the memory saved justifies the work. It may be called during an iteration.
+func (t *Txn) ShouldRebuild(slot uint16, id, size uint64, d Deletes) bool {
+	v := subtree.ValueID{Slot: slot, ID: id}
+	if t.DeletesFit(d) || !t.writesInParts() || t.pending.ValueID == v || !t.HasDiskSpace(size) {
+		return false
+	}
+	_, limit := t.meter.(LimitedMeter).Usage()
+	switch {
+	case d.memory()+t.writesUnder(v).memory() >= limit/savingShare:
+		t.fold.size = 0 // the next Fold frees the writes under the old id
+	case size/maxRebuildRatio > uint64(d.memory()) || slices.Contains(t.partialIDs, v):
+		return false
+	}
+	t.maxPartBytes = limit / partShare
+	return true
+}
+
+// writesUnder describes the transaction's writes under an id, as if they were deletions.
+func (t *Txn) writesUnder(v subtree.ValueID) (d Deletes) {
+	prefix, ops := keys.AppendSub(nil, v.Slot, v.ID, nil), t.set.Ops()
+	for i := range ops {
+		if o := &ops[i]; o.Slot == v.Slot && bytes.HasPrefix(o.Key, prefix) {
+			d.Count++
+			d.Bytes += len(o.Key) - len(prefix)
+		}
+	}
+	return d
+}

@@ -1,0 +1,50 @@
+package engine
+
+import (
+	"math"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/cairndb/cairn/engine/internal/subtree"
+)
+
+type limitedMeter struct {
+	testMeter
+	limit int
+}
+
+func (m *limitedMeter) Usage() (used, limit int) { return m.limit - m.left, m.limit }
+
+func TestShouldRebuild(t *testing.T) {
+	t.Parallel()
+	const limit = 64 << 20
+	s := openTest(t, "d", testOptions(vfs.NewMem()))
+	for _, c := range []struct {
+		name                   string
+		used, deletes          int
+		size                   uint64
+		noParts, rebuilt, want bool
+	}{
+		{name: "fits", deletes: 100_000, size: 1 << 30},
+		{name: "too many", deletes: 1_000_000, size: 1 << 40, want: true},
+		{name: "no parts", deletes: 1_000_000, size: 1 << 30, noParts: true},
+		{name: "no disk space", deletes: 1_000_000, size: math.MaxUint64},
+		{name: "small value", used: limit, deletes: 1000, size: 1 << 20, want: true},
+		{name: "small value again", used: limit, deletes: 1000, size: 1 << 20, rebuilt: true},
+		{name: "large value", used: limit, deletes: 1000, size: 1 << 30},
+		{name: "one deletion", used: limit, deletes: 1, size: 1 << 10},
+	} {
+		tx := s.NewTxn()
+		if !c.noParts {
+			tx.WriteInParts(PartBytes)
+		}
+		if c.rebuilt {
+			tx.partialIDs = []subtree.ValueID{{ID: 1}}
+		}
+		tx.StartMeter(&limitedMeter{testMeter{left: limit - c.used}, limit})
+		if got := tx.ShouldRebuild(0, 1, c.size, Deletes{Count: c.deletes}); got != c.want {
+			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,209 @@
+package server
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/engine/types"
+	"github.com/cairndb/cairn/tools/seeds"
+)
+
+// evalLoop returns a request that runs body, which has no spaces, for i from 1 to n. In body, r is
+// redis.call and k is the key.
+func evalLoop(n int, body string) string {
+	return fmt.Sprintf("EVAL local~r,k=redis.call,KEYS[1];for~i=1,%d~do~%s~end 1 @", n, body)
+}
+
+// inMulti returns a transaction of the given commands, each of which ends with a newline.
+func inMulti(commands string) string { return "MULTI\n" + commands + "EXEC" }
+
+// writeCase lists requests that each run on a fresh copy of a value. Commands are separated by
+// newlines, @ stands for the key, and ~ within a script for a space.
+type writeCase struct {
+	name, fill string
+	probe      string // reads state that the digest does not cover
+	requests   []string
+}
+
+// check runs each request with and without a small memory limit, and compares the replies and the
+// resulting values.
+func (w writeCase) check(t *testing.T) {
+	srv := start(t, setup{args: []string{"--notify-keyspace-events", "KEA"}})
+	do(t, srv.dial(), "SUBSCRIBE __keyevent@0__:del")
+	c := srv.dial()
+	run := func(key, request string) (reply string) {
+		for line := range strings.Lines(strings.ReplaceAll(request, "@", key)) {
+			args := strings.Fields(line)
+			if args[0] == "EVAL" {
+				args[1] = strings.ReplaceAll(args[1], "~", " ")
+			}
+			v, err := c.Do(args...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if reply = v.String(); v.IsError() {
+				t.Errorf("%.120q: %s", request, v)
+			}
+		}
+		return reply
+	}
+	run("source", w.fill)
+	for _, request := range w.requests {
+		var results []string
+		for _, limit := range []string{"1gb", "4mb"} {
+			run("{k}", "COPY source @ REPLACE\nCONFIG SET maxmemory-clients "+limit)
+			reply := run("{k}", request)
+			run("", "CONFIG SET maxmemory-clients 1gb")
+			results = append(results, fmt.Sprint(verifiedDigest(t, srv.node.Store, "{k}"), run("{k}", w.probe), reply))
+		}
+		if results[0] != results[1] {
+			t.Errorf("%.120q: got %.200s, want %.200s", request, results[1], results[0])
+		}
+	}
+	report, err := srv.node.Store.Check(t.Context())
+	if err != nil || report.Err() != nil {
+		t.Errorf("%v, %v", err, report)
+	}
+}
+
+// verifiedDigest runs the verifier of a value's type, and returns the value's digest.
+func verifiedDigest(t *testing.T, s *engine.Store, name string) string {
+	k := engine.Key{Slot: keys.Slot([]byte(name)), Name: []byte(name)}
+	var digest types.Digest
+	err := s.View(func(txn *engine.Txn) error {
+		rec, found, err := txn.Get(k)
+		if !found {
+			return err
+		}
+		if digest, err = types.DigestValue(txn, k); err != nil {
+			return err
+		}
+		v, err := types.Verify(rec)
+		if v == nil || err != nil {
+			return err
+		}
+		size := uint64(0)
+		scanned := txn.ScanSub(k.Slot, rec.ID, nil, func(sub, value []byte) bool {
+			size += keys.SubBytes(sub, value)
+			err = v.Sub(sub, value)
+			return err == nil
+		})
+		if rec.Type == keys.TypeStream && size != rec.Bytes {
+			t.Errorf("the stream has %d bytes, but records %d", size, rec.Bytes)
+		}
+		return cmp.Or(err, scanned, v.End())
+	}, k)
+	if err != nil {
+		t.Error(err)
+	}
+	return fmt.Sprintf("%x", digest)
+}
+
+func TestRepeatedWritesFitInMemory(t *testing.T) {
+	seeds.SkipSequential(t)
+	t.Parallel()
+	for _, w := range []writeCase{
+		{name: "bitmap", fill: "SETBIT @ 800000 1", requests: []string{
+			inMulti(numbered("SETBIT @ %[1]d000 1\nSETBIT @other 100%03[1]d 0\nLPUSH @ wrong\n", 500)),
+			inMulti(strings.Repeat(evalLoop(20, "r('setbit',k,i*30000,1)")+"\n", 50)),
+			evalLoop(1000, "r('setrange',k,i*97,i);r('expire',k,1e6);r('persist',k)"),
+			evalLoop(100, "r('bitop','not',k,k)"),
+			"BITFIELD @" + numbered(" INCRBY u8 #%d 1", 1000),
+		}},
+		{name: "hash", fill: "HSET @ f " + strings.Repeat("v", 10_000), requests: []string{
+			evalLoop(1000, "r('hstrlen',k,'f');r('hincrby',k,i%50,1)"),
+		}},
+		{name: "json", fill: "JSON.SET @ $ [" + strings.Repeat("0,", 5000) + "0]", requests: []string{
+			evalLoop(2000, "r('json.numincrby',k,'$['..i..']',1)"),
+		}},
+		{name: "sketch", fill: "CMS.INITBYDIM @ 4000 5", requests: []string{evalLoop(2000, "r('cms.incrby',k,i,1)")}},
+	} {
+		t.Run(w.name, w.check)
+	}
+}
+
+func TestRemovalsFitInMemory(t *testing.T) {
+	seeds.SkipSequential(t)
+	t.Parallel()
+	const n = 40_000
+	long := strings.Repeat("m", 200)
+	names := numbered(" "+long+"%d", 3000)
+	stream := evalLoop(n/2, "r('xadd',k,i,'f',i)") + "\nXGROUP CREATE @ g 0\n"
+	pending := inMulti("XPENDING @ g\nXINFO STREAM @\n")
+	trims := []string{"XTRIM @ MINID 16000 DELREF", "XTRIM @ MAXLEN 3000 ACKED", "XADD @ ACKED MAXLEN 0 50000 f v"}
+	for _, w := range []writeCase{
+		{name: "zset", fill: evalLoop(n, "r('zadd',k,i,1e6+i)"), requests: []string{
+			"ZREMRANGEBYSCORE @ -inf 12000",
+			"ZREMRANGEBYRANK @ 1 -2",
+			inMulti("ZADD @ 0 new\nZREMRANGEBYRANK @ 7000 19000\nZREM @ 1000001\nZCARD @\n"),
+			inMulti(strings.Repeat("ZREMRANGEBYRANK @ 0 299\n", 40)),
+			evalLoop(40, "r('zpopmin',k,300)"),
+		}},
+		{name: "long members", fill: evalLoop(3000, "r('zadd',k,0,(1e6+i)..('m'):rep(i<300~and~4000~or~0))"), requests: []string{
+			"ZREMRANGEBYLEX @ - (1000300",
+		}},
+		{name: "many keys", fill: evalLoop(1000, "r('zadd',k,i,i)"), requests: []string{
+			numbered("COPY @ @%d REPLACE\n", 40) + inMulti(numbered("ZREMRANGEBYSCORE @%d 0 200\n", 40)+"ZREMRANGEBYSCORE @ 0 200\n"),
+		}},
+		{name: "hash", fill: evalLoop(12000, "r('hset',k,'"+long+"'..i,i)"), requests: []string{"HDEL @" + names}},
+		{name: "set", fill: evalLoop(12000, "r('sadd',k,'"+long+"'..i)"), requests: []string{"SREM @" + names}},
+		{name: "list", fill: evalLoop(12000, "r('rpush',k,'x',i,i,i)"), requests: []string{
+			"LREM @ 0 x", "LREM @ -11000 x", "LTRIM @ 12000 -12000", evalLoop(100, "r('ltrim',k,200,-1)"),
+		}},
+		{name: "array", fill: evalLoop(n/2, "r('arset',k,i,i)"), requests: []string{inMulti("ARDELRANGE @ 10 8000\nARDELRANGE @ 9000 17000\n")}},
+		{name: "series", fill: evalLoop(n/2, "r('ts.add',k,i,math.sin(i))"), requests: []string{"TS.DEL @ 10 19000"}},
+		{name: "acknowledged", fill: stream + "XGROUP SETID @ g 19000\nXREADGROUP GROUP g a STREAMS @ >", probe: pending, requests: trims},
+		{name: "first pending", fill: stream + "XREADGROUP GROUP g a COUNT 5 STREAMS @ >\nXGROUP SETID @ g $", probe: pending, requests: trims},
+		{
+			name:  "backlog",
+			fill:  stream + evalLoop(2000, "r('xreadgroup','group','g',i%4==0~and~'b'or'a','count',10,'streams',k,'>')"),
+			probe: pending,
+			requests: slices.Concat(trims, []string{
+				"XTRIM @ MAXLEN 10", "XGROUP DELCONSUMER @ g a", "XGROUP DESTROY @ g\nXGROUP CREATE @ g 0",
+				inMulti("XACK @ g 1\nXGROUP DELCONSUMER @ g a\nXADD @ DELREF MAXLEN 100 50000 f v\nXPENDING @ g\n"),
+			}),
+		},
+	} {
+		t.Run(w.name, w.check)
+	}
+}
+
+// A value that was rebuilt under a new id is unchanged if the request fails afterwards.
+func TestRebuildIsRolledBack(t *testing.T) {
+	seeds.SkipSequential(t)
+	t.Parallel()
+	srv := start(t, setup{})
+	c := srv.dial()
+	fill := numbered("XADD k 1-%d f v\n", 16000) + "XGROUP CREATE k g 0\nXREADGROUP GROUP g a STREAMS k >\nSETRANGE large 4000000 x"
+	sendAll(t, c, strings.Split(fill, "\n")...)()
+	before := verifiedDigest(t, srv.node.Store, "k")
+	expect(t, c, "CONFIG SET maxmemory-clients 4mb", "+OK")
+	if v := sendAll(t, c, "MULTI", "XTRIM k MAXLEN 1 DELREF", "GET large", "EXEC")(); !strings.Contains(v.Text, "OOM") {
+		t.Errorf("got %.80s, want OOM", v)
+	}
+	if verifiedDigest(t, srv.node.Store, "k") != before {
+		t.Error("the stream has changed")
+	}
+	expect(t, c, "XGROUP DELCONSUMER k g a", ":16000")
+}
+
+// Removals that are each cheap enough for an event loop move to a worker if together they exceed
+// the memory limit.
+func TestRemovalsLeaveTheEventLoop(t *testing.T) {
+	seeds.SkipSequential(t)
+	t.Parallel()
+	srv := start(t, setup{})
+	c := srv.dial()
+	expect(t, c, "ZADD k"+numbered(" 0 %d", 9000), ":9000")
+	expect(t, c, "CONFIG SET maxmemory-clients 4mb", "+OK")
+	c = srv.dial()
+	for line := range strings.Lines(inMulti(strings.Repeat("ZREMRANGEBYRANK k 0 399\n", 20))) {
+		do(t, c, line)
+	}
+	expect(t, c, "ZCARD k", ":1000")
+}
