@@ -72,8 +72,10 @@ func (s *Store) AdmitWrite(ctx context.Context) error {
 	if s.following.Load() {
 		return ErrReplica
 	}
-	if err := s.limiter.wait(ctx); err != nil {
-		return err
+	for _, stall := range [...]*writeStall{&s.limiter.stall, &s.reclaimer.stall} {
+		if err := s.awaitStall(ctx, stall); err != nil {
+			return err
+		}
 	}
 	return s.admission.wait(ctx, func() (bool, error) {
 		if s.following.Load() { // the stall may outlast a failover
@@ -81,6 +83,25 @@ func (s *Store) AdmitWrite(ctx context.Context) error {
 		}
 		return s.admission.tryWrite()
 	})
+}
+
+// awaitStall waits until a stall that spares deletions has ended, or writes are rejected.
+func (s *Store) awaitStall(ctx context.Context, stall *writeStall) error {
+	for stall.active.Load() {
+		if _, err := s.TryAdmitWrite(); err != nil {
+			return err
+		}
+		select {
+		case <-stall.wait():
+			return nil
+		case <-time.After(stallPoll):
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-s.stop:
+			return ErrClosed
+		}
+	}
+	return nil
 }
 
 // wait calls try until it admits or rejects the write, or ctx is done.
@@ -108,7 +129,7 @@ func (s *Store) TryAdmitWrite() (ok bool, err error) {
 		return false, ErrReplica
 	}
 	ok, err = s.admission.tryWrite()
-	return ok && !s.limiter.stall.active.Load(), err
+	return ok && !s.limiter.stall.active.Load() && !s.reclaimer.stall.active.Load(), err
 }
 
 func (a *admission) tryWrite() (ok bool, err error) { return a.try(!a.space.Low()) }

@@ -327,6 +327,9 @@ func (t *Txn) publishSlots(w *recordcache.Writer, end Offset) {
 		ts := &changes[i]
 		st := &s.slots[ts.Slot]
 		st.offset, ts.NextID = end, st.nextID
+		if ts.FirstID != 0 {
+			s.reclaimer.allocated.Add(st.nextID - ts.FirstID)
+		}
 		if ts.Earliest != 0 {
 			s.expiries.lower(ts.Slot, ts.Earliest)
 		}

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"strings"
 	"sync"
@@ -342,25 +341,6 @@ func (l *limiter) noteOver(over bool) {
 		l.overTime += time.Since(l.overSince)
 		l.overSince = time.Time{}
 	}
-}
-
-// wait blocks until eviction has caught up, or until writes are rejected.
-func (l *limiter) wait(ctx context.Context) error {
-	for l.stall.active.Load() {
-		if _, err := l.s.TryAdmitWrite(); err != nil {
-			return err
-		}
-		select {
-		case <-l.stall.wait():
-			return nil
-		case <-time.After(stallPoll):
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-l.s.stop:
-			return ErrClosed
-		}
-	}
-	return nil
 }
 
 // OverLimit reports whether the committed data exceeds the limit and eviction cannot reduce it. The

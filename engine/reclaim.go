@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"encoding/binary"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,9 +8,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/cairndb/cairn/engine/internal/idle"
-	"github.com/cairndb/cairn/engine/internal/storeerr"
-	"github.com/cairndb/cairn/engine/internal/subtree"
-	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -20,6 +15,13 @@ import (
 type reclaimer struct {
 	s         *Store
 	reclaimed atomic.Uint64 // number of dead ids removed
+	allocated atomic.Uint64 // number of ids that commits have allocated
+	working   atomic.Bool   // set during a batch
+	stall     writeStall    // see catchUp
+
+	// Only run uses these.
+	backoff reclaimBackoff
+	ranges  int // range deletions since the last flush that it has requested
 
 	// mu guards the queue of slots that may have dead ids.
 	mu     sync.Mutex
@@ -42,32 +44,33 @@ func (r *reclaimer) has(slot uint16) bool {
 	return r.queued[slot]
 }
 
-func (r *reclaimer) take() (slot uint16, ok bool) {
+// take dequeues up to n slots.
+func (r *reclaimer) take(n int) (slots []uint16) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.queue) == 0 {
-		return 0, false
+	n = min(n, len(r.queue))
+	slots, r.queue = r.queue[:n:n], r.queue[n:]
+	for _, slot := range slots {
+		r.queued[slot] = false
 	}
-	slot = r.queue[0]
-	r.queue = r.queue[1:]
-	r.queued[slot] = false
-	return slot, true
+	return slots
 }
 
+// len returns the number of queued slots, which is at least 1 during a batch.
 func (r *reclaimer) len() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.working.Load() {
+		return max(len(r.queue), 1)
+	}
 	return len(r.queue)
 }
 
 const (
 	reclaimPoll = 100 * time.Millisecond
-	// maxPointDeletes is the maximum number of sub-keys that are deleted individually. A range
-	// deletion slows down every reader of the memtable (see FlushDelayDeleteRange), so it is used
-	// only for larger values.
-	maxPointDeletes = 512
-	rangePause      = 10 * time.Millisecond
-	flushBatch      = 512
+	flushBatch  = 512
+	// maxReclaimDebt is how many more ids clients may allocate than a busy reclaimer removes.
+	maxReclaimDebt = 1024
 )
 
 // run reclaims until the store closes.
@@ -75,25 +78,32 @@ func (r *reclaimer) run() {
 	s := r.s
 	t := s.NewTxn()
 	r.findGarbage()
-	var backoff reclaimBackoff
 	p := s.idle.Poller(reclaimPoll)
-	for dirty := true; p.Wait(dirty && !backoff.database || r.len() > 0, idle.MaxSleep); {
-		backoff.end(r, time.Now())
-		for r.mayReclaim() {
-			slot, ok := r.take()
-			if !ok {
-				break
-			}
-			if err := r.reclaimSlot(t, slot); err != nil {
-				backoff.slots = append(backoff.slots, slot)
-				s.o.Logger.Warn("store: failed to reclaim deleted values; retrying", "slot", slot, "err", err)
-			}
-		}
-		if !backoff.database {
-			backoff.database = r.reclaimDBs(t)
+	for dirty := true; p.Wait(dirty && !r.backoff.database || r.len() > 0, idle.MaxSleep); {
+		r.backoff.end(r, time.Now())
+		r.catchUp(func() bool { return r.len() > 0 && r.mayReclaim() && r.reclaimIDs(t) })
+		if !r.backoff.database {
+			r.backoff.database = r.reclaimDBs(t)
 		}
 		_, dirty = s.dbs.Load().AnyDirty()
 	}
+}
+
+// catchUp runs batches until one reports that no backlog remains. Meanwhile, it stalls writes if
+// they create ids faster than it removes them, so that constant live data takes bounded space.
+// Deleting any amount of data stalls nothing.
+func (r *reclaimer) catchUp(batch func() bool) {
+	defer r.stall.set(false)
+	stored := func() int64 { return int64(r.allocated.Load() - r.reclaimed.Load()) }
+	for before := stored(); batch(); {
+		r.stall.set(stored()-before > maxReclaimDebt)
+	}
+}
+
+// postpone skips slots until the backoff ends.
+func (r *reclaimer) postpone(err error, slots ...uint16) {
+	r.backoff.slots = sortSlots(append(r.backoff.slots, slots...))
+	r.s.o.Logger.Warn("store: failed to reclaim deleted values; retrying", "slot", slots[0], "err", err)
 }
 
 // reclaimDBs removes the keys of all flushed databases, and reports whether any removal failed.
@@ -153,133 +163,6 @@ func (r *reclaimer) findGarbage() {
 			r.add(slot)
 		}
 	}
-}
-
-// reclaimSlot removes the sub-keys of a slot's dead ids.
-func (r *reclaimer) reclaimSlot(t *Txn, slot uint16) error {
-	dead, err := r.deadIDs(slot)
-	if err != nil {
-		return err
-	}
-	for _, d := range dead {
-		if !r.mayReclaim() {
-			r.add(slot)
-			return nil
-		}
-		if idErr := r.reclaimID(t, slot, d); idErr != nil {
-			err = r.s.noteSkipped(idErr)
-		}
-	}
-	if len(dead) == deadBatch && err == nil {
-		r.add(slot)
-	}
-	return err
-}
-
-const deadBatch = 1024
-
-// deadID is a dead id and its approximate number of elements, or 0 if that is unknown.
-type deadID struct{ id, count uint64 }
-
-func (r *reclaimer) deadIDs(slot uint16) (ids []deadID, err error) {
-	it, err := r.s.db.NewIter(&pebble.IterOptions{
-		LowerBound: keys.AppendKind(nil, slot, keys.KindGarbage),
-		UpperBound: keys.AppendKindEnd(nil, slot, keys.KindGarbage),
-	})
-	if err != nil {
-		return nil, storeerr.Wrap(err)
-	}
-	for ok := it.First(); ok && len(ids) < deadBatch; ok = it.Next() {
-		if p, ok := keys.Parse(it.Key()); ok {
-			v, err := it.ValueAndErr()
-			if err != nil {
-				return nil, errors.Join(storeerr.Wrap(err), it.Close())
-			}
-			count, _ := binary.Uvarint(v)
-			ids = append(ids, deadID{p.ID, count})
-		}
-	}
-	return ids, storeerr.Wrap(it.Close())
-}
-
-// reclaimID removes the sub-keys and the garbage marker of a dead id.
-func (r *reclaimer) reclaimID(t *Txn, slot uint16, d deadID) error {
-	s := r.s
-	lower, upper := keys.AppendSub(nil, slot, d.id, nil), keys.AppendSubEnd(nil, slot, d.id)
-	v := subtree.ValueID{Slot: slot, ID: d.id}
-	byRange := d.count > maxPointDeletes
-	var subs [][]byte
-	saves, resident := s.records.SaveCount(), s.records.Trees().Resident(v)
-	if !byRange && !resident {
-		var err error
-		if subs, err = r.listSubs(lower, upper); err != nil {
-			return err
-		}
-	}
-	t.Lock([]uint16{slot}, true)
-	if dead, err := r.isDead(slot, d.id); !dead || err != nil {
-		t.Discard()
-		return err
-	}
-	if !byRange {
-		inMemory := s.records.Trees().Keys(v, maxPointDeletes)
-		if resident != s.records.Trees().Resident(v) || !resident && saves != s.records.SaveCount() {
-			// Sub-keys that were only in memory may have been drained and evicted since.
-			var err error
-			if subs, err = r.listSubs(lower, upper); err != nil {
-				t.Discard()
-				return err
-			}
-		}
-		subs = append(subs, inMemory...)
-		byRange = len(subs) > maxPointDeletes
-	}
-	if byRange {
-		t.touched.At(slot)
-		t.set.AddUnindexed(writeset.Op{Kind: writeset.OpDeleteRange, Slot: slot, Key: lower, Val: upper})
-	} else {
-		for _, key := range subs {
-			t.write(writeset.OpDelete, slot, key, nil)
-		}
-	}
-	t.write(writeset.OpDelete, slot, keys.AppendGarbage(nil, slot, d.id), nil)
-	if err := t.Commit(); err != nil {
-		return err
-	}
-	r.reclaimed.Add(1)
-	if byRange {
-		select {
-		case <-s.stop:
-		case <-time.After(rangePause):
-		}
-	}
-	return nil
-}
-
-// listSubs returns the sub-keys of a dead id in Pebble, stopping once there are more than
-// maxPointDeletes. Nothing refers to the id, so no lock is needed.
-func (r *reclaimer) listSubs(lower, upper []byte) (subs [][]byte, err error) {
-	it, err := r.s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
-	if err != nil {
-		return nil, storeerr.Wrap(err)
-	}
-	for ok := it.First(); ok && len(subs) <= maxPointDeletes; ok = it.Next() {
-		subs = append(subs, append([]byte(nil), it.Key()...))
-	}
-	return subs, storeerr.Wrap(it.Close())
-}
-
-// isDead rechecks, under the slot's lock, that an id is dead. The slot may have been dropped and
-// then imported from another store, in which the id is in use.
-func (r *reclaimer) isDead(slot uint16, id uint64) (bool, error) {
-	if r.s.slots[slot].importing != nil {
-		return false, nil
-	}
-	_, closer, err := r.s.read(keys.AppendGarbage(nil, slot, id))
-	if err != nil || closer == nil {
-		return false, err
-	}
-	return true, closer.Close()
 }
 
 // reclaimDB removes the keys of a flushed database slot by slot, and then frees its physical

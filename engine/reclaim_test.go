@@ -3,10 +3,12 @@ package engine
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/fsutil"
@@ -110,7 +112,7 @@ func TestReclaimSkipsCorruptValue(t *testing.T) {
 	}
 	poll.Until(t, "the corrupt value is counted", func() bool { return s.Stats().CorruptRecords > 0 })
 	poll.Until(t, "the other values are removed", func() bool { return s.reclaimer.reclaimed.Load() == 2 })
-	if dead, err := s.reclaimer.deadIDs(slot); err != nil || len(dead) != 1 {
+	if dead, err := listDeadIDs(pebbleIter(t, s), slot, 3); err != nil || len(dead) != 1 {
 		t.Errorf("got dead ids %v, %v; want one", dead, err)
 	}
 	mustSet(t, s, "after", "v")
@@ -216,4 +218,77 @@ func TestReclaimEmptyValue(t *testing.T) {
 	})
 	poll.Until(t, "the id is reclaimed", func() bool { return s.Stats().ReclaimedIDs == 1 })
 	checkStore(t, s)
+}
+
+// pebbleIter returns an iterator that is closed when the test ends.
+func pebbleIter(t *testing.T, s *Store) *pebble.Iterator {
+	t.Helper()
+	it, err := s.db.NewIter(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = it.Close() })
+	return it
+}
+
+// replaceCollections gives n keys a new id in one commit. Their headers claim many elements.
+func replaceCollections(t *testing.T, s *Store, prefix string, n int) {
+	t.Helper()
+	tx := s.NewTxn()
+	tx.LockWorld()
+	for i := range n {
+		k := key(fmt.Sprint(prefix, i))
+		id, err := tx.NewID(k.Slot)
+		h := keys.Header{Type: keys.TypeSet, Encoding: keys.EncodingSpread, ID: id, Count: 2 * maxPointDeletes, Bytes: 1}
+		if err := errors.Join(err, tx.PutSub(k.Slot, id, []byte("m"), nil), tx.Put(k, h, nil)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := tx.Commit(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestReclaimerBatchesRangeDeletions(t *testing.T) {
+	t.Parallel()
+	s := openTest(t, "d", testOptions(vfs.NewMem()))
+	const n = 1000
+	replaceCollections(t, s, "k", n)
+	replaceCollections(t, s, "k", n)
+	poll.Until(t, "the ids are reclaimed", func() bool { return s.Stats().ReclaimedIDs == n })
+	if commits := s.commits.Load(); commits > n/20 {
+		t.Errorf("reclaiming %d ids took %d commits", n, commits)
+	}
+}
+
+func TestWritesWaitForLaggingReclaimer(t *testing.T) {
+	t.Parallel()
+	s := openTest(t, "d", testOptions(vfs.NewMem()))
+	r := &reclaimer{s: s}
+	for _, c := range []struct {
+		allocated, reclaimed uint64
+		stalls               bool
+	}{{0, 100_000, false}, {5000, 5000, false}, {5000, 100, true}} {
+		batches := 0
+		r.catchUp(func() bool {
+			if batches++; batches == 2 && r.stall.active.Load() != c.stalls {
+				t.Errorf("%+v: got the opposite", c)
+			}
+			r.allocated.Add(c.allocated)
+			r.reclaimed.Add(c.reclaimed)
+			return batches < 2
+		})
+		if r.stall.active.Load() {
+			t.Error("the stall has outlasted the backlog")
+		}
+	}
+	if replaceCollections(t, s, "k", 7); s.reclaimer.allocated.Load() != 7 {
+		t.Errorf("got %d allocated ids, want 7", s.reclaimer.allocated.Load())
+	}
+	poll.Until(t, "the stall delays writes but not deletions", func() bool {
+		s.reclaimer.stall.set(true) // the idle reclaimer ends it at its next poll
+		write, _ := s.TryAdmitWrite()
+		deletion, _ := s.TryAdmitDelete()
+		return deletion && !write
+	})
 }

@@ -129,7 +129,7 @@ func testRangeDeletion(t *testing.T, resident bool, batches, kept int) {
 	if err := s.drainer.drain(); err != nil {
 		t.Fatal(err)
 	}
-	left, err := s.reclaimer.listSubs(keys.AppendSub(nil, k.Slot, id, nil), keys.AppendSubEnd(nil, k.Slot, id))
+	left, err := listSubs(pebbleIter(t, s), subtree.ValueID{Slot: k.Slot, ID: id})
 	if len(left) != 2*kept || err != nil {
 		t.Errorf("Pebble retains %d or more sub-keys: %v", len(left), err)
 	}
