@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 )
 
@@ -102,7 +103,9 @@ func (t *Txn) Pause() {
 		}
 		t.paused = true
 		t.iter.Suspend()
+		it.Close()
 	}
+	t.releaseReader()
 	t.rangeIter.close()
 }
 
@@ -117,12 +120,9 @@ func (t *Txn) runOnStep(w *subIter) (err error) {
 		return nil
 	}
 	t.paused = false
-	it, err := t.detachedIter(w.Bounds(w.From, w.To))
-	if err != nil {
-		return err
-	}
-	w.Resume(it)
-	return nil
+	w.store = lsm.Iter{Open: w.openPebble}
+	w.Resume(&w.store)
+	return w.store.Error()
 }
 
 // Abort ends the iteration of a detached transaction.

@@ -284,6 +284,7 @@ func (e *expirer) findMore(slot uint16, from []byte, limit int) error {
 
 // backOff postpones a slot's expiry after a read error. The slot must be locked.
 func (e *expirer) backOff(slot uint16) {
+	e.s.expiries.postponed.Store(true)
 	e.s.expiries.set(slot, e.t.Now()+errorBackoff.Milliseconds())
 	e.exact[slot] = false
 }

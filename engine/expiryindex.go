@@ -8,7 +8,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -26,6 +25,14 @@ type expiries struct {
 	off       atomic.Bool
 	suspended atomic.Bool  // see SuspendExpiry
 	paused    atomic.Int64 // deletion is paused until this time, in unix milliseconds
+	// postponed is set once a read error has made an entry of earliest later than its slot's keys.
+	postponed atomic.Bool
+}
+
+// mayHaveExpired reports whether a slot may have a key that has expired before now.
+func (e *expiries) mayHaveExpired(slot uint16, now int64) bool {
+	at := e.earliest[slot].Load()
+	return at != 0 && at < now || e.postponed.Load()
 }
 
 func (e *expiries) lower(slot uint16, at int64) {
@@ -98,16 +105,16 @@ type expiryIter struct {
 }
 
 // open prepares an iteration from the given index key, or from the start if it is nil.
-func (w *expiryIter) open(t *Txn, slot uint16, from []byte) (err error) {
+func (w *expiryIter) open(t *Txn, slot uint16, from []byte) error {
 	w.subIter = subIter{Iter: subtree.Iter{ValueID: subtree.ExpiryIndex(slot)}, busy: true}
 	if len(from) > subtree.IndexPrefixLen {
 		w.From = from[subtree.IndexPrefixLen:]
 	}
 	l := t.s.records.Trees().Layers(w.ValueID)
 	if w.AddLayers(&l); !l.Complete() {
-		err = w.addStore(t, &l)
+		return w.addStore(t, &l)
 	}
-	return err
+	return nil
 }
 
 // entry returns the current entry, which is valid until the iterator moves.
@@ -117,7 +124,7 @@ func (w *expiryIter) entry() (p keys.Parsed, ok bool) {
 }
 
 // steps returns the number of entries, including tombstones, that were stepped over in Pebble.
-func (w *expiryIter) steps() int { return lsm.Steps(w.Store()) }
+func (w *expiryIter) steps() int { return w.Store().Steps() }
 
 // findExpiries scans a slot's expiry index for the entries of k, and stores their times in h.
 func (t *Txn) findExpiries(k Key, h *keys.Header) error {

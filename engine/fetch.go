@@ -25,6 +25,9 @@ type Fetcher struct {
 	waiting  [2]fetchList
 	backlog  int // fetches in waiting
 	inFlight int
+	// reading holds fetches in flight, by the hash of their block.
+	reading  [1 << 8]*fetch
+	sharing  int  // fetches that wait for the read of another one
 	issued   uint // number of reads issued; used by the method next
 	free     fetchList
 	spare    int // fetches in free
@@ -55,6 +58,8 @@ type fetch struct {
 	waited bool
 	buffer []byte
 	next   *fetch
+	// sharers need the block that this fetch is reading.
+	sharers fetchList
 }
 
 // fetchList is a FIFO queue.
@@ -119,7 +124,7 @@ func (f *Fetcher) Fd() int { return f.queue.Fd() }
 func (f *Fetcher) Ready() bool { return len(f.finished) > 0 || f.inFlight > 0 && f.queue.Ready() }
 
 // Backlog returns the number of fetches that have not finished.
-func (f *Fetcher) Backlog() int { return f.backlog + f.inFlight }
+func (f *Fetcher) Backlog() int { return f.backlog + f.inFlight + f.sharing }
 
 // Fetch adds the record of k to a group, unless it needs no read or its slot is locked by another
 // transaction. It takes the slot's read lock, which EndCommand releases. Submit starts the reads.
@@ -151,6 +156,7 @@ func (f *Fetcher) start(s *Store, g *FetchGroup, slot uint16, key []byte, locked
 		return
 	}
 	x.store, x.group, x.hash, x.slot, x.saved, x.locked, x.waited = s, g, hash, slot, saved, locked, false
+	x.Keep = locked // more sub-keys may follow than can be in flight
 	g.pending++
 	f.backlog++
 	f.waiting[min(g.pending/(priorityFetches+1), 1)].push(x)
@@ -182,7 +188,18 @@ func (f *Fetcher) Submit() {
 	}
 	for f.backlog > 0 && f.inFlight < diskio.Depth {
 		x := f.next()
+		if status := x.Reuse(&f.decoder); status != tables.NeedsRead {
+			f.settle(x, status)
+			continue
+		}
+		reading := &f.reading[x.Block().Hash()]
+		if first := *reading; first != nil && first.Block() == x.Block() {
+			first.sharers.push(x)
+			f.sharing++
+			continue
+		}
 		if x.buffer = f.buffer(x.ReadLen()); x.Prepare(x.buffer) {
+			*reading = x
 			f.inFlight++
 			f.queue.Add(&x.Request)
 		} else if x.Busy() && f.inFlight > 0 { // the reads in flight will free descriptors
@@ -280,8 +297,22 @@ func (f *Fetcher) advance(x *fetch) {
 			s.reads.blocked(x.Request.Blocked)
 		}
 	}
-	status := x.Continue(&f.decoder)
+	if reading := &f.reading[x.Block().Hash()]; *reading == x {
+		*reading = nil
+	}
+	status, sharers := x.Continue(&f.decoder), x.sharers
+	x.sharers = fetchList{}
 	f.releaseBuffer(x)
+	f.settle(x, status)
+	for y := sharers.pop(); y != nil; y = sharers.pop() {
+		f.sharing--
+		f.settle(y, y.Reuse(&f.decoder))
+	}
+	f.decoder.Reset()
+}
+
+// settle ends a fetch, unless it needs another read.
+func (f *Fetcher) settle(x *fetch, status tables.Status) {
 	switch status {
 	case tables.NeedsRead:
 		f.requeue(x)
@@ -291,7 +322,7 @@ func (f *Fetcher) advance(x *fetch) {
 	case tables.Absent:
 		x.fill(nil)
 	}
-	s.reads.count(x.waited)
+	x.store.reads.count(x.waited)
 	if x.group.pending--; x.group.pending == 0 {
 		f.finished = append(f.finished, x.group)
 	}

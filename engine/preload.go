@@ -41,7 +41,7 @@ func (s *Store) Preload(list []Key) {
 	}
 }
 
-// PreloadSubs reads n sub-keys of an id into the record cache, in one batch, if recent reads have
+// PreloadSubs reads n sub-keys of an id into memory, in one batch, if recent reads have
 // waited for the disk. sub may reuse the slice that it returns.
 func (t *Txn) PreloadSubs(slot uint16, id uint64, n int, sub func(i int) []byte) {
 	s := t.s
@@ -52,12 +52,24 @@ func (t *Txn) PreloadSubs(slot uint16, id uint64, n int, sub func(i int) []byte)
 		return
 	}
 	layers := t.layersOf(subtree.ValueID{Slot: slot, ID: id})
+	// stored returns the key of sub-key i, or nil if it needs no read.
+	stored := func(i int) []byte {
+		name := sub(i)
+		if _, known := layers.Get(btree.Hint{}, name); known || len(name) > maxFetchKey {
+			return nil
+		}
+		if t.keyBuf = keys.AppendSub(t.keyBuf[:0], slot, id, name); s.records.Has(writeset.Hash(t.keyBuf), t.keyBuf) {
+			return nil
+		}
+		return t.keyBuf
+	}
+	if n = min(n, MaxPreload); t.tableReader().Preload(s.tables, n, stored) {
+		return
+	}
 	s.withFetcher(func(f *Fetcher, g *FetchGroup) {
-		for i := range min(n, MaxPreload) {
-			name := sub(i)
-			if _, known := layers.Get(btree.Hint{}, name); !known && len(name) <= maxFetchKey {
-				t.keyBuf = keys.AppendSub(t.keyBuf[:0], slot, id, name)
-				f.start(s, g, slot, t.keyBuf, true)
+		for i := range n {
+			if key := stored(i); key != nil {
+				f.start(s, g, slot, key, true)
 			}
 		}
 	})

@@ -3,7 +3,6 @@ package engine
 import (
 	"bytes"
 	"io"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -45,7 +44,28 @@ func (s *Store) exceedsBlockCache() bool {
 // it is too rare for readMonitor to notice, like the false positives of filters during a load.
 func (s *Store) exceedsPageCache() bool { return s.tables != nil && s.tables.DirectBytes() > 0 }
 
-var decoders = sync.Pool{New: func() any { return new(tables.Decoder) }}
+// tableReader returns the reader that the transaction uses until it ends.
+func (t *Txn) tableReader() *tables.Reader {
+	if t.reader == nil {
+		t.reader = tables.NewReader()
+	}
+	return t.reader
+}
+
+func (t *Txn) releaseReader() {
+	if t.reader != nil {
+		t.reader.Release()
+		t.reader = nil
+	}
+}
+
+// noteTableReads records the reader's work since the last call as one read.
+func (t *Txn) noteTableReads() {
+	blocked, waited := t.tableReader().TakeWait()
+	if t.s.reads.count(waited); waited {
+		t.s.reads.blocked(blocked)
+	}
+}
 
 // read returns a copy of the stored value of a record or sub-key, or nil if it is absent, and
 // caches the result. The slot's lock must be held, and the caller must have checked memory first.
@@ -87,13 +107,8 @@ func (t *Txn) read(slot uint16, hash uint64, key []byte) (value []byte, err erro
 
 // readTables takes the lookup by value, so that only lookups that read a block escape to the heap.
 func (t *Txn) readTables(l tables.Lookup) (status tables.Status, value []byte) {
-	d := decoders.Get().(*tables.Decoder)
-	defer decoders.Put(d)
-	start := time.Now()
-	status, waited := l.Wait(d)
-	if t.s.reads.count(waited); waited {
-		t.s.reads.blocked(time.Since(start))
-	}
+	status = t.tableReader().Finish(&l)
+	t.noteTableReads()
 	if status == tables.Found {
 		value = t.arena.Copy(l.Value)
 	}

@@ -28,6 +28,19 @@ const maxScanned = 4096
 //
 // If slot is not negative, only that slot is scanned. If t is not nil, its own writes are visible.
 func (s *Store) Scan(t *Txn, db uint8, cursor uint64, count int, slot int, fn func(name []byte, r Record)) (next uint64, err error) {
+	return s.ScanFiltered(t, db, cursor, count, slot, ScanFilter{}, fn)
+}
+
+// ScanFilter lets a scan skip values, which may be much larger than the names.
+type ScanFilter struct {
+	// Match, if not nil, selects keys by name. The other keys still count towards the page's size.
+	Match func(name []byte) bool
+	// NamesOnly allows the scan to pass an empty Record.
+	NamesOnly bool
+}
+
+// ScanFiltered is like Scan, with a filter.
+func (s *Store) ScanFiltered(t *Txn, db uint8, cursor uint64, count, slot int, f ScanFilter, fn func(name []byte, r Record)) (next uint64, err error) {
 	s.closeMu.RLock()
 	defer s.closeMu.RUnlock()
 	if s.closed.Load() {
@@ -45,12 +58,14 @@ func (s *Store) Scan(t *Txn, db uint8, cursor uint64, count int, slot int, fn fu
 		}
 		last = slot
 	}
-	w := &metaIter{s: s, t: t, db: db}
+	w := &metaIter{s: s, t: t, db: db, match: f.Match}
 	defer w.close()
 	if count >= minTableScan && s.exceedsBlockCache() {
 		w.tables = s.idleScans.take(cursor)
 		w.overlay = w.tables.overlay
+		w.tables.scanner.SkipValue = w.skipsValue
 		defer func() {
+			w.tables.scanner.SkipValue = nil
 			clear(w.overlay[:cap(w.overlay)]) // do not pin the transaction's writes
 			w.tables.overlay = w.overlay
 			s.idleScans.put(w.tables, next)
@@ -63,6 +78,8 @@ func (s *Store) Scan(t *Txn, db uint8, cursor uint64, count int, slot int, fn fu
 			hash = 0
 		}
 		bucket := ^uint64(0)
+		// Check before the seek, because the earliest expiry time advances when keys are deleted.
+		w.allLive = f.NamesOnly && !s.expiries.mayHaveExpired(uint16(cur), now)
 		for ok := w.seek(uint16(cur), hash); ok; ok = w.next() {
 			if b := keys.Cursor(uint16(cur), w.p.Hash); b != bucket {
 				if found >= count || scanned >= count+maxScanned {
@@ -74,10 +91,9 @@ func (s *Store) Scan(t *Txn, db uint8, cursor uint64, count int, slot int, fn fu
 				bucket = b
 			}
 			scanned++
-			if r, live := w.record(now); live {
+			if w.visit(now, fn) {
 				found++
 				w.wanted--
-				fn(w.p.Name, r)
 			}
 		}
 		if w.err != nil {
@@ -88,6 +104,31 @@ func (s *Store) Scan(t *Txn, db uint8, cursor uint64, count int, slot int, fn fu
 		}
 	}
 	return 0, w.err
+}
+
+// visit calls fn for the current record if it is selected and live, and reports whether it counts
+// towards the page's size.
+func (w *metaIter) visit(now int64, fn func(name []byte, r Record)) bool {
+	if w.match != nil && !w.match(w.p.Name) {
+		return true
+	}
+	r, live := Record{}, true
+	if !w.trustsIndex() {
+		r, live = w.record(now)
+	}
+	if live {
+		fn(w.p.Name, r)
+	}
+	return live
+}
+
+// trustsIndex reports whether the names of the current slot can be returned without their records.
+func (w *metaIter) trustsIndex() bool { return w.allLive && !w.writes() }
+
+// skipsValue reports whether visit will not need the record of a stored key.
+func (w *metaIter) skipsValue(key []byte) bool {
+	p, _ := keys.Parse(key)
+	return w.trustsIndex() || w.match != nil && !w.match(p.Name)
 }
 
 // beginRead returns the time for a read's expiry checks, and makes t depend on all commits that the
@@ -122,6 +163,10 @@ type metaIter struct {
 	// tables is nil unless stored records are read from the table files; see readTables.
 	tables *tableScan
 	wanted int // records that the scan still needs
+
+	match func(name []byte) bool // see ScanFilter
+	// allLive is set if only names are needed, and no committed key of the slot has expired.
+	allLive bool
 }
 
 const (

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/cairndb/cairn/engine/internal/btree"
-	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
@@ -176,7 +175,6 @@ func (t *Txn) WalkSub(slot uint16, id uint64, r SubRange, reverse bool, fn func(
 		return t.Err()
 	}
 	store := w.Store()
-	before := lsm.Steps(store)
 	for ok := w.First(); ok; ok = w.Next() {
 		var v []byte
 		if !r.KeysOnly {
@@ -199,7 +197,7 @@ func (t *Txn) WalkSub(slot uint16, id uint64, r SubRange, reverse bool, fn func(
 		}
 	}
 	if store != nil && !t.detached { // if detached, the iterator may have been replaced or closed
-		t.iterSteps = lsm.Steps(store) - before
+		t.iterSteps = store.Steps()
 		t.recordIterCost(w)
 	}
 	return w.close()

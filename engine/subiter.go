@@ -1,12 +1,15 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/subtree"
+	"github.com/cairndb/cairn/engine/keys"
 )
 
 // A transaction reuses its Pebble iterators until it ends, because opening one costs more than most
@@ -53,8 +56,10 @@ func (k *cachedIter) close() {
 // subIter is an iterator over sub-keys, and the owner of its Pebble iterator.
 type subIter struct {
 	subtree.Iter
-	cached *cachedIter // owner of the Pebble iterator, or nil
-	busy   bool
+	t     *Txn
+	store lsm.Iter
+	own   *pebble.Iterator // nil unless the iteration is nested; otherwise it uses Txn.rangeIter
+	busy  bool
 }
 
 // openSubIter returns an unpositioned iterator.
@@ -95,47 +100,53 @@ func (w *subIter) addOwn(t *Txn) {
 	}
 }
 
-func (w *subIter) addStore(t *Txn, l *subtree.Layers) (err error) {
-	lower, upper := w.Bounds(w.From, w.To)
-	it := (*pebble.Iterator)(nil)
-	switch {
-	case t.detached:
-		if it, err = t.detachedIter(lower, upper); err == nil {
-			w.cached = &t.rangeIter
-		}
-	case w == &t.iter:
-		if it, err = t.rangeIter.open(t.s, w.Slot, nil); err == nil {
-			w.cached = &t.rangeIter
-		}
-	case t.s.closed.Load():
-		err = ErrClosed
-	default:
-		it, err = t.s.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
-		err = storeerr.Wrap(err)
-	}
-	if err != nil {
+func (w *subIter) addStore(t *Txn, l *subtree.Layers) error {
+	if !t.detached && t.s.closed.Load() {
 		w.busy = false
-		return err
+		return ErrClosed
 	}
-	w.AddStore(it, lower, upper, l)
+	lower, upper := w.Bounds(w.From, w.To)
+	w.t, w.store = t, lsm.Iter{Open: w.openPebble}
+	// The table files may be newer than a detached transaction's snapshot.
+	if !t.detached && keys.Kind(lower[2]) == keys.KindSub && t.s.exceedsBlockCache() && !t.hidden(w.Slot) {
+		w.store.Direct = t.tableReader().OpenRange(t.s.tables, w.Slot)
+	}
+	w.AddStore(&w.store, lower, upper, l)
 	return nil
+}
+
+// openPebble implements lsm.Iter.Open. Whatever was drained since the iteration began is shadowed
+// by its layers.
+func (w *subIter) openPebble() (it *pebble.Iterator, err error) {
+	switch t := w.t; {
+	case t.detached && w == &t.iter:
+		return t.detachedIter(w.Bounds(w.From, w.To))
+	case t.detached:
+		w.own, err = t.snap.NewIter(nil)
+	case w == &t.iter:
+		return t.rangeIter.open(t.s, w.Slot, nil)
+	default:
+		w.own, err = t.s.db.NewIter(nil)
+	}
+	return w.own, storeerr.Wrap(err)
 }
 
 // close ends the iteration and returns any error that it encountered.
 func (w *subIter) close() error {
 	w.busy = false
-	it := w.Store()
-	switch {
-	case it == nil:
+	if w.Store() == nil {
 		return nil
-	case w.cached == nil:
-		return storeerr.Wrap(it.Close())
-	case w.cached.it == nil:
-		return nil // paused and not resumed
 	}
-	err := storeerr.Wrap(w.cached.it.Error())
-	if err != nil {
-		w.cached.close()
+	if w.store.Direct != nil {
+		w.t.noteTableReads()
+	}
+	err := w.store.Error()
+	w.store.Close()
+	if w.own != nil {
+		return cmp.Or(err, storeerr.Wrap(w.own.Close()))
+	}
+	if err != nil && w == &w.t.iter {
+		w.t.rangeIter.close()
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/counters"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/subtree"
+	"github.com/cairndb/cairn/engine/internal/tables"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -42,8 +43,9 @@ type Txn struct {
 	lastTouched   uint64 // hash of the key whose access was recorded last
 
 	pointIter, rangeIter cachedIter
-	iter                 subIter // used by the outermost iteration
-	iterSteps            int     // see IterSteps
+	reader               *tables.Reader // see tableReader
+	iter                 subIter        // used by the outermost iteration
+	iterSteps            int            // see IterSteps
 
 	latest   frozenID // layers of the most recently accessed id
 	latestOK bool
@@ -466,6 +468,7 @@ func (t *Txn) Discard() {
 func (t *Txn) finish() {
 	t.pointIter.close()
 	t.rangeIter.close()
+	t.releaseReader()
 	if t.iter.HasSources() {
 		t.iter = subIter{} // do not pin trees that are no longer accounted for
 	}

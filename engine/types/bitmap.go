@@ -24,12 +24,13 @@ func (s *String) byteAt(i int64) (byte, error) {
 	if value, ok := s.Inline(); ok {
 		return value[i], nil
 	}
-	var buf [1]byte
-	p, err := s.Append(buf[:0], i, i+1)
-	if err != nil {
+	// Unlike an iteration, a lookup stops at the newest version of the chunk.
+	var sub [4]byte
+	chunk, _, err := s.txn.PeekSub(s.key.Slot, s.rec.ID, chunkKey(&sub, i/ChunkSize))
+	if i %= ChunkSize; i >= int64(len(chunk)) {
 		return 0, err
 	}
-	return p[0], nil
+	return chunk[i], nil
 }
 
 // SetBit sets the bit at off, growing the value if necessary, and returns the previous bit.

@@ -104,13 +104,10 @@ func (s *String) Each(from, to int64, fn func(off int64, p []byte) bool) error {
 			emit(zeros[:min(until-from, ChunkSize)])
 		}
 	}
-	var sub [4]byte
-	err := s.txn.ScanSub(s.key.Slot, s.rec.ID, chunkKey(&sub, from/ChunkSize), func(sub, chunk []byte) bool {
+	var first, limit [4]byte
+	chunks := engine.SubRange{From: chunkKey(&first, from/ChunkSize), To: chunkKey(&limit, (to+ChunkSize-1)/ChunkSize)}
+	err := s.txn.WalkSub(s.key.Slot, s.rec.ID, chunks, false, func(sub, chunk []byte) bool {
 		start := int64(binary.BigEndian.Uint32(sub)) * ChunkSize
-		if start >= to {
-			fill(to)
-			return false
-		}
 		fill(start)
 		end := min(start+int64(len(chunk)), to)
 		if more && from < end {

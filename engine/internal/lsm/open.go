@@ -190,12 +190,16 @@ func (d *DB) openPebble(po *pebble.Options) (*pebble.DB, error) {
 	}
 }
 
+// subKeyCacheShare gives the table reader 1/subKeyCacheShare of the block cache's memory.
+const subKeyCacheShare = 4
+
 // newTableSet returns the Set for the store's files, or nil if it cannot have one: a read-only
 // store has no workers, and the legacy comparer's filters hold prefixes.
 func (d *DB) newTableSet() *tables.Set {
 	if d.o.DisableTables || d.o.ReadOnly || d.comparer != comparer {
 		return nil
 	}
+	cacheBytes := d.o.CacheBytes / subKeyCacheShare
 	return tables.NewSet(tables.Options{
 		FS:            d.o.FS,
 		Dir:           d.o.Dir,
@@ -203,6 +207,8 @@ func (d *DB) newTableSet() *tables.Set {
 		MemoryBytes:   d.o.IndexBytes,
 		BufferedBytes: d.o.BufferedBytes,
 		MaxOpenFiles:  d.o.tableFiles(),
+		CacheBytes:    cacheBytes,
+		OnCacheUse:    func() { d.cache.Reserve(int(cacheBytes)) },
 		OnMemory:      d.o.OnIndexBytes,
 		OnError:       d.noteTableError,
 	})

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"github.com/cairndb/cairn/engine/internal/tables"
@@ -133,14 +132,14 @@ func (t Tuning) pebbleOptions(comparer *pebble.Comparer) *pebble.Options {
 		po.Levels[i].BlockSize = 8 << 10
 		// A new key is looked up in every sublevel and level, and each false positive is a disk
 		// read.
-		po.Levels[i].FilterPolicy = bloom.FilterPolicy(16)
+		po.Levels[i].FilterPolicy = tables.FilterPolicy(16)
 		po.Levels[i].FilterType = pebble.TableFilter
 	}
 	// This is also the block size of the blob files that flushes write.
 	po.Levels[0].BlockSize = compression.blobBlockSize
 	// Most keys are in the last level, so its filters and indexes decide the memory per key.
 	last := &po.Levels[len(po.Levels)-1]
-	last.FilterPolicy, last.BlockSize = bloom.FilterPolicy(10), compression.lastBlockSize
+	last.FilterPolicy, last.BlockSize = tables.FilterPolicy(10), compression.lastBlockSize
 	return po
 }
 

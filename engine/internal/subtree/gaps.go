@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/cairndb/cairn/engine/internal/btree"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 )
@@ -128,23 +126,23 @@ type gapSkipper struct {
 }
 
 // begin moves to the first key in iteration order.
-func (l *gapSkipper) begin(it *pebble.Iterator) bool {
+func (l *gapSkipper) begin(it *lsm.Iter) bool {
 	start := l.lower
 	if l.reverse {
 		start = l.upper
 	}
-	l.since, l.steps = bytes.Clone(start), lsm.Steps(it)
+	l.since, l.steps = bytes.Clone(start), it.Steps()
 	return l.seek(it, start)
 }
 
 // seek moves to the first key at or after key or, in reverse, to the last key before it.
-func (l *gapSkipper) seek(it *pebble.Iterator, key []byte) bool {
+func (l *gapSkipper) seek(it *lsm.Iter, key []byte) bool {
 	for {
 		from, to := l.nextSpan(key)
 		if bytes.Compare(from, to) >= 0 {
 			return false
 		}
-		if it.SetBounds(from, to); l.reverse && it.Last() || !l.reverse && it.First() {
+		if it.Seek(from, to, l.reverse) {
 			return true
 		}
 		if key = l.beyond; key == nil || it.Error() != nil {
@@ -184,14 +182,14 @@ func (l *gapSkipper) nextSpan(key []byte) (from, to []byte) {
 
 // step advances past the current key. hidden specifies whether a committed deletion shadows that
 // key.
-func (l *gapSkipper) step(it *pebble.Iterator, hidden bool) bool {
+func (l *gapSkipper) step(it *lsm.Iter, hidden bool) bool {
 	if !hidden {
 		l.endRun(it, true)
 		if l.since = append(l.since[:0], it.Key()...); !l.reverse {
 			l.since = append(l.since, 0)
 		}
 	}
-	if l.reverse && it.Prev() || !l.reverse && it.Next() {
+	if it.Next() {
 		return true
 	}
 	return l.beyond != nil && it.Error() == nil && l.seek(it, l.beyond)
@@ -199,9 +197,9 @@ func (l *gapSkipper) step(it *pebble.Iterator, hidden bool) bool {
 
 // endRun ends the current run of deleted sub-keys, and records it as a gap if it is long enough.
 // The run ends at the iterator's key if valid is true, and at the iteration's bound otherwise.
-func (l *gapSkipper) endRun(it *pebble.Iterator, valid bool) {
+func (l *gapSkipper) endRun(it *lsm.Iter, valid bool) {
 	before := l.steps
-	if l.steps = lsm.Steps(it); l.steps-before < MinGapSteps {
+	if l.steps = it.Steps(); l.steps-before < MinGapSteps {
 		return
 	}
 	g := gap{from: l.since, to: l.upper, steps: l.steps - before}

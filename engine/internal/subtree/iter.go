@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/cairndb/cairn/engine/internal/btree"
-	"github.com/cairndb/cairn/engine/internal/storeerr"
+	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 )
 
@@ -41,7 +39,7 @@ func (w *Iter) AddWrites(ops []writeset.Op, list []int32, ranges []*writeset.Op)
 
 // AddStore adds an iterator over the stored keys in [lower, upper). l must be the layers that were
 // added. The caller closes it.
-func (w *Iter) AddStore(it *pebble.Iterator, lower, upper []byte, l *Layers) {
+func (w *Iter) AddStore(it *lsm.Iter, lower, upper []byte, l *Layers) {
 	w.skipper = &gapSkipper{lower: lower, upper: upper, reverse: w.Reverse, Layers: *l}
 	w.sources[w.n] = subSource{store: it}
 	w.n++
@@ -56,8 +54,8 @@ type subSource struct {
 	list         []int32
 	pos          int
 	tree         btree.Cursor
-	store        *pebble.Iterator // or nil
-	isTombstones bool             // the entries are tombstones
+	store        *lsm.Iter // or nil
+	isTombstones bool      // the entries are tombstones
 	isTree       bool
 	ok           bool
 	key          []byte // current sub-key, if ok
@@ -105,7 +103,7 @@ func (w *Iter) Only() (tree *btree.Tree, only bool) {
 }
 
 // Store returns the Pebble iterator, or nil if there is none or it is suspended.
-func (w *Iter) Store() *pebble.Iterator {
+func (w *Iter) Store() *lsm.Iter {
 	if w.n == 0 {
 		return nil
 	}
@@ -121,7 +119,7 @@ func (w *Iter) Suspend() {
 }
 
 // Resume continues after Suspend, with an iterator over a snapshot that contains the position.
-func (w *Iter) Resume(it *pebble.Iterator) {
+func (w *Iter) Resume(it *lsm.Iter) {
 	s := &w.sources[w.n-1]
 	switch s.store = it; {
 	case s.ok && w.Reverse:
@@ -254,7 +252,7 @@ func (w *Iter) skipRange(o *writeset.Op) {
 	}
 }
 
-// Key returns the current sub-key, which is valid until the iterator moves.
+// Key returns the current sub-key, which is valid until the iterator moves or Value is called.
 func (w *Iter) Key() []byte { return w.sources[w.at].key }
 
 // mark returns the current sub-key's mark in its tree, or 0 if it is not from a tree.
@@ -274,11 +272,9 @@ func (w *Iter) Value() ([]byte, error) {
 	case s.isTree:
 		return s.tree.Value(), nil
 	}
-	v, err := s.store.ValueAndErr()
-	if err != nil {
-		return nil, storeerr.Wrap(err)
-	}
-	return v, nil
+	v, err := s.store.Value()
+	s.found(w, err == nil) // the key may have moved to another buffer
+	return v, err
 }
 
 func (s *subSource) first(w *Iter) {

@@ -91,7 +91,7 @@ func (m *model) iterate(reverse bool) (steps int) {
 		m.must(err)
 		defer it.Close()
 		lower, upper := testID.Bounds(nil, nil)
-		w.AddStore(it, lower, upper, &l)
+		w.AddStore(&lsm.Iter{Open: func() (*pebble.Iterator, error) { return it, nil }}, lower, upper, &l)
 	}
 	var got []string
 	for ok := w.First(); ok; ok = w.Next() {
@@ -110,7 +110,7 @@ func (m *model) iterate(reverse bool) (steps int) {
 	if w.Store() != nil && w.FoundGaps() {
 		m.set.AddGaps(w, func(*Trees) bool { return false })
 	}
-	return lsm.Steps(w.Store())
+	return w.Store().Steps()
 }
 
 // TestLayersMatchModel interleaves writes and reads with the phases of drains, for an id that stays

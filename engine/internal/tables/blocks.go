@@ -30,8 +30,12 @@ const (
 // value is ready for use.
 type Decoder struct {
 	zstd  *zstd.Decoder
-	input []byte // for Lookup.Wait
+	input []byte // for blocking reads
 	block []byte
+	// last is the part of block that a lookup has decoded, unless lastID is zero.
+	last   []byte
+	lastID BlockID
+	held   *cachedBlock
 
 	checksummer block.Checksummer
 }
@@ -46,22 +50,60 @@ func (d *Decoder) inputBuffer(length int) []byte {
 	return d.input
 }
 
+// Reset drops the Decoder's references to blocks and files.
+func (d *Decoder) Reset() {
+	d.held.release()
+	d.held, d.lastID, d.last = nil, BlockID{}, nil
+}
+
+// hold takes over a reference to a block until the next call, and returns the block's contents.
+func (d *Decoder) hold(b *cachedBlock) []byte {
+	d.held.release()
+	d.held = b
+	return b.data
+}
+
 // decode verifies and decompresses a block with its trailer. The result is aligned as the column
 // decoders require, and is valid until the next call.
 func (d *Decoder) decode(stored []byte, h block.Handle, maxLen int) ([]byte, error) {
+	d.lastID = BlockID{}
+	return d.decodeInto(stored, h, maxLen, func(size int) []byte {
+		if cap(d.block) < size {
+			d.block = make([]byte, max(size, 16<<10))
+		}
+		return d.block
+	})
+}
+
+// decodeCached decodes a block into the cache, and returns a reference to it.
+func (d *Decoder) decodeCached(s *Set, f *file, stored []byte, h block.Handle) (b *cachedBlock, _ error) {
+	data, err := d.decodeInto(stored, h, 4*MaxBlock, func(size int) []byte {
+		b = newCachedBlock(BlockID{f, h.Offset}, size)
+		return b.data
+	})
+	if err != nil {
+		return nil, err
+	}
+	b.data = b.data[:len(data)]
+	s.cache.add(b)
+	return b, nil
+}
+
+// decodeInto is like decode, with a buffer of at least the requested capacity.
+func (d *Decoder) decodeInto(stored []byte, h block.Handle, maxLen int, buffer func(int) []byte) ([]byte, error) {
 	// After a mismatch, block.ValidateChecksum tries every bit flip, which can take seconds.
 	d.checksummer.Init(block.ChecksumTypeCRC32c)
 	if d.checksummer.Checksum(stored[:h.Length], stored[h.Length]) != binary.LittleEndian.Uint32(stored[h.Length+1:]) {
 		return nil, fmt.Errorf("%w in the block at offset %d", errChecksum, h.Offset)
 	}
-	data, err := d.decompress(block.CompressionIndicator(stored[h.Length]), stored[:h.Length], maxLen)
+	data, err := d.decompress(block.CompressionIndicator(stored[h.Length]), stored[:h.Length], maxLen, buffer)
 	if err != nil && !errors.Is(err, errUsePebble) {
 		err = fmt.Errorf("%w: the block at offset %d: %w", errFormat, h.Offset, err)
 	}
 	return data, err
 }
 
-func (d *Decoder) decompress(compression block.CompressionIndicator, stored []byte, maxLen int) ([]byte, error) {
+func (d *Decoder) decompress(compression block.CompressionIndicator, stored []byte, maxLen int, buffer func(int) []byte) ([]byte, error) {
 	n, err := block.DecompressedLen(compression, stored)
 	if err != nil {
 		return nil, err
@@ -69,11 +111,9 @@ func (d *Decoder) decompress(compression block.CompressionIndicator, stored []by
 	if n < 0 || n > maxLen {
 		return nil, errUsePebble
 	}
-	if cap(d.block) < n+zstdSlack {
-		d.block = make([]byte, max(n+zstdSlack, 16<<10))
-	}
 	if compression != block.ZstdCompressionIndicator {
-		return d.block[:n], block.DecompressInto(compression, stored, d.block[:n])
+		out := buffer(n)[:n]
+		return out, block.DecompressInto(compression, stored, out)
 	}
 	// Without cgo, Pebble would create a zstd decoder for each block.
 	if d.zstd == nil {
@@ -84,7 +124,7 @@ func (d *Decoder) decompress(compression block.CompressionIndicator, stored []by
 		}
 	}
 	_, prefixLen := binary.Uvarint(stored)
-	out, err := d.zstd.DecodeAll(stored[prefixLen:], d.block[:0])
+	out, err := d.zstd.DecodeAll(stored[prefixLen:], buffer(n + zstdSlack)[:0])
 	if err == nil && len(out) != n {
 		err = fmt.Errorf("a block has %d bytes instead of %d", len(out), n)
 	}

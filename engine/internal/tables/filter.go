@@ -10,6 +10,8 @@ type filter struct {
 	lines  []byte
 	count  uint32
 	probes uint8
+	// holdsIDs is set if FilterPolicy has written the filter.
+	holdsIDs bool
 }
 
 const filterLine = 64
@@ -21,7 +23,9 @@ func parseFilter(data []byte) filter {
 	if n <= 0 || int64(binary.LittleEndian.Uint32(data[n+1:]))*filterLine != int64(n) {
 		return filter{}
 	}
-	return filter{lines: data[:n], count: uint32(n / filterLine), probes: data[n]}
+	f := filter{lines: data[:n], count: uint32(n / filterLine), probes: data[n]}
+	f.holdsIDs = f.hasMarkers()
+	return f
 }
 
 // line returns the line that a hash probes, or nil if the filter is missing.

@@ -126,6 +126,19 @@ func (x *blockIndex) next(h block.Handle) (block.Handle, bool) {
 	return block.Handle{}, false
 }
 
+// before returns the last block that starts before an offset.
+func (x *blockIndex) before(limit uint64) (h block.Handle, ok bool) {
+	g := sort.Search(len(x.groups), func(i int) bool { return x.groups[i].offset >= limit }) - 1
+	if g < 0 {
+		return h, false
+	}
+	for p, offset := x.group(g), x.groups[g].offset; len(p) > 0 && offset < limit; offset = rangeOf(h).end {
+		h.Offset = offset
+		_, _, h.Length, p = decodeEntry(p)
+	}
+	return h, true
+}
+
 // group returns the entries of a group.
 func (x *blockIndex) group(g int) []byte {
 	if g+1 < len(x.groups) {

@@ -24,7 +24,7 @@ const (
 	Absent
 	// Found means that Lookup.Value is the key's value.
 	Found
-	// NeedsRead means that the lookup continues with Prepare and Continue, or with Wait.
+	// NeedsRead means that the lookup continues with Prepare and Continue, or with a Reader.
 	NeedsRead
 )
 
@@ -38,6 +38,8 @@ type Lookup struct {
 	Value []byte
 	// Request is the read that Prepare has set up.
 	Request diskio.Request
+	// Keep makes Continue cache its blocks.
+	Keep bool
 
 	set  *Set
 	view *view
@@ -203,15 +205,52 @@ func (l *Lookup) Continue(d *Decoder) (status Status) {
 		}
 		return Unknown
 	}
-	defer func() {
-		if p := recover(); p != nil {
-			status = l.fail(panicError(p))
+	defer l.recoverTo(&status)
+	if l.Keep {
+		b, err := d.decodeCached(l.set, l.file, l.Request.Data, l.block)
+		if err != nil {
+			return l.fail(err)
 		}
-	}()
+		return l.consume(d.hold(b))
+	}
 	data, err := d.decode(l.Request.Data, l.block, 4*MaxBlock)
 	if err != nil {
 		return l.fail(err)
 	}
+	d.lastID, d.last = l.Block(), data
+	return l.consume(data)
+}
+
+// Block returns the block that the lookup needs.
+func (l *Lookup) Block() BlockID { return BlockID{l.file, l.block.Offset} }
+
+// Reuse continues a lookup that needs a read for as long as its blocks are cached, or were just
+// decoded by d for another lookup.
+func (l *Lookup) Reuse(d *Decoder) (status Status) {
+	defer l.recoverTo(&status)
+	for status = NeedsRead; status == NeedsRead; {
+		if d.lastID == l.Block() {
+			status = l.consume(d.last)
+		} else if !isSub(l.key) {
+			break
+		} else if b := l.set.cache.get(l.Block()); b != nil {
+			status = l.consume(d.hold(b))
+		} else {
+			break
+		}
+	}
+	return status
+}
+
+// recoverTo turns a decoder's panic into a failure. It must be deferred.
+func (l *Lookup) recoverTo(status *Status) {
+	if p := recover(); p != nil {
+		*status = l.fail(panicError(p))
+	}
+}
+
+// consume searches the decoded block that the lookup needs.
+func (l *Lookup) consume(data []byte) Status {
 	if l.blobRow < 0 {
 		return l.searchBlock(data)
 	}
@@ -259,16 +298,4 @@ func (l *Lookup) followHandle(encoded []byte) Status {
 		return l.fail(err)
 	}
 	return l.need(at.file, at.block, at.row)
-}
-
-// Wait finishes a lookup that needs a read, performing the read in the calling goroutine. It
-// reports whether the read waited for the device.
-func (l *Lookup) Wait(d *Decoder) (status Status, waited bool) {
-	for status = NeedsRead; status == NeedsRead; status = l.Continue(d) {
-		if l.Prepare(d.inputBuffer(l.ReadLen())) {
-			l.Request.Read()
-			waited = waited || l.Request.Waited
-		}
-	}
-	return status, waited
 }

@@ -20,8 +20,8 @@ type generation struct {
 	fingerprints []atomic.Uint32 // open addressing; 0 is free
 	// A bit per slot marks range deletions: of any keys, and of sub-keys only.
 	deletedAny, deletedSubs [keys.Slots / 64]atomic.Uint64
-	// records has a bit for each slot in which a record was written or deleted.
-	records [keys.Slots / 64]atomic.Uint64
+	// A bit per slot marks writes and deletions: of records, and of sub-keys.
+	records, subs [keys.Slots / 64]atomic.Uint64
 
 	// Set.mu guards the rest.
 	capacity int    // operations that may still be added
@@ -90,8 +90,12 @@ func (g *generation) add(repr []byte) error {
 		case searchable(key):
 			position, fingerprint := g.probe(hashKey(key))
 			position.Store(fingerprint)
-			if slot := slotOf(key); !isSub(key) && g.records[slot/64].Load()&(1<<(slot%64)) == 0 {
-				g.records[slot/64].Or(1 << (slot % 64))
+			marks := &g.records
+			if isSub(key) {
+				marks = &g.subs
+			}
+			if slot := slotOf(key); marks[slot/64].Load()&(1<<(slot%64)) == 0 {
+				marks[slot/64].Or(1 << (slot % 64))
 			}
 		}
 	}
@@ -111,6 +115,11 @@ func (g *generation) covers(key []byte, hash uint64) bool {
 // changesRecords reports whether a recorded operation may affect any record of a slot.
 func (g *generation) changesRecords(slot int) bool {
 	return (g.deletedAny[slot/64].Load()|g.records[slot/64].Load())&(1<<(slot%64)) != 0
+}
+
+// changesSubs reports whether a recorded operation may affect any sub-key of a slot.
+func (g *generation) changesSubs(slot int) bool {
+	return (g.deletedAny[slot/64].Load()|g.deletedSubs[slot/64].Load()|g.subs[slot/64].Load())&(1<<(slot%64)) != 0
 }
 
 // Apply applies a batch to the database without syncing, and records its keys first.

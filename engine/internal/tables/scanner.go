@@ -20,6 +20,8 @@ import (
 type Scanner struct {
 	// AllDatabases makes Scan ignore its argument db.
 	AllDatabases bool
+	// SkipValue, if not nil, reports whether Scan passes nil instead of reading a separated value.
+	SkipValue func(key []byte) bool
 
 	decoder Decoder
 	windows map[windowKey]*window
@@ -127,6 +129,8 @@ func (sc *Scanner) value(c *runCursor) (value []byte, live bool, err error) {
 		return nil, false, nil
 	case !e.external:
 		return e.value, true, nil
+	case sc.SkipValue != nil && sc.SkipValue(sc.key):
+		return nil, true, nil
 	}
 	at, err := sc.view.locateBlob(c.spans[0].span, e.value)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package tables serves point lookups and scans directly from Pebble's table and blob files.
+// Package tables serves lookups, ranges and scans directly from Pebble's table and blob files.
 //
 // Pebble's own read path is blocking, needs an iterator, and passes every block through the block
 // cache. Keys are scattered by hash, so cached data blocks are rarely read again, yet they evict
@@ -18,6 +18,7 @@ package tables
 
 import (
 	"bytes"
+	"slices"
 	"sort"
 	"sync"
 	"sync/atomic"
@@ -46,6 +47,10 @@ type Options struct {
 	// page cache. The memory used by the filters and indexes is subtracted from it. The remaining
 	// files are read with direct I/O.
 	BufferedBytes int64
+	// CacheBytes bounds the cached blocks of sub-keys. OnCacheUse, if not nil, is called before the
+	// first one is cached.
+	CacheBytes int64
+	OnCacheUse func()
 	// MaxOpenFiles bounds the files that lookups and scans have open. Run opens one more.
 	MaxOpenFiles int
 	// OnMemory, if not nil, is called when the memory that filters and indexes take has changed.
@@ -64,9 +69,10 @@ type Set struct {
 	// flushed is the largest sequence number in a finished flush.
 	flushed atomic.Uint64
 	_       cpu.CacheLinePad // every lookup reads view
-	// blockReads counts the blocks that lookups have read.
+	// blockReads counts the reads of lookups and ranges. One may cover several adjacent blocks.
 	blockReads atomic.Uint64
 	errors     [causes]atomic.Uint64
+	cache      blockCache
 
 	mu   sync.Mutex  // serializes changes of the view and its generations
 	open *generation // receives small batches, or nil
@@ -116,6 +122,19 @@ func (s *span) endsBefore(key []byte) bool {
 	return c < 0 || c == 0 && s.excludesLargest
 }
 
+// clip returns the part of [from, to) that is within the span.
+func (s *span) clip(from, to []byte) (lower, upper []byte) {
+	if bytes.Compare(from, s.smallest) < 0 {
+		from = s.smallest
+	}
+	if bytes.Compare(s.largest, to) < 0 {
+		if to = s.largest; !s.excludesLargest {
+			to = append(slices.Clip(to), 0)
+		}
+	}
+	return from, to
+}
+
 // blobLocation is the position of a separated value.
 type blobLocation struct {
 	file  *file
@@ -160,6 +179,7 @@ type Stats struct {
 // NewSet returns a Set that leaves every lookup to Pebble until Run has loaded the files.
 func NewSet(o Options) *Set {
 	s := &Set{o: o, files: diskio.NewLimiter(o.MaxOpenFiles), changed: make(chan struct{}, 1)}
+	s.cache.init(&s.o)
 	s.view.Store(&view{})
 	return s
 }

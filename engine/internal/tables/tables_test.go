@@ -30,7 +30,8 @@ type testDB struct {
 	set     *Set
 	fs      vfs.FS
 	model   map[string]string
-	decoder Decoder
+	reader  Reader
+	ranges  int // number of ranges that did not fail
 	scanner Scanner
 	scans   int // number of scans that did not fall back to Pebble
 }
@@ -52,7 +53,10 @@ func newTestDB(t *testing.T, o Options, compression pebble.DBCompressionSettings
 		},
 	}
 	for i := range po.Levels {
-		po.Levels[i] = pebble.LevelOptions{BlockSize: 512, FilterPolicy: bloom.FilterPolicy(4)}
+		po.Levels[i] = pebble.LevelOptions{BlockSize: 512, FilterPolicy: FilterPolicy(4)}
+		if i == lastLevel { // as written by an older release
+			po.Levels[i].FilterPolicy = bloom.FilterPolicy(4)
+		}
 		po.TargetFileSizes[i] = 32 << 10
 	}
 	po.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return compression })
@@ -151,7 +155,7 @@ func (d *testDB) check(step int) (unanswered int) {
 		key := testKey(i)
 		status := l.Start(d.set, key)
 		if status == NeedsRead {
-			status, _ = l.Wait(&d.decoder)
+			status = d.reader.Finish(&l)
 		}
 		want, exists := d.model[string(key)]
 		switch {
@@ -162,6 +166,7 @@ func (d *testDB) check(step int) (unanswered int) {
 		}
 	}
 	d.checkScans()
+	d.checkRanges()
 	return unanswered
 }
 
@@ -238,6 +243,10 @@ func TestLookupsMatchModel(t *testing.T) {
 			if d.scans == 0 {
 				t.Error("every scan fell back to Pebble")
 			}
+			d.must(snapshot.Close())
+			d.must(d.db.Compact(t.Context(), []byte{0}, []byte{0xff}, false))
+			snapshot = d.db.NewSnapshot()
+			poll.Until(t, "ranges are read", func() bool { return d.check(7) == 0 && d.ranges > 0 })
 			poll.Until(t, "the flushed generations are dropped", func() bool { return len(d.set.view.Load().generations) == 0 })
 		})
 	}

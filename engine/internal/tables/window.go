@@ -4,8 +4,6 @@ import (
 	"maps"
 
 	"github.com/cockroachdb/pebble/v2/sstable/block"
-
-	"github.com/cairndb/cairn/engine/internal/diskio"
 )
 
 const (
@@ -26,9 +24,7 @@ type windowKey struct {
 
 // window caches a contiguous part of a file, and its most recently decoded block.
 type window struct {
-	buffer []byte
-	stored []byte // the file's contents at offset
-	offset uint64
+	extent
 	block  block.Handle
 	data   []byte // decoded contents of block; empty if there is none
 	usedAt int    // value of Scanner.calls
@@ -55,19 +51,18 @@ func (sc *Scanner) readBlock(f *file, run int, h block.Handle, end uint64) ([]by
 	if w.usedAt = sc.calls; len(w.data) > 0 && w.block == h {
 		return w.data, nil
 	}
-	length := h.Length + block.TrailerLen
-	if have := uint64(len(w.stored)); h.Offset < w.offset || h.Offset+length > w.offset+have {
-		size := length
+	if have := uint64(len(w.stored)); w.slice(f, h) == nil {
+		size := rangeOf(h).len()
 		if h.Offset >= w.offset && h.Offset <= w.offset+2*have {
 			size = max(size, min(2*have, maxReadahead, end-h.Offset))
 		}
-		if err := w.fill(f, h.Offset, int(size)); err != nil {
+		if err := w.fill(f, byteRange{h.Offset, h.Offset + size}).Err; err != nil {
 			return nil, err
 		}
 	}
 	// The decoder writes into the window's buffer, since the blocks of all runs are needed at once.
 	sc.decoder.block, w.data = w.data, nil
-	data, err := sc.decoder.decode(w.stored[h.Offset-w.offset:][:length], h, 4*MaxBlock)
+	data, err := sc.decoder.decode(w.slice(f, h), h, 4*MaxBlock)
 	if sc.decoder.block = nil; err == nil {
 		w.block, w.data = h, data
 	}
@@ -77,21 +72,4 @@ func (sc *Scanner) readBlock(f *file, run int, h block.Handle, end uint64) ([]by
 // dropWindows frees the windows that were last used more than age calls ago.
 func (sc *Scanner) dropWindows(age int) {
 	maps.DeleteFunc(sc.windows, func(_ windowKey, w *window) bool { return sc.calls-w.usedAt > age })
-}
-
-func (w *window) fill(f *file, offset uint64, size int) error {
-	w.stored = nil
-	h, err := f.Acquire(false)
-	if err != nil {
-		return err
-	}
-	defer h.Release()
-	if len(w.buffer) < diskio.BufferSize(size) {
-		w.buffer = diskio.NewBuffer(diskio.BufferSize(size))
-	}
-	var r diskio.Request
-	r.Prepare(&h.File, w.buffer, int64(offset), size)
-	r.Read()
-	w.stored, w.offset = r.Data, offset
-	return r.Err
 }

@@ -95,8 +95,8 @@ func clusterScan(c *command.Ctx) {
 		return
 	}
 	var found [][]byte
-	next, err := c.Node.Store.Scan(c.Txn, c.Node.Store.DB(c.DB), within, int(min(o.Count, maxScanCount)), int(slot), func(name []byte, rec engine.Record) {
-		if o.Selects(name, rec) && c.Memory.Charge(len(name)) == nil {
+	next, err := c.Node.Store.ScanFiltered(c.Txn, c.Node.Store.DB(c.DB), within, int(min(o.Count, maxScanCount)), int(slot), o.Filter(), func(name []byte, rec engine.Record) {
+		if o.HasType(rec) && c.Memory.Charge(len(name)) == nil {
 			found = append(found, bytes.Clone(name))
 		}
 	})

@@ -37,10 +37,10 @@ func scanMemory(args [][]byte) (bytes int64) {
 
 func keysCommand(c *command.Ctx) {
 	begin, n := len(c.Out.Buf), 0
-	pattern := c.Args[1]
+	filter := engine.ScanFilter{Match: matcher(c.Args[1]), NamesOnly: true}
 	left := c.Node.PendingDropFilter()
-	_, err := c.Node.Store.Scan(c.Txn, c.Node.Store.DB(c.DB), 0, scanAll, -1, func(name []byte, _ engine.Record) {
-		if (glob.MatchAll(pattern) || glob.Match(pattern, name, false)) && !left(name) {
+	_, err := c.Node.Store.ScanFiltered(c.Txn, c.Node.Store.DB(c.DB), 0, scanAll, -1, filter, func(name []byte, _ engine.Record) {
+		if !left(name) {
 			c.Out.Bulk(name)
 			n++
 		}
@@ -54,9 +54,9 @@ func keysCommand(c *command.Ctx) {
 
 // ScanOptions are the options that SCAN and CLUSTERSCAN share.
 type ScanOptions struct {
-	Count   int64
-	pattern []byte
-	typ     string
+	Count int64
+	match func(name []byte) bool
+	typ   string
 }
 
 // ParseScanArgs parses the arguments after the cursor.
@@ -74,10 +74,7 @@ func ParseScanArgs(c *command.Ctx, args [][]byte) (o ScanOptions, ok bool) {
 				return o, false
 			}
 		case len(args) > 1 && command.EqualFold(args[0], "match"):
-			o.pattern = args[1]
-			if glob.MatchAll(o.pattern) {
-				o.pattern = nil
-			}
+			o.match = matcher(args[1])
 		case len(args) > 1 && command.EqualFold(args[0], "type"):
 			o.typ = string(args[1])
 		default:
@@ -88,10 +85,22 @@ func ParseScanArgs(c *command.Ctx, args [][]byte) (o ScanOptions, ok bool) {
 	return o, true
 }
 
-// Selects reports whether SCAN returns a key.
-func (o *ScanOptions) Selects(name []byte, rec engine.Record) bool {
-	return (o.pattern == nil || glob.Match(o.pattern, name, false)) &&
-		(o.typ == "" || strings.EqualFold(o.typ, types.TypeName(rec.Type)))
+// matcher returns engine.ScanFilter.Match for a pattern.
+func matcher(pattern []byte) func(name []byte) bool {
+	if glob.MatchAll(pattern) {
+		return nil
+	}
+	return func(name []byte) bool { return glob.Match(pattern, name, false) }
+}
+
+// Filter returns the filter for the option MATCH.
+func (o *ScanOptions) Filter() engine.ScanFilter {
+	return engine.ScanFilter{Match: o.match, NamesOnly: o.typ == ""}
+}
+
+// HasType reports whether the option TYPE selects a key.
+func (o *ScanOptions) HasType(rec engine.Record) bool {
+	return o.typ == "" || strings.EqualFold(o.typ, types.TypeName(rec.Type))
 }
 
 func scan(c *command.Ctx) {
@@ -108,8 +117,8 @@ func scan(c *command.Ctx) {
 	var names []byte // one allocation for many names
 	count := int(min(o.Count, scanAll))
 	left := c.Node.PendingDropFilter()
-	next, err := c.Node.Store.Scan(c.Txn, c.Node.Store.DB(c.DB), cursor, count, -1, func(name []byte, rec engine.Record) {
-		if o.Selects(name, rec) && !left(name) {
+	next, err := c.Node.Store.ScanFiltered(c.Txn, c.Node.Store.DB(c.DB), cursor, count, -1, o.Filter(), func(name []byte, rec engine.Record) {
+		if o.HasType(rec) && !left(name) {
 			if cap(names)-len(names) < len(name) {
 				size := max(len(name), min(count, 256)*32)
 				if c.Txn.Charge(size+size/max(len(name), 1)*types.ElementOverhead) != nil {

@@ -1,0 +1,192 @@
+package tables
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/sstable/block"
+)
+
+// Reader performs the blocking reads of one goroutine. It reads adjacent blocks of sub-keys with
+// one request, and decodes each of them only when it is needed.
+type Reader struct {
+	decoder Decoder
+	extents [maxExtents]extent // most recently used first
+	waited  bool
+	blocked time.Duration
+}
+
+const (
+	maxExtents = 4
+	// smallExtent is a length that takes about as long to read as one block.
+	smallExtent = 32 << 10
+	// maxExtent bounds the readahead of a Reader.
+	maxExtent = 128 << 10
+)
+
+var readers = sync.Pool{New: func() any { return new(Reader) }}
+
+// NewReader returns a Reader from a pool.
+func NewReader() *Reader { return readers.Get().(*Reader) }
+
+// Release returns the Reader to the pool. None of its Ranges may be used afterwards.
+func (r *Reader) Release() {
+	for i := range r.extents {
+		r.extents[i].file = nil
+	}
+	r.decoder.Reset()
+	r.TakeWait()
+	readers.Put(r)
+}
+
+// TakeWait reports whether, and for how long, reads have waited for the device since the last call.
+func (r *Reader) TakeWait() (blocked time.Duration, waited bool) {
+	blocked, waited, r.blocked, r.waited = r.blocked, r.waited, 0, false
+	return blocked, waited
+}
+
+func (r *Reader) noteWait(blocked time.Duration, waited bool) {
+	if waited {
+		r.blocked, r.waited = r.blocked+blocked, true
+	}
+}
+
+// use moves an extent to the front.
+func (r *Reader) use(i int) *extent {
+	e := r.extents[i]
+	copy(r.extents[1:], r.extents[:i])
+	r.extents[0] = e
+	return &r.extents[0]
+}
+
+// buffered returns a reference to a block that needs no read, or nil.
+func (r *Reader) buffered(s *Set, f *file, h block.Handle) (*cachedBlock, error) {
+	if b := s.cache.get(BlockID{f, h.Offset}); b != nil {
+		return b, nil
+	}
+	for i := range r.extents {
+		if stored := r.extents[i].slice(f, h); stored != nil {
+			r.use(i)
+			return r.decoder.decodeCached(s, f, stored, h)
+		}
+	}
+	return nil, nil
+}
+
+// read reads a block, and returns a reference to it. The caller may go on to need the blocks in
+// wanted, which includes h. They are read too, as far as earlier reads suggest.
+func (r *Reader) read(s *Set, f *file, h block.Handle, wanted byteRange) (*cachedBlock, error) {
+	at, reuse := rangeOf(h), maxExtents-1
+	if wanted.start == at.start && wanted.len() <= smallExtent {
+		at = wanted
+	}
+	for i := range r.extents {
+		e := &r.extents[i]
+		had := e.bounds()
+		if e.file != f || had.end < at.start || rangeOf(h).end < had.start {
+			continue
+		}
+		if ahead := min(4*had.len(), maxExtent); had.start < at.start {
+			at.end = max(at.end, min(wanted.end, at.start+ahead))
+		} else {
+			at.start = min(at.start, at.end-min(at.end-wanted.start, ahead))
+		}
+		reuse = i
+		break
+	}
+	if err := r.fill(s, reuse, f, at); err != nil {
+		return nil, err
+	}
+	return r.decoder.decodeCached(s, f, r.extents[0].slice(f, h), h)
+}
+
+func (r *Reader) fill(s *Set, i int, f *file, at byteRange) error {
+	request := r.use(i).fill(f, at)
+	s.blockReads.Add(1)
+	r.noteWait(request.Blocked, request.Waited)
+	return request.Err
+}
+
+// Finish completes a lookup that needs a read. Its value is valid until the Reader's next lookup.
+func (r *Reader) Finish(l *Lookup) Status {
+	l.Keep = isSub(l.key)
+	for {
+		if status := r.Advance(l); status != NeedsRead {
+			return status
+		}
+		if l.Prepare(r.decoder.inputBuffer(l.ReadLen())) {
+			l.Request.Read()
+			r.noteWait(l.Request.Blocked, l.Request.Waited)
+		}
+		if status := l.Continue(&r.decoder); status != NeedsRead {
+			return status
+		}
+	}
+}
+
+// Advance continues a lookup that needs a read for as long as its blocks are in memory.
+func (r *Reader) Advance(l *Lookup) (status Status) {
+	defer l.recoverTo(&status)
+	for status = NeedsRead; status == NeedsRead && isSub(l.key); {
+		b, err := r.buffered(l.set, l.file, l.block)
+		if err != nil {
+			return l.fail(err)
+		}
+		if b == nil {
+			break
+		}
+		status = l.consume(r.decoder.hold(b))
+	}
+	return status
+}
+
+// Preload prepares for lookups of n sub-keys whose blocks are close together. It returns false if
+// they are scattered, in which case concurrent reads are faster.
+func (r *Reader) Preload(s *Set, n int, key func(i int) []byte) bool {
+	// The second round reads the separated values that the first has located.
+	for range 2 {
+		var plan readPlan
+		separated := false
+		for i := range n {
+			var l Lookup
+			if l.Start(s, key(i)) != NeedsRead || r.Advance(&l) != NeedsRead {
+				continue
+			}
+			if !plan.add(l.file, rangeOf(l.block)) {
+				return false
+			}
+			separated = separated || len(l.span.blobIDs) > 0
+		}
+		for _, p := range plan {
+			if p.file != nil {
+				_ = r.fill(s, maxExtents-1, p.file, p.byteRange) // the lookups repeat a failed read
+			}
+		}
+		if !separated {
+			break
+		}
+	}
+	return true
+}
+
+// readPlan holds as many reads as are worth performing one after another.
+type readPlan [maxExtents / 2]plannedRead
+
+type plannedRead struct {
+	file *file
+	byteRange
+}
+
+// add reports whether the plan has room for a block.
+func (p *readPlan) add(f *file, at byteRange) bool {
+	i := slices.IndexFunc(p[:], func(r plannedRead) bool { return r.file == nil || r.file == f })
+	if i < 0 {
+		return false
+	}
+	if p[i].file == f {
+		at = at.union(p[i].byteRange)
+	}
+	p[i] = plannedRead{f, at}
+	return at.len() <= smallExtent
+}
