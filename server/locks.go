@@ -49,13 +49,16 @@ func (x *executor) tryLock(slots []uint16, write bool) bool {
 	return true
 }
 
-// takeTurn precedes the first lock of a worker's job. A job that was parked takes the slot that it
+// takeTurn precedes the first lock of a worker's job. A job that was parked takes the lock that it
 // was parked for, which a script may not have declared. Any other job yields to starving ones.
 func (x *executor) takeTurn(slots []uint16, write bool) bool {
 	x.turn.starting = false
 	if q := x.turn.ticket; q != nil {
 		if q.id < worldLock {
 			return x.waitForSlot(uint16(q.id), write)
+		}
+		if q.id == worldLock {
+			return x.waitFor(q.id, x.txn.LockWorld)
 		}
 		return x.waitFor(q.id, func() { x.txn.Lock(slices.Clone(slots), write) })
 	}

@@ -111,6 +111,25 @@ func TestMoreLockedSlotsThanTickets(t *testing.T) {
 	}
 }
 
+// A script that was parked for the world lock must get it, although it first asks for its slots.
+func TestParkedScriptsGetWorldLock(t *testing.T) {
+	t.Parallel()
+	srv := start(t, setup{prepare: func(s *Server) { s.workers.locks.limit = 2 }})
+	clients := make([]*wire.Conn, 40)
+	for i := range clients {
+		clients[i] = srv.dial()
+	}
+	for range 5 {
+		for i, c := range clients {
+			send(t, c, fmt.Sprint("EVAL redis.call('sort',KEYS[1],'by','w*')return(redis.call('incr','n')) 1 k", i))
+		}
+		for _, c := range clients {
+			lastReply(t, c, 1)
+		}
+	}
+	expect(t, clients[0], "GET n", `$"200"`)
+}
+
 // A writer of several slots gets its turn among readers that never leave any of them free.
 func TestReadersDoNotStarveWriter(t *testing.T) {
 	mainDrivers(t, func(t *testing.T, s setup) {
