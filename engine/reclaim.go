@@ -20,8 +20,10 @@ type reclaimer struct {
 	stall     writeStall    // see catchUp
 
 	// Only run uses these.
-	backoff reclaimBackoff
-	ranges  int // range deletions since the last flush that it has requested
+	backoff  reclaimBackoff
+	caughtUp int64 // allocated minus reclaimed, when there last was no backlog
+	behind   bool  // the last batch has left a backlog
+	ranges   int   // range deletions since the last flush that it has requested
 
 	// mu guards the queue of slots that may have dead ids.
 	mu     sync.Mutex
@@ -71,6 +73,8 @@ const (
 	flushBatch  = 512
 	// maxReclaimDebt is how many more ids clients may allocate than a busy reclaimer removes.
 	maxReclaimDebt = 1024
+	// reclaimTurn is how long dead ids may keep flushed databases and retries waiting.
+	reclaimTurn = 2 * time.Second
 )
 
 // run reclaims until the store closes.
@@ -81,7 +85,7 @@ func (r *reclaimer) run() {
 	p := s.idle.Poller(reclaimPoll)
 	for dirty := true; p.Wait(dirty && !r.backoff.database || r.len() > 0, idle.MaxSleep); {
 		r.backoff.end(r, time.Now())
-		r.catchUp(func() bool { return r.len() > 0 && r.mayReclaim() && r.reclaimIDs(t) })
+		r.catchUp(func() bool { return r.len() > 0 && r.reclaimIDs(t) })
 		if !r.backoff.database {
 			r.backoff.database = r.reclaimDBs(t)
 		}
@@ -95,8 +99,14 @@ func (r *reclaimer) run() {
 func (r *reclaimer) catchUp(batch func() bool) {
 	defer r.stall.set(false)
 	stored := func() int64 { return int64(r.allocated.Load() - r.reclaimed.Load()) }
-	for before := stored(); batch(); {
-		r.stall.set(stored()-before > maxReclaimDebt)
+	if !r.behind {
+		r.caughtUp = stored()
+	}
+	for start := time.Now(); r.mayReclaim() && time.Since(start) < reclaimTurn; {
+		r.stall.set(stored()-r.caughtUp > maxReclaimDebt)
+		if r.behind = batch(); !r.behind {
+			return
+		}
 	}
 }
 

@@ -39,9 +39,9 @@ type deadID struct {
 type reclaimBatch struct {
 	*reclaimer
 	it *pebble.Iterator
-	// published and saves describe the state of the store just before it was opened.
+	// published and saved, which holds each slot's SavedRound, precede the opening of the iterator.
 	published Offset
-	saves     uint64
+	saved     map[uint16]uint32
 	ids       []deadID
 	keyBytes  int
 }
@@ -54,7 +54,10 @@ func (r *reclaimer) reclaimIDs(t *Txn) (more bool) {
 	defer r.working.Store(false)
 	slots := r.take(batchIDs)
 	// The iterator must be opened after the slots were taken, or it might miss their markers.
-	b := reclaimBatch{reclaimer: r, published: r.s.published.Load(), saves: r.s.records.SaveCount()}
+	b := reclaimBatch{reclaimer: r, published: r.s.published.Load(), saved: map[uint16]uint32{}}
+	for _, slot := range slots {
+		b.saved[slot] = r.s.records.SavedRound(slot)
+	}
 	var err error
 	if b.it, err = r.s.db.NewIter(nil); err != nil {
 		r.postpone(storeerr.Wrap(err), slots...)
@@ -183,7 +186,7 @@ func (b *reclaimBatch) remove(t *Txn, d deadID) {
 	if records := b.s.records; !d.byRange {
 		d.subs = append(d.subs, records.Trees().Keys(d.ValueID, maxPointDeletes)...)
 		// Sub-keys that were only in memory may have been drained and evicted since the listing.
-		stale := d.resident != records.Trees().Resident(d.ValueID) || !d.resident && b.saves != records.SaveCount()
+		stale := d.resident != records.Trees().Resident(d.ValueID) || !d.resident && b.saved[d.Slot] != records.SavedRound(d.Slot)
 		d.byRange = stale || len(d.subs) > maxPointDeletes
 	}
 	if d.byRange {

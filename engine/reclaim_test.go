@@ -270,14 +270,19 @@ func TestWritesWaitForLaggingReclaimer(t *testing.T) {
 		stalls               bool
 	}{{0, 100_000, false}, {5000, 5000, false}, {5000, 100, true}} {
 		batches := 0
-		r.catchUp(func() bool {
+		batch := func() bool {
 			if batches++; batches == 2 && r.stall.active.Load() != c.stalls {
 				t.Errorf("%+v: got the opposite", c)
 			}
 			r.allocated.Add(c.allocated)
 			r.reclaimed.Add(c.reclaimed)
+			s.following.Store(true) // interrupts the reclaimer, which must remember the debt
 			return batches < 2
-		})
+		}
+		for batches < 2 {
+			r.catchUp(batch)
+			s.following.Store(false)
+		}
 		if r.stall.active.Load() {
 			t.Error("the stall has outlasted the backlog")
 		}
