@@ -23,8 +23,8 @@ var (
 	ErrAborted = errors.New("engine: the iteration was aborted")
 )
 
-// OnStep registers fn to be called after each sub-key that WalkSub visits. A nil fn removes it.
-// Detach, Pause and Abort may be called only from fn. For the server.
+// OnStep registers fn to be called after each sub-key that the outermost WalkSub visits. A nil fn
+// removes it. Detach, Pause and Abort may be called only from fn. For the server.
 func (t *Txn) OnStep(fn func()) { t.onStep = fn }
 
 // Detach releases the transaction's locks. The transaction must be inside its only iteration and

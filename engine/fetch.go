@@ -356,8 +356,8 @@ func (x *fetch) fill(value []byte) {
 // read.
 
 // CachedCollection returns the record of k if the record is in memory and the value has sub-keys
-// that are, on average, small enough to be cached. It never reads from disk. The slot's lock must
-// be held. For the server.
+// that are, on average, small enough to be cached. It never reads from disk. Without the slot's
+// lock, the record may be stale. For the server.
 func (t *Txn) CachedCollection(k Key) (*Record, bool) {
 	if !t.peek(k) {
 		return nil, false

@@ -7,6 +7,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/btree"
 	"github.com/cairndb/cairn/engine/internal/diskio"
 	"github.com/cairndb/cairn/engine/internal/subtree"
+	"github.com/cairndb/cairn/engine/internal/tables"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -16,7 +17,8 @@ import (
 const MaxPreload = 4096
 
 // Preload reads the records of the keys into the record cache in one batch, and returns when they
-// are cached. It affects only the latency of later reads. The caller must hold no lock.
+// are cached. It skips locked slots, and affects only the latency of later reads. The caller must
+// hold no lock.
 func (s *Store) Preload(list []Key) {
 	t := s.borrowTxn()
 	defer s.embedded.Put(t)
@@ -33,11 +35,32 @@ func (s *Store) Preload(list []Key) {
 	// Records that could not be fetched are read under their slot's lock, one at a time.
 	for _, k := range list {
 		t.keyBuf = keys.AppendMeta(t.keyBuf[:0], k.Slot, k.DB, k.Name)
-		if !s.records.Has(writeset.Hash(t.keyBuf), t.keyBuf) {
-			t.Lock([]uint16{k.Slot}, false)
+		if !s.records.Has(writeset.Hash(t.keyBuf), t.keyBuf) && t.TryLock(k.Slot, false) {
 			_ = t.seekStored(k) // a later read returns the error
-			t.Discard()
 		}
+		t.Discard()
+	}
+}
+
+// PreloadElement reads the blocks of a sub-key of k, so that a later command need not wait for the
+// disk while it holds the slot's lock. Blocks are immutable, so this takes no lock. sub returns the
+// sub-key for the cached record of k, or nil. For the server.
+func (s *Store) PreloadElement(k Key, sub func(*Record) []byte) {
+	if !s.exceedsBlockCache() {
+		return
+	}
+	t := s.borrowTxn()
+	defer s.embedded.Put(t)
+	defer t.Discard()
+	r, ok := t.CachedCollection(k)
+	if !ok || s.records.Trees().Resident(subtree.ValueID{Slot: k.Slot, ID: r.ID}) {
+		return
+	}
+	name := sub(r)
+	t.keyBuf = keys.AppendSub(t.keyBuf[:0], k.Slot, r.ID, name)
+	var l tables.Lookup
+	if name != nil && !s.records.Has(writeset.Hash(t.keyBuf), t.keyBuf) && l.Start(s.tables, t.keyBuf) == tables.NeedsRead {
+		t.readTables(l)
 	}
 }
 

@@ -207,3 +207,19 @@ func TestScanOfNamesReadsNoValues(t *testing.T) {
 	})
 	check(ScanFilter{NamesOnly: true}, n-2, 3*n)
 }
+
+func TestPreloadWaitsForNoLock(t *testing.T) {
+	t.Parallel()
+	c := newColdStore(t)
+	mustSet(t, c.Store, "k", "v")
+	c.restart()
+	tx := c.NewTxn()
+	tx.Lock([]uint16{key("k").Slot}, true)
+	defer tx.Discard()
+	var done atomic.Bool
+	go func() {
+		c.Preload([]Key{key("k")})
+		done.Store(true)
+	}()
+	poll.Until(t, "Preload returns", done.Load)
+}

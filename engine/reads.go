@@ -3,6 +3,7 @@ package engine
 import (
 	"bytes"
 	"io"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -36,8 +37,7 @@ func (s *Store) searchesTables(key []byte) bool {
 // exceedsBlockCache reports whether direct table reads are enabled and the store is too large for
 // the block cache.
 func (s *Store) exceedsBlockCache() bool {
-	const expansion = 2 // approximate compression ratio of blocks
-	return s.tables != nil && expansion*s.tables.FileBytes() > s.o.CacheBytes
+	return s.tables != nil && s.tables.DecodedBytes() > s.o.CacheBytes
 }
 
 // exceedsPageCache reports whether some files are read with direct I/O. Such a read blocks even if
@@ -67,6 +67,10 @@ func (t *Txn) noteTableReads() {
 	}
 }
 
+// One in sharedFillOdds of the sub-keys that needed no read of their own is cached. Caching all the
+// fields of a cold hash would evict many records, each of which costs a read.
+const sharedFillOdds = 8
+
 // read returns a copy of the stored value of a record or sub-key, or nil if it is absent, and
 // caches the result. The slot's lock must be held, and the caller must have checked memory first.
 func (t *Txn) read(slot uint16, hash uint64, key []byte) (value []byte, err error) {
@@ -84,8 +88,9 @@ func (t *Txn) read(slot uint16, hash uint64, key []byte) (value []byte, err erro
 		s.reads.count(false)
 		return nil, nil
 	}
+	shared := false
 	if status == tables.NeedsRead {
-		status, value = t.readTables(l)
+		status, value, shared = t.readTables(l)
 	}
 	if status == tables.Unknown || status == tables.Unflushed {
 		start := time.Now()
@@ -97,6 +102,9 @@ func (t *Txn) read(slot uint16, hash uint64, key []byte) (value []byte, err erro
 	if t.noTouch && keys.Kind(key[2]) != keys.KindMeta && !t.mayWrite(slot) {
 		return value, err
 	}
+	if shared && rand.IntN(sharedFillOdds) > 0 {
+		return value, err
+	}
 	// Do not cache the absence of a key if the transaction may write to the slot. It is probably
 	// about to create the key, and that write will cache it.
 	if err == nil && (value != nil || !t.mayWrite(slot)) {
@@ -106,13 +114,14 @@ func (t *Txn) read(slot uint16, hash uint64, key []byte) (value []byte, err erro
 }
 
 // readTables takes the lookup by value, so that only lookups that read a block escape to the heap.
-func (t *Txn) readTables(l tables.Lookup) (status tables.Status, value []byte) {
+// shared is set if an earlier read had brought its blocks into memory.
+func (t *Txn) readTables(l tables.Lookup) (status tables.Status, value []byte, shared bool) {
 	status = t.tableReader().Finish(&l)
 	t.noteTableReads()
 	if status == tables.Found {
 		value = t.arena.Copy(l.Value)
 	}
-	return status, value
+	return status, value, l.Request.Data == nil
 }
 
 // readyUncached is Ready for the record in keyBuf, which the record cache lacks.

@@ -188,7 +188,7 @@ func (t *Txn) WalkSub(slot uint16, id uint64, r SubRange, reverse bool, fn func(
 		}
 		// If the command has exceeded its memory limit, the reply is incomplete. Do not call
 		// onStep, which would send it.
-		if err = t.Err(); err == nil && t.onStep != nil {
+		if err = t.Err(); err == nil && t.onStep != nil && w == &t.iter {
 			err = t.runOnStep(w)
 		}
 		if err != nil {

@@ -55,8 +55,7 @@ func (x *executor) locateElement(key engine.Key, cmd *command.Command, args [][]
 		return false
 	}
 	rec, ok := x.txn.CachedCollection(key)
-	// Overwriting the field that expires first makes a hash search for the next one.
-	if !ok || rec.FieldExpireAt != 0 && cmd.Flags&command.Write != 0 {
+	if !ok || cmd.Flags&command.Write != 0 && types.WriteMayScan(x.txn, key.Slot, rec) {
 		return false
 	}
 	x.element = subKey{key.Slot, rec.ID, types.ElementSubKey(x.element.sub, rec, element)}
@@ -160,7 +159,8 @@ func (x *executor) fetchProbed(c *conn, key engine.Key, cmd *command.Command, ar
 	}
 }
 
-// preload reads the records of a connection's buffered requests. It runs on a worker.
+// preload reads the records of a connection's buffered requests, and the elements that the first
+// ones name. It runs on a worker.
 func (x *executor) preload(c *conn) {
 	x.pinStore()
 	defer x.unpinStore()
@@ -176,6 +176,13 @@ func (x *executor) preload(c *conn) {
 		return len(list) < engine.MaxPreload
 	})
 	x.store.Preload(list)
+	x.eachAhead(c, 0, func(n footprint) bool {
+		element, ok := n.cmd.Element(n.args)
+		if ok = ok && len(n.keys) == 1 && len(element) <= maxElementName; ok {
+			x.store.PreloadElement(n.keys[0].in(x.store), func(r *engine.Record) []byte { return types.ElementSubKey(nil, r, element) })
+		}
+		return ok
+	})
 }
 
 // eachAhead skips the first skip buffered requests and calls fn for each remaining one,

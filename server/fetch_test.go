@@ -1,6 +1,7 @@
 package server
 
 import (
+	"crypto/rand"
 	"fmt"
 	"runtime"
 	"strings"
@@ -56,6 +57,14 @@ func (f slowDiskFile) ReadAt(p []byte, off int64) (int, error) {
 
 const coldKeys = 400
 
+// padding returns an incompressible value, which keeps its neighbours from sharing a block.
+func padding() (s string) {
+	for range 15 {
+		s += rand.Text()
+	}
+	return s
+}
+
 // startCold starts a server whose keys, and the fields of the hash h, are in table files only. So
 // are the values that the requests create.
 func startCold(t *testing.T, s setup, method string, requests ...string) (*testServer, *slowDisk) {
@@ -75,10 +84,11 @@ func startCold(t *testing.T, s setup, method string, requests ...string) (*testS
 		add(request)
 	}
 	for i := range 2 * coldKeys {
-		add(fmt.Sprintf("HSET h f%d %01000d", i, i))
+		add(fmt.Sprintf("HSET h f%d %01000d pad%d %s", i, i, i, padding()))
 	}
 	for i := range coldKeys {
 		add(fmt.Sprintf("SET k%d %d", i, i))
+		add(fmt.Sprintf("SET pad%d %s", i, padding()))
 	}
 	for i := range 4000 {
 		if add(fmt.Sprintf("SET filler%d %0500d", i, i)); i%500 == 0 {
@@ -134,7 +144,7 @@ func TestColdReadsOverlap(t *testing.T) {
 		srv, disk := startCold(t, s, "threads")
 		c, other := srv.dial(), srv.dial()
 		expect(t, other, "SET hot 1", "+OK")
-		expect(t, other, "HLEN h", fmt.Sprint(":", 2*coldKeys))
+		expect(t, other, "HLEN h", fmt.Sprint(":", 4*coldKeys))
 		numbered := func(format string, from int) (words []string) {
 			for i := range 20 {
 				words = append(words, fmt.Sprintf(format, from+i))
@@ -172,6 +182,35 @@ func TestColdReadsOverlap(t *testing.T) {
 	})
 }
 
+// TestColdMembersAreReadWithoutLock lets many clients update one sorted set.
+func TestColdMembersAreReadWithoutLock(t *testing.T) {
+	mainDrivers(t, func(t *testing.T, s setup) {
+		var requests []string
+		for i := range 3000 {
+			requests = append(requests, fmt.Sprintf("ZADD z %d m%d %d %s", i, i, i, padding()))
+		}
+		srv, disk := startCold(t, s, "threads", requests...)
+		clients := make([]*wire.Conn, 12)
+		for i := range clients {
+			clients[i] = srv.dial()
+		}
+		expect(t, clients[0], "ZINCRBY z 1 m7", `$"8"`) // loads the order index
+		func() {
+			disk.hold.Lock()
+			defer disk.hold.Unlock()
+			for i, c := range clients {
+				sendLines(t, c, fmt.Sprint("ZINCRBY z 1 m", 100+i))
+			}
+			poll.Until(t, "several reads are in flight", func() bool { return disk.reading.Load() >= 2 })
+		}()
+		for i, c := range clients {
+			if got, want := receiveAll(t, c, 1), fmt.Sprintf(`$"%d"`, 101+i); got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+		}
+	})
+}
+
 // TestColdPipelines checks the order of replies and the effects of writes with each disk-reads
 // method.
 func TestColdPipelines(t *testing.T) {
@@ -191,7 +230,7 @@ func TestColdPipelines(t *testing.T) {
 			if got := receiveAll(t, c, len(requests)); got != strings.Join(want, " ") {
 				t.Errorf("got %s", got)
 			}
-			expect(t, c, "DBSIZE", fmt.Sprint(":", 4001+coldKeys*3/4))
+			expect(t, c, "DBSIZE", fmt.Sprint(":", 4001+coldKeys*7/4))
 		})
 	}
 }

@@ -22,6 +22,15 @@ func ElementSubKey(buf []byte, r *engine.Record, element []byte) []byte {
 	return nil
 }
 
+// WriteMayScan reports whether a write of one element may have to scan much of the collection. The
+// slot must be locked.
+func WriteMayScan(t *engine.Txn, slot uint16, r *engine.Record) bool {
+	if r.Type == keys.TypeZSet {
+		return r.Count+1 >= minOrderedLen && t.Derived(slot, r.ID) == nil // to load the order index
+	}
+	return r.FieldExpireAt != 0 // to find the field that expires next
+}
+
 // A command that names several elements of a large collection preloads them, so that their disk
 // reads overlap. Preloading affects only the speed of the lookups.
 

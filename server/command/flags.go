@@ -70,7 +70,7 @@ const (
 	// command is also Slow.
 	OwnLocks
 	// OneElement marks a command that, with its minimum number of arguments, reads only its key's
-	// record and the field or member that the next argument names (HGET).
+	// record and one field or member (HGET); see Command.Element.
 	OneElement
 	// NoTouch marks a command that inspects keys without counting as an access for eviction (TTL).
 	NoTouch

@@ -67,5 +67,8 @@ func (c *Command) Element(args [][]byte) (element []byte, ok bool) {
 	if c.Flags&OneElement == 0 || len(args) != max(c.Arity, -c.Arity) {
 		return nil, false
 	}
+	if c.Group == "sorted-set" { // a score may precede the member
+		return args[len(args)-1], true
+	}
 	return args[2], true
 }

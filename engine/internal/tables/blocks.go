@@ -78,7 +78,7 @@ func (d *Decoder) decode(stored []byte, h block.Handle, maxLen int) ([]byte, err
 // decodeCached decodes a block into the cache, and returns a reference to it.
 func (d *Decoder) decodeCached(s *Set, f *file, stored []byte, h block.Handle) (b *cachedBlock, _ error) {
 	data, err := d.decodeInto(stored, h, 4*MaxBlock, func(size int) []byte {
-		b = newCachedBlock(BlockID{f, h.Offset}, size)
+		b = newCachedBlock(BlockID{f.id, h.Offset}, size)
 		return b.data
 	})
 	if err != nil {

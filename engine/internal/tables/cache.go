@@ -10,14 +10,11 @@ import (
 // Records are scattered by hash, but the sub-keys of an id are adjacent, and commands read several
 // of them. Their blocks are therefore cached. Files are immutable, so no entry is ever stale.
 
-// BlockID identifies a block. It is comparable.
-type BlockID struct {
-	file   *file
-	offset uint64
-}
+// BlockID identifies a block. It has no pointer, which would retain the metadata of a deleted file.
+type BlockID struct{ file, offset uint64 }
 
 // Hash returns a hash of the block's position.
-func (id BlockID) Hash() uint8 { return uint8(id.offset * 0x9e3779b97f4a7c15 >> 56) }
+func (id BlockID) Hash() uint8 { return uint8((id.file<<32 + id.offset) * 0x9e3779b97f4a7c15 >> 56) }
 
 // cachedBlock is a decoded block. Its references only decide when its buffer may be reused, so a
 // reference that is never released costs an allocation and nothing else.
@@ -61,7 +58,6 @@ func (b *cachedBlock) release() {
 		return
 	}
 	if steps := cap(b.data) / bufferStep; steps < len(freeBlocks) {
-		b.id = BlockID{}
 		freeBlocks[steps].Put(b)
 	}
 }

@@ -136,7 +136,8 @@ func (l *loader) filterClaim(t *table) claim {
 }
 
 func (l *loader) addBlob(v versionBlob) blobEntry {
-	b := &blobFile{file: l.set.newFile(l.path(v.name))}
+	b := &blobFile{file: l.set.newFile(l.path(v.name)), valueBytes: v.valueBytes}
+	l.valueBytes += b.valueBytes
 	live := l.addFile(&b.file, v.size)
 	live.index = claim{
 		size: v.size / blobMetadataShare, estimated: true,

@@ -24,6 +24,7 @@ type loader struct {
 
 	memory, pageCache budget
 	filterBytes       int64 // the part of memory.used that filters take
+	valueBytes        int64 // of all blob files
 
 	// The state of the current round.
 	deadline   time.Time // zero for none
@@ -107,6 +108,7 @@ func (l *loader) follow(v *version) (unused []*file) {
 	}
 	for _, e := range l.blobs.update(v.blobs, l.addBlob) {
 		removed = append(removed, &e.file)
+		l.valueBytes -= e.valueBytes
 	}
 	// This comes last, so that a table that has moved to another level stays loaded.
 	for _, f := range removed {
@@ -137,6 +139,8 @@ func (l *loader) layout(v *version) *layout {
 		FileBytes:    l.pageCache.used + l.pageCache.missing,
 		DirectBytes:  l.pageCache.missing,
 	}}
+	const expansion = 2 // approximate compression ratio of blocks
+	next.decodedBytes = max(expansion*next.stats.FileBytes, l.valueBytes)
 	for _, ids := range v.sublevels {
 		run := make([]runEntry, len(ids))
 		for i, id := range ids {

@@ -222,7 +222,7 @@ func (l *Lookup) Continue(d *Decoder) (status Status) {
 }
 
 // Block returns the block that the lookup needs.
-func (l *Lookup) Block() BlockID { return BlockID{l.file, l.block.Offset} }
+func (l *Lookup) Block() BlockID { return BlockID{l.file.id, l.block.Offset} }
 
 // Reuse continues a lookup that needs a read for as long as its blocks are cached, or were just
 // decoded by d for another lookup.

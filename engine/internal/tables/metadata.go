@@ -22,12 +22,17 @@ import (
 // file is a table or blob file. It is closed when no current view includes it, so that its disk
 // space is freed when Pebble deletes it. Readers never wait for a descriptor, because their own
 // reads in flight may be holding all descriptors.
-type file = diskio.LazyFile
+type file struct {
+	diskio.LazyFile
+	id uint64 // unique in the process, and not 0
+}
+
+var lastFileID atomic.Uint64
 
 var randomReads = []vfs.OpenOption{vfs.RandomReadsOption}
 
 func (s *Set) newFile(name string) file {
-	return file{Limiter: s.files, FS: s.o.FS, Name: name, Options: randomReads, RequestsOnly: true}
+	return file{diskio.LazyFile{Limiter: s.files, FS: s.o.FS, Name: name, Options: randomReads, RequestsOnly: true}, lastFileID.Add(1)}
 }
 
 // table is a table file.
@@ -73,7 +78,8 @@ func (t *tableMetadata) firstTombstone(key []byte) int {
 
 // blobFile is a blob file with its index.
 type blobFile struct {
-	metadata atomic.Pointer[blobMetadata] // nil if it is not loaded
+	metadata   atomic.Pointer[blobMetadata] // nil if it is not loaded
+	valueBytes int64                        // uncompressed
 	file
 }
 

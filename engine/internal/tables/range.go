@@ -299,7 +299,7 @@ func (it *Range) Value() (value []byte, ok bool) {
 func (it *Range) separatedValue() (value []byte, ok bool) {
 	defer it.recoverFailure()
 	at, err := it.view.locateBlob(it.span, it.entry.value)
-	if err == nil && (it.blob == nil || it.blob.id != BlockID{at.file, at.block.Offset}) {
+	if err == nil && (it.blob == nil || it.blob.id != BlockID{at.file.id, at.block.Offset}) {
 		it.blob.release()
 		it.blob = nil
 		it.blob, err = it.load(at.file, at.block, func() byteRange { return it.farthestBlob(at) })

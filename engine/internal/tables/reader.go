@@ -62,7 +62,7 @@ func (r *Reader) use(i int) *extent {
 
 // buffered returns a reference to a block that needs no read, or nil.
 func (r *Reader) buffered(s *Set, f *file, h block.Handle) (*cachedBlock, error) {
-	if b := s.cache.get(BlockID{f, h.Offset}); b != nil {
+	if b := s.cache.get(BlockID{f.id, h.Offset}); b != nil {
 		return b, nil
 	}
 	for i := range r.extents {

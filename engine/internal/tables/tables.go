@@ -91,9 +91,10 @@ type view struct {
 type layout struct {
 	// runs are the sublevels of level 0 and the other levels, newest first. The tables of a run are
 	// sorted and do not overlap.
-	runs  [][]runEntry
-	blobs []blobEntry // sorted by ID
-	stats Stats
+	runs         [][]runEntry
+	blobs        []blobEntry // sorted by ID
+	stats        Stats
+	decodedBytes int64
 }
 
 // runEntry is small, so that a search of a long run touches few cache lines.
@@ -196,10 +197,10 @@ func (s *Set) Stats() (st Stats) {
 	return st
 }
 
-// FileBytes returns Stats().FileBytes.
-func (s *Set) FileBytes() int64 {
+// DecodedBytes estimates the size of the files without compression.
+func (s *Set) DecodedBytes() int64 {
 	if v := s.view.Load(); v.layout != nil {
-		return v.stats.FileBytes
+		return v.decodedBytes
 	}
 	return 0
 }

@@ -41,7 +41,8 @@ type versionTable struct {
 
 type versionBlob struct {
 	versionFile
-	id uint64
+	id         uint64
+	valueBytes int64
 }
 
 // Pin returns the result of current, which must be db.DebugCurrentVersion; Pebble does not export
@@ -95,7 +96,7 @@ func currentVersion(db *pebble.DB) (*version, error) {
 		m := zeroOf(current.BlobFiles.All())
 		describe := func() versionBlob {
 			f := versionFile{m.Physical.FileNum.String() + ".blob", int64(m.Physical.Size)}
-			return versionBlob{f, uint64(m.FileID)}
+			return versionBlob{f, uint64(m.FileID), int64(m.Physical.ValueSize)}
 		}
 		for m = range current.BlobFiles.All() {
 			if !yield(m.Physical, describe) {

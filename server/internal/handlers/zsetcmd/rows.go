@@ -8,7 +8,7 @@ import (
 
 var zsetCommands = []*command.Command{
 	{
-		Name: "zadd", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast, Run: zadd,
+		Name: "zadd", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast | command.OneElement, Run: zadd,
 		Group: "sorted-set", Since: "1.2.0", Complexity: "O(log N) for each member",
 		Categories: []string{"sortedset"},
 		Summary:    "Adds members with their scores to a sorted set, or changes their scores.",
@@ -70,7 +70,7 @@ var zsetCommands = []*command.Command{
 		},
 	},
 	{
-		Name: "zincrby", Arity: 4, Flags: command.Write | command.DenyOOM | command.Fast, Run: zincrby,
+		Name: "zincrby", Arity: 4, Flags: command.Write | command.DenyOOM | command.Fast | command.OneElement, Run: zincrby,
 		Group: "sorted-set", Since: "1.2.0", Complexity: "O(log N) where N is the number of elements",
 		Categories: []string{"sortedset"},
 		Summary:    "Increments the score of a sorted set member.",
