@@ -34,6 +34,12 @@ func (d Deletes) memory() int {
 	return (1+commitCopies)*(d.Bytes+d.Count*subtree.SubPrefixLen) + 2*d.Count*opBytes
 }
 
+// usage is m.Usage, with a limit that also keeps the deletions within MaxTxnBytes.
+func usage(m LimitedMeter) (used, limit int) {
+	used, limit = m.Usage()
+	return used, min(limit, MaxTxnBytes)
+}
+
 // DeletesFit reports whether the transaction has the memory for d. That is always the case without
 // a LimitedMeter.
 func (t *Txn) DeletesFit(d Deletes) bool {
@@ -44,7 +50,7 @@ func (t *Txn) DeletesFit(d Deletes) bool {
 	if !ok {
 		return true
 	}
-	used, limit := m.Usage()
+	used, limit := usage(m)
 	return used+t.uncharged(0)+d.memory() <= limit-limit/spareShare
 }
 
@@ -56,7 +62,7 @@ func (t *Txn) ShouldRebuild(slot uint16, id, size uint64, d Deletes) bool {
 	if t.DeletesFit(d) || !t.writesInParts() || t.pending.ValueID == v || !t.HasDiskSpace(size) {
 		return false
 	}
-	_, limit := t.meter.(LimitedMeter).Usage()
+	_, limit := usage(t.meter.(LimitedMeter))
 	switch {
 	case d.memory()+t.writesUnder(v).memory() >= limit/savingShare:
 		t.fold.size = 0 // the next Fold frees the writes under the old id

@@ -48,3 +48,13 @@ func TestShouldRebuild(t *testing.T) {
 		}
 	}
 }
+
+// A transaction has a maximum size, however much memory the node has.
+func TestDeletesFitInOneTransaction(t *testing.T) {
+	t.Parallel()
+	tx := openTest(t, "d", testOptions(vfs.NewMem())).NewTxn()
+	tx.StartMeter(&limitedMeter{testMeter{left: math.MaxInt}, math.MaxInt})
+	if tx.DeletesFit(Deletes{Count: 1 << 20, Bytes: MaxTxnBytes}) {
+		t.Error("deletions beyond MaxTxnBytes fit")
+	}
+}
