@@ -74,7 +74,7 @@ func (r *Reader) buffered(s *Set, f *file, h block.Handle) (*cachedBlock, error)
 	return nil, nil
 }
 
-// read reads a block, and returns a reference to it. The caller may go on to need the blocks in
+// read reads a block, and returns a reference to it. The caller may also need the blocks in
 // wanted, which includes h. They are read too, as far as earlier reads suggest.
 func (r *Reader) read(s *Set, f *file, h block.Handle, wanted byteRange) (*cachedBlock, error) {
 	at, reuse := rangeOf(h), maxExtents-1
