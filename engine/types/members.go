@@ -5,6 +5,7 @@ import (
 	"container/heap"
 	"errors"
 	"slices"
+	"sync"
 )
 
 // Large sets and sorted sets store their members in hash order. Several of them can therefore be
@@ -30,6 +31,8 @@ const (
 	// first batch.
 	readerBatch = 1 << 20
 	readerFirst = 1 << 10
+	// readerSecond is the size of the second batch, which completes a collection of moderate size.
+	readerSecond = 32 << 10
 	// mergeRatio is the number of members that can be scanned in the time of one point read.
 	mergeRatio = 8
 	// hashedBytes is the memory overhead of a member in a batch, excluding its sub-key.
@@ -61,7 +64,19 @@ type memberReader struct {
 
 // readMembers returns a reader for m. If m is spread, the reader buffers at most limit bytes.
 func readMembers(m members, limit int) *memberReader {
-	return &memberReader{of: m, size: min(readerFirst, limit), limit: limit}
+	r := idleReaders.Get().(*memberReader)
+	r.of, r.size, r.limit = m, min(readerFirst, limit), limit
+	return r
+}
+
+var idleReaders = sync.Pool{New: func() any { return new(memberReader) }}
+
+// release allows the buffers of a reader, which may be nil, to be reused.
+func (r *memberReader) release() {
+	if r != nil && cap(r.buf) <= readerSecond && cap(r.batch) <= 2*readerSecond/hashedBytes {
+		*r = memberReader{batch: r.batch[:0], buf: r.buf[:0]}
+		idleReaders.Put(r)
+	}
 }
 
 // readerBudget returns the memory limit, in bytes, for each of n readers.
@@ -106,7 +121,7 @@ func (r *memberReader) fill() error {
 		r.end = false
 		return false
 	})
-	r.size = min(2*r.size, r.limit)
+	r.size = min(max(2*r.size, readerSecond), r.limit)
 	return err
 }
 
@@ -168,6 +183,11 @@ func filterMembers[M members](source M, others []M, wanted bool, fn func(member 
 	for i, o := range others {
 		probes[i] = probe(o, source, readerBudget(len(others)))
 	}
+	defer func() {
+		for _, p := range probes {
+			p.r.release()
+		}
+	}()
 	scores := make([]float64, 1+len(others))
 	test := func(m hashed) error {
 		scores[0] = m.score
@@ -181,7 +201,9 @@ func filterMembers[M members](source M, others []M, wanted bool, fn func(member 
 		return fn(m.sub[setHashLen:], scores)
 	}
 	if source.byHash() {
-		return readMembers(source, readerBatch).each(test)
+		r := readMembers(source, readerBatch)
+		defer r.release()
+		return r.each(test)
 	}
 	var err error
 	var sub []byte

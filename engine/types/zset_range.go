@@ -112,7 +112,7 @@ func (z *ZSet) Walk(s Span, reverse bool, skip, limit int64, fn func(Scored) boo
 		return err
 	}
 	corrupt := false
-	err := z.walkSubs(z.ends.clamp(s), reverse, func(sortKey, value []byte) bool {
+	err := z.walkFromEnd(s, reverse, skip, limit, func(sortKey, value []byte) bool {
 		if skip > 0 {
 			skip--
 			return true

@@ -150,7 +150,7 @@ func (ends *zsetEnds) append(dst []byte, limit int) []byte {
 	for i := range ends {
 		e := &ends[i]
 		n := min(len(e.sortKeys), limit)
-		dst = append(dst, byte(n))
+		dst = append(slices.Grow(dst, (n+2)*(1+maxEndKeyLen)), byte(n))
 		if n == 0 {
 			dst = appendEntry(dst, e.bound)
 		}
@@ -564,6 +564,24 @@ func (z *ZSet) openOrder() (err error) {
 		z.order.least = z.ends.least()
 	}
 	return err
+}
+
+// walkFromEnd is like walkSubs, for a caller that stops after skip+limit sort keys unless limit is
+// negative. It reads nothing if an end holds them. The ends must be loaded.
+func (z *ZSet) walkFromEnd(s Span, reverse bool, skip, limit int64, fn func(sortKey, value []byte) bool) error {
+	known := z.ends[0].sortKeys
+	if reverse {
+		known = z.ends[1].sortKeys
+	}
+	if s.from != nil || s.to != nil || limit < 0 || limit > int64(len(known))-skip {
+		return z.walkSubs(z.ends.clamp(s), reverse, fn)
+	}
+	for _, sortKey := range known {
+		if !fn(sortKey, nil) {
+			break
+		}
+	}
+	return nil
 }
 
 // walkSubs calls fn for each sort key in a span, with its value.
