@@ -1,6 +1,8 @@
 // Package arena allocates the short-lived byte slices of a transaction, an iteration or a drain.
 package arena
 
+import "sync"
+
 // Arena is a bump allocator whose memory is valid until Reset. The zero value is ready to use.
 type Arena struct {
 	chunk []byte
@@ -29,7 +31,36 @@ func (a *Arena) Alloc(n int) []byte {
 
 // grow starts a new chunk of at least n bytes.
 func (a *Arena) grow(n int) {
-	a.chunk = make([]byte, 0, max(minChunk, n, min(MaxChunk, 2*cap(a.chunk))))
+	a.chunk = Buffer(max(minChunk, n, min(MaxChunk, 2*cap(a.chunk))))
+}
+
+// recycled holds large buffers. A new one costs page faults, which take longer than filling it.
+var recycled sync.Pool
+
+// minRecycled is the smallest size for which Buffer uses a recycled buffer.
+const minRecycled = MaxChunk / 8
+
+// Buffer returns an empty buffer with a capacity of at least n bytes.
+func Buffer(n int) []byte {
+	if n >= minRecycled && n <= MaxChunk {
+		if b, _ := recycled.Get().(*[]byte); b != nil && cap(*b) >= n {
+			return (*b)[:0]
+		}
+	}
+	return make([]byte, 0, n)
+}
+
+// Recycle offers a buffer that nothing refers to for reuse by any goroutine.
+func Recycle(b []byte) {
+	if cap(b) >= minRecycled && cap(b) <= MaxChunk {
+		recycled.Put(&b)
+	}
+}
+
+// Recycle is like Reset, but gives up the chunk.
+func (a *Arena) Recycle() {
+	Recycle(a.chunk)
+	*a = Arena{}
 }
 
 // Copy returns a copy of p, which is never nil.
