@@ -22,9 +22,11 @@ type Fetcher struct {
 	// waiting holds the fetches whose next read has not been issued. The first few fetches of each
 	// group go to waiting[0], which has priority, so that a single GET does not queue behind long
 	// pipelines.
-	waiting  [2]fetchList
-	backlog  int // fetches in waiting
-	inFlight int
+	waiting     [2]fetchList
+	backlog     int // fetches in waiting
+	inFlight    int
+	attempts    int  // groups with deferred reads in flight
+	unsubmitted bool // deferred reads were added to the queue
 	// reading holds fetches in flight, by the hash of their block.
 	reading  [1 << 8]*fetch
 	sharing  int  // fetches that wait for the read of another one
@@ -41,6 +43,11 @@ type FetchGroup struct {
 	// Owner identifies the group to the caller of Complete.
 	Owner   any
 	pending int
+
+	// The state between two attempts; see attempt.go.
+	store  *Store
+	reader *tables.Reader
+	reads  []tables.DeferredRead
 }
 
 // Pending reports whether any fetch of the group has not finished.
@@ -183,9 +190,10 @@ func (f *Fetcher) next() *fetch {
 
 // Submit issues as many waiting reads as the queue can take.
 func (f *Fetcher) Submit() {
-	if f.backlog == 0 {
+	if f.backlog == 0 && !f.unsubmitted {
 		return
 	}
+	f.unsubmitted = false
 	for f.backlog > 0 && f.inFlight < diskio.Depth {
 		x := f.next()
 		if status := x.Reuse(&f.decoder); status != tables.NeedsRead {
@@ -284,7 +292,12 @@ func (f *Fetcher) reap(wait bool) bool {
 		return false
 	}
 	f.inFlight--
-	f.advance(r.Owner.(*fetch))
+	switch owner := r.Owner.(type) {
+	case *fetch:
+		f.advance(owner)
+	case *FetchGroup:
+		f.advanceDeferred(owner)
+	}
 	return true
 }
 
@@ -317,10 +330,10 @@ func (f *Fetcher) settle(x *fetch, status tables.Status) {
 	case tables.NeedsRead:
 		f.requeue(x)
 		return
-	case tables.Found:
-		x.fill(x.Value)
-	case tables.Absent:
-		x.fill(nil)
+	case tables.Found, tables.Absent:
+		if !x.fill(x.Value) {
+			x.Retain(&f.decoder)
+		}
 	}
 	x.store.reads.count(x.waited)
 	if x.group.pending--; x.group.pending == 0 {
@@ -330,15 +343,15 @@ func (f *Fetcher) settle(x *fetch, status tables.Status) {
 }
 
 // fill caches the result. The locks keep it from interleaving with a commit, which changes Pebble
-// and the record cache in several steps.
-func (x *fetch) fill(value []byte) {
+// and the record cache in several steps. It returns false if a lock is taken.
+func (x *fetch) fill(value []byte) bool {
 	s := x.store
 	if x.locked {
 		s.records.Fill(x.hash, x.key, value)
-		return
+		return true
 	}
 	if !s.world.TryRLock() {
-		return
+		return false
 	}
 	defer s.world.RUnlock()
 	if st := &s.slots[x.slot]; st.mu.TryRLock() {
@@ -348,7 +361,9 @@ func (x *fetch) fill(value []byte) {
 		if !s.shadowed(x.key) {
 			s.records.FillIf(x.hash, x.key, value, &x.saved)
 		}
+		return true
 	}
+	return false
 }
 
 // A request for one element of a large collection needs two reads: first the record, then a
@@ -375,10 +390,15 @@ func (t *Txn) SubReady(slot uint16, id uint64, sub []byte) bool {
 	if !t.s.searchesTables(t.keyBuf) {
 		return false
 	}
-	var l tables.Lookup
+	l := &t.tableLookup
+	defer l.Reset()
+	status := l.Start(t.s.tables, t.keyBuf)
+	if status == tables.NeedsRead {
+		status = t.tableReader().Advance(l)
+	}
 	// The status Unflushed does not rule out a disk read, because after a range deletion all
 	// sub-keys of the slot have that status.
-	return l.Start(t.s.tables, t.keyBuf) == tables.Absent
+	return status == tables.Absent || status == tables.Found
 }
 
 // FetchSub adds a sub-key to a group, unless it needs no read. The slot's lock must be held, but

@@ -229,6 +229,8 @@ func (t *Txn) writeError(slot uint16) error {
 	switch {
 	case !t.mayWrite(slot):
 		return errNotLocked
+	case t.Interrupted():
+		return errInterrupted
 	case t.s.slots[slot].importing != nil:
 		return fmt.Errorf("%w: %d", ErrImporting, slot)
 	case t.s.counters.LostLocked(slot) && !t.set.Flushed():

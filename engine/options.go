@@ -43,6 +43,9 @@ type Options struct {
 	// through the page cache by point reads. The rest are read with direct I/O. The default is all
 	// of them; a negative value means none.
 	BufferedBytes int64
+	// SpareBytes, if not nil, returns the memory that the process currently leaves to the page
+	// cache. It replaces BufferedBytes while it is greater.
+	SpareBytes func() int64
 	// DiskReads selects how a batch of reads is issued: auto, uring, aio, threads, or sync for one
 	// at a time.
 	DiskReads string
@@ -250,6 +253,7 @@ func (o *Options) lsmOptions(dir datadir.Dir, failure *storeerr.Failure) lsm.Opt
 		DisableTables: o.DisableTableReader,
 		IndexBytes:    o.IndexBytes,
 		BufferedBytes: o.BufferedBytes,
+		SpareBytes:    o.SpareBytes,
 		OnIndexBytes:  o.OnIndexBytes,
 	}
 }

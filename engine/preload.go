@@ -60,7 +60,7 @@ func (s *Store) PreloadElement(k Key, sub func(*Record) []byte) {
 	t.keyBuf = keys.AppendSub(t.keyBuf[:0], k.Slot, r.ID, name)
 	var l tables.Lookup
 	if name != nil && !s.records.Has(writeset.Hash(t.keyBuf), t.keyBuf) && l.Start(s.tables, t.keyBuf) == tables.NeedsRead {
-		t.readTables(l)
+		t.readTables(l, false)
 	}
 }
 
@@ -68,6 +68,10 @@ func (s *Store) PreloadElement(k Key, sub func(*Record) []byte) {
 // waited for the disk. sub may reuse the slice that it returns.
 func (t *Txn) PreloadSubs(slot uint16, id uint64, n int, sub func(i int) []byte) {
 	s := t.s
+	if n >= minClustered && t.fitsOneRead(id) {
+		t.clustered = subtree.ValueID{Slot: slot, ID: id}
+		return
+	}
 	if n < 2 || !s.reads.slow() || t.detached || t.hidden(slot) {
 		return
 	}
@@ -87,6 +91,12 @@ func (t *Txn) PreloadSubs(slot uint16, id uint64, n int, sub func(i int) []byte)
 		return t.keyBuf
 	}
 	if n = min(n, MaxPreload); t.tableReader().Preload(s.tables, n, stored) {
+		if t.reader.HasDeferred() {
+			t.interrupt()
+		}
+		return
+	}
+	if t.interrupt() {
 		return
 	}
 	s.withFetcher(func(f *Fetcher, g *FetchGroup) {
@@ -96,6 +106,23 @@ func (t *Txn) PreloadSubs(slot uint16, id uint64, n int, sub func(i int) []byte)
 			}
 		}
 	})
+}
+
+// minClustered is the number of lookups for which all blocks of a small collection are read.
+const minClustered = 4
+
+// fitsOneRead reports whether the record that was read last has this id, and so few and small
+// elements that they are adjacent in a table.
+func (t *Txn) fitsOneRead(id uint64) bool {
+	r := &t.memo.rec
+	return t.memo.ok && t.memo.decoded && r.ID == id && r.Bytes > 0 &&
+		r.Bytes <= min(tables.SmallExtent*3/4, r.Count*uint64(t.s.o.SeparateBytes))
+}
+
+// isClustered reports whether PreloadSubs has left its work to the lookup of a stored key.
+func (t *Txn) isClustered(key []byte) bool {
+	owner, ok := subtree.OwnerOfKey(key)
+	return ok && owner == t.clustered
 }
 
 // withFetcher calls start with a pooled Fetcher, and waits for the fetches that it starts. It does

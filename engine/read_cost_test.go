@@ -68,7 +68,7 @@ func (c *coldStore) create(slot uint16, elements, size int) (id uint64) {
 		for i := range elements {
 			err = errors.Join(err, tx.PutSub(slot, id, coldSub(i), bytes.Repeat(coldSub(i), size/8)))
 		}
-		h := keys.Header{Type: keys.TypeHash, Encoding: keys.EncodingSpread, ID: id, Count: uint64(elements)}
+		h := keys.Header{Type: keys.TypeHash, Encoding: keys.EncodingSpread, ID: id, Count: uint64(elements), Bytes: uint64(elements * size)}
 		return errors.Join(err, tx.Put(Key{Slot: slot, Name: coldSub(int(id))}, h, nil))
 	})
 	return id
@@ -124,6 +124,10 @@ func TestSubKeyReadsShareBlocks(t *testing.T) {
 		})
 		return nil
 	}
+	afterRecord := func(tx *Txn) error {
+		_, _, err := tx.Get(Key{Slot: coldSlot, Name: coldSub(int(small))})
+		return errors.Join(err, get(small, 100, true)(tx))
+	}
 	for name, read := range map[string]struct {
 		run   func(*Txn) error
 		limit uint64
@@ -131,6 +135,7 @@ func TestSubKeyReadsShareBlocks(t *testing.T) {
 		"lookups":                    {get(small, 100, false), 7},
 		"preloaded lookups":          {get(small, 100, true), 2},
 		"preloaded separated values": {get(separated, 20, true), 3},
+		"a record and its fields":    {afterRecord, 2},
 		"scattered lookups":          {get(large, 1000, true), 60},
 		"a pipeline":                 {fetch, 7},
 		"a small collection":         {func(tx *Txn) error { return c.walk(tx, small, 100, 100, false) }, 1},
@@ -222,4 +227,39 @@ func TestPreloadWaitsForNoLock(t *testing.T) {
 		done.Store(true)
 	}()
 	poll.Until(t, "Preload returns", done.Load)
+}
+
+func TestFetchSurvivesLockedSlot(t *testing.T) {
+	t.Parallel()
+	c := newColdStore(t)
+	id := c.create(coldSlot, 100, 160)
+	c.restart()
+	inTxn(t, c.Store, coldSlot, func(tx *Txn) error {
+		c.withFetcher(func(f *Fetcher, g *FetchGroup) { tx.FetchSub(f, g, coldSlot, id, coldSub(50)) })
+		if !tx.SubReady(coldSlot, id, coldSub(50)) {
+			t.Error("the fetched sub-key must be read again")
+		}
+		return nil
+	})
+}
+
+func TestMassDeletionListsFewElements(t *testing.T) {
+	t.Parallel()
+	c := newColdStore(t)
+	const n, elements = 5 * batchIDs, 2 * maxBacklogDeletes
+	for range n {
+		c.create(coldSlot, elements, 8)
+	}
+	c.restart()
+	before := c.End()
+	inTxn(t, c.Store, coldSlot, func(tx *Txn) (err error) {
+		for id := 1; id <= n && err == nil; id++ {
+			_, err = tx.Delete(Key{Slot: coldSlot, Name: coldSub(id)})
+		}
+		return err
+	})
+	poll.Until(t, "the ids are reclaimed", func() bool { return c.Stats().ReclaimedIDs == n })
+	if logged := c.End() - before; logged > 8*n*elements {
+		t.Errorf("deleting %d elements has logged %d bytes", n*elements, logged)
+	}
 }

@@ -49,6 +49,7 @@ func (t *Txn) tableReader() *tables.Reader {
 	if t.reader == nil {
 		t.reader = tables.NewReader()
 	}
+	t.reader.Defer = t.attempt.active
 	return t.reader
 }
 
@@ -78,6 +79,9 @@ func (t *Txn) read(slot uint16, hash uint64, key []byte) (value []byte, err erro
 	if s.closed.Load() {
 		return nil, ErrClosed
 	}
+	if t.Interrupted() {
+		return nil, errInterrupted
+	}
 	var l tables.Lookup
 	status := tables.Unknown
 	if s.searchesTables(key) {
@@ -90,9 +94,12 @@ func (t *Txn) read(slot uint16, hash uint64, key []byte) (value []byte, err erro
 	}
 	shared := false
 	if status == tables.NeedsRead {
-		status, value, shared = t.readTables(l)
+		status, value, shared = t.readTables(l, t.isClustered(key))
 	}
 	if status == tables.Unknown || status == tables.Unflushed {
+		if t.interrupt() {
+			return nil, errInterrupted
+		}
 		start := time.Now()
 		value, err = t.readPebble(slot, key, status == tables.Unflushed)
 		s.reads.note(time.Since(start))
@@ -113,15 +120,18 @@ func (t *Txn) read(slot uint16, hash uint64, key []byte) (value []byte, err erro
 	return value, err
 }
 
-// readTables takes the lookup by value, so that only lookups that read a block escape to the heap.
-// shared is set if an earlier read had brought its blocks into memory.
-func (t *Txn) readTables(l tables.Lookup) (status tables.Status, value []byte, shared bool) {
-	status = t.tableReader().Finish(&l)
+// readTables finishes a lookup; see tables.Reader.Finish. shared is set if an earlier read had
+// brought its blocks into memory.
+func (t *Txn) readTables(started tables.Lookup, neighbours bool) (_ tables.Status, value []byte, shared bool) {
+	l := &t.tableLookup // a local variable would escape to the heap
+	*l = started
+	defer l.Reset()
+	status, read := t.tableReader().Finish(l, neighbours)
 	t.noteTableReads()
 	if status == tables.Found {
 		value = t.arena.Copy(l.Value)
 	}
-	return status, value, l.Request.Data == nil
+	return status, value, !read
 }
 
 // readyUncached is Ready for the record in keyBuf, which the record cache lacks.

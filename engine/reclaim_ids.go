@@ -19,6 +19,9 @@ const (
 	// maxPointDeletes is the maximum number of sub-keys that are deleted individually. A range
 	// deletion slows down the readers of its slot, so it is used only for larger values.
 	maxPointDeletes = 512
+	// maxBacklogDeletes replaces it while dead ids are queuing up, because listing their sub-keys
+	// would read them all from the disk.
+	maxBacklogDeletes = 32
 	// batchIDs and batchKeyBytes limit a batch, and thus the time for which it holds its locks.
 	batchIDs      = 256
 	batchKeyBytes = 128 << 10
@@ -88,7 +91,7 @@ func (r *reclaimer) reclaimIDs(t *Txn) (more bool) {
 
 // addSlot adds a slot's dead ids until the batch is full. It skips those that are unreadable.
 func (b *reclaimBatch) addSlot(slot uint16) error {
-	ids, err := listDeadIDs(b.it, slot, batchIDs-len(b.ids))
+	ids, err := b.listDeadIDs(slot)
 	for _, d := range ids {
 		if d.resident = b.s.records.Trees().Resident(d.ValueID); !d.byRange && !d.resident {
 			var listErr error
@@ -108,7 +111,11 @@ func (b *reclaimBatch) addSlot(slot uint16) error {
 }
 
 // listDeadIDs returns the first dead ids of a slot.
-func listDeadIDs(it *pebble.Iterator, slot uint16, limit int) (ids []deadID, _ error) {
+func (b *reclaimBatch) listDeadIDs(slot uint16) (ids []deadID, _ error) {
+	it, limit, few := b.it, batchIDs-len(b.ids), uint64(maxPointDeletes)
+	if b.behind && b.s.exceedsBlockCache() {
+		few = maxBacklogDeletes
+	}
 	it.SetBounds(keys.AppendKind(nil, slot, keys.KindGarbage), keys.AppendKindEnd(nil, slot, keys.KindGarbage))
 	for ok := it.First(); ok && len(ids) < limit; ok = it.Next() {
 		if p, ok := keys.Parse(it.Key()); ok {
@@ -117,7 +124,7 @@ func listDeadIDs(it *pebble.Iterator, slot uint16, limit int) (ids []deadID, _ e
 				return nil, storeerr.Wrap(err)
 			}
 			count, _ := binary.Uvarint(v) // approximate, or 0 if it is unknown
-			ids = append(ids, deadID{ValueID: subtree.ValueID{Slot: slot, ID: p.ID}, byRange: count > maxPointDeletes})
+			ids = append(ids, deadID{ValueID: subtree.ValueID{Slot: slot, ID: p.ID}, byRange: count > few})
 		}
 	}
 	return ids, storeerr.Wrap(it.Error())

@@ -112,7 +112,7 @@ func TestReclaimSkipsCorruptValue(t *testing.T) {
 	}
 	poll.Until(t, "the corrupt value is counted", func() bool { return s.Stats().CorruptRecords > 0 })
 	poll.Until(t, "the other values are removed", func() bool { return s.reclaimer.reclaimed.Load() == 2 })
-	if dead, err := listDeadIDs(pebbleIter(t, s), slot, 3); err != nil || len(dead) != 1 {
+	if dead, err := (&reclaimBatch{reclaimer: &reclaimer{s: s}, it: pebbleIter(t, s)}).listDeadIDs(slot); err != nil || len(dead) != 1 {
 		t.Errorf("got dead ids %v, %v; want one", dead, err)
 	}
 	mustSet(t, s, "after", "v")

@@ -436,7 +436,7 @@ type idleScans struct {
 	list []*tableScan
 }
 
-// take returns the scan that continues at cursor, or a new one.
+// take returns the scan that continues at cursor, or an unused one.
 func (p *idleScans) take(cursor uint64) *tableScan {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -446,12 +446,17 @@ func (p *idleScans) take(cursor uint64) *tableScan {
 			return ts
 		}
 	}
-	return &tableScan{}
+	if len(p.list) < maxIdleScans {
+		return &tableScan{scanner: tables.Scanner{KeepPosition: true}}
+	}
+	oldest := p.list[0] // put would evict it, so its buffers are reused
+	p.list = slices.Delete(p.list, 0, 1)
+	return oldest
 }
 
 // put retains a scan for its next page, unless it has ended.
 func (p *idleScans) put(ts *tableScan, next uint64) {
-	if next == 0 {
+	if ts.scanner.Release(); next == 0 {
 		return
 	}
 	p.mu.Lock()

@@ -145,6 +145,8 @@ type SubRange struct {
 	From, To []byte
 	// KeysOnly makes an iteration pass nil instead of reading values, which may be in blob files.
 	KeysOnly bool
+	// Entire is a hint that the iteration will not stop early, so that it can read further ahead.
+	Entire bool
 }
 
 // ScanSub calls fn for the sub-keys of id at or after from, in ascending order, until fn returns
@@ -175,7 +177,7 @@ func (t *Txn) WalkSub(slot uint16, id uint64, r SubRange, reverse bool, fn func(
 		return t.Err()
 	}
 	store := w.Store()
-	for ok := w.First(); ok; ok = w.Next() {
+	for ok := w.First(); ok && !t.Interrupted(); ok = w.Next() {
 		var v []byte
 		if !r.KeysOnly {
 			if v, err = w.Value(); err != nil {
@@ -195,6 +197,10 @@ func (t *Txn) WalkSub(slot uint16, id uint64, r SubRange, reverse bool, fn func(
 			_ = w.close()
 			return err
 		}
+	}
+	if t.Interrupted() {
+		_ = w.close()
+		return errInterrupted
 	}
 	if store != nil && !t.detached { // if detached, the iterator may have been replaced or closed
 		t.iterSteps = store.Steps()

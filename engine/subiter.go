@@ -56,14 +56,18 @@ func (k *cachedIter) close() {
 // subIter is an iterator over sub-keys, and the owner of its Pebble iterator.
 type subIter struct {
 	subtree.Iter
-	t     *Txn
-	store lsm.Iter
-	own   *pebble.Iterator // nil unless the iteration is nested; otherwise it uses Txn.rangeIter
-	busy  bool
+	t      *Txn
+	store  lsm.Iter
+	own    *pebble.Iterator // nil unless the iteration is nested; otherwise it uses Txn.rangeIter
+	busy   bool
+	entire bool // see SubRange
 }
 
 // openSubIter returns an unpositioned iterator.
 func (t *Txn) openSubIter(v subtree.ValueID, r SubRange, reverse bool) (w *subIter, err error) {
+	if t.Interrupted() {
+		return nil, errInterrupted
+	}
 	if err := t.lockForRead(v.Slot); err != nil {
 		return nil, err
 	}
@@ -71,7 +75,7 @@ func (t *Txn) openSubIter(v subtree.ValueID, r SubRange, reverse bool) (w *subIt
 		w.CloneWrites()
 		w = &subIter{}
 	}
-	*w = subIter{Iter: subtree.Iter{ValueID: v, From: r.From, To: r.To, Reverse: reverse}, busy: true}
+	*w = subIter{Iter: subtree.Iter{ValueID: v, From: r.From, To: r.To, Reverse: reverse}, busy: true, entire: r.Entire}
 	if !t.detached {
 		w.addOwn(t)
 	}
@@ -109,7 +113,9 @@ func (w *subIter) addStore(t *Txn, l *subtree.Layers) error {
 	w.t, w.store = t, lsm.Iter{Open: w.openPebble}
 	// The table files may be newer than a detached transaction's snapshot.
 	if !t.detached && keys.Kind(lower[2]) == keys.KindSub && t.s.exceedsBlockCache() && !t.hidden(w.Slot) {
-		w.store.Direct = t.tableReader().OpenRange(t.s.tables, w.Slot)
+		if w.store.Direct = t.tableReader().OpenRange(t.s.tables, w.Slot); w.store.Direct != nil {
+			w.store.Direct.Entire = w.entire
+		}
 	}
 	w.AddStore(&w.store, lower, upper, l)
 	return nil
@@ -119,6 +125,8 @@ func (w *subIter) addStore(t *Txn, l *subtree.Layers) error {
 // by its layers.
 func (w *subIter) openPebble() (it *pebble.Iterator, err error) {
 	switch t := w.t; {
+	case t.interrupt():
+		return nil, errInterrupted
 	case t.detached && w == &t.iter:
 		return t.detachedIter(w.Bounds(w.From, w.To))
 	case t.detached:
@@ -215,7 +223,7 @@ func (t *Txn) noteSteps(v subtree.ValueID, n int) {
 	if t.noTouch && !t.mayWrite(v.Slot) {
 		return // a pass over all data, such as an export, would displace the hot collections
 	}
-	if budget := t.s.records.Trees().AddSteps(v, n); budget > 0 {
+	if budget := t.s.records.Trees().AddSteps(v, n, !t.attempt.active); budget > 0 && !t.interrupt() {
 		t.load(v, budget)
 	}
 }

@@ -43,9 +43,12 @@ type Txn struct {
 	lastTouched   uint64 // hash of the key whose access was recorded last
 
 	pointIter, rangeIter cachedIter
-	reader               *tables.Reader // see tableReader
-	iter                 subIter        // used by the outermost iteration
-	iterSteps            int            // see IterSteps
+	reader               *tables.Reader  // see tableReader
+	tableLookup          tables.Lookup   // see readTables
+	clustered            subtree.ValueID // see PreloadSubs
+	attempt              attemptState
+	iter                 subIter // used by the outermost iteration
+	iterSteps            int     // see IterSteps
 
 	latest   frozenID // layers of the most recently accessed id
 	latestOK bool
@@ -91,6 +94,8 @@ func (s *Store) NewTxn() *Txn { return &Txn{s: s} }
 // ReleaseBuffers frees the buffers that an idle transaction keeps for reuse, which take several
 // megabytes after large commands. For the server.
 func (t *Txn) ReleaseBuffers() {
+	t.arena.Recycle()
+	arena.Recycle(t.payload)
 	t.set, t.arena, t.peeked = writeset.Set{}, arena.Arena{}, arena.Arena{}
 	t.payload, t.bulkBuf, t.keyBuf, t.memo = nil, nil, nil, memo{}
 }

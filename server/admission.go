@@ -58,8 +58,10 @@ func (x *executor) admit(c *conn, cmd *command.Command, n *footprint, enabled ch
 	}
 	// The remaining checks read the keys' records, which may have to be fetched from disk first.
 	if enabled&checkDisk != 0 && !x.ready(n) {
-		x.missing = max(x.missing, recordRead)
-		return "", wouldBlock
+		if n.attempt = n.alone && x.missing == noRead && x.mayAttempt(c, n); !n.attempt {
+			x.missing = max(x.missing, recordRead)
+			return "", wouldBlock
+		}
 	}
 	// A request must not modify a key that MIGRATE is sending, or overtake clients that blocked on
 	// its keys earlier.

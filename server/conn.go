@@ -67,6 +67,7 @@ type conn struct {
 	softSince  time.Time         // when the soft output limit was first exceeded
 	fetches    engine.FetchGroup // see the verdict cold
 	fetched    diskRead          // the last read that was fetched for the next request
+	attempts   int               // of the next request; see maxAttempts
 	collisions int               // of the next request; see maxCollisions
 	// awaitsClient is set while the connection cannot progress without its client; see evict.go.
 	awaitsClient atomic.Bool

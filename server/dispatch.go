@@ -263,7 +263,12 @@ func (x *executor) locked(c *conn, cmd *command.Command, args [][]byte) verdict 
 	if cmd.Prepare != nil && x.blocking {
 		cmd.Prepare(x.node, args)
 	}
+	need.alone = true
 	v := x.underLocks(c, cmd, args, &need)
+	for v == cold && x.blocking {
+		x.awaitReads(c)
+		v = x.underLocks(c, cmd, args, &need)
+	}
 	if v != proceed {
 		return v
 	}
@@ -312,9 +317,15 @@ func (x *executor) underLocks(c *conn, cmd *command.Command, args [][]byte, n *f
 	x.beginKeyCheck(c)
 	x.writes = n.write
 	var took time.Duration
-	if p == nil {
+	switch {
+	case p != nil:
+		took, v = x.callStreaming(p, cmd, args)
+	case n.attempt || x.blocking && n.alone && x.store.DiskBound() && x.mayAttempt(c, n):
+		took, v = x.attempt(c, n)
+	default:
 		took = x.callWith(c, cmd, args, x.txn, n.keys, nil)
-	} else if took, v = x.callStreaming(p, cmd, args); v != proceed {
+	}
+	if v != proceed {
 		return v
 	}
 	switch c.TakeOutcome() {
@@ -357,6 +368,8 @@ type footprint struct {
 	keyspace     bool // reads the keyspace without naming keys: SCAN, DBSIZE
 	undeclared   bool // reads keys of any slot: see command.Command.Undeclared
 	queuesScript bool // EXEC runs a script
+	alone        bool // not part of a transaction or script
+	attempt      bool // admitted on the condition that it runs as an attempt
 	inScript     bool // a script has called the command
 	flags        command.Flags
 }

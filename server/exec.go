@@ -222,6 +222,7 @@ func (x *executor) run(c *conn) verdict {
 			return x.putBack(c, v)
 		}
 		c.fetched, c.collisions = noRead, 0
+		c.endAttempts()
 		switch {
 		case v != ran:
 			return v
@@ -238,6 +239,9 @@ func (x *executor) run(c *conn) verdict {
 func (x *executor) putBack(c *conn, v verdict) verdict {
 	c.reader.Unread()
 	c.more = true
+	if v != cold && !x.collided { // the wait may be long, and these buffers are not accounted for
+		c.fetches.Discard()
+	}
 	if x.collided {
 		return x.afterCollision(c)
 	}
@@ -249,6 +253,9 @@ func (x *executor) putBack(c *conn, v verdict) verdict {
 	}
 	if v == wouldBlock && x.missing > fetched && x.fetch(c) {
 		return cold
+	}
+	if x.collided {
+		return x.afterCollision(c)
 	}
 	return v
 }

@@ -113,7 +113,10 @@ func (x *executor) fetch(c *conn) bool {
 		budget -= len(keys)
 		return budget > 0 && x.fetcher.Backlog() < maxFetchBacklog
 	}
-	if x.missing == elementRead && x.txn.TryLock(x.element.slot, false) {
+	if x.missing == elementRead {
+		if x.collided = !x.txn.TryLock(x.element.slot, false); x.collided {
+			return false
+		}
 		x.txn.FetchSub(x.fetcher, &c.fetches, x.element.slot, x.element.id, x.element.sub)
 	}
 	if x.missing >= probedRead {

@@ -105,7 +105,7 @@ func (s *String) Each(from, to int64, fn func(off int64, p []byte) bool) error {
 		}
 	}
 	var first, limit [4]byte
-	chunks := engine.SubRange{From: chunkKey(&first, from/ChunkSize), To: chunkKey(&limit, (to+ChunkSize-1)/ChunkSize)}
+	chunks := engine.SubRange{From: chunkKey(&first, from/ChunkSize), To: chunkKey(&limit, (to+ChunkSize-1)/ChunkSize), Entire: true}
 	err := s.txn.WalkSub(s.key.Slot, s.rec.ID, chunks, false, func(sub, chunk []byte) bool {
 		start := int64(binary.BigEndian.Uint32(sub)) * ChunkSize
 		fill(start)

@@ -30,6 +30,9 @@ const (
 	// NeedsMemory means that the command ran out of memory. Its effects have been rolled back, and
 	// it must run again with more; see Session.NeededBytes.
 	NeedsMemory
+	// Interrupted means that the command has to wait for a disk read. Its effects have been rolled
+	// back, and it must run again; see engine.Txn.BeginAttempt.
+	Interrupted
 )
 
 // Block blocks the connection without replying. Inside a transaction, where commands do not block,

@@ -53,6 +53,10 @@ func (c *Ctx) Call() (took time.Duration) {
 	} else if c.Txn != nil {
 		c.Txn.RefundCharges()
 	}
+	if c.hits+c.misses > 0 && c.outcome != Interrupted {
+		c.tally.lookups(c, uint64(c.hits), uint64(c.misses))
+		c.hits, c.misses = 0, 0
+	}
 	c.Clock = time.Since(n.Started)
 	took = c.Clock - start - c.WriteWait
 	if tracker != nil && c.Txn != nil {
@@ -98,7 +102,7 @@ func runRead(c *Ctx) {
 		defer c.Txn.NotifyMisses(false)
 	}
 	c.Cmd.Run(c)
-	if h, m := c.Txn.Lookups(); c.Memory.Err() == nil && c.outcome != Rerun {
+	if h, m := c.Txn.Lookups(); c.Memory.Err() == nil && c.outcome != Rerun && !c.Txn.Interrupted() {
 		c.tally.lookups(c, h-hits, m-misses)
 	}
 }
@@ -112,9 +116,9 @@ func (c *Ctx) CountKeyLookup(name []byte, found bool) {
 	switch {
 	case c.Cmd.Flags&ReadOnly != 0:
 	case found:
-		c.tally.lookups(c, 1, 0)
+		c.hits++
 	default:
-		c.tally.lookups(c, 0, 1)
+		c.misses++
 		c.Txn.Notify(engine.EventMissed, "keymiss", c.DB, name)
 	}
 }

@@ -67,6 +67,8 @@ type Ctx struct {
 	BytesSent int
 	// PartialReplyErr is an error that occurred after part of the reply had been sent.
 	PartialReplyErr error
+
+	hits, misses uint32 // see CountLookup
 }
 
 // InExec reports whether an Unlocked command runs inside EXEC.

@@ -88,6 +88,8 @@ const (
 	// Repeatable marks an Unlocked command that may run again if it runs out of memory. Other
 	// Unlocked commands fail instead, because no transaction can undo them.
 	Repeatable
+	// Samples marks a command that picks elements at random (SPOP).
+	Samples
 )
 
 // Search marks a command whose handler calls Ctx.RunSearch.

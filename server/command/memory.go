@@ -69,6 +69,10 @@ func (c *Ctx) endMetering(undo *undoPoint) {
 		c.Txn.StopMeter()
 	}
 	neededBytes, mode := c.Memory.End()
+	if c.Txn != nil && c.Txn.Interrupted() {
+		c.rollBack(undo)
+		c.outcome = Interrupted
+	}
 	if neededBytes == 0 || c.outcome != Replied {
 		return
 	}

@@ -19,3 +19,14 @@ func EveryNth(args [][]byte, n int) [][]byte {
 	}
 	return selected
 }
+
+// Interruptible reports whether a command may be rolled back at a disk read and run again. That
+// suits commands whose only effects are writes and a reply, and that need the same few reads each
+// time. Repeating a random choice would favour the elements that are in memory.
+func (c *Command) Interruptible() bool {
+	switch c.Group {
+	case "string", "bitmap", "hash", "list", "set", "sorted-set", "geo", "stream":
+		return c.Flags&(Blocking|Slow|Samples) == 0
+	}
+	return false
+}

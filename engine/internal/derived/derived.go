@@ -10,6 +10,8 @@ import (
 	"container/list"
 	"sync"
 	"sync/atomic"
+
+	"github.com/cairndb/cairn/engine/keys"
 )
 
 // Cache is an LRU cache of values by id. It is safe for concurrent use. The zero value has a limit
@@ -17,8 +19,8 @@ import (
 type Cache struct {
 	mu    sync.Mutex
 	byID  map[derivedID]*list.Element
-	order list.List // of *derivedValue, most recently used first
-	count [slotGroups]atomic.Int32
+	order list.List                // of *derivedValue, most recently used first
+	count [keys.Slots]atomic.Int32 // so that invalidating a slot without entries is cheap
 	bytes int64
 	limit int64
 }
@@ -33,10 +35,6 @@ type derivedValue struct {
 	value any
 	bytes int64
 }
-
-// slotGroups is the number of slot groups whose entries are counted, so that invalidating a slot
-// without entries is cheap.
-const slotGroups = 256
 
 // SetLimit sets the cache's size in bytes. It must be called before the cache is used.
 func (d *Cache) SetLimit(bytes int64) { d.limit = bytes }
@@ -64,7 +62,7 @@ func (d *Cache) Set(slot uint16, id uint64, value any, bytes int) {
 		d.byID = map[derivedID]*list.Element{}
 	}
 	d.byID[at] = d.order.PushFront(&derivedValue{at, value, int64(bytes)})
-	d.count[slot%slotGroups].Add(1)
+	d.count[slot].Add(1)
 	for d.bytes += int64(bytes); d.bytes > d.limit; {
 		d.remove(d.order.Back())
 	}
@@ -76,13 +74,16 @@ func (d *Cache) remove(e *list.Element) {
 	}
 	v := d.order.Remove(e).(*derivedValue)
 	delete(d.byID, v.derivedID)
-	d.count[v.slot%slotGroups].Add(-1)
+	d.count[v.slot].Add(-1)
 	d.bytes -= v.bytes
 }
 
+// Has reports whether a slot has entries.
+func (d *Cache) Has(slot uint16) bool { return d.count[slot].Load() > 0 }
+
 // Drop invalidates all entries of a slot.
 func (d *Cache) Drop(slot uint16) {
-	if d.count[slot%slotGroups].Load() > 0 {
+	if d.Has(slot) {
 		d.dropWhere(func(v *derivedValue) bool { return v.slot == slot })
 	}
 }

@@ -27,11 +27,11 @@ func TestDropAffectsOneSlot(t *testing.T) {
 	var c Cache
 	c.SetLimit(100)
 	c.Set(1, 1, "a", 1)
-	c.Set(1+slotGroups, 1, "b", 1)
-	if c.Drop(1); c.Get(1, 1) != nil || c.Get(1+slotGroups, 1) != "b" {
+	c.Set(2, 1, "b", 1)
+	if c.Drop(1); c.Get(1, 1) != nil || c.Get(2, 1) != "b" {
 		t.Error("Drop did not remove exactly the slot's value")
 	}
-	if c.Clear(); c.Get(1+slotGroups, 1) != nil {
+	if c.Clear(); c.Get(2, 1) != nil {
 		t.Error("Clear left a value")
 	}
 }

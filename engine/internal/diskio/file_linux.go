@@ -81,8 +81,8 @@ func (f *File) readAt(p []byte, offset int64) (int, error) {
 	}
 }
 
-// readCached performs the request if the page cache can serve it, and reports whether it did.
-func (r *Request) readCached() bool {
+// ReadCached performs the request if the page cache can serve it, and reports whether it did.
+func (r *Request) ReadCached() bool {
 	if r.file.fd < 0 || r.file.Direct() {
 		return false
 	}

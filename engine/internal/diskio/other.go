@@ -11,7 +11,8 @@ func (f *File) SetDirect(bool) {}
 
 func (f *File) readAt(p []byte, offset int64) (int, error) { return f.file.ReadAt(p, offset) }
 
-func (r *Request) readCached() bool { return false }
+// ReadCached reports that the request may have to wait for the device.
+func (r *Request) ReadCached() bool { return false }
 
 func newRing() (Queue, error) { return nil, errors.ErrUnsupported }
 

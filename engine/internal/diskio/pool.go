@@ -28,7 +28,7 @@ func (p *pool) Add(r *Request) { p.added = append(p.added, r) }
 func (p *pool) Submit() {
 	for _, r := range p.added {
 		p.outstanding++
-		if r.readCached() {
+		if r.ReadCached() {
 			p.done <- r
 			continue
 		}

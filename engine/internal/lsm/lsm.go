@@ -49,9 +49,10 @@ type Options struct {
 
 	// DisableTables makes all reads go through Pebble.
 	DisableTables bool
-	// IndexBytes, BufferedBytes and OnIndexBytes configure the table set. See engine.Options.
+	// These configure the table set. See engine.Options.
 	IndexBytes    int64
 	BufferedBytes int64
+	SpareBytes    func() int64
 	OnIndexBytes  func(bytes int64)
 }
 

@@ -206,6 +206,7 @@ func (d *DB) newTableSet() *tables.Set {
 		Reader:        d.readerOptions(),
 		MemoryBytes:   d.o.IndexBytes,
 		BufferedBytes: d.o.BufferedBytes,
+		SpareBytes:    d.o.SpareBytes,
 		MaxOpenFiles:  d.o.tableFiles(),
 		CacheBytes:    cacheBytes,
 		OnCacheUse:    func() { d.cache.Reserve(int(cacheBytes)) },

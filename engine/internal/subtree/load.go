@@ -32,8 +32,9 @@ type iterCosts struct {
 }
 
 // AddSteps records that an iteration over an id has made n steps in Pebble. It returns the number
-// of sub-keys that a load may now read, or 0 if no load is due.
-func (t *Set) AddSteps(v ValueID, n int) (budget int) {
+// of sub-keys that a load may now read, or 0 if no load is due. Unless mayLoad is set, the load
+// remains due.
+func (t *Set) AddSteps(v ValueID, n int, mayLoad bool) (budget int) {
 	p := &t.iterCosts
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -44,8 +45,9 @@ func (t *Set) AddSteps(v ValueID, n int) (budget int) {
 	if c.steps += n; c.steps < c.loadThreshold {
 		return 0
 	}
-	budget = c.steps
-	c.steps, c.loadThreshold = 0, 2*c.loadThreshold
+	if budget = c.steps; mayLoad {
+		c.steps, c.loadThreshold = 0, 2*c.loadThreshold
+	}
 	return budget
 }
 

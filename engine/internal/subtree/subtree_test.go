@@ -172,7 +172,7 @@ func TestLoadThresholdDoubles(t *testing.T) {
 	var s Set
 	var budgets []int
 	for range 4 {
-		budgets = append(budgets, s.AddSteps(testID, minLoadSteps))
+		budgets = append(budgets, s.AddSteps(testID, minLoadSteps, true))
 	}
 	if want := []int{minLoadSteps, 0, 2 * minLoadSteps, 0}; !slices.Equal(budgets, want) {
 		t.Errorf("got budgets %v, want %v", budgets, want)

@@ -36,6 +36,8 @@ type Decoder struct {
 	last   []byte
 	lastID BlockID
 	held   *cachedBlock
+	// streaming keeps decodeCached from caching its block.
+	streaming bool
 
 	checksummer block.Checksummer
 }
@@ -85,7 +87,9 @@ func (d *Decoder) decodeCached(s *Set, f *file, stored []byte, h block.Handle) (
 		return nil, err
 	}
 	b.data = b.data[:len(data)]
-	s.cache.add(b)
+	if !d.streaming {
+		s.cache.add(b)
+	}
 	return b, nil
 }
 

@@ -24,37 +24,58 @@ func (r byteRange) union(other byteRange) byteRange {
 
 // extent buffers a contiguous part of a file.
 type extent struct {
-	file   *file // nil if the extent is empty
-	offset uint64
-	stored []byte // the file's contents at offset
+	file *file // nil if the extent is empty
+	byteRange
+	stored []byte // nil until the range has been read
 	buffer []byte
 }
 
-func (e *extent) bounds() byteRange { return byteRange{e.offset, e.offset + uint64(len(e.stored))} }
+// deferred reports whether the extent awaits its read.
+func (e *extent) deferred() bool { return e.file != nil && e.stored == nil }
+
+// covers reports whether a block is within the extent.
+func (e *extent) covers(f *file, h block.Handle) bool {
+	return e.file == f && h.Offset >= e.start && rangeOf(h).end <= e.end
+}
 
 // slice returns a block with its trailer, or nil if the extent lacks it.
 func (e *extent) slice(f *file, h block.Handle) []byte {
-	at := rangeOf(h)
-	if e.file != f || at.start < e.offset || at.end > e.bounds().end {
+	if !e.covers(f, h) || e.deferred() {
 		return nil
 	}
-	return e.stored[at.start-e.offset:][:at.len()]
+	return e.stored[h.Offset-e.start:][:rangeOf(h).len()]
+}
+
+// prepare sets up the read that replaces the contents of the extent. The caller releases the
+// handle.
+func (e *extent) prepare(r *diskio.Request, f *file, at byteRange) (*diskio.Handle, error) {
+	e.file, e.stored = nil, nil
+	h, err := f.Acquire(false)
+	if err != nil {
+		return nil, err
+	}
+	if len(e.buffer) < diskio.BufferSize(int(at.len())) {
+		e.buffer = diskio.NewBuffer(diskio.BufferSize(1 << bits.Len64(at.len()-1)))
+	}
+	e.file, e.byteRange = f, at
+	r.Prepare(&h.File, e.buffer, int64(at.start), int(at.len()))
+	return h, nil
+}
+
+func (e *extent) finish(r *diskio.Request) {
+	if e.stored = r.Data; r.Err != nil {
+		e.file = nil
+	}
 }
 
 // fill replaces the contents of the extent, and returns the finished read.
 func (e *extent) fill(f *file, at byteRange) (r diskio.Request) {
-	e.file, e.stored = nil, nil
-	h, err := f.Acquire(false)
+	h, err := e.prepare(&r, f, at)
 	if err != nil {
 		return diskio.Request{Err: err}
 	}
 	defer h.Release()
-	if len(e.buffer) < diskio.BufferSize(int(at.len())) {
-		e.buffer = diskio.NewBuffer(diskio.BufferSize(1 << bits.Len64(at.len()-1)))
-	}
-	r.Prepare(&h.File, e.buffer, int64(at.start), int(at.len()))
-	if r.Read(); r.Err == nil {
-		e.file, e.stored, e.offset = f, r.Data, at.start
-	}
+	r.Read()
+	e.finish(&r)
 	return r
 }

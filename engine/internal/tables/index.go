@@ -7,6 +7,8 @@ import (
 	"sort"
 
 	"github.com/cockroachdb/pebble/v2/sstable/block"
+
+	"github.com/cairndb/cairn/engine/keys"
 )
 
 // blockIndex maps a key to the data block of a table that may hold it. It takes about 8 bytes per
@@ -55,9 +57,7 @@ func (b *indexBuilder) add(separator []byte, h block.Handle) {
 	if b.inGroup++; len(b.groups) == 0 || b.inGroup == groupEntries || h.Offset != b.end {
 		b.groups, b.inGroup = append(b.groups, indexGroup{offset: h.Offset, start: len(b.entries)}), 0
 	} else {
-		for shared < min(len(separator), len(b.previous)) && separator[shared] == b.previous[shared] {
-			shared++
-		}
+		shared = commonPrefix(separator, b.previous)
 	}
 	b.groups[len(b.groups)-1].prefix = abbreviate(separator)
 	b.entries = binary.AppendUvarint(b.entries, uint64(shared))
@@ -65,6 +65,13 @@ func (b *indexBuilder) add(separator []byte, h block.Handle) {
 	b.entries = append(b.entries, separator[shared:]...)
 	b.entries = binary.AppendUvarint(b.entries, h.Length)
 	b.previous, b.end = append(b.previous[:0], separator...), h.Offset+h.Length+block.TrailerLen
+}
+
+func commonPrefix(a, b []byte) (n int) {
+	for n < len(a) && n < len(b) && a[n] == b[n] {
+		n++
+	}
+	return n
 }
 
 func (b *indexBuilder) finish() blockIndex {
@@ -75,6 +82,9 @@ func (x *blockIndex) bytes() int64 { return int64(cap(x.entries) + 24*cap(x.grou
 
 // decodeEntry returns the first entry of p and the rest of p.
 func decodeEntry(p []byte) (shared int, unshared []byte, length uint64, rest []byte) {
+	if u := int(p[1]); p[0]|p[1] < 0x80 && p[2+u] >= 0x80 && p[3+u] < 0x80 { // the usual sizes
+		return int(p[0]), p[2 : 2+u], uint64(p[2+u]&0x7f) | uint64(p[3+u])<<7, p[4+u:]
+	}
 	s, n := binary.Uvarint(p)
 	u, m := binary.Uvarint(p[n:])
 	p = p[n+m:]
@@ -97,18 +107,36 @@ func (x *blockIndex) find(key []byte) (block.Handle, bool) {
 		_, first, _, _ := decodeEntry(x.entries[x.groups[i].start:])
 		return bytes.Compare(first, key) >= 0
 	})
-	var scratch [64]byte
-	separator := scratch[:0]
+	matched := 0 // the length of the prefix that key shares with the last separator
 	for g = max(g-1, 0); g < len(x.groups); g++ {
 		for p, offset := x.group(g), x.groups[g].offset; len(p) > 0; {
 			shared, unshared, length, rest := decodeEntry(p)
-			if separator = append(separator[:shared], unshared...); bytes.Compare(separator, key) >= 0 {
-				return block.Handle{Offset: offset, Length: length}, true
+			if shared <= matched { // otherwise it repeats the byte that made the last one too small
+				n := commonPrefix(unshared, key[shared:])
+				if matched = shared + n; matched == len(key) || n < len(unshared) && unshared[n] > key[matched] {
+					return block.Handle{Offset: offset, Length: length}, true
+				}
 			}
 			p, offset = rest, offset+length+block.TrailerLen
 		}
 	}
 	return block.Handle{}, false
+}
+
+// findLast returns the last block that may have keys before limit.
+func (x *blockIndex) findLast(limit []byte) (block.Handle, bool) {
+	if h, ok := x.find(limit); ok {
+		return h, true
+	}
+	return x.before(x.end)
+}
+
+// rangeOfID returns the blocks that may hold the id of a sub-key for which find has succeeded.
+func (x *blockIndex) rangeOfID(key []byte) byteRange {
+	p, _ := keys.Parse(key)
+	first, _ := x.find(key[:idPrefixLen])
+	last, _ := x.findLast(keys.AppendSubEnd(make([]byte, 0, 16), p.Slot, p.ID))
+	return rangeOf(first).union(rangeOf(last))
 }
 
 // next returns the block that follows h, which must be in the index.

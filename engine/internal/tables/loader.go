@@ -23,6 +23,7 @@ type loader struct {
 	files  map[string]*liveFile // by path
 
 	memory, pageCache budget
+	bufferedLimit     int64 // of pageCache
 	filterBytes       int64 // the part of memory.used that filters take
 	valueBytes        int64 // of all blob files
 
@@ -54,16 +55,38 @@ func (s *Set) Run(db *pebble.DB, stop <-chan struct{}, yield func()) {
 		if first = first && l.incomplete; l.incomplete {
 			continue
 		}
-		var retry <-chan time.Time
-		if l.memory.failed.Len() > 0 {
-			retry = time.After(retryPause)
-		}
-		select {
-		case <-s.changed:
-		case <-retry:
-		case <-stop:
-		}
+		l.awaitChange()
 	}
+}
+
+// awaitChange waits until the view is out of date, or the loader is stopped.
+func (l *loader) awaitChange() {
+	var retry <-chan time.Time
+	if l.memory.failed.Len() > 0 {
+		retry = time.After(retryPause)
+	}
+	for {
+		select {
+		case <-l.set.busy:
+			const tolerance = 16
+			if change := l.pageCacheLimit() - l.bufferedLimit; max(change, -change) <= l.bufferedLimit/tolerance {
+				continue
+			}
+		case <-l.set.changed:
+		case <-retry:
+		case <-l.stop:
+		}
+		return
+	}
+}
+
+// pageCacheLimit returns how much of the files should be read through the page cache.
+func (l *loader) pageCacheLimit() int64 {
+	limit := max(l.set.o.BufferedBytes, l.memory.used) - l.memory.used
+	if spare := l.set.o.SpareBytes; spare != nil {
+		return max(limit, spare())
+	}
+	return limit
 }
 
 func (l *loader) stopped() bool {
@@ -125,9 +148,9 @@ func (l *loader) balance() {
 	for !l.incomplete && l.memory.grantNext(l.set.o.MemoryBytes) {
 		l.incomplete = !l.deadline.IsZero() && time.Now().After(l.deadline) || l.stopped()
 	}
-	limit := max(l.set.o.BufferedBytes, l.memory.used) - l.memory.used
-	l.pageCache.shrink(limit, 0)
-	for l.pageCache.grantNext(limit) {
+	l.bufferedLimit = l.pageCacheLimit()
+	l.pageCache.shrink(l.bufferedLimit, 0)
+	for l.pageCache.grantNext(l.bufferedLimit) {
 	}
 }
 

@@ -184,7 +184,7 @@ func (l *Lookup) Prepare(buf []byte) bool {
 	}
 	l.handle = h
 	l.Request.Prepare(&h.File, buf, int64(l.block.Offset), l.ReadLen())
-	l.set.blockReads.Add(1)
+	l.set.countRead()
 	return true
 }
 
@@ -219,6 +219,16 @@ func (l *Lookup) Continue(d *Decoder) (status Status) {
 	}
 	d.lastID, d.last = l.Block(), data
 	return l.consume(data)
+}
+
+// Retain caches the block that d has decoded for the lookup, as if Keep had been set.
+func (l *Lookup) Retain(d *Decoder) {
+	if isSub(l.key) && d.lastID == l.Block() {
+		b := newCachedBlock(d.lastID, len(d.last))
+		b.data = append(b.data[:0], d.last...)
+		l.set.cache.add(b)
+		b.release()
+	}
 }
 
 // Block returns the block that the lookup needs.

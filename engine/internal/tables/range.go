@@ -2,6 +2,7 @@ package tables
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"sort"
 	"sync"
@@ -16,6 +17,8 @@ import (
 type Range struct {
 	// Steps counts the versions of keys, including deletions, that the Range has passed.
 	Steps int
+	// Entire is set if the caller will read up to the bound.
+	Entire bool
 
 	set          *Set
 	view         *view
@@ -121,7 +124,9 @@ func (it *Range) Seek(lower, upper []byte, reverse bool) bool {
 		n := len(it.cursors)
 		it.cursors = it.cursors[:n+1]
 		c := &it.cursors[n]
-		if c.spans = run; !it.check(it.enterSpan(c)) {
+		c.spans = run
+		// The reads of all runs are deferred together.
+		if err := it.enterSpan(c); !it.check(err) && err != nil && !errors.Is(err, errDeferred) {
 			return false
 		}
 		if c.span == nil {
@@ -129,7 +134,7 @@ func (it *Range) Seek(lower, upper []byte, reverse bool) bool {
 			*c, it.cursors = rangeCursor{key: c.key}, it.cursors[:n]
 		}
 	}
-	return it.Next()
+	return !it.failed && it.Next()
 }
 
 // Next moves to the next key in the direction of Seek.
@@ -237,14 +242,10 @@ func (it *Range) enterSpan(c *rangeCursor) error {
 
 // outerBlock returns the first or the last block that may have keys within the bounds.
 func (c *rangeCursor) outerBlock(last bool) (block.Handle, bool) {
-	index := &c.metadata.index
-	if !last {
-		return index.find(c.from)
+	if last {
+		return c.metadata.index.findLast(c.to)
 	}
-	if h, ok := index.find(c.to); ok {
-		return h, true
-	}
-	return index.before(index.end)
+	return c.metadata.index.find(c.from)
 }
 
 // enterBlock moves a cursor to the next key of its span, starting with block h if ok is set.
@@ -281,7 +282,7 @@ func (it *Range) load(f *file, h block.Handle, farthest func() byteRange) (*cach
 	if b, err := it.reader.buffered(it.set, f, h); b != nil || err != nil {
 		return b, err
 	}
-	return it.reader.read(it.set, f, h, rangeOf(h).union(farthest()))
+	return it.reader.read(it.set, f, h, rangeOf(h).union(farthest()), it.Entire)
 }
 
 // Key returns the current key, which is valid until the Range moves. After Next has failed, it is
@@ -296,12 +297,18 @@ func (it *Range) Value() (value []byte, ok bool) {
 	return it.separatedValue()
 }
 
+// cachedChunks is the number of values of an entire range whose blocks are cached. The rest of a
+// large string would evict many blocks, and decodes faster into one reused buffer.
+const cachedChunks = 2
+
 func (it *Range) separatedValue() (value []byte, ok bool) {
 	defer it.recoverFailure()
 	at, err := it.view.locateBlob(it.span, it.entry.value)
 	if err == nil && (it.blob == nil || it.blob.id != BlockID{at.file.id, at.block.Offset}) {
 		it.blob.release()
 		it.blob = nil
+		it.reader.decoder.streaming = it.Entire && it.Steps > cachedChunks
+		defer func() { it.reader.decoder.streaming = false }()
 		it.blob, err = it.load(at.file, at.block, func() byteRange { return it.farthestBlob(at) })
 	}
 	if !it.check(err) {

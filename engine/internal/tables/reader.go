@@ -8,19 +8,23 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 )
 
-// Reader performs the blocking reads of one goroutine. It reads adjacent blocks of sub-keys with
+// Reader performs the reads of one goroutine. It reads adjacent blocks of sub-keys with
 // one request, and decodes each of them only when it is needed.
 type Reader struct {
-	decoder Decoder
-	extents [maxExtents]extent // most recently used first
-	waited  bool
-	blocked time.Duration
+	// Defer defers the reads that would wait for the device; see deferred.go.
+	Defer bool
+
+	deferred [maxExtents]DeferredRead
+	decoder  Decoder
+	extents  [maxExtents]extent // most recently used first
+	waited   bool
+	blocked  time.Duration
 }
 
 const (
 	maxExtents = 4
-	// smallExtent is a length that takes about as long to read as one block.
-	smallExtent = 32 << 10
+	// SmallExtent is a length that takes about as long to read as one block.
+	SmallExtent = 32 << 10
 	// maxExtent bounds the readahead of a Reader.
 	maxExtent = 128 << 10
 )
@@ -36,6 +40,7 @@ func (r *Reader) Release() {
 		r.extents[i].file = nil
 	}
 	r.decoder.Reset()
+	r.Defer = false
 	r.TakeWait()
 	readers.Put(r)
 }
@@ -75,16 +80,20 @@ func (r *Reader) buffered(s *Set, f *file, h block.Handle) (*cachedBlock, error)
 }
 
 // read reads a block, and returns a reference to it. The caller may also need the blocks in
-// wanted, which includes h. They are read too, as far as earlier reads suggest.
-func (r *Reader) read(s *Set, f *file, h block.Handle, wanted byteRange) (*cachedBlock, error) {
+// wanted, which includes h. They are read too, as far as earlier reads suggest, or if the
+// caller is sure to need them.
+func (r *Reader) read(s *Set, f *file, h block.Handle, wanted byteRange, sure bool) (*cachedBlock, error) {
 	at, reuse := rangeOf(h), maxExtents-1
-	if wanted.start == at.start && wanted.len() <= smallExtent {
+	switch {
+	case wanted.len() <= SmallExtent && (sure || wanted.start == at.start):
 		at = wanted
+	case sure:
+		at.end = max(at.end, min(wanted.end, at.start+maxExtent))
 	}
 	for i := range r.extents {
 		e := &r.extents[i]
-		had := e.bounds()
-		if e.file != f || had.end < at.start || rangeOf(h).end < had.start {
+		had := e.byteRange
+		if e.file != f || e.deferred() || had.end < at.start || rangeOf(h).end < had.start {
 			continue
 		}
 		if ahead := min(4*had.len(), maxExtent); had.start < at.start {
@@ -102,27 +111,54 @@ func (r *Reader) read(s *Set, f *file, h block.Handle, wanted byteRange) (*cache
 }
 
 func (r *Reader) fill(s *Set, i int, f *file, at byteRange) error {
+	if r.Defer {
+		return r.deferFill(s, i, f, at)
+	}
 	request := r.use(i).fill(f, at)
-	s.blockReads.Add(1)
+	s.countRead()
 	r.noteWait(request.Blocked, request.Waited)
 	return request.Err
 }
 
-// Finish completes a lookup that needs a read. Its value is valid until the Reader's next lookup.
-func (r *Reader) Finish(l *Lookup) Status {
-	l.Keep = isSub(l.key)
-	for {
-		if status := r.Advance(l); status != NeedsRead {
-			return status
-		}
-		if l.Prepare(r.decoder.inputBuffer(l.ReadLen())) {
-			l.Request.Read()
-			r.noteWait(l.Request.Blocked, l.Request.Waited)
-		}
-		if status := l.Continue(&r.decoder); status != NeedsRead {
-			return status
+// Finish completes a lookup that needs a read, and reports whether it has read a file. Its value is
+// valid until the Reader's next lookup. If neighbours is set, other sub-keys of a small collection
+// are about to be looked up.
+func (r *Reader) Finish(l *Lookup, neighbours bool) (status Status, read bool) {
+	for status = r.Advance(l); status == NeedsRead; read = true {
+		if !isSub(l.key) {
+			status = r.readRecord(l)
+		} else if status = r.readSub(l, neighbours); status == NeedsRead {
+			status = r.Advance(l)
 		}
 	}
+	return status, read
+}
+
+// readRecord reads a block without caching it.
+func (r *Reader) readRecord(l *Lookup) Status {
+	if r.Defer {
+		return Unknown
+	}
+	if l.Prepare(r.decoder.inputBuffer(l.ReadLen())) {
+		l.Request.Read()
+		r.noteWait(l.Request.Blocked, l.Request.Waited)
+	}
+	return l.Continue(&r.decoder)
+}
+
+func (r *Reader) readSub(l *Lookup, neighbours bool) (status Status) {
+	defer l.recoverTo(&status)
+	wanted := rangeOf(l.block)
+	if m := l.span.table.metadata.Load(); neighbours && l.blobRow < 0 && m != nil {
+		if all := m.index.rangeOfID(l.key).union(wanted); all.len() <= SmallExtent {
+			wanted = all
+		}
+	}
+	b, err := r.read(l.set, l.file, l.block, wanted, true)
+	if err != nil {
+		return l.fail(err)
+	}
+	return l.consume(r.decoder.hold(b))
 }
 
 // Advance continues a lookup that needs a read for as long as its blocks are in memory.
@@ -163,7 +199,7 @@ func (r *Reader) Preload(s *Set, n int, key func(i int) []byte) bool {
 				_ = r.fill(s, maxExtents-1, p.file, p.byteRange) // the lookups repeat a failed read
 			}
 		}
-		if !separated {
+		if !separated || r.HasDeferred() {
 			break
 		}
 	}
@@ -188,5 +224,5 @@ func (p *readPlan) add(f *file, at byteRange) bool {
 		at = at.union(p[i].byteRange)
 	}
 	p[i] = plannedRead{f, at}
-	return at.len() <= smallExtent
+	return at.len() <= SmallExtent
 }

@@ -14,20 +14,25 @@ import (
 // Scanner reads ranges of records in key order. Unlike a Pebble iterator it allocates nothing per
 // block and evicts nothing from the block cache, which halves the cost of a scan.
 //
-// Between calls a Scanner retains only file contents, never a view, so it cannot return stale data
-// and may be kept indefinitely. It serves one Set and one goroutine at a time. The zero value is
-// ready for use.
+// Each call reads the current view. A Scanner serves one Set and one goroutine at a time. The zero
+// value is ready for use.
 type Scanner struct {
 	// AllDatabases makes Scan ignore its argument db.
 	AllDatabases bool
 	// SkipValue, if not nil, reports whether Scan passes nil instead of reading a separated value.
 	SkipValue func(key []byte) bool
+	// KeepPosition speeds up calls for ascending ranges. The Scanner then retains the metadata of
+	// the files until Release.
+	KeepPosition bool
 
 	decoder Decoder
 	windows map[windowKey]*window
 	calls   int // number of calls of Scan; used to age windows
 	cursors []runCursor
 	key     []byte // the key that was merged last
+	// Unless layout is nil, the cursors belong to it, and have passed only keys before passed.
+	layout *layout
+	passed []byte
 
 	// The state of the current call.
 	set  *Set
@@ -52,7 +57,7 @@ func (sc *Scanner) Scan(s *Set, db uint8, from, to []byte, fn func(key, value []
 		if err != nil && sc.file != nil {
 			s.reportRead(sc.file, err)
 		}
-		sc.release()
+		sc.endCall(ok)
 	}()
 	if sc.view.layout == nil || slices.ContainsFunc(sc.view.generations, func(g *generation) bool {
 		return g.changesRecords(slotOf(from))
@@ -65,28 +70,73 @@ func (sc *Scanner) Scan(s *Set, db uint8, from, to []byte, fn func(key, value []
 	return err == nil
 }
 
-// release drops the references to the view.
-func (sc *Scanner) release() {
-	for i := range sc.cursors {
-		sc.cursors[i] = runCursor{key: sc.cursors[i].key}
+func (sc *Scanner) endCall(ok bool) {
+	if sc.layout, sc.passed = sc.view.layout, append(sc.passed[:0], sc.to...); !ok || !sc.KeepPosition {
+		sc.Release()
 	}
-	sc.set, sc.view, sc.to, sc.file, sc.cursors = nil, nil, nil, nil, sc.cursors[:0]
+	sc.set, sc.view, sc.to, sc.file = nil, nil, nil, nil
 	if sc.calls++; sc.calls%maxWindowAge == 0 {
 		sc.dropWindows(maxWindowAge)
 	}
 }
 
+// Release forgets the position, and retains only file contents.
+func (sc *Scanner) Release() {
+	for i := range sc.cursors {
+		sc.cursors[i] = runCursor{key: sc.cursors[i].key}
+	}
+	sc.layout, sc.cursors = nil, sc.cursors[:0]
+}
+
 func (sc *Scanner) seek(from []byte) error {
-	sc.cursors = slices.Grow(sc.cursors, len(sc.view.runs))[:len(sc.view.runs)]
+	if sc.layout != sc.view.layout || bytes.Compare(from, sc.passed) < 0 {
+		sc.Release()
+		sc.cursors = slices.Grow(sc.cursors, len(sc.view.runs))[:len(sc.view.runs)]
+	}
 	for i, run := range sc.view.runs {
-		first := sort.Search(len(run), func(j int) bool { return !run[j].endsBefore(from) })
 		c := &sc.cursors[i]
+		if c.valid() && c.seekInBlock(from) && !c.metadata.deletesIn(from, sc.to) {
+			c.window.usedAt = sc.calls
+			continue
+		}
+		first := sort.Search(len(run), func(j int) bool { return !run[j].endsBefore(from) })
 		c.run, c.spans = i, run[first:]
 		if err := sc.enterSpan(c, from); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// seekInBlock advances to the first key at or after from, and reports whether that is in the
+// cursor's current block and span.
+func (c *runCursor) seekInBlock(from []byte) bool {
+	const near = 3 // the steps that cost less than a search
+	for i := 0; bytes.Compare(c.key.Buf, from) < 0; i++ {
+		if i == near {
+			return c.search(from)
+		}
+		if c.row++; c.row == c.keys.Rows() {
+			return false
+		}
+		c.keys.SetNext(&c.key)
+	}
+	return c.inSpan()
+}
+
+// search is like seekInBlock, for a cursor at any row.
+func (c *runCursor) search(from []byte) bool {
+	if c.row, _ = c.keys.Search(from); c.row == c.keys.Rows() {
+		return false
+	}
+	c.keys.SetAt(&c.key, c.row)
+	return c.inSpan()
+}
+
+// inSpan updates prefix after a move, and reports whether the key is within the current span.
+func (c *runCursor) inSpan() bool {
+	c.prefix = abbreviate(c.key.Buf)
+	return c.prefix < c.spans[0].high || !c.spans[0].endsBefore(c.key.Buf)
 }
 
 // merge emits the newest version of each key. There are few runs, and one of them holds most keys,
@@ -136,11 +186,11 @@ func (sc *Scanner) value(c *runCursor) (value []byte, live bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
-	data, err := sc.readBlock(at.file, -1, at.block, at.index.end())
+	w, err := sc.readBlock(at.file, -1, at.block, at.index.end())
 	if err != nil {
 		return nil, false, err
 	}
-	value, found := blobValue(data, at.row)
+	value, found := blobValue(w.data, at.row)
 	if !found {
 		return nil, false, errNoValue
 	}
@@ -152,6 +202,7 @@ type runCursor struct {
 	run      int
 	spans    []runEntry     // spans[0] is the current one; empty if the run is exhausted
 	metadata *tableMetadata // of the current span
+	window   *window        // holds block
 	block    block.Handle
 	row      int
 	key      colblk.PrefixBytesIter
@@ -185,13 +236,11 @@ func (sc *Scanner) enterSpan(c *runCursor, from []byte) error {
 			if err := sc.loadBlock(c, h); err != nil {
 				return err
 			}
-			// A separator may be greater than its block's last key.
-			if c.row, _ = c.keys.Search(from); c.row < c.keys.Rows() {
-				if c.keys.SetAt(&c.key, c.row); s.endsBefore(c.key.Buf) {
-					break
-				}
-				c.prefix = abbreviate(c.key.Buf)
+			if c.search(from) {
 				return nil
+			}
+			if c.row < c.keys.Rows() { // otherwise the separator exceeds the block's last key
+				break
 			}
 		}
 	}
@@ -200,7 +249,6 @@ func (sc *Scanner) enterSpan(c *runCursor, from []byte) error {
 }
 
 func (sc *Scanner) next(c *runCursor) error {
-	s := &c.spans[0]
 	more := true
 	if c.row++; c.row < c.keys.Rows() {
 		c.keys.SetNext(&c.key)
@@ -211,7 +259,7 @@ func (sc *Scanner) next(c *runCursor) error {
 	} else {
 		c.keys.SetAt(&c.key, 0)
 	}
-	if c.prefix = abbreviate(c.key.Buf); more && (c.prefix < s.high || !s.endsBefore(c.key.Buf)) {
+	if more && c.inSpan() {
 		return nil
 	}
 	c.spans = c.spans[1:]
@@ -220,12 +268,12 @@ func (sc *Scanner) next(c *runCursor) error {
 
 // loadBlock moves a cursor to the first row of a block of its current span.
 func (sc *Scanner) loadBlock(c *runCursor, h block.Handle) error {
-	data, err := sc.readBlock(&c.spans[0].table.file, c.run, h, c.metadata.index.end)
+	w, err := sc.readBlock(&c.spans[0].table.file, c.run, h, c.metadata.index.end)
 	if err != nil {
 		return err
 	}
-	c.block, c.row = h, 0
-	c.init(data)
-	c.key.Init(maxKeyLen(data), nil)
+	c.window, c.block, c.row = w, h, 0
+	c.init(w.data)
+	c.key.Init(maxKeyLen(w.data), nil)
 	return nil
 }

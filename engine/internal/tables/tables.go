@@ -47,6 +47,9 @@ type Options struct {
 	// page cache. The memory used by the filters and indexes is subtracted from it. The remaining
 	// files are read with direct I/O.
 	BufferedBytes int64
+	// SpareBytes, if not nil, returns the memory that is now left to the page cache, which raises
+	// that limit.
+	SpareBytes func() int64
 	// CacheBytes bounds the cached blocks of sub-keys. OnCacheUse, if not nil, is called before the
 	// first one is cached.
 	CacheBytes int64
@@ -66,6 +69,8 @@ type Set struct {
 	files *diskio.Limiter
 	// changed wakes Run.
 	changed chan struct{}
+	// busy makes Run check SpareBytes.
+	busy chan struct{}
 	// flushed is the largest sequence number in a finished flush.
 	flushed atomic.Uint64
 	_       cpu.CacheLinePad // every lookup reads view
@@ -179,7 +184,7 @@ type Stats struct {
 
 // NewSet returns a Set that leaves every lookup to Pebble until Run has loaded the files.
 func NewSet(o Options) *Set {
-	s := &Set{o: o, files: diskio.NewLimiter(o.MaxOpenFiles), changed: make(chan struct{}, 1)}
+	s := &Set{o: o, files: diskio.NewLimiter(o.MaxOpenFiles), changed: make(chan struct{}, 1), busy: make(chan struct{}, 1)}
 	s.cache.init(&s.o)
 	s.view.Store(&view{})
 	return s
@@ -195,6 +200,15 @@ func (s *Set) Stats() (st Stats) {
 		st.Errors[cause] = s.errors[cause].Load()
 	}
 	return st
+}
+
+// readsPerCheck is the number of reads between two calls of Options.SpareBytes.
+const readsPerCheck = 2048
+
+func (s *Set) countRead() {
+	if s.blockReads.Add(1)%readsPerCheck == 0 {
+		wake.Notify(s.busy)
+	}
 }
 
 // DecodedBytes estimates the size of the files without compression.

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,15 +26,17 @@ import (
 // testDB is a Pebble database with a Set and a model of its contents.
 type testDB struct {
 	*testing.T
-	db      *pebble.DB
-	options *pebble.Options
-	set     *Set
-	fs      vfs.FS
-	model   map[string]string
-	reader  Reader
-	ranges  int // number of ranges that did not fail
-	scanner Scanner
-	scans   int // number of scans that did not fall back to Pebble
+	db        *pebble.DB
+	options   *pebble.Options
+	set       *Set
+	fs        vfs.FS
+	model     map[string]string
+	reader    Reader
+	ranges    int // number of ranges that did not fail
+	scanner   Scanner
+	ascending Scanner
+	position  int // of ascending, among the records
+	scans     int // number of scans that did not fall back to Pebble
 }
 
 type quietLogger struct{ pebble.Logger }
@@ -155,7 +158,7 @@ func (d *testDB) check(step int) (unanswered int) {
 		key := testKey(i)
 		status := l.Start(d.set, key)
 		if status == NeedsRead {
-			status = d.reader.Finish(&l)
+			status, _ = d.reader.Finish(&l, len(l.key)%2 == 0)
 		}
 		want, exists := d.model[string(key)]
 		switch {
@@ -166,6 +169,7 @@ func (d *testDB) check(step int) (unanswered int) {
 		}
 	}
 	d.checkScans()
+	d.checkAscendingScans()
 	d.checkRanges()
 	return unanswered
 }
@@ -200,6 +204,26 @@ func (d *testDB) checkScans() {
 		}
 		if d.scans++; !slices.Equal(got, want) {
 			d.Fatalf("scan of slot %d: got %q, want %q", slot, got, want)
+		}
+	}
+}
+
+// checkAscendingScans compares scans of short ranges, with gaps between them, with the model. The
+// scanner keeps its position, also until the next call, across which the files change.
+func (d *testDB) checkAscendingScans() {
+	d.Helper()
+	d.ascending.KeepPosition, d.ascending.AllDatabases = true, true
+	records := slices.DeleteFunc(slices.Sorted(maps.Keys(d.model)), func(key string) bool { return !searchable([]byte(key)) || isSub([]byte(key)) })
+	for i := 0; i < 100 && len(records) > 0; i++ {
+		d.position = (d.position + i%11) % len(records)
+		end := min(d.position+4, len(records)-1)
+		from, to := []byte(records[d.position]), []byte(records[end])
+		var got []string
+		if slotOf(from) == slotOf(to) && d.ascending.Scan(d.set, 0, from, to, func(key, value []byte) bool {
+			got = append(got, string(key))
+			return string(value) == d.model[string(key)]
+		}) && !slices.Equal(got, records[d.position:end]) {
+			d.Fatalf("got %q, want %q", got, records[d.position:end])
 		}
 	}
 }
@@ -350,7 +374,7 @@ func TestBlockIndex(t *testing.T) {
 		slices.SortFunc(separators, bytes.Compare) // duplicates mimic several versions of a key
 		var b indexBuilder
 		for i, offset := 0, uint64(0); i < n; i++ {
-			handles[i] = block.Handle{Offset: offset + uint64(rng.IntN(50)/49), Length: rng.Uint64N(1 << 20)}
+			handles[i] = block.Handle{Offset: offset + uint64(rng.IntN(50)/49), Length: rng.Uint64N(1 << rng.IntN(21))}
 			offset = handles[i].Offset + handles[i].Length + block.TrailerLen
 			b.add(separators[i], handles[i])
 		}
@@ -367,5 +391,20 @@ func TestBlockIndex(t *testing.T) {
 				t.Fatalf("%x among %d blocks: got %v, %t; want block %d", key, n, got, found, i)
 			}
 		}
+	}
+}
+
+func TestPageCacheFollowsSpareMemory(t *testing.T) {
+	t.Parallel()
+	var spare atomic.Int64
+	d := openTestDB(t, Options{MemoryBytes: 1 << 30, MaxOpenFiles: 100, SpareBytes: spare.Load}, pebble.DBCompressionNone)
+	d.write(rand.New(rand.NewPCG(1, 1)), testKeys)
+	d.flushAndAwaitLoad()
+	for _, n := range []int64{1 << 30, 0, 1 << 30} {
+		spare.Store(n)
+		poll.Until(t, "direct I/O is used only without spare memory", func() bool {
+			d.check(1)
+			return d.set.DirectBytes() > 0 == (n == 0)
+		})
 	}
 }

@@ -30,9 +30,9 @@ type window struct {
 	usedAt int    // value of Scanner.calls
 }
 
-// readBlock returns a decoded block, which is valid until the next call for the same file and run.
-// The file's blocks end at end.
-func (sc *Scanner) readBlock(f *file, run int, h block.Handle, end uint64) ([]byte, error) {
+// readBlock decodes a block into a window, where it stays until the next call for the same file and
+// run. The file's blocks end at end.
+func (sc *Scanner) readBlock(f *file, run int, h block.Handle, end uint64) (*window, error) {
 	sc.file = f
 	key := windowKey{f.Name, run}
 	w := sc.windows[key]
@@ -49,11 +49,11 @@ func (sc *Scanner) readBlock(f *file, run int, h block.Handle, end uint64) ([]by
 		sc.windows[key] = w
 	}
 	if w.usedAt = sc.calls; len(w.data) > 0 && w.block == h {
-		return w.data, nil
+		return w, nil
 	}
 	if have := uint64(len(w.stored)); w.slice(f, h) == nil {
 		size := rangeOf(h).len()
-		if h.Offset >= w.offset && h.Offset <= w.offset+2*have {
+		if h.Offset >= w.start && h.Offset <= w.start+2*have {
 			size = max(size, min(2*have, maxReadahead, end-h.Offset))
 		}
 		if err := w.fill(f, byteRange{h.Offset, h.Offset + size}).Err; err != nil {
@@ -66,7 +66,7 @@ func (sc *Scanner) readBlock(f *file, run int, h block.Handle, end uint64) ([]by
 	if sc.decoder.block = nil; err == nil {
 		w.block, w.data = h, data
 	}
-	return data, err
+	return w, err
 }
 
 // dropWindows frees the windows that were last used more than age calls ago.

@@ -35,6 +35,8 @@ const (
 	// store. A large store gets 1/heapSlackShare of its heap size instead.
 	heapSlack      = 128 << 20
 	heapSlackShare = 8
+	// programBytes is the page cache that the program's own code needs.
+	programBytes = 16 << 20
 )
 
 // machine holds the memory sizes that the system reports, in bytes; 0 means unknown.
@@ -149,6 +151,7 @@ func planMemory(conf *config.Config, m machine, o *engine.Options) (heapLimit fu
 		o.BufferedBytes = -1
 	case "auto":
 		o.BufferedBytes = max(ceiling-heap-outside, ceiling/pageCacheShare)
+		o.SpareBytes = func() int64 { return ceiling - outside - programBytes - tuning.RuntimeMemory() }
 	}
 	heap += searchMemory(conf, m)
 	return func(indexBytes int64) int64 {

@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"runtime/debug"
+	"runtime/metrics"
 	"sync"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -36,6 +37,13 @@ func minMemory(limits ...memlimit.Provider) int64 {
 		}
 	}
 	return int64(min(least, math.MaxInt64))
+}
+
+// RuntimeMemory returns the bytes that the Go runtime has taken from the system and not returned.
+func RuntimeMemory() int64 {
+	samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(samples)
+	return int64(samples[0].Value.Uint64() - samples[1].Value.Uint64())
 }
 
 // heapLimitMu serializes changes of the heap limit, which reserve lifts temporarily.

@@ -153,7 +153,7 @@ var hashCommands = []*command.Command{
 	fieldRows.Time("hpexpiretime", "Returns the expiry of hash fields as Unix times in milliseconds.", hpexpiretime),
 	fieldRows.Time("hpttl", "Returns the remaining TTL of hash fields in milliseconds.", hpttl, "nondeterministic_output"),
 	{
-		Name: "hrandfield", Arity: -2, Flags: command.ReadOnly, Run: hrandfield, Long: collection.CountLong(2),
+		Name: "hrandfield", Arity: -2, Flags: command.ReadOnly | command.Samples, Run: hrandfield, Long: collection.CountLong(2),
 		Group: "hash", Since: "6.2.0", Complexity: "O(N) where N is the number of fields returned",
 		Categories: []string{"hash"},
 		Summary:    "Returns random fields of a hash.",

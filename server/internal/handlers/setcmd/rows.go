@@ -143,7 +143,7 @@ var setCommands = []*command.Command{
 		},
 	},
 	{
-		Name: "spop", Arity: -2, Flags: command.Write | command.Fast, Run: spop, Long: collection.CountLong(2),
+		Name: "spop", Arity: -2, Flags: command.Write | command.Fast | command.Samples, Run: spop, Long: collection.CountLong(2),
 		Group: "set", Since: "1.0.0", Complexity: "O(N) where N is the number of members that are removed",
 		Categories: []string{"set"},
 		Summary:    "Removes and returns random members of a set.",
@@ -156,7 +156,7 @@ var setCommands = []*command.Command{
 		History: [][2]string{{"3.2.0", "Added the `count` argument."}},
 	},
 	{
-		Name: "srandmember", Arity: -2, Flags: command.ReadOnly, Run: srandmember, Long: collection.CountLong(2),
+		Name: "srandmember", Arity: -2, Flags: command.ReadOnly | command.Samples, Run: srandmember, Long: collection.CountLong(2),
 		Group: "set", Since: "1.0.0", Complexity: "O(N) where N is the number of members that are returned",
 		Categories: []string{"set"},
 		Summary:    "Returns random members of a set.",

@@ -180,7 +180,7 @@ var zsetCommands = []*command.Command{
 		},
 	},
 	{
-		Name: "zrandmember", Arity: -2, Flags: command.ReadOnly, Run: zrandmember, Long: collection.CountLong(2),
+		Name: "zrandmember", Arity: -2, Flags: command.ReadOnly | command.Samples, Run: zrandmember, Long: collection.CountLong(2),
 		Group: "sorted-set", Since: "6.2.0", Complexity: "O(M) where M is the number of elements that are returned",
 		Categories: []string{"sortedset"},
 		Summary:    "Returns random members of a sorted set.",
