@@ -15,11 +15,14 @@ func TestTargetOutlivesIncompleteSnapshot(t *testing.T) {
 		t.Run(snapshot, func(t *testing.T) {
 			source := startRedis(t, "--rdbcompression", "no", "--enable-debug-command", "yes", "--repl-diskless-sync", "yes")
 			target := startRedis(t)
-			run(t, source, "DEBUG POPULATE 1000 key 20000")
+			run(t, source, "SET k v")
 			m := migration(t, source.Addr(), target)
 			if snapshot == "second" {
 				m.live(t)
 			}
+			// These keys are not replicated, so only the incomplete snapshot has them. Loading them
+			// would take many seconds under the race detector.
+			run(t, source, "DEBUG POPULATE 1000 key 20000")
 			run(t, target, "SET old v")
 			run(t, source, "CONFIG SET rdb-key-save-delay 30000", "CONFIG RESETSTAT", "DEBUG CHANGE-REPL-ID", "CLIENT KILL TYPE replica")
 			if snapshot == "first" {
