@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,17 +19,20 @@ type reclaimer struct {
 	allocated atomic.Uint64 // number of ids that commits have allocated
 	working   atomic.Bool   // set during a batch
 	stall     writeStall    // see catchUp
+	ranges    atomic.Int64  // range deletions since the last flush that it has requested
+	freed     chan struct{} // signaled when a slot leaves busy
 
 	// Only run uses these.
 	backoff  reclaimBackoff
 	caughtUp int64 // allocated minus reclaimed, when there last was no backlog
 	behind   bool  // the last batch has left a backlog
-	ranges   int   // range deletions since the last flush that it has requested
 
-	// mu guards the queue of slots that may have dead ids.
-	mu     sync.Mutex
-	queued [keys.Slots]bool
-	queue  []uint16
+	// mu guards the lists of slots that may have dead ids.
+	mu        sync.Mutex
+	queued    [keys.Slots]bool
+	queue     []uint16
+	busy      []uint16 // see commitWhenFree
+	postponed []uint16 // until the backoff ends
 }
 
 func (r *reclaimer) add(slot uint16) {
@@ -46,14 +50,17 @@ func (r *reclaimer) has(slot uint16) bool {
 	return r.queued[slot]
 }
 
-// take dequeues up to n slots.
+// take dequeues up to n slots that are not busy.
 func (r *reclaimer) take(n int) (slots []uint16) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	n = min(n, len(r.queue))
-	slots, r.queue = r.queue[:n:n], r.queue[n:]
-	for _, slot := range slots {
-		r.queued[slot] = false
+	for left := len(r.queue); left > 0 && len(slots) < n; left-- {
+		slot := r.queue[0]
+		if r.queue = r.queue[1:]; slices.Contains(r.busy, slot) {
+			r.queue = append(r.queue, slot)
+		} else {
+			slots, r.queued[slot] = append(slots, slot), false
+		}
 	}
 	return slots
 }
@@ -62,7 +69,7 @@ func (r *reclaimer) take(n int) (slots []uint16) {
 func (r *reclaimer) len() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.working.Load() {
+	if r.working.Load() || len(r.busy) > 0 {
 		return max(len(r.queue), 1)
 	}
 	return len(r.queue)
@@ -81,16 +88,30 @@ const (
 func (r *reclaimer) run() {
 	s := r.s
 	t := s.NewTxn()
+	r.freed = make(chan struct{}, 1)
 	r.findGarbage()
 	p := s.idle.Poller(reclaimPoll)
 	for dirty := true; p.Wait(dirty && !r.backoff.database || r.len() > 0, idle.MaxSleep); {
 		r.backoff.end(r, time.Now())
-		r.catchUp(func() bool { return r.len() > 0 && r.reclaimIDs(t) })
+		r.catchUp(func() bool { return r.step(t) })
 		if !r.backoff.database {
 			r.backoff.database = r.reclaimDBs(t)
 		}
 		_, dirty = s.dbs.Load().AnyDirty()
 	}
+}
+
+// step runs a batch, and reports whether a backlog remains, which may be that of a busy slot.
+func (r *reclaimer) step(t *Txn) (more bool) {
+	wasBusy := r.busySlots() > 0
+	if r.len() > 0 && r.reclaimIDs(t) {
+		return true
+	}
+	if r.busySlots() == 0 {
+		return wasBusy
+	}
+	r.awaitBusySlot(reclaimPoll)
+	return true
 }
 
 // catchUp runs batches until one reports that no backlog remains. Meanwhile, it stalls writes if
@@ -112,7 +133,9 @@ func (r *reclaimer) catchUp(batch func() bool) {
 
 // postpone skips slots until the backoff ends.
 func (r *reclaimer) postpone(err error, slots ...uint16) {
-	r.backoff.slots = sortSlots(append(r.backoff.slots, slots...))
+	r.mu.Lock()
+	r.postponed = sortSlots(append(r.postponed, slots...))
+	r.mu.Unlock()
 	r.s.o.Logger.Warn("store: failed to reclaim deleted values; retrying", "slot", slots[0], "err", err)
 }
 
@@ -130,9 +153,8 @@ func (r *reclaimer) reclaimDBs(t *Txn) (failed bool) {
 	return failed
 }
 
-// reclaimBackoff lists the work that the reclaimer skips for errorBackoff after a read error.
+// reclaimBackoff makes the reclaimer skip failed work for errorBackoff.
 type reclaimBackoff struct {
-	slots    []uint16
 	database bool
 	until    time.Time
 }
@@ -142,7 +164,11 @@ func (b *reclaimBackoff) end(r *reclaimer, now time.Time) {
 	if now.Before(b.until) {
 		return
 	}
-	for _, slot := range b.slots {
+	r.mu.Lock()
+	slots := r.postponed
+	r.postponed = nil
+	r.mu.Unlock()
+	for _, slot := range slots {
 		r.add(slot)
 	}
 	*b = reclaimBackoff{until: now.Add(errorBackoff)}

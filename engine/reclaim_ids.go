@@ -3,6 +3,7 @@ package engine
 import (
 	"encoding/binary"
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -56,6 +57,9 @@ func (r *reclaimer) reclaimIDs(t *Txn) (more bool) {
 	r.working.Store(true)
 	defer r.working.Store(false)
 	slots := r.take(batchIDs)
+	if len(slots) == 0 {
+		return false
+	}
 	// The iterator must be opened after the slots were taken, or it might miss their markers.
 	b := reclaimBatch{reclaimer: r, published: r.s.published.Load(), saved: map[uint16]uint32{}}
 	for _, slot := range slots {
@@ -145,34 +149,44 @@ func (b *reclaimBatch) commit(t *Txn) error {
 	for len(b.ids) > 0 {
 		if slot := b.ids[0].Slot; !t.TryLock(slot, true) {
 			t.Discard()
-			b.stall.set(false) // a slow command must not delay the writes to other slots
-			t.Lock([]uint16{slot}, true)
-		}
-		removed := uint64(0)
-		b.keyBytes = 0
-		b.ids = slices.DeleteFunc(b.ids, func(d deadID) bool {
-			if b.keyBytes >= batchKeyBytes || !t.TryLock(d.Slot, true) {
-				return false
-			}
-			if dead, err := b.isDead(d.ValueID); err != nil {
-				b.postpone(b.s.noteSkipped(err), d.Slot)
-			} else if dead {
-				b.remove(t, d)
-				removed++
-			}
-			return true
-		})
-		if err := t.Commit(); err != nil {
+			b.commitWhenFree(slot)
+		} else if err := b.commitFree(t); err != nil {
 			return err
 		}
-		b.reclaimed.Add(removed)
 	}
-	if b.ranges < maxMemtableRanges {
+	if b.ranges.Load() < maxMemtableRanges {
 		return nil
 	}
-	b.ranges = 0
+	b.ranges.Store(0)
 	_, err := b.s.db.AsyncFlush()
 	return storeerr.Wrap(err)
+}
+
+// commitFree removes, in one commit, some of the ids whose slots it can lock without waiting.
+func (b *reclaimBatch) commitFree(t *Txn) error {
+	// isDead may wait for the disk while the slots of the preceding ids are locked.
+	const maxRecheckTime = 2 * time.Millisecond
+	removed, recheckTime := uint64(0), time.Duration(0)
+	b.keyBytes = 0
+	b.ids = slices.DeleteFunc(b.ids, func(d deadID) bool {
+		if b.keyBytes >= batchKeyBytes || recheckTime >= maxRecheckTime && !t.Locked(d.Slot) || !t.TryLock(d.Slot, true) {
+			return false
+		}
+		start := time.Now()
+		dead, err := b.isDead(d.ValueID)
+		if recheckTime += time.Since(start); err != nil {
+			b.postpone(b.s.noteSkipped(err), d.Slot)
+		} else if dead {
+			b.remove(t, d)
+			removed++
+		}
+		return true
+	})
+	if err := t.Commit(); err != nil {
+		return err
+	}
+	b.reclaimed.Add(removed)
+	return nil
 }
 
 // isDead rechecks, under the slot's lock, that an id is dead. Its value may have been completed, or
@@ -200,7 +214,7 @@ func (b *reclaimBatch) remove(t *Txn, d deadID) {
 		lower, upper := d.Bounds(nil, nil)
 		t.touched.At(d.Slot)
 		t.set.AddUnindexed(writeset.Op{Kind: writeset.OpDeleteRange, Slot: d.Slot, Key: lower, Val: upper})
-		b.ranges++
+		b.ranges.Add(1)
 	} else {
 		for _, key := range d.subs {
 			t.write(writeset.OpDelete, d.Slot, key, nil)
