@@ -3,6 +3,7 @@ package types
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 	"sort"
 	"sync"
@@ -520,8 +521,13 @@ func (o *order) rank(key []byte) (int64, error) {
 }
 
 // between returns the number of elements in [from, to). If both keys are in the same section, it
-// scans only that range.
+// scans only that range. A short range does not justify the scan that subdivides a group.
 func (o *order) between(from, to []byte) (int64, error) {
+	if o.lacksSections(from) || o.lacksSections(to) {
+		if n, err := o.countUpTo(string(from), to, sectionSize); n < sectionSize || err != nil {
+			return n, err
+		}
+	}
 	first, before, err := o.section(from)
 	if err != nil {
 		return 0, err
@@ -539,6 +545,15 @@ func (o *order) between(from, to []byte) (int64, error) {
 	}
 	more, err := o.countByScan(last, to)
 	return n + more - before - less, err
+}
+
+// lacksSections reports whether a rank query for key would have to subdivide its group.
+func (o *order) lacksSections(key []byte) bool {
+	at, i := o.blocks.find(key)
+	g := &o.blocks.list[at].groups[i]
+	o.blocks.mu.Lock()
+	defer o.blocks.mu.Unlock()
+	return g.sections == nil && g.count >= 2*sectionSize
 }
 
 // section returns the first key of the section (or small group) that contains key, and the number
@@ -564,11 +579,16 @@ func (o *order) section(key []byte) (first string, before int64, err error) {
 }
 
 // countByScan counts the elements in [from, to) by scanning them.
-func (o *order) countByScan(from string, to []byte) (n int64, err error) {
+func (o *order) countByScan(from string, to []byte) (int64, error) {
+	return o.countUpTo(from, to, math.MaxInt64)
+}
+
+// countUpTo is like countByScan, but stops at limit.
+func (o *order) countUpTo(from string, to []byte, limit int64) (n int64, err error) {
 	r := engine.SubRange{From: o.from(from), To: o.element(string(to))}
 	err = o.txn.WalkSub(o.slot, o.id, r, false, func(_, _ []byte) bool {
 		n++
-		return true
+		return n < limit
 	})
 	return n, err
 }
