@@ -41,6 +41,10 @@ type pendingValue struct {
 // a command.
 func (t *Txn) WriteInParts(bytes int) { t.partBytes = bytes }
 
+// OnStall sets a function that is called before and after a part waits for a write stall. For the
+// server.
+func (t *Txn) OnStall(fn func(waits bool)) { t.onStall = fn }
+
 // writesInParts reports whether parts may be committed. A pending FLUSHALL would delete them.
 func (t *Txn) writesInParts() bool { return t.partBytes > 0 && !t.set.Flushed() }
 
@@ -83,6 +87,10 @@ func (t *Txn) commitPart() error {
 
 // beginPart waits for admission, and returns the transaction that commits a part.
 func (t *Txn) beginPart() (*Txn, error) {
+	if t.onStall != nil && t.s.admission.stalled.active.Load() {
+		t.onStall(true)
+		defer t.onStall(false)
+	}
 	// Waiting under the slot's lock is safe, because ending a stall needs no slot lock.
 	if err := t.s.admission.wait(context.Background(), t.s.admission.tryWrite); err != nil {
 		return nil, err

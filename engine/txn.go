@@ -69,6 +69,7 @@ type Txn struct {
 	pending    pendingValue
 	partialIDs []subtree.ValueID // ids with committed parts
 	part       *Txn              // commits the parts
+	onStall    func(waits bool)  // see OnStall
 	bulkBuf    []byte            // buffer reused by the next Bulk
 
 	keyBuf []byte

@@ -207,6 +207,9 @@ func (x *executor) ownLocks(c *conn, cmd *command.Command, args [][]byte) verdic
 		return delayed
 	}
 	defer x.node.Migrations.Leave()
+	// The command mostly waits, for locks or for its target. Enter limits the number of such jobs.
+	x.setWaiting(true)
+	defer x.setWaiting(false)
 	x.join(c)
 	x.call(c, cmd, args, x.txn)
 	c.afterCommand(cmd)
@@ -473,15 +476,7 @@ func (x *executor) checkWritable(c *conn, cmd *command.Command, n *footprint) ve
 	if !n.write {
 		return proceed
 	}
-	ok, err := x.writableNow(n.adds)
-	if !ok && err == nil && x.blocking {
-		x.commitGroup()
-		wait := x.store.AdmitDelete
-		if n.adds {
-			wait = x.store.AdmitWrite
-		}
-		ok, err = true, wait(x.node.Context())
-	}
+	ok, err := x.admitWrite(n.adds)
 	switch {
 	case errors.Is(err, engine.ErrReplica):
 		return x.rerouteWrite(c, cmd, n)

@@ -151,6 +151,7 @@ func (x *executor) newTxn() {
 	x.txn = x.store.NewTxn()
 	if x.blocking {
 		x.txn.WriteInParts(engine.PartBytes)
+		x.txn.OnStall(x.setWaiting)
 	}
 }
 

@@ -14,6 +14,9 @@ type lockID uint16
 const (
 	worldLock    lockID = keys.Slots + iota
 	orderedLocks        // several slots, in ascending order
+	// The end of a write stall is awaited like a lock. Some stalls spare deletions.
+	stalledWrites
+	stalledDeletes
 )
 
 const (

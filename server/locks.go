@@ -53,6 +53,7 @@ func (x *executor) tryLock(slots []uint16, write bool) bool {
 // was parked for, which a script may not have declared. Any other job yields to starving ones.
 func (x *executor) takeTurn(slots []uint16, write bool) bool {
 	x.turn.starting = false
+	x.leaveStallQueue()
 	if q := x.turn.ticket; q != nil {
 		if q.id < worldLock {
 			return x.waitForSlot(uint16(q.id), write)
@@ -86,6 +87,29 @@ func (x *executor) waitForSlots(slots []uint16, write bool) bool {
 
 func (x *executor) waitForSlot(slot uint16, write bool) bool {
 	return x.waitFor(lockID(slot), func() { x.txn.Lock([]uint16{slot}, write) })
+}
+
+// admitWrite is like writableNow, but a blocking executor waits for the end of a write stall unless
+// its job must be parked.
+func (x *executor) admitWrite(adds bool) (ok bool, err error) {
+	if ok, err = x.writableNow(adds); ok || err != nil || !x.blocking {
+		x.leaveStallQueue()
+		return ok, err
+	}
+	id, admit := stalledDeletes, x.store.AdmitDelete
+	if adds {
+		id, admit = stalledWrites, x.store.AdmitWrite
+	}
+	ok = x.waitFor(id, func() { err = admit(x.node.Context()) })
+	return ok, err
+}
+
+// leaveStallQueue passes on the ticket of a job that was parked during a write stall.
+func (x *executor) leaveStallQueue() {
+	if q := x.turn.ticket; q != nil && q.id >= stalledWrites {
+		x.pool.locks.leave(&x.turn)
+		x.turn.parkedAt = time.Time{} // it has not queued for any lock yet
+	}
 }
 
 // waitFor releases all locks, and calls acquire while another worker runs in the place of this one.

@@ -1,11 +1,16 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
@@ -202,6 +207,70 @@ func TestTransactionRerun(t *testing.T) {
 	}
 	send(t, c, "MULTI", "CLIENT GETNAME", "CLIENT SETNAME x", flush, "EXEC")
 	if got := lastReply(t, c, 5); got != "*[$null +OK +OK]" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestStalledWritersHoldNoWorker(t *testing.T) {
+	t.Parallel()
+	var blocked atomic.Bool
+	resumed := make(chan struct{})
+	resume := sync.OnceFunc(func() { close(resumed) })
+	defer resume()
+	srv := start(t, setup{args: []string{"--worker-threads", "1"}, store: func(o *engine.Options) {
+		o.RecordCacheBytes, o.MemTableBytes, o.MemTables = 4<<20, 1<<20, 4
+		o.FS = errorfs.Wrap(o.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") && blocked.Load() {
+				<-resumed
+			}
+			return nil
+		}))
+	}})
+	// The copy is admitted before the stall, and meets it when it commits a part.
+	other, copier := srv.dial(), srv.dial()
+	expect(t, other, "RPUSH list"+numbered(" %d", 5000), ":5000")
+	release := srv.hold(true, "list")
+	send(t, copier, "COPY list {list}2")
+	srv.awaitLockWaiters(1)
+	blocked.Store(true)
+	for i := range 24 { // only a flush can end the stall that this much log causes
+		k := engine.Key{Slot: keys.Slot([]byte("f")), Name: fmt.Appendf(nil, "{f}%d", i)}
+		txn := srv.Store().NewTxn()
+		txn.Lock([]uint16{k.Slot}, true)
+		if err := errors.Join(txn.Put(k, keys.Header{Type: keys.TypeString}, make([]byte, 1<<20)), txn.Commit()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	poll.Until(t, "writes stall", func() bool { return srv.Store().Stats().Stalled })
+	release()
+	srv.awaitLockWaiters(0)
+	const writers = 6 * ticketsPerLock
+	conns := []*wire.Conn{copier}
+	for i := range writers {
+		conns = append(conns, srv.dial())
+		send(t, conns[i+1], []string{"INCR n", "DEL missing"}[i%2])
+	}
+	if tickets := srv.awaitLockWaiters(writers); tickets > 2*ticketsPerLock {
+		t.Errorf("%d writers have a goroutine", tickets)
+	}
+	expect(t, other, "DEBUG SLEEP 0", "+OK")
+	resume()
+	for _, c := range conns {
+		lastReply(t, c, 1)
+	}
+	expect(t, other, "GET n", fmt.Sprintf(`$"%d"`, writers/2))
+	srv.awaitLockWaiters(0)
+}
+
+func TestWaitingMigrateHoldsNoWorker(t *testing.T) {
+	t.Parallel()
+	srv := start(t, setup{args: []string{"--worker-threads", "1"}})
+	c, release := srv.dial(), srv.hold(true, "k")
+	send(t, c, "MIGRATE "+strings.Replace(srv.addr, ":", " ", 1)+" k 0 1000")
+	expectSilence(t, "a locked key was read", c)
+	expect(t, srv.dial(), "DEBUG SLEEP 0", "+OK")
+	release()
+	if got := lastReply(t, c, 1); got != "+NOKEY" {
 		t.Errorf("got %s", got)
 	}
 }

@@ -9,8 +9,8 @@ import (
 )
 
 // workers is a pool of goroutines that run connections whose requests block. A job starts only
-// while fewer than max are active. A job that waits for a lock or for its client is not active.
-// Goroutines are started on demand, and up to max idle ones are kept.
+// while fewer than max are active. A job that waits for a lock, a write stall or a peer is not
+// active. Goroutines are started on demand, and up to max idle ones are kept.
 type workers struct {
 	srv   *Server
 	max   int
@@ -94,8 +94,8 @@ func (w *workers) next(finished bool) (j job, ok bool) {
 	return j, true
 }
 
-// setWaiting notifies the pool, if any, that the executor's job has started or stopped waiting for
-// a lock or for its client. The job continues even if the pool is full, because it may hold locks.
+// setWaiting notifies the pool, if any, that the executor's job has started or stopped waiting. The
+// job continues even if the pool is full, because it may hold locks.
 func (x *executor) setWaiting(waits bool) {
 	w := x.pool
 	if w == nil {

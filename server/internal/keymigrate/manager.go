@@ -15,8 +15,8 @@ type Options struct {
 	Host    Host
 	// Dial connects to the client port of a target.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// Workers is the number of workers that run commands. At most half of them run MIGRATE at a
-	// time, so that a hung target cannot occupy all of them.
+	// Workers is the number of workers that run commands. At most half as many MIGRATE commands run
+	// at a time, which limits the goroutines that a hung target can occupy.
 	Workers int
 	Logger  *slog.Logger
 }
