@@ -38,7 +38,7 @@ type foldState struct {
 // Fold declares that no Rollback will target a savepoint between mark and now, and that values
 // which were replaced or deleted will not be read again. A script or a transaction calls it between
 // commands, so that its memory depends on the data that it changes, and not on how often it reads
-// or changes them. For the server.
+// or changes them. Close to the memory limit, it may commit parts (spill.go). For the server.
 func (t *Txn) Fold(mark int) {
 	f := &t.fold
 	f.savepoint = mark
@@ -46,6 +46,9 @@ func (t *Txn) Fold(mark int) {
 		t.foldWrites(t.deadIDs())
 		f.deadIDs, f.size = false, t.footprint()
 		t.accessed = t.accessed[:0]
+	}
+	if t.writes > 0 {
+		t.spill()
 	}
 }
 
@@ -101,6 +104,7 @@ func (t *Txn) foldWrites(dead map[subtree.ValueID]bool) {
 	from := t.foldStart()
 	t.set.Compact(from, func(o *writeset.Op) bool { return o.IsPoint(keys.KindSub) && dead[subtree.OwnerOf(o)] })
 	t.fold.from, t.fold.retained = from, t.supersededMemory()
+	t.nextRebuild, t.nextSpill = 0, 0
 	ops := t.set.Ops()
 	t.memo.written = nil
 	t.arena.Release(t.arena.Used())

@@ -40,6 +40,10 @@ type metering struct {
 	writes, scratch int
 	// maxPartBytes, unless it is 0, reduces the size of parts; see ShouldRebuild.
 	maxPartBytes int
+	// nextRebuild and nextSpill are the values of writeMemory at which the write set may be searched
+	// again. The latter applies from the savepoint spillSavepoint onwards.
+	nextRebuild, nextSpill, spillSavepoint int
+	lackedDiskSpace                        bool // see LackedDiskSpace
 }
 
 // StartMeter starts charging m for the memory of subsequent writes and for the bytes passed to

@@ -24,6 +24,9 @@ const (
 	// instead save 1/maxRebuildRatio of the value's size.
 	savingShare     = 8
 	maxRebuildRatio = 256
+	// A search of the write set that frees nothing is repeated only after the writes have grown by
+	// 1/rescanShare of the limit, so that its cost per write is constant.
+	rescanShare = 32
 )
 
 // Deletes describes planned calls of DeleteSub: their number, and the total length of the sub-keys.
@@ -47,30 +50,58 @@ func (t *Txn) DeletesFit(d Deletes) bool {
 		return true
 	}
 	m, ok := t.meter.(LimitedMeter)
-	if !ok {
-		return true
-	}
-	used, limit := usage(m)
-	return used+t.uncharged(0)+d.memory() <= limit-limit/spareShare
+	return !ok || t.fits(m, d.memory())
 }
+
+// fits reports whether further writes that use this much memory leave the spare share of m's limit.
+func (t *Txn) fits(m LimitedMeter, memory int) bool {
+	used, limit := usage(m)
+	return used+t.uncharged(0)+memory <= limit-limit/spareShare
+}
+
+// hasSpaceToRebuild is HasDiskSpace for a copy whose purpose is to save memory.
+func (t *Txn) hasSpaceToRebuild(size uint64) bool {
+	ok := t.HasDiskSpace(size)
+	t.lackedDiskSpace = t.lackedDiskSpace || !ok
+	return ok
+}
+
+// LackedDiskSpace reports whether, since StartMeter, writes have stayed in memory because the disk
+// had no space for a copy of their value. For the server.
+func (t *Txn) LackedDiskSpace() bool { return t.lackedDiskSpace }
 
 // ShouldRebuild reports whether to write size bytes under a new id, instead of making the deletions
 // d under id. That is the case if d does not fit in memory, the new value fits on the disk, and
 // the memory saved justifies the work. It may be called during an iteration.
 func (t *Txn) ShouldRebuild(slot uint16, id, size uint64, d Deletes) bool {
 	v := subtree.ValueID{Slot: slot, ID: id}
-	if t.DeletesFit(d) || !t.writesInParts() || t.pending.ValueID == v || !t.HasDiskSpace(size) {
+	if t.DeletesFit(d) || !t.writesInParts() || t.pending.ValueID == v || !t.hasSpaceToRebuild(size) {
 		return false
 	}
 	_, limit := usage(t.meter.(LimitedMeter))
 	switch {
-	case d.memory()+t.writesUnder(v).memory() >= limit/savingShare:
+	case t.savesEnough(v, d, limit):
 		t.fold.size = 0 // the next Fold frees the writes under the old id
 	case size/maxRebuildRatio > uint64(d.memory()) || slices.Contains(t.partialIDs, v):
 		return false
 	}
 	t.maxPartBytes = limit / partShare
 	return true
+}
+
+// savesEnough reports whether d and the earlier writes under an id justify a rebuild of any size.
+func (t *Txn) savesEnough(v subtree.ValueID, d Deletes, limit int) bool {
+	missing := limit/savingShare - d.memory()
+	switch {
+	case missing <= 0:
+		return true
+	case t.writeMemory()+d.memory() < t.nextRebuild:
+		return false
+	case t.writesUnder(v).memory() >= missing:
+		return true
+	}
+	t.nextRebuild = t.writeMemory() + limit/rescanShare
+	return false
 }
 
 // writesUnder describes the transaction's writes under an id, as if they were deletions.

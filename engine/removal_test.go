@@ -58,3 +58,25 @@ func TestDeletesFitInOneTransaction(t *testing.T) {
 		t.Error("deletions beyond MaxTxnBytes fit")
 	}
 }
+
+func TestFruitlessSearchesAreNotRepeated(t *testing.T) {
+	t.Parallel()
+	const limit = 8 << 20
+	tx := openTest(t, "d", testOptions(vfs.NewMem())).NewTxn()
+	tx.WriteInParts(PartBytes)
+	tx.Lock([]uint16{0}, true)
+	defer tx.Discard()
+	tx.StartMeter(&limitedMeter{testMeter{left: limit / spareShare}, limit})
+	rebuilds, spills := map[int]bool{}, map[int]bool{} // each search sets a new threshold
+	for id := range uint64(4000) {
+		noError(t, tx.DeleteSub(0, id+1, nil))
+		tx.ShouldRebuild(0, id+1, 1<<30, Deletes{Count: 100})
+		tx.Fold(0)
+		rebuilds[tx.nextRebuild], spills[tx.nextSpill] = true, true
+	}
+	for _, n := range []int{len(rebuilds), len(spills)} {
+		if n < 2 || n > rescanShare {
+			t.Errorf("got %d searches, want 2 to %d", n, rescanShare)
+		}
+	}
+}

@@ -152,7 +152,7 @@ func (x *executor) admitQueued(c *conn, cmd *command.Command, args [][]byte) ver
 func (x *executor) awaitMemory(c *conn, cmd *command.Command) verdict {
 	v := x.checkReservation(c, c.NeededBytes())
 	if v == ran {
-		return x.reject(c, cmd, command.MemoryError(x.node, c.NeededBytes()))
+		return x.reject(c, cmd, c.NeededMemoryError(x.node))
 	}
 	// A different executor may run the blocked request next.
 	if c.Waits() {

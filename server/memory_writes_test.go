@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
@@ -115,6 +117,12 @@ func TestRepeatedWritesFitInMemory(t *testing.T) {
 			evalLoop(100, "r('bitop','not',k,k)"),
 			"BITFIELD @" + numbered(" INCRBY u8 #%d 1", 1000),
 		}},
+		{name: "many chunks", fill: "SETBIT @ 16000000 1", requests: []string{
+			inMulti(numbered("SETBIT @ %[1]d0000 1\nSETBIT @ %[1]d0001 1\nGETBIT @ %[1]d000\n", 900)),
+			evalLoop(500, "r('setbit',k,i*1000003%16e6,1)"),
+			inMulti(numbered(evalLoop(10, "r('setbit',k,(i+10*%d)*1000003%%16e6,1)")+"\n", 30)),
+		}},
+		{name: "many pages", fill: "BF.RESERVE @ 0.01 1500000", requests: []string{evalLoop(1000, "r('bf.add',k,i)")}},
 		{name: "hash", fill: "HSET @ f " + strings.Repeat("v", 10_000), requests: []string{
 			evalLoop(1000, "r('hstrlen',k,'f');r('hincrby',k,i%50,1)"),
 		}},
@@ -143,6 +151,8 @@ func TestRemovalsFitInMemory(t *testing.T) {
 			inMulti("ZADD @ 0 new\nZREMRANGEBYRANK @ 7000 19000\nZREM @ 1000001\nZCARD @\n"),
 			inMulti(strings.Repeat("ZREMRANGEBYRANK @ 0 299\n", 40)),
 			evalLoop(40, "r('zpopmin',k,300)"),
+			evalLoop(12000, "r('zrem',k,1e6+3*i)"),
+			"ZPOPMIN @ 25000", "ZMPOP 1 @ MAX COUNT 25000",
 		}},
 		{name: "long members", fill: evalLoop(3000, "r('zadd',k,0,(1e6+i)..('m'):rep(i<300~and~4000~or~0))"), requests: []string{
 			"ZREMRANGEBYLEX @ - (1000300",
@@ -150,10 +160,13 @@ func TestRemovalsFitInMemory(t *testing.T) {
 		{name: "many keys", fill: evalLoop(1000, "r('zadd',k,i,i)"), requests: []string{
 			numbered("COPY @ @%d REPLACE\n", 40) + inMulti(numbered("ZREMRANGEBYSCORE @%d 0 200\n", 40)+"ZREMRANGEBYSCORE @ 0 200\n"),
 		}},
-		{name: "hash", fill: evalLoop(12000, "r('hset',k,'"+long+"'..i,i)"), requests: []string{"HDEL @" + names}},
+		{name: "hash", fill: evalLoop(12000, "r('hset',k,'"+long+"'..i,i)"), requests: []string{"HDEL @" + names, evalLoop(6000, "r('hdel',k,'"+long+"'..i)")}},
 		{name: "set", fill: evalLoop(12000, "r('sadd',k,'"+long+"'..i)"), requests: []string{"SREM @" + names}},
 		{name: "list", fill: evalLoop(12000, "r('rpush',k,'x',i,i,i)"), requests: []string{
 			"LREM @ 0 x", "LREM @ -11000 x", "LTRIM @ 12000 -12000", evalLoop(100, "r('ltrim',k,200,-1)"),
+			evalLoop(4000, "r('lpop',k,5)"),
+			// The elements are pushed to positions that a range deletion has covered.
+			evalLoop(4000, "r('lpop',k,5);if~i%500==0~then~r('ltrim',k,0,-301);for~j=1,310~do~r('rpush',k,j)~end~end"),
 		}},
 		{name: "array", fill: evalLoop(n/2, "r('arset',k,i,i)"), requests: []string{inMulti("ARDELRANGE @ 10 8000\nARDELRANGE @ 9000 17000\n")}},
 		{name: "series", fill: evalLoop(n/2, "r('ts.add',k,i,math.sin(i))"), requests: []string{"TS.DEL @ 10 19000"}},
@@ -164,6 +177,7 @@ func TestRemovalsFitInMemory(t *testing.T) {
 			fill:  stream + evalLoop(2000, "r('xreadgroup','group','g',i%4==0~and~'b'or'a','count',10,'streams',k,'>')"),
 			probe: pending,
 			requests: slices.Concat(trims, []string{
+				evalLoop(8000, "r('xack',k,'g',2*i);r('xdel',k,2*i)"),
 				"XTRIM @ MAXLEN 10", "XGROUP DELCONSUMER @ g a", "XGROUP DESTROY @ g\nXGROUP CREATE @ g 0",
 				inMulti("XACK @ g 1\nXGROUP DELCONSUMER @ g a\nXADD @ DELREF MAXLEN 100 50000 f v\nXPENDING @ g\n"),
 			}),
@@ -206,4 +220,36 @@ func TestRemovalsLeaveTheEventLoop(t *testing.T) {
 		do(t, c, line)
 	}
 	expect(t, c, "ZCARD k", ":1000")
+}
+
+func TestRunawayScriptCannotFillDisk(t *testing.T) {
+	seeds.SkipSequential(t)
+	t.Parallel()
+	c := start(t, setup{args: []string{"--maxmemory-clients", "4mb"}}).dial()
+	v, err := c.Do("EVAL", "for i = 1, 10000 do redis.call('rpush', KEYS[1], ('x'):rep(1000)) end", "1", "k")
+	if err != nil || v.Code() != "OOM" {
+		t.Errorf("got %v, %v, want OOM", v, err)
+	}
+	expect(t, c, "EXISTS k", ":0")
+}
+
+// fixedSpaceFS always has 1 GiB available.
+type fixedSpaceFS struct{ vfs.FS }
+
+func (fixedSpaceFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: 1 << 30, TotalBytes: 1 << 40}, nil
+}
+
+func TestRemovalReportsLackOfDiskSpace(t *testing.T) {
+	seeds.SkipSequential(t)
+	t.Parallel()
+	srv := start(t, setup{store: func(o *engine.Options) { o.FS = fixedSpaceFS{o.FS} }})
+	c := srv.dial()
+	expect(t, c, "ZADD k"+numbered(" 0 %d", 40_000), ":40000")
+	expect(t, c, "CONFIG SET maxmemory-clients 4mb", "+OK")
+	srv.Store().SetFreeSpaceReserve(1<<30 + 1)
+	if got := do(t, c, "ZREMRANGEBYRANK k 0 11999"); !strings.Contains(got, "the disk has no space") {
+		t.Errorf("got %s", got)
+	}
+	expect(t, c, "ZREMRANGEBYRANK k 0 1999", ":2000")
 }

@@ -412,6 +412,27 @@ func (z *ZSet) Pop(greatest bool, n int64) (popped []Scored, err error) {
 	return popped, z.removeRun(popped)
 }
 
+// PopEach is like Pop, but calls fn for each element instead of keeping them all in memory. An
+// element is valid only during the call, and fn must not write to the transaction.
+func (z *ZSet) PopEach(greatest bool, n int64, fn func(Scored)) error {
+	if n = min(n, z.Len()); n < BulkThreshold {
+		popped, err := z.Pop(greatest, n)
+		for _, e := range popped {
+			fn(e)
+		}
+		return err
+	}
+	if err := z.Walk(Span{}, greatest, 0, n, func(e Scored) bool { fn(e); return true }); err != nil {
+		return err
+	}
+	skip := int64(0)
+	if greatest {
+		skip = z.Len() - n
+	}
+	_, err := z.RemoveSpan(Span{}, skip, n)
+	return err
+}
+
 // outermost returns copies of the n outermost elements of a spread set, or none if that end holds
 // fewer than n. The copies are valid until the next call.
 func (z *ZSet) outermost(greatest bool, n int64) ([]Scored, error) {

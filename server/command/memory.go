@@ -41,6 +41,15 @@ func (s *Session) QueueBytes() int { return s.queueBytes }
 // request with the outcome NeedsMemory.
 func (s *Session) NeededBytes() int64 { return s.neededBytes }
 
+// NeededMemoryError is MemoryError for a request with the outcome NeedsMemory.
+func (s *Session) NeededMemoryError(n *node.Node) string {
+	text := MemoryError(n, s.neededBytes)
+	if s.lackedDisk {
+		text += ", and the disk has no space to rewrite the value instead; change fewer elements per request"
+	}
+	return text
+}
+
 // undoPoint is the state to which a request returns if it runs out of memory or lacks a lock.
 type undoPoint struct {
 	reply, writes, events, db int
@@ -65,7 +74,9 @@ func (c *Ctx) beginMetering(undo *undoPoint) {
 // endMetering undoes a request that has run out of memory. It then sets the outcome NeedsMemory, or
 // fails the request if it cannot run again.
 func (c *Ctx) endMetering(undo *undoPoint) {
+	c.lackedDisk = false
 	if c.Txn != nil {
+		c.lackedDisk = c.Txn.LackedDiskSpace()
 		c.Txn.StopMeter()
 	}
 	neededBytes, mode := c.Memory.End()

@@ -64,6 +64,7 @@ type Session struct {
 	querying     bool    // see AwaitsQuery
 	outcome      Outcome // of the command that just ran
 	neededBytes  int64   // see NeededBytes
+	lackedDisk   bool    // see NeededMemoryError
 	frozenMicros int64   // see Ctx.UnixMicro; 0 until the script or EXEC asks for it
 
 	watched     map[clients.WatchKey]*clients.Watch

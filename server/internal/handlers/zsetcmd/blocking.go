@@ -30,13 +30,10 @@ func bzpop(c *command.Ctx, greatest bool) {
 		if !z.Exists() {
 			continue
 		}
-		popped, ok := popScored(c, z, i, greatest, 1)
-		if !ok {
-			return
-		}
+		begin := len(c.Out.Buf)
 		c.Out.Array(3)
 		c.Out.Bulk(c.Args[i])
-		scored(c, popped[0], true, false)
+		popScored(c, z, i, greatest, 1, false, begin)
 		return
 	}
 	awaitZSets(c, c.Args[1:last], timeout)

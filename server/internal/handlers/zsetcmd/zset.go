@@ -235,32 +235,24 @@ func zpop(c *command.Ctx, greatest bool) {
 	if !ok {
 		return
 	}
-	popped, ok := popScored(c, z, 1, greatest, n)
-	if !ok {
-		return
-	}
-	nested := counted && c.Out.Proto3
-	scoredHeader(c, int64(len(popped)), nested)
-	for _, e := range popped {
-		scored(c, e, true, nested)
-	}
+	nested, begin := counted && c.Out.Proto3, len(c.Out.Buf)
+	scoredHeader(c, min(n, z.Len()), nested)
+	popScored(c, z, 1, greatest, n, nested, begin)
 }
 
-// popScored pops up to n elements from the sorted set at args[i], or replies with an error.
-func popScored(c *command.Ctx, z *types.ZSet, i int, greatest bool, n int64) (popped []types.Scored, ok bool) {
-	popped, err := z.Pop(greatest, n)
-	if err != nil {
-		c.Fail(err)
-		return nil, false
-	}
-	if len(popped) > 0 {
+// popScored pops up to n elements from the sorted set at args[i], and adds them to the reply that
+// starts at Buf[begin].
+func popScored(c *command.Ctx, z *types.ZSet, i int, greatest bool, n int64, nested bool, begin int) {
+	n = min(n, z.Len())
+	if err := z.PopEach(greatest, n, func(e types.Scored) { scored(c, e, true, nested) }); err != nil {
+		c.FailAt(begin, err)
+	} else if n > 0 {
 		event := "zpopmin"
 		if greatest {
 			event = "zpopmax"
 		}
 		c.EmitRemoval(engine.EventZSet, event, i, z.Exists())
 	}
-	return popped, true
 }
 
 // scoredHeader starts an array of n members with their scores, either as nested pairs or flat.
@@ -306,16 +298,11 @@ func multiPop(c *command.Ctx, p collection.MultiPop) bool {
 
 // popZSet pops from the sorted set at args[i] and replies in the format of ZMPOP.
 func popZSet(c *command.Ctx, i int, z *types.ZSet, greatest bool, n int64) {
-	popped, ok := popScored(c, z, i, greatest, n)
-	if !ok {
-		return
-	}
+	begin := len(c.Out.Buf)
 	c.Out.Array(2)
 	c.Out.Bulk(c.Args[i])
-	c.Out.Array(len(popped))
-	for _, e := range popped {
-		scored(c, e, true, true)
-	}
+	scoredHeader(c, min(n, z.Len()), true)
+	popScored(c, z, i, greatest, n, true, begin)
 }
 
 func zrandmember(c *command.Ctx) {

@@ -1,0 +1,160 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/cairndb/cairn/engine/internal/subtree"
+	"github.com/cairndb/cairn/engine/internal/writeset"
+	"github.com/cairndb/cairn/engine/keys"
+)
+
+// The commands of a script or a transaction can each be small, and together change more sub-keys
+// than fit in memory. Between two commands, such a transaction spills the values that it has changed
+// most. It copies each to a new id, in parts (parts.go), and drops its writes under the old id. No
+// committed record and no savepoint refers to the new id, so later spills commit the writes under it
+// as further parts, without another copy.
+
+// maxSpillRatio limits the size of a copy, relative to the memory that it frees. Deletions have the
+// higher limits of a rebuild.
+const maxSpillRatio = 16
+
+// spillValue describes the transaction's writes to a value.
+type spillValue struct {
+	subtree.ValueID
+	key  Key
+	size uint64
+	// memory is used by the writes after the savepoint, of which deletes is used by deletions.
+	memory, deletes int
+	// needsCopy is set if a rollback may restore the id, or if the commit deletes a range of it,
+	// which must precede the later writes.
+	needsCopy bool
+}
+
+// spill frees memory if the transaction is close to its limit. After an error, the writes stay in
+// memory, and any parts are reclaimed.
+func (t *Txn) spill() {
+	m, ok := t.meter.(LimitedMeter)
+	if !ok || !t.writesInParts() || t.Err() != nil || t.fits(m, 0) {
+		return
+	}
+	if t.writeMemory() < t.nextSpill && t.fold.savepoint >= t.spillSavepoint {
+		return
+	}
+	_, limit := usage(m)
+	t.pending = pendingValue{}
+	values, growth := t.changedValues(limit / partShare)
+	spilled := map[subtree.ValueID]bool{}
+	for _, v := range values {
+		// The limit on growth keeps a runaway script from filling the disk.
+		if growth > int64(limit) && v.deletes < v.memory/2 {
+			continue
+		}
+		if !v.needsCopy {
+			spilled[v.ValueID] = t.commitWritesUnder(v.ValueID, min(t.partBytes, limit/partShare)) == nil
+		} else if v.worthCopying(limit) && t.hasSpaceToRebuild(v.size) {
+			spilled[v.ValueID] = t.relocate(v) == nil
+		}
+	}
+	if len(spilled) > 0 {
+		t.foldWrites(spilled)
+	}
+	t.nextSpill, t.spillSavepoint = t.writeMemory()+limit/rescanShare, t.fold.savepoint
+}
+
+func (v *spillValue) worthCopying(limit int) bool {
+	return v.deletes >= limit/savingShare || v.size <= max(uint64(v.deletes)*maxRebuildRatio, uint64(v.memory)*maxSpillRatio)
+}
+
+// changedValues returns the live values whose writes use at least minMemory, and the number of bytes
+// that the transaction adds to the store.
+func (t *Txn) changedValues(minMemory int) (values []*spillValue, growth int64) {
+	ops, from := t.set.Ops(), t.foldStart()
+	byID := map[subtree.ValueID]*spillValue{}
+	of := func(id subtree.ValueID) *spillValue {
+		if byID[id] == nil {
+			byID[id] = &spillValue{ValueID: id}
+		}
+		return byID[id]
+	}
+	for i := range ops {
+		o := &ops[i]
+		p, _ := keys.Parse(o.Key)
+		id := subtree.ValueID{Slot: p.Slot, ID: p.ID}
+		switch growth += o.Delta.Bytes; {
+		case o.Meta:
+			var h keys.Header
+			if _, err := h.Decode(o.Val); err != nil || h.ID == 0 {
+				continue
+			}
+			v := of(subtree.ValueID{Slot: p.Slot, ID: h.ID})
+			v.needsCopy = v.needsCopy || i < from
+			if !o.Superseded && !expired(&h, t) {
+				v.key, v.size = Key{Slot: p.Slot, DB: p.DB, Name: p.Name}, h.Spread()
+				values = append(values, v)
+			}
+		case p.Kind != keys.KindSub:
+		case i < from || o.Kind == writeset.OpDeleteRange:
+			of(id).needsCopy = true
+		case !o.Superseded:
+			v, memory := of(id), Deletes{Count: 1, Bytes: len(p.Sub) + len(o.Val)}.memory()
+			if v.memory += memory; o.Kind == writeset.OpDelete {
+				v.deletes += memory
+			}
+		}
+	}
+	values = slices.DeleteFunc(values, func(v *spillValue) bool { return v.memory < minMemory })
+	for _, v := range values {
+		v.needsCopy = v.needsCopy || !slices.Contains(t.partialIDs, v.ValueID)
+	}
+	return values, growth
+}
+
+// relocate copies a value, including the transaction's changes, to a new id.
+func (t *Txn) relocate(v *spillValue) error {
+	id, err := t.NewID(v.Slot)
+	if err != nil {
+		return err
+	}
+	t.pending = pendingValue{} // nothing is written through the write set
+	b, err := t.Bulk(v.Slot, id)
+	if err != nil {
+		return err
+	}
+	defer b.Close()
+	if err = b.Copy(v.Slot, v.ID); err == nil && b.n > 0 {
+		err = b.commit()
+	}
+	if err != nil {
+		return err
+	}
+	stored, err := t.seek(v.key)
+	if stored == nil {
+		return cmp.Or(err, ErrCorrupt)
+	}
+	rec := *stored
+	rec.ID = id
+	return t.Put(v.key, rec.Header, rec.Value)
+}
+
+// commitWritesUnder commits copies of the writes under an id, in parts of about partBytes.
+func (t *Txn) commitWritesUnder(v subtree.ValueID, partBytes int) error {
+	for ops := t.set.Ops(); len(ops) > 0; {
+		p, err := t.beginPart()
+		if err != nil {
+			return err
+		}
+		for ; len(ops) > 0 && p.set.Bytes()+p.set.Len()*opBytes < partBytes; ops = ops[1:] {
+			if o := &ops[0]; !o.Superseded && o.IsPoint(keys.KindSub) && subtree.OwnerOf(o) == v {
+				p.write(o.Kind, o.Slot, o.Key, o.Val)
+			}
+		}
+		if p.set.Len() == 0 {
+			break
+		}
+		if err := t.endPart(v); err != nil {
+			return err
+		}
+	}
+	return nil
+}

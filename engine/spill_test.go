@@ -1,0 +1,112 @@
+package engine
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/seeds"
+)
+
+// spillModel applies random commands to a value, and to a map.
+type spillModel struct {
+	t    *testing.T
+	rand *rand.Rand
+	want map[string]string
+}
+
+// run runs n commands after a savepoint, and returns the ids that the value has had.
+func (m *spillModel) run(tx *Txn, mark, n int, ranges bool) (ids map[uint64]bool) {
+	k, ids := key("k"), map[uint64]bool{}
+	for i := range n {
+		rec, found, err := tx.Get(k)
+		if noError(m.t, err); !found {
+			rec.Header = keys.Header{Type: keys.TypeHash, Encoding: keys.EncodingSpread}
+			rec.ID, err = tx.NewID(k.Slot)
+			noError(m.t, err)
+		}
+		switch sub := fmt.Sprintf("%04d", m.rand.IntN(4000)); {
+		case ranges && i%100 == 99:
+			err = tx.DeleteSubRange(k.Slot, rec.ID, SubRange{From: []byte(sub[:2]), To: []byte(sub[:2] + "~")})
+			maps.DeleteFunc(m.want, func(s, _ string) bool { return s[:2] == sub[:2] })
+		case i%3 == 2:
+			err = tx.DeleteSub(k.Slot, rec.ID, []byte(sub))
+			delete(m.want, sub)
+		default:
+			m.want[sub] = fmt.Sprintf("%0200d", m.rand.Int())
+			err = tx.PutSub(k.Slot, rec.ID, []byte(sub), []byte(m.want[sub]))
+		}
+		noError(m.t, err)
+		rec.Count = uint64(len(m.want))
+		rec.Bytes = rec.Count * keys.SubBytes(make([]byte, 4), make([]byte, 200))
+		noError(m.t, tx.Put(k, rec.Header, nil))
+		ids[rec.ID] = true
+		tx.Fold(mark)
+	}
+	return ids
+}
+
+func (m *spillModel) check(s *Store, want map[string]string) {
+	m.t.Helper()
+	k, got := key("k"), map[string]string{}
+	inTxn(m.t, s, k.Slot, func(tx *Txn) error {
+		rec, _, err := tx.Get(k)
+		noError(m.t, err)
+		return tx.ScanSub(k.Slot, rec.ID, nil, func(sub, value []byte) bool {
+			got[string(sub)] = string(value)
+			return true
+		})
+	})
+	if !maps.Equal(got, want) {
+		m.t.Errorf("the value differs: got %d elements, want %d", len(got), len(want))
+	}
+	checkStore(m.t, s)
+}
+
+func TestSpillIsAtomic(t *testing.T) {
+	t.Parallel()
+	const limit, commands = 2 << 20, 5000
+	for _, ending := range []string{"commit", "ranges", "savepoint", "discard", "crash"} {
+		t.Run(ending, func(t *testing.T) {
+			fs := vfs.NewCrashableMem()
+			s := openTest(t, "d", testOptions(fs))
+			m := spillModel{t, rand.New(rand.NewPCG(seeds.Next(t), 0)), map[string]string{}}
+			inTxn(t, s, key("k").Slot, func(tx *Txn) error { m.run(tx, 0, commands, false); return nil })
+			want := maps.Clone(m.want)
+			tx := s.NewTxn()
+			tx.WriteInParts(PartBytes)
+			tx.Lock([]uint16{key("k").Slot}, true)
+			defer tx.Discard()
+			tx.StartMeter(&limitedMeter{testMeter{left: limit}, limit})
+			if ids := m.run(tx, 0, commands, ending == "ranges"); len(ids) != 2 && ending != "ranges" {
+				t.Errorf("the value was copied %d times, want once", len(ids)-1)
+			}
+			switch ending {
+			case "discard":
+				tx.Discard()
+			case "crash":
+			case "savepoint":
+				for tx.set.Len() > 20 { // until the next spill
+					m.run(tx, 0, 1, false)
+				}
+				want = maps.Clone(m.want)
+				mark := tx.Mark()
+				m.run(tx, mark, commands, false)
+				tx.Rollback(mark)
+				noError(t, tx.Commit())
+			default:
+				want = m.want
+				noError(t, tx.Commit())
+			}
+			if ending != "crash" {
+				m.check(s, want)
+			}
+			noError(t, s.log.Sync())
+			m.check(openTest(t, "d", testOptions(fs.CrashClone(vfs.CrashCloneCfg{}))), want)
+		})
+	}
+}
