@@ -127,8 +127,9 @@ func (b *costBench) measure(t *testing.T, probes ...*costProbe) {
 			runtime.ReadMemStats(&m)
 			return cost{b.read.Load(), srv.Store().End(), m.TotalAlloc}
 		}
-		for _, p := range probes {
-			for i, scale := range costScales {
+		// The small values go first, so that background work for a large one cannot raise a bound.
+		for i, scale := range costScales {
+			for _, p := range probes {
 				from := total()
 				p.value.do(t, c, scale, strings.Fields(p.request)...)
 				to := total()

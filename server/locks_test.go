@@ -233,7 +233,7 @@ func TestStalledWritersHoldNoWorker(t *testing.T) {
 	send(t, copier, "COPY list {list}2")
 	srv.awaitLockWaiters(1)
 	blocked.Store(true)
-	for i := range 24 { // only a flush can end the stall that this much log causes
+	for i := range 33 { // only a flush can end the stall that this much log causes
 		k := engine.Key{Slot: keys.Slot([]byte("f")), Name: fmt.Appendf(nil, "{f}%d", i)}
 		txn := srv.Store().NewTxn()
 		txn.Lock([]uint16{k.Slot}, true)

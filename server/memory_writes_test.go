@@ -119,8 +119,8 @@ func TestRepeatedWritesFitInMemory(t *testing.T) {
 		}},
 		{name: "many chunks", fill: "SETBIT @ 16000000 1", requests: []string{
 			inMulti(numbered("SETBIT @ %[1]d0000 1\nSETBIT @ %[1]d0001 1\nGETBIT @ %[1]d000\n", 900)),
-			evalLoop(500, "r('setbit',k,i*1000003%16e6,1)"),
-			inMulti(numbered(evalLoop(10, "r('setbit',k,(i+10*%d)*1000003%%16e6,1)")+"\n", 30)),
+			evalLoop(500, "r('setbit',k,i*131101%16e6,1)"),
+			inMulti(numbered(evalLoop(10, "r('setbit',k,(i+10*%d)*131101%%16e6,1)")+"\n", 30)),
 		}},
 		{name: "many pages", fill: "BF.RESERVE @ 0.01 1500000", requests: []string{evalLoop(1000, "r('bf.add',k,i)")}},
 		{name: "hash", fill: "HSET @ f " + strings.Repeat("v", 10_000), requests: []string{
