@@ -10,10 +10,10 @@ import (
 )
 
 // The commands of a script or a transaction can each be small, and together change more sub-keys
-// than fit in memory. Between two commands, such a transaction spills the values that it has changed
-// most. It copies each to a new id, in parts (parts.go), and drops its writes under the old id. No
-// committed record and no savepoint refers to the new id, so later spills commit the writes under it
-// as further parts, without another copy.
+// than fit in memory. Between two commands, such a transaction spills the values that it has
+// changed most. It copies each to a new id, in parts (parts.go), and drops its writes under the old
+// id. No committed record and no savepoint refers to the new id, so later spills commit the writes
+// under it as further parts, without another copy.
 
 // maxSpillRatio limits the size of a copy, relative to the memory that it frees. Deletions have the
 // higher limits of a rebuild.
@@ -66,8 +66,8 @@ func (v *spillValue) worthCopying(limit int) bool {
 	return v.deletes >= limit/savingShare || v.size <= max(uint64(v.deletes)*maxRebuildRatio, uint64(v.memory)*maxSpillRatio)
 }
 
-// changedValues returns the live values whose writes use at least minMemory, and the number of bytes
-// that the transaction adds to the store.
+// changedValues returns the live values whose writes use at least minMemory, and the number of
+// bytes that the transaction adds to the store.
 func (t *Txn) changedValues(minMemory int) (values []*spillValue, growth int64) {
 	ops, from := t.set.Ops(), t.foldStart()
 	byID := map[subtree.ValueID]*spillValue{}
