@@ -69,6 +69,9 @@ func (s *Store) checkpoint(ctx context.Context, x Indexer, floor Offset) (_ *Che
 			err = errors.Join(err, c.Close())
 		}
 	}()
+	if err := s.stale.Err(); err != nil {
+		return nil, err
+	}
 	if err := s.Flush(ctx); err != nil {
 		return nil, err
 	}
@@ -174,6 +177,9 @@ func (c *Checkpoint) end(ctx context.Context) error {
 func (c *Checkpoint) describe(from Offset) (err error) {
 	s := c.s
 	c.Start, c.Format = wal.Start{Offset: from}, s.Format()
+	if from < s.DeltasEnd() {
+		c.Format = max(c.Format, DeltaFormat)
+	}
 	if c.Start.Link, err = s.log.LinkAt(from); err != nil {
 		return fmt.Errorf("engine: checkpoint: %w", err)
 	}

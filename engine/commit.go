@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/cairndb/cairn/engine/internal/counters"
+	"github.com/cairndb/cairn/engine/internal/delta"
 	"github.com/cairndb/cairn/engine/internal/recordcache"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/subtree"
@@ -77,8 +78,12 @@ func (t *Txn) commit() error {
 	}
 	slots = sortSlots(slots)
 	t.slotBuf = slots
+	t.deltas.omitted, t.deltas.inStaleSlot = 0, s.stale.Any() && slices.ContainsFunc(slots, s.stale.Has)
 	if err := t.encode(slots); err != nil {
 		return err
+	}
+	if t.deltas.omitted > 0 {
+		kind = wal.KindDeltas
 	}
 	end, err := t.apply(kind, slots)
 	if err != nil {
@@ -131,19 +136,23 @@ func (t *Txn) sequence(kind wal.Kind, slots []uint16) (Offset, error) {
 	q.commitMu.Lock()
 	lockedAt := time.Since(processStart)
 	defer q.unlockCommit(lockedAt)
+	if kind == wal.KindDeltas {
+		s.deltas.noteAppend(t.deltas.omitted)
+	}
 	end, err := s.log.Append(kind, slots, count[:n], t.payload)
 	if err != nil {
 		return 0, logError(err)
 	}
-	if t.direct != nil {
+	if err = t.clearStale(); err == nil && t.direct != nil {
 		if kind == wal.KindFlushAll {
 			s.damage.ExciseDropped(t.direct, end)
 		}
-		if err := s.db.ApplyAt(t.direct, keys.ReachedDirectKey, end); err != nil {
-			err = fmt.Errorf("%w: %w", ErrUncertain, err)
-			s.failure.Set(err)
-			return 0, err
-		}
+		err = s.db.ApplyAt(t.direct, keys.ReachedDirectKey, end)
+	}
+	if err != nil {
+		err = fmt.Errorf("%w: %w", ErrUncertain, err)
+		s.failure.Set(err)
+		return 0, err
 	}
 	s.commits.Add(1)
 	q.push(t, end)
@@ -161,13 +170,12 @@ func logError(err error) error {
 // encode appends to the payload the ops that have not been superseded, and the counters of the
 // slots that they change.
 func (t *Txn) encode(slots []uint16) error {
-	if t.set.Len() > writeset.MaxRetainedOps { // otherwise the buffer from earlier commits suffices
-		t.payload = slices.Grow(t.payload, t.set.Size())
-	}
+	const counterBytes = 32
+	t.payload = slices.Grow(t.payload, t.set.Size()+counterBytes*len(slots))
 	ops := t.set.Effective()
 	for i := range ops {
 		o := &ops[i]
-		if o.Superseded {
+		if o.Superseded || len(o.Val) >= delta.MinValue && t.logDelta(o) {
 			continue
 		}
 		t.log(o.Kind, o.Key, o.Val)
@@ -224,7 +232,7 @@ func (t *Txn) encodeFlushAll() error {
 	var stored keys.Counters
 	// A bad block also spans empty slots, here and on replicas, and is excised only if the record
 	// drops all of them.
-	damaged := s.damage.AffectsData()
+	damaged := s.damage.AffectsData() || s.stale.Any()
 	for slot := range keys.Slots {
 		ts := t.touched.Peek(uint16(slot))
 		// Even if a slot has no keys, Pebble may still hold keys whose deletion is unsaved.
@@ -351,7 +359,11 @@ func (t *Txn) publishSlots(w *recordcache.Writer, end Offset) {
 // deleteSubRange applies a range deletion to the trees. If it covers all sub-keys of an id, the
 // sweeper frees their disk space later.
 func (s *Store) deleteSubRange(w *recordcache.Writer, lower, upper []byte) {
-	if v, all := w.DeleteRange(lower, upper); all {
+	v, all := w.DeleteRange(lower, upper)
+	if v.ID != 0 {
+		s.slots[v.Slot].rangeDeleted = true
+	}
+	if all {
 		s.sweeper.AddDeadID(v.Slot, v.ID)
 	}
 }

@@ -14,7 +14,7 @@ import (
 // drainer writes unsaved records to Pebble in key order. Its batches are large enough that Pebble
 // queues them as flushable batches, bypassing the memtable's skiplist. The data that it writes may
 // include the effects of log records after the applied offset that it stores. Replaying those
-// records is harmless, because they hold absolute values.
+// records is harmless, because they hold absolute values, or deltas that verify their result.
 type drainer struct {
 	s  *Store
 	mu wake.Mutex // serializes drains; held while waiting for Pebble
@@ -58,7 +58,7 @@ func (d *drainer) threshold() int64 {
 // due reports whether a drain should start.
 func (d *drainer) due() bool {
 	s := d.s
-	return s.records.UnsavedBytes() >= d.threshold() || s.log.End()-d.drained.Load() >= s.o.replayLimit()
+	return s.records.UnsavedBytes() >= d.threshold() || s.log.End()-d.drained.Load()+s.deltas.omitted.Load() >= s.o.replayLimit()
 }
 
 func (d *drainer) run() {
@@ -93,6 +93,7 @@ func (d *drainer) drain() error {
 	start, at := time.Now(), s.nowMillis()
 	s.publishMu.Lock()
 	off := s.log.End()
+	s.deltas.omitted.Store(0)
 	bytes := s.records.UnsavedBytes()
 	slots := s.records.TakeAll()
 	flushes := d.flushes

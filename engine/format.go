@@ -30,6 +30,7 @@ import (
 //
 // The file names a newer format after a crash between the steps, after the record was truncated,
 // and while another node's data is installed (Install, Repair). Open then corrects it.
+// It also does while the log has deltas; see format_deltas.go.
 
 // MaxFormat is the newest data format that this release reads and writes.
 const MaxFormat = datadir.MaxFormat
@@ -54,7 +55,8 @@ func (f *formatState) set(format int) {
 }
 
 // Format returns the store's data format, from 1 to MaxFormat. All data and log records that were
-// read from the store before the call have this format or an older one.
+// read from the store before the call have this format or an older one, except for deltas; see
+// DeltaFormat.
 func (s *Store) Format() int { return int(s.format.announced.Load()) }
 
 // SlotFormat is like Format for the data of the slots, which excludes the catalog.
@@ -68,6 +70,9 @@ func (s *Store) SlotFormat() int {
 // OnFormatRaise registers fn to be called before a write or a slot import that needs a newer data
 // format than the store has. If fn returns an error, the write fails with ErrFormatVetoed. Without
 // a callback, the format is raised whenever it is needed. Followers do not call it.
+//
+// With Options.LogDeltas, fn is also asked for DeltaFormat, about ten times a second. An error then
+// only means that whole values are logged.
 //
 // fn runs under slot locks and must not block. Call OnFormatRaise once, before serving traffic.
 func (s *Store) OnFormatRaise(fn func(format int) error) { s.hooks.onFormatRaise = fn }
@@ -149,7 +154,7 @@ func (s *Store) announceFormat(format int) error {
 	}
 	s.format.fileMu.Lock()
 	defer s.format.fileMu.Unlock()
-	if err := s.dir.WriteVersion(format); err != nil {
+	if err := s.dir.WriteVersion(s.deltas.raise(format)); err != nil {
 		return fmt.Errorf("%w: %w", ErrReadOnly, err)
 	}
 	s.format.announced.Store(int32(format))
@@ -166,7 +171,7 @@ func (s *Store) RewriteVersion() error {
 	}
 	s.format.fileMu.Lock()
 	defer s.format.fileMu.Unlock()
-	return s.dir.WriteVersion(s.Format())
+	return s.dir.WriteVersion(s.DirectoryFormat())
 }
 
 // publishFormat applies the log record that raises the format.
@@ -193,6 +198,8 @@ func (l *loader) loadFormat() error {
 		return storeerr.Wrap(err)
 	}
 	s.format.set(format)
+	s.deltas.announced.Store(s.deltas.needed())
+	format = s.DirectoryFormat()
 	if s.o.ReadOnly {
 		return nil
 	}

@@ -20,7 +20,8 @@ type SlotRange struct{ First, Last uint16 }
 // Damage describes a file that is corrupt, truncated, missing or unreadable. For the server.
 type Damage struct {
 	// File is relative to the data directory, such as store/000012.sst. It is "store" if slots lost
-	// their counters at startup, and no damaged file accounts for that.
+	// their counters at startup, and no damaged file accounts for that, or if keys have missed a
+	// logged delta.
 	File string
 	// Slots may have unreadable keys. They are sorted and disjoint, and empty if all keys are
 	// intact, as with a log segment, a search index, the MANIFEST or a Bloom filter.
@@ -45,10 +46,12 @@ func (s *Store) Health() Health {
 	h := Health{Unwritable: s.unwritable(), NearlyFull: nearlyFull(free, reserve, 0)}
 	unexplained := s.lostCounters && s.damage.Settled()
 	all := s.damage.Damage()
+	lost := s.staleSlots()
 	if unexplained && !slices.ContainsFunc(all, func(d damage.Damage) bool { return len(d.Slots) > 0 }) {
-		if lost := s.slotsWithoutCounters(); len(lost) > 0 {
-			all = append(all, damage.Damage{File: datadir.StoreDir, Slots: lost})
-		}
+		lost = append(lost, s.slotsWithoutCounters()...)
+	}
+	if len(lost) > 0 {
+		all = append(all, damage.Damage{File: datadir.StoreDir, Slots: damage.Merge(lost)})
 	}
 	for _, d := range all {
 		var slots []SlotRange
@@ -67,6 +70,16 @@ func (s *Store) slotsWithoutCounters() (lost []damage.SlotRange) {
 		}
 	}
 	return damage.Merge(lost)
+}
+
+// Stale returns an ErrCorrupt if a key has missed a logged delta, and otherwise nil. For the server.
+func (s *Store) Stale() error { return s.stale.Err() }
+
+func (s *Store) staleSlots() (ranges []damage.SlotRange) {
+	for _, slot := range s.stale.Slots() {
+		ranges = append(ranges, damage.SlotRange{First: slot, Last: slot})
+	}
+	return ranges
 }
 
 // vacant implements damage.Options.Vacant. The publish lock must be held.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/datadir"
 	"github.com/cairndb/cairn/engine/internal/lsm"
+	"github.com/cairndb/cairn/engine/internal/stale"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	wal "github.com/cairndb/cairn/engine/log"
 )
@@ -67,7 +68,7 @@ func (s *Store) ReplayIncoming(ctx context.Context, log *wal.Log) (applied Offse
 	// The failure aborts running compactions, for which Close would wait.
 	stop := context.AfterFunc(ctx, func() { failure.Set(context.Cause(ctx)) })
 	defer stop()
-	r := incomingReplayer{replayer{db: db, batchBytes: s.drainer.batchBytes()}}
+	r := incomingReplayer{replayer{db: db, batchBytes: s.drainer.batchBytes(), stale: new(stale.Set), readBase: db.GetCopy}}
 	return end, cmp.Or(r.run(log, end), db.Close(), failure.Err())
 }
 
@@ -76,6 +77,9 @@ type incomingReplayer struct{ replayer }
 
 func (r *incomingReplayer) run(log *wal.Log, end Offset) error {
 	from, err := r.db.AppliedOffset(false)
+	if err == nil {
+		err = r.stale.Load(r.db)
+	}
 	if err != nil {
 		return err
 	}

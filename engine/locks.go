@@ -5,6 +5,7 @@ import (
 	"math/bits"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cairndb/cairn/engine/internal/btree"
 	"github.com/cairndb/cairn/engine/keys"
@@ -40,7 +41,10 @@ type slotState struct {
 	nextIDAtOpen uint64
 	// importing is set while the slot is being imported.
 	importing *slotImport
-	_         [8]byte // fills the cache line
+	// wholeValues counts the callers of LogWholeValues.
+	wholeValues atomic.Int32
+	// rangeDeleted is set if the record cache may have copies of deleted sub-keys; see DeleteSubRange.
+	rangeDeleted bool
 }
 
 type lockMode uint8

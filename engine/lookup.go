@@ -127,7 +127,7 @@ func (t *Txn) lookup(slot uint16, hash uint64, key []byte) ([]byte, error) {
 	if t.s.slots[slot].importing != nil || t.s.records.Absent(slot, t.s.counters.KeysLocked(slot), hash, key) {
 		return nil, nil
 	}
-	return t.read(slot, hash, key)
+	return t.readOnce(slot, hash, key)
 }
 
 // Prefetch loads into the CPU cache the memory that commands on these keys will access, so that

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 
 	"github.com/cairndb/cairn/engine/internal/damage"
 	"github.com/cairndb/cairn/engine/internal/datadir"
@@ -20,7 +21,7 @@ func (s *Store) MayFailToReopen() bool { return s.damage.MayPreventOpen() }
 // DamagedRanges returns the slots whose replacement takes the store's damaged tables and blob files
 // out of use. For the server.
 func (s *Store) DamagedRanges() (ranges []SlotRange) {
-	for _, r := range damage.Merge(append(s.damage.SlotsToReplace(), s.slotsWithoutCounters()...)) {
+	for _, r := range damage.Merge(slices.Concat(s.damage.SlotsToReplace(), s.slotsWithoutCounters(), s.staleSlots())) {
 		ranges = append(ranges, SlotRange(r))
 	}
 	return ranges

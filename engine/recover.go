@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -12,11 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/cairndb/cairn/engine/internal/dbtable"
-	"github.com/cairndb/cairn/engine/internal/logrecord"
-	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
-	wal "github.com/cairndb/cairn/engine/log"
 )
 
 // loader brings a store that is being opened to the end of its log.
@@ -47,8 +43,14 @@ func (l *loader) recover() error {
 			}
 		}
 	}
+	if err := s.deltas.load(applied); err != nil {
+		return err
+	}
 	if err := l.replay(applied); err != nil {
 		return err
+	}
+	if s.stale.MaxBytes = maxStaleBytes; s.stale.Any() {
+		s.logStale(s.stale.Slots()...)
 	}
 	s.drainer.drained.Store(s.log.End())
 	if err := l.loadFormat(); err != nil {
@@ -74,9 +76,6 @@ func (l *loader) recover() error {
 	return nil
 }
 
-// replayInitialBytes is the initial capacity of a replay batch.
-const replayInitialBytes = 256 << 10
-
 // replay applies the log records after applied, many per batch. Each batch stores the end of its
 // last record as the applied offset, so after a crash replay resumes from Pebble's last flush.
 func (l *loader) replay(applied Offset) error {
@@ -89,7 +88,10 @@ func (l *loader) replay(applied Offset) error {
 	defer cur.Close()
 	end := s.log.End()
 	s.o.progress("replaying the log", 0, end-applied)
-	r := replayer{db: s.db, batchBytes: s.drainer.batchBytes()}
+	r := replayer{
+		db: s.db, batchBytes: s.drainer.batchBytes(), stale: &s.stale, readBase: s.readBase,
+		onlySlots: s.o.OnlySlots, aheadOfLog: s.AheadOfLog(),
+	}
 	last := time.Now()
 	for {
 		rec, err := cur.Next()
@@ -111,59 +113,9 @@ func (l *loader) replay(applied Offset) error {
 		return fmt.Errorf("engine: replaying the log: %w", err)
 	}
 	s.recovery.Records = r.records
+	s.deltas.end.Store(max(s.DeltasEnd(), r.deltasEnd))
 	s.o.progress("replaying the log", end-applied, end-applied)
 	return s.failure.Err()
-}
-
-// replayer combines the operations of log records into batches. They are as large as the drainer's,
-// so that they also bypass Pebble's skiplist.
-type replayer struct {
-	db         *lsm.DB
-	batchBytes int
-	records    uint64 // in all batches
-
-	repr  []byte
-	count uint64
-	end   Offset
-}
-
-func (r *replayer) add(rec *wal.Record) error {
-	if rec.Kind == wal.KindTerm {
-		return nil
-	}
-	count, ops, err := logrecord.Ops(rec)
-	if err != nil {
-		return err
-	}
-	if r.repr == nil {
-		r.repr = make([]byte, logrecord.BatchHeader, max(replayInitialBytes, logrecord.BatchHeader+len(ops)+64))
-	}
-	if need := len(r.repr) + len(ops) + 64; need > cap(r.repr) { // the log is long, so grow to full size at once
-		r.repr = append(make([]byte, 0, max(need, r.batchBytes+replayInitialBytes)), r.repr...)
-	}
-	r.repr = append(r.repr, ops...)
-	r.count += count
-	r.end = rec.End
-	r.records++
-	if len(r.repr) < r.batchBytes {
-		return nil
-	}
-	return r.apply()
-}
-
-func (r *replayer) apply() error {
-	if r.end == 0 {
-		return nil
-	}
-	b := r.db.NewBatch()
-	defer func() { _ = b.Close() }()
-	binary.LittleEndian.PutUint32(r.repr[8:], uint32(r.count))
-	if err := b.SetRepr(r.repr); err != nil {
-		return storeerr.Wrap(err)
-	}
-	err := r.db.ApplyAt(b, keys.AppliedKey, r.end)
-	r.repr, r.count, r.end = nil, 0, 0 // Pebble may retain the buffer
-	return err
 }
 
 func (l *loader) loadTable() error {

@@ -64,7 +64,7 @@ func (l *loader) loadRange(first, end int) error {
 		}
 		it.SeekGE(keys.AppendKind(nil, uint16(slot), keys.KindImport))
 		l.mu.Lock()
-		if slot, err = l.loadNext(it, slot); l.isDamage(err) {
+		if slot, err = l.loadNext(it, slot); l.s.isDamage(err) {
 			damaged, err = true, l.loadByPointRead(uint16(slot))
 		}
 		l.mu.Unlock()
@@ -92,7 +92,7 @@ func (l *loader) loadAfterDamage(it *pebble.Iterator, slot int) error {
 	}
 	it.SetBounds(keys.AppendSlot(nil, slot), keys.AppendSlot(nil, slot+1))
 	_, err := l.loadNext(it, slot)
-	if l.isDamage(err) {
+	if l.s.isDamage(err) {
 		return l.loadByPointRead(uint16(slot))
 	}
 	return err
@@ -261,8 +261,8 @@ func errLost(slot uint16) error {
 
 // isDamage reports whether a read has failed permanently. An I/O error counts only in a store that
 // is known to have damaged files.
-func (l *loader) isDamage(err error) bool {
-	return errors.Is(err, ErrCorrupt) || diskio.IsMediaError(err) && len(l.s.damage.Damage()) > 0
+func (s *Store) isDamage(err error) bool {
+	return errors.Is(err, ErrCorrupt) || diskio.IsMediaError(err) && len(s.damage.Damage()) > 0
 }
 
 // loadByPointRead loads a slot's counters after an iterator has hit corruption. The counters may
@@ -279,7 +279,7 @@ func (l *loader) loadByPointRead(slot uint16) error {
 	switch err = errors.Join(err, importErr); {
 	case importing:
 		l.s.setImport(slot, &slotImport{counters: c, earliest: 1})
-	case l.isDamage(err):
+	case l.s.isDamage(err):
 		l.markCountersLost(slot)
 	default: // if err is nil, the slot is empty
 		return err

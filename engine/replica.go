@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/cairndb/cairn/engine/internal/delta"
 	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/offline"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
@@ -68,6 +69,7 @@ func (s *Store) Promote() error {
 	if err := s.beginTerm(suffix); err != nil {
 		return errors.Join(fmt.Errorf("engine: starting a term: %w", err), s.log.SetForeign(true))
 	}
+	s.deltas.awaitReplicas()
 	s.following.Store(false)
 	s.limiter.tolerateExcess() // the old primary may have had a higher limit
 	return nil
@@ -119,11 +121,12 @@ type applier struct {
 	s *Store
 
 	// The buffers of ApplyReplicated.
-	t       *Txn // used only for locking
-	records []logrecord.Record
-	listed  []uint16                       // holds the records' Slots
-	refs    [maxApplyParts][]logrecord.Ref // holds the records' Index
-	locked  []uint16
+	t        *Txn // used only for locking
+	records  []logrecord.Record
+	listed   []uint16                       // holds the records' Slots
+	refs     [maxApplyParts][]logrecord.Ref // holds the records' Index
+	locked   []uint16
+	resolved []byte // holds the Ops of a batch's records that had deltas
 
 	parts [maxApplyParts]applyPart // guarded by the publish lock
 }
@@ -132,6 +135,9 @@ type applier struct {
 func (a *applier) reset() {
 	clear(a.records)
 	a.records, a.listed = a.records[:0], a.listed[:0]
+	if cap(a.resolved) > 2*maxResolvedBytes {
+		a.resolved = nil
+	}
 	for i := range a.refs {
 		if cap(a.refs[i]) > applyGroup/4 {
 			a.refs[i] = nil
@@ -195,8 +201,9 @@ func (a *applier) decodePart(part, parts int) (err error) {
 // nextBatch returns the first records that can be applied together. A record that affects the
 // entire store or an entire slot forms a separate batch.
 func nextBatch(records []logrecord.Record) []logrecord.Record {
+	resolved := 0
 	for i := range records {
-		if records[i].Barrier {
+		if resolved += records[i].DeltaBytes; records[i].Barrier || resolved > maxResolvedBytes {
 			return records[:max(i, 1)]
 		}
 	}
@@ -220,7 +227,10 @@ func (a *applier) apply(ctx context.Context, batch []logrecord.Record) (done int
 	if err := s.announceFormat(first.Format); err != nil {
 		return 0, err
 	}
-	a.lock(batch)
+	if err := a.resolve(batch); err != nil {
+		return 0, err
+	}
+	a.lock(batch, true)
 	done, err = a.commit(batch)
 	if a.t.finish(); err == nil {
 		s.clearLogRepaired()
@@ -228,7 +238,7 @@ func (a *applier) apply(ctx context.Context, batch []logrecord.Record) (done int
 	return done, err
 }
 
-func (a *applier) lock(batch []logrecord.Record) {
+func (a *applier) lock(batch []logrecord.Record, write bool) {
 	if a.t == nil {
 		a.t = a.s.NewTxn()
 	}
@@ -240,7 +250,7 @@ func (a *applier) lock(batch []logrecord.Record) {
 	for i := range batch {
 		a.locked = append(a.locked, batch[i].Slots...)
 	}
-	a.t.Lock(a.locked, true)
+	a.t.Lock(a.locked, write)
 }
 
 // commit appends the records to the log, applies them, and returns their number. If the log rejects
@@ -258,6 +268,9 @@ func (a *applier) commit(batch []logrecord.Record) (done int, err error) {
 		return 0, fmt.Errorf("%w: %w", ErrReadOnly, err)
 	}
 	for i := range batch {
+		if batch[i].Kind == wal.KindDeltas {
+			s.deltas.noteAppend(batch[i].DeltaBytes)
+		}
 		if _, err = s.log.AppendVerbatim(&batch[i].Verbatim); err != nil {
 			if errors.Is(err, wal.ErrNotRecord) {
 				err = fmt.Errorf("%w: %w", ErrDiverged, err)
@@ -300,6 +313,11 @@ func (a *applier) applyDirect(records []logrecord.Record) error {
 	defer func() { _ = b.Close() }()
 	for i := range records {
 		r := &records[i]
+		if a.s.stale.Any() || r.Kind == wal.KindDeltas && !r.WriteBack {
+			if err := a.s.stale.Track(b, r.Ops); err != nil {
+				return storeerr.Wrap(err)
+			}
+		}
 		if r.Kind == wal.KindTerm || r.WriteBack && !a.s.imports.any() {
 			continue
 		}
@@ -313,7 +331,7 @@ func (a *applier) applyDirect(records []logrecord.Record) error {
 			switch {
 			case kind == pebble.InternalKeyKindRangeDelete:
 				return b.DeleteRange(key, value, nil)
-			case a.isWriteBack(key, flush):
+			case kind == delta.Kind || a.isWriteBack(key, flush):
 				return nil
 			case kind == pebble.InternalKeyKindSet:
 				return b.Set(key, value, nil)

@@ -10,6 +10,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/btree"
 	"github.com/cairndb/cairn/engine/internal/counters"
 	"github.com/cairndb/cairn/engine/internal/dbtable"
+	"github.com/cairndb/cairn/engine/internal/delta"
 	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/recordcache"
 	"github.com/cairndb/cairn/engine/internal/subtree"
@@ -132,6 +133,7 @@ func (p *applyPart) flush() (err error) {
 	p.prefetch()
 	for i := 0; i < len(p.pending) && err == nil; i++ {
 		switch o := &p.pending[i]; {
+		case o.kind == delta.Kind: // its key is stale
 		case o.kind == pebble.InternalKeyKindRangeDelete:
 			p.a.s.deleteSubRange(&p.w, o.key, o.value)
 		case binary.BigEndian.Uint16(o.key) < keys.Slots:

@@ -16,6 +16,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/slotbatch"
+	"github.com/cairndb/cairn/engine/internal/stale"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
@@ -137,6 +138,8 @@ func (s *Store) ExportSlot(ctx context.Context, slot uint16, emit func(SlotBatch
 		switch {
 		case s.slots[slot].importing != nil:
 			return fmt.Errorf("%w: %d", ErrImporting, slot)
+		case s.stale.Has(slot):
+			return stale.Error(slot)
 		case s.counters.LostLocked(slot):
 			return errLost(slot)
 		}
@@ -281,6 +284,9 @@ func (s *Store) copySlot(slot uint16, w *slotbatch.Writer) (at Offset, err error
 	n, err := s.snapshotSlot(slot, func() error {
 		if s.counters.LostLocked(slot) {
 			return errLost(slot)
+		}
+		if s.stale.Has(slot) {
+			return stale.Error(slot)
 		}
 		if s.records.CountersUnsaved(slot) {
 			var logged keys.Counters

@@ -22,13 +22,14 @@ import (
 // Live migration of slots to another store:
 //
 //	source                                        target
+//	release := LogWholeValues(slots)
 //	hold := HoldLog(End(), ForMigration, abort)   BeginImport(slots)
 //	for each slot: ExportSlot ── batches ──▶      Import(batch)      each becomes a record in
 //	                                                                 the target's log
 //	SlotTail from the lowest offset ─ batches ─▶  Import(batch)      repeated, with hold.Move
 //	stop writes; final SlotTail ── batches ──▶    Import(batch)
 //	                                              EndImport(slots)   the slots become visible
-//	DropSlots(slots), hold.Release()
+//	DropSlots(slots), hold.Release(), release()
 //
 // A slot that is being imported is invisible: counts, scans and lookups ignore it, its keys do not
 // expire, FLUSHALL skips it, and transactions cannot write to it. That state is logged, so it is
@@ -69,7 +70,8 @@ var (
 
 // SlotTail emits the logged writes to the slots, from offset from to at least offset to, which must
 // not exceed End. It returns the offset at which to continue. The caller must hold the log from
-// offset from onwards (Log().Hold). See wal.Log.Read for log errors. For the server.
+// offset from onwards (Log().Hold), and have called LogWholeValues before that offset. See
+// wal.Log.Read for log errors. For the server.
 func (s *Store) SlotTail(ctx context.Context, slots []uint16, from, to Offset, emit func(SlotBatch) error) (end Offset, err error) {
 	t := &tailer{s: s, ctx: ctx, end: from}
 	for _, slot := range slots {
@@ -189,7 +191,7 @@ func (t *tailer) op(kind pebble.InternalKeyKind, key, value []byte, flush bool) 
 		return t.w.Add(writeset.OpDeleteRange, keys.AppendKind(nil, slot, keys.KindImport+1), value, 0)
 	case kind == pebble.InternalKeyKindRangeDelete:
 		return t.w.Add(writeset.OpDeleteRange, key, value, 0)
-	case p.Kind == keys.KindImport:
+	case p.Kind == keys.KindImport || kind == DeltaKind:
 		return ErrExportAgain
 	case p.Kind == keys.KindCounters:
 		var c keys.Counters

@@ -22,6 +22,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/idle"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/recordcache"
+	"github.com/cairndb/cairn/engine/internal/stale"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/storefs"
 	"github.com/cairndb/cairn/engine/internal/sweep"
@@ -80,6 +81,7 @@ type Store struct {
 	dbs       atomic.Pointer[dbtable.Table]
 	libraries atomic.Pointer[[]byte] // nil if there are none
 	format    formatState
+	deltas    deltaState
 	records   *recordcache.Cache
 	drainer   drainer
 	reads     readMonitor
@@ -107,6 +109,7 @@ type Store struct {
 	commits, expired, expiredFields, corruptRecords atomic.Uint64
 
 	damage *damage.Tracker
+	stale  stale.Set
 	// lostCounters is set if a slot had lost its counters when the store was opened.
 	lostCounters bool
 	// setAside is set if the directory had a store of SetAside at that time.
@@ -159,6 +162,8 @@ func newStore(dir string, o Options) *Store {
 	s.counters.Init()
 	s.idle.Init(&s.published, s.stop)
 	s.format.set(1)
+	s.deltas.s = s
+	s.deltas.enabled.Store(o.LogDeltas)
 	s.SuspendExpiry(o.SuspendExpiry)
 	s.admission.s, s.applier.s, s.reclaimer.s, s.queue.s = s, s, s, s
 	s.drainer = drainer{s: s, own: drainPart{s: s}, wake: make(chan struct{}, 1)}
@@ -225,6 +230,7 @@ func (s *Store) open() (err error) {
 	if err := s.dir.DiscardStaged(); err != nil {
 		return err
 	}
+	s.deltas.awaitReplicas()
 	return s.beginTerm(restartSuffix)
 }
 
@@ -387,7 +393,7 @@ func (s *Store) finalFlush() error {
 		select {
 		case <-flushed:
 			s.dropper.afterFlush()
-			return nil
+			return s.deltas.withdraw()
 		case <-s.failure.Done():
 			return s.failure.Err()
 		case <-time.After(drainPoll):

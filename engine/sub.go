@@ -72,7 +72,7 @@ func (t *Txn) GetSub(slot uint16, id uint64, sub []byte) ([]byte, bool, error) {
 		t.s.reads.noteHit()
 		return v, v != nil, nil
 	}
-	v, err := t.read(slot, hash, t.keyBuf)
+	v, err := t.readOnce(slot, hash, t.keyBuf)
 	return v, v != nil, err
 }
 
@@ -87,20 +87,33 @@ func (t *Txn) PeekSub(slot uint16, id uint64, sub []byte) ([]byte, bool, error) 
 
 // PutSub writes a sub-key of an id.
 func (t *Txn) PutSub(slot uint16, id uint64, sub, value []byte) error {
+	return t.PutSubParts(slot, id, sub, value)
+}
+
+// PutSubParts is like PutSub for the concatenation of parts, which saves the caller a copy.
+func (t *Txn) PutSubParts(slot uint16, id uint64, sub []byte, parts ...[]byte) error {
+	size := 0
+	for _, p := range parts {
+		size += len(p)
+	}
 	if err := t.writeError(slot); err != nil {
 		return err
 	}
-	switch n := len(sub) + len(value); {
+	switch n := len(sub) + size; {
 	case n > MaxElement:
 		return ErrElement
 	case t.arena.Used()+n > MaxTxnBytes:
 		return ErrTooLarge
 	}
-	if err := t.chargeWrite(len(sub) + len(value)); err != nil {
+	if err := t.chargeWrite(len(sub) + size); err != nil {
 		return err
 	}
 	key := keys.AppendSub(t.arena.Alloc(subtree.SubPrefixLen + len(sub))[:0], slot, id, sub)
-	t.write(writeset.OpSet, slot, key, t.arena.Copy(value)).Hint = t.hints.Of(sub)
+	value := t.arena.Alloc(size)[:0]
+	for _, p := range parts {
+		value = append(value, p...)
+	}
+	t.write(writeset.OpSet, slot, key, value).Hint = t.hints.Of(sub)
 	return t.noteSubWrite(slot, id, len(key)+len(value))
 }
 

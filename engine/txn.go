@@ -9,6 +9,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/arena"
 	"github.com/cairndb/cairn/engine/internal/counters"
+	"github.com/cairndb/cairn/engine/internal/delta"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/internal/tables"
@@ -83,6 +84,7 @@ type Txn struct {
 	direct     *pebble.Batch // operations applied directly to Pebble, or nil
 	bulkPart   bulkPart      // sub-keys from a Bulk, if the id is not 0
 	queued     queuedCommit
+	deltas     deltaEncoder
 	prefetcher subtree.CommitPrefetcher
 	slotBuf    []uint16
 	dbBuf      []keys.DBCounters
@@ -99,6 +101,7 @@ func (t *Txn) ReleaseBuffers() {
 	arena.Recycle(t.payload)
 	t.set, t.arena, t.peeked = writeset.Set{}, arena.Arena{}, arena.Arena{}
 	t.payload, t.bulkBuf, t.keyBuf, t.memo = nil, nil, nil, memo{}
+	t.deltas = deltaEncoder{}
 }
 
 // Mark returns a savepoint for Rollback.
@@ -217,6 +220,9 @@ func (t *Txn) Get(k Key) (Record, bool, error) {
 		return Record{}, false, nil
 	}
 	t.hits++
+	if len(t.memo.stored) >= delta.MinValue {
+		t.noteLargeRead(k.Slot)
+	}
 	if a := t.s.limiter.active.Load(); a != nil {
 		t.touch(a)
 	}
@@ -483,6 +489,7 @@ func (t *Txn) finish() {
 	t.invalidateLayers()
 	t.derived = derivedEntry{}
 	t.hints.Reset()
+	t.deltas.reset()
 	t.releaseLocks()
 	t.arena.Reset()
 	t.fold = foldState{}

@@ -72,7 +72,7 @@ func (s *Store) ConfirmCorruption(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return s.stale.Err()
 }
 
 func inSearchDir(d damage.Damage) bool { return path.Dir(d.File) == datadir.SearchDir }

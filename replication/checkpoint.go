@@ -45,7 +45,7 @@ func (s *session) checkpoint(ctx context.Context) (*engine.Checkpoint, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	c, err := s.store.CheckpointWithIndexes(ctx, 0)
+	c, err := s.store.CheckpointWithIndexes(ctx, s.readableFrom())
 	if isNoSpace(err) {
 		err = fmt.Errorf("%w: %w", errNoCheckpoint, err)
 	} else if err != nil && ctx.Err() != nil {

@@ -2,10 +2,13 @@ package replication
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/cairndb/cairn/engine"
 )
@@ -32,16 +35,63 @@ func (h *hello) checkReads(store *engine.Store) error {
 }
 
 // CheckReplicasRead returns an error that names a connected replica that does not read a data
-// format. It returns nil if there is none.
+// format. It returns nil if there is none. For engine.DeltaFormat, which no write depends on, it
+// also considers chained replicas, and those that have recently disconnected.
 func (m *Manager) CheckReplicasRead(format int) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for s := range m.sessions {
-		if h := &s.hello; h.maxFormat < format {
-			source, _, _ := net.SplitHostPort(s.conn.RemoteAddr().String())
-			address := net.JoinHostPort(cmp.Or(h.addr, source), strconv.Itoa(h.port))
-			return fmt.Errorf("replica %s does not read format %d; upgrade it first", address, format)
+		if !s.hello.accepts(format) {
+			return fmt.Errorf("replica %s does not read format %d; upgrade it first", s.replicaAddress(), format)
+		}
+	}
+	for address, expires := range m.deltaVetoes {
+		if format == engine.DeltaFormat && time.Now().Before(expires) {
+			return fmt.Errorf("replica %s does not read format %d, and may reconnect", address, format)
 		}
 	}
 	return nil
+}
+
+func (h *hello) accepts(format int) bool {
+	return h.maxFormat >= format && (format != engine.DeltaFormat || !h.wholeValues)
+}
+
+func (s *session) replicaAddress() string {
+	source, _, _ := net.SplitHostPort(s.conn.RemoteAddr().String())
+	return net.JoinHostPort(cmp.Or(s.hello.addr, source), strconv.Itoa(s.hello.port))
+}
+
+// deltaVetoPeriod is how long a replica's veto outlasts its connection. A replica disconnects to
+// install a full sync, so without this period it could never catch up.
+const deltaVetoPeriod = time.Hour
+
+var errDeltas = errors.New("the log has deltas, which the replica's release does not read")
+
+// noteDeltaVeto updates a replica's veto when its session starts or ends. The caller holds mu.
+func (m *Manager) noteDeltaVeto(s *session) {
+	now, address := time.Now(), s.replicaAddress()
+	maps.DeleteFunc(m.deltaVetoes, func(other string, expires time.Time) bool { return other == address || now.After(expires) })
+	if s.hello.accepts(engine.DeltaFormat) {
+		return
+	}
+	s.store.SuspendDeltas()
+	for other := range m.sessions {
+		if other.replicaAddress() == address { // a connected replica speaks for itself
+			return
+		}
+	}
+	m.deltaVetoes[address] = now.Add(deltaVetoPeriod)
+}
+
+// needsWholeValues returns the value of hello.wholeValues for this node.
+func (m *Manager) needsWholeValues() bool { return m.CheckReplicasRead(engine.DeltaFormat) != nil }
+
+// readableFrom returns the offset from which the replica can apply the log. It covers all log that
+// was read before the call.
+func (s *session) readableFrom() engine.Offset {
+	if s.hello.maxFormat < engine.DeltaFormat {
+		return s.store.DeltasEnd()
+	}
+	return 0
 }

@@ -34,6 +34,8 @@ const (
 	// capFormat precedes the newest data format that the replica reads. Without this capability,
 	// the format is 1.
 	capFormat = "format="
+	// capWholeValues vetoes deltas on behalf of a replica further down a chain.
+	capWholeValues = "whole-values"
 	// capShard precedes the ID of the shard whose data the replica expects.
 	capShard = "shard="
 	// capDigest indicates that the replica answers marks with slot digests.
@@ -71,6 +73,8 @@ type hello struct {
 	full      bool
 	digest    bool
 	ranges    bool
+	// wholeValues indicates that one of the replica's own replicas cannot apply deltas.
+	wholeValues bool
 	// copyOnly indicates that the connection only fetches a copy for a repair. It implies full.
 	copyOnly bool
 	position
@@ -95,6 +99,9 @@ func (h *hello) args() []string {
 	}
 	if h.ranges {
 		caps = append(caps, capRanges)
+	}
+	if h.wholeValues {
+		caps = append(caps, capWholeValues)
 	}
 	if h.maxFormat > 1 {
 		caps = append(caps, capFormat+strconv.Itoa(h.maxFormat))
@@ -135,7 +142,7 @@ func parseHello(args [][]byte) (hello, error) {
 	caps := strings.Split(string(args[4]), ",")
 	h.s2, h.messages, h.functions = slices.Contains(caps, capS2), slices.Contains(caps, capMessages), slices.Contains(caps, capFunctions)
 	h.maxFormat, h.shard, h.digest = parseMaxFormat(caps), parseShard(caps), slices.Contains(caps, capDigest)
-	h.ranges = slices.Contains(caps, capRanges)
+	h.ranges, h.wholeValues = slices.Contains(caps, capRanges), slices.Contains(caps, capWholeValues)
 	if h.end, err = strconv.ParseUint(string(args[5]), 10, 64); err != nil {
 		return h, errHello
 	}

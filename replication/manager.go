@@ -123,6 +123,7 @@ type Manager struct {
 	sessions        map[*session]context.CancelFunc
 	copies          map[*session]context.CancelFunc // sessions of repairs, which are not replicas
 	retained        map[string]*retained
+	deltaVetoes     map[string]time.Time // by replica address; see noteDeltaVeto
 	link            *link
 	replacing       bool
 	closed          bool
@@ -164,6 +165,7 @@ func NewManager(store *engine.Store, o Options, s Settings) *Manager {
 	m := &Manager{o: o, store: store, sessions: map[*session]context.CancelFunc{}, retained: map[string]*retained{}, smallRepair: smallRepair}
 	m.copies, m.comparing = map[*session]context.CancelFunc{}, make(chan struct{}, 1)
 	m.stopDiscarding = func() {}
+	m.deltaVetoes = map[string]time.Time{}
 	m.beginPrimaryTerm()
 	m.SetSettings(s)
 	m.filling.Store(store.Resyncing() != nil)
@@ -426,6 +428,7 @@ func (m *Manager) register(s *session) (ctx context.Context, done func(), err er
 	ctx, cancel := context.WithCancel(context.Background())
 	s.ctx, s.store, s.since, s.initialEnd = ctx, m.store, time.Now(), m.store.End()
 	sessions[s] = cancel
+	m.noteDeltaVeto(s)
 	changed()
 	m.active.Add(1)
 	return ctx, func() {
@@ -434,6 +437,7 @@ func (m *Manager) register(s *session) (ctx context.Context, done func(), err er
 		delete(sessions, s)
 		changed()
 		m.retain(s)
+		m.noteDeltaVeto(s)
 		m.mu.Unlock()
 		m.active.Done()
 	}, nil

@@ -30,6 +30,7 @@ type linkConn struct {
 	// ping. The link is up once that offset is applied.
 	catchUpOffset engine.Offset
 	pinged        bool
+	wholeValues   bool      // as sent in the hello
 	began         time.Time // origin of acknowledgement timestamps
 	inbox         inbox
 	digester      digester
@@ -63,6 +64,8 @@ func (c *linkConn) newHello() hello {
 	}
 	h.end, h.link = log.Tail()
 	h.terms = log.Terms()
+	c.wholeValues = m.needsWholeValues()
+	h.wholeValues = c.wholeValues
 	h.shard, _ = m.shard()
 	return h
 }
@@ -273,6 +276,9 @@ func (c *linkConn) handlePing(f *frame) error {
 	end, stamp, behind := p.u64(), time.Duration(p.u64()), time.Duration(p.u64())
 	if !p.ok || stamp < 0 || stamp > time.Since(c.began) {
 		return errFrame
+	}
+	if c.wholeValues != c.l.m.needsWholeValues() { // only a hello can change the veto
+		return errRetry
 	}
 	// An offset beyond this log may be that of a new primary, which did not write these records.
 	if synced := p.u64(); synced > 0 && synced <= c.store.End() {

@@ -105,6 +105,8 @@ type exportRun struct {
 	hold  *engine.LogHold
 	at    engine.Offset // offset from which tail continues
 	marks uint64
+	// resumeDeltas is set together with hold.
+	resumeDeltas func()
 	// databases is the number of databases that the target serves.
 	databases int
 	// maxFormat is the newest data format that the target reads.
@@ -295,6 +297,7 @@ func (r *exportRun) closeLink() {
 	}
 	if r.hold != nil {
 		r.hold.Release()
+		r.resumeDeltas()
 		r.hold = nil
 	}
 }
@@ -333,12 +336,14 @@ func (r *exportRun) checkDatabases() error {
 }
 
 func (r *exportRun) copy() error {
+	resumeDeltas := r.store.LogWholeValues(slotsOf(r.group))
 	// A revocation ends the attempt like a lost connection, which is safe at every step.
 	hold, err := r.store.HoldLog(r.store.End(), engine.ForMigration, r.link.stop)
 	if err != nil {
+		resumeDeltas()
 		return err
 	}
-	r.hold, r.at = hold, 0
+	r.hold, r.resumeDeltas, r.at = hold, resumeDeltas, 0
 	first := true
 	for _, slot := range slotsOf(r.group) {
 		at, err := r.store.ExportSlot(r.ctx, slot, r.batch)

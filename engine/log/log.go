@@ -67,6 +67,7 @@ const (
 	KindBatch    Kind = 1 // a committed batch
 	KindTerm     Kind = 2 // the start of a term; the payload is its replication ID
 	KindFlushAll Kind = 3 // deletion of all keys
+	KindDeltas   Kind = 4 // a committed batch in which some values are differences from earlier ones
 )
 
 // Record is a decoded log record, as returned by a Cursor.

@@ -44,11 +44,7 @@ func (s *String) Field(f Field) (int64, error) {
 // fieldBytes reads the bytes that f spans.
 func (s *String) fieldBytes(buf *[fieldBytes]byte, f Field) error {
 	first, last := f.Offset/8, (f.Offset+int64(f.Bits)-1)/8
-	if first >= s.Len() {
-		return nil
-	}
-	_, err := s.Append(buf[:0], first, min(last+1, s.Len()))
-	return err
+	return s.readAt(buf[:last-first+1], first)
 }
 
 // SetField overwrites an integer.

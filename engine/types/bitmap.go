@@ -18,19 +18,30 @@ func (s *String) Bit(off int64) (byte, error) {
 }
 
 func (s *String) byteAt(i int64) (byte, error) {
-	if i >= s.Len() {
-		return 0, nil
-	}
+	var b [1]byte
+	err := s.readAt(b[:], i)
+	return b[0], err
+}
+
+// readAt copies the few bytes at off into p, which must be zeroed.
+func (s *String) readAt(p []byte, off int64) error {
 	if value, ok := s.Inline(); ok {
-		return value[i], nil
+		copy(p, value[min(off, s.Len()):])
+		return nil
 	}
-	// Unlike an iteration, a lookup stops at the newest version of the chunk.
-	var sub [4]byte
-	chunk, _, err := s.txn.PeekSub(s.key.Slot, s.rec.ID, chunkKey(&sub, i/ChunkSize))
-	if i %= ChunkSize; i >= int64(len(chunk)) {
-		return 0, err
+	for len(p) > 0 && off < s.Len() {
+		// Unlike an iteration, a lookup stops at the newest version of the chunk.
+		var sub [4]byte
+		chunk, _, err := s.txn.PeekSub(s.key.Slot, s.rec.ID, chunkKey(&sub, off/ChunkSize))
+		if err != nil {
+			return err
+		}
+		start := int(off % ChunkSize)
+		copy(p, chunk[min(start, len(chunk)):])
+		n := min(len(p), ChunkSize-start)
+		p, off = p[n:], off+int64(n)
 	}
-	return chunk[i], nil
+	return nil
 }
 
 // SetBit sets the bit at off, growing the value if necessary, and returns the previous bit.

@@ -204,17 +204,15 @@ func (s *String) writeChunk(index, start int64, p []byte, old int64) error {
 	var sub [4]byte
 	at := chunkKey(&sub, index)
 	stored := min(max(old-index*ChunkSize, 0), ChunkSize) // upper bound on the chunk's length
-	if start > 0 || int64(len(p)) < stored {
-		was, _, err := s.txn.GetSub(s.key.Slot, s.rec.ID, at)
-		if err != nil {
-			return err
-		}
-		merged := make([]byte, max(int64(len(was)), start+int64(len(p))))
-		copy(merged, was)
-		copy(merged[start:], p)
-		p = merged
+	if start == 0 && int64(len(p)) >= stored {
+		return s.txn.PutSub(s.key.Slot, s.rec.ID, at, p)
 	}
-	return s.txn.PutSub(s.key.Slot, s.rec.ID, at, p)
+	was, _, err := s.txn.PeekSub(s.key.Slot, s.rec.ID, at)
+	if err != nil {
+		return err
+	}
+	before, after := was[:min(int(start), len(was))], was[min(int(start)+len(p), len(was)):]
+	return s.txn.PutSubParts(s.key.Slot, s.rec.ID, at, before, zeros[:int(start)-len(before)], p, after)
 }
 
 // IncrBy adds n to the integer at k and returns the sum. A missing key counts as 0. The expiry is

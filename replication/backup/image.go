@@ -52,7 +52,7 @@ func (f *Fetcher) OpenImage(ctx context.Context, dir string, line *repo.RestoreL
 			files.OnlySlots = append(files.OnlySlots, uint16(slot))
 		}
 	}
-	return engine.Open(dir, files)
+	return OpenRestored(dir, files)
 }
 
 // slotLog creates a log of the records after start that affect the slots.
@@ -74,6 +74,8 @@ type slotSink struct {
 	slots *slotmap.Set
 	end   uint64 // end of the records examined
 	limit uint64 // see Fetcher.MaxImageLog
+	// resolved is the size of the values that the deltas stand for, which the replay holds in memory.
+	resolved uint64
 }
 
 // End implements sink.
@@ -84,10 +86,15 @@ func (s *slotSink) add(v *wal.Verbatim, _ []byte) error {
 	if !repo.Affects(&v.Record, s.slots) {
 		return nil
 	}
-	if s.limit > 0 && s.log.End()-s.log.Start() > s.limit {
+	if s.limit > 0 && s.log.End()-s.log.Start()+s.resolved > s.limit {
 		return ErrImageTooLarge
 	}
-	_, err := s.log.Append(v.Kind, v.Slots, v.Payload)
+	n, err := engine.DeltaBytes(&v.Record)
+	if err != nil {
+		return err
+	}
+	s.resolved += uint64(n)
+	_, err = s.log.Append(v.Kind, v.Slots, v.Payload)
 	return err
 }
 

@@ -144,7 +144,19 @@ func install(fs vfs.FS, dir string, o engine.Options) (*engine.Store, error) {
 			return nil, err
 		}
 	}
-	return engine.Open(dir, o)
+	return OpenRestored(dir, o)
+}
+
+// OpenRestored is like engine.Open, but fails if the log's deltas do not fit the snapshot.
+func OpenRestored(dir string, o engine.Options) (*engine.Store, error) {
+	s, err := engine.Open(dir, o)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.Stale(); err != nil {
+		return nil, errors.Join(err, s.CloseUnflushed())
+	}
+	return s, nil
 }
 
 func (g *Restorer) fetch(ctx context.Context, r *RestoreState, dir string, line *repo.RestoreLine) error {

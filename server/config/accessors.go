@@ -103,6 +103,7 @@ var (
 	recordCacheSize   = intOf("record-cache-size")
 	indexCacheSize    = intOf("index-cache-size")
 	totalMemory       = intOf("total-memory")
+	logDeltas         = boolOf("log-deltas")
 	tableReader       = boolOf("table-reader")
 	diskReads         = textOf("disk-reads")
 	directIO          = textOf("direct-io")
@@ -401,6 +402,9 @@ func (c *Config) IndexCacheSize() int64 { return indexCacheSize.of(c) }
 
 // TotalMemory returns the node's memory in bytes, including the page cache, or 0 to derive it.
 func (c *Config) TotalMemory() int64 { return totalMemory.of(c) }
+
+// LogDeltas reports whether small changes of large values are logged as deltas.
+func (c *Config) LogDeltas() bool { return logDeltas.of(c) }
 
 // TableReader reports whether point reads and large scans bypass Pebble's read path.
 func (c *Config) TableReader() bool { return tableReader.of(c) }

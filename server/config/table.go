@@ -311,6 +311,8 @@ var replication = []*Directive{
 		doc(topicReplication, "The amount of log to keep so that a replica can resume"),
 	number("log-retention", "10800", 0, maxInt, Hot|CairnOnly|Automatic).
 		doc(topicReplication, "Seconds of log to keep so that a replica can resume. 0 disables it"),
+	boolean("log-deltas", "yes", Hot|CairnOnly).
+		doc(topicReplication, "Log only the changed part of a large value, which needs data format 4"),
 	number("repl-backlog-ttl", "3600", 0, maxLong, Hot|Ignored),
 	number("repl-timeout", "60", 1, maxInt, Hot).
 		doc(topicReplication, "Close a replication link that has received nothing for this many seconds"),

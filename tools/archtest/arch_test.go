@@ -68,6 +68,8 @@ var ranks = map[string]int{
 	"engine/internal/sweep":         24,
 	"engine/internal/dbtable":       20,
 	"engine/internal/logrecord":     23,
+	"engine/internal/delta":         10,
+	"engine/internal/stale":         23,
 	"engine/internal/slotbatch":     24,
 	"engine/internal/offline":       26,
 	"engine/internal/idle":          10,

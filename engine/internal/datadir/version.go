@@ -12,7 +12,13 @@ import (
 )
 
 // MaxFormat is the newest data format that this release supports.
-const MaxFormat = 3
+const MaxFormat = 4
+
+// DeltaFormat is the data format of a directory whose log has deltas.
+const DeltaFormat = 4
+
+// MaxStoredFormat is the newest format of the data in Pebble.
+const MaxStoredFormat = 3
 
 const versionPrefix = "cairn data folder, "
 

@@ -19,6 +19,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/arena"
 	"github.com/cairndb/cairn/engine/internal/counters"
 	"github.com/cairndb/cairn/engine/internal/dbtable"
+	"github.com/cairndb/cairn/engine/internal/delta"
 	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/recordcache"
@@ -194,6 +195,9 @@ func (c *checker) checkRecord(rec *wal.Record) {
 		return
 	}
 	count, ops, err := logrecord.Ops(rec)
+	if err == nil {
+		err = logrecord.EachDelta(rec, func([]byte, delta.Delta) {})
+	}
 	if err != nil {
 		c.r.problem("log: record at %d: %v", rec.Start, err)
 		return

@@ -2,11 +2,13 @@ package integrity
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 
 	"github.com/cairndb/cairn/engine/internal/counters"
 	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/logrecord"
+	"github.com/cairndb/cairn/engine/internal/stale"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
@@ -65,7 +67,9 @@ func (c *checker) checkNodeKey(key, value []byte) {
 			c.r.problem("%v", err)
 		}
 	default:
-		if !logrecord.IsCatalogKey(key) {
+		if marked, ok := bytes.CutPrefix(key, keys.StalePrefix); ok && len(marked) >= 2 {
+			c.r.problem("%v (stored key %q)", stale.Error(binary.BigEndian.Uint16(marked)), marked)
+		} else if !logrecord.IsCatalogKey(key) {
 			c.r.problem("store: unknown key %x", key)
 		}
 	}

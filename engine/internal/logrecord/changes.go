@@ -5,6 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/cairndb/cairn/engine/internal/delta"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
 )
@@ -14,9 +15,9 @@ type ChangeKind uint8
 
 // The kinds of changes.
 const (
-	// KeyChanged indicates that the meta record of Name was written, or deleted if Value is nil.
+	// KeyChanged indicates that the meta record of Name was written or deleted.
 	KeyChanged ChangeKind = iota + 1
-	// SubChanged indicates that Sub of ID was written, or deleted if Value is nil.
+	// SubChanged indicates that Sub of ID was written or deleted.
 	SubChanged
 	// SlotDropped indicates that the slot was emptied, which also ends its import.
 	SlotDropped
@@ -33,12 +34,13 @@ const (
 
 // Change describes one operation of a log record. Its slices alias the record.
 type Change struct {
-	Kind  ChangeKind
-	Slot  uint16
-	DB    uint8 // physical database; DB and Name are set only for KeyChanged
-	Name  []byte
-	ID    uint64
-	Sub   []byte
+	Kind ChangeKind
+	Slot uint16
+	DB   uint8 // physical database; DB and Name are set only for KeyChanged
+	Name []byte
+	ID   uint64
+	Sub  []byte
+	// Value is nil for a deletion and for a delta. A slot that is being imported has no deltas.
 	Value []byte
 }
 
@@ -68,6 +70,9 @@ func changeOf(kind pebble.InternalKeyKind, key, value []byte) (c Change) {
 			c.Kind, c.Slot = SlotCleared, binary.BigEndian.Uint16(key)
 		}
 		return c
+	}
+	if kind == delta.Kind {
+		value = nil
 	}
 	p, ok := keys.Parse(key)
 	c = Change{Slot: p.Slot, DB: p.DB, Name: p.Name, ID: p.ID, Sub: p.Sub, Value: value}

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/batchrepr"
 
 	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/engine/internal/delta"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
@@ -38,7 +39,9 @@ type Record struct {
 	Drops   []uint16 // slots that it empties, ascending; not set for FLUSHALL
 	// WriteBack is set if the record has only point operations of the kinds that the drainer writes.
 	WriteBack bool
-	Index     []Ref // see DecodeIndexed
+	// DeltaBytes is the total length of the values that its deltas stand for.
+	DeltaBytes int
+	Index      []Ref // see DecodeIndexed
 }
 
 // Ref locates an operation.
@@ -111,6 +114,10 @@ func (r *Record) errKey() error {
 func (r *Record) decodeOp(listed *slotSet, kind pebble.InternalKeyKind, key, value []byte) (err error) {
 	switch kind {
 	case pebble.InternalKeyKindSet, pebble.InternalKeyKindDelete, pebble.InternalKeyKindRangeDelete:
+	case delta.Kind:
+		if r.DeltaBytes += delta.Delta(value).Len(); !validDelta(&r.Record, key, value) || r.DeltaBytes > MaxTxnBytes {
+			return errDelta(&r.Record)
+		}
 	default:
 		return fmt.Errorf("%w: record at %d: operation of kind %d", storeerr.ErrCorrupt, r.Start, kind)
 	}
@@ -183,7 +190,7 @@ func (r *Record) Add(kind writeset.Kind, key, val []byte) {
 
 // Ops returns the operations of a log record, as a Pebble batch without its header.
 func Ops(rec *wal.Record) (count uint64, ops []byte, err error) {
-	if rec.Kind != wal.KindBatch && rec.Kind != wal.KindFlushAll {
+	if rec.Kind != wal.KindBatch && rec.Kind != wal.KindFlushAll && rec.Kind != wal.KindDeltas {
 		return 0, nil, fmt.Errorf("%w: record of unknown kind %d", storeerr.ErrCorrupt, rec.Kind)
 	}
 	count, n := binary.Uvarint(rec.Payload)

@@ -12,8 +12,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/engine/internal/delta"
 	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/lsm"
+	"github.com/cairndb/cairn/engine/internal/stale"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -27,7 +29,8 @@ var ErrDamagedEdge = errors.New("engine: the range ends in a corrupt block")
 type Mixed struct {
 	dir        datadir.Dir
 	db         *lsm.DB
-	batch      *pebble.Batch
+	batch      *pebble.Batch // may hold deltas, so Flush applies a copy
+	deltas     delta.Resolver
 	batchBytes int
 }
 
@@ -53,6 +56,9 @@ func (m *Mixed) Replace(ctx context.Context, first, last uint16, in io.Reader) e
 			err = fmt.Errorf("%w: %w", ErrDamagedEdge, err)
 		}
 	}
+	if err == nil {
+		err = stale.Forget(m.db, c.has)
+	}
 	return errors.Join(err, m.dir.DiscardStaged())
 }
 
@@ -69,12 +75,15 @@ func (m *Mixed) Apply(v *wal.Verbatim, replaced func(slot uint16) bool) error {
 			return m.deleteRange(key, value, replaced)
 		case slot < keys.Slots && !replaced(slot):
 			return nil
+		case kind == delta.Kind:
+			m.deltas.Add(key, value)
+			return m.batch.Merge(key, value, nil)
 		case kind == pebble.InternalKeyKindSet:
 			return m.batch.Set(key, value, nil)
 		}
 		return m.batch.Delete(key, nil)
 	})
-	if err != nil || m.batch.Len() < m.batchBytes {
+	if err != nil || m.batch.Len()+m.deltas.Bytes() < m.batchBytes {
 		return err
 	}
 	return m.Flush()
@@ -96,12 +105,30 @@ func (m *Mixed) deleteRange(from, to []byte, replaced func(slot uint16) bool) er
 // Flush makes the applied records durable.
 func (m *Mixed) Flush() error {
 	if b := m.batch; !b.Empty() {
-		m.batch = m.db.NewBatch()
-		if err := errors.Join(m.db.Apply(b, pebble.NoSync), b.Close()); err != nil {
+		deltas := m.deltas
+		m.batch, m.deltas = m.db.NewBatch(), delta.Resolver{}
+		if err := errors.Join(m.write(b.Repr()[logrecord.BatchHeader:], &deltas), b.Close()); err != nil {
 			return storeerr.Wrap(err)
 		}
 	}
 	return m.db.FlushAndSettle()
+}
+
+// write applies operations to Pebble. A copy is newer than the first records that are applied to it,
+// so its keys may count as stale until the log has caught up.
+func (m *Mixed) write(ops []byte, deltas *delta.Resolver) error {
+	var marked stale.Set
+	if err := errors.Join(marked.Load(m.db), deltas.Load(nil, m.db.GetCopy)); err != nil {
+		return err
+	}
+	b := m.db.NewBatchWithSize(len(ops) + deltas.Bytes())
+	defer func() { _ = b.Close() }()
+	deltas.Coalesce = true
+	err := deltas.Resolve(ops, func(kind pebble.InternalKeyKind, key, value []byte) error { return marked.Write(b, kind, key, value) })
+	if err != nil || b.Empty() {
+		return err
+	}
+	return m.db.Apply(b, pebble.NoSync)
 }
 
 // Complete records that all slots have their state at a log offset.
@@ -117,5 +144,6 @@ func (s *Store) ForgetLog() error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(setOffsets(db, 0, 0), db.Close())
+	// Its stale keys are only ahead of the log that it has applied.
+	return errors.Join(stale.Forget(db, func(uint16) bool { return true }), setOffsets(db, 0, 0), db.Close())
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/slotbatch"
+	"github.com/cairndb/cairn/engine/internal/stale"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/tablebuild"
 	"github.com/cairndb/cairn/engine/keys"
@@ -92,9 +93,16 @@ func (s *Store) Patch(copies []RangeCopy, from, until uint64) (err error) {
 	// The indexes may lack the keys that were unreadable.
 	err = errors.Join(setOffsets(db, min(applied, from), max(reach, until)), s.Dir.RemoveSearch())
 	for i := 0; i < len(copies) && err == nil; i++ {
-		err = db.Replace(context.Background(), copies[i].span, copies[i].paths)
+		if err = db.Replace(context.Background(), copies[i].span, copies[i].paths); err == nil {
+			err = stale.Forget(db, copies[i].has)
+		}
 	}
 	return err
+}
+
+func (c *RangeCopy) has(slot uint16) bool {
+	key := keys.AppendSlot(nil, int(slot))
+	return bytes.Compare(c.span.Start, key) <= 0 && bytes.Compare(key, c.span.End) < 0
 }
 
 // checkReplays returns an error unless the log is readable from an offset, and reaches until.

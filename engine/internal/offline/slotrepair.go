@@ -12,6 +12,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/datadir"
 	"github.com/cairndb/cairn/engine/internal/logrecord"
 	"github.com/cairndb/cairn/engine/internal/lsm"
+	"github.com/cairndb/cairn/engine/internal/stale"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -39,7 +40,7 @@ import (
 // the fork and at every later offset: an untouched slot has that value from the common history, and
 // a copy was made at one of those offsets. Copies therefore need not be made at the fork, or at the
 // same offset as each other. Data outside the slots (the database mapping) must be untouched, or
-// the repair is rejected.
+// the repair is rejected. Package delta extends this argument to records with deltas.
 
 // ErrNoRepair indicates that the store cannot be repaired slot by slot, and needs a full sync.
 var ErrNoRepair = errors.New("engine: the store cannot be repaired slot by slot")
@@ -100,13 +101,28 @@ func (s *Store) Repair() error {
 		return err
 	}
 	// The fetched log may raise the format. This also syncs the directory.
-	if err := s.Dir.WriteVersion(datadir.MaxFormat); err != nil {
+	if err := s.raiseVersion(); err != nil {
 		return fmt.Errorf("engine: repairing slots: %w", err)
 	}
 	if err := fsutil.Rename(s.Dir.FS, fresh, s.Dir.Join(datadir.RepairFile)); err != nil {
 		return fmt.Errorf("engine: repairing slots: %w", err)
 	}
 	return s.FinishRepair()
+}
+
+// raiseVersion makes the version file cover the fetched log. Open lowers it again if possible, but
+// does not search a long log for deltas.
+func (s *Store) raiseVersion() error {
+	fetched, err := s.openRead(datadir.NewLogDir)
+	if err != nil {
+		return err
+	}
+	defer fetched.Close()
+	v, err := s.Dir.ReadVersion()
+	if err != nil || v.Format >= datadir.DeltaFormat || logrecord.MayHaveDeltas(fetched, fetched.Start(), fetched.End()) {
+		return s.Dir.WriteVersion(datadir.MaxFormat)
+	}
+	return s.Dir.WriteVersion(datadir.MaxStoredFormat)
 }
 
 // validateRepair checks all preconditions for the repair to complete and be correct.
@@ -228,6 +244,9 @@ func replaceSlots(db *lsm.DB, r *repairReader, until uint64) error {
 		// Do not close the batch: Pebble would reuse its buffer for other batches.
 		return storeerr.Wrap(db.Apply(b, pebble.NoSync))
 	})
+	if err == nil {
+		err = stale.Forget(db, func(slot uint16) bool { return slices.Contains(r.slots, slot) })
+	}
 	if err != nil {
 		return err
 	}

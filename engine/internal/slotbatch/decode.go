@@ -40,8 +40,8 @@ func Decode(b []byte, table *dbtable.Table) (*Decoded, error) {
 		return nil, fmt.Errorf("%w: %d bytes", ErrInvalid, len(b))
 	case binary.LittleEndian.Uint32(b) != crc32.Checksum(b[4:], castagnoli):
 		return nil, fmt.Errorf("%w: checksum mismatch", ErrInvalid)
-	case Format(b) < 1 || Format(b) > datadir.MaxFormat:
-		return nil, fmt.Errorf("%w: %d, this version supports up to %d", ErrVersion, Format(b), datadir.MaxFormat)
+	case Format(b) < 1 || Format(b) > datadir.MaxStoredFormat:
+		return nil, fmt.Errorf("%w: %d, this version supports up to %d", ErrVersion, Format(b), datadir.MaxStoredFormat)
 	}
 	d := &Decoded{Table: table, Format: Format(b), lastSlot: -1}
 	d.Repr = make([]byte, logrecord.BatchHeader, logrecord.BatchHeader+len(b)+64)

@@ -112,3 +112,12 @@ func (w *Set) RangesIn(lower, upper []byte) (ranges []*Op) {
 	}
 	return ranges
 }
+
+// MayDeleteByRange returns false only if none of the transaction's range deletions covers key. It
+// takes constant time.
+func (w *Set) MayDeleteByRange(key []byte) bool {
+	const maxChecked = 64
+	return len(w.ranges) > maxChecked || slices.ContainsFunc(w.ranges, func(i int32) bool {
+		return bytes.Compare(w.ops[i].Key, key) <= 0 && bytes.Compare(key, w.ops[i].Val) < 0
+	})
+}

@@ -49,7 +49,10 @@ const Version = 1
 // store's data format is above 1, that format is used as the version of the store's manifests and
 // of the piece that raises its log to the format. Older releases therefore reject exactly the
 // restores that they cannot read.
-const MaxFormat = 3
+const MaxFormat = 4
+
+// deltaFormat is the version of every piece that has a record of the kind log.KindDeltas.
+const deltaFormat = 4
 
 // Identity records which cluster owns the bucket. Other clusters do not write to or delete from it.
 type Identity struct {

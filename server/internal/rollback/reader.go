@@ -151,8 +151,7 @@ func (r *reader) readRecord(rec *wal.Record, fn visitor) error {
 		case p.Kind != keys.KindMeta:
 		case kind == pebble.InternalKeyKindDelete && hadExpired(&p, ops, rec.WallMillis):
 		default:
-			var h keys.Header
-			if _, err := h.Decode(value); err == nil && h.ID != 0 {
+			if h, err := headerOf(kind, value); err == nil && h.ID != 0 {
 				r.resolved[valueID{p.Slot, h.ID}] = true
 			}
 			if err := r.visit(engine.Key{Slot: p.Slot, DB: p.DB, Name: p.Name}, fn); err != nil {
@@ -161,6 +160,16 @@ func (r *reader) readRecord(rec *wal.Record, fn visitor) error {
 		}
 	}
 	return nil
+}
+
+// headerOf returns the header that an operation on a meta record writes.
+func headerOf(kind pebble.InternalKeyKind, value []byte) (h keys.Header, err error) {
+	if kind == engine.DeltaKind {
+		h, _, err = engine.Delta(value).Header()
+	} else {
+		_, err = h.Decode(value)
+	}
+	return h, err
 }
 
 // hadExpired reports whether a deleted key had expired, as it does on the new primary too. The next

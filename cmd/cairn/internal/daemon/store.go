@@ -28,6 +28,7 @@ func StoreOptions(conf *config.Config, env Env) engine.Options {
 		o.LogBacklogBytes = math.MaxUint64
 	}
 	o.LogRetention = logRetention(conf)
+	o.LogDeltas = conf.LogDeltas()
 	o.FreeSpaceReserve = uint64(conf.FreeSpaceReserve())
 	o.Packing = packing(conf)
 	o.ExpireFields = types.ExpireFields
@@ -46,6 +47,7 @@ func applySettings(conf *config.Config, store *engine.Store) {
 	store.SetSyncPolicy(syncPolicy(conf))
 	store.SetLogBacklog(uint64(conf.ReplBacklogSize()))
 	store.SetLogRetention(logRetention(conf))
+	store.SetLogDeltas(conf.LogDeltas())
 	store.SetFreeSpaceReserve(uint64(conf.FreeSpaceReserve()))
 	store.SetPacking(packing(conf))
 }
@@ -53,7 +55,7 @@ func applySettings(conf *config.Config, store *engine.Store) {
 // followSettings applies CONFIG SET changes to the current store. CONFIG SET runs between
 // Node.PinStore and Node.UnpinStore, so the store cannot be replaced meanwhile.
 func followSettings(conf *config.Config, store func() *engine.Store) {
-	names := append([]string{"appendfsync", "repl-backlog-size", "log-retention", "maxdisk", "free-space-reserve"}, config.PackingDirectives...)
+	names := append([]string{"appendfsync", "repl-backlog-size", "log-retention", "log-deltas", "maxdisk", "free-space-reserve"}, config.PackingDirectives...)
 	conf.OnChange(names, func() error {
 		applySettings(conf, store())
 		return nil

@@ -23,6 +23,8 @@ type version struct {
 	// size and sum are the length and checksum of the bytes after the header.
 	size int
 	sum  uint32
+	// value holds those bytes, as the base of a delta. It is nil if they are unknown.
+	value []byte
 	// expired is set once the expiry has been reported. The log deletes the record some time later.
 	expired bool
 	// arrived is when the import of its slot brought this version to the shard, or 0.
@@ -30,7 +32,7 @@ type version struct {
 }
 
 func newVersion(h keys.Header, value []byte) *version {
-	return &version{Header: h, size: len(value), sum: crc32.ChecksumIEEE(value)}
+	return &version{Header: h, size: len(value), sum: crc32.ChecksumIEEE(value), value: bytes.Clone(value)}
 }
 
 func (v *version) exists() bool { return v != nil && !v.expired }
@@ -136,7 +138,7 @@ func (t *tracker) applyOps(r *wal.Record, before *version, e *effects) error {
 	if n <= 0 {
 		return errors.New("it has no operation count")
 	}
-	var lastKey, lastValue []byte // the previous operation on a meta record, if it was a write
+	var last write // the previous operation on a meta record, if it was a write
 	for reader := batchrepr.Reader(r.Payload[n:]); ; {
 		kind, key, value, ok, err := reader.Next()
 		if err != nil || !ok {
@@ -155,7 +157,7 @@ func (t *tracker) applyOps(r *wal.Record, before *version, e *effects) error {
 			continue
 		}
 		p, ok := keys.Parse(key)
-		set := kind == pebble.InternalKeyKindSet
+		set, w := kind != pebble.InternalKeyKindDelete, write{key, value, kind == engine.DeltaKind}
 		switch {
 		case !ok || p.Slot != t.slot:
 		case p.Kind == keys.KindImport:
@@ -164,22 +166,47 @@ func (t *tracker) applyOps(r *wal.Record, before *version, e *effects) error {
 			e.elements = e.elements || before != nil && p.ID == before.ID
 		case p.Kind != keys.KindMeta || !bytes.Equal(p.Name, t.name):
 		case set:
-			if t.versions[p.DB], err = decodeVersion(value); err != nil {
+			if t.versions[p.DB], err = w.apply(t.versions[p.DB]); err != nil {
 				return err
 			}
 			e.written = e.written || p.DB == t.physical
 		default:
 			if p.DB == t.physical {
-				e.deleted, e.movedTo = true, receiver(t.versions[p.DB], lastKey, lastValue)
+				e.deleted, e.movedTo = true, receiver(t.versions[p.DB], last)
 			}
 			delete(t.versions, p.DB)
 		}
 		if ok && p.Kind == keys.KindMeta {
-			if lastKey, lastValue = key, value; !set || p.DB == t.physical && bytes.Equal(p.Name, t.name) {
-				lastKey = nil
+			if last = w; !set || p.DB == t.physical && bytes.Equal(p.Name, t.name) {
+				last = write{}
 			}
 		}
 	}
+}
+
+// write is an operation that sets a meta record.
+type write struct {
+	key, value []byte
+	isDelta    bool
+}
+
+// apply returns the version that the write makes of old, which may be nil.
+func (w write) apply(old *version) (*version, error) {
+	if !w.isDelta {
+		return decodeVersion(w.value)
+	}
+	d := engine.Delta(w.value)
+	h, size, err := d.Header()
+	if err == nil && old != nil {
+		if d.Yields(append(h.Append(nil), old.value...)) { // also if old belongs to another key
+			return newVersion(h, old.value), nil
+		}
+		if record, ok := d.Apply(append(old.Append(nil), old.value...)); ok {
+			return decodeVersion(record)
+		}
+	}
+	// The base is unknown if the history starts during the import of the slot.
+	return &version{Header: h, size: size, sum: crc32.ChecksumIEEE(d)}, err
 }
 
 func decodeVersion(record []byte) (*version, error) {
@@ -189,12 +216,12 @@ func decodeVersion(record []byte) (*version, error) {
 }
 
 // receiver returns the meta key if its record is a copy of v, and otherwise nil.
-func receiver(v *version, key, record []byte) *keys.Parsed {
-	if v == nil || key == nil {
+func receiver(v *version, w write) *keys.Parsed {
+	if v == nil || w.key == nil {
 		return nil
 	}
-	other, err := decodeVersion(record)
-	if p, ok := keys.Parse(key); ok && err == nil && other.sameValue(v) && other.ExpireAt == v.ExpireAt {
+	other, err := w.apply(v)
+	if p, ok := keys.Parse(w.key); ok && err == nil && other.sameValue(v) && other.ExpireAt == v.ExpireAt {
 		return &p
 	}
 	return nil

@@ -18,7 +18,6 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
 	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
-	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/replication/backup"
@@ -76,7 +75,7 @@ func restored(dir string) bool {
 func (j *Job) writeRDB(ctx context.Context, format rdb.Format) (w rdb.FileStats, err error) {
 	o := storeOptions()
 	o.ReadOnly = true
-	store, err := engine.Open(j.dir, o) // the lock excludes other processes
+	store, err := backup.OpenRestored(j.dir, o) // the lock excludes other processes
 	if err != nil {
 		return w, err
 	}

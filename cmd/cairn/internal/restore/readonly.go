@@ -112,7 +112,7 @@ func (j *Job) openFrozen(ctx context.Context, o *ViewOptions) (*engine.Store, er
 	}
 	options := FrozenOptions(j.pointInTime)
 	options.ReadOnly = true
-	return engine.Open(j.dir, options)
+	return backup.OpenRestored(j.dir, options)
 }
 
 // openKeyImage opens the snapshot that holds a key directly in the storage. If the slot was

@@ -143,7 +143,7 @@ func (j *intoJob) openView(ctx context.Context) (*backupView, error) {
 	}
 	o := storeOptions()
 	o.ReadOnly = true
-	store, err := engine.Open(j.dir, o)
+	store, err := backup.OpenRestored(j.dir, o)
 	if err != nil {
 		return nil, err
 	}

@@ -76,7 +76,7 @@ var storeFields = []EngineField{
 	{"engine_corrupt_files", "", 0, "up to 8 of the corrupt files that are in use", "empty", "any text",
 		stat(func(s *engine.Stats) string { return s.CorruptFiles })},
 	{"engine_data_format", "cairn_engine_data_format", 0, "the store's data format; it rises when data that needs a newer format is first written", "1 to 3", "",
-		func(n *node.Node, _ *engine.Stats) any { return n.Store.Format() }},
+		func(n *node.Node, _ *engine.Stats) any { return n.Store.DirectoryFormat() }},
 	{"engine_max_data_format", "cairn_engine_max_data_format", 0, "the newest data format that this release reads", "the same on all nodes", "",
 		stat(func(*engine.Stats) int { return engine.MaxFormat })},
 	{"engine_commits", "cairn_engine_commits_total", 0, "commits; each is one log record for a batch of requests that arrived together", "grows with writes", "",
