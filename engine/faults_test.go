@@ -884,7 +884,7 @@ func TestDataDir(t *testing.T) {
 	if current, err := dir.CheckVersion(); err != nil || !current {
 		t.Errorf("an older directory was not upgraded: %v", err)
 	}
-	if err := fsutil.WriteFile(mem, "d/"+datadir.VersionFile, []byte("cairn data folder, version 4\n")); err != nil {
+	if err := fsutil.WriteFile(mem, "d/"+datadir.VersionFile, []byte("cairn data folder, version 99\n")); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Open("d", testOptions(mem)); !errors.Is(err, ErrDataDir) || !strings.Contains(err.Error(), datadir.VersionFile) {

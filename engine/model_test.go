@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine/internal/delta"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
@@ -85,6 +86,9 @@ func (mt *modelTest) key(k modelKey) Key {
 
 func (mt *modelTest) randomKey() modelKey {
 	n := mt.rng.IntN(mt.names)
+	if mt.rng.IntN(4) == 0 {
+		n %= 4 // these keys get chains of deltas
+	}
 	name := fmt.Sprint("k", n)
 	if n%3 == 0 {
 		name = fmt.Sprintf("{tag}%d", n) // many keys in one slot
@@ -199,6 +203,41 @@ func (mt *modelTest) changeSub(k modelKey) {
 	mt.m[k] = v
 }
 
+// edited makes a small value large, and changes a large one slightly. Earlier values often recur.
+func (mt *modelTest) edited(v string) string {
+	if len(v) < delta.MinValue {
+		return largeText(byte(mt.rng.IntN(2)), 1100)
+	}
+	at := mt.rng.IntN(3) * 500
+	return v[:at] + "ab"[mt.rng.IntN(3):] + v[at+mt.rng.IntN(3):]
+}
+
+// edit changes a record or its first sub-key in a way that can be logged as a delta.
+func (mt *modelTest) edit(k modelKey) {
+	v, ok := mt.live(k)
+	if !ok {
+		return
+	}
+	r, _, err := mt.tx.Get(mt.key(k))
+	mt.fatal(err)
+	if r.ID == 0 {
+		v.value = mt.edited(v.value)
+	} else {
+		const sub = "\x00\x00\x00\x00"
+		old, _, err := mt.tx.GetSub(mt.key(k).Slot, r.ID, []byte(sub))
+		v.subs = maps.Clone(v.subs)
+		v.subs[sub] = mt.edited(string(old))
+		mt.fatal(errors.Join(err, mt.tx.PutSub(mt.key(k).Slot, r.ID, []byte(sub), []byte(v.subs[sub]))))
+	}
+	if r.Type == keys.TypeHash {
+		r.Count, r.Bytes = uint64(len(v.subs)), subBytes(v.subs)
+	}
+	r.ExpireAt = int64(mt.rng.IntN(2)) * (mt.clock.ms.Load() + 60_000) // changes the header's length
+	v.expireAt = r.ExpireAt
+	mt.fatal(mt.tx.Put(mt.key(k), r.Header, []byte(v.value)))
+	mt.m[k] = v
+}
+
 func subBytes(subs map[string]string) (n uint64) {
 	for sub, v := range subs {
 		n += keys.SubBytes([]byte(sub), []byte(v))
@@ -233,7 +272,9 @@ func (mt *modelTest) move(from, to modelKey) {
 
 // one performs a random operation in the transaction. The slots must be locked.
 func (mt *modelTest) one(k, k2 modelKey) {
-	switch mt.rng.IntN(10) {
+	switch mt.rng.IntN(16) {
+	case 10, 11, 12, 13, 14, 15:
+		mt.edit(k)
 	case 0, 1, 2, 3:
 		mt.put(k)
 	case 4:

@@ -126,6 +126,7 @@ func (m *mover) export() {
 	if _, err := m.to.BeginImport(m.slots); err != nil {
 		m.t.Fatal(err)
 	}
+	m.t.Cleanup(m.from.LogWholeValues(m.slots))
 	m.at = m.from.End()
 	for i, slot := range m.slots {
 		at, err := m.from.ExportSlot(context.Background(), slot, m.send)

@@ -22,6 +22,7 @@ func testOptions(fs vfs.FS) Options {
 		MemTableBytes:    256 << 10,
 		LogSegmentBytes:  256 << 10,
 		SeparateBytes:    64,
+		LogDeltas:        true,
 		cores:            8,
 		minPartBytes:     256,
 	}

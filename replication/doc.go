@@ -20,7 +20,7 @@
 //	port          the port that it listens on, or "copy" on the second connection of a repair
 //	address       the address at which clients reach it; if empty, the connection's source
 //	capabilities  comma-separated names: s2, messages, functions, digest, ranges, format=N,
-//	              shard=ID
+//	              shard=ID, whole-values
 //	end, link     the end offset of its log, and the checksum of the record that ends there
 //	full          1 if it requires a full sync
 //	terms         its term history, newest last: up to 256 comma-separated id:start pairs
@@ -86,6 +86,10 @@
 // it. A node rejects a replica that cannot read its store's format, and disconnects one before it
 // would receive the record that raises the format. Manager.CheckReplicasRead lets a primary avoid
 // that.
+//
+// Format 4 concerns only the log's deltas. A replica that does not read it is accepted, vetoes further
+// deltas, and gets a full sync if it lacks any earlier ones. A node with such a replica passes the
+// veto on to its own primary, by reconnecting with the capability whole-values.
 //
 // # Full sync
 //

@@ -22,7 +22,7 @@ import (
 //	install the store as after a full sync
 //
 // After each step, the replaced data has its exact state at one offset: a copy is never older than
-// the previous step's offset, and records hold absolute values. The primary therefore holds only
+// the previous step's offset, and their replay is idempotent. The primary therefore holds only
 // the log of one step, and any primary with that history can continue the resync. With another
 // history it starts again from the first step. Each slot has an old or a new copy throughout.
 

@@ -74,6 +74,30 @@ func awaitRecoveryWindow(t *testing.T, url string, at time.Time) {
 	})
 }
 
+func TestKeyHistoryWithDeltas(t *testing.T) {
+	testnode.Parallel(t)
+	url, large := "file://"+t.TempDir(), strings.Repeat("0123456789", 400)
+	n := testnode.StartCairn(t)
+	mustReply(t, dial(t, n), "MSET", "k", large, "{k}similar", large)
+	n.SetArgs("--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1")
+	if err := n.Restart(false); err != nil {
+		t.Fatal(err)
+	}
+	conn := dial(t, n)
+	cairn(t, exitOK, "backup", n.Addr(), "--name", "start")
+	for _, commands := range []string{"EXPIRE k 1000", "APPEND k x", "PERSIST k", "MULTI;GET {k}similar;RENAME k {k}similar;EXEC"} {
+		nextMillisecond(t)
+		for command := range strings.SplitSeq(commands, ";") {
+			mustReply(t, conn, strings.Fields(command)...)
+		}
+	}
+	awaitRecoveryWindow(t, url, nextMillisecond(t))
+	r := keyHistory(t, []keyhistory.Kind{keyhistory.TTLChanged, keyhistory.Written, keyhistory.TTLChanged, keyhistory.Renamed}, url, "k")
+	if got := r.Changes[1].New.Bytes; got != int64(len(large)+1) {
+		t.Errorf("the value has %d bytes after APPEND", got)
+	}
+}
+
 func TestKeyHistory(t *testing.T) {
 	testnode.Parallel(t)
 	bucket, scratch, identity := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "key")

@@ -67,7 +67,7 @@ func prepareNode(t testing.TB, b bucket.Bucket) *node {
 	n.set.Store(&set)
 	n.o = engine.Options{
 		FS: n.fs, CacheBytes: 8 << 20, RecordCacheBytes: 1 << 20, MemTableBytes: 256 << 10,
-		LogSegmentBytes: 1 << 20, FreeSpaceReserve: 1, SyncPolicy: wal.EverySec,
+		LogSegmentBytes: 1 << 20, FreeSpaceReserve: 1, SyncPolicy: wal.EverySec, LogDeltas: true,
 	}
 	return n
 }
@@ -156,6 +156,8 @@ func (n *node) write(commits int) {
 		if n.rng.IntN(4) == 0 {
 			_, err := tx.Delete(k)
 			n.fatal(err)
+		} else if r, _, err := tx.Get(k); err == nil && len(r.Value) > 2000 { // logged as a delta
+			n.fatal(tx.Put(k, r.Header, fmt.Append(nil, i, string(r.Value[100:]))))
 		} else {
 			value := make([]byte, n.rng.IntN(3000))
 			n.randomize(value)

@@ -107,7 +107,11 @@ func (w *worker) operation() operation {
 		return w.collection()
 	}
 	k := w.key()
-	switch w.rng.IntN(10) {
+	switch w.rng.IntN(13) {
+	case 10, 11: // these keys are mostly large, and get chains of deltas
+		return w.setRange(w.keyName(w.rng.IntN(4)))
+	case 12:
+		return operation{[][]string{{"EXPIRE", k, "100000"}}, func(map[string]string) string { return "" }}
 	case 0:
 		return operation{[][]string{{"DEL", k}}, func(m map[string]string) string {
 			_, had := m[k]

@@ -45,11 +45,12 @@ type shape struct {
 }
 
 // shapes covers the core types, and the ways to store a value: in an SSTable, in a blob file,
-// packed, and as sub-keys.
+// packed, and as sub-keys. The versions of the largest string are logged as deltas.
 var shapes = []*shape{
 	{"SET", false, "GET", 1, 100},
 	{"SET", false, "GET", 1, 600},
 	{"SET", false, "GET", 1, 1000},
+	{"SETRANGE 0", false, "GET", 1, editedSize},
 	{"HSET", true, "HVALS", 3, 20},
 	{"HSET", true, "HVALS", 3, 100},
 	{"RPUSH", false, "LRANGE 0 -1", 3, 20},
@@ -71,11 +72,18 @@ func noise(name string, size int) string {
 // labelSize is the length of the readable prefix of an element.
 const labelSize = 12
 
+// editedSize is the size of the elements that have all but their label in common.
+const editedSize = 1100
+
 // elements returns the content of a version, which is sorted.
 func (v version) elements() (elements []string) {
 	for i := range v.shape.elements {
 		label := fmt.Sprintf("v%08d.%d ", v.serial, i)
-		elements = append(elements, label+noise(label, v.shape.size-labelSize))
+		seed := label
+		if v.shape.size == editedSize {
+			seed = ""
+		}
+		elements = append(elements, label+noise(seed, v.shape.size-labelSize))
 	}
 	return elements
 }
@@ -99,6 +107,9 @@ func (v version) writeCommands(key string) [][]string {
 	commands := [][]string{{"DEL", key}}
 	if !v.exists() {
 		return commands
+	}
+	if v.shape.size == editedSize {
+		commands = [][]string{{"PERSIST", key}}
 	}
 	write := withKey(v.shape.write, key)
 	for i, element := range v.elements() {

@@ -33,7 +33,7 @@ import (
 
 var (
 	writeFixture = flag.Bool("write-fixture", false, "write the missing fixtures and field lists of testnode.Releases")
-	writeFormat  = flag.Bool("write-format", false, "write the fixture of data format 3 with this build")
+	writeFormat  = flag.Bool("write-format", false, "write the fixture of data format 4 with this build")
 )
 
 var fixtureArgs = []string{"--cluster-enabled", "yes", "--cluster-databases", "4"}
@@ -49,12 +49,15 @@ func TestFixturesOfReleases(t *testing.T) {
 		}
 	}
 	if *writeFormat {
-		buildFixture(t, format3Path, testnode.Binary(t), format3Writes, format3Reads)
+		buildFixture(t, format4Path, testnode.Binary(t), format4Writes, format4Reads)
+	}
+	if mustRecord(t, format3Path) {
+		buildFixture(t, format3Path, testnode.Releases[3].Binary(t), format3Writes, format3Reads)
 	}
 	if mustRecord(t, format2Path) {
 		buildFixture(t, format2Path, testnode.Format2Release.Binary(t), format2Writes, format2Reads())
 	}
-	if _, err := os.Stat(format3Path); err != nil {
+	if _, err := os.Stat(format4Path); err != nil {
 		t.Fatal(err)
 	}
 	archives, _ := filepath.Glob(filepath.Join(filepath.Dir(format2Path), "*.zip"))
@@ -122,6 +125,8 @@ func checkFixture(t *testing.T, archive string) {
 		switch archive {
 		case format2Path:
 			mustPipeline(t, conn, format2Writes(fixtureRounds))
+		case format4Path:
+			mustPipeline(t, conn, format4Writes(fixtureRounds))
 		case format3Path:
 			mustPipeline(t, conn, format3Writes(fixtureRounds))
 		}

@@ -12,16 +12,18 @@ import (
 )
 
 // filler writes larger, unchecked values so that logs grow and are truncated, stores flush and
-// compact, and migrated slots contain data.
+// compact, and migrated slots contain data. Its small changes of them are logged as deltas.
 type filler struct {
 	client *lincheck.Client
 	rng    *rand.Rand
 }
 
 const (
-	fillerKeys     = 3000
-	fillerValue    = 4 << 10
-	fillerInterval = 4 * time.Millisecond
+	fillerKeys       = 3000
+	fillerValue      = 4 << 10
+	fillerEdited     = 50
+	fillerEditedSize = 20 << 10 // more than one chunk
+	fillerInterval   = 4 * time.Millisecond
 )
 
 func newFiller(r *lincheck.Router, seed uint64) *filler {
@@ -34,6 +36,7 @@ func (f *filler) run(ctx context.Context) {
 		n := f.rng.IntN(fillerKeys)
 		value := strings.Repeat(fmt.Sprintf("%08d", i), f.rng.IntN(fillerValue)/8)
 		f.client.Do(ctx, []string{"SET", fmt.Sprint("fill:", n), value})
+		f.client.Do(ctx, []string{"SETRANGE", fmt.Sprint("fill:", n%fillerEdited), fmt.Sprint(f.rng.IntN(fillerEditedSize)), fmt.Sprint(i)})
 		_ = wake.Sleep(ctx, fillerInterval)
 	}
 }

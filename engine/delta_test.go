@@ -1,0 +1,240 @@
+package engine
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/cairndb/cairn/engine/fsutil"
+	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/poll"
+)
+
+// largeText returns a value that resembles none with another seed.
+func largeText(seed byte, n int) string {
+	b := make([]byte, n/2)
+	_, _ = rand.NewChaCha8([32]byte{seed}).Read(b)
+	return fmt.Sprintf("%x", b)
+}
+
+// prepend adds an x to the start of a string, and reports whether that was logged as a delta.
+func prepend(t *testing.T, s *Store, name string) (isDelta bool) {
+	t.Helper()
+	from := s.End()
+	inTxn(t, s, key(name).Slot, func(tx *Txn) error {
+		r, _, err := tx.Get(key(name))
+		return errors.Join(err, tx.Put(key(name), r.Header, append([]byte("x"), r.Value...)))
+	})
+	return s.DeltasEnd() > from && s.End()-from < 200
+}
+
+func wantPrepend(t *testing.T, s *Store, when string, isDelta bool) {
+	t.Helper()
+	if got := prepend(t, s, "k"); got != isDelta {
+		t.Errorf("%s: logged a delta: %v, want %v", when, got, isDelta)
+	}
+}
+
+func reopen(t *testing.T, s *Store, closeStore func(*Store) error) *Store {
+	t.Helper()
+	noError(t, closeStore(s))
+	o := s.o
+	o.FS = s.disk.Unwrap()
+	return openTest(t, s.dir.Path, o)
+}
+
+func TestDeltasNeedPermission(t *testing.T) {
+	t.Parallel()
+	full := &faults{err: syscall.ENOSPC, hits: writesTo(datadir.VersionFile)}
+	s := openTest(t, "d", testOptions(errorfs.Wrap(vfs.NewMem(), full)))
+	for range 2 { // an overwrite is logged whole, even if it changes nothing
+		mustSet(t, s, "k", largeText(1, 4000))
+	}
+	veto := errOldNode
+	s.OnFormatRaise(func(int) error { return veto })
+	wantPrepend(t, s, "veto", false)
+	veto = nil
+	s.deltas.verdict.Store(nil)
+	full.on.Store(true)
+	wantPrepend(t, s, "full disk", false)
+	full.on.Store(false)
+	s.deltas.verdict.Store(nil)
+	s.NoteReplication()
+	noError(t, errors.Join(s.Follow(), s.Promote()))
+	s.SuspendDeltas()
+	wantPrepend(t, s, "before replicas have connected", false)
+	s.deltas.verdict.Store(nil)
+	release := s.LogWholeValues([]uint16{key("k").Slot})
+	wantPrepend(t, s, "migration", false)
+	release()
+	wantFormat(t, s, 1)
+
+	from := s.End()
+	wantPrepend(t, s, "permitted", true)
+	if _, err := s.SlotTail(t.Context(), []uint16{key("k").Slot}, from, s.End(), func(SlotBatch) error { return nil }); !errors.Is(err, ErrExportAgain) {
+		t.Errorf("tail with a delta: got %v, want ErrExportAgain", err)
+	}
+	veto = errOldNode
+	s.SuspendDeltas()
+	wantPrepend(t, s, "later veto", false)
+	if err := setFormat2Key(s); !errors.Is(err, ErrFormatVetoed) || s.SlotFormat() != 1 {
+		t.Errorf("deltas have raised the format of the data to %d: %v", s.SlotFormat(), err)
+	}
+	veto = nil
+	noError(t, setFormat2Key(s))
+	wantVersionFile(t, s.dir, DeltaFormat)
+}
+
+func TestDeltaFormatEndsWithTheLastDelta(t *testing.T) {
+	t.Parallel()
+	s, replica, _ := openPair(t)
+	mustSet(t, s, "k", largeText(1, 4000))
+	wantPrepend(t, s, "enabled", true)
+	catchUp(t, rand.New(rand.NewPCG(1, 1)), s, replica)
+	wantVersionFile(t, replica.dir, DeltaFormat)
+	for _, closeStore := range []func(*Store) error{(*Store).CloseUnflushed, (*Store).Close} {
+		s = reopen(t, s, closeStore)
+		wantVersionFile(t, s.dir, DeltaFormat)
+	}
+	s.SetLogDeltas(false)
+	_, err := s.HoldLog(0, ForBackup, nil)
+	noError(t, errors.Join(err, s.Close()))
+	wantVersionFile(t, s.dir, DeltaFormat)
+
+	s = reopen(t, s, (*Store).Close)
+	wantPrepend(t, s, "enabled again", true)
+	s.SetLogDeltas(false)
+	end := s.End()
+	wantPrepend(t, s, "disabled", false)
+	noError(t, s.Close())
+	wantVersionFile(t, s.dir, 1)
+	s = reopen(t, s, (*Store).Close)
+	if v, _ := get(t, s, "k"); s.log.Start() != end || v != "xxx"+largeText(1, 4000) {
+		t.Errorf("the log starts at %d, want %d; the value is %.8s", s.log.Start(), end, v)
+	}
+}
+
+// TestDeltasOfSubKeys changes sub-keys that are not in memory. A deleted value must not become a base.
+func TestDeltasOfSubKeys(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{2000, 16000} { // only the former fits into the record cache
+		for _, deletion := range []string{"none", "earlier", "same commit"} {
+			s, replica, _ := openPair(t)
+			k, sub, text := key("k"), []byte{0, 0, 0, 0}, largeText(1, size)
+			h := keys.Header{Type: keys.TypeString, Encoding: keys.EncodingSpread, Count: 20000}
+			inTxn(t, s, k.Slot, func(tx *Txn) (err error) {
+				h.ID, err = tx.NewID(k.Slot)
+				return errors.Join(err, tx.PutSub(k.Slot, h.ID, sub, []byte(text)), tx.Put(k, h, nil))
+			})
+			s = reopen(t, s, (*Store).Close)
+			read := func(tx *Txn, when string) error {
+				_, _, err := tx.PeekSub(k.Slot, h.ID, sub)
+				if err == nil && when == deletion {
+					err = tx.DeleteSubRange(k.Slot, h.ID, SubRange{From: sub})
+				}
+				return err
+			}
+			inTxn(t, s, k.Slot, func(tx *Txn) error { return read(tx, "earlier") })
+			inTxn(t, s, k.Slot, func(tx *Txn) error {
+				return errors.Join(read(tx, "same commit"), tx.PutSub(k.Slot, h.ID, sub, []byte("x"+text)))
+			})
+			catchUp(t, rand.New(rand.NewPCG(1, 1)), s, replica)
+			if isDelta := s.DeltasEnd() > 0; !sameStores(t, s, replica) || isDelta != (deletion == "none") {
+				t.Errorf("%d bytes, deletion %q: logged a delta: %v", size, deletion, isDelta)
+			}
+		}
+	}
+}
+
+func TestDeltasCountTowardsADrain(t *testing.T) {
+	t.Parallel()
+	o := testOptions(vfs.NewMem())
+	o.RecordCacheBytes = 64 << 20
+	s := openTest(t, "d", o)
+	mustSet(t, s, "k", largeText(1, 16000))
+	for range s.o.replayLimit() / 15000 {
+		prepend(t, s, "k")
+	}
+	poll.Until(t, "a drain", func() bool { return s.drainer.count.Load() > 0 })
+}
+
+// stalePair returns a primary, and a replica that has missed a delta of the key k because its base
+// was corrupt. The file is intact again.
+func stalePair(t *testing.T, inRecovery bool) (primary, replica *Store) {
+	primary, replica, o := openPair(t)
+	rng := rand.New(rand.NewPCG(1, 1))
+	mustSet(t, primary, "k", largeText(1, 8000))
+	catchUp(t, rng, primary, replica)
+	replica = reopen(t, replica, (*Store).Close)
+	wantPrepend(t, primary, "primary", true)
+	if inRecovery {
+		catchUp(t, rng, primary, replica)
+	}
+	noError(t, replica.CloseUnflushed())
+	file := largestFile(t, o.FS, "/b/store", "*.blob")
+	intact := readAll(t, o.FS, file)
+	flip(t, o.FS, file, 0.5)
+	replica = openTest(t, "/b", o)
+	catchUp(t, rng, primary, replica)
+	noError(t, errors.Join(replica.Close(), fsutil.WriteFile(o.FS, file, intact)))
+	return primary, openTest(t, "/b", o)
+}
+
+func TestMissedDeltaIsReported(t *testing.T) {
+	t.Parallel()
+	for _, inRecovery := range []bool{false, true} {
+		_, s := stalePair(t, inRecovery)
+		ctx, slot := t.Context(), key("k").Slot
+		want := []SlotRange{{slot, slot}}
+		if d := s.Health().Damage; len(d) != 1 || !slices.Equal(d[0].Slots, want) || !slices.Equal(s.DamagedRanges(), want) {
+			t.Errorf("got the damage %v and %v, want %v", d, s.DamagedRanges(), want)
+		}
+		report, err := s.Check(ctx)
+		noError(t, err)
+		_, errExport := s.ExportSlot(ctx, slot, func(SlotBatch) error { return nil })
+		_, errCheckpoint := s.Checkpoint(ctx)
+		for i, err := range []error{report.Err(), errExport, errCheckpoint, s.CopyRange(ctx, want[0], io.Discard), s.ConfirmCorruption(ctx)} {
+			if !errors.Is(err, ErrCorrupt) {
+				t.Errorf("reader %d: got %v, want ErrCorrupt", i, err)
+			}
+		}
+	}
+}
+
+func TestStaleKeyIsRepaired(t *testing.T) {
+	t.Parallel()
+	slot := key("k").Slot
+	for name, repair := range map[string]func(t *testing.T, primary, s *Store){
+		"replicated write": func(t *testing.T, primary, s *Store) {
+			mustSet(t, primary, "k", "new")
+			catchUp(t, rand.New(rand.NewPCG(1, 1)), primary, s)
+			noError(t, s.Stale())
+		},
+		"FLUSHALL": func(t *testing.T, _, s *Store) {
+			noError(t, s.Promote())
+			withGlobalLock(t, s, (*Txn).FlushAll)
+			noError(t, errors.Join(s.Stale(), s.Close()))
+		},
+		"patch": func(t *testing.T, primary, s *Store) {
+			var copied bytes.Buffer
+			p, slots := s.NewPatch(), SlotRange{slot, slot}
+			noError(t, errors.Join(primary.CopyRange(t.Context(), slots, &copied), p.Add(t.Context(), slots, &copied), s.Close()))
+			noError(t, p.Apply("/b", testOptions(s.disk.Unwrap()), s.End(), s.End()))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			primary, s := stalePair(t, false)
+			repair(t, primary, s)
+			checkStore(t, reopen(t, s, (*Store).CloseUnflushed))
+		})
+	}
+}
