@@ -28,7 +28,7 @@ type Checkpoint struct {
 	// Keys is the number of keys at Until, including expired keys that have not been removed. It is
 	// -1 if the keys could not be counted without blocking other transactions.
 	Keys int64
-	// Format is a data format that covers the files and the log up to Until.
+	// Format is a data format that covers the files and the log up to Until, except for deltas.
 	Format int
 
 	s    *Store
@@ -177,9 +177,6 @@ func (c *Checkpoint) end(ctx context.Context) error {
 func (c *Checkpoint) describe(from Offset) (err error) {
 	s := c.s
 	c.Start, c.Format = wal.Start{Offset: from}, s.Format()
-	if from < s.DeltasEnd() {
-		c.Format = max(c.Format, DeltaFormat)
-	}
 	if c.Start.Link, err = s.log.LinkAt(from); err != nil {
 		return fmt.Errorf("engine: checkpoint: %w", err)
 	}

@@ -15,12 +15,12 @@ import (
 
 // A commit logs a large value as a delta if it resembles the key's committed value, its base. The
 // base comes from memory, or from a copy of what the transaction has read from disk; a commit never
-// reads. A record that is overwritten without being read is logged whole, so that it costs a replica
-// no read either, and replaces a corrupt copy there.
+// reads. A record that is overwritten without being read is logged whole, so that it costs a
+// replica no read either, and replaces a corrupt copy there.
 
 const (
-	// maxBaseBytes limits the copies of a transaction. Each copy that is used saves as much memory in
-	// the log record.
+	// maxBaseBytes limits the copies of a transaction. Each copy that is used saves as much memory
+	// in the log record.
 	maxBaseBytes = 4 << 20
 	// maxNotedReads limits the records whose reads a transaction remembers.
 	maxNotedReads = 16 << 10
@@ -47,6 +47,7 @@ func (e *deltaEncoder) reset() {
 	const retainedKeys, retainedBytes = 256, 256 << 10
 	switch n := len(e.read) + len(e.bases); {
 	case n > retainedKeys || max(e.copies.Used(), cap(e.base)) > retainedBytes:
+		e.copies.Recycle()
 		*e = deltaEncoder{}
 	case n > 0:
 		clear(e.read)

@@ -79,6 +79,7 @@ type crashTest struct {
 	policy  wal.Policy
 	history []commitPoint
 	cr      *crasher
+	flushes sync.WaitGroup
 	o       Options
 	// The offset that must survive the last crash, and where that crash occurred.
 	mustSurvive Offset
@@ -133,6 +134,10 @@ func (ct *crashTest) step() {
 	if ct.rng.IntN(60) == 0 {
 		ct.fatal(ct.s.Flush(ct.t.Context()))
 	}
+	if ct.rng.IntN(20) == 0 { // a drain that overlaps the next commits
+		s := ct.s
+		ct.flushes.Go(func() { _ = s.Flush(ct.t.Context()) }) // Close reports a failure
+	}
 	if ct.rng.IntN(200) == 0 {
 		ct.clock.advance(time.Second)
 	}
@@ -172,6 +177,7 @@ func (ct *crashTest) run(n int) {
 		}
 		fs, ct.mustSurvive = ct.cr.crashed, ct.cr.ackedAt
 		ct.crashing = fmt.Sprintf("%s, with %d%% of unsynced data kept", ct.cr.crashing, ct.cr.cfg.UnsyncedDataPercent)
+		ct.flushes.Wait()
 		ct.fatal(s.Close())
 	}
 }

@@ -123,7 +123,8 @@ func TestDeltaFormatEndsWithTheLastDelta(t *testing.T) {
 	}
 }
 
-// TestDeltasOfSubKeys changes sub-keys that are not in memory. A deleted value must not become a base.
+// TestDeltasOfSubKeys changes sub-keys that are not in memory. A deleted value must not become a
+// base.
 func TestDeltasOfSubKeys(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{2000, 16000} { // only the former fits into the record cache
@@ -152,6 +153,34 @@ func TestDeltasOfSubKeys(t *testing.T) {
 				t.Errorf("%d bytes, deletion %q: logged a delta: %v", size, deletion, isDelta)
 			}
 		}
+	}
+}
+
+// TestDeltaDuringADrain changes a sub-key after a drain has taken it, and before the drain reads
+// it.
+func TestDeltaDuringADrain(t *testing.T) {
+	t.Parallel()
+	s := openTest(t, "d", testOptions(vfs.NewMem()))
+	k, sub, text := key("k"), []byte{0, 0, 0, 0}, largeText(1, 2000)
+	h := keys.Header{Type: keys.TypeString, Encoding: keys.EncodingSpread, Count: 20000}
+	inTxn(t, s, k.Slot, func(tx *Txn) (err error) {
+		h.ID, err = tx.NewID(k.Slot)
+		return errors.Join(err, tx.PutSub(k.Slot, h.ID, sub, []byte(text)), tx.Put(k, h, nil))
+	})
+	s.drainer.batch.Lock()
+	flushed := make(chan error, 1)
+	go func() { flushed <- s.Flush(t.Context()) }()
+	poll.Until(t, "the drain has taken the sub-key", func() bool {
+		s.publishMu.Lock()
+		defer s.publishMu.Unlock()
+		return s.records.TakenBytes(k.Slot) > 0
+	})
+	inTxn(t, s, k.Slot, func(tx *Txn) error { return tx.PutSub(k.Slot, h.ID, sub, []byte("x"+text)) })
+	s.drainer.batch.Unlock()
+	noError(t, <-flushed)
+	s = reopen(t, s, (*Store).CloseUnflushed)
+	if v, err := s.db.GetCopy(keys.AppendSub(nil, k.Slot, h.ID, sub)); err != nil || string(v) != "x"+text || s.DeltasEnd() == 0 {
+		t.Errorf("recovered %.8q, %v; the deltas end at %d", v, err, s.DeltasEnd())
 	}
 }
 
@@ -202,7 +231,11 @@ func TestMissedDeltaIsReported(t *testing.T) {
 		noError(t, err)
 		_, errExport := s.ExportSlot(ctx, slot, func(SlotBatch) error { return nil })
 		_, errCheckpoint := s.Checkpoint(ctx)
-		for i, err := range []error{report.Err(), errExport, errCheckpoint, s.CopyRange(ctx, want[0], io.Discard), s.ConfirmCorruption(ctx)} {
+		errRead := s.View(func(tx *Txn) error {
+			_, _, err := tx.Get(key("k"))
+			return err
+		}, key("k"))
+		for i, err := range []error{errRead, report.Err(), errExport, errCheckpoint, s.CopyRange(ctx, want[0], io.Discard), s.ConfirmCorruption(ctx)} {
 			if !errors.Is(err, ErrCorrupt) {
 				t.Errorf("reader %d: got %v, want ErrCorrupt", i, err)
 			}
@@ -217,6 +250,11 @@ func TestStaleKeyIsRepaired(t *testing.T) {
 		"replicated write": func(t *testing.T, primary, s *Store) {
 			mustSet(t, primary, "k", "new")
 			catchUp(t, rand.New(rand.NewPCG(1, 1)), primary, s)
+			noError(t, s.Stale())
+		},
+		"own write": func(t *testing.T, _, s *Store) { // the counters include the missed byte
+			noError(t, s.Promote())
+			mustSet(t, s, "k", "new")
 			noError(t, s.Stale())
 		},
 		"FLUSHALL": func(t *testing.T, _, s *Store) {

@@ -31,9 +31,8 @@
 //
 // Third, Pebble's own WAL is disabled. After a crash, Pebble reverts to its last flush, and the log
 // is replayed from the applied offset found there. Log records hold absolute values, or deltas
-// that verify their result (package delta), so replay is idempotent.
-// The log is synced before each write to Pebble's MANIFEST, so Pebble is never ahead of
-// the log.
+// that verify their result (package delta), so replay is idempotent. The log is synced before each
+// write to Pebble's MANIFEST, so Pebble is never ahead of the log.
 //
 // Fourth, a slot's data (records, sub-keys, expiry index and counters) changes only under the
 // slot's write lock, and in a single log record.

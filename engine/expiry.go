@@ -10,6 +10,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/arena"
 	"github.com/cairndb/cairn/engine/internal/idle"
 	"github.com/cairndb/cairn/engine/internal/lsm"
+	"github.com/cairndb/cairn/engine/internal/stale"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
@@ -360,6 +361,9 @@ func (t *Txn) expireEntry(p keys.Parsed) (n int, err error) {
 	case p.Expiry == keys.ExpireKey && r.ExpireAt == at, p.Expiry == keys.ExpireField && r.FieldExpireAt == at && expired(&r.Header, t):
 		_, err = t.Delete(k)
 	case p.Expiry == keys.ExpireField && r.FieldExpireAt == at:
+		if t.isStale() {
+			return 0, stale.Error(k.Slot)
+		}
 		return t.expireFields(k, r)
 	default:
 		key := keys.AppendExpiry(t.arena.Alloc(16 + len(p.Name))[:0], p.Slot, p.ExpireAt, p.Expiry, p.DB, p.Name)

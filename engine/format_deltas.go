@@ -22,8 +22,8 @@ const (
 	verdictLifetime = 100 * time.Millisecond
 	// announceRetry is the time between attempts to write the version file.
 	announceRetry = 10 * time.Second
-	// replicaGrace delays the first delta of a new primary that has replicated before, so that older
-	// replicas can connect and veto it.
+	// replicaGrace delays the first delta of a new primary that has replicated before, so that
+	// older replicas can connect and veto it.
 	replicaGrace = time.Minute
 	// maxStaleBytes is the value of stale.Set.MaxBytes after recovery.
 	maxStaleBytes = 1 << 20
@@ -35,11 +35,11 @@ type deltaState struct {
 	enabled   atomic.Bool
 	announced atomic.Bool // the version file names DeltaFormat; changed under formatState.fileMu
 	verdict   atomic.Pointer[deltaVerdict]
-	// end is greater than the start of every record with deltas. It is raised before such a record is
-	// appended, so it covers everything that a reader of the log can have seen.
+	// end is greater than the start of every record with deltas. It is raised before such a record
+	// is appended, so it covers everything that a reader of the log can have seen.
 	end atomic.Uint64
-	// omitted is the number of bytes that deltas have saved since the last drain began. Recovery has
-	// to write them, so they count towards the next drain.
+	// omitted is the number of bytes that deltas have saved since the last drain began. Recovery
+	// has to write them, so they count towards the next drain.
 	omitted atomic.Uint64
 }
 
@@ -59,8 +59,8 @@ func (s *Store) SetLogDeltas(enabled bool) {
 // again. A commit in progress may still log some. For the server.
 func (s *Store) SuspendDeltas() { s.deltas.suspend(0) }
 
-// DeltasEnd returns an offset at or after which no record with deltas starts. It covers all log that
-// was read before the call. For the server.
+// DeltasEnd returns an offset at or after which no record with deltas starts. It covers all log
+// that was read before the call. For the server.
 func (s *Store) DeltasEnd() Offset { return min(s.log.End(), s.deltas.end.Load()) }
 
 // DirectoryFormat returns the data format that a release must read in order to open the directory.
@@ -176,8 +176,8 @@ func (d *deltaState) seal() (end Offset, err error) {
 	return s.log.End(), s.log.Seal(all[len(all)-1])
 }
 
-// withdraw returns the directory to the format of its stored data, if deltas are disabled. The store
-// must be flushed and closing.
+// withdraw returns the directory to the format of its stored data, if deltas are disabled. The
+// store must be flushed and closing.
 func (d *deltaState) withdraw() error {
 	s := d.s
 	if !d.announced.Load() || d.enabled.Load() {

@@ -72,7 +72,8 @@ func (s *Store) slotsWithoutCounters() (lost []damage.SlotRange) {
 	return damage.Merge(lost)
 }
 
-// Stale returns an ErrCorrupt if a key has missed a logged delta, and otherwise nil. For the server.
+// Stale returns an ErrCorrupt if a key has missed a logged delta, and otherwise nil.
+// For the server.
 func (s *Store) Stale() error { return s.stale.Err() }
 
 func (s *Store) staleSlots() (ranges []damage.SlotRange) {

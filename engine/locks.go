@@ -43,7 +43,8 @@ type slotState struct {
 	importing *slotImport
 	// wholeValues counts the callers of LogWholeValues.
 	wholeValues atomic.Int32
-	// rangeDeleted is set if the record cache may have copies of deleted sub-keys; see DeleteSubRange.
+	// rangeDeleted is set if the record cache may have copies of deleted sub-keys; see
+	// DeleteSubRange.
 	rangeDeleted bool
 }
 

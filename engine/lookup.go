@@ -68,6 +68,12 @@ func (t *Txn) seek(k Key) (*Record, error) {
 	return t.memo.record()
 }
 
+// isStale reports whether the value in the memo has missed a delta, and must not be read.
+func (t *Txn) isStale() bool {
+	m := &t.memo
+	return t.s.stale.Any() && t.set.Find(m.hash, m.key) < 0 && t.s.stale.Affects(m.key, m.rec.ID)
+}
+
 // seekStored loads k into the memo.
 func (t *Txn) seekStored(k Key) error {
 	if t.memo.is(k) {
@@ -91,6 +97,10 @@ func (t *Txn) peek(k Key) bool {
 	hash := writeset.Hash(t.keyBuf)
 	if i := t.set.Find(hash, t.keyBuf); i >= 0 {
 		t.remember(hash, t.set.Ops()[i].Val)
+		return true
+	}
+	if stored := t.s.stale.Placeholder(t.keyBuf); stored != nil {
+		t.remember(hash, stored)
 		return true
 	}
 	stored, known := t.s.records.Get(&t.arena, hash, t.keyBuf)
@@ -119,6 +129,9 @@ func (t *Txn) lookup(slot uint16, hash uint64, key []byte) ([]byte, error) {
 	}
 	if t.readsImport(slot) {
 		return t.s.db.GetCopy(key)
+	}
+	if rec := t.s.stale.Placeholder(key); rec != nil {
+		return rec, nil
 	}
 	if rec, ok := t.s.records.Get(&t.arena, hash, key); ok {
 		return rec, nil

@@ -84,9 +84,9 @@ type Options struct {
 	LogBacklogBytes uint64
 	// LogRetention retains log by its age, in addition to the backlog. See Store.SetLogRetention.
 	LogRetention LogRetention
-	// LogDeltas logs only the difference if a write changes a small part of a large value. That needs
-	// DeltaFormat. If it is not set, Close drops the log up to its last delta, so that older releases
-	// can open the directory.
+	// LogDeltas logs only the difference if a write changes a small part of a large value. That
+	// needs DeltaFormat. If it is not set, Close drops the log up to its last delta, so that older
+	// releases can open the directory.
 	LogDeltas bool
 	// FreeSpaceReserve is the free disk space below which writes are rejected. See
 	// Store.SetFreeSpaceReserve.

@@ -86,8 +86,10 @@ func (r *replayer) fill(b *pebble.Batch) error {
 	}
 	r.deltas.Coalesce = true
 	return r.deltas.Resolve(r.repr[logrecord.BatchHeader:], func(kind pebble.InternalKeyKind, key, value []byte) error {
-		if kind == delta.Kind && r.aheadOfLog { // the key may be newer than the end of the log
-			return nil
+		if kind == delta.Kind && r.aheadOfLog {
+			if _, err := r.db.GetCopy(key); err == nil { // the key may be newer than the end of the log
+				return nil
+			}
 		}
 		return r.stale.Write(b, kind, key, value)
 	})

@@ -17,9 +17,9 @@ import (
 // record.
 const maxResolvedBytes = 2 << 20
 
-// resolve replaces the deltas in the decoded operations of a batch with whole values. The records are
-// still logged verbatim. A delta remains if its base is corrupt, and makes its key stale: the log
-// must keep growing, because it is what a replica acknowledges, and what its repair needs.
+// resolve replaces the deltas in the decoded operations of a batch with whole values. The records
+// are still logged verbatim. A delta remains if its base is corrupt, and makes its key stale: the
+// log must keep growing, because it is what a replica acknowledges, and what its repair needs.
 func (a *applier) resolve(batch []logrecord.Record) error {
 	var resolver delta.Resolver
 	size := 0

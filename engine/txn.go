@@ -11,6 +11,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/counters"
 	"github.com/cairndb/cairn/engine/internal/delta"
 	"github.com/cairndb/cairn/engine/internal/lsm"
+	"github.com/cairndb/cairn/engine/internal/stale"
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/internal/tables"
 	"github.com/cairndb/cairn/engine/internal/writeset"
@@ -218,6 +219,9 @@ func (t *Txn) Get(k Key) (Record, bool, error) {
 	if r == nil || expired(&r.Header, t) {
 		t.missed(k)
 		return Record{}, false, nil
+	}
+	if t.s.stale.Any() && t.isStale() {
+		return Record{}, false, stale.Error(k.Slot)
 	}
 	t.hits++
 	if len(t.memo.stored) >= delta.MinValue {

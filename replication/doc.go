@@ -87,9 +87,9 @@
 // would receive the record that raises the format. Manager.CheckReplicasRead lets a primary avoid
 // that.
 //
-// Format 4 concerns only the log's deltas. A replica that does not read it is accepted, vetoes further
-// deltas, and gets a full sync if it lacks any earlier ones. A node with such a replica passes the
-// veto on to its own primary, by reconnecting with the capability whole-values.
+// Format 4 concerns only the log's deltas. A replica that does not read it is accepted, vetoes
+// further deltas, and gets a full sync if it lacks any earlier ones. A node with such a replica
+// passes the veto on to its own primary, by reconnecting with the capability whole-values.
 //
 // # Full sync
 //

@@ -64,28 +64,39 @@ func (s *session) replicaAddress() string {
 
 // deltaVetoPeriod is how long a replica's veto outlasts its connection. A replica disconnects to
 // install a full sync, so without this period it could never catch up.
-const deltaVetoPeriod = time.Hour
+const deltaVetoPeriod = 3 * time.Hour
 
 var errDeltas = errors.New("the log has deltas, which the replica's release does not read")
 
-// noteDeltaVeto updates a replica's veto when its session starts or ends. The caller holds mu.
+// noteDeltaVeto updates a replica's veto at the start and at the end of its session.
 func (m *Manager) noteDeltaVeto(s *session) {
-	now, address := time.Now(), s.replicaAddress()
-	maps.DeleteFunc(m.deltaVetoes, func(other string, expires time.Time) bool { return other == address || now.After(expires) })
-	if s.hello.accepts(engine.DeltaFormat) {
+	if s.hello.copyOnly { // the replica's link has the veto
 		return
 	}
-	s.store.SuspendDeltas()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now, address := time.Now(), s.replicaAddress()
 	for other := range m.sessions {
-		if other.replicaAddress() == address { // a connected replica speaks for itself
+		if other.since.After(s.since) && other.replicaAddress() == address { // it may have been upgraded
 			return
 		}
 	}
-	m.deltaVetoes[address] = now.Add(deltaVetoPeriod)
+	maps.DeleteFunc(m.deltaVetoes, func(other string, expires time.Time) bool { return other == address || now.After(expires) })
+	if !s.hello.accepts(engine.DeltaFormat) {
+		m.deltaVetoes[address] = now.Add(deltaVetoPeriod)
+		s.store.SuspendDeltas()
+	}
 }
 
-// needsWholeValues returns the value of hello.wholeValues for this node.
-func (m *Manager) needsWholeValues() bool { return m.CheckReplicasRead(engine.DeltaFormat) != nil }
+// needsWholeValues returns the value of hello.wholeValues for this node. In a cluster, the primary
+// knows the releases of all nodes.
+func (m *Manager) needsWholeValues() bool {
+	if m.CheckReplicasRead(engine.DeltaFormat) == nil {
+		return false
+	}
+	shard, _ := m.shard()
+	return shard == ""
+}
 
 // readableFrom returns the offset from which the replica can apply the log. It covers all log that
 // was read before the call.

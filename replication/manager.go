@@ -428,7 +428,6 @@ func (m *Manager) register(s *session) (ctx context.Context, done func(), err er
 	ctx, cancel := context.WithCancel(context.Background())
 	s.ctx, s.store, s.since, s.initialEnd = ctx, m.store, time.Now(), m.store.End()
 	sessions[s] = cancel
-	m.noteDeltaVeto(s)
 	changed()
 	m.active.Add(1)
 	return ctx, func() {
@@ -437,7 +436,6 @@ func (m *Manager) register(s *session) (ctx context.Context, done func(), err er
 		delete(sessions, s)
 		changed()
 		m.retain(s)
-		m.noteDeltaVeto(s)
 		m.mu.Unlock()
 		m.active.Done()
 	}, nil

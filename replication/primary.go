@@ -114,6 +114,8 @@ func (m *Manager) HandleSync(conn net.Conn, args [][]byte) error {
 		return err
 	}
 	defer done()
+	m.noteDeltaVeto(s)
+	defer m.noteDeltaVeto(s)
 	err = s.run(ctx)
 	event := "replication: replica disconnected"
 	if h.copyOnly {

@@ -17,7 +17,7 @@
 //	0xF0 'd'                            → database table
 //	0xF0 'f'                            → function libraries
 //	0xF0 'i' db(1) name                 → catalog entry of a search index; db is logical
-//	0xF0 'l' key                        → empty: the stored key has missed a logged delta
+//	0xF0 'l' key                        → marker: the stored key has missed a logged delta
 //	0xF0 's'                            → summary written by a clean shutdown
 //	0xF0 'v'                            → data format, one byte; absent in format 1
 //

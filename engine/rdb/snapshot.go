@@ -62,6 +62,9 @@ func TakeSnapshot(ctx context.Context, s *engine.Store, fs vfs.FS) (_ *Snapshot,
 	if err != nil {
 		return nil, errors.Join(err, fs.RemoveAll(st.dir))
 	}
+	if err := st.Store.Stale(); err != nil {
+		return nil, errors.Join(err, st.Close())
+	}
 	return st, nil
 }
 

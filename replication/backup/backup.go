@@ -170,6 +170,7 @@ func (m *Manager) Close() {
 		}()
 		select {
 		case <-ended:
+			m.archive.releaseArchived()
 		case <-time.After(timeout + stuckTimeout):
 			m.log.Warn("backup: storage did not respond to cancellation; shutting down without waiting")
 		}

@@ -31,6 +31,15 @@ func (a *archiver) release() {
 	a.holding, a.hold, a.releaseReason = nil, nil, ""
 }
 
+// releaseArchived gives up the log that a stopped archiver has held for a merge.
+func (a *archiver) releaseArchived() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.hold != nil && a.source == a.holding {
+		a.hold.Move(a.at)
+	}
+}
+
 // revoked is called when the store has revoked a hold.
 func (a *archiver) revoked() {
 	a.mu.Lock()

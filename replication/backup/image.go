@@ -74,7 +74,8 @@ type slotSink struct {
 	slots *slotmap.Set
 	end   uint64 // end of the records examined
 	limit uint64 // see Fetcher.MaxImageLog
-	// resolved is the size of the values that the deltas stand for, which the replay holds in memory.
+	// resolved is the size of the values that the deltas stand for, which the replay holds in
+	// memory.
 	resolved uint64
 }
 

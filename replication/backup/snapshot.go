@@ -109,9 +109,12 @@ func (s *snapshotter) expireCache() {
 // due returns the reason why a snapshot is due, or "" if none is.
 func (s *snapshotter) due(store *engine.Store, last *repo.SnapshotRef, archive *archived) string {
 	set := s.m.o.Settings()
+	recovery := store.Stats().Recovery
 	switch {
 	case last == nil:
 		return "there is none"
+	case recovery.Reach > recovery.To && last.Until <= recovery.To: // later deltas may be based on them
+		return "the store has writes that its log has lost"
 	case last.Start < archive.since:
 		return "the archive has a hole"
 	case s.m.now()-last.Wall >= set.SnapshotInterval.Milliseconds():

@@ -80,7 +80,10 @@ func testDeltasWithAnOldRelease(t *testing.T, old string) {
 	write(0)
 	b.backup("before")
 	write(1)
-	awaitFormat(t, primary, 4)
+	if info, err := primary.Info("engine"); err != nil || info["engine_directory_format"] != "4" {
+		t.Fatalf("got the directory format %s, %v", info["engine_directory_format"], err)
+	}
+	awaitFormat(t, primary, 1)
 	replica := testnode.Start(t, testnode.CairnOptions(old, filepath.Join(dir, "replica"), "--replicaof", primary.Host(), strconv.Itoa(primary.Port)))
 	for round := 2; round <= 3; round++ {
 		poll.Until(t, "the link is up", func() bool { return replicationField(t, replica, "master_link_status") == "up" })
@@ -113,7 +116,7 @@ func testDeltasWithAnOldRelease(t *testing.T, old string) {
 	cairn(t, program, "restore", url, filepath.Join(dir, "restored"))
 	wantState("the restored node", testnode.Start(t, testnode.CairnOptions(program, filepath.Join(dir, "restored"))))
 	target := testnode.StartCairn(t)
-	cairn(t, program, "restore", url, "--into", target.Addr(), "--key", "text")
+	cairn(t, program, "restore", url, "--into", target.Addr(), "--replace", "--key", "text")
 	if do(t, target, "GET", "text") != do(t, replica, "GET", "text") {
 		t.Error("the restored key differs")
 	}

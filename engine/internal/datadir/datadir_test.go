@@ -46,7 +46,7 @@ func TestVersions(t *testing.T) {
 		Version{Format: 1, Incomplete: true}.line(): ErrInvalid,
 		Version{Format: 2, Incomplete: true}.line(): ErrInvalid,
 		versionPrefix + "version 3\n":               nil,
-		versionPrefix + "version 4\n":               ErrInvalid,
+		versionPrefix + "version 99\n":              ErrInvalid,
 		"":                                          ErrInvalid,
 	} {
 		d := newDir(t)

@@ -19,6 +19,9 @@
 // always takes effect on v[i-1], so if it is skipped, k was at least i already. The store thus ends
 // with v[n]. The argument compares only contents, so values and ids may recur.
 //
+// The drainer provides the invariant for i = 0. It may leave an older value in Pebble only if one
+// of the replayed operations needs no base, from which on the invariant holds.
+//
 // If a key's last delta was skipped, and the key does not have that delta's result, its base was
 // corrupt. See package stale.
 package delta
@@ -35,7 +38,8 @@ import (
 const Kind = pebble.InternalKeyKindMerge
 
 const (
-	// MinValue is the length below which a value is not worth the read that a delta costs a replica.
+	// MinValue is the length below which a value is not worth the read that a delta costs a
+	// replica.
 	MinValue = 1 << 10
 	// MaxValue is the maximum length of a result.
 	MaxValue = 1 << 20

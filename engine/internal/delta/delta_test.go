@@ -74,7 +74,8 @@ func TestCorruptDeltaIsNotApplied(t *testing.T) {
 	}
 }
 
-// TestReplayOverNewerValues replays short histories, in which values recur, over each of their states.
+// TestReplayOverNewerValues replays short histories, in which values recur, over each of their
+// states.
 func TestReplayOverNewerValues(t *testing.T) {
 	t.Parallel()
 	rng, b, key := rand.New(rand.NewPCG(1, 1)), noise(1, 2000), []byte("k")

@@ -14,7 +14,8 @@ const maxReaders = 32
 // Resolver turns the deltas in a sequence of operations into whole values: Add each delta, Load the
 // bases, and then Resolve all operations in order. The zero value is empty.
 type Resolver struct {
-	// Coalesce omits all deltas of a key but the last. The sequence must then be applied atomically.
+	// Coalesce omits all deltas of a key but the last. The sequence must then be applied
+	// atomically.
 	Coalesce bool
 
 	keys    map[string]*entry
@@ -48,8 +49,8 @@ func (r *Resolver) Add(key []byte, d Delta) {
 // Bytes estimates the memory that the bases will take.
 func (r *Resolver) Bytes() int { return r.bytes }
 
-// Load gets the values from before the sequence. It tries cached, unless that is nil, and calls read
-// concurrently for the other keys. Both return a copy, or nil if there is no value.
+// Load gets the values from before the sequence. It tries cached, unless that is nil, and calls
+// read concurrently for the other keys. Both return a copy, or nil if there is no value.
 func (r *Resolver) Load(cached func(key []byte) (value []byte, known bool), read func(key []byte) ([]byte, error)) error {
 	var missing [][]byte
 	for key, e := range r.keys {

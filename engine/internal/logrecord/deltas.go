@@ -21,13 +21,14 @@ func AppendOp(b []byte, kind pebble.InternalKeyKind, key, value []byte) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(value))), value...)
 }
 
-func validDelta(rec *wal.Record, key []byte, d delta.Delta) bool {
+// decodeDelta verifies a delta, and adds it to DeltaBytes.
+func (r *Record) decodeDelta(key []byte, d delta.Delta) error {
 	p, ok := keys.Parse(key)
-	return ok && (p.Kind == keys.KindMeta || p.Kind == keys.KindSub) && rec.Kind == wal.KindDeltas && d.Valid()
-}
-
-func errDelta(rec *wal.Record) error {
-	return fmt.Errorf("%w: record at %d: an invalid delta", storeerr.ErrCorrupt, rec.Start)
+	r.DeltaBytes += d.Len()
+	if ok && (p.Kind == keys.KindMeta || p.Kind == keys.KindSub) && r.Kind == wal.KindDeltas && d.Valid() && r.DeltaBytes <= MaxTxnBytes {
+		return nil
+	}
+	return fmt.Errorf("%w: record at %d: an invalid delta", storeerr.ErrCorrupt, r.Start)
 }
 
 // EachDelta verifies the deltas of a record, and calls fn for each.
@@ -43,8 +44,8 @@ func EachDelta(rec *wal.Record, fn func(key []byte, d delta.Delta)) (err error) 
 		if kind != delta.Kind {
 			return nil
 		}
-		if !validDelta(rec, key, value) {
-			return errDelta(rec)
+		if err := r.decodeDelta(key, value); err != nil {
+			return err
 		}
 		fn(key, value)
 		return nil

@@ -115,8 +115,8 @@ func (r *Record) decodeOp(listed *slotSet, kind pebble.InternalKeyKind, key, val
 	switch kind {
 	case pebble.InternalKeyKindSet, pebble.InternalKeyKindDelete, pebble.InternalKeyKindRangeDelete:
 	case delta.Kind:
-		if r.DeltaBytes += delta.Delta(value).Len(); !validDelta(&r.Record, key, value) || r.DeltaBytes > MaxTxnBytes {
-			return errDelta(&r.Record)
+		if err := r.decodeDelta(key, value); err != nil {
+			return err
 		}
 	default:
 		return fmt.Errorf("%w: record at %d: operation of kind %d", storeerr.ErrCorrupt, r.Start, kind)

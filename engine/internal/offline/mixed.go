@@ -114,8 +114,8 @@ func (m *Mixed) Flush() error {
 	return m.db.FlushAndSettle()
 }
 
-// write applies operations to Pebble. A copy is newer than the first records that are applied to it,
-// so its keys may count as stale until the log has caught up.
+// write applies operations to Pebble. A copy is newer than the first records that are applied to
+// it, so its keys may count as stale until the log has caught up.
 func (m *Mixed) write(ops []byte, deltas *delta.Resolver) error {
 	var marked stale.Set
 	if err := errors.Join(marked.Load(m.db), deltas.Load(nil, m.db.GetCopy)); err != nil {

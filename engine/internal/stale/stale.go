@@ -5,7 +5,8 @@
 // become readable again. It stays stale until it is written or deleted, or its slot is replaced.
 //
 // Each stale key has a marker under keys.StalePrefix, which changes in the same batch as the offset
-// of the log record that causes the change.
+// of the log record that causes the change. Its value is the length of the missed value (uvarint),
+// followed by the first bytes, which include the header of a meta record.
 package stale
 
 import (
@@ -14,6 +15,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -31,13 +33,13 @@ const slotLen = 2
 
 // Set mirrors the markers of a store. It is safe for concurrent use, and its zero value is empty.
 type Set struct {
-	// MaxBytes, unless it is 0, is the total length of the keys beyond which entire slots are marked.
-	// It must be 0 while keys may be ahead of the log.
+	// MaxBytes, unless it is 0, is the total length of the keys beyond which entire slots are
+	// marked. It must be 0 while keys may be ahead of the log.
 	MaxBytes int64
 
 	bytes atomic.Int64
 	mu    sync.Mutex
-	slots map[uint16]map[string]struct{}
+	slots map[uint16]map[string][]byte
 }
 
 func marker(key string) []byte { return slices.Concat(keys.StalePrefix, []byte(key)) }
@@ -50,7 +52,7 @@ func (s *Set) Load(db *lsm.DB) error {
 	}
 	for ok := it.First(); ok; ok = it.Next() {
 		if key := it.Key()[len(keys.StalePrefix):]; len(key) >= slotLen {
-			s.add(key)
+			s.add(key, slices.Clone(it.Value()))
 		}
 	}
 	return storeerr.Wrap(it.Close())
@@ -67,6 +69,42 @@ func (s *Set) Has(slot uint16) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.slots[slot] != nil
+}
+
+// Affects reports whether a meta record is stale, or any sub-key of its id, which may be 0.
+func (s *Set) Affects(key []byte, id uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	slot := binary.BigEndian.Uint16(key)
+	subs := string(keys.AppendSub(nil, slot, id, nil))
+	for k := range s.slots[slot] {
+		if len(k) == slotLen || k == string(key) || strings.HasPrefix(k, subs) {
+			return true
+		}
+	}
+	return false
+}
+
+// Placeholder returns nil unless a meta record is stale. It then returns a record with the correct
+// header and length, which suffices to expire, delete or replace the key.
+func (s *Set) Placeholder(key []byte) []byte {
+	if !s.Any() {
+		return nil
+	}
+	return s.placeholder(key)
+}
+
+func (s *Set) placeholder(key []byte) []byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	missed := s.slots[binary.BigEndian.Uint16(key)][string(key)]
+	length, n := binary.Uvarint(missed)
+	if n <= 0 || length > delta.MaxValue {
+		return nil
+	}
+	record := make([]byte, length)
+	copy(record, missed[n:])
+	return record
 }
 
 // Slots returns the slots that have a stale key, in ascending order.
@@ -89,27 +127,25 @@ func Error(slot uint16) error {
 	return fmt.Errorf("%w: a key in slot %d has missed a logged change, because its earlier value was unreadable or wrong", storeerr.ErrCorrupt, slot)
 }
 
-func (s *Set) add(key []byte) (added bool) {
+func (s *Set) add(key, value []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	slot := binary.BigEndian.Uint16(key)
-	if _, known := s.slots[slot][string(key)]; known {
-		return false
+	if _, known := s.slots[slot][string(key)]; !known {
+		s.bytes.Add(int64(len(key)))
 	}
 	if s.slots == nil {
-		s.slots = map[uint16]map[string]struct{}{}
+		s.slots = map[uint16]map[string][]byte{}
 	}
 	if s.slots[slot] == nil {
-		s.slots[slot] = map[string]struct{}{}
+		s.slots[slot] = map[string][]byte{}
 	}
-	s.slots[slot][string(key)] = struct{}{}
-	s.bytes.Add(int64(len(key)))
-	return true
+	s.slots[slot][string(key)] = value
 }
 
 // track updates the set for an operation that a delta.Resolver has emitted, and adds the changed
 // markers to b. No logged range spans slots.
-func (s *Set) track(b *pebble.Batch, kind pebble.InternalKeyKind, key, end []byte) (err error) {
+func (s *Set) track(b *pebble.Batch, kind pebble.InternalKeyKind, key, value []byte) (err error) {
 	if len(key) < slotLen || kind != delta.Kind && !s.Any() {
 		return nil
 	}
@@ -117,10 +153,14 @@ func (s *Set) track(b *pebble.Batch, kind pebble.InternalKeyKind, key, end []byt
 		if s.MaxBytes > 0 && s.bytes.Load() >= s.MaxBytes {
 			key = key[:slotLen]
 		}
-		if s.add(key) {
-			err = b.Set(marker(string(key)), nil, nil)
-		}
-		return err
+		d := delta.Delta(value)
+		prefix := d.Prefix()
+		missed := append(binary.AppendUvarint(nil, uint64(d.Len())), prefix[:min(len(prefix), keys.MaxHeaderLen+1)]...)
+		s.add(key, missed)
+		return b.Set(marker(string(key)), missed, nil)
+	}
+	if p, _ := keys.Parse(key); p.Kind == keys.KindGarbage && kind == pebble.InternalKeyKindSet { // the id has died
+		kind, key, value = pebble.InternalKeyKindRangeDelete, keys.AppendSub(nil, p.Slot, p.ID, nil), keys.AppendSub(nil, p.Slot, p.ID+1, nil)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,7 +174,7 @@ func (s *Set) track(b *pebble.Batch, kind pebble.InternalKeyKind, key, end []byt
 	}
 	if kind == pebble.InternalKeyKindRangeDelete {
 		for k := range s.slots[slot] {
-			if string(key) <= k && k < string(end) {
+			if string(key) <= k && k < string(value) {
 				remove(k)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/arena"
 	"github.com/cairndb/cairn/engine/internal/btree"
+	"github.com/cairndb/cairn/engine/internal/delta"
 	"github.com/cairndb/cairn/engine/internal/timeslice"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 )
@@ -122,8 +123,9 @@ func (d *Drain) Encode(b *pebble.Batch, limit int, slice *timeslice.Timer) (done
 const DrainStep = 512
 
 // encodeSome adds the next sub-keys of an id to the batch, and reports whether more may remain.
-// Sub-keys that were rewritten since the drain started are left to the next drain, because those
-// writes follow this drain's offset in the log.
+// A sub-key that was written since the drain started is left to the next drain, if the log after
+// this drain's offset determines its value. That is not certain for a large value that has replaced
+// another, because it may have been logged as a delta.
 func (d *Drain) encodeSome(b *pebble.Batch, x *Trees) (more bool, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -153,7 +155,7 @@ func (d *Drain) encodeSome(b *pebble.Batch, x *Trees) (more bool, err error) {
 			}
 			return true, nil
 		}
-		if c.Mark()>>1 > x.takenRound {
+		if created := c.Mark()&1 == 1; c.Mark()>>1 > x.takenRound && (created || len(c.Value()) < delta.MinValue) {
 			continue
 		}
 		if err := d.write(b, c.Key(), c.Value()); err != nil {

@@ -76,6 +76,8 @@ var storeFields = []EngineField{
 	{"engine_corrupt_files", "", 0, "up to 8 of the corrupt files that are in use", "empty", "any text",
 		stat(func(s *engine.Stats) string { return s.CorruptFiles })},
 	{"engine_data_format", "cairn_engine_data_format", 0, "the store's data format; it rises when data that needs a newer format is first written", "1 to 3", "",
+		func(n *node.Node, _ *engine.Stats) any { return n.Store.Format() }},
+	{"engine_directory_format", "cairn_engine_directory_format", 0, "the data format that a release needs to open the directory: 4 with log deltas, and otherwise `engine_data_format`", "1 to 4", "",
 		func(n *node.Node, _ *engine.Stats) any { return n.Store.DirectoryFormat() }},
 	{"engine_max_data_format", "cairn_engine_max_data_format", 0, "the newest data format that this release reads", "the same on all nodes", "",
 		stat(func(*engine.Stats) int { return engine.MaxFormat })},
