@@ -127,6 +127,11 @@ func (s server) loadedDir(ctx context.Context, o harness.Options, data *dataSet)
 		return "", err
 	}
 	defer stop()
+	if n.isCairn { // older builds share the data; they reject the directive, which is harmless
+		if _, err := n.Do("CONFIG", "SET", "log-deltas", "no"); err != nil {
+			return "", err
+		}
+	}
 	if err := data.fill(ctx, n, items); err != nil {
 		return "", fmt.Errorf("%w\n%s", err, n.LogTail(1000))
 	}
