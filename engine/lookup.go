@@ -70,8 +70,11 @@ func (t *Txn) seek(k Key) (*Record, error) {
 
 // isStale reports whether the value in the memo has missed a delta, and must not be read.
 func (t *Txn) isStale() bool {
-	m := &t.memo
-	return t.s.stale.Any() && t.set.Find(m.hash, m.key) < 0 && t.s.stale.Affects(m.key, m.rec.ID)
+	m, id := &t.memo, uint64(0)
+	if m.decoded {
+		id = m.rec.ID
+	}
+	return t.s.stale.Any() && !t.set.Flushed() && t.set.Find(m.hash, m.key) < 0 && t.s.stale.Affects(m.key, id)
 }
 
 // seekStored loads k into the memo.

@@ -90,7 +90,8 @@ func (l *loader) replay(applied Offset) error {
 	s.o.progress("replaying the log", 0, end-applied)
 	r := replayer{
 		db: s.db, batchBytes: s.drainer.batchBytes(), stale: &s.stale, readBase: s.readBase,
-		onlySlots: s.o.OnlySlots, aheadOfLog: s.AheadOfLog(),
+		onlySlots:  s.o.OnlySlots,
+		aheadOfLog: s.AheadOfLog() && s.o.OnlySlots == nil, // a filtered log has other offsets
 	}
 	last := time.Now()
 	for {

@@ -216,12 +216,12 @@ func (t *Txn) Get(k Key) (Record, bool, error) {
 	if err != nil {
 		return Record{}, false, err
 	}
+	if t.s.stale.Any() && t.isStale() {
+		return Record{}, false, stale.Error(k.Slot)
+	}
 	if r == nil || expired(&r.Header, t) {
 		t.missed(k)
 		return Record{}, false, nil
-	}
-	if t.s.stale.Any() && t.isStale() {
-		return Record{}, false, stale.Error(k.Slot)
 	}
 	t.hits++
 	if len(t.memo.stored) >= delta.MinValue {

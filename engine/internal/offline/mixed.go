@@ -144,6 +144,10 @@ func (s *Store) ForgetLog() error {
 	if err != nil {
 		return err
 	}
-	// Its stale keys are only ahead of the log that it has applied.
-	return errors.Join(stale.Forget(db, func(uint16) bool { return true }), setOffsets(db, 0, 0), db.Close())
+	// Most stale keys are only ahead of the log that was applied, and must be readable.
+	err = stale.Forget(db, func(slot uint16) bool {
+		s.Logger.Warn("store: some keys of a salvaged slot are newer or older than the others", "slot", slot)
+		return true
+	})
+	return errors.Join(err, setOffsets(db, 0, 0), db.Close())
 }

@@ -94,10 +94,15 @@ func (s *Set) Placeholder(key []byte) []byte {
 	return s.placeholder(key)
 }
 
-func (s *Set) placeholder(key []byte) []byte {
+// missed returns the value of a key's marker, or nil.
+func (s *Set) missed(key []byte) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	missed := s.slots[binary.BigEndian.Uint16(key)][string(key)]
+	return s.slots[binary.BigEndian.Uint16(key)][string(key)]
+}
+
+func (s *Set) placeholder(key []byte) []byte {
+	missed := s.missed(key)
 	length, n := binary.Uvarint(missed)
 	if n <= 0 || length > delta.MaxValue {
 		return nil
@@ -150,7 +155,7 @@ func (s *Set) track(b *pebble.Batch, kind pebble.InternalKeyKind, key, value []b
 		return nil
 	}
 	if kind == delta.Kind {
-		if s.MaxBytes > 0 && s.bytes.Load() >= s.MaxBytes {
+		if s.MaxBytes > 0 && s.bytes.Load() >= s.MaxBytes && s.missed(key) == nil {
 			key = key[:slotLen]
 		}
 		d := delta.Delta(value)

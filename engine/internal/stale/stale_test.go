@@ -22,6 +22,7 @@ func TestAffects(t *testing.T) {
 		{"other sub-key", pebble.InternalKeyKindSet, keys.AppendSub(nil, 7, 1, []byte("b")), nil, true, false},
 		{"dead id", pebble.InternalKeyKindSet, keys.AppendGarbage(nil, 7, 1), nil, false, false},
 		{"other id", delta.Kind, keys.AppendSub(nil, 7, 2, []byte("a")), nil, false, true},
+		{"same key", delta.Kind, keys.AppendSub(nil, 7, 2, []byte("a")), nil, false, true},
 		{"beyond MaxBytes", delta.Kind, keys.AppendSub(nil, 7, 2, []byte("b")), nil, true, true},
 		{"dropped slot", pebble.InternalKeyKindRangeDelete, keys.AppendSlot(nil, 7), keys.AppendSlot(nil, 8), false, false},
 	} {
