@@ -237,6 +237,7 @@ func (a *admission) run() {
 	var stalledAt, spaceAt time.Time
 	var flusher lowSpaceFlusher
 	p := a.s.idle.Poller(stallPoll)
+	p.Early = a.s.drainer.relieved
 	for busy, is := true, false; p.Wait(busy, spacePoll); {
 		now := time.Now()
 		if busy || p.Changed || a.stalled.active.Load() {

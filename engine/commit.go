@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/cairndb/cairn/engine/internal/arena"
 	"github.com/cairndb/cairn/engine/internal/counters"
 	"github.com/cairndb/cairn/engine/internal/delta"
 	"github.com/cairndb/cairn/engine/internal/recordcache"
@@ -171,7 +172,9 @@ func logError(err error) error {
 // slots that they change.
 func (t *Txn) encode(slots []uint16) error {
 	const counterBytes = 32
-	t.payload = slices.Grow(t.payload, t.set.Size()+counterBytes*len(slots))
+	if size := len(t.payload) + t.set.Size() + counterBytes*len(slots); size > cap(t.payload) {
+		t.payload = append(arena.Buffer(size+min(size/4, arena.MaxChunk/16)), t.payload...)
+	}
 	ops := t.set.Effective()
 	for i := range ops {
 		o := &ops[i]

@@ -23,6 +23,8 @@ type drainer struct {
 	// records.
 	batch sync.Mutex
 	wake  chan struct{}
+	// relieved is signalled after each batch during a write stall, which may then end.
+	relieved chan struct{}
 	// drained is the applied offset: all writes up to it are in Pebble.
 	drained atomic.Uint64
 	// drainedAt is the time at which the log ended at the offset drained, in unix milliseconds, or
@@ -220,6 +222,9 @@ func (d *drainer) writeBatch(slots []uint16, limit int, flushes uint64) (n, size
 	s.records.Saved(slots[:n])
 	s.publishMu.Unlock()
 	s.records.TrimTrees()
+	if s.admission.stalled.active.Load() {
+		wake.Notify(d.relieved)
+	}
 	return n, size, nil
 }
 

@@ -166,7 +166,7 @@ func newStore(dir string, o Options) *Store {
 	s.deltas.enabled.Store(o.LogDeltas)
 	s.SuspendExpiry(o.SuspendExpiry)
 	s.admission.s, s.applier.s, s.reclaimer.s, s.queue.s = s, s, s, s
-	s.drainer = drainer{s: s, own: drainPart{s: s}, wake: make(chan struct{}, 1)}
+	s.drainer = drainer{s: s, own: drainPart{s: s}, wake: make(chan struct{}, 1), relieved: make(chan struct{}, 1)}
 	s.fieldKeys.Init()
 	s.limiter.s, s.limiter.wake = s, make(chan struct{}, 1)
 	s.reads.waited = make(chan struct{}, 1)

@@ -18,7 +18,7 @@ import (
 // Limits on buffered input and output.
 const (
 	// outputBurst is the number of reply bytes that a connection renders before sending them.
-	outputBurst = 256 << 10
+	outputBurst = command.StreamChunk
 	// unauthenticatedBurst replaces outputBurst and maxBacklog until a connection authenticates.
 	unauthenticatedBurst = 4 << 10
 	// unauthenticatedTimeout is how long an unauthenticated client may leave replies unread.

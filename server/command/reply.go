@@ -88,6 +88,9 @@ func (c *Ctx) WriteIntField(key string, n int) {
 	c.Out.Int(int64(n))
 }
 
+// StreamChunk is the size in bytes at which a part of a streamed reply is sent.
+const StreamChunk = 256 << 10
+
 // StreamReply allows the rest of the reply to be sent while it is being written. The reply's header
 // must be final. The remainder must come, in order, from the transaction's next iterations, and
 // only sub-keys may be read from here on.

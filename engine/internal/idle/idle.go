@@ -67,6 +67,8 @@ func (w *Waiters) Wake() {
 type Poller struct {
 	w        *Waiters
 	Interval time.Duration // minimum interval between polls
+	// Early, if not nil, cuts the interval short.
+	Early <-chan struct{}
 	// seen is the published offset at the last poll. The end of the log cannot be used instead: it
 	// advances before a record is visible to workers, so a worker could miss that record.
 	seen uint64
@@ -88,7 +90,7 @@ func (p *Poller) Wait(busy bool, timeout time.Duration) bool {
 		}
 	}
 	if busy || p.w.published.Load() != p.seen {
-		if !p.Sleep(p.Interval, nil) {
+		if !p.Sleep(p.Interval, p.Early) {
 			return false
 		}
 	}

@@ -119,8 +119,12 @@ func (d *Drain) Encode(b *pebble.Batch, limit int, slice *timeslice.Timer) (done
 	return true, nil
 }
 
-// DrainStep is the number of sub-keys encoded per step. A step blocks writes to the collection.
-const DrainStep = 512
+// DrainStep and drainStepBytes limit the sub-keys encoded per step. A step blocks writes to the
+// collection.
+const (
+	DrainStep      = 512
+	drainStepBytes = 128 << 10
+)
 
 // encodeSome adds the next sub-keys of an id to the batch, and reports whether more may remain.
 // A sub-key that was written since the drain started is left to the next drain, if the log after
@@ -148,8 +152,8 @@ func (d *Drain) encodeSome(b *pebble.Batch, x *Trees) (more bool, err error) {
 	}
 	c, minMark := tree.Cursor(), mark(x.savedUpTo+1, false)
 	ok := c.SeekGE(d.from) && c.NextMarked(minMark)
-	for n := 0; ok; ok = c.Next() && c.NextMarked(minMark) {
-		if n++; n > DrainStep {
+	for n, start := 0, b.Len(); ok; ok = c.Next() && c.NextMarked(minMark) {
+		if n++; n > DrainStep || b.Len()-start >= drainStepBytes {
 			if d.from = bytes.Clone(c.Key()); d.sets {
 				x.inFlight.to = d.from
 			}

@@ -178,3 +178,18 @@ func TestLoadThresholdDoubles(t *testing.T) {
 		t.Errorf("got budgets %v, want %v", budgets, want)
 	}
 }
+
+func TestDrainOfChunksStopsNearItsLimit(t *testing.T) {
+	t.Parallel()
+	m := newModel(t, 1<<30)
+	for i := range 100 {
+		m.write(i, string(make([]byte, 16<<10)))
+	}
+	m.drainStep()
+	var d Drain
+	d.Begin([]*Trees{m.taken})
+	b := m.db.NewBatch()
+	if done, err := d.Encode(b, drainStepBytes, new(timeslice.Timer)); done || err != nil || b.Len() > 3*drainStepBytes {
+		t.Errorf("the batch has %d bytes; done: %t, error: %v", b.Len(), done, err)
+	}
+}

@@ -33,7 +33,11 @@ func stringRange(c *command.Ctx, s *types.String, from, to int64) {
 		c.Out.Bulk(value[from:to])
 		return
 	}
-	if c.StartStreaming == nil && !c.Out.Ensure(int(to-from)) {
+	size := int(to - from)
+	if c.StartStreaming != nil {
+		size = min(size, command.StreamChunk+types.ChunkSize)
+	}
+	if !c.Out.Ensure(size) {
 		return
 	}
 	begin := len(c.Out.Buf)
