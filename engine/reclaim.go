@@ -18,6 +18,7 @@ type reclaimer struct {
 	reclaimed atomic.Uint64 // number of dead ids removed
 	allocated atomic.Uint64 // number of ids that commits have allocated
 	working   atomic.Bool   // set during a batch
+	flushing  atomic.Bool   // set while reclaimDBs runs
 	stall     writeStall    // see catchUp
 	ranges    atomic.Int64  // range deletions since the last flush that it has requested
 	freed     chan struct{} // signaled when a slot leaves busy
@@ -91,17 +92,17 @@ func (r *reclaimer) run() {
 	r.freed = make(chan struct{}, 1)
 	r.findGarbage()
 	p := s.idle.Poller(reclaimPoll)
-	for dirty := true; p.Wait(dirty && !r.backoff.database || r.len() > 0, idle.MaxSleep); {
+	for dirty := true; p.Wait(dirty && !r.flushing.Load() || r.len() > 0, idle.MaxSleep); {
 		r.backoff.end(r, time.Now())
 		r.catchUp(func() bool { return r.step(t) })
-		if !r.backoff.database {
-			r.backoff.database = r.reclaimDBs(t)
+		if _, dirty = s.dbs.Load().AnyDirty(); dirty && r.mayReclaim() && !r.flushing.Swap(true) {
+			s.workers.Go(r.reclaimDBs)
 		}
-		_, dirty = s.dbs.Load().AnyDirty()
 	}
 }
 
-// step runs a batch, and reports whether a backlog remains, which may be that of a busy slot.
+// step runs a batch, and reports whether a backlog remains. A contended slot counts as one, but a
+// slot that a slow command holds does not: stalling writes would not free it.
 func (r *reclaimer) step(t *Txn) (more bool) {
 	wasBusy := r.busySlots() > 0
 	if r.len() > 0 && r.reclaimIDs(t) {
@@ -110,8 +111,7 @@ func (r *reclaimer) step(t *Txn) (more bool) {
 	if r.busySlots() == 0 {
 		return wasBusy
 	}
-	r.awaitBusySlot(reclaimPoll)
-	return true
+	return r.awaitBusySlot(reclaimPoll)
 }
 
 // catchUp runs batches until one reports that no backlog remains. Meanwhile, it stalls writes if
@@ -139,8 +139,11 @@ func (r *reclaimer) postpone(err error, slots ...uint16) {
 	r.s.o.Logger.Warn("store: failed to reclaim deleted values; retrying", "slot", slots[0], "err", err)
 }
 
-// reclaimDBs removes the keys of all flushed databases, and reports whether any removal failed.
-func (r *reclaimer) reclaimDBs(t *Txn) (failed bool) {
+// reclaimDBs removes the keys of all flushed databases. It waits for locks, so it has its own
+// goroutine. After a failure, it delays the next run by errorBackoff.
+func (r *reclaimer) reclaimDBs() {
+	defer r.flushing.Store(false)
+	t, failed := r.s.NewTxn(), false
 	for db, flushed := range r.s.dbs.Load().Dirty {
 		if !flushed || !r.mayReclaim() {
 			continue
@@ -150,14 +153,16 @@ func (r *reclaimer) reclaimDBs(t *Txn) (failed bool) {
 			r.s.o.Logger.Warn("store: failed to remove a flushed database; retrying", "db", db, "err", err)
 		}
 	}
-	return failed
+	if failed {
+		select {
+		case <-time.After(errorBackoff):
+		case <-r.s.stop:
+		}
+	}
 }
 
 // reclaimBackoff makes the reclaimer skip failed work for errorBackoff.
-type reclaimBackoff struct {
-	database bool
-	until    time.Time
-}
+type reclaimBackoff struct{ until time.Time }
 
 // end requeues the skipped work once the backoff has elapsed.
 func (b *reclaimBackoff) end(r *reclaimer, now time.Time) {
@@ -171,7 +176,7 @@ func (b *reclaimBackoff) end(r *reclaimer, now time.Time) {
 	for _, slot := range slots {
 		r.add(slot)
 	}
-	*b = reclaimBackoff{until: now.Add(errorBackoff)}
+	b.until = now.Add(errorBackoff)
 }
 
 func (r *reclaimer) mayReclaim() bool {
@@ -222,6 +227,7 @@ func (r *reclaimer) reclaimDB(t *Txn, db uint8) (err error) {
 	if err != nil {
 		return err
 	}
+	r.awaitRunningCommands()
 	t.LockWorld()
 	defer t.Discard()
 	table := *s.dbs.Load()

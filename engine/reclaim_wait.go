@@ -56,11 +56,23 @@ func (r *reclaimer) busySlots() int {
 	return len(r.busy)
 }
 
-// awaitBusySlot waits until a goroutine of commitWhenFree has finished, or for timeout.
-func (r *reclaimer) awaitBusySlot(timeout time.Duration) {
+// awaitBusySlot reports whether a goroutine of commitWhenFree finishes within timeout.
+func (r *reclaimer) awaitBusySlot(timeout time.Duration) bool {
 	r.stall.set(false) // a slow command must not delay the writes to other slots
 	select {
 	case <-r.freed:
+		return true
 	case <-time.After(timeout):
+		return false
+	}
+}
+
+// awaitRunningCommands waits for the current holders of each slot's lock in turn. LockWorld would
+// block all slots while it waits for a slow command.
+func (r *reclaimer) awaitRunningCommands() {
+	for i := range r.s.slots {
+		mu := &r.s.slots[i].mu
+		mu.Lock()
+		mu.Unlock() //nolint:staticcheck,gocritic // only the wait is needed
 	}
 }

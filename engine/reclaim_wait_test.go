@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -56,5 +57,44 @@ func TestReclaimerLocksFewSlotsOnSlowDisk(t *testing.T) {
 	defer slow.Store(false)
 	if noError(t, b.commitFree(s.NewTxn())); len(b.ids) != 2 {
 		t.Errorf("one commit has read under the locks of %d slots", 3-len(b.ids))
+	}
+}
+
+func TestSlowCommandIsNoBacklog(t *testing.T) {
+	t.Parallel()
+	r := &reclaimer{busy: []uint16{1}, freed: make(chan struct{}, 1)}
+	if r.step(nil) {
+		t.Error("a slot that stays locked counts as a backlog")
+	}
+}
+
+func TestFlushedDatabaseWaitsAlone(t *testing.T) {
+	t.Parallel()
+	for _, locked := range []string{"flushed", "unrelated"} {
+		t.Run(locked, func(t *testing.T) {
+			s := openTest(t, "d", testOptions(largeDiskFS{vfs.NewMem()}))
+			s.SetFreeSpaceReserve(1 << 50) // pauses the reclaimer until the slot is locked
+			k, slot := key("flushed"), key(locked).Slot
+			k.DB = s.DB(1)
+			inTxn(t, s, k.Slot, func(tx *Txn) error { return tx.Put(k, stringHeader, nil) })
+			replaceCollections(t, s, "free", 1)
+			slow, tx := s.NewTxn(), s.NewTxn()
+			tx.LockWorld()
+			noError(t, tx.FlushDB(1))
+			noError(t, tx.Commit())
+			slow.Lock([]uint16{slot}, false)
+			defer slow.Discard()
+			s.SetFreeSpaceReserve(1)
+			poll.Until(t, "the reclaimer waits for the reader", func() bool {
+				defer tx.Discard()
+				return !tx.TryLock(slot, false)
+			})
+			poll.Until(t, "another slot is writable", func() bool { return tx.TryLock(key("free0").Slot, true) })
+			_, err := tx.Delete(key("free0"))
+			noError(t, errors.Join(err, tx.Commit()))
+			poll.Until(t, "that slot is reclaimed", func() bool { return s.reclaimer.reclaimed.Load() == 1 })
+			slow.Discard()
+			poll.Until(t, "the database is removed", func() bool { return !s.dbs.Load().Dirty[k.DB] })
+		})
 	}
 }
