@@ -36,9 +36,10 @@ type foldState struct {
 }
 
 // Fold declares that no Rollback will target a savepoint between mark and now, and that values
-// which were replaced or deleted will not be read again. A script or a transaction calls it between
-// commands, so that its memory depends on the data that it changes, and not on how often it reads
-// or changes them. Close to the memory limit, it may commit parts (spill.go). For the server.
+// which were replaced or deleted will not be read again. A script or a transaction calls it before
+// each command, so that its memory depends on the data that it changes, and not on how often it
+// reads or changes them. Close to the memory limit, it may copy values (spill.go), which would be
+// wasted after the last command. For the server.
 func (t *Txn) Fold(mark int) {
 	f := &t.fold
 	f.savepoint = mark
@@ -49,6 +50,7 @@ func (t *Txn) Fold(mark int) {
 	}
 	if t.writes > 0 {
 		t.spill()
+		t.refundWrites()
 	}
 }
 
@@ -99,10 +101,19 @@ func (t *Txn) deadIDs() map[subtree.ValueID]bool {
 	return dead
 }
 
+// changesSubs reports whether o writes a sub-key, or deletes a range of one id's sub-keys.
+func changesSubs(o *writeset.Op) bool {
+	if o.Kind != writeset.OpDeleteRange {
+		return o.IsPoint(keys.KindSub)
+	}
+	p, ok := keys.Parse(o.Key)
+	return ok && p.Kind == keys.KindSub
+}
+
 // foldWrites frees the results of reads, the superseded writes and the writes under dead ids.
 func (t *Txn) foldWrites(dead map[subtree.ValueID]bool) {
 	from := t.foldStart()
-	t.set.Compact(from, func(o *writeset.Op) bool { return o.IsPoint(keys.KindSub) && dead[subtree.OwnerOf(o)] })
+	t.set.Compact(from, func(o *writeset.Op) bool { return changesSubs(o) && dead[subtree.OwnerOf(o)] })
 	t.fold.from, t.fold.retained = from, t.supersededMemory()
 	t.nextRebuild, t.nextSpill = 0, 0
 	ops := t.set.Ops()

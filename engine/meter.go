@@ -43,7 +43,8 @@ type metering struct {
 	// nextRebuild and nextSpill are the values of writeMemory at which the write set may be searched
 	// again. The latter applies from the savepoint spillSavepoint onwards.
 	nextRebuild, nextSpill, spillSavepoint int
-	lackedDiskSpace                        bool // see LackedDiskSpace
+	lackedDiskSpace                        bool   // see LackedDiskSpace
+	recopied                               uint64 // bytes; see admitCopy
 }
 
 // StartMeter starts charging m for the memory of subsequent writes and for the bytes passed to
@@ -134,6 +135,16 @@ func (t *Txn) writeMemory() int {
 
 // uncharged returns the memory that another write of n bytes needs beyond the charges so far.
 func (t *Txn) uncharged(n int) int { return t.writeMemory() + (1+commitCopies)*n - t.covered }
+
+// refundWrites refunds the charges for writes that have been folded or spilled, so that replies can
+// use that memory.
+func (t *Txn) refundWrites() {
+	if n := min(t.writes, -t.uncharged(0)-unmeteredWrites); n > 0 {
+		t.covered -= n
+		t.writes -= n
+		t.meter.Refund(n)
+	}
+}
 
 // chargeWrite charges for the pending writes and for another one of n bytes. It may fold the write
 // set.

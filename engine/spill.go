@@ -13,11 +13,16 @@ import (
 // than fit in memory. Between two commands, such a transaction spills the values that it has
 // changed most. It copies each to a new id, in parts (parts.go), and drops its writes under the old
 // id. No committed record and no savepoint refers to the new id, so later spills commit the writes
-// under it as further parts, without another copy.
+// under it as further parts, without another copy. A later savepoint does refer to it, so a spill
+// that follows one copies the value again.
 
 // maxSpillRatio limits the size of a copy, relative to the memory that it frees. Deletions have the
 // higher limits of a rebuild.
 const maxSpillRatio = 16
+
+// maxRecopyRatio limits the total size of a transaction's repeated copies, relative to its memory
+// limit. Its locks keep the earlier copies from being reclaimed.
+const maxRecopyRatio = 16
 
 // spillValue describes the transaction's writes to a value.
 type spillValue struct {
@@ -26,8 +31,7 @@ type spillValue struct {
 	size uint64
 	// memory is used by the writes after the savepoint, of which deletes is used by deletions.
 	memory, deletes int
-	// needsCopy is set if a rollback may restore the id, or if the commit deletes a range of it,
-	// which must precede the later writes.
+	// needsCopy is set if a rollback may restore the id.
 	needsCopy bool
 }
 
@@ -35,7 +39,7 @@ type spillValue struct {
 // memory, and any parts are reclaimed.
 func (t *Txn) spill() {
 	m, ok := t.meter.(LimitedMeter)
-	if !ok || !t.writesInParts() || t.Err() != nil || t.fits(m, 0) {
+	if !ok || !t.writesInParts() || t.attempt.active || t.Err() != nil || t.fits(m, 0) {
 		return
 	}
 	if t.writeMemory() < t.nextSpill && t.fold.savepoint >= t.spillSavepoint {
@@ -52,7 +56,7 @@ func (t *Txn) spill() {
 		}
 		if !v.needsCopy {
 			spilled[v.ValueID] = t.commitWritesUnder(v.ValueID, min(t.partBytes, limit/partShare)) == nil
-		} else if v.worthCopying(limit) && t.hasSpaceToRebuild(v.size) {
+		} else if v.worthCopying(limit) && t.hasSpaceToRebuild(v.size) && t.admitCopy(v, limit) {
 			spilled[v.ValueID] = t.relocate(v) == nil
 		}
 	}
@@ -64,6 +68,18 @@ func (t *Txn) spill() {
 
 func (v *spillValue) worthCopying(limit int) bool {
 	return v.deletes >= limit/savingShare || v.size <= max(uint64(v.deletes)*maxRebuildRatio, uint64(v.memory)*maxSpillRatio)
+}
+
+// admitCopy reports whether a copy of v stays within maxRecopyRatio, and if so accounts for it.
+func (t *Txn) admitCopy(v *spillValue, limit int) bool {
+	if !slices.Contains(t.partialIDs, v.ValueID) {
+		return true
+	}
+	if t.recopied+v.size > uint64(limit)*maxRecopyRatio {
+		return false
+	}
+	t.recopied += v.size
+	return true
 }
 
 // changedValues returns the live values whose writes use at least minMemory, and the number of
@@ -94,11 +110,11 @@ func (t *Txn) changedValues(minMemory int) (values []*spillValue, growth int64) 
 				values = append(values, v)
 			}
 		case p.Kind != keys.KindSub:
-		case i < from || o.Kind == writeset.OpDeleteRange:
+		case i < from:
 			of(id).needsCopy = true
 		case !o.Superseded:
 			v, memory := of(id), Deletes{Count: 1, Bytes: len(p.Sub) + len(o.Val)}.memory()
-			if v.memory += memory; o.Kind == writeset.OpDelete {
+			if v.memory += memory; o.Kind != writeset.OpSet {
 				v.deletes += memory
 			}
 		}
@@ -137,7 +153,8 @@ func (t *Txn) relocate(v *spillValue) error {
 	return t.Put(v.key, rec.Header, rec.Value)
 }
 
-// commitWritesUnder commits copies of the writes under an id, in parts of about partBytes.
+// commitWritesUnder commits copies of the writes under an id, in parts of about partBytes. It keeps
+// their order, because a range deletion must precede the later writes to its range.
 func (t *Txn) commitWritesUnder(v subtree.ValueID, partBytes int) error {
 	for ops := t.set.Ops(); len(ops) > 0; {
 		p, err := t.beginPart()
@@ -145,7 +162,11 @@ func (t *Txn) commitWritesUnder(v subtree.ValueID, partBytes int) error {
 			return err
 		}
 		for ; len(ops) > 0 && p.set.Bytes()+p.set.Len()*opBytes < partBytes; ops = ops[1:] {
-			if o := &ops[0]; !o.Superseded && o.IsPoint(keys.KindSub) && subtree.OwnerOf(o) == v {
+			switch o := &ops[0]; {
+			case o.Superseded || !changesSubs(o) || subtree.OwnerOf(o) != v:
+			case o.Kind == writeset.OpDeleteRange:
+				p.set.AddUnindexed(writeset.Op{Kind: o.Kind, Slot: o.Slot, Key: o.Key, Val: o.Val})
+			default:
 				p.write(o.Kind, o.Slot, o.Key, o.Val)
 			}
 		}

@@ -73,7 +73,9 @@ func TestSpillIsAtomic(t *testing.T) {
 	for _, ending := range []string{"commit", "ranges", "savepoint", "discard", "crash"} {
 		t.Run(ending, func(t *testing.T) {
 			fs := vfs.NewCrashableMem()
-			s := openTest(t, "d", testOptions(fs))
+			o := testOptions(fs)
+			o.LogBacklogBytes = 1 << 30
+			s := openTest(t, "d", o)
 			m := spillModel{t, rand.New(rand.NewPCG(seeds.Next(t), 0)), map[string]string{}}
 			inTxn(t, s, key("k").Slot, func(tx *Txn) error { m.run(tx, 0, commands, false); return nil })
 			want := maps.Clone(m.want)
@@ -82,7 +84,7 @@ func TestSpillIsAtomic(t *testing.T) {
 			tx.Lock([]uint16{key("k").Slot}, true)
 			defer tx.Discard()
 			tx.StartMeter(&limitedMeter{testMeter{left: limit}, limit})
-			if ids := m.run(tx, 0, commands, ending == "ranges"); len(ids) != 2 && ending != "ranges" {
+			if ids := m.run(tx, 0, commands, ending == "ranges"); len(ids) != 2 {
 				t.Errorf("the value was copied %d times, want once", len(ids)-1)
 			}
 			switch ending {
@@ -105,8 +107,75 @@ func TestSpillIsAtomic(t *testing.T) {
 			if ending != "crash" {
 				m.check(s, want)
 			}
+			if ending == "ranges" {
+				o.FS, o.Follow = vfs.NewMem(), true
+				replica := openTest(t, "d", o)
+				catchUp(t, m.rand, s, replica)
+				noError(t, replica.Promote())
+				m.check(replica, want)
+			}
 			noError(t, s.log.Sync())
 			m.check(openTest(t, "d", testOptions(fs.CrashClone(vfs.CrashCloneCfg{}))), want)
 		})
+	}
+}
+
+// beginSpilling returns a metered transaction, and a function that rewrites a stored value with
+// four fifths of its memory and reports whether the next Fold spills.
+func beginSpilling(t *testing.T, size uint64) (tx *Txn, m *limitedMeter, rewrite func(mark int) bool) {
+	const limit = 2 << 20
+	s, k := openTest(t, "d", testOptions(vfs.NewMem())), key("k")
+	inTxn(t, s, k.Slot, func(tx *Txn) error {
+		id, err := tx.NewID(k.Slot)
+		noError(t, err)
+		return tx.Put(k, keys.Header{Type: keys.TypeHash, Encoding: keys.EncodingSpread, ID: id, Count: 1, Bytes: size}, nil)
+	})
+	tx, m = s.NewTxn(), &limitedMeter{testMeter{left: limit}, limit}
+	tx.WriteInParts(PartBytes)
+	tx.Lock([]uint16{k.Slot}, true)
+	t.Cleanup(tx.Discard)
+	tx.StartMeter(m)
+	return tx, m, func(mark int) bool {
+		rec, _, err := tx.Get(k)
+		noError(t, err)
+		for i := 0; tx.writeMemory() < limit*4/5; i++ {
+			noError(t, tx.PutSub(k.Slot, rec.ID, fmt.Append(nil, i), make([]byte, 2000)))
+		}
+		noError(t, tx.Put(k, rec.Header, nil))
+		tx.Fold(mark)
+		return tx.writeMemory() < limit/2
+	}
+}
+
+func TestSpillRefundsMemory(t *testing.T) {
+	t.Parallel()
+	tx, m, rewrite := beginSpilling(t, 1<<20)
+	if spilled := rewrite(0); !spilled || !tx.TryCharge(m.limit/2) {
+		t.Errorf("spilled: %v; %d bytes are free", spilled, m.left)
+	}
+	if tx.StopMeter(); m.left != m.limit {
+		t.Errorf("%d bytes remain charged", m.limit-m.left)
+	}
+}
+
+func TestSpillLimitsRepeatedCopies(t *testing.T) {
+	t.Parallel()
+	tx, _, rewrite := beginSpilling(t, 12<<20)
+	for i, want := range []bool{true, true, true, false} {
+		if got := rewrite(tx.Mark()); got != want {
+			t.Fatalf("copy %d: got %v, want %v", i+1, got, want)
+		}
+	}
+}
+
+func TestAttemptDoesNotSpill(t *testing.T) {
+	t.Parallel()
+	tx, _, rewrite := beginSpilling(t, 1<<20)
+	rewrite(0) // the next spill would need no reads
+	var g FetchGroup
+	tx.BeginAttempt(&g)
+	defer tx.EndAttempt(&g, nil)
+	if rewrite(0) {
+		t.Error("an attempt has committed parts")
 	}
 }

@@ -253,3 +253,30 @@ func TestRemovalReportsLackOfDiskSpace(t *testing.T) {
 	}
 	expect(t, c, "ZREMRANGEBYRANK k 0 1999", ":2000")
 }
+
+func TestLastCommandDoesNotSpill(t *testing.T) {
+	t.Parallel()
+	srv := start(t, setup{args: []string{"--maxmemory-clients", "4mb"}})
+	c, k := srv.dial(), srv.Store().Key("k")
+	id := func() (id uint64) {
+		err := srv.Store().View(func(txn *engine.Txn) error {
+			rec, _, err := txn.Get(k)
+			id = rec.ID
+			return err
+		}, k)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return id
+	}
+	expect(t, c, "SETBIT k 16000000 1", ":0")
+	write := "BITFIELD k"
+	for chunk := range 39 { // about five sixths of the limit
+		write += fmt.Sprintf(" INCRBY u8 #%d 1", (chunk+1)<<14-1)
+	}
+	before := id()
+	expect(t, c, "EVAL redis.call(unpack(ARGV)) 1 k "+write, "$null")
+	if id() != before {
+		t.Error("the value was copied")
+	}
+}

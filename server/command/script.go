@@ -153,6 +153,7 @@ func (h *scriptHost) Call(args [][]byte) []byte {
 		reply.Error(text)
 		counts.error(h.c.Node, []byte(text))
 	} else {
+		h.c.Txn.Fold(h.mark)
 		q := &h.call
 		*q = *h.c
 		q.nested, q.inScript, q.tally, q.StartStreaming, q.Clock = true, true, counts, nil, 0
@@ -161,7 +162,6 @@ func (h *scriptHost) Call(args [][]byte) []byte {
 		q.Out = reply // redirect the session's output to the script
 		q.Call()
 		reply, q.Out = q.Out, out
-		h.c.Txn.Fold(h.mark)
 	}
 	h.buf = reply.Buf
 	if err := h.c.Memory.Err(); err != nil { // the reply may be incomplete

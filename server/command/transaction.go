@@ -363,9 +363,9 @@ func runQueue(c *Ctx, queue []Queued) {
 			q.Out.Error(text)
 			continue
 		}
+		c.Txn.Fold(mark)
 		if q.Call(); c.Memory.Err() != nil || c.outcome == Rerun {
 			return
 		}
-		c.Txn.Fold(mark)
 	}
 }

@@ -70,10 +70,10 @@ func replace(c *command.Ctx) {
 	}
 	mark := c.Txn.Mark()
 	for _, args := range writes {
+		c.Txn.Fold(mark)
 		if !runWrite(c, args, k) {
 			return
 		}
-		c.Txn.Fold(mark)
 	}
 	var err error
 	if to != 0 {
