@@ -93,6 +93,21 @@ func TestHalfCloseAfterLongPipeline(t *testing.T) {
 	})
 }
 
+// No other connection is active, whose replies would end the loop's commit group.
+func TestCommandsWithoutKeysRunBehindUnsentReplies(t *testing.T) {
+	t.Parallel()
+	c := start(t, setup{}).dial()
+	const rounds = 4000
+	for range rounds {
+		_ = c.Send("ECHO", strings.Repeat("x", 10_000))
+		_ = c.Send("COMMAND", "LIST", "FILTERBY", "PATTERN", "*none*")
+	}
+	if err := c.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	skip(t, c, 2*rounds)
+}
+
 func TestEndlessPipelineIsDisconnected(t *testing.T) {
 	stalledPaths(t, func(s *Server) { s.deadlockTimeout = 0 }, func(t *testing.T, srv *testServer, c *wire.Conn, _ int) {
 		b, requests := srv.node.ClientMemory, bytes.Repeat([]byte("GET k\r\n"), 10_000)

@@ -9,7 +9,8 @@ import (
 // commitAndReply commits the commit group. For each connection that ran, it then sends the replies,
 // parks the connection, or hands it to a worker.
 func (l *loop) commitAndReply() {
-	if len(l.dirty) == 0 && l.x.commands == 0 {
+	// Commands without keys add only their time to the group, and no request runs while it is large.
+	if len(l.dirty) == 0 && l.x.commands == 0 && l.x.busy == 0 {
 		return
 	}
 	l.x.commitGroup()
