@@ -280,3 +280,12 @@ func TestLastCommandDoesNotSpill(t *testing.T) {
 		t.Error("the value was copied")
 	}
 }
+
+func TestDigestOfStringLargerThanMemory(t *testing.T) {
+	t.Parallel()
+	c := start(t, setup{args: []string{"--maxmemory-clients", "36mb", "--enable-debug-command", "yes"}}).dial()
+	expect(t, c, "SETRANGE k 41943040 x", ":41943041")
+	if got := do(t, c, "DEBUG DIGEST-VALUE k"); !strings.Contains(got, "cee2cbe711c214a6c066d1c8b4c68ef471485883") {
+		t.Errorf("got %s, want the digest that Redis computes", got)
+	}
+}

@@ -14,16 +14,19 @@ import (
 type Digest [sha1.Size]byte
 
 // Xor folds in data whose order does not matter.
-func (d *Digest) Xor(data []byte) {
-	sum := sha1.Sum(data)
+func (d *Digest) Xor(data []byte) { d.xorSum(sha1.Sum(data)) }
+
+func (d *Digest) xorSum(sum Digest) {
 	for i := range d {
 		d[i] ^= sum[i]
 	}
 }
 
 // Mix folds in data whose order matters.
-func (d *Digest) Mix(data []byte) {
-	d.Xor(data)
+func (d *Digest) Mix(data []byte) { d.mixSum(sha1.Sum(data)) }
+
+func (d *Digest) mixSum(sum Digest) {
+	d.xorSum(sum)
 	*d = sha1.Sum(d[:])
 }
 
@@ -51,9 +54,13 @@ func digestString(d *Digest, t *engine.Txn, k engine.Key) error {
 	if err != nil {
 		return err
 	}
-	value, err := s.Bytes()
+	h := sha1.New()
+	err = s.Each(0, s.Len(), func(_ int64, p []byte) bool {
+		h.Write(p)
+		return true
+	})
 	d.mixType(0)
-	d.Mix(value)
+	d.mixSum(Digest(h.Sum(nil)))
 	return err
 }
 
