@@ -276,3 +276,85 @@ func TestStaleKeyIsRepaired(t *testing.T) {
 		})
 	}
 }
+
+// TestStaleKeyDoesNotExpire marks a key whose fields have expired, and the slot of an expired key.
+// The missed change may have removed the expiry.
+func TestStaleKeyDoesNotExpire(t *testing.T) {
+	t.Parallel()
+	k := key("k")
+	for _, entireSlot := range []bool{false, true} {
+		o := testOptions(vfs.NewMem())
+		o.ExpireFields = func(*Txn, Key, Record, int) (int, error) { return 1, nil }
+		s := openTest(t, "d", o)
+		s.SetActiveExpire(false)
+		h := keys.Header{Type: keys.TypeHash, Encoding: keys.EncodingSpread, Count: 1, ID: 1, FieldExpireAt: 1}
+		entry := keys.Parsed{Slot: k.Slot, Name: k.Name, Expiry: keys.ExpireField, ExpireAt: 1}
+		marked := keys.AppendSub(nil, k.Slot, h.ID, []byte("field"))
+		if entireSlot {
+			h.ExpireAt, entry.Expiry, marked = 1, keys.ExpireKey, keys.AppendSlot(nil, int(k.Slot))
+		}
+		inTxn(t, s, k.Slot, func(tx *Txn) error { return tx.Put(k, h, nil) })
+		b := s.db.NewBatch()
+		noError(t, errors.Join(s.stale.Write(b, DeltaKind, marked, nil), b.Close()))
+		inTxn(t, s, k.Slot, func(tx *Txn) error {
+			_, _, errGet := tx.Get(k)
+			if _, err := tx.expireEntry(entry); !errors.Is(err, ErrCorrupt) || !errors.Is(errGet, ErrCorrupt) {
+				t.Errorf("entire slot %v: got %v from expiry and %v from Get, want ErrCorrupt", entireSlot, err, errGet)
+			}
+			return nil
+		})
+		withGlobalLock(t, s, func(tx *Txn) error { return errors.Join(tx.FlushAll(), tx.Put(k, stringHeader, nil)) })
+		noError(t, s.Stale())
+	}
+}
+
+// TestDeltasAfterASpill edits each sub-key twice in a transaction that spills, and once after it.
+func TestDeltasAfterASpill(t *testing.T) {
+	t.Parallel()
+	const limit, subs, size = 2 << 20, 300, 8000
+	s, replica, _ := openPair(t)
+	k, h := key("k"), keys.Header{Type: keys.TypeHash, Encoding: keys.EncodingSpread, Count: subs}
+	sub := func(i int) []byte { return fmt.Appendf(nil, "%04d", i%subs) }
+	h.Bytes = subs * keys.SubBytes(sub(0), make([]byte, size))
+	inTxn(t, s, k.Slot, func(tx *Txn) (err error) {
+		h.ID, err = tx.NewID(k.Slot)
+		for i := range subs {
+			noError(t, tx.PutSub(k.Slot, h.ID, sub(i), []byte(largeText(byte(i), size))))
+		}
+		return errors.Join(err, tx.Put(k, h, nil))
+	})
+	edit := func(tx *Txn, i int) (id uint64) {
+		r, _, err := tx.Get(k)
+		value, _, errSub := tx.PeekSub(k.Slot, r.ID, sub(i))
+		noError(t, errors.Join(err, errSub))
+		value = slices.Clone(value)
+		if value[i] = 'x'; bytes.Count(value, []byte("x")) != i/subs+1 {
+			t.Fatalf("edit %d has read an outdated value", i)
+		}
+		noError(t, errors.Join(tx.PutSub(k.Slot, r.ID, sub(i), value), tx.Put(k, r.Header, nil)))
+		return r.ID
+	}
+	tx := s.NewTxn()
+	tx.WriteInParts(PartBytes)
+	tx.Lock([]uint16{k.Slot}, true)
+	defer tx.Discard()
+	tx.StartMeter(&limitedMeter{testMeter{left: limit}, limit})
+	spilled := false
+	for i := range 2 * subs {
+		spilled = edit(tx, i) != h.ID
+		tx.Fold(0)
+	}
+	noError(t, tx.Commit())
+	from := s.End()
+	for i := range subs {
+		inTxn(t, s, k.Slot, func(tx *Txn) error { edit(tx, 2*subs+i); return nil })
+	}
+	if !spilled || s.DeltasEnd() <= from {
+		t.Errorf("spilled: %v; the deltas end at %d, want after %d", spilled, s.DeltasEnd(), from)
+	}
+	poll.Until(t, "the replica has the entire log", func() bool { // the old id is being reclaimed
+		catchUp(t, rand.New(rand.NewPCG(1, 1)), s, replica)
+		return sameStores(t, s, replica)
+	})
+	checkStore(t, reopen(t, s, (*Store).CloseUnflushed))
+}

@@ -41,6 +41,8 @@ type deltaState struct {
 	// omitted is the number of bytes that deltas have saved since the last drain began. Recovery
 	// has to write them, so they count towards the next drain.
 	omitted atomic.Uint64
+
+	unlogged unloggedState
 }
 
 type deltaVerdict struct {
@@ -99,8 +101,7 @@ func (d *deltaState) permitted() bool {
 	if last != nil && now < last.expires {
 		return last.permitted
 	}
-	// A store that was ahead of its log has values that no backup has as a base.
-	ok := s.recovery.Reach <= s.recovery.To && (s.hooks.onFormatRaise == nil || s.hooks.onFormatRaise(DeltaFormat) == nil)
+	ok := !s.mayLackBases() && (s.hooks.onFormatRaise == nil || s.hooks.onFormatRaise(DeltaFormat) == nil)
 	d.verdict.CompareAndSwap(last, &deltaVerdict{ok, now + int64(verdictLifetime)})
 	return d.verdict.Load().permitted
 }

@@ -218,6 +218,7 @@ func (s *Store) open() (err error) {
 	if s.o.ReadOnly {
 		return nil
 	}
+	s.loadUnlogged()
 	s.recovery.LogRepaired = s.dir.LogRepaired()
 	s.logRepaired.Store(s.recovery.LogRepaired)
 	s.awaitsIndexer.Store(s.dir.HasSearch())

@@ -313,6 +313,9 @@ type retired struct {
 // return, k is the memo's key.
 func (t *Txn) retire(k Key, newID uint64, old *retired) error {
 	old.delta.DB = k.DB
+	if t.s.stale.Any() && t.s.stale.HasAll(k.Slot) && !t.set.Flushed() { // the header may be outdated
+		return stale.Error(k.Slot)
+	}
 	if err := t.seekStored(k); err != nil {
 		return t.retireUnreadable(k, old, err)
 	}

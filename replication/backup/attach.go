@@ -16,6 +16,7 @@ import (
 // It must be called for each store before anything can drop its log. Otherwise records that were
 // still unarchived when the previous process exited would be lost to the archive.
 func (m *Manager) Adopt(store *engine.Store) {
+	store.NoteBackup()
 	m.snapshots.abortIfReplaced(store)
 	a := &m.archive
 	a.mu.Lock()

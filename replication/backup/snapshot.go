@@ -86,8 +86,13 @@ func (s *snapshotter) snapshotIfDue(ctx context.Context) error {
 	}
 	s.wasSnapshotNode = role.Snapshots
 	last, err := s.newest(ctx, store, &role)
-	if err != nil || !role.Snapshots || s.due(store, last, &archive) == "" {
+	if err != nil {
 		return err
+	}
+	// A replica's snapshot may lack the writes that the primary's log has lost.
+	forced := role.Archives && store.NeedsSnapshot()
+	if !forced && (!role.Snapshots || s.due(store, last, &archive) == "") {
+		return nil
 	}
 	r, err := s.begin(ctx)
 	if err != nil {
@@ -109,12 +114,9 @@ func (s *snapshotter) expireCache() {
 // due returns the reason why a snapshot is due, or "" if none is.
 func (s *snapshotter) due(store *engine.Store, last *repo.SnapshotRef, archive *archived) string {
 	set := s.m.o.Settings()
-	recovery := store.Stats().Recovery
 	switch {
 	case last == nil:
 		return "there is none"
-	case recovery.Reach > recovery.To && last.Until <= recovery.To: // later deltas may be based on them
-		return "the store has writes that its log has lost"
 	case last.Start < archive.since:
 		return "the archive has a hole"
 	case s.m.now()-last.Wall >= set.SnapshotInterval.Milliseconds():
@@ -318,6 +320,7 @@ func (s *snapshotter) take(ctx context.Context, r *SnapshotRun) (err error) {
 	if err := repo.Put(ctx, m.b, snap); err != nil {
 		return err
 	}
+	store.NoteSnapshot()
 	m.recordResult(taskLocks, send.renewLocks(ctx, &role))
 	r.Manifest = snap
 	s.mu.Lock()

@@ -71,6 +71,9 @@ func (s *Set) Has(slot uint16) bool {
 	return s.slots[slot] != nil
 }
 
+// HasAll reports whether a slot is marked as a whole, so that any of its keys may be stale.
+func (s *Set) HasAll(slot uint16) bool { return s.missed(keys.AppendSlot(nil, int(slot))) != nil }
+
 // Affects reports whether a meta record is stale, or any sub-key of its id, which may be 0.
 func (s *Set) Affects(key []byte, id uint64) bool {
 	s.mu.Lock()

@@ -228,6 +228,39 @@ func TestSubKeyChanges(t *testing.T) {
 	f.expect(1, Counts{2, 2, 0}, "{a}point", "{a}range")
 }
 
+func TestDiscardedDeltas(t *testing.T) {
+	f := newFixture(t)
+	f.store.SetLogDeltas(true)
+	f.set("{a}record", 3000)
+	f.set("{a}chunk", 500_000)
+	f.set("{a}unchanged", 500_000)
+	f.fork = f.store.End()
+	const edit = "a discarded edit"
+	f.update("{a}record", func(t *engine.Txn, k engine.Key) error {
+		rec, _, err := t.Get(k)
+		return errors.Join(err, t.Put(k, rec.Header, append([]byte(edit), rec.Value...)))
+	})
+	f.update("{a}chunk", func(t *engine.Txn, k engine.Key) error {
+		rec, _, err := t.Get(k)
+		first := []byte{0, 0, 0, 0}
+		value, _, errSub := t.PeekSub(k.Slot, rec.ID, first)
+		return errors.Join(err, errSub, t.PutSub(k.Slot, rec.ID, first, append([]byte(edit), value[len(edit):]...)))
+	})
+	if logged := f.store.End() - f.fork; logged > 1000 {
+		t.Fatalf("logged %d bytes, want two deltas", logged)
+	}
+	f.discard()
+	f.expect(1, Counts{2, 2, 0}, "{a}chunk", "{a}record")
+	in, err := f.disk.Open(f.Status().LastFile)
+	f.must(err)
+	defer in.Close()
+	saved, err := io.ReadAll(in)
+	f.must(err)
+	if edits := strings.Count(string(saved), edit); edits != 2 || len(saved) < 503_000 {
+		t.Errorf("saved %d bytes with %d edits, want both entire values", len(saved), edits)
+	}
+}
+
 func TestHousekeepingIsNoRollback(t *testing.T) {
 	f := newFixture(t)
 	f.store.SetActiveExpire(false)
