@@ -80,25 +80,25 @@ func (g *FetchGroup) Discard() {
 
 // Read performs the reads that have interrupted an attempt. For the server.
 func (g *FetchGroup) Read() {
-	g.reads = g.reader.PrepareDeferred(g.store.tables)
-	if len(g.reads) > 1 {
+	g.reader.PrepareDeferred(g.store.tables)
+	if len(g.reader.Prepared) > 1 {
 		g.store.withFetcher(func(f *Fetcher, _ *FetchGroup) { f.issueDeferred(g) })
 	}
-	for i := range g.reads { // unless a Fetcher has performed them
-		g.reads[i].Read()
+	for i := range g.reader.Prepared { // unless a Fetcher has performed them
+		g.reader.Prepared[i].Read()
 	}
 	g.finishReads()
 }
 
 func (g *FetchGroup) finishReads() {
-	for i := range g.reads {
-		r := &g.reads[i]
+	for i := range g.reader.Prepared {
+		r := &g.reader.Prepared[i]
 		if g.store.reads.count(r.Waited); r.Waited && r.Blocked > 0 {
 			g.store.reads.blocked(r.Blocked)
 		}
 		r.Finish()
 	}
-	g.reads = nil
+	g.reader.Prepared = nil
 }
 
 // FetchDeferred is like FetchGroup.Read, but does not wait. It reports whether it has added reads
@@ -107,7 +107,7 @@ func (f *Fetcher) FetchDeferred(g *FetchGroup) bool {
 	if g.Pending() || f.attempts == maxFetcherAttempts || f.inFlight+tables.MaxDeferred > diskio.Depth {
 		return false
 	}
-	if g.reads = g.reader.PrepareDeferred(g.store.tables); len(g.reads) > 0 {
+	if g.reader.PrepareDeferred(g.store.tables); len(g.reader.Prepared) > 0 {
 		f.issueDeferred(g)
 	}
 	return g.Pending()
@@ -115,11 +115,11 @@ func (f *Fetcher) FetchDeferred(g *FetchGroup) bool {
 
 func (f *Fetcher) issueDeferred(g *FetchGroup) {
 	f.attempts++
-	f.inFlight += len(g.reads)
-	g.pending, f.unsubmitted = len(g.reads), true
-	for i := range g.reads {
-		g.reads[i].Owner = g
-		f.queue.Add(&g.reads[i].Request)
+	f.inFlight += len(g.reader.Prepared)
+	g.pending, f.unsubmitted = len(g.reader.Prepared), true
+	for i := range g.reader.Prepared {
+		g.reader.Prepared[i].Owner = g
+		f.queue.Add(&g.reader.Prepared[i].Request)
 	}
 }
 

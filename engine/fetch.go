@@ -47,7 +47,6 @@ type FetchGroup struct {
 	// The state between two attempts; see attempt.go.
 	store  *Store
 	reader *tables.Reader
-	reads  []tables.DeferredRead
 }
 
 // Pending reports whether any fetch of the group has not finished.

@@ -62,7 +62,7 @@ func TestColdRangesAreReadWithoutLock(t *testing.T) {
 		var fixtures []string
 		keysOf := make([]string, len(attemptCases))
 		for i, line := range attemptCases {
-			for _, word := range strings.Fields(line) {
+			for word := range strings.FieldsSeq(line) {
 				if kind, ok := strings.CutPrefix(word, "@"); ok {
 					key := fmt.Sprintf("{%d}%s", i, kind)
 					keysOf[i] += " " + key

@@ -63,9 +63,9 @@ func (r *Reader) CancelDeferred() {
 	}
 }
 
-// PrepareDeferred returns the deferred reads. The caller must perform and finish each of them
+// PrepareDeferred sets up the deferred reads. The caller must perform and finish each of them
 // before it uses the Reader again. A read that fails is simply needed again.
-func (r *Reader) PrepareDeferred(s *Set) []DeferredRead {
+func (r *Reader) PrepareDeferred(s *Set) {
 	n := 0
 	for i := range r.extents {
 		if e, d := &r.extents[i], &r.deferred[n]; e.deferred() {
@@ -76,7 +76,7 @@ func (r *Reader) PrepareDeferred(s *Set) []DeferredRead {
 			}
 		}
 	}
-	return r.deferred[:n]
+	r.Prepared = r.deferred[:n]
 }
 
 // Finish passes the result to the Reader.

@@ -13,6 +13,8 @@ import (
 type Reader struct {
 	// Defer defers the reads that would wait for the device; see deferred.go.
 	Defer bool
+	// Prepared is set by PrepareDeferred.
+	Prepared []DeferredRead
 
 	deferred [maxExtents]DeferredRead
 	decoder  Decoder
