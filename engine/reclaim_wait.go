@@ -73,6 +73,6 @@ func (r *reclaimer) awaitRunningCommands() {
 	for i := range r.s.slots {
 		mu := &r.s.slots[i].mu
 		mu.Lock()
-		mu.Unlock() //nolint:staticcheck,gocritic // only the wait is needed
+		mu.Unlock() //nolint:staticcheck // only the wait is needed
 	}
 }
