@@ -72,7 +72,7 @@ func (d Dir) ReadVersion() (Version, error) {
 	switch {
 	case slices.Contains(draftVersions, line):
 		return Version{Format: 1, Draft: true}, nil
-	case strings.HasPrefix(line, versionPrefix):
+	case strings.HasPrefix(line, versionPrefix) && line == strings.TrimSpace(line)+"\n":
 		return Version{}, fmt.Errorf("%w: %s has format %q, but this version supports up to %q: "+
 			"use the version that wrote it, or a newer one; if there is none, its file %s is corrupt",
 			ErrInvalid, d.Path, strings.TrimSpace(line), strings.TrimSpace(Version{Format: MaxFormat}.line()), VersionFile)
