@@ -173,7 +173,7 @@ func createBuiltLog(dir string, o Options) error {
 	if err := o.FS.RemoveAll(dir); err != nil {
 		return err
 	}
-	start := wal.Start{Offset: builtOffset, Terms: []wal.Term{{ID: newReplicationID()}}}
+	start := wal.Start{Offset: builtOffset, Terms: []wal.Term{{ID: newReplicationID("")}}}
 	log, err := wal.Create(dir, start, wal.Options{FS: o.FS, SegmentSize: o.LogSegmentBytes, Now: o.Now})
 	if err != nil {
 		return err

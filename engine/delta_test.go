@@ -243,6 +243,26 @@ func TestMissedDeltaIsReported(t *testing.T) {
 	}
 }
 
+func TestSalvageKeepsStaleKeys(t *testing.T) {
+	t.Parallel()
+	_, s := stalePair(t, false)
+	k, o := key("k"), testOptions(s.disk.Unwrap())
+	aside := datadir.Dir{FS: o.FS, Path: "/b"}.Resync()
+	noError(t, errors.Join(s.Close(), SetAside("/b", o, nil)))
+	noError(t, aside.WriteVersion(1)) // as after an earlier salvage
+	if s = openTest(t, aside.Path, o); s.RepairEnd() == 0 {
+		t.Error("a replica could sync from the log, which lacks the data")
+	}
+	inTxn(t, s, k.Slot, func(tx *Txn) error {
+		if r, _, err := tx.Get(k); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("got %.8q and %v, want ErrCorrupt", r.Value, err)
+		}
+		_, err := tx.Delete(k)
+		return err
+	})
+	checkStore(t, s)
+}
+
 func TestStaleKeyIsRepaired(t *testing.T) {
 	t.Parallel()
 	slot := key("k").Slot

@@ -386,7 +386,7 @@ func (a *applier) deleteUnsavedSlots(b *pebble.Batch) error {
 // returns ErrNoRepair if those records also touch store-wide data, or if some of them are
 // unavailable. For the server.
 func (s *Store) Divergent(from Offset) ([]uint16, error) {
-	if s.recovery.Reach > s.recovery.To {
+	if s.AheadOfLog() || from < s.RepairEnd() {
 		return nil, fmt.Errorf("%w: the tail of the log is missing", ErrNoRepair)
 	}
 	if _, err := s.log.Flush(); err != nil {

@@ -20,26 +20,22 @@ const (
 // own log, rather than with the promotion of a replica. It is meant for the server.
 func BeganWithRestart(t wal.Term) bool { return strings.HasSuffix(t.ID, restartSuffix) }
 
-// BeganWithLogRepair reports whether a term is the first after a LogRepair. It is meant for the
-// server.
+// BeganWithLogRepair reports whether a term is the first after a LogRepair, or after a start that
+// found the store ahead of its log. It is meant for the server.
 func BeganWithLogRepair(t wal.Term) bool { return strings.HasSuffix(t.ID, repairSuffix) }
 
-func newReplicationID() string {
+func newReplicationID(suffix string) string {
 	var id [20]byte
 	_, _ = rand.Read(id[:])
-	return hex.EncodeToString(id[:])
+	return hex.EncodeToString(id[:])[len(suffix):] + suffix
 }
 
 // beginTerm durably starts a term whose ID ends with suffix.
 func (s *Store) beginTerm(suffix string) error {
 	if s.logRepaired.Load() {
-		suffix = repairSuffix
+		return s.beginRepairTerm()
 	}
-	if err := s.log.BeginTerm(newReplicationID()[len(suffix):] + suffix); err != nil {
-		return err
-	}
-	s.clearLogRepaired()
-	return nil
+	return s.log.BeginTerm(newReplicationID(suffix))
 }
 
 // clearLogRepaired records that the log has been continued since its repair.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/cairndb/cairn/engine/internal/datadir"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -31,32 +30,40 @@ func TestLostTailVetoesDeltas(t *testing.T) {
 	t.Parallel()
 	s := openTest(t, "d", loseTail(t))
 	noError(t, s.Stale())
+	lostAt := s.recovery.To
+	s.NoteBackup()
 	wantPrepend(t, s, "after the loss", false) // extends the log past the reach
 
 	s = reopen(t, s, (*Store).Close)
-	wantPrepend(t, s, "restart without backups", true)
-	noError(t, s.Close())
-	s.NoteSnapshot() // the directory may belong to another store by now
-
-	s = reopen(t, s, (*Store).Close)
 	s.NoteBackup()
-	wantPrepend(t, s, "restart before a snapshot", false)
-	s.NoteSnapshot()
+	s.NoteSnapshot(lostAt)
+	wantPrepend(t, s, "with a snapshot from before the loss", false)
+	if s.HasUnrestorableDeltas(0) {
+		t.Error("the delta from before the loss counts as unrestorable")
+	}
+	s.NoteSnapshot(s.End())
 	s.deltas.verdict.Store(nil)
 	wantPrepend(t, s, "after a snapshot", true)
-	if reopen(t, s, (*Store).Close).NeedsSnapshot() {
-		t.Error("a restart needs another snapshot")
-	}
+	wantPrepend(t, reopen(t, s, (*Store).Close), "without backups", true)
 }
 
-func TestLostTailEndsWithAFullSync(t *testing.T) {
+// TestLostTailBeginsARepairTerm writes nothing, so the log stays short of the old reach.
+func TestLostTailBeginsARepairTerm(t *testing.T) {
 	t.Parallel()
-	o := loseTail(t)
-	s := openTest(t, "d", o)
-	noError(t, errors.Join(s.Close(), o.FS.MkdirAll(s.dir.Join(datadir.NewStoreDir), 0o755), o.FS.MkdirAll(s.dir.Join(datadir.NewLogDir), 0o755)))
-	noError(t, Install("d", o))
-	if before, after := s.NeedsSnapshot(), openTest(t, "d", o).NeedsSnapshot(); !before || after {
-		t.Errorf("needs a snapshot: %v before the sync, and %v after it", before, after)
+	for _, follow := range []bool{false, true} {
+		o := loseTail(t)
+		o.Follow = follow
+		s := openTest(t, "d", o)
+		lostAt := s.recovery.To
+		if noError(t, s.Promote()); s.Published() < s.RepairEnd() {
+			t.Errorf("a resync in place would start at %d, before the repair term", s.Published())
+		}
+		if s = reopen(t, s, (*Store).Close); s.AheadOfLog() || s.RepairEnd() != lostAt+1 {
+			t.Errorf("ahead of the log: %v; the repair ends at %d, want %d", s.AheadOfLog(), s.RepairEnd(), lostAt+1)
+		}
+		if _, err := s.Divergent(lostAt); !errors.Is(err, ErrNoRepair) {
+			t.Errorf("slot repair across the loss: got %v, want ErrNoRepair", err)
+		}
 	}
 }
 

@@ -66,7 +66,10 @@ func (s *session) replicaAddress() string {
 // install a full sync, so without this period it could never catch up.
 const deltaVetoPeriod = 3 * time.Hour
 
-var errDeltas = errors.New("the log has deltas, which the replica's release does not read")
+var (
+	errRepaired = errors.New("the log has lost records, whose writes the store may still contain")
+	errDeltas   = errors.New("the log has deltas, which the replica's release does not read")
+)
 
 // noteDeltaVeto updates a replica's veto at the start and at the end of its session.
 func (m *Manager) noteDeltaVeto(s *session) {
@@ -102,7 +105,18 @@ func (m *Manager) needsWholeValues() bool {
 // was read before the call.
 func (s *session) readableFrom() engine.Offset {
 	if s.hello.maxFormat < engine.DeltaFormat {
-		return s.store.DeltasEnd()
+		return max(s.store.DeltasEnd(), s.store.RepairEnd())
 	}
-	return 0
+	return s.store.RepairEnd()
+}
+
+// checkReadable returns the reason why an offset is before readableFrom, or nil if it is not.
+func (s *session) checkReadable(at engine.Offset) error {
+	switch {
+	case at >= s.readableFrom():
+		return nil
+	case at < s.store.RepairEnd():
+		return errRepaired
+	}
+	return errDeltas
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/tools/losttail"
 	"github.com/cairndb/cairn/tools/poll"
 )
 
@@ -86,5 +87,31 @@ func TestStoreAheadOfRepairedLogIsReplaced(t *testing.T) {
 	converge(t, b, a)
 	if b.m.Status().FullSyncs == 0 {
 		t.Errorf("a store that reaches %d has resumed at %d", plan.Reach, plan.Log.End)
+	}
+}
+
+// TestReplicaDoesNotApplyARepairTerm gives a primary a store that is newer than its log.
+func TestReplicaDoesNotApplyARepairTerm(t *testing.T) {
+	t.Parallel()
+	for _, connected := range []bool{false, true} {
+		a, b := newNode(t, "a", backlog), newNode(t, "b", backlog)
+		b.follow(a)
+		a.put(0, 1, 4000)
+		converge(t, a, b)
+		b.must(b.m.Halt())
+		a.stop()
+		a.must(losttail.Write(a.dir, a.o, "key:0"))
+		a.o.Follow = true
+		if a.start(); connected { // as while a primary waits for its lease
+			b.follow(a)
+			poll.Until(t, "the replica is online", func() bool { return a.m.GoodReplicas(time.Hour) == 1 })
+		}
+		if a.must(a.m.Promote()); !connected {
+			b.follow(a)
+		}
+		converge(t, a, b)
+		if !b.m.Store().NeedsSnapshot() {
+			t.Error("after a promotion, the replica would log deltas that the backup cannot apply")
+		}
 	}
 }

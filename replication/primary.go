@@ -209,8 +209,8 @@ func (s *session) decide() (decision, error) {
 	if c := log.Corruption(); c != nil && d.continuesLog() && d.offset <= c.Offset {
 		d = decision{modeFull, 0, fmt.Sprintf("the log is corrupt at %d", c.Offset)}
 	}
-	if d.continuesLog() && d.offset < s.readableFrom() {
-		d = decision{modeFull, 0, errDeltas.Error()}
+	if err := s.checkReadable(d.offset); err != nil && d.continuesLog() {
+		d = decision{modeFull, 0, err.Error()}
 	}
 	if d.mode == modePartial && d.offset == 0 && s.store.InRetainedLog(0) {
 		d = decision{modeFull, 0, "the replica is empty, and copying files is faster than replaying the retained log"}
@@ -323,8 +323,8 @@ func (s *session) sendLog(in *wal.RawReader, limit uint64) (more bool, err error
 	if err := s.hello.checkReads(s.store); err != nil {
 		return false, err
 	}
-	if at < s.readableFrom() {
-		return false, errDeltas
+	if err := s.checkReadable(at); err != nil {
+		return false, err
 	}
 	if err := s.digests.send(s.w); err != nil { // must follow the read; see digest.go
 		return false, err

@@ -32,6 +32,9 @@ func (a *archiver) attach(ctx context.Context, store *engine.Store, role *Role) 
 	}
 	log := store.Log()
 	head, at, err := a.find(ctx, role.Line, log.Terms(), log.End())
+	if err == nil && store.NeedsSnapshot() {
+		_, err = a.m.snapshots.findNewest(ctx, store, role)
+	}
 	if err != nil {
 		return err
 	}
@@ -49,7 +52,12 @@ func (a *archiver) attach(ctx context.Context, store *engine.Store, role *Role) 
 	if n := len(a.holes); n > 0 {
 		fresh.since = a.holes[n-1].To
 	}
+	// The deltas matter only if a restore from an older snapshot could reach them.
+	skip, end := fresh.since < store.RepairEnd() && store.HasUnrestorableDeltas(fresh.at), log.End()
 	a.progress(func(p *archived) { *p = fresh })
+	if skip {
+		a.addHole(end, "the node ran without backup-url after its log had lost records")
+	}
 	a.m.snapshots.wake()
 	return nil
 }

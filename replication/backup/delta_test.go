@@ -10,10 +10,10 @@ import (
 
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
-	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/replication/backup/repo"
+	"github.com/cairndb/cairn/tools/losttail"
 	"github.com/cairndb/cairn/tools/poll"
 )
 
@@ -22,10 +22,11 @@ func TestLostTailForcesASnapshot(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, memory())
 	n.write(200)
+	n.editLarge()
 	n.archived()
 	o, role := n.m.o, n.m.o.Line.BackupRole()
 	n.stop()
-	n.fatal(fsutil.WriteFile(n.fs, "data/UNLOGGED", nil))
+	n.fatal(losttail.Write("data", n.o, "large"))
 	store, err := engine.Open("data", n.o)
 	n.fatal(err)
 	from := store.End()
@@ -57,6 +58,61 @@ func TestLostTailForcesASnapshot(t *testing.T) {
 		t.Errorf("the snapshot ends at %d, before the restart at %d", until, from)
 	}
 	restoreAndCompare(t, n.b, plan, last)
+}
+
+// editLarge creates the key "large", or changes its first byte.
+func (n *node) editLarge() {
+	k := n.store.Key("large")
+	n.fatal(n.store.Update(func(tx *engine.Txn) error {
+		r, _, err := tx.Get(k)
+		value := make([]byte, 4000)
+		n.randomize(value)
+		copy(value, r.Value)
+		value[0]++
+		return errors.Join(err, tx.Put(k, keys.Header{Type: keys.TypeString}, value))
+	}, k))
+	n.note()
+}
+
+func TestDeltasWithoutBasesAreNotArchived(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, memory())
+	n.editLarge()
+	n.archived()
+	n.stop()
+	n.fatal(losttail.Write("data", n.o, "large"))
+	start := func() {
+		n.start()
+		poll.Until(t, "a snapshot follows the loss", func() bool { return !n.store.NeedsSnapshot() })
+		n.archived()
+	}
+	editWithoutBackups := func() {
+		var err error
+		n.store, err = engine.Open("data", n.o)
+		n.fatal(err)
+		_, err = n.store.HoldLog(n.store.Log().Start(), engine.ForBackup, nil) // like log retention
+		n.editLarge()
+		n.fatal(errors.Join(err, n.store.Close()))
+		start()
+	}
+	editWithoutBackups()
+	l, err := repo.Load(t.Context(), n.b)
+	n.fatal(err)
+	line := repo.CutLine{Line: n.m.o.Line.BackupRole().Line, Position: n.points[1].position, Slots: "0-16383"}
+	l.Cuts = append(l.Cuts, &repo.Cut{Title: "delta", Lines: []repo.CutLine{line}})
+	if _, err := repo.Plan(l, repo.Target{Cut: "delta"}); !errors.Is(err, repo.ErrNotRestorable) {
+		t.Errorf("plan across the delta: got %v, want ErrNotRestorable", err)
+	}
+	n.editLarge()
+	n.archived()
+	n.restoreSome(1)
+
+	n.stop()
+	n.fatal(losttail.Write("data", n.o, "large"))
+	start()
+	n.stop()
+	editWithoutBackups() // this time, a snapshot has the base
+	n.restoreSome(1)
 }
 
 func TestRestoreRejectsADeltaWithoutBase(t *testing.T) {

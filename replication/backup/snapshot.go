@@ -89,7 +89,7 @@ func (s *snapshotter) snapshotIfDue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// A replica's snapshot may lack the writes that the primary's log has lost.
+	// After a log repair, the replicas need a full sync first, and may reject it.
 	forced := role.Archives && store.NeedsSnapshot()
 	if !forced && (!role.Snapshots || s.due(store, last, &archive) == "") {
 		return nil
@@ -141,7 +141,19 @@ func (s *snapshotter) newest(ctx context.Context, store *engine.Store, role *Rol
 	if known {
 		return last, nil
 	}
-	last = nil
+	last, err := s.findNewest(ctx, store, role)
+	if err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.last, s.store = last, store
+	return last, nil
+}
+
+// findNewest is like newest, but always queries the storage.
+func (s *snapshotter) findNewest(ctx context.Context, store *engine.Store, role *Role) (*repo.SnapshotRef, error) {
+	var last *repo.SnapshotRef
 	terms := repo.Terms(store.Log().Terms())
 	err := s.m.b.List(ctx, repo.SnapshotDir(role.Line), "", func(o bucket.Object) error {
 		ref, err := repo.ParseSnapshot(o.Name)
@@ -150,13 +162,10 @@ func (s *snapshotter) newest(ctx context.Context, store *engine.Store, role *Rol
 		}
 		return nil
 	})
-	if err != nil {
-		return nil, err
+	if last != nil {
+		store.NoteSnapshot(last.Until)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.last, s.store = last, store
-	return last, nil
+	return last, err
 }
 
 // within reports whether an offset in a term belongs to a history that ends at end.
@@ -320,7 +329,7 @@ func (s *snapshotter) take(ctx context.Context, r *SnapshotRun) (err error) {
 	if err := repo.Put(ctx, m.b, snap); err != nil {
 		return err
 	}
-	store.NoteSnapshot()
+	store.NoteSnapshot(c.Until)
 	m.recordResult(taskLocks, send.renewLocks(ctx, &role))
 	r.Manifest = snap
 	s.mu.Lock()

@@ -21,31 +21,11 @@ func (d Dir) MarkLogRepaired() error {
 func (d Dir) LogRepaired() bool { return d.has(logRepairedFile) }
 
 // ClearLogRepaired undoes MarkLogRepaired.
-func (d Dir) ClearLogRepaired() error { return d.removeMarker(logRepairedFile) }
-
-// unloggedFile exists while the store has writes that neither its log nor a backup contains. It is
-// not a key of the store, because the integrity check of older releases rejects unknown keys.
-const unloggedFile = "UNLOGGED"
-
-// MarkUnlogged durably records that the store has writes that its log has lost.
-func (d Dir) MarkUnlogged() error {
-	if err := fsutil.WriteFile(d.FS, d.Join(unloggedFile), nil); err != nil {
-		return err
-	}
-	return d.Sync()
-}
-
-// HasUnlogged reports whether MarkUnlogged was called since the last ClearUnlogged or Install.
-func (d Dir) HasUnlogged() bool { return d.has(unloggedFile) }
-
-// ClearUnlogged undoes MarkUnlogged.
-func (d Dir) ClearUnlogged() error { return d.removeMarker(unloggedFile) }
-
-func (d Dir) removeMarker(name string) error {
-	if !d.has(name) {
+func (d Dir) ClearLogRepaired() error {
+	if !d.LogRepaired() {
 		return nil
 	}
-	if err := d.FS.Remove(d.Join(name)); err != nil {
+	if err := d.FS.Remove(d.Join(logRepairedFile)); err != nil {
 		return err
 	}
 	return d.Sync()

@@ -138,16 +138,16 @@ func (m *Mixed) Complete(at uint64) error { return setOffsets(m.db, at, at) }
 func (m *Mixed) Close() error { return errors.Join(m.batch.Close(), m.db.Close()) }
 
 // ForgetLog lets a store that was set aside open with a new log, so that an operator can salvage
-// it.
+// it. Stale keys remain stale: without the log, a key that is ahead of it cannot be distinguished
+// from one that has missed a change.
 func (s *Store) ForgetLog() error {
+	// An earlier salvage may have lowered the version, which would make Open ignore the markers.
+	if err := errors.Join(s.Dir.WriteVersion(datadir.MaxFormat), s.Dir.MarkLogRepaired()); err != nil {
+		return err
+	}
 	db, err := s.OpenLSM(false)
 	if err != nil {
 		return err
 	}
-	// Most stale keys are only ahead of the log that was applied, and must be readable.
-	err = stale.Forget(db, func(slot uint16) bool {
-		s.Logger.Warn("store: some keys of a salvaged slot are newer or older than the others", "slot", slot)
-		return true
-	})
-	return errors.Join(err, setOffsets(db, 0, 0), db.Close())
+	return errors.Join(setOffsets(db, 0, 0), db.Close())
 }
